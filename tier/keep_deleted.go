@@ -56,6 +56,7 @@ func renameKeeping(v *Volume, dir handle.Handle, to string, rename func() error)
 	if _, reason := broker.Classify(to); reason != layout.Deleted {
 		return rename()
 	}
+	defer v.deleted.RetainAll()()
 	m, err := p.finalManifest(broker)
 	if err != nil {
 		v.log.Error("cannot describe a partition that the broker removes; its objects are not kept", "partition", p.Path(), "err", err)

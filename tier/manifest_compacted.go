@@ -89,9 +89,9 @@ func (p *Partition) PublishManifest(store func(*source.Manifest) error) error {
 			stored = newStoredManifest(m, first)
 		}
 	}
-	if retains {
-		v.mu.Lock()
-		defer v.mu.Unlock()
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if retains && p.cleaner.uploaded {
 		p.cleaner.stored = stored
 	}
 	return err
@@ -111,7 +111,8 @@ func newStoredManifest(m *source.Manifest, first uint64) storedManifest {
 
 // lastManifest is like [Partition.Manifest] for a partition that the broker is removing, and that
 // will therefore never settle. It falls back to the stored manifest, and then to the segments that
-// are uploaded now. The caller must not modify the result's slices and maps.
+// are uploaded now. A newer manifest can release the result's uploads at any time, so the caller
+// must retain them from before the call. It must not modify the result's slices and maps.
 func (p *Partition) lastManifest() (*source.Manifest, error) {
 	m, err := p.Manifest()
 	if !errors.Is(err, ErrUnsettled) {

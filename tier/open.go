@@ -68,7 +68,7 @@ func Open(ctx context.Context, opt Options) (*Volume, error) {
 	}
 	v.reserve = reserve.Open(reserve.Options{StateDir: v.dirs.base, Partitions: v.countPartitions, Log: v.log, Point: v.point})
 	v.deletions = deletion.NewQueue(deletion.QueueOptions{Dir: v.dirs.tombstones, Grace: opt.DeleteGrace, Step: v.step, Log: v.log})
-	v.deletions.Retain(manifestRetainer(v))
+	v.deletions.Retain(manifestRetainer(v)) // before the keeper, which takes its uploads over
 	v.unlinked = newUnlinkedFiles(v.dirs, v.deletions, v.reserve, v.log)
 	v.housekeeping = &housekeepingFile{stateDir: v.dirs.base, step: v.step, log: v.log}
 	v.seeder = newSeeder(v.root, v.dirs.base, v, v.step, v.log)

@@ -42,7 +42,8 @@ type Manifests struct {
 	unsettled map[*tier.Partition]struct{} // compacted partitions whose manifests are postponed
 }
 
-// written identifies the version of a manifest that is in the store.
+// written identifies the version of a manifest that is in the store. After a failed request it has
+// only next.
 type written struct {
 	key    string
 	digest uint64 // of all fields except the timestamp
@@ -201,7 +202,10 @@ func (m *Manifests) partition(ctx context.Context, p *tier.Partition, manifest *
 		manifest.Written = time.Now()
 		err = put(ctx, m.b.opt.Store, key, *manifest)
 	}
-	if err == nil {
+	if err != nil { // the store may have either version, so the next round must write in any case
+		now = written{next: min(before.next, now.next)}
+	}
+	if err == nil || known {
 		m.mu.Lock()
 		m.written[p] = now
 		m.mu.Unlock()

@@ -5,6 +5,7 @@ import (
 	"path"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -28,6 +29,37 @@ func TestVolumeManifestFails(t *testing.T) {
 		w.after(2 * manifestPace)
 		if _, root := w.stored(); len(root.Partitions) != 2 {
 			t.Errorf("the volume's manifest has %v", root.Partitions)
+		}
+	})
+}
+
+// A PUT takes effect although it fails, and the log then returns to its earlier state. The manifest
+// in the store names uploads that are about to be deleted, so it must be replaced.
+func TestManifestAfterALostResponse(t *testing.T) {
+	bubble(t, func(w *world) {
+		w.fill("t-0", 1)
+		w.open()
+		w.after(manifestPace)
+		m, p := w.b.Manifests(manifestPace), w.partition("t-0")
+		defer m.watch.Close()
+		write := func(next uint64) error {
+			_, err := m.partition(t.Context(), p, &source.Manifest{Next: next}, func() error { return nil })
+			return err
+		}
+		w.do(write(10))
+		w.store.SetAfter(func(context.Context, string, string) error { return objstore.ErrTransient })
+		if err := write(20); err == nil {
+			t.Fatal("the PUT has not failed")
+		}
+		w.store.SetAfter(nil)
+		if next, _ := m.Listed(p); next != 10 {
+			t.Errorf("the store is known to list the segments up to %d", next)
+		}
+		w.do(write(10))
+		key, _ := p.ManifestKey()
+		b, _ := w.store.Bytes(key)
+		if stored, err := source.DecodeManifest[source.Manifest](b); err != nil || stored.Next != 10 {
+			t.Errorf("the store has %+v: %v", stored, err)
 		}
 	})
 }

@@ -16,7 +16,8 @@ import (
 type Retainer func(marker.Record) bool
 
 // Retain adds a retainer for the lifetime of the queue. The caller adds it before the first
-// collection.
+// collection. Retainers are called in the order in which they were added, so a later one can take
+// an upload over from an earlier one.
 func (q *Queue) Retain(r Retainer) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

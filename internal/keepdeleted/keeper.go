@@ -66,6 +66,8 @@ type Keeper struct {
 	// damaged has the manifests whose files are unreadable. All uploads are retained until Sync has
 	// looked for their copies in the store.
 	damaged []source.FinalManifestID
+	// describing counts the calls of RetainAll that are not released yet.
+	describing int
 }
 
 // entry is one final manifest. Once the keeper lists it, only Sync uses its fields.
@@ -132,6 +134,22 @@ func (k *Keeper) load() error {
 // Enabled reports whether the keeper takes new manifests.
 func (k *Keeper) Enabled() bool { return k.opt.Period > 0 }
 
+// RetainAll retains all uploads until release is called. The caller does so from before it builds
+// a final manifest until [Keeper.Keep] has returned, because the manifest may name uploads that
+// have tombstones already.
+func (k *Keeper) RetainAll() (release func()) {
+	count := func(by int) {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.describing += by
+	}
+	count(1)
+	return func() {
+		count(-1)
+		k.opt.Queue.Reconsider()
+	}
+}
+
 // Keep persists the final manifest of a replica, and then calls rename, whose result it returns. It
 // never waits for the store. If the manifest cannot be persisted, the rename proceeds, because the
 // broker would take the log directory offline otherwise. Sync then tries again.
@@ -176,7 +194,7 @@ func (k *Keeper) Ping() { sys.PingLocks(&k.mu) }
 func (k *Keeper) retains(rec marker.Record) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return len(k.damaged) > 0 || k.uploads[deletion.KeyOf(rec)] > 0
+	return len(k.damaged) > 0 || k.describing > 0 || k.uploads[deletion.KeyOf(rec)] > 0
 }
 
 func (k *Keeper) list() []*entry {

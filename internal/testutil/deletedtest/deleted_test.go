@@ -111,20 +111,27 @@ func TestExactlyAsOfTheDeletion(t *testing.T) {
 }
 
 // The log cleaner has just deleted a segment whose replacement is not uploaded. The last consistent
-// version of the log is kept.
+// version of the log is kept, even if a newer manifest is stored while the final one is persisted.
 func TestCompactedTopicDuringASwap(t *testing.T) {
-	eachMode(t, func(t *testing.T, w *world) {
-		a := w.broker("a", 1)
+	test := func(t *testing.T, w *world, overtaken bool) {
+		a, name := w.broker("a", 1), source.SegmentName(10)
 		a.compacted = true
+		a.step = func(step string) {
+			if step == "keep:save" && overtaken {
+				overtaken = false
+				a.in(partition, func(d tier.Dir) { w.must(a.volume.Unlink(d, name+".swap")) })
+				w.after(settle)
+			}
+		}
 		a.fill(oldID, 0, 30, "0 0")
 		a.mount()
 		w.after(settle)
 		a.in(partition, func(d tier.Dir) {
-			fd, e, err := a.volume.Create(d, source.SegmentName(10)+".cleaned", os.O_RDWR, 0o644)
+			fd, e, err := a.volume.Create(d, name+".cleaned", os.O_RDWR, 0o644)
 			w.must(err)
 			w.must(unix.Close(fd))
 			e.File.Release()
-			w.must(a.volume.Rename(d, source.SegmentName(10)+".cleaned", d, source.SegmentName(10)+".swap", 0))
+			w.must(a.volume.Rename(d, name+".cleaned", d, name+".swap", 0))
 		})
 		a.deleteSegment(10)
 		w.after(settle)
@@ -133,7 +140,9 @@ func TestCompactedTopicDuringASwap(t *testing.T) {
 		w.want("old deleted 0-30")
 		w.after(period)
 		w.wantNothing()
-	})
+	}
+	eachMode(t, func(t *testing.T, w *world) { test(t, w, false) })
+	t.Run("overtaken", func(t *testing.T) { bubble(t, false, func(t *testing.T, w *world) { test(t, w, true) }) })
 }
 
 // The leader epochs also begin late if an operator once deleted their file.

@@ -135,6 +135,7 @@ type broker struct {
 	name, dir string
 	keep      time.Duration // tier.Options.KeepDeleted of the next mount
 	compacted bool
+	step      func(name string) // tier.Options.Step of the next mount
 	root      int
 	volume    *tier.Volume
 	loops     *upload.Background
@@ -207,7 +208,7 @@ func (b *broker) checkpoint(file string, offset uint64) {
 
 func (b *broker) mount() {
 	b.t.Helper()
-	o := tier.Options{Root: b.root, Store: b.store, Prefix: prefix, Name: b.name, DeleteGrace: grace, KeepDeleted: b.keep}
+	o := tier.Options{Root: b.root, Store: b.store, Prefix: prefix, Name: b.name, DeleteGrace: grace, KeepDeleted: b.keep, Step: b.step}
 	if b.shares {
 		o.Share = tier.Sharing{Group: cluster, Prefix: prefix, Wait: time.Second}
 	}
