@@ -74,6 +74,9 @@ func TestBackupOfAMount(t *testing.T) {
 	if text := w.must("status", w.source); gauge(t, scrape, "tierfs_backup_age_seconds") != 0 || !strings.Contains(text, "all committed records are in the store") {
 		t.Errorf("got %s", text)
 	}
+	if out := w.must("check", "--deep", w.source); strings.Contains(out, " 0 objects") {
+		t.Errorf("the backup was not checked: %s", out)
+	}
 	produce(50, "60")
 	if err := f.Close(); err != nil {
 		t.Fatal(err)

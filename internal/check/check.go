@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/tail"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -75,6 +76,7 @@ type checker struct {
 	Options
 	registry map[marker.Incarnation]source.Registration // used only by the goroutine that reads directories
 	catalogs catalogs
+	backup   *tail.Location // nil if the volume has no tails
 
 	mu           sync.Mutex // guards the fields below; held while Report or Progress is called
 	result       Result
@@ -95,6 +97,9 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	dirs, err := c.directories(ctx)
 	if err == nil {
 		err = c.checkDirectories(ctx, dirs)
+	}
+	if err == nil && c.backup != nil {
+		err = c.checkBackup(ctx, *c.backup)
 	}
 	if err == nil {
 		// accounts for files that were deleted meanwhile or not read

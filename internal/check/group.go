@@ -32,7 +32,8 @@ const (
 	LocalObjectMissing  Kind = "local-object-missing" // the object of a local segment is missing
 	RemoteObjectSize    Kind = "object-size"          // an object's size differs from its marker
 	LocalObjectSize     Kind = "local-object-size"
-	ReferenceMissing    Kind = "hold" // the volume's reference to a shared object is missing
+	ReferenceMissing    Kind = "hold"   // the volume's reference to a shared object is missing
+	BadBackup           Kind = "backup" // the tail index or one of its packs is missing or damaged
 
 	// The catalog finds these in the log of a Kafka partition.
 
@@ -81,6 +82,8 @@ var summaries = map[Kind]struct{ problem, cause string }{
 	Gap:       {"have offsets without a usable copy in the store", "objects of other replicas may have been deleted; restore them from the bucket's earlier versions"},
 	Conflict:  {"have two conflicting histories in the store", "a copied disk or a restore drill may be using this store.prefix; unmount it, and remove it with `tierfs gc`"},
 	Unchecked: {"were not compared with their other replicas", "allow this volume to list and read all of store.prefix"},
+
+	BadBackup: {"belong to a backup that cannot be restored completely", "a lifecycle rule or another program may have deleted or changed its objects; " + backupRemedy},
 
 	RemoteObjectSize: {"have objects of the wrong size", "another program may have written to the bucket; restore the objects from the bucket's earlier versions"},
 	ReferenceMissing: {"have shared objects without a reference, which other volumes may delete", "this volume may have been garbage-collected as lost, or the references were deleted; " +

@@ -39,6 +39,7 @@ func (c *checker) checkState() (err error) {
 		l.checkReadable(BadState, err, source.StateDir+"/"+f.name, f.remedy)
 	}
 	c.checkLocation(s, l)
+	c.backup = c.locateBackup(s)
 	for _, dir := range []string{source.IntentsDir, source.TombstonesDir} {
 		if err := l.checkUploads(s, dir); err != nil {
 			return err

@@ -2,6 +2,7 @@ package source
 
 import (
 	"errors"
+	"io/fs"
 
 	"golang.org/x/sys/unix"
 
@@ -24,6 +25,12 @@ const TailsFile = "tails"
 func HasTails(state int) bool {
 	var st unix.Stat_t
 	return sys.Stat(state, TailsFile, &st) == nil
+}
+
+// HasTails reports whether [TailsFile] may exist.
+func (s *State) HasTails() bool {
+	_, err := s.read(TailsFile)
+	return !errors.Is(err, fs.ErrNotExist)
 }
 
 // SetHasTails durably creates or removes [TailsFile].
