@@ -17,6 +17,11 @@ type TailRange struct {
 	Replica *Volume
 }
 
+// HasBackup reports whether the store has a readable tail index of the volume.
+func (v *Volume) HasBackup() bool {
+	return slices.ContainsFunc(v.backups, func(b *backup) bool { return !b.earlier })
+}
+
 // EarlierBackups returns the readable tail indexes that earlier volumes of the name have left.
 func (v *Volume) EarlierBackups() (found []tail.Location) {
 	for _, b := range v.backups {

@@ -175,5 +175,8 @@ func (r *run) writeHousekeeping(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := r.inheritBackup(state); err != nil {
+		return err
+	}
 	return source.WriteJSON(state, source.HousekeepingFile, h)
 }

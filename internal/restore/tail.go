@@ -7,6 +7,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/seed"
+	"github.com/tierfs/tierfs/internal/source"
 )
 
 // Tail is the part of a restored partition that came from the backup.
@@ -49,4 +50,26 @@ func (r *run) writeTail(ctx context.Context, l *catalog.Log, o seed.Options, dir
 	defer r.mu.Unlock()
 	r.journal.Findings = append(r.journal.Findings, l.Findings()...)
 	return r.savePlan()
+}
+
+// inheritBackup records that the volume has tails in the store, so that a mount with the backup off
+// deletes them. If a broker on this directory may not get all of their records, it tells the
+// operator that they stay instead. state is the staged .tierfs.
+func (r *run) inheritBackup(state int) error {
+	if r.As != "" || !r.volume.HasBackup() {
+		return nil
+	}
+	compared := !r.inUse() || r.Older || len(r.completing) > 0
+	if compared && !r.journal.Partial && len(r.journal.Stopped) == 0 && !r.result.NoMetadata {
+		return source.SetHasTails(state, true)
+	}
+	if existing, err := source.OpenState(r.Root); err == nil {
+		defer existing.Close() // read-only
+		if existing.HasTails() {
+			return nil
+		}
+	}
+	r.note("the backup of volume %s may have records that were not restored, so a mount with backup.enabled = false "+
+		"leaves it in the store; to delete it later, turn the backup on for one interval, and then off", r.Volume)
+	return nil
 }

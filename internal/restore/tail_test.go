@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
@@ -34,6 +35,17 @@ func wantFile(t *testing.T, dir, name string, want []byte) {
 	t.Helper()
 	if got := content(t, dir, name); got != string(want) {
 		t.Errorf("%s is %q, want %q", name, got, want)
+	}
+}
+
+// wantInherited checks whether a mount with the backup off would delete the volume's tails, and that
+// the result has a note if it would not.
+func wantInherited(t *testing.T, dir string, result Result, want bool) {
+	t.Helper()
+	_, err := os.Stat(filepath.Join(dir, source.StateDir, source.TailsFile))
+	noted := slices.ContainsFunc(result.Notes, func(note string) bool { return strings.Contains(note, "backup.enabled") })
+	if (err == nil) != want || noted == want {
+		t.Errorf("the flag: %v; the notes: %q", err, result.Notes)
 	}
 }
 
@@ -61,6 +73,7 @@ func TestTail(t *testing.T) {
 	wantFile(t, dir, recoveryFile, checkpointOf("t 0 10", "u 0 4"))
 	wantFile(t, dir, watermarkFile, checkpointOf("t 0 15", "u 0 7"))
 	wantFile(t, dir, logStartFile, checkpointOf("u 0 5"))
+	wantInherited(t, dir, result, true)
 	if after := matching(b.Store, "/.tierfs/pack-"); !slices.Equal(after, backup) {
 		t.Errorf("the restore has changed the packs from %v to %v", backup, after)
 	}
@@ -115,8 +128,9 @@ func TestGapInTheTail(t *testing.T) {
 			if _, err := os.Stat(filepath.Join(dir, "t-0")); err == nil || len(result.Tails) > 0 {
 				t.Errorf("the partition was restored, with the tails %v", result.Tails)
 			}
+			wantInherited(t, dir, result, false)
 			o.Gaps = gaps
-			mustRun(t, o)
+			wantInherited(t, dir, mustRun(t, o), false)
 			want := map[uint64][]byte{0: l.Batches(0, 4)}
 			if gaps == KeepGaps {
 				want[8] = l.Batches(8, 12)

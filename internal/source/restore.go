@@ -239,9 +239,10 @@ func moveState(from, to int, step Steps) error {
 		}
 	}
 	err = step.Do("finish:drop", func() error {
-		// Few volumes have this file, so it has no step of its own.
-		if err := durable.Rename(state, FormatFile, to, FormatFile); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
+		for _, name := range []string{FormatFile, TailsFile} { // few volumes have these, so they have no steps
+			if err := durable.Rename(state, name, to, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
 		}
 		return removeRemaining(state)
 	})
