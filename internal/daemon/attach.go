@@ -58,7 +58,7 @@ func (d *daemon) putCopy(ctx context.Context, key string, body objstore.Body, me
 	if metadata != nil {
 		o.StorageClass = c.Store.StorageClass()
 	}
-	return objstore.PutVerified(ctx, d.conn.Uploads, key, body, o, features, c.Store.VerifyUploads == "always")
+	return d.uploadStore().Put(ctx, key, body, o)
 }
 
 // openAttachSource returns the mount's own connection if a URL names its bucket. Otherwise it opens

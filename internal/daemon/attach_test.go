@@ -2,9 +2,15 @@ package daemon
 
 import (
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/storeconn"
+	"github.com/tierfs/tierfs/internal/testutil/replicatest"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/upload"
 )
 
 // Only the bucket decides whether a plan's source is the mount's own store.
@@ -37,4 +43,20 @@ func TestWithBucket(t *testing.T) {
 	if _, err := withBucket(s3, "sim:"); err == nil {
 		t.Error("a simulated store is accepted")
 	}
+}
+
+func TestCopiesObeyTheUploadBandwidth(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const bandwidth = 100 << 10
+		store := sim.New(sim.Options{})
+		v := replicatest.New(t, store, "v", 0)
+		v.Start()
+		d := &daemon{conn: &storeconn.Conn{Uploads: store}, background: upload.New(upload.Options{Volume: v.Volume, Store: store, Bandwidth: bandwidth})}
+		d.cfg = config.Default()
+		began := time.Now()
+		err := d.putCopy(t.Context(), "copy", objstore.BytesBody(make([]byte, 10*bandwidth)), nil)
+		if took := time.Since(began); err != nil || took < 9*time.Second {
+			t.Errorf("the copy took %v: %v", took, err)
+		}
+	})
 }

@@ -32,12 +32,17 @@ func (d *daemon) newBackup() *backup.Backup {
 		}
 	}
 	return backup.New(backup.Options{
-		Volume: volume,
-		Store: backup.UploadStore{
-			Store: d.conn.Uploads, Features: d.conn.Features, VerifyAlways: c.Store.VerifyUploads == "always", Throttle: d.background.Throttle,
-		},
+		Volume: volume, Store: d.uploadStore(),
 		Interval: c.Backup.Interval.Std(), KeepDeleted: c.Backup.KeepDeleted.Std(), Disabled: !c.Backup.Enabled, Log: d.log,
 	})
+}
+
+// uploadStore returns the store for packs and for the copies of an attach. Its PUTs are verified, and
+// share upload.bandwidth with the uploads of segments.
+func (d *daemon) uploadStore() backup.UploadStore {
+	return backup.UploadStore{
+		Store: d.conn.Uploads, Features: d.conn.Features, VerifyAlways: d.cfg.Store.VerifyUploads == "always", Throttle: d.background.Throttle,
+	}
 }
 
 // finishBackup uploads the last records after the unmount.
