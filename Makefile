@@ -152,6 +152,7 @@ soak: setup build/kafka-3.9.stamp fuzz
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 60m -v ./integration/crash ./integration/powercut
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 60m -v ./integration/iggybroker
 	TIERFS_SOAK=1 go test -count=1 -timeout 20m -v -run TestMillion ./internal/sweep
+	TIERFS_SOAK=1 scripts/sandbox.sh --memory go test -count=1 -timeout 20m -v ./internal/backup
 	TIERFS_SOAK=1 scripts/sandbox.sh --memory go test -count=1 -timeout 180m ./internal/testutil/disastertest
 
 # A deb, an rpm, a tar.gz and a container image for each of ARCHS, in build/dist.

@@ -94,14 +94,18 @@ func (b *Backup) Status() Status {
 // that concerns one partition does not stop the backup of the others.
 func (b *Backup) Round(ctx context.Context) error { return b.run(ctx, &round{merge: true}) }
 
-// Finish runs a last round after the unmount. It uploads all missing records, whichever replica is
-// responsible for them, and tells the other replicas not to wait for this one.
+// Finish runs the last rounds after the unmount. It uploads all missing records, whichever replica
+// is responsible for them, and tells the other replicas not to wait for this one.
 func (b *Backup) Finish(ctx context.Context) error {
-	err := b.run(ctx, &round{last: true})
-	if errors.Is(err, ErrNotKafka) || errors.Is(err, ErrNotReady) {
-		return nil
+	for {
+		r := &round{last: true}
+		switch err := b.run(ctx, r); {
+		case errors.Is(err, ErrNotKafka), errors.Is(err, ErrNotReady):
+			return nil
+		case !r.stored || !r.backlog:
+			return err
+		}
 	}
-	return err
 }
 
 // retryDelay is the maximum time until a round that could not begin is repeated.

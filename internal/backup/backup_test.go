@@ -201,9 +201,9 @@ func TestSparsePack(t *testing.T) {
 func TestBacklog(t *testing.T) {
 	w := newWorld(t, 1)
 	n := w.nodes[0]
-	w.restart(n, func(o *backup.Options) { o.MaxPack = 20 << 20 })
-	for range 6 {
-		w.commit(5 << 20)
+	w.restart(n, func(o *backup.Options) { o.MaxPack = 17 << 20 })
+	for _, size := range []int{5 << 20, 5 << 20, 5 << 20, 2 << 20, 10, 10} {
+		w.commit(size)
 	}
 	quiet := n.Create("quiet-0", "t2", 0)
 	quiet.Append(newBatch(0, 0, nil))
@@ -218,6 +218,25 @@ func TestBacklog(t *testing.T) {
 	if got := w.batches(n, w.index(n).Partitions[0]); len(got) != 6 || !bytes.Equal(got[10], w.log[5]) {
 		t.Errorf("got %d batches", len(got))
 	}
+}
+
+func TestFinishUploadsABacklog(t *testing.T) {
+	w := newWorld(t, 1)
+	w.restart(w.nodes[0], func(o *backup.Options) { o.MaxPack = 1000 })
+	for range 3 {
+		w.commit(1000)
+	}
+	w.must(w.nodes[0].Finish(t.Context()))
+	w.wantStored(0, 3)
+}
+
+func TestIdleVolumeReplacesALostIndex(t *testing.T) {
+	w := newWorld(t, 1)
+	w.run(2)
+	w.must(w.store.Delete(t.Context(), w.nodes[0].Location().IndexKey()))
+	w.now = w.now.Add(6 * time.Hour)
+	w.rounds(1)
+	w.wantStored(0, 2)
 }
 
 func TestDeletedTopic(t *testing.T) {

@@ -20,6 +20,7 @@ const (
 
 // listPacks compares the known packs with the store if that is due. It finds the packs that a crash
 // has orphaned, and drops the pieces of packs that have disappeared, so that they are uploaded again.
+// It also has the index written again, because an idle volume would never notice its loss.
 func (r *round) listPacks(ctx context.Context) error {
 	s := r.state
 	if r.last || !s.listed.IsZero() && r.now.Sub(s.listed) < listInterval {
@@ -47,6 +48,7 @@ func (r *round) listPacks(ctx context.Context) error {
 			lost[id] = true
 		}
 	}
+	s.uncertain = s.uncertain || !s.listed.IsZero()
 	s.listed = r.now
 	if len(lost) > 0 {
 		r.opt.Log.Error("packs of the backup are missing or truncated; the records that are still local are uploaded again", "packs", len(lost), "prefix", s.at.PackPrefix())

@@ -1,10 +1,19 @@
 package backup_test
 
 import (
+	"os"
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/backup/backuptest"
 )
+
+// scale returns the full size of a load with TIERFS_SOAK, and otherwise the small one.
+func scale(small, full int) int {
+	if os.Getenv("TIERFS_SOAK") != "" {
+		return full
+	}
+	return small
+}
 
 func simulate(t *testing.T, load backuptest.Load) backuptest.Figures {
 	t.Helper()
@@ -20,12 +29,13 @@ func simulate(t *testing.T, load backuptest.Load) backuptest.Figures {
 }
 
 func TestCostOfManyPartitions(t *testing.T) {
-	simulate(t, backuptest.Load{Partitions: 2000, Intervals: 5, RecordSize: 1 << 10})
+	simulate(t, backuptest.Load{Partitions: scale(200, 2000), Intervals: 5, RecordSize: 1 << 10})
 }
 
-// The indexes are largest just before a merge, so this load runs through two of them.
+// The indexes are largest just before a merge, so the small load runs through one of them and the
+// full load through two.
 func TestCostOfMerges(t *testing.T) {
-	f := simulate(t, backuptest.Load{Partitions: 100, Intervals: 82, RecordSize: 1 << 10})
+	f := simulate(t, backuptest.Load{Partitions: scale(20, 100), Intervals: scale(55, 82), RecordSize: 1 << 10})
 	if f.WithMerges < f.BeforeMerges+0.5 {
 		t.Errorf("nothing was merged: %+v", f)
 	}
@@ -34,7 +44,8 @@ func TestCostOfMerges(t *testing.T) {
 	}
 }
 
-// Further replicas would only make this test slower, because one of them uploads.
+// Further replicas would only make this test slower, because one of them uploads. The small load
+// reaches the second level of merges, and TestMergesOfAWeek continues from there.
 func TestCostOfAQuietWeek(t *testing.T) {
-	simulate(t, backuptest.Load{Brokers: 1, Partitions: 1, Intervals: backuptest.Week, RecordSize: 4 << 10})
+	simulate(t, backuptest.Load{Brokers: 1, Partitions: 1, Intervals: scale(850, backuptest.Week), RecordSize: 4 << 10})
 }

@@ -24,7 +24,7 @@ type model struct {
 // TestModel checks after every round that all stored batches were committed and have their packs, and
 // after every interval that the batches that are three intervals old are in the store.
 func TestModel(t *testing.T) {
-	for seed := range uint64(8) {
+	for seed := range uint64(scale(3, 64)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			m := &model{world: newWorld(t, 3), random: rand.New(rand.NewPCG(seed, 0)), committed: map[string]bool{}}
 			for range 150 {

@@ -24,7 +24,7 @@ type state struct {
 	peers    peers
 
 	stored    *tail.Index // the index that was last read or written; nil if there is none
-	uncertain bool        // a PUT of the index has failed since, and may have taken effect
+	uncertain bool        // the store may have another index, for example after a failed PUT
 
 	nextPack tail.PackID
 	packs    map[tail.PackID]*pack // all that may exist
