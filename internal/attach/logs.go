@@ -86,7 +86,7 @@ func (g *generator) readLog(ctx context.Context, c *candidate, number int32) (re
 		return resolved{absent: true, losses: []string{"the store has no log of this partition; it was never uploaded, or tiering is off for the topic"}}, nil
 	}
 	q := c.Query(number)
-	q.Tails = true
+	q.Tails, q.Download = true, true // as in a mount's query, which must find the same segments
 	l, err := g.catalog.Log(ctx, q)
 	for try := 0; err == nil; try++ {
 		var r resolved
@@ -106,6 +106,9 @@ func (g *generator) resolve(ctx context.Context, l *catalog.Log) (r resolved, er
 		return r, err
 	}
 	r.cut = r.End < l.End()
+	if r.Compaction != "" && r.End < l.Next {
+		r.losses = append(r.losses, "the log was compacted, so keys that were written again after --until may be missing")
+	}
 	if r.firstSize = r.Local; len(l.Segments) > 0 {
 		r.firstSize = l.Segments[0].Size
 	}
@@ -128,7 +131,7 @@ func (g *generator) planPartitions(d *draft) {
 	var losses []string
 	for number, r := range d.logs {
 		p := attachplan.Partition{
-			Number: int32(number), Start: int64(r.Start), End: int64(r.End), Absent: r.absent,
+			Number: int32(number), Start: int64(r.Start), End: int64(r.End), Compaction: r.Compaction, Absent: r.absent,
 			CopiedBytes: r.Shared + r.Private + r.Local, Findings: slices.Concat(r.losses, r.notices),
 		}
 		if referenced {
@@ -151,7 +154,7 @@ func (g *generator) planPartitions(d *draft) {
 		d.Partitions = append(d.Partitions, p)
 	}
 	if len(losses) > 0 && !g.AcceptLoss {
-		d.problems = append(d.problems, listSome(losses, "; ")+"; --accept-loss attaches each log up to its first missing or conflicting record")
+		d.problems = append(d.problems, listSome(losses, "; ")+"; --accept-loss attaches the topic anyway, and ends each log before its first gap or conflict")
 	}
 }
 

@@ -58,11 +58,11 @@ func (d *directory) load(ctx context.Context, c *catalog.Catalog, clone *catalog
 	if err != nil {
 		return err
 	}
-	return d.use(l)
+	return d.use(ctx, l)
 }
 
 // use makes l the directory's log. It fails unless l has the plan's whole range.
-func (d *directory) use(l *catalog.Log) error {
+func (d *directory) use(ctx context.Context, l *catalog.Log) error {
 	for _, f := range catalog.Losses(l.Findings()) {
 		accepted := slices.ContainsFunc(d.Partition.Findings, func(text string) bool { return strings.Contains(text, f.Text) })
 		if f.From < d.end && f.To >= d.start && !accepted {
@@ -71,6 +71,9 @@ func (d *directory) use(l *catalog.Log) error {
 	}
 	if l.End() < d.end {
 		return fmt.Errorf("%s has no records of %s from offset %d, and the plan ends at %d: %w", d.plan.Source.Store, l.Name, l.End(), d.end, errChanged)
+	}
+	if err := checkCompaction(ctx, l, d.Partition); err != nil {
+		return err
 	}
 	d.log, d.whole, d.local = l, nil, nil
 	for _, p := range pieces(l, d.bounds) {
@@ -107,7 +110,7 @@ func (d *directory) build(ctx context.Context) error {
 		}
 		l, err := d.log.Retry(ctx)
 		if err == nil {
-			err = d.use(l)
+			err = d.use(ctx, l)
 		}
 		if err != nil {
 			return err

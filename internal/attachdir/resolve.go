@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/attachplan"
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/kafkalog"
 )
@@ -30,6 +31,8 @@ type Range struct {
 	// Oldest and Newest are the highest timestamps of the first and of any attached segment. Kafka
 	// applies time-based retention to them. They are zero if no record has a timestamp.
 	Oldest, Newest time.Time
+	// Compaction is the range's [catalog.Log.CompactionDigest].
+	Compaction string
 }
 
 // Resolve returns the range of a log that is attached. If until is not zero, the range is the
@@ -57,15 +60,32 @@ func Resolve(ctx context.Context, l *catalog.Log, until time.Time) (Range, error
 			break
 		}
 	}
+	var err error
+	if r.Compaction, err = l.CompactionDigest(ctx, r.End); err != nil {
+		return Range{}, fmt.Errorf("%s: %w", l.Name, err)
+	}
 	if r.Segments == 0 && r.Local == 0 {
 		r.Open = nil
 	} else if unknownAt >= 0 {
-		var err error
 		if r.Open, err = l.OpenBefore(ctx, unknownAt); err != nil {
 			return Range{}, fmt.Errorf("%s: find the open transactions: %w", l.Name, err)
 		}
 	}
 	return r, nil
+}
+
+// checkCompaction fails if the log cleaner may have removed a planned record in favor of one that
+// is beyond the plan's end. The attached topic would have neither of them.
+func checkCompaction(ctx context.Context, l *catalog.Log, p *attachplan.Partition) error {
+	if l.End() <= uint64(p.End) {
+		return nil // every version of this log has the last record of each key
+	}
+	digest, err := l.CompactionDigest(ctx, uint64(p.End))
+	if err == nil && digest != p.Compaction {
+		err = fmt.Errorf("%s was compacted, so keys that were written again from offset %d on may be missing: %w, "+
+			"and stop the topic's producers first if this happens again", l.Name, p.End, errChanged)
+	}
+	return err
 }
 
 func (r *Range) addWhole(p piece) {

@@ -162,7 +162,7 @@ func (p *Plan) Digest() string {
 	fmt.Fprintln(h, p.ID, p.Created.UnixMilli(), p.Source.Cluster, p.Target.Cluster, p.Shift)
 	for _, e := range p.Entries() {
 		part := e.Partition
-		fmt.Fprintln(h, e.Dir(), e.SourceDir(), e.Topic.SourceID, part.Start, part.End, part.Absent, part.Aborts)
+		fmt.Fprintln(h, e.Dir(), e.SourceDir(), e.Topic.SourceID, part.Start, part.End, part.Compaction, part.Absent, part.Aborts)
 	}
 	return hex.EncodeToString(h.Sum(nil)[:16])
 }

@@ -29,6 +29,9 @@ type Plan struct {
 	Topics    []Topic `json:"topics"`
 	Groups    []Group `json:"groups,omitempty"`
 	ACLs      []ACL   `json:"acls,omitempty"`
+	// Incomplete says what the source had and the plan cannot restore, unless --accept-loss has
+	// accepted that. The plan can be executed, but the exit status is then 1.
+	Incomplete []string `json:"incomplete,omitempty"`
 	// Notes tell the operator what the plan changes or omits. They have no effect.
 	Notes []string `json:"notes,omitempty"`
 	// NotApplied has the saved quotas and ACLs that belong to no topic, as arguments of Kafka's
@@ -76,6 +79,9 @@ type Partition struct {
 	// End is the offset after the last record that comes from the store. It is a batch boundary,
 	// or it equals Start if the partition has no records. A mount ignores later records.
 	End int64 `json:"end"`
+	// Compaction identifies what the source's log cleaner had removed before End, and is empty if
+	// it had removed nothing. A mount refuses a log that has since grown and been compacted further.
+	Compaction string `json:"compaction,omitempty"`
 	// Aborts are the transactions that are open at End. Each gets one abort marker, in this order.
 	Aborts []Transaction `json:"aborts,omitempty"`
 	// Absent is set if the store has no log of the partition. Its directories are empty logs.

@@ -52,6 +52,8 @@ type Log struct {
 	Records source.Records
 	// Contiguous is set if the replica has no other segments between the uploaded ones.
 	Contiguous bool
+	// Compacted is set if the log cleaner works on the log.
+	Compacted bool
 	// Snapshot is the producer snapshot after the last segment; it may be nil.
 	Snapshot []byte
 	// Pieces has the batches of each piece that [Replica.Backup] stores.
@@ -175,7 +177,7 @@ func (r *Replica) Describe() {
 			Written: volume.Written, Path: path, Incarnation: l.inc.String(), Registry: map[string]source.Registration{l.inc.String(): l.reg}, Next: l.Start, Files: l.files(),
 			Records: slices.DeleteFunc(slices.Clone(l.Records), func(rec marker.Record) bool { return rec.Start < l.Start }),
 		}
-		if len(m.Records) == 0 {
+		if m.Compacted = l.Compacted; len(m.Records) == 0 {
 			continue
 		}
 		for _, rec := range m.Records {
