@@ -112,7 +112,7 @@ func (c *Catalog) readRemovedReplica(ctx context.Context, r *replica) error {
 }
 
 // serves reports whether the broker uses the directory as a replica.
-func (d *directory) serves() bool { return !d.stray && d.removal == nil }
+func (d *directory) serves() bool { return !d.stray && !d.earlier && d.removal == nil }
 
 // Continued reports whether the partition of a replica that volume v has removed continued on a
 // running volume, which means that the replica has only moved. uploaded is then the offset below

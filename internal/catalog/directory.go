@@ -20,6 +20,7 @@ type directory struct {
 	current bool
 	future  bool // the partition is moving here from another log directory
 	stray   bool // the broker has set it aside
+	earlier bool // it belonged to an earlier volume of the name
 	// removal is set if a final manifest describes the directory; see addRemovedReplicas.
 	removal *removal
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/tail"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -45,6 +46,29 @@ func (c *Catalog) findPredecessor(ctx context.Context, v *Volume, state map[stri
 		}
 	}
 	return nil
+}
+
+// predecessorReplicas returns the replicas that earlier volumes had according to their tail indexes,
+// for a query that names a topic id and is on behalf of no volume. They are all that is left of a
+// lost cluster whose volume names a new cluster has taken.
+func (m *merge) predecessorReplicas() (found []*replica) {
+	if m.q.Volume != nil || m.q.TopicID == "" {
+		return nil
+	}
+	had := func(b *backup) bool {
+		view := b.view.Load()
+		return b.earlier && m.mayUseBackup(b, view) &&
+			slices.ContainsFunc(view.byName[m.Name], func(p *tail.Partition) bool { return p.TopicID == m.q.TopicID && p.Removed.IsZero() })
+	}
+	for _, v := range m.c.volumes {
+		i := slices.IndexFunc(v.dirs[m.Name], func(d *directory) bool { return d.topicID == m.q.TopicID })
+		if i >= 0 && slices.ContainsFunc(v.backups, had) {
+			d := *v.dirs[m.Name][i]
+			d.earlier = true
+			found = append(found, &replica{volume: v, directory: &d, topic: d.topicID})
+		}
+	}
+	return found
 }
 
 // byPredecessor reports whether an earlier volume of the name stored an object at that time.

@@ -45,6 +45,9 @@ func (m *merge) findReplicas(ctx context.Context) error {
 			}
 		}
 	}
+	if !slices.ContainsFunc(all, func(r *replica) bool { return r.topic == m.q.TopicID }) {
+		all = append(all, m.predecessorReplicas()...)
+	}
 	if err := each(ctx, all, m.c.readReplica); err != nil {
 		return err
 	}

@@ -13,6 +13,10 @@ import (
 // must not be modified once it is published.
 type State struct {
 	Cluster string `json:"cluster"` // the cluster id
+	// OffsetsTopic is the id of __consumer_offsets, if that topic exists. Directory identifies the
+	// writer's log directory, and changes when it is formatted. See [State.Replaces] for their use.
+	OffsetsTopic string `json:"offsets_topic,omitempty"`
+	Directory    string `json:"directory,omitempty"`
 	// Captured is when the state was read from Kafka, by the writer's clock. Failures lists the
 	// parts that are older. A mount rewrites an unchanged state every [RefreshIntervals] intervals.
 	Captured time.Time `json:"captured"`
@@ -25,7 +29,8 @@ type State struct {
 	Failures []Failure `json:"failures,omitempty"`
 	// NoAuthorizer is set if the cluster has no authorizer, and therefore no ACLs.
 	NoAuthorizer bool `json:"no_authorizer,omitempty"`
-	// Earlier has the last states of other clusters that used the volume's name, newest first.
+	// Earlier has the last states of other clusters that used the volume's name, newest first. They
+	// may have the same cluster id. In a result of [Load], it has only those that do.
 	Earlier []*State `json:"earlier,omitempty"`
 }
 
@@ -124,10 +129,15 @@ func (f Failure) String() string {
 	return fmt.Sprintf("%s could not be read after %s: %s", f.Part, f.Complete.UTC().Format(time.RFC3339), f.Error)
 }
 
-// Topic returns the topic with the given id, which may be deleted. It returns nil if there is none,
-// or if s is nil.
+// Topic returns the topic with the given id, which may be deleted or belong to an earlier
+// incarnation. It returns nil if there is none, or if s is nil.
 func (s *State) Topic(id string) *Topic {
-	return s.find(func(t *Topic) bool { return t.ID == id })
+	for _, one := range s.Incarnations() {
+		if t := one.find(func(t *Topic) bool { return t.ID == id }); t != nil {
+			return t
+		}
+	}
+	return nil
 }
 
 // TopicNamed returns the existing topic with the given name. It returns nil if there is none, or if

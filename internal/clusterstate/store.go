@@ -74,12 +74,7 @@ func Load(ctx context.Context, store objstore.Store, prefix string, volumes []st
 	if len(states) == 0 {
 		return nil, errors.Join(unusable...)
 	}
-	slices.SortStableFunc(states, func(a, b *State) int { return b.Captured.Compare(a.Captured) })
-	merged := states[0]
-	for _, older := range states[1:] {
-		merged = Merge(merged, older)
-	}
-	merged.Earlier = nil
+	merged := mergeAll(states)
 	for _, err := range unusable {
 		merged.Failures = append(merged.Failures, Failure{Part: PartObject, Error: err.Error()})
 	}

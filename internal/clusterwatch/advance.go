@@ -33,10 +33,14 @@ type transition struct {
 
 // advance returns the state that follows previous, which is nil before the first capture.
 func advance(previous *clusterstate.State, r *reading, keepDeleted time.Duration) *clusterstate.State {
-	previous = forCluster(previous, r.cluster)
+	next := &clusterstate.State{
+		Cluster: r.cluster, OffsetsTopic: r.before.offsetsTopic, Directory: r.directory, Captured: r.at, ACLs: r.acls, Quotas: r.quotas,
+		Topics: slices.Collect(maps.Values(r.before.topics)),
+	}
+	previous = predecessor(previous, next)
+	next.Topics, next.Earlier = nil, previous.Earlier
 	t := transition{
-		previous: previous, reading: r, keepDeleted: keepDeleted, verified: map[string]bool{}, frozen: map[string]bool{},
-		next: &clusterstate.State{Cluster: r.cluster, Captured: r.at, ACLs: r.acls, Quotas: r.quotas, Earlier: previous.Earlier},
+		previous: previous, next: next, reading: r, keepDeleted: keepDeleted, verified: map[string]bool{}, frozen: map[string]bool{},
 	}
 	t.existingTopics()
 	t.missingTopics()
@@ -54,26 +58,25 @@ func advance(previous *clusterstate.State, r *reading, keepDeleted time.Duration
 	return t.next
 }
 
-// forCluster returns the previous state of a cluster. If the volume's name has passed to another
-// cluster, as it may after a disaster, the old cluster's state is kept in Earlier.
-func forCluster(s *clusterstate.State, cluster string) *clusterstate.State {
+// predecessor returns the state that next continues. s is the volume's last state, or nil. If the
+// volume has passed to another cluster, as it may after a disaster, s is kept in Earlier. That also
+// applies to a new cluster with the same id.
+func predecessor(s, next *clusterstate.State) *clusterstate.State {
+	result := clusterstate.State{Cluster: next.Cluster}
 	if s == nil {
-		return &clusterstate.State{Cluster: cluster}
+		return &result
 	}
-	if s.Cluster == cluster {
-		return s
-	}
-	last, result := *s, clusterstate.State{Cluster: cluster}
+	last := *s
 	last.Earlier = nil
-	earlier := []*clusterstate.State{&last}
-	for _, e := range s.Earlier {
-		if e.Cluster == cluster {
-			result = *e
-		} else if len(earlier) < maxEarlier {
-			earlier = append(earlier, e)
-		}
+	earlier := append([]*clusterstate.State{&last}, s.Earlier...)
+	continues := func(e *clusterstate.State) bool { return e.Cluster == next.Cluster && !next.Replaces(e) }
+	if i := slices.IndexFunc(earlier, continues); i >= 0 {
+		result = *earlier[i]
+		earlier = slices.Delete(earlier, i, i+1)
 	}
-	result.Earlier = earlier
+	// An empty state must not displace a lost cluster's, however often the volume is formatted.
+	earlier = slices.DeleteFunc(earlier, func(e *clusterstate.State) bool { return len(e.Topics) == 0 })
+	result.Earlier = append(result.Earlier, earlier[:min(len(earlier), maxEarlier)]...)
 	return &result
 }
 

@@ -32,8 +32,8 @@ var errOtherCluster = errors.New("kafka.bootstrap_servers leads to another clust
 // reading is what Kafka reported during one capture. Kafka offers no snapshot, so the topics are
 // listed before and after the other requests.
 type reading struct {
-	cluster string
-	at      time.Time // when the capture began
+	cluster, directory string
+	at                 time.Time // when the capture began
 
 	before, after listing
 	configs       map[string]topicConfigs // by topic name
@@ -51,17 +51,19 @@ type reading struct {
 
 // listing is the result of a metadata request. A name that is in neither map does not exist.
 type listing struct {
-	topics map[string]clusterstate.Topic // by name, without settings
-	errors map[string]error
+	topics       map[string]clusterstate.Topic // by name, without settings
+	names        map[string]string             // by topic id
+	errors       map[string]error
+	offsetsTopic string // the id of __consumer_offsets; empty if it is not listed
 }
 
 type topicConfigs struct{ explicit, effective map[string]string }
 
 // capture names what to read from a cluster.
 type capture struct {
-	client  *kgo.Client
-	cluster string
-	all     bool // also read groups, ACLs and quotas
+	client             *kgo.Client
+	cluster, directory string
+	all                bool // also read groups, ACLs and quotas
 	// Kafka silently omits from its lists what the client may not describe, and the groups whose
 	// coordinator is down. These topics and groups are therefore requested by name.
 	topics, groups []string
@@ -69,7 +71,7 @@ type capture struct {
 
 // read fails only if the topics cannot be listed. Other errors are part of the result.
 func (c capture) read(ctx context.Context) (r *reading, err error) {
-	r = &reading{cluster: c.cluster, at: time.Now().UTC()}
+	r = &reading{cluster: c.cluster, directory: c.directory, at: time.Now().UTC()}
 	if r.before, err = c.listTopics(ctx, nil); err != nil {
 		return nil, err
 	}
@@ -97,7 +99,7 @@ func distinct(names []string) []string {
 func (c capture) listTopics(ctx context.Context, names []string) (listing, error) {
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
-	l := listing{topics: map[string]clusterstate.Topic{}, errors: map[string]error{}}
+	l := listing{topics: map[string]clusterstate.Topic{}, names: map[string]string{}, errors: map[string]error{}}
 	req := kmsg.NewPtrMetadataRequest()
 	req.AllowAutoTopicCreation = false
 	for _, name := range names {
@@ -115,13 +117,15 @@ func (c capture) listTopics(ctx context.Context, names []string) (listing, error
 	}
 	for _, t := range resp.Topics {
 		switch name, err := text(t.Topic), kerr.ErrorForCode(t.ErrorCode); {
+		case name == "__consumer_offsets" && t.TopicID != [16]byte{}:
+			l.offsetsTopic = topicID(t.TopicID)
 		case t.IsInternal, errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.InvalidTopicException):
 		case err != nil:
 			l.errors[name] = err
 		case t.TopicID == [16]byte{}:
 			l.errors[name] = errors.New("the topic has no id, which Kafka assigns from version 2.8 on")
 		default:
-			l.topics[name] = topicOf(t)
+			l.topics[name], l.names[topicID(t.TopicID)] = topicOf(t), name
 		}
 	}
 	return l, nil
@@ -258,22 +262,27 @@ func (c capture) fetchOffsets(ctx context.Context, r *reading, names []string) {
 	}
 }
 
-// offsetsOf returns a group's offsets in the listed topics.
+// offsetsOf returns a group's offsets in the listed topics, or fails if one of them is unknown. Any
+// other topic has no part in the new state: it is new, deleted, or reported as a failure.
 func offsetsOf(g kmsg.OffsetFetchResponseGroup, l listing) (offsets []clusterstate.Offset, err error) {
 	if err := kerr.ErrorForCode(g.ErrorCode); err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, err
 	}
 	for _, t := range g.Topics {
-		topic, listed := l.topics[t.Topic]
-		if !listed || t.TopicID != [16]byte{} && topicID(t.TopicID) != topic.ID {
+		name := t.Topic
+		if t.TopicID != [16]byte{} {
+			name = l.names[topicID(t.TopicID)]
+		}
+		topic, listed := l.topics[name]
+		if !listed {
 			continue
 		}
 		for _, p := range t.Partitions {
-			switch err := kerr.ErrorForCode(p.ErrorCode); {
-			case errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.UnknownTopicID):
-			case err != nil:
-				return nil, err
-			case p.Offset >= 0:
+			// franz-go also sets an error if it cannot resolve a topic id itself.
+			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
+				return nil, fmt.Errorf("%s-%d: %w", name, p.Partition, err)
+			}
+			if p.Offset >= 0 {
 				offsets = append(offsets, clusterstate.Offset{TopicID: topic.ID, Partition: p.Partition, Offset: p.Offset, Metadata: text(p.Metadata)})
 			}
 		}

@@ -64,7 +64,7 @@ func (s *saver) restore(ctx context.Context, current *clusterstate.State) (*clus
 	case current == nil:
 		return stored, nil
 	}
-	stored = forCluster(stored, current.Cluster)
+	stored = predecessor(stored, current)
 	merged := clusterstate.Merge(current, stored)
 	merged.Earlier = stored.Earlier
 	return merged, nil

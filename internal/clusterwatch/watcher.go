@@ -27,8 +27,9 @@ type Options struct {
 	Bootstrap     string // kafka.bootstrap_servers
 	CommandConfig string // the path of a client.properties file, or ""
 	Interval      time.Duration
-	// Cluster returns the id of the cluster that the volume belongs to, or "" if it has none yet.
-	Cluster func() string
+	// Identity returns the id of the cluster that the volume belongs to, or "" if it has none yet,
+	// and the value of [clusterstate.State.Directory].
+	Identity func() (cluster, directory string)
 	// LocalTopics returns the names of the topics in the volume. The watcher reports those that it
 	// has no permission to describe.
 	LocalTopics func() []string
@@ -134,15 +135,17 @@ var errNoCluster = errors.New("the directory has no meta.properties with a clust
 // capture reads the state and publishes it. Each capture has its own client, so that it uses
 // renewed certificates and passwords.
 func (w *Watcher) capture(ctx context.Context) (err error) {
-	c := capture{cluster: w.opt.Cluster(), all: w.opt.Backup != nil}
-	if c.cluster == "" {
+	c := capture{all: w.opt.Backup != nil}
+	if c.cluster, c.directory = w.opt.Identity(); c.cluster == "" {
 		return errNoCluster
 	}
 	if c.client, err = kafkaconn.New(w.opt.Bootstrap, w.opt.CommandConfig, w.client...); err != nil {
 		return settingsError{err}
 	}
 	defer c.client.Close()
-	c.topics, c.groups = knownNames(forCluster(w.state, c.cluster))
+	if w.state != nil && w.state.Cluster == c.cluster {
+		c.topics, c.groups = knownNames(w.state)
+	}
 	c.topics = append(c.topics, w.opt.LocalTopics()...)
 	r, err := c.read(ctx)
 	if errors.Is(err, errOtherCluster) {

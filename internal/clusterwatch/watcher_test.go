@@ -174,6 +174,64 @@ func TestKeepsEarlierCluster(t *testing.T) {
 	})
 }
 
+// A new cluster may also have the id of the lost one. The lost cluster's state outlasts
+// backup.keep_deleted, and any number of attempts to set up the new cluster.
+func TestKeepsEarlierClusterWithTheSameID(t *testing.T) {
+	for name, lose := range map[string]func(*clusterstate.State){
+		"the volume was formatted":       func(s *clusterstate.State) { s.Directory = "lost" },
+		"the controllers were formatted": func(s *clusterstate.State) { s.OffsetsTopic = "lost" },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				lost := w.next()
+				lose(lost)
+				w.do(clusterstate.Write(t.Context(), w.store, "", "v", lost))
+				w.do(w.kafka.DeleteTopic("orders"))
+				_, err := w.admin.DeleteACLs(w.t.Context(), ordersACL())
+				w.do(err)
+				for range maxEarlier + 2 {
+					w.restart()
+					w.next()
+					time.Sleep(keepDeleted)
+					w.directory += "x"
+				}
+				w.create("orders", "2000")
+				w.next()
+				s, err := clusterstate.Load(w.t.Context(), w.store, "", []string{"v"}, "c")
+				if w.do(err); len(s.Topics) != 1 || s.ACLs != nil || len(s.Earlier) != 1 {
+					w.t.Fatalf("got %+v", s)
+				}
+				w.checkOrders(s.Earlier[0], lost.Topics[0].ID, false)
+			})
+		})
+	}
+}
+
+// A new disk in the same cluster continues the volume's state.
+func TestNewDirectoryInTheSameCluster(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.next()
+		w.directory = "new"
+		if s := w.next(); s.Earlier != nil || s.Directory != "new" {
+			w.t.Errorf("got %+v", s)
+		}
+	})
+}
+
+// franz-go leaves a topic's name empty, and sets an error, if it cannot resolve the topic's id.
+func TestUnresolvedTopicID(t *testing.T) {
+	listed := [16]byte{1}
+	l := listing{topics: map[string]clusterstate.Topic{"orders": {ID: topicID(listed)}}, names: map[string]string{topicID(listed): "orders"}}
+	for _, id := range [][16]byte{listed, {2}} {
+		_, err := offsetsOf(kmsg.OffsetFetchResponseGroup{Topics: []kmsg.OffsetFetchResponseGroupTopic{{
+			TopicID: id, Partitions: []kmsg.OffsetFetchResponseGroupTopicPartition{{Offset: 7, ErrorCode: kerr.UnknownTopicID.Code}},
+		}}}, l)
+		if errors.Is(err, kerr.UnknownTopicID) != (id == listed) {
+			t.Errorf("topic %x: %v", id, err)
+		}
+	}
+}
+
 // While the watcher cannot or must not use the store, it publishes states but writes nothing.
 func TestStoreUnusable(t *testing.T) {
 	for name, set := range map[string]func(w *world, on bool){

@@ -33,6 +33,7 @@ type world struct {
 	log     bytes.Buffer
 
 	cluster   string // in meta.properties
+	directory string
 	suspended bool
 	notOwner  error
 }
@@ -77,7 +78,7 @@ func (w *world) do(err error) {
 func (w *world) restart() {
 	w.Watcher = New(Options{
 		Bootstrap: strings.Join(w.kafka.ListenAddrs(), ","), Interval: interval, Log: slog.New(slog.NewTextHandler(&w.log, nil)),
-		Cluster: func() string { return w.cluster }, LocalTopics: func() []string { return []string{"orders", "stray"} },
+		Identity: func() (string, string) { return w.cluster, w.directory }, LocalTopics: func() []string { return []string{"orders", "stray"} },
 		Backup: &Backup{
 			Store: w.store, Volume: func() string { return "v" }, KeepDeleted: keepDeleted,
 			Suspended: func() bool { return w.suspended }, CheckOwner: func(context.Context) error { return w.notOwner },

@@ -38,9 +38,10 @@ func (d *daemon) newKafkaWatcher() *clusterwatch.Watcher {
 	}
 	o := clusterwatch.Options{
 		Bootstrap: c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig, Interval: c.Backup.Interval.Std(), Log: d.log,
-		Cluster: func() string {
+		Identity: func() (cluster, directory string) {
 			about := layout.About(func(name string) ([]byte, error) { return durable.ReadFile(d.source.FD, name, 4<<10) })
-			return kafkainfo.Properties(about)["cluster.id"]
+			meta := kafkainfo.Properties(about)
+			return meta["cluster.id"], d.volume.Identity().ID + "/" + meta["directory.id"]
 		},
 		LocalTopics: func() []string {
 			return slices.DeleteFunc(d.topicNames(), func(name string) bool { return name == "" || strings.HasPrefix(name, "__") })
