@@ -27,8 +27,9 @@ If the mounts of all brokers are on this machine, name them, and attach runs in 
 write a plan with --generate, prepare it on each broker with --plan FILE MOUNTPOINT, and create the
 topics with --plan FILE --execute. Keep the topics' clients stopped until attach has finished.
 
-Attach never deletes a topic, and refuses a name that exists. It can be interrupted and repeated. If
-a topic or a group's offsets cannot be attached, the exit status is 1. See docs/attach.md.`
+Attach never deletes a topic, and refuses a name that exists. It can be interrupted and repeated. The
+exit status is 1 if a topic, a setting, a group's offsets or an ACL cannot be restored. Records that
+never reached the store are reported, but do not change it. See docs/attach.md.`
 
 const attachExample = `  # Show what would be attached
   tierfs attach --from s3://my-bucket/kafka --bootstrap-server localhost:9092 --dry-run
@@ -97,7 +98,7 @@ func (r *attachRequest) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&r.UntilText, "until", "", "end each log before its first batch with a timestamp after `TIME`: RFC 3339, a date, or a duration such as 6h")
 	f.IntVar(&r.ReplicationFactor, "replication-factor", 0, "create `N` replicas of each partition instead of as many as the source had")
 	f.StringArrayVar(&r.topicConfigs, "topic-config", nil, "`KEY=VALUE` overrides a setting of all attached topics, such as retention.ms=-1; can be repeated")
-	f.BoolVar(&r.AcceptLoss, "accept-loss", false, "attach topics with gaps, conflicts or missing partitions; each log ends before its first such record")
+	f.BoolVar(&r.AcceptLoss, "accept-loss", false, "attach what the store has, even if records, settings, group offsets or ACLs are lost; each log ends before its first gap or conflict")
 	f.BoolVar(&r.AcceptRetention, "accept-retention", false, "attach topics whose retention will delete attached records at once")
 	f.BoolVar(&r.SkipGroups, "skip-groups", false, "do not commit the saved consumer group offsets")
 	f.BoolVar(&r.SkipACLs, "skip-acls", false, "do not create the saved ACLs")

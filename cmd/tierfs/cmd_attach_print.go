@@ -52,7 +52,7 @@ func printPlan(w io.Writer, plan *attachplan.Plan) {
 			fmt.Fprintf(w, "note: %s: offsets known to be missing at the ends: %d; open transactions to abort: %d; findings: %d\n", t.Name, missing, aborted, findings)
 		}
 	}
-	for _, note := range plan.Notes {
+	for _, note := range slices.Concat(plan.Incomplete, plan.Notes) {
 		fmt.Fprintln(w, "note: "+note)
 	}
 }
@@ -82,17 +82,24 @@ func printDifferences(w io.Writer, topic string, partitions []attach.PartitionRe
 	}
 }
 
-// printFailed prints the topics that are not attached, and returns an error if there are any.
-func printFailed(w io.Writer, problems []attach.Problem) error {
+// printFailed prints what the attached topics lack and the topics that are not attached, and returns
+// an error if there is any of them.
+func printFailed(w io.Writer, lacking []string, problems []attach.Problem) error {
+	for _, text := range lacking {
+		fmt.Fprintln(w, "incomplete: "+text)
+	}
 	topics := map[string]bool{}
 	for _, p := range problems {
 		topics[p.Topic] = true
 		fmt.Fprintf(w, "not attached: %s: %s\n", p.Topic, p.Text)
 	}
-	if len(topics) == 0 {
-		return nil
+	switch {
+	case len(topics) > 0:
+		return fmt.Errorf("%s cannot be attached; %s: %s", quantity(len(topics), "topic"), problems[0].Topic, problems[0].Text)
+	case len(lacking) > 0:
+		return errors.New("the result is incomplete: " + lacking[0])
 	}
-	return fmt.Errorf("%s cannot be attached; %s: %s", quantity(len(topics), "topic"), problems[0].Topic, problems[0].Text)
+	return nil
 }
 
 // printAttached prints the outcome, and returns an error unless it is complete.
@@ -115,13 +122,7 @@ func (p *program) printAttached(r *attachRequest, report *attach.Report) error {
 			groups++
 		}
 	}
-	for _, text := range problems {
-		fmt.Fprintln(w, "failed: "+text)
-	}
-	err := printFailed(w, report.Failed)
-	if err == nil && len(problems) > 0 {
-		err = errors.New("the topics are attached, but not completely: " + problems[0])
-	}
+	err := printFailed(w, problems, report.Failed)
 	if len(report.Topics) > 0 {
 		printAttachedSummary(w, report, groups)
 	}

@@ -158,7 +158,8 @@ func (r *attachRequest) settingsOf(p *program, url string) (*config.Config, erro
 	return settings.Load(in)
 }
 
-// showProposal prints or saves a plan that is not carried out. It fails if a topic is left out.
+// showProposal prints or saves a plan that is not carried out. It fails if a topic is left out,
+// or if the plan is incomplete.
 func (p *program) showProposal(r *attachRequest, proposal *attach.Proposal) error {
 	out, plan := r.textOutput(p), proposal.Plan
 	if len(plan.Topics) > 0 {
@@ -167,7 +168,7 @@ func (p *program) showProposal(r *attachRequest, proposal *attach.Proposal) erro
 	for i := range plan.Topics {
 		printDifferences(out, plan.Topics[i].Name, attach.Compare(&plan.Topics[i]))
 	}
-	leftOut := printFailed(out, proposal.LeftOut)
+	leftOut := printFailed(out, plan.Incomplete, proposal.LeftOut)
 	if r.asJSON && (!r.generate || r.planFile != "") {
 		if err := printJSON(p.stdout, proposal); err != nil {
 			return err

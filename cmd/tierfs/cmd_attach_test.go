@@ -62,6 +62,10 @@ func TestAttachOutput(t *testing.T) {
 			t.Errorf("want %q in:\n%s", want, got)
 		}
 	}
+	plan.Incomplete = []string{"no settings are saved"}
+	if err := p.showProposal(r, &attach.Proposal{Plan: plan}); exitStatus(err) != 1 {
+		t.Errorf("with an incomplete plan: %v", err)
+	}
 	if err := p.printAttached(r, &attach.Report{Groups: []attach.GroupResult{{Name: "g", Problem: "is active"}}}); exitStatus(err) != 1 {
 		t.Errorf("with a group that was not restored: %v", err)
 	}

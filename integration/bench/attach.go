@@ -128,7 +128,7 @@ func attachArchive(ctx context.Context, b bench, c *rig.Cluster, store rig.Store
 		name string
 		args []string
 	}{
-		{"generate", []string{"--from", store.URL(), "--bootstrap-server", r.Bootstrap(), "--generate"}},
+		{"generate", []string{"--from", store.URL(), "--bootstrap-server", r.Bootstrap(), "--accept-loss", "--generate"}},
 		{"prepare", mounts},
 		{"execute", []string{"--execute"}},
 	} {

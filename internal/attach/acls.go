@@ -119,7 +119,7 @@ func (g *generator) planACLs(ctx context.Context) error {
 // planQuotas lists the saved quotas. They are not applied: they belong to clients rather than to
 // topics, and were chosen for the capacity of another cluster.
 func (g *generator) planQuotas() {
-	if g.state == nil || len(g.state.Quotas) == 0 || len(g.drafts) == 0 || g.state.Cluster == g.cluster.ID {
+	if g.state == nil || len(g.state.Quotas) == 0 || len(g.drafts) == 0 || g.state.Cluster == g.cluster.ID && !g.earlier {
 		return
 	}
 	for _, q := range g.state.Quotas {

@@ -51,6 +51,9 @@ func (g *generator) checkBrokers(ctx context.Context) error {
 
 // configure decides the settings and the replicas of each topic.
 func (g *generator) configure(context.Context) error {
+	if brokers := len(g.cluster.Brokers); g.ReplicationFactor > brokers && len(g.drafts) > 0 {
+		return fmt.Errorf("--replication-factor %d: the target cluster has only %s", g.ReplicationFactor, human.Quantity(int64(brokers), "running broker"))
+	}
 	spread := newAssigner(g.cluster.Brokers)
 	for _, d := range g.drafts {
 		factor := g.replicationFactor(d)
@@ -60,7 +63,9 @@ func (g *generator) configure(context.Context) error {
 		if n, err := strconv.Atoi(d.Configs[minISR]); err == nil {
 			required = n
 		}
-		if required > factor {
+		if required > factor && g.TopicConfigs[minISR] != "" {
+			d.problems = append(d.problems, fmt.Sprintf("--topic-config %s=%d exceeds the replication factor %d", minISR, required, factor))
+		} else if required > factor {
 			d.Configs[minISR] = strconv.Itoa(factor)
 			g.remark(d.Name, "%s is lowered from %d to the replication factor %d", minISR, required, factor)
 		}
@@ -118,7 +123,11 @@ func (g *generator) savedConfigs(d *draft) map[string]string {
 	configs := map[string]string{cleanupPolicy: "delete", retentionMs: "-1", retentionBytes: "-1"}
 	saved := d.source.saved
 	if saved == nil || saved.Effective == nil {
-		g.remark(d.Name, "no settings are saved; the defaults are cleanup.policy=delete and unlimited retention, and --topic-config sets others")
+		report := g.topicShortfall
+		if g.TopicConfigs[cleanupPolicy] != "" {
+			report = g.remark
+		}
+		report(d.Name, "no settings are saved; the defaults are cleanup.policy=delete and unlimited retention, and --topic-config sets others")
 		if slices.ContainsFunc(d.logs, func(r resolved) bool { return r.compacted }) && g.TopicConfigs[cleanupPolicy] == "" {
 			g.remark(d.Name, "the log was compacted; use --topic-config cleanup.policy=compact to continue that")
 		}
@@ -141,7 +150,7 @@ func (g *generator) savedConfigs(d *draft) map[string]string {
 		}
 	}
 	if saved.Effective[remoteStorage] == "true" {
-		g.remark(d.Name, "records that are only in Kafka's own remote storage are not attached")
+		g.topicShortfall(d.Name, "records that are only in Kafka's own remote storage are not attached")
 	}
 	return configs
 }
@@ -154,13 +163,9 @@ func belongsToSource(key string) bool {
 // checkCompaction finds out whether compaction keeps a topic from being attached as the source had it.
 func (g *generator) checkCompaction(d *draft) {
 	policy := d.Configs[cleanupPolicy]
-	compacts := strings.Contains(policy, "compact")
-	if slices.ContainsFunc(d.logs, func(r resolved) bool { return (compacts || r.compacted) && r.cut }) {
-		g.remark(d.Name, "a key that was written again after --until is missing if compaction has removed its earlier records")
-	}
 	// Only DeleteRecords can move a log start into a batch, and Kafka refuses it for this policy.
 	inside := slices.IndexFunc(d.logs, func(r resolved) bool { return r.First < r.Start })
-	if inside >= 0 && compacts && !strings.Contains(policy, "delete") {
+	if inside >= 0 && strings.Contains(policy, "compact") && !strings.Contains(policy, "delete") {
 		d.problems = append(d.problems, fmt.Sprintf("%s starts inside a batch, and with %s=%s Kafka cannot delete the records before offset %d; "+
 			"attach it with --topic %s --topic-config cleanup.policy=compact,delete --topic-config retention.ms=-1, and then change the policy",
 			d.SourceDir(int32(inside)), cleanupPolicy, policy, d.logs[inside].Start, d.SourceName))
@@ -221,7 +226,7 @@ func (g *generator) validate(ctx context.Context) error {
 			switch {
 			case isSet && !isFlag:
 				delete(d.Configs, key)
-				g.remark(d.Name, "%s is not carried over, because the target cluster does not know it", key)
+				g.topicShortfall(d.Name, "%s is not carried over, because the target cluster does not know it", key)
 				again = append(again, d)
 			case errors.Is(err, ErrExists):
 				d.problems = append(d.problems, fmt.Sprintf("the target cluster has a topic of this name; use --rename %s=NEW, or delete that topic", d.SourceName))

@@ -49,7 +49,7 @@ func Execute(ctx context.Context, target Target, plan *attachplan.Plan) (*Report
 func newExecution(target Target, plan *attachplan.Plan) *execution {
 	return &execution{
 		Target: target, plan: plan, active: map[string]*attachplan.Topic{}, created: map[string]bool{}, unsettled: map[string]bool{},
-		report: &Report{StateCaptured: plan.Source.StateCaptured},
+		report: &Report{StateCaptured: plan.Source.StateCaptured, Problems: slices.Clone(plan.Incomplete)},
 	}
 }
 
@@ -78,7 +78,7 @@ func (e *execution) run(ctx context.Context, resume bool) error {
 	if err := e.create(ctx, missing); err != nil {
 		return err
 	}
-	for _, step := range []func(context.Context) error{e.verify, e.createACLs, e.commitGroups} {
+	for _, step := range []func(context.Context) error{e.verify, e.reconfirm, e.createACLs, e.commitGroups} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -223,7 +223,7 @@ func (e *execution) noteSettings(t *attachplan.Topic, configs map[string]string)
 		}
 	}
 	if lacking != nil {
-		e.report.Notes = append(e.report.Notes, fmt.Sprintf("%s: the topic already existed, and does not have %s; "+
+		e.report.Problems = append(e.report.Problems, fmt.Sprintf("%s: the topic already existed, and does not have %s; "+
 			"kafka-configs.sh changes its settings", t.Name, strings.Join(lacking, ", ")))
 	}
 }

@@ -57,7 +57,7 @@ type Options struct {
 	ReplicationFactor int               // 0 for that of the source
 	TopicConfigs      map[string]string // override the saved settings of all topics
 	// AcceptLoss attaches a topic although the store lacks some of its records. Each log then ends
-	// before its first gap or conflict.
+	// before its first gap or conflict. It also turns [attachplan.Plan.Incomplete] into notes.
 	AcceptLoss bool
 	// AcceptRetention attaches a topic although its retention will delete attached records at once.
 	AcceptRetention      bool
@@ -84,12 +84,19 @@ type generator struct {
 	cluster *Cluster
 	catalog *catalog.Catalog
 	state   *clusterstate.State // nil if there is none
+	earlier bool                // state is that of an earlier cluster with the source's id
 	minISR  int                 // the default of the target's brokers; 0 if unknown
 
 	plan    *attachplan.Plan
 	drafts  []*draft
 	leftOut []Problem
-	remarks map[string][]string // the topics to which each note applies
+	remarks map[remark][]string // the topics to which each applies
+}
+
+// remark is a line of the plan that may apply to several topics.
+type remark struct {
+	text      string
+	shortfall bool
 }
 
 // draft is a topic while its plan is made.
@@ -109,7 +116,7 @@ func Generate(ctx context.Context, target Target, o Options) (*Proposal, error) 
 // generate is like [Generate], but continues the work of earlier plans with the same selection. It
 // ignores the topics that those plans contain.
 func generate(ctx context.Context, target Target, o Options, earlier []*attachplan.Plan) (*Proposal, error) {
-	g := &generator{Options: o, target: target, remarks: map[string][]string{}}
+	g := &generator{Options: o, target: target, remarks: map[remark][]string{}}
 	var err error
 	if g.cluster, err = target.Kafka.Describe(ctx, nil); err != nil {
 		return nil, err
@@ -134,7 +141,7 @@ func generate(ctx context.Context, target Target, o Options, earlier []*attachpl
 	if err := g.selectTopics(ctx, done); err != nil {
 		return nil, err
 	}
-	for _, step := range []func(context.Context) error{g.readLogs, g.checkBrokers, g.configure, g.validate} {
+	for _, step := range []func(context.Context) error{g.chooseState, g.readLogs, g.checkBrokers, g.configure, g.validate} {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}
@@ -148,11 +155,7 @@ func generate(ctx context.Context, target Target, o Options, earlier []*attachpl
 		return nil, err
 	}
 	g.planQuotas()
-	for _, text := range slices.Sorted(maps.Keys(g.remarks)) {
-		if topics := slices.DeleteFunc(distinct(g.remarks[text]), g.isLeftOut); len(topics) > 0 {
-			g.note("%s: %s", listSome(topics, ", "), text)
-		}
-	}
+	g.addRemarks()
 	return &Proposal{g.plan, g.leftOut}, nil
 }
 
@@ -160,10 +163,38 @@ func (g *generator) note(format string, args ...any) {
 	g.plan.Notes = append(g.plan.Notes, fmt.Sprintf(format, args...))
 }
 
+// shortfall records something that the source had and that the plan cannot restore.
+func (g *generator) shortfall(format string, args ...any) {
+	if g.AcceptLoss {
+		g.note(format, args...)
+	} else {
+		g.plan.Incomplete = append(g.plan.Incomplete, fmt.Sprintf(format, args...)+"; --accept-loss accepts that")
+	}
+}
+
 // remark adds a note about a topic. Topics with the same note share one line.
 func (g *generator) remark(topic, format string, args ...any) {
-	text := fmt.Sprintf(format, args...)
-	g.remarks[text] = append(g.remarks[text], topic)
+	r := remark{text: fmt.Sprintf(format, args...)}
+	g.remarks[r] = append(g.remarks[r], topic)
+}
+
+// topicShortfall is like remark for a shortfall.
+func (g *generator) topicShortfall(topic, format string, args ...any) {
+	r := remark{fmt.Sprintf(format, args...), true}
+	g.remarks[r] = append(g.remarks[r], topic)
+}
+
+// addRemarks adds the remarks to the plan, except for the topics that are left out.
+func (g *generator) addRemarks() {
+	for _, r := range slices.SortedFunc(maps.Keys(g.remarks), func(a, b remark) int { return strings.Compare(a.text, b.text) }) {
+		switch topics := slices.DeleteFunc(distinct(g.remarks[r]), g.isLeftOut); {
+		case len(topics) == 0:
+		case r.shortfall:
+			g.shortfall("%s: %s", listSome(topics, ", "), r.text)
+		default:
+			g.note("%s: %s", listSome(topics, ", "), r.text)
+		}
+	}
 }
 
 func (g *generator) isLeftOut(topic string) bool {
@@ -223,7 +254,11 @@ func (g *generator) readSource(ctx context.Context) (_ map[string][]*candidate, 
 		return nil, err
 	}
 	for _, f := range findings {
-		g.note("%s", f)
+		if f.Kind.Severity() == catalog.Notice {
+			g.note("%s", f)
+		} else { // an unreadable object may hide topics, records or a newer state
+			g.shortfall("%s", f)
+		}
 	}
 	topics = slices.DeleteFunc(topics, func(t catalog.Topic) bool { return t.Clone != nil })
 	cluster, err := g.chooseCluster(topics)
@@ -237,16 +272,48 @@ func (g *generator) readSource(ctx context.Context) (_ map[string][]*candidate, 
 		return nil, err
 	case g.state == nil && len(findings) > 0 && !g.AcceptLoss:
 		return nil, fmt.Errorf("%s; --accept-loss attaches the topics without their settings, group offsets and ACLs", findings[0])
-	case g.state == nil:
-		g.note("the store has no saved cluster state (see kafka.bootstrap_servers), so no settings, group offsets or ACLs are restored")
-	default:
-		g.plan.Source.StateCaptured = g.state.Captured
-		for _, f := range g.state.Failures {
-			g.note("the saved cluster state is incomplete: %s", f)
-		}
 	}
 	return candidates(topics, cluster, g.state), nil
 }
+
+// chooseState decides from which incarnation of the source cluster the plan takes group offsets and
+// ACLs: from the newest one that had a selected topic. Topics of the others are left out.
+func (g *generator) chooseState(context.Context) error {
+	if g.state == nil {
+		if !g.SkipGroups || !g.SkipACLs {
+			g.shortfall("the store has no saved cluster state (see kafka.bootstrap_servers), so no group offsets or ACLs are restored")
+		}
+		return nil
+	}
+	for i, one := range g.state.Incarnations() {
+		if slices.ContainsFunc(g.drafts, func(d *draft) bool { return d.source.state == one }) {
+			g.state, g.earlier = one, i > 0
+			break
+		}
+	}
+	if g.earlier {
+		g.note("a new cluster has the id %s; the topics are those of the earlier one", g.state.Cluster)
+	}
+	for _, d := range g.drafts {
+		if d.source.state != nil && d.source.state != g.state {
+			d.problems = append(d.problems, "the topic belongs to an earlier cluster with the same id; attach it separately with --topic "+d.SourceName)
+		}
+	}
+	g.plan.Source.StateCaptured = g.state.Captured
+	for _, f := range g.state.Failures {
+		needed := f.Part == clusterstate.PartTopics || f.Part == clusterstate.PartGroups && !g.SkipGroups || f.Part == clusterstate.PartACLs && !g.SkipACLs
+		if needed && g.state.Captured.Sub(f.Complete) > maxStaleness {
+			g.shortfall("the saved cluster state is incomplete: %s", f)
+		} else if f.Part != clusterstate.PartObject { // the catalog has reported that one
+			g.note("the saved cluster state is incomplete: %s", f)
+		}
+	}
+	return nil
+}
+
+// maxStaleness is how much older than the saved state one of its parts may be. The last captures
+// before a disaster often fail in part, because the brokers stop one after another.
+const maxStaleness = 15 * time.Minute
 
 // remoteLogMetadata is the topic of Kafka's own tiered storage. Unlike Kafka's other internal
 // topics, it is uploaded. Its records describe the source cluster.

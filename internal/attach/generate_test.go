@@ -40,6 +40,9 @@ func describe(proposal *Proposal, err error) string {
 	for _, p := range proposal.LeftOut {
 		fmt.Fprintf(&out, "left out %s: %s\n", p.Topic, p.Text)
 	}
+	for _, text := range proposal.Plan.Incomplete {
+		fmt.Fprintf(&out, "incomplete: %s\n", text)
+	}
 	return out.String() + strings.Join(slices.Concat(proposal.Plan.Notes, proposal.Plan.NotApplied), "\n")
 }
 
@@ -58,6 +61,21 @@ func recreateUsers(s *lostCluster, _ *fakeCluster) {
 	s.state.Topics = append(s.state.Topics, clusterstate.Topic{Name: "users", ID: otherID, Partitions: 1, Replicas: 1})
 }
 
+// compactUsers gives users-0 a segment with the offsets 10 to 19 and the given metadata. The markers
+// have no timestamps, so --until can cut only a segment that contains the log start.
+func compactUsers(value string) func(*lostCluster, *fakeCluster) {
+	return func(s *lostCluster, _ *fakeCluster) {
+		for _, r := range s.brokers {
+			r.Files[source.LogStartFile] = []byte("0\n1\nusers 0 12\n")
+			r.Logs["users-0"].Compacted = true
+			l := r.Logs["users-0"].Upload(10, 20)
+			key := l.Key(l.Records[1], source.LogSuffix)
+			content, _ := s.Bytes(key)
+			s.Object(key, content, map[string]string{source.CompactedKey: value})
+		}
+	}
+}
+
 func deleteUsers(s *lostCluster, _ *fakeCluster) { s.state.Topics[1].Deleted = time.Now() }
 
 func TestGenerate(t *testing.T) {
@@ -73,7 +91,7 @@ func TestGenerate(t *testing.T) {
 			"orders-0 5-30 of 30, 0 aborts, 2 replicas, references true", "orders-1 0-20 of 26, 1 aborts", "orders-2 0-0 of 0", "users-0 0-10",
 			"group billing orders-0 at 5\n", "group billing orders-1 at 20\n", "group mail users-0 at 4\n",
 			"acl TOPIC PREFIXED ord\n", "acl TOPIC LITERAL users", "acl GROUP LITERAL billing", "acl TRANSACTIONAL_ID", "!acl CLUSTER", "READ on LITERAL CLUSTER",
-			"orders: leader.replication.throttled.replicas is not carried over", "producer_byte_rate=1000000' --entity-type clients --entity-default", "!left out",
+			"orders: leader.replication.throttled.replicas is not carried over", "producer_byte_rate=1000000' --entity-type clients --entity-default", "!left out", "!incomplete",
 		}},
 		{name: "smaller cluster", change: func(_ *lostCluster, c *fakeCluster) {
 			c.brokers, c.settings = c.brokers[:1], map[string]string{minISR: "3", autoCreate: "true"}
@@ -82,8 +100,21 @@ func TestGenerate(t *testing.T) {
 			"users: min.insync.replicas is lowered from 3", "!min.insync.replicas:2", "auto.create.topics.enable is on",
 		}},
 		{name: "no saved state", change: func(s *lostCluster, _ *fakeCluster) { s.state = nil }, want: []string{
-			"topic users " + usersID + " map[cleanup.policy:delete retention.bytes:-1 retention.ms:-1]", "2 replicas", "no saved cluster state", "!group billing",
+			"topic users " + usersID + " map[cleanup.policy:delete retention.bytes:-1 retention.ms:-1]", "2 replicas", "!group billing",
+			"incomplete: the store has no saved cluster state", "incomplete: orders, users: no settings are saved",
 		}},
+		{name: "no saved state, accepted", change: func(s *lostCluster, _ *fakeCluster) { s.state = nil }, options: Options{AcceptLoss: true},
+			want: []string{"no saved cluster state", "!incomplete:"}},
+		{name: "no saved state, and none needed", change: func(s *lostCluster, _ *fakeCluster) { s.state = nil },
+			options: Options{SkipGroups: true, SkipACLs: true, TopicConfigs: map[string]string{cleanupPolicy: "delete"}}, want: []string{"topic users", "!incomplete:"}},
+		{name: "parts of the state", change: func(s *lostCluster, _ *fakeCluster) {
+			s.state.Failures = []clusterstate.Failure{{Part: clusterstate.PartACLs}, {Part: clusterstate.PartGroups, Complete: time.Now().Add(-time.Minute)}}
+		}, want: []string{"incomplete: the saved cluster state is incomplete: ACLs", "\nthe saved cluster state is incomplete: group offsets"}},
+		{name: "damaged state", change: func(s *lostCluster, _ *fakeCluster) {
+			s.Object(source.ClusterStateKey(catalogtest.Prefix, "b"), []byte("x"), nil)
+		}, want: []string{"incomplete: a saved cluster state", "group mail"}},
+		{name: "too many replicas", options: Options{ReplicationFactor: 4}, want: []string{"error: --replication-factor 4"}},
+		{name: "too many in sync", options: Options{TopicConfigs: map[string]string{minISR: "3"}}, want: []string{"left out users: --topic-config min.insync"}},
 		{name: "a cluster with topics gets no patterns", change: func(_ *lostCluster, c *fakeCluster) { c.addTopic("ordinary", nil, []int32{11}) },
 			want: []string{"acl TOPIC LITERAL orders", "!acl TOPIC PREFIXED", "!acl TRANSACTIONAL_ID"}},
 		{name: "rename", options: Options{Selection: Selection{Rename: map[string]string{"orders": "copy", "users": "people"}}},
@@ -95,15 +126,14 @@ func TestGenerate(t *testing.T) {
 		{name: "name exists", change: func(_ *lostCluster, c *fakeCluster) { c.addTopic("users", nil, []int32{11}) },
 			want: []string{"left out users: the target cluster has a topic", "topic orders", "!group mail", "!acl TOPIC LITERAL users"}},
 		{name: "until", options: Options{Selection: Selection{Until: segmenttest.Time(7)}},
-			want: []string{"orders-0 5-8 of 0,", "group billing orders-0 at 5", "!a key that was written again"}},
-		// The fixture's markers have no timestamps, so only a segment with the log start is cut.
-		{name: "until, compacted", options: Options{Selection: Selection{Until: segmenttest.Time(7)}},
-			change: func(s *lostCluster, _ *fakeCluster) {
-				for _, r := range s.brokers {
-					r.Files[source.LogStartFile] = []byte("0\n1\nusers 0 2\n")
-				}
-			},
-			want: []string{"users-0 2-8 of 0,", "users: a key that was written again"}},
+			want: []string{"orders-0 5-8 of 0,", "group billing orders-0 at 5", "!left out"}},
+		{name: "until, not compacted yet", change: compactUsers(source.CompactedComplete), options: Options{Selection: Selection{Until: segmenttest.Time(17)}},
+			want: []string{"users-0 12-18 of 0,", "!left out"}},
+		{name: "until, compacted", change: compactUsers(source.CompactedSparse), options: Options{Selection: Selection{Until: segmenttest.Time(17)}},
+			want: []string{"left out users: users-0: the log was compacted"}},
+		{name: "until, compacted and accepted", change: compactUsers(source.CompactedSparse),
+			options: Options{Selection: Selection{Until: segmenttest.Time(17)}, AcceptLoss: true}, want: []string{"users-0 12-18 of 0,", "!left out"}},
+		{name: "compacted", change: compactUsers(source.CompactedSparse), want: []string{"users-0 12-20", "!left out"}},
 		{name: "gap", change: loseSegment, want: []string{"left out orders: orders-0: ", "--accept-loss", "topic users"}},
 		{name: "accepted gap", change: loseSegment, options: Options{AcceptLoss: true}, want: []string{"orders-0 5-10 of 30", "!left out"}},
 		{name: "partition not in the store", change: func(s *lostCluster, _ *fakeCluster) { s.state.Topics[1].Partitions = 2 },
@@ -114,7 +144,7 @@ func TestGenerate(t *testing.T) {
 		{name: "accepted retention", options: Options{TopicConfigs: map[string]string{retentionMs: "1000"}, AcceptRetention: true},
 			want: []string{"!left out", "orders: with retention.ms=1000"}},
 		{name: "unknown setting", change: func(_ *lostCluster, c *fakeCluster) { c.unknown = "segment.bytes" },
-			want: []string{"!segment.bytes:", "topic orders", "segment.bytes is not carried over"}},
+			want: []string{"!segment.bytes:", "topic orders", "incomplete: orders: segment.bytes is not carried over"}},
 		{name: "unknown setting in a flag", change: func(_ *lostCluster, c *fakeCluster) { c.unknown = "x" }, options: Options{TopicConfigs: map[string]string{"x": "1"}},
 			want: []string{"left out orders: the target cluster refuses"}},
 		{name: "no authorizer", change: func(_ *lostCluster, c *fakeCluster) { c.noACLs = true }, want: []string{"error: ", "--skip-acls"}},
@@ -207,5 +237,41 @@ func TestCompactedLogThatStartsInsideABatch(t *testing.T) {
 	o.TopicConfigs = map[string]string{cleanupPolicy: "compact,delete"}
 	if got := describe(Generate(t.Context(), Target{Kafka: c}, o)); !strings.Contains(got, "users-0 13-16") {
 		t.Errorf("with compact,delete:\n%s", got)
+	}
+}
+
+// A new cluster has the id of the lost one, and has saved its own state. Its volumes may also have
+// taken the names of the lost ones.
+func TestNewClusterWithTheSameID(t *testing.T) {
+	for _, names := range [][]string{{"c", "d"}, {"a", "b"}} {
+		s, c := newLostCluster(t), newCluster(t, 1, 1)
+		s.state.Directory, s.state.Captured = "lost", time.Now().Add(-time.Hour)
+		s.brokers[0].Private, s.brokers[0].Topic = true, otherID
+		s.brokers[0].Log("private-0").Upload(0, 7).Snapshot = catalogtest.EmptySnapshot()
+		s.state.Topics = append(s.state.Topics, clusterstate.Topic{Name: "private", ID: otherID, Partitions: 1, Effective: map[string]string{}})
+		o := s.options(t)
+		for _, r := range s.brokers {
+			r.Backup()
+		}
+		for node, name := range names {
+			r := s.Replica(name, node, 0)
+			r.Owner.Volume = strings.Repeat(name, 32)
+			r.Claim(0)
+			r.Describe()
+			state := &clusterstate.State{Cluster: catalogtest.Cluster, Directory: name, Captured: time.Now()}
+			if name == "a" {
+				state.Earlier = []*clusterstate.State{s.state}
+			}
+			must(0, clusterstate.Write(t.Context(), s.Bucket, catalogtest.Prefix, name, state))
+		}
+		got := describe(Generate(t.Context(), Target{Kafka: c}, o))
+		for _, want := range []string{
+			"-30 of 30", "private-0 0-7", "segment.bytes:2000000", "group mail users-0 at 4", "acl GROUP LITERAL billing", "acl TRANSACTIONAL_ID",
+			"producer_byte_rate", "those of the earlier one",
+		} {
+			if !strings.Contains(got, want) || strings.Contains(got, "left out") || strings.Contains(got, "heartbeat") {
+				t.Errorf("volumes %v: want %q in:\n%s", names, want, got)
+			}
+		}
 	}
 }

@@ -67,13 +67,13 @@ func (e *execution) commitGroup(ctx context.Context, g attachplan.Group) (result
 	if len(offsets) == 0 {
 		return result
 	}
-	var skipped map[string]bool // topics in which the group has passed records without reading them
+	var taken map[string]bool // new topics in which a consumer has committed first
 	err := retry(ctx, func() error {
 		current, err := e.Kafka.GroupOffsets(ctx, g.Name)
 		if err != nil {
 			return err
 		}
-		result, skipped = GroupResult{}, map[string]bool{}
+		result, taken = GroupResult{}, map[string]bool{}
 		var missing []attachplan.GroupOffset
 		for _, o := range offsets {
 			switch at, exists := current[Partition{o.Topic, o.Partition}]; {
@@ -82,8 +82,8 @@ func (e *execution) commitGroup(ctx context.Context, g attachplan.Group) (result
 			case at == o.Offset:
 				result.Committed++
 			default:
-				if result.Kept++; at > o.Offset && e.created[o.Topic] {
-					skipped[o.Topic] = true
+				if result.Kept++; e.created[o.Topic] {
+					taken[o.Topic] = true
 				}
 			}
 		}
@@ -100,9 +100,9 @@ func (e *execution) commitGroup(ctx context.Context, g attachplan.Group) (result
 		result.Problem = "the group has active members, so its offsets were not committed; stop its consumers and repeat the command"
 	case err != nil:
 		result.Problem = "the offsets were not committed: " + human.OneLine(err)
-	case len(skipped) > 0:
-		result.Problem = fmt.Sprintf("a consumer committed later offsets in %s before the saved ones were restored, and may have skipped records; "+
-			"reset them with kafka-consumer-groups.sh", listSome(slices.Sorted(maps.Keys(skipped)), ", "))
+	case len(taken) > 0:
+		result.Problem = fmt.Sprintf("a consumer committed other offsets in %s before the saved ones were restored, and may have skipped records; "+
+			"reset them with kafka-consumer-groups.sh", listSome(slices.Sorted(maps.Keys(taken)), ", "))
 	}
 	return result
 }

@@ -18,7 +18,7 @@ type Report struct {
 	Failed        []Problem     `json:"failed,omitempty"` // topics that are not attached
 	Groups        []GroupResult `json:"groups,omitempty"`
 	ACLs          int           `json:"acls"`
-	// Problems are the failures that concern no single topic or group.
+	// Problems say what the attached topics lack, other than records and a group's offsets.
 	Problems []string `json:"problems,omitempty"`
 	Notes    []string `json:"notes,omitempty"`
 }
@@ -72,7 +72,7 @@ func (r *Report) add(other *Report) {
 		r.StateCaptured = other.StateCaptured
 	}
 	r.Topics, r.Failed, r.Groups = append(r.Topics, other.Topics...), append(r.Failed, other.Failed...), append(r.Groups, other.Groups...)
-	r.Problems, r.Notes = append(r.Problems, other.Problems...), append(r.Notes, other.Notes...)
+	r.Problems, r.Notes = distinct(append(r.Problems, other.Problems...)), append(r.Notes, other.Notes...)
 	r.ACLs += other.ACLs
 	r.conclude()
 }

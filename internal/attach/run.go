@@ -71,6 +71,9 @@ func (o Options) applyTo(plan *attachplan.Plan) {
 	if o.SkipGroups {
 		plan.Groups = nil
 	}
+	if o.AcceptLoss {
+		plan.Incomplete = nil
+	}
 	if o.SkipACLs {
 		plan.ACLs = nil
 	}

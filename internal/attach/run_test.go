@@ -107,6 +107,17 @@ func TestExecuteRefuses(t *testing.T) {
 		"a follower that lost its directory": {func(_ *testing.T, c *fakeCluster, p *attachplan.Plan) {
 			delete(mountOf(c, p, 1).dirs, "users-0")
 		}, "has the offsets 0 to 0 instead of 0 to 10", true},
+		"a broker that restarted, and whose empty log a producer has filled": {func(t *testing.T, c *fakeCluster, p *attachplan.Plan) {
+			c.fault = func(call string, _ bool) error {
+				if call != "Offsets" {
+					return nil
+				}
+				m := mountOf(c, p, 0)
+				delete(m.dirs, "users-0")
+				c.load(Partition{"users", 0}, m.info.Node).End = 10
+				return m.confirm(t.Context(), p)
+			}
+		}, "a broker has restarted", true},
 		"a topic that a client created": {func(_ *testing.T, c *fakeCluster, p *attachplan.Plan) {
 			c.addTopic("users", nil, p.Topics[1].Partitions[0].Replicas)
 		}, "auto.create.topics.enable", true},
@@ -191,6 +202,20 @@ func TestRunAddsWhatWasLeftOut(t *testing.T) {
 	})
 }
 
+// The topics are attached without a saved state, but the result is complete only with a flag.
+func TestRunWithoutState(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, c := newLostCluster(t), newCluster(t, 1)
+		s.state = nil
+		o := s.options(t)
+		for _, o.AcceptLoss = range []bool{false, false, true} {
+			if report := must(c.run(t.Context(), o)); report.Complete != o.AcceptLoss || len(report.Topics) != 2 {
+				t.Errorf("got %+v", report)
+			}
+		}
+	})
+}
+
 func TestRunRemovesUnusedDirectories(t *testing.T) {
 	o, c := newLostCluster(t).options(t), newCluster(t, 1, 1)
 	c.mounts[1].dirs["users-0"] = &fakeDir{plan: &attachplan.Plan{}, opened: true}
@@ -227,7 +252,7 @@ func TestRepeatWithOtherFlags(t *testing.T) {
 		c.acls = nil
 		o.SkipGroups, o.SkipACLs, o.TopicConfigs = true, true, map[string]string{retentionMs: "-1"}
 		report := must(c.run(t.Context(), o))
-		if !report.Complete || c.acls != nil || !strings.Contains(fmt.Sprint(report.Notes), "does not have retention.ms=-1;") {
+		if report.Complete || report.Groups != nil || c.acls != nil || !strings.Contains(fmt.Sprint(report.Problems), "does not have retention.ms=-1;") {
 			t.Errorf("got %+v, ACLs %v", report, c.acls)
 		}
 	})

@@ -54,6 +54,7 @@ func (s Selection) matches(topic string) bool { return s.Topic == "" || config.M
 type candidate struct {
 	catalog.Topic
 	saved *clusterstate.Topic // nil if the saved state does not have it
+	state *clusterstate.State // of the cluster's incarnation that had the topic; nil if saved is
 }
 
 // chooseCluster returns the id of the only cluster that has selected topics.
@@ -97,24 +98,23 @@ func (s Selection) noMatch(names []string) error {
 
 // candidates returns the topics of a cluster by name. state may be nil.
 func candidates(topics []catalog.Topic, cluster string, state *clusterstate.State) map[string][]*candidate {
-	byName := map[string][]*candidate{}
-	stored := map[string]bool{}
+	byName, byID := map[string][]*candidate{}, map[string]*candidate{}
 	for _, t := range topics {
-		if t.Cluster != cluster {
-			continue
+		if t.Cluster == cluster {
+			byID[t.ID] = &candidate{Topic: t}
+			byName[t.Name] = append(byName[t.Name], byID[t.ID])
 		}
-		c := &candidate{t, state.Topic(t.ID)}
-		if c.saved != nil && c.Deleted.IsZero() {
-			c.Deleted = c.saved.Deleted
-		}
-		byName[t.Name], stored[t.ID] = append(byName[t.Name], c), true
 	}
-	if state == nil {
-		return byName
-	}
-	for i := range state.Topics {
-		if t := &state.Topics[i]; !stored[t.ID] && t.Deleted.IsZero() {
-			byName[t.Name] = append(byName[t.Name], &candidate{catalog.Topic{Cluster: cluster, ID: t.ID, Name: t.Name}, t})
+	for _, one := range state.Incarnations() {
+		for i, t := range one.Topics {
+			c := byID[t.ID]
+			if c == nil && t.Deleted.IsZero() && (one == state || byName[t.Name] == nil) {
+				c = &candidate{Topic: catalog.Topic{Cluster: cluster, ID: t.ID, Name: t.Name}}
+				byName[t.Name] = append(byName[t.Name], c)
+			}
+			if c != nil && c.saved == nil {
+				c.saved, c.state, c.Deleted = &one.Topics[i], one, cmp.Or(c.Deleted, t.Deleted)
+			}
 		}
 	}
 	return byName

@@ -59,6 +59,23 @@ func (e *execution) verify(ctx context.Context) error {
 	return nil
 }
 
+// reconfirm fails the topics of which a mount has taken a directory back, as it does when its broker
+// restarts. The offsets alone may not show that, because producers can have filled the empty log.
+func (e *execution) reconfirm(ctx context.Context) (err error) {
+	if len(e.active) == 0 {
+		return nil
+	}
+	if e.confirmed, err = readConfirmations(ctx, e.Stores, e.plan); err != nil {
+		return err
+	}
+	for _, t := range e.activeTopics() {
+		if e.confirmed.check(t, true) != nil {
+			e.fail(t.Name, errors.New("a broker has restarted before it opened the prepared directories; delete the topic, and attach it again"))
+		}
+	}
+	return nil
+}
+
 // verifyOnce returns the partitions that are still pending, and records the reasons in waiting. It
 // also advances the log start offsets that are inside a batch.
 func (e *execution) verifyOnce(ctx context.Context, entries []attachplan.Entry, seen observation, waiting map[Partition]error) (pending []attachplan.Entry, _ error) {
