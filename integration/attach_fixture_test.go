@@ -14,6 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/ledger"
 	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/internal/clusterstate"
 )
 
 // backupOptions returns the options of a cluster with the backup. Its id is derived from name.
@@ -89,8 +90,8 @@ func (s *site) offsets(name string, l *ledger.Ledger) ledger.Offsets {
 	return o
 }
 
-// backedUp waits until the store has every record of which the producers know the outcome, and
-// marks those records as required.
+// backedUp waits until the store has a topic's settings and every record of which the producers know
+// the outcome, and marks those records as required.
 func (s *site) backedUp(name string, l *ledger.Ledger) {
 	s.t.Helper()
 	committed := l.Require()
@@ -105,6 +106,10 @@ func (s *site) backedUp(name string, l *ledger.Ledger) {
 		return true, nil
 	})
 	s.must(s.store.AwaitRecords(s.ctx, s.id, name, o.End))
+	s.must(s.store.AwaitState(s.ctx, s.id, "the settings of "+name, func(state *clusterstate.State) bool {
+		t := state.TopicNamed(name)
+		return t != nil && t.Effective != nil && !state.Complete(clusterstate.PartGroups).IsZero()
+	}))
 }
 
 // read has a consumer group read n records of each partition.
