@@ -10,7 +10,8 @@
 //	an empty active segment, with an empty producer snapshot
 //
 // All batches and transaction indexes have the plan's shift. Replicas may be built from different
-// objects and have different segment boundaries, but they have the same batches.
+// objects and have different segment boundaries, but they have the same batches. Only those of a
+// compacted log that has not grown may be compacted to different degrees, as in any Kafka cluster.
 //
 // The package only reads the source's keys. In the source's sharing group it writes the volume's
 // references and member object, if that group is in the mount's own bucket.
