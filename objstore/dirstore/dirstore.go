@@ -46,8 +46,6 @@ const (
 type Store struct {
 	root int // the directory, open for reading
 	tmp  int // .tierfs-tmp
-
-	syncs *syncGroup
 }
 
 var _ objstore.Store = (*Store)(nil)
@@ -74,7 +72,7 @@ func New(dir int) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open: %w", err)
 	}
-	s := &Store{root: root, tmp: -1, syncs: &syncGroup{}}
+	s := &Store{root: root, tmp: -1}
 	if err := s.prepare(); err != nil {
 		s.Close()
 		return nil, err

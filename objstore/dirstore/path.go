@@ -66,9 +66,9 @@ func (s *Store) descend(dirs []string, create bool) (*chain, error) {
 
 // sync makes the whole chain durable, from the leaf up. Each directory may have just been created,
 // by this writer or by another writer that has not synced it yet.
-func (c *chain) sync(g *syncGroup) error {
+func (c *chain) sync() error {
 	for i := len(c.fds) - 1; i >= 0; i-- {
-		if err := g.sync(c.fds[i]); err != nil {
+		if err := unix.Fsync(c.fds[i]); err != nil {
 			return err
 		}
 	}

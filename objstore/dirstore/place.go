@@ -32,8 +32,6 @@ type Place struct {
 	path string
 	is   func(Found) error
 
-	syncs syncGroup // for the stores of all lookups
-
 	preparing sync.Mutex // held while a directory is prepared for Puts
 	prepared  directory  // the most recently prepared directory; guarded by preparing
 
@@ -150,7 +148,7 @@ func (p *Place) find() (*Store, error) {
 		unix.Close(fd)
 		return nil, p.notMounted(err)
 	}
-	return &Store{root: fd, tmp: -1, syncs: &p.syncs}, nil
+	return &Store{root: fd, tmp: -1}, nil
 }
 
 func (p *Place) notMounted(why error) error {

@@ -103,7 +103,7 @@ func (s *Store) install(tmp *temp, dirs []string, name string, ifAbsent bool) er
 	if err != nil {
 		return err
 	}
-	return c.sync(s.syncs)
+	return c.sync()
 }
 
 // syncExisting makes an object durable that another writer has linked but may not have synced yet.
@@ -114,7 +114,7 @@ func (s *Store) syncExisting(key string, dirs []string) error {
 		return s.failure("put", key, err)
 	}
 	defer c.close()
-	return s.failure("put", key, c.sync(s.syncs))
+	return s.failure("put", key, c.sync())
 }
 
 func (s *Store) isDir(dirs []string, name string) bool {
