@@ -218,7 +218,7 @@ func printGCPlan(w io.Writer, plan *gc.Plan) {
 		fmt.Fprintln(w, "the store has these records only in objects of this volume:")
 	}
 	for _, r := range plan.Lost {
-		fmt.Fprintf(w, "  %s\n", r)
+		fmt.Fprintf(w, "  %s%s\n", r, topicIDSuffix(r.TopicID))
 	}
 	for _, name := range slices.Sorted(maps.Keys(plan.Kept)) {
 		fmt.Fprintf(w, "kept: %s that volume %s needs\n", human.Quantity(int64(plan.Kept[name]), "segment"), name)
@@ -227,7 +227,7 @@ func printGCPlan(w io.Writer, plan *gc.Plan) {
 		fmt.Fprintln(w, "kept: the backup, because it has the only copy of these records of other volumes' partitions:")
 	}
 	for _, r := range plan.KeptTails {
-		fmt.Fprintf(w, "  %s (volume %s)\n", r.Range, r.Replica.Name)
+		fmt.Fprintf(w, "  %s%s, needed by volume %s\n", r.Range, topicIDSuffix(r.TopicID), r.Replica.Name)
 	}
 	if n := len(plan.Foreign); n > 0 {
 		fmt.Fprintf(w, "ignored: %s that tierfs did not write for this installation, such as:\n", human.Quantity(int64(n), "object"))
@@ -235,6 +235,14 @@ func printGCPlan(w io.Writer, plan *gc.Plan) {
 			fmt.Fprintf(w, "  %q\n", key)
 		}
 	}
+}
+
+// topicIDSuffix tells apart the topics that have had the same name.
+func topicIDSuffix(id string) string {
+	if id == "" {
+		return ""
+	}
+	return " (topic id " + id + ")"
 }
 
 // confirmGone asks the operator to confirm that the volume's disk is permanently gone, which the

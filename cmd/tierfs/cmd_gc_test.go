@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/gc"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
@@ -56,7 +58,7 @@ func hasVolume(t *testing.T, store, name string) bool {
 // volume that may be in use only if its name is typed.
 func TestGC(t *testing.T) {
 	const month = 30 * 24 * time.Hour
-	signs, none := source.Owner{Volume: "id", Epoch: 1, WritesHeartbeats: true, Broker: "node.id=7"}, source.Owner{Volume: "id", Epoch: 1}
+	signs, none := source.Owner{Volume: "id", Epoch: 1, WritesHeartbeats: true, Broker: "# #Sun Dec 27 node.id=7 version=1 cluster.id=C"}, source.Owner{Volume: "id", Epoch: 1}
 	for _, tc := range []struct {
 		name    string
 		owner   source.Owner
@@ -66,7 +68,7 @@ func TestGC(t *testing.T) {
 		deleted bool
 		says    string
 	}{
-		{"dry run", signs, month, nil, 0, false, "3 objects"},
+		{"dry run", signs, month, nil, 0, false, "volume kafka-1 (node 7, cluster C): 3 objects"},
 		{"gone", signs, month, []string{"--yes"}, 0, true, "is deleted"},
 		{"in use", signs, time.Minute, []string{"--yes", "--volume-is-gone", "kafka-1"}, 1, false, "in use"},
 		{"down since yesterday", signs, 24 * time.Hour, []string{"--yes"}, 2, false, "--volume-is-gone kafka-1"},
@@ -204,5 +206,14 @@ func TestGCWaiting(t *testing.T) {
 		if !strings.Contains(out.String(), words) {
 			t.Errorf("%q is not in %s", words, &out)
 		}
+	}
+}
+
+// Several topics can have had one name, so a plan shows their ids.
+func TestGCShowsTopicIDs(t *testing.T) {
+	var out strings.Builder
+	printGCPlan(&out, &gc.Plan{Lost: []catalog.Range{{Partition: "t-0", TopicID: "A", To: 9}, {Partition: "u-0", To: 4}}})
+	if want := "  t-0: offsets 0 to 9 (topic id A)\n  u-0: offsets 0 to 4\n"; !strings.HasSuffix(out.String(), want) {
+		t.Errorf("got %s", &out)
 	}
 }

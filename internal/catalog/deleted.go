@@ -76,7 +76,7 @@ func (m *merge) addRemovedReplicas(ctx context.Context) error {
 	for _, v := range m.c.volumes {
 		for _, r := range v.removals[m.Name] {
 			inCluster := m.q.Cluster == "" || r.cluster == "" || r.cluster == m.q.Cluster
-			if r.topicID == m.q.TopicID && inCluster && !v.Clone() && v != m.q.Except {
+			if r.topicID == m.q.TopicID && inCluster && !v.Clone() && v != m.q.Except && m.q.unusable[r.object.Key] == "" {
 				at := stamp{r.at, r.object.Modified}
 				removed = append(removed, &replica{volume: v, topic: r.topicID, directory: &directory{inc: r.inc, topicID: r.topicID, at: at, removal: r}})
 			}

@@ -47,7 +47,7 @@ type Query struct {
 	// Tails adds what the backup has stored beyond the sealed segments; see [Log.Tail].
 	Tails bool
 
-	unusable map[string]string // why, by the stem of an upload, or the name of a pack or a piece
+	unusable map[string]string // why, by an upload's stem, or the name of a pack, piece or final manifest
 }
 
 // Log is a partition's log according to everything in the store.

@@ -1,7 +1,6 @@
 package catalog
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -38,22 +37,9 @@ func (c *Catalog) ExclusiveTails(ctx context.Context, v *Volume, earlier bool) (
 	removed := slices.DeleteFunc(slices.Clone(v.backups), func(b *backup) bool {
 		return earlier && !slices.Contains(v.EarlierBackups(), b.Location)
 	})
-	var queries []Query
-	for _, b := range removed {
-		view := b.view.Load()
-		for _, p := range view.Partitions {
-			q := Query{Name: p.Name, TopicID: p.TopicID, Cluster: view.Cluster, Tails: true}
-			if v.Clone() && !b.earlier {
-				q.Volume = v
-			}
-			if len(p.Pieces) > 0 {
-				queries = append(queries, q)
-			}
-		}
-	}
 	var mu sync.Mutex
 	var all []TailRange
-	err := each(ctx, queries, func(ctx context.Context, q Query) error {
+	err := each(ctx, v.tailQueries(removed), func(ctx context.Context, q Query) error {
 		l, err := c.Log(ctx, q)
 		if err != nil {
 			return err
@@ -66,10 +52,25 @@ func (c *Catalog) ExclusiveTails(ctx context.Context, v *Volume, earlier bool) (
 		}
 		return nil
 	})
-	slices.SortFunc(all, func(a, b TailRange) int {
-		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.TopicID, b.TopicID), cmp.Compare(a.From, b.From))
-	})
+	slices.SortFunc(all, func(a, b TailRange) int { return compareRanges(a.Range, b.Range) })
 	return slices.Compact(all), err
+}
+
+// tailQueries returns the queries for the logs of which some backups of the volume have pieces.
+func (v *Volume) tailQueries(backups []*backup) (queries []Query) {
+	for _, b := range backups {
+		view := b.view.Load()
+		for _, p := range view.Partitions {
+			q := Query{Name: p.Name, TopicID: p.TopicID, Cluster: view.Cluster, Tails: true}
+			if v.Clone() && !b.earlier {
+				q.Volume = v
+			}
+			if len(p.Pieces) > 0 {
+				queries = append(queries, q)
+			}
+		}
+	}
+	return queries
 }
 
 // listingReplica returns a remaining volume whose own manifest lists the query's partition, or nil.

@@ -89,6 +89,14 @@ func (s stamp) compare(other stamp) int {
 // Clone reports whether the volume is a separate history: a drill, or a forked disk.
 func (v *Volume) Clone() bool { return v.Owner.CloneOf != "" || v.legacyClone }
 
+// Broker describes the volume's broker for messages, such as "node 1, cluster C".
+func (v *Volume) Broker() string {
+	if v.Node == "" && v.Cluster == "" {
+		return "unknown broker"
+	}
+	return "node " + cmp.Or(v.Node, "unknown") + ", cluster " + cmp.Or(v.Cluster, "unknown")
+}
+
 // Differs compares the volume's broker with the content of a meta.properties file. It returns the first
 // setting that both have and that differs, as "key=value" of the volume and of the file.
 func (v *Volume) Differs(meta []byte) (own, other string) {

@@ -24,7 +24,7 @@ type Target struct {
 // Plan says what [Plan.Run] deletes.
 type Plan struct {
 	Target
-	Broker string    // the broker's identity; empty if unknown
+	Broker string    // as [catalog.Volume.Broker]; empty for an earlier volume
 	Clone  bool      // the volume is a drill or a forked disk
 	Seen   time.Time // when tierfs last wrote an object of it, by the store's clock
 	State  State
@@ -80,8 +80,7 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 	if err := s.findNeeded(ctx); err != nil {
 		return nil, err
 	}
-	lostTails, err := p.planTails(ctx, s)
-	if err != nil {
+	if err := p.planTails(ctx, s); err != nil {
 		return nil, err
 	}
 	deletions := slices.Concat(p.addShared(s), p.addOwn(s))
@@ -95,8 +94,11 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 	if p.Refusal = s.refusal; p.Refusal != nil {
 		return p, nil
 	}
-	p.Lost, err = c.Exclusive(ctx, c.Volume(t.Volume), deletions)
-	p.Lost = append(p.Lost, lostTails...)
+	var keys []string
+	for _, o := range slices.Concat(s.own.packs, s.own.manifests) {
+		keys = append(keys, o.key)
+	}
+	p.Lost, err = c.Exclusive(ctx, c.Volume(t.Volume), deletions, keys)
 	if errors.Is(err, remote.ErrLaterObject) {
 		p.Refusal, p.Lost, err = fmt.Errorf("%w: %w; use that version", ErrLater, err), nil, nil
 	}
@@ -133,7 +135,7 @@ func (p *Plan) evaluate(ctx context.Context, s *survey, now time.Time) (err erro
 			return err
 		}
 	default:
-		p.id, p.Broker, p.Clone, p.Seen, p.State = v.Owner.Volume, v.Owner.Broker, v.Clone(), s.own.seen, stateOf(v, s.own.seen, now)
+		p.id, p.Broker, p.Clone, p.Seen, p.State = v.Owner.Volume, v.Broker(), v.Clone(), s.own.seen, stateOf(v, s.own.seen, now)
 	}
 	if changed {
 		p.State = InUse

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/tail"
 )
 
@@ -37,21 +36,21 @@ func (e *earlier) narrowTails(s *survey) {
 	})
 }
 
-// planTails decides on the volume's backup, and returns the records that only its deleted packs
-// have. The whole backup stays while it has the only copy of records of another volume's partition.
-// Replicas do not upload the same tail, so the other volume's backup would be left with a gap.
-func (p *Plan) planTails(ctx context.Context, s *survey) (lost []catalog.Range, err error) {
+// planTails decides on the volume's backup. The whole backup stays while it has the only copy of
+// records of another volume's partition. Replicas do not upload the same tail, so the other volume's
+// backup would be left with a gap.
+func (p *Plan) planTails(ctx context.Context, s *survey) error {
 	if len(s.own.indexes) == 0 || s.refusal != nil {
-		return nil, nil
+		return nil
 	}
 	exclusive, err := s.catalog.ExclusiveTails(ctx, s.volume, p.Earlier)
 	for _, r := range exclusive {
-		if lost = append(lost, r.Range); r.Replica != nil {
+		if r.Replica != nil {
 			p.KeptTails = append(p.KeptTails, r)
 		}
 	}
 	if len(p.KeptTails) > 0 {
-		s.own.indexes, s.own.packs, lost = nil, nil, nil
+		s.own.indexes, s.own.packs = nil, nil
 	}
-	return lost, err
+	return err
 }

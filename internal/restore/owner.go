@@ -40,7 +40,7 @@ func (r *run) checkClaim(now time.Time) error {
 	case v.Running:
 		return fmt.Errorf("volume %s is in use: its mount wrote a heartbeat %s ago (broker %q). Run this command "+
 			"again after %s without a heartbeat; if you know that the mount has stopped permanently, "+
-			"add --volume %[1]s --take-ownership; to rehearse a restore, add --as NAME", r.Volume, max(now.Sub(v.Heartbeat), 0).Round(time.Second), r.journal.Broker, source.HeartbeatTimeout)
+			"add --volume %[1]s --take-ownership; to rehearse a restore, add --as NAME", r.Volume, max(now.Sub(v.Heartbeat), 0).Round(time.Second), v.Broker(), source.HeartbeatTimeout)
 	}
 	return nil
 }

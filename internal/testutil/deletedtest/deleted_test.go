@@ -395,7 +395,7 @@ func TestGC(t *testing.T) {
 			plan, err := gc.Prepare(t.Context(), gc.Options{Store: w.store, Prefix: prefix, SharePrefix: prefix, Wait: time.Second}, gc.Target{Volume: b.name})
 			w.must(err)
 			w.must(plan.Refusal)
-			if last := i == len(all)-1; last && !slices.ContainsFunc(plan.Lost, func(r catalog.Range) bool { return r.From == 0 && r.To >= 29 }) {
+			if last := i == len(all)-1; last != slices.ContainsFunc(plan.Lost, func(r catalog.Range) bool { return r.From == 0 && r.To >= 29 }) {
 				t.Errorf("gc reports the loss of %v", plan.Lost)
 			}
 			_, err = plan.Run(t.Context())
