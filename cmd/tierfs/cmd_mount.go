@@ -120,15 +120,30 @@ func (p *program) mountInBackground(ctx context.Context, in config.Input, args [
 	})
 }
 
-// warnIfUnreachable warns if a new mount already knows that its store is unreachable. It does not
-// wait for the store, and a failed status request does not fail the mount.
+// warnIfUnreachable warns if a new mount cannot reach its store. A failed status request does not
+// fail the mount.
 func (p *program) warnIfUnreachable(ctx context.Context, point string) {
 	client, _, err := admin.Connect(p.runDir, point)
 	if err != nil {
 		return
 	}
-	if s, err := client.Status(ctx, false); err == nil && !s.Store.Reachable && s.Store.Error != "" {
-		p.warn("the store is unreachable: " + s.Store.Error + "; see `tierfs status`")
+	if problem := awaitStore(ctx, client.Status); problem != "" {
+		p.warn(problem + "; see `tierfs status`")
+	}
+}
+
+// awaitStore waits for the result of a mount's first request to its store, which the daemon sends
+// only after reads work. It returns the problem, or "" if the store has responded.
+func awaitStore(ctx context.Context, status func(context.Context, bool) (admin.Status, error)) string {
+	for deadline := time.Now().Add(firstResponseTimeout); ; time.Sleep(statusPoll) {
+		switch s, err := status(ctx, false); {
+		case err != nil || s.Store.Reachable:
+			return ""
+		case s.Store.Error != storeconn.ErrNoResponseYet.Error():
+			return "the store is unreachable: " + s.Store.Error
+		case time.Now().After(deadline):
+			return fmt.Sprintf("the store has not responded within %s", firstResponseTimeout)
+		}
 	}
 }
 
@@ -146,7 +161,9 @@ func checkAbsolutePaths(c *config.Config) error {
 const (
 	// ownershipTimeout is how long a mount in the background waits for the result of taking ownership.
 	ownershipTimeout = 30 * time.Second
-	ownershipPoll    = 50 * time.Millisecond
+	// firstResponseTimeout is how long it waits for the store's first response.
+	firstResponseTimeout = 5 * time.Second
+	statusPoll           = 50 * time.Millisecond
 )
 
 // confirmOwnership waits until a new mount with store.take_ownership owns its volume. The daemon
@@ -173,7 +190,7 @@ func (p *program) confirmOwnership(ctx context.Context, c *config.Config) error 
 }
 
 func awaitOwnership(ctx context.Context, client *admin.Client) error {
-	for deadline := time.Now().Add(ownershipTimeout); ; time.Sleep(ownershipPoll) {
+	for deadline := time.Now().Add(ownershipTimeout); ; time.Sleep(statusPoll) {
 		switch s, err := client.Status(ctx, false); {
 		case err != nil || s.Owner:
 			return err

@@ -226,12 +226,15 @@ func (a *Conn) Failing() (since time.Time, err error) {
 	return a.since, a.err
 }
 
+// ErrNoResponseYet is the result of [Conn.Reachable] until the first request has ended.
+var ErrNoResponseYet = errors.New("not asked yet")
+
 // Reachable returns nil if the store responded to the last request, and the reason otherwise.
 func (a *Conn) Reachable() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.last.IsZero() {
-		return errors.New("not asked yet")
+		return ErrNoResponseYet
 	}
 	return a.err
 }
