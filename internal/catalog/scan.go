@@ -77,7 +77,7 @@ func (m *merge) scanRun(ctx context.Context, run []*Segment) error {
 	epochs, err := epochsOf(objects)
 	switch {
 	case err == nil:
-	case !unreadable(err) && !errors.Is(err, segment.ErrTorn) && !errors.Is(err, io.ErrUnexpectedEOF):
+	case !unreadable(err) && !errors.Is(err, segment.ErrTorn) && !errors.Is(err, segment.ErrNotBatch) && !errors.Is(err, io.ErrUnexpectedEOF):
 		return fmt.Errorf("read the leader epochs: %w", err)
 	case len(run) > 1: // find the unreadable segments
 		return cmp.Or(m.scanRun(ctx, run[:len(run)/2]), m.scanRun(ctx, run[len(run)/2:]))
@@ -128,7 +128,10 @@ func (s logObject) header(at int64) (header, error) {
 	if b[magicAt] >= firstMagic {
 		h.epoch = int32(binary.BigEndian.Uint32(b[epochAt:]))
 	}
-	if h.size < headerBytes || at+h.size > s.size {
+	if h.size < headerBytes {
+		return header{}, fmt.Errorf("batch at %d: %w: the length field is invalid", at, segment.ErrNotBatch)
+	}
+	if at+h.size > s.size {
 		return header{}, fmt.Errorf("batch at %d: %w: %d bytes", at, segment.ErrTorn, h.size)
 	}
 	return h, nil
