@@ -51,11 +51,17 @@ func attachRows(ctx context.Context, b bench) (rows []row, err error) {
 	if err != nil {
 		return nil, err
 	}
+	requests, err := bareRequests(ctx, store)
+	if err != nil {
+		return nil, err
+	}
+	clock.lap("floor: the store's requests")
 	floor, err := b.onCluster(ctx, "", store, brokers, clock, func(c *rig.Cluster) error { return loadPlain(ctx, c, partitions, clock) })
 	what := fmt.Sprintf("attach of %d partitions with %d segments, one replica, %d broker(s): ", partitions, partitions*attachSegments, brokers)
 	return []row{
 		{what: what + "until all are served", unit: "s", goal: "at most 120 s", lefts: []float64{took}},
 		{what: what + "floor: write the segments to plain directories, and let Kafka load them", unit: "s", lefts: []float64{floor}},
+		{what: what + "floor: the store's requests alone", unit: "s", lefts: []float64{requests}},
 		{what: what + "first segments read, for Kafka's lookup of the log start", unit: "objects", goal: "0", lefts: []float64{first}},
 		{what: what + "other segments read", unit: "objects", goal: "0", lefts: []float64{others}},
 	}, err
