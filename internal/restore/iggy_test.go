@@ -16,7 +16,6 @@ import (
 	"github.com/tierfs/tierfs/internal/iggylog"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
@@ -298,18 +297,5 @@ func TestRefusesWhatHasNoEffect(t *testing.T) {
 	storeManifest(n, source.VolumeManifestKey(catalogtest.Prefix, n.name), source.VolumeManifest{Volume: catalogtest.ID, Layout: layout.Generic})
 	if _, err := Run(t.Context(), n.options(t, t.TempDir())); err == nil || !strings.Contains(err.Error(), "generic layout") {
 		t.Errorf("the generic layout: %v", err)
-	}
-}
-
-// The directories of a generic volume may have the names of Kafka partitions.
-func TestRefusesGenericLayoutWithKafkaNames(t *testing.T) {
-	n := newNode(t)
-	inc := marker.NewIncarnation()
-	n.Segment("shard-0", inc, 0, catalogtest.First)
-	storeManifest(n, source.VolumeManifestKey(catalogtest.Prefix, n.name), source.VolumeManifest{
-		Volume: catalogtest.ID, Layout: layout.Generic, Partitions: map[string]string{inc.String(): "shard-0"},
-	})
-	if _, err := Run(t.Context(), n.options(t, t.TempDir())); err == nil || !strings.Contains(err.Error(), "generic layout") {
-		t.Errorf("got %v", err)
 	}
 }

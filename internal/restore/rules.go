@@ -34,7 +34,7 @@ func (r *run) chooseRules(names []string) (rules, error) {
 	switch kind := r.volume.Layout; {
 	case kind == layout.Iggy || kind == "" && slices.ContainsFunc(names, isIggy):
 		return newIggy(r)
-	case kind == layout.Generic && r.restoresPartitions():
+	case kind == layout.Generic && r.restoresPartitions() && (len(names) == 0 || slices.ContainsFunc(names, isIggy)):
 		return nil, fmt.Errorf("volume %s has the generic layout, for which only a lost .tierfs can be "+
 			"recreated: tierfs does not know which other files the application needs. "+
 			"The objects in the store are exact copies of the segments; nothing was changed", r.Volume)
