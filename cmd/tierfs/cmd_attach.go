@@ -95,7 +95,7 @@ func (r *attachRequest) addFlags(f *pflag.FlagSet) {
 	f.Var(topicFlag{&r.Topic}, "topic", "attach only the topics that match `GLOB`; a deleted topic needs its exact name")
 	f.StringArrayVar(&r.topicIDs, "topic-id", nil, "`TOPIC=ID` chooses among topics of the same name; or @FILE with the output of kafka-topics.sh --describe")
 	f.StringArrayVar(&r.renames, "rename", nil, "`OLD=NEW` gives a topic another name in the target cluster; can be repeated")
-	f.StringVar(&r.UntilText, "until", "", "end each log before its first batch with a timestamp after `TIME`: RFC 3339, a date, or a duration such as 6h")
+	f.StringVar(&r.UntilText, "until", "", "end each log before its first batch with a timestamp after `TIME`: RFC 3339, a date (00:00 UTC), or a duration such as 6h")
 	f.IntVar(&r.ReplicationFactor, "replication-factor", 0, "create `N` replicas of each partition instead of as many as the source had")
 	f.StringArrayVar(&r.topicConfigs, "topic-config", nil, "`KEY=VALUE` overrides a setting of all attached topics, such as retention.ms=-1; can be repeated")
 	f.BoolVar(&r.AcceptLoss, "accept-loss", false, "attach what the store has, even if records, settings, group offsets or ACLs are lost; each log ends before its first gap or conflict")
@@ -136,7 +136,7 @@ func (r *attachRequest) parse(f *pflag.FlagSet) (err error) {
 		return err
 	}
 	if f.Changed("until") {
-		if r.Until, err = cachectl.ParseTime(r.UntilText, time.Now()); err != nil {
+		if r.Until, err = cachectl.ParseTime(r.UntilText, time.Now().UTC()); err != nil {
 			return fmt.Errorf("--until: %w", err)
 		}
 	}
@@ -177,6 +177,9 @@ func (r *attachRequest) checkForm(f *pflag.FlagSet) error {
 		return errors.New("name the MOUNTPOINT of each broker; if the brokers are on other machines, begin with --generate")
 	}
 	if i := slices.IndexFunc(unused, f.Changed); i >= 0 {
+		if r.planFile != "" && slices.Contains(planningFlags, unused[i]) {
+			return fmt.Errorf("--%s cannot be used with an existing plan; pass it to --generate to make a new one", unused[i])
+		}
 		return fmt.Errorf("--%s cannot be used with %s", unused[i], form)
 	}
 	if (r.planFile == "" || r.generate) && r.BootstrapServers == "" {

@@ -138,14 +138,24 @@ func (p *program) printAttached(r *attachRequest, report *attach.Report) error {
 func printAttachedSummary(w io.Writer, report *attach.Report, groups int) {
 	partitions, existed := 0, 0
 	for _, t := range report.Topics {
-		if partitions += len(t.Partitions); t.Existed {
+		if t.Existed {
 			existed++
+		} else {
+			partitions += len(t.Partitions)
 		}
 	}
-	fmt.Fprintf(w, "attached %s with %s, and verified all replicas%s\n", quantity(len(report.Topics), "topic"), quantity(partitions, "partition"),
-		when(existed > 0, fmt.Sprintf("; an earlier run had created %d of the topics", existed)))
+	printAlreadyAttached(w, existed)
+	if created := len(report.Topics) - existed; created > 0 {
+		fmt.Fprintf(w, "attached %s with %s, and verified all replicas\n", quantity(created, "topic"), quantity(partitions, "partition"))
+	}
 	if !report.StateCaptured.IsZero() {
 		fmt.Fprintf(w, "restored the offsets of %s and %s, as saved %s\n", quantity(groups, "group"), quantity(report.ACLs, "ACL"), savedAt(report.StateCaptured))
+	}
+}
+
+func printAlreadyAttached(w io.Writer, topics int) {
+	if topics > 0 {
+		fmt.Fprintf(w, "already attached by an earlier run: %s, to which no records were added; to refresh a topic, delete it and attach it again\n", quantity(topics, "topic"))
 	}
 }
 

@@ -23,7 +23,7 @@ func (p *program) attach(ctx context.Context, r *attachRequest) error {
 	if r.planFile == "" || r.generate {
 		return p.attachFromStore(ctx, r)
 	}
-	plan, err := attachplan.ReadFile(r.planFile)
+	plan, err := readPlan(r.planFile)
 	switch {
 	case err != nil:
 		return exitcode.Usage(err)
@@ -58,6 +58,19 @@ func (p *program) attach(ctx context.Context, r *attachRequest) error {
 	return p.printPrepared(r, plan, mounts, results)
 }
 
+// readPlan reads a plan, which a shell or an editor may have saved with a byte-order mark.
+func readPlan(name string) (*attachplan.Plan, error) {
+	content, err := os.ReadFile(name)
+	if err != nil {
+		return nil, err
+	}
+	plan, err := attachplan.Parse([]byte(config.Text(content)))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return plan, nil
+}
+
 // attachFromStore makes a plan, and carries it out unless the request only asks for the plan.
 func (p *program) attachFromStore(ctx context.Context, r *attachRequest) error {
 	c, err := r.settings.load(p)
@@ -75,7 +88,12 @@ func (p *program) attachFromStore(ctx context.Context, r *attachRequest) error {
 		r.Source = attach.Store{Store: s, URL: location, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}
 		return p.withTarget(ctx, r, func(target attach.Target, bar *progressbar.ProgressBar) error {
 			if r.generate || r.dryRun {
-				proposal, err := attach.Generate(ctx, target, r.Options)
+				var proposal *attach.Proposal
+				if len(mounts) > 0 {
+					proposal, err = attach.Preview(ctx, target, mounts, r.Options)
+				} else {
+					proposal, err = attach.Generate(ctx, target, r.Options)
+				}
 				if err = errors.Join(err, bar.Clear()); err != nil {
 					return err
 				}
@@ -168,6 +186,7 @@ func (p *program) showProposal(r *attachRequest, proposal *attach.Proposal) erro
 	for i := range plan.Topics {
 		printDifferences(out, plan.Topics[i].Name, attach.Compare(&plan.Topics[i]))
 	}
+	printAlreadyAttached(out, len(proposal.Attached))
 	leftOut := printFailed(out, plan.Incomplete, proposal.LeftOut)
 	if r.asJSON && (!r.generate || r.planFile != "") {
 		if err := printJSON(p.stdout, proposal); err != nil {
@@ -175,7 +194,7 @@ func (p *program) showProposal(r *attachRequest, proposal *attach.Proposal) erro
 		}
 	}
 	switch {
-	case len(plan.Topics) == 0:
+	case len(plan.Topics)+len(proposal.Attached) == 0:
 	case r.generate:
 		if err := p.savePlan(r, plan); err != nil {
 			return err

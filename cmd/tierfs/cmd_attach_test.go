@@ -23,7 +23,8 @@ func TestAttachUsage(t *testing.T) {
 		store + "--dry-run --rename a=b/c":     "a topic name has",
 		store + "--dry-run --until soon":       "--until",
 		store + "--replication-factor 0 /x":    "at least 1",
-		"--plan p --execute --topic t":         "--topic cannot be used with --execute",
+		"--plan p --execute --topic t":         "--topic cannot be used with an existing plan",
+		"--plan p /x --rename a=b":             "pass it to --generate",
 		"--plan p --store-s3-region r /x":      "--store-s3-region cannot be used with --plan",
 		"--plan /nonexistent/plan.json /x":     "/nonexistent/plan.json",
 		"--plan " + os.DevNull + " --execute ": "not a valid attach plan",
@@ -50,6 +51,21 @@ func TestAttachOutput(t *testing.T) {
 	}
 	shown, err := runHere(t, nil, "attach", "--plan", r.planFile, "--dry-run")
 	must(t, err)
+	content, err := plan.Marshal()
+	must(t, err)
+	wide := []byte{0xff, 0xfe} // UTF-16, as PowerShell writes it
+	for _, b := range content {
+		wide = append(wide, b, 0)
+	}
+	for _, encoded := range [][]byte{wide, append([]byte("\ufeff"), content...)} {
+		must(t, os.WriteFile(r.planFile, encoded, 0o600))
+		_, err = readPlan(r.planFile)
+		must(t, err)
+	}
+	must(t, p.printAttached(r, &attach.Report{Topics: []attach.TopicResult{{Name: "new", Existed: true}}}))
+	if got := stdout.String(); !strings.HasPrefix(got, "already attached") || !strings.Contains(got, "no records were added") || strings.Contains(got, "attached 1") {
+		t.Errorf("after a repeat: %s", got)
+	}
 	mounts := []attach.Mount{{Node: 1, Store: "s3://b/new"}}
 	results := []attach.MountResult{{Mountpoint: "/data"}}
 	results[0].Node = 1

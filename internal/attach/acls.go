@@ -156,7 +156,7 @@ func (e *execution) createACLs(ctx context.Context) error {
 			e.report.Problems = append(e.report.Problems, "not all ACLs were created: "+human.OneLine(err))
 			break
 		}
-		e.report.ACLs += len(batch)
+		e.report.addACLs(batch)
 	}
 	return ctx.Err()
 }

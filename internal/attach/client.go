@@ -78,7 +78,7 @@ func (c *Client) Describe(ctx context.Context, topics []string) (*Cluster, error
 	}
 	resp, err := req.RequestWith(ctx, c.raw)
 	if err != nil {
-		return nil, fmt.Errorf("the target cluster at %s: %w; check --bootstrap-server and --command-config", c.bootstrap, err)
+		return nil, c.connectError(err)
 	}
 	cluster := &Cluster{ID: text(resp.ClusterID), Topics: map[string][]Replicas{}}
 	for _, b := range resp.Brokers {
@@ -100,6 +100,13 @@ func (c *Client) Describe(ctx context.Context, topics []string) (*Cluster, error
 		cluster.Topics[text(t.Topic)] = partitions
 	}
 	return cluster, nil
+}
+
+func (c *Client) connectError(err error) error {
+	if closed := new(kgo.ErrFirstReadEOF); errors.As(err, &closed) {
+		return fmt.Errorf("%s closed the connection; --bootstrap-server needs a broker's port, not a controller's, and --command-config that port's TLS and SASL settings", c.bootstrap)
+	}
+	return fmt.Errorf("the target cluster at %s: %w; check --bootstrap-server and --command-config", c.bootstrap, err)
 }
 
 func text(s *string) string {

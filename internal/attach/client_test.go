@@ -70,3 +70,11 @@ func TestClient(t *testing.T) {
 		t.Errorf("with a member: %v", err)
 	}
 }
+
+// A controller closes the connection at a Metadata request, as does a broker that requires SASL.
+func TestClosedConnection(t *testing.T) {
+	got := (&Client{bootstrap: "host:9093"}).connectError(&kgo.ErrFirstReadEOF{}).Error()
+	if !strings.Contains(got, "not a controller's") || strings.Contains(got, "?") {
+		t.Error(got)
+	}
+}

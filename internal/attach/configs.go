@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/tierfs/tierfs/internal/attachplan"
 	"github.com/tierfs/tierfs/internal/human"
@@ -43,7 +42,7 @@ func (g *generator) checkBrokers(ctx context.Context) error {
 		g.minISR = max(g.minISR, n)
 	}
 	if creating != nil {
-		g.note("%s is on (broker %s): a client that uses a topic before it is attached creates an empty one, "+
+		g.note("%s is on (broker %s): a client that uses a topic before it is attached creates it, "+
 			"and the attach of that topic fails; keep the clients stopped", autoCreate, listSome(creating, ", "))
 	}
 	return ctx.Err()
@@ -174,25 +173,7 @@ func (g *generator) checkCompaction(d *draft) {
 
 // checkRetention finds out whether the topic's retention would delete attached records at once.
 func (g *generator) checkRetention(d *draft) {
-	if !strings.Contains(d.Configs[cleanupPolicy], "delete") {
-		return
-	}
-	var exceeded []string
-	// Kafka refuses a value that is not a number when the topic is validated.
-	age, errAge := strconv.ParseInt(d.Configs[retentionMs], 10, 64)
-	size, errSize := strconv.ParseInt(d.Configs[retentionBytes], 10, 64)
-	for _, r := range d.logs {
-		if r.End == r.Start {
-			continue
-		}
-		if errAge == nil && age >= 0 && !r.Oldest.IsZero() && time.Since(r.Oldest).Milliseconds() > age {
-			exceeded = append(exceeded, retentionMs)
-		}
-		if errSize == nil && size >= 0 && r.Shared+r.Private+r.Local-r.firstSize >= size {
-			exceeded = append(exceeded, retentionBytes)
-		}
-	}
-	for _, key := range distinct(exceeded) {
+	for _, key := range d.ExceededRetention(g.plan.Created) {
 		text := fmt.Sprintf("with %s=%s, Kafka deletes attached records at once", key, d.Configs[key])
 		if g.AcceptRetention {
 			g.remark(d.Name, "%s", text)

@@ -118,7 +118,8 @@ func earlierPlans(ctx context.Context, stores []Store, mounts []Mount, o Options
 				return nil, fmt.Errorf("%s: %w", s.URL, err)
 			}
 			seen[id] = true
-			if p := c.Plan; p.Target.Cluster == m.Cluster && p.Source.Store == o.Source.URL && p.Selection == o.Selection.String() {
+			if p := c.Plan; p.Target.Cluster == m.Cluster && p.Source.Store == o.Source.URL && p.Selection == o.Selection.String() &&
+				(o.Cluster == "" || o.Cluster == p.Source.Cluster) {
 				plans = append(plans, p)
 			}
 		}

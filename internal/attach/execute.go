@@ -29,6 +29,7 @@ type execution struct {
 	Target
 	plan      *attachplan.Plan
 	confirmed confirmations
+	overrides map[string]string // the --topic-config of a run that resumes an earlier plan
 
 	active  map[string]*attachplan.Topic // the topics that have not failed so far
 	created map[string]bool              // by this execution
@@ -43,7 +44,7 @@ type execution struct {
 // any failure. A topic that fails is in the report, and does not stop the others.
 func Execute(ctx context.Context, target Target, plan *attachplan.Plan) (*Report, error) {
 	e := newExecution(target, plan)
-	return e.report, e.run(ctx, false)
+	return e.report, e.run(ctx)
 }
 
 func newExecution(target Target, plan *attachplan.Plan) *execution {
@@ -53,28 +54,37 @@ func newExecution(target Target, plan *attachplan.Plan) *execution {
 	}
 }
 
-// run executes the plan. With resume, it only finishes the topics that the plan has created earlier,
-// and ignores the others.
-func (e *execution) run(ctx context.Context, resume bool) error {
-	cluster, err := e.Kafka.Describe(ctx, nil)
+func (e *execution) run(ctx context.Context) error {
+	missing, err := e.survey(ctx, false)
 	if err != nil {
 		return err
 	}
+	return e.finish(ctx, missing)
+}
+
+// survey compares the plan with the cluster, and returns the topics to create. It changes nothing.
+// With resume, it ignores all topics except those that the plan has created earlier.
+func (e *execution) survey(ctx context.Context, resume bool) (missing []*attachplan.Topic, _ error) {
+	cluster, err := e.Kafka.Describe(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
 	if cluster.ID != e.plan.Target.Cluster {
-		return fmt.Errorf("the plan is for cluster %s, but the bootstrap servers belong to cluster %s", e.plan.Target.Cluster, cluster.ID)
+		return nil, fmt.Errorf("the plan is for cluster %s, but the bootstrap servers belong to cluster %s", e.plan.Target.Cluster, cluster.ID)
 	}
 	if resume {
 		if err := e.addCreated(ctx, cluster); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	if e.confirmed, err = readConfirmations(ctx, e.Stores, e.plan); err != nil {
-		return err
+		return nil, err
 	}
-	missing, err := e.classify(ctx, cluster, resume)
-	if err != nil {
-		return err
-	}
+	return e.classify(ctx, cluster, resume)
+}
+
+// finish creates the missing topics, and completes all topics that take part.
+func (e *execution) finish(ctx context.Context, missing []*attachplan.Topic) error {
 	if err := e.create(ctx, missing); err != nil {
 		return err
 	}
@@ -173,7 +183,7 @@ func (e *execution) classify(ctx context.Context, cluster *Cluster, resume bool)
 		switch {
 		case partitions != nil && err == nil && isPlanned(t, partitions, configs[t.Name]):
 			e.active[t.Name], e.unsettled[t.Name] = t, true
-			e.noteSettings(t, configs[t.Name])
+			e.checkSettings(t, configs[t.Name])
 		case resume:
 		case partitions != nil && err != nil && isPlanned(t, partitions, configs[t.Name]):
 			e.fail(t.Name, fmt.Errorf("the topic exists, and this plan is not known to have created it: %w", err))
@@ -204,28 +214,6 @@ func (e *execution) topicConfigs(ctx context.Context, topics []string) (configs 
 		return nil, fmt.Errorf("read the settings of the existing topics: %w", err)
 	}
 	return configs, nil
-}
-
-// isPlanned reports whether an existing topic looks like one that the plan has created. An operator
-// may have changed its settings since, but an automatically created topic has none.
-func isPlanned(t *attachplan.Topic, partitions []Replicas, configs map[string]string) bool {
-	return (len(t.Configs) == 0 || len(configs) > 0) && slices.EqualFunc(t.Partitions, partitions, func(p attachplan.Partition, r Replicas) bool {
-		return slices.Equal(distinct(p.Replicas), distinct(r.Assigned))
-	})
-}
-
-// noteSettings reports the planned settings that an existing topic lacks. Attach never changes them.
-func (e *execution) noteSettings(t *attachplan.Topic, configs map[string]string) {
-	var lacking []string
-	for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
-		if configs[key] != t.Configs[key] {
-			lacking = append(lacking, key+"="+t.Configs[key])
-		}
-	}
-	if lacking != nil {
-		e.report.Problems = append(e.report.Problems, fmt.Sprintf("%s: the topic already existed, and does not have %s; "+
-			"kafka-configs.sh changes its settings", t.Name, strings.Join(lacking, ", ")))
-	}
 }
 
 // checkRunning fails if a broker of the topic is down. Its mount would take the directories back
@@ -290,7 +278,7 @@ func (e *execution) rejectForeign(ctx context.Context, topics []string) error {
 	}
 	for _, name := range topics {
 		if t := e.active[name]; isPlanned(t, partitions[name], configs[name]) {
-			e.noteSettings(t, configs[name])
+			e.checkSettings(t, configs[name])
 		} else {
 			delete(e.unsettled, name)
 			e.fail(name, errForeign)

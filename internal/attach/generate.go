@@ -69,6 +69,8 @@ type Proposal struct {
 	// Plan has no topics if all selected topics are left out. It is then not a valid plan.
 	Plan    *attachplan.Plan `json:"plan"`
 	LeftOut []Problem        `json:"left_out,omitempty"`
+	// Attached has the topics that an earlier run has created. Only [Preview] sets it.
+	Attached []string `json:"attached,omitempty"`
 }
 
 // Problem says why a topic is not attached, or not completely.
@@ -114,8 +116,8 @@ func Generate(ctx context.Context, target Target, o Options) (*Proposal, error) 
 }
 
 // generate is like [Generate], but continues the work of earlier plans with the same selection. It
-// ignores the topics that those plans contain.
-func generate(ctx context.Context, target Target, o Options, earlier []*attachplan.Plan) (*Proposal, error) {
+// ignores the topics in done, which maps their names in the target to their source clusters.
+func generate(ctx context.Context, target Target, o Options, done map[string]string) (*Proposal, error) {
 	g := &generator{Options: o, target: target, remarks: map[remark][]string{}}
 	var err error
 	if g.cluster, err = target.Kafka.Describe(ctx, nil); err != nil {
@@ -130,13 +132,9 @@ func generate(ctx context.Context, target Target, o Options, earlier []*attachpl
 		Target: attachplan.Target{Cluster: g.cluster.ID, BootstrapServers: o.BootstrapServers, CommandConfig: o.CommandConfig},
 		Shift:  uint16(kafkalog.NewShift()), Until: o.Until.UTC(), Selection: o.Selection.String(),
 	}
-	var done []string
-	for _, p := range earlier {
-		// The target's volumes may be in the same store, and have topics of the same names by now.
-		g.Cluster = p.Source.Cluster
-		for _, t := range p.Topics {
-			done = append(done, t.Name)
-		}
+	g.plan.AcceptRetention = o.AcceptRetention
+	for _, b := range g.cluster.Brokers {
+		g.plan.Target.Brokers = append(g.plan.Target.Brokers, b.Node)
 	}
 	if err := g.selectTopics(ctx, done); err != nil {
 		return nil, err
@@ -156,7 +154,7 @@ func generate(ctx context.Context, target Target, o Options, earlier []*attachpl
 	}
 	g.planQuotas()
 	g.addRemarks()
-	return &Proposal{g.plan, g.leftOut}, nil
+	return &Proposal{Plan: g.plan, LeftOut: g.leftOut}, nil
 }
 
 func (g *generator) note(format string, args ...any) {
@@ -212,12 +210,12 @@ func (g *generator) dropProblems() {
 }
 
 // selectTopics makes a draft for each selected topic whose name in the target is not in done.
-func (g *generator) selectTopics(ctx context.Context, done []string) error {
-	byName, err := g.readSource(ctx)
+func (g *generator) selectTopics(ctx context.Context, done map[string]string) error {
+	byName, err := g.readSource(ctx, done)
 	if err != nil {
 		return fmt.Errorf("%s: %w", g.Source.URL, err)
 	}
-	var selected []string
+	var selected, deleted []string
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		if !g.matches(name) || name == remoteLogMetadata {
 			continue
@@ -225,27 +223,37 @@ func (g *generator) selectTopics(ctx context.Context, done []string) error {
 		c, err := g.choose(name, byName[name])
 		if c == nil && err == nil {
 			g.remark(name, "deleted, and attached only with --topic NAME")
+			deleted = append(deleted, name)
 			continue
 		}
 		selected = append(selected, name)
-		switch to := g.targetName(name); {
-		case slices.Contains(done, to):
+		to := g.targetName(name)
+		switch _, isDone := done[to]; {
+		case isDone:
 		case err != nil:
 			g.leftOut = append(g.leftOut, Problem{to, err.Error()})
 		case g.cluster.Topics[to] != nil:
 			g.leftOut = append(g.leftOut, Problem{to, fmt.Sprintf("the target cluster has a topic of this name; use --rename %s=NEW, or delete that topic", name)})
 		default:
 			g.drafts = append(g.drafts, &draft{Topic: attachplan.Topic{Name: to, SourceName: name, SourceID: c.ID}, source: c})
+			if g.TopicIDs[name] == "" && len(byName[name]) > 1 {
+				g.remark(to, "the store also has a deleted topic of this name, which may have later records; --topic-id selects it")
+			}
 		}
 	}
-	if len(selected) == 0 && len(done) == 0 {
+	switch {
+	case len(selected)+len(done) > 0:
+		return g.checkNames(selected)
+	case len(deleted) > 0:
+		return fmt.Errorf("%s: all matching topics are deleted (%s), and a pattern never selects a deleted topic; name one with --topic %s",
+			g.Source.URL, listSome(deleted, ", "), deleted[0])
+	default:
 		return fmt.Errorf("%s: %w", g.Source.URL, g.noMatch(slices.Collect(maps.Keys(byName))))
 	}
-	return g.checkNames(selected)
 }
 
 // readSource chooses the source cluster, loads its saved state, and returns its topics by name.
-func (g *generator) readSource(ctx context.Context) (_ map[string][]*candidate, err error) {
+func (g *generator) readSource(ctx context.Context, done map[string]string) (_ map[string][]*candidate, err error) {
 	if g.catalog, err = g.Source.catalog(ctx); err != nil {
 		return nil, err
 	}
@@ -261,7 +269,7 @@ func (g *generator) readSource(ctx context.Context) (_ map[string][]*candidate, 
 		}
 	}
 	topics = slices.DeleteFunc(topics, func(t catalog.Topic) bool { return t.Clone != nil })
-	cluster, err := g.chooseCluster(topics)
+	cluster, err := g.chooseCluster(topics, done, g.cluster.ID)
 	if err != nil {
 		return nil, err
 	}

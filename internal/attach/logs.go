@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -134,6 +135,9 @@ func (g *generator) planPartitions(d *draft) {
 			Number: int32(number), Start: int64(r.Start), End: int64(r.End), Compaction: r.Compaction, Absent: r.absent,
 			CopiedBytes: r.Shared + r.Private + r.Local, Findings: slices.Concat(r.losses, r.notices),
 		}
+		if r.End > r.Start {
+			p.FirstSegmentBytes, p.FirstSegmentTime = r.firstSize, max(0, r.Oldest.UnixMilli())
+		}
 		if referenced {
 			p.ReferencedBytes, p.CopiedBytes = r.Shared, r.Private+r.Local
 		}
@@ -153,8 +157,29 @@ func (g *generator) planPartitions(d *draft) {
 		}
 		d.Partitions = append(d.Partitions, p)
 	}
+	g.checkUntil(d)
 	if len(losses) > 0 && !g.AcceptLoss {
 		d.problems = append(d.problems, listSome(losses, "; ")+"; --accept-loss attaches the topic anyway, and ends each log before its first gap or conflict")
+	}
+}
+
+// checkUntil finds out whether --until excludes all records of a topic.
+func (g *generator) checkUntil(d *draft) {
+	var oldest time.Time
+	for _, r := range d.logs {
+		if r.End > r.Start {
+			return
+		}
+		if !r.Excluded.IsZero() && (oldest.IsZero() || r.Excluded.Before(oldest)) {
+			oldest = r.Excluded
+		}
+	}
+	switch text := "--until excludes all records, because the oldest batch is from " + oldest.UTC().Format(time.RFC3339Nano); {
+	case oldest.IsZero():
+	case g.AcceptLoss:
+		g.remark(d.Name, "%s", text)
+	default:
+		d.problems = append(d.problems, text+"; choose a later time, or attach an empty topic with --accept-loss")
 	}
 }
 

@@ -1,6 +1,7 @@
 package attach
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -21,6 +22,8 @@ type Report struct {
 	// Problems say what the attached topics lack, other than records and a group's offsets.
 	Problems []string `json:"problems,omitempty"`
 	Notes    []string `json:"notes,omitempty"`
+
+	acls []attachplan.ACL // those that ACLs counts
 }
 
 // TopicResult is a topic that is attached, with all replicas verified.
@@ -71,10 +74,28 @@ func (r *Report) add(other *Report) {
 	if r.StateCaptured.IsZero() {
 		r.StateCaptured = other.StateCaptured
 	}
-	r.Topics, r.Failed, r.Groups = append(r.Topics, other.Topics...), append(r.Failed, other.Failed...), append(r.Groups, other.Groups...)
+	r.Topics, r.Failed = append(r.Topics, other.Topics...), append(r.Failed, other.Failed...)
+	for _, g := range other.Groups { // a group can have offsets in the topics of several plans
+		if i := slices.IndexFunc(r.Groups, func(one GroupResult) bool { return one.Name == g.Name }); i >= 0 {
+			old := r.Groups[i]
+			r.Groups[i] = GroupResult{g.Name, old.Committed + g.Committed, old.Kept + g.Kept, cmp.Or(g.Problem, old.Problem)}
+		} else {
+			r.Groups = append(r.Groups, g)
+		}
+	}
 	r.Problems, r.Notes = distinct(append(r.Problems, other.Problems...)), append(r.Notes, other.Notes...)
-	r.ACLs += other.ACLs
+	r.addACLs(other.acls)
 	r.conclude()
+}
+
+// addACLs counts the ACLs that no other plan of the same run has created.
+func (r *Report) addACLs(acls []attachplan.ACL) {
+	counted := map[attachplan.ACL]bool{}
+	r.acls = append(r.acls, acls...)
+	for _, acl := range r.acls {
+		counted[acl] = true
+	}
+	r.ACLs = len(counted)
 }
 
 func (r *Report) conclude() {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/attachplan"
@@ -17,36 +16,21 @@ import (
 // If an earlier Run with the same selection was interrupted, Run first finishes the topics that it
 // created. All other topics get a new plan, because the store may have more records by now.
 func Run(ctx context.Context, target Target, mounts []Mount, o Options, announce func(*Proposal)) (*Report, error) {
-	cluster, err := target.Kafka.Describe(ctx, []string{})
+	proposal, resumed, err := decide(ctx, target, mounts, o)
 	if err != nil {
-		return nil, err
-	}
-	if err := checkMounts(mounts, cluster); err != nil {
 		return nil, err
 	}
 	report := &Report{}
-	earlier, err := earlierPlans(ctx, target.Stores, mounts, o)
-	if err != nil {
-		return nil, err
-	}
-	var finished []*attachplan.Plan // with only the topics that they created
-	for _, plan := range earlier {
-		o.applyTo(plan)
-		e := newExecution(target, plan)
-		if err := e.run(ctx, true); err != nil {
+	for _, e := range resumed {
+		if err := e.finish(ctx, nil); err != nil {
 			return nil, err
 		}
 		if err := e.discardUnused(ctx, mounts); err != nil {
 			return nil, err
 		}
-		if own := e.ownTopics(); len(own.Topics) > 0 {
+		if len(e.report.Topics)+len(e.report.Failed) > 0 {
 			report.add(e.report)
-			finished = append(finished, own)
 		}
-	}
-	proposal, err := generate(ctx, target, o, finished)
-	if err != nil {
-		return nil, err
 	}
 	report.add(&Report{Failed: proposal.LeftOut})
 	if len(proposal.Plan.Topics) == 0 {
@@ -56,13 +40,63 @@ func Run(ctx context.Context, target Target, mounts []Mount, o Options, announce
 	e := newExecution(target, proposal.Plan)
 	_, err = Prepare(ctx, e.plan, mounts, func(done, total int64) { target.progress("preparing the directories", done, total) })
 	if err == nil {
-		err = e.run(ctx, false)
+		err = e.run(ctx)
 	}
 	if err = errors.Join(err, e.discardUnused(ctx, mounts)); err != nil {
 		return nil, err
 	}
 	report.add(e.report)
 	return report, nil
+}
+
+// Preview returns what [Run] would do with the same arguments. It changes nothing.
+func Preview(ctx context.Context, target Target, mounts []Mount, o Options) (*Proposal, error) {
+	proposal, resumed, err := decide(ctx, target, mounts, o)
+	for _, e := range resumed {
+		proposal.LeftOut = append(proposal.LeftOut, e.report.Failed...)
+		for _, t := range e.activeTopics() {
+			proposal.Attached = append(proposal.Attached, t.Name)
+		}
+		if len(e.active) > 0 {
+			proposal.Plan.Incomplete = distinct(append(proposal.Plan.Incomplete, e.report.Problems...))
+		}
+	}
+	return proposal, err
+}
+
+// decide makes all decisions of [Run], and changes nothing. It returns a plan for the topics that
+// no earlier run has created, and the executions that finish the others.
+func decide(ctx context.Context, target Target, mounts []Mount, o Options) (*Proposal, []*execution, error) {
+	cluster, err := target.Kafka.Describe(ctx, []string{})
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := checkMounts(mounts, cluster); err != nil {
+		return nil, nil, err
+	}
+	earlier, err := earlierPlans(ctx, target.Stores, mounts, o)
+	if err != nil {
+		return nil, nil, err
+	}
+	var resumed []*execution
+	done := map[string]string{}
+	for _, plan := range earlier {
+		o.applyTo(plan)
+		e := newExecution(target, plan)
+		e.overrides = o.TopicConfigs
+		if _, err := e.survey(ctx, true); err != nil {
+			return nil, nil, err
+		}
+		for name := range e.unsettled {
+			done[name] = plan.Source.Cluster
+		}
+		resumed = append(resumed, e)
+	}
+	proposal, err := generate(ctx, target, o, done)
+	if err != nil {
+		return nil, nil, err
+	}
+	return proposal, resumed, nil
 }
 
 // applyTo changes the plan of an earlier run according to the flags of this one. The plan's digest
@@ -76,12 +110,6 @@ func (o Options) applyTo(plan *attachplan.Plan) {
 	}
 	if o.SkipACLs {
 		plan.ACLs = nil
-	}
-	for i := range plan.Topics {
-		configs := map[string]string{}
-		maps.Copy(configs, plan.Topics[i].Configs)
-		maps.Copy(configs, o.TopicConfigs)
-		plan.Topics[i].Configs = configs
 	}
 }
 
@@ -97,15 +125,6 @@ func checkMounts(mounts []Mount, cluster *Cluster) error {
 		}
 	}
 	return nil
-}
-
-// ownTopics returns the plan without the topics that a resumed execution has ignored.
-func (e *execution) ownTopics() *attachplan.Plan {
-	own := *e.plan
-	own.Topics = slices.DeleteFunc(slices.Clone(own.Topics), func(t attachplan.Topic) bool {
-		return !e.attached(t.Name) && !slices.ContainsFunc(e.report.Failed, func(p Problem) bool { return p.Topic == t.Name })
-	})
-	return &own
 }
 
 // discardUnused removes the directories of the topics that were not created. It removes nothing

@@ -10,6 +10,9 @@ import (
 	"testing/synctest"
 
 	"github.com/tierfs/tierfs/internal/attachplan"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/clusterstate"
+	"github.com/tierfs/tierfs/internal/source"
 )
 
 func (c *fakeCluster) run(ctx context.Context, o Options) (*Report, error) {
@@ -121,6 +124,13 @@ func TestExecuteRefuses(t *testing.T) {
 		"a topic that a client created": {func(_ *testing.T, c *fakeCluster, p *attachplan.Plan) {
 			c.addTopic("users", nil, p.Topics[1].Partitions[0].Replicas)
 		}, "auto.create.topics.enable", true},
+		"a topic that an operator created": {func(_ *testing.T, c *fakeCluster, p *attachplan.Plan) {
+			c.addTopic("users", map[string]string{retentionMs: "3600000"}, p.Topics[1].Partitions[0].Replicas)
+		}, "without the plan's cleanup.policy=compact", true},
+		"a topic that differs in one value": {func(_ *testing.T, c *fakeCluster, p *attachplan.Plan) {
+			c.addTopic("users", p.Topics[1].Configs, p.Topics[1].Partitions[0].Replicas)
+			c.topics["users"].configs[retentionMs], c.topics["users"].configs[cleanupPolicy] = "3600000", " compact"
+		}, "without the plan's retention.ms=9000000000000;", true},
 		"a topic that a client created at the last moment": {func(_ *testing.T, c *fakeCluster, _ *attachplan.Plan) {
 			c.beforeNew = func() { c.addTopic("users", nil, []int32{11}) }
 		}, "auto.create.topics.enable", true},
@@ -256,4 +266,59 @@ func TestRepeatWithOtherFlags(t *testing.T) {
 			t.Errorf("got %+v, ACLs %v", report, c.acls)
 		}
 	})
+}
+
+// The target uploads the recovered topics to the source's store. One of them is then deleted.
+func TestEarlierPlanDoesNotChooseTheCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, c := newLostCluster(t), newCluster(t, 1)
+		s.state.Groups[0].Offsets = append(s.state.Groups[0].Offsets, clusterstate.Offset{TopicID: usersID, Offset: 1})
+		o := s.options(t)
+		must(c.run(t.Context(), o))
+		r := s.Replica("recovered", 11, 0)
+		r.Owner.Broker, r.Topic, r.Private = "cluster.id="+targetID+" directory.id=recovered node.id=11", otherID, true
+		r.Files[source.MetaFile] = []byte(strings.ReplaceAll(r.Owner.Broker, " ", "\n"))
+		r.Claim(0)
+		r.Log("orders-0").Upload(0, 40).Snapshot = catalogtest.EmptySnapshot()
+		r.Describe()
+		preview := must(Preview(t.Context(), c.target(), c.allMounts(), o))
+		if report := must(c.run(t.Context(), o)); !report.Complete || len(preview.Attached) != 2 || len(preview.LeftOut) > 0 {
+			t.Fatalf("a repeat: %+v, its preview: %+v", report, preview)
+		}
+
+		delete(c.topics, "orders")
+		maps.DeleteFunc(c.mounts[0].dirs, func(name string, _ *fakeDir) bool { return strings.HasPrefix(name, "orders") })
+		_, previewed := Preview(t.Context(), c.target(), c.allMounts(), o)
+		_, err := c.run(t.Context(), o)
+		if got := fmt.Sprint(err); !strings.Contains(got, "(C; T, which is the target)") || got != fmt.Sprint(previewed) || c.topics["orders"] != nil {
+			t.Fatalf("after the deletion: %v, its preview: %v", err, previewed)
+		}
+		o.Cluster = catalogtest.Cluster
+		if report := must(c.run(t.Context(), o)); !report.Complete || len(report.Topics) != 2 || len(report.Groups) != 2 {
+			t.Errorf("with the cluster: %+v", report)
+		}
+	})
+}
+
+func TestEditedPlanIsChecked(t *testing.T) {
+	o, c := newLostCluster(t).options(t), newCluster(t, 1)
+	content := string(must(must(Generate(t.Context(), c.target(), o)).Plan.Marshal()))
+	const retention = `"retention.ms": "9000000000000"`
+	line := 1 + strings.Count(content[:strings.Index(content, retention)], "\n")
+	for _, edit := range [][3]string{
+		{retention, `"retention.ms": "1000"`, "with retention.ms=1000, Kafka deletes"},
+		{`"retention.bytes": "-1"`, `"retention.bytes": "100"`, "with retention.bytes=100, Kafka deletes"},
+		{retention + ",", "", "without retention.ms"},
+		{retention, `"retention.ms": -1`, fmt.Sprintf("line %d: the value must be a string", line)},
+		{retention, `"retention.ms" "-1"`, fmt.Sprintf("line %d: ", line)},
+		{"11\n", "2\n", "replicas names broker 2"},
+	} {
+		head, topics, _ := strings.Cut(content, `"topics"`)
+		_, err := attachplan.Parse([]byte(head + `"topics"` + strings.Replace(topics, edit[0], edit[1], 1)))
+		if !strings.Contains(fmt.Sprint(err), edit[2]) {
+			t.Errorf("with %s: got %v, want %q", edit[1], err, edit[2])
+		}
+	}
+	accepted := strings.NewReplacer(retention, `"retention.ms": "1000"`, `"accept_retention": false`, `"accept_retention": true`)
+	must(attachplan.Parse([]byte(accepted.Replace(content))))
 }

@@ -31,10 +31,11 @@ type Selection struct {
 	UntilText string
 }
 
-// String returns the selection as flags. Equal selections have equal strings.
+// String returns the selection as flags. Equal selections have equal strings. It omits the cluster,
+// because a repeated command may need a --cluster that the first one did not.
 func (s Selection) String() string {
 	var flags []string
-	for _, one := range [][2]string{{"--cluster", s.Cluster}, {"--topic", s.Topic}, {"--until", s.UntilText}} {
+	for _, one := range [][2]string{{"--topic", s.Topic}, {"--until", s.UntilText}} {
 		if one[1] != "" {
 			flags = append(flags, one[0], one[1])
 		}
@@ -57,16 +58,20 @@ type candidate struct {
 	state *clusterstate.State // of the cluster's incarnation that had the topic; nil if saved is
 }
 
-// chooseCluster returns the id of the only cluster that has selected topics.
-func (s Selection) chooseCluster(topics []catalog.Topic) (string, error) {
-	var all, matching, names []string
+// chooseCluster returns the id of the only cluster that has selected topics. A topic in done
+// counts only for the cluster from which it was attached, although the target may have uploaded it
+// to the same store since. An earlier plan therefore never decides where another topic comes from.
+func (s Selection) chooseCluster(topics []catalog.Topic, done map[string]string, target string) (string, error) {
+	var all, names []string
+	matching := slices.Collect(maps.Values(done))
 	for _, t := range topics {
 		all = append(all, t.Cluster)
 		if s.Cluster != "" && t.Cluster != s.Cluster {
 			continue
 		}
 		names = append(names, t.Name)
-		if id := s.TopicIDs[t.Name]; s.matches(t.Name) && (id == "" || id == t.ID) {
+		_, isDone := done[s.targetName(t.Name)]
+		if id := s.TopicIDs[t.Name]; !isDone && s.matches(t.Name) && (id == "" || id == t.ID) {
 			matching = append(matching, t.Cluster)
 		}
 	}
@@ -81,7 +86,10 @@ func (s Selection) chooseCluster(topics []catalog.Topic) (string, error) {
 	case len(matching) == 1:
 		return matching[0], nil
 	case len(matching) > 1:
-		return "", exitcode.Usage(fmt.Errorf("the store has such topics of %d clusters (%s); choose one with --cluster", len(matching), strings.Join(matching, ", ")))
+		if i := slices.Index(matching, target); i >= 0 {
+			matching[i] += ", which is the target"
+		}
+		return "", exitcode.Usage(fmt.Errorf("the store has such topics of %d clusters (%s); choose one with --cluster", len(matching), strings.Join(matching, "; ")))
 	case len(all) == 1:
 		return all[0], nil // its saved state may have the topic
 	}
@@ -92,6 +100,7 @@ func (s Selection) noMatch(names []string) error {
 	if s.Topic == "" {
 		return errors.New("the store has no topic to attach; select a deleted topic with --topic NAME; `tierfs topics` lists them")
 	}
+	names = slices.DeleteFunc(names, s.matches) // these would suggest the pattern itself
 	problem := human.WithAdvice(fmt.Sprintf("no topic to attach matches %q", s.Topic), config.SuggestPattern(s.Topic, names))
 	return fmt.Errorf("%s; a deleted topic needs its exact name; `tierfs topics` lists the topics", problem)
 }

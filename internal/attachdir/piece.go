@@ -110,6 +110,7 @@ type selection struct {
 	size         int64  // of the selected batches
 	maxTimestamp int64  // of the selected batches; 0 if they have none
 	late         bool   // the selection has ended before a batch that is too late
+	lateTime     int64  // the highest timestamp of that batch
 }
 
 func (s *selection) Read(p []byte) (int, error) {
@@ -141,7 +142,7 @@ func (s *selection) nextBatch() error {
 	case h.Last >= s.end:
 		return fmt.Errorf("%w, which has the offsets %d to %d", errInsideBatch, h.First, h.Last)
 	case h.MaxTimestamp > s.until:
-		s.late = true
+		s.late, s.lateTime = true, h.MaxTimestamp
 		return io.EOF
 	}
 	if s.size == 0 {

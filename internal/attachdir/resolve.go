@@ -31,6 +31,8 @@ type Range struct {
 	// Oldest and Newest are the highest timestamps of the first and of any attached segment. Kafka
 	// applies time-based retention to them. They are zero if no record has a timestamp.
 	Oldest, Newest time.Time
+	// Excluded is the highest timestamp of the first batch that is too late, or zero.
+	Excluded time.Time
 	// Compaction is the range's [catalog.Log.CompactionDigest].
 	Compaction string
 }
@@ -117,7 +119,7 @@ func (r *Range) addLocal(ctx context.Context, p piece, b bounds) (late bool, err
 		r.addTimestamp(read.maxTimestamp)
 	}
 	if read.late {
-		r.End = max(r.Start, read.next)
+		r.End, r.Excluded = max(r.Start, read.next), time.UnixMilli(read.lateTime)
 	}
 	return read.late, nil
 }

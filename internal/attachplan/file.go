@@ -8,7 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
+	"reflect"
 	"regexp"
 	"slices"
 
@@ -53,25 +53,12 @@ func (p *Plan) Marshal() ([]byte, error) {
 	return append(b, '\n'), err
 }
 
-// ReadFile reads and validates a plan.
-func ReadFile(name string) (*Plan, error) {
-	b, err := os.ReadFile(name)
-	if err != nil {
-		return nil, err
-	}
-	p, err := Parse(b)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
-	}
-	return p, nil
-}
-
 // Parse is the inverse of [Plan.Marshal]. It fails with [ErrInvalid] or [ErrNewer]. Operators may
 // edit a plan, so an unknown field is an error.
 func Parse(b []byte) (*Plan, error) {
 	var head struct{ Version int }
 	if err := json.Unmarshal(b, &head); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
+		return nil, decodeError(b, err)
 	}
 	if head.Version > Version {
 		return nil, ErrNewer
@@ -80,12 +67,37 @@ func Parse(b []byte) (*Plan, error) {
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&p); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
+		return nil, decodeError(b, err)
 	}
 	if err := p.Validate(); err != nil {
 		return nil, err
 	}
 	return &p, nil
+}
+
+// decodeError describes an error of the JSON decoder by its line and, if possible, its fix.
+func decodeError(b []byte, err error) error {
+	line := func(offset int64) int { return 1 + bytes.Count(b[:min(max(offset, 0), int64(len(b)))], []byte("\n")) }
+	var syntax *json.SyntaxError
+	var mismatch *json.UnmarshalTypeError
+	switch {
+	case errors.As(err, &syntax):
+		return fmt.Errorf("%w: line %d: %w", ErrInvalid, line(syntax.Offset-1), err)
+	case errors.As(err, &mismatch):
+		want := "a whole number in its range, without quotes"
+		switch mismatch.Type.Kind() {
+		case reflect.String:
+			want = `a string; put the value in quotes, as in "-1"`
+		case reflect.Bool:
+			want = "true or false"
+		case reflect.Slice:
+			want = "a list in [ ]"
+		case reflect.Map, reflect.Struct:
+			want = "an object in { }"
+		}
+		return fmt.Errorf("%w: line %d: the value must be %s", ErrInvalid, line(mismatch.Offset), want)
+	}
+	return fmt.Errorf("%w: %w", ErrInvalid, err)
 }
 
 // Validate fails with [ErrInvalid] if the plan is inconsistent.
@@ -113,10 +125,19 @@ func (p *Plan) validate() error {
 		if topics[t.Name] != nil {
 			return fmt.Errorf("topic %s occurs twice", t.Name)
 		}
-		if err := t.validate(); err != nil {
+		err := t.validate()
+		if err == nil && !p.AcceptRetention {
+			err = t.checkRetention(p.Created)
+		}
+		if err != nil {
 			return fmt.Errorf("topic %q: %w", t.Name, err)
 		}
 		topics[t.Name] = t
+	}
+	for _, node := range p.Nodes() {
+		if brokers := p.Target.Brokers; len(brokers) > 0 && !slices.Contains(brokers, node) {
+			return fmt.Errorf("replicas names broker %d, but the target cluster had only the brokers %v; choose among them, or generate a new plan", node, brokers)
+		}
 	}
 	for _, g := range p.Groups {
 		for _, o := range g.Offsets {

@@ -29,6 +29,8 @@ type Plan struct {
 	Topics    []Topic `json:"topics"`
 	Groups    []Group `json:"groups,omitempty"`
 	ACLs      []ACL   `json:"acls,omitempty"`
+	// AcceptRetention allows settings with which Kafka deletes attached records at once.
+	AcceptRetention bool `json:"accept_retention"`
 	// Incomplete says what the source had and the plan cannot restore, unless --accept-loss has
 	// accepted that. The plan can be executed, but the exit status is then 1.
 	Incomplete []string `json:"incomplete,omitempty"`
@@ -55,6 +57,8 @@ type Source struct {
 type Target struct {
 	Cluster          string `json:"cluster"`
 	BootstrapServers string `json:"bootstrap_servers"`
+	// Brokers has the node ids of the brokers that were running. Only they can get replicas.
+	Brokers []int32 `json:"brokers,omitempty"`
 	// CommandConfig is the path of the client.properties file with which the plan was generated.
 	// It appears in suggested commands, and is never read.
 	CommandConfig string `json:"command_config,omitempty"`
@@ -91,6 +95,10 @@ type Partition struct {
 	// ReferencedBytes stay in shared objects. Each replica copies CopiedBytes.
 	ReferencedBytes int64 `json:"referenced_bytes"`
 	CopiedBytes     int64 `json:"copied_bytes"`
+	// FirstSegmentBytes and FirstSegmentTime are the size and the highest timestamp (in Unix
+	// milliseconds) of the segment that retention deletes first. They are 0 if it has none.
+	FirstSegmentBytes int64 `json:"first_segment_bytes,omitempty"`
+	FirstSegmentTime  int64 `json:"first_segment_time,omitempty"`
 	// Findings are the ways in which the log may differ from what the source cluster had.
 	Findings []string `json:"findings,omitempty"`
 }

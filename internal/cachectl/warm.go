@@ -109,9 +109,10 @@ func WarmAll(ctx context.Context, targets []Target, since time.Time, progress fu
 	return sum, nil
 }
 
-// ParseTime reads an RFC 3339 time, a date in now's time zone, or a duration before now.
+// ParseTime reads an RFC 3339 time with or without seconds, a date in now's time zone, or a
+// duration before now.
 func ParseTime(text string, now time.Time) (time.Time, error) {
-	for _, layout := range []string{time.RFC3339, time.DateOnly} {
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", time.DateOnly} {
 		if t, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
 			return t, nil
 		}
