@@ -64,7 +64,7 @@ var groups = []group{
 	{"cold-seek", coldSeekRows}, {"cold-consumer", coldConsumerRows}, {"cold-backfill", backfillRows}, {"cold-outage", outageRows},
 	{"hot", hotRows}, {"takeover", takeoverRows}, {"memory", memoryRows}, {"many", manyRows}, {"pass", passRows}, {"start", startRows}, {"broker-start", brokerStartRows},
 	{"evict-all", evictAllRows}, {"rehydrate", rehydrateRows}, {"restore", restoreRows}, {"sweep", sweepRows}, {"replica", replicaRows}, {"iggy", iggyRows},
-	{"backup", backupCostRows}, {"backup-producer", backupProducerRows}, {"attach", attachRows},
+	{"backup", backupCostRows}, {"backup-producer", backupProducerRows}, {"backup-sustained", backupSustainedRows}, {"attach", attachRows},
 	{asked, largeRows},
 }
 
