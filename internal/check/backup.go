@@ -70,11 +70,11 @@ func (c *checker) checkBackup(ctx context.Context, at tail.Location) error {
 		return err
 	}
 	// A running backup may have replaced and deleted packs meanwhile.
-	switch now, err := at.ReadIndex(ctx, c.Store, 0); {
+	switch x, err = at.ReadIndex(ctx, c.Store, 0); {
 	case errors.Is(err, objstore.ErrNotFound): // the backup was turned off
 		return nil
-	case err == nil:
-		x = now
+	case err != nil:
+		return err
 	}
 	packs := packsOf(x)
 	for _, id := range slices.Sorted(maps.Keys(problems)) {
