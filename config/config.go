@@ -51,6 +51,7 @@ type Mount struct {
 	ReadAhead        Bytes    `toml:"read_ahead"`
 	StateDir         string   `toml:"state_dir"` // "" = SOURCE/.tierfs
 	GenericQuietTime Duration `toml:"generic_quiet_time"`
+	Sidecar          bool     `toml:"sidecar"`
 }
 
 // Store contains the settings of the object store.

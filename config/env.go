@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"maps"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -57,6 +58,10 @@ func (l *loader) environment(environ []string) error {
 			if err := l.text(path, value, origin); err != nil {
 				return err
 			}
+		case l.isSecretFile(name, byEnv):
+			if err := l.secretFile(byEnv[strings.TrimSuffix(name, fileSuffix)], value, origin); err != nil {
+				return err
+			}
 		case serviceVariable.MatchString(name):
 		default:
 			if e := unknownVariable(name, slices.Sorted(maps.Keys(byEnv))); e != nil {
@@ -73,6 +78,31 @@ func (l *loader) environment(environ []string) error {
 		}
 	}
 	return nil
+}
+
+// fileSuffix turns the variable of a secret into a variable that names a file with the secret.
+// Unlike a variable, such a file can change while a container runs.
+const fileSuffix = "_FILE"
+
+func (l *loader) isSecretFile(name string, byEnv map[string]string) bool {
+	plain, ok := strings.CutSuffix(name, fileSuffix)
+	return ok && l.keys[byEnv[plain]].secret != ""
+}
+
+// secretFile applies the content of a file, without the white space around it.
+func (l *loader) secretFile(path, file string, origin Origin) error {
+	if other := l.cfg.origins[path]; other.Where == l.keys[path].env() {
+		return &Error{Where: origin.Where, Key: path, Problem: "is also set by " + other.Where, Remedy: "remove one of the two variables"}
+	}
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return &Error{Where: origin.Where, Key: path, Problem: "cannot be read: " + err.Error(), Remedy: "name a file that contains the value"}
+	}
+	value := strings.TrimSpace(string(data))
+	if value == "" {
+		return &Error{Where: origin.Where, Key: path, Problem: "is empty in " + file, Remedy: "write the value into the file"}
+	}
+	return l.text(path, value, origin)
 }
 
 // laterVariable matches the variables of the tables that were added after 0.2.0.

@@ -44,6 +44,7 @@ writes = "auto"
 read_ahead = "1 MiB"
 state_dir = ""
 generic_quiet_time = "60 s"
+sidecar = false
 [store]
 backend = ""
 volume = ""

@@ -44,6 +44,9 @@ type Mount struct {
 // IsSubdirectory reports whether m is a bind mount of a subdirectory of its file system.
 func (m Mount) IsSubdirectory() bool { return m.root != "/" }
 
+// Shared reports whether mounts below m propagate to other mounts of its peer group.
+func (m Mount) Shared() bool { return m.shared != "" }
+
 // Mounts returns the mounts that this process sees, in the kernel's order: of several mounts at one
 // mount point, the last is topmost.
 func Mounts() ([]Mount, error) { return mountsOf("self") }

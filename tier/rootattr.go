@@ -35,13 +35,17 @@ func (v *Volume) SetRootAttr(a RootAttr) error {
 // inaccessible to all users but root. This keeps a broker from starting while tierfs is not
 // mounted.
 func (v *Volume) CloseSource() error {
-	a, err := v.RootAttr()
+	saved, err := v.RootAttr()
+	if err != nil {
+		return err
+	}
+	a, err := source.WithOwnerChanges(v.root, saved)
 	if err != nil {
 		return err
 	}
 	var st unix.Stat_t
-	// skip the write if the file exists, because the disk may be full
-	if err := sys.Stat(v.dirs.base, source.RootFile, &st); err != nil {
+	// skip the write if the file is current, because the disk may be full
+	if err := sys.Stat(v.dirs.base, source.RootFile, &st); err != nil || a != saved {
 		if err := v.SetRootAttr(a); err != nil {
 			return err
 		}

@@ -21,6 +21,7 @@ import (
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/container"
 	"github.com/tierfs/tierfs/internal/exitcode"
 	"github.com/tierfs/tierfs/internal/health"
 	"github.com/tierfs/tierfs/internal/human"
@@ -70,7 +71,7 @@ func (p *program) restoreCommand() *cobra.Command {
 	var o restore.Options
 	var topicIDs []string
 	var gaps string
-	var asJSON bool
+	var asJSON, create bool
 	cmd.Flags().Var(&storeFlag{&flags.settings}, "from", "the store: fs:/dir, s3://bucket/prefix, gs://bucket/prefix or az://account/container/prefix")
 	cmd.Flags().StringVar(&o.Volume, "volume", "", "the `NAME` of the volume to restore, as listed without DIR")
 	cmd.Flags().StringVar(&o.As, "as", "", "run a drill: restore into a new volume `NAME`, and leave the original untouched")
@@ -80,6 +81,7 @@ func (p *program) restoreCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&o.Older, "older", false, "DIR is an older state of the volume, from a snapshot or a backup: add the segments uploaded since")
 	cmd.Flags().BoolVar(&o.BrokerOnly, "broker-only", false, "confirm that the lost directory had no controller metadata log")
 	cmd.Flags().BoolVar(&o.Alone, "alone", false, "use only this volume's own objects, not those of other replicas")
+	cmd.Flags().BoolVar(&create, "create", false, "create DIR if it is missing, with the owner and mode of its parent")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result and its findings as JSON; notes go to standard error")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		c, err := flags.load(p)
@@ -94,6 +96,11 @@ func (p *program) restoreCommand() *cobra.Command {
 			return p.withStore(ctx, c, func(s objstore.Store, location string) error {
 				if o.Store, o.Location = s, location; len(args) == 0 {
 					return p.listVolumes(ctx, o, asJSON)
+				}
+				if create {
+					if err := container.MakeDir(args[0]); err != nil {
+						return err
+					}
 				}
 				return p.restore(ctx, args[0], o, c.Encryption, asJSON)
 			})
@@ -116,7 +123,7 @@ func parseRestoreFlags(cmd *cobra.Command, hasDir bool, o *restore.Options, topi
 	if o.Gaps, ok = map[string]restore.Gaps{"": restore.RefuseGaps, "cut": restore.CutAtGaps, "keep": restore.KeepGaps}[gaps]; !ok {
 		return exitcode.Usage(fmt.Errorf("--gaps %q: use cut or keep", gaps))
 	}
-	for _, name := range []string{"as", "topic-id", "gaps", "older", "broker-only", "alone"} {
+	for _, name := range []string{"as", "topic-id", "gaps", "older", "broker-only", "alone", "create"} {
 		if !hasDir && cmd.Flags().Changed(name) {
 			return exitcode.Usage(fmt.Errorf("--%s needs the directory to restore into", name))
 		}

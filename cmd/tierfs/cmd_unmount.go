@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,17 +9,21 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/container"
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
 func (p *program) unmountCommand() *cobra.Command {
 	cmd := p.onMountPoint("unmount [MOUNTPOINT]", "Unmount, and wait for the daemon to exit", p.unmount)
+	cmd.RunE = p.orRemoveDeadMount(cmd.RunE)
 	cmd.Long = `Unmount, and wait for the daemon to exit. Stop the broker first: if a process uses the mount, the
 command fails and names that process.
 
 If segments are evicted, the broker cannot use the directory until the next mount. To run the
 broker without tierfs, run "tierfs rehydrate --off" before unmounting.
+
+The command also removes a dead mount, whose tierfs processes were killed.
 
 For a read-only mount, give MOUNTPOINT. The command then does not wait for the mount's process.`
 	cmd.RunE = p.orUnmountReadOnly(cmd.RunE)
@@ -45,4 +50,24 @@ func (p *program) unmount(ctx context.Context, c *admin.Client) error {
 			"to run without tierfs, mount it and run `tierfs rehydrate --off`", s.Source, human.Quantity(n, "evicted segment")))
 	}
 	return nil
+}
+
+// orRemoveDeadMount makes `tierfs unmount` work on a dead mount, which has no daemon to ask.
+func (p *program) orRemoveDeadMount(run func(*cobra.Command, []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		point, err := p.mountArgument(args)
+		if err != nil {
+			return err
+		}
+		failed := run(cmd, []string{point})
+		if failed == nil || errors.Is(failed, admin.ErrBusy) {
+			return failed
+		}
+		if removed, err := container.RemoveDeadMount(point); !removed {
+			return cmp.Or(err, failed)
+		}
+		fmt.Fprintf(p.stdout, "removed the dead mount on %s\n", point)
+		p.warn(point + " stays locked until the next mount; stop the broker if it is still running")
+		return nil
+	}
 }

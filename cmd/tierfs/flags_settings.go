@@ -83,6 +83,7 @@ func checkOneStore(settings []config.Setting) error {
 var shortFlags = map[string]string{
 	"store.take_ownership": "take-ownership",
 	"mount.layout":         "layout",
+	"mount.sidecar":        "sidecar",
 }
 
 // addSettingFlags gives a command --config, --store and a flag for each setting. Flags that
@@ -105,7 +106,7 @@ func addSettingFlagsOf(cmd *cobra.Command, command string) *settingFlags {
 		}
 		for i, name := range names {
 			flag := flags.VarPF(&settingFlag{&f.settings, k, name}, name, "", k.Help+" Sets "+k.Path+".")
-			flag.Hidden = i == 0 && k.Path != "encryption.identity_file"
+			flag.Hidden = i == 0 && k.Path != "encryption.identity_file" || k.Path == "mount.sidecar" && command != "mount"
 			if !affects(k, command) {
 				flag.Hidden, flag.Annotations = true, map[string][]string{noEffect: {}}
 			}

@@ -150,6 +150,7 @@ func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *con
 	if err := d.mount(ctx); err != nil {
 		return nil, err
 	}
+	d.killEarlyBroker()
 	d.serve()
 	return d, nil
 }

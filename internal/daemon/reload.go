@@ -112,16 +112,20 @@ func (d *daemon) apply(ctx context.Context, c *config.Config, changes []config.C
 }
 
 // hangup handles SIGHUP: it reloads the settings and logs the result.
-func (d *daemon) hangup() {
-	result, err := d.Reload(context.Background())
+func (d *daemon) hangup() { d.reloadAndLog(context.Background()) }
+
+// reloadAndLog reloads the settings, logs the result, and reports whether everything succeeded.
+func (d *daemon) reloadAndLog(ctx context.Context) bool {
+	result, err := d.Reload(ctx)
 	if err != nil {
 		d.log.Error("reloading the settings failed", "err", err)
-		return
+		return false
 	}
 	if result.Failed != "" {
 		d.log.Error("a setting was not changed", "err", result.Failed)
 	}
 	d.log.Info("reloaded the settings", "changed", result.Applied, "with_the_next_upgrade", result.AtUpgrade, "with_the_next_mount", result.AtMount)
+	return result.Failed == "" && result.KeyError == ""
 }
 
 // relisten moves the HTTP listener, which serves the status page and the metrics, to another

@@ -101,6 +101,11 @@ func Mount(ctx context.Context, in config.Input, o Options) (err error) {
 	if err != nil {
 		return err
 	}
+	if c.Mount.Sidecar {
+		if err := prepareSidecar(c, p.Environ, log); err != nil {
+			return err
+		}
+	}
 	if p.Starter.Waiting() {
 		if err := os.Chdir("/"); err != nil { // do not keep the file system of the user's directory busy
 			return err

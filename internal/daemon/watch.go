@@ -12,6 +12,7 @@ func (d *daemon) watch() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { d.conn.WatchFiles(ctx, d.settings, &d.reloading) })
+	running.Go(func() { d.watchSettings(ctx) })
 	running.Go(func() { d.watchIdleRules(ctx) })
 	running.Go(func() { d.watchCacheDir(ctx, cacheCheckInterval) })
 	running.Go(func() { d.admin.KeepSocket(ctx, func(fd int) error { return d.keeper.Put(keptControl, fd) }) })

@@ -11,7 +11,7 @@ import (
 func ReadOnlySys() admin.Problem {
 	return admin.Problem{
 		Problem: "/sys is read-only for tierfs, so it cannot configure the kernel's write-back cache and read-ahead: appends and reads of evicted data are slower",
-		Cure: "make /sys writable: run the container with --privileged, remove ProtectKernelTunables from the systemd unit, or run `mount -o remount,rw /sys`; " +
+		Cure: "make /sys writable: run the container with --privileged, in a pod also mount the hostPath /sys, remove ProtectKernelTunables from the systemd unit, or run `mount -o remount,rw /sys`; " +
 			"a running mount must then be unmounted and mounted again",
 	}
 }

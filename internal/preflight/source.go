@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/container"
 	"github.com/tierfs/tierfs/internal/openfiles"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/mountinfo"
@@ -163,19 +164,28 @@ func clearMount(path string, log *slog.Logger) error {
 		if !ok || m.Type != mountinfo.FSType {
 			return nil
 		}
-		alive, err := responds(m.Point)
-		if err != nil {
+		if err := CheckNotServed(path); err != nil {
 			return err
 		}
-		if alive {
-			return fmt.Errorf("%s is already mounted by tierfs; `tierfs unmount %[1]s` unmounts "+
-				"it, and `tierfs upgrade %[1]s` hands the mount over to this binary", m.Point)
-		}
 		log.Warn("replacing a dead tierfs mount", "mountpoint", m.Point, "volume", m.Source)
-		if err := unix.Unmount(m.Point, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW); err != nil {
-			return fmt.Errorf("detach the dead mount on %s: %w", m.Point, err)
+		if _, err := container.RemoveDeadMount(m.Point); err != nil {
+			return err
 		}
 	}
+}
+
+// CheckNotServed returns an error if a running daemon serves a mount on the path.
+func CheckNotServed(path string) error {
+	m, ok, err := mountinfo.At(path)
+	if !ok || m.Type != mountinfo.FSType {
+		return err
+	}
+	alive, err := responds(m.Point)
+	if alive {
+		return fmt.Errorf("%s is already mounted by tierfs; `tierfs unmount %[1]s` unmounts "+
+			"it, and `tierfs upgrade %[1]s` hands the mount over to this binary", m.Point)
+	}
+	return err
 }
 
 // responds reports whether the daemon of a mount is running. It calls statfs, which the kernel

@@ -149,7 +149,33 @@ func hasUploads(files map[string][]byte) (bool, error) {
 const restrictedMode = 0o700 // of the root of a restricted backing directory
 
 // RestrictAccess makes the backing directory accessible only to the root user.
-func RestrictAccess(root int) error { return setRootAttr(root, RootAttr{Mode: restrictedMode}) }
+func RestrictAccess(root int) error {
+	// The mode changes first, so that [WithOwnerChanges] never mistakes a crash here for fsGroup 0.
+	if err := unix.Fchmod(root, restrictedMode); err != nil {
+		return fmt.Errorf("chmod the backing directory: %w", err)
+	}
+	return setRootAttr(root, RootAttr{Mode: restrictedMode})
+}
+
+// WithOwnerChanges returns the saved attributes of the mount's root, updated with a new owner or
+// group that the restricted backing directory got while it was not mounted: from chown, or from
+// Kubernetes' fsGroup, which also gives the group full access and sets the set-group-ID bit.
+func WithOwnerChanges(root int, saved RootAttr) (RootAttr, error) {
+	const fsGroupMode = unix.S_ISGID | unix.S_IRWXG
+	var st unix.Stat_t
+	if err := unix.Fstat(root, &st); err != nil {
+		return saved, fmt.Errorf("stat the backing directory: %w", err)
+	}
+	if st.Uid != 0 {
+		saved.UID = st.Uid
+	}
+	if st.Mode&fsGroupMode == fsGroupMode {
+		saved.GID, saved.Mode = st.Gid, saved.Mode|fsGroupMode
+	} else if st.Gid != 0 {
+		saved.GID = st.Gid
+	}
+	return saved, nil
+}
 
 // restoreAccess gives the backing directory the attributes that the broker saw. It does nothing if
 // a is nil.

@@ -13,7 +13,7 @@ var layers = [][]string{
 	{"internal/testutil/rapidtest", "internal/testutil/disktest", "internal/testutil/kafkacalls", "internal/tools/lint", "internal/tools/manual", "internal/tools/released", "internal/tools/testrules", "internal/suggest", "internal/sys"},
 	{"internal/barchart", "internal/kafkaaddr", "internal/kafkabatch"},
 	{"metrics", "durable", "handle", "mountinfo", "integration/child"},
-	{"segment", "internal/session", "internal/reserve", "internal/retention", "internal/cgroup", "internal/flusher", "internal/testutil/testserver"},
+	{"segment", "internal/session", "internal/reserve", "internal/retention", "internal/cgroup", "internal/container", "internal/flusher", "internal/testutil/testserver"},
 	{"segment/segmenttest", "holder"},
 	{"internal/testutil/shifttest"},
 	{"internal/kafkalog"},
@@ -61,7 +61,7 @@ var layers = [][]string{
 	{"integration/ledger", "integration/proxy"},
 	{"integration/daemon", "integration/kafka", "integration/loopdisk"},
 	{"integration/rig", "integration/iggybroker"},
-	{"integration", "integration/bench", "integration/crash", "integration/demo", "integration/kernels", "integration/kernels/guest", "integration/powercut"},
+	{"integration", "integration/bench", "integration/crash", "integration/demo", "integration/kernels", "integration/kernels/guest", "integration/kubernetes", "integration/powercut"},
 	{"internal/tools/imports"},
 }
 
@@ -73,7 +73,7 @@ var onlyFor = map[string][]string{
 	"cloud.google.com/":                   {"objstore/gcs"},
 	"github.com/prometheus/client_golang": {"metrics", "admin", "internal/daemon", "cmd/tierfs"},
 	"github.com/BurntSushi/toml":          {"config"},
-	"github.com/twmb/franz-go":            {"internal/kafkaconn", "internal/clusterwatch", "internal/attach", "internal/records", "integration", "integration/bench", "integration/demo", "integration/ledger"},
+	"github.com/twmb/franz-go":            {"internal/kafkaconn", "internal/clusterwatch", "internal/attach", "internal/records", "integration", "integration/bench", "integration/demo", "integration/kubernetes", "integration/ledger"},
 	"github.com/spf13/cobra":              {"cmd/tierfs"},
 }
 
