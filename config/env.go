@@ -86,7 +86,7 @@ const fileSuffix = "_FILE"
 
 func (l *loader) isSecretFile(name string, byEnv map[string]string) bool {
 	plain, ok := strings.CutSuffix(name, fileSuffix)
-	return ok && l.keys[byEnv[plain]].secret != ""
+	return ok && (l.keys[byEnv[plain]].secret != "" || byEnv[plain] == "store.s3.access_key") // changes with its secret
 }
 
 // secretFile applies the content of a file, without the white space around it.

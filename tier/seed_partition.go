@@ -201,7 +201,8 @@ func (s *seeding) install(ctx context.Context) error {
 		return err
 	}
 	o := seed.Options{
-		Parent: staging, UID: int(attr.UID), GID: int(attr.GID), Sidecars: s.Beside, OnSegment: s.Planted, Attach: s.Attach, Sync: v.seeder.syncs.begin(),
+		Parent: staging, UID: int(attr.UID), GID: int(attr.GID), RootMode: attr.Mode,
+		Sidecars: s.Beside, OnSegment: s.Planted, Attach: s.Attach, Sync: v.seeder.syncs.begin(),
 	}
 	if s.Local != nil {
 		o.Finish = func(dir int) error { return s.Local(o, dir) }

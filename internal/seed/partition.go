@@ -28,6 +28,9 @@ type Options struct {
 	Parent int // descriptor of the parent directory
 	// UID and GID are the owner of all files that the broker sees.
 	UID, GID int
+	// RootMode is the mode of the log directory. If its group or all users may write to it, they may
+	// write to the new files too, because in a pod the broker often is not the directory's owner.
+	RootMode uint32
 	// Sidecars returns the sidecar files, by suffix, of the segment with the given index in the
 	// manifest's Records.
 	Sidecars func(ctx context.Context, record int) (map[string][]byte, error)
@@ -282,5 +285,5 @@ func (o Options) setOwner(fd int, name string, mode uint32) error {
 			return err
 		}
 	}
-	return sys.PathError("chmod", name, unix.Fchmod(fd, mode))
+	return sys.PathError("chmod", name, unix.Fchmod(fd, mode|o.RootMode&0o022))
 }
