@@ -13,7 +13,7 @@ KAFKA_LIBS := build/kafka/libs
 DRIVER_SRC := $(wildcard integration/kafka/driver/*.java)
 VERSITYGW := objstore/s3/s3test/versitygw
 
-.PHONY: build compiled setup lint test extended faults race ci test-kernels test-systemd demo bench bench-cold soak fuzz clean packages test-packages
+.PHONY: build compiled setup lint test extended faults race ci test-kernels test-systemd test-kubernetes demo bench bench-cold soak fuzz clean packages test-packages
 
 # The binary is built without cgo, so it needs no libc.
 build:
@@ -84,6 +84,7 @@ lint: build/packages.stamp
 	find .ci integration packaging scripts -type f \( -name '*.sh' -o -path .ci/run \) -print0 | xargs -0 shellcheck -x
 	go build -o build/lint ./internal/tools/lint
 	go vet -vettool=$(CURDIR)/build/lint ./... # all checks of vet and staticcheck
+	go vet -vettool=$(CURDIR)/build/lint -tags kubernetes ./integration/kubernetes
 	go test -count=1 ./internal/tools/imports ./internal/tools/lint ./internal/tools/released # the test cache does not track what `go list` reads
 	go test -run TestReleased ./cmd/tierfs
 
@@ -118,6 +119,15 @@ test-kernels: build/kernels.stamp build/systemd.stamp
 # Only the tests of the units, under this machine's systemd and under versions 254 and 257. They need no virtual machine.
 test-systemd: build/packages.stamp build/systemd.stamp
 	TIERFS_SYSTEMD_ROOT=$(CURDIR)/build/systemd scripts/sandbox.sh go test -count=1 -v -run 'UnderSystemd' ./integration/kernels
+
+# The Helm chart, the StatefulSet and compose.yaml, on a Kubernetes of one node. See scripts/kubernetes.sh.
+test-kubernetes: build/kubernetes.stamp build/kafka/archive.stamp build/versitygw
+	scripts/sandbox.sh --no-flush scripts/kubernetes.sh
+
+build/kubernetes.stamp: scripts/kubernetes.sh scripts/packages.sh | build/packages.stamp
+	scripts/packages.sh kubernetes
+	scripts/kubernetes.sh install
+	@touch $@
 
 build/systemd.stamp: scripts/systemd.sh
 	scripts/systemd.sh build/systemd

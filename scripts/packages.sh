@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# packages.sh [java|bench|kernels|packaging]: installs the missing Debian packages that the build and
+# packages.sh [java|bench|kernels|kubernetes|packaging]: installs the missing Debian packages that the build and
 # the tests need. With java it installs only enough to run Kafka. The other groups add the packages
-# for `make bench`, `make test-kernels` and `make test-packages`.
+# for `make bench`, `make test-kernels`, `make test-kubernetes` and `make test-packages`.
 set -euo pipefail
 group=${1:-tests}
 
@@ -44,6 +44,16 @@ if [ "$group" = kernels ]; then
   need xz xz-utils
 fi
 
+if [ "$group" = kubernetes ]; then
+  need containerd containerd
+  need runc runc
+  need podman podman
+  need catatonit catatonit
+  need /usr/lib/cni/bridge containernetworking-plugins
+  need ip iproute2
+  need openssl openssl
+  need pgrep procps
+fi
 if [ "$group" = packaging ]; then
   need rpm rpm
   need qemu-aarch64 qemu-user

@@ -1,0 +1,125 @@
+//go:build kubernetes
+
+package kubernetes
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/internal/testutil/wait"
+)
+
+// TestStatefulSet runs the manifests in packaging/kubernetes, and the runbooks of the manual.
+func TestStatefulSet(t *testing.T) {
+	t.Parallel()
+	const pod = "kafka-0"
+	n := newNamespace(t, 7003, "settings.kafka.bootstrap_servers=localhost:9092")
+	dir := n.claim("data-kafka-0")
+	n.apply(read(t, "../../packaging/kubernetes/statefulset.yaml"))
+	n.awaitReady(pod)
+	orders := newTopic(t, n.ip(pod))
+	n.evict(pod)
+	orders.verify(n.ip(pod), "orders")
+
+	volume := n.status(pod).VolumeName
+	n.kubectl("scale", "statefulset/kafka", "--replicas=0")
+	n.awaitEnd()
+	n.kubectl("delete", "pvc", "data-kafka-0")
+	check(t, os.Rename(dir+"/metadata", n.claim("data-kafka-0")+"/metadata")) // a real cluster has other controllers
+	n.apply(strings.Replace(read(t, "../../packaging/kubernetes/restore.yaml"), "VOLUME", volume, 1))
+	n.kubectl("wait", "--for=jsonpath={.status.phase}=Succeeded", "--timeout", wait.Timeout().String(), "pod/tierfs-restore")
+	n.kubectl("delete", "pod", "tierfs-restore")
+	n.kubectl("scale", "statefulset/kafka", "--replicas=1")
+	n.awaitReady(pod)
+	orders.verify(n.ip(pod), "orders")
+	t.Log("the records are right after a restore")
+
+	plan := n.tierfs(pod, "", "attach", "--from", "s3://kafka/tierfs", "--bootstrap-server", "localhost:9092", "--topic", "orders", "--rename", "orders=copy", "--generate")
+	n.tierfs(pod, plan, "attach", "--plan", "/dev/stdin", "/volume/log")
+	n.tierfs(pod, plan, "attach", "--plan", "/dev/stdin", "--execute")
+	orders.verify(n.ip(pod), "copy")
+	t.Log("the records are right after an attach")
+
+	n.seedReplica(n.ip(pod))
+	orders.verify(n.ip(pod), "orders")
+}
+
+// seedReplica adds a broker in an annotated pod, and moves a partition to it after seeding it.
+func (n *namespace) seedReplica(first string) {
+	n.apply(fmt.Sprintf(`{apiVersion: v1, kind: Pod, metadata: {name: second, annotations: {tierfs/container: broker, tierfs/log-dirs: /data/log}},
+spec: {enableServiceLinks: false, volumes: [{name: disk, emptyDir: {}}], containers: [{name: broker, image: "apache/kafka:4.3.1",
+  readinessProbe: {tcpSocket: {port: 9092}, periodSeconds: 1}, volumeMounts: [{name: disk, mountPath: /data}],
+  env: [{name: IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}, {name: KAFKA_NODE_ID, value: "1"}, {name: KAFKA_LOG_DIRS, value: /data/log},
+    {name: KAFKA_PROCESS_ROLES, value: broker}, {name: KAFKA_LISTENERS, value: "PLAINTEXT://$(IP):9092"},
+    {name: KAFKA_CONTROLLER_LISTENER_NAMES, value: CONTROLLER}, {name: KAFKA_CONTROLLER_QUORUM_VOTERS, value: "0@%s:9093"}]}]}}`, first))
+	n.awaitReady("second")
+	n.t.Log(n.tierfs("second", `{"version": 1, "partitions": [{"topic": "orders", "partition": 0, "replicas": [1]}]}`, "plant", "--reassignment", "/dev/stdin"))
+	moveFirstPartition(n.t, first, 1)
+	if n.status("second").Segments["remote"] == 0 {
+		n.t.Error("the seeded replica has no remote segment")
+	}
+}
+
+// TestCompose runs compose.yaml with Docker Compose against podman's Docker API.
+func TestCompose(t *testing.T) {
+	data, socket := filepath.Join(os.Getenv("STATE"), "compose"), "unix:///run/podman-test.sock"
+	check(t, os.RemoveAll(data))
+	check(t, os.Mkdir(data, 0o755))
+	check(t, os.Chown(data, 1000, 1000))
+	t.Setenv("KAFKA_DATA", data)
+	t.Setenv("DOCKER_HOST", socket)
+	t.Setenv("CONTAINERS_CONF", filepath.Join(t.TempDir(), "containers.conf"))
+	check(t, os.WriteFile(os.Getenv("CONTAINERS_CONF"), []byte(podmanSettings), 0o600))
+	for _, pattern := range []string{"tierfs-*", "apache-*", "versity-*"} {
+		archives, err := filepath.Glob(filepath.Join(os.Getenv("STATE"), "images", pattern))
+		check(t, err)
+		run(t, "podman", "load", "-i", archives[0])
+	}
+	api := exec.Command("podman", "system", "service", "--time=0", socket)
+	check(t, api.Start())
+	compose := func(args ...string) []string {
+		return append([]string{"docker-compose", "-f", "../../packaging/compose/compose.yaml"}, args...)
+	}
+	defer func() {
+		if t.Failed() {
+			t.Log(try("", "sh", "-c", `for c in tierfs kafka; do podman inspect -f '{{.Mounts}}' compose-$c-1; grep volume /proc/$(podman inspect -f '{{.State.Pid}}' compose-$c-1)/mountinfo; done; grep -e ' / / ' -e compose /proc/self/mountinfo`))
+			t.Log(try("", compose("logs", "--tail=15")...))
+		}
+		_, _ = try("", compose("down", "--volumes", "--timeout=1")...)
+		_, _ = api.Process.Kill(), api.Wait()
+	}()
+	wait.Eventually(t, "podman listens", func() bool { _, err := try("", compose("ps")...); return err == nil })
+	run(t, compose("config", "--quiet")...)
+	run(t, compose("up", "--detach", "s3", "tierfs")...)
+	wait.Eventually(t, "tierfs is healthy", func() bool { // without systemd, podman runs no health checks by itself
+		_, err := try("", "podman", "healthcheck", "run", "compose-tierfs-1")
+		return err == nil
+	})
+	run(t, compose("up", "--detach")...)
+	if mountsBelow(t, data) != 1 {
+		t.Fatal("the mount has not reached the host")
+	}
+	orders := newTopic(t, "127.0.0.1")
+	wait.Eventually(t, "Kafka's segments are evicted", func() bool {
+		out, _ := try("", "podman", "exec", "compose-tierfs-1", "tierfs", "evict", "--all", "--json")
+		return strings.Contains(out, `"evicted"`) && !strings.Contains(out, `"evicted": 0`)
+	})
+	orders.verify("127.0.0.1", "orders")
+	run(t, compose("stop")...)
+	if mountsBelow(t, data) > 0 {
+		t.Error("the mount remains")
+	}
+}
+
+const podmanSettings = `[containers]
+default_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]
+log_driver = "k8s-file"
+[engine]
+cgroup_manager = "cgroupfs"
+events_logger = "file"
+runtime = "runc"
+`

@@ -1,0 +1,181 @@
+//go:build kubernetes
+
+package kubernetes
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
+)
+
+const (
+	broker = "my-cluster-pool-0"
+	inject = `tierfs/inject: "true"`
+)
+
+// strimziPod has the names, labels and paths of a Strimzi broker with JBOD. Its first volume is a
+// claim, and its second a hostPath.
+func (n *namespace) strimziPod(annotations string, user int) string {
+	return fmt.Sprintf(`{apiVersion: v1, kind: Pod,
+metadata: {name: %s, annotations: {%s}, labels: {strimzi.io/kind: Kafka, strimzi.io/broker-role: "true"}},
+spec: {securityContext: {runAsUser: %d, runAsGroup: %[3]d, fsGroup: %[3]d},
+  volumes: [{name: data-0, persistentVolumeClaim: {claimName: data-0}}, {name: data-1, hostPath: {path: %q}}],
+  containers: [{name: kafka, image: "apache/kafka:4.3.1", readinessProbe: {tcpSocket: {port: 9092}, periodSeconds: 1},
+    volumeMounts: [{name: data-0, mountPath: /var/lib/kafka/data-0}, {name: data-1, mountPath: /var/lib/kafka/data-1}],
+    env: [{name: IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}, {name: KAFKA_NODE_ID, value: "0"},
+      {name: KAFKA_LOG_DIRS, value: "/var/lib/kafka/data-0/kafka-log0,/var/lib/kafka/data-1/kafka-log0"},
+      {name: KAFKA_METADATA_LOG_DIR, value: /var/lib/kafka/data-0/kafka-log0}, {name: KAFKA_PROCESS_ROLES, value: "broker,controller"},
+      {name: KAFKA_LISTENERS, value: "PLAINTEXT://:9092,CONTROLLER://:9093"}, {name: KAFKA_ADVERTISED_LISTENERS, value: "PLAINTEXT://$(IP):9092"},
+      {name: KAFKA_CONTROLLER_LISTENER_NAMES, value: CONTROLLER}, {name: KAFKA_CONTROLLER_QUORUM_VOTERS, value: "0@localhost:9093"}]}]}}`,
+		broker, annotations, user, n.dir+"/data-1")
+}
+
+func (n *namespace) ip(pod string) string { return n.field(pod, "{.status.podIP}") }
+
+func (n *namespace) status(pod string) (s admin.Status) {
+	n.t.Helper()
+	check(n.t, json.Unmarshal([]byte(n.tierfs(pod, "", "status", "--json")), &s))
+	return s
+}
+
+func (n *namespace) evict(pod string) {
+	n.t.Helper()
+	wait.Eventually(n.t, "segments are evicted", func() bool {
+		_, _ = n.try("", "exec", pod, "-c", "tierfs", "--", "tierfs", "evict", "--all")
+		return n.status(pod).Segments["remote"] > 0
+	})
+}
+
+func TestAdmission(t *testing.T) {
+	run(t, "helm", "lint", "--strict", chart, "--set", "store=s3://b/p,metrics.enabled=true,metrics.podMonitor=true")
+	for _, wrong := range []string{"stoer=x", "settings.cache.sise=1", "image=tierfs", "settings.store.s3.secret_key=x"} {
+		if _, err := try("", "helm", "template", chart, "--set", "store=s3://b/p,"+wrong); err == nil {
+			t.Errorf("the chart accepts %s", wrong)
+		}
+	}
+	n := newNamespace(t, 7001, "filesSecret=files")
+	const named = `tierfs/container: kafka, tierfs/log-dirs: `
+	for annotations, want := range map[string]string{
+		inject: "name: tierfs-1",
+		named + `"/var/lib/kafka/data-1/a, /var/lib/kafka/data-1/b"`: "- /var/lib/kafka/data-1/b",
+		`tierfs/inject: "yes"`:                 "the annotations of tierfs are",
+		`tierfs/container: missing`:            "has no container missing",
+		named + `/tmp/log`:                     "must be a subdirectory of a volume",
+		named + `/var/lib/kafka/data-0`:        "must be a subdirectory of a volume",
+		named + `"/var/lib/kafka/data-0/$(X)"`: "must list separate absolute paths",
+	} {
+		n.awaitPolicy(n.strimziPod(annotations, 1001), want)
+	}
+	n.awaitPolicy(strings.Replace(n.strimziPod(inject, 1001), "mountPath:", "subPath: a, mountPath:", 1), "cannot be mounted with subPath")
+	controller := strings.Replace(n.strimziPod(inject, 1001), `broker-role: "true"`, `broker-role: "false"`, 1)
+	for _, pod := range []string{controller, n.strimziPod("", 1001), n.strimziPod(`tierfs/inject: "false"`, 1001)} {
+		if out, err := n.admit(pod); err != nil || strings.Contains(out, "tierfs-release") {
+			t.Errorf("%v\n%s", err, out)
+		}
+	}
+}
+
+// TestStrimzi takes one broker through its life. Each step starts where the last one ended.
+func TestStrimzi(t *testing.T) {
+	t.Parallel()
+	n := newNamespace(t, 7002, "metrics.enabled=true", "terminationGracePeriodSeconds=30")
+	n.claim("data-0")
+	check(t, os.Mkdir(n.dir+"/data-1", 0o755))
+	check(t, os.Chown(n.dir+"/data-1", 1001, 1001))
+	n.awaitPolicy(n.strimziPod(inject, 1001), "tierfs-release")
+	n.apply(n.strimziPod(inject, 1001))
+	n.awaitReady(broker)
+	orders := newTopic(t, n.ip(broker))
+	verify := func(after string) {
+		t.Helper()
+		n.awaitReady(broker)
+		orders.verify(n.ip(broker), "orders")
+		t.Log("the records are right after", after)
+	}
+	n.evict(broker)
+	verify("an eviction")
+	if s := n.status(broker); s.Host.SysReadOnly || s.Host.MemoryLimit != 1<<30 {
+		t.Errorf("the host's limits are %+v", s.Host)
+	}
+	for _, port := range []string{":9464", ":9465"} {
+		response, err := http.Get("http://" + n.ip(broker) + port + "/metrics")
+		check(t, err)
+		check(t, response.Body.Close())
+	}
+	n.changeSettingsAndKey()
+	n.killTierfs(verify)
+
+	n.signal(broker, "tierfs", "SIGSTOP") // so that it cannot unmount before it is killed
+	n.signal(broker, "tierfs-1", "SIGSTOP")
+	n.kubectl("delete", "pod", broker, "--wait=false")
+	for _, container := range []string{"tierfs", "tierfs-1"} {
+		n.signal(broker, container, "SIGKILL")
+	}
+	n.awaitEnd()
+	n.newImage()
+	run(t, "chown", "-R", "2002", n.dir+"/data-1") // fsGroup does not apply to a hostPath
+	n.apply(n.strimziPod(inject, 2002))
+	verify("a kill at the end of the pod, a new image, and a new uid and fsGroup")
+
+	n.kubectl("delete", "pod", broker, "--force", "--grace-period=0")
+	n.apply(n.strimziPod(inject, 2002))
+	verify("a forced deletion")
+
+	for i, container := range []string{"tierfs", "tierfs-1"} {
+		n.kubectl("exec", broker, "-c", container, "--", "tierfs", "rehydrate", "--off", fmt.Sprintf("/var/lib/kafka/data-%d/kafka-log0", i))
+	}
+	n.kubectl("delete", "pod", broker)
+	n.awaitEnd()
+	n.apply(n.strimziPod("", 2002))
+	verify("the removal of the annotation")
+}
+
+func (n *namespace) changeSettingsAndKey() {
+	n.helm("settings.retention.disk_high_percent=97")
+	wait.Eventually(n.t, "the ConfigMap applies", func() bool { return n.status(broker).Disk.HighPercent == 97 })
+	n.useKey("second-secret")
+	for _, container := range []string{"tierfs", "tierfs-1"} {
+		wait.Eventually(n.t, "the Secret applies", func() bool {
+			return strings.Contains(n.kubectl("logs", broker, "-c", container), `changed="[store.s3.secret_key`)
+		})
+	}
+}
+
+// killTierfs kills a daemon, which the broker survives, and then a container, which it must not.
+func (n *namespace) killTierfs(verify func(after string)) {
+	before := n.containerID(broker, "kafka")
+	for _, pid := range strings.Fields(run(n.t, "ctr", "-n", "k8s.io", "tasks", "ps", n.containerID(broker, "tierfs"))) {
+		if line, _ := os.ReadFile("/proc/" + pid + "/cmdline"); strings.Contains(string(line), "\x00daemon\x00") {
+			run(n.t, "kill", "-KILL", pid)
+		}
+	}
+	wait.Eventually(n.t, "a new daemon serves", func() bool {
+		return strings.Contains(n.kubectl("logs", broker, "-c", "tierfs"), "took the mount over")
+	})
+	verify("a killed daemon")
+	if n.containerID(broker, "kafka") != before {
+		n.t.Error("the broker was restarted")
+	}
+	n.signal(broker, "tierfs-1", "SIGKILL") // Kafka alone would continue without this directory
+	wait.Eventually(n.t, "the broker is restarted", func() bool { return n.containerID(broker, "kafka") != before })
+	verify("a killed sidecar")
+	if _, err := n.try("", "set", "image", "pod/"+broker, "tierfs=tierfs:next"); err == nil || !strings.Contains(err.Error(), "replace the pod") {
+		n.t.Fatalf("set image: %v", err)
+	}
+}
+
+func (n *namespace) newImage() {
+	for _, name := range strings.Fields(run(n.t, "ctr", "-n", "k8s.io", "images", "ls", "-q")) {
+		if repository, ok := strings.CutSuffix(name, "/tierfs:0.3.0"); ok {
+			run(n.t, "ctr", "-n", "k8s.io", "images", "tag", "--force", name, repository+"/tierfs:next")
+		}
+	}
+	n.helm("image=tierfs:next")
+	n.awaitPolicy(n.strimziPod(inject, 2002), "image: tierfs:next")
+}
