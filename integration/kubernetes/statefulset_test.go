@@ -3,6 +3,7 @@
 package kubernetes
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -86,20 +87,20 @@ func TestCompose(t *testing.T) {
 	}
 	defer func() {
 		if t.Failed() {
-			t.Log(try("", "sh", "-c", `for c in tierfs kafka; do podman inspect -f '{{.Mounts}}' compose-$c-1; grep volume /proc/$(podman inspect -f '{{.State.Pid}}' compose-$c-1)/mountinfo; done; grep -e ' / / ' -e compose /proc/self/mountinfo`))
+			t.Log(try("", "podman", "logs", "--tail=15", "kafka"))
 			t.Log(try("", compose("logs", "--tail=15")...))
 		}
+		_, _ = try("", "podman", "rm", "--force", "--time=0", "--volumes", "kafka")
 		_, _ = try("", compose("down", "--volumes", "--timeout=1")...)
 		_, _ = api.Process.Kill(), api.Wait()
 	}()
 	wait.Eventually(t, "podman listens", func() bool { _, err := try("", compose("ps")...); return err == nil })
-	run(t, compose("config", "--quiet")...)
 	run(t, compose("up", "--detach", "s3", "tierfs")...)
 	wait.Eventually(t, "tierfs is healthy", func() bool { // without systemd, podman runs no health checks by itself
 		_, err := try("", "podman", "healthcheck", "run", "compose-tierfs-1")
 		return err == nil
 	})
-	run(t, compose("up", "--detach")...)
+	startKafka(t, run(t, compose("config", "--format=json")...))
 	if mountsBelow(t, data) != 1 {
 		t.Fatal("the mount has not reached the host")
 	}
@@ -109,10 +110,37 @@ func TestCompose(t *testing.T) {
 		return strings.Contains(out, `"evicted"`) && !strings.Contains(out, `"evicted": 0`)
 	})
 	orders.verify("127.0.0.1", "orders")
+	run(t, "podman", "stop", "kafka")
 	run(t, compose("stop")...)
 	if mountsBelow(t, data) > 0 {
 		t.Error("the mount remains")
 	}
+}
+
+// startKafka runs the service kafka of a Compose configuration. Compose cannot do that here: unlike
+// Docker, the API of podman 4.3 binds a directory without the mounts that it already contains.
+func startKafka(t *testing.T, configuration string) {
+	var c struct {
+		Services map[string]struct {
+			Image       string
+			Network     string `json:"network_mode"`
+			Environment map[string]string
+			Volumes     []struct {
+				Source, Target string
+				Bind           struct{ Propagation string }
+			}
+		}
+	}
+	check(t, json.Unmarshal([]byte(configuration), &c))
+	kafka := c.Services["kafka"]
+	args := []string{"podman", "run", "--detach", "--init", "--name=kafka", "--network", kafka.Network}
+	for name, value := range kafka.Environment {
+		args = append(args, "--env", name+"="+value)
+	}
+	for _, v := range kafka.Volumes {
+		args = append(args, "--volume", v.Source+":"+v.Target+":"+v.Bind.Propagation)
+	}
+	run(t, append(args, kafka.Image)...)
 }
 
 const podmanSettings = `[containers]
