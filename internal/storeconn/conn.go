@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/hedge"
 	"github.com/tierfs/tierfs/internal/keystore"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/metrics"
@@ -94,7 +95,7 @@ func newConn(bare objstore.Store, c *config.Config, m *metrics.Metrics, log *slo
 	}
 	a := &Conn{bare: bare, prefix: c.Store.Prefix, log: log}
 	seen := &observed{bare, a.observe}
-	a.Store = objstore.Decorate(seen, objstore.Options{Metrics: m.Store, Breaker: &a.breaker, Gate: &a.limiter, Retry: objstore.RetryOptions{Max: maxReadBackoff}})
+	a.Store = a.forReads(seen, m.Store)
 	forUploads := func(c *config.Config) objstore.Store {
 		return objstore.Decorate(seen, objstore.Options{
 			Metrics:  m.Store,
@@ -114,6 +115,17 @@ func newConn(bare objstore.Store, c *config.Config, m *metrics.Metrics, log *slo
 	a.Keys = newRing(c, &mountedStore{FailFast(bare, m.Store, &a.limiter), bare}, log)
 	a.Store, a.Uploads, a.Checks = a.withKeys(a.Store), a.withKeys(a.Uploads), a.withKeys(a.Checks)
 	return a
+}
+
+// forReads is [objstore.Decorate] with second requests for late GETs. The metrics count both
+// requests, but the breaker, the limiter and the retries see one attempt.
+func (a *Conn) forReads(s objstore.Store, m *metrics.Store) objstore.Store {
+	s = objstore.WithDeadline(objstore.WithMetrics(s, m), objstore.DeadlineOptions{})
+	if _, directory := a.bare.(*dirstore.Place); !directory {
+		s = hedge.Wrap(s)
+	}
+	s = objstore.WithGate(objstore.WithBreaker(s, &a.breaker), &a.limiter, objstore.Ordinary)
+	return objstore.WithRetry(s, objstore.RetryOptions{Max: maxReadBackoff, Metrics: m})
 }
 
 // SetUploadDeadline adapts the deadlines of uploads to new bandwidth and concurrency settings.

@@ -35,7 +35,7 @@ var layers = [][]string{
 	{"internal/catalog/catalogtest", "internal/remote/remotetest"},
 	{"tier/tiertest", "internal/catalog"},
 	{"internal/bucketfs", "internal/inventory", "internal/loggap", "internal/seed"},
-	{"internal/coldread", "internal/deletion", "internal/sweep"},
+	{"internal/coldread", "internal/deletion", "internal/hedge", "internal/sweep"},
 	{"internal/keepdeleted", "internal/ownership"},
 	{"tier", "internal/check"},
 	{"internal/testutil/replicatest", "internal/redundancy", "internal/silent"},
