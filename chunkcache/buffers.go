@@ -77,13 +77,14 @@ func (b *buffers) reuse(whole int) []byte {
 }
 
 // put takes back a buffer that get returned. The caller must not use it afterwards. If too many
-// buffers are idle, the oldest are freed, because their sizes are no longer in demand.
+// buffers are idle, the oldest are freed, because their sizes are no longer in demand. The newest
+// always stays, because a scan at the memory limit needs a buffer again at once.
 func (b *buffers) put(p []byte) {
 	inUse := b.inUse.Add(-int64(len(p)))
 	b.mu.Lock()
 	b.idle, b.size = append(b.idle, p[:cap(p)]), b.size+cap(p)
 	b.mu.Unlock()
-	b.shrink(min(b.limit, 2*b.limit-inUse))
+	b.shrink(min(b.limit, max(2*b.limit-inUse, int64(cap(p)))))
 }
 
 // drop frees the idle buffers.

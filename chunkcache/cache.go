@@ -65,6 +65,7 @@ type Cache struct {
 	lastRound                      time.Time // when the latest such fetch began
 	limiter                        memoryLimiter
 	bucket                         bucket
+	speed                          storeSpeed
 	thrash                         thrash
 	space                          space
 	lru                            lru // stored extents that have been read
@@ -75,7 +76,7 @@ type Cache struct {
 	backfills                      backfills
 	aheadBytes, coldAheadBytes     int64
 	writing                        int64
-	lingering                      int64 // bytes that linger, or are being written afterwards
+	lingering                      int64 // bytes that are reserved for lingering, until written
 	inMemoryBytes                  int64
 	open                           []*extent // extents with an open file, for evictFile
 	hand                           int

@@ -53,12 +53,15 @@
 //
 // # Read-ahead and prefetch
 //
-// The cache reads ahead of a sequential reader. The window starts at one chunk, doubles with each
-// chunk that the reader reaches, up to ReadaheadMax, and extends into the next object
-// (Object.Next). Unread read-ahead may use a quarter of the budget, and is dropped first if it is
-// still unread after 30 s. Read-ahead lingers in memory for up to 250 ms. If the reader has
-// consumed it by then, its file is written with O_DIRECT. If a reader's next extent is already on
-// disk, it is preloaded into the page cache.
+// The cache reads ahead of a sequential reader. The window starts at one chunk, and extends into
+// the next object (Object.Next). The cache measures the store's latency and its bandwidth per
+// request, and sizes the window so that the reader needs 1.5 times as long for it as a fetch takes.
+// The window has at least two chunks once the reader has finished one, and at most ReadaheadMax.
+//
+// Unread read-ahead may use a quarter of the budget, and is dropped first if it is still unread
+// after 30 s. Read-ahead lingers in memory for up to 250 ms. If the reader has consumed it by then,
+// its file is written with O_DIRECT. If a reader's next extent is already on disk, it is preloaded
+// into the page cache.
 //
 // Cache.Foresee prefetches data in other objects that a reader is predicted to need, but only as
 // much as a read of a batch header waits for. The data that a broker sends after the header is
@@ -84,13 +87,14 @@
 // Extents are in memory from the store's first response until they are written:
 //
 //   - At most 32 MiB while they are being fetched, or more if a single extent is larger than 24
-//     MiB. Twice as much may have been requested.
-//   - At most 48 MiB while they linger for their reader. No extent begins to linger while more than
-//     64 MiB are in use.
+//     MiB. Three times as much may have been requested.
+//   - At most 48 MiB of read-ahead that lingers for its reader, or is fetched beyond the first
+//     limit. No extent gets this memory while more than 64 MiB are in use.
 //   - At most 24 MiB while a slow disk writes them.
 //   - At most 16 MiB if they cannot be written.
 //
-// Up to 32 MiB of idle buffers are kept for a minute, provided that the total stays within 64 MiB.
+// Up to 32 MiB of idle buffers are kept for a minute, provided that the total stays within 64 MiB or
+// only one buffer is idle.
 // Decoded indexes and the checksums of closed files share Options.Memory. An extent takes about 150
 // bytes. An object with extents takes about 500 bytes, and 300 more once it has been read. Dropped
 // extents are remembered for an hour, in up to 2 MB. Up to 512 files are kept open.

@@ -17,7 +17,7 @@ type memoryLimiter struct {
 }
 
 // inFlight returns how many bytes may be requested from the store at once.
-func (r *memoryLimiter) inFlight() int64 { return 2 * r.limit }
+func (r *memoryLimiter) inFlight() int64 { return 3 * r.limit }
 
 // fits reports whether l may acquire its memory now.
 func (r *memoryLimiter) fits(l *load) bool {
@@ -85,11 +85,15 @@ func (r *memoryLimiter) readerWaits(l *load) {
 	}
 }
 
-// acquireBuffer waits until the limiter admits l, and allocates its buffer.
+// acquireBuffer waits until the limiter admits l, and allocates its buffer. Read-ahead that does not
+// fit uses the memory in which it would linger later. That memory is free just when a reader is
+// faster than the store, and needs more connections.
 func (c *Cache) acquireBuffer(ctx context.Context, l *load) error {
 	c.mu.Lock()
 	if queue := &c.limiter.queues[l.queue()]; queue.Len() == 0 && c.limiter.fits(l) {
 		c.limiter.take(l)
+		c.mu.Unlock()
+	} else if c.reserveLinger(l) {
 		c.mu.Unlock()
 	} else {
 		l.granted = make(chan struct{})

@@ -3,9 +3,9 @@ package chunkcache
 import "time"
 
 const (
-	// lingerTime is how long an extent that was read ahead waits in memory for its reader. With the
-	// default read-ahead, that is enough for readers of 130 MiB/s or more. For slower readers, the
-	// copies that lingering saves do not matter.
+	// lingerTime is how long an extent that was read ahead waits in memory for its reader. That is
+	// enough for readers of about 130 MiB/s or more. For slower readers, the copies that lingering
+	// saves do not matter.
 	lingerTime = 250 * time.Millisecond
 	// minLingerSize is the size in bytes of the smallest extent that lingers. Small writes with
 	// O_DIRECT are slow.
@@ -40,25 +40,41 @@ func (c *Cache) lingerAndPersist(e *extent, l *load) {
 	c.persist(e, l)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.lingering -= e.length()
+	c.releaseLinger(l)
 }
 
-// beginLinger reports whether e should wait for its reader, and if so accounts for its memory. No
-// extent lingers while memory is scarce, which is always the case if Options.Buffers is below its
-// default.
+// beginLinger reports whether e should wait for its reader.
 func (c *Cache) beginLinger(e *extent, l *load) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	scarce := c.opts.Buffers < defaultBuffers || c.lingering+e.length() > c.opts.Buffers*3/2 || c.buffers.inUse.Load() > 2*c.opts.Buffers
-	if !l.forStream || e.length() < minLingerSize || scarce {
+	if l.consumed == nil && !c.reserveLinger(l) {
 		return false
 	}
-	c.lingering += e.length()
-	l.consumed = make(chan struct{}, 1)
 	if e.readToEnd {
 		l.endLinger()
 	}
 	return true
+}
+
+// reserveLinger reports whether l may linger, and if so accounts for its memory until releaseLinger.
+// No load lingers while memory is scarce, which is always the case if Options.Buffers is below its
+// default. The caller holds c.mu.
+func (c *Cache) reserveLinger(l *load) bool {
+	n := l.end - l.start
+	scarce := c.opts.Buffers < defaultBuffers || c.lingering+n > c.opts.Buffers*3/2 || c.buffers.inUse.Load() > 2*c.opts.Buffers
+	if !l.forStream || n < minLingerSize || scarce {
+		return false
+	}
+	c.lingering += n
+	l.consumed = make(chan struct{}, 1)
+	return true
+}
+
+// releaseLinger undoes reserveLinger, if that has succeeded. The caller holds c.mu.
+func (c *Cache) releaseLinger(l *load) {
+	if l.consumed != nil {
+		c.lingering -= l.end - l.start
+	}
 }
 
 // endLinger makes a lingering load proceed to its write. The caller holds Cache.mu.

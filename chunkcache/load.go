@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/zeebo/xxh3"
 
@@ -57,6 +58,9 @@ type load struct {
 	settled chan struct{} // closed when the extent is stored, kept in memory or abandoned
 
 	failure objstore.LastError // the last error of the GET, which is being retried
+	// latency is the time until the response began, and transfer the time that its bytes took.
+	// Neither includes the wait for memory.
+	latency, transfer time.Duration
 
 	// memory comes from Cache.buffers. The offset of buf in memory equals the offset of start in
 	// its block, as a write with O_DIRECT requires.
@@ -203,18 +207,22 @@ func (l *load) priority() objstore.Priority {
 // stream fetches the missing part of the load with one GET.
 func (c *Cache) stream(ctx context.Context, l *load) error {
 	from := l.ready // only this goroutine changes it
-	pos := from
+	pos, requested := from, time.Now()
 	r, err := l.get(ctx, c.opts.Store, from)
 	if err != nil {
 		return l.fetchError(from, err)
 	}
 	defer r.Close()
+	l.latency = time.Since(requested)
 	if l.buf == nil {
 		if err := c.acquireBuffer(ctx, l); err != nil {
 			return err
 		}
 	}
-	defer func() { c.opts.Metrics.Fetched(l.object.Label, pos-from) }()
+	defer func(began time.Time) {
+		l.transfer = time.Since(began)
+		c.opts.Metrics.Fetched(l.object.Label, pos-from)
+	}(time.Now())
 	for checked := pos; pos < l.end; {
 		n, err := r.Read(l.buf[pos-l.start : min(pos+readSize, l.end)-l.start])
 		pos += int64(n)

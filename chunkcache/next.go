@@ -1,5 +1,7 @@
 package chunkcache
 
+import "time"
+
 // readNextAhead reads ahead into the object that follows obj, for a reader that approaches the end
 // of obj. window is the reader's read-ahead in chunks. Object.Next is called in the background, so
 // that the reader does not wait for it. The caller holds c.mu.
@@ -55,15 +57,15 @@ func (c *Cache) readAheadInto(o Object, bytes, window int64, cold bool) {
 	call.ahead = append(call.ahead, [2]int64{0, until})
 }
 
-// expect adds a stream that starts at 0 and has been read ahead up to until. It returns nil if
-// there is already a stream at the start of the object.
+// expect adds a stream that starts at 0 and has been read ahead up to until. It returns nil if a
+// reader is already at the start of the object.
 func (s *streams) expect(until, window int64) *stream {
 	for i := range s.list {
-		if m := &s.list[i]; m.next > 0 && m.next <= slack {
+		if m := &s.list[i]; m.next > 1 && m.next <= slack {
 			return nil
 		}
 	}
 	m, _ := s.match(0, 1)
-	m.ahead, m.window = until, window
+	m.ahead, m.window, m.entered = until, window, time.Time{}
 	return m
 }

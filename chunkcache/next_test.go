@@ -16,8 +16,8 @@ func testReadAheadIntoTheNext(t *testing.T) {
 	first.Next = func() (Object, bool) { return last, true }
 	f.scan(first, firstData)
 	synctest.Wait()
-	if n := f.gets("last"); n != 4 { // ReadaheadMax
-		t.Fatalf("%d GETs of the next object, want 4", n)
+	if n := f.gets("last"); n != minWindow { // the store is faster than the reader
+		t.Fatalf("%d GETs of the next object, want %d", n, minWindow)
 	}
 	f.read(last, lastData, 0, 1000)
 	f.settleDown()

@@ -217,6 +217,9 @@ func (c *Cache) run(e *extent) {
 	if err == nil {
 		c.noteFetch(e)
 	}
+	if err == nil && e.length() >= c.opts.ChunkSize/2 { // smaller fetches do not show the bandwidth
+		c.speed.observe(l.latency, l.transfer, e.length())
+	}
 	if err == nil && l.fill[1] > 0 && e.state == running {
 		c.fillChunk(e.obj, l)
 	}
@@ -227,6 +230,7 @@ func (c *Cache) run(e *extent) {
 		if e.state != removed {
 			c.remove(e)
 		}
+		c.releaseLinger(l)
 		c.unref(l)
 	}
 	c.mu.Unlock()

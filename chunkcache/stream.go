@@ -1,5 +1,7 @@
 package chunkcache
 
+import "time"
+
 // maxStreams is the number of readers of one object that are tracked at a time.
 const maxStreams = 8
 
@@ -16,6 +18,7 @@ type stream struct {
 	preloaded int64 // the end of the files that were preloaded into the page cache
 	window    int64 // chunks to read ahead; 0 after the first read
 	lastUse   uint32
+	entered   time.Time // when the reader reached its current chunk
 }
 
 // streams are the readers of one object. They are recognized by their positions.
@@ -44,9 +47,8 @@ func (s *streams) match(off, end int64) (m *stream, continues bool) {
 }
 
 // advance records a read of n bytes at off, and reads ahead once the reader continues past its
-// first fetch. The window starts at one chunk, and doubles with each chunk that the reader reaches,
-// up to ReadaheadMax. At the end of the object, read-ahead continues in the next object. The caller
-// holds c.mu.
+// first fetch. The window starts at one chunk, and is resized at each chunk that the reader reaches.
+// At the end of the object, read-ahead continues in the next object. The caller holds c.mu.
 func (c *Cache) advance(obj *object, o Object, off, n int64) {
 	if obj.streams == nil {
 		obj.streams = new(streams)
@@ -62,12 +64,14 @@ func (c *Cache) advance(obj *object, o Object, off, n int64) {
 		delete(c.backfills, obj)
 	}
 	switch {
+	case s.window > 0 && s.entered.IsZero(): // the reader has come from the previous object
+		s.entered = time.Now()
 	case s.window == 0 && s.next-s.from < c.opts.FirstFetch && s.next < o.Size:
 		return
 	case s.window == 0:
-		s.window = 1
+		s.window, s.entered = 1, time.Now()
 	case s.next/size > before:
-		s.window = min(2*s.window, int64(c.opts.ReadaheadMax))
+		c.resizeWindow(s, time.Now())
 	}
 	c.preloadAfter(obj, s, off)
 	goal := (s.next/size + 1 + s.window) * size

@@ -213,7 +213,7 @@ func Default() *Config {
 			SizePercent:         20,
 			MaxObjects:          100000,
 			ChunkSize:           8 * MiB,
-			ReadaheadMax:        4,
+			ReadaheadMax:        12,
 			LowWatermarkPercent: 80,
 			TrimMinInterval:     Duration(5 * time.Second),
 			Memory:              64 * MiB,

@@ -16,7 +16,7 @@ import (
 const deleteTimeout = time.Minute
 
 // rawShape returns the size and concurrency of the raw GETs for a job. For the scan they are those
-// of the daemon's read-ahead: the current chunk and cache.readahead_max more.
+// of the daemon's largest read-ahead: the current chunk and cache.readahead_max more.
 func (p *Plan) rawShape(j job) (size int64, depth int) {
 	if j.random() {
 		return j.size, j.depth

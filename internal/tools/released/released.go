@@ -19,10 +19,11 @@ import (
 var update = flag.String("update", "", "write the list of the release with this `commit` from the code as it is")
 
 // Compare fails the test for each line of the lists stem-COMMIT.txt that the code does not have.
-// current returns the lines of the code; it is given the lines of one list.
+// current returns the lines of the code; it is given the lines of one list. retuned lists the lines
+// of defaults that have changed on purpose, and that affect only performance.
 //
 // To record a release, run the test at its commit with -update=COMMIT.
-func Compare(t *testing.T, stem string, current func(released []string) []string) {
+func Compare(t *testing.T, stem string, current func(released []string) []string, retuned ...string) {
 	t.Helper()
 	if *update != "" {
 		// The second pass names each type as a later comparison with this list will.
@@ -48,7 +49,7 @@ func Compare(t *testing.T, stem string, current func(released []string) []string
 			have[line] = true
 		}
 		for _, line := range want {
-			if !have[line] {
+			if !have[line] && !slices.Contains(retuned, line) {
 				t.Errorf("%s: released, and now missing or changed: %s", path, line)
 			}
 		}

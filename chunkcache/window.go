@@ -1,0 +1,53 @@
+package chunkcache
+
+import (
+	"math"
+	"time"
+)
+
+const (
+	// minWindow is the smallest read-ahead, in chunks, of a reader that has finished a chunk.
+	minWindow = 2
+	// windowMargin is how much more is read ahead than a steady reader and a steady store need.
+	windowMargin = 1.5
+	// smoothing is the number of samples over which a storeSpeed forgets about two thirds.
+	smoothing = 8
+)
+
+// storeSpeed is the measured speed of one request to the store, as moving averages. It is guarded
+// by Cache.mu.
+type storeSpeed struct {
+	latency float64 // seconds until the response begins
+	perByte float64 // seconds for each byte of the response
+	known   bool
+}
+
+// observe records a fetch of n bytes.
+func (s *storeSpeed) observe(latency, transfer time.Duration, n int64) {
+	weight := 1.0
+	if s.known {
+		weight /= smoothing
+	}
+	s.latency += weight * (latency.Seconds() - s.latency)
+	s.perByte += weight * (transfer.Seconds()/float64(n) - s.perByte)
+	s.known = true
+}
+
+// chunksPerFetch returns how many chunks a reader that needs perChunk for each would consume while
+// one chunk is fetched. The result is infinite if it is unknown.
+func (s *storeSpeed) chunksPerFetch(chunk int64, perChunk time.Duration) float64 {
+	if !s.known || perChunk <= 0 {
+		return math.Inf(1)
+	}
+	return (s.latency + s.perByte*float64(chunk)) / perChunk.Seconds()
+}
+
+// resizeWindow adapts the read-ahead of a reader that has reached another chunk, so that the window
+// lasts longer than a fetch takes. A reader that waits for the store consumes one window per fetch,
+// so its window keeps growing. The window at most doubles, and shrinks by at most one chunk, because
+// brokers read in bursts. The caller holds c.mu.
+func (c *Cache) resizeWindow(s *stream, now time.Time) {
+	needed := math.Ceil(windowMargin*c.speed.chunksPerFetch(c.opts.ChunkSize, now.Sub(s.entered))) + 1
+	window := int64(min(needed, float64(2*s.window)))
+	s.window, s.entered = min(max(window, s.window-1, minWindow), int64(c.opts.ReadaheadMax)), now
+}

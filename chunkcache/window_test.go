@@ -1,0 +1,95 @@
+package chunkcache
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// pacedScan reads an object at one chunk per perChunk, from a store that needs fetch for a chunk. It
+// returns the largest read-ahead in chunks and the number of reads that waited, both in the second
+// half of the scan.
+func pacedScan(t *testing.T, limit int, perChunk, fetch time.Duration) (ahead int64, misses uint64) {
+	const chunks, readsPerChunk = 80, 4
+	f := newFixture(t, func(o *Options) { o.ChunkSize, o.ReadaheadMax = 64<<10, limit })
+	chunk := f.opts.ChunkSize
+	var requested atomic.Int64
+	f.store.before = func(_ context.Context, g get) error {
+		for end := requested.Load(); end < g.off+g.n && !requested.CompareAndSwap(end, g.off+g.n); {
+			end = requested.Load()
+		}
+		time.Sleep(fetch / 2)
+		return nil
+	}
+	f.store.gate = func(context.Context, get, int64) error {
+		time.Sleep(fetch / 2 / 4) // a body arrives in pieces of 16 KiB
+		return nil
+	}
+	o, data := f.store.object("k", chunks*int(chunk), 3000)
+	step := chunk / readsPerChunk
+	for off := int64(0); off+step <= o.Size; off += step {
+		if off == chunks/2*chunk {
+			ahead, misses = 0, f.Stats().Misses
+		}
+		f.read(o, data, off, step)
+		time.Sleep(perChunk / readsPerChunk)
+		synctest.Wait()
+		ahead = max(ahead, (requested.Load()+chunk/2)/chunk-(off+step)/chunk-1)
+	}
+	time.Sleep(2 * fetch)
+	f.consistent()
+	return ahead, f.Stats().Misses - misses
+}
+
+// The read-ahead covers the time that a fetch takes, and little more.
+func TestWindowFollowsSpeeds(t *testing.T) {
+	const ms = time.Millisecond
+	for name, c := range map[string]struct {
+		limit           int
+		perChunk, fetch time.Duration
+		least, most     int64
+		waits           bool
+	}{
+		"a slow reader":                {12, 1000 * ms, 100 * ms, 2, 2, false},
+		"a faster reader":              {12, 50 * ms, 100 * ms, 4, 5, false},
+		"the same with a slower store": {12, 50 * ms, 300 * ms, 9, 12, false},
+		"a limit that is too low":      {3, 50 * ms, 300 * ms, 3, 3, true},
+		"a limit below the minimum":    {1, 1000 * ms, 100 * ms, 1, 1, false},
+	} {
+		runInBubble(t, name, func(t *testing.T) {
+			ahead, misses := pacedScan(t, c.limit, c.perChunk, c.fetch)
+			if ahead < c.least || ahead > c.most || misses > 0 != c.waits {
+				t.Errorf("%d chunks of read-ahead, and %d reads waited; want %d to %d, waiting: %v", ahead, misses, c.least, c.most, c.waits)
+			}
+		})
+	}
+}
+
+// Read-ahead beyond the limiter's memory uses that of lingering, and returns it if the fetch fails.
+func TestReadAheadUsesLingerMemory(t *testing.T) { bubble(t, testReadAheadUsesLingerMemory) }
+
+func testReadAheadUsesLingerMemory(t *testing.T) {
+	f := newFixture(t, func(o *Options) { o.Size, o.ChunkSize, o.ReadaheadMax = 1<<30, 8<<20, 12 })
+	o, _ := f.store.object("k", 100<<20, 1<<20)
+	synctest.Wait()
+	var receiving atomic.Int64
+	fail := make(chan struct{})
+	f.store.gate = func(_ context.Context, g get, _ int64) error {
+		receiving.Add(g.n)
+		<-fail
+		return errors.New("connection reset")
+	}
+	f.mu.Lock()
+	f.readAheadInto(o, o.Size, 12, false)
+	f.mu.Unlock()
+	synctest.Wait()
+	buffers := f.Cache.opts.Buffers
+	if n := receiving.Load(); n < 3*buffers/2 || n > buffers*3/4+buffers*3/2 {
+		t.Errorf("%d MiB are being received", n>>20)
+	}
+	close(fail)
+	f.consistent()
+}
