@@ -34,7 +34,7 @@ func coldSeekRows(ctx context.Context, b bench) (rows []row, err error) {
 	}
 	defer func() { err = joined(err, stop()) }()
 	store := server.at(link.Endpoint)
-	r, err := brokerRig(ctx, b.install, filepath.Join(b.root, "seek"), b.binary, store, "", "")
+	r, err := brokerRig(ctx, b.install, filepath.Join(b.root, "seek"), b.binary, store, "", localTopics)
 	if err != nil {
 		return nil, err
 	}
@@ -61,27 +61,31 @@ func coldSeekRows(ctx context.Context, b bench) (rows []row, err error) {
 		return nil, err
 	}
 	what := fmt.Sprintf("first record of a consumer of %d cold partitions, store at %v", b.partitions(), scanLatency)
-	many, err := compare(ctx, b.rounds, what, "ms", "at most 500 ms (aim 200 ms)", side{name: "consumer", run: s.many}, get)
-	return []row{one, many}, err
+	cold := side{name: "consumer", goal: "at most 500 ms (aim 300 ms)", run: s.first("many")}
+	many, err := compareAll(ctx, b.rounds, what, "ms", cold, side{name: "floor: local partitions", run: s.first("local")}, get)
+	return append([]row{one}, many...), err
 }
 
-// partitions returns the partition count of the topic that many reads.
+// partitions returns the partition count of the topics that first reads.
 func (b bench) partitions() int { return b.scaled(fetchedPartitions) }
 
-// produce makes a topic of one partition and one of many, and evicts both.
+// produce makes a topic of one partition and one of many, and evicts both. A second topic of many
+// partitions stays local.
 func (s *seekRun) produce(ctx context.Context, b bench) error {
 	if err := produced(ctx, s.r, "one", seekRecords); err != nil {
 		return err
 	}
 	partitions := b.partitions()
-	_, err := s.r.Do(ctx, "create", "topic=many", "min=1024", "max=1024", fmt.Sprint("partitions=", partitions), fmt.Sprint("config.segment.bytes=", manySegment))
-	if err == nil {
-		_, err = s.r.Do(ctx, "produce", "topic=many", fmt.Sprint("records=", partitions*manyRecords), "batch=65536", "linger=100")
+	for _, topic := range []string{"topic=many", "topic=local"} {
+		_, err := s.r.Do(ctx, "create", topic, "min=1024", "max=1024", fmt.Sprint("partitions=", partitions), fmt.Sprint("config.segment.bytes=", manySegment))
+		if err == nil {
+			_, err = s.r.Do(ctx, "produce", topic, fmt.Sprint("records=", partitions*manyRecords), "batch=65536", "linger=100")
+		}
+		if err != nil {
+			return err
+		}
 	}
-	if err != nil {
-		return err
-	}
-	return evict(ctx, s.r, "*")
+	return joined(evict(ctx, s.r, "one"), evict(ctx, s.r, "many"))
 }
 
 // seek returns the median time to the first record, for seeks into the middle of count segments.
@@ -100,14 +104,16 @@ func (s *seekRun) seek(ctx context.Context, count int) (float64, error) {
 	return median(took), nil
 }
 
-// many returns the time of the first record of a consumer that begins with the oldest record of all
-// partitions.
-func (s *seekRun) many(ctx context.Context) (float64, error) {
-	if err := makeCold(ctx, s.r); err != nil {
-		return 0, err
+// first measures the time to the first record of a consumer that begins with the oldest record of all
+// partitions. No cache has the records.
+func (s *seekRun) first(topic string) func(context.Context) (float64, error) {
+	return func(ctx context.Context) (float64, error) {
+		if err := makeCold(ctx, s.r); err != nil {
+			return 0, err
+		}
+		reply, err := s.r.Do(ctx, "first", "topic="+topic, "compare=no", "offset=0")
+		return float64(reply.Int("first_us")) / 1000, err
 	}
-	reply, err := s.r.Do(ctx, "first", "topic=many", "compare=no", "offset=0")
-	return float64(reply.Int("first_us")) / 1000, err
 }
 
 // get returns the median time of some GETs of 64 KiB.

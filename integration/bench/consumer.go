@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -46,7 +48,7 @@ func coldConsumerRows(ctx context.Context, b bench) (_ []row, err error) {
 		if err != nil {
 			return nil, err
 		}
-		cold, crowded := c.of("cold", nil), c.of("local", func(ctx context.Context) error { return discardAll(ctx, raw, objects) })
+		cold, crowded := c.of("cold", nil), c.of("local", func(ctx context.Context) error { return discardAll(ctx, raw, objects, scanWorkers) })
 		cold.goal, crowded.name = "0.8 (aim 0.95)", "local beside raw GETs of as much"
 		for _, latency := range latencies {
 			link.Latency(latency)
@@ -56,7 +58,14 @@ func coldConsumerRows(ctx context.Context, b bench) (_ []row, err error) {
 			}
 			rows = append(rows, more...)
 		}
-		return rows, nil
+		at := func(latency time.Duration) side {
+			return side{name: fmt.Sprint("store at ", latency), run: func(ctx context.Context) (float64, error) {
+				link.Latency(latency)
+				return cold.run(ctx)
+			}}
+		}
+		far, err := compare(ctx, b.rounds, "Kafka consumer of evicted data", "MiB/s", "0.95 (aim 1.0)", at(slices.Max(latencies)), at(0))
+		return append(rows, far), err
 	})
 }
 
@@ -106,9 +115,9 @@ func (c consumers) of(topic string, beside func(context.Context) error) side {
 
 // discardAll fetches objects with one GET per chunk and discards the data. objects maps keys to
 // sizes.
-func discardAll(ctx context.Context, store objstore.Store, objects map[string]int64) error {
+func discardAll(ctx context.Context, store objstore.Store, objects map[string]int64, workers int) error {
 	var gets errgroup.Group
-	gets.SetLimit(scanWorkers)
+	gets.SetLimit(workers)
 	for key, size := range objects {
 		for off := int64(0); off < size; off += coldChunk {
 			gets.Go(func() error {

@@ -7,7 +7,6 @@ import (
 	"os/exec"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/proxy"
 	"github.com/tierfs/tierfs/integration/rig"
@@ -213,16 +212,7 @@ func (v *encodedVolume) readChunks(ctx context.Context, chunks []int) (ms, gets 
 	}
 	reads := len(chunks) * len(v.paths)
 	ms, err = timed(reads, func(n int) error {
-		f, err := os.Open(v.paths[n%len(v.paths)])
-		if err != nil {
-			return err
-		}
-		defer f.Close()
-		if err := unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM); err != nil { // one READ for one read
-			return err
-		}
-		_, err = f.ReadAt(make([]byte, randomRead), inChunk(chunks[n/len(v.paths)]))
-		return err
+		return readBlock(v.paths[n%len(v.paths)], inChunk(chunks[n/len(v.paths)]))
 	}, func(int) error { return nil })
 	if err = joined(err, quiet(ctx, v.d)); err != nil {
 		return 0, 0, err

@@ -61,7 +61,7 @@ var groups = []group{
 	{"fio", fioRows}, {"appends", appendRows}, {"append-cost", appendCostRows}, {"producer", producerRows}, {"latency", latencyRows},
 	{"upload", uploadRows}, {"upload-cost", uploadCostRows}, {"store", stackRows}, {"consumer", consumerRows},
 	{"cold", coldRows}, {"cold-fio", coldFioRows}, {"cold-cost", coldCostRows}, {"cold-cached", cachedRows}, {"cold-mounts", rivalRows},
-	{"read-only", readOnlyRows},
+	{"cold-realistic", realisticRows}, {"read-only", readOnlyRows},
 	{"cold-seek", coldSeekRows}, {"cold-consumer", coldConsumerRows}, {"cold-backfill", backfillRows}, {"cold-outage", outageRows},
 	{"hot", hotRows}, {"takeover", takeoverRows}, {"memory", memoryRows}, {"many", manyRows}, {"pass", passRows}, {"start", startRows}, {"broker-start", brokerStartRows},
 	{"evict-all", evictAllRows}, {"rehydrate", rehydrateRows}, {"restore", restoreRows}, {"sweep", sweepRows}, {"replica", replicaRows}, {"iggy", iggyRows},

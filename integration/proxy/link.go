@@ -25,6 +25,7 @@ type Link struct {
 	listener net.Listener
 	latency  atomic.Int64                 // nanoseconds that each request waits before it is passed on
 	limiter  atomic.Pointer[rate.Limiter] // of the responses; nil if there is no limit
+	model    atomic.Pointer[model]        // nil for a constant latency
 	ctx      context.Context
 	cancel   context.CancelFunc // ends all connections
 	conns    sync.WaitGroup
@@ -54,7 +55,7 @@ func (l *Link) Latency(d time.Duration) { l.latency.Store(int64(d)) }
 // which it may exceed the limit after a pause.
 const (
 	linkStep  = 256 << 10
-	linkBurst = 1 << 20
+	linkBurst = 512 << 10
 )
 
 // Bandwidth limits the responses on all connections that are opened from now on, together, in bytes
@@ -100,6 +101,9 @@ func (l *Link) serve(client net.Conn) {
 // passResponses copies until an error occurs, which both sides see.
 func (l *Link) passResponses(client io.Writer, server io.Reader) {
 	limiter := l.limiter.Load()
+	if m := l.model.Load(); m != nil {
+		limiter = rate.NewLimiter(rate.Limit(m.PerConnection), linkBurst)
+	}
 	if limiter == nil {
 		_, _ = io.Copy(client, server)
 		return
@@ -136,8 +140,12 @@ func (l *Link) passRequests(server io.Writer, client io.Reader) {
 }
 
 func (l *Link) wait() {
+	latency := time.Duration(l.latency.Load())
+	if m := l.model.Load(); m != nil {
+		latency = m.latency()
+	}
 	select {
-	case <-time.After(time.Duration(l.latency.Load())):
+	case <-time.After(latency):
 	case <-l.ctx.Done():
 	}
 }
