@@ -43,6 +43,7 @@ func (f *fileSystem) read(cancel <-chan struct{}, in *fuse.ReadIn, o *openFile, 
 		if err != nil {
 			return nil, f.status("read", o.node, err)
 		}
+		f.backingPages.Read(o.node.handle, int64(in.Offset), n)
 		return inPlace(n), fuse.OK
 	}
 	req := f.requestOf(cancel, &in.InHeader)

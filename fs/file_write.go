@@ -61,10 +61,10 @@ func (f *fileSystem) Write(cancel <-chan struct{}, in *fuse.WriteIn, data []byte
 
 // writeFull writes all of p. On error, it also returns the number of bytes written.
 //
-// The data is copied into the backing file's page cache. With RWF_DONTCACHE, appends were slower,
-// and an upload would have to read the data from disk again. With O_DIRECT, appends are only as
-// fast as the disk. splice(2) made them 5 to 20 % faster than a copy, but needs pipes larger than 1
-// MiB, which many containers do not permit.
+// The data is copied into the backing file's page cache, from which package pagedrop removes it
+// later. With RWF_DONTCACHE, appends were slower. With O_DIRECT, appends are only as fast as the
+// disk. splice(2) made them 5 to 20 % faster than a copy, but needs pipes larger than 1 MiB, which
+// many containers do not permit. A request in a pipe also could not be replayed after a crash.
 func writeFull(fd int, p []byte, off int64) (int, error) {
 	done := 0
 	for done < len(p) {
@@ -188,6 +188,7 @@ func (f *fileSystem) copyStep(req *request, from, to *openFile, buf []byte, offI
 	}
 	defer done()
 	n, err = writeFull(to.fd, buf[:n], offOut)
+	f.backingPages.Wrote(to.node.handle, offOut, n)
 	return n, f.changeStatus("copy_file_range", to.node, err)
 }
 
@@ -196,6 +197,7 @@ func (f *fileSystem) copyRead(req *request, from *openFile, buf []byte, off int6
 	defer src.Release()
 	if src.Local() {
 		n, err := readFull(from.fd, buf, off)
+		f.backingPages.Read(from.node.handle, off, n)
 		return n, f.status("copy_file_range", from.node, err)
 	}
 	return f.readCold("copy_file_range", req, from.node, src, buf, off)

@@ -12,10 +12,15 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/tierfs/tierfs/internal/coldread"
+	"github.com/tierfs/tierfs/internal/pagedrop"
 	"github.com/tierfs/tierfs/internal/session"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
 )
+
+// backingCache is how many bytes of backing files may stay in the page cache, in addition to the
+// mount's own pages. A larger budget would allow larger disk writes when many partitions are active.
+const backingCache = 128 << 20
 
 // fileSystem handles the kernel's requests. Its methods run concurrently. The kernel holds a
 // directory's lock while it creates, removes or renames an entry in that directory. fileSystem does
@@ -29,6 +34,7 @@ type fileSystem struct {
 	ownsSessionTable bool           // the table was created here, so there is no next daemon
 	inodes           *inodeTable
 	handles          *handleTable
+	backingPages     *pagedrop.Dropper
 	notify           *notifier // nil until serving starts
 
 	base       context.Context // parent of every request's context; ends with the mount
@@ -84,6 +90,7 @@ func newFileSystem(ctx context.Context, opt Options) (*fileSystem, error) {
 		ownsSessionTable: opt.Table == nil,
 		inodes:           inodes,
 		handles:          newHandleTable(opt.Volume, inodes, table),
+		backingPages:     pagedrop.New(opt.Root, cmp.Or(opt.backingCache, backingCache)),
 		base:             ctx,
 		fuseFD:           -1,
 		log:              opt.Log,

@@ -100,6 +100,7 @@ type Options struct {
 	noAsyncDirect    bool                   // the mount did not negotiate concurrent direct I/O
 	tableV1          bool                   // for tests: Mount leaves the session table at version 1
 	writebackTimeout time.Duration          // for tests; 0 means the constant writebackTimeout
+	backingCache     int64                  // for tests; 0 means the constant backingCache
 	beforeReply      func(operation uint32) // for tests: called before a reply is written
 
 	receive func(fd int, p []byte) (int, error) // for tests: replaces device.receive
@@ -245,6 +246,7 @@ func (s *Server) finish() {
 	})
 	background.Go(func() { s.maintainLimit(time.Tick(s.limitPoll)) })
 	background.Go(s.refreshAfterTakeover)
+	background.Go(func() { s.fs.backingPages.Run(s.device.ended) })
 	background.Go(func() { s.fs.ctimes.watch(s.device.ended, s.fs.refreshNames) })
 	<-s.device.ended
 	s.fs.rehydrations.close()

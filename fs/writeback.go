@@ -161,6 +161,7 @@ func (f *fileSystem) write(req *request, o *openFile, in *fuse.WriteIn, data [][
 	defer o.node.writing.Unlock()
 	for _, p := range data {
 		n, err := writeFull(o.fd, p, off)
+		f.backingPages.Wrote(o.node.handle, off, n)
 		written, off = written+uint32(n), off+int64(n)
 		if err != nil {
 			return written, err

@@ -67,12 +67,12 @@ func (w *world) wantResident(path string, before []uint64) {
 	}
 }
 
-// The pages that an upload reads do not stay in the page cache. Pages that were cached before do.
+// After an upload, no page of the backing file is in the page cache.
 func TestUploadLeavesNoPages(t *testing.T) {
 	w, path, before := residentWorld(t)
 	w.do(w.upload("t-0", 0))
 	w.do(w.upload("t-0", 100_000))
-	w.wantResident(path, before)
+	w.wantResident(path, make([]uint64, len(before)))
 }
 
 // Comparing a segment with its marker leaves the page cache as it was.
@@ -84,6 +84,9 @@ func TestComparisonLeavesNoPages(t *testing.T) {
 	f, err := os.Open(path)
 	w.do(err)
 	defer f.Close()
+	w.do(unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM))
+	_, err = f.ReadAt(make([]byte, sys.ColdStretch/2), sys.ColdStretch) // the upload has dropped this range
+	w.do(err)
 	if same, err := w.segment("t-0", 100_000).File.hasSegment(t.Context(), int(f.Fd()), rec); !same || err != nil {
 		t.Errorf("the bytes are the record's: %v, %v", same, err)
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -66,7 +65,7 @@ type Upload struct {
 	encoded          *remote.Encoded // nil until the objects are built
 	share            sharedUpload
 	fds              []int
-	cold             sys.ColdPages // the segment's pages that were not cached before the upload read them
+	dropPages        func() // drops the segment from the page cache; nil until the upload has read it
 }
 
 // Prepare combines Prove, Encode and Begin. It verifies a sealed segment and writes the intent of
@@ -255,11 +254,13 @@ func (u *Upload) Abort() error {
 	return err
 }
 
-// Close closes the upload's descriptors, and drops the pages that the upload has read into the page
-// cache.
+// Close closes the upload's descriptors, and drops the backing file from the page cache. Consumers
+// read the mount's pages, which stay cached.
 func (u *Upload) Close() {
-	u.cold.Drop()
-	u.cold = sys.ColdPages{}
+	if u.dropPages != nil {
+		u.dropPages()
+		u.dropPages = nil
+	}
 	if u.encoded != nil {
 		u.encoded.Close()
 	}

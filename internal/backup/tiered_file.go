@@ -5,10 +5,12 @@ import (
 	"encoding/binary"
 	"io"
 	"sort"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/pagedrop"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
@@ -22,6 +24,7 @@ type tieredFile struct {
 	p   *tier.Partition
 	s   tier.Segment
 	fd  int
+	end atomic.Int64 // of the furthest local read
 }
 
 func (t *Tiered) open(ctx context.Context, p *tier.Partition, s tier.Segment) (File, error) {
@@ -29,17 +32,23 @@ func (t *Tiered) open(ctx context.Context, p *tier.Partition, s tier.Segment) (F
 	if err != nil {
 		return nil, err
 	}
-	return &tieredFile{ctx, t, p, s, fd}, nil
+	return &tieredFile{ctx: ctx, t: t, p: p, s: s, fd: fd}, nil
 }
 
-func (f *tieredFile) Close() error { return unix.Close(f.fd) }
+// Close drops what the backup has read from the page cache, because the mount caches the same data.
+func (f *tieredFile) Close() error {
+	pagedrop.Drop(f.fd, 0, f.end.Load())
+	return unix.Close(f.fd)
+}
 
 // ReadAt reads from the store if the segment has been uploaded and evicted since it was opened.
 func (f *tieredFile) ReadAt(b []byte, off int64) (int, error) {
 	from := f.s.File.Source()
 	defer from.Release()
 	if from.Local() {
-		return sys.Reader(f.fd).ReadAt(b, off)
+		n, err := sys.Reader(f.fd).ReadAt(b, off)
+		f.end.Store(max(f.end.Load(), off+int64(n)))
+		return n, err
 	}
 	return from.ReadAt(f.ctx, b, off)
 }

@@ -22,6 +22,18 @@ func CachedBytes(fd int) (int64, error) {
 	return pages * int64(os.Getpagesize()), err
 }
 
+// AnyCached reports whether a page of a range of an open file is in the page cache. off must be
+// page-aligned. The result is false after an error.
+func AnyCached(fd int, off, length int64) bool {
+	var stat unix.Cachestat_t
+	within := unix.CachestatRange{Off: uint64(off), Len: uint64(length)}
+	if Retry(func() error { return unix.Cachestat(uint(fd), &within, &stat, 0) }) == nil {
+		return stat.Cache > 0
+	}
+	pages, _ := mappedPages(fd, off, int(length)) // Linux before 6.5, or a seccomp filter
+	return pages > 0
+}
+
 // mappedPages counts the pages of a range that are in the page cache. It maps the range without
 // accessing it.
 func mappedPages(fd int, off int64, length int) (n int64, err error) {

@@ -13,7 +13,7 @@ var layers = [][]string{
 	{"internal/testutil/rapidtest", "internal/testutil/disktest", "internal/testutil/kafkacalls", "internal/tools/lint", "internal/tools/manual", "internal/tools/released", "internal/tools/testrules", "internal/suggest", "internal/sys"},
 	{"internal/barchart", "internal/kafkaaddr", "internal/kafkabatch"},
 	{"metrics", "durable", "handle", "mountinfo", "integration/child"},
-	{"segment", "internal/session", "internal/reserve", "internal/retention", "internal/cgroup", "internal/container", "internal/flusher", "internal/testutil/testserver"},
+	{"segment", "internal/pagedrop", "internal/session", "internal/reserve", "internal/retention", "internal/cgroup", "internal/container", "internal/flusher", "internal/testutil/testserver"},
 	{"segment/segmenttest", "holder"},
 	{"internal/testutil/shifttest"},
 	{"internal/kafkalog"},

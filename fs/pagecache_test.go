@@ -1,0 +1,49 @@
+package fs
+
+import (
+	"bytes"
+	"os"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/testutil/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
+)
+
+// Data that is written without an fsync, or read from the disk, stays cached only in the mount.
+func TestDataIsCachedOnce(t *testing.T) {
+	const size, budget = 40<<20 + 100, 4 << 20
+	for mode, writeback := range map[string]bool{"through": false, "writeback": true} {
+		t.Run(mode, func(t *testing.T) {
+			m := mountTest(t, func(c *mountConfig) {
+				c.disk = disktest.Mount(t, disktest.Ext4, disktest.Smallest, "")
+				c.writeback, c.fs.backingCache = writeback, budget
+			})
+			cached := func(path string) int64 {
+				fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+				check(t, err)
+				defer unix.Close(fd)
+				n, err := sys.CachedBytes(fd)
+				check(t, err)
+				return n
+			}
+			wantOnce := func(after string) {
+				wait.Eventually(t, "the backing pages to be dropped after "+after, func() bool { return cached(m.backing("log")) <= 2*budget })
+				if n := cached(m.path("log")); n < size/2 {
+					t.Errorf("after %s, the mount caches %d of %d bytes", after, n, size)
+				}
+			}
+			want := pattern(size, 1)
+			check(t, os.WriteFile(m.path("log"), want, 0o644))
+			wantOnce("the write")
+			dropPages(t, m.path("log"))
+			got, err := os.ReadFile(m.path("log"))
+			if check(t, err); !bytes.Equal(got, want) {
+				t.Error("the file has other bytes than were written")
+			}
+			wantOnce("the read")
+		})
+	}
+}
