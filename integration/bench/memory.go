@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/child"
 	"github.com/tierfs/tierfs/integration/daemon"
+	"github.com/tierfs/tierfs/integration/rig"
 )
 
 const (
@@ -86,10 +87,9 @@ func uploadCostRows(ctx context.Context, b bench) (rows []row, err error) {
 	if err = joined(err, v.unmount()); err != nil {
 		return nil, err
 	}
-	for n := range bigs {
-		if _, err := v.fill(fmt.Sprint("big-", n), 1, b.scaled(bigPieces), piece); err != nil {
-			return nil, err
-		}
+	verify, send, err := b.fillUncached(ctx, v, server)
+	if err != nil {
+		return nil, err
 	}
 	if err := mount(); err != nil {
 		return nil, err
@@ -108,8 +108,27 @@ func uploadCostRows(ctx context.Context, b bench) (rows []row, err error) {
 	gib := float64(bigs*b.scaled(bigPieces)) / bigPieces
 	return []row{
 		{what: what + "peak RSS above idle", unit: "MiB", goal: "at most 64 MiB (aim 16)", lefts: []float64{peak - idle}},
-		{what: what + "CPU time per GiB", unit: "ms", goal: "at most 550 ms", lefts: []float64{cpu * 1000 / gib}},
+		{what: what + "CPU time per GiB", unit: "ms", goal: "at most 700 ms (aim 500)", lefts: []float64{cpu * 1000 / gib}},
+		{what: "floor: CPU time per GiB to read a segment from the disk and compute the required checksums", unit: "ms", lefts: []float64{verify}},
+		{what: "floor: CPU time per GiB of a raw PUT from the page cache", unit: "ms", lefts: []float64{send}},
 	}, joined(err, cpuErr)
+}
+
+// fillUncached gives a volume its large segments, and drops them from the page cache as a mount does.
+// It returns the [uploadFloor] of the first segment.
+func (b bench) fillUncached(ctx context.Context, v *volume, server *s3Server) (verify, send float64, err error) {
+	for n := 0; n < bigs && err == nil; n++ {
+		var names []string
+		if names, err = v.fill(fmt.Sprint("big-", n), 1, b.scaled(bigPieces), piece); err != nil {
+			break
+		}
+		path := filepath.Join(v.source, names[0])
+		if n == 0 {
+			verify, send, err = uploadFloor(ctx, server, path)
+		}
+		err = joined(err, rig.DropFile(path))
+	}
+	return verify, send, err
 }
 
 // watchUploads waits for the given number of uploads, and for a minimum time. It returns the peak

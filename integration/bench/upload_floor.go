@@ -1,0 +1,52 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/minio/crc64nvme"
+	"github.com/zeebo/xxh3"
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// uploadFloor returns the CPU milliseconds per GiB of the least that an upload of an uncached Kafka
+// segment must do. A first pass reads it from the disk, verifies its batches, and computes the
+// marker's digest and the store's checksum. A raw PUT then sends it from the page cache.
+func uploadFloor(ctx context.Context, server *s3Server, path string) (verify, send float64, err error) {
+	store, err := rawS3(ctx, server.Endpoint, server.bucket)
+	if err != nil {
+		return 0, 0, err
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return 0, 0, err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err = joined(err, rig.DropFile(path)); err != nil {
+		return 0, 0, err
+	}
+	crc, began := crc64nvme.New(), ownCPUTime()
+	if _, err := segment.Walk(io.TeeReader(f, io.MultiWriter(crc, xxh3.New())), info.Size(), 0, segment.Kafka, nil); err != nil {
+		return 0, 0, fmt.Errorf("%s: %w", path, err)
+	}
+	verified := ownCPUTime()
+	err = store.Put(ctx, filepath.Base(path), objstore.Body{R: f, Size: info.Size(), CRC64NVME: crc.Sum64()}, objstore.PutOptions{})
+	perGiB := func(d time.Duration) float64 { return d.Seconds() * 1000 * (1 << 30) / float64(info.Size()) }
+	return perGiB(verified - began), perGiB(ownCPUTime() - verified), err
+}
+
+// ownCPUTime returns the CPU time that this process has used.
+func ownCPUTime() time.Duration {
+	var usage unix.Rusage
+	_ = unix.Getrusage(unix.RUSAGE_SELF, &usage) // cannot fail with these arguments
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+}
