@@ -34,6 +34,9 @@ func pageCacheRows(ctx context.Context, b bench) (rows []row, err error) {
 		if err = joined(err, os.RemoveAll(dir)); err != nil {
 			return rows, err
 		}
+		if min(mounted, native) < 0.98*float64(b.scaled(cachedMiB)) {
+			r.what += " (INVALID: the machine reclaimed cached pages during the run)"
+		}
 		r.lefts, r.rights = []float64{mounted}, []float64{native}
 		rows = append(rows, r)
 	}
