@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/tierfs/tierfs/internal/sys"
 )
 
@@ -35,7 +37,7 @@ func pageCacheRows(ctx context.Context, b bench) (rows []row, err error) {
 			return rows, err
 		}
 		if min(mounted, native) < 0.98*float64(b.scaled(cachedMiB)) {
-			r.what += " (INVALID: the machine reclaimed cached pages during the run)"
+			r.what += " (INVALID: cached pages vanished during the run)"
 		}
 		r.lefts, r.rights = []float64{mounted}, []float64{native}
 		rows = append(rows, r)
@@ -65,7 +67,7 @@ func (b bench) cachedByMount(ctx context.Context, partitions int) (mib float64, 
 }
 
 // cachedAfterAppends appends to one segment per partition in dirs[0], in turn. After the time settle,
-// it returns the MiB that these segments have in the page cache, summed over dirs.
+// it returns the [demandedBytes] of these segments in MiB, summed over dirs.
 func (b bench) cachedAfterAppends(ctx context.Context, partitions int, settle time.Duration, dirs ...string) (mib float64, err error) {
 	name := func(dir string, i int) string { return fmt.Sprintf("%s/cached-%d/%020d.log", dir, i, 0) }
 	files := make([]*os.File, partitions)
@@ -88,9 +90,9 @@ func (b bench) cachedAfterAppends(ctx context.Context, partitions int, settle ti
 		return 0, err
 	}
 	for i, f := range files {
-		n, err := sys.CachedBytes(int(f.Fd())) // closing a second descriptor would flush the mount's pages
+		n, err := demandedBytes(f) // closing a second descriptor would flush the mount's pages
 		for _, dir := range dirs[1:] {
-			more, moreErr := cachedBytes(name(dir, i))
+			more, moreErr := demandedBytesAt(name(dir, i))
 			n, err = n+more, joined(err, moreErr)
 		}
 		if err != nil {
@@ -101,11 +103,22 @@ func (b bench) cachedAfterAppends(ctx context.Context, partitions int, settle ti
 	return mib, nil
 }
 
-func cachedBytes(path string) (int64, error) {
+func demandedBytesAt(path string) (int64, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return 0, err
 	}
 	defer f.Close()
-	return sys.CachedBytes(int(f.Fd()))
+	return demandedBytes(f)
+}
+
+// demandedBytes returns how much of a file would be cached if the kernel never reclaimed memory. Some
+// machines reclaim idle pages even while memory is free. The kernel remembers a reclaimed page as
+// evicted, but forgets a page that a program has dropped.
+func demandedBytes(f *os.File) (int64, error) {
+	var stat unix.Cachestat_t
+	if unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{}, &stat, 0) != nil {
+		return sys.CachedBytes(int(f.Fd())) // Linux before 6.5
+	}
+	return int64(stat.Cache+stat.Evicted) * int64(os.Getpagesize()), nil
 }
