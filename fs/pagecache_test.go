@@ -12,7 +12,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// Data that is written without an fsync, or read from the disk, stays cached only in the mount.
+// Data that is written without an fsync, or read from the disk, does not stay cached in the backing
+// file. The test does not check the mount's pages, which the kernel may reclaim at any time.
 func TestDataIsCachedOnce(t *testing.T) {
 	const size, budget = 40<<20 + 100, 4 << 20
 	for mode, writeback := range map[string]bool{"through": false, "writeback": true} {
@@ -31,9 +32,6 @@ func TestDataIsCachedOnce(t *testing.T) {
 			}
 			wantOnce := func(after string) {
 				wait.Eventually(t, "the backing pages to be dropped after "+after, func() bool { return cached(m.backing("log")) <= 2*budget })
-				if n := cached(m.path("log")); n < size/2 {
-					t.Errorf("after %s, the mount caches %d of %d bytes", after, n, size)
-				}
 			}
 			want := pattern(size, 1)
 			check(t, os.WriteFile(m.path("log"), want, 0o644))

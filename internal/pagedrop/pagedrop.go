@@ -118,6 +118,11 @@ func (d *Dropper) Run(stop <-chan struct{}) {
 		}
 		kept := pending[:0]
 		for _, r := range pending {
+			select {
+			case <-stop: // a busy disk can delay each step, and a takeover waits for Run
+				return
+			default:
+			}
 			if time.Now().Before(r.due) || !d.advance(&r) {
 				kept = append(kept, r)
 			}
@@ -169,13 +174,16 @@ func (d *Dropper) advance(r *region) (done bool) {
 	}
 	fd, err := r.file.Open(d.root, unix.O_RDONLY|unix.O_NONBLOCK)
 	if err != nil {
-		return true // the file was deleted
+		return true // normally, the file was deleted
 	}
 	defer unix.Close(fd)
 	if r.written && r.checks == 0 {
 		_ = unix.SyncFileRange(fd, off, n, unix.SYNC_FILE_RANGE_WRITE)
-	} else if Drop(fd, r.start, r.end); !r.written || !sys.AnyCached(fd, off, n) {
-		return true
+	} else {
+		Drop(fd, r.start, r.end)
+		if !r.written || !sys.AnyCached(fd, off, n) {
+			return true
+		}
 	}
 	r.due = time.Now().Add(checkInterval << r.checks)
 	r.checks++
