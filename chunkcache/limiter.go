@@ -93,7 +93,7 @@ func (c *Cache) acquireBuffer(ctx context.Context, l *load) error {
 	if queue := &c.limiter.queues[l.queue()]; queue.Len() == 0 && c.limiter.fits(l) {
 		c.limiter.take(l)
 		c.mu.Unlock()
-	} else if c.reserveLinger(l) {
+	} else if !c.speed.congested() && c.reserveLinger(l) {
 		c.mu.Unlock()
 	} else {
 		l.granted = make(chan struct{})

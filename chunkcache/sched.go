@@ -176,7 +176,11 @@ func (c *Cache) nextLoad() *extent {
 				return nil
 			}
 			e := front.Value.(*extent)
-			if c.busyBackground == 0 || c.busyBackgroundBytes+e.length() <= c.limiter.inFlight()*3/4 {
+			limit := c.limiter.inFlight() * 3 / 4
+			if k >= filling { // leave a part to fetch rounds
+				limit = c.limiter.inFlight() * 2 / 3
+			}
+			if c.busyBackground == 0 || c.busyBackgroundBytes+e.length() <= limit {
 				return e
 			}
 			return nil

@@ -12,6 +12,13 @@ const (
 	windowMargin = 1.5
 	// smoothing is the number of samples over which a storeSpeed forgets about two thirds.
 	smoothing = 8
+	// longestSample limits the times that a storeSpeed records, so that it soon forgets an outage.
+	longestSample = 2 * time.Second
+	// A request that receives less than congestedRate bytes per second probably shares a saturated
+	// link. More requests would then only delay the data that is needed first, so the read-ahead
+	// stays within congestedWindow chunks.
+	congestedRate   = 40 << 20
+	congestedWindow = 4
 )
 
 // storeSpeed is the measured speed of one request to the store, as moving averages. It is guarded
@@ -24,6 +31,7 @@ type storeSpeed struct {
 
 // observe records a fetch of n bytes.
 func (s *storeSpeed) observe(latency, transfer time.Duration, n int64) {
+	latency, transfer = min(latency, longestSample), min(transfer, longestSample)
 	weight := 1.0
 	if s.known {
 		weight /= smoothing
@@ -32,6 +40,9 @@ func (s *storeSpeed) observe(latency, transfer time.Duration, n int64) {
 	s.perByte += weight * (transfer.Seconds()/float64(n) - s.perByte)
 	s.known = true
 }
+
+// congested reports whether requests receive less than congestedRate.
+func (s *storeSpeed) congested() bool { return s.perByte*congestedRate > 1 }
 
 // chunksPerFetch returns how many chunks a reader that needs perChunk for each would consume while
 // one chunk is fetched. The result is infinite if it is unknown.
@@ -48,6 +59,9 @@ func (s *storeSpeed) chunksPerFetch(chunk int64, perChunk time.Duration) float64
 // brokers read in bursts. The caller holds c.mu.
 func (c *Cache) resizeWindow(s *stream, now time.Time) {
 	needed := math.Ceil(windowMargin*c.speed.chunksPerFetch(c.opts.ChunkSize, now.Sub(s.entered))) + 1
+	if c.speed.congested() {
+		needed = min(needed, congestedWindow)
+	}
 	window := int64(min(needed, float64(2*s.window)))
 	s.window, s.entered = min(max(window, s.window-1, minWindow), int64(c.opts.ReadaheadMax)), now
 }

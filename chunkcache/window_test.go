@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// pacedScan reads an object at one chunk per perChunk, from a store that needs fetch for a chunk. It
-// returns the largest read-ahead in chunks and the number of reads that waited, both in the second
-// half of the scan.
-func pacedScan(t *testing.T, limit int, perChunk, fetch time.Duration) (ahead int64, misses uint64) {
+// pacedScan reads an object at one chunk per perChunk, from a store with the given latency and
+// transfer time of a chunk. It returns the largest read-ahead in chunks and the number of reads that
+// waited, both in the second half of the scan.
+func pacedScan(t *testing.T, limit int, perChunk, latency, transfer time.Duration) (ahead int64, misses uint64) {
 	const chunks, readsPerChunk = 80, 4
 	f := newFixture(t, func(o *Options) { o.ChunkSize, o.ReadaheadMax = 64<<10, limit })
 	chunk := f.opts.ChunkSize
@@ -21,11 +21,11 @@ func pacedScan(t *testing.T, limit int, perChunk, fetch time.Duration) (ahead in
 		for end := requested.Load(); end < g.off+g.n && !requested.CompareAndSwap(end, g.off+g.n); {
 			end = requested.Load()
 		}
-		time.Sleep(fetch / 2)
+		time.Sleep(latency)
 		return nil
 	}
 	f.store.gate = func(context.Context, get, int64) error {
-		time.Sleep(fetch / 2 / 4) // a body arrives in pieces of 16 KiB
+		time.Sleep(transfer / 4) // a body arrives in pieces of 16 KiB
 		return nil
 	}
 	o, data := f.store.object("k", chunks*int(chunk), 3000)
@@ -39,7 +39,7 @@ func pacedScan(t *testing.T, limit int, perChunk, fetch time.Duration) (ahead in
 		synctest.Wait()
 		ahead = max(ahead, (requested.Load()+chunk/2)/chunk-(off+step)/chunk-1)
 	}
-	time.Sleep(2 * fetch)
+	time.Sleep(2 * (latency + transfer))
 	f.consistent()
 	return ahead, f.Stats().Misses - misses
 }
@@ -48,19 +48,20 @@ func pacedScan(t *testing.T, limit int, perChunk, fetch time.Duration) (ahead in
 func TestWindowFollowsSpeeds(t *testing.T) {
 	const ms = time.Millisecond
 	for name, c := range map[string]struct {
-		limit           int
-		perChunk, fetch time.Duration
-		least, most     int64
-		waits           bool
+		limit                       int
+		perChunk, latency, transfer time.Duration
+		least, most                 int64
+		waits                       bool
 	}{
-		"a slow reader":                {12, 1000 * ms, 100 * ms, 2, 2, false},
-		"a faster reader":              {12, 50 * ms, 100 * ms, 4, 5, false},
-		"the same with a slower store": {12, 50 * ms, 300 * ms, 9, 12, false},
-		"a limit that is too low":      {3, 50 * ms, 300 * ms, 3, 3, true},
-		"a limit below the minimum":    {1, 1000 * ms, 100 * ms, 1, 1, false},
+		"a slow reader":                {12, 1000 * ms, 100 * ms, ms, 2, 2, false},
+		"a faster reader":              {12, 50 * ms, 100 * ms, ms, 4, 5, false},
+		"the same with a slower store": {12, 50 * ms, 300 * ms, ms, 9, 12, false},
+		"a congested link":             {12, 50 * ms, 10 * ms, 300 * ms, 4, 4, true},
+		"a limit that is too low":      {3, 50 * ms, 300 * ms, ms, 3, 3, true},
+		"a limit below the minimum":    {1, 1000 * ms, 100 * ms, ms, 1, 1, false},
 	} {
 		runInBubble(t, name, func(t *testing.T) {
-			ahead, misses := pacedScan(t, c.limit, c.perChunk, c.fetch)
+			ahead, misses := pacedScan(t, c.limit, c.perChunk, c.latency, c.transfer)
 			if ahead < c.least || ahead > c.most || misses > 0 != c.waits {
 				t.Errorf("%d chunks of read-ahead, and %d reads waited; want %d to %d, waiting: %v", ahead, misses, c.least, c.most, c.waits)
 			}

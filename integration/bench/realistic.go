@@ -158,7 +158,7 @@ func (c *coldRun) randomPass(read func(segment int, off int64) error) ([]float64
 	took := make([]float64, len(c.paths)*perSegment)
 	var readers errgroup.Group
 	readers.SetLimit(tailReaders)
-	for _, n := range rand.Perm(len(took)) {
+	for _, n := range rand.New(rand.NewPCG(1, 2)).Perm(len(took)) {
 		readers.Go(func() error {
 			began := time.Now()
 			err := read(n/perSegment, int64(n%perSegment)*coldChunk/2+coldChunk/4)

@@ -55,7 +55,7 @@ func (l *Link) Latency(d time.Duration) { l.latency.Store(int64(d)) }
 // which it may exceed the limit after a pause.
 const (
 	linkStep  = 256 << 10
-	linkBurst = 512 << 10
+	linkBurst = 1 << 20
 )
 
 // Bandwidth limits the responses on all connections that are opened from now on, together, in bytes
@@ -102,7 +102,7 @@ func (l *Link) serve(client net.Conn) {
 func (l *Link) passResponses(client io.Writer, server io.Reader) {
 	limiter := l.limiter.Load()
 	if m := l.model.Load(); m != nil {
-		limiter = rate.NewLimiter(rate.Limit(m.PerConnection), linkBurst)
+		limiter = rate.NewLimiter(rate.Limit(m.PerConnection), 2*linkStep)
 	}
 	if limiter == nil {
 		_, _ = io.Copy(client, server)

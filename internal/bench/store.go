@@ -15,8 +15,8 @@ import (
 // deleteTimeout limits the deletion of the scratch prefix.
 const deleteTimeout = time.Minute
 
-// rawShape returns the size and concurrency of the raw GETs for a job. For the scan they are those
-// of the daemon's largest read-ahead: the current chunk and cache.readahead_max more.
+// rawShape returns the size and concurrency of the raw GETs for a job. The scan requests as many
+// chunks as the settings allow the daemon: the current one and cache.readahead_max more.
 func (p *Plan) rawShape(j job) (size int64, depth int) {
 	if j.random() {
 		return j.size, j.depth

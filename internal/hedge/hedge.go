@@ -16,17 +16,24 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Wrap returns a store that repeats the late GETs of s. It passes all other calls through.
-func Wrap(s objstore.Store) objstore.Store { return &store{Store: s} }
+// Wrap returns a store that repeats the late GETs of s, except while overloaded returns true. The
+// store passes all other calls through.
+func Wrap(s objstore.Store, overloaded func() bool) objstore.Store {
+	return &store{Store: s, overloaded: overloaded}
+}
 
 type store struct {
 	objstore.Store
-	policy policy
+	overloaded func() bool
+	policy     policy
 }
 
+// Unwrap returns the store that s wraps.
+func (s *store) Unwrap() objstore.Store { return s.Store }
+
 // GetRange makes the first request on the caller's goroutine. If that request fails, GetRange
-// returns its error without waiting for the second one, so a repeated GET never takes longer than a
-// single one.
+// cancels the second one and returns the error, so a repeated GET never takes longer than a single
+// one.
 func (s *store) GetRange(ctx context.Context, key string, off, n int64) (io.ReadCloser, error) {
 	began := time.Now()
 	firstCtx, cancelFirst := context.WithCancel(ctx)
@@ -36,7 +43,7 @@ func (s *store) GetRange(ctx context.Context, key string, off, n int64) (io.Read
 	timer := time.AfterFunc(s.policy.delay(), func() {
 		var won io.ReadCloser
 		defer func() { second <- won }()
-		if !s.policy.spend() {
+		if s.overloaded() || !s.policy.spend() {
 			return
 		}
 		switch r, err := s.Store.GetRange(secondCtx, key, off, n); {

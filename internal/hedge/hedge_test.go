@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -28,7 +29,8 @@ type response struct {
 // fakeStore answers with the scripted responses, and then with those of next.
 type fakeStore struct {
 	objstore.Store
-	next func() response
+	next       func() response
+	overloaded atomic.Bool
 
 	mu         sync.Mutex
 	script     []response
@@ -100,7 +102,7 @@ func get(t *testing.T, s objstore.Store) (time.Duration, error) {
 // trained returns a store that has seen enough GETs of the usual latency to repeat late ones.
 func trained(t *testing.T) (objstore.Store, *fakeStore) {
 	fake := &fakeStore{next: func() response { return response{after: usual} }}
-	s := Wrap(fake)
+	s := Wrap(fake, fake.overloaded.Load)
 	for range history {
 		_, _ = get(t, s)
 	}
@@ -150,7 +152,7 @@ func TestLongTail(t *testing.T) {
 			}
 			return response{after: time.Duration(float64(usual) * math.Exp(0.2*random.NormFloat64()))}
 		}}
-		s, took := Wrap(fake), make([]time.Duration, 5000)
+		s, took := Wrap(fake, fake.overloaded.Load), make([]time.Duration, 5000)
 		for i := range took {
 			took[i], _ = get(t, s)
 		}
@@ -176,6 +178,17 @@ func TestBudget(t *testing.T) {
 		}
 		if extra := fake.gets - gets; extra < gets/cost/2 || extra > gets/cost+burst {
 			t.Errorf("%d of %d GETs were repeated", extra, gets)
+		}
+	})
+}
+
+func TestOverloadedStoreGetsNoSecondRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, fake := trained(t)
+		fake.script = []response{{after: time.Second}}
+		fake.overloaded.Store(true)
+		if took, err := get(t, s); took != time.Second || err != nil || fake.gets != 1 {
+			t.Errorf("%v, %v, %d requests", took, err, fake.gets)
 		}
 	})
 }

@@ -95,7 +95,7 @@ func newConn(bare objstore.Store, c *config.Config, m *metrics.Metrics, log *slo
 	}
 	a := &Conn{bare: bare, prefix: c.Store.Prefix, log: log}
 	seen := &observed{bare, a.observe}
-	a.Store = a.forReads(seen, m.Store)
+	a.Store = a.forReads(seen, c, m.Store)
 	forUploads := func(c *config.Config) objstore.Store {
 		return objstore.Decorate(seen, objstore.Options{
 			Metrics:  m.Store,
@@ -119,10 +119,13 @@ func newConn(bare objstore.Store, c *config.Config, m *metrics.Metrics, log *slo
 
 // forReads is [objstore.Decorate] with second requests for late GETs. The metrics count both
 // requests, but the breaker, the limiter and the retries see one attempt.
-func (a *Conn) forReads(s objstore.Store, m *metrics.Store) objstore.Store {
+func (a *Conn) forReads(s objstore.Store, c *config.Config, m *metrics.Store) objstore.Store {
 	s = objstore.WithDeadline(objstore.WithMetrics(s, m), objstore.DeadlineOptions{})
-	if _, directory := a.bare.(*dirstore.Place); !directory {
-		s = hedge.Wrap(s)
+	if c.Store.Backend != "fs" {
+		s = hedge.Wrap(s, func() bool {
+			limit, _ := a.limiter.Limit()
+			return limit > 0
+		})
 	}
 	s = objstore.WithGate(objstore.WithBreaker(s, &a.breaker), &a.limiter, objstore.Ordinary)
 	return objstore.WithRetry(s, objstore.RetryOptions{Max: maxReadBackoff, Metrics: m})
