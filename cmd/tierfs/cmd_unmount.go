@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -64,7 +63,7 @@ func (p *program) orRemoveDeadMount(run func(*cobra.Command, []string) error) fu
 			return failed
 		}
 		if removed, err := container.RemoveDeadMount(point); !removed {
-			return cmp.Or(err, failed)
+			return errors.Join(failed, err)
 		}
 		fmt.Fprintf(p.stdout, "removed the dead mount on %s\n", point)
 		p.warn(point + " stays locked until the next mount; stop the broker if it is still running")
