@@ -155,6 +155,11 @@ type Status struct {
 	// Encryption is nil if neither the volume nor its store uses encryption.
 	Encryption *Encryption `json:"encryption,omitempty"`
 
+	// ReloadError says why a sidecar could not apply its changed settings. Only a mount with
+	// mount.sidecar reports it, because no user sees the result of its automatic reloads.
+	ReloadError string `json:"reload_error,omitempty"`
+	// PendingSettings are the keys of a sidecar's changed settings that need a restart.
+	PendingSettings []string `json:"pending_settings,omitempty"`
 	// IdleRules are the names in retention.topic that match no topic of this log directory.
 	IdleRules []string `json:"idle_rules,omitempty"`
 	// IdleRuleWarnings has a line for each idle rule, with a suggestion.

@@ -4,10 +4,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/mountinfo"
 )
@@ -75,7 +78,9 @@ func TestSidecar(t *testing.T) {
 	w.source = filepath.Join(volume, "log")
 	t.Cleanup(w.detach)
 	w.fails(2, []string{"TIERFS_POD", "TIERFS_BROKER"}, "mount", "--sidecar", "fs:"+w.store, w.source)
-	w.env = []string{"TIERFS_POD=" + volume}
+	w.env = []string{"TIERFS_POD=" + volume, "TIERFS_BROKER=" + volume}
+	w.fails(2, []string{"only in the broker's container"}, "mount", "--sidecar", "fs:"+w.store, w.source)
+	w.env = w.env[:1]
 	w.fails(1, []string{"subPath"}, "mount", "--sidecar", "fs:"+w.store, volume)
 	w.fails(1, []string{"Bidirectional"}, "mount", "--sidecar", "fs:"+w.store, w.source)
 	must(t, unix.Mount("", volume, "", unix.MS_SHARED, ""))
@@ -98,9 +103,56 @@ func TestSidecar(t *testing.T) {
 			t.Errorf("%v ended with %v, want %s", broker.Env, err, want)
 		}
 	}
-	replaceFile(t, file, []byte("not TOML"))
-	d.await(t, "reloading the settings failed", 1)
-	replaceFile(t, file, []byte("retention.disk_high_percent = 99\n"))
-	wait.Eventually(t, "the new setting applies", func() bool { return w.status().Disk.HighPercent == 99 })
+	w.checkReloads(file)
 	w.stop()
+}
+
+// checkReloads changes the settings file of a sidecar, and checks what the status says of each change.
+func (w *world) checkReloads(file string) {
+	const secret = "do-not-show-this"
+	for _, step := range []struct{ settings, want string }{
+		{"store.s3.secret_key = " + secret, "tierfs.toml:1"},
+		{"retention.disk_high_percent = 97\nmount.read_ahead = '256 KiB'\n", "running mount: mount.read_ahead"},
+	} {
+		replaceFile(w.t, file, []byte(step.settings))
+		wait.Eventually(w.t, "the status shows "+step.want, func() bool {
+			out := w.run("status", w.source).stdout
+			if log, _ := w.daemon.log(); strings.Contains(out+log, secret) {
+				w.t.Fatalf("the secret is shown:\n%s%s", out, log)
+			}
+			return strings.Contains(out, step.want)
+		})
+	}
+	replaceFile(w.t, file, []byte("retention.disk_high_percent = 99\n"))
+	wait.Eventually(w.t, "the new setting applies, and the problem is gone", func() bool {
+		s := w.status()
+		return s.Disk.HighPercent == 99 && !slices.ContainsFunc(s.Problems, func(p admin.Problem) bool { return p.Code == "settings-not-applied" })
+	})
+}
+
+// TestSeededPermissions checks that the broker can write to a seeded partition if it does not own the
+// log directory, and that other log directories do not pass their permissions on.
+func TestSeededPermissions(t *testing.T) {
+	from, w := newClusterWorld(t, 1, "group-0", "fsgroup-0", "emptydir-0", "host-0"), newClusterWorld(t, 2)
+	from.mountDescribed()
+	w.store = from.store
+	w.mount()
+	lock, err := os.Create(filepath.Join(w.source, ".lock")) // a running broker keeps it open
+	must(t, err)
+	defer lock.Close()
+	for partition, c := range map[string]struct{ uid, root, dir, file uint32 }{
+		"group-0": {0, 0o2775, 0o775, 0o664}, "fsgroup-0": {1001, 0o2777, 0o775, 0o664},
+		"emptydir-0": {0, 0o777, 0o777, 0o666}, "host-0": {1001, 0o777, 0o755, 0o644},
+	} {
+		must(t, os.Chown(w.source, int(c.uid), 7))
+		must(t, unix.Chmod(w.source, c.root))
+		w.must("plant", w.source, partition)
+		for name, want := range map[string]uint32{"": c.dir, "00000000000000000000.index": c.file, "leader-epoch-checkpoint": c.file} {
+			var st unix.Stat_t
+			must(t, unix.Stat(filepath.Join(w.source, partition, name), &st))
+			if st.Uid != c.uid || st.Gid != 7 || st.Mode&0o777 != want {
+				t.Errorf("%s/%s has %d:%d %o, want %d:7 %o", partition, name, st.Uid, st.Gid, st.Mode&0o777, c.uid, want)
+			}
+		}
+	}
 }

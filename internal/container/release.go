@@ -51,10 +51,13 @@ func RemoveDeadMount(dir string) (removed bool, err error) {
 		return false, nil
 	}
 	err = unix.Unmount(fmt.Sprintf("/proc/self/fd/%d", fd), unix.MNT_DETACH)
-	if err != nil && !errors.Is(err, unix.EINVAL) { // EINVAL: another process has detached it
-		return false, fmt.Errorf("detach the dead mount on %s: %w", m.Point, err)
+	if err == nil {
+		return true, nil
 	}
-	return true, nil
+	if now, _, failed := mountinfo.At(m.Point); failed == nil && now != m { // another process has detached it
+		return true, nil
+	}
+	return false, fmt.Errorf("detach the dead mount on %s: %w", m.Point, err)
 }
 
 // isDead reports whether the kernel has closed the FUSE connection of a mount.

@@ -1,11 +1,15 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/container"
 	"github.com/tierfs/tierfs/internal/exitcode"
@@ -27,6 +31,9 @@ func prepareSidecar(c *config.Config, environ []string, log *slog.Logger) error 
 	pod, err := container.PodOf(environ)
 	if err != nil {
 		return exitcode.Usage(err)
+	}
+	if slices.Contains(environ, container.BrokerVariable+"="+string(pod)) { // tierfs would stop itself
+		return exitcode.Usage(fmt.Errorf("%s is set for tierfs; set it only in the broker's container", container.BrokerVariable))
 	}
 	if err := container.Check(c.Mount.Mountpoint); err != nil {
 		return err
@@ -72,7 +79,8 @@ func (d *daemon) watchSettings(ctx context.Context) {
 		if seen == "" && applied {
 			seen = now
 		}
-		if now != seen || failed && n%settingsRetryChecks == 0 {
+		failure, _ := d.unappliedSettings() // `tierfs reload` may have failed too
+		if now != seen || (failed || failure != "") && n%settingsRetryChecks == 0 {
 			seen, failed = now, !d.reloadAndLog(ctx)
 		}
 	}
@@ -93,4 +101,30 @@ func (d *daemon) settingsVersion() (version string, applied bool) {
 	}
 	identity, _ := os.ReadFile(c.Encryption.IdentityFile) // the reload reports an error
 	return string(c.Encode()) + string(identity), len(d.settings().Changes(c, from.Fixed)) == 0
+}
+
+// unapplied is what the last reload of a sidecar has not applied.
+type unapplied struct {
+	failure string
+	pending []string // the keys of the settings that need a restart
+}
+
+// recordReload saves the result of a sidecar's reload for the status. The caller holds d.reloading.
+func (d *daemon) recordReload(result admin.Reloaded, err error) {
+	if !d.cfg.Mount.Sidecar {
+		return
+	}
+	u := &unapplied{failure: cmp.Or(message(err), result.Failed)}
+	for _, setting := range slices.Concat(result.AtUpgrade, result.AtMount) {
+		u.pending = append(u.pending, setting.Key)
+	}
+	d.unapplied.Store(u)
+}
+
+// unappliedSettings returns the error of a sidecar's last reload, and the keys that need a restart.
+func (d *daemon) unappliedSettings() (failure string, pending []string) {
+	if u := d.unapplied.Load(); u != nil {
+		return u.failure, u.pending
+	}
+	return "", nil
 }

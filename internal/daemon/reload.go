@@ -22,7 +22,8 @@ type reloads struct {
 	changed    atomic.Pointer[config.Config] // nil before the first change
 	reloading  sync.Mutex                    // serializes reloads
 	level      *slog.LevelVar
-	loggedIdle []string // idle rules already logged; guarded by reloading
+	loggedIdle []string                  // idle rules already logged; guarded by reloading
+	unapplied  atomic.Pointer[unapplied] // nil unless a sidecar has reloaded
 }
 
 // settings returns the current settings.
@@ -34,9 +35,10 @@ func (d *daemon) settings() *config.Config {
 }
 
 // Reload implements admin.Reloader.
-func (d *daemon) Reload(ctx context.Context) (admin.Reloaded, error) {
+func (d *daemon) Reload(ctx context.Context) (result admin.Reloaded, err error) {
 	d.reloading.Lock()
 	defer d.reloading.Unlock()
+	defer func() { d.recordReload(result, err) }()
 	from, err := d.origin()
 	if err != nil {
 		return admin.Reloaded{}, err
@@ -62,7 +64,7 @@ func (d *daemon) Reload(ctx context.Context) (admin.Reloaded, error) {
 	if err := d.apply(ctx, now, changes); err != nil {
 		return admin.Reloaded{}, fmt.Errorf("nothing was changed: %w", errors.Join(err, d.relisten(before.Admin.Listen)))
 	}
-	result := reloaded(changes)
+	result = reloaded(changes)
 	result.Failed = message(listening)
 	result.Warnings = append(logSuspectSettings(d.log, read), d.logIdleRules()...)
 	err = keepSettings(d.keeper, later) // first, so that a takeover does not return to the old encryption settings

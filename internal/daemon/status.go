@@ -69,6 +69,7 @@ func (d *daemon) statusOf(b *upload.Status, topics bool) admin.Status {
 		s.Layout = string(rules.Kind())
 	}
 	s.IdleRules, s.IdleRuleWarnings = d.idleRules()
+	s.ReloadError, s.PendingSettings = d.unappliedSettings()
 	s.BrokerStarts = startList(d.volume.BrokerStarts())
 	if topics {
 		s.Topics = d.topicList(b.Topics)

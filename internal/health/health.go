@@ -66,6 +66,7 @@ var rules = []rule{
 	{"silent-volumes", admin.SeverityWarning, silentVolumes},
 	{"kafka-connection", admin.SeverityWarning, kafkaConnection},
 	{"encryption-settings", admin.SeverityWarning, encryptionSettings},
+	{"settings-not-applied", admin.SeverityWarning, settingsNotApplied},
 	{"rule-idle", admin.SeverityWarning, ruleIdle},
 	{"cache-disk", admin.SeverityWarning, cacheDisk},
 	{"cache-small", admin.SeverityWarning, cacheSmall},

@@ -92,6 +92,9 @@ var sick = map[string]struct {
 	"encryption-settings": {func(s *admin.Status) {
 		s.Encryption = &admin.Encryption{State: "off", Warning: "set encryption.identity_file"}
 	}, "in the clear|encryption.identity_file"},
+	"settings-not-applied": {func(s *admin.Status) {
+		s.ReloadError = "cache.sise is not a setting"
+	}, "could not be applied|ConfigMap|cache.sise"},
 	"rule-idle":   {func(s *admin.Status) { s.IdleRules = []string{"orders-*"} }, "orders-*|reload|--topics"},
 	"cache-disk":  {func(s *admin.Status) { s.Cache.Degraded = true }, "disk fails|cache.path"},
 	"cache-small": {func(s *admin.Status) { s.Cache.RefetchedBytes, s.Cache.WantedBytes = 2<<30, 9<<30 }, "2.0 GiB|cache.size to 9.0 GiB"},

@@ -18,3 +18,21 @@ func ruleIdle(m mount) finding {
 		detail: strings.Join(m.IdleRuleWarnings, "; "),
 	}
 }
+
+// settingsNotApplied finds changed settings that a sidecar does not use.
+func settingsNotApplied(m mount) finding {
+	switch {
+	case m.ReloadError != "":
+		return finding{
+			problem: "the changed settings or credentials could not be applied, and they may keep the next pod from starting",
+			fix:     "correct the chart's values, the ConfigMap or the Secret; tierfs then reloads them automatically",
+			detail:  m.ReloadError,
+		}
+	case len(m.PendingSettings) > 0:
+		return finding{
+			problem: "these changed settings do not apply to a running mount: " + strings.Join(m.PendingSettings, ", "),
+			fix:     "replace the broker's pod, or stop the broker and restart the tierfs container",
+		}
+	}
+	return finding{}
+}

@@ -28,8 +28,7 @@ type Options struct {
 	Parent int // descriptor of the parent directory
 	// UID and GID are the owner of all files that the broker sees.
 	UID, GID int
-	// RootMode is the mode of the log directory. If its group or all users may write to it, they may
-	// write to the new files too, because in a pod the broker often is not the directory's owner.
+	// RootMode is the mode of the log directory, from which the new files may inherit write permissions.
 	RootMode uint32
 	// Sidecars returns the sidecar files, by suffix, of the segment with the given index in the
 	// manifest's Records.
@@ -285,5 +284,17 @@ func (o Options) setOwner(fd int, name string, mode uint32) error {
 			return err
 		}
 	}
-	return sys.PathError("chmod", name, unix.Fchmod(fd, mode|o.RootMode&0o022))
+	return sys.PathError("chmod", name, unix.Fchmod(fd, mode|o.inheritedMode()))
+}
+
+// inheritedMode returns the write permissions that a broker needs if it is not the log directory's
+// owner. In a pod, the directory often belongs to root, or fsGroup has made it set-group-ID.
+func (o Options) inheritedMode() uint32 {
+	switch {
+	case o.UID == 0:
+		return o.RootMode & 0o022
+	case o.RootMode&unix.S_ISGID != 0:
+		return o.RootMode & 0o020
+	}
+	return 0
 }
