@@ -59,6 +59,7 @@ type group struct {
 
 var groups = []group{
 	{"fio", fioRows}, {"appends", appendRows}, {"append-cost", appendCostRows}, {"page-cache", pageCacheRows}, {"producer", producerRows}, {"latency", latencyRows},
+	{"producer-floor", producerFloorRows},
 	{"upload", uploadRows}, {"upload-cost", uploadCostRows}, {"store", stackRows}, {"consumer", consumerRows},
 	{"cold", coldRows}, {"cold-fio", coldFioRows}, {"cold-cost", coldCostRows}, {"cold-cached", cachedRows}, {"cold-mounts", rivalRows},
 	{"cold-realistic", realisticRows}, {"read-only", readOnlyRows},
