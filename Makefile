@@ -121,12 +121,16 @@ test-systemd: build/packages.stamp build/systemd.stamp
 	TIERFS_SYSTEMD_ROOT=$(CURDIR)/build/systemd scripts/sandbox.sh go test -count=1 -v -run 'UnderSystemd' ./integration/kernels
 
 # The Helm chart, the StatefulSet and compose.yaml, on a Kubernetes of one node. See scripts/kubernetes.sh.
-test-kubernetes: build/kubernetes.stamp build/kafka/archive.stamp build/versitygw
+test-kubernetes: build/kubernetes.stamp build/kubernetes-packages.stamp build/kafka/archive.stamp build/versitygw
 	scripts/sandbox.sh --no-flush scripts/kubernetes.sh
 
-build/kubernetes.stamp: scripts/kubernetes.sh scripts/packages.sh | build/packages.stamp
-	scripts/packages.sh kubernetes
+# This step has no prerequisite to install, so it reports a missing micromamba or cgroup v1 at once.
+build/kubernetes.stamp: scripts/kubernetes.sh
 	scripts/kubernetes.sh install
+	@touch $@
+
+build/kubernetes-packages.stamp: scripts/packages.sh | build/packages.stamp
+	scripts/packages.sh kubernetes
 	@touch $@
 
 build/systemd.stamp: scripts/systemd.sh

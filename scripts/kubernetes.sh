@@ -12,9 +12,11 @@ node=$PWD/scripts/one-node.sh
 
 install_programs() {
   command -v micromamba >/dev/null || {
-    echo "Debian has no Kubernetes server or Helm, so they come from conda-forge: put micromamba in PATH, and run make again" >&2
+    echo "micromamba is missing. It installs the Kubernetes server and Helm from conda-forge, because Debian 12 has none of the three." >&2
+    echo "Install micromamba as the Mamba project's manual describes, put it in PATH, and run make again." >&2
     exit 1
   }
+  "$node" check
   micromamba create -q -y -p "$programs" --override-channels -c conda-forge \
     kubernetes-{server,node,client}=1.34.3 etcd=3.4.16 kubernetes-helm=4.2.0 docker-compose=5.5.1
 }
@@ -29,7 +31,7 @@ copy() { # ROOT PROGRAM...: copies programs and their libraries to the same path
 
 images() { # builds tierfs, and stand-ins for the images of Kafka and of the S3 server
   local root=$STATE/root java kafka
-  VERSION=0.3.0 KINDS=image packaging/build.sh "$STATE/images" "$(go env GOARCH)"
+  VERSION=$(sed 's/-dev$//' cmd/tierfs/VERSION) KINDS=image packaging/build.sh "$STATE/images" "$(go env GOARCH)"
   "$node" in ctr -n k8s.io images import "$STATE"/images/tierfs-*.tar
   java=$(dirname "$(dirname "$(realpath "$(command -v java)")")") kafka=$(realpath build/kafka)
   copy "$root/kafka" /usr/bin/{bash,env} "$java"/lib/{libjava,libzip,server/libjvm}.so

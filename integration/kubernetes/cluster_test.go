@@ -170,14 +170,15 @@ func (n *namespace) tierfs(pod, stdin string, args ...string) string {
 func (n *namespace) awaitEnd() {
 	n.t.Helper()
 	n.kubectl("wait", "--for=delete", "--timeout", wait.Timeout().String(), "pods", "--all")
-	wait.Eventually(n.t, "the node has no mount", func() bool { return mountsBelow(n.t, n.dir) == 0 })
+	wait.Eventually(n.t, "the node has no mount", func() bool { return mountsNamed(n.t, n.name) == 0 })
 }
 
-func mountsBelow(t *testing.T, dir string) (count int) {
+// mountsNamed counts the tierfs mounts whose path contains the name, also those in the kubelet's directory.
+func mountsNamed(t *testing.T, name string) (count int) {
 	mounts, err := mountinfo.Mounts()
 	check(t, err)
 	for _, m := range mounts {
-		if m.Type == mountinfo.FSType && strings.HasPrefix(m.Point, dir) {
+		if m.Type == mountinfo.FSType && strings.Contains(m.Point, name) {
 			count++
 		}
 	}

@@ -39,14 +39,33 @@ func TestStatefulSet(t *testing.T) {
 	orders.verify(n.ip(pod), "orders")
 	t.Log("the records are right after a restore")
 
-	plan := n.tierfs(pod, "", "attach", "--from", "s3://kafka/tierfs", "--bootstrap-server", "localhost:9092", "--topic", "orders", "--rename", "orders=copy", "--generate")
-	n.tierfs(pod, plan, "attach", "--plan", "/dev/stdin", "/volume/log")
-	n.tierfs(pod, plan, "attach", "--plan", "/dev/stdin", "--execute")
+	n.attachCopy(pod, "tierfs", "/volume/log")
 	orders.verify(n.ip(pod), "copy")
 	t.Log("the records are right after an attach")
 
+	verify := func(after string) {
+		t.Helper()
+		n.awaitReady(pod)
+		orders.verify(n.ip(pod), "orders")
+		t.Log("the records are right after", after)
+	}
+	n.killTierfs(pod, "tierfs", verify)
+	n.killWhileEnding(pod, "tierfs")
+	verify("a kill at the end of the pod")
+	n.kubectl("delete", "pod", pod, "--force", "--grace-period=0")
+	verify("a forced deletion")
+
 	n.seedReplica(n.ip(pod))
-	orders.verify(n.ip(pod), "orders")
+	orders.write(n.ip(pod), 1500)
+	verify("seeding a replica, and writes to it")
+}
+
+// attachCopy attaches the topic orders as copy. The container sees all of the log directories.
+func (n *namespace) attachCopy(pod, container string, dirs ...string) {
+	plan := n.tierfs(pod, "", "attach", "--from", "s3://kafka/tierfs", "--bootstrap-server", "localhost:9092", "--topic", "orders", "--rename", "orders=copy", "--generate")
+	_, err := n.try(plan, append([]string{"exec", "-i", pod, "-c", container, "--", "tierfs", "attach", "--plan", "/dev/stdin"}, dirs...)...)
+	check(n.t, err)
+	n.tierfs(pod, plan, "attach", "--plan", "/dev/stdin", "--execute")
 }
 
 // seedReplica adds a broker in an annotated pod, and moves a partition to it after seeding it.
@@ -101,7 +120,7 @@ func TestCompose(t *testing.T) {
 		return err == nil
 	})
 	startKafka(t, run(t, compose("config", "--format=json")...))
-	if mountsBelow(t, data) != 1 {
+	if mountsNamed(t, data) != 1 {
 		t.Fatal("the mount has not reached the host")
 	}
 	orders := newTopic(t, "127.0.0.1")
@@ -112,7 +131,7 @@ func TestCompose(t *testing.T) {
 	orders.verify("127.0.0.1", "orders")
 	run(t, "podman", "stop", "kafka")
 	run(t, compose("stop")...)
-	if mountsBelow(t, data) > 0 {
+	if mountsNamed(t, data) > 0 {
 		t.Error("the mount remains")
 	}
 }

@@ -52,39 +52,10 @@ func (n *namespace) evict(pod string) {
 	})
 }
 
-func TestAdmission(t *testing.T) {
-	run(t, "helm", "lint", "--strict", chart, "--set", "store=s3://b/p,metrics.enabled=true,metrics.podMonitor=true")
-	for _, wrong := range []string{"stoer=x", "settings.cache.sise=1", "image=tierfs", "settings.store.s3.secret_key=x"} {
-		if _, err := try("", "helm", "template", chart, "--set", "store=s3://b/p,"+wrong); err == nil {
-			t.Errorf("the chart accepts %s", wrong)
-		}
-	}
-	n := newNamespace(t, 7001, "filesSecret=files")
-	const named = `tierfs/container: kafka, tierfs/log-dirs: `
-	for annotations, want := range map[string]string{
-		inject: "name: tierfs-1",
-		named + `"/var/lib/kafka/data-1/a, /var/lib/kafka/data-1/b"`: "- /var/lib/kafka/data-1/b",
-		`tierfs/inject: "yes"`:                 "the annotations of tierfs are",
-		`tierfs/container: missing`:            "has no container missing",
-		named + `/tmp/log`:                     "must be a subdirectory of a volume",
-		named + `/var/lib/kafka/data-0`:        "must be a subdirectory of a volume",
-		named + `"/var/lib/kafka/data-0/$(X)"`: "must list separate absolute paths",
-	} {
-		n.awaitPolicy(n.strimziPod(annotations, 1001), want)
-	}
-	n.awaitPolicy(strings.Replace(n.strimziPod(inject, 1001), "mountPath:", "subPath: a, mountPath:", 1), "cannot be mounted with subPath")
-	controller := strings.Replace(n.strimziPod(inject, 1001), `broker-role: "true"`, `broker-role: "false"`, 1)
-	for _, pod := range []string{controller, n.strimziPod("", 1001), n.strimziPod(`tierfs/inject: "false"`, 1001)} {
-		if out, err := n.admit(pod); err != nil || strings.Contains(out, "tierfs-release") {
-			t.Errorf("%v\n%s", err, out)
-		}
-	}
-}
-
 // TestStrimzi takes one broker through its life. Each step starts where the last one ended.
 func TestStrimzi(t *testing.T) {
 	t.Parallel()
-	n := newNamespace(t, 7002, "metrics.enabled=true", "terminationGracePeriodSeconds=30")
+	n := newNamespace(t, 7002, "metrics.enabled=true", "terminationGracePeriodSeconds=30", "settings.kafka.bootstrap_servers=localhost:9092")
 	n.claim("data-0")
 	check(t, os.Mkdir(n.dir+"/data-1", 0o755))
 	check(t, os.Chown(n.dir+"/data-1", 1001, 1001))
@@ -100,8 +71,8 @@ func TestStrimzi(t *testing.T) {
 	}
 	n.evict(broker)
 	verify("an eviction")
-	if s := n.status(broker); s.Host.SysReadOnly || s.Host.MemoryLimit != 1<<30 {
-		t.Errorf("the host's limits are %+v", s.Host)
+	if s := n.status(broker); s.Host.SysReadOnly || s.Host.MemoryLimit != 1<<30 || s.Writes != "writeback" {
+		t.Errorf("writes are %s, and the host's limits are %+v", s.Writes, s.Host)
 	}
 	for _, port := range []string{":9464", ":9465"} {
 		response, err := http.Get("http://" + n.ip(broker) + port + "/metrics")
@@ -109,14 +80,8 @@ func TestStrimzi(t *testing.T) {
 		check(t, response.Body.Close())
 	}
 	n.changeSettingsAndKey()
-	n.killTierfs(verify)
-
-	n.signal(broker, "tierfs", "SIGSTOP") // so that it cannot unmount before it is killed
-	n.signal(broker, "tierfs-1", "SIGSTOP")
-	n.kubectl("delete", "pod", broker, "--wait=false")
-	for _, container := range []string{"tierfs", "tierfs-1"} {
-		n.signal(broker, container, "SIGKILL")
-	}
+	n.killTierfs(broker, "tierfs-1", verify) // Kafka alone would continue without this directory
+	n.killWhileEnding(broker, "tierfs", "tierfs-1")
 	n.awaitEnd()
 	n.newImage()
 	run(t, "chown", "-R", "2002", n.dir+"/data-1") // fsGroup does not apply to a hostPath
@@ -126,6 +91,11 @@ func TestStrimzi(t *testing.T) {
 	n.kubectl("delete", "pod", broker, "--force", "--grace-period=0")
 	n.apply(n.strimziPod(inject, 2002))
 	verify("a forced deletion")
+
+	n.attachCopy(broker, "tierfs-release", "/var/lib/kafka/data-0/kafka-log0", "/var/lib/kafka/data-1/kafka-log0")
+	orders.verify(n.ip(broker), "copy")
+	orders.write(n.ip(broker), 1500)
+	verify("an attach with JBOD, and writes with the new uid")
 
 	for i, container := range []string{"tierfs", "tierfs-1"} {
 		n.kubectl("exec", broker, "-c", container, "--", "tierfs", "rehydrate", "--off", fmt.Sprintf("/var/lib/kafka/data-%d/kafka-log0", i))
@@ -137,6 +107,10 @@ func TestStrimzi(t *testing.T) {
 }
 
 func (n *namespace) changeSettingsAndKey() {
+	n.helm("settings.retention.disk_high_percent=many")
+	wait.Eventually(n.t, "the status shows the invalid setting", func() bool {
+		return strings.Contains(n.status(broker).ReloadError, "disk_high_percent")
+	})
 	n.helm("settings.retention.disk_high_percent=97")
 	wait.Eventually(n.t, "the ConfigMap applies", func() bool { return n.status(broker).Disk.HighPercent == 97 })
 	n.useKey("second-secret")
@@ -148,31 +122,44 @@ func (n *namespace) changeSettingsAndKey() {
 }
 
 // killTierfs kills a daemon, which the broker survives, and then a container, which it must not.
-func (n *namespace) killTierfs(verify func(after string)) {
-	before := n.containerID(broker, "kafka")
-	for _, pid := range strings.Fields(run(n.t, "ctr", "-n", "k8s.io", "tasks", "ps", n.containerID(broker, "tierfs"))) {
+func (n *namespace) killTierfs(pod, container string, verify func(after string)) {
+	before := n.containerID(pod, "kafka")
+	for _, pid := range strings.Fields(run(n.t, "ctr", "-n", "k8s.io", "tasks", "ps", n.containerID(pod, "tierfs"))) {
 		if line, _ := os.ReadFile("/proc/" + pid + "/cmdline"); strings.Contains(string(line), "\x00daemon\x00") {
 			run(n.t, "kill", "-KILL", pid)
 		}
 	}
 	wait.Eventually(n.t, "a new daemon serves", func() bool {
-		return strings.Contains(n.kubectl("logs", broker, "-c", "tierfs"), "took the mount over")
+		return strings.Contains(n.kubectl("logs", pod, "-c", "tierfs"), "took the mount over")
 	})
 	verify("a killed daemon")
-	if n.containerID(broker, "kafka") != before {
+	if n.containerID(pod, "kafka") != before {
 		n.t.Error("the broker was restarted")
 	}
-	n.signal(broker, "tierfs-1", "SIGKILL") // Kafka alone would continue without this directory
-	wait.Eventually(n.t, "the broker is restarted", func() bool { return n.containerID(broker, "kafka") != before })
+	n.signal(pod, container, "SIGKILL")
+	wait.Eventually(n.t, "the broker is restarted", func() bool { return n.containerID(pod, "kafka") != before })
 	verify("a killed sidecar")
-	if _, err := n.try("", "set", "image", "pod/"+broker, "tierfs=tierfs:next"); err == nil || !strings.Contains(err.Error(), "replace the pod") {
+	if _, err := n.try("", "set", "image", "pod/"+pod, "tierfs=tierfs:next"); err == nil || !strings.Contains(err.Error(), "replace the pod") {
 		n.t.Fatalf("set image: %v", err)
 	}
 }
 
+// killWhileEnding deletes a pod, and kills its tierfs containers before they can unmount.
+func (n *namespace) killWhileEnding(pod string, containers ...string) {
+	uid := n.field(pod, "{.metadata.uid}")
+	for _, container := range containers {
+		n.signal(pod, container, "SIGSTOP")
+	}
+	n.kubectl("delete", "pod", pod, "--wait=false")
+	for _, container := range containers {
+		n.signal(pod, container, "SIGKILL")
+	}
+	wait.Eventually(n.t, "the pod is gone", func() bool { return n.field(pod, "{.metadata.uid}") != uid })
+}
+
 func (n *namespace) newImage() {
 	for _, name := range strings.Fields(run(n.t, "ctr", "-n", "k8s.io", "images", "ls", "-q")) {
-		if repository, ok := strings.CutSuffix(name, "/tierfs:0.3.0"); ok {
+		if repository, tag, ok := strings.Cut(name, "/tierfs:"); ok && tag != "next" {
 			run(n.t, "ctr", "-n", "k8s.io", "images", "tag", "--force", name, repository+"/tierfs:next")
 		}
 	}

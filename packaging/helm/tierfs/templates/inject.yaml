@@ -60,6 +60,7 @@ spec:
             JSONPatch{op: 'add', path: '/spec/volumes/-', value: {{ $v }}{name: '{{ $volume }}', secret: {{ $v }}.secret{secretName: {{ toJson $secret }}}}},
             {{- end }}
             JSONPatch{op: 'add', path: '/spec/volumes/-', value: {{ $v }}{name: 'tierfs-settings', configMap: {{ $v }}.configMap{name: 'tierfs'}}},
+            JSONPatch{op: 'add', path: '/spec/volumes/-', value: {{ $v }}{name: 'tierfs-run', emptyDir: {{ $v }}.emptyDir{medium: 'Memory'}}},
             JSONPatch{op: 'add', path: '/spec/volumes/-', value: {{ $v }}{name: 'tierfs-sys', hostPath: {{ $v }}.hostPath{path: '/sys'}}}]
     # The mounts precede the pod's own init containers, which may format the log directories.
     - patchType: JSONPatch
@@ -95,8 +96,11 @@ spec:
               {{- end }}
               {{ $c }}.volumeMounts{name: variables.volumes[i], mountPath: variables.paths[i], mountPropagation: 'Bidirectional'},
               {{ $c }}.volumeMounts{name: 'tierfs-settings', mountPath: '/etc/tierfs'},
+              {{ $c }}.volumeMounts{name: 'tierfs-run', mountPath: '/run'},
               {{ $c }}.volumeMounts{name: 'tierfs-sys', mountPath: '/sys'}]}})
     # This container starts first and stops last. It removes a dead mount, which would keep the pod from ending.
+    # It also sees all mounts and their control sockets, for commands such as attach that need them together.
+    # Its limits equal its requests, so that the pod can have the QoS class Guaranteed.
     - patchType: JSONPatch
       jsonPatch:
         expression: |
@@ -106,10 +110,13 @@ spec:
             restartPolicy: 'Always',
             args: ['release'] + variables.dirs,
             env: [{{ $c }}.env{name: 'TIERFS_POD', valueFrom: {{ $c }}.env.valueFrom{fieldRef: {{ $c }}.env.valueFrom.fieldRef{fieldPath: 'metadata.uid'}}}],
-            resources: {{ $c }}.resources{requests: {'cpu': '100m', 'memory': '64Mi'}, limits: {'memory': '64Mi'}},
+            resources: {{ $c }}.resources{
+              requests: {'cpu': '100m', 'memory': '128Mi'},
+              limits: { {{- if (.Values.resources.limits).cpu }}'cpu': '100m', {{ end }}'memory': '128Mi'}},
             securityContext: {{ $c }}.securityContext{privileged: true, runAsUser: 0, runAsGroup: 0, runAsNonRoot: false},
             volumeMounts: variables.paths.transformList(i, path, variables.paths.indexOf(path) == i,
-              {{ $c }}.volumeMounts{name: variables.volumes[i], mountPath: path, mountPropagation: 'Bidirectional'})}}]
+              {{ $c }}.volumeMounts{name: variables.volumes[i], mountPath: path, mountPropagation: 'Bidirectional'}) +
+              [{{ $c }}.volumeMounts{name: 'tierfs-run', mountPath: '/run'}]}}]
 ---
 apiVersion: {{ $version }}
 kind: MutatingAdmissionPolicyBinding
