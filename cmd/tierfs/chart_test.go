@@ -15,7 +15,8 @@ import (
 // notInChart are the settings that the chart's values must not have, apart from secrets: the chart
 // sets them itself, or one value must not apply to every broker, or a pod cannot use them.
 var notInChart = strings.Fields(`mount.source mount.mountpoint mount.sidecar admin.listen log.file
-	store.backend store.fs.path store.take_ownership store.volume store.s3.access_key encryption.identity_command`)
+	store.backend store.fs.path store.take_ownership store.volume store.s3.access_key encryption.identity_command
+	store.prefix store.s3.bucket store.gcs.bucket store.azure.account store.azure.container`)
 
 // schemaNode is the part of a JSON schema that names keys.
 type schemaNode struct {

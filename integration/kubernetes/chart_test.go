@@ -10,7 +10,8 @@ import (
 func TestAdmission(t *testing.T) {
 	t.Parallel()
 	run(t, "helm", "lint", "--strict", chart, "--set", "store=s3://b/p,metrics.enabled=true,metrics.podMonitor=true")
-	for _, wrong := range []string{"stoer=x", "settings.cache.sise=1", "image=tierfs", "settings.store.s3.secret_key=x"} {
+	for _, wrong := range []string{"stoer=x", "settings.cache.sise=1", "image=tierfs", "settings.store.s3.secret_key=x",
+		"settings.store.s3.bucket=other", "resources.limits.memory=2GB", "terminationGracePeriodSeconds=1"} {
 		if _, err := try("", "helm", "template", chart, "--set", "store=s3://b/p,"+wrong); err == nil {
 			t.Errorf("the chart accepts %s", wrong)
 		}
@@ -19,7 +20,7 @@ func TestAdmission(t *testing.T) {
 	const named = `tierfs/container: kafka, tierfs/log-dirs: `
 	for annotations, want := range map[string]string{
 		inject: "name: tierfs-1",
-		named + `"/var/lib/kafka/data-1/a, /var/lib/kafka/data-1/b"`: "- /var/lib/kafka/data-1/b",
+		named + `"/var/lib/kafka/data-1/a, /var/lib/kafka/data-1/b"`: "KAFKA_LOG_DIRS must contain",
 		`tierfs/inject: "yes"`:                 "the annotations of tierfs are",
 		`tierfs/container: missing`:            "has no container missing",
 		named + `/tmp/log`:                     "must be a subdirectory of a volume",
@@ -28,6 +29,8 @@ func TestAdmission(t *testing.T) {
 	} {
 		n.awaitPolicy(n.strimziPod(annotations, 1001), want)
 	}
+	oneVolume := n.strimziPod(named+`"/var/lib/kafka/data-1/a, /var/lib/kafka/data-1/b"`, 1001)
+	n.awaitPolicy(strings.Replace(oneVolume, "KAFKA_LOG_DIRS", "OTHER", 1), "- /var/lib/kafka/data-1/b")
 	n.awaitPolicy(strings.Replace(n.strimziPod(inject, 1001), "mountPath:", "subPath: a, mountPath:", 1), "cannot be mounted with subPath")
 	controller := strings.Replace(n.strimziPod(inject, 1001), `broker-role: "true"`, `broker-role: "false"`, 1)
 	for _, pod := range []string{controller, n.strimziPod("", 1001), n.strimziPod(`tierfs/inject: "false"`, 1001)} {

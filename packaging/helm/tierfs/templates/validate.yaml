@@ -21,9 +21,13 @@ spec:
     - expression: size(variables.dirs) > 0
       message: the pod is not a Strimzi broker; name its log directories in the annotation tierfs/log-dirs
     - expression: variables.dirs.all(d, d.matches('^(/[A-Za-z0-9_][A-Za-z0-9_.-]*)+$') && variables.dirs.filter(other, (other + '/').startsWith(d + '/')).size() == 1)
-      message: tierfs/log-dirs must list separate absolute paths of letters, digits, '_', '.' and '-', with commas between them
+      message: tierfs/log-dirs must list separate absolute paths of letters, digits, '_', '.' and '-', with commas between them and no '/' at the end
     - expression: variables.found && !variables.mounts.exists(m, m.mountPath in variables.dirs || variables.dirs.exists(d, m.mountPath == d + '/'))
       messageExpression: "'each log directory (' + variables.dirs.join(', ') + ') must be a subdirectory of a volume that the container ' + variables.broker + ' mounts without subPath'"
+    - expression: >
+        variables.brokers.all(c, c.?env.orValue([]).all(e, e.name != 'KAFKA_LOG_DIRS' || !has(e.value) || e.value.contains('$(') ||
+          variables.dirs.all(d, e.value.split(',').exists(own, own.trim() in [d, d + '/']))))
+      messageExpression: "'KAFKA_LOG_DIRS must contain each directory that tierfs mounts (' + variables.dirs.join(', ') + '); correct it or the annotation tierfs/log-dirs'"
     - expression: object.spec.?initContainers.orValue([]).exists(c, c.name == 'tierfs-release')
       message: tierfs was not added to the pod; install the chart with inject=true, or remove the annotations and add the containers yourself
 ---
