@@ -67,7 +67,8 @@
 //
 // Cache.Foresee prefetches data in other objects that a reader is predicted to need, but only as
 // much as a read of a batch header waits for. The data that a broker sends after the header is
-// fetched when that read arrives.
+// fetched when that read arrives, but at most 48 MiB ahead of the broker's sends. It lingers like
+// read-ahead.
 //
 // Fetches for waiting readers have the highest priority, followed by prefetches, the rest of a
 // chunk, read-ahead, and Cache.Warm. A quarter of Options.Concurrency is reserved for waiting

@@ -50,19 +50,20 @@ func (c *Cache) beginLinger(e *extent, l *load) bool {
 	if l.consumed == nil && !c.reserveLinger(l) {
 		return false
 	}
-	if e.readToEnd {
-		l.endLinger()
-	}
+	l.endLingerIfConsumed(e)
 	return true
 }
+
+// lingerLimit returns how many bytes may linger at a time.
+func (c *Cache) lingerLimit() int64 { return c.opts.Buffers * 3 / 2 }
 
 // reserveLinger reports whether l may linger, and if so accounts for its memory until releaseLinger.
 // No load lingers while memory is scarce, which is always the case if Options.Buffers is below its
 // default. The caller holds c.mu.
 func (c *Cache) reserveLinger(l *load) bool {
 	n := l.end - l.start
-	scarce := c.opts.Buffers < defaultBuffers || c.lingering+n > c.opts.Buffers*3/2 || c.buffers.inUse.Load() > 2*c.opts.Buffers
-	if !l.forStream || n < minLingerSize || scarce {
+	scarce := c.opts.Buffers < defaultBuffers || c.lingering+n > c.lingerLimit() || c.buffers.inUse.Load() > 2*c.opts.Buffers
+	if !l.forStream && l.class != sending || n < minLingerSize || scarce {
 		return false
 	}
 	c.lingering += n
@@ -77,8 +78,13 @@ func (c *Cache) releaseLinger(l *load) {
 	}
 }
 
-// endLinger makes a lingering load proceed to its write. The caller holds Cache.mu.
-func (l *load) endLinger() {
+// endLingerIfConsumed makes a lingering load proceed to its write if a reader has reached the end of
+// its extent e. The length of a broker's send is unknown, so any read ends the wait for a send. The
+// caller holds Cache.mu.
+func (l *load) endLingerIfConsumed(e *extent) {
+	if !e.readToEnd && (l.class != sending || e.ahead) {
+		return
+	}
 	select {
 	case l.consumed <- struct{}{}:
 	default:

@@ -97,3 +97,19 @@ func (c *Cache) predictionHit(e *extent, o Object, off int64) {
 	}
 	c.dispatch()
 }
+
+// sendWindowFits reports whether e, a load of class sending, may start. Such a load occupies the
+// send window from its start until it is written, and it lingers until the broker begins to send
+// it. The downloads therefore stay just ahead of the broker. Without the window, the partitions that
+// do not fit into the current response would delay those that do. The caller holds c.mu.
+func (c *Cache) sendWindowFits(e *extent) bool {
+	return c.sendingBytes == 0 || c.sendingBytes+e.length() <= c.lingerLimit()
+}
+
+// leaveSendWindow makes e's part of the send window available to the next loads.
+func (c *Cache) leaveSendWindow(e *extent) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.sendingBytes -= e.length()
+	c.dispatch()
+}

@@ -332,9 +332,7 @@ func (c *Cache) unpin(g *pinned) (background bool) {
 	e.pins--
 	if g.load != nil {
 		background = g.load.background
-		if e.readToEnd {
-			g.load.endLinger()
-		}
+		g.load.endLingerIfConsumed(e)
 		c.unref(g.load)
 	}
 	var f *chunkFile

@@ -150,6 +150,9 @@ func (c *Cache) dispatch() {
 			c.busyRound++
 			c.lastRound = time.Now()
 		}
+		if l.class == sending {
+			c.sendingBytes += e.length()
+		}
 		c.wg.Go(func() { c.run(e) })
 	}
 }
@@ -171,20 +174,25 @@ func (c *Cache) nextLoad() *extent {
 		return nil
 	}
 	for k := predicted; k < classes; k++ {
-		if front := c.queues[k].Front(); front != nil {
-			if k >= filling && c.roundGoesFirst() {
-				return nil
-			}
-			e := front.Value.(*extent)
-			limit := c.limiter.inFlight() * 3 / 4
-			if k >= filling { // leave a part to fetch rounds
-				limit = c.limiter.inFlight() * 2 / 3
-			}
-			if c.busyBackground == 0 || c.busyBackgroundBytes+e.length() <= limit {
-				return e
-			}
+		front := c.queues[k].Front()
+		if front == nil {
+			continue
+		}
+		e := front.Value.(*extent)
+		if k == sending && !c.sendWindowFits(e) {
+			continue
+		}
+		if k >= filling && c.roundGoesFirst() {
 			return nil
 		}
+		limit := c.limiter.inFlight() * 3 / 4
+		if k >= filling { // leave a part to fetch rounds
+			limit = c.limiter.inFlight() * 2 / 3
+		}
+		if c.busyBackground == 0 || c.busyBackgroundBytes+e.length() <= limit {
+			return e
+		}
+		return nil
 	}
 	return nil
 }
@@ -208,6 +216,9 @@ func (c *Cache) roundGoesFirst() bool {
 func (c *Cache) run(e *extent) {
 	l := e.load
 	defer close(l.settled)
+	if l.class == sending {
+		defer c.leaveSendWindow(e)
+	}
 	reserved := c.reserve(e, l.background)
 	if !reserved && l.background && c.cancelUnpinned(e) {
 		return

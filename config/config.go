@@ -202,7 +202,7 @@ func Default() *Config {
 			Bandwidth:      UnlimitedRate,
 		},
 		Fetch: Fetch{
-			Concurrency: 16,
+			Concurrency: 64,
 			Timeout:     Auto,
 			MaxBlocked:  CountAuto,
 			BusyTimeout: Duration(300 * time.Millisecond),

@@ -87,7 +87,7 @@ loop_backoff_max = "10 s"
 segment_timeout = "90 s"
 bandwidth = "unlimited"
 [fetch]
-concurrency = 16
+concurrency = 64
 timeout = "auto"
 max_blocked = "auto"
 busy_timeout = "300 ms"

@@ -79,9 +79,9 @@ var kafka = Broker{
 	fetchTimeout: 20 * time.Second,
 	maxBlocked:   func(int) int { return 4 },
 	// A consumer receives up to 1 MiB, starting at the batch whose header the broker has read.
-	// Meanwhile the kernel requests 1.9 MiB of a file that is read sequentially, and the fetch may
-	// begin a few batches before that header.
-	firstFetch:    5 << 19,
+	// Meanwhile the kernel's read-ahead requests up to 3 MiB, and the fetch may begin a few batches
+	// before that header.
+	firstFetch:    13 << 18,
 	firstAnswer:   1 << 20,
 	readsOneByOne: true,
 	firstTopic:    metadataTopic,

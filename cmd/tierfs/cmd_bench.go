@@ -38,7 +38,7 @@ const benchExample = `  # Measure cold reads from a bucket
   tierfs bench --dir /mnt/nvme --size 2GiB s3://my-bucket/kafka
 
   # Try other tuning, and keep the figures
-  tierfs bench --fetch-concurrency 64 --iodepth 16,64 --json s3://my-bucket/kafka > bench.json`
+  tierfs bench --fetch-concurrency 128 --iodepth 16,128 --json s3://my-bucket/kafka > bench.json`
 
 func (p *program) benchCommand() *cobra.Command {
 	cmd := &cobra.Command{

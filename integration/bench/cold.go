@@ -22,7 +22,7 @@ const (
 	randomRead  = 64 << 10
 	coldChunk   = 8 << 20 // the default of cache.chunk_size
 	scanned     = 4       // segments of a scan
-	scanWorkers = 16      // the default of fetch.concurrency
+	scanWorkers = 16      // parallel raw GETs
 	scanLatency = 30 * time.Millisecond
 )
 

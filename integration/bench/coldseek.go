@@ -3,7 +3,13 @@ package main
 import (
 	"context"
 	"fmt"
+	"maps"
+	"os"
 	"path/filepath"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/integration/proxy"
 	"github.com/tierfs/tierfs/integration/rig"
@@ -16,6 +22,7 @@ const (
 	fetchedPartitions = 100
 	manySegment       = 4 << 20 // bytes
 	manyRecords       = 4_500   // of 1 KiB, in each partition: a segment and a part of the next one
+	kernelReads       = 3 << 20 // bytes that the kernel requests, with its read-ahead, for a send of 1 MiB
 )
 
 // seekRun is a broker whose consumers ask for evicted records that nothing has read before.
@@ -62,7 +69,11 @@ func coldSeekRows(ctx context.Context, b bench) (rows []row, err error) {
 	}
 	what := fmt.Sprintf("first record of a consumer of %d cold partitions, store at %v", b.partitions(), scanLatency)
 	cold := side{name: "consumer", goal: "at most 500 ms (aim 300 ms)", run: s.first("many")}
-	many, err := compareAll(ctx, b.rounds, what, "ms", cold, side{name: "floor: local partitions", run: s.first("local")}, get)
+	if objects, err = store.Objects("/many-", ".log"); err != nil {
+		return nil, err
+	}
+	floor := side{name: "floor: raw GETs of the headers, then local partitions beside raw GETs", run: s.floor(b.root, objects)}
+	many, err := compareAll(ctx, b.rounds, what, "ms", cold, floor, side{name: "local partitions", run: s.first("local")}, get)
 	return append([]row{one}, many...), err
 }
 
@@ -106,13 +117,51 @@ func (s *seekRun) seek(ctx context.Context, count int) (float64, error) {
 
 // first measures the time to the first record of a consumer that begins with the oldest record of all
 // partitions. No cache has the records.
-func (s *seekRun) first(topic string) func(context.Context) (float64, error) {
+func (s *seekRun) first(topic string, words ...string) func(context.Context) (float64, error) {
 	return func(ctx context.Context) (float64, error) {
 		if err := makeCold(ctx, s.r); err != nil {
 			return 0, err
 		}
-		reply, err := s.r.Do(ctx, "first", "topic="+topic, "compare=no", "offset=0")
+		reply, err := s.r.Do(ctx, "first", append(words, "topic="+topic, "compare=no", "offset=0")...)
 		return float64(reply.Int("first_us")) / 1000, err
+	}
+}
+
+// floor measures the work that a first response needs under any daemon. Kafka reads a batch header
+// in every partition before it responds. It then sends the records of half of the partitions, while
+// the data that the kernel requests for them is downloaded. objects has a segment of each partition.
+func (s *seekRun) floor(dir string, objects map[string]int64) func(context.Context) (float64, error) {
+	signal, keys := filepath.Join(dir, "measuring"), slices.Collect(maps.Keys(objects))
+	discard := func(ctx context.Context, keys []string, n int64, workers int) error {
+		prefixes := map[string]int64{}
+		for _, key := range keys {
+			prefixes[key] = min(n, objects[key])
+		}
+		return discardAll(ctx, s.raw, prefixes, workers)
+	}
+	return func(ctx context.Context) (float64, error) {
+		began := time.Now()
+		if err := discard(ctx, keys, randomRead, len(keys)); err != nil {
+			return 0, err
+		}
+		headers := milliseconds(time.Since(began))
+		var local, download float64
+		group, ctx := errgroup.WithContext(ctx)
+		group.Go(func() (err error) {
+			local, err = s.first("local", "signal="+signal)(ctx)
+			return err
+		})
+		group.Go(func() error {
+			if err := until(ctx, 2*time.Millisecond, func() (bool, error) { return os.Remove(signal) == nil, nil }); err != nil {
+				return err
+			}
+			began := time.Now()
+			err := discard(ctx, keys[:len(keys)/2], kernelReads, scanWorkers)
+			download = milliseconds(time.Since(began))
+			return err
+		})
+		err := group.Wait()
+		return headers + max(local, download), err
 	}
 }
 

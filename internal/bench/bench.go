@@ -30,7 +30,7 @@ const (
 	DefaultRuntime = 5 * time.Second
 )
 
-// DefaultDepths returns the default queue depths. The last is the default of fetch.concurrency.
+// DefaultDepths returns the default queue depths.
 func DefaultDepths() []int { return []int{1, 4, 16} }
 
 var (

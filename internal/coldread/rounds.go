@@ -20,8 +20,7 @@ const (
 	// partitions.
 	targetsPerPartition = 8
 	// maxTargets is the maximum number of targets that are prefetched for one round. If the targets
-	// are exact, each needs only a small download, so the full number is allowed from the third
-	// partition on.
+	// are exact, each needs only a small download, so the full number is allowed at once.
 	maxTargets = 128
 	// maxRounds is the number of tracked threads at which those whose round is over are dropped.
 	maxRounds = 128
@@ -125,7 +124,7 @@ func (w *fetchRound) left() int {
 	switch n := len(w.seen); {
 	case n < 2:
 		return 0
-	case n > 2 && len(w.targets) > 0 && w.targets[0].Exact:
+	case len(w.targets) > 0 && w.targets[0].Exact:
 		return maxTargets - w.taken
 	default:
 		return min(targetsPerPartition*n, maxTargets) - w.taken

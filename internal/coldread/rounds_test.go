@@ -59,8 +59,8 @@ func TestSweep(t *testing.T) {
 		}
 		exact = true
 		want("the first of exact ones", read(ctx, "c", 4096), 0)
-		want("the second", read(ctx, "c", 4096), 2*targetsPerPartition)
-		want("the third", read(ctx, "c", 4096), maxTargets-2*targetsPerPartition)
+		want("the second", read(ctx, "c", 4096), maxTargets)
+		want("the third", read(ctx, "c", 4096), 0)
 		p.rounds.byThread[Caller(ctx)].at = time.Now().Add(-2 * roundTimeout)
 		want("after a pause", read(ctx, "c", 4096), 0)
 	})
