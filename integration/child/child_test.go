@@ -3,6 +3,7 @@ package child
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"os/exec"
@@ -106,6 +107,24 @@ func TestProcess(t *testing.T) {
 func running(pid int) bool {
 	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	return err == nil && !strings.Contains(string(stat), ") Z ")
+}
+
+// The output from any position on is the same, however it was divided into writes.
+func TestTextFrom(t *testing.T) {
+	out, err := NewOutput(filepath.Join(t.TempDir(), "log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer out.Close()
+	const text = "one\ntwo\nthree"
+	for _, part := range []string{text[:1], "", text[1:6], text[6:]} {
+		fmt.Fprint(out, part)
+	}
+	for from := range len(text) + 1 {
+		if got := out.textFrom(from); got != text[from:] {
+			t.Errorf("from %d: %q", from, got)
+		}
+	}
 }
 
 // TestAwait checks that Await returns when the process exits or the context is canceled, and

@@ -1,7 +1,6 @@
 package child
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -13,9 +12,12 @@ import (
 // Output collects a child's stdout or stderr. It writes every line to a file and wakes the callers
 // of Await. It is safe for concurrent use.
 type Output struct {
-	mu      sync.Mutex
-	file    *os.File
-	text    bytes.Buffer
+	mu   sync.Mutex
+	file *os.File
+	// writes is not one buffer, because copying a large buffer as it grows would block the child's
+	// output for seconds. Kafka serves no request while its log blocks.
+	writes  []string
+	size    int
 	changed chan struct{} // closed and replaced at each write
 }
 
@@ -34,7 +36,7 @@ var _ io.WriteCloser = (*Output)(nil)
 func (o *Output) Write(p []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.text.Write(p)
+	o.writes, o.size = append(o.writes, string(p)), o.size+len(p)
 	close(o.changed)
 	o.changed = make(chan struct{})
 	return o.file.Write(p)
@@ -47,7 +49,17 @@ func (o *Output) Close() error { return o.file.Close() }
 func (o *Output) Text() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.text.String()
+	return o.textFrom(0)
+}
+
+// textFrom returns the output from a position on. The caller holds o.mu.
+func (o *Output) textFrom(from int) string {
+	i, start := len(o.writes), o.size
+	for start > from {
+		i--
+		start -= len(o.writes[i])
+	}
+	return strings.Join(o.writes[i:], "")[from-start:]
 }
 
 // Tail is the last n lines of Text.
@@ -60,7 +72,7 @@ func (o *Output) Tail(n int) string {
 func (o *Output) Len() int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.text.Len()
+	return o.size
 }
 
 // Await waits until text appears after position from. It returns an error if ctx is canceled or the
@@ -68,8 +80,8 @@ func (o *Output) Len() int {
 func (o *Output) Await(ctx context.Context, p *Process, from int, text string) error {
 	for {
 		o.mu.Lock()
-		found := bytes.Contains(o.text.Bytes()[from:], []byte(text))
-		from = max(from, o.text.Len()-len(text)) // avoids searching the same text again for each line
+		found := strings.Contains(o.textFrom(from), text)
+		from = max(from, o.size-len(text)) // avoids searching the same text again for each line
 		changed := o.changed
 		o.mu.Unlock()
 		if found {
