@@ -53,12 +53,12 @@
 //
 // # Read-ahead and prefetch
 //
-// The cache reads ahead of a sequential reader. The window starts at one chunk, and extends into
-// the next object (Object.Next). The cache measures the store's latency and its bandwidth per
-// request, and sizes the window so that the reader needs 1.5 times as long for it as a fetch takes.
-// The window has at least two chunks once the reader has finished one, and at most ReadaheadMax.
-// While requests receive less than 40 MiB/s each, the link counts as congested, and the window has
-// at most four chunks.
+// The cache reads ahead of a sequential reader. The window starts at one chunk, or at up to four if
+// the store is distant and otherwise idle. It extends into the next object (Object.Next). The cache
+// measures the store's latency and its bandwidth per request, and sizes the window so that the
+// reader needs 1.5 times as long for it as a fetch takes. The window has at least two chunks once
+// the reader has finished one, and at most ReadaheadMax. While requests receive less than 40 MiB/s
+// each, the link counts as congested, and the window has at most four chunks.
 //
 // Unread read-ahead may use a quarter of the budget, and is dropped first if it is still unread
 // after 30 s. Read-ahead lingers in memory for up to 250 ms. If the reader has consumed it by then,

@@ -231,6 +231,7 @@ func (c *Cache) run(e *extent) {
 	c.freeSlot(e)
 	if err == nil {
 		c.noteFetch(e)
+		c.speed.latest = l.latency
 	}
 	if err == nil && e.length() >= c.opts.ChunkSize/2 { // smaller fetches do not show the bandwidth
 		c.speed.observe(l.latency, l.transfer, e.length())

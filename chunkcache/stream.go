@@ -47,8 +47,8 @@ func (s *streams) match(off, end int64) (m *stream, continues bool) {
 }
 
 // advance records a read of n bytes at off, and reads ahead once the reader continues past its
-// first fetch. The window starts at one chunk, and is resized at each chunk that the reader reaches.
-// At the end of the object, read-ahead continues in the next object. The caller holds c.mu.
+// first fetch. The window is resized at each chunk that the reader reaches. At the end of the
+// object, read-ahead continues in the next object. The caller holds c.mu.
 func (c *Cache) advance(obj *object, o Object, off, n int64) {
 	if obj.streams == nil {
 		obj.streams = new(streams)
@@ -69,7 +69,7 @@ func (c *Cache) advance(obj *object, o Object, off, n int64) {
 	case s.window == 0 && s.next-s.from < c.opts.FirstFetch && s.next < o.Size:
 		return
 	case s.window == 0:
-		s.window, s.entered = 1, time.Now()
+		s.window, s.entered = c.firstWindow(), time.Now()
 	case s.next/size > before:
 		c.resizeWindow(s, time.Now())
 	}

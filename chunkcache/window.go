@@ -19,6 +19,10 @@ const (
 	// stays within congestedWindow chunks.
 	congestedRate   = 40 << 20
 	congestedWindow = 4
+	// The first read-ahead assumes a reader of typicalRate bytes per second. It has at most
+	// maxFirstWindow chunks, because the reader may stop soon.
+	typicalRate    = 256 << 20
+	maxFirstWindow = 4
 )
 
 // storeSpeed is the measured speed of one request to the store, as moving averages. It is guarded
@@ -27,6 +31,9 @@ type storeSpeed struct {
 	latency float64 // seconds until the response begins
 	perByte float64 // seconds for each byte of the response
 	known   bool
+	// latest is the latency of the last fetch of any size. For a new reader, that is usually its
+	// own first fetch.
+	latest time.Duration
 }
 
 // observe records a fetch of n bytes.
@@ -51,6 +58,18 @@ func (s *storeSpeed) chunksPerFetch(chunk int64, perChunk time.Duration) float64
 		return math.Inf(1)
 	}
 	return (s.latency + s.perByte*float64(chunk)) / perChunk.Seconds()
+}
+
+// firstWindow returns the read-ahead of a reader whose speed is not known yet. With a single chunk,
+// the reader would wait for a distant store at each of the next doublings of its window. A larger
+// window is used only while it delays no other fetch. The caller holds c.mu.
+func (c *Cache) firstWindow() int64 {
+	idle := c.busyBackground <= 1 // the rest of the reader's own chunk
+	if c.speed.congested() || !idle {
+		return 1
+	}
+	needed := int64(math.Round(c.speed.latest.Seconds() * typicalRate / float64(c.opts.ChunkSize)))
+	return max(1, min(needed, maxFirstWindow, int64(c.opts.ReadaheadMax)))
 }
 
 // resizeWindow adapts the read-ahead of a reader that has reached another chunk, so that the window

@@ -3,6 +3,7 @@ package chunkcache
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -64,6 +65,48 @@ func TestWindowFollowsSpeeds(t *testing.T) {
 			ahead, misses := pacedScan(t, c.limit, c.perChunk, c.latency, c.transfer)
 			if ahead < c.least || ahead > c.most || misses > 0 != c.waits {
 				t.Errorf("%d chunks of read-ahead, and %d reads waited; want %d to %d, waiting: %v", ahead, misses, c.least, c.most, c.waits)
+			}
+		})
+	}
+}
+
+// A new reader's first read-ahead covers the latency of a distant store, unless the store is busy.
+func TestFirstWindow(t *testing.T) {
+	const chunk = 1 << 20 // a typical reader needs 4 ms for it
+	for name, c := range map[string]struct {
+		latency       time.Duration
+		limit, others int
+		want          int64
+	}{
+		"a near store":    {time.Millisecond, 12, 0, 1},
+		"a farther store": {8 * time.Millisecond, 12, 0, 2},
+		"a distant store": {100 * time.Millisecond, 12, 0, 4},
+		"a low limit":     {100 * time.Millisecond, 3, 0, 3},
+		"a busy store":    {100 * time.Millisecond, 12, 2, 1},
+	} {
+		runInBubble(t, name, func(t *testing.T) {
+			f := newFixture(t, func(o *Options) { o.Size, o.ChunkSize, o.ReadaheadMax = 1<<30, chunk, c.limit })
+			f.store.before = func(context.Context, get) error {
+				time.Sleep(c.latency)
+				return nil
+			}
+			o, data := f.store.object("k", 8*chunk, 3000)
+			f.read(o, data, 0, 64<<10)
+			var others []Place
+			for n := range c.others {
+				other, _ := f.store.object(fmt.Sprint(n), chunk, 3000)
+				others = append(others, Place{Object: other})
+			}
+			f.Foresee(func() []Place { return others })
+			synctest.Wait()
+			f.read(o, data, 64<<10, 64<<10)
+			time.Sleep(time.Second)
+			var end int64
+			for _, g := range f.store.reset() {
+				end = max(end, g.off+g.n)
+			}
+			if got := (end+chunk/2)/chunk - 1; got != c.want {
+				t.Errorf("%d chunks of read-ahead, want %d", got, c.want)
 			}
 		})
 	}

@@ -64,7 +64,8 @@ func coldConsumerRows(ctx context.Context, b bench) (_ []row, err error) {
 				return cold.run(ctx)
 			}}
 		}
-		far, err := compare(ctx, b.rounds, "Kafka consumer of evicted data", "MiB/s", "0.95 (aim 1.0)", at(slices.Max(latencies)), at(0))
+		rounds := 3 * b.rounds // the rounds vary by more than the target allows
+		far, err := compare(ctx, rounds, "Kafka consumer of evicted data", "MiB/s", "0.95 (aim 1.0)", at(slices.Max(latencies)), at(0))
 		return append(rows, far), err
 	})
 }
