@@ -150,7 +150,7 @@ demo: build/kafka/classes.stamp
 
 # All benchmarks, as a Markdown table on stdout. docs/benchmarks.md shows one run.
 bench: setup build/bench-packages.stamp
-	@scripts/sandbox.sh go run ./integration/bench
+	@scripts/sandbox.sh go run ./integration/bench -svg build/benchmarks.svg
 
 # Only cold reads, compared with raw GETs, other programs that mount the store, and local data.
 bench-cold: setup build/bench-packages.stamp

@@ -85,7 +85,7 @@ func (c *cachedRun) onDisk(ctx context.Context) ([]row, error) {
 			return readAll(paths)
 		}}
 	}
-	rounds := 5 * c.b.rounds // a round is so short that its result varies by a third
+	rounds := 7 * c.b.rounds // a round is so short that its result varies by a third
 	return compareFirst(ctx, rounds, "sequential reads of what the chunk cache has on disk", "MiB/s",
 		reads("mount", "0.9 of local files in the mount", c.cached), reads("local files in the mount", "", c.beside), reads("native", "", c.native))
 }

@@ -73,7 +73,7 @@ func coldSeekRows(ctx context.Context, b bench) (rows []row, err error) {
 		return nil, err
 	}
 	floor := side{name: "floor: raw GETs of the headers, then local partitions beside raw GETs", run: s.floor(b.root, objects)}
-	many, err := compareAll(ctx, b.rounds, what, "ms", cold, floor, side{name: "local partitions", run: s.first("local")}, get)
+	many, err := compareAll(ctx, 3*b.rounds, what, "ms", cold, floor, side{name: "local partitions", run: s.first("local")}, get)
 	return append([]row{one}, many...), err
 }
 

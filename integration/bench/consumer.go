@@ -64,7 +64,7 @@ func coldConsumerRows(ctx context.Context, b bench) (_ []row, err error) {
 				return cold.run(ctx)
 			}}
 		}
-		rounds := 3 * b.rounds // the rounds vary by more than the target allows
+		rounds := 5 * b.rounds // the rounds vary by more than the target allows
 		far, err := compare(ctx, rounds, "Kafka consumer of evicted data", "MiB/s", "0.95 (aim 1.0)", at(slices.Max(latencies)), at(0))
 		return append(rows, far), err
 	})

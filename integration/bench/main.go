@@ -30,7 +30,7 @@ type bench struct {
 	root    string // for everything that a group writes
 	binary  string // path of tierfs; if empty, tierfs is built
 	rounds  int
-	quick   bool // smoke test: fewer rounds, and an eighth of each scalable size
+	quick   bool // smoke test: an eighth of each scalable size
 	// segments is the number of segments in the group "scale". disk is a file that keeps them
 	// between runs; if it is empty, they are recreated.
 	segments int
@@ -85,7 +85,7 @@ func main() {
 		return
 	}
 	var b bench
-	flag.IntVar(&b.rounds, "rounds", 0, "counted rounds of each row; 0: 5, and 3 with -quick")
+	flag.IntVar(&b.rounds, "rounds", 3, "counted rounds of each row; rows that vary much have a multiple of them")
 	flag.BoolVar(&b.quick, "quick", false, "an eighth of everything, to see that it runs; the numbers mean little")
 	flag.StringVar(&b.binary, "binary", "", "the tierfs to measure; built from this module when empty")
 	var names []string
@@ -98,11 +98,9 @@ func main() {
 	charted := flag.Bool("chart", false, "draw the rows below the table, too")
 	svgFile := flag.String("svg", "", "a file into which the headline rows are drawn")
 	flag.Parse()
-	if b.rounds == 0 {
-		b.rounds = 5
-		if b.quick {
-			b.rounds = 3
-		}
+	if b.rounds < 1 {
+		fmt.Fprintln(os.Stderr, "bench: -rounds must be at least 1")
+		os.Exit(2)
 	}
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := run(ctx, b, *only, *charted, *svgFile)
@@ -165,18 +163,24 @@ func selectGroups(only string) (selected []group, err error) {
 	return selected, nil
 }
 
-// measure returns the rows of the groups, up to the first one that fails.
-func (b bench) measure(ctx context.Context, selected []group) (all []row, err error) {
+// measure returns the rows of the groups that succeed, and the errors of the others. A failure does
+// not end the run, because the remaining groups may take an hour.
+func (b bench) measure(ctx context.Context, selected []group) (all []row, failed error) {
 	for _, group := range selected {
+		if ctx.Err() != nil {
+			return all, errors.Join(failed, context.Cause(ctx))
+		}
 		began := time.Now()
 		rows, err := group.rows(ctx, b)
 		fmt.Fprintf(os.Stderr, "measured: %s, in %v\n", group.name, time.Since(began).Round(time.Second))
 		if err != nil {
-			return all, fmt.Errorf("%s: %w", group.name, joined(err, context.Cause(ctx)))
+			fmt.Fprintf(os.Stderr, "failed: %s: %v\n", group.name, err)
+			failed = errors.Join(failed, fmt.Errorf("%s: %w", group.name, err))
+			continue
 		}
 		all = append(all, rows...)
 	}
-	return all, nil
+	return all, failed
 }
 
 // joined is errors.Join that keeps a lone error as it is.

@@ -51,7 +51,8 @@ func producerFloorRows(ctx context.Context, b bench) (rows []row, err error) {
 			return rate, joined(err, <-written)
 		}}
 	}
-	return compareAll(ctx, b.rounds, "Kafka producer, 256 KiB batches", "MiB/s",
+	rounds := 3 * b.rounds // the rounds vary by more than the distance to the floors
+	return compareAll(ctx, rounds, "Kafka producer, 256 KiB batches", "MiB/s",
 		after("pause", "uploads paused", "0.9 (aim 0.97)"), beside("floor, beside plain writes of as much", nil),
 		after("resume", "with uploads", "0.85 (aim 0.92)"), beside("floor, beside plain writes and raw PUTs of as much", store.raw),
 		baseline)
