@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/container"
+	"github.com/tierfs/tierfs/internal/deadmount"
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/mountinfo"
 )
@@ -62,7 +62,7 @@ func (p *program) orRemoveDeadMount(run func(*cobra.Command, []string) error) fu
 		if failed == nil || errors.Is(failed, admin.ErrBusy) {
 			return failed
 		}
-		if removed, err := container.RemoveDeadMount(point); !removed {
+		if removed, err := deadmount.Remove(point); !removed {
 			return errors.Join(failed, err)
 		}
 		fmt.Fprintf(p.stdout, "removed the dead mount on %s\n", point)

@@ -6,14 +6,13 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/container"
+	"github.com/tierfs/tierfs/internal/deadmount"
 	"github.com/tierfs/tierfs/internal/openfiles"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/mountinfo"
@@ -168,7 +167,7 @@ func clearMount(path string, log *slog.Logger) error {
 			return err
 		}
 		log.Warn("replacing a dead tierfs mount", "mountpoint", m.Point, "volume", m.Source)
-		if _, err := container.RemoveDeadMount(m.Point); err != nil {
+		if _, err := deadmount.Remove(m.Point); err != nil {
 			return err
 		}
 	}
@@ -180,31 +179,12 @@ func CheckNotServed(path string) error {
 	if !ok || m.Type != mountinfo.FSType {
 		return err
 	}
-	alive, err := responds(m.Point)
-	if alive {
+	switch deadmount.Probe(m.Point, responseTimeout) {
+	case deadmount.Served:
 		return fmt.Errorf("%s is already mounted by tierfs; `tierfs unmount %[1]s` unmounts "+
 			"it, and `tierfs upgrade %[1]s` hands the mount over to this binary", m.Point)
+	case deadmount.Hung:
+		return fmt.Errorf("the tierfs mount on %s does not respond; kill its process, then mount again", m.Point)
 	}
-	return err
-}
-
-// responds reports whether the daemon of a mount is running. It calls statfs, which the kernel
-// always forwards to the daemon.
-func responds(point string) (bool, error) {
-	result := make(chan error, 1)
-	go func() {
-		var st unix.Statfs_t
-		result <- unix.Statfs(point, &st)
-	}()
-	timer := time.NewTimer(responseTimeout)
-	defer timer.Stop()
-	select {
-	case err := <-result:
-		if errors.Is(err, unix.ENOTCONN) || errors.Is(err, unix.ECONNABORTED) {
-			return false, nil
-		}
-		return true, nil // any other error comes from a running daemon
-	case <-timer.C: // the goroutine leaks, but this process is about to exit
-		return false, fmt.Errorf("the tierfs mount on %s does not respond; kill its process, then mount again", filepath.Clean(point))
-	}
+	return nil
 }
