@@ -290,40 +290,6 @@ type Segment struct {
 	Odd    string `json:"odd,omitempty"`         // how the segment failed verification, if it did
 }
 
-// EvictRequest selects the segments to evict.
-type EvictRequest struct {
-	Topic string `json:"topic"` // pattern; "" = every topic
-	All   bool   `json:"all"`   // ignore local retention
-}
-
-// EvictStep is one step of an eviction.
-type EvictStep struct {
-	Action  string `json:"action"`  // upload, evict, wait
-	Segment string `json:"segment"` // path below the mount point
-	Bytes   int64  `json:"bytes"`
-	// Done and Total count the bytes of the whole request, as far as they are known.
-	Done  int64 `json:"done"`
-	Total int64 `json:"total"`
-	// Why is the reason for a wait.
-	Why string `json:"why,omitempty"`
-}
-
-// EvictResult is the result of an eviction. Segments that were already uploaded or evicted when the
-// request began are counted separately, because the daemon also uploads and evicts continuously.
-type EvictResult struct {
-	Uploaded            int64    `json:"uploaded"` // segments
-	UploadedBytes       int64    `json:"uploaded_bytes"`
-	UploadedBefore      int64    `json:"uploaded_before"` // among the segments to evict
-	UploadedBeforeBytes int64    `json:"uploaded_before_bytes"`
-	Evicted             int64    `json:"evicted"`
-	EvictedBytes        int64    `json:"evicted_bytes"`
-	EvictedBefore       int64    `json:"evicted_before"` // in the requested topics
-	EvictedBeforeBytes  int64    `json:"evicted_before_bytes"`
-	Stayed              []Stayed `json:"stayed"`
-	// Cause is the first error of an upload or an eviction that kept a segment local.
-	Cause string `json:"cause,omitempty"`
-}
-
 // Stayed counts the segments that a request left unchanged for a given reason.
 type Stayed struct {
 	Reason   string `json:"reason"`
@@ -336,62 +302,10 @@ type UpgradeRequest struct {
 	Binary string `json:"binary"` // path
 }
 
-// CheckRequest sets the scope of a check.
-type CheckRequest struct {
-	Deep bool `json:"deep"` // also read every byte, locally and in the store
-	// Each limits the number of reported findings of each kind; 0 reports all. The result counts
-	// all findings.
-	Each int64 `json:"each,omitempty"`
-}
-
-// Finding is a problem that a check found.
-type Finding struct {
-	Path    string `json:"path"`    // below the backing directory
-	Problem string `json:"problem"` // a description of the problem
-	Remedy  string `json:"remedy"`  // how to fix the problem
-	// Kind is equal for findings with a common cause. It is "" from older daemons.
-	Kind string `json:"kind,omitempty"`
-}
-
-// Repair describes a fix that `tierfs check --repair` made.
-type Repair struct {
-	Path string `json:"path"` // below the backing directory
-	Done string `json:"done"` // the problem and the fix
-}
-
 // Progress reports the progress of a long request.
 type Progress struct {
 	Done  int64 `json:"done"`
 	Total int64 `json:"total"`
-}
-
-// CheckResult is the result of a check.
-type CheckResult struct {
-	Partitions int64 `json:"partitions"`
-	Records    int64 `json:"records"` // markers that were read
-	Objects    int64 `json:"objects"` // objects that were looked up in the store
-	Findings   int64 `json:"findings"`
-	// Groups summarizes the findings by kind, and is nil from daemons that report every finding. It
-	// is a pointer so that CheckResult stays comparable.
-	Groups *[]FindingGroup `json:"groups,omitempty"`
-}
-
-// ByKind returns Groups.
-func (r CheckResult) ByKind() []FindingGroup {
-	if r.Groups == nil {
-		return nil
-	}
-	return *r.Groups
-}
-
-// FindingGroup summarizes the findings of one kind.
-type FindingGroup struct {
-	Kind       string `json:"kind"`
-	Findings   int64  `json:"findings"`
-	Files      int64  `json:"files"`      // files with a finding
-	Partitions int64  `json:"partitions"` // directories of these files
-	Problem    string `json:"problem"`    // the common problem
-	Cause      string `json:"cause"`      // the probable cause and the fix
 }
 
 // Line is one line of the response to POST /evict, /check, /rehydrate or /plant. A response has any

@@ -1,0 +1,35 @@
+package admin
+
+// EvictRequest selects the segments to evict.
+type EvictRequest struct {
+	Topic string `json:"topic"` // pattern; "" = every topic
+	All   bool   `json:"all"`   // ignore local retention
+}
+
+// EvictStep is one step of an eviction.
+type EvictStep struct {
+	Action  string `json:"action"`  // upload, evict, wait
+	Segment string `json:"segment"` // path below the mount point
+	Bytes   int64  `json:"bytes"`
+	// Done and Total count the bytes of the whole request, as far as they are known.
+	Done  int64 `json:"done"`
+	Total int64 `json:"total"`
+	// Why is the reason for a wait.
+	Why string `json:"why,omitempty"`
+}
+
+// EvictResult is the result of an eviction. Segments that were already uploaded or evicted when the
+// request began are counted separately, because the daemon also uploads and evicts continuously.
+type EvictResult struct {
+	Uploaded            int64    `json:"uploaded"` // segments
+	UploadedBytes       int64    `json:"uploaded_bytes"`
+	UploadedBefore      int64    `json:"uploaded_before"` // among the segments to evict
+	UploadedBeforeBytes int64    `json:"uploaded_before_bytes"`
+	Evicted             int64    `json:"evicted"`
+	EvictedBytes        int64    `json:"evicted_bytes"`
+	EvictedBefore       int64    `json:"evicted_before"` // in the requested topics
+	EvictedBeforeBytes  int64    `json:"evicted_before_bytes"`
+	Stayed              []Stayed `json:"stayed"`
+	// Cause is the first error of an upload or an eviction that kept a segment local.
+	Cause string `json:"cause,omitempty"`
+}
