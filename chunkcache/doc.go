@@ -11,8 +11,8 @@
 //     to their last whole batch. An object with block checksums (Object.Proof) is never read
 //     without them.
 //   - A range is fetched once, no matter how many readers wait for it. If a reader stops waiting, a
-//     running fetch continues, and a queued fetch becomes a background fetch, of which only a few
-//     are kept. If a fetch fails, so do the readers that wait for it, and the next reader starts a
+//     running fetch continues, and a queued fetch becomes a background fetch, whose queue is
+//     bounded. If a fetch fails, so do the readers that wait for it, and the next reader starts a
 //     new fetch. Only the store's decorators limit the duration of a fetch. Each reader has its own
 //     context.
 //   - The files on disk and the space reserved for future files together never exceed the budget.
@@ -54,7 +54,7 @@
 // # Read-ahead and prefetch
 //
 // The cache reads ahead of a sequential reader. The window starts at one chunk, or at up to four if
-// the store is distant and otherwise idle. It extends into the next object (Object.Next). The cache
+// the store is idle and has a high latency. It extends into the next object (Object.Next). The cache
 // measures the store's latency and its bandwidth per request, and sizes the window so that the
 // reader needs 1.5 times as long for it as a fetch takes. The window has at least two chunks once
 // the reader has finished one, and at most ReadaheadMax. While requests receive less than 40 MiB/s
@@ -67,8 +67,8 @@
 //
 // Cache.Foresee prefetches data in other objects that a reader is predicted to need, but only as
 // much as a read of a batch header waits for. The data that a broker sends after the header is
-// fetched when that read arrives, but at most 48 MiB ahead of the broker's sends. It lingers like
-// read-ahead.
+// fetched when that read arrives, 48 MiB at a time. It lingers like read-ahead, so the downloads
+// advance with the broker's sends, or after 250 ms.
 //
 // Fetches for waiting readers have the highest priority, followed by prefetches, the rest of a
 // chunk, read-ahead, and Cache.Warm. A quarter of Options.Concurrency is reserved for waiting
@@ -91,8 +91,8 @@
 //
 //   - At most 32 MiB while they are being fetched, or more if a single extent is larger than 24
 //     MiB. Three times as much may have been requested.
-//   - At most 48 MiB of read-ahead that lingers for its reader, or is fetched beyond the first
-//     limit. No extent gets this memory while more than 64 MiB are in use.
+//   - At most 48 MiB of read-ahead and predicted sends that linger for their reader, or are fetched
+//     beyond the first limit. No extent gets this memory while more than 64 MiB are in use.
 //   - At most 24 MiB while a slow disk writes them.
 //   - At most 16 MiB if they cannot be written.
 //

@@ -15,9 +15,9 @@ const (
 	directWrites = 2
 )
 
-// lingerAndPersist is like persist, but an extent that was read ahead first waits until its reader
-// has reached its end. The reader is then served from memory, and the chunk file does not need to
-// be in the page cache, because the kernel already caches the same data for the reader's own file.
+// lingerAndPersist is like persist, but read-ahead and the data of a predicted send first wait for
+// their reader. The reader is then served from memory, and the chunk file does not need to be in the
+// page cache, because the kernel already caches the same data for the reader's own file.
 //
 // Lingering reduces the daemon's CPU time for a cold sequential scan from 3.3 to 2.2 s per GiB, at
 // 30 ms of store latency. See docs/benchmarks.md.

@@ -71,11 +71,12 @@ func testForeseeGivesWay(t *testing.T) {
 }
 
 // The data of predicted sends is fetched only as far ahead of the broker as the send window allows.
-// The window advances when the broker begins a send, and after a while also without a broker.
+// The window advances when the broker begins a send, and after a while also without a broker. The
+// sends of another consumer do not wait for the window.
 func TestSendWindow(t *testing.T) { bubble(t, testSendWindow) }
 
 func testSendWindow(t *testing.T) {
-	const partitions, size, window = 16, 4 << 20, 12
+	const partitions, size, window, other = 24, 4 << 20, 12, 16
 	f := newFixture(t, func(o *Options) {
 		o.ChunkSize, o.FirstFetch, o.FirstAnswer, o.Size, o.Concurrency = size, size, 1<<20, 1<<30, 64
 	})
@@ -111,10 +112,35 @@ func testSendWindow(t *testing.T) {
 	wantFetched("after the lookups", 0, window)
 	f.read(targets[0].Object, data[0], 0, 1<<20)
 	wantFetched("after the first send", window, window+1)
+	f.read(targets[other].Object, data[other], 0, 1<<20)
+	wantFetched("after another consumer's first send", other, other+1+7)
 	time.Sleep(lingerTime)
-	wantFetched("without further sends", window+1, partitions)
+	wantFetched("without further sends", window+1, other)
 	for n, target := range targets {
 		f.read(target.Object, data[n], 0, 3<<20)
 	}
 	wantFetched("after all sends", 0, 0)
+}
+
+// With little memory, fewer prefetches run at a time than the concurrency allows.
+func TestPrefetchSlots(t *testing.T) {
+	for buffers, want := range map[int64]int{defaultBuffers: 48, 8 << 20: 24, 1 << 20: fewSlots} {
+		runInBubble(t, fmt.Sprint(buffers), func(t *testing.T) {
+			f := newFixture(t, func(o *Options) { o.Concurrency, o.Buffers, o.Size = 64, buffers, 1<<30 })
+			targets, respond := make([]Place, 60), make(chan struct{})
+			for n := range targets {
+				targets[n].Object, _ = f.store.object(fmt.Sprint(n), 16<<10, 3000)
+			}
+			f.store.before = func(context.Context, get) error {
+				<-respond
+				return nil
+			}
+			f.Foresee(func() []Place { return targets })
+			synctest.Wait()
+			if running := len(targets) - f.queued(); running != want {
+				t.Errorf("%d prefetches are running, want %d", running, want)
+			}
+			close(respond)
+		})
+	}
 }

@@ -242,6 +242,9 @@ func (c *Cache) usable(e *extent, off, n int64) bool {
 		e.obj.users--
 		return false
 	}
+	if e.load.class == sending {
+		c.overtakeSendWindow(e)
+	}
 	c.promote(e)
 	c.dispatch()
 	return true

@@ -75,12 +75,17 @@ func (c *Cache) dequeue(e *extent) {
 	}
 }
 
+// requeue moves a queued load to the end of another queue. The caller holds c.mu.
+func (c *Cache) requeue(e *extent, k class) {
+	c.dequeue(e)
+	e.load.class = k
+	c.enqueue(e)
+}
+
 // promote moves a queued load to the queue for waiting readers. The caller holds c.mu.
 func (c *Cache) promote(e *extent) {
 	if e.state == queued && e.load.class != waiting {
-		c.dequeue(e)
-		e.load.class = waiting
-		c.enqueue(e)
+		c.requeue(e, waiting)
 	}
 }
 
@@ -100,9 +105,7 @@ func (c *Cache) abandon(key string, lo, hi int64) {
 		}
 	}
 	for _, e := range left {
-		c.dequeue(e)
-		e.load.class = filling
-		c.enqueue(e)
+		c.requeue(e, filling)
 		c.cancelOldest(filling)
 	}
 	if len(left) > 0 {
@@ -170,7 +173,7 @@ func (c *Cache) nextLoad() *extent {
 		}
 		return nil
 	}
-	if !c.walked || c.busy >= slots || c.busyBackground > 0 && c.busyBackground >= slots-(slots+3)/4 {
+	if !c.walked || c.busy >= slots || c.busyBackground > 0 && c.busyBackground >= c.backgroundSlots() {
 		return nil
 	}
 	for k := predicted; k < classes; k++ {
@@ -195,6 +198,19 @@ func (c *Cache) nextLoad() *extent {
 		return nil
 	}
 	return nil
+}
+
+const (
+	// requestMemory is about the most memory that a GET needs besides its buffer, for its connection
+	// and its decoder.
+	requestMemory = 1 << 20
+	// fewSlots is the number of background fetches that may run however scarce memory is.
+	fewSlots = 12
+)
+
+// backgroundSlots returns how many background fetches may run at a time. The caller holds c.mu.
+func (c *Cache) backgroundSlots() int {
+	return min(c.opts.Concurrency*3/4, max(fewSlots, int(c.limiter.inFlight()/requestMemory)))
 }
 
 // roundPriority is how long other background fetches are delayed after a fetch for a fetch round

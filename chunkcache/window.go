@@ -61,10 +61,11 @@ func (s *storeSpeed) chunksPerFetch(chunk int64, perChunk time.Duration) float64
 }
 
 // firstWindow returns the read-ahead of a reader whose speed is not known yet. With a single chunk,
-// the reader would wait for a distant store at each of the next doublings of its window. A larger
-// window is used only while it delays no other fetch. The caller holds c.mu.
+// the reader would wait for a high-latency store at each of the next doublings of its window. A
+// larger window is used only while the store is otherwise idle. The caller holds c.mu.
 func (c *Cache) firstWindow() int64 {
-	idle := c.busyBackground <= 1 // the rest of the reader's own chunk
+	// The reader itself may have a first fetch, and one for the rest of its chunk.
+	idle := c.busy <= 2 && c.busyBackground <= 1 && c.queues[sending].Len() == 0
 	if c.speed.congested() || !idle {
 		return 1
 	}

@@ -70,7 +70,7 @@ func TestWindowFollowsSpeeds(t *testing.T) {
 	}
 }
 
-// A new reader's first read-ahead covers the latency of a distant store, unless the store is busy.
+// A new reader's first read-ahead covers the store's latency, unless the store is busy.
 func TestFirstWindow(t *testing.T) {
 	const chunk = 1 << 20 // a typical reader needs 4 ms for it
 	for name, c := range map[string]struct {
@@ -78,11 +78,11 @@ func TestFirstWindow(t *testing.T) {
 		limit, others int
 		want          int64
 	}{
-		"a near store":    {time.Millisecond, 12, 0, 1},
-		"a farther store": {8 * time.Millisecond, 12, 0, 2},
-		"a distant store": {100 * time.Millisecond, 12, 0, 4},
-		"a low limit":     {100 * time.Millisecond, 3, 0, 3},
-		"a busy store":    {100 * time.Millisecond, 12, 2, 1},
+		"low latency":    {time.Millisecond, 12, 0, 1},
+		"medium latency": {8 * time.Millisecond, 12, 0, 2},
+		"high latency":   {100 * time.Millisecond, 12, 0, 4},
+		"a low limit":    {100 * time.Millisecond, 3, 0, 3},
+		"a busy store":   {100 * time.Millisecond, 12, 2, 1},
 	} {
 		runInBubble(t, name, func(t *testing.T) {
 			f := newFixture(t, func(o *Options) { o.Size, o.ChunkSize, o.ReadaheadMax = 1<<30, chunk, c.limit })

@@ -176,7 +176,7 @@ func (c *coldRun) get(ctx context.Context, key string, off int64, p []byte) erro
 }
 
 // scan compares reading whole segments, which tierfs writes to its cache, with fetching the objects
-// into files by raw GETs. The raw GETs use tierfs' chunk size and concurrency.
+// into files by raw GETs. The raw GETs use tierfs' chunk size.
 func (c *coldRun) scan(ctx context.Context) (row, error) {
 	c.link.Latency(scanLatency)
 	mount := side{name: "mount", run: func(ctx context.Context) (float64, error) {

@@ -85,7 +85,7 @@ func main() {
 		return
 	}
 	var b bench
-	flag.IntVar(&b.rounds, "rounds", 3, "counted rounds of each row; rows that vary much have a multiple of them")
+	flag.IntVar(&b.rounds, "rounds", 3, "counted rounds of each row; noisy rows run a multiple of this number")
 	flag.BoolVar(&b.quick, "quick", false, "an eighth of everything, to see that it runs; the numbers mean little")
 	flag.StringVar(&b.binary, "binary", "", "the tierfs to measure; built from this module when empty")
 	var names []string
