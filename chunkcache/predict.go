@@ -16,8 +16,8 @@ type Place struct {
 // arrives. find returns the targets. It is called in the background, with no lock held, and may
 // read small local files.
 //
-// With this prefetch, a Kafka consumer of 100 evicted partitions gets its first record in 1.8 s
-// instead of 4.6 s, at 30 ms of store latency. See docs/benchmarks.md.
+// Without this prefetch, a Kafka consumer of 100 evicted partitions waits for 100 GETs in sequence,
+// and at least 2.5 times as long for its first record. See docs/benchmarks.md.
 func (c *Cache) Foresee(find func() []Place) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
