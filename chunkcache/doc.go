@@ -73,7 +73,7 @@
 // Fetches for waiting readers have the highest priority, followed by prefetches, the rest of a
 // chunk, read-ahead, and Cache.Warm. A quarter of Options.Concurrency is reserved for waiting
 // readers. Likewise, background fetches get only the part of Options.Bandwidth that readers leave
-// unused.
+// unused. A low memory limit reduces the number of concurrent background fetches to as few as 12.
 //
 // # Replacement policy
 //

@@ -125,7 +125,7 @@ func TestShareGroupInAnOutage(t *testing.T) {
 	p.Pace(slowPace / 4)
 	f.must(p.Set(f.ctx, proxy.Slow))
 	member := f.Go("share", "topic=jobs", "group=workers", "stall=170000")
-	f.eventually("the group reads", func() (bool, error) { return f.fetched() > 9<<20, nil })
+	f.eventually("the group reads", func() (bool, error) { return f.fetched() > 12<<20, nil })
 	from := f.Daemon.Log().Len()
 	p.Pace(time.Hour)
 	f.eventually("a read fails", func() (bool, error) {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -127,9 +128,10 @@ func (s *seekRun) first(topic string, words ...string) func(context.Context) (fl
 	}
 }
 
-// floor measures the work that a first response needs under any daemon. Kafka reads a batch header
-// in every partition before it responds. It then sends the records of half of the partitions, while
-// the data that the kernel requests for them is downloaded. objects has a segment of each partition.
+// floor measures the work that a first response needs with the mount's default kernel read-ahead.
+// Kafka reads a batch header in every partition before it responds. It then sends the records of
+// half of the partitions, while the data that the kernel requests for them is downloaded. objects
+// has a segment of each partition.
 func (s *seekRun) floor(dir string, objects map[string]int64) func(context.Context) (float64, error) {
 	signal, keys := filepath.Join(dir, "measuring"), slices.Collect(maps.Keys(objects))
 	discard := func(ctx context.Context, keys []string, n int64, workers int) error {
@@ -152,7 +154,7 @@ func (s *seekRun) floor(dir string, objects map[string]int64) func(context.Conte
 			return err
 		})
 		group.Go(func() error {
-			if err := until(ctx, 2*time.Millisecond, func() (bool, error) { return os.Remove(signal) == nil, nil }); err != nil {
+			if err := until(ctx, 2*time.Millisecond, func() (bool, error) { return removed(signal) }); err != nil {
 				return err
 			}
 			began := time.Now()
@@ -163,6 +165,15 @@ func (s *seekRun) floor(dir string, objects map[string]int64) func(context.Conte
 		err := group.Wait()
 		return headers + max(local, download), err
 	}
+}
+
+// removed removes a file, and reports whether the file existed.
+func removed(path string) (bool, error) {
+	err := os.Remove(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // get returns the median time of some GETs of 64 KiB.
