@@ -206,6 +206,7 @@ func (c *Cache) loadTable(obj *object, o Object) *indexCall {
 		t, life, err := c.buildTable(obj.hash, o)
 		if t != nil {
 			c.memory.SetWithTTL(tableKey(t.hash), t, t.cost(), life)
+			c.memory.Wait() // the set is asynchronous, and the next read needs the table
 		}
 		c.mu.Lock()
 		call.table, call.err = t, err

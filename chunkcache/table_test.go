@@ -1,6 +1,7 @@
 package chunkcache
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -90,6 +91,28 @@ func TestTableProperties(t *testing.T) {
 		lo, hi := tb.floor(off), tb.ceil(off)
 		if lo > off || hi < off || hi > size || !tb.canBorder(lo) || !tb.canBorder(hi) || !tb.plain && !(tb.isBatchStart(lo) && tb.isBatchStart(hi)) {
 			t.Fatalf("%d lies in [%d, %d]", off, lo, hi)
+		}
+	})
+}
+
+// A table is in memory by the time its load ends. Otherwise the next read would load the index
+// again, and its read-ahead would start late.
+func TestTableIsCachedWhenLoaded(t *testing.T) {
+	runInBubble(t, "200 objects", func(t *testing.T) {
+		f := newFixture(t, nil)
+		for i := range 200 {
+			o, _ := f.store.object(fmt.Sprint("k", i), 16<<10, 3000)
+			obj := &object{hash: hash{byte(i)}, users: 1}
+			f.mu.Lock()
+			call := f.loadTable(obj, o)
+			f.mu.Unlock()
+			<-call.done
+			f.mu.Lock()
+			table := f.cachedTable(obj, o.Size)
+			f.mu.Unlock()
+			if table == nil {
+				t.Fatalf("the table of %s is not in memory after its load", o.Key)
+			}
 		}
 	})
 }
