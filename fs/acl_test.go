@@ -3,7 +3,6 @@ package fs
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -51,7 +50,7 @@ var aclSteps = []struct {
 // runIn runs a script in a directory as another user. The process enters the directory as root.
 func runIn(t *testing.T, dir string, uid, gid uint32, script string) string {
 	t.Helper()
-	cmd := exec.Command("/bin/sh", "-c", `cd "$0" && exec setpriv --reuid `+fmt.Sprint(uid)+` --regid `+fmt.Sprint(gid)+` --clear-groups /bin/sh -c "$1" 2>&1`, dir, script)
+	cmd := command("/bin/sh", "-c", `cd "$0" && exec setpriv --reuid `+fmt.Sprint(uid)+` --regid `+fmt.Sprint(gid)+` --clear-groups /bin/sh -c "$1" 2>&1`, dir, script)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	out, _ := cmd.CombinedOutput()
 	return strings.ReplaceAll(string(out), dir, ".")

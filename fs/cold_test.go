@@ -97,7 +97,7 @@ func signalColdReaders(t *testing.T, mode func(*mountConfig)) {
 	defer m.store.SetHook(nil)
 	start := func() *exec.Cmd {
 		// O_DIRECT, so that the reader itself waits for the answer and not the read-ahead.
-		cmd := exec.Command("dd", "if="+m.path(segmentPath(0)), "of=/dev/null", "bs=4096", "count=1", "iflag=direct")
+		cmd := command("dd", "if="+m.path(segmentPath(0)), "of=/dev/null", "bs=4096", "count=1", "iflag=direct")
 		check(t, cmd.Start())
 		return cmd
 	}
@@ -144,7 +144,7 @@ func TestUnmountDuringColdRead(t *testing.T) {
 				<-ctx.Done()
 				return ctx.Err()
 			})
-			reader := exec.Command("cat", m.path(segmentPath(0)))
+			reader := command("cat", m.path(segmentPath(0)))
 			check(t, reader.Start())
 			wait.Eventually(t, "a fetch", func() bool { return waiting.Load() > 0 })
 			check(t, reader.Process.Kill())
@@ -170,10 +170,10 @@ func TestColdReadOfABrokerThatStarts(t *testing.T) {
 	dropPages(t, path)
 	store := m.hang()
 	read := "dd if=$0 of=/dev/null bs=4096 count=1 iflag=direct status=none"
-	if err := launch(t, exec.Command("sh", "-c", read+" 2>/dev/null", path)).ends(t); err == nil {
+	if err := launch(t, command("sh", "-c", read+" 2>/dev/null", path)).ends(t); err == nil {
 		t.Fatal("a reader does not fail at the deadline")
 	}
-	broker := launch(t, exec.Command("sh", "-c", "exec 3<>$0; exec "+read, path))
+	broker := launch(t, command("sh", "-c", "exec 3<>$0; exec "+read, path))
 	wait.Eventually(t, "the broker's read", func() bool { return m.cache.Stats().Waiting > 0 || len(broker.ended) > 0 })
 	select {
 	case err := <-broker.ended:

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"os"
-	"os/exec"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,7 +20,7 @@ func TestQueuedDirectReads(t *testing.T) {
 	m.fill(1, 4<<20)
 	m.tierOut()
 	store := m.hang()
-	fio := launch(t, exec.Command("fio", "--name=job", "--filename="+m.path(segmentPath(0)), "--readonly", "--rw=randread", "--bs=64k",
+	fio := launch(t, command("fio", "--name=job", "--filename="+m.path(segmentPath(0)), "--readonly", "--rw=randread", "--bs=64k",
 		"--ioengine=libaio", "--direct=1", "--iodepth=40"))
 	wait.Eventually(t, "all reads", func() bool {
 		return m.cache.Stats().Waiting == maxDirectRequests && m.server.fs.direct.queuedReads.Load() == 40-maxDirectRequests
@@ -36,7 +35,7 @@ func TestDirectReadsOfManyHandles(t *testing.T) {
 	m.fill(1, 4<<20)
 	m.tierOut()
 	store := m.hang()
-	fio := launch(t, exec.Command("fio", "--name=job", "--filename="+m.path(segmentPath(0)), "--readonly", "--rw=randread", "--bs=64k", "--thread",
+	fio := launch(t, command("fio", "--name=job", "--filename="+m.path(segmentPath(0)), "--readonly", "--rw=randread", "--bs=64k", "--thread",
 		"--ioengine=libaio", "--direct=1", fmt.Sprint("--iodepth=", maxDirectRequests), fmt.Sprint("--numjobs=", maxDirectColdReads/maxDirectRequests+1)))
 	wait.Eventually(t, "all reads", func() bool {
 		return m.cache.Stats().Waiting == maxDirectColdReads && m.server.fs.direct.queuedReads.Load() == maxDirectRequests
@@ -54,7 +53,7 @@ func TestLargeDirectCalls(t *testing.T) {
 		m.fill(1, size)
 		m.tierOut()
 		target := m.path("copy")
-		check(t, <-launch(t, exec.Command("dd", "if="+m.path(segmentPath(0)), "of="+target, "bs=64M", "iflag=direct", "oflag=direct", "status=none")).ended)
+		check(t, <-launch(t, command("dd", "if="+m.path(segmentPath(0)), "of="+target, "bs=64M", "iflag=direct", "oflag=direct", "status=none")).ended)
 		if got, err := os.ReadFile(target); err != nil || !bytes.Equal(got, pattern(size, 0)) {
 			t.Errorf("the copy has %d bytes, and differs: %v", len(got), err)
 		}
@@ -130,7 +129,7 @@ func TestQueuedDirectWrites(t *testing.T) {
 		defer file.Close()
 		disk := &m.server.fs.handles.all()[0].node.writing
 		disk.Lock()
-		fio := launch(t, exec.Command("fio", "--name=job", "--filename="+m.path("f"), "--rw=write", "--bs=4k", "--buffer_pattern=0x78",
+		fio := launch(t, command("fio", "--name=job", "--filename="+m.path("f"), "--rw=write", "--bs=4k", "--buffer_pattern=0x78",
 			"--ioengine=libaio", "--direct=1", fmt.Sprint("--iodepth=", queued)))
 		var writes int
 		wait.Eventually(t, "no goroutine reads requests", func() bool {
@@ -154,7 +153,7 @@ func TestQueuedDirectWrites(t *testing.T) {
 // A direct read continues when the thread that queued it exits, as an idle io_uring worker does.
 // Other requests are canceled in that case.
 func TestCallerThatHasEnded(t *testing.T) {
-	ended := exec.Command("true")
+	ended := command("true")
 	check(t, ended.Run())
 	for _, direct := range []bool{false, true} {
 		r := request{pid: uint32(ended.Process.Pid), direct: direct}

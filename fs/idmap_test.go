@@ -3,7 +3,6 @@ package fs
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -37,8 +36,7 @@ func TestIdmapped(t *testing.T) {
 		}
 	}
 	owner(filepath.Join(shown, "old"), pod)
-	create := exec.Command("sh", "-c", "echo x >new && mkdir dir && mv new dir/new && cat dir/new")
-	create.Dir = shown
+	create := command("sh", "-c", `cd "$0" && echo x >new && mkdir dir && mv new dir/new && cat dir/new`, shown)
 	create.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: pod, Gid: pod}}
 	if out, err := create.CombinedOutput(); err != nil || string(out) != "x\n" {
 		t.Fatalf("%s: %v", out, err)
@@ -76,7 +74,7 @@ func (m *testMount) showToPod() (string, error) {
 // userNamespace returns a descriptor of a user namespace in which an id of this one is 0.
 func userNamespace(t testing.TB, outside int) int {
 	t.Helper()
-	cmd := exec.Command("cat")
+	cmd := command("cat")
 	ids := []syscall.SysProcIDMap{{ContainerID: 0, HostID: outside, Size: 1}}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWUSER, UidMappings: ids, GidMappings: ids}
 	hold, err := cmd.StdinPipe()

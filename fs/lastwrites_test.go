@@ -3,7 +3,6 @@ package fs
 import (
 	"bytes"
 	"os"
-	"os/exec"
 	"testing"
 	"time"
 
@@ -28,7 +27,7 @@ func TestWriteBeforeEviction(t *testing.T) {
 	for _, s := range p.Segments()[:2] {
 		check(t, m.upload(t.Context(), p, s))
 	}
-	check(t, exec.Command("cat", held[0].Name(), held[1].Name()).Run()) // the pages are cached
+	check(t, command("cat", held[0].Name(), held[1].Name()).Run()) // the pages are cached
 	writes := m.count(metrics.OpWrite)
 	_, err := held[1].WriteAt([]byte("acknowledged"), 100)
 	check(t, err)

@@ -108,7 +108,8 @@ func mountTest(t testing.TB, configure ...func(*mountConfig)) *testMount {
 	for _, c := range configure {
 		c(&cfg)
 	}
-	base, err := os.MkdirTemp("", mountBase(os.Getpid()))
+	test, _, _ := strings.Cut(t.Name(), "/") // the report of a leftover mount then names the test
+	base, err := os.MkdirTemp("", mountBase(os.Getpid())+test+"-")
 	check(t, err)
 	t.Cleanup(func() { check(t, os.RemoveAll(base)) })
 	check(t, os.Chmod(base, 0o755))
@@ -251,11 +252,9 @@ func (m *testMount) count(op metrics.FuseOp) int {
 }
 
 // as runs a shell script inside the mount as another user. The shell changes into the mount by
-// itself. A fork blocks this process's thread until the child has changed directory and called
-// exec, and a garbage collection in between would block the whole process, including the mount that
-// it serves.
+// itself: see command.
 func (m *testMount) as(uid, gid uint32, script string) (string, error) {
-	cmd := exec.Command("/bin/sh", "-c", `cd "$0" || exit 1; `+script, m.mnt)
+	cmd := command("/bin/sh", "-c", `cd "$0" || exit 1; `+script, m.mnt)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uid, Gid: gid}}
 	out, err := cmd.CombinedOutput()
 	return strings.TrimSpace(string(out)), err
@@ -355,7 +354,7 @@ var children = map[string]func(args []string) error{
 
 // child starts this test binary for one of children.
 func child(what string, args ...string) *exec.Cmd {
-	cmd := exec.Command(os.Args[0], args...)
+	cmd := command(os.Args[0], args...)
 	cmd.Env = append(os.Environ(), childVar+"="+what)
 	return cmd
 }

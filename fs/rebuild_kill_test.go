@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"testing"
 	"time"
 
@@ -82,7 +81,7 @@ func TestRebuildAfterKills(t *testing.T) {
 		fd, err := unix.FcntlInt(uintptr(memory.FD()), unix.F_DUPFD_CLOEXEC, 3)
 		check(t, err)
 		inherited := os.NewFile(uintptr(fd), "table")
-		cmd := exec.Command(os.Args[0], "-test.run", "^TestLife$")
+		cmd := command(os.Args[0], "-test.run", "^TestLife$")
 		cmd.Env = append(os.Environ(), lifeVar+"="+dir)
 		cmd.ExtraFiles = []*os.File{inherited}
 		out, err := cmd.StdoutPipe()

@@ -115,10 +115,10 @@ func TestWriteWhileStoreHangs(t *testing.T) {
 		survivor := launch(t, child("write", written, "100", "survivor"))
 		wait.Eventually(t, "the writes", func() bool { return store.asked.Load() >= 2 })
 		others := []launched{
-			launch(t, exec.Command("head", "-c", "10", written)),
-			launch(t, exec.Command("sync", "-f", m.mnt)),
-			launch(t, exec.Command("rm", removed)),
-			launch(t, exec.Command("touch", m.path("t-0", "new"))),
+			launch(t, command("head", "-c", "10", written)),
+			launch(t, command("sync", "-f", m.mnt)),
+			launch(t, command("rm", removed)),
+			launch(t, command("touch", m.path("t-0", "new"))),
 		}
 		for _, p := range others {
 			check(t, p.ends(t))
@@ -169,7 +169,7 @@ func TestMappedWriteWhileStoreHangs(t *testing.T) {
 		if n := m.tierOut(); n != 1 {
 			t.Fatalf("%d evicted", n)
 		}
-		check(t, exec.Command("cat", path).Run()) // the page is cached
+		check(t, command("cat", path).Run()) // the page is cached
 		m.hang()
 		writer := launch(t, child("write mapped", path))
 		wait.Eventually(t, "the write", func() bool {
@@ -178,8 +178,8 @@ func TestMappedWriteWhileStoreHangs(t *testing.T) {
 			defer r.mu.Unlock()
 			return len(r.byFile) > 0
 		})
-		check(t, launch(t, exec.Command("sync", "-f", m.mnt)).ends(t))
-		check(t, launch(t, exec.Command("rm", path)).ends(t))
+		check(t, launch(t, command("sync", "-f", m.mnt)).ends(t))
+		check(t, launch(t, command("rm", path)).ends(t))
 		if err := writer.ends(t); err == nil {
 			t.Error("the writer was not told")
 		}

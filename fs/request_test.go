@@ -2,7 +2,6 @@ package fs
 
 import (
 	"os"
-	"os/exec"
 	"testing"
 	"time"
 
@@ -32,7 +31,7 @@ func closedChannel() <-chan struct{} {
 
 // An interrupted request continues while its caller is alive.
 func TestSignalDoesNotEndRequest(t *testing.T) {
-	caller := exec.Command("sleep", "1000")
+	caller := command("sleep", "1000")
 	check(t, caller.Start())
 	t.Cleanup(func() { _ = caller.Process.Kill(); _ = caller.Wait() })
 	r := working(t).request(closedChannel(), uint32(caller.Process.Pid))
@@ -49,7 +48,7 @@ func TestSignalDoesNotEndRequest(t *testing.T) {
 
 // An interrupted request whose caller no longer exists ends with EINTR.
 func TestRequestEndsWithItsCaller(t *testing.T) {
-	gone := exec.Command("true")
+	gone := command("true")
 	check(t, gone.Run())
 	r := working(t).request(closedChannel(), uint32(gone.Process.Pid))
 	defer r.stop()
@@ -91,7 +90,7 @@ func TestRequestCostsNothingUnlessWaitedFor(t *testing.T) {
 // A replayed request ends when its caller has exited, even without an INTERRUPT, which may have
 // gone to the previous daemon.
 func TestRepeatedRequestEndsWithItsCaller(t *testing.T) {
-	gone := exec.Command("true")
+	gone := command("true")
 	check(t, gone.Run())
 	f := working(t)
 	in := fuse.InHeader{Unique: 8, Caller: fuse.Caller{Pid: uint32(gone.Process.Pid)}}

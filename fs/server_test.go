@@ -3,7 +3,6 @@ package fs
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -66,7 +65,7 @@ func TestUnmountWaitsForLeaving(t *testing.T) {
 func TestUnmountedByOthers(t *testing.T) {
 	m := mountTest(t)
 	check(t, os.WriteFile(m.path("file"), []byte("x"), 0o644))
-	wait.Eventually(t, "umount to succeed", func() bool { return exec.Command("umount", m.mnt).Run() == nil })
+	wait.Eventually(t, "umount to succeed", func() bool { return command("umount", m.mnt).Run() == nil })
 	select {
 	case <-m.server.Done():
 	case <-time.After(wait.Timeout()):
@@ -107,7 +106,7 @@ func TestMountParameters(t *testing.T) {
 		t.Error("found a mount of another volume")
 	}
 	t.Run("the connection is not inherited", func(t *testing.T) {
-		out, err := exec.Command("/bin/sh", "-c", "ls -l /proc/self/fd").CombinedOutput()
+		out, err := command("/bin/sh", "-c", "ls -l /proc/self/fd").CombinedOutput()
 		check(t, err)
 		if strings.Contains(string(out), "/dev/fuse") {
 			t.Errorf("a child has\n%s", out)

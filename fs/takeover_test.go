@@ -170,7 +170,7 @@ func coldReadersOutliveServer(t *testing.T, noAsyncDirect bool) {
 	})
 	defer m.store.SetHook(nil)
 	start := func() *exec.Cmd {
-		cmd := exec.Command("dd", "if="+m.path(segmentPath(0)), "of=/dev/null", "bs=4096", "count=1", "iflag=direct")
+		cmd := command("dd", "if="+m.path(segmentPath(0)), "of=/dev/null", "bs=4096", "count=1", "iflag=direct")
 		check(t, cmd.Start())
 		return cmd
 	}

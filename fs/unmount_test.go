@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -68,7 +67,7 @@ func TestUnmountWhileBound(t *testing.T) {
 	for _, when := range []string{"first", "again"} {
 		wantErrno(t, when, m.server.Unmount(), unix.EBUSY)
 	}
-	got, err := exec.Command("cat", filepath.Join(other, segmentPath(0))).Output()
+	got, err := command("cat", filepath.Join(other, segmentPath(0))).Output()
 	if err != nil || !bytes.Equal(got, pattern(200000, 0)) {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
