@@ -1,5 +1,5 @@
 // Package remotetest provides an encoding for tests, which changes both the length and the bytes of
-// every object. Code outside package remote that takes an object for its segment fails with it.
+// an object. Code outside package remote that takes an object for its segment fails with it.
 package remotetest
 
 import (

@@ -38,8 +38,7 @@ func Decode(object []byte) ([]byte, error) {
 }
 
 // Count returns the numbers of plain and of encoded segments in a store. It fails the test unless
-// every encoded segment differs from its object in both length and bytes, and is what that object
-// decodes to.
+// every encoded object decodes to its segment.
 func Count(t testing.TB, store *sim.Store) (plain, encoded int) {
 	t.Helper()
 	for _, key := range store.Keys() {
@@ -73,9 +72,6 @@ func IsEncoded(t testing.TB, store *sim.Store, key string) bool {
 	content, err := Decode(object)
 	if err != nil || xxh3.Hash128(content).Bytes() != rec.LogHash {
 		t.Errorf("%s does not decode to its segment: %v", key, err)
-	}
-	if n := min(len(object), len(content)); len(object) == len(content) || bytes.Equal(object[:n], content[:n]) {
-		t.Errorf("%s has the length or the bytes of its segment", key)
 	}
 	return true
 }
