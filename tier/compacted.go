@@ -244,24 +244,6 @@ func (p *Partition) activeStart() uint64 {
 	return p.segments[len(p.segments)-1].start
 }
 
-// swapRefusal returns why the cleaner's work rules out the upload of a segment, or "". The sidecar
-// files under a base offset belong to a segment only while no swap is in progress, and until the
-// segment is replaced.
-func (u *Upload) swapRefusal() layout.Reason {
-	p := u.p
-	p.v.mu.RLock()
-	defer p.v.mu.RUnlock()
-	start, _ := source.SegmentStart(u.home.name)
-	switch i, ok := p.find(start); {
-	case !p.cleaner.uploaded:
-	case len(p.cleaner.swaps) > 0:
-		return ReasonSideFile
-	case !ok || p.segments[i].file != u.file:
-		return ReasonGone
-	}
-	return ""
-}
-
 // loadCompacted reads the broker's list of compacted partitions, and durably records that they are
 // compacted.
 func (v *Volume) loadCompacted() {

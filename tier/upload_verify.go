@@ -100,7 +100,18 @@ func (u *Upload) refusalReason() layout.Reason {
 	if u.file.State() != Local {
 		return ReasonUploaded
 	}
-	return u.swapRefusal()
+	// Check the catalog after the state, because Unlink returns an uploaded file to the state Local.
+	p := u.p
+	p.v.mu.RLock()
+	defer p.v.mu.RUnlock()
+	if p.cleaner.uploaded && len(p.cleaner.swaps) > 0 {
+		return ReasonSideFile // during a swap, the sidecar files may belong to another segment
+	}
+	start, _ := source.SegmentStart(u.home.name)
+	if i, ok := p.find(start); !ok || p.segments[i].file != u.file {
+		return ReasonGone
+	}
+	return ""
 }
 
 // flushDirtyPages ensures that the kernel has no dirty pages of the segment or its sidecar files,

@@ -37,6 +37,24 @@ func testProofLeavesNothing(t *testing.T) {
 	}
 }
 
+// A segment that the broker deletes after the uploader has listed it is not uploaded again,
+// although its state returns to Local and an open descriptor keeps its data readable.
+func TestDeletedSegmentIsNotUploaded(t *testing.T) { bubble(t, testDeletedSegmentIsNotUploaded) }
+
+func testDeletedSegmentIsNotUploaded(t *testing.T) {
+	w := newWorld(t, 3)
+	listed := w.segment("t-0", w.starts[0])
+	w.do(w.upload("t-0", listed.Start))
+	open, err := os.Open(filepath.Join(w.path, "t-0", listed.Name()))
+	w.do(err)
+	defer open.Close()
+	w.do(w.v.Unlink(w.dir("t-0"), listed.Name()))
+	w.wantRefused(w.uploadSegment(w.partition("t-0"), listed), ReasonGone)
+	if objects, tombstones := w.logObjects(), w.v.Tombstones(); len(objects) != 1 || len(tombstones) != 1 {
+		t.Errorf("one upload left the objects %v and %d tombstones", objects, len(tombstones))
+	}
+}
+
 // TestProofIsChecked checks that a Proof is valid only while the verified files are unchanged.
 func TestProofIsChecked(t *testing.T) {
 	log := func(w *world) string { return segment.Stem(w.starts[0]) + ".log" }
