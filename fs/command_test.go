@@ -43,6 +43,11 @@ func command(name string, args ...string) *exec.Cmd {
 	return cmd
 }
 
+// passFiles gives a command the files as its descriptors 3, 4 and so on, and keeps highDescriptor.
+func passFiles(cmd *exec.Cmd, files ...*os.File) {
+	cmd.ExtraFiles = append(files, cmd.ExtraFiles...)
+}
+
 // A command starts although the descriptor after its output is a file of the mount. With one
 // processor, a FLUSH before exec deadlocks without a garbage collection.
 func TestCommandBesideOpenFile(t *testing.T) {

@@ -114,7 +114,7 @@ func TestCulprit(t *testing.T) {
 			defer out.Close()
 			cmd := child(crashing, how)
 			cmd.Env = append(cmd.Env, "GODEBUG=tracebacklabels=1")
-			cmd.ExtraFiles = []*os.File{out}
+			passFiles(cmd, out)
 			if err := cmd.Run(); err == nil {
 				t.Fatal("it did not crash")
 			}

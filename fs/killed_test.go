@@ -68,7 +68,7 @@ func TestKilledServers(t *testing.T) {
 			go func() { done <- writer.Wait() }()
 			serve := func(lives bool) *exec.Cmd {
 				cmd := child(mortal, strconv.FormatBool(gather), strconv.FormatBool(lives))
-				cmd.ExtraFiles = []*os.File{dev, memory, back, initial}
+				passFiles(cmd, dev, memory, back, initial)
 				cmd.Stderr = os.Stderr
 				check(t, cmd.Start())
 				return cmd

@@ -83,7 +83,7 @@ func TestRebuildAfterKills(t *testing.T) {
 		inherited := os.NewFile(uintptr(fd), "table")
 		cmd := command(os.Args[0], "-test.run", "^TestLife$")
 		cmd.Env = append(os.Environ(), lifeVar+"="+dir)
-		cmd.ExtraFiles = []*os.File{inherited}
+		passFiles(cmd, inherited)
 		out, err := cmd.StdoutPipe()
 		check(t, err)
 		check(t, cmd.Start())
