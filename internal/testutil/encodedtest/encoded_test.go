@@ -107,6 +107,23 @@ func (b *broker) tierOut() {
 	}
 }
 
+// count is like remotetest.Count. It also requires every encoded object to differ from its segment
+// in length and bytes, because the tests would otherwise not notice code that confuses the two.
+func count(t *testing.T, bucket *sim.Store) (plain, encoded int) {
+	t.Helper()
+	for _, key := range bucket.Keys() {
+		if !strings.HasSuffix(key, source.LogSuffix) || !remotetest.IsEncoded(t, bucket, key) {
+			continue
+		}
+		object, _ := bucket.Bytes(key)
+		content, _ := remotetest.Decode(object) // IsEncoded reports the error
+		if n := min(len(object), len(content)); len(object) == len(content) || bytes.Equal(object[:n], content[:n]) {
+			t.Errorf("%s has the length or the bytes of its segment", key)
+		}
+	}
+	return remotetest.Count(t, bucket)
+}
+
 // read reads an evicted segment through the cache, and compares its bytes.
 func (b *broker) read(i int) error {
 	_, s := b.segment(i)
@@ -160,7 +177,7 @@ func TestMixedPartition(t *testing.T) {
 		b.logs[2][100] ^= 1 // so the segment is uploaded with block checksums
 		b.do(os.WriteFile(b.path(2), b.logs[2], 0o644))
 		b.tierOut()
-		if plain, encoded := remotetest.Count(t, bucket); plain != 1 || encoded != 3 || b.record(2).Flags&marker.FlagSums == 0 {
+		if plain, encoded := count(t, bucket); plain != 1 || encoded != 3 || b.record(2).Flags&marker.FlagSums == 0 {
 			t.Fatalf("%d plain and %d encoded segments; %+v", plain, encoded, b.record(2))
 		}
 		b.open()
@@ -244,7 +261,7 @@ func TestReplicaAdoptsTheUploadersEncoding(t *testing.T) {
 		for i := range sealed {
 			b.do(b.read(i))
 		}
-		if plain, encoded := remotetest.Count(t, bucket); plain != 2 || encoded != 2 {
+		if plain, encoded := count(t, bucket); plain != 2 || encoded != 2 {
 			t.Errorf("%d plain and %d encoded segments", plain, encoded)
 		}
 	})
