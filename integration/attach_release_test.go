@@ -1,12 +1,15 @@
 package integration
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -116,18 +119,36 @@ func backedUpSource(t *testing.T, store rig.Store) (sealed map[string][]byte) {
 	return p.logs
 }
 
-// startsBroker opens the lock file, as a running broker does. The caller may close it early.
-func (p *plain) startsBroker() *os.File {
-	lock, err := os.Create(p.view(".lock"))
+// startsBroker starts a process that keeps the lock file open, as a running broker does. The caller
+// may stop the process early.
+//
+// The test process must not open the file itself. `tierfs plant` takes all lock files of a process
+// for the log directories of one broker, which would include those of parallel tests.
+func (p *plain) startsBroker() (stop func()) {
+	p.t.Helper()
+	cmd := exec.Command("sh", "-c", `exec 3>"$1" && echo && exec cat`, "sh", p.view(".lock"))
+	cmd.Stderr = os.Stderr
+	input, err := cmd.StdinPipe()
 	p.must(err)
-	p.t.Cleanup(func() { _ = lock.Close() }) // it may be closed already
-	return lock
+	output, err := cmd.StdoutPipe()
+	p.must(err)
+	p.must(cmd.Start())
+	stop = sync.OnceFunc(func() {
+		if err := errors.Join(input.Close(), cmd.Wait()); err != nil {
+			p.t.Errorf("the process with the lock file: %v", err)
+		}
+	})
+	p.t.Cleanup(stop)
+	_, err = output.Read(make([]byte, 1)) // the file is open
+	p.must(err)
+	return stop
 }
 
 // attaches prepares the source's t-0 as u-0, and lets the broker open it.
 func (p *plain) attaches(original map[string][]byte) {
 	p.t.Helper()
-	defer p.startsBroker().Close()
+	stop := p.startsBroker()
+	defer stop()
 	plan, err := (&attachplan.Plan{
 		Version: attachplan.Version, ID: attachplan.NewID(), Created: time.Now(), Shift: attachShift,
 		Source: attachplan.Source{Store: p.store.URL(), Prefix: "tierfs", SharePrefix: "tierfs", Cluster: "c"},

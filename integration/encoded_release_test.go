@@ -39,9 +39,9 @@ func TestEncodedOldBinaries(t *testing.T) {
 			seeded := namedPlain(t, store, "seeded", "c", 3, "")
 			seeded.daemon.SetBinary(old)
 			seeded.mount()
-			lock, config := seeded.startsBroker(), "--config="+seeded.daemon.Config()
+			stopBroker, config := seeded.startsBroker(), "--config="+seeded.daemon.Config()
 			seeded.failsWith(old, "later version", "plant", seeded.source, "t-0")
-			seeded.must(lock.Close())
+			stopBroker()
 			seeded.stop()
 			if _, err := os.Stat(seeded.path("t-0")); err == nil {
 				t.Error("0.2.0 has seeded the partition")
