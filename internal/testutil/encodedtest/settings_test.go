@@ -108,8 +108,10 @@ func TestReplicaThatCannotDecrypt(t *testing.T) {
 		}
 		b.RepairCopies(t.Context(), time.Now())
 		c.RepairCopies(t.Context(), time.Now())
-		if keys := strings.Join(bucket.Keys(), "\n"); strings.Contains(keys, ".bad") {
-			t.Errorf("an upload is marked as damaged:\n%s", keys)
+		for _, key := range bucket.Keys() {
+			if strings.HasSuffix(key, ".bad") {
+				t.Errorf("an upload is marked as damaged: %s", key)
+			}
 		}
 
 		b.store = a.store
