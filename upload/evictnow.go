@@ -326,7 +326,7 @@ func (r *request) evict(ctx context.Context, t *target, s tier.Segment, pass *pa
 		why, final := r.b.uploader.gaveUp(t.p, s, r.began, refusalTimeout)
 		return why, !final
 	}
-	why, err := r.b.evict(ctx, t.p, s, pass)
+	why, err := r.b.evict(ctx, t.p, s, pass, evictRehydrated)
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return "", true

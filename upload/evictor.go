@@ -121,7 +121,7 @@ func (e *evictor) evictDue(ctx context.Context, p *tier.Partition, pass *pass) {
 		if s.State == tier.Local {
 			e.b.uploader.skipStagger(p)
 		}
-		if !e.evict(ctx, state, p, s, pass) {
+		if !e.evict(ctx, state, p, s, pass, keepRehydrated) {
 			state.due = now
 			return
 		}
@@ -130,11 +130,11 @@ func (e *evictor) evictDue(ctx context.Context, p *tier.Partition, pass *pass) {
 
 // evict evicts one segment. It returns false if this segment, and therefore all later segments,
 // must stay local.
-func (e *evictor) evict(ctx context.Context, state *evictionState, p *tier.Partition, s tier.Segment, pass *pass) bool {
+func (e *evictor) evict(ctx context.Context, state *evictionState, p *tier.Partition, s tier.Segment, pass *pass, policy rehydratedPolicy) bool {
 	if ctx.Err() != nil || !e.b.mayAct() {
 		return false
 	}
-	reason, err := e.b.evict(ctx, p, s, pass)
+	reason, err := e.b.evict(ctx, p, s, pass, policy)
 	switch {
 	case err == nil:
 		state.failures = 0
@@ -228,13 +228,15 @@ func (b *Background) lockEviction(ctx context.Context, f *tier.File) (unlock fun
 
 // evict evicts a segment, or returns why it stays local. It checks the catalog first, so that
 // nothing is opened or flushed for a segment that must stay.
-func (b *Background) evict(ctx context.Context, p *tier.Partition, s tier.Segment, pass *pass) (layout.Reason, error) {
+func (b *Background) evict(ctx context.Context, p *tier.Partition, s tier.Segment, pass *pass, policy rehydratedPolicy) (layout.Reason, error) {
 	unlock, err := b.lockEviction(ctx, s.File)
 	if err != nil {
 		return "", err
 	}
 	defer unlock()
-	if s.State != tier.Leaving && s.State != tier.Filling { // these transitions may have been interrupted
+	// The segment may have been evicted and rehydrated since the caller selected it, so the checks
+	// use its current state. The transitions Leaving and Filling may have been interrupted.
+	if state := s.File.State(); state != tier.Leaving && state != tier.Filling {
 		switch reason := pass.reasonLocal(p, s); reason {
 		case "":
 		case tier.ReasonRemote:
@@ -242,6 +244,9 @@ func (b *Background) evict(ctx context.Context, p *tier.Partition, s tier.Segmen
 		default:
 			return reason, nil
 		}
+	}
+	if policy == keepRehydrated && time.Now().Before(keptUntil(s)) {
+		return ReasonRetention, nil
 	}
 	err = b.opt.Volume.Evict(ctx, p, s)
 	var refused *tier.Refused

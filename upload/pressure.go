@@ -74,7 +74,7 @@ func (e *evictor) free(ctx context.Context, bytes int64, pass *pass, selected fu
 			continue
 		}
 		use, err := c.s.File.Usage()
-		if err != nil || !e.evict(ctx, state, c.p, c.s, pass) {
+		if err != nil || !e.evict(ctx, state, c.p, c.s, pass, evictRehydrated) {
 			stuck[c.p] = true
 			continue
 		}

@@ -83,6 +83,45 @@ func TestBringBack(t *testing.T) {
 	})
 }
 
+// The evictor selects its segments first, and then evicts them one at a time. A segment that is
+// rehydrated between the selection and its turn stays local too.
+func TestBringBackDuringEvictorPass(t *testing.T) {
+	bubble(t, func(w *world) {
+		w.opt.Disk = func() (Disk, error) { return Disk{Used: 1, Total: 100 << 20}, nil }
+		changeRule := w.changingRule(keepAll().For(""))
+		w.fill("a-0", 3)
+		w.checkpoint(everything)
+		w.open()
+		w.after(time.Hour)
+		w.want("a-0", "uuul")
+
+		var blocked atomic.Bool
+		resume := make(chan struct{})
+		w.store.SetHook(func(_ context.Context, op, key string) error {
+			if op == "head" && path.Ext(key) == source.LogSuffix && blocked.CompareAndSwap(false, true) {
+				<-resume
+			}
+			return nil
+		})
+		changeRule(Rule{Tiered: true})
+		w.after(0)
+		if !blocked.Load() {
+			t.Error("the evictor has not begun to evict the first segment")
+		}
+		p := w.partition("a-0")
+		err := w.v.Evict(w.t.Context(), p, p.Segments()[1])
+		r, backErr := w.b.BringBack(w.t.Context(), BringBackOptions{})
+		close(resume)
+		if err != nil || backErr != nil || r.Back.Segments != 1 {
+			t.Errorf("eviction: %v; rehydration: %+v, %v", err, r, backErr)
+		}
+		w.after(23 * time.Hour)
+		w.want("a-0", "rurl")
+		w.after(2 * time.Hour)
+		w.want("a-0", "rrrl")
+	})
+}
+
 // A topic whose tiering has ended is neither uploaded nor evicted again, even after a restart and
 // in new partitions. Its objects, and no others, are deleted after the grace period.
 func TestBringBackOff(t *testing.T) {

@@ -71,16 +71,28 @@ func (r Rule) limit(partitions int) int64 { return retention.Rule(r).Limit(parti
 // rehydratedRetention is how long rehydrated segments stay local, regardless of local retention.
 const rehydratedRetention = 24 * time.Hour
 
+// rehydratedPolicy says whether an eviction respects rehydratedRetention.
+type rehydratedPolicy int
+
+const (
+	keepRehydrated  rehydratedPolicy = iota // for local retention
+	evictRehydrated                         // for a full disk, or an operator's request
+)
+
+// keptUntil returns when the rehydratedRetention of a segment ends. The time is in the distant past
+// if no operator has rehydrated the segment.
+func keptUntil(s tier.Segment) time.Time { return s.File.Recalled().Add(rehydratedRetention) }
+
 // withoutRehydrated removes from segs the segments that retention must not evict yet because they
 // were recently rehydrated. until is when the first of them may be evicted, or zero if there are
 // none. The function modifies segs.
 func withoutRehydrated(segs []tier.Segment, now time.Time) (rest []tier.Segment, until time.Time) {
 	rest = slices.DeleteFunc(segs, func(s tier.Segment) bool {
-		at := s.File.Recalled()
-		if at.IsZero() || !now.Before(at.Add(rehydratedRetention)) {
+		end := keptUntil(s)
+		if !now.Before(end) {
 			return false
 		}
-		until = earlier(until, at.Add(rehydratedRetention))
+		until = earlier(until, end)
 		return true
 	})
 	return rest, until
