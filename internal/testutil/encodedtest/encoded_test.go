@@ -112,16 +112,21 @@ func (b *broker) tierOut() {
 func count(t *testing.T, bucket *sim.Store) (plain, encoded int) {
 	t.Helper()
 	for _, key := range bucket.Keys() {
-		if !strings.HasSuffix(key, source.LogSuffix) || !remotetest.IsEncoded(t, bucket, key) {
+		if !strings.HasSuffix(key, source.LogSuffix) {
 			continue
 		}
+		if !remotetest.IsEncoded(t, bucket, key) {
+			plain++
+			continue
+		}
+		encoded++
 		object, _ := bucket.Bytes(key)
 		content, _ := remotetest.Decode(object) // IsEncoded reports the error
 		if n := min(len(object), len(content)); len(object) == len(content) || bytes.Equal(object[:n], content[:n]) {
 			t.Errorf("%s has the length or the bytes of its segment", key)
 		}
 	}
-	return remotetest.Count(t, bucket)
+	return plain, encoded
 }
 
 // read reads an evicted segment through the cache, and compares its bytes.
