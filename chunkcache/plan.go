@@ -28,7 +28,7 @@ func (c *Cache) SetFirstFetch(fetch, answer int64) {
 // least minFetch long, unless cached data follows sooner or the read is scattered. The caller holds
 // c.mu.
 func (c *Cache) plan(obj *object, o Object, t *table, off, n int64) {
-	c.dropMisaligned(obj, t, off, off+n)
+	c.dropMisaligned(obj, t, off, off+n+c.minFetch(n))
 	for pos := off; pos < off+n; {
 		if e := obj.find(pos); e != nil {
 			pos = e.end
@@ -61,10 +61,11 @@ func (c *Cache) firstEnd(t *table, start, want, hi, minSize int64) int64 {
 	return min(hi, t.ceil(min(t.size, max(want, start+minSize))))
 }
 
-// dropMisaligned drops the extents in and next to [lo, hi) whose borders are not batch boundaries
-// of the current index, because data fetched between them could not be verified. The caller holds
-// c.mu.
+// dropMisaligned prepares a fetch of the batches that overlap [lo, hi). It drops the extents in and
+// next to these batches whose borders are not batch boundaries of the current index, because data
+// fetched between such extents could not be verified. The caller holds c.mu.
 func (c *Cache) dropMisaligned(obj *object, t *table, lo, hi int64) {
+	lo, hi = t.floor(lo), t.ceil(hi)
 	var misaligned, drop []*extent
 	for i := max(0, obj.at(lo)-1); i < len(obj.extents) && obj.extents[i].start <= hi; i++ {
 		if e := obj.extents[i]; e.state >= stored && !(t.canBorder(e.start) && t.canBorder(e.end)) {

@@ -57,14 +57,14 @@ func (c *Cache) prefetchAt(p Place) {
 			continue
 		}
 		obj.users++ // keeps obj registered even if nothing is fetched
-		c.dropMisaligned(obj, t, p.Off, p.Off+1)
+		length := c.opts.FirstAnswer
+		if p.Exact {
+			length = min(length, smallFetch)
+		}
+		c.dropMisaligned(obj, t, p.Off, p.Off+length)
 		if obj.find(p.Off) == nil {
 			lo, hi := obj.gap(p.Off, p.Object.Size)
 			start := max(lo, t.floor(p.Off))
-			length := c.opts.FirstAnswer
-			if p.Exact {
-				length = min(length, smallFetch)
-			}
 			end := min(hi, t.ceil(min(t.size, start+length)))
 			if c.addBackground(obj, &load{object: p.Object, table: t, start: start, end: end, class: predicted}) {
 				if e := obj.find(start); e != nil {
