@@ -1,10 +1,12 @@
 package chunkcache
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"slices"
 	"testing"
+	"testing/synctest"
 )
 
 // TestFetchAmongMisalignedExtents caches an object without its index, so that one batch spans
@@ -42,17 +44,72 @@ func TestFetchAmongMisalignedExtents(t *testing.T) {
 
 				fetch(f, o, data, int64(k*chunk))
 				f.settleDown()
-				gets := f.store.reset()
-				if len(gets) == 0 {
-					t.Fatal("the removed extent was not fetched")
-				}
-				boundaries := append(index, o.Size)
-				for _, g := range gets {
-					if !slices.Contains(boundaries, g.off) || !slices.Contains(boundaries, g.off+g.n) {
-						t.Errorf("the GET of [%d, %d) cuts a batch; the boundaries are %v", g.off, g.off+g.n, boundaries)
-					}
-				}
+				f.wantWholeBatches(o, index)
 			})
+		}
+	}
+}
+
+// TestFetchAfterMisalignedPrefetch checks the fetch that follows a read of an extent that was
+// prefetched without the index.
+func TestFetchAfterMisalignedPrefetch(t *testing.T) { bubble(t, testFetchAfterMisalignedPrefetch) }
+
+func testFetchAfterMisalignedPrefetch(t *testing.T) {
+	f := newFixture(t, func(o *Options) { o.FirstFetch, o.FirstAnswer = 128<<10, 16<<10 })
+	o, data, index := f.store.indexed("a", 1<<20, 30<<10)
+	plain := o
+	plain.Index = nil
+	f.Foresee(func() []Place { return []Place{{Object: plain}} })
+	f.settleDown()
+	f.memory.Clear() // removes the table of fixed offsets
+	if _, err := f.tableOf(t.Context(), o); err != nil {
+		t.Fatal(err)
+	}
+	f.store.reset()
+
+	f.read(o, data, 0, 100)
+	f.settleDown()
+	f.wantWholeBatches(o, index)
+}
+
+// TestFillAfterLostExtent drops a reader's extent while the rest of its chunk is being fetched. The
+// fetch of the part before the read must not end at the reader's position, inside a batch.
+func TestFillAfterLostExtent(t *testing.T) { bubble(t, testFillAfterLostExtent) }
+
+func testFillAfterLostExtent(t *testing.T) {
+	const off = 100_001
+	f := newFixture(t, nil)
+	o, data, index := f.store.indexed("a", 1<<20, 3000)
+	resume := make(chan struct{})
+	f.store.before = func(_ context.Context, g get) error {
+		if g.off > off {
+			<-resume
+		}
+		return nil
+	}
+	f.read(o, data, off, 100)
+	synctest.Wait()
+	f.mu.Lock()
+	e := f.byKey[o.Key].find(off)
+	f.mu.Unlock()
+	f.discard(e, errBadChunk)
+	close(resume)
+	f.settleDown()
+	f.wantWholeBatches(o, index)
+}
+
+// wantWholeBatches checks that the store has received GETs since its last reset, and that each one
+// begins and ends at a position of the index or at the end of o.
+func (f *fixture) wantWholeBatches(o Object, index []int64) {
+	f.t.Helper()
+	gets := f.store.reset()
+	if len(gets) == 0 {
+		f.t.Fatal("nothing was fetched")
+	}
+	isBoundary := func(pos int64) bool { return pos == o.Size || slices.Contains(index, pos) }
+	for _, g := range gets {
+		if !isBoundary(g.off) || !isBoundary(g.off+g.n) {
+			f.t.Errorf("the GET of [%d, %d) cuts a batch", g.off, g.off+g.n)
 		}
 	}
 }

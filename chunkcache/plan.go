@@ -87,6 +87,16 @@ func (c *Cache) dropMisaligned(obj *object, t *table, lo, hi int64) {
 	}
 }
 
+// missing returns the ranges to fetch so that the batches that overlap [lo, hi) are cached. It first
+// drops misaligned extents, so the ranges consist of whole batches. The caller holds c.mu.
+func (c *Cache) missing(obj *object, t *table, lo, hi int64) [][2]int64 {
+	if lo >= hi {
+		return nil
+	}
+	c.dropMisaligned(obj, t, lo, hi)
+	return obj.gaps(t.floor(lo), t.ceil(hi))
+}
+
 // fillChunk queues fetches for the missing parts of the chunks around a read. Brokers read forward,
 // so the part before the read is fetched only after the part that follows it has arrived. The
 // caller holds c.mu.
@@ -97,10 +107,9 @@ func (c *Cache) fillChunk(obj *object, l *load) {
 	t := l.table
 	for k := t.chunkAt(l.fill[0]); k <= t.chunkAt(l.fill[1]-1); k++ {
 		lo, hi := t.chunk(k)
-		c.dropMisaligned(obj, t, lo, hi)
 		var after [][2]int64
 		if !l.fillsAfter { // or a cache smaller than the chunk would fetch it endlessly
-			after = obj.gaps(max(lo, l.fill[0]), hi)
+			after = c.missing(obj, t, max(lo, l.fill[0]), hi)
 		}
 		for _, g := range after {
 			c.addBackground(obj, &load{object: l.object, table: t, start: g[0], end: g[1], class: filling, fill: l.fill, fillsAfter: true})
@@ -108,7 +117,7 @@ func (c *Cache) fillChunk(obj *object, l *load) {
 		if len(after) > 0 {
 			continue
 		}
-		for _, g := range obj.gaps(lo, min(hi, l.fill[0])) {
+		for _, g := range c.missing(obj, t, lo, min(hi, l.fill[0])) {
 			c.addBackground(obj, &load{object: l.object, table: t, start: g[0], end: g[1], class: ahead})
 		}
 	}

@@ -90,9 +90,7 @@ func (c *Cache) predictionHit(e *extent, o Object, off int64) {
 	if t == nil || c.failing {
 		return
 	}
-	until := t.ceil(min(o.Size, off+c.opts.FirstFetch))
-	c.dropMisaligned(e.obj, t, e.end, until)
-	for _, g := range e.obj.gaps(e.end, until) {
+	for _, g := range c.missing(e.obj, t, e.end, t.ceil(off+c.opts.FirstFetch)) {
 		c.addBackground(e.obj, &load{object: o, table: t, start: g[0], end: g[1], class: sending})
 	}
 	c.dispatch()

@@ -101,8 +101,7 @@ func (c *Cache) readAhead(obj *object, o Object, t *table, from, until int64) in
 	last := t.chunkAt(max(from, until-c.opts.ChunkSize/2))
 	for k := t.chunkAt(from); k <= last; k++ {
 		lo, hi := t.chunk(k)
-		c.dropMisaligned(obj, t, max(lo, t.floor(from)), hi)
-		for _, g := range obj.gaps(max(lo, t.floor(from)), hi) {
+		for _, g := range c.missing(obj, t, max(lo, from), hi) {
 			if !c.addBackground(obj, &load{object: o, table: t, start: g[0], end: g[1], class: ahead, forStream: true}) {
 				return max(from, g[0])
 			}
