@@ -154,16 +154,22 @@ func (d *daemonProcess) processes() (pids []int) {
 	return pids
 }
 
-// kill kills both processes. It stops them first, so that neither can replace the other.
+// kill kills both processes. It stops them first, so that they rarely replace each other. A
+// replacement has no environment while it is in execve, so an empty list of processes proves
+// nothing. kill therefore continues until the last process has closed its standard error.
 func (d *daemonProcess) kill() {
-	for all := d.processes(); len(all) > 0; all = d.processes() {
+	err := wait.Until(context.Background(), func() (bool, error) {
+		all := d.processes()
 		for _, s := range []unix.Signal{unix.SIGSTOP, unix.SIGKILL} {
 			for _, pid := range all {
 				_ = unix.Kill(pid, s)
 			}
 		}
+		return !d.running(), nil
+	})
+	if err != nil {
+		panic(fmt.Sprintf("kill the processes with %s: %v", d.mark, err))
 	}
-	<-d.ended
 }
 
 // await waits until a text has appeared in the log the given number of times.
