@@ -67,6 +67,7 @@ type Cache struct {
 	limiter                        memoryLimiter
 	bucket                         bucket
 	speed                          storeSpeed
+	nextEarly                      time.Time // no read-ahead starts early before this time
 	thrash                         thrash
 	space                          space
 	lru                            lru // stored extents that have been read

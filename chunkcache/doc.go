@@ -41,8 +41,9 @@
 // requests for a chunk that a reader enters in the middle, and one extra request for a whole scan.
 // A GET of the whole chunk after the small GET would fetch every first range twice. A single GET
 // from the read to the end of the chunk would take a request slot and bandwidth from the next
-// reader for as long as a chunk takes. The rest is fetched only after the first GET has ended, so
-// that it does not slow down that GET, and a failing store gets no further requests.
+// reader for as long as a chunk takes. Except in an early start of the read-ahead, the rest is
+// fetched only after the first GET has ended, so that it does not slow down that GET, and a failing
+// store gets no further requests.
 //
 // This data can be read as it arrives. If a reader needs bytes far inside a fetch that has not
 // started, those bytes are fetched first, and the rest of the chunk afterwards.
@@ -59,6 +60,10 @@
 // reader needs 1.5 times as long for it as a fetch takes. The window has at least two chunks once
 // the reader has finished one, and at most ReadaheadMax. While requests receive less than 40 MiB/s
 // each, the link counts as congested, and the window has at most four chunks.
+//
+// On an idle store with a high latency, the first window is requested together with a reader's first
+// fetch, unless the reader uses random access. If that reader does not continue, no other reader gets
+// such an early start for 30 s.
 //
 // Unread read-ahead may use a quarter of the budget, and is dropped first if it is still unread
 // after 30 s. Read-ahead lingers in memory for up to 250 ms. If the reader has consumed it by then,

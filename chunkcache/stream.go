@@ -18,6 +18,7 @@ type stream struct {
 	preloaded int64 // the end of the files that were preloaded into the page cache
 	window    int64 // chunks to read ahead; 0 after the first read
 	lastUse   uint32
+	early     bool      // the read-ahead began before the reader was known to be sequential
 	entered   time.Time // when the reader reached its current chunk
 }
 
@@ -47,14 +48,15 @@ func (s *streams) match(off, end int64) (m *stream, continues bool) {
 }
 
 // advance records a read of n bytes at off, and reads ahead once the reader continues past its
-// first fetch. The window is resized at each chunk that the reader reaches. At the end of the
-// object, read-ahead continues in the next object. The caller holds c.mu.
+// first fetch, or sooner if startEarly allows it. The window is resized at each chunk that the
+// reader reaches. At the end of the object, read-ahead continues in the next object. The caller
+// holds c.mu.
 func (c *Cache) advance(obj *object, o Object, off, n int64) {
 	if obj.streams == nil {
 		obj.streams = new(streams)
 	}
 	s, continues := obj.streams.match(off, off+n)
-	if !continues || c.opts.ReadaheadMax == 0 {
+	if c.opts.ReadaheadMax == 0 || !continues && !c.startEarly(obj, o, s, off) {
 		return
 	}
 	size := c.opts.ChunkSize
@@ -63,10 +65,15 @@ func (c *Cache) advance(obj *object, o Object, off, n int64) {
 	if s.next >= o.Size {
 		delete(c.backfills, obj)
 	}
+	sequential := continues && (s.next-s.from >= c.opts.FirstFetch || s.next >= o.Size)
 	switch {
+	case s.early:
+		if sequential {
+			c.confirmEarly(s)
+		}
 	case s.window > 0 && s.entered.IsZero(): // the reader has come from the previous object
 		s.entered = time.Now()
-	case s.window == 0 && s.next-s.from < c.opts.FirstFetch && s.next < o.Size:
+	case s.window == 0 && !sequential:
 		return
 	case s.window == 0:
 		s.window, s.entered = c.firstWindow(), time.Now()

@@ -23,6 +23,8 @@ const (
 	// maxFirstWindow chunks, because the reader may stop soon.
 	typicalRate    = 256 << 20
 	maxFirstWindow = 4
+	// earlyBackoff is how long an early start prevents another, unless its reader continues.
+	earlyBackoff = 30 * time.Second
 )
 
 // storeSpeed is the measured speed of one request to the store, as moving averages. It is guarded
@@ -31,8 +33,7 @@ type storeSpeed struct {
 	latency float64 // seconds until the response begins
 	perByte float64 // seconds for each byte of the response
 	known   bool
-	// latest is the latency of the last fetch of any size. For a new reader, that is usually its
-	// own first fetch.
+	// latest is the latency of the last fetch of any size.
 	latest time.Duration
 }
 
@@ -71,6 +72,26 @@ func (c *Cache) firstWindow() int64 {
 	}
 	needed := int64(math.Round(c.speed.latest.Seconds() * typicalRate / float64(c.opts.ChunkSize)))
 	return max(1, min(needed, maxFirstWindow, int64(c.opts.ReadaheadMax)))
+}
+
+// startEarly reports whether the read-ahead of s begins with its first read, which is at off. On a
+// high-latency store, the reader would otherwise wait again right after its first fetch. The reader
+// may not be sequential, so earlyBackoff limits the wasted downloads. The caller holds c.mu.
+func (c *Cache) startEarly(obj *object, o Object, s *stream, off int64) bool {
+	if s.window > 0 || s.from != off || obj.loads == 0 || o.RandomAccess || time.Now().Before(c.nextEarly) {
+		return false
+	}
+	if window := c.firstWindow(); window > 1 {
+		s.window, s.early, c.nextEarly = window, true, time.Now().Add(earlyBackoff)
+	}
+	return s.early
+}
+
+// confirmEarly is called when a reader with an early start has turned out to be sequential. Its first
+// window has already arrived, so the second is requested at once. The caller holds c.mu.
+func (c *Cache) confirmEarly(s *stream) {
+	s.window = min(2*s.window, int64(c.opts.ReadaheadMax))
+	s.early, s.entered, c.nextEarly = false, time.Now(), time.Time{}
 }
 
 // resizeWindow adapts the read-ahead of a reader that has reached another chunk, so that the window

@@ -112,6 +112,83 @@ func TestFirstWindow(t *testing.T) {
 	}
 }
 
+// distantFixture returns a cache that has measured its store's latency with one fetch.
+func distantFixture(t *testing.T, latency time.Duration, limit int) *fixture {
+	f := newFixture(t, func(o *Options) { o.Size, o.ChunkSize, o.ReadaheadMax = 1<<30, 1<<20, limit })
+	f.store.before = func(context.Context, get) error {
+		time.Sleep(latency)
+		return nil
+	}
+	f.seek("first", 4096, false)
+	return f
+}
+
+// seek reads n bytes at the start of a new object, and returns how many chunks are then fetched.
+func (f *fixture) seek(key string, n int64, random bool) (chunks int64) {
+	o, data := f.store.object(key, 8*int(f.opts.ChunkSize), 3000)
+	o.RandomAccess = random
+	f.store.reset()
+	f.read(o, data, 0, n)
+	time.Sleep(time.Second)
+	var fetched int64
+	for _, g := range f.store.reset() {
+		fetched += g.n
+	}
+	return (fetched + f.opts.ChunkSize/2) / f.opts.ChunkSize
+}
+
+// A sequential reader of a high-latency store waits only for its first fetch.
+func TestEarlyStart(t *testing.T) { bubble(t, testEarlyStart) }
+
+func testEarlyStart(t *testing.T) {
+	const latency, readsPerChunk, step = 16 * time.Millisecond, 16, 64 << 10
+	f := distantFixture(t, latency, 12)
+	for _, key := range []string{"a", "b"} { // a reader that continues causes no backoff
+		o, data := f.store.object(key, 24<<20, 3000)
+		var waited time.Duration
+		for off := int64(0); off+step <= o.Size; off += step {
+			began := time.Now()
+			f.read(o, data, off, step)
+			waited += time.Since(began)
+			time.Sleep(latency / 4 / readsPerChunk)
+		}
+		if waited != latency {
+			t.Errorf("the reader of %s waited for %v, want %v", key, waited, latency)
+		}
+		time.Sleep(time.Second)
+	}
+	f.consistent()
+}
+
+// Readers that do not continue waste at most one first window in earlyBackoff.
+func TestEarlyStartIsLimited(t *testing.T) {
+	const high = 100 * time.Millisecond
+	for name, c := range map[string]struct {
+		latency time.Duration
+		limit   int
+		read    int64
+		random  bool
+		want    int64 // chunks that an early start fetches
+	}{
+		"a header read": {high, 12, 4096, false, 1 + maxFirstWindow},
+		"a large read":  {high, 12, 256 << 10, false, 1 + maxFirstWindow},
+		"a low limit":   {high, 2, 4096, false, 3},
+		"no read-ahead": {high, 0, 4096, false, 1},
+		"random access": {high, 12, 4096, true, 1},
+		"low latency":   {time.Millisecond, 12, 4096, false, 1},
+	} {
+		runInBubble(t, name, func(t *testing.T) {
+			f := distantFixture(t, c.latency, c.limit)
+			first, second := f.seek("a", c.read, c.random), f.seek("b", c.read, c.random)
+			time.Sleep(earlyBackoff)
+			if later := f.seek("c", c.read, c.random); first != c.want || second != 1 || later != c.want {
+				t.Errorf("three seeks fetched %d, %d and %d chunks, want %d, 1 and %[4]d", first, second, later, c.want)
+			}
+			f.consistent()
+		})
+	}
+}
+
 // Read-ahead beyond the limiter's memory uses that of lingering, and returns it if the fetch fails.
 func TestReadAheadUsesLingerMemory(t *testing.T) { bubble(t, testReadAheadUsesLingerMemory) }
 
