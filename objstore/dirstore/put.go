@@ -19,6 +19,10 @@ import (
 // created and deleted its key.
 const maxRaces = 1000
 
+// maxCached is the size of the largest object that stays in the page cache after a Put. Larger
+// objects are normally segments, whose copies would displace the data that consumers read.
+const maxCached = 1 << 20
+
 // attribute is the value of the extended attribute.
 type attribute struct {
 	CRC64NVME string            `json:"crc64nvme"`
@@ -202,7 +206,7 @@ func (s *Store) createTemp() (*temp, error) {
 	return nil, unix.EAGAIN
 }
 
-// finish writes the attribute and syncs the file.
+// finish writes the attribute, syncs the file, and drops a large file from the page cache.
 func (t *temp) finish(body objstore.Body, opts objstore.PutOptions) error {
 	value, err := attribute{CRC64NVME: fmt.Sprintf("%016x", body.CRC64NVME), Metadata: opts.Metadata}.encode()
 	if err != nil {
@@ -211,7 +215,13 @@ func (t *temp) finish(body objstore.Body, opts objstore.PutOptions) error {
 	if err := unix.Fsetxattr(t.fd, xattr, value, 0); err != nil {
 		return err
 	}
-	return unix.Fsync(t.fd)
+	if err := unix.Fsync(t.fd); err != nil {
+		return err
+	}
+	if body.Size > maxCached {
+		_ = unix.Fadvise(t.fd, 0, 0, unix.FADV_DONTNEED) // only a hint
+	}
+	return nil
 }
 
 func (t *temp) remove() {
