@@ -62,8 +62,8 @@
 // each, the link counts as congested, and the window has at most four chunks.
 //
 // On an idle store with a high latency, the first window is requested together with a reader's first
-// fetch, unless the reader uses random access. If that reader does not continue, no other reader gets
-// such an early start for 30 s.
+// fetch, unless the reader uses random access. Until that reader has read half a chunk, but for at
+// most 30 s, no other reader gets such an early start.
 //
 // Unread read-ahead may use a quarter of the budget, and is dropped first if it is still unread
 // after 30 s. Read-ahead lingers in memory for up to 250 ms. If the reader has consumed it by then,

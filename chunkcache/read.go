@@ -103,7 +103,7 @@ func (c *Cache) pinReady(o Object, off, n int64, first bool) (pinned, bool) {
 	}
 	g := c.pinExtent(o, e, off, n, false)
 	if first {
-		c.advance(obj, o, off, n)
+		c.advance(obj, o, off, n, false)
 	}
 	return g, true
 }
@@ -169,7 +169,7 @@ func (c *Cache) pin(ctx context.Context, o Object, off, n int64, first bool) (pi
 			}
 			g := c.pinExtent(o, e, off, n, planned)
 			if first {
-				c.advance(obj, o, off, n)
+				c.advance(obj, o, off, n, planned)
 			}
 			return g, nil
 		}

@@ -48,15 +48,18 @@ func (s *streams) match(off, end int64) (m *stream, continues bool) {
 }
 
 // advance records a read of n bytes at off, and reads ahead once the reader continues past its
-// first fetch, or sooner if startEarly allows it. The window is resized at each chunk that the
-// reader reaches. At the end of the object, read-ahead continues in the next object. The caller
-// holds c.mu.
-func (c *Cache) advance(obj *object, o Object, off, n int64) {
+// first fetch, or with that fetch if startEarly allows it. planned is set if the read has queued a
+// fetch. The window is resized at each chunk that the reader reaches. At the end of the object,
+// read-ahead continues in the next object. The caller holds c.mu.
+func (c *Cache) advance(obj *object, o Object, off, n int64, planned bool) {
 	if obj.streams == nil {
 		obj.streams = new(streams)
 	}
 	s, continues := obj.streams.match(off, off+n)
-	if c.opts.ReadaheadMax == 0 || !continues && !c.startEarly(obj, o, s, off) {
+	if !continues && planned && s.from == off && !o.RandomAccess {
+		continues = c.startEarly(s)
+	}
+	if !continues || c.opts.ReadaheadMax == 0 {
 		return
 	}
 	size := c.opts.ChunkSize
@@ -65,15 +68,13 @@ func (c *Cache) advance(obj *object, o Object, off, n int64) {
 	if s.next >= o.Size {
 		delete(c.backfills, obj)
 	}
-	sequential := continues && (s.next-s.from >= c.opts.FirstFetch || s.next >= o.Size)
 	switch {
+	case s.early && !planned && s.next-s.from >= size/2:
+		c.confirmEarly(s)
 	case s.early:
-		if sequential {
-			c.confirmEarly(s)
-		}
 	case s.window > 0 && s.entered.IsZero(): // the reader has come from the previous object
 		s.entered = time.Now()
-	case s.window == 0 && !sequential:
+	case s.window == 0 && s.next-s.from < c.opts.FirstFetch && s.next < o.Size:
 		return
 	case s.window == 0:
 		s.window, s.entered = c.firstWindow(), time.Now()

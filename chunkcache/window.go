@@ -74,24 +74,24 @@ func (c *Cache) firstWindow() int64 {
 	return max(1, min(needed, maxFirstWindow, int64(c.opts.ReadaheadMax)))
 }
 
-// startEarly reports whether the read-ahead of s begins with its first read, which is at off. On a
-// high-latency store, the reader would otherwise wait again right after its first fetch. The reader
-// may not be sequential, so earlyBackoff limits the wasted downloads. The caller holds c.mu.
-func (c *Cache) startEarly(obj *object, o Object, s *stream, off int64) bool {
-	if s.window > 0 || s.from != off || obj.loads == 0 || o.RandomAccess || time.Now().Before(c.nextEarly) {
+// startEarly reports whether the read-ahead of s begins together with its first fetch. On a
+// high-latency store, the reader would otherwise wait again right after that fetch. The reader may
+// not be sequential, so earlyBackoff limits the wasted downloads. The caller holds c.mu.
+func (c *Cache) startEarly(s *stream) bool {
+	window := c.firstWindow()
+	if s.window > 0 || window == 1 || time.Now().Before(c.nextEarly) {
 		return false
 	}
-	if window := c.firstWindow(); window > 1 {
-		s.window, s.early, c.nextEarly = window, true, time.Now().Add(earlyBackoff)
-	}
-	return s.early
+	s.window, s.early, c.nextEarly = window, true, time.Now().Add(earlyBackoff)
+	return true
 }
 
-// confirmEarly is called when a reader with an early start has turned out to be sequential. Its first
-// window has already arrived, so the second is requested at once. The caller holds c.mu.
+// confirmEarly is called when a reader with an early start has read half a chunk. The reader may
+// need less time for its first window than another fetch takes, so the window grows at once, as it
+// does for an infinitely fast reader. The caller holds c.mu.
 func (c *Cache) confirmEarly(s *stream) {
-	s.window = min(2*s.window, int64(c.opts.ReadaheadMax))
 	s.early, s.entered, c.nextEarly = false, time.Now(), time.Time{}
+	c.resizeWindow(s, s.entered)
 }
 
 // resizeWindow adapts the read-ahead of a reader that has reached another chunk, so that the window

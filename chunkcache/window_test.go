@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -127,9 +128,13 @@ func distantFixture(t *testing.T, latency time.Duration, limit int) *fixture {
 func (f *fixture) seek(key string, n int64, random bool) (chunks int64) {
 	o, data := f.store.object(key, 8*int(f.opts.ChunkSize), 3000)
 	o.RandomAccess = random
-	f.store.reset()
 	f.read(o, data, 0, n)
 	time.Sleep(time.Second)
+	return f.fetchedChunks()
+}
+
+// fetchedChunks returns the amount that was fetched since the last call, rounded to whole chunks.
+func (f *fixture) fetchedChunks() int64 {
 	var fetched int64
 	for _, g := range f.store.reset() {
 		fetched += g.n
@@ -160,6 +165,41 @@ func testEarlyStart(t *testing.T) {
 	f.consistent()
 }
 
+// Neither a few small reads nor a cache hit beside another reader's fetch are a reason to read ahead
+// further.
+func TestEarlyStartNeedsEvidence(t *testing.T) {
+	const latency = 100 * time.Millisecond
+	runInBubble(t, "small reads", func(t *testing.T) {
+		f := distantFixture(t, latency, 12)
+		o, data := f.store.object("a", 16<<20, 3000)
+		for off := int64(0); off < 256<<10; off += 64 << 10 {
+			f.read(o, data, off, 64<<10)
+		}
+		time.Sleep(time.Second)
+		if first, second := f.fetchedChunks(), f.seek("b", 4096, false); first != 1+maxFirstWindow || second != 1 {
+			t.Errorf("the readers fetched %d and %d chunks, want %d and 1", first, second, 1+maxFirstWindow)
+		}
+	})
+	runInBubble(t, "a cache hit", func(t *testing.T) {
+		f := distantFixture(t, latency, 12)
+		o, data := f.store.object("a", 16<<20, 3000)
+		random := o
+		random.RandomAccess = true
+		if err := f.Prefetch(t.Context(), random, 100<<10, 4096); err != nil {
+			t.Fatal(err)
+		}
+		var other sync.WaitGroup
+		other.Go(func() { f.read(random, data, 14<<20+100<<10, 4096) })
+		synctest.Wait()
+		f.read(o, data, 100<<10, 4096)
+		other.Wait()
+		time.Sleep(time.Second)
+		if chunks := f.fetchedChunks(); chunks != 0 {
+			t.Errorf("%d chunks were fetched", chunks)
+		}
+	})
+}
+
 // Readers that do not continue waste at most one first window in earlyBackoff.
 func TestEarlyStartIsLimited(t *testing.T) {
 	const high = 100 * time.Millisecond
@@ -171,7 +211,7 @@ func TestEarlyStartIsLimited(t *testing.T) {
 		want    int64 // chunks that an early start fetches
 	}{
 		"a header read": {high, 12, 4096, false, 1 + maxFirstWindow},
-		"a large read":  {high, 12, 256 << 10, false, 1 + maxFirstWindow},
+		"a large read":  {high, 12, 640 << 10, false, 1 + maxFirstWindow},
 		"a low limit":   {high, 2, 4096, false, 3},
 		"no read-ahead": {high, 0, 4096, false, 1},
 		"random access": {high, 12, 4096, true, 1},
