@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/integration/proxy"
 	"github.com/tierfs/tierfs/integration/rig"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
 )
 
 const (
@@ -130,20 +132,20 @@ func (s *seekRun) first(topic string, words ...string) func(context.Context) (fl
 
 // floor measures the work that a first response needs with the mount's default kernel read-ahead.
 // Kafka reads a batch header in every partition before it responds. It then sends the records of
-// half of the partitions, while the data that the kernel requests for them is downloaded. objects
-// has a segment of each partition.
+// half of the partitions, while the data that the kernel requests for them is downloaded and
+// verified. objects has the first segment of each partition.
 func (s *seekRun) floor(dir string, objects map[string]int64) func(context.Context) (float64, error) {
 	signal, keys := filepath.Join(dir, "measuring"), slices.Collect(maps.Keys(objects))
-	discard := func(ctx context.Context, keys []string, n int64, workers int) error {
+	fetch := func(ctx context.Context, keys []string, n int64) error {
 		prefixes := map[string]int64{}
 		for _, key := range keys {
 			prefixes[key] = min(n, objects[key])
 		}
-		return discardAll(ctx, s.raw, prefixes, workers)
+		return fetchAll(ctx, s.raw, prefixes, len(keys), verifyPrefix)
 	}
 	return func(ctx context.Context) (float64, error) {
 		began := time.Now()
-		if err := discard(ctx, keys, randomRead, len(keys)); err != nil {
+		if err := fetch(ctx, keys, randomRead); err != nil {
 			return 0, err
 		}
 		headers := milliseconds(time.Since(began))
@@ -158,13 +160,22 @@ func (s *seekRun) floor(dir string, objects map[string]int64) func(context.Conte
 				return err
 			}
 			began := time.Now()
-			err := discard(ctx, keys[:len(keys)/2], kernelReads, scanWorkers)
+			err := fetch(ctx, keys[:len(keys)/2], kernelReads)
 			download = milliseconds(time.Since(began))
 			return err
 		})
 		err := group.Wait()
 		return headers + max(local, download), err
 	}
+}
+
+// verifyPrefix verifies the whole batches in the first n bytes of a partition.
+func verifyPrefix(r io.Reader, n int64) error {
+	if _, err := segment.Walk(r, n, 0, segment.Kafka, nil); err != nil && !errors.Is(err, segment.ErrTorn) {
+		return err
+	}
+	_, err := io.Copy(io.Discard, r)
+	return err
 }
 
 // removed removes a file, and reports whether the file existed.

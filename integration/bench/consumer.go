@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/rig"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
 )
 
 // localTopics stay out of the store, so that nothing is uploaded while they are read.
@@ -61,6 +62,13 @@ func coldConsumerRows(ctx context.Context, b bench) (_ []row, err error) {
 		at := func(latency time.Duration) side {
 			return side{name: fmt.Sprint("store at ", latency), run: func(ctx context.Context) (float64, error) {
 				link.Latency(latency)
+				// A real store keeps its latency, so the daemon gets one fetch to measure it.
+				if err := makeCold(ctx, c.r); err != nil {
+					return 0, err
+				}
+				if err := readBlock(filepath.Join(c.r.View(), "cold-0", segment.Stem(0)+".log"), coldChunk); err != nil {
+					return 0, err
+				}
 				return cold.run(ctx)
 			}}
 		}
@@ -117,17 +125,28 @@ func (c consumers) of(topic string, beside func(context.Context) error) side {
 // discardAll fetches objects with one GET per chunk and discards the data. objects maps keys to
 // sizes.
 func discardAll(ctx context.Context, store objstore.Store, objects map[string]int64, workers int) error {
+	return fetchAll(ctx, store, objects, workers, discard)
+}
+
+// discard reads a response to its end.
+func discard(r io.Reader, _ int64) error {
+	_, err := io.CopyBuffer(struct{ io.Writer }{io.Discard}, r, make([]byte, 128<<10))
+	return err
+}
+
+// fetchAll is like discardAll, but passes each response and its length to read.
+func fetchAll(ctx context.Context, store objstore.Store, objects map[string]int64, workers int, read func(io.Reader, int64) error) error {
 	var gets errgroup.Group
 	gets.SetLimit(workers)
 	for key, size := range objects {
 		for off := int64(0); off < size; off += coldChunk {
 			gets.Go(func() error {
-				r, err := store.GetRange(ctx, key, off, min(coldChunk, size-off))
+				n := min(coldChunk, size-off)
+				r, err := store.GetRange(ctx, key, off, n)
 				if err != nil {
 					return err
 				}
-				_, err = io.CopyBuffer(struct{ io.Writer }{io.Discard}, r, make([]byte, 128<<10))
-				return joined(err, r.Close())
+				return joined(read(r, n), r.Close())
 			})
 		}
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/tierfs/tierfs/integration/daemon"
@@ -21,8 +22,15 @@ func dropCaches(ctx context.Context, d *daemon.Daemon) error {
 	if err := quiet(ctx, d); err != nil {
 		return err
 	}
-	_, err := d.Do(ctx, "cache", "drop", d.Mountpoint())
-	return err
+	// The socket of a consumer that has just left pins pages until the broker closes it.
+	deadline := time.Now().Add(10 * time.Second)
+	return until(ctx, 100*time.Millisecond, func() (bool, error) {
+		_, err := d.Do(ctx, "cache", "drop", d.Mountpoint())
+		if err != nil && strings.Contains(err.Error(), "remained cached") && time.Now().Before(deadline) {
+			return false, nil
+		}
+		return true, err
+	})
 }
 
 // quiet returns when a daemon has stopped sending requests to the store.

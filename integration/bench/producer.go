@@ -16,6 +16,8 @@ const (
 	// of which eight make a batch.
 	producedBytes   = 512 << 20
 	producedBatches = 4096
+	// producedPartitions is the number of partitions to which a producer sends.
+	producedPartitions = 2
 	// warmUps is how many such rounds a broker and its client need until their code is compiled.
 	// Until then they are the bottleneck.
 	warmUps = 6
@@ -53,7 +55,7 @@ func producer(b bench, name string, r *rig.Rig, batch int) side {
 	return side{name: name, run: func(ctx context.Context) (float64, error) {
 		round++
 		topic, size := fmt.Sprintf("produce-%d-%d", batch, round), batch/8
-		if _, err := r.Do(ctx, "create", "topic="+topic, "partitions=2", fmt.Sprint("min=", size), fmt.Sprint("max=", size)); err != nil {
+		if _, err := r.Do(ctx, "create", "topic="+topic, fmt.Sprint("partitions=", producedPartitions), fmt.Sprint("min=", size), fmt.Sprint("max=", size)); err != nil {
 			return 0, err
 		}
 		reply, err := r.Do(ctx, "produce", "topic="+topic, fmt.Sprint("records=", b.scaled(min(producedBytes, producedBatches*batch))/size), fmt.Sprint("batch=", batch))

@@ -5,10 +5,15 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/rig"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
 // producerFloorRows compares a producer on a mount with one under a daemon that discards writes,
@@ -43,18 +48,21 @@ func producerFloorRows(ctx context.Context, b bench) (rows []row, err error) {
 			return mounted.run(ctx)
 		}}
 	}
+	log, _, _ := segmenttest.Kafka(0, segmentBytes/batch, 8, batch/8)
 	beside := func(name string, store objstore.Store) side {
+		var pace time.Duration // zero in the warm-up round, which is not counted
 		return side{name: name, run: func(ctx context.Context) (float64, error) {
-			written := make(chan error)
-			go func() { written <- b.writeSegments(ctx, store) }()
-			rate, err := baseline.run(ctx)
-			return rate, joined(err, <-written)
+			rate, err := b.besideSegments(ctx, baseline, log, pace, store)
+			if err == nil {
+				pace = time.Duration(float64(len(log)) / (1 << 20) / rate * float64(time.Second))
+			}
+			return rate, err
 		}}
 	}
 	rounds := 3 * b.rounds // the rounds vary by more than the distance to the floors
 	return compareAll(ctx, rounds, "Kafka producer, 256 KiB batches", "MiB/s",
 		after("pause", "uploads paused", "0.9 (aim 0.97)"), beside("floor, beside plain writes of as much", nil),
-		after("resume", "with uploads", "0.85 (aim 0.92)"), beside("floor, beside plain writes and raw PUTs of as much", store.raw),
+		after("resume", "with uploads", "0.85 (aim 0.92)"), beside("floor, beside plain writes, verification and raw PUTs", store.raw),
 		baseline)
 }
 
@@ -79,22 +87,76 @@ func (b bench) warmPausedBroker(ctx context.Context, binary string) (*rig.Rig, e
 	return r, err
 }
 
-// writeSegments writes and fsyncs as many segments as a producer fills in a round. It also puts each
-// of them, unless store is nil.
-func (b bench) writeSegments(ctx context.Context, store objstore.Store) (err error) {
-	buf := make([]byte, 1<<20)
-	for i := 0; i < b.scaled(producedBytes)/segmentBytes && err == nil; i++ {
-		var f *os.File
-		if f, err = os.Create(filepath.Join(b.root, fmt.Sprint("floor-segment-", i))); err != nil {
-			return err
-		}
-		for n := 0; n < segmentBytes && err == nil; n += len(buf) {
-			_, err = f.Write(buf)
-		}
-		if err = joined(joined(err, f.Sync()), f.Close()); err == nil && store != nil {
-			err = joined(put(ctx, store, f.Name()), store.Delete(ctx, filepath.Base(f.Name())))
-		}
-		err = joined(err, os.Remove(f.Name()))
+// besideSegments measures a producer while as many copies of a segment are written and fsynced as
+// the producer fills, one in each interval of pace. Unless store is nil, a second goroutine verifies
+// and puts each copy once its interval has ended, except for the last one of each partition. Like a
+// daemon's uploads, these may lag behind the producer.
+func (b bench) besideSegments(ctx context.Context, producer side, log []byte, pace time.Duration, store objstore.Store) (_ float64, err error) {
+	dir, err := os.MkdirTemp(b.root, "segments-")
+	if err != nil {
+		return 0, err
 	}
-	return err
+	defer func() { err = joined(err, os.RemoveAll(dir)) }()
+	segments := b.scaled(producedBytes) / segmentBytes
+	sealed := make(chan string, segments)
+	var keys []string
+	var group errgroup.Group
+	group.Go(func() error {
+		defer close(sealed)
+		began := time.Now()
+		for n := range segments {
+			path := filepath.Join(dir, fmt.Sprint(n))
+			if err := writeSynced(path, log); err != nil {
+				return err
+			}
+			time.Sleep(time.Until(began.Add(time.Duration(n+1) * pace)))
+			if store != nil && n < segments-producedPartitions {
+				sealed <- path
+			}
+		}
+		return nil
+	})
+	group.Go(func() error {
+		for path := range sealed {
+			if err := putVerified(ctx, store, path); err != nil {
+				return err
+			}
+			keys = append(keys, filepath.Base(path))
+		}
+		return nil
+	})
+	rate, err := producer.run(ctx)
+	err = joined(err, group.Wait())
+	for _, key := range keys {
+		err = joined(err, store.Delete(ctx, key))
+	}
+	return rate, err
+}
+
+// writeSynced creates a file with writes of 1 MiB, like the kernel's write-back, and fsyncs it.
+func writeSynced(path string, data []byte) error {
+	f, err := os.Create(path)
+	if err != nil {
+		return err
+	}
+	for part := range slices.Chunk(data, 1<<20) {
+		if _, err := f.Write(part); err != nil {
+			return joined(err, f.Close())
+		}
+	}
+	return joined(f.Sync(), f.Close())
+}
+
+// putVerified verifies a segment, and puts it under its file name.
+func putVerified(ctx context.Context, store objstore.Store, path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	body, err := verifiedBody(f)
+	if err != nil {
+		return err
+	}
+	return store.Put(ctx, filepath.Base(path), body, objstore.PutOptions{})
 }

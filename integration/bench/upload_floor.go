@@ -30,18 +30,31 @@ func uploadFloor(ctx context.Context, server *s3Server, path string) (verify, se
 		return 0, 0, err
 	}
 	defer f.Close()
-	info, err := f.Stat()
-	if err = joined(err, rig.DropFile(path)); err != nil {
+	if err := rig.DropFile(path); err != nil {
 		return 0, 0, err
 	}
-	crc, began := crc64nvme.New(), ownCPUTime()
-	if _, err := segment.Walk(io.TeeReader(f, io.MultiWriter(crc, xxh3.New())), info.Size(), 0, segment.Kafka, nil); err != nil {
-		return 0, 0, fmt.Errorf("%s: %w", path, err)
+	began := ownCPUTime()
+	body, err := verifiedBody(f)
+	if err != nil {
+		return 0, 0, err
 	}
 	verified := ownCPUTime()
-	err = store.Put(ctx, filepath.Base(path), objstore.Body{R: f, Size: info.Size(), CRC64NVME: crc.Sum64()}, objstore.PutOptions{})
-	perGiB := func(d time.Duration) float64 { return d.Seconds() * 1000 * (1 << 30) / float64(info.Size()) }
+	err = store.Put(ctx, filepath.Base(path), body, objstore.PutOptions{})
+	perGiB := func(d time.Duration) float64 { return d.Seconds() * 1000 * (1 << 30) / float64(body.Size) }
 	return perGiB(verified - began), perGiB(ownCPUTime() - verified), err
+}
+
+// verifiedBody makes the first pass of an upload over a Kafka segment with the base offset 0.
+func verifiedBody(f *os.File) (objstore.Body, error) {
+	info, err := f.Stat()
+	if err != nil {
+		return objstore.Body{}, err
+	}
+	crc := crc64nvme.New()
+	if _, err := segment.Walk(io.TeeReader(f, io.MultiWriter(crc, xxh3.New())), info.Size(), 0, segment.Kafka, nil); err != nil {
+		return objstore.Body{}, fmt.Errorf("%s: %w", f.Name(), err)
+	}
+	return objstore.Body{R: f, Size: info.Size(), CRC64NVME: crc.Sum64()}, nil
 }
 
 // ownCPUTime returns the CPU time that this process has used.
