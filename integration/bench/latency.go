@@ -68,7 +68,7 @@ func (b bench) latency(ctx context.Context, r *rig.Rig, topic string) (latency, 
 	if _, err := r.Do(ctx, "create", "topic="+topic, "partitions=2", "min=1024", "max=1024"); err != nil {
 		return latency{}, err
 	}
-	l, err := pacedProducer(ctx, r.Broker, topic, b.scaled(paced), b.scaled(pacedWarmup))
+	l, err := pacedProducer(ctx, r.Broker, topic, pacedWarmup+b.scaled(paced-pacedWarmup), pacedWarmup)
 	if err != nil {
 		return latency{}, err
 	}
