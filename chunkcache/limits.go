@@ -21,6 +21,9 @@ func (c *Cache) Dir() int { return c.opts.Dir }
 func (c *Cache) SetLimits(l Limits) {
 	o := Options{Size: l.Size, SizePercent: l.SizePercent, MaxObjects: l.MaxObjects, Concurrency: l.Concurrency}.withDefaults()
 	c.mu.Lock()
+	if o.Size != c.opts.Size || o.SizePercent != c.opts.SizePercent {
+		c.thrash = thrash{} // it was measured against the old size
+	}
 	c.opts.Size, c.opts.SizePercent, c.opts.MaxObjects, c.opts.Concurrency = o.Size, o.SizePercent, o.MaxObjects, o.Concurrency
 	scheduled := c.bucket.scheduled
 	c.bucket = newBucket(l.Bandwidth, time.Now())

@@ -66,3 +66,24 @@ func testThrashIsBounded(t *testing.T) {
 		t.Error("the oldest is remembered")
 	}
 }
+
+// The advice applies to the size at which the data was fetched again, so a new size discards it.
+func TestResizeForgetsThrash(t *testing.T) { bubble(t, testResizeForgetsThrash) }
+
+func testResizeForgetsThrash(t *testing.T) {
+	f := newFixture(t, func(o *Options) { o.Size, o.ChunkSize, o.ReadaheadMax = 2<<20, 64<<10, 0 })
+	o, data := f.store.object("k", 4<<20, 3000)
+	for off := int64(0); off < 8<<20; off += 256 << 10 {
+		f.read(o, data, off%(4<<20), 250<<10)
+		f.settleDown()
+	}
+	limits := Limits{Size: f.opts.Size, SizePercent: f.opts.SizePercent, MaxObjects: f.opts.MaxObjects, Concurrency: 5}
+	if f.SetLimits(limits); f.Stats().Wanted == 0 {
+		t.Errorf("with the same size: %+v", f.Stats())
+	}
+	limits.Size *= 8
+	f.SetLimits(limits)
+	if st := f.Stats(); st.Refetched != 0 || st.Wanted != 0 {
+		t.Errorf("with a larger size: %+v", st)
+	}
+}

@@ -43,7 +43,7 @@ var help = map[string]string{
 	"cache.size_percent":          "The maximum size of the chunk cache, as a percentage of its disk.",
 	"cache.max_objects":           "The maximum number of files in the chunk cache.",
 	"cache.chunk_size":            "The size of a chunk, which is the part of a segment in one cache file: 1 to 64 MiB, and a multiple of 4096.",
-	"cache.readahead_max":         "The maximum number of chunks that are prefetched for a sequential reader. Below this limit, the number follows the speed of the reader and of the store. 0: no readahead.",
+	"cache.readahead_max":         "The maximum number of chunks that are prefetched for a sequential reader, up to 64. Below this limit, the number follows the speed of the reader and of the store. 0: no readahead.",
 	"cache.low_watermark_percent": "A full cache is trimmed to this percentage of its maximum size.",
 	"cache.trim_min_interval":     "The minimum time between two trims of the cache.",
 	"cache.memory":                "The memory limit for the cache's index of chunks.",
