@@ -172,6 +172,7 @@ func (b bench) measure(ctx context.Context, selected []group) (all []row, failed
 		}
 		began := time.Now()
 		rows, err := group.rows(ctx, b)
+		err = joined(err, b.removeData())
 		fmt.Fprintf(os.Stderr, "measured: %s, in %v\n", group.name, time.Since(began).Round(time.Second))
 		if err != nil {
 			fmt.Fprintf(os.Stderr, "failed: %s: %v\n", group.name, err)
@@ -181,6 +182,19 @@ func (b bench) measure(ctx context.Context, selected []group) (all []row, failed
 		all = append(all, rows...)
 	}
 	return all, failed
+}
+
+// removeData deletes the files that a group has written. The data of all groups together exceeds
+// 70 GiB, and a full disk spoils the measurements of later groups.
+func (b bench) removeData() error {
+	entries, err := os.ReadDir(b.root)
+	for _, entry := range entries {
+		if path := filepath.Join(b.root, entry.Name()); path != b.binary {
+			err = joined(err, os.RemoveAll(path))
+		}
+	}
+	syscall.Sync() // the deletions would otherwise slow the next group
+	return err
 }
 
 // joined is errors.Join that keeps a lone error as it is.

@@ -1,0 +1,36 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+)
+
+// Each group starts with only the binary in the root, whether the previous group failed or not.
+func TestMeasureRemovesTheDataOfEachGroup(t *testing.T) {
+	b := bench{root: t.TempDir()}
+	b.binary = filepath.Join(b.root, "tierfs")
+	if err := os.WriteFile(b.binary, nil, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	writer := func(name string, result error) group {
+		return group{name, func(_ context.Context, b bench) ([]row, error) {
+			found, err := filepath.Glob(filepath.Join(b.root, "*"))
+			if err != nil || !slices.Equal(found, []string{b.binary}) {
+				t.Errorf("group %s found %v (%v), want only the binary", name, found, err)
+			}
+			if err := os.MkdirAll(filepath.Join(b.root, name, "data"), 0o755); err != nil {
+				t.Fatal(err)
+			}
+			return []row{{}}, result
+		}}
+	}
+	failure := errors.New("intended failure")
+	rows, err := b.measure(t.Context(), []group{writer("a", nil), writer("b", failure), writer("c", nil)})
+	if len(rows) != 2 || !errors.Is(err, failure) {
+		t.Errorf("measure returned %d rows and %v, want 2 rows and %v", len(rows), err, failure)
+	}
+}
