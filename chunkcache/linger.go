@@ -7,6 +7,10 @@ const (
 	// enough for readers of about 130 MiB/s or more. For slower readers, the copies that lingering
 	// saves do not matter.
 	lingerTime = 250 * time.Millisecond
+	// sendTime is how long the data of a send stays in memory after the broker has begun to read
+	// it. The length of a send is unknown, and an earlier write with O_DIRECT would make the broker
+	// wait for the disk.
+	sendTime = 15 * time.Millisecond
 	// minLingerSize is the size in bytes of the smallest extent that lingers. Small writes with
 	// O_DIRECT are slow.
 	minLingerSize = 2 << 20
@@ -28,6 +32,9 @@ func (c *Cache) lingerAndPersist(e *extent, l *load) {
 	}
 	select {
 	case <-l.consumed:
+		if l.class == sending {
+			time.Sleep(sendTime)
+		}
 		select {
 		case c.writingDirect <- struct{}{}:
 			l.direct = true
@@ -79,8 +86,7 @@ func (c *Cache) releaseLinger(l *load) {
 }
 
 // endLingerIfConsumed makes a lingering load proceed to its write if a reader has reached the end of
-// its extent e. The length of a broker's send is unknown, so any read ends the wait for a send. The
-// caller holds Cache.mu.
+// its extent e. For the data of a send, any read is enough. The caller holds Cache.mu.
 func (l *load) endLingerIfConsumed(e *extent) {
 	if !e.readToEnd && (l.class != sending || e.ahead) {
 		return

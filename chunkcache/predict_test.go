@@ -71,8 +71,8 @@ func testForeseeGivesWay(t *testing.T) {
 }
 
 // The data of predicted sends is fetched only as far ahead of the broker as the send window allows.
-// The window advances when the broker begins a send, and after a while also without a broker. The
-// sends of another consumer do not wait for the window.
+// The window advances when the broker has had time for a send, and after a while also without a
+// broker. The sends of another consumer do not wait for the window.
 func TestSendWindow(t *testing.T) { bubble(t, testSendWindow) }
 
 func testSendWindow(t *testing.T) {
@@ -111,6 +111,8 @@ func testSendWindow(t *testing.T) {
 	}
 	wantFetched("after the lookups", 0, window)
 	f.read(targets[0].Object, data[0], 0, 1<<20)
+	wantFetched("during the first send", 0, 0)
+	time.Sleep(sendTime)
 	wantFetched("after the first send", window, window+1)
 	f.read(targets[other].Object, data[other], 0, 1<<20)
 	wantFetched("after another consumer's first send", other, other+1+7)
