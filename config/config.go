@@ -182,7 +182,7 @@ func Default() *Config {
 		Mount: Mount{
 			Layout:           "auto",
 			Writes:           "auto",
-			ReadAhead:        1 * MiB,
+			ReadAhead:        512 * KiB,
 			GenericQuietTime: Duration(60 * time.Second),
 		},
 		Store: Store{

@@ -25,7 +25,7 @@ const (
 	fetchedPartitions = 100
 	manySegment       = 4 << 20 // bytes
 	manyRecords       = 4_500   // of 1 KiB, in each partition: a segment and a part of the next one
-	kernelReads       = 3 << 20 // bytes that the kernel requests, with its read-ahead, for a send of 1 MiB
+	kernelReads       = 2 << 20 // bytes that the kernel requests, with its read-ahead, for a send of 1 MiB
 )
 
 // seekRun is a broker whose consumers ask for evicted records that nothing has read before.
