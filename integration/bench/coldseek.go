@@ -76,7 +76,11 @@ func coldSeekRows(ctx context.Context, b bench) (rows []row, err error) {
 		return nil, err
 	}
 	floor := side{name: "floor: raw GETs of the headers, then local partitions beside raw GETs", run: s.floor(b.root, objects)}
-	many, err := compareAll(ctx, 3*b.rounds, what, "ms", cold, floor, side{name: "local partitions", run: s.first("local")}, get)
+	local := side{name: "local partitions", run: s.first("local")}
+	if _, err := measure(ctx, warmUps, "warm a consumer up", []side{local}); err != nil {
+		return nil, err
+	}
+	many, err := compareAll(ctx, 3*b.rounds, what, "ms", cold, floor, local, get)
 	return append([]row{one}, many...), err
 }
 

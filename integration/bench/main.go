@@ -19,6 +19,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/iggybroker"
 	"github.com/tierfs/tierfs/integration/kafka"
@@ -193,7 +195,7 @@ func (b bench) removeData() error {
 			err = joined(err, os.RemoveAll(path))
 		}
 	}
-	syscall.Sync() // the deletions would otherwise slow the next group
+	unix.Sync() // the deletions would otherwise slow the next group
 	return err
 }
 
