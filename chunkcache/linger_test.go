@@ -93,3 +93,19 @@ func TestWriteDirect(t *testing.T) {
 		}
 	}
 }
+
+// After a target that is not exact, little more than 1 MiB of a Kafka send is left to fetch. That
+// data lingers too, or the send window would not wait for the broker.
+func TestShortSendLingers(t *testing.T) { bubble(t, testShortSendLingers) }
+
+func testShortSendLingers(t *testing.T) {
+	f := newFixture(t, func(o *Options) { o.ChunkSize, o.FirstFetch, o.FirstAnswer = 4<<20, 9<<18, 1<<20 })
+	f.lingerTime = lingerTime
+	o, data := f.store.object("a", 4<<20, 3000)
+	f.Foresee(func() []Place { return []Place{{Object: o}} })
+	f.wantGets(1)
+	f.settleDown()
+	f.read(o, data, 0, 4096)
+	synctest.Wait()
+	f.lingeringBytes()
+}
