@@ -68,7 +68,7 @@
 // Unread read-ahead may use a quarter of the budget, and is dropped first if it is still unread
 // after 30 s. Read-ahead lingers in memory for up to 250 ms. If the reader has consumed it by then,
 // its file is written with O_DIRECT. If a reader's next extent is already on disk, it is preloaded
-// into the page cache.
+// into the page cache, also if it belongs to the next object.
 //
 // Cache.Foresee prefetches data in other objects that a reader is predicted to need, but only as
 // much as a read of a batch header waits for. The data that a broker sends after the header is

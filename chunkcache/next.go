@@ -43,6 +43,10 @@ func (c *Cache) readAheadInto(o Object, bytes, window int64, cold bool) {
 		obj.streams = new(streams)
 	}
 	stream := obj.streams.expect(until, window)
+	if stream != nil { // the first extent may be short, so the second is preloaded too
+		c.preloadAt(obj, stream, 0)
+		c.preloadAfter(obj, stream, 0)
+	}
 	if t := c.cachedTable(obj, o.Size); t != nil {
 		obj.users++ // keeps obj registered even if nothing is fetched
 		until = c.readAhead(obj, o, t, 0, until)

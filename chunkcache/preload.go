@@ -13,12 +13,15 @@ import (
 // Preloading raises the throughput of a sequential scan of chunks that are on disk, but not in the
 // page cache, from 637 to 712 MiB/s. See docs/benchmarks.md.
 func (c *Cache) preloadAfter(obj *object, s *stream, off int64) {
-	i := obj.at(off) + 1
-	if i >= len(obj.extents) {
-		return
+	if e := obj.find(off); e != nil {
+		c.preloadAt(obj, s, e.end)
 	}
-	e := obj.extents[i]
-	if e.state != stored || e.end <= s.preloaded || e.start != obj.extents[i-1].end {
+}
+
+// preloadAt is like preloadAfter for the extent at off itself.
+func (c *Cache) preloadAt(obj *object, s *stream, off int64) {
+	e := obj.find(off)
+	if e == nil || e.state != stored || e.end <= s.preloaded {
 		return
 	}
 	s.preloaded = e.end
