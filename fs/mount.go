@@ -139,8 +139,16 @@ func setReadAhead(device string, bytes int64) error {
 		return nil
 	}
 	kib := strconv.FormatInt(max(bytes>>10, 1), 10)
-	return os.WriteFile("/sys/class/bdi/"+device+"/read_ahead_kb", []byte(kib), 0)
+	return os.WriteFile(readAheadFile(device), []byte(kib), 0)
 }
+
+// isReadAheadSet reports whether a mount's read-ahead differs from the kernel's default of 128 KiB.
+func isReadAheadSet(device string) bool {
+	kib, err := os.ReadFile(readAheadFile(device))
+	return err == nil && string(kib) != "128\n"
+}
+
+func readAheadFile(device string) string { return "/sys/class/bdi/" + device + "/read_ahead_kb" }
 
 // ownMount returns the entry of this mount in /proc/self/mountinfo.
 func ownMount(point, source string) (mountinfo.Mount, error) {

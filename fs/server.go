@@ -45,7 +45,8 @@ type Options struct {
 	// FsName is the mount's source field in /proc/self/mountinfo. Commands use it to find the
 	// daemon.
 	FsName string
-	// ReadAhead is the kernel's read-ahead in bytes. 0 keeps the kernel's default.
+	// ReadAhead is the kernel's read-ahead in bytes. 0 keeps the kernel's default. A takeover keeps
+	// the value that an earlier daemon has set.
 	ReadAhead int64
 
 	RootAttr RootAttr

@@ -114,6 +114,18 @@ func TestMountParameters(t *testing.T) {
 	})
 }
 
+// A takeover sets the kernel's read-ahead only if no earlier daemon has done so.
+func TestTakeoverKeepsReadAhead(t *testing.T) {
+	m := mountTest(t, kept, func(c *mountConfig) { c.fs.ReadAhead = 0 })
+	for _, bytes := range []int64{1 << 20, 512 << 10} {
+		m.cfg.fs.ReadAhead = bytes
+		m.takeOver()
+		if kib, err := os.ReadFile(readAheadFile(m.server.Device())); string(kib) != "1024\n" || err != nil {
+			t.Errorf("read-ahead after a takeover with %d bytes: %q KiB, %v; want 1024", bytes, kib, err)
+		}
+	}
+}
+
 // When the kernel has closed and forgotten everything, the server has no inodes and no handles left.
 func TestNoLeaks(t *testing.T) {
 	m := mountTest(t)

@@ -45,6 +45,10 @@ func TakeOver(ctx context.Context, opt Options) (*Server, error) {
 	unanswered = s.device.refusePoisonRequest(unanswered, s.fs.pathOf)
 	s.serve()
 	s.device.resume(unanswered, s.Alive)
+	// The earlier daemon's value stays, because its version may have had another default.
+	if isReadAheadSet(s.name) {
+		opt.ReadAhead = 0
+	}
 	s.tune(opt)
 	return s, nil
 }
