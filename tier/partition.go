@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/remote"
@@ -20,9 +19,9 @@ type Partition struct {
 	dir handle.Handle
 
 	saving sync.Mutex // held while the state file, .tierfs-partition, is written
-	// lastPrefetch is the time of the last prefetch in this partition in Unix seconds, or 0 if
-	// there was none. It is negated once the partition has been read after that prefetch.
-	lastPrefetch atomic.Int64
+	// The prefetches of the oldest record and of a timestamp have separate backoffs, so that a
+	// consumer that reads one partition from its start does not delay consumers of all partitions.
+	oldestBackoff, timeBackoff prefetchBackoff
 
 	// v.mu guards the fields below.
 	path            string // relative to the volume's root

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -14,9 +15,12 @@ import (
 )
 
 const (
-	// unusedPrefetchBackoff is how long nothing more is prefetched in a partition that has not been
-	// read since its last prefetch. A broker serves only the partitions that it leads.
+	// unusedPrefetchBackoff is how long nothing more is prefetched by timestamp in a partition that
+	// has not been read since its last such prefetch. A broker serves only the partitions that it leads.
 	unusedPrefetchBackoff = time.Hour
+	// unusedOldestBackoff is the same for prefetches of the oldest record. It is short because these
+	// are small, and because a consumer of a single partition causes them too.
+	unusedOldestBackoff = time.Minute
 	// prefetchMargin is the number of bytes that are also prefetched before the predicted position,
 	// because a consumer is not equally far in all partitions.
 	prefetchMargin = 256 << 10
@@ -25,24 +29,35 @@ const (
 // timeIndexSuffix is the suffix of Kafka's time index.
 const timeIndexSuffix = ".timeindex"
 
-// inPrefetchBackoff reports whether prefetching in the partition is suspended.
-func (p *Partition) inPrefetchBackoff(now time.Time) bool {
-	last := p.lastPrefetch.Load()
-	return last > 0 && now.Sub(time.Unix(last, 0)) < unusedPrefetchBackoff
+// prefetchBackoff suspends one kind of prefetch in a partition for some time, or until the
+// partition is read.
+type prefetchBackoff struct {
+	last atomic.Int64 // the last prefetch in Unix seconds, or 0 if a read has followed it
 }
 
-// claimPrefetch reports whether a prefetch in the partition may start, and if so records the
-// prefetch.
-func (p *Partition) claimPrefetch(now time.Time) bool {
-	last := p.lastPrefetch.Load()
-	return !p.inPrefetchBackoff(now) && p.lastPrefetch.CompareAndSwap(last, now.Unix())
+// active reports whether prefetching is suspended.
+func (b *prefetchBackoff) active(now time.Time, length time.Duration) bool {
+	last := b.last.Load()
+	return last > 0 && now.Sub(time.Unix(last, 0)) < length
 }
 
-// noteRemoteRead records a read of a remote segment, which ends the prefetch backoff.
-func (p *Partition) noteRemoteRead() {
-	if last := p.lastPrefetch.Load(); last > 0 {
-		p.lastPrefetch.CompareAndSwap(last, -last)
+// claim reports whether a prefetch may start, and if so records the prefetch.
+func (b *prefetchBackoff) claim(now time.Time, length time.Duration) bool {
+	last := b.last.Load()
+	return !b.active(now, length) && b.last.CompareAndSwap(last, now.Unix())
+}
+
+// end allows prefetching again.
+func (b *prefetchBackoff) end() {
+	if b.last.Load() > 0 {
+		b.last.Store(0)
 	}
+}
+
+// noteRemoteRead records a read of a remote segment, which ends the prefetch backoffs.
+func (p *Partition) noteRemoteRead() {
+	p.oldestBackoff.end()
+	p.timeBackoff.end()
 }
 
 // prefetchTargets predicts where a consumer that reads this segment at off will read in the topic's
@@ -51,7 +66,7 @@ func (p *Partition) noteRemoteRead() {
 // they are the records with the same timestamp.
 func (r *remoteObject) prefetchTargets(off int64) []chunkcache.Place {
 	v := r.f.v
-	oldest := off == 0 && r.partition.isOldestSegment(r.f)
+	oldest := r.isOldestRecord(off)
 	at := int64(0)
 	if !oldest {
 		var err error
@@ -61,22 +76,30 @@ func (r *remoteObject) prefetchTargets(off int64) []chunkcache.Place {
 	}
 	var targets []chunkcache.Place
 	for _, p := range v.siblingPartitions(r.partition) {
-		if p.inPrefetchBackoff(time.Now()) { // avoid reading the partition's indexes
+		backoff, length := &p.timeBackoff, unusedPrefetchBackoff
+		if oldest {
+			backoff, length = &p.oldestBackoff, unusedOldestBackoff
+		}
+		if backoff.active(time.Now(), length) { // avoid reading the partition's indexes
 			continue
 		}
 		if target, ok := p.prefetchTargetAt(at, oldest); ok {
-			target.Claim = func() bool { return p.claimPrefetch(time.Now()) }
+			target.Claim = func() bool { return backoff.claim(time.Now(), length) }
 			targets = append(targets, target)
 		}
 	}
 	return targets
 }
 
-// isOldestSegment reports whether a file is the partition's oldest segment.
-func (p *Partition) isOldestSegment(f *File) bool {
+// isOldestRecord reports whether off is the start of the partition's oldest segment.
+func (r *remoteObject) isOldestRecord(off int64) bool {
+	p := r.partition
+	if off > 0 || p == nil {
+		return false
+	}
 	p.v.mu.RLock()
 	defer p.v.mu.RUnlock()
-	return len(p.segments) > 0 && p.segments[0].file == f
+	return len(p.segments) > 0 && p.segments[0].file == r.f
 }
 
 // siblingPartitions returns the other tiered partitions of a topic, those with the closest numbers

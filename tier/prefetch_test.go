@@ -41,7 +41,12 @@ func testAlike(t *testing.T) {
 		r, ok := w.segment("t-0", w.starts[tc.segment]).File.tryRemoteObject()
 		r.partition = w.partition("t-0")
 		want, _ := w.segment("t-1", w.starts[tc.segment]).File.tryRemoteObject()
-		other.lastPrefetch.Store(0)
+		if tc.off > 0 { // before, the claim for the oldest record must not affect that for a time
+			other.noteRemoteRead()
+		}
+		if got, want := r.isOldestRecord(tc.off), tc.segment == 0; got != want {
+			t.Errorf("segment %d at %d is the oldest record: %v", tc.segment, tc.off, got)
+		}
 		places := r.prefetchTargets(tc.off)
 		if !ok || len(places) != 1 || places[0].Object.Key != want.Key {
 			t.Fatalf("segment %d at %d: %+v, want %s", tc.segment, tc.off, places, want.Key)
@@ -55,6 +60,12 @@ func testAlike(t *testing.T) {
 		if again := r.prefetchTargets(tc.off); len(again) > 0 {
 			t.Errorf("a place was foreseen again: %+v", again)
 		}
+		time.Sleep(unusedOldestBackoff)
+		if again := r.prefetchTargets(tc.off); len(again) > 0 != (tc.segment == 0) {
+			t.Errorf("segment %d: the targets after the short backoff are %+v", tc.segment, again)
+		} else if len(again) > 0 {
+			again[0].Claim()
+		}
 	}
 	now := time.Now()
 	for _, c := range []struct {
@@ -62,11 +73,13 @@ func testAlike(t *testing.T) {
 		read  bool
 		want  bool
 	}{{unusedPrefetchBackoff / 2, false, false}, {2 * unusedPrefetchBackoff, false, true}, {time.Second, true, true}} {
-		if other.lastPrefetch.Store(now.Unix()); c.read {
-			other.noteRemoteRead()
-		}
-		if got := other.claimPrefetch(now.Add(c.after)); got != c.want {
-			t.Errorf("%v after the last time, read since: %v: %v", c.after, c.read, got)
+		for _, backoff := range []*prefetchBackoff{&other.oldestBackoff, &other.timeBackoff} {
+			if backoff.last.Store(now.Unix()); c.read {
+				other.noteRemoteRead()
+			}
+			if got := backoff.claim(now.Add(c.after), unusedPrefetchBackoff); got != c.want {
+				t.Errorf("%v after the last time, read since: %v: %v", c.after, c.read, got)
+			}
 		}
 	}
 }

@@ -123,7 +123,8 @@ func (s *Source) read(ctx context.Context, p []byte, off int64) error {
 		r.partition.noteRemoteRead()
 	}
 	return s.f.v.cold.Read(ctx, coldread.Request{
-		Segment: &s.f.ensureUse().cold, Object: r.Object, Buf: p, Off: off, Backfill: r.backfill, ReadLocal: r.readLocal, Predict: r.predict, Inode: r.inode,
+		Segment: &s.f.ensureUse().cold, Object: r.Object, Buf: p, Off: off, Backfill: r.backfill, ReadLocal: r.readLocal, Inode: r.inode,
+		Predict: r.predict, Oldest: r.isOldestRecord(off),
 	})
 }
 

@@ -171,7 +171,7 @@ func (r *coldRead) send(ctx context.Context, late bool) error {
 func (r *coldRead) lookup(ctx context.Context) error {
 	p, began := r.p, time.Now()
 	if !r.cached {
-		p.prefetchRound(r.tid, r.Request)
+		p.prefetchRound(r.tid, r.Request, true)
 	}
 	if p.slowSends.active() {
 		r.ahead = r.Segment.endOfSend(r.Off, began) - r.Off

@@ -50,7 +50,7 @@ func (r *coldRead) run(ctx context.Context) error {
 	if p.AnyStarting() && rules != nil && rules.ReadsBeforeOpens() {
 		p.startups.endIfConsuming(tid, r.Segment, time.Now())
 	}
-	p.prefetchRound(tid, r.Request)
+	p.prefetchRound(tid, r.Request, false)
 	wait := ctx
 	if rules != nil && rules.ReadsOneByOne() && !isQueued(ctx) && !p.mustNotFail(r.Segment, tid, true) {
 		var stop func()

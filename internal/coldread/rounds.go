@@ -29,7 +29,8 @@ const (
 // fetchRounds predicts what a broker will read for a consumer of many partitions. For one fetch,
 // the broker reads a batch header in each partition, in sequence and on one thread, and would wait
 // for the store each time. From the second partition on, the consumer's likely positions in the
-// other partitions are prefetched while the thread waits.
+// other partitions are prefetched while the thread waits. For a consumer that starts at the oldest
+// record, this begins at the first partition, because a wrong prediction is cheap.
 type fetchRounds struct {
 	last     atomic.Int64 // the latest visit of any round, in Unix nanoseconds, or 0
 	mu       sync.Mutex   // guards byThread and its rounds; a leaf lock
@@ -92,13 +93,21 @@ func (s *fetchRounds) wait(tid uint32, r Request, now time.Time) *fetchRound {
 }
 
 // prefetchRound starts prefetches for a waiting read if its thread is iterating over the partitions
-// of a topic.
-func (p *Policy) prefetchRound(tid uint32, r Request) {
+// of a topic, or probably will be. isLookup is set if the read is for a client's fetch.
+func (p *Policy) prefetchRound(tid uint32, r Request, isLookup bool) {
 	if p.opt.PrefetchTargets == nil || r.Predict == nil || len(r.Buf) > headerRead || !p.hasBudget(tid) {
 		return
 	}
 	round := p.rounds.wait(tid, r, time.Now())
 	if p.rounds.mayTake(round) == 0 {
+		// These targets do not become the round's, because the thread's next read may be for a
+		// consumer at another position.
+		if isLookup && r.Oldest {
+			p.opt.PrefetchTargets(func() []chunkcache.Place {
+				targets := r.Predict(r.Off)
+				return targets[:min(len(targets), maxTargets)]
+			})
+		}
 		return
 	}
 	p.opt.PrefetchTargets(func() []chunkcache.Place {

@@ -2,6 +2,7 @@ package coldread
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -64,4 +65,40 @@ func TestSweep(t *testing.T) {
 		p.rounds.byThread[Caller(ctx)].at = time.Now().Add(-2 * roundTimeout)
 		want("after a pause", read(ctx, "c", 4096), 0)
 	})
+}
+
+// Only a client's lookup of the oldest record looks for targets at its first partition.
+func TestPrefetchAtFirstPartition(t *testing.T) {
+	for name, c := range map[string]struct {
+		thread string
+		oldest bool
+		want   int
+	}{
+		"the oldest record":     {"data-plane-kafk", true, maxTargets},
+		"a later segment":       {"data-plane-kafk", false, 0},
+		"the broker's own read": {"kafka-log-clean", true, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				k, got := newFakeKafka(t), 0
+				ctx := nameThread(t, c.thread)
+				k.cache.fetch = after(time.Millisecond)
+				k.opt.PrefetchTargets = func(find func() []chunkcache.Place) { got += len(find()) }
+				k.set(Caller(ctx), headerAt(0))
+				r := Request{Segment: &k.segment, Object: chunkcache.Object{Size: 1 << 30}, Buf: make([]byte, page), Oldest: c.oldest}
+				r.Inode = func() uint64 { return segmentFD }
+				r.Predict = func(int64) []chunkcache.Place {
+					return slices.Repeat([]chunkcache.Place{{Exact: true}}, 2*maxTargets)
+				}
+				if err := k.Read(ctx, r); err != nil || got != c.want {
+					t.Errorf("%d targets, %v; want %d", got, err, c.want)
+				}
+				r.Segment, r.Oldest, got = new(Segment), false, 0
+				r.Predict = func(int64) []chunkcache.Place { return make([]chunkcache.Place, 1) }
+				if err := k.Read(ctx, r); err != nil || got != 1 {
+					t.Errorf("the next partition: %d targets, %v; want its own", got, err)
+				}
+			})
+		})
+	}
 }
