@@ -41,7 +41,9 @@ func testAlike(t *testing.T) {
 		r, ok := w.segment("t-0", w.starts[tc.segment]).File.tryRemoteObject()
 		r.partition = w.partition("t-0")
 		want, _ := w.segment("t-1", w.starts[tc.segment]).File.tryRemoteObject()
-		if tc.off > 0 { // before, the claim for the oldest record must not affect that for a time
+		// The third case shares the second's backoff, so a read resets it. The second case needs no
+		// reset, because the backoff for the oldest record is independent of the one for a time.
+		if tc.off > 0 {
 			other.noteRemoteRead()
 		}
 		if got, want := r.isOldestRecord(tc.off), tc.segment == 0; got != want {
@@ -61,7 +63,7 @@ func testAlike(t *testing.T) {
 			t.Errorf("a place was foreseen again: %+v", again)
 		}
 		time.Sleep(unusedOldestBackoff)
-		if again := r.prefetchTargets(tc.off); len(again) > 0 != (tc.segment == 0) {
+		if again := r.prefetchTargets(tc.off); (len(again) > 0) != (tc.segment == 0) {
 			t.Errorf("segment %d: the targets after the short backoff are %+v", tc.segment, again)
 		} else if len(again) > 0 {
 			again[0].Claim()
