@@ -94,7 +94,7 @@ func (r *remoteObject) prefetchTargets(off int64) []chunkcache.Place {
 // isOldestRecord reports whether off is the start of the partition's oldest segment.
 func (r *remoteObject) isOldestRecord(off int64) bool {
 	p := r.partition
-	if off > 0 || p == nil {
+	if off > 0 {
 		return false
 	}
 	p.v.mu.RLock()

@@ -124,7 +124,7 @@ func (s *Source) read(ctx context.Context, p []byte, off int64) error {
 	}
 	return s.f.v.cold.Read(ctx, coldread.Request{
 		Segment: &s.f.ensureUse().cold, Object: r.Object, Buf: p, Off: off, Backfill: r.backfill, ReadLocal: r.readLocal, Inode: r.inode,
-		Predict: r.predict, Oldest: r.isOldestRecord(off),
+		Predict: r.predict, IsOldest: r.isOldest,
 	})
 }
 
@@ -137,6 +137,7 @@ type remoteObject struct {
 	sidecarLocation
 	partition *Partition                         // nil if nothing is prefetched in other partitions
 	predict   func(off int64) []chunkcache.Place // prefetchTargets; nil if partition is nil
+	isOldest  func(off int64) bool               // isOldestRecord; nil if partition is nil
 	backfill  func() bool                        // isBackfill, bound once so that reads do not allocate
 	inode     func() uint64                      // inodeNumber, bound once for the same reason
 	// readLocal fills b from the start file, if that has the whole range. It is nil if the segment
@@ -163,7 +164,7 @@ func (s *Source) remoteObject() (*remoteObject, error) {
 	}
 	if rules := s.f.v.Broker(); rules != nil && rules.ReadsOneByOne() {
 		if r.partition = s.f.v.partitionByDir(r.link.dir); r.partition != nil {
-			r.predict = r.prefetchTargets
+			r.predict, r.isOldest = r.prefetchTargets, r.isOldestRecord
 		}
 	}
 	if s.f.v.Broker() != nil { // otherwise a later read may know the layout and verify the data

@@ -126,9 +126,9 @@ type Request struct {
 	// to read, the most likely first. It may read small local files. It is nil if no prediction is
 	// possible.
 	Predict func(off int64) []chunkcache.Place
-	// Oldest is set if Off is the start of the partition's oldest segment. The targets of Predict are
-	// then exact.
-	Oldest bool
+	// IsOldest reports whether off is the start of the partition's oldest segment. The targets of
+	// Predict are then exact. It is nil if Predict is.
+	IsOldest func(off int64) bool
 	// Inode returns the file's inode number, or 0. It is called only under Kafka.
 	Inode func() uint64
 }

@@ -102,7 +102,7 @@ func (p *Policy) prefetchRound(tid uint32, r Request, isLookup bool) {
 	if p.rounds.mayTake(round) == 0 {
 		// These targets do not become the round's, because the thread's next read may be for a
 		// consumer at another position.
-		if isLookup && r.Oldest {
+		if isLookup && r.IsOldest(r.Off) {
 			p.opt.PrefetchTargets(func() []chunkcache.Place {
 				targets := r.Predict(r.Off)
 				return targets[:min(len(targets), maxTargets)]

@@ -85,7 +85,8 @@ func TestPrefetchAtFirstPartition(t *testing.T) {
 				k.cache.fetch = after(time.Millisecond)
 				k.opt.PrefetchTargets = func(find func() []chunkcache.Place) { got += len(find()) }
 				k.set(Caller(ctx), headerAt(0))
-				r := Request{Segment: &k.segment, Object: chunkcache.Object{Size: 1 << 30}, Buf: make([]byte, page), Oldest: c.oldest}
+				r := Request{Segment: &k.segment, Object: chunkcache.Object{Size: 1 << 30}, Buf: make([]byte, page)}
+				r.IsOldest = func(int64) bool { return c.oldest }
 				r.Inode = func() uint64 { return segmentFD }
 				r.Predict = func(int64) []chunkcache.Place {
 					return slices.Repeat([]chunkcache.Place{{Exact: true}}, 2*maxTargets)
@@ -93,7 +94,7 @@ func TestPrefetchAtFirstPartition(t *testing.T) {
 				if err := k.Read(ctx, r); err != nil || got != c.want {
 					t.Errorf("%d targets, %v; want %d", got, err, c.want)
 				}
-				r.Segment, r.Oldest, got = new(Segment), false, 0
+				r.Segment, r.IsOldest, got = new(Segment), func(int64) bool { return false }, 0
 				r.Predict = func(int64) []chunkcache.Place { return make([]chunkcache.Place, 1) }
 				if err := k.Read(ctx, r); err != nil || got != 1 {
 					t.Errorf("the next partition: %d targets, %v; want its own", got, err)
