@@ -6,11 +6,11 @@ import (
 	"log/slog"
 	"os"
 	"slices"
-	"strconv"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -133,22 +133,11 @@ func mountOptions(opt Options) *fuse.MountOptions {
 	}
 }
 
-// setReadAhead sets the kernel's read-ahead for a mount. The FUSE protocol can only lower it.
-func setReadAhead(device string, bytes int64) error {
-	if bytes <= 0 {
-		return nil
-	}
-	kib := strconv.FormatInt(max(bytes>>10, 1), 10)
-	return os.WriteFile(readAheadFile(device), []byte(kib), 0)
-}
-
 // isReadAheadSet reports whether a mount's read-ahead differs from the kernel's default of 128 KiB.
 func isReadAheadSet(device string) bool {
-	kib, err := os.ReadFile(readAheadFile(device))
+	kib, err := os.ReadFile(sys.BDIFile(device, "read_ahead_kb"))
 	return err == nil && string(kib) != "128\n"
 }
-
-func readAheadFile(device string) string { return "/sys/class/bdi/" + device + "/read_ahead_kb" }
 
 // ownMount returns the entry of this mount in /proc/self/mountinfo.
 func ownMount(point, source string) (mountinfo.Mount, error) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/session"
+	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/mountinfo"
 	"github.com/tierfs/tierfs/tier"
@@ -291,7 +292,7 @@ func (s *Server) tune(opt Options) {
 				opt.Log.Error("cannot limit the mount's dirty pages; the kernel's default limit applies and may exceed the disk reserve", "err", err)
 			}
 		}
-		err = setReadAhead(own.Device, opt.ReadAhead)
+		err = sys.SetReadAhead(own.Device, opt.ReadAhead)
 	}
 	if err != nil {
 		opt.Log.Warn("cannot set the read-ahead size; the kernel's default applies, so cold sequential reads are slower", "err", err)

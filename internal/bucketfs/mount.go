@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
-	"strconv"
 	"strings"
 	"time"
 
@@ -18,6 +17,7 @@ import (
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -136,13 +136,9 @@ func (b *bucket) fuseOptions() *fs.Options {
 	}
 }
 
-// setReadAhead sets the kernel's read-ahead, which the FUSE protocol can only lower.
+// setReadAhead applies mount.read_ahead.
 func (b *bucket) setReadAhead(device string) {
-	if b.ReadAhead <= 0 {
-		return
-	}
-	kib := strconv.FormatInt(max(b.ReadAhead>>10, 1), 10)
-	if err := os.WriteFile("/sys/class/bdi/"+device+"/read_ahead_kb", []byte(kib), 0); err != nil {
+	if err := sys.SetReadAhead(device, b.ReadAhead); err != nil {
 		b.Log.Warn("mount.read_ahead has no effect, because it needs root and a writable /sys", "err", err)
 	}
 }
