@@ -1,9 +1,11 @@
 package chunkcache
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 // A scan continues from one object to the next without waiting, and fetches no byte twice.
@@ -75,4 +77,34 @@ func testNextObject(t *testing.T) {
 		}
 	}
 	f.consistent()
+}
+
+// The read-ahead leaves no gap in the next object, wherever in a chunk the first object ends.
+func TestNextObjectHasNoGap(t *testing.T) {
+	const chunk = 64 << 10
+	for size := 8 * chunk; size < 9*chunk; size += chunk / 8 {
+		bubble(t, func(t *testing.T) {
+			f := newFixture(t, func(o *Options) { o.ChunkSize = chunk })
+			f.store.before = func(context.Context, get) error {
+				time.Sleep(time.Millisecond)
+				return nil
+			}
+			last, lastData := f.store.object("last", 8*chunk, 3000)
+			first, firstData := f.store.object("first", size, 3000)
+			first.Next = func() (Object, bool) { return last, true }
+			slowScan := func(o Object, data []byte) {
+				for off := int64(0); off < o.Size; off += chunk / 8 {
+					f.read(o, data, off, min(chunk/8, o.Size-off))
+					time.Sleep(10 * time.Millisecond)
+				}
+			}
+			slowScan(first, firstData)
+			misses := f.Stats().Misses
+			slowScan(last, lastData)
+			if waits := f.Stats().Misses - misses; waits > 0 {
+				t.Errorf("%d reads waited after an object of %d bytes", waits, size)
+			}
+			f.consistent()
+		})
+	}
 }

@@ -83,7 +83,7 @@ func (c *Cache) advance(obj *object, o Object, off, n int64, planned bool) {
 	}
 	c.preloadAfter(obj, s, off)
 	goal := (s.next/size + 1 + s.window) * size
-	if beyond := goal - o.Size; beyond > s.aheadNext && o.Next != nil && !obj.readingNext && !c.failing {
+	if beyond := wholeChunks(goal-o.Size, size); beyond > s.aheadNext && o.Next != nil && !obj.readingNext && !c.failing {
 		s.aheadNext = beyond
 		c.readNextAhead(obj, o.Next, beyond, s.window)
 	}
@@ -99,6 +99,15 @@ func (c *Cache) advance(obj *object, o Object, off, n int64, planned bool) {
 	}
 	call := c.loadTable(obj, o)
 	call.ahead = append(call.ahead, [2]int64{from, until})
+}
+
+// wholeChunks rounds n bytes to the nearest multiple of the chunk size, but not to 0 if n is
+// positive. The read-ahead must end at such a multiple, because it later continues from there.
+func wholeChunks(n, size int64) int64 {
+	if n <= 0 {
+		return 0
+	}
+	return max(1, (n+size/2)/size) * size
 }
 
 // readAhead queues fetches for the missing data between from and approximately until, in whole
