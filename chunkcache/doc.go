@@ -66,7 +66,7 @@
 // most 30 s, no other reader gets such an early start.
 //
 // Unread read-ahead may use a quarter of the budget, and is dropped first if it is still unread
-// after 30 s. Read-ahead lingers in memory for up to 250 ms. If the reader has consumed it by then,
+// after 30 s. Read-ahead lingers in memory for up to 600 ms. If the reader has consumed it by then,
 // its file is written with O_DIRECT. If a reader's next extent is already on disk, it is preloaded
 // into the page cache, also if it belongs to the next object.
 //

@@ -3,10 +3,13 @@ package chunkcache
 import "time"
 
 const (
-	// lingerTime is how long an extent that was read ahead waits in memory for its reader. That is
-	// enough for readers of about 130 MiB/s or more. For slower readers, the copies that lingering
-	// saves do not matter.
-	lingerTime = 250 * time.Millisecond
+	// lingerTime is how long an extent that was read ahead waits in memory for its reader. A reader
+	// of about 100 MiB/s or more consumes all that may linger within that time. For slower readers,
+	// the copies that lingering saves do not matter.
+	lingerTime = 600 * time.Millisecond
+	// sendLingerTime is the same for the data of a predicted send. It is shorter, because that data
+	// occupies the send window.
+	sendLingerTime = 250 * time.Millisecond
 	// sendTime is how long the data of a send stays in memory after the broker has begun to read
 	// it. The length of a send is unknown, and an earlier write with O_DIRECT would make the broker
 	// wait for the disk.
@@ -30,6 +33,10 @@ func (c *Cache) lingerAndPersist(e *extent, l *load) {
 		c.persist(e, l)
 		return
 	}
+	timeout := c.lingerTime
+	if l.class == sending {
+		timeout = min(timeout, sendLingerTime)
+	}
 	select {
 	case <-l.consumed:
 		if l.class == sending {
@@ -41,7 +48,7 @@ func (c *Cache) lingerAndPersist(e *extent, l *load) {
 			defer func() { <-c.writingDirect }()
 		default:
 		}
-	case <-time.After(c.lingerTime):
+	case <-time.After(timeout):
 	case <-c.ctx.Done():
 	}
 	c.persist(e, l)

@@ -109,3 +109,13 @@ func testShortSendLingers(t *testing.T) {
 	synctest.Wait()
 	f.lingeringBytes()
 }
+
+// A consumer of 100 MiB/s gets the read-ahead from memory even if a whole linger limit is ahead of it,
+// as it is on a store with a high latency.
+func TestLingerOutlastsReadAhead(t *testing.T) { bubble(t, testLingerOutlastsReadAhead) }
+
+func testLingerOutlastsReadAhead(t *testing.T) {
+	f, _, _ := lingering(t, lingerTime)
+	time.Sleep(time.Duration(f.lingerLimit()) * time.Second / (100 << 20))
+	f.lingeringBytes()
+}

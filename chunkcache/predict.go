@@ -98,9 +98,9 @@ func (c *Cache) predictionHit(e *extent, o Object, off int64) {
 
 // sendWindowFits reports whether e, a load of class sending, may start. Such a load occupies the
 // send window from its start until it is written. It lingers until sendTime after the broker's
-// first read, or for lingerTime, so the downloads stay just ahead of the broker. Without the window,
-// the partitions that do not fit into the current response would delay those that do. The caller
-// holds c.mu.
+// first read, or for sendLingerTime, so the downloads stay just ahead of the broker. Without the
+// window, the partitions that do not fit into the current response would delay those that do. The
+// caller holds c.mu.
 func (c *Cache) sendWindowFits(e *extent) bool {
 	return c.sendingBytes == 0 || c.sendingBytes+e.length() <= c.lingerLimit()
 }

@@ -116,7 +116,7 @@ func testSendWindow(t *testing.T) {
 	wantFetched("after the first send", window, window+1)
 	f.read(targets[other].Object, data[other], 0, 1<<20)
 	wantFetched("after another consumer's first send", other, other+1+7)
-	time.Sleep(lingerTime)
+	time.Sleep(sendLingerTime)
 	wantFetched("without further sends", window+1, other)
 	for n, target := range targets {
 		f.read(target.Object, data[n], 0, 3<<20)
