@@ -53,9 +53,14 @@ func mapBuffer(size int) []byte {
 	if err != nil { // too many mappings, or out of memory, which make will report
 		return make([]byte, size)
 	}
-	// Both calls are only optimizations. Without them, the pages are faulted in one by one.
+	// The rest is only an optimization. Without it, the pages are faulted in one by one.
 	if size >= hugePage {
 		_ = unix.Madvise(p, unix.MADV_HUGEPAGE)
+		// A huge page can take tens of milliseconds to allocate. MADV_POPULATE_WRITE would hold the
+		// process's mmap lock for that time and block every munmap(2), but a page fault does not.
+		for i := 0; i < size; i += hugePage {
+			p[i] = 0
+		}
 	}
 	_ = unix.Madvise(p, unix.MADV_POPULATE_WRITE)
 	return p
