@@ -31,10 +31,10 @@
 //
 // A cache miss causes one GET for the range of the read, which begins at the boundary at or before
 // the read and is at least 64 KiB long. The read is served from memory as soon as its own bytes
-// have arrived and been verified. A read of up to 16 KiB may be for a batch header. Its GET fetches
-// FirstFetch bytes, and the read returns when the first FirstAnswer bytes have arrived, because a
-// broker that has read a header sends the following data on a thread that must not wait. The
-// remaining bytes, which the kernel reads ahead of that thread, arrive in the meantime.
+// have arrived and been verified. A read of up to 16 KiB may be for a batch header. Its GET extends
+// FirstFetch bytes beyond the start of the read, which returns when the first FirstAnswer bytes have
+// arrived, because a broker that has read a header sends the following data on a thread that must not
+// wait. The remaining bytes, which the kernel reads ahead of that thread, arrive in the meantime.
 //
 // The rest of the chunk is fetched next: the part after the read in one GET, and later the part
 // before the read in another. No byte is therefore fetched twice. The cost is one or two extra

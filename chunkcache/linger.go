@@ -16,7 +16,7 @@ const (
 	sendTime = 15 * time.Millisecond
 	// minLingerSize is the size in bytes of the smallest extent that lingers. Small writes with
 	// O_DIRECT are slow.
-	minLingerSize = 1 << 20
+	minLingerSize = 768 << 10
 	// directWrites is the maximum number of concurrent writes with O_DIRECT. More writes mean that
 	// the disk is not keeping up, so they go through the page cache.
 	directWrites = 2

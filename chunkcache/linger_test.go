@@ -94,12 +94,12 @@ func TestWriteDirect(t *testing.T) {
 	}
 }
 
-// After a target that is not exact, little more than 1 MiB of a Kafka send is left to fetch. That
+// After a target that is not exact, only about 1 MiB of a Kafka send is left to fetch. That
 // data lingers too, or the send window would not wait for the broker.
 func TestShortSendLingers(t *testing.T) { bubble(t, testShortSendLingers) }
 
 func testShortSendLingers(t *testing.T) {
-	f := newFixture(t, func(o *Options) { o.ChunkSize, o.FirstFetch, o.FirstAnswer = 4<<20, 9<<18, 1<<20 })
+	f := newFixture(t, func(o *Options) { o.ChunkSize, o.FirstFetch, o.FirstAnswer = 4<<20, 2<<20, 1<<20 })
 	f.lingerTime = lingerTime
 	o, data := f.store.object("a", 4<<20, 3000)
 	f.Foresee(func() []Place { return []Place{{Object: o}} })

@@ -24,9 +24,9 @@ func (c *Cache) SetFirstFetch(fetch, answer int64) {
 }
 
 // plan queues fetches for the parts of the n bytes at off that are neither cached nor being
-// fetched. Each fetch begins at the last batch boundary before the first missing byte. It is at
-// least minFetch long, unless cached data follows sooner or the read is scattered. The caller holds
-// c.mu.
+// fetched. Each fetch begins at the last batch boundary before the first missing byte. It has at
+// least minFetch bytes from off on, unless cached data follows sooner or the read is scattered. The
+// caller holds c.mu.
 func (c *Cache) plan(obj *object, o Object, t *table, off, n int64) {
 	c.dropMisaligned(obj, t, off, off+n+c.minFetch(n))
 	for pos := off; pos < off+n; {
@@ -40,7 +40,7 @@ func (c *Cache) plan(obj *object, o Object, t *table, off, n int64) {
 		if isScattered(obj, o, t, pos) {
 			l.end = c.firstEnd(t, start, min(off+n, hi), hi, 0)
 		} else {
-			l.end = c.firstEnd(t, start, min(off+n, hi), hi, c.minFetch(n))
+			l.end = c.firstEnd(t, start, min(off+n, hi), hi, max(0, off-start)+c.minFetch(n))
 			l.fill = [2]int64{pos, min(off+n, l.end)}
 		}
 		c.add(obj, l)

@@ -79,9 +79,8 @@ var kafka = Broker{
 	fetchTimeout: 20 * time.Second,
 	maxBlocked:   func(int) int { return 4 },
 	// A consumer receives up to 1 MiB, starting at the batch whose header the broker has read.
-	// Meanwhile the kernel requests up to twice the default of mount.read_ahead beyond that, and the
-	// fetch may begin a few batches before the header.
-	firstFetch:    9 << 18,
+	// Meanwhile the kernel requests up to twice the default of mount.read_ahead beyond that.
+	firstFetch:    2 << 20,
 	firstAnswer:   1 << 20,
 	readsOneByOne: true,
 	firstTopic:    metadataTopic,
