@@ -222,6 +222,19 @@ func TestFirstFetch(t *testing.T) {
 			t.Errorf("%d bytes were fetched at first", g.n)
 		}
 	})
+	runInBubble(t, "counted from the read", func(t *testing.T) {
+		f := newFixture(t, func(o *Options) { o.ChunkSize, o.FirstFetch = 4<<20, 1<<20 })
+		o, data := f.store.object("k", 4<<20, 256<<10)
+		for off := int64(0); off < 1<<20; off += 100 << 10 {
+			f.read(o, data, off, 4096)
+			f.settleDown()
+			if g := f.store.reset()[0]; g.off+g.n < off+1<<20 {
+				t.Errorf("%v was fetched first for a header at %d", g, off)
+			}
+			f.Drop("k")
+			f.settleDown()
+		}
+	})
 	runInBubble(t, "more than a header", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.ChunkSize, o.FirstFetch = 4<<20, 1<<20 })
 		o, data := f.store.object("k", 4<<20, 3000)
