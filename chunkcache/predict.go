@@ -6,6 +6,8 @@ type Place struct {
 	Off    int64
 	// Exact is set if the read will be at Off, and not somewhere after it.
 	Exact bool
+	// WithSend is set if the read will also wait for the data that a broker sends after the header.
+	WithSend bool
 	// Claim, if not nil, is called before anything is fetched for the target. If it returns false,
 	// the target is skipped.
 	Claim func() bool
@@ -58,7 +60,9 @@ func (c *Cache) prefetchAt(p Place) {
 		}
 		obj.users++ // keeps obj registered even if nothing is fetched
 		length := c.opts.FirstAnswer
-		if p.Exact {
+		if p.WithSend {
+			length = c.opts.FirstFetch
+		} else if p.Exact {
 			length = min(length, smallFetch)
 		}
 		c.dropMisaligned(obj, t, p.Off, p.Off+length)
@@ -80,9 +84,9 @@ func (c *Cache) prefetchAt(p Place) {
 	}
 }
 
-// predictionHit is called when a reader reaches a prefetched extent. The extent contains only the
-// data that a header read waits for, so predictionHit fetches the data that a broker sends after
-// the header. The caller holds c.mu.
+// predictionHit is called when a reader reaches a prefetched extent. The extent usually contains
+// only the data that a header read waits for, so predictionHit fetches the data that a broker sends
+// after the header. The caller holds c.mu.
 func (c *Cache) predictionHit(e *extent, o Object, off int64) {
 	e.predicted = false
 	c.opts.Metrics.ForeseenRight()

@@ -30,7 +30,8 @@ const (
 // the broker reads a batch header in each partition, in sequence and on one thread, and would wait
 // for the store each time. From the second partition on, the consumer's likely positions in the
 // other partitions are prefetched while the thread waits. For a consumer that starts at the oldest
-// record, this begins at the first partition, because a wrong prediction is cheap.
+// record, this begins at the first partition, because a wrong prediction is cheap. While lookups
+// wait for the data of their sends (clients.go), that data is prefetched too, and no target is cheap.
 type fetchRounds struct {
 	last     atomic.Int64 // the latest visit of any round, in Unix nanoseconds, or 0
 	mu       sync.Mutex   // guards byThread and its rounds; a leaf lock
@@ -98,11 +99,11 @@ func (p *Policy) prefetchRound(tid uint32, r Request, isLookup bool) {
 	if p.opt.PrefetchTargets == nil || r.Predict == nil || len(r.Buf) > headerRead || !p.hasBudget(tid) {
 		return
 	}
-	round := p.rounds.wait(tid, r, time.Now())
+	round, withSends := p.rounds.wait(tid, r, time.Now()), isLookup && p.slowSends.active()
 	if p.rounds.mayTake(round) == 0 {
 		// These targets do not become the round's, because the thread's next read may be for a
 		// consumer at another position.
-		if isLookup && r.IsOldest(r.Off) {
+		if isLookup && !withSends && r.IsOldest(r.Off) {
 			p.opt.PrefetchTargets(func() []chunkcache.Place {
 				targets := r.Predict(r.Off)
 				return targets[:min(len(targets), maxTargets)]
@@ -113,6 +114,9 @@ func (p *Policy) prefetchRound(tid uint32, r Request, isLookup bool) {
 	p.opt.PrefetchTargets(func() []chunkcache.Place {
 		round.found.Do(func() {
 			targets := r.Predict(r.Off)
+			for i := range targets {
+				targets[i].WithSend = withSends
+			}
 			p.rounds.mu.Lock()
 			defer p.rounds.mu.Unlock()
 			round.targets = targets
@@ -133,7 +137,7 @@ func (w *fetchRound) left() int {
 	switch n := len(w.seen); {
 	case n < 2:
 		return 0
-	case len(w.targets) > 0 && w.targets[0].Exact:
+	case len(w.targets) > 0 && w.targets[0].Exact && !w.targets[0].WithSend:
 		return maxTargets - w.taken
 	default:
 		return min(targetsPerPartition*n, maxTargets) - w.taken

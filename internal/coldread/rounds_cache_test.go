@@ -81,3 +81,52 @@ func TestSweepIsFast(t *testing.T) {
 		_ = unix.Close(dir)
 	}
 }
+
+// While lookups wait for the data of their sends, that data is prefetched too. The lookups of 100
+// partitions would otherwise wait for 100 responses in sequence, which takes 3 s.
+func TestRoundAfterSlowSend(t *testing.T) {
+	const partitions, size = 100, 2 << 20
+	for _, c := range []struct {
+		read      int           // partitions that the consumer has
+		most      time.Duration // the limit for all its lookups together
+		mostBytes int64
+	}{{partitions, 600 * time.Millisecond, partitions * size}, {1, 100 * time.Millisecond, size}, {2, 100 * time.Millisecond, 20 * size}} {
+		dir, err := unix.Open(t.TempDir(), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		synctest.Test(t, func(t *testing.T) {
+			store, k := new(farStore), newFakeKafka(t)
+			cache, err := chunkcache.New(chunkcache.Options{
+				Dir: dir, Store: store, FirstFetch: k.opt.Rules().FirstFetch(), FirstAnswer: k.opt.Rules().FirstAnswer(), Concurrency: 64,
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			k.opt.Cache, k.opt.PrefetchTargets, k.opt.Prefetch = cache, cache.Foresee, cache.Prefetch
+			k.set(Caller(k.ctx), headerAt(0))
+			k.slowSends.extend(slowSendsFor)
+			var targets []chunkcache.Place
+			for n := range partitions {
+				targets = append(targets, chunkcache.Place{Object: chunkcache.Object{Key: fmt.Sprint(n), Size: size, Label: "topic"}, Exact: true})
+			}
+			began := time.Now()
+			for _, n := range rand.New(rand.NewPCG(1, 2)).Perm(partitions)[:c.read] {
+				r := Request{Segment: new(Segment), Object: targets[n].Object, Buf: make([]byte, page), Inode: func() uint64 { return segmentFD }}
+				r.Predict = func(int64) []chunkcache.Place { return slices.Clone(targets) }
+				r.IsOldest = func(int64) bool { return true }
+				if err := k.Read(k.ctx, r); err != nil {
+					t.Fatal(err)
+				}
+			}
+			took := time.Since(began)
+			time.Sleep(time.Second) // count the fetches that are still in flight
+			if fetched := store.bytes.Load(); took > c.most || fetched > c.mostBytes {
+				t.Errorf("%d partitions: %v, %d bytes; want at most %v and %d", c.read, took, fetched, c.most, c.mostBytes)
+			}
+			if err := cache.Close(); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
