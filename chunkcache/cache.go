@@ -63,7 +63,7 @@ type Cache struct {
 	busyBytes, busyBackgroundBytes int64
 	busyRound                      int       // running fetches of class predicted or sending
 	lastRound                      time.Time // when the latest such fetch began
-	sendingBytes                   int64     // see sendWindowFits
+	sendWindow                     sendWindow
 	limiter                        memoryLimiter
 	bucket                         bucket
 	speed                          storeSpeed

@@ -73,7 +73,8 @@
 // Cache.Foresee prefetches data in other objects that a reader is predicted to need, but only as
 // much as a read of a batch header waits for. The data that a broker sends after the header is
 // fetched when that read arrives, 48 MiB at a time. It lingers until 15 ms after the broker begins
-// to read it, so the downloads advance with the broker's sends, or after 250 ms.
+// to read it, so the downloads advance with the broker's sends, or after 250 ms. Nothing beyond Kafka's
+// first response is fetched until the last send of that response has left the window.
 //
 // Fetches for waiting readers have the highest priority, followed by prefetches, the rest of a
 // chunk, read-ahead, and Cache.Warm. A quarter of Options.Concurrency is reserved for waiting

@@ -99,33 +99,3 @@ func (c *Cache) predictionHit(e *extent, o Object, off int64) {
 	}
 	c.dispatch()
 }
-
-// sendWindowFits reports whether e, a load of class sending, may start. Such a load occupies the
-// send window from its start until it is written. It lingers until sendTime after the broker's
-// first read, or for sendLingerTime, so the downloads stay just ahead of the broker. Without the
-// window, the partitions that do not fit into the current response would delay those that do. The
-// caller holds c.mu.
-func (c *Cache) sendWindowFits(e *extent) bool {
-	return c.sendingBytes == 0 || c.sendingBytes+e.length() <= c.lingerLimit()
-}
-
-// overtakeSendWindow is called when a broker needs e, a load of class sending that has not started.
-// The window is then occupied by data that is not being sent, such as that of another consumer. The
-// broker will need the loads behind e next, so half a window of them start outside the window. The
-// caller holds c.mu.
-func (c *Cache) overtakeSendWindow(e *extent) {
-	left := c.lingerLimit() / 2
-	for left > 0 && e.load.elem.Next() != nil {
-		next := e.load.elem.Next().Value.(*extent)
-		left -= next.length()
-		c.requeue(next, predicted)
-	}
-}
-
-// leaveSendWindow makes e's part of the send window available to the next loads.
-func (c *Cache) leaveSendWindow(e *extent) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.sendingBytes -= e.length()
-	c.dispatch()
-}

@@ -3,10 +3,8 @@ package chunkcache
 import (
 	"context"
 	"fmt"
-	"slices"
 	"testing"
 	"testing/synctest"
-	"time"
 )
 
 // TestForesee checks that a target is prefetched once, that nothing more is fetched until it is
@@ -68,60 +66,6 @@ func testForeseeGivesWay(t *testing.T) {
 	}
 	f.read(o, data, 0, 4096)
 	close(hold)
-}
-
-// The data of predicted sends is fetched only as far ahead of the broker as the send window allows.
-// The window advances when the broker has had time for a send, and after a while also without a
-// broker. The sends of another consumer do not wait for the window.
-func TestSendWindow(t *testing.T) { bubble(t, testSendWindow) }
-
-func testSendWindow(t *testing.T) {
-	const partitions, size, window, other = 24, 4 << 20, 12, 16
-	f := newFixture(t, func(o *Options) {
-		o.ChunkSize, o.FirstFetch, o.FirstAnswer, o.Size, o.Concurrency = size, size, 1<<20, 1<<30, 64
-	})
-	f.lingerTime = lingerTime
-	var targets []Place
-	var data [][]byte
-	for n := range partitions {
-		o, bytes := f.store.object(fmt.Sprint(n), size, 3000)
-		targets, data = append(targets, Place{Object: o, Exact: true}), append(data, bytes)
-	}
-	f.Foresee(func() []Place { return targets })
-	f.wantGets(partitions)
-	f.settleDown()
-	f.store.reset()
-	wantFetched := func(when string, from, to int) {
-		t.Helper()
-		synctest.Wait()
-		var got, want []string
-		for _, g := range f.store.reset() {
-			got = append(got, g.key)
-		}
-		for _, target := range targets[from:to] {
-			want = append(want, target.Object.Key)
-		}
-		slices.Sort(got)
-		if slices.Sort(want); !slices.Equal(got, want) {
-			t.Fatalf("%s: fetched the partitions %v, want %v", when, got, want)
-		}
-	}
-	for n, target := range targets {
-		f.read(target.Object, data[n], 0, 4096)
-	}
-	wantFetched("after the lookups", 0, window)
-	f.read(targets[0].Object, data[0], 0, 1<<20)
-	wantFetched("during the first send", 0, 0)
-	time.Sleep(sendTime)
-	wantFetched("after the first send", window, window+1)
-	f.read(targets[other].Object, data[other], 0, 1<<20)
-	wantFetched("after another consumer's first send", other, other+1+7)
-	time.Sleep(sendLingerTime)
-	wantFetched("without further sends", window+1, other)
-	for n, target := range targets {
-		f.read(target.Object, data[n], 0, 3<<20)
-	}
-	wantFetched("after all sends", 0, 0)
 }
 
 // With little memory, fewer prefetches run at a time than the concurrency allows.

@@ -154,7 +154,7 @@ func (c *Cache) dispatch() {
 			c.lastRound = time.Now()
 		}
 		if l.class == sending {
-			c.sendingBytes += e.length()
+			c.sendWindow.enter(e)
 		}
 		c.wg.Go(func() { c.run(e) })
 	}
@@ -182,7 +182,7 @@ func (c *Cache) nextLoad() *extent {
 			continue
 		}
 		e := front.Value.(*extent)
-		if k == sending && !c.sendWindowFits(e) {
+		if k == sending && !c.sendWindow.fits(e, c.lingerLimit()) {
 			continue
 		}
 		if k >= filling && c.roundGoesFirst() {

@@ -1,0 +1,108 @@
+package chunkcache
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// sendRound is a fetch round over partitions of one object each.
+type sendRound struct {
+	*fixture
+	targets []Place
+	data    [][]byte
+}
+
+// newSendRound returns a round whose batch headers are prefetched. A send fetches a whole object.
+func newSendRound(t *testing.T, partitions, size int) sendRound {
+	t.Helper()
+	r := sendRound{fixture: newFixture(t, func(o *Options) {
+		o.ChunkSize, o.FirstFetch, o.FirstAnswer, o.Size, o.Concurrency = int64(size), int64(size), 1<<20, 1<<30, 64
+	})}
+	r.lingerTime = lingerTime
+	for n := range partitions {
+		o, data := r.store.object(fmt.Sprint(n), size, 3000)
+		r.targets, r.data = append(r.targets, Place{Object: o, Exact: true}), append(r.data, data)
+	}
+	r.prefetchHeaders()
+	return r
+}
+
+func (r sendRound) prefetchHeaders() {
+	r.Foresee(func() []Place { return r.targets })
+	r.wantGets(len(r.targets))
+	r.settleDown()
+	r.store.reset()
+}
+
+// readEach reads the first n bytes of the partitions [from, to).
+func (r sendRound) readEach(from, to int, n int64) {
+	for i := from; i < to; i++ {
+		r.read(r.targets[i].Object, r.data[i], 0, n)
+	}
+}
+
+// wantFetched checks that exactly the partitions [from, to) were fetched since its last call.
+func (r sendRound) wantFetched(when string, from, to int) {
+	r.t.Helper()
+	synctest.Wait()
+	var got, want []string
+	for _, g := range r.store.reset() {
+		got = append(got, g.key)
+	}
+	for _, target := range r.targets[from:to] {
+		want = append(want, target.Object.Key)
+	}
+	slices.Sort(got)
+	if slices.Sort(want); !slices.Equal(got, want) {
+		r.t.Fatalf("%s: fetched the partitions %v, want %v", when, got, want)
+	}
+}
+
+// The data of predicted sends is fetched only as far ahead of the broker as the send window allows.
+// The window advances when the broker has had time for a send, and after a while also without a
+// broker. The sends of another consumer do not wait for the window.
+func TestSendWindow(t *testing.T) { bubble(t, testSendWindow) }
+
+func testSendWindow(t *testing.T) {
+	const partitions, window, other = 24, 12, 16
+	r := newSendRound(t, partitions, 4<<20)
+	r.readEach(0, partitions, 4096)
+	r.wantFetched("after the lookups", 0, window)
+	r.readEach(0, 1, 1<<20)
+	r.wantFetched("during the first send", 0, 0)
+	time.Sleep(sendTime)
+	r.wantFetched("after the first send", window, window+1)
+	r.readEach(other, other+1, 1<<20)
+	r.wantFetched("after another consumer's first send", other, other+1+7)
+	time.Sleep(sendLingerTime)
+	r.wantFetched("without further sends", window+1, other)
+	r.readEach(0, partitions, 3<<20)
+	r.wantFetched("after all sends", 0, 0)
+}
+
+// In each round, the partitions beyond the first response are fetched only after its last send.
+func TestSendWindowEndsWithResponse(t *testing.T) { bubble(t, testSendWindowEndsWithResponse) }
+
+func testSendWindowEndsWithResponse(t *testing.T) {
+	const partitions, last = firstResponse + 3, firstResponse - 1
+	r := newSendRound(t, partitions, 1<<20)
+	for range 2 {
+		r.readEach(0, partitions, 4096)
+		r.wantFetched("after the lookups", 0, firstResponse)
+		r.readEach(0, last, 256<<10)
+		time.Sleep(sendTime)
+		r.wantFetched("before the last send", 0, 0)
+		r.readEach(last, last+1, 256<<10)
+		time.Sleep(sendTime)
+		r.wantFetched("after the last send", firstResponse, partitions)
+		time.Sleep(sendLingerTime)
+		for _, target := range r.targets {
+			r.Drop(target.Object.Key)
+		}
+		r.settleDown()
+		r.prefetchHeaders()
+	}
+}
