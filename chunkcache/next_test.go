@@ -79,17 +79,18 @@ func testNextObject(t *testing.T) {
 	f.consistent()
 }
 
-// The read-ahead leaves no gap in the next object, wherever in a chunk the first object ends.
+// The read-ahead leaves no gap in the next object, wherever in a chunk the two objects end.
 func TestNextObjectHasNoGap(t *testing.T) {
 	const chunk = 64 << 10
-	for size := 8 * chunk; size < 9*chunk; size += chunk / 8 {
+	for n := range 16 {
+		size, nextSize := 8*chunk+n%8*chunk/8, []int{8 * chunk, chunk + chunk/4}[n/8]
 		bubble(t, func(t *testing.T) {
 			f := newFixture(t, func(o *Options) { o.ChunkSize = chunk })
 			f.store.before = func(context.Context, get) error {
 				time.Sleep(time.Millisecond)
 				return nil
 			}
-			last, lastData := f.store.object("last", 8*chunk, 3000)
+			last, lastData := f.store.object("last", nextSize, 3000)
 			first, firstData := f.store.object("first", size, 3000)
 			first.Next = func() (Object, bool) { return last, true }
 			slowScan := func(o Object, data []byte) {
@@ -102,7 +103,7 @@ func TestNextObjectHasNoGap(t *testing.T) {
 			misses := f.Stats().Misses
 			slowScan(last, lastData)
 			if waits := f.Stats().Misses - misses; waits > 0 {
-				t.Errorf("%d reads waited after an object of %d bytes", waits, size)
+				t.Errorf("%d reads waited in an object of %d bytes after one of %d", waits, nextSize, size)
 			}
 			f.consistent()
 		})

@@ -116,6 +116,9 @@ func wholeChunks(n, size int64) int64 {
 func (c *Cache) readAhead(obj *object, o Object, t *table, from, until int64) int64 {
 	defer c.dispatch()
 	last := t.chunkAt(max(from, until-c.opts.ChunkSize/2))
+	if until >= o.Size { // the last chunk may be shorter than half a chunk
+		last = t.chunkAt(o.Size - 1)
+	}
 	for k := t.chunkAt(from); k <= last; k++ {
 		lo, hi := t.chunk(k)
 		for _, g := range c.missing(obj, t, max(lo, from), hi) {
