@@ -32,9 +32,10 @@
 // A cache miss causes one GET for the range of the read, which begins at the boundary at or before
 // the read and is at least 64 KiB long. The read is served from memory as soon as its own bytes
 // have arrived and been verified. A read of up to 16 KiB may be for a batch header. Its GET extends
-// FirstFetch bytes beyond the start of the read, which returns when the first FirstAnswer bytes have
-// arrived, because a broker that has read a header sends the following data on a thread that must not
-// wait. The remaining bytes, which the kernel reads ahead of that thread, arrive in the meantime.
+// FirstFetch bytes beyond the start of the read. The read returns when the first FirstAnswer bytes of
+// the GET have arrived, because a broker that has read a header sends the following data on a thread
+// that must not wait. The remaining bytes, which the kernel reads ahead of that thread, arrive in the
+// meantime.
 //
 // The rest of the chunk is fetched next: the part after the read in one GET, and later the part
 // before the read in another. No byte is therefore fetched twice. The cost is one or two extra
@@ -71,10 +72,11 @@
 // into the page cache, also if it belongs to the next object.
 //
 // Cache.Foresee prefetches data in other objects that a reader is predicted to need, but only as
-// much as a read of a batch header waits for. The data that a broker sends after the header is
-// fetched when that read arrives, 48 MiB at a time. It lingers until 15 ms after the broker begins
-// to read it, so the downloads advance with the broker's sends, or after 250 ms. Nothing beyond Kafka's
-// first response is fetched until the last send of that response has left the window.
+// much as a read of a batch header waits for. Unless Place.WithSend includes it, the data that a
+// broker sends after the header is fetched when that read arrives, 48 MiB at a time. It lingers until
+// 15 ms after the broker begins to read it, so the downloads advance with the broker's sends, or after
+// 250 ms. The 50th such fetch waits until less than 16 MiB are left, because it would otherwise delay
+// Kafka's first response.
 //
 // Fetches for waiting readers have the highest priority, followed by prefetches, the rest of a
 // chunk, read-ahead, and Cache.Warm. A quarter of Options.Concurrency is reserved for waiting

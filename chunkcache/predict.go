@@ -95,7 +95,7 @@ func (c *Cache) predictionHit(e *extent, o Object, off int64) {
 		return
 	}
 	for _, g := range c.missing(e.obj, t, e.end, t.ceil(off+c.opts.FirstFetch)) {
-		c.addBackground(e.obj, &load{object: o, table: t, start: g[0], end: g[1], class: sending})
+		c.addSend(e.obj, &load{object: o, table: t, start: g[0], end: g[1], class: sending})
 	}
 	c.dispatch()
 }

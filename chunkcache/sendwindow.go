@@ -1,7 +1,7 @@
 package chunkcache
 
-// firstResponse is the number of predicted sends in the first response of a fetch round. With Kafka's
-// default fetch sizes a response has 50 partitions, and the first of them is not predicted.
+// firstResponse is the largest number of predicted sends in the first response of a fetch round, with
+// Kafka's default fetch sizes. Such a response has 50 partitions, and the first is never predicted.
 const firstResponse = 49
 
 // sendWindow limits the loads of class sending. Such a load occupies the window from its start until
@@ -10,35 +10,38 @@ const firstResponse = 49
 // into the current response would delay those that do. It is guarded by Cache.mu.
 type sendWindow struct {
 	bytes   int64
-	started int     // loads since the window and its queue were last empty
-	barrier *extent // the last load of the first response, while it is in the window
+	started int // loads of the current fetch round
 }
 
-// fits reports whether e may start in a window of limit bytes.
+// fits reports whether e may start in a window of limit bytes. The load that follows the first
+// response waits until the window is a third as full, that is, until that response is almost sent.
 func (w *sendWindow) fits(e *extent, limit int64) bool {
-	return w.bytes == 0 || w.barrier == nil && w.bytes+e.length() <= limit
+	if w.started == firstResponse {
+		limit /= 3
+	}
+	return w.bytes == 0 || w.bytes+e.length() <= limit
 }
 
 // enter adds a load that starts.
 func (w *sendWindow) enter(e *extent) {
 	w.bytes += e.length()
-	if w.started++; w.started == firstResponse {
-		w.barrier = e
+	w.started++
+}
+
+// addSend queues a load of class sending. A fetch round begins with such a load if no other is queued
+// or in the window. The caller holds c.mu.
+func (c *Cache) addSend(obj *object, l *load) {
+	if c.sendWindow.bytes == 0 && c.queues[sending].Len() == 0 {
+		c.sendWindow.started = 0
 	}
+	c.addBackground(obj, l)
 }
 
 // leaveSendWindow makes e's part of the send window available to the next loads.
 func (c *Cache) leaveSendWindow(e *extent) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	w := &c.sendWindow
-	w.bytes -= e.length()
-	if w.barrier == e {
-		w.barrier = nil
-	}
-	if w.bytes == 0 && c.queues[sending].Len() == 0 {
-		w.started = 0
-	}
+	c.sendWindow.bytes -= e.length()
 	c.dispatch()
 }
 

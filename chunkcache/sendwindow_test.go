@@ -83,21 +83,22 @@ func testSendWindow(t *testing.T) {
 	r.wantFetched("after all sends", 0, 0)
 }
 
-// In each round, the partitions beyond the first response are fetched only after its last send.
+// In each round, the partitions beyond the first response are fetched only when that response is
+// almost sent.
 func TestSendWindowEndsWithResponse(t *testing.T) { bubble(t, testSendWindowEndsWithResponse) }
 
 func testSendWindowEndsWithResponse(t *testing.T) {
-	const partitions, last = firstResponse + 3, firstResponse - 1
+	const partitions, half, almost = firstResponse + 3, firstResponse / 2, firstResponse - 8
 	r := newSendRound(t, partitions, 1<<20)
 	for range 2 {
 		r.readEach(0, partitions, 4096)
 		r.wantFetched("after the lookups", 0, firstResponse)
-		r.readEach(0, last, 256<<10)
+		r.readEach(0, half, 256<<10)
 		time.Sleep(sendTime)
-		r.wantFetched("before the last send", 0, 0)
-		r.readEach(last, last+1, 256<<10)
+		r.wantFetched("after half of the sends", 0, 0)
+		r.readEach(half, almost, 256<<10)
 		time.Sleep(sendTime)
-		r.wantFetched("after the last send", firstResponse, partitions)
+		r.wantFetched("before the last sends", firstResponse, partitions)
 		time.Sleep(sendLingerTime)
 		for _, target := range r.targets {
 			r.Drop(target.Object.Key)

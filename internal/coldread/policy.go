@@ -127,7 +127,7 @@ type Request struct {
 	// possible.
 	Predict func(off int64) []chunkcache.Place
 	// IsOldest reports whether off is the start of the partition's oldest segment. The targets of
-	// Predict are then exact. It is nil if Predict is.
+	// Predict are then exact. It must be set if Predict is.
 	IsOldest func(off int64) bool
 	// Inode returns the file's inode number, or 0. It is called only under Kafka.
 	Inode func() uint64

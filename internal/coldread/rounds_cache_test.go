@@ -95,6 +95,7 @@ func TestRoundAfterSlowSend(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		t.Cleanup(func() { _ = unix.Close(dir) })
 		synctest.Test(t, func(t *testing.T) {
 			store, k := new(farStore), newFakeKafka(t)
 			cache, err := chunkcache.New(chunkcache.Options{
