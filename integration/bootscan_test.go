@@ -31,7 +31,8 @@ func runBoot(args []string) {
 // running broker reads repeatedly must stay cached.
 func TestBootScan(t *testing.T) {
 	t.Parallel()
-	p := newPlain(t, fsStore(t), "[cache]\nchunk_size = \"1 MiB\"\nsize = \"24 MiB\"\n", "large-hot", "large-a", "large-b", "held")
+	// A trim leaves 80 % of the cache, and the scan may use 25 %. The 15 MB of large-hot fit beside it.
+	p := newPlain(t, fsStore(t), "[cache]\nchunk_size = \"1 MiB\"\nsize = \"32 MiB\"\n", "large-hot", "large-a", "large-b", "held")
 	var files []string
 	for _, topic := range []string{"large-hot", "large-a", "large-b"} {
 		files = append(files, p.copies(topic)...)
