@@ -28,6 +28,7 @@ func (r *coldRead) getBytes(ctx context.Context) error {
 			return err
 		}
 		r.cached = true
+		r.Segment.served.Store(time.Now().UnixNano())
 	}
 	return r.awaitSend(ctx)
 }

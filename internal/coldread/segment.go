@@ -15,6 +15,7 @@ const maxFailures = 32
 // Segment is the policy's state for one segment. The zero value is ready to use, and the methods
 // are safe for concurrent use.
 type Segment struct {
+	served     atomic.Int64               // when a waiting read last succeeded, in Unix nanoseconds
 	last       atomic.Pointer[[]*failure] // the latest failed cold reads, newest first; immutable
 	failedSend atomic.Pointer[failure]    // the latest failed READ of a send, or nil
 	openedBy   atomic.Uint64              // key of the last process to open the segment for writing, or 0

@@ -83,7 +83,7 @@ func (w *workers) wait(owner, tid uint32, segment *Segment, maxWaiting int, now 
 		r = &ring{segments: map[*Segment]int{}, readers: map[uint32]int{}}
 		w.rings[owner] = r
 	}
-	if r.segments[segment] == 0 && r.isFull(maxWaiting, now) {
+	if r.segments[segment] == 0 && r.isFull(segment, maxWaiting, now) {
 		limit = slowResponse
 		if r.isSlow(now) {
 			limit = minWait
@@ -107,8 +107,14 @@ func countDown[K comparable](counts map[K]int, key K) {
 	}
 }
 
-func (r *ring) isFull(maxWaiting int, now time.Time) bool {
-	return len(r.segments) >= maxWaiting || r.blocked >= maxWaiting && now.Sub(r.counted) < 2*slowResponse
+// isFull reports whether a read of a segment would occupy the last worker. A poll may need several
+// reads in a row, and the last count then includes the poll's own worker.
+func (r *ring) isFull(segment *Segment, maxWaiting int, now time.Time) bool {
+	others := r.blocked
+	if now.UnixNano()-segment.served.Load() < int64(slowResponse) {
+		others--
+	}
+	return len(r.segments) >= maxWaiting || others >= maxWaiting && now.Sub(r.counted) < 2*slowResponse
 }
 
 func (r *ring) isSlow(now time.Time) bool { return now.Sub(r.slow) < slowFor }

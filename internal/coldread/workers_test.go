@@ -46,3 +46,18 @@ func TestWorkers(t *testing.T) {
 		t.Errorf("a thread reads for %d", got)
 	}
 }
+
+// The next read of a poll does not count the poll's own worker against itself.
+func TestWorkerContinuesPoll(t *testing.T) {
+	const maxWaiting = 7
+	now := time.Now()
+	r := ring{blocked: maxWaiting, counted: now}
+	var polled, other Segment
+	polled.served.Store(now.UnixNano())
+	if r.isFull(&polled, maxWaiting, now) {
+		t.Error("a poll may not continue")
+	}
+	if !r.isFull(&other, maxWaiting, now) || !r.isFull(&polled, maxWaiting, now.Add(slowResponse)) {
+		t.Error("a new poll may occupy the last worker")
+	}
+}
