@@ -25,7 +25,8 @@ func TestManyReaders(t *testing.T) {
 	t.Parallel()
 	store, faults := faultyStore(t)
 	store.Env = append(store.Env, collects+"=")
-	settings := fmt.Sprintf("[fetch]\ntimeout = \"5 m\"\nmax_blocked = %d\n", manyReaders)
+	// The kernel's read-ahead can add READs to those of the readers, and each needs a slot.
+	settings := fmt.Sprintf("[fetch]\ntimeout = \"5 m\"\nmax_blocked = %d\n", 4*manyReaders)
 	p := newPlain(t, store, settings, "large-a", "large-b", "large-c", "large-d")
 	p.daemon.SetBinary(binary) // the race detector needs memory of its own
 	p.mount()
@@ -50,17 +51,22 @@ func TestManyReaders(t *testing.T) {
 			}
 			faults.Latency(time.Minute) // until they wait
 			var all sync.WaitGroup
+			finish := func() {
+				faults.Latency(10 * time.Millisecond)
+				all.Wait()
+			}
+			defer finish()
 			for i := range manyReaders {
+				name := names[i%len(names)]
+				offsets := readerOffsets(i, len(names), len(p.logs[name])-c.size)
 				all.Go(func() {
-					name := names[i%len(names)]
-					if err := readsRight(p.view(name), p.logs[name], c.flags, c.size, uint64(i)); err != nil {
+					if err := verifyReads(p.view(name), p.logs[name], c.flags, c.size, offsets); err != nil {
 						t.Errorf("%s: %v", name, err)
 					}
 				})
 			}
-			p.eventually("most of them wait", func() bool { return p.metric("tierfs_cold_reads_waiting") > manyReaders*3/4 })
-			faults.Latency(10 * time.Millisecond)
-			all.Wait()
+			p.eventually("all readers wait", func() bool { return p.metric("tierfs_cold_reads_waiting") >= manyReaders })
+			finish()
 			pid, err := p.daemon.PID(daemon.Serves)
 			p.must(err)
 			peak, err := child.Status(pid, "VmHWM")
@@ -74,16 +80,30 @@ func TestManyReaders(t *testing.T) {
 	p.stop()
 }
 
-// readsRight verifies reads at random offsets of a file.
-func readsRight(path string, want []byte, flags, size int, seed uint64) error {
+// readerOffsets returns the page-aligned offsets, at most last, at which reader i reads one of the
+// given number of files.
+//
+// Buffered reads of the same pages share one READ. The first offsets of a file's readers are
+// therefore evenly spaced, and none is 0, where the kernel would read ahead into the next reader's
+// pages. The other offsets are random.
+func readerOffsets(i, files, last int) []int {
+	spacing := last / (manyReaders/files + 1)
+	offsets, r := []int{(i/files + 1) * spacing &^ 4095}, rand.New(rand.NewPCG(uint64(i), 0))
+	for range 3 {
+		offsets = append(offsets, r.IntN(last)&^4095)
+	}
+	return offsets
+}
+
+// verifyReads reads size bytes at each offset of a file and compares them with want.
+func verifyReads(path string, want []byte, flags, size int, offsets []int) error {
 	f, err := os.OpenFile(path, os.O_RDONLY|flags, 0)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	got, r := aligned(size), rand.New(rand.NewPCG(seed, 0))
-	for range 4 {
-		off := r.IntN(len(want)-size) &^ 4095
+	got := aligned(size)
+	for _, off := range offsets {
 		if err := fill(f, got, off); err != nil {
 			return err
 		}
