@@ -14,6 +14,11 @@ import (
 const (
 	bigPieces = 16 // of a segment that is uploaded: 1 GiB
 	bigs      = 4  // partitions with one each, as many as uploads run at once
+
+	// memorySettles is the pause between freeing memory and measuring the CPU time of an uncached
+	// read. A virtual machine may return free memory to its host, and reading into such memory can
+	// cost several times as much. The daemon and its floor must both start in that state.
+	memorySettles = 20 * time.Second
 )
 
 // memoryRows measures the daemon's peak memory while it uploads 1 GiB segments at full concurrency
@@ -115,20 +120,27 @@ func uploadCostRows(ctx context.Context, b bench) (rows []row, err error) {
 }
 
 // fillUncached gives a volume its large segments, and drops them from the page cache as a mount does.
-// It returns the [uploadFloor] of the first segment.
+// It returns the [uploadFloor] of the last segment.
 func (b bench) fillUncached(ctx context.Context, v *volume, server *s3Server) (verify, send float64, err error) {
-	for n := 0; n < bigs && err == nil; n++ {
-		var names []string
-		if names, err = v.fill(fmt.Sprint("big-", n), 1, b.scaled(bigPieces), piece); err != nil {
-			break
+	var path string
+	for n := range bigs {
+		names, err := v.fill(fmt.Sprint("big-", n), 1, b.scaled(bigPieces), piece)
+		if err != nil {
+			return 0, 0, err
 		}
-		path := filepath.Join(v.source, names[0])
-		if n == 0 {
-			verify, send, err = uploadFloor(ctx, server, path)
+		path = filepath.Join(v.source, names[0])
+		if err := rig.DropFile(path); err != nil {
+			return 0, 0, err
 		}
-		err = joined(err, rig.DropFile(path))
 	}
-	return verify, send, err
+	if err := pause(ctx, memorySettles); err != nil {
+		return 0, 0, err
+	}
+	verify, send, err = uploadFloor(ctx, server, path)
+	if err = joined(err, rig.DropFile(path)); err != nil {
+		return 0, 0, err
+	}
+	return verify, send, pause(ctx, memorySettles)
 }
 
 // watchUploads waits for the given number of uploads, and for a minimum time. It returns the peak
