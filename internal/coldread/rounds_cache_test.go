@@ -33,6 +33,28 @@ func (s *farStore) GetRange(_ context.Context, _ string, _, n int64) (io.ReadClo
 	return io.NopCloser(bytes.NewReader(make([]byte, n))), nil
 }
 
+// newFarCache returns an empty cache of a farStore. The cache is closed when the test ends.
+func newFarCache(t *testing.T, opt chunkcache.Options) (*chunkcache.Cache, *farStore) {
+	t.Helper()
+	dir, err := unix.Open(t.TempDir(), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = unix.Close(dir) })
+	store := new(farStore)
+	opt.Dir, opt.Store = dir, store
+	cache, err := chunkcache.New(opt)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := cache.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return cache, store
+}
+
 // TestSweepIsFast checks that a broker that reads 100 partitions in any order waits for only a
 // tenth as many store responses, and that a consumer of few partitions causes few fetches. The
 // bubble's clock counts only the store's latency.
@@ -43,16 +65,8 @@ func TestSweepIsFast(t *testing.T) {
 		most     time.Duration // the limit for all its reads together
 		mostGets int64
 	}{{partitions, 450 * time.Millisecond, 5 * partitions / 2}, {3, 100 * time.Millisecond, partitions + 6}} {
-		dir, err := unix.Open(t.TempDir(), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
 		synctest.Test(t, func(t *testing.T) {
-			store := new(farStore)
-			cache, err := chunkcache.New(chunkcache.Options{Dir: dir, Store: store, FirstFetch: 160 << 10, FirstAnswer: 64 << 10, ChunkSize: 256 << 10})
-			if err != nil {
-				t.Fatal(err)
-			}
+			cache, store := newFarCache(t, chunkcache.Options{FirstFetch: 160 << 10, FirstAnswer: 64 << 10, ChunkSize: 256 << 10})
 			var targets []chunkcache.Place
 			for n := range partitions {
 				targets = append(targets, chunkcache.Place{Object: chunkcache.Object{Key: fmt.Sprint(n), Size: 256 << 10, Label: "topic"}})
@@ -74,11 +88,7 @@ func TestSweepIsFast(t *testing.T) {
 			if gets := store.gets.Load(); took > c.most || gets > c.mostGets {
 				t.Errorf("%d partitions: %v, %d GETs; want at most %v and %d", c.read, took, gets, c.most, c.mostGets)
 			}
-			if err := cache.Close(); err != nil {
-				t.Error(err)
-			}
 		})
-		_ = unix.Close(dir)
 	}
 }
 
@@ -91,19 +101,11 @@ func TestRoundAfterSlowSend(t *testing.T) {
 		most      time.Duration // the limit for all its lookups together
 		mostBytes int64
 	}{{partitions, 600 * time.Millisecond, partitions * size}, {1, 100 * time.Millisecond, size}, {2, 100 * time.Millisecond, 20 * size}} {
-		dir, err := unix.Open(t.TempDir(), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = unix.Close(dir) })
 		synctest.Test(t, func(t *testing.T) {
-			store, k := new(farStore), newFakeKafka(t)
-			cache, err := chunkcache.New(chunkcache.Options{
-				Dir: dir, Store: store, FirstFetch: k.opt.Rules().FirstFetch(), FirstAnswer: k.opt.Rules().FirstAnswer(), Concurrency: 64,
+			k := newFakeKafka(t)
+			cache, store := newFarCache(t, chunkcache.Options{
+				FirstFetch: k.opt.Rules().FirstFetch(), FirstAnswer: k.opt.Rules().FirstAnswer(), Concurrency: 64,
 			})
-			if err != nil {
-				t.Fatal(err)
-			}
 			k.opt.Cache, k.opt.PrefetchTargets, k.opt.Prefetch = cache, cache.Foresee, cache.Prefetch
 			k.set(Caller(k.ctx), headerAt(0))
 			k.slowSends.extend(slowSendsFor)
@@ -124,9 +126,6 @@ func TestRoundAfterSlowSend(t *testing.T) {
 			time.Sleep(time.Second) // count the fetches that are still in flight
 			if fetched := store.bytes.Load(); took > c.most || fetched > c.mostBytes {
 				t.Errorf("%d partitions: %v, %d bytes; want at most %v and %d", c.read, took, fetched, c.most, c.mostBytes)
-			}
-			if err := cache.Close(); err != nil {
-				t.Error(err)
 			}
 		})
 	}
