@@ -16,7 +16,8 @@ import (
 	"github.com/tierfs/tierfs/integration/proxy"
 )
 
-// manyReaders is how many read at once.
+// manyReaders is the number of concurrent readers. All must wait for the store at once, so it may
+// not exceed the limit for direct reads, maxDirectColdReads in package fs.
 const manyReaders = 256
 
 // TestManyReaders has many readers wait for a slow store concurrently. Each gets the correct bytes,
@@ -25,7 +26,7 @@ func TestManyReaders(t *testing.T) {
 	t.Parallel()
 	store, faults := faultyStore(t)
 	store.Env = append(store.Env, collects+"=")
-	// The kernel's read-ahead can add READs to those of the readers, and each needs a slot.
+	// After a reader's first read, the kernel's read-ahead can add READs, and each needs a slot.
 	settings := fmt.Sprintf("[fetch]\ntimeout = \"5 m\"\nmax_blocked = %d\n", 4*manyReaders)
 	p := newPlain(t, store, settings, "large-a", "large-b", "large-c", "large-d")
 	p.daemon.SetBinary(binary) // the race detector needs memory of its own

@@ -15,10 +15,10 @@ const (
 	bigPieces = 16 // of a segment that is uploaded: 1 GiB
 	bigs      = 4  // partitions with one each, as many as uploads run at once
 
-	// memorySettles is the pause between freeing memory and measuring the CPU time of an uncached
+	// memorySettleTime is the pause between freeing memory and measuring the CPU time of an uncached
 	// read. A virtual machine may return free memory to its host, and reading into such memory can
 	// cost several times as much. The daemon and its floor must both start in that state.
-	memorySettles = 20 * time.Second
+	memorySettleTime = 20 * time.Second
 )
 
 // memoryRows measures the daemon's peak memory while it uploads 1 GiB segments at full concurrency
@@ -133,14 +133,14 @@ func (b bench) fillUncached(ctx context.Context, v *volume, server *s3Server) (v
 			return 0, 0, err
 		}
 	}
-	if err := pause(ctx, memorySettles); err != nil {
+	if err := pause(ctx, memorySettleTime); err != nil {
 		return 0, 0, err
 	}
 	verify, send, err = uploadFloor(ctx, server, path)
 	if err = joined(err, rig.DropFile(path)); err != nil {
 		return 0, 0, err
 	}
-	return verify, send, pause(ctx, memorySettles)
+	return verify, send, pause(ctx, memorySettleTime)
 }
 
 // watchUploads waits for the given number of uploads, and for a minimum time. It returns the peak
