@@ -151,10 +151,11 @@ func (s *Source) remoteObject() (*remoteObject, error) {
 		return r, nil
 	}
 	r := &remoteObject{f: s.f, rec: s.from, sidecarLocation: s.sidecarLocation}
-	var err error
-	if r.Object, err = s.f.cacheObject(r.rec, r.sidecarLocation); err != nil {
+	object, err := s.f.cacheObject(r.rec, r.sidecarLocation)
+	if err != nil {
 		return nil, err
 	}
+	r.Object = object
 	r.Next, r.backfill, r.inode = r.nextObject, r.isBackfill, s.f.inodeNumber
 	if start := s.f.v.startFiles.pagesOf(s.rec, r.sidecarLocation); start != nil {
 		r.readLocal = start.readAt

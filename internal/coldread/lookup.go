@@ -19,7 +19,7 @@ const (
 
 // These errors are the causes that end a wait early.
 var (
-	errNoSlot       = fmt.Errorf("%w while the store does not respond and fetch.max_blocked reads are waiting", ErrUnavailable)
+	errNoSlot       = fmt.Errorf("%w while the store does not deliver it and fetch.max_blocked reads are waiting", ErrUnavailable)
 	errSenderWaits  = fmt.Errorf("%w while a network thread needs the same pages", ErrUnavailable)
 	errHandlersWait = fmt.Errorf("%w while too many request handlers need the same pages", ErrUnavailable)
 	errNoLookup     = errors.New("the READ does not belong to a lookup")
@@ -166,8 +166,7 @@ type admission struct {
 // mayWaitForBytes returns an error if the lookup must fail.
 func (a *admission) mayWaitForBytes(now time.Time) error {
 	r := a.r
-	// The thread was still running when its READ arrived.
-	if r.isClient && r.call.kind == unknownCall && !r.inspect() {
+	if r.turnedOutNoLookup() {
 		return errNoLookup
 	}
 	if r.p.storeResponds() && !r.fetchFailed.Load() {
@@ -183,13 +182,19 @@ func (a *admission) mayWaitForBytes(now time.Time) error {
 // mayWaitForSend returns an error if the lookup must be answered without the records of its send.
 func (a *admission) mayWaitForSend(now time.Time) error {
 	r := a.r
-	if r.isClient && r.call.kind == unknownCall && !r.inspect() {
+	if r.turnedOutNoLookup() {
 		return errNoLookup
 	}
 	if !r.p.hasSlotsFor(r.p.sendWaits.Load()) {
 		return errNoSlot
 	}
 	return r.blocksOthers(a.inode, now)
+}
+
+// turnedOutNoLookup inspects a thread again that was still running when its READ arrived, and reports
+// whether the READ belongs to something other than a lookup.
+func (r *coldRead) turnedOutNoLookup() bool {
+	return r.isClient && r.call.kind == unknownCall && !r.inspect()
 }
 
 // hasSlot reports whether the read has a slot, and takes one if possible. A short read gets none unless

@@ -33,12 +33,19 @@ type fakeCache struct {
 	awaited   [][2]int64    // the ranges of Prefetch
 	lookups   int
 	throttled bool
+	isPlanned bool      // the previous lookup has failed, and its fetch continues
 	silent    time.Time // when the store stopped responding; zero while it responds
 }
 
 func (c *fakeCache) Lookup(ctx context.Context, o chunkcache.Object, _ []byte, _ int64) (int64, error) {
 	c.lookups++
-	return c.send, c.fetch(ctx, o)
+	send := c.send
+	if c.isPlanned {
+		send = 0
+	}
+	err := c.fetch(ctx, o)
+	c.isPlanned = err != nil
+	return send, err
 }
 
 func (c *fakeCache) Prefetch(ctx context.Context, o chunkcache.Object, off, n int64) error {

@@ -31,7 +31,9 @@ type coldRead struct {
 // getBytes fills the buffer.
 func (r *coldRead) getBytes(ctx context.Context) (err error) {
 	if r.isUrgent {
-		r.pendingSend, err = r.p.opt.Cache.Lookup(ctx, r.Object, r.Buf, r.Off)
+		var send int64
+		send, err = r.p.opt.Cache.Lookup(ctx, r.Object, r.Buf, r.Off)
+		r.pendingSend = max(r.pendingSend, send) // only the first attempt plans the send
 	} else {
 		err = r.p.opt.Cache.ReadAt(ctx, r.Object, r.Buf, r.Off)
 	}
