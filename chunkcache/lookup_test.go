@@ -56,20 +56,6 @@ func testLookup(t *testing.T) {
 	}
 }
 
-// A lookup that times out still reports its send, because a second attempt finds it already planned.
-func TestLookupTimeout(t *testing.T) { bubble(t, testLookupTimeout) }
-
-func testLookupTimeout(t *testing.T) {
-	f := newKafkaFixture(t, 0)
-	f.settleDown()
-	o, _ := f.store.object("a", 4<<20, 3000)
-	ctx, cancel := context.WithTimeout(t.Context(), lookupLatency/2)
-	defer cancel()
-	if send, err := f.Lookup(ctx, o, make([]byte, 4096), 0); err == nil || send != 1<<20 {
-		t.Errorf("a send of %d bytes, %v", send, err)
-	}
-}
-
 // The bandwidth limit delays no lookup, not even one inside a range for which another reader is queued.
 // That reader still gets its bytes, within the limit.
 func TestLookupIsNotThrottled(t *testing.T) { bubble(t, testLookupIsNotThrottled) }

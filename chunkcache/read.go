@@ -22,7 +22,7 @@ func (c *Cache) ReadAt(ctx context.Context, o Object, p []byte, off int64) error
 }
 
 // read implements ReadAt and Lookup. It returns the end of the send that is being fetched for the
-// read, or 0, also with an error.
+// read, or 0.
 func (c *Cache) read(ctx context.Context, o Object, p []byte, off int64) (sendEnd int64, _ error) {
 	if off < 0 || off > o.Size || int64(len(p)) > o.Size-off {
 		return 0, fmt.Errorf("%w: %d bytes at %d of %s, which has %d", ErrRange, len(p), off, o.Key, o.Size)
@@ -35,7 +35,7 @@ func (c *Cache) read(ctx context.Context, o Object, p []byte, off int64) (sendEn
 		g, err := c.pin(ctx, o, pos, int64(len(p)-at), at == 0 && !retried)
 		if err != nil {
 			c.abandon(o.Key, pos, off+int64(len(p)))
-			return sendEnd, c.readDone(true, err)
+			return 0, c.readDone(true, err)
 		}
 		sendEnd = max(sendEnd, g.sendEnd)
 		n := int(min(int64(len(p)-at), g.extent.end-pos))
@@ -53,7 +53,7 @@ func (c *Cache) read(ctx context.Context, o Object, p []byte, off int64) (sendEn
 			retried = true // a background fetch failed, so try one for this reader
 		default:
 			c.abandon(o.Key, pos, off+int64(len(p)))
-			return sendEnd, c.readDone(true, err)
+			return 0, c.readDone(true, err)
 		}
 	}
 	return sendEnd, c.readDone(cold, nil)

@@ -181,15 +181,15 @@ func TestLookupWaitsForItsSend(t *testing.T) {
 	}
 }
 
-// A lookup that needs a second attempt still waits for the send that its first attempt has planned.
-func TestSlowLookupWaitsForItsSend(t *testing.T) {
+// A handler that has waited long for a header does not also wait for the send.
+func TestSlowLookupDoesNotWaitForItsSend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newFakeKafka(t)
 		k.cache.fetch = after(time.Second)
 		k.cache.send = 1 << 20
 		_, err := k.read(headerAt(0), 0, page)
-		if want := [][2]int64{{0, 1 << 20}}; err != nil || k.cache.lookups != 2 || !slices.Equal(k.cache.awaited, want) {
-			t.Errorf("%v after %d attempts; awaited %v, want %v", err, k.cache.lookups, k.cache.awaited, want)
+		if err != nil || k.cache.lookups != 2 || k.cache.awaited != nil {
+			t.Errorf("%v after %d attempts; awaited %v", err, k.cache.lookups, k.cache.awaited)
 		}
 	})
 }

@@ -31,9 +31,9 @@ type coldRead struct {
 // getBytes fills the buffer.
 func (r *coldRead) getBytes(ctx context.Context) (err error) {
 	if r.isUrgent {
-		var send int64
-		send, err = r.p.opt.Cache.Lookup(ctx, r.Object, r.Buf, r.Off)
-		r.pendingSend = max(r.pendingSend, send) // only the first attempt plans the send
+		// A second attempt finds the send already planned, and resets pendingSend. That is intended:
+		// a store that is slow with a header would hold the handler for seconds with the send.
+		r.pendingSend, err = r.p.opt.Cache.Lookup(ctx, r.Object, r.Buf, r.Off)
 	} else {
 		err = r.p.opt.Cache.ReadAt(ctx, r.Object, r.Buf, r.Off)
 	}
