@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 
+	legacy "golang.org/x/crypto/pkcs12"
 	"software.sslmate.com/src/go-pkcs12"
 )
 
@@ -33,9 +34,8 @@ func isPKCS12(file []byte) bool {
 	return err == nil
 }
 
-// splitPKCS12 returns all certificates of a PKCS12 file. The library verifies the password and knows
-// the legacy ciphers, but refuses a whole file for one unusable certificate or a second key.
-// certificateBags reads such a file if it has the cipher of current Java and OpenSSL versions.
+// splitPKCS12 returns all certificates of a PKCS12 file. The library verifies the password, but
+// refuses a whole file for one unusable certificate or a second key. certificateBags reads such a file.
 func splitPKCS12(file []byte, password string) ([][]byte, error) {
 	certificates, err := pkcs12.DecodeTrustStore(file, password)
 	if err == nil {
@@ -80,7 +80,11 @@ func certificateBags(file []byte, password string) (encoded [][]byte) {
 		}
 		var bags []typed
 		if !unmarshal(plain, &bags) {
-			return nil
+			certificates, ok := legacyCertificates(part, password)
+			if !ok {
+				return nil
+			}
+			encoded = append(encoded, certificates...)
 		}
 		for _, bag := range bags {
 			var certificate typed
@@ -91,6 +95,18 @@ func certificateBags(file []byte, password string) (encoded [][]byte) {
 		}
 	}
 	return encoded
+}
+
+// legacyCertificates returns the certificates in a part that is encrypted with RC2 or 3DES. The
+// library for those ciphers parses no certificate, but accepts only a file of two parts.
+func legacyCertificates(part typed, password string) (encoded [][]byte, ok bool) {
+	blocks, err := legacy.ToPEM(wrap(password, part, newData(nil)), password)
+	for _, block := range blocks {
+		if block.Type == "CERTIFICATE" {
+			encoded = append(encoded, block.Bytes)
+		}
+	}
+	return encoded, err == nil
 }
 
 // encryptedData is an EncryptedData of RFC 2315 with the parameters of PBES2 (RFC 8018).

@@ -31,6 +31,9 @@ var (
 	ErrEmpty = errors.New("has no certificate")
 )
 
+// convert is the remedy for a keystore that cannot be read.
+const convert = "use the output of `keytool -list -rfc -keystore FILE` instead"
+
 // Store is the content of a truststore.
 type Store struct {
 	Certificates []*x509.Certificate // the usable ones; never empty

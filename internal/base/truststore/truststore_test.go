@@ -1,6 +1,7 @@
 package truststore
 
 import (
+	"bytes"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -57,7 +58,7 @@ func TestFormats(t *testing.T) {
 	for name, file := range texttest.Variants(bundle) {
 		samples[name] = sample{string(file), "", "plain negative"}
 	}
-	for _, name := range []string{"all.jks", "all.jceks", "all.p12", "keys.p12", "unencrypted.p12"} {
+	for _, name := range []string{"all.jks", "all.jceks", "all.p12", "keys.jceks", "keys.p12", "legacy-keys.p12", "unencrypted.p12"} {
 		samples[name] = sample{read(t, name), "changeit", "plain negative"}
 	}
 	for _, name := range []string{"all.jks", "all.jceks", "unencrypted.p12"} {
@@ -86,6 +87,7 @@ func TestRefusals(t *testing.T) {
 		{read(t, "all.jks"), "wrong", ErrPassword},
 		{read(t, "all.p12"), "wrong", ErrPassword},
 		{read(t, "all.p12"), "", ErrPassword},
+		{read(t, "legacy-keys.p12"), "", ErrPassword},
 		{read(t, "generate.sh"), "", ErrFormat},
 		{"", "", ErrFormat},
 		{jksMagic, "", ErrFormat},
@@ -95,6 +97,31 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("%.20q with the password %q: got %v, want %v", c.file, c.password, err, c.want)
 		}
 	}
+}
+
+// No part of a truststore is accepted as the whole.
+func TestTruncatedJKS(t *testing.T) {
+	file := []byte(read(t, "keys.jceks"))
+	if store, err := Decode(file, ""); err != nil || len(store.Certificates) != 4 {
+		t.Fatalf("want two CAs and the certificates of two keys: %v", err)
+	}
+	for size := range file {
+		if _, err := Decode(file[:size], ""); err == nil {
+			t.Errorf("the first %d bytes were accepted", size)
+		}
+	}
+}
+
+func FuzzJKS(f *testing.F) {
+	f.Add([]byte(read(f, "keys.jceks")))
+	f.Fuzz(func(t *testing.T, file []byte) {
+		encoded, _ := splitJKS(file, "")
+		for _, der := range encoded {
+			if !bytes.Contains(file, der) {
+				t.Errorf("%x is not in the file", der)
+			}
+		}
+	})
 }
 
 func TestErrorsNameTheCertificate(t *testing.T) {

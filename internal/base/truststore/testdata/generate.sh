@@ -27,9 +27,14 @@ copy all.jceks JCEKS
 copy all.p12 PKCS12
 copy unencrypted.p12 PKCS12 -J-Dkeystore.pkcs12.certProtectionAlgorithm=NONE -J-Dkeystore.pkcs12.macAlgorithm=NONE
 copy legacy.p12 PKCS12 -J-Dkeystore.pkcs12.legacy -srcalias negative
+copy legacy-keys.p12 PKCS12 -J-Dkeystore.pkcs12.legacy
 cp all.p12 keys.p12
+cp all.jceks keys.jceks
 for alias in one two; do
   keytool -genkeypair -keyalg EC -alias "$alias" -dname "CN=$alias" -keystore keys.p12 -storepass changeit
+  keytool -genkeypair -keyalg EC -alias "$alias" -dname "CN=$alias" -keystore legacy-keys.p12 -storepass changeit -J-Dkeystore.pkcs12.legacy
+  keytool -genkeypair -keyalg EC -alias "$alias" -dname "CN=$alias" -keystore keys.jceks -storepass changeit -keypass changeit
+  keytool -genseckey -keyalg AES -keysize 128 -alias "secret-$alias" -keystore keys.jceks -storepass changeit -keypass changeit
 done
 openssl x509 -in plain.pem -outform DER -out plain.der
 openssl x509 -in plain.pem -addtrust serverAuth -out trusted.pem

@@ -1,18 +1,11 @@
 package truststore
 
 import (
-	"bytes"
-	"crypto/sha1"
 	"encoding/asn1"
 	"encoding/base64"
-	"encoding/binary"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf16"
-
-	"github.com/pavlo-v-chernykh/keystore-go/v4"
 )
 
 // pemCertificate matches a block with or without line breaks.
@@ -65,41 +58,4 @@ func rejectsServers(der []byte) bool {
 		return true
 	}
 	return len(settings.Trust) > 0 && !slices.ContainsFunc(settings.Trust, forServers)
-}
-
-const jksMagic, jceksMagic = "\xfe\xed\xfe\xed", "\xce\xce\xce\xce"
-
-// splitJKS reads a JKS or JCEKS file, which store certificates in the same way. The library knows
-// only JKS and Latin-1 passwords, so it gets a JKS file with an empty password.
-func splitJKS(file []byte, password string) (encoded [][]byte, err error) {
-	end := len(file) - sha1.Size
-	if end < len(jksMagic) {
-		return nil, ErrFormat
-	}
-	if password != "" && !bytes.Equal(jksDigest(password, file[:end]), file[end:]) {
-		return nil, ErrPassword
-	}
-	body := slices.Concat([]byte(jksMagic), file[len(jksMagic):end])
-	store := keystore.New(keystore.WithOrderedAliases(), keystore.WithCaseExactAliases())
-	if err := store.Load(bytes.NewReader(append(body, jksDigest("", body)...)), nil); err != nil {
-		return nil, fmt.Errorf("is damaged, or has a secret key; %s: %w", convert, err)
-	}
-	for _, alias := range store.Aliases() {
-		if trusted, err := store.GetTrustedCertificateEntry(alias); err == nil {
-			encoded = append(encoded, trusted.Certificate.Content)
-		}
-		if chain, _ := store.GetPrivateKeyEntryCertificateChain(alias); len(chain) > 0 {
-			encoded = append(encoded, chain[0].Content) // Java trusts a key's own certificate
-		}
-	}
-	return encoded, nil
-}
-
-// convert is the remedy for a keystore that cannot be read.
-const convert = "use the output of `keytool -list -rfc -keystore FILE` instead"
-
-func jksDigest(password string, body []byte) []byte {
-	wide, _ := binary.Append(nil, binary.BigEndian, utf16.Encode([]rune(password))) // cannot fail for a slice of integers
-	digest := sha1.Sum(slices.Concat(wide, []byte("Mighty Aphrodite"), body))
-	return digest[:]
 }
