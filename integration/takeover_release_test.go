@@ -1,6 +1,9 @@
 package integration
 
-import "testing"
+import (
+	"os"
+	"testing"
+)
 
 // lastRelease is the commit of 0.3.0.
 const lastRelease = "4cca2ff"
@@ -8,6 +11,30 @@ const lastRelease = "4cca2ff"
 func TestTakeoverOfFirstRelease(t *testing.T) { takesOverRelease(t, firstRelease(t)) }
 
 func TestTakeoverOfLastRelease(t *testing.T) { takesOverRelease(t, binaryOfCommit(t, lastRelease)) }
+
+// The daemon of 0.3.0 does not check its keys before an upgrade, so the new binary has to.
+func TestTakeoverOfLastReleaseWithoutIdentity(t *testing.T) {
+	old := binaryOfCommit(t, lastRelease)
+	t.Parallel()
+	e := newEncoded(t, fsStore(t), "v", 1)
+	identity := newIdentity(t).file
+	e.configure(encoding{identity: identity})
+	e.daemon.SetBinary(old)
+	e.mount()
+	e.tierOut()
+	e.daemon.SetBinary(binary)
+
+	e.must(os.Rename(identity, identity+".moved"))
+	e.failsWith(binary, "last copy of the encryption key", "upgrade", e.source)
+	e.allCold()
+	e.tierfs("upgrade", "--skip-key-check", e.source)
+	if s := e.status(); s.Takeovers != 1 {
+		t.Errorf("after the upgrade status says %+v", s)
+	}
+	e.must(os.Rename(identity+".moved", identity))
+	e.tierfs("reload", e.source)
+	e.allCold()
+}
 
 // takesOverRelease upgrades a running mount of a release to this version while another process
 // performs all of a broker's file operations, and then kills daemons of this version.

@@ -49,6 +49,7 @@ func plan(accelerator string) []command {
 		{"main path", []string{"/bin/kernels.test", "-test.run=TestMainPath", "-test.v"}, own, 300},
 		{"kills", []string{"/bin/kernels.test", "-test.run=TestWriterUnderKills", "-test.v"}, own, 3600},
 		{"memory limit", []string{"/bin/kernels.test", "-test.run=TestMemoryLimit", "-test.v"}, own, 1800},
+		{"OOM kill", []string{"/bin/kernels.test", "-test.run=TestOOMKill", "-test.v"}, append(own, groupKillVar+"=1"), 300},
 		{"posixtest", []string{"/bin/fs.test", "-test.run=TestPosix$|TestLocks"}, slow, 1200},
 		{"model", []string{"/bin/fs.test", "-test.run=TestModel"}, slow, 2400}, // also with takeovers
 	}

@@ -17,6 +17,9 @@ const (
 	killsVar  = "TIERFS_KERNELS_KILLS"  // how often each test kills the daemon
 	// emulatedVar is set in a machine whose processor is emulated.
 	emulatedVar = "TIERFS_KERNELS_EMULATED"
+	// groupKillVar makes an OOM kill end all processes of the cgroup, as the kubelet does. That needs
+	// cgroup v2, and tierfs needs CAP_SYS_RESOURCE to survive it.
+	groupKillVar = "TIERFS_KERNELS_GROUP_KILL"
 )
 
 // binary is the path of the tierfs under test. TestMain sets it.

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
@@ -59,6 +60,34 @@ func TestMemoryLimit(t *testing.T) {
 	if killed := group.killed(); killed != "0" || s.Takeovers > 0 {
 		t.Errorf("the kernel has killed %s processes for memory; %d takeovers", killed, s.Takeovers)
 	}
+	check(t, m.daemon.Stop())
+}
+
+// When the kernel kills the daemon for lack of memory, an open file of the mount stays usable.
+func TestOOMKill(t *testing.T) {
+	t.Parallel()
+	group := newMemoryGroup(t, 160<<20)
+	if os.Getenv(groupKillVar) != "" {
+		check(t, os.WriteFile(filepath.Join(group.dir, "memory.oom.group"), []byte("1"), 0))
+	}
+	m := newMountOf(t, group.wrap(t, binary), "auto")
+	file, err := os.Create(m.path("open"))
+	check(t, err)
+	defer file.Close()
+	pid, err := m.daemon.PID(daemon.Serves)
+	check(t, err)
+	check(t, os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid), []byte("1000"), 0)) // the kernel picks it before dd
+
+	from := m.daemon.Log().Len()
+	if group.command("dd", "if=/dev/zero", "of=/dev/null", "bs=1G", "count=1").Run() == nil {
+		t.Fatal("dd did not run out of memory")
+	}
+	check(t, m.daemon.Log().Await(m.ctx, m.daemon.Process(), from, "took the mount over"))
+	const text = "after the kill"
+	_, err = file.WriteString(text)
+	check(t, err)
+	check(t, file.Close())
+	m.readCold(m.path("open"), []byte(text))
 	check(t, m.daemon.Stop())
 }
 
