@@ -76,3 +76,20 @@ func TestRestoreAs(t *testing.T) {
 	w.readBack()
 	w.stop()
 }
+
+// TestRestoreKeepsWipeGuard checks that the wipe guard, which a restore creates first, does not make
+// the directory count as used, and that a mount that fails afterwards leaves it in place.
+func TestRestoreKeepsWipeGuard(t *testing.T) {
+	w := newClusterWorld(t, 1)
+	w.mountDescribed()
+	dir := w.source + "-drill"
+	must(t, os.MkdirAll(filepath.Join(dir, "runtime"), 0o755))
+	guard := filepath.Join(dir, "runtime", source.WipeGuard)
+	must(t, os.WriteFile(guard, nil, 0o644))
+	w.must("restore", "--from", "fs:"+w.store, "--as", "drill", dir)
+	must(t, os.WriteFile(filepath.Join(dir, source.StateDir, source.RootFile), []byte("damaged"), 0o600))
+	w.fails(1, []string{source.StateDir + "/" + source.RootFile}, "mount", "--store", "fs:"+w.store, dir)
+	if _, err := os.Stat(guard); err != nil {
+		t.Errorf("after the failed mount: %v", err)
+	}
+}

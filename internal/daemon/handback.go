@@ -139,13 +139,13 @@ func (d *daemon) decommission() {
 // releaseSource closes the backing directory. If the directory is not mounted, it is first handed
 // back to the broker, provided that all segments are local. A failed startup on a directory that a
 // version without hand-back last used only removes the guard, so that this version can still mount
-// the directory.
+// the directory. A restored directory looks the same, and must keep its wipe guard.
 func (d *daemon) releaseSource() error {
 	var err error
 	switch {
 	case !d.unmounted():
 	case d.source.Older && !d.ended:
-		err = source.Unguard(d.source.FD)
+		err = source.RemoveGuard(d.source.FD)
 	default:
 		d.handBack()
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/restore"
 	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/mountinfo"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -50,7 +51,12 @@ func checkRestoreTarget(ctx context.Context, root int, dir string, o *restore.Op
 	if err != nil || state != nil {
 		return cmp.Or(err, state)
 	}
-	names := slices.DeleteFunc(candidate{fd: root}.names("."), func(name string) bool { return name == "lost+found" })
+	target := candidate{fd: root}
+	names := slices.DeleteFunc(target.names("."), func(name string) bool {
+		// A restore creates Iggy's wipe guard before it records that it has begun.
+		wiped := slices.ContainsFunc(layout.Brokers(), func(b *layout.Broker) bool { return b.WipedDir() == name })
+		return name == "lost+found" || wiped && len(target.names(name)) == 0
+	})
 	known, err := tier.Known(root)
 	earlier, errStopped := restore.ReadIncomplete(root)
 	switch {

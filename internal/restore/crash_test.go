@@ -29,6 +29,9 @@ func scene(t *testing.T, older bool) func(*testing.T) (Options, *catalogtest.Buc
 	b.Segment("a-0", marker.NewIncarnation(), 0, catalogtest.First)
 	b.Next("b-3")
 	if older {
+		if err := os.Chown(state, brokerUID, brokerGID); err != nil {
+			t.Fatal(err)
+		}
 		mustRun(t, options(open(t, state), b))
 		if err := os.WriteFile(filepath.Join(state, cleanFile), nil, 0o644); err != nil {
 			t.Fatal(err)
@@ -41,6 +44,9 @@ func scene(t *testing.T, older bool) func(*testing.T) (Options, *catalogtest.Buc
 		own, dir := catalogtest.New(t), t.TempDir()
 		own.Store = b.Clone()
 		if err := os.CopyFS(dir, os.DirFS(state)); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Chown(dir, brokerUID, brokerGID); err != nil {
 			t.Fatal(err)
 		}
 		o := options(open(t, dir), own)
@@ -79,17 +85,21 @@ func order(partitions []string, files ...string) []string {
 		}
 		return out
 	}
+	moved := slices.DeleteFunc(slices.Clone(files), func(name string) bool { return name == metaFile })
+	if len(moved) < len(files) {
+		moved = append(moved, metaFile)
+	}
 	return slices.Concat(
-		each("begin:", "tidy", "refuse", "staging"), []string{"identify", "journal:plan", "plant"}, each("root:", files...),
-		[]string{"housekeeping", "journal:result", "finish:complete"}, each("finish:", partitions...), each("finish:move ", files...), []string{"finish:sync"},
+		each("begin:", "lock", "tidy", "refuse", "staging"), []string{"identify", "journal:plan", "plant"}, each("root:", files...),
+		[]string{"housekeeping", "journal:result", "finish:complete"}, each("finish:", partitions...), each("finish:move ", moved...), []string{"finish:sync"},
 		each("finish:state ", source.PartitionsDir, source.IntentsDir, source.TombstonesDir, source.EpochFile, source.RootFile, source.HousekeepingFile, source.StoppedFile),
 		each("finish:", "drop", "identity", "tidy"),
 	)
 }
 
 // The durable steps of a restore run in order. After a kill before or after any step, no mount
-// accepts the unfinished directory, and the next run has the same result and output as an
-// uninterrupted run.
+// accepts the unfinished directory, the broker cannot access it, and the next run has the same
+// result and output as an uninterrupted run.
 func TestCrashes(t *testing.T) {
 	t.Run("empty", func(t *testing.T) {
 		crashEverywhere(t, false, order([]string{"move a-0", "move b-3"}, logStartFile, metaFile, recoveryFile, watermarkFile))
@@ -116,7 +126,6 @@ func crashEverywhere(t *testing.T, older bool, steps []string) {
 		t.Errorf("the steps:\n%s", diff)
 	}
 	begun, ended := slices.Index(points, "begin:refuse:done"), slices.Index(points, "finish:identity:done")
-	planned := slices.Index(points, "journal:plan:done")
 	for i, point := range points {
 		t.Run(point, func(t *testing.T) {
 			o, b, dir := lay(t)
@@ -126,7 +135,10 @@ func crashEverywhere(t *testing.T, older bool, steps []string) {
 			if err := source.CheckState(t.Context(), o.Root); errors.Is(err, source.ErrUnfinished) != (begun <= i && i < ended) {
 				t.Errorf("a mount finds: %v", err)
 			}
-			if i >= planned { // the journal has it
+			if i > 0 && !locked(t, dir) {
+				t.Error("the broker's user can access the directory")
+			}
+			if i >= begun { // the directory has recorded it
 				o.Older = false
 			}
 			if i < ended { // from then on the restore is finished and has reported its result
@@ -138,6 +150,7 @@ func crashEverywhere(t *testing.T, older bool, steps []string) {
 			if !unswept(t, dir) {
 				t.Error("a sweep would delete what was left out")
 			}
+			wantOwner(t, dir, "a-0", recoveryFile)
 			whole(t, o.Root, b, 2)
 		})
 	}

@@ -42,7 +42,7 @@ func (r *run) makeDirs(parent int, at string) (int, error) {
 	if err != nil {
 		return -1, err
 	}
-	if err = r.chown(parent, name); err == nil && !nested {
+	if err = r.owner.SetOwner(dir, name, 0o755); err == nil && !nested {
 		return dir, nil
 	}
 	defer unix.Close(dir)
@@ -62,21 +62,22 @@ func (r *run) writeFiles(parent int, dirs []string, files map[string][]byte) err
 		_ = unix.Close(dir) // only opened for reading
 	}
 	for name, content := range files {
-		if err := inDir(parent, path.Dir(name), func(dir int) error { return durable.WriteFile(dir, path.Base(name), content, 0o644) }); err != nil {
-			return err
-		}
-		if err := r.chown(parent, name); err != nil {
+		if err := inDir(parent, path.Dir(name), func(dir int) error { return r.writeFile(dir, path.Base(name), content) }); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// chown gives a file to the owner of the target directory. It ignores errors unless the process
-// runs as root.
-func (r *run) chown(dir int, name string) error {
-	if err := unix.Fchownat(dir, name, int(r.owner.Uid), int(r.owner.Gid), unix.AT_SYMLINK_NOFOLLOW); err != nil && os.Geteuid() == 0 {
-		return sys.PathError("chown", name, err)
+// writeFile durably writes a file that belongs to the broker.
+func (r *run) writeFile(dir int, name string, content []byte) error {
+	if err := durable.WriteFile(dir, name, content, 0o644); err != nil {
+		return err
 	}
-	return nil
+	fd, err := sys.Open(dir, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	return r.owner.SetOwner(fd, name, 0o644)
 }

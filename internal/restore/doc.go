@@ -3,6 +3,7 @@
 // A restore has these steps:
 //
 //   - Get each partition's log from the catalog, and act on its findings (plan.go).
+//   - Keep the broker from starting on the directory (guard.go).
 //   - Claim the volume for this directory (owner.go).
 //   - Create the partitions (seed.go).
 //   - Write the broker's files in the root (root.go).

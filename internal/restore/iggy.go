@@ -2,12 +2,10 @@ package restore
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"path"
 	"slices"
-	"strings"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
@@ -18,7 +16,6 @@ import (
 	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/seed"
 	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -169,7 +166,7 @@ func writeStartFiles(ctx context.Context, dir int, l *catalog.Log, p *partition)
 
 func (b *iggy) writeRoot() error {
 	if !b.restoresPartitions() {
-		return b.saveRootAttr()
+		return nil
 	}
 	for _, at := range iggyDirs(b.staging, "") {
 		if err := inDir(b.staging, at, seed.RemovePartial); err != nil {
@@ -182,11 +179,8 @@ func (b *iggy) writeRoot() error {
 			return err
 		}
 	}
-	if err := b.Step.Do("root:guard", b.guard); err != nil || !b.inUse() {
-		return err
-	}
-	if err := b.saveRootAttr(); err != nil { // must come first, because it stats an arbitrary local partition
-		return err
+	if !b.inUse() {
+		return nil
 	}
 	return b.Step.Do("root:deleted", b.removeDeleted)
 }
@@ -202,28 +196,4 @@ func (b *iggy) reportNotUploaded() {
 		b.result.Findings = append(b.result.Findings, f)
 	}
 	slices.Sort(b.result.Lost)
-}
-
-// guard prevents the server from starting before the mount, because such a startup would delete the
-// restored indexes.
-func (b *iggy) guard() error {
-	broker, err := layout.Find(layout.Iggy, 0)
-	if err != nil || !slices.ContainsFunc(slices.Collect(maps.Keys(b.journal.Planned)), func(name string) bool { return strings.HasPrefix(name, "streams/") }) {
-		return err // the directory that the server wipes is outside the volume
-	}
-	// Versions that support only the first format cannot remove the guard when the server starts.
-	if err := inDir(b.staging, source.StateDir, func(state int) error { return source.RaiseFormat(state, source.FlagsFormat) }); err != nil {
-		return err
-	}
-	dir, err := b.makeDirs(b.Root, broker.WipedDir())
-	if err != nil {
-		return err
-	}
-	defer unix.Close(dir)
-	if err = source.CreateWipeGuard(dir); errors.Is(err, source.ErrMutableGuard) {
-		b.note("mount the directory before the server starts: nothing prevents "+
-			"a startup without tierfs, which deletes the restored indexes (%v)", err)
-		return nil
-	}
-	return err
 }

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/seed"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/layout"
@@ -83,6 +84,7 @@ func (r *run) recoverRegistry(ctx context.Context) error {
 	if err != nil && r.Older {
 		return err
 	}
+	identified = identified || r.origin.Older // the first run has checked the identity, and replaced it
 	missing, one := 0, ""
 	for inc, at := range r.named {
 		foreign, err := r.foreignMarker(at)
@@ -132,25 +134,24 @@ func (r *run) checkpoint(name string) map[layout.Partition]uint64 {
 	return map[layout.Partition]uint64{}
 }
 
-// saveRootAttr records the owner and mode that the broker saw on the root directory, if the root is
-// closed to the broker and the record of them is lost. It takes them from one of the partitions.
-func (r *run) saveRootAttr() error {
-	state, err := sys.Open(r.staging, source.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+// findOwner determines the owner and mode of the directory as the broker sees it. The new files get
+// that owner, and not root, to which a locked directory belongs.
+func (r *run) findOwner() error {
+	attr, known, err := source.BrokerRootAttr(r.Root)
 	if err != nil {
 		return err
 	}
-	defer unix.Close(state)
-	var kept source.RootAttr
-	if source.ReadRootAttr(r.Root, &kept) == nil {
-		return nil
-	}
 	for at := range r.local {
 		var st unix.Stat_t
-		if err := sys.Stat(r.Root, at, &st); err != nil {
-			return err
+		if !known && attr.UID == 0 && sys.Stat(r.Root, at, &st) == nil {
+			attr = source.RootAttr{Mode: st.Mode & 0o7777, UID: st.Uid, GID: st.Gid}
 		}
-		return source.SaveRootAttr(r.Root, state, source.RootAttr{Mode: st.Mode & 0o7777, UID: st.Uid, GID: st.Gid})
 	}
+	if !known && len(r.local) == 0 {
+		r.note("only root can access the directory, so the restored files belong to root. " +
+			"If the broker has its own user, run `chown -R` on the directory after the restore")
+	}
+	r.owner = seed.Options{UID: int(attr.UID), GID: int(attr.GID), RootMode: attr.Mode}
 	return nil
 }
 

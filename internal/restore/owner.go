@@ -157,12 +157,13 @@ func (r *run) identity() source.Identity {
 }
 
 // requireFormat raises the volume's format version to lock out the versions of tierfs that cannot
-// serve it. They do not know the format of its markers, or would delete another volume's objects.
+// serve it. They do not know the format of its markers, cannot remove the wipe guard when the broker
+// starts, or would delete another volume's objects.
 func (r *run) requireFormat(state int, id source.Identity) error {
 	version := r.formatVersion
 	if id.CloneOf != "" {
 		version = max(version, source.CloneFormat)
-	} else if r.hasRecord(func(rec marker.Record) bool { return rec.Flags != 0 }) {
+	} else if r.origin.Guarded || r.hasRecord(func(rec marker.Record) bool { return rec.Flags != 0 }) {
 		version = max(version, source.FlagsFormat)
 	}
 	if r.hasRecord(func(rec marker.Record) bool { return rec.Encoding != 0 }) {

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/seed"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -94,7 +95,8 @@ type run struct {
 	seeded, local map[string]uint64
 	named         map[marker.Incarnation]string
 	formatVersion source.FormatVersion // the format version that the directory's markers require
-	owner         unix.Stat_t
+	owner         seed.Options         // only UID, GID and RootMode are set
+	origin        source.Origin
 	// completing lists the partitions that an earlier restore into the directory has left out.
 	completing []string
 	earlier    Incomplete
@@ -122,13 +124,18 @@ func Run(ctx context.Context, o Options) (result Result, err error) {
 	if err := readJournal(o.Root, &r.journal); err != nil {
 		return r.result, err
 	}
-	r.Older = r.Older || r.journal.Older
-	if _, complete, err := source.Restoring(o.Root); err != nil {
+	complete, err := r.readOrigin()
+	if err != nil {
 		return r.result, err
-	} else if complete {
+	}
+	r.Older = r.Older || r.origin.Older || r.journal.Older
+	if complete {
 		return r.finish()
 	}
-	if err := cmp.Or(unix.Fstat(o.Root, &r.owner), r.scanLocal(ctx)); err != nil {
+	if err := r.scanLocal(ctx); err != nil {
+		return r.result, err
+	}
+	if err := cmp.Or(r.checkNoNewPartitions(), r.findOwner()); err != nil {
 		return r.result, err
 	}
 	if o.As != "" && r.inUse() && len(r.completing) == 0 {
@@ -203,7 +210,12 @@ func (r *run) prepare(ctx context.Context) (err error) {
 	if err := source.Unpack(r.Root); err != nil {
 		return err
 	}
-	if r.staging, err = source.BeginRestore(r.Root, r.Step); err != nil {
+	if err := r.guard(); err != nil {
+		return err
+	}
+	r.origin.Empty = !r.inUse()
+	r.origin.Older = r.Older
+	if r.staging, err = source.BeginRestore(r.Root, r.origin, r.Step); err != nil {
 		return err
 	}
 	defer unix.Close(r.staging)

@@ -49,7 +49,7 @@ func (r kafka) writeRoot() error {
 		}
 	}
 	if !r.restoresPartitions() {
-		return r.saveRootAttr()
+		return nil
 	}
 	r.reportNotUploaded(ends)
 	files := map[string][]byte{}
@@ -59,19 +59,11 @@ func (r kafka) writeRoot() error {
 	if starts := r.logStarts(ends); starts != nil {
 		files[logStartFile] = starts
 	}
-	if r.inUse() {
-		err = r.saveRootAttr()
-	} else if r.meta != nil {
+	if r.meta != nil {
 		files[metaFile] = r.meta
 	}
-	if err != nil {
-		return err
-	}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		if err := r.Step.Do("root:"+name, func() error { return durable.WriteFile(r.staging, name, files[name], 0o644) }); err != nil {
-			return err
-		}
-		if err := r.chown(r.staging, name); err != nil {
+		if err := r.Step.Do("root:"+name, func() error { return r.writeFile(r.staging, name, files[name]) }); err != nil {
 			return err
 		}
 	}

@@ -94,9 +94,9 @@ func (r *run) seedPartition(ctx context.Context, v *tier.Volume, l *catalog.Log,
 		return err
 	}
 	p.Records = refs.Records
-	err = r.rules.seed(ctx, l, p, seed.Options{
-		UID: int(r.owner.Uid), GID: int(r.owner.Gid), Sidecars: l.Sidecars, Local: p.local, OnSegment: onSegment,
-	})
+	o := r.owner
+	o.Sidecars, o.Local, o.OnSegment = l.Sidecars, p.local, onSegment
+	err = r.rules.seed(ctx, l, p, o)
 	if err != nil {
 		return errors.Join(err, refs.Abort())
 	}

@@ -151,7 +151,7 @@ func (o Options) populate(ctx context.Context, m *source.Manifest, name string) 
 	if err := source.WriteJSON(dir, source.PartitionFile, state); err != nil {
 		return err
 	}
-	if err := o.setOwner(dir, name, dirMode); err != nil {
+	if err := o.SetOwner(dir, name, dirMode); err != nil {
 		return err
 	}
 	if o.Sync != nil {
@@ -268,7 +268,7 @@ func (o Options) create(dir int, name string, modified time.Time, write func(*os
 	}
 	f := os.NewFile(uintptr(fd), name)
 	if err = write(f); err == nil {
-		err = o.setOwner(fd, name, fileMode)
+		err = o.SetOwner(fd, name, fileMode)
 	}
 	if err == nil {
 		at := unix.NsecToTimespec(modified.UnixNano())
@@ -277,8 +277,8 @@ func (o Options) create(dir int, name string, modified time.Time, write func(*os
 	return errors.Join(err, f.Close())
 }
 
-// setOwner sets the owner and mode of an open file.
-func (o Options) setOwner(fd int, name string, mode uint32) error {
+// SetOwner sets the owner and mode of an open file or directory that the broker sees.
+func (o Options) SetOwner(fd int, name string, mode uint32) error {
 	if o.UID != os.Geteuid() || o.GID != os.Getegid() {
 		if err := sys.PathError("chown", name, unix.Fchown(fd, o.UID, o.GID)); err != nil {
 			return err

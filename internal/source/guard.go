@@ -106,6 +106,11 @@ func Unguard(root int) error {
 	if err := inWipedDir(root, RemoveWipeGuard); err != nil {
 		return err
 	}
+	return RemoveGuard(root)
+}
+
+// RemoveGuard removes only the guard.
+func RemoveGuard(root int) error {
 	name, err := findGuard(root)
 	if name == "" || err != nil {
 		return err

@@ -6,6 +6,9 @@ import (
 	"os"
 	"path"
 
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -35,17 +38,6 @@ func Incarnations(ctx context.Context, root int) (map[marker.Incarnation]string,
 	return named, format, err
 }
 
-// SaveRootAttr records, for the next mount, the owner and mode that the broker saw at the root. It
-// is used when that record is lost, and does nothing unless the backing directory is restricted.
-// state is a descriptor of the volume's .tierfs.
-func SaveRootAttr(root, state int, a RootAttr) error {
-	restricted, err := isRestricted(root)
-	if err != nil || !restricted {
-		return err
-	}
-	return WriteJSON(state, RootFile, a)
-}
-
 // IdentityOf returns the identity of the volume in a backing directory. ok is true if the identity
 // file exists and is valid.
 func IdentityOf(root int) (id Identity, ok bool, err error) {
@@ -60,12 +52,38 @@ func IdentityOf(root int) (id Identity, ok bool, err error) {
 	return id, state.ReadJSON(VolumeFile, &id) == nil && id.Valid(), nil
 }
 
-// ReadRootAttr reads the root's attributes as the last mount recorded them.
-func ReadRootAttr(root int, into *RootAttr) error {
+// BrokerRootAttr returns the attributes of a backing directory as the next mount will show them to
+// the broker. known is false if the directory is restricted and the saved attributes are lost.
+func BrokerRootAttr(root int) (a RootAttr, known bool, err error) {
+	var st unix.Stat_t
+	if err := unix.Fstat(root, &st); err != nil {
+		return a, false, fmt.Errorf("stat the backing directory: %w", err)
+	}
+	own := RootAttr{Mode: st.Mode & 0o7777, UID: st.Uid, GID: st.Gid}
+	restricted := own == RootAttr{Mode: restrictedMode}
 	state, err := OpenState(root)
+	if err != nil {
+		return own, !restricted, nil
+	}
+	defer state.Close() // read-only
+	handedBack := state.dir < 0 && !restricted
+	if handedBack || state.ReadJSON(RootFile, &a) != nil {
+		return own, !restricted, nil
+	}
+	a, err = WithOwnerChanges(root, a)
+	return a, true, err
+}
+
+// SaveAndRestrict saves the attributes that the next mount shows to the broker, and then calls
+// [RestrictAccess]. .tierfs must not be packed.
+func SaveAndRestrict(root int, a RootAttr) error {
+	state, err := durable.Mkdir(root, StateDir, 0o700)
 	if err != nil {
 		return err
 	}
-	defer state.Close() // read-only
-	return state.ReadJSON(RootFile, into)
+	defer unix.Close(state)
+	if err := WriteJSON(state, RootFile, a); err != nil {
+		return err
+	}
+	return RestrictAccess(root)
 }

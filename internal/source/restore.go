@@ -48,6 +48,28 @@ func (s Steps) Do(name string, do func() error) error {
 	return nil
 }
 
+// Origin describes the directory as it was when a restore began. A run that resumes cannot derive
+// that from the directory, because a broker may have changed it. Origin is part of the placeholder.
+type Origin struct {
+	Empty   bool `json:"empty,omitempty"`   // the directory had no partition
+	Older   bool `json:"older,omitempty"`   // the directory had an older state, which the restore updates
+	Guarded bool `json:"guarded,omitempty"` // the restore has created the [WipeGuard]
+}
+
+// placeholder is the content of .tierfs/volume during a restore.
+type placeholder struct {
+	ID string `json:"id"`
+	Origin
+}
+
+// ReadOrigin returns the origin of the restore that [Restoring] reports as begun. It is zero if
+// tierfs 0.3.0 or an earlier version began the restore.
+func ReadOrigin(root int) (Origin, error) {
+	var p placeholder
+	err := readIfThere(root, StateDir, VolumeFile, &p)
+	return p.Origin, err
+}
+
 // Restoring reports whether a restore into root is in progress, and whether its staging directory
 // is complete.
 func Restoring(root int) (begun, complete bool, err error) {
@@ -74,7 +96,7 @@ func Restoring(root int) (begun, complete bool, err error) {
 
 // BeginRestore opens the staging directory for a restore into root, and creates it if necessary.
 // The caller must close the descriptor. [Restoring] must not report a complete restore.
-func BeginRestore(root int, step Steps) (staging int, err error) {
+func BeginRestore(root int, origin Origin, step Steps) (staging int, err error) {
 	state, err := durable.Mkdir(root, StateDir, 0o700)
 	if err != nil {
 		return -1, err
@@ -85,7 +107,7 @@ func BeginRestore(root int, step Steps) (staging int, err error) {
 	if err := step.Do("begin:tidy", func() error { return removeAll(state, restoredDir) }); err != nil {
 		return -1, err
 	}
-	if err := step.Do("begin:refuse", func() error { return WriteJSON(state, VolumeFile, Identity{ID: unfinishedID}) }); err != nil {
+	if err := step.Do("begin:refuse", func() error { return WriteJSON(state, VolumeFile, placeholder{unfinishedID, origin}) }); err != nil {
 		return -1, err
 	}
 	err = step.Do("begin:staging", func() (err error) {
@@ -148,6 +170,9 @@ func moveInto(from, to, replaced int, at string, step Steps) error {
 		return err
 	}
 	slices.Sort(names)
+	if i := slices.Index(names, MetaFile); i >= 0 { // last, because Kafka opens no log without it
+		names = append(slices.Delete(names, i, i+1), MetaFile)
+	}
 	for _, name := range names {
 		if name == StateDir || durable.IsTemp(name) {
 			continue

@@ -60,6 +60,16 @@ func RepairWipeGuard(root int) (repaired bool, err error) {
 	return repaired, err
 }
 
+// HasWipeGuard reports whether a backing directory has a wipe guard, immutable or not.
+func HasWipeGuard(root int) bool {
+	found := false
+	err := inWipedDir(root, func(dir int) error {
+		found = sys.Stat(dir, WipeGuard, new(unix.Stat_t)) == nil
+		return nil
+	})
+	return err == nil && found
+}
+
 // RemoveWipeGuard removes the wipe guard from dir. A missing file is not an error.
 func RemoveWipeGuard(dir int) error {
 	_, err := setImmutable(dir, false)
