@@ -148,12 +148,13 @@ func (b *broker) start() {
 	m.manifests = m.background.Manifests(manifestInterval)
 	ctx, cancel := context.WithCancel(b.w.t.Context())
 	m.cancel = cancel
-	m.loops.Go(func() { _ = m.background.Run(ctx) }) // it only returns nil
-	m.loops.Go(func() { m.manifests.Run(ctx) })
+	m.loops.Go(func() { _ = m.background.Run(b.scheduled(ctx, "background")) }) // it only returns nil
+	m.loops.Go(func() { m.manifests.Run(b.scheduled(ctx, "manifests")) })
 	if b.w.backup {
 		m.backup = b.newBackup()
-		m.loops.Go(func() { m.backup.Run(ctx) })
+		m.loops.Go(func() { m.backup.Run(b.scheduled(ctx, "backup")) })
 	}
+	b.w.scheduler.yield()
 }
 
 // stop ends the broker and its mount. Only a clean unmount writes the last manifests.

@@ -83,9 +83,11 @@ type client struct {
 }
 
 func (c client) Put(ctx context.Context, key string, body objstore.Body, options objstore.PutOptions) error {
+	c.user.w.scheduler.admit(ctx, "put", key)
 	if err := c.Store.Put(ctx, key, body, options); err != nil {
 		return err
 	}
+	c.noteChange("put", key)
 	k := c.bucket
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -127,12 +129,14 @@ func (c client) Put(ctx context.Context, key string, body objstore.Body, options
 }
 
 func (c client) Delete(ctx context.Context, keys ...string) error {
+	c.user.w.scheduler.admit(ctx, "delete", "")
 	if err := c.Store.Delete(ctx, keys...); err != nil {
 		return err
 	}
 	c.bucket.mu.Lock()
 	defer c.bucket.mu.Unlock()
 	for _, key := range keys {
+		c.noteChange("delete", key)
 		if o := c.bucket.objects[key]; o != nil && o.deletedBy == nil {
 			o.deletedBy = c.user
 		}

@@ -23,6 +23,7 @@ func (b *broker) in(dir string, use func(tier.Dir) error) error {
 	if err != nil {
 		return err
 	}
+	defer b.w.scheduler.yield()
 	defer unix.Close(fd)
 	h, err := handle.At(fd, "")
 	if err != nil {

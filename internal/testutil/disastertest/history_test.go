@@ -4,7 +4,6 @@ import (
 	"encoding/base64"
 	"fmt"
 	"slices"
-	"testing/synctest"
 	"time"
 )
 
@@ -80,7 +79,7 @@ func (w *world) apply(events []event) {
 	w.settle()
 	if w.chance(70) { // the others share an instant with the next event
 		time.Sleep(2 * time.Second)
-		synctest.Wait()
+		w.scheduler.drain()
 	}
 }
 
@@ -178,7 +177,7 @@ func (w *world) settle() {
 	for _, b := range filter(w.brokers, (*broker).running) {
 		b.checkpoint()
 	}
-	synctest.Wait()
+	w.scheduler.drain()
 	w.checkNeeds()
 }
 
@@ -186,7 +185,7 @@ func (w *world) wait(d time.Duration) {
 	w.settle()
 	w.note("wait %s", d)
 	time.Sleep(d)
-	synctest.Wait()
+	w.scheduler.drain()
 	for _, b := range w.runningBrokers() {
 		if d > 2*manifestInterval && b.prefix == w.prefix {
 			w.bucket.assumeCurrent(b)

@@ -10,6 +10,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -54,20 +55,32 @@ func TestDisastersWithEncodedObjects(t *testing.T) {
 }
 
 func runSeeds(t *testing.T, count uint64, configure func(*world)) {
-	before := debug.SetGCPercent(800) // the heap is small, and each manifest allocates a compressor
-	t.Cleanup(func() { debug.SetGCPercent(before) })
+	ids := prepareSeeds(t)
 	for i := range count {
 		seed := *firstSeed + i
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, seed)
-				defer w.end()
-				configure(w)
-				w.run()
-			})
+			runSeed(t, ids, seed, configure)
 		})
 	}
+}
+
+// prepareSeeds changes the settings of the process for the duration of a test.
+func prepareSeeds(t *testing.T) *seededIDs {
+	before := debug.SetGCPercent(800) // the heap is small, and each manifest allocates a compressor
+	t.Cleanup(func() { debug.SetGCPercent(before) })
+	return seedIDs(t)
+}
+
+func runSeed(t *testing.T, ids *seededIDs, seed uint64, configure func(*world)) (w *world) {
+	synctest.Test(t, func(t *testing.T) {
+		ids.use(t, seed)
+		w = newWorld(t, seed)
+		defer w.end()
+		configure(w)
+		w.run()
+	})
+	return w
 }
 
 // property names a way in which a run can fail.
@@ -99,6 +112,10 @@ type world struct {
 	began  time.Time
 	bucket *bucket
 
+	scheduler *scheduler
+	mu        sync.Mutex // guards changes
+	changes   []string   // to the store
+
 	encoding *remotetest.Frames
 	settings *settings // nil if no volume compresses or encrypts
 	backup   bool      // all volumes have backup.enabled
@@ -117,6 +134,8 @@ func newWorld(t *testing.T, seed uint64) *world {
 	return &world{
 		t: t, seed: seed, random: rand.New(rand.NewPCG(seed, 0)), dir: t.TempDir(), began: time.Now(), prefix: "prod",
 		bucket: &bucket{store: sim.New(sim.Options{}), objects: map[string]*object{}, batches: map[string]*batch{}},
+
+		scheduler: startScheduler(seed),
 	}
 }
 
@@ -125,6 +144,7 @@ func (w *world) end() {
 	for _, b := range w.brokers {
 		b.stop(false)
 	}
+	w.scheduler.stop()
 	if !w.t.Failed() {
 		return
 	}

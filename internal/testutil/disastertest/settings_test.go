@@ -34,12 +34,16 @@ func TestDisastersWithCompressionAndEncryption(t *testing.T) {
 	})
 	runSeeds(t, max(*seedCount/10, min(*seedCount, 20)), func(w *world) {
 		w.backup = w.seed%2 == 1
-		w.settings = &settings{
-			w: w, random: rand.New(rand.NewPCG(w.seed, 1)), alwaysEncrypt: w.seed%3 == 0, uploads: &uploads,
-			encodings: map[string]uint32{}, compressions: map[string]*remote.Compression{},
-		}
-		w.settings.rotate()
+		w.useSettings(&uploads)
 	})
+}
+
+func (w *world) useSettings(uploads *[4]atomic.Int64) {
+	w.settings = &settings{
+		w: w, random: rand.New(rand.NewPCG(w.seed, 1)), alwaysEncrypt: w.seed%3 == 0, uploads: uploads,
+		encodings: map[string]uint32{}, compressions: map[string]*remote.Compression{},
+	}
+	w.settings.rotate()
 }
 
 // settings has the store's keys, and the encoding that each volume is set to. Every volume can
