@@ -37,6 +37,14 @@ func (h history) has(epoch int32, offset uint64) bool {
 	return epoch == unknownEpoch || own == unknownEpoch || own == epoch
 }
 
+// first returns the offset of the first entry, or 0.
+func (h history) first() uint64 {
+	if len(h) == 0 {
+		return 0
+	}
+	return h[0].Start
+}
+
 func (h history) last() Epoch {
 	if len(h) == 0 {
 		return Epoch{Epoch: unknownEpoch}
@@ -188,7 +196,8 @@ func (m *merge) decideStart() {
 			m.Start = 0
 		}
 	}
-	switch unlisted := m.unlisted(); {
+	unlisted, hinted := m.unlisted(), m.hintedStart()
+	switch {
 	case len(m.segments) == 0:
 	case !known:
 		m.add(UnknownStart, 0, Unbounded, "the log begins at offset %d, and no manifest records the broker's log start offset. "+
@@ -198,21 +207,30 @@ func (m *merge) decideStart() {
 		m.add(UnknownStart, m.Start, Unbounded, "the log begins at offset %d; no volume manifest records whether later records had been deleted with DeleteRecords", m.Start)
 	case unlisted != nil:
 		m.add(UnknownStart, m.Start, Unbounded, "the log begins at offset %d, but volume %s no longer has any of its segments in the store: the records may have been deleted", m.Start, unlisted.Name)
-	case len(m.history) > 0 && m.own != nil && m.own.state == nil && m.firstEpochStart() > m.Start:
-		m.add(UnknownStart, m.Start, m.firstEpochStart()-1, "offsets %d to %d may have been deleted: the broker's leader epochs "+
-			"begin after them, but its last manifest has no such log start offset", m.Start, m.firstEpochStart()-1)
+	case hinted > m.Start:
+		m.add(UnknownStart, m.Start, hinted-1, "offsets %d to %d may have been deleted: a broker's leader epochs "+
+			"begin after them, but no volume manifest has such a log start offset", m.Start, hinted-1)
 	}
 }
 
-// firstEpochStart returns the offset at which the epochs in the own manifest begin. Kafka advances
-// that offset with the log start, while a manifest of the old format often kept the checkpoint of
-// the minute before. The offset is only a hint, because deleting the epoch file has the same
-// effect.
-func (m *merge) firstEpochStart() uint64 {
-	if r := m.own.newest(); r != nil && len(r.epochs) > 0 {
-		return r.epochs[0].Start
+// hintedStart returns the highest offset at which the epochs in a partition manifest begin, unless
+// the volume's own manifest has those epochs too. Kafka advances that offset with the log start,
+// while the volume manifest, which has the checkpoint, may be older, lost or in the old format. The
+// offset is only a hint, because deleting the epoch file has the same effect.
+func (m *merge) hintedStart() (start uint64) {
+	for _, r := range m.replicas {
+		if r.manifest == nil || r.suspect {
+			continue
+		}
+		epochs := history(epochsIn(r.manifest.Files))
+		if r.state != nil && history(r.state.epochs).first() >= epochs.first() {
+			continue
+		}
+		if m.startsOnHistory(epochs.first(), epochs) {
+			start = max(start, epochs.first())
+		}
 	}
-	return 0
+	return start
 }
 
 // unlisted returns a volume whose manifest, in the old format, lists the partition without an
@@ -230,19 +248,24 @@ func (m *merge) unlisted() *Volume {
 
 // raiseStart raises the log start to a replica's, and reports whether that was on the history.
 func (m *merge) raiseStart(start uint64, epochs history) bool {
-	if start > 0 && len(epochs) > 0 {
-		// The replica may have dropped the entry of the last deleted record, and kept only the next.
-		if before := epochs.at(start - 1); before != unknownEpoch {
-			if !m.history.has(before, start-1) {
-				return false
-			}
-		} else if next := epochs[0]; !m.history.has(next.Epoch, start-1) && !m.history.has(next.Epoch, max(start, next.Start)) &&
-			!m.mayEndAt(next.Epoch, start) {
-			return false
-		}
+	if !m.startsOnHistory(start, epochs) {
+		return false
 	}
 	m.Start = max(m.Start, start)
 	return true
+}
+
+// startsOnHistory reports whether the records that a replica has deleted may be those of the history.
+func (m *merge) startsOnHistory(start uint64, epochs history) bool {
+	if start == 0 || len(epochs) == 0 {
+		return true
+	}
+	if before := epochs.at(start - 1); before != unknownEpoch {
+		return m.history.has(before, start-1)
+	}
+	// The replica has dropped the entry of the last deleted record, and kept only the next.
+	next := epochs[0]
+	return m.history.has(next.Epoch, start-1) || m.history.has(next.Epoch, max(start, next.Start)) || m.mayEndAt(next.Epoch, start)
 }
 
 // DivergesAt compares the log's history with a replica's leader-epoch-checkpoint. It returns the

@@ -1,0 +1,44 @@
+package catalog
+
+import (
+	"testing"
+
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/source"
+)
+
+// If the volume manifest that has a DeleteRecords call is lost or outdated, the leader epochs in the
+// partition's manifest still show the call.
+func TestStartOnlyInPartitionManifest(t *testing.T) {
+	const hinted = "start 0: 0-9 10-19 [unknown_start 0-5]"
+	for name, tc := range map[string]struct{ volume, damage, want string }{
+		"the own manifest is outdated":     {"v", "outdated", hinted},
+		"a replica's manifest is outdated": {"w", "outdated", hinted},
+		"a replica's manifest is lost":     {"w", "lost", hinted},
+		"only the epoch file was deleted":  {"w", "", "start 0: 0-9 10-19"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := catalogtest.New(t)
+			replicas := map[string]*catalogtest.Replica{"v": b.Replica("v", 1, dead), "w": b.Replica("w", 2, dead)}
+			for _, r := range replicas {
+				r.Log("t-0").Upload(0, 10, 20)
+				r.Describe()
+			}
+			key := source.VolumeManifestKey(catalogtest.Prefix, tc.volume)
+			before, _ := b.Bytes(key)
+			replicas[tc.volume].Logs["t-0"].Epochs = []epoch{{0, 6}}
+			replicas[tc.volume].Describe()
+			switch tc.damage {
+			case "outdated":
+				b.Object(key, before, nil)
+			case "lost":
+				if err := b.Delete(t.Context(), key); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if got := summary(read(t, b).Logs[0]); got != tc.want {
+				t.Errorf("got %s, want %s", got, tc.want)
+			}
+		})
+	}
+}
