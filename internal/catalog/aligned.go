@@ -6,8 +6,8 @@ import "slices"
 // for a new replica. A replica that was moved away keeps its uploads during the delete grace period,
 // and a new replica that was seeded from them would never share objects with the others.
 //
-// all is ascending. A segment is removed if no manifest names it, and it either overlaps a usable
-// segment that a manifest names or only continues a removed one.
+// all is ascending. A segment is removed if no replica is known to have it, and it either overlaps a
+// usable segment that a manifest names or only continues a removed one.
 func (m *merge) alignedWithReplicas(all []*Segment) []*Segment {
 	if m.q.Group == "" {
 		return all
@@ -22,8 +22,24 @@ func (m *merge) alignedWithReplicas(all []*Segment) []*Segment {
 		}
 		continuesKept, continues := kept[s.Start]
 		overlaps := len(named) > 0 && named[0].Start <= s.End
-		remove := !s.named && (overlaps || continues && !continuesKept)
+		remove := !s.named && (overlaps || continues && !continuesKept) && !m.referencedSinceManifest(s)
 		kept[s.End+1] = kept[s.End+1] || !remove
 		return remove
 	})
+}
+
+// referencedSinceManifest reports whether a volume has taken a reference on a segment that its
+// manifests are too old to name.
+func (m *merge) referencedSinceManifest(s *Segment) bool {
+	recent := func(one ref) bool {
+		if one.volume == nil || one.shift != 0 || !m.mayUse(one.volume) {
+			return false
+		}
+		described := one.volume.described
+		if i := slices.IndexFunc(m.replicas, func(r *replica) bool { return r.volume == one.volume }); i >= 0 {
+			described = stamp{stored: one.volume.manifests[m.replicas[i].inc].Modified}
+		}
+		return one.volume.later(one.stored, described)
+	}
+	return slices.ContainsFunc(s.Copies, func(c *Copy) bool { return slices.ContainsFunc(c.refs, recent) })
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -25,5 +26,34 @@ func TestAlignedWithReplicas(t *testing.T) {
 			t.Errorf("the offsets %d to %d are kept", s.Start, s.End)
 		}
 		t.Fatalf("%d segments are kept, want those from 0, 10 and 20", len(got))
+	}
+}
+
+// A replica's upload that is newer than its manifest is used, although it overlaps a segment of
+// another replica. The upload of a replica that has since moved away is not.
+func TestAlignedWithUploadAfterManifest(t *testing.T) {
+	for moved, want := range map[bool]string{false: "start 0: 0-9 10-19 20-29", true: "start 0: 0-9 [pending 10-]"} {
+		b := catalogtest.New(t)
+		v, w := b.Replica("v", 1, running), b.Replica("w", 2, running)
+		w.Log("t-0").Upload(0, 10).Upload(15, 20, 30)
+		w.Describe()
+		l := v.Log("t-0").Upload(0, 10)
+		v.Describe()
+		l.Upload(10, 20)
+		if moved {
+			delete(v.Logs, "t-0")
+			v.Describe()
+		}
+		c, err := Open(t.Context(), Options{Store: b.Store, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := c.Log(t.Context(), Query{Name: "t-0", Group: catalogtest.Cluster})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if summary(got) != want {
+			t.Errorf("moved is %t: got %s, want %s", moved, summary(got), want)
+		}
 	}
 }
