@@ -145,21 +145,25 @@ func (c *Catalog) Continued(ctx context.Context, v *Volume, final *source.FinalM
 	return moved, uploaded, nil
 }
 
-// deletedPartitions returns the topic ids of the deleted topics by the names of their partitions,
-// for the partitions that have a final manifest. It makes no request if the store has none.
-func (c *Catalog) deletedPartitions(ctx context.Context) (map[string][]string, error) {
+// deletedPartitions returns the topic ids of the deleted topics by the names of their partitions. A
+// partition must have a final manifest, and the saved cluster state must confirm the deletion. Final
+// manifests alone can also mean that the replicas have moved to volumes that do not list them yet,
+// and a restore must not leave out records on a guess. It makes no request without final manifests.
+func (c *Catalog) deletedPartitions(ctx context.Context, cluster string) (map[string][]string, error) {
 	if !slices.ContainsFunc(c.volumes, func(v *Volume) bool { return len(v.removals) > 0 }) {
 		return nil, nil
 	}
-	topics, _, err := c.gatherTopics(ctx)
+	state, _, err := c.ClusterState(ctx, cluster) // an unusable state confirms nothing
 	if err != nil {
 		return nil, err
 	}
 	deleted := map[string][]string{}
-	for _, t := range topics {
-		for number := range t.removals {
-			if name := t.PartitionName(number); !t.Deleted.IsZero() {
-				deleted[name] = append(deleted[name], t.ID)
+	for _, v := range c.volumes {
+		for name, removals := range v.removals {
+			for _, r := range removals {
+				if saved := state.Topic(r.topicID); saved != nil && !saved.Deleted.IsZero() && !v.Clone() {
+					deleted[name] = append(deleted[name], r.topicID)
+				}
 			}
 		}
 	}

@@ -19,7 +19,7 @@ import (
 //
 // It lists all of the volume's objects and all shared ones. No other method may run meanwhile.
 func (c *Catalog) Partitions(ctx context.Context, v *Volume) (names []string, findings []Finding, err error) {
-	deleted, err := c.deletedPartitions(ctx)
+	deleted, err := c.deletedPartitions(ctx, v.Cluster)
 	if err != nil {
 		return nil, nil, err
 	}

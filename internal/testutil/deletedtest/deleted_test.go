@@ -244,8 +244,9 @@ func (b *broker) restore() (restored bool, err error) {
 	return missing == nil, err
 }
 
-// Neither the volume that deleted the topic, before its next manifest, nor a volume that died before
-// the deletion gets the topic back. plant refuses it too.
+// The volume that deleted the topic does not get it back, even before its next manifest. A volume that
+// died before the deletion does, unless the cluster state rules out that the topic has moved to c.
+// plant refuses it in any case.
 func TestRestoreAndPlantLeaveItDeleted(t *testing.T) {
 	eachMode(t, func(t *testing.T, w *world) {
 		all := w.replicas("a", "b")
@@ -263,6 +264,11 @@ func TestRestoreAndPlantLeaveItDeleted(t *testing.T) {
 		}
 		all[0].kill()
 		w.want("old deleted 0-30")
+		if restored, err := w.disk("b").restore(); !restored || err != nil {
+			t.Errorf("restore of b without a cluster state: restored is %v, with the error %v", restored, err)
+		}
+		state := &clusterstate.State{Cluster: cluster, Captured: time.Now(), Topics: []clusterstate.Topic{{Name: "t", ID: oldID, Deleted: time.Now()}}}
+		w.must(clusterstate.Write(t.Context(), w.store, prefix, "c", state))
 		for _, name := range []string{"b", "a"} {
 			if restored, err := w.disk(name).restore(); restored || err == nil || !strings.Contains(err.Error(), "not restored") {
 				t.Errorf("restore of %s: restored is %v, with the error %v", name, restored, err)
