@@ -55,12 +55,11 @@ func Repair(ctx context.Context, o RepairOptions) (Result, error) {
 	if err := r.repairDisk(); err != nil {
 		return Result{}, err
 	}
-	result, err := r.checkAndRepair(r.repairObject)
-	return result, errors.Join(r.err, err)
+	return r.checkAndRepair(r.repairObject)
 }
 
 // checkAndRepair runs the whole check, and passes each finding to repair. Findings for which repair
-// returns true are neither reported nor counted.
+// returns true are neither reported nor counted. It then verifies the uploads that no marker names.
 func (r *repairer) checkAndRepair(repair func(Finding) bool) (Result, error) {
 	r.remedies = map[string]string{}
 	var left groups
@@ -88,7 +87,10 @@ func (r *repairer) checkAndRepair(repair func(Finding) bool) (Result, error) {
 	for i, g := range result.Groups {
 		result.Groups[i].Cause = causes[g.Kind]
 	}
-	return result, err
+	if err := errors.Join(r.err, err); err != nil {
+		return result, err
+	}
+	return result, r.verifyAdoptable()
 }
 
 // repairer is the state of one repair.

@@ -103,7 +103,7 @@ func MarkDamaged(ctx context.Context, o RepairOptions) (Result, error) {
 	if r.id, _, err = source.IdentityOf(o.Root); err != nil {
 		return Result{}, err
 	}
-	result, err := r.checkAndRepair(func(f Finding) bool {
+	return r.checkAndRepair(func(f Finding) bool {
 		if r.err != nil || !slices.Contains(contentKinds, f.Kind) {
 			return false
 		}
@@ -112,7 +112,6 @@ func MarkDamaged(ctx context.Context, o RepairOptions) (Result, error) {
 		}
 		return false
 	})
-	return result, errors.Join(r.err, err)
 }
 
 // mark verifies the shared upload of a local segment, and marks it if it is damaged.

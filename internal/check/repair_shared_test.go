@@ -113,3 +113,25 @@ func TestRemedyOfMarkedUpload(t *testing.T) {
 		}
 	}
 }
+
+// A local segment without a marker would adopt another replica's damaged upload, and then be evicted.
+func TestRepairMarksUploadThatIsNotAdoptedYet(t *testing.T) {
+	for _, repair := range []func(context.Context, RepairOptions) (Result, error){Repair, MarkDamaged} {
+		d, reg := newShared(t)
+		d.do(os.Remove(filepath.Join(d.path, d.name(1, ".uploaded"))))
+		stem := share.Stem(reg.Stem(d.records[1]))
+		o := RepairOptions{Prefix: "p", SharedDir: d.sharing, Repaired: func(_, _ string) {}}
+		o.Root, o.Store, o.Rules, o.Deep = d.open(d.path), d.store, d.rules(), true
+		o.Progress, o.Report = func(Progress) {}, func(f Finding) { t.Error(f) }
+		for _, damaged := range []bool{false, true} {
+			if damaged {
+				d.store.Corrupt(stem.Log(), func(b []byte) []byte { b[len(b)-1] ^= 1; return b })
+			}
+			_, err := repair(t.Context(), o)
+			d.do(err)
+			if _, marked := d.store.Bytes(stem.Bad()); marked != damaged {
+				t.Errorf("damaged is %t, and marked is %t", damaged, marked)
+			}
+		}
+	}
+}
