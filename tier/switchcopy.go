@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -137,6 +138,9 @@ func (s *Stored) sharedUnder(key string) (found []Segment) {
 		}
 	}
 	for p := range partitions {
+		if p.Reason() == layout.Deleted { // a restore would take a new reference for a new replica
+			continue
+		}
 		for _, seg := range p.Segments() {
 			if (seg.State == Uploaded || seg.State == Remote) && seg.Record.Shared() && s.registry[seg.Record.Incarnation].Shared == key {
 				found = append(found, seg)

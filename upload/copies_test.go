@@ -79,3 +79,23 @@ func TestHousekeepingCountsDamagedSegments(t *testing.T) {
 		}
 	})
 }
+
+// A directory that the broker is deleting takes no new reference. A restore would conclude from it
+// that the volume has the partition again.
+func TestRemovedPartitionSwitchesNoCopy(t *testing.T) {
+	bubble(t, func(w *world) {
+		evicted, local := evictedAndLocal(w)
+		defer local.close()
+		const removed = "a-0.0123456789abcdef0123456789abcdef-delete"
+		w.do(evicted.v.Rename(evicted.dir("."), "a-0", evicted.dir("."), removed, 0))
+		before := evicted.partition(removed).Segments()[0].Record
+		w.markBad(w.shared(".log")[0])
+		w.after(2*day + 3*time.Hour)
+		if local.partition("a-0").Segments()[0].Record.UploadID == before.UploadID {
+			t.Fatal("the other replica has not uploaded another copy")
+		}
+		if now := evicted.partition(removed).Segments()[0].Record; now != before {
+			t.Errorf("the marker has changed from %+v to %+v", before, now)
+		}
+	})
+}
