@@ -26,7 +26,7 @@ var errDamaged = errors.New("the object is missing or damaged")
 
 // copySegment copies the objects of a piece's upload into the mount's store. They stay unchanged,
 // unless only to is encrypted. The segment's object comes last, and appears only if it has the
-// marker's digest.
+// marker's digest. A damaged sidecar object is not copied.
 func (d *directory) copySegment(ctx context.Context, p piece, to remote.Segment) error {
 	c := p.segment.Copies[0]
 	from := remote.Of(*c.Registration, c.Record)
@@ -51,6 +51,15 @@ func (d *directory) copySegment(ctx context.Context, p piece, to remote.Segment)
 }
 
 func (d *directory) copyObject(ctx context.Context, from, to remote.Segment, suffix string) error {
+	if suffix == source.SideSuffix {
+		switch intact, err := from.VerifyIndex(ctx, d.source.Store); {
+		case err != nil:
+			return asDamage(err)
+		case !intact: // the directory has index files from another copy, or rebuilt ones
+			d.Log.Warn("a sidecar object is missing or damaged; its segment is copied without it", "object", from.Stem+suffix)
+			return nil
+		}
+	}
 	isLog := suffix == source.LogSuffix
 	info, err := d.source.Store.Head(ctx, from.Stem+suffix)
 	switch {

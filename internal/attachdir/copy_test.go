@@ -34,3 +34,25 @@ func TestObjectReader(t *testing.T) {
 		t.Errorf("%d bytes, %v", n, err)
 	}
 }
+
+// A segment whose sidecar object is unusable is attached with rebuilt indexes, and the damage is not
+// copied.
+func TestDamagedSidecarIsNotCopied(t *testing.T) {
+	for name, damage := range map[string]func(*sim.Store, string){
+		"flipped":  func(s *sim.Store, key string) { s.Corrupt(key, func(b []byte) []byte { b[len(b)-1] ^= 1; return b }) },
+		"archived": func(s *sim.Store, key string) { s.Archive(key, true) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			src := &broker{}
+			plan, _, want := newEncodedSource(t, src)
+			sidecars := keys(src.store, ".side")
+			damage(src.store, sidecars[0])
+			b := &broker{store: sim.New(sim.Options{}), from: src.store, name: "a", cluster: "fresh", node: 1}
+			b.format(t).start().prepare(plan)
+			b.verify(plan, want)
+			if copied := keys(b.store, ".side"); len(copied) != len(sidecars)-1 {
+				t.Errorf("of %d sidecar objects, these were copied: %q", len(sidecars), copied)
+			}
+		})
+	}
+}
