@@ -29,7 +29,8 @@ topics with --plan FILE --execute. Keep the topics' clients stopped until attach
 
 Attach never deletes a topic, and refuses a name that exists. It can be interrupted and repeated. The
 exit status is 1 if a topic, a setting, a group's offsets or an ACL cannot be restored. Records that
-never reached the store are reported, but do not change it. See docs/attach.md.`
+never reached the store are reported, but do not change it. Neither do the quotas and ACLs that
+attach leaves to you, and prints as commands. See docs/attach.md.`
 
 const attachExample = `  # Show what would be attached
   tierfs attach --from s3://my-bucket/kafka --bootstrap-server localhost:9092 --dry-run

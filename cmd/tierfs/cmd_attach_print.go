@@ -82,6 +82,13 @@ func printDifferences(w io.Writer, topic string, partitions []attach.PartitionRe
 	}
 }
 
+// printNotApplied prints the commands for the saved ACLs and quotas that are not restored.
+func printNotApplied(w io.Writer, commands []string) {
+	for _, line := range commands {
+		fmt.Fprintln(w, "not applied: "+line)
+	}
+}
+
 // printFailed prints what the attached topics lack and the topics that are not attached, and returns
 // an error if there is any of them.
 func printFailed(w io.Writer, lacking []string, problems []attach.Problem) error {
@@ -111,6 +118,7 @@ func (p *program) printAttached(r *attachRequest, report *attach.Report) error {
 	for _, note := range report.Notes {
 		fmt.Fprintln(w, "note: "+note)
 	}
+	printNotApplied(w, report.NotApplied)
 	problems, groups := slices.Clone(report.Problems), 0
 	for _, g := range report.Groups {
 		if g.Kept > 0 {

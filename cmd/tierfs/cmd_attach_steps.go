@@ -186,6 +186,7 @@ func (p *program) showProposal(r *attachRequest, proposal *attach.Proposal) erro
 	for i := range plan.Topics {
 		printDifferences(out, plan.Topics[i].Name, attach.Compare(&plan.Topics[i]))
 	}
+	printNotApplied(out, plan.NotApplied)
 	printAlreadyAttached(out, len(proposal.Attached))
 	leftOut := printFailed(out, plan.Incomplete, proposal.LeftOut)
 	if r.asJSON && (!r.generate || r.planFile != "") {

@@ -6,92 +6,184 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/tierfs/tierfs/internal/attachplan"
 	"github.com/tierfs/tierfs/internal/clusterstate"
-	"github.com/tierfs/tierfs/internal/health"
 	"github.com/tierfs/tierfs/internal/human"
 )
 
-// These are resource types and a pattern type of ACLs.
+// These are values in ACLs.
 const (
 	topicResource       = "TOPIC"
 	groupResource       = "GROUP"
 	transactionResource = "TRANSACTIONAL_ID"
 	literalPattern      = "LITERAL"
+	wildcard            = "*"
+	denyPermission      = "DENY"
 )
+
+// isPattern reports whether an ACL can apply to more than one resource.
+func isPattern(acl clusterstate.ACL) bool {
+	return acl.PatternType != literalPattern || acl.ResourceName == wildcard
+}
+
+// covers reports whether a applies to all resources to which b applies. If neither of two ACLs
+// covers the other, they have no resource in common.
+func covers(a, b clusterstate.ACL) bool {
+	return a.Matches(b.ResourceType, b.ResourceName) && (isPattern(a) || b.PatternType == literalPattern)
+}
+
+// splitDenials separates the DENY entries from the ALLOW entries.
+func splitDenials[T clusterstate.ACL | attachplan.ACL](acls []T) (denials, grants []T) {
+	for _, acl := range acls {
+		if attachplan.ACL(acl).Permission == denyPermission {
+			denials = append(denials, acl)
+		} else {
+			grants = append(grants, acl)
+		}
+	}
+	return denials, grants
+}
 
 // aclSet collects the ACLs of a plan.
 type aclSet struct {
-	// keepPatterns is set if the target has no topics. In any other cluster, a prefix or a wildcard
-	// could grant or deny access to resources that have nothing to do with the attach.
-	keepPatterns bool
-	existing     map[attachplan.ACL]bool // in the target
-	planned      map[attachplan.ACL]bool
-	covered      map[clusterstate.ACL]bool // the saved ACLs that apply to an attached resource
-	list         []attachplan.ACL
-	narrowed     bool
+	*generator
+	ofTopic  map[string][]clusterstate.ACL // the source's ACLs of each planned topic, by its new name
+	present  map[clusterstate.ACL]bool     // in the target or in list
+	renamed  map[clusterstate.ACL]bool     // the literal ACLs that have followed a renamed topic
+	list     []attachplan.ACL
+	narrowed bool
 }
 
-// add makes a saved ACL apply to the resource with the given name in the target.
-func (s *aclSet) add(saved clusterstate.ACL, name string) {
-	s.covered[saved] = true
-	acl := attachplan.ACL(saved)
-	if matches := saved.Matches(saved.ResourceType, name); !matches || !s.keepPatterns && !s.existing[acl] {
-		acl.PatternType, acl.ResourceName = literalPattern, name
-		s.narrowed = s.narrowed || saved.PatternType != literalPattern || saved.ResourceName == "*"
-	}
-	s.plan(acl)
-}
-
-func (s *aclSet) plan(acl attachplan.ACL) {
-	if !s.existing[acl] && !s.planned[acl] {
-		s.planned[acl], s.list = true, append(s.list, acl)
+func (s *aclSet) add(acl clusterstate.ACL) {
+	if !s.present[acl] {
+		s.present[acl] = true
+		s.list = append(s.list, attachplan.ACL(acl))
 	}
 }
 
-// collect adds the saved ACLs of the planned topics, and of the groups that have offsets in them.
-func (s *aclSet) collect(state *clusterstate.State, drafts []*draft) {
+// addFor makes a saved ACL apply to the resource with the given name in the target.
+func (s *aclSet) addFor(acl clusterstate.ACL, name string) {
+	if s.present[acl] && acl.Matches(acl.ResourceType, name) {
+		return
+	}
+	if isPattern(acl) {
+		s.narrowed = true
+	} else {
+		s.renamed[acl] = true
+	}
+	acl.PatternType, acl.ResourceName = literalPattern, name
+	s.add(acl)
+}
+
+// canKeep reports whether a saved ACL is created unchanged. It must belong to what is attached, and
+// must not reach a topic to which it did not apply in the source.
+func (s *aclSet) canKeep(acl clusterstate.ACL) bool {
+	everything := s.Topic == "" || s.Topic == wildcard
+	unused := len(s.cluster.Topics) == 0
+	switch {
+	case !everything && !unused:
+		return false
+	case acl.Operation == clusterstate.TwoPhaseCommit, acl.Operation == "UNKNOWN":
+		return false // the client cannot send these, and the whole request would fail
+	case acl.ResourceType == groupResource, acl.ResourceType == transactionResource:
+		// A target with its own topics may have its own groups and transactional ids too.
+		return unused || acl.ResourceName != wildcard
+	case acl.ResourceType != topicResource, !isPattern(acl) && s.targetName(acl.ResourceName) != acl.ResourceName:
+		return false
+	}
+	return !matchesAny(acl, s.cluster.Topics) && !s.newlyApplies(acl) && (everything || matchesAny(acl, s.ofTopic))
+}
+
+func matchesAny[T any](acl clusterstate.ACL, topics map[string]T) bool {
+	for name := range topics {
+		if acl.Matches(topicResource, name) {
+			return true
+		}
+	}
+	return false
+}
+
+// newlyApplies reports whether an ACL matches a planned topic to which it did not apply in the
+// source, where the topic had another name or was already deleted.
+func (s *aclSet) newlyApplies(acl clusterstate.ACL) bool {
+	for name, acls := range s.ofTopic {
+		if acl.Matches(topicResource, name) && !slices.Contains(acls, acl) {
+			return true
+		}
+	}
+	return false
+}
+
+// addUnchanged adds the saved ACLs that can stay as they are. An ALLOW entry brings along every DENY
+// entry that limited it, for the resources that the two have in common. It cannot stay if one of
+// those would newly apply to a planned topic.
+func (s *aclSet) addUnchanged() {
+	denials, grants := splitDenials(s.state.ACLs)
+	var misplaced []clusterstate.ACL
+	for _, denial := range denials {
+		if s.canKeep(denial) {
+			s.add(denial)
+		} else if s.newlyApplies(denial) {
+			misplaced = append(misplaced, denial)
+		}
+	}
+	for _, grant := range grants {
+		if !s.canKeep(grant) || slices.ContainsFunc(misplaced, func(denial clusterstate.ACL) bool { return covers(grant, denial) }) {
+			continue
+		}
+		s.add(grant)
+		for _, denial := range denials {
+			if covers(grant, denial) {
+				s.add(denial)
+			} else if covers(denial, grant) && !s.present[denial] {
+				denial.PatternType, denial.ResourceName = grant.PatternType, grant.ResourceName
+				s.add(denial)
+			}
+		}
+	}
+}
+
+// collect adds the saved ACLs that can stay as they are, and literal ones in place of the others for
+// the planned topics and for the groups that have offsets in them.
+func (s *aclSet) collect() {
 	groups := map[string]bool{}
-	for _, d := range drafts {
+	for _, d := range s.drafts {
 		saved := d.source.saved
 		if saved == nil { // newer than the state, but a pattern may cover it
 			saved = &clusterstate.Topic{Name: d.SourceName}
 		}
-		for _, acl := range state.TopicACLs(saved) {
-			s.add(acl, d.Name)
-		}
-		for _, g := range state.TopicGroups(d.SourceID) {
+		s.ofTopic[d.Name] = s.state.TopicACLs(saved)
+		for _, g := range s.state.TopicGroups(d.SourceID) {
 			groups[g.Name] = true
 		}
 	}
-	names := slices.Sorted(maps.Keys(groups))
-	for _, acl := range state.ACLs {
-		for _, name := range names {
-			if acl.Matches(groupResource, name) {
-				s.add(acl, name)
-			}
+	s.addUnchanged()
+	for _, d := range s.drafts {
+		for _, acl := range s.ofTopic[d.Name] {
+			s.addFor(acl, d.Name)
 		}
-		if acl.ResourceType == transactionResource && s.keepPatterns {
-			s.covered[acl] = true
-			s.plan(attachplan.ACL(acl))
+	}
+	for _, name := range slices.Sorted(maps.Keys(groups)) {
+		for _, acl := range s.state.ACLs {
+			if acl.Matches(groupResource, name) {
+				s.addFor(acl, name)
+			}
 		}
 	}
 }
 
-// planACLs adds the saved ACLs that the target lacks.
+// planACLs adds the saved ACLs that the target lacks, or the commands that would create them.
 func (g *generator) planACLs(ctx context.Context) error {
 	if g.state == nil || g.SkipACLs || len(g.drafts) == 0 {
 		return nil
 	}
-	set := aclSet{keepPatterns: len(g.cluster.Topics) == 0, existing: map[attachplan.ACL]bool{}, planned: map[attachplan.ACL]bool{}, covered: map[clusterstate.ACL]bool{}}
+	set := aclSet{generator: g, ofTopic: map[string][]clusterstate.ACL{}, present: map[clusterstate.ACL]bool{}, renamed: map[clusterstate.ACL]bool{}}
 	existing, err := g.target.Kafka.ACLs(ctx)
 	for _, acl := range existing {
-		set.existing[acl] = true
+		set.present[clusterstate.ACL(acl)] = true
 	}
-	set.collect(g.state, g.drafts)
+	set.collect()
 	switch n := human.Quantity(int64(len(set.list)), "saved ACL"); {
 	case len(set.list) == 0:
 	case errors.Is(err, ErrNoAuthorizer):
@@ -99,64 +191,54 @@ func (g *generator) planACLs(ctx context.Context) error {
 	case err != nil:
 		return fmt.Errorf("read the target's ACLs: %w; --skip-acls attaches the topics without their %s", err, n)
 	case set.narrowed:
-		g.note("prefixed and wildcard ACLs become literal ones for the attached topics and their groups, so that they do not affect other resources")
+		g.note("prefixed and wildcard ACLs become literal ones for the attached topics and their groups where they could affect other resources")
 	}
 	g.plan.ACLs = set.list
-	omitted := 0
-	for _, acl := range g.state.ACLs {
-		if !set.covered[acl] && !set.existing[attachplan.ACL(acl)] {
-			omitted++
-			g.plan.NotApplied = append(g.plan.NotApplied, fmt.Sprintf("ACL: %s %s from host %s: %s on %s %s %s",
-				acl.Permission, acl.Principal, acl.Host, acl.Operation, acl.PatternType, acl.ResourceType, acl.ResourceName))
-		}
+	omitted := slices.DeleteFunc(slices.Clone(g.state.ACLs), func(acl clusterstate.ACL) bool { return set.present[acl] || set.renamed[acl] })
+	for _, acl := range slices.Concat(splitDenials(omitted)) {
+		g.plan.NotApplied = append(g.plan.NotApplied, aclCommand(g.plan.Target, attachplan.ACL(acl)))
 	}
-	if omitted > 0 {
-		g.note("saved ACLs that are not created, because they concern other resources or the cluster: %d; the plan lists them in not_applied", omitted)
+	if len(omitted) > 0 {
+		g.note("saved ACLs that are not created, because they concern other resources or the cluster: %d; the `not applied:` lines have their commands", len(omitted))
 	}
 	return nil
 }
 
-// planQuotas lists the saved quotas. They are not applied: they belong to clients rather than to
-// topics, and were chosen for the capacity of another cluster.
-func (g *generator) planQuotas() {
-	if g.state == nil || len(g.state.Quotas) == 0 || len(g.drafts) == 0 || g.state.Cluster == g.cluster.ID && !g.earlier {
-		return
-	}
-	for _, q := range g.state.Quotas {
-		var values []string
-		for _, key := range slices.Sorted(maps.Keys(q.Values)) {
-			values = append(values, key+"="+strconv.FormatFloat(q.Values[key], 'f', -1, 64))
-		}
-		line := "quota: kafka-configs.sh --alter --add-config " + health.Quoted(strings.Join(values, ","))
-		for _, e := range q.Entity {
-			line += " --entity-type " + health.Quoted(strings.TrimSuffix(e.Type, "-id")+"s")
-			if e.Name == nil {
-				line += " --entity-default"
-			} else {
-				line += " --entity-name " + health.Quoted(*e.Name)
-			}
-		}
-		g.plan.NotApplied = append(g.plan.NotApplied, line)
-	}
-	g.note("saved quotas that are not applied, because they belong to clients and not to topics: %d; the plan lists them in not_applied", len(g.state.Quotas))
-}
-
-// createACLs creates the plan's ACLs. It omits those of a topic that is not attached, because the
-// name may belong to a topic that another client has created.
+// createACLs creates the plan's ACLs, and reports the commands for those that it does not create. It
+// creates no ALLOW entry until all DENY entries exist.
 func (e *execution) createACLs(ctx context.Context) error {
-	anyAttached := slices.ContainsFunc(e.plan.Topics, func(t attachplan.Topic) bool { return e.attached(t.Name) })
-	acls := slices.DeleteFunc(slices.Clone(e.plan.ACLs), func(acl attachplan.ACL) bool {
-		if acl.ResourceType == topicResource && acl.PatternType == literalPattern && acl.ResourceName != "*" {
-			return !e.attached(acl.ResourceName)
-		}
-		return !anyAttached
-	})
-	for batch := range slices.Chunk(acls, maxRecords) {
+	denials, grants := splitDenials(e.wantedACLs())
+	for _, batch := range slices.AppendSeq(slices.Collect(slices.Chunk(denials, maxRecords)), slices.Chunk(grants, maxRecords)) {
 		if err := retry(ctx, func() error { return e.Kafka.CreateACLs(ctx, batch) }); err != nil {
 			e.report.Problems = append(e.report.Problems, "not all ACLs were created: "+human.OneLine(err))
 			break
 		}
 		e.report.addACLs(batch)
 	}
+	for _, acl := range slices.Concat(splitDenials(e.plan.ACLs)) {
+		e.report.NotApplied = append(e.report.NotApplied, aclCommand(e.plan.Target, acl))
+	}
+	e.report.pruneNotApplied(e.plan.Target)
 	return ctx.Err()
+}
+
+// wantedACLs returns the plan's ACLs without those of a topic that has failed, because the name may
+// belong to a topic that another client has created. A DENY entry stays if a pattern grants access.
+func (e *execution) wantedACLs() []attachplan.ACL {
+	if len(e.active) == 0 {
+		return nil
+	}
+	failed := map[string]bool{}
+	for _, t := range e.plan.Topics {
+		failed[t.Name] = !e.attached(t.Name)
+	}
+	_, grants := splitDenials(e.plan.ACLs)
+	return slices.DeleteFunc(slices.Clone(e.plan.ACLs), func(acl attachplan.ACL) bool {
+		if acl.ResourceType != topicResource || acl.PatternType != literalPattern || !failed[acl.ResourceName] {
+			return false
+		}
+		return acl.Permission != denyPermission || !slices.ContainsFunc(grants, func(grant attachplan.ACL) bool {
+			return isPattern(clusterstate.ACL(grant)) && covers(clusterstate.ACL(grant), clusterstate.ACL(acl))
+		})
+	})
 }

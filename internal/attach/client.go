@@ -168,6 +168,8 @@ func (c *Client) CreateTopics(ctx context.Context, topics []*attachplan.Topic, v
 		switch err := codeError(t.ErrorCode, t.ErrorMessage); {
 		case t.ErrorCode == kerr.TopicAlreadyExists.Code:
 			failed[t.Topic] = ErrExists
+		case t.ErrorCode == kerr.ThrottlingQuotaExceeded.Code:
+			failed[t.Topic] = ErrThrottled
 		case err != nil:
 			failed[t.Topic] = err
 		}

@@ -2,14 +2,12 @@ package attach
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/attachplan"
 	"github.com/tierfs/tierfs/internal/human"
 )
 
@@ -32,9 +30,12 @@ func (g *generator) checkBrokers(ctx context.Context) error {
 	for _, b := range g.cluster.Brokers {
 		configs, err := g.target.Kafka.BrokerConfigs(ctx, b.Node)
 		if err != nil {
-			g.note("the settings of broker %d cannot be read, so %s and %s were not checked: %v", b.Node, autoCreate, minISR, err)
+			g.note("the settings of broker %d cannot be read, so %s and %s were not checked, and all inherited settings are set on the topics: %v",
+				b.Node, autoCreate, minISR, err)
+			g.brokerConfigs = nil
 			break
 		}
+		g.brokerConfigs = append(g.brokerConfigs, configs)
 		if configs[autoCreate] == "true" {
 			creating = append(creating, strconv.Itoa(int(b.Node)))
 		}
@@ -126,18 +127,16 @@ func (g *generator) savedConfigs(d *draft) map[string]string {
 		if g.TopicConfigs[cleanupPolicy] != "" {
 			report = g.remark
 		}
-		report(d.Name, "no settings are saved; the defaults are cleanup.policy=delete and unlimited retention, and --topic-config sets others")
+		report(d.Name, "no settings are saved; the topic gets cleanup.policy=delete, unlimited retention and otherwise the target's defaults, "+
+			"and --topic-config sets others")
 		if slices.ContainsFunc(d.logs, func(r resolved) bool { return r.compacted }) && g.TopicConfigs[cleanupPolicy] == "" {
 			g.remark(d.Name, "the log was compacted; use --topic-config cleanup.policy=compact to continue that")
 		}
 		return configs
 	}
-	inherited := []string{cleanupPolicy, retentionMs, retentionBytes}
-	if strings.Contains(saved.Effective[cleanupPolicy], "compact") {
-		inherited = append(inherited, "delete.retention.ms", "min.compaction.lag.ms", "max.compaction.lag.ms")
-	}
-	for _, key := range inherited {
-		if value, ok := saved.Effective[key]; ok {
+	for key, value := range saved.Effective {
+		_, own := saved.Configs[key]
+		if !own && (protectsRecords(key) || g.mustPin(d, key, value)) {
 			configs[key] = value
 		}
 	}
@@ -152,6 +151,11 @@ func (g *generator) savedConfigs(d *draft) map[string]string {
 		g.topicShortfall(d.Name, "records that are only in Kafka's own remote storage are not attached")
 	}
 	return configs
+}
+
+// protectsRecords reports whether Kafka could delete attached records if a topic lacked a setting.
+func protectsRecords(key string) bool {
+	return key == cleanupPolicy || key == retentionMs || key == retentionBytes
 }
 
 // belongsToSource reports whether a setting refers to the source's brokers or its remote storage.
@@ -181,65 +185,4 @@ func (g *generator) checkRetention(d *draft) {
 			d.problems = append(d.problems, fmt.Sprintf("%s; keep them with --topic-config %s=-1, or use --accept-retention", text, key))
 		}
 	}
-}
-
-// validate asks the target whether it would create the topics. It drops the saved settings that the
-// target's version of Kafka does not know.
-func (g *generator) validate(ctx context.Context) error {
-	for pending := g.drafts; len(pending) > 0; {
-		var topics []*attachplan.Topic
-		for _, d := range pending {
-			topics = append(topics, &d.Topic)
-		}
-		failed, err := createInBatches(ctx, g.target.Kafka, topics, true)
-		if err != nil {
-			return fmt.Errorf("validate the topics: %w", err)
-		}
-		var again []*draft
-		for _, d := range pending {
-			err := failed[d.Name]
-			if err == nil {
-				continue
-			}
-			_, key, _ := strings.Cut(err.Error(), "Unknown topic config name: ")
-			_, isSet := d.Configs[key]
-			_, isFlag := g.TopicConfigs[key]
-			switch {
-			case isSet && !isFlag:
-				delete(d.Configs, key)
-				g.topicShortfall(d.Name, "%s is not carried over, because the target cluster does not know it", key)
-				again = append(again, d)
-			case errors.Is(err, ErrExists):
-				d.problems = append(d.problems, fmt.Sprintf("the target cluster has a topic of this name; use --rename %s=NEW, or delete that topic", d.SourceName))
-			default:
-				d.problems = append(d.problems, "the target cluster refuses the topic: "+human.OneLine(err))
-			}
-		}
-		pending = again
-	}
-	return nil
-}
-
-// maxRecords bounds the metadata records that one request creates. A controller refuses a request
-// with more than 10,000.
-const maxRecords = 5000
-
-// createInBatches is like [Kafka.CreateTopics], but splits a request that would be too large.
-func createInBatches(ctx context.Context, k Kafka, topics []*attachplan.Topic, validateOnly bool) (map[string]error, error) {
-	all := map[string]error{}
-	for len(topics) > 0 {
-		n, records := 0, 0
-		for ; n < len(topics); n++ {
-			if records += 1 + len(topics[n].Partitions) + len(topics[n].Configs); n > 0 && records > maxRecords {
-				break
-			}
-		}
-		failed, err := k.CreateTopics(ctx, topics[:n], validateOnly)
-		if err != nil {
-			return nil, err
-		}
-		maps.Copy(all, failed)
-		topics = topics[n:]
-	}
-	return all, nil
 }

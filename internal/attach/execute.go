@@ -50,7 +50,7 @@ func Execute(ctx context.Context, target Target, plan *attachplan.Plan) (*Report
 func newExecution(target Target, plan *attachplan.Plan) *execution {
 	return &execution{
 		Target: target, plan: plan, active: map[string]*attachplan.Topic{}, created: map[string]bool{}, unsettled: map[string]bool{},
-		report: &Report{StateCaptured: plan.Source.StateCaptured, Problems: slices.Clone(plan.Incomplete)},
+		report: &Report{StateCaptured: plan.Source.StateCaptured, Problems: slices.Clone(plan.Incomplete), NotApplied: slices.Clone(plan.NotApplied)},
 	}
 }
 
@@ -112,21 +112,15 @@ func (e *execution) addCreated(ctx context.Context, cluster *Cluster) error {
 			unseen = append(unseen, &e.plan.Topics[i])
 		}
 	}
-	var created []string
-	err := retry(ctx, func() error {
-		failed, err := createInBatches(ctx, e.Kafka, unseen, true)
-		created = nil
-		for name, why := range failed {
-			if errors.Is(why, ErrExists) {
-				created = append(created, name)
-			} else if errors.Is(why, ErrTransient) {
-				err = why
-			}
-		}
-		return err
-	})
+	refused, err := e.createTopics(ctx, unseen, true)
 	if err != nil {
 		return fmt.Errorf("check which topics an earlier run has created: %w", err)
+	}
+	var created []string
+	for name, why := range refused {
+		if errors.Is(why, ErrExists) {
+			created = append(created, name)
+		}
 	}
 	topics, err := e.awaitTopics(ctx, created)
 	maps.Copy(cluster.Topics, topics)
@@ -237,31 +231,21 @@ func (e *execution) create(ctx context.Context, topics []*attachplan.Topic) erro
 	for _, t := range topics {
 		e.unsettled[t.Name] = true
 	}
-	var raced []string
-	err := retry(ctx, func() error {
-		failed, err := createInBatches(ctx, e.Kafka, topics, false)
-		if err != nil {
-			return err
-		}
-		topics = slices.DeleteFunc(topics, func(t *attachplan.Topic) bool {
-			switch why := failed[t.Name]; {
-			case errors.Is(why, ErrTransient):
-				err = why
-				return false
-			case errors.Is(why, ErrExists): // by another client, or by a request whose response was lost
-				raced = append(raced, t.Name)
-			case why != nil:
-				delete(e.unsettled, t.Name)
-				e.fail(t.Name, fmt.Errorf("the target cluster refuses the topic: %w", why))
-				return true
-			}
-			e.created[t.Name] = true
-			return true
-		})
-		return err
-	})
+	refused, err := e.createTopics(ctx, topics, false)
 	if err != nil {
 		return fmt.Errorf("create the topics: %w", err)
+	}
+	var raced []string
+	for _, t := range topics {
+		switch why := refused[t.Name]; {
+		case errors.Is(why, ErrExists): // by another client, or by a request whose response was lost
+			raced = append(raced, t.Name)
+		case why != nil:
+			delete(e.unsettled, t.Name)
+			e.fail(t.Name, fmt.Errorf("the target cluster refuses the topic: %w", why))
+			continue
+		}
+		e.created[t.Name] = true
 	}
 	return e.rejectForeign(ctx, raced)
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/attachplan"
@@ -31,7 +32,10 @@ type fakeCluster struct {
 	groups    map[string]map[Partition]int64
 	members   map[string]bool // groups that have members
 	settings  map[string]string
-	unknown   string // a topic setting that this version of Kafka does not know
+	unknown   string                        // a topic setting that this version of Kafka does not know
+	policy    func(*attachplan.Topic) error // refuses a topic; may be nil
+	rate      float64                       // controller_mutation_rate; 0 for none
+	quotaFree time.Time                     // when the quota admits the next topic
 	noACLs    bool
 	fault     func(call string, done bool) error // called before and after each call; may be nil
 	beforeNew func()                             // called before topics are created; may be nil
@@ -61,6 +65,7 @@ func newCluster(t *testing.T, logDirs ...int) *fakeCluster {
 	c := &fakeCluster{
 		bucket: catalogtest.New(t), topics: map[string]*fakeTopic{}, pins: map[replica]string{},
 		groups: map[string]map[Partition]int64{}, members: map[string]bool{},
+		settings: map[string]string{"log.cleaner.delete.retention.ms": "5", "log.flush.interval.ms": "", "log.flush.scheduler.interval.ms": "1"},
 	}
 	for i, n := range logDirs {
 		node := int32(i + 11)
@@ -179,6 +184,10 @@ func (c *fakeCluster) CreateTopics(ctx context.Context, topics []*attachplan.Top
 				failed[t.Name] = ErrExists
 			case t.Configs[c.unknown] != "":
 				failed[t.Name] = errors.New("INVALID_CONFIG: Unknown topic config name: " + c.unknown)
+			case c.policy != nil && c.policy(t) != nil:
+				failed[t.Name] = c.policy(t)
+			case c.throttles(t):
+				failed[t.Name] = ErrThrottled
 			case !validateOnly:
 				var replicas [][]int32
 				for _, p := range t.Partitions {
@@ -189,6 +198,17 @@ func (c *fakeCluster) CreateTopics(ctx context.Context, topics []*attachplan.Top
 		}
 		return nil
 	})
+}
+
+// throttles applies the quota, which Kafka also charges for a topic that it only validates.
+func (c *fakeCluster) throttles(t *attachplan.Topic) bool {
+	if time.Now().Before(c.quotaFree) {
+		return true
+	}
+	if c.rate > 0 {
+		c.quotaFree = time.Now().Add(time.Duration(float64(len(t.Partitions)) / c.rate * float64(time.Second)))
+	}
+	return false
 }
 
 func (c *fakeCluster) LogDirs(ctx context.Context, node int32) (dirs []string, _ error) {

@@ -92,6 +92,8 @@ type generator struct {
 	earlier bool                // state is that of an earlier cluster with the source's id
 	minISR  int                 // the default of the target's brokers; 0 if unknown
 
+	brokerConfigs []map[string]string // of each broker of the target; nil if unknown
+
 	plan    *attachplan.Plan
 	drafts  []*draft
 	leftOut []Problem

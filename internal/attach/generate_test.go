@@ -2,6 +2,7 @@ package attach
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -88,10 +89,10 @@ func TestGenerate(t *testing.T) {
 	}{
 		{name: "everything", want: []string{
 			"topic orders " + ordersID + " map[cleanup.policy:delete min.insync.replicas:2 retention.bytes:-1 retention.ms:9000000000000 segment.bytes:2000000]",
-			"map[cleanup.policy:compact delete.retention.ms:5 retention.bytes:-1 retention.ms:9000000000000]",
+			"map[cleanup.policy:compact retention.bytes:-1 retention.ms:9000000000000]",
 			"orders-0 5-30 of 30, 0 aborts, 2 replicas, references true", "orders-1 0-20 of 26, 1 aborts", "orders-2 0-0 of 0", "users-0 0-10",
 			"group billing orders-0 at 5\n", "group billing orders-1 at 20\n", "group mail users-0 at 4\n",
-			"acl TOPIC PREFIXED ord\n", "acl TOPIC LITERAL users", "acl GROUP LITERAL billing", "acl TRANSACTIONAL_ID", "!acl CLUSTER", "READ on LITERAL CLUSTER",
+			"acl TOPIC PREFIXED ord\n", "acl TOPIC LITERAL users", "acl GROUP LITERAL billing", "acl TRANSACTIONAL_ID", "!acl CLUSTER", "READ --resource-pattern-type literal --cluster",
 			"orders: leader.replication.throttled.replicas is not carried over", "producer_byte_rate=1000000' --entity-type clients --entity-default", "!left out", "!incomplete",
 		}},
 		{name: "smaller cluster", change: func(_ *lostCluster, c *fakeCluster) {
@@ -116,10 +117,10 @@ func TestGenerate(t *testing.T) {
 		}, want: []string{"incomplete: a saved cluster state", "group mail"}},
 		{name: "too many replicas", options: Options{ReplicationFactor: 4}, want: []string{"error: --replication-factor 4"}},
 		{name: "too many in sync", options: Options{TopicConfigs: map[string]string{minISR: "3"}}, want: []string{"left out users: --topic-config min.insync"}},
-		{name: "a cluster with topics gets no patterns", change: func(_ *lostCluster, c *fakeCluster) { c.addTopic("ordinary", nil, []int32{11}) },
-			want: []string{"acl TOPIC LITERAL orders", "!acl TOPIC PREFIXED", "!acl TRANSACTIONAL_ID"}},
+		{name: "a topic of the target gets no patterns", change: func(_ *lostCluster, c *fakeCluster) { c.addTopic("ordinary", nil, []int32{11}) },
+			want: []string{"acl TOPIC LITERAL orders", "!acl TOPIC PREFIXED", "prefixed --topic ord\n", "acl TRANSACTIONAL_ID"}},
 		{name: "rename", options: Options{Selection: Selection{Rename: map[string]string{"orders": "copy", "users": "people"}}},
-			want: []string{"copy-1 0-20", "group billing copy-1 at 20", "acl TOPIC LITERAL copy", "acl TOPIC LITERAL people", "!acl TOPIC PREFIXED"}},
+			want: []string{"copy-1 0-20", "group billing copy-1 at 20", "acl TOPIC LITERAL copy", "acl TOPIC LITERAL people", "!acl TOPIC LITERAL users", "!--topic users"}},
 		{name: "rename collides", options: Options{Selection: Selection{Rename: map[string]string{"orders": "users"}}}, want: []string{"error: --rename: both"}},
 		{name: "rename of nothing", options: Options{Selection: Selection{Rename: map[string]string{"x": "y"}}}, want: []string{"error: --rename x"}},
 		{name: "no match", options: Options{Selection: Selection{Topic: "x*"}}, want: []string{"no topic to attach matches"}},
@@ -151,7 +152,43 @@ func TestGenerate(t *testing.T) {
 		{name: "accepted retention", options: Options{TopicConfigs: map[string]string{retentionMs: "1000"}, AcceptRetention: true},
 			want: []string{"!left out", "orders: with retention.ms=1000"}},
 		{name: "unknown setting", change: func(_ *lostCluster, c *fakeCluster) { c.unknown = "segment.bytes" },
-			want: []string{"!segment.bytes:", "topic orders", "incomplete: orders: segment.bytes is not carried over"}},
+			want: []string{"!segment.bytes:", "topic orders", "incomplete: orders: segment.bytes=2000000 is not carried over"}},
+		{name: "inherited settings", change: func(s *lostCluster, c *fakeCluster) {
+			maps.Copy(s.state.Topics[1].Effective, map[string]string{
+				minISR: "2", "max.message.bytes": "4000000", "message.timestamp.type": "LogAppendTime", "segment.ms": "7200000", "compression.type": "lz4",
+				"message.format.version": "3.0-IV1", "local.retention.ms": "1", remoteStorage: "false",
+			})
+			maps.Copy(c.settings, map[string]string{
+				minISR: "1", "message.max.bytes": "1048588", "log.message.timestamp.type": "CreateTime", "log.roll.ms": "", "log.roll.hours": "2",
+				"compression.type": "producer", "log.local.retention.ms": "-2",
+			})
+		}, options: Options{TopicConfigs: map[string]string{"compression.type": "zstd"}}, want: []string{
+			"map[cleanup.policy:compact compression.type:zstd max.message.bytes:4000000 message.timestamp.type:LogAppendTime min.insync.replicas:2 retention.bytes:-1 retention.ms:9000000000000]",
+			"users: the source's brokers had max.message.bytes=4000000 and the target's have 1048588",
+			"users: the inherited message.format.version=3.0-IV1 is not carried over", "!lz4", "!remote.", "!incomplete",
+		}},
+		{name: "inherited settings, and more in sync than replicas", change: func(s *lostCluster, c *fakeCluster) {
+			s.state.Topics[1].Effective[minISR] = "2"
+			c.settings[minISR] = "1"
+		}, options: Options{ReplicationFactor: 1}, want: []string{"orders, users: min.insync.replicas is lowered from 2", "!min.insync.replicas:2"}},
+		{name: "inherited settings, and unknown defaults", change: func(_ *lostCluster, c *fakeCluster) {
+			c.fault = func(call string, _ bool) error { return map[string]error{"BrokerConfigs": errors.New("denied")}[call] }
+		}, want: []string{"delete.retention.ms:5 flush.ms:1", "all inherited settings are set on the topics: denied"}},
+		{name: "refused values", change: func(s *lostCluster, c *fakeCluster) {
+			c.settings["log.flush.interval.ms"] = "7"
+			c.settings["log.cleaner.delete.retention.ms"] = "7"
+			c.policy = func(t *attachplan.Topic) error {
+				if t.Configs["segment.bytes"]+t.Configs["delete.retention.ms"] != "" {
+					return errors.New("POLICY_VIOLATION: no")
+				}
+				return nil
+			}
+		}, want: []string{
+			"map[cleanup.policy:delete flush.ms:1 min.insync.replicas:2 retention.bytes:-1 retention.ms:9000000000000]", "!left out",
+			"incomplete: orders: segment.bytes=2000000 is not carried over, because the target cluster refuses it (POLICY_VIOLATION: no)",
+			"incomplete: orders, users: delete.retention.ms=5 is not",
+		}},
+		{name: "refused retention", change: func(_ *lostCluster, c *fakeCluster) { c.unknown = retentionMs }, want: []string{"left out orders: the target cluster refuses"}},
 		{name: "unknown setting in a flag", change: func(_ *lostCluster, c *fakeCluster) { c.unknown = "x" }, options: Options{TopicConfigs: map[string]string{"x": "1"}},
 			want: []string{"left out orders: the target cluster refuses"}},
 		{name: "no authorizer", change: func(_ *lostCluster, c *fakeCluster) { c.noACLs = true }, want: []string{"error: ", "--skip-acls"}},

@@ -25,7 +25,8 @@ type Kafka interface {
 	// TopicConfigs returns, for each topic, the settings that are set on it.
 	TopicConfigs(ctx context.Context, topics []string) (map[string]map[string]string, error)
 	// CreateTopics creates topics with the plan's assignments and settings. An error in the map
-	// wraps ErrExists if the name is taken, and ErrTransient if the outcome is unknown.
+	// wraps ErrExists if the name is taken, ErrThrottled if a quota delays the topic, and
+	// ErrTransient if the outcome is unknown.
 	CreateTopics(ctx context.Context, topics []*attachplan.Topic, validateOnly bool) (map[string]error, error)
 	// LogDirs returns the paths of a broker's log directories.
 	LogDirs(ctx context.Context, node int32) ([]string, error)
@@ -51,6 +52,7 @@ type Kafka interface {
 var (
 	ErrExists       = errors.New("the topic exists")
 	ErrTransient    = errors.New("temporary failure")
+	ErrThrottled    = errors.New("the controller mutation quota is exceeded")
 	ErrNoAuthorizer = errors.New("the cluster has no authorizer")
 	ErrGroupActive  = errors.New("the group has active members")
 )

@@ -22,6 +22,8 @@ type Report struct {
 	// Problems say what the attached topics lack, other than records and a group's offsets.
 	Problems []string `json:"problems,omitempty"`
 	Notes    []string `json:"notes,omitempty"`
+	// NotApplied is like [attachplan.Plan.NotApplied], with the planned ACLs that were not created.
+	NotApplied []string `json:"not_applied,omitempty"`
 
 	acls []attachplan.ACL // those that ACLs counts
 }
@@ -84,6 +86,7 @@ func (r *Report) add(other *Report) {
 		}
 	}
 	r.Problems, r.Notes = distinct(append(r.Problems, other.Problems...)), append(r.Notes, other.Notes...)
+	r.NotApplied = append(r.NotApplied, other.NotApplied...)
 	r.addACLs(other.acls)
 	r.conclude()
 }
@@ -96,6 +99,20 @@ func (r *Report) addACLs(acls []attachplan.ACL) {
 		counted[acl] = true
 	}
 	r.ACLs = len(counted)
+}
+
+// pruneNotApplied removes the commands that several plans list, and those for ACLs that one of the
+// plans has created.
+func (r *Report) pruneNotApplied(target attachplan.Target) {
+	seen := map[string]bool{}
+	for _, acl := range r.acls {
+		seen[aclCommand(target, acl)] = true
+	}
+	r.NotApplied = slices.DeleteFunc(r.NotApplied, func(line string) bool {
+		repeated := seen[line]
+		seen[line] = true
+		return repeated
+	})
 }
 
 func (r *Report) conclude() {

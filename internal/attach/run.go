@@ -21,6 +21,7 @@ func Run(ctx context.Context, target Target, mounts []Mount, o Options, announce
 		return nil, err
 	}
 	report := &Report{}
+	defer report.pruneNotApplied(proposal.Plan.Target)
 	for _, e := range resumed {
 		if err := e.finish(ctx, nil); err != nil {
 			return nil, err

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/attachplan"
 	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
@@ -81,6 +82,25 @@ func stopAndRepeat(t *testing.T, o Options, point int, killed bool) (reached boo
 		t.Fatal(where)
 	}
 	return reached
+}
+
+// Each wait for the quota is longer than stallTimeout. Validation also meets a temporary failure.
+func TestRunWaitsForTheMutationQuota(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, c := newLostCluster(t).options(t), newCluster(t, 1, 1)
+		c.rate = 0.5 / stallTimeout.Seconds()
+		elected := time.Now().Add(time.Second)
+		c.policy = func(*attachplan.Topic) error {
+			if time.Now().Before(elected) {
+				return ErrTransient
+			}
+			return nil
+		}
+		if report := must(c.run(t.Context(), o)); !report.Complete {
+			t.Fatalf("got %+v", report)
+		}
+		c.checkAttached(t)
+	})
 }
 
 // preparedCluster returns a cluster in which a plan is prepared on all brokers.

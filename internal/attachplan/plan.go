@@ -36,8 +36,8 @@ type Plan struct {
 	Incomplete []string `json:"incomplete,omitempty"`
 	// Notes tell the operator what the plan changes or omits. They have no effect.
 	Notes []string `json:"notes,omitempty"`
-	// NotApplied has the saved quotas and ACLs that belong to no topic, as arguments of Kafka's
-	// tools. They have no effect.
+	// NotApplied has the saved ACLs and quotas that the plan does not restore, each with the command
+	// of Kafka's tools that would. They have no effect.
 	NotApplied []string `json:"not_applied,omitempty"`
 }
 

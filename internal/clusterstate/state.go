@@ -87,6 +87,10 @@ type ACL struct {
 	Permission   string `json:"permission"` // ALLOW or DENY
 }
 
+// TwoPhaseCommit is the only [ACL.Operation] that package kmsg does not know. Version 0.3.0 saved it
+// as UNKNOWN.
+const TwoPhaseCommit = "TWO_PHASE_COMMIT"
+
 // Quota has the client quotas of one entity.
 type Quota struct {
 	Entity []Entity           `json:"entity"`

@@ -307,7 +307,7 @@ func (c capture) readACLs(ctx context.Context) (acls []clusterstate.ACL, err err
 		for _, a := range resource.ACLs {
 			acls = append(acls, clusterstate.ACL{
 				ResourceType: resource.ResourceType.String(), ResourceName: resource.ResourceName, PatternType: resource.ResourcePatternType.String(),
-				Principal: a.Principal, Host: a.Host, Operation: a.Operation.String(), Permission: a.PermissionType.String(),
+				Principal: a.Principal, Host: a.Host, Operation: operationName(a.Operation), Permission: a.PermissionType.String(),
 			})
 		}
 	}
@@ -317,6 +317,14 @@ func (c capture) readACLs(ctx context.Context) (acls []clusterstate.ACL, err err
 			[]string{b.ResourceType, b.ResourceName, b.PatternType, b.Principal, b.Host, b.Operation, b.Permission})
 	})
 	return acls, nil
+}
+
+func operationName(operation kmsg.ACLOperation) string {
+	const twoPhaseCommit = 15
+	if operation == twoPhaseCommit {
+		return clusterstate.TwoPhaseCommit
+	}
+	return operation.String()
 }
 
 func (c capture) readQuotas(ctx context.Context) (quotas []clusterstate.Quota, err error) {

@@ -1,0 +1,162 @@
+package integration
+
+import (
+	"fmt"
+	"maps"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tierfs/tierfs/integration/kafka"
+	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/internal/clusterstate"
+)
+
+// TestAttachSettingsAndACLs recovers a cluster with Kafka 3.9 into a newer one that has other
+// defaults, a topic of its own and a controller mutation quota. It compares what the two describe.
+func TestAttachSettingsAndACLs(t *testing.T) {
+	t.Parallel()
+	store := fsStore(t)
+	options := func(name string) rig.Options {
+		o := backupOptions(store, name)
+		o.Broker["authorizer.class.name"] = kafka.SASLProperties()["authorizer.class.name"]
+		o.Broker["super.users"] = "User:ANONYMOUS"
+		return o
+	}
+	o := options("before")
+	var err error
+	if o.Install, err = install.Previous(); err != nil {
+		t.Fatal(err)
+	}
+	maps.Copy(o.Broker, map[string]string{
+		"min.insync.replicas": "2", "message.max.bytes": "4000000", "log.message.timestamp.type": "LogAppendTime", "log.roll.hours": "5",
+	})
+	old := startSite(t, o, "before")
+	orders := old.create("orders", 6, 0)
+	old.write("orders", orders, false, 60)
+	// Kafka 4 needs segments of 1 MiB. The ledger can verify only the producers' timestamps.
+	small := old.create("small", 1, 0, "config.segment.bytes=500000", "config.message.timestamp.type=CreateTime")
+	old.write("small", small, false, 6)
+	for _, acls := range []*kadm.ACLBuilder{
+		kadm.NewACLs().Allow("User:app").Topics("ord").Groups("connect-").TransactionalIDs("tx-").ResourcePatternType(kadm.ACLPatternPrefixed),
+		kadm.NewACLs().Allow("User:registry").Groups("schema-registry").ResourcePatternType(kadm.ACLPatternLiteral),
+		kadm.NewACLs().Deny("User:CN=it's $HOME, O=x").DenyHosts("127.0.0.2").TransactionalIDs("*").ResourcePatternType(kadm.ACLPatternLiteral),
+	} {
+		_, err := old.admin.CreateACLs(old.ctx, acls.Operations(kadm.OpDescribe))
+		old.must(err)
+	}
+	old.createACLs(old.admin, kadm.NewACLs().Allow("User:ops").Clusters().Operations(kadm.OpDescribeConfigs))
+	old.must(store.AwaitState(old.ctx, old.id, "the ACLs", func(state *clusterstate.State) bool { return len(state.ACLs) == 6 }))
+	old.backedUp("orders", orders)
+	old.backedUp("small", small)
+	savedACLs := old.acls()
+	saved := map[string]map[string]string{"orders": old.settings("orders", false), "small": old.settings("small", false)}
+	old.must(old.Broker.Kill())
+
+	o = options("after")
+	o.Broker["controller.quota.window.num"] = "2"
+	s := startSite(t, o, "after")
+	s.create("_schemas", 1, 0)
+	s.limitMutations(2) // a burst of four partitions, which orders exceeds
+	r, err := s.Daemon.Run(s.ctx, s.attachArgs(store, "before", s.View())...)
+	s.must(err)
+	t.Log(r.Stdout, r.Stderr)
+	if r.Code != 1 || strings.Contains(r.Stdout, "not attached:") || !strings.Contains(r.Stdout, "incomplete: small: segment.bytes=500000 is not") {
+		t.Fatalf("attach ended with status %d", r.Code)
+	}
+	s.attached("small", small, 0)
+
+	differences := map[string]string{
+		"min.insync.replicas": "is lowered from 2", "message.format.version": "=3.0-IV1", "message.downconversion.enable": "=true",
+		"message.timestamp.difference.max.ms": "=9223372036854775807",
+	}
+	for topic, before := range saved {
+		after := s.settings(topic, false)
+		for key, value := range before {
+			named, differs := differences[key]
+			if differs && !strings.Contains(r.Stdout, key+named) && !strings.Contains(r.Stdout, key+" "+named) {
+				t.Errorf("the report does not name %s", key)
+			}
+			if !differs && after[key] != value && topic+" "+key != "small segment.bytes" {
+				t.Errorf("%s has %s=%s; it had %s", topic, key, after[key], value)
+			}
+		}
+	}
+	pinned := "[cleanup.policy max.message.bytes message.timestamp.after.max.ms message.timestamp.type min.insync.replicas retention.bytes retention.ms segment.ms]"
+	if got := fmt.Sprint(slices.Sorted(maps.Keys(s.settings("orders", true)))); got != pinned {
+		t.Errorf("orders has its own %s; want %s", got, pinned)
+	}
+
+	// The wildcard could affect the target's own clients, so it is limited to the prefix that is allowed.
+	want := append(savedACLs, "TRANSACTIONAL_ID PREFIXED tx- DENY User:CN=it's $HOME, O=x 127.0.0.2 DESCRIBE")
+	slices.Sort(want)
+	if commands := s.runACLCommands(r.Stdout); commands != 2 {
+		t.Errorf("the report has %d commands; want those of the cluster and the wildcard", commands)
+	}
+	s.eventually("the broker has all ACLs", func() (bool, error) { return len(s.acls()) >= len(want), nil })
+	if got := s.acls(); !slices.Equal(got, want) {
+		t.Errorf("the target has the ACLs %q; want %q", got, want)
+	}
+}
+
+// settings returns a topic's effective settings, or only its own.
+func (s *site) settings(name string, own bool) map[string]string {
+	s.t.Helper()
+	all, err := s.admin.DescribeTopicConfigs(s.ctx, name)
+	s.must(err)
+	s.must(all[0].Err)
+	values := map[string]string{}
+	for _, c := range all[0].Configs {
+		if !own || c.Source == kmsg.ConfigSourceDynamicTopicConfig {
+			values[c.Key] = c.MaybeValue()
+		}
+	}
+	return values
+}
+
+// acls returns the cluster's ACLs as sorted lines.
+func (s *site) acls() (lines []string) {
+	s.t.Helper()
+	filter := kadm.NewACLs().AnyResource().Allow().AllowHosts().Deny().DenyHosts().Operations().ResourcePatternType(kadm.ACLPatternAny)
+	results, err := s.admin.DescribeACLs(s.ctx, filter)
+	s.must(err)
+	for _, r := range results {
+		s.must(r.Err)
+		for _, a := range r.Described {
+			lines = append(lines, fmt.Sprintf("%s %s %s %s %s %s %s", a.Type, a.Pattern, a.Name, a.Permission, a.Principal, a.Host, a.Operation))
+		}
+	}
+	slices.Sort(lines)
+	return lines
+}
+
+// limitMutations sets the number of partitions that each client may create per second.
+func (s *site) limitMutations(rate float64) {
+	s.t.Helper()
+	results, err := s.admin.AlterClientQuotas(s.ctx, []kadm.AlterClientQuotaEntry{{
+		Entity: kadm.ClientQuotaEntity{{Type: "client-id"}},
+		Ops:    []kadm.AlterClientQuotaOp{{Key: "controller_mutation_rate", Value: rate}},
+	}})
+	s.must(err)
+	s.must(results[0].Err)
+}
+
+// runACLCommands has a shell parse the ACL commands in a report, runs Kafka's tool with the
+// resulting arguments, and returns the number of commands.
+func (s *site) runACLCommands(report string) (n int) {
+	s.t.Helper()
+	for line := range strings.Lines(report) {
+		if args, ok := strings.CutPrefix(line, "not applied: ACL: kafka-acls.sh "); ok {
+			words, err := exec.CommandContext(s.ctx, "sh", "-c", `printf '%s\n' `+args).Output()
+			s.must(err)
+			_, err = install.Tool(s.ctx, "org.apache.kafka.tools.AclCommand", strings.Split(strings.TrimSpace(string(words)), "\n")...)
+			s.must(err)
+			n++
+		}
+	}
+	return n
+}

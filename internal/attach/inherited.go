@@ -1,0 +1,79 @@
+package attach
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// mustPin reports whether a setting that a topic inherited from the source's brokers has to be set
+// on the topic, because the target's brokers would give it another value.
+func (g *generator) mustPin(d *draft, key, value string) bool {
+	_, isFlag := g.TopicConfigs[key]
+	// The local retention applies only with Kafka's own remote storage, which is not carried over.
+	if isFlag || belongsToSource(key) || strings.HasPrefix(key, "local.retention.") {
+		return false
+	}
+	if g.brokerConfigs == nil {
+		return true
+	}
+	var defaults []string
+	for _, broker := range g.brokerConfigs {
+		if one, ok := topicDefault(broker, key); ok {
+			defaults = append(defaults, one)
+		}
+	}
+	if defaults == nil {
+		g.remark(d.Name, "the inherited %s=%s is not carried over, because the target's brokers have no such setting", key, value)
+		return false
+	}
+	differs := slices.ContainsFunc(defaults, func(one string) bool { return !sameValue(one, value) })
+	if differs {
+		g.remark(d.Name, "the source's brokers had %s=%s and the target's have %s, so the topic needs its own setting",
+			key, value, strings.Join(distinct(defaults), " or "))
+	}
+	return differs
+}
+
+// topicDefault returns the value that a topic inherits from a broker with the given settings.
+//
+// The response to CreateTopics has such values too, but the controller computes them from its own
+// properties file, which may differ from the brokers'.
+func topicDefault(broker map[string]string, key string) (value string, known bool) {
+	for _, name := range brokerNames(key) {
+		value, ok := broker[name]
+		known = known || ok
+		if value == "" {
+			continue
+		}
+		if hours, err := strconv.ParseInt(value, 10, 64); err == nil && strings.HasSuffix(name, ".hours") {
+			value = strconv.FormatInt(hours*time.Hour.Milliseconds(), 10)
+		}
+		return value, true
+	}
+	return "", known
+}
+
+// brokerNames returns the broker settings that can supply a topic setting, by precedence.
+func brokerNames(key string) []string {
+	switch key {
+	case "file.delete.delay.ms":
+		return []string{"log.segment.delete.delay.ms"}
+	case "flush.messages":
+		return []string{"log.flush.interval.messages"}
+	case "flush.ms":
+		return []string{"log.flush.interval.ms", "log.flush.scheduler.interval.ms"}
+	case "max.message.bytes":
+		return []string{"message.max.bytes"}
+	case "min.cleanable.dirty.ratio":
+		return []string{"log.cleaner.min.cleanable.ratio"}
+	case "segment.index.bytes":
+		return []string{"log.index.size.max.bytes"}
+	case "segment.jitter.ms":
+		return []string{"log.roll.jitter.ms", "log.roll.jitter.hours"}
+	case "segment.ms":
+		return []string{"log.roll.ms", "log.roll.hours"}
+	}
+	return []string{"log." + key, "log.cleaner." + key, key}
+}
