@@ -213,21 +213,26 @@ func (m *merge) decideStart() {
 	}
 }
 
-// hintedStart returns the highest offset at which the epochs in a partition manifest begin, unless
-// the volume's own manifest has those epochs too. Kafka advances that offset with the log start,
-// while the volume manifest, which has the checkpoint, may be older, lost or in the old format. The
-// offset is only a hint, because deleting the epoch file has the same effect.
+// hintedStart returns the highest offset at which the epochs of an upload or of a partition manifest
+// begin, unless the volume's own manifest has those epochs too. Kafka advances that offset with the
+// log start, while the volume manifest, which has the checkpoint, may be older, lost or in the old
+// format. The offset is only a hint, because deleting the epoch file has the same effect.
 func (m *merge) hintedStart() (start uint64) {
+	consider := func(epochs history) {
+		if m.startsOnHistory(epochs.first(), epochs) {
+			start = max(start, epochs.first())
+		}
+	}
+	for _, s := range m.segments {
+		consider(s.trimmedEpochs)
+	}
 	for _, r := range m.replicas {
 		if r.manifest == nil || r.suspect {
 			continue
 		}
 		epochs := history(epochsIn(r.manifest.Files))
-		if r.state != nil && history(r.state.epochs).first() >= epochs.first() {
-			continue
-		}
-		if m.startsOnHistory(epochs.first(), epochs) {
-			start = max(start, epochs.first())
+		if r.state == nil || history(r.state.epochs).first() < epochs.first() {
+			consider(epochs)
 		}
 	}
 	return start

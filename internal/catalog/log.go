@@ -127,6 +127,10 @@ type Segment struct {
 
 	shift kafkalog.Shift // if a manifest names it as attached
 
+	// trimmedEpochs are the epochs in an upload's metadata, if they begin inside the segment. Kafka
+	// trims them at the log start offset, so only the batches have the earlier ones.
+	trimmedEpochs history
+
 	epoch    int32  // of its last batch; unknownEpoch if it has none or it is unknown
 	named    bool   // by a manifest
 	lost     string // why an upload of it is unusable

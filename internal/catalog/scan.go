@@ -16,12 +16,13 @@ import (
 )
 
 // scanEpochs reads the epochs of the segments for which neither a manifest nor their metadata has
-// any. Segments that were stored in the order of their offsets belong to one log, so a binary
+// all of them. Segments that were stored in the order of their offsets belong to one log, so a binary
 // search over each such run needs few requests.
 func (m *merge) scanEpochs(ctx context.Context) error {
 	var unknown []*Segment
 	for _, s := range m.segments {
-		if s.epoch == unknownEpoch && len(s.Copies) > 0 && s.Copies[0].Record.Flags&marker.FlagSums == 0 && s.End >= m.highestStart() {
+		incomplete := s.epoch == unknownEpoch || s.trimmedEpochs != nil
+		if incomplete && len(s.Copies) > 0 && s.Copies[0].Record.Flags&marker.FlagSums == 0 && s.End >= m.highestStart() {
 			unknown = append(unknown, s)
 		}
 	}

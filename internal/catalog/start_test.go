@@ -42,3 +42,22 @@ func TestStartOnlyInPartitionManifest(t *testing.T) {
 		})
 	}
 }
+
+// After an unclean election and a DeleteRecords call, the metadata of the new leader's first upload
+// has its epoch only from the log start offset on. Its batches show that the election came earlier.
+func TestEpochsTrimmedInsideUpload(t *testing.T) {
+	b := catalogtest.New(t)
+	v, w := b.Replica("v", 1, dead), b.Replica("w", 2, dead)
+	w.Log("t-0").Upload(0, 10, 21)
+	w.Describe()
+	l := v.Log("t-0").Upload(0, 10)
+	v.Describe()
+	l.Epochs = []epoch{{0, 0}, {1, 17}}
+	content := l.Batches(20, 30)
+	l.Epochs = []epoch{{1, 22}}
+	l.Store(20, 29, content, nil)
+	const want = "start 0: 0-9 20-29@1 [unknown_start 0-21] [gap 10-19]"
+	if got := summary(read(t, b).Logs[0]); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

@@ -194,6 +194,9 @@ func (m *merge) addProbed(p *probe, owner *Volume) {
 	if epochs := parseEpochList(p.info.Metadata[layout.LeaderEpochKey]); len(epochs) > 0 && reg.Shift == 0 {
 		m.witnesses = append(m.witnesses, epochs)
 		s.epoch = history(epochs).at(s.End)
+		if epochs[0].Start > s.Start {
+			s.trimmedEpochs = epochs
+		}
 	}
 	if p.info.Archived {
 		m.of[p.upload], s.lost = s, p.stem+source.LogSuffix+": "+objstore.ErrArchived.Error()

@@ -86,7 +86,7 @@ func (j *judge) addIndex(e *evidence, o *object) {
 		}
 	}
 	for _, piece := range j.pieces(o, e.p.topicID) {
-		e.witnesses = append(e.witnesses, witnessOf(piece.batches))
+		e.witnesses = append(e.witnesses, witnessOf(piece))
 		for _, b := range filter(piece.batches, func(b *batch) bool { return !j.seeding && e.p.tip.contains(b) }) {
 			e.backedUp = max(e.backedUp, b.next)
 			if piece.exists() && piece.damage == intact {

@@ -62,6 +62,8 @@ type object struct {
 	damage    damage
 	deletedBy *broker // nil unless tierfs has deleted it
 
+	deletedBelow uint64 // the log start offset when a segment was uploaded, at most the segment's end
+
 	batches  []*batch               // of a segment
 	manifest *source.Manifest       // of a partition
 	volume   *source.VolumeManifest // of a volume
@@ -110,6 +112,9 @@ func (c client) Put(ctx context.Context, key string, body objstore.Body, options
 			}
 		}
 		o.batches, _ = k.parseLocked(content)
+		if len(o.batches) > 0 {
+			o.deletedBelow = o.batches[len(o.batches)-1].everDeleted()
+		}
 	case strings.HasPrefix(name, "tail-"):
 		var err error
 		if o.index, err = tail.Decode(o.content); err == nil {

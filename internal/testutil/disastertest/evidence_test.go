@@ -129,10 +129,12 @@ func (e *evidence) addManifest(o *object) {
 	}
 }
 
-func witnessOf(batches []*batch) witness {
-	x := witness{tip: batches[len(batches)-1]}
-	for _, b := range batches {
-		x.epochs = append(x.epochs, epochEntry{b.epoch, b.epochFirst})
+// witnessOf returns what an upload or a piece shows. Kafka forgets where an epoch began once the log
+// start offset has passed that point, so no uploader can record it.
+func witnessOf(o *object) witness {
+	x := witness{tip: o.batches[len(o.batches)-1]}
+	for _, b := range o.batches {
+		x.epochs = append(x.epochs, epochEntry{b.epoch, max(b.epochFirst, min(o.deletedBelow, o.batches[0].base))})
 	}
 	return x
 }
@@ -140,7 +142,7 @@ func witnessOf(batches []*batch) witness {
 func (j *judge) addSegment(e *evidence, o *object) {
 	tip := o.batches[len(o.batches)-1]
 	if o.exists() && (!o.writer.replaced || isShared(o.key) || !e.p.tip.contains(tip)) {
-		e.witnesses = append(e.witnesses, witnessOf(o.batches))
+		e.witnesses = append(e.witnesses, witnessOf(o))
 	}
 	if !e.p.tip.contains(tip) {
 		return

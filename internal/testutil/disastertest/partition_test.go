@@ -113,9 +113,11 @@ func (p *partition) newBatch(kind batchKind, producer int64, records int) *batch
 
 // everDeleted is the highest log start offset that the present history has had. It is above
 // p.start after the election of a replica that had missed a deletion.
-func (p *partition) everDeleted() uint64 {
-	offset := p.start
-	for b := p.tip; b != nil; b = b.prev {
+func (p *partition) everDeleted() uint64 { return max(p.start, p.tip.everDeleted()) }
+
+// everDeleted is the highest log start offset that has reached into the history.
+func (b *batch) everDeleted() (offset uint64) {
+	for ; b != nil; b = b.prev {
 		offset = max(offset, b.deletedBelow)
 	}
 	return offset
