@@ -93,6 +93,16 @@ func TestGroup(t *testing.T) {
 			}
 			g.b.Object(stem+"0000000000000001.doomed", []byte("{}"), nil)
 		}, "start 0: 0-19"},
+		"only a released upload shows an election": {func(g group) {
+			g.v.Log("t-0").Upload(0, 10, 20)
+			l := g.w.Log("t-0", epoch{0, 0}, epoch{1, 10}).Upload(10, 15)
+			delete(g.w.Logs, "t-0")
+			stem := l.Key(l.Records[0], ".")
+			if err := g.b.Delete(g.Context(), stem+l.Records[0].Hold.String()+".ref"); err != nil {
+				g.Fatal(err)
+			}
+			g.b.Object(stem+"0000000000000001.doomed", []byte(`{"volume":"p/w"}`), nil)
+		}, "start 0: 0-9"},
 		"retention has moved on another replica": {func(g group) {
 			g.v.Log("t-0").Upload(0, 10, 20, 30)
 			g.w.Log("t-0").Upload(0, 10, 20, 30).Start = 20

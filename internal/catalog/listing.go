@@ -35,8 +35,9 @@ type upload struct {
 	root            string // key prefix of its partition, without the final slash
 	digest          marker.Digest
 	refs            []ref
-	pendingDeletion bool // a volume is about to delete it
-	bad             bool // a volume found it damaged
+	pendingDeletion bool           // a volume is about to delete it
+	notice          *objstore.Info // that volume's deletion notice
+	bad             bool           // a volume found it damaged
 }
 
 // sidecar is an object with one or all of a segment's index files.
@@ -150,7 +151,7 @@ func (u *upload) addShared(k share.Key, o objstore.Info) {
 	case share.Ref:
 		u.refs = append(u.refs, ref{hold: k.RefID, stored: o.Modified, size: o.Size})
 	case share.DeletionNotice:
-		u.pendingDeletion = true
+		u.pendingDeletion, u.notice = true, new(o)
 	case share.Bad:
 		u.bad = true
 	}
@@ -173,7 +174,12 @@ func (c *Catalog) identify(ctx context.Context, u *upload, r *ref) error {
 	if r.known {
 		return nil
 	}
-	b, err := readSmall(ctx, c.opt.Store, objstore.Info{Key: share.Stem(u.stem).Ref(r.hold), Size: r.size}, share.MaxControlSize)
+	return c.readWriter(ctx, objstore.Info{Key: share.Stem(u.stem).Ref(r.hold), Size: r.size}, r)
+}
+
+// readWriter records in r which volume has written a reference or a deletion notice.
+func (c *Catalog) readWriter(ctx context.Context, o objstore.Info, r *ref) error {
+	b, err := readSmall(ctx, c.opt.Store, o, share.MaxControlSize)
 	if err != nil {
 		return err
 	}

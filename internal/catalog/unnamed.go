@@ -23,6 +23,8 @@ type probe struct {
 	info objstore.Info
 	rec  marker.Record
 	err  error // the metadata is unusable
+
+	releasedBy ref // the last reference, if the upload is being deleted
 }
 
 // addUnnamed adds the uploads that are newer than the manifests, or whose manifests are lost.
@@ -45,7 +47,9 @@ func (m *merge) addUnnamed(ctx context.Context, owners map[*privateDir]*Volume) 
 			m.addProbed(p, nil)
 		case remote.ShiftOf(p.info.Metadata) != 0: // only a manifest says which history has this copy
 		case m.attached && m.TopicID == "": // Kafka has not created the topic, so this is the source's
-		case topic != "" && m.TopicID != "" && topic != m.TopicID, p.private == nil && !m.referencedBySource(p):
+		case topic != "" && m.TopicID != "" && topic != m.TopicID:
+		case p.private == nil && !m.referencedBySource(p):
+			m.addReleasedEpochs(p)
 		case p.private != nil && topic == "" && !m.isOwnDir(p.private):
 			undecided = append(undecided, p)
 		default:
@@ -55,6 +59,16 @@ func (m *merge) addUnnamed(ctx context.Context, owners map[*privateDir]*Volume) 
 	}
 	m.joinEarlierDirs(undecided)
 	return nil
+}
+
+// addReleasedEpochs adds the leader epochs of an upload that a replica is deleting. They may be the
+// store's only evidence of an election.
+func (m *merge) addReleasedEpochs(p *probe) {
+	v := p.releasedBy.volume
+	if v == nil || m.clones[v] || v != m.q.Volume && !m.mayUse(v) || p.info.Metadata[layout.TopicIDKey] != m.TopicID {
+		return
+	}
+	m.witnesses = append(m.witnesses, parseEpochList(p.info.Metadata[layout.LeaderEpochKey]))
 }
 
 // probeUnnamed reads the metadata of the wanted uploads that no manifest names. It returns those
@@ -152,6 +166,9 @@ func (m *merge) head(ctx context.Context, p *probe) (err error) {
 	}
 	if p.rec.Start != p.start || p.rec.UploadID != p.id || p.private == nil && p.rec.LogHash != p.digest || p.private != nil && p.rec.Incarnation != p.private.inc {
 		p.err = fmt.Errorf("%w: it describes another upload", remote.ErrMetadata)
+	}
+	if p.released() {
+		return m.c.readWriter(ctx, *p.notice, &p.releasedBy)
 	}
 	for i := range p.refs {
 		if err := m.c.identify(ctx, p.upload, &p.refs[i]); err != nil {
