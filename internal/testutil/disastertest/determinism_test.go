@@ -1,6 +1,7 @@
 package disastertest
 
 import (
+	"flag"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -8,10 +9,12 @@ import (
 	"time"
 )
 
+var repeatCount = flag.Uint64("repeats", 10, "the most seeds that are run twice and compared")
+
 // TestSeedRepeats runs each seed twice, and compares the histories and all changes to the store.
 func TestSeedRepeats(t *testing.T) {
 	ids := prepareSeeds(t)
-	for i := range max(*seedCount/20, 1) {
+	for i := range min(*seedCount, *repeatCount) {
 		seed := *firstSeed + i
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
