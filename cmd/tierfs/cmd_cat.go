@@ -199,6 +199,7 @@ func (p *program) printCatProblems(r *records.Report) (complete bool) {
 		for _, f := range findings {
 			// An unusable manifest or tail index may hide any offsets.
 			complete = complete && (f.Kind.Severity() == catalog.Notice || f.To != catalog.Unbounded)
+			complete = complete && f.Kind != catalog.RemoteStorage
 			if !printed[f.Text] {
 				p.warn(f.String())
 			}

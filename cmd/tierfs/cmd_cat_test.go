@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
 func TestCatCommand(t *testing.T) {
@@ -20,6 +22,13 @@ func TestCatCommand(t *testing.T) {
 	intact := directoryStore(t, b)
 	must(t, b.Delete(t.Context(), l.Key(l.Records[1], ".log")))
 	damaged := directoryStore(t, b)
+	must(t, b.Delete(t.Context(), l.Key(l.Records[0], ".log")))
+	l.Start, r.Files[source.LogStartFile] = 10, []byte("0\n1\norders 0 2\n")
+	l.Records[2].FirstTimestamp = segmenttest.Time(10).UnixMicro()
+	l.Records[2].MaxTimestamp = segmenttest.Time(14).UnixMicro()
+	r.Describe()
+	remote := directoryStore(t, b)
+	const onlyRemote = "orders-0: offsets 2 to 9 are only in Kafka's own remote storage"
 	scratch := filepath.Join(strings.TrimPrefix(intact[1], "fs:"), ".tierfs-tmp")
 	must(t, os.RemoveAll(scratch))
 	for _, tc := range []struct {
@@ -47,6 +56,12 @@ func TestCatCommand(t *testing.T) {
 		{intact, "--since 1h --until 2h orders", 2, 0, "not after --since"},
 		{intact, "--max-batch-size 4GiB orders", 2, 0, "1MiB to 2047MiB"},
 		{damaged, "orders", 1, 5, "tierfs: orders-0: offsets 5 to 9 are missing"},
+		{remote, "orders", 1, 5, onlyRemote},
+		{remote, "--offset 4 orders", 1, 5, onlyRemote},
+		{remote, "--offset 1 orders", 1, 0, "below the log start offset 2"},
+		{remote, "--offset 10 orders", 0, 5, ""},
+		{remote, "--since 2023-11-14T22:13:20.010Z orders", 1, 5, onlyRemote},
+		{remote, "--since 2023-11-14T22:13:20.011Z orders", 0, 4, ""},
 		{empty, "orders", 1, 0, "check the store and the prefix"},
 		{[]string{"--from", "fs:" + scratch}, "orders", 1, 0, "correct the path"},
 	} {

@@ -88,7 +88,9 @@ func TestRestoreKeepsWipeGuard(t *testing.T) {
 	must(t, os.WriteFile(guard, nil, 0o644))
 	w.must("restore", "--from", "fs:"+w.store, "--as", "drill", dir)
 	must(t, os.WriteFile(filepath.Join(dir, source.StateDir, source.RootFile), []byte("damaged"), 0o600))
-	w.fails(1, []string{source.StateDir + "/" + source.RootFile}, "mount", "--store", "fs:"+w.store, dir)
+	if r := w.run("mount", "--store", "fs:"+w.store, dir); !strings.Contains(r.stderr, ".tierfs/root cannot be read") {
+		t.Fatalf("the mount: %+v", r)
+	}
 	if _, err := os.Stat(guard); err != nil {
 		t.Errorf("after the failed mount: %v", err)
 	}

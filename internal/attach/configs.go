@@ -148,7 +148,7 @@ func (g *generator) savedConfigs(d *draft) map[string]string {
 		}
 	}
 	if saved.Effective[remoteStorage] == "true" {
-		g.topicShortfall(d.Name, "records that are only in Kafka's own remote storage are not attached")
+		g.topicShortfall(d.Name, remoteNotAttached)
 	}
 	return configs
 }

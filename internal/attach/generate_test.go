@@ -142,6 +142,10 @@ func TestGenerate(t *testing.T) {
 		{name: "until, compacted and accepted", change: compactUsers(source.CompactedSparse),
 			options: Options{Selection: Selection{Until: segmenttest.Time(17)}, AcceptLoss: true}, want: []string{"users-0 12-18 of 0,", "!left out"}},
 		{name: "compacted", change: compactUsers(source.CompactedSparse), want: []string{"users-0 12-20", "!left out"}},
+		{name: "Kafka's remote storage", change: func(s *lostCluster, _ *fakeCluster) {
+			s.state = nil
+			s.brokers[0].Logs["orders-0"].Start = 10
+		}, want: []string{"orders-0 10-30", "incomplete: orders: " + remoteNotAttached, "!left out"}},
 		{name: "gap", change: loseSegment, want: []string{"left out orders: orders-0: ", "--accept-loss", "topic users"}},
 		{name: "accepted gap", change: loseSegment, options: Options{AcceptLoss: true}, want: []string{"orders-0 5-10 of 30", "!left out"}},
 		{name: "partition not in the store", change: func(s *lostCluster, _ *fakeCluster) { s.state.Topics[1].Partitions = 2 },

@@ -23,6 +23,8 @@ const parallel = 16
 // maxRetries limits how often a log is queried again without the copies that proved unusable.
 const maxRetries = 3
 
+const remoteNotAttached = "records that are only in Kafka's own remote storage are not attached"
+
 // resolved is what the store has of one partition.
 type resolved struct {
 	attachdir.Range
@@ -31,6 +33,7 @@ type resolved struct {
 	knownEnd  uint64   // the highest offset that the store shows the source to have reached
 	firstSize int64    // of the first segment, in bytes
 	compacted bool     // the log cleaner may have rewritten the log
+	remote    bool     // earlier records are in Kafka's own remote storage
 	running   bool     // a replica's mount has a recent heartbeat
 	losses    []string // findings that lose or change attached records
 	notices   []string // all other findings
@@ -121,7 +124,7 @@ func (g *generator) readLog(ctx context.Context, c *candidate, number int32) (re
 
 // resolve returns the range of a log that ends before its first gap or conflict.
 func (g *generator) resolve(ctx context.Context, l *catalog.Log) (r resolved, err error) {
-	r = resolved{knownEnd: max(l.Watermark, l.End()), compacted: l.Compacted, running: len(l.Running) > 0}
+	r = resolved{knownEnd: max(l.Watermark, l.End()), compacted: l.Compacted, remote: l.RemoteStart != nil, running: len(l.Running) > 0}
 	l.Cut()
 	if r.Range, err = attachdir.Resolve(ctx, l, g.Until); err != nil {
 		return r, err
@@ -170,6 +173,9 @@ func (g *generator) planPartitions(d *draft) {
 		}
 		for _, text := range r.losses {
 			losses = append(losses, d.SourceDir(p.Number)+": "+text)
+		}
+		if r.remote {
+			g.topicShortfall(d.Name, remoteNotAttached)
 		}
 		if r.running && !r.cut && d.source.Deleted.IsZero() {
 			g.remark(d.Name, "a source broker has a recent heartbeat; records that it stores from now on are not attached")

@@ -184,6 +184,17 @@ func TestLossesAreFilesThatFail(t *testing.T) {
 	says(t, err, "orders-1", "no offsets")
 }
 
+func TestKafkaRemoteStorageIsAFileThatFails(t *testing.T) {
+	b := catalogtest.New(t)
+	r := b.Replica("a", 1, 0)
+	l := r.Log("orders-0").Upload(10, 15)
+	l.Start, r.Files[source.LogStartFile] = 10, []byte("0\n1\norders 0 0\n")
+	r.Describe()
+	v := newView(t, b, Options{}).polled()
+	v.fails(logAt(0), "offsets 0 to 9 are only in Kafka's own remote storage")
+	v.has(logAt(10), l.Batches(10, 15))
+}
+
 // A read in the middle of a segment is verified even if the index could not be read just before.
 func TestNoUnverifiedBytesWithoutTheIndex(t *testing.T) {
 	b := catalogtest.New(t)

@@ -105,6 +105,9 @@ func (p *partition) newListing(log *catalog.Log) *listing {
 		}
 	}
 	for _, f := range findings {
+		if name := source.SegmentName(f.From); f.Kind == catalog.RemoteStorage && l.files.children[name] == nil {
+			l.files.children[name] = brokenFile(errors.New(f.String()), p.started)
+		}
 		p.problems.note(f)
 	}
 	if log.Tail != nil {

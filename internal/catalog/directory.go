@@ -33,10 +33,13 @@ type directory struct {
 
 // listing is what a volume's own manifest says about a directory.
 type listing struct {
-	listed    bool
-	state     *report // nil in manifests of the old format
-	logStart  uint64  // from Kafka's checkpoint, which has it only if it is inside a segment
-	watermark uint64
+	listed   bool
+	state    *report // nil in manifests of the old format
+	logStart uint64  // 0 if it is not known to be above the first segment's base offset
+	// checkpointed is the entry in Kafka's checkpoint of log start offsets, or nil. Kafka writes one
+	// if the offset is inside a segment, or if the topic uses Kafka's own remote storage.
+	checkpointed *uint64
+	watermark    uint64
 }
 
 // partitionName returns the name that a directory has on every replica. It is "" for a directory
@@ -111,6 +114,9 @@ func (v *Volume) addListed(m *source.VolumeManifest) {
 		d.at, d.current, d.listed = v.described, true, true
 		if name, _, stray := partitionName(path); !stray {
 			d.logStart, d.watermark = starts[name], watermarks[name]
+			if _, ok := starts[name]; ok {
+				d.checkpointed = new(starts[name])
+			}
 		}
 		if _, fenced := iggyPath(path); fenced {
 			v.fenced = append(v.fenced, path)

@@ -37,10 +37,11 @@ var (
 // Files returns the small files of the partition's directory, by name: the topic id, the leader
 // epochs, and the producer snapshot at Next if a manifest has one.
 func (l *Log) Files() map[string][]byte {
+	from := *cmp.Or(l.epochsFrom, &l.Start)
 	var epochs []Epoch
 	for i, e := range l.history {
-		if ended := i+1 < len(l.history) && l.history[i+1].Start <= l.Start; !ended && e.Start < l.End() && l.Start < l.End() {
-			epochs = append(epochs, Epoch{e.Epoch, max(e.Start, l.Start)})
+		if ended := i+1 < len(l.history) && l.history[i+1].Start <= from; !ended && e.Start < l.End() && from < l.End() {
+			epochs = append(epochs, Epoch{e.Epoch, max(e.Start, from)})
 		}
 	}
 	files := map[string][]byte{

@@ -42,6 +42,9 @@ const (
 	// UnknownStart means that the first records of the log may have been deleted, or earlier ones
 	// may exist.
 	UnknownStart Kind = "unknown_start"
+	// RemoteStorage means that the records before the log are in Kafka's own remote storage. A
+	// replica of the same topic can serve them, and no other reader of the store can.
+	RemoteStorage Kind = "remote_storage"
 	// OpenTransaction means that the log ends inside a transaction.
 	OpenTransaction Kind = "open_transaction"
 	// LeftOut means that the store has objects of a directory that the volume no longer had.

@@ -63,6 +63,9 @@ type Log struct {
 	// StartKnown is false if no manifest says it, and it is only where the first upload begins.
 	Start      uint64
 	StartKnown bool
+	// RemoteStart is nil unless the records before Start are in Kafka's own remote storage. It is
+	// then Kafka's log start offset, and the log has a [RemoteStorage] finding.
+	RemoteStart *uint64
 	// Private is set if some segments are only in private objects, which a query for a group cannot
 	// use.
 	Private bool
@@ -102,6 +105,7 @@ type Log struct {
 	c          *Catalog
 	q          Query
 	history    history
+	epochsFrom *uint64           // where Kafka's leader epochs begin, if that is before Start
 	snapshots  map[uint64][]byte // producer snapshots from manifests, by offset
 	references []reference
 	parts      []*part // ascending; all that have offsets from partsFrom on
@@ -229,6 +233,7 @@ func (m *merge) kafkaLog(ctx context.Context) error {
 	}
 	m.decideHistory()
 	m.decideStart()
+	m.findRemoteStorage()
 	m.Start = max(m.Start, sought)
 	if m.Compacted = m.isCompacted(); !m.Compacted {
 		m.decideChain()

@@ -166,7 +166,7 @@ func TestReadManifest(t *testing.T) {
 	b, inc := catalogtest.New(t), marker.NewIncarnation()
 	deleted := b.Segment("t-0", inc, 0, catalogtest.First)
 	m := source.Manifest{Next: 120, Files: map[string][]byte{
-		"partition.metadata": []byte("version: 0\ntopic_id: T"), source.LeaderEpochFile: []byte("0\n2\n0 0\n1 100\n"),
+		"partition.metadata": []byte("version: 0\ntopic_id: T"), source.LeaderEpochFile: []byte("0\n2\n0 40\n1 100\n"),
 	}}
 	for _, start := range []uint64{40, 80} {
 		m.Records = append(m.Records, b.Segment("t-0", inc, start, catalogtest.First))

@@ -158,7 +158,7 @@ func TestIndexAfterTheManifests(t *testing.T) {
 	g := newBackedUp(t)
 	g.v.Log("t-0").Upload(0, 10, 20, 30)
 	g.v.Describe()
-	truth := g.w.Log("t-0", epoch{0, 0}, epoch{1, 20}).Tail(20, 24)
+	truth := g.w.Log("t-0", epoch{0, 12}, epoch{1, 20}).Tail(20, 24)
 	truth.Start = 12
 	g.w.Log("new-0").Tail(0, 3)
 	g.w.Backup()

@@ -33,7 +33,10 @@ func Describe(r Replica) *source.FinalManifest {
 	if catalog.TopicID(r.Manifest.Files[source.TopicFile]) == "" {
 		return nil
 	}
-	m := &source.FinalManifest{Cluster: r.Cluster, LogStart: r.logStart(), Watermark: r.checkpointed(source.WatermarkFile), Manifest: r.Manifest}
+	m := &source.FinalManifest{Cluster: r.Cluster, LogStart: r.logStart(), Watermark: r.checkpoint(source.WatermarkFile)[r.Name], Manifest: r.Manifest}
+	if start, ok := r.checkpoint(source.LogStartFile)[r.Name]; ok {
+		m.Checkpointed = &start
+	}
 	m.Manifest.Records = slices.DeleteFunc(slices.Clone(m.Manifest.Records), func(rec marker.Record) bool { return rec.End < m.LogStart })
 	return m
 }
@@ -43,7 +46,7 @@ func Describe(r Replica) *source.FinalManifest {
 // epoch also begins too late if an operator once deleted the epoch file, so it counts only while it
 // is newer than the checkpoint.
 func (r Replica) logStart() uint64 {
-	start := max(r.First, r.checkpointed(source.LogStartFile))
+	start := max(r.First, r.checkpoint(source.LogStartFile)[r.Name])
 	epochs, _ := catalog.ParseEpochs(r.Manifest.Files[source.LeaderEpochFile])
 	if len(epochs) > 0 && !modified(r.Dir, source.LeaderEpochFile).Before(modified(r.Root, source.LogStartFile)) {
 		start = max(start, epochs[0].Start)
@@ -51,15 +54,15 @@ func (r Replica) logStart() uint64 {
 	return start
 }
 
-// checkpointed returns the replica's offset in one of the broker's checkpoints. As for the broker,
-// a checkpoint that is missing or unreadable has no offsets.
-func (r Replica) checkpointed(file string) uint64 {
+// checkpoint returns the offsets in one of the broker's checkpoints. As for the broker, a checkpoint
+// that is missing or unreadable has no offsets.
+func (r Replica) checkpoint(file string) map[layout.Partition]uint64 {
 	b, err := durable.ReadFile(r.Root, file, maxCheckpoint)
 	if err != nil {
-		return 0
+		return nil
 	}
 	offsets, _ := layout.ParseCheckpoint(b)
-	return offsets[r.Name]
+	return offsets
 }
 
 // modified returns a file's modification time, or zero if the file is missing.

@@ -49,7 +49,7 @@ func (j *job) readPartition(ctx context.Context, q catalog.Query, number int32, 
 	// An error of the output comes first: the lines before a failure are then incomplete as well.
 	err = cmp.Or(r.lines.flush(), err)
 	p.Findings = slices.DeleteFunc(l.Findings(), func(f catalog.Finding) bool { return f.To < r.from || stops(f) })
-	p.Findings = append(p.Findings, slices.Compact(r.badCopies)...)
+	p.Findings = slices.Concat(r.remote, p.Findings, slices.Compact(r.badCopies))
 	switch {
 	case errors.As(err, new(partitionError)):
 		p.Err = err
@@ -88,6 +88,7 @@ type partitionReader struct {
 	since, until int64  // in milliseconds; since is 0 after the first record
 	printed      uint64 // the offset after the last printed record; 0 before the first
 	badCopies    []catalog.Finding
+	remote       []catalog.Finding // about wanted records that are in Kafka's own remote storage
 
 	transactions *transactions // nil if they do not matter
 	pending      []*chunk      // the batches that are not printed yet
@@ -120,9 +121,13 @@ func (r *partitionReader) read(ctx context.Context, l *catalog.Log, p *Partition
 		r.from = *r.job.Offset
 	}
 	r.from = max(r.from, r.printed)
-	if r.from < r.log.Start {
-		return partitionErrorf("--offset %d is below the log start offset %d; the records before that were deleted", r.from, r.log.Start)
+	if start := *cmp.Or(l.RemoteStart, &l.Start); r.from < start {
+		return partitionErrorf("--offset %d is below the log start offset %d; the records before that were deleted", r.from, start)
 	}
+	if r.printed == 0 {
+		r.remote = r.wantedRemote(ctx)
+	}
+	r.from = max(r.from, l.Start)
 	asked := r.from
 	if r.since > 0 {
 		r.from = min(skipOlder(r.log, r.from, r.since), r.log.FirstMissing(r.from, r.since*1000))
@@ -148,6 +153,19 @@ func (r *partitionReader) read(ctx context.Context, l *catalog.Log, p *Partition
 		p.Open = new(max(r.transactions.firstOpen(), r.from))
 	}
 	return nil
+}
+
+// wantedRemote returns the finding about the records before the log, unless none of them is wanted.
+func (r *partitionReader) wantedRemote(ctx context.Context) []catalog.Finding {
+	l := r.log
+	if l.RemoteStart == nil || r.job.Offset != nil && *r.job.Offset >= l.Start {
+		return nil
+	}
+	// After an error the time is zero, and the read of the records reports it.
+	if oldest, _, _ := l.Times(ctx); !oldest.IsZero() && oldest.UnixMilli() < r.since {
+		return nil
+	}
+	return slices.DeleteFunc(l.Findings(), func(f catalog.Finding) bool { return f.Kind != catalog.RemoteStorage })
 }
 
 // readBatches fails with errOpen if a transaction has no marker before the end.

@@ -44,7 +44,7 @@ type journal struct {
 	// the volume.
 	Broker string `json:"broker,omitempty"`
 	// Planned has the partitions that have been or will be seeded, and Starts has the log start
-	// offsets that are not 0. Both are keyed by partition name.
+	// offsets that the broker must be told. Both are keyed by partition name.
 	Planned  map[string]planned `json:"planned,omitempty"`
 	Starts   map[string]uint64  `json:"starts,omitempty"`
 	Stopped  []string           `json:"stopped,omitempty"`
@@ -98,6 +98,14 @@ func (j *journal) forget(name string) {
 	delete(j.Starts, name)
 	j.Stopped = slices.DeleteFunc(j.Stopped, func(one string) bool { return one == name })
 	j.Findings = slices.DeleteFunc(j.Findings, func(f catalog.Finding) bool { return f.Partition == name })
+}
+
+// setStart records the log start offset of a seeded partition whose first segment has the base
+// offset first, if the broker must be told.
+func (j *journal) setStart(l *catalog.Log, first uint64) {
+	if start, needed := l.CheckpointEntry(first); needed {
+		j.Starts[l.Name] = start
+	}
 }
 
 // stop records that a partition is left out.

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -149,6 +150,6 @@ func (local *localLog) keep(j *journal, l *catalog.Log) {
 			Text: fmt.Sprintf("offsets %d to %d at least were not uploaded, and are not in this older state", local.end, local.sealed-1)})
 	}
 	if l.Start > 0 && l.StartKnown && local.newer == "" {
-		j.Starts[l.Name] = l.Start
+		j.Starts[l.Name] = *cmp.Or(l.RemoteStart, &l.Start)
 	}
 }

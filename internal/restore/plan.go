@@ -92,8 +92,8 @@ func (r *run) resume(names []string, findings []catalog.Finding) []string {
 	j.Planned, j.Starts, j.Stopped = map[string]planned{}, map[string]uint64{}, nil
 	for name := range r.seeded {
 		j.Planned[name] = earlier[name]
-		if starts[name] > 0 {
-			j.Starts[name] = starts[name]
+		if start, ok := starts[name]; ok {
+			j.Starts[name] = start
 		}
 	}
 	for _, f := range findings {
@@ -156,9 +156,11 @@ func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) 
 				"--gaps cut leaves out offsets %d to %d. Their objects stay in the "+
 					"store; before the broker starts, `--older --gaps keep` can still add them", end, stored-1)})
 		}
-		if l.Start > 0 {
-			j.Starts[l.Name] = l.Start
+		first := l.Next
+		if len(l.Segments) > 0 {
+			first = l.Segments[0].Start
 		}
+		j.setStart(l, first)
 	})
 	return l, nil
 }

@@ -87,9 +87,8 @@ func (r *run) logStarts(ends map[layout.Partition]uint64) []byte {
 		delete(all, p)
 	}
 	for name, start := range r.journal.Starts {
-		if p := partitionOf(name); start > all[p] {
-			all[p] = start
-		}
+		p := partitionOf(name)
+		all[p] = max(all[p], start)
 	}
 	if had+len(all) == 0 {
 		return nil

@@ -64,6 +64,10 @@ func (k kafka) advise() {
 	if k.restoresPartitions() {
 		k.noteOnlyReplicas()
 	}
+	if slices.ContainsFunc(k.journal.Findings, func(f catalog.Finding) bool { return f.Kind == catalog.RemoteStorage }) {
+		k.note("Kafka finds the segments in its own remote storage through the topic __remote_log_metadata. " +
+			"If no other replica has that topic's records that were not in the store, consumers cannot read those segments")
+	}
 	if k.BrokerOnly && (k.inUse() || k.As != "") {
 		k.note("--broker-only has no effect: meta.properties is written only into an empty directory, and not for a drill")
 	}

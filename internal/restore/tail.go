@@ -41,13 +41,17 @@ func (r *run) writeTail(ctx context.Context, l *catalog.Log, o seed.Options, dir
 	if err == nil && (written.Next < l.Tail.Next || slices.Contains(l.Tail.Boundaries, l.Tail.Next)) {
 		err = o.WriteEmpty(dir, l.Tail.Next)
 	}
-	if err != nil || len(written.Open) == 0 {
+	insideBatch := len(written.Starts) > 0 && written.Starts[0] < l.Start
+	if err != nil || len(written.Open) == 0 && !insideBatch {
 		return err
 	}
 	// A run that resumes after a crash does not read a seeded partition again.
 	l.ReportOpen(written.Open)
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if insideBatch {
+		r.journal.setStart(l, written.Starts[0])
+	}
 	r.journal.Findings = append(r.journal.Findings, l.Findings()...)
 	return r.savePlan()
 }

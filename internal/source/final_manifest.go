@@ -31,6 +31,9 @@ type FinalManifest struct {
 	// checkpoint.
 	LogStart  uint64 `json:"log_start"`
 	Watermark uint64 `json:"watermark"`
+	// Checkpointed is the entry in the broker's checkpoint of log start offsets, if it had one. It is
+	// below LogStart if the earlier records were in Kafka's own remote storage.
+	Checkpointed *uint64 `json:"checkpointed,omitempty"`
 	// Manifest has the directory's path before the removal, and the uploads with records at or above
 	// LogStart. It may have no uploads, and then no incarnation either.
 	Manifest Manifest `json:"manifest"`

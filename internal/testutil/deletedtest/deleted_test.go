@@ -159,6 +159,26 @@ func TestOldEpochsDoNotRaiseTheLogStart(t *testing.T) {
 	})
 }
 
+// Kafka deletes its own remote storage with the topic, and the store never had those records.
+func TestDeletedTopicWithRemoteStorage(t *testing.T) {
+	bubble(t, true, func(t *testing.T, w *world) {
+		a := w.replicas("a")[0]
+		a.checkpoint(source.LogStartFile, 0)
+		a.deleteSegment(0)
+		a.remove()
+		a.write(source.LogStartFile, "0\n0\n")
+		w.after(2 * settle)
+		c := w.catalog()
+		topics, _, err := c.Topics(t.Context())
+		w.must(err)
+		l, err := c.Log(t.Context(), topics[0].Query(0))
+		w.must(err)
+		if f := l.Findings(); len(f) != 1 || f[0].Kind != catalog.RemoteStorage || f[0].To != 9 {
+			t.Errorf("the findings are %v", f)
+		}
+	})
+}
+
 func TestMovedReplica(t *testing.T) {
 	for name, target := range map[string]struct {
 		node   int

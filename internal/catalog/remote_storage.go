@@ -1,0 +1,58 @@
+package catalog
+
+import "slices"
+
+// With remote.storage.enable, Kafka copies segments to its own remote storage and deletes them from
+// the log directory without moving the log start offset. [Log.Start] is then only the local log
+// start offset. Two files show that, without a connection to Kafka:
+//
+//   - The leader epochs begin before the first segment. For any other topic, Kafka truncates them
+//     whenever it deletes a segment, although the file may lag by a moment.
+//   - The checkpoint of log start offsets has an entry below the first segment. For any other
+//     topic, such an entry is a leftover of DeleteRecords that lasts for up to a minute.
+//
+// A directory needs both files to go back that far: Kafka deletes the remote segments below the
+// checkpoint, and cannot find those below the first epoch. Keeping the epochs does an ordinary log
+// no harm, so the first sign is enough for that. Only both signs together make a finding.
+
+// findRemoteStorage decides whether the log continues below Start in Kafka's own remote storage.
+func (m *merge) findRemoteStorage() {
+	epochsFrom := m.Start
+	witness := func(start uint64, epochs []Epoch) {
+		if start == m.Start && len(epochs) > 0 { // the epochs of an outdated report prove nothing
+			epochsFrom = min(epochsFrom, epochs[0].Start)
+		}
+	}
+	var checkpointed []uint64
+	for _, r := range m.replicas {
+		for _, one := range r.reports {
+			witness(one.start, one.epochs)
+		}
+		if r.checkpointed != nil && *r.checkpointed <= m.Start { // a higher one is of another history
+			checkpointed = append(checkpointed, *r.checkpointed)
+		}
+	}
+	for _, t := range m.tails {
+		witness(t.Start, t.epochs)
+	}
+	if epochsFrom == m.Start || slices.Contains(checkpointed, m.Start) {
+		return
+	}
+	m.epochsFrom = &epochsFrom
+	if len(checkpointed) == 0 {
+		return
+	}
+	start := slices.Max(checkpointed)
+	m.RemoteStart, m.epochsFrom = &start, &start
+	m.add(RemoteStorage, start, m.Start-1, "offsets %d to %d are only in Kafka's own remote storage (remote.storage.enable), which tierfs does not read", start, m.Start-1)
+}
+
+// CheckpointEntry returns the entry that a directory with this log needs in Kafka's checkpoint of
+// log start offsets. first is the base offset of the directory's first segment. Without an entry,
+// an ordinary log starts there, and Kafka keeps all remote segments of any other.
+func (l *Log) CheckpointEntry(first uint64) (offset uint64, needed bool) {
+	if l.RemoteStart != nil {
+		return *l.RemoteStart, true
+	}
+	return l.Start, l.Start > first
+}
