@@ -78,12 +78,16 @@ func (k *housekeeper) due(now time.Time) *source.Comparison {
 	if h.Under != nil {
 		return h.Under
 	}
-	if !elapsed(now, h.Swept, k.opt.SweepInterval) && !elapsed(now, h.Verified, k.opt.VerifyInterval) {
+	verifyInterval := k.opt.VerifyInterval
+	if h.Missing > 0 { // the objects may have been restored, or their segments deleted
+		verifyInterval = min(verifyInterval, k.opt.Interval)
+	}
+	if !elapsed(now, h.Swept, k.opt.SweepInterval) && !elapsed(now, h.Verified, verifyInterval) {
 		return nil
 	}
 	// If the other kind of scan is due soon, one listing serves both.
 	comparison := &source.Comparison{
-		Began: now, Sweep: elapsed(now, h.Swept, k.opt.SweepInterval/2), Verify: elapsed(now, h.Verified, k.opt.VerifyInterval/2),
+		Began: now, Sweep: elapsed(now, h.Swept, k.opt.SweepInterval/2), Verify: elapsed(now, h.Verified, verifyInterval/2),
 	}
 	if err := k.b.opt.Volume.NoteHousekeeping(func(h *source.Housekeeping) { h.Under = comparison }); err != nil {
 		k.b.opt.Log.Warn("skipping housekeeping: cannot persist its state", "err", err, alert.Ongoing("housekeeping"))
@@ -97,8 +101,12 @@ func (k *housekeeper) due(now time.Time) *source.Comparison {
 func elapsed(now, then time.Time, d time.Duration) bool { return now.Sub(then) >= d || then.After(now) }
 
 // waitForIdle waits until the mount is nearly idle. It stops waiting once the comparison has been
-// due for longer than its interval. It returns false if ctx has ended.
+// due for longer than its interval, and does not wait while objects are reported as missing. It
+// returns false if ctx has ended.
 func (k *housekeeper) waitForIdle(ctx context.Context, comparison *source.Comparison) bool {
+	if k.b.opt.Volume.Housekeeping().Missing > 0 {
+		return true
+	}
 	for k.opt.Answered != nil && k.opt.IdleTimeout > 0 && !elapsed(time.Now(), comparison.Began, max(k.opt.SweepInterval, k.opt.VerifyInterval)) {
 		before := k.opt.Answered()
 		if !sleep(ctx, k.opt.IdleTimeout) {
