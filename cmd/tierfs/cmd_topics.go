@@ -36,9 +36,10 @@ func (p *program) topicsCommand() *cobra.Command {
 	var what topicsRequest
 	cmd := &cobra.Command{
 		Use:   "topics --from STORE",
-		Short: "List the Kafka topics in a store",
+		Short: "List the topics in a store",
 		Long: `topics lists what "tierfs attach" can use: the topics of running and of lost clusters, and deleted
 topics that the backup still keeps. It needs no broker and no mount, and only reads the store.
+An Iggy topic is listed as STREAM/TOPIC, once for each volume, and "tierfs cat" can read it.
 
 OFFSETS is the number of offsets in all partitions, and SIZE is that of one replica. OLDEST and
 NEWEST are record timestamps in UTC, and AGE is the age of the newest record in the store. --json
@@ -86,7 +87,7 @@ func (p *program) listTopics(ctx context.Context, in catalog.Options, location s
 	switch err = errors.Join(err, bar.Clear()); {
 	case errors.Is(err, inventory.ErrNoVolumes):
 		return noVolumes(location, in.Prefix)
-	case errors.Is(err, inventory.ErrNotKafka):
+	case errors.Is(err, inventory.ErrGeneric):
 		return fmt.Errorf("%s: %w; `tierfs restore --from STORE` lists the volumes", location, err)
 	case err != nil:
 		return fmt.Errorf("%s: %w", location, err)
@@ -125,7 +126,7 @@ func printTopicReport(w io.Writer, location string, r *inventory.Report) error {
 		table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 		fmt.Fprintln(table, "CLUSTER\tTOPIC\tID\tPARTITIONS\tOFFSETS\tSIZE\tOLDEST\tNEWEST\tAGE\tSTATE")
 		for _, t := range r.Topics {
-			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\n", printable(cmp.Or(t.Cluster, "-")), printable(t.Name), printable(t.ID), storedPartitions(t),
+			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\n", printable(cmp.Or(t.Cluster, "-")), printable(t.Name), printable(cmp.Or(t.ID, "-")), storedPartitions(t),
 				t.Offsets, human.Size(t.Bytes), utcMinute(t.Oldest), utcMinute(t.Newest), recordAge(t.Newest), storedTopicState(t))
 		}
 		if err := table.Flush(); err != nil {
@@ -139,7 +140,11 @@ func printTopicReport(w io.Writer, location string, r *inventory.Report) error {
 		findings := t.AllFindings()
 		slices.SortStableFunc(findings, func(a, b catalog.Finding) int { return cmp.Compare(b.Kind.Severity(), a.Kind.Severity()) })
 		for _, f := range findings[:min(len(findings), maxTopicFindings)] {
-			fmt.Fprintf(w, "%s%s\n", f, when(!t.Deleted.IsZero() || t.Clone != "", " (topic id "+t.ID+")"))
+			which := when(!t.Deleted.IsZero() || t.Clone != "", " (topic id "+t.ID+")")
+			if t.Volume != "" {
+				which = " (volume " + t.Volume + ")"
+			}
+			fmt.Fprintf(w, "%s%s\n", f, which)
 		}
 		if more := len(findings) - maxTopicFindings; more > 0 {
 			fmt.Fprintf(w, "%s: %d more, which --json shows\n", t.Name, more)
@@ -159,6 +164,8 @@ func storedTopicState(t inventory.Topic) string {
 	switch {
 	case t.Clone != "":
 		return "in the clone " + t.Clone
+	case t.Volume != "":
+		return "in the volume " + t.Volume
 	case t.Deleted.IsZero():
 		return "-"
 	case t.KeptUntil.IsZero():

@@ -50,7 +50,7 @@ func (c *Catalog) PathLogs(ctx context.Context, v *Volume) (logs []PathLog, err 
 // LogAt returns the log that [Catalog.PathLogs] has named. The log of a generic directory consists of
 // the segments in its manifest, because nothing relates its files to each other or to other volumes.
 func (c *Catalog) LogAt(ctx context.Context, at PathLog) (*Log, error) {
-	q := Query{Name: at.Path, Volume: at.Volume}
+	q := Query{Name: at.Path, Volume: at.Volume, MessagesOnly: true}
 	if at.Volume.Layout != layout.Generic {
 		return c.Log(ctx, q)
 	}

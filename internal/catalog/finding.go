@@ -51,7 +51,7 @@ const (
 	LeftOut Kind = "left_out"
 	// Moved means that the partition is in another log directory of the same broker.
 	Moved Kind = "moved"
-	// Stray means that the broker had set the partition's directory aside.
+	// Stray means that the broker or a restore has set the partition's directory aside.
 	Stray Kind = "stray"
 )
 

@@ -100,6 +100,8 @@ func (m *merge) findIggyReplicas(ctx context.Context) error {
 	for _, v := range m.c.volumes {
 		if dirs := v.dirs[m.Name]; len(dirs) > 0 && (v == m.q.Volume || dirs[0].current && m.mayUse(v)) {
 			all = append(all, &replica{volume: v, directory: dirs[0]})
+		} else if v == m.q.Volume { // a mount has replaced the manifests since a restore left the partition out
+			all = append(all, &replica{volume: v, directory: &directory{}})
 		}
 	}
 	if err := each(ctx, all, m.c.readReplica); err != nil {
@@ -153,7 +155,7 @@ func (m *merge) beginIggyLog() {
 		m.Start, m.StartKnown, m.Watermark = m.Listed.Start, true, m.Listed.Active
 		m.Since = cmp.Or(m.Listed.FirstTimestamp, m.Listed.Written.UnixMicro())
 	case v.ListsIggy():
-		m.Since = v.described.written.UnixMicro()
+		m.Since = cmp.Or(m.q.CreatedAfter, v.described.written.UnixMicro())
 	case len(records) > 0:
 		m.Start, m.StartKnown, m.Since = beginOf(m.own.manifest), true, records[0].FirstTimestamp
 	}
@@ -175,14 +177,20 @@ func (m *merge) decideIggyHistory() {
 		m.dropSegments(func(s *Segment) bool { return s.first < restart.first })
 		m.Start, m.Since, m.Watermark, m.KeepsObjects = restart.Start, restart.first, 0, true
 		if m.Listed != nil {
-			m.add(Conflict, 0, Unbounded, "the partition was purged or fenced, or its topic was recreated, after the last copy of the server's metadata. The earlier messages are not restored")
+			m.dropConsumerOffsets()
+			m.addMetadataConflict("the partition was purged or fenced, or its topic was recreated, after the last copy of the server's metadata. " +
+				"The earlier messages and their consumer offsets are not restored")
 		} else {
 			m.add(LeftOut, 0, Unbounded, "the segments from before a purge, a fence or a recreation of the topic are not restored")
 		}
 	}
+	dropped := func(rec marker.Record) bool { return m.segments[segmentKey{rec.Start, rec.LogHash}] == nil }
 	for _, r := range m.replicas {
-		if records := r.records(); len(records) > 0 && m.segments[segmentKey{records[0].Start, records[0].LogHash}] != nil {
+		if records := r.records(); len(records) > 0 && !dropped(records[0]) {
 			m.Start = max(m.Start, beginOf(r.manifest))
+		}
+		if slices.ContainsFunc(r.records(), dropped) {
+			r.manifest = nil // otherwise the dropped segments would count as missing
 		}
 	}
 	if len(m.segments) == 0 {
@@ -193,10 +201,25 @@ func (m *merge) decideIggyHistory() {
 	}
 	switch {
 	case m.Listed == nil && m.own.volume.ListsIggy():
-		m.add(Conflict, 0, Unbounded, "the partition was created after the last copy of the server's metadata, so the server needs newer metadata to serve it")
+		m.CreatedAfter = cmp.Or(m.q.CreatedAfter, m.own.volume.described.written.UnixMicro())
+		m.addMetadataConflict("the partition was created after the last copy of the server's metadata, so the server does not know it")
 	case !m.StartKnown:
 		m.add(UnknownStart, 0, Unbounded, "the log begins at offset %d, and no manifest records the server's log start offset: the messages may have been deleted since", m.Start)
 	}
+}
+
+// addMetadataConflict reports that the log is newer than the server's metadata in the store.
+func (m *merge) addMetadataConflict(text string) {
+	if !m.q.MessagesOnly {
+		m.add(Conflict, 0, Unbounded, "%s", text)
+	}
+}
+
+// dropConsumerOffsets removes the offsets of an earlier history from a copy of the manifest's entry.
+func (m *merge) dropConsumerOffsets() {
+	m.Listed = new(*m.Listed)
+	m.Listed.Files = maps.Clone(m.Listed.Files)
+	maps.DeleteFunc(m.Listed.Files, func(name string, _ []byte) bool { return iggylog.IsOffsetFile(name) })
 }
 
 // rewritten reports whether the own manifest has later messages at or below a segment's offsets. A

@@ -29,6 +29,11 @@ type Query struct {
 	KeepStart bool
 	// Listed is [Log.Listed] of an earlier result. It may be nil.
 	Listed *Listed
+	// CreatedAfter is [Log.CreatedAfter] of an earlier result, or 0.
+	CreatedAfter int64
+	// MessagesOnly is set if the caller does not use Iggy's metadata. A log that is newer than the
+	// metadata is then no conflict.
+	MessagesOnly bool
 	// Volume is the volume that is being restored or checked. Its own copies are preferred. It may
 	// be nil.
 	Volume *Volume
@@ -101,6 +106,9 @@ type Log struct {
 	Listed *Listed
 	// Since is the time, in microseconds, before which all messages are deleted or of another history.
 	Since int64
+	// CreatedAfter is the time, in microseconds, of a copy of the server's metadata that does not have
+	// the partition yet. It is 0 if the last copy has the partition, or if that is unknown.
+	CreatedAfter int64
 
 	c          *Catalog
 	q          Query

@@ -15,7 +15,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Topic is a Kafka topic of which the store has at least one partition. A topic that was deleted
+// Topic is a topic of which the store has at least one partition. A topic that was deleted
 // and created again is two topics with one name. [Topic.Query] asks for the log of a partition.
 type Topic struct {
 	Cluster string // the cluster id; empty if no volume with the topic records one
@@ -34,15 +34,24 @@ type Topic struct {
 	Clone *Volume
 	// Volumes have or had a replica of one of the partitions. They are sorted by name.
 	Volumes []*Volume
+	// Iggy is the volume that has the topic, for a result of [Catalog.IggyTopics].
+	Iggy *Volume
+
+	paths map[int32]string // of an Iggy topic's partitions
 }
 
 // PartitionName returns the directory name of one of the topic's partitions, such as "orders-0".
-func (t Topic) PartitionName(number int32) string { return t.Name + "-" + strconv.Itoa(int(number)) }
+func (t Topic) PartitionName(number int32) string {
+	return cmp.Or(t.paths[number], t.Name+"-"+strconv.Itoa(int(number)))
+}
 
 // Query returns the query for the log of one of the topic's partitions. Unless the topic is a
 // clone's, that is Query{Name, TopicID, Cluster} without a volume. The caller may set further
 // fields.
 func (t Topic) Query(number int32) Query {
+	if t.Iggy != nil {
+		return Query{Name: t.PartitionName(number), Volume: t.Iggy, MessagesOnly: true}
+	}
 	return Query{Name: t.PartitionName(number), TopicID: t.ID, Cluster: t.Cluster, Volume: t.Clone}
 }
 

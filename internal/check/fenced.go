@@ -37,7 +37,7 @@ func (c *checker) checkFenced(l *dirScan) {
 		remedy = fmt.Sprintf("offsets %d to %d are not in this directory, and the broker fences a log with a gap again: "+
 			"put %s into it, or move the segments before the gap out of it. After that, %s", from, to, source.SegmentName(from), remedy)
 	}
-	l.foundf(FencedPartition, l.path, remedy, "has the segments of partition %s, which the broker could not load; the broker has started an empty log instead", partition.Number)
+	l.foundf(FencedPartition, l.path, remedy, "has the segments of partition %s, which the broker does not serve: it could not load them, or a restore has set them aside", partition.Number)
 }
 
 // gap returns the last range of offsets that is missing between an uploaded segment and the next

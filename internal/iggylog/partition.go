@@ -6,8 +6,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path"
-	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -48,7 +46,7 @@ func PartitionFiles(dir int) (map[string][]byte, error) {
 // IsPartitionFile reports whether [PartitionFiles] would copy the file with this path.
 func IsPartitionFile(name string) bool {
 	_, anchor := AnchorOf(name)
-	return anchor || name == purgeFile || fs.ValidPath(name) && slices.Contains(OffsetDirs(), path.Dir(name))
+	return anchor || name == purgeFile || fs.ValidPath(name) && IsOffsetFile(name)
 }
 
 // AnchorName returns the name of the anchor of the segment with this base offset.

@@ -1,4 +1,4 @@
-// Package inventory reports which Kafka topics a store has, and how much of each, for `tierfs
+// Package inventory reports which topics a store has, and how much of each, for `tierfs
 // topics`. It only reads.
 package inventory
 
@@ -22,8 +22,8 @@ import (
 var (
 	// ErrNoVolumes means that the store has no volume under the prefix.
 	ErrNoVolumes = errors.New("the store has no volume")
-	// ErrNotKafka means that all volumes belong to other brokers than Kafka.
-	ErrNotKafka = errors.New("its volumes are not those of Kafka brokers")
+	// ErrGeneric means that no volume belongs to Kafka or Iggy.
+	ErrGeneric = errors.New("its volumes have the generic layout, which has no topics")
 )
 
 // readers is the number of partitions that are read concurrently.
@@ -57,6 +57,8 @@ type Topic struct {
 	Cluster string `json:"cluster"`
 	Name    string `json:"name"`
 	ID      string `json:"id"`
+	// Volume names the volume that has an Iggy topic. Such a topic has no cluster and no id.
+	Volume string `json:"volume,omitempty"`
 	// Clone names the drill or forked disk whose topic this is.
 	Clone string `json:"clone,omitempty"`
 	// Deleted and KeptUntil are as in [catalog.Topic].
@@ -108,8 +110,8 @@ func List(ctx context.Context, o Options) (*Report, error) {
 	switch volumes := c.Volumes(); {
 	case len(volumes) == 0:
 		return nil, ErrNoVolumes
-	case !slices.ContainsFunc(volumes, func(v *catalog.Volume) bool { return v.Layout == "" || v.Layout == layout.Kafka }):
-		return nil, ErrNotKafka
+	case !slices.ContainsFunc(volumes, func(v *catalog.Volume) bool { return v.Layout != layout.Generic }):
+		return nil, ErrGeneric
 	}
 	r := &Report{Topics: []Topic{}}
 	stored, states, err := r.find(ctx, c, o)
@@ -132,6 +134,11 @@ func (r *Report) find(ctx context.Context, c *catalog.Catalog, o Options) ([]cat
 	if err != nil {
 		return nil, nil, err
 	}
+	iggy, err := c.IggyTopics(ctx, true)
+	if err != nil {
+		return nil, nil, err
+	}
+	all = append(all, iggy...)
 	known := map[[2]string]bool{}
 	for _, t := range all {
 		r.Clusters, known[[2]string{t.Cluster, t.ID}] = append(r.Clusters, t.Cluster), true
@@ -175,8 +182,10 @@ func describe(t catalog.Topic, state *clusterstate.State) Topic {
 		Cluster: t.Cluster, Name: t.Name, ID: t.ID, Deleted: t.Deleted.UTC(), KeptUntil: t.KeptUntil.UTC(),
 		Missing: []int32{}, Partitions: make([]Partition, len(t.Partitions)), Findings: []catalog.Finding{},
 	}
-	if t.Clone != nil { // a clone has only the partitions of one broker
-		out.Clone, out.PartitionCount = t.Clone.Name, int32(len(t.Partitions))
+	if t.Clone != nil || t.Iggy != nil { // these have only the partitions of one volume
+		out.Clone = cmp.Or(t.Clone, &catalog.Volume{}).Name
+		out.Volume = cmp.Or(t.Iggy, &catalog.Volume{}).Name
+		out.PartitionCount = int32(len(t.Partitions))
 		return out
 	}
 	if n := len(t.Partitions); n > 0 {

@@ -369,7 +369,7 @@ func TestIggy(t *testing.T) {
 		!slices.Equal(l.value(), segmenttest.Payload(301, 1000)) || l.ID != fmt.Sprintf("%032x", 302) || string(l.Headers[0].value()) != "hdr" {
 		t.Errorf("got %+v", l)
 	}
-	if _, err := Write(t.Context(), io.Discard, options(b, Options{Topic: "orders"})); !strings.Contains(fmt.Sprint(err), "are 1/2") {
+	if _, err := Write(t.Context(), io.Discard, options(b, Options{Topic: "orders"})); !strings.Contains(fmt.Sprint(err), "as STREAM/TOPIC") {
 		t.Errorf("an unknown topic: %v", err)
 	}
 	headers := "\x02\x01\x00\x00\x00a\x02\x02\x00\x00\x00hi" + "\x02\x01\x00\x00\x00n\x0a\x02\x00\x00\x00\xff\x00"

@@ -5,16 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/exitcode"
 	"github.com/tierfs/tierfs/internal/suggest"
-	"github.com/tierfs/tierfs/layout"
 )
 
 // maxPartitions bounds the partition count that a damaged object can make a report enumerate.
@@ -33,7 +30,10 @@ func (j *job) findTopic(ctx context.Context, r *Report) (topic, error) {
 		return topic{}, ErrNoVolumes
 	}
 	if strings.Contains(j.Topic, "/") { // which no Kafka topic has
-		return j.findIggyTopic(r)
+		if j.Cluster != "" || j.TopicID != "" {
+			return topic{}, exitcode.Usage(errors.New("--cluster and --topic-id apply only to Kafka; --volume chooses an Iggy server"))
+		}
+		return j.findIggyTopic(ctx, r)
 	}
 	all, findings, err := j.catalog.Topics(ctx)
 	if err != nil {
@@ -67,8 +67,8 @@ func (j *job) choose(all []catalog.Topic) (catalog.Topic, error) {
 		return catalog.Topic{}, exitcode.Usage(fmt.Errorf("%s is a Kafka topic, which is read from all its replicas; omit --volume, which selects an Iggy server or a clone", j.Topic))
 	case len(named) > 0:
 		return catalog.Topic{}, exitcode.Usage(fmt.Errorf("the flags select no topic named %s; use %s", j.Topic, choices(named)))
-	case len(all) == 0 && len(j.iggyTopics()) > 0:
-		return catalog.Topic{}, j.noIggyTopic()
+	case len(all) == 0 && slices.ContainsFunc(j.catalog.Volumes(), func(v *catalog.Volume) bool { return len(v.IggyPartitions()) > 0 }):
+		return catalog.Topic{}, fmt.Errorf("the store has no topic %q; name an Iggy topic as STREAM/TOPIC, as `tierfs topics` does", j.Topic)
 	}
 	var names []string
 	for _, t := range all {
@@ -113,63 +113,35 @@ func (j *job) missingPartitions(ctx context.Context, t catalog.Topic) (missing [
 	return missing, err
 }
 
-// iggyTopics returns the paths of all Iggy partitions by topic, volume and number.
-func (j *job) iggyTopics() map[string]map[*catalog.Volume]map[int32]string {
-	iggy, _ := layout.Find(layout.Iggy, 0) // a built-in layout
-	topics := map[string]map[*catalog.Volume]map[int32]string{}
-	for _, v := range j.catalog.Volumes() {
-		for _, path := range v.IggyPartitions() {
-			p, _ := iggy.Classify(path)
-			number, _ := strconv.ParseInt(p.Number, 10, 32) // the layout has checked it
-			if topics[p.Topic] == nil {
-				topics[p.Topic] = map[*catalog.Volume]map[int32]string{}
-			}
-			if topics[p.Topic][v] == nil {
-				topics[p.Topic][v] = map[int32]string{}
-			}
-			topics[p.Topic][v][int32(number)] = path
-		}
-	}
-	return topics
-}
-
 // findIggyTopic needs a volume, because nothing in the store identifies an Iggy cluster.
-func (j *job) findIggyTopic(r *Report) (topic, error) {
-	if j.Cluster != "" || j.TopicID != "" {
-		return topic{}, exitcode.Usage(errors.New("--cluster and --topic-id apply only to Kafka; --volume chooses an Iggy server"))
+func (j *job) findIggyTopic(ctx context.Context, r *Report) (topic, error) {
+	named := func(t catalog.Topic) bool { return t.Name == j.Topic }
+	all, err := j.catalog.IggyTopics(ctx, false)
+	if err == nil && !slices.ContainsFunc(all, named) {
+		all, err = j.catalog.IggyTopics(ctx, true)
 	}
-	volumes := j.iggyTopics()[j.Topic]
-	var names []string
-	var chosen []*catalog.Volume
-	for v := range volumes {
-		if names = append(names, v.Name); v.Name == j.Volume || j.Volume == "" && !v.Clone() {
-			chosen = append(chosen, v)
+	if err != nil {
+		return topic{}, err
+	}
+	var volumes []string
+	var chosen []catalog.Topic
+	for _, t := range all {
+		if !named(t) {
+			continue
+		}
+		volumes = append(volumes, t.Iggy.Name)
+		if t.Iggy.Name == j.Volume || j.Volume == "" && t.Clone == nil {
+			chosen = append(chosen, t)
 		}
 	}
-	switch slices.Sort(names); {
+	switch {
 	case len(volumes) == 0:
-		return topic{}, j.noIggyTopic()
+		return topic{}, fmt.Errorf("the store has no topic %q; `tierfs topics` lists the topics", j.Topic)
 	case len(chosen) != 1:
-		return topic{}, exitcode.Usage(fmt.Errorf("the volumes with the topic %s are %s; choose one with --volume", j.Topic, strings.Join(names, ", ")))
+		return topic{}, exitcode.Usage(fmt.Errorf("the volumes with the topic %s are %s; choose one with --volume", j.Topic, strings.Join(volumes, ", ")))
 	}
-	v := chosen[0]
-	r.Findings = v.Findings
-	return topic{
-		numbers: slices.Sorted(maps.Keys(volumes[v])),
-		query:   func(number int32) catalog.Query { return catalog.Query{Name: volumes[v][number], Volume: v} },
-	}, nil
-}
-
-func (j *job) noIggyTopic() error {
-	names := slices.Sorted(maps.Keys(j.iggyTopics()))
-	if len(names) == 0 {
-		return fmt.Errorf("the store has no topic %q; `tierfs topics` lists the topics", j.Topic)
-	}
-	const maxListed = 20
-	if len(names) > maxListed {
-		names = append(names[:maxListed], "...")
-	}
-	return fmt.Errorf("the store has no topic %q; its Iggy topics, as STREAM/TOPIC, are %s", j.Topic, strings.Join(names, ", "))
+	r.Findings = chosen[0].Iggy.Findings
+	return topic{numbers: chosen[0].Partitions, query: chosen[0].Query}, nil
 }
 
 // numberRanges formats ascending numbers, such as "0 to 3, 7".

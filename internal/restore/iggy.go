@@ -63,6 +63,9 @@ func (b *iggy) finalize(_ context.Context, l *catalog.Log) (bool, error) {
 	if _, local := b.local[l.Name]; !local && b.keepsNewerMetadata() { // deleted after the manifest
 		return false, nil
 	}
+	if b.unknown(l) && len(l.Segments) == 0 { // a new topic can inherit only an empty log at offset 0
+		l.Start, l.Next = 0, 0
+	}
 	return l.Listed != nil || l.Next > 0 || len(catalog.Losses(l.Findings())) > 0, nil
 }
 
@@ -90,6 +93,7 @@ func (b *iggy) advise() {
 		b.warnFirst("the store has no copy of the server's metadata: the volume's manifest is lost, or an older tierfs wrote it. After the mount, and before the server starts, " +
 			"copy metadata/ from a backup, or metadata/snapshot.bin and metadata/journal.wal from a stopped node of the cluster. " + purges)
 	}
+	b.note("a consumer that had read beyond the end of a restored log continues at that end")
 	for _, name := range slices.Sorted(maps.Keys(b.local)) {
 		if b.deleted(name) {
 			b.note("%s is removed: the server had deleted it by the time of the volume's last manifest", name)
@@ -109,8 +113,13 @@ func (b *iggy) seed(ctx context.Context, l *catalog.Log, p *partition, o seed.Op
 		return err
 	}
 	defer unix.Close(o.Parent)
+	dirs := iggylog.OffsetDirs()
+	if b.unknown(l) && len(l.Segments) > 0 {
+		p.Path = b.asideName(l.Name)
+		dirs, files = nil, nil // a fenced directory has only segments
+	}
 	o.Finish = func(dir int) error {
-		if err := b.writeFiles(dir, iggylog.OffsetDirs(), files); err != nil {
+		if err := b.writeFiles(dir, dirs, files); err != nil {
 			return err
 		}
 		return writeStartFiles(ctx, dir, l, p)
@@ -131,6 +140,7 @@ func (b *iggy) partitionFiles(l *catalog.Log) (files map[string][]byte, err erro
 	case l.Listed != nil:
 		files = maps.Clone(l.Listed.Files)
 	}
+	maps.Copy(files, iggylog.LoweredOffsets(files, l.Next))
 	maps.DeleteFunc(files, func(name string, content []byte) bool {
 		start, anchor := iggylog.AnchorOf(name)
 		seeded := start == l.Next || slices.ContainsFunc(l.Segments, func(s *catalog.Segment) bool { return anchor && s.Start == start })
@@ -174,6 +184,7 @@ func (b *iggy) writeRoot() error {
 		}
 	}
 	b.reportNotUploaded()
+	b.reportAside()
 	if b.writesMetadata() {
 		if err := b.Step.Do("root:metadata", func() error { return b.writeFiles(b.staging, []string{iggylog.MetadataDir}, b.metadata) }); err != nil {
 			return err
@@ -182,7 +193,7 @@ func (b *iggy) writeRoot() error {
 	if !b.inUse() {
 		return nil
 	}
-	return b.Step.Do("root:deleted", b.removeDeleted)
+	return b.Step.Do("root:deleted", b.updateLocal)
 }
 
 // reportNotUploaded reports where each restored log ends.

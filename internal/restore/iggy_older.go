@@ -85,25 +85,41 @@ func (b *iggy) deleted(name string) bool {
 	return b.writesMetadata() && !b.volume.Lists(name) && !planned && !slices.Contains(b.journal.Stopped, name)
 }
 
-// removeDeleted removes the data that the server has deleted since the directory's snapshot was
-// taken: the first segments of the partitions that are kept, and deleted partitions. A new topic
-// with the same number would otherwise inherit such a partition.
-func (b *iggy) removeDeleted() error {
+// updateLocal removes the partitions that the server has deleted since the directory's snapshot was
+// taken, and those whose replacement is set aside. A new topic with the same number would otherwise
+// inherit them. It also updates the partitions that are kept.
+func (b *iggy) updateLocal() error {
+	aside := setAside(b.staging)
 	for name, active := range b.local {
 		var err error
-		_, replaced := b.journal.Planned[name]
-		switch start := min(b.journal.Starts[name], active); {
-		case replaced || slices.Contains(b.journal.Stopped, name):
-		case b.deleted(name):
+		switch _, replaced := b.journal.Planned[name]; {
+		case b.deleted(name) || aside[name] != "":
 			err = source.Discard(b.Root, b.staging, name)
-		case start > 0:
-			err = inDir(b.Root, name, func(dir int) error { return removeBelow(dir, start) })
+		case b.Older && !replaced && !slices.Contains(b.journal.Stopped, name):
+			err = inDir(b.Root, name, func(dir int) error { return b.updateKept(dir, b.journal.Starts[name], active) })
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// updateKept removes the segments below the log start offset, and lowers the consumer offsets. The
+// snapshot of a running server has the offsets of messages that were only in its memory.
+func (b *iggy) updateKept(dir int, start, active uint64) error {
+	end, _, err := endOf(dir, active, segment.Iggy)
+	if err != nil {
+		return err
+	}
+	files, err := iggylog.PartitionFiles(dir)
+	if err != nil {
+		return err
+	}
+	if err := b.writeFiles(dir, nil, iggylog.LoweredOffsets(files, end)); err != nil || start == 0 {
+		return err
+	}
+	return removeBelow(dir, min(start, active))
 }
 
 // removeBelow removes the files of the segments before the one that contains an offset, the oldest

@@ -106,12 +106,17 @@ func TestIggyChangedAfterManifest(t *testing.T) {
 				at := change(n)
 				n.upload(at, 2)
 				o := n.options(t, dir)
-				if got, err := Run(t.Context(), o); !errors.Is(err, ErrIncomplete) || !slices.Equal(got.Stopped, []string{at}) {
+				if got, err := Run(t.Context(), o); !errors.Is(err, ErrIncomplete) || !slices.Equal(got.Stopped, []string{at}) || strings.Contains(kinds(got), "gap") {
 					t.Fatalf("%+v, %v", got, err)
 				}
 				o.Gaps = gaps
 				mustRun(t, o)
-				if n.want(t, dir, iggyOther, nil, 0); gaps == KeepGaps {
+				if at != iggyPartition && gaps == KeepGaps {
+					n.want(t, dir, at+".fenced.0", n.logs[at].records, 2*perSegment)
+					if _, err := os.Stat(filepath.Join(dir, at)); err == nil {
+						t.Error("a new topic would inherit the partition")
+					}
+				} else if n.want(t, dir, iggyOther, nil, 0); gaps == KeepGaps {
 					n.want(t, dir, at, n.logs[at].records, 2*perSegment)
 				} else {
 					n.want(t, dir, at, nil, 0)

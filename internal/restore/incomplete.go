@@ -24,9 +24,10 @@ type Incomplete struct {
 }
 
 type stopped struct {
-	TopicID string          `json:"topic_id,omitempty"`
-	Start   *uint64         `json:"start,omitempty"` // the log start offset, if it is known
-	Listed  *catalog.Listed `json:"listed,omitempty"`
+	TopicID      string          `json:"topic_id,omitempty"`
+	Start        *uint64         `json:"start,omitempty"` // the log start offset, if it is known
+	Listed       *catalog.Listed `json:"listed,omitempty"`
+	CreatedAfter int64           `json:"created_after,omitempty"` // see [catalog.Log.CreatedAfter]
 }
 
 // ReadIncomplete returns the partitions that a restore into the directory has left out, except for

@@ -110,7 +110,7 @@ func (j *journal) setStart(l *catalog.Log, first uint64) {
 
 // stop records that a partition is left out.
 func (j *journal) stop(l *catalog.Log) {
-	known := stopped{TopicID: l.TopicID, Listed: l.Listed}
+	known := stopped{TopicID: l.TopicID, Listed: l.Listed, CreatedAfter: l.CreatedAfter}
 	if l.StartKnown {
 		known.Start = &l.Start
 	}

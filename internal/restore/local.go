@@ -37,8 +37,13 @@ func (r *run) scanLocal(ctx context.Context) (err error) {
 		return err
 	}
 	defer unix.Close(staging)
-	r.seeded, err = activeSegments(staging)
-	return err
+	if r.seeded, err = activeSegments(staging); err != nil {
+		return err
+	}
+	for partition := range setAside(staging) {
+		r.seeded[partition] = 0
+	}
+	return nil
 }
 
 // inUse reports whether the directory already has a broker's partitions. If so, the restore

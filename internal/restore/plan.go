@@ -75,6 +75,7 @@ func (r *run) plan(ctx context.Context) error {
 func (r *run) query(name string) catalog.Query {
 	q := catalog.Query{Name: name, Volume: r.volume, TopicID: r.TopicIDs[catalog.TopicOf(name)], Alone: r.Alone, Download: true, Tails: true}
 	q.Listed = r.earlier.Partitions[name].Listed
+	q.CreatedAfter = r.earlier.Partitions[name].CreatedAfter
 	if was := r.earlier.Partitions[name]; was.TopicID != "" && (q.TopicID == "" || q.TopicID == was.TopicID) {
 		q.TopicID, q.Start = was.TopicID, was.Start
 	}
