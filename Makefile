@@ -13,7 +13,7 @@ KAFKA_LIBS := build/kafka/libs
 DRIVER_SRC := $(wildcard integration/kafka/driver/*.java)
 VERSITYGW := objstore/s3/s3test/versitygw
 
-.PHONY: build compiled setup lint lint-clients test extended faults race ci test-kernels test-systemd test-kubernetes test-stores demo bench bench-cold soak fuzz clean packages test-packages
+.PHONY: build compiled setup lint lint-clients test extended faults race ci test-kernels test-systemd test-kubernetes test-stores test-iggy demo bench bench-cold soak fuzz clean packages test-packages
 
 # The binary is built without cgo, so it needs no libc.
 build:
@@ -94,6 +94,7 @@ lint: build/packages.stamp lint-clients
 	go vet -vettool=$(CURDIR)/build/lint ./... # all checks of vet and staticcheck
 	go vet -vettool=$(CURDIR)/build/lint -tags kubernetes ./integration/kubernetes
 	go vet -vettool=$(CURDIR)/build/lint -tags stores ./cmd/tierfs
+	go vet -vettool=$(CURDIR)/build/lint -tags iggyserver ./integration/iggybroker
 	go test -count=1 ./internal/tools/imports ./internal/tools/lint ./internal/tools/released # the test cache does not track what `go list` reads
 	go test -run TestReleased ./cmd/tierfs
 
@@ -152,6 +153,12 @@ build/kubernetes-packages.stamp: scripts/packages.sh | build/packages.stamp
 # The store contract and the life cycle of a volume, against MinIO, SeaweedFS and `rclone serve s3`.
 test-stores: build/stores.stamp
 	TIERFS_TEST_STORES=$(CURDIR)/build/stores scripts/sandbox.sh --no-flush go test -tags stores -count=1 -timeout 30m -run TestRealStores ./cmd/tierfs
+
+# The Iggy scenarios against a real server, which the caller supplies, instead of the simulator.
+test-iggy:
+	@[ -f '$(IGGY_SERVER)' ] && [ -x '$(IGGY_SERVER)' ] || { \
+		echo "IGGY_SERVER='$(IGGY_SERVER)' is not a program; run: make test-iggy IGGY_SERVER=/path/to/iggy-server" >&2; exit 2; }
+	TIERFS_TEST_IGGY_SERVER="$$(realpath -- '$(IGGY_SERVER)')" scripts/sandbox.sh --no-flush go test -tags iggyserver -count=1 -timeout 30m ./integration/iggybroker
 
 build/stores.stamp: scripts/stores.sh
 	scripts/stores.sh build/stores

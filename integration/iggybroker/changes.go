@@ -51,6 +51,9 @@ func (p *partition) purge(generation uint64) error {
 	if err := errors.Join(p.begin(0), syncDir(p.dir)); err != nil {
 		return err
 	}
+	if err := p.removeOffset(); err != nil {
+		return err
+	}
 	p.life = generation
 	f, err := os.OpenFile(filepath.Join(p.dir, "purge.gen"), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {

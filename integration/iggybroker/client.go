@@ -1,29 +1,26 @@
 package iggybroker
 
 import (
-	"bufio"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"os/exec"
 	"path/filepath"
-	"sync"
+	"syscall"
 	"time"
 
 	"github.com/tierfs/tierfs/integration/child"
 )
-
-// asServer makes a program that calls Main a server; its value is the Config.
-const asServer = "TIERFS_TEST_IGGY"
 
 // Config is that of a server.
 type Config struct {
 	Dir         string // system.path
 	SegmentSize int64  // bytes; 0: 1 MiB
 	MessageSize int    // bytes; 0: 1000
+	User        uint32 // the server's user and group id; 0: those of the caller
+	// SaveEvery is the number of messages that the real server collects before it writes them; 0: it
+	// writes each batch. The simulator follows [Request.Flush] instead.
+	SaveEvery int
 	// Persisted is the durability of the same name: the server syncs each flush, and each file when
 	// it begins a new one.
 	Persisted bool
@@ -42,13 +39,17 @@ type Request struct {
 	// Do is what to do with partition 0 of the topic:
 	//
 	//	create    make the topic
+	//	add       make the topic with the lowest unused number, and return that as Reply.Topic
 	//	send      append Count messages in batches of Batch, flushed together
 	//	poll      read from Offset until Count messages are there or one poll answers with none
+	//	consume   read Count messages after the consumer's stored offset, and store the last one's
 	//	retain    delete the oldest segments, all but Count
 	//	purge     delete all messages
 	//	delete    delete the topic
 	//	transfer  replace all segments by copies, as a replica does that was offline
 	//	backup    link all files into another directory; restore: and back
+	//
+	// Only the simulator supports transfer, backup, restore, Flush, Time and Batches.
 	Do     string
 	Topic  int
 	Count  int
@@ -67,6 +68,7 @@ type Request struct {
 // Reply is the answer to a request.
 type Reply struct {
 	ID    int
+	Topic int
 	Count int    // messages
 	Next  uint64 // offset after the last one
 	Took  time.Duration
@@ -81,19 +83,24 @@ type Reply struct {
 	Dirty   int64
 }
 
-// Server is a running server, or one that has ended.
-type Server struct {
-	Process *child.Process
-	Log     *child.Output
-
-	mu    sync.Mutex // guards what follows
-	in    io.WriteCloser
-	last  int
-	calls map[int]chan Reply
+// client is the connection to a server. The simulator has one implementation, and the tests have
+// another for the real server.
+type client interface {
+	// Serves waits until the server serves.
+	Serves(ctx context.Context) error
+	// Do sends a request and waits for the response.
+	Do(ctx context.Context, r Request) (Reply, error)
 }
 
-// Start starts a server and returns when it serves. An error includes the server's output. The log
-// is written to dir.
+// Server is a running server, or one that has ended.
+type Server struct {
+	client
+	Process *child.Process
+	Log     *child.Output
+}
+
+// Start starts the simulator and returns when it serves. An error includes the server's output. The
+// log is written to dir.
 func Start(ctx context.Context, dir string, config Config) (*Server, error) {
 	s, err := Launch(dir, config)
 	if err != nil {
@@ -105,99 +112,29 @@ func Start(ctx context.Context, dir string, config Config) (*Server, error) {
 	return s, nil
 }
 
-// Launch is Start without waiting.
-func Launch(dir string, config Config) (*Server, error) {
-	set, err := json.Marshal(config)
+// run starts a server's process as the configured user, with its output in a log in dir.
+func run(dir string, config Config, cmd *exec.Cmd) (*Server, error) {
+	log, err := child.NewOutput(filepath.Join(dir, "iggy.log"))
 	if err != nil {
 		return nil, err
 	}
-	exe, err := os.Executable()
+	cmd.Stderr = log
+	if cmd.Stdout == nil {
+		cmd.Stdout = log
+	}
+	if config.User != 0 {
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: config.User, Gid: config.User}}
+	}
+	process, err := child.Start(cmd)
 	if err != nil {
-		return nil, err
+		return nil, errors.Join(err, log.Close())
 	}
-	s := &Server{calls: map[int]chan Reply{0: make(chan Reply, 1)}}
-	if s.Log, err = child.NewOutput(filepath.Join(dir, "iggy.log")); err != nil {
-		return nil, err
-	}
-	cmd := exec.Command(exe)
-	cmd.Env = append(os.Environ(), asServer+"="+string(set))
-	cmd.Stderr = s.Log
-	out, replies, err := os.Pipe()
-	if err != nil {
-		return nil, err
-	}
-	cmd.Stdout = replies
-	if s.in, err = cmd.StdinPipe(); err == nil {
-		s.Process, err = child.Start(cmd)
-	}
-	_ = replies.Close()
-	if err != nil {
-		return nil, errors.Join(err, out.Close())
-	}
-	go s.receive(out)
-	return s, nil
+	return &Server{Process: process, Log: log}, nil
 }
 
-// receive passes each reply to its caller until the server exits.
-func (s *Server) receive(out io.ReadCloser) {
-	defer out.Close()
-	for lines := bufio.NewScanner(out); lines.Scan(); {
-		var r Reply
-		if json.Unmarshal(lines.Bytes(), &r) != nil {
-			continue
-		}
-		s.mu.Lock()
-		call := s.calls[r.ID]
-		delete(s.calls, r.ID)
-		s.mu.Unlock()
-		if call != nil {
-			call <- r
-		}
-	}
-}
-
-// Serves waits until the server serves.
-func (s *Server) Serves(ctx context.Context) error {
-	s.mu.Lock()
-	ready := s.calls[0]
-	s.mu.Unlock()
-	if ready == nil {
-		return nil
-	}
-	_, err := s.await(ctx, "start", ready)
-	return err
-}
-
-func (s *Server) await(ctx context.Context, what string, call chan Reply) (Reply, error) {
-	select {
-	case r := <-call:
-		if r.Error != "" {
-			return r, fmt.Errorf("%s: %s", what, r.Error)
-		}
-		return r, nil
-	case <-s.Process.Done():
-		return Reply{}, fmt.Errorf("%s: the server has ended: %v: %s", what, s.Process.Err(), s.Log.Tail(3))
-	case <-ctx.Done():
-		return Reply{}, fmt.Errorf("%s: %w", what, context.Cause(ctx))
-	}
-}
-
-// Do sends a request and waits for the answer.
-func (s *Server) Do(ctx context.Context, r Request) (Reply, error) {
-	call := make(chan Reply, 1)
-	s.mu.Lock()
-	s.last++
-	r.ID = s.last
-	s.calls[r.ID] = call
-	line, err := json.Marshal(r)
-	if err == nil {
-		_, err = s.in.Write(append(line, '\n'))
-	}
-	s.mu.Unlock()
-	if err != nil {
-		return Reply{}, fmt.Errorf("%s: %w: %s", r.Do, err, s.Log.Tail(3))
-	}
-	return s.await(ctx, r.Do, call)
+// ended returns the error for a request to a server that has exited.
+func (s *Server) ended(request string) error {
+	return fmt.Errorf("%s: the server has ended: %v: %s", request, s.Process.Err(), s.Log.Tail(10))
 }
 
 // Stop lets the server write its buffered data and waits for it to exit.

@@ -2,6 +2,10 @@
 // registry. The simulator is a process that stores topics in a data directory as the real server
 // does.
 //
+// The package's tests are scenarios of Iggy on tierfs. With the build tag iggyserver, they run
+// against a real server instead; see `make test-iggy`. Tests that need the simulator's additional
+// requests are in files that the tag excludes.
+//
 // It writes the real format, issues the file system requests that were recorded from release
 // 0.9.0-edge.5 in the same order, and keeps the same files open. It also reacts to unreadable data
 // as that release does: it exits, fences a partition's segments and starts an empty log, deletes an

@@ -33,7 +33,11 @@ func newEvicted(t *testing.T, config Config) *mounted {
 func TestStartWaitsForTheStore(t *testing.T) { bothInSoak(t, testStartWaitsForTheStore) }
 
 func testStartWaitsForTheStore(t *testing.T, persisted bool) {
-	for what, readsAll := range map[string]bool{"segments of an older version": false, "a start that reads all": true} {
+	cases := map[string]bool{"segments of an older version": false}
+	if simulated {
+		cases["a start that reads all"] = true
+	}
+	for what, readsAll := range cases {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
 			m := newEvicted(t, Config{Persisted: persisted, ReadsAll: readsAll})
@@ -51,7 +55,7 @@ func testStartWaitsForTheStore(t *testing.T, persisted bool) {
 			back := m.store.away()
 			defer back()
 			m.store.reads.Store(0)
-			m.server, err = Launch(m.root, m.config)
+			m.server, err = launch(m.root, m.config)
 			m.must(err)
 			wait.Eventually(t, "a read of the store", func() bool { return m.store.reads.Load() > 0 })
 			select {
@@ -161,27 +165,5 @@ func TestDamagedIndexes(t *testing.T) {
 	m.must(m.daemon.Start(m.ctx))
 	m.serve()
 	m.wantAll(1, 0, 17_000)
-	m.stop()
-}
-
-// TestLinkedSegmentsStay checks that a segment with a hard link from the server's write-ahead log
-// or a backup stays local, as do all later segments. It can be evicted once the links are gone.
-func TestLinkedSegmentsStay(t *testing.T) { bothDurabilities(t, testLinkedSegmentsStay) }
-
-func testLinkedSegmentsStay(t *testing.T, persisted bool) {
-	m := newMounted(t, Config{Persisted: persisted}, "")
-	m.serve()
-	m.do(Request{Do: "create", Topic: 1})
-	m.send(1, 3000)
-	m.do(Request{Do: "backup", Topic: 1})
-	m.send(1, 3000)
-	if got := m.evict(); got != 0 {
-		t.Errorf("%d segments are evicted", got)
-	}
-	m.do(Request{Do: "restore", Topic: 1})
-	if got := m.evict(); got != 3 {
-		t.Errorf("%d segments are evicted when they have one name", got)
-	}
-	m.wantAll(1, 0, 4000) // the last segment has grown while it was linked
 	m.stop()
 }

@@ -68,8 +68,8 @@ func (m *mounted) repair() {
 	m.must(m.daemon.Start(m.ctx))
 }
 
-// TestRenamingTheFencedDirectoryLosesAll checks that the simulator, like the real server, purges a
-// once-purged topic again if the fenced directory replaces the partition's directory.
+// TestRenamingTheFencedDirectoryLosesAll checks that the server purges a once-purged topic again
+// if the fenced directory replaces the partition's directory.
 func TestRenamingTheFencedDirectoryLosesAll(t *testing.T) {
 	w := newWorld(t, Config{})
 	w.fence(func() {})

@@ -55,3 +55,16 @@ func TestKilledDaemon(t *testing.T) {
 		})
 	}
 }
+
+// TestKilledServer checks that a server that was killed starts without the store, and has all
+// messages that it had written.
+func TestKilledServer(t *testing.T) {
+	t.Parallel()
+	m := newTopic(t, 2500)
+	m.must(m.server.Kill())
+	m.server = nil
+	m.serveWithoutStore()
+	m.send(0, 1000)
+	m.wantAll(0, 0, 3500)
+	m.stop()
+}

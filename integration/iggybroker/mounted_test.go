@@ -105,65 +105,6 @@ func (m *mounted) remount() {
 	m.must(m.daemon.Start(m.ctx))
 }
 
-// shapes are how many messages there are in each batch of a topic, by its number. They decide which
-// pages a start reads, and what the kernel reads ahead.
-var shapes = []int{1, 2, 3, 4, 5, 7, 12, 30}
-
-// fill sends the given number of 64 KiB segments to each topic, in three flushes each.
-func (m *mounted) fill(segments int) {
-	m.t.Helper()
-	var all sync.WaitGroup
-	for topic, batch := range shapes {
-		m.do(Request{Do: "create", Topic: topic})
-		all.Go(func() {
-			for range 3 * segments {
-				if _, err := m.server.Do(m.ctx, Request{Do: "send", Topic: topic, Count: 24, Batch: batch}); err != nil {
-					m.t.Error(err)
-					return
-				}
-			}
-		})
-	}
-	all.Wait()
-}
-
-// TestStartWithoutStore checks that a startup over evicted segments succeeds while the store is
-// unreachable, and that all messages are readable afterwards. The long form of the tests uses a
-// thousand segments.
-func TestStartWithoutStore(t *testing.T) { bothDurabilities(t, testStartWithoutStore) }
-
-func testStartWithoutStore(t *testing.T, persisted bool) {
-	segments := 12
-	if soak {
-		segments = 126
-	}
-	m := newMounted(t, Config{Persisted: persisted, SegmentSize: 64 << 10}, "")
-	m.serve()
-	m.fill(segments)
-	if got := m.evict(); got < int64(len(shapes)*(segments-1)) {
-		t.Fatalf("%d segments are evicted", got)
-	}
-	m.stop()
-	m.must(m.daemon.Stop())
-	back := m.store.away()
-	m.store.reads.Store(0)
-	m.must(m.daemon.Start(m.ctx))
-	began := time.Now()
-	m.serve()
-	t.Logf("the server serves after %v", time.Since(began))
-	if got := m.store.reads.Load(); got != 0 {
-		t.Errorf("%d GETs of segments", got)
-	}
-	back()
-	for topic := range shapes {
-		m.wantAll(topic, 0, uint64(3*segments*24))
-	}
-	if fenced, _ := filepath.Glob(filepath.Join(m.config.Dir, "streams/0/topics/*/partitions/*.fenced.*")); len(fenced) > 0 {
-		t.Errorf("partitions are set aside: %v", fenced)
-	}
-	m.stop()
-}
-
 // TestLivesOnTierfs checks that all of the server's topic operations work on evicted segments as on
 // local ones.
 func TestLivesOnTierfs(t *testing.T) { bothDurabilities(t, testLivesOnTierfs) }

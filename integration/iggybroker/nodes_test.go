@@ -1,3 +1,5 @@
+//go:build !iggyserver
+
 package iggybroker
 
 import (
@@ -11,7 +13,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// nodes are servers with the same topic 1, each on a volume of its own, all in one bucket.
+// nodes are servers with the same topic 1, each on a volume of its own, all in one bucket. Only
+// the simulator writes identical logs without forming a cluster.
 type nodes []*mounted
 
 func newNodes(t *testing.T, store *store) nodes {
@@ -126,5 +129,41 @@ func TestNodesShareSegments(t *testing.T) {
 	}
 	if found := all[1].tierfs("check", "--deep", all[1].config.Dir); len(found) == 0 {
 		t.Error("the check says nothing")
+	}
+}
+
+// TestRestoreThreeNodes restores three nodes that share objects and have lost their disks. The one
+// that had stopped early gets the later segments of the others, and nothing that they had deleted.
+func TestRestoreThreeNodes(t *testing.T) {
+	t.Parallel()
+	store := startStore(t)
+	store.share = "iggy"
+	all := newNodes(t, store)
+	var volumes []string
+	all.send(3500)
+	for _, m := range all {
+		m.evict()
+		status, err := m.daemon.Status(m.ctx)
+		m.must(err)
+		volumes = append(volumes, status.Volume)
+	}
+	all[2].unmount()
+	all[:2].send(2000)
+	var want [2]uint64
+	for _, m := range all[:2] {
+		m.do(Request{Do: "retain", Topic: 1, Count: 5})
+		m.evict()
+		want = m.sealed(1)
+		m.unmount()
+	}
+	for i, m := range all {
+		m.loseDisk()
+		m.restoreAndServe("--volume", volumes[i])
+		if got := m.sealed(1); got != want || want[0] == 0 {
+			t.Errorf("node %d has the offsets %d, want %d", i, got, want)
+		}
+	}
+	for _, m := range all {
+		m.wantAll(1, want[0], want[1])
 	}
 }

@@ -30,6 +30,7 @@ type partition struct {
 	mu       sync.Mutex // guards what follows; not held while a poll reads
 	life     uint64     // counts purges
 	segments []*segmentFiles
+	consumed uint64          // the offset after the consumer's last message
 	readers  []*segmentFiles // those that are open for polls, the last used one last
 }
 
@@ -89,24 +90,34 @@ func (s *segmentFiles) closeAll() error {
 	return err
 }
 
-// send appends messages, and begins a new segment if the last one is full then.
+// send appends messages. It begins a new segment after the batch that fills the last one.
 func (p *partition) send(r Request, reply *Reply) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := p.segments[len(p.segments)-1]
 	if r.Time == 0 {
 		r.Time = uint64(time.Now().UnixMicro())
 	}
-	first := s.next
-	for _, batches := range r.flushes() {
-		if err := p.flush(s, batches, r.Time); err != nil {
-			return err
+	for _, counts := range r.flushes() {
+		for len(counts) > 0 {
+			s := p.segments[len(p.segments)-1]
+			first := s.next
+			written, err := p.flush(s, counts, r.Time)
+			if err == nil && s.size >= p.SegmentSize {
+				err = p.roll(s, reply)
+			}
+			if err != nil {
+				return err
+			}
+			counts = counts[written:]
+			reply.Count += int(s.next - first)
+			reply.Next = s.next
 		}
 	}
-	reply.Count, reply.Next = int(s.next-first), s.next
-	if s.size < p.SegmentSize {
-		return nil
-	}
+	return nil
+}
+
+// roll begins the segment after s.
+func (p *partition) roll(s *segmentFiles, reply *Reply) error {
 	reply.Rolled, reply.Dirty = true, dirtyBytes(s.writers[len(s.writers)-2])
 	if err := p.begin(s.next); err != nil {
 		return err
@@ -147,17 +158,22 @@ func split(total, size int) (parts []int) {
 	return parts
 }
 
-// flush appends batches of these message counts, in one write to the log and one to the index.
-func (p *partition) flush(s *segmentFiles, counts []int, now uint64) error {
+// flush appends batches of these message counts, in one write to the log and one to the index. It
+// stops when the segment is full, and returns the number of batches.
+func (p *partition) flush(s *segmentFiles, counts []int, now uint64) (written int, err error) {
 	var batches []byte
 	next := s.next
 	for _, n := range counts {
 		batches = append(batches, p.newBatch(p.life, next, n, now)...)
 		next += uint64(n)
+		written++
+		if s.size+int64(len(batches)) >= p.SegmentSize {
+			break
+		}
 	}
 	entry := appendEntry(nil, s.next, uint64(s.size), now)
 	log, index := s.writers[len(s.writers)-2], s.writers[len(s.writers)-1]
-	err := p.ring.write(log, batches, s.size)
+	err = p.ring.write(log, batches, s.size)
 	if err == nil {
 		err = p.ring.write(index, entry, int64(len(s.index)))
 	}
@@ -167,7 +183,7 @@ func (p *partition) flush(s *segmentFiles, counts []int, now uint64) error {
 	if err == nil {
 		s.size, s.next, s.index = s.size+int64(len(batches)), next, append(s.index, entry...)
 	}
-	return err
+	return written, err
 }
 
 const (

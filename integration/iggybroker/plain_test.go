@@ -35,7 +35,7 @@ func TestRealMessages(t *testing.T) {
 	}
 }
 
-// TestPlainDirectory checks that none of the simulator's operations loses data on a directory
+// TestPlainDirectory checks that none of the server's operations loses data on a directory
 // without tierfs.
 func TestPlainDirectory(t *testing.T) {
 	for _, persisted := range []bool{false, true} {
@@ -59,12 +59,14 @@ func (w *world) lives(between func()) {
 	w.do(Request{Do: "retain", Topic: 1, Count: 5})
 	oldest := w.oldest(1)
 	w.wantAll(1, oldest, 9000)
-	w.do(Request{Do: "backup", Topic: 1})
-	w.do(Request{Do: "restore", Topic: 1})
-	w.wantAll(1, oldest, 9000)
-	between()
-	w.do(Request{Do: "transfer", Topic: 1})
-	w.wantAll(1, oldest, 9000)
+	if simulated { // a real server does this only in a cluster
+		w.do(Request{Do: "backup", Topic: 1})
+		w.do(Request{Do: "restore", Topic: 1})
+		w.wantAll(1, oldest, 9000)
+		between()
+		w.do(Request{Do: "transfer", Topic: 1})
+		w.wantAll(1, oldest, 9000)
+	}
 	between()
 	w.do(Request{Do: "purge", Topic: 1})
 	w.wantAll(1, 0, 0)
@@ -77,8 +79,7 @@ func (w *world) lives(between func()) {
 	w.wantAll(1, 0, 1000)
 }
 
-// TestItsDecisions checks that the simulator handles missing and damaged files as the real server
-// does.
+// TestItsDecisions checks how the server handles missing and damaged files.
 func TestItsDecisions(t *testing.T) {
 	for what, tc := range map[string]struct {
 		damage func(log, index string) error

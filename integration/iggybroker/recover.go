@@ -30,18 +30,13 @@ func (p *partition) recover() error {
 		p.segments = append(p.segments, s)
 		if i+1 < len(starts) && s.next != starts[i+1] {
 			fmt.Fprintf(os.Stderr, "topic %d: a hole between %d and %d\n", p.topic, s.next, starts[i+1])
-			return p.fence()
+			return errors.Join(p.fence(), p.loadOffset())
 		}
 	}
 	if len(starts) == 0 {
 		return p.begin(0)
 	}
-	for _, dir := range []string{"consumers", "groups"} {
-		if _, err := os.ReadDir(filepath.Join(p.dir, "offsets", dir)); err != nil {
-			return err
-		}
-	}
-	return nil
+	return errors.Join(p.removeUnknownGroups(), p.loadOffset())
 }
 
 // sweep removes unfinished files, and indexes without a log, and returns where the segments start.

@@ -1,6 +1,7 @@
 package iggybroker
 
 import (
+	"bytes"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -32,7 +33,7 @@ func (m *mounted) loseDisk() {
 // from the store.
 func (m *mounted) restoreAndServe(args ...string) string {
 	m.t.Helper()
-	out := m.tierfs(append([]string{"restore", "--config", m.daemon.Config(), m.config.Dir}, args...)...)
+	out := m.tierfs(m.restoreArgs(args...)...)
 	m.must(m.daemon.Start(m.ctx))
 	reads := m.store.reads.Load()
 	m.serve()
@@ -105,12 +106,12 @@ func TestRestoreLostDisk(t *testing.T) {
 	m := newMounted(t, Config{}, "")
 	m.fillTopics()
 	want := m.changeTopics()
-	offset := filepath.Join(m.partition(0), "offsets/groups/3")
-	m.must(os.WriteFile(offset, []byte("12345678"), 0o644))
+	offset := filepath.Join(m.partition(0), groupFile)
+	m.must(os.WriteFile(offset, encodeOffset(7), 0o644))
 	m.unmount()
 	m.loseDisk()
 	m.restoreAndServe()
-	if got, err := os.ReadFile(offset); err != nil || string(got) != "12345678" {
+	if got, err := os.ReadFile(offset); err != nil || !bytes.Equal(got, encodeOffset(7)) {
 		t.Errorf("the group's offset is %q, %v", got, err)
 	}
 	m.wantTopics(want)
@@ -136,40 +137,4 @@ func TestRestoreOlder(t *testing.T) {
 		t.Errorf("the output does not name the deleted topic: %s", out)
 	}
 	m.wantTopics(want)
-}
-
-// TestRestoreThreeNodes restores three nodes that share objects and have lost their disks. The one
-// that had stopped early gets the later segments of the others, and nothing that they had deleted.
-func TestRestoreThreeNodes(t *testing.T) {
-	t.Parallel()
-	store := startStore(t)
-	store.share = "iggy"
-	all := newNodes(t, store)
-	var volumes []string
-	all.send(3500)
-	for _, m := range all {
-		m.evict()
-		status, err := m.daemon.Status(m.ctx)
-		m.must(err)
-		volumes = append(volumes, status.Volume)
-	}
-	all[2].unmount()
-	all[:2].send(2000)
-	var want [2]uint64
-	for _, m := range all[:2] {
-		m.do(Request{Do: "retain", Topic: 1, Count: 5})
-		m.evict()
-		want = m.sealed(1)
-		m.unmount()
-	}
-	for i, m := range all {
-		m.loseDisk()
-		m.restoreAndServe("--volume", volumes[i])
-		if got := m.sealed(1); got != want || want[0] == 0 {
-			t.Errorf("node %d has the offsets %d, want %d", i, got, want)
-		}
-	}
-	for _, m := range all {
-		m.wantAll(1, want[0], want[1])
-	}
 }

@@ -109,8 +109,12 @@ func (s *server) do(r Request, reply *Reply) error {
 	s.mu.Lock()
 	p := s.topics[r.Topic]
 	s.mu.Unlock()
-	if r.Do == "create" {
+	switch r.Do {
+	case "create":
 		return s.create(r.Topic)
+	case "add":
+		reply.Topic = s.unusedNumber()
+		return s.create(reply.Topic)
 	}
 	if p == nil {
 		return fmt.Errorf("there is no topic %d", r.Topic)
@@ -120,6 +124,8 @@ func (s *server) do(r Request, reply *Reply) error {
 		return p.send(r, reply)
 	case "poll":
 		return p.poll(r, reply)
+	case "consume":
+		return p.consume(r, reply)
 	case "retain":
 		return p.retain(r.Count)
 	case "purge":
@@ -225,6 +231,18 @@ func (s *server) add(p *partition) {
 	s.topics[p.topic] = p
 }
 
+// unusedNumber returns the lowest topic number that the metadata does not have. The directories on
+// the disk do not count.
+func (s *server) unusedNumber() (topic int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for s.topics[topic] != nil {
+		topic++
+	}
+	return topic
+}
+
+// create starts an empty log without regard to the segments that the directory may already have.
 func (s *server) create(topic int) error {
 	p := s.partition(topic)
 	err := os.MkdirAll(filepath.Join(p.dir, "offsets", "consumers"), 0o755)
@@ -232,7 +250,7 @@ func (s *server) create(topic int) error {
 		err = os.MkdirAll(filepath.Join(p.dir, "offsets", "groups"), 0o755)
 	}
 	if err == nil {
-		err = p.begin(0)
+		err = errors.Join(p.begin(0), p.loadOffset())
 	}
 	if err != nil {
 		return err

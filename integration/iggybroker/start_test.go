@@ -31,30 +31,29 @@ func (m *mounted) serveWithoutStore() {
 	defer back()
 	m.must(m.daemon.Start(m.ctx))
 	var err error
-	m.server, err = Launch(m.root, m.config)
+	m.server, err = launch(m.root, m.config)
 	m.must(err)
 	m.must(m.server.Serves(ctx))
 	m.must(context.Cause(ctx))
 }
 
-// TestStartWithHeadersOnAdjacentPages checks that a startup needs no store wherever the batch
-// headers after the last index entry are. The kernel reads ahead when they are on adjacent pages.
-func TestStartWithHeadersOnAdjacentPages(t *testing.T) {
-	m := newMounted(t, Config{SegmentSize: 256 << 10}, "")
+// TestStartWithSeveralHeaders checks that a startup needs no store if the last index entry of a
+// segment is followed by many batches, whose headers the server reads one by one.
+func TestStartWithSeveralHeaders(t *testing.T) {
+	t.Parallel()
+	m := newMounted(t, Config{SaveEvery: 500}, "")
 	m.serve()
-	m.do(Request{Do: "create", Topic: 1})
-	next := uint64(0)
-	for lead := 100; lead < 104; lead++ { // moves the headers within their pages
-		for _, batches := range [][]int{{3, 200}, {1, 200}, {4, 4, 4, 200}, {4, 12, 40, 100, 200}, {3, 3, 3, 3, 3, 3, 60, 400}} {
-			m.do(Request{Do: "send", Topic: 1, Count: lead, Batch: lead})
-			next = m.do(Request{Do: "send", Topic: 1, Batches: batches}).Next
+	m.do(Request{Do: "create", Topic: 0})
+	for _, batch := range []int{250, 20, 2} {
+		for range 3 {
+			m.do(Request{Do: "send", Count: 500, Batch: batch})
 		}
 	}
-	if got := m.evict(); got != 20 {
-		t.Fatalf("%d segments are evicted", got)
+	if got := m.evict(); got != 4 {
+		t.Errorf("%d of 4 segments are evicted", got)
 	}
 	m.serveWithoutStore()
-	m.wantAll(1, 0, next)
+	m.wantAll(0, 0, 4500)
 	m.stop()
 }
 
@@ -112,37 +111,6 @@ func TestRepairOfIndexesThatTheStoreLacks(t *testing.T) {
 	m.serveWithoutStore()
 	m.wantAll(1, 0, 3000)
 	m.stop()
-}
-
-// TestStartAfterBackupAndRestore checks that start files follow their segments through the hard
-// links of the server's backup.
-func TestStartAfterBackupAndRestore(t *testing.T) {
-	m := newMounted(t, Config{}, "")
-	m.serve()
-	m.do(Request{Do: "create", Topic: 1})
-	m.send(1, 3000)
-	m.evict()
-	m.do(Request{Do: "backup", Topic: 1})
-	m.do(Request{Do: "restore", Topic: 1})
-	m.serveWithoutStore()
-	m.wantAll(1, 0, 3000)
-	m.stop()
-}
-
-// TestIdempotentProducer checks that segments with the batch headers of idempotent producers
-// verify, are evicted and can be read.
-func TestIdempotentProducer(t *testing.T) {
-	m := newMounted(t, Config{Idempotent: true}, "")
-	m.serve()
-	m.do(Request{Do: "create", Topic: 1})
-	m.send(1, 3000)
-	if got := m.evict(); got != 3 {
-		t.Errorf("%d of 3 segments are evicted", got)
-	}
-	m.serveWithoutStore()
-	m.wantAll(1, 0, 3000)
-	m.stop()
-	m.tierfs("check", "--deep", m.config.Dir)
 }
 
 // TestGuardAfterACopy checks that a mount and a repair each restore the attribute that protects the

@@ -2,6 +2,7 @@ package iggybroker
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -22,12 +23,11 @@ func bothDurabilities(t *testing.T, test func(t *testing.T, persisted bool)) {
 
 // bothInSoak is bothDurabilities for a slow test: only its long form has the server that syncs.
 func bothInSoak(t *testing.T, test func(t *testing.T, persisted bool)) {
-	bothDurabilities(t, func(t *testing.T, persisted bool) {
-		if persisted && !soak {
-			t.Skip("only with TIERFS_SOAK")
-		}
-		test(t, persisted)
-	})
+	if soak {
+		bothDurabilities(t, test)
+	} else {
+		test(t, false)
+	}
 }
 
 // world is a server with its directory.
@@ -61,9 +61,16 @@ func (w *world) must(err error) {
 	}
 }
 
-func (w *world) tryServe() (err error) {
-	w.server, err = Start(w.ctx, w.root, w.config)
-	return err
+func (w *world) tryServe() error {
+	server, err := launch(w.root, w.config)
+	if err != nil {
+		return err
+	}
+	if err := server.Serves(w.ctx); err != nil {
+		return errors.Join(err, server.Kill())
+	}
+	w.server = server
+	return nil
 }
 
 func (w *world) serve() {

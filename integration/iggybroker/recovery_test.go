@@ -1,0 +1,269 @@
+package iggybroker
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/internal/testutil/wait"
+)
+
+// rarelyDescribed makes a mount write its manifests only after the first upload and when it ends.
+const rarelyDescribed = "[housekeeping]\nmanifest_upload_interval = \"1 h\"\n"
+
+// newTopic returns a mount with a server whose topic 0 has this many messages, evicted if sealed.
+func newTopic(t *testing.T, count int, settings ...string) *mounted {
+	t.Helper()
+	m := newMounted(t, Config{}, "", settings...)
+	m.serve()
+	m.do(Request{Do: "create", Topic: 0})
+	m.send(0, count)
+	m.evict()
+	return m
+}
+
+// restoreArgs returns the arguments of a restore of the data directory.
+func (m *mounted) restoreArgs(flags ...string) []string {
+	return append([]string{"restore", "--config", m.daemon.Config(), m.config.Dir}, flags...)
+}
+
+// loseMachine kills the server and the mount, so that no further manifest is written, and empties
+// the data directory. It returns the flags that a restore then needs.
+func (m *mounted) loseMachine() []string {
+	m.t.Helper()
+	status, err := m.daemon.Status(m.ctx)
+	m.must(errors.Join(err, m.server.Kill(), m.daemon.Kill()))
+	m.server = nil
+	m.tierfs("unmount", m.config.Dir)
+	m.loseDisk()
+	return []string{"--take-ownership", "--volume", status.Volume}
+}
+
+// wantConsumed lets the consumer of a topic read count messages, which must begin at offset from.
+func (w *world) wantConsumed(topic int, from uint64, count int) {
+	w.t.Helper()
+	if got := w.do(Request{Do: "consume", Topic: topic, Count: count}); got.Count != count || got.Next != from+uint64(count) {
+		w.t.Fatalf("the consumer of topic %d has read %d messages up to offset %d, want %d from offset %d on", topic, got.Count, got.Next, count, from)
+	}
+}
+
+// TestInterruptedRestore checks that the server does not start on an unfinished restore, where it
+// would create topics that hide the restored ones.
+func TestInterruptedRestore(t *testing.T) {
+	t.Parallel()
+	m := newTopic(t, 3500)
+	m.unmount()
+	m.loseDisk()
+	ctx, kill := context.WithCancel(m.ctx)
+	defer kill()
+	back := m.store.hold(func(r *http.Request) bool {
+		seeding := r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, ".log")
+		if seeding {
+			kill()
+		}
+		return seeding
+	})
+	_, err := m.daemon.Run(ctx, m.restoreArgs()...)
+	back()
+	if !errors.Is(err, context.Canceled) {
+		t.Fatalf("the restore was not interrupted: %v", err)
+	}
+	if err := m.tryServe(); err == nil || !strings.Contains(err.Error(), "CannotRemoveRuntimeDirectory") {
+		t.Fatalf("the server's startup on an unfinished restore: %v", err)
+	}
+	m.restoreAndServe()
+	m.wantAll(0, 0, 3000)
+}
+
+// TestConsumerBeyondTheRestoredLog checks that a consumer that had read lost messages gets every
+// message that is sent after the restore. No segment of topic 1 was uploaded.
+func TestConsumerBeyondTheRestoredLog(t *testing.T) {
+	t.Parallel()
+	m := newTopic(t, 2800)
+	m.do(Request{Do: "create", Topic: 1})
+	m.send(1, 500)
+	m.wantConsumed(0, 0, 2700)
+	m.wantConsumed(1, 0, 300)
+	// The HTTP API cannot commit for a group, whose file has the same format.
+	m.shell("cd streams/0/topics/0/partitions/0 && cp " + consumerFile + " " + groupFile)
+	m.unmount()
+	m.loseDisk()
+	out := m.restoreAndServe()
+	m.send(0, 1000)
+	m.send(1, 1000)
+	m.restart()
+	m.shell("cd streams/0/topics/0/partitions/0 && cmp " + consumerFile + " " + groupFile)
+	m.wantConsumed(0, 2000, 1000)
+	m.wantConsumed(1, 0, 1000)
+	if !strings.Contains(out, "continues at that end") {
+		t.Errorf("the restore does not report the changed offsets: %s", out)
+	}
+}
+
+// TestConsumerAfterPurge checks that the offsets from before a purge do not apply to the messages
+// after it, although the last manifest still has them.
+func TestConsumerAfterPurge(t *testing.T) {
+	t.Parallel()
+	m := newTopic(t, 1500, rarelyDescribed)
+	m.wantConsumed(0, 0, 700)
+	m.remount()
+	m.serve()
+	m.do(Request{Do: "purge", Topic: 0})
+	m.send(0, 2500)
+	m.wantConsumed(0, 0, 100)
+	m.evict()
+	purged, err := os.ReadFile(filepath.Join(m.partition(0), "purge.gen"))
+	m.must(err)
+	m.restoreAndServe(append(m.loseMachine(), "--gaps", "keep")...)
+	m.stop()
+	m.must(os.WriteFile(filepath.Join(m.partition(0), "purge.gen"), purged, 0o644)) // the payloads depend on it
+	m.serve()
+	m.wantConsumed(0, 0, 2000)
+}
+
+// TestRestoreOlderForAnotherUser checks that a server that does not run as root can use the
+// partitions and the metadata that restore --older has replaced.
+func TestRestoreOlderForAnotherUser(t *testing.T) {
+	t.Parallel()
+	const user = 4711
+	m := newMounted(t, Config{User: user}, "")
+	m.must(errors.Join(os.Chmod(filepath.Dir(m.root), 0o755), os.Chown(m.config.Dir, user, user)))
+	m.serve()
+	m.do(Request{Do: "create", Topic: 0})
+	m.send(0, 1500)
+	m.evict()
+	m.unmount()
+	snapshot := filepath.Join(m.root, "snapshot")
+	m.must(exec.CommandContext(m.ctx, "cp", "-a", m.config.Dir, snapshot).Run())
+	m.must(m.daemon.Start(m.ctx))
+	m.serve()
+	m.send(0, 2000)
+	m.do(Request{Do: "create", Topic: 1})
+	m.send(1, 1500)
+	m.evict()
+	m.unmount()
+	m.loseDisk()
+	m.must(exec.CommandContext(m.ctx, "cp", "-a", snapshot+"/.", m.config.Dir).Run())
+	m.restoreAndServe("--older")
+	m.do(Request{Do: "create", Topic: 2})
+	for topic, restored := range []uint64{3000, 1000, 0} {
+		m.send(topic, 1000)
+		m.wantAll(topic, 0, restored+1000)
+	}
+}
+
+// TestTopicThatTheMetadataLacks restores a topic that was created after the last manifest. The next
+// new topic gets its number but not its segments, and the printed command brings them back.
+func TestTopicThatTheMetadataLacks(t *testing.T) {
+	t.Parallel()
+	m := newTopic(t, 1500, rarelyDescribed)
+	m.remount()
+	m.serve()
+	m.do(Request{Do: "create", Topic: 1})
+	m.send(1, 3500)
+	m.evict()
+	flags := m.loseMachine()
+	if first, err := m.daemon.Run(m.ctx, m.restoreArgs(flags...)...); err != nil || first.Code != 1 {
+		t.Fatalf("the restore without --gaps: %+v, %v", first, err)
+	}
+	out := m.restoreAndServe(append(flags, "--gaps", "keep")...)
+	if got := m.do(Request{Do: "add"}).Topic; got != 1 {
+		t.Fatalf("the new topic has the number %d", got)
+	}
+	m.send(1, 500)
+	m.restart()
+	m.wantAll(1, 0, 500)
+	m.stop()
+
+	command := m.documented("cd streams/")
+	if found := m.findings(); !strings.Contains(found, command) || !strings.Contains(out, "partitions/0.fenced.0") {
+		t.Errorf("the restore and the check do not show the way back: %s%s", out, found)
+	}
+	m.shell(command)
+	m.serveWithoutStore()
+	m.send(1, 1500)
+	m.evict()
+	m.wantAll(1, 0, 4500)
+	m.unmount()
+	m.loseDisk()
+	m.restoreAndServe()
+	m.wantAll(1, 0, 4000)
+}
+
+// wantListed checks the exit status of `tierfs topics`, and the number of offsets of each topic.
+func (m *mounted) wantListed(status int, want map[string]uint64) {
+	m.t.Helper()
+	result, err := m.daemon.Run(m.ctx, "topics", "--json", "--config", m.daemon.Config())
+	m.must(err)
+	var report struct {
+		Topics []struct {
+			Name    string
+			Offsets uint64
+		}
+	}
+	err = json.Unmarshal([]byte(result.Stdout), &report)
+	got := map[string]uint64{}
+	for _, topic := range report.Topics {
+		got[topic.Name] = topic.Offsets
+	}
+	if err != nil || result.Code != status || !maps.Equal(got, want) {
+		m.t.Fatalf("topics: %+v; want the exit status %d and the offsets %v", result, status, want)
+	}
+}
+
+// TestListTopics checks that `tierfs topics` and `tierfs cat` agree on a running server's topics, and
+// report a problem only if an object is missing.
+func TestListTopics(t *testing.T) {
+	t.Parallel()
+	m := newTopic(t, 3500, rarelyDescribed)
+	m.do(Request{Do: "create", Topic: 1})
+	m.remount()
+	m.serve()
+	m.wantListed(0, map[string]uint64{"0/0": 3000, "0/1": 0})
+
+	// The manifests know nothing of these changes.
+	m.do(Request{Do: "purge", Topic: 0})
+	m.send(0, 2500)
+	m.do(Request{Do: "create", Topic: 2})
+	m.send(2, 3500)
+	m.evict()
+	want := map[string]uint64{"0/0": 2000, "0/1": 0, "0/2": 3000}
+	m.wantListed(0, want)
+	for topic, offsets := range want {
+		if got := strings.Count(m.tierfs("cat", "--config", m.daemon.Config(), topic), "\n"); got != int(offsets) {
+			t.Errorf("cat prints %d messages of the topic %s, want %d", got, topic, offsets)
+		}
+	}
+
+	put := m.take(m.segments(2)[1].Object)
+	m.wantListed(1, want)
+	put()
+	m.wantListed(0, want)
+}
+
+// TestMissingObjectReturns checks that the status stops reporting an object that is back, without
+// waiting for the next regular scan.
+func TestMissingObjectReturns(t *testing.T) {
+	t.Parallel()
+	m := newTopic(t, 2500, "[housekeeping]\ninterval = \"1 s\"\nidle_timeout = \"0 s\"\n")
+	put := m.take(m.segments(0)[0].Object)
+	m.unmount()
+	m.must(os.Remove(filepath.Join(m.config.Dir, ".tierfs/housekeeping"))) // makes a scan due
+	m.must(m.daemon.Start(m.ctx))
+	reports := func(missing float64) func() bool {
+		return func() bool {
+			got, err := m.daemon.Metric(m.ctx, "tierfs_missing_segments")
+			return err == nil && got == missing
+		}
+	}
+	wait.Eventually(t, "the report of the missing object", reports(1))
+	put()
+	wait.Eventually(t, "the end of the report", reports(0))
+}
