@@ -19,6 +19,7 @@ const (
 	transactionResource = "TRANSACTIONAL_ID"
 	literalPattern      = "LITERAL"
 	wildcard            = "*"
+	allOperations       = "ALL"
 	denyPermission      = "DENY"
 )
 
@@ -31,6 +32,11 @@ func isPattern(acl clusterstate.ACL) bool {
 // covers the other, they have no resource in common.
 func covers(a, b clusterstate.ACL) bool {
 	return a.Matches(b.ResourceType, b.ResourceName) && (isPattern(a) || b.PatternType == literalPattern)
+}
+
+// canSend reports whether the client knows an ACL's operation. Any other would fail the whole request.
+func canSend(acl clusterstate.ACL) bool {
+	return acl.Operation != clusterstate.TwoPhaseCommit && acl.Operation != "UNKNOWN"
 }
 
 // splitDenials separates the DENY entries from the ALLOW entries.
@@ -51,12 +57,13 @@ type aclSet struct {
 	ofTopic  map[string][]clusterstate.ACL // the source's ACLs of each planned topic, by its new name
 	present  map[clusterstate.ACL]bool     // in the target or in list
 	renamed  map[clusterstate.ACL]bool     // the literal ACLs that have followed a renamed topic
+	clients  map[string][]string           // the target's own groups and transactional ids, by resource type
 	list     []attachplan.ACL
 	narrowed bool
 }
 
 func (s *aclSet) add(acl clusterstate.ACL) {
-	if !s.present[acl] {
+	if !s.present[acl] && canSend(acl) {
 		s.present[acl] = true
 		s.list = append(s.list, attachplan.ACL(acl))
 	}
@@ -82,13 +89,11 @@ func (s *aclSet) canKeep(acl clusterstate.ACL) bool {
 	everything := s.Topic == "" || s.Topic == wildcard
 	unused := len(s.cluster.Topics) == 0
 	switch {
-	case !everything && !unused:
+	case !everything && !unused, !canSend(acl):
 		return false
-	case acl.Operation == clusterstate.TwoPhaseCommit, acl.Operation == "UNKNOWN":
-		return false // the client cannot send these, and the whole request would fail
 	case acl.ResourceType == groupResource, acl.ResourceType == transactionResource:
-		// A target with its own topics may have its own groups and transactional ids too.
-		return unused || acl.ResourceName != wildcard
+		matches := func(name string) bool { return acl.Matches(acl.ResourceType, name) }
+		return unused || acl.ResourceName != wildcard && !slices.ContainsFunc(s.clients[acl.ResourceType], matches)
 	case acl.ResourceType != topicResource, !isPattern(acl) && s.targetName(acl.ResourceName) != acl.ResourceName:
 		return false
 	}
@@ -117,7 +122,7 @@ func (s *aclSet) newlyApplies(acl clusterstate.ACL) bool {
 
 // addUnchanged adds the saved ACLs that can stay as they are. An ALLOW entry brings along every DENY
 // entry that limited it, for the resources that the two have in common. It cannot stay if one of
-// those would newly apply to a planned topic.
+// those would newly apply to a planned topic, or cannot be sent.
 func (s *aclSet) addUnchanged() {
 	denials, grants := splitDenials(s.state.ACLs)
 	var misplaced []clusterstate.ACL
@@ -129,7 +134,11 @@ func (s *aclSet) addUnchanged() {
 		}
 	}
 	for _, grant := range grants {
-		if !s.canKeep(grant) || slices.ContainsFunc(misplaced, func(denial clusterstate.ACL) bool { return covers(grant, denial) }) {
+		includes := func(denial clusterstate.ACL) bool { return covers(grant, denial) }
+		losesLimit := func(denial clusterstate.ACL) bool {
+			return !canSend(denial) && grant.Operation == allOperations && (covers(grant, denial) || covers(denial, grant))
+		}
+		if !s.canKeep(grant) || slices.ContainsFunc(misplaced, includes) || slices.ContainsFunc(denials, losesLimit) {
 			continue
 		}
 		s.add(grant)
@@ -173,6 +182,20 @@ func (s *aclSet) collect() {
 	}
 }
 
+// readClients finds the target's own groups and transactional ids. A group with saved offsets is not
+// among them, because an interrupted attach may have created it.
+func (s *aclSet) readClients(ctx context.Context) error {
+	clients, err := s.target.Kafka.ClientNames(ctx)
+	if err != nil {
+		return fmt.Errorf("list the groups and transactional ids: %w", err)
+	}
+	clients[groupResource] = slices.DeleteFunc(clients[groupResource], func(name string) bool {
+		return slices.ContainsFunc(s.state.Groups, func(saved clusterstate.Group) bool { return saved.Name == name })
+	})
+	s.clients = clients
+	return nil
+}
+
 // planACLs adds the saved ACLs that the target lacks, or the commands that would create them.
 func (g *generator) planACLs(ctx context.Context) error {
 	if g.state == nil || g.SkipACLs || len(g.drafts) == 0 {
@@ -182,6 +205,9 @@ func (g *generator) planACLs(ctx context.Context) error {
 	existing, err := g.target.Kafka.ACLs(ctx)
 	for _, acl := range existing {
 		set.present[clusterstate.ACL(acl)] = true
+	}
+	if err == nil && len(g.cluster.Topics) > 0 {
+		err = set.readClients(ctx)
 	}
 	set.collect()
 	switch n := human.Quantity(int64(len(set.list)), "saved ACL"); {

@@ -120,6 +120,28 @@ func TestRecoveryBesideATopicOfTheTarget(t *testing.T) {
 	})
 }
 
+// No saved ACL reaches the clients that the target already has, and a DENY entry that cannot be sent
+// holds back only the entries that it limits.
+func TestACLsThatArePrinted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, c := newLostCluster(t), newCluster(t, 1)
+		c.addTopic("own", nil, []int32{11})
+		c.groups["app-1"] = nil
+		c.producers = []string{"app-2"}
+		unsendable := deny("TRANSACTIONAL_ID", "LITERAL", "tx-1")
+		unsendable.Operation = clusterstate.TwoPhaseCommit
+		limited := allow("TRANSACTIONAL_ID", "PREFIXED", "tx-")
+		limited.Operation = allOperations
+		restored := allow("TRANSACTIONAL_ID", "PREFIXED", "tx")
+		s.state.ACLs = []clusterstate.ACL{restored, unsendable, limited, deny("GROUP", "PREFIXED", "app"), allow("TRANSACTIONAL_ID", "PREFIXED", "app")}
+		s.state.Quotas = nil
+		report := must(c.run(t.Context(), s.options(t)))
+		if !slices.Equal(c.acls, []attachplan.ACL{attachplan.ACL(restored)}) || len(report.NotApplied) != 4 {
+			t.Errorf("ACLs %v, not applied %q", c.acls, report.NotApplied)
+		}
+	})
+}
+
 func TestDenialsSurviveFailures(t *testing.T) {
 	for name, test := range map[string]struct {
 		change           func(*fakeCluster)

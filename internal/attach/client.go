@@ -321,6 +321,19 @@ func (c *Client) ACLs(ctx context.Context) (acls []attachplan.ACL, err error) {
 	return acls, codeError(resp.ErrorCode, resp.ErrorMessage)
 }
 
+// ClientNames implements [Kafka].
+func (c *Client) ClientNames(ctx context.Context) (map[string][]string, error) {
+	groups, err := c.admin.ListGroups(ctx)
+	if err != nil {
+		return nil, err
+	}
+	transactions, err := c.admin.ListTransactions(ctx, nil, nil)
+	if err != nil {
+		return nil, err
+	}
+	return map[string][]string{groupResource: groups.Groups(), transactionResource: transactions.TransactionalIDs()}, nil
+}
+
 // CreateACLs implements [Kafka].
 func (c *Client) CreateACLs(ctx context.Context, acls []attachplan.ACL) error {
 	req := kmsg.NewPtrCreateACLsRequest()

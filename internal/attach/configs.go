@@ -16,6 +16,7 @@ const (
 	cleanupPolicy  = "cleanup.policy"
 	retentionMs    = "retention.ms"
 	retentionBytes = "retention.bytes"
+	compactionLag  = "min.compaction.lag.ms"
 	minISR         = "min.insync.replicas"
 	remoteStorage  = "remote.storage.enable"
 	autoCreate     = "auto.create.topics.enable"

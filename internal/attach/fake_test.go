@@ -31,6 +31,7 @@ type fakeCluster struct {
 	acls      []attachplan.ACL
 	groups    map[string]map[Partition]int64
 	members   map[string]bool // groups that have members
+	producers []string        // transactional ids
 	settings  map[string]string
 	unknown   string                        // a topic setting that this version of Kafka does not know
 	policy    func(*attachplan.Topic) error // refuses a topic; may be nil
@@ -259,6 +260,14 @@ func (c *fakeCluster) ACLs(ctx context.Context) ([]attachplan.ACL, error) {
 		return nil, ErrNoAuthorizer
 	}
 	return c.acls, c.call(ctx, "ACLs", func() error { return nil })
+}
+
+func (c *fakeCluster) ClientNames(ctx context.Context) (names map[string][]string, err error) {
+	err = c.call(ctx, "ClientNames", func() error {
+		names = map[string][]string{groupResource: slices.Collect(maps.Keys(c.groups)), transactionResource: c.producers}
+		return nil
+	})
+	return names, err
 }
 
 func (c *fakeCluster) CreateACLs(ctx context.Context, acls []attachplan.ACL) error {

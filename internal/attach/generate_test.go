@@ -192,6 +192,19 @@ func TestGenerate(t *testing.T) {
 			"incomplete: orders: segment.bytes=2000000 is not carried over, because the target cluster refuses it (POLICY_VIOLATION: no)",
 			"incomplete: orders, users: delete.retention.ms=5 is not",
 		}},
+		{name: "a policy requires a setting", change: func(_ *lostCluster, c *fakeCluster) {
+			c.unknown = "segment.bytes"
+			c.policy = func(t *attachplan.Topic) error {
+				if t.Name == "orders" && t.Configs[minISR] == "" {
+					return errors.New("POLICY_VIOLATION: no")
+				}
+				return nil
+			}
+		}, want: []string{"orders: segment.bytes=2000000 is not carried over", "!left out"}},
+		{name: "refused compaction lag", change: func(s *lostCluster, c *fakeCluster) {
+			s.state.Topics[1].Configs = map[string]string{cleanupPolicy: "compact", compactionLag: "1000"}
+			c.unknown = compactionLag
+		}, want: []string{"left out users: the target cluster refuses"}},
 		{name: "refused retention", change: func(_ *lostCluster, c *fakeCluster) { c.unknown = retentionMs }, want: []string{"left out orders: the target cluster refuses"}},
 		{name: "unknown setting in a flag", change: func(_ *lostCluster, c *fakeCluster) { c.unknown = "x" }, options: Options{TopicConfigs: map[string]string{"x": "1"}},
 			want: []string{"left out orders: the target cluster refuses"}},

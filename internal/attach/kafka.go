@@ -39,6 +39,8 @@ type Kafka interface {
 	DeleteRecords(ctx context.Context, before map[Partition]int64) (map[Partition]error, error)
 	// ACLs returns all ACLs. It fails with ErrNoAuthorizer if the cluster cannot have any.
 	ACLs(ctx context.Context) ([]attachplan.ACL, error)
+	// ClientNames returns the ids of the groups and the transactional ids, by their resource type in ACLs.
+	ClientNames(ctx context.Context) (map[string][]string, error)
 	// CreateACLs creates ACLs. An ACL that exists is not an error.
 	CreateACLs(ctx context.Context, acls []attachplan.ACL) error
 	// GroupOffsets returns the offsets that a group has committed.
