@@ -110,15 +110,16 @@ type Log struct {
 	// the partition yet. It is 0 if the last copy has the partition, or if that is unknown.
 	CreatedAfter int64
 
-	c          *Catalog
-	q          Query
-	history    history
-	epochsFrom *uint64           // where Kafka's leader epochs begin, if that is before Start
-	snapshots  map[uint64][]byte // producer snapshots from manifests, by offset
-	references []reference
-	parts      []*part // ascending; all that have offsets from partsFrom on
-	partsFrom  uint64
-	missing    []*Segment // those in gaps that have no usable copy
+	c             *Catalog
+	q             Query
+	history       history
+	epochsFrom    *uint64           // where Kafka's leader epochs begin, if that is before Start
+	startHasEntry bool              // a replica's checkpoint of log start offsets has Start
+	snapshots     map[uint64][]byte // producer snapshots from manifests, by offset
+	references    []reference
+	parts         []*part // ascending; all that have offsets from partsFrom on
+	partsFrom     uint64
+	missing       []*Segment // those in gaps that have no usable copy
 
 	mu       sync.Mutex // guards what follows
 	findings []Finding

@@ -19,7 +19,7 @@ import "slices"
 func (m *merge) findRemoteStorage() {
 	epochsFrom := m.Start
 	witness := func(start uint64, epochs []Epoch) {
-		if start == m.Start && len(epochs) > 0 { // the epochs of an outdated report prove nothing
+		if start == m.Start && len(epochs) > 0 { // the epochs of an outdated report do not count
 			epochsFrom = min(epochsFrom, epochs[0].Start)
 		}
 	}
@@ -35,7 +35,8 @@ func (m *merge) findRemoteStorage() {
 	for _, t := range m.tails {
 		witness(t.Start, t.epochs)
 	}
-	if epochsFrom == m.Start || slices.Contains(checkpointed, m.Start) {
+	m.startHasEntry = slices.Contains(checkpointed, m.Start)
+	if epochsFrom == m.Start || m.startHasEntry {
 		return
 	}
 	m.epochsFrom = &epochsFrom
@@ -54,5 +55,14 @@ func (l *Log) CheckpointEntry(first uint64) (offset uint64, needed bool) {
 	if l.RemoteStart != nil {
 		return *l.RemoteStart, true
 	}
-	return l.Start, l.Start > first
+	return l.Start, l.Start > first || l.Start > 0 && l.startHasEntry
+}
+
+// KafkaStart returns Kafka's log start offset, below which a broker may delete everything. It is not
+// known if the epochs suggest remote segments and the store has no checkpoint that covers them.
+func (l *Log) KafkaStart() (offset uint64, known bool) {
+	if l.RemoteStart != nil {
+		return *l.RemoteStart, l.StartKnown
+	}
+	return l.Start, l.StartKnown && l.epochsFrom == nil
 }

@@ -25,7 +25,8 @@ const restartAdvice = "stop the broker, and restore into a new, empty directory;
 // restore changes anything else. The lock stops a broker that has its own user. As root, Kafka
 // stops at the unknown directory .tierfs, and Iggy at the wipe guard.
 func (r *run) guard() error {
-	if r.origin.Guarded = r.needsWipeGuard(); r.origin.Guarded {
+	r.origin.Guarded = r.needsWipeGuard()
+	if r.origin.Guarded {
 		if err := r.Step.Do("begin:guard", r.createWipeGuard); err != nil {
 			return err
 		}

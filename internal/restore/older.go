@@ -1,7 +1,6 @@
 package restore
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -149,7 +148,7 @@ func (local *localLog) keep(j *journal, l *catalog.Log) {
 		j.Findings = append(j.Findings, catalog.Finding{Kind: catalog.NotUploaded, Partition: l.Name, From: local.end, To: catalog.Unbounded,
 			Text: fmt.Sprintf("offsets %d to %d at least were not uploaded, and are not in this older state", local.end, local.sealed-1)})
 	}
-	if l.Start > 0 && l.StartKnown && local.newer == "" {
-		j.Starts[l.Name] = *cmp.Or(l.RemoteStart, &l.Start)
+	if start, known := l.KafkaStart(); known && l.Start > 0 && local.newer == "" {
+		j.Starts[l.Name] = start
 	}
 }

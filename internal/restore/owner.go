@@ -121,7 +121,7 @@ func (r *run) writeIdentity() error {
 	var have source.Identity
 	switch err := source.ReadJSON(state, source.VolumeFile, &have); {
 	case err == nil && have.Name != id.Name:
-		return fmt.Errorf("a restore of volume %s into this directory is not finished; run that restore again, or empty the directory", have.Name)
+		return fmt.Errorf("a restore of volume %s into this directory is not finished; run that restore again, or restore into a new directory", have.Name)
 	case err == nil:
 		return r.requireFormat(state, id)
 	case !errors.Is(err, fs.ErrNotExist):

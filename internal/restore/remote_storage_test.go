@@ -72,6 +72,7 @@ func TestKafkaRemoteStorage(t *testing.T) {
 		{"remote, before the first checkpoint", func(w world) { delete(w.own.Files, logStartFile) }, wholeEpochs, "", [2]uint64{}},
 		{"remote, a replica that 0.3.0 seeded", func(w world) { other(w, 20, [2]uint64{1, 20}, "t 0 0") }, wholeEpochs, "t 0 0", [2]uint64{0, 19}},
 		{"remote, DeleteRecords into a local segment", func(w world) { w.own.Files[logStartFile] = checkpointOf("t 0 27") }, "0\n1\n2 27\n", "t 0 27", [2]uint64{}},
+		{"remote, DeleteRecords up to the first local segment", func(w world) { w.own.Files[logStartFile] = checkpointOf("t 0 20") }, "0\n2\n1 20\n2 25\n", "t 0 20", [2]uint64{}},
 		{"remote storage was turned off and deleted", func(w world) { other(w, 30, [2]uint64{2, 30}, "") }, "0\n1\n2 30\n", "", [2]uint64{}},
 		{"retention after DeleteRecords, with an outdated checkpoint", func(w world) {
 			w.log.Epochs, w.own.Files[logStartFile] = [][2]uint64{{1, 20}, {2, 25}}, checkpointOf("t 0 7")
@@ -84,7 +85,8 @@ func TestKafkaRemoteStorage(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			b, v, o, dir := group(t)
 			l := remoteLog(v)
-			if tc.change(world{b, v, l}); len(l.Pieces) == 0 {
+			tc.change(world{b, v, l})
+			if len(l.Pieces) == 0 {
 				v.Describe()
 			}
 			crashAt(t, o, "plant:done")
@@ -112,6 +114,11 @@ func TestKafkaRemoteStorageOlder(t *testing.T) {
 	if got := mustRun(t, o); got.Partitions != 0 {
 		t.Fatalf("%+v", got)
 	}
+	wantLogStart(t, dir, wholeEpochs, "t 0 3")
+
+	delete(v.Files, logStartFile) // the directory's own entry is all that is known now
+	v.Describe()
+	mustRun(t, o)
 	wantLogStart(t, dir, wholeEpochs, "t 0 3")
 }
 
