@@ -61,3 +61,19 @@ func TestEpochsTrimmedInsideUpload(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+// A partition that is newer than all manifests gets its lost first segment from the private objects
+// of another volume.
+func TestPrivateCopyOfNewPartition(t *testing.T) {
+	b := catalogtest.New(t)
+	v, w := b.Replica("v", 1, dead), b.Replica("w", 2, dead)
+	v.Private, w.Private = true, true
+	v.Describe()
+	w.Describe()
+	w.Log("t-0").Upload(0, 10, 20)
+	lose(t, b, v.Log("t-0").Upload(0, 10, 20), 0)
+	const want = "start 0: 0-9<w 10-19 [unknown_start 0-]"
+	if got := summary(read(t, b).Logs[0]); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

@@ -114,8 +114,11 @@ func (m *merge) mayHavePrivate(v *Volume) bool {
 		return true
 	}
 	i := slices.IndexFunc(m.replicas, func(r *replica) bool { return r.volume == v })
-	if i < 0 { // without a manifest only its objects can say that it has the partition
-		return m.TopicID != "" && m.mayUse(v) && !m.clones[v] && v.described.stored.IsZero() && !v.Seen.IsZero()
+	if i < 0 {
+		// Only its objects can say that it has the partition, if it has no manifest, or if the partition
+		// is newer than the manifests of the known replicas.
+		isNew := len(m.replicas) > 0 && !slices.ContainsFunc(m.replicas, func(r *replica) bool { return r.listed || r.manifest != nil })
+		return m.TopicID != "" && m.mayUse(v) && !m.clones[v] && (v.described.stored.IsZero() || isNew) && !v.Seen.IsZero()
 	}
 	manifest := m.replicas[i].manifest
 	return manifest == nil || len(manifest.Records) == 0 || !manifest.Records[len(manifest.Records)-1].Shared()
