@@ -60,8 +60,11 @@ func (l *recoveredLog) visible(producer int64, first, last uint64) []*batch {
 // judgeTransactions checks what a read_committed consumer gets. Where a transaction began below the
 // log start or in a hole, only its recovered records matter.
 func (j *judge) judgeTransactions(e *evidence, log *recoveredLog) {
-	hidesRecords := func(entry abortEntry) bool { return len(log.visible(entry.producer, entry.first, entry.last)) > 0 }
 	for _, s := range log.segments {
+		hidden := func(entry abortEntry) []*batch {
+			return filter(log.visible(entry.producer, entry.first, entry.last), func(b *batch) bool { return !log.lacksMarker(b, s.batches) })
+		}
+		hidesRecords := func(entry abortEntry) bool { return len(hidden(entry)) > 0 }
 		got := parseTransactionIndex(log.files[segmentFile(s.base, ".txnindex")])
 		same := slices.EqualFunc(filter(got, hidesRecords), filter(abortEntries(s.batches), hidesRecords), func(got, want abortEntry) bool {
 			// Kafka stops reading the index at a stable offset beyond the end of a fetch.
@@ -70,13 +73,26 @@ func (j *judge) judgeTransactions(e *evidence, log *recoveredLog) {
 					return false
 				}
 			}
-			return got.producer == want.producer && got.last == want.last &&
-				slices.Equal(log.visible(got.producer, got.first, got.last), log.visible(want.producer, want.first, want.last))
+			return got.producer == want.producer && got.last == want.last && slices.Equal(hidden(got), hidden(want))
 		})
 		if !same && s.end() > log.start && !j.covers(log.name, s.end()-1) {
 			j.fault(wrongTransactions, e, log, "the segment at %d has the aborted transactions %v, not %v", s.base, got, abortEntries(s.batches))
 		}
 	}
+}
+
+// lacksMarker reports whether the marker that ends a batch's transaction is in a hole before a later
+// segment. No reader can know the outcome, so the producer's next abort may include the batch.
+func (l *recoveredLog) lacksMarker(data *batch, later []*batch) bool {
+	if len(later) == 0 {
+		return false
+	}
+	for _, b := range later[0].since(data.next) {
+		if b.producer == data.producer && (b.kind == commitMarker || b.kind == abortMarker) {
+			return !l.has(b.base)
+		}
+	}
+	return false
 }
 
 // judgeOpenTransactions checks that a transaction that is open at the end is in the producer
