@@ -42,6 +42,12 @@ func (p *Partition) replicaPath() string {
 	return p.path
 }
 
+// kafkaName returns the name that a Kafka partition has on every replica.
+func (p *Partition) kafkaName() string {
+	name := p.Name()
+	return name.Topic + "-" + name.Number
+}
+
 // joinGroup durably records the key prefix of an incarnation's shared objects in the registry. It
 // must be called before the incarnation's first shared marker is written.
 func (v *Volume) joinGroup(inc marker.Incarnation, key string) error {
@@ -156,7 +162,7 @@ func (u *Upload) takeReference(ctx context.Context, verify func(context.Context,
 		log := UploadObject{Key: stem.Log(), Body: u.content.Log, Log: true}
 		compare = func() error { return verify(ctx, log) }
 	}
-	own, err := remote.Of(reg, u.Record).AdoptFound(ctx, u.v.group, u.content.Log, compare)
+	own, err := remote.Of(reg, u.Record).AdoptFound(ctx, u.v.group, u.p.kafkaName(), u.content.Log, compare)
 	if errors.Is(err, share.ErrNotAdoptable) && errors.Is(err, objstore.ErrChecksum) {
 		u.v.repairer.suspect(u.file, own, own, true)
 	}

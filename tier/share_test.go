@@ -359,3 +359,35 @@ func testOwnIndexOfAdopted(t *testing.T) {
 		t.Errorf("%d boundaries, %d requests, %v", len(starts), w.store.Count("get")-before, err)
 	}
 }
+
+// Two partitions with the same name in keys do not share a segment that happens to be identical,
+// because its sidecar object and its metadata describe only one of them.
+func TestTruncatedNamesDoNotShare(t *testing.T) { bubble(t, testTruncatedNamesDoNotShare) }
+
+func testTruncatedNamesDoNotShare(t *testing.T) {
+	all, topic := replicas(t, 2, 2), strings.Repeat("t", 249)
+	names := []string{topic + "-0", topic + "-1"}
+	for _, w := range all {
+		w.close()
+		for _, name := range names {
+			w.do(os.CopyFS(filepath.Join(w.path, name), os.DirFS(filepath.Join(w.path, "t-0"))))
+		}
+		for _, file := range []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
+			w.write(file, []byte("0\n2\n"+topic+" 0 1000000\n"+topic+" 1 1000000\n"))
+		}
+		w.open()
+		for _, name := range names {
+			w.do(w.upload(name, 0))
+		}
+	}
+	var got []string
+	for _, key := range all[0].logObjects() {
+		info, err := all[0].store.Head(t.Context(), key)
+		all[0].do(err)
+		got = append(got, info.Metadata[source.PartitionNameKey])
+	}
+	slices.Sort(got)
+	if !slices.Equal(got, names) {
+		t.Errorf("the store has uploads of %q", got)
+	}
+}

@@ -174,6 +174,10 @@ func (u *Upload) assignKeys() (err error) {
 	}
 	defer unix.Close(dir)
 	read := func(name string) ([]byte, error) { return durable.ReadFile(dir, name, maxSmallFile) }
+	reg, err := u.v.registry.Lookup(u.Record)
+	if err != nil {
+		return err
+	}
 	for i := range u.Objects {
 		o := &u.Objects[i]
 		if o.Log {
@@ -182,10 +186,11 @@ func (u *Upload) assignKeys() (err error) {
 			if u.p.Compacted() {
 				o.Metadata[source.CompactedKey] = source.CompactedValue(u.sparse)
 			}
+			if u.broker.Kind() == layout.Kafka && source.Truncated(reg.Path) {
+				o.Metadata[source.PartitionNameKey] = u.p.kafkaName()
+			}
 		}
-		if o.Key, err = u.v.registry.Key(u.Record, o.suffix); err != nil {
-			return err
-		}
+		o.Key = reg.Key(u.Record, o.suffix)
 	}
 	return nil
 }

@@ -32,6 +32,7 @@ type Catalog struct {
 	opt     Options
 	volumes []*Volume // by name
 	groups  []string  // the names of the groups that have shared objects
+	long    longNames
 }
 
 // parallel is the number of concurrent requests of one call.
@@ -42,7 +43,7 @@ func Open(ctx context.Context, o Options) (*Catalog, error) {
 	if o.Now.IsZero() {
 		o.Now = time.Now()
 	}
-	c := &Catalog{opt: o}
+	c := &Catalog{opt: o, long: longNames{loading: make(chan struct{}, 1)}}
 	var groups errgroup.Group
 	groups.Go(func() (err error) {
 		c.groups, err = directories(ctx, o.Store, source.JoinKey(o.SharePrefix, share.Dir))

@@ -42,8 +42,12 @@ func (c *Catalog) Exclusive(ctx context.Context, v *Volume, deletions []Deletion
 		deleted[key] = "it is deleted"
 	}
 	for _, d := range deletions {
-		name, _, _ := partitionName(d.Path)
-		name = cmp.Or(name, d.Path)
+		dir, err := c.fullPath(ctx, d.Path, d.Stem)
+		if err != nil {
+			return nil, err
+		}
+		name, _, _ := partitionName(dir)
+		name = cmp.Or(name, dir)
 		deleted[d.Stem], byName[name] = "it is deleted", append(byName[name], d)
 	}
 	queries, err := c.affectedLogs(ctx, v, byName)

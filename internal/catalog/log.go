@@ -191,6 +191,10 @@ type merge struct {
 
 	attached    bool            // a manifest names an attached segment
 	sourceRoots map[string]bool // prefixes that were listed only for the objects of such segments
+
+	// The following fields are set only if the partition's name is truncated in keys.
+	namesByID    map[string]string // see [longNames]
+	unattributed []*probe          // uploads of the topic whose partition is unknown
 }
 
 // segmentKey identifies a segment. Uploads with the same key are copies of each other.
@@ -250,6 +254,7 @@ func (m *merge) kafkaLog(ctx context.Context) error {
 		return err
 	}
 	m.decideTail()
+	m.reportUnattributed()
 	return nil
 }
 

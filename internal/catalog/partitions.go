@@ -26,7 +26,8 @@ func (c *Catalog) Partitions(ctx context.Context, v *Volume) (names []string, fi
 	if findings, err = c.findPrivate(ctx, v); err != nil {
 		return nil, nil, err
 	}
-	if err := c.findShared(ctx, v); err != nil {
+	shared, err := c.findShared(ctx, v)
+	if err != nil {
 		return nil, nil, err
 	}
 	all := slices.Concat(slices.Collect(maps.Keys(v.dirs)), slices.Collect(maps.Keys(v.privateDirs)))
@@ -46,7 +47,7 @@ func (c *Catalog) Partitions(ctx context.Context, v *Volume) (names []string, fi
 	for _, path := range v.fenced {
 		findings = append(findings, About(Stray, path, "not restored: the server had fenced these segments. Their objects stay in the store"))
 	}
-	return names, slices.Concat(v.Findings, findings), nil
+	return names, slices.Concat(v.Findings, findings, shared), nil
 }
 
 // Names returns the sorted names of the partitions that running volumes have, clones aside.
@@ -88,9 +89,6 @@ func (v *Volume) sameNode(other *Volume) bool {
 // directory ids only since 3.7.
 func (v *Volume) sameLogDir(other *Volume) bool { return v.logDir != "" && v.logDir == other.logDir }
 
-// maxKeyName is the length to which a directory's name is truncated in keys.
-const maxKeyName = 200
-
 // findPrivate lists the volume's private uploads, and records the directories that are known only
 // from those uploads.
 func (c *Catalog) findPrivate(ctx context.Context, v *Volume) (findings []Finding, err error) {
@@ -124,8 +122,12 @@ func (c *Catalog) findPrivate(ctx context.Context, v *Volume) (findings []Findin
 	v.privateDirs = map[string][]*privateDir{}
 	for _, l := range privateDirs {
 		name, known := names[l.inc]
-		if !known && len(l.path) < maxKeyName {
-			name, _, _ = partitionName(l.path)
+		if !known {
+			dir, err := c.fullPath(ctx, l.path, l.newest.stem)
+			if err != nil {
+				return nil, err
+			}
+			name, _, _ = partitionName(dir)
 		}
 		if name == "" {
 			if v.later(l.newest.stored, v.described) || v.Files[source.MetaFile] == nil {
@@ -152,24 +154,43 @@ func (v *Volume) lastDescribed(name string) stamp {
 }
 
 // findShared records the directories that are known only from the volume's newest references.
-func (c *Catalog) findShared(ctx context.Context, v *Volume) error {
-	for _, group := range c.groupsOf(v.Cluster) {
-		err := eachSharedPartition(ctx, c.opt.Store, share.GroupDir(c.opt.SharePrefix, group)+"/", func(uploads []*upload) error {
-			name, _, _ := partitionName(sharedPath(uploads[0].root))
-			if name == "" {
-				return nil
-			}
-			u, err := c.newestReferenced(ctx, v, uploads, v.lastDescribed(name))
-			if u == nil {
-				return err
-			}
-			return c.addUploaded(ctx, v, name, u)
-		})
-		if err != nil {
+func (c *Catalog) findShared(ctx context.Context, v *Volume) (findings []Finding, err error) {
+	visit := func(dir string, uploads []*upload) error {
+		name, _, _ := partitionName(dir)
+		if name == "" && !strings.HasSuffix(dir, unknownSuffix) {
+			return nil
+		}
+		u, err := c.newestReferenced(ctx, v, uploads, v.lastDescribed(name))
+		if u == nil {
 			return err
 		}
+		if name != "" {
+			return c.addUploaded(ctx, v, name, u)
+		}
+		topic, err := c.topicOf(ctx, u)
+		kind := Unsupported
+		if v.hasTopic(topic) { // the logs of its partitions report what they may lack
+			kind = LeftOut
+		}
+		findings = append(findings, About(kind, dir, "not restored: %s%s: %s", u.stem, source.LogSuffix, whyUnattributed))
+		return err
 	}
-	return nil
+	for _, group := range c.groupsOf(v.Cluster) {
+		if err := c.eachSharedDirectory(ctx, share.GroupDir(c.opt.SharePrefix, group)+"/", visit); err != nil {
+			return nil, err
+		}
+	}
+	return findings, nil
+}
+
+// hasTopic reports whether the volume has a partition of the topic with this id.
+func (v *Volume) hasTopic(id string) bool {
+	for _, dirs := range v.dirs {
+		if id != "" && dirs[0].current && dirs[0].topicID == id {
+			return true
+		}
+	}
+	return false
 }
 
 // sharedPath returns the directory that the keys of a shared partition name.

@@ -28,7 +28,9 @@ type reference struct {
 func (m *merge) findReferences(ctx context.Context) error {
 	// One volume may have a topic and an attached clone of it, each with its own references.
 	ofHistory := func(u *upload, r ref) bool { return r.named || r.shift == m.of[u].shift }
-	own := func(u *upload, r ref) bool { return r.volume == m.q.Volume && ofHistory(u, r) }
+	// Partitions in one folder may share an upload, each with its own references.
+	ofPartition := func(r ref) bool { return cmp.Or(m.namesByID[r.hold.String()], m.Name) == m.Name }
+	own := func(u *upload, r ref) bool { return r.volume == m.q.Volume && ofHistory(u, r) && ofPartition(r) }
 	var uploads, unknown []*upload
 	for u := range m.of {
 		if u.private != nil || m.q.Volume == nil || !m.inPrefix(u) {

@@ -29,6 +29,10 @@ type probe struct {
 
 // addUnnamed adds the uploads that are newer than the manifests, or whose manifests are lost.
 func (m *merge) addUnnamed(ctx context.Context, owners map[*privateDir]*Volume) error {
+	unknown, err := m.dropOtherPartitions(ctx)
+	if err != nil {
+		return err
+	}
 	wanted, err := m.wantedDirs(ctx, owners)
 	if err != nil {
 		return err
@@ -49,7 +53,11 @@ func (m *merge) addUnnamed(ctx context.Context, owners map[*privateDir]*Volume) 
 		case m.attached && m.TopicID == "": // Kafka has not created the topic, so this is the source's
 		case topic != "" && m.TopicID != "" && topic != m.TopicID:
 		case p.private == nil && !m.referencedBySource(p):
-			m.addReleasedEpochs(p)
+			if !unknown[p.upload] {
+				m.addReleasedEpochs(p)
+			}
+		case unknown[p.upload]:
+			m.unattributed = append(m.unattributed, p)
 		case p.private != nil && topic == "" && !m.isOwnDir(p.private):
 			undecided = append(undecided, p)
 		default:

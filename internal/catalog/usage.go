@@ -34,8 +34,7 @@ func (c *Catalog) Usage(ctx context.Context) (map[string]Usage, error) {
 			return nil, err
 		}
 	}
-	err := eachSharedPartition(ctx, c.opt.Store, source.JoinKey(c.opt.SharePrefix, share.Dir)+"/", func(uploads []*upload) error {
-		partition := sharedPath(uploads[0].root)
+	err := c.eachSharedDirectory(ctx, source.JoinKey(c.opt.SharePrefix, share.Dir)+"/", func(partition string, uploads []*upload) error {
 		if err := c.identifyAll(ctx, partition, uploads); err != nil {
 			return err
 		}
@@ -106,8 +105,12 @@ func (c *Catalog) tallyPrivate(ctx context.Context, t *tally, v *Volume) error {
 		if v.Node != "" && strings.Contains(l.path, "/") { // another installation's: Kafka does not nest partitions
 			continue
 		}
+		partition, err := c.fullPath(ctx, l.path, l.uploads[0].stem)
+		if err != nil {
+			return err
+		}
 		for _, u := range l.uploads {
-			t.add(v, l.path, u.id, u.size, true)
+			t.add(v, partition, u.id, u.size, true)
 			t.addEarlier(v, u, v.byPredecessor(u.stored))
 		}
 	}

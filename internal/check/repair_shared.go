@@ -104,6 +104,32 @@ func (r *repairer) referencedUploads(partition source.Registration, inc marker.I
 	return found, nil
 }
 
+// withoutOtherPartitions filters the candidates for a marker from a folder that has the uploads of
+// several partitions. It keeps those that the directory's manifest names, and those whose metadata
+// names the directory. at and own are the directory's path and incarnation.
+func (r *repairer) withoutOtherPartitions(at string, own marker.Incarnation, candidates []marker.Record) (kept []marker.Record, err error) {
+	var m source.Manifest
+	info, err := r.Store.Head(r.ctx, source.ManifestKey(r.Prefix, r.id.Name, own))
+	if err == nil {
+		m, err = source.ReadManifest[source.Manifest](r.ctx, r.Store, info)
+	}
+	if err != nil && !errors.Is(err, objstore.ErrNotFound) && !errors.Is(err, source.ErrManifest) {
+		return nil, fmt.Errorf("read the manifest of %s: %w", at, err)
+	}
+	for _, rec := range candidates {
+		reg := r.c.registry[rec.Incarnation]
+		info, err := r.Store.Head(r.ctx, reg.Key(rec, source.LogSuffix))
+		if err != nil {
+			return nil, fmt.Errorf("look for %s: %w", reg.Key(rec, source.LogSuffix), err)
+		}
+		named := slices.ContainsFunc(m.Records, func(one marker.Record) bool { return one.UploadID == rec.UploadID })
+		if named || info.Metadata[remote.IncarnationKey] == own.String() || info.Metadata[source.PartitionNameKey] == r.replicaPath(at) {
+			kept = append(kept, rec)
+		}
+	}
+	return kept, nil
+}
+
 // markerFromRef builds the marker of the upload that one of the volume's references belongs to. ok
 // is false if the upload is incomplete or has a tombstone.
 func (r *repairer) markerFromRef(partition source.Registration, inc marker.Incarnation, ref share.Key) (rec marker.Record, ok bool, err error) {

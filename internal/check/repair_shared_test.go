@@ -16,11 +16,17 @@ import (
 )
 
 // newShared is like newRepaired with shared segments that another volume has uploaded.
-func newShared(t *testing.T) (d *deepChecked, reg source.Registration) {
+func newShared(t *testing.T) (*deepChecked, source.Registration) {
+	t.Helper()
+	return newSharedIn(t, "orders-0")
+}
+
+// newSharedIn is newShared with the objects in the folder of the given partition.
+func newSharedIn(t *testing.T, name string) (d *deepChecked, reg source.Registration) {
 	t.Helper()
 	d = newRepaired(t)
 	d.sharing = share.GroupDir("p", "c")
-	reg = source.Registration{Prefix: d.prefix(), Shared: source.SharedKey("p", "c", "orders-0")}
+	reg = source.Registration{Prefix: d.prefix(), Shared: source.SharedKey("p", "c", name)}
 	d.write(".tierfs/partitions/"+d.inc.String(), fmt.Sprintf(`{"prefix":%q,"shared":%q}`, reg.Prefix, reg.Shared))
 	for i, suffix := range []string{".remote", ".uploaded"} {
 		for _, localIndex := range []string{".log", ".index"} {
@@ -133,5 +139,30 @@ func TestRepairMarksUploadThatIsNotAdoptedYet(t *testing.T) {
 				t.Errorf("damaged is %t, and marked is %t", damaged, marked)
 			}
 		}
+	}
+}
+
+// In a folder with a truncated name, an upload at the right offset with a reference of the volume may
+// be another partition's. A repair uses it only if the manifest or its metadata names the directory.
+func TestRepairWithTruncatedName(t *testing.T) {
+	for _, evidence := range []string{"none", "other partition", "metadata", "manifest"} {
+		t.Run(evidence, func(t *testing.T) {
+			d, reg := newSharedIn(t, strings.Repeat("t", 249)+"-0")
+			key := reg.Key(d.records[0], ".log")
+			info, err := d.store.Head(t.Context(), key)
+			d.do(err)
+			info.Metadata[source.PartitionNameKey] = map[string]string{"other partition": "orders-1", "metadata": "orders-0"}[evidence]
+			d.do(d.store.Put(t.Context(), key, objstore.BytesBody(d.logs[0]), objstore.PutOptions{Metadata: info.Metadata}))
+			if evidence == "manifest" {
+				manifest, err := source.EncodeManifest(source.Manifest{Path: "orders-0", Records: d.records})
+				d.do(err)
+				d.putBytes(source.ManifestKey("p", "v", d.inc), manifest)
+			}
+			d.write(d.name(0, ".remote"), "junk")
+			result, found, repaired, err := d.repair(nil)
+			if want := evidence == "metadata" || evidence == "manifest"; err != nil || (len(repaired) == 1) != want || (result.Findings == 0) != want {
+				t.Errorf("found %q, repaired %q, %v", found, repaired, err)
+			}
+		})
 	}
 }

@@ -119,8 +119,10 @@ func (r *repairer) rebuildMarker(dir int, l *dirScan, name string) (string, erro
 		return "", err
 	}
 	incarnations := map[marker.Incarnation]bool{}
+	var own marker.Incarnation
 	if state, err := source.ReadPartition(dir); err == nil && !state.ID().IsZero() {
-		incarnations[state.ID()] = true
+		own = state.ID()
+		incarnations[own] = true
 	}
 	for _, rec := range l.records {
 		incarnations[rec.Incarnation] = true
@@ -137,6 +139,9 @@ func (r *repairer) rebuildMarker(dir int, l *dirScan, name string) (string, erro
 			return "", err
 		}
 		shared, err := r.referencedUploads(r.c.registry[inc], inc, start)
+		if err == nil && source.Truncated(path.Base(r.c.registry[inc].Shared)) {
+			shared, err = r.withoutOtherPartitions(l.path, own, shared)
+		}
 		if err != nil {
 			return "", err
 		}

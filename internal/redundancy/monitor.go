@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/share"
+	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -88,7 +89,9 @@ func (m *Monitor) Pass(ctx context.Context, store objstore.Store, v *tier.Volume
 	var partitions []*tier.Partition
 	if v.ShareGroup() != "" {
 		partitions = slices.DeleteFunc(v.Partitions(), func(p *tier.Partition) bool {
-			return p.Reason() != "" || p.Compacted() // the replicas of a compacted partition always differ
+			// The replicas of a compacted partition always differ. A listing under a truncated name
+			// also has the uploads of other partitions.
+			return p.Reason() != "" || p.Compacted() || source.Truncated(p.Path())
 		})
 	}
 	m.rotate(partitions)

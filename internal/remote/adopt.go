@@ -7,6 +7,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/keyring"
 	"github.com/tierfs/tierfs/internal/share"
+	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -22,14 +23,18 @@ func (s Segment) Adopt(ctx context.Context, group *share.Group) error {
 
 // AdoptFound is Adopt for an upload of another volume, of which the marker has only the id. It
 // returns the marker with that upload's encoding and sidecar object. local is the segment's own
-// bytes.
+// bytes, and partition is its partition's name: an upload whose metadata names another partition is
+// not adoptable, because its sidecar object describes another log.
 //
 // An upload that this volume cannot decode is not adoptable. If compare is not nil, the whole upload
 // is read and verified: a plain object by compare, and an encoded object by the digest of its content,
 // because two encoders need not produce the same bytes. Damage is both share.ErrNotAdoptable and
 // objstore.ErrChecksum, and the marker is then valid.
-func (s Segment) AdoptFound(ctx context.Context, group *share.Group, local objstore.Body, compare func() error) (marker.Record, error) {
+func (s Segment) AdoptFound(ctx context.Context, group *share.Group, partition string, local objstore.Body, compare func() error) (marker.Record, error) {
 	held, err := group.Adopt(ctx, share.Stem(s.Stem), s.Record.Hold, func(info objstore.Info) string {
+		if theirs := info.Metadata[source.PartitionNameKey]; theirs != "" && theirs != partition {
+			return "belongs to the partition " + theirs
+		}
 		if theirs, err := RecordOf(group.Store, info.Metadata); err == nil && theirs.Encoding != Plain {
 			return s.mismatch(info, theirs.StoredSize, nil)
 		}

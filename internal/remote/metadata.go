@@ -23,6 +23,8 @@ const (
 
 	digestKey = "loghash"
 	shiftKey  = "shift"
+	// IncarnationKey is the entry with the incarnation of the directory that uploaded the object.
+	IncarnationKey = "incarnation"
 )
 
 // Metadata returns the metadata of the segment's object, from which [RecordOf] rebuilds the marker.
@@ -36,7 +38,7 @@ func Metadata(rec marker.Record) map[string]string {
 		"maxtimestamp":   strconv.FormatInt(rec.MaxTimestamp, 10),
 		"size":           strconv.FormatInt(rec.Size, 10),
 		"indexsize":      strconv.FormatInt(rec.IndexSize, 10),
-		"incarnation":    rec.Incarnation.String(),
+		IncarnationKey:   rec.Incarnation.String(),
 		"uploadid":       rec.UploadID.String(),
 		digestKey:        fmt.Sprintf("%x", rec.LogHash),
 		"encoding":       strconv.FormatUint(uint64(rec.Encoding), 10),
@@ -94,7 +96,7 @@ func RecordOf(store objstore.Store, metadata map[string]string) (marker.Record, 
 		rec.Flags = uint16(m.unsigned("flags"))
 	}
 	var err1, err2 error
-	rec.Incarnation, err1 = marker.ParseIncarnation(metadata["incarnation"])
+	rec.Incarnation, err1 = marker.ParseIncarnation(metadata[IncarnationKey])
 	rec.UploadID, err2 = marker.ParseUploadID(metadata["uploadid"])
 	digest, err3 := hex.DecodeString(metadata[digestKey])
 	if err3 == nil && len(digest) != len(rec.LogHash) {

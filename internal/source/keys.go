@@ -84,8 +84,19 @@ func JoinKey(parts ...string) string {
 	return strings.Join(out, "/")
 }
 
-// keyPath sanitizes a directory's path for use in a key. The path is only there for readability,
-// because the incarnation alone makes the key unique. A directory with the name of the owner object
+// maxKeyName is the length to which a directory's name is truncated in keys.
+const maxKeyName = 200
+
+// Truncated reports whether the keys of other Kafka partitions can have the same path as those of
+// the directory with this name. The name may be complete, or as keys have it.
+func Truncated(name string) bool { return len(name) >= maxKeyName && !strings.Contains(name, "/") }
+
+// PartitionNameKey is the entry in the metadata of a segment's object that has the full name of a
+// Kafka partition. Only an upload from a [Truncated] directory has it.
+const PartitionNameKey = "partition"
+
+// keyPath sanitizes a directory's path for use in a key. Different paths can have the same result;
+// the incarnation or the digest makes the key unique. A directory with the name of the owner object
 // is renamed, because it would collide with that object in a directory store. Backslashes and
 // trailing dots are avoided because Azure does not preserve them.
 func keyPath(path string) string {
@@ -97,7 +108,7 @@ func keyPath(path string) string {
 			}
 			return r
 		}, p)
-		p = p[:min(len(p), 200)]
+		p = p[:min(len(p), maxKeyName)]
 		if strings.HasSuffix(p, ".") {
 			p += "_"
 		}

@@ -23,7 +23,7 @@ func (w *world) damageAny() {
 	l := w.bucket.ledger()
 	position := w.random.IntN(1 << 20)
 	if w.chance(30) {
-		b, how, which := pick(w, w.brokers), pick(w, []damage{lost, stale}), pick(w, []string{"all", "volume", "a-0", "b-0"})
+		b, how, which := pick(w, w.brokers), pick(w, []damage{lost, stale}), pick(w, []string{"all", "volume", w.names[0], w.secondName()})
 		w.note("damage: manifests of %s (%s) %s", b.name, which, how)
 		for _, o := range l.all(func(o *object) bool { return o.writer == b }) {
 			if o.volume != nil && (which == "all" || which == "volume") || o.manifest != nil && (which == "all" || which == o.manifest.Path) {
@@ -36,7 +36,7 @@ func (w *world) damageAny() {
 	offset := p.start + w.random.Uint64N(p.tip.end()-p.start+1)*uint64(w.random.IntN(4))/3
 	how, sidecar, every := pick(w, []damage{lost, lost, flipped, archived}), w.chance(35), w.chance(30)
 	copies := l.all(func(o *object) bool {
-		return o.exists() && o.batches != nil && o.batches[0].topicID == p.topicID && o.segment().covers(offset)
+		return o.exists() && o.batches != nil && p.owns(o.batches[0]) && o.segment().covers(offset)
 	})
 	slices.SortStableFunc(copies, func(a, b *object) int {
 		return cmp.Or(a.time.Compare(b.time), cmp.Compare(a.writer.name, b.writer.name))
@@ -252,7 +252,7 @@ func (w *world) seedReplica() {
 	j.seeding = true
 	topicIDs := map[string]string{}
 	if j.topicIDGiven = w.chance(50); j.topicIDGiven {
-		topicIDs[strings.TrimSuffix(p.name, "-0")] = p.topicID
+		topicIDs[p.name[:strings.LastIndexByte(p.name, '-')]] = p.topicID
 	}
 	j.outcome = w.plant(b, p.name, topicIDs)
 	w.note("plant %s on %s (topic id given: %t)%s", p.name, b.name, j.topicIDGiven, j.outcome)

@@ -53,7 +53,7 @@ func (j *judge) gather(p *partition) *evidence {
 	e := &evidence{p: p, agreed: p.tip.end()}
 	for _, o := range j.ledger.all(func(o *object) bool { return !o.writer.clone && o.deletedBy == nil }) {
 		switch {
-		case o.batches != nil && o.batches[0].topicID == p.topicID:
+		case o.batches != nil && p.owns(o.batches[0]):
 			j.addSegment(e, o)
 		case o.index != nil:
 			if o.usableIndex() && (!j.seeding || o.writer.name != j.volume.name) {

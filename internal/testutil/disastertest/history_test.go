@@ -89,7 +89,10 @@ func (w *world) createCluster() {
 	for range pick(w, []int{1, 2, 3, 3, 3}) {
 		w.addBroker(w.chance(sharing))
 	}
-	for _, name := range []string{"a-0", "b-0"}[:1+w.random.IntN(2)] {
+	if w.names == nil {
+		w.names = []string{"a-0", "b-0"}[:1+w.random.IntN(2)]
+	}
+	for _, name := range w.names {
 		w.createTopic(name)
 	}
 	w.settle()
@@ -115,6 +118,9 @@ func (w *world) addBroker(shares bool) *broker {
 func (w *world) createTopic(name string) *partition {
 	w.serial++
 	p := &partition{name: name, topicID: base64.RawURLEncoding.EncodeToString(fmt.Appendf(nil, "%-16d", w.serial)), epoch: -1}
+	if w.oneTopic && len(w.partitions) > 0 {
+		p.topicID = w.partitions[0].topicID
+	}
 	p.assigned = w.runningBrokers()
 	w.random.Shuffle(len(p.assigned), func(i, j int) { p.assigned[i], p.assigned[j] = p.assigned[j], p.assigned[i] })
 	p.assigned = p.assigned[:min(len(p.assigned), pick(w, []int{1, 2, 2, 3, 3}))]

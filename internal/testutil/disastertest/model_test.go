@@ -119,6 +119,8 @@ type world struct {
 	encoding *remotetest.Frames
 	settings *settings // nil if no volume compresses or encrypts
 	backup   bool      // all volumes have backup.enabled
+	names    []string  // of the partitions; nil for one or two short names
+	oneTopic bool      // the partitions belong to one topic, which is never deleted
 
 	prefix     string
 	rollAfter  int

@@ -61,7 +61,7 @@ func (w *world) moveReplica(p *partition, to *broker) {
 
 func (w *world) recreateTopic() {
 	p := pick(w, w.livePartitions())
-	if len(w.runningBrokers()) == 0 {
+	if len(w.runningBrokers()) == 0 || w.oneTopic {
 		return
 	}
 	p.deleted = true

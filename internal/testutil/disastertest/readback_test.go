@@ -67,7 +67,7 @@ func (b *broker) readLogs() (logs []*recoveredLog) {
 	checkpoint, _ := b.read("", logStartFile) // without it Kafka starts at the first segment
 	starts := parseOffsets(checkpoint)
 	for _, name := range slices.Sorted(slices.Values(b.list(""))) {
-		if strings.HasSuffix(name, "-0") {
+		if strings.HasSuffix(name, "-0") || strings.HasSuffix(name, "-1") {
 			logs = append(logs, b.readLog(name, starts[name]))
 		}
 	}

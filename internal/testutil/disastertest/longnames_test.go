@@ -1,0 +1,26 @@
+package disastertest
+
+import (
+	"strings"
+	"testing"
+)
+
+// TestDisastersWithLongNames runs histories with two partitions that have the same name in keys. In
+// the even seeds they belong to one topic. The odd seeds have two topics, and the backup.
+func TestDisastersWithLongNames(t *testing.T) {
+	long := strings.Repeat("x", 200)
+	runSeeds(t, max(*seedCount/5, min(*seedCount, 40)), func(w *world) {
+		w.oneTopic = w.seed%2 == 0
+		w.backup = !w.oneTopic
+		w.names = []string{long + "a-0", long + "b-0"}
+		if w.oneTopic {
+			w.names = []string{long + "-0", long + "-1"}
+		}
+	})
+}
+
+// owns reports whether a batch was written to the partition.
+func (p *partition) owns(b *batch) bool { return b.topicID == p.topicID && b.partition == p.name }
+
+// secondName returns the name of the second partition, or "" if there is only one.
+func (w *world) secondName() string { return strings.Join(w.names[1:], "") }
