@@ -2,6 +2,8 @@ package tier
 
 import (
 	"cmp"
+	"errors"
+	"io/fs"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -29,6 +31,7 @@ import (
 type cleanerState struct {
 	topicID string    // empty until [Partition.TopicID] has read it
 	seen    time.Time // when a file of the cleaner last appeared, or zero
+	inPass  bool      // that was after the broker's last checkpoint of the cleaner
 	// swaps has the names of the cleaner's .swap files. While there are any, the directory may lack
 	// a segment, or a segment its sidecar files.
 	swaps map[string]struct{}
@@ -215,6 +218,7 @@ func (p *Partition) noteCleanerFile(name string) {
 	p.v.mu.Lock()
 	defer p.v.mu.Unlock()
 	p.cleaner.seen = time.Now()
+	p.cleaner.inPass = true
 	if layout.IsSwap(name) {
 		if p.cleaner.swaps == nil {
 			p.cleaner.swaps = map[string]struct{}{}
@@ -256,35 +260,44 @@ func (v *Volume) loadCompacted() {
 	if rules == nil || rules.CompactedFile() == "" {
 		return
 	}
-	compacted, err := rules.Compacted(v.readCheckpoint)
+	compacted, err := v.readOffsets(rules.CompactedFile())
 	if err != nil {
 		v.log.Warn("cannot tell which partitions are compacted; nothing is evicted until the file can be read", "file", rules.CompactedFile(), "err", err, alert.Ongoing("compacted partitions"))
 		return
 	}
 	alert.Clear(v.log, "compacted partitions")
 	v.mu.Lock()
-	// for partitions that are not scanned yet
-	v.compacted = make(map[layout.Partition]struct{}, len(compacted))
-	for _, name := range compacted {
-		v.compacted[name] = struct{}{}
+	for p := range v.retaining {
+		if p.cleaner.inPass || compacted[p.name] != v.compacted[p.name] {
+			p.markDirty()
+		}
+		p.cleaner.inPass = false
 	}
+	v.compacted = compacted
 	v.mu.Unlock()
 	for _, p := range v.notYetExcluded(compacted) {
 		p.recordCompaction()
 	}
 }
 
+// readOffsets reads a checkpoint in the root. A missing or empty one has no offsets.
+func (v *Volume) readOffsets(name string) (map[layout.Partition]uint64, error) {
+	b, err := v.readCheckpoint(name)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && len(b) == 0 {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	return layout.ParseCheckpoint(b)
+}
+
 // notYetExcluded returns the partitions with these names that are not permanently excluded from
 // tiering yet.
-func (v *Volume) notYetExcluded(names []layout.Partition) (out []*Partition) {
-	wanted := make(map[layout.Partition]struct{}, len(names))
-	for _, name := range names {
-		wanted[name] = struct{}{}
-	}
+func (v *Volume) notYetExcluded(names map[layout.Partition]uint64) (out []*Partition) {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	for _, p := range v.partitions {
-		if _, ok := wanted[p.name]; ok && p.state.Never == "" {
+		if _, ok := names[p.name]; ok && p.state.Never == "" {
 			out = append(out, p)
 		}
 	}

@@ -29,6 +29,9 @@ func (p *Partition) manifest(settled bool) (*source.Manifest, error) {
 	broker, unnamed := v.broker, p.awaitsTopicID
 	m := &source.Manifest{Path: p.path, Incarnation: p.state.Incarnation, Registry: map[string]source.Registration{}}
 	m.Compacted = p.isCompacted()
+	if m.Compacted {
+		m.Cleaner = &source.CleanerProgress{Offset: v.compacted[p.name], InPass: p.cleaner.inPass}
+	}
 	entries, minNext := slices.Clone(p.segments), p.settledAt()
 	v.mu.RUnlock()
 	if broker == nil || m.Incarnation == "" || unnamed {

@@ -61,9 +61,9 @@ type Volume struct {
 	broker     *layout.Broker // nil while the layout is undecided
 	files      map[handle.Handle]*File
 	partitions map[handle.Handle]*Partition
-	renewed    map[marker.HoldID]bool        // the references that RenewHolds has created
-	compacted  map[layout.Partition]struct{} // the partitions that the broker lists as compacted
-	retaining  map[*Partition]struct{}       // the partitions whose cleanerState.uploaded is set
+	renewed    map[marker.HoldID]bool      // the references that RenewHolds has created
+	compacted  map[layout.Partition]uint64 // the log cleaner's checkpoint, which lists the compacted partitions
+	retaining  map[*Partition]struct{}     // the partitions whose cleanerState.uploaded is set
 	onChange   func(handle.Handle)
 }
 

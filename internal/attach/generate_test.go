@@ -78,6 +78,13 @@ func compactUsers(value string) func(*lostCluster, *fakeCluster) {
 	}
 }
 
+// emptyOrders deletes all records of orders-1.
+func emptyOrders(s *lostCluster, _ *fakeCluster) {
+	for _, r := range s.brokers {
+		r.Logs["orders-1"].Start = 20
+	}
+}
+
 func deleteUsers(s *lostCluster, _ *fakeCluster) { s.state.Topics[1].Deleted = time.Now() }
 
 func TestGenerate(t *testing.T) {
@@ -133,6 +140,14 @@ func TestGenerate(t *testing.T) {
 			want: []string{"left out users: --until excludes all records", segmenttest.Time(12).UTC().Format(time.RFC3339Nano), "topic orders"}},
 		{name: "until, before the first record and accepted", change: compactUsers(source.CompactedComplete),
 			options: Options{Selection: Selection{Until: segmenttest.Time(7)}, AcceptLoss: true}, want: []string{"users-0 12-12", "!left out"}},
+		{name: "until, before one partition was emptied", change: emptyOrders, options: Options{Selection: Selection{Until: segmenttest.Time(7)}},
+			want: []string{"left out orders: orders-1: --until leaves no record, but the offsets below 20", "!orders-2:", "topic users"}},
+		{name: "until, before one partition was emptied and accepted", change: emptyOrders,
+			options: Options{Selection: Selection{Until: segmenttest.Time(7)}, AcceptLoss: true}, want: []string{"orders-1 20-20", "!left out"}},
+		{name: "until, after one partition was emptied", change: emptyOrders, options: Options{Selection: Selection{Until: time.Now().Add(time.Hour)}},
+			want: []string{"orders-1 20-20", "!left out"}},
+		{name: "until, before one partition's first kept record", options: Options{Selection: Selection{Until: segmenttest.Time(3)}},
+			want: []string{"left out orders: orders-0: --until leaves no record, but the offsets below 5", "!orders-2:"}},
 		{name: "deleted and matched", change: deleteUsers, options: Options{Selection: Selection{Topic: "users*"}},
 			want: []string{"a pattern never selects a deleted topic; name one with --topic users", "!did you mean"}},
 		{name: "until, not compacted yet", change: compactUsers(source.CompactedComplete), options: Options{Selection: Selection{Until: segmenttest.Time(17)}},

@@ -35,8 +35,7 @@ type resolved struct {
 	compacted bool     // the log cleaner may have rewritten the log
 	remote    bool     // earlier records are in Kafka's own remote storage
 	running   bool     // a replica's mount has a recent heartbeat
-	losses    []string // findings that lose or change attached records
-	notices   []string // all other findings
+	notices   []string // the findings that are not among the Losses
 }
 
 // readLogs decides the range of every partition.
@@ -107,7 +106,8 @@ func (c *candidate) partitionCount() (n int32) {
 
 func (g *generator) readLog(ctx context.Context, c *candidate, number int32) (resolved, error) {
 	if _, stored := slices.BinarySearch(c.Partitions, number); !stored {
-		return resolved{absent: true, losses: []string{"the store has no log of this partition; it was never uploaded, or tiering is off for the topic"}}, nil
+		loss := "the store has no log of this partition; it was never uploaded, or tiering is off for the topic"
+		return resolved{absent: true, Range: attachdir.Range{Losses: []string{loss}}}, nil
 	}
 	q := c.Query(number)
 	q.Tails, q.Download = true, true // as in a mount's query, which must find the same segments
@@ -130,9 +130,6 @@ func (g *generator) resolve(ctx context.Context, l *catalog.Log) (r resolved, er
 		return r, err
 	}
 	r.cut = r.End < l.End()
-	if r.Compaction != "" && r.End < l.Next {
-		r.losses = append(r.losses, "the log was compacted, so keys that were written again after --until may be missing")
-	}
 	if r.firstSize = r.Local; len(l.Segments) > 0 {
 		r.firstSize = l.Segments[0].Size
 	}
@@ -141,7 +138,7 @@ func (g *generator) resolve(ctx context.Context, l *catalog.Log) (r resolved, er
 		switch loses := f.Kind.Severity() == catalog.Loss || f.Kind == catalog.Pending; {
 		case r.cut && f.From > r.End:
 		case loses:
-			r.losses = append(r.losses, f.Text)
+			r.Losses = append(r.Losses, f.Text)
 		default:
 			r.notices = append(r.notices, f.Text)
 		}
@@ -155,7 +152,7 @@ func (g *generator) planPartitions(d *draft) {
 	for number, r := range d.logs {
 		p := attachplan.Partition{
 			Number: int32(number), Start: int64(r.Start), End: int64(r.End), Compaction: r.Compaction, Absent: r.absent,
-			CopiedBytes: r.Shared + r.Private + r.Local, Findings: slices.Concat(r.losses, r.notices),
+			CopiedBytes: r.Shared + r.Private + r.Local, Findings: slices.Concat(r.Losses, r.notices), Aborts: r.Aborts, Commits: r.Commits,
 		}
 		if r.End > r.Start {
 			p.FirstSegmentBytes, p.FirstSegmentTime = r.firstSize, max(0, r.Oldest.UnixMilli())
@@ -166,12 +163,7 @@ func (g *generator) planPartitions(d *draft) {
 		if !r.cut {
 			p.KnownEnd = int64(r.knownEnd)
 		}
-		for _, t := range r.Open {
-			p.Aborts = append(p.Aborts, attachplan.Transaction{
-				ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, CoordinatorEpoch: t.CoordinatorEpoch, FirstOffset: int64(t.FirstOffset),
-			})
-		}
-		for _, text := range r.losses {
+		for _, text := range r.Losses {
 			losses = append(losses, d.SourceDir(p.Number)+": "+text)
 		}
 		if r.remote {

@@ -47,8 +47,10 @@ type PartitionResult struct {
 	// lower bound.
 	Missing int64 `json:"missing"`
 	// Aborted has the first offsets of the transactions that were open at End, and were aborted.
-	Aborted  []int64  `json:"aborted,omitempty"`
-	Findings []string `json:"findings,omitempty"`
+	Aborted []int64 `json:"aborted,omitempty"`
+	// Committed has those of the transactions that were open at End, and were committed.
+	Committed []int64  `json:"committed,omitempty"`
+	Findings  []string `json:"findings,omitempty"`
 }
 
 // GroupResult counts the partitions of one consumer group.
@@ -65,6 +67,9 @@ func Compare(t *attachplan.Topic) (results []PartitionResult) {
 		one := PartitionResult{Partition: p.Number, Start: p.Start, End: p.End, Missing: max(0, p.KnownEnd-p.End), Findings: p.Findings}
 		for _, open := range p.Aborts {
 			one.Aborted = append(one.Aborted, open.FirstOffset)
+		}
+		for _, open := range p.Commits {
+			one.Committed = append(one.Committed, open.FirstOffset)
 		}
 		results = append(results, one)
 	}

@@ -316,12 +316,7 @@ func (b *broker) plan(topic, topicID, target string, until time.Time) (*attachpl
 	}
 	r, err := Resolve(t.Context(), l, until)
 	must(t, err)
-	p := attachplan.Partition{Replicas: []int32{1, 2}, Start: int64(r.Start), End: int64(r.End), Compaction: r.Compaction}
-	for _, o := range r.Open {
-		p.Aborts = append(p.Aborts, attachplan.Transaction{
-			ProducerID: o.ProducerID, ProducerEpoch: o.ProducerEpoch, CoordinatorEpoch: o.CoordinatorEpoch, FirstOffset: int64(o.FirstOffset),
-		})
-	}
+	p := attachplan.Partition{Replicas: []int32{1, 2}, Start: int64(r.Start), End: int64(r.End), Compaction: r.Compaction, Aborts: r.Aborts, Commits: r.Commits}
 	plan := &attachplan.Plan{
 		Version: attachplan.Version, ID: attachplan.NewID(), Created: time.UnixMilli(firstTimestamp + 1e6), Shift: 0x1234,
 		Source: attachplan.Source{Store: "sim:", Prefix: b.prefix, SharePrefix: b.prefix, Cluster: b.cluster}, Target: attachplan.Target{Cluster: target},

@@ -187,7 +187,7 @@ func (d *directory) sidecars(ctx context.Context, i int) (map[string][]byte, err
 
 // writeLocal writes all segments that are neither markers nor the active one.
 func (d *directory) writeLocal(ctx context.Context, o seed.Options, dir int) error {
-	lowest := d.end // base offset; the abort markers or the active segment begin there
+	lowest := d.end // base offset; the transaction markers or the active segment begin there
 	if len(d.whole) > 0 {
 		lowest = d.whole[0].base
 	}
@@ -200,7 +200,7 @@ func (d *directory) writeLocal(ctx context.Context, o seed.Options, dir int) err
 			lowest = min(lowest, written.Starts[0])
 		}
 		if last := len(d.whole) == 0 || p.base > d.whole[len(d.whole)-1].base; last && p == d.local[len(d.local)-1] {
-			if err := d.checkAborts(written.Open); err != nil {
+			if err := d.checkEnded(written.Open); err != nil {
 				return err
 			}
 		}
@@ -210,7 +210,7 @@ func (d *directory) writeLocal(ctx context.Context, o seed.Options, dir int) err
 			return err
 		}
 	}
-	return d.writeAborts(o, dir)
+	return d.writeMarkers(o, dir)
 }
 
 // writePiece writes the selected batches of a piece as local segments.
@@ -238,9 +238,10 @@ func (d *directory) writePiece(ctx context.Context, o seed.Options, dir int, p p
 	return written, err
 }
 
-// aborts returns the transactions that the plan aborts, with the new topic's producer ids.
-func (d *directory) aborts() (all []kafkalog.Transaction) {
-	for _, t := range d.Partition.Aborts {
+// ended returns the transactions that the plan aborts and then those that it commits, with the new
+// topic's producer ids.
+func (d *directory) ended() (all []kafkalog.Transaction) {
+	for _, t := range slices.Concat(d.Partition.Aborts, d.Partition.Commits) {
 		all = append(all, kafkalog.Transaction{
 			ProducerID: d.shift().ProducerID(t.ProducerID), ProducerEpoch: t.ProducerEpoch, CoordinatorEpoch: t.CoordinatorEpoch, FirstOffset: uint64(t.FirstOffset),
 		})
@@ -248,30 +249,34 @@ func (d *directory) aborts() (all []kafkalog.Transaction) {
 	return all
 }
 
-// checkAborts fails if the plan would leave a transaction open, whose records consumers would then
+// checkEnded fails if the plan would leave a transaction open, whose records consumers would then
 // take for committed ones.
-func (d *directory) checkAborts(open []kafkalog.Transaction) error {
-	aborts := d.aborts()
+func (d *directory) checkEnded(open []kafkalog.Transaction) error {
+	ended := d.ended()
 	for _, t := range open {
-		if t.FirstOffset >= d.start && !slices.ContainsFunc(aborts, func(a kafkalog.Transaction) bool { return a.ProducerID == t.ProducerID }) {
+		if t.FirstOffset >= d.start && !slices.ContainsFunc(ended, func(a kafkalog.Transaction) bool { return a.ProducerID == t.ProducerID }) {
 			return fmt.Errorf("the plan does not abort the transaction that began at offset %d and is open at its end; generate a new plan", t.FirstOffset)
 		}
 	}
 	return nil
 }
 
-// writeAborts writes the abort markers as a segment of their own. It depends only on the plan, so
-// it is the same on all replicas.
-func (d *directory) writeAborts(o seed.Options, dir int) error {
-	aborts := d.aborts()
-	if len(aborts) == 0 {
+// writeMarkers writes the transaction markers as a segment of their own. It depends only on the
+// plan, so it is the same on all replicas.
+func (d *directory) writeMarkers(o seed.Options, dir int) error {
+	ended := d.ended()
+	if len(ended) == 0 {
 		return nil
 	}
 	var batches []byte
-	for i, t := range aborts {
-		batches = append(batches, kafkalog.AbortBatch(t, d.end+uint64(i), d.plan.Created.UnixMilli())...)
+	for i, t := range ended {
+		marker := kafkalog.AbortBatch
+		if i >= len(d.Partition.Aborts) {
+			marker = kafkalog.CommitBatch
+		}
+		batches = append(batches, marker(t, d.end+uint64(i), d.plan.Created.UnixMilli())...)
 	}
-	_, err := o.WriteStream(dir, seed.Stream{Open: aborts, Write: func(w io.Writer) error {
+	_, err := o.WriteStream(dir, seed.Stream{Open: ended, Write: func(w io.Writer) error {
 		_, err := w.Write(batches)
 		return err
 	}})

@@ -146,7 +146,7 @@ func TestRequests(t *testing.T) {
 		return nil
 	})
 	plan, r := src.plan("old", oldTopicID, "fresh", time.Time{})
-	if want := int64(len(h[:3*perFile].encode(0))); r.Segments != 3 || r.Shared != want || r.Private != 0 || len(r.Open) != len(h.open()) || len(r.Open) == 0 {
+	if want := int64(len(h[:3*perFile].encode(0))); r.Segments != 3 || r.Shared != want || r.Private != 0 || len(r.Aborts) != len(h.open()) || len(r.Aborts) == 0 {
 		t.Errorf("resolved %+v", r)
 	}
 	target.prepare(plan)

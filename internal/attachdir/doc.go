@@ -6,7 +6,7 @@
 //
 //	a marker       for each sealed segment that is wholly inside the range
 //	local segments for the parts of a segment that contains the log start or the end, for the
-//	               tail, and for the abort markers of the transactions that are open at the end
+//	               tail, and for the markers of the transactions that are open at the end
 //	an empty active segment, with an empty producer snapshot
 //
 // All batches and transaction indexes have the plan's shift. Replicas may be built from different

@@ -111,6 +111,7 @@ type selection struct {
 	maxTimestamp int64  // of the selected batches; 0 if they have none
 	late         bool   // the selection has ended before a batch that is too late
 	lateTime     int64  // the highest timestamp of that batch
+	skips        bool   // offsets are missing before a selected batch, or before the late one
 }
 
 func (s *selection) Read(p []byte) (int, error) {
@@ -141,7 +142,9 @@ func (s *selection) nextBatch() error {
 		return io.EOF
 	case h.Last >= s.end:
 		return fmt.Errorf("%w, which has the offsets %d to %d", errInsideBatch, h.First, h.Last)
-	case h.MaxTimestamp > s.until:
+	}
+	s.skips = s.skips || h.First > max(s.next, s.start)
+	if h.MaxTimestamp > s.until {
 		s.late, s.lateTime = true, h.MaxTimestamp
 		return io.EOF
 	}

@@ -19,9 +19,9 @@ type Range struct {
 	// First is the base offset of the first attached batch, at which the new log begins. It is
 	// below Start if Start is inside that batch; DeleteRecords must then remove the difference.
 	First uint64
-	// Open has the transactions that are open at End, with their producer ids as the source serves
-	// them. Each gets an abort marker, so the new log ends at End + len(Open).
-	Open []kafkalog.Transaction
+	// Aborts and Commits have the transactions that are open at End, with their producer ids as the
+	// source serves them. Each gets a marker, which takes one offset.
+	Aborts, Commits []attachplan.Transaction
 	// Segments is the number of sealed segments that stay in the store.
 	Segments int
 	// Shared and Private are the bytes of those segments, by the kind of their objects. A mount
@@ -38,6 +38,11 @@ type Range struct {
 	Excluded time.Time
 	// Compaction is the range's [catalog.Log.CompactionDigest].
 	Compaction string
+	// Losses say why the range may lack records that the source had at its end.
+	Losses []string
+
+	open  []kafkalog.Transaction // at End
+	skips bool                   // offsets are missing in the piece in which the range ends early
 }
 
 // Resolve returns the range of a log that is attached. If until is not zero, the range is the
@@ -50,7 +55,7 @@ func Resolve(ctx context.Context, l *catalog.Log, until time.Time) (Range, error
 		b.until = until.UnixMilli()
 	}
 	r := Range{Start: b.start, First: b.start, End: b.end}
-	unknownAt := -1 // the index of the piece before which r.Open has yet to be looked up
+	unknownAt := -1 // the index of the piece before which r.open has yet to be looked up
 	for _, p := range pieces(l, b) {
 		if p.whole(b) {
 			r.addWhole(p)
@@ -70,13 +75,42 @@ func Resolve(ctx context.Context, l *catalog.Log, until time.Time) (Range, error
 		return Range{}, fmt.Errorf("%s: %w", l.Name, err)
 	}
 	if r.Segments == 0 && r.Local == 0 {
-		r.Open = nil
+		r.open = nil
 	} else if unknownAt >= 0 {
-		if r.Open, err = l.OpenBefore(ctx, unknownAt); err != nil {
+		if r.open, err = l.OpenBefore(ctx, unknownAt); err != nil {
 			return Range{}, fmt.Errorf("%s: find the open transactions: %w", l.Name, err)
 		}
 	}
+	for _, t := range r.open {
+		planned := attachplan.Transaction{
+			ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, CoordinatorEpoch: t.CoordinatorEpoch, FirstOffset: int64(t.FirstOffset),
+		}
+		switch committed, err := l.Committed(ctx, t, r.End); {
+		case err != nil:
+			return Range{}, fmt.Errorf("%s: find the outcome of the transaction at offset %d: %w", l.Name, t.FirstOffset, err)
+		case committed:
+			r.Commits = append(r.Commits, planned)
+		default:
+			r.Aborts = append(r.Aborts, planned)
+		}
+	}
+	r.findLosses(l, until)
 	return r, nil
+}
+
+// findLosses sets r.Losses.
+func (r *Range) findLosses(l *catalog.Log, until time.Time) {
+	if !until.IsZero() && r.End == r.Start && l.DeletedSince(until) {
+		r.Losses = append(r.Losses, fmt.Sprintf("--until leaves no record, but the offsets below %d may have been deleted only after that time", r.Start))
+	}
+	if r.Compaction != "" && r.End < l.Next || l.Compacted && r.skips {
+		r.Losses = append(r.Losses, "the log was compacted, so keys that were written again after --until may be missing")
+	}
+	for _, t := range r.Aborts {
+		if r.Compaction != "" && l.InCleanerPass(uint64(t.FirstOffset)) {
+			r.Losses = append(r.Losses, fmt.Sprintf("the log cleaner had not finished its pass, so the keys of the open transaction at offset %d may be missing", t.FirstOffset))
+		}
+	}
 }
 
 // checkCompaction fails if the log cleaner may have removed a planned record in favor of one that
@@ -114,7 +148,7 @@ func (r *Range) addLocal(ctx context.Context, p piece, b bounds) (late bool, err
 	var read *selection
 	err = p.read(ctx, b, func(s *selection) (err error) {
 		read = s
-		r.Open, err = kafkalog.OpenAfter(s, before)
+		r.open, err = kafkalog.OpenAfter(s, before)
 		return err
 	})
 	if err != nil {
@@ -126,6 +160,7 @@ func (r *Range) addLocal(ctx context.Context, p piece, b bounds) (late bool, err
 	}
 	if read.late {
 		r.End, r.Excluded = max(r.Start, read.next), time.UnixMilli(read.lateTime)
+		r.skips = read.skips
 	}
 	return read.late, nil
 }

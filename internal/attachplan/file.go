@@ -184,6 +184,9 @@ func (p *Plan) Digest() string {
 	for _, e := range p.Entries() {
 		part := e.Partition
 		fmt.Fprintln(h, e.Dir(), e.SourceDir(), e.Topic.SourceID, part.Start, part.End, part.Compaction, part.Absent, part.Aborts)
+		for _, t := range part.Commits {
+			fmt.Fprintln(h, "commit", t)
+		}
 	}
 	return hex.EncodeToString(h.Sum(nil)[:16])
 }

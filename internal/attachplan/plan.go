@@ -15,7 +15,7 @@ import (
 type Plan struct {
 	Version int       `json:"version"`
 	ID      string    `json:"id"`      // see [NewID]
-	Created time.Time `json:"created"` // also the timestamp of the abort markers
+	Created time.Time `json:"created"` // also the timestamp of the transaction markers
 	Source  Source    `json:"source"`
 	Target  Target    `json:"target"`
 	// Shift is the constant, from 1 to [MaxShift], that this attach adds to bits 48 to 62 of the
@@ -86,8 +86,10 @@ type Partition struct {
 	// Compaction identifies what the source's log cleaner had removed before End, and is empty if
 	// it had removed nothing. A mount refuses a log that has since grown and been compacted further.
 	Compaction string `json:"compaction,omitempty"`
-	// Aborts are the transactions that are open at End. Each gets one abort marker, in this order.
-	Aborts []Transaction `json:"aborts,omitempty"`
+	// Aborts and Commits are the transactions that are open at End. Each gets one marker, in this
+	// order. Commits has those that the source's log cleaner has treated as committed.
+	Aborts  []Transaction `json:"aborts,omitempty"`
+	Commits []Transaction `json:"commits,omitempty"`
 	// Absent is set if the store has no log of the partition. Its directories are empty logs.
 	Absent bool `json:"absent,omitempty"`
 	// KnownEnd is the highest offset that the source cluster is known to have reached, or 0.
@@ -138,8 +140,8 @@ type ACL struct {
 	Permission   string `json:"permission"`
 }
 
-// AttachedEnd returns the log end offset of a new replica, which follows the abort markers.
-func (p *Partition) AttachedEnd() int64 { return p.End + int64(len(p.Aborts)) }
+// AttachedEnd returns the log end offset of a new replica, which follows the transaction markers.
+func (p *Partition) AttachedEnd() int64 { return p.End + int64(len(p.Aborts)+len(p.Commits)) }
 
 // Dir returns the name of a partition's directory in the target cluster.
 func (t *Topic) Dir(partition int32) string { return t.Name + "-" + strconv.Itoa(int(partition)) }

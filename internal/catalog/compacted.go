@@ -25,6 +25,7 @@ type generation struct {
 	holes    []hole // the manifest's segments without a usable copy
 	next     uint64
 	empty    []uint64
+	cleaning cleaning
 }
 
 // intact returns the offset up to which the generation has all records.
@@ -69,6 +70,7 @@ func (m *merge) decideCompactedChain(ctx context.Context) error {
 	}
 	g := slices.MinFunc(generations, m.compareGenerations)
 	m.Segments, m.Next = g.segments, g.next
+	m.cleaning = g.cleaning
 	m.Empty = slices.DeleteFunc(g.empty, func(start uint64) bool { return start < m.Start || start >= m.Next })
 	for _, s := range m.Segments {
 		if m.q.Group != "" {
@@ -110,7 +112,7 @@ func (m *merge) usable(s *Segment) bool {
 // can use.
 func (m *merge) generationOf(r *replica) *generation {
 	manifest := r.manifest
-	g := &generation{by: r, next: max(m.Start, beginOf(manifest)), empty: slices.Clone(manifest.Empty)}
+	g := &generation{by: r, next: max(m.Start, beginOf(manifest)), empty: slices.Clone(manifest.Empty), cleaning: cleaningOf(r)}
 	if g.next > m.Start {
 		g.holes = append(g.holes, hole{m.Start, g.next - 1})
 	}
@@ -149,13 +151,19 @@ func (m *merge) findComplete(ctx context.Context, all []*Segment, offset uint64)
 		return s.End < offset || !s.named || s.complete || !m.usable(s)
 	})
 	return each(ctx, unknown, func(ctx context.Context, s *Segment) error {
-		info, err := m.c.opt.Store.Head(ctx, s.Copies[0].stem+source.LogSuffix)
-		if err != nil && !unreadable(err) {
-			return err
-		}
-		s.complete = info.Metadata[source.CompactedKey] == source.CompactedComplete
-		return nil
+		value, err := m.compactedValue(ctx, s)
+		s.complete = value == source.CompactedComplete
+		return err
 	})
+}
+
+// compactedValue returns a segment's value of [source.CompactedKey], or "" if that is unknown.
+func (l *Log) compactedValue(ctx context.Context, s *Segment) (string, error) {
+	info, err := l.c.opt.Store.Head(ctx, s.Copies[0].stem+source.LogSuffix)
+	if unreadable(err) {
+		return "", nil
+	}
+	return info.Metadata[source.CompactedKey], err
 }
 
 // continueGeneration ends a generation before its trailing holes, and appends the complete segments
@@ -164,6 +172,7 @@ func (m *merge) continueGeneration(g *generation, all []*Segment) {
 	for n := len(g.holes); n > 0 && (len(g.segments) == 0 || g.holes[n-1].from > g.segments[len(g.segments)-1].End); n-- {
 		g.next, g.holes = g.holes[n-1].from, g.holes[:n-1]
 	}
+	g.cleaning.end = g.next
 	for len(all) > 0 && all[0].Start <= g.next {
 		var longest *Segment
 		for ; len(all) > 0 && all[0].Start <= g.next; all = all[1:] {

@@ -40,6 +40,7 @@ type listing struct {
 	// if the offset is inside a segment, or if the topic uses Kafka's own remote storage.
 	checkpointed *uint64
 	watermark    uint64
+	cleaned      uint64 // from the log cleaner's checkpoint
 }
 
 // partitionName returns the name that a directory has on every replica. It is "" for a directory
@@ -99,6 +100,7 @@ func (v *Volume) addListed(m *source.VolumeManifest) {
 		v.logs = m.Logs
 	}
 	starts, watermarks := checkpoint(m.Files[source.LogStartFile]), checkpoint(m.Files[source.WatermarkFile])
+	cleaned := checkpoint(m.Files[cleanerFile])
 	dirs := map[string]*directory{}
 	for path, state := range m.Logs {
 		r := &report{at: v.described, start: state.Start, epochs: epochsIn(state.Files), compacted: state.Compacted}
@@ -117,6 +119,7 @@ func (v *Volume) addListed(m *source.VolumeManifest) {
 			if _, ok := starts[name]; ok {
 				d.checkpointed = new(starts[name])
 			}
+			d.cleaned = cleaned[name]
 		}
 		if _, fenced := iggyPath(path); fenced {
 			v.fenced = append(v.fenced, path)

@@ -300,13 +300,15 @@ func (l *Log) FindOpenTransactions(ctx context.Context) error {
 	l.replaying.Lock()
 	defer l.replaying.Unlock()
 	open, err := l.openBefore(ctx, len(l.Segments), limit)
-	l.ReportOpen(open)
-	return err
+	if err != nil {
+		return err
+	}
+	return l.ReportOpen(ctx, open)
 }
 
 // ReportOpen adds the findings for the transactions that are open at the end of the log. It replaces
 // [Log.FindOpenTransactions] for a caller that has read the tail itself.
-func (l *Log) ReportOpen(open []kafkalog.Transaction) {
+func (l *Log) ReportOpen(ctx context.Context, open []kafkalog.Transaction) error {
 	advice := "No running replica has the end of the transaction, so read_committed " +
 		"consumers will block there indefinitely. After the broker has started, run"
 	if len(l.Running) > 0 {
@@ -314,8 +316,15 @@ func (l *Log) ReportOpen(open []kafkalog.Transaction) {
 	}
 	topic := TopicOf(l.Name)
 	for _, t := range open {
-		l.add(OpenTransaction, t.FirstOffset, l.End()-1, "the log ends inside a transaction of producer %d that began at offset %d. %s "+
-			"`kafka-transactions.sh --bootstrap-server HOST:PORT abort --topic %s --partition %s --start-offset %d`",
-			t.ProducerID, t.FirstOffset, advice, topic, l.Name[len(topic)+1:], t.FirstOffset)
+		remedy := fmt.Sprintf("%s `kafka-transactions.sh --bootstrap-server HOST:PORT abort --topic %s --partition %s --start-offset %d`",
+			advice, topic, l.Name[len(topic)+1:], t.FirstOffset)
+		if committed, err := l.Committed(ctx, t, l.End()); err != nil {
+			return err
+		} else if committed {
+			remedy = "It was committed, and the log cleaner has removed the previous values of its keys, so an abort would delete those keys. " +
+				"If no replica supplies its commit marker, read_committed consumers block there; `tierfs attach --rename` makes a copy of the topic that has the marker"
+		}
+		l.add(OpenTransaction, t.FirstOffset, l.End()-1, "the log ends inside a transaction of producer %d that began at offset %d. %s", t.ProducerID, t.FirstOffset, remedy)
 	}
+	return nil
 }

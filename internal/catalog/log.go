@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/kafkalog"
 	"github.com/tierfs/tierfs/internal/share"
@@ -120,6 +121,8 @@ type Log struct {
 	parts         []*part // ascending; all that have offsets from partsFrom on
 	partsFrom     uint64
 	missing       []*Segment // those in gaps that have no usable copy
+	cleaning      cleaning
+	startDate     time.Time // when the first stored manifest with this Start was written, or zero
 
 	mu       sync.Mutex // guards what follows
 	findings []Finding
@@ -247,6 +250,7 @@ func (m *merge) kafkaLog(ctx context.Context) error {
 	m.decideHistory()
 	m.decideStart()
 	m.findRemoteStorage()
+	m.dateStart()
 	m.Start = max(m.Start, sought)
 	if m.Compacted = m.isCompacted(); !m.Compacted {
 		m.decideChain()

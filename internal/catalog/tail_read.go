@@ -173,6 +173,8 @@ func (l *Log) findOpenInTail(ctx context.Context) error {
 	defer r.Close() // ends ReadTail after a failure
 	reading.Go(func() { w.CloseWithError(l.ReadTail(ctx, w)) })
 	open, err = kafkalog.OpenAfter(r, open)
-	l.ReportOpen(open)
-	return err
+	if err != nil {
+		return err
+	}
+	return l.ReportOpen(ctx, open)
 }

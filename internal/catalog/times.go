@@ -43,6 +43,23 @@ func (l *Log) firstInTail(ctx context.Context) (micros int64, err error) {
 	return first.millis * 1000, nil
 }
 
+// DeletedSince reports whether retention or DeleteRecords may have removed records after a time. The
+// store does not record when that happened, only that it was before a manifest was written.
+func (l *Log) DeletedSince(t time.Time) bool {
+	return l.Start > 0 && (l.startDate.IsZero() || !l.startDate.Before(t))
+}
+
+// dateStart sets startDate.
+func (m *merge) dateStart() {
+	for _, r := range m.replicas {
+		for _, one := range r.reports {
+			if one.start == m.Start && (m.startDate.IsZero() || one.at.written.Before(m.startDate)) {
+				m.startDate = one.at.written
+			}
+		}
+	}
+}
+
 var errEnough = errors.New("the first batch was read")
 
 // firstBatch is a writer that takes the timestamp from one batch, and then fails with errEnough.

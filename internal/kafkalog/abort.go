@@ -11,10 +11,19 @@ import (
 // AbortBatch returns the control batch that aborts a transaction, with leader epoch 0. timestamp is
 // in milliseconds.
 func AbortBatch(t Transaction, offset uint64, timestamp int64) []byte {
+	return markerBatch(abortMarker, t, offset, timestamp)
+}
+
+// CommitBatch is like [AbortBatch], but commits the transaction.
+func CommitBatch(t Transaction, offset uint64, timestamp int64) []byte {
+	return markerBatch(commitMarker, t, offset, timestamp)
+}
+
+func markerBatch(kind uint16, t Transaction, offset uint64, timestamp int64) []byte {
 	const keySize, valueSize = 4, 6
 	record := []byte{0, 0, 0} // attributes, timestamp delta, offset delta
 	record = binary.AppendVarint(record, keySize)
-	record = be.AppendUint16(be.AppendUint16(record, 0), abortMarker) // version, type
+	record = be.AppendUint16(be.AppendUint16(record, 0), kind) // version, type
 	record = binary.AppendVarint(record, valueSize)
 	record = be.AppendUint32(be.AppendUint16(record, 0), uint32(max(t.CoordinatorEpoch, 0)))
 	record = append(record, 0) // no headers

@@ -13,6 +13,9 @@ type Header struct {
 	Epoch int32
 	// MaxTimestamp is in milliseconds, or -1 if there is none.
 	MaxTimestamp int64
+	// Role and ProducerID are as [RoleOf] returns them.
+	Role       Role
+	ProducerID int64
 }
 
 // PeekHeader decodes the header of the next batch, without consuming or verifying the batch. It
@@ -24,6 +27,7 @@ func PeekHeader(r *bufio.Reader) (Header, error) {
 		return Header{}, err
 	}
 	h := Header{First: b.first, Last: b.last, Size: b.size, Legacy: head[magicAt] < 2, Epoch: -1, MaxTimestamp: b.maxTimestamp}
+	h.Role, h.ProducerID = b.role(head), b.producerID
 	if !h.Legacy {
 		h.Epoch = int32(be.Uint32(head[prefixSize:]))
 	}

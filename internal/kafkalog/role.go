@@ -15,13 +15,18 @@ const (
 // error wraps ErrCorrupt.
 func RoleOf(batch []byte) (role Role, producerID int64, err error) {
 	b, err := parseBatch(batch)
+	return b.role(batch), b.producerID, err
+}
+
+// role returns the role of the batch that was parsed from head.
+func (b batch) role(head []byte) Role {
 	switch {
 	case b.aborts:
-		role = Abort
+		return Abort
 	case b.ends:
-		role = Commit
-	case b.transactional && be.Uint32(batch[recordCountAt:]) != 0: // compaction may leave a batch empty
-		role = Member
+		return Commit
+	case b.transactional && be.Uint32(head[recordCountAt:]) != 0: // compaction may leave a batch empty
+		return Member
 	}
-	return role, b.producerID, err
+	return Outside
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -55,6 +56,8 @@ func (j *job) readPartition(ctx context.Context, q catalog.Query, number int32, 
 		p.Err = err
 	case err != nil && !errors.Is(err, errUntilReached):
 		return p, fmt.Errorf("%s: %w", l.Name, err)
+	case r.printed == 0 && p.Open == nil && j.Offset == nil && j.Since.IsZero() && !j.Until.IsZero() && l.DeletedSince(j.Until):
+		p.Err = partitionErrorf("no record is older than --until, but the offsets below %d were deleted, and may have been older; choose a later time", l.Start)
 	}
 	return p, nil
 }
@@ -186,10 +189,26 @@ func (r *partitionReader) readBatches(ctx context.Context) error {
 			return err
 		}
 	}
-	if len(r.pending) > 0 {
-		return errOpen
+	for len(r.pending) > 0 {
+		if err := r.commitCleaned(ctx); err != nil {
+			return err
+		}
 	}
 	return nil
+}
+
+// commitCleaned is called when no marker follows. It ends the open transactions of which the log
+// cleaner has kept records, and fails with errOpen if there are none.
+func (r *partitionReader) commitCleaned(ctx context.Context) error {
+	cleaned, err := r.log.CleanedBelow(ctx)
+	if err != nil {
+		return err
+	}
+	if r.transactions.firstOpen() >= cleaned {
+		return errOpen
+	}
+	maps.DeleteFunc(r.transactions.open, func(_ int64, first uint64) bool { return first < cleaned })
+	return r.advance(&chunk{})
 }
 
 func (r *partitionReader) noteBadCopy(s *catalog.Segment, cause error) {
@@ -204,8 +223,10 @@ func (r *partitionReader) lookAhead(ctx context.Context, l *catalog.Log) error {
 		r.scout, r.stopScout = iter.Pull2((&stream{job: r.job, log: l, next: scanned, end: r.end}).chunks(ctx))
 	}
 	c, err, ok := r.scout()
-	if !ok || err != nil {
-		return cmp.Or(err, errOpen)
+	if !ok {
+		return r.commitCleaned(ctx)
+	} else if err != nil {
+		return err
 	}
 	defer r.job.release(c)
 	r.scoutAt = c.batches[len(c.batches)-1].Last + 1

@@ -323,6 +323,33 @@ func TestBatchThatInflates(t *testing.T) {
 	}
 }
 
+func TestUntilBeforeDeletedRecords(t *testing.T) {
+	b := catalogtest.New(t)
+	r := b.Replica("a", 1, 0)
+	l := r.Log("t-0").Upload(0, 10, 20)
+	r.Describe()
+	expect(t, b, Options{Until: segmenttest.Time(0)}, 0, 0, "")
+	for _, l.Start = range []uint64{10, 20} {
+		r.Describe()
+		expect(t, b, Options{Until: segmenttest.Time(5)}, 0, 0, fmt.Sprint("offsets below ", l.Start, " were deleted"))
+	}
+	expect(t, b, Options{Until: time.Now().Add(time.Hour)}, 0, 0, "")
+}
+
+// The second stream finds no marker either, but the log cleaner has kept the transaction's record.
+func TestLongTransactionInCleanedLog(t *testing.T) {
+	b := catalogtest.New(t)
+	r := b.Replica("a", 1, 0)
+	l := r.Log("t-0")
+	l.Compacted, l.Contiguous = true, true
+	upload(l, 0, encode(0, 0, 1<<4, 9, []truth{{}}))
+	l.Upload(2, 3, 4, 5, 6, 7, 8, 9, 10)
+	r.Describe()
+	if lines, report := cat(t, b, Options{}); len(lines) != 9 || report.Partitions[0].Open != nil {
+		t.Errorf("got %d records, and %+v", len(lines), report)
+	}
+}
+
 // A transaction of any length needs bounded memory, so its batches are read twice.
 func TestLongTransaction(t *testing.T) {
 	for _, aborted := range []bool{false, true} {

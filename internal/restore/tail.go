@@ -46,7 +46,9 @@ func (r *run) writeTail(ctx context.Context, l *catalog.Log, o seed.Options, dir
 		return err
 	}
 	// A run that resumes after a crash does not read a seeded partition again.
-	l.ReportOpen(written.Open)
+	if err := l.ReportOpen(ctx, written.Open); err != nil {
+		return err
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if insideBatch {

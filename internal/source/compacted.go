@@ -23,6 +23,13 @@ func CompactedValue(sparse bool) string {
 	return CompactedComplete
 }
 
+// CleanerProgress says how far the log cleaner had processed the segments of a manifest. The bytes
+// do not show that for a segment from which the cleaner had nothing to remove.
+type CleanerProgress struct {
+	Offset uint64 `json:"offset"`            // the broker's checkpoint: the end of its last finished pass
+	InPass bool   `json:"in_pass,omitempty"` // another pass had begun
+}
+
 // PartitionState returns the state of a directory that is built from the manifest.
 func (m *Manifest) PartitionState() PartitionState {
 	state := PartitionState{Incarnation: m.Incarnation, Compacted: m.Compacted}

@@ -34,6 +34,8 @@ type Manifest struct {
 	// Compacted is set for a compacted log. Offsets below Next that no record covers were removed by
 	// the log cleaner, and the segments must not be combined with those of another manifest.
 	Compacted bool `json:"compacted,omitempty"`
+	// Cleaner is nil unless Compacted is set and the writer has recorded it.
+	Cleaner *CleanerProgress `json:"cleaner,omitempty"`
 	// Files contains the broker's small files in the directory, by name. For Kafka these are
 	// partition.metadata, leader-epoch-checkpoint, and the producer snapshot at the offset Next.
 	Files map[string][]byte `json:"files,omitempty"`

@@ -81,12 +81,8 @@ func (w *world) planAttach(j *judge, p *partition) *attachplan.Plan {
 	if j.reports = reportsOf(l.Findings()); len(catalog.Losses(l.Findings())) > 0 {
 		return nil
 	}
-	part := attachplan.Partition{Replicas: []int32{1}, Start: int64(r.Start), End: int64(r.End)}
-	for _, t := range r.Open {
-		part.Aborts = append(part.Aborts, attachplan.Transaction{
-			ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, CoordinatorEpoch: t.CoordinatorEpoch, FirstOffset: int64(t.FirstOffset),
-		})
-	}
+	part := attachplan.Partition{Replicas: []int32{1}, Start: int64(r.Start), End: int64(r.End), Aborts: r.Aborts, Commits: r.Commits}
+	w.judgeUntil(p, l)
 	name := strings.TrimSuffix(p.name, "-0")
 	return &attachplan.Plan{
 		Version: attachplan.Version, ID: attachplan.NewID(), Created: time.Now(), Shift: attachShift,

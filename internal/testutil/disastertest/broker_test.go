@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/backup"
 	"github.com/tierfs/tierfs/internal/remote"
+	"github.com/tierfs/tierfs/internal/retention"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
@@ -43,6 +44,8 @@ type broker struct {
 	shares  bool
 	evicts  bool
 	clone   bool // a drill, a copied disk or a broker with an attached topic, which is not part of the cluster
+
+	compacts bool // all its topics are compacted
 
 	dir       string // "" if the disk is lost
 	replicas  map[string]*replica
@@ -108,6 +111,11 @@ func (b *broker) open() {
 		Root: m.root, Layout: "kafka", Store: b.store(), Cache: m.cache, Prefix: b.prefix, Name: b.name,
 		Location:    location(b.prefix),
 		DeleteGrace: deleteGrace, FetchTimeout: fetchTimeout, Log: w.logger(b.name),
+	}
+	if b.compacts {
+		options.Compaction = func(string, string) retention.Compaction {
+			return retention.Compaction{Upload: true, Policy: retention.PolicyCompact}
+		}
 	}
 	if w.backup {
 		options.KeepDeleted = keepDeleted
