@@ -94,6 +94,16 @@ func (i Install) Program(classes, main string) *exec.Cmd {
 	return i.java("WARN", i.quick("1g"), main)
 }
 
+// Compile compiles a Java source file that uses Kafka's classes into the directory classes. A warning
+// is an error.
+func (i Install) Compile(ctx context.Context, classes, file string) error {
+	out, err := exec.CommandContext(ctx, "javac", "-Xlint:all", "-Werror", "-proc:none", "-cp", i.classpath, "-d", classes, file).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("javac %s: %w\n%s", file, err, out)
+	}
+	return nil
+}
+
 // MeasuredTool returns the command of one of Kafka's tools, with the JVM flags of its shell script.
 func (i Install) MeasuredTool(ctx context.Context, main string, args ...string) *exec.Cmd {
 	line := i.java("WARN", []string{"-Xmx512M", "-XX:+UseG1GC"}, main, args...).Args

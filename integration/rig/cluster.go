@@ -42,7 +42,7 @@ func NewCluster(brokers int, o Options) (_ *Cluster, err error) {
 	}
 	config := kafka.Config{
 		Dir: dir, DataDir: data, Heap: o.Heap, Measured: o.Measured, Node: controllerNode, Role: kafka.Controller, Pool: o.Clients,
-		ClusterID: o.ClusterID,
+		ClusterID: o.ClusterID, Properties: o.Controller,
 	}
 	if c.controller, err = kafka.NewBroker(o.Install, config); err != nil {
 		return nil, err

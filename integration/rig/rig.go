@@ -23,18 +23,19 @@ import (
 
 // Options describe a rig.
 type Options struct {
-	Install  kafka.Install
-	Clients  *kafka.Pool // provides the client and the broker's JVM; if nil, the rig starts its own
-	Root     string      // an empty directory of its own
-	Binary   string      // path of tierfs; if empty, the broker runs on the plain directory
-	Store    Store
-	Mount    string            // lines of [mount]
-	Settings string            // further TOML tables
-	Apart    bool              // use a separate mount point instead of covering the backing directory
-	Broker   map[string]string // server properties
-	TLS      bool              // the broker has a second listener, with TLS
-	Measured bool              // use JVMs with production flags
-	Heap     string            // of the broker
+	Install    kafka.Install
+	Clients    *kafka.Pool // provides the client and the broker's JVM; if nil, the rig starts its own
+	Root       string      // an empty directory of its own
+	Binary     string      // path of tierfs; if empty, the broker runs on the plain directory
+	Store      Store
+	Mount      string            // lines of [mount]
+	Settings   string            // further TOML tables
+	Apart      bool              // use a separate mount point instead of covering the backing directory
+	Broker     map[string]string // server properties
+	Controller map[string]string // server properties of a cluster's controller
+	TLS        bool              // the broker has a second listener, with TLS
+	Measured   bool              // use JVMs with production flags
+	Heap       string            // of the broker
 	// Connect sets kafka.bootstrap_servers of the daemon to the rig's broker.
 	Connect bool
 	// ClusterID is the id with which the broker is formatted; see [kafka.Config].
