@@ -62,11 +62,13 @@ func TestStartWithSeveralHeaders(t *testing.T) {
 // until a repair has rebuilt its index.
 func TestStartWithEmptyIndex(t *testing.T) {
 	m := newMounted(t, Config{}, "")
+	m.tierfs("pause", m.config.Dir) // an upload fails if its index is truncated meanwhile
 	m.serve()
 	m.do(Request{Do: "create", Topic: 1})
 	m.send(1, 4000)
 	m.stop()
 	m.must(os.Truncate(filepath.Join(m.partition(1), segment.Stem(1000)+".index"), 0))
+	m.tierfs("resume", m.config.Dir)
 	m.serve()
 	if got := m.evict(); got != 3 {
 		t.Errorf("%d of 4 segments are evicted", got)
