@@ -133,7 +133,7 @@ func New(opt Options) *Background {
 	b.uploader = newUploader(b)
 	b.evictor = newEvictor(b)
 	b.collector = &collector{b: b, wakeup: newWakeup()}
-	b.housekeeper = &housekeeper{b, b.opt.Housekeeping}
+	b.housekeeper = &housekeeper{b: b, opt: b.opt.Housekeeping}
 	return b
 }
 

@@ -77,6 +77,9 @@ func TestHousekeepingCountsDamagedSegments(t *testing.T) {
 		if h := evicted.b.Housekept(); h.Missing != 1 || h.First != logName("a-0", 0) || !slices.Contains(w.shared(".log"), old) {
 			t.Errorf("%+v; the store has %v", h, w.shared(""))
 		}
+		if scans := evicted.passes(); scans < 5 || scans > 20 {
+			t.Errorf("%d scans in two days; they are to be repeated at growing intervals", scans)
+		}
 	})
 }
 

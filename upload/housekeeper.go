@@ -40,6 +40,9 @@ type Housekeeping struct {
 type housekeeper struct {
 	b   *Background
 	opt Housekeeping
+	// rescanDelay is the time between two scans while objects are missing. It doubles with each scan,
+	// because an object may be lost for good.
+	rescanDelay time.Duration
 }
 
 func (k *housekeeper) run(ctx context.Context) {
@@ -79,8 +82,10 @@ func (k *housekeeper) due(now time.Time) *source.Comparison {
 		return h.Under
 	}
 	verifyInterval := k.opt.VerifyInterval
-	if h.Missing > 0 { // the objects may have been restored, or their segments deleted
-		verifyInterval = min(verifyInterval, k.opt.Interval)
+	if h.Missing == 0 {
+		k.rescanDelay = 0
+	} else { // the objects may have been restored, or their segments deleted
+		verifyInterval = min(verifyInterval, max(k.rescanDelay, k.opt.Interval))
 	}
 	if !elapsed(now, h.Swept, k.opt.SweepInterval) && !elapsed(now, h.Verified, verifyInterval) {
 		return nil
@@ -92,6 +97,9 @@ func (k *housekeeper) due(now time.Time) *source.Comparison {
 	if err := k.b.opt.Volume.NoteHousekeeping(func(h *source.Housekeeping) { h.Under = comparison }); err != nil {
 		k.b.opt.Log.Warn("skipping housekeeping: cannot persist its state", "err", err, alert.Ongoing("housekeeping"))
 		return nil
+	}
+	if h.Missing > 0 {
+		k.rescanDelay = 2 * verifyInterval
 	}
 	return comparison
 }
