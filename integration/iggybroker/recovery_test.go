@@ -102,7 +102,7 @@ func TestConsumerBeyondTheRestoredLog(t *testing.T) {
 	m.shell("cd streams/0/topics/0/partitions/0 && cmp " + consumerFile + " " + groupFile)
 	m.wantConsumed(0, 2000, 1000)
 	m.wantConsumed(1, 0, 1000)
-	if !strings.Contains(out, "continues at that end") {
+	if !strings.Contains(out, "streams/0/topics/0/partitions/0 ends at offset 2000; each consumer") {
 		t.Errorf("the restore does not report the changed offsets: %s", out)
 	}
 }

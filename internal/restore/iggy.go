@@ -93,7 +93,6 @@ func (b *iggy) advise() {
 		b.warnFirst("the store has no copy of the server's metadata: the volume's manifest is lost, or an older tierfs wrote it. After the mount, and before the server starts, " +
 			"copy metadata/ from a backup, or metadata/snapshot.bin and metadata/journal.wal from a stopped node of the cluster. " + purges)
 	}
-	b.note("a consumer that had read beyond the end of a restored log continues at that end")
 	for _, name := range slices.Sorted(maps.Keys(b.local)) {
 		if b.deleted(name) {
 			b.note("%s is removed: the server had deleted it by the time of the volume's last manifest", name)
@@ -127,6 +126,17 @@ func (b *iggy) seed(ctx context.Context, l *catalog.Log, p *partition, o seed.Op
 	return seed.Partition(ctx, &p.Manifest, o)
 }
 
+// lowerOffsets returns the new contents of the consumer offsets that are beyond a log's end.
+func (b *iggy) lowerOffsets(partition string, files map[string][]byte, end uint64) map[string][]byte {
+	lowered := iggylog.LoweredOffsets(files, end)
+	if len(lowered) > 0 {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.note("%s ends at offset %d; each consumer that had read beyond it continues at that end", partition, end)
+	}
+	return lowered
+}
+
 // partitionFiles returns the small files that match the metadata: the manifest's, or else those of
 // the directory that is being replaced.
 func (b *iggy) partitionFiles(l *catalog.Log) (files map[string][]byte, err error) {
@@ -140,7 +150,7 @@ func (b *iggy) partitionFiles(l *catalog.Log) (files map[string][]byte, err erro
 	case l.Listed != nil:
 		files = maps.Clone(l.Listed.Files)
 	}
-	maps.Copy(files, iggylog.LoweredOffsets(files, l.Next))
+	maps.Copy(files, b.lowerOffsets(l.Name, files, l.Next))
 	maps.DeleteFunc(files, func(name string, content []byte) bool {
 		start, anchor := iggylog.AnchorOf(name)
 		seeded := start == l.Next || slices.ContainsFunc(l.Segments, func(s *catalog.Segment) bool { return anchor && s.Start == start })

@@ -96,7 +96,7 @@ func (b *iggy) updateLocal() error {
 		case b.deleted(name) || aside[name] != "":
 			err = source.Discard(b.Root, b.staging, name)
 		case b.Older && !replaced && !slices.Contains(b.journal.Stopped, name):
-			err = inDir(b.Root, name, func(dir int) error { return b.updateKept(dir, b.journal.Starts[name], active) })
+			err = inDir(b.Root, name, func(dir int) error { return b.updateKept(name, dir, b.journal.Starts[name], active) })
 		}
 		if err != nil {
 			return err
@@ -107,7 +107,7 @@ func (b *iggy) updateLocal() error {
 
 // updateKept removes the segments below the log start offset, and lowers the consumer offsets. The
 // snapshot of a running server has the offsets of messages that were only in its memory.
-func (b *iggy) updateKept(dir int, start, active uint64) error {
+func (b *iggy) updateKept(name string, dir int, start, active uint64) error {
 	end, _, err := endOf(dir, active, segment.Iggy)
 	if err != nil {
 		return err
@@ -116,7 +116,7 @@ func (b *iggy) updateKept(dir int, start, active uint64) error {
 	if err != nil {
 		return err
 	}
-	if err := b.writeFiles(dir, nil, iggylog.LoweredOffsets(files, end)); err != nil || start == 0 {
+	if err := b.writeFiles(dir, nil, b.lowerOffsets(name, files, end)); err != nil || start == 0 {
 		return err
 	}
 	return removeBelow(dir, min(start, active))
