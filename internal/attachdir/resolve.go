@@ -94,12 +94,14 @@ func Resolve(ctx context.Context, l *catalog.Log, until time.Time) (Range, error
 			r.Aborts = append(r.Aborts, planned)
 		}
 	}
-	r.findLosses(l, until)
+	if err := r.findLosses(ctx, l, until); err != nil {
+		return Range{}, fmt.Errorf("%s: %w", l.Name, err)
+	}
 	return r, nil
 }
 
 // findLosses sets r.Losses.
-func (r *Range) findLosses(l *catalog.Log, until time.Time) {
+func (r *Range) findLosses(ctx context.Context, l *catalog.Log, until time.Time) error {
 	if !until.IsZero() && r.End == r.Start && l.DeletedSince(until) {
 		r.Losses = append(r.Losses, fmt.Sprintf("--until leaves no record, but the offsets below %d may have been deleted only after that time", r.Start))
 	}
@@ -107,16 +109,21 @@ func (r *Range) findLosses(l *catalog.Log, until time.Time) {
 		r.Losses = append(r.Losses, "the log was compacted, so keys that were written again after --until may be missing")
 	}
 	for _, t := range r.Aborts {
-		if r.Compaction != "" && l.InCleanerPass(uint64(t.FirstOffset)) {
+		uncertain, err := l.MayBeCleaned(ctx, uint64(t.FirstOffset))
+		if err != nil {
+			return err
+		}
+		if uncertain && r.Compaction != "" {
 			r.Losses = append(r.Losses, fmt.Sprintf("the log cleaner had not finished its pass, so the keys of the open transaction at offset %d may be missing", t.FirstOffset))
 		}
 	}
+	return nil
 }
 
 // checkCompaction fails if the log cleaner may have removed a planned record in favor of one that
-// is beyond the plan's end. The attached topic would have neither of them.
+// is beyond the plan's end, or that the plan aborts. The attached topic would have neither of them.
 func checkCompaction(ctx context.Context, l *catalog.Log, p *attachplan.Partition) error {
-	if l.End() <= uint64(p.End) {
+	if l.End() <= uint64(p.End) && len(p.Aborts) == 0 {
 		return nil // every version of this log has the last record of each key
 	}
 	digest, err := l.CompactionDigest(ctx, uint64(p.End))

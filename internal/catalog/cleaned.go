@@ -22,6 +22,9 @@ const cleanerFile = "cleaner-offset-checkpoint"
 type cleaning struct {
 	below  uint64 // the segments below this offset are processed
 	inPass bool
+	// idle is set if the cleaner is known to have done nothing beyond below. A sparse segment there
+	// was copied from a leader, and may have both cleaned and uncleaned batches.
+	idle bool
 	// checkpoint replaces [source.CleanerProgress] for a manifest without it. It is from the volume's
 	// manifest, which may be newer, so it counts only if the segments show the cleaner's work.
 	checkpoint uint64
@@ -46,17 +49,31 @@ func cleaningOf(r *replica) (c cleaning) {
 	case m.Cleaner == nil && r.cleaned <= m.Next:
 		c.checkpoint = r.cleaned
 	case m.Cleaner != nil && m.Cleaner.Offset <= m.Next:
-		c.below, c.inPass = max(c.below, m.Cleaner.Offset), m.Cleaner.InPass
+		c.below = max(c.below, m.Cleaner.Offset)
+		c.inPass = m.Cleaner.InPass
+		c.idle = !m.Cleaner.InPass
 	}
 	return c
 }
 
 // CleanedBelow returns the offset below which the log's segments are known to be the cleaner's
 // output. It may send a HEAD for each later segment.
-func (l *Log) CleanedBelow(ctx context.Context) (uint64, error) {
-	below := l.cleaning.below
+func (l *Log) CleanedBelow(ctx context.Context) (below uint64, err error) {
+	below = l.cleaning.below
+	if !l.cleaning.idle {
+		below, err = l.sparseBelow(ctx)
+	}
+	if below > 0 {
+		below = max(below, l.cleaning.checkpoint)
+	}
+	return min(below, l.cleaning.end), err
+}
+
+// sparseBelow returns the end of the last segment from which offsets are missing, but at least the
+// offset below which the manifests show the cleaner's work.
+func (l *Log) sparseBelow(ctx context.Context) (uint64, error) {
 	for _, s := range slices.Backward(l.Segments) {
-		if !l.Compacted || s.End < below {
+		if !l.Compacted || s.End < l.cleaning.below {
 			break
 		}
 		value, err := l.compactedValue(ctx, s)
@@ -64,18 +81,24 @@ func (l *Log) CleanedBelow(ctx context.Context) (uint64, error) {
 			return 0, err
 		}
 		if value == source.CompactedSparse && s.Copies[0].verified() {
-			below = s.End + 1
+			return s.End + 1, nil
 		}
 	}
-	if below > 0 {
-		below = max(below, l.cleaning.checkpoint)
-	}
-	return min(below, l.cleaning.end), nil
+	return l.cleaning.below, nil
 }
 
-// InCleanerPass reports whether an unfinished pass of the cleaner may have removed records in favor
-// of the one at an offset.
-func (l *Log) InCleanerPass(offset uint64) bool { return l.cleaning.inPass && offset < l.cleaning.end }
+// MayBeCleaned reports whether the store leaves open that a cleaner has removed records in favor of
+// the one at an offset: in an unfinished pass, or on the leader from which the segment was copied.
+func (l *Log) MayBeCleaned(ctx context.Context, offset uint64) (bool, error) {
+	switch {
+	case offset >= l.cleaning.end:
+		return false, nil
+	case !l.cleaning.idle:
+		return l.cleaning.inPass, nil
+	}
+	below, err := l.sparseBelow(ctx)
+	return below > max(offset, l.cleaning.below), err
+}
 
 // Committed reports whether the cleaner has kept a record, below the offset end, of a transaction
 // that is open there. It reads the processed segments in which the transaction was open, and fails

@@ -318,9 +318,18 @@ func (l *Log) ReportOpen(ctx context.Context, open []kafkalog.Transaction) error
 	for _, t := range open {
 		remedy := fmt.Sprintf("%s `kafka-transactions.sh --bootstrap-server HOST:PORT abort --topic %s --partition %s --start-offset %d`",
 			advice, topic, l.Name[len(topic)+1:], t.FirstOffset)
-		if committed, err := l.Committed(ctx, t, l.End()); err != nil {
+		committed, err := l.Committed(ctx, t, l.End())
+		if err != nil {
 			return err
-		} else if committed {
+		}
+		uncertain, err := l.MayBeCleaned(ctx, t.FirstOffset)
+		if err != nil {
+			return err
+		}
+		if uncertain {
+			remedy += ". If the log cleaner has already removed the previous values of its keys, an abort deletes those keys"
+		}
+		if committed {
 			remedy = "It was committed, and the log cleaner has removed the previous values of its keys, so an abort would delete those keys. " +
 				"If no replica supplies its commit marker, read_committed consumers block there; `tierfs attach --rename` makes a copy of the topic that has the marker"
 		}

@@ -122,7 +122,7 @@ type Log struct {
 	partsFrom     uint64
 	missing       []*Segment // those in gaps that have no usable copy
 	cleaning      cleaning
-	startDate     time.Time // when the first stored manifest with this Start was written, or zero
+	startDate     time.Time // the earliest time at which the log is known to have had this Start, or zero
 
 	mu       sync.Mutex // guards what follows
 	findings []Finding

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/kafkalog"
+	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
@@ -334,6 +335,30 @@ func TestUntilBeforeDeletedRecords(t *testing.T) {
 		expect(t, b, Options{Until: segmenttest.Time(5)}, 0, 0, fmt.Sprint("offsets below ", l.Start, " were deleted"))
 	}
 	expect(t, b, Options{Until: time.Now().Add(time.Hour)}, 0, 0, "")
+
+	// The manifest is new, but the partition was emptied long ago.
+	l.StartSince = time.Now().Add(-2 * time.Hour).Unix()
+	r.Describe()
+	expect(t, b, Options{Until: time.Now().Add(-time.Hour)}, 0, 0, "")
+	expect(t, b, Options{Until: time.Now().Add(-3 * time.Hour)}, 0, 0, "offsets below 20 were deleted")
+}
+
+// A follower's segment can begin with its leader's cleaned batches and end with uncleaned ones, so a
+// gap shows a commit only if the replica's own cleaner was at work.
+func TestOpenTransactionInSparseSegment(t *testing.T) {
+	for cleaner, want := range map[source.CleanerProgress]int{{}: 1, {InPass: true}: 2, {Offset: 6}: 2} {
+		b := catalogtest.New(t)
+		r := b.Replica("a", 1, 0)
+		l := r.Log("t-0")
+		l.Compacted = true
+		l.Sparse = true
+		l.Cleaner = &cleaner
+		upload(l, 0, append(encode(0, 0, 0, -1, []truth{{}}), encode(5, 5, 1<<4, 9, []truth{{offset: 5}})...))
+		r.Describe()
+		if lines, report := cat(t, b, Options{}); len(lines) != want {
+			t.Errorf("%+v: got %d records, want %d; %+v", cleaner, len(lines), want, report)
+		}
+	}
 }
 
 // The second stream finds no marker either, but the log cleaner has kept the transaction's record.

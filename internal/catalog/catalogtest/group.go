@@ -54,6 +54,11 @@ type Log struct {
 	Contiguous bool
 	// Compacted is set if the log cleaner works on the log.
 	Compacted bool
+	// Cleaner and StartSince are written to the manifests as they are.
+	Cleaner    *source.CleanerProgress
+	StartSince int64
+	// Sparse marks the following uploads as segments from which offsets are missing.
+	Sparse bool
 	// Snapshot is the producer snapshot after the last segment; it may be nil.
 	Snapshot []byte
 	// Pieces has the batches of each piece that [Replica.Backup] stores.
@@ -154,6 +159,9 @@ func (l *Log) Store(start, end uint64, content []byte, files map[string][]byte) 
 	metadata := MetadataOf(rec)
 	kafka, _ := layout.Find(layout.Kafka, 0)
 	maps.Copy(metadata, kafka.AboutSegment(func(name string) ([]byte, error) { return l.files()[name], nil }, start, end))
+	if l.Sparse {
+		metadata[source.CompactedKey] = source.CompactedSparse
+	}
 	b.Object(l.Key(rec, source.LogSuffix), content, metadata)
 	return rec
 }
@@ -174,12 +182,14 @@ func (r *Replica) Describe() {
 	volume := source.VolumeManifest{Written: time.Now(), Volume: r.Owner.Volume, Partitions: map[string]string{}, Logs: map[string]source.LogState{}, Files: r.Files}
 	volume.Home = source.JoinKey(Prefix, r.Name)
 	for path, l := range r.Logs {
-		volume.Logs[path] = source.LogState{Start: l.Start, Files: l.files()}
+		volume.Logs[path] = source.LogState{Start: l.Start, StartSince: l.StartSince, Files: l.files()}
 		m := source.Manifest{
 			Written: volume.Written, Path: path, Incarnation: l.inc.String(), Registry: map[string]source.Registration{l.inc.String(): l.reg}, Next: l.Start, Files: l.files(),
 			Records: slices.DeleteFunc(slices.Clone(l.Records), func(rec marker.Record) bool { return rec.Start < l.Start }),
 		}
-		if m.Compacted = l.Compacted; len(m.Records) == 0 {
+		m.Compacted = l.Compacted
+		m.Cleaner = l.Cleaner
+		if len(m.Records) == 0 {
 			continue
 		}
 		for _, rec := range m.Records {
