@@ -29,7 +29,8 @@ func TestAttachSettingsAndACLs(t *testing.T) {
 	}
 	o := options("before")
 	var err error
-	if o.Install, err = install.Previous(); err != nil {
+	o.Install, err = install.Previous()
+	if err != nil {
 		t.Fatal(err)
 	}
 	maps.Copy(o.Broker, map[string]string{

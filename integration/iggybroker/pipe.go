@@ -40,7 +40,8 @@ func Launch(dir string, config Config) (*Server, error) {
 	cmd.Env = append(os.Environ(), asServer+"="+string(set))
 	cmd.Stdout = replies
 	c := &pipeClient{calls: map[int]chan Reply{0: make(chan Reply, 1)}}
-	if c.in, err = cmd.StdinPipe(); err == nil {
+	c.in, err = cmd.StdinPipe()
+	if err == nil {
 		c.server, err = run(dir, config, cmd)
 	}
 	if err != nil {

@@ -77,7 +77,8 @@ func Resolve(ctx context.Context, l *catalog.Log, until time.Time) (Range, error
 	if r.Segments == 0 && r.Local == 0 {
 		r.open = nil
 	} else if unknownAt >= 0 {
-		if r.open, err = l.OpenBefore(ctx, unknownAt); err != nil {
+		r.open, err = l.OpenBefore(ctx, unknownAt)
+		if err != nil {
 			return Range{}, fmt.Errorf("%s: find the open transactions: %w", l.Name, err)
 		}
 	}

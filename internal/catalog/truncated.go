@@ -144,7 +144,8 @@ func (m *merge) dropOtherPartitions(ctx context.Context) (unknown map[*upload]bo
 	if !source.Truncated(m.Name) {
 		return nil, nil
 	}
-	if m.namesByID, err = m.c.namesByID(ctx); err != nil {
+	m.namesByID, err = m.c.namesByID(ctx)
+	if err != nil {
 		return nil, err
 	}
 	unnamed := slices.DeleteFunc(slices.Collect(maps.Values(m.uploads)), func(u *upload) bool {

@@ -70,7 +70,8 @@ func (r *run) readOrigin() (complete bool, err error) {
 	if err != nil || !begun {
 		return false, err
 	}
-	if r.origin, err = source.ReadOrigin(r.Root); err != nil {
+	r.origin, err = source.ReadOrigin(r.Root)
+	if err != nil {
 		return false, err
 	}
 	if r.origin.Guarded && !source.HasWipeGuard(r.Root) {

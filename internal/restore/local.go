@@ -37,7 +37,8 @@ func (r *run) scanLocal(ctx context.Context) (err error) {
 		return err
 	}
 	defer unix.Close(staging)
-	if r.seeded, err = activeSegments(staging); err != nil {
+	r.seeded, err = activeSegments(staging)
+	if err != nil {
 		return err
 	}
 	for partition := range setAside(staging) {

@@ -215,7 +215,8 @@ func (r *run) prepare(ctx context.Context) (err error) {
 	}
 	r.origin.Empty = !r.inUse()
 	r.origin.Older = r.Older
-	if r.staging, err = source.BeginRestore(r.Root, r.origin, r.Step); err != nil {
+	r.staging, err = source.BeginRestore(r.Root, r.origin, r.Step)
+	if err != nil {
 		return err
 	}
 	defer unix.Close(r.staging)
