@@ -47,7 +47,7 @@ var layers = [][]string{
 	{"internal/backup", "internal/gc"},
 	{"internal/backup/backuptest"},
 	{"internal/attachdir"},
-	{"internal/testutil/deletedtest", "internal/testutil/disastertest", "internal/testutil/encodedtest", "internal/testutil/attachedtest"},
+	{"internal/testutil/deletedtest", "internal/testutil/encodedtest", "internal/testutil/attachedtest"},
 	{"config"},
 	{"internal/kafkaconn"}, // above config and the core, because franz-go is slow to compile
 	{"internal/clusterwatch"},
@@ -59,7 +59,7 @@ var layers = [][]string{
 	{"internal/crashpoint", "internal/logging", "internal/manpage", "internal/reasons"},
 	{"internal/background", "internal/preflight", "internal/storeconn"},
 	{"internal/attach", "internal/checkrun", "internal/doctor", "internal/records"},
-	{"internal/daemon"},
+	{"internal/daemon", "internal/testutil/disastertest"},
 	{"cmd/tierfs"},
 	{"integration/ledger", "integration/proxy"},
 	{"integration/daemon", "integration/kafka", "integration/loopdisk"},
