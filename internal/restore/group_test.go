@@ -180,7 +180,7 @@ func TestLogStart(t *testing.T) {
 	if beyond, inside := starts(t, mount, "beyond-0"), starts(t, mount, "inside-0"); !slices.Equal(beyond, []uint64{25}) || !slices.Equal(inside, []uint64{10, 20}) {
 		t.Errorf("the segments begin at %v and %v", beyond, inside)
 	}
-	if got := content(t, dir, logStartFile); got != string(checkpointOf("inside 0 15")) {
+	if got := content(t, dir, logStartFile); got != string(v.Files[source.LogStartFile]) {
 		t.Errorf("the logs start at %q", got)
 	}
 }
