@@ -31,7 +31,7 @@ import (
 type cleanerState struct {
 	topicID string    // empty until [Partition.TopicID] has read it
 	seen    time.Time // when a file of the cleaner last appeared, or zero
-	inPass  bool      // that was after the last change of the cleaner's offset
+	inPass  bool      // that was after the broker's last checkpoint of the cleaner
 	// swaps has the names of the cleaner's .swap files. While there are any, the directory may lack
 	// a segment, or a segment its sidecar files.
 	swaps map[string]struct{}
@@ -268,11 +268,11 @@ func (v *Volume) loadCompacted() {
 	alert.Clear(v.log, "compacted partitions")
 	v.mu.Lock()
 	for p := range v.retaining {
-		// The broker also rewrites the checkpoint for other partitions in the middle of a pass.
-		if compacted[p.name] != v.compacted[p.name] {
-			p.cleaner.inPass = false
+		// A pass need not move the offset, so any checkpoint ends it, even one for another partition.
+		if p.cleaner.inPass || compacted[p.name] != v.compacted[p.name] {
 			p.markDirty()
 		}
+		p.cleaner.inPass = false
 	}
 	v.compacted = compacted
 	v.mu.Unlock()
