@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"path"
 	"slices"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -157,21 +156,8 @@ func (p *Partition) addToVolumeManifest(m *source.VolumeManifest, broker *layout
 	}
 	defer unix.Close(dir)
 	files, err := readSmallFiles(dir, names)
-	state := source.LogState{Start: first, Files: files, Compacted: compacted}
-	if first > 0 && len(entries) == 1 {
-		state.StartSince = unchangedSince(dir)
-	}
-	m.Logs[at] = state
+	m.Logs[at] = source.LogState{Start: first, Files: files, Compacted: compacted}
 	return err
-}
-
-// unchangedSince returns a time in Unix seconds after which no file was removed from a directory, or 0.
-func unchangedSince(dir int) int64 {
-	var st unix.Stat_t
-	if unix.Fstat(dir, &st) != nil || st.Ctim.Sec > time.Now().Unix() { // the clock was set back
-		return 0
-	}
-	return st.Ctim.Sec + 1
 }
 
 // readSmallFiles returns the contents of the files at these paths relative to dir. It skips missing

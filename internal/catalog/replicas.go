@@ -28,7 +28,6 @@ type replica struct {
 type report struct {
 	at        stamp
 	start     uint64  // base offset of the first segment
-	since     int64   // see [source.LogState.StartSince]
 	epochs    []Epoch // empty if unknown
 	compacted bool
 }

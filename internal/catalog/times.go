@@ -44,7 +44,7 @@ func (l *Log) firstInTail(ctx context.Context) (micros int64, err error) {
 }
 
 // DeletedSince reports whether retention or DeleteRecords may have removed records after a time. The
-// manifests give only an upper bound for when that happened.
+// store does not record when that happened, only that it was before a manifest was written.
 func (l *Log) DeletedSince(t time.Time) bool {
 	return l.Start > 0 && (l.startDate.IsZero() || !l.startDate.Before(t))
 }
@@ -53,12 +53,8 @@ func (l *Log) DeletedSince(t time.Time) bool {
 func (m *merge) dateStart() {
 	for _, r := range m.replicas {
 		for _, one := range r.reports {
-			date := one.at.written
-			if one.since > 0 {
-				date = time.Unix(one.since, 0)
-			}
-			if one.start == m.Start && (m.startDate.IsZero() || date.Before(m.startDate)) {
-				m.startDate = date
+			if one.start == m.Start && (m.startDate.IsZero() || one.at.written.Before(m.startDate)) {
+				m.startDate = one.at.written
 			}
 		}
 	}

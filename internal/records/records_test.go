@@ -335,12 +335,6 @@ func TestUntilBeforeDeletedRecords(t *testing.T) {
 		expect(t, b, Options{Until: segmenttest.Time(5)}, 0, 0, fmt.Sprint("offsets below ", l.Start, " were deleted"))
 	}
 	expect(t, b, Options{Until: time.Now().Add(time.Hour)}, 0, 0, "")
-
-	// The manifest is new, but the partition was emptied long ago.
-	l.StartSince = time.Now().Add(-2 * time.Hour).Unix()
-	r.Describe()
-	expect(t, b, Options{Until: time.Now().Add(-time.Hour)}, 0, 0, "")
-	expect(t, b, Options{Until: time.Now().Add(-3 * time.Hour)}, 0, 0, "offsets below 20 were deleted")
 }
 
 // A follower's segment can begin with its leader's cleaned batches and end with uncleaned ones, so a

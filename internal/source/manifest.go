@@ -85,10 +85,6 @@ type LogState struct {
 	// Compacted is as in [Manifest].
 	Compacted bool `json:"compacted,omitempty"`
 
-	// StartSince is a time, in Unix seconds, after which Start has not changed. It is 0 if unknown,
-	// and is recorded only for a Kafka log of which one segment remains.
-	StartSince int64 `json:"start_since,omitempty"`
-
 	// The remaining fields are set only for Iggy.
 
 	Active uint64 `json:"active,omitempty"` // base offset of the last segment

@@ -54,9 +54,8 @@ type Log struct {
 	Contiguous bool
 	// Compacted is set if the log cleaner works on the log.
 	Compacted bool
-	// Cleaner and StartSince are written to the manifests as they are.
-	Cleaner    *source.CleanerProgress
-	StartSince int64
+	// Cleaner is written to the manifest as it is.
+	Cleaner *source.CleanerProgress
 	// Sparse marks the following uploads as segments from which offsets are missing.
 	Sparse bool
 	// Snapshot is the producer snapshot after the last segment; it may be nil.
@@ -182,7 +181,7 @@ func (r *Replica) Describe() {
 	volume := source.VolumeManifest{Written: time.Now(), Volume: r.Owner.Volume, Partitions: map[string]string{}, Logs: map[string]source.LogState{}, Files: r.Files}
 	volume.Home = source.JoinKey(Prefix, r.Name)
 	for path, l := range r.Logs {
-		volume.Logs[path] = source.LogState{Start: l.Start, StartSince: l.StartSince, Files: l.files()}
+		volume.Logs[path] = source.LogState{Start: l.Start, Files: l.files()}
 		m := source.Manifest{
 			Written: volume.Written, Path: path, Incarnation: l.inc.String(), Registry: map[string]source.Registration{l.inc.String(): l.reg}, Next: l.Start, Files: l.files(),
 			Records: slices.DeleteFunc(slices.Clone(l.Records), func(rec marker.Record) bool { return rec.Start < l.Start }),
