@@ -255,7 +255,8 @@ func TestMissingObjectReturns(t *testing.T) {
 	m := newTopic(t, 2500, "[housekeeping]\ninterval = \"1 s\"\nidle_timeout = \"0 s\"\n")
 	put := m.take(m.segments(0)[0].Object)
 	m.unmount()
-	m.must(os.Remove(filepath.Join(m.config.Dir, ".tierfs/housekeeping"))) // makes a scan due
+	// Without this file a scan is due. A short mount may not have written it yet.
+	m.must(os.RemoveAll(filepath.Join(m.config.Dir, ".tierfs/housekeeping")))
 	m.must(m.daemon.Start(m.ctx))
 	reports := func(missing float64) func() bool {
 		return func() bool {
