@@ -31,7 +31,6 @@ import (
 type cleanerState struct {
 	topicID string    // empty until [Partition.TopicID] has read it
 	seen    time.Time // when a file of the cleaner last appeared, or zero
-	inPass  bool      // that was after the broker's last checkpoint of the cleaner
 	// swaps has the names of the cleaner's .swap files. While there are any, the directory may lack
 	// a segment, or a segment its sidecar files.
 	swaps map[string]struct{}
@@ -218,13 +217,34 @@ func (p *Partition) noteCleanerFile(name string) {
 	p.v.mu.Lock()
 	defer p.v.mu.Unlock()
 	p.cleaner.seen = time.Now()
-	p.cleaner.inPass = true
 	if layout.IsSwap(name) {
 		if p.cleaner.swaps == nil {
 			p.cleaner.swaps = map[string]struct{}{}
 		}
 		p.cleaner.swaps[name] = struct{}{}
 	}
+}
+
+// recordPass durably records that the cleaner is in a pass, so that the manifests also say so after
+// a restart of the daemon.
+func (p *Partition) recordPass() error {
+	p.v.mu.RLock()
+	progress := p.cleanerProgress()
+	needed := p.cleaner.uploaded && !progress.InPass
+	p.v.mu.RUnlock()
+	if !needed {
+		return nil
+	}
+	progress.InPass = true
+	return p.saveState("partition:never", func(s *source.PartitionState) { s.LastPass = progress })
+}
+
+// cleanerProgress returns how far the cleaner has come. Kafka cleans only a log with new records, so
+// a pass has ended once the checkpoint has advanced. The caller holds v.mu.
+func (p *Partition) cleanerProgress() source.CleanerProgress {
+	offset := p.v.compacted[p.name]
+	pass := p.state.LastPass
+	return source.CleanerProgress{Offset: offset, InPass: pass.InPass && offset <= pass.Offset}
 }
 
 // forgetSwap is called after the broker has removed or renamed a file. A swap ends with its last
@@ -268,11 +288,9 @@ func (v *Volume) loadCompacted() {
 	alert.Clear(v.log, "compacted partitions")
 	v.mu.Lock()
 	for p := range v.retaining {
-		// A pass need not move the offset, so any checkpoint ends it, even one for another partition.
-		if p.cleaner.inPass || compacted[p.name] != v.compacted[p.name] {
+		if compacted[p.name] != v.compacted[p.name] {
 			p.markDirty()
 		}
-		p.cleaner.inPass = false
 	}
 	v.compacted = compacted
 	v.mu.Unlock()

@@ -268,7 +268,7 @@ func (v *Volume) disqualifyByName(d Dir, name string) {
 	if err == nil {
 		p := v.ensurePartition(d, path)
 		p.noteCleanerFile(name)
-		err = p.disqualify(why)
+		err = errors.Join(p.disqualify(why), p.recordPass())
 	}
 	if err != nil {
 		v.log.Error("cannot persist that a partition is excluded from tiering", "partition", path, "reason", why, "err", err, alert.Event())

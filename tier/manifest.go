@@ -30,7 +30,7 @@ func (p *Partition) manifest(settled bool) (*source.Manifest, error) {
 	m := &source.Manifest{Path: p.path, Incarnation: p.state.Incarnation, Registry: map[string]source.Registration{}}
 	m.Compacted = p.isCompacted()
 	if m.Compacted {
-		m.Cleaner = &source.CleanerProgress{Offset: v.compacted[p.name], InPass: p.cleaner.inPass}
+		m.Cleaner = new(p.cleanerProgress())
 	}
 	entries, minNext := slices.Clone(p.segments), p.settledAt()
 	v.mu.RUnlock()

@@ -100,6 +100,9 @@ type PartitionState struct {
 	Attach Attachment `json:"attach,omitzero"`
 	// Compacted is set once the partition has been uploaded or seeded as a compacted log.
 	Compacted bool `json:"compacted,omitempty"`
+	// LastPass is the log cleaner's progress at the beginning of its last pass over a log that is
+	// uploaded as a compacted one.
+	LastPass CleanerProgress `json:"last_pass,omitzero"`
 }
 
 // ID returns the incarnation, or zero if the partition has none.

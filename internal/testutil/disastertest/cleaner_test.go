@@ -29,6 +29,7 @@ type table struct {
 	*replica
 	keys    map[uint64]int    // by offset
 	markers map[uint64]*batch // by the offset of a transaction's record, once it has ended
+	cleaned uint64            // the cleaner's checkpoint
 }
 
 // TestCompactedTransactions runs transactions and the log cleaner, and recovers the partition at many
@@ -127,6 +128,9 @@ func (t *table) clean() {
 		n = len(t.segments) - 1
 	}
 	end, latest := t.segments[n].base, map[int]uint64{}
+	if end <= t.cleaned { // Kafka selects only logs with cleanable bytes
+		return
+	}
 	for _, b := range t.tip.before(end).since(0) {
 		if t.committed(b, t.tip.next) {
 			latest[t.keys[b.base]] = b.base
@@ -150,12 +154,31 @@ func (t *table) clean() {
 		t.swap(t.segments[i:last+1], merged)
 		t.segments = slices.Replace(t.segments, i, last+1, merged)
 		if t.chance(25) {
+			t.disturbPass()
 			t.pause()
 			t.judge(t.bucket.store, true)
 		}
 	}
-	t.broker.replace("", "cleaner-offset-checkpoint", checkpointFile([]string{offsetLine(t.partition.name, end)}))
+	t.cleaned = end
+	t.checkpointCleaner()
 	t.note("the cleaner has reached %d", end)
+}
+
+func (t *table) checkpointCleaner() {
+	t.broker.replace("", "cleaner-offset-checkpoint", checkpointFile([]string{offsetLine(t.partition.name, t.cleaned)}))
+}
+
+// disturbPass sometimes lets an event happen that must not be taken for the end of the pass.
+func (t *table) disturbPass() {
+	if t.chance(30) {
+		t.note("Kafka writes the cleaner's checkpoint because of another partition")
+		t.checkpointCleaner()
+	}
+	if t.chance(30) {
+		t.note("the daemon restarts")
+		t.broker.stop(false)
+		t.broker.start()
+	}
 }
 
 // emptied returns a batch without its record.
