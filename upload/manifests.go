@@ -1,6 +1,7 @@
 package upload
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -251,6 +252,8 @@ func (m *Manifests) volume(ctx context.Context, confirmed func() error, last boo
 		return err
 	}
 	m.fillTruncated(manifest)
+	m.dateStarts(manifest)
+	m.logs = manifest.Logs
 	summary := summaryOf(manifest)
 	empty := !m.required && m.summary == 0 && len(manifest.Partitions)+len(manifest.Logs) == 0
 	if !m.volumeStale && !last && (empty || summary == m.summary) {
@@ -280,7 +283,20 @@ func (m *Manifests) fillTruncated(manifest *source.VolumeManifest) {
 			}
 		}
 	}
-	m.logs = manifest.Logs
+}
+
+// dateStarts records since when each log has had its first segment.
+func (m *Manifests) dateStarts(manifest *source.VolumeManifest) {
+	for at, state := range manifest.Logs {
+		before := m.logs[at]
+		sameTopic := bytes.Equal(before.Files[source.TopicFile], state.Files[source.TopicFile])
+		if sameTopic && before.Start == state.Start {
+			state.StartSeen = before.StartSeen
+		} else if state.Start > 0 {
+			state.StartSeen = time.Now()
+		}
+		manifest.Logs[at] = state
+	}
 }
 
 // summaryOf returns a digest of the fields that must reach the store within an interval. It omits

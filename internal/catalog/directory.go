@@ -103,7 +103,7 @@ func (v *Volume) addListed(m *source.VolumeManifest) {
 	cleaned := checkpoint(m.Files[cleanerFile])
 	dirs := map[string]*directory{}
 	for path, state := range m.Logs {
-		r := &report{at: v.described, start: state.Start, epochs: epochsIn(state.Files), compacted: state.Compacted}
+		r := &report{at: v.described, start: state.Start, startSeen: state.StartSeen, epochs: epochsIn(state.Files), compacted: state.Compacted}
 		dirs[path] = &directory{topicID: topicIn(state.Files), listing: listing{state: r}}
 	}
 	for id, path := range m.Partitions {

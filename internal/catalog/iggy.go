@@ -153,7 +153,7 @@ func (m *merge) beginIggyLog() {
 	switch {
 	case m.Listed != nil:
 		m.Start, m.StartKnown, m.Watermark = m.Listed.Start, true, m.Listed.Active
-		m.startDate = m.Listed.Written
+		m.startDate = cmp.Or(m.Listed.StartSeen, m.Listed.Written)
 		m.Since = cmp.Or(m.Listed.FirstTimestamp, m.Listed.Written.UnixMicro())
 	case v.ListsIggy():
 		m.Since = cmp.Or(m.q.CreatedAfter, v.described.written.UnixMicro())

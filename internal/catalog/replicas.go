@@ -6,6 +6,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
@@ -27,8 +28,9 @@ type replica struct {
 // report is what one manifest says about a replica's log.
 type report struct {
 	at        stamp
-	start     uint64  // base offset of the first segment
-	epochs    []Epoch // empty if unknown
+	start     uint64    // base offset of the first segment
+	startSeen time.Time // see [source.LogState.StartSeen]
+	epochs    []Epoch   // empty if unknown
 	compacted bool
 }
 

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -44,7 +45,7 @@ func (l *Log) firstInTail(ctx context.Context) (micros int64, err error) {
 }
 
 // DeletedSince reports whether retention or DeleteRecords may have removed records after a time. The
-// store does not record when that happened, only that it was before a manifest was written.
+// store does not record when that happened, only when a mount first noticed it.
 func (l *Log) DeletedSince(t time.Time) bool {
 	return l.Start > 0 && (l.startDate.IsZero() || !l.startDate.Before(t))
 }
@@ -53,8 +54,9 @@ func (l *Log) DeletedSince(t time.Time) bool {
 func (m *merge) dateStart() {
 	for _, r := range m.replicas {
 		for _, one := range r.reports {
-			if one.start == m.Start && (m.startDate.IsZero() || one.at.written.Before(m.startDate)) {
-				m.startDate = one.at.written
+			seen := cmp.Or(one.startSeen, one.at.written)
+			if one.start == m.Start && (m.startDate.IsZero() || seen.Before(m.startDate)) {
+				m.startDate = seen
 			}
 		}
 	}

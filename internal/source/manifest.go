@@ -78,6 +78,9 @@ type VolumeManifest struct {
 // manifest would bring the deleted records back.
 type LogState struct {
 	Start uint64 `json:"start"` // base offset of the first segment
+	// StartSeen is when the writer first saw this Start, by its own clock. It is zero if Start is 0,
+	// or if the writer did not record it.
+	StartSeen time.Time `json:"start_seen,omitzero"`
 	// Files are Kafka's partition.metadata and leader-epoch-checkpoint, or Iggy's purge.gen,
 	// anchors and consumer offsets.
 	Files map[string][]byte `json:"files,omitempty"`
