@@ -191,16 +191,16 @@ bench-cold: setup build/bench-packages.stamp
 # longer outages, more rounds and every kind of disk; the store contract under the race detector and
 # against one more emulator; a sweep over a million objects; and 20,000 seeds of the disaster model.
 soak: setup build/kafka-3.9.stamp fuzz
-	TIERFS_SOAK=1 scripts/sandbox.sh go test -race -count=1 -timeout 60m ./tier ./upload ./fs ./holder ./internal/session
+	TIERFS_SOAK=1 scripts/sandbox.sh go test -race -count=1 -timeout 60m ./tier ./upload ./fs ./holder ./internal/base/session
 	scripts/sandbox.sh go test -race -count=1 -timeout 60m ./chunkcache -run TestModel -rapid.checks=1000
 	TIERFS_SOAK=1 TIERFS_FS_TEST_WRITES=writeback scripts/sandbox.sh go test -race -count=1 -timeout 60m ./fs
 	TIERFS_SOAK=1 TIERFS_RACE=1 scripts/sandbox.sh go test -count=1 -timeout 120m -v ./integration
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 120m -v -run 'TestTakeover$$' ./integration
-	scripts/sandbox.sh go test -race -count=1 -timeout 20m -tags=soak ./objstore/... ./internal/attach ./internal/bench ./internal/clusterwatch ./internal/daemon ./internal/kafkaconn ./internal/storeconn ./cmd/tierfs
+	scripts/sandbox.sh go test -race -count=1 -timeout 20m -tags=soak ./objstore/... ./internal/recovery/attach ./internal/cli/bench ./internal/recovery/clusterwatch ./internal/mount/daemon ./internal/broker/kafkaconn ./internal/mount/storeconn ./cmd/tierfs
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 60m -v ./integration/crash ./integration/powercut
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 60m -v ./integration/iggybroker
-	TIERFS_SOAK=1 go test -count=1 -timeout 20m -v -run TestMillion ./internal/sweep
-	TIERFS_SOAK=1 scripts/sandbox.sh --memory go test -count=1 -timeout 20m -v ./internal/backup
+	TIERFS_SOAK=1 go test -count=1 -timeout 20m -v -run TestMillion ./internal/volume/sweep
+	TIERFS_SOAK=1 scripts/sandbox.sh --memory go test -count=1 -timeout 20m -v ./internal/recovery/backup
 	TIERFS_SOAK=1 scripts/sandbox.sh --memory go test -count=1 -timeout 180m ./internal/testutil/disastertest
 
 # A deb, an rpm, a tar.gz and a container image for each of ARCHS, in build/dist.

@@ -7,8 +7,9 @@ import (
 	"os"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/reserve"
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/reserve"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/keystore"
+	"github.com/tierfs/tierfs/internal/store/keystore"
 )
 
 // Encryption contains the settings of client-side encryption.

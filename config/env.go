@@ -10,7 +10,7 @@ import (
 
 	"github.com/BurntSushi/toml"
 
-	"github.com/tierfs/tierfs/internal/suggest"
+	"github.com/tierfs/tierfs/internal/base/suggest"
 )
 
 // FileVariable is the environment variable that names the settings file, as --config does.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/suggest"
+	"github.com/tierfs/tierfs/internal/base/suggest"
 )
 
 // SuggestPattern returns advice about a topic pattern that matches no topic, such as the probable

@@ -9,11 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/kafkaaddr"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/location"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // Validate checks every value on its own and against the other values, without accessing any file.
@@ -109,9 +108,9 @@ func (v *validator) mount() {
 
 func (v *validator) store() {
 	s := &v.cfg.Store
-	v.must(s.Volume == "" || tier.ValidName(s.Volume), "store.volume", "is not a valid name",
+	v.must(s.Volume == "" || backing.ValidName(s.Volume), "store.volume", "is not a valid name",
 		"use up to 63 letters, digits, dots, dashes and underscores, starting with a letter or digit")
-	v.must(source.ValidGroup(s.Share), "store.share", "is not a valid name", `use "auto", "off", or up to 63 letters, digits, dots, dashes and underscores`)
+	v.must(backing.ValidGroup(s.Share), "store.share", "is not a valid name", `use "auto", "off", or up to 63 letters, digits, dots, dashes and underscores`)
 	v.must(s.SharePrefix == "" || objstore.CheckKey(s.SharePrefix) == nil, "store.share_prefix", "is not a valid key prefix",
 		`use names joined by "/", without a leading or trailing slash`)
 	v.must(s.Prefix == "" || objstore.CheckKey(s.Prefix) == nil, "store.prefix", "is not a valid key prefix",
@@ -194,7 +193,7 @@ func (v *validator) kafka() {
 		v.must(!k.TopicConfigs, "kafka.topic_configs", problem, remedy)
 		return
 	}
-	_, err := kafkaaddr.Parse(k.BootstrapServers)
+	_, err := kafkaconf.ParseAddresses(k.BootstrapServers)
 	v.must(err == nil, "kafka.bootstrap_servers", "is not a list of addresses", `write it like "kafka-1:9092,kafka-2:9092"`)
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/session"
+	"github.com/tierfs/tierfs/internal/base/session"
 )
 
 // crashing is the child that dies in one of the ways in crashes, in a goroutine that replays the

@@ -10,7 +10,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/session"
+	"github.com/tierfs/tierfs/internal/base/session"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 // limitPoll is how often the dirty page limit is checked. headroomPoll replaces it if the limit

@@ -3,8 +3,8 @@ package fs
 import (
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/remote/remotetest"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/store/remote/remotetest"
 )
 
 // TestModelWithEvictions again, with two of three uploads in an encoding that changes their length

@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 	"golang.org/x/time/rate"
 
-	"github.com/tierfs/tierfs/internal/coldread"
-	"github.com/tierfs/tierfs/internal/pagedrop"
-	"github.com/tierfs/tierfs/internal/session"
+	"github.com/tierfs/tierfs/internal/base/pagedrop"
+	"github.com/tierfs/tierfs/internal/base/session"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
 )

@@ -16,7 +16,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/session"
+	"github.com/tierfs/tierfs/internal/base/session"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 

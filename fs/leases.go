@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
 
 const (
@@ -51,7 +51,7 @@ func (f *fileSystem) lease(n *node, tid uint32) bool {
 // segmentRemoved revokes all leases if the removed or renamed name belongs to a segment, because
 // the previous segment may now be the active segment.
 func (f *fileSystem) segmentRemoved(name string) {
-	if f.notify == nil || !strings.HasSuffix(name, source.LogSuffix) {
+	if f.notify == nil || !strings.HasSuffix(name, storefmt.LogSuffix) {
 		return
 	}
 	f.leases.mu.Lock()

@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"
@@ -58,7 +58,7 @@ func TestMappedIndex(t *testing.T) {
 		if !o.Log {
 			files, err := remote.ParseSidecar(got)
 			check(t, err)
-			got = files[source.IndexSuffix]
+			got = files[storefmt.IndexSuffix]
 		}
 		if want := map[bool][]byte{true: log, false: index}[o.Log]; !bytes.Equal(got, want) {
 			t.Errorf("%s has %d bytes and is not what was written, %d bytes", o.Key, len(got), len(want))

@@ -6,7 +6,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -55,7 +55,7 @@ func (f *fileSystem) addEntry(e tier.Entry, out *fuse.EntryOut) (*node, error) {
 	}
 	fillEntry(n, &e.Stat, out)
 	if f.volume.Unopened(n.handle) { // a seeded partition that no broker has opened may be removed again
-		out.SetEntryTimeout(source.UnopenedTimeout)
+		out.SetEntryTimeout(backing.UnopenedTimeout)
 	}
 	if f.throttled(n) {
 		out.SetAttrTimeout(0)

@@ -6,8 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/coldread"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
 )
 
 // ReadFailures summarizes the reads of evicted data that have failed since the daemon started.
@@ -97,8 +98,8 @@ func (f *fileSystem) nameOf(n *node) string {
 		return "unknown"
 	}
 	path := f.pathOf(n.id)
-	if name, ok := strings.CutSuffix(path, source.RemoteSuffix); ok {
-		return name + source.LogSuffix
+	if name, ok := strings.CutSuffix(path, backing.RemoteSuffix); ok {
+		return name + storefmt.LogSuffix
 	}
 	return path
 }

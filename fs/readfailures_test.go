@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/internal/coldread"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
 )
 
 // Timeouts neither count as damage nor hide it, and a denied reader is neither.

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/session"
+	"github.com/tierfs/tierfs/internal/base/session"
 )
 
 // When a daemon dies, the kernel keeps waiting for the replies to all requests that the daemon had

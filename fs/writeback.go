@@ -6,7 +6,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/reserve"
+	"github.com/tierfs/tierfs/internal/base/reserve"
 	"github.com/tierfs/tierfs/tier"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/ledger"
 	"github.com/tierfs/tierfs/integration/rig"
-	"github.com/tierfs/tierfs/internal/clusterstate"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
 // backupOptions returns the options of a cluster with the backup. Its id is derived from name.

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/tierfs/tierfs/integration/kafka"
-	"github.com/tierfs/tierfs/internal/clusterstate"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
 // TestAttachOverSASL attaches a copy of a topic, with its ACL, to a cluster with an authorizer. The

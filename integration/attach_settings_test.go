@@ -13,7 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/kafka"
 	"github.com/tierfs/tierfs/integration/rig"
-	"github.com/tierfs/tierfs/internal/clusterstate"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
 // TestAttachSettingsAndACLs recovers a cluster with Kafka 3.9 into a newer one that has other

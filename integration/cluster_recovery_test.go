@@ -16,7 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/rig"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
 
 const (
@@ -89,9 +90,9 @@ func (f *fixture) bases(topic string) []int64 {
 }
 
 // manifests decodes the manifests of a volume whose keys contain name and end in suffix.
-func manifests[M source.Manifest | source.VolumeManifest](f *fixture, volume, name, suffix string) (all []M) {
+func manifests[M storefmt.Manifest | storefmt.VolumeManifest](f *fixture, volume, name, suffix string) (all []M) {
 	f.t.Helper()
-	keys, err := f.store.Objects("tierfs/"+volume+"/"+source.StateDir+"/"+name, suffix)
+	keys, err := f.store.Objects("tierfs/"+volume+"/"+backing.StateDir+"/"+name, suffix)
 	f.must(err)
 	for key := range keys {
 		raw, err := os.ReadFile(filepath.Join(f.store.Root, key))
@@ -99,7 +100,7 @@ func manifests[M source.Manifest | source.VolumeManifest](f *fixture, volume, na
 			continue // the server is replacing it
 		}
 		f.must(err)
-		m, err := source.DecodeManifest[M](raw)
+		m, err := storefmt.DecodeManifest[M](raw)
 		f.must(err)
 		all = append(all, m)
 	}
@@ -110,10 +111,10 @@ func manifests[M source.Manifest | source.VolumeManifest](f *fixture, volume, na
 func (f *fixture) awaitManifest(volume, topic string, bases []int64) {
 	f.t.Helper()
 	f.eventually("volume "+volume+" has described "+topic, func() (bool, error) {
-		listed := slices.ContainsFunc(manifests[source.VolumeManifest](f, volume, "", "manifest"), func(m source.VolumeManifest) bool {
+		listed := slices.ContainsFunc(manifests[storefmt.VolumeManifest](f, volume, "", "manifest"), func(m storefmt.VolumeManifest) bool {
 			return slices.Contains(slices.Collect(maps.Values(m.Partitions)), topic+"-0")
 		})
-		return listed && slices.ContainsFunc(manifests[source.Manifest](f, volume, "manifest-", ""), func(m source.Manifest) bool {
+		return listed && slices.ContainsFunc(manifests[storefmt.Manifest](f, volume, "manifest-", ""), func(m storefmt.Manifest) bool {
 			return m.Path == topic+"-0" && len(m.Records) == len(bases)-1 && int64(m.Next) == bases[len(bases)-1]
 		}), nil
 	})
@@ -147,7 +148,7 @@ func (f *fixture) deleteRecords(topic string, offset int64) {
 		return
 	}
 	f.eventually("the manifest has the log start of "+topic, func() (bool, error) {
-		return slices.ContainsFunc(manifests[source.VolumeManifest](f, volume, "", "manifest"), func(m source.VolumeManifest) bool {
+		return slices.ContainsFunc(manifests[storefmt.VolumeManifest](f, volume, "", "manifest"), func(m storefmt.VolumeManifest) bool {
 			return bytes.Contains(m.Files["log-start-offset-checkpoint"], line)
 		}), nil
 	})

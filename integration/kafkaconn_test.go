@@ -16,8 +16,8 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/integration/kafka"
 	"github.com/tierfs/tierfs/integration/rig"
-	"github.com/tierfs/tierfs/internal/clusterstate"
-	"github.com/tierfs/tierfs/internal/kafkaconn"
+	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/objstore/dirstore"
 )
 

@@ -20,7 +20,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/proxy"
 	"github.com/tierfs/tierfs/integration/rig"
-	"github.com/tierfs/tierfs/internal/inventory"
+	"github.com/tierfs/tierfs/internal/archive/inventory"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 

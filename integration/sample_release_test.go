@@ -11,7 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/rig"
-	"github.com/tierfs/tierfs/internal/clusterstate"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
 // sample is the content of testdata/sample-4cca2ff.tar.gz, which the binary of 0.3.0 wrote with

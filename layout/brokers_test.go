@@ -34,7 +34,7 @@ func TestEveryBroker(t *testing.T) {
 				t.Errorf("the index %s is not among the files beside a segment: %q", index, b.SideSuffixes())
 			}
 			if index := b.IndexSuffix(); index != "" && index != ".index" {
-				t.Errorf("`tierfs check` looks for .index files (source.IndexSuffix in internal/check), not for %s", index)
+				t.Errorf("`tierfs check` looks for .index files (source.IndexSuffix in internal/recovery/check), not for %s", index)
 			}
 			sample, ok := samples[b.Kind()]
 			if !ok {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/store/lifecycle"
+	"github.com/tierfs/tierfs/internal/base/lifecycle"
 )
 
 const (

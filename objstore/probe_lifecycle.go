@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/store/lifecycle"
+	"github.com/tierfs/tierfs/internal/base/lifecycle"
 )
 
 // inspect adds the warnings about the bucket's settings to the report. announced has the lifecycle

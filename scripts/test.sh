@@ -10,7 +10,7 @@ cd "$(dirname "$0")/.."
 brokers=github.com/tierfs/tierfs/integration
 packages=$(go list ./... | grep -vE "/internal/tools/(imports|lint|released)$|^$brokers(/crash|/powercut)?$|$extended") # `make lint` runs the first three
 # These packages need a real disk, and mostly wait for the disk, for other programs and for timeouts.
-slow=$(grep -E '/(cmd/tierfs|integration|internal/sys|objstore/(azure|gcs|s3))(/|$)' <<<"$packages")
+slow=$(grep -E '/(cmd/tierfs|integration|internal/base/sys|objstore/(azure|gcs|s3))(/|$)' <<<"$packages")
 units=$(grep -vxF "$slow" <<<"$packages" | grep -v '/fs$')
 
 export GOFLAGS="${GOFLAGS-} -vet=off" # `make lint` runs vet

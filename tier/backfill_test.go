@@ -3,7 +3,7 @@ package tier
 import (
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
 
 // Only remote segments count towards a backfill.
@@ -66,7 +66,7 @@ func testNextSegment(t *testing.T) {
 		return o.Key, o.Size
 	}
 	key, size := next(0)
-	if want, err := w.v.registry.Key(w.segment("t-0", w.starts[1]).Record, source.LogSuffix); key != want || err != nil || size != int64(len(w.logs[w.starts[1]])) {
+	if want, err := w.v.registry.Key(w.segment("t-0", w.starts[1]).Record, storefmt.LogSuffix); key != want || err != nil || size != int64(len(w.logs[w.starts[1]])) {
 		t.Errorf("%s of %d bytes follows, want %s", key, size, want)
 	}
 	for i := range w.starts[1:] {

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/segment"
@@ -225,9 +225,9 @@ func testStrayMarker(t *testing.T) {
 	w := newWorld(t, 3)
 	start := w.starts[0]
 	w.remote(start)
-	b, err := os.ReadFile(filepath.Join(w.path, "t-0", source.RemoteName(name(start))))
+	b, err := os.ReadFile(filepath.Join(w.path, "t-0", backing.RemoteName(name(start))))
 	w.do(err)
-	w.write("t-0/"+source.RemoteName("stray"), b)
+	w.write("t-0/"+backing.RemoteName("stray"), b)
 	d := w.dir("t-0")
 	if got, err := w.content(d, "stray"); !errors.Is(err, ErrQuarantined) {
 		t.Errorf("it gives %d bytes, %v", len(got), err)

@@ -9,8 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/retention"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -207,7 +208,7 @@ func (p *Partition) recordCompactedUpload() error {
 	if !needed {
 		return nil
 	}
-	return p.saveState("partition:never", func(s *source.PartitionState) {
+	return p.saveState("partition:never", func(s *backing.PartitionState) {
 		s.Never, s.Compacted = cmp.Or(s.Never, layout.Compaction), true
 	})
 }
@@ -236,15 +237,15 @@ func (p *Partition) recordPass() error {
 		return nil
 	}
 	progress.InPass = true
-	return p.saveState("partition:never", func(s *source.PartitionState) { s.LastPass = progress })
+	return p.saveState("partition:never", func(s *backing.PartitionState) { s.LastPass = progress })
 }
 
 // cleanerProgress returns how far the cleaner has come. Kafka cleans only a log with new records, so
 // a pass has ended once the checkpoint has advanced. The caller holds v.mu.
-func (p *Partition) cleanerProgress() source.CleanerProgress {
+func (p *Partition) cleanerProgress() storefmt.CleanerProgress {
 	offset := p.v.compacted[p.name]
 	pass := p.state.LastPass
-	return source.CleanerProgress{Offset: offset, InPass: pass.InPass && offset <= pass.Offset}
+	return storefmt.CleanerProgress{Offset: offset, InPass: pass.InPass && offset <= pass.Offset}
 }
 
 // forgetSwap is called after the broker has removed or renamed a file. A swap ends with its last

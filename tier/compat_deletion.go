@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/deletion"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/volume/deletion"
 )
 
 // This file forwards released names to the types that own deletion, the housekeeping file and
@@ -36,10 +36,10 @@ func (v *Volume) Retire(ctx context.Context, due []Tombstone) (int, error) {
 }
 
 // Housekeeping returns the persistent state of the volume's comparisons with the store.
-func (v *Volume) Housekeeping() source.Housekeeping { return v.housekeeping.read() }
+func (v *Volume) Housekeeping() backing.Housekeeping { return v.housekeeping.read() }
 
 // NoteHousekeeping durably changes the state that [Volume.Housekeeping] returns.
-func (v *Volume) NoteHousekeeping(change func(*source.Housekeeping)) error {
+func (v *Volume) NoteHousekeeping(change func(*backing.Housekeeping)) error {
 	return v.housekeeping.update(change)
 }
 

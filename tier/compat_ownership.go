@@ -3,10 +3,10 @@ package tier
 import (
 	"context"
 
-	"github.com/tierfs/tierfs/internal/ownership"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 )
 
-// This file has the released names of package internal/ownership.
+// This file has the released names of package internal/volume/ownership.
 
 // ErrNotOwner reports that another instance owns the volume, that the backing directory was rolled
 // back, or that the options differ from the volume's location. Such a mount serves reads, but

@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/coldread"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
 )
 
 // LateReserve returns the current size of the write-back reserve in bytes. A mount may enable the

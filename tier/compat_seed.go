@@ -14,7 +14,7 @@ func (v *Volume) Plant(ctx context.Context, p Planting) error {
 }
 
 // Unopened reports whether a directory was seeded and no broker has opened it yet, so that it may
-// be rolled back. The kernel may then cache its name only for [source.UnopenedTimeout], which a
+// be rolled back. The kernel may then cache its name only for [backing.UnopenedTimeout], which a
 // rollback waits for. Unopened costs one atomic load while there is no such directory.
 func (v *Volume) Unopened(dir handle.Handle) bool { return v.seeder.isUnopened(dir) }
 

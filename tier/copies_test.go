@@ -11,20 +11,21 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/share"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/objstore"
 )
 
 func flipBit(b []byte) []byte { b[len(b)/2] ^= 1; return b }
 
 // stem returns the key stem of the upload that the first segment's marker refers to.
-func (w *world) stem() share.Stem {
+func (w *world) stem() sharekey.Stem {
 	w.t.Helper()
 	key, err := w.v.registry.Key(w.segment("t-0", 0).Record, "")
 	w.do(err)
-	return share.Stem(key)
+	return sharekey.Stem(key)
 }
 
 func (w *world) hasKey(key string) bool { return slices.Contains(w.store.Keys(), key) }
@@ -185,7 +186,7 @@ type noisy struct {
 
 func (n *noisy) GetRange(ctx context.Context, key string, off, size int64) (io.ReadCloser, error) {
 	body, err := n.Store.GetRange(ctx, key, off, size)
-	if err != nil || n.left == 0 || !strings.HasSuffix(key, source.LogSuffix) {
+	if err != nil || n.left == 0 || !strings.HasSuffix(key, storefmt.LogSuffix) {
 		return body, err
 	}
 	defer body.Close()

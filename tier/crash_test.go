@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 // crash is the value with which a Step hook panics to simulate a kill. Nothing after the step runs,
@@ -299,10 +299,10 @@ func check(t *testing.T, w *world, op operation) {
 	}
 	below := w.below("t-0")
 	for _, n := range below {
-		if vis, ok := source.VisibleOfUploaded(n); ok && !slices.Contains(below, vis) {
+		if vis, ok := backing.VisibleOfUploaded(n); ok && !slices.Contains(below, vis) {
 			t.Errorf("a record is left beside nothing: %s", n)
 		}
-		if vis, ok := source.VisibleOfRemote(n); ok && slices.Contains(below, vis) {
+		if vis, ok := backing.VisibleOfRemote(n); ok && slices.Contains(below, vis) {
 			t.Errorf("a segment is left twice: %s", n)
 		}
 	}

@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/deletion"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/volume/deletion"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -77,7 +77,7 @@ func (v *Volume) tieringEnded() bool {
 	if !v.inUse(deletion.Records(v.deletions.List())).Empty() {
 		return false
 	}
-	ended := source.TieringOff(v.dirs.base)
+	ended := backing.TieringOff(v.dirs.base)
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	for _, p := range v.partitions {

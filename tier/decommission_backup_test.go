@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/tail"
-	"github.com/tierfs/tierfs/internal/tail/tailtest"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/internal/format/tail/tailtest"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
@@ -18,7 +18,7 @@ func testWithdrawWithBackup(t *testing.T) {
 	w := newWorld(t, 3)
 	left(w)
 	id := w.v.Identity()
-	dir := source.JoinKey(w.v.opt.Prefix, id.Name)
+	dir := storefmt.JoinKey(w.v.opt.Prefix, id.Name)
 	data, _, _ := segmenttest.Kafka(0, 2, 2, 10)
 	p := tailtest.Partition{Partition: tail.Partition{Name: "t-0"}, Data: [][]byte{data}}
 	tailtest.Write(t, w.store, dir, tail.Index{Volume: id.ID}, p)

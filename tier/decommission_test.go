@@ -10,8 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/share"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -37,21 +39,21 @@ func testWithdraw(t *testing.T) {
 	w := newWorld(t, 3)
 	w.tune = func(o *Options) { o.Name = "readable" }
 	w.close()
-	w.do(os.RemoveAll(filepath.Join(w.path, source.StateDir)))
+	w.do(os.RemoveAll(filepath.Join(w.path, backing.StateDir)))
 	w.open()
 	w.do(os.Chmod(w.path, 0o750))
 	left(w)
-	w.do(w.store.Put(t.Context(), source.ClusterStateKey(w.v.opt.Prefix, "readable"), objstore.BytesBody([]byte("x")), objstore.PutOptions{}))
+	w.do(w.store.Put(t.Context(), storefmt.ClusterStateKey(w.v.opt.Prefix, "readable"), objstore.BytesBody([]byte("x")), objstore.PutOptions{}))
 	w.do(withdraw(w))
 	if keys := w.store.Keys(); len(keys) != 0 {
 		t.Errorf("objects stay: %v", keys)
 	}
 	w.closed()
-	if got := w.leave(); got != (source.HandBackResult{}) {
+	if got := w.leave(); got != (backing.HandBackResult{}) {
 		t.Errorf("got %+v", got)
 	}
 	w.native(0o750)
-	if _, err := os.Lstat(filepath.Join(w.path, source.StateDir)); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Lstat(filepath.Join(w.path, backing.StateDir)); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf(".tierfs is there: %v", err)
 	}
 	w.open()
@@ -109,7 +111,7 @@ func testWithdrawLeavesUnknown(t *testing.T) {
 	w := newWorld(t, 3)
 	left(w)
 	orphan := w.lostOrphan()
-	key := source.Registration{Prefix: orphan.Prefix}.Key(orphan.Record, ".log")
+	key := storefmt.Registration{Prefix: orphan.Prefix}.Key(orphan.Record, ".log")
 	w.store.SetHook(func(_ context.Context, op, _ string) error {
 		if op == "list" {
 			return objstore.ErrTransient
@@ -137,9 +139,9 @@ func testWithdrawAfterTakeover(t *testing.T) {
 	w := newWorld(t, 3)
 	sharing(w)
 	claimed(w)
-	member := share.MemberKey(share.GroupDir(w.v.opt.Share.Prefix, "c"), "p/other")
+	member := share.MemberKey(sharekey.GroupDir(w.v.opt.Share.Prefix, "c"), "p/other")
 	w.do(w.store.Put(t.Context(), member, objstore.BytesBody([]byte("{}")), objstore.PutOptions{}))
-	w.editOwner(func(rec *source.Owner) { rec.Nonce = "another" })
+	w.editOwner(func(rec *storefmt.Owner) { rec.Nonce = "another" })
 	w.do(w.v.TakeOwnership(t.Context(), false))
 	w.do(endTiering(w))
 	done, err := w.v.Withdraw(t.Context())
@@ -193,7 +195,7 @@ func testLastMemberNamesOrphans(t *testing.T) {
 	first.do(withdraw(first))
 	last.do(endTiering(last))
 	done, err := last.v.Withdraw(t.Context())
-	if !done || err == nil || !strings.Contains(err.Error(), share.Dir) || !slices.Contains(last.store.Keys(), last.v.owner.HeartbeatKey(last.v.Identity().Epoch)) {
+	if !done || err == nil || !strings.Contains(err.Error(), sharekey.Dir) || !slices.Contains(last.store.Keys(), last.v.owner.HeartbeatKey(last.v.Identity().Epoch)) {
 		t.Errorf("%v, %v, and the store has %v", done, err, last.store.Keys())
 	}
 }

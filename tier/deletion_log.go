@@ -4,7 +4,7 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -15,7 +15,7 @@ const deletedSuffix = ".deleted"
 // ignores other files.
 func (v *Volume) logBrokerDeletion(d Dir, name string, bytes int64, was State) {
 	_, suffix, ok := segment.ParseStem(name)
-	if !ok || suffix != source.LogSuffix && suffix != source.LogSuffix+deletedSuffix {
+	if !ok || suffix != storefmt.LogSuffix && suffix != storefmt.LogSuffix+deletedSuffix {
 		return
 	}
 	v.opt.Metrics.BrokerDeleted()

@@ -20,8 +20,8 @@
 //
 // # Files on disk
 //
-// Package internal/source defines the names and formats on a volume's disk and in its store, and
-// package internal/reserve defines the files that reserve disk space. This package adds:
+// Package internal/format/backing defines the names and formats on a volume's disk and in its store, and
+// package internal/base/reserve defines the files that reserve disk space. This package adds:
 //
 //	.tierfs/unlinked/{upload}  a hard link to a segment that is open but unlinked, unless its inode
 //	                           is the tombstone; kept for a takeover, removed at the last close
@@ -31,7 +31,7 @@
 // Locks are taken in this order:
 //
 //  1. the semaphore that serializes the checks of [ownership.Manager], held across store requests
-//  2. [source.Registry.Lock]
+//  2. [backing.Registry.Lock]
 //  3. the locks of two files, in the order of their handles
 //  4. the lock of a directory's listings, or the seeder's lock
 //  5. the catalog lock, Volume.mu
@@ -41,5 +41,5 @@
 // Resolving a name takes no lock. [Volume.Ping] takes every lock that is not held across I/O.
 //
 // The locks of the deletion queue and of unlinkedFiles are leaves, and may be taken under any of
-// these. Package internal/deletion explains why no lock covers both the queue and the catalog.
+// these. Package internal/volume/deletion explains why no lock covers both the queue and the catalog.
 package tier

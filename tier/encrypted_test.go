@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/keyring"
-	"github.com/tierfs/tierfs/internal/remote"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/store/remote"
 )
 
 // useKeys mounts the volume again with these keys.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -28,9 +28,9 @@ func (p *Partition) EndTiering() error {
 	case never != "": // Its name excludes the partition, so it was never tiered or is about to be deleted.
 		return nil
 	case unread:
-		return fmt.Errorf("%s/%s cannot be read; restore it from a backup, or remove it while tierfs is not mounted", path, source.PartitionFile)
+		return fmt.Errorf("%s/%s cannot be read; restore it from a backup, or remove it while tierfs is not mounted", path, backing.PartitionFile)
 	}
-	err := p.saveState("partition:never", func(s *source.PartitionState) { s.Never = ReasonLeft })
+	err := p.saveState("partition:never", func(s *backing.PartitionState) { s.Never = ReasonLeft })
 	if err != nil { // Undo the change in memory, so that the caller's retry writes the state file.
 		v.mu.Lock()
 		defer v.mu.Unlock()
@@ -45,10 +45,10 @@ func (p *Partition) EndTiering() error {
 
 // propagateTieringOff turns tiering off for all partitions of a topic in which one partition has it
 // off. The others may have been added while an older version served the volume, or a crash may have
-// interrupted the calls of EndTiering. If [source.TieringOffFile] exists, it turns tiering off for
+// interrupted the calls of EndTiering. If [backing.TieringOffFile] exists, it turns tiering off for
 // every topic.
 func (v *Volume) propagateTieringOff() {
-	all := source.TieringOff(v.dirs.base)
+	all := backing.TieringOff(v.dirs.base)
 	topics := map[string]bool{}
 	var added []*Partition
 	v.mu.RLock()
@@ -71,7 +71,7 @@ func (v *Volume) propagateTieringOff() {
 // inheritsTieringOff reports whether a partition that the broker has just created must not be
 // tiered, because tiering is off for its topic or for the whole volume. The caller holds no lock.
 func (p *Partition) inheritsTieringOff() bool {
-	all := source.TieringOff(p.v.dirs.base)
+	all := backing.TieringOff(p.v.dirs.base)
 	p.v.mu.RLock()
 	defer p.v.mu.RUnlock()
 	if p.reason != "" {

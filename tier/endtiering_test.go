@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 func endTiering(w *world) error { return w.partition("t-0").EndTiering() }
@@ -44,7 +44,7 @@ func TestEndTieringFails(t *testing.T) { bubble(t, testEndTieringFails) }
 
 func testEndTieringFails(t *testing.T) {
 	w := newWorld(t, 3)
-	hidden := filepath.Join(w.path, "t-0", source.PartitionFile)
+	hidden := filepath.Join(w.path, "t-0", backing.PartitionFile)
 	w.do(os.Mkdir(hidden, 0o755))
 	if err := endTiering(w); err == nil || w.partition("t-0").Reason() != "" {
 		t.Errorf("%v, the partition's reason is %q", err, w.partition("t-0").Reason())
@@ -100,7 +100,7 @@ func testTieringAgain(t *testing.T) {
 	remoteOnly(w)
 	w.do(leaveTiering(w))
 	w.close()
-	w.do(os.Remove(filepath.Join(w.path, "t-0", source.PartitionFile)))
+	w.do(os.Remove(filepath.Join(w.path, "t-0", backing.PartitionFile)))
 	w.open()
 	w.remote(w.starts[0])
 	w.wantContent(w.dir("t-0"), first(w), firstLog(w))
@@ -111,7 +111,7 @@ func TestTieringOffForTheVolume(t *testing.T) { bubble(t, testTieringOffForTheVo
 
 func testTieringOffForTheVolume(t *testing.T) {
 	w := newWorld(t, 3)
-	w.do(source.SetTieringOff(w.v.StateDir()))
+	w.do(backing.SetTieringOff(w.v.StateDir()))
 	w.reopen()
 	w.v.Watch().Close()
 	if why := w.partition("t-0").Reason(); why != ReasonLeft {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -273,7 +273,7 @@ func (e *eviction) renameToRemote() error {
 	}
 	err = v.step("evict:rename", func() error {
 		return v.swap(e.p.dir, func() error {
-			return sys.Rename(dir, e.name, dir, source.RemoteName(e.name), unix.RENAME_NOREPLACE)
+			return sys.Rename(dir, e.name, dir, backing.RemoteName(e.name), unix.RENAME_NOREPLACE)
 		})
 	})
 	if err != nil {

@@ -3,7 +3,7 @@ package tier
 import (
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
 
 // An unverified segment is not evicted if the store lacks its block checksums, because it could not
@@ -13,7 +13,7 @@ func TestOddSegmentWithoutItsSums(t *testing.T) { bubble(t, testOddSegmentWithou
 func testOddSegmentWithoutItsSums(t *testing.T) {
 	w := oddWorld(t, damages["torn"])
 	w.do(w.upload("t-0", 0))
-	key, err := w.v.registry.Key(w.segment("t-0", 0).Record, source.SideSuffix)
+	key, err := w.v.registry.Key(w.segment("t-0", 0).Record, storefmt.SideSuffix)
 	w.do(err)
 	w.do(w.store.Delete(t.Context(), key))
 	w.do(w.v.CheckOwner(t.Context()))

@@ -9,10 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/keyring"
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/share"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -169,7 +169,7 @@ func (v *Volume) isUndamaged(ctx context.Context, rec marker.Record) (bool, erro
 	if err != nil {
 		return false, err
 	}
-	stem := share.Stem(partition.Stem(rec))
+	stem := sharekey.Stem(partition.Stem(rec))
 	bad, err := v.group.IsBad(ctx, stem)
 	if bad {
 		v.log.Warn("an object is marked as damaged", "object", stem.Log())
@@ -219,7 +219,7 @@ func (v *Volume) noteArchived(f *File, rec marker.Record) {
 	if !shouldLog {
 		return
 	}
-	key, err := v.registry.Key(rec, source.LogSuffix)
+	key, err := v.registry.Key(rec, storefmt.LogSuffix)
 	v.log.Warn("objects are in an archive storage class and cannot be read, so their segments stay local; "+
 		"exclude the tierfs prefix from the lifecycle rule that archives them, and restore them permanently", "first", key, "err", err)
 }

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 // heldOpen enables the write-back cache, and opens the first segment for writing. flush sends the
@@ -88,7 +88,7 @@ func testEvictionWithoutFlush(t *testing.T) {
 		w.wantRefused(w.evict("t-0", w.starts[0]), ReasonUnsent)
 		w.wantState("t-0", w.starts[0], Uploaded)
 	}
-	if below := w.below("t-0"); asked != 1 || !slices.Contains(below, first(w)) || slices.Contains(below, source.RemoteName(first(w))) {
+	if below := w.below("t-0"); asked != 1 || !slices.Contains(below, first(w)) || slices.Contains(below, backing.RemoteName(first(w))) {
 		t.Errorf("asked %d times; below: %v", asked, below)
 	}
 	o.f.ensureUse().flush.reset()

@@ -1,8 +1,9 @@
 package tier
 
 import (
-	"github.com/tierfs/tierfs/internal/sys"
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 // exchange swaps two names in one system call. An uploaded file becomes Local, because its marker

@@ -5,9 +5,9 @@ import (
 	"errors"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/internal/coldread"
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -94,7 +94,7 @@ func (v *Volume) nextCopy(ctx context.Context, reader waitingRead, rec marker.Re
 		return next, false // the next read tries again
 	}
 	if err != nil {
-		v.log.Warn("cannot search for another copy of an unreadable object", "object", copies.Partition.Key(rec, source.LogSuffix), "err", err)
+		v.log.Warn("cannot search for another copy of an unreadable object", "object", copies.Partition.Key(rec, storefmt.LogSuffix), "err", err)
 	}
 	if len(others) == 0 {
 		return next, false

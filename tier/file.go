@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/coldread"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -17,7 +17,7 @@ import (
 // These are the errors of reads and mutations.
 var (
 	// ErrQuarantined reports that the marker that locates a segment's data is missing or invalid.
-	ErrQuarantined = source.ErrQuarantined
+	ErrQuarantined = backing.ErrQuarantined
 )
 
 // A link is one name of a file. It consists of the directory and the name that the broker sees.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -92,7 +92,7 @@ func testHoleOutlivesOtherFiles(t *testing.T) {
 	if got := w.partition("t-0").Holes(); !slices.Equal(got, w.starts[:1]) {
 		t.Errorf("holes %v", got)
 	}
-	if !slices.Contains(w.below("t-0"), source.UploadedName(name(w.starts[0]))) {
+	if !slices.Contains(w.below("t-0"), backing.UploadedName(name(w.starts[0]))) {
 		t.Error("the record of the lost segment went with another file")
 	}
 }
@@ -125,7 +125,7 @@ func testSegmentGoesDuringALook(t *testing.T) {
 	w.do(err)
 	version := p.version
 	w.do(w.v.Unlink(w.dir("t-0"), name(w.starts[0])))
-	if p.updateHoles(source.Holes(w.v.Layout(), p.Path(), before), time.Now(), version) || p.scanForHoles() {
+	if p.updateHoles(backing.Holes(w.v.Layout(), p.Path(), before), time.Now(), version) || p.scanForHoles() {
 		t.Error("a hole")
 	}
 }

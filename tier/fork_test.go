@@ -8,8 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/share"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
@@ -44,7 +45,7 @@ func forkAndRenew(w *world) error {
 func checkFork(original, fork *world, before []string) {
 	t, id := fork.t, fork.v.Identity()
 	t.Helper()
-	var owner source.Owner
+	var owner storefmt.Owner
 	b, _ := fork.store.Bytes(fork.v.owner.OwnerKey())
 	fork.do(json.Unmarshal(b, &owner))
 	if was := original.v.Identity().ID; id.ID == was || owner.Volume != id.ID || owner.CloneOf != was || fork.v.ShareGroup() != "" {
@@ -101,7 +102,7 @@ func TestFork(t *testing.T) {
 					fork.reopen()
 				}
 				decided := i < 0 || i >= slices.Index(steps, "fork:decide:done")
-				if form, err := source.ReadFormat(fork.v.dirs.base); decided && form != source.CloneFormat {
+				if form, err := backing.ReadFormat(fork.v.dirs.base); decided && form != backing.CloneFormat {
 					t.Errorf("form %d, %v", form, err)
 				}
 				if err := fork.v.CheckOwner(t.Context()); (err == nil) != decided {

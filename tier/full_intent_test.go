@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/reserve"
+	"github.com/tierfs/tierfs/internal/base/reserve"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 

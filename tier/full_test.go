@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 	"github.com/tierfs/tierfs/tier/tiertest"
@@ -267,8 +267,8 @@ func TestFullDiskLeavesEviction(t *testing.T) {
 	w := newFullWorld(t, 0, 1, 0)
 	first := name(w.starts[0])
 	w.close()
-	w.do(os.Rename(filepath.Join(w.path, "t-0", first), filepath.Join(w.path, "t-0", source.RemoteName(first))))
-	w.do(os.Truncate(filepath.Join(w.path, "t-0", source.RemoteName(first)), 0))
+	w.do(os.Rename(filepath.Join(w.path, "t-0", first), filepath.Join(w.path, "t-0", backing.RemoteName(first))))
+	w.do(os.Truncate(filepath.Join(w.path, "t-0", backing.RemoteName(first)), 0))
 	w.do(os.RemoveAll(filepath.Join(w.path, ".tierfs/reserve")))
 	w.eat()
 	for range 2 {

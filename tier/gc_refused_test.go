@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/deletion"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/deletion"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -46,7 +46,7 @@ func testRefusedDeletion(t *testing.T) {
 	if len(left) != 1 || len(w.below(".tierfs/tombstones")) != 1 {
 		t.Fatalf("tombstones %v", left)
 	}
-	if key, err := w.v.registry.Key(left[0].Record, source.LogSuffix); err != nil || key != locked {
+	if key, err := w.v.registry.Key(left[0].Record, storefmt.LogSuffix); err != nil || key != locked {
 		t.Errorf("the tombstone of %s is left, %v", key, err)
 	}
 	if in := time.Until(left[0].Due); in < deletion.RefusedBackoff-time.Minute || in > deletion.RefusedBackoff {

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -215,7 +215,7 @@ func TestRegistrySweep(t *testing.T) {
 		w.empty("t-1")
 		w.retireAll()
 		w.do(w.v.Rmdir(w.dir("."), "t-1"))
-		w.write("t-0/"+source.RemoteName(name(7)), []byte("nonsense"))
+		w.write("t-0/"+backing.RemoteName(name(7)), []byte("nonsense"))
 		w.reopen()
 		if got := entries(w); got != 2 {
 			t.Errorf("%d entries, want 2", got)
@@ -230,7 +230,7 @@ func testQuarantineOutsideAPartition(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(0)
 	w.do(w.v.Unlink(w.dir("t-0"), name(0)))
-	w.write(source.RemoteName(name(7)), []byte("nonsense"))
+	w.write(backing.RemoteName(name(7)), []byte("nonsense"))
 	w.reopen()
 	w.retireAll()
 	if len(w.logObjects()) != 1 {

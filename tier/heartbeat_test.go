@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/share"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/share"
 )
 
 // Only the last heartbeat of a mount says that the volume is unmounted.
@@ -17,7 +17,7 @@ func testHeartbeatAfterUnmount(t *testing.T) {
 	check := func(after string, err error, want bool) {
 		t.Helper()
 		w.do(err)
-		var heartbeat source.Heartbeat
+		var heartbeat storefmt.Heartbeat
 		b, _ := w.store.Bytes(w.v.owner.HeartbeatKey(w.v.Identity().Epoch))
 		w.do(json.Unmarshal(b, &heartbeat))
 		if heartbeat.Unmounted != want {

@@ -3,7 +3,7 @@ package tier
 import (
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 // A directory that version 1 does not see is not tiered, because its remote segments would be
@@ -34,7 +34,7 @@ func testPartitionsThatVersion1DoesNotSee(t *testing.T) {
 	for path, want := range map[string]bool{
 		".": false, "t-0": false, "a.remote.b-0": false, "streams/1/.tierfs": true, "logs.remote/t-0": true, "logs/t.uploaded": true, ".tierfsx/t-0": true,
 	} {
-		if got := source.HiddenPath(path); got != want {
+		if got := backing.HiddenPath(path); got != want {
 			t.Errorf("%s: hidden %v", path, got)
 		}
 	}

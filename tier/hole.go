@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/deletion"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/volume/deletion"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -72,7 +72,7 @@ func (p *Partition) scanForHoles() bool {
 	v.mu.RLock()
 	rules, path := v.broker, p.path
 	v.mu.RUnlock()
-	return p.updateHoles(source.Holes(rules, path, names), time.Now(), version)
+	return p.updateHoles(backing.Holes(rules, path, names), time.Now(), version)
 }
 
 // fileNames returns the names in the directory that can be a segment or an index.
@@ -88,7 +88,7 @@ func (p *Partition) fileNames() ([]string, error) {
 		entries, err = sys.Entries(dir)
 		return err
 	})
-	return source.FileNames(entries), err
+	return backing.FileNames(entries), err
 }
 
 // updateHoles records the base offsets of the indexes that have no segment, logs the holes that are
@@ -121,7 +121,7 @@ func (p *Partition) updateHoles(loneIndexes []uint64, since time.Time, version i
 	for _, start := range toLog {
 		v.log.Error("a segment is missing and only its index remains; no object of the partition is deleted from the store until "+
 			"the .log or .remote file is restored or the index is removed",
-			"segment", join(path, source.SegmentName(start)), alert.Event())
+			"segment", join(path, backing.SegmentName(start)), alert.Event())
 	}
 	return len(found) > 0
 }
@@ -166,7 +166,7 @@ func (p *Partition) forgetHole(start uint64) {
 // recheckHole calls forgetHole if a removed name is that of an index. The caller holds v.mu.
 func (v *Volume) recheckHole(l link) {
 	if p := v.partitions[l.dir]; p != nil && len(p.holes) > 0 {
-		if start, suffix, ok := segment.ParseStem(l.name); ok && suffix == source.IndexSuffixOf(v.broker) {
+		if start, suffix, ok := segment.ParseStem(l.name); ok && suffix == backing.IndexSuffixOf(v.broker) {
 			p.forgetHole(start)
 		}
 	}
@@ -200,7 +200,7 @@ func (v *Volume) blockDeletionsForHoles(u *deletion.Usage, candidates []marker.I
 
 // findHoles adds the holes of one directory to the catalog.
 func (s *dirScan) findHoles(d Dir, path string, names []string) {
-	if found := source.Holes(s.v.Layout(), path, names); len(found) > 0 {
+	if found := backing.Holes(s.v.Layout(), path, names); len(found) > 0 {
 		s.addHoles(s.v.ensurePartition(d, path), d, found)
 	}
 }
@@ -245,7 +245,7 @@ func (s *dirScan) hasLiveLeftover(d Dir, start uint64) bool {
 
 // belongsTo reports whether the leftover is the N.uploaded of the segment with this base offset.
 func (l leftover) belongsTo(d Dir, start uint64) bool {
-	return l.dir == d.Handle && l.name == source.UploadedName(source.SegmentName(start))
+	return l.dir == d.Handle && l.name == backing.UploadedName(backing.SegmentName(start))
 }
 
 // tombstoneHoleMarker is called after the broker has removed a name. If that was the index of a
@@ -254,7 +254,7 @@ func (l leftover) belongsTo(d Dir, start uint64) bool {
 func (v *Volume) tombstoneHoleMarker(d Dir, name string) {
 	start, suffix, ok := segment.ParseStem(name)
 	v.mu.Lock()
-	if p := v.partitions[d.Handle]; ok && p != nil && suffix == source.IndexSuffixOf(v.broker) {
+	if p := v.partitions[d.Handle]; ok && p != nil && suffix == backing.IndexSuffixOf(v.broker) {
 		_, holed := p.holes[start]
 		_, ok = p.holeMarkers[start]
 		if ok = ok && !holed; ok {
@@ -267,8 +267,8 @@ func (v *Volume) tombstoneHoleMarker(d Dir, name string) {
 	if !ok {
 		return
 	}
-	if err := v.tombstoneLeftover(d.FD, source.UploadedName(source.SegmentName(start))); err != nil && !errors.Is(err, unix.ENOENT) {
-		v.log.Error("cannot remove the marker of a deleted segment; it remains until the next mount", "segment", source.SegmentName(start), "err", err)
+	if err := v.tombstoneLeftover(d.FD, backing.UploadedName(backing.SegmentName(start))); err != nil && !errors.Is(err, unix.ENOENT) {
+		v.log.Error("cannot remove the marker of a deleted segment; it remains until the next mount", "segment", backing.SegmentName(start), "err", err)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -25,7 +25,7 @@ func holeWorld(t *testing.T) (w *world, logged *bytes.Buffer) {
 	w.do(w.v.Unlink(w.dir("t-0"), name(w.starts[1])))
 	w.do(w.v.Unlink(w.dir("t-0"), segment.Stem(w.starts[1])+".index"))
 	w.close()
-	w.do(os.Remove(filepath.Join(w.path, "t-0", source.RemoteName(name(w.starts[0])))))
+	w.do(os.Remove(filepath.Join(w.path, "t-0", backing.RemoteName(name(w.starts[0])))))
 	w.open()
 	return w, logged
 }
@@ -177,7 +177,7 @@ func testHoleAtRunTime(t *testing.T) {
 	logged.Reset()
 	w.do(w.v.Unlink(w.dir("t-0"), name(w.starts[1])))
 	w.do(w.v.Unlink(w.dir("t-0"), segment.Stem(w.starts[1])+".index"))
-	w.do(os.Remove(filepath.Join(w.path, "t-0", source.RemoteName(name(w.starts[0])))))
+	w.do(os.Remove(filepath.Join(w.path, "t-0", backing.RemoteName(name(w.starts[0])))))
 	w.wantHeldBack()
 	if got := w.partition("t-0").Holes(); len(got) != 0 || logged.Len() > 0 {
 		t.Errorf("a moment later there are holes %v, log %s", got, logged)
@@ -199,7 +199,7 @@ func TestHoleOfAnUnknownPartition(t *testing.T) { bubble(t, testHoleOfAnUnknownP
 func testHoleOfAnUnknownPartition(t *testing.T) {
 	w, _ := holeWorld(t)
 	w.close()
-	w.write("t-0/"+source.PartitionFile, []byte("{"))
+	w.write("t-0/"+backing.PartitionFile, []byte("{"))
 	w.open()
 	w.retireAll()
 	if got := w.logObjects(); len(got) != 2 {
@@ -243,7 +243,7 @@ func TestRecordOfALostSegment(t *testing.T) {
 		w.do(os.Remove(filepath.Join(w.path, "t-0", name(w.starts[0]))))
 		w.open()
 		w.retireAll()
-		if got := w.logObjects(); len(got) != 1 || !slices.Contains(w.below("t-0"), source.UploadedName(name(w.starts[0]))) {
+		if got := w.logObjects(); len(got) != 1 || !slices.Contains(w.below("t-0"), backing.UploadedName(name(w.starts[0]))) {
 			t.Fatalf("the store has %v, below are %v", got, w.below("t-0"))
 		}
 		return w
@@ -258,7 +258,7 @@ func TestRecordOfALostSegment(t *testing.T) {
 	runInBubble(t, "its record takes its place", func(t *testing.T) {
 		w := lost(t)
 		n := name(w.starts[0])
-		w.do(os.Rename(filepath.Join(w.path, "t-0", source.UploadedName(n)), filepath.Join(w.path, "t-0", source.RemoteName(n))))
+		w.do(os.Rename(filepath.Join(w.path, "t-0", backing.UploadedName(n)), filepath.Join(w.path, "t-0", backing.RemoteName(n))))
 		w.reopen()
 		w.wantContent(w.dir("t-0"), n, w.logs[w.starts[0]])
 		if got := w.partition("t-0").Holes(); len(got) > 0 {

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
@@ -74,7 +74,7 @@ func TestIndexBesideASegment(t *testing.T) {
 	runInBubble(t, "is used", func(t *testing.T) {
 		x := newIndexed(t)
 		x.store.SetHook(func(_ context.Context, op, key string) error {
-			if op == "get" && strings.HasSuffix(key, source.SideSuffix) {
+			if op == "get" && strings.HasSuffix(key, storefmt.SideSuffix) {
 				t.Error("the index object is asked for")
 			}
 			return nil
@@ -113,7 +113,7 @@ func TestIndexBesideASegment(t *testing.T) {
 		x.file = x.segment("t-1", 0).File
 		indexes := 0
 		x.store.SetHook(func(_ context.Context, op, key string) error {
-			if op == "get" && strings.HasSuffix(key, source.SideSuffix) {
+			if op == "get" && strings.HasSuffix(key, storefmt.SideSuffix) {
 				indexes++
 			}
 			return nil
@@ -122,7 +122,7 @@ func TestIndexBesideASegment(t *testing.T) {
 			t.Fatalf("%d GETs of the index object, %v", indexes, err)
 		}
 		synctest.Wait() // closing the cache discards the chunks that are not written yet
-		logs, err := filepath.Glob(filepath.Join(dir, "chunks", "*"+source.LogSuffix))
+		logs, err := filepath.Glob(filepath.Join(dir, "chunks", "*"+storefmt.LogSuffix))
 		x.do(err)
 		x.do(x.v.opt.Cache.Close())
 		for _, chunks := range logs {
@@ -137,7 +137,7 @@ func TestIndexBesideASegment(t *testing.T) {
 	runInBubble(t, "of an object that is bad", func(t *testing.T) {
 		x := newIndexed(t)
 		for _, key := range x.store.Keys() {
-			if strings.Contains(key, "/t-1/") && strings.HasSuffix(key, source.LogSuffix) {
+			if strings.Contains(key, "/t-1/") && strings.HasSuffix(key, storefmt.LogSuffix) {
 				x.store.Corrupt(key, func(b []byte) []byte {
 					for i := range b {
 						b[i] ^= 1

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"
@@ -26,7 +26,7 @@ func testEvictGoesOnAfterAFailure(t *testing.T) {
 	w.wantState("t-0", 0, Leaving)
 	w.do(w.evict("t-0", 0))
 	w.wantState("t-0", 0, Remote)
-	w.wantContent(w.dir("t-0"), source.SegmentName(0), w.logs[0])
+	w.wantContent(w.dir("t-0"), backing.SegmentName(0), w.logs[0])
 }
 
 // A mutation in flight may change the data before or after a read of it, so that read cannot be
@@ -69,7 +69,7 @@ func testEvictionTakenBackHalfWay(t *testing.T) {
 	w.wantState("t-0", start, Leaving)
 	w.step = func(s string) {
 		if s == "evict:back" {
-			w.do(os.Rename(filepath.Join(w.path, "t-0", source.RemoteName(name(start))), filepath.Join(w.path, "t-0", name(start))))
+			w.do(os.Rename(filepath.Join(w.path, "t-0", backing.RemoteName(name(start))), filepath.Join(w.path, "t-0", name(start))))
 		}
 	}
 	write := func() error {
@@ -91,7 +91,7 @@ func testOwnNameIsNeverEmptied(t *testing.T) {
 	w.do(w.upload("t-0", 0))
 	w.crashIn("evict:empty", func() { _ = w.evict("t-0", 0) })
 	own := filepath.Join(w.path, "t-0", name(0))
-	w.do(os.Rename(filepath.Join(w.path, "t-0", source.RemoteName(name(0))), own))
+	w.do(os.Rename(filepath.Join(w.path, "t-0", backing.RemoteName(name(0))), own))
 	if err := w.evict("t-0", 0); err == nil {
 		t.Error("it was evicted")
 	}
@@ -110,7 +110,7 @@ func testTombstoneThatIsThereAlready(t *testing.T) {
 	d := w.dir("t-0")
 	w.do(w.upload("t-0", start))
 	rec := w.segment("t-0", start).Record
-	w.do(os.Rename(filepath.Join(w.path, "t-0", source.UploadedName(name(start))), filepath.Join(w.path, ".tierfs/tombstones", source.UploadFile(rec))))
+	w.do(os.Rename(filepath.Join(w.path, "t-0", backing.UploadedName(name(start))), filepath.Join(w.path, ".tierfs/tombstones", backing.UploadFile(rec))))
 	w.do(w.mutate(d, name(start), Mutation{Kind: Write}, overwrite(0, w.logs[start][:4])))
 	w.do(w.v.Unlink(d, name(start)))
 }
@@ -149,7 +149,7 @@ func testRenameFailsBehindItsTarget(t *testing.T) {
 	w.remote(a)
 	w.step = func(s string) {
 		if s == "rename:name" {
-			w.do(os.Rename(filepath.Join(w.path, "t-0", source.RemoteName(name(a))), filepath.Join(w.path, "t-0", "away")))
+			w.do(os.Rename(filepath.Join(w.path, "t-0", backing.RemoteName(name(a))), filepath.Join(w.path, "t-0", "away")))
 		}
 	}
 	if err := w.v.Rename(d, name(a), d, name(b), 0); err == nil {
@@ -289,7 +289,7 @@ func TestErrorsOfHiddenFiles(t *testing.T) {
 		runInBubble(t, what, func(t *testing.T) {
 			w := newWorld(t, 2)
 			w.do(w.upload("t-0", 0))
-			w.do(os.Remove(filepath.Join(w.path, "t-0", source.UploadedName(name(0)))))
+			w.do(os.Remove(filepath.Join(w.path, "t-0", backing.UploadedName(name(0)))))
 			if err := do(w, w.dir("t-0")); !errors.Is(err, unix.EIO) || isNotExist(err) {
 				t.Errorf("got %v, want EIO", err)
 			}
@@ -323,7 +323,7 @@ func testCommitFails(t *testing.T) {
 	w := newWorld(t, 2)
 	w.step = func(s string) {
 		if s == "upload:record" { // any earlier, and the upload would be refused
-			w.mkdir("t-0/" + source.UploadedName(name(0)))
+			w.mkdir("t-0/" + backing.UploadedName(name(0)))
 		}
 	}
 	if err := w.upload("t-0", 0); err == nil {
@@ -334,7 +334,7 @@ func testCommitFails(t *testing.T) {
 	if len(w.v.Tombstones()) != 1 || len(w.below(".tierfs/intents")) != 0 {
 		t.Errorf("tombstones %v, intents %v", w.v.Tombstones(), w.below(".tierfs/intents"))
 	}
-	w.do(os.Remove(filepath.Join(w.path, "t-0", source.UploadedName(name(0)))))
+	w.do(os.Remove(filepath.Join(w.path, "t-0", backing.UploadedName(name(0)))))
 	w.remote(0)
 	w.retireAll()
 	w.wantContent(w.dir("t-0"), name(0), w.logs[0])

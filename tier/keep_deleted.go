@@ -9,13 +9,14 @@ import (
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/keepdeleted"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/keepdeleted"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 )
 
-// This file connects the volume to package internal/keepdeleted, which keeps deleted topics in the
+// This file connects the volume to package internal/volume/keepdeleted, which keeps deleted topics in the
 // store for Options.KeepDeleted.
 
 // Deleted returns the keeper of the partitions that the broker has removed.
@@ -30,16 +31,16 @@ func openKeeper(v *Volume) (*keepdeleted.Keeper, error) {
 		Period: v.opt.KeepDeleted, StateDir: v.dirs.base, Store: v.opt.Store, Prefix: v.opt.Prefix, SharePrefix: sharePrefix,
 		Queue: v.deletions, Step: v.step, Point: v.point, Log: v.log,
 		Volume: keepdeleted.Volume{
-			Identity: func() source.Identity {
+			Identity: func() backing.Identity {
 				id := v.Identity()
-				return source.Identity{ID: id.ID, Name: id.Name}
+				return backing.Identity{ID: id.ID, Name: id.Name}
 			},
 			CheckOwner: v.CheckOwner,
-			Tombstone:  func(m *source.Manifest) error { return tombstoneUntracked(v, m) },
+			Tombstone:  func(m *storefmt.Manifest) error { return tombstoneUntracked(v, m) },
 		},
 	})
 	if err != nil {
-		return nil, fmt.Errorf("%s/%s: %w", source.StateDir, source.DeletedDir, err)
+		return nil, fmt.Errorf("%s/%s: %w", backing.StateDir, storefmt.DeletedDir, err)
 	}
 	return k, nil
 }
@@ -69,14 +70,14 @@ func renameKeeping(v *Volume, dir handle.Handle, to string, rename func() error)
 }
 
 // finalManifest describes the partition as it is now. It returns nil if there is nothing to keep.
-func (p *Partition) finalManifest(broker *layout.Broker) (*source.FinalManifest, error) {
+func (p *Partition) finalManifest(broker *layout.Broker) (*storefmt.FinalManifest, error) {
 	v, first := p.v, p.FirstOffset()
 	m, err := p.lastManifest()
 	if err != nil {
 		return nil, err
 	}
 	if m == nil { // no segment is uploaded, but the partition may have a tail
-		m = &source.Manifest{Path: p.Path(), Layout: broker.Kind(), Next: first, Compacted: p.Compacted()}
+		m = &storefmt.Manifest{Path: p.Path(), Layout: broker.Kind(), Next: first, Compacted: p.Compacted()}
 	}
 	dir, err := v.openDir(p.dir)
 	if err != nil {
@@ -94,7 +95,7 @@ func (p *Partition) finalManifest(broker *layout.Broker) (*source.FinalManifest,
 
 // tombstoneUntracked writes a tombstone for each upload of a manifest that has neither a marker nor
 // a tombstone, because the disk that had them was lost or rolled back.
-func tombstoneUntracked(v *Volume, m *source.Manifest) error {
+func tombstoneUntracked(v *Volume, m *storefmt.Manifest) error {
 	tombstoned := func(rec marker.Record) bool {
 		_, err := v.deletions.Inode(rec)
 		return err == nil
@@ -121,7 +122,7 @@ func tombstoneUntracked(v *Volume, m *source.Manifest) error {
 }
 
 // tombstoneRegistered writes a tombstone, and before it the registry entry that locates its objects.
-func tombstoneRegistered(v *Volume, rec marker.Record, reg source.Registration) error {
+func tombstoneRegistered(v *Volume, rec marker.Record, reg storefmt.Registration) error {
 	v.registry.Lock() // the entry has no other user until the tombstone exists
 	defer v.registry.Unlock()
 	have, exists := v.registry.Get(rec.Incarnation)

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
@@ -19,15 +19,15 @@ import (
 // unmount does.
 func (w *world) closed() {
 	w.t.Helper()
-	w.do(source.Guard(w.root, "read me"))
+	w.do(backing.Guard(w.root, "read me"))
 	w.do(w.v.CloseSource())
 	w.do(w.v.Close())
 	w.v = nil
 }
 
-func (w *world) leave() source.HandBackResult {
+func (w *world) leave() backing.HandBackResult {
 	w.t.Helper()
-	left, err := source.HandBack(w.t.Context(), w.root)
+	left, err := backing.HandBack(w.t.Context(), w.root)
 	w.do(err)
 	return left
 }
@@ -77,14 +77,14 @@ func testLeaveUploads(t *testing.T) {
 	if again := w.leave(); !again.Uploads {
 		t.Errorf("again: %+v", again)
 	}
-	if err := source.CheckState(t.Context(), w.root); err != nil {
+	if err := backing.CheckState(t.Context(), w.root); err != nil {
 		t.Error(err)
 	}
 	changed := slices.Clone(w.logs[w.starts[1]])
 	changed[len(changed)-1]++
 	w.write("t-0/"+name(w.starts[1]), changed) // without tierfs
 
-	w.do(source.Unpack(w.root))
+	w.do(backing.Unpack(w.root))
 	w.open()
 	if now := w.v.Identity(); now.ID != id.ID || now.Instance != id.Instance || now.Epoch <= id.Epoch {
 		t.Errorf("%+v was %+v", now, id)
@@ -122,7 +122,7 @@ func testLeaveNothing(t *testing.T) {
 	before := w.below(".")
 	w.open()
 	w.closed()
-	if left := w.leave(); left != (source.HandBackResult{}) {
+	if left := w.leave(); left != (backing.HandBackResult{}) {
 		t.Errorf("got %+v", left)
 	}
 	w.native(0o755)
@@ -143,18 +143,18 @@ func testSavedState(t *testing.T) {
 	instance := w.v.Identity().Instance
 	w.closed()
 	w.leave()
-	w.do(source.SaveState(w.root))
-	w.do(source.SaveState(w.root))
+	w.do(backing.SaveState(w.root))
+	w.do(backing.SaveState(w.root))
 	w.do(os.RemoveAll(filepath.Join(w.path, ".tierfs")))
-	err := source.CheckState(t.Context(), w.root)
-	if !errors.Is(err, source.ErrLostState) || !strings.Contains(err.Error(), "mv ") {
+	err := backing.CheckState(t.Context(), w.root)
+	if !errors.Is(err, backing.ErrLostState) || !strings.Contains(err.Error(), "mv ") {
 		t.Fatal(err)
 	}
 	_, command, _ := strings.Cut(err.Error(), "`")
 	command, _, _ = strings.Cut(command, "`")
 	w.shell(command)
-	w.do(source.CheckState(t.Context(), w.root))
-	w.do(source.Unpack(w.root))
+	w.do(backing.CheckState(t.Context(), w.root))
+	w.do(backing.Unpack(w.root))
 	w.open()
 	if w.v.Identity().Instance != instance {
 		t.Error("it is another instance")
@@ -183,7 +183,7 @@ func testOwnerChangedWhileParked(t *testing.T) {
 	w.closed()
 	w.leave()
 	w.do(os.Chown(w.path, 777, 777))
-	w.do(source.Unpack(w.root))
+	w.do(backing.Unpack(w.root))
 	w.open()
 	w.do(w.v.CloseSource())
 	if a, err := w.v.RootAttr(); err != nil || a.UID != 777 || a.GID != 777 {
@@ -200,7 +200,7 @@ func TestLeaveNothingHalfWay(t *testing.T) {
 	w.mkdir(".tierfs/held")
 	held := filepath.Join(w.path, ".tierfs/held")
 	w.do(unix.Mount("none", held, "tmpfs", 0, ""))
-	_, err := source.HandBack(t.Context(), w.root)
+	_, err := backing.HandBack(t.Context(), w.root)
 	disktest.Unmount(t, held)
 	if err == nil {
 		t.Fatal("a mount point was removed")
@@ -221,13 +221,13 @@ func testSavedStateOfEarlierForm(t *testing.T) {
 	w.remote(w.starts[0])
 	instance := w.v.Identity().Instance
 	w.closed()
-	w.do(source.SaveState(w.root))
+	w.do(backing.SaveState(w.root))
 	w.open()
-	w.do(w.v.format.require(source.FlagsFormat))
+	w.do(w.v.format.require(backing.FlagsFormat))
 	w.closed()
 	w.do(os.RemoveAll(filepath.Join(w.path, ".tierfs")))
 	w.shell("mv *RUN-tierfs*/state/.tierfs* .")
-	w.do(source.Unpack(w.root))
+	w.do(backing.Unpack(w.root))
 	w.open()
 	if w.v.Identity().Instance != instance {
 		t.Error("it is another instance")
@@ -238,7 +238,7 @@ func testSavedStateOfEarlierForm(t *testing.T) {
 // On a full disk, packing .tierfs into a file uses the space of the reserve, which is removed.
 func TestLeaveFullDisk(t *testing.T) {
 	w := newFullWorld(t, 0, 2, 1)
-	w.do(source.Guard(w.root, "read me"))
+	w.do(backing.Guard(w.root, "read me"))
 	w.do(w.v.CloseSource())
 	w.eat()
 	w.do(w.v.Close())
@@ -246,7 +246,7 @@ func TestLeaveFullDisk(t *testing.T) {
 	if left := w.leave(); !left.Uploads {
 		t.Errorf("got %+v", left)
 	}
-	w.do(source.Unpack(w.root))
+	w.do(backing.Unpack(w.root))
 	w.open()
 	w.wantState("t-0", w.starts[0], Uploaded)
 }

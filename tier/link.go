@@ -3,8 +3,8 @@ package tier
 import (
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 // Link creates a hard link to a file. For a remote segment, the new backing name ends in .remote
@@ -31,7 +31,7 @@ func (v *Volume) Link(f *File, nd Dir, newName string) (Entry, error) {
 		if err := v.checkMarkerName(nd.FD, newName); err != nil {
 			return Entry{}, err
 		}
-		backingName = source.RemoteName(newName)
+		backingName = backing.RemoteName(newName)
 	}
 	fd, err := f.open(unix.O_PATH)
 	if err != nil {

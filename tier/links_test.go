@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 // A segment with a second hard link stays local, even if the link was created in the backing
@@ -176,7 +176,7 @@ func TestRecordsOfFillingSegments(t *testing.T) {
 			t.Fatal("not reached")
 		}
 		// make the data incomplete
-		w.do(os.Truncate(filepath.Join(w.path, "t-0", source.RemoteName(second(w))), 100))
+		w.do(os.Truncate(filepath.Join(w.path, "t-0", backing.RemoteName(second(w))), 100))
 		w.reopen()
 		w.brokerStarts()
 		w.retireAll()
@@ -230,7 +230,7 @@ func testRenameOfTheOtherNameWhileFilling(t *testing.T) {
 	}
 	w.do(w.v.Rehydrate(t.Context(), f))
 	for _, n := range w.below("t-0") {
-		if vis, ok := source.VisibleOfUploaded(n); ok && vis != first(w) {
+		if vis, ok := backing.VisibleOfUploaded(n); ok && vis != first(w) {
 			t.Errorf("a second record: %s", n)
 		}
 	}

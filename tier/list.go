@@ -3,8 +3,9 @@ package tier
 import (
 	"sync"
 
-	"github.com/tierfs/tierfs/internal/sys"
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 // ListEntry is one entry of a directory as the broker sees it.

@@ -11,8 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/ownership"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
@@ -53,7 +54,7 @@ func (w *world) copyDisk() *world {
 func (w *world) forgetLocation() {
 	w.t.Helper()
 	w.close()
-	var epoch source.Epoch
+	var epoch backing.Epoch
 	b, err := os.ReadFile(filepath.Join(w.path, ".tierfs/epoch"))
 	w.do(errors.Join(err, json.Unmarshal(b, &epoch)))
 	epoch.Location = nil
@@ -67,28 +68,28 @@ func (w *world) claimAsReleased(prefix string) {
 	w.t.Helper()
 	w.mountAt("s3://b", prefix)
 	id := w.v.Identity()
-	b, _ := w.store.Bytes(source.OwnerKey("p", id.Name))
-	owner, err := source.ParseOwner(b)
+	b, _ := w.store.Bytes(storefmt.OwnerKey("p", id.Name))
+	owner, err := storefmt.ParseOwner(b)
 	w.do(err)
 	owner.Instance, owner.Epoch, owner.Nonce = id.Instance, id.Epoch, id.Nonce
 	for key, content := range map[string]any{
 		w.v.owner.OwnerKey():             owner,
-		w.v.owner.HeartbeatKey(id.Epoch): source.Heartbeat{Volume: id.ID, Instance: id.Instance, Epoch: id.Epoch, Nonce: id.Nonce},
+		w.v.owner.HeartbeatKey(id.Epoch): storefmt.Heartbeat{Volume: id.ID, Instance: id.Instance, Epoch: id.Epoch, Nonce: id.Nonce},
 	} {
 		b, err := json.Marshal(content)
 		w.do(err)
 		w.do(w.store.Put(w.t.Context(), key, objstore.BytesBody(b), objstore.PutOptions{}))
 	}
-	epoch := source.Epoch{Epoch: id.Epoch, Nonce: id.Nonce, Claimed: true, Ours: []string{id.Nonce}, HeartbeatEpochs: []uint64{id.Epoch}}
-	w.do(source.WriteJSON(w.v.StateDir(), source.EpochFile, epoch))
+	epoch := backing.Epoch{Epoch: id.Epoch, Nonce: id.Nonce, Claimed: true, Ours: []string{id.Nonce}, HeartbeatEpochs: []uint64{id.Epoch}}
+	w.do(backing.WriteJSON(w.v.StateDir(), backing.EpochFile, epoch))
 	w.reopen()
 }
 
 // cloneOf returns the id of the volume's original, as recorded on the disk.
 func (w *world) cloneOf() string {
 	w.t.Helper()
-	var id source.Identity
-	w.do(source.ReadJSON(w.v.StateDir(), source.VolumeFile, &id))
+	var id backing.Identity
+	w.do(backing.ReadJSON(w.v.StateDir(), backing.VolumeFile, &id))
 	return id.CloneOf
 }
 
@@ -98,7 +99,7 @@ func (w *world) wantElsewhere(words ...string) {
 	writes := w.store.Count("put") + w.store.Count("delete")
 	for range 2 {
 		err := w.v.GiveSign(w.t.Context())
-		if !errors.Is(err, ErrNotOwner) || !errors.Is(err, source.ErrLocation) || strings.Contains(err.Error(), "restore") {
+		if !errors.Is(err, ErrNotOwner) || !errors.Is(err, backing.ErrLocation) || strings.Contains(err.Error(), "restore") {
 			w.t.Fatalf("got %v, want a refusal of the location", err)
 		}
 		for _, word := range words {
@@ -113,14 +114,14 @@ func (w *world) wantElsewhere(words ...string) {
 	}
 }
 
-func (w *world) recorded() source.Location {
+func (w *world) recorded() backing.Location {
 	w.t.Helper()
-	var epoch source.Epoch
-	w.do(source.ReadJSON(w.v.StateDir(), source.EpochFile, &epoch))
+	var epoch backing.Epoch
+	w.do(backing.ReadJSON(w.v.StateDir(), backing.EpochFile, &epoch))
 	if l := epoch.Location; l != nil {
 		return *l
 	}
-	return source.Location{}
+	return backing.Location{}
 }
 
 // A mount with another prefix or bucket reads, names the expected location, and changes nothing.
@@ -185,7 +186,7 @@ func testChangedSharePrefix(t *testing.T) {
 		disk.reopen()
 		disk.wantElsewhere(`"p/_shared", not "other/_shared"`)
 	}
-	if err := copied.v.TakeOwnership(t.Context(), false); !errors.Is(err, source.ErrLocation) {
+	if err := copied.v.TakeOwnership(t.Context(), false); !errors.Is(err, backing.ErrLocation) {
 		t.Errorf("the copy: %v", err)
 	}
 	w.do(w.v.TakeOwnership(t.Context(), false))
@@ -212,7 +213,7 @@ func testMovedStore(t *testing.T) {
 		w.store = outdated
 		w.mountAt(to, "p")
 		w.wantElsewhere(from + "/p")
-		if err := w.v.TakeOwnership(t.Context(), false); !errors.Is(err, source.ErrLocation) || !strings.Contains(err.Error(), "--lost") {
+		if err := w.v.TakeOwnership(t.Context(), false); !errors.Is(err, backing.ErrLocation) || !strings.Contains(err.Error(), "--lost") {
 			t.Errorf("an outdated copy at %s: %v", to, err)
 		}
 		w.store = complete
@@ -313,7 +314,7 @@ func testForkIsRefused(t *testing.T) {
 	one.mountAt("s3://b", "staging")
 	one.do(one.v.TakeOwnership(t.Context(), false))
 	other.mountAt("s3://b", "staging")
-	if err := other.v.TakeOwnership(t.Context(), false); !errors.Is(err, source.ErrLocation) || other.v.Identity().ID != id {
+	if err := other.v.TakeOwnership(t.Context(), false); !errors.Is(err, backing.ErrLocation) || other.v.Identity().ID != id {
 		t.Errorf("a second fork under one prefix: %v", err)
 	}
 	other.store = sim.New(sim.Options{})

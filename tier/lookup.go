@@ -11,8 +11,9 @@ import (
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -74,9 +75,9 @@ func (v *Volume) resolve(d Dir, name string) (backingEntry, handle.Handle, error
 // statBacking tries the backing names that a visible name can have: N.log, N.remote, and N.log
 // again.
 func (v *Volume) statBacking(d Dir, name string) (e backingEntry, err error) {
-	for _, e.backingName = range [...]string{name, source.RemoteName(name), name} {
+	for _, e.backingName = range [...]string{name, backing.RemoteName(name), name} {
 		err = sys.Stat(d.FD, e.backingName, &e.stat)
-		if e.backingName != name && err == nil && (!e.regular() || !source.HasStem(name) && !v.hasMarker(d.FD, name)) {
+		if e.backingName != name && err == nil && (!e.regular() || !backing.HasStem(name) && !v.hasMarker(d.FD, name)) {
 			err = unix.ENOENT // not a marker
 		}
 		if e.backingName != name && errors.Is(err, unix.ENAMETOOLONG) {
@@ -207,7 +208,7 @@ func (v *Volume) Create(d Dir, name string, flags int, mode uint32) (int, Entry,
 // detectLayout tries to detect the layout if that is still unknown and the new name is a segment's.
 // It reads directories, so the caller must hold no lock.
 func (v *Volume) detectLayout(name string) {
-	if _, ok := source.SegmentStart(name); !ok || v.Broker() != nil {
+	if _, ok := backing.SegmentStart(name); !ok || v.Broker() != nil {
 		return
 	}
 	if err := v.decideLayout(); err != nil {
@@ -229,7 +230,7 @@ func (v *Volume) addName(f *File, d Dir, name string) {
 		return
 	}
 	f.addLink(l)
-	if ok && suffix == source.LogSuffix {
+	if ok && suffix == storefmt.LogSuffix {
 		v.addSegment(f, d, start)
 	}
 	v.disqualifyByName(d, name)
@@ -280,7 +281,7 @@ func (v *Volume) removeName(f *File, l link) {
 	f.removeLink(l)
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if start, ok := source.SegmentStart(l.name); ok {
+	if start, ok := backing.SegmentStart(l.name); ok {
 		if p := v.partitions[l.dir]; p != nil {
 			p.removeSegment(start, f)
 		}
@@ -303,7 +304,7 @@ func (v *Volume) updateCatalogued(f *File) {
 func (v *Volume) updateCataloguedLocked(f *File) {
 	f.catalogued = f.state != Local && len(f.links) > 0
 	for _, l := range f.links {
-		if _, ok := source.SegmentStart(l.name); ok {
+		if _, ok := backing.SegmentStart(l.name); ok {
 			f.catalogued = true
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 // A backing directory whose evicted segments can no longer be located is refused, and the error
@@ -36,8 +36,8 @@ func TestCheckState(t *testing.T) {
 			if c.lose != "" {
 				w.do(os.RemoveAll(filepath.Join(w.path, c.lose)))
 			}
-			err := source.CheckState(t.Context(), w.root)
-			if c.says == "" && err != nil || c.says != "" && (!errors.Is(err, source.ErrLostState) || !strings.Contains(err.Error(), c.says)) {
+			err := backing.CheckState(t.Context(), w.root)
+			if c.says == "" && err != nil || c.says != "" && (!errors.Is(err, backing.ErrLostState) || !strings.Contains(err.Error(), c.says)) {
 				t.Errorf("got %v, want %q", err, c.says)
 			}
 		})
@@ -52,11 +52,11 @@ func testCheckStateOfOthers(t *testing.T) {
 	w := newWorld(t, 1)
 	w.write("t-0/backup.remote", []byte("rsync"))
 	w.do(os.RemoveAll(filepath.Join(w.path, ".tierfs")))
-	if err := source.CheckState(t.Context(), w.root); err != nil {
+	if err := backing.CheckState(t.Context(), w.root); err != nil {
 		t.Error(err)
 	}
 	w.write("t-0/00000000000000000000.remote", nil) // an eviction that a crash has interrupted
-	if err := source.CheckState(t.Context(), w.root); !errors.Is(err, source.ErrLostState) {
+	if err := backing.CheckState(t.Context(), w.root); !errors.Is(err, backing.ErrLostState) {
 		t.Errorf("got %v", err)
 	}
 }

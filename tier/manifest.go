@@ -10,9 +10,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/iggylog"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/broker/iggylog"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
@@ -20,14 +21,14 @@ import (
 
 // Manifest returns the manifest of the partition's uploaded segments, without a timestamp. It
 // returns nil if no segment is uploaded. For a compacted partition it can fail with [ErrUnsettled].
-func (p *Partition) Manifest() (*source.Manifest, error) { return p.manifest(true) }
+func (p *Partition) Manifest() (*storefmt.Manifest, error) { return p.manifest(true) }
 
 // manifest implements Manifest. It never fails with [ErrUnsettled] unless settled is set.
-func (p *Partition) manifest(settled bool) (*source.Manifest, error) {
+func (p *Partition) manifest(settled bool) (*storefmt.Manifest, error) {
 	v := p.v
 	v.mu.RLock()
 	broker, unnamed := v.broker, p.awaitsTopicID
-	m := &source.Manifest{Path: p.path, Incarnation: p.state.Incarnation, Registry: map[string]source.Registration{}}
+	m := &storefmt.Manifest{Path: p.path, Incarnation: p.state.Incarnation, Registry: map[string]storefmt.Registration{}}
 	m.Compacted = p.isCompacted()
 	if m.Compacted {
 		m.Cleaner = new(p.cleanerProgress())
@@ -59,7 +60,7 @@ func (p *Partition) manifest(settled bool) (*source.Manifest, error) {
 }
 
 // addSegments adds a partition's segments, and the registry entries of their objects, to a manifest.
-func addSegments(m *source.Manifest, segments []Segment, registry *source.Registry) error {
+func addSegments(m *storefmt.Manifest, segments []Segment, registry *backing.Registry) error {
 	contiguous := true // all segments so far are uploaded or empty
 	for i, s := range segments {
 		if i == 0 {
@@ -97,18 +98,18 @@ func (p *Partition) ManifestKey() (string, bool) {
 	p.v.mu.RLock()
 	defer p.v.mu.RUnlock()
 	inc := p.state.ID()
-	return source.ManifestKey(p.v.opt.Prefix, p.v.owner.Name(), inc), !inc.IsZero()
+	return storefmt.ManifestKey(p.v.opt.Prefix, p.v.owner.Name(), inc), !inc.IsZero()
 }
 
 // VolumeManifest returns the volume's manifest, without a timestamp, and its key.
-func (v *Volume) VolumeManifest() (m *source.VolumeManifest, key string, err error) {
+func (v *Volume) VolumeManifest() (m *storefmt.VolumeManifest, key string, err error) {
 	id := v.Identity()
-	m = &source.VolumeManifest{Volume: id.ID, Home: source.JoinKey(v.opt.Prefix, id.Name), Partitions: map[string]string{}}
-	key, broker := source.VolumeManifestKey(v.opt.Prefix, id.Name), v.Broker()
+	m = &storefmt.VolumeManifest{Volume: id.ID, Home: storefmt.JoinKey(v.opt.Prefix, id.Name), Partitions: map[string]string{}}
+	key, broker := storefmt.VolumeManifestKey(v.opt.Prefix, id.Name), v.Broker()
 	if broker == nil {
 		return m, key, nil
 	}
-	m.Layout, m.Logs = broker.Kind(), map[string]source.LogState{}
+	m.Layout, m.Logs = broker.Kind(), map[string]storefmt.LogState{}
 	for _, p := range v.Partitions() {
 		if err := p.addToVolumeManifest(m, broker); err != nil {
 			return nil, key, err
@@ -127,7 +128,7 @@ func (v *Volume) VolumeManifest() (m *source.VolumeManifest, key string, err err
 }
 
 // addToVolumeManifest adds the partition to its volume's manifest.
-func (p *Partition) addToVolumeManifest(m *source.VolumeManifest, broker *layout.Broker) error {
+func (p *Partition) addToVolumeManifest(m *storefmt.VolumeManifest, broker *layout.Broker) error {
 	p.v.mu.RLock()
 	inc, at, entries, tiered := p.state.ID(), p.path, slices.Clone(p.segments), p.reason == ""
 	unnamed := p.awaitsTopicID
@@ -156,7 +157,7 @@ func (p *Partition) addToVolumeManifest(m *source.VolumeManifest, broker *layout
 	}
 	defer unix.Close(dir)
 	files, err := readSmallFiles(dir, names)
-	m.Logs[at] = source.LogState{Start: first, Files: files, Compacted: compacted}
+	m.Logs[at] = storefmt.LogState{Start: first, Files: files, Compacted: compacted}
 	return err
 }
 
@@ -199,7 +200,7 @@ func (v *Volume) noteManifestFileReplaced(d Dir, name string, broker *layout.Bro
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if p := v.partitions[d.Handle]; p != nil {
-		if name == source.TopicFile {
+		if name == storefmt.TopicFile {
 			p.noteTopicID()
 		}
 		p.markDirty()
@@ -211,7 +212,7 @@ func (v *Volume) noteManifestFileReplaced(d Dir, name string, broker *layout.Bro
 func (v *Volume) deleteManifests(ctx context.Context, of []marker.Incarnation) {
 	keys := make([]string, len(of))
 	for i, inc := range of {
-		keys[i] = source.ManifestKey(v.opt.Prefix, v.owner.Name(), inc)
+		keys[i] = storefmt.ManifestKey(v.opt.Prefix, v.owner.Name(), inc)
 	}
 	if len(keys) == 0 {
 		return

@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/deletion"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/deletion"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -24,7 +24,7 @@ var ErrUnsettled = errors.New("the log cleaner's changes are not uploaded yet")
 
 // storedManifest describes the manifest of a compacted partition that is in the store.
 type storedManifest struct {
-	manifest *source.Manifest       // nil if there is none, or this process has not stored it
+	manifest *storefmt.Manifest     // nil if there is none, or this process has not stored it
 	next     uint64                 // its Next
 	uploads  map[uploadKey]struct{} // the uploads that it names
 	// current is set if the store has no other manifest of the partition, and none is on its way.
@@ -65,7 +65,7 @@ func (p *Partition) settledAt() uint64 {
 // PublishManifest passes the result of [Partition.Manifest] to store, which must return nil only if
 // the store has that manifest, or has none if it is nil. The uploads that only earlier manifests
 // needed can then be deleted. Only one call may run at a time for a partition.
-func (p *Partition) PublishManifest(store func(*source.Manifest) error) error {
+func (p *Partition) PublishManifest(store func(*storefmt.Manifest) error) error {
 	v := p.v
 	v.mu.Lock()
 	stored, retains, released := p.cleaner.stored, p.cleaner.uploaded, p.cleaner.released
@@ -98,7 +98,7 @@ func (p *Partition) PublishManifest(store func(*source.Manifest) error) error {
 }
 
 // newStoredManifest describes m, which is nil if the log that begins at first has no uploads.
-func newStoredManifest(m *source.Manifest, first uint64) storedManifest {
+func newStoredManifest(m *storefmt.Manifest, first uint64) storedManifest {
 	if m == nil {
 		return storedManifest{next: first, current: true}
 	}
@@ -113,7 +113,7 @@ func newStoredManifest(m *source.Manifest, first uint64) storedManifest {
 // will therefore never settle. It falls back to the stored manifest, and then to the segments that
 // are uploaded now. A newer manifest can release the result's uploads at any time, so the caller
 // must retain them from before the call. It must not modify the result's slices and maps.
-func (p *Partition) lastManifest() (*source.Manifest, error) {
+func (p *Partition) lastManifest() (*storefmt.Manifest, error) {
 	m, err := p.Manifest()
 	if !errors.Is(err, ErrUnsettled) {
 		return m, err

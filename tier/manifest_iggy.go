@@ -6,14 +6,15 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/iggylog"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/broker/iggylog"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
 )
 
 // addIggyToVolumeManifest adds an Iggy partition to its volume's manifest, even if the partition is
 // fenced or not tiered. A restore treats a partition that is not in the manifest as deleted.
-func (p *Partition) addIggyToVolumeManifest(m *source.VolumeManifest, at string, broker *layout.Broker) error {
+func (p *Partition) addIggyToVolumeManifest(m *storefmt.VolumeManifest, at string, broker *layout.Broker) error {
 	if _, why := broker.Classify(at); why == layout.NotPartition {
 		return nil
 	}
@@ -27,7 +28,7 @@ func (p *Partition) addIggyToVolumeManifest(m *source.VolumeManifest, at string,
 	defer unix.Close(dir)
 	// Read purge.gen before the segments. With a new purge.gen and old segments, a restore would
 	// bring the purged messages back. The opposite combination only makes the server purge again.
-	var state source.LogState
+	var state storefmt.LogState
 	if state.Files, err = iggylog.PartitionFiles(dir); err != nil {
 		return err
 	}
@@ -42,7 +43,7 @@ func (p *Partition) addIggyToVolumeManifest(m *source.VolumeManifest, at string,
 	for _, e := range entries {
 		if rec, uploaded := e.file.Record(); uploaded {
 			state.FirstTimestamp = rec.FirstTimestamp
-		} else if state.FirstTimestamp, err = iggylog.FirstTimestamp(dir, e.start); err != nil {
+		} else if state.FirstTimestamp, err = backing.IggyFirstTimestamp(dir, e.start); err != nil {
 			return err
 		}
 		if state.FirstTimestamp != 0 {

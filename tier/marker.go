@@ -11,8 +11,8 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -23,7 +23,7 @@ import (
 // writeUploadedMarker writes N.uploaded for the segment with the given visible name, and gives it
 // the segment's timestamps t.
 func writeUploadedMarker(dir int, name string, rec marker.Record, t fileTimes) error {
-	if err := marker.Write(dir, source.UploadedName(name), rec); err != nil {
+	if err := marker.Write(dir, backing.UploadedName(name), rec); err != nil {
 		return err
 	}
 	return setMarkerTimes(dir, name, t)
@@ -32,7 +32,7 @@ func writeUploadedMarker(dir int, name string, rec marker.Record, t fileTimes) e
 // setMarkerTimes durably sets the timestamps of a segment's N.uploaded. name is the segment's
 // visible name.
 func setMarkerTimes(dir int, name string, t fileTimes) error {
-	fd, err := sys.Open(dir, source.UploadedName(name), unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	fd, err := sys.Open(dir, backing.UploadedName(name), unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func setMarkerTimes(dir int, name string, t fileTimes) error {
 // markerTimes returns the segment's timestamps as saved in its N.uploaded.
 func markerTimes(dir int, name string) (fileTimes, error) {
 	var st unix.Stat_t
-	err := sys.Stat(dir, source.UploadedName(name), &st)
+	err := sys.Stat(dir, backing.UploadedName(name), &st)
 	return timesOf(&st), err
 }
 
@@ -54,14 +54,14 @@ func markerTimes(dir int, name string) (fileTimes, error) {
 // into a segment's inode. It restores the inode's timestamps and fsyncs the inode. N.uploaded must
 // not be removed before that.
 func finishInodeMarker(d Dir, name string) error {
-	fd, err := sys.Open(d.FD, source.RemoteName(name), unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	fd, err := sys.Open(d.FD, backing.RemoteName(name), unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(fd)
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
-		return sys.PathError("stat", source.RemoteName(name), err)
+		return sys.PathError("stat", backing.RemoteName(name), err)
 	}
 	saved, err := markerTimes(d.FD, name)
 	if err != nil {
@@ -114,10 +114,10 @@ func (v *Volume) checkRemoteNames(f *File) error {
 		if err != nil {
 			return err
 		}
-		h, err := handle.At(dir, source.RemoteName(l.name))
+		h, err := handle.At(dir, backing.RemoteName(l.name))
 		_ = unix.Close(dir)
 		if err != nil || h != f.handle {
-			return fmt.Errorf("%s is not the segment that is being truncated: %w", source.RemoteName(l.name), cmp.Or(err, error(unix.EIO)))
+			return fmt.Errorf("%s is not the segment that is being truncated: %w", backing.RemoteName(l.name), cmp.Or(err, error(unix.EIO)))
 		}
 	}
 	return nil
@@ -154,7 +154,7 @@ func (v *Volume) removeUploadedMarker(step string, f *File) error {
 		return err
 	}
 	defer unix.Close(dir)
-	return v.step(step, func() error { return durable.Unlink(dir, source.UploadedName(f.transferInfo().markerLink.name)) })
+	return v.step(step, func() error { return durable.Unlink(dir, backing.UploadedName(f.transferInfo().markerLink.name)) })
 }
 
 // swaps synchronizes swaps with lookups and listings. A swap is a rename of a backing file from

@@ -7,8 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/share"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -23,7 +25,7 @@ type membership struct {
 	prefix     string          // the key prefix of shared objects
 	groupName  func() string   // returns "" while the volume shares nothing
 	partitions func() []string // returns the paths to announce
-	registry   *source.Registry
+	registry   *backing.Registry
 	isClone    func() bool
 	roster     share.Roster
 	guest      share.Guest
@@ -42,7 +44,7 @@ func (m *membership) announce(ctx context.Context) (sharing bool, err error) {
 // reference. A registry entry lasts until its last reference is released.
 func (m *membership) guestGroups() (dirs []string) {
 	for _, reg := range m.registry.All() {
-		if dir := share.DirOf(reg.Shared); reg.Shift != 0 && dir != "" && !slices.Contains(dirs, dir) {
+		if dir := sharekey.DirOf(reg.Shared); reg.Shift != 0 && dir != "" && !slices.Contains(dirs, dir) {
 			dirs = append(dirs, dir)
 		}
 	}
@@ -52,12 +54,12 @@ func (m *membership) guestGroups() (dirs []string) {
 // isGuestIn reports whether the volume must join a group to have references there. A clone is never
 // a member.
 func (m *membership) isGuestIn(dir string) bool {
-	return dir != "" && dir != share.GroupDir(m.prefix, m.groupName()) && !m.isClone()
+	return dir != "" && dir != sharekey.GroupDir(m.prefix, m.groupName()) && !m.isClone()
 }
 
 // join makes the volume a member of the group of an attached incarnation's objects.
-func (m *membership) join(ctx context.Context, reg source.Registration) error {
-	if dir := share.DirOf(reg.Shared); reg.Shift != 0 && m.isGuestIn(dir) {
+func (m *membership) join(ctx context.Context, reg storefmt.Registration) error {
+	if dir := sharekey.DirOf(reg.Shared); reg.Shift != 0 && m.isGuestIn(dir) {
 		return m.guest.Join(ctx, m.group, dir)
 	}
 	return nil
@@ -68,7 +70,7 @@ func (m *membership) announceOwn(ctx context.Context) (sharing bool, err error) 
 	if name == "" {
 		return false, nil
 	}
-	dir, partitions := share.GroupDir(m.prefix, name), m.partitions()
+	dir, partitions := sharekey.GroupDir(m.prefix, name), m.partitions()
 	if err := m.group.Announce(ctx, dir, partitions...); err != nil {
 		return true, err
 	}

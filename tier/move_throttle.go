@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 // A broker moves a partition to another log directory by copying all its records as fast as the
@@ -64,7 +64,7 @@ func (f *File) Moving() bool {
 	defer f.v.mu.RUnlock()
 	for _, l := range f.links {
 		if p := f.v.partitions[l.dir]; p != nil && p.isMovingLocked() {
-			if _, ok := source.SegmentStart(l.name); ok {
+			if _, ok := backing.SegmentStart(l.name); ok {
 				return true
 			}
 		}

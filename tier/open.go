@@ -10,13 +10,13 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/coldread"
-	"github.com/tierfs/tierfs/internal/deletion"
-	"github.com/tierfs/tierfs/internal/ownership"
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/reserve"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/reserve"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/internal/volume/deletion"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -27,12 +27,12 @@ type stateDirs struct {
 }
 
 // ErrLocked reports that another process is serving the volume.
-var ErrLocked = source.ErrServed
+var ErrLocked = backing.ErrServed
 
 // Known reports whether tierfs has mounted the backing directory before.
 func Known(root int) (bool, error) {
 	var st unix.Stat_t
-	err := unix.Fstatat(root, source.StateDir+"/"+source.VolumeFile, &st, unix.AT_SYMLINK_NOFOLLOW)
+	err := unix.Fstatat(root, backing.StateDir+"/"+backing.VolumeFile, &st, unix.AT_SYMLINK_NOFOLLOW)
 	if errors.Is(err, unix.ENOENT) {
 		return false, nil
 	}
@@ -89,7 +89,7 @@ func (v *Volume) boot(ctx context.Context) (err error) {
 	if err := v.loadBlockSize(); err != nil {
 		return err
 	}
-	if v.registry, err = source.LoadRegistry(v.dirs.partitions, v.step, v.log); err != nil {
+	if v.registry, err = backing.LoadRegistry(v.dirs.partitions, v.step, v.log); err != nil {
 		return err
 	}
 	if v.owner, err = ownership.Open(ownershipOptions(v)); err != nil {
@@ -131,7 +131,7 @@ func (v *Volume) openState() (err error) {
 			d.close()
 		}
 	}()
-	if d.base, err = durable.Mkdir(v.root, source.StateDir, 0o700); err != nil {
+	if d.base, err = durable.Mkdir(v.root, backing.StateDir, 0o700); err != nil {
 		return err
 	}
 	if d.lock, err = takeLock(d.base, v.opt.Lock); err != nil {
@@ -159,12 +159,12 @@ func takeLock(base, inherited int) (fd int, err error) {
 	if inherited > 0 {
 		fd, err = dupInheritedLock(base, inherited)
 	} else {
-		fd, err = unix.Openat(base, source.LockFile, unix.O_CREAT|unix.O_RDWR|unix.O_CLOEXEC|unix.O_NOFOLLOW, 0o600)
+		fd, err = unix.Openat(base, backing.LockFile, unix.O_CREAT|unix.O_RDWR|unix.O_CLOEXEC|unix.O_NOFOLLOW, 0o600)
 	}
 	if err != nil {
-		return -1, fmt.Errorf("open %s/%s: %w", source.StateDir, source.LockFile, err)
+		return -1, fmt.Errorf("open %s/%s: %w", backing.StateDir, backing.LockFile, err)
 	}
-	return source.TakeLock(fd)
+	return backing.TakeLock(fd)
 }
 
 // dupInheritedLock duplicates an inherited descriptor after verifying that it refers to the
@@ -174,7 +174,7 @@ func dupInheritedLock(base, inherited int) (int, error) {
 	if err := unix.Fstat(inherited, &own); err != nil {
 		return -1, fmt.Errorf("inherited descriptor %d: %w", inherited, err)
 	}
-	if err := sys.Stat(base, source.LockFile, &want); err != nil {
+	if err := sys.Stat(base, backing.LockFile, &want); err != nil {
 		return -1, err
 	}
 	if own.Dev != want.Dev || own.Ino != want.Ino {
@@ -209,7 +209,7 @@ func (v *Volume) Close() error {
 
 // decideLayout applies the configured layout, or detects the broker from its files.
 func (v *Volume) decideLayout() error {
-	broker, err := source.BrokerOf(v.root, v.opt.Layout, v.opt.QuietTime)
+	broker, err := backing.BrokerOf(v.root, v.opt.Layout, v.opt.QuietTime)
 	if broker == nil || err != nil {
 		return err
 	}

@@ -9,9 +9,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/deletion"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/deletion"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -27,13 +28,13 @@ const defaultDeletePending = 5000
 // BuryOrphans writes tombstones for the given uploads that are orphans and whose objects are all
 // older than before, by the store's clock. It fails unless the store confirms that this mount owns
 // the volume, which takes two requests.
-func (v *Volume) BuryOrphans(ctx context.Context, all []source.Upload, before time.Time) (source.Buried, error) {
+func (v *Volume) BuryOrphans(ctx context.Context, all []storefmt.Upload, before time.Time) (storefmt.Buried, error) {
 	if err := v.CheckOwner(objstore.WithPriority(ctx, objstore.Housekeeping)); err != nil {
-		return source.Buried{}, err
+		return storefmt.Buried{}, err
 	}
 	pass, err := newOrphanPass(v, all)
 	if err != nil {
-		return source.Buried{}, err
+		return storefmt.Buried{}, err
 	}
 	for _, u := range all {
 		if err := ctx.Err(); err != nil {
@@ -57,7 +58,7 @@ type orphanPass struct {
 	tracked   map[uploadKey]bool         // has an intent or a tombstone
 	pending   map[marker.Incarnation]int // the number of tombstones
 	markers   map[marker.Incarnation]dirMarkers
-	result    source.Buried
+	result    storefmt.Buried
 }
 
 // dirMarkers describes the marker files in a partition's directory.
@@ -68,7 +69,7 @@ type dirMarkers struct {
 
 // newOrphanPass reads the intents, the catalog and the tombstones. This order misses no upload that
 // changes state meanwhile: an intent becomes a marker or a tombstone, and a marker a tombstone.
-func newOrphanPass(v *Volume, all []source.Upload) (*orphanPass, error) {
+func newOrphanPass(v *Volume, all []storefmt.Upload) (*orphanPass, error) {
 	p := &orphanPass{
 		v: v, takenOver: v.housekeeping.read().Taken,
 		tracked: map[uploadKey]bool{}, pending: map[marker.Incarnation]int{}, markers: map[marker.Incarnation]dirMarkers{},
@@ -78,7 +79,7 @@ func newOrphanPass(v *Volume, all []source.Upload) (*orphanPass, error) {
 		return nil, err
 	}
 	for _, name := range names {
-		if rec, err := source.ParseUpload(name); err == nil {
+		if rec, err := backing.ParseUpload(name); err == nil {
 			p.tracked[keyOf(rec)] = true
 		}
 	}
@@ -106,7 +107,7 @@ func (p *orphanPass) referenced(rec marker.Record) bool {
 }
 
 // collect writes a tombstone for an unreferenced upload if that is safe, and counts the outcome.
-func (p *orphanPass) collect(u source.Upload) error {
+func (p *orphanPass) collect(u storefmt.Upload) error {
 	// The tombstone needs its incarnation's registry entry, which may have no other user yet.
 	p.v.registry.Lock()
 	defer p.v.registry.Unlock()
@@ -139,7 +140,7 @@ const (
 )
 
 // classify decides about an upload that neither the catalog nor .tierfs references.
-func (p *orphanPass) classify(u source.Upload) (verdict, error) {
+func (p *orphanPass) classify(u storefmt.Upload) (verdict, error) {
 	v, inc := p.v, u.Record.Incarnation
 	reg, registered := v.registry.Get(inc)
 	limit := v.opt.DeletePending
@@ -170,7 +171,7 @@ func (p *orphanPass) classify(u source.Upload) (verdict, error) {
 
 // knownSuffixes reports whether this version writes objects with all of the given suffixes.
 func knownSuffixes(kind layout.Kind, suffixes []string) bool {
-	ours := []string{source.LogSuffix, source.SideSuffix, source.SumsSuffix}
+	ours := []string{storefmt.LogSuffix, storefmt.SideSuffix, storefmt.SumsSuffix}
 	if rules, err := layout.New(kind, 0); err == nil {
 		ours = append(ours, rules.SideSuffixes()...)
 	}
@@ -180,10 +181,10 @@ func knownSuffixes(kind layout.Kind, suffixes []string) bool {
 // register adds an upload's unknown incarnation to the registry, so that a tombstone can locate the
 // objects. The incarnation is certain to be this volume's only if the volume's name is its random
 // id, which no other volume can have used.
-func (p *orphanPass) register(u source.Upload) (verdict, error) {
+func (p *orphanPass) register(u storefmt.Upload) (verdict, error) {
 	v, inc := p.v, u.Record.Incarnation
 	id := v.Identity()
-	root := source.JoinKey(v.opt.Prefix, id.Name) + "/"
+	root := storefmt.JoinKey(v.opt.Prefix, id.Name) + "/"
 	rules := v.Broker()
 	if id.Name != id.ID || rules == nil || !strings.HasPrefix(u.Prefix, root) || !knownSuffixes(rules.Kind(), u.Suffixes) {
 		return isForeign, nil
@@ -192,7 +193,7 @@ func (p *orphanPass) register(u source.Upload) (verdict, error) {
 		return mustWait, nil
 	}
 	path := strings.TrimSuffix(strings.TrimPrefix(u.Prefix, root), "/"+inc.String())
-	reg := source.Registration{Prefix: u.Prefix, Path: path, Layout: rules.Kind()}
+	reg := storefmt.Registration{Prefix: u.Prefix, Path: path, Layout: rules.Kind()}
 	err := v.registry.Create("sweep:registry", inc, reg)
 	if errors.Is(err, unix.EEXIST) { // the entry exists but is unreadable
 		return mustWait, nil
@@ -224,8 +225,8 @@ func (p *orphanPass) readMarkers(inc marker.Incarnation) dirMarkers {
 	}
 	found := dirMarkers{uploads: map[uploadKey]bool{}}
 	for _, name := range names {
-		segment, uploaded := source.VisibleOfUploaded(name)
-		if !source.Reserved(dir, false, name) || !uploaded && !strings.HasSuffix(name, source.RemoteSuffix) {
+		segment, uploaded := backing.VisibleOfUploaded(name)
+		if !backing.Reserved(dir, false, name) || !uploaded && !strings.HasSuffix(name, backing.RemoteSuffix) {
 			continue
 		}
 		rec, err := marker.Read(dir, name)

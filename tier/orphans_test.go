@@ -8,24 +8,25 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
 
 // orphan puts an unreferenced upload into the store, and returns its entry in a listing.
-func (w *world) orphan(prefix string, inc marker.Incarnation, suffixes ...string) source.Upload {
+func (w *world) orphan(prefix string, inc marker.Incarnation, suffixes ...string) storefmt.Upload {
 	w.t.Helper()
 	rec := marker.Record{Incarnation: inc, Start: 77, UploadID: marker.NewUploadID()}
-	u := source.Upload{Prefix: prefix, Record: rec, Newest: time.Now(), Suffixes: suffixes, Sizes: make([]int64, len(suffixes))}
+	u := storefmt.Upload{Prefix: prefix, Record: rec, Newest: time.Now(), Suffixes: suffixes, Sizes: make([]int64, len(suffixes))}
 	for _, suffix := range suffixes {
-		w.do(w.store.Put(w.t.Context(), source.Registration{Prefix: prefix}.Key(rec, suffix), objstore.BytesBody([]byte("x")), objstore.PutOptions{}))
+		w.do(w.store.Put(w.t.Context(), storefmt.Registration{Prefix: prefix}.Key(rec, suffix), objstore.BytesBody([]byte("x")), objstore.PutOptions{}))
 	}
 	return u
 }
 
 // ownOrphan is orphan for the partition t-0.
-func (w *world) ownOrphan(suffixes ...string) source.Upload {
+func (w *world) ownOrphan(suffixes ...string) storefmt.Upload {
 	inc := w.partition("t-0").state.ID()
 	return w.orphan(w.v.registry.All()[inc].Prefix, inc, suffixes...)
 }
@@ -33,7 +34,7 @@ func (w *world) ownOrphan(suffixes ...string) source.Upload {
 // later returns a time that is after the creation of all objects.
 func later() time.Time { return time.Now().Add(time.Hour) }
 
-func (w *world) sweep(all ...source.Upload) source.Buried {
+func (w *world) sweep(all ...storefmt.Upload) storefmt.Buried {
 	w.t.Helper()
 	b, err := w.v.BuryOrphans(w.t.Context(), all, later())
 	w.do(err)
@@ -47,11 +48,11 @@ func withLostOrphan(w *world) { w.lostOrphan() }
 // sweepAll sweeps all objects of the volume.
 func sweepAll(w *world) error {
 	dir := "p/" + w.v.Identity().Name
-	var all []source.Upload
+	var all []storefmt.Upload
 	for _, key := range w.store.Keys() {
-		if k, ok := source.ParseKey(dir, key); ok && k.Suffix == source.LogSuffix {
+		if k, ok := storefmt.ParseKey(dir, key); ok && k.Suffix == storefmt.LogSuffix {
 			rec := marker.Record{Incarnation: k.Incarnation, Start: k.Start, UploadID: k.Upload}
-			all = append(all, source.Upload{Prefix: k.RegistrationPrefix(dir), Record: rec, Newest: time.Now(), Suffixes: []string{k.Suffix}, Sizes: []int64{1}})
+			all = append(all, storefmt.Upload{Prefix: k.RegistrationPrefix(dir), Record: rec, Newest: time.Now(), Suffixes: []string{k.Suffix}, Sizes: []int64{1}})
 		}
 	}
 	_, err := w.v.BuryOrphans(w.t.Context(), all, later())
@@ -63,9 +64,9 @@ func sweptAgain(w *world) []outcome {
 	return whole(w)
 }
 
-func (w *world) lostOrphan() source.Upload {
+func (w *world) lostOrphan() storefmt.Upload {
 	inc := marker.NewIncarnation()
-	return w.orphan(source.PartitionKey("p", w.v.owner.Name(), "gone-0", inc), inc, ".log")
+	return w.orphan(storefmt.PartitionKey("p", w.v.owner.Name(), "gone-0", inc), inc, ".log")
 }
 
 // An orphan gets a tombstone, and all its objects are deleted. A forgotten partition leaves no
@@ -79,7 +80,7 @@ func testSweep(t *testing.T) {
 	if b := w.sweep(one, lost); b.Uploads != 2 || b.Held+b.Foreign != 0 {
 		t.Fatalf("%+v", b)
 	}
-	if b := w.sweep(one); b != (source.Buried{}) {
+	if b := w.sweep(one); b != (storefmt.Buried{}) {
 		t.Errorf("what has a tombstone is swept again: %+v", b)
 	}
 	w.retireAll()
@@ -94,8 +95,8 @@ func testSweep(t *testing.T) {
 }
 
 // listed returns the entry in a listing for a marker's upload.
-func (w *world) listed(rec marker.Record) source.Upload {
-	return source.Upload{Prefix: w.v.registry.All()[rec.Incarnation].Prefix, Record: rec, Suffixes: []string{".log"}, Sizes: []int64{rec.Size}}
+func (w *world) listed(rec marker.Record) storefmt.Upload {
+	return storefmt.Upload{Prefix: w.v.registry.All()[rec.Incarnation].Prefix, Record: rec, Suffixes: []string{".log"}, Sizes: []int64{rec.Size}}
 }
 
 // A sweep keeps the uploads that a marker, an intent or an open handle references, whatever the
@@ -111,15 +112,15 @@ func testSweepKeeps(t *testing.T) {
 	w.do(err)
 	defer u.Close()
 	strange := w.ownOrphan(".log", ".frames")
-	if b := w.sweep(w.listed(remoteRec), w.listed(uploadedRec), w.listed(u.Record), strange); b != (source.Buried{Foreign: 1}) {
+	if b := w.sweep(w.listed(remoteRec), w.listed(uploadedRec), w.listed(u.Record), strange); b != (storefmt.Buried{Foreign: 1}) {
 		t.Errorf("%+v", b)
 	}
 	w.do(w.v.Rename(w.dir("t-0"), name(w.starts[0]), w.dir("t-0"), name(w.starts[0])+".deleted", 0))
-	if b := w.sweep(w.listed(remoteRec)); b != (source.Buried{}) {
+	if b := w.sweep(w.listed(remoteRec)); b != (storefmt.Buried{}) {
 		t.Errorf("a renamed segment: %+v", b)
 	}
-	b, err := w.v.BuryOrphans(t.Context(), []source.Upload{w.ownOrphan(".log")}, time.Now().Add(-time.Hour))
-	if err != nil || b != (source.Buried{}) {
+	b, err := w.v.BuryOrphans(t.Context(), []storefmt.Upload{w.ownOrphan(".log")}, time.Now().Add(-time.Hour))
+	if err != nil || b != (storefmt.Buried{}) {
 		t.Errorf("a young one: %+v, %v", b, err)
 	}
 	if len(w.v.Tombstones()) != 0 {
@@ -132,13 +133,13 @@ func testSweepKeeps(t *testing.T) {
 func TestSweepHeld(t *testing.T) {
 	for name, breakIt := range map[string]func(w *world){
 		"hole": func(w *world) {
-			w.do(os.Remove(filepath.Join(w.path, "t-0", source.RemoteName(name(w.starts[0])))))
+			w.do(os.Remove(filepath.Join(w.path, "t-0", backing.RemoteName(name(w.starts[0])))))
 		},
 		"quarantine": func(w *world) {
-			w.do(os.Truncate(filepath.Join(w.path, "t-0", source.RemoteName(name(w.starts[0]))), 0))
+			w.do(os.Truncate(filepath.Join(w.path, "t-0", backing.RemoteName(name(w.starts[0]))), 0))
 		},
 		"a marker that was set aside and cannot be read": func(w *world) {
-			w.write("t-0/"+source.TwinPrefix+source.RemoteName(name(w.starts[0])), []byte("?"))
+			w.write("t-0/"+backing.TwinPrefix+backing.RemoteName(name(w.starts[0])), []byte("?"))
 		},
 	} {
 		runInBubble(t, name, func(t *testing.T) {
@@ -146,10 +147,10 @@ func TestSweepHeld(t *testing.T) {
 			w.remote(w.starts[0])
 			breakIt(w)
 			w.reopen()
-			if b := w.sweep(w.ownOrphan(".log")); b != (source.Buried{Held: 1}) {
+			if b := w.sweep(w.ownOrphan(".log")); b != (storefmt.Buried{Held: 1}) {
 				t.Errorf("%+v", b)
 			}
-			if b := w.sweep(w.lostOrphan()); b != (source.Buried{Held: 1}) && !strings.HasPrefix(name, "a marker") {
+			if b := w.sweep(w.lostOrphan()); b != (storefmt.Buried{Held: 1}) && !strings.HasPrefix(name, "a marker") {
 				t.Errorf("of a lost partition: %+v", b)
 			}
 		})
@@ -164,7 +165,7 @@ func testSweepNotOwner(t *testing.T) {
 	w.remote(w.starts[0])
 	w.do(w.v.CheckOwner(t.Context()))
 	w.store.Corrupt(w.v.owner.OwnerKey(), func(b []byte) []byte { return []byte(strings.Replace(string(b), w.v.Identity().Nonce, "another", 1)) })
-	if _, err := w.v.BuryOrphans(t.Context(), []source.Upload{w.ownOrphan(".log")}, later()); !errors.Is(err, ErrNotOwner) || len(w.v.Tombstones()) > 0 {
+	if _, err := w.v.BuryOrphans(t.Context(), []storefmt.Upload{w.ownOrphan(".log")}, later()); !errors.Is(err, ErrNotOwner) || len(w.v.Tombstones()) > 0 {
 		t.Errorf("%v, tombstones %v", err, w.v.Tombstones())
 	}
 }
@@ -182,7 +183,7 @@ func testSweepAfterTakeover(t *testing.T) {
 	w.do(w.v.TakeOwnership(t.Context(), false))
 	w.reopen()
 	time.Sleep(time.Second) // the next orphan is newer than the takeover
-	if b := w.sweep(unknown, w.ownOrphan(".log")); b != (source.Buried{Foreign: 1, Uploads: 1, Bytes: b.Bytes}) {
+	if b := w.sweep(unknown, w.ownOrphan(".log")); b != (storefmt.Buried{Foreign: 1, Uploads: 1, Bytes: b.Bytes}) {
 		t.Errorf("%+v", b)
 	}
 }
@@ -196,14 +197,14 @@ func TestSweepAfterCrashedTakeover(t *testing.T) {
 				remoteOnly(w)
 				claimed(w)
 				unknown := w.ownOrphan(".log")
-				w.editOwner(func(rec *source.Owner) { rec.Nonce = "another" })
+				w.editOwner(func(rec *storefmt.Owner) { rec.Nonce = "another" })
 				w.reopen()
 				w.crashIn(at, func() { _ = w.v.TakeOwnership(t.Context(), false) })
 				w.reopen()
 				if errors.Is(w.v.CheckOwner(t.Context()), ErrNotOwner) {
 					w.do(w.v.TakeOwnership(t.Context(), false))
 				}
-				if b := w.sweep(unknown); b != (source.Buried{Foreign: 1}) {
+				if b := w.sweep(unknown); b != (storefmt.Buried{Foreign: 1}) {
 					t.Errorf("%+v", b)
 				}
 			})
@@ -261,7 +262,7 @@ func testStored(t *testing.T) {
 	if w.wantState("t-0", w.starts[1], Local); !again || err != nil {
 		t.Errorf("an uploaded one was not: %v", err)
 	}
-	w.do(os.Remove(filepath.Join(w.path, "t-0", source.PartitionFile)))
+	w.do(os.Remove(filepath.Join(w.path, "t-0", backing.PartitionFile)))
 	w.reopen()
 	w.do(w.upload("t-0", w.starts[1]))
 	s = w.v.Stored()

@@ -11,8 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/ownership"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
@@ -131,12 +132,12 @@ func TestSnapshotOfLivingMount(t *testing.T) {
 			w.close()
 			w.write(".tierfs/epoch", epoch)
 			w.open()
-			if _, err := w.v.BuryOrphans(t.Context(), []source.Upload{since}, later()); !errors.Is(err, ErrNotOwner) || !strings.Contains(err.Error(), "restore --older") {
+			if _, err := w.v.BuryOrphans(t.Context(), []storefmt.Upload{since}, later()); !errors.Is(err, ErrNotOwner) || !strings.Contains(err.Error(), "restore --older") {
 				t.Errorf("a sweep of the older state: %v", err)
 			}
 			w.do(w.v.TakeOwnership(t.Context(), false))
 			w.reopen()
-			if b := w.sweep(since); b != (source.Buried{Foreign: 1}) {
+			if b := w.sweep(since); b != (storefmt.Buried{Foreign: 1}) {
 				t.Errorf("after it was taken over: %+v", b)
 			}
 		})
@@ -153,7 +154,7 @@ func testSerialDroppedByEarlierVersion(t *testing.T) {
 	w.do(lastSign(w))
 	id := w.v.Identity()
 	w.close()
-	epoch, err := json.Marshal(source.Epoch{Epoch: id.Epoch + 1, Nonce: "failed", Claimed: true, Ours: []string{id.Nonce, "failed"}})
+	epoch, err := json.Marshal(backing.Epoch{Epoch: id.Epoch + 1, Nonce: "failed", Claimed: true, Ours: []string{id.Nonce, "failed"}})
 	w.do(err)
 	w.write(".tierfs/epoch", epoch)
 	w.open()
@@ -168,7 +169,7 @@ func movedWorld(t *testing.T) *world {
 	claimed(w)
 	w.remote(0)
 	w.reopen()
-	w.editOwner(func(rec *source.Owner) { rec.Instance, rec.Boot = "another"+rec.Instance, "another" })
+	w.editOwner(func(rec *storefmt.Owner) { rec.Instance, rec.Boot = "another"+rec.Instance, "another" })
 	return w
 }
 
@@ -181,15 +182,15 @@ func TestAnotherMachine(t *testing.T) {
 		want error
 	}{
 		{"a fresh sign", func(*world) {}, ErrNotOwner},
-		{"an old sign", func(w *world) { w.ageSign(1, source.HeartbeatTimeout+time.Minute) }, nil},
+		{"an old sign", func(w *world) { w.ageSign(1, storefmt.HeartbeatTimeout+time.Minute) }, nil},
 		{"no sign", func(w *world) { w.do(w.store.Delete(t.Context(), w.v.owner.HeartbeatKey(1))) }, nil},
 		{"a version without signs", func(w *world) {
-			w.editOwner(func(rec *source.Owner) { rec.WritesHeartbeats, rec.Fingerprint = false, source.Fingerprint{} })
-			w.ageSign(1, source.HeartbeatTimeout+time.Minute)
+			w.editOwner(func(rec *storefmt.Owner) { rec.WritesHeartbeats, rec.Fingerprint = false, storefmt.Fingerprint{} })
+			w.ageSign(1, storefmt.HeartbeatTimeout+time.Minute)
 		}, ErrNotOwner},
 		{"the original has claimed it since", func(w *world) {
-			w.editOwner(func(rec *source.Owner) { rec.Nonce = "since" })
-			w.ageSign(1, source.HeartbeatTimeout+time.Minute)
+			w.editOwner(func(rec *storefmt.Owner) { rec.Nonce = "since" })
+			w.ageSign(1, storefmt.HeartbeatTimeout+time.Minute)
 		}, ErrNotOwner},
 	} {
 		runInBubble(t, c.name, func(t *testing.T) {
@@ -215,10 +216,10 @@ func (w *world) ageSign(epoch uint64, age time.Duration) {
 	w.store.Touch(w.v.owner.HeartbeatKey(epoch), time.Now().Add(-age))
 }
 
-func (w *world) editOwner(edit func(*source.Owner)) {
+func (w *world) editOwner(edit func(*storefmt.Owner)) {
 	w.t.Helper()
 	b, _ := w.store.Bytes(w.v.owner.OwnerKey())
-	rec, err := source.ParseOwner(b)
+	rec, err := storefmt.ParseOwner(b)
 	w.do(err)
 	edit(&rec)
 	b, err = json.Marshal(rec)
@@ -316,14 +317,14 @@ func testNameOfAnotherVolume(t *testing.T) {
 	old := newWorld(t, 3)
 	old.tune = named
 	old.close()
-	old.do(os.RemoveAll(filepath.Join(old.path, source.StateDir)))
+	old.do(os.RemoveAll(filepath.Join(old.path, backing.StateDir)))
 	old.open()
 	claimed(old)
 	old.remote(0)
 
 	w := newWorld(t, 3)
 	w.close()
-	w.do(os.RemoveAll(filepath.Join(w.path, source.StateDir)))
+	w.do(os.RemoveAll(filepath.Join(w.path, backing.StateDir)))
 	w.tune, w.store = named, old.store
 	w.open()
 	for _, err := range []error{w.v.CheckOwner(t.Context()), w.v.TakeOwnership(t.Context(), false)} {
@@ -331,7 +332,7 @@ func testNameOfAnotherVolume(t *testing.T) {
 			t.Errorf("the other one lives, but: %v", err)
 		}
 	}
-	old.ageSign(1, source.HeartbeatTimeout+time.Minute)
+	old.ageSign(1, storefmt.HeartbeatTimeout+time.Minute)
 	if err := w.v.CheckOwner(t.Context()); !errors.Is(err, ErrNotOwner) || !strings.Contains(err.Error(), "take-ownership") || !strings.Contains(err.Error(), "4 objects") {
 		t.Errorf("it does not say what is there and what to do: %v", err)
 	}
@@ -356,7 +357,7 @@ func testTakingIsForTheFirstClaim(t *testing.T) {
 	w.take = true
 	w.reopen()
 	claimed(w)
-	w.editOwner(func(rec *source.Owner) { rec.Nonce, rec.Epoch, rec.Instance = "other", 9, "m/f/h" })
+	w.editOwner(func(rec *storefmt.Owner) { rec.Nonce, rec.Epoch, rec.Instance = "other", 9, "m/f/h" })
 	for range 2 {
 		if err := w.v.CheckOwner(t.Context()); !errors.Is(err, ErrNotOwner) {
 			t.Errorf("got %v, want ErrNotOwner", err)

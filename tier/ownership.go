@@ -4,16 +4,17 @@ import (
 	"context"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/ownership"
-	"github.com/tierfs/tierfs/internal/share"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 )
 
 // ownershipOptions connects an ownership.Manager to a volume whose registry is loaded.
 func ownershipOptions(v *Volume) ownership.Options {
-	location := source.Location{URL: v.opt.Location, Prefix: v.opt.Prefix}
+	location := backing.Location{URL: v.opt.Location, Prefix: v.opt.Prefix}
 	if v.opt.Share.Group != "" {
-		location.Shared = source.JoinKey(v.opt.Share.Prefix, share.Dir)
+		location.Shared = storefmt.JoinKey(v.opt.Share.Prefix, sharekey.Dir)
 	}
 	return ownership.Options{
 		Root: v.root, StateDir: v.dirs.base, Volume: ownedVolume{v}, Registry: v.registry,
@@ -38,16 +39,16 @@ func (o ownedVolume) ConfirmsStore(ctx context.Context) bool {
 
 func (o ownedVolume) FirstMissing(ctx context.Context) (string, error) { return o.v.firstMissing(ctx) }
 
-func (o ownedVolume) RequireFormat(need source.FormatVersion) error { return o.v.format.require(need) }
+func (o ownedVolume) RequireFormat(need backing.FormatVersion) error { return o.v.format.require(need) }
 
 func (o ownedVolume) NoteTakeover(at time.Time) error {
-	return o.requestRenewal(func(h *source.Housekeeping) { h.Taken, h.Renew = at, true })
+	return o.requestRenewal(func(h *backing.Housekeeping) { h.Taken, h.Renew = at, true })
 }
 
 // Disinherit marks every registration as Apart, and resets the housekeeping state. It also forgets
 // the objects of segments that are still local, so that these segments are uploaded again and not
 // evicted against the original's objects.
-func (o ownedVolume) Disinherit(ctx context.Context, fork source.Fork) error {
+func (o ownedVolume) Disinherit(ctx context.Context, fork backing.Fork) error {
 	v := o.v
 	v.group.ID = fork.Identity.ID // only the owner writes references, and this mount has not been the owner
 	if err := v.Complete(ctx); err != nil {
@@ -70,12 +71,12 @@ func (o ownedVolume) Disinherit(ctx context.Context, fork source.Fork) error {
 			return err
 		}
 	}
-	return o.requestRenewal(func(h *source.Housekeeping) { *h = source.Housekeeping{Taken: fork.Taken, Renew: true} })
+	return o.requestRenewal(func(h *backing.Housekeeping) { *h = backing.Housekeeping{Taken: fork.Taken, Renew: true} })
 }
 
 // requestRenewal persists a change of the housekeeping state that sets Renew, and then schedules
 // the renewal of the volume's references.
-func (o ownedVolume) requestRenewal(change func(*source.Housekeeping)) error {
+func (o ownedVolume) requestRenewal(change func(*backing.Housekeeping)) error {
 	if err := o.v.NoteHousekeeping(change); err != nil {
 		return err
 	}

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -30,7 +30,7 @@ type Partition struct {
 	path            string // relative to the volume's root
 	name            layout.Partition
 	reason          layout.Reason // why the partition is not tiered, or "" if it is
-	state           source.PartitionState
+	state           backing.PartitionState
 	stateUnreadable bool           // the state file cannot be read, so state is unknown
 	awaitsTopicID   bool           // see reasonNoTopicID
 	scanning        bool           // the directory is being scanned, and is not published yet
@@ -89,7 +89,7 @@ type Segment struct {
 }
 
 // Name returns the segment's file name as the broker sees it.
-func (s Segment) Name() string { return source.SegmentName(s.Start) }
+func (s Segment) Name() string { return backing.SegmentName(s.Start) }
 
 // Held reports whether the segment counts as uploaded, because an object has its data or because it
 // is empty.
@@ -249,7 +249,7 @@ func (v *Volume) fileChangedLocked(f *File) {
 		if p == nil {
 			continue
 		}
-		if start, ok := source.SegmentStart(l.name); ok {
+		if start, ok := backing.SegmentStart(l.name); ok {
 			if i, ok := p.find(start); ok {
 				if p.segments[i].file == f {
 					p.updateTally(i)

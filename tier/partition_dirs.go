@@ -9,7 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -73,7 +73,7 @@ func (v *Volume) ensurePartition(d Dir, path string) *Partition {
 	if p := v.loadedPartition(d.Handle); p != nil {
 		return p
 	}
-	state, err := source.ReadPartition(d.FD)
+	state, err := backing.ReadPartition(d.FD)
 	noTopicID := lacksTopicID(d.FD, state)
 	v.mu.Lock()
 	p := v.partitions[d.Handle]
@@ -118,7 +118,7 @@ func (p *Partition) classify() {
 	p.name, p.reason = p.v.broker.Classify(p.path)
 	switch {
 	case p.reason != "":
-	case source.HiddenPath(p.path):
+	case backing.HiddenPath(p.path):
 		p.reason = ReasonHiddenName
 	case p.state.Never != "" && p.state.Never != layout.Compaction:
 		p.reason = p.state.Never
@@ -133,14 +133,14 @@ func (p *Partition) classify() {
 // disqualify durably records why the partition is not tiered. Any other reason replaces compaction,
 // which the settings can override.
 func (p *Partition) disqualify(why layout.Reason) error {
-	return p.saveState("partition:never", func(s *source.PartitionState) {
+	return p.saveState("partition:never", func(s *backing.PartitionState) {
 		if s.Never == "" || s.Never == layout.Compaction {
 			s.Never = why
 		}
 	})
 }
 
-func (p *Partition) saveState(step string, change func(*source.PartitionState)) error {
+func (p *Partition) saveState(step string, change func(*backing.PartitionState)) error {
 	p.saving.Lock()
 	defer p.saving.Unlock()
 	p.v.mu.Lock()
@@ -156,7 +156,7 @@ func (p *Partition) saveState(step string, change func(*source.PartitionState)) 
 	fd, err := p.dir.Open(p.v.root, unix.O_DIRECTORY|unix.O_RDONLY|unix.O_CLOEXEC)
 	if err == nil {
 		defer unix.Close(fd)
-		err = p.v.step(step, func() error { return source.WriteJSON(fd, source.PartitionFile, state) })
+		err = p.v.step(step, func() error { return backing.WriteJSON(fd, backing.PartitionFile, state) })
 	}
 	if err != nil {
 		p.v.mu.Lock()

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -22,10 +22,10 @@ func testHiddenFileCannotBeRead(t *testing.T) {
 	w.remote(w.starts[0])
 	w.do(w.upload("t-0", w.starts[1]))
 	w.close()
-	hidden := filepath.Join(w.path, "t-0", source.PartitionFile)
+	hidden := filepath.Join(w.path, "t-0", backing.PartitionFile)
 	kept, err := os.ReadFile(hidden)
 	w.do(err)
-	w.write("t-0/"+source.PartitionFile, kept[:len(kept)/2])
+	w.write("t-0/"+backing.PartitionFile, kept[:len(kept)/2])
 	w.tune = func(o *Options) { o.Log = slog.New(slog.NewTextHandler(logged, nil)) }
 	w.open()
 	p := w.partition("t-0")
@@ -51,7 +51,7 @@ func testHiddenFileCannotBeRead(t *testing.T) {
 	w.do(w.v.Unlink(w.dir("t-0"), segment.Stem(1<<40)+".log.cleaned"))
 
 	w.reopen()
-	w.write("t-0/"+source.PartitionFile, kept)
+	w.write("t-0/"+backing.PartitionFile, kept)
 	w.do(w.create("t-0", segment.Stem(1<<40)+".log"))
 	if p = w.partition("t-0"); p.Reason() != "" {
 		t.Fatalf("put back, and still %q", p.Reason())
@@ -68,15 +68,15 @@ func testHiddenFileCannotBeRead(t *testing.T) {
 // A missing segment in a partition with an unreadable state file may belong to any object.
 func TestHiddenFileOfADamagedPartition(t *testing.T) {
 	for what, damage := range map[string]func(w *world){
-		"hole": func(w *world) { w.do(os.Remove(filepath.Join(w.path, "t-0", source.RemoteName(name(w.starts[0]))))) },
+		"hole": func(w *world) { w.do(os.Remove(filepath.Join(w.path, "t-0", backing.RemoteName(name(w.starts[0]))))) },
 		"hole at run time": func(w *world) {
 			w.open()
-			w.do(os.Remove(filepath.Join(w.path, "t-0", source.RemoteName(name(w.starts[0])))))
+			w.do(os.Remove(filepath.Join(w.path, "t-0", backing.RemoteName(name(w.starts[0])))))
 		},
-		"quarantine": func(w *world) { w.write("t-0/"+source.RemoteName(name(w.starts[0])), []byte("x")) },
+		"quarantine": func(w *world) { w.write("t-0/"+backing.RemoteName(name(w.starts[0])), []byte("x")) },
 		"quarantine, and it is not there": func(w *world) {
-			w.do(os.Remove(filepath.Join(w.path, "t-0", source.PartitionFile)))
-			w.write("t-0/"+source.RemoteName(name(w.starts[0])), []byte("x"))
+			w.do(os.Remove(filepath.Join(w.path, "t-0", backing.PartitionFile)))
+			w.write("t-0/"+backing.RemoteName(name(w.starts[0])), []byte("x"))
 		},
 		"nothing": func(*world) {},
 	} {
@@ -87,7 +87,7 @@ func TestHiddenFileOfADamagedPartition(t *testing.T) {
 			w.do(w.v.Unlink(w.dir("t-0"), name(w.starts[1])))
 			w.do(w.v.Unlink(w.dir("t-0"), segment.Stem(w.starts[1])+".index"))
 			w.close()
-			w.write("t-0/"+source.PartitionFile, []byte("{"))
+			w.write("t-0/"+backing.PartitionFile, []byte("{"))
 			damage(w)
 			if w.v == nil {
 				w.open()

@@ -1,6 +1,6 @@
 package tier
 
-import "github.com/tierfs/tierfs/internal/sys"
+import "github.com/tierfs/tierfs/internal/base/sys"
 
 // Ping acquires and releases, one at a time, every lock of the volume and its components that
 // guards only memory. The daemon's liveness probe calls it: if Ping does not return, the volume is

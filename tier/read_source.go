@@ -11,8 +11,8 @@ import (
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/coldread"
-	"github.com/tierfs/tierfs/internal/remote"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
 )

@@ -5,15 +5,16 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/deletion"
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/deletion"
 	"github.com/tierfs/tierfs/marker"
 )
 
 // This file is the catalog's side of garbage collection: it finds the uploads and incarnations that
-// the volume still references. Package internal/deletion has the other side.
+// the volume still references. Package internal/volume/deletion has the other side.
 
 // newCollector connects a garbage collector to the volume's catalog and ownership.
 func newCollector(v *Volume) *deletion.Collector {
@@ -107,7 +108,7 @@ func (v *Volume) uncache(rec marker.Record) {
 		return
 	}
 	v.opt.Cache.Drop(remote.Of(partition, rec).CacheKeys()[0])
-	for _, suffix := range []string{source.SideSuffix, source.IndexSuffix, source.SumsSuffix} {
+	for _, suffix := range []string{storefmt.SideSuffix, storefmt.IndexSuffix, storefmt.SumsSuffix} {
 		v.opt.Cache.Drop(partition.Key(rec, suffix))
 	}
 }
@@ -151,7 +152,7 @@ func (v *Volume) forgetIncarnations(of []marker.Incarnation) (gone []marker.Inca
 func addIncarnations(to map[marker.Incarnation]bool, dir int) error {
 	names, err := sys.Names(dir)
 	for _, name := range names {
-		if rec, err := source.ParseUpload(name); err == nil {
+		if rec, err := backing.ParseUpload(name); err == nil {
 			to[rec.Incarnation] = true
 		}
 	}

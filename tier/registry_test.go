@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -92,7 +92,7 @@ func testScanReadsRegistryConcurrently(t *testing.T) {
 	scan := &dirScan{scanner: w.v.scanner}
 	var lookup sync.WaitGroup
 	lookup.Go(func() { scan.isRegistered(marker.Record{Incarnation: inc}) })
-	err := w.v.Register(inc, source.Registration{Prefix: "p/" + inc.String()})
+	err := w.v.Register(inc, storefmt.Registration{Prefix: "p/" + inc.String()})
 	lookup.Wait()
 	if err != nil || !scan.isRegistered(marker.Record{Incarnation: inc}) {
 		t.Errorf("the scan does not find a registered incarnation: %v", err)

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -171,7 +171,7 @@ func (v *Volume) renameDir(src, dst *lockedName, to nameIn, flags uint32) error 
 		}
 	}
 	// ensureTree has scanned the whole tree
-	if source.HiddenPath(join(newPath, to.name)) && v.hasUploadsUnder(join(oldPath, src.name)) {
+	if backing.HiddenPath(join(newPath, to.name)) && v.hasUploadsUnder(join(oldPath, src.name)) {
 		return unix.EXDEV
 	}
 	err = renameKeeping(v, src.handle, join(newPath, to.name), func() error {
@@ -212,7 +212,7 @@ func (v *Volume) renameFile(src, dst *lockedName, to nameIn, flags uint32) error
 		}
 	}
 	if f.state.remoteNamed() {
-		newBacking = source.RemoteName(to.name)
+		newBacking = backing.RemoteName(to.name)
 	}
 	if err := v.beginReplace(dst, newBacking); err != nil {
 		return internalError(err)
@@ -259,7 +259,7 @@ func (v *Volume) renameSpecial(src, dst *lockedName, to nameIn, flags uint32) er
 // becomes local and its upload gets a tombstone.
 func (v *Volume) moveUploadedMarker(src *lockedName, to nameIn) {
 	f := src.file
-	old := source.UploadedName(src.name)
+	old := backing.UploadedName(src.name)
 	if f.state == Filling {
 		if v.syncDirOrWarn(to.dir) && (to.dir.Handle == src.dir.Handle || v.syncDirOrWarn(src.dir)) {
 			v.removeLeftover(src.dir.FD, old) // the new name already has a copy of the marker
@@ -267,7 +267,7 @@ func (v *Volume) moveUploadedMarker(src *lockedName, to nameIn) {
 		return
 	}
 	err := v.step("rename:record", func() error {
-		return sys.Rename(src.dir.FD, old, to.dir.FD, source.UploadedName(to.name), 0)
+		return sys.Rename(src.dir.FD, old, to.dir.FD, backing.UploadedName(to.name), 0)
 	})
 	if err == nil {
 		return
@@ -294,7 +294,7 @@ func (v *Volume) copyUploadedMarker(to nameIn, rec marker.Record, t fileTimes) e
 // renameInCatalog updates the catalog after a file was renamed. The caller holds the file's lock.
 func (v *Volume) renameInCatalog(f *File, old link, to nameIn) {
 	v.mu.Lock()
-	if start, ok := source.SegmentStart(old.name); ok {
+	if start, ok := backing.SegmentStart(old.name); ok {
 		if p := v.partitions[old.dir]; p != nil {
 			p.removeSegment(start, f)
 		}

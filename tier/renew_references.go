@@ -11,10 +11,11 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/share"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -64,7 +65,7 @@ func (v *Volume) RenewHolds(ctx context.Context) error {
 	if err := g.Wait(); err != nil {
 		return fmt.Errorf("renew the volume's references to shared objects: %w", err)
 	}
-	err := v.NoteHousekeeping(func(h *source.Housekeeping) { h.Renew = h.Renew && !h.Taken.Equal(began) })
+	err := v.NoteHousekeeping(func(h *backing.Housekeeping) { h.Renew = h.Renew && !h.Taken.Equal(began) })
 	if err != nil {
 		return err
 	}
@@ -100,7 +101,7 @@ func (v *Volume) renewReference(ctx context.Context, f *File) error {
 	if next.Incarnation, err = v.owner.OwnIncarnation(rec); err != nil {
 		return err
 	}
-	intent := source.UploadFile(next)
+	intent := backing.UploadFile(next)
 	if err := v.step("renew:intent", func() error { return marker.Write(v.dirs.intents, intent, next) }); err != nil {
 		return err
 	}
@@ -126,7 +127,7 @@ func (v *Volume) renewReference(ctx context.Context, f *File) error {
 	v.mu.Unlock()
 	if next.Incarnation != rec.Incarnation { // a start file records the incarnation
 		if err := v.rebindStartFile(f, rec, next); err != nil {
-			v.log.Warn("a startup of the broker will read this segment from the store", "object", reg.Key(next, source.LogSuffix), "err", err)
+			v.log.Warn("a startup of the broker will read this segment from the store", "object", reg.Key(next, storefmt.LogSuffix), "err", err)
 		}
 	}
 	return v.step("renew:intent-gone", func() error { return durable.Unlink(v.dirs.intents, intent) })

@@ -10,8 +10,9 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -36,7 +37,7 @@ type repairVolume interface {
 // in the background.
 type repairer struct {
 	volume   repairVolume
-	registry *source.Registry
+	registry *backing.Registry
 	store    objstore.Store
 	wake     func() // makes the background loop call RepairCopies
 	log      *slog.Logger
@@ -134,7 +135,7 @@ func (r *repairer) run(ctx context.Context, now time.Time) time.Time {
 			continue
 		}
 		if _, refused := errors.AsType[*Refused](err); !refused {
-			key, _ := r.registry.Key(s.rec, source.LogSuffix) // if the lookup fails, err already says so
+			key, _ := r.registry.Key(s.rec, storefmt.LogSuffix) // if the lookup fails, err already says so
 			r.log.Warn("cannot repair a segment whose object is unreadable; retrying", "object", key, "err", err)
 		}
 		r.suspect(f, s.rec, s.rec, false)
@@ -173,7 +174,7 @@ func (r *repairer) examine(ctx context.Context, f *File, s suspicion) (intact bo
 		}
 		switch condition {
 		case remote.Damaged:
-			r.log.Error("an object is damaged in the store", "object", copies.Partition.Key(from, source.LogSuffix), alert.Event())
+			r.log.Error("an object is damaged in the store", "object", copies.Partition.Key(from, storefmt.LogSuffix), alert.Event())
 		case remote.BadSidecar:
 			r.dropIndexes(f, from)
 		}

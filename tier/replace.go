@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 // beginReplace prepares the file that a rename is about to replace, mainly by writing a tombstone
@@ -78,7 +78,7 @@ func (v *Volume) endReplace(dst *lockedName, newBacking string, markerCopied boo
 			v.removeLeftover(dst.dir.FD, dst.backingName)
 		}
 		if f.state == Filling && !markerCopied {
-			v.removeLeftover(dst.dir.FD, source.UploadedName(dst.name))
+			v.removeLeftover(dst.dir.FD, backing.UploadedName(dst.name))
 		}
 	}
 	v.removeName(f, dst.link())

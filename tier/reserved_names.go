@@ -6,14 +6,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 // Reserves reports whether tierfs reserves a name in a directory for its own files. Such a name is
 // not visible through the mount, and cannot be created there.
 func (v *Volume) Reserves(d Dir, name string) bool {
-	return source.ReservedBy(v.hasMarker, d.FD, name == source.StateDir && v.isRoot(d), name)
+	return backing.ReservedBy(v.hasMarker, d.FD, name == backing.StateDir && v.isRoot(d), name)
 }
 
 func (v *Volume) isRoot(d Dir) bool {
@@ -21,13 +21,13 @@ func (v *Volume) isRoot(d Dir) bool {
 	return err == nil && h == d.Handle
 }
 
-// hasMarker is [source.HasMarker] for an open volume. It also recognizes the other hard links of a
+// hasMarker is [backing.HasMarker] for an open volume. It also recognizes the other hard links of a
 // segment that is being rehydrated, whose marker is next to only one of its names.
 func (v *Volume) hasMarker(dir int, name string) bool {
-	if source.HasMarker(dir, name) {
+	if backing.HasMarker(dir, name) {
 		return true
 	}
-	h, err := handle.At(dir, name+source.RemoteSuffix)
+	h, err := handle.At(dir, name+backing.RemoteSuffix)
 	if err != nil {
 		return false
 	}
@@ -45,20 +45,20 @@ func (v *Volume) visibleName(d Dir, backingName string) (string, bool) {
 	if !v.Reserves(d, backingName) {
 		return backingName, true
 	}
-	return source.VisibleOfRemote(backingName)
+	return backing.VisibleOfRemote(backingName)
 }
 
 // checkMarkerName fails with EXDEV if a visible name cannot have a marker in a directory. That is
 // the case if older versions would not recognize the marker, or if an unrelated file has the
 // marker's name.
 func (v *Volume) checkMarkerName(dir int, name string) error {
-	if source.Hidden(name) {
+	if backing.Hidden(name) {
 		return unix.EXDEV
 	}
-	if source.HasStem(name) || v.hasMarker(dir, name) {
+	if backing.HasStem(name) || v.hasMarker(dir, name) {
 		return nil
 	}
-	for _, backingName := range []string{source.RemoteName(name), source.UploadedName(name)} {
+	for _, backingName := range []string{backing.RemoteName(name), backing.UploadedName(name)} {
 		var st unix.Stat_t
 		if err := sys.Stat(dir, backingName, &st); err == nil {
 			return unix.EXDEV

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -144,7 +144,7 @@ func TestReserves(t *testing.T) { bubble(t, testReserves) }
 func testReserves(t *testing.T) {
 	w := newWorld(t, 0)
 	for dir, want := range map[string]bool{".": true, "t-0": false} {
-		if got := w.v.Reserves(w.dir(dir), source.StateDir); got != want {
+		if got := w.v.Reserves(w.dir(dir), backing.StateDir); got != want {
 			t.Errorf("in %s: reserved is %v", dir, got)
 		}
 	}

@@ -7,15 +7,15 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 // RootAttr returns the attributes of the mount's root as the broker sees them. Before the first
 // call of SetRootAttr, they are the attributes of the backing directory itself.
 func (v *Volume) RootAttr() (RootAttr, error) {
 	var a RootAttr
-	err := source.ReadState(v.dirs.base, source.RootFile, &a, "restore it from a backup, or remove it and set the mode and owner of the mount's root again")
+	err := backing.ReadState(v.dirs.base, backing.RootFile, &a, "restore it from a backup, or remove it and set the mode and owner of the mount's root again")
 	if !errors.Is(err, fs.ErrNotExist) {
 		return a, err
 	}
@@ -28,7 +28,7 @@ func (v *Volume) RootAttr() (RootAttr, error) {
 
 // SetRootAttr durably stores the attributes of the mount's root as the broker sees them.
 func (v *Volume) SetRootAttr(a RootAttr) error {
-	return v.step("root:attr", func() error { return source.WriteJSON(v.dirs.base, source.RootFile, a) })
+	return v.step("root:attr", func() error { return backing.WriteJSON(v.dirs.base, backing.RootFile, a) })
 }
 
 // CloseSource saves the root's attributes for the mount, and then makes the backing directory
@@ -39,16 +39,16 @@ func (v *Volume) CloseSource() error {
 	if err != nil {
 		return err
 	}
-	a, err := source.WithOwnerChanges(v.root, saved)
+	a, err := backing.WithOwnerChanges(v.root, saved)
 	if err != nil {
 		return err
 	}
 	var st unix.Stat_t
 	// skip the write if the file is current, because the disk may be full
-	if err := sys.Stat(v.dirs.base, source.RootFile, &st); err != nil || a != saved {
+	if err := sys.Stat(v.dirs.base, backing.RootFile, &st); err != nil || a != saved {
 		if err := v.SetRootAttr(a); err != nil {
 			return err
 		}
 	}
-	return source.RestrictAccess(v.root)
+	return backing.RestrictAccess(v.root)
 }

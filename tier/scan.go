@@ -13,8 +13,8 @@ import (
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -143,7 +143,7 @@ func newScanner(v *Volume) (*scanner, error) {
 		return nil, err
 	}
 	for _, name := range tombstones {
-		if rec, err := source.ParseUpload(name); err == nil {
+		if rec, err := backing.ParseUpload(name); err == nil {
 			s.tombstoned[keyOf(rec)] = true
 			s.deletedSegments[segmentKey{rec.Incarnation, rec.Start}] = true
 		}

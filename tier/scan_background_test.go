@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/tier/tiertest"
@@ -73,7 +73,7 @@ func TestOpenBehindReadsNoSegment(t *testing.T) {
 	if n, m := len(v.files), len(v.Partitions()); n != 0 || m != 0 || v.Unread() != 5 {
 		t.Errorf("when it is ready, %d files and %d partitions are known, and %d directories are not read", n, m, v.Unread())
 	}
-	e, err := v.Lookup(dirOf(t, root, "t-3"), source.SegmentName(0))
+	e, err := v.Lookup(dirOf(t, root, "t-3"), backing.SegmentName(0))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +112,7 @@ func TestUseWhileDirectoriesAreRead(t *testing.T) {
 	for hand := range 4 {
 		all.Go(func() {
 			for _, i := range rand.New(rand.NewPCG(number, uint64(hand))).Perm(partitions) {
-				e, err := v.Lookup(dirs[i], source.SegmentName(0))
+				e, err := v.Lookup(dirs[i], backing.SegmentName(0))
 				if err != nil {
 					t.Error(err)
 					continue

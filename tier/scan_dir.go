@@ -14,8 +14,8 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -28,9 +28,9 @@ type dirScan struct {
 	err       error         // why the scan has failed; valid once ready is closed
 	published bool          // set when the segments are visible to other code; guarded by scanner.mu
 
-	hasSubdirs      bool                 // set if the directory has subdirectories
-	hasOutsideLinks bool                 // set if a remote file may have hard links in other directories
-	format          source.FormatVersion // the format version that the markers require
+	hasSubdirs      bool                  // set if the directory has subdirectories
+	hasOutsideLinks bool                  // set if a remote file may have hard links in other directories
+	format          backing.FormatVersion // the format version that the markers require
 	referenced      map[uploadKey]bool
 	incarnations    []marker.Incarnation // of the referenced uploads
 	// linkedFiles are the remote files with more than one hard link.
@@ -96,7 +96,7 @@ func (s *dirScan) scanEntries(d Dir, path string) error {
 	if err := s.addPossibleLinks(d, path, l.others); err != nil {
 		return err
 	}
-	s.findHoles(d, path, source.FileNames(entries))
+	s.findHoles(d, path, backing.FileNames(entries))
 	if err := s.moveLeftoversToIntents(d); err != nil {
 		return err
 	}
@@ -132,22 +132,22 @@ func (s *dirScan) classify(d Dir, path string, entries []fs.DirEntry) dirListing
 		l.temporary = l.temporary || durable.IsTemp(name)
 		switch {
 		case e.IsDir():
-			if !source.Reserved(d.FD, path == "", name) {
+			if !backing.Reserved(d.FD, path == "", name) {
 				dirs = append(dirs, queuedDir{d.Handle, name})
 			}
 		case !e.Type().IsRegular():
-		case source.Reserved(d.FD, path == "", name):
-			if vis, ok := source.VisibleOfRemote(name); ok {
+		case backing.Reserved(d.FD, path == "", name):
+			if vis, ok := backing.VisibleOfRemote(name); ok {
 				of(vis).remote = true
-			} else if vis, ok := source.VisibleOfUploaded(name); ok {
+			} else if vis, ok := backing.VisibleOfUploaded(name); ok {
 				of(vis).uploaded = true
 			}
-			if segment, ok := source.SegmentOfStart(name); ok {
+			if segment, ok := backing.SegmentOfStart(name); ok {
 				l.starts = append(l.starts, segment)
 			}
 			l.hidden = true
 			s.inspectHidden(d.FD, name)
-		case strings.HasSuffix(name, source.RemoteSuffix):
+		case strings.HasSuffix(name, backing.RemoteSuffix):
 			l.others = append(l.others, name)
 		default:
 			if _, _, ok := segment.ParseStem(name); ok || s.disqualifies(name) {
@@ -170,10 +170,10 @@ func (s *dirScan) enqueue(dirs []queuedDir) {
 // addPossibleLinks records the files that may be additional hard links of a segment whose
 // rehydration was interrupted. Only one link of such a segment has an N.uploaded.
 func (s *dirScan) addPossibleLinks(d Dir, path string, files []string) error {
-	for _, backing := range files {
-		name := strings.TrimSuffix(backing, source.RemoteSuffix)
+	for _, backingName := range files {
+		name := strings.TrimSuffix(backingName, backing.RemoteSuffix)
 		var st, own unix.Stat_t
-		if sys.Stat(d.FD, backing, &st) != nil || st.Nlink < 2 || sys.Stat(d.FD, name, &own) == nil {
+		if sys.Stat(d.FD, backingName, &st) != nil || st.Nlink < 2 || sys.Stat(d.FD, name, &own) == nil {
 			continue
 		}
 		s.hasOutsideLinks = true
@@ -185,9 +185,9 @@ func (s *dirScan) addPossibleLinks(d Dir, path string, files []string) error {
 // inspectHidden examines one of tierfs' own files. It records the partition's incarnation, and
 // whether the file may hide a marker from the scan.
 func (s *dirScan) inspectHidden(dir int, name string) {
-	missed, inc := strings.HasPrefix(name, source.TwinPrefix), marker.Incarnation{}
-	if name == source.PartitionFile {
-		state, err := source.ReadPartition(dir)
+	missed, inc := strings.HasPrefix(name, backing.TwinPrefix), marker.Incarnation{}
+	if name == backing.PartitionFile {
+		state, err := backing.ReadPartition(dir)
 		missed, inc = err != nil, state.ID()
 	}
 	if !missed && inc.IsZero() {
@@ -256,7 +256,7 @@ func (s *dirScan) readMarkers(d Dir, files map[string]*backingNames) {
 	for range min(scanReaders, len(of)) {
 		readers.Go(func() {
 			for i := next.Add(1) - 1; int(i) < len(of) && s.ctx.Err() == nil; i = next.Add(1) - 1 {
-				files[of[i]].found = readInodeMarker(d.FD, source.RemoteName(of[i]))
+				files[of[i]].found = readInodeMarker(d.FD, backing.RemoteName(of[i]))
 			}
 		})
 	}

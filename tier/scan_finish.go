@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -73,9 +73,9 @@ func (s *scanner) resolveIntents() error {
 		f.mu.RUnlock()
 	}
 	for _, name := range intents {
-		rec, err := source.ParseUpload(name)
+		rec, err := backing.ParseUpload(name)
 		if err != nil {
-			v.log.Warn("unexpected file among the upload intents", "file", source.StateDir+"/intents/"+name)
+			v.log.Warn("unexpected file among the upload intents", "file", backing.StateDir+"/intents/"+name)
 			continue
 		}
 		if named[keyOf(rec)] || s.holeUploads[keyOf(rec)] {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/layout"
 )
 

@@ -10,9 +10,9 @@ import (
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/keyring"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -62,7 +62,7 @@ func (s *dirScan) lock(d Dir, backing string, found *foundMarker) (f *File, unlo
 // becomes a tombstone.
 func (s *dirScan) recoverUploaded(d Dir, name string, f *File) error {
 	v := s.v
-	rec, err := marker.Read(d.FD, source.UploadedName(name))
+	rec, err := marker.Read(d.FD, backing.UploadedName(name))
 	if err != nil {
 		v.log.Warn("a marker is unusable; the segment will be uploaded again", "segment", name, "err", err)
 		return nil
@@ -72,7 +72,7 @@ func (s *dirScan) recoverUploaded(d Dir, name string, f *File) error {
 		return err
 	}
 	if st.Size != rec.Size || s.tombstoned[keyOf(rec)] || s.referenced[keyOf(rec)] || !s.isRegistered(rec) {
-		return v.deletions.MoveMarker("boot:tombstone", d.FD, source.UploadedName(name), rec)
+		return v.deletions.MoveMarker("boot:tombstone", d.FD, backing.UploadedName(name), rec)
 	}
 	f.setState(Uploaded, byRecovery)
 	f.rec = rec
@@ -88,7 +88,7 @@ func (s *dirScan) addReference(rec marker.Record) {
 		s.incarnations = append(s.incarnations, rec.Incarnation)
 	}
 	reg, _ := s.v.registry.Get(rec.Incarnation)
-	s.format = max(s.format, source.RequiredFormat(rec), reg.RequiredFormat())
+	s.format = max(s.format, backing.RequiredFormat(rec), backing.RegistrationFormat(reg))
 }
 
 // isRegistered reports whether the registry can locate a marker's object. It does not check the
@@ -102,7 +102,7 @@ func (s *dirScan) isRegistered(rec marker.Record) bool {
 // inode of an eviction or rehydration that a crash has interrupted.
 func (s *dirScan) recoverRemote(d Dir, path, name string, n backingNames) error {
 	v := s.v
-	backing := source.RemoteName(name)
+	backing := backing.RemoteName(name)
 	f, unlock, err := s.lock(d, backing, n.found)
 	if err != nil {
 		return err
@@ -158,21 +158,21 @@ func (s *dirScan) removeTombstone(rec marker.Record) error {
 		return nil
 	}
 	return s.v.step("boot:unbury", func() error {
-		return ignoreENOENT(durable.Unlink(s.v.dirs.tombstones, source.UploadFile(rec)))
+		return ignoreENOENT(durable.Unlink(s.v.dirs.tombstones, backing.UploadFile(rec)))
 	})
 }
 
 // removeRedundantMarker removes the N.uploaded next to a valid N.remote. If N.uploaded refers to a
 // different upload, it becomes a tombstone.
 func (s *dirScan) removeRedundantMarker(d Dir, name string, rec marker.Record) error {
-	uploaded, err := marker.Read(d.FD, source.UploadedName(name))
+	uploaded, err := marker.Read(d.FD, backing.UploadedName(name))
 	if err == nil && keyOf(uploaded) != keyOf(rec) {
-		return s.v.deletions.MoveMarker("boot:tombstone", d.FD, source.UploadedName(name), uploaded)
+		return s.v.deletions.MoveMarker("boot:tombstone", d.FD, backing.UploadedName(name), uploaded)
 	}
 	if err := finishInodeMarker(d, name); err != nil {
 		return err
 	}
-	return s.v.step("boot:record", func() error { return durable.Unlink(d.FD, source.UploadedName(name)) })
+	return s.v.step("boot:record", func() error { return durable.Unlink(d.FD, backing.UploadedName(name)) })
 }
 
 // maxTakeoverRead is the size in bytes of the largest segment that recoverInterrupted reads during
@@ -189,7 +189,7 @@ const maxTakeoverRead = 16 << 20
 // evictor finishes the work later.
 func (s *dirScan) recoverInterrupted(d Dir, path, name string, f *File) error {
 	v := s.v
-	rec, err := marker.Read(d.FD, source.UploadedName(name))
+	rec, err := marker.Read(d.FD, backing.UploadedName(name))
 	if err != nil || !s.isRegistered(rec) {
 		s.quarantine(f, path, name, "neither its .remote file nor its .uploaded file has a valid marker")
 		return nil
@@ -249,20 +249,20 @@ func (s *dirScan) recoverInterrupted(d Dir, path, name string, f *File) error {
 // remote segment has a tombstone, a rename over it was interrupted, and N.remote is removed.
 // Otherwise another program has created the local file, and N.remote is kept under a hidden name.
 func (s *dirScan) recoverTwins(d Dir, path, name string, n backingNames) error {
-	rec, err := marker.Read(d.FD, source.RemoteName(name))
+	rec, err := marker.Read(d.FD, backing.RemoteName(name))
 	if err != nil && n.uploaded { // the segment was being rehydrated
-		rec, err = marker.Read(d.FD, source.UploadedName(name))
+		rec, err = marker.Read(d.FD, backing.UploadedName(name))
 	}
 	if err == nil && s.tombstoned[keyOf(rec)] {
-		err = s.v.step("boot:twin", func() error { return durable.Unlink(d.FD, source.RemoteName(name)) })
+		err = s.v.step("boot:twin", func() error { return durable.Unlink(d.FD, backing.RemoteName(name)) })
 		if err != nil {
 			return err
 		}
 	} else {
-		aside := source.TwinPrefix + source.RemoteName(name)
+		aside := backing.TwinPrefix + backing.RemoteName(name)
 		s.v.log.Error("a segment has both a local and a remote file; serving the local file",
 			"segment", join(path, name), "other", aside, alert.Event())
-		if err := sys.Rename(d.FD, source.RemoteName(name), d.FD, aside, unix.RENAME_NOREPLACE); err != nil {
+		if err := sys.Rename(d.FD, backing.RemoteName(name), d.FD, aside, unix.RENAME_NOREPLACE); err != nil {
 			return err
 		}
 	}

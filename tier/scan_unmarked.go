@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -34,25 +34,25 @@ func (s *dirScan) recoverUnmarked() error {
 func (s *dirScan) recoverUnmarkedFile(d Dir, u unmarked) error {
 	v := s.v
 	var st unix.Stat_t
-	if err := sys.Stat(d.FD, source.RemoteName(u.name), &st); err != nil {
+	if err := sys.Stat(d.FD, backing.RemoteName(u.name), &st); err != nil {
 		if errors.Is(err, unix.ENOENT) {
 			return nil // already renamed back along with another hard link
 		}
 		return err
 	}
-	f, unlock, err := s.lock(d, source.RemoteName(u.name), nil)
+	f, unlock, err := s.lock(d, backing.RemoteName(u.name), nil)
 	if err != nil {
 		return err
 	}
 	defer unlock()
 	f.addLink(link{d.Handle, u.name})
-	ofSegment := slices.ContainsFunc(f.links, func(l link) bool { return source.HasStem(l.name) })
+	ofSegment := slices.ContainsFunc(f.links, func(l link) bool { return backing.HasStem(l.name) })
 	switch {
 	case f.state == Remote, f.state == Filling:
 	case ofSegment && (f.state == Uploaded || f.state == Local && len(f.links) > 1):
 		// another hard link is already named N.log
 		err = v.restoreLocalNames("boot:back", f, f.state, byRecovery)
-	case !ofSegment && !source.HasMarker(d.FD, u.name):
+	case !ofSegment && !backing.HasMarker(d.FD, u.name):
 		f.removeLink(link{d.Handle, u.name}) // the file is not tierfs' own
 		return nil
 	default:
@@ -67,18 +67,18 @@ func (s *dirScan) recoverUnmarkedFile(d Dir, u unmarked) error {
 
 // addLeftover records an N.uploaded that has no segment file.
 func (s *dirScan) addLeftover(d Dir, name string) error {
-	rec, err := marker.Read(d.FD, source.UploadedName(name))
+	rec, err := marker.Read(d.FD, backing.UploadedName(name))
 	if err != nil {
 		s.mu.Lock()
 		s.missedMarkers = true
 		s.mu.Unlock()
-		s.v.log.Warn("cannot read a marker that has no segment file; leaving it in place", "record", source.UploadedName(name), "err", err)
+		s.v.log.Warn("cannot read a marker that has no segment file; leaving it in place", "record", backing.UploadedName(name), "err", err)
 		return nil
 	}
 	s.mu.Lock()
-	s.leftoverMarkers[source.UploadFile(rec)] = rec
+	s.leftoverMarkers[backing.UploadFile(rec)] = rec
 	s.mu.Unlock()
-	s.leftovers = append(s.leftovers, leftover{d.Handle, source.UploadedName(name), rec})
+	s.leftovers = append(s.leftovers, leftover{d.Handle, backing.UploadedName(name), rec})
 	return nil
 }
 
@@ -87,7 +87,7 @@ func (s *dirScan) addLeftover(d Dir, name string) error {
 // directories are scanned, and the broker may reuse the names before then.
 func (s *dirScan) moveLeftoversToIntents(d Dir) error {
 	for _, l := range s.leftovers {
-		name := source.UploadFile(l.rec)
+		name := backing.UploadFile(l.rec)
 		if err := s.v.step("boot:aside", func() error { return durable.Rename(d.FD, l.name, s.v.dirs.intents, name) }); err != nil {
 			return err
 		}

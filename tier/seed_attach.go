@@ -8,8 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -18,9 +19,9 @@ import (
 const reasonNoTopicID layout.Reason = "attached, and its topic is not created yet"
 
 // lacksTopicID reports whether dir was built by an attach and has no topic id yet.
-func lacksTopicID(dir int, state source.PartitionState) bool {
+func lacksTopicID(dir int, state backing.PartitionState) bool {
 	var st unix.Stat_t
-	return state.Attach.Plan != "" && errors.Is(sys.Stat(dir, source.TopicFile, &st), unix.ENOENT)
+	return state.Attach.Plan != "" && errors.Is(sys.Stat(dir, storefmt.TopicFile, &st), unix.ENOENT)
 }
 
 // noteTopicID records that the broker has written the partition's topic id. The caller holds v.mu.
@@ -42,7 +43,7 @@ func (a Attached) Check(ctx context.Context) error {
 	switch err := checkSeedable(ctx, a.v); {
 	case err != nil:
 		return err
-	case source.TieringOff(a.v.dirs.base):
+	case backing.TieringOff(a.v.dirs.base):
 		return errors.New("tiering is turned off for this volume, and an attached topic needs it")
 	case !a.v.brokerRuns():
 		return errNoBroker
@@ -51,11 +52,11 @@ func (a Attached) Check(ctx context.Context) error {
 }
 
 // MetaProperties returns the content of the broker's meta.properties.
-func (a Attached) MetaProperties() ([]byte, error) { return readSmallFile(a.v.root, source.MetaFile) }
+func (a Attached) MetaProperties() ([]byte, error) { return readSmallFile(a.v.root, storefmt.MetaFile) }
 
 // AttachedDir is a directory in the root that was built for an attach plan.
 type AttachedDir struct {
-	source.Attachment
+	backing.Attachment
 	Start  uint64 // the base offset of its first segment
 	Opened bool   // the broker has opened it, so it is never rolled back
 }

@@ -8,9 +8,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/share"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -46,7 +47,7 @@ type copying struct {
 	*seeding
 	held  *Held
 	index int // in the manifest's Records
-	reg   source.Registration
+	reg   storefmt.Registration
 	rec   marker.Record
 }
 
@@ -134,7 +135,7 @@ func (c *copying) upload(ctx context.Context) error {
 		if !c.rec.Shared() {
 			return c.Copy(ctx, c.index, to)
 		}
-		if err := c.v.group.PutRef(ctx, share.Stem(to.Stem), c.rec.Hold); err != nil {
+		if err := c.v.group.PutRef(ctx, sharekey.Stem(to.Stem), c.rec.Hold); err != nil {
 			return err
 		}
 		if err := c.Copy(ctx, c.index, to); err != nil {

@@ -11,18 +11,19 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/seed"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 )
 
 // A Planting describes a partition of other volumes that is to be seeded into this volume.
 type Planting struct {
-	Name     string           // name of the partition's directory
-	Shared   string           // key prefix of its objects, which are all shared
-	Manifest *source.Manifest // the manifest that another volume wrote
+	Name     string             // name of the partition's directory
+	Shared   string             // key prefix of its objects, which are all shared
+	Manifest *storefmt.Manifest // the manifest that another volume wrote
 	// Beside returns the sidecar files of the segment with this index in Manifest.Records, by suffix.
 	Beside func(ctx context.Context, record int) (map[string][]byte, error)
 	// Planted is called for each finished segment, possibly in parallel. It may be nil.
@@ -30,7 +31,7 @@ type Planting struct {
 
 	// Origins, if it is not nil, has the registry entry of each record. Only Shared and Shift are
 	// used. Planting.Shared then applies only to the partition's own uploads, and may be empty.
-	Origins []source.Registration
+	Origins []storefmt.Registration
 	// Copy is called for each record whose origin has no Shared. It puts the segment's objects under
 	// the keys of to, and verifies them. It is not called if another replica has made the copy.
 	Copy func(ctx context.Context, record int, to remote.Segment) error
@@ -38,7 +39,7 @@ type Planting struct {
 	Local func(o seed.Options, dir int) error
 	// Attach is set for the directory of an attach plan, whose Manifest has no topic id. Such a
 	// partition is not tiered until the broker has written one.
-	Attach source.Attachment
+	Attach backing.Attachment
 }
 
 var errNoBroker = errors.New("no broker is running on this mount: start the broker first, because at startup it would treat seeded partitions as strays")
@@ -92,10 +93,10 @@ type seeding struct {
 	Planting
 	v *Volume
 
-	manifest source.Manifest // Planting.Manifest with this volume's incarnations and references
-	dir      Dir             // the partition's directory, once it is built
+	manifest storefmt.Manifest // Planting.Manifest with this volume's incarnations and references
+	dir      Dir               // the partition's directory, once it is built
 	// incarnations are the registered incarnations, by the Shared and Shift of their entries.
-	incarnations map[source.Registration]marker.Incarnation
+	incarnations map[storefmt.Registration]marker.Incarnation
 }
 
 // run takes the partition through all steps.
@@ -103,7 +104,7 @@ func (s *seeding) run(ctx context.Context) error {
 	if s.v.Attached().Exists(s.Name) {
 		return fmt.Errorf("%s: %w", s.Name, seed.ErrExists)
 	}
-	s.manifest, s.incarnations = *s.Manifest, map[source.Registration]marker.Incarnation{}
+	s.manifest, s.incarnations = *s.Manifest, map[storefmt.Registration]marker.Incarnation{}
 	s.manifest.Path, s.manifest.Records = s.Name, slices.Clone(s.Manifest.Records)
 	err := s.build(ctx)
 	if err != nil && s.Origins != nil {
@@ -142,19 +143,19 @@ func (s *seeding) build(ctx context.Context) error {
 // assignIncarnations gives the directory and each record an incarnation of this volume. It returns
 // the indexes of the records whose objects are referenced, and of those whose objects are copied.
 func (s *seeding) assignIncarnations(ctx context.Context) (referenced, copied []int, err error) {
-	own, err := s.incarnation(ctx, source.Registration{Shared: s.Shared})
+	own, err := s.incarnation(ctx, storefmt.Registration{Shared: s.Shared})
 	if err != nil {
 		return nil, nil, err
 	}
 	s.manifest.Incarnation = own.String()
 	copies := ""
 	if group := s.v.ShareGroup(); group != "" {
-		copies = source.SharedKey(s.v.opt.Share.Prefix, group, s.Name)
+		copies = storefmt.SharedKey(s.v.opt.Share.Prefix, group, s.Name)
 	}
 	for i := range s.manifest.Records {
-		origin := source.Registration{Shared: s.Shared}
+		origin := storefmt.Registration{Shared: s.Shared}
 		if s.Origins != nil {
-			origin = source.Registration{Shared: s.Origins[i].Shared, Shift: s.Origins[i].Shift}
+			origin = storefmt.Registration{Shared: s.Origins[i].Shared, Shift: s.Origins[i].Shift}
 		}
 		if origin.Shared == "" && s.Copy != nil {
 			origin.Shared, copied = copies, append(copied, i)
@@ -169,15 +170,15 @@ func (s *seeding) assignIncarnations(ctx context.Context) (referenced, copied []
 }
 
 // incarnation returns the incarnation for an origin, and registers it if it is new.
-func (s *seeding) incarnation(ctx context.Context, origin source.Registration) (marker.Incarnation, error) {
+func (s *seeding) incarnation(ctx context.Context, origin storefmt.Registration) (marker.Incarnation, error) {
 	inc, ok := s.incarnations[origin]
 	if ok {
 		return inc, nil
 	}
 	v, reg := s.v, origin
 	inc = marker.NewIncarnation()
-	reg.Prefix, reg.Path, reg.Layout = source.PartitionKey(v.opt.Prefix, v.owner.Name(), s.Name, inc), s.Name, layout.Kafka
-	if err := v.format.require(reg.RequiredFormat()); err != nil {
+	reg.Prefix, reg.Path, reg.Layout = storefmt.PartitionKey(v.opt.Prefix, v.owner.Name(), s.Name, inc), s.Name, layout.Kafka
+	if err := v.format.require(backing.RegistrationFormat(reg)); err != nil {
 		return inc, err
 	}
 	// Nothing can be removing a new entry, so partitions need not wait for the registry's lock.

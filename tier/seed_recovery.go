@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/seed"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/volume/seed"
 )
 
 // Kafka writes the recovery point of a seeded partition only with its next checkpoint, by default

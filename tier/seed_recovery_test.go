@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/seed"
+	"github.com/tierfs/tierfs/internal/volume/seed"
 )
 
 // newTakenUp returns a planter whose broker has opened the seeded partition u-1, and has the given

@@ -10,10 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/share"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -42,7 +43,7 @@ func (v *Volume) Hold(ctx context.Context, records []marker.Record) (*Held, erro
 			h.Records[i].Hold = marker.NewHoldID()
 		}
 		if rec.Encoding != remote.Plain {
-			if err := v.format.require(source.EncodedFormat); err != nil {
+			if err := v.format.require(backing.EncodedFormat); err != nil {
 				return nil, err
 			}
 		}
@@ -50,7 +51,7 @@ func (v *Volume) Hold(ctx context.Context, records []marker.Record) (*Held, erro
 	if len(h.shared()) == 0 {
 		return h, nil
 	}
-	if err := v.format.require(source.SharedFormat); err != nil {
+	if err := v.format.require(backing.SharedFormat); err != nil {
 		return nil, err
 	}
 	if err := v.step("hold:intents", func() error { return writeMarkers(&v.seeder.syncs, v.dirs.intents, h.shared()) }); err != nil {
@@ -109,7 +110,7 @@ func (h *Held) Named() error {
 	}
 	return h.v.step("hold:intents-gone", func() error {
 		for _, rec := range intents {
-			if err := ignoreENOENT(sys.Unlink(h.v.dirs.intents, source.UploadFile(rec), 0)); err != nil {
+			if err := ignoreENOENT(sys.Unlink(h.v.dirs.intents, backing.UploadFile(rec), 0)); err != nil {
 				return err
 			}
 		}
@@ -128,18 +129,18 @@ func (h *Held) Abort() error {
 
 // abandon turns an intent into a tombstone, if the intent exists.
 func (h *Held) abandon(rec marker.Record) error {
-	return ignoreENOENT(h.v.deletions.MoveMarker("hold:abort", h.v.dirs.intents, source.UploadFile(rec), rec))
+	return ignoreENOENT(h.v.deletions.MoveMarker("hold:abort", h.v.dirs.intents, backing.UploadFile(rec), rec))
 }
 
 // intend durably writes the intent of one more marker. It may be called in parallel.
 func (h *Held) intend(rec marker.Record) error {
-	if err := h.v.format.require(source.RequiredFormat(rec)); err != nil {
+	if err := h.v.format.require(backing.RequiredFormat(rec)); err != nil {
 		return err
 	}
 	h.mu.Lock()
 	h.copies = append(h.copies, rec)
 	h.mu.Unlock()
-	return h.v.step("plant:copy-intent", func() error { return marker.Write(h.v.dirs.intents, source.UploadFile(rec), rec) })
+	return h.v.step("plant:copy-intent", func() error { return marker.Write(h.v.dirs.intents, backing.UploadFile(rec), rec) })
 }
 
 // GiveBack releases, after the grace period, references that the volume took before it was restored.
@@ -161,7 +162,7 @@ func (v *Volume) GiveBack(records []marker.Record) error {
 func writeMarkers(syncs *groupSync, dir int, records []marker.Record) error {
 	flush := syncs.begin()
 	for _, rec := range records {
-		if err := writeMarkerUnsynced(dir, source.UploadFile(rec), rec); err != nil {
+		if err := writeMarkerUnsynced(dir, backing.UploadFile(rec), rec); err != nil {
 			return err
 		}
 	}
@@ -179,8 +180,8 @@ func writeMarkerUnsynced(dir int, name string, rec marker.Record) error {
 }
 
 // Register durably adds an incarnation to the registry.
-func (v *Volume) Register(inc marker.Incarnation, reg source.Registration) error {
-	if err := v.format.require(reg.RequiredFormat()); err != nil {
+func (v *Volume) Register(inc marker.Incarnation, reg storefmt.Registration) error {
+	if err := v.format.require(backing.RegistrationFormat(reg)); err != nil {
 		return err
 	}
 	v.registry.Lock() // keeps Put from recreating an entry that is being removed

@@ -13,8 +13,8 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -77,7 +77,7 @@ func (s *seeder) rollBack(name, why string) error {
 		return s.removeNote(name)
 	}
 	if s.namesCached { // lookups wait for s.mu, so the names expire; the kernel rounds the timeout up
-		time.Sleep(2 * source.UnopenedTimeout)
+		time.Sleep(2 * backing.UnopenedTimeout)
 		s.namesCached = false
 	}
 	hidden, err := s.hide(name)
@@ -85,7 +85,7 @@ func (s *seeder) rollBack(name, why string) error {
 		return err
 	}
 	s.log.Info("removed a seeded partition: "+why, "partition", name)
-	s.catalog.renamePartitions(name, source.StateDir+"/"+stagingDir+"/"+hidden)
+	s.catalog.renamePartitions(name, backing.StateDir+"/"+stagingDir+"/"+hidden)
 	s.deleting.Go(func() { s.deleteHidden(hidden) })
 	return nil
 }
@@ -245,14 +245,14 @@ func (s *seeder) tombstoneStaged(staging int, name string, tombstones int) error
 	}
 	return s.step("boot:planting", func() error {
 		for _, file := range files {
-			if !strings.HasSuffix(file, source.RemoteSuffix) {
+			if !strings.HasSuffix(file, backing.RemoteSuffix) {
 				continue
 			}
 			rec, err := marker.Read(d.FD, file)
 			if err != nil { // the marker is incomplete, and its intent still exists
 				continue
 			}
-			if err := sys.Rename(d.FD, file, tombstones, source.UploadFile(rec), 0); err != nil {
+			if err := sys.Rename(d.FD, file, tombstones, backing.UploadFile(rec), 0); err != nil {
 				return err
 			}
 		}

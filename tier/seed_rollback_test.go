@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 // Only the seeded directory itself is rolled back, never one that the broker has created under the
@@ -101,7 +101,7 @@ func TestRollbackOutlastsCachedName(t *testing.T) {
 		p.do(p.v.Plant(t.Context(), p.planting("u-1")))
 		cached, began := p.v.Unopened(p.dir("u-1").Handle), time.Now()
 		opened, err := p.v.Attached().Discard("u-1")
-		if took := time.Since(began); !cached || opened || err != nil || took <= source.UnopenedTimeout {
+		if took := time.Since(began); !cached || opened || err != nil || took <= backing.UnopenedTimeout {
 			t.Errorf("cached %v, opened %v, after %v: %v", cached, opened, took, err)
 		}
 	})

@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 // groupSync lets partitions that are seeded in parallel share their calls of syncfs(2).
@@ -31,7 +31,7 @@ func (g *groupSync) begin() (sync func() error) {
 			call := g.begun.Add(1)
 			if err := unix.Syncfs(g.fd); err != nil {
 				g.failed.Add(1)
-				return sys.PathError("syncfs", source.StateDir, err)
+				return sys.PathError("syncfs", backing.StateDir, err)
 			}
 			g.finished = call
 		}

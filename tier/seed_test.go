@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/seed"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -58,7 +58,7 @@ func (p *planter) planting(name string) Planting {
 	p.do(err)
 	m.Next = p.starts[2]
 	return Planting{
-		Name: name, Shared: source.SharedKey("p", "c", "t-0"), Manifest: m,
+		Name: name, Shared: storefmt.SharedKey("p", "c", "t-0"), Manifest: m,
 		Beside: func(context.Context, int) (map[string][]byte, error) { return nil, nil },
 	}
 }

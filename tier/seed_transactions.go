@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/kafkalog"
-	"github.com/tierfs/tierfs/internal/seed"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -75,6 +75,6 @@ func (s *seeding) saveLookupRanges(ctx context.Context, rec marker.Record, offse
 	if err != nil {
 		return err
 	}
-	name, _ := source.StartName(source.SegmentName(rec.Start))
+	name, _ := backing.StartName(backing.SegmentName(rec.Start))
 	return v.step("plant:start", func() error { return durable.WriteFile(dir, name, content, 0o644) })
 }

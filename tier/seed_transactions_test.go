@@ -11,7 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -75,7 +76,7 @@ func testPlantKeepsOpenTransactions(t *testing.T) {
 	}
 	p.store.SetHook(nil)
 	p.do(p.v.Unlink(p.dir("u-1"), name(p.starts[1])))
-	if left := p.below("u-1"); slices.ContainsFunc(left, func(n string) bool { return strings.HasPrefix(n, source.StartPrefix) }) {
+	if left := p.below("u-1"); slices.ContainsFunc(left, func(n string) bool { return strings.HasPrefix(n, backing.StartPrefix) }) {
 		t.Errorf("the start file outlives its segment: %v", left)
 	}
 }
@@ -88,7 +89,7 @@ func testPlantFailsWithoutOpenTransaction(t *testing.T) {
 	p := newCachingPlanter(t)
 	planting := p.plantingInTransaction(0)
 	p.store.SetHook(func(_ context.Context, op, key string) error {
-		if op == "get" && strings.HasSuffix(key, source.LogSuffix) {
+		if op == "get" && strings.HasSuffix(key, storefmt.LogSuffix) {
 			return objstore.ErrArchived
 		}
 		return nil

@@ -8,9 +8,11 @@ import (
 	"path"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/share"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -29,7 +31,7 @@ func (p *Partition) sharedKeyPrefix() string {
 	if reg, _ := v.registry.Get(p.state.ID()); reg.Shared != "" {
 		return reg.Shared
 	}
-	return source.SharedKey(v.opt.Share.Prefix, group, p.replicaPath())
+	return storefmt.SharedKey(v.opt.Share.Prefix, group, p.replicaPath())
 }
 
 // replicaPath returns the path that the partition's directory has on every replica, without the
@@ -95,7 +97,7 @@ func (p *Proof) Look(ctx context.Context) error {
 
 func (u *Upload) findOrClaim(ctx context.Context) (err error) {
 	return u.v.point("share:look", func() error {
-		folder := share.FolderOf(u.share.key, u.Record.Start, u.Record.LogHash)
+		folder := sharekey.FolderOf(u.share.key, u.Record.Start, u.Record.LogHash)
 		u.share.found, err = u.v.group.FindOrClaim(ctx, folder, u.share.rejected...)
 		return err
 	})
@@ -153,7 +155,7 @@ func (u *Upload) takeReference(ctx context.Context, verify func(context.Context,
 	if err != nil {
 		return err
 	}
-	stem := share.Stem(reg.Stem(u.Record))
+	stem := sharekey.Stem(reg.Stem(u.Record))
 	if u.share.found == 0 {
 		return u.v.group.PutRef(ctx, stem, u.Record.Hold)
 	}
@@ -169,7 +171,7 @@ func (u *Upload) takeReference(ctx context.Context, verify func(context.Context,
 	if err != nil {
 		return err
 	}
-	if err := u.v.format.require(source.RequiredFormat(own)); err != nil { // it has the uploader's encoding
+	if err := u.v.format.require(backing.RequiredFormat(own)); err != nil { // it has the uploader's encoding
 		return err
 	}
 	u.Record, u.Objects = own, nil

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/share"
+	"github.com/tierfs/tierfs/internal/store/share"
 )
 
 // A mount recovers from a crash during a shared upload, an adoption or a deletion. Every segment is

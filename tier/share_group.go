@@ -3,8 +3,9 @@ package tier
 import (
 	"time"
 
-	"github.com/tierfs/tierfs/internal/share"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/share"
 )
 
 // ShareByCluster is the value of [Sharing.Group] that selects the id of the broker's cluster as the
@@ -28,7 +29,7 @@ type Sharing struct {
 // newGroup returns the volume's handle for the sharing protocol.
 func newGroup(opt Options, id Identity) *share.Group {
 	return &share.Group{
-		Store: opt.Store, Volume: source.JoinKey(opt.Prefix, id.Name), ID: id.ID, NoClaims: opt.Unconditional,
+		Store: opt.Store, Volume: storefmt.JoinKey(opt.Prefix, id.Name), ID: id.ID, NoClaims: opt.Unconditional,
 		Wait: opt.Share.Wait, ClaimTTL: opt.Share.ClaimFor,
 	}
 }
@@ -48,7 +49,7 @@ func (v *Volume) ShareGroup() string {
 		return ""
 	}
 	cluster := broker.Cluster(func(name string) ([]byte, error) { return readSmallFile(v.root, name) })
-	if !source.ValidGroup(cluster) {
+	if !backing.ValidGroup(cluster) {
 		return ""
 	}
 	return cluster

@@ -3,7 +3,7 @@ package tier
 import (
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 // By default, a volume shares only if it has a cluster id and was created by a version that shares
@@ -28,7 +28,7 @@ func testShareGroup(t *testing.T) {
 	} {
 		w.write("meta.properties", []byte(tc.about))
 		id := w.v.Identity()
-		w.do(source.WriteJSON(w.v.StateDir(), source.VolumeFile, source.Identity{ID: id.ID, Name: id.Name, Shares: tc.minted}))
+		w.do(backing.WriteJSON(w.v.StateDir(), backing.VolumeFile, backing.Identity{ID: id.ID, Name: id.Name, Shares: tc.minted}))
 		w.tune = func(o *Options) { o.Share = tc.share }
 		w.reopen()
 		if got := w.v.ShareGroup(); got != tc.want {

@@ -4,7 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/share"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/store/share"
 )
 
 // A mount that takes ownership of its volume renews every reference before it evicts anything,
@@ -29,7 +30,7 @@ func testHoldsAreRenewed(t *testing.T) {
 	}
 	reg, err := w.v.registry.Lookup(old)
 	w.do(err)
-	w.do(w.store.Delete(t.Context(), share.Stem(reg.Stem(old)).Ref(old.Hold))) // as the previous owner would
+	w.do(w.store.Delete(t.Context(), sharekey.Stem(reg.Stem(old)).Ref(old.Hold))) // as the previous owner would
 	all[1].do(all[1].v.Unlink(all[1].dir("t-0"), name(0)))
 	all[1].retireAll()
 	w.retireAll()
@@ -57,7 +58,7 @@ func testMarkedObjectIsHeldAgain(t *testing.T) {
 	reg, err := w.v.registry.Lookup(old)
 	w.do(err)
 	last := share.Group{Store: w.store, Volume: w.v.group.Volume}
-	_, err = last.Release(t.Context(), &share.Release{Upload: share.Stem(reg.Stem(old)), RefID: old.Hold})
+	_, err = last.Release(t.Context(), &share.Release{Upload: sharekey.Stem(reg.Stem(old)), RefID: old.Hold})
 	w.do(err)
 	w.do(ownedVolume{w.v}.NoteTakeover(time.Now()))
 	w.reopen()

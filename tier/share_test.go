@@ -11,8 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/share"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -104,7 +106,7 @@ func testReplicasShareObjects(t *testing.T) {
 		}
 	}
 	for _, key := range all[0].store.Keys() {
-		if strings.Contains(key, share.Dir) {
+		if strings.Contains(key, sharekey.Dir) {
 			t.Errorf("%s is left", key)
 		}
 	}
@@ -258,17 +260,17 @@ func testFirstSharedRecord(t *testing.T) {
 	w.tune = func(o *Options) { o.RefuseUnshared = func() { told++ } }
 	w.reopen()
 	w.do(w.uploadPrivately(w.starts[1]))
-	if form, err := source.ReadFormat(w.v.dirs.base); err != nil || form != source.FlagsFormat || told != 0 {
+	if form, err := backing.ReadFormat(w.v.dirs.base); err != nil || form != backing.FlagsFormat || told != 0 {
 		t.Fatalf("form %d, told %d times, %v", form, told, err)
 	}
 	w.step = func(s string) {
 		if s == "upload:intent" {
-			if form, err := source.ReadFormat(w.v.dirs.base); err != nil || form != source.SharedFormat || told != 1 {
+			if form, err := backing.ReadFormat(w.v.dirs.base); err != nil || form != backing.SharedFormat || told != 1 {
 				t.Errorf("form %d, told %d times, %v", form, told, err)
 			}
-			var reg source.Registration
+			var reg storefmt.Registration
 			inc := w.partition("t-0").state.Incarnation
-			if err := source.ReadJSON(w.v.dirs.partitions, inc, &reg); err != nil || reg.Shared != "p/_shared/c/t-0" {
+			if err := backing.ReadJSON(w.v.dirs.partitions, inc, &reg); err != nil || reg.Shared != "p/_shared/c/t-0" {
 				t.Errorf("the registry has %+v, %v", reg, err)
 			}
 		}
@@ -384,7 +386,7 @@ func testTruncatedNamesDoNotShare(t *testing.T) {
 	for _, key := range all[0].logObjects() {
 		info, err := all[0].store.Head(t.Context(), key)
 		all[0].do(err)
-		got = append(got, info.Metadata[source.PartitionNameKey])
+		got = append(got, info.Metadata[storefmt.PartitionNameKey])
 	}
 	slices.Sort(got)
 	if !slices.Equal(got, names) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
 
 var sidecarFaults = map[string]func(x *indexed, key string){
@@ -26,8 +26,8 @@ func TestLocalIndexOutlivesSidecar(t *testing.T) {
 			x := newIndexed(t)
 			stem, err := x.v.registry.Key(x.segment("t-1", 0).Record, "")
 			x.do(err)
-			apply(x, stem+source.SideSuffix)
-			x.store.Corrupt(stem+source.LogSuffix, flipBit)
+			apply(x, stem+storefmt.SideSuffix)
+			x.store.Corrupt(stem+storefmt.LogSuffix, flipBit)
 			for range 2 {
 				if _, err := x.read(); !errors.Is(err, chunkcache.ErrBadObject) {
 					t.Errorf("a damaged segment: %v", err)
@@ -35,7 +35,7 @@ func TestLocalIndexOutlivesSidecar(t *testing.T) {
 				x.repairCopies(0)
 				x.file.ensureUse().cold.Forget()
 			}
-			x.store.Corrupt(stem+source.LogSuffix, flipBit)
+			x.store.Corrupt(stem+storefmt.LogSuffix, flipBit)
 			_, err = x.read()
 			x.do(err)
 		})
@@ -47,7 +47,7 @@ func TestNoUsableIndex(t *testing.T) {
 	for fault, apply := range sidecarFaults {
 		runInBubble(t, fault, func(t *testing.T) {
 			x := newIndexed(t)
-			key, err := x.v.registry.Key(x.segment("t-1", 0).Record, source.SideSuffix)
+			key, err := x.v.registry.Key(x.segment("t-1", 0).Record, storefmt.SideSuffix)
 			x.do(err)
 			apply(x, key)
 			x.beside(shifted(x.index))
@@ -73,7 +73,7 @@ func testSumsAreRebuilt(t *testing.T) {
 	w.v.uncache(w.segment("t-0", 0).Record)
 	downloads := 0
 	w.store.SetHook(func(_ context.Context, op, key string) error {
-		if op == "get" && strings.HasSuffix(key, source.LogSuffix) {
+		if op == "get" && strings.HasSuffix(key, storefmt.LogSuffix) {
 			downloads++
 		}
 		return nil

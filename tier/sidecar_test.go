@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -40,7 +40,7 @@ func TestNoPlaceForARecord(t *testing.T) { bubble(t, testNoPlaceForARecord) }
 func testNoPlaceForARecord(t *testing.T) {
 	w := newWorld(t, 3)
 	start := w.starts[0]
-	place := filepath.Join(w.path, "t-0", source.UploadedName(name(start)))
+	place := filepath.Join(w.path, "t-0", backing.UploadedName(name(start)))
 	w.do(os.Mkdir(place, 0o755))
 	w.wantRefused(w.upload("t-0", start), ReasonNoPlace)
 	if n := w.store.Count("put"); n != 0 || len(w.v.Tombstones()) != 0 {

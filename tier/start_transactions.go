@@ -14,8 +14,8 @@ import (
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/kafkalog"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -100,7 +100,7 @@ func (p *Partition) unsettledStarts(bounds layout.Bounds) (starts []uint64) {
 // into a start file. The earliest transaction comes first, and matters most.
 func lookupRanges(index []byte, log io.ReaderAt, rec marker.Record, offsets []uint64) (ranges []layout.Range, err error) {
 	found, err := kafkalog.Segment{Log: log, Size: rec.Size, Base: rec.Start, Index: index}.LookupRanges(offsets)
-	budget := int64(source.MaxStart)
+	budget := int64(backing.MaxStart)
 	for _, r := range found {
 		r.Length = min(r.Length, budget)
 		budget -= r.Length
@@ -193,7 +193,7 @@ func (p *Partition) updateStartFile(ctx context.Context, dir int, s Segment, off
 	if f.state != Remote || f.rec != s.Record || !slices.Contains(f.links, home) {
 		return nil
 	}
-	name, _ := source.StartName(home.name)
+	name, _ := backing.StartName(home.name)
 	old, _ := durable.ReadFile(dir, name, int64(len(content))) // an unreadable file is replaced
 	var err error
 	switch {

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -52,7 +52,7 @@ func (w *world) wantStartFiles(segments ...int) {
 	defer w.store.SetHook(nil)
 	var got []int
 	for i, start := range w.starts {
-		if slices.Contains(w.below("t-0"), source.StartPrefix+segment.Stem(start)) {
+		if slices.Contains(w.below("t-0"), backing.StartPrefix+segment.Stem(start)) {
 			got = append(got, i)
 			w.do(w.readAt(start, 0, 61))
 		}

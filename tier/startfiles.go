@@ -15,9 +15,9 @@ import (
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/reserve"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/reserve"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
@@ -25,7 +25,7 @@ import (
 
 // Some brokers read a part of each sealed segment at startup, and treat data that they cannot read
 // as lost. An eviction saves these parts in a start file next to the segment (see
-// [source.NewStartFile]), so that the broker can start without the store. Kafka needs them only
+// [backing.NewStartFile]), so that the broker can start without the store. Kafka needs them only
 // for open transactions; see start_transactions.go.
 
 // ReasonStart means that a segment stays local because the ranges that the broker reads at startup
@@ -59,7 +59,7 @@ func (v *Volume) newStartFile(dir int, rec marker.Record, log io.ReaderAt, offse
 	if err != nil {
 		return nil, err
 	}
-	return source.NewStartFile(rec, log, ranges)
+	return backing.NewStartFile(rec, log, ranges)
 }
 
 // writeStartFile writes the start file of a segment that is about to be evicted, if it needs one. If
@@ -67,7 +67,7 @@ func (v *Volume) newStartFile(dir int, rec marker.Record, log io.ReaderAt, offse
 // freed space.
 func (e *eviction) writeStartFile() (pending []byte, err error) {
 	v, f, broker := e.v, e.s.File, e.v.Broker()
-	name, ok := source.StartName(e.name)
+	name, ok := backing.StartName(e.name)
 	rec, uploaded := f.Record()
 	if !ok || !uploaded || !broker.HasBootRanges() && broker.Kind() != layout.Kafka {
 		return nil, nil
@@ -133,7 +133,7 @@ func (e *eviction) writePendingStartFile(content []byte) {
 	dir, err := v.openDir(e.p.dir)
 	if err == nil {
 		defer unix.Close(dir)
-		name, _ := source.StartName(e.name)
+		name, _ := backing.StartName(e.name)
 		err = v.step("evict:start", func() error { return durable.WriteFile(dir, name, content, 0o644) })
 		f.ensureUse().object.Store(nil)
 	}
@@ -145,7 +145,7 @@ func (e *eviction) writePendingStartFile(content []byte) {
 // remove deletes the start file of a segment that is no longer remote. If that fails, the next scan
 // deletes the file, or the next eviction replaces it.
 func (s *startFiles) remove(dir int, name string) {
-	backing, ok := source.StartName(name)
+	backing, ok := backing.StartName(name)
 	if !ok {
 		return
 	}
@@ -158,8 +158,8 @@ func (s *startFiles) remove(dir int, name string) {
 // segment's new name. It reports whether the old name can be removed. After a crash, the next scan
 // removes a start file that has no segment.
 func (s *startFiles) link(fromDir int, fromName string, to nameIn) bool {
-	target, ok := source.StartName(to.name)
-	origin, has := source.StartName(fromName)
+	target, ok := backing.StartName(to.name)
+	origin, has := backing.StartName(fromName)
 	if !ok || !has {
 		return false
 	}
@@ -190,7 +190,7 @@ func (s *startFiles) linkOf(f *File, to nameIn) {
 
 // openedStartFile is an open start file.
 type openedStartFile struct {
-	*source.StartFile
+	*backing.StartFile
 	content *[]byte // the whole file; nil if it is larger than smallStartFile
 	fd      int
 }
@@ -215,7 +215,7 @@ func openStartFile(dir int, name string, rec marker.Record) (openedStartFile, er
 			f.content, file = &content, bytes.NewReader(content)
 		}
 	}
-	if f.StartFile, err = source.ReadStartFile(file, rec); err != nil {
+	if f.StartFile, err = backing.ReadStartFile(file, rec); err != nil {
 		_ = unix.Close(fd)
 	}
 	return f, err
@@ -224,7 +224,7 @@ func openStartFile(dir int, name string, rec marker.Record) (openedStartFile, er
 // startPages serves the ranges of a remote segment that its start file contains.
 type startPages struct {
 	files *startFiles
-	table *source.StartFile
+	table *backing.StartFile
 	dir   handle.Handle
 	name  string
 	// content caches the whole file until the next run of Go's garbage collector. A starting broker
@@ -234,7 +234,7 @@ type startPages struct {
 
 // pagesOf returns the ranges of a remote segment that its start file has, or nil.
 func (s *startFiles) pagesOf(rec marker.Record, b sidecarLocation) *startPages {
-	name, ok := source.StartName(b.link.name)
+	name, ok := backing.StartName(b.link.name)
 	if !ok {
 		return nil
 	}

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"
@@ -58,7 +58,7 @@ func evictIggy(w *world) error { return w.evict(iggyPartition, 0) }
 
 // startFiles lists the start files of the partition.
 func (w *world) startFiles() []string {
-	return slices.DeleteFunc(w.below(iggyPartition), func(name string) bool { return !strings.HasPrefix(name, source.StartPrefix) })
+	return slices.DeleteFunc(w.below(iggyPartition), func(name string) bool { return !strings.HasPrefix(name, backing.StartPrefix) })
 }
 
 // readsAtStart reads the ranges of the evicted segment that Iggy reads at startup, and returns the

@@ -8,8 +8,8 @@ import (
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/coldread"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
 )
 
 // Package coldread decides how long a read of remote data may wait. It needs to know which brokers
@@ -108,7 +108,7 @@ func (f *File) startupRole() startupRole {
 func (f *File) startupRoleLocked() startupRole {
 	role := noStartupRole
 	for _, l := range f.links {
-		_, segment := source.SegmentStart(l.name)
+		_, segment := backing.SegmentStart(l.name)
 		switch first := f.v.usedFirst(l.dir); {
 		case segment && first:
 			role = max(role, firstSegment)

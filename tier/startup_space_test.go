@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/reserve"
-	"github.com/tierfs/tierfs/internal/session"
+	"github.com/tierfs/tierfs/internal/base/reserve"
+	"github.com/tierfs/tierfs/internal/base/session"
 )
 
 // startingWorld returns a full disk with a reserve, on which this process is a starting broker.

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -16,7 +16,7 @@ func (v *Volume) ObjectKey(s Segment) string {
 	if !hasObject(s.State) {
 		return ""
 	}
-	key, err := v.registry.Key(s.Record, source.LogSuffix)
+	key, err := v.registry.Key(s.Record, storefmt.LogSuffix)
 	if err != nil {
 		return ""
 	}

@@ -37,7 +37,7 @@ func TestEveryStepIsTraced(t *testing.T) {
 		return all
 	}
 	traces := read(traceDir + "/*.txt")
-	for _, quoted := range regexp.MustCompile(`"[a-z]+:[a-z-]+"`).FindAllString(read("*.go")+read("../internal/deletion/*.go")+read("../internal/ownership/*.go"), -1) {
+	for _, quoted := range regexp.MustCompile(`"[a-z]+:[a-z-]+"`).FindAllString(read("*.go")+read("../internal/volume/deletion/*.go")+read("../internal/volume/ownership/*.go"), -1) {
 		step := strings.Trim(quoted, `"`)
 		traced, known := strings.Contains(traces, "-- "+step+"\n"), slices.Contains(notTraced, step)
 		if !traced && !known {

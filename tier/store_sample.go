@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -36,7 +36,7 @@ func (v *Volume) sampleObjects(ctx context.Context, evicted bool) (found bool, t
 func (v *Volume) sampleScannedObjects(ctx context.Context, evicted bool) (found bool, total, checked int, err error) {
 	records := v.sortedMarkers(evicted)
 	for _, rec := range sampleEvenly(records, objectSampleSize) {
-		key, err := v.registry.Key(rec, source.LogSuffix)
+		key, err := v.registry.Key(rec, storefmt.LogSuffix)
 		if err != nil {
 			continue // the incarnation is unknown, so the segment is quarantined
 		}
@@ -59,7 +59,7 @@ func (v *Volume) firstMissing(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("the scan of the backing directory is not complete yet: %w", err)
 	}
 	for _, rec := range sampleEvenly(v.sortedMarkers(true), objectSampleSize) {
-		key, err := v.registry.Key(rec, source.LogSuffix)
+		key, err := v.registry.Key(rec, storefmt.LogSuffix)
 		if err != nil {
 			continue // the incarnation is unknown, so the segment is quarantined
 		}

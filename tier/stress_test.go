@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -264,7 +264,7 @@ func (s *stress) stored(m *model) error {
 	if !ok {
 		return nil
 	}
-	key, err := s.w.v.registry.Key(rec, source.LogSuffix)
+	key, err := s.w.v.registry.Key(rec, storefmt.LogSuffix)
 	if err != nil {
 		return err
 	}

@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
@@ -36,7 +36,7 @@ func namesDuringSwaps(t *testing.T) {
 	p := w.partition("t-0")
 	all.Go(func() {
 		for ; ctx.Err() == nil || swaps%2 == 1; swaps++ {
-			from, to := name(0), source.RemoteName(name(0))
+			from, to := name(0), backing.RemoteName(name(0))
 			if swaps%2 == 1 {
 				from, to = to, from
 			}
@@ -72,7 +72,7 @@ func namesDuringSwaps(t *testing.T) {
 	all.Go(func() {
 		for ; ctx.Err() == nil; holes++ {
 			names, err := p.fileNames()
-			if found := source.Holes(w.v.Layout(), "t-0", names); err != nil || len(found) != 0 {
+			if found := backing.Holes(w.v.Layout(), "t-0", names); err != nil || len(found) != 0 {
 				t.Errorf("holes %v, %v", found, err)
 				return
 			}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -14,11 +14,11 @@ import (
 // It examines one partition at a time, and holds no lock in between.
 type Stored struct {
 	v          *Volume
-	registry   map[marker.Incarnation]source.Registration
+	registry   map[marker.Incarnation]storefmt.Registration
 	partitions map[marker.Incarnation]*Partition
 	// moved has the markers of segments that are no longer in the partition of their incarnation.
 	// It is nil until findMoved has run.
-	moved map[marker.Incarnation][]source.Named
+	moved map[marker.Incarnation][]storefmt.Named
 }
 
 // Stored returns a view for one sweep. The caller must have waited for [Volume.Complete].
@@ -36,17 +36,17 @@ func (v *Volume) Stored() *Stored {
 }
 
 // Registry returns the location of each incarnation's objects.
-func (s *Stored) Registry() map[marker.Incarnation]source.Registration { return s.registry }
+func (s *Stored) Registry() map[marker.Incarnation]storefmt.Registration { return s.registry }
 
 // Dirs returns the key prefixes that belong to the volume, in ascending order. There can be
 // several, because older versions allowed store.prefix to change. Prefixes that a clone has
 // inherited belong to the original, and are left out.
 func (s *Stored) Dirs() []string {
 	name := s.v.Identity().Name
-	dirs := []string{source.JoinKey(s.v.opt.Prefix, name)}
+	dirs := []string{storefmt.JoinKey(s.v.opt.Prefix, name)}
 	for _, r := range s.registry {
 		if prefix, ok := r.PrefixOf(name); ok && !s.v.owner.Inherited(r) && !s.v.owner.OwnsKeys(r) {
-			dirs = append(dirs, source.JoinKey(prefix, name))
+			dirs = append(dirs, storefmt.JoinKey(prefix, name))
 		}
 	}
 	slices.Sort(dirs)
@@ -54,20 +54,20 @@ func (s *Stored) Dirs() []string {
 }
 
 // Named returns the markers of an incarnation, sorted by base offset and upload id.
-func (s *Stored) Named(inc marker.Incarnation) []source.Named {
+func (s *Stored) Named(inc marker.Incarnation) []storefmt.Named {
 	p := s.partitions[inc]
 	if p == nil {
 		s.findMoved()
 		return s.moved[inc]
 	}
 	out := namedUploads(p)
-	return slices.DeleteFunc(out, func(n source.Named) bool { return n.Incarnation != inc })
+	return slices.DeleteFunc(out, func(n storefmt.Named) bool { return n.Incarnation != inc })
 }
 
-func namedUploads(p *Partition) (out []source.Named) {
+func namedUploads(p *Partition) (out []storefmt.Named) {
 	for _, seg := range p.Segments() {
 		if hasObject(seg.State) {
-			out = append(out, source.Named{Record: seg.Record, Local: seg.State == Uploaded})
+			out = append(out, storefmt.Named{Record: seg.Record, Local: seg.State == Uploaded})
 		}
 	}
 	return out
@@ -79,7 +79,7 @@ func (s *Stored) findMoved() {
 	if s.moved != nil {
 		return
 	}
-	s.moved = map[marker.Incarnation][]source.Named{}
+	s.moved = map[marker.Incarnation][]storefmt.Named{}
 	for _, p := range s.v.Partitions() {
 		for _, n := range namedUploads(p) {
 			if s.partitions[n.Incarnation] == nil {
@@ -88,16 +88,16 @@ func (s *Stored) findMoved() {
 		}
 	}
 	for _, all := range s.moved {
-		slices.SortFunc(all, func(a, b source.Named) int {
+		slices.SortFunc(all, func(a, b storefmt.Named) int {
 			return cmp.Or(cmp.Compare(a.Start, b.Start), cmp.Compare(a.UploadID, b.UploadID))
 		})
 	}
 }
 
 // BuryOrphans waits for the scan, and then calls [Volume.BuryOrphans].
-func (s *Stored) BuryOrphans(ctx context.Context, all []source.Upload, before time.Time) (source.Buried, error) {
+func (s *Stored) BuryOrphans(ctx context.Context, all []storefmt.Upload, before time.Time) (storefmt.Buried, error) {
 	if err := s.v.Complete(ctx); err != nil { // a directory that is not scanned yet may refer to the uploads
-		return source.Buried{}, err
+		return storefmt.Buried{}, err
 	}
 	return s.v.BuryOrphans(ctx, all, before)
 }

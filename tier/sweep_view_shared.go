@@ -3,8 +3,8 @@ package tier
 import (
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/share"
-	"github.com/tierfs/tierfs/internal/sweep"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/volume/sweep"
 )
 
 // Shared returns the parameters for the sweep of shared objects, or nil if the volume has never
@@ -12,10 +12,10 @@ import (
 func (s *Stored) Shared() *sweep.Shared {
 	var dirs []string
 	if group := s.v.ShareGroup(); group != "" {
-		dirs = append(dirs, share.GroupDir(s.v.opt.Share.Prefix, group))
+		dirs = append(dirs, sharekey.GroupDir(s.v.opt.Share.Prefix, group))
 	}
 	for _, r := range s.registry {
-		if dir := share.DirOf(r.Shared); dir != "" {
+		if dir := sharekey.DirOf(r.Shared); dir != "" {
 			dirs = append(dirs, dir)
 		}
 	}

@@ -9,8 +9,9 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -46,18 +47,18 @@ func (v *Volume) replaceUpload(ctx context.Context, f *File, rec marker.Record, 
 	if err := v.switchCopy(ctx, copies, f, rec, next); err != nil {
 		return false, err
 	}
-	v.log.Warn("an evicted segment has switched to another copy", "object", copies.Partition.Key(rec, source.LogSuffix),
-		"condition", own.String(), "copy", copies.Partition.Key(next, source.LogSuffix), alert.Event())
+	v.log.Warn("an evicted segment has switched to another copy", "object", copies.Partition.Key(rec, storefmt.LogSuffix),
+		"condition", own.String(), "copy", copies.Partition.Key(next, storefmt.LogSuffix), alert.Event())
 	return true, nil
 }
 
 // switchCopy takes a reference on the upload in next, and then makes next the marker of an evicted
 // segment. After a crash, the reference that is not in the marker is released.
 func (v *Volume) switchCopy(ctx context.Context, copies remote.Copies, f *File, rec, next marker.Record) error {
-	if err := v.format.require(source.RequiredFormat(next)); err != nil { // its encoding may differ
+	if err := v.format.require(backing.RequiredFormat(next)); err != nil { // its encoding may differ
 		return err
 	}
-	intent := source.UploadFile(next)
+	intent := backing.UploadFile(next)
 	if err := v.step("switch:intent", func() error { return marker.Write(v.dirs.intents, intent, next) }); err != nil {
 		return err
 	}
@@ -87,7 +88,7 @@ func (v *Volume) rebindStartFile(f *File, rec, next marker.Record) error {
 	}
 	defer unix.Close(dir)
 	defer f.ensureUse().object.Store(nil) // the cached object may say that there is no start file
-	return source.RebindStartFile(dir, at.name, rec, next)
+	return backing.RebindStartFile(dir, at.name, rec, next)
 }
 
 // ReplaceUploads repairs the segments of one shared partition whose upload is incomplete or marked

@@ -3,7 +3,7 @@ package tier
 import (
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 // A Tally has the totals of a partition's remote segments. It is updated with every change of a

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/remote"
+	"github.com/tierfs/tierfs/internal/store/remote"
 )
 
 // wrongTally describes how the tallies differ from a full count, or returns "".

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -101,7 +101,7 @@ func testTimesOfAHalfEmptiedSegment(t *testing.T) {
 	w.do(w.v.Rehydrate(t.Context(), f))
 	w.crashIn("evict:empty", func() { _ = w.evict("t-0", w.starts[0]) })
 	w.close()
-	w.do(os.Truncate(filepath.Join(w.path, "t-0", source.RemoteName(name(w.starts[0]))), 0))
+	w.do(os.Truncate(filepath.Join(w.path, "t-0", backing.RemoteName(name(w.starts[0]))), 0))
 	w.open()
 	w.wantState("t-0", w.starts[0], Remote)
 	w.wantModified(longAgo)
@@ -165,7 +165,7 @@ func TestTimesSetOnTheWay(t *testing.T) {
 		w.crashIn("evict:empty", func() { _ = w.evict("t-0", w.starts[0]) })
 		set(w)
 		w.close()
-		w.do(os.Truncate(filepath.Join(w.path, "t-0", source.RemoteName(name(w.starts[0]))), 0))
+		w.do(os.Truncate(filepath.Join(w.path, "t-0", backing.RemoteName(name(w.starts[0]))), 0))
 		w.open()
 		w.wantModified(want)
 	})
@@ -194,14 +194,14 @@ func testTimesOverAKillBehindTheRecord(t *testing.T) {
 		rec, _ := f.Record()
 		d := w.dir("t-0")
 		w.do(writeUploadedMarker(d.FD, first(w), rec, fileTimes{unix.NsecToTimespec(longAgo.UnixNano()), unix.NsecToTimespec(longAgo.UnixNano())}))
-		w.do(os.Chtimes(filepath.Join(w.path, "t-0", source.RemoteName(first(w))), longAgo.Add(time.Hour), longAgo.Add(time.Hour)))
+		w.do(os.Chtimes(filepath.Join(w.path, "t-0", backing.RemoteName(first(w))), longAgo.Add(time.Hour), longAgo.Add(time.Hour)))
 		w.reopen()
 		w.wantModified(longAgo)
 		w.wantState("t-0", w.starts[0], Remote)
 	}
 	w, f := aged(t) // a rehydration has written N.uploaded, but not its timestamps
 	rec, _ := f.Record()
-	w.do(marker.Write(w.dir("t-0").FD, source.UploadedName(first(w)), rec))
+	w.do(marker.Write(w.dir("t-0").FD, backing.UploadedName(first(w)), rec))
 	w.reopen()
 	w.wantModified(longAgo)
 }

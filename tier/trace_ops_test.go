@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -29,7 +29,7 @@ func tracedUploads() []tracedOperation {
 	return []tracedOperation{
 		{name: "mint", prepare: func(w *world) {
 			w.close()
-			w.do(os.RemoveAll(filepath.Join(w.path, source.StateDir)))
+			w.do(os.RemoveAll(filepath.Join(w.path, backing.StateDir)))
 		}, run: (*world).tryOpen},
 		{name: "claim", prepare: local, run: claim},
 		{name: "claim again", prepare: both(claimed, (*world).reopen), run: claim},
@@ -74,7 +74,7 @@ func tracedUploads() []tracedOperation {
 		{name: "sweep", prepare: both(both(uploaded, claimed), withOrphan), run: sweepAll},
 		{name: "sweep of a forgotten partition", prepare: func(w *world) {
 			w.close()
-			w.do(os.RemoveAll(filepath.Join(w.path, source.StateDir)))
+			w.do(os.RemoveAll(filepath.Join(w.path, backing.StateDir)))
 			w.tune = nil // only a volume that is named after its id treats such objects as its own
 			w.open()
 			uploaded(w)
@@ -82,7 +82,7 @@ func tracedUploads() []tracedOperation {
 			withLostOrphan(w)
 		}, run: sweepAll},
 		{name: "note housekeeping", prepare: local, run: func(w *world) error {
-			return w.v.NoteHousekeeping(func(h *source.Housekeeping) { h.Missing = 1 })
+			return w.v.NoteHousekeeping(func(h *backing.Housekeeping) { h.Missing = 1 })
 		}},
 	}
 }
@@ -122,9 +122,9 @@ func tracedMoves() []tracedOperation {
 		{name: "rmdir", prepare: func(w *world) { // a marker without a segment file, as a crash leaves it
 			uploaded(w)
 			w.empty("t-0")
-			w.do(os.Remove(filepath.Join(w.path, "t-0", source.PartitionFile)))
+			w.do(os.Remove(filepath.Join(w.path, "t-0", backing.PartitionFile)))
 			w.do(os.Rename(filepath.Join(w.path, ".tierfs/tombstones", w.below(".tierfs/tombstones")[0]),
-				filepath.Join(w.path, "t-0", source.UploadedName(first(w)))))
+				filepath.Join(w.path, "t-0", backing.UploadedName(first(w)))))
 		}, run: func(w *world) error { return w.v.Rmdir(w.dir("."), "t-0") }},
 	}
 }
@@ -167,7 +167,7 @@ func tracedForks() []tracedOperation {
 // tracedBoots returns the mounts that recover from a kill.
 func tracedBoots() []tracedOperation {
 	upload := func(w *world) error { return w.upload("t-0", w.starts[0]) }
-	cut := func(w *world) { w.do(os.Truncate(filepath.Join(w.path, "t-0", source.RemoteName(first(w))), 100)) }
+	cut := func(w *world) { w.do(os.Truncate(filepath.Join(w.path, "t-0", backing.RemoteName(first(w))), 100)) }
 	all := []tracedOperation{
 		{name: "boot of an intent", prepare: crashed(local, "upload:record", upload)},
 		{name: "boot of an intent that ended", prepare: crashed(local, "upload:intent-gone", upload)},

@@ -7,8 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/share"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
 
 // namesOfBroker are the steps that only make a name change that the broker has requested. As on a
@@ -86,8 +87,8 @@ func (c *traceChecker) event(e event) {
 		c.requireSyncedDirs(e.String())
 		c.clean(e)
 		c.firm(e)
-		if base, ok := strings.CutSuffix(file, source.UploadedSuffix); ok && c.found && !c.synced[base+source.RemoteSuffix] {
-			c.problem("%s before the fsync of %s", e, base+source.RemoteSuffix)
+		if base, ok := strings.CutSuffix(file, backing.UploadedSuffix); ok && c.found && !c.synced[base+backing.RemoteSuffix] {
+			c.problem("%s before the fsync of %s", e, base+backing.RemoteSuffix)
 		}
 		if path.Base(path.Dir(file)) == "intents" && !c.after("record ", uploadIn(file)) && !c.found {
 			c.problem("%s: no record is there", e)
@@ -99,7 +100,7 @@ func (c *traceChecker) event(e event) {
 }
 
 func ofTierfs(file string) bool {
-	return source.Hidden(path.Base(file)) || strings.HasPrefix(file, source.StateDir) || strings.HasPrefix(path.Base(file), "temp")
+	return backing.Hidden(path.Base(file)) || strings.HasPrefix(file, backing.StateDir) || strings.HasPrefix(path.Base(file), "temp")
 }
 
 // requireSyncedDirs reports each directory in which a name was changed and not synced.
@@ -118,7 +119,7 @@ func (c *traceChecker) clean(e event) {
 
 // firm checks that the broker's name changes are durable before the related markers are removed.
 func (c *traceChecker) firm(e event) {
-	if !strings.HasSuffix(e.paths[0], source.RemoteSuffix) && !strings.HasSuffix(e.paths[0], source.UploadedSuffix) {
+	if !strings.HasSuffix(e.paths[0], backing.RemoteSuffix) && !strings.HasSuffix(e.paths[0], backing.UploadedSuffix) {
 		return
 	}
 	for _, dir := range slices.Sorted(maps.Keys(c.loose)) {
@@ -140,10 +141,10 @@ func (c *traceChecker) rename(e event) {
 	from, to := e.paths[0], e.paths[1]
 	c.requireSyncedDirs(e.String())
 	c.clean(e)
-	if strings.HasPrefix(to, source.StateDir+"/tombstones/") {
+	if strings.HasPrefix(to, backing.StateDir+"/tombstones/") {
 		c.firm(e)
 	}
-	back := strings.HasSuffix(from, source.RemoteSuffix) && !strings.HasSuffix(to, source.RemoteSuffix)
+	back := strings.HasSuffix(from, backing.RemoteSuffix) && !strings.HasSuffix(to, backing.RemoteSuffix)
 	if back && path.Dir(from) == path.Dir(to) && (c.filled[from] || c.found && !c.synced[from]) {
 		c.problem("%s before the fsync of %s", e, from)
 	}
@@ -154,7 +155,7 @@ func (c *traceChecker) rename(e event) {
 	switch {
 	case path.Base(path.Dir(to)) == "intents":
 		c.said = append(c.said, "intent "+to)
-	case strings.HasSuffix(to, source.UploadedSuffix) && (strings.HasPrefix(c.step, "upload:") || strings.HasPrefix(c.step, "renew:")):
+	case strings.HasSuffix(to, backing.UploadedSuffix) && (strings.HasPrefix(c.step, "upload:") || strings.HasPrefix(c.step, "renew:")):
 		if !c.after("head ", ".log") {
 			c.problem("%s: nobody has looked at what the store has", e)
 		}
@@ -172,12 +173,12 @@ func (c *traceChecker) store(e event) {
 	case "put":
 		c.requireSyncedDirs(e.String())
 		c.clean(e)
-		if path.Base(key) != source.OwnerFile && !strings.Contains(key, "/"+source.StateDir+"/") && !c.announced(key) {
+		if path.Base(key) != storefmt.OwnerFile && !strings.Contains(key, "/"+backing.StateDir+"/") && !c.announced(key) {
 			c.problem("%s: no intent says so", e)
 		}
 	case "delete":
 		c.requireSyncedDirs(e.String())
-		if !c.after("get ", source.OwnerFile) {
+		if !c.after("get ", storefmt.OwnerFile) {
 			c.problem("%s: nobody has asked who owns the volume", e)
 		}
 	}
@@ -187,7 +188,7 @@ func (c *traceChecker) store(e event) {
 // announced reports whether an object may be PUT. A private object needs an intent. A shared object
 // needs an intent for its reference, and the reference is PUT first.
 func (c *traceChecker) announced(key string) bool {
-	if !strings.Contains(key, "/"+share.Dir+"/") {
+	if !strings.Contains(key, "/"+sharekey.Dir+"/") {
 		return c.after("intent ", uploadIn(key))
 	}
 	names := strings.Split(path.Base(key), ".")
@@ -197,7 +198,7 @@ func (c *traceChecker) announced(key string) bool {
 	case "log", "side":
 		return c.after("put ", "/"+names[0]+".") && c.after("put ", ".ref")
 	case "doomed":
-		return c.after("get ", source.OwnerFile)
+		return c.after("get ", storefmt.OwnerFile)
 	}
 	return names[0] == "claim"
 }

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -112,7 +112,7 @@ func traceChild(t *testing.T) {
 			w := newRealTimeWorld(t, 3, "the test is a child process of strace")
 			w.tune = func(o *Options) { o.Name = "volume" }
 			w.close()
-			w.do(os.RemoveAll(filepath.Join(w.path, source.StateDir)))
+			w.do(os.RemoveAll(filepath.Join(w.path, backing.StateDir)))
 			w.open()
 			op.prepare(w)
 			w.step = func(s string) {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -163,7 +163,7 @@ func (v *Volume) unlinkRehydrating(l *lockedName) error {
 	}
 	err := durable.SyncDir(l.dir.FD)
 	if err == nil {
-		err = v.deletions.MoveMarker("unlink:tombstone", l.dir.FD, source.UploadedName(l.name), f.rec)
+		err = v.deletions.MoveMarker("unlink:tombstone", l.dir.FD, backing.UploadedName(l.name), f.rec)
 	}
 	if err != nil {
 		v.log.Error("cannot remove the marker of a deleted segment; it remains until the next mount", "segment", l.name, "err", err)
@@ -183,7 +183,7 @@ func (v *Volume) moveMarkerToOtherLink(l *lockedName) error {
 	}
 	defer unix.Close(dir)
 	err = v.step("unlink:record", func() error {
-		return durable.Rename(l.dir.FD, source.UploadedName(l.name), dir, source.UploadedName(next.name))
+		return durable.Rename(l.dir.FD, backing.UploadedName(l.name), dir, backing.UploadedName(next.name))
 	})
 	if err == nil {
 		f.ensureTransfer().markerLink = next
@@ -200,7 +200,7 @@ func (v *Volume) tombstoneUpload(step string, f *File) error {
 		return err
 	}
 	defer unix.Close(dir)
-	if err := v.deletions.MoveMarker(step, dir, source.UploadedName(f.transferInfo().markerLink.name), f.rec); err != nil {
+	if err := v.deletions.MoveMarker(step, dir, backing.UploadedName(f.transferInfo().markerLink.name), f.rec); err != nil {
 		return err
 	}
 	f.setState(Local, byOperation)
@@ -252,7 +252,7 @@ func (v *Volume) restoreLocalName(f *File, l link) error {
 	}
 	defer unix.Close(dir)
 	err = v.swap(l.dir, func() error {
-		return sys.Rename(dir, source.RemoteName(l.name), dir, l.name, unix.RENAME_NOREPLACE)
+		return sys.Rename(dir, backing.RemoteName(l.name), dir, l.name, unix.RENAME_NOREPLACE)
 	})
 	if err == nil {
 		v.startFiles.remove(dir, l.name)
@@ -336,11 +336,11 @@ func (v *Volume) removeHiddenFiles(d Dir, name string) error {
 }
 
 func (v *Volume) removeHiddenFile(dir int, name string) error {
-	if _, ok := source.VisibleOfUploaded(name); ok {
+	if _, ok := backing.VisibleOfUploaded(name); ok {
 		return v.tombstoneLeftover(dir, name)
 	}
-	if name == source.WipeGuard {
-		return source.RemoveWipeGuard(dir)
+	if name == backing.WipeGuard {
+		return backing.RemoveWipeGuard(dir)
 	}
 	return v.step("rmdir:hidden", func() error { return sys.Unlink(dir, name, 0) })
 }

@@ -11,10 +11,10 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/deletion"
-	"github.com/tierfs/tierfs/internal/reserve"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/reserve"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/volume/deletion"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -124,7 +124,7 @@ func (u *unlinkedFiles) retain(f *File) {
 	if f.opens.Load() == 0 || f.ensureUse().retained.Load() != nil {
 		return
 	}
-	name := source.UploadFile(f.rec)
+	name := backing.UploadFile(f.rec)
 	if err := u.reserve.Step(func() error { return u.link(f, name) }); err != nil {
 		u.log.Warn("cannot retain an open but unlinked segment; it would become unreadable if the daemon died", "upload", name, "err", err)
 		return
@@ -209,7 +209,7 @@ func (u *unlinkedFiles) removeLink(name string) {
 		return
 	}
 	if err := sys.Unlink(dir, name, 0); err != nil && !errors.Is(err, unix.ENOENT) {
-		u.log.Warn("cannot remove an unlinked segment; it uses disk space until the next mount", "file", source.StateDir+"/"+unlinkedDir+"/"+name, "err", err)
+		u.log.Warn("cannot remove an unlinked segment; it uses disk space until the next mount", "file", backing.StateDir+"/"+unlinkedDir+"/"+name, "err", err)
 	}
 }
 
@@ -239,7 +239,7 @@ func (u *unlinkedFiles) load(mayBeOpen func(handle.Handle) bool, leftovers map[s
 			err = durable.Unlink(dir, name)
 		}
 		if err != nil {
-			return fmt.Errorf("%s/%s/%s: %w", source.StateDir, unlinkedDir, name, err)
+			return fmt.Errorf("%s/%s/%s: %w", backing.StateDir, unlinkedDir, name, err)
 		}
 	}
 	return nil

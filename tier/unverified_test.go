@@ -11,7 +11,8 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
@@ -132,7 +133,7 @@ func testOddSegmentWaitsForTheCheckpoints(t *testing.T) {
 		}
 	}
 	w.wantRefused(w.upload("t-0", 0), layout.RecoveryPoint)
-	if fsyncs != 0 || len(w.store.Keys()) != 0 || w.v.format.load() > source.BaseFormat {
+	if fsyncs != 0 || len(w.store.Keys()) != 0 || w.v.format.load() > backing.BaseFormat {
 		t.Errorf("%d looks at it, objects %v", fsyncs, w.store.Keys())
 	}
 	w.write("recovery-point-offset-checkpoint", []byte("0\n1\nt 0 1000000\n"))
@@ -154,7 +155,7 @@ func testEmptySegment(t *testing.T) {
 	if s := w.segment("t-0", w.starts[1]); !s.Empty || !s.Held() || len(p.NotHeld()) != 1 || len(p.NotRemote()) != 1 {
 		t.Errorf("%+v, %d not held, %d not remote", s, len(p.NotHeld()), len(p.NotRemote()))
 	}
-	if w.v.format.load() > source.BaseFormat {
+	if w.v.format.load() > backing.BaseFormat {
 		t.Error("the released version could not serve the volume any more")
 	}
 	w.do(w.mutate(w.dir("t-0"), name(w.starts[1]), Mutation{Kind: Write}, overwrite(0, w.logs[w.starts[1]])))
@@ -187,7 +188,7 @@ func testOldFormatSegment(t *testing.T) {
 // identity reads .tierfs/volume as tierfs 0.1.0 does.
 func (w *world) identity() (id, name string, inode uint64) {
 	w.t.Helper()
-	path := filepath.Join(w.path, source.StateDir, source.VolumeFile)
+	path := filepath.Join(w.path, backing.StateDir, backing.VolumeFile)
 	b, err := os.ReadFile(path)
 	w.do(err)
 	var v struct{ ID, Name string }
@@ -232,7 +233,7 @@ func testRefuseOlder(t *testing.T) {
 	if sameName != name || sameInode != inode || told != 1 || after == before {
 		t.Fatalf("id %s, name %s, inode %d; was %s, %s, %d; told %d times", after, sameName, sameInode, before, name, inode, told)
 	}
-	path := filepath.Join(w.path, source.StateDir, source.VolumeFile)
+	path := filepath.Join(w.path, backing.StateDir, backing.VolumeFile)
 	whole, err := os.ReadFile(path)
 	w.do(err)
 	for _, n := range []int{1, 16, 31} {
@@ -253,7 +254,7 @@ func testRefuseOlder(t *testing.T) {
 func (w *world) withoutIndexes() {
 	w.t.Helper()
 	for _, start := range w.starts {
-		w.do(os.Remove(filepath.Join(w.path, "t-0", segment.Stem(start)+source.IndexSuffix)))
+		w.do(os.Remove(filepath.Join(w.path, "t-0", segment.Stem(start)+storefmt.IndexSuffix)))
 	}
 }
 
@@ -268,7 +269,7 @@ func testPlainRecords(t *testing.T) {
 	if keys := w.store.Keys(); len(keys) != 1 {
 		t.Errorf("the store has %v", keys)
 	}
-	b, err := os.ReadFile(filepath.Join(w.path, "t-0", segment.Stem(0)+source.RemoteSuffix))
+	b, err := os.ReadFile(filepath.Join(w.path, "t-0", segment.Stem(0)+backing.RemoteSuffix))
 	w.do(err)
 	if len(b) != marker.Size || b[8] != 1 {
 		t.Errorf("%x", b)

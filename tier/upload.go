@@ -9,8 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -140,11 +141,11 @@ func (p *Partition) ensureIncarnation() (marker.Incarnation, error) {
 		}
 	}
 	inc := marker.NewIncarnation()
-	reg := source.Registration{Prefix: source.PartitionKey(v.opt.Prefix, v.owner.Name(), path, inc), Path: path, Layout: rules.Kind()}
+	reg := storefmt.Registration{Prefix: storefmt.PartitionKey(v.opt.Prefix, v.owner.Name(), path, inc), Path: path, Layout: rules.Kind()}
 	if err := v.registry.Create("mint:registry", inc, reg); err != nil {
 		return inc, err
 	}
-	return inc, p.saveState("mint:partition", func(s *source.PartitionState) { s.Incarnation = inc.String() })
+	return inc, p.saveState("mint:partition", func(s *backing.PartitionState) { s.Incarnation = inc.String() })
 }
 
 // writeIntent assigns the upload's ids and keys, raises the format version if necessary, and writes
@@ -162,7 +163,7 @@ func (u *Upload) writeIntent() error {
 		return err
 	}
 	return u.v.step("upload:intent", func() error {
-		return marker.Write(u.v.dirs.intents, source.UploadFile(u.Record), u.Record)
+		return marker.Write(u.v.dirs.intents, backing.UploadFile(u.Record), u.Record)
 	})
 }
 
@@ -184,10 +185,10 @@ func (u *Upload) assignKeys() (err error) {
 			o.Metadata = remote.Metadata(u.Record)
 			maps.Copy(o.Metadata, u.broker.AboutSegment(read, u.Record.Start, u.Record.End))
 			if u.p.Compacted() {
-				o.Metadata[source.CompactedKey] = source.CompactedValue(u.sparse)
+				o.Metadata[storefmt.CompactedKey] = storefmt.CompactedValue(u.sparse)
 			}
-			if u.broker.Kind() == layout.Kafka && source.Truncated(reg.Path) {
-				o.Metadata[source.PartitionNameKey] = u.p.kafkaName()
+			if u.broker.Kind() == layout.Kafka && storefmt.Truncated(reg.Path) {
+				o.Metadata[storefmt.PartitionNameKey] = u.p.kafkaName()
 			}
 		}
 		o.Key = reg.Key(u.Record, o.suffix)
@@ -203,7 +204,7 @@ func (u *Upload) Commit() error {
 		return errors.Join(err, u.Abort())
 	}
 	return u.v.step("upload:intent-gone", func() error {
-		return durable.Unlink(u.v.dirs.intents, source.UploadFile(u.Record))
+		return durable.Unlink(u.v.dirs.intents, backing.UploadFile(u.Record))
 	})
 }
 
@@ -228,7 +229,7 @@ func (u *Upload) commit() error {
 	if !slices.Contains(f.links, u.home) {
 		return refuse(ReasonGone)
 	}
-	name := source.UploadedName(u.home.name)
+	name := backing.UploadedName(u.home.name)
 	// the marker of an earlier segment with this name; see addHoles
 	if old, err := marker.Read(dir, name); err == nil {
 		if err := u.v.deletions.MoveMarker("upload:tombstone", dir, name, old); err != nil {
@@ -254,7 +255,7 @@ func (u *Upload) Abort() error {
 	if u.share.aborted {
 		return nil
 	}
-	err := u.v.deletions.MoveMarker("upload:abort", u.v.dirs.intents, source.UploadFile(u.Record), u.Record)
+	err := u.v.deletions.MoveMarker("upload:abort", u.v.dirs.intents, backing.UploadFile(u.Record), u.Record)
 	u.share.aborted = err == nil
 	return err
 }

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/tierfs/tierfs/internal/keyring"
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -78,7 +78,7 @@ func (u *Upload) encode(ctx context.Context) error {
 	}
 	u.encoded, u.Record = encoded, encoded.Record
 	for _, b := range encoded.Bodies {
-		u.Objects = append(u.Objects, UploadObject{Body: b.Body, Log: b.Suffix == source.LogSuffix, suffix: b.Suffix})
+		u.Objects = append(u.Objects, UploadObject{Body: b.Body, Log: b.Suffix == storefmt.LogSuffix, suffix: b.Suffix})
 	}
 	return nil
 }

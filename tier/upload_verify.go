@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
@@ -50,7 +50,7 @@ func (v *Volume) Prove(ctx context.Context, p *Partition, s Segment) (_ *Proof, 
 		return nil, err
 	}
 	if err := v.reserve.RoomForStep(); err != nil {
-		return nil, sys.PathError("write", source.StateDir+"/intents", err)
+		return nil, sys.PathError("write", backing.StateDir+"/intents", err)
 	}
 	if err := u.flushDirtyPages(ctx, s); err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ func (u *Upload) refusalReason() layout.Reason {
 	if p.cleaner.uploaded && len(p.cleaner.swaps) > 0 {
 		return ReasonSideFile // during a swap, the sidecar files may belong to another segment
 	}
-	start, _ := source.SegmentStart(u.home.name)
+	start, _ := backing.SegmentStart(u.home.name)
 	if i, ok := p.find(start); !ok || p.segments[i].file != u.file {
 		return ReasonGone
 	}
@@ -146,7 +146,7 @@ func (u *Upload) flushDirtyPages(ctx context.Context, s Segment) error {
 // could not be written then, and the segment would be uploaded again and again.
 func (u *Upload) checkMarkerPath(dir int) error {
 	var st unix.Stat_t
-	err := sys.Stat(dir, source.UploadedName(u.home.name), &st)
+	err := sys.Stat(dir, backing.UploadedName(u.home.name), &st)
 	switch {
 	case errors.Is(err, unix.ENOENT):
 		return nil
@@ -226,7 +226,7 @@ func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 
 // newIndexVerifier returns a verifier for the segment's index. An unreadable index is left out of
 // the upload.
-func (u *Upload) newIndexVerifier(size int64) *source.IndexVerifier {
+func (u *Upload) newIndexVerifier(size int64) *backing.IndexVerifier {
 	var raw []byte
 	if i := u.indexPosition(); i >= 0 {
 		f := u.content.Others[i]
@@ -235,7 +235,7 @@ func (u *Upload) newIndexVerifier(size int64) *source.IndexVerifier {
 			raw, u.content.Others = nil, slices.Delete(u.content.Others, i, i+1)
 		}
 	}
-	return source.NewIndexVerifier(raw, size, u.broker.Format())
+	return backing.NewIndexVerifier(raw, size, u.broker.Format())
 }
 
 // indexPosition returns the position of the segment's index in u.content.Others, or -1.
@@ -246,7 +246,7 @@ func (u *Upload) indexPosition() int {
 
 // useIndex makes the index part of the upload if it matches the segment. Otherwise the index is
 // left out, and reads locate the batches without it.
-func (u *Upload) useIndex(p *source.IndexVerifier) {
+func (u *Upload) useIndex(p *backing.IndexVerifier) {
 	i := u.indexPosition()
 	if i < 0 {
 		return

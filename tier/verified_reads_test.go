@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -47,7 +47,7 @@ func TestDamageIsNotServedWithoutIndex(t *testing.T) {
 			w.do(os.RemoveAll(index))
 			cached(w, t.TempDir(), nil)
 			w.store.SetHook(func(_ context.Context, _, key string) error {
-				if strings.HasSuffix(key, source.SideSuffix) {
+				if strings.HasSuffix(key, storefmt.SideSuffix) {
 					return sidecarErr
 				}
 				return nil

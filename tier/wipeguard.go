@@ -4,7 +4,7 @@ import (
 	"path"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 // restoreWipeGuard recreates the wipe guard, the file that keeps a broker from starting without
@@ -15,13 +15,13 @@ import (
 // and could not remove the directory for the broker.
 func (v *Volume) restoreWipeGuard(d Dir, name string) {
 	broker := v.Broker()
-	if broker == nil || broker.WipedDir() == "" || name != path.Base(broker.ServingFile()) || v.format.load() == source.BaseFormat {
+	if broker == nil || broker.WipedDir() == "" || name != path.Base(broker.ServingFile()) || v.format.load() == backing.BaseFormat {
 		return
 	}
 	if at, err := v.pathOf(d.FD); err != nil || at != broker.WipedDir() {
 		return
 	}
-	if err := source.CreateWipeGuard(d.FD); err != nil {
+	if err := backing.CreateWipeGuard(d.FD); err != nil {
 		v.log.Warn("the broker could start while tierfs is not mounted and lose the evicted segments; make the broker's unit require the mount", "err", err, alert.Event())
 	}
 }

@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -290,7 +290,7 @@ func (w *world) empty(path string) {
 	w.t.Helper()
 	d := w.dir(path)
 	for _, n := range w.below(path) {
-		if vis, ok := source.Visible(n); ok {
+		if vis, ok := backing.Visible(n); ok {
 			w.do(w.v.Unlink(d, vis))
 		}
 	}

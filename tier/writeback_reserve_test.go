@@ -11,8 +11,9 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/sys"
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
 )
 
 const testCap = 2 << 20 // bytes

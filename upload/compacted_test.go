@@ -14,11 +14,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/catalog"
-	"github.com/tierfs/tierfs/internal/replica"
-	"github.com/tierfs/tierfs/internal/restore"
-	"github.com/tierfs/tierfs/internal/retention"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/recovery/restore"
+	"github.com/tierfs/tierfs/internal/volume/replica"
+	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -114,7 +114,7 @@ func TestCompactedWithTieringOff(t *testing.T) {
 		r.b.Pause()
 		r.rollTimes(2)
 		r.pass(1, even)
-		r.do(source.SetTieringOff(r.v.StateDir()))
+		r.do(backing.SetTieringOff(r.v.StateDir()))
 		r.crash()
 		r.rule.Store(&evictable)
 		r.mount()
@@ -251,7 +251,7 @@ func (w *world) wantCompactedDirectory(root string, want []tableSegment) {
 	dir, err := unix.Open(filepath.Join(root, "t-0"), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	w.do(err)
 	defer unix.Close(dir)
-	if state, err := source.ReadPartition(dir); err != nil || !state.Compacted || state.Never != layout.Compaction {
+	if state, err := backing.ReadPartition(dir); err != nil || !state.Compacted || state.Never != layout.Compaction {
 		w.t.Errorf("the partition's state is %+v: %v", state, err)
 	}
 	indexes, err := filepath.Glob(filepath.Join(root, "t-0/*.index"))

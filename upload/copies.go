@@ -6,9 +6,10 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/share"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sweep"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/sweep"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -25,9 +26,9 @@ func (w *damageWatch) Unwrap() objstore.Store { return w.Store }
 
 func (w *damageWatch) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
 	page, err := w.Store.List(ctx, prefix, after)
-	if dir := share.DirOf(prefix); dir != "" {
+	if dir := sharekey.DirOf(prefix); dir != "" {
 		for _, o := range page.Objects {
-			w.note(dir, o.Key, share.Bad)
+			w.note(dir, o.Key, sharekey.Bad)
 		}
 	}
 	return page, err
@@ -35,12 +36,12 @@ func (w *damageWatch) List(ctx context.Context, prefix, after string) (objstore.
 
 // Head is called for a segment only if the sweep has to confirm that its upload is incomplete.
 func (w *damageWatch) Head(ctx context.Context, key string) (objstore.Info, error) {
-	w.note(share.DirOf(key), key, share.Log)
+	w.note(sharekey.DirOf(key), key, sharekey.Log)
 	return w.Store.Head(ctx, key)
 }
 
-func (w *damageWatch) note(dir, key string, kind share.Kind) {
-	if k, ok := share.ParseKey(dir, key); ok && k.Kind == kind {
+func (w *damageWatch) note(dir, key string, kind sharekey.Kind) {
+	if k, ok := sharekey.ParseKey(dir, key); ok && k.Kind == kind {
 		w.partitions[dir+"/"+k.Partition] = true
 	}
 }
@@ -59,11 +60,11 @@ func (k *housekeeper) replaceUploads(ctx context.Context, stored *tier.Stored, p
 		repeat = repeat || repaired > 0
 		for _, rec := range damaged {
 			reg := stored.Registry()[rec.Incarnation]
-			if object := reg.Key(rec, source.LogSuffix); object <= from || object > r.At {
+			if object := reg.Key(rec, storefmt.LogSuffix); object <= from || object > r.At {
 				continue // another pass counts it
 			}
 			if r.Missing++; r.First == "" {
-				r.First = reg.Path + "/" + source.SegmentName(rec.Start)
+				r.First = reg.Path + "/" + backing.SegmentName(rec.Start)
 			}
 		}
 	}

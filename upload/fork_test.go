@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -66,7 +66,7 @@ func TestCopiedCluster(t *testing.T) {
 				staging = append(staging, c)
 			}
 			w.after(2 * time.Hour)
-			if err := staging[0].v.Owner(); !errors.Is(err, source.ErrLocation) || !slices.Equal(before, w.store.Keys()) {
+			if err := staging[0].v.Owner(); !errors.Is(err, backing.ErrLocation) || !slices.Equal(before, w.store.Keys()) {
 				t.Fatalf("the copy: %v; the store had %v, and has %v", err, before, w.store.Keys())
 			}
 			forkAndDelete(w, staging, before)

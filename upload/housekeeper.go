@@ -6,9 +6,11 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/share"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sweep"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/volume/sweep"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
@@ -76,7 +78,7 @@ func sleep(ctx context.Context, d time.Duration) bool {
 
 // due returns the comparison to continue or to begin, or nil if there is none. A comparison is
 // persisted when it becomes due, so that its waiting time carries over to later daemons and mounts.
-func (k *housekeeper) due(now time.Time) *source.Comparison {
+func (k *housekeeper) due(now time.Time) *backing.Comparison {
 	h := k.b.opt.Volume.Housekeeping()
 	if h.Under != nil {
 		return h.Under
@@ -91,10 +93,10 @@ func (k *housekeeper) due(now time.Time) *source.Comparison {
 		return nil
 	}
 	// If the other kind of scan is due soon, one listing serves both.
-	comparison := &source.Comparison{
+	comparison := &backing.Comparison{
 		Began: now, Sweep: elapsed(now, h.Swept, k.opt.SweepInterval/2), Verify: elapsed(now, h.Verified, verifyInterval/2),
 	}
-	if err := k.b.opt.Volume.NoteHousekeeping(func(h *source.Housekeeping) { h.Under = comparison }); err != nil {
+	if err := k.b.opt.Volume.NoteHousekeeping(func(h *backing.Housekeeping) { h.Under = comparison }); err != nil {
 		k.b.opt.Log.Warn("skipping housekeeping: cannot persist its state", "err", err, alert.Ongoing("housekeeping"))
 		return nil
 	}
@@ -111,7 +113,7 @@ func elapsed(now, then time.Time, d time.Duration) bool { return now.Sub(then) >
 // waitForIdle waits until the mount is nearly idle. It stops waiting once the comparison has been
 // due for longer than its interval, and does not wait while objects are reported as missing. It
 // returns false if ctx has ended.
-func (k *housekeeper) waitForIdle(ctx context.Context, comparison *source.Comparison) bool {
+func (k *housekeeper) waitForIdle(ctx context.Context, comparison *backing.Comparison) bool {
 	if k.b.opt.Volume.Housekeeping().Missing > 0 {
 		return true
 	}
@@ -128,7 +130,7 @@ func (k *housekeeper) waitForIdle(ctx context.Context, comparison *source.Compar
 }
 
 // pass runs as much of a comparison as the request quota allows, and logs the results and the cost.
-func (k *housekeeper) pass(ctx context.Context, comparison source.Comparison, orphans *share.Deletions) {
+func (k *housekeeper) pass(ctx context.Context, comparison backing.Comparison, orphans *share.Deletions) {
 	v, log := k.b.opt.Volume, k.b.opt.Log
 	began := time.Now()
 	r, err := k.compare(objstore.WithPriority(ctx, objstore.Housekeeping), comparison, orphans)
@@ -150,7 +152,7 @@ func (k *housekeeper) pass(ctx context.Context, comparison source.Comparison, or
 	}
 	comparison.SharedBytes += r.SharedBytes
 	comparison.SharedPart += r.SharedPart
-	err = v.NoteHousekeeping(func(h *source.Housekeeping) { recordProgress(h, comparison, r.Complete) })
+	err = v.NoteHousekeeping(func(h *backing.Housekeeping) { recordProgress(h, comparison, r.Complete) })
 	if err != nil {
 		log.Warn("cannot persist the progress of housekeeping; it starts over at the next mount", "err", err, alert.Ongoing("housekeeping"))
 	} else {
@@ -165,7 +167,7 @@ func (k *housekeeper) pass(ctx context.Context, comparison source.Comparison, or
 }
 
 // recordProgress stores in h the progress of a comparison, or its results if it is complete.
-func recordProgress(h *source.Housekeeping, comparison source.Comparison, whole bool) {
+func recordProgress(h *backing.Housekeeping, comparison backing.Comparison, whole bool) {
 	h.Under = &comparison
 	if !whole {
 		return
@@ -183,7 +185,7 @@ func recordProgress(h *source.Housekeeping, comparison source.Comparison, whole 
 // ownerRequests is how many requests tier.Volume.CheckOwner takes.
 const ownerRequests = 2
 
-func (k *housekeeper) compare(ctx context.Context, comparison source.Comparison, orphans *share.Deletions) (sweep.Result, error) {
+func (k *housekeeper) compare(ctx context.Context, comparison backing.Comparison, orphans *share.Deletions) (sweep.Result, error) {
 	v := k.b.opt.Volume
 	if err := v.CheckOwner(ctx); err != nil {
 		return sweep.Result{At: comparison.At, Requests: ownerRequests}, err
@@ -195,11 +197,11 @@ func (k *housekeeper) compare(ctx context.Context, comparison source.Comparison,
 	shared := stored.Shared()
 	if shared != nil {
 		orphans.Group = shared.Group
-		shared.Release = func(s share.Stem) { orphans.Add(share.Release{Upload: s}) }
+		shared.Release = func(s sharekey.Stem) { orphans.Add(share.Release{Upload: s}) }
 	}
 	watch := &damageWatch{Store: k.opt.Store, partitions: map[string]bool{}}
 	r, err := sweep.Run(ctx, sweep.Options{
-		Store: watch, Volume: stored, Prefix: k.opt.Prefix, Dirs: stored.Dirs(), Owner: source.OwnerKey(k.opt.Prefix, v.Identity().Name),
+		Store: watch, Volume: stored, Prefix: k.opt.Prefix, Dirs: stored.Dirs(), Owner: storefmt.OwnerKey(k.opt.Prefix, v.Identity().Name),
 		Shared: shared, Sweep: comparison.Sweep, MinAge: k.opt.MinAge, Verify: comparison.Verify, RequestBudget: k.opt.Requests, Log: k.b.opt.Log,
 	}, comparison.At)
 	r.Requests += ownerRequests

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -148,7 +148,7 @@ func TestHousekeepingClockSetBack(t *testing.T) {
 		w.fill("t-0", 3)
 		w.openVolume()
 		ahead := time.Now().Add(day)
-		w.do(w.v.NoteHousekeeping(func(h *source.Housekeeping) { h.Swept, h.Verified = ahead, ahead }))
+		w.do(w.v.NoteHousekeeping(func(h *backing.Housekeeping) { h.Swept, h.Verified = ahead, ahead }))
 		w.run()
 		w.after(10 * time.Minute)
 		if w.passes() != 1 {

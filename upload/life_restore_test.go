@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/catalog"
-	"github.com/tierfs/tierfs/internal/restore"
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/recovery/restore"
 	"github.com/tierfs/tierfs/tier"
 )
 

@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/envelope"
-	"github.com/tierfs/tierfs/internal/keyring"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/envelope"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
@@ -40,7 +40,7 @@ type Manifests struct {
 	failing     bool
 	key         string // the name of the key with which the manifests are written, or ""
 
-	logs map[string]source.LogState // from the volume manifest that was last built
+	logs map[string]storefmt.LogState // from the volume manifest that was last built
 
 	mu        sync.Mutex                   // guards the fields below
 	written   map[*tier.Partition]written  // the manifests in the store
@@ -52,7 +52,7 @@ type Manifests struct {
 type written struct {
 	key    string
 	digest uint64 // of all fields except the timestamp
-	next   uint64 // see source.Manifest.Next; 0 without a manifest
+	next   uint64 // see storefmt.Manifest.Next; 0 without a manifest
 }
 
 // firstManifestDelay is the maximum time from a mount's first upload until its manifests are
@@ -206,7 +206,7 @@ func (m *Manifests) partitions(ctx context.Context, confirmed func() error) (cha
 }
 
 // partition stores the manifest of a partition unless the store has it, or deletes it if it is nil.
-func (m *Manifests) partition(ctx context.Context, p *tier.Partition, manifest *source.Manifest, confirmed func() error) (changed bool, err error) {
+func (m *Manifests) partition(ctx context.Context, p *tier.Partition, manifest *storefmt.Manifest, confirmed func() error) (changed bool, err error) {
 	m.mu.Lock()
 	before, known := m.written[p]
 	m.mu.Unlock()
@@ -272,7 +272,7 @@ func (m *Manifests) volume(ctx context.Context, confirmed func() error, last boo
 
 // fillTruncated gives the empty files of Iggy's partitions their previous content. The server
 // truncates a consumer's offset file before each write.
-func (m *Manifests) fillTruncated(manifest *source.VolumeManifest) {
+func (m *Manifests) fillTruncated(manifest *storefmt.VolumeManifest) {
 	if manifest.Layout != layout.Iggy {
 		return
 	}
@@ -286,10 +286,10 @@ func (m *Manifests) fillTruncated(manifest *source.VolumeManifest) {
 }
 
 // dateStarts records since when each log has had its first segment.
-func (m *Manifests) dateStarts(manifest *source.VolumeManifest) {
+func (m *Manifests) dateStarts(manifest *storefmt.VolumeManifest) {
 	for at, state := range manifest.Logs {
 		before := m.logs[at]
-		sameTopic := bytes.Equal(before.Files[source.TopicFile], state.Files[source.TopicFile])
+		sameTopic := bytes.Equal(before.Files[storefmt.TopicFile], state.Files[storefmt.TopicFile])
 		if sameTopic && before.Start == state.Start {
 			state.StartSeen = before.StartSeen
 		} else if state.Start > 0 {
@@ -301,15 +301,15 @@ func (m *Manifests) dateStarts(manifest *source.VolumeManifest) {
 
 // summaryOf returns a digest of the fields that must reach the store within an interval. It omits
 // the high watermarks and recovery points, which change with every record.
-func summaryOf(m *source.VolumeManifest) uint64 {
+func summaryOf(m *storefmt.VolumeManifest) uint64 {
 	if m.Layout == layout.Iggy {
 		return digestOf([]any{m.Partitions, m.Logs, m.Files})
 	}
-	return digestOf([]any{m.Partitions, m.Logs, m.Files[source.LogStartFile]})
+	return digestOf([]any{m.Partitions, m.Logs, m.Files[storefmt.LogStartFile]})
 }
 
-func put[M source.Manifest | source.VolumeManifest](ctx context.Context, s objstore.Store, key string, m M) error {
-	b, err := source.EncodeManifest(m)
+func put[M storefmt.Manifest | storefmt.VolumeManifest](ctx context.Context, s objstore.Store, key string, m M) error {
+	b, err := storefmt.EncodeManifest(m)
 	if err != nil {
 		return err
 	}

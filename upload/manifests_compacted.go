@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -15,7 +15,7 @@ import (
 // publish brings the manifest of a partition up to date. If a compacted partition has no consistent
 // manifest now, the stored one stays, and publish is called again after the next upload.
 func (m *Manifests) publish(ctx context.Context, p *tier.Partition, confirmed func() error) (changed bool, err error) {
-	err = p.PublishManifest(func(manifest *source.Manifest) (err error) {
+	err = p.PublishManifest(func(manifest *storefmt.Manifest) (err error) {
 		changed, err = m.partition(ctx, p, manifest, confirmed)
 		return err
 	})

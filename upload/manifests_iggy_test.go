@@ -3,14 +3,14 @@ package upload
 import (
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
 )
 
-func iggyManifest(offset, journal string) *source.VolumeManifest {
-	return &source.VolumeManifest{
+func iggyManifest(offset, journal string) *storefmt.VolumeManifest {
+	return &storefmt.VolumeManifest{
 		Layout: layout.Iggy, Files: map[string][]byte{"metadata/journal.wal": []byte(journal)},
-		Logs: map[string]source.LogState{"p": {Files: map[string][]byte{"offsets/groups/1": []byte(offset)}}},
+		Logs: map[string]storefmt.LogState{"p": {Files: map[string][]byte{"offsets/groups/1": []byte(offset)}}},
 	}
 }
 

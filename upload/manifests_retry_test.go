@@ -5,7 +5,7 @@ import (
 	"path"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -43,7 +43,7 @@ func TestManifestAfterALostResponse(t *testing.T) {
 		m, p := w.b.Manifests(manifestPace), w.partition("t-0")
 		defer m.watch.Close()
 		write := func(next uint64) error {
-			_, err := m.partition(t.Context(), p, &source.Manifest{Next: next}, func() error { return nil })
+			_, err := m.partition(t.Context(), p, &storefmt.Manifest{Next: next}, func() error { return nil })
 			return err
 		}
 		w.do(write(10))
@@ -58,7 +58,7 @@ func TestManifestAfterALostResponse(t *testing.T) {
 		w.do(write(10))
 		key, _ := p.ManifestKey()
 		b, _ := w.store.Bytes(key)
-		if stored, err := source.DecodeManifest[source.Manifest](b); err != nil || stored.Next != 10 {
+		if stored, err := storefmt.DecodeManifest[storefmt.Manifest](b); err != nil || stored.Next != 10 {
 			t.Errorf("the store has %+v: %v", stored, err)
 		}
 	})

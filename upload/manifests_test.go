@@ -12,7 +12,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -35,12 +36,12 @@ func (w *world) manifestsEvery(pace time.Duration) (finish func()) {
 }
 
 // onDisk reads the markers of a partition from its directory.
-func (w *world) onDisk(partition string) (all source.Records) {
+func (w *world) onDisk(partition string) (all storefmt.Records) {
 	w.t.Helper()
 	entries, err := os.ReadDir(filepath.Join(w.path, partition))
 	w.do(err)
 	for _, e := range entries {
-		if strings.HasSuffix(e.Name(), source.RemoteSuffix) || strings.HasSuffix(e.Name(), source.UploadedSuffix) {
+		if strings.HasSuffix(e.Name(), backing.RemoteSuffix) || strings.HasSuffix(e.Name(), backing.UploadedSuffix) {
 			b, err := os.ReadFile(filepath.Join(w.path, partition, e.Name()))
 			w.do(err)
 			rec, err := marker.Parse(b)
@@ -52,18 +53,18 @@ func (w *world) onDisk(partition string) (all source.Records) {
 }
 
 // stored returns the partition manifests in the store, by path, and the volume manifest.
-func (w *world) stored() (map[string]source.Manifest, source.VolumeManifest) {
+func (w *world) stored() (map[string]storefmt.Manifest, storefmt.VolumeManifest) {
 	w.t.Helper()
-	parts, root := map[string]source.Manifest{}, source.VolumeManifest{}
+	parts, root := map[string]storefmt.Manifest{}, storefmt.VolumeManifest{}
 	for _, key := range w.store.Keys() {
 		b, _ := w.store.Bytes(key)
 		switch name := filepath.Base(key); {
 		case strings.HasPrefix(name, "manifest-"):
-			m, err := source.DecodeManifest[source.Manifest](b)
+			m, err := storefmt.DecodeManifest[storefmt.Manifest](b)
 			w.do(err)
 			parts[m.Path] = m
 		case name == "manifest":
-			m, err := source.DecodeManifest[source.VolumeManifest](b)
+			m, err := storefmt.DecodeManifest[storefmt.VolumeManifest](b)
 			w.do(err)
 			root = m
 		}
@@ -191,7 +192,7 @@ func TestManifestsOfAnother(t *testing.T) {
 			return nil
 		})
 		for _, key := range w.store.Keys() {
-			if strings.HasSuffix(key, source.OwnerFile) {
+			if strings.HasSuffix(key, storefmt.OwnerFile) {
 				w.store.Corrupt(key, func(b []byte) []byte {
 					return []byte(strings.Replace(string(b), `"nonce":"`, `"nonce":"another`, 1))
 				})
@@ -216,16 +217,16 @@ func TestLogStartReachesTheStore(t *testing.T) {
 		defer w.manifests()()
 		w.after(3 * manifestPace)
 		const checkpoint = "0\n1\na 0 7\n"
-		w.write(source.LogStartFile, []byte(checkpoint))
+		w.write(storefmt.LogStartFile, []byte(checkpoint))
 		w.after(manifestPace)
-		if _, root := w.stored(); string(root.Files[source.LogStartFile]) != checkpoint {
+		if _, root := w.stored(); string(root.Files[storefmt.LogStartFile]) != checkpoint {
 			t.Errorf("after DeleteRecords the manifest has the files %q", root.Files)
 		}
 		w.do(w.v.Unlink(w.dir("a-0"), "00000000000000000000.log"))
 		w.do(w.v.Unlink(w.dir("a-0"), "00000000000000000000.index"))
 		w.after(manifestPace)
 		parts, root := w.stored()
-		if log := root.Logs["a-0"]; len(parts) != 0 || log.Start != perSegment || !strings.HasSuffix(string(log.Files[source.TopicFile]), " x") {
+		if log := root.Logs["a-0"]; len(parts) != 0 || log.Start != perSegment || !strings.HasSuffix(string(log.Files[storefmt.TopicFile]), " x") {
 			t.Errorf("after retention: %d partition manifests, and the logs %+v", len(parts), root.Logs)
 		}
 	})

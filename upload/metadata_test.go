@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -28,7 +28,7 @@ func TestMetadata(t *testing.T) {
 		w.after(time.Second)
 		rec, _ := w.partition("a-0").Segments()[0].File.Record()
 		for key, o := range w.puts.opts {
-			if !strings.HasSuffix(key, source.LogSuffix) {
+			if !strings.HasSuffix(key, storefmt.LogSuffix) {
 				continue
 			}
 			if got, err := remote.RecordOf(nil, o.Metadata); err != nil || got != rec {

@@ -5,7 +5,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/silent"
+	"github.com/tierfs/tierfs/internal/archive/silent"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
 )

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/redundancy"
+	"github.com/tierfs/tierfs/internal/volume/redundancy"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 	"github.com/tierfs/tierfs/tier"

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/retention"
+	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/tier"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
@@ -111,7 +111,7 @@ func (b *Background) BringBack(ctx context.Context, o BringBackOptions) (Brought
 // selection it marks the volume first, so that no partition that is created meanwhile is missed.
 func (r *rehydration) endTiering() ([]*tier.Partition, error) {
 	if r.o.Topics == nil {
-		if err := source.SetTieringOff(r.b.opt.Volume.StateDir()); err != nil {
+		if err := backing.SetTieringOff(r.b.opt.Volume.StateDir()); err != nil {
 			return nil, fmt.Errorf("end tiering of the volume: %w", err)
 		}
 	}

@@ -11,7 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
@@ -32,7 +33,7 @@ func TestBringBackBesideBroker(t *testing.T) {
 			waiting, answer := context.WithCancel(w.t.Context())
 			defer answer()
 			w.store.SetHook(func(_ context.Context, op, key string) error {
-				if op == "get" && path.Ext(key) == source.LogSuffix {
+				if op == "get" && path.Ext(key) == storefmt.LogSuffix {
 					<-waiting.Done()
 				}
 				return nil
@@ -64,7 +65,7 @@ func (w *world) readSealed(partition string, segments uint64) (remote int) {
 	w.t.Helper()
 	for i := range segments {
 		want, _, _ := segmenttest.Kafka(i*perSegment, 2, perSegment/2, 1000)
-		e, err := w.v.Lookup(w.dir(partition), source.SegmentName(i*perSegment))
+		e, err := w.v.Lookup(w.dir(partition), backing.SegmentName(i*perSegment))
 		w.do(err)
 		got, src := make([]byte, len(want)), e.File.Source()
 		if src.Local() {

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
@@ -47,7 +47,7 @@ func TestBringBackOldestFirst(t *testing.T) {
 		var mu sync.Mutex
 		var stems []string
 		w.store.SetHook(func(_ context.Context, op, key string) error {
-			if op == "get" && path.Ext(key) == source.LogSuffix {
+			if op == "get" && path.Ext(key) == storefmt.LogSuffix {
 				stem, _, _ := strings.Cut(path.Base(key), "-")
 				mu.Lock()
 				stems = append(stems, stem)
@@ -98,7 +98,7 @@ func TestBringBackDuringEvictorPass(t *testing.T) {
 		var blocked atomic.Bool
 		resume := make(chan struct{})
 		w.store.SetHook(func(_ context.Context, op, key string) error {
-			if op == "head" && path.Ext(key) == source.LogSuffix && blocked.CompareAndSwap(false, true) {
+			if op == "head" && path.Ext(key) == storefmt.LogSuffix && blocked.CompareAndSwap(false, true) {
 				<-resume
 			}
 			return nil

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/reserve"
-	"github.com/tierfs/tierfs/internal/retention"
+	"github.com/tierfs/tierfs/internal/base/reserve"
+	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/tier"
 )

@@ -7,15 +7,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
 )
 
 // beside returns the sidecar files of the partition's only uploaded segment, as the store has them.
 func (w *world) beside(partition string) map[string][]byte {
 	w.t.Helper()
 	for _, key := range w.store.Keys() {
-		if strings.Contains(key, "/"+partition+"/") && strings.HasSuffix(key, source.SideSuffix) {
+		if strings.Contains(key, "/"+partition+"/") && strings.HasSuffix(key, storefmt.SideSuffix) {
 			b, _ := w.store.Bytes(key)
 			files, err := remote.ParseSidecar(b)
 			w.do(err)
@@ -53,7 +53,7 @@ func TestRequestsOfAnUpload(t *testing.T) {
 				t.Errorf("%s is %q, %v", suffix, b, there)
 			}
 		}
-		if len(got) != len(want)+1 || len(got[source.IndexSuffix]) == 0 {
+		if len(got) != len(want)+1 || len(got[storefmt.IndexSuffix]) == 0 {
 			t.Errorf("the store has %v", got)
 		}
 	})

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/share"
+	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/tier"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/share"
+	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
 )

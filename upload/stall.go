@@ -9,8 +9,8 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
-	"github.com/tierfs/tierfs/internal/share"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -57,7 +57,7 @@ func (r *request) abandonStalled(t *target) bool {
 	wait := r.b.uploader.waitOf(t.p)
 	t.progressed = later(t.progressed, wait.progressed)
 	idle := time.Since(t.progressed)
-	segment := t.p.Path() + "/" + source.SegmentName(max(wait.start, t.rest[0].start))
+	segment := t.p.Path() + "/" + backing.SegmentName(max(wait.start, t.rest[0].start))
 	var err error
 	switch {
 	case lost:

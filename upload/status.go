@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/redundancy"
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/silent"
+	"github.com/tierfs/tierfs/internal/archive/silent"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/redundancy"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics"

@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/bench"
-	"github.com/tierfs/tierfs/internal/bucketfs"
-	"github.com/tierfs/tierfs/internal/exitcode"
+	"github.com/tierfs/tierfs/internal/archive/bucketfs"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/cli/bench"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 

@@ -11,11 +11,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/tierfs/tierfs/internal/attach"
-	"github.com/tierfs/tierfs/internal/attachplan"
-	"github.com/tierfs/tierfs/internal/cachectl"
-	"github.com/tierfs/tierfs/internal/exitcode"
-	"github.com/tierfs/tierfs/internal/kafkainfo"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/mount/control"
+	"github.com/tierfs/tierfs/internal/recovery/attach"
 )
 
 const attachHelp = `Attach makes topics in a store topics of a running Kafka cluster, with their offsets, timestamps,
@@ -117,7 +117,7 @@ func (r *attachRequest) parse(f *pflag.FlagSet) (err error) {
 	if err := r.checkForm(f); err != nil {
 		return err
 	}
-	if r.TopicIDs, _, err = kafkainfo.ReadTopics(r.topicIDs); err != nil {
+	if r.TopicIDs, _, err = kafkaconf.ReadTopics(r.topicIDs); err != nil {
 		return err
 	}
 	for _, value := range r.topicIDs {
@@ -137,7 +137,7 @@ func (r *attachRequest) parse(f *pflag.FlagSet) (err error) {
 		return err
 	}
 	if f.Changed("until") {
-		if r.Until, err = cachectl.ParseTime(r.UntilText, time.Now().UTC()); err != nil {
+		if r.Until, err = control.ParseTime(r.UntilText, time.Now().UTC()); err != nil {
 			return fmt.Errorf("--until: %w", err)
 		}
 	}

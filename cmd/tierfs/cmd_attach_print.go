@@ -11,10 +11,10 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/attach"
-	"github.com/tierfs/tierfs/internal/attachplan"
-	"github.com/tierfs/tierfs/internal/health"
-	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/base/text"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/recovery/attach"
 )
 
 // textOutput returns where text goes: to standard error if standard output has JSON.
@@ -138,7 +138,7 @@ func (p *program) printAttached(r *attachRequest, report *attach.Report) error {
 		printAttachedSummary(w, report, groups)
 	}
 	if len(report.Failed) > 0 && r.execute {
-		fmt.Fprintf(w, "to give up the topics that do not exist, run on each broker: tierfs attach --plan %s --discard MOUNTPOINT\n", health.Quoted(r.planFile))
+		fmt.Fprintf(w, "to give up the topics that do not exist, run on each broker: tierfs attach --plan %s --discard MOUNTPOINT\n", text.ShellQuote(r.planFile))
 	}
 	if r.asJSON {
 		err = errors.Join(err, printJSON(p.stdout, report))
@@ -171,7 +171,7 @@ func printAlreadyAttached(w io.Writer, topics int) {
 }
 
 func printPrepareCommand(w io.Writer, r *attachRequest, plan *attachplan.Plan) {
-	fmt.Fprintf(w, "next, on %s: tierfs attach --plan %s MOUNTPOINT\n", brokerList(plan.Nodes()), health.Quoted(cmp.Or(r.planFile, "FILE")))
+	fmt.Fprintf(w, "next, on %s: tierfs attach --plan %s MOUNTPOINT\n", brokerList(plan.Nodes()), text.ShellQuote(cmp.Or(r.planFile, "FILE")))
 }
 
 func brokerList(nodes []int32) string {
@@ -189,9 +189,9 @@ func (p *program) printPrepared(r *attachRequest, plan *attachplan.Plan, mounts 
 		fmt.Fprintf(w, "%s: prepared %s for broker %d\n", m.Mountpoint, quantity(len(m.Partitions), "partition"), m.Node)
 		others = slices.DeleteFunc(others, func(node int32) bool { return node == m.Node })
 	}
-	next := "tierfs attach --plan " + health.Quoted(r.planFile) + " --execute"
+	next := "tierfs attach --plan " + text.ShellQuote(r.planFile) + " --execute"
 	if file := plan.Target.CommandConfig; file != "" {
-		next += " --command-config " + health.Quoted(file)
+		next += " --command-config " + text.ShellQuote(file)
 	}
 	var stores []string
 	for _, m := range mounts {
@@ -199,7 +199,7 @@ func (p *program) printPrepared(r *attachRequest, plan *attachplan.Plan, mounts 
 	}
 	if stores = slices.Compact(slices.Sorted(slices.Values(stores))); !slices.Equal(stores, []string{plan.Source.Store}) {
 		for _, url := range stores {
-			next += " --target-store " + health.Quoted(url)
+			next += " --target-store " + text.ShellQuote(url)
 		}
 	}
 	fmt.Fprintln(w, "if a broker restarts before the plan is executed, its directories are removed, and must be prepared again")

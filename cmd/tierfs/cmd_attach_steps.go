@@ -11,10 +11,10 @@ import (
 	"github.com/schollz/progressbar/v3"
 
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/attach"
-	"github.com/tierfs/tierfs/internal/attachplan"
-	"github.com/tierfs/tierfs/internal/exitcode"
-	"github.com/tierfs/tierfs/internal/settings"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/internal/recovery/attach"
 	"github.com/tierfs/tierfs/objstore"
 )
 

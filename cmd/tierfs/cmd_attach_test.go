@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/attach"
-	"github.com/tierfs/tierfs/internal/attachplan"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/recovery/attach"
 )
 
 func TestAttachUsage(t *testing.T) {

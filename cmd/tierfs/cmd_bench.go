@@ -12,10 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/bench"
-	"github.com/tierfs/tierfs/internal/exitcode"
-	"github.com/tierfs/tierfs/internal/human"
-	"github.com/tierfs/tierfs/internal/storeconn"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/cli/bench"
+	"github.com/tierfs/tierfs/internal/mount/storeconn"
 )
 
 const benchLong = `Bench measures how fast tierfs reads evicted data from a store. It uploads Kafka segments of a

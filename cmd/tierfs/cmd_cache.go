@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/cachectl"
-	"github.com/tierfs/tierfs/internal/exitcode"
-	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/mount/control"
 )
 
 func (p *program) cacheCommand() *cobra.Command {
@@ -71,13 +71,13 @@ The exit status is 1 if data remains cached because a process is reading it or h
 }
 
 func (p *program) dropCache(ctx context.Context, paths []string, asJSON bool) error {
-	targets, err := cachectl.Targets(p.runDir, paths)
+	targets, err := control.CacheTargets(p.runDir, paths)
 	if err != nil {
 		return err
 	}
 	bar := p.progress("dropping segments", progressbar.OptionShowBytes(false))
-	d, err := cachectl.Drop(ctx, targets, func(at admin.Progress) { showProgress(bar, at.Done, at.Total) })
-	if err = errors.Join(err, bar.Exit()); err != nil && d == (cachectl.Dropped{}) {
+	d, err := control.DropCache(ctx, targets, func(at admin.Progress) { showProgress(bar, at.Done, at.Total) })
+	if err = errors.Join(err, bar.Exit()); err != nil && d == (control.Dropped{}) {
 		return err
 	}
 	if asJSON {
@@ -121,7 +121,7 @@ command again to continue.`,
 			}
 			var from time.Time
 			if cmd.Flags().Changed("since") {
-				if from, err = cachectl.ParseTime(since, time.Now()); err != nil {
+				if from, err = control.ParseTime(since, time.Now()); err != nil {
 					return exitcode.Usage(fmt.Errorf("--since: %w", err))
 				}
 			}
@@ -134,12 +134,12 @@ command again to continue.`,
 }
 
 func (p *program) warmCache(ctx context.Context, paths []string, since time.Time, asJSON bool) error {
-	targets, err := cachectl.Targets(p.runDir, paths)
+	targets, err := control.CacheTargets(p.runDir, paths)
 	if err != nil {
 		return err
 	}
 	bar := p.progress("warming")
-	r, err := cachectl.WarmAll(ctx, targets, since, func(at admin.Progress) { showProgress(bar, at.Done, at.Total) })
+	r, err := control.WarmCaches(ctx, targets, since, func(at admin.Progress) { showProgress(bar, at.Done, at.Total) })
 	if err = errors.Join(err, bar.Exit()); err != nil && r == (admin.WarmResult{}) {
 		return err
 	}

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/cachectl"
+	"github.com/tierfs/tierfs/internal/mount/control"
 	"github.com/tierfs/tierfs/mountinfo"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
@@ -51,7 +51,7 @@ func TestCacheDropAndWarm(t *testing.T) {
 	defer open.Close()
 	w.readBack()
 	for path, want := range map[string]int{w.source: 3, filepath.Dir(first): 3, first: 1} {
-		d, _ := decoded[cachectl.Dropped](w, 0, "cache", "drop", path, first)
+		d, _ := decoded[control.Dropped](w, 0, "cache", "drop", path, first)
 		if d.ChunkCacheBytes != int64(want*each) || d.PageCacheBytes < d.ChunkCacheBytes || d.RemoteSegments != int64(want) {
 			t.Errorf("drop %s: %+v", path, d)
 		}

@@ -15,14 +15,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/cachectl"
-	"github.com/tierfs/tierfs/internal/catalog"
-	"github.com/tierfs/tierfs/internal/exitcode"
-	"github.com/tierfs/tierfs/internal/human"
-	"github.com/tierfs/tierfs/internal/kafkainfo"
-	"github.com/tierfs/tierfs/internal/records"
-	"github.com/tierfs/tierfs/internal/settings"
-	"github.com/tierfs/tierfs/internal/storeconn"
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/archive/records"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
+	"github.com/tierfs/tierfs/internal/mount/control"
+	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -125,7 +125,7 @@ func (r *catRequest) parse(f *pflag.FlagSet) error {
 	if f.Changed("offset") {
 		r.Offset = new(uint64(r.offset))
 	}
-	ids, _, err := kafkainfo.ReadTopics(r.topicIDs)
+	ids, _, err := kafkaconf.ReadTopics(r.topicIDs)
 	if err != nil {
 		return err
 	}
@@ -138,12 +138,12 @@ func (r *catRequest) parse(f *pflag.FlagSet) error {
 func (r *catRequest) parseTimes(f *pflag.FlagSet) (err error) {
 	now := time.Now().UTC()
 	if f.Changed("since") {
-		if r.Since, err = cachectl.ParseTime(r.since, now); err != nil {
+		if r.Since, err = control.ParseTime(r.since, now); err != nil {
 			return fmt.Errorf("--since: %w", err)
 		}
 	}
 	if f.Changed("until") {
-		if r.Until, err = cachectl.ParseTime(r.until, now); err != nil {
+		if r.Until, err = control.ParseTime(r.until, now); err != nil {
 			return fmt.Errorf("--until: %w", err)
 		}
 		if !r.Until.After(r.Since) {

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
@@ -23,7 +23,7 @@ func TestCatCommand(t *testing.T) {
 	must(t, b.Delete(t.Context(), l.Key(l.Records[1], ".log")))
 	damaged := directoryStore(t, b)
 	must(t, b.Delete(t.Context(), l.Key(l.Records[0], ".log")))
-	l.Start, r.Files[source.LogStartFile] = 10, []byte("0\n1\norders 0 2\n")
+	l.Start, r.Files[storefmt.LogStartFile] = 10, []byte("0\n1\norders 0 2\n")
 	l.Records[2].FirstTimestamp = segmenttest.Time(10).UnixMicro()
 	l.Records[2].MaxTimestamp = segmenttest.Time(14).UnixMicro()
 	r.Describe()

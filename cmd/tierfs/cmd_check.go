@@ -13,11 +13,11 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/check"
-	"github.com/tierfs/tierfs/internal/checkrun"
-	"github.com/tierfs/tierfs/internal/exitcode"
-	"github.com/tierfs/tierfs/internal/human"
-	"github.com/tierfs/tierfs/internal/storeconn"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/mount/control"
+	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -122,7 +122,7 @@ func (p *program) check(ctx context.Context, flags *settingFlags, source string,
 	} else {
 		var c *config.Config
 		if c, err = flags.load(p, config.Setting{Path: "mount.source", Value: source, Where: "DIR"}); err == nil {
-			result, err = checkrun.Offline(ctx, c, source, what, repaired, report, progress)
+			result, err = control.CheckOffline(ctx, c, source, what, repaired, report, progress)
 		}
 	}
 	if err = errors.Join(err, bar.Exit()); err != nil {

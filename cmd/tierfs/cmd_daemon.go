@@ -6,8 +6,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/daemon"
-	"github.com/tierfs/tierfs/internal/flusher"
+	"github.com/tierfs/tierfs/internal/base/flusher"
+	"github.com/tierfs/tierfs/internal/mount/daemon"
 )
 
 // daemonCommand returns the hidden command that a supervisor starts.

@@ -20,8 +20,8 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/doctor"
-	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/cli/doctor"
 	"github.com/tierfs/tierfs/objstore/location"
 )
 

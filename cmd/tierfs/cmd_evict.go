@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/human"
-	"github.com/tierfs/tierfs/internal/reasons"
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
@@ -63,7 +63,7 @@ func (p *program) evict(ctx context.Context, c *admin.Client, o evictOptions) (e
 	}
 	report := evictReport{DryRun: o.dryRun, EvictResult: result, Stayed: []explained{}}
 	for _, s := range result.Stayed {
-		report.Stayed = append(report.Stayed, explained{s, reasons.Explain(s.Reason)})
+		report.Stayed = append(report.Stayed, explained{s, health.ExplainReason(s.Reason)})
 	}
 	if o.json {
 		return errors.Join(err, printJSON(p.stdout, report))
@@ -78,7 +78,7 @@ func (p *program) evictNow(ctx context.Context, c *admin.Client, what admin.Evic
 	result, err := c.Evict(ctx, what, func(s admin.EvictStep) {
 		if s.Why != "" {
 			_ = bar.Clear() // an error means that the terminal is gone
-			fmt.Fprintf(p.stderr, "waiting for %s: %s\n", s.Segment, reasons.Label(s.Why))
+			fmt.Fprintf(p.stderr, "waiting for %s: %s\n", s.Segment, health.ReasonLabel(s.Why))
 		}
 		showProgress(bar, s.Done, s.Total)
 	})
@@ -88,13 +88,13 @@ func (p *program) evictNow(ctx context.Context, c *admin.Client, what admin.Evic
 	failures := []layout.Reason{upload.ReasonFailing, upload.ReasonEvictionFailed, tier.ReasonAway}
 	for _, s := range result.Stayed {
 		if slices.Contains(failures, layout.Reason(s.Reason)) {
-			return result, fmt.Errorf("not all segments were evicted: %s; the daemon keeps retrying, see `tierfs status`", orElse(result.Cause, reasons.Label(s.Reason)))
+			return result, fmt.Errorf("not all segments were evicted: %s; the daemon keeps retrying, see `tierfs status`", orElse(result.Cause, health.ReasonLabel(s.Reason)))
 		}
 	}
 	problems := []layout.Reason{tier.ReasonBounds, tier.ReasonHiddenFile, tier.ReasonKey, upload.ReasonAtRisk, upload.ReasonInDoubt}
 	for _, s := range result.Stayed {
 		if slices.Contains(problems, layout.Reason(s.Reason)) {
-			return result, fmt.Errorf("not all segments were evicted: %s; `tierfs status` shows the fix", reasons.Label(s.Reason))
+			return result, fmt.Errorf("not all segments were evicted: %s; `tierfs status` shows the fix", health.ReasonLabel(s.Reason))
 		}
 	}
 	return result, nil
@@ -121,7 +121,7 @@ func (p *program) printEvicted(r evictReport) {
 		uploaded, human.Segments(r.Uploaded, r.UploadedBytes), already("uploaded", r.UploadedBefore, r.UploadedBeforeBytes),
 		evicted, human.Segments(r.Evicted, r.EvictedBytes), already("evicted", r.EvictedBefore, r.EvictedBeforeBytes))
 	for _, s := range r.Stayed {
-		fmt.Fprintf(p.stdout, "\n%s local: %s (%s)\n  %s\n", stayed, human.Segments(s.Segments, s.Bytes), reasons.Label(s.Reason), s.Explanation)
+		fmt.Fprintf(p.stdout, "\n%s local: %s (%s)\n  %s\n", stayed, human.Segments(s.Segments, s.Bytes), health.ReasonLabel(s.Reason), s.Explanation)
 	}
 }
 

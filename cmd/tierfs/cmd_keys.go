@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/internal/exitcode"
-	"github.com/tierfs/tierfs/internal/human"
-	"github.com/tierfs/tierfs/internal/keyring"
-	"github.com/tierfs/tierfs/internal/keystore"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/store/keystore"
 	"github.com/tierfs/tierfs/objstore"
 )
 

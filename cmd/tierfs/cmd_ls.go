@@ -17,9 +17,9 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/human"
-	"github.com/tierfs/tierfs/internal/reasons"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -143,7 +143,7 @@ func updateSizes(partition string, list []admin.Segment) {
 			continue
 		}
 		// fails if just deleted
-		if seen, err := os.Lstat(filepath.Join(partition, s.Stem+source.LogSuffix)); err == nil {
+		if seen, err := os.Lstat(filepath.Join(partition, s.Stem+storefmt.LogSuffix)); err == nil {
 			s.Size = seen.Size()
 		}
 	}
@@ -165,7 +165,7 @@ func printSegments(w io.Writer, list []admin.Segment) error {
 			end = strconv.FormatUint(*s.End, 10)
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s%s\t%s\t%s\t%s\t%s\t%s%s\n", s.Stem, end, human.Size(s.Size), when(compressed, stored+"\t"), human.Size(s.Allocated), s.State,
-			formatMinute(s.First), formatMinute(s.Last), formatMinute(s.Until), reasons.Label(orElse(s.Why, s.Kept)), when(unverified, "\t"+s.Odd))
+			formatMinute(s.First), formatMinute(s.Last), formatMinute(s.Until), health.ReasonLabel(orElse(s.Why, s.Kept)), when(unverified, "\t"+s.Odd))
 	}
 	return table.Flush()
 }

@@ -14,12 +14,12 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/background"
-	"github.com/tierfs/tierfs/internal/daemon"
-	"github.com/tierfs/tierfs/internal/exitcode"
-	"github.com/tierfs/tierfs/internal/logging"
-	"github.com/tierfs/tierfs/internal/settings"
-	"github.com/tierfs/tierfs/internal/storeconn"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/mount/background"
+	"github.com/tierfs/tierfs/internal/mount/daemon"
+	"github.com/tierfs/tierfs/internal/mount/logging"
+	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/internal/mount/storeconn"
 )
 
 func (p *program) mountCommand() *cobra.Command {

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/storeconn"
+	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 

@@ -15,11 +15,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/daemon"
-	"github.com/tierfs/tierfs/internal/exitcode"
-	"github.com/tierfs/tierfs/internal/human"
-	"github.com/tierfs/tierfs/internal/kafkainfo"
-	"github.com/tierfs/tierfs/internal/settings"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
+	"github.com/tierfs/tierfs/internal/mount/daemon"
+	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -125,12 +125,12 @@ func (p *program) plant(ctx context.Context, point string, what plantRequest) er
 		return exitcode.Usage(fmt.Errorf("%s is inside a mount; name the mount point itself", point))
 	}
 	request := admin.PlantRequest{DryRun: what.dryRun}
-	if request.TopicIDs, _, err = kafkainfo.ReadTopics(what.topicIDs); err != nil {
+	if request.TopicIDs, _, err = kafkaconf.ReadTopics(what.topicIDs); err != nil {
 		return exitcode.Usage(err)
 	}
 	if what.topic != "" && what.plan == "" { // only the daemon can query the store
 		request.Topic, request.Number, request.Limit = what.topic, what.number, what.limit
-		err = kafkainfo.CheckLogDir(point, map[string]string{what.topic: ""})
+		err = kafkaconf.CheckLogDir(point, map[string]string{what.topic: ""})
 	} else {
 		request.Partitions, err = what.partitions(point)
 	}
@@ -161,11 +161,11 @@ func (what plantRequest) partitions(point string) ([]string, error) {
 		wanted[filepath.Base(name)] = ""
 	}
 	if what.plan != "" {
-		plan, err := kafkainfo.ReadReassignment(what.plan)
+		plan, err := kafkaconf.ReadReassignment(what.plan)
 		if err != nil {
 			return nil, err
 		}
-		node, err := kafkainfo.NodeID(point)
+		node, err := kafkaconf.NodeID(point)
 		if err != nil {
 			return nil, err
 		}
@@ -185,7 +185,7 @@ func (what plantRequest) partitions(point string) ([]string, error) {
 			}
 		}
 	}
-	if err := kafkainfo.CheckLogDir(point, wanted); err != nil {
+	if err := kafkaconf.CheckLogDir(point, wanted); err != nil {
 		return nil, err
 	}
 	return slices.Sorted(maps.Keys(wanted)), nil

@@ -13,9 +13,9 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/exitcode"
-	"github.com/tierfs/tierfs/internal/human"
-	"github.com/tierfs/tierfs/internal/reasons"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/mount/health"
 )
 
 func (p *program) rehydrateCommand() *cobra.Command {
@@ -104,7 +104,7 @@ func (p *program) printRehydrated(result admin.RehydrateResult, off bool) error 
 	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "STILL REMOTE BECAUSE\tSEGMENTS\tSIZE")
 	for _, s := range result.Stayed {
-		fmt.Fprintf(table, "%s\t%d\t%s\n", reasons.Label(s.Reason), s.Segments, human.Size(s.Bytes))
+		fmt.Fprintf(table, "%s\t%d\t%s\n", health.ReasonLabel(s.Reason), s.Segments, human.Size(s.Bytes))
 	}
 	return table.Flush()
 }

@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/internal/container"
-	"github.com/tierfs/tierfs/internal/exitcode"
-	"github.com/tierfs/tierfs/internal/logging"
+	"github.com/tierfs/tierfs/internal/base/container"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/mount/logging"
 )
 
 // releaseCommand returns the hidden command of the container that starts first in a pod and stops

@@ -20,18 +20,18 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/catalog"
-	"github.com/tierfs/tierfs/internal/container"
-	"github.com/tierfs/tierfs/internal/exitcode"
-	"github.com/tierfs/tierfs/internal/health"
-	"github.com/tierfs/tierfs/internal/human"
-	"github.com/tierfs/tierfs/internal/kafkainfo"
-	"github.com/tierfs/tierfs/internal/keyring"
-	"github.com/tierfs/tierfs/internal/keystore"
-	"github.com/tierfs/tierfs/internal/preflight"
-	"github.com/tierfs/tierfs/internal/restore"
-	"github.com/tierfs/tierfs/internal/settings"
-	"github.com/tierfs/tierfs/internal/storeconn"
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/container"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/base/text"
+	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/mount/preflight"
+	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/recovery/restore"
+	"github.com/tierfs/tierfs/internal/store/keystore"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -111,7 +111,7 @@ func (p *program) restoreCommand() *cobra.Command {
 
 // parseRestoreFlags completes the options from the flags that need parsing or checking.
 func parseRestoreFlags(cmd *cobra.Command, hasDir bool, o *restore.Options, topicIDs []string, gaps string) (err error) {
-	if o.TopicIDs, o.OnlyInSync, err = kafkainfo.ReadTopics(topicIDs); err != nil {
+	if o.TopicIDs, o.OnlyInSync, err = kafkaconf.ReadTopics(topicIDs); err != nil {
 		return exitcode.Usage(err)
 	}
 	for _, value := range topicIDs {
@@ -209,7 +209,7 @@ func mountIdentity(e config.Encryption, keys keystore.Status) (flags string, not
 		flags = " --encryption-identity-command COMMAND" // the command may contain a token
 	case e.IdentityFile != "":
 		file, _ := filepath.Abs(e.IdentityFile)
-		flags = " --encryption-identity-file " + health.Quoted(cmp.Or(file, e.IdentityFile))
+		flags = " --encryption-identity-file " + text.ShellQuote(cmp.Or(file, e.IdentityFile))
 	}
 	return flags + when(e.DecryptOnly, " --encryption-decrypt-only"), nil
 }
@@ -229,11 +229,11 @@ func printRestored(out io.Writer, dir, keyFlags string, o restore.Options, resul
 	if result.Partitions == 0 {
 		fmt.Fprintln(out, ".tierfs was recreated; the partitions in the directory and their evicted segments are unchanged")
 	}
-	mount := fmt.Sprintf("`tierfs mount --store %s%s %s`", health.Quoted(o.Location), keyFlags, health.Quoted(dir))
+	mount := fmt.Sprintf("`tierfs mount --store %s%s %s`", text.ShellQuote(o.Location), keyFlags, text.ShellQuote(dir))
 	switch {
 	case !complete:
 	case o.As != "":
-		fmt.Fprintf(out, "next: %s. The drill's broker needs its own cluster. After the drill, unmount the directory and run `tierfs gc --from %s %s`\n", mount, health.Quoted(o.Location), o.As)
+		fmt.Fprintf(out, "next: %s. The drill's broker needs its own cluster. After the drill, unmount the directory and run `tierfs gc --from %s %s`\n", mount, text.ShellQuote(o.Location), o.As)
 	default:
 		fmt.Fprintf(out, "next: %s, follow the notes above, and then start the broker\n", mount)
 	}

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/catalog"
-	"github.com/tierfs/tierfs/internal/restore"
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/recovery/restore"
 )
 
 // A lost object stops its partition with exit status 1, and the others are restored. The same command

@@ -9,7 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore/dirstore"
 )
 
@@ -23,7 +24,7 @@ func TestRestoreList(t *testing.T) {
 	if out, err := runHere(t, nil, "restore", "--from", "fs:"+store); err == nil || !strings.Contains(err.Error(), "--store-prefix") {
 		t.Errorf("an empty store: %q, %v", out, err)
 	}
-	owner, err := json.Marshal(source.Owner{Volume: "x", Epoch: 1, Broker: "#comment version=1 cluster.id=CLUSTER node.id=7"})
+	owner, err := json.Marshal(storefmt.Owner{Volume: "x", Epoch: 1, Broker: "#comment version=1 cluster.id=CLUSTER node.id=7"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,10 +85,10 @@ func TestRestoreKeepsWipeGuard(t *testing.T) {
 	w.mountDescribed()
 	dir := w.source + "-drill"
 	must(t, os.MkdirAll(filepath.Join(dir, "runtime"), 0o755))
-	guard := filepath.Join(dir, "runtime", source.WipeGuard)
+	guard := filepath.Join(dir, "runtime", backing.WipeGuard)
 	must(t, os.WriteFile(guard, nil, 0o644))
 	w.must("restore", "--from", "fs:"+w.store, "--as", "drill", dir)
-	must(t, os.WriteFile(filepath.Join(dir, source.StateDir, source.RootFile), []byte("damaged"), 0o600))
+	must(t, os.WriteFile(filepath.Join(dir, backing.StateDir, backing.RootFile), []byte("damaged"), 0o600))
 	if r := w.run("mount", "--store", "fs:"+w.store, dir); !strings.Contains(r.stderr, ".tierfs/root cannot be read") {
 		t.Fatalf("the mount: %+v", r)
 	}

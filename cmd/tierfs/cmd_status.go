@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/health"
+	"github.com/tierfs/tierfs/internal/mount/health"
 )
 
 // watchInterval is the refresh interval of --watch.

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/exitcode"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 func (p *program) takeOwnershipCommand() *cobra.Command {
@@ -78,9 +78,9 @@ func (p *program) takeOwnership(ctx context.Context, c *admin.Client, in io.Read
 const forkWarning = "A fork cannot be undone. Its evicted segments still depend on the objects under the old prefix: " +
 	"keep those until `tierfs rehydrate --off` has finished."
 
-// reportsWrongLocation reports whether a daemon's message contains [source.ErrLocation], in the
+// reportsWrongLocation reports whether a daemon's message contains [backing.ErrLocation], in the
 // current wording or in that of an older daemon.
 func reportsWrongLocation(message string) bool {
 	const olderWording = "the settings name another location than the volume's"
-	return strings.Contains(message, source.ErrLocation.Error()) || strings.Contains(message, olderWording)
+	return strings.Contains(message, backing.ErrLocation.Error()) || strings.Contains(message, olderWording)
 }

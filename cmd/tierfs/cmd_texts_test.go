@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/manpage"
+	"github.com/tierfs/tierfs/internal/cli/manpage"
 )
 
 // TestTexts checks that the generated files document every command that help lists, and every

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore/dirstore"
 )
@@ -38,14 +38,14 @@ func TestTopicsCommand(t *testing.T) {
 	r := b.Replica("a", 1, 0)
 	r.Log("orders-0").Upload(0, 5, 10)
 	r.Describe()
-	final, err := source.EncodeManifest(source.FinalManifest{
+	final, err := storefmt.EncodeManifest(storefmt.FinalManifest{
 		Cluster: catalogtest.Cluster, Removed: time.Date(2020, 1, 2, 3, 4, 0, 0, time.UTC), Until: time.Date(2100, 1, 2, 3, 4, 0, 0, time.UTC),
-		Manifest: source.Manifest{Path: "carts-0", Files: map[string][]byte{source.TopicFile: []byte("topic_id: old")}},
+		Manifest: storefmt.Manifest{Path: "carts-0", Files: map[string][]byte{storefmt.TopicFile: []byte("topic_id: old")}},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	key := source.FinalManifestKey(catalogtest.Prefix, "a", marker.NewIncarnation())
+	key := storefmt.FinalManifestKey(catalogtest.Prefix, "a", marker.NewIncarnation())
 	b.Object(key, final, nil)
 	intact := directoryStore(t, b)
 	b.Object(key, final[:len(final)-1], nil)

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/deadmount"
-	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/base/deadmount"
+	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/openfiles"
+	"github.com/tierfs/tierfs/internal/base/openfiles"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/internal/preflight"
+	"github.com/tierfs/tierfs/internal/mount/preflight"
 )
 
 // sourceVersion is the version of this source tree. It is a file, so that a build needs no git

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/estimate"
+	"github.com/tierfs/tierfs/internal/cli/estimate"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/suggest"
+	"github.com/tierfs/tierfs/internal/base/suggest"
 )
 
 // flagError adds advice to an error about a flag. It removes the value, which may be a secret.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/settings"
+	"github.com/tierfs/tierfs/internal/mount/settings"
 )
 
 // topicFlag is the value of every --topic flag. It refuses an empty value, which would select all

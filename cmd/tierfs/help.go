@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/tierfs/tierfs/internal/exitcode"
-	"github.com/tierfs/tierfs/internal/suggest"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/base/suggest"
 )
 
 // flagTextWidth is the column count at which the description of a flag wraps.

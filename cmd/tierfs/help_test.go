@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/internal/manpage"
+	"github.com/tierfs/tierfs/internal/cli/manpage"
 )
 
 // visibleCommands returns cmd and all visible commands below it.

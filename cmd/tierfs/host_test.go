@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/health"
+	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/testutil/serial"
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/store/lifecycle"
+	"github.com/tierfs/tierfs/internal/base/lifecycle"
 	"github.com/tierfs/tierfs/internal/testutil/fakekafka"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"

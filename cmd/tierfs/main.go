@@ -18,10 +18,10 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/background"
-	"github.com/tierfs/tierfs/internal/exitcode"
-	"github.com/tierfs/tierfs/internal/human"
-	"github.com/tierfs/tierfs/internal/logging"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/mount/background"
+	"github.com/tierfs/tierfs/internal/mount/logging"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/manpage"
+	"github.com/tierfs/tierfs/internal/cli/manpage"
 )
 
 // manual returns the man pages of all visible commands, of the mount helper and of the settings

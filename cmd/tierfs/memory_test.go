@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 

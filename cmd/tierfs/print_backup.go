@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/layout"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/base/human"
 )
 
 // encryption prints the rows about encryption, if the volume or its store uses it.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/base/human"
 )
 
 // kafka prints the row about the connection to Kafka, if the mount has one.

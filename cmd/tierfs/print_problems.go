@@ -13,7 +13,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/base/human"
 )
 
 // hasErrors reports whether any problem is an error rather than a warning.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/base/human"
 )
 
 // recoveryTest prints the result of the last recovery test. Older daemons have none.

@@ -12,9 +12,8 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/health"
-	"github.com/tierfs/tierfs/internal/human"
-	"github.com/tierfs/tierfs/internal/reasons"
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -57,7 +56,7 @@ func (t statusTable) data(s *admin.Status) {
 	t.row("segments", "%s", counts(s.Segments, metrics.States()))
 	t.row("disk", "%s", diskUse(s.Disk))
 	for _, reason := range slices.Sorted(maps.Keys(s.NotEvictableBytes)) {
-		t.row("stays local", "%s: %s%s", human.Size(s.NotEvictableBytes[reason]), reasons.Label(reason),
+		t.row("stays local", "%s: %s%s", human.Size(s.NotEvictableBytes[reason]), health.ReasonLabel(reason),
 			when(reason == string(tier.ReasonActive), " ("+health.LastSegments(s.Layout)+")"))
 	}
 	if s.Odd > 0 {
@@ -204,7 +203,7 @@ func printTopics(w io.Writer, topics []admin.Topic, compressed bool) error {
 		}
 		fmt.Fprintf(table, "%s\t%d\t%d\t%s\t%s\t%s%s\t%s\t%s\t%s\t%s\n", printable(t.Name), t.Partitions, segments,
 			human.Size(t.LocalBytes), human.Size(t.RemoteBytes), when(compressed, human.Size(t.StoredBytes)+"\t"),
-			human.Size(t.LagBytes), human.Size(t.CachedBytes), formatMinute(t.OldestLocal), orElse(t.Rule, "-"), reasons.Label(t.Why))
+			human.Size(t.LagBytes), human.Size(t.CachedBytes), formatMinute(t.OldestLocal), orElse(t.Rule, "-"), health.ReasonLabel(t.Why))
 	}
 	fmt.Fprintln(table, sizeLegend+"CACHED: the part of REMOTE that is in the chunk cache."+
 		when(compressed, "\nSTORED: the objects of all uploaded and remote segments, after compression."))

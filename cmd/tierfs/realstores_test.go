@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/gc"
+	"github.com/tierfs/tierfs/internal/recovery/gc"
 	"github.com/tierfs/tierfs/internal/testutil/realstores"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/s3"

@@ -16,9 +16,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/rig"
-	"github.com/tierfs/tierfs/internal/kafkabatch"
-	"github.com/tierfs/tierfs/internal/kafkalog"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
+	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -62,14 +63,14 @@ func archive(ctx context.Context, b bench, store rig.Store, partitions int) erro
 }
 
 // uploadFirstPartition returns the manifests of a volume with one partition, and their directory.
-func uploadFirstPartition(ctx context.Context, b bench, store rig.Store) (state string, vm source.VolumeManifest, m source.Manifest, err error) {
+func uploadFirstPartition(ctx context.Context, b bench, store rig.Store) (state string, vm storefmt.VolumeManifest, m storefmt.Manifest, err error) {
 	v := &volume{source: filepath.Join(b.root, "attach-source")}
 	checkpoint := fmt.Appendf(nil, "0\n1\n%s 0 %d\n", archiveTopic, attachSegments)
 	files := archivedPartition()
-	files[source.TopicFile] = []byte("version: 0\ntopic_id: dG9waWMtdG9waWMtdG9waQ")
+	files[storefmt.TopicFile] = []byte("version: 0\ntopic_id: dG9waWMtdG9waWMtdG9waQ")
 	err = errors.Join(writeFiles(filepath.Join(v.source, archiveDir(0)), files), writeFiles(v.source, map[string][]byte{
-		source.MetaFile:                    []byte("version=1\nnode.id=1\ncluster.id=YXJjaGl2ZS1hcmNoaXZlLQ\n"),
-		"recovery-point-offset-checkpoint": checkpoint, source.WatermarkFile: checkpoint,
+		storefmt.MetaFile:                  []byte("version=1\nnode.id=1\ncluster.id=YXJjaGl2ZS1hcmNoaXZlLQ\n"),
+		"recovery-point-offset-checkpoint": checkpoint, storefmt.WatermarkFile: checkpoint,
 	}))
 	if err != nil {
 		return "", vm, m, err
@@ -79,13 +80,13 @@ func uploadFirstPartition(ctx context.Context, b bench, store rig.Store) (state 
 		return "", vm, m, err
 	}
 	err = until(ctx, 100*time.Millisecond, func() (_ bool, err error) {
-		found, _ := filepath.Glob(filepath.Join(store.Root, "*", "*", source.StateDir, "manifest*")) // the pattern is valid
+		found, _ := filepath.Glob(filepath.Join(store.Root, "*", "*", backing.StateDir, "manifest*")) // the pattern is valid
 		if len(found) != 2 {
 			return false, nil
 		}
 		state = filepath.Dir(found[0])
-		if vm, err = readManifest[source.VolumeManifest](found[0]); err == nil {
-			m, err = readManifest[source.Manifest](found[1])
+		if vm, err = readManifest[storefmt.VolumeManifest](found[0]); err == nil {
+			m, err = readManifest[storefmt.Manifest](found[1])
 		}
 		return m.Next == attachSegments && len(vm.Partitions) == 1, err
 	})
@@ -95,7 +96,7 @@ func uploadFirstPartition(ctx context.Context, b bench, store rig.Store) (state 
 // archivedPartition returns the files of one partition, by name, except for its topic id.
 func archivedPartition() map[string][]byte {
 	files := map[string][]byte{
-		source.LeaderEpochFile:                     []byte("0\n1\n0 0\n"),
+		storefmt.LeaderEpochFile:                   []byte("0\n1\n0 0\n"),
 		segment.Stem(attachSegments) + ".log":      nil,
 		segment.Stem(attachSegments) + ".snapshot": kafkalog.EmptySnapshot(),
 	}
@@ -110,29 +111,29 @@ func archivedPartition() map[string][]byte {
 }
 
 // renamedManifest returns the manifest of a copy of a partition.
-func renamedManifest(m source.Manifest, name string) source.Manifest {
+func renamedManifest(m storefmt.Manifest, name string) storefmt.Manifest {
 	inc, reg := marker.NewIncarnation(), m.Registry[m.Incarnation]
 	rename := strings.NewReplacer(m.Path, name, m.Incarnation, inc.String()).Replace
 	reg.Prefix, reg.Shared, reg.Path = rename(reg.Prefix), rename(reg.Shared), name
-	m.Path, m.Incarnation, m.Registry = name, inc.String(), map[string]source.Registration{inc.String(): reg}
-	m.Records = append(source.Records(nil), m.Records...)
+	m.Path, m.Incarnation, m.Registry = name, inc.String(), map[string]storefmt.Registration{inc.String(): reg}
+	m.Records = append(storefmt.Records(nil), m.Records...)
 	for i := range m.Records {
 		m.Records[i].Incarnation = inc
 	}
 	return m
 }
 
-func readManifest[M source.Manifest | source.VolumeManifest](path string) (m M, err error) {
+func readManifest[M storefmt.Manifest | storefmt.VolumeManifest](path string) (m M, err error) {
 	content, err := os.ReadFile(path)
 	if err != nil {
 		return m, err
 	}
-	return source.DecodeManifest[M](content)
+	return storefmt.DecodeManifest[M](content)
 }
 
 // writeManifest writes a new file, because the attribute of an existing one has its old checksum.
-func writeManifest[M source.Manifest | source.VolumeManifest](path string, m M) error {
-	content, err := source.EncodeManifest(m)
+func writeManifest[M storefmt.Manifest | storefmt.VolumeManifest](path string, m M) error {
+	content, err := storefmt.EncodeManifest(m)
 	return errors.Join(err, os.RemoveAll(path), os.WriteFile(path, content, 0o600))
 }
 
@@ -178,14 +179,14 @@ func segmentsRead(store rig.Store) (first, others float64, err error) {
 	sidecars := 0
 	err = filepath.WalkDir(store.Root, func(path string, _ fs.DirEntry, err error) error {
 		suffix := filepath.Ext(path)
-		if err != nil || suffix != source.LogSuffix && suffix != source.SideSuffix {
+		if err != nil || suffix != storefmt.LogSuffix && suffix != storefmt.SideSuffix {
 			return err
 		}
 		var st unix.Stat_t
 		switch err := unix.Stat(path, &st); {
 		case err != nil || st.Atim.Sec == unread:
 			return err
-		case suffix == source.SideSuffix:
+		case suffix == storefmt.SideSuffix:
 			sidecars++
 		case strings.Contains(path, "/"+segment.Stem(0)+"-"):
 			first++

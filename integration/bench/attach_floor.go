@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/rig"
-	"github.com/tierfs/tierfs/internal/objread"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
 )
@@ -24,7 +24,7 @@ import (
 func bareRequests(ctx context.Context, store rig.Store) (took float64, err error) {
 	sidecars := map[string]int64{} // sizes by key
 	err = filepath.WalkDir(store.Root, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || filepath.Ext(path) != source.SideSuffix {
+		if err != nil || filepath.Ext(path) != storefmt.SideSuffix {
 			return err
 		}
 		info, err := d.Info()
@@ -47,10 +47,10 @@ func bareRequests(ctx context.Context, store rig.Store) (took float64, err error
 	g.SetLimit(64)
 	for key, size := range sidecars {
 		g.Go(func() error {
-			stem := strings.TrimSuffix(key, source.SideSuffix)
+			stem := strings.TrimSuffix(key, storefmt.SideSuffix)
 			put := s.Put(ctx, stem+".0000000000000001.ref", objstore.BytesBody([]byte(`{"volume":"floor"}`)), objstore.PutOptions{})
 			_, list := s.List(ctx, stem+".", "")
-			_, head := s.Head(ctx, stem+source.LogSuffix)
+			_, head := s.Head(ctx, stem+storefmt.LogSuffix)
 			_, get := objread.All(ctx, s, key, size)
 			return errors.Join(put, list, head, get)
 		})

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
-	"github.com/tierfs/tierfs/internal/kafkalog"
+	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 

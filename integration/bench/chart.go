@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/tierfs/tierfs/internal/barchart"
+	"github.com/tierfs/tierfs/internal/base/human"
 )
 
 // chart draws the medians of rows of two sides as bars, each row at its own scale.
@@ -23,7 +23,7 @@ func chart(w io.Writer, rows []row) error {
 			name string
 			v    float64
 		}{{r.left, left}, {r.right, right}} {
-			fmt.Fprintf(&out, "  %-*s %s %s %s\n", width, s.name, barchart.Bar(s.v/max(left, right)), number(s.v), r.unit)
+			fmt.Fprintf(&out, "  %-*s %s %s %s\n", width, s.name, human.Bar(s.v/max(left, right)), number(s.v), r.unit)
 		}
 	}
 	_, err := io.WriteString(w, out.String())

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/tierfs/tierfs/config"
-	fiobench "github.com/tierfs/tierfs/internal/bench"
+	fiobench "github.com/tierfs/tierfs/internal/cli/bench"
 )
 
 // coldFioRows runs `tierfs bench` once, against the S3 server behind a link with latency.

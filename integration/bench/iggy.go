@@ -12,7 +12,7 @@ import (
 	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/iggybroker"
 	"github.com/tierfs/tierfs/integration/rig"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 const (
@@ -73,7 +73,7 @@ func (s *iggyServer) close() error {
 		return joined(err, openErr)
 	}
 	defer dir.Close()
-	return joined(err, source.RemoveWipeGuard(int(dir.Fd()))) // otherwise the directory cannot be removed
+	return joined(err, backing.RemoveWipeGuard(int(dir.Fd()))) // otherwise the directory cannot be removed
 }
 
 // send sends the given number of requests to a topic, each with 500 messages (0.5 MB).

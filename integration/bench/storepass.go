@@ -19,7 +19,7 @@ func restoreRows(ctx context.Context, b bench) (rows []row, err error) {
 	segments := b.scaled(100_000)
 	for _, with := range []string{"with manifests", "without manifests", "shared by 3"} {
 		out, err := goTest(ctx, []string{fmt.Sprint("TIERFS_SEGMENTS=", segments)}, "-run", "^$", "-bench", "^BenchmarkRestore$/^"+strings.ReplaceAll(with, " ", "_")+"$", "-benchtime", "1x",
-			"github.com/tierfs/tierfs/internal/restore")
+			"github.com/tierfs/tierfs/internal/recovery/restore")
 		if err != nil {
 			return nil, err
 		}
@@ -38,7 +38,7 @@ func restoreRows(ctx context.Context, b bench) (rows []row, err error) {
 // sweepRows compares the markers of 1,000,000 segments with an in-memory store, to find orphans and
 // missing objects.
 func sweepRows(ctx context.Context, _ bench) ([]row, error) {
-	out, err := goTest(ctx, []string{"TIERFS_SOAK=1"}, "-count", "1", "-v", "-run", "^TestMillion$", "github.com/tierfs/tierfs/internal/sweep")
+	out, err := goTest(ctx, []string{"TIERFS_SOAK=1"}, "-count", "1", "-v", "-run", "^TestMillion$", "github.com/tierfs/tierfs/internal/volume/sweep")
 	if err != nil {
 		return nil, err
 	}

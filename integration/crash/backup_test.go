@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/inventory"
+	"github.com/tierfs/tierfs/internal/archive/inventory"
 )
 
 // These steps are reached only with the backup: when a topic is deleted, and when its period is

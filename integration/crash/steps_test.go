@@ -29,7 +29,7 @@ var (
 func sourceSteps(t *testing.T) map[string]bool {
 	t.Helper()
 	var files []string
-	for _, pattern := range []string{"../../tier/*.go", "../../internal/*/*.go"} {
+	for _, pattern := range []string{"../../tier/*.go", "../../internal/*/*/*.go"} {
 		found, err := filepath.Glob(pattern)
 		if err != nil || len(found) == 0 {
 			t.Fatalf("no sources %s: %v", pattern, err)
@@ -94,7 +94,7 @@ func literal(n ast.Node) string {
 // TestReleaseHasNoCrashPoints checks that a normal build contains no crash points.
 func TestReleaseHasNoCrashPoints(t *testing.T) {
 	for tags, want := range map[string]bool{"": false, "crashpoints": true} {
-		out, err := exec.CommandContext(t.Context(), "go", "list", "-tags", tags, "-f", "{{.GoFiles}}", "../../internal/crashpoint").Output()
+		out, err := exec.CommandContext(t.Context(), "go", "list", "-tags", tags, "-f", "{{.GoFiles}}", "../../internal/mount/crashpoint").Output()
 		if err != nil {
 			t.Fatal(err)
 		}

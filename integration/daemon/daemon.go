@@ -44,7 +44,7 @@ func BuildRaced(ctx context.Context, path string) error {
 		return err
 	}
 	overlay, err := json.Marshal(map[string]map[string]string{"Replace": {
-		filepath.Join(root, "internal/backend/backend.go"): filepath.Join(root, "integration/daemon/testdata/backend.go"),
+		filepath.Join(root, "internal/store/backend/backend.go"): filepath.Join(root, "integration/daemon/testdata/backend.go"),
 	}})
 	if err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/integration/daemon"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
@@ -60,7 +60,7 @@ func newNode(t *testing.T, store *store, config Config, mount string, settings .
 		}
 		// Otherwise the test's directory could not be removed.
 		if dir, err := os.Open(filepath.Join(m.config.Dir, "runtime")); err == nil {
-			if err := source.RemoveWipeGuard(int(dir.Fd())); err != nil {
+			if err := backing.RemoveWipeGuard(int(dir.Fd())); err != nil {
 				t.Error(err)
 			}
 			_ = dir.Close()

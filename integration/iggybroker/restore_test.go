@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 // unmount stops the server and the mount, which writes the last manifests.
@@ -23,7 +23,7 @@ func (m *mounted) loseDisk() {
 	m.t.Helper()
 	if dir, err := os.Open(filepath.Join(m.config.Dir, "runtime")); err == nil {
 		defer dir.Close()
-		m.must(source.RemoveWipeGuard(int(dir.Fd())))
+		m.must(backing.RemoveWipeGuard(int(dir.Fd())))
 	}
 	m.must(os.RemoveAll(m.config.Dir))
 	m.must(os.Mkdir(m.config.Dir, 0o755))

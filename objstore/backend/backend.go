@@ -6,7 +6,7 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/tierfs/tierfs/internal/backend"
+	"github.com/tierfs/tierfs/internal/store/backend"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/objstore/sim"

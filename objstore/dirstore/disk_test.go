@@ -9,11 +9,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/sys"
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
-	"golang.org/x/sys/unix"
 )
 
 func put(t *testing.T, s objstore.Store, key, body string) {

@@ -1,6 +1,6 @@
 package wire
 
-import "github.com/tierfs/tierfs/internal/store/lifecycle"
+import "github.com/tierfs/tierfs/internal/base/lifecycle"
 
 // Touches reports whether a bucket rule for keys that begin with below matches any key in the
 // directory prefix. An empty prefix is the whole bucket.

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/kafkabatch"
+	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
 )
 
 // kafkaIndexInterval is Kafka's default for index.interval.bytes.

@@ -2,7 +2,7 @@
 // tests and benchmarks that need many segments. It writes the files directly, without a broker,
 // uploads or fsyncs. It also creates small file systems for full-disk tests.
 //
-// Package source defines the on-disk format.
+// Package backing defines the on-disk format.
 package tiertest
 
 import (
@@ -15,8 +15,9 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
@@ -54,7 +55,7 @@ func Plant(root string, plan Plan) error {
 	if err := os.WriteFile(filepath.Join(root, "meta.properties"), []byte("version=1\nnode.id=1\n"), 0o644); err != nil {
 		return err
 	}
-	if err := writeJSON(filepath.Join(root, ".tierfs/volume"), source.Identity{ID: id, Name: id}); err != nil {
+	if err := writeJSON(filepath.Join(root, ".tierfs/volume"), backing.Identity{ID: id, Name: id}); err != nil {
 		return err
 	}
 	var g errgroup.Group
@@ -71,11 +72,11 @@ func (plan Plan) partition(root, name string) error {
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return err
 	}
-	registration := source.Registration{Prefix: source.PartitionKey(plan.Prefix, id, name, inc), Path: name, Layout: layout.Kafka}
+	registration := storefmt.Registration{Prefix: storefmt.PartitionKey(plan.Prefix, id, name, inc), Path: name, Layout: layout.Kafka}
 	if err := writeJSON(filepath.Join(root, ".tierfs/partitions", inc.String()), registration); err != nil {
 		return err
 	}
-	if err := writeJSON(filepath.Join(dir, source.PartitionFile), source.PartitionState{Incarnation: inc.String()}); err != nil {
+	if err := writeJSON(filepath.Join(dir, backing.PartitionFile), backing.PartitionState{Incarnation: inc.String()}); err != nil {
 		return err
 	}
 	o := objects{bucket: plan.Bucket, registration: registration, first: map[string]string{}}
@@ -111,7 +112,7 @@ func writeEvicted(dir int, inc marker.Incarnation, start uint64) (marker.Record,
 	}
 	bytes := rec.Marshal()
 	stem := segment.Stem(start)
-	if err := writeFile(dir, stem+source.RemoteSuffix, bytes[:]); err != nil {
+	if err := writeFile(dir, stem+backing.RemoteSuffix, bytes[:]); err != nil {
 		return rec, err
 	}
 	if err := writeFile(dir, stem+".index", index); err != nil {
@@ -135,7 +136,7 @@ func writeFile(dir int, name string, content []byte) error {
 // few sparse files.
 type objects struct {
 	bucket       string
-	registration source.Registration
+	registration storefmt.Registration
 	first        map[string]string // the path of the first object with each suffix
 }
 

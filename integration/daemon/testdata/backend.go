@@ -1,4 +1,4 @@
-// Package backend replaces internal/backend in the tierfs that BuildRaced compiles. It
+// Package backend replaces internal/store/backend in the tierfs that BuildRaced compiles. It
 // opens directories only.
 package backend
 

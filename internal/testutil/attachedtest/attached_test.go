@@ -7,13 +7,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/catalog"
-	"github.com/tierfs/tierfs/internal/check"
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/replica"
-	"github.com/tierfs/tierfs/internal/seed"
-	"github.com/tierfs/tierfs/internal/share"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/recovery/check"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/replica"
+	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -65,11 +66,11 @@ func TestRehydrateAndEvictAgain(t *testing.T) {
 		b.close()
 		// Segment 0 has an interrupted eviction, and segment 60 a changed leader epoch, which no CRC
 		// covers.
-		first := filepath.Join(b.dir, name, source.SegmentName(0))
-		w.must(os.Rename(first, filepath.Join(b.dir, name, source.RemoteName(source.SegmentName(0)))))
+		first := filepath.Join(b.dir, name, backing.SegmentName(0))
+		w.must(os.Rename(first, filepath.Join(b.dir, name, backing.RemoteName(backing.SegmentName(0)))))
 		changed := w.served(2, shift)
 		changed[15] = 1
-		b.write(name+"/"+source.SegmentName(60), changed)
+		b.write(name+"/"+backing.SegmentName(60), changed)
 		b.open()
 		if found := b.check(false); len(found) != 1 || found[0].Kind != check.ChecksumMismatch {
 			w.Errorf("%+v", found)
@@ -80,7 +81,7 @@ func TestRehydrateAndEvictAgain(t *testing.T) {
 				w.Errorf("segment %d was %v, and its eviction returns %v", i, s.State, err)
 			}
 		}
-		b.write(name+"/"+source.SegmentName(60), w.served(2, shift))
+		b.write(name+"/"+backing.SegmentName(60), w.served(2, shift))
 		b.serves(name, shift)
 	})
 }
@@ -104,7 +105,7 @@ func TestUploadAgainAfterLoss(t *testing.T) {
 func TestReadFallsBackToAnotherCopy(t *testing.T) {
 	eachTarget(t, func(w *world, b *broker, name string) {
 		_, all := w.old.segments("t-0")
-		stem := share.Stem(w.old.Stored().Registry()[all[0].Record.Incarnation].Stem(all[0].Record))
+		stem := sharekey.Stem(w.old.Stored().Registry()[all[0].Record.Incarnation].Stem(all[0].Record))
 		w.store.Corrupt(stem.Log(), func(b []byte) []byte { b[100] ^= 1; return b })
 		w.old.wantNoFindings(true)
 		w.old.open()
@@ -126,7 +127,7 @@ func TestHistoriesStaySeparate(t *testing.T) {
 		}
 		w.broker("copied", b.cluster).replicate(name, newID, shift)
 		l := w.log(catalog.Query{Name: name, TopicID: newID}, shift)
-		if epochs := string(l.Files()[source.LeaderEpochFile]); epochs != "0\n1\n0 0\n" || len(l.Segments[0].Copies) != 2 || len(l.Findings()) > 0 {
+		if epochs := string(l.Files()[storefmt.LeaderEpochFile]); epochs != "0\n1\n0 0\n" || len(l.Segments[0].Copies) != 2 || len(l.Findings()) > 0 {
 			w.Errorf("epochs %q, %d copies, %v", epochs, len(l.Segments[0].Copies), l.Findings())
 		}
 		w.delete(l.Segments[0].Copies[0].Registration.Stem(l.Segments[0].Copies[0].Record))
@@ -149,7 +150,7 @@ func TestRestoreKeepsTheShift(t *testing.T) {
 		lost.close()
 		b := w.disk(lost.name, lost.cluster)
 		w.must(b.restore())
-		if got := b.format(); got != source.AttachFormat {
+		if got := b.format(); got != backing.AttachFormat {
 			w.Errorf("format version %d", got)
 		}
 		b.open()
@@ -184,13 +185,13 @@ func TestLostStateKeepsTheShift(t *testing.T) {
 	for _, manifests := range []bool{true, false} {
 		eachTarget(t, func(w *world, b *broker, name string) {
 			b.close()
-			w.must(os.RemoveAll(filepath.Join(b.dir, source.StateDir)))
+			w.must(os.RemoveAll(filepath.Join(b.dir, backing.StateDir)))
 			if !manifests {
 				w.delete("/new/", "manifest-")
 			}
 			if err := b.restore(); err != nil && !manifests {
 				return // nothing says where the objects are
-			} else if err != nil || b.format() != source.AttachFormat {
+			} else if err != nil || b.format() != backing.AttachFormat {
 				w.Fatal(err)
 			}
 			b.open()
@@ -204,7 +205,7 @@ func TestRepairKeepsTheShift(t *testing.T) {
 		_, all := b.segments(name)
 		b.close()
 		b.write(".tierfs/partitions/"+all[0].Record.Incarnation.String(), []byte("damaged"))
-		b.write(name+"/"+source.RemoteName(source.SegmentName(30)), make([]byte, 128))
+		b.write(name+"/"+backing.RemoteName(backing.SegmentName(30)), make([]byte, 128))
 		for _, suffix := range []string{".index", ".txnindex"} {
 			w.must(os.Remove(filepath.Join(b.dir, name, "00000000000000000060"+suffix)))
 		}
@@ -250,8 +251,8 @@ func TestPrivateCopiesKeepTheShift(t *testing.T) {
 	b := w.broker("new", "c")
 	b.close()
 	inc := marker.NewIncarnation()
-	reg := source.Registration{Prefix: source.PartitionKey(prefix, b.name, "t-0", inc), Path: "t-0", Shift: shift}
-	m := &source.Manifest{Path: "t-0", Layout: layout.Kafka, Incarnation: marker.NewIncarnation().String(), Next: l.Next, Files: topicFiles(newID, 0)}
+	reg := storefmt.Registration{Prefix: storefmt.PartitionKey(prefix, b.name, "t-0", inc), Path: "t-0", Shift: shift}
+	m := &storefmt.Manifest{Path: "t-0", Layout: layout.Kafka, Incarnation: marker.NewIncarnation().String(), Next: l.Next, Files: topicFiles(newID, 0)}
 	for _, s := range l.Segments {
 		from := remote.Of(*s.Copies[0].Registration, s.Copies[0].Record)
 		rec := from.Record
@@ -259,7 +260,7 @@ func TestPrivateCopiesKeepTheShift(t *testing.T) {
 		to := remote.Of(reg, rec)
 		metadata := to.Metadata()
 		metadata[layout.TopicIDKey], m.Records = oldID, append(m.Records, rec)
-		for _, suffix := range []string{source.SideSuffix, source.LogSuffix} {
+		for _, suffix := range []string{storefmt.SideSuffix, storefmt.LogSuffix} {
 			content, _ := w.store.Bytes(from.Stem + suffix)
 			w.must(w.store.Put(t.Context(), to.Stem+suffix, objstore.BytesBody(content), objstore.PutOptions{Metadata: metadata}))
 		}
@@ -269,7 +270,7 @@ func TestPrivateCopiesKeepTheShift(t *testing.T) {
 	if names, _, err := c.Partitions(t.Context(), c.Volume("new")); len(names) > 0 || err != nil {
 		t.Errorf("%v, %v", names, err)
 	}
-	w.must(os.RemoveAll(filepath.Join(b.dir, source.StateDir)))
+	w.must(os.RemoveAll(filepath.Join(b.dir, backing.StateDir)))
 	w.must(b.restore())
 	b.open()
 	b.serves("t-0", shift)

@@ -7,15 +7,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/share"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/tier"
 )
 
 // referrer returns the author of a marker's reference, or the zero value if there is no reference.
 func (b *broker) referrer(rec marker.Record) share.Referrer {
-	ref, _ := b.w.store.Bytes(share.Stem(b.Stored().Registry()[rec.Incarnation].Stem(rec)).Ref(rec.Hold))
+	ref, _ := b.w.store.Bytes(sharekey.Stem(b.Stored().Registry()[rec.Incarnation].Stem(rec)).Ref(rec.Hold))
 	return share.ReferrerOf(ref)
 }
 
@@ -25,10 +26,10 @@ func TestMissingSegmentBlocksDeletions(t *testing.T) {
 		_, all := b.segments(name)
 		b.close()
 		dir := filepath.Join(b.dir, name)
-		tombstone := filepath.Join(b.dir, source.StateDir, source.TombstonesDir, source.UploadFile(all[0].Record))
-		w.must(os.Rename(filepath.Join(dir, source.RemoteName(source.SegmentName(0))), tombstone))
+		tombstone := filepath.Join(b.dir, backing.StateDir, backing.TombstonesDir, backing.UploadFile(all[0].Record))
+		w.must(os.Rename(filepath.Join(dir, backing.RemoteName(backing.SegmentName(0))), tombstone))
 		w.must(os.Remove(filepath.Join(dir, "00000000000000000000.index")))
-		w.must(os.Remove(filepath.Join(dir, source.RemoteName(source.SegmentName(30)))))
+		w.must(os.Remove(filepath.Join(dir, backing.RemoteName(backing.SegmentName(30)))))
 		b.open()
 		due, _ := b.Due(time.Now().Add(24*time.Hour), 10)
 		_, err := b.Retire(w.Context(), due)
@@ -51,7 +52,7 @@ func TestSweepUploadsALocalSegmentAgain(t *testing.T) {
 func TestRenewalKeepsTheShift(t *testing.T) {
 	eachTarget(t, func(w *world, b *broker, name string) {
 		_, before := b.segments(name)
-		w.must(b.NoteHousekeeping(func(h *source.Housekeeping) { h.Renew = true }))
+		w.must(b.NoteHousekeeping(func(h *backing.Housekeeping) { h.Renew = true }))
 		b.open()
 		w.must(b.RenewHolds(w.Context()))
 		_, after := b.segments(name)
@@ -87,8 +88,8 @@ func TestDeletedSegmentIsNoHole(t *testing.T) {
 		_, all := b.segments(name)
 		b.close()
 		dir := filepath.Join(b.dir, name)
-		tombstone := filepath.Join(b.dir, source.StateDir, source.TombstonesDir, source.UploadFile(all[0].Record))
-		w.must(os.Rename(filepath.Join(dir, source.RemoteName(source.SegmentName(0))), tombstone))
+		tombstone := filepath.Join(b.dir, backing.StateDir, backing.TombstonesDir, backing.UploadFile(all[0].Record))
+		w.must(os.Rename(filepath.Join(dir, backing.RemoteName(backing.SegmentName(0))), tombstone))
 		b.open()
 		if p, _ := b.PartitionOf(name); len(p.Holes()) > 0 {
 			w.Errorf("got the holes %v", p.Holes())

@@ -16,13 +16,14 @@ import (
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/catalog"
-	"github.com/tierfs/tierfs/internal/check"
-	"github.com/tierfs/tierfs/internal/kafkalog"
-	"github.com/tierfs/tierfs/internal/restore"
-	"github.com/tierfs/tierfs/internal/seed"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/recovery/check"
+	"github.com/tierfs/tierfs/internal/recovery/restore"
 	"github.com/tierfs/tierfs/internal/testutil/shifttest"
+	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -174,7 +175,7 @@ func (b *broker) start() {
 }
 
 func topicFiles(id string, epoch int) map[string][]byte {
-	return map[string][]byte{source.TopicFile: []byte("version: 0\ntopic_id: " + id), source.LeaderEpochFile: fmt.Appendf(nil, "0\n1\n%d 0\n", epoch)}
+	return map[string][]byte{storefmt.TopicFile: []byte("version: 0\ntopic_id: " + id), storefmt.LeaderEpochFile: fmt.Appendf(nil, "0\n1\n%d 0\n", epoch)}
 }
 
 // replicate writes the served bytes as local segments, as Kafka does, and uploads them.
@@ -194,7 +195,7 @@ func (b *broker) replicate(name, id string, s kafkalog.Shift) {
 		b.write(stem+".txnindex", shifttest.Aborted(producer))
 		b.write(stem+".snapshot", []byte("producers"))
 	}
-	b.write(name+"/"+source.SegmentName(segments*perSegment), nil)
+	b.write(name+"/"+backing.SegmentName(segments*perSegment), nil)
 	b.open()
 	b.upload(name)
 	b.describe()
@@ -205,11 +206,11 @@ func (b *broker) attach(name string) {
 	ctx := b.w.Context()
 	l := b.w.log(catalog.Query{Name: "t-0", TopicID: oldID}, 0)
 	own, attached := marker.NewIncarnation(), marker.NewIncarnation()
-	reg := source.Registration{Prefix: source.PartitionKey(prefix, b.name, name, own), Path: name, Layout: layout.Kafka}
+	reg := storefmt.Registration{Prefix: storefmt.PartitionKey(prefix, b.name, name, own), Path: name, Layout: layout.Kafka}
 	b.w.must(b.Register(own, reg))
-	reg.Prefix, reg.Shared, reg.Shift = source.PartitionKey(prefix, b.name, name, attached), l.Segments[0].Copies[0].Registration.Shared, shift
+	reg.Prefix, reg.Shared, reg.Shift = storefmt.PartitionKey(prefix, b.name, name, attached), l.Segments[0].Copies[0].Registration.Shared, shift
 	b.w.must(b.Register(attached, reg))
-	m := &source.Manifest{Path: name, Layout: layout.Kafka, Incarnation: own.String(), Next: l.Next, Files: topicFiles(newID, 0)}
+	m := &storefmt.Manifest{Path: name, Layout: layout.Kafka, Incarnation: own.String(), Next: l.Next, Files: topicFiles(newID, 0)}
 	for i, s := range l.Segments {
 		m.Records = append(m.Records, s.Copies[0].Record)
 		m.Records[i].Incarnation = attached
@@ -263,12 +264,12 @@ func (b *broker) describe() {
 		m, err := p.Manifest()
 		b.w.must(err)
 		key, _ := p.ManifestKey()
-		content, err := source.EncodeManifest(*m)
+		content, err := storefmt.EncodeManifest(*m)
 		put(key, content, err)
 	}
 	m, key, err := b.VolumeManifest()
 	b.w.must(err)
-	content, err := source.EncodeManifest(*m)
+	content, err := storefmt.EncodeManifest(*m)
 	put(key, content, err)
 }
 
@@ -301,11 +302,11 @@ func (b *broker) serves(name string, s kafkalog.Shift) {
 	}
 }
 
-func (b *broker) format() source.FormatVersion {
-	state, err := unix.Openat(b.root, source.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+func (b *broker) format() backing.FormatVersion {
+	state, err := unix.Openat(b.root, backing.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	b.w.must(err)
 	defer unix.Close(state)
-	format, err := source.ReadFormat(state)
+	format, err := backing.ReadFormat(state)
 	b.w.must(err)
 	return format
 }

@@ -12,15 +12,16 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/catalog"
-	"github.com/tierfs/tierfs/internal/check"
-	"github.com/tierfs/tierfs/internal/clusterstate"
-	"github.com/tierfs/tierfs/internal/gc"
-	"github.com/tierfs/tierfs/internal/keepdeleted"
-	"github.com/tierfs/tierfs/internal/keyring"
-	"github.com/tierfs/tierfs/internal/replica"
-	"github.com/tierfs/tierfs/internal/restore"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/recovery/check"
+	"github.com/tierfs/tierfs/internal/recovery/gc"
+	"github.com/tierfs/tierfs/internal/recovery/restore"
+	"github.com/tierfs/tierfs/internal/volume/keepdeleted"
+	"github.com/tierfs/tierfs/internal/volume/replica"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
@@ -37,7 +38,7 @@ func TestKeptForThePeriod(t *testing.T) {
 		deleted := time.Now()
 		for _, one := range all {
 			one.deleteSegment(0)
-			one.checkpoint(source.LogStartFile, 13)
+			one.checkpoint(storefmt.LogStartFile, 13)
 			one.remove()
 		}
 		w.after(time.Second)
@@ -58,7 +59,7 @@ func TestKeptForThePeriod(t *testing.T) {
 		b.repair()
 		b.mount()
 		a.kill()
-		a.write(source.LogStartFile, "0\n0\n")
+		a.write(storefmt.LogStartFile, "0\n0\n")
 		a.fill(newID, 0, 20, "0 0")
 		a.mount()
 		w.after(period - 2*settle)
@@ -96,7 +97,7 @@ func TestExactlyAsOfTheDeletion(t *testing.T) {
 		a.fill(oldID, 30, 40, "0 0")
 		a.mount()
 		w.after(30 * time.Second)
-		a.checkpoint(source.LogStartFile, 3)
+		a.checkpoint(storefmt.LogStartFile, 3)
 		a.epochs("0 25")
 		w.store.SetHook(func(context.Context, string, string) error { return objstore.ErrTransient })
 		a.remove()
@@ -115,7 +116,7 @@ func TestExactlyAsOfTheDeletion(t *testing.T) {
 // version of the log is kept, even if a newer manifest is stored while the final one is persisted.
 func TestCompactedTopicDuringASwap(t *testing.T) {
 	test := func(t *testing.T, w *world, overtaken bool) {
-		a, name := w.broker("a", 1), source.SegmentName(10)
+		a, name := w.broker("a", 1), backing.SegmentName(10)
 		a.compacted = true
 		a.step = func(step string) {
 			if step == "keep:save" && overtaken {
@@ -151,8 +152,8 @@ func TestOldEpochsDoNotRaiseTheLogStart(t *testing.T) {
 	bubble(t, true, func(t *testing.T, w *world) {
 		a := w.replicas("a")[0]
 		a.epochs("0 25")
-		a.write(source.LogStartFile, "0\n0\n")
-		w.must(os.Chtimes(filepath.Join(a.dir, partition, source.LeaderEpochFile), time.Unix(1, 0), time.Unix(1, 0)))
+		a.write(storefmt.LogStartFile, "0\n0\n")
+		w.must(os.Chtimes(filepath.Join(a.dir, partition, storefmt.LeaderEpochFile), time.Unix(1, 0), time.Unix(1, 0)))
 		a.remove()
 		w.after(settle)
 		w.want("old deleted 0-30")
@@ -163,10 +164,10 @@ func TestOldEpochsDoNotRaiseTheLogStart(t *testing.T) {
 func TestDeletedTopicWithRemoteStorage(t *testing.T) {
 	bubble(t, true, func(t *testing.T, w *world) {
 		a := w.replicas("a")[0]
-		a.checkpoint(source.LogStartFile, 0)
+		a.checkpoint(storefmt.LogStartFile, 0)
 		a.deleteSegment(0)
 		a.remove()
-		a.write(source.LogStartFile, "0\n0\n")
+		a.write(storefmt.LogStartFile, "0\n0\n")
 		w.after(2 * settle)
 		c := w.catalog()
 		topics, _, err := c.Topics(t.Context())
@@ -196,7 +197,7 @@ func TestMovedReplica(t *testing.T) {
 				w.after(settle)
 				w.want("old exists 10-30")
 
-				w.after(source.HeartbeatTimeout)
+				w.after(storefmt.HeartbeatTimeout)
 				if left := slices.Concat(w.keys("/"+segment.Stem(0)), w.keys("/a/"+partition)); len(left) > 0 {
 					t.Errorf("the moved replica still keeps %q", left)
 				}
@@ -219,12 +220,12 @@ func TestMovedReplicaStaysUntilItIsCovered(t *testing.T) {
 		b.mount()
 		w.after(settle)
 		a.remove()
-		w.after(source.HeartbeatTimeout + settle)
+		w.after(storefmt.HeartbeatTimeout + settle)
 		w.want("old exists 0-30")
 		b.kill()
 		b.fill(oldID, 10, 30, "0 0", "1 30")
 		b.mount()
-		w.after(source.HeartbeatTimeout + settle)
+		w.after(storefmt.HeartbeatTimeout + settle)
 		if left := w.keys("/a/" + partition); len(left) > 0 {
 			t.Errorf("the moved replica still keeps %q", left)
 		}
@@ -239,7 +240,7 @@ func TestBrokerThatIsDown(t *testing.T) {
 		all := w.replicas("a", "b")
 		all[0].remove()
 		deleted := time.Now()
-		w.after(source.HeartbeatTimeout + 2*settle)
+		w.after(storefmt.HeartbeatTimeout + 2*settle)
 		w.want("old exists 0-30")
 		if kept := w.keys("/a/" + partition); len(kept) == 0 {
 			t.Error("the deleted topic was taken for a moved replica")
@@ -248,7 +249,7 @@ func TestBrokerThatIsDown(t *testing.T) {
 		w.must(clusterstate.Write(t.Context(), w.store, prefix, "a", state))
 		w.want("old deleted 0-30")
 
-		w.must(w.store.Delete(t.Context(), source.ClusterStateKey(prefix, "a")))
+		w.must(w.store.Delete(t.Context(), storefmt.ClusterStateKey(prefix, "a")))
 		all[1].rename(strings.Replace(renamed, "-delete", "-stray", 1))
 		w.after(settle)
 		w.want("old deleted 0-30")
@@ -273,7 +274,7 @@ func TestRestoreAndPlantLeaveItDeleted(t *testing.T) {
 		all[1].kill()
 		c := w.broker("c", 3)
 		c.mount()
-		w.after(source.HeartbeatTimeout + settle)
+		w.after(storefmt.HeartbeatTimeout + settle)
 		all[0].remove()
 		w.after(time.Second)
 		for _, ids := range []map[string]string{nil, {"t": oldID}} {
@@ -316,7 +317,7 @@ func TestRestoredVolumeKeepsAndExpires(t *testing.T) {
 		w.want("new exists 0-20", "old deleted 0-30")
 		w.after(3 * settle)
 		w.want("new exists 0-20")
-		logs := slices.DeleteFunc(w.keys("/"+partition+"/"), func(key string) bool { return !strings.HasSuffix(key, source.LogSuffix) })
+		logs := slices.DeleteFunc(w.keys("/"+partition+"/"), func(key string) bool { return !strings.HasSuffix(key, storefmt.LogSuffix) })
 		if len(logs) != 2 || len(w.keys("/deleted-")) > 0 {
 			t.Errorf("the store has %q", w.store.Keys())
 		}
@@ -368,16 +369,16 @@ func TestLocalStateSurvives(t *testing.T) {
 		a.loops.Pause() // only the disk has the final manifest
 		a.remove()
 		a.unmount()
-		if result, err := source.HandBack(t.Context(), a.root); err != nil || !result.Uploads {
+		if result, err := backing.HandBack(t.Context(), a.root); err != nil || !result.Uploads {
 			t.Fatalf("%+v, %v", result, err)
 		}
-		w.must(source.Unpack(a.root))
+		w.must(backing.Unpack(a.root))
 		a.mount()
 		w.after(settle)
 		w.want("old deleted 0-30")
 
 		a.kill()
-		files, err := filepath.Glob(filepath.Join(a.dir, source.StateDir, source.DeletedDir, "*"))
+		files, err := filepath.Glob(filepath.Join(a.dir, backing.StateDir, storefmt.DeletedDir, "*"))
 		w.must(errors.Join(err, os.WriteFile(files[0], []byte("damaged"), 0o600)))
 		a.keep = 0
 		a.mount()
@@ -393,7 +394,7 @@ func TestDecommissioningWaits(t *testing.T) {
 		a := w.replicas("a")[0]
 		a.remove()
 		w.after(settle)
-		a.write(source.StateDir+"/"+source.TieringOffFile, "")
+		a.write(backing.StateDir+"/"+backing.TieringOffFile, "")
 		a.stop()
 		if done, err := a.volume.Withdraw(t.Context()); done || !errors.Is(err, keepdeleted.ErrKept) {
 			t.Fatalf("decommissioned is %v, with the error %v", done, err)

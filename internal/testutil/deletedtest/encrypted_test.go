@@ -13,13 +13,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/catalog"
-	"github.com/tierfs/tierfs/internal/check"
-	"github.com/tierfs/tierfs/internal/gc"
-	"github.com/tierfs/tierfs/internal/keyring"
-	"github.com/tierfs/tierfs/internal/redundancy"
-	"github.com/tierfs/tierfs/internal/remote/codec"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/codec"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/recovery/check"
+	"github.com/tierfs/tierfs/internal/recovery/gc"
+	"github.com/tierfs/tierfs/internal/volume/redundancy"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -121,11 +122,11 @@ func TestMixedReplicas(t *testing.T) {
 	})
 }
 
-func (b *broker) formatVersion() source.FormatVersion {
-	state, err := unix.Openat(b.root, source.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+func (b *broker) formatVersion() backing.FormatVersion {
+	state, err := unix.Openat(b.root, backing.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	b.must(err)
 	defer unix.Close(state)
-	version, err := source.ReadFormat(state)
+	version, err := backing.ReadFormat(state)
 	b.must(err)
 	return version
 }
@@ -143,20 +144,20 @@ func TestCommandsNeedTheKey(t *testing.T) {
 		}
 		w.ring = ring
 		b := w.disk("a")
-		if restored, err := b.restore(); !restored || err != nil || b.formatVersion() != source.EncodedFormat {
+		if restored, err := b.restore(); !restored || err != nil || b.formatVersion() != backing.EncodedFormat {
 			t.Fatalf("restored %v with format version %d: %v", restored, b.formatVersion(), err)
 		}
 
-		file := filepath.Join(b.dir, partition, source.RemoteName(source.SegmentName(10)))
+		file := filepath.Join(b.dir, partition, backing.RemoteName(backing.SegmentName(10)))
 		intact, err := os.ReadFile(file)
-		w.must(errors.Join(err, os.WriteFile(file, []byte("damaged"), 0o644), os.Remove(filepath.Join(b.dir, source.StateDir, source.FormatFile))))
+		w.must(errors.Join(err, os.WriteFile(file, []byte("damaged"), 0o644), os.Remove(filepath.Join(b.dir, backing.StateDir, backing.FormatFile))))
 		rules, err := layout.New(layout.Kafka, 0)
 		w.must(err)
 		_, err = check.Repair(t.Context(), check.RepairOptions{
 			Options: check.Options{Root: b.root, Store: keyring.With(w.store, ring), Rules: rules, Progress: func(check.Progress) {}, Report: func(check.Finding) {}},
 			Prefix:  prefix, Repaired: func(string, string) {},
 		})
-		if got, _ := os.ReadFile(file); err != nil || len(got) != len(intact) || !bytes.Equal(got[:104], intact[:104]) || b.formatVersion() != source.EncodedFormat {
+		if got, _ := os.ReadFile(file); err != nil || len(got) != len(intact) || !bytes.Equal(got[:104], intact[:104]) || b.formatVersion() != backing.EncodedFormat {
 			t.Errorf("the repair leaves format version %d and the marker %x: %v", b.formatVersion(), got, err)
 		}
 	})
@@ -169,7 +170,7 @@ func TestDeletedTopicOutlastsAMissingKey(t *testing.T) {
 		b.remove()
 		w.after(settle)
 		b.kill()
-		w.must(os.RemoveAll(filepath.Join(b.dir, source.StateDir, source.DeletedDir)))
+		w.must(os.RemoveAll(filepath.Join(b.dir, backing.StateDir, storefmt.DeletedDir)))
 		b.mountKeys = archivedKeys{}
 		b.mount()
 		w.after(period / 2)

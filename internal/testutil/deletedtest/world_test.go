@@ -17,10 +17,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/catalog"
-	"github.com/tierfs/tierfs/internal/keyring"
-	"github.com/tierfs/tierfs/internal/retention"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/segment"
@@ -150,7 +151,7 @@ type broker struct {
 // broker formats a log directory. It is not mounted yet.
 func (w *world) broker(name string, node int) *broker {
 	b := w.disk(name)
-	b.write(source.MetaFile, fmt.Sprintf("version=1\ncluster.id=%s\nnode.id=%d\ndirectory.id=%s\n", cluster, node, name))
+	b.write(storefmt.MetaFile, fmt.Sprintf("version=1\ncluster.id=%s\nnode.id=%d\ndirectory.id=%s\n", cluster, node, name))
 	return b
 }
 
@@ -189,21 +190,21 @@ func (b *broker) write(name, text string) {
 func (b *broker) fill(topicID string, from, next uint64, epochs ...string) {
 	b.t.Helper()
 	b.must(os.MkdirAll(filepath.Join(b.dir, partition), 0o755))
-	b.write(partition+"/"+source.TopicFile, "version: 0\ntopic_id: "+topicID)
+	b.write(partition+"/"+storefmt.TopicFile, "version: 0\ntopic_id: "+topicID)
 	b.epochs(epochs...)
 	for start := from; start < next; start += perSegment {
 		log, index := content(topicID, start)
-		b.write(partition+"/"+source.SegmentName(start), string(log))
+		b.write(partition+"/"+backing.SegmentName(start), string(log))
 		b.write(partition+"/"+segment.Stem(start)+".index", string(index))
 		b.write(partition+"/"+segment.Stem(start)+".timeindex", "")
 	}
-	b.write(partition+"/"+source.SegmentName(next), "")
+	b.write(partition+"/"+backing.SegmentName(next), "")
 	b.checkpoint("recovery-point-offset-checkpoint", next)
-	b.checkpoint(source.WatermarkFile, next)
+	b.checkpoint(storefmt.WatermarkFile, next)
 }
 
 func (b *broker) epochs(entries ...string) {
-	b.write(partition+"/"+source.LeaderEpochFile, fmt.Sprintf("0\n%d\n%s\n", len(entries), strings.Join(entries, "\n")))
+	b.write(partition+"/"+storefmt.LeaderEpochFile, fmt.Sprintf("0\n%d\n%s\n", len(entries), strings.Join(entries, "\n")))
 }
 
 func (b *broker) checkpoint(file string, offset uint64) {
@@ -312,7 +313,7 @@ func (b *broker) unlinkAll() {
 	b.must(err)
 	b.in(renamed, func(d tier.Dir) {
 		for _, e := range entries {
-			if name, remote := source.VisibleOfRemote(e.Name()); remote {
+			if name, remote := backing.VisibleOfRemote(e.Name()); remote {
 				b.must(b.volume.Unlink(d, name))
 			} else if !b.volume.Reserves(d, e.Name()) {
 				b.must(b.volume.Unlink(d, e.Name()))

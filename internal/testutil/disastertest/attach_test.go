@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/attachdir"
-	"github.com/tierfs/tierfs/internal/attachplan"
-	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/recovery/attachdir"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )

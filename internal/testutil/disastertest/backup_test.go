@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/backup"
-	"github.com/tierfs/tierfs/internal/tail"
+	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/internal/recovery/backup"
 )
 
 const (

@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/remote/remotetest"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/tail"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/internal/store/remote/remotetest"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
@@ -64,9 +64,9 @@ type object struct {
 
 	deletedBelow uint64 // the log start offset when a segment was uploaded, at most the segment's end
 
-	batches  []*batch               // of a segment
-	manifest *source.Manifest       // of a partition
-	volume   *source.VolumeManifest // of a volume
+	batches  []*batch                 // of a segment
+	manifest *storefmt.Manifest       // of a partition
+	volume   *storefmt.VolumeManifest // of a volume
 	index    *tail.Index
 	indexed  map[string]replicaState // what the entries of index describe, by topic id
 }
@@ -122,11 +122,11 @@ func (c client) Put(ctx context.Context, key string, body objstore.Body, options
 		}
 		return err
 	case name == "manifest":
-		m, err := source.DecodeManifest[source.VolumeManifest](o.content)
+		m, err := storefmt.DecodeManifest[storefmt.VolumeManifest](o.content)
 		o.volume = &m
 		return err
 	case strings.HasPrefix(name, "manifest-"):
-		m, err := source.DecodeManifest[source.Manifest](o.content)
+		m, err := storefmt.DecodeManifest[storefmt.Manifest](o.content)
 		o.manifest = &m
 		return err
 	}

@@ -13,11 +13,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/attachdir"
-	"github.com/tierfs/tierfs/internal/attachplan"
-	"github.com/tierfs/tierfs/internal/catalog"
-	"github.com/tierfs/tierfs/internal/records"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/archive/records"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/recovery/attachdir"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/segment/segmenttest"
@@ -218,10 +218,10 @@ func (t *table) withoutProgress() *sim.Store {
 	store := t.bucket.store.Clone()
 	for _, key := range filter(store.Keys(), func(key string) bool { return strings.HasPrefix(path.Base(key), "manifest-") }) {
 		data, _ := store.Bytes(key)
-		m, err := source.DecodeManifest[source.Manifest](data)
+		m, err := storefmt.DecodeManifest[storefmt.Manifest](data)
 		t.must(err)
 		m.Cleaner = nil
-		data, err = source.EncodeManifest(m)
+		data, err = storefmt.EncodeManifest(m)
 		t.must(err)
 		t.must(store.Put(t.t.Context(), key, objstore.BytesBody(data), objstore.PutOptions{}))
 	}

@@ -7,13 +7,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/catalog"
-	"github.com/tierfs/tierfs/internal/check"
-	"github.com/tierfs/tierfs/internal/gc"
-	replicas "github.com/tierfs/tierfs/internal/replica"
-	"github.com/tierfs/tierfs/internal/restore"
-	"github.com/tierfs/tierfs/internal/share"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/recovery/check"
+	"github.com/tierfs/tierfs/internal/recovery/gc"
+	"github.com/tierfs/tierfs/internal/recovery/restore"
+	replicas "github.com/tierfs/tierfs/internal/volume/replica"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -69,7 +69,7 @@ func (w *world) plant(b *broker, name string, topicIDs map[string]string) outcom
 func (w *world) checkAndRepair(b *broker) (result outcome) {
 	root := w.openDir(b.dir)
 	defer unix.Close(root)
-	lock, err := source.Lock(root)
+	lock, err := backing.Lock(root)
 	w.must(err)
 	defer unix.Close(lock)
 	rules, err := tier.LayoutOf(root, layout.Kafka, 0)
@@ -85,7 +85,7 @@ func (w *world) checkAndRepair(b *broker) (result outcome) {
 		Prefix: w.prefix, Repaired: func(file, done string) { add(file, "repaired: "+done) },
 	}
 	if b.shares {
-		options.SharedDir = share.GroupDir(w.prefix, clusterID)
+		options.SharedDir = sharekey.GroupDir(w.prefix, clusterID)
 	}
 	_, result.err = check.Repair(w.t.Context(), options)
 	result.failed = result.err != nil

@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -99,7 +99,7 @@ func (s *scheduler) admit(ctx context.Context, operation, key string) {
 	loop, scheduled := ctx.Value(loopKey{}).(string)
 	// Concurrent callers share one ownership check behind a mutex. If that check waited here,
 	// synctest would not regard the other callers as blocked.
-	if !scheduled || strings.HasSuffix(key, source.OwnerFile) || strings.Contains(key, "/alive-") {
+	if !scheduled || strings.HasSuffix(key, storefmt.OwnerFile) || strings.Contains(key, "/alive-") {
 		return
 	}
 	s.await(1 + hashOf(s.seed, time.Now().UnixNano(), loop, operation, withoutIDs(key))>>1)

@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/attachdir"
-	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/recovery/attachdir"
 )
 
 // judgeUntil resolves the log as of each time at which a batch was produced. The partition had that

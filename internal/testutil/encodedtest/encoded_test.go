@@ -13,10 +13,11 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/internal/check"
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/remote/remotetest"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/recovery/check"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/store/remote/remotetest"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -84,7 +85,7 @@ func (b *broker) do(err error) {
 }
 
 func (b *broker) path(i int) string {
-	return filepath.Join(b.Dir, replicatest.Partition, source.SegmentName(uint64(i*replicatest.PerSegment)))
+	return filepath.Join(b.Dir, replicatest.Partition, backing.SegmentName(uint64(i*replicatest.PerSegment)))
 }
 
 func (b *broker) segment(i int) (*tier.Partition, tier.Segment) {
@@ -112,7 +113,7 @@ func (b *broker) tierOut() {
 func count(t *testing.T, bucket *sim.Store) (plain, encoded int) {
 	t.Helper()
 	for _, key := range bucket.Keys() {
-		if !strings.HasSuffix(key, source.LogSuffix) {
+		if !strings.HasSuffix(key, storefmt.LogSuffix) {
 			continue
 		}
 		if !remotetest.IsEncoded(t, bucket, key) {
@@ -208,10 +209,10 @@ func TestDamagedObject(t *testing.T) {
 		finding check.Kind
 		read    error
 	}{
-		"frame":          {source.LogSuffix, middle, check.RemoteObjectBytes, chunkcache.ErrBadObject},
-		"footer":         {source.LogSuffix, last, check.RemoteObjectBytes, nil}, // reads use a copy of the table
-		"truncated":      {source.LogSuffix, func(b []byte) []byte { return b[:len(b)/2] }, check.RemoteObjectSize, objstore.ErrRange},
-		"sidecar object": {source.SideSuffix, middle, check.RemoteObjectBytes, nil},
+		"frame":          {storefmt.LogSuffix, middle, check.RemoteObjectBytes, chunkcache.ErrBadObject},
+		"footer":         {storefmt.LogSuffix, last, check.RemoteObjectBytes, nil}, // reads use a copy of the table
+		"truncated":      {storefmt.LogSuffix, func(b []byte) []byte { return b[:len(b)/2] }, check.RemoteObjectSize, objstore.ErrRange},
+		"sidecar object": {storefmt.SideSuffix, middle, check.RemoteObjectBytes, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -278,7 +279,7 @@ func TestFallbackToAnotherEncoding(t *testing.T) {
 		bucket := sim.New(sim.Options{})
 		a, b := newBroker(t, bucket, "a", remotetest.Number), newBroker(t, bucket, "b", remote.Plain)
 		a.tierOut()
-		bucket.Corrupt(a.key(bucket, 0, source.LogSuffix), func(b []byte) []byte { b[0] ^= 1; return b })
+		bucket.Corrupt(a.key(bucket, 0, storefmt.LogSuffix), func(b []byte) []byte { b[0] ^= 1; return b })
 		if err := a.read(0); !errors.Is(err, chunkcache.ErrBadObject) {
 			t.Fatalf("read: %v", err)
 		}

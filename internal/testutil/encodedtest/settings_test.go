@@ -13,10 +13,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/keyring"
-	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/remote/codec"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/codec"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/segment/segmenttest"
@@ -135,7 +135,7 @@ type wiretap struct {
 }
 
 func (w *wiretap) Put(ctx context.Context, key string, body objstore.Body, options objstore.PutOptions) error {
-	if strings.HasSuffix(key, source.LogSuffix) && options.Metadata["startoffset"] == "0" {
+	if strings.HasSuffix(key, storefmt.LogSuffix) && options.Metadata["startoffset"] == "0" {
 		data, _ := io.ReadAll(body.Reader()) // the bytes before an error would have been sent too
 		w.mu.Lock()
 		defer w.mu.Unlock()

@@ -12,7 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/segment/segmenttest"
@@ -81,7 +82,7 @@ func (b *Broker) Topic(id string) {
 func (b *Broker) Segment(start uint64) {
 	b.t.Helper()
 	log, index, _ := segmenttest.Kafka(start, 10, PerSegment/10, 200)
-	b.write(fmt.Sprintf("%s/%s", Partition, source.SegmentName(start)), log)
+	b.write(fmt.Sprintf("%s/%s", Partition, backing.SegmentName(start)), log)
 	b.write(fmt.Sprintf("%s/%020d.index", Partition, start), index)
 }
 
@@ -140,7 +141,7 @@ func (b *Broker) Delete(start uint64) {
 	defer unix.Close(fd)
 	h, err := handle.At(fd, "")
 	b.do(err)
-	for _, name := range []string{source.SegmentName(start), fmt.Sprintf("%020d.index", start)} {
+	for _, name := range []string{backing.SegmentName(start), fmt.Sprintf("%020d.index", start)} {
 		b.do(b.Unlink(tier.Dir{FD: fd, Handle: h}, name))
 	}
 }
@@ -178,12 +179,12 @@ func (b *Broker) Describe() {
 	m, err := p.Manifest()
 	b.do(err)
 	key, _ := p.ManifestKey()
-	content, err := source.EncodeManifest(*m)
+	content, err := storefmt.EncodeManifest(*m)
 	b.do(err)
 	b.put(key, content)
 	volume, key, err := b.VolumeManifest()
 	b.do(err)
-	content, err = source.EncodeManifest(*volume)
+	content, err = storefmt.EncodeManifest(*volume)
 	b.do(err)
 	b.put(key, content)
 }

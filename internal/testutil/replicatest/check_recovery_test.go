@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/check"
+	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"

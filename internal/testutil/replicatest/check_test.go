@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/check"
-	"github.com/tierfs/tierfs/internal/share"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/tier"
@@ -56,9 +56,9 @@ func (c *checked) first() (*tier.Partition, tier.Segment) {
 }
 
 // stem returns the key stem of the first segment's upload.
-func (c *checked) stem() share.Stem {
+func (c *checked) stem() sharekey.Stem {
 	_, s := c.first()
-	return share.Stem(c.Stored().Registry()[s.Record.Incarnation].Stem(s.Record))
+	return sharekey.Stem(c.Stored().Registry()[s.Record.Incarnation].Stem(s.Record))
 }
 
 func (c *checked) evict() {
@@ -158,7 +158,7 @@ func TestRepairReplacesSharedUpload(t *testing.T) {
 }
 
 // withOtherCopy returns a replica whose evicted segment is archived, and the stem of another copy.
-func withOtherCopy(t *testing.T) (*checked, share.Stem) {
+func withOtherCopy(t *testing.T) (*checked, sharekey.Stem) {
 	t.Helper()
 	store := sim.New(sim.Options{})
 	other, c := newChecked(t, store, "a"), newChecked(t, store, "b")
@@ -206,7 +206,7 @@ func TestRepairOfIndexWithDamagedSidecar(t *testing.T) {
 	c.Upload()
 	c.evict()
 	faults["flipped sidecar"](c)
-	c.must(os.Remove(filepath.Join(c.Dir, replicatest.Partition, "00000000000000000000"+source.IndexSuffix)))
+	c.must(os.Remove(filepath.Join(c.Dir, replicatest.Partition, "00000000000000000000"+storefmt.IndexSuffix)))
 	found, err := c.repair(nil)
 	if err != nil || len(found) == 0 || found[0].Kind != check.MissingIndex || len(c.keys(".bad")) > 0 {
 		t.Errorf("%v, %v; the store has %v", found, err, c.store.Keys())

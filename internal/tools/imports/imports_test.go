@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -13,47 +15,54 @@ import (
 
 const module = "github.com/tierfs/tierfs/"
 
-// listed is the output of `go list` for one package. XTestImports belong to package foo_test.
+// maxAreas limits the directories in internal, so that a reader can take them in at a glance.
+const maxAreas = 12
+
+// listed is the output of `go list` for one package.
 type listed struct {
-	ImportPath                         string
-	Imports, TestImports, XTestImports []string
+	ImportPath string
+	Imports    []string
 }
 
 func (l listed) name() string { return strings.TrimPrefix(l.ImportPath, module) }
 
-// Every package has a layer and imports only from lower layers.
+// layerOf returns the index in layers of a package's area, or -1.
+func layerOf(name string) int {
+	return slices.IndexFunc(layers, func(areas []string) bool {
+		return slices.ContainsFunc(areas, func(area string) bool { return strings.HasPrefix(name+"/", area+"/") })
+	})
+}
+
+// Every package of the program is in an area, and imports no area above it.
 func TestOrder(t *testing.T) {
-	layer := map[string]int{}
-	for i, names := range layers {
-		for _, name := range names {
-			layer[name] = i
-		}
-	}
 	for _, p := range packages(t) {
-		own, ok := layer[p.name()]
-		if !ok {
-			t.Errorf("%s is not in the list of layers", p.name())
+		if isTestOnly(p.name()) {
 			continue
 		}
-		for _, path := range slices.Concat(p.Imports, p.TestImports, p.XTestImports) {
+		own := layerOf(p.name())
+		if own < 0 {
+			t.Errorf("%s is in no area", p.name())
+		}
+		for _, path := range p.Imports {
 			name, inside := strings.CutPrefix(path, module)
-			if !inside || name == p.name() {
-				continue
+			if inside && (layerOf(name) < own || independent[p.name()] == name) {
+				t.Errorf("%s imports %s, which is not below it", p.name(), name)
 			}
-			// An external test may use the packages below its own path, such as a fake that
-			// implements its interface.
-			if strings.HasPrefix(name, p.name()+"/") && !slices.Contains(p.Imports, path) && !slices.Contains(p.TestImports, path) {
-				continue
-			}
-			other, ok := layer[name]
-			switch {
-			case !ok:
-				t.Errorf("%s imports %s, which is not in the list of layers", p.name(), name)
-			case other > own:
-				t.Errorf("%s imports %s, which is in a higher layer", p.name(), name)
-			case other == own:
-				t.Errorf("%s imports %s, which is in the same layer", p.name(), name)
-			}
+		}
+	}
+}
+
+// The directory internal has only a few areas, and each describes itself.
+func TestAreas(t *testing.T) {
+	const internal = "../.."
+	areas, err := os.ReadDir(internal)
+	if err != nil || len(areas) > maxAreas {
+		t.Fatalf("internal has %d entries, want at most %d: %v", len(areas), maxAreas, err)
+	}
+	for _, area := range areas {
+		sources, _ := filepath.Glob(filepath.Join(internal, area.Name(), "*.go"))
+		if len(sources) != 1 || filepath.Base(sources[0]) != "doc.go" {
+			t.Errorf("internal/%s has the files %q, want only doc.go", area.Name(), sources)
 		}
 	}
 }
@@ -78,13 +87,13 @@ func TestOutsideModules(t *testing.T) {
 
 func isTestOnly(name string) bool {
 	return slices.Contains(testOnly, name) || strings.HasPrefix(name, "integration") ||
-		strings.HasPrefix(name, "internal/testutil/") || strings.HasPrefix(name, "internal/tools/")
+		strings.HasPrefix(name, "internal/testutil") || strings.HasPrefix(name, "internal/tools")
 }
 
 // packages returns every package of the module that has Go files.
 func packages(t *testing.T) []listed {
 	t.Helper()
-	cmd := exec.Command("go", "list", "-json=ImportPath,Imports,TestImports,XTestImports", module+"...")
+	cmd := exec.Command("go", "list", "-json=ImportPath,Imports", module+"...")
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()

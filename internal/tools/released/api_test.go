@@ -88,8 +88,8 @@ func TestMovedType(t *testing.T) {
 	before := check(t, nil, "holder", "type Table "+body+"; func Open(*Table) {}")
 	list := declarations(before, nil)
 
-	moved := check(t, nil, "internal/session", "type Table "+body)
-	after := check(t, moved, "holder", `import "`+module+`internal/session"; type Better = session.Table; type Table = session.Table; func Open(_ *Better) {}`)
+	moved := check(t, nil, "internal/base/session", "type Table "+body)
+	after := check(t, moved, "holder", `import "`+module+`internal/base/session"; type Better = session.Table; type Table = session.Table; func Open(_ *Better) {}`)
 	have := declarations(after, list)
 	for _, line := range list {
 		if !slices.Contains(have, line) {

@@ -1,12 +1,32 @@
 package released
 
 import (
+	"cmp"
 	"fmt"
 	"go/token"
 	"go/types"
 	"slices"
 	"strings"
 )
+
+// moved maps the internal types that occur in released signatures to their names in the lists. A
+// program cannot have used these names.
+var moved = map[string]string{
+	"internal/format/backing.Attachment":      "internal/source.Attachment",
+	"internal/format/backing.Housekeeping":    "internal/source.Housekeeping",
+	"internal/format/storefmt.Buried":         "internal/source.Buried",
+	"internal/format/storefmt.Manifest":       "internal/source.Manifest",
+	"internal/format/storefmt.Named":          "internal/source.Named",
+	"internal/format/storefmt.Registration":   "internal/source.Registration",
+	"internal/format/storefmt.VolumeManifest": "internal/source.VolumeManifest",
+	"internal/archive/silent.Volume":          "internal/silent.Volume",
+	"internal/store/remote.Segment":           "internal/remote.Segment",
+	"internal/volume/keepdeleted.Keeper":      "internal/keepdeleted.Keeper",
+	"internal/volume/redundancy.Report":       "internal/redundancy.Report",
+	"internal/volume/retention.Compaction":    "internal/retention.Compaction",
+	"internal/volume/seed.Options":            "internal/seed.Options",
+	"internal/volume/sweep.Shared":            "internal/sweep.Shared",
+}
 
 // writer writes declarations, each as one line.
 type writer struct {
@@ -57,7 +77,8 @@ func own(o types.Object) string {
 	if o.Pkg() == nil {
 		return o.Name()
 	}
-	return strings.TrimPrefix(o.Pkg().Path(), module) + "." + o.Name()
+	name := strings.TrimPrefix(o.Pkg().Path(), module) + "." + o.Name()
+	return cmp.Or(moved[name], name)
 }
 
 func (w *writer) line(format string, args ...any) {

@@ -1,0 +1,153 @@
+package bucketfs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"sync/atomic"
+	"time"
+
+	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// segmentFile is a segment of a listing.
+type segmentFile struct {
+	*listing
+	*catalog.Segment
+	index    int    // in the log's segments
+	id       string // identifies the served bytes
+	modified time.Time
+	unusable atomic.Pointer[error] // why its sidecar files can be neither read nor rebuilt
+}
+
+func newSegmentFile(l *listing, index int) *segmentFile {
+	s := &segmentFile{listing: l, Segment: l.log.Segments[index], index: index, modified: l.started}
+	stored := s.Copies[0].Stored()
+	s.id = fmt.Sprintf("%d %x %d", s.Start, stored.Record.LogHash, stored.Shift)
+	if stored.Record.MaxTimestamp > 0 {
+		s.modified = time.UnixMicro(stored.Record.MaxTimestamp)
+	}
+	return s
+}
+
+// wrap adds the partition and the offsets to an error.
+func (s *segmentFile) wrap(err error) error {
+	if errors.Is(err, objstore.ErrNotFound) {
+		err = fmt.Errorf("the segment was deleted from the store: %w", err)
+	}
+	return fmt.Errorf("%s: offsets %d to %d: %w", s.path, s.Start, s.End, err)
+}
+
+// isOutage reports whether an error concerns the store rather than one object.
+func isOutage(err error) bool {
+	return objstore.Retryable(err) || errors.Is(err, context.Canceled)
+}
+
+// open returns the reader of an open segment. If all of the segment's copies fail, the reader tries
+// those that the current tree has for the same bytes.
+func (s *segmentFile) open(context.Context) (readFunc, error) {
+	var current atomic.Pointer[copies]
+	current.Store(s.copies())
+	return func(ctx context.Context, p []byte, off int64) error {
+		c := current.Load()
+		err := c.read(ctx, p, off)
+		if err != nil && !isOutage(err) {
+			// If the lookup fails, the error of the read is the one to report.
+			if e, _ := s.bucket.find(ctx, path.Join(s.path, backing.SegmentName(s.Start))); e != nil && e.id == s.id && e.segment != c.of {
+				c = e.segment.copies()
+				current.Store(c)
+				err = c.read(ctx, p, off)
+			}
+		}
+		if err != nil {
+			return s.wrap(err)
+		}
+		return nil
+	}, nil
+}
+
+// copies are the uploads from which an open segment is read.
+type copies struct {
+	of        *segmentFile
+	objects   []chunkcache.Object
+	preferred atomic.Int64 // the index of the object that was last read successfully
+}
+
+func (s *segmentFile) copies() *copies {
+	c := &copies{of: s}
+	for _, one := range s.Copies {
+		c.objects = append(c.objects, s.object(one.Stored()))
+	}
+	return c
+}
+
+// read tries each copy once, and returns the first error if all fail.
+func (c *copies) read(ctx context.Context, p []byte, off int64) (failure error) {
+	first := int(c.preferred.Load())
+	for try := range c.objects {
+		i := (first + try) % len(c.objects)
+		switch err := c.of.chunks.ReadAt(ctx, c.objects[i], p, off); {
+		case err != nil && isOutage(err):
+			return err
+		case err != nil:
+			failure = cmp.Or(failure, err)
+			continue
+		case failure != nil && c.preferred.Swap(int64(i)) != int64(i):
+			c.of.Log.Warn("reading another copy of a segment", "err", c.of.wrap(failure))
+		}
+		return nil
+	}
+	return failure
+}
+
+// object describes an upload of the segment for the chunk cache, including how to verify it.
+func (s *segmentFile) object(stored remote.Segment) chunkcache.Object {
+	cache := remote.Cache{Chunks: s.chunks, Store: s.Catalog.Store}
+	o := cache.Object(stored)
+	o.RandomAccess = true
+	if s.index+1 < len(s.segments) {
+		next := s.segments[s.index+1]
+		o.Next = func() (chunkcache.Object, bool) { return next.object(next.Copies[0].Stored()), true }
+	}
+	switch hasSums := stored.Record.Flags&marker.FlagSums != 0; {
+	case hasSums && stored.Shift == 0: // with a shift, o applies the checksums itself
+		o.Proof = func(ctx context.Context) (chunkcache.Proof, error) {
+			sums, err := cache.Sums(ctx, stored)
+			if err != nil {
+				return chunkcache.Proof{}, err
+			}
+			return chunkcache.Proof{Starts: sums.Starts(), Check: sums.Check, Cost: sums.Cost()}, nil
+		}
+	case !hasSums && s.log.Layout != layout.Generic:
+		broker, err := layout.Find(s.log.Layout, 0)
+		if err != nil {
+			o.Proof = func(context.Context) (chunkcache.Proof, error) { return chunkcache.Proof{}, err }
+			break
+		}
+		o = cache.WithBatchChecks(o, stored, broker.Format(), func(ctx context.Context) ([]int64, error) {
+			return s.boundaries(ctx, broker.Format())
+		})
+	}
+	return o
+}
+
+// boundaries returns the batch positions in the segment's index, or none if the broker's index was
+// invalid at the upload.
+func (s *segmentFile) boundaries(ctx context.Context, format segment.Format) ([]int64, error) {
+	files, err := s.log.Sidecars(ctx, s.index)
+	if err != nil {
+		return nil, err
+	}
+	starts, _ := segment.Boundaries(files[storefmt.IndexSuffix], s.Size, format)
+	return starts, nil
+}

@@ -1,0 +1,151 @@
+package bucketfs
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/testutil/shifttest"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/segment/segmenttest"
+)
+
+// manifestOf returns the key and the content of the only partition manifest of a volume.
+func manifestOf(t *testing.T, b *catalogtest.Bucket, volume string) (string, storefmt.Manifest) {
+	keys := b.Keys()
+	key := keys[slices.IndexFunc(keys, func(key string) bool {
+		return strings.HasPrefix(key, storefmt.VolumeManifestKey(catalogtest.Prefix, volume)+"-")
+	})]
+	content, _ := b.Bytes(key)
+	m, err := storefmt.DecodeManifest[storefmt.Manifest](content)
+	must(t, err)
+	return key, m
+}
+
+func TestTwoClustersWithOneTopicName(t *testing.T) {
+	b := catalogtest.New(t)
+	says(t, newView(t, b, Options{}).refresh(t.Context()), ErrNoVolumes.Error())
+	r := b.Replica("a", 1, 0)
+	r.Log("orders-0").Upload(0, 5)
+	r.Log("carts-0").Upload(0, 5)
+	r.Describe()
+	running := newView(t, b, Options{}).polled()
+
+	other := b.Replica("b", 1, 0)
+	other.Private, other.Topic = true, "other"
+	other.Files[storefmt.MetaFile] = bytes.Replace(other.Files[storefmt.MetaFile], []byte("cluster.id=C"), []byte("cluster.id=D"), 1)
+	l := other.Log("orders-0").Upload(0, 7)
+	other.Describe()
+	_, err := running.polled().find(t.Context(), logAt(0))
+	says(t, err, `["C" "D"]`, "--cluster")
+	running.entry("carts-0/" + backing.SegmentName(0))
+
+	newView(t, b, Options{Cluster: "D"}).polled().has(logAt(0), l.Batches(0, 7))
+	if names := newView(t, b, Options{Match: func(topic string) bool { return topic == "carts" }}).polled().names(".", ""); !slices.Equal(names, []string{"carts-0"}) {
+		t.Errorf("got %v", names)
+	}
+	for want, o := range map[string]Options{
+		"choose one with --cluster": {},
+		"the store has C, D":        {Cluster: "E"},
+		"no topic matches":          {Match: func(string) bool { return false }},
+		"no Iggy volume":            {Volume: "a"},
+	} {
+		says(t, newView(t, b, o).refresh(t.Context()), want)
+	}
+}
+
+func TestCloneIsShownOnRequest(t *testing.T) {
+	b := catalogtest.New(t)
+	r := b.Replica("drill", 1, 0)
+	r.Private, r.Owner.CloneOf = true, "a"
+	r.Claim(0)
+	l := r.Log("orders-1").Upload(0, 5)
+	r.Describe()
+	v := newView(t, b, Options{Volume: "drill"}).polled()
+	v.has("orders-1/"+backing.SegmentName(0), l.Batches(0, 5))
+	if own, all := v.names(".", ""), newView(t, b, Options{}).polled().names(".", ""); len(own) != 1 || len(all) != 0 {
+		t.Errorf("got %v with the option, and %v without it", own, all)
+	}
+}
+
+func TestDeletedTopic(t *testing.T) {
+	b := catalogtest.New(t)
+	r := b.Replica("a", 1, 0)
+	old := r.Log("orders-0").Upload(0, 5)
+	r.Describe()
+	_, m := manifestOf(t, b, "a")
+	final, err := storefmt.EncodeManifest(storefmt.FinalManifest{Cluster: catalogtest.Cluster, Removed: time.Now(), Until: time.Now().Add(time.Hour), Manifest: m})
+	must(t, err)
+	b.Object(storefmt.FinalManifestKey(catalogtest.Prefix, "a", old.Records[0].Incarnation), final, nil)
+	r.Topic = "new"
+	current := r.Log("orders-0").Upload(0, 3)
+	r.Describe()
+	v := newView(t, b, Options{}).polled()
+	v.has(logAt(0), current.Batches(0, 3))
+	v.has("deleted/"+catalogtest.TopicID+"/"+logAt(0), old.Batches(0, 5))
+}
+
+func TestAttachedSegmentHasItsServedBytes(t *testing.T) {
+	const shift = 77
+	b := catalogtest.New(t)
+	r := b.Replica("a", 1, 0)
+	random := rand.New(rand.NewPCG(1, 1))
+	log, _ := shifttest.Segment(random, 0, false, shifttest.Sizes(random, 30, 20000)...)
+	r.Log("orders-0").Store(0, 9999, log, map[string][]byte{".txnindex": shifttest.Aborted(5)})
+	r.Describe()
+	key, m := manifestOf(t, b, "a")
+	reg := m.Registry[m.Incarnation]
+	reg.Shift = shift
+	m.Registry[m.Incarnation] = reg
+	attached, err := storefmt.EncodeManifest(m)
+	must(t, err)
+	b.Object(key, attached, nil)
+	v := newView(t, b, Options{}).polled()
+	v.has(logAt(0), shifttest.Served(log, shift))
+	v.has("orders-0/"+segment.Stem(0)+".txnindex", shifttest.Aborted(shifttest.ProducerID(5, shift)))
+}
+
+func TestCompressedAndEncryptedSegment(t *testing.T) {
+	b := catalogtest.New(t)
+	key, err := keyring.NewKey()
+	must(t, err)
+	always := remote.NewCompression(remote.CompressionOptions{Mode: func(string) remote.Mode { return remote.CompressAlways }})
+	store := keyring.With(remote.WithCompression(b, always), keyring.Static{key})
+	spool, err := os.Open(t.TempDir())
+	must(t, err)
+	defer spool.Close()
+	r := b.Replica("a", 1, 0)
+	r.Private = true
+	l := r.Log("orders-0")
+	log, index, next := segmenttest.Kafka(0, 40, 2, 10000)
+	plain, h := l.Store(0, next-1, log, nil), remote.NewHasher()
+	_, _ = h.Write(log)
+	content := remote.Content{
+		Log: h.Body(bytes.NewReader(log), plain.Size), Key: key, SpoolDir: int(spool.Fd()),
+		Index: &remote.SidecarFile{Suffix: storefmt.IndexSuffix, Size: int64(len(index)), R: bytes.NewReader(index)},
+	}
+	e, err := remote.Encode(t.Context(), store, content.Describe(plain), content)
+	must(t, err)
+	defer e.Close()
+	if l.Records[0] = e.Record; e.Record.Encoding != remote.Compressed|remote.Encrypted {
+		t.Fatalf("the encoding is %d", e.Record.Encoding)
+	}
+	for _, body := range e.Bodies {
+		must(t, b.Put(t.Context(), l.Key(e.Record, body.Suffix), body.Body, objstore.PutOptions{Metadata: remote.Metadata(e.Record)}))
+	}
+	r.Describe()
+	v := newView(t, store, Options{}).polled()
+	v.has(logAt(0), log)
+	v.has("orders-0/"+segment.Stem(0)+storefmt.IndexSuffix, index)
+	newView(t, b, Options{}).polled().fails(logAt(0), "orders-0: offsets 0 to 79")
+}

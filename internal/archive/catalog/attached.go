@@ -1,0 +1,101 @@
+package catalog
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// An attached segment is served with a shift, and its object belongs to another history: the key
+// has the source's group and partition name, and the metadata has the source's topic id and leader
+// epochs. Only a manifest can therefore add such a segment to a log. In the other direction, a
+// reference with a shift says nothing about the source's history.
+
+// noteAttached records that a manifest names the segment under a registration with a shift. It
+// must be called before the registration's objects are listed.
+func (m *merge) noteAttached(s *Segment, reg *storefmt.Registration) {
+	if !m.attached {
+		m.attached, m.sourceRoots = true, map[string]bool{}
+	}
+	if _, listed := m.listed[reg.Shared]; !listed && reg.Shared != "" {
+		m.sourceRoots[reg.Shared] = true
+	}
+	if s.shift == 0 {
+		s.shift, s.epoch = reg.Shift, 0
+		m.witnesses = append(m.witnesses, []Epoch{{0, s.Start}})
+	}
+}
+
+// shiftOf returns the shift of the attached segment that a shared upload is a copy of, or zero.
+func (m *merge) shiftOf(u *upload) kafkalog.Shift {
+	if s := m.segments[segmentKey{u.start, u.digest}]; s != nil && u.private == nil {
+		return s.shift
+	}
+	return 0
+}
+
+// joinServedCopies makes the uploads of an attached segment and of its served bytes copies of each
+// other. A replica that Kafka has copied uploads the served bytes, which have another digest. Equal
+// offsets in leader epoch 0 have equal records, so the size is enough to recognize them, unless
+// the log is compacted.
+func (m *merge) joinServedCopies() {
+	if !m.attached || m.isCompacted() {
+		return
+	}
+	same := map[extent][]*Segment{}
+	for _, key := range slices.SortedFunc(maps.Keys(m.segments), byDigest) {
+		s := m.segments[key]
+		at := extent{s.Start, s.End, s.Size}
+		// Two digests with one shift are different bytes, which remains a conflict.
+		if s.epoch <= 0 && !slices.ContainsFunc(same[at], func(other *Segment) bool { return other.shift == s.shift && !shareCopies(s, other) }) {
+			same[at] = append(same[at], s)
+		}
+	}
+	for _, group := range same {
+		joinCopies(group)
+	}
+}
+
+// openAtStart returns the transactions that are open at the base offset of a segment, with their
+// served producer ids. known is false if the uploaded producer snapshot is missing or invalid. It
+// fails like [Log.storedSidecars].
+func (l *Log) openAtStart(ctx context.Context, s *Segment) (open []kafkalog.Transaction, known bool, err error) {
+	files, c, err := l.uploadedSidecars(ctx, s)
+	if err != nil {
+		return nil, false, err
+	}
+	open, err = kafkalog.OpenTransactions(files[snapshotSuffix])
+	for i := range open {
+		open[i].ProducerID = c.Registration.Shift.ProducerID(open[i].ProducerID)
+	}
+	return open, err == nil, nil
+}
+
+// withShift completes a registry entry that no manifest has with the shift of one of its markers.
+// The reference of a shared marker records the shift, and so does the metadata of a private copy.
+// ok is false if the store lacks that object under the entry's prefixes.
+func (c *Catalog) withShift(ctx context.Context, reg storefmt.Registration, rec marker.Record) (_ storefmt.Registration, ok bool, err error) {
+	if rec.Shared() {
+		var b []byte
+		_, b, err = objread.Small(ctx, c.opt.Store, sharekey.Stem(reg.Stem(rec)).Ref(rec.Hold), share.MaxControlSize)
+		by := share.ReferrerOf(b)
+		reg.Shift, ok = by.Shift, by.Volume != ""
+	} else {
+		var info objstore.Info
+		info, err = c.opt.Store.Head(ctx, reg.Key(rec, storefmt.LogSuffix))
+		reg.Shift, ok = remote.ShiftOf(info.Metadata), err == nil
+	}
+	if unreadable(err) {
+		err = nil
+	}
+	return reg, ok, err
+}

@@ -1,0 +1,101 @@
+package catalog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// PathLog names a log that has no topic id, and is therefore identified by its volume and its path:
+// an Iggy partition, or a directory of the generic layout.
+type PathLog struct {
+	Volume *Volume
+	Path   string // relative to the volume's root
+
+	inc marker.Incarnation // set only for the generic layout
+}
+
+// PathLogs returns the Iggy partitions or the generic directories of a volume, in no particular
+// order.
+func (c *Catalog) PathLogs(ctx context.Context, v *Volume) (logs []PathLog, err error) {
+	if v.Layout != layout.Generic {
+		for _, path := range v.IggyPartitions() {
+			logs = append(logs, PathLog{Volume: v, Path: path})
+		}
+		return logs, nil
+	}
+	// The volume keeps only the directories that are named like partitions.
+	info, err := c.opt.Store.Head(ctx, storefmt.VolumeManifestKey("", v.dir))
+	if err != nil {
+		return nil, fmt.Errorf("volume %s: %w", v.Name, err)
+	}
+	m, err := storefmt.ReadManifest[storefmt.VolumeManifest](ctx, c.opt.Store, info)
+	if err != nil {
+		return nil, fmt.Errorf("volume %s: %w", v.Name, err)
+	}
+	for id, path := range m.Partitions {
+		inc, _ := marker.ParseIncarnation(id) // a damaged id names no manifest
+		logs = append(logs, PathLog{v, path, inc})
+	}
+	return logs, nil
+}
+
+// LogAt returns the log that [Catalog.PathLogs] has named. The log of a generic directory consists of
+// the segments in its manifest, because nothing relates its files to each other or to other volumes.
+func (c *Catalog) LogAt(ctx context.Context, at PathLog) (*Log, error) {
+	q := Query{Name: at.Path, Volume: at.Volume, MessagesOnly: true}
+	if at.Volume.Layout != layout.Generic {
+		return c.Log(ctx, q)
+	}
+	m := &merge{
+		Log:     &Log{Name: at.Path, Layout: layout.Generic, Incarnation: at.inc, c: c, q: q},
+		own:     &replica{volume: at.Volume, directory: &directory{inc: at.inc}},
+		uploads: map[string]*upload{}, listed: map[string]int{}, segments: map[segmentKey]*Segment{}, of: map[*upload]*Segment{},
+	}
+	err := c.readReplica(ctx, m.own)
+	if err == nil {
+		err = m.addNamed(ctx, m.own)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", at.Path, err)
+	}
+	if m.own.manifest == nil {
+		m.add(Gap, 0, Unbounded, "the manifest of the directory is missing or unusable, so its files are unknown")
+		return m.Log, nil
+	}
+	for _, rec := range m.own.manifest.Records {
+		if s := m.segment(rec); len(s.Copies) > 0 {
+			m.Segments, m.Next = append(m.Segments, s), s.End+1
+		} else {
+			m.add(Gap, s.Start, s.End, "the file with the base offset %d is missing or damaged in the store", s.Start)
+		}
+	}
+	m.Empty = m.own.manifest.Empty
+	return m.Log, nil
+}
+
+// Stored returns the upload that the copy refers to, for reading its ranges.
+func (c *Copy) Stored() remote.Segment { return c.segment() }
+
+// ListSidecars describes the files that [Log.Sidecars] returns, and fails like it. It reads only
+// the end of the preferred sidecar object if it can. The result then differs from that of
+// Log.Sidecars if the rest of that object is damaged, or if an index has to be rebuilt.
+func (l *Log) ListSidecars(ctx context.Context, i int) (map[string]remote.SidecarInfo, error) {
+	c := l.Segments[i].Copies[0]
+	at := slices.IndexFunc(c.sidecars, func(s sidecar) bool { return s.suffix == storefmt.SideSuffix && s.size > 0 })
+	if at >= 0 && c.Registration.Shift == 0 { // a shift changes the files
+		infos, err := c.segment().ListSidecar(ctx, l.c.opt.Store, c.sidecars[at].size)
+		if delete(infos, storefmt.SumsSuffix); err == nil || objstore.Retryable(err) || errors.Is(err, context.Canceled) {
+			return infos, err
+		}
+	}
+	files, err := l.Sidecars(ctx, i)
+	return remote.DescribeSidecars(files), err
+}

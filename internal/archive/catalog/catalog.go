@@ -1,0 +1,161 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Options select the part of a store to read.
+type Options struct {
+	Store       objstore.Store
+	Prefix      string // key prefix of the volumes
+	SharePrefix string // key prefix of shared objects
+	// Now is the time on the store's clock (see [objstore.Clock]), which decides whether a volume
+	// is running. If it is zero, this machine's time is used.
+	Now time.Time
+	// Only, if it is not empty, is the name of the only volume to read.
+	Only string
+}
+
+// Catalog is a view of a store. It reads the volumes once, and each partition on demand.
+type Catalog struct {
+	opt     Options
+	volumes []*Volume // by name
+	groups  []string  // the names of the groups that have shared objects
+	long    longNames
+}
+
+// parallel is the number of concurrent requests of one call.
+const parallel = 32
+
+// Open reads the owner, the heartbeat and the manifest of every volume in a store.
+func Open(ctx context.Context, o Options) (*Catalog, error) {
+	if o.Now.IsZero() {
+		o.Now = time.Now()
+	}
+	c := &Catalog{opt: o, long: longNames{loading: make(chan struct{}, 1)}}
+	var groups errgroup.Group
+	groups.Go(func() (err error) {
+		c.groups, err = directories(ctx, o.Store, storefmt.JoinKey(o.SharePrefix, sharekey.Dir))
+		return err
+	})
+	names, err := directories(ctx, o.Store, o.Prefix)
+	if err = cmp.Or(err, groups.Wait()); err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		if backing.ValidName(name) {
+			c.volumes = append(c.volumes, &Volume{Name: name, dir: storefmt.JoinKey(o.Prefix, name)})
+		}
+	}
+	if err := c.addMembers(ctx); err != nil {
+		return nil, err
+	}
+	if o.Only != "" {
+		c.volumes = slices.DeleteFunc(c.volumes, func(v *Volume) bool { return v.Name != o.Only })
+	}
+	err = each(ctx, c.volumes, func(ctx context.Context, v *Volume) error {
+		if err := c.readVolume(ctx, v); err != nil {
+			return fmt.Errorf("volume %s: %w", v.Name, err)
+		}
+		return nil
+	})
+	return c, err
+}
+
+// addMembers adds the volumes under other prefixes that share objects with those under ours. Only a
+// separate share prefix can have such members: otherwise they name the original of a copied bucket.
+func (c *Catalog) addMembers(ctx context.Context) error {
+	if c.opt.SharePrefix == c.opt.Prefix {
+		return nil
+	}
+	for _, group := range c.groups {
+		below := share.MemberKey(sharekey.GroupDir(c.opt.SharePrefix, group), "") + "/"
+		err := list(ctx, c.opt.Store, below, func(o objstore.Info) {
+			dir := strings.TrimPrefix(o.Key, below)
+			if !slices.ContainsFunc(c.volumes, func(v *Volume) bool { return v.dir == dir }) {
+				c.volumes = append(c.volumes, &Volume{Name: dir, dir: dir, elsewhere: true})
+			}
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Volumes returns the volumes under the prefix, by name.
+func (c *Catalog) Volumes() []*Volume {
+	return slices.DeleteFunc(slices.Clone(c.volumes), func(v *Volume) bool { return v.Seen.IsZero() || v.elsewhere })
+}
+
+// Volume returns the volume of that name, even if its owner object and manifests are lost. It
+// returns nil if the store has none of the volume's keys.
+func (c *Catalog) Volume(name string) *Volume {
+	for _, v := range c.volumes {
+		if v.Name == name && !v.elsewhere {
+			return v
+		}
+	}
+	return nil
+}
+
+// directories returns the sorted names that keys have between a prefix and the next slash. It skips
+// the keys below each name instead of paging through them.
+func directories(ctx context.Context, s objstore.Store, prefix string) (names []string, err error) {
+	below, after := "", ""
+	if prefix != "" {
+		below = prefix + "/"
+	}
+	for {
+		page, err := s.List(ctx, below, after)
+		if err != nil {
+			return nil, err
+		}
+		for _, o := range page.Objects {
+			after = o.Key
+			if name, _, nested := strings.Cut(strings.TrimPrefix(o.Key, below), "/"); nested {
+				after = below + name + "0" // '0' follows '/'
+				if len(names) == 0 || names[len(names)-1] != name {
+					names = append(names, name)
+				}
+			}
+		}
+		if !page.More {
+			slices.Sort(names)
+			return slices.Compact(names), nil
+		}
+	}
+}
+
+// list calls visit for each object whose key begins with prefix.
+func list(ctx context.Context, s objstore.Store, prefix string, visit func(objstore.Info)) error {
+	return objstore.EachPage(ctx, s, prefix, func(page []objstore.Info) error {
+		for _, o := range page {
+			visit(o)
+		}
+		return nil
+	})
+}
+
+// each calls do for all items in parallel, and returns the first error.
+func each[T any](ctx context.Context, items []T, do func(context.Context, T) error) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(parallel)
+	for _, item := range items {
+		g.Go(func() error { return do(ctx, item) })
+	}
+	return g.Wait()
+}

@@ -1,0 +1,206 @@
+// Package catalogtest fills an in-memory store as tierfs does, for tests of code that works from
+// the store alone.
+package catalogtest
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"maps"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/segment/segmenttest"
+)
+
+// PerSegment is the number of records in a segment. They form ten batches.
+const PerSegment = 40
+
+// These constants are the key prefix, and the name and id of the volume.
+const (
+	Prefix = "p"
+	Volume = "v"
+	ID     = "00112233445566778899aabbccddeeff"
+)
+
+// Bucket is an in-memory store. Its own methods write one volume without shared objects. See also
+// [Bucket.Replica].
+type Bucket struct {
+	*sim.Store
+	Payload int               // size of each record, in bytes
+	About   map[string]string // additional metadata of each segment
+	// Side stores all sidecar files of a segment in one object. Otherwise each file is an object.
+	Side    bool
+	records map[string]storefmt.Records         // of each partition's last incarnation, by path
+	uploads map[sharekey.Folder]marker.UploadID // the last upload in each folder
+	t       testing.TB
+	clock   int64 // in seconds; advances by one per segment
+}
+
+// New returns an empty bucket.
+func New(t testing.TB) *Bucket {
+	return &Bucket{Store: sim.New(sim.Options{}), Payload: 2000, records: map[string]storefmt.Records{}, uploads: map[sharekey.Folder]marker.UploadID{}, t: t, clock: 1000}
+}
+
+// Object stores an object.
+func (b *Bucket) Object(key string, content []byte, metadata map[string]string) {
+	b.t.Helper()
+	if err := b.Put(context.Background(), key, objstore.BytesBody(content), objstore.PutOptions{Metadata: metadata}); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+// Later sets the modification time of an object to one second after that of the previous object.
+func (b *Bucket) Later(key string) {
+	b.clock++
+	b.Touch(key, time.Unix(b.clock, 0))
+}
+
+// Claim stores the owner object and a heartbeat whose age is sign. If sign is negative, the owner
+// writes no heartbeats.
+func (b *Bucket) Claim(sign time.Duration) {
+	owner, err := json.Marshal(storefmt.Owner{Volume: ID, Epoch: 3, Nonce: "n", Instance: "m/f/h", WritesHeartbeats: sign >= 0, Broker: "cluster.id=C version=1 directory.id=D node.id=7"})
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	b.Object(storefmt.OwnerKey(Prefix, Volume), owner, nil)
+	if sign >= 0 {
+		b.Object(storefmt.HeartbeatKey(Prefix, Volume, 3), []byte("{}"), nil)
+		b.Touch(storefmt.HeartbeatKey(Prefix, Volume, 3), time.Now().Add(-sign))
+	}
+}
+
+// Segment stores a segment of PerSegment records, each batch under the epoch that epochOf gives for
+// its first offset.
+func (b *Bucket) Segment(path string, inc marker.Incarnation, start uint64, epochOf func(uint64) int32) marker.Record {
+	b.t.Helper()
+	log, index, next := segmenttest.Kafka(start, 10, PerSegment/10, b.Payload)
+	for at := 0; at < len(log); at += 12 + int(binary.BigEndian.Uint32(log[at+8:])) { // no checksum covers the epoch
+		binary.BigEndian.PutUint32(log[at+12:], uint32(epochOf(binary.BigEndian.Uint64(log[at:]))))
+	}
+	rec := marker.Record{
+		Start: start, End: next - 1, Size: int64(len(log)), IndexSize: int64(len(index)), MaxTimestamp: int64(next),
+		Incarnation: inc, UploadID: marker.NewUploadID(), LogHash: xxh3.Hash128(log).Bytes(),
+	}
+	r := storefmt.Registration{Prefix: storefmt.PartitionKey(Prefix, Volume, path, inc)}
+	metadata := MetadataOf(rec)
+	maps.Copy(metadata, b.About)
+	if b.Side {
+		rec.Flags = marker.FlagSide
+		metadata["formatversion"], metadata["flags"] = "2", fmt.Sprint(rec.Flags)
+		b.Object(r.Key(rec, storefmt.SideSuffix), b.side(index, []byte("times")), nil)
+	} else {
+		b.Object(r.Key(rec, ".index"), index, nil)
+		b.Object(r.Key(rec, ".timeindex"), []byte("times"), nil)
+	}
+	if before := b.records[path]; len(before) > 0 && before[0].Incarnation != inc {
+		delete(b.records, path)
+	}
+	b.records[path] = append(b.records[path], rec)
+	b.Object(r.Key(rec, ".log"), log, metadata)
+	b.Later(r.Key(rec, ".log"))
+	return rec
+}
+
+// MetadataOf returns the object metadata of an upload.
+func MetadataOf(rec marker.Record) map[string]string {
+	metadata := map[string]string{
+		"formatversion": "1", "startoffset": strconv.FormatUint(rec.Start, 10), "endoffset": strconv.FormatUint(rec.End, 10), "starttimestamp": strconv.FormatInt(rec.FirstTimestamp, 10),
+		"maxtimestamp": strconv.FormatInt(rec.MaxTimestamp, 10), "size": strconv.FormatInt(rec.Size, 10), "indexsize": strconv.FormatInt(rec.IndexSize, 10),
+		"incarnation": rec.Incarnation.String(), "uploadid": rec.UploadID.String(), "loghash": fmt.Sprintf("%x", rec.LogHash),
+	}
+	if rec.Flags != 0 {
+		metadata["formatversion"], metadata["flags"] = "2", fmt.Sprint(rec.Flags&^marker.FlagShared)
+	}
+	return metadata
+}
+
+// side returns a sidecar object that contains both indexes of a segment.
+func (b *Bucket) side(index, times []byte) []byte {
+	r, size, err := remote.NewSidecar([]remote.SidecarFile{
+		{Suffix: ".index", Size: int64(len(index)), R: bytes.NewReader(index)},
+		{Suffix: ".timeindex", Size: int64(len(times)), R: bytes.NewReader(times)},
+	})
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return b.must(io.ReadAll(io.NewSectionReader(r, 0, size)))
+}
+
+func (b *Bucket) must(content []byte, err error) []byte {
+	b.t.Helper()
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return content
+}
+
+// Describe stores the manifests of the last incarnations. files are the broker's files in the root
+// directory. Each partition has one epoch and no gap.
+func (b *Bucket) Describe(files map[string][]byte) {
+	b.t.Helper()
+	volume := storefmt.VolumeManifest{Volume: ID, Partitions: map[string]string{}, Files: files}
+	for path, records := range b.records {
+		last := records[len(records)-1]
+		inc := last.Incarnation
+		volume.Partitions[inc.String()] = path
+		small := map[string][]byte{storefmt.LeaderEpochFile: []byte("0\n1\n0 0\n"), fmt.Sprintf("%020d.snapshot", last.End+1): EmptySnapshot()}
+		if id := b.About[layout.TopicIDKey]; id != "" {
+			small[storefmt.TopicFile] = []byte("version: 0\ntopic_id: " + id)
+		}
+		b.Object(storefmt.ManifestKey(Prefix, Volume, inc), b.must(storefmt.EncodeManifest(storefmt.Manifest{
+			Path: path, Incarnation: inc.String(), Records: records, Next: last.End + 1,
+			Registry: map[string]storefmt.Registration{inc.String(): {Path: path, Prefix: storefmt.PartitionKey(Prefix, Volume, path, inc)}},
+			Files:    small,
+		})), nil)
+	}
+	b.Object(storefmt.VolumeManifestKey(Prefix, Volume), b.must(storefmt.EncodeManifest(volume)), nil)
+}
+
+// EmptySnapshot returns a producer snapshot without producers.
+func EmptySnapshot() []byte {
+	count := make([]byte, 4)
+	return append(binary.BigEndian.AppendUint32([]byte{0, 1}, crc32.Checksum(count, crc32.MakeTable(crc32.Castagnoli))), count...)
+}
+
+// Next stores the segment that follows the last one of a partition.
+func (b *Bucket) Next(path string) {
+	b.t.Helper()
+	last := b.records[path][len(b.records[path])-1]
+	b.Segment(path, last.Incarnation, last.End+1, First)
+}
+
+// First returns epoch 0 for every offset.
+func First(uint64) int32 { return 0 }
+
+// CopyTo simulates a copy of the bucket. It returns a store that has all objects under another
+// prefix, with their metadata and with the time of the copy. Only heartbeats keep their age.
+func (b *Bucket) CopyTo(prefix string) *sim.Store {
+	b.t.Helper()
+	to := &Bucket{Store: sim.New(sim.Options{}), t: b.t}
+	for _, key := range b.Keys() {
+		info, err := b.Head(context.Background(), key)
+		content, _ := b.Bytes(key)
+		copied := prefix + strings.TrimPrefix(key, Prefix)
+		to.Object(copied, b.must(content, err), info.Metadata)
+		if strings.Contains(key, "/alive-") {
+			to.Touch(copied, info.Modified)
+		}
+	}
+	return to.Store
+}

@@ -1,0 +1,206 @@
+package catalogtest
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/segment/segmenttest"
+)
+
+// Cluster is the cluster id of all replicas, and TopicID the id of their topic.
+const (
+	Cluster = "C"
+	TopicID = "AAAAAAAAAAAAAAAAAAAAAQ"
+)
+
+// Replica writes the objects of one broker's volume.
+type Replica struct {
+	Name  string
+	Owner storefmt.Owner
+	// Private is set if the volume shares no objects.
+	Private bool
+	// Topic is the topic id of the partitions that are added from now on.
+	Topic string
+	// Files are the broker's files in the root.
+	Files map[string][]byte
+	Logs  map[string]*Log // by the path of the directory
+
+	b    *Bucket
+	node int
+}
+
+// Log is a replica's partition.
+type Log struct {
+	// Start is the base offset of its first segment.
+	Start uint64
+	// Epochs are pairs of a leader epoch and its first offset.
+	Epochs  [][2]uint64
+	Records storefmt.Records
+	// Contiguous is set if the replica has no other segments between the uploaded ones.
+	Contiguous bool
+	// Compacted is set if the log cleaner works on the log.
+	Compacted bool
+	// Cleaner is written to the manifest as it is.
+	Cleaner *storefmt.CleanerProgress
+	// Sparse marks the following uploads as segments from which offsets are missing.
+	Sparse bool
+	// Snapshot is the producer snapshot after the last segment; it may be nil.
+	Snapshot []byte
+	// Pieces has the batches of each piece that [Replica.Backup] stores.
+	Pieces [][]byte
+
+	r     *Replica
+	topic string
+	inc   marker.Incarnation
+	reg   storefmt.Registration
+}
+
+// Replica claims a volume for a node. heartbeat is the age of the last heartbeat.
+func (b *Bucket) Replica(name string, node int, heartbeat time.Duration) *Replica {
+	r := &Replica{Name: name, Topic: TopicID, Logs: map[string]*Log{}, b: b, node: node}
+	meta := fmt.Sprintf("cluster.id=%s directory.id=%s node.id=%d", Cluster, name, node)
+	r.Owner = storefmt.Owner{Volume: fmt.Sprintf("%x", xxh3.HashString128(name).Bytes()), Epoch: 1, Nonce: "n", WritesHeartbeats: true, Broker: meta}
+	r.Files = map[string][]byte{"meta.properties": []byte(strings.ReplaceAll(meta, " ", "\n"))}
+	r.Claim(heartbeat)
+	return r
+}
+
+// Claim stores the owner object and a heartbeat of the given age.
+func (r *Replica) Claim(heartbeat time.Duration) {
+	for key, content := range map[string][]byte{storefmt.OwnerKey(Prefix, r.Name): r.b.must(json.Marshal(r.Owner)), storefmt.HeartbeatKey(Prefix, r.Name, 1): []byte("{}")} {
+		r.b.Object(key, content, nil)
+		r.b.Touch(key, time.Now().Add(-heartbeat))
+	}
+}
+
+// Log adds a partition with these epochs, or with epoch 0 alone.
+func (r *Replica) Log(path string, epochs ...[2]uint64) *Log {
+	if len(epochs) == 0 {
+		epochs = [][2]uint64{{0, 0}}
+	}
+	l := &Log{Epochs: epochs, r: r, topic: r.Topic, inc: marker.NewIncarnation()}
+	l.reg = storefmt.Registration{Prefix: storefmt.PartitionKey(Prefix, r.Name, path, l.inc), Path: path, Layout: layout.Kafka}
+	if name, _, _ := strings.Cut(path, "."); !r.Private {
+		l.reg.Shared = storefmt.SharedKey(Prefix, Cluster, name)
+	}
+	r.Logs[path] = l
+	return l
+}
+
+// Upload uploads or adopts the segments between consecutive base offsets.
+func (l *Log) Upload(bounds ...uint64) *Log {
+	for i := range len(bounds) - 1 {
+		l.Store(bounds[i], bounds[i+1]-1, l.Batches(bounds[i], bounds[i+1]), nil)
+	}
+	return l
+}
+
+// Batches returns the batches from one offset to before another. Each batch has one record, which
+// depends on its offset, its epoch and the topic.
+func (l *Log) Batches(from, next uint64) (content []byte) {
+	for offset := from; offset < next; offset++ {
+		epoch := l.Epochs[0][0]
+		for _, e := range l.Epochs {
+			if e[1] <= offset {
+				epoch = e[0]
+			}
+		}
+		batch := segmenttest.KafkaBatch(offset, segmenttest.Time(offset), [][]byte{fmt.Append(nil, l.topic, offset, epoch)})
+		binary.BigEndian.PutUint32(batch[12:], uint32(epoch))
+		content = append(content, batch...)
+	}
+	return content
+}
+
+// Store uploads a segment with the given sidecar files; the indexes are empty by default. If the
+// same bytes were uploaded before and that object still exists, Store adopts it instead.
+func (l *Log) Store(start, end uint64, content []byte, files map[string][]byte) marker.Record {
+	b := l.r.b
+	rec := marker.Record{
+		Flags: marker.FlagSide, Start: start, End: end, Size: int64(len(content)), Incarnation: l.inc, UploadID: marker.NewUploadID(), LogHash: xxh3.Hash128(content).Bytes(),
+	}
+	if !l.r.Private {
+		rec.Flags, rec.Hold = rec.Flags|marker.FlagShared, marker.NewHoldID()
+		folder := l.reg.Folder(rec)
+		if _, there := b.Bytes(folder.Upload(b.uploads[folder]).Log()); there {
+			rec.UploadID = b.uploads[folder]
+		}
+		b.uploads[folder] = rec.UploadID
+		b.Object(sharekey.Stem(l.reg.Stem(rec)).Ref(rec.Hold), fmt.Appendf(nil, `{"volume":"%s/%s"}`, Prefix, l.r.Name), nil)
+	}
+	l.Records = append(l.Records, rec)
+	if _, there := b.Bytes(l.Key(rec, storefmt.LogSuffix)); there {
+		return rec
+	}
+	var side []remote.SidecarFile
+	for _, suffix := range append([]string{".index", ".timeindex"}, slices.Sorted(maps.Keys(files))...) {
+		if !slices.ContainsFunc(side, func(f remote.SidecarFile) bool { return f.Suffix == suffix }) {
+			side = append(side, remote.SidecarFile{Suffix: suffix, Size: int64(len(files[suffix])), R: bytes.NewReader(files[suffix])})
+		}
+	}
+	object, size, err := remote.NewSidecar(side)
+	b.Object(l.Key(rec, storefmt.SideSuffix), b.must(io.ReadAll(io.NewSectionReader(object, 0, size))), nil)
+	b.must(nil, err)
+	metadata := MetadataOf(rec)
+	kafka, _ := layout.Find(layout.Kafka, 0)
+	maps.Copy(metadata, kafka.AboutSegment(func(name string) ([]byte, error) { return l.files()[name], nil }, start, end))
+	if l.Sparse {
+		metadata[storefmt.CompactedKey] = storefmt.CompactedSparse
+	}
+	b.Object(l.Key(rec, storefmt.LogSuffix), content, metadata)
+	return rec
+}
+
+// Key returns the key of rec's object with the given suffix.
+func (l *Log) Key(rec marker.Record, suffix string) string { return l.reg.Key(rec, suffix) }
+
+func (l *Log) files() map[string][]byte {
+	epochs := fmt.Appendf(nil, "0\n%d\n", len(l.Epochs))
+	for _, e := range l.Epochs {
+		epochs = fmt.Appendf(epochs, "%d %d\n", e[0], e[1])
+	}
+	return map[string][]byte{"partition.metadata": []byte("version: 0\ntopic_id: " + l.topic), "leader-epoch-checkpoint": epochs}
+}
+
+// Describe stores the volume's manifests. They leave out the segments below each log's Start.
+func (r *Replica) Describe() {
+	volume := storefmt.VolumeManifest{Written: time.Now(), Volume: r.Owner.Volume, Partitions: map[string]string{}, Logs: map[string]storefmt.LogState{}, Files: r.Files}
+	volume.Home = storefmt.JoinKey(Prefix, r.Name)
+	for path, l := range r.Logs {
+		volume.Logs[path] = storefmt.LogState{Start: l.Start, Files: l.files()}
+		m := storefmt.Manifest{
+			Written: volume.Written, Path: path, Incarnation: l.inc.String(), Registry: map[string]storefmt.Registration{l.inc.String(): l.reg}, Next: l.Start, Files: l.files(),
+			Records: slices.DeleteFunc(slices.Clone(l.Records), func(rec marker.Record) bool { return rec.Start < l.Start }),
+		}
+		m.Compacted = l.Compacted
+		m.Cleaner = l.Cleaner
+		if len(m.Records) == 0 {
+			continue
+		}
+		for _, rec := range m.Records {
+			if rec.Start == m.Next || l.Contiguous {
+				m.Next = rec.End + 1
+			}
+		}
+		if l.Snapshot != nil {
+			m.Files[fmt.Sprintf("%020d.snapshot", m.Next)] = l.Snapshot
+		}
+		volume.Partitions[m.Incarnation] = path
+		r.b.Object(storefmt.ManifestKey(Prefix, r.Name, l.inc), r.b.must(storefmt.EncodeManifest(m)), nil)
+	}
+	r.b.Object(storefmt.VolumeManifestKey(Prefix, r.Name), r.b.must(storefmt.EncodeManifest(volume)), nil)
+}

@@ -1,0 +1,309 @@
+package catalog
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// skip is a range of offsets between two segments in which a replica has no record.
+type skip struct {
+	from, next uint64
+	by         *replica
+}
+
+// hole is a range of offsets, both inclusive, that a chain lacks.
+type hole struct{ from, to uint64 }
+
+// decideChain picks the log's segments, and reports what is missing among and after them.
+func (m *merge) decideChain() {
+	m.readManifestsOnHistory()
+	all := m.alignedWithReplicas(m.onHistory())
+	chain, holes := m.longest(all, m.preferred)
+	if len(holes) > 0 && m.q.Group == "" {
+		enough := m.end(chain)
+		chain, _ = m.longest(all, func(*Copy) bool { return true })
+		for n := len(chain) - 1; n >= 0 && chain[n].Start >= enough && !m.preferred(chain[n].Copies[0]); n-- {
+			chain = chain[:n]
+		}
+		holes = m.holesIn(chain)
+	}
+	for _, s := range chain {
+		if m.q.Group != "" {
+			s.Copies = slices.DeleteFunc(s.Copies, func(c *Copy) bool { return !m.preferred(c) })
+		}
+	}
+	m.Segments, m.Next = chain, m.end(chain)
+	if last := m.lastStranded(all); last != nil {
+		holes = append(holes, hole{m.Next, last.End})
+	}
+	for _, h := range holes {
+		if !m.reportHole(h, all) {
+			break
+		}
+	}
+	m.Empty = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(m.Empty))), func(start uint64) bool {
+		return start < m.Start || start >= m.Next || m.covers(start, start)
+	})
+	m.reportSkips()
+	for _, s := range all {
+		if s.damaged && s.End < m.Next && !slices.ContainsFunc(holes, s.overlaps) {
+			m.add(BadObject, s.Start, s.End, "offsets %d to %d come from another copy: %s", s.Start, s.End, s.lost)
+		}
+	}
+}
+
+func (s *Segment) overlaps(h hole) bool { return s.Start <= h.to && s.End >= h.from }
+
+// preferred reports whether a copy can be used without downloading what Kafka would copy anyway. A
+// query for no volume has no replica that Kafka could copy from.
+func (m *merge) preferred(c *Copy) bool {
+	if m.q.Group != "" {
+		return c.Record.Shared() && (c.Registration.Shift != 0 || c.root == storefmt.SharedKey(m.c.opt.SharePrefix, m.q.Group, m.Name))
+	}
+	return c.Owner == nil || !c.Owner.Running || m.q.Volume == nil
+}
+
+// readManifestsOnHistory collects the skipped offsets, the empty segments and the producer
+// snapshots from the parts of the manifests that are on the history.
+func (m *merge) readManifestsOnHistory() {
+	for _, r := range m.replicas {
+		if r.manifest == nil {
+			continue
+		}
+		// Below Next, neighbours in the manifest are neighbours in the replica's log.
+		from, diverged := beginOf(r.manifest), false
+		for _, rec := range r.manifest.Records {
+			if rec.Start >= r.manifest.Next {
+				break
+			}
+			if diverged = !m.history.has(m.segment(rec).epoch, rec.End); diverged {
+				break
+			}
+			if from < rec.Start {
+				m.skips = append(m.skips, skip{from, rec.Start, r})
+			}
+			from = rec.End + 1
+		}
+		if diverged {
+			continue
+		}
+		if from < r.manifest.Next {
+			m.skips = append(m.skips, skip{from, r.manifest.Next, r})
+		}
+		m.Empty = append(m.Empty, r.manifest.Empty...)
+		if snapshot := r.manifest.Files[segment.Stem(r.manifest.Next)+snapshotSuffix]; len(snapshot) > 0 {
+			m.snapshots[r.manifest.Next] = snapshot
+		}
+	}
+	// A replica that was restored with a gap skips offsets that others have.
+	starts := map[uint64]bool{}
+	for _, s := range m.segments {
+		starts[s.Start] = starts[s.Start] || m.history.has(s.epoch, s.End)
+	}
+	m.skips = slices.DeleteFunc(m.skips, func(s skip) bool { return starts[s.from] || !m.maySkipTo(s.next) })
+	slices.SortFunc(m.skips, func(a, b skip) int { return cmp.Or(cmp.Compare(a.from, b.from), rank(a.by == m.own, b.by == m.own)) })
+	m.skips = slices.CompactFunc(m.skips, func(a, b skip) bool { return a.from == b.from && a.next == b.next })
+}
+
+// reportSkips reports the offsets that the chain lacks because another replica's log skips them
+// too.
+func (m *merge) reportSkips() {
+	for _, s := range m.skips {
+		if s.by != m.own && s.from >= m.Start && s.next <= m.Next && !m.covers(s.from, s.next-1) {
+			m.add(Skipped, s.from, s.next-1, "offsets %d to %d have no records on volume %s: compaction removed them, or the volume was restored with a gap there", s.from, s.next-1, s.by.volume.Name)
+		}
+	}
+}
+
+// covers reports whether segments of the log contain both offsets.
+func (l *Log) covers(first, last uint64) bool {
+	contains := func(offset uint64) bool {
+		i, _ := slices.BinarySearchFunc(l.Segments, offset, func(s *Segment, offset uint64) int { return cmp.Compare(s.End, offset) })
+		return i < len(l.Segments) && l.Segments[i].Start <= offset
+	}
+	return contains(first) && contains(last)
+}
+
+// advance returns the first offset at or after the given one that may have a record.
+func (m *merge) advance(offset uint64) uint64 {
+	for _, s := range m.skips {
+		if s.from <= offset && offset < s.next {
+			offset = s.next
+		}
+	}
+	return offset
+}
+
+// end returns the offset that follows a chain.
+func (m *merge) end(chain []*Segment) uint64 {
+	if len(chain) == 0 {
+		return m.Start
+	}
+	return m.advance(chain[len(chain)-1].End + 1)
+}
+
+// onHistory returns the segments on the history that have records at or above the log start,
+// ascending. Of two with the same offsets and different bytes it keeps one.
+func (m *merge) onHistory() (all []*Segment) {
+	for _, s := range m.segments {
+		if s.End >= m.Start && m.history.has(s.epoch, s.End) {
+			slices.SortFunc(s.Copies, compareCopies)
+			all = append(all, s)
+		}
+	}
+	slices.SortFunc(all, func(a, b *Segment) int {
+		if c := cmp.Or(cmp.Compare(a.Start, b.Start), cmp.Compare(a.End, b.End), rank(len(a.Copies) > 0, len(b.Copies) > 0)); c != 0 || len(a.Copies) == 0 {
+			return c
+		}
+		x, y := a.Copies[0], b.Copies[0]
+		return cmp.Or(rank(x.verified(), y.verified()), rank(x.own, y.own), y.stored.Compare(x.stored), rank(a.named, b.named), cmp.Compare(x.stem, y.stem))
+	})
+	return slices.CompactFunc(all, func(b, a *Segment) bool {
+		if a.Start != b.Start || a.End != b.End {
+			return false
+		}
+		// A segment that a volume has uploaded again, or that failed verification, is not a
+		// conflict.
+		if len(a.Copies) > 0 && len(b.Copies) > 0 {
+			x, y := a.Copies[0], b.Copies[0]
+			if x != y && x.verified() && y.verified() && (x.private == nil || x.private != y.private) {
+				m.add(Conflict, a.Start, Unbounded, "offsets %d to %d exist twice with different bytes, and the leader epochs do not show which copy is correct: %s and %s",
+					a.Start, a.End, min(x.stem, y.stem)+storefmt.LogSuffix, max(x.stem, y.stem)+storefmt.LogSuffix)
+			}
+		}
+		return true
+	})
+}
+
+// verified reports whether the uploader found the segment valid in the broker's format.
+func (c *Copy) verified() bool { return c.Record.Flags&marker.FlagSums == 0 }
+
+// cost orders the ways to get a segment: keep it, take a reference on it, download it.
+func (c *Copy) cost() int {
+	switch {
+	case c.own:
+		return 0
+	case c.Owner == nil:
+		return 1
+	case !c.Owner.Running:
+		return 1 << 10
+	}
+	return 1<<10 + 1
+}
+
+func compareCopies(a, b *Copy) int {
+	return cmp.Or(rank(a.Owner == nil, b.Owner == nil), rank(!a.pendingDeletion, !b.pendingDeletion), rank(len(a.sidecars) > 0, len(b.sidecars) > 0),
+		cmp.Compare(a.cost(), b.cost()), cmp.Compare(len(b.refs), len(a.refs)), cmp.Compare(a.stem, b.stem))
+}
+
+// route is the best way to continue a log with a segment.
+type route struct {
+	*Segment
+	then  *route
+	reach uint64 // the offset that follows its last segment
+	cost  int
+}
+
+func (r *route) beats(other *route) bool {
+	return other == nil || cmp.Or(cmp.Compare(r.reach, other.reach), cmp.Compare(other.cost, r.cost)) > 0
+}
+
+// longest returns the chain of segments with a usable copy that reaches furthest from the log
+// start, and after each hole continues with the next existing segment. A chain changes from one
+// replica's segments to another's only where one ends and the other begins.
+func (m *merge) longest(all []*Segment, usable func(*Copy) bool) (chain []*Segment, holes []hole) {
+	best := map[uint64]*route{} // by base offset
+	var routes []*route
+	for _, s := range slices.Backward(all) {
+		i := slices.IndexFunc(s.Copies, usable)
+		if i < 0 {
+			continue
+		}
+		r := &route{Segment: s, reach: m.advance(s.End + 1), cost: s.Copies[i].cost()}
+		if r.then = best[r.reach]; r.then != nil {
+			r.reach, r.cost = r.then.reach, r.cost+r.then.cost
+		}
+		if routes = append(routes, r); r.beats(best[s.Start]) {
+			best[s.Start] = r
+		}
+	}
+	slices.Reverse(routes)
+	var next *route
+	for _, r := range routes { // the first segment may begin below the log start
+		if r.Start <= m.advance(m.Start) && r.beats(next) {
+			next = r
+		}
+	}
+	for {
+		for ; next != nil; next = next.then {
+			chain = append(chain, next.Segment)
+		}
+		end := m.end(chain)
+		for len(routes) > 0 && routes[0].Start < end {
+			routes = routes[1:]
+		}
+		if len(routes) == 0 {
+			break
+		}
+		next = best[routes[0].Start]
+	}
+	return chain, m.holesIn(chain)
+}
+
+func (m *merge) holesIn(chain []*Segment) (holes []hole) {
+	for i, s := range chain {
+		if from := m.advance(m.end(chain[:i])); from < s.Start {
+			holes = append(holes, hole{from, s.Start - 1})
+		}
+	}
+	return holes
+}
+
+// lastStranded returns the last segment beyond the chain whose records were once in the store but
+// are not in any running replica's private objects. Such a segment is lost, or no chain leads to
+// it.
+func (m *merge) lastStranded(all []*Segment) (last *Segment) {
+	var covered uint64
+	if chain, holes := m.longest(all, func(*Copy) bool { return m.q.Group == "" }); len(holes) == 0 {
+		covered = m.end(chain)
+	}
+	for _, s := range all {
+		private := m.q.Group != "" && len(s.Copies) > 0 && !slices.ContainsFunc(s.Copies, m.preferred)
+		m.Private = m.Private || private
+		if s.End >= max(m.Next, covered) && !private && (last == nil || s.End > last.End) {
+			last = s
+		}
+	}
+	return last
+}
+
+// reportHole adds the finding for a hole. It returns false if the log now ends before the hole.
+func (m *merge) reportHole(h hole, all []*Segment) bool {
+	why, lost := "no replica has uploaded them, or the upload is lost together with its manifest", false
+	for _, s := range all {
+		switch {
+		case !s.overlaps(h):
+		case len(s.Copies) == 0:
+			why, lost = cmp.Or(s.lost, "a manifest names a segment whose object is missing"), true
+			m.missing = append(m.missing, s)
+		case !lost && m.q.Group != "" && !m.preferred(s.Copies[0]):
+			why = "they are only in one volume's private objects"
+		case !lost && m.Compacted:
+			why = "they are only in compacted segments that no usable manifest leads to"
+		case !lost:
+			why = "they are only in a segment whose base offset does not follow the end of another segment"
+		}
+	}
+	if !lost && len(m.Running) > 0 {
+		m.add(Pending, h.from, Unbounded, "the log ends before offset %d although the store has later records; "+
+			"a running replica will supply the rest. Offsets %d to %d cannot be used: %s", h.from, h.from, h.to, why)
+		m.EndBefore(h.from)
+		return false
+	}
+	m.add(Gap, h.from, h.to, "offsets %d to %d are missing: %s", h.from, h.to, why)
+	return true
+}

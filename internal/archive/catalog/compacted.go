@@ -1,0 +1,220 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// Each replica of a compacted partition cleans its log at other times, and the store also has
+// segments that a replica has since replaced. If an old version of one segment were followed by a
+// new version of a later one, the log could have a record without the tombstone that deleted it, or
+// a transaction without its abort marker.
+//
+// The chain is therefore the content of one manifest. Only complete segments, from which the cleaner
+// has removed nothing, and the tail may continue it.
+
+// generation is the chain that one replica's manifest leads to.
+type generation struct {
+	by       *replica // nil for the chain that consists only of complete segments
+	segments []*Segment
+	holes    []hole // the manifest's segments without a usable copy
+	next     uint64
+	empty    []uint64
+	cleaning cleaning
+}
+
+// intact returns the offset up to which the generation has all records.
+func (g *generation) intact() uint64 {
+	if len(g.holes) > 0 {
+		return g.holes[0].from
+	}
+	return g.next
+}
+
+// isCompacted reports whether a manifest or the metadata of an upload says that the log is compacted.
+func (m *merge) isCompacted() bool {
+	return m.Compacted || slices.ContainsFunc(m.replicas, func(r *replica) bool {
+		return r.manifest != nil && r.manifest.Compacted || r.state != nil && r.state.compacted
+	})
+}
+
+// noteCompaction records what the metadata of an upload that no manifest names says about compaction.
+// An upload without the entry was made before the cleaner had worked on its replica.
+func (m *merge) noteCompaction(s *Segment, metadata map[string]string) {
+	value, compacted := metadata[storefmt.CompactedKey]
+	m.Compacted = m.Compacted || compacted
+	s.complete = s.complete || value == storefmt.CompactedComplete || !compacted && !s.named && s.shift == 0
+}
+
+// decideCompactedChain is decideChain for a compacted log.
+func (m *merge) decideCompactedChain(ctx context.Context) error {
+	all := m.everyGeneration()
+	generations := []*generation{{next: m.Start}}
+	described := m.Start
+	for _, r := range m.replicas {
+		if r.manifest != nil {
+			g := m.generationOf(r)
+			generations, described = append(generations, g), max(described, g.intact())
+		}
+	}
+	if err := m.findComplete(ctx, all, described); err != nil {
+		return err
+	}
+	for _, g := range generations {
+		m.continueGeneration(g, all)
+	}
+	g := slices.MinFunc(generations, m.compareGenerations)
+	m.Segments, m.Next = g.segments, g.next
+	m.cleaning = g.cleaning
+	m.Empty = slices.DeleteFunc(g.empty, func(start uint64) bool { return start < m.Start || start >= m.Next })
+	for _, s := range m.Segments {
+		if m.q.Group != "" {
+			s.Copies = slices.DeleteFunc(s.Copies, func(c *Copy) bool { return !m.preferred(c) })
+		}
+		if s.damaged {
+			m.add(BadObject, s.Start, s.End, "offsets %d to %d come from another copy: %s", s.Start, s.End, s.lost)
+		}
+	}
+	for _, h := range append(g.holes, m.strandedAfterChain(all)...) {
+		if !m.reportHole(h, all) {
+			break
+		}
+	}
+	return nil
+}
+
+// everyGeneration returns all segments on the history that have records at or above the log start,
+// ascending. They may overlap.
+func (m *merge) everyGeneration() (all []*Segment) {
+	order := func(a, b segmentKey) int {
+		return cmp.Or(cmp.Compare(a.start, b.start), slices.Compare(a.digest[:], b.digest[:]))
+	}
+	for _, key := range slices.SortedFunc(maps.Keys(m.segments), order) {
+		if s := m.segments[key]; s.End >= m.Start && m.history.has(s.epoch, s.End) {
+			slices.SortFunc(s.Copies, compareCopies)
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+// usable reports whether a segment has a copy that the query accepts.
+func (m *merge) usable(s *Segment) bool {
+	return slices.ContainsFunc(s.Copies, func(c *Copy) bool { return m.q.Group == "" || m.preferred(c) })
+}
+
+// generationOf returns the part of a replica's manifest that is on the history, and that the query
+// can use.
+func (m *merge) generationOf(r *replica) *generation {
+	manifest := r.manifest
+	g := &generation{by: r, next: max(m.Start, beginOf(manifest)), empty: slices.Clone(manifest.Empty), cleaning: cleaningOf(r)}
+	if g.next > m.Start {
+		g.holes = append(g.holes, hole{m.Start, g.next - 1})
+	}
+	for _, rec := range manifest.Records {
+		s := m.segment(rec)
+		switch {
+		case rec.End < m.Start || rec.Start >= manifest.Next:
+			continue
+		case !m.history.has(s.epoch, s.End):
+			return g
+		case m.usable(s):
+			g.segments = append(g.segments, s)
+		case len(s.Copies) > 0:
+			m.Private, g.next = true, max(g.next, s.Start)
+			return g
+		default:
+			g.holes = append(g.holes, hole{max(s.Start, m.Start), s.End})
+		}
+		g.next = s.End + 1
+	}
+	last, epochs := manifest.Next-1, history(epochsIn(manifest.Files))
+	if manifest.Next < g.next || manifest.Next > g.next && !m.history.has(epochs.at(last), last) {
+		return g
+	}
+	g.next = manifest.Next
+	if snapshot := manifest.Files[segment.Stem(g.next)+snapshotSuffix]; len(snapshot) > 0 {
+		m.snapshots[g.next] = snapshot
+	}
+	return g
+}
+
+// findComplete reads the metadata of the named segments that extend beyond an offset. There are
+// usually none.
+func (m *merge) findComplete(ctx context.Context, all []*Segment, offset uint64) error {
+	unknown := slices.DeleteFunc(slices.Clone(all), func(s *Segment) bool {
+		return s.End < offset || !s.named || s.complete || !m.usable(s)
+	})
+	return each(ctx, unknown, func(ctx context.Context, s *Segment) error {
+		value, err := m.compactedValue(ctx, s)
+		s.complete = value == storefmt.CompactedComplete
+		return err
+	})
+}
+
+// compactedValue returns a segment's value of [storefmt.CompactedKey], or "" if that is unknown.
+func (l *Log) compactedValue(ctx context.Context, s *Segment) (string, error) {
+	info, err := l.c.opt.Store.Head(ctx, s.Copies[0].stem+storefmt.LogSuffix)
+	if unreadable(err) {
+		return "", nil
+	}
+	return info.Metadata[storefmt.CompactedKey], err
+}
+
+// continueGeneration ends a generation before its trailing holes, and appends the complete segments
+// that follow.
+func (m *merge) continueGeneration(g *generation, all []*Segment) {
+	for n := len(g.holes); n > 0 && (len(g.segments) == 0 || g.holes[n-1].from > g.segments[len(g.segments)-1].End); n-- {
+		g.next, g.holes = g.holes[n-1].from, g.holes[:n-1]
+	}
+	g.cleaning.end = g.next
+	for len(all) > 0 && all[0].Start <= g.next {
+		var longest *Segment
+		for ; len(all) > 0 && all[0].Start <= g.next; all = all[1:] {
+			s := all[0]
+			// Only the first segment may begin earlier, with records that are deleted.
+			follows := s.Start == g.next || g.next == m.Start && len(g.segments) == 0
+			if follows && s.complete && m.usable(s) && (longest == nil || s.End > longest.End) {
+				longest = s
+			}
+		}
+		if longest != nil {
+			g.segments, g.next = append(g.segments, longest), longest.End+1
+		}
+	}
+}
+
+// compareGenerations orders the best generation first. That is the one that reaches furthest, unless
+// that takes downloads of records that a running replica will supply anyway.
+func (m *merge) compareGenerations(a, b *generation) int {
+	local := func(g *generation) bool {
+		return m.q.Volume != nil && len(m.Running) > 0 && len(g.holes) == 0 && len(g.segments) > 0 &&
+			!slices.ContainsFunc(g.segments, func(s *Segment) bool { return !slices.ContainsFunc(s.Copies, m.preferred) })
+	}
+	order := cmp.Or(rank(local(a), local(b)), cmp.Compare(b.intact(), a.intact()), cmp.Compare(b.next, a.next), rank(a.by != nil, b.by != nil))
+	if order != 0 || a.by == nil {
+		return order
+	}
+	return cmp.Or(rank(a.by == m.own, b.by == m.own), b.by.manifest.Written.Compare(a.by.manifest.Written), cmp.Compare(a.by.volume.Name, b.by.volume.Name))
+}
+
+// strandedAfterChain returns the hole, if any, between the chain and the end of the last segment that
+// it does not lead to. An intact segment does not count while a running replica has the partition.
+func (m *merge) strandedAfterChain(all []*Segment) []hole {
+	next := m.Next
+	for _, s := range all {
+		m.Private = m.Private || len(s.Copies) > 0 && !m.usable(s)
+		if len(m.Running) == 0 || len(s.Copies) == 0 && s.named {
+			next = max(next, s.End+1)
+		}
+	}
+	if next == m.Next {
+		return nil
+	}
+	return []hole{{m.Next, next - 1}}
+}

@@ -1,0 +1,171 @@
+package catalog
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// removal summarizes a [storefmt.FinalManifest]: a replica that the broker has removed, because the
+// topic was deleted or because the replica has moved.
+type removal struct {
+	object           objstore.Info
+	cluster, topicID string
+	inc              marker.Incarnation
+	at, until        time.Time // by the writer's clock
+	moved            bool
+}
+
+// manifestLag bounds the time from reading a volume's directories to stamping its manifest.
+const manifestLag = 30 * time.Second
+
+// addRemovals reads a volume's final manifests, and marks the directories as removed that its older
+// manifests still list. An unusable final manifest concerns no existing partition, so it is not
+// among the volume's findings.
+func (c *Catalog) addRemovals(ctx context.Context, v *Volume, objects []objstore.Info) error {
+	v.removals = map[string][]*removal{}
+	var mu sync.Mutex
+	return each(ctx, objects, func(ctx context.Context, o objstore.Info) error {
+		m, problem, err := readManifest[storefmt.FinalManifest](ctx, c.opt.Store, o)
+		mu.Lock()
+		defer mu.Unlock()
+		if problem != nil {
+			v.removalFindings = append(v.removalFindings, *problem)
+		}
+		if m == nil {
+			return err
+		}
+		name, _, _ := partitionName(m.Manifest.Path)
+		r := &removal{object: o, cluster: m.Cluster, topicID: topicIn(m.Manifest.Files), at: m.Removed, until: m.Until, moved: m.Moved}
+		if name != m.Manifest.Path || name == "" || r.topicID == "" {
+			v.removalFindings = append(v.removalFindings, About(BadObject, "", "%s cannot be used: it describes no Kafka partition", o.Key))
+			return nil
+		}
+		r.inc, _ = marker.ParseIncarnation(m.Manifest.Incarnation) // zero if nothing was uploaded
+		v.removals[name] = append(v.removals[name], r)
+		for _, d := range v.dirs[name] {
+			d.current = d.current && !r.ended(d.topicID, d.inc, d.at.written)
+		}
+		slices.SortStableFunc(v.dirs[name], func(a, b *directory) int { return rank(a.current, b.current) })
+		return nil
+	})
+}
+
+// ended reports whether the removal ended a directory that its volume described at the given time.
+func (r *removal) ended(topicID string, inc marker.Incarnation, described time.Time) bool {
+	return topicID == r.topicID && (!described.After(r.at) || inc == r.inc && described.Sub(r.at) <= manifestLag)
+}
+
+// keeps reports whether the removal stands for a deleted topic that can still be attached, as far as
+// its volume knows.
+func (c *Catalog) keeps(r *removal) bool { return !r.moved && c.opt.Now.Before(r.until) }
+
+// addRemovedReplicas adds the replicas that brokers have removed, for a query that names a topic id
+// and is on behalf of no volume. The log start offset of a replica that has only moved is outdated,
+// but the highest one of all replicas counts.
+func (m *merge) addRemovedReplicas(ctx context.Context) error {
+	if m.q.Volume != nil || m.q.TopicID == "" {
+		return nil
+	}
+	var removed []*replica
+	for _, v := range m.c.volumes {
+		for _, r := range v.removals[m.Name] {
+			inCluster := m.q.Cluster == "" || r.cluster == "" || r.cluster == m.q.Cluster
+			if r.topicID == m.q.TopicID && inCluster && !v.Clone() && v != m.q.Except && m.q.unusable[r.object.Key] == "" {
+				at := stamp{r.at, r.object.Modified}
+				removed = append(removed, &replica{volume: v, topic: r.topicID, directory: &directory{inc: r.inc, topicID: r.topicID, at: at, removal: r}})
+			}
+		}
+	}
+	if len(m.replicas) == 0 && len(removed) > 0 && !slices.ContainsFunc(removed, func(r *replica) bool { return m.c.keeps(r.removal) }) {
+		m.add(UnknownStart, 0, Unbounded, "the replicas in the store have moved away, or their backup.keep_deleted is over: records may have been deleted since")
+	}
+	if err := each(ctx, removed, m.c.readRemovedReplica); err != nil {
+		return err
+	}
+	for _, r := range removed {
+		if r.problem != nil {
+			m.add(r.problem.Kind, 0, Unbounded, "%s", r.problem.Text)
+		}
+		if r.manifest != nil {
+			m.replicas = append(m.replicas, r)
+		}
+	}
+	return nil
+}
+
+func (c *Catalog) readRemovedReplica(ctx context.Context, r *replica) error {
+	final, problem, err := readManifest[storefmt.FinalManifest](ctx, c.opt.Store, r.removal.object)
+	if r.problem = problem; final == nil {
+		return err
+	}
+	r.manifest = &final.Manifest
+	state := &report{at: r.at, start: final.LogStart, epochs: epochsIn(final.Manifest.Files)}
+	r.listing = listing{listed: true, state: state, logStart: final.LogStart, checkpointed: final.Checkpointed, watermark: final.Watermark}
+	r.reports = []*report{state}
+	return nil
+}
+
+// serves reports whether the broker uses the directory as a replica.
+func (d *directory) serves() bool { return !d.stray && !d.earlier && d.removal == nil }
+
+// Continued reports whether the partition of a replica that volume v has removed continued on a
+// running volume, which means that the replica has only moved. uploaded is then the offset below
+// which one of the running replicas has uploaded or deleted every segment.
+//
+// A volume whose broker is down also lists a deleted topic. The evidence is therefore a later leader
+// epoch, which every reassignment that removes a replica begins, or another log directory of the
+// same broker.
+func (c *Catalog) Continued(ctx context.Context, v *Volume, final *storefmt.FinalManifest) (moved bool, uploaded uint64, err error) {
+	topicID, epoch := topicIn(final.Manifest.Files), history(epochsIn(final.Manifest.Files)).last().Epoch
+	for _, other := range c.volumes {
+		if !other.Running || other.Clone() || other.Cluster != v.Cluster || !other.Heartbeat.After(final.Removed) {
+			continue
+		}
+		for _, d := range other.dirs[final.Manifest.Path] {
+			if !d.current || d.stray || d.future || d.topicID != topicID || d.state == nil {
+				continue
+			}
+			later := epoch != unknownEpoch && history(d.state.epochs).last().Epoch > epoch
+			moved = moved || later || other.sameNode(v) && !other.sameLogDir(v)
+			m, _, err := readManifest[storefmt.Manifest](ctx, c.opt.Store, other.manifests[d.inc])
+			if err != nil {
+				return false, 0, err
+			}
+			if uploaded = max(uploaded, d.state.start, d.logStart); m != nil {
+				uploaded = max(uploaded, m.Next)
+			}
+		}
+	}
+	return moved, uploaded, nil
+}
+
+// deletedPartitions returns the topic ids of the deleted topics by the names of their partitions. A
+// partition must have a final manifest, and the saved cluster state must confirm the deletion. Final
+// manifests alone can also mean that the replicas have moved to volumes that do not list them yet,
+// and a restore must not leave out records on a guess. It makes no request without final manifests.
+func (c *Catalog) deletedPartitions(ctx context.Context, cluster string) (map[string][]string, error) {
+	if !slices.ContainsFunc(c.volumes, func(v *Volume) bool { return len(v.removals) > 0 }) {
+		return nil, nil
+	}
+	state, _, err := c.ClusterState(ctx, cluster) // an unusable state confirms nothing
+	if err != nil {
+		return nil, err
+	}
+	deleted := map[string][]string{}
+	for _, v := range c.volumes {
+		for name, removals := range v.removals {
+			for _, r := range removals {
+				if saved := state.Topic(r.topicID); saved != nil && !saved.Deleted.IsZero() && !v.Clone() {
+					deleted[name] = append(deleted[name], r.topicID)
+				}
+			}
+		}
+	}
+	return deleted, nil
+}

@@ -1,0 +1,100 @@
+package catalog
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// The digest of an encrypted upload is keyed. If only some replicas encrypt, or if they have
+// different digest keys, the same segment therefore has several digests.
+
+// extent is what two uploads of the same segment have in common, whatever their digests are.
+type extent struct {
+	start, end uint64
+	size       int64
+}
+
+func byDigest(a, b segmentKey) int { return slices.Compare(a.digest[:], b.digest[:]) }
+
+// formsOf returns a digest, followed by its keyed form for each digest key that is loaded.
+func (c *Catalog) formsOf(digest marker.Digest) []marker.Digest {
+	forms := []marker.Digest{digest}
+	for _, key := range keyring.Of(c.opt.Store).Loaded() {
+		if keyed := key.Digest(digest); !slices.Contains(forms, keyed) {
+			forms = append(forms, keyed)
+		}
+	}
+	return forms
+}
+
+// joinEncryptedCopies makes the uploads of one segment copies of each other, if only encryption gives
+// them different digests. A compacted log needs no such step, because it has no conflicts, and its
+// chain comes from one manifest.
+func (m *merge) joinEncryptedCopies() {
+	if m.isCompacted() {
+		return
+	}
+	same := map[extent][]segmentKey{}
+	for key, s := range m.segments {
+		at := extent{s.Start, s.End, s.Size}
+		same[at] = append(same[at], key)
+	}
+	for _, keys := range same {
+		slices.SortFunc(keys, byDigest)
+		for len(keys) > 1 {
+			first, group := keys[0], []*Segment{m.segments[keys[0]]}
+			keys = slices.DeleteFunc(keys[1:], func(key segmentKey) bool {
+				if !m.sameContent(first, key) {
+					return false
+				}
+				group = append(group, m.segments[key])
+				return true
+			})
+			joinCopies(group)
+		}
+	}
+}
+
+// sameContent reports whether two segments with the same extent have the same bytes. If the keys do
+// not allow a comparison of their digests, equal timestamps and leader epochs are enough.
+func (m *merge) sameContent(a, b segmentKey) bool {
+	x, y, forms := m.segments[a], m.segments[b], m.c.formsOf(a.digest)
+	switch {
+	case x.shift != y.shift:
+		return false
+	case slices.Contains(forms, b.digest), slices.Contains(m.c.formsOf(b.digest), a.digest):
+		return true
+	case len(x.Copies) == 0 || len(y.Copies) == 0 || x.epoch != y.epoch || x.first != y.first || x.last != y.last:
+		return false
+	}
+	encryptedX, encryptedY, digestKeys := remote.IsEncrypted(x.Copies[0].Record), remote.IsEncrypted(y.Copies[0].Record), len(forms)-1
+	return digestKeys == 0 && (encryptedX || encryptedY) || digestKeys > 1 && encryptedX && encryptedY
+}
+
+// joinCopies gives each segment of a group the copies of all.
+func joinCopies(group []*Segment) {
+	if len(group) < 2 {
+		return
+	}
+	var joined Segment
+	for _, s := range group {
+		for _, c := range s.Copies {
+			if !slices.Contains(joined.Copies, c) {
+				joined.Copies = append(joined.Copies, c)
+			}
+		}
+		joined.lost, joined.named, joined.damaged = cmp.Or(joined.lost, s.lost), joined.named || s.named, joined.damaged || s.damaged
+	}
+	for _, s := range group {
+		s.Copies, s.lost, s.named, s.damaged = slices.Clone(joined.Copies), joined.lost, joined.named, joined.damaged
+	}
+}
+
+// shareCopies reports whether joinCopies has joined two segments.
+func shareCopies(a, b *Segment) bool {
+	return len(a.Copies) > 0 && slices.Contains(b.Copies, a.Copies[0])
+}

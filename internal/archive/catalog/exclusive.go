@@ -1,0 +1,203 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/tierfs/tierfs/internal/store/remote"
+)
+
+// Range is a range of offsets of one partition.
+type Range struct {
+	Partition string // the directory name, such as "orders-0"
+	TopicID   string // empty if unknown
+	From, To  uint64 // both inclusive; To is [Unbounded] if the last offset is unknown
+}
+
+func (r Range) String() string {
+	if r.To == Unbounded {
+		return fmt.Sprintf("%s: offsets from %d", r.Partition, r.From)
+	}
+	return fmt.Sprintf("%s: offsets %d to %d", r.Partition, r.From, r.To)
+}
+
+// Deletion is an upload that is about to be deleted.
+type Deletion struct {
+	Stem  string // its keys without their suffixes
+	Path  string // of the partition's directory, as its keys have it
+	Start uint64 // its base offset
+}
+
+// Exclusive returns the offsets that the logs have now, and would lack after the deletion of some
+// uploads, and of the packs and final manifests with the given keys. These objects are those of the
+// volume v, which may be nil. The error wraps [remote.ErrLaterObject] if a later version of tierfs
+// has stored a part of these logs. No other method may run meanwhile.
+func (c *Catalog) Exclusive(ctx context.Context, v *Volume, deletions []Deletion, keys []string) ([]Range, error) {
+	deleted, byName := map[string]string{}, map[string][]Deletion{}
+	for _, key := range keys {
+		deleted[key] = "it is deleted"
+	}
+	for _, d := range deletions {
+		dir, err := c.fullPath(ctx, d.Path, d.Stem)
+		if err != nil {
+			return nil, err
+		}
+		name, _, _ := partitionName(dir)
+		name = cmp.Or(name, dir)
+		deleted[d.Stem], byName[name] = "it is deleted", append(byName[name], d)
+	}
+	queries, err := c.affectedLogs(ctx, v, byName)
+	if err != nil {
+		return nil, err
+	}
+	var mu sync.Mutex
+	var all []Range
+	hasLog, inLog := map[string]bool{}, map[string]bool{} // by partition name, and by stem
+	err = each(ctx, queries, func(ctx context.Context, q Query) error {
+		before, after, err := c.logsAround(ctx, q, deleted)
+		if err != nil {
+			return err
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		all = append(all, before.minus(after)...)
+		hasLog[q.Name] = hasLog[q.Name] || len(before.Segments) > 0 || before.Start > 0
+		for _, s := range before.Segments {
+			for _, one := range s.Copies {
+				inLog[one.stem] = true
+			}
+		}
+		return nil
+	})
+	// Uploads without a log belong to a broker other than Kafka, or their metadata is lost.
+	for name, uploads := range byName {
+		if uploads = slices.DeleteFunc(uploads, func(d Deletion) bool { return inLog[d.Stem] }); !hasLog[name] && len(uploads) > 0 {
+			first := slices.MinFunc(uploads, func(a, b Deletion) int { return cmp.Compare(a.Start, b.Start) })
+			all = append(all, Range{Partition: name, From: first.Start, To: Unbounded})
+		}
+	}
+	return joinRanges(all), err
+}
+
+// affectedLogs returns the queries for the logs that may lose records with a volume's objects: those
+// that a restore of the volume reads, and those that an attach reads. Only the latter include deleted
+// topics, and attached topics, whose objects are stored under the name of their source.
+func (c *Catalog) affectedLogs(ctx context.Context, v *Volume, byName map[string][]Deletion) (queries []Query, err error) {
+	if v != nil && len(byName) > 0 {
+		if _, _, err := c.Partitions(ctx, v); err != nil { // finds the directories without a manifest
+			return nil, err
+		}
+	}
+	topics, _, err := c.Topics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range topics {
+		for _, number := range t.Partitions {
+			q := t.Query(number)
+			if q.Tails = true; slices.Contains(t.Volumes, v) || t.Clone == nil && byName[q.Name] != nil {
+				queries = append(queries, q)
+			}
+		}
+	}
+	if v != nil {
+		queries = append(queries, v.tailQueries(v.backups)...)
+	}
+	for name := range byName {
+		q := Query{Name: name, Volume: v}
+		for _, q.TopicID = range q.topics() {
+			queries = append(queries, q)
+		}
+	}
+	type identity struct {
+		name, topicID, cluster string
+		volume                 *Volume
+	}
+	unique := map[identity]Query{}
+	for _, q := range slices.Backward(queries) { // the first of equal queries has the tails
+		unique[identity{q.Name, q.TopicID, q.Cluster, q.Volume}] = q
+	}
+	return slices.Collect(maps.Values(unique)), nil
+}
+
+// logsAround returns a log as it is now, and as it would be without the deleted objects.
+func (c *Catalog) logsAround(ctx context.Context, q Query, deleted map[string]string) (before, after *Log, err error) {
+	if before, err = c.Log(ctx, q); err != nil {
+		return nil, nil, err
+	}
+	if i := slices.IndexFunc(before.findings, func(f Finding) bool { return f.Kind == Unsupported }); i >= 0 {
+		return nil, nil, fmt.Errorf("%w: %s", remote.ErrLaterObject, before.findings[i])
+	}
+	q.unusable = deleted
+	after, err = c.Log(ctx, q)
+	return before, after, err
+}
+
+// topics returns the ids of the topics in which the query's volume had a partition of that name. An
+// empty id stands for the volume's newest directory.
+func (q Query) topics() []string {
+	ids := []string{""}
+	if q.Volume == nil {
+		return ids
+	}
+	dirs := q.Volume.dirs[q.Name]
+	for _, d := range dirs {
+		if d.topicID != dirs[0].topicID && !slices.Contains(ids, d.topicID) {
+			ids = append(ids, d.topicID)
+		}
+	}
+	return ids
+}
+
+// spans returns the ascending offsets of the log's segments and its tail.
+func (l *Log) spans() (spans []span) {
+	for _, s := range l.Segments {
+		spans = append(spans, span{s.Start, s.End + 1})
+	}
+	if l.Tail != nil {
+		spans = append(spans, l.Tail.spans...)
+	}
+	return spans
+}
+
+// minus returns the offsets that the log has and another one lacks.
+func (l *Log) minus(other *Log) (ranges []Range) {
+	rest := other.spans()
+	for _, s := range l.spans() {
+		for from := max(s.from, l.Start); from < s.next; {
+			switch next := s.next; {
+			case len(rest) > 0 && rest[0].next <= from:
+				rest = rest[1:]
+			case len(rest) > 0 && rest[0].from <= from:
+				from = rest[0].next
+			default:
+				if len(rest) > 0 {
+					next = min(next, rest[0].from)
+				}
+				ranges, from = append(ranges, Range{Partition: l.Name, TopicID: l.TopicID, From: from, To: next - 1}), next
+			}
+		}
+	}
+	return ranges
+}
+
+func compareRanges(a, b Range) int {
+	return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.TopicID, b.TopicID), cmp.Compare(a.From, b.From))
+}
+
+// joinRanges sorts ranges, and joins those of one partition that overlap or are adjacent.
+func joinRanges(ranges []Range) (joined []Range) {
+	slices.SortFunc(ranges, compareRanges)
+	for _, r := range ranges {
+		if n := len(joined) - 1; n >= 0 && joined[n].Partition == r.Partition && joined[n].TopicID == r.TopicID && r.From <= joined[n].To+1 {
+			joined[n].To = max(joined[n].To, r.To)
+		} else {
+			joined = append(joined, r)
+		}
+	}
+	return joined
+}

@@ -1,0 +1,212 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"path"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// upload is what a listing shows of one upload of a segment.
+type upload struct {
+	stem     string // its keys without their suffixes
+	start    uint64
+	id       marker.UploadID
+	size     int64     // of the segment's object in bytes; 0 if that object is missing
+	stored   time.Time // of the segment, by the store's clock
+	sidecars []sidecar
+	unlisted bool // only a manifest says that it exists; stored and sidecars are unknown
+
+	private *privateDir // of a private upload
+	topic   *string     // see [Catalog.topicOf]; nil until then
+	// copiedWith is the shift of the attach that made this upload as a copy, once topic is set.
+	copiedWith kafkalog.Shift
+
+	// The following fields are set only for a shared upload.
+	root            string // key prefix of its partition, without the final slash
+	digest          marker.Digest
+	refs            []ref
+	pendingDeletion bool           // a volume is about to delete it
+	notice          *objstore.Info // that volume's deletion notice
+	bad             bool           // a volume found it damaged
+}
+
+// sidecar is an object with one or all of a segment's index files.
+type sidecar struct {
+	suffix string
+	size   int64
+}
+
+// ref is a reference on a shared upload.
+type ref struct {
+	hold   marker.HoldID
+	stored time.Time
+	size   int64
+	// volume is the reference's owner, once known is set. It is nil if no volume of the catalog
+	// wrote the reference.
+	volume *Volume
+	known  bool
+	// named is set if a manifest of the queried history names the reference. Otherwise shift is that
+	// of an attached segment's reference, once known is set.
+	named bool
+	shift kafkalog.Shift
+	// namesake is volume, or else the volume that has since taken the writer's name.
+	namesake *Volume
+	// foreign is set for a reference in the old format that was written under another prefix, as a
+	// copied disk does.
+	foreign bool
+}
+
+// privateDir has the private uploads of one incarnation of a partition directory.
+type privateDir struct {
+	inc     marker.Incarnation
+	path    string // the directory's path, as far as the keys preserve it
+	prefix  string // key prefix, without the final slash
+	uploads []*upload
+	newest  *upload // by the store's clock; nil if no upload has its segment
+}
+
+// listPrivate lists the private uploads whose keys begin with below. dir is the key prefix of their
+// volume. Keys that tierfs did not write are ignored.
+func listPrivate(ctx context.Context, s objstore.Store, dir, below string) (privateDirs []*privateDir, err error) {
+	byPrefix, suffixes := map[string]*privateDir{}, map[string]string{}
+	var u *upload
+	err = list(ctx, s, below, func(o objstore.Info) {
+		k, ok := storefmt.ParseKey(dir, o.Key)
+		if !ok {
+			return
+		}
+		if stem := strings.TrimSuffix(o.Key, k.Suffix); u == nil || u.stem != stem {
+			l := byPrefix[path.Dir(stem)]
+			if l == nil {
+				l = &privateDir{inc: k.Incarnation, path: k.Path, prefix: path.Dir(stem)}
+				byPrefix[l.prefix], privateDirs = l, append(privateDirs, l)
+			}
+			u = &upload{stem: stem, start: k.Start, id: k.Upload, private: l}
+			l.uploads = append(l.uploads, u)
+		}
+		if k.Suffix != storefmt.LogSuffix {
+			if suffixes[k.Suffix] == "" { // one copy, so that no suffix keeps its whole key in memory
+				suffixes[k.Suffix] = strings.Clone(k.Suffix)
+			}
+			u.sidecars = append(u.sidecars, sidecar{suffixes[k.Suffix], o.Size})
+			return
+		}
+		u.size, u.stored = o.Size, o.Modified
+		if u.private.newest == nil || !u.stored.Before(u.private.newest.stored) {
+			u.private.newest = u
+		}
+	})
+	return privateDirs, err
+}
+
+// eachSharedPartition lists the shared uploads whose keys begin with below, and passes them to
+// visit one partition at a time.
+func eachSharedPartition(ctx context.Context, s objstore.Store, below string, visit func(uploads []*upload) error) error {
+	var uploads []*upload
+	err := objstore.EachPage(ctx, s, below, func(page []objstore.Info) error {
+		for _, o := range page {
+			k, ok := sharekey.ParseKey(sharekey.DirOf(o.Key), o.Key)
+			if !ok || k.Kind == sharekey.Claim {
+				continue
+			}
+			root, stem := path.Dir(string(k.Folder)), string(k.Folder.Upload(k.Upload))
+			if len(uploads) > 0 && uploads[0].root != root {
+				if err := visit(uploads); err != nil {
+					return err
+				}
+				uploads = nil
+			}
+			if len(uploads) > 0 {
+				root = uploads[0].root
+			}
+			if len(uploads) == 0 || uploads[len(uploads)-1].stem != stem {
+				uploads = append(uploads, &upload{stem: stem, root: root, start: k.Start, id: k.Upload, digest: k.Digest})
+			}
+			uploads[len(uploads)-1].addShared(k, o)
+		}
+		return nil
+	})
+	if err != nil || len(uploads) == 0 {
+		return err
+	}
+	return visit(uploads)
+}
+
+func (u *upload) addShared(k sharekey.Key, o objstore.Info) {
+	switch k.Kind {
+	case sharekey.Log:
+		u.size, u.stored = o.Size, o.Modified
+	case sharekey.Side:
+		u.sidecars = []sidecar{{storefmt.SideSuffix, o.Size}}
+	case sharekey.Ref:
+		u.refs = append(u.refs, ref{hold: k.RefID, stored: o.Modified, size: o.Size})
+	case sharekey.DeletionNotice:
+		u.pendingDeletion, u.notice = true, new(o)
+	case sharekey.Bad:
+		u.bad = true
+	}
+}
+
+// topicOf returns the topic id in an upload's metadata, or "". It asks the store once.
+func (c *Catalog) topicOf(ctx context.Context, u *upload) (string, error) {
+	if u.topic == nil {
+		info, err := c.opt.Store.Head(ctx, u.stem+storefmt.LogSuffix)
+		if err != nil && !unreadable(err) {
+			return "", err
+		}
+		u.topic, u.copiedWith = new(info.Metadata[layout.TopicIDKey]), remote.ShiftOf(info.Metadata)
+	}
+	return *u.topic, nil
+}
+
+// identify reads a reference to find its owner, unless a manifest has already named the owner.
+func (c *Catalog) identify(ctx context.Context, u *upload, r *ref) error {
+	if r.known {
+		return nil
+	}
+	return c.readWriter(ctx, objstore.Info{Key: sharekey.Stem(u.stem).Ref(r.hold), Size: r.size}, r)
+}
+
+// readWriter records in r which volume has written a reference or a deletion notice.
+func (c *Catalog) readWriter(ctx context.Context, o objstore.Info, r *ref) error {
+	b, err := readSmall(ctx, c.opt.Store, o, share.MaxControlSize)
+	if err != nil {
+		return err
+	}
+	by := share.ReferrerOf(b)
+	r.known, r.shift = by.Volume != "", by.Shift
+	for _, v := range c.volumes {
+		if r.known && v.wrote(by) && (r.volume == nil || v.dir == by.Volume) {
+			r.volume = v
+		}
+		if v.dir == by.Volume {
+			r.namesake = v
+		}
+	}
+	r.namesake = cmp.Or(r.volume, r.namesake)
+	r.foreign = r.known && r.volume == nil && by.ID == "" && path.Dir(by.Volume) != path.Dir(storefmt.JoinKey(c.opt.Prefix, "volume"))
+	return nil
+}
+
+// wrote reports whether a reference is the volume's. A reference without an id names only the
+// prefix and the name of its volume, and that prefix is the original's in a copied bucket.
+func (v *Volume) wrote(by share.Referrer) bool {
+	if path.Base(by.Volume) != path.Base(v.dir) {
+		return false
+	}
+	if by.ID != "" && v.Owner.Volume != "" {
+		return by.ID == v.Owner.Volume
+	}
+	return by.Volume == v.dir || by.Volume == v.home || v.home == ""
+}

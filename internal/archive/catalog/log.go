@@ -1,0 +1,358 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// Query asks for the log of a partition.
+type Query struct {
+	Name string // of the partition's directory, such as "orders-0"
+	// TopicID chooses among topics of the same name. If it is empty, the query uses the topic that
+	// Volume had last, or else the topic of the running volumes.
+	TopicID string
+	// Start is a log start offset that the caller knows from an earlier result. It may be nil.
+	Start *uint64
+	// KeepStart makes Start the log start offset even if a replica has recorded a higher one since.
+	// The log then has a gap once the objects in between are deleted.
+	KeepStart bool
+	// Listed is [Log.Listed] of an earlier result. It may be nil.
+	Listed *Listed
+	// CreatedAfter is [Log.CreatedAfter] of an earlier result, or 0.
+	CreatedAfter int64
+	// MessagesOnly is set if the caller does not use Iggy's metadata. A log that is newer than the
+	// metadata is then no conflict.
+	MessagesOnly bool
+	// Volume is the volume that is being restored or checked. Its own copies are preferred. It may
+	// be nil.
+	Volume *Volume
+	// Cluster limits the sources to the volumes of a cluster. If it is empty, the cluster of Volume
+	// is used, or else any cluster.
+	Cluster string
+	// Except is a volume that must not be used as a source. It may be nil.
+	Except *Volume
+	// Download is set if the caller downloads the copies for which [Copy.NeedsDownload] is true.
+	// The catalog then reads an upload that is marked as damaged, if a segment has no other one.
+	Download bool
+	// Alone uses only what Volume itself has stored or referenced. It is implied for a clone.
+	Alone bool
+	// Group uses only the shared objects of a group, on which a member can take a reference.
+	Group string
+	// Tails adds what the backup has stored beyond the sealed segments; see [Log.Tail].
+	Tails bool
+	// Seek lets the log begin just before the first record that the caller reads.
+	Seek Seek
+
+	unusable map[string]string // why, by an upload's stem, or the name of a pack, piece or final manifest
+}
+
+// Log is a partition's log according to everything in the store.
+type Log struct {
+	Name    string
+	Layout  layout.Kind
+	TopicID string // empty if nothing in the store says it
+	// Incarnation is that of the query's volume's directory; zero if it has none.
+	Incarnation marker.Incarnation
+	// Start is the log start offset. It may be inside the first segment, or beyond all uploads.
+	// StartKnown is false if no manifest says it, and it is only where the first upload begins.
+	Start      uint64
+	StartKnown bool
+	// RemoteStart is nil unless the records before Start are in Kafka's own remote storage. It is
+	// then Kafka's log start offset, and the log has a [RemoteStorage] finding.
+	RemoteStart *uint64
+	// Private is set if some segments are only in private objects, which a query for a group cannot
+	// use.
+	Private bool
+	// Segments are ascending and do not overlap. They are contiguous unless a Gap says otherwise.
+	Segments []*Segment
+	// Compacted is set if the log cleaner has rewritten the log, or may do so. Segments then come
+	// from one volume, offsets may be missing inside and between them, and Next may be above the
+	// last segment's End plus 1. None of that is a finding.
+	Compacted bool
+	// Empty lists the base offsets of empty sealed segments.
+	Empty []uint64
+	// Next is the offset after the last segment. It equals Start if there are no segments,
+	// unless the log cleaner has emptied them.
+	Next uint64
+	// Tail is nil unless [Query.Tails] is set and the store has records at or after Next.
+	Tail *Tail
+	// Watermark is the highest high watermark that a replica recorded; 0 if none did.
+	Watermark uint64
+	// Running are the running volumes, other than the query's, that have the partition. They can give
+	// a broker the records after Next.
+	Running []*Volume
+	// KeepsObjects is set if the volume has objects under this name that are not in the log, and
+	// that must not be collected as orphans.
+	KeepsObjects bool
+	// Unlisted is set if some segments are known only from manifests. Their objects may be missing,
+	// and other uploads may fill a gap. A reader that fails must query the log again without
+	// [Seek.TrustManifests], instead of calling [Log.Retry].
+	Unlisted bool
+
+	// The following fields are set only for Iggy.
+
+	// Listed is nil if the manifest of the query's volume does not describe the partition.
+	Listed *Listed
+	// Since is the time, in microseconds, before which all messages are deleted or of another history.
+	Since int64
+	// CreatedAfter is the time, in microseconds, of a copy of the server's metadata that does not have
+	// the partition yet. It is 0 if the last copy has the partition, or if that is unknown.
+	CreatedAfter int64
+
+	c             *Catalog
+	q             Query
+	history       history
+	epochsFrom    *uint64           // where Kafka's leader epochs begin, if that is before Start
+	startHasEntry bool              // a replica's checkpoint of log start offsets has Start
+	snapshots     map[uint64][]byte // producer snapshots from manifests, by offset
+	references    []reference
+	parts         []*part // ascending; all that have offsets from partsFrom on
+	partsFrom     uint64
+	missing       []*Segment // those in gaps that have no usable copy
+	cleaning      cleaning
+	startDate     time.Time // the earliest time at which the log is known to have had this Start, or zero
+
+	mu       sync.Mutex // guards what follows
+	findings []Finding
+	rejected map[string]string
+
+	replaying sync.Mutex                        // held while segments are replayed; taken before mu
+	openAt    map[uint64][]kafkalog.Transaction // what replays have found, by offset
+}
+
+// Segment is one segment of a log.
+type Segment struct {
+	Start, End uint64 // offsets, both inclusive
+	Size       int64  // bytes
+	// Copies are the usable uploads, the preferred one first. A segment of a [Log] has at least one.
+	Copies []*Copy
+
+	first, last int64 // timestamps of its messages, in microseconds
+
+	shift kafkalog.Shift // if a manifest names it as attached
+
+	// trimmedEpochs are the epochs in an upload's metadata, if they begin inside the segment. Kafka
+	// trims them at the log start offset, so only the batches have the earlier ones.
+	trimmedEpochs history
+
+	epoch    int32  // of its last batch; unknownEpoch if it has none or it is unknown
+	named    bool   // by a manifest
+	lost     string // why an upload of it is unusable
+	complete bool   // it is known to have all its records; only a compacted log uses this
+	damaged  bool   // lost has another cause than a pending deletion
+}
+
+// Copy is one upload of a segment.
+type Copy struct {
+	// Record describes the upload. Its incarnation and reference are those of any volume that has it.
+	Record marker.Record
+	// Registration says where the objects are: Shared for a shared upload, Prefix for a private one.
+	// Its Shift is that with which the queried history serves this copy. The copies of a segment may
+	// differ in shift and digest, but all have the same served bytes.
+	Registration *storefmt.Registration
+	// Owner is the other volume whose private object this is; nil for a shared or an own one. The
+	// owner deletes it without regard to any other volume.
+	Owner *Volume
+
+	*upload
+	own bool // the query's volume has stored it or has a reference to it
+}
+
+// NeedsDownload reports whether the copy must be downloaded, because the volume cannot protect the
+// upload from deletion.
+func (c *Copy) NeedsDownload() bool { return c.Owner != nil || c.bad }
+
+// merge is the state of one call of [Catalog.Log].
+type merge struct {
+	*Log
+	replicas []*replica
+	tails    []*tailReplica
+	own      *replica         // of the query's volume; it may be nil
+	clones   map[*Volume]bool // volumes that this partition's manifests reveal as clones
+
+	uploads   map[string]*upload // by stem
+	listed    map[string]int     // how many uploads there are below a prefix of keys
+	segments  map[segmentKey]*Segment
+	of        map[*upload]*Segment
+	witnesses [][]Epoch
+	skips     []skip
+	marked    []*Copy // uploads with a .bad object
+	listFrom  uint64  // uploads with a lower base offset are not listed
+	trustFrom uint64  // from here to listFrom, the manifests replace the listing if Unlisted is set
+
+	attached    bool            // a manifest names an attached segment
+	sourceRoots map[string]bool // prefixes that were listed only for the objects of such segments
+
+	// The following fields are set only if the partition's name is truncated in keys.
+	namesByID    map[string]string // see [longNames]
+	unattributed []*probe          // uploads of the topic whose partition is unknown
+}
+
+// segmentKey identifies a segment. Uploads with the same key are copies of each other.
+type segmentKey struct {
+	start  uint64
+	digest marker.Digest
+}
+
+// Log returns the log of a partition. It may be called in parallel.
+func (c *Catalog) Log(ctx context.Context, q Query) (*Log, error) {
+	if q.Volume != nil {
+		q.Cluster, q.Alone = cmp.Or(q.Cluster, q.Volume.Cluster), q.Alone || q.Volume.Clone()
+	}
+	m := &merge{
+		Log:    &Log{Name: q.Name, Layout: LayoutOf(q.Name), c: c, q: q, snapshots: map[uint64][]byte{}},
+		clones: map[*Volume]bool{}, uploads: map[string]*upload{}, listed: map[string]int{},
+		segments: map[segmentKey]*Segment{}, of: map[*upload]*Segment{},
+	}
+	build := m.kafkaLog
+	if m.Layout == layout.Iggy {
+		build = m.iggyLog
+	}
+	err := build(ctx)
+	if err == nil {
+		err = m.findReferences(ctx)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", q.Name, err)
+	}
+	return m.Log, nil
+}
+
+// kafkaLog fills in the log of a Kafka partition.
+func (m *merge) kafkaLog(ctx context.Context) error {
+	if err := m.findReplicas(ctx); err != nil {
+		return err
+	}
+	m.findTails()
+	sought := m.applySeek()
+	if err := m.findSegments(ctx); err != nil {
+		return err
+	}
+	if m.own != nil {
+		m.Incarnation = m.own.inc
+	}
+	if m.TopicID == "" && len(m.segments) > 0 {
+		m.add(WrongTopic, 0, Unbounded, "the store does not record the topic id, without which a broker would not recognize the partition; give "+
+			"the id with --topic-id %s=ID, or with --topic-id @FILE and the output of `kafka-topics.sh --describe`", TopicOf(m.Name))
+	}
+	m.decideHistory()
+	m.decideStart()
+	m.findRemoteStorage()
+	m.dateStart()
+	m.Start = max(m.Start, sought)
+	if m.Compacted = m.isCompacted(); !m.Compacted {
+		m.decideChain()
+	} else if err := m.decideCompactedChain(ctx); err != nil {
+		return err
+	}
+	m.decideTail()
+	m.reportUnattributed()
+	return nil
+}
+
+// Findings returns the ways in which the log may differ from what the cluster had. Reading its
+// sidecars and transactions can add more.
+func (l *Log) Findings() []Finding {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Compact(slices.SortedFunc(slices.Values(l.findings), func(a, b Finding) int {
+		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.Text, b.Text))
+	}))
+}
+
+func (l *Log) add(kind Kind, from, to uint64, format string, args ...any) {
+	f := Finding{Kind: kind, Partition: l.Name, From: from, To: to, Text: fmt.Sprintf(format, args...)}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.findings = append(l.findings, f)
+}
+
+// Cut truncates the log before its first gap or conflict.
+func (l *Log) Cut() {
+	if losses := Losses(l.Findings()); len(losses) > 0 {
+		l.EndBefore(losses[0].From)
+	}
+}
+
+// EndBefore removes the segments and the batches of the tail that have records at or after an
+// offset. A log that loses a segment also loses its whole tail.
+func (l *Log) EndBefore(offset uint64) {
+	n := slices.IndexFunc(l.Segments, func(s *Segment) bool { return s.End >= offset })
+	if n < 0 {
+		l.endTailBefore(offset)
+		return
+	}
+	l.Tail = nil
+	l.Next = max(l.Start, min(offset, l.Segments[n].Start))
+	l.Segments = l.Segments[:n]
+	l.Empty = slices.DeleteFunc(l.Empty, func(start uint64) bool { return start >= l.Next })
+}
+
+// Until returns the highest timestamp in the segments, in microseconds.
+func (l *Log) Until() (last int64) {
+	for _, s := range l.Segments {
+		last = max(last, s.last)
+	}
+	return last
+}
+
+// Bytes returns the total size of the segments.
+func (l *Log) Bytes() (n int64) {
+	for _, s := range l.Segments {
+		n += s.Size
+	}
+	return n
+}
+
+// reject notes that a copy has turned out to be unusable.
+func (l *Log) reject(c *Copy, why error) { l.rejectKey(c.stem, why) }
+
+func (l *Log) rejectKey(key string, why error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.rejected == nil {
+		l.rejected = map[string]string{}
+	}
+	l.rejected[key] = why.Error()
+}
+
+// CanRetry reports whether [Log.Retry] may get further. err is the result of taking references on
+// the log's preferred copies and of reading its files. It is true also for nil if a copy was
+// damaged and another one was read instead.
+func (l *Log) CanRetry(err error) bool {
+	var unfit share.NotAdoptableError
+	if err != nil && !errors.As(err, &unfit) && !errors.Is(err, ErrUnusable) {
+		return false
+	}
+	for _, s := range l.Segments {
+		if why := unfit[s.Copies[0].id]; why != nil {
+			l.reject(s.Copies[0], why)
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.rejected) > 0
+}
+
+// Retry builds the log again without the rejected copies. A listing does not show that an object is
+// archived or damaged, so a caller tries all segments, and retries once for all that failed.
+func (l *Log) Retry(ctx context.Context) (*Log, error) {
+	q := l.q
+	l.mu.Lock()
+	q.unusable = maps.Collect(maps.All(l.rejected))
+	l.mu.Unlock()
+	maps.Copy(q.unusable, l.q.unusable)
+	return l.c.Log(ctx, q)
+}

@@ -1,0 +1,82 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// Reference is a reference of the query's volume on a shared upload.
+type Reference struct {
+	// Record has the base offset, the digest and the ids that make its key, but no incarnation.
+	Record marker.Record
+	// Shared and Shift are as in [storefmt.Registration].
+	Shared string
+	Shift  kafkalog.Shift
+}
+
+type reference struct {
+	Reference
+	// last is the segment, if it is on the history and no other volume is known to keep the upload.
+	last *Segment
+}
+
+// findReferences collects the references that the query's volume has to the topic's uploads.
+func (m *merge) findReferences(ctx context.Context) error {
+	// One volume may have a topic and an attached clone of it, each with its own references.
+	ofHistory := func(u *upload, r ref) bool { return r.named || r.shift == m.of[u].shift }
+	// Partitions in one folder may share an upload, each with its own references.
+	ofPartition := func(r ref) bool { return cmp.Or(m.namesByID[r.hold.String()], m.Name) == m.Name }
+	own := func(u *upload, r ref) bool { return r.volume == m.q.Volume && ofHistory(u, r) && ofPartition(r) }
+	var uploads, unknown []*upload
+	for u := range m.of {
+		if u.private != nil || m.q.Volume == nil || !m.inPrefix(u) {
+			continue
+		}
+		if uploads = append(uploads, u); !slices.ContainsFunc(u.refs, func(r ref) bool { return own(u, r) }) {
+			unknown = append(unknown, u)
+		}
+	}
+	err := each(ctx, unknown, func(ctx context.Context, u *upload) (err error) {
+		for i := 0; i < len(u.refs) && err == nil; i++ {
+			err = m.c.identify(ctx, u, &u.refs[i])
+		}
+		return err
+	})
+	slices.SortFunc(uploads, func(a, b *upload) int { return cmp.Compare(a.stem, b.stem) })
+	for _, u := range uploads {
+		s := m.of[u]
+		for _, r := range u.refs {
+			if !own(u, r) {
+				continue
+			}
+			one := reference{Reference: Reference{Shared: u.root, Shift: s.shift, Record: marker.Record{
+				Flags: marker.FlagShared, Start: s.Start, End: s.End, Size: s.Size, UploadID: u.id, LogHash: u.digest, Hold: r.hold,
+			}}}
+			if s.End >= m.Start && m.history.has(s.epoch, s.End) && !slices.ContainsFunc(u.refs, func(r ref) bool { return r.volume != nil && ofHistory(u, r) && !own(u, r) }) {
+				one.last = s
+			}
+			m.references = append(m.references, one)
+		}
+		u.refs = nil
+	}
+	return err
+}
+
+// Releasable returns the references that the query's volume can release once it has the log in its
+// current form. It omits references that alone protect records that the log lacks and, after a
+// conflict, all references outside the log.
+func (l *Log) Releasable() (out []Reference) {
+	losses := Losses(l.Findings())
+	conflict := slices.ContainsFunc(losses, func(f Finding) bool { return f.Kind != Gap })
+	for _, r := range l.references {
+		inLog := l.covers(max(r.Record.Start, l.Start), r.Record.End) && !slices.ContainsFunc(losses, func(f Finding) bool { return f.From <= r.Record.End && f.To >= r.Record.Start })
+		if inLog && r.Record.End >= l.Start || !conflict && r.last == nil {
+			out = append(out, r.Reference)
+		}
+	}
+	return out
+}

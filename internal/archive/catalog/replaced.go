@@ -1,0 +1,86 @@
+package catalog
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Predecessor reports whether a heartbeat under a volume's name is that of an earlier volume, which
+// had the name before the current one. A higher epoch is that of a volume that is taking the name just
+// now. until is the latest time at which the earlier volume can have stored an object: a mount writes
+// heartbeats more often than [storefmt.HeartbeatTimeout], and no other volume can take the name sooner.
+func (v *Volume) Predecessor(heartbeat storefmt.Heartbeat, stored time.Time) (until time.Time, ok bool) {
+	if v.Owner.Volume == "" || heartbeat.Volume == "" || heartbeat.Volume == v.Owner.Volume || heartbeat.Epoch > v.Owner.Epoch {
+		return time.Time{}, false
+	}
+	if heartbeat.Unmounted {
+		return stored, true
+	}
+	return stored.Add(storefmt.HeartbeatTimeout), true
+}
+
+// findPredecessor reads the heartbeats that are not the owner's. A mount deletes only those of its
+// own disk, so an earlier volume's last one stays.
+func (c *Catalog) findPredecessor(ctx context.Context, v *Volume, state map[string]objstore.Info) error {
+	for key, o := range state {
+		if !strings.HasPrefix(key, storefmt.HeartbeatPrefix("", v.dir)) || key == storefmt.HeartbeatKey("", v.dir, v.Owner.Epoch) {
+			continue
+		}
+		b, err := readSmall(ctx, c.opt.Store, o, storefmt.MaxOwnerSize)
+		if err != nil {
+			return err
+		}
+		var heartbeat storefmt.Heartbeat
+		if json.Unmarshal(b, &heartbeat) != nil {
+			continue
+		}
+		if until, ok := v.Predecessor(heartbeat, o.Modified); ok && o.Modified.After(v.Replaced) {
+			v.Replaced, v.replacedUntil = o.Modified, until
+		}
+	}
+	return nil
+}
+
+// predecessorReplicas returns the replicas that earlier volumes had according to their tail indexes,
+// for a query that names a topic id and is on behalf of no volume. They are all that is left of a
+// lost cluster whose volume names a new cluster has taken.
+func (m *merge) predecessorReplicas() (found []*replica) {
+	if m.q.Volume != nil || m.q.TopicID == "" {
+		return nil
+	}
+	had := func(b *backup) bool {
+		view := b.view.Load()
+		return b.earlier && m.mayUseBackup(b, view) &&
+			slices.ContainsFunc(view.byName[m.Name], func(p *tail.Partition) bool { return p.TopicID == m.q.TopicID && p.Removed.IsZero() })
+	}
+	for _, v := range m.c.volumes {
+		i := slices.IndexFunc(v.dirs[m.Name], func(d *directory) bool { return d.topicID == m.q.TopicID })
+		if i >= 0 && slices.ContainsFunc(v.backups, had) {
+			d := *v.dirs[m.Name][i]
+			d.earlier = true
+			found = append(found, &replica{volume: v, directory: &d, topic: d.topicID})
+		}
+	}
+	return found
+}
+
+// byPredecessor reports whether an earlier volume of the name stored an object at that time.
+func (v *Volume) byPredecessor(stored time.Time) bool {
+	return v != nil && !v.Replaced.IsZero() && !stored.After(v.replacedUntil)
+}
+
+// pinnedByPredecessor reports whether an earlier volume of v's name references a shared upload that no
+// running volume needs.
+func (u *upload) pinnedByPredecessor(v *Volume) bool {
+	return slices.ContainsFunc(u.refs, func(r ref) bool { return r.namesake == v && v.byPredecessor(r.stored) }) &&
+		!slices.ContainsFunc(u.refs, func(r ref) bool {
+			return r.namesake != nil && r.namesake.Running && !r.namesake.byPredecessor(r.stored)
+		})
+}

@@ -1,0 +1,222 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// replica is one volume's directory of the partition.
+type replica struct {
+	volume *Volume
+	*directory
+	topic    string             // its topic id; empty if unknown
+	manifest *storefmt.Manifest // nil if it has no usable one
+	reports  []*report
+	indexed  *report  // from its tail index; nil if that does not have the partition
+	problem  *Finding // why its manifest is unusable
+	suspect  bool     // it is in a conflict, so its log start may be a clone's
+}
+
+// report is what one manifest says about a replica's log.
+type report struct {
+	at        stamp
+	start     uint64    // base offset of the first segment
+	startSeen time.Time // see [storefmt.LogState.StartSeen]
+	epochs    []Epoch   // empty if unknown
+	compacted bool
+}
+
+// findReplicas reads the manifests of the volumes that have the partition, and decides its topic id.
+func (m *merge) findReplicas(ctx context.Context) error {
+	var all []*replica
+	for _, v := range m.c.volumes {
+		if i := slices.IndexFunc(v.Findings, func(f Finding) bool { return f.Kind == Unsupported }); i >= 0 && v != m.q.Volume && m.mayUse(v) {
+			m.add(Unsupported, 0, Unbounded, "volume %s may be a replica, and %s", v.Name, v.Findings[i].Text)
+		}
+		for _, d := range v.dirs[m.Name] {
+			if v == m.q.Volume || d.current && m.mayUse(v) {
+				all = append(all, &replica{volume: v, directory: d, topic: d.topicID})
+			}
+		}
+	}
+	if !slices.ContainsFunc(all, func(r *replica) bool { return r.topic == m.q.TopicID }) {
+		all = append(all, m.predecessorReplicas()...)
+	}
+	if err := each(ctx, all, m.c.readReplica); err != nil {
+		return err
+	}
+	m.own = m.ownReplica(all)
+	if m.own != nil && isLegacyClone(m.own.volume, m.own.manifest) {
+		m.q.Alone = true
+	}
+	all = slices.DeleteFunc(all, func(r *replica) bool {
+		if r.volume != m.q.Volume && (m.q.Alone || isLegacyClone(r.volume, r.manifest)) {
+			m.clones[r.volume] = true
+			return true
+		}
+		return r.volume == m.q.Volume && r != m.own
+	})
+	if err := m.decideTopic(ctx, all); err != nil {
+		return err
+	}
+	for _, r := range all {
+		if r != m.own && (r.topic != m.TopicID || r.topic == "") {
+			continue
+		}
+		m.replicas = append(m.replicas, r)
+		if r.problem != nil {
+			m.add(r.problem.Kind, 0, Unbounded, "%s", r.problem.Text)
+		}
+	}
+	return m.addRemovedReplicas(ctx)
+}
+
+// mayUse reports whether another volume can be a source for the query.
+func (m *merge) mayUse(v *Volume) bool {
+	cluster := m.q.Cluster
+	return !m.q.Alone && !v.Clone() && v != m.q.Except && (cluster == "" || v.Cluster == "" || v.Cluster == cluster)
+}
+
+func (c *Catalog) readReplica(ctx context.Context, r *replica) (err error) {
+	if r.state != nil {
+		r.reports = append(r.reports, r.state)
+	}
+	info := r.volume.manifests[r.inc]
+	if r.manifest, r.problem, err = readManifest[storefmt.Manifest](ctx, c.opt.Store, info); r.manifest == nil {
+		return err
+	}
+	r.topic = cmp.Or(r.topic, topicIn(r.manifest.Files))
+	at := stamp{r.manifest.Written, info.Modified}
+	r.reports = append(r.reports, &report{at: at, start: beginOf(r.manifest), epochs: epochsIn(r.manifest.Files)})
+	return nil
+}
+
+// beginOf returns the base offset of the first segment of the log that a manifest describes.
+func beginOf(m *storefmt.Manifest) uint64 {
+	begin := m.Next // if the first segment is not uploaded
+	if len(m.Records) > 0 {
+		begin = min(begin, m.Records[0].Start)
+	}
+	if len(m.Empty) > 0 {
+		begin = min(begin, m.Empty[0])
+	}
+	return begin
+}
+
+// isLegacyClone recognizes a drill whose owner object is in the old format, and so does not mark it
+// as a clone. Its manifest names segments under an incarnation that never was one of its
+// directories.
+func isLegacyClone(v *Volume, m *storefmt.Manifest) bool {
+	return m != nil && slices.ContainsFunc(m.Records, func(rec marker.Record) bool {
+		if _, own := v.manifests[rec.Incarnation]; own || m.Registry[rec.Incarnation.String()].Shift != 0 {
+			return false
+		}
+		if rec.Shared() {
+			return true
+		}
+		// Private objects under the volume's own name are those from before its prefix was changed.
+		reg := m.Registry[rec.Incarnation.String()]
+		return reg.Apart && path.Base(volumeDirOf(reg)) != path.Base(v.dir)
+	})
+}
+
+// ownReplica picks among the directories that the query's volume had under the partition's name:
+// the one with the wanted topic id, or else the newest.
+func (m *merge) ownReplica(all []*replica) (newest *replica) {
+	for _, r := range all {
+		switch {
+		case r.volume != m.q.Volume:
+		case m.q.TopicID != "" && r.topic == m.q.TopicID:
+			return r
+		case newest == nil:
+			newest = r
+		}
+	}
+	return newest
+}
+
+// decideTopic sets the log's topic id: the caller's, the own volume's, or the one on which the
+// running replicas agree.
+func (m *merge) decideTopic(ctx context.Context, all []*replica) error {
+	m.TopicID = m.q.TopicID
+	if m.own != nil {
+		return m.decideOwnTopic(ctx, all)
+	}
+	var first *replica
+	anyRunning := slices.ContainsFunc(all, func(r *replica) bool { return r.volume.Running && !r.stray })
+	for _, r := range all {
+		switch {
+		case m.q.TopicID != "" || r.topic == "" || anyRunning && (!r.volume.Running || r.stray):
+		case first == nil:
+			first, m.TopicID = r, r.topic
+		case r.topic != first.topic:
+			m.add(WrongTopic, 0, Unbounded, "the topic was deleted and recreated: volume %s has the id %s, and volume %s has %s. "+
+				"Choose one with --topic-id %s=ID; `kafka-topics.sh --describe` prints the current id", first.volume.Name, first.topic, r.volume.Name, r.topic, TopicOf(m.Name))
+			return nil
+		}
+	}
+	return nil
+}
+
+func (m *merge) decideOwnTopic(ctx context.Context, all []*replica) error {
+	own := m.own
+	if l := own.volume.everyLife[own.inc]; own.topic == "" && own.manifest == nil && l != nil && l.newest != nil {
+		var err error
+		if own.topic, err = m.c.topicOf(ctx, l.newest); err != nil {
+			return err
+		}
+	}
+	if m.TopicID = cmp.Or(own.topic, m.q.TopicID); m.q.TopicID != "" && m.TopicID != m.q.TopicID {
+		if slices.ContainsFunc(all, func(r *replica) bool { return r.topic == m.q.TopicID }) {
+			m.TopicID, m.own = m.q.TopicID, nil // the topic was recreated while the volume was down
+			m.KeepsObjects = true
+			return nil
+		}
+		m.add(WrongTopic, 0, Unbounded, "--topic-id says %s, but the store has the partition only with the id %s. The records of "+
+			"one topic cannot be restored as another; omit --topic-id to restore them with their own id", m.q.TopicID, own.topic)
+	}
+	if own.stray {
+		m.add(Stray, 0, Unbounded, "the broker had set the partition aside as a stray, because its cluster did not know the topic id %s. It will do so again unless the cluster's metadata has that id", own.topic)
+	}
+	for _, d := range own.volume.dirs[m.Name] {
+		if d != own.directory && d.current {
+			m.KeepsObjects = true
+			m.add(LeftOut, 0, Unbounded, "a second directory of the partition (a stray, or another topic of that name) is not restored, and its objects stay in the store; --topic-id with its id selects it")
+		}
+	}
+	if i := slices.IndexFunc(all, func(r *replica) bool { return r.volume.Running && !r.stray && r.topic != "" && r.topic != m.TopicID }); i >= 0 && m.q.TopicID == "" && m.TopicID != "" {
+		m.add(Stray, 0, Unbounded, "this volume had the topic id %s, and the running volume %s has %s. If the topic was recreated, the broker will set the restored partition aside as a stray; --topic-id selects the id",
+			m.TopicID, all[i].volume.Name, all[i].topic)
+	}
+	return nil
+}
+
+// TopicOf returns the topic of a partition's name.
+func TopicOf(partition string) string {
+	return partition[:max(0, strings.LastIndexByte(partition, '-'))]
+}
+
+// rebased returns a registration with its keys under the prefixes that the caller named.
+func (c *Catalog) rebased(reg storefmt.Registration) storefmt.Registration {
+	before := reg.Prefix
+	if parts := strings.Split(reg.Prefix, "/"); reg.Prefix != "" {
+		// The key ends with the volume's name, the directory's path and the incarnation.
+		tail := min(len(parts), 2+len(strings.Split(reg.Path, "/")))
+		reg.Prefix = storefmt.JoinKey(c.opt.Prefix, strings.Join(parts[len(parts)-tail:], "/"))
+	}
+	if reg.Shift != 0 && reg.Prefix == before { // not a copy of the bucket; the source may be under any prefix
+		return reg
+	}
+	if group := sharekey.DirOf(reg.Shared); group != "" {
+		reg.Shared = sharekey.GroupDir(c.opt.SharePrefix, path.Base(group)) + strings.TrimPrefix(reg.Shared, group)
+	}
+	return reg
+}

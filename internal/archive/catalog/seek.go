@@ -1,0 +1,220 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// Seek is where a reader of a Kafka log begins. The log may then lack earlier segments, and its Start
+// may be above the log start offset, though never above the first wanted record. The objects of those
+// segments are not listed, and their gaps are not reported.
+type Seek struct {
+	Offset uint64
+	Time   int64 // in microseconds; it counts only if Offset is zero
+	// TrustManifests also saves the listing of most later segments of a long log; see [Log.Unlisted].
+	TrustManifests bool
+}
+
+// minUnlisted is the number of segments from which a listing needs more than one request.
+const minUnlisted = objstore.PageSize / 3
+
+// wants reports whether a segment may have a record at or after the position.
+func (s Seek) wants(rec marker.Record) bool {
+	if s.Offset > 0 {
+		return rec.End >= s.Offset
+	}
+	return rec.MaxTimestamp >= s.Time || rec.Flags&marker.FlagSums != 0
+}
+
+// applySeek decides which segments to leave out: those that precede the position according to the
+// manifests of all replicas. It returns the offset at which the log then begins.
+func (m *merge) applySeek() (start uint64) {
+	if m.q.Seek.Offset == 0 && m.q.Seek.Time == 0 || len(m.replicas) == 0 {
+		return 0
+	}
+	start = Unbounded
+	for _, r := range m.replicas {
+		var last uint64
+		for _, rec := range r.records() {
+			if rec.Start >= r.manifest.Next || m.q.Seek.wants(rec) {
+				break
+			}
+			last = rec.Start
+		}
+		start = min(start, last)
+	}
+	m.listFrom = start
+	for _, r := range m.replicas { // replicas may roll at different offsets
+		if i := slices.IndexFunc(r.records(), func(rec marker.Record) bool { return rec.End >= start }); i >= 0 {
+			m.listFrom = min(m.listFrom, r.records()[i].Start)
+		}
+	}
+	if start > 0 && m.q.Seek.TrustManifests && m.q.Volume == nil && !m.isCompacted() {
+		m.trustManifests()
+	}
+	return start
+}
+
+// trustManifests moves the start of the listing to the last segment of the manifest that ends first,
+// but not beyond offsets that a manifest skips, or a segment that needs a listing to be read.
+func (m *merge) trustManifests() {
+	end, most := Unbounded, 0
+	for _, r := range m.replicas {
+		var last, next uint64
+		n := 0
+		for _, rec := range r.records() {
+			if rec.Start < m.listFrom {
+				continue
+			} else if n > 0 && rec.Start != next {
+				break
+			}
+			last, next, n = rec.Start, rec.End+1, n+1
+			if rec.Start >= r.manifest.Next || rec.Flags&(marker.FlagSide|marker.FlagSums) != marker.FlagSide {
+				break
+			}
+		}
+		end, most = min(end, last), max(most, n)
+	}
+	if most > minUnlisted && end > m.listFrom {
+		m.Unlisted, m.trustFrom, m.listFrom = true, m.listFrom, end
+	}
+}
+
+// addUnlistedUpload adds the upload that a record names, if the manifests replace its listing.
+func (m *merge) addUnlistedUpload(reg *storefmt.Registration, rec marker.Record) {
+	if !m.Unlisted || rec.Start >= m.listFrom {
+		return
+	}
+	u := &upload{stem: reg.Stem(rec), start: rec.Start, id: rec.UploadID, size: remote.StoredSize(rec), unlisted: true}
+	if rec.Shared() {
+		u.root, u.digest = reg.Shared, rec.LogHash
+	} else {
+		u.private = &privateDir{inc: rec.Incarnation, path: reg.Path, prefix: reg.Prefix}
+	}
+	m.uploads[u.stem] = cmp.Or(m.uploads[u.stem], u)
+}
+
+// sidecarsOf returns the sidecar objects of an upload.
+func (l *Log) sidecarsOf(ctx context.Context, u *upload) ([]sidecar, error) {
+	if !u.unlisted {
+		return u.sidecars, nil
+	}
+	info, err := l.c.opt.Store.Head(ctx, u.stem+storefmt.SideSuffix)
+	if unreadable(err) {
+		return nil, nil
+	}
+	return []sidecar{{storefmt.SideSuffix, info.Size}}, err
+}
+
+// lister returns the store with which to list the uploads of the partition. flat is set if the base
+// offsets directly follow the listed prefix.
+func (m *merge) lister(flat bool) objstore.Store {
+	if m.listFrom == 0 {
+		return m.c.opt.Store
+	}
+	return skippingLister{m.c.opt.Store, segment.Stem(m.listFrom), flat}
+}
+
+// skippingLister leaves out the uploads below a base offset. The keys of a directory are sorted by
+// base offset, so it continues a listing after those uploads instead of paging through them.
+type skippingLister struct {
+	objstore.Store
+	stem string // of the lowest base offset to list
+	flat bool
+}
+
+// Unwrap implements storevalue.Wrapper.
+func (s skippingLister) Unwrap() objstore.Store { return s.Store }
+
+func (s skippingLister) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+	if after == "" && s.flat {
+		after = prefix + s.stem
+	}
+	for {
+		page, err := s.Store.List(ctx, prefix, after)
+		if err != nil || len(page.Objects) == 0 {
+			return page, err
+		}
+		after = s.skipTo(prefix, page.Objects[len(page.Objects)-1].Key)
+		page.Objects = slices.DeleteFunc(page.Objects, func(o objstore.Info) bool { return s.skipTo(prefix, o.Key) != "" })
+		if len(page.Objects) > 0 || !page.More {
+			return page, nil
+		}
+	}
+}
+
+// skipTo returns the key after which the wanted uploads of a key's directory follow. It returns "" if
+// the key is not that of an unwanted upload.
+func (s skippingLister) skipTo(prefix, key string) string {
+	at := len(prefix)
+	for name := range strings.SplitSeq(key[at:], "/") {
+		if stem, _, _ := strings.Cut(name, "-"); len(stem) == len(s.stem) && stem < s.stem && strings.Trim(stem, "0123456789") == "" {
+			return key[:at] + s.stem
+		}
+		at += len(name) + 1
+	}
+	return ""
+}
+
+// Timestamps returns the first and the highest timestamp in the segment, in microseconds. Each is 0
+// if the records have none. ok is false if the segment did not verify when it was uploaded.
+func (s *Segment) Timestamps() (first, highest int64, ok bool) {
+	return s.first, s.last, s.Copies[0].verified()
+}
+
+// FirstMissing returns the lowest offset, at or after from, of a lost segment that may have had a
+// timestamp at or after a time in microseconds. It returns [Unbounded] if there is none.
+func (l *Log) FirstMissing(from uint64, micros int64) uint64 {
+	first := Unbounded
+	for _, s := range l.missing {
+		if s.End >= from && (s.last == 0 || s.last >= micros) {
+			first = min(first, max(from, s.Start))
+		}
+	}
+	return first
+}
+
+// SeekTail returns the offset, at or after from, below which the tail has no timestamp at or after
+// a time in microseconds. It stops at a gap.
+func (l *Log) SeekTail(from uint64, micros int64) uint64 {
+	for {
+		p := best(l.parts, from)
+		if p == nil || p.maxTimestamp >= micros || from >= l.End() {
+			return from
+		}
+		from = p.next
+	}
+}
+
+// Content returns a reader of a copy's bytes, to which the copy's shift is not applied.
+func (l *Log) Content(c *Copy) *remote.Reader { return c.segment().Reader(l.c.opt.Store) }
+
+// Without is [Log.Retry] for a caller that could read no copy of a segment.
+func (l *Log) Without(ctx context.Context, s *Segment, why error) (*Log, error) {
+	for _, c := range s.Copies {
+		l.reject(c, why)
+	}
+	return l.Retry(ctx)
+}
+
+// IggyPartitions returns the sorted paths of the Iggy partitions that the volume has.
+func (v *Volume) IggyPartitions() (paths []string) {
+	for name := range v.dirs {
+		if iggy, _ := iggyPath(name); iggy && v.Has(name) {
+			paths = append(paths, name)
+		}
+	}
+	slices.Sort(paths)
+	return paths
+}
+
+// Key returns the key of the object that contains the copy's segment.
+func (c *Copy) Key() string { return c.segment().Key() }

@@ -1,0 +1,79 @@
+package catalog
+
+import (
+	"testing"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+)
+
+// If the volume manifest that has a DeleteRecords call is lost or outdated, the leader epochs in the
+// partition's manifest still show the call.
+func TestStartOnlyInPartitionManifest(t *testing.T) {
+	const hinted = "start 0: 0-9 10-19 [unknown_start 0-5]"
+	for name, tc := range map[string]struct{ volume, damage, want string }{
+		"the own manifest is outdated":     {"v", "outdated", hinted},
+		"a replica's manifest is outdated": {"w", "outdated", hinted},
+		"a replica's manifest is lost":     {"w", "lost", hinted},
+		"only the epoch file was deleted":  {"w", "", "start 0: 0-9 10-19"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := catalogtest.New(t)
+			replicas := map[string]*catalogtest.Replica{"v": b.Replica("v", 1, dead), "w": b.Replica("w", 2, dead)}
+			for _, r := range replicas {
+				r.Log("t-0").Upload(0, 10, 20)
+				r.Describe()
+			}
+			key := storefmt.VolumeManifestKey(catalogtest.Prefix, tc.volume)
+			before, _ := b.Bytes(key)
+			replicas[tc.volume].Logs["t-0"].Epochs = []epoch{{0, 6}}
+			replicas[tc.volume].Describe()
+			switch tc.damage {
+			case "outdated":
+				b.Object(key, before, nil)
+			case "lost":
+				if err := b.Delete(t.Context(), key); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if got := summary(read(t, b).Logs[0]); got != tc.want {
+				t.Errorf("got %s, want %s", got, tc.want)
+			}
+		})
+	}
+}
+
+// After an unclean election and a DeleteRecords call, the metadata of the new leader's first upload
+// has its epoch only from the log start offset on. Its batches show that the election came earlier.
+func TestEpochsTrimmedInsideUpload(t *testing.T) {
+	b := catalogtest.New(t)
+	v, w := b.Replica("v", 1, dead), b.Replica("w", 2, dead)
+	w.Log("t-0").Upload(0, 10, 21)
+	w.Describe()
+	l := v.Log("t-0").Upload(0, 10)
+	v.Describe()
+	l.Epochs = []epoch{{0, 0}, {1, 17}}
+	content := l.Batches(20, 30)
+	l.Epochs = []epoch{{1, 22}}
+	l.Store(20, 29, content, nil)
+	const want = "start 0: 0-9 20-29@1 [unknown_start 0-21] [gap 10-19]"
+	if got := summary(read(t, b).Logs[0]); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+// A partition that is newer than all manifests gets its lost first segment from the private objects
+// of another volume.
+func TestPrivateCopyOfNewPartition(t *testing.T) {
+	b := catalogtest.New(t)
+	v, w := b.Replica("v", 1, dead), b.Replica("w", 2, dead)
+	v.Private, w.Private = true, true
+	v.Describe()
+	w.Describe()
+	w.Log("t-0").Upload(0, 10, 20)
+	lose(t, b, v.Log("t-0").Upload(0, 10, 20), 0)
+	const want = "start 0: 0-9<w 10-19 [unknown_start 0-]"
+	if got := summary(read(t, b).Logs[0]); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

@@ -1,0 +1,260 @@
+package catalog
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tierfs/tierfs/internal/format/tail"
+)
+
+// Tail describes the whole batches in the backup that continue a log after its last segment, or
+// from its log start offset if it has no segments. They are contiguous unless a Gap says otherwise.
+type Tail struct {
+	// From is the first offset, which is [Log.Next] unless there is a gap. The first batch begins
+	// before it if the log starts inside that batch, and may begin after it in a compacted log.
+	From uint64
+	// Next is the offset after the tail. In a compacted log the last batch may end before it.
+	Next uint64
+	// Size is an upper bound of the size of the batches, in bytes.
+	Size int64
+	// MaxTimestamp is an upper bound of their timestamps, in milliseconds.
+	MaxTimestamp int64
+	// Boundaries are the ascending offsets after From at which a replica is known to begin a segment,
+	// or at which the tail continues after a gap.
+	Boundaries []uint64
+
+	spans []span
+}
+
+// span is a range of offsets, from the first one to before next.
+type span struct{ from, next uint64 }
+
+// part is an object from which batches of a tail can be read: a piece, or a sealed segment that the
+// chain cannot use because it follows a piece or overlaps the chain.
+type part struct {
+	span                     // the offsets that are on the history
+	size, maxTimestamp int64 // in bytes and microseconds
+
+	segment *Segment // nil for a piece
+
+	piece tail.Piece
+	of    *tailReplica
+	lost  string // why the piece is unusable
+}
+
+func (s span) overlaps(h hole) bool { return s.from <= h.to && s.next > h.from }
+
+// End returns the offset after the last record of the log, including its tail.
+func (l *Log) End() uint64 {
+	if l.Tail != nil {
+		return l.Tail.Next
+	}
+	return l.Next
+}
+
+// decideTail continues the chain with the backup. It revises the findings about the offsets after
+// the chain, which were made without the backup.
+func (m *merge) decideTail() {
+	if !m.q.Tails || len(m.tails) == 0 {
+		return
+	}
+	gaps := slices.DeleteFunc(m.Findings(), func(f Finding) bool { return f.Kind != Gap || f.To == Unbounded })
+	from := m.Next
+	if len(gaps) > 0 {
+		from = min(from, gaps[0].From)
+	}
+	m.partsFrom = from
+	m.findParts(from)
+	// Segments are not uploaded in order, so the backup may have the offsets before later segments.
+	for _, g := range gaps {
+		fills := func(p *part) bool { return p.segment == nil && p.lost == "" && p.overlaps(hole{g.From, g.To}) }
+		if g.From < m.Next && (slices.ContainsFunc(m.parts, fills) || reach(m.parts, g.From) >= m.Next) {
+			m.EndBefore(g.From)
+		}
+	}
+	gaps = slices.DeleteFunc(gaps, func(f Finding) bool { return f.From < m.Next })
+	m.findings = slices.DeleteFunc(m.findings, func(f Finding) bool {
+		return slices.Contains(gaps, f) || f.Kind == Pending && reach(m.parts, m.Next) > m.Next
+	})
+	m.setTail(m.findSpans(gaps))
+	m.reportReplaced()
+}
+
+// findParts collects the parts that are on the history and have records from an offset on.
+func (m *merge) findParts(from uint64) {
+	for _, t := range m.tails {
+		diverges, _ := m.history.divergesAt(t.epochs)
+		for _, piece := range t.Pieces {
+			p := &part{span: span{piece.From, min(piece.Next, diverges)}, size: piece.Size, maxTimestamp: piece.MaxTimestamp, piece: piece, of: t}
+			if p.next <= max(from, p.from) || p.next == piece.Next && !m.history.has(piece.Epoch, piece.Next-1) {
+				continue
+			}
+			if p.lost = cmp.Or(m.q.unusable[p.pack()], m.q.unusable[p.name()]); t.view.missing[piece.Pack] {
+				p.lost = p.pack() + ": the object is missing"
+			}
+			m.parts = append(m.parts, p)
+		}
+	}
+	for _, s := range m.segments {
+		// A restored broker fetches what only a running replica's private objects have.
+		usable := func(c *Copy) bool { return c.verified() && (m.q.Volume == nil || m.preferred(c)) }
+		if s.End >= from && (s.complete || !m.Compacted) && m.history.has(s.epoch, s.End) && slices.ContainsFunc(s.Copies, usable) {
+			m.parts = append(m.parts, segmentPart(s))
+		}
+	}
+	for _, p := range m.parts {
+		if i := slices.IndexFunc(m.skips, func(s skip) bool { return s.next == p.from }); i >= 0 {
+			p.from = m.skips[i].from
+		}
+	}
+	slices.SortStableFunc(m.parts, compareParts)
+}
+
+func segmentPart(s *Segment) *part {
+	return &part{span: span{s.Start, s.End + 1}, size: s.Size, maxTimestamp: s.last, segment: s}
+}
+
+func compareParts(a, b *part) int {
+	return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(a.next, b.next), cmp.Compare(a.size, b.size))
+}
+
+// pack returns the key of a piece's pack, and name identifies the piece.
+func (p *part) pack() string { return p.of.backup.PackKey(p.piece.Pack) }
+func (p *part) name() string { return fmt.Sprint(p.pack(), "@", p.piece.Position) }
+
+// best returns the usable part from which to read an offset, or nil. The piece that reaches furthest
+// needs the fewest requests. A segment is the last resort, because it is read whole.
+func best(parts []*part, offset uint64) (found *part) {
+	for _, p := range parts {
+		if p.from > offset {
+			break
+		}
+		if p.next > offset && p.lost == "" &&
+			(found == nil || cmp.Or(rank(p.segment == nil, found.segment == nil), cmp.Compare(found.next, p.next), cmp.Compare(p.size, found.size)) < 0) {
+			found = p
+		}
+	}
+	return found
+}
+
+// reach returns the first offset from the given one on that no usable part has.
+func reach(parts []*part, offset uint64) uint64 {
+	for _, p := range parts {
+		if p.from <= offset && p.lost == "" {
+			offset = max(offset, p.next)
+		}
+	}
+	return offset
+}
+
+// findSpans returns the offsets that the parts have after the chain, and reports those that are
+// missing in between or are known to have followed. gaps are the chain's findings about them.
+func (m *merge) findSpans(gaps []Finding) (spans []span) {
+	known := m.Next
+	for _, g := range gaps {
+		known = max(known, g.To+1)
+	}
+	for _, p := range m.parts {
+		known = max(known, p.next)
+	}
+	for at := m.Next; at < known; {
+		next := reach(m.parts, at)
+		if next > at {
+			spans = append(spans, span{at, next})
+		}
+		at = known
+		if i := slices.IndexFunc(m.parts, func(p *part) bool { return p.from > next && p.lost == "" }); i >= 0 {
+			at = m.parts[i].from
+		}
+		if next < at && !m.reportTailHole(hole{next, at - 1}, gaps) {
+			break
+		}
+	}
+	return spans
+}
+
+// reportTailHole adds the finding for a hole after the chain. It returns false if the log ends there.
+func (m *merge) reportTailHole(h hole, gaps []Finding) bool {
+	if i := slices.IndexFunc(gaps, func(g Finding) bool { return g.From <= h.to && g.To >= h.from }); i >= 0 {
+		_, why, _ := strings.Cut(gaps[i].Text, ": ")
+		m.add(Gap, h.from, h.to, "offsets %d to %d are missing: %s", h.from, h.to, why)
+		return true
+	}
+	why := "they are in no uploaded segment and in no volume's backup"
+	if i := slices.IndexFunc(m.parts, func(p *part) bool { return p.lost != "" && p.overlaps(h) }); i >= 0 {
+		why = m.parts[i].lost
+	}
+	if len(m.Running) == 0 {
+		m.add(Gap, h.from, h.to, "offsets %d to %d are missing: %s", h.from, h.to, why)
+		return true
+	}
+	if !slices.ContainsFunc(m.findings, func(f Finding) bool { return f.Kind == Pending }) {
+		m.add(Pending, h.from, Unbounded, "the log ends before offset %d although the backup has had later records; "+
+			"a running replica will supply the rest. Offsets %d to %d cannot be used: %s", h.from, h.from, h.to, why)
+	}
+	return false
+}
+
+// setTail makes the spans the log's tail.
+func (l *Log) setTail(spans []span) {
+	if l.Tail = nil; len(spans) == 0 {
+		return
+	}
+	t := &Tail{From: spans[0].from, Next: spans[len(spans)-1].next, spans: spans}
+	for _, s := range spans {
+		t.Boundaries = append(t.Boundaries, s.from)
+		for at := s.from; at < s.next; {
+			p := best(l.parts, at)
+			t.Size, t.MaxTimestamp, at = t.Size+p.size, max(t.MaxTimestamp, p.maxTimestamp/1000), p.next
+		}
+	}
+	if i := slices.IndexFunc(l.parts, func(p *part) bool { return p.segment != nil && p.next > t.From }); i >= 0 && !l.Compacted {
+		// Only consecutive segments count, because replicas may roll at different offsets.
+		next := l.parts[i].segment.Start
+		for _, p := range l.parts[i:] {
+			if p.segment != nil && p.segment.Start >= next {
+				next = p.next
+				t.Boundaries = append(t.Boundaries, p.segment.Start, next)
+			}
+		}
+	}
+	slices.Sort(t.Boundaries)
+	t.Boundaries = slices.DeleteFunc(slices.Compact(t.Boundaries), func(offset uint64) bool { return offset <= t.From || offset > t.Next })
+	l.Tail = t
+}
+
+// endTailBefore removes the batches of the tail that have records at or after an offset.
+func (l *Log) endTailBefore(offset uint64) {
+	if l.Tail == nil {
+		return
+	}
+	var spans []span
+	for _, s := range l.Tail.spans {
+		if s.from < offset {
+			spans = append(spans, span{s.from, min(s.next, offset)})
+		}
+	}
+	l.setTail(spans)
+}
+
+// reportReplaced reports the unusable pieces and segments whose offsets the tail has all the same.
+func (m *merge) reportReplaced() {
+	report := func(s span, why string) {
+		s.from = max(s.from, m.Next)
+		if m.Tail != nil && s.from < s.next && slices.ContainsFunc(m.Tail.spans, func(t span) bool { return t.from <= s.from && s.next <= t.next }) {
+			m.add(BadObject, s.from, s.next-1, "offsets %d to %d come from another copy: %s", s.from, s.next-1, why)
+		}
+	}
+	for _, p := range m.parts {
+		if p.lost != "" {
+			report(p.span, p.lost)
+		}
+	}
+	for _, s := range m.segments {
+		if s.damaged && m.history.has(s.epoch, s.End) {
+			report(span{s.Start, s.End + 1}, s.lost)
+		}
+	}
+}

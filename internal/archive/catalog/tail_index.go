@@ -1,0 +1,217 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync/atomic"
+
+	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// backup is one tail index below a volume's name, with its packs.
+type backup struct {
+	tail.Location
+	volume *Volume
+	// earlier is set if the index is that of an earlier volume of the name, or of another cluster.
+	earlier bool
+	view    atomic.Pointer[backupView]
+}
+
+// backupView is one version of a tail index. It is immutable.
+type backupView struct {
+	*tail.Index
+	at      stamp
+	byName  map[string][]*tail.Partition
+	missing map[tail.PackID]bool // the packs that the index names and the store lacks
+}
+
+// tailKeys has the listed indexes and packs of a volume, by key.
+type tailKeys map[string]objstore.Info
+
+// add records an object, and reports whether it is a tail index or a pack of the volume.
+func (k tailKeys) add(v *Volume, o objstore.Info) bool {
+	at, ok := tail.ParseIndexKey(o.Key)
+	if !ok {
+		at, _, ok = tail.ParsePackKey(o.Key)
+	}
+	if ok = ok && at.Dir == v.dir; ok {
+		k[o.Key] = o
+	}
+	return ok
+}
+
+// readBackups reads the volume's tail indexes, and adds what its own one says about the volume.
+func (c *Catalog) readBackups(ctx context.Context, v *Volume, listed tailKeys) error {
+	var own *backup
+	for _, key := range slices.Sorted(maps.Keys(listed)) {
+		at, isIndex := tail.ParseIndexKey(key)
+		if !isIndex {
+			continue
+		}
+		b := &backup{Location: at, volume: v, earlier: true}
+		view, err := b.read(ctx, c.opt.Store, listed)
+		switch {
+		case errors.Is(err, objstore.ErrNotFound):
+			continue
+		case errors.Is(err, tail.ErrNewer):
+			v.Findings = append(v.Findings, About(Unsupported, "", "%s cannot be used: %v", key, tail.ErrNewer))
+			continue
+		case errors.Is(err, tail.ErrCorrupt), unreadable(err):
+			v.damagedIndex = About(BadObject, "", "the backup of volume %s cannot be used, so the newest records may be missing: %v", v.Name, err)
+			v.Findings = append(v.Findings, v.damagedIndex)
+			continue
+		case err != nil:
+			return err
+		}
+		b.view.Store(view)
+		v.backups = append(v.backups, b)
+		same := cmp.Or(v.Owner.Volume, view.Volume) == view.Volume && cmp.Or(v.Cluster, view.Cluster) == view.Cluster
+		if same && (own == nil || view.at.compare(own.view.Load().at) > 0) {
+			own = b
+		}
+	}
+	if own != nil {
+		own.earlier = false
+		v.addIndexed(own.view.Load())
+	}
+	return nil
+}
+
+// read reads the index. listed is an earlier listing, which saves requests if it has all packs. It
+// may be nil.
+func (b *backup) read(ctx context.Context, s objstore.Store, listed tailKeys) (view *backupView, err error) {
+	info := listed[b.IndexKey()]
+	// A running volume deletes packs after it has merged them into others, and then has a new index.
+	for size, try := info.Size, 0; try < 3; size, try = 0, try+1 {
+		x, err := b.ReadIndex(ctx, s, size)
+		if err != nil {
+			return nil, err
+		}
+		if view != nil && x.Written.Equal(view.Written) {
+			break
+		}
+		view = &backupView{Index: x, at: stamp{x.Written, info.Modified}, byName: map[string][]*tail.Partition{}}
+		for i, p := range x.Partitions {
+			view.byName[p.Name] = append(view.byName[p.Name], &x.Partitions[i])
+		}
+		if view.missing = b.absent(x, listed); len(view.missing) > 0 {
+			listed = tailKeys{}
+			if err := list(ctx, s, b.PackPrefix(), func(o objstore.Info) { listed[o.Key] = o }); err != nil {
+				return nil, err
+			}
+			view.missing = b.absent(x, listed)
+		}
+		if len(view.missing) == 0 {
+			break
+		}
+	}
+	return view, nil
+}
+
+// absent returns the packs of an index that a listing does not have.
+func (b *backup) absent(x *tail.Index, listed tailKeys) map[tail.PackID]bool {
+	missing := map[tail.PackID]bool{}
+	for id := range x.Packs {
+		if listed[b.PackKey(id)].Size == 0 {
+			missing[id] = true
+		}
+	}
+	return missing
+}
+
+// reload replaces a version of the index that names a deleted pack, unless that has happened
+// already. If the index is gone or unusable, the old version stays.
+func (b *backup) reload(ctx context.Context, s objstore.Store, stale *backupView) error {
+	if b.view.Load() != stale {
+		return nil
+	}
+	view, err := b.read(ctx, s, nil)
+	if unreadable(err) || errors.Is(err, tail.ErrCorrupt) || errors.Is(err, tail.ErrNewer) {
+		return nil
+	}
+	if err == nil {
+		b.view.CompareAndSwap(stale, view)
+	}
+	return err
+}
+
+// addIndexed records the volume's identity, and the directories that are newer than its manifests.
+func (v *Volume) addIndexed(view *backupView) {
+	v.Cluster, v.Node = cmp.Or(v.Cluster, view.Cluster), cmp.Or(v.Node, view.Node)
+	v.legacyClone = v.legacyClone || view.Clone && v.Owner.Volume == ""
+	if view.at.compare(v.described) < 0 {
+		return
+	}
+	for _, p := range view.Partitions {
+		known := func(d *directory) bool { return d.current && cmp.Or(d.topicID, p.TopicID) == p.TopicID }
+		if p.Removed.IsZero() && LayoutOf(p.Name) == layout.Kafka && !slices.ContainsFunc(v.dirs[p.Name], known) {
+			v.add(p.Name, &directory{topicID: p.TopicID, at: view.at, current: true})
+		}
+	}
+}
+
+// tailReplica is what one tail index says about the partition of a query.
+type tailReplica struct {
+	*tail.Partition
+	backup *backup
+	view   *backupView
+	epochs history
+}
+
+// findTails collects the entries of the tail indexes for the topic's partition. Their leader epochs
+// count for every query, because an index is usually newer than the manifests.
+func (m *merge) findTails() {
+	for _, v := range m.c.volumes {
+		i := slices.IndexFunc(m.replicas, func(r *replica) bool { return r.volume == v })
+		if v.damagedIndex.Kind != "" && m.q.Tails && i >= 0 {
+			m.add(BadObject, 0, Unbounded, "%s", v.damagedIndex.Text)
+		}
+		for _, b := range v.backups {
+			view := b.view.Load()
+			for _, p := range view.byName[m.Name] {
+				if p.TopicID != m.TopicID || p.TopicID == "" || !m.mayUseBackup(b, view) {
+					continue
+				}
+				t := &tailReplica{Partition: p, backup: b, view: view}
+				for _, e := range p.Epochs {
+					t.epochs = append(t.epochs, Epoch(e))
+				}
+				m.tails, m.witnesses = append(m.tails, t), append(m.witnesses, t.epochs)
+				if i >= 0 && !b.earlier && p.Removed.IsZero() {
+					m.replicas[i].indexed = &report{at: view.at, start: p.Start, epochs: t.epochs}
+				}
+			}
+		}
+	}
+}
+
+// mayUseBackup reports whether a tail index can be a source for the query.
+func (m *merge) mayUseBackup(b *backup, view *backupView) bool {
+	switch v := b.volume; {
+	case v == m.q.Volume && !b.earlier:
+		return true
+	case m.q.Alone, v == m.q.Except, view.Clone, !b.earlier && (v.Clone() || m.clones[v]):
+		return false
+	}
+	return cmp.Or(m.q.Cluster, view.Cluster) == view.Cluster
+}
+
+// raiseStartFromTails raises the log start offset and the high watermark to those in the tail
+// indexes. It reports whether one of them has a log start offset on the history.
+func (m *merge) raiseStartFromTails() (known bool) {
+	for _, t := range m.tails {
+		if slices.ContainsFunc(m.replicas, func(r *replica) bool { return r.suspect && r.volume == t.backup.volume }) {
+			continue
+		}
+		known = m.raiseStart(t.Start, t.epochs) || known
+		if t.Watermark > 0 && m.history.has(t.epochs.at(t.Watermark-1), t.Watermark-1) {
+			m.Watermark = max(m.Watermark, t.Watermark)
+		}
+	}
+	return known
+}

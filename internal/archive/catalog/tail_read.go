@@ -1,0 +1,180 @@
+package catalog
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+
+	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// ReadTail writes the verified batches of the tail to w, in order, as the queried history serves
+// them. Each call of w.Write has one whole batch. It writes nothing if the log has no tail. If some
+// batches have no intact copy, the error wraps [ErrUnusable], and [Log.Retry] returns a log that
+// reports the loss.
+func (l *Log) ReadTail(ctx context.Context, w io.Writer) error { return l.ReadTailFrom(ctx, 0, w) }
+
+// ReadTailFrom is [Log.ReadTail] without the batches that end before an offset.
+func (l *Log) ReadTailFrom(ctx context.Context, offset uint64, w io.Writer) error {
+	if l.Tail == nil {
+		return nil
+	}
+	r := &tailReader{log: l, parts: l.parts, out: w, in: bufio.NewReader(nil)}
+	if n := len(l.Segments); n > 0 {
+		r.written = l.Segments[n-1].End + 1
+	}
+	for _, s := range l.Tail.spans {
+		for r.span = (span{max(s.from, offset), s.next}); r.from < r.next; {
+			if err := r.advance(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// tailReader is the state of one call of [Log.ReadTail].
+type tailReader struct {
+	log *Log
+	// parts are those of a newer log once a part has turned out to be unusable.
+	parts   []*part
+	span           // the offsets that remain of the current span
+	written uint64 // the offset after the previous batch
+	out     io.Writer
+	failed  error // of out
+
+	in    *bufio.Reader
+	batch bytes.Buffer
+}
+
+// advance reads the next part. If that is unusable, it queries the catalog for others.
+func (r *tailReader) advance(ctx context.Context) error {
+	p := best(r.parts, r.from)
+	if p == nil {
+		return fmt.Errorf("the backup of offset %d: %w", r.from, ErrUnusable)
+	}
+	read, before := r.readPiece, r.written
+	if p.segment != nil {
+		read = r.readSegment
+	}
+	switch err := read(ctx, p); {
+	case err == nil:
+		r.from = p.next
+		return nil
+	// The checksum of a segment is known only at its end, so what was written of it may be wrong.
+	case r.failed != nil, !errors.Is(err, ErrUnusable), p.segment != nil && r.written != before:
+		return err
+	}
+	source, err := r.log.Retry(ctx)
+	if err != nil {
+		return err
+	}
+	for _, f := range source.Findings() {
+		if f.Kind == BadObject && f.To >= r.log.Next {
+			r.log.add(f.Kind, f.From, f.To, "%s", f.Text)
+		}
+	}
+	// The chain may have grown by the segments that have replaced the pieces.
+	r.parts = source.parts
+	for _, s := range source.Segments {
+		if s.End >= r.from && s.End < source.partsFrom && (s.complete || !source.Compacted) {
+			r.parts = append(r.parts, segmentPart(s))
+		}
+	}
+	slices.SortStableFunc(r.parts, compareParts)
+	return nil
+}
+
+// readPiece writes the wanted batches of a piece. It fails with ErrUnusable after it has rejected
+// the piece.
+func (r *tailReader) readPiece(ctx context.Context, p *part) error {
+	store := r.log.c.opt.Store
+	data, err := p.of.backup.ReadPiece(ctx, store, p.of.view.Index, p.piece)
+	if err == nil {
+		err = r.copyBatches(bytes.NewReader(data), p)
+	}
+	switch {
+	case err == nil, r.failed != nil:
+		return err
+	case errors.Is(err, objstore.ErrNotFound): // a merge or an uploaded segment may have replaced it
+		if err := p.of.backup.reload(ctx, store, p.of.view); err != nil {
+			return err
+		}
+		fallthrough
+	case errors.Is(err, objstore.ErrArchived):
+		r.log.rejectKey(p.pack(), fmt.Errorf("%s: %w", p.pack(), err))
+	case unreadable(err), errors.Is(err, tail.ErrCorrupt), errors.Is(err, kafkalog.ErrCorrupt):
+		r.log.rejectKey(p.name(), fmt.Errorf("%s: %w", p.pack(), err))
+	default:
+		return err
+	}
+	return ErrUnusable
+}
+
+// readSegment writes the wanted batches of a segment, all from one copy.
+func (r *tailReader) readSegment(ctx context.Context, p *part) error {
+	before := r.written
+	return r.log.Read(ctx, p.segment, func(from io.Reader) error {
+		if r.written != before {
+			return fmt.Errorf("offsets %d to %d: %w", p.segment.Start, p.segment.End, ErrUnusable)
+		}
+		return r.copyBatches(from, p)
+	})
+}
+
+// copyBatches verifies all batches of a part, and writes those that continue the tail.
+func (r *tailReader) copyBatches(from io.Reader, p *part) error {
+	for r.in.Reset(from); ; {
+		h, err := kafkalog.PeekHeader(r.in)
+		if err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		r.batch.Reset()
+		if _, err := io.CopyN(&r.batch, r.in, h.Size); err != nil && err != io.EOF {
+			return err
+		}
+		if n, err := segment.Check(r.batch.Bytes(), segment.Kafka, 0, Unbounded); err != nil || n != h.Size {
+			return fmt.Errorf("%w: the batch at offset %d is damaged", kafkalog.ErrCorrupt, h.First)
+		}
+		switch {
+		case h.Last < r.from || h.Last >= min(r.next, p.next):
+			continue
+		case h.First < r.written:
+			return fmt.Errorf("%w: the batch at offset %d overlaps the previous one", kafkalog.ErrCorrupt, h.First)
+		case !r.log.history.has(h.Epoch, h.Last):
+			return fmt.Errorf("%w: the batch at offset %d has leader epoch %d instead of %d", kafkalog.ErrCorrupt, h.First, h.Epoch, r.log.history.at(h.Last))
+		}
+		if _, r.failed = r.out.Write(r.batch.Bytes()); r.failed != nil {
+			return r.failed
+		}
+		r.from, r.written = h.Last+1, h.Last+1
+	}
+}
+
+// findOpenInTail is [Log.FindOpenTransactions] for a log with a tail.
+func (l *Log) findOpenInTail(ctx context.Context) error {
+	open, err := l.OpenBefore(ctx, len(l.Segments))
+	if err != nil {
+		return err
+	}
+	r, w := io.Pipe()
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	defer r.Close() // ends ReadTail after a failure
+	reading.Go(func() { w.CloseWithError(l.ReadTail(ctx, w)) })
+	open, err = kafkalog.OpenAfter(r, open)
+	if err != nil {
+		return err
+	}
+	return l.ReportOpen(ctx, open)
+}

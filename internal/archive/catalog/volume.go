@@ -1,0 +1,330 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Volume is one log directory as the store knows it.
+type Volume struct {
+	Name  string
+	Owner storefmt.Owner // the last claim; zero if the owner object is missing or damaged
+	// Layout is that of the volume's manifest; empty if it has no usable one.
+	Layout layout.Kind
+	// Cluster and Node are the broker's cluster id and node id; empty if unknown.
+	Cluster, Node string
+	// Heartbeat is when the mount that made the last claim wrote its last heartbeat; zero if never.
+	// Seen is when the owner object, a heartbeat, a manifest or the backup was last written. Both are
+	// by the store's clock.
+	Heartbeat, Seen time.Time
+	// Replaced is the last heartbeat of an earlier volume of this name; zero if there was none.
+	Replaced time.Time
+	// Unmounted is set if the last heartbeat says that the mount ended cleanly.
+	Unmounted bool
+	// Running is set if the mount wrote a heartbeat within [storefmt.HeartbeatTimeout] and has not ended
+	// since.
+	Running bool
+	// Files are the broker's small files in the root; nil if the volume has no usable manifest.
+	Files map[string][]byte
+	// Findings concern the whole volume.
+	Findings []Finding
+
+	dir       string // key prefix, without the final slash
+	home      string // dir when the manifests were written; differs in a copied bucket
+	elsewhere bool   // it is a member of a group, under another prefix
+	logDir    string // Kafka's directory.id
+
+	replacedUntil time.Time // see [Volume.Predecessor]
+
+	legacyClone bool // see isLegacyClone
+
+	backups      []*backup
+	damagedIndex Finding // zero unless one of its tail indexes is unusable
+
+	described stamp                                // of its own manifest; zero if there is none
+	manifests map[marker.Incarnation]objstore.Info // of partitions, including removed ones
+	dirs      map[string][]*directory              // by partition name, newest first
+	logs      map[string]storefmt.LogState         // of Iggy, from its own manifest
+	fenced    []string                             // the paths of Iggy's fenced directories
+	// removals summarize its final manifests, by partition name. removalFindings name the unusable
+	// ones.
+	removals        map[string][]*removal
+	removalFindings []Finding
+	// checkpointOnly has the partitions that a manifest of the old format lists only in a
+	// checkpoint.
+	checkpointOnly map[string]bool
+	// All of its private uploads, once [Catalog.Partitions] has run.
+	privateDirs map[string][]*privateDir // by the name of a partition
+	everyLife   map[marker.Incarnation]*privateDir
+}
+
+// stamp is when a manifest was written.
+type stamp struct {
+	written time.Time // by the writer's clock; it survives a copy of the bucket
+	stored  time.Time // by the store's clock
+}
+
+func (s stamp) compare(other stamp) int {
+	if s.written.IsZero() || other.written.IsZero() {
+		return s.stored.Compare(other.stored)
+	}
+	return s.written.Compare(other.written)
+}
+
+// Clone reports whether the volume is a separate history: a drill, or a forked disk.
+func (v *Volume) Clone() bool { return v.Owner.CloneOf != "" || v.legacyClone }
+
+// Broker describes the volume's broker for messages, such as "node 1, cluster C".
+func (v *Volume) Broker() string {
+	if v.Node == "" && v.Cluster == "" {
+		return "unknown broker"
+	}
+	return "node " + cmp.Or(v.Node, "unknown") + ", cluster " + cmp.Or(v.Cluster, "unknown")
+}
+
+// Differs compares the volume's broker with the content of a meta.properties file. It returns the first
+// setting that both have and that differs, as "key=value" of the volume and of the file.
+func (v *Volume) Differs(meta []byte) (own, other string) {
+	about := properties(string(meta))
+	for _, one := range [][2]string{{"cluster.id", v.Cluster}, {"node.id", v.Node}, {"broker.id", v.Node}, {"directory.id", v.logDir}} {
+		if key, value := one[0], one[1]; value != "" && about[key] != "" && about[key] != value {
+			return key + "=" + value, key + "=" + about[key]
+		}
+	}
+	return "", ""
+}
+
+// OwnsReferences reports whether the references that the volume's manifests name are its own. A clone
+// can name those of its original. So does a copy of a volume's objects under another name, whose
+// manifests were written below the original's name.
+func (v *Volume) OwnsReferences() bool {
+	return !v.Clone() && (v.home == "" || slices.Contains(strings.Split(v.home, "/"), path.Base(v.dir)))
+}
+
+// Has reports whether the volume's newest manifests list a partition, by its directory name.
+func (v *Volume) Has(partition string) bool {
+	return v.checkpointOnly[partition] || slices.ContainsFunc(v.dirs[partition], func(d *directory) bool { return d.current && !d.stray })
+}
+
+// copied reports whether the store's time of a manifest is that of a copy of the bucket. Times of
+// objects then say nothing about their order.
+func (v *Volume) copied(at stamp) bool {
+	return v.home != "" && v.home != v.dir || !at.written.IsZero() && at.stored.Sub(at.written) > storefmt.HeartbeatTimeout
+}
+
+// later reports whether an object is known to be no older than a manifest, or there is no manifest.
+func (v *Volume) later(stored time.Time, than stamp) bool {
+	return than.stored.IsZero() || !v.copied(than) && !stored.Before(than.stored)
+}
+
+func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
+	state, tails := map[string]objstore.Info{}, tailKeys{}
+	var finals []objstore.Info
+	v.manifests, v.dirs = map[marker.Incarnation]objstore.Info{}, map[string][]*directory{}
+	err := list(ctx, c.opt.Store, v.dir+"/"+backing.StateDir+"/", func(o objstore.Info) {
+		_, notHeartbeat := strconv.ParseUint(strings.TrimPrefix(o.Key, storefmt.HeartbeatPrefix("", v.dir)), 10, 64)
+		if inc, err := marker.ParseIncarnation(strings.TrimPrefix(path.Base(o.Key), "manifest-")); err == nil {
+			v.manifests[inc] = o
+		} else if _, ok := storefmt.ParseFinalManifestKey("", v.dir, o.Key); ok {
+			finals = append(finals, o)
+		} else if notHeartbeat == nil || o.Key == storefmt.VolumeManifestKey("", v.dir) {
+			state[o.Key] = o
+		} else if !tails.add(v, o) {
+			return // a foreign object, such as manifest.bak
+		}
+		v.see(o.Modified)
+	})
+	if err != nil {
+		return err
+	}
+	if err := c.readOwner(ctx, v, state); err != nil {
+		return err
+	}
+	if err := c.findPredecessor(ctx, v, state); err != nil {
+		return err
+	}
+	info := state[storefmt.VolumeManifestKey("", v.dir)]
+	m, problem, err := readManifest[storefmt.VolumeManifest](ctx, c.opt.Store, info)
+	if err != nil {
+		return err
+	}
+	if problem != nil {
+		v.Findings = append(v.Findings, *problem)
+	}
+	if m != nil && (v.Owner.Volume == "" || m.Volume == v.Owner.Volume) { // not an earlier volume of the name
+		v.described, v.home = stamp{m.Written, info.Modified}, m.Home
+		v.addListed(m)
+	}
+	about := properties(v.Owner.Broker + " " + string(v.Files[storefmt.MetaFile]))
+	v.Cluster, v.Node, v.logDir = about["cluster.id"], cmp.Or(about["node.id"], about["broker.id"]), about["directory.id"]
+	if err := c.addUnlisted(ctx, v); err != nil {
+		return err
+	}
+	if err := c.readBackups(ctx, v, tails); err != nil {
+		return err
+	}
+	return c.addRemovals(ctx, v, finals)
+}
+
+func (v *Volume) see(t time.Time) {
+	if t.After(v.Seen) {
+		v.Seen = t
+	}
+}
+
+// readOwner reads the owner object and the heartbeat that belongs to it.
+func (c *Catalog) readOwner(ctx context.Context, v *Volume, state map[string]objstore.Info) error {
+	info, b, err := objread.Small(ctx, c.opt.Store, storefmt.OwnerKey("", v.dir), storefmt.MaxOwnerSize)
+	if err != nil && !unreadable(err) {
+		return err
+	}
+	if v.Owner, err = storefmt.ParseOwner(b); err != nil {
+		v.Owner = storefmt.Owner{}
+	}
+	if v.Owner.Volume == "" && v.Seen.IsZero() && !info.Modified.IsZero() {
+		// A damaged owner object comes with uploads. A foreign file of that name has none.
+		if ours, err := c.hasUploads(ctx, v); !ours || err != nil {
+			return err
+		}
+	}
+	v.see(info.Modified)
+	beat := state[storefmt.HeartbeatKey("", v.dir, v.Owner.Epoch)]
+	if v.Heartbeat = beat.Modified; v.Heartbeat.IsZero() {
+		return nil
+	}
+	if b, err = readSmall(ctx, c.opt.Store, beat, storefmt.MaxOwnerSize); err != nil {
+		return err
+	}
+	var sign storefmt.Heartbeat
+	v.Unmounted = json.Unmarshal(b, &sign) == nil && sign.Unmounted
+	v.Running = !v.Unmounted && c.opt.Now.Sub(v.Heartbeat) <= storefmt.HeartbeatTimeout
+	return nil
+}
+
+// hasUploads reports whether the first page of the volume's keys has a private upload.
+func (c *Catalog) hasUploads(ctx context.Context, v *Volume) (bool, error) {
+	page, err := c.opt.Store.List(ctx, v.dir+"/", "")
+	return slices.ContainsFunc(page.Objects, func(o objstore.Info) bool {
+		_, ok := storefmt.ParseKey(v.dir, o.Key)
+		return ok
+	}), err
+}
+
+// addUnlisted reads the partition manifests that the volume's own does not list: they are newer
+// than it, or left over from removed partitions. It also reads one that is listed, to learn
+// whether the bucket is a copy.
+func (c *Catalog) addUnlisted(ctx context.Context, v *Volume) error {
+	listed := map[marker.Incarnation]bool{}
+	for _, dirs := range v.dirs {
+		for _, d := range dirs {
+			listed[d.inc] = true
+		}
+	}
+	var wanted []marker.Incarnation
+	sampled := false
+	for _, inc := range slices.SortedFunc(maps.Keys(v.manifests), compareIncarnations) {
+		if !listed[inc] || !sampled {
+			wanted, sampled = append(wanted, inc), sampled || listed[inc]
+		}
+	}
+	var mu sync.Mutex
+	err := each(ctx, wanted, func(ctx context.Context, inc marker.Incarnation) error {
+		m, problem, err := readManifest[storefmt.Manifest](ctx, c.opt.Store, v.manifests[inc])
+		mu.Lock()
+		defer mu.Unlock()
+		if problem != nil && !listed[inc] {
+			v.Findings = append(v.Findings, *problem)
+		}
+		if m == nil {
+			return err
+		}
+		v.legacyClone = v.legacyClone || listed[inc] && isLegacyClone(v, m)
+		if home := homeOf(m); home != "" && v.home != v.dir {
+			v.home = home
+		}
+		if !listed[inc] {
+			at := stamp{m.Written, v.manifests[inc].Modified}
+			v.add(m.Path, &directory{inc: inc, at: at, topicID: topicIn(m.Files), current: at.compare(v.described) > 0})
+		}
+		return nil
+	})
+	return err
+}
+
+// homeOf returns the volume's key prefix at the time when a manifest was written, or "" if the
+// manifest does not record it.
+func homeOf(m *storefmt.Manifest) string {
+	if reg, ok := m.Registry[m.Incarnation]; ok && !reg.Apart {
+		return volumeDirOf(reg)
+	}
+	return ""
+}
+
+func compareIncarnations(a, b marker.Incarnation) int { return slices.Compare(a[:], b[:]) }
+
+// readManifest reads a manifest. It returns nil if there is none, with a finding if the object is
+// there but unusable.
+func readManifest[M storefmt.Manifest | storefmt.VolumeManifest | storefmt.FinalManifest](ctx context.Context, s objstore.Store, o objstore.Info) (*M, *Finding, error) {
+	if o.Key == "" {
+		return nil, nil, nil
+	}
+	m, err := storefmt.ReadManifest[M](ctx, s, o)
+	kind := BadObject
+	switch {
+	case err == nil:
+		return &m, nil, nil
+	case errors.Is(err, objstore.ErrNotFound):
+		return nil, nil, nil
+	case errors.Is(err, storefmt.ErrNewerManifest):
+		kind = Unsupported
+	case !errors.Is(err, storefmt.ErrManifest) && !unreadable(err):
+		return nil, nil, err
+	}
+	problem := About(kind, "", "%s cannot be used: %v", o.Key, err)
+	return nil, &problem, nil
+}
+
+// readSmall reads a listed object. It returns no bytes if the object is unreadable or oversized.
+func readSmall(ctx context.Context, s objstore.Store, o objstore.Info, limit int64) ([]byte, error) {
+	if o.Size <= 0 || o.Size > limit {
+		return nil, nil
+	}
+	b, err := objread.All(ctx, s, o.Key, o.Size)
+	if unreadable(err) {
+		return nil, nil
+	}
+	return b, err
+}
+
+// unreadable reports whether an error concerns one object, and would persist after a retry.
+func unreadable(err error) bool {
+	return errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrRange) || errors.Is(err, objstore.ErrArchived) ||
+		errors.Is(err, objstore.ErrChecksum)
+}
+
+// properties parses words of the form key=value. A later word overrides an earlier one.
+func properties(text string) map[string]string {
+	out := map[string]string{}
+	for word := range strings.FieldsSeq(text) {
+		if key, value, ok := strings.Cut(word, "="); ok {
+			out[key] = value
+		}
+	}
+	return out
+}

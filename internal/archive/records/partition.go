@@ -1,0 +1,284 @@
+package records
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// maxPending is how many bytes of a partition may wait in memory for the marker of a transaction.
+// Beyond that, a second stream looks for the marker.
+const maxPending = 2 * blockSize
+
+var (
+	errUntilReached = errors.New("the partition has reached its end time")
+	errOpen         = errors.New("a transaction has no marker")
+)
+
+// readPartition prints one partition. It closes found once it has the partition's log, or has failed.
+// The error ends all partitions.
+func (j *job) readPartition(ctx context.Context, q catalog.Query, number int32, found chan<- struct{}) (Partition, error) {
+	if ctx.Err() != nil {
+		close(found)
+		return Partition{}, ctx.Err()
+	}
+	r := &partitionReader{job: j, lines: j.newLines(number), since: max(ceilMillis(j.Since), 0), until: ceilMillis(j.Until)}
+	q.Tails, q.Seek.Time = true, r.since*1000
+	if j.Offset != nil {
+		q.Seek = catalog.Seek{Offset: *j.Offset}
+	}
+	q.Seek.TrustManifests = true
+	l, err := j.catalog.Log(ctx, q)
+	if close(found); err != nil {
+		return Partition{}, err
+	}
+	p := Partition{Number: number, Name: l.Name, Stored: true}
+	if err = r.read(ctx, l, &p); l.Unlisted && errors.As(err, new(partitionError)) {
+		err = r.readListed(ctx, q, &p, err)
+	}
+	l = r.log
+	// An error of the output comes first: the lines before a failure are then incomplete as well.
+	err = cmp.Or(r.lines.flush(), err)
+	p.Findings = slices.DeleteFunc(l.Findings(), func(f catalog.Finding) bool { return f.To < r.from || stops(f) })
+	p.Findings = slices.Concat(r.remote, p.Findings, slices.Compact(r.badCopies))
+	switch {
+	case errors.As(err, new(partitionError)):
+		p.Err = err
+	case err != nil && !errors.Is(err, errUntilReached):
+		return p, fmt.Errorf("%s: %w", l.Name, err)
+	case r.printed == 0 && p.Open == nil && j.Offset == nil && j.Since.IsZero() && !j.Until.IsZero() && l.DeletedSince(j.Until):
+		p.Err = partitionErrorf("no record is older than --until, but the offsets below %d were deleted, and may have been older; choose a later time", l.Start)
+	}
+	return p, nil
+}
+
+// ceilMillis rounds a time up to milliseconds.
+func ceilMillis(t time.Time) int64 { return t.Add(time.Millisecond - 1).UnixMilli() }
+
+// stops reports whether a finding is a gap or a conflict. That includes a gap that a running replica
+// has yet to fill.
+func stops(f catalog.Finding) bool {
+	return f.Kind.Severity() == catalog.Loss || f.Kind == catalog.Pending
+}
+
+// firstLoss returns the first gap or conflict that affects offsets from the given one on, or nil.
+func firstLoss(l *catalog.Log, from uint64) *catalog.Finding {
+	for _, f := range l.Findings() {
+		if stops(f) && f.To >= from {
+			return &f
+		}
+	}
+	return nil
+}
+
+// partitionReader is the state of one partition.
+type partitionReader struct {
+	job   *job
+	log   *catalog.Log
+	lines *lines
+
+	from, end    uint64 // the wanted offsets; end is exclusive
+	since, until int64  // in milliseconds; since is 0 after the first record
+	printed      uint64 // the offset after the last printed record; 0 before the first
+	badCopies    []catalog.Finding
+	remote       []catalog.Finding // about wanted records that are in Kafka's own remote storage
+
+	transactions *transactions // nil if they do not matter
+	pending      []*chunk      // the batches that are not printed yet
+	pendingBytes int
+	// scout is the second stream, whose next batch is at or after scoutAt.
+	scout     func() (*chunk, error, bool)
+	stopScout func()
+	scoutAt   uint64
+}
+
+// readListed continues after a failure in a log whose objects were not all listed. A full listing
+// finds other copies, or shows which offsets are missing.
+func (r *partitionReader) readListed(ctx context.Context, q catalog.Query, p *Partition, failure error) error {
+	q.Seek.TrustManifests = false
+	l, err := r.job.catalog.Log(ctx, q)
+	if err != nil {
+		return err
+	}
+	if r.printed > 0 && (l.Compacted || l.Start > r.printed || l.End() < r.printed) {
+		return failure
+	}
+	r.pending, r.pendingBytes, r.scout = nil, 0, nil
+	return r.read(ctx, l, p)
+}
+
+// read prints the wanted offsets that are not printed yet, up to the first gap or conflict.
+func (r *partitionReader) read(ctx context.Context, l *catalog.Log, p *Partition) error {
+	r.log, p.End, p.Watermark = l, l.End(), l.Watermark
+	if r.from = r.log.Start; r.job.Offset != nil {
+		r.from = *r.job.Offset
+	}
+	r.from = max(r.from, r.printed)
+	if start := *cmp.Or(l.RemoteStart, &l.Start); r.from < start {
+		return partitionErrorf("--offset %d is below the log start offset %d; the records before that were deleted", r.from, start)
+	}
+	if r.printed == 0 {
+		r.remote = r.wantedRemote(ctx)
+	}
+	r.from = max(r.from, l.Start)
+	asked := r.from
+	if r.since > 0 {
+		r.from = min(skipOlder(r.log, r.from, r.since), r.log.FirstMissing(r.from, r.since*1000))
+	}
+	loss := firstLoss(r.log, r.from)
+	if r.end = p.End; loss != nil {
+		r.end = min(r.end, loss.From)
+	} else if asked > p.End {
+		return partitionErrorf("--offset %d is beyond the store's end offset %d", asked, p.End)
+	}
+	if !r.job.Uncommitted && r.log.Layout == layout.Kafka {
+		r.transactions = newTransactions()
+	}
+	err := r.readBatches(ctx)
+	switch open := errors.Is(err, errOpen); {
+	case err != nil && !open:
+		return err
+	case loss != nil && loss.Kind == catalog.Gap && loss.To+1 < p.End:
+		return partitionErrorf("%s; `--partition %d --offset %d` continues after the gap", loss.Text, p.Number, loss.To+1)
+	case loss != nil:
+		return partitionErrorf("%s", loss.Text)
+	case open:
+		p.Open = new(max(r.transactions.firstOpen(), r.from))
+	}
+	return nil
+}
+
+// wantedRemote returns the finding about the records before the log, unless none of them is wanted.
+func (r *partitionReader) wantedRemote(ctx context.Context) []catalog.Finding {
+	l := r.log
+	if l.RemoteStart == nil || r.job.Offset != nil && *r.job.Offset >= l.Start {
+		return nil
+	}
+	// After an error the time is zero, and the read of the records reports it.
+	if oldest, _, _ := l.Times(ctx); !oldest.IsZero() && oldest.UnixMilli() < r.since {
+		return nil
+	}
+	return slices.DeleteFunc(l.Findings(), func(f catalog.Finding) bool { return f.Kind != catalog.RemoteStorage })
+}
+
+// readBatches fails with errOpen if a transaction has no marker before the end.
+func (r *partitionReader) readBatches(ctx context.Context) error {
+	r.stopScout = func() {}
+	defer func() { r.stopScout() }()
+	main := &stream{job: r.job, log: r.log, next: r.from, end: r.end, since: r.since, unusable: r.noteBadCopy}
+	for c, err := range main.chunks(ctx) {
+		if err != nil {
+			return err
+		}
+		r.pending, r.pendingBytes = append(r.pending, c), r.pendingBytes+c.footprint()
+		err = r.advance(c)
+		for err == nil && r.pendingBytes > maxPending {
+			err = r.lookAhead(ctx, main.log)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for len(r.pending) > 0 {
+		if err := r.commitCleaned(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// commitCleaned is called when no marker follows. It ends the open transactions of which the log
+// cleaner has kept records, and fails with errOpen if there are none.
+func (r *partitionReader) commitCleaned(ctx context.Context) error {
+	cleaned, err := r.log.CleanedBelow(ctx)
+	if err != nil {
+		return err
+	}
+	if r.transactions.firstOpen() >= cleaned {
+		return errOpen
+	}
+	maps.DeleteFunc(r.transactions.open, func(_ int64, first uint64) bool { return first < cleaned })
+	return r.advance(&chunk{})
+}
+
+func (r *partitionReader) noteBadCopy(s *catalog.Segment, cause error) {
+	text := fmt.Sprintf("a copy of offsets %d to %d is unusable, so another one was tried: %v", s.Start, s.End, cause)
+	r.badCopies = append(r.badCopies, catalog.Finding{Kind: catalog.BadObject, Partition: r.log.Name, From: s.Start, To: s.End, Text: text})
+}
+
+// lookAhead reads the next chunk beyond the pending ones only for its markers.
+func (r *partitionReader) lookAhead(ctx context.Context, l *catalog.Log) error {
+	if scanned := r.transactions.scanned; r.scout == nil || r.scoutAt < scanned {
+		r.stopScout()
+		r.scout, r.stopScout = iter.Pull2((&stream{job: r.job, log: l, next: scanned, end: r.end}).chunks(ctx))
+	}
+	c, err, ok := r.scout()
+	if !ok {
+		return r.commitCleaned(ctx)
+	} else if err != nil {
+		return err
+	}
+	defer r.job.release(c)
+	r.scoutAt = c.batches[len(c.batches)-1].Last + 1
+	return r.advance(c)
+}
+
+// advance applies the markers of a chunk, and prints the pending batches whose outcome is known.
+func (r *partitionReader) advance(latest *chunk) (err error) {
+	stable := uint64(math.MaxUint64)
+	if r.transactions != nil {
+		err = r.transactions.observe(latest)
+		stable = r.transactions.stable()
+	}
+	for len(r.pending) > 0 {
+		c := r.pending[0]
+		for ; len(c.batches) > 0 && c.batches[0].Last < stable; c.batches = c.batches[1:] {
+			if err := r.print(c, c.batches[0]); err != nil {
+				return err
+			}
+		}
+		if len(c.batches) > 0 {
+			break
+		}
+		r.pending[0] = nil
+		r.pending, r.pendingBytes = r.pending[1:], r.pendingBytes-c.footprint()
+		r.job.release(c)
+	}
+	return cmp.Or(r.lines.flush(), err)
+}
+
+// print prints the wanted records of a batch.
+func (r *partitionReader) print(c *chunk, b segment.Batch) error {
+	if r.log.Layout == layout.Iggy {
+		return decodeIggy(c.bytes(b), b, r.take)
+	}
+	if r.transactions != nil && r.transactions.hides(c, b) {
+		return nil
+	}
+	err := r.job.inflater.decodeKafka(c.bytes(b), r.take)
+	if errors.Is(err, errMalformed) || errors.As(err, new(tooLargeError)) {
+		return partitionErrorf("offsets %d to %d cannot be decoded: %w", b.Base, b.Last, err)
+	}
+	return err
+}
+
+func (r *partitionReader) take(rec *record) error {
+	switch {
+	case rec.offset < r.from, r.since > 0 && rec.timestamp < r.since:
+		return nil
+	case !r.job.Until.IsZero() && rec.timestamp >= r.until:
+		return errUntilReached
+	}
+	r.since, r.printed = 0, rec.offset+1
+	return r.lines.add(rec)
+}

@@ -1,0 +1,94 @@
+package records
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/segment"
+)
+
+const (
+	timeIndexSuffix = ".timeindex"
+
+	kafkaOffsetEntry = 8  // relative offset u32, position u32
+	kafkaTimeEntry   = 12 // highest timestamp so far i64, relative offset u32
+	iggyEntry        = 24 // offset u64, timestamp u64, position u64
+)
+
+// skipOlder returns the offset, at or after from, below which the log's segments have no timestamp
+// at or after a time in milliseconds. It passes a gap only if older records follow the gap.
+func skipOlder(l *catalog.Log, from uint64, since int64) uint64 {
+	for _, s := range l.Segments {
+		switch first, highest, known := s.Timestamps(); {
+		case s.End < from:
+		case !known:
+			return from
+		case highest/1000 < since:
+			from = s.End + 1
+		case first > 0 && first/1000 < since:
+			return max(from, s.Start)
+		default:
+			return from
+		}
+	}
+	return from
+}
+
+// seek returns a cursor at or shortly before the first wanted batch, with the wanted segments.
+func (s *stream) seek(ctx context.Context) (cursor, error) {
+	all := s.log.Segments
+	i := slices.IndexFunc(all, func(one *catalog.Segment) bool { return one.End >= s.next })
+	n := slices.IndexFunc(all, func(one *catalog.Segment) bool { return one.Start >= s.end })
+	if n < 0 {
+		n = len(all)
+	}
+	if i < 0 || i >= n || s.next >= s.end {
+		return cursor{}, nil
+	}
+	at, first := cursor{segments: all[i:n]}, all[i]
+	if first.Size <= firstBlockSize || s.next <= first.Start && s.since == 0 {
+		return at, nil
+	}
+	files, err := s.log.Sidecars(ctx, i)
+	if errors.Is(err, catalog.ErrUnusable) || isObjectError(err) {
+		return at, nil // reading the segment finds out which offsets are affected
+	} else if err != nil {
+		return cursor{}, err
+	}
+	var position uint64
+	if s.format() == segment.Iggy {
+		position = iggyPosition(files[storefmt.IndexSuffix], s.next, s.since)
+	} else {
+		position = kafkaPosition(files[storefmt.IndexSuffix], files[timeIndexSuffix], max(s.next, first.Start)-first.Start, s.since)
+	}
+	if position > 0 && position < uint64(first.Size) {
+		at.position, at.indexed = int64(position), true
+	}
+	return at, nil
+}
+
+// kafkaPosition returns the position of the last indexed batch before which all batches are below a
+// relative offset, or older than a time in milliseconds. It ignores the zeros of an untrimmed index.
+func kafkaPosition(offsets, times []byte, relative uint64, since int64) (position uint64) {
+	be := binary.BigEndian
+	for ; since > 0 && len(times) >= kafkaTimeEntry && int64(be.Uint64(times)) < since; times = times[kafkaTimeEntry:] {
+		relative = max(relative, uint64(be.Uint32(times[8:])))
+	}
+	for ; len(offsets) >= kafkaOffsetEntry && uint64(be.Uint32(offsets)) <= relative; offsets = offsets[kafkaOffsetEntry:] {
+		position = max(position, uint64(be.Uint32(offsets[4:])))
+	}
+	return position
+}
+
+// iggyPosition is kafkaPosition for Iggy's index, with an absolute offset.
+func iggyPosition(index []byte, offset uint64, since int64) (position uint64) {
+	le := binary.LittleEndian
+	for ; len(index) >= iggyEntry && (le.Uint64(index) <= offset || le.Uint64(index[8:])/1000 < uint64(since)); index = index[iggyEntry:] {
+		position = le.Uint64(index[16:])
+	}
+	return position
+}

@@ -1,0 +1,287 @@
+package records
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+)
+
+var (
+	// errStopped ends a stream that has reached its end, or whose reader wants no more.
+	errStopped = errors.New("the stream has stopped")
+	errDamaged = errors.New("a batch is damaged")
+)
+
+// chunk is a run of whole, verified batches.
+type chunk struct {
+	data    []byte
+	batches []segment.Batch // with their positions in data
+	shift   kafkalog.Shift  // applies to their producer ids
+	buffer  *buffer         // contains data; nil if data is not from the pool
+}
+
+func (c *chunk) bytes(b segment.Batch) []byte { return c.data[b.Position : b.Position+b.Size] }
+
+// footprint returns about how many bytes of memory the chunk occupies.
+func (c *chunk) footprint() int {
+	if c.buffer != nil {
+		return blockSize
+	}
+	return len(c.data) + 256
+}
+
+func (j *job) release(c *chunk) {
+	if c.buffer != nil {
+		j.buffers.Put(c.buffer)
+	}
+}
+
+// stream reads the batches of a log in order.
+type stream struct {
+	job *job
+	log *catalog.Log
+	// The next batch must end at or after next. The stream ends before the first batch that ends at
+	// or after end.
+	next, end uint64
+	// since is the time in milliseconds that the first batch must reach; 0 once one has.
+	since int64
+	// unusable is called for a copy of a segment that another copy may replace. It may be nil.
+	unusable func(*catalog.Segment, error)
+
+	yield func(*chunk, error) bool
+}
+
+// chunks returns the stream's batches. An error is the last element.
+func (s *stream) chunks(ctx context.Context) iter.Seq2[*chunk, error] {
+	return func(yield func(*chunk, error) bool) {
+		s.yield = yield
+		err := s.readSegments(ctx)
+		if err == nil {
+			err = s.readTail(ctx)
+		}
+		if err != nil && !errors.Is(err, errStopped) {
+			yield(nil, err)
+		}
+	}
+}
+
+func (s *stream) format() segment.Format {
+	if s.log.Layout == layout.Iggy {
+		return segment.Iggy
+	}
+	return segment.Kafka
+}
+
+// deliver yields the wanted batches of a chunk, and takes ownership of the chunk.
+func (s *stream) deliver(c *chunk) error {
+	stop := slices.IndexFunc(c.batches, func(b segment.Batch) bool { return b.Last >= s.end })
+	if stop >= 0 {
+		c.batches = c.batches[:stop]
+	}
+	for len(c.batches) > 0 && (c.batches[0].Last < s.next || c.batches[0].MaxTimestamp/1000 < s.since) {
+		s.next, c.batches = max(s.next, c.batches[0].Last+1), c.batches[1:]
+	}
+	if len(c.batches) == 0 {
+		s.job.release(c)
+	} else if s.next, s.since = c.batches[len(c.batches)-1].Last+1, 0; !s.yield(c, nil) {
+		return errStopped
+	}
+	if stop >= 0 || s.next >= s.end {
+		return errStopped
+	}
+	return nil
+}
+
+// readSegments reads the log's segments. If one has no intact copy, it asks the catalog for a log
+// that has those offsets in another replica's segments, or in the backup.
+func (s *stream) readSegments(ctx context.Context) error {
+	for {
+		bad, cause := s.readChain(ctx)
+		if !isObjectError(cause) {
+			return cause
+		}
+		failure := partitionErrorf("offsets %d to %d cannot be read: %w", max(s.next, bad.Start), bad.End, explain(cause))
+		// The segments of a compacted log must not be combined with those of another cleaning.
+		if s.log.Compacted || s.log.Unlisted || errors.As(cause, new(tooLargeError)) {
+			return failure
+		}
+		other, err := s.log.Without(ctx, bad, cause)
+		if err != nil {
+			return err
+		}
+		loss := firstLoss(other, s.next)
+		if other.Compacted || other.Start > s.next || other.End() < s.end || loss != nil && loss.From < s.end {
+			return failure
+		}
+		s.log = other
+		s.report(bad, cause)
+	}
+}
+
+func (s *stream) report(bad *catalog.Segment, cause error) {
+	if s.unusable != nil && !errors.As(cause, new(tooLargeError)) {
+		s.unusable(bad, cause)
+	}
+}
+
+// isObjectError reports whether an error concerns one copy of a segment, and not the whole store.
+func isObjectError(err error) bool {
+	return errors.As(err, new(tooLargeError)) || slices.ContainsFunc([]error{
+		errDamaged, objstore.ErrNotFound, objstore.ErrRange, objstore.ErrArchived, objstore.ErrChecksum, remote.ErrLaterObject,
+	}, func(target error) bool { return errors.Is(err, target) })
+}
+
+func explain(err error) error {
+	if errors.Is(err, objstore.ErrNotFound) {
+		return fmt.Errorf("the segment was deleted during the read, as retention and compaction do: %w", err)
+	}
+	return err
+}
+
+// cursor is a position in a copy of the first of some segments.
+type cursor struct {
+	segments []*catalog.Segment
+	copy     int
+	position int64 // of a batch
+	// indexed is set while the position is from an index, and no batch has confirmed it.
+	indexed bool
+}
+
+// readChain reads the wanted segments, and changes to the next copy of a segment where one is
+// unreadable. It returns the segment at which it failed.
+func (s *stream) readChain(ctx context.Context) (*catalog.Segment, error) {
+	at, err := s.seek(ctx)
+	failures := 0 // at the cursor's position
+	for err == nil && len(at.segments) > 0 {
+		before := at
+		if err = s.readFrom(ctx, &at); !isObjectError(err) {
+			break
+		}
+		if len(at.segments) != len(before.segments) || at.position != before.position {
+			failures = 0
+		}
+		current := at.segments[0]
+		err = fmt.Errorf("%s: %w", current.Copies[at.copy].Key(), err)
+		if at.indexed && errors.Is(err, errDamaged) {
+			at.position, at.indexed, failures, err = 0, false, 0, nil
+		} else if failures++; failures < len(current.Copies) {
+			s.report(current, err)
+			at.copy, err = (at.copy+1)%len(current.Copies), nil
+		} else {
+			return current, err
+		}
+	}
+	return nil, err
+}
+
+// readFrom delivers the batches from a cursor on, and advances the cursor.
+func (s *stream) readFrom(ctx context.Context, at *cursor) error {
+	ahead := s.job.startReadAhead(ctx, s.log, at.segments, at.segments[0].Copies[at.copy], at.position)
+	defer ahead.close()
+	var rest []byte // the bytes from the cursor on that earlier blocks have left over
+	for len(at.segments) > 0 {
+		b, current := ahead.next(), at.segments[0]
+		if b.err != nil {
+			return b.err
+		}
+		c := &chunk{buffer: b.buffer, shift: current.Copies[at.copy].Registration.Shift}
+		if len(rest) <= headroom {
+			c.data = b.buffer[headroom-len(rest) : headroom+b.size]
+			copy(c.data, rest)
+		} else {
+			c.data, c.buffer = slices.Concat(rest, b.buffer[headroom:headroom+b.size]), nil
+			s.job.buffers.Put(b.buffer)
+		}
+		used, damage := s.verify(c, at)
+		rest = append(rest[:0], c.data[used:]...)
+		at.position, at.indexed = at.position+used, at.indexed && used == 0
+		if err := s.deliver(c); err != nil {
+			return err
+		}
+		if damage != nil {
+			return damage
+		}
+		if at.position == current.Size {
+			*at = cursor{segments: at.segments[1:]}
+		}
+	}
+	return nil
+}
+
+// verify sets the batches of a chunk whose data begins at the cursor, and returns their size. An
+// error concerns the bytes after them.
+func (s *stream) verify(c *chunk, at *cursor) (used int64, err error) {
+	current := at.segments[0]
+	left := current.Size - at.position
+	used, err = segment.Check(c.data, s.format(), current.Start, current.End)
+	_ = c.index(used, s.format()) // the batches are verified
+	switch rest, n := c.data[used:], len(c.batches); {
+	case err != nil:
+		err = fmt.Errorf("%w near byte %d: %v", errDamaged, at.position+used, err)
+	case at.indexed && n > 0 && c.batches[0].Base > s.next && s.since == 0:
+		c.batches = nil
+		return 0, fmt.Errorf("%w: the index leads to a later offset", errDamaged)
+	case used == left:
+	case int64(len(c.data)) == left || s.declaredSize(rest) > left-used:
+		err = fmt.Errorf("%w: the segment ends inside the batch at byte %d", errDamaged, at.position+used)
+	case s.declaredSize(rest) > int64(s.job.MaxBatchSize):
+		err = tooLargeError{s.job.MaxBatchSize}
+	case n == 1 || n > 1 && c.batches[n-1].Base != c.batches[n-2].Last+1:
+		// No CRC covers a base offset. The last batch waits until the next one confirms their order.
+		used, c.batches = c.batches[n-1].Position, c.batches[:n-1]
+	}
+	return used, err
+}
+
+// index sets the batches from the first size bytes of the data.
+func (c *chunk) index(size int64, format segment.Format) error {
+	return segment.Headers(bytes.NewReader(c.data), 0, size, format, func(b segment.Batch) error {
+		c.batches = append(c.batches, b)
+		return nil
+	})
+}
+
+// declaredSize returns the size of the Kafka batch with which data begins, or 0 if it is unknown.
+// Iggy's format limits the size of its batches.
+func (s *stream) declaredSize(data []byte) int64 {
+	if s.format() != segment.Kafka || len(data) < 12 {
+		return 0
+	}
+	return 12 + int64(binary.BigEndian.Uint32(data[8:]))
+}
+
+func (s *stream) readTail(ctx context.Context) error {
+	if s.since > 0 {
+		s.next = s.log.SeekTail(max(s.next, s.log.Next), s.since*1000)
+	}
+	if s.next >= s.end {
+		return nil
+	}
+	err := s.log.ReadTailFrom(ctx, s.next, tailWriter{s})
+	if errors.Is(err, catalog.ErrUnusable) {
+		return partitionErrorf("offsets %d to %d cannot be read, because the backup of the first one is damaged or was deleted: %w", s.next, s.end-1, err)
+	}
+	return err
+}
+
+// tailWriter delivers each verified batch that is written to it.
+type tailWriter struct{ *stream }
+
+func (w tailWriter) Write(batch []byte) (int, error) {
+	c := &chunk{data: slices.Clone(batch)}
+	if err := c.index(int64(len(batch)), segment.Kafka); err != nil {
+		return 0, err
+	}
+	return len(batch), w.deliver(c)
+}

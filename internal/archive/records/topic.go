@@ -1,0 +1,161 @@
+package records
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/base/suggest"
+)
+
+// maxPartitions bounds the partition count that a damaged object can make a report enumerate.
+const maxPartitions = 1 << 20
+
+// topic is the chosen topic.
+type topic struct {
+	numbers []int32 // of the partitions that the store has, ascending
+	query   func(number int32) catalog.Query
+	// missing returns the partitions of which the store has nothing. It may be nil.
+	missing func(context.Context) ([]int32, error)
+}
+
+func (j *job) findTopic(ctx context.Context, r *Report) (topic, error) {
+	if len(j.catalog.Volumes()) == 0 {
+		return topic{}, ErrNoVolumes
+	}
+	if strings.Contains(j.Topic, "/") { // which no Kafka topic has
+		if j.Cluster != "" || j.TopicID != "" {
+			return topic{}, exitcode.Usage(errors.New("--cluster and --topic-id apply only to Kafka; --volume chooses an Iggy server"))
+		}
+		return j.findIggyTopic(ctx, r)
+	}
+	all, findings, err := j.catalog.Topics(ctx)
+	if err != nil {
+		return topic{}, err
+	}
+	r.Findings = slices.DeleteFunc(findings, func(f catalog.Finding) bool { return f.Partition != "" && catalog.TopicOf(f.Partition) != j.Topic })
+	t, err := j.choose(all)
+	if err != nil {
+		return topic{}, err
+	}
+	r.Deleted = t.Deleted
+	found := topic{numbers: t.Partitions, query: t.Query}
+	if t.Clone == nil { // a clone has only the partitions of one broker
+		found.missing = func(ctx context.Context) ([]int32, error) { return j.missingPartitions(ctx, t) }
+	}
+	return found, nil
+}
+
+// choose returns the only Kafka topic that the options select.
+func (j *job) choose(all []catalog.Topic) (catalog.Topic, error) {
+	named := slices.DeleteFunc(slices.Clone(all), func(t catalog.Topic) bool { return t.Name != j.Topic })
+	chosen := slices.DeleteFunc(slices.Clone(named), func(t catalog.Topic) bool {
+		return cmp.Or(j.Cluster, t.Cluster) != t.Cluster || cmp.Or(j.TopicID, t.ID) != t.ID || j.Volume != cmp.Or(t.Clone, &catalog.Volume{}).Name
+	})
+	switch {
+	case len(chosen) == 1:
+		return chosen[0], nil
+	case len(chosen) > 1:
+		return catalog.Topic{}, exitcode.Usage(fmt.Errorf("the store has %d topics named %s; choose one with %s", len(chosen), j.Topic, choices(chosen)))
+	case len(named) > 0 && j.Volume != "" && !slices.ContainsFunc(named, func(t catalog.Topic) bool { return t.Clone != nil }):
+		return catalog.Topic{}, exitcode.Usage(fmt.Errorf("%s is a Kafka topic, which is read from all its replicas; omit --volume, which selects an Iggy server or a clone", j.Topic))
+	case len(named) > 0:
+		return catalog.Topic{}, exitcode.Usage(fmt.Errorf("the flags select no topic named %s; use %s", j.Topic, choices(named)))
+	case len(all) == 0 && slices.ContainsFunc(j.catalog.Volumes(), func(v *catalog.Volume) bool { return len(v.IggyPartitions()) > 0 }):
+		return catalog.Topic{}, fmt.Errorf("the store has no topic %q; name an Iggy topic as STREAM/TOPIC, as `tierfs topics` does", j.Topic)
+	}
+	var names []string
+	for _, t := range all {
+		names = append(names, t.Name)
+	}
+	if name := suggest.Name(j.Topic, names); name != "" {
+		return catalog.Topic{}, fmt.Errorf("the store has no topic %q; did you mean %s?", j.Topic, name)
+	}
+	return catalog.Topic{}, fmt.Errorf("the store has no topic %q; `tierfs topics` lists the topics", j.Topic)
+}
+
+// choices lists the flags that select each of the topics.
+func choices(topics []catalog.Topic) string {
+	var list []string
+	for _, t := range topics {
+		text := "--topic-id " + t.Name + "=" + t.ID
+		if t.Cluster != "" {
+			text = "--cluster " + t.Cluster + " " + text
+		}
+		if t.Clone != nil {
+			text += " --volume " + t.Clone.Name + " (a clone)"
+		}
+		if !t.Deleted.IsZero() {
+			text += " (deleted at " + t.Deleted.UTC().Format(time.RFC3339) + ")"
+		}
+		list = append(list, text)
+	}
+	return strings.Join(list, ", or ")
+}
+
+func (j *job) missingPartitions(ctx context.Context, t catalog.Topic) (missing []int32, err error) {
+	state, _, err := j.catalog.ClusterState(ctx, t.Cluster) // the topics have come with its findings
+	count := t.Partitions[len(t.Partitions)-1]
+	if saved := state.Topic(t.ID); saved != nil {
+		count = max(count, saved.Partitions)
+	}
+	for number := range min(count, maxPartitions) {
+		if _, stored := slices.BinarySearch(t.Partitions, number); !stored {
+			missing = append(missing, number)
+		}
+	}
+	return missing, err
+}
+
+// findIggyTopic needs a volume, because nothing in the store identifies an Iggy cluster.
+func (j *job) findIggyTopic(ctx context.Context, r *Report) (topic, error) {
+	named := func(t catalog.Topic) bool { return t.Name == j.Topic }
+	all, err := j.catalog.IggyTopics(ctx, false)
+	if err == nil && !slices.ContainsFunc(all, named) {
+		all, err = j.catalog.IggyTopics(ctx, true)
+	}
+	if err != nil {
+		return topic{}, err
+	}
+	var volumes []string
+	var chosen []catalog.Topic
+	for _, t := range all {
+		if !named(t) {
+			continue
+		}
+		volumes = append(volumes, t.Iggy.Name)
+		if t.Iggy.Name == j.Volume || j.Volume == "" && t.Clone == nil {
+			chosen = append(chosen, t)
+		}
+	}
+	switch {
+	case len(volumes) == 0:
+		return topic{}, fmt.Errorf("the store has no topic %q; `tierfs topics` lists the topics", j.Topic)
+	case len(chosen) != 1:
+		return topic{}, exitcode.Usage(fmt.Errorf("the volumes with the topic %s are %s; choose one with --volume", j.Topic, strings.Join(volumes, ", ")))
+	}
+	r.Findings = chosen[0].Iggy.Findings
+	return topic{numbers: chosen[0].Partitions, query: chosen[0].Query}, nil
+}
+
+// numberRanges formats ascending numbers, such as "0 to 3, 7".
+func numberRanges(numbers []int32) string {
+	var list []string
+	for len(numbers) > 0 {
+		n := 1
+		for n < len(numbers) && numbers[n] == numbers[n-1]+1 {
+			n++
+		}
+		if list = append(list, fmt.Sprint(numbers[0])); n > 1 {
+			list[len(list)-1] += fmt.Sprint(" to ", numbers[n-1])
+		}
+		numbers = numbers[n:]
+	}
+	return strings.Join(list, ", ")
+}

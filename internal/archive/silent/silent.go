@@ -1,0 +1,146 @@
+// Package silent finds the volumes of a store that no mount serves, and how many bytes they keep
+// from being deleted. A removed broker or a finished drill leaves such a volume behind until
+// `tierfs gc` removes it. The package only reads.
+package silent
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+const (
+	// minPasses is the least number of passes between two scans of the volumes. A store with more
+	// volumes gets one pass for each, so that the request rate does not grow with the cluster.
+	minPasses = 12
+	// usageInterval is how long a count of pinned bytes is used. A count lists the whole store.
+	usageInterval = 24 * time.Hour
+)
+
+// Volume is a volume without a running mount.
+type Volume struct {
+	Name      string
+	Node      string    // the broker's node id; empty if unknown
+	Since     time.Time // of its last write to the store, by this machine's clock
+	Unmounted bool      // its mount ended cleanly
+	Clone     bool      // it is a drill or a forked disk
+	Earlier   bool      // another volume has since taken its name
+	// Pinned is the size of the segments that it references and no running volume needs, as of
+	// Counted. Counted is zero until a count has succeeded.
+	Pinned  int64
+	Counted time.Time
+}
+
+// Options describe the store and the observing volume.
+type Options struct {
+	Store               objstore.Store
+	Prefix, SharePrefix string
+	// Self is the name of the observing volume, and Epoch that of its ownership.
+	Self  string
+	Epoch uint64
+	// HeartbeatInterval is the time between two heartbeats of the observing volume.
+	HeartbeatInterval time.Duration
+	// Restart is how long a cleanly unmounted volume is assumed to be restarting.
+	Restart time.Duration
+}
+
+// Monitor tracks the silent volumes of a store. The zero value is ready to use. Volumes may be
+// called at any time, and Pass by one goroutine at a time.
+type Monitor struct {
+	skip int // passes until the next scan
+
+	mu      sync.Mutex
+	volumes []Volume
+}
+
+// Volumes returns the silent volumes of the last scan by name, without a request to the store.
+func (m *Monitor) Volumes() []Volume {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Clone(m.volumes)
+}
+
+func (m *Monitor) publish(volumes []Volume) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.volumes = slices.Clone(volumes)
+}
+
+// Pass is called periodically. Most calls do nothing. The others scan the volumes, and count pinned
+// bytes if a silent volume has no recent count.
+func (m *Monitor) Pass(ctx context.Context, o Options) error {
+	if m.skip--; m.skip > 0 {
+		return nil
+	}
+	m.skip = minPasses
+	now, err := storeTime(ctx, o)
+	if err != nil {
+		return err
+	}
+	c, err := catalog.Open(ctx, catalog.Options{Store: o.Store, Prefix: o.Prefix, SharePrefix: o.SharePrefix, Now: now})
+	if err != nil {
+		return fmt.Errorf("read the volumes of the store: %w", err)
+	}
+	m.skip = max(minPasses, len(c.Volumes()))
+	volumes := find(c, o, now, m.Volumes())
+	m.publish(volumes)
+	if !slices.ContainsFunc(volumes, func(v Volume) bool { return time.Since(v.Counted) >= usageInterval }) {
+		return nil
+	}
+	usage, err := c.Usage(ctx)
+	if err != nil {
+		return fmt.Errorf("count the bytes that silent volumes pin: %w", err)
+	}
+	for i, v := range volumes {
+		volumes[i].Pinned, volumes[i].Counted = usage[v.Name].Pinned, time.Now()
+		if v.Earlier {
+			volumes[i].Pinned = usage[v.Name].PinnedEarlier
+		}
+	}
+	m.publish(volumes)
+	return nil
+}
+
+// storeTime estimates the store's time without a write. It uses this machine's time as far as that
+// agrees with the time of the observing volume's last heartbeat.
+func storeTime(ctx context.Context, o Options) (time.Time, error) {
+	key := storefmt.HeartbeatKey(o.Prefix, o.Self, o.Epoch)
+	heartbeat, err := o.Store.Head(ctx, key)
+	if err != nil {
+		return time.Time{}, fmt.Errorf("read the time of %s: %w", key, err)
+	}
+	return heartbeat.Modified.Add(min(max(time.Since(heartbeat.Modified), 0), o.HeartbeatInterval)), nil
+}
+
+// find returns the silent volumes of a catalog, with the counts that they have in previous.
+func find(c *catalog.Catalog, o Options, now time.Time, previous []Volume) (volumes []Volume) {
+	add := func(one Volume) {
+		i := slices.IndexFunc(previous, func(p Volume) bool { return p.Name == one.Name && p.Earlier == one.Earlier })
+		if i >= 0 && previous[i].Counted.After(one.Since) {
+			one.Pinned, one.Counted = previous[i].Pinned, previous[i].Counted
+		}
+		volumes = append(volumes, one)
+	}
+	for _, v := range c.Volumes() {
+		if !v.Replaced.IsZero() {
+			add(Volume{Name: v.Name, Since: time.Now().Add(v.Replaced.Sub(now)), Earlier: true})
+		}
+		silence, limit := now.Sub(v.Seen), storefmt.HeartbeatTimeout
+		if v.Unmounted {
+			limit = min(limit, o.Restart)
+		}
+		// A version that writes no heartbeats may be running.
+		noHeartbeats := v.Owner.Volume != "" && !v.Owner.WritesHeartbeats
+		if v.Name == o.Self || v.Running || noHeartbeats || silence < limit {
+			continue
+		}
+		add(Volume{Name: v.Name, Node: v.Node, Since: time.Now().Add(-silence), Unmounted: v.Unmounted, Clone: v.Clone()})
+	}
+	return volumes
+}

@@ -1,0 +1,4 @@
+// Package broker knows Kafka and Iggy beyond their directory layout: indexes and snapshots,
+// configuration files, and the connection to Kafka. A new broker begins in the packages layout and
+// segment, and gets a package here if a recovery must rebuild its files.
+package broker

@@ -1,0 +1,103 @@
+package kafkaconf
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/tierfs/tierfs/internal/base/openfiles"
+	"github.com/tierfs/tierfs/internal/base/text"
+)
+
+// ReadReassignment reads a plan for kafka-reassign-partitions.sh.
+func ReadReassignment(file string) (Reassignment, error) {
+	raw, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	plan, err := ParseReassignment(text.Decode(raw))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return plan, nil
+}
+
+// NodeID returns the id of the broker whose log directory is mounted at point.
+func NodeID(point string) (string, error) {
+	text, err := os.ReadFile(filepath.Join(point, "meta.properties"))
+	if err != nil {
+		return "", fmt.Errorf("%s is not a formatted Kafka log directory: %w", point, err)
+	}
+	about := Properties(string(text))
+	if id := about["node.id"] + about["broker.id"]; id != "" {
+		return id, nil
+	}
+	return "", fmt.Errorf("%s/meta.properties has no node.id", point)
+}
+
+// recoveryPoints is a file that a broker creates in each of its log directories, but not in a
+// directory that has only the cluster metadata (metadata.log.dir).
+const recoveryPoints = "recovery-point-offset-checkpoint"
+
+// logDirs returns the log directories of the broker that runs on a mount, with the paths that the
+// broker uses. It finds them by the lock file that the broker keeps open in each. The result is
+// empty if no broker is running.
+func logDirs(point string) ([]string, error) {
+	broker, found, err := openfiles.OpenerOf(filepath.Join(point, ".lock"))
+	if err != nil || !found {
+		return nil, err
+	}
+	open := filepath.Join("/proc", strconv.Itoa(broker.PID), "fd")
+	entries, err := os.ReadDir(open)
+	if err != nil {
+		return nil, err
+	}
+	var dirs []string
+	for _, e := range entries {
+		target, err := os.Readlink(filepath.Join(open, e.Name()))
+		dir := filepath.Dir(target)
+		if err != nil || filepath.Base(target) != ".lock" || slices.Contains(dirs, dir) {
+			continue
+		}
+		// The broker may be in a container.
+		if _, err := os.Lstat(filepath.Join("/proc", strconv.Itoa(broker.PID), "root", dir, recoveryPoints)); err == nil {
+			dirs = append(dirs, dir)
+		}
+	}
+	slices.Sort(dirs)
+	return dirs, nil
+}
+
+// Properties parses words of the form key=value, as in meta.properties and in a volume's owner
+// object.
+func Properties(about string) map[string]string {
+	out := map[string]string{}
+	for _, word := range strings.Fields(about) {
+		if key, value, ok := strings.Cut(word, "="); ok {
+			out[key] = value
+		}
+	}
+	return out
+}
+
+// CheckLogDir returns an error if the broker may create one of the wanted partitions in a log
+// directory other than point. A broker does not start with two directories for one partition.
+// wanted maps a partition to its planned log directory, or to "".
+func CheckLogDir(point string, wanted map[string]string) error {
+	dirs, err := logDirs(point)
+	if err != nil || len(dirs) < 2 {
+		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(wanted)) {
+		if at := wanted[name]; at == "" || !slices.Contains(dirs, at) || !openfiles.SameFile(at, point) {
+			return fmt.Errorf("the broker has %d log directories (%s), and may choose a different one than %s for %s; name "+
+				"this directory in the plan: \"log_dirs\" has a path, or \"any\", for each entry of \"replicas\"",
+				len(dirs), strings.Join(dirs, ", "), point, name)
+		}
+	}
+	return nil
+}

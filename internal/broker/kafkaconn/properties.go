@@ -1,0 +1,165 @@
+package kafkaconn
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"github.com/tierfs/tierfs/internal/base/text"
+)
+
+// properties is a parsed file in the syntax of java.util.Properties.
+type properties struct {
+	file    string
+	entries map[string]entry
+}
+
+type entry struct {
+	value string
+	line  int // on which the entry begins
+}
+
+// get returns a value without surrounding whitespace, which Kafka removes even from passwords.
+func (p *properties) get(key string) string {
+	return strings.TrimFunc(p.entries[key].value, func(r rune) bool { return r <= ' ' })
+}
+
+// errorf returns an error that begins with the file, the line and the key.
+func (p *properties) errorf(key, format string, args ...any) error {
+	where := p.file
+	if e, ok := p.entries[key]; ok {
+		where += ":" + strconv.Itoa(e.line)
+	}
+	return fmt.Errorf("%s: %s %w", where, key, fmt.Errorf(format, args...))
+}
+
+// oneWord matches a value that is safe to print. After a stray backslash, a value continues with
+// the next line, which may contain a secret.
+var oneWord = regexp.MustCompile(`^[\w.,-]{1,40}$`)
+
+// unsupported returns the error for a key whose value is not one of the choices.
+func (p *properties) unsupported(key, choices string) error {
+	if value := p.get(key); oneWord.MatchString(value) {
+		return p.errorf(key, "is %s, which is not supported; use %s", value, choices)
+	}
+	return p.errorf(key, "has an invalid value; use %s, without quotes or a comment on the same line", choices)
+}
+
+// maxFileSize limits a properties file or a keystore, in bytes.
+const maxFileSize = 16 << 20
+
+// readFile reads a regular file. It does not block on a pipe or a device.
+func readFile(path string) ([]byte, error) {
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	switch {
+	case err != nil:
+		return nil, err
+	case !info.Mode().IsRegular():
+		return nil, &os.PathError{Op: "read", Path: path, Err: errors.New("not a regular file")}
+	case info.Size() > maxFileSize:
+		return nil, &os.PathError{Op: "read", Path: path, Err: syscall.EFBIG}
+	}
+	return io.ReadAll(io.LimitReader(f, maxFileSize))
+}
+
+// decodeText is like [text.Decode], but reads invalid UTF-8 as ISO-8859-1, the encoding of Java's
+// properties files.
+func decodeText(raw []byte) string {
+	decoded := text.Decode(raw)
+	if utf8.ValidString(decoded) {
+		return decoded
+	}
+	runes := make([]rune, len(decoded))
+	for i := range len(decoded) {
+		runes[i] = rune(decoded[i])
+	}
+	return string(runes)
+}
+
+// blank has the characters that the syntax counts as whitespace.
+const blank = " \t\f"
+
+func parseProperties(file string, raw []byte) (*properties, error) {
+	text := decodeText(raw)
+	if strings.ContainsRune(text, 0) || strings.HasPrefix(text, "-----BEGIN ") {
+		return nil, fmt.Errorf("%s is not a properties file; name a text file with lines such as security.protocol=SSL", file)
+	}
+	p := &properties{file: file, entries: map[string]entry{}}
+	lines := strings.Split(text, "\n")
+	for i := 0; i < len(lines); i++ {
+		number, line := i+1, strings.TrimLeft(lines[i], blank)
+		if line == "" || line[0] == '#' || line[0] == '!' {
+			continue
+		}
+		var joined strings.Builder
+		for continues(line) {
+			joined.WriteString(line[:len(line)-1])
+			if line, i = "", i+1; i < len(lines) {
+				line = strings.TrimLeft(lines[i], blank)
+			}
+		}
+		rawKey, rawValue := splitEntry(joined.String() + line)
+		key, keyOK := unescape(rawKey)
+		value, valueOK := unescape(rawValue)
+		if !keyOK || !valueOK {
+			return nil, fmt.Errorf(`%s:%d: \u is not followed by four hexadecimal digits; write a backslash as \\`, file, number)
+		}
+		p.entries[key] = entry{value, number}
+	}
+	return p, nil
+}
+
+// continues reports whether a line ends with an odd number of backslashes.
+func continues(line string) bool { return (len(line)-len(strings.TrimRight(line, `\`)))%2 == 1 }
+
+// splitEntry splits a line at the first separator that is not escaped.
+func splitEntry(line string) (key, value string) {
+	for i := 0; i < len(line); i++ {
+		if line[i] == '\\' {
+			i++
+		} else if strings.IndexByte("=:"+blank, line[i]) >= 0 {
+			value = strings.TrimLeft(line[i:], blank)
+			if value != "" && (value[0] == '=' || value[0] == ':') {
+				value = value[1:]
+			}
+			return line[:i], strings.TrimLeft(value, blank)
+		}
+	}
+	return line, ""
+}
+
+// unescape resolves backslash escapes. It returns false for a malformed Unicode escape.
+func unescape(s string) (string, bool) {
+	var units []uint16 // two Unicode escapes can form a surrogate pair
+	for in := []rune(s); len(in) > 0; in = in[1:] {
+		r := in[0]
+		if r == '\\' && len(in) > 1 {
+			in = in[1:]
+			if r = in[0]; r == 'u' {
+				unit, err := strconv.ParseUint(string(in[1:min(5, len(in))]), 16, 16)
+				if err != nil || len(in) < 5 {
+					return "", false
+				}
+				units, in = append(units, uint16(unit)), in[4:]
+				continue
+			}
+			if i := strings.IndexRune("tnrf", r); i >= 0 {
+				r = rune("\t\n\r\f"[i])
+			}
+		}
+		units = utf16.AppendRune(units, r)
+	}
+	return string(utf16.Decode(units)), true
+}

@@ -1,0 +1,213 @@
+package doctor
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/exec"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/internal/mount/preflight"
+	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/mountinfo"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// probeTimeout is how long `tierfs doctor` waits for the store.
+const probeTimeout = 30 * time.Second
+
+// Diagnosis is the result of one check.
+type Diagnosis struct {
+	Finding string
+	Fix     string // empty if nothing is wrong
+	Warning bool   // tierfs works without the fix
+	// NotChecked is set if Finding names a check that could not be made.
+	NotChecked bool
+}
+
+// Diagnose runs all checks. If the settings could not be loaded, c is nil and wrong is the error.
+// runDir has the control sockets of the mounts.
+func Diagnose(ctx context.Context, c *config.Config, settingsErr error, runDir string) []Diagnosis {
+	found := diagnoseHost()
+	if settingsErr != nil {
+		found = append(found, Diagnosis{Finding: "the settings are invalid: " + human.OneLine(settingsErr), Fix: "correct the settings; `tierfs config` shows where each value comes from"})
+	} else {
+		found = append(found, diagnoseDirectory(ctx, runDir, c)...)
+		found = append(found, diagnoseIdentityFile(c.Encryption.IdentityFile)...)
+		found = append(found, diagnoseStore(ctx, c, runDir)...)
+	}
+	sys := health.ReadOnlySys()
+	// a mount may have reported it already
+	if d := (Diagnosis{Finding: sys.Problem, Fix: sys.Cure, Warning: true}); preflight.SysReadOnly() && !slices.Contains(found, d) {
+		found = append(found, d)
+	}
+	return found
+}
+
+// minKernel is the oldest Linux version on which tierfs works.
+var minKernel = [2]int{5, 14}
+
+// minOpenFiles is the lowest open file limit that suffices for a broker and tierfs.
+const minOpenFiles = 65536
+
+// diagnoseHost checks the requirements that every mount has of the host.
+func diagnoseHost() (found []Diagnosis) {
+	add := func(what, fix string, hint bool) {
+		found = append(found, Diagnosis{Finding: what, Fix: fix, Warning: hint})
+	}
+	if os.Geteuid() != 0 {
+		add("tierfs is not running as root", "run the command as root: only root can mount", false)
+	}
+	var major, minor int
+	release := preflight.KernelRelease()
+	if _, err := fmt.Sscanf(release, "%d.%d", &major, &minor); err == nil && (major < minKernel[0] || major == minKernel[0] && minor < minKernel[1]) {
+		add("Linux "+release, fmt.Sprintf("upgrade the kernel: tierfs needs Linux %d.%d or later", minKernel[0], minKernel[1]), false)
+	} else {
+		add("Linux "+release, "", false)
+	}
+	switch _, minor, err := preflight.FUSEVersion(); {
+	case errors.Is(err, unix.ENOENT), errors.Is(err, unix.ENODEV), errors.Is(err, unix.ENXIO):
+		add("FUSE is not available: "+err.Error(), "run `modprobe fuse`; a container also needs the device /dev/fuse (`--device /dev/fuse`)", false)
+	case err != nil:
+		add("FUSE cannot be used: "+err.Error(), "run the command as root; a container needs the device /dev/fuse "+
+			"and the capability SYS_ADMIN (`--device /dev/fuse --cap-add SYS_ADMIN`)", false)
+	default:
+		add(fmt.Sprintf("FUSE 7.%d", minor), "", false)
+	}
+	if moves, err := os.ReadFile("/proc/sys/vm/compact_unevictable_allowed"); err == nil && string(bytes.TrimSpace(moves)) != "0" {
+		add("memory compaction may move locked pages: if the daemon is killed "+
+			"at that moment, a system call of the broker may fail with EIO",
+			"add `vm.compact_unevictable_allowed = 0` to /etc/sysctl.d/60-tierfs.conf, "+
+				"and run `sysctl --system`; the tierfs packages do this", true)
+	}
+	var limit unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err == nil {
+		fix := ""
+		if limit.Max < minOpenFiles {
+			fix = "set LimitNOFILE=1048576 in the systemd units of tierfs and of the broker: a broker keeps every segment open"
+		}
+		add(fmt.Sprintf("the open file limit is %d", limit.Max), fix, true)
+	}
+	return found
+}
+
+// diagnoseDirectory checks the directory that the settings name, whether or not it is mounted.
+func diagnoseDirectory(ctx context.Context, runDir string, c *config.Config) []Diagnosis {
+	source := c.Mount.Source
+	if source == "" {
+		return []Diagnosis{{Finding: "no directory was given, so none was checked", Fix: "name the broker's data directory: `tierfs doctor /var/lib/kafka`", Warning: true}}
+	}
+	// includes dead mounts, which preflight.Open would detach
+	for _, point := range []string{source, c.Mount.Mountpoint} {
+		if m, ok, err := mountinfo.At(point); point != "" && err == nil && ok && m.Type == mountinfo.FSType {
+			return diagnoseMount(ctx, runDir, point)
+		}
+	}
+	if err := c.Resolve(); err != nil {
+		return []Diagnosis{{Finding: human.OneLine(err), Fix: "name the broker's data directory"}}
+	}
+	source = c.Mount.Source
+	dir, err := preflight.Open(c, slog.New(slog.DiscardHandler))
+	if used, ok := errors.AsType[*preflight.OpenFilesError](err); ok {
+		what := fmt.Sprintf("%s can be mounted when process %d (%s) has been stopped", source, used.By.PID, used.By.Command)
+		return []Diagnosis{{Finding: what, Fix: "stop the process just before you mount, and start it again afterwards", Warning: true}}
+	}
+	if err != nil {
+		return []Diagnosis{{Finding: source + " cannot be mounted now", Fix: human.OneLine(err)}}
+	}
+	defer unix.Close(dir.FD)
+	found := []Diagnosis{{Finding: source + " can be mounted"}, diagnoseFileSystem(dir.FD, source)}
+	return slices.Concat(found, diagnoseLocation(c, dir.FD), diagnoseKeyless(ctx, c, dir.FD))
+}
+
+// diagnoseMount returns the problems of an existing mount.
+func diagnoseMount(ctx context.Context, runDir, source string) (found []Diagnosis) {
+	client, _, err := admin.Connect(runDir, source)
+	var s admin.Status
+	if err == nil {
+		s, err = client.Status(ctx, false)
+	}
+	if err != nil {
+		return []Diagnosis{{Finding: source + " is a dead mount: its daemon does not respond", Fix: human.OneLine(err)}}
+	}
+	for _, problem := range s.Problems {
+		found = append(found, Diagnosis{Finding: problem.Problem, Fix: problem.Cure, Warning: problem.Severity == admin.SeverityWarning})
+	}
+	if s.Holder.Kind == string(holder.Systemd) {
+		found = append(found, diagnoseSystemd(ctx)...)
+	}
+	return append(found, Diagnosis{Finding: source + " is mounted"})
+}
+
+// minSystemd is the first systemd that restarts a service without restarting its dependent units.
+const minSystemd = 257
+
+// diagnoseSystemd warns if systemd is too old to keep a mount's descriptors.
+func diagnoseSystemd(ctx context.Context) []Diagnosis {
+	var version int
+	out, _ := exec.CommandContext(ctx, "systemctl", "--version").Output() // a failure prints no version
+	if _, err := fmt.Sscanf(string(out), "systemd %d", &version); err != nil || version >= minSystemd {
+		return nil
+	}
+	return []Diagnosis{{
+		Finding: fmt.Sprintf("systemd %d keeps this mount's descriptors: if the daemon dies, the broker hangs for minutes", version),
+		Fix:     "run `tierfs upgrade --all`, remove the drop-in with FileDescriptorStoreMax that `systemctl cat tierfs@` shows, and run `systemctl daemon-reload`",
+		Warning: true,
+	}}
+}
+
+// fileSystems maps the magic numbers of the file systems that tierfs is tested with to their names.
+var fileSystems = map[int64]string{unix.EXT4_SUPER_MAGIC: "ext4", unix.XFS_SUPER_MAGIC: "XFS", unix.BTRFS_SUPER_MAGIC: "btrfs"}
+
+func diagnoseFileSystem(fd int, path string) Diagnosis {
+	var st unix.Statfs_t
+	if err := unix.Fstatfs(fd, &st); err != nil {
+		return Diagnosis{Finding: path + ": " + err.Error(), Fix: "check the disk for errors"}
+	}
+	name, known := fileSystems[int64(st.Type)]
+	free := human.Size(int64(st.Bavail) * st.Bsize)
+	if known {
+		return Diagnosis{Finding: fmt.Sprintf("the file system is %s, with %s free", name, free)}
+	}
+	if st.Type == unix.OVERLAYFS_SUPER_MAGIC {
+		return Diagnosis{Finding: path + " is on overlayfs, the root file system of a container", Fix: "mount a container volume with ext4, XFS or btrfs there"}
+	}
+	return Diagnosis{Finding: fmt.Sprintf("the file system has the untested type %#x", st.Type), Fix: "prefer ext4, XFS or btrfs: tierfs is tested with these", Warning: true}
+}
+
+// diagnoseStore tests the store of the settings, as `tierfs probe` does.
+func diagnoseStore(ctx context.Context, c *config.Config, runDir string) []Diagnosis {
+	if c.Store.Backend == "" {
+		return []Diagnosis{{Finding: "no store was given, so none was checked", Fix: "add --store s3://bucket/prefix, or [store] to the settings", Warning: true}}
+	}
+	if c.Store.Backend == "fs" {
+		if err := storeconn.CheckFstab(c); err != nil {
+			return []Diagnosis{{Finding: "the store cannot be used", Fix: human.OneLine(err)}}
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	store, location, err := storeconn.Open(ctx, c, storeconn.NoVolume, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return []Diagnosis{{Finding: "the store cannot be used: " + human.OneLine(err), Fix: "correct the store settings"}}
+	}
+	defer storeconn.Close(store)
+	report, err := objstore.Probe(ctx, store, c.Store.Prefix)
+	if err != nil {
+		return []Diagnosis{{Finding: fmt.Sprintf("the store %s cannot be used: %s", location, human.OneLine(err)), Fix: "docs/stores.md lists the permissions and features that the store needs; `tierfs probe` repeats the test"}}
+	}
+	found := []Diagnosis{{Finding: "the store " + location + " works"}}
+	found = append(found, diagnoseBucket(ctx, c, runDir, report)...)
+	return append(found, diagnoseEncryption(ctx, c, store)...)
+}

@@ -1,0 +1,304 @@
+// Package estimate predicts what tierfs would keep local and what it would move to the store, from
+// log directories that tierfs does not manage yet.
+//
+// It only reads, takes no lock, needs no privileges and never contacts a store. The broker may be
+// running: files that disappear during the scan are left out.
+package estimate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/dustin/go-humanize/english"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/retention"
+	"github.com/tierfs/tierfs/layout"
+)
+
+// Errors of Run; test with errors.Is.
+var (
+	ErrNotLogDirectory = errors.New("not a log directory")
+	ErrManaged         = errors.New("already managed by tierfs")
+	ErrOverlap         = errors.New("would be counted twice")
+)
+
+// workers is the number of partitions that are read in parallel.
+const workers = 16
+
+// Options are the settings that a mount of the directories would have.
+type Options struct {
+	Layout    layout.Kind // detected if empty
+	QuietTime time.Duration
+	Rule      func(topic string) retention.Rule
+	// EvictsCompacted reports whether a topic is evicted even if it is compacted. It may be nil.
+	EvictsCompacted func(topic string) bool
+	// Compression returns which segments of a topic are compressed. If it is nil, none are.
+	Compression func(topic string) remote.Mode
+	// ShareGroup returns the group with which a broker of the cluster shares objects, or "" if
+	// there is none.
+	ShareGroup func(cluster string) string
+	// Reserve returns the space that a mount sets aside on a disk of that size.
+	Reserve          func(diskSize int64) int64
+	CacheSize        int64
+	CacheSizePercent int
+	DiskHighPercent  int
+	Now              time.Time
+	// Progress receives counts of segments. Calls do not overlap.
+	Progress func(done, total int64)
+}
+
+// Reason says why bytes stay local. The values are keys in the JSON output.
+type Reason string
+
+// The reasons.
+const (
+	Active     Reason = "active"     // the broker appends to the segment
+	Retention  Reason = "retention"  // within the local retention
+	Internal   Reason = "internal"   // one of the broker's own topics
+	Compacted  Reason = "compacted"  // the log cleaner rewrites the partition
+	Rule       Reason = "rule"       // tiered_storage = false
+	Indexes    Reason = "indexes"    // all files of a partition other than segments
+	Checkpoint Reason = "checkpoint" // above the recovery point or the high watermark
+	QuietTime  Reason = "quiet_time" // a generic file that was written recently
+	HardLinks  Reason = "hard_links" // evicting the segment would free no space
+	BadIndex   Reason = "bad_index"  // the broker would read the whole segment at startup
+	Abandoned  Reason = "abandoned"  // a deleted, stray or fenced partition
+)
+
+// Topic is the prediction for one topic. Bytes are allocated bytes, as du counts them.
+type Topic struct {
+	Name         string           `json:"name"`
+	Replicas     int              `json:"partition_replicas"`
+	Segments     int64            `json:"segments"`
+	Bytes        int64            `json:"bytes"`
+	MoveSegments int64            `json:"move_segments"`
+	MoveBytes    int64            `json:"move_bytes"`
+	StayBytes    map[Reason]int64 `json:"stay_bytes"`
+	Compression  Compression      `json:"compression"`
+}
+
+// Disk is the local space of all directories together, in allocated bytes.
+type Disk struct {
+	Before   int64 `json:"before_bytes"`
+	Moved    int64 `json:"move_bytes"`
+	Cache    int64 `json:"cache_bytes"`    // the chunk cache when it is full
+	Overhead int64 `json:"overhead_bytes"` // markers and the reserve
+	After    int64 `json:"after_bytes"`
+	Saved    int64 `json:"saved_bytes"` // negative if tierfs adds more than it moves
+}
+
+// Store is what tierfs would upload: every sealed segment of a tiered partition with its index
+// files, including the segments that also stay local.
+type Store struct {
+	Bytes       int64       `json:"bytes"` // with the configured compression
+	Segments    int64       `json:"segments"`
+	SharedBytes int64       `json:"shared_bytes"` // not in Bytes: another replica uploads the same segment
+	Compression Compression `json:"compression"`
+	// Sharing is set if replicas on other brokers can use the same objects.
+	Sharing bool `json:"sharing"`
+	// WritesPerMonth extrapolates the write and list requests from the rate of new segments.
+	WritesPerMonth int64 `json:"writes_per_month"`
+}
+
+// Directory is one log directory of a Report.
+type Directory struct {
+	Path   string      `json:"path"`
+	Layout layout.Kind `json:"layout"`
+}
+
+// Report is the result of Run.
+type Report struct {
+	Directories []Directory `json:"directories"`
+	Topics      []Topic     `json:"topics"` // sorted by name
+	Disk        Disk        `json:"disk"`
+	Store       Store       `json:"store"`
+	Warnings    []string    `json:"warnings"`
+	// Unreadable has an error for each directory that is missing from the figures.
+	Unreadable []string `json:"unreadable"`
+}
+
+// Run scans the log directories. It fails if a path is not a log directory that can be estimated.
+// Partitions that cannot be read are no error: they are listed in Report.Unreadable.
+func Run(ctx context.Context, paths []string, o Options) (*Report, error) {
+	var dirs []*logDir
+	for _, path := range paths {
+		d, err := openLogDir(path, o, dirs)
+		if err != nil {
+			return nil, err
+		}
+		dirs = append(dirs, d)
+	}
+	for _, d := range dirs {
+		if err := d.walk(ctx, ""); err != nil {
+			return nil, err
+		}
+	}
+	if err := measureAll(ctx, dirs, o); err != nil {
+		return nil, err
+	}
+	t := totals{
+		Report: Report{Topics: []Topic{}, Warnings: []string{}, Unreadable: []string{}},
+		topics: map[string]*Topic{}, stored: map[objectID]bool{}, young: map[string]bool{}, uploads: map[string][]upload{},
+	}
+	for _, d := range dirs {
+		t.addLogDir(d, o)
+	}
+	if err := t.addCompression(ctx, o); err != nil {
+		return nil, err
+	}
+	for _, name := range slices.Sorted(maps.Keys(t.topics)) {
+		t.Topics = append(t.Topics, *t.topics[name])
+	}
+	t.Disk.After = t.Disk.Before - t.Disk.Moved + t.Disk.Cache + t.Disk.Overhead
+	t.Disk.Saved = t.Disk.Before - t.Disk.After
+	t.Store.WritesPerMonth = int64(t.writes)
+	if young := slices.Sorted(maps.Keys(t.young)); len(young) > 0 {
+		t.Warnings = append(t.Warnings, fmt.Sprintf("write requests may be underestimated for %s, such as %q: "+
+			"less than a day of segments was found and counted as a whole day's",
+			english.Plural(len(young), "topic", ""), young[0]))
+	}
+	return &t.Report, nil
+}
+
+// measureAll measures all directories that the walk has found.
+func measureAll(ctx context.Context, dirs []*logDir, o Options) error {
+	var mu sync.Mutex
+	var done, total int64
+	for _, d := range dirs {
+		for _, p := range d.partitions {
+			total += int64(len(p.starts))
+		}
+	}
+	var group errgroup.Group
+	group.SetLimit(workers)
+	for _, d := range dirs {
+		for _, p := range d.partitions {
+			group.Go(func() error {
+				p.err = p.measure(ctx, o)
+				mu.Lock()
+				defer mu.Unlock()
+				done += int64(len(p.starts))
+				o.Progress(done, total)
+				return ctx.Err()
+			})
+		}
+	}
+	return group.Wait()
+}
+
+// Write and list requests per segment, including its deletion. docs/replicas.md breaks them down.
+const (
+	writesUnshared = 4
+	writesFirst    = 11 // the replica that uploads a shared segment
+	writesFurther  = 3  // every other replica
+)
+
+// objectID identifies a segment that replicas can share. tierfs compares a hash of the content;
+// equal offsets and an equal size approximate that comparison here.
+type objectID struct {
+	group       string
+	partition   layout.Partition
+	start, next uint64
+	size        int64
+}
+
+// totals builds a Report.
+type totals struct {
+	Report
+	topics  map[string]*Topic
+	stored  map[objectID]bool
+	writes  float64             // per month
+	young   map[string]bool     // topics with a partition whose segments span less than a day
+	uploads map[string][]upload // by topic; a shared segment is listed once
+}
+
+func (t *totals) addLogDir(d *logDir, o Options) {
+	t.Directories = append(t.Directories, Directory{d.path, d.broker.Kind()})
+	t.Warnings = append(t.Warnings, d.warnings...)
+	t.Store.Sharing = t.Store.Sharing || d.group != ""
+	var moved int64
+	overhead := o.Reserve(d.space.Size)
+	for _, p := range d.partitions {
+		if p.err != nil {
+			t.Unreadable = append(t.Unreadable, fmt.Sprintf("%s: %v", p.fullPath(), p.err))
+			continue
+		}
+		t.Disk.Before += p.bytes
+		moved += p.moveBytes
+		overhead += p.overhead
+		if p.name.Topic != "" && len(p.segments) > 0 {
+			t.addTopic(p)
+			t.addUploads(p, o.Now)
+		}
+	}
+	// The cache holds evicted data only, so it cannot outgrow that.
+	cache := min(o.CacheSize, d.space.Size/100*int64(o.CacheSizePercent), moved)
+	t.Disk.Moved += moved
+	t.Disk.Cache += cache
+	t.Disk.Overhead += overhead
+
+	used := d.space.Size - d.space.Free
+	limit := (used + d.space.Available) / 100 * int64(o.DiskHighPercent)
+	if o.DiskHighPercent < 100 && used-moved+cache+overhead > limit {
+		t.Warnings = append(t.Warnings, fmt.Sprintf("%s: the disk would still be more than %d %% full "+
+			"(retention.disk_high_percent), so tierfs would also evict segments within the local retention",
+			d.path, o.DiskHighPercent))
+	}
+}
+
+func (t *totals) addTopic(p *partition) {
+	topic := t.topics[p.name.Topic]
+	if topic == nil {
+		topic = &Topic{Name: p.name.Topic, StayBytes: map[Reason]int64{}}
+		t.topics[topic.Name] = topic
+	}
+	topic.Replicas++
+	topic.Segments += int64(len(p.segments))
+	topic.Bytes += p.bytes
+	topic.MoveSegments += p.moveSegments
+	topic.MoveBytes += p.moveBytes
+	for why, bytes := range p.stay {
+		if bytes > 0 {
+			topic.StayBytes[why] += bytes
+		}
+	}
+}
+
+func (t *totals) addUploads(p *partition, now time.Time) {
+	if len(p.uploads) == 0 {
+		return
+	}
+	const day = 24 * time.Hour
+	span := now.Sub(p.uploads[0].modified)
+	if span < day {
+		t.young[p.name.Topic] = true
+	}
+	months := float64(max(span, day)) / float64(30*day)
+	for i, s := range p.uploads {
+		id := objectID{p.root.group, p.name, s.start, s.next, s.size}
+		writes := writesUnshared
+		switch {
+		case t.stored[id]:
+			t.Store.SharedBytes += s.size + s.sidecars
+			t.writes += writesFurther / months
+			continue
+		case id.group != "":
+			t.stored[id], writes = true, writesFirst
+		}
+		t.Store.Segments++
+		t.topics[p.name.Topic].Compression.UncompressedBytes += s.size + s.sidecars
+		t.uploads[p.name.Topic] = append(t.uploads[p.name.Topic], upload{p, &p.uploads[i]})
+		t.writes += float64(writes) / months
+	}
+}
+
+// Label returns the reason in human-readable form.
+func (r Reason) Label() string { return strings.ReplaceAll(string(r), "_", " ") }

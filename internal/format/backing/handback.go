@@ -1,0 +1,267 @@
+package backing
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/base/reserve"
+	"github.com/tierfs/tierfs/internal/base/sys"
+)
+
+// HandBackResult is the result of [HandBack].
+type HandBackResult struct {
+	Evicted int    // number of evicted segments; if positive, nothing was handed back
+	More    bool   // counting stopped early, so there may be more evicted segments
+	First   string // path of one evicted segment
+	Uploads bool   // .tierfs was packed into a file for the next mount
+}
+
+// maxEvictedCount is the number of evicted segments after which HandBack stops counting. A volume
+// may have a million of them, and a system shutdown waits for HandBack.
+const maxEvictedCount = 10_000
+
+var errCountLimit = errors.New("enough evicted segments were counted")
+
+// HandBack returns an unmounted backing directory to the broker, provided that no segment is
+// evicted. It restores the owner and mode that the broker saw. It also packs or removes .tierfs,
+// because Kafka does not start next to an unknown directory. The caller holds the lock (see
+// [Lock]), and the volume is not open.
+//
+// An error leaves the data intact, in a directory on which Kafka does not start. The call can then
+// be repeated.
+func HandBack(ctx context.Context, root int) (HandBackResult, error) {
+	own := ownFiles{}
+	// Walk first, because the walk does not depend on .tierfs, which may be damaged.
+	err := walk(ctx, root, "", func(dir int, at string, entries []os.DirEntry) error {
+		if own.segments >= maxEvictedCount {
+			return errCountLimit
+		}
+		return own.visit(dir, at, entries)
+	})
+	more := errors.Is(err, errCountLimit)
+	if more {
+		err = nil
+	}
+	if err != nil || own.segments > 0 {
+		return HandBackResult{Evicted: own.segments, More: more, First: own.first}, err
+	}
+	var st unix.Stat_t
+	err = sys.Stat(root, StateDir, &st)
+	if errors.Is(err, fs.ErrNotExist) {
+		return HandBackResult{}, Unguard(root)
+	}
+	if err != nil {
+		return HandBackResult{}, err
+	}
+	if st.Mode&unix.S_IFMT == unix.S_IFREG { // still packed from an earlier unmount
+		return HandBackResult{Uploads: true}, errors.Join(removeLeftovers(root), Unguard(root))
+	}
+	files, err := readFiles(root)
+	if err != nil {
+		return HandBackResult{}, err
+	}
+	attr, err := savedRootAttr(files)
+	if err != nil {
+		return HandBackResult{}, err
+	}
+	uploads, err := hasUploads(files)
+	if err != nil {
+		return HandBackResult{}, err
+	}
+	if uploads {
+		return HandBackResult{Uploads: true}, handBackWithState(root, files, own.dirs, attr)
+	}
+	for _, dir := range own.dirs { // even a partition that is never tiered has a .tierfs-partition
+		if err := dir.makeReadable(root); err != nil {
+			return HandBackResult{}, err
+		}
+	}
+	// Restore access before .tierfs is removed, because only .tierfs records the attributes.
+	if err := restoreAccess(root, attr); err != nil {
+		return HandBackResult{}, err
+	}
+	return HandBackResult{}, errors.Join(removeAll(root, StateDir), Unguard(root))
+}
+
+// handBackWithState finishes HandBack for a volume whose state the next mount needs. files is the
+// content of .tierfs, and own lists the other files of tierfs.
+func handBackWithState(root int, files map[string][]byte, own []dirFiles, attr *RootAttr) error {
+	for _, dir := range own {
+		if err := dir.makeReadable(root); err != nil {
+			return err
+		}
+	}
+	if err := unix.Syncfs(root); err != nil { // before the broker gets access
+		return sys.PathError("syncfs", "", err)
+	}
+	err := pack(root, files)
+	if reserve.NoSpace(err) { // packing discards the reserve anyway
+		if err = removeAll(root, StateDir+"/"+reserve.Dir); err == nil {
+			err = pack(root, files)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if err := Unguard(root); err != nil {
+		return err
+	}
+	return restoreAccess(root, attr)
+}
+
+// savedRootAttr returns the root's attributes as the broker saw them, or nil if the backing
+// directory was not restricted.
+func savedRootAttr(files map[string][]byte) (*RootAttr, error) {
+	b, ok := files[RootFile]
+	if !ok {
+		return nil, nil
+	}
+	a := &RootAttr{}
+	return a, parseJSON(RootFile, b, a)
+}
+
+// hasUploads reports whether the next mount needs the state in files. That is the case if the store
+// may have objects of the volume, or an owner object under a configured name that the next mount
+// would also use.
+func hasUploads(files map[string][]byte) (bool, error) {
+	for name := range files {
+		if strings.Contains(name, "/") || name == TailsFile {
+			return true, nil
+		}
+	}
+	var id Identity
+	if b, ok := files[VolumeFile]; ok {
+		if err := parseJSON(VolumeFile, b, &id); err != nil {
+			return false, err
+		}
+	}
+	return files[EpochFile] != nil && id.Name != id.ID, nil
+}
+
+const restrictedMode = 0o700 // of the root of a restricted backing directory
+
+// RestrictAccess makes the backing directory accessible only to the root user.
+func RestrictAccess(root int) error {
+	// The mode changes first, so that [WithOwnerChanges] never mistakes a crash here for fsGroup 0.
+	if err := unix.Fchmod(root, restrictedMode); err != nil {
+		return fmt.Errorf("chmod the backing directory: %w", err)
+	}
+	return setRootAttr(root, RootAttr{Mode: restrictedMode})
+}
+
+// WithOwnerChanges returns the saved attributes of the mount's root, updated with a new owner or
+// group that the restricted backing directory got while it was not mounted: from chown, or from
+// Kubernetes' fsGroup, which also gives the group full access and sets the set-group-ID bit.
+func WithOwnerChanges(root int, saved RootAttr) (RootAttr, error) {
+	const fsGroupMode = unix.S_ISGID | unix.S_IRWXG
+	var st unix.Stat_t
+	if err := unix.Fstat(root, &st); err != nil {
+		return saved, fmt.Errorf("stat the backing directory: %w", err)
+	}
+	if st.Uid != 0 {
+		saved.UID = st.Uid
+	}
+	if st.Mode&fsGroupMode == fsGroupMode {
+		saved.GID, saved.Mode = st.Gid, saved.Mode|fsGroupMode
+	} else if st.Gid != 0 {
+		saved.GID = st.Gid
+	}
+	return saved, nil
+}
+
+// restoreAccess gives the backing directory the attributes that the broker saw. It does nothing if
+// a is nil.
+func restoreAccess(root int, a *RootAttr) error {
+	if a == nil {
+		return nil
+	}
+	return setRootAttr(root, *a)
+}
+
+func setRootAttr(root int, a RootAttr) error {
+	if err := unix.Fchown(root, int(a.UID), int(a.GID)); err != nil {
+		return fmt.Errorf("chown the backing directory: %w", err)
+	}
+	if err := unix.Fchmod(root, a.Mode&0o7777); err != nil {
+		return fmt.Errorf("chmod the backing directory: %w", err)
+	}
+	return durable.SyncDir(root)
+}
+
+// isRestricted reports whether the backing directory has the attributes that [RestrictAccess] sets.
+func isRestricted(root int) (bool, error) {
+	var st unix.Stat_t
+	if err := unix.Fstat(root, &st); err != nil {
+		return false, fmt.Errorf("stat the backing directory: %w", err)
+	}
+	return st.Uid == 0 && st.Gid == 0 && st.Mode&0o7777 == restrictedMode, nil
+}
+
+// dirFiles lists the files of tierfs in one directory.
+type dirFiles struct {
+	path  string
+	names []string
+}
+
+// ownFiles counts the evicted segments in a backing directory. As long as it has found none, it
+// also collects the files that tierfs keeps next to the broker's files.
+type ownFiles struct {
+	evictedCounter
+	dirs []dirFiles
+}
+
+func (o *ownFiles) visit(dir int, at string, entries []os.DirEntry) error {
+	if err := o.count(dir, at, entries); err != nil || o.segments > 0 {
+		o.dirs = nil
+		return err
+	}
+	in := dirFiles{path: at}
+	for _, e := range entries {
+		if e.Type().IsRegular() && Reserved(dir, at == "", e.Name()) {
+			in.names = append(in.names, e.Name())
+		}
+	}
+	if len(in.names) > 0 {
+		o.dirs = append(o.dirs, in)
+	}
+	return nil
+}
+
+// makeReadable makes the files world-readable, and removes temporary files. Kafka does not load a
+// partition that contains a file that it cannot read.
+func (n dirFiles) makeReadable(root int) error {
+	dir, err := openDir(root, path.Join(".", n.path))
+	if err != nil {
+		return err
+	}
+	defer unix.Close(dir)
+	temporary := false
+	for _, name := range n.names {
+		if strings.HasPrefix(name, durable.TempPrefix) {
+			temporary = true
+			continue
+		}
+		var st unix.Stat_t
+		if err := sys.Stat(dir, name, &st); err != nil {
+			return err
+		}
+		if st.Mode&0o444 == 0o444 {
+			continue
+		}
+		if err := unix.Fchmodat(dir, name, st.Mode&0o7777|0o444, 0); err != nil {
+			return sys.PathError("chmod", path.Join(n.path, name), err)
+		}
+	}
+	if temporary {
+		return durable.SweepTemp(dir)
+	}
+	return nil
+}

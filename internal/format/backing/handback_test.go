@@ -1,0 +1,247 @@
+package backing
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/testutil/disktest"
+)
+
+// tree is an unmounted backing directory.
+type tree struct {
+	t    *testing.T
+	path string
+	root int
+}
+
+// newTree creates a backing directory with an identity, a registered partition and a tombstone.
+func newTree(t *testing.T) *tree {
+	t.Helper()
+	path := t.TempDir()
+	w := &tree{t, path, openTest(t, path)}
+	w.write(".tierfs/volume", `{"id":"0123456789abcdef0123456789abcdef","name":"v"}`)
+	w.write(".tierfs/epoch", `{"epoch":3,"nonce":"n","claimed":true}`)
+	w.write(".tierfs/lock", "")
+	w.write(".tierfs/reserve/1", "room")
+	w.write(".tierfs/partitions/"+incarnation, `{"prefix":"p/v/t-0/`+incarnation+`"}`)
+	w.write(".tierfs/tombstones/"+incarnation+"-00000000000000000042-0123456789abcdef", "x")
+	w.write("t-0/00000000000000000000.log", "x")
+	return w
+}
+
+const incarnation = "101112131415161718191a1b1c1d1e1f"
+
+func (w *tree) do(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w *tree) write(name, content string) {
+	w.t.Helper()
+	at := filepath.Join(w.path, name)
+	w.do(os.MkdirAll(filepath.Dir(at), 0o755))
+	w.do(os.WriteFile(at, []byte(content), 0o600))
+}
+
+// state returns the content of .tierfs that survives an unmount.
+func (w *tree) state() map[string]string {
+	w.t.Helper()
+	all := map[string]string{}
+	w.do(filepath.WalkDir(filepath.Join(w.path, ".tierfs"), func(path string, e fs.DirEntry, err error) error {
+		if err != nil || e.IsDir() || e.Name() == LockFile || strings.Contains(path, "/reserve/") {
+			return err
+		}
+		b, err := os.ReadFile(path)
+		all[strings.TrimPrefix(path, w.path)] = string(b)
+		return err
+	}))
+	return all
+}
+
+func (w *tree) park() {
+	w.t.Helper()
+	files, err := readFiles(w.root)
+	w.do(err)
+	w.do(pack(w.root, files))
+}
+
+// After a crash between any two steps of packing or unpacking, the next mount recovers the whole
+// state, including the inode of the identity.
+func TestParkedHalfWay(t *testing.T) {
+	aside := func(w *tree) {
+		w.do(os.Link(filepath.Join(w.path, ".tierfs/volume"), filepath.Join(w.path, packedVolume)))
+	}
+	for what, crash := range map[string]func(*tree){
+		"before the exchange": func(w *tree) { aside(w); w.write(packingName, "{") },
+		"after the exchange":  func(w *tree) { w.park(); w.write(packingName+"/volume", "old") },
+		"after the way back":  func(w *tree) { aside(w); w.write(packingName, "") },
+		"none":                func(w *tree) { w.park() },
+	} {
+		t.Run(what, func(t *testing.T) {
+			w := newTree(t)
+			before := w.state()
+			inode, err := handle.At(w.root, ".tierfs/volume")
+			w.do(err)
+			crash(w)
+			w.do(Unpack(w.root))
+			if after := w.state(); !maps.Equal(before, after) {
+				t.Errorf("%v was %v", after, before)
+			}
+			for _, n := range []string{packingName, packedVolume} {
+				if _, err := os.Lstat(filepath.Join(w.path, n)); !errors.Is(err, os.ErrNotExist) {
+					t.Errorf("%s is left: %v", n, err)
+				}
+			}
+			if now, err := handle.At(w.root, ".tierfs/volume"); err != nil || now != inode {
+				t.Errorf("the identity has another inode, %v", err)
+			}
+		})
+	}
+}
+
+// Unpack refuses a file that is not a state of a known version, and leaves it unchanged.
+func TestReturnRefuses(t *testing.T) {
+	for content, says := range map[string]string{
+		"":               "cannot be read",
+		`{"version":2}`:  "newer tierfs",
+		`{"version":1}`:  "not a valid tierfs state file",
+		`{"version":0}`:  "not a valid tierfs state file",
+		`{"files":"no"}`: "cannot be read",
+		`{"version":1,"files":{"volume":"e30=","../../x":""}}`: "which is not a tierfs state file",
+	} {
+		w := newTree(t)
+		w.do(os.RemoveAll(filepath.Join(w.path, ".tierfs")))
+		w.write(".tierfs", content)
+		if err := Unpack(w.root); err == nil || !strings.Contains(err.Error(), says) {
+			t.Errorf("%q: %v", content, err)
+		}
+		if b, err := os.ReadFile(filepath.Join(w.path, ".tierfs")); err != nil || string(b) != content {
+			t.Errorf("%q is now %q, %v", content, b, err)
+		}
+	}
+}
+
+// After HandBack, Kafka can read the files that tierfs leaves in the partitions, and finds no
+// temporary file there. If a segment is evicted, HandBack changes nothing.
+func TestLeaveLetsRead(t *testing.T) {
+	for _, evicted := range []bool{false, true} {
+		w := newTree(t)
+		record, temporary := "t-0/00000000000000000000.uploaded", "t-0/.tierfs-tmp-0123456789abcdef"
+		w.write(record, "x")
+		w.write(temporary, "x")
+		if evicted {
+			w.write("u-0/00000000000000000000.remote", "x")
+		}
+		left, err := HandBack(t.Context(), w.root)
+		w.do(err)
+		if left.Uploads == evicted || left.Evicted > 0 != evicted {
+			t.Errorf("got %+v", left)
+		}
+		info, err := os.Stat(filepath.Join(w.path, record))
+		w.do(err)
+		_, err = os.Stat(filepath.Join(w.path, temporary))
+		if readable, gone := info.Mode()&0o444 == 0o444, errors.Is(err, os.ErrNotExist); readable == evicted || gone == evicted {
+			t.Errorf("evicted %v: the record is readable: %v, the temporary file is gone: %v", evicted, readable, gone)
+		}
+	}
+}
+
+// State returns the same results whether or not .tierfs is packed.
+func TestState(t *testing.T) {
+	w := newTree(t)
+	w.write("volume", "not this one")
+	type seen struct {
+		id       Identity
+		epoch    uint64
+		entries  []string
+		damaged  bool
+		stranger bool
+	}
+	look := func() (out seen) {
+		s, err := OpenState(w.root)
+		w.do(err)
+		defer func() { w.do(s.Close()) }()
+		w.do(s.ReadJSON(VolumeFile, &out.id))
+		var epoch Epoch
+		w.do(s.ReadJSON(EpochFile, &epoch))
+		out.epoch = epoch.Epoch
+		for _, dir := range []string{PartitionsDir, TombstonesDir} {
+			entries, err := s.Entries(dir)
+			w.do(err)
+			for _, e := range entries {
+				out.entries = append(out.entries, dir+"/"+e.Name)
+				if !e.Type.IsRegular() {
+					t.Errorf("%s is a %v", e.Name, e.Type)
+				}
+			}
+		}
+		_, err = s.Record(out.entries[1])
+		out.damaged = err != nil && !errors.Is(err, fs.ErrNotExist)
+		out.stranger = errors.Is(s.ReadJSON(PartitionsDir+"/x", &epoch), fs.ErrNotExist)
+		return out
+	}
+	before := look()
+	w.park()
+	after := look()
+	if !slices.Equal(before.entries, after.entries) || len(after.entries) != 2 || after.id != before.id || after.id.Name != "v" ||
+		after.epoch != 3 || before.epoch != 3 || !after.damaged || !before.damaged || !after.stranger || !before.stranger {
+		t.Errorf("%+v was %+v", after, before)
+	}
+}
+
+// The guard is listed before .tierfs on file systems where the name determines the order, so that
+// Kafka reports the guard. The order is stable on every file system.
+func TestGuardComesFirst(t *testing.T) {
+	disktest.Each(t, disktest.Smallest, func(t *testing.T, _ disktest.Kind, root string) {
+		path := filepath.Join(root, "s")
+		if err := os.Mkdir(path, 0o755); err != nil {
+			t.Fatal(err)
+		}
+		fd, err := openDir(-1, path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = os.NewFile(uintptr(fd), path).Close() }() // before the disk is unmounted
+		if err := errors.Join(Guard(fd, "one"), os.Mkdir(filepath.Join(path, StateDir), 0o700), Guard(fd, "two")); err != nil {
+			t.Fatal(err)
+		}
+		names, err := sys.Names(fd)
+		if err != nil || len(names) != 2 || !IsGuard(names[0]) && !IsGuard(names[1]) {
+			t.Fatal(names, err)
+		}
+		t.Log(names)
+		if b, err := os.ReadFile(filepath.Join(path, names[slices.IndexFunc(names, IsGuard)], guardReadme)); err != nil || string(b) != "two" {
+			t.Errorf("%q, %v", b, err)
+		}
+		if _, ok := Visible(names[slices.IndexFunc(names, IsGuard)]); ok {
+			t.Error("it is visible")
+		}
+	})
+}
+
+// The unmount of a volume with very many evicted segments does not read all directories.
+func TestLeaveCountsSome(t *testing.T) {
+	w := newTree(t)
+	w.write("t-1/00000000000000000000.remote", "x")
+	for _, dir := range []string{"t-1", "t-2"} {
+		w.do(os.MkdirAll(filepath.Join(w.path, dir), 0o755))
+		for i := range maxEvictedCount {
+			w.do(os.Link(filepath.Join(w.path, "t-1/00000000000000000000.remote"), fmt.Sprintf("%s/%s/%020d.remote", w.path, dir, i+1)))
+		}
+	}
+	left, err := HandBack(t.Context(), w.root)
+	if err != nil || !left.More || left.Evicted > maxEvictedCount+1 || left.First == "" {
+		t.Errorf("%+v, %v", left, err)
+	}
+}

@@ -1,0 +1,89 @@
+package backing
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// Incarnations scans the markers in a backing directory. It returns the incarnations that they
+// refer to, each with the path of one such marker, and the format version that the markers require.
+// It does not depend on .tierfs.
+func Incarnations(ctx context.Context, root int) (map[marker.Incarnation]string, FormatVersion, error) {
+	named, format := map[marker.Incarnation]string{}, BaseFormat
+	err := walk(ctx, root, "", func(dir int, at string, entries []os.DirEntry) error {
+		for _, e := range entries {
+			_, remote := VisibleOfRemote(e.Name())
+			_, uploaded := VisibleOfUploaded(e.Name())
+			if !e.Type().IsRegular() || !remote && !uploaded {
+				continue
+			}
+			rec, err := marker.Read(dir, e.Name())
+			if err != nil {
+				continue
+			}
+			format = max(format, RequiredFormat(rec))
+			if named[rec.Incarnation] == "" {
+				named[rec.Incarnation] = path.Join(at, e.Name())
+			}
+		}
+		return nil
+	})
+	return named, format, err
+}
+
+// IdentityOf returns the identity of the volume in a backing directory. ok is true if the identity
+// file exists and is valid.
+func IdentityOf(root int) (id Identity, ok bool, err error) {
+	state, err := OpenState(root)
+	if os.IsNotExist(err) {
+		return id, false, nil
+	}
+	if err != nil {
+		return id, false, fmt.Errorf("%s: %w", StateDir, err)
+	}
+	defer state.Close() // read-only
+	return id, state.ReadJSON(VolumeFile, &id) == nil && id.Valid(), nil
+}
+
+// BrokerRootAttr returns the attributes of a backing directory as the next mount will show them to
+// the broker. known is false if the directory is restricted and the saved attributes are lost.
+func BrokerRootAttr(root int) (a RootAttr, known bool, err error) {
+	var st unix.Stat_t
+	if err := unix.Fstat(root, &st); err != nil {
+		return a, false, fmt.Errorf("stat the backing directory: %w", err)
+	}
+	own := RootAttr{Mode: st.Mode & 0o7777, UID: st.Uid, GID: st.Gid}
+	restricted := own == RootAttr{Mode: restrictedMode}
+	state, err := OpenState(root)
+	if err != nil {
+		return own, !restricted, nil
+	}
+	defer state.Close() // read-only
+	handedBack := state.dir < 0 && !restricted
+	if handedBack || state.ReadJSON(RootFile, &a) != nil {
+		return own, !restricted, nil
+	}
+	a, err = WithOwnerChanges(root, a)
+	return a, true, err
+}
+
+// SaveAndRestrict saves the attributes that the next mount shows to the broker, and then calls
+// [RestrictAccess]. .tierfs must not be packed.
+func SaveAndRestrict(root int, a RootAttr) error {
+	state, err := durable.Mkdir(root, StateDir, 0o700)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(state)
+	if err := WriteJSON(state, RootFile, a); err != nil {
+		return err
+	}
+	return RestrictAccess(root)
+}

@@ -1,0 +1,41 @@
+package backing
+
+import (
+	"errors"
+	"io/fs"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/base/sys"
+)
+
+// TailsFile is the empty file in .tierfs that says that the store may have tails of the volume. A
+// mount without backup.enabled looks for tails, and deletes them, only if the file exists.
+const TailsFile = "tails"
+
+// HasTails reports whether [TailsFile] exists. state is the descriptor of .tierfs.
+func HasTails(state int) bool {
+	var st unix.Stat_t
+	return sys.Stat(state, TailsFile, &st) == nil
+}
+
+// HasTails reports whether [TailsFile] may exist.
+func (s *State) HasTails() bool {
+	_, err := s.read(TailsFile)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// SetHasTails durably creates or removes [TailsFile].
+func SetHasTails(state int, has bool) error {
+	switch {
+	case has == HasTails(state):
+		return nil
+	case has:
+		return durable.WriteFile(state, TailsFile, nil, 0o600)
+	}
+	if err := durable.Unlink(state, TailsFile); !errors.Is(err, unix.ENOENT) {
+		return err
+	}
+	return nil
+}

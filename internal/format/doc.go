@@ -1,0 +1,5 @@
+// Package format defines names and encodings: the files in a backing directory (backing), the keys
+// and manifests in a store (storefmt, sharekey), compression and encryption (codec), and the
+// objects of the backup. Every released format must stay readable. A new encoding of segments
+// begins in codec.
+package format

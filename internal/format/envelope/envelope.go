@@ -1,0 +1,148 @@
+// Package envelope encodes, writes and reads the objects that describe a volume and are replaced as
+// a whole: manifests, the cluster state, attach confirmations and tail indexes.
+//
+// All but the tail index are a JSON document {"version": N, "content": …} and a newline, compressed
+// with gzip, whose checksum protects them. If the store has an active key, each object is that
+// encoding inside an age file. Plain objects stay readable.
+package envelope
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/tierfs/tierfs/internal/format/codec"
+	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Format describes one kind of object.
+type Format struct {
+	Version             int   // the highest format version that can be decoded
+	MaxStored, MaxPlain int64 // bytes after and before compression
+	// Corrupt and Newer are the errors for a damaged object, and for a higher format version.
+	Corrupt, Newer error
+}
+
+type document[T any] struct {
+	Version int `json:"version"`
+	Content T   `json:"content"`
+}
+
+// Encode returns the stored encoding of content. It fails if that is too large to be read again.
+func (f Format) Encode(version int, content any) ([]byte, error) {
+	plain, err := json.Marshal(document[any]{version, content})
+	if err != nil {
+		return nil, err
+	}
+	plain = append(plain, '\n')
+	var out bytes.Buffer
+	w := gzip.NewWriter(&out)
+	_, err = w.Write(plain)
+	if err = errors.Join(err, w.Close()); err == nil && (int64(len(plain)) > f.MaxPlain || int64(out.Len()) > f.MaxStored) {
+		err = fmt.Errorf("the object is too large to store: %d bytes, or %d after compression", len(plain), out.Len())
+	}
+	return out.Bytes(), err
+}
+
+// Decode is the inverse of [Format.Encode]. It fails with f.Corrupt or f.Newer.
+func (f Format) Decode(b []byte, content any) error {
+	var plain []byte
+	r, err := gzip.NewReader(bytes.NewReader(b))
+	if err == nil {
+		plain, err = io.ReadAll(io.LimitReader(r, f.MaxPlain+1))
+	}
+	if err == nil && int64(len(plain)) > f.MaxPlain {
+		err = errors.New("too large")
+	}
+	var d document[json.RawMessage]
+	if err == nil {
+		err = json.Unmarshal(plain, &d)
+	}
+	switch {
+	case err != nil:
+	case d.Version > f.Version:
+		return f.Newer
+	case d.Version < 1:
+		err = errors.New("no format version")
+	default:
+		err = json.Unmarshal(d.Content, content)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", f.Corrupt, err)
+	}
+	return nil
+}
+
+// Put encodes content in the highest format version, and creates or replaces an object with it.
+func (f Format) Put(ctx context.Context, s objstore.Store, key string, content any) error {
+	b, err := f.Encode(f.Version, content)
+	if err == nil {
+		err = Put(ctx, s, key, b)
+	}
+	if err != nil {
+		return fmt.Errorf("write %s: %w", key, err)
+	}
+	return nil
+}
+
+// Put creates or replaces an object with the result of [Format.Encode], which it encrypts if the
+// store has an active key. It sends nothing if it cannot tell whether there is one.
+func Put(ctx context.Context, s objstore.Store, key string, encoded []byte) error {
+	b, err := codec.Seal(ctx, s, key, encoded)
+	if err != nil {
+		return err
+	}
+	return s.Put(ctx, key, objstore.BytesBody(b), objstore.PutOptions{})
+}
+
+// maxReads limits the GETs for an object whose size keeps changing.
+const maxReads = 5
+
+// Get reads, decrypts and decodes an object. size is its size according to a listing or a HEAD, or
+// 0 if that is unknown. The error is the store's or decode's, or it wraps f.Corrupt or keyring.ErrKey.
+//
+// The writer may replace the object between two requests, and a response may be damaged in transit.
+// Get therefore reports a corrupt object only if a second read fails too, and the size is unchanged.
+func Get[T any](ctx context.Context, f Format, s objstore.Store, key string, size int64, decode func([]byte) (T, error)) (v T, err error) {
+	for try := range maxReads {
+		if try > 0 || size <= 0 {
+			info, failed := s.Head(ctx, key)
+			if failed != nil {
+				return v, failed
+			}
+			if try > 1 && info.Size == size {
+				break
+			}
+			size = info.Size
+		}
+		var b []byte
+		if b, err = f.read(ctx, s, key, size); err == nil {
+			v, err = decode(b)
+		}
+		if !errors.Is(err, f.Corrupt) && !errors.Is(err, objstore.ErrRange) && !errors.Is(err, objstore.ErrShort) {
+			break
+		}
+	}
+	return v, err
+}
+
+func (f Format) read(ctx context.Context, s objstore.Store, key string, size int64) ([]byte, error) {
+	if size <= 0 || size > codec.EncryptedSize(f.MaxStored) {
+		return nil, fmt.Errorf("%w: it has %d bytes", f.Corrupt, size)
+	}
+	b, err := objread.All(ctx, s, key, size)
+	if errors.Is(err, objstore.ErrChecksum) {
+		return nil, fmt.Errorf("%w: %w", f.Corrupt, err)
+	} else if err != nil {
+		return nil, err
+	}
+	if b, err = codec.Unseal(ctx, s, key, b); errors.Is(err, codec.ErrCorrupt) {
+		return nil, fmt.Errorf("%w: %w", f.Corrupt, err)
+	}
+	return b, err
+}

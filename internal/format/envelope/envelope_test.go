@@ -1,0 +1,109 @@
+package envelope
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/internal/format/codec"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/sim"
+)
+
+var format = Format{Version: 2, MaxStored: 100, MaxPlain: 200, Corrupt: errors.New("corrupt"), Newer: errors.New("newer")}
+
+func compressed(text string) []byte {
+	var b bytes.Buffer
+	w := gzip.NewWriter(&b)
+	_, _ = w.Write([]byte(text))
+	_ = w.Close()
+	return b.Bytes()
+}
+
+func decode(b []byte) (s string, err error) {
+	err = format.Decode(b, &s)
+	return s, err
+}
+
+// Manifests are released in exactly this encoding.
+func TestEncode(t *testing.T) {
+	if b, err := format.Encode(1, "<"); err != nil || !bytes.Equal(b, compressed(`{"version":1,"content":"\u003c"}`+"\n")) {
+		t.Errorf("got %x, %v", b, err)
+	}
+	if _, err := format.Encode(1, strings.Repeat("a", 200)); err == nil {
+		t.Error("an object that Decode refuses was encoded")
+	}
+}
+
+func TestGet(t *testing.T) {
+	good := compressed(`{"version":1,"content":"a"}`)
+	for name, c := range map[string]struct {
+		object  []byte
+		size    int64
+		damaged int // responses
+		gets    int
+		want    error
+	}{
+		"size unknown":       {object: good, gets: 1},
+		"grown":              {object: good, size: 10, gets: 2},
+		"shrunk":             {object: good, size: 90, gets: 2},
+		"damaged in transit": {object: good, damaged: 1, gets: 2},
+		"always damaged":     {object: good, damaged: maxReads, gets: 2, want: format.Corrupt},
+		"truncated":          {object: good[:len(good)-1], gets: 2, want: format.Corrupt},
+		"no version":         {object: compressed(`{"content":"a"}`), gets: 2, want: format.Corrupt},
+		"expands too much":   {object: compressed(`{"version":1,"content":"a"}` + strings.Repeat(" ", 200)), gets: 2, want: format.Corrupt},
+		"empty":              {want: format.Corrupt},
+		"too large":          {object: make([]byte, codec.EncryptedSize(format.MaxStored)+1), want: format.Corrupt},
+		"newer":              {object: compressed(`{"version":3,"content":7}`), gets: 1, want: format.Newer},
+	} {
+		store, gets := sim.New(sim.Options{}), 0
+		if err := store.Put(t.Context(), "key", objstore.BytesBody(c.object), objstore.PutOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		store.SetHook(func(_ context.Context, op, _ string) error {
+			if op == "get" {
+				if gets++; gets <= c.damaged {
+					return objstore.ErrChecksum
+				}
+			}
+			return nil
+		})
+		got, err := Get(t.Context(), format, store, "key", c.size, decode)
+		if !errors.Is(err, c.want) || err == nil && got != "a" || gets != c.gets {
+			t.Errorf("%s: got %q and %v with %d GETs", name, got, err, gets)
+		}
+	}
+}
+
+type failingKeys struct{ keyring.Static }
+
+func (failingKeys) Active(context.Context) (*keyring.Key, error) { return nil, keyring.ErrKey }
+
+func TestEncrypted(t *testing.T) {
+	key, err := keyring.NewKey()
+	if err != nil {
+		t.Fatal(err)
+	}
+	bucket := sim.New(sim.Options{})
+	if err := format.Put(t.Context(), keyring.With(bucket, failingKeys{}), "key", "a"); !errors.Is(err, keyring.ErrKey) || bucket.Count("put") > 0 {
+		t.Fatalf("without the active key: %v", err)
+	}
+	store := keyring.With(bucket, keyring.Static{key})
+	if err := format.Put(t.Context(), store, "key", "a"); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := Get(t.Context(), format, store, "key", 0, decode); got != "a" || err != nil {
+		t.Errorf("got %q, %v", got, err)
+	}
+	if _, err := Get(t.Context(), format, bucket, "key", 0, decode); !errors.Is(err, keyring.ErrKey) || errors.Is(err, format.Corrupt) {
+		t.Errorf("without a key: %v", err)
+	}
+	bucket.Corrupt("key", func(b []byte) []byte { return b[:len(b)-1] })
+	if _, err := Get(t.Context(), format, store, "key", 0, decode); !errors.Is(err, format.Corrupt) {
+		t.Errorf("truncated: %v", err)
+	}
+}

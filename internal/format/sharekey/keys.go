@@ -1,0 +1,189 @@
+package sharekey
+
+import (
+	"encoding/hex"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// Dir is the key directory, under the share prefix, that contains all shared objects. It is not a
+// valid volume name.
+const Dir = "_shared"
+
+// These are the fixed parts of the names in a folder.
+const (
+	logSuffix    = ".log"
+	sideSuffix   = ".side"
+	refSuffix    = ".ref"
+	NoticeSuffix = ".doomed"
+	badSuffix    = ".bad"
+	ClaimPrefix  = "claim."
+)
+
+// GroupDir returns the key directory of a sharing group, without a trailing slash. prefix is the
+// share prefix, and may be empty.
+func GroupDir(prefix, group string) string {
+	if prefix == "" {
+		return Dir + "/" + group
+	}
+	return prefix + "/" + Dir + "/" + group
+}
+
+// DirOf returns the [GroupDir] that contains key, the key prefix of a shared partition. It returns
+// "" if key is not in a group.
+func DirOf(key string) string {
+	prefix, rest, ok := strings.Cut("/"+key, "/"+Dir+"/")
+	group, _, _ := strings.Cut(rest, "/")
+	if !ok || group == "" {
+		return ""
+	}
+	return GroupDir(strings.TrimPrefix(prefix, "/"), group)
+}
+
+// Folder is the key prefix of all uploads of the same bytes, without a trailing slash.
+type Folder string
+
+// FolderOf returns the folder of a segment. partition consists of [GroupDir], a slash, and the path
+// of the partition's directory. That path must be the same for all volumes, so it omits the
+// `-future` or `-delete` suffix of a Kafka log that is being moved or deleted. digest is the
+// XXH3-128 of the segment, as in [marker.Record].
+func FolderOf(partition string, start uint64, digest [16]byte) Folder {
+	return Folder(fmt.Sprintf("%s/%s-%x", partition, segment.Stem(start), digest))
+}
+
+// Upload returns the stem of an upload in the folder.
+func (f Folder) Upload(id marker.UploadID) Stem { return Stem(string(f) + "/" + id.String()) }
+
+// Stem is the common key prefix of an upload's objects, references and deletion notices. A private
+// upload, which is not in a folder, can also have references. Its stem is the result of
+// storefmt.Registration.Stem.
+type Stem string
+
+// Log returns the key of the segment's object.
+func (s Stem) Log() string { return string(s) + logSuffix }
+
+// Side returns the key of the sidecar object, which not every upload has.
+func (s Stem) Side() string { return string(s) + sideSuffix }
+
+// Ref returns the key of the reference with the given id.
+func (s Stem) Ref(refID marker.HoldID) string { return string(s) + "." + refID.String() + refSuffix }
+
+// Bad returns the key of the object that marks the upload as damaged.
+func (s Stem) Bad() string { return string(s) + badSuffix }
+
+// Name returns the last element of the stem.
+func (s Stem) Name() string { return string(s)[strings.LastIndexByte(string(s), '/')+1:] }
+
+func (s Stem) Notice(attempt uint64) string {
+	return string(s) + "." + marker.HoldID(attempt).String() + NoticeSuffix
+}
+
+// Scope returns the key prefix that a deletion lists. For a shared upload this is the whole folder,
+// so that the claims are deleted with the last upload. For a private upload it covers only that
+// upload.
+func (s Stem) Scope() string {
+	dir := string(s)[:strings.LastIndexByte(string(s), '/')+1]
+	if _, _, _, ok := parseFolder(strings.TrimSuffix(dir, "/")); ok {
+		return dir
+	}
+	return string(s) + "."
+}
+
+// Kind is the role of an object in the protocol.
+type Kind int
+
+// These are the kinds of objects in a folder. All except Claim can also belong to a private upload.
+const (
+	Log Kind = iota + 1
+	Side
+	Ref
+	DeletionNotice
+	Claim
+	Bad
+)
+
+// Key is the parsed key of an object in a folder.
+type Key struct {
+	Partition string // the path of the partition's directory
+	Start     uint64
+	Digest    [16]byte
+	Folder    Folder
+	Kind      Kind
+	Upload    marker.UploadID // zero for a claim
+	RefID     marker.HoldID   // set only for a reference
+	Number    uint64          // set only for a claim
+}
+
+// ParseKey parses the key of an object in one of a group's folders. dir is the group's [GroupDir].
+// ok is false for any other key.
+func ParseKey(dir, key string) (k Key, ok bool) {
+	slash := strings.LastIndexByte(key, '/')
+	if slash < 0 || !strings.HasPrefix(key, dir+"/") {
+		return k, false
+	}
+	partition, start, digest, ok := parseFolder(key[:slash])
+	if !ok || len(partition) <= len(dir) {
+		return k, false
+	}
+	k = Key{Partition: partition[len(dir)+1:], Start: start, Digest: digest, Folder: Folder(key[:slash])}
+	name := key[slash+1:]
+	if number, isClaim := strings.CutPrefix(name, ClaimPrefix); isClaim {
+		n, err := strconv.ParseUint(number, 10, 64)
+		k.Kind, k.Number = Claim, n
+		return k, err == nil && n > 0
+	}
+	id, suffix, _ := strings.Cut(name, ".")
+	upload, err := marker.ParseUploadID(id)
+	if err != nil {
+		return k, false
+	}
+	k.Upload = upload
+	k.Kind, k.RefID, ok = ParseSuffix("." + suffix)
+	return k, ok
+}
+
+// ParseSuffix parses the part of a key that follows the stem of a shared or private upload. ok is
+// false unless the suffix belongs to a segment, a sidecar object, or an object that this package
+// writes. refID is set only for a reference.
+func ParseSuffix(suffix string) (kind Kind, refID marker.HoldID, ok bool) {
+	switch suffix {
+	case logSuffix:
+		return Log, 0, true
+	case sideSuffix:
+		return Side, 0, true
+	case badSuffix:
+		return Bad, 0, true
+	}
+	dot := strings.LastIndexByte(suffix, '.')
+	if dot < 1 || suffix[0] != '.' {
+		return 0, 0, false
+	}
+	id, err := marker.ParseHoldID(suffix[1:dot])
+	switch {
+	case err != nil:
+		return 0, 0, false
+	case suffix[dot:] == refSuffix:
+		return Ref, id, true
+	case suffix[dot:] == NoticeSuffix:
+		return DeletionNotice, 0, true
+	}
+	return 0, 0, false
+}
+
+// parseFolder is the inverse of FolderOf.
+func parseFolder(folder string) (partition string, start uint64, digest [16]byte, ok bool) {
+	slash := strings.LastIndexByte(folder, '/')
+	stem, sum, dashed := strings.Cut(folder[slash+1:], "-")
+	if slash < 0 || !dashed || len(sum) != hex.EncodedLen(len(digest)) || strings.ToLower(sum) != sum {
+		return "", 0, digest, false
+	}
+	if _, err := hex.Decode(digest[:], []byte(sum)); err != nil {
+		return "", 0, digest, false
+	}
+	start, suffix, ok := segment.ParseStem(stem)
+	return folder[:slash], start, digest, ok && suffix == ""
+}

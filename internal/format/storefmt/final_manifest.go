@@ -1,0 +1,60 @@
+package storefmt
+
+import (
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/marker"
+)
+
+// DeletedDir is the directory in .tierfs that has one file for each [FinalManifest] of the volume,
+// named by the manifest's id. It exists only once the volume has had such a manifest.
+const DeletedDir = "deleted"
+
+// MaxFinalManifest bounds an encoded [FinalManifest], in bytes.
+const MaxFinalManifest = 256 << 20
+
+// FinalManifest describes a replica of a Kafka partition at the moment when the broker removed it.
+// Either the topic was deleted, or the replica moved to another broker or log directory. The volume
+// keeps the uploads that a final manifest names for as long as the manifest exists.
+type FinalManifest struct {
+	Volume  string `json:"volume"`  // the volume's id
+	Home    string `json:"home"`    // as in [VolumeManifest]
+	Cluster string `json:"cluster"` // Kafka's cluster id; empty if unknown
+	// Removed is when the broker removed the replica, and Until is when the volume deletes the
+	// manifest. Both are by the writer's clock.
+	Removed time.Time `json:"removed"`
+	Until   time.Time `json:"until"`
+	// Moved is set once the volume has seen that the partition continued on other volumes.
+	Moved bool `json:"moved,omitempty"`
+	// LogStart is the log start offset, and Watermark is the last high watermark in the broker's
+	// checkpoint.
+	LogStart  uint64 `json:"log_start"`
+	Watermark uint64 `json:"watermark"`
+	// Checkpointed is the entry in the broker's checkpoint of log start offsets, if it had one. It is
+	// below LogStart if the earlier records were in Kafka's own remote storage.
+	Checkpointed *uint64 `json:"checkpointed,omitempty"`
+	// Manifest has the directory's path before the removal, and the uploads with records at or above
+	// LogStart. It may have no uploads, and then no incarnation either.
+	Manifest Manifest `json:"manifest"`
+}
+
+// FinalManifestID is the random id of a [FinalManifest]. It has the form of an incarnation.
+type FinalManifestID = marker.Incarnation
+
+// FinalManifestPrefix returns the key prefix of all final manifests of a volume.
+func FinalManifestPrefix(prefix, volume string) string {
+	return JoinKey(prefix, volume, stateDir, "deleted-")
+}
+
+// FinalManifestKey returns the key of a volume's final manifest.
+func FinalManifestKey(prefix, volume string, id FinalManifestID) string {
+	return FinalManifestPrefix(prefix, volume) + id.String()
+}
+
+// ParseFinalManifestKey is the inverse of [FinalManifestKey]. ok is false for any other key.
+func ParseFinalManifestKey(prefix, volume, key string) (id FinalManifestID, ok bool) {
+	name, ok := strings.CutPrefix(key, FinalManifestPrefix(prefix, volume))
+	id, err := marker.ParseIncarnation(name)
+	return id, ok && err == nil
+}

@@ -1,0 +1,167 @@
+package tail
+
+import (
+	"bytes"
+	"compress/flate"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/tierfs/tierfs/internal/format/codec"
+)
+
+// Decode is the inverse of [Encode]. It fails with [ErrCorrupt] or [ErrNewer].
+func Decode(b []byte) (*Index, error) {
+	le := binary.LittleEndian
+	if len(b) < headerSize+8 || string(b[:len(indexMagic)]) != indexMagic {
+		return nil, fmt.Errorf("%w: not a tail index", ErrCorrupt)
+	}
+	content := b[:len(b)-8]
+	if xxh3.Hash(content) != le.Uint64(b[len(content):]) {
+		return nil, fmt.Errorf("%w: the index does not match its checksum", ErrCorrupt)
+	}
+	version := le.Uint16(b[len(indexMagic):])
+	if version > encryptedVersion {
+		return nil, fmt.Errorf("%w (format version %d)", ErrNewer, version)
+	}
+	plain, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(content[headerSize:])), maxIndexSize))
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
+	x, err := decodeColumns(plain, version)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
+	return x, nil
+}
+
+var errColumn = errors.New("a column ends early")
+
+// decoder reads columns. After an error all values are zero.
+type decoder struct {
+	col   [columns][]byte
+	packs []PackID
+	end   map[PackID]int64
+	err   error
+}
+
+func decodeColumns(plain []byte, version uint16) (*Index, error) {
+	d := &decoder{end: map[PackID]int64{}}
+	for i := range d.col {
+		size, n := binary.Uvarint(plain)
+		if n <= 0 || size > uint64(len(plain)-n) {
+			return nil, errColumn
+		}
+		d.col[i], plain = plain[n:n+int(size)], plain[n+int(size):]
+	}
+	x := &Index{
+		Volume: d.string(colHead), Cluster: d.string(colHead), Node: d.string(colHead),
+		Clone: d.uint(colHead) != 0, State: State(d.uint(colHead)), Written: d.time(colHead),
+		Packs: map[PackID]int64{},
+	}
+	packs, partitions := d.uint(colHead), d.uint(colHead)
+	for id := PackID(0); packs > 0 && d.err == nil; packs-- {
+		id += PackID(d.uint(colPacks))
+		x.AddPack(id, d.pack(version))
+		d.packs = append(d.packs, id)
+	}
+	for ; partitions > 0 && d.err == nil; partitions-- {
+		x.Partitions = append(x.Partitions, d.partition(x.Written.UnixMilli()))
+	}
+	if d.err != nil {
+		return nil, d.err
+	}
+	return x, x.validate()
+}
+
+func (d *decoder) pack(version uint16) StoredPack {
+	p := StoredPack{Size: int64(d.uint(colPacks))}
+	if version < encryptedVersion {
+		return p
+	}
+	kind := d.uint(colPacks)
+	p.Encrypted = kind != packPlain
+	if kind >= packWithKey {
+		p.Key = new(codec.FileKey)
+		if key := d.string(colPacks); kind > packWithKey || len(key) != len(p.Key) {
+			d.err = errors.New("the key of a pack is invalid")
+		} else {
+			copy(p.Key[:], key)
+		}
+	}
+	return p
+}
+
+func (d *decoder) partition(written int64) Partition {
+	p := Partition{Name: d.string(colNames), TopicID: d.string(colNames), Removed: d.time(colEpochs)}
+	var e Epoch
+	for n := d.uint(colEpochs); n > 0 && d.err == nil; n-- {
+		e = Epoch{e.Epoch + int32(d.int(colEpochs)), d.delta(colEpochs, e.Start)}
+		p.Epochs = append(p.Epochs, e)
+	}
+	p.Start = d.uint(colOffsets)
+	p.Uploaded = d.delta(colOffsets, p.Start)
+	p.Watermark = d.delta(colOffsets, p.Uploaded)
+	p.LastCRC = uint32(d.uint(colCRC))
+	piece, pack, stamp := Piece{Next: p.Uploaded}, int64(0), written
+	for n := d.uint(colShape); n > 0 && d.err == nil; n-- {
+		if pack += d.int(colPack); pack < 0 || pack >= int64(len(d.packs)) {
+			d.err = fmt.Errorf("%s: a piece is in an unknown pack", p.Name)
+			break
+		}
+		piece.Pack = d.packs[pack]
+		piece.Position = d.end[piece.Pack] + d.int(colShape)
+		piece.From = d.delta(colShape, piece.Next)
+		piece.Epoch += int32(d.int(colShape))
+		piece.Level = uint8(d.uint(colShape))
+		piece.Size = int64(d.uint(colSize))
+		piece.Next = piece.From + d.uint(colCount)
+		stamp += d.int(colTime)
+		piece.MaxTimestamp = stamp * 1000
+		d.end[piece.Pack] = piece.Position + piece.Size + TrailerSize
+		p.Pieces = append(p.Pieces, piece)
+	}
+	return p
+}
+
+func (d *decoder) uint(col int) uint64 {
+	v, n := binary.Uvarint(d.col[col])
+	if n <= 0 {
+		d.err = errColumn
+	}
+	if d.err != nil {
+		return 0
+	}
+	d.col[col] = d.col[col][n:]
+	return v
+}
+
+// int decodes the zigzag encoding of binary.AppendVarint.
+func (d *decoder) int(col int) int64 {
+	v := d.uint(col)
+	return int64(v>>1) ^ -int64(v&1)
+}
+
+func (d *decoder) delta(col int, base uint64) uint64 { return base + uint64(d.int(col)) }
+
+func (d *decoder) string(col int) string {
+	n := d.uint(col)
+	if n > uint64(len(d.col[col])) {
+		d.err = errColumn
+		return ""
+	}
+	s := string(d.col[col][:n])
+	d.col[col] = d.col[col][n:]
+	return s
+}
+
+func (d *decoder) time(col int) time.Time {
+	if n := d.int(col); n != 0 {
+		return time.Unix(0, n).UTC()
+	}
+	return time.Time{}
+}

@@ -1,0 +1,199 @@
+package tail
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/codec"
+	"github.com/tierfs/tierfs/internal/format/envelope"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// ID distinguishes the indexes in one volume's key directory. A new volume that takes over the name
+// of a lost one, or a broker that is formatted for another cluster, has another ID. It therefore
+// never overwrites the earlier index or deletes its packs.
+type ID uint64
+
+// IDOf returns the ID under which a volume stores the tails of a cluster.
+func IDOf(volumeID, cluster string) ID { return ID(xxh3.HashString(volumeID + "/" + cluster)) }
+
+// PackID identifies a pack among those of an index. It is never reused.
+type PackID uint64
+
+// Location is where an index and its packs are stored.
+type Location struct {
+	Dir string // the volume's key directory, {prefix}/{volume}
+	ID  ID
+}
+
+// IndexPrefix returns the key prefix of all indexes in a volume's key directory.
+func IndexPrefix(dir string) string {
+	return storefmt.JoinKey(dir, backing.StateDir, storefmt.TailIndexPrefix)
+}
+
+// IndexKey returns the key of the index.
+func (l Location) IndexKey() string { return fmt.Sprintf("%s%016x", IndexPrefix(l.Dir), uint64(l.ID)) }
+
+// PackPrefix returns the key prefix of the index's packs.
+func (l Location) PackPrefix() string {
+	return storefmt.JoinKey(l.Dir, backing.StateDir, fmt.Sprintf("%s%016x-", storefmt.PackPrefix, uint64(l.ID)))
+}
+
+// PackKey returns the key of a pack.
+func (l Location) PackKey(id PackID) string {
+	return fmt.Sprintf("%s%016x", l.PackPrefix(), uint64(id))
+}
+
+// ParseIndexKey is the inverse of [Location.IndexKey]. It returns false for any other key.
+func ParseIndexKey(key string) (Location, bool) {
+	dir, name, _ := strings.Cut(key, "/"+backing.StateDir+"/"+storefmt.TailIndexPrefix)
+	id, _ := strconv.ParseUint(name, 16, 64)
+	l := Location{dir, ID(id)}
+	return l, l.IndexKey() == key
+}
+
+// ParsePackKey is the inverse of [Location.PackKey]. It returns false for any other key.
+func ParsePackKey(key string) (Location, PackID, bool) {
+	dir, name, _ := strings.Cut(key, "/"+backing.StateDir+"/"+storefmt.PackPrefix)
+	left, right, _ := strings.Cut(name, "-")
+	id, _ := strconv.ParseUint(left, 16, 64)
+	pack, _ := strconv.ParseUint(right, 16, 64)
+	l := Location{dir, ID(id)}
+	return l, PackID(pack), l.PackKey(PackID(pack)) == key
+}
+
+// writtenKey is the metadata entry of an index by which [Unchanged] recognizes it.
+const writtenKey = "written"
+
+// Unchanged reports whether two results of a HEAD describe the same version of an index.
+func Unchanged(a, b objstore.Info) bool {
+	return a.Size == b.Size && a.Modified.Equal(b.Modified) && a.Metadata[writtenKey] == b.Metadata[writtenKey] &&
+		a.CRC64NVME == b.CRC64NVME
+}
+
+// WriteIndex stores an index, encrypted if the store has an active key. A plain index is stored
+// without the keys of its packs. All of the packs must be stored already.
+func (l Location) WriteIndex(ctx context.Context, s objstore.Store, x *Index) error {
+	active, err := keyring.Of(s).Active(ctx)
+	if err != nil {
+		return err
+	}
+	if active == nil {
+		x = x.withoutKeys()
+	}
+	b, err := Encode(x)
+	if err != nil {
+		return err
+	}
+	written := map[string]string{writtenKey: strconv.FormatInt(x.Written.UnixNano(), 10)}
+	_, err = put(ctx, s, active, l.IndexKey(), objstore.BytesBody(b), objstore.PutOptions{Metadata: written})
+	return err
+}
+
+func (x *Index) withoutKeys() *Index {
+	plain := *x
+	plain.Encrypted = make(map[PackID]*codec.FileKey, len(x.Encrypted))
+	for id := range x.Encrypted {
+		plain.Encrypted[id] = nil
+	}
+	return &plain
+}
+
+// ReadIndex reads the index. size is its size according to a listing or a HEAD, or 0 if that is
+// unknown. The error wraps [objstore.ErrNotFound], [ErrCorrupt], [ErrNewer], keyring.ErrKey or a
+// store's error.
+func (l Location) ReadIndex(ctx context.Context, s objstore.Store, size int64) (*Index, error) {
+	x, err := envelope.Get(ctx, envelope.Format{MaxStored: maxIndexSize, Corrupt: ErrCorrupt}, s, l.IndexKey(), size, Decode)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", l.IndexKey(), err)
+	}
+	return x, nil
+}
+
+// WritePack stores a pack, encrypted if the store has an active key. The sources of its pieces must
+// stay open until WritePack returns.
+func (l Location) WritePack(ctx context.Context, s objstore.Store, p *Pack) (StoredPack, error) {
+	active, err := keyring.Of(s).Active(ctx)
+	if err != nil {
+		return StoredPack{}, err
+	}
+	body, err := put(ctx, s, active, l.PackKey(p.ID), objstore.Body{R: p, Size: p.size, CRC64NVME: p.crc.Sum64()}, objstore.PutOptions{})
+	if err != nil || active == nil {
+		return StoredPack{Size: body.Size}, err
+	}
+	key, err := codec.FileKeyOf(active, body)
+	return StoredPack{Size: body.Size, Encrypted: true, Key: key}, err
+}
+
+// ReadPiece returns the batches of a piece of x, after verifying the piece's checksum. That takes one
+// GET, or two if the pack is encrypted and x lacks its key. A piece has at most [MaxPiece] bytes,
+// unless it is a single batch. The error wraps [ErrCorrupt], keyring.ErrKey or the store's error.
+// After [objstore.ErrNotFound], a newer index may have the offsets in another pack, or a segment may
+// have them.
+func (l Location) ReadPiece(ctx context.Context, s objstore.Store, x *Index, p Piece) ([]byte, error) {
+	key := l.PackKey(p.Pack)
+	b, err := readPack(ctx, s, key, x.Pack(p.Pack), p.Position, p.Size+TrailerSize)
+	if errors.Is(err, objstore.ErrRange) || errors.Is(err, codec.ErrCorrupt) {
+		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	data, sum := b[:p.Size], binary.LittleEndian.Uint64(b[p.Size:])
+	if sum != checksum(xxh3.Hash(data), p.Pack, p.Position) {
+		return nil, fmt.Errorf("%s: %w: the piece with the offsets %d to %d does not match its checksum", key, ErrCorrupt, p.From, p.Next-1)
+	}
+	return data, nil
+}
+
+// readPack returns n bytes of a pack's content from offset off.
+func readPack(ctx context.Context, s objstore.Store, key string, p StoredPack, off, n int64) (b []byte, err error) {
+	read := func(off, n int64) ([]byte, error) { return objread.Range(ctx, s, key, off, n) }
+	var d codec.Decoder
+	switch {
+	case !p.Encrypted:
+		return read(off, n)
+	case p.Key != nil:
+		d, err = p.Key.Open(p.Size)
+	default:
+		d, err = codec.OpenEncrypted(ctx, keyring.Of(s), read, p.Size, codec.LabelOf(key))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("decrypt %s: %w", key, err)
+	}
+	stored, err := read(d.Locate(off, n))
+	if err != nil {
+		return nil, err
+	}
+	b = make([]byte, n)
+	if _, err := io.ReadFull(d.Decode(bytes.NewReader(stored), off, n), b); err != nil {
+		return nil, fmt.Errorf("decrypt %s: %w", key, err)
+	}
+	return b, nil
+}
+
+// put sends every index and pack, encrypted unless active is nil. It returns the stored body.
+func put(ctx context.Context, s objstore.Store, active *keyring.Key, key string, body objstore.Body, o objstore.PutOptions) (_ objstore.Body, err error) {
+	if active != nil {
+		body, err = codec.Encrypt(ctx, active, body, codec.LabelOf(key))
+	}
+	if err == nil {
+		err = s.Put(ctx, key, body, o)
+	}
+	if err != nil {
+		return objstore.Body{}, fmt.Errorf("write %s: %w", key, err)
+	}
+	return body, nil
+}

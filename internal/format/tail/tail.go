@@ -1,0 +1,160 @@
+// Package tail defines how the backup stores tails, and reads them.
+//
+// The tail of a Kafka partition consists of the committed record batches that are in no uploaded
+// segment yet. A volume stores them as pieces in packs, which are immutable objects with the pieces
+// of many partitions. Its index, which it overwrites, says where the pieces are. docs/formats.md
+// specifies both formats. Every request for their contents goes through [Location].
+package tail
+
+import (
+	"errors"
+	"math"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/codec"
+)
+
+var (
+	// ErrCorrupt reports an index or a piece that is damaged or truncated.
+	ErrCorrupt = errors.New("corrupt or truncated tail")
+	// ErrNewer reports an index in a format version that this version of tierfs does not know.
+	ErrNewer = errors.New("the tail index was written by a later version of tierfs")
+)
+
+// Index describes the tails of one volume. It is sufficient to recover a partition that has no
+// manifest and no uploaded segment.
+type Index struct {
+	Volume  string // the volume's id
+	Cluster string // Kafka's cluster id
+	Node    string // Kafka's node id
+	// Clone is set if the volume is a separate history, whose pieces are no source for any other.
+	Clone   bool
+	State   State
+	Written time.Time // by the writer's clock
+	// Partitions has every partition that the backup covers, also those without pieces here. A name
+	// occurs more than once only with different topic ids.
+	Partitions []Partition
+	// Packs has the stored size in bytes of each pack that a piece is in.
+	Packs map[PackID]int64
+	// Encrypted has an entry for each of these packs that is encrypted. The key saves the GET of the
+	// pack's header. It is nil if the index has been stored without encryption since.
+	Encrypted map[PackID]*codec.FileKey
+}
+
+// AddPack records a stored pack.
+func (x *Index) AddPack(id PackID, stored StoredPack) {
+	if x.Packs == nil {
+		x.Packs = map[PackID]int64{}
+	}
+	x.Packs[id] = stored.Size
+	if stored.Encrypted {
+		if x.Encrypted == nil {
+			x.Encrypted = map[PackID]*codec.FileKey{}
+		}
+		x.Encrypted[id] = stored.Key
+	}
+}
+
+// Pack returns what the index has about a pack.
+func (x *Index) Pack(id PackID) StoredPack {
+	key, encrypted := x.Encrypted[id]
+	return StoredPack{x.Packs[id], encrypted, key}
+}
+
+// StoredPack describes the object of a pack. See [Index] for its fields.
+type StoredPack struct {
+	Size      int64
+	Encrypted bool
+	Key       *codec.FileKey
+}
+
+// contentSize returns the size of the pack after decryption.
+func (p StoredPack) contentSize() int64 {
+	if p.Encrypted {
+		return codec.ContentSize(p.Size)
+	}
+	return p.Size
+}
+
+// State says whether the writer of an index continues to upload.
+type State uint8
+
+const (
+	// Running is the state of a writer that uploads in every interval, unless it has died.
+	Running State = iota
+	// Unmounted is the state after a clean unmount.
+	Unmounted
+	// Disabled means that the backup was switched off. The pieces are valid, but are about to be
+	// deleted.
+	Disabled
+)
+
+// Partition is the state of one replica when the index was written.
+type Partition struct {
+	Name    string // of the directory, such as "orders-0"
+	TopicID string
+	Epochs  Epochs // the history that all pieces are on
+	Start   uint64 // the log start offset; the first piece may begin before it
+	// Uploaded is the offset up to which the volume's segments are uploaded without a gap.
+	Uploaded uint64
+	// Watermark is the high watermark. Pieces end after it if the replica has lost committed records
+	// and has not fetched them again yet.
+	Watermark uint64
+	// Removed is when the volume found that the directory was gone, or zero. The topic was deleted,
+	// or this replica has moved. The other fields keep their last values.
+	Removed time.Time
+	// Pieces are ascending and do not overlap. Other replicas may have the offsets between them.
+	Pieces []Piece
+	// LastCRC is the checksum field of the last piece's last batch. With it the writer recognizes a
+	// log that was rewritten within one leader epoch.
+	LastCRC uint32
+}
+
+// Piece is a sequence of whole, committed record batches in a pack.
+type Piece struct {
+	Pack     PackID
+	Position int64 // in the pack, after decryption
+	Size     int64 // bytes of the batches
+	// The piece has all batches that the replica had from the offset From to before the offset Next.
+	// In a compacted log the first batch may begin after From, and the last may end before Next-1.
+	From, Next   uint64
+	Epoch        int32 // leader epoch of the last batch, or [NoEpoch]
+	MaxTimestamp int64 // in microseconds, a multiple of 1,000; 0 if no batch has a timestamp
+	Level        uint8 // how many merges have rewritten its oldest bytes
+}
+
+// NoEpoch stands for an unknown leader epoch.
+const NoEpoch = -1
+
+// Epoch is one entry of Kafka's leader-epoch-checkpoint: the first offset of a leader epoch.
+type Epoch struct {
+	Epoch int32
+	Start uint64
+}
+
+// Epochs is the history of a log, ascending in both fields. Two logs that have the same epoch at an
+// offset have the same records up to there.
+type Epochs []Epoch
+
+// At returns the epoch of an offset, or [NoEpoch] for an offset before the first entry.
+func (h Epochs) At(offset uint64) int32 {
+	i := sort.Search(len(h), func(i int) bool { return h[i].Start > offset })
+	if i == 0 {
+		return NoEpoch
+	}
+	return h[i-1].Epoch
+}
+
+// DivergesAt returns the first offset for which two histories have different epochs, or
+// math.MaxUint64 if there is none.
+func (h Epochs) DivergesAt(other Epochs) uint64 {
+	offset := uint64(math.MaxUint64)
+	for _, e := range slices.Concat(h, other) {
+		if a, b := h.At(e.Start), other.At(e.Start); a != b && a != NoEpoch && b != NoEpoch {
+			offset = min(offset, e.Start)
+		}
+	}
+	return offset
+}

@@ -1,0 +1,127 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/mount/preflight"
+	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/recovery/check"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/tier"
+)
+
+var errNothingRemote = errors.New("nothing was repaired: no segment is evicted, and the next `tierfs " +
+	"mount` repairs the tierfs state in this directory automatically")
+
+// repairer returns a check that first makes all possible repairs. It locks the backing directory,
+// so that no daemon can serve it meanwhile, and calls repaired for each repair.
+func repairer(c *config.Config, repaired func(admin.Repair)) checkRun {
+	return func(ctx context.Context, o check.Options, report func(admin.Finding), progress func(admin.Progress)) (admin.CheckResult, error) {
+		options := check.RepairOptions{
+			Options: withCallbacks(o, report, progress), Prefix: c.Store.Prefix, SharedDir: sharedDir(c, o.Rules, o.Root),
+			Repaired: func(path, done string) { repaired(admin.Repair{Path: path, Done: done}) },
+		}
+		switch parked, err := backing.IsPacked(o.Root); {
+		case err != nil:
+			return admin.CheckResult{}, err
+		case parked && o.Deep: // the next mount would not notice damaged objects
+			return checkResult(check.MarkDamaged(ctx, options))
+		case parked: // the broker may be running on it
+			return admin.CheckResult{}, errNothingRemote
+		}
+		lock, err := backing.Lock(o.Root)
+		switch {
+		case errors.Is(err, fs.ErrNotExist): // the check reports that there is no volume
+			return Check(ctx, o, report, progress)
+		case errors.Is(err, backing.ErrServed):
+			return admin.CheckResult{}, errors.New("another tierfs process is using this directory; `findmnt -t fuse.tierfs` shows its mount point, and `tierfs unmount` stops it")
+		case err != nil:
+			return admin.CheckResult{}, err
+		}
+		defer unix.Close(lock)
+		return checkResult(check.Repair(ctx, options))
+	}
+}
+
+// CheckOffline checks an unmounted directory. If repaired is not nil, Offline first makes the repairs
+// that lose no data, and calls repaired for each.
+func CheckOffline(
+	ctx context.Context, c *config.Config, source string, what admin.CheckRequest,
+	repaired func(admin.Repair), report func(admin.Finding), progress func(admin.Progress),
+) (result admin.CheckResult, err error) {
+	if err := preflight.CheckDirectory(source); err != nil {
+		return result, err
+	}
+	root, err := unix.Open(source, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return result, fmt.Errorf("%s: %w", source, err)
+	}
+	defer unix.Close(root)
+	store, _, err := storeconn.Open(ctx, c, root, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return result, err
+	}
+	defer func() { err = errors.Join(err, storeconn.Close(store)) }()
+	if err := storeconn.CheckMounted(ctx, store); err != nil {
+		return result, err
+	}
+	rules, err := tier.LayoutOf(root, settings.Layout(c), c.Mount.GenericQuietTime.Std())
+	if err != nil {
+		return result, fmt.Errorf("%s: %w", source, err)
+	}
+	decorated, keys, err := storeconn.ForCommand(ctx, c, store, root)
+	if err != nil {
+		return result, err
+	}
+	defer keys.Close()
+	run := Check
+	if repaired != nil {
+		run = repairer(c, repaired)
+	}
+	o := check.Options{Root: root, Store: decorated, Location: locationOf(c), Rules: rules, Deep: what.Deep, MaxPerKind: what.Each}
+	o.MissingKey = keys.Keyless(ctx)
+	result, err = run(ctx, o, report, progress)
+	if err != nil {
+		return result, fmt.Errorf("%s: %w", source, err)
+	}
+	return result, nil
+}
+
+// locationOf returns the location that a mount with these settings would record.
+func locationOf(c *config.Config) *backing.Location {
+	l := &backing.Location{URL: storeconn.URL(c), Prefix: c.Store.Prefix}
+	if s := settings.Sharing(c); s.Group != "" {
+		l.Shared = storefmt.JoinKey(s.Prefix, sharekey.Dir)
+	}
+	return l
+}
+
+// sharedDir returns the key prefix of the sharing group that the settings select for the volume, or
+// "" if the volume shares nothing.
+func sharedDir(c *config.Config, rules layout.Rules, root int) string {
+	group := settings.Sharing(c).Group
+	if group == tier.ShareByCluster {
+		broker, ok := rules.(*layout.Broker)
+		if !ok {
+			return ""
+		}
+		group = broker.Cluster(func(name string) ([]byte, error) { return os.ReadFile(fmt.Sprintf("/proc/self/fd/%d/%s", root, name)) })
+	}
+	if group == "" {
+		return ""
+	}
+	return sharekey.GroupDir(settings.SharePrefix(c), group)
+}

@@ -1,0 +1,79 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/recovery/backup"
+)
+
+// newBackup returns the volume's backup. It returns nil if backup.enabled is off and no earlier mount
+// has left tails in the store.
+func (d *daemon) newBackup() *backup.Backup {
+	c := d.cfg
+	if !c.Backup.Enabled && !backing.HasTails(d.volume.StateDir()) {
+		return nil
+	}
+	volume := &backup.Tiered{
+		Volume: d.volume, Root: d.source.FD, Prefix: c.Store.Prefix,
+		Manifests: d.manifests, ManifestTimeout: max(c.Backup.Interval.Std()/4, 5*time.Second),
+		Paused: d.background.Paused,
+		Off:    func(topic string) bool { return !d.settings().Retention.For(topic).TieredStorage },
+	}
+	if d.writes.mode == writeback {
+		volume.Flush = func(ctx context.Context, path string, inode uint64, wait bool) error {
+			if wait {
+				return d.flusher.Flush(ctx, path, inode)
+			}
+			return d.flusher.WriteBack(ctx, path, inode)
+		}
+	}
+	return backup.New(backup.Options{
+		Volume: volume, Store: d.uploadStore(),
+		Interval: c.Backup.Interval.Std(), KeepDeleted: c.Backup.KeepDeleted.Std(), Disabled: !c.Backup.Enabled, Log: d.log,
+	})
+}
+
+// uploadStore returns the store for packs and for the copies of an attach. Its PUTs are verified, and
+// share upload.bandwidth with the uploads of segments.
+func (d *daemon) uploadStore() backup.UploadStore {
+	return backup.UploadStore{
+		Store: d.conn.Uploads, Features: d.conn.Features, VerifyAlways: d.cfg.Store.VerifyUploads == "always", Throttle: d.background.Throttle,
+	}
+}
+
+// finishBackup uploads the last records after the unmount.
+func (d *daemon) finishBackup() {
+	if _, unreachable := d.conn.BreakerOpen(); !d.cfg.Backup.Enabled || d.backup == nil || unreachable {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), manifestTimeout)
+	defer cancel()
+	if err := d.backup.Finish(ctx); err != nil {
+		d.log.Warn("the newest records may be missing from the backup until the next mount", "err", err)
+	}
+}
+
+// backupStatus returns the status of the backup, or nil if there is none.
+func (d *daemon) backupStatus() *admin.Backup {
+	if d.backup == nil {
+		return nil
+	}
+	s := d.backup.Status()
+	state := "on"
+	switch {
+	case s.Deleted:
+		return nil
+	case !d.cfg.Backup.Enabled:
+		state = "deleting"
+	case errors.Is(s.Err, backup.ErrNotKafka):
+		state = "unsupported"
+	}
+	return &admin.Backup{
+		State: state, IntervalSeconds: d.cfg.Backup.Interval.Std().Seconds(), AgeSeconds: s.Age.Seconds(), Oldest: s.Oldest,
+		LastRound: s.LastRound, Packs: int64(s.Packs), Bytes: s.Bytes, Error: message(s.Err),
+	}
+}

@@ -1,0 +1,27 @@
+package daemon
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/fs"
+	"github.com/tierfs/tierfs/internal/base/openfiles"
+)
+
+// busyError returns an error that names the process or mount that keeps a mount busy. device is the
+// mount's device number, and err is the error of the failed unmount.
+func busyError(point, device string, err error) error {
+	if u, found, scanErr := openfiles.OnDevice(device); scanErr == nil && found {
+		return fmt.Errorf("%s: %w: %s open; stop that process first", point, admin.ErrBusy, u)
+	}
+	copied, ok := errors.AsType[*fs.CopyError](err)
+	switch {
+	case !ok:
+		return fmt.Errorf("%s: %w by a process that tierfs cannot see, or by another mount (%w)", point, admin.ErrBusy, err)
+	case copied.PID == 0:
+		return fmt.Errorf("%s: %w: it is also mounted at %s; unmount that first", point, admin.ErrBusy, copied.Point)
+	}
+	return fmt.Errorf("%s: %w: process %d (%s) has a copy of the mount at %s, in a mount namespace of its own; stop that process first",
+		point, admin.ErrBusy, copied.PID, openfiles.Command(copied.PID), copied.Point)
+}

@@ -1,0 +1,349 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/fs"
+	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/internal/base/cgroup"
+	"github.com/tierfs/tierfs/internal/base/flusher"
+	"github.com/tierfs/tierfs/internal/base/session"
+	"github.com/tierfs/tierfs/internal/mount/crashpoint"
+	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/internal/mount/preflight"
+	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/recovery/attachdir"
+	"github.com/tierfs/tierfs/internal/recovery/backup"
+	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
+	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/upload"
+)
+
+// daemon owns all components of one mount. It implements admin.Daemon for its control socket.
+type daemon struct {
+	options    Options
+	cores      int // see process.cores
+	cfg        *config.Config
+	log        *slog.Logger
+	step       func(string) // see tier.Options.Step
+	registry   *prometheus.Registry
+	metrics    *metrics.Metrics
+	source     *preflight.Source
+	conn       *storeconn.Conn
+	cache      *chunkcache.Cache
+	volume     *tier.Volume
+	background *upload.Background
+	manifests  *upload.Manifests
+	attach     *attachdir.Mount
+	backup     *backup.Backup        // may be nil
+	kafka      *clusterwatch.Watcher // nil without kafka.bootstrap_servers
+	rules      *settings.Rules
+	server     *fs.Server
+	admin      *admin.Server
+
+	keeper         *holder.Keeper
+	table          *session.Table
+	takeover       bool // this process took over a running mount
+	ended          bool // the mount is gone
+	decommissioned bool // the volume was removed from the store
+	drained        bool // no request was in flight at the takeover
+	upgrades       chan upgrade
+	writes         writeMode
+	maxDirty       int64 // cap on dirty bytes; 0 in write-through mode
+	flusher        *flusher.Flusher
+	reloads
+
+	memory         cgroup.MemoryLimit // at startup; sizes the cache's buffers
+	limits         *cgroup.Watcher    // tracks the current memory limit
+	limitChanged   chan struct{}      // notifies the server of a new limit
+	sysWasReadOnly bool               // at startup
+
+	startTime   time.Time                 // when this process began to serve
+	pausedSince atomic.Pointer[time.Time] // nil unless this process was told to pause
+
+	recoveryTest     atomic.Pointer[admin.RecoveryTest] // nil before the first test
+	checkingIdentity sync.Mutex
+	risks            health.Risks
+	lifecycle        lifecycleState
+	history          health.History
+	uncompressed     skippedCompression
+
+	setAside func() []string // lists the directories of repaired offset gaps
+
+	closers []func() error // in the order of opening
+}
+
+// onClose registers a function for close to call.
+func (d *daemon) onClose(f func() error) { d.closers = append(d.closers, f) }
+
+// close closes all components in reverse order. The mount must be gone already.
+func (d *daemon) close() error {
+	var errs []error
+	for i := len(d.closers) - 1; i >= 0; i-- {
+		errs = append(errs, d.closers[i]())
+	}
+	d.closers = nil
+	return errors.Join(errs...)
+}
+
+// startDaemon mounts, or takes over a running mount.
+//
+// A failed mount leaves the backing directory unchanged. Nothing is written until the settings, the
+// backing directory and (at a volume's first mount) the store have been checked, and later changes
+// are undone. After a failed takeover, the supervisor keeps all descriptors for the next daemon.
+func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *config.Config, log *slog.Logger) (_ *daemon, err error) {
+	d := &daemon{
+		cfg: c, log: log, keeper: keeper, takeover: keeper.Has(keptFuse), drained: p.handedOver, options: p.Options, upgrades: make(chan upgrade),
+		step: crashpoint.Hook(p.Environ, p.Stderr, keeper.PID()), registry: prometheus.NewRegistry(), reloads: reloads{level: &p.level},
+		cores: p.cores,
+	}
+	d.rules = settings.NewRules(d.settings)
+	d.sysWasReadOnly = preflight.SysReadOnly()
+	d.flusher = flusher.New(c.Mount.Mountpoint, p.Environ, d.log)
+	d.onClose(d.flusher.Close)
+	d.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	d.metrics = metrics.New(d.registry)
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, d.close())
+		}
+		if err != nil && !d.takeover {
+			err = errors.Join(err, d.dropKept())
+		}
+	}()
+	if err := d.checkCommandConfig(); err != nil {
+		return nil, err
+	}
+	if err := d.findMemoryLimit(); err != nil {
+		return nil, err
+	}
+	if err := d.openSource(); err != nil {
+		return nil, err
+	}
+	volume := storeconn.Volume{Root: d.source.FD, Known: d.source.Known, Takeover: d.takeover}
+	if d.conn, err = storeconn.Connect(ctx, c, volume, d.metrics, log); err != nil {
+		return nil, err
+	}
+	d.onClose(d.conn.Close)
+	d.kafka = d.newKafkaWatcher()
+	raiseFileLimit(log)
+	if err := d.openVolume(ctx); err != nil {
+		return nil, err
+	}
+	if err := d.listen(); err != nil {
+		return nil, err
+	}
+	if err := ctx.Err(); err != nil && !d.takeover {
+		return nil, fmt.Errorf("stopped while starting: %w", err)
+	}
+	if err := d.mount(ctx); err != nil {
+		return nil, err
+	}
+	d.killEarlyBroker()
+	d.serve()
+	return d, nil
+}
+
+// openSource opens the backing directory and the session table, or inherits them from the previous
+// daemon.
+func (d *daemon) openSource() (err error) {
+	if d.takeover {
+		d.source, err = inheritSource(d.keeper)
+	} else {
+		d.source, err = preflight.Open(d.cfg, d.log)
+	}
+	if err != nil {
+		return err
+	}
+	d.onClose(d.releaseSource)
+	d.table, err = d.openTable()
+	if err != nil {
+		return err
+	}
+	d.onClose(d.table.Close)
+	if d.takeover {
+		return nil
+	}
+	return errors.Join(d.keeper.Put(keptSource, d.source.FD), d.keeper.Put(keptTable, d.table.FD()))
+}
+
+func (d *daemon) openTable() (*session.Table, error) {
+	if !d.takeover {
+		return session.NewTable()
+	}
+	fd, err := inherit(d.keeper, keptTable)
+	if err != nil {
+		return nil, err
+	}
+	defer unix.Close(fd) // OpenTable duplicates it
+	return session.OpenTable(fd)
+}
+
+// openVolume opens the chunk cache and the volume.
+func (d *daemon) openVolume(ctx context.Context) error {
+	if !d.takeover {
+		if err := d.prepareSource(); err != nil {
+			return err
+		}
+	}
+	if err := d.openKeys(ctx); err != nil {
+		return err
+	}
+	if err := d.repairGaps(ctx); err != nil {
+		return err
+	}
+	dir, err := d.openCacheDir()
+	if err != nil {
+		return err
+	}
+	d.onClose(func() error { return unix.Close(dir) })
+	if d.cache, err = openCache(d.cfg, d.memory.Bytes, dir, d.conn.Store, d.metrics, d.log); err != nil {
+		return err
+	}
+	d.onClose(d.closeCache)
+	d.volume, err = d.openTier(ctx)
+	if err != nil {
+		return err
+	}
+	d.onClose(d.volume.Close)
+	if d.takeover {
+		return nil
+	}
+	return d.keeper.Put(keptLock, d.volume.LockFD())
+}
+
+// closeCache closes the cache. An error is only logged, because losing the saved access times must
+// not fail the unmount.
+func (d *daemon) closeCache() error {
+	if err := d.cache.Close(); err != nil {
+		d.log.Warn("cannot save the access times of cached chunks; after the next startup, the cache orders them by age", "err", err)
+	}
+	return nil
+}
+
+func (d *daemon) openCacheDir() (int, error) {
+	if d.takeover {
+		return inherit(d.keeper, keptCache)
+	}
+	dir, err := openCacheDir(d.cfg, d.source.FD)
+	if err == nil {
+		err = d.keeper.Put(keptCache, dir)
+	}
+	return dir, err
+}
+
+// listen opens the sockets. It precedes the mount, because a mount cannot be undone once a process
+// uses it.
+func (d *daemon) listen() (err error) {
+	o := admin.Options{
+		Daemon: d, RunDir: d.options.RunDir, Volume: d.volume.Identity().ID, Listen: d.cfg.Admin.Listen,
+		Metrics: d.registry, Ready: d.ready, Log: d.log,
+	}
+	for name, file := range map[string]**os.File{keptControl: &o.Control, keptMonitoring: &o.Monitoring} {
+		if fd, ok := d.keeper.Take(name); ok {
+			*file = os.NewFile(uintptr(fd), name)
+		}
+	}
+	if d.admin, err = admin.Listen(o); err != nil {
+		return err
+	}
+	d.onClose(d.admin.Close)
+	if d.takeover {
+		return nil
+	}
+	return d.admin.Lend(
+		func(fd int) error { return d.keeper.Put(keptControl, fd) },
+		func(fd int) error { return d.keeper.Put(keptMonitoring, fd) },
+	)
+}
+
+// mount restricts the backing directory to root and mounts, or takes over the mount. It is the last
+// step of the startup that can fail.
+func (d *daemon) mount(ctx context.Context) error {
+	if !d.takeover { // already restricted at a takeover, and the disk may be read-only by now
+		if err := d.restrictSource(); err != nil {
+			return err
+		}
+	}
+	root, err := d.volume.RootAttr()
+	if err != nil {
+		return err
+	}
+	o := fs.Options{
+		Root:        d.source.FD,
+		Volume:      d.volume,
+		Mountpoint:  d.cfg.Mount.Mountpoint,
+		FsName:      d.admin.Name(),
+		ReadAhead:   int64(d.cfg.Mount.ReadAhead),
+		RootAttr:    fs.RootAttr(root),
+		SetRootAttr: func(a fs.RootAttr) error { return d.volume.SetRootAttr(tier.RootAttr(a)) },
+		Table:       d.table,
+		Keeper:      d.keeper,
+		Alive:       d.alive,
+		MaxDirty:    d.maxDirty, // ignored by a kernel without such a limit
+		Opened:      func(fuse int) error { return d.keeper.Put(keptFuse, fuse) },
+		Log:         d.log,
+		Metrics:     d.metrics.Fuse,
+	}
+	o.DirtyRoom, o.DirtyRoomChanged, o.LowMemory = d.dirtyLimit(), d.limitChanged, isLowMemory(d.memory.Bytes)
+	var why string
+	if o.Writeback, why = d.useWriteback(); !o.Writeback && d.cfg.Mount.Writes == writeback && !d.takeover {
+		return d.recordWriteMode(why)
+	}
+	if o.Crash, err = watchCrashes(d.keeper); err != nil {
+		d.log.Warn("cannot track requests across crashes; a poison request that crashes or hangs every daemon will not be detected", "err", err)
+	}
+	if d.takeover {
+		if o.Fuse, err = inherit(d.keeper, keptFuse); err != nil {
+			return err
+		}
+		o.Drained = d.drained
+		d.server, err = fs.TakeOver(ctx, o)
+	} else {
+		d.server, err = fs.Mount(ctx, o)
+	}
+	if err != nil {
+		return err
+	}
+	if err := d.recordWriteMode(why); err != nil {
+		return errors.Join(err, d.server.Unmount())
+	}
+	return nil
+}
+
+// raiseFileLimit raises the open file limit to the maximum, and warns if the maximum is low.
+func raiseFileLimit(log *slog.Logger) {
+	limit, err := holder.RaiseFileLimit()
+	switch {
+	case err != nil:
+		log.Warn("cannot raise the open file limit", "err", err)
+	case limit < 65536:
+		log.Warn("the open file limit is too low for a broker; raise LimitNOFILE", "limit", limit)
+	}
+}
+
+// inheritSource returns the backing directory of a mount that is taken over. It uses the previous
+// daemon's descriptor, because the path leads into the mount.
+func inheritSource(keeper *holder.Keeper) (*preflight.Source, error) {
+	fd, err := inherit(keeper, keptSource)
+	if err != nil {
+		return nil, err
+	}
+	return &preflight.Source{FD: fd, Known: true}, nil
+}

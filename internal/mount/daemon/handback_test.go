@@ -1,0 +1,68 @@
+package daemon
+
+import (
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/mount/preflight"
+	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/testutil/disktest"
+)
+
+// A known backing directory without a guard can be mounted even if a quota leaves no space for the
+// guard.
+func TestTakeUpUnderQuota(t *testing.T) {
+	disk := disktest.Mount(t, disktest.Btrfs, disktest.Smallest, "")
+	path := filepath.Join(disk, "source")
+	disktest.Run(t, "btrfs", "quota", "enable", disk)
+	disktest.Run(t, "btrfs", "subvolume", "create", path)
+	disktest.Run(t, "btrfs", "qgroup", "limit", "1m", path)
+	ballast, err := os.Create(filepath.Join(path, "ballast"))
+	for b := make([]byte, 16<<10); err == nil; {
+		if _, err = ballast.Write(b); err == nil {
+			err = ballast.Sync()
+		}
+	}
+	if !errors.Is(err, unix.EDQUOT) || ballast.Close() != nil {
+		t.Fatal(err)
+	}
+	if err := os.Mkdir(filepath.Join(path, "guard"), 0o700); !errors.Is(err, unix.EDQUOT) {
+		t.Skipf("the quota still has room for a directory: %v", err)
+	}
+	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Close(fd)
+	d := &daemon{cfg: &config.Config{}, log: slog.New(slog.DiscardHandler), source: &preflight.Source{FD: fd, Known: true}, conn: &storeconn.Conn{}}
+	if err := d.prepareSource(); err != nil {
+		t.Error(err)
+	}
+	d.source.Known = false
+	if err := d.prepareSource(); !errors.Is(err, unix.EDQUOT) {
+		t.Errorf("a new volume: %v", err)
+	}
+}
+
+// The readme in an unmounted backing directory names the brokers, and the lines in their logs that
+// mean that tierfs is not mounted.
+func TestReadme(t *testing.T) {
+	c := config.Default()
+	c.Mount.Source, c.Mount.Mountpoint = "/data", "/data"
+	text := (&daemon{cfg: c, conn: &storeconn.Conn{Location: "s3://bucket"}}).readme()
+	for _, want := range []string{
+		"\nWithout the mount, Kafka and Iggy treat the old segments as lost and drop them from the log.\n",
+		"\n\n    AccessDeniedException: /data/meta.properties\n    Found directory ... is not in the form of topic-partition\n    Error: Iggy(CannotRemoveRuntimeDirectory(\"/data/runtime\"))\n\n",
+	} {
+		if !strings.Contains(text, want) {
+			t.Errorf("%q is not in\n%s", want, text)
+		}
+	}
+}

@@ -1,0 +1,75 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
+	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
+	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/tier"
+)
+
+// checkCommandConfig fails a new mount whose kafka.command_config is unusable. A takeover must
+// succeed whatever has happened to the file, so it only reports the error in the status.
+func (d *daemon) checkCommandConfig() error {
+	if d.takeover {
+		return nil
+	}
+	if err := kafkaconn.Check(d.cfg.Kafka.CommandConfig); err != nil {
+		return exitcode.Usage(fmt.Errorf("kafka.command_config: %w", err))
+	}
+	return nil
+}
+
+// newKafkaWatcher returns the watcher of the cluster state, or nil if the settings name no broker.
+// The watcher uses the volume and the background loops only once it runs.
+func (d *daemon) newKafkaWatcher() *clusterwatch.Watcher {
+	c := d.cfg
+	if c.Kafka.BootstrapServers == "" {
+		return nil
+	}
+	o := clusterwatch.Options{
+		Bootstrap: c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig, Interval: c.Backup.Interval.Std(), Log: d.log,
+		Identity: func() (cluster, directory string) {
+			about := layout.About(func(name string) ([]byte, error) { return durable.ReadFile(d.source.FD, name, 4<<10) })
+			meta := kafkaconf.Properties(about)
+			return meta["cluster.id"], d.volume.Identity().ID + "/" + meta["directory.id"]
+		},
+		LocalTopics: func() []string {
+			return slices.DeleteFunc(d.topicNames(), func(name string) bool { return name == "" || strings.HasPrefix(name, "__") })
+		},
+	}
+	if c.Backup.Enabled {
+		o.Backup = &clusterwatch.Backup{
+			Store: d.conn.Uploads, Prefix: c.Store.Prefix, KeepDeleted: c.Backup.KeepDeleted.Std(),
+			Volume:     func() string { return d.volume.Identity().Name },
+			CheckOwner: func(ctx context.Context) error { return d.volume.CheckOwner(ctx) },
+			Suspended: func() bool {
+				_, unreachable := d.conn.BreakerOpen()
+				return unreachable || d.background.Paused() || errors.Is(d.volume.Owner(), tier.ErrNotOwner)
+			},
+		}
+	}
+	return clusterwatch.New(o)
+}
+
+// kafkaStatus returns the status of the connection to Kafka, or nil if there is none.
+func (d *daemon) kafkaStatus() *admin.KafkaConnection {
+	if d.kafka == nil {
+		return nil
+	}
+	s := d.kafka.Status()
+	return &admin.KafkaConnection{
+		BootstrapServers: d.cfg.Kafka.BootstrapServers, IntervalSeconds: d.cfg.Backup.Interval.Std().Seconds(),
+		Captured: s.Captured, Saved: s.Saved, Topics: int64(s.Topics), Groups: int64(s.Groups),
+		Error: message(s.Err), Cause: string(s.Cause), Since: s.Since,
+	}
+}

@@ -1,0 +1,78 @@
+package daemon
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/base/lifecycle"
+)
+
+const (
+	lifecycleLoss  = "lifecycle-loss"
+	lifecycleDoubt = "lifecycle-doubt"
+
+	topicRuleFix = "remove the rule, or make it act later than retention.ms plus retention.delete_grace and backup.keep_deleted"
+	archiveFix   = ", and restore the archived objects to a storage class with immediate access"
+)
+
+// lifecycleFacts is the input of one comparison.
+type lifecycleFacts struct {
+	rules     []lifecycle.Rule // those that match segments
+	topics    []lifecycle.Topic
+	unscanned *lifecycle.Topic // has no name, and stands for the topics that the scan has yet to find
+	history   time.Duration
+	connected bool             // the settings name a Kafka broker
+	keyRules  []lifecycle.Rule // those that match the key objects in keyDir
+	keyDir    string
+}
+
+// judge returns the two risks, each with an empty Problem if it does not apply, and the memory of
+// the loss without its evidence.
+func (f lifecycleFacts) judge(now time.Time) (loss, doubt admin.Risk, memory lifecycle.Memory) {
+	topics := f.topics
+	if f.unscanned != nil {
+		topics = append(slices.Clip(topics), *f.unscanned)
+	}
+	lost, doubted := lifecycle.Judge(f.rules, topics, f.history, now)
+	fix := topicRuleFix
+	if slices.ContainsFunc(f.rules, func(r lifecycle.Rule) bool { return r.Done }) {
+		fix += archiveFix
+	}
+	loss = topicRisk(lifecycleLoss, lost, ", while Kafka still retains their records", fix)
+	if !f.connected {
+		fix = "set kafka.bootstrap_servers, so that tierfs knows the retention of Kafka's topics; or " + fix
+	}
+	doubt = topicRisk(lifecycleDoubt, doubted, ", when they may still be needed", fix)
+
+	lostKeys, doubtedKeys := lifecycle.JudgeKeys(f.keyRules)
+	fix = "remove the rule, or limit it to prefixes that do not include " + f.keyDir + "/"
+	loss = withKeyRules(loss, lostKeys, fix+archiveFix)
+	doubt = withKeyRules(doubt, doubtedKeys, fix)
+	memory = lifecycle.Remember(lost, f.topics)
+	memory.Problem = loss.Problem
+	return loss, doubt, memory
+}
+
+func topicRisk(code string, f lifecycle.Finding, when, fix string) admin.Risk {
+	if len(f.Topics) == 0 {
+		return admin.Risk{Code: code}
+	}
+	if slices.Contains(f.Topics, "") {
+		f.Topics = nil // the whole volume
+	}
+	return admin.Risk{Code: code, Topics: f.Topics, Problem: strings.Join(f.Rules, ", and ") + when, Fix: fix}
+}
+
+// withKeyRules adds the rules that endanger the encryption keys, and with them the whole volume.
+func withKeyRules(risk admin.Risk, rules []string, fix string) admin.Risk {
+	if len(rules) == 0 {
+		return risk
+	}
+	problem := strings.Join(rules, ", and ") + ", including the encryption keys, which a recovery needs at any age"
+	if risk.Problem != "" {
+		problem, fix = risk.Problem+"; "+problem, risk.Fix+"; for the keys, "+fix
+	}
+	return admin.Risk{Code: risk.Code, Problem: problem, Fix: fix}
+}

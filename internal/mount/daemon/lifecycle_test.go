@@ -1,0 +1,97 @@
+package daemon
+
+import (
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/base/lifecycle"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/mount/preflight"
+	"github.com/tierfs/tierfs/internal/mount/storeconn"
+)
+
+// restartedDaemon returns a daemon for dir that has heard from neither the store nor Kafka.
+func restartedDaemon(t *testing.T, dir string) *daemon {
+	t.Helper()
+	root, err := os.Open(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { root.Close() })
+	d := &daemon{cfg: &config.Config{}, log: slog.New(slog.DiscardHandler), source: &preflight.Source{}}
+	d.source.FD = int(root.Fd())
+	d.conn = &storeconn.Conn{Lifecycle: &storeconn.Lifecycle{}}
+	d.restoreLifecycle()
+	return d
+}
+
+func TestLifecycleLossSurvivesRestart(t *testing.T) {
+	dir := t.TempDir()
+	rules := []lifecycle.Rule{{After: 30 * lifecycle.Day}}
+	orders := lifecycle.Topic{Name: "orders", Retention: 60 * lifecycle.Day, Known: true}
+	clicks := lifecycle.Topic{Name: "clicks", Retention: lifecycle.Day, Known: true}
+	_, _, memory := lifecycleFacts{rules: rules, topics: []lifecycle.Topic{orders, clicks}}.judge(time.Now())
+	memory.Read = rules
+	d := restartedDaemon(t, dir)
+	d.saveLifecycle(memory) // fails, and is retried
+	if err := os.Mkdir(filepath.Join(dir, backing.StateDir), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	d.saveLifecycle(memory)
+
+	d = restartedDaemon(t, dir)
+	if loss, _ := d.risks.Of("orders", nil); !loss {
+		t.Fatal("eviction is allowed before the first check")
+	}
+	recall := d.lifecycle.memory.Recall
+	f := lifecycleFacts{unscanned: &lifecycle.Topic{Retention: d.lifecycle.memory.Retention, Known: true}}
+	f.rules, _ = d.conn.Lifecycle.Rules([]string{"volume"})
+	if loss, _, _ := f.judge(time.Now()); loss.Problem == "" || loss.Topics != nil {
+		t.Errorf("during the scan: %+v", loss)
+	}
+	f.unscanned, f.topics = nil, []lifecycle.Topic{recall(lifecycle.Topic{Name: "orders"}), recall(lifecycle.Topic{Name: "clicks"})}
+	if loss, _, _ := f.judge(time.Now()); !slices.Equal(loss.Topics, []string{"orders"}) {
+		t.Errorf("without Kafka: %+v", loss)
+	}
+	orders.Retention = lifecycle.Day
+	f.topics = []lifecycle.Topic{recall(orders)}
+	_, _, memory = f.judge(time.Now())
+	d.saveLifecycle(memory)
+	if restartedDaemon(t, dir).risks.Has(lifecycleLoss) {
+		t.Error("a shorter retention has not ended the loss")
+	}
+}
+
+// The memory fits into a state file however many topics a loss names.
+func TestLifecycleLossOfManyTopics(t *testing.T) {
+	f := lifecycleFacts{rules: []lifecycle.Rule{{After: lifecycle.Day}}}
+	for i := range 1000 {
+		f.topics = append(f.topics, lifecycle.Topic{Name: fmt.Sprintf("%0100d", i), Retention: 2 * lifecycle.Day, Known: true})
+	}
+	_, _, memory := f.judge(time.Now())
+	if got := memory.Recall(lifecycle.Topic{Name: f.topics[999].Name}); memory.Topics != nil || got != f.topics[999] {
+		t.Errorf("%d names, recalled %+v", len(memory.Topics), got)
+	}
+}
+
+// A rule that is harmless for every topic still endangers the encryption keys.
+func TestLifecycleRuleOnKeys(t *testing.T) {
+	rules := []lifecycle.Rule{{After: 90 * lifecycle.Day, Archive: true}}
+	f := lifecycleFacts{rules: rules, keyRules: rules, keyDir: "p/_keys"}
+	f.topics = []lifecycle.Topic{{Name: "orders", Retention: 7 * lifecycle.Day, Known: true}}
+	loss, doubt, _ := f.judge(time.Now())
+	if loss.Problem != "" || doubt.Topics != nil || !strings.Contains(doubt.Fix, "p/_keys/") {
+		t.Errorf("got %+v and %+v", loss, doubt)
+	}
+	f.keyRules = []lifecycle.Rule{{Archive: true, Done: true}}
+	if loss, _, _ := f.judge(time.Now()); !strings.Contains(loss.Problem, "encryption keys") {
+		t.Errorf("with an archived key: %+v", loss)
+	}
+}

@@ -1,0 +1,136 @@
+package daemon
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math"
+	"os"
+	"runtime/debug"
+	"sync"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/base/cgroup"
+	"github.com/tierfs/tierfs/internal/base/human"
+)
+
+// A cgroup may limit the combined memory of the broker and tierfs. The mount's dirty pages count
+// against that limit until this process has written them to the backing files, and doing so needs
+// memory too. If dirty pages used up the limit, the kernel and the daemon would deadlock.
+const (
+	// minMemory is the lowest memory limit, in bytes, under which tierfs mounts. Three writers that
+	// outpaced the disk still reached full speed with half of it.
+	minMemory = 96 << 20
+	// Dirty pages may use 1/dirtyMemoryDivisor of the memory that processes leave free. The WRITE
+	// requests that deliver them need the same amount again, and the rest is for the page cache of
+	// the backing files. With a half instead of a quarter, writers were half as fast.
+	dirtyMemoryDivisor = 4
+
+	// Downloads in flight may use maxFetchMemory bytes, or 1/fetchDivisor of the limit if that is
+	// less. The index of the chunk cache may use cache.memory, or 1/indexDivisor of the limit if
+	// that is less.
+	maxFetchMemory = 32 << 20
+	fetchDivisor   = 16
+	indexDivisor   = 8
+
+	// lowMemory is the memory limit in bytes below which remote reads trade speed for memory.
+	// Chunks then have smallChunk bytes, because a chunk is downloaded and written whole even if it
+	// exceeds the memory budget.
+	lowMemory  = 256 << 20
+	smallChunk = 1 << 20
+)
+
+// limited returns the smaller of most and share. A share of 0 means that there is no limit.
+func limited(most, share int64) int64 {
+	if share == 0 {
+		return most
+	}
+	return min(most, share)
+}
+
+// isLowMemory reports whether a memory limit is below lowMemory. 0 means that there is none.
+func isLowMemory(limit int64) bool { return limit > 0 && limit < lowMemory }
+
+// fetchSizes returns the chunk size and the memory budget for downloads under a memory limit, in
+// bytes. chunk is the configured chunk size.
+func fetchSizes(chunk, limit int64) (chunkSize, buffers int64) {
+	if isLowMemory(limit) {
+		return smallChunk, limit / fetchDivisor / 2
+	}
+	return chunk, limited(maxFetchMemory, limit/fetchDivisor)
+}
+
+// findMemoryLimit finds the memory limit of this process, and fails if that is too low for a mount.
+func (d *daemon) findMemoryLimit() (err error) {
+	if d.limits, err = cgroup.NewWatcher(); err != nil {
+		d.log.Warn("cannot read the memory limit of this process; with a low limit, writes may hang", "err", err)
+	}
+	d.memory, d.limitChanged = d.limits.Limit(), make(chan struct{}, 1)
+	if limit := d.memory.Bytes; limit > 0 && limit < minMemory && !d.takeover {
+		return fmt.Errorf("the memory limit of %s in %s is too low: tierfs needs %s, plus "+
+			"the broker's memory if the broker shares the limit; raise the limit",
+			human.Size(limit), d.memory.File, human.Size(minMemory))
+	}
+	limitHeap(d.memory.Bytes)
+	return nil
+}
+
+// followMemoryLimit adapts the cap on dirty pages and the heap to each new limit until ctx ends.
+func (d *daemon) followMemoryLimit(ctx context.Context) {
+	d.limits.Run(ctx, func(limit cgroup.MemoryLimit) {
+		select {
+		case d.limitChanged <- struct{}{}:
+		default: // the server has not handled the previous change yet
+		}
+		limitHeap(limit.Bytes)
+		d.log.Info("the memory limit has changed", "bytes", limit.Bytes, "file", limit.File)
+	})
+}
+
+// limitHeap allows Go's heap half of a memory limit, unless GOMEMLIMIT is set. 0 means no limit.
+func limitHeap(limit int64) {
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(limited(math.MaxInt64, limit/2))
+	}
+}
+
+// memoryNeeds returns [admin.Host.MemoryNeeds] for a daemon that started under the limit atStart and
+// runs under the limit now. fixedDirty is the cap on dirty bytes if the kernel cannot lower it.
+func memoryNeeds(atStart, now, fixedDirty int64) string {
+	switch {
+	case now == 0:
+		return ""
+	case now < minMemory:
+		return admin.NeedsMemory
+	case tooMuchDirty(fixedDirty, now):
+		return admin.NeedsRemount
+	case now/fetchDivisor < limited(maxFetchMemory, atStart/fetchDivisor):
+		return admin.NeedsTakeover
+	}
+	return ""
+}
+
+// tooMuchDirty reports whether a fixed cap on dirty bytes is too high for a memory limit, of which
+// programs may take half.
+func tooMuchDirty(dirty, limit int64) bool { return limit > 0 && dirty > limit/dirtyMemoryDivisor/2 }
+
+// memoryForDirty returns a function that gives the number of bytes of memory that are currently
+// available for dirty pages.
+func memoryForDirty(limits *cgroup.Watcher, log *slog.Logger) func() int64 {
+	var warn sync.Once
+	return func() int64 {
+		limit := limits.Limit()
+		if limit.Bytes == 0 {
+			return math.MaxInt64
+		}
+		left, err := limit.ForCache()
+		if err != nil {
+			warn.Do(func() { log.Warn("cannot read how much memory is available; appends are slower", "err", err) })
+			return 0
+		}
+		if isLowMemory(limit.Bytes) {
+			left /= 2 // pages of pending remote reads count as free, but cannot be reclaimed
+		}
+		return left / dirtyMemoryDivisor
+	}
+}

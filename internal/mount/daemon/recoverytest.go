@@ -1,0 +1,190 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/base/text"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/internal/recovery/check"
+	"github.com/tierfs/tierfs/internal/store/keystore"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/tier"
+)
+
+// recoveryFails is the code of the risk that the recovery test fails.
+const recoveryFails = "recovery-fails"
+
+const (
+	// firstRecoveryTest leaves a new daemon the time to write its manifests.
+	firstRecoveryTest = 2 * time.Minute
+	// recoveryRetry is the time until a test that has failed or was postponed is repeated.
+	recoveryRetry   = time.Minute
+	recoveryTimeout = 2 * time.Minute
+	// recoverySamples is the number of partitions in one test.
+	recoverySamples = 3
+)
+
+var (
+	// errPostponed means that another problem prevents the test.
+	errPostponed = errors.New("postponed")
+	errNoSamples = errors.New("the manifests in the store list no segment yet")
+)
+
+// recoveryTester runs the recovery test. Only its own goroutine uses it.
+type recoveryTester struct {
+	d      *daemon
+	next   int  // the position of the next partition to sample, modulo their number
+	failed bool // the last test with a result has failed
+}
+
+// testRecovery tests periodically that the recovery commands could read the volume's data, until
+// ctx ends.
+func (d *daemon) testRecovery(ctx context.Context) {
+	interval := d.cfg.Housekeeping.RecoveryTestInterval.Std()
+	t := recoveryTester{d: d, next: rand.IntN(1 << 20)} // so that restarts do not favor some partitions
+	for delay := firstRecoveryTest; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(min(delay, interval)):
+		}
+		samples, next := t.samples()
+		read, err := t.run(ctx, samples)
+		if ctx.Err() != nil {
+			return
+		}
+		done := t.record(read, err)
+		if done {
+			t.next = next
+		}
+		delay = recoveryRetry
+		if done && !t.failed {
+			delay = interval
+		}
+	}
+}
+
+// record publishes the result of a test, and reports whether the samples are done with.
+func (t *recoveryTester) record(read int, err error) (done bool) {
+	result := admin.RecoveryTest{State: "not_checked", Time: time.Now(), Why: message(err)}
+	switch {
+	case errors.Is(err, errPostponed):
+	case err == nil, errors.Is(err, errNoSamples):
+		t.failed, done = false, err == nil
+		t.d.clearRisk(recoveryFails)
+	case errors.Is(err, check.ErrNotChecked): // a reported failure stands
+		t.failed, done = t.d.risks.Has(recoveryFails), true
+		result.Why = strings.Replace(result.Why, check.ErrNotChecked.Error()+": ", "", 1)
+	case !t.failed: // the broker may have deleted a sample during the test
+		t.failed, result.Why = true, "repeating after an error: "+result.Why
+	default:
+		result.State = "failed"
+		t.d.reportRisk(admin.Risk{
+			Code: recoveryFails, Detail: result.Why,
+			Problem: "a test could not read this volume's data from the store as `tierfs restore`, `attach` and `cat` would",
+			Fix: "`tierfs probe` with the settings of this mount tests the store, and `tierfs check " + text.ShellQuote(t.d.cfg.Mount.Mountpoint) +
+				"` finds missing objects; tierfs repeats the test every minute",
+		})
+	}
+	if err == nil {
+		result.State, result.Partitions = "passed", read
+	}
+	t.d.recoveryTest.Store(&result)
+	return done
+}
+
+// run runs one test, with keys that it loads from the identity and the store alone.
+func (t *recoveryTester) run(ctx context.Context, samples []check.Sample) (read int, err error) {
+	d, c := t.d, t.d.settings()
+	switch {
+	case d.volume.Owner() != nil:
+		return 0, fmt.Errorf("%w until this mount owns the volume", errPostponed)
+	case d.conn.Keys.Status().Problem != nil, d.risks.Has(identityLost):
+		return 0, fmt.Errorf("%w until the encryption key is fixed", errPostponed)
+	case len(samples) == 0:
+		return 0, errNoSamples
+	}
+	store, ring := d.conn.ForRecovery(c)
+	defer ring.Close()
+	test := check.Recovery{
+		Store: store, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c), Volume: d.volume.Identity().Name,
+		Format: d.volume.Broker().Format(), Samples: samples,
+	}
+	limited, cancel := context.WithTimeout(ctx, recoveryTimeout)
+	defer cancel()
+	if err = t.loadKeys(limited, ring); err == nil {
+		read, err = test.Run(limited)
+	}
+	if err == nil || errors.Is(err, check.ErrNotChecked) {
+		return read, err
+	}
+	if _, headErr := store.Head(ctx, storefmt.OwnerKey(test.Prefix, test.Volume)); objstore.Retryable(headErr) || errors.Is(headErr, context.DeadlineExceeded) {
+		return 0, fmt.Errorf("%w until the store responds: %w", errPostponed, err)
+	}
+	return 0, err
+}
+
+// loadKeys loads each key of the mount into ring, because the samples may not need the older keys.
+func (t *recoveryTester) loadKeys(ctx context.Context, ring *keystore.Ring) error {
+	if !keystore.Settings(t.d.settings().Encryption).HasIdentity() {
+		return nil
+	}
+	for _, key := range t.d.conn.Keys.Loaded() {
+		if _, err := ring.Lookup(ctx, key.Name()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// samples returns a segment from each of the next partitions, and the position after them.
+func (t *recoveryTester) samples() (samples []check.Sample, next int) {
+	partitions := t.d.volume.Partitions()
+	for next = t.next; next < t.next+len(partitions) && len(samples) < recoverySamples; next++ {
+		p := partitions[next%len(partitions)]
+		listed, _ := t.d.manifests.Listed(p)
+		if listed == 0 || p.Reason() != "" {
+			continue
+		}
+		if sample, ok := sampleOf(p, listed, t.d.volume.Broker().Format()); ok {
+			samples = append(samples, sample)
+		}
+	}
+	return samples, next
+}
+
+// sampleOf picks the newest evicted segment below the offset listed, or else the newest uploaded
+// one. Retention deletes these last, and the catalog need not list the segments before them.
+func sampleOf(p *tier.Partition, listed uint64, format segment.Format) (sample check.Sample, ok bool) {
+	for _, s := range slices.Backward(p.Segments()) {
+		unverified := format != segment.Generic && s.Odd() != "" // its first batch may be invalid
+		if !s.Held() || s.Empty || s.Start >= listed || unverified {
+			continue
+		}
+		found := check.Sample{Path: p.Path(), Start: s.Start, End: s.Record.End, Local: s.State != tier.Remote}
+		if !found.Local {
+			return found, true
+		}
+		if !ok {
+			sample, ok = found, true
+		}
+	}
+	return sample, ok
+}
+
+// recoveryStatus returns the result of the last recovery test.
+func (d *daemon) recoveryStatus() *admin.RecoveryTest {
+	if result := d.recoveryTest.Load(); result != nil {
+		return result
+	}
+	return &admin.RecoveryTest{State: "not_checked", Why: "the first test runs two minutes after the daemon's start"}
+}

@@ -1,0 +1,28 @@
+package daemon
+
+import (
+	"errors"
+	"log/slog"
+	"testing"
+
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/recovery/check"
+)
+
+func TestInconclusiveRecoveryTestKeepsRisk(t *testing.T) {
+	d := &daemon{cfg: &config.Config{}, log: slog.New(slog.DiscardHandler)}
+	tester, failure := recoveryTester{d: d}, errors.New("an object is missing")
+	for i, step := range []struct {
+		result error
+		risk   bool
+	}{
+		{failure, false}, {check.ErrNotChecked, false}, {failure, false}, {failure, true},
+		{check.ErrNotChecked, true}, {errPostponed, true}, {nil, false},
+		{failure, false}, {failure, true}, {errNoSamples, false},
+	} {
+		tester.record(0, step.result)
+		if d.risks.Has(recoveryFails) != step.risk {
+			t.Errorf("step %d (%v): want the risk: %t", i, step.result, step.risk)
+		}
+	}
+}

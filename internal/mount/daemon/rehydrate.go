@@ -1,0 +1,46 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/upload"
+)
+
+// Rehydrate implements admin.Rehydrater.
+func (d *daemon) Rehydrate(ctx context.Context, what admin.RehydrateRequest, progress func(admin.Progress)) (admin.RehydrateResult, error) {
+	o := upload.BringBackOptions{
+		Off: what.Off, Bandwidth: what.Bandwidth,
+		Progress: func(done, total int64) { progress(admin.Progress{Done: done, Total: total}) },
+	}
+	if what.Topic != "" && !(what.Off && what.Topic == "*") {
+		o.Topics = func(topic string) bool { return config.Match(what.Topic, topic) }
+	}
+	r, err := d.background.BringBack(ctx, o)
+	result := admin.RehydrateResult{
+		Segments: r.Back.Segments, Bytes: r.Back.Bytes, Partitions: r.Partitions, Deleted: r.GivenUp.Segments, Stayed: []admin.Stayed{},
+		AllTopics: what.Off && o.Topics == nil,
+	}
+	for _, why := range slices.SortedFunc(maps.Keys(r.Stayed), cmp.Compare) {
+		result.Stayed = append(result.Stayed, admin.Stayed{Reason: string(why), Segments: r.Stayed[why].Segments, Bytes: r.Stayed[why].Bytes})
+	}
+	var noSpace *upload.NoRoomError
+	switch {
+	case errors.Is(err, upload.ErrNoTopic):
+		err = settings.NoTopicError(d.cfg.Mount.Mountpoint, what.Topic, d.topicNames())
+	case errors.As(err, &noSpace) && r.Back.Segments == 0:
+		err = fmt.Errorf("%s: not enough free space: rehydrating %s needs %s, but only %s is free until the disk is %d %% full; nothing was changed. Free some space, or choose fewer topics with --topic",
+			d.cfg.Mount.Source, human.Quantity(int64(noSpace.Segments), "segment"), human.Size(noSpace.Need), human.Size(noSpace.Room), noSpace.Percent)
+	case err != nil:
+		err = fmt.Errorf("%w; rehydrated %s so far; run the command again to continue", err, human.Segments(r.Back.Segments, r.Back.Bytes))
+	}
+	return result, err
+}

@@ -1,0 +1,166 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"runtime"
+
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/mount/background"
+	"github.com/tierfs/tierfs/internal/mount/logging"
+	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/mountinfo"
+)
+
+// Options is the environment of a process that serves or supervises a mount.
+type Options struct {
+	Version string    // of this binary
+	RunDir  string    // has the control sockets
+	Environ []string  // for reloads and for child processes
+	Stderr  io.Writer // receives the log
+
+	// Starter is told when the mount serves reads. It must not be nil.
+	Starter *background.Starter
+
+	// ParseMountArgs parses the arguments of `tierfs mount`. A reload needs it only for a mount
+	// whose supervisor is too old to have recorded where the settings come from.
+	ParseMountArgs func(args []string) (config.Input, error)
+}
+
+// process is the state of this process that exists before a daemon has started.
+type process struct {
+	Options
+	level      slog.LevelVar
+	cores      int  // the CPU cores that the process may use, before serve raises GOMAXPROCS
+	handedOver bool // the previous daemon has executed this binary in place
+}
+
+func newProcess(o Options) (*process, *slog.Logger) {
+	p := &process{Options: o, cores: min(runtime.GOMAXPROCS(0), runtime.NumCPU())}
+	return p, alert.Watch(logging.New(o.Stderr, &p.level))
+}
+
+// Serve runs the daemon that a supervisor has started, and returns when the mount is gone.
+// handedOver means that the previous daemon has executed this binary in place.
+func Serve(ctx context.Context, handedOver bool, o Options) (err error) {
+	// The kernel has named the process after the descriptor from which it was executed.
+	_ = os.WriteFile("/proc/self/comm", []byte("tierfs"), 0)
+	p, log := newProcess(o)
+	p.handedOver = handedOver
+	keeper, err := holder.Connect(os.Getenv)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, keeper.Close()) }()
+	p.Starter.Inherit(keeper)
+	return p.serveKept(ctx, keeper, log)
+}
+
+// Supervise runs the supervisor that a daemon has started because the previous supervisor died.
+func Supervise(ctx context.Context, o Options) error {
+	_, log := newProcess(o)
+	h, err := holder.Inherit(os.Getenv)
+	if err != nil {
+		return err
+	}
+	h.Args, h.Env, h.Hang, h.Log = []string{os.Args[0], "daemon"}, o.Environ, hangLimit, log
+	return supervise(ctx, h)
+}
+
+// Mount mounts with the given settings, and returns when the mount is gone. The calling process
+// becomes the supervisor of a daemon, or the daemon itself if systemd keeps its descriptors.
+func Mount(ctx context.Context, in config.Input, o Options) (err error) {
+	p, log := newProcess(o)
+	getenv := os.Getenv
+	if p.Starter.Waiting() {
+		getenv = func(string) string { return "" } // systemd tracks the parent command, not this process
+	}
+	if getenv("FDSTORE") != "" {
+		if err := holder.FlushIO(); err != nil {
+			return err
+		}
+	}
+	outer := getenv("NOTIFY_SOCKET") // Connect removes the variable
+	keeper, err := holder.Connect(getenv)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, keeper.Close()) }()
+	if keeper.Has(keptFuse) { // the mount exists: paths lead into it, so the settings are not resolved again
+		if givenUp, err := p.resume(ctx, keeper, log); !givenUp || err != nil {
+			return err
+		}
+	}
+	c, from, err := p.mountSettings(in, log)
+	if err != nil {
+		return err
+	}
+	if c.Mount.Sidecar {
+		if err := prepareSidecar(c, p.Environ, log); err != nil {
+			return err
+		}
+	}
+	if p.Starter.Waiting() {
+		if err := os.Chdir("/"); err != nil { // do not keep the file system of the user's directory busy
+			return err
+		}
+	}
+	warnOfCachePath(c, log)
+	if keeper.Kind() != holder.Systemd {
+		return p.runSupervisor(ctx, c, from, outer, log)
+	}
+	origin, err := from.memfd()
+	if err != nil {
+		return err
+	}
+	defer origin.Close()
+	if err := errors.Join(keepSettings(keeper, c), keeper.Put(keptOrigin, int(origin.Fd()))); err != nil {
+		return err
+	}
+	return p.serve(ctx, keeper, c, log)
+}
+
+// mountSettings loads and checks the settings of a new mount, and returns them with their origin.
+func (p *process) mountSettings(in config.Input, log *slog.Logger) (*config.Config, settingsOrigin, error) {
+	var from settingsOrigin
+	c, err := settings.Load(in)
+	if err != nil {
+		return nil, from, err
+	}
+	logging.SetLevel(&p.level, c)
+	logSuspectSettings(log, c)
+	if from, err = originOf(in, c); err != nil {
+		return nil, from, err
+	}
+	if err := c.Resolve(); err != nil {
+		return nil, from, exitcode.Usage(err)
+	}
+	if err := c.CheckStore(); err != nil {
+		return nil, from, exitcode.Usage(fmt.Errorf("%w%s", err, missingStoreHint(c)))
+	}
+	if os.Geteuid() != 0 {
+		return nil, from, fmt.Errorf("%s: only root can mount; run this command as root", c.Mount.Source)
+	}
+	return c, from, nil
+}
+
+// missingStoreHint returns the likely reason why a mount command names no store, or "".
+func missingStoreHint(c *config.Config) string {
+	if c.Store.Backend != "" {
+		return ""
+	}
+	if _, below, err := mountinfo.Find(c.Mount.Mountpoint); err == nil && below == "" {
+		return "; note that " + c.Mount.Mountpoint + " is already mounted"
+	}
+	if c.Mount.Source == c.Mount.Mountpoint {
+		return ""
+	}
+	return fmt.Sprintf("; %s was taken as DIR, so write fs:%[1]s if it is the store", c.Mount.Source)
+}

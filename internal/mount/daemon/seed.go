@@ -1,0 +1,74 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/internal/volume/replica"
+	"github.com/tierfs/tierfs/internal/volume/seed"
+	"github.com/tierfs/tierfs/layout"
+)
+
+// MaxSeeded is how many partitions one command can name, and the default of --limit. A seeded
+// partition that Kafka never assigns references its objects until the broker restarts.
+const MaxSeeded = 1000
+
+// Plant implements admin.Planter.
+func (d *daemon) Plant(ctx context.Context, what admin.PlantRequest, progress func(admin.Progress)) (admin.PlantResult, error) {
+	result := admin.PlantResult{Partitions: []admin.Planted{}}
+	if err := d.volume.CanPlant(ctx); err != nil {
+		return result, fmt.Errorf("%s: %w", d.cfg.Mount.Mountpoint, err)
+	}
+	found, present, err := d.findReplicas(ctx, what)
+	if err != nil {
+		return result, err
+	}
+	result.Present = present
+	total, done := int64(0), atomic.Int64{}
+	for _, f := range found {
+		total += int64(f.Segments)
+	}
+	for _, f := range found {
+		if f.Refused == "" && !what.DryRun {
+			if err := f.Seed(ctx, d.volume, func() { done.Add(1) }); ctx.Err() != nil {
+				return result, ctx.Err()
+			} else if what.Topic != "" && errors.Is(err, seed.ErrExists) {
+				// the broker has created it meanwhile
+				result.Present = append(result.Present, f.Name)
+				continue
+			} else if err != nil {
+				f.Refused = err.Error()
+			}
+			progress(admin.Progress{Done: done.Load(), Total: total})
+		}
+		one := admin.Planted{Partition: f.Name, Volume: f.Volume, Segments: int64(f.Segments), Bytes: f.Bytes, Next: f.Next, Refused: f.Refused}
+		for _, finding := range f.Findings {
+			if finding.Text != f.Refused {
+				one.Notes += finding.Text + "\n"
+			}
+		}
+		result.Partitions = append(result.Partitions, one)
+	}
+	return result, nil
+}
+
+// findReplicas searches the store for the partitions of a request. present lists the partitions
+// that match the request's pattern but already exist on the broker.
+func (d *daemon) findReplicas(ctx context.Context, what admin.PlantRequest) (found []replica.Found, present []string, err error) {
+	o := replica.Options{Volume: d.volume, Store: d.conn.Checks, Prefix: d.cfg.Store.Prefix, SharePrefix: settings.Sharing(d.cfg).Prefix, TopicIDs: what.TopicIDs}
+	if what.Topic == "" {
+		found, err = replica.Find(ctx, o, what.Partitions)
+		return found, nil, err
+	}
+	found, present, err = replica.FindMatching(ctx, o, func(p layout.Partition) bool { return settings.PartitionMatches(p, what.Topic, what.Number) })
+	if limit := int(cmp.Or(what.Limit, MaxSeeded)); err == nil && len(found) > limit {
+		err = fmt.Errorf("--topic %q matches %d partitions that the broker does not have, and the limit is %d; "+
+			"nothing was seeded. Narrow the pattern, give the plan with --reassignment, or raise --limit", what.Topic, len(found), limit)
+	}
+	return found, present, err
+}

@@ -1,0 +1,66 @@
+package daemon
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/archive/silent"
+	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/upload"
+)
+
+// The savings of a volume are derived from the last housekeeping run, or from the daemon's own
+// uploads if those are larger.
+func TestSavedBytes(t *testing.T) {
+	kept := upload.Housekept{SharedBytes: 300, SharedPart: 100}
+	for _, c := range []struct {
+		kept  upload.Housekept
+		moved metrics.Moved
+		want  int64
+	}{
+		{upload.Housekept{}, metrics.Moved{}, 0},
+		{kept, metrics.Moved{}, 600},
+		{kept, metrics.Moved{UploadedBytes: 10}, 600},
+		{kept, metrics.Moved{UploadedBytes: 500, AdoptedBytes: 500}, 450},
+		{upload.Housekept{}, metrics.Moved{AdoptedBytes: 1}, 900},
+	} {
+		if got := savedBytes(900, c.kept, c.moved); got != c.want {
+			t.Errorf("%+v, %+v: %d, want %d", c.kept, c.moved, got, c.want)
+		}
+	}
+}
+
+// TestCost checks the quantity that each price is multiplied by.
+func TestCost(t *testing.T) {
+	const gib = int64(config.GiB)
+	prices := config.Prices{Currency: "USD", StorageGiBMonth: 0.02, DiskGiBMonth: 0.08, Writes1000: 0.005, Reads1000: 0.0004, ReceivedGiB: 0.09}
+	topics := []upload.Topic{{Uploaded: 100 * gib, Remote: 500 * gib, Stored: 600 * gib}, {Remote: 500 * gib, Stored: 100 * gib}}
+	today := admin.Requests{Put: 1500, List: 500, Get: 4000, Head: 1000, Delete: 9000, Received: 10 * gib}
+	c := costOf(prices, topics, 100*gib, today)
+	const want = "USD 12.00 0.91 80.00"
+	if got := fmt.Sprintf("%s %.2f %.2f %.2f", c.Currency, c.StorageMonth, c.RequestsToday, c.DiskMonth); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	if got := costOf(config.Prices{Currency: "USD"}, topics, 0, today); got != nil {
+		t.Errorf("without a price it costs %+v", got)
+	}
+}
+
+func TestSilentList(t *testing.T) {
+	since, counted := time.Unix(1, 0), time.Unix(2, 0)
+	got := silentList([]silent.Volume{
+		{Name: "kafka-3", Node: "3", Since: since, Pinned: 5 << 30, Counted: counted},
+		{Name: "drill", Unmounted: true, Clone: true},
+	})
+	want := []admin.SilentVolume{
+		{Name: "kafka-3", Node: "3", Since: since, PinnedBytes: 5 << 30, Counted: counted},
+		{Name: "drill", Unmounted: true, Clone: true},
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}

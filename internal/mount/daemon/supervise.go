@@ -1,0 +1,118 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/signal"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/mount/background"
+)
+
+// Names of the descriptors that outlive a daemon. Package fs has more, for unlinked files.
+const (
+	keptSettings = "settings" // memfd with the effective settings, as TOML
+	keptSource   = "source"   // the backing directory, locked
+	keptLock     = "lock"     // .tierfs/lock, locked
+	keptCache    = "cache"    // the chunk cache's directory, locked
+	keptTable    = "table"    // a session.Table
+	keptFuse     = "fuse"     // the FUSE connection
+	keptControl  = "control"  // the listening control socket
+	// keptMonitoring is the listener of admin.listen. It is kept so that no other process
+	// can take the address between two daemons.
+	keptMonitoring = "monitoring"
+	keptStarts     = "starts" // see countStart
+)
+
+// hangLimit is the time without a heartbeat after which the supervisor replaces a daemon.
+const hangLimit = 30 * time.Second
+
+// runSupervisor starts a daemon and restarts it whenever it dies, until the mount is gone. outer is
+// the notification socket of a service manager, or "".
+func (p *process) runSupervisor(ctx context.Context, c *config.Config, from settingsOrigin, outer string, log *slog.Logger) error {
+	binary, err := os.Open("/proc/self/exe")
+	if err != nil {
+		return fmt.Errorf("open the tierfs binary: %w", err)
+	}
+	settings, err := newMemfd(keptSettings, c.Encode())
+	if err != nil {
+		return errors.Join(err, binary.Close())
+	}
+	origin, err := from.memfd()
+	if err != nil {
+		return errors.Join(err, settings.Close(), binary.Close())
+	}
+	files := map[string]*os.File{keptSettings: settings, keptOrigin: origin}
+	if p.Starter.Waiting() {
+		files[background.KeptName] = p.Starter.Detach()
+	}
+	return supervise(ctx, holder.Options{
+		Binary: binary,
+		Args:   []string{os.Args[0], "daemon"},
+		Env:    p.Environ,
+		Files:  files,
+		Notify: outer,
+		Hang:   hangLimit,
+		Log:    log,
+	})
+}
+
+// supervise runs the supervisor, and returns the exit status of the last daemon, which has logged
+// the reason. SIGPIPE is ignored, because a closed log reader must not end the mount.
+func supervise(ctx context.Context, o holder.Options) error {
+	signal.Ignore(unix.SIGPIPE)
+	defer signal.Reset(unix.SIGPIPE)
+	status, err := holder.Supervise(ctx, o)
+	if err != nil {
+		return err
+	}
+	if status != 0 {
+		return &exitcode.ChildError{Status: status}
+	}
+	return nil
+}
+
+// keepSettings passes the settings to the supervisor, which keeps them for later daemons.
+func keepSettings(keeper *holder.Keeper, c *config.Config) error {
+	f, err := newMemfd(keptSettings, c.Encode())
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return keeper.Put(keptSettings, int(f.Fd()))
+}
+
+// settingsOf reads the settings that the supervisor keeps.
+func settingsOf(keeper *holder.Keeper) (*config.Config, error) {
+	fd, ok := keeper.Take(keptSettings)
+	if !ok {
+		return nil, errors.New("this command is internal to tierfs; use `tierfs mount`")
+	}
+	defer unix.Close(fd)
+	return loadSettings(fd)
+}
+
+func loadSettings(fd int) (*config.Config, error) {
+	return config.Load(config.Input{File: fmt.Sprintf("/proc/self/fd/%d", fd)})
+}
+
+// newMemfd returns a memfd with the given content.
+func newMemfd(name string, content []byte) (*os.File, error) {
+	fd, err := unix.MemfdCreate("tierfs-"+name, unix.MFD_CLOEXEC)
+	if err != nil {
+		return nil, fmt.Errorf("memfd_create: %w", err)
+	}
+	f := os.NewFile(uintptr(fd), name)
+	if _, err := f.WriteAt(content, 0); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}

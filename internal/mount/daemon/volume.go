@@ -1,0 +1,112 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/mount/preflight"
+	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/tier"
+)
+
+func openCache(c *config.Config, memory int64, dir int, store objstore.Store, m *metrics.Metrics, log *slog.Logger) (*chunkcache.Cache, error) {
+	o := settings.Cache(c)
+	o.Dir, o.Store, o.Log, o.Metrics = dir, store, log, m.Cache
+	o.ChunkSize, o.Buffers = fetchSizes(o.ChunkSize, memory)
+	o.Memory = limited(o.Memory, memory/indexDivisor)
+	return chunkcache.New(o)
+}
+
+// openTier opens the volume.
+func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
+	c := d.cfg
+	o := tier.Options{
+		Root:             d.source.FD,
+		Takeover:         d.takeover,
+		Behind:           true,
+		Starts:           d.table,
+		RefuseOlder:      d.table.RefuseOlder,
+		RefuseUnshared:   d.table.RefuseUnshared,
+		RefuseUnattached: d.table.RefuseUnattached,
+		Flush:            d.flusher.Flush,
+		RecoverReads:     d.flusher.Recover,
+		Layout:           settings.Layout(c),
+		QuietTime:        c.Mount.GenericQuietTime.Std(),
+		Store:            d.compressing(d.conn.Store),
+		Cache:            d.cache,
+		Prefix:           c.Store.Prefix,
+		Location:         storeconn.URL(c),
+		Name:             c.Store.Volume,
+		TakeOwnership:    c.Store.TakeOwnership,
+		Share:            settings.Sharing(c),
+		Unconditional:    !c.Store.ConditionalWrites,
+		BusyTimeout:      c.Fetch.BusyTimeout.Std(),
+		Deny:             c.Fetch.Deny,
+		DeleteGrace:      c.Retention.DeleteGrace.Std(),
+		DeletePending:    c.Retention.DeletePendingPerPartition,
+		KeepDeleted:      keepDeleted(c),
+		Compaction:       d.rules.Compaction,
+		Log:              d.log,
+		Metrics:          d.metrics.Tier,
+		Step:             d.step,
+	}
+	var allowed bool
+	if allowed, d.writes.why = d.writebackAllowed(); allowed {
+		var err error
+		if d.maxDirty, d.writes.why, err = dirtyCap(d.source.FD, d.takeover, d.memory.Bytes); err != nil {
+			return nil, err
+		}
+		o.Writeback, o.DirtyCap = d.maxDirty > 0, d.maxDirty
+	}
+	if d.takeover {
+		lock, err := inherit(d.keeper, keptLock)
+		if err != nil {
+			return nil, err
+		}
+		defer unix.Close(lock) // the volume uses a duplicate
+		o.Lock = lock
+	}
+	setColdWaits(&o, c)
+	v, err := tier.Open(ctx, o)
+	if errors.Is(err, tier.ErrLocked) {
+		return nil, preflight.LockedError(c.Mount.Source)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", c.Mount.Source, err)
+	}
+	return v, nil
+}
+
+// keepDeleted returns [tier.Options.KeepDeleted] for the settings.
+func keepDeleted(c *config.Config) time.Duration {
+	if !c.Backup.Enabled {
+		return 0
+	}
+	return cmp.Or(c.Backup.KeepDeleted.Std(), -1)
+}
+
+// setColdWaits sets the timeout of cold reads and how many of them may block. For settings that are
+// "auto", the volume chooses a value by its layout.
+func setColdWaits(o *tier.Options, c *config.Config) {
+	switch c.Fetch.Timeout {
+	case config.Auto:
+	case config.Block:
+		o.FetchTimeout = -1
+	default:
+		o.FetchTimeout = c.Fetch.Timeout.Std()
+	}
+	if c.Fetch.MaxBlocked != config.CountAuto {
+		o.MaxBlocked = int(c.Fetch.MaxBlocked)
+	}
+}

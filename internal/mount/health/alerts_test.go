@@ -1,0 +1,66 @@
+package health
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+func logged(condition string, ago time.Duration) func(*admin.Status) {
+	return func(s *admin.Status) {
+		s.Alerts = append(s.Alerts, admin.Alert{Condition: condition, Message: "cannot work", Detail: "err=refused", Since: now.Add(-ago)})
+	}
+}
+
+func oneFailedRead(ago time.Duration, err error) func(*admin.Status) {
+	return func(s *admin.Status) {
+		s.FailedReads = admin.FailedReads{Reads: 1, Last: now.Add(-ago), File: "a-0/0.log", Error: err.Error()}
+	}
+}
+
+// report returns the codes and texts of the problems after some changes to a healthy mount.
+func report(changes ...func(*admin.Status)) (text string) {
+	s := well()
+	for _, change := range changes {
+		change(s)
+	}
+	for _, p := range Problems(s, now) {
+		text += p.Code + ": " + p.Problem + "\n"
+	}
+	return text
+}
+
+func TestAlerts(t *testing.T) {
+	if got := report(logged("manifests", time.Second)); got != "" {
+		t.Errorf("a condition that has just begun: %s", got)
+	}
+	if got := report(logged("", 0)); !strings.HasPrefix(got, "needs-attention") {
+		t.Errorf("an event: %q", got)
+	}
+	if got := report(sick["store-away"].change, logged("manifests", time.Hour), logged("housekeeping", time.Hour)); got != report(sick["store-away"].change) {
+		t.Errorf("the effects of an outage: %s", got)
+	}
+}
+
+func TestOneFailedReadNamesItsCause(t *testing.T) {
+	for want, err := range map[string]error{
+		"fetch.deny":          coldread.ErrDenied,
+		"slow or unreachable": coldread.ErrUnavailable,
+		"encryption key":      fmt.Errorf("%w: %w", coldread.ErrUnavailable, keyring.ErrKey),
+		"credentials":         fmt.Errorf("%w: %w", coldread.ErrUnavailable, objstore.ErrAuth),
+		"in the details":      fmt.Errorf("something new"),
+	} {
+		if got := report(oneFailedRead(time.Minute, err)); !strings.HasPrefix(got, "reads-failed") || !strings.Contains(got, want) {
+			t.Errorf("%v: got %q, want %q", err, got, want)
+		}
+		if got := report(oneFailedRead(5*time.Minute, err)); got != "" {
+			t.Errorf("%v, five minutes ago: %s", err, got)
+		}
+	}
+}

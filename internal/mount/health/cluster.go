@@ -1,0 +1,131 @@
+package health
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/base/text"
+	"github.com/tierfs/tierfs/internal/volume/redundancy"
+	"github.com/tierfs/tierfs/layout"
+)
+
+// namedItems is how many partitions or volumes a problem names. The JSON status lists all of them.
+const namedItems = 5
+
+// some joins the first names and counts the rest.
+func some(names []string) string {
+	if len(names) <= namedItems {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:namedItems], ", "), len(names)-namedItems)
+}
+
+// strayPartitions finds the directories that Kafka has renamed because the cluster's metadata does
+// not assign them to the broker.
+func strayPartitions(m mount) finding {
+	if len(m.Strays) == 0 {
+		return finding{}
+	}
+	var (
+		dirs   []string
+		remote int64
+	)
+	for _, s := range m.Strays {
+		dirs = append(dirs, s.Path)
+		remote += s.RemoteBytes
+	}
+	return finding{
+		problem: fmt.Sprintf("Kafka does not serve %s in %s (%s); %s of that data are only in the store",
+			count(int64(len(dirs)), "stray partition directory", "stray partition directories"), m.Mountpoint, some(dirs), size(remote)),
+		fix: "keep a directory if its records may be needed, for example after the cluster's metadata was lost; " +
+			"removing it deletes its objects from the store, except those that another volume references",
+	}
+}
+
+// replicasDiverged finds partitions whose replicas no longer share their objects.
+func replicasDiverged(m mount) finding {
+	diverged := m.Shared.Diverged
+	if len(diverged) == 0 {
+		return finding{}
+	}
+	var (
+		names   []string
+		worst   float64
+		byCause = map[string][]string{}
+	)
+	for _, d := range diverged {
+		names, worst = append(names, d.Partition), max(worst, d.Ratio)
+		cause := m.divergenceCause(d)
+		byCause[cause] = append(byCause[cause], d.Partition)
+	}
+	var causes []string
+	for _, cause := range slices.Sorted(maps.Keys(byCause)) {
+		causes = append(causes, some(byCause[cause])+": "+cause)
+	}
+	f := finding{
+		problem: fmt.Sprintf("the replicas of %s (%s) have different segment boundaries, so the store keeps up to %.1f copies of their new segments",
+			count(int64(len(names)), "partition", "partitions"), some(names), worst),
+		detail: strings.Join(causes, "; "),
+		fix: "set segment.jitter.ms (log.roll.jitter.ms) to 0, then realign each replica that differs: reassign the partition away from its broker, " +
+			"run `tierfs plant` there, and assign it back (docs/sharing.md)",
+	}
+	if m.Layout != string(layout.Kafka) {
+		f.fix = "give all replicas the same segment size; docs/sharing.md explains how replicas share objects"
+	}
+	return f
+}
+
+// divergenceCause describes which replica differs, and why Kafka rolls it at other offsets.
+func (m mount) divergenceCause(d admin.Diverged) string {
+	const copied = "segment.bytes differs between brokers or changed while one was down, " +
+		"or Kafka copied a replica after DeleteRecords or a change of segment.bytes"
+	who, why := "the replicas differ", "segment.jitter.ms is set, "+copied
+	switch cause := redundancy.Cause(d.Cause); {
+	case cause == redundancy.Jitter:
+		who, why = "every replica differs", "segment.jitter.ms is set"
+	case cause == redundancy.Replica && d.Volume == m.VolumeName:
+		who, why = "this broker's replica differs", copied
+	case cause == redundancy.Replica && d.Volume != "":
+		who, why = "the replica on volume "+d.Volume+" differs", copied
+	case cause == redundancy.Replica:
+		who, why = "another broker's replica differs", copied
+	}
+	if m.Layout != string(layout.Kafka) {
+		return who
+	}
+	return who + ", probably because " + why
+}
+
+// silentAfter is how long a volume must be silent before it is a problem. Restarts, upgrades and
+// most repairs of a broker take less.
+const silentAfter = 24 * time.Hour
+
+// silentVolumes finds other volumes that have kept objects in the store for long without a mount.
+func silentVolumes(m mount) finding {
+	var (
+		f     finding
+		names []string
+	)
+	for _, v := range m.SilentVolumes {
+		if v.PinnedBytes == 0 || m.now.Sub(v.Since) < silentAfter {
+			continue
+		}
+		if v.Earlier {
+			v.Name = "an earlier disk of " + v.Name + " (see --earlier)"
+		}
+		names = append(names, v.Name+" pins "+size(v.PinnedBytes))
+		if f.since.IsZero() || v.Since.Before(f.since) {
+			f.since = v.Since
+		}
+	}
+	if len(names) == 0 {
+		return finding{}
+	}
+	f.problem = fmt.Sprintf("the store has %s without a heartbeat for more than a day: %s", count(int64(len(names)), "volume", "volumes"), some(names))
+	f.fix = "if the broker or restore drill is permanently gone, `tierfs gc --from " + text.ShellQuote(m.Store.Location) + " VOLUME` shows what can be deleted; otherwise mount or restore the volume"
+	return f
+}

@@ -1,0 +1,277 @@
+package health
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/base/text"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+var now = time.Date(2026, 12, 20, 3, 0, 0, 0, time.UTC)
+
+// well returns the status of a healthy mount that has run for a day.
+func well() *admin.Status {
+	return &admin.Status{
+		Source: "/var/lib/kafka", Mountpoint: "/var/lib/kafka", Layout: "kafka", Started: now.Add(-24 * time.Hour), Owner: true,
+		Holder: admin.Holder{Kind: "process"}, Store: admin.Store{Location: "s3://logs/kafka-1", Reachable: true},
+		Disk:  admin.Disk{Size: 1000 << 30, Used: 500 << 30, Available: 500 << 30, HighPercent: 90, LowPercent: 80},
+		Bytes: map[string]int64{"local": 400 << 30}, NotEvictableBytes: map[string]int64{}, WaitingSince: map[string]time.Time{},
+		Cache: admin.Cache{Budget: 4 << 30},
+	}
+}
+
+// sick maps each problem code to a change that causes only that problem, and to text that the
+// problem and its remedy must contain.
+var sick = map[string]struct {
+	change func(s *admin.Status)
+	words  string
+}{
+	"disk-full": {func(s *admin.Status) { s.Disk.Full, s.Disk.FullWhy = true, "no space left on device" },
+		"writes fail|no space left on device|tierfs evict --all /var/lib/kafka|400 GiB"},
+	"store-away": {func(s *admin.Status) {
+		s.Store = admin.Store{Location: "s3://logs/kafka-1", Error: "access denied", Cause: "auth", Since: now.Add(-time.Minute)}
+	}, "s3://logs/kafka-1 rejects the credentials|access denied|check the credentials"},
+	"not-owner": {func(s *admin.Status) { s.Owner, s.Disowned, s.OwnerWhy = false, true, "it is a copy" }, "it is a copy|tierfs take-ownership /var/lib/kafka"},
+	"uploads-fail": {func(s *admin.Status) {
+		s.UploadStalled, s.UploadStalledWhy, s.UploadLagBytes = true, "orders-0: too large", 1<<30
+	}, "1.0 GiB|orders-0: too large"},
+	"reads-fail": {func(s *admin.Status) {
+		s.FailedReads.Unreadable = admin.ReadSeries{Reads: 3, Last: now, File: "/var/lib/kafka/a-0/0.log", Error: "bad object"}
+	}, "a-0/0.log|bad object|tierfs check --deep|ends five minutes after"},
+	"reads-slow":          {timeouts(time.Minute, 0, "not available after 300ms"), "store is slow|not available after 300ms|latency"},
+	"few-handlers":        {func(s *admin.Status) { s.BusyHandlers = 8 }, "all 8 request handlers|num.io.threads=16"},
+	"startup-needs-store": {func(s *admin.Status) { s.StartupError = "a-0/0.log: timeout" }, "a-0/0.log: timeout|restart"},
+	"segments-lost":       {func(s *admin.Status) { s.Quarantined = 1 }, "1 segment:|tierfs check /var/lib/kafka"},
+	"reads-failed":        {oneFailedRead(time.Minute, objstore.ErrNotFound), "an object is missing|a-0/0.log|tierfs check"},
+	"housekeeping-fails":  {logged("housekeeping", 0), "missing objects|tierfs probe|err=refused"},
+	"needs-attention":     {logged("manifests", time.Minute), "cannot work|err=refused"},
+	"objects-missing": {func(s *admin.Status) { s.Missing, s.MissingFirst = 2, "orders-0/7" },
+		"2 objects|orders-0/7|older versions|tierfs check /var/lib/kafka"},
+	"partition-fenced": {func(s *admin.Status) { s.NotEvictableBytes["fenced"] = 0 }, ".fenced.|tierfs check /var/lib/kafka"},
+	"segments-set-aside": {func(s *admin.Status) { s.SetAside = []string{"a-0/tierfs-gaps/7-9"} },
+		"1 offset gap|a-0/tierfs-gaps/7-9|only copy"},
+	"disk-high": {func(s *admin.Status) {
+		s.Disk.Used, s.Disk.Available, s.NotEvictableBytes["active"] = 950<<30, 50<<30, 400<<30
+	}, "95 %|disk_high_percent = 90|400 GiB of segments are being written"},
+	"paused":                 {func(s *admin.Status) { s.Paused = true }, "tierfs resume /var/lib/kafka"},
+	"uploads-behind":         {waiting("not uploaded yet"), "uploads are behind|upload.bandwidth"},
+	"recovery-point":         {waiting("recovery point"), "recovery point|stop the broker cleanly"},
+	"high-watermark":         {waiting("high watermark"), "replicas|--under-replicated-partitions"},
+	"checkpoints-unreadable": {waiting("checkpoints cannot be read"), "checkpoint"},
+	"objects-archived":       {func(s *admin.Status) { s.NotEvictableBytes["its object is in an archive class"] = 1 << 30 }, "lifecycle rule|1.0 GiB"},
+	"partition-file":         {func(s *admin.Status) { s.NotEvictableBytes["its .tierfs-partition cannot be read"] = 1 << 30 }, ".tierfs-partition|backup"},
+	"memory-limit": {func(s *admin.Status) {
+		s.Host = admin.Host{MemoryLimit: 160 << 20, MemoryLimitFile: "/g/memory.max", MemoryNeeds: admin.NeedsTakeover}
+	}, "160 MiB|/g/memory.max|tierfs upgrade /var/lib/kafka"},
+	"sys-read-only": {func(s *admin.Status) {
+		s.Host.SysReadOnly = true
+	}, "write-back|read-ahead|--privileged|remount,rw"},
+	"backup-behind": {func(s *admin.Status) {
+		s.Backup = &admin.Backup{State: "on", IntervalSeconds: 60, AgeSeconds: 600, Oldest: "orders-0", Error: "too large"}
+	}, "orders-0|10m0s|too large"},
+	"backup-fails": {func(s *admin.Status) { s.Backup = &admin.Backup{State: "unsupported", Error: "the layout iggy"} }, "only Kafka|backup.enabled off|the layout iggy"},
+	"kafka-connection": {func(s *admin.Status) {
+		s.Kafka = &admin.KafkaConnection{BootstrapServers: "kafka-1:9092", Cause: "connection", Error: "refused", Since: now.Add(-time.Hour)}
+	}, "kafka-1:9092|refused|kafka.command_config"},
+	"stray-partitions": {func(s *admin.Status) {
+		s.Strays = []admin.Stray{{Path: "a-0.1-stray", RemoteBytes: 1 << 30}, {Path: "a-1.2-stray", RemoteBytes: 2 << 30}}
+	}, "2 stray partition directories|a-0.1-stray, a-1.2-stray|3.0 GiB of that data are only in the store|removing it deletes its objects"},
+	"replicas-diverged": {func(s *admin.Status) {
+		s.VolumeName = "kafka-1"
+		s.Shared.Diverged = []admin.Diverged{
+			{Partition: "a-0", Ratio: 3, Cause: "jitter"},
+			{Partition: "b-0", Ratio: 2, Cause: "replica", Volume: "kafka-1"},
+			{Partition: "c-0", Ratio: 2, Cause: "replica", Volume: "kafka-3"},
+		}
+	}, "3 partitions (a-0, b-0, c-0)|3.0 copies|a-0: every replica differs, probably because segment.jitter.ms|" +
+		"b-0: this broker's replica|c-0: the replica on volume kafka-3|DeleteRecords|tierfs plant|docs/sharing.md"},
+	"silent-volumes": {func(s *admin.Status) {
+		s.SilentVolumes = []admin.SilentVolume{{Name: "kafka-3", Since: now.Add(-25 * time.Hour), PinnedBytes: 1 << 30}}
+	}, "1 volume |kafka-3 pins 1.0 GiB|tierfs gc --from s3://logs/kafka-1 VOLUME"},
+	"encryption-key": {func(s *admin.Status) {
+		s.Encryption = &admin.Encryption{State: "on", Error: "no such file"}
+	}, "missing or wrong|nothing is uploaded|encryption.identity_file|reload|no such file"},
+	"identity-lost": {func(s *admin.Status) {
+		s.Risks, s.Disk.Growth = []admin.Risk{{Code: "identity-lost", Loss: true, Problem: "no key", Fix: "find it"}}, 50<<20
+	}, `no key; eviction has stopped|full in about 2 hours|find it|"identity-lost" to retention.accept_risks`},
+	"recovery-fails": {func(s *admin.Status) {
+		s.Risks = []admin.Risk{{Code: "recovery-fails", Topics: []string{"orders"}, Problem: "no listing", Fix: "probe"}}
+	}, "no listing; eviction of orders is suspended until the disk is 90 % full"},
+	"lifecycle-loss": {func(s *admin.Status) {
+		s.Risks = []admin.Risk{{Code: "lifecycle-loss", Loss: true, Topics: []string{"orders"}, Problem: "a rule", Fix: "remove it"}}
+	}, "a rule; eviction of orders has stopped|remove it"},
+	"lifecycle-doubt": {func(s *admin.Status) {
+		s.Risks = []admin.Risk{{Code: "lifecycle-doubt", Topics: []string{"orders"}, Problem: "a rule", Fix: "remove it"}}
+	}, "a rule; eviction of orders is suspended|remove it"},
+	"risk-accepted": {func(s *admin.Status) {
+		s.Risks = []admin.Risk{{Code: "identity-lost", Loss: true, Accepted: true, Problem: "no key", Fix: "find it"}}
+	}, "eviction continues|no key|find it"},
+	"encryption-settings": {func(s *admin.Status) {
+		s.Encryption = &admin.Encryption{State: "off", Warning: "set encryption.identity_file"}
+	}, "in the clear|encryption.identity_file"},
+	"settings-not-applied": {func(s *admin.Status) {
+		s.ReloadError = "cache.sise is not a setting"
+	}, "could not be applied|ConfigMap|cache.sise"},
+	"rule-idle":   {func(s *admin.Status) { s.IdleRules = []string{"orders-*"} }, "orders-*|reload|--topics"},
+	"cache-disk":  {func(s *admin.Status) { s.Cache.Degraded = true }, "disk fails|cache.path"},
+	"cache-small": {func(s *admin.Status) { s.Cache.RefetchedBytes, s.Cache.WantedBytes = 2<<30, 9<<30 }, "2.0 GiB|cache.size to 9.0 GiB"},
+	"no-holder":   {func(s *admin.Status) { s.Holder.Kind = "none" }, "the daemon dies"},
+}
+
+// TestLastSegmentsOfIggy checks that the explanation of a full disk refers to Iggy's settings if
+// the broker is Iggy.
+func TestLastSegmentsOfIggy(t *testing.T) {
+	s := well()
+	s.Layout = "iggy"
+	sick["disk-high"].change(s)
+	if found := Problems(s, now); len(found) != 1 || !strings.Contains(found[0].Cure, "segment_size") {
+		t.Errorf("got %+v", found)
+	}
+}
+
+// TestFencedPartitionsAreNamed checks that the problem lists the paths of fenced partitions, and
+// stays short if there are many.
+func TestFencedPartitionsAreNamed(t *testing.T) {
+	for want, dirs := range map[string][]string{
+		"fenced 1 partition (/var/lib/kafka/0.fenced.0)": {"0.fenced.0"},
+		"/var/lib/kafka/2.fenced.0 and 2 more)":          {"0.fenced.0", "1.fenced.0", "2.fenced.0", "3.fenced.0", "4.fenced.0"},
+	} {
+		s := well()
+		s.Fenced = dirs
+		if found := Problems(s, now); len(found) != 1 || !strings.Contains(found[0].Problem, want) {
+			t.Errorf("got %+v, want %q", found, want)
+		}
+	}
+}
+
+func waiting(why string) func(s *admin.Status) {
+	return func(s *admin.Status) {
+		s.NotEvictableBytes[why], s.WaitingSince[why] = 1<<30, now.Add(-2*time.Hour)
+	}
+}
+
+// Each cause is reported as exactly one problem, with its remedy.
+func TestProblems(t *testing.T) {
+	if found := Problems(well(), now); found == nil || len(found) > 0 {
+		t.Errorf("a healthy mount: %#v", found)
+	}
+	for _, kind := range Kinds() {
+		code := kind.Code
+		t.Run(code, func(t *testing.T) {
+			s, is := well(), sick[code]
+			if is.change == nil {
+				t.Fatal("no test makes a mount sick in that way")
+			}
+			is.change(s)
+			found := Problems(s, now)
+			if len(found) != 1 || found[0].Code != code {
+				t.Fatalf("got %+v", found)
+			}
+			text := found[0].Problem + "\n" + found[0].Cure
+			whole := text + found[0].Detail
+			for word := range strings.SplitSeq(is.words, "|") {
+				if !strings.Contains(whole, word) {
+					t.Errorf("%q is not in:\n%s", word, whole)
+				}
+			}
+			if found[0].Cure == "" || strings.Count(text, "\n") != 1 {
+				t.Errorf("not a line each:\n%s", text)
+			}
+		})
+	}
+}
+
+// Problems with a common cause are reported once, and transient conditions are not reported.
+func TestOnlyCauses(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(s *admin.Status)
+		want   []string
+	}{
+		"a store that is away makes uploads fail": {func(s *admin.Status) {
+			sick["store-away"].change(s)
+			sick["uploads-fail"].change(s)
+			waiting("not uploaded yet")(s)
+		}, []string{"store-away"}},
+		"one failed request": {func(s *admin.Status) { s.Store = admin.Store{Error: "reset", Since: now.Add(-time.Second)} }, nil},
+		"not asked yet":      {func(s *admin.Status) { s.Store, s.Owner = admin.Store{Error: "not asked yet"}, false }, nil},
+		"no response yet, and nothing is evicted": {func(s *admin.Status) {
+			s.Started, s.Store = now, admin.Store{Error: "reset", Since: now}
+		}, nil},
+		"no response yet, and segments are evicted": {func(s *admin.Status) {
+			s.Started, s.Store, s.Segments = now, admin.Store{Error: "reset", Since: now}, map[string]int64{"remote": 1}
+		}, []string{"store-away"}},
+		"a checkpoint that is due": {func(s *admin.Status) {
+			s.WaitingSince["recovery point"] = now.Add(-time.Minute)
+		}, nil},
+		"a first mount of old segments": {func(s *admin.Status) {
+			s.Started = now.Add(-time.Minute)
+			waiting("not uploaded yet")(s)
+		}, nil},
+		"a read that failed an hour ago": {func(s *admin.Status) {
+			s.FailedReads.Unreadable = admin.ReadSeries{Reads: 1, Last: now.Add(-time.Hour)}
+		}, nil},
+		"one read that timed out":  {timeouts(0, 0, "timeout"), []string{"reads-failed"}},
+		"timeouts that have ended": {timeouts(time.Hour, 5*time.Minute, "timeout"), nil},
+		"reads that are denied":    {timeouts(time.Minute, 0, "get k: access denied"), []string{"reads-fail"}},
+		"timeouts of an outage": {func(s *admin.Status) {
+			sick["store-away"].change(s)
+			sick["reads-slow"].change(s)
+		}, []string{"store-away"}},
+		"a broker that is down for hours": {func(s *admin.Status) {
+			s.SilentVolumes = []admin.SilentVolume{{Name: "kafka-3", Since: now.Add(-5 * time.Hour), Unmounted: true, PinnedBytes: 1 << 30}}
+		}, nil},
+		"a silent volume that pins nothing": {func(s *admin.Status) {
+			s.SilentVolumes = []admin.SilentVolume{{Name: "kafka-3", Since: now.Add(-48 * time.Hour)}}
+		}, nil},
+		"errors come before warnings": {func(s *admin.Status) {
+			s.Paused, s.Quarantined = true, 1
+		}, []string{"segments-lost", "paused"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := well()
+			c.change(s)
+			var codes []string
+			for _, p := range Problems(s, now) {
+				codes = append(codes, p.Code)
+			}
+			if !slices.Equal(codes, c.want) {
+				t.Errorf("got %q, want %q", codes, c.want)
+			}
+		})
+	}
+}
+
+// timeouts has reads fail for an unavailable store between two times in the past.
+func timeouts(first, last time.Duration, why string) func(*admin.Status) {
+	return func(s *admin.Status) {
+		s.FailedReads = admin.FailedReads{Reads: 2, Last: now.Add(-last)}
+		s.FailedReads.Unavailable = admin.ReadSeries{Reads: 2, Since: now.Add(-first), Last: now.Add(-last), Error: why}
+	}
+}
+
+// An operator who sees a code in an alert finds its section.
+func TestEachProblemIsInTheDocs(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/trouble.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, kind := range Kinds() {
+		if !strings.Contains(string(page), "\n### "+kind.Code+"\n") {
+			t.Errorf("docs/trouble.md has no section %q", kind.Code)
+		}
+	}
+}
+
+// Commands can be copied, whatever the path.
+func TestQuoted(t *testing.T) {
+	for path, want := range map[string]string{"/var/lib/kafka": "/var/lib/kafka", "/a b": "'/a b'", "/it's": `'/it'\''s'`, "/$(x)": "'/$(x)'"} {
+		if got := text.ShellQuote(path); got != want {
+			t.Errorf("%s: got %s, want %s", path, got, want)
+		}
+	}
+}

@@ -1,0 +1,91 @@
+package health
+
+import (
+	"sync"
+	"time"
+
+	"github.com/tierfs/tierfs/admin"
+)
+
+const (
+	// HistoryInterval is the time between two samples.
+	HistoryInterval = 10 * time.Second
+	// maxSamples is the number of samples in an hour.
+	maxSamples = int(time.Hour/HistoryInterval) + 1
+)
+
+// History contains samples and running totals. Its methods are safe for concurrent use. The zero
+// value is ready to use.
+type History struct {
+	mu      sync.Mutex // guards the fields below
+	samples []admin.Sample
+	last    admin.Requests // running totals since the daemon started
+	// midnight has the totals at the last midnight, or zero. Its Since is the start of that day or
+	// of the daemon.
+	midnight admin.Requests
+}
+
+// Add records a sample and the current totals. totals.Since is when the daemon started.
+func (h *History) Add(s admin.Sample, totals admin.Requests) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.midnight.Since.IsZero() {
+		h.midnight.Since = totals.Since
+	}
+	if day := dayOf(s.At); day.After(h.midnight.Since) {
+		h.midnight, h.midnight.Since = h.last, day
+	}
+	h.last = totals
+	h.samples = append(h.samples, s)
+	if len(h.samples) > maxSamples {
+		h.samples = append(h.samples[:0], h.samples[1:]...)
+	}
+}
+
+// dayOf returns the midnight before t, in the local time zone.
+func dayOf(t time.Time) time.Time {
+	year, month, day := t.Local().Date()
+	return time.Date(year, month, day, 0, 0, 0, 0, time.Local)
+}
+
+// Samples returns the samples of the last hour.
+func (h *History) Samples() admin.History {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return admin.History{Every: HistoryInterval.Seconds(), Samples: append([]admin.Sample{}, h.samples...)}
+}
+
+// Today returns the requests since midnight, or since the daemon started, given the current totals.
+func (h *History) Today(totals admin.Requests) admin.Requests {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	from := h.midnight
+	if from.Since.IsZero() {
+		from.Since = totals.Since
+	}
+	return admin.Requests{
+		Since: from.Since, Put: totals.Put - from.Put, Get: totals.Get - from.Get, Head: totals.Head - from.Head,
+		Delete: totals.Delete - from.Delete, List: totals.List - from.List,
+		Sent: totals.Sent - from.Sent, Received: totals.Received - from.Received,
+	}
+}
+
+// growthSamples is the number of samples that DiskGrowth uses.
+const growthSamples = int(10*time.Minute/HistoryInterval) + 1
+
+// DiskGrowth returns by how many bytes per second the disk usage has grown recently. It ignores the
+// intervals in which the usage fell, so that it predicts the growth without eviction.
+func (h *History) DiskGrowth() int64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	recent := h.samples[max(0, len(h.samples)-growthSamples):]
+	var grown int64
+	var elapsed time.Duration
+	for i := 1; i < len(recent); i++ {
+		if delta := recent[i].DiskUsed - recent[i-1].DiskUsed; delta >= 0 {
+			grown += delta
+			elapsed += recent[i].At.Sub(recent[i-1].At)
+		}
+	}
+	return grown / max(int64(elapsed/time.Second), 1)
+}

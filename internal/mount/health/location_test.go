@@ -1,0 +1,21 @@
+package health
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/format/backing"
+)
+
+// A mistyped prefix is not reported as another mount, and gets no advice to restore.
+func TestWrongLocation(t *testing.T) {
+	m := mount{Status: &admin.Status{}}
+	m.Owner, m.Disowned, m.OwnerWhy = false, true, fmt.Sprint("not the owner: ", backing.ErrLocation, ": it is at s3://logs/kafka")
+	f := notOwner(m)
+	said := f.problem + f.detail + f.fix
+	if !strings.Contains(said, "s3://logs/kafka") || strings.Contains(said, "restore") || strings.Contains(said, "another mount") {
+		t.Errorf("%+v", f)
+	}
+}

@@ -1,0 +1,51 @@
+package health
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// readCause returns why a read with this error has failed, and the fix.
+func (m mount) readCause(message string) (cause, fix string) {
+	check := m.command("check --deep") + " finds damaged or missing objects"
+	for _, c := range []struct {
+		err        error
+		cause, fix string
+	}{
+		{coldread.ErrDenied, "fetch.deny forbids the reading process", "keep that program away from evicted segments, or remove it from fetch.deny"},
+		{keyring.ErrKey, "the encryption key is missing or wrong", "configure the identity that the data was encrypted for, and run " + m.command("reload")},
+		{objstore.ErrAuth, "the store " + storeTrouble["auth"].does, storeTrouble["auth"].fix},
+		{objstore.ErrConfig, "the store " + storeTrouble["settings"].does, storeTrouble["settings"].fix},
+		{objstore.ErrThrottled, "the store " + storeTrouble["throttled"].does, storeTrouble["throttled"].fix},
+		{objstore.ErrArchived, "an object is in an archive storage class", "restore the objects to a storage class with immediate access"},
+		{objstore.ErrNotFound, "an object is missing", check},
+		{chunkcache.ErrBadObject, "an object is damaged", check},
+		{coldread.ErrUnavailable, "the store was slow or unreachable", "check the latency and the bandwidth of the store and the network"},
+	} {
+		if strings.Contains(message, c.err.Error()) {
+			return c.cause, c.fix
+		}
+	}
+	return "the error in the details occurred", check
+}
+
+// readsFailed finds every recent failure of a read that no rule about lasting failures reports.
+func readsFailed(m mount) finding {
+	r := m.FailedReads
+	if r.Reads == 0 || m.now.Sub(r.Last) >= unreadableOver {
+		return finding{}
+	}
+	if m.unreachable() || readsFail(m).problem != "" || readsSlow(m).problem != "" {
+		return finding{}
+	}
+	cause, fix := m.readCause(r.Error)
+	return finding{
+		problem: fmt.Sprintf("reads of evicted data have failed because %s, most recently for %s", cause, r.File),
+		fix:     fix + "; this warning ends five minutes after the last failed read", detail: r.Error, since: r.Since,
+	}
+}

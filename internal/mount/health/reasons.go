@@ -1,0 +1,95 @@
+package health
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/upload"
+)
+
+// ReasonRehydrated is the reason of a segment that stays local because `tierfs rehydrate` downloaded it.
+const ReasonRehydrated = "brought back by tierfs rehydrate"
+
+// ReasonLabel returns the words that people see for a reason why a segment stays local. The reasons
+// themselves are released as JSON values and metric labels, so their wording is fixed.
+func ReasonLabel(reason string) string {
+	return cmp.Or(map[layout.Reason]string{
+		ReasonRehydrated:        "rehydrated on request",
+		upload.ReasonBehind:     "an earlier segment stays local",
+		upload.ReasonTurn:       "waiting for another replica's upload",
+		upload.ReasonElsewhere:  "another replica is uploading it",
+		upload.ReasonUnreadable: "rehydration failed, see the log",
+		tier.ReasonFloor:        "an earlier segment is not uploaded",
+		tier.ReasonLeft:         "tiering off",
+		tier.ReasonAway:         "store unreachable",
+		tier.ReasonSideFile:     "an index file is being written",
+		tier.ReasonNotWhole:     "fails verification",
+		tier.ReasonNoPlace:      "a directory has the marker's name",
+		tier.ReasonEmpty:        "empty",
+		tier.ReasonStart:        "index missing or damaged",
+		tier.ReasonUnsent:       "may have dirty pages",
+		tier.ReasonRenewing:     "reference to the shared object not renewed yet",
+		tier.ReasonHiddenName:   "reserved directory name",
+	}[layout.Reason(reason)], strings.Replace(reason, "until its partition has", "until the partition exceeds", 1))
+}
+
+// ExplainReason says why segments stay local, and what the operator can do.
+func ExplainReason(reason string) string {
+	const (
+		retry     = " Run the command again."
+		seeStatus = " `tierfs status` shows the error."
+		earlier   = "Segments are evicted in order, and an earlier segment of the partition stays local."
+		changing  = "The broker is still writing to the segment or its index files." + retry
+		sharing   = "Another replica is about to upload the same segment." + retry
+	)
+	text := map[layout.Reason]string{
+		upload.ReasonRetention:    "Local retention has not expired. Use --all, or lower retention.default_local_retention_age or the topic's rule.",
+		upload.ReasonTopicUnknown: "Kafka has not reported the topic's settings yet. Check kafka.bootstrap_servers and the daemon's log, or use --all.",
+		tier.ReasonActive:         "The broker appends to the last segment of each partition. Lower the topic's segment.bytes or segment.ms to roll it sooner.",
+		layout.RecoveryPoint: "Kafka has not checkpointed the segment as flushed yet. " +
+			"Try again after log.flush.offset.checkpoint.interval.ms (default 60 s), or after the next segment roll.",
+		layout.HighWatermark: "Kafka has not checkpointed the segment as replicated yet. Try again in a few seconds, or check for lagging replicas.",
+		layout.Compaction:    "Kafka's log cleaner rewrites the segments of compacted topics, so tierfs keeps them local. A topic rule with evict_compacted changes that; see docs/compacted.md.",
+		layout.InternalTopic: "The broker's internal topics, such as __consumer_offsets, always stay local.",
+		layout.NotPartition:  "The directory is not a partition of the broker.",
+		layout.Deleted:       "The broker is about to delete the partition.",
+		layout.Future:        "The broker is moving the partition between log directories.",
+		layout.Stray:         "The broker no longer hosts the partition. See docs/trouble.md#stray-partitions.",
+		layout.Fenced:        "The broker has set the partition aside as damaged. See docs/trouble.md#partition-fenced.",
+
+		upload.ReasonOff:      "tiered_storage is false for the topic. Change the setting and run `tierfs reload`.",
+		tier.ReasonLeft:       "Tiering was turned off with `tierfs rehydrate --off`. See docs/leave.md.",
+		tier.ReasonBounds:     "The broker's checkpoint files are unreadable or invalid. See docs/trouble.md#checkpoints-unreadable.",
+		tier.ReasonHiddenFile: "The partition's .tierfs-partition file is unreadable. See docs/trouble.md#partition-file.",
+		tier.ReasonHiddenName: "Directories with such a name are never tiered. Rename the directory.",
+
+		upload.ReasonFailing:        "The upload failed." + seeStatus,
+		upload.ReasonEvictionFailed: "The eviction failed. The daemon's log shows the error.",
+		tier.ReasonAway:             "The store is unreachable, so tierfs cannot confirm that it has the segment." + seeStatus,
+		tier.ReasonNotYet:           "The segment is waiting for its upload. `tierfs status` shows the upload queue.",
+		tier.ReasonLost:             "The uploaded object has disappeared. Check the bucket's lifecycle rules.",
+		tier.ReasonArchived:         "The object is in an archive storage class and cannot be read. See docs/trouble.md#objects-archived.",
+		tier.ReasonKey:              "tierfs uploads and evicts nothing without its encryption key." + seeStatus,
+		upload.ReasonAtRisk:         "The copy in the store is about to be lost, so eviction has stopped. `tierfs status` shows the cause and the fix.",
+		upload.ReasonInDoubt:        "The copy in the store may be unsafe, so eviction waits until the disk is above retention.disk_high_percent. `tierfs status` shows the cause and the fix.",
+		tier.ReasonTooLarge:         "The segment exceeds the store's maximum object size. Lower the topic's segment size.",
+		tier.ReasonRenewing:         "After a change of ownership, tierfs must renew its references to shared objects first." + retry,
+		upload.ReasonElsewhere:      sharing,
+		upload.ReasonTurn:           sharing,
+		upload.ReasonBehind:         earlier,
+		tier.ReasonFloor:            earlier,
+
+		tier.ReasonWriting:    changing,
+		tier.ReasonSideFile:   changing,
+		tier.ReasonChanged:    changing,
+		tier.ReasonUnsent:     "The kernel may still have dirty pages of the segment." + retry,
+		tier.ReasonLinked:     "The segment file has another hard link. Remove that link.",
+		tier.ReasonNoPlace:    "A directory has the name of the segment's marker file. Remove that directory.",
+		tier.ReasonNotWhole:   "The segment fails verification. Run `tierfs check --deep`.",
+		tier.ReasonStart:      "The segment's index is missing or damaged. Run `tierfs check --deep`.",
+		tier.ReasonQuarantine: "tierfs cannot locate the segment's data. Run `tierfs check`.",
+	}[layout.Reason(reason)]
+	return cmp.Or(text, "See `tierfs status` and the daemon's log.")
+}

@@ -1,0 +1,169 @@
+package health
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+const (
+	// unreachableAfter is how long all requests must have failed before that is a problem.
+	unreachableAfter = 20 * time.Second
+	// unreadableOver is how long a failed read stays a problem.
+	unreadableOver = 5 * time.Minute
+	// unavailableOver is how long after the last read that timed out the store counts as recovered.
+	unavailableOver = 30 * time.Second
+	// behindAfter is how long a sealed segment may wait for its upload before that is a problem.
+	behindAfter = time.Hour
+)
+
+// storeTrouble maps each admin.Store cause to a description and a fix.
+var storeTrouble = map[string]struct{ does, fix string }{
+	"auth": {"rejects the credentials", "check the credentials, their expiry and their permissions (see docs/stores.md); " +
+		"`tierfs probe` with the settings of this mount tests each operation"},
+	"settings":  {"does not match the settings", "correct the bucket, region or endpoint in the settings; `tierfs probe` with those settings tests each operation"},
+	"throttled": {"throttles requests", "raise the store's request limits, or lower upload.concurrency and fetch.concurrency"},
+	"unmounted": {"is not mounted", "mount the file system that contains the store (tierfs then resumes automatically), or correct the path"},
+	"away":      {"is unreachable", "check the network and the store; tierfs resumes automatically when the store responds"},
+}
+
+// unreachable reports whether the store's failures are a problem. There is no grace period if
+// segments are evicted and the store has never responded, because the settings may be wrong.
+func (m mount) unreachable() bool {
+	neverResponded := !m.Store.Since.IsZero() && m.Store.Since.Equal(m.Started)
+	urgent := neverResponded && m.Segments["remote"] > 0
+	return !m.Store.Reachable && (urgent || m.lasts(m.Store.Since, unreachableAfter))
+}
+
+func storeUnreachable(m mount) finding {
+	if !m.unreachable() {
+		return finding{}
+	}
+	is, ok := storeTrouble[m.Store.Cause]
+	if !ok {
+		is = storeTrouble["away"]
+	}
+	f := finding{since: m.Store.Since, fix: is.fix, detail: m.Store.Error}
+	f.problem = fmt.Sprintf("the store %s %s: local data is still served, evicted data is served only from the cache, and the disk fills up", m.Store.Location, is.does)
+	if m.FailedReads.Reads > 0 && !m.FailedReads.Last.Before(m.Store.Since) {
+		result, retry := m.failedRead()
+		f.problem += "; consumers of evicted data get " + result + ", and " + retry
+	}
+	if len(m.BrokerStarts) > 0 {
+		f.problem += fmt.Sprintf("; the broker that is starting (process %d) may be waiting for the store", m.BrokerStarts[0].PID)
+	}
+	return f
+}
+
+func notOwner(m mount) finding {
+	if m.Owner || !m.Disowned {
+		return finding{}
+	}
+	if strings.Contains(m.OwnerWhy, backing.ErrLocation.Error()) {
+		return finding{
+			problem: "the settings name a different bucket or prefix than this volume has " +
+				"recorded: this mount uploads and evicts nothing, and the disk fills up",
+			detail: m.OwnerWhy,
+			fix: "correct the settings, unmount, and mount again; if the change is intended, " + m.command("take-ownership") +
+				" shows what would change and asks for confirmation",
+		}
+	}
+	return finding{
+		problem: "another mount owns this volume, or the store has a newer state of " +
+			"the volume: this mount uploads and evicts nothing, and the disk fills up",
+		detail: m.OwnerWhy,
+		fix: "if the disk was rolled back to a snapshot or a backup, stop the broker, unmount, and " +
+			"run `tierfs restore --older --from STORE DIR`; if no other machine uses this volume, " + m.command("take-ownership") + " explains the conflict and takes ownership; otherwise stop one of the two mounts",
+	}
+}
+
+func uploadsFail(m mount) finding {
+	if !m.UploadStalled || m.unreachable() || m.Disowned || m.Paused {
+		return finding{}
+	}
+	return finding{
+		problem: fmt.Sprintf("uploads fail, and %s are waiting to be uploaded", size(m.UploadLagBytes)), detail: m.UploadStalledWhy,
+		fix: "`tierfs probe` with the settings of this mount shows which operation " +
+			"the store rejects; tierfs retries the uploads automatically",
+	}
+}
+
+func uploadsBehind(m mount) finding {
+	since := m.WaitingSince["not uploaded yet"]
+	if m.UploadStalled || m.Paused || m.Disowned || m.unreachable() || !m.lasts(since, behindAfter) {
+		return finding{}
+	}
+	return finding{
+		problem: fmt.Sprintf("uploads are behind: %s are still only on this disk", size(m.UploadLagBytes)), since: since,
+		fix: "if the backlog does not shrink, the broker writes faster than tierfs uploads: " +
+			"raise upload.bandwidth and upload.concurrency, or use a faster network",
+	}
+}
+
+// unavailableReads returns the reads that the store fails to serve, if they have been failing for
+// unreachableAfter, still fail, and are not explained by storeUnreachable. Otherwise it returns
+// nil.
+func (m mount) unavailableReads() *admin.ReadSeries {
+	r := &m.FailedReads.Unavailable
+	if r.Last.Sub(r.Since) < unreachableAfter || m.now.Sub(r.Last) >= unavailableOver || m.unreachable() {
+		return nil
+	}
+	return r
+}
+
+// denied reports whether the store denies the reads. The store may still accept other requests.
+func denied(r *admin.ReadSeries) bool { return strings.Contains(r.Error, objstore.ErrAuth.Error()) }
+
+func readsFail(m mount) finding {
+	if r := m.FailedReads.Unreadable; r.Reads > 0 && m.now.Sub(r.Last) < unreadableOver {
+		result, retry := m.failedRead()
+		cause, fix := m.readCause(r.Error)
+		return finding{
+			problem: "consumers get " + result + " for evicted data because " + cause + ", most recently for " + r.File, detail: r.Error, since: r.Since,
+			fix: fix + "; consumers " + retry + "; this error ends five minutes after the last failed read",
+		}
+	}
+	if r := m.unavailableReads(); r != nil && denied(r) {
+		return finding{problem: "the store denies reads of evicted data, most recently for " + r.File, detail: r.Error, since: r.Since, fix: storeTrouble["auth"].fix}
+	}
+	return finding{}
+}
+
+func readsSlow(m mount) finding {
+	r := m.unavailableReads()
+	if r == nil || denied(r) {
+		return finding{}
+	}
+	result, retry := m.failedRead()
+	return finding{
+		problem: "reads of evicted data time out because the store is slow or failing, most recently for " + r.File, detail: r.Error, since: r.Since,
+		fix: "check the latency and the bandwidth of the store and the network; this warning ends when the store keeps up, and until then consumers get " + result + ", and " + retry,
+	}
+}
+
+func objectsMissing(m mount) finding {
+	if m.Missing == 0 {
+		return finding{}
+	}
+	return finding{
+		problem: fmt.Sprintf("the store has lost %s, such as %s: reads of the affected segments fail", count(m.Missing, "object", "objects"), m.MissingFirst),
+		fix: "restore the objects from the bucket's older versions or from a copy, or let the broker " +
+			"fetch the partition from another replica; check whether a lifecycle rule deletes objects. " +
+			m.command("check") + " lists all missing objects",
+	}
+}
+
+func objectsArchived(m mount) finding {
+	bytes := m.NotEvictableBytes["its object is in an archive class"]
+	if bytes == 0 {
+		return finding{}
+	}
+	return finding{
+		problem: fmt.Sprintf("a lifecycle rule has moved objects to an archive storage class, from which tierfs cannot read them: %s stay local", size(bytes)),
+		fix:     "remove the lifecycle rule for this prefix, and restore the objects to a storage class with immediate access",
+	}
+}

@@ -1,0 +1,190 @@
+package preflight
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/base/deadmount"
+	"github.com/tierfs/tierfs/internal/base/openfiles"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/mountinfo"
+	"github.com/tierfs/tierfs/tier"
+)
+
+// Source is an open backing directory. It is opened before the mount covers its path, and is locked
+// against a concurrent `tierfs mount`.
+type Source struct {
+	FD    int  // the caller closes it, which releases the lock
+	Known bool // tierfs has mounted the directory before
+	Older bool // the last mount was by a version that does not hand the directory back at the unmount
+}
+
+// Open opens the backing directory and checks that it can be mounted now: it is the right
+// directory, and neither tierfs nor another process uses it. Open detaches a dead tierfs mount from
+// the path, and changes nothing on disk.
+func Open(c *config.Config, log *slog.Logger) (*Source, error) {
+	for _, point := range []string{c.Mount.Mountpoint, c.Mount.Source} {
+		if err := clearMount(point, log); err != nil {
+			return nil, err
+		}
+		if err := CheckDirectory(point); err != nil {
+			return nil, err
+		}
+	}
+	fd, err := unix.Open(c.Mount.Source, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, &os.PathError{Op: "open", Path: c.Mount.Source, Err: err}
+	}
+	s := &Source{FD: fd}
+	for _, check := range []func() error{
+		func() error { return s.checkHandles(c.Mount.Source) },
+		func() error { return s.lock(c.Mount.Source) },
+		func() error { return s.checkPath(c, log) },
+		func() error { return s.checkState(c.Mount.Source) },
+		func() error { return s.checkUnused(c.Mount.Source) },
+	} {
+		if err := check(); err != nil {
+			return nil, errors.Join(err, unix.Close(fd))
+		}
+	}
+	return s, nil
+}
+
+// checkHandles returns an error if the backing file system does not support file handles.
+func (s *Source) checkHandles(path string) error {
+	if _, err := handle.At(s.FD, ""); !errors.Is(err, unix.EOPNOTSUPP) {
+		return err
+	}
+	return fmt.Errorf("%s is on a file system without file handles, such as the overlayfs of "+
+		"a container; use a directory on ext4, XFS or btrfs (in a container, a volume)", path)
+}
+
+// checkState returns an error if .tierfs lacks state that evicted segments need.
+func (s *Source) checkState(path string) error {
+	if err := backing.CheckState(context.Background(), s.FD); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return nil
+}
+
+// checkUnused returns an error that names a process with open files in the backing directory, if
+// there is one.
+func (s *Source) checkUnused(path string) error {
+	u, used, err := openfiles.InDirectory(path)
+	if used {
+		return &OpenFilesError{path, u}
+	}
+	return err
+}
+
+// OpenFilesError means that only a process with open files keeps a directory from being mounted.
+type OpenFilesError struct {
+	Path string
+	By   openfiles.Process
+}
+
+func (e *OpenFilesError) Error() string {
+	return fmt.Sprintf("%s is in use: %s open; stop that process, mount, and start it again", e.Path, e.By)
+}
+
+// lock locks the backing directory against concurrent startups, and checks that no other daemon
+// serves it. It also sets Known and Older.
+func (s *Source) lock(path string) (err error) {
+	if err := unix.Flock(s.FD, unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		return LockedError(path)
+	}
+	parked, err := backing.IsPacked(s.FD)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	if parked { // no daemon serves a parked directory
+		s.Known = true
+		return nil
+	}
+	if s.Known, err = tier.Known(s.FD); err != nil {
+		return fmt.Errorf("%s/.tierfs: %w", path, err)
+	}
+	guarded, err := backing.Guarded(s.FD)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	s.Older = s.Known && !guarded
+	lock, err := unix.Openat(s.FD, ".tierfs/lock", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NOFOLLOW, 0)
+	if errors.Is(err, unix.ENOENT) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("%s/.tierfs/lock: %w", path, err)
+	}
+	defer unix.Close(lock)
+	if err := unix.Flock(lock, unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		return LockedError(path)
+	}
+	return nil
+}
+
+// LockedError returns the error for a directory that another tierfs process has locked.
+func LockedError(path string) error {
+	return fmt.Errorf("%s: another tierfs process is using this directory; `findmnt -t %s` shows its mount point, and `tierfs unmount` stops it", path, mountinfo.FSType)
+}
+
+// CheckDirectory returns an error if path is not a directory.
+func CheckDirectory(path string) error {
+	info, err := os.Stat(path)
+	switch {
+	case errors.Is(err, os.ErrNotExist):
+		return fmt.Errorf("%s: no such directory; create it, or correct the path", path)
+	case err != nil:
+		return err
+	case !info.IsDir():
+		return fmt.Errorf("%s: not a directory; name the directory that the broker writes to", path)
+	}
+	return nil
+}
+
+// responseTimeout is how long a mount may take to respond before it counts as hung.
+const responseTimeout = 10 * time.Second
+
+// clearMount detaches dead tierfs mounts from a path. It fails if a running daemon serves the path.
+func clearMount(path string, log *slog.Logger) error {
+	for {
+		m, ok, err := mountinfo.At(path)
+		if err != nil {
+			return err
+		}
+		if !ok || m.Type != mountinfo.FSType {
+			return nil
+		}
+		if err := CheckNotServed(path); err != nil {
+			return err
+		}
+		log.Warn("replacing a dead tierfs mount", "mountpoint", m.Point, "volume", m.Source)
+		if _, err := deadmount.Remove(m.Point); err != nil {
+			return err
+		}
+	}
+}
+
+// CheckNotServed returns an error if a running daemon serves a mount on the path.
+func CheckNotServed(path string) error {
+	m, ok, err := mountinfo.At(path)
+	if !ok || m.Type != mountinfo.FSType {
+		return err
+	}
+	switch deadmount.Probe(m.Point, responseTimeout) {
+	case deadmount.Served:
+		return fmt.Errorf("%s is already mounted by tierfs; `tierfs unmount %[1]s` unmounts "+
+			"it, and `tierfs upgrade %[1]s` hands the mount over to this binary", m.Point)
+	case deadmount.Hung:
+		return fmt.Errorf("the tierfs mount on %s does not respond; kill its process, then mount again", m.Point)
+	}
+	return nil
+}

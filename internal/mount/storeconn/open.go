@@ -1,0 +1,88 @@
+package storeconn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path"
+
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/backend"
+	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/upload"
+)
+
+// NoVolume replaces the descriptor of the backing directory if the caller has no volume.
+const NoVolume = -1
+
+// ReadOnly is [NoVolume] for a caller that only lists and reads. A directory store is then not tested
+// with a temporary file, so it needs no permission to write.
+const ReadOnly = -2
+
+// Open opens the store of the settings, and returns it with its [URL]. source is the descriptor of
+// the volume's backing directory, or [NoVolume]. Open sends no request, and the directory of a
+// directory store need not exist yet.
+func Open(ctx context.Context, c *config.Config, source int, log *slog.Logger) (store objstore.Store, location string, err error) {
+	if err := c.CheckStore(); err != nil {
+		return nil, "", exitcode.Usage(err)
+	}
+	if c.Store.Backend == "fs" && source == ReadOnly {
+		if _, err := os.Stat(c.Store.FS.Path); err != nil {
+			return nil, "", withRemedy(fmt.Errorf("store.fs.path: %w", err))
+		}
+	}
+	if c.Store.Backend == "fs" && source != NoVolume {
+		return directoryStore(c, source), URL(c), nil
+	}
+	store, _, err = backend.Open(ctx, c.Store.Location(), log)
+	return store, URL(c), withRemedy(err)
+}
+
+// URL returns the canonical URL of the store in the settings, with the prefix, in the form
+// that --store and --from accept. It names the store in messages and is tier.Options.Location. The
+// endpoint is not part of it, because one bucket can be reached under several host names.
+func URL(c *config.Config) string {
+	switch s := c.Store; s.Backend {
+	case "fs":
+		return "fs:" + path.Clean(s.FS.Path) + "?prefix=" + s.Prefix
+	case "s3":
+		return "s3://" + storefmt.JoinKey(s.S3.Bucket, s.Prefix)
+	case "gcs":
+		return "gs://" + storefmt.JoinKey(s.GCS.Bucket, s.Prefix)
+	case "azure":
+		return "az://" + storefmt.JoinKey(s.Azure.Account, s.Azure.Container, s.Prefix)
+	default:
+		return s.Backend + ":" + s.Prefix
+	}
+}
+
+// withRemedy adds advice to an error about a missing directory.
+func withRemedy(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w; create the directory, or correct the path", err)
+	}
+	return err
+}
+
+// Close closes a store that implements [io.Closer].
+func Close(s objstore.Store) error {
+	if c, ok := s.(io.Closer); ok {
+		return c.Close()
+	}
+	return nil
+}
+
+// FailFast decorates a store so that calls fail soon during an outage. The calls have the lowest
+// priority at the concurrency limiter g. m and g may be nil.
+func FailFast(s objstore.Store, m *metrics.Store, g *objstore.Gate) objstore.Store {
+	return objstore.Decorate(s, objstore.Options{
+		Metrics: m, Gate: g, Priority: objstore.Housekeeping, Retry: objstore.RetryOptions{Patience: upload.Patience},
+	})
+}

@@ -1,0 +1,190 @@
+package attach
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
+)
+
+func deny(resourceType, pattern, name string) clusterstate.ACL {
+	acl := allow(resourceType, pattern, name)
+	acl.Permission = "DENY"
+	return acl
+}
+
+// permits decides as Kafka's authorizer does, for ACLs that all have the same operation and host.
+func permits[T clusterstate.ACL | attachplan.ACL](acls []T, principal, resourceType, name string) bool {
+	found := map[string]bool{}
+	for _, one := range acls {
+		acl := attachplan.ACL(one)
+		named := acl.ResourceName == name || acl.ResourceName == "*" || acl.PatternType == "PREFIXED" && strings.HasPrefix(name, acl.ResourceName)
+		if named && acl.ResourceType == resourceType && (acl.Principal == principal || acl.Principal == "User:*") {
+			found[acl.Permission] = true
+		}
+	}
+	return found["ALLOW"] && !found["DENY"]
+}
+
+// With any ACLs, selection and target, the attached topics and their groups have the source's
+// permissions, no other name gains one, and each saved ACL is either restored or printed.
+func TestACLsGrantWhatTheSourceGranted(t *testing.T) {
+	s := newLostCluster(t)
+	types := []string{"TOPIC", "TOPIC", "GROUP", "TRANSACTIONAL_ID"}
+	names := []string{"o", "ord", "orders", "orders2", "ordinary", "u", "users", "copy", "billing", "b", "connect"}
+	for seed := range uint64(3000) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		pick := func(from ...string) string { return from[random.IntN(len(from))] }
+		s.state.ACLs = nil
+		for range 12 {
+			acl := allow(pick(types...), pick("LITERAL", "PREFIXED"), pick(names...))
+			if random.IntN(6) == 0 {
+				acl.PatternType, acl.ResourceName = "LITERAL", "*"
+			}
+			acl.Principal = pick("User:a", "User:b", "User:*")
+			acl.Permission = pick("ALLOW", "ALLOW", "DENY")
+			s.state.ACLs = append(s.state.ACLs, acl)
+		}
+		newName, own := pick("orders", "orders", "orders2", "copy"), pick("", "_schemas", "ordinary", "users")
+		o := Options{Selection: Selection{Topic: pick("", "", "orders"), Rename: map[string]string{"orders": newName}}}
+		plan := &attachplan.Plan{}
+		g := &generator{Options: o, target: Target{Kafka: &fakeCluster{}}, cluster: &Cluster{}, state: s.state, plan: plan}
+		if own != "" {
+			g.cluster.Topics = map[string][]Replicas{own: {{}}}
+		}
+		for _, saved := range s.state.Topics {
+			if o.matches(saved.Name) && saved.Name != own {
+				topic := attachplan.Topic{Name: o.targetName(saved.Name), SourceName: saved.Name, SourceID: saved.ID}
+				g.drafts = append(g.drafts, &draft{Topic: topic, source: &candidate{saved: &saved}})
+			}
+		}
+		must(0, g.planACLs(t.Context()))
+		fail := func(format string, args ...any) {
+			t.Fatalf("seed %d, %s, the target has %q: %s\nsaved %v\nplanned %v", seed, o.Selection, own, fmt.Sprintf(format, args...), s.state.ACLs, plan.ACLs)
+		}
+		attached := map[string]string{"GROUP billing": "billing"} // the name in the source
+		for _, topic := range g.drafts {
+			attached["TOPIC "+topic.Name] = topic.SourceName
+		}
+		for _, principal := range []string{"User:a", "User:b"} {
+			for _, kind := range types {
+				for _, name := range append(names, "_schemas", "ordeal") {
+					source := attached[kind+" "+name]
+					before, after := permits(s.state.ACLs, principal, kind, cmp.Or(source, name)), permits(plan.ACLs, principal, kind, name)
+					if after && (!before || kind == "TOPIC" && name == own) || before && !after && source != "" {
+						fail("%s on %s %s: %t in the source, %t in the target", principal, kind, name, before, after)
+					}
+				}
+			}
+		}
+		for _, saved := range s.state.ACLs {
+			acl := attachplan.ACL(saved)
+			printed := slices.Contains(plan.NotApplied, aclCommand(plan.Target, acl))
+			if acl.ResourceType == "TOPIC" && acl.PatternType == "LITERAL" && acl.ResourceName == "orders" {
+				acl.ResourceName = newName
+			}
+			if !printed && !slices.Contains(plan.ACLs, acl) {
+				fail("%v is neither restored nor printed", saved)
+			}
+		}
+	}
+}
+
+// A topic that the new cluster has made for itself changes only the ACLs that would apply to it.
+func TestRecoveryBesideATopicOfTheTarget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, c := newLostCluster(t), newCluster(t, 1)
+		restored := []clusterstate.ACL{
+			allow("GROUP", "LITERAL", "schema-registry"), allow("GROUP", "PREFIXED", "connect-"), allow("TOPIC", "LITERAL", "future"),
+			allow("TOPIC", "PREFIXED", "ord"), allow("TRANSACTIONAL_ID", "PREFIXED", "tx"),
+		}
+		unsupported := allow("TRANSACTIONAL_ID", "LITERAL", "tx")
+		unsupported.Operation = clusterstate.TwoPhaseCommit
+		s.state.ACLs = append(restored, allow("TOPIC", "LITERAL", "_schemas"), unsupported)
+		c.addTopic("_schemas", nil, []int32{11})
+		o := s.options(t)
+		for range 2 {
+			report := must(c.run(t.Context(), o))
+			if fmt.Sprint(c.acls) != fmt.Sprint(restored) || len(report.NotApplied) != 3 || !strings.HasSuffix(report.NotApplied[0], "--topic _schemas") {
+				t.Errorf("ACLs %v, not applied %q", c.acls, report.NotApplied)
+			}
+		}
+	})
+}
+
+// No saved ACL reaches the clients that the target already has, and a DENY entry that cannot be sent
+// holds back only the entries that it limits.
+func TestACLsThatArePrinted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, c := newLostCluster(t), newCluster(t, 1)
+		c.addTopic("own", nil, []int32{11})
+		c.groups["app-1"] = nil
+		c.producers = []string{"app-2"}
+		unsendable := deny("TRANSACTIONAL_ID", "LITERAL", "tx-1")
+		unsendable.Operation = clusterstate.TwoPhaseCommit
+		limited := allow("TRANSACTIONAL_ID", "PREFIXED", "tx-")
+		limited.Operation = allOperations
+		restored := allow("TRANSACTIONAL_ID", "PREFIXED", "tx")
+		s.state.ACLs = []clusterstate.ACL{restored, unsendable, limited, deny("GROUP", "PREFIXED", "app"), allow("TRANSACTIONAL_ID", "PREFIXED", "app")}
+		s.state.Quotas = nil
+		report := must(c.run(t.Context(), s.options(t)))
+		if !slices.Equal(c.acls, []attachplan.ACL{attachplan.ACL(restored)}) || len(report.NotApplied) != 4 {
+			t.Errorf("ACLs %v, not applied %q", c.acls, report.NotApplied)
+		}
+	})
+}
+
+func TestDenialsSurviveFailures(t *testing.T) {
+	for name, test := range map[string]struct {
+		change           func(*fakeCluster)
+		created, printed int
+	}{
+		"a client has created the topic": {func(c *fakeCluster) { c.addTopic("users", nil, []int32{11}) }, 2, 1},
+		"the target refuses the first request": {func(c *fakeCluster) {
+			c.fault = func(call string, _ bool) error {
+				if call != "CreateACLs" {
+					return nil
+				}
+				c.fault = nil
+				return errors.New("refused")
+			}
+		}, 0, 3},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s, c := newLostCluster(t), newCluster(t, 1)
+			s.state.ACLs = []clusterstate.ACL{allow("TOPIC", "PREFIXED", "u"), allow("TOPIC", "LITERAL", "users"), deny("TOPIC", "LITERAL", "users")}
+			s.state.Quotas = nil
+			plan := must(Generate(t.Context(), c.target(), s.options(t))).Plan
+			must(Prepare(t.Context(), plan, c.allMounts(), nil))
+			test.change(c)
+			report := must(Execute(t.Context(), c.target(), plan))
+			if report.Complete || permits(c.acls, "User:a", "TOPIC", "users") || len(c.acls) != test.created || len(report.NotApplied) != test.printed {
+				t.Errorf("%s: ACLs %v, report %+v", name, c.acls, report)
+			}
+		})
+	}
+}
+
+// A shell passes each name to the tool as one unchanged argument, or runs nothing.
+func TestCommandsKeepNames(t *testing.T) {
+	for name, runs := range map[string]bool{"*": true, "a b": true, `it's "$(echo x)" \; #`: true, "é`echo x`": true, " a": false, "a'\necho x": false} {
+		line := aclCommand(attachplan.Target{BootstrapServers: "host:9092", CommandConfig: "my file"}, attachplan.ACL(deny("GROUP", "PREFIXED", name)))
+		command := strings.Replace(strings.TrimPrefix(line, "ACL: "), "kafka-acls.sh", `printf "%s|"`, 1)
+		want := ""
+		if runs {
+			want = "--bootstrap-server|host:9092|--command-config|my file|--add|--deny-principal|User:a|--deny-host|*|--operation|READ|" +
+				"--resource-pattern-type|prefixed|--group|" + name + "|"
+		}
+		if got := string(must(exec.Command("sh", "-c", command).Output())); got != want || strings.Contains(line, "\n") {
+			t.Errorf("%s: got %q, want %q", line, got, want)
+		}
+	}
+}

@@ -1,0 +1,65 @@
+package attach
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/format/attachplan"
+)
+
+// maxRecords bounds the metadata records that one request creates. A controller refuses a request
+// with more than 10,000.
+const maxRecords = 5000
+
+// createTopics is like [Kafka.CreateTopics], but its map has only final errors. It splits a request
+// that would be too large, and retries after temporary failures. It waits for a controller mutation
+// quota without a time limit, because that wait grows with the number of partitions. The quota also
+// applies with validateOnly.
+func (t Target) createTopics(ctx context.Context, topics []*attachplan.Topic, validateOnly bool) (map[string]error, error) {
+	refused := map[string]error{}
+	for total := len(topics); len(topics) > 0; {
+		n := batchSize(topics)
+		batch := slices.Clone(topics[:n])
+		err := retry(ctx, func() error {
+			failed, err := t.Kafka.CreateTopics(ctx, batch, validateOnly)
+			if err != nil {
+				return err
+			}
+			batch = slices.DeleteFunc(batch, func(topic *attachplan.Topic) bool {
+				switch why := failed[topic.Name]; {
+				case errors.Is(why, ErrTransient):
+					err = why
+					return false
+				case errors.Is(why, ErrThrottled):
+					return false
+				case why != nil:
+					refused[topic.Name] = why
+				}
+				return true
+			})
+			return err
+		})
+		topics = slices.Concat(batch, topics[n:])
+		if err == nil && len(batch) > 0 {
+			t.progress("waiting for the controller mutation quota", int64(total-len(topics)), int64(total))
+			err = sleep(ctx)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return refused, nil
+}
+
+// batchSize returns how many of the first topics fit into one request. That is at least one.
+func batchSize(topics []*attachplan.Topic) int {
+	records := 0
+	for n, t := range topics {
+		records += 1 + len(t.Partitions) + len(t.Configs)
+		if n > 0 && records > maxRecords {
+			return n
+		}
+	}
+	return len(topics)
+}

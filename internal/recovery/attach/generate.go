@@ -1,0 +1,333 @@
+package attach
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Store is the part of an object store that has a set of volumes.
+type Store struct {
+	objstore.Store
+	URL                 string // with the prefix, as --from accepts it
+	Prefix, SharePrefix string
+}
+
+// Unwrap implements storevalue.Wrapper.
+func (s Store) Unwrap() objstore.Store { return s.Store }
+
+func (s Store) catalog(ctx context.Context) (*catalog.Catalog, error) {
+	return catalog.Open(ctx, catalog.Options{Store: s.Store, Prefix: s.Prefix, SharePrefix: s.SharePrefix})
+}
+
+// bucket returns the URL without the prefix.
+func (s Store) bucket() string {
+	return strings.TrimSuffix(strings.TrimSuffix(strings.TrimSuffix(s.URL, s.Prefix), "?prefix="), "/")
+}
+
+// Target is the cluster that gets the topics.
+type Target struct {
+	Kafka Kafka
+	// Stores are where the mounts of its brokers upload to, and write their confirmations.
+	Stores []Store
+	// Progress reports how far a step is. It is called from one goroutine at a time, and may be nil.
+	Progress func(step string, done, total int64)
+}
+
+func (t Target) progress(step string, done, total int64) {
+	if t.Progress != nil {
+		t.Progress(step, done, total)
+	}
+}
+
+// Options say what to attach, and how.
+type Options struct {
+	Source Store
+	Selection
+	// BootstrapServers and CommandConfig are recorded in the plan.
+	BootstrapServers, CommandConfig string
+
+	ReplicationFactor int               // 0 for that of the source
+	TopicConfigs      map[string]string // override the saved settings of all topics
+	// AcceptLoss attaches a topic although the store lacks some of its records. Each log then ends
+	// before its first gap or conflict. It also turns [attachplan.Plan.Incomplete] into notes.
+	AcceptLoss bool
+	// AcceptRetention attaches a topic although its retention will delete attached records at once.
+	AcceptRetention      bool
+	SkipGroups, SkipACLs bool
+}
+
+// Proposal is the result of [Generate].
+type Proposal struct {
+	// Plan has no topics if all selected topics are left out. It is then not a valid plan.
+	Plan    *attachplan.Plan `json:"plan"`
+	LeftOut []Problem        `json:"left_out,omitempty"`
+	// Attached has the topics that an earlier run has created. Only [Preview] sets it.
+	Attached []string `json:"attached,omitempty"`
+}
+
+// Problem says why a topic is not attached, or not completely.
+type Problem struct {
+	Topic string `json:"topic"` // the name in the target cluster
+	Text  string `json:"text"`
+}
+
+// generator is the state of one call of [Generate].
+type generator struct {
+	Options
+	target  Target
+	cluster *Cluster
+	catalog *catalog.Catalog
+	state   *clusterstate.State // nil if there is none
+	earlier bool                // state is that of an earlier cluster with the source's id
+	minISR  int                 // the default of the target's brokers; 0 if unknown
+
+	brokerConfigs []map[string]string // of each broker of the target; nil if unknown
+
+	plan    *attachplan.Plan
+	drafts  []*draft
+	leftOut []Problem
+	remarks map[remark][]string // the topics to which each applies
+}
+
+// remark is a line of the plan that may apply to several topics.
+type remark struct {
+	text      string
+	shortfall bool
+}
+
+// draft is a topic while its plan is made.
+type draft struct {
+	attachplan.Topic
+	source   *candidate
+	logs     []resolved // by partition number
+	problems []string   // why the topic is left out
+}
+
+// Generate makes a plan. It changes nothing in the store or in the cluster. A topic that cannot be
+// attached as requested is left out, and does not stop the others.
+func Generate(ctx context.Context, target Target, o Options) (*Proposal, error) {
+	return generate(ctx, target, o, nil)
+}
+
+// generate is like [Generate], but continues the work of earlier plans with the same selection. It
+// ignores the topics in done, which maps their names in the target to their source clusters.
+func generate(ctx context.Context, target Target, o Options, done map[string]string) (*Proposal, error) {
+	g := &generator{Options: o, target: target, remarks: map[remark][]string{}}
+	var err error
+	if g.cluster, err = target.Kafka.Describe(ctx, nil); err != nil {
+		return nil, err
+	}
+	if len(g.cluster.Brokers) == 0 {
+		return nil, errors.New("the target cluster has no running broker")
+	}
+	g.plan = &attachplan.Plan{
+		Version: attachplan.Version, ID: attachplan.NewID(), Created: time.Now().UTC().Truncate(time.Millisecond),
+		Source: attachplan.Source{Store: o.Source.URL, Prefix: o.Source.Prefix, SharePrefix: o.Source.SharePrefix},
+		Target: attachplan.Target{Cluster: g.cluster.ID, BootstrapServers: o.BootstrapServers, CommandConfig: o.CommandConfig},
+		Shift:  uint16(kafkalog.NewShift()), Until: o.Until.UTC(), Selection: o.Selection.String(),
+	}
+	g.plan.AcceptRetention = o.AcceptRetention
+	for _, b := range g.cluster.Brokers {
+		g.plan.Target.Brokers = append(g.plan.Target.Brokers, b.Node)
+	}
+	if err := g.selectTopics(ctx, done); err != nil {
+		return nil, err
+	}
+	for _, step := range []func(context.Context) error{g.chooseState, g.readLogs, g.checkBrokers, g.configure, g.validate} {
+		if err := step(ctx); err != nil {
+			return nil, err
+		}
+		g.dropProblems()
+	}
+	for _, d := range g.drafts {
+		g.plan.Topics = append(g.plan.Topics, d.Topic)
+	}
+	g.planGroups()
+	if err := g.planACLs(ctx); err != nil {
+		return nil, err
+	}
+	g.planQuotas()
+	g.addRemarks()
+	return &Proposal{Plan: g.plan, LeftOut: g.leftOut}, nil
+}
+
+func (g *generator) note(format string, args ...any) {
+	g.plan.Notes = append(g.plan.Notes, fmt.Sprintf(format, args...))
+}
+
+// shortfall records something that the source had and that the plan cannot restore.
+func (g *generator) shortfall(format string, args ...any) {
+	if g.AcceptLoss {
+		g.note(format, args...)
+	} else {
+		g.plan.Incomplete = append(g.plan.Incomplete, fmt.Sprintf(format, args...)+"; --accept-loss accepts that")
+	}
+}
+
+// remark adds a note about a topic. Topics with the same note share one line.
+func (g *generator) remark(topic, format string, args ...any) {
+	r := remark{text: fmt.Sprintf(format, args...)}
+	g.remarks[r] = append(g.remarks[r], topic)
+}
+
+// topicShortfall is like remark for a shortfall.
+func (g *generator) topicShortfall(topic, format string, args ...any) {
+	r := remark{fmt.Sprintf(format, args...), true}
+	g.remarks[r] = append(g.remarks[r], topic)
+}
+
+// addRemarks adds the remarks to the plan, except for the topics that are left out.
+func (g *generator) addRemarks() {
+	for _, r := range slices.SortedFunc(maps.Keys(g.remarks), func(a, b remark) int { return strings.Compare(a.text, b.text) }) {
+		switch topics := slices.DeleteFunc(distinct(g.remarks[r]), g.isLeftOut); {
+		case len(topics) == 0:
+		case r.shortfall:
+			g.shortfall("%s: %s", listSome(topics, ", "), r.text)
+		default:
+			g.note("%s: %s", listSome(topics, ", "), r.text)
+		}
+	}
+}
+
+func (g *generator) isLeftOut(topic string) bool {
+	return slices.ContainsFunc(g.leftOut, func(p Problem) bool { return p.Topic == topic })
+}
+
+// dropProblems leaves out the drafts that have a problem.
+func (g *generator) dropProblems() {
+	g.drafts = slices.DeleteFunc(g.drafts, func(d *draft) bool {
+		for _, text := range d.problems {
+			g.leftOut = append(g.leftOut, Problem{d.Name, text})
+		}
+		return len(d.problems) > 0
+	})
+}
+
+// selectTopics makes a draft for each selected topic whose name in the target is not in done.
+func (g *generator) selectTopics(ctx context.Context, done map[string]string) error {
+	byName, err := g.readSource(ctx, done)
+	if err != nil {
+		return fmt.Errorf("%s: %w", g.Source.URL, err)
+	}
+	var selected, deleted []string
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		if !g.matches(name) || name == remoteLogMetadata {
+			continue
+		}
+		c, err := g.choose(name, byName[name])
+		if c == nil && err == nil {
+			g.remark(name, "deleted, and attached only with --topic NAME")
+			deleted = append(deleted, name)
+			continue
+		}
+		selected = append(selected, name)
+		to := g.targetName(name)
+		switch _, isDone := done[to]; {
+		case isDone:
+		case err != nil:
+			g.leftOut = append(g.leftOut, Problem{to, err.Error()})
+		case g.cluster.Topics[to] != nil:
+			g.leftOut = append(g.leftOut, Problem{to, fmt.Sprintf("the target cluster has a topic of this name; use --rename %s=NEW, or delete that topic", name)})
+		default:
+			g.drafts = append(g.drafts, &draft{Topic: attachplan.Topic{Name: to, SourceName: name, SourceID: c.ID}, source: c})
+			if g.TopicIDs[name] == "" && len(byName[name]) > 1 {
+				g.remark(to, "the store also has a deleted topic of this name, which may have later records; --topic-id selects it")
+			}
+		}
+	}
+	switch {
+	case len(selected)+len(done) > 0:
+		return g.checkNames(selected)
+	case len(deleted) > 0:
+		return fmt.Errorf("%s: all matching topics are deleted (%s), and a pattern never selects a deleted topic; name one with --topic %s",
+			g.Source.URL, listSome(deleted, ", "), deleted[0])
+	default:
+		return fmt.Errorf("%s: %w", g.Source.URL, g.noMatch(slices.Collect(maps.Keys(byName))))
+	}
+}
+
+// readSource chooses the source cluster, loads its saved state, and returns its topics by name.
+func (g *generator) readSource(ctx context.Context, done map[string]string) (_ map[string][]*candidate, err error) {
+	if g.catalog, err = g.Source.catalog(ctx); err != nil {
+		return nil, err
+	}
+	topics, findings, err := g.catalog.Topics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range findings {
+		if f.Kind.Severity() == catalog.Notice {
+			g.note("%s", f)
+		} else { // an unreadable object may hide topics, records or a newer state
+			g.shortfall("%s", f)
+		}
+	}
+	topics = slices.DeleteFunc(topics, func(t catalog.Topic) bool { return t.Clone != nil })
+	cluster, err := g.chooseCluster(topics, done, g.cluster.ID)
+	if err != nil {
+		return nil, err
+	}
+	g.plan.Source.Cluster = cluster
+	g.state, findings, err = g.catalog.ClusterState(ctx, cluster)
+	switch {
+	case err != nil:
+		return nil, err
+	case g.state == nil && len(findings) > 0 && !g.AcceptLoss:
+		return nil, fmt.Errorf("%s; --accept-loss attaches the topics without their settings, group offsets and ACLs", findings[0])
+	}
+	return candidates(topics, cluster, g.state), nil
+}
+
+// chooseState decides from which incarnation of the source cluster the plan takes group offsets and
+// ACLs: from the newest one that had a selected topic. Topics of the others are left out.
+func (g *generator) chooseState(context.Context) error {
+	if g.state == nil {
+		if !g.SkipGroups || !g.SkipACLs {
+			g.shortfall("the store has no saved cluster state (see kafka.bootstrap_servers), so no group offsets or ACLs are restored")
+		}
+		return nil
+	}
+	for i, one := range g.state.Incarnations() {
+		if slices.ContainsFunc(g.drafts, func(d *draft) bool { return d.source.state == one }) {
+			g.state, g.earlier = one, i > 0
+			break
+		}
+	}
+	if g.earlier {
+		g.note("a new cluster has the id %s; the topics are those of the earlier one", g.state.Cluster)
+	}
+	for _, d := range g.drafts {
+		if d.source.state != nil && d.source.state != g.state {
+			d.problems = append(d.problems, "the topic belongs to an earlier cluster with the same id; attach it separately with --topic "+d.SourceName)
+		}
+	}
+	g.plan.Source.StateCaptured = g.state.Captured
+	for _, f := range g.state.Failures {
+		needed := f.Part == clusterstate.PartTopics || f.Part == clusterstate.PartGroups && !g.SkipGroups || f.Part == clusterstate.PartACLs && !g.SkipACLs
+		if needed && g.state.Captured.Sub(f.Complete) > maxStaleness {
+			g.shortfall("the saved cluster state is incomplete: %s", f)
+		} else if f.Part != clusterstate.PartObject { // the catalog has reported that one
+			g.note("the saved cluster state is incomplete: %s", f)
+		}
+	}
+	return nil
+}
+
+// maxStaleness is how much older than the saved state one of its parts may be. The last captures
+// before a disaster often fail in part, because the brokers stop one after another.
+const maxStaleness = 15 * time.Minute
+
+// remoteLogMetadata is the topic of Kafka's own tiered storage. Unlike Kafka's other internal
+// topics, it is uploaded. Its records describe the source cluster.
+const remoteLogMetadata = "__remote_log_metadata"

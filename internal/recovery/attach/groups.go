@@ -1,0 +1,108 @@
+package attach
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
+)
+
+// planGroups adds the saved offsets of the planned topics, moved into the attached ranges. An offset
+// beyond the end also shows that the source had more records than the store.
+func (g *generator) planGroups() {
+	if g.state == nil {
+		return
+	}
+	byID := map[string]*draft{}
+	for _, d := range g.drafts {
+		byID[d.SourceID] = d
+	}
+	for _, saved := range g.state.Groups {
+		group := attachplan.Group{Name: saved.Name}
+		for _, o := range saved.Offsets {
+			d := byID[o.TopicID]
+			if d == nil || o.Offset < 0 || o.Partition < 0 || int(o.Partition) >= len(d.Partitions) {
+				continue
+			}
+			p := &d.Partitions[o.Partition] // shared with the plan
+			if !d.logs[o.Partition].cut {
+				p.KnownEnd = max(p.KnownEnd, o.Offset)
+			}
+			group.Offsets = append(group.Offsets, attachplan.GroupOffset{
+				Topic: d.Name, Partition: o.Partition, Offset: min(max(o.Offset, p.Start), p.End), Saved: o.Offset, Metadata: o.Metadata,
+			})
+		}
+		if group.Offsets != nil && !g.SkipGroups {
+			g.plan.Groups = append(g.plan.Groups, group)
+		}
+	}
+}
+
+// commitGroups commits the plan's offsets in the attached topics.
+func (e *execution) commitGroups(ctx context.Context) error {
+	results := make([]GroupResult, len(e.plan.Groups))
+	var group errgroup.Group
+	group.SetLimit(parallel)
+	for i, g := range e.plan.Groups {
+		group.Go(func() error {
+			results[i] = e.commitGroup(ctx, g)
+			return ctx.Err()
+		})
+	}
+	err := group.Wait()
+	e.report.Groups = slices.DeleteFunc(results, func(r GroupResult) bool { return r.Committed+r.Kept == 0 && r.Problem == "" })
+	return err
+}
+
+// commitGroup commits a group's offsets in the partitions in which it has none. It never moves an
+// offset, because consumers may have advanced it since an earlier run.
+func (e *execution) commitGroup(ctx context.Context, g attachplan.Group) (result GroupResult) {
+	offsets := slices.DeleteFunc(slices.Clone(g.Offsets), func(o attachplan.GroupOffset) bool { return !e.attached(o.Topic) })
+	if len(offsets) == 0 {
+		return result
+	}
+	var taken map[string]bool // new topics in which a consumer has committed first
+	err := retry(ctx, func() error {
+		current, err := e.Kafka.GroupOffsets(ctx, g.Name)
+		if err != nil {
+			return err
+		}
+		result, taken = GroupResult{}, map[string]bool{}
+		var missing []attachplan.GroupOffset
+		for _, o := range offsets {
+			switch at, exists := current[Partition{o.Topic, o.Partition}]; {
+			case !exists:
+				missing = append(missing, o)
+			case at == o.Offset:
+				result.Committed++
+			default:
+				if result.Kept++; e.created[o.Topic] {
+					taken[o.Topic] = true
+				}
+			}
+		}
+		if len(missing) > 0 {
+			err = e.Kafka.CommitOffsets(ctx, g.Name, missing)
+		}
+		if err == nil {
+			result.Committed += len(missing)
+		}
+		return err
+	})
+	switch result.Name = g.Name; {
+	case errors.Is(err, ErrGroupActive):
+		result.Problem = "the group has active members, so its offsets were not committed; stop its consumers and repeat the command"
+	case err != nil:
+		result.Problem = "the offsets were not committed: " + human.OneLine(err)
+	case len(taken) > 0:
+		result.Problem = fmt.Sprintf("a consumer committed other offsets in %s before the saved ones were restored, and may have skipped records; "+
+			"reset them with kafka-consumer-groups.sh", listSome(slices.Sorted(maps.Keys(taken)), ", "))
+	}
+	return result
+}

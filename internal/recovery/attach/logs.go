@@ -1,0 +1,206 @@
+package attach
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/recovery/attachdir"
+)
+
+// parallel is the number of partitions, brokers or groups that are handled at the same time.
+const parallel = 16
+
+// maxRetries limits how often a log is queried again without the copies that proved unusable.
+const maxRetries = 3
+
+const remoteNotAttached = "records that are only in Kafka's own remote storage are not attached"
+
+// resolved is what the store has of one partition.
+type resolved struct {
+	attachdir.Range
+	absent    bool     // the store has no log of the partition
+	cut       bool     // the store has later records, which --until excludes
+	knownEnd  uint64   // the highest offset that the store shows the source to have reached
+	firstSize int64    // of the first segment, in bytes
+	compacted bool     // the log cleaner may have rewritten the log
+	remote    bool     // earlier records are in Kafka's own remote storage
+	running   bool     // a replica's mount has a recent heartbeat
+	notices   []string // the findings that are not among the Losses
+}
+
+// readLogs decides the range of every partition.
+func (g *generator) readLogs(ctx context.Context) error {
+	var mu sync.Mutex
+	var done, total int64
+	for _, d := range g.drafts {
+		d.logs = make([]resolved, d.source.partitionCount())
+		total += int64(len(d.logs))
+	}
+	group, groupCtx := errgroup.WithContext(ctx)
+	group.SetLimit(parallel)
+	for _, d := range g.drafts {
+		for number := range d.logs {
+			group.Go(func() error {
+				log, err := g.readLog(groupCtx, d.source, int32(number))
+				mu.Lock()
+				defer mu.Unlock()
+				if d.logs[number] = log; isDamage(err) {
+					d.problems = append(d.problems, err.Error())
+					err = nil
+				}
+				done++
+				g.target.progress("reading the store", done, total)
+				return err
+			})
+		}
+	}
+	if err := group.Wait(); err != nil {
+		return fmt.Errorf("%s: %w", g.Source.URL, err)
+	}
+	encrypts := g.targetEncrypts(ctx)
+	for _, d := range g.drafts {
+		slices.Sort(d.problems)
+		g.planPartitions(d)
+		if encrypts && g.references() && slices.ContainsFunc(d.logs, func(r resolved) bool { return r.Unencrypted > 0 }) {
+			g.remark(d.Name, "segments that were uploaded without encryption are referenced, and stay unencrypted; "+
+				"only an attach to another bucket encrypts them")
+		}
+	}
+	return nil
+}
+
+// targetEncrypts reports whether the target's mounts may encrypt, according to the command's own
+// settings. Active fails only if those name an identity.
+func (g *generator) targetEncrypts(ctx context.Context) bool {
+	return slices.ContainsFunc(append([]Store{g.Source}, g.target.Stores...), func(s Store) bool {
+		key, err := keyring.ActiveName(ctx, s.Store)
+		return key != "" || err != nil
+	})
+}
+
+// references reports whether the target's mounts can reference the source's shared objects.
+func (g *generator) references() bool {
+	return !slices.ContainsFunc(g.target.Stores, func(s Store) bool { return s.bucket() != g.Source.bucket() })
+}
+
+// partitionCount returns the number of partitions that the topic is known to have had.
+func (c *candidate) partitionCount() (n int32) {
+	if len(c.Partitions) > 0 {
+		n = c.Partitions[len(c.Partitions)-1] + 1
+	}
+	if c.saved != nil {
+		n = max(n, c.saved.Partitions)
+	}
+	return n
+}
+
+func (g *generator) readLog(ctx context.Context, c *candidate, number int32) (resolved, error) {
+	if _, stored := slices.BinarySearch(c.Partitions, number); !stored {
+		loss := "the store has no log of this partition; it was never uploaded, or tiering is off for the topic"
+		return resolved{absent: true, Range: attachdir.Range{Losses: []string{loss}}}, nil
+	}
+	q := c.Query(number)
+	q.Tails, q.Download = true, true // as in a mount's query, which must find the same segments
+	l, err := g.catalog.Log(ctx, q)
+	for try := 0; err == nil; try++ {
+		var r resolved
+		if r, err = g.resolve(ctx, l); try == maxRetries || !l.CanRetry(err) {
+			return r, err
+		}
+		l, err = l.Retry(ctx)
+	}
+	return resolved{}, err
+}
+
+// resolve returns the range of a log that ends before its first gap or conflict.
+func (g *generator) resolve(ctx context.Context, l *catalog.Log) (r resolved, err error) {
+	r = resolved{knownEnd: max(l.Watermark, l.End()), compacted: l.Compacted, remote: l.RemoteStart != nil, running: len(l.Running) > 0}
+	l.Cut()
+	if r.Range, err = attachdir.Resolve(ctx, l, g.Until); err != nil {
+		return r, err
+	}
+	r.cut = r.End < l.End()
+	if r.firstSize = r.Local; len(l.Segments) > 0 {
+		r.firstSize = l.Segments[0].Size
+	}
+	for _, f := range l.Findings() {
+		// A restored replica fetches pending records from the leader. An attached topic cannot.
+		switch loses := f.Kind.Severity() == catalog.Loss || f.Kind == catalog.Pending; {
+		case r.cut && f.From > r.End:
+		case loses:
+			r.Losses = append(r.Losses, f.Text)
+		default:
+			r.notices = append(r.notices, f.Text)
+		}
+	}
+	return r, nil
+}
+
+// planPartitions fills in the partitions of a topic, except for their replicas.
+func (g *generator) planPartitions(d *draft) {
+	var losses []string
+	for number, r := range d.logs {
+		p := attachplan.Partition{
+			Number: int32(number), Start: int64(r.Start), End: int64(r.End), Compaction: r.Compaction, Absent: r.absent,
+			CopiedBytes: r.Shared + r.Private + r.Local, Findings: slices.Concat(r.Losses, r.notices), Aborts: r.Aborts, Commits: r.Commits,
+		}
+		if r.End > r.Start {
+			p.FirstSegmentBytes, p.FirstSegmentTime = r.firstSize, max(0, r.Oldest.UnixMilli())
+		}
+		if g.references() {
+			p.ReferencedBytes, p.CopiedBytes = r.Shared, r.Private+r.Local
+		}
+		if !r.cut {
+			p.KnownEnd = int64(r.knownEnd)
+		}
+		for _, text := range r.Losses {
+			losses = append(losses, d.SourceDir(p.Number)+": "+text)
+		}
+		if r.remote {
+			g.topicShortfall(d.Name, remoteNotAttached)
+		}
+		if r.running && !r.cut && d.source.Deleted.IsZero() {
+			g.remark(d.Name, "a source broker has a recent heartbeat; records that it stores from now on are not attached")
+		}
+		d.Partitions = append(d.Partitions, p)
+	}
+	g.checkUntil(d)
+	if len(losses) > 0 && !g.AcceptLoss {
+		d.problems = append(d.problems, listSome(losses, "; ")+"; --accept-loss attaches the topic anyway, and ends each log before its first gap or conflict")
+	}
+}
+
+// checkUntil finds out whether --until excludes all records of a topic.
+func (g *generator) checkUntil(d *draft) {
+	var oldest time.Time
+	for _, r := range d.logs {
+		if r.End > r.Start {
+			return
+		}
+		if !r.Excluded.IsZero() && (oldest.IsZero() || r.Excluded.Before(oldest)) {
+			oldest = r.Excluded
+		}
+	}
+	switch text := "--until excludes all records, because the oldest batch is from " + oldest.UTC().Format(time.RFC3339Nano); {
+	case oldest.IsZero():
+	case g.AcceptLoss:
+		g.remark(d.Name, "%s", text)
+	default:
+		d.problems = append(d.problems, text+"; choose a later time, or attach an empty topic with --accept-loss")
+	}
+}
+
+// isDamage reports whether an error concerns the objects of one partition rather than the store.
+func isDamage(err error) bool {
+	return errors.Is(err, catalog.ErrUnusable) || errors.Is(err, kafkalog.ErrCorrupt)
+}

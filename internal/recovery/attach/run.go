@@ -1,0 +1,146 @@
+package attach
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
+)
+
+// Run attaches topics in one step. mounts are those of all brokers. Run calls announce with the plan
+// before it builds a directory.
+//
+// If an earlier Run with the same selection was interrupted, Run first finishes the topics that it
+// created. All other topics get a new plan, because the store may have more records by now.
+func Run(ctx context.Context, target Target, mounts []Mount, o Options, announce func(*Proposal)) (*Report, error) {
+	proposal, resumed, err := decide(ctx, target, mounts, o)
+	if err != nil {
+		return nil, err
+	}
+	report := &Report{}
+	defer report.pruneNotApplied(proposal.Plan.Target)
+	for _, e := range resumed {
+		if err := e.finish(ctx, nil); err != nil {
+			return nil, err
+		}
+		if err := e.discardUnused(ctx, mounts); err != nil {
+			return nil, err
+		}
+		if len(e.report.Topics)+len(e.report.Failed) > 0 {
+			report.add(e.report)
+		}
+	}
+	report.add(&Report{Failed: proposal.LeftOut})
+	if len(proposal.Plan.Topics) == 0 {
+		return report, nil
+	}
+	announce(proposal)
+	e := newExecution(target, proposal.Plan)
+	_, err = Prepare(ctx, e.plan, mounts, func(done, total int64) { target.progress("preparing the directories", done, total) })
+	if err == nil {
+		err = e.run(ctx)
+	}
+	if err = errors.Join(err, e.discardUnused(ctx, mounts)); err != nil {
+		return nil, err
+	}
+	report.add(e.report)
+	return report, nil
+}
+
+// Preview returns what [Run] would do with the same arguments. It changes nothing.
+func Preview(ctx context.Context, target Target, mounts []Mount, o Options) (*Proposal, error) {
+	proposal, resumed, err := decide(ctx, target, mounts, o)
+	for _, e := range resumed {
+		proposal.LeftOut = append(proposal.LeftOut, e.report.Failed...)
+		for _, t := range e.activeTopics() {
+			proposal.Attached = append(proposal.Attached, t.Name)
+		}
+		if len(e.active) > 0 {
+			proposal.Plan.Incomplete = distinct(append(proposal.Plan.Incomplete, e.report.Problems...))
+		}
+	}
+	return proposal, err
+}
+
+// decide makes all decisions of [Run], and changes nothing. It returns a plan for the topics that
+// no earlier run has created, and the executions that finish the others.
+func decide(ctx context.Context, target Target, mounts []Mount, o Options) (*Proposal, []*execution, error) {
+	cluster, err := target.Kafka.Describe(ctx, []string{})
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := checkMounts(mounts, cluster); err != nil {
+		return nil, nil, err
+	}
+	earlier, err := earlierPlans(ctx, target.Stores, mounts, o)
+	if err != nil {
+		return nil, nil, err
+	}
+	var resumed []*execution
+	done := map[string]string{}
+	for _, plan := range earlier {
+		o.applyTo(plan)
+		e := newExecution(target, plan)
+		e.overrides = o.TopicConfigs
+		if _, err := e.survey(ctx, true); err != nil {
+			return nil, nil, err
+		}
+		for name := range e.unsettled {
+			done[name] = plan.Source.Cluster
+		}
+		resumed = append(resumed, e)
+	}
+	proposal, err := generate(ctx, target, o, done)
+	if err != nil {
+		return nil, nil, err
+	}
+	return proposal, resumed, nil
+}
+
+// applyTo changes the plan of an earlier run according to the flags of this one. The plan's digest
+// stays the same.
+func (o Options) applyTo(plan *attachplan.Plan) {
+	if o.SkipGroups {
+		plan.Groups = nil
+	}
+	if o.AcceptLoss {
+		plan.Incomplete = nil
+	}
+	if o.SkipACLs {
+		plan.ACLs = nil
+	}
+}
+
+// checkMounts fails unless the mounts belong to the cluster, and each running broker has one.
+func checkMounts(mounts []Mount, cluster *Cluster) error {
+	if err := checkCluster(mounts, cluster.ID); err != nil {
+		return err
+	}
+	for _, b := range cluster.Brokers {
+		if !slices.ContainsFunc(mounts, func(m Mount) bool { return m.Node == b.Node }) {
+			return exitcode.Usage(fmt.Errorf("no MOUNTPOINT belongs to broker %d; name the mounts of all brokers, "+
+				"or attach in three steps, beginning with --generate", b.Node))
+		}
+	}
+	return nil
+}
+
+// discardUnused removes the directories of the topics that were not created. It removes nothing
+// while a broker may be about to open a directory; a later run then does.
+func (e *execution) discardUnused(ctx context.Context, mounts []Mount) error {
+	if len(e.unsettled) > 0 || len(e.active) == len(e.plan.Topics) && len(e.report.Topics) > 0 {
+		return nil
+	}
+	return Abandon(ctx, e.plan, mounts)
+}
+
+// Abandon calls [Discard] after a failure, even if the failure is that ctx has ended.
+func Abandon(ctx context.Context, plan *attachplan.Plan, mounts []Mount) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stallTimeout)
+	defer cancel()
+	_, err := Discard(ctx, plan, mounts)
+	return err
+}

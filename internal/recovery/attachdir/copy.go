@@ -1,0 +1,188 @@
+package attachdir
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// copyChunk is the size of the GETs of a copy, and all that it keeps in memory.
+const copyChunk = 8 << 20
+
+// errDamaged reports a source object that cannot be copied, although the store responds.
+var errDamaged = errors.New("the object is missing or damaged")
+
+// copySegment copies the objects of a piece's upload into the mount's store. They stay unchanged,
+// unless only to is encrypted. The segment's object comes last, and appears only if it has the
+// marker's digest. A damaged sidecar object is not copied.
+func (d *directory) copySegment(ctx context.Context, p piece, to remote.Segment) error {
+	c := p.segment.Copies[0]
+	from := remote.Of(*c.Registration, c.Record)
+	failed := func(suffix string, err error) error {
+		if err == nil {
+			return nil
+		}
+		if err = fmt.Errorf("copy %s: %w", from.Stem+suffix, err); errors.Is(err, errDamaged) {
+			return share.NotAdoptableError{c.Record.UploadID: err} // the catalog then looks for another copy
+		}
+		return err
+	}
+	if remote.IsEncrypted(to.Record) && !remote.IsEncrypted(from.Record) {
+		return failed(storefmt.LogSuffix, d.encryptSegment(ctx, p, from, to))
+	}
+	for _, suffix := range storefmt.Suffixes(c.Record, d.Volume.Broker().SideSuffixes()) {
+		if err := d.copyObject(ctx, from, to, suffix); err != nil {
+			return failed(suffix, err)
+		}
+	}
+	return nil
+}
+
+func (d *directory) copyObject(ctx context.Context, from, to remote.Segment, suffix string) error {
+	if suffix == storefmt.SideSuffix {
+		switch intact, err := from.VerifyIndex(ctx, d.source.Store); {
+		case err != nil:
+			return asDamage(err)
+		case !intact: // the directory has index files from another copy, or rebuilt ones
+			d.Log.Warn("a sidecar object is missing or damaged; its segment is copied without it", "object", from.Stem+suffix)
+			return nil
+		}
+	}
+	isLog := suffix == storefmt.LogSuffix
+	info, err := d.source.Store.Head(ctx, from.Stem+suffix)
+	switch {
+	case errors.Is(err, objstore.ErrNotFound) && !isLog: // not every segment has every sidecar file
+		return nil
+	case err != nil:
+		return asDamage(err)
+	case isLog && info.Size != remote.StoredSize(from.Record):
+		return fmt.Errorf("%w: it has %d bytes", errDamaged, info.Size)
+	}
+	r := &objectReader{ctx: ctx, store: d.source.Store, key: from.Stem + suffix, size: info.Size, hash: xxh3.New()}
+	var metadata map[string]string
+	if isLog {
+		metadata = d.metadataOf(info, to)
+		if err := r.expect(from); err != nil {
+			return err
+		}
+	}
+	// A PUT needs the checksum first. The source's saves a second download of a large object.
+	body := objstore.Body{R: r, Size: info.Size, CRC64NVME: info.CRC64NVME}
+	if !info.HasCRC || info.Size <= copyChunk {
+		body, err = objstore.NewBody(r, info.Size)
+	}
+	if err == nil {
+		err = d.Put(ctx, to.Stem+suffix, body, metadata)
+	}
+	if err != nil {
+		return cmp.Or(r.damage, err) // a store's client may hide the body's error
+	}
+	return nil
+}
+
+// metadataOf returns the metadata for the copy of a segment's object. It keeps the source's topic
+// id, so that no catalog takes the copy for an upload of the new topic and serves it unchanged.
+func (d *directory) metadataOf(original objstore.Info, to remote.Segment) map[string]string {
+	metadata := to.Metadata()
+	metadata[layout.TopicIDKey] = cmp.Or(original.Metadata[layout.TopicIDKey], d.Topic.SourceID)
+	if epochs := original.Metadata[layout.LeaderEpochKey]; epochs != "" {
+		metadata[layout.LeaderEpochKey] = epochs
+	}
+	return metadata
+}
+
+// asDamage marks an error that concerns one object, and would persist after a retry.
+func asDamage(err error) error {
+	for _, target := range []error{objstore.ErrNotFound, objstore.ErrRange, objstore.ErrArchived, objstore.ErrChecksum} {
+		if errors.Is(err, target) {
+			return fmt.Errorf("%w: %v", errDamaged, err)
+		}
+	}
+	return err
+}
+
+// objectReader is the body of a PUT that streams from another object. It is not safe for concurrent
+// use.
+type objectReader struct {
+	ctx   context.Context
+	store objstore.Store
+	key   string
+	size  int64
+	// decoded, if it is not nil, provides the content of a segment instead of the object's bytes.
+	decoded *remote.Reader
+
+	digest *marker.Digest // if it is not nil, the last chunk is withheld unless the object has it
+	hash   *xxh3.Hasher
+	hashed int64 // bytes, from the beginning
+	damage error
+
+	chunk []byte
+	at    int64 // the position of chunk
+}
+
+// expect makes sure that only an intact object of the segment is read to its end.
+func (r *objectReader) expect(s remote.Segment) error {
+	if s.Record.Encoding == remote.Plain {
+		r.digest = &s.Record.LogHash
+		return nil
+	}
+	intact, err := s.Verify(r.ctx, r.store) // the digest is that of the decoded content
+	if err == nil && !intact {
+		return errDamaged
+	}
+	return err
+}
+
+func (r *objectReader) ReadAt(p []byte, off int64) (n int, err error) {
+	for n < len(p) {
+		switch at := off + int64(n); {
+		case r.damage != nil:
+			return n, r.damage
+		case at >= r.size:
+			return n, io.EOF
+		case at >= r.at && at < r.at+int64(len(r.chunk)):
+			n += copy(p[n:], r.chunk[at-r.at:])
+		default:
+			if err := r.load(min(at-at%copyChunk, r.hashed)); err != nil {
+				return n, err
+			}
+		}
+	}
+	return n, nil
+}
+
+// load fetches the chunk at a position, which is at most r.hashed.
+func (r *objectReader) load(at int64) (err error) {
+	r.at = at
+	if n := min(copyChunk, r.size-at); r.decoded != nil {
+		r.chunk, err = r.decoded.ReadRange(r.ctx, at, n)
+	} else {
+		r.chunk, err = objread.Range(r.ctx, r.store, r.key, at, n)
+	}
+	if err != nil {
+		if r.chunk, err = nil, asDamage(err); errors.Is(err, errDamaged) {
+			r.damage = err
+		}
+		return err
+	}
+	if at == r.hashed {
+		_, _ = r.hash.Write(r.chunk) // never fails
+		r.hashed += int64(len(r.chunk))
+	}
+	if r.hashed == r.size && r.digest != nil && r.hash.Sum128().Bytes() != *r.digest {
+		r.damage = fmt.Errorf("%w: it does not have the digest of its upload", errDamaged)
+	}
+	return r.damage
+}

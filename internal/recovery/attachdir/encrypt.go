@@ -1,0 +1,156 @@
+package attachdir
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// prepareKeys looks up the key for the directory's copies. If the directory has encrypted segments,
+// it also gives the mount's store the source's keys, so that the topic outlives the source's prefix.
+// That includes all of them, because the volume may later switch to another upload of a segment.
+func (d *directory) prepareKeys(ctx context.Context) (err error) {
+	if d.key, err = keyring.Of(d.Store).Active(ctx); err != nil {
+		return err
+	}
+	i := slices.IndexFunc(d.whole, func(p piece) bool { return remote.IsEncrypted(p.segment.Copies[0].Record) })
+	if i < 0 {
+		return nil
+	}
+	// A read loads the source's keys, which its manifests have not done if they are plain.
+	if _, err := d.log.Sidecars(ctx, d.whole[i].index); err != nil {
+		return err
+	}
+	missing := slices.DeleteFunc(slices.Clone(keyring.Of(d.source.Store).Loaded()), func(k *keyring.Key) bool {
+		return slices.ContainsFunc(keyring.Of(d.Store).Loaded(), func(have *keyring.Key) bool { return have.Name() == k.Name() })
+	})
+	switch {
+	case len(missing) == 0:
+		return nil
+	case d.ImportKeys == nil:
+		return fmt.Errorf("%w: this mount lacks the store key %s of %s", keyring.ErrKey, missing[0].Name(), d.plan.Source.Store)
+	}
+	if err := d.ImportKeys(ctx, missing...); err != nil {
+		return fmt.Errorf("import the encryption keys of %s: %w", d.plan.Source.Store, err)
+	}
+	return nil
+}
+
+// encryptSegment puts the objects of to, given an upload of the piece that is not encrypted. It needs
+// no disk space, and instead downloads a large segment several times.
+func (d *directory) encryptSegment(ctx context.Context, p piece, from, to remote.Segment) (err error) {
+	info, err := d.source.Store.Head(ctx, from.Key())
+	if err != nil {
+		return asDamage(err)
+	}
+	r := &objectReader{ctx: ctx, decoded: from.Reader(d.source.Store), size: from.Record.Size, digest: &from.Record.LogHash, hash: xxh3.New()}
+	defer func() {
+		if err != nil {
+			err = cmp.Or(r.damage, err) // a store's client may hide the body's error
+		}
+	}()
+	content := remote.Content{Key: d.key, Log: objstore.Body{R: r, Size: r.size, CRC64NVME: info.CRC64NVME}}
+	if err := d.addSidecars(ctx, p, from, &content); err != nil {
+		return err
+	}
+	if hasSums := from.Record.Flags&marker.FlagSums != 0; hasSums || !info.HasCRC || from.Record.Encoding != remote.Plain {
+		hasher := remote.NewHasher()
+		var w io.Writer = hasher
+		if hasSums { // the uploaded block checksums are bound to the plain digest
+			content.Sums = &segment.SumsWriter{}
+			w = io.MultiWriter(hasher, content.Sums)
+		}
+		if _, err := io.Copy(w, io.NewSectionReader(r, 0, r.size)); err != nil {
+			return err
+		}
+		content.Log = hasher.Body(r, r.size)
+	}
+	// The marker has fixed the stored size already, so this store has no compression settings.
+	encoded, err := remote.Encode(ctx, keyring.With(nil, keyring.Static{d.key}), to.Record, content)
+	if err != nil {
+		return err
+	}
+	defer encoded.Close()
+	for _, body := range encoded.Bodies {
+		var metadata map[string]string
+		if body.Suffix == storefmt.LogSuffix {
+			metadata = d.metadataOf(info, to)
+		}
+		if err := d.Put(ctx, to.Stem+body.Suffix, body.Body, metadata); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addSidecars adds the sidecar files of an upload to the content of its copy.
+func (d *directory) addSidecars(ctx context.Context, p piece, from remote.Segment, content *remote.Content) error {
+	files, err := d.uploadedSidecars(ctx, from)
+	if errors.Is(err, errDamaged) && from.Shift == 0 { // without a shift, the served files are the uploaded ones
+		files, err = d.log.Sidecars(ctx, p.index)
+	}
+	if err != nil {
+		return err
+	}
+	indexSize := from.Record.IndexSize
+	if n := int64(len(files[storefmt.IndexSuffix])); indexSize > 0 && n != indexSize {
+		return fmt.Errorf("%w: its index has %d bytes instead of %d", errDamaged, n, indexSize)
+	}
+	for _, suffix := range slices.Sorted(maps.Keys(files)) {
+		f := remote.SidecarFile{Suffix: suffix, Size: int64(len(files[suffix])), R: bytes.NewReader(files[suffix])}
+		if suffix == storefmt.IndexSuffix && indexSize > 0 {
+			content.Index = &f
+		} else if suffix != storefmt.SumsSuffix {
+			content.Others = append(content.Others, f)
+		}
+	}
+	return nil
+}
+
+// uploadedSidecars returns the sidecar files of an upload as they are stored, by suffix.
+func (d *directory) uploadedSidecars(ctx context.Context, from remote.Segment) (map[string][]byte, error) {
+	files := map[string][]byte{}
+	for _, suffix := range storefmt.Suffixes(from.Record, d.Volume.Broker().SideSuffixes()) {
+		if suffix == storefmt.LogSuffix {
+			continue
+		}
+		info, err := d.source.Store.Head(ctx, from.Stem+suffix)
+		required := suffix == storefmt.SideSuffix || suffix == storefmt.IndexSuffix && from.Record.IndexSize > 0
+		switch {
+		case errors.Is(err, objstore.ErrNotFound) && !required:
+		case err != nil:
+			return nil, asDamage(err)
+		case info.Size > remote.MaxSidecarSize:
+			return nil, fmt.Errorf("%w: its %s object has %d bytes", errDamaged, suffix, info.Size)
+		case info.Size == 0:
+			files[suffix] = nil
+		default:
+			if files[suffix], err = from.ReadSidecar(ctx, d.source.Store, suffix, info.Size); err != nil {
+				return nil, asDamage(err)
+			}
+		}
+	}
+	object, combined := files[storefmt.SideSuffix]
+	if !combined {
+		return files, nil
+	}
+	files, err := remote.ParseSidecar(object)
+	if errors.Is(err, remote.ErrSidecar) {
+		err = fmt.Errorf("%w: %v", errDamaged, err)
+	}
+	return files, err
+}

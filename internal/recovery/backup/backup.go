@@ -1,0 +1,201 @@
+// Package backup continuously uploads the tails of a volume's Kafka partitions: the committed
+// records that are in no uploaded segment yet. Package tail defines what is stored, and
+// docs/backup.md describes the guarantees.
+//
+// In each round the backup compares its index with the local logs, reads the indexes of the other
+// replicas, uploads what none of them has as one pack, and then stores its index. After that it
+// merges small pieces into a second pack, which the next round's index refers to.
+//
+// The store never has an index that refers to a missing pack: a pack is stored before the first
+// index that has it, and deleted a grace period after an index without it was stored. The backup
+// keeps no state on the local disk other than a flag, and resumes from the stored index.
+package backup
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Options configure the backup of one volume.
+type Options struct {
+	Volume Volume
+	// Store must verify each PUT, apply the bandwidth limit, and have deadlines.
+	Store       objstore.Store
+	Interval    time.Duration
+	KeepDeleted time.Duration
+	// Disabled makes the backup delete the tails that an earlier mount has stored. It first gives the
+	// other replicas the time to upload those records.
+	Disabled bool
+	// MaxPack is the size in bytes at which a pack is full. 0 means 1 GiB.
+	MaxPack int64
+	Now     func() time.Time // nil means time.Now
+	Log     *slog.Logger     // may be nil
+}
+
+// Backup is the backup of one volume. Status may be called at any time, and all other methods only
+// one after another.
+type Backup struct {
+	opt         Options
+	progress    progress
+	state       *state // nil until the stored index has been read
+	mergeBudget int64  // bytes that the merges of one round may upload
+	flagged     bool   // Volume.SetHasTails(true) has succeeded
+
+	mu     sync.Mutex // guards status
+	status Status
+}
+
+// Status describes a backup after its last round.
+type Status struct {
+	// Age is the time since the backup saw the oldest committed record that it does not know to be in
+	// the store. It is 0 if there is no such record. Oldest is that record's partition.
+	Age    time.Duration
+	Oldest string
+	// Err is why the last round failed or left out a partition, or nil.
+	Err       error
+	LastRound time.Time // when the last round stored all that it had read; zero if none has
+	Packs     int       // in the volume's index
+	Bytes     int64     // their total size
+	Deleted   bool      // the backup is disabled, and has deleted all tails
+}
+
+// New returns a backup. Nothing happens until Run or Round is called.
+func New(o Options) *Backup {
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	if o.Log == nil {
+		o.Log = slog.New(slog.DiscardHandler)
+	}
+	if o.MaxPack == 0 {
+		o.MaxPack = 1 << 30
+	}
+	return &Backup{opt: o, mergeBudget: o.MaxPack, progress: progress{logs: map[string]*marks{}}}
+}
+
+// Status returns the current status. Its age continues to grow while a round hangs.
+func (b *Backup) Status() Status {
+	b.mu.Lock()
+	s := b.status
+	b.mu.Unlock()
+	if since, name := b.progress.oldest(); name != "" {
+		s.Age, s.Oldest = max(0, b.opt.Now().Sub(since)), name
+	}
+	return s
+}
+
+// Round runs one round. It uploads about [Options.MaxPack] bytes of new records at most. An error
+// that concerns one partition does not stop the backup of the others.
+func (b *Backup) Round(ctx context.Context) error { return b.run(ctx, &round{merge: true}) }
+
+// Finish runs the last rounds after the unmount. It uploads all missing records, whichever replica
+// is responsible for them, and tells the other replicas not to wait for this one.
+func (b *Backup) Finish(ctx context.Context) error {
+	for {
+		r := &round{last: true}
+		switch err := b.run(ctx, r); {
+		case errors.Is(err, ErrNotKafka), errors.Is(err, ErrNotReady):
+			return nil
+		case !r.stored || !r.backlog:
+			return err
+		}
+	}
+}
+
+// retryDelay is the maximum time until a round that could not begin is repeated.
+const retryDelay = 10 * time.Second
+
+// Run runs a round in every interval, until ctx ends or a disabled backup has deleted its tails.
+func (b *Backup) Run(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer cancel()
+	watching.Go(func() { b.watch(ctx) })
+	var merged time.Time
+	for delay := min(time.Second, b.opt.Interval); ; { // the mount claims the volume meanwhile
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(delay):
+		}
+		began := time.Now()
+		r := &round{merge: began.Sub(merged) >= b.opt.Interval/2, due: began.Add(b.opt.Interval)}
+		if r.merge {
+			merged = began
+		}
+		_ = b.run(ctx, r) // logged, and shown in the status
+		switch delay = time.Until(r.due); {
+		case b.Status().Deleted:
+			return
+		case !r.stored && !r.owner: // it has read no segments, so it is cheap to repeat
+			delay = min(retryDelay, b.opt.Interval)
+		case r.stored && r.backlog:
+			delay = 0
+		}
+	}
+}
+
+// watch notes the high watermarks between rounds, and while a round waits for the store.
+func (b *Backup) watch(ctx context.Context) {
+	tick := time.NewTicker(min(b.opt.Interval/4, 15*time.Second))
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		if watermarks, err := b.opt.Volume.Watermarks(); err == nil { // the next round reports an error
+			b.progress.observe(watermarks, b.opt.Now())
+		}
+	}
+}
+
+// run runs a round, and records its result.
+func (b *Backup) run(ctx context.Context, r *round) error {
+	r.Backup = b
+	err := r.run(ctx)
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return err
+	}
+	problem := err
+	if errors.Is(err, ErrNotReady) {
+		problem = nil
+	}
+	b.mu.Lock()
+	before := b.status.Err
+	b.status.Err, b.status.Deleted = problem, b.status.Deleted || r.deleted
+	if r.stored {
+		b.status.LastRound = r.now
+		b.status.Packs, b.status.Bytes = usage(b.state.stored)
+	}
+	b.mu.Unlock()
+	switch {
+	case errors.Is(problem, ErrWaiting):
+	case problem != nil && (before == nil || errors.Is(before, ErrWaiting)):
+		b.opt.Log.Warn("the backup is not up to date", "err", problem)
+	case problem == nil && before != nil && !errors.Is(before, ErrWaiting):
+		b.opt.Log.Info("the backup has recovered")
+	}
+	return err
+}
+
+// ErrWaiting reports that the volume must not write to the store now. The mount logs the reason.
+var ErrWaiting = errors.New("the backup is on hold")
+
+func usage(x *tail.Index) (packs int, bytes int64) {
+	if x == nil {
+		return 0, 0
+	}
+	for _, size := range x.Packs {
+		bytes += size
+	}
+	return len(x.Packs), bytes
+}

@@ -1,0 +1,157 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+const (
+	// Grace is how long a pack stays after the index has dropped it, for the readers of an earlier
+	// index.
+	Grace = time.Hour
+	// listInterval is the time between two listings of the volume's packs.
+	listInterval = 6 * time.Hour
+)
+
+// listPacks compares the known packs with the store if that is due. It finds the packs that a crash
+// has orphaned, and drops the pieces of packs that have disappeared, so that they are uploaded again.
+// It also has the index written again, because an idle volume would never notice its loss.
+func (r *round) listPacks(ctx context.Context) error {
+	s := r.state
+	if r.last || !s.listed.IsZero() && r.now.Sub(s.listed) < listInterval {
+		return nil
+	}
+	found, err := r.storedPacks(ctx)
+	if err != nil {
+		return err
+	}
+	for id, size := range found {
+		if s.packs[id] == nil {
+			s.packs[id] = &pack{StoredPack: tail.StoredPack{Size: size}}
+		}
+	}
+	lost := map[tail.PackID]bool{}
+	for id := range s.index(tail.Running, r.now).Packs {
+		if size, ok := found[id]; ok && size == s.packs[id].Size {
+			continue
+		}
+		info, err := r.opt.Store.Head(ctx, s.at.PackKey(id)) // a listing may be stale
+		if err != nil && !errors.Is(err, objstore.ErrNotFound) {
+			return err
+		}
+		if info.Size != s.packs[id].Size {
+			lost[id] = true
+		}
+	}
+	s.uncertain = s.uncertain || !s.listed.IsZero()
+	s.listed = r.now
+	if len(lost) > 0 {
+		r.opt.Log.Error("packs of the backup are missing or truncated; the records that are still local are uploaded again", "packs", len(lost), "prefix", s.at.PackPrefix(), alert.Event())
+		for _, rep := range s.replicas {
+			before := len(rep.Pieces)
+			rep.drop(func(p tail.Piece) bool { return lost[p.Pack] })
+			rep.refill = rep.refill || len(rep.Pieces) < before
+		}
+	}
+	return nil
+}
+
+// storedPacks lists the volume's packs, and returns their sizes.
+func (r *round) storedPacks(ctx context.Context) (map[tail.PackID]int64, error) {
+	found := map[tail.PackID]int64{}
+	err := objstore.EachPage(ctx, r.opt.Store, r.state.at.PackPrefix(), func(page []objstore.Info) error {
+		for _, o := range page {
+			if _, id, ok := tail.ParsePackKey(o.Key); ok {
+				found[id] = o.Size
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("list the packs: %w", err)
+	}
+	return found, nil
+}
+
+// deleteUnused deletes the packs that the stored index has not had for the grace period. The index
+// must describe the current state.
+func (r *round) deleteUnused(ctx context.Context) error {
+	s, now := r.state, r.opt.Now()
+	var due []tail.PackID
+	for id, p := range s.packs {
+		switch _, used := s.stored.Packs[id]; {
+		case used:
+		case p.unused.IsZero():
+			p.unused = now
+		case now.Sub(p.unused) >= Grace:
+			due = append(due, id)
+		}
+	}
+	return r.deletePacks(ctx, due)
+}
+
+func (r *round) deletePacks(ctx context.Context, ids []tail.PackID) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	if err := r.confirmOwner(ctx); err != nil {
+		return err
+	}
+	keys := make([]string, len(ids))
+	for i, id := range ids {
+		keys[i] = r.state.at.PackKey(id)
+	}
+	if err := r.opt.Store.Delete(ctx, keys...); err != nil {
+		return fmt.Errorf("delete unused packs: %w", err)
+	}
+	for _, id := range ids {
+		delete(r.state.packs, id)
+	}
+	return nil
+}
+
+// retire is the round of a disabled backup. For a few rounds it keeps the index in step with the
+// logs, and announces that the pieces will go. Then it deletes the index and all packs.
+func (r *round) retire(ctx context.Context) error {
+	s := r.state
+	if s.stored != nil && s.disabledRounds < handoverRounds {
+		if s.disabledRounds == 0 {
+			r.opt.Log.Warn("backup.enabled is off, but the store has tails of this volume; they are deleted soon", "in", handoverRounds*r.opt.Interval)
+		}
+		if err := r.storeIndex(ctx, tail.Disabled); err != nil {
+			return err
+		}
+		s.disabledRounds++
+		return nil
+	}
+	if err := r.confirmOwner(ctx); err != nil {
+		return err
+	}
+	if err := r.opt.Store.Delete(ctx, s.at.IndexKey()); err != nil {
+		return fmt.Errorf("delete the tail index: %w", err)
+	}
+	s.stored = nil
+	found, err := r.storedPacks(ctx)
+	if err != nil {
+		return err
+	}
+	var ids []tail.PackID
+	for id := range found {
+		ids = append(ids, id)
+	}
+	if err := r.deletePacks(ctx, ids); err != nil {
+		return err
+	}
+	if err := r.opt.Volume.SetHasTails(false); err != nil {
+		return err
+	}
+	r.stored, r.deleted = true, true
+	r.opt.Log.Info("the tails of this volume were deleted from the store")
+	return nil
+}

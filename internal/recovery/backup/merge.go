@@ -1,0 +1,164 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/tail"
+)
+
+// A partition keeps up to maxPieces small pieces. When it has more, the newest pieces of the lowest
+// level are merged into one piece of the next level. With k pieces, this binomial scheme writes each
+// byte at most w times during the first (k+w choose w) uploads. For k = 39 and w = 3 these are
+// 11,480, more than the minutes of a week, after which Kafka rolls a segment by default.
+const (
+	maxPieces = 39
+	// largePiece is the size in bytes from which a piece is worth a GET of its own.
+	largePiece = 4 << 20
+	// A pack is sparse if the index uses less than one in sparseRatio of its bytes. Its pieces are
+	// then written again, so that a few small pieces do not keep a large pack.
+	sparseRatio = 8
+	// minMergeBudget is the lowest limit for the merges of a round, in bytes.
+	minMergeBudget = 1 << 20
+)
+
+// rewrite is a span of a replica that is read from the local disk again, and replaces its pieces.
+type rewrite struct {
+	rep *replica
+	span
+	size  int64 // estimated
+	level uint8
+}
+
+// mergePieces uploads one pack with merged pieces and with the pieces of sparse packs. It gives up
+// when the next round is due, and then tries less in that round.
+func (r *round) mergePieces(ctx context.Context) error {
+	if !r.merge {
+		return nil
+	}
+	limited := ctx
+	if !r.due.IsZero() {
+		var cancel context.CancelFunc
+		limited, cancel = context.WithTimeout(ctx, max(time.Until(r.due), r.opt.Interval/4))
+		defer cancel()
+	}
+	p := r.newPacker(math.MaxInt64)
+	defer p.close()
+	for _, w := range r.rewrites() {
+		if p.pack.Size() >= r.mergeBudget || limited.Err() != nil {
+			break
+		}
+		// After an error the old pieces stay, and they are as valid as before.
+		if s, err := p.read(limited, w.rep, w.span); err == nil && len(s.pieces) > 0 && s.pieces[len(s.pieces)-1].Next == w.next {
+			for i := range s.pieces {
+				s.pieces[i].Level = w.level
+			}
+			p.keep(s)
+		}
+	}
+	err := r.storePack(limited, p)
+	switch {
+	case err != nil && !r.due.IsZero() && (limited.Err() != nil || errors.Is(err, context.DeadlineExceeded)):
+		r.mergeBudget = max(min(r.mergeBudget, p.pack.Size())/2, minMergeBudget)
+		return ctx.Err()
+	case err == nil && len(p.stretches) > 0:
+		r.mergeBudget = min(r.mergeBudget+r.mergeBudget/4, r.opt.MaxPack)
+	}
+	return err
+}
+
+// rewrites returns the merges that are due and then the pieces of sparse packs, the smallest first.
+func (r *round) rewrites() []rewrite {
+	replicas := r.state.sorted()
+	sparse := r.state.sparsePacks(replicas)
+	var merges, moves []rewrite
+	for _, rep := range replicas {
+		if rep.log == nil {
+			continue
+		}
+		m, ok := rep.merge(r.mergeBudget)
+		if ok {
+			merges = append(merges, m)
+		}
+		for _, p := range rep.Pieces {
+			if sparse[p.Pack] && rep.isLocal(p) && (!ok || p.Next <= m.from) {
+				moves = append(moves, rewrite{rep, span{p.From, p.Next}, p.Size, p.Level})
+			}
+		}
+	}
+	bySize := func(a, b rewrite) int { return cmp.Compare(a.size, b.size) }
+	slices.SortStableFunc(merges, bySize)
+	slices.SortStableFunc(moves, bySize)
+	return append(merges, moves...)
+}
+
+// sparsePacks returns the packs of which the index uses little.
+func (s *state) sparsePacks(replicas []*replica) map[tail.PackID]bool {
+	used := map[tail.PackID]int64{}
+	for _, rep := range replicas {
+		for _, p := range rep.Pieces {
+			used[p.Pack] += p.Size
+		}
+	}
+	sparse := map[tail.PackID]bool{}
+	for id, n := range used {
+		if n < s.packs[id].Size/sparseRatio {
+			sparse[id] = true
+		}
+	}
+	return sparse
+}
+
+// isLocal reports whether a piece can be read from the local log again.
+func (r *replica) isLocal(p tail.Piece) bool {
+	l := r.log
+	first, last := max(l.segmentOf(p.From), 0), l.segmentOf(p.Next-1)
+	return p.From >= l.Cleaned && p.Next <= l.Watermark && last >= 0 && !slices.ContainsFunc(l.Segments[first:last+1], func(s Segment) bool { return s.Uploaded })
+}
+
+// merge returns the merge that is due, with about budget bytes at most.
+func (r *replica) merge(budget int64) (rewrite, bool) {
+	small := r.smallPieces()
+	n := len(small)
+	if n <= maxPieces {
+		return rewrite{}, false
+	}
+	// The merge takes whole levels, from the lowest on, until few enough pieces remain.
+	i := n - 1
+	for size := small[i].Size; i > 0 && (i >= maxPieces || small[i-1].Level <= small[i].Level); i-- {
+		if size += small[i-1].Size; size > budget && i < n-1 {
+			break
+		}
+	}
+	w := rewrite{rep: r, span: span{small[i].From, small[n-1].Next}}
+	for _, p := range small[i:] {
+		w.size, w.level = w.size+p.Size, max(w.level, min(p.Level, math.MaxUint8-1)+1)
+	}
+	return w, true
+}
+
+// smallPieces returns the newest pieces that may be merged. They are small, in one segment, and have
+// few records of other replicas between them.
+func (r *replica) smallPieces() []tail.Piece {
+	n := len(r.Pieces)
+	if n <= maxPieces || !r.isLocal(r.Pieces[n-1]) {
+		return nil
+	}
+	base := r.log.Segments[r.log.segmentOf(r.Pieces[n-1].Next-1)].Base
+	i := n
+	for ; i > 0; i-- {
+		p := r.Pieces[i-1]
+		between := 0.0 // bytes, estimated
+		if i < n {
+			between = float64(r.Pieces[i].From-p.Next) * float64(p.Size) / float64(p.Next-p.From)
+		}
+		if p.Size >= largePiece || p.From < base || between >= largePiece {
+			break
+		}
+	}
+	return r.Pieces[i:]
+}

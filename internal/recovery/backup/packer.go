@@ -1,0 +1,189 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// packer builds a pack from local segments. It keeps the segments open, and no records in memory.
+type packer struct {
+	volume    Volume
+	pack      *tail.Pack
+	limit     int64
+	files     []File
+	buf       []byte
+	stretches []stretch // the pieces that the index will have
+}
+
+// stretch is a sequence of pieces of one replica, without offsets between them.
+type stretch struct {
+	rep     *replica
+	pieces  []tail.Piece
+	last    cursor
+	lastCRC uint32
+}
+
+func (r *round) newPacker(limit int64) *packer {
+	return &packer{volume: r.opt.Volume, pack: tail.NewPack(r.state.nextPack), limit: limit}
+}
+
+func (p *packer) full() bool { return p.pack.Size() >= p.limit }
+
+func (p *packer) keep(s stretch) {
+	if len(s.pieces) > 0 {
+		p.stretches = append(p.stretches, s)
+	}
+}
+
+func (p *packer) close() {
+	for _, f := range p.files {
+		_ = f.Close() // read-only
+	}
+}
+
+var (
+	errBeyondEnd = errors.New("the high watermark in Kafka's checkpoint is beyond the end of the log")
+	errChanged   = errors.New("the log was truncated or replaced while it was read")
+)
+
+// read adds the batches with the wanted offsets to the pack, until it is full. After an error it
+// still returns the pieces that are valid.
+func (p *packer) read(ctx context.Context, rep *replica, want span) (s stretch, err error) {
+	s.rep = rep
+	l := rep.log
+	for i := max(l.segmentOf(want.from), 0); i < len(l.Segments) && l.Segments[i].Base < want.next && err == nil && !p.full(); i++ {
+		if n := len(s.pieces); n > 0 {
+			want.from = s.pieces[n-1].Next
+		}
+		if err = p.readSegment(ctx, &s, i, want); err != nil {
+			err = fmt.Errorf("segment %d: %w", l.Segments[i].Base, err)
+		}
+	}
+	if errors.Is(err, errBeyondEnd) { // the checkpoint is outdated, so these batches may be uncommitted
+		return stretch{}, err
+	}
+	if len(s.pieces) == 0 {
+		return s, err
+	}
+	switch now, failed := p.volume.History(l.Name); {
+	case failed != nil:
+		return stretch{}, failed
+	case now.TopicID != l.TopicID || now.Epochs.DivergesAt(rep.Epochs) < s.pieces[len(s.pieces)-1].Next:
+		return stretch{}, errChanged
+	}
+	return s, err
+}
+
+// readSegment adds the wanted batches of segment i to a stretch.
+func (p *packer) readSegment(ctx context.Context, s *stretch, i int, want span) error {
+	l := s.rep.log
+	file, err := l.Segments[i].Open(ctx)
+	if err != nil {
+		return err
+	}
+	p.files = append(p.files, file)
+	r := &segmentReader{
+		batchReader: batchReader{file: file, buf: p.buf}, packer: p, stretch: s,
+		base: l.Segments[i].Base, sealed: i+1 < len(l.Segments),
+		want: span{want.from, min(want.next, l.segmentEnd(i))}, piece: tail.Piece{From: want.from},
+	}
+	r.seek(r.base, want.from, s.rep.last)
+	complete, err := r.copyFlushed(ctx)
+	if complete { // a compacted log may have no batches for the last offsets
+		r.piece.Next = r.want.next
+	}
+	r.endPiece()
+	p.buf = r.buf
+	return err
+}
+
+// segmentReader copies the batches of one segment into a pack.
+type segmentReader struct {
+	batchReader
+	packer  *packer
+	stretch *stretch
+	base    uint64
+	sealed  bool
+	want    span
+
+	piece tail.Piece // the one that is being written
+	start int64      // its position in the segment
+}
+
+// copyFlushed is copy for a file whose last writes may still be in the kernel's write-back cache. A
+// verified batch needs no flush, so the kernel is asked only for what is missing, and first in the
+// way that does not block the broker.
+func (r *segmentReader) copyFlushed(ctx context.Context) (complete bool, err error) {
+	complete, err = r.copy(ctx)
+	for _, wait := range []bool{false, true} {
+		if err == nil || ctx.Err() != nil {
+			return complete, err
+		}
+		if failed := r.file.Flush(ctx, wait); failed != nil {
+			return false, failed
+		}
+		complete, err = r.copy(ctx)
+	}
+	switch {
+	case err == nil:
+		return complete, nil
+	case errors.Is(err, io.EOF) && r.sealed:
+		return true, nil
+	case !r.sealed && (errors.Is(err, io.EOF) || errors.Is(err, segment.ErrTorn)):
+		return false, errBeyondEnd
+	}
+	return false, fmt.Errorf("position %d: %w", r.position, err)
+}
+
+// copy copies batches until it has all wanted ones, which complete reports, or the pack is full.
+func (r *segmentReader) copy(ctx context.Context) (complete bool, err error) {
+	for r.lowest < r.want.next {
+		if r.packer.full() || ctx.Err() != nil {
+			return false, ctx.Err()
+		}
+		b, err := r.peek()
+		switch {
+		case err != nil:
+			return false, err
+		case b.Last >= r.want.next:
+			return b.Base >= r.want.next, nil
+		case b.Last >= r.want.from:
+			r.write(b)
+		}
+		r.skip(b)
+	}
+	return true, nil
+}
+
+func (r *segmentReader) write(b batch) {
+	if r.piece.Size+b.Size > tail.MaxPiece {
+		r.endPiece()
+	}
+	if r.piece.Size == 0 {
+		r.start = b.Position
+		if len(r.stretch.pieces) == 0 { // the log may start inside its first batch
+			r.piece.From = min(r.piece.From, b.Base)
+		}
+	}
+	r.packer.pack.Write(b.data)
+	r.piece.Size += b.Size
+	r.piece.Next, r.piece.Epoch = b.Last+1, b.epoch()
+	r.piece.MaxTimestamp = max(r.piece.MaxTimestamp, b.MaxTimestamp/1000*1000)
+	r.stretch.last, r.stretch.lastCRC = cursor{r.base, b.Position, span{b.Base, b.Last + 1}}, b.crc()
+}
+
+func (r *segmentReader) endPiece() {
+	if r.piece.Size == 0 {
+		return
+	}
+	if r.piece.Next != r.stretch.last.offsets.next { // no batch ends the piece
+		r.stretch.lastCRC = 0
+	}
+	r.stretch.pieces = append(r.stretch.pieces, r.packer.pack.EndPiece(r.piece, r.file, r.start))
+	r.piece = tail.Piece{From: r.piece.Next}
+}

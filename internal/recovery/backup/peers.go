@@ -1,0 +1,249 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zeebo/xxh3"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+const (
+	// discoveryRounds is the number of rounds between two searches for the indexes of other volumes.
+	// An unknown peer only causes duplicate uploads.
+	discoveryRounds = 30
+	// settleRounds is the number of rounds in which all indexes are read after a new partition has
+	// appeared, or searched for after the startup. The other replicas publish theirs meanwhile.
+	settleRounds = 3
+	// peerConcurrency is the number of concurrent requests for indexes.
+	peerConcurrency = 8
+)
+
+// peers are the indexes of the other volumes under the same prefix.
+type peers struct {
+	all     map[tail.Location]*peer
+	rounds  int // calls of refresh
+	readAll int // further rounds in which the indexes without a common partition are read too
+}
+
+// peer is the part of another volume's index that concerns this volume.
+type peer struct {
+	info    objstore.Info // of the version that was read
+	changed time.Time     // when this version was first seen; zero if it is the first that was seen
+	seen    time.Time     // like changed, but also set for the first version
+	volume  string
+	running bool
+	// stale is set if this version is so old that the volume's segments and manifests may be gone:
+	// `tierfs gc` keeps the index of a volume that it removes if the packs are needed, and so does a
+	// new volume that takes the name.
+	stale bool
+	// dead is set if this version has stayed in place although the peer had records to publish.
+	dead     bool
+	replicas map[replicaKey]peerReplica
+}
+
+// peerReplica is a current replica of a peer.
+type peerReplica struct {
+	epochs              tail.Epochs
+	uploaded, watermark uint64
+	pieces              spans
+}
+
+// reached reports whether the peer has committed a replica's records up to a high watermark.
+func (p peerReplica) reached(r *replica, watermark uint64) bool {
+	if watermark == 0 || p.watermark < watermark {
+		return watermark == 0
+	}
+	own, other := r.Epochs.At(watermark-1), p.epochs.At(watermark-1)
+	return own == other || own == tail.NoEpoch || other == tail.NoEpoch
+}
+
+// refreshPeers reads the indexes that have changed. After an error a peer keeps its last known
+// state, and soon counts as behind. added is set if the volume has a new partition.
+func (r *round) refreshPeers(ctx context.Context, added bool) {
+	ps := &r.state.peers
+	if r.state.id.Clone {
+		return
+	}
+	if added {
+		ps.readAll = settleRounds
+	}
+	discover := ps.rounds < settleRounds || ps.rounds%discoveryRounds == 0
+	if discover {
+		if err := r.discover(ctx); err != nil {
+			r.opt.Log.Debug("cannot list the tail indexes of other volumes", "err", err)
+		}
+	}
+	var g errgroup.Group
+	g.SetLimit(peerConcurrency)
+	for at, p := range ps.all {
+		if discover || ps.readAll > 0 || len(p.replicas) > 0 {
+			g.Go(func() error { return r.readPeer(ctx, at, p, added) })
+		}
+	}
+	if err := g.Wait(); err != nil {
+		r.opt.Log.Debug("cannot read the tail index of another volume", "err", err)
+	}
+	for _, p := range ps.all {
+		p.stale = r.now.Sub(p.seen) > storefmt.HeartbeatTimeout
+	}
+	ps.rounds, ps.readAll = ps.rounds+1, max(0, ps.readAll-1)
+}
+
+// discover finds the indexes of the other volumes.
+func (r *round) discover(ctx context.Context) error {
+	s := r.state
+	dirs, err := volumeDirs(ctx, r.opt.Store, s.id.Prefix)
+	if err != nil {
+		return err
+	}
+	found := map[tail.Location]*peer{}
+	for _, dir := range dirs {
+		if dir == s.at.Dir {
+			continue
+		}
+		page, err := objstore.NextPage(ctx, r.opt.Store, tail.IndexPrefix(dir), "")
+		if err != nil {
+			return err
+		}
+		for _, o := range page.Objects {
+			if at, ok := tail.ParseIndexKey(o.Key); ok {
+				if found[at] = s.peers.all[at]; found[at] == nil {
+					found[at] = &peer{}
+				}
+			}
+		}
+	}
+	s.peers.all = found
+	return nil
+}
+
+// volumeDirs returns the key directories of the volumes under a prefix. It skips the keys in each
+// directory instead of paging through them.
+func volumeDirs(ctx context.Context, s objstore.Store, prefix string) ([]string, error) {
+	if prefix != "" {
+		prefix += "/"
+	}
+	dirs := map[string]bool{}
+	for after := ""; ; {
+		page, err := objstore.NextPage(ctx, s, prefix, after)
+		if err != nil {
+			return nil, err
+		}
+		for _, o := range page.Objects {
+			after = o.Key
+			if name, _, nested := strings.Cut(strings.TrimPrefix(o.Key, prefix), "/"); nested {
+				after = prefix + name + "0" // '0' follows '/'
+				if backing.ValidName(name) {
+					dirs[prefix+name] = true
+				}
+			}
+		}
+		if !page.More {
+			return slices.Sorted(maps.Keys(dirs)), nil
+		}
+	}
+}
+
+// readPeer updates a peer if its index has changed, or if again is set.
+func (r *round) readPeer(ctx context.Context, at tail.Location, p *peer, again bool) error {
+	info, err := r.opt.Store.Head(ctx, at.IndexKey())
+	same := err == nil && tail.Unchanged(info, p.info)
+	if same && !again {
+		return nil
+	}
+	var x *tail.Index
+	if err == nil {
+		x, err = at.ReadIndex(ctx, r.opt.Store, info.Size)
+	}
+	if errors.Is(err, keyring.ErrKey) { // the peer covers nothing until a later search can read it
+		*p = peer{}
+		return err
+	}
+	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, tail.ErrCorrupt) || errors.Is(err, tail.ErrNewer) {
+		*p = peer{info: info}
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if !same {
+		p.seen = r.now
+	}
+	if !same && p.info.Key != "" {
+		p.changed, p.dead = r.now, false
+	}
+	p.info, p.volume, p.running, p.replicas = info, x.Volume, x.State == tail.Running, map[replicaKey]peerReplica{}
+	// An index of the same volume id in another directory is a copy.
+	if id := r.state.id; x.Clone || x.Cluster != id.Cluster || x.Volume == id.ID || x.State == tail.Disabled {
+		return nil
+	}
+	for _, one := range x.Partitions {
+		if key := (replicaKey{one.Name, one.TopicID}); one.Removed.IsZero() && r.state.replicas[key] != nil {
+			p.replicas[key] = peerReplica{one.Epochs, one.Uploaded, one.Watermark, spansOf(one.Pieces)}
+		}
+	}
+	return nil
+}
+
+// coverage returns the offsets of a replica's history that the peers have stored. The pieces of a
+// removed replica do not count, because their volume deletes them once another has the records.
+func (ps *peers) coverage(r *replica) (out spans) {
+	for _, p := range ps.all {
+		other, ok := p.replicas[r.key()]
+		if !ok {
+			continue
+		}
+		diverges := other.epochs.DivergesAt(r.Epochs)
+		if !p.stale && other.uploaded <= diverges { // beyond that, its last usable segment is unknown
+			out = append(out, span{0, other.uploaded})
+		}
+		for _, s := range other.pieces {
+			out = append(out, span{s.from, min(s.next, diverges)})
+		}
+	}
+	return out.joined()
+}
+
+// markDead marks the peers that have not reached the high watermark that this replica had at the
+// time old, and have not written an index since. Other partitions then need not wait for them.
+func (ps *peers) markDead(r *replica, watermark uint64, old time.Time) {
+	for _, p := range ps.all {
+		if other, ok := p.replicas[r.key()]; ok && !other.reached(r, watermark) && !p.changed.After(old) {
+			p.dead = true
+		}
+	}
+}
+
+// isFirst reports whether no peer that keeps up precedes this volume in the order of a partition's
+// replicas. A peer keeps up if it has reached the given high watermark. All volumes compute the same
+// order, and it differs between partitions, which spreads the uploads.
+func (ps *peers) isFirst(r *replica, volume string, watermark uint64) bool {
+	rank := func(volume string) uint64 { return xxh3.HashString(r.TopicID + "/" + r.Name + "/" + volume) }
+	for _, p := range ps.all {
+		if other, ok := p.replicas[r.key()]; ok && p.running && !p.dead && other.reached(r, watermark) && rank(p.volume) < rank(volume) {
+			return false
+		}
+	}
+	return true
+}
+
+// hasSince reports whether a peer still had the partition in an index that it wrote after a time.
+func (ps *peers) hasSince(r *replica, t time.Time) bool {
+	for _, p := range ps.all {
+		if _, ok := p.replicas[r.key()]; ok && p.changed.After(t) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,296 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/tail"
+)
+
+// handoverRounds is the number of rounds for which pieces stay after their index has said that they
+// will go. Another replica sees that within one round, and uploads the records within three more.
+const handoverRounds = 5
+
+// round is one round of a backup.
+type round struct {
+	*Backup
+	merge bool      // merge pieces
+	last  bool      // the volume is unmounted
+	due   time.Time // when the next round begins, by the real clock; zero if that is unknown
+
+	now time.Time
+	// old is the time before which a record is overdue if it is in no store. The first replica has had
+	// a round for it since. A replica that steps in then uploads it within three intervals of its
+	// commit.
+	old time.Time
+
+	owner    bool    // CheckOwner has succeeded
+	problems []error // of single partitions
+	stored   bool    // the store has this round's index
+	backlog  bool    // the pack was full
+	deleted  bool    // see Status.Deleted
+}
+
+func (r *round) run(ctx context.Context) error {
+	id, err := r.opt.Volume.Identity()
+	if err != nil {
+		return err
+	}
+	held := r.opt.Volume.Prepare(ctx)
+	logs, err := r.opt.Volume.Logs()
+	if err != nil {
+		return err
+	}
+	r.now = r.opt.Now()
+	r.old = r.now.Add(-r.opt.Interval * 3 / 2)
+	if !r.opt.Disabled {
+		r.progress.track(logs, r.now)
+	}
+	if held != nil {
+		r.state = nil // a copy of this disk may own the volume meanwhile, and replace its index and packs
+		return fmt.Errorf("%w: %w", ErrWaiting, held)
+	}
+	if r.state == nil || r.state.id != id {
+		if r.state, err = r.load(ctx, id); err != nil {
+			return err
+		}
+	}
+	added := r.state.follow(logs, r.now)
+	if r.opt.Disabled {
+		return r.retire(ctx)
+	}
+	if !r.flagged { // a full disk must not stop the backup; the next round tries again
+		r.flagged = r.opt.Volume.SetHasTails(true) == nil
+	}
+	r.checkLogs(ctx, logs)
+	r.refreshPeers(ctx, added)
+	r.expireRemoved()
+	listing := r.listPacks(ctx)
+	if err := r.upload(ctx); err != nil {
+		return err
+	}
+	if r.last {
+		return r.problem()
+	}
+	return cmp.Or(r.problem(), listing, r.deleteUnused(ctx), r.mergePieces(ctx))
+}
+
+// fail notes an error that concerns one partition.
+func (r *round) fail(name string, err error) {
+	r.problems = append(r.problems, fmt.Errorf("%s: %w", name, err))
+}
+
+// problem summarizes the errors of single partitions.
+func (r *round) problem() error {
+	switch n := len(r.problems); n {
+	case 0:
+		return nil
+	case 1:
+		return r.problems[0]
+	default:
+		return fmt.Errorf("%w (and %d more errors)", r.problems[0], n-1)
+	}
+}
+
+var errNoTopicID = errors.New("partition.metadata has no topic id, which the backup needs; Kafka writes it from version 2.8 on")
+
+// checkLogs reports the logs that cannot be backed up, and drops the pieces of logs that were
+// rewritten although their leader epochs do not show it.
+func (r *round) checkLogs(ctx context.Context, logs []Log) {
+	for i := range logs {
+		switch l := &logs[i]; {
+		case l.Off:
+		case l.Err != nil:
+			r.fail(l.Name, l.Err)
+		case l.TopicID == "":
+			if l.Watermark > l.Uploaded {
+				r.fail(l.Name, errNoTopicID)
+			}
+		default:
+			rep := r.state.replicas[replicaKey{l.Name, l.TopicID}]
+			if rewritten(ctx, rep) {
+				r.opt.Log.Info("a log differs from its stored tail, which is uploaded again", "partition", l.Name)
+				rep.drop(func(tail.Piece) bool { return true })
+				rep.refill = true
+			}
+		}
+	}
+}
+
+// expireRemoved forgets the removed replicas whose records the remaining replicas have stored, and
+// those of topics that were deleted long enough ago.
+func (r *round) expireRemoved() {
+	s := r.state
+	for key, rep := range s.replicas {
+		if rep.Removed.IsZero() || rep.removedRounds < handoverRounds {
+			continue
+		}
+		others := s.peers.coverage(rep)
+		moved := s.peers.hasSince(rep, rep.Removed.Add(2*r.opt.Interval)) &&
+			!slices.ContainsFunc(rep.Pieces, func(p tail.Piece) bool { return !others.covers(span{p.From, p.Next}) })
+		if moved || r.now.Sub(rep.Removed) >= max(r.opt.KeepDeleted, handoverRounds*r.opt.Interval) {
+			delete(s.replicas, key)
+		}
+	}
+}
+
+// missing returns the committed offsets of a replica that are in no store, and notes the first.
+func (r *round) missing(rep *replica) spans {
+	l := rep.log
+	stored := slices.Concat(l.uploaded(), spansOf(rep.Pieces), r.state.peers.coverage(rep)).joined()
+	gaps := slices.DeleteFunc(stored.gaps(span{0, l.Watermark}), func(s span) bool { return s == rep.void })
+	first := stored.gaps(span{l.Watermark, math.MaxUint64})[0].from
+	if len(gaps) > 0 {
+		first = gaps[0].from
+	}
+	r.progress.setStored(rep.Name, first, r.now, r.old)
+	return gaps
+}
+
+// task is the new records of one replica that this round uploads.
+type task struct {
+	rep   *replica
+	gaps  spans
+	first bool // this volume is responsible for the partition, and does not merely step in
+}
+
+// plan returns what this volume has to upload. Its own partitions come first, and among them those
+// with the fewest missing offsets, so that a backlog in one does not delay the others.
+func (r *round) plan() (tasks []task) {
+	s := r.state
+	settled := map[*replica]uint64{}
+	for _, rep := range s.sorted() {
+		if rep.log == nil {
+			continue
+		}
+		gaps := r.missing(rep)
+		settled[rep] = r.progress.watermarkAt(rep.Name, r.old)
+		s.peers.markDead(rep, settled[rep], r.old)
+		if rep.refill = rep.refill && len(gaps) > 0; len(gaps) > 0 && gaps[0].from >= rep.log.Cleaned {
+			tasks = append(tasks, task{rep: rep, gaps: gaps})
+		}
+	}
+	for i := range tasks {
+		t := &tasks[i]
+		t.first = t.rep.refill || s.peers.isFirst(t.rep, s.id.ID, settled[t.rep])
+	}
+	tasks = slices.DeleteFunc(tasks, func(t task) bool { return !t.first && !r.last && t.gaps[0].from >= settled[t.rep] })
+	weight := func(t task) uint64 {
+		n := min(t.gaps[len(t.gaps)-1].next-t.gaps[0].from, 1<<62)
+		if !t.first {
+			n += 1 << 62
+		}
+		return n
+	}
+	slices.SortStableFunc(tasks, func(a, b task) int { return cmp.Compare(weight(a), weight(b)) })
+	return tasks
+}
+
+// upload stores the new records as one pack, and then the index.
+func (r *round) upload(ctx context.Context) error {
+	tasks := r.plan()
+	if len(tasks) > 0 { // first, so that an outage does not cost a pass over the backlog in each round
+		if err := r.confirmOwner(ctx); err != nil {
+			return err
+		}
+	}
+	p := r.newPacker(r.opt.MaxPack)
+	defer p.close()
+	for _, t := range tasks {
+		for _, gap := range t.gaps {
+			if p.full() {
+				break
+			}
+			one, err := p.read(ctx, t.rep, gap)
+			p.keep(one)
+			switch {
+			case ctx.Err() != nil:
+				return ctx.Err()
+			case err != nil:
+				r.fail(t.rep.Name, err)
+			case len(one.pieces) == 0:
+				t.rep.void = gap
+			}
+		}
+	}
+	r.backlog = p.full() && len(p.stretches) > 0
+	if err := r.storePack(ctx, p); err != nil {
+		return err
+	}
+	writer := tail.Running
+	if r.last {
+		writer = tail.Unmounted
+	}
+	if err := r.storeIndex(ctx, writer); err != nil {
+		return err
+	}
+	for _, t := range tasks {
+		r.missing(t.rep)
+	}
+	return nil
+}
+
+// confirmOwner must precede each write to the store. It sends requests once per round.
+func (r *round) confirmOwner(ctx context.Context) error {
+	if r.owner {
+		return nil
+	}
+	if err := r.opt.Volume.CheckOwner(ctx); err != nil {
+		return err
+	}
+	r.owner = true
+	return nil
+}
+
+// storePack uploads a pack, and gives its pieces to their replicas.
+func (r *round) storePack(ctx context.Context, p *packer) error {
+	if len(p.stretches) == 0 {
+		return nil
+	}
+	if err := r.confirmOwner(ctx); err != nil {
+		return err
+	}
+	s := r.state
+	stored, err := s.at.WritePack(ctx, r.opt.Store, p.pack)
+	s.packs[p.pack.ID] = &pack{StoredPack: stored} // it may exist after a failed PUT too
+	s.nextPack++
+	if err != nil {
+		return err
+	}
+	for _, one := range p.stretches {
+		one.rep.add(one)
+	}
+	return nil
+}
+
+// storeIndex writes the index, unless the store has it already and with the active key.
+func (r *round) storeIndex(ctx context.Context, writer tail.State) error {
+	s := r.state
+	key, err := keyring.ActiveName(ctx, r.opt.Store)
+	if err != nil {
+		return err
+	}
+	if x := s.index(writer, r.now); !s.isStored(x) || key != s.storedKey {
+		if err := r.confirmOwner(ctx); err != nil {
+			return err
+		}
+		s.uncertain = true
+		if err := s.at.WriteIndex(ctx, r.opt.Store, x); err != nil {
+			return err
+		}
+		s.stored, s.uncertain, s.storedKey = x, false, key
+	}
+	r.stored = true
+	for _, rep := range s.replicas {
+		if !rep.Removed.IsZero() && !r.backlog {
+			rep.removedRounds++
+		}
+	}
+	return nil
+}

@@ -1,0 +1,125 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// state is what the backup knows about the store, for one identity of the volume.
+type state struct {
+	id       Identity
+	at       tail.Location
+	replicas map[replicaKey]*replica
+	peers    peers
+
+	stored    *tail.Index // the index that was last read or written; nil if there is none
+	uncertain bool        // the store may have another index, for example after a failed PUT
+	storedKey string      // the name of the key with which this process has stored it, or ""
+
+	nextPack tail.PackID
+	packs    map[tail.PackID]*pack // all that may exist
+	listed   time.Time             // when the packs were last listed
+
+	disabledRounds int // rounds that have ended with an index in the state Disabled
+}
+
+// pack is a pack that may exist in the store.
+type pack struct {
+	tail.StoredPack
+	unused time.Time // since when the stored index has not had it; zero if it has or may have
+}
+
+// load reads the stored index.
+func (b *Backup) load(ctx context.Context, id Identity) (*state, error) {
+	s := &state{
+		id: id, at: tail.Location{Dir: storefmt.JoinKey(id.Prefix, id.Name), ID: tail.IDOf(id.ID, id.Cluster)},
+		replicas: map[replicaKey]*replica{}, packs: map[tail.PackID]*pack{}, nextPack: tail.PackID(rand.Uint64() >> 1),
+	}
+	x, err := s.at.ReadIndex(ctx, b.opt.Store, 0)
+	switch {
+	case errors.Is(err, objstore.ErrNotFound):
+		return s, nil
+	case errors.Is(err, tail.ErrCorrupt), errors.Is(err, objstore.ErrArchived):
+		b.opt.Log.Warn("the stored tail index is unusable; all tails are uploaded again", "err", err)
+		return s, nil
+	case errors.Is(err, tail.ErrNewer):
+		return nil, fmt.Errorf("%w; upgrade tierfs, or delete that object", err)
+	case err != nil:
+		return nil, err
+	}
+	s.stored = x
+	for _, p := range x.Partitions {
+		r := &replica{Partition: p}
+		s.replicas[r.key()] = r
+	}
+	for id := range x.Packs {
+		s.packs[id] = &pack{StoredPack: x.Pack(id)}
+	}
+	return s, nil
+}
+
+// follow adopts a snapshot of all logs, and reports whether one of them is new.
+func (s *state) follow(logs []Log, now time.Time) (added bool) {
+	byName := make(map[string]*Log, len(logs))
+	for i := range logs {
+		l := &logs[i]
+		byName[l.Name] = l
+		if key := (replicaKey{l.Name, l.TopicID}); l.Err == nil && !l.Off && l.TopicID != "" && s.replicas[key] == nil {
+			s.replicas[key], added = &replica{Partition: tail.Partition{Name: l.Name, TopicID: l.TopicID}}, true
+		}
+	}
+	for key, r := range s.replicas {
+		r.log = nil
+		switch l := byName[r.Name]; {
+		case l != nil && l.Err != nil:
+		case l != nil && l.Off:
+			if r.Removed.IsZero() {
+				delete(s.replicas, key)
+			}
+		case l != nil && l.TopicID == r.TopicID:
+			r.follow(l)
+		case r.Removed.IsZero():
+			r.Removed = now
+		}
+	}
+	return added
+}
+
+// sorted returns the replicas by name and topic id.
+func (s *state) sorted() []*replica {
+	return slices.SortedFunc(maps.Values(s.replicas), func(a, b *replica) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.TopicID, b.TopicID))
+	})
+}
+
+// index returns the index that describes the state.
+func (s *state) index(writer tail.State, now time.Time) *tail.Index {
+	x := &tail.Index{
+		Volume: s.id.ID, Cluster: s.id.Cluster, Node: s.id.Node, Clone: s.id.Clone, State: writer, Written: now,
+		Packs: map[tail.PackID]int64{},
+	}
+	for _, r := range s.sorted() {
+		x.Partitions = append(x.Partitions, r.Partition)
+		for _, p := range r.Pieces {
+			x.AddPack(p.Pack, s.packs[p.Pack].StoredPack)
+		}
+	}
+	return x
+}
+
+// isStored reports whether the store is known to have an index with the content of x.
+func (s *state) isStored(x *tail.Index) bool {
+	return s.stored != nil && !s.uncertain && s.stored.State == x.State && s.stored.Node == x.Node &&
+		reflect.DeepEqual(s.stored.Partitions, x.Partitions)
+}

@@ -1,0 +1,261 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"sort"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/upload"
+)
+
+// Tiered is the [Volume] of a mount. Only the first three fields are required.
+type Tiered struct {
+	Volume *tier.Volume
+	Root   int    // a descriptor of the backing directory
+	Prefix string // the store's key prefix
+
+	// Manifests writes the volume's manifests. Without it, all uploaded segments count as listed.
+	Manifests *upload.Manifests
+	// ManifestTimeout is how long a round waits for Manifests.
+	ManifestTimeout time.Duration
+	// Paused reports whether the operator has paused uploads.
+	Paused func() bool
+	// Off reports whether the settings turn tiering off for a topic.
+	Off func(topic string) bool
+	// Flush implements [File.Flush] for the file at a path below the mount point. It is nil without
+	// the write-back cache.
+	Flush func(ctx context.Context, path string, inode uint64, wait bool) error
+
+	unlisted bool // the stored manifests may lack uploaded segments
+}
+
+// maxFile is the limit for Kafka's checkpoints and other small files, in bytes.
+const maxFile = 64 << 20
+
+// Identity implements [Volume].
+func (t *Tiered) Identity() (Identity, error) {
+	switch broker := t.Volume.Broker(); {
+	case broker == nil:
+		return Identity{}, ErrNotReady
+	case broker.Kind() != layout.Kafka:
+		return Identity{}, fmt.Errorf("%w, and this volume has the layout %s", ErrNotKafka, broker.Kind())
+	case t.Volume.Unread() > 0:
+		return Identity{}, ErrNotReady
+	}
+	meta, err := readOptional(t.Root, storefmt.MetaFile)
+	if err != nil {
+		return Identity{}, err
+	}
+	v := t.Volume.Identity()
+	id := Identity{
+		Prefix: t.Prefix, Name: v.Name, ID: v.ID, Clone: t.Volume.IsClone(),
+		Cluster: valueOf(meta, "cluster.id="), Node: cmp.Or(valueOf(meta, "node.id="), valueOf(meta, "broker.id=")),
+	}
+	switch {
+	case id.Cluster != "":
+		return id, nil
+	case len(t.Volume.Partitions()) == 0:
+		return Identity{}, ErrNotReady
+	}
+	return Identity{}, fmt.Errorf("%s has no cluster.id, which the backup needs", storefmt.MetaFile)
+}
+
+// valueOf returns the rest of the line of a file that begins with key.
+func valueOf(file []byte, key string) string {
+	for line := range strings.Lines(string(file)) {
+		if value, ok := strings.CutPrefix(strings.TrimSpace(line), key); ok {
+			return strings.TrimSpace(value)
+		}
+	}
+	return ""
+}
+
+// readOptional returns no bytes for a file that does not exist.
+func readOptional(dir int, name string) ([]byte, error) {
+	b, err := durable.ReadFile(dir, name, maxFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return b, err
+}
+
+// Prepare implements [Volume].
+func (t *Tiered) Prepare(ctx context.Context) error {
+	if t.Paused != nil && t.Paused() {
+		return upload.ErrPaused
+	}
+	if err := t.Volume.Owner(); err != nil || t.Manifests == nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, t.ManifestTimeout)
+	defer cancel()
+	t.unlisted = !t.Manifests.Sync(ctx)
+	return nil
+}
+
+// CheckOwner implements [Volume].
+func (t *Tiered) CheckOwner(ctx context.Context) error { return t.Volume.CheckOwner(ctx) }
+
+// SetHasTails implements [Volume].
+func (t *Tiered) SetHasTails(has bool) error {
+	step := "tails:clear"
+	if has {
+		step = "tails:set"
+	}
+	return t.Volume.Attached().Step(step, func() error { return backing.SetHasTails(t.Volume.StateDir(), has) })
+}
+
+// Watermarks implements [Volume].
+func (t *Tiered) Watermarks() (map[string]uint64, error) { return t.checkpoint(storefmt.WatermarkFile) }
+
+// checkpoint returns the offsets in one of Kafka's checkpoint files, by partition name.
+func (t *Tiered) checkpoint(name string) (map[string]uint64, error) {
+	b, err := readOptional(t.Root, name)
+	if err != nil || len(b) == 0 {
+		return nil, err
+	}
+	offsets, err := layout.ParseCheckpoint(b)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	byName := make(map[string]uint64, len(offsets))
+	for p, offset := range offsets {
+		byName[p.Topic+"-"+p.Number] = offset
+	}
+	return byName, nil
+}
+
+// checkpoint is one of Kafka's checkpoint files. Its entries have no topic id, so those in a file
+// that is older than a partition may be of an earlier topic with the same name.
+type checkpoint struct {
+	offsets map[string]uint64
+	written time.Time
+}
+
+func (t *Tiered) datedCheckpoint(name string) (c checkpoint, err error) {
+	c.written = modified(t.Root, name) // first, because the broker may replace the file
+	c.offsets, err = t.checkpoint(name)
+	return c, err
+}
+
+// offset returns the entry of a partition that was created at a time, or 0.
+func (c checkpoint) offset(name string, created time.Time) uint64 {
+	if c.written.Before(created) && !created.After(time.Now()) {
+		return 0
+	}
+	return c.offsets[name]
+}
+
+// modified returns the modification time of a file, or the zero time if it is unknown.
+func modified(dir int, path string) time.Time {
+	var st unix.Stat_t
+	if sys.Stat(dir, path, &st) != nil {
+		return time.Time{}
+	}
+	return time.Unix(st.Mtim.Unix())
+}
+
+// Logs implements [Volume].
+func (t *Tiered) Logs() ([]Log, error) {
+	watermarks, err := t.datedCheckpoint(storefmt.WatermarkFile)
+	if err != nil {
+		return nil, err
+	}
+	starts, err := t.datedCheckpoint(storefmt.LogStartFile)
+	if err != nil {
+		return nil, err
+	}
+	broker := t.Volume.Broker()
+	cleaned, _ := t.datedCheckpoint(broker.CompactedFile()) // if it is unreadable, the cleaner cannot run
+	var logs []Log
+	for _, p := range t.Volume.Partitions() {
+		l := Log{Name: p.Path()}
+		name, excluded := broker.Classify(l.Name)
+		if excluded != "" || broker.Moving(l.Name) {
+			continue
+		}
+		if l.Off = p.Reason() == tier.ReasonLeft || t.Off != nil && t.Off(name.Topic); !l.Off {
+			l.History, l.Err = t.History(l.Name)
+			created := modified(t.Root, l.Name+"/"+storefmt.TopicFile)
+			l.Watermark, l.Start = watermarks.offset(l.Name, created), starts.offset(l.Name, created)
+			l.Compacted, l.Cleaned = p.Compacted(), cleaned.offset(l.Name, created)
+			l.Err = cmp.Or(l.Err, t.addSegments(&l, p))
+		}
+		if p.Path() == l.Name { // otherwise the files were of a directory that has taken its name
+			logs = append(logs, l)
+		}
+	}
+	return logs, nil
+}
+
+// addSegments completes a log from its partition's segments.
+func (t *Tiered) addSegments(l *Log, p *tier.Partition) error {
+	if p.Reason() == tier.ReasonHiddenFile {
+		return errors.New(string(tier.ReasonHiddenFile))
+	}
+	segments, incomplete := p.SegmentsInSwap()
+	if len(segments) == 0 {
+		return nil
+	}
+	active := segments[len(segments)-1].Start
+	l.Start, l.Cleaned = max(l.Start, p.FirstOffset()), min(max(l.Cleaned, incomplete), active)
+	if t.Manifests != nil {
+		var known bool
+		l.Uploaded, known = t.Manifests.Listed(p)
+		l.Unlisted = !known
+	} else if rest := p.NotHeld(); len(rest) > 0 {
+		l.Uploaded = rest[0].Start
+	}
+	l.Uploaded = max(min(l.Uploaded, active), l.Start)
+	// Only a manifest says which uploads belong to a compacted log.
+	findable := !t.unlisted && !l.Compacted
+	first := sort.Search(len(segments), func(i int) bool { return segments[i].Start > l.Uploaded }) - 1
+	for _, s := range segments[max(first, 0):] {
+		local := s.State == tier.Local || s.State == tier.Uploaded
+		l.Segments = append(l.Segments, Segment{
+			Base: s.Start, Uploaded: !local || s.State == tier.Uploaded && findable,
+			Open: func(ctx context.Context) (File, error) { return t.open(ctx, p, s) },
+		})
+	}
+	return nil
+}
+
+// History implements [Volume].
+func (t *Tiered) History(name string) (h History, err error) {
+	dir, err := sys.Open(t.Root, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return h, err
+	}
+	defer unix.Close(dir)
+	b, err := readOptional(dir, storefmt.TopicFile)
+	if err != nil {
+		return h, err
+	}
+	h.TopicID = valueOf(b, "topic_id:")
+	if b, err = readOptional(dir, storefmt.LeaderEpochFile); err != nil || len(b) == 0 {
+		return h, err
+	}
+	epochs, err := catalog.ParseEpochs(b)
+	if err != nil {
+		return h, fmt.Errorf("%s: %w", storefmt.LeaderEpochFile, err)
+	}
+	for _, e := range epochs {
+		h.Epochs = append(h.Epochs, tail.Epoch{Epoch: e.Epoch, Start: e.Start})
+	}
+	return h, nil
+}

@@ -1,0 +1,128 @@
+package backup
+
+import (
+	"context"
+	"encoding/binary"
+	"io"
+	"sort"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/pagedrop"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/tier"
+)
+
+// tieredFile is a segment of a [Tiered] volume.
+type tieredFile struct {
+	ctx context.Context // bounds the reads after an eviction
+	t   *Tiered
+	p   *tier.Partition
+	s   tier.Segment
+	fd  int
+	end atomic.Int64 // of the furthest local read
+}
+
+func (t *Tiered) open(ctx context.Context, p *tier.Partition, s tier.Segment) (File, error) {
+	fd, err := s.File.Handle().Open(t.Root, unix.O_RDONLY|unix.O_NOATIME|unix.O_CLOEXEC|unix.O_NOFOLLOW)
+	if err != nil {
+		return nil, err
+	}
+	return &tieredFile{ctx: ctx, t: t, p: p, s: s, fd: fd}, nil
+}
+
+// Close drops what the backup has read from the page cache, because the mount caches the same data.
+func (f *tieredFile) Close() error {
+	pagedrop.Drop(f.fd, 0, f.end.Load())
+	return unix.Close(f.fd)
+}
+
+// ReadAt reads from the store if the segment has been uploaded and evicted since it was opened.
+func (f *tieredFile) ReadAt(b []byte, off int64) (int, error) {
+	from := f.s.File.Source()
+	defer from.Release()
+	if from.Local() {
+		n, err := sys.Reader(f.fd).ReadAt(b, off)
+		f.end.Store(max(f.end.Load(), off+int64(n)))
+		return n, err
+	}
+	return from.ReadAt(f.ctx, b, off)
+}
+
+func (f *tieredFile) Size() (int64, error) {
+	var st unix.Stat_t
+	err := f.s.File.Stat(f.fd, &st)
+	return st.Size, err
+}
+
+// Near searches the offset index. The broker maps that file, so the backing file may lack the newest
+// entries, and ends with zeros while the segment is active.
+func (f *tieredFile) Near(offset uint64) int64 {
+	if offset <= f.s.Start {
+		return 0
+	}
+	fd, err := sys.Open(f.t.Root, f.p.Path()+"/"+segment.Stem(f.s.Start)+".index", unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return 0
+	}
+	defer unix.Close(fd)
+	var st unix.Stat_t
+	if unix.Fstat(fd, &st) != nil {
+		return 0
+	}
+	_ = unix.Fadvise(fd, 0, 0, unix.FADV_RANDOM) // read-ahead would fill the page cache with zeros
+	var entry [8]byte
+	position := int64(0)
+	before := func(i int) bool {
+		if n, _ := sys.Reader(fd).ReadAt(entry[:], int64(i)*8); n < len(entry) || entry == [8]byte{} ||
+			f.s.Start+uint64(binary.BigEndian.Uint32(entry[:])) > offset {
+			return false
+		}
+		position = max(position, int64(binary.BigEndian.Uint32(entry[4:])))
+		return true
+	}
+	n := 1 // doubles, so that a short index costs few reads
+	for int64(n)*8 <= st.Size && before(n-1) {
+		n *= 2
+	}
+	_ = sort.Search(n, func(i int) bool { return !before(i) })
+	return position
+}
+
+// flushTimeout is the timeout for the flush of one file.
+const flushTimeout = 30 * time.Second
+
+func (f *tieredFile) Flush(ctx context.Context, wait bool) error {
+	if f.t.Flush == nil || !f.s.File.Writable() { // the kernel flushes at the last close
+		return nil
+	}
+	var st unix.Stat_t
+	if err := unix.Fstat(f.fd, &st); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
+	defer cancel()
+	return f.t.Flush(ctx, f.p.Path()+"/"+f.s.Name(), st.Ino, wait)
+}
+
+// UploadStore is a store for [Options.Store]. It treats each PUT like that of a segment.
+type UploadStore struct {
+	objstore.Store
+	Features     func() objstore.Features
+	VerifyAlways bool
+	// Throttle applies the bandwidth limit to a body.
+	Throttle func(ctx context.Context, body io.ReaderAt) io.ReaderAt
+}
+
+// Unwrap implements storevalue.Wrapper.
+func (s UploadStore) Unwrap() objstore.Store { return s.Store }
+
+// Put stores a body within the bandwidth limit, and verifies the object.
+func (s UploadStore) Put(ctx context.Context, key string, body objstore.Body, o objstore.PutOptions) error {
+	body.R, body.Unlimited = s.Throttle(ctx, body.R), body.R
+	return objstore.PutVerified(ctx, s.Store, key, body, o, s.Features(), s.VerifyAlways)
+}

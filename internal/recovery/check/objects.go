@@ -1,0 +1,274 @@
+package check
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// confirmations is the number of HEAD requests that must confirm a listing. The newest objects that
+// the listing lacks are looked up by key, because a stale listing lacks the newest objects. If the
+// store does not have them either, the listing is trusted.
+const confirmations = 3
+
+// object is an object that a marker refers to.
+type object struct {
+	remote.Object
+	record markerFile
+}
+
+// checkObjects looks up every object that the markers of a directory refer to. It merges the
+// store's listing with the markers in key order, which costs one request per 1000 objects.
+func (c *checker) checkObjects(ctx context.Context, d *directory) error {
+	slices.SortFunc(d.records, func(a, b markerFile) int {
+		return cmp.Or(strings.Compare(a.keyPrefix(), b.keyPrefix()), cmp.Compare(a.Start, b.Start), compareShared(a, b),
+			cmp.Compare(a.UploadID, b.UploadID), cmp.Compare(a.Hold, b.Hold), strings.Compare(a.name, b.name))
+	})
+	// A segment that is being evicted may have two markers for the same upload.
+	d.records = slices.CompactFunc(d.records, func(a, b markerFile) bool {
+		return a.Incarnation == b.Incarnation && a.Start == b.Start && a.Own() == b.Own()
+	})
+	c.advance(int(d.markers) - len(d.records)) // the other markers have no objects to look up
+	c.checkKey(d)
+	var in *listing
+	var missing []object
+	for i, r := range d.records {
+		if i == 0 || r.keyPrefix() != d.records[i-1].keyPrefix() {
+			in = &listing{store: c.Store, prefix: r.keyPrefix() + "/"}
+		}
+		lacking, err := c.checkUpload(ctx, d, in, r)
+		if err != nil {
+			return err
+		}
+		missing = append(missing, lacking...)
+		c.advance(1)
+	}
+	return c.checkMissing(ctx, d, missing)
+}
+
+// checkUpload checks those objects of a marker that are in the listing, and returns the missing
+// objects.
+func (c *checker) checkUpload(ctx context.Context, d *directory, in *listing, r markerFile) (missing []object, err error) {
+	objects := r.segment().Objects()
+	if r.Shared() {
+		stem := sharekey.Stem(r.partition.Stem(r.Record))
+		objects = append(objects,
+			remote.Object{Key: stem.Ref(r.Hold), Suffix: refSuffix, AtLeast: true}, remote.Object{Key: stem.Bad(), Suffix: badSuffix})
+		d.objects-- // the .bad object is not expected to exist
+	}
+	d.objects += int64(len(objects))
+	slices.SortFunc(objects, func(a, b remote.Object) int { return strings.Compare(a.Key, b.Key) })
+	for _, o := range objects {
+		size, ok, err := in.find(ctx, o.Key)
+		switch {
+		case err != nil:
+			return nil, fmt.Errorf("list %s: %w", in.prefix, err)
+		case o.Suffix == badSuffix && ok:
+			c.reportMarked(d, object{o, r})
+			return missing, nil // .bad sorts before the upload's objects, which need not be read again
+		case o.Suffix == badSuffix:
+		case !ok:
+			missing = append(missing, object{o, r})
+		default:
+			if err := c.checkObject(ctx, d, object{o, r}, size); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return missing, nil
+}
+
+// reportMarked reports an upload that a mount or a repair has marked as damaged.
+func (c *checker) reportMarked(d *directory, o object) {
+	if c.stillReferenced(d, o) {
+		d.foundf(o.record.either(RemoteObjectBytes, LocalObjectBytes), d.at(o), o.record.markedRemedy(),
+			"its object %s is marked as damaged by %s", o.record.partition.Key(o.record.Record, storefmt.LogSuffix), path.Base(o.Key))
+	}
+}
+
+// remedy returns the remedy for a marker whose upload is missing or damaged.
+func (r markerFile) remedy() string {
+	if r.Shared() && strings.HasSuffix(r.name, backing.RemoteSuffix) {
+		return "a mount or `tierfs check --repair` switches to another replica's " +
+			"copy as soon as the store has one; otherwise restore the object"
+	}
+	return "restore the object; a segment that is still local can be uploaded again"
+}
+
+// markedRemedy is the remedy for an upload that is marked as damaged. The mark outlasts a repair of
+// the object's bytes.
+func (r markerFile) markedRemedy() string {
+	if !strings.HasSuffix(r.name, backing.RemoteSuffix) {
+		return "mount the volume if it is not mounted: a mount uploads the local segment again before it evicts it"
+	}
+	return r.remedy() + ", and then delete " + sharekey.Stem(r.partition.Stem(r.Record)).Bad()
+}
+
+// These suffixes stand for the auxiliary keys of a shared upload.
+const (
+	refSuffix = ".ref" // this volume's reference
+	badSuffix = ".bad" // marks the upload as damaged
+)
+
+// segment returns the upload that the marker refers to.
+func (r markerFile) segment() remote.Segment { return remote.Of(r.partition, r.Record) }
+
+// keyPrefix returns the prefix that the marker's objects have in common with other objects of its
+// partition.
+func (r markerFile) keyPrefix() string {
+	if r.Shared() {
+		return r.partition.Shared
+	}
+	return r.partition.Prefix
+}
+
+// compareShared orders two markers with the same base offset by their keys.
+func compareShared(a, b markerFile) int {
+	if !a.Shared() || !b.Shared() {
+		return 0
+	}
+	return slices.Compare(a.LogHash[:], b.LogHash[:])
+}
+
+// checkObject checks an existing object against its marker.
+func (c *checker) checkObject(ctx context.Context, d *directory, o object, size int64) error {
+	least := ""
+	if o.AtLeast {
+		least = "at least "
+	}
+	switch {
+	case o.AtLeast && size > remote.MaxSidecarSize:
+		d.foundf(o.record.either(RemoteObjectSize, LocalObjectSize), d.at(o), o.record.remedy(),
+			"its object %s has %d bytes and was not read; the maximum is %d", o.Key, size, remote.MaxSidecarSize)
+	case !o.Fits(size):
+		d.foundf(o.record.either(RemoteObjectSize, LocalObjectSize), d.at(o), "restore the object",
+			"its object %s has %d bytes; it should have %s%d", o.Key, size, least, o.Size)
+	case c.Deep && o.Suffix != refSuffix:
+		o.Size = size
+		return c.deepObject(ctx, d, o)
+	}
+	return nil
+}
+
+// checkMissing confirms and reports the objects that a listing lacks. They must be sorted by key.
+func (c *checker) checkMissing(ctx context.Context, d *directory, objects []object) error {
+	for i, confirmed := len(objects)-1, 0; i >= 0 && confirmed < confirmations; i-- {
+		info, err := c.Store.Head(ctx, objects[i].Key)
+		switch {
+		case errors.Is(err, objstore.ErrNotFound):
+			confirmed++
+			continue
+		case err != nil:
+			return fmt.Errorf("look for %s: %w", objects[i].Key, err)
+		}
+		confirmed = 0
+		if err := c.checkObject(ctx, d, objects[i], info.Size); err != nil {
+			return err
+		}
+		objects = slices.Delete(objects, i, i+1)
+	}
+	for _, o := range objects {
+		c.reportMissing(d, o)
+	}
+	d.lost = lossPatternOf(d.records, slices.DeleteFunc(objects, func(o object) bool { return o.Suffix == refSuffix }))
+	return nil
+}
+
+// lossPatternOf classifies which of a directory's segments have missing objects. Both slices must
+// be sorted by key.
+func lossPatternOf(records []markerFile, missing []object) lossPattern {
+	segments := 0 // segments with at least one missing object
+	for i, o := range missing {
+		if i == 0 || o.record != missing[i-1].record {
+			segments++
+		}
+	}
+	switch {
+	case segments == 0, segments == len(records):
+		return nothingLost
+	case missing[len(missing)-1].record == records[segments-1]: // a contiguous run of the oldest segments
+		return oldestLost
+	}
+	return someLost
+}
+
+// reportMissing reports a missing object, unless its marker no longer refers to it.
+func (c *checker) reportMissing(d *directory, o object) {
+	if !c.stillReferenced(d, o) {
+		return
+	}
+	if o.Suffix == refSuffix {
+		d.found(ReferenceMissing, d.at(o), "other volumes may delete its shared object, because "+o.Key+" is not in the store",
+			"a mount recreates this reference within a day; `tierfs check --repair` does so immediately")
+		return
+	}
+	d.found(o.record.either(RemoteObjectMissing, LocalObjectMissing), d.at(o), "its object "+o.Key+" is not in the store", o.record.remedy())
+}
+
+// at returns the path of the marker that refers to o.
+func (d *directory) at(o object) string { return path.Join(d.path, o.record.name) }
+
+// either returns evicted if the segment is evicted, and local otherwise.
+func (r markerFile) either(evicted, local Kind) Kind {
+	if strings.HasSuffix(r.name, backing.RemoteSuffix) {
+		return evicted
+	}
+	return local
+}
+
+// stillReferenced reports whether o's marker still refers to o. The broker may have deleted or
+// changed the segment during the check.
+func (c *checker) stillReferenced(d *directory, o object) bool {
+	found := false
+	err := inDir(c.Root, path.Join(".", d.path), func(dir int) error {
+		rec, err := marker.Read(dir, o.record.name)
+		found = err == nil && rec.UploadID == o.record.UploadID
+		return nil
+	})
+	return err == nil && found
+}
+
+// listing looks up keys in the listing of a prefix. It keeps one page in memory.
+type listing struct {
+	store  objstore.Store
+	prefix string
+	page   []objstore.Info // the entries from the last requested key on
+	last   string          // the last key of the page
+	ended  bool            // there are no more pages
+}
+
+// find returns the size of an object, and whether the listing has the object. Keys must be
+// requested in ascending order.
+func (l *listing) find(ctx context.Context, key string) (size int64, ok bool, err error) {
+	for {
+		for len(l.page) > 0 && l.page[0].Key < key {
+			l.page = l.page[1:]
+		}
+		if len(l.page) > 0 {
+			return l.page[0].Size, l.page[0].Key == key, nil
+		}
+		if l.ended {
+			return 0, false, nil
+		}
+		// Skip the keys between the previous page and key.
+		page, err := l.store.List(ctx, l.prefix, max(l.last, key[:len(key)-1]))
+		if err != nil {
+			return 0, false, err
+		}
+		l.page, l.ended = page.Objects, !page.More
+		if len(l.page) > 0 {
+			l.last = l.page[len(l.page)-1].Key
+		}
+	}
+}

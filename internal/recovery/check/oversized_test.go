@@ -1,0 +1,44 @@
+package check
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// inflated lists every sidecar object with a size above the limit.
+type inflated struct{ objstore.Store }
+
+func (s inflated) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+	page, err := s.Store.List(ctx, prefix, after)
+	for i, o := range page.Objects {
+		if strings.HasSuffix(o.Key, storefmt.SideSuffix) {
+			page.Objects[i].Size = remote.MaxSidecarSize + 1
+		}
+	}
+	return page, err
+}
+
+func TestOversizedSidecarIsNotRead(t *testing.T) {
+	d := newDeepChecked(t)
+	rec := d.records[0]
+	rec.Flags, rec.IndexSize = marker.FlagSide, 0
+	d.record(segment.Stem(rec.Start)+".remote", rec)
+	d.putBytes(d.key(rec)+storefmt.SideSuffix, []byte("small"))
+	d.store.SetHook(func(_ context.Context, op, key string) error {
+		if op == "get" && strings.HasSuffix(key, storefmt.SideSuffix) {
+			t.Errorf("%s is read", key)
+		}
+		return nil
+	})
+	_, found, err := d.run(func(o *Options) { o.Deep, o.Store = true, inflated{d.store} })
+	if err != nil || len(found) != 1 || !strings.Contains(found[0], "was not read; the maximum is") {
+		t.Errorf("%q, %v", found, err)
+	}
+}

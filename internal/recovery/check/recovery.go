@@ -1,0 +1,168 @@
+package check
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync/atomic"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// ErrNotChecked means that a recovery test has neither passed nor failed.
+var ErrNotChecked = errors.New("not checked")
+
+const (
+	// maxRecoveryRequests limits the cost of one recovery test.
+	maxRecoveryRequests = 500
+	// A batch is first looked for in firstRead bytes. The size then grows, up to maxRead.
+	firstRead = 64 << 10
+	maxRead   = 64 << 20
+)
+
+// Recovery is a test of whether the recovery commands can read a volume's data. It uses the store
+// alone, and its cost does not grow with the length of a log.
+type Recovery struct {
+	Store               objstore.Store
+	Prefix, SharePrefix string
+	Volume              string // its name
+	Format              segment.Format
+	Samples             []Sample
+}
+
+// Sample is a segment that the stored manifest of its partition lists.
+type Sample struct {
+	Path       string // of the partition, relative to the backing directory
+	Start, End uint64
+	// Local is set if the segment is not evicted. Its object may then be missing, because the mount
+	// uploads it again before an eviction.
+	Local bool
+}
+
+// Run looks up each sample in a new catalog, and decodes its first batch. It returns the number of
+// samples that it has read. The error wraps [ErrNotChecked] if the result says nothing.
+func (r Recovery) Run(ctx context.Context) (read int, err error) {
+	store := &limitedStore{Store: r.Store}
+	c, err := catalog.Open(ctx, catalog.Options{Store: store, Prefix: r.Prefix, SharePrefix: r.SharePrefix, Only: r.Volume})
+	if errors.Is(err, objstore.ErrAuth) { // the credentials may be limited to this volume on purpose
+		return 0, fmt.Errorf("%w: the credentials do not allow reading all of store.prefix: %w", ErrNotChecked, err)
+	}
+	if err != nil {
+		return 0, err
+	}
+	if c.Volume(r.Volume) == nil {
+		return 0, fmt.Errorf("the store's listing does not show the volume %s", r.Volume)
+	}
+	for _, sample := range r.Samples {
+		found, err := r.read(ctx, c, sample)
+		if err != nil {
+			return read, err
+		}
+		if found {
+			read++
+		}
+	}
+	if read == 0 {
+		return 0, fmt.Errorf("%w: the sampled segments are no longer in their logs", ErrNotChecked)
+	}
+	return read, nil
+}
+
+// read decodes the first batch of a sample. found is false if the log need not have the sample.
+func (r Recovery) read(ctx context.Context, c *catalog.Catalog, sample Sample) (found bool, err error) {
+	log, err := r.logOf(ctx, c, sample)
+	if err != nil {
+		return false, err
+	}
+	i := slices.IndexFunc(log.Segments, func(s *catalog.Segment) bool { return s.Start <= sample.End && s.End >= sample.Start })
+	losses := catalog.Losses(log.Findings())
+	switch {
+	case i >= 0:
+	case sample.Local, log.Start > sample.End, log.Compacted && len(losses) == 0:
+		return false, nil
+	default:
+		return false, fmt.Errorf("%s: a recovery would not find the evicted offsets %d to %d: %v", sample.Path, sample.Start, sample.End, losses)
+	}
+	for _, stored := range log.Segments[i].Copies {
+		if err = r.decodeBatch(ctx, log, stored); err == nil {
+			return true, nil
+		}
+	}
+	return false, fmt.Errorf("%s: the segment with the base offset %d: %w", sample.Path, log.Segments[i].Start, err)
+}
+
+// logOf returns a log that has the sample, and possibly none of the earlier segments.
+func (r Recovery) logOf(ctx context.Context, c *catalog.Catalog, sample Sample) (*catalog.Log, error) {
+	v := c.Volume(r.Volume)
+	if r.Format != segment.Generic {
+		return c.Log(ctx, catalog.Query{Name: sample.Path, Volume: v, Alone: true, Seek: catalog.Seek{Offset: sample.Start}})
+	}
+	logs, err := c.PathLogs(ctx, v)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(logs, func(at catalog.PathLog) bool { return at.Path == sample.Path })
+	if i < 0 {
+		return nil, fmt.Errorf("%s: the volume's manifest does not list the directory", sample.Path)
+	}
+	return c.LogAt(ctx, logs[i])
+}
+
+// decodeBatch reads and verifies the first batch of an upload.
+func (r Recovery) decodeBatch(ctx context.Context, log *catalog.Log, stored *catalog.Copy) error {
+	content, rec := log.Content(stored), stored.Record
+	for n := int64(firstRead); n <= maxRead; n *= 4 {
+		data, err := content.ReadRange(ctx, 0, min(n, rec.Size))
+		if err != nil {
+			return err
+		}
+		covered, err := segment.Check(data, r.Format, rec.Start, rec.End)
+		switch {
+		case err != nil:
+			return fmt.Errorf("%s: %w", stored.Key(), err)
+		case covered > 0:
+			return nil
+		case n >= rec.Size:
+			return fmt.Errorf("%s: %w", stored.Key(), segment.ErrTorn)
+		}
+	}
+	return fmt.Errorf("%w: the first batch of %s is too large", ErrNotChecked, stored.Key())
+}
+
+// limitedStore fails the reads beyond maxRecoveryRequests.
+type limitedStore struct {
+	objstore.Store
+	requests atomic.Int64
+}
+
+var errTooCostly = fmt.Errorf("%w: the test would need more than %d requests", ErrNotChecked, maxRecoveryRequests)
+
+// Unwrap implements storevalue.Wrapper.
+func (s *limitedStore) Unwrap() objstore.Store { return s.Store }
+
+func (s *limitedStore) exhausted() bool { return s.requests.Add(1) > maxRecoveryRequests }
+
+func (s *limitedStore) GetRange(ctx context.Context, key string, off, n int64) (io.ReadCloser, error) {
+	if s.exhausted() {
+		return nil, errTooCostly
+	}
+	return s.Store.GetRange(ctx, key, off, n)
+}
+
+func (s *limitedStore) Head(ctx context.Context, key string) (objstore.Info, error) {
+	if s.exhausted() {
+		return objstore.Info{}, errTooCostly
+	}
+	return s.Store.Head(ctx, key)
+}
+
+func (s *limitedStore) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+	if s.exhausted() {
+		return objstore.Page{}, errTooCostly
+	}
+	return s.Store.List(ctx, prefix, after)
+}

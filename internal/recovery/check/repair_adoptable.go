@@ -1,0 +1,95 @@
+package check
+
+import (
+	"errors"
+	"fmt"
+	"path"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// A mount adopts another replica's upload without reading it, and may then evict its own intact copy.
+// No marker names such an upload yet, so the check of the markers does not find its damage.
+
+// verifyAdoptable reads the shared uploads that the volume's local segments may still adopt, and
+// marks the damaged ones. It does nothing unless the check is deep.
+func (r *repairer) verifyAdoptable() error {
+	if !r.Deep || r.SharedDir == "" || r.Rules == nil {
+		return nil
+	}
+	if own, err := r.ownStore(); !own || err != nil {
+		return err
+	}
+	dirs, err := r.c.directories(r.ctx)
+	if err != nil {
+		return err
+	}
+	for _, at := range dirs {
+		if _, excluded := r.Rules.Classify(at); excluded != "" {
+			continue
+		}
+		if err := inDir(r.Root, path.Join(".", at), func(dir int) error { return r.verifyAdoptableIn(dir, at) }); err != nil {
+			return fmt.Errorf("verify the other replicas' uploads of %s: %w", at, err)
+		}
+	}
+	return nil
+}
+
+func (r *repairer) verifyAdoptableIn(dir int, at string) error {
+	state, _ := backing.ReadPartition(dir) // a partition that has uploaded nothing has no state
+	partition, _ := r.c.registration(state.ID())
+	if partition.Shared == "" {
+		partition.Shared = storefmt.SharedIn(r.SharedDir, r.replicaPath(at))
+	}
+	entries, err := sys.Entries(dir)
+	if err != nil {
+		return err
+	}
+	local := map[string]bool{}
+	for _, e := range entries {
+		local[e.Name()] = true
+	}
+	return objstore.EachPage(r.ctx, r.Store, partition.Shared+"/", func(page []objstore.Info) error {
+		for _, o := range page {
+			k, ok := sharekey.ParseKey(sharekey.DirOf(partition.Shared), o.Key)
+			if !ok || k.Kind != sharekey.Log || !local[backing.SegmentName(k.Start)] {
+				continue
+			}
+			own, _ := marker.Read(dir, segment.Stem(k.Start)+backing.UploadedSuffix) // there may be none
+			if own.UploadID == k.Upload {
+				continue
+			}
+			if err := r.verifyListed(path.Join(at, backing.SegmentName(k.Start)), partition, o.Key); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// verifyListed verifies a shared upload by its own metadata. It skips an upload that this volume
+// cannot read, because a mount does not adopt that either.
+func (r *repairer) verifyListed(at string, partition storefmt.Registration, key string) error {
+	info, err := r.Store.Head(r.ctx, key)
+	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
+		return err
+	}
+	rec, err := remote.RecordOf(r.Store, info.Metadata)
+	rec.Flags |= marker.FlagShared
+	if err != nil || partition.Key(rec, storefmt.LogSuffix) != key {
+		return nil
+	}
+	_, err = r.verify(at, r.copies(partition), rec)
+	if errors.Is(err, keyring.ErrKey) || errors.Is(err, objstore.ErrNotFound) {
+		return nil
+	}
+	return err
+}

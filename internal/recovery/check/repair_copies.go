@@ -1,0 +1,210 @@
+package check
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// These kinds of findings mean that an upload may be unusable. contentKinds are found by reading
+// the upload, and uploadKinds concern its existence, size, storage class or reference.
+var (
+	contentKinds = []Kind{RemoteObjectBytes, LocalObjectBytes, BadIndexObject}
+	uploadKinds  = []Kind{RemoteObjectMissing, LocalObjectMissing, RemoteObjectSize, LocalObjectSize, Archived, ReferenceMissing}
+)
+
+func (r *repairer) copies(partition storefmt.Registration) remote.Copies {
+	return remote.Copies{Group: &share.Group{Store: r.Store, Volume: r.volumeKey(), ID: r.id.ID}, Partition: partition}
+}
+
+// repairSharedUpload repairs a finding about a shared upload, and reports whether it did. It marks
+// the upload if its stored bytes are damaged. An evicted segment then switches to another copy, and
+// a local one is left to be uploaded again.
+func (r *repairer) repairSharedUpload(dir int, f Finding) (done string, repaired bool, err error) {
+	content := slices.Contains(contentKinds, f.Kind)
+	if !content && !slices.Contains(uploadKinds, f.Kind) {
+		return "", false, nil
+	}
+	if r.replaced[f.Path] {
+		return "", true, nil
+	}
+	name := path.Base(f.Path)
+	rec, err := marker.Read(dir, name)
+	partition, known := r.c.registry[rec.Incarnation]
+	if err != nil || !known || !rec.Shared() {
+		return "", false, nil
+	}
+	if own, err := r.ownStore(); !own || err != nil {
+		return "", false, err
+	}
+	copies := r.copies(partition)
+	inspect := copies.Condition
+	if content {
+		inspect = func(context.Context, marker.Record) (remote.Condition, error) { return r.verify(f.Path, copies, rec) }
+	}
+	condition, err := inspect(r.ctx, rec)
+	switch _, evicted := backing.VisibleOfRemote(name); {
+	case err != nil:
+		return "", false, err
+	case condition == remote.Usable && content && f.Kind != BadIndexObject:
+		return "the object is intact: a second read shows that the first read was damaged in transit", true, nil
+	case condition == remote.Usable:
+		return "", false, nil
+	case evicted:
+		done, err = r.switchCopy(dir, name, copies, rec, condition)
+	default:
+		done, err = r.tombstoneShared(dir, f.Path, copies, rec, condition, content)
+	}
+	if done == "" || err != nil {
+		return "", false, err
+	}
+	r.replaced[f.Path] = true
+	return done, true, nil
+}
+
+// verify calls [remote.Copies.Verify], and reports a repair if that marks the upload as damaged. at
+// is the marker's path.
+func (r *repairer) verify(at string, copies remote.Copies, rec marker.Record) (remote.Condition, error) {
+	if condition, err := copies.Condition(r.ctx, rec); condition > remote.BadSidecar || err != nil {
+		return condition, err // Verify would not read or mark it
+	}
+	condition, err := copies.Verify(r.ctx, rec)
+	if condition == remote.Damaged && err == nil {
+		r.reportMarked(at, copies, rec)
+	}
+	return condition, err
+}
+
+// reportMarked reports that the repair has written the .bad object of an upload.
+func (r *repairer) reportMarked(at string, copies remote.Copies, rec marker.Record) {
+	r.remedies[at] = markerFile{Record: rec, name: path.Base(at), partition: copies.Partition}.markedRemedy()
+	r.Repaired(at, "wrote "+sharekey.Stem(copies.Partition.Stem(rec)).Bad()+", which marks its object as damaged for all replicas")
+}
+
+// MarkDamaged runs the part of [Repair] that is safe on a backing directory that was unmounted
+// without evicted segments, and on which the broker may be running. It marks damaged shared uploads
+// in the store, so that the next mount does not rely on them for an eviction. It changes nothing on
+// the disk. The markers still refer to those uploads, so their findings remain.
+func MarkDamaged(ctx context.Context, o RepairOptions) (Result, error) {
+	r := &repairer{RepairOptions: o, ctx: ctx}
+	r.c = &checker{Options: o.Options, registry: map[marker.Incarnation]storefmt.Registration{}}
+	var err error
+	if r.id, _, err = backing.IdentityOf(o.Root); err != nil {
+		return Result{}, err
+	}
+	return r.checkAndRepair(func(f Finding) bool {
+		if r.err != nil || !slices.Contains(contentKinds, f.Kind) {
+			return false
+		}
+		if err := inDir(r.Root, path.Join(".", path.Dir(f.Path)), func(dir int) error { return r.mark(dir, f.Path) }); err != nil {
+			r.err = fmt.Errorf("repair of %s: %w", f.Path, err)
+		}
+		return false
+	})
+}
+
+// mark verifies the shared upload of a local segment, and marks it if it is damaged.
+func (r *repairer) mark(dir int, at string) error {
+	rec, err := marker.Read(dir, path.Base(at))
+	if err != nil || !rec.Shared() {
+		return nil
+	}
+	partition, err := r.c.registration(rec.Incarnation)
+	if err != nil {
+		return err
+	}
+	if own, err := r.ownStore(); !own || err != nil {
+		return err
+	}
+	copies := r.copies(partition)
+	condition, err := r.verify(at, copies, rec)
+	if condition != remote.BadSidecar || err != nil {
+		return err
+	}
+	if whole, err := r.hasBytes(dir, path.Base(at), rec); !whole || err != nil {
+		return err
+	}
+	return r.markBad(at, copies, rec)
+}
+
+// markBad marks an upload whose sidecar object is damaged.
+func (r *repairer) markBad(at string, copies remote.Copies, rec marker.Record) error {
+	err := r.step("mark", func() error { return copies.MarkBad(r.ctx, rec) })
+	if err == nil {
+		r.reportMarked(at, copies, rec)
+	}
+	return err
+}
+
+// tombstoneShared writes the tombstone of a local segment's unusable upload. content is set if the
+// damage shows only when the upload is read.
+func (r *repairer) tombstoneShared(dir int, at string, copies remote.Copies, rec marker.Record, condition remote.Condition, content bool) (string, error) {
+	name := path.Base(at)
+	if condition == remote.Archived { // the lifecycle rule would archive the next upload, too
+		return "", nil
+	}
+	if whole, err := r.hasBytes(dir, name, rec); !whole || err != nil {
+		return "", err
+	}
+	// Unless the upload is marked, the next mount would adopt the damaged sidecar object again. The
+	// segment itself is intact, so only a replica that can upload it again marks the upload.
+	if condition == remote.BadSidecar && content {
+		if err := r.markBad(at, copies, rec); err != nil {
+			return "", err
+		}
+	}
+	return fmt.Sprintf("removed this marker, whose shared upload is %s%s", condition, uploadedAgain), r.tombstone(dir, name, rec)
+}
+
+// switchCopy points the marker of an evicted segment to another copy, if there is one. It takes the
+// same steps as a mount. After a crash, the next mount releases the reference that the marker does
+// not use.
+func (r *repairer) switchCopy(dir int, name string, copies remote.Copies, rec marker.Record, condition remote.Condition) (string, error) {
+	if copies.Partition.Apart { // its tombstones release nothing; a mount switches under an incarnation of its own
+		return "", nil
+	}
+	next, ok, err := copies.Replacement(r.ctx, rec, condition)
+	if !ok || err != nil {
+		return "", err
+	}
+	var st unix.Stat_t
+	if err := sys.Stat(dir, name, &st); err != nil {
+		return "", err
+	}
+	if err := r.requireFormat(next); err != nil {
+		return "", err
+	}
+	intent := backing.UploadFile(next)
+	visible, _ := backing.VisibleOfRemote(name)
+	for _, s := range []struct {
+		name string
+		do   func() error
+	}{
+		{"switch:intent", func() error { return marker.Write(r.intents, intent, next) }},
+		{"switch:adopt", func() error { return copies.Adopt(r.ctx, next) }},
+		{"switch:tombstone", func() error { return marker.Write(r.tombstones, backing.UploadFile(rec), rec) }},
+		{"switch:marker", func() error { return overwrite(dir, name, next, &st) }},
+		{"switch:start", func() error { return backing.RebindStartFile(dir, visible, rec, next) }},
+		{"switch:intent-gone", func() error { return durable.Unlink(r.intents, intent) }},
+	} {
+		if err := r.step(s.name, s.do); errors.Is(err, share.ErrNotAdoptable) {
+			return "", r.tombstone(r.intents, intent, next)
+		} else if err != nil {
+			return "", err
+		}
+	}
+	return fmt.Sprintf("the shared upload is %s, so the marker now refers to the copy %s", condition, copies.Partition.Key(next, storefmt.LogSuffix)), nil
+}

@@ -1,0 +1,170 @@
+package check
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// volumeKey returns the key by which references identify the volume.
+func (r *repairer) volumeKey() string { return storefmt.JoinKey(r.Prefix, r.id.Name) }
+
+// lacksShared reports whether rec is shared but the registry entry lacks the location of shared
+// objects.
+func lacksShared(partition storefmt.Registration, rec marker.Record) bool {
+	return rec.Shared() && partition.Shared == ""
+}
+
+// sharedKey returns the key prefix of the shared objects of the partition in directory at. It
+// returns "" if none of the volume's known sharing groups has such objects.
+func (r *repairer) sharedKey(at string) (string, error) {
+	var groups []string
+	for _, reg := range r.c.registry {
+		if reg.Shift == 0 {
+			groups = append(groups, sharekey.DirOf(reg.Shared))
+		}
+	}
+	slices.Sort(groups)
+	for _, group := range slices.Compact(append(groups, r.SharedDir)) {
+		if group == "" {
+			continue
+		}
+		key := storefmt.SharedIn(group, r.replicaPath(at))
+		page, err := r.Store.List(r.ctx, key+"/", "")
+		if err != nil {
+			return "", fmt.Errorf("list %s: %w", key, err)
+		}
+		if len(page.Objects) > 0 {
+			return key, nil
+		}
+	}
+	return "", nil
+}
+
+// replicaPath returns the path of a partition directory without the suffix that the broker appends
+// while it moves or deletes the directory.
+func (r *repairer) replicaPath(at string) string {
+	if r.Rules == nil {
+		return at
+	}
+	partition, _ := r.Rules.Classify(at)
+	name := partition.Topic + "-" + partition.Number
+	if i := strings.LastIndexByte(at, '/') + 1; strings.HasPrefix(at[i:], name) {
+		return at[:i] + name
+	}
+	return at
+}
+
+// referencedUploads returns markers for the shared uploads of a segment that the volume references
+// and that have no tombstone.
+func (r *repairer) referencedUploads(partition storefmt.Registration, inc marker.Incarnation, start uint64) (found []marker.Record, err error) {
+	if partition.Shared == "" {
+		return nil, nil
+	}
+	err = objstore.EachPage(r.ctx, r.Store, partition.Shared+"/"+segment.Stem(start)+"-", func(page []objstore.Info) error {
+		for _, o := range page {
+			k, ok := sharekey.ParseKey(sharekey.DirOf(partition.Shared), o.Key)
+			if !ok || k.Kind != sharekey.Ref || o.Size <= 0 || o.Size > share.MaxControlSize {
+				continue
+			}
+			by, err := objread.All(r.ctx, r.c.Store, o.Key, o.Size)
+			if err != nil {
+				return err
+			}
+			if ref := share.ReferrerOf(by); ref.Volume != r.volumeKey() || ref.Shift != partition.Shift {
+				continue
+			}
+			rec, ok, err := r.markerFromRef(partition, inc, k)
+			if err != nil {
+				return err
+			}
+			// After a restore, the volume may still have a reference of its lost disk. Both
+			// references protect the same object.
+			if ok && !slices.ContainsFunc(found, func(have marker.Record) bool { return have.UploadID == rec.UploadID }) {
+				found = append(found, rec)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("look for shared objects in %s: %w", partition.Shared, err)
+	}
+	return found, nil
+}
+
+// withoutOtherPartitions filters the candidates for a marker from a folder that has the uploads of
+// several partitions. It keeps those that the directory's manifest names, and those whose metadata
+// names the directory. at and own are the directory's path and incarnation.
+func (r *repairer) withoutOtherPartitions(at string, own marker.Incarnation, candidates []marker.Record) (kept []marker.Record, err error) {
+	var m storefmt.Manifest
+	info, err := r.Store.Head(r.ctx, storefmt.ManifestKey(r.Prefix, r.id.Name, own))
+	if err == nil {
+		m, err = storefmt.ReadManifest[storefmt.Manifest](r.ctx, r.Store, info)
+	}
+	if err != nil && !errors.Is(err, objstore.ErrNotFound) && !errors.Is(err, storefmt.ErrManifest) {
+		return nil, fmt.Errorf("read the manifest of %s: %w", at, err)
+	}
+	for _, rec := range candidates {
+		reg := r.c.registry[rec.Incarnation]
+		info, err := r.Store.Head(r.ctx, reg.Key(rec, storefmt.LogSuffix))
+		if err != nil {
+			return nil, fmt.Errorf("look for %s: %w", reg.Key(rec, storefmt.LogSuffix), err)
+		}
+		named := slices.ContainsFunc(m.Records, func(one marker.Record) bool { return one.UploadID == rec.UploadID })
+		if named || info.Metadata[remote.IncarnationKey] == own.String() || info.Metadata[storefmt.PartitionNameKey] == r.replicaPath(at) {
+			kept = append(kept, rec)
+		}
+	}
+	return kept, nil
+}
+
+// markerFromRef builds the marker of the upload that one of the volume's references belongs to. ok
+// is false if the upload is incomplete or has a tombstone.
+func (r *repairer) markerFromRef(partition storefmt.Registration, inc marker.Incarnation, ref sharekey.Key) (rec marker.Record, ok bool, err error) {
+	key := ref.Folder.Upload(ref.Upload).Log()
+	info, err := r.Store.Head(r.ctx, key)
+	if errors.Is(err, objstore.ErrNotFound) {
+		return rec, false, nil
+	}
+	if err != nil {
+		return rec, false, fmt.Errorf("look for %s: %w", key, err)
+	}
+	if rec, err = remote.RecordOf(r.Store, info.Metadata); err != nil {
+		return rec, false, nil
+	}
+	rec.Flags |= marker.FlagShared
+	rec.Incarnation, rec.Hold = inc, ref.RefID
+	var st unix.Stat_t
+	return rec, partition.Key(rec, storefmt.LogSuffix) == key && remote.StoredSize(rec) == info.Size && sys.Stat(r.tombstones, backing.UploadFile(rec), &st) != nil, nil
+}
+
+// recreateReference writes the volume's reference to the shared object of a marker again.
+func (r *repairer) recreateReference(dir int, name string) (string, error) {
+	rec, err := marker.Read(dir, name)
+	if err != nil {
+		return "", err
+	}
+	partition, known := r.c.registry[rec.Incarnation]
+	if own, err := r.ownStore(); !own || !known || err != nil {
+		return "", err
+	}
+	err = r.step("hold", func() error { return r.copies(partition).Adopt(r.ctx, rec) })
+	if errors.Is(err, share.ErrNotAdoptable) { // the next check reports the object
+		return "", nil
+	}
+	return "recreated this volume's reference to the shared object", err
+}

@@ -1,0 +1,168 @@
+package check
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// newShared is like newRepaired with shared segments that another volume has uploaded.
+func newShared(t *testing.T) (*deepChecked, storefmt.Registration) {
+	t.Helper()
+	return newSharedIn(t, "orders-0")
+}
+
+// newSharedIn is newShared with the objects in the folder of the given partition.
+func newSharedIn(t *testing.T, name string) (d *deepChecked, reg storefmt.Registration) {
+	t.Helper()
+	d = newRepaired(t)
+	d.sharing = sharekey.GroupDir("p", "c")
+	reg = storefmt.Registration{Prefix: d.prefix(), Shared: storefmt.SharedKey("p", "c", name)}
+	d.write(".tierfs/partitions/"+d.inc.String(), fmt.Sprintf(`{"prefix":%q,"shared":%q}`, reg.Prefix, reg.Shared))
+	for i, suffix := range []string{".remote", ".uploaded"} {
+		for _, localIndex := range []string{".log", ".index"} {
+			d.delete(d.key(d.records[i]) + localIndex)
+		}
+		rec := d.records[i]
+		rec.Flags, rec.Hold = marker.FlagShared, marker.NewHoldID()
+		d.records[i] = rec
+		d.record(segment.Stem(rec.Start)+suffix, rec)
+		d.putBytes(reg.Key(rec, ".index"), d.indexes[i])
+		d.do(d.store.Put(t.Context(), reg.Key(rec, ".log"), objstore.BytesBody(d.logs[i]), objstore.PutOptions{Metadata: map[string]string{
+			"formatversion": "1", "startoffset": fmt.Sprint(rec.Start), "endoffset": fmt.Sprint(rec.End), "starttimestamp": "0", "maxtimestamp": "0",
+			"size": fmt.Sprint(rec.Size), "indexsize": fmt.Sprint(rec.IndexSize), "incarnation": marker.NewIncarnation().String(), "uploadid": rec.UploadID.String(),
+			"loghash": fmt.Sprintf("%x", rec.LogHash),
+		}}))
+		stem := sharekey.Stem(reg.Stem(rec))
+		d.putBytes(stem.Ref(rec.Hold), []byte(`{"volume":"p/v"}`))
+		d.putBytes(stem.Ref(marker.NewHoldID()), []byte(`{"volume":"p/other"}`))
+	}
+	return d, reg
+}
+
+// A repair recreates the lost marker, registry entry or reference of a shared segment exactly.
+func TestRepairShared(t *testing.T) {
+	for name, damage := range map[string]func(d *deepChecked, reg storefmt.Registration){
+		"a damaged marker": func(d *deepChecked, _ storefmt.Registration) {
+			d.write(d.name(0, ".remote"), strings.Repeat("x", marker.Size))
+		},
+		"a missing registry entry": func(d *deepChecked, _ storefmt.Registration) {
+			d.do(os.Remove(filepath.Join(d.path, ".tierfs/partitions", d.inc.String())))
+		},
+		"a hold of a remote segment": func(d *deepChecked, reg storefmt.Registration) {
+			d.delete(sharekey.Stem(reg.Stem(d.records[0])).Ref(d.records[0].Hold))
+		},
+		"a hold of a local segment": func(d *deepChecked, reg storefmt.Registration) {
+			d.delete(sharekey.Stem(reg.Stem(d.records[1])).Ref(d.records[1].Hold))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d, reg := newShared(t)
+			damage(d, reg)
+			result, found, repaired, err := d.repair(nil)
+			if err != nil || result.Findings > 0 || len(repaired) == 0 {
+				t.Fatalf("found %q, repaired %q, %v", found, repaired, err)
+			}
+			for i, suffix := range []string{".remote", ".uploaded"} {
+				if now, err := marker.Read(d.open(d.partition), segment.Stem(d.starts[i])+suffix); err != nil || now != d.records[i] {
+					t.Errorf("the marker is %+v, not %+v, %v", now, d.records[i], err)
+				}
+			}
+			if found, err := d.check(); err != nil || len(found) > 0 {
+				t.Errorf("left: %q, %v", found, err)
+			}
+		})
+	}
+}
+
+// Two references of the volume to one object, as after a restore, do not make the object of a
+// damaged marker ambiguous.
+func TestRepairWithTwoHolds(t *testing.T) {
+	d, reg := newShared(t)
+	d.putBytes(sharekey.Stem(reg.Stem(d.records[0])).Ref(marker.NewHoldID()), []byte(`{"volume":"p/v"}`))
+	d.write(d.name(0, ".remote"), "junk")
+	if result, found, repaired, err := d.repair(nil); err != nil || result.Findings > 0 || len(repaired) != 1 {
+		t.Errorf("found %q, repaired %q, %v", found, repaired, err)
+	}
+}
+
+// A repair says once that it has marked an upload. Then and later, the finding's remedy takes the
+// mark into account.
+func TestRemedyOfMarkedUpload(t *testing.T) {
+	for i, repair := range []func(context.Context, RepairOptions) (Result, error){Repair, MarkDamaged} {
+		d, reg := newShared(t)
+		stem := sharekey.Stem(reg.Stem(d.records[i])) // the first is evicted, the second is local
+		d.store.Corrupt(stem.Log(), func(b []byte) []byte { b[len(b)-1] ^= 1; return b })
+		var repaired, remedies []string
+		o := RepairOptions{Prefix: "p", SharedDir: d.sharing, Repaired: func(_, done string) { repaired = append(repaired, done) }}
+		o.Root, o.Store, o.Rules, o.Deep = d.open(d.path), d.store, d.rules(), true
+		o.Progress, o.Report = func(Progress) {}, func(f Finding) { remedies = append(remedies, f.Remedy) }
+		for range 2 {
+			_, err := repair(t.Context(), o)
+			d.do(err)
+		}
+		if len(repaired) != 1 || !strings.Contains(repaired[0], "wrote "+stem.Bad()) {
+			t.Errorf("repaired %q", repaired)
+		}
+		want := []string{"then delete " + stem.Bad(), "mount the volume"}[i]
+		if len(remedies) != 2 || remedies[0] != remedies[1] || !strings.Contains(remedies[0], want) {
+			t.Errorf("remedies %q, want %q", remedies, want)
+		}
+	}
+}
+
+// A local segment without a marker would adopt another replica's damaged upload, and then be evicted.
+func TestRepairMarksUploadThatIsNotAdoptedYet(t *testing.T) {
+	for _, repair := range []func(context.Context, RepairOptions) (Result, error){Repair, MarkDamaged} {
+		d, reg := newShared(t)
+		d.do(os.Remove(filepath.Join(d.path, d.name(1, ".uploaded"))))
+		stem := sharekey.Stem(reg.Stem(d.records[1]))
+		o := RepairOptions{Prefix: "p", SharedDir: d.sharing, Repaired: func(_, _ string) {}}
+		o.Root, o.Store, o.Rules, o.Deep = d.open(d.path), d.store, d.rules(), true
+		o.Progress, o.Report = func(Progress) {}, func(f Finding) { t.Error(f) }
+		for _, damaged := range []bool{false, true} {
+			if damaged {
+				d.store.Corrupt(stem.Log(), func(b []byte) []byte { b[len(b)-1] ^= 1; return b })
+			}
+			_, err := repair(t.Context(), o)
+			d.do(err)
+			if _, marked := d.store.Bytes(stem.Bad()); marked != damaged {
+				t.Errorf("damaged is %t, and marked is %t", damaged, marked)
+			}
+		}
+	}
+}
+
+// In a folder with a truncated name, an upload at the right offset with a reference of the volume may
+// be another partition's. A repair uses it only if the manifest or its metadata names the directory.
+func TestRepairWithTruncatedName(t *testing.T) {
+	for _, evidence := range []string{"none", "other partition", "metadata", "manifest"} {
+		t.Run(evidence, func(t *testing.T) {
+			d, reg := newSharedIn(t, strings.Repeat("t", 249)+"-0")
+			key := reg.Key(d.records[0], ".log")
+			info, err := d.store.Head(t.Context(), key)
+			d.do(err)
+			info.Metadata[storefmt.PartitionNameKey] = map[string]string{"other partition": "orders-1", "metadata": "orders-0"}[evidence]
+			d.do(d.store.Put(t.Context(), key, objstore.BytesBody(d.logs[0]), objstore.PutOptions{Metadata: info.Metadata}))
+			if evidence == "manifest" {
+				manifest, err := storefmt.EncodeManifest(storefmt.Manifest{Path: "orders-0", Records: d.records})
+				d.do(err)
+				d.putBytes(storefmt.ManifestKey("p", "v", d.inc), manifest)
+			}
+			d.write(d.name(0, ".remote"), "junk")
+			result, found, repaired, err := d.repair(nil)
+			if want := evidence == "metadata" || evidence == "manifest"; err != nil || (len(repaired) == 1) != want || (result.Findings == 0) != want {
+				t.Errorf("found %q, repaired %q, %v", found, repaired, err)
+			}
+		})
+	}
+}

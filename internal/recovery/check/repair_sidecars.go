@@ -1,0 +1,217 @@
+package check
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"path"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/broker/iggylog"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// fetchSidecars downloads the missing sidecar files of the remote segment whose marker is name. If
+// replace is set, it also overwrites an existing index.
+func (r *repairer) fetchSidecars(dir int, name string, replace bool) (string, error) {
+	rec, err := marker.Read(dir, name)
+	if err != nil {
+		return "", err
+	}
+	partition, ok := r.c.registry[rec.Incarnation]
+	if !ok || r.Rules == nil {
+		return "", nil
+	}
+	files, err := r.uploadedSidecars(partition, rec)
+	if err == nil {
+		if files, err = remote.Of(partition, rec).ServedSidecars(files); err != nil {
+			return "", nil // the finding stays, and the other repairs continue
+		}
+	}
+	index := r.Rules.IndexSuffix()
+	if err != nil || int64(len(files[index])) != rec.IndexSize {
+		return "", err
+	}
+	if needsIndex(r.Rules) && len(files[index]) < iggylog.IndexEntry {
+		delete(files, index) // restoreIndex rebuilds it
+	}
+	var like unix.Stat_t
+	if err := sys.Stat(dir, name, &like); err != nil {
+		return "", err
+	}
+	stem := strings.TrimSuffix(name, backing.RemoteSuffix)
+	var done []string
+	// Write the index last, because a check detects only a missing index.
+	for _, suffix := range append(without(r.Rules.SideSuffixes(), index), index) {
+		var st unix.Stat_t
+		exists := sys.Stat(dir, stem+suffix, &st) == nil
+		if files[suffix] == nil || exists && (!replace || suffix != index) {
+			continue
+		}
+		if err := r.step("beside", func() error { return createLike(dir, stem+suffix, files[suffix], &like) }); err != nil {
+			return "", err
+		}
+		done = append(done, suffix)
+	}
+	if len(done) == 0 {
+		return "", nil
+	}
+	return "downloaded the missing or damaged files from the store: " + strings.Join(done, ", "), nil
+}
+
+func without(list []string, one string) (out []string) {
+	for _, s := range list {
+		if s != one {
+			out = append(out, s)
+		}
+	}
+	return out
+}
+
+// uploadedSidecars returns the sidecar files that were uploaded with a segment, by suffix.
+func (r *repairer) uploadedSidecars(partition storefmt.Registration, rec marker.Record) (map[string][]byte, error) {
+	stem := partition.Key(rec, "")
+	page, err := r.Store.List(r.ctx, stem+".", "")
+	if err != nil {
+		return nil, fmt.Errorf("list %s: %w", stem, err)
+	}
+	files := map[string][]byte{}
+	for _, o := range page.Objects {
+		suffix := strings.TrimPrefix(o.Key, stem)
+		if kind, _, _ := sharekey.ParseSuffix(suffix); kind == sharekey.Ref || kind == sharekey.DeletionNotice || kind == sharekey.Bad {
+			continue
+		}
+		if suffix == storefmt.LogSuffix || o.Size == 0 || o.Size > remote.MaxSidecarSize {
+			continue
+		}
+		content, err := remote.Of(partition, rec).ReadSidecar(r.ctx, r.c.Store, suffix, o.Size)
+		if errors.Is(err, objstore.ErrArchived) || errors.Is(err, remote.ErrCorrupt) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		if suffix == storefmt.SideSuffix {
+			if files, err = remote.ParseSidecar(content); errors.Is(err, remote.ErrSidecar) {
+				return nil, nil // the finding stays, and the other repairs continue
+			}
+			return files, err
+		}
+		files[suffix] = content
+	}
+	return files, nil
+}
+
+// createLike atomically writes a file with the owner and mode of like.
+func createLike(dir int, name string, content []byte, like *unix.Stat_t) error {
+	var id [8]byte
+	rand.Read(id[:])
+	temp := durable.TempPrefix + hex.EncodeToString(id[:])
+	fd, err := sys.Open(dir, temp, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = sys.Writer(fd).WriteAt(content, 0)
+	err = errors.Join(sys.PathError("write", name, err), unix.Close(fd))
+	if err == nil {
+		err = likeFile(dir, temp, like)
+	}
+	if err == nil {
+		err = sys.Rename(dir, temp, dir, name, 0)
+	}
+	if err != nil {
+		return errors.Join(err, sys.Unlink(dir, temp, 0))
+	}
+	return durable.SyncDir(dir)
+}
+
+// repairIndex replaces an index that does not match its segment. The index of a local segment is
+// removed instead, unless the broker requires the file.
+func (r *repairer) repairIndex(dir int, index string) (string, error) {
+	stem := strings.TrimSuffix(index, path.Ext(index))
+	var st unix.Stat_t
+	switch {
+	case sys.Stat(dir, stem+backing.RemoteSuffix, &st) == nil:
+		return r.restoreIndex(dir, stem+backing.RemoteSuffix, true)
+	case sys.Stat(dir, stem+storefmt.LogSuffix, &st) != nil:
+		return "", nil
+	case needsIndex(r.Rules):
+		return r.restoreIndex(dir, stem+storefmt.LogSuffix, true)
+	}
+	return "removed this index, which did not match its segment; the broker rebuilds it", r.step("index", func() error { return durable.Unlink(dir, index) })
+}
+
+// findLeftovers collects the markers of a directory whose segments the broker has deleted. It skips
+// a marker between two existing segments, because that segment may have been lost in another way.
+func (r *repairer) findLeftovers(l *dirScan) {
+	starts := segmentStarts(l.files)
+	for _, rec := range l.records {
+		visible, ok := backing.VisibleOfUploaded(rec.name)
+		if !ok || l.files[visible] || l.files[backing.RemoteName(visible)] || len(starts) == 0 || rec.Start >= starts[0] && rec.Start <= starts[len(starts)-1] {
+			continue
+		}
+		if l.files[segment.Stem(rec.Start)+storefmt.IndexSuffix] { // a hole
+			continue
+		}
+		r.leftovers = append(r.leftovers, leftover{l.path, rec.name, rec.Record})
+	}
+}
+
+// tombstoneLeftovers turns the leftovers into tombstones, as a mount does. If another marker refers
+// to the same upload, the leftover is only removed.
+func (r *repairer) tombstoneLeftovers(dirs []string) error {
+	if len(r.leftovers) == 0 {
+		return nil
+	}
+	named := map[string]bool{}
+	for _, at := range dirs {
+		err := inDir(r.Root, path.Join(".", at), func(fd int) error {
+			l, err := r.c.scan(fd, at)
+			if err != nil {
+				return err
+			}
+			for _, rec := range l.records {
+				if !r.isLeftover(at, rec.name) {
+					named[backing.UploadFile(rec.Record)] = true
+				}
+			}
+			return r.ctx.Err()
+		})
+		if err != nil {
+			return err
+		}
+	}
+	for _, one := range r.leftovers {
+		err := inDir(r.Root, path.Join(".", one.dir), func(dir int) error {
+			if named[backing.UploadFile(one.rec)] {
+				return r.step("leftover", func() error { return durable.Unlink(dir, one.name) })
+			}
+			return r.tombstone(dir, one.name, one.rec)
+		})
+		if err != nil {
+			return err
+		}
+		r.Repaired(path.Join(one.dir, one.name), "removed this leftover of an upload that is no longer needed")
+	}
+	return nil
+}
+
+func (r *repairer) isLeftover(dir, name string) bool {
+	for _, one := range r.leftovers {
+		if one.dir == dir && one.name == name {
+			return true
+		}
+	}
+	return false
+}

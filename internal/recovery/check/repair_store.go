@@ -1,0 +1,236 @@
+package check
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// register rebuilds the registry entry of an incarnation from the keys in the store, and reports
+// whether the store has such keys. at is the directory in which the incarnation was found, or "" if
+// unknown. If shared is set, the entry must include the location of shared objects.
+func (r *repairer) register(inc marker.Incarnation, at string, shared bool) (bool, error) {
+	dirs, _, err := backing.StoreDirs(r.Root, r.Prefix)
+	if err != nil {
+		return false, err
+	}
+	if r.mayBeAttached(inc, at) {
+		return r.registerFromManifest(dirs, inc)
+	}
+	for _, dir := range dirs {
+		reg, err := r.keysOf(dir, inc, at)
+		if err != nil {
+			return false, err
+		}
+		if path := cmp.Or(reg.Path, at); path != "" {
+			if reg.Shared, err = r.sharedKey(path); err != nil {
+				return false, err
+			}
+		}
+		if reg.Prefix == "" && reg.Shared != "" && dir == dirs[len(dirs)-1] { // all its objects are shared
+			reg.Prefix, reg.Path = storefmt.PartitionKey("", dirs[0], at, inc), at
+		}
+		if reg.Prefix == "" || shared && reg.Shared == "" {
+			continue
+		}
+		if r.Rules != nil {
+			reg.Layout = r.Rules.Kind()
+		}
+		err = r.step("registry", func() error { return backing.WriteJSON(r.partitions, inc.String(), reg) })
+		if err != nil {
+			return false, err
+		}
+		r.c.registry[inc] = reg
+		r.Repaired(path.Join(backing.StateDir, backing.PartitionsDir, inc.String()), "rebuilt this missing or damaged entry from the keys in the store")
+		return true, nil
+	}
+	return false, nil
+}
+
+// keysOf searches the volume's key directory dir for the keys of an incarnation. The Prefix of the
+// result is empty if there are none.
+func (r *repairer) keysOf(dir string, inc marker.Incarnation, at string) (reg storefmt.Registration, err error) {
+	if at != "" { // most directories have not been renamed
+		prefix := storefmt.PartitionKey("", dir, at, inc)
+		page, err := r.Store.List(r.ctx, prefix+"/", "")
+		if err != nil {
+			return reg, fmt.Errorf("list %s: %w", prefix, err)
+		}
+		if len(page.Objects) > 0 {
+			return storefmt.Registration{Prefix: prefix, Path: at}, nil
+		}
+	}
+	for after := ""; ; {
+		page, err := r.Store.List(r.ctx, dir+"/", after)
+		if err != nil {
+			return reg, fmt.Errorf("list %s: %w", dir, err)
+		}
+		for _, o := range page.Objects {
+			after = o.Key
+			s, ok := storefmt.ParseKey(dir, o.Key)
+			if !ok {
+				continue
+			}
+			if s.Incarnation == inc {
+				return storefmt.Registration{Prefix: s.RegistrationPrefix(dir), Path: s.Path}, nil
+			}
+			// skips the incarnation's other keys, because '0' follows '/'
+			after = s.RegistrationPrefix(dir) + "0"
+		}
+		if !page.More {
+			return reg, nil
+		}
+	}
+}
+
+// rebuildPartitionFile recreates .tierfs-partition if all markers in the directory have the same
+// incarnation.
+func (r *repairer) rebuildPartitionFile(dir int, l *dirScan) (string, error) {
+	if len(l.records) == 0 || slices.ContainsFunc(l.records, func(rec markerFile) bool { return rec.Incarnation != l.records[0].Incarnation }) {
+		return "", nil
+	}
+	state := backing.PartitionState{Incarnation: l.records[0].Incarnation.String()}
+	if reg, err := r.c.registration(l.records[0].Incarnation); reg.Shift != 0 || err != nil && r.hasAttached() {
+		state.Incarnation = "" // new uploads need an incarnation without a shift, which a mount generates
+	}
+	return "rebuilt this damaged file from the partition's markers",
+		r.step("partition", func() error { return backing.WriteJSON(dir, backing.PartitionFile, state) })
+}
+
+// rebuildMarker recreates the damaged marker of a remote segment from the metadata of its object,
+// provided that exactly one upload matches.
+func (r *repairer) rebuildMarker(dir int, l *dirScan, name string) (string, error) {
+	start, suffix, ok := segment.ParseStem(name)
+	var st unix.Stat_t
+	// a larger file may contain segment data
+	if err := sys.Stat(dir, name, &st); err != nil || !ok || suffix != backing.RemoteSuffix || st.Size > marker.Size {
+		return "", err
+	}
+	incarnations := map[marker.Incarnation]bool{}
+	var own marker.Incarnation
+	if state, err := backing.ReadPartition(dir); err == nil && !state.ID().IsZero() {
+		own = state.ID()
+		incarnations[own] = true
+	}
+	for _, rec := range l.records {
+		incarnations[rec.Incarnation] = true
+	}
+	for inc, reg := range r.c.registry {
+		if reg.Shift != 0 && reg.Path == r.replicaPath(l.path) {
+			incarnations[inc] = true
+		}
+	}
+	var found []marker.Record
+	for inc := range incarnations {
+		records, err := r.uploadsOf(inc, start)
+		if err != nil {
+			return "", err
+		}
+		shared, err := r.referencedUploads(r.c.registry[inc], inc, start)
+		if err == nil && storefmt.Truncated(path.Base(r.c.registry[inc].Shared)) {
+			shared, err = r.withoutOtherPartitions(l.path, own, shared)
+		}
+		if err != nil {
+			return "", err
+		}
+		found = append(append(found, records...), shared...)
+	}
+	found, err := r.withoutOtherTopics(dir, found)
+	if err != nil {
+		return "", err
+	}
+	if len(found) != 1 || !fits(l, found[0]) {
+		return "", nil
+	}
+	if err := r.requireFormat(found[0]); err != nil {
+		return "", err
+	}
+	return "rebuilt this damaged marker from the metadata of its object",
+		r.step("marker", func() error { return overwrite(dir, name, found[0], &st) })
+}
+
+// requireFormat must precede the writing of a marker whose encoding comes from the store. It makes
+// the versions of tierfs that cannot read an encoded object refuse the volume.
+func (r *repairer) requireFormat(rec marker.Record) error {
+	if rec.Encoding == remote.Plain {
+		return nil
+	}
+	return r.step("format", func() error { return backing.RaiseFormat(r.state, backing.RequiredFormat(rec)) })
+}
+
+// fits reports whether a segment ends before the next one in the directory begins.
+func fits(l *dirScan, rec marker.Record) bool {
+	for name := range l.files {
+		start, suffix, ok := segment.ParseStem(name)
+		if ok && (suffix == storefmt.LogSuffix || suffix == backing.RemoteSuffix) && start > rec.Start && start <= rec.End {
+			return false
+		}
+	}
+	return true
+}
+
+// uploadsOf returns markers for the complete uploads of a segment that are in the store and have no
+// tombstone.
+func (r *repairer) uploadsOf(inc marker.Incarnation, start uint64) (found []marker.Record, err error) {
+	partition, ok := r.c.registry[inc]
+	if !ok {
+		return nil, nil
+	}
+	prefix := partition.Prefix + "/" + segment.Stem(start) + "-"
+	for after, more := "", true; more; {
+		page, err := r.Store.List(r.ctx, prefix, after)
+		if err != nil {
+			return nil, fmt.Errorf("list %s: %w", prefix, err)
+		}
+		more = page.More
+		for _, o := range page.Objects {
+			after = o.Key
+			if !strings.HasSuffix(o.Key, storefmt.LogSuffix) {
+				continue
+			}
+			info, err := r.Store.Head(r.ctx, o.Key)
+			if errors.Is(err, objstore.ErrNotFound) {
+				continue
+			}
+			if err != nil {
+				return nil, fmt.Errorf("look for %s: %w", o.Key, err)
+			}
+			rec, err := remote.RecordOf(r.Store, info.Metadata)
+			var st unix.Stat_t
+			if err == nil && partition.Key(rec, storefmt.LogSuffix) == o.Key && rec.Incarnation == inc && remote.StoredSize(rec) == info.Size &&
+				sys.Stat(r.tombstones, backing.UploadFile(rec), &st) != nil {
+				found = append(found, rec)
+			}
+		}
+	}
+	return found, nil
+}
+
+// overwrite writes rec into an existing file, which keeps its inode, owner, mode and times.
+func overwrite(dir int, name string, rec marker.Record, was *unix.Stat_t) error {
+	fd, err := sys.Open(dir, name, unix.O_WRONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	b := rec.Marshal()
+	if _, err := sys.Writer(fd).WriteAt(b[:], 0); err != nil {
+		return sys.PathError("write", name, err)
+	}
+	return errors.Join(
+		sys.PathError("utimes", name, unix.UtimesNanoAt(unix.AT_FDCWD, fmt.Sprintf("/proc/self/fd/%d", fd), []unix.Timespec{was.Atim, was.Mtim}, 0)),
+		sys.PathError("fsync", name, unix.Fsync(fd)))
+}

@@ -1,0 +1,146 @@
+package check
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// checkState checks the files in .tierfs, and loads the registry.
+func (c *checker) checkState() (err error) {
+	s, err := backing.OpenState(c.Root)
+	if errors.Is(err, fs.ErrNotExist) {
+		return errNoState
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", backing.StateDir, err)
+	}
+	defer func() { err = errors.Join(err, s.Close()) }()
+	l := &directory{path: backing.StateDir, done: make(chan struct{})}
+	defer func() { c.report(l) }()
+	if err := c.loadRegistry(s, l); err != nil {
+		return err
+	}
+	for _, f := range []struct{ name, remedy string }{
+		{backing.VolumeFile, restoreVolume},
+		{backing.EpochFile, "remove the file and mount with --take-ownership"},
+		{backing.RootFile, "restore the file from a backup, or remove it and set the mode and owner of the mount's root directory again"},
+	} {
+		var into map[string]any
+		err := s.ReadJSON(f.name, &into)
+		if f.name == backing.VolumeFile && errors.Is(err, fs.ErrNotExist) {
+			l.found(BadState, backing.StateDir+"/"+f.name, "is missing", f.remedy)
+		}
+		l.checkReadable(BadState, err, backing.StateDir+"/"+f.name, f.remedy)
+	}
+	c.checkLocation(s, l)
+	c.backup = c.locateBackup(s)
+	for _, dir := range []string{backing.IntentsDir, backing.TombstonesDir} {
+		if err := l.checkUploads(s, dir); err != nil {
+			return err
+		}
+	}
+	for _, dir := range c.Misplaced {
+		l.found(Misplaced, dir, "is a broker log directory inside the backing directory, and is not tiered", "unmount, and mount that directory instead")
+	}
+	return nil
+}
+
+// checkLocation reports settings with which a mount would not own the volume.
+func (c *checker) checkLocation(s *backing.State, l *directory) {
+	var epoch backing.Epoch
+	if c.Location == nil || s.ReadJSON(backing.EpochFile, &epoch) != nil || epoch.Location == nil {
+		return
+	}
+	const at, remedy = backing.StateDir + "/" + backing.EpochFile, "correct the settings: with these settings, a mount uploads and evicts nothing"
+	recorded, now := *epoch.Location, *c.Location
+	switch {
+	case !recorded.Accepts(now):
+		l.foundf(LocationMismatch, at, remedy, "records that the volume is at %s, not at %s", recorded, now)
+	case !recorded.SameShared(now):
+		l.foundf(LocationMismatch, at, remedy, "records that the volume shares objects below %q, not %q", recorded.Shared, now.Shared)
+	}
+}
+
+const restoreVolume = "restore the file from a backup: it identifies the objects that belong to this volume"
+
+var errNoState = errors.New("the directory has no .tierfs/partitions: tierfs has never mounted it, or its state is lost")
+
+// loadRegistry reads the registry entries of all incarnations.
+func (c *checker) loadRegistry(s *backing.State, l *directory) error {
+	c.registry = make(map[marker.Incarnation]storefmt.Registration)
+	const where = backing.StateDir + "/" + backing.PartitionsDir
+	entries, err := s.Entries(backing.PartitionsDir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return errNoState
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", where, err)
+	}
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name, durable.TempPrefix) {
+			continue // an entry that is being written, or that a crash left
+		}
+		r, err := s.Registration(e.Name)
+		inc, nameErr := marker.ParseIncarnation(e.Name)
+		switch {
+		case errors.Is(err, fs.ErrNotExist): // removed meanwhile
+		case err != nil:
+			l.foundf(BadRegistry, where+"/"+e.Name, "restore the file from a backup", "cannot be read: %v", err)
+		case nameErr == nil:
+			c.registry[inc] = r
+		}
+	}
+	return nil
+}
+
+// registration returns the registry entry of an incarnation. It falls back to the disk, because a
+// mounted volume may have added the entry after the check began.
+func (c *checker) registration(inc marker.Incarnation) (storefmt.Registration, error) {
+	if r, ok := c.registry[inc]; ok {
+		return r, nil
+	}
+	s, err := backing.OpenState(c.Root)
+	if err != nil {
+		return storefmt.Registration{}, err
+	}
+	defer s.Close()
+	r, err := s.Registration(inc.String())
+	if err == nil {
+		c.registry[inc] = r
+	}
+	return r, err
+}
+
+// checkUploads checks the file names in the directory of intents or tombstones. It checks the
+// content only of intents, because a tombstone may be a file that the broker still writes to.
+func (l *directory) checkUploads(s *backing.State, dir string) error {
+	entries, err := s.Entries(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("%s/%s: %w", backing.StateDir, dir, err)
+	}
+	for _, e := range entries {
+		at := backing.StateDir + "/" + dir + "/" + e.Name
+		switch {
+		case strings.HasPrefix(e.Name, durable.TempPrefix):
+		case !e.Type.IsRegular():
+			l.found(ForeignFile, at, "is "+kindOf(e.Type)+" where a regular file is expected", "move it elsewhere")
+		case !backing.IsUpload(e.Name):
+			l.found(ForeignFile, at, "was not written by tierfs", "move it elsewhere")
+		case dir == backing.IntentsDir:
+			if _, err := s.Record(dir + "/" + e.Name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				l.foundf(BadIntent, at, "no action is needed: the file name contains all that tierfs needs", "is not a valid upload intent: %v", err)
+			}
+		}
+	}
+	return nil
+}

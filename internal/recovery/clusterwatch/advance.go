@@ -1,0 +1,199 @@
+package clusterwatch
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
+)
+
+const (
+	// missingGrace is how long an offset is kept after Kafka has stopped reporting it. It exceeds
+	// the time that a topic's deletion takes to reach all brokers.
+	missingGrace = 30 * time.Second
+	// maxEarlier is the number of other clusters whose last state a volume keeps.
+	maxEarlier = 3
+)
+
+// transition computes a state from the previous state and a reading.
+type transition struct {
+	previous, next *clusterstate.State
+	*reading
+	keepDeleted time.Duration
+
+	verified map[string]bool // the ids of the topics that existed throughout the capture
+	frozen   map[string]bool // the ids of the topics whose previous values are kept
+}
+
+// advance returns the state that follows previous, which is nil before the first capture.
+func advance(previous *clusterstate.State, r *reading, keepDeleted time.Duration) *clusterstate.State {
+	next := &clusterstate.State{
+		Cluster: r.cluster, OffsetsTopic: r.before.offsetsTopic, Directory: r.directory, Captured: r.at, ACLs: r.acls, Quotas: r.quotas,
+		Topics: slices.Collect(maps.Values(r.before.topics)),
+	}
+	previous = predecessor(previous, next)
+	next.Topics, next.Earlier = nil, previous.Earlier
+	t := transition{
+		previous: previous, next: next, reading: r, keepDeleted: keepDeleted, verified: map[string]bool{}, frozen: map[string]bool{},
+	}
+	t.existingTopics()
+	t.missingTopics()
+	t.offsets()
+	t.next.NoAuthorizer = errors.Is(r.aclError, kerr.SecurityDisabled)
+	if r.aclError != nil && (!t.next.NoAuthorizer || len(previous.ACLs) > 0) {
+		t.next.ACLs = previous.ACLs
+		t.fail(clusterstate.PartACLs, r.aclError)
+	}
+	if r.quotaError != nil {
+		t.next.Quotas = previous.Quotas
+		t.fail(clusterstate.PartQuotas, r.quotaError)
+	}
+	t.next.Sort()
+	return t.next
+}
+
+// predecessor returns the state that next continues. s is the volume's last state, or nil. If the
+// volume has passed to another cluster, as it may after a disaster, s is kept in Earlier. That also
+// applies to a new cluster with the same id.
+func predecessor(s, next *clusterstate.State) *clusterstate.State {
+	result := clusterstate.State{Cluster: next.Cluster}
+	if s == nil {
+		return &result
+	}
+	last := *s
+	last.Earlier = nil
+	earlier := append([]*clusterstate.State{&last}, s.Earlier...)
+	continues := func(e *clusterstate.State) bool { return e.Cluster == next.Cluster && !next.Replaces(e) }
+	if i := slices.IndexFunc(earlier, continues); i >= 0 {
+		result = *earlier[i]
+		earlier = slices.Delete(earlier, i, i+1)
+	}
+	// An empty state must not displace a lost cluster's, however often the volume is formatted.
+	earlier = slices.DeleteFunc(earlier, func(e *clusterstate.State) bool { return len(e.Topics) == 0 })
+	result.Earlier = append(result.Earlier, earlier[:min(len(earlier), maxEarlier)]...)
+	return &result
+}
+
+// fail records the failure of a part, unless err is nil.
+func (t *transition) fail(part clusterstate.Part, err error) {
+	if err != nil {
+		t.next.Failures = append(t.next.Failures, clusterstate.Failure{Part: part, Error: err.Error(), Complete: t.previous.Complete(part)})
+	}
+}
+
+// firstError summarizes the errors of several topics or groups. It returns nil if there is none.
+func firstError(kind string, errs map[string]error) error {
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(errs)), func(name string) bool { return errs[name] == nil })
+	switch len(names) {
+	case 0:
+		return nil
+	case 1:
+		return fmt.Errorf("%s %q: %w", kind, names[0], errs[names[0]])
+	}
+	return fmt.Errorf("%s %q and %d more: %w", kind, names[0], len(names)-1, errs[names[0]])
+}
+
+// existingTopics adds the topics that had the same id before and after the other requests. For any
+// other topic, a response may describe its deletion or its successor.
+func (t *transition) existingTopics() {
+	known := map[string]*clusterstate.Topic{}
+	for i, topic := range t.previous.Topics {
+		known[topic.ID] = &t.previous.Topics[i]
+	}
+	failed := map[string]error{}
+	for name, topic := range t.after.topics {
+		if t.before.topics[name].ID != topic.ID {
+			continue
+		}
+		topic.Configs, topic.Effective = t.configs[name].explicit, t.configs[name].effective
+		failed[name] = t.configErrors[name]
+		if old := known[topic.ID]; old != nil && failed[name] != nil {
+			topic.Configs, topic.Effective, topic.Read = old.Configs, old.Effective, cmp.Or(old.Read, t.previous.Captured)
+		}
+		t.next.Topics, t.verified[topic.ID] = append(t.next.Topics, topic), true
+	}
+	t.fail(clusterstate.PartTopics, firstError("topic", t.after.errors))
+	t.fail(clusterstate.PartConfigs, firstError("topic", failed))
+}
+
+// missingTopics adds the other topics of the previous state. A topic counts as deleted only if
+// Kafka says that its name is unknown or belongs to another topic.
+func (t *transition) missingTopics() {
+	for _, topic := range t.previous.Topics {
+		if t.verified[topic.ID] {
+			continue
+		}
+		topic.Read = cmp.Or(topic.Read, t.previous.Captured)
+		if topic.Deleted.IsZero() && t.after.errors[topic.Name] == nil && t.after.topics[topic.Name].ID != topic.ID {
+			topic.ACLs = t.previous.TopicACLs(&topic)
+			topic.Deleted = t.at
+		}
+		if topic.Deleted.IsZero() || t.at.Sub(topic.Deleted) < t.keepDeleted {
+			t.next.Topics, t.frozen[topic.ID] = append(t.next.Topics, topic), true
+		}
+	}
+}
+
+// offsets adds the groups.
+func (t *transition) offsets() {
+	previous := map[string]clusterstate.Group{}
+	for _, g := range t.previous.Groups {
+		previous[g.Name] = g
+	}
+	for _, name := range distinct(slices.AppendSeq(slices.Collect(maps.Keys(previous)), maps.Keys(t.groups))) {
+		if g := t.group(name, previous[name]); len(g.Offsets) > 0 {
+			t.next.Groups = append(t.next.Groups, g)
+		}
+	}
+	t.fail(clusterstate.PartGroups, cmp.Or(firstError("group", t.groupErrors), t.listError))
+}
+
+func (t *transition) group(name string, old clusterstate.Group) clusterstate.Group {
+	type partition struct {
+		topic  string
+		number int32
+	}
+	g, reported := clusterstate.Group{Name: name}, map[partition]bool{}
+	for _, o := range t.groups[name] {
+		if t.verified[o.TopicID] {
+			g.Offsets, reported[partition{o.TopicID, o.Partition}] = append(g.Offsets, o), true
+		}
+	}
+	failed := t.groupErrors[name] != nil
+	if failed {
+		g.Read = cmp.Or(old.Read, t.previous.Captured)
+	}
+	for _, o := range old.Offsets {
+		switch {
+		case t.frozen[o.TopicID], failed && t.verified[o.TopicID]:
+			g.Offsets = append(g.Offsets, o)
+		case t.verified[o.TopicID] && !reported[partition{o.TopicID, o.Partition}]:
+			if o.Missing = cmp.Or(o.Missing, t.at); t.at.Sub(o.Missing) < missingGrace {
+				g.Offsets = append(g.Offsets, o)
+			}
+		}
+	}
+	return g
+}
+
+// knownNames returns the existing topics of a state, and the groups that have offsets in them.
+func knownNames(s *clusterstate.State) (topics, groups []string) {
+	exists := map[string]bool{}
+	for _, t := range s.Topics {
+		if t.Deleted.IsZero() {
+			topics, exists[t.ID] = append(topics, t.Name), true
+		}
+	}
+	for _, g := range s.Groups {
+		if slices.ContainsFunc(g.Offsets, func(o clusterstate.Offset) bool { return exists[o.TopicID] }) {
+			groups = append(groups, g.Name)
+		}
+	}
+	return topics, groups
+}

@@ -1,0 +1,360 @@
+package clusterwatch
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
+)
+
+const (
+	// partTimeout limits each part of a capture, so that a hanging broker does not fail the others.
+	partTimeout = time.Minute
+	// batchSize is the number of topics or groups in one request.
+	batchSize = 200
+)
+
+// errOtherCluster reports a connection to a cluster that the volume does not belong to.
+var errOtherCluster = errors.New("kafka.bootstrap_servers leads to another cluster")
+
+// reading is what Kafka reported during one capture. Kafka offers no snapshot, so the topics are
+// listed before and after the other requests.
+type reading struct {
+	cluster, directory string
+	at                 time.Time // when the capture began
+
+	before, after listing
+	configs       map[string]topicConfigs // by topic name
+	configErrors  map[string]error        // by topic name
+
+	groups      map[string][]clusterstate.Offset
+	groupErrors map[string]error
+	listError   error // the list of groups may be incomplete
+
+	acls       []clusterstate.ACL
+	aclError   error
+	quotas     []clusterstate.Quota
+	quotaError error
+}
+
+// listing is the result of a metadata request. A name that is in neither map does not exist.
+type listing struct {
+	topics       map[string]clusterstate.Topic // by name, without settings
+	names        map[string]string             // by topic id
+	errors       map[string]error
+	offsetsTopic string // the id of __consumer_offsets; empty if it is not listed
+}
+
+type topicConfigs struct{ explicit, effective map[string]string }
+
+// capture names what to read from a cluster.
+type capture struct {
+	client             *kgo.Client
+	cluster, directory string
+	all                bool // also read groups, ACLs and quotas
+	// Kafka silently omits from its lists what the client may not describe, and the groups whose
+	// coordinator is down. These topics and groups are therefore requested by name.
+	topics, groups []string
+}
+
+// read fails only if the topics cannot be listed. Other errors are part of the result.
+func (c capture) read(ctx context.Context) (r *reading, err error) {
+	r = &reading{cluster: c.cluster, directory: c.directory, at: time.Now().UTC()}
+	if r.before, err = c.listTopics(ctx, nil); err != nil {
+		return nil, err
+	}
+	names := slices.Sorted(maps.Keys(r.before.topics))
+	c.readConfigs(ctx, r, names)
+	if c.all {
+		c.readGroups(ctx, r)
+		r.acls, r.aclError = c.readACLs(ctx)
+		r.quotas, r.quotaError = c.readQuotas(ctx)
+	}
+	if names = distinct(slices.Concat(names, slices.Collect(maps.Keys(r.before.errors)), c.topics)); len(names) > 0 {
+		if r.after, err = c.listTopics(ctx, names); err != nil {
+			return nil, err
+		}
+	}
+	return r, ctx.Err()
+}
+
+func distinct(names []string) []string {
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// listTopics describes the named topics, or all topics if names is nil. It never creates a topic.
+func (c capture) listTopics(ctx context.Context, names []string) (listing, error) {
+	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	defer cancel()
+	l := listing{topics: map[string]clusterstate.Topic{}, names: map[string]string{}, errors: map[string]error{}}
+	req := kmsg.NewPtrMetadataRequest()
+	req.AllowAutoTopicCreation = false
+	for _, name := range names {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+	resp, err := req.RequestWith(ctx, c.client)
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	if err != nil {
+		return l, err
+	}
+	if id := text(resp.ClusterID); id != c.cluster {
+		return l, fmt.Errorf("%w: its id is %q, and meta.properties has %q", errOtherCluster, id, c.cluster)
+	}
+	for _, t := range resp.Topics {
+		switch name, err := text(t.Topic), kerr.ErrorForCode(t.ErrorCode); {
+		case name == "__consumer_offsets" && t.TopicID != [16]byte{}:
+			l.offsetsTopic = topicID(t.TopicID)
+		case t.IsInternal, errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.InvalidTopicException):
+		case err != nil:
+			l.errors[name] = err
+		case t.TopicID == [16]byte{}:
+			l.errors[name] = errors.New("the topic has no id, which Kafka assigns from version 2.8 on")
+		default:
+			l.topics[name], l.names[topicID(t.TopicID)] = topicOf(t), name
+		}
+	}
+	return l, nil
+}
+
+func topicOf(t kmsg.MetadataResponseTopic) clusterstate.Topic {
+	topic := clusterstate.Topic{Name: text(t.Topic), ID: topicID(t.TopicID), Partitions: int32(len(t.Partitions))}
+	for i, p := range t.Partitions {
+		// A partition has additional replicas during a reassignment.
+		if n := int16(len(p.Replicas)); i == 0 || n < topic.Replicas {
+			topic.Replicas = n
+		}
+	}
+	return topic
+}
+
+func topicID(id [16]byte) string { return base64.RawURLEncoding.EncodeToString(id[:]) }
+
+func text(s *string) string {
+	if s == nil {
+		return ""
+	}
+	return *s
+}
+
+func (c capture) readConfigs(ctx context.Context, r *reading, names []string) {
+	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	defer cancel()
+	r.configs, r.configErrors = map[string]topicConfigs{}, map[string]error{}
+	shared := map[string]topicConfigs{} // most topics have the same settings, so they share the maps
+	for batch := range slices.Chunk(names, batchSize) {
+		req := kmsg.NewPtrDescribeConfigsRequest()
+		for _, name := range batch {
+			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name})
+		}
+		resp, err := req.RequestWith(ctx, c.client)
+		for _, name := range batch {
+			r.configErrors[name] = cmp.Or(err, errNoResponse)
+		}
+		if err != nil {
+			continue
+		}
+		for _, resource := range resp.Resources {
+			name := resource.ResourceName
+			if r.configErrors[name] = kerr.ErrorForCode(resource.ErrorCode); r.configErrors[name] != nil {
+				continue
+			}
+			configs := configsOf(resource.Configs)
+			key := fmt.Sprintf("%q %q", configs.explicit, configs.effective)
+			if _, ok := shared[key]; !ok {
+				shared[key] = configs
+			}
+			r.configs[name] = shared[key]
+		}
+	}
+}
+
+var errNoResponse = errors.New("the broker's response omits it")
+
+func configsOf(list []kmsg.DescribeConfigsResponseResourceConfig) topicConfigs {
+	c := topicConfigs{effective: map[string]string{}}
+	for _, config := range list {
+		if config.IsSensitive || config.Value == nil {
+			continue
+		}
+		c.effective[config.Name] = *config.Value
+		if config.Source == kmsg.ConfigSourceDynamicTopicConfig {
+			if c.explicit == nil {
+				c.explicit = map[string]string{}
+			}
+			c.explicit[config.Name] = *config.Value
+		}
+	}
+	return c
+}
+
+func (c capture) readGroups(ctx context.Context, r *reading) {
+	r.groups, r.groupErrors = map[string][]clusterstate.Offset{}, map[string]error{}
+	var listed []string
+	listed, r.listError = c.listGroups(ctx)
+	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	defer cancel()
+	// The groups that no broker has listed come last: requests for them may run into the timeout.
+	unlisted := slices.DeleteFunc(slices.Clone(c.groups), func(name string) bool {
+		_, found := slices.BinarySearch(listed, name)
+		return found
+	})
+	for _, names := range [][]string{listed, unlisted} {
+		for batch := range slices.Chunk(names, batchSize) {
+			c.fetchOffsets(ctx, r, batch)
+		}
+	}
+}
+
+// listGroups returns the sorted groups of the brokers that respond, and the error of one that does
+// not.
+func (c capture) listGroups(ctx context.Context) (names []string, failed error) {
+	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	defer cancel()
+	for _, shard := range c.client.RequestSharded(ctx, kmsg.NewPtrListGroupsRequest()) {
+		err := shard.Err
+		if resp, ok := shard.Resp.(*kmsg.ListGroupsResponse); ok && err == nil {
+			err = kerr.ErrorForCode(resp.ErrorCode)
+			for _, g := range resp.Groups {
+				if !strings.EqualFold(g.GroupType, "share") { // a share group has no committed offsets
+					names = append(names, g.Group)
+				}
+			}
+		}
+		if err != nil {
+			failed = fmt.Errorf("broker %d: %w", shard.Meta.NodeID, err)
+		}
+	}
+	return distinct(names), failed
+}
+
+func (c capture) fetchOffsets(ctx context.Context, r *reading, names []string) {
+	req := kmsg.NewPtrOffsetFetchRequest()
+	for _, name := range names {
+		group := kmsg.NewOffsetFetchRequestGroup()
+		group.Group, r.groupErrors[name] = name, errNoResponse
+		req.Groups = append(req.Groups, group)
+	}
+	for _, shard := range c.client.RequestSharded(ctx, req) {
+		if resp, ok := shard.Resp.(*kmsg.OffsetFetchResponse); ok && shard.Err == nil {
+			for _, g := range resp.Groups {
+				r.groups[g.Group], r.groupErrors[g.Group] = offsetsOf(g, r.before)
+			}
+		} else if failed, ok := shard.Req.(*kmsg.OffsetFetchRequest); ok {
+			for _, g := range failed.Groups {
+				r.groupErrors[g.Group] = cmp.Or(shard.Err, errNoResponse)
+			}
+		}
+	}
+}
+
+// offsetsOf returns a group's offsets in the listed topics, or fails if one of them is unknown. Any
+// other topic has no part in the new state: it is new, deleted, or reported as a failure.
+func offsetsOf(g kmsg.OffsetFetchResponseGroup, l listing) (offsets []clusterstate.Offset, err error) {
+	if err := kerr.ErrorForCode(g.ErrorCode); err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return nil, err
+	}
+	for _, t := range g.Topics {
+		name := t.Topic
+		if t.TopicID != [16]byte{} {
+			name = l.names[topicID(t.TopicID)]
+		}
+		topic, listed := l.topics[name]
+		if !listed {
+			continue
+		}
+		for _, p := range t.Partitions {
+			// franz-go also sets an error if it cannot resolve a topic id itself.
+			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
+				return nil, fmt.Errorf("%s-%d: %w", name, p.Partition, err)
+			}
+			if p.Offset >= 0 {
+				offsets = append(offsets, clusterstate.Offset{TopicID: topic.ID, Partition: p.Partition, Offset: p.Offset, Metadata: text(p.Metadata)})
+			}
+		}
+	}
+	return offsets, nil
+}
+
+func (c capture) readACLs(ctx context.Context) (acls []clusterstate.ACL, err error) {
+	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	defer cancel()
+	req := kmsg.NewPtrDescribeACLsRequest()
+	req.ResourceType, req.ResourcePatternType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny
+	req.Operation, req.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
+	resp, err := req.RequestWith(ctx, c.client)
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, resource := range resp.Resources {
+		for _, a := range resource.ACLs {
+			acls = append(acls, clusterstate.ACL{
+				ResourceType: resource.ResourceType.String(), ResourceName: resource.ResourceName, PatternType: resource.ResourcePatternType.String(),
+				Principal: a.Principal, Host: a.Host, Operation: operationName(a.Operation), Permission: a.PermissionType.String(),
+			})
+		}
+	}
+	slices.SortFunc(acls, func(a, b clusterstate.ACL) int {
+		return slices.Compare(
+			[]string{a.ResourceType, a.ResourceName, a.PatternType, a.Principal, a.Host, a.Operation, a.Permission},
+			[]string{b.ResourceType, b.ResourceName, b.PatternType, b.Principal, b.Host, b.Operation, b.Permission})
+	})
+	return acls, nil
+}
+
+func operationName(operation kmsg.ACLOperation) string {
+	const twoPhaseCommit = 15
+	if operation == twoPhaseCommit {
+		return clusterstate.TwoPhaseCommit
+	}
+	return operation.String()
+}
+
+func (c capture) readQuotas(ctx context.Context) (quotas []clusterstate.Quota, err error) {
+	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	defer cancel()
+	// A request without a filter returns the quotas of all entities.
+	resp, err := kmsg.NewPtrDescribeClientQuotasRequest().RequestWith(ctx, c.client)
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, entry := range resp.Entries {
+		q := clusterstate.Quota{Values: map[string]float64{}}
+		for _, e := range entry.Entity {
+			q.Entity = append(q.Entity, clusterstate.Entity{Type: e.Type, Name: e.Name})
+		}
+		slices.SortFunc(q.Entity, compareEntities)
+		for _, v := range entry.Values {
+			if v.Value <= math.MaxFloat64 { // JSON has no infinity, which means no quota
+				q.Values[v.Key] = v.Value
+			}
+		}
+		quotas = append(quotas, q)
+	}
+	slices.SortFunc(quotas, func(a, b clusterstate.Quota) int { return slices.CompareFunc(a.Entity, b.Entity, compareEntities) })
+	return quotas, nil
+}
+
+func compareEntities(a, b clusterstate.Entity) int {
+	return cmp.Or(strings.Compare(a.Type, b.Type), strings.Compare(text(a.Name), text(b.Name)))
+}

@@ -1,0 +1,118 @@
+package clusterwatch
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"sync/atomic"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Backup says where the state is saved.
+type Backup struct {
+	Store       objstore.Store
+	Prefix      string
+	Volume      func() string // returns the volume's name, which a fork changes
+	KeepDeleted time.Duration
+	// Suspended reports, without a request, that the mount must not use the store now.
+	Suspended func() bool
+	// CheckOwner verifies in the store that the mount owns the volume.
+	CheckOwner func(context.Context) error
+}
+
+// errSuspended means that nothing was attempted.
+var errSuspended = errors.New("saving is suspended")
+
+// storeTimeout limits reading or writing the saved state.
+const storeTimeout = 30 * time.Second
+
+// saver keeps the volume's object up to date.
+type saver struct {
+	*Backup
+	interval time.Duration
+
+	restored  bool                               // the object's content is part of the watcher's state
+	stored    atomic.Pointer[clusterstate.State] // the object's content, if known
+	storedKey string                             // the name of the key with which this process has stored it, or ""
+	attempted time.Time                          // when the last PUT began
+	failed    error                              // the result of that PUT
+}
+
+// restore returns the current state, completed from the saved one unless it already is. current is
+// nil before the first capture.
+func (s *saver) restore(ctx context.Context, current *clusterstate.State) (*clusterstate.State, error) {
+	if s.Suspended() {
+		s.restored = false // another mount may own the volume meanwhile
+		return current, errSuspended
+	}
+	if s.restored {
+		return current, nil
+	}
+	ctx, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Housekeeping), storeTimeout)
+	defer cancel()
+	stored, err := clusterstate.Read(ctx, s.Store, s.Prefix, s.Volume())
+	if err != nil && !errors.Is(err, clusterstate.ErrCorrupt) {
+		return current, err
+	}
+	s.restored = true
+	s.stored.Store(stored)
+	switch {
+	case stored == nil:
+		return current, err // a corrupt object is reported once, and then replaced
+	case current == nil:
+		return stored, nil
+	}
+	stored = predecessor(stored, current)
+	merged := clusterstate.Merge(current, stored)
+	merged.Earlier = stored.Earlier
+	return merged, nil
+}
+
+// save writes the state if it or the active key has changed, or if it is due for a refresh.
+func (s *saver) save(ctx context.Context, state *clusterstate.State) error {
+	ctx, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Housekeeping), storeTimeout)
+	defer cancel()
+	key, err := keyring.ActiveName(ctx, s.Store)
+	if err != nil {
+		return err
+	}
+	stored := s.stored.Load()
+	if stored != nil && s.failed == nil && key == s.storedKey && sameContent(stored, state) &&
+		state.Captured.Sub(stored.Captured).Abs() < clusterstate.RefreshIntervals*s.interval {
+		return nil
+	}
+	if time.Since(s.attempted) < s.interval {
+		return s.failed
+	}
+	if err := s.CheckOwner(ctx); err != nil {
+		s.restored = false
+		return err
+	}
+	if s.Suspended() { // since the round began
+		return errSuspended
+	}
+	s.attempted = time.Now()
+	if s.failed = clusterstate.Write(ctx, s.Store, s.Prefix, s.Volume(), state); s.failed == nil {
+		s.stored.Store(state)
+		s.storedKey = key
+	}
+	return s.failed
+}
+
+// sameContent compares two states without the time of the capture and the text of errors, which
+// can contain a port number that changes with each connection.
+func sameContent(a, b *clusterstate.State) bool {
+	content := func(s clusterstate.State) clusterstate.State {
+		var failures []clusterstate.Failure
+		for _, f := range s.Failures {
+			failures = append(failures, clusterstate.Failure{Part: f.Part})
+		}
+		s.Captured, s.Failures = time.Time{}, failures
+		return s
+	}
+	return reflect.DeepEqual(content(*a), content(*b))
+}

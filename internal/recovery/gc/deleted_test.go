@@ -1,0 +1,63 @@
+package gc_test
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/recovery/gc"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// deleteTopic replaces the manifest of a replica's only partition with a final manifest, which
+// describes it under the given name. The objects of an attached topic have another name, too.
+func (w *world) deleteTopic(r *catalogtest.Replica, name string) {
+	w.t.Helper()
+	r.Describe()
+	key := w.keys(r.Name + "/.tierfs/manifest-")[0]
+	b, _ := w.Bytes(key)
+	m, err := storefmt.DecodeManifest[storefmt.Manifest](b)
+	w.do(err)
+	m.Path = name
+	b, err = storefmt.EncodeManifest(storefmt.FinalManifest{
+		Volume: r.Owner.Volume, Cluster: catalogtest.Cluster, Removed: time.Now(), Until: time.Now().Add(24 * time.Hour), Manifest: m,
+	})
+	w.do(err)
+	w.put(storefmt.FinalManifestKey(catalogtest.Prefix, r.Name, marker.NewIncarnation()), string(b))
+	w.do(w.Delete(w.t.Context(), key))
+	clear(r.Logs)
+	time.Sleep(time.Minute)
+}
+
+// The plan names the records of every topic that can be attached, and not only of those that a
+// restore of the volume returns.
+func TestLostRecordsOfDeletedTopics(t *testing.T) {
+	const first, second, third = "AAAAAAAAAAAAAAAAAAAAAQ", "AAAAAAAAAAAAAAAAAAAAAg", "AAAAAAAAAAAAAAAAAAAAAw"
+	for _, private := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			b := catalogtest.New(t)
+			w := &world{b.Store, t, gc.Options{Store: b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix}}
+			v := b.Replica("v", 1, 0)
+			v.Private, v.Topic = private, first
+			v.Log("t-0").Upload(0, 10, 20).Tail(20, 25).Compacted = true
+			v.Backup()
+			w.deleteTopic(v, "t-0")
+			v.Topic = second
+			v.Log("t-0").Upload(0, 7).Compacted = true
+			w.deleteTopic(v, "u-0")
+			v.Topic = third
+			v.Log("t-0").Upload(0, 5)
+			v.Describe()
+			time.Sleep(time.Hour)
+
+			var lost []string
+			for _, r := range w.plan("v").Lost {
+				lost = append(lost, fmt.Sprint(r, " ", r.TopicID))
+			}
+			w.same("lost", lost, []string{"t-0: offsets 0 to 24 " + first, "t-0: offsets 0 to 4 " + third, "u-0: offsets 0 to 6 " + second})
+		})
+	}
+}

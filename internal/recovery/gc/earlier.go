@@ -1,0 +1,109 @@
+package gc
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// earlier describes the volumes that had a name before its current owner. Each has left its last
+// heartbeat, because a mount deletes only those of its own disk.
+type earlier struct {
+	heartbeats []object
+	id         string    // of the last of these volumes
+	seen       time.Time // of its last heartbeat
+	// until separates the times of their objects from those of the current volume.
+	until time.Time
+	// directories are the incarnations of their partition manifests; see [earlier.narrow].
+	directories map[marker.Incarnation]bool
+}
+
+// findEarlier returns nil if the store shows no earlier volume of the name.
+func findEarlier(ctx context.Context, s objstore.Store, v *catalog.Volume, own *ownObjects) (*earlier, error) {
+	e := &earlier{}
+	for _, o := range own.heartbeats {
+		if v.Owner.Volume == "" || o.key == storefmt.HeartbeatKey("", own.dir, v.Owner.Epoch) {
+			continue
+		}
+		_, sign, err := readHeartbeat(ctx, s, o.key)
+		if err != nil {
+			return nil, err
+		}
+		until, ok := v.Predecessor(sign, o.stored)
+		if !ok {
+			continue
+		}
+		if e.heartbeats = append(e.heartbeats, o); o.stored.After(e.seen) {
+			e.id, e.seen, e.until = sign.Volume, o.stored, until
+		}
+	}
+	if len(e.heartbeats) == 0 {
+		return nil, nil
+	}
+	return e, nil
+}
+
+// readHeartbeat returns zero values for a heartbeat that is missing, and no content for a damaged one.
+func readHeartbeat(ctx context.Context, s objstore.Store, key string) (objstore.Info, storefmt.Heartbeat, error) {
+	info, b, err := objread.Small(ctx, s, key, storefmt.MaxOwnerSize)
+	var sign storefmt.Heartbeat
+	if json.Unmarshal(b, &sign) != nil {
+		sign = storefmt.Heartbeat{}
+	}
+	return info, sign, unlessUnreadable(err)
+}
+
+// wrote reports whether a reference under the volume's name is an earlier volume's. current is the
+// id of the volume that has the name now. References in the old format have no id.
+func (e *earlier) wrote(r *reference, current string) bool {
+	if r.by.ID != "" {
+		return r.by.ID != current
+	}
+	return !r.stored.After(e.until)
+}
+
+// narrow reduces the objects below the volume's name to those of the earlier volumes. It refuses the
+// removal unless the current volume has written its manifests since it took the name: only these say
+// which of the earlier objects it has adopted, as a restore does.
+func (e *earlier) narrow(ctx context.Context, s *survey) error {
+	own := s.own
+	current, err := storefmt.ReadManifest[storefmt.VolumeManifest](ctx, s.Store, objstore.Info{Key: storefmt.VolumeManifestKey("", own.dir)})
+	if unlessUnreadable(err) != nil && !errors.Is(err, storefmt.ErrManifest) && !errors.Is(err, storefmt.ErrNewerManifest) {
+		return err
+	}
+	if err != nil || !s.volume.Described().After(e.until) {
+		s.refuse(fmt.Errorf("%w: the current volume %s has written no manifest under this prefix yet; mount it, "+
+			"and run the command again after housekeeping.manifest_upload_interval", ErrUndecided, s.volume.Name))
+	}
+	isCurrent := func(o object, inc marker.Incarnation) bool {
+		return o.stored.After(e.until) || current.Partitions[inc.String()] != ""
+	}
+	own.private = slices.DeleteFunc(own.private, func(o object) bool {
+		_, k := own.parse(o)
+		return isCurrent(o, k.Incarnation)
+	})
+	e.directories = map[marker.Incarnation]bool{}
+	own.manifests = slices.DeleteFunc(own.manifests, func(o object) bool {
+		// The current volume never adopts the final manifest of another volume id.
+		if _, final := storefmt.ParseFinalManifestKey("", own.dir, o.key); final {
+			return o.stored.After(e.until)
+		}
+		inc, err := marker.ParseIncarnation(strings.TrimPrefix(path.Base(o.key), "manifest-"))
+		e.directories[inc] = err == nil && !isCurrent(o, inc)
+		return !e.directories[inc]
+	})
+	e.narrowTails(s)
+	own.heartbeats, own.owner = e.heartbeats, nil
+	return nil
+}

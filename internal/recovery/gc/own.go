@@ -1,0 +1,130 @@
+package gc
+
+import (
+	"cmp"
+	"context"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// object is what gc keeps of a listed object.
+type object struct {
+	key    string
+	size   int64
+	stored time.Time
+}
+
+// ownObjects are the objects under a volume's name, by kind.
+type ownObjects struct {
+	dir                                   string // their key prefix, without the final slash
+	private, manifests, heartbeats, owner []object
+	indexes, packs                        []object // of the backup
+
+	foreign []string  // keys that this volume did not write
+	later   string    // one key that a later version has written; empty if there is none
+	seen    time.Time // when the newest object that is not foreign was stored
+}
+
+var (
+	heartbeatName = regexp.MustCompile(`^alive-[0-9]+$`)
+	manifestName  = regexp.MustCompile(`^(manifest|(manifest|deleted)-[0-9a-f]{32}|attach-[0-9a-f]{16})$`)
+	// A later version would name its objects as this one does. Tools and people add dots, capitals or
+	// spaces, or append something to a suffix, as in ".log.bak".
+	laterName   = regexp.MustCompile(`^[a-z][a-z0-9-]*(/[^/. $]+)*$`)
+	laterSuffix = regexp.MustCompile(`^(\.[0-9a-f]{8,})?\.[a-z]+$`)
+)
+
+// listOwn lists the objects below a volume's name.
+func listOwn(ctx context.Context, o Options, name string) (*ownObjects, error) {
+	own := &ownObjects{dir: storefmt.JoinKey(o.Prefix, name)}
+	var all []object
+	nested := map[string]bool{} // volumes of other installations, whose prefix begins with dir
+	err := objstore.EachPage(ctx, o.Store, own.dir+"/", func(page []objstore.Info) error {
+		for _, info := range page {
+			all = append(all, object{info.Key, info.Size, info.Modified})
+			if dir := volumeDirOf(info.Key); len(dir) > len(own.dir) {
+				nested[dir] = true
+			}
+		}
+		o.progress("listing", int64(len(all)), 0)
+		return nil
+	})
+	for _, one := range all {
+		if inNested(nested, one.key) || !own.add(one) {
+			own.foreign = append(own.foreign, one.key)
+		} else if one.stored.After(own.seen) {
+			own.seen = one.stored
+		}
+	}
+	return own, err
+}
+
+// volumeDirOf returns a volume's key prefix if key is its owner object or in its state directory,
+// and "" otherwise.
+func volumeDirOf(key string) string {
+	if dir, ok := strings.CutSuffix(key, "/"+storefmt.OwnerFile); ok {
+		return dir
+	}
+	return key[:max(0, strings.LastIndex(key, "/"+backing.StateDir+"/"))]
+}
+
+// inNested reports whether a key is a segment's object of one of the volumes.
+func inNested(volumes map[string]bool, key string) bool {
+	for i := 0; len(volumes) > 0 && i < len(key); i++ {
+		if key[i] == '/' && volumes[key[:i]] {
+			if _, ok := storefmt.ParseKey(key[:i], key); ok {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// add records an object. It returns false if tierfs did not write it.
+func (own *ownObjects) add(o object) bool {
+	name, inState := strings.CutPrefix(o.key, own.dir+"/"+backing.StateDir+"/")
+	k, isUpload := storefmt.ParseKey(own.dir, o.key)
+	switch {
+	case o.key == own.dir+"/"+storefmt.OwnerFile:
+		own.owner = append(own.owner, o)
+	case inState && heartbeatName.MatchString(name):
+		own.heartbeats = append(own.heartbeats, o)
+	case inState && name == storefmt.ClusterStateFile, inState && manifestName.MatchString(name):
+		own.manifests = append(own.manifests, o)
+	case inState && own.addTail(o):
+	case isUpload && knownSuffix(k.Suffix):
+		own.private = append(own.private, o)
+	case inState && laterName.MatchString(name), isUpload && laterSuffix.MatchString(k.Suffix):
+		own.later = cmp.Or(own.later, o.key)
+	default:
+		return false
+	}
+	return true
+}
+
+// knownSuffix reports whether this version gives an object of a private upload such a suffix.
+func knownSuffix(suffix string) bool {
+	switch suffix {
+	case storefmt.LogSuffix, storefmt.SumsSuffix, storefmt.SideSuffix, sharekey.Stem("").Bad():
+		return true
+	}
+	// a volume that shares deletes all uploads in steps
+	if kind, _, _ := sharekey.ParseSuffix(suffix); kind == sharekey.DeletionNotice {
+		return true
+	}
+	return slices.ContainsFunc(layout.Brokers(), func(b *layout.Broker) bool { return slices.Contains(b.SideSuffixes(), suffix) })
+}
+
+// parse returns the stem of a private object, and what its key says.
+func (own *ownObjects) parse(o object) (stem string, k storefmt.Stored) {
+	k, _ = storefmt.ParseKey(own.dir, o.key)
+	return strings.TrimSuffix(o.key, k.Suffix), k
+}

@@ -1,0 +1,95 @@
+package gc_test
+
+import (
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/recovery/gc"
+	"github.com/tierfs/tierfs/internal/recovery/restore"
+	"github.com/tierfs/tierfs/internal/testutil/replicatest"
+	"github.com/tierfs/tierfs/tier"
+)
+
+// drill runs `restore --as drill`, and does not mount the result.
+func (w *world) drill(of string) *replicatest.Broker {
+	w.t.Helper()
+	b := replicatest.Empty(w.t, w.Store, "drill")
+	_, err := restore.Run(w.t.Context(), restore.Options{
+		Root: b.Root, Store: w.Store, Prefix: w.opt.Prefix, SharePrefix: w.opt.SharePrefix, Volume: of, As: "drill",
+		TopicIDs: map[string]string{"t": replicatest.TopicID}, Log: slog.New(slog.DiscardHandler),
+	})
+	w.do(err)
+	return b
+}
+
+// A drill is listed with its segments, and its removal leaves the store as it was before the drill.
+func TestEndDrill(t *testing.T) {
+	for _, mounted := range []bool{true, false} {
+		inWorld(t, func(w *world) {
+			w.broker("a", 3).Describe()
+			before := w.Keys()
+			if b := w.drill("a"); mounted {
+				b.Open()
+				b.Describe()
+				w.do(b.GiveLastSign(w.t.Context()))
+			} else {
+				time.Sleep(time.Hour)
+			}
+			v := w.list()["drill"]
+			w.same("drill", []any{v.Clone, v.Segments, v.Partitions}, "[true 3 1]")
+			w.remove("drill")
+			w.same("keys", w.Keys(), before)
+		})
+	}
+}
+
+func TestRestoredDrillKeepsPrivateObjects(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.private(2)
+		w.drill("v")
+		w.keeps("v", "map[drill:2]")
+	})
+}
+
+// The removal of a fork deletes its references in the original's group, and nothing else there.
+func TestEndFork(t *testing.T) {
+	inWorld(t, func(w *world) {
+		original := w.broker("a", 2)
+		original.Close()
+		// these allow the eviction
+		for _, name := range []string{"recovery-point-offset-checkpoint", storefmt.WatermarkFile} {
+			w.do(os.WriteFile(filepath.Join(original.Dir, name), []byte("0\n1\nt 0 1000\n"), 0o644))
+		}
+		original.Open()
+		p, _ := original.PartitionOf(replicatest.Partition)
+		for _, s := range p.Segments()[:2] {
+			w.do(original.Evict(w.t.Context(), p, s))
+		}
+		original.Describe()
+		original.Close()
+		before := w.Keys()
+
+		fork := replicatest.Empty(w.t, w.Store, "a")
+		w.do(exec.Command("cp", "-a", original.Dir+"/.", fork.Dir).Run())
+		var err error
+		fork.Volume, err = tier.Open(w.t.Context(), tier.Options{
+			Root: fork.Root, Store: w.Store, Prefix: "staging", Name: "a", Share: tier.Sharing{Group: replicatest.Group, Prefix: "staging", Wait: 1},
+		})
+		w.do(err)
+		w.do(fork.TakeOwnership(w.t.Context(), false))
+		w.do(fork.RenewHolds(w.t.Context()))
+		fork.Describe()
+		w.do(fork.GiveLastSign(w.t.Context()))
+
+		w.opt.Prefix, w.opt.SharePrefix = "staging", "staging"
+		v := w.list()["a"]
+		w.same("fork", []any{v.Clone, v.State, v.Segments, len(w.refs("staging/a"))}, []any{true, gc.Unmounted, 2, 2})
+		w.remove("a")
+		w.same("keys", w.Keys(), before)
+	})
+}

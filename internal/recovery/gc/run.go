@@ -1,0 +1,93 @@
+package gc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Run deletes what the plan names, and returns how many shared uploads were among that. It fails
+// with the plan's refusal, with [ErrNeeded] after it has deleted all but the kept segments, and with
+// [ErrInUse] if a mount claims the volume meanwhile. The volume then gets its references back.
+// After any other error, a new plan continues the work.
+func (p *Plan) Run(ctx context.Context) (sharedDeleted int, err error) {
+	if p.Refusal != nil {
+		return 0, p.Refusal
+	}
+	for _, key := range p.Foreign {
+		p.guard.foreign[key] = true
+	}
+	deletions := &share.Deletions{Group: &share.Group{
+		Store: p.guard, Volume: storefmt.JoinKey(p.opt.Prefix, p.Volume), ID: p.id, Wait: p.opt.Wait,
+	}}
+	if sharedDeleted, err = p.release(ctx, deletions); err == nil {
+		err = p.deleteOwn(ctx)
+	}
+	switch {
+	case errors.Is(err, ErrInUse):
+		if failed := deletions.Undo(ctx, p.opt.Store, slices.Concat(p.releases, p.drops)); failed != nil {
+			return sharedDeleted, fmt.Errorf("%w, and not all of its references could be recreated (%w): run `tierfs rehydrate` on its mount immediately", err, failed)
+		}
+		if p.Earlier { // usually a restart of the current volume, which has lost nothing
+			return sharedDeleted, fmt.Errorf("%w; run the command again to continue", err)
+		}
+		return sharedDeleted, fmt.Errorf("%w; `tierfs check` on its mount lists the objects that are already deleted", err)
+	case err != nil:
+		return sharedDeleted, fmt.Errorf("%w; run the command again to continue", err)
+	case len(p.Kept) > 0:
+		return sharedDeleted, fmt.Errorf("%w (%s); remove or rehydrate these volumes, and run the command again",
+			ErrNeeded, strings.Join(slices.Sorted(maps.Keys(p.Kept)), ", "))
+	case len(p.KeptTails) > 0:
+		return sharedDeleted, fmt.Errorf("%w: its backup has the only copy of some records of volume %s; run the command again "+
+			"when that volume has uploaded them, or after you have removed it", ErrNeeded, p.KeptTails[0].Replica.Name)
+	}
+	return sharedDeleted, nil
+}
+
+// release deletes the volume's references, and the shared uploads that no other volume needs.
+func (p *Plan) release(ctx context.Context, deletions *share.Deletions) (int, error) {
+	keys := slices.Clone(p.members)
+	for _, r := range p.drops {
+		keys = append(keys, r.Upload.Ref(r.RefID))
+	}
+	for page := range slices.Chunk(keys, objstore.PageSize) {
+		if err := p.guard.Delete(ctx, page...); err != nil {
+			return 0, err
+		}
+	}
+	for _, r := range p.releases {
+		deletions.Add(r)
+	}
+	return deletions.Finish(ctx, func(left int, next time.Time) {
+		if left > 0 && p.opt.Waiting != nil {
+			p.opt.Waiting(left, next)
+		}
+	})
+}
+
+// deleteOwn deletes the objects below the volume's name.
+func (p *Plan) deleteOwn(ctx context.Context) error {
+	var done int64
+	for _, batch := range p.batches {
+		for page := range slices.Chunk(batch, objstore.PageSize) {
+			p.opt.progress("deleting", done, p.Objects)
+			keys := make([]string, len(page))
+			for i, o := range page {
+				keys[i] = o.key
+			}
+			if err := p.guard.Delete(ctx, keys...); err != nil {
+				return err
+			}
+			done += int64(len(page))
+		}
+	}
+	return nil
+}

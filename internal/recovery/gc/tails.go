@@ -1,0 +1,56 @@
+package gc
+
+import (
+	"context"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/format/tail"
+)
+
+// addTail records a tail index or a pack. It returns false for any other object.
+func (own *ownObjects) addTail(o object) bool {
+	if at, ok := tail.ParseIndexKey(o.key); ok && at.Dir == own.dir {
+		own.indexes = append(own.indexes, o)
+		return true
+	}
+	at, _, ok := tail.ParsePackKey(o.key)
+	if ok = ok && at.Dir == own.dir; ok {
+		own.packs = append(own.packs, o)
+	}
+	return ok
+}
+
+// narrowTails reduces the tail indexes and packs to those of the earlier volumes. An interrupted
+// run leaves packs without an index, which are recognized by their age.
+func (e *earlier) narrowTails(s *survey) {
+	own, current := s.own, map[tail.Location]bool{}
+	earlier := s.volume.EarlierBackups()
+	own.indexes = slices.DeleteFunc(own.indexes, func(o object) bool {
+		at, _ := tail.ParseIndexKey(o.key)
+		current[at] = !slices.Contains(earlier, at) && (o.stored.After(e.until) || at.ID == tail.IDOf(s.volume.Owner.Volume, s.volume.Cluster))
+		return current[at]
+	})
+	own.packs = slices.DeleteFunc(own.packs, func(o object) bool {
+		at, _, _ := tail.ParsePackKey(o.key)
+		return current[at] || !slices.Contains(earlier, at) && o.stored.After(e.until)
+	})
+}
+
+// planTails decides on the volume's backup. The whole backup stays while it has the only copy of
+// records of another volume's partition. Replicas do not upload the same tail, so the other volume's
+// backup would be left with a gap.
+func (p *Plan) planTails(ctx context.Context, s *survey) error {
+	if len(s.own.indexes) == 0 || s.refusal != nil {
+		return nil
+	}
+	exclusive, err := s.catalog.ExclusiveTails(ctx, s.volume, p.Earlier)
+	for _, r := range exclusive {
+		if r.Replica != nil {
+			p.KeptTails = append(p.KeptTails, r)
+		}
+	}
+	if len(p.KeptTails) > 0 {
+		s.own.indexes, s.own.packs = nil, nil
+	}
+	return err
+}

@@ -1,0 +1,93 @@
+package loggap
+
+import (
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// A partition is the listing of a partition's backing directory.
+type partition struct {
+	name  string
+	dir   int
+	files []file // ascending by base offset
+}
+
+// A file is a name that begins with a base offset.
+type file struct {
+	base         uint64
+	name, suffix string
+}
+
+// A span is a rolled segment, which should have the offsets from base up to, but without, next.
+type span struct{ base, next uint64 }
+
+func openDir(parent int, name string) (int, error) {
+	return sys.Open(parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+}
+
+// openPartition lists a directory. The caller closes the partition's descriptor.
+func openPartition(root int, name string) (*partition, error) {
+	dir, err := openDir(root, name)
+	if err != nil {
+		return nil, err
+	}
+	names, err := sys.Names(dir)
+	if err != nil {
+		_ = unix.Close(dir)
+		return nil, err
+	}
+	slices.Sort(names)
+	p := &partition{name: name, dir: dir}
+	for _, n := range names {
+		if base, suffix, ok := segment.ParseStem(n); ok {
+			p.files = append(p.files, file{base, n, suffix})
+		}
+	}
+	return p, nil
+}
+
+// rolledAbove returns, in ascending order, the local rolled segments that extend beyond an offset.
+// It omits uploaded segments, which were written back before their upload, and those before an
+// evicted segment, because an eviction shows that Kafka had flushed them.
+func (p *partition) rolledAbove(offset uint64) (spans []span) {
+	var base uint64
+	local := false // the segment at base has a local log file that is not uploaded
+	for _, f := range p.files {
+		switch f.suffix {
+		case backing.UploadedSuffix:
+			local = local && f.base != base
+			continue
+		case storefmt.LogSuffix, backing.RemoteSuffix:
+		case storefmt.IndexSuffix: // a removed log file is no lost write: `check --repair` may restore it
+		default:
+			continue
+		}
+		if f.base != base {
+			if local && f.base > offset {
+				spans = append(spans, span{base, f.base})
+			}
+			base, local = f.base, false
+		}
+		switch f.suffix {
+		case storefmt.LogSuffix:
+			local = true
+		case backing.RemoteSuffix:
+			spans, local = nil, false
+		}
+	}
+	return spans
+}
+
+// compacted reports whether the directory has traces of Kafka's log cleaner.
+func (p *partition) compacted(broker *layout.Broker) bool {
+	state, err := backing.ReadPartition(p.dir)
+	return err != nil || state.Never == layout.Compaction || state.Compacted ||
+		slices.ContainsFunc(p.files, func(f file) bool { return broker.Disqualifies(f.name) == layout.Compaction })
+}

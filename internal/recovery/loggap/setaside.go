@@ -1,0 +1,123 @@
+package loggap
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+)
+
+// asideDir is the subdirectory of a partition that has one directory for each repaired gap.
+const asideDir = "tierfs-gaps"
+
+// setAside moves the files after a gap out of Kafka's sight, and returns their new directory,
+// relative to the partition's.
+func (r *repairer) setAside(p *partition, g gap) (string, error) {
+	names := p.moveOrder(g.next)
+	parent, err := mkdirAsOwner(p.dir, asideDir)
+	if err != nil {
+		return "", err
+	}
+	defer unix.Close(parent)
+	// An interrupted repair continues in its directory. A gap that has recurred gets a new one.
+	name := g.String()
+	for k := 2; slices.ContainsFunc(names, func(n string) bool { return exists(parent, path.Join(name, n)) }); k++ {
+		name = fmt.Sprintf("%s.%d", g, k)
+	}
+	dir, err := mkdirAsOwner(parent, name)
+	if err != nil {
+		return "", err
+	}
+	defer unix.Close(dir)
+	for _, n := range names {
+		err := durable.Rename(p.dir, n, dir, n)
+		if err == nil && r.moved != nil {
+			err = r.moved()
+		}
+		if err != nil {
+			return "", err
+		}
+	}
+	return path.Join(asideDir, name), nil
+}
+
+// moveOrder lists Kafka's files from a base offset on: the sidecar files, then the log files, newest
+// first. So the gap stays detectable until the last move, and no index is left without its segment.
+// Upload markers stay: the volume garbage-collects the object of a marker whose segment is gone.
+func (p *partition) moveOrder(from uint64) []string {
+	var sidecars, logs []string
+	for _, f := range slices.Backward(p.files) {
+		switch {
+		case f.base < from || backing.Hidden(f.name):
+		case f.suffix == storefmt.LogSuffix:
+			logs = append(logs, f.name)
+		default:
+			sidecars = append(sidecars, f.name)
+		}
+	}
+	return append(sidecars, logs...)
+}
+
+// mkdirAsOwner opens or creates a directory with the owner and permissions of its parent, so that
+// Kafka can delete it with the replica.
+func mkdirAsOwner(parent int, name string) (int, error) {
+	var st unix.Stat_t
+	if err := unix.Fstat(parent, &st); err != nil {
+		return -1, sys.PathError("stat", "", err)
+	}
+	dir, err := durable.Mkdir(parent, name, st.Mode&0o777)
+	if err != nil {
+		return -1, err
+	}
+	if err := unix.Fchown(dir, int(st.Uid), int(st.Gid)); err != nil {
+		_ = unix.Close(dir)
+		return -1, sys.PathError("chown", name, err)
+	}
+	return dir, nil
+}
+
+// Watch returns a function that lists the set-aside directories that still exist, sorted, by their
+// paths below root. Only its first call visits every partition, because repairs precede the mount.
+// It omits what it cannot read.
+func Watch(root int) func() []string {
+	parents := sync.OnceValue(func() (found []string) {
+		for _, name := range list(root, ".") {
+			if parent := path.Join(name, asideDir); exists(root, parent) {
+				found = append(found, parent)
+			}
+		}
+		return found
+	})
+	return func() (dirs []string) {
+		for _, parent := range parents() {
+			for _, name := range list(root, parent) {
+				dirs = append(dirs, path.Join(parent, name))
+			}
+		}
+		return dirs
+	}
+}
+
+// list returns the sorted names of a directory's subdirectories.
+func list(root int, name string) (dirs []string) {
+	dir, err := openDir(root, name)
+	if err != nil {
+		return nil
+	}
+	defer unix.Close(dir)
+	entries, _ := sys.Entries(dir)
+	for _, e := range entries {
+		if e.IsDir() {
+			dirs = append(dirs, e.Name())
+		}
+	}
+	slices.Sort(dirs)
+	return dirs
+}

@@ -1,0 +1,118 @@
+package restore
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+)
+
+// quorum describes the cluster's controllers, according to the lost directory's quorum-state file.
+type quorum struct {
+	// known is set if the store shows whether the directory had the metadata log of a voter, and
+	// voter is set if it had.
+	known, voter bool
+	sole         bool // the node was the only voter
+	dynamic      bool // the file lists no voters
+}
+
+func quorumOf(files map[string][]byte, node string) quorum {
+	raw, ok := files[quorumFile]
+	if !ok {
+		return quorum{known: files != nil} // the manifest would include the file if it existed
+	}
+	var state struct {
+		CurrentVoters []struct {
+			VoterID int `json:"voterId"`
+		} `json:"currentVoters"`
+	}
+	if err := json.Unmarshal(raw, &state); err != nil || len(state.CurrentVoters) == 0 {
+		return quorum{dynamic: true}
+	}
+	q := quorum{known: true}
+	for _, v := range state.CurrentVoters {
+		q.voter = q.voter || fmt.Sprint(v.VoterID) == node
+	}
+	q.sole = q.voter && len(state.CurrentVoters) == 1
+	return q
+}
+
+// strayWarning explains what happens to restored partitions in a cluster that has lost its
+// metadata.
+const strayWarning = "a newly formatted cluster does not know the topics, and its broker renames every restored partition to -stray. " +
+	"The records stay in the store and can be read through the mount, for example with kafka-dump-log.sh"
+
+// metaProperties returns the content of meta.properties, or nil if the file must not be restored or
+// its content is unknown. In that case it adds a note that tells the operator what to do.
+func (r *run) metaProperties() []byte {
+	lines := slices.DeleteFunc(strings.Fields(r.journal.Broker), func(word string) bool { return !strings.Contains(word, "=") || strings.HasPrefix(word, "#") })
+	value := func(key string) (value string) {
+		for _, line := range lines {
+			if rest, ok := strings.CutPrefix(line, key+"="); ok {
+				value = rest
+			}
+		}
+		return value
+	}
+	content := r.volume.Files[metaFile]
+	if content == nil && len(lines) > 0 {
+		content = []byte(strings.Join(lines, "\n") + "\n")
+	}
+	q := quorumOf(r.volume.Files, value("node.id"))
+	format := formatCommand(cmp.Or(value("cluster.id"), "CLUSTER-ID"), q)
+	switch {
+	case r.As != "":
+		r.note("meta.properties was not written, so that no second broker joins the cluster under the same node id")
+		return nil
+	case q.sole && !r.BrokerOnly:
+		r.result.NoMetadata = true
+		r.warnFirst("the lost directory had the metadata log of the cluster's only controller, which tierfs never "+
+			"uploads. Do not format the directory and start the broker: %s. The broker can be recovered "+
+			"only with a backup of __cluster_metadata-0: copy the backup into the mount, and then run %s", strayWarning, format)
+		return nil
+	case !r.othersRunning():
+		r.warnFirst("no other broker of this cluster is running on this store. If all controllers have lost their metadata log too, do not start the broker: %s", strayWarning)
+	}
+	switch {
+	case content == nil:
+		r.note("the store has no copy of meta.properties: after the mount, and before the broker starts, run %s", format)
+	case r.BrokerOnly, q.known && !q.voter:
+		return content
+	case q.voter:
+		r.note("the lost directory had the metadata log of a controller, which tierfs never "+
+			"uploads. Let the other controllers elect a leader first, and follow Kafka's "+
+			"procedure for a controller whose disk was replaced; only then, after the mount, run %s", format)
+	default:
+		r.note("meta.properties was not written, because tierfs cannot tell whether the lost directory had the "+
+			"metadata log of a controller. After the mount, and before the broker starts, run %s. If the node "+
+			"is also a controller and had its metadata log there, let the other controllers elect a leader first", format)
+	}
+	return nil
+}
+
+// formatCommand returns the command that writes meta.properties. A controller of a dynamic quorum
+// needs --no-initial-controllers; --standalone would start a second quorum.
+func formatCommand(cluster string, q quorum) string {
+	command := "`kafka-storage.sh format --ignore-formatted --cluster-id " + cluster + " --config server.properties"
+	switch {
+	case q.dynamic:
+		return command + " --no-initial-controllers`"
+	case !q.known:
+		return command + "` (on a controller of a dynamic quorum with --no-initial-controllers, never with --standalone)"
+	}
+	return command + "`"
+}
+
+func (r *run) othersRunning() bool {
+	return slices.ContainsFunc(r.catalog.Volumes(), func(v *catalog.Volume) bool {
+		return v != r.volume && v.Running && !v.Clone() && v.Cluster == r.volume.Cluster
+	})
+}
+
+// warnFirst adds a note before all others.
+func (r *run) warnFirst(format string, args ...any) {
+	r.result.Notes = slices.Insert(r.result.Notes, 0, fmt.Sprintf(format, args...))
+}

@@ -1,0 +1,79 @@
+package restore
+
+import (
+	"errors"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/tier"
+)
+
+// A drill neither claims a running broker's volume nor deletes its objects, whatever the drill's
+// own broker deletes. Versions that would delete them refuse the drill's format.
+func TestDrill(t *testing.T) {
+	b, dir := lost(t, 2, time.Minute), t.TempDir()
+	before := b.Keys()
+	owner, _ := b.Bytes(storefmt.OwnerKey(catalogtest.Prefix, catalogtest.Volume))
+	root := open(t, dir)
+	o := options(root, b)
+	o.As = "drill"
+	if _, err := Run(t.Context(), o); err != nil {
+		t.Fatal(err)
+	}
+	if refused, err := backing.FormatRaised(open(t, filepath.Join(dir, ".tierfs"))); !refused || err != nil {
+		t.Errorf("the first release refuses it: %v, %v", refused, err)
+	}
+	v := whole(t, root, b, 2)
+	fd := open(t, filepath.Join(dir, "a-0"))
+	h, err := handle.At(fd, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, start := range []uint64{0, catalogtest.PerSegment} {
+		if err := v.Unlink(tier.Dir{FD: fd, Handle: h}, backing.SegmentName(start)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	due, _ := v.Due(time.Now().Add(time.Hour), 10)
+	if n, err := v.Retire(t.Context(), due); n != 2 || err != nil {
+		t.Errorf("retired %d of %d, %v", n, len(due), err)
+	}
+	after := b.Keys()
+	for _, key := range before {
+		if !slices.Contains(after, key) {
+			t.Errorf("%s was deleted", key)
+		}
+	}
+	for _, key := range after {
+		if !slices.Contains(before, key) && !strings.HasPrefix(key, "p/drill/") {
+			t.Errorf("%s is new", key)
+		}
+	}
+	if now, _ := b.Bytes(storefmt.OwnerKey(catalogtest.Prefix, catalogtest.Volume)); string(now) != string(owner) {
+		t.Errorf("the owner was %s, is %s", owner, now)
+	}
+	o.Root = open(t, t.TempDir())
+	if _, err := Run(t.Context(), o); err == nil || errors.Is(err, tier.ErrNotOwner) {
+		t.Errorf("a second drill of the same name: %v", err)
+	}
+}
+
+// A drill on a copy of the broker's disk is refused, because its markers would cause the deletion
+// of the original's objects.
+func TestDrillOnCopy(t *testing.T) {
+	b := lost(t, 1, time.Hour)
+	root, _ := restored(t, b, 1)
+	o := options(root, b)
+	o.As, o.Older = "drill", true
+	if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "empty directory") {
+		t.Errorf("got %v", err)
+	}
+	whole(t, root, b, 1)
+}

@@ -1,0 +1,221 @@
+package restore
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/broker/iggylog"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/seed"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// iggy implements rules for Apache Iggy.
+type iggy struct {
+	*run
+	metadata map[string][]byte // the server's metadata files, from the volume's manifest
+	// hasMetadata is set if the directory has metadata of its own. order is the result of
+	// [iggylog.CompareMetadata] for that metadata and the store's.
+	hasMetadata bool
+	order       int
+}
+
+// startFetchers is the number of start files of one partition that are built concurrently.
+const startFetchers = 16
+
+func newIggy(r *run) (rules, error) {
+	if r.BrokerOnly || len(r.TopicIDs) > 0 {
+		return nil, fmt.Errorf("--topic-id and --broker-only are for Kafka, but volume %s belongs to Iggy; omit these flags; nothing was changed", r.Volume)
+	}
+	b := &iggy{run: r, metadata: maps.Clone(r.volume.Files)}
+	maps.DeleteFunc(b.metadata, func(name string, _ []byte) bool { return !iggylog.IsMetadataFile(name) })
+	local, err := iggylog.Metadata(r.Root)
+	b.hasMetadata, b.order = len(local) > 0, iggylog.CompareMetadata(local, b.metadata)
+	return b, err
+}
+
+// writesMetadata reports whether the store's metadata is written to the directory.
+func (b *iggy) writesMetadata() bool {
+	return len(b.metadata) > 0 && b.order < 0 && (b.Older || !b.inUse())
+}
+
+// keepsNewerMetadata reports whether the directory's metadata is kept because it is newer than the
+// store's.
+func (b *iggy) keepsNewerMetadata() bool { return b.Older && len(b.metadata) > 0 && b.order > 0 }
+
+// accepts lets either value of --gaps accept a conflict. The log then follows the later history.
+func (b *iggy) accepts(kind catalog.Kind) bool {
+	return b.Gaps != RefuseGaps && (kind == catalog.Gap || kind == catalog.Conflict)
+}
+
+// finalize also keeps an empty partition, which needs its purge.gen and its consumer offsets.
+func (b *iggy) finalize(_ context.Context, l *catalog.Log) (bool, error) {
+	l.StartAfterGaps()
+	if _, local := b.local[l.Name]; !local && b.keepsNewerMetadata() { // deleted after the manifest
+		return false, nil
+	}
+	if b.unknown(l) && len(l.Segments) == 0 { // a new topic can inherit only an empty log at offset 0
+		l.Start, l.Next = 0, 0
+	}
+	return l.Listed != nil || l.Next > 0 || len(catalog.Losses(l.Findings())) > 0, nil
+}
+
+func (b *iggy) advise() {
+	if !b.restoresPartitions() {
+		return
+	}
+	const purges = "Copy each partition's purge.gen too, or the server purges every previously purged topic again"
+	switch {
+	case b.keepsNewerMetadata():
+		b.note("the directory's metadata is newer than the copy in the store, so it is kept, and no partition is added or removed")
+	case len(b.metadata) > 0 && len(b.local) > 0:
+		b.note("the streams, topics, users and the consumer offsets of restored partitions come from " +
+			"the volume's last manifest. A partition that is not restored keeps its own consumer offsets")
+	case len(b.metadata) > 0:
+		b.note("the streams, topics, users and consumer offsets come from the volume's last manifest")
+	case b.volume.ListsIggy():
+		b.warnFirst("the server's metadata is not in the store, because it was outside the mounted directory. Start the server only with metadata that has these topics and their purges")
+	case b.hasMetadata:
+		b.warnFirst("the store has no copy of the server's metadata, so the directory keeps its " +
+			"own. If topics were created, purged or deleted since, copy metadata/snapshot.bin " +
+			"and metadata/journal.wal from a stopped node that has those changes. " + purges)
+	default:
+		b.result.NoMetadata = true
+		b.warnFirst("the store has no copy of the server's metadata: the volume's manifest is lost, or an older tierfs wrote it. After the mount, and before the server starts, " +
+			"copy metadata/ from a backup, or metadata/snapshot.bin and metadata/journal.wal from a stopped node of the cluster. " + purges)
+	}
+	for _, name := range slices.Sorted(maps.Keys(b.local)) {
+		if b.deleted(name) {
+			b.note("%s is removed: the server had deleted it by the time of the volume's last manifest", name)
+		}
+	}
+	if b.As != "" {
+		b.note("the server of a drill must not be able to reach the original's cluster: it has the same replica id")
+	}
+}
+
+func (b *iggy) seed(ctx context.Context, l *catalog.Log, p *partition, o seed.Options) (err error) {
+	files, err := b.partitionFiles(l)
+	if err != nil {
+		return err
+	}
+	if o.Parent, err = b.makeDirs(b.staging, path.Dir(l.Name)); err != nil {
+		return err
+	}
+	defer unix.Close(o.Parent)
+	dirs := iggylog.OffsetDirs()
+	if b.unknown(l) && len(l.Segments) > 0 {
+		p.Path = b.asideName(l.Name)
+		dirs, files = nil, nil // a fenced directory has only segments
+	}
+	o.Finish = func(dir int) error {
+		if err := b.writeFiles(dir, dirs, files); err != nil {
+			return err
+		}
+		return writeStartFiles(ctx, dir, l, p)
+	}
+	return seed.Partition(ctx, &p.Manifest, o)
+}
+
+// lowerOffsets returns the new contents of the consumer offsets that are beyond a log's end.
+func (b *iggy) lowerOffsets(partition string, files map[string][]byte, end uint64) map[string][]byte {
+	lowered := iggylog.LoweredOffsets(files, end)
+	if len(lowered) > 0 {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.note("%s ends at offset %d; each consumer that had read beyond it continues at that end", partition, end)
+	}
+	return lowered
+}
+
+// partitionFiles returns the small files that match the metadata: the manifest's, or else those of
+// the directory that is being replaced.
+func (b *iggy) partitionFiles(l *catalog.Log) (files map[string][]byte, err error) {
+	_, local := b.local[l.Name]
+	switch {
+	case local && (l.Listed == nil || b.keepsNewerMetadata()):
+		err = inDir(b.Root, l.Name, func(dir int) (err error) {
+			files, err = iggylog.PartitionFiles(dir)
+			return err
+		})
+	case l.Listed != nil:
+		files = maps.Clone(l.Listed.Files)
+	}
+	maps.Copy(files, b.lowerOffsets(l.Name, files, l.Next))
+	maps.DeleteFunc(files, func(name string, content []byte) bool {
+		start, anchor := iggylog.AnchorOf(name)
+		seeded := start == l.Next || slices.ContainsFunc(l.Segments, func(s *catalog.Segment) bool { return anchor && s.Start == start })
+		return !iggylog.IsPartitionFile(name) || len(content) == 0 || anchor && !seeded
+	})
+	return files, err
+}
+
+// writeStartFiles saves the pages that the server reads at startup, so that the server can start
+// while the store is unreachable.
+func writeStartFiles(ctx context.Context, dir int, l *catalog.Log, p *partition) error {
+	var g errgroup.Group // no cancellation: the caller learns of all unusable copies in one pass
+	g.SetLimit(startFetchers)
+	for i, s := range l.Segments {
+		if p.local[i] != nil {
+			continue
+		}
+		g.Go(func() error {
+			index, err := durable.ReadFile(dir, segment.Stem(s.Start)+storefmt.IndexSuffix, remote.MaxSidecarSize)
+			if err != nil {
+				return err
+			}
+			content, err := l.StartFile(ctx, s, p.Records[i], index)
+			if content == nil {
+				return err
+			}
+			name, _ := backing.StartName(backing.SegmentName(s.Start))
+			return durable.WriteFile(dir, name, content, 0o644)
+		})
+	}
+	return g.Wait()
+}
+
+func (b *iggy) writeRoot() error {
+	if !b.restoresPartitions() {
+		return nil
+	}
+	for _, at := range iggyDirs(b.staging, "") {
+		if err := inDir(b.staging, at, seed.RemovePartial); err != nil {
+			return err
+		}
+	}
+	b.reportNotUploaded()
+	b.reportAside()
+	if b.writesMetadata() {
+		if err := b.Step.Do("root:metadata", func() error { return b.writeFiles(b.staging, []string{iggylog.MetadataDir}, b.metadata) }); err != nil {
+			return err
+		}
+	}
+	if !b.inUse() {
+		return nil
+	}
+	return b.Step.Do("root:deleted", b.updateLocal)
+}
+
+// reportNotUploaded reports where each restored log ends.
+func (b *iggy) reportNotUploaded() {
+	for name, planned := range b.journal.Planned {
+		f := catalog.Finding{Kind: catalog.NotUploaded, Partition: name, From: planned.Stored, To: catalog.Unbounded}
+		if f.Text = fmt.Sprintf("messages from offset %d on, if there were any, were not uploaded", f.From); f.From < planned.Watermark {
+			f.Text = fmt.Sprintf("offsets %d to %d at least were not uploaded", f.From, planned.Watermark-1)
+			b.result.Lost = append(b.result.Lost, f.String())
+		}
+		b.result.Findings = append(b.result.Findings, f)
+	}
+	slices.Sort(b.result.Lost)
+}

@@ -1,0 +1,51 @@
+package restore
+
+import (
+	"fmt"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/sys"
+)
+
+// Iggy gives a new topic the lowest number that its metadata does not use, and overwrites the first
+// segment of any directory that it finds there. A partition that the restored metadata lacks is
+// therefore set aside under the name of a fenced directory, which the server ignores. The mount keeps
+// the objects of such a directory, and `tierfs check` prints how to move its files into a partition.
+
+const fencedInfix = ".fenced."
+
+// unknown reports whether the metadata that the directory will have lacks a partition.
+func (b *iggy) unknown(l *catalog.Log) bool {
+	return l.CreatedAfter != 0 && len(b.metadata) > 0 && !b.keepsNewerMetadata()
+}
+
+// asideName returns the first name of a fenced directory that is unused for a partition.
+func (b *iggy) asideName(partition string) string {
+	for n := 0; ; n++ {
+		name := fmt.Sprint(partition, fencedInfix, n)
+		if sys.Stat(b.Root, name, new(unix.Stat_t)) != nil {
+			return name
+		}
+	}
+}
+
+// setAside maps each partition that is set aside in the staging directory to its directory.
+func setAside(staging int) map[string]string {
+	dirs := map[string]string{}
+	for _, at := range iggyDirs(staging, "*"+fencedInfix+"*") {
+		partition, _, _ := strings.Cut(at, fencedInfix)
+		dirs[partition] = at
+	}
+	return dirs
+}
+
+func (b *iggy) reportAside() {
+	for partition, at := range setAside(b.staging) {
+		b.journal.Findings = append(b.journal.Findings, catalog.About(catalog.Stray, partition,
+			"the segments are in %s, because a new topic with this number would overwrite them. To serve them, "+
+				"create the topic or partition again with the same number, and follow the instructions of `tierfs check`", at))
+	}
+}

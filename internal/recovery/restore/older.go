@@ -1,0 +1,155 @@
+package restore
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/seed"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// localLog is a partition of an older state, compared with the log in the store. A nil *localLog
+// stands for a partition that the directory does not have.
+type localLog struct {
+	topicID string
+	first   uint64 // base offset of the first segment that is not evicted
+	end     uint64 // the offset after the last record that agrees with the store's history
+	// truncated is set if a leader election has since removed the records from end on.
+	truncated bool
+	// newer explains why the local log is not older than the store's log. It is empty if the local
+	// log may be older.
+	newer string
+	// ahead is set if the local log has every record of the store's log.
+	ahead bool
+	// unknownTopicID is set if the store does not have the topic's id.
+	unknownTopicID bool
+	// sealed is the offset after the last one that Iggy is known to have had in a sealed segment.
+	sealed uint64
+}
+
+func (r kafka) compareLocal(l *catalog.Log) (*localLog, error) {
+	active, ok := r.local[l.Name]
+	if !ok {
+		return nil, nil
+	}
+	starts, err := seed.LocalStarts(r.Root, l.Name)
+	if err != nil {
+		return nil, err
+	}
+	dir, err := sys.Open(r.Root, l.Name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer unix.Close(dir)
+	// Without these files the topic and the epochs are unknown.
+	metadata, _ := durable.ReadFile(dir, storefmt.TopicFile, backing.MaxCheckpoint)
+	epochs, _ := durable.ReadFile(dir, storefmt.LeaderEpochFile, backing.MaxCheckpoint)
+	local := &localLog{topicID: catalog.TopicID(metadata), first: slices.Min(append(starts, active)), end: active, unknownTopicID: l.TopicID == ""}
+	if local.otherTopic(l) {
+		local.ahead = l.End() <= active
+		return local, nil
+	}
+	diverges, newer := l.DivergesAt(epochs)
+	if l.End() > active || diverges != catalog.Unbounded {
+		if local.end, _, err = endOf(dir, active, segment.Kafka); err != nil {
+			return nil, err
+		}
+	}
+	if newer && diverges < l.End() {
+		local.newer = "it has a later leader epoch than the store"
+	} else if !newer && diverges < local.end {
+		local.end, local.truncated = diverges, true
+	}
+	local.ahead = l.End() <= local.end
+	return local, nil
+}
+
+// endOf returns the offset after the last complete batch of a segment, and that batch's timestamp.
+func endOf(dir int, start uint64, format segment.Format) (end uint64, last int64, err error) {
+	fd, err := sys.Open(dir, backing.SegmentName(start), unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return 0, 0, err
+	}
+	f := os.NewFile(uintptr(fd), backing.SegmentName(start))
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return 0, 0, err
+	}
+	end = start
+	_, err = segment.Walk(f, info.Size(), start, format, func(b segment.Batch) error {
+		end, last = b.Last+1, b.MaxTimestamp
+		return nil
+	})
+	if failed, ok := errors.AsType[*fs.PathError](err); ok {
+		return 0, 0, failed
+	}
+	return end, last, nil // the segment of a snapshot may end in a torn batch, which the broker truncates as well
+}
+
+func (local *localLog) otherTopic(l *catalog.Log) bool {
+	return local.topicID != "" && l.TopicID != "" && local.topicID != l.TopicID
+}
+
+// covers reports whether a loss in the store is harmless, because the local directory is kept and
+// is not affected by it.
+func (local *localLog) covers(f catalog.Finding) bool {
+	if local == nil || !local.ahead {
+		return false
+	}
+	return f.Kind == catalog.Gap && f.To < local.end || f.Kind == catalog.WrongTopic && local.unknownTopicID
+}
+
+// hasMissing reports whether the local directory has records that fall into a gap in the store.
+// Replacing the directory would lose their only copy.
+func (local *localLog) hasMissing(l *catalog.Log) bool {
+	return local != nil && !local.otherTopic(l) && slices.ContainsFunc(l.Findings(), func(f catalog.Finding) bool {
+		return f.Kind == catalog.Gap && f.From < local.end && f.To >= local.first
+	})
+}
+
+// stays reports whether the directory is kept instead of the store's log.
+func (local *localLog) stays(l *catalog.Log) bool {
+	return local != nil && (local.newer != "" || l.End() <= local.end)
+}
+
+// keep records in the journal that the local partition is kept. Records that have since been
+// deleted stay deleted.
+func (local *localLog) keep(j *journal, l *catalog.Log) {
+	j.Findings = slices.DeleteFunc(j.Findings, func(f catalog.Finding) bool {
+		return f.Partition == l.Name && (f.Kind == catalog.UnknownStart || f.Kind == catalog.WrongTopic)
+	})
+	leftOut := func(from uint64, format string, args ...any) {
+		f := catalog.About(catalog.LeftOut, l.Name, "the partition directory is left unchanged: "+format, args...)
+		f.From, j.Partial = from, true
+		j.Findings = append(j.Findings, f)
+	}
+	switch {
+	case local.otherTopic(l):
+		leftOut(0, "it has the topic id %s, but the store has %s. To restore the store's "+
+			"topic, remove the partition directory and run this command again", local.topicID, l.TopicID)
+		return
+	case local.hasMissing(l):
+		leftOut(local.end, "it has the only copy of records that the store lacks. The store's records from offset %d on are not restored", local.end)
+	case local.newer != "":
+		leftOut(local.end, "%s", local.newer)
+	case local.truncated:
+		leftOut(local.end, "a later leader has truncated the log at offset %d, and the store has none of the new records. Make another replica the leader", local.end)
+	case local.end < local.sealed:
+		j.Findings = append(j.Findings, catalog.Finding{Kind: catalog.NotUploaded, Partition: l.Name, From: local.end, To: catalog.Unbounded,
+			Text: fmt.Sprintf("offsets %d to %d at least were not uploaded, and are not in this older state", local.end, local.sealed-1)})
+	}
+	if start, known := l.KafkaStart(); known && l.Start > 0 && local.newer == "" {
+		j.Starts[l.Name] = start
+	}
+}

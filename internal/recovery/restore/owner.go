@@ -1,0 +1,183 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/tier"
+)
+
+// checkClaim returns an error if the volume must not be claimed yet. now is the time on the store's
+// clock.
+func (r *run) checkClaim(now time.Time) error {
+	v := r.volume
+	switch {
+	case r.claimed() || r.ownsAlready():
+		return nil // whileOwner checks in the store that the claim is still valid
+	case r.As != "":
+		if r.catalog.Volume(r.As) != nil {
+			return fmt.Errorf("volume %s already exists in the store; choose another name with --as", r.As)
+		}
+	case r.TakeOver && r.Explicit:
+	case !v.Owner.WritesHeartbeats && !r.Explicit:
+		return fmt.Errorf("tierfs cannot tell whether the mount of volume %s is still running, because its version "+
+			"wrote no heartbeats. If its disk or machine is permanently gone, add --volume %[1]s", r.Volume)
+	case v.Running:
+		return fmt.Errorf("volume %s is in use: its mount wrote a heartbeat %s ago (broker %q). Run this command "+
+			"again after %s without a heartbeat; if you know that the mount has stopped permanently, "+
+			"add --volume %[1]s --take-ownership; to rehearse a restore, add --as NAME", r.Volume, max(now.Sub(v.Heartbeat), 0).Round(time.Second), v.Broker(), storefmt.HeartbeatTimeout)
+	}
+	return nil
+}
+
+// ownsAlready reports whether the last claim in the store was made by the restore that this run
+// completes, or by a mount of its directory.
+func (r *run) ownsAlready() bool {
+	v := r.catalog.Volume(r.result.Volume)
+	if len(r.completing) == 0 || v == nil {
+		return false
+	}
+	state, err := sys.Open(r.Root, backing.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(state)
+	var epoch backing.Epoch
+	return backing.ReadJSON(state, backing.EpochFile, &epoch) == nil && slices.Contains(epoch.Ours, v.Owner.Nonce)
+}
+
+// claimed reports whether an earlier run has begun to claim the volume for this directory.
+func (r *run) claimed() bool {
+	var st unix.Stat_t
+	return unix.Fstatat(r.Root, backing.StateDir+"/restore/"+backing.StateDir+"/"+backing.EpochFile, &st, unix.AT_SYMLINK_NOFOLLOW) == nil
+}
+
+// whileOwner claims the volume for the directory, and calls f. It writes heartbeats until f
+// returns, and fails if another mount or restore has claimed the volume meanwhile.
+func (r *run) whileOwner(ctx context.Context, f func(context.Context, *tier.Volume) error) error {
+	before := r.claimed()
+	v, err := tier.Open(ctx, tier.Options{Root: r.staging, Store: r.Store, Prefix: r.Prefix, Location: r.Location, Share: tier.Sharing{Prefix: r.SharePrefix}, Log: r.Log})
+	if err != nil {
+		return err
+	}
+	defer v.Close() // the volume has no unsaved state
+	if err = v.CheckOwner(ctx); errors.Is(err, tier.ErrNotOwner) && (r.As == "" || len(r.completing) > 0) && (!before || r.TakeOver && r.Explicit) {
+		err = v.TakeOwnership(ctx, false)
+	}
+	if err != nil {
+		return fmt.Errorf("claim volume %s: %w", r.result.Volume, err)
+	}
+	stop := make(chan struct{})
+	var heartbeats sync.WaitGroup
+	heartbeats.Go(func() {
+		for tick := time.Tick(tier.SignInterval / 2); ; {
+			select {
+			case <-tick:
+				if err := v.GiveSign(ctx); err != nil {
+					r.Log.Warn("cannot write a heartbeat", "err", err)
+				}
+			case <-stop:
+				return
+			}
+		}
+	})
+	err = f(ctx, v)
+	close(stop)
+	heartbeats.Wait()
+	if err != nil {
+		return err
+	}
+	// The final heartbeat states that no mount is running, so that the restore of another broker
+	// does not rely on this volume for missing records.
+	if err := v.GiveLastSign(ctx); err != nil {
+		return fmt.Errorf("confirm that this restore still owns volume %s: %w", r.result.Volume, err)
+	}
+	return nil
+}
+
+// writeIdentity writes the volume's identity, unless an earlier run has done so.
+func (r *run) writeIdentity() error {
+	state, err := durable.Mkdir(r.staging, backing.StateDir, 0o700)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(state)
+	id := r.identity()
+	var have backing.Identity
+	switch err := backing.ReadJSON(state, backing.VolumeFile, &have); {
+	case err == nil && have.Name != id.Name:
+		return fmt.Errorf("a restore of volume %s into this directory is not finished; run that restore again, or restore into a new directory", have.Name)
+	case err == nil:
+		return r.requireFormat(state, id)
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
+	}
+	if err := backing.CreateJSON(state, backing.VolumeFile, id); err != nil {
+		return err
+	}
+	return r.requireFormat(state, id)
+}
+
+// identity returns the identity of the restored volume, which is either the lost volume or a new
+// clone of it.
+func (r *run) identity() backing.Identity {
+	owner := r.volume.Owner
+	id := backing.Identity{ID: owner.Volume, Name: r.result.Volume, CloneOf: owner.CloneOf}
+	if r.As != "" {
+		id.ID, id.CloneOf = "", cmp.Or(owner.Volume, r.Volume)
+		if drill := r.catalog.Volume(r.As); drill != nil && len(r.completing) > 0 {
+			id.ID = drill.Owner.Volume
+		}
+	}
+	if r.volume.Clone() && id.CloneOf == "" {
+		id.CloneOf = "unknown" // a drill that did not record its original
+	}
+	id.Shares = id.CloneOf == "" && (r.formatVersion >= backing.SharedFormat || r.hasRecord(marker.Record.Shared))
+	if !id.Valid() {
+		var b [16]byte
+		_, _ = rand.Read(b[:]) // never fails
+		id.ID = hex.EncodeToString(b[:])
+	}
+	return id
+}
+
+// requireFormat raises the volume's format version to lock out the versions of tierfs that cannot
+// serve it. They do not know the format of its markers, cannot remove the wipe guard when the broker
+// starts, or would delete another volume's objects.
+func (r *run) requireFormat(state int, id backing.Identity) error {
+	version := r.formatVersion
+	if id.CloneOf != "" {
+		version = max(version, backing.CloneFormat)
+	} else if r.origin.Guarded || r.hasRecord(func(rec marker.Record) bool { return rec.Flags != 0 }) {
+		version = max(version, backing.FlagsFormat)
+	}
+	if r.hasRecord(func(rec marker.Record) bool { return rec.Encoding != 0 }) {
+		version = max(version, backing.EncodedFormat)
+	}
+	if version == backing.BaseFormat {
+		return nil
+	}
+	return backing.RaiseFormat(state, version)
+}
+
+func (r *run) hasRecord(of func(marker.Record) bool) bool {
+	return slices.ContainsFunc(r.logs, func(l *catalog.Log) bool {
+		return slices.ContainsFunc(l.Segments, func(s *catalog.Segment) bool { return of(s.Copies[0].Record) })
+	})
+}

@@ -1,0 +1,240 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/seed"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Options configure a restore.
+type Options struct {
+	Root   int // descriptor of the target directory
+	Store  objstore.Store
+	Prefix string // prefix of all keys
+	// SharePrefix is the key prefix of shared objects.
+	SharePrefix string
+	Location    string // as in [tier.Options]
+	Volume      string // the name of the volume in the store
+	// As is the name of a new volume for a drill. The drill has the same records, and does not
+	// claim the original volume. If As is empty, the restore claims Volume itself.
+	As string
+	// Explicit is set if the operator has given the volume's name. That is required if the store
+	// does not show whether the volume's mount is running.
+	Explicit bool
+	// TakeOver claims the volume even if its mount is running.
+	TakeOver bool
+	// TopicIDs maps topic names to Kafka's topic ids. The ids choose among topics with the same
+	// name, and supply the id if the store has none. The volume must have the topics in
+	// NamedTopics.
+	TopicIDs    map[string]string
+	NamedTopics []string
+	// Alone restricts the restore to the volume's own objects and references, ignoring other
+	// replicas.
+	Alone bool
+	// Gaps selects how to handle a partition whose log has a gap in the store.
+	Gaps Gaps
+	// Older is set if the directory has an older state of the volume, from a snapshot or a backup.
+	// Newer uploads then replace the directory's data. Without Older, only .tierfs is recreated in
+	// a directory that is not empty.
+	Older bool
+	// BrokerOnly is set if the lost directory did not have a controller's metadata log.
+	BrokerOnly bool
+	// OnlyInSync maps the name of a replicated partition to the node that was its only in-sync
+	// replica. Partitions for which that is unknown are omitted.
+	OnlyInSync map[string]string
+	// Begin is called after all checks have passed and before anything is changed. notes are what
+	// the operator must know or do before the broker starts. Begin may be nil.
+	Begin func(notes []string)
+	// Prepared is called with the result before the directory becomes mountable, so that a crash
+	// cannot hide the result from the operator. It may be nil.
+	Prepared func(Result)
+
+	Log      *slog.Logger
+	Progress func(done, total int64) // counts segments; may be nil
+	Step     backing.Steps           // for tests
+}
+
+// Gaps is the policy for a partition whose log has a gap, that is, missing segments before existing
+// ones.
+type Gaps int
+
+// The policies for gaps.
+const (
+	RefuseGaps Gaps = iota // the partition is left out
+	CutAtGaps              // the log ends before its first gap; other replicas supply the rest
+	KeepGaps               // consumers skip the missing offsets
+)
+
+// ErrIncomplete is returned together with a result: the directory can be mounted, but the broker
+// would not get all of its partitions back.
+var ErrIncomplete = errors.New("the restore is incomplete")
+
+// planners and seeders are the numbers of partitions that are planned and seeded concurrently.
+const planners, seeders = 16, 8
+
+// run is the state of one restore.
+type run struct {
+	Options
+	staging int // descriptor of the backing directory under construction
+	// seeded has the partitions that an interrupted run has created, and local has the partitions
+	// that the target directory already had. Both map to the base offset of the active segment.
+	// named maps each incarnation that the directory's markers refer to, to the path of one such
+	// marker.
+	seeded, local map[string]uint64
+	named         map[marker.Incarnation]string
+	formatVersion backing.FormatVersion // the format version that the directory's markers require
+	owner         seed.Options          // only UID, GID and RootMode are set
+	origin        backing.Origin
+	// completing lists the partitions that an earlier restore into the directory has left out.
+	completing []string
+	earlier    Incomplete
+
+	rules    rules
+	catalog  *catalog.Catalog
+	volume   *catalog.Volume
+	registry map[marker.Incarnation]storefmt.Registration // entries for the incarnations in named
+	logs     []*catalog.Log                               // the logs to seed
+	// content of meta.properties; nil if the file is not written
+	meta []byte
+
+	mu      sync.Mutex // guards journal and empty while partitions are planned or seeded
+	journal journal
+	empty   map[string]uint64 // the high watermarks of the partitions that have nothing to restore
+	result  Result
+}
+
+// Run restores a volume, or continues a restore that was interrupted or that left partitions out.
+func Run(ctx context.Context, o Options) (result Result, err error) {
+	r := &run{Options: o, empty: map[string]uint64{}, result: Result{Volume: cmp.Or(o.As, o.Volume)}}
+	if r.Log == nil {
+		r.Log = slog.New(slog.DiscardHandler)
+	}
+	if err := readJournal(o.Root, &r.journal); err != nil {
+		return r.result, err
+	}
+	complete, err := r.readOrigin()
+	if err != nil {
+		return r.result, err
+	}
+	r.Older = r.Older || r.origin.Older || r.journal.Older
+	if complete {
+		return r.finish()
+	}
+	if err := r.scanLocal(ctx); err != nil {
+		return r.result, err
+	}
+	if err := cmp.Or(r.checkNoNewPartitions(), r.findOwner()); err != nil {
+		return r.result, err
+	}
+	if o.As != "" && r.inUse() && len(r.completing) == 0 {
+		return r.result, errors.New("a drill (--as) needs an empty directory: the existing partitions would " +
+			"upload and delete objects of the original volume; nothing was changed")
+	}
+	if err := r.check(ctx); err != nil {
+		r.result.Stopped, r.result.Findings = r.journal.Stopped, r.journal.Findings
+		return r.result, err
+	}
+	if o.Begin != nil {
+		o.Begin(slices.Clone(r.result.Notes))
+	}
+	if err := r.prepare(ctx); err != nil {
+		return r.result, err
+	}
+	return r.finish()
+}
+
+// finish moves the contents of the staging directory into place.
+func (r *run) finish() (Result, error) {
+	result := r.journal.Result
+	if r.Prepared != nil {
+		r.Prepared(result)
+	}
+	if err := backing.FinishRestore(r.Root, r.Step); err != nil {
+		return result, err
+	}
+	switch {
+	case len(result.Stopped) > 0:
+		return result, fmt.Errorf("%w: %s. If the broker starts now, it creates these partitions empty, and only other replicas can fill them",
+			ErrIncomplete, whyStopped(result.Stopped, result.Findings))
+	case result.NoMetadata:
+		return result, fmt.Errorf("%w: the cluster's metadata was on the lost disk and is not in the store; do not start a broker on this directory without it", ErrIncomplete)
+	}
+	return result, nil
+}
+
+// check reads the store, plans the restore and checks all its preconditions. It changes nothing.
+func (r *run) check(ctx context.Context) error {
+	now, err := objstore.Clock(ctx, r.Store, r.Prefix)
+	if err != nil {
+		return err
+	}
+	if r.catalog, err = catalog.Open(ctx, catalog.Options{Store: r.Store, Prefix: r.Prefix, SharePrefix: r.SharePrefix, Now: now}); err != nil {
+		return err
+	}
+	if r.volume = r.catalog.Volume(r.Volume); r.volume == nil {
+		return fmt.Errorf("%s has no volume %s; check the volume name, the store and the prefix; nothing was changed", cmp.Or(r.Location, "the store"), r.Volume)
+	}
+	r.journal.Broker = r.broker()
+	if err := cmp.Or(r.checkSameVolume(), r.checkClaim(now)); err != nil {
+		return err
+	}
+	if err := r.plan(ctx); err != nil {
+		return err
+	}
+	if r.restoresPartitions() {
+		r.noteFindings()
+	}
+	r.noteUnusedFlags()
+	if err := r.checkSpace(); err != nil {
+		return err
+	}
+	r.rules.advise()
+	return nil
+}
+
+// prepare builds the complete data directory in the staging directory.
+func (r *run) prepare(ctx context.Context) (err error) {
+	// an unmount may have handed the directory back to the broker
+	if err := backing.Unpack(r.Root); err != nil {
+		return err
+	}
+	if err := r.guard(); err != nil {
+		return err
+	}
+	r.origin.Empty = !r.inUse()
+	r.origin.Older = r.Older
+	r.staging, err = backing.BeginRestore(r.Root, r.origin, r.Step)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(r.staging)
+	if err := r.Step.Do("identify", r.writeIdentity); err != nil {
+		return err
+	}
+	if err := r.Step.Do("journal:plan", r.savePlan); err != nil {
+		return err
+	}
+	if err := r.Step.Do("plant", func() error { return r.whileOwner(ctx, r.seed) }); err != nil {
+		return err
+	}
+	if err := r.rules.writeRoot(); err != nil {
+		return err
+	}
+	if err := r.Step.Do("housekeeping", func() error { return r.writeHousekeeping(ctx) }); err != nil {
+		return err
+	}
+	return r.Step.Do("journal:result", r.saveResult)
+}

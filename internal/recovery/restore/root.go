@@ -1,0 +1,173 @@
+package restore
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/seed"
+	"github.com/tierfs/tierfs/layout"
+)
+
+// Kafka's files in the root of a log directory.
+const (
+	// cleanFile marks a clean shutdown, which tells Kafka that no record was lost. A restore never
+	// writes it, and removes it from an older state.
+	cleanFile     = ".kafka_cleanshutdown"
+	metaFile      = storefmt.MetaFile
+	recoveryFile  = seed.RecoveryFile
+	watermarkFile = storefmt.WatermarkFile
+	logStartFile  = storefmt.LogStartFile
+	// quorumFile lists the voters of the metadata log, if that log was in the directory.
+	quorumFile = "__cluster_metadata-0/quorum-state"
+)
+
+// writeRoot writes the broker's files in the root.
+func (r kafka) writeRoot() error {
+	next, err := activeSegments(r.staging)
+	if err != nil {
+		return err
+	}
+	// Kafka recovers the active segment, and so rebuilds the producer state from a tail's records.
+	ends, recoveryPoints := map[layout.Partition]uint64{}, map[layout.Partition]uint64{}
+	for at, offset := range next {
+		p := partitionOf(at)
+		ends[p], recoveryPoints[p] = offset, offset
+		if tail := r.journal.Planned[at].Tail; tail != nil {
+			ends[p] = tail.To + 1
+		}
+	}
+	if r.Older || len(r.completing) > 0 {
+		if err := r.Step.Do("unclean", func() error { return durable.Unlink(r.Root, cleanFile) }); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	if !r.restoresPartitions() {
+		return nil
+	}
+	r.reportNotUploaded(ends)
+	files := map[string][]byte{}
+	if len(ends) > 0 {
+		files[recoveryFile], files[watermarkFile] = r.merged(recoveryFile, recoveryPoints), r.merged(watermarkFile, ends)
+	}
+	if starts := r.logStarts(ends); starts != nil {
+		files[logStartFile] = starts
+	}
+	if r.meta != nil {
+		files[metaFile] = r.meta
+	}
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		if err := r.Step.Do("root:"+name, func() error { return r.writeFile(r.staging, name, files[name]) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// merged returns one of the directory's checkpoints, updated with the offsets of the seeded
+// partitions.
+func (r *run) merged(name string, ends map[layout.Partition]uint64) []byte {
+	all := r.checkpoint(name)
+	maps.Copy(all, ends)
+	return seed.Checkpoint(all)
+}
+
+// logStarts returns the checkpoint of log start offsets. It returns nil if neither the new nor the
+// existing checkpoint has an entry. Kafka empties a log that ends below its entry.
+func (r *run) logStarts(ends map[layout.Partition]uint64) []byte {
+	all := r.checkpoint(logStartFile)
+	had := len(all)
+	for p := range ends {
+		delete(all, p)
+	}
+	for name, start := range r.journal.Starts {
+		p := partitionOf(name)
+		all[p] = max(all[p], start)
+	}
+	if had+len(all) == 0 {
+		return nil
+	}
+	return seed.Checkpoint(all)
+}
+
+// reportNotUploaded reports the records that are not in the store. The last known high watermarks
+// give a lower bound for them.
+func (r kafka) reportNotUploaded(ends map[layout.Partition]uint64) {
+	marks, err := layout.ParseCheckpoint(r.volume.Files[watermarkFile])
+	if err != nil {
+		r.note("tierfs cannot tell which records were written after the last uploads")
+		marks = map[layout.Partition]uint64{}
+	}
+	for name, planned := range r.journal.Planned {
+		p := partitionOf(name)
+		marks[p] = max(marks[p], planned.Watermark)
+	}
+	for name, mark := range r.empty {
+		p := partitionOf(name)
+		marks[p] = max(marks[p], mark)
+	}
+	own := r.checkpoint(watermarkFile)
+	for p, mark := range marks {
+		name := p.Topic + "-" + p.Number
+		active, local := r.local[name]
+		end, seeded := ends[p]
+		end = max(end, r.journal.Planned[name].Stored)
+		_, empty := r.empty[name]
+		f := catalog.Finding{Kind: catalog.NotUploaded, Partition: name, From: end, To: catalog.Unbounded}
+		switch has := max(active, own[p]); {
+		case (seeded || empty) && end >= mark:
+			f.Text = fmt.Sprintf("records from offset %d on, if there were any, were not uploaded", end)
+			r.result.Findings = append(r.result.Findings, f)
+			continue
+		case seeded:
+			f.Text = fmt.Sprintf("offsets %d to %d at least were not uploaded", end, mark-1)
+		case local && has < mark && r.Older:
+			f.From, f.Text = has, fmt.Sprintf("offsets %d to %d at least were not uploaded, and are beyond the high watermark of this older state", has, mark-1)
+		case local || mark == 0 || len(r.completing) > 0 || r.journal.leftOut(name):
+			continue
+		default:
+			f.Text = fmt.Sprintf("no segment was uploaded, and the partition had offsets up to at least %d", mark-1)
+		}
+		r.result.Findings, r.result.Lost = append(r.result.Findings, f), append(r.result.Lost, f.String())
+	}
+	slices.Sort(r.result.Lost)
+}
+
+// activeSegments maps each partition in a directory to the base offset of its last segment.
+func activeSegments(root int) (map[string]uint64, error) {
+	names, err := sys.Names(root)
+	if err != nil {
+		return nil, err
+	}
+	out := map[string]uint64{}
+	for _, name := range append(names, iggyDirs(root, "*")...) {
+		if partitionOf(name).Topic == "" && catalog.LayoutOf(name) != layout.Iggy {
+			continue
+		}
+		starts, err := seed.LocalStarts(root, name)
+		if err != nil {
+			return nil, err
+		}
+		if len(starts) > 0 {
+			out[name] = slices.Max(starts)
+		}
+	}
+	return out, nil
+}
+
+// partitionOf parses the name of a Kafka partition directory. It returns the zero value for any
+// other name.
+func partitionOf(name string) layout.Partition {
+	kafka, err := layout.Find(layout.Kafka, 0)
+	if err != nil {
+		return layout.Partition{}
+	}
+	p, _ := kafka.Classify(name)
+	return p
+}

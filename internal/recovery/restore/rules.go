@@ -1,0 +1,85 @@
+package restore
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/volume/seed"
+	"github.com/tierfs/tierfs/layout"
+)
+
+// rules are the steps of a restore that depend on the broker.
+type rules interface {
+	// compareLocal reads the directory's own copy of a partition. It returns nil if there is no
+	// copy that could be kept.
+	compareLocal(l *catalog.Log) (*localLog, error)
+	// accepts reports whether [Options.Gaps] accepts a loss.
+	accepts(kind catalog.Kind) bool
+	// finalize makes the last changes to a log, and reports whether there is anything to seed.
+	finalize(ctx context.Context, l *catalog.Log) (bool, error)
+	// advise adds notes for the operator. It runs after planning, before anything is changed.
+	advise()
+	// seed creates a partition in the staging directory.
+	seed(ctx context.Context, l *catalog.Log, p *partition, o seed.Options) error
+	// writeRoot writes the broker's files outside the seeded partitions.
+	writeRoot() error
+}
+
+// chooseRules selects the rules by the volume's manifest, or by the names of its partitions if it
+// has no manifest.
+func (r *run) chooseRules(names []string) (rules, error) {
+	isIggy := func(name string) bool { return catalog.LayoutOf(name) == layout.Iggy }
+	switch kind := r.volume.Layout; {
+	case kind == layout.Iggy || kind == "" && slices.ContainsFunc(names, isIggy):
+		return newIggy(r)
+	case kind == layout.Generic && r.restoresPartitions() && (len(names) == 0 || slices.ContainsFunc(names, isIggy)):
+		return nil, fmt.Errorf("volume %s has the generic layout, for which only a lost .tierfs can be "+
+			"recreated: tierfs does not know which other files the application needs. "+
+			"The objects in the store are exact copies of the segments; nothing was changed", r.Volume)
+	}
+	return kafka{r}, nil
+}
+
+// kafka implements rules for Apache Kafka.
+type kafka struct{ *run }
+
+func (k kafka) accepts(kind catalog.Kind) bool { return k.Gaps.accepts(kind) }
+
+func (k kafka) finalize(ctx context.Context, l *catalog.Log) (bool, error) {
+	if l.End() == 0 && len(catalog.Losses(l.Findings())) == 0 {
+		return false, nil
+	}
+	if k.As != "" { // a drill cannot fetch from the original's replicas
+		l.Running = nil
+	}
+	if l.Tail != nil { // its open transactions are found while it is downloaded
+		return true, nil
+	}
+	return true, l.FindOpenTransactions(ctx)
+}
+
+func (k kafka) advise() {
+	if k.restoresPartitions() {
+		k.noteOnlyReplicas()
+	}
+	if slices.ContainsFunc(k.journal.Findings, func(f catalog.Finding) bool { return f.Kind == catalog.RemoteStorage }) {
+		k.note("Kafka finds the segments in its own remote storage through the topic __remote_log_metadata. " +
+			"If no other replica has that topic's records that were not in the store, consumers cannot read those segments")
+	}
+	if k.BrokerOnly && (k.inUse() || k.As != "") {
+		k.note("--broker-only has no effect: meta.properties is written only into an empty directory, and not for a drill")
+	}
+	if !k.inUse() {
+		k.meta = k.metaProperties()
+	}
+}
+
+func (k kafka) seed(ctx context.Context, l *catalog.Log, p *partition, o seed.Options) error {
+	p.Files, o.Parent = l.Files(), k.staging
+	if l.Tail != nil {
+		o.Active = func(dir int) error { return k.writeTail(ctx, l, o, dir) }
+	}
+	return seed.Partition(ctx, &p.Manifest, o)
+}

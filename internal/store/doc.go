@@ -1,0 +1,4 @@
+// Package store has the operations on an object store: opening one (backend), reading and writing
+// stored segments (remote), sharing them between replicas (share), and keeping encryption keys
+// (keystore). A new kind of store is a package below objstore, and is registered in backend.
+package store

@@ -1,0 +1,89 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Adopt takes the reference that a shared marker names, on the upload that the marker describes.
+// The marker must be durable first: see [share.Group.Adopt].
+func (s Segment) Adopt(ctx context.Context, group *share.Group) error {
+	_, err := group.AdoptShifted(ctx, sharekey.Stem(s.Stem), s.Record.Hold, s.Shift, func(info objstore.Info) string {
+		return s.mismatch(info, StoredSize(s.Record), nil)
+	})
+	return err
+}
+
+// AdoptFound is Adopt for an upload of another volume, of which the marker has only the id. It
+// returns the marker with that upload's encoding and sidecar object. local is the segment's own
+// bytes, and partition is its partition's name: an upload whose metadata names another partition is
+// not adoptable, because its sidecar object describes another log.
+//
+// An upload that this volume cannot decode is not adoptable. If compare is not nil, the whole upload
+// is read and verified: a plain object by compare, and an encoded object by the digest of its content,
+// because two encoders need not produce the same bytes. Damage is both share.ErrNotAdoptable and
+// objstore.ErrChecksum, and the marker is then valid.
+func (s Segment) AdoptFound(ctx context.Context, group *share.Group, partition string, local objstore.Body, compare func() error) (marker.Record, error) {
+	held, err := group.Adopt(ctx, sharekey.Stem(s.Stem), s.Record.Hold, func(info objstore.Info) string {
+		if theirs := info.Metadata[storefmt.PartitionNameKey]; theirs != "" && theirs != partition {
+			return "belongs to the partition " + theirs
+		}
+		if theirs, err := RecordOf(group.Store, info.Metadata); err == nil && theirs.Encoding != Plain {
+			return s.mismatch(info, theirs.StoredSize, nil)
+		}
+		return s.mismatch(info, local.Size, &local.CRC64NVME)
+	})
+	if err != nil {
+		return s.Record, err
+	}
+	if s.Record, err = withUpload(group.Store, s.Record, s.Record.UploadID, held.Log.Metadata); err != nil {
+		return s.Record, fmt.Errorf("%w: %s: %w", share.ErrNotAdoptable, s.Key(), err)
+	}
+	switch {
+	case compare == nil:
+		err = s.CheckDecodable(ctx, group.Store, nil)
+	case s.Record.Encoding == Plain:
+		err = compare()
+	default:
+		err = s.compareDigest(ctx, group.Store)
+	}
+	if errors.Is(err, objstore.ErrChecksum) || errors.Is(err, keyring.ErrKey) {
+		return s.Record, fmt.Errorf("%w: %w", share.ErrNotAdoptable, err)
+	}
+	if objects := s.Objects(); err == nil && len(objects) > 1 && !objects[1].Fits(held.Side) {
+		err = fmt.Errorf("%w: %s has %d bytes", share.ErrNotAdoptable, objects[1].Key, held.Side)
+	}
+	return s.Record, err
+}
+
+// compareDigest fails with objstore.ErrChecksum if the stored segment is damaged.
+func (s Segment) compareDigest(ctx context.Context, store objstore.Store) error {
+	intact, err := s.Verify(ctx, store)
+	if err == nil && !intact {
+		return fmt.Errorf("%w: %s does not have the digest of the segment", objstore.ErrChecksum, s.Key())
+	}
+	return err
+}
+
+// mismatch says why the response to a HEAD is not that of the segment's object, or returns "".
+// size and crc are those of the stored bytes; crc is nil if it is unknown.
+func (s Segment) mismatch(info objstore.Info, size int64, crc *uint64) string {
+	digest := info.Metadata[digestKey]
+	switch {
+	case info.Size != size:
+		return fmt.Sprintf("has %d bytes, not %d", info.Size, size)
+	case digest != "" && digest != fmt.Sprintf("%x", s.Record.LogHash):
+		return "belongs to another segment, according to its metadata"
+	case info.HasCRC && crc != nil && info.CRC64NVME != *crc:
+		return "has a different checksum"
+	}
+	return ""
+}

@@ -1,0 +1,153 @@
+package remote
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/codec"
+	"github.com/tierfs/tierfs/internal/format/storevalue"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Mode says which segments are compressed.
+type Mode int
+
+// These are the values of the setting store.compression.
+const (
+	CompressOff    Mode = iota
+	CompressAuto        // the segments whose sample shrinks to WorthwhileRatio or less
+	CompressAlways      // all segments
+)
+
+// WorthwhileRatio is the highest ratio of stored to original bytes at which CompressAuto compresses.
+const WorthwhileRatio = 0.9
+
+const (
+	// coresPerWorker makes compression use at most a quarter of the CPU cores, but at least one.
+	coresPerWorker = 4
+	// maxInMemory is the size in bytes up to which content is compressed into memory.
+	maxInMemory = 1 << 20
+	// maxSpooled limits the bytes in all spool files together. An upload keeps its file during an
+	// outage of the store.
+	maxSpooled = 4 << 30
+)
+
+// ErrPressure is the reason for an uncompressed upload when the disk has no space to spare.
+var ErrPressure = errors.New("the disk has too little free space")
+
+// CompressionOptions configures a [Compression]. The functions may be called in parallel.
+type CompressionOptions struct {
+	// Cores is the number of CPU cores that the process may use.
+	Cores int
+	// Mode returns the current setting for a topic.
+	Mode func(topic string) Mode
+	// Headroom returns how many bytes can be written to the volume's disk before it comes under
+	// pressure. It is called for every frame. If it is nil, there is no limit.
+	Headroom func() int64
+	// Skipped is told why a segment that was to be compressed is uploaded uncompressed: ErrPressure,
+	// or the error of its spool file. It may be nil.
+	Skipped func(topic string, why error)
+}
+
+// Compression compresses the uploads of a mount. A PUT needs its size and checksum in advance, so
+// the compressed bytes wait in an unlinked file on the volume's disk. Uploads are what frees that
+// disk, so they stay uncompressed whenever space is short.
+type Compression struct {
+	opt        CompressionOptions
+	compressor *codec.Compressor
+	decoders   *codec.Decoders // for the mount's reads
+	spooled    atomic.Int64    // bytes in open spool files
+}
+
+// NewCompression returns a Compression with its own share of the CPU.
+func NewCompression(opt CompressionOptions) *Compression {
+	return &Compression{opt: opt, compressor: codec.NewCompressor(opt.Cores / coresPerWorker), decoders: codec.NewDecoders()}
+}
+
+// WithCompression makes [Encode] compress the uploads to a store. Reading needs no such option.
+func WithCompression(store objstore.Store, c *Compression) objstore.Store {
+	return storevalue.With(store, c)
+}
+
+// wants reports whether a segment is to be compressed. It fails with ErrPressure.
+func (c *Compression) wants(ctx context.Context, content Content) (bool, error) {
+	mode := c.opt.Mode(content.Topic)
+	switch {
+	case mode == CompressOff:
+		return false, nil
+	case !c.hasRoom(0):
+		return false, spoolError{ErrPressure}
+	case mode == CompressAlways:
+		return true, nil
+	}
+	ratio, err := c.compressor.Sample(ctx, content.Log.R, content.Log.Size)
+	return ratio <= WorthwhileRatio, err
+}
+
+// hasRoom reports whether the spool files may have total bytes. They take at most half of the space
+// that the broker could otherwise fill before the disk comes under pressure.
+func (c *Compression) hasRoom(total int64) bool {
+	return total <= maxSpooled && (c.opt.Headroom == nil || total < c.opt.Headroom())
+}
+
+// compress returns the compressed body, and the function that frees its spool. dir is the directory
+// for a spool file.
+func (c *Compression) compress(ctx context.Context, dir int, content objstore.Body, label codec.Label) (objstore.Body, func(), error) {
+	if content.Size <= maxInMemory {
+		body, err := c.compressor.Compress(ctx, new(memorySpool), content, label)
+		return body, func() {}, err
+	}
+	fd, err := sys.Open(dir, ".", unix.O_TMPFILE|unix.O_RDWR|unix.O_CLOEXEC, 0o600)
+	if err != nil {
+		return objstore.Body{}, nil, spoolError{fmt.Errorf("create a spool file: %w", err)}
+	}
+	spool := &fileSpool{File: os.NewFile(uintptr(fd), "spool file"), of: c}
+	body, err := c.compressor.Compress(ctx, spool, content, label)
+	if err != nil {
+		spool.free()
+		return objstore.Body{}, nil, err
+	}
+	return body, sync.OnceFunc(spool.free), nil
+}
+
+// spoolError is a failure that an uncompressed upload does not have.
+type spoolError struct{ error }
+
+func (e spoolError) Unwrap() error { return e.error }
+
+type memorySpool struct{ bytes.Buffer }
+
+func (s *memorySpool) ReadAt(p []byte, off int64) (int, error) {
+	return bytes.NewReader(s.Bytes()).ReadAt(p, off)
+}
+
+type fileSpool struct {
+	*os.File
+	of   *Compression
+	size int64
+}
+
+func (s *fileSpool) Write(p []byte) (int, error) {
+	s.size += int64(len(p))
+	if !s.of.hasRoom(s.of.spooled.Add(int64(len(p)))) {
+		return 0, spoolError{ErrPressure}
+	}
+	n, err := s.File.Write(p)
+	if err != nil {
+		return n, spoolError{err}
+	}
+	return n, nil
+}
+
+func (s *fileSpool) free() {
+	_ = s.Close() // the file has no name, so nothing can be lost
+	s.of.spooled.Add(-s.size)
+}

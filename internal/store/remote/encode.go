@@ -1,0 +1,198 @@
+package remote
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/tierfs/tierfs/internal/format/codec"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/storevalue"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// ErrChanged means that content no longer has the bytes that were verified, as when a file has been
+// written since. It matches objstore.ErrChecksum.
+var ErrChanged = codec.ErrChanged
+
+// Content is the input of an upload. Its files must stay open until the upload ends.
+type Content struct {
+	Topic string        // for CompressionOptions.Mode
+	Log   objstore.Body // the segment's own bytes
+	// Index is the index by which reads find batch boundaries; nil if none matches the segment.
+	Index *SidecarFile
+	// Sums has seen the whole segment; nil if the segment's own checksums verify its bytes.
+	Sums   *segment.SumsWriter
+	Others []SidecarFile // the remaining sidecar files
+
+	Key      *keyring.Key // the store's active key; nil if the upload is not encrypted
+	SpoolDir int          // a descriptor of a directory on the volume's disk; see [Compression]
+}
+
+// Describe returns the marker of an uncompressed upload of c, given one with the segment's offsets,
+// size and XXH3-128. It reads nothing. The result is enough to find and adopt a shared upload.
+func (c Content) Describe(rec marker.Record) marker.Record {
+	if c.Index != nil {
+		rec.IndexSize = c.Index.Size
+	}
+	if c.Sums != nil {
+		rec.Flags |= marker.FlagSums
+	}
+	if c.Index != nil || c.Sums != nil || len(c.Others) > 0 {
+		rec.Flags |= marker.FlagSide
+	}
+	if c.Key != nil {
+		rec = EncryptedRecord(rec, c.Key)
+	}
+	return rec
+}
+
+// EncryptedRecord returns the marker for an upload that is encrypted with key and not compressed,
+// given the segment's marker with its XXH3-128. The keyed digest also gives a shared segment another
+// folder, so a volume that encrypts never finds a plain upload.
+func EncryptedRecord(rec marker.Record, key *keyring.Key) marker.Record {
+	rec.Flags |= marker.FlagSide
+	rec.Encoding, rec.StoredSize, rec.LogHash = Encrypted, codec.EncryptedSize(rec.Size), key.Digest(rec.LogHash)
+	return rec
+}
+
+// Body is the body of one object of an upload.
+type Body struct {
+	Suffix string // of the object's key
+	objstore.Body
+}
+
+// Encoded is an upload that is ready to be put. The caller must close it.
+type Encoded struct {
+	Record marker.Record
+	Bodies []Body // in the order in which they must be put: the segment's object comes last
+
+	free []func()
+}
+
+// Close frees the disk space of the bodies. It may be called more than once.
+func (e *Encoded) Close() {
+	for _, free := range e.free {
+		free()
+	}
+}
+
+// Encode returns the objects of an upload. rec is the result of [Content.Describe]. The returned
+// marker has another encoding and stored size if the objects are compressed. Encode may fail with
+// ErrChanged.
+func Encode(ctx context.Context, store objstore.Store, rec marker.Record, c Content) (*Encoded, error) {
+	if test, ok := storevalue.Get[TestEncoding](store); ok && c.Key == nil && test.Use() {
+		rec.Encoding = test.Number()
+		return encoder{store: store, content: c, test: test}.encode(ctx, rec)
+	}
+	if compression, ok := storevalue.Get[*Compression](store); ok {
+		wanted, err := compression.wants(ctx, c)
+		if wanted && err == nil {
+			compressed := rec
+			compressed.Encoding |= Compressed
+			var e *Encoded
+			if e, err = (encoder{store: store, content: c, compression: compression}).encode(ctx, compressed); err == nil {
+				return e, nil
+			}
+		}
+		if _, skip := errors.AsType[spoolError](err); err != nil && !skip {
+			return nil, err
+		} else if skip && compression.opt.Skipped != nil {
+			compression.opt.Skipped(c.Topic, err)
+		}
+	}
+	return encoder{store: store, content: c}.encode(ctx, rec)
+}
+
+// encoder applies the layers of one encoding.
+type encoder struct {
+	store       objstore.Store
+	content     Content
+	compression *Compression // nil if the objects are not compressed
+	test        TestEncoding
+}
+
+func (e encoder) encode(ctx context.Context, rec marker.Record) (_ *Encoded, err error) {
+	out := &Encoded{Record: rec}
+	defer func() {
+		if err != nil {
+			out.Close()
+		}
+	}()
+	log, err := e.wrap(ctx, out, storefmt.LogSuffix, e.content.Log)
+	if err != nil {
+		return nil, err
+	}
+	files := e.content.sidecarFiles(rec)
+	if rec.Encoding != Plain {
+		out.Record.Flags |= marker.FlagSide
+		out.Record.StoredSize = log.Size
+		table, err := Segment{Record: out.Record}.tableOf(ctx, e.store, log.R)
+		if err != nil {
+			return nil, fmt.Errorf("open the encoded segment: %w", err)
+		}
+		files = append(files, SidecarFile{Suffix: tableSuffix, Size: int64(len(table)), R: bytes.NewReader(table)})
+	}
+	if len(files) > 0 {
+		content, err := sidecarBody(files)
+		if err != nil {
+			return nil, err
+		}
+		sidecar, err := e.wrap(ctx, out, storefmt.SideSuffix, content)
+		if err != nil {
+			return nil, err
+		}
+		out.Bodies = append(out.Bodies, sidecar)
+	}
+	out.Bodies = append(out.Bodies, log)
+	return out, nil
+}
+
+// wrap applies the layers to the content of one of out's objects.
+func (e encoder) wrap(ctx context.Context, out *Encoded, suffix string, body objstore.Body) (_ Body, err error) {
+	label := labelOf(out.Record, suffix)
+	if e.test != nil {
+		body, err = e.test.Encode(body)
+	}
+	if e.compression != nil {
+		var free func()
+		if body, free, err = e.compression.compress(ctx, e.content.SpoolDir, body, label); err == nil {
+			out.free = append(out.free, free)
+		}
+	}
+	if e.content.Key != nil && err == nil {
+		body, err = codec.Encrypt(ctx, e.content.Key, body, label)
+	}
+	if err != nil {
+		return Body{}, fmt.Errorf("encode the %s object: %w", suffix, err)
+	}
+	return Body{suffix, body}, nil
+}
+
+// sidecarFiles returns the files of the sidecar object in their order.
+func (c Content) sidecarFiles(rec marker.Record) (files []SidecarFile) {
+	if c.Index != nil {
+		files = append(files, *c.Index)
+	}
+	if c.Sums != nil {
+		raw := c.Sums.Marshal(rec.LogHash)
+		files = append(files, SidecarFile{Suffix: storefmt.SumsSuffix, Size: int64(len(raw)), R: bytes.NewReader(raw)})
+	}
+	return append(files, c.Others...)
+}
+
+func sidecarBody(files []SidecarFile) (body objstore.Body, err error) {
+	content, size, err := NewSidecar(files)
+	if err == nil {
+		body, err = objstore.NewBody(content, size)
+	}
+	if errors.Is(err, io.ErrUnexpectedEOF) { // a file was truncated
+		err = ErrChanged
+	}
+	return body, err
+}

@@ -1,0 +1,199 @@
+package remote_test
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"os"
+	"testing"
+	"testing/iotest"
+
+	"github.com/tierfs/tierfs/internal/format/codec"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/store/remote/remotetest"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/sim"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func randomBytes(n int) []byte {
+	b := make([]byte, n)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(b)
+	return b
+}
+
+// text returns n bytes that compress to less than half.
+func text(n int) []byte {
+	b := randomBytes(n)
+	for i := range b {
+		b[i] = "abcd"[b[i]%4]
+	}
+	return b
+}
+
+// encode returns the marker and the objects of a segment with an index.
+func encode(ctx context.Context, store objstore.Store, spoolDir int, log, index []byte, from io.ReaderAt) (*remote.Encoded, error) {
+	h := remote.NewHasher()
+	_, _ = h.Write(log)
+	rec := marker.Record{Size: int64(len(log)), LogHash: h.Digest(), Incarnation: marker.NewIncarnation(), UploadID: 1}
+	key, err := keyring.Of(store).Active(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c := remote.Content{
+		Log: h.Body(from, rec.Size), Index: &remote.SidecarFile{Suffix: ".index", Size: int64(len(index)), R: bytes.NewReader(index)},
+		Key: key, SpoolDir: spoolDir,
+	}
+	return remote.Encode(ctx, store, c.Describe(rec), c)
+}
+
+// encodings are all but Plain.
+func encodings() []uint32 {
+	return []uint32{remotetest.Number, remote.Compressed, remote.Encrypted, remote.Compressed | remote.Encrypted}
+}
+
+// withEncoding returns a store whose uploads get an encoding.
+func withEncoding(t *testing.T, store objstore.Store, encoding uint32) objstore.Store {
+	if encoding == remotetest.Number {
+		return remote.WithTestEncoding(store, remotetest.NewFrames(encoding))
+	}
+	if encoding&remote.Compressed != 0 {
+		always := func(string) remote.Mode { return remote.CompressAlways }
+		store = remote.WithCompression(store, remote.NewCompression(remote.CompressionOptions{Mode: always}))
+	}
+	if encoding&remote.Encrypted != 0 {
+		key, err := keyring.NewKey()
+		must(t, err)
+		store = keyring.With(store, keyring.Static{key})
+	}
+	return store
+}
+
+func tempDir(t *testing.T) int {
+	dir, err := os.Open(t.TempDir())
+	must(t, err)
+	t.Cleanup(func() { dir.Close() })
+	return int(dir.Fd())
+}
+
+// upload stores a segment with an index in a new store.
+func upload(t *testing.T, encoding uint32, log, index []byte) (*sim.Store, objstore.Store, remote.Segment) {
+	t.Helper()
+	bare := sim.New(sim.Options{})
+	store := withEncoding(t, bare, encoding)
+	s := put(t, store, "p/s", log, index)
+	if s.Record.Encoding != encoding {
+		t.Fatalf("the upload has encoding %d instead of %d", s.Record.Encoding, encoding)
+	}
+	return bare, store, s
+}
+
+func put(t *testing.T, store objstore.Store, stem string, log, index []byte) remote.Segment {
+	t.Helper()
+	e, err := encode(t.Context(), store, tempDir(t), log, index, bytes.NewReader(log))
+	must(t, err)
+	defer e.Close()
+	for _, b := range e.Bodies {
+		must(t, store.Put(t.Context(), stem+b.Suffix, b.Body, objstore.PutOptions{Metadata: remote.Metadata(e.Record)}))
+	}
+	return remote.Segment{Stem: stem, Record: e.Record}
+}
+
+// The marker describes the stored objects, whether they are larger or smaller than their content,
+// and every range of the segment takes one GET.
+func TestUploadAndRead(t *testing.T) {
+	const size = 2*codec.FrameSize + 7
+	for name, tc := range map[string]struct {
+		encoding uint32
+		content  []byte
+		grows    int // the sign of the change in size
+	}{
+		"plain":                {remote.Plain, randomBytes(size), 0},
+		"larger":               {remotetest.Number, randomBytes(size), 1},
+		"smaller":              {remotetest.Number, append(make([]byte, size-3), "end"...), -1},
+		"zstd":                 {remote.Compressed, text(size), -1},
+		"age":                  {remote.Encrypted, text(size), 1},
+		"both":                 {remote.Compressed | remote.Encrypted, text(size), -1},
+		"both, incompressible": {remote.Compressed | remote.Encrypted, randomBytes(size), 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ctx, log := t.Context(), tc.content
+			bare, store, s := upload(t, tc.encoding, log, log[:4000])
+			if stored := remote.StoredSize(s.Record); cmp.Compare(stored, size) != tc.grows {
+				t.Errorf("%d bytes are stored as %d", size, stored)
+			}
+			for _, o := range s.Objects() {
+				info, err := store.Head(ctx, o.Key)
+				must(t, err)
+				if rec, err := remote.RecordOf(store, info.Metadata); !o.Fits(info.Size) || rec != s.Record || err != nil {
+					t.Errorf("%+v has %d bytes and the marker %+v, %v", o, info.Size, rec, err)
+				}
+			}
+			if index, err := s.ReadIndex(ctx, store); err != nil || !bytes.Equal(index, log[:4000]) {
+				t.Errorf("the index has %d bytes, %v", len(index), err)
+			}
+			r := s.Reader(store)
+			for i, at := range [][2]int64{{0, size}, {0, 1}, {size - 1, 1}, {codec.FrameSize - 1, 2}, {codec.FrameSize, codec.FrameSize}} {
+				before := bare.Count("get")
+				body, err := r.GetRange(ctx, at[0], at[1])
+				must(t, err)
+				if got, err := io.ReadAll(iotest.HalfReader(body)); err != nil || !bytes.Equal(got, log[at[0]:at[0]+at[1]]) {
+					t.Errorf("the range %v has %d wrong bytes, %v", at, len(got), err)
+				}
+				must(t, body.Close())
+				if gets := bare.Count("get") - before; gets != 1 && (i > 0 || tc.encoding == remote.Plain) {
+					t.Errorf("the range %v took %d GETs", at, gets)
+				}
+			}
+			if _, err := r.GetRange(ctx, size-1, 2); !errors.Is(err, objstore.ErrRange) {
+				t.Errorf("a range beyond the end: %v", err)
+			}
+		})
+	}
+}
+
+// fixedBody is a store that responds to every GET with the same body.
+type fixedBody struct {
+	objstore.Store
+	body io.ReadCloser
+}
+
+func (s fixedBody) GetRange(context.Context, string, int64, int64) (io.ReadCloser, error) {
+	return s.body, nil
+}
+
+// Nothing stands between a plain object's response body and its reader, so no byte is copied.
+func TestPlainReadsAreDirect(t *testing.T) {
+	store := fixedBody{body: io.NopCloser(new(bytes.Reader))}
+	s := remote.Segment{Stem: "p/s", Record: marker.Record{Size: 10}}
+	if body, err := s.Reader(store).GetRange(t.Context(), 0, 10); body != store.body || err != nil {
+		t.Errorf("the body is a %T, %v", body, err)
+	}
+	if (remote.Cache{Store: store}).Object(s).Get != nil {
+		t.Error("the chunk cache does not read the store directly")
+	}
+}
+
+// A store without an upload's encoding returns no stored byte as if it were the segment's.
+func TestUnknownEncoding(t *testing.T) {
+	bare, _, s := upload(t, remotetest.Number, randomBytes(100), randomBytes(16))
+	_, read := s.Reader(bare).GetRange(t.Context(), 0, 10)
+	_, sidecar := s.ReadIndex(t.Context(), bare)
+	_, metadata := remote.RecordOf(bare, remote.Metadata(s.Record))
+	for i, err := range []error{read, sidecar, s.CheckDecodable(t.Context(), bare, nil), metadata} {
+		if !errors.Is(err, remote.ErrLaterObject) {
+			t.Errorf("call %d: %v", i, err)
+		}
+	}
+}

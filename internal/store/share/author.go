@@ -1,0 +1,14 @@
+package share
+
+import (
+	"context"
+
+	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// readAuthor returns the volume that wrote a reference, claim or deletion notice; see [VolumeOf].
+func readAuthor(ctx context.Context, s objstore.Store, key string, size int64) (volume string, err error) {
+	b, err := objread.All(ctx, s, key, size)
+	return VolumeOf(b), err
+}

@@ -1,0 +1,133 @@
+package share
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// ErrClaimed reports that another volume is uploading the same segment. It is returned as a
+// [*ClaimedError].
+var ErrClaimed = errors.New("another volume is uploading the same segment")
+
+// ClaimedError reports when another volume's upload claim expires.
+type ClaimedError struct{ Until time.Time }
+
+func (c *ClaimedError) Error() string {
+	return fmt.Sprintf("%v; its claim expires at %s", ErrClaimed, c.Until.Format(time.RFC3339))
+}
+func (c *ClaimedError) Unwrap() error { return ErrClaimed }
+
+// ownClaim is an upload claim of this process.
+type ownClaim struct {
+	number uint64
+	until  time.Time // by the local clock
+}
+
+// FindOrClaim looks for an existing upload in a folder, and otherwise claims the upload for this
+// volume. There are three outcomes:
+//
+//   - A non-zero id identifies an existing upload. The caller writes an intent with that id and a
+//     new reference id, and calls [Group.Adopt].
+//   - Zero means that this volume is to upload the segment. The caller writes an intent with a new
+//     upload id, calls [Group.PutRef], and uploads the objects.
+//   - A [*ClaimedError] gives the latest time at which to try again. An earlier try costs one
+//     request, and may find the upload.
+//
+// An upload of any size is found, because a listing does not show its encoding. except lists uploads
+// that the caller has failed to adopt. For a volume that is alone in its group, FindOrClaim returns
+// zero without a request.
+func (g *Group) FindOrClaim(ctx context.Context, f sharekey.Folder, except ...marker.UploadID) (marker.UploadID, error) {
+	if g.isAlone() {
+		return 0, nil
+	}
+	listed, err := g.list(ctx, string(f)+"/")
+	if err != nil {
+		return 0, err
+	}
+	if id := listed.best(except); id != 0 || g.NoClaims {
+		return id, nil
+	}
+	if claimed, err := g.claim(ctx, f, listed.lastClaim()); err != nil || !claimed {
+		return 0, err
+	}
+	if listed, err = g.list(ctx, string(f)+"/"); err != nil {
+		return 0, err
+	}
+	return listed.best(except), nil
+}
+
+// claim claims the upload of a folder for this volume. last is the newest existing claim. claim
+// returns false if the store has no conditional writes, and fails with a *ClaimedError if another
+// volume has a valid claim.
+func (g *Group) claim(ctx context.Context, f sharekey.Folder, last claim) (bool, error) {
+	if last.key != "" && !last.spent {
+		left, err := g.claimRemaining(ctx, f, last)
+		if err != nil {
+			return false, err
+		}
+		if left > 0 {
+			if own, err := g.isOwn(ctx, f, last); own || err != nil {
+				return own, err
+			}
+			return false, &ClaimedError{Until: g.time().Add(left)}
+		}
+	}
+	n := last.number + 1
+	err := g.Store.Put(ctx, fmt.Sprintf("%s/%s%d", f, sharekey.ClaimPrefix, n), g.body(nonce()), objstore.PutOptions{IfAbsent: true})
+	switch {
+	case errors.Is(err, objstore.ErrExists):
+		return false, &ClaimedError{Until: g.time().Add(g.claimTTL())}
+	case objstore.Lacking(err):
+		return false, nil
+	case err != nil:
+		return false, err
+	}
+	g.noteClaim(f, n)
+	return true, nil
+}
+
+// claimRemaining returns the time until a claim expires, by the store's clock.
+func (g *Group) claimRemaining(ctx context.Context, f sharekey.Folder, c claim) (time.Duration, error) {
+	prefix, _, _ := strings.Cut("/"+string(f), "/"+sharekey.Dir+"/")
+	now, err := g.storeTime(ctx, strings.TrimPrefix(prefix, "/"))
+	return min(g.claimTTL()-now.Sub(c.modified), g.claimTTL()), err
+}
+
+// isOwn reports whether this volume made the claim. If the claim predates this process, isOwn reads
+// the claim's author from the store.
+func (g *Group) isOwn(ctx context.Context, f sharekey.Folder, c claim) (bool, error) {
+	g.mu.Lock()
+	known, begun := g.claims[f].number == c.number, g.clock.begun
+	g.mu.Unlock()
+	if known || c.modified.After(begun) || c.size <= 0 || c.size > MaxControlSize {
+		return known, nil
+	}
+	by, err := readAuthor(ctx, g.Store, c.key, c.size)
+	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrRange) {
+		return false, nil
+	}
+	if err != nil || by != g.Volume {
+		return false, err
+	}
+	g.noteClaim(f, c.number)
+	return true, nil
+}
+
+func (g *Group) noteClaim(f sharekey.Folder, n uint64) {
+	now := g.time()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.claims == nil {
+		g.claims = map[sharekey.Folder]ownClaim{}
+	}
+	maps.DeleteFunc(g.claims, func(_ sharekey.Folder, c ownClaim) bool { return now.After(c.until) })
+	g.claims[f] = ownClaim{n, now.Add(g.claimTTL())}
+}

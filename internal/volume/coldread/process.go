@@ -1,0 +1,116 @@
+package coldread
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
+)
+
+type callerKey struct{}
+
+// WithCaller returns a context that names the thread for which a read or another request is made.
+func WithCaller(ctx context.Context, tid uint32) context.Context {
+	return context.WithValue(ctx, callerKey{}, tid)
+}
+
+// Caller returns the thread that WithCaller named, or 0 if the thread is unknown.
+func Caller(ctx context.Context) uint32 {
+	tid, _ := ctx.Value(callerKey{}).(uint32)
+	return tid
+}
+
+// process identifies a process. Its start time, in clock ticks since boot, distinguishes it from a
+// later process with the same PID.
+type process struct {
+	pid     uint32
+	started uint64
+}
+
+// key returns a nonzero number that identifies the process, as far as 64 bits allow.
+func (p process) key() uint64 { return uint64(p.pid)<<40 ^ p.started | 1<<63 }
+
+// processOfThread looks up a thread's process in /proc.
+func processOfThread(tid uint32) (process, error) {
+	pid, err := processID(tid)
+	if err != nil {
+		return process{}, err
+	}
+	started, err := startTime(pid)
+	return process{pid, started}, err
+}
+
+// alive reports whether the process is still running.
+func (p process) alive() bool {
+	started, err := startTime(p.pid)
+	return err == nil && started == p.started
+}
+
+// processID reads a thread's process from /proc/TID/status.
+func processID(tid uint32) (uint32, error) {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", tid))
+	if err != nil {
+		return 0, err
+	}
+	for line := range bytes.Lines(status) {
+		if value, ok := bytes.CutPrefix(line, []byte("Tgid:")); ok {
+			pid, err := strconv.ParseUint(string(bytes.TrimSpace(value)), 10, 32)
+			return uint32(pid), err
+		}
+	}
+	return 0, fmt.Errorf("/proc/%d/status has no process ID", tid)
+}
+
+// startTime returns the start time of a process. That is field 22 of /proc/PID/stat, or the 20th
+// field after the name, which is in parentheses and may contain any character.
+func startTime(pid uint32) (ticks uint64, err error) {
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	if err != nil {
+		return 0, err
+	}
+	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:])
+	if len(fields) < 20 {
+		return 0, fmt.Errorf("/proc/%d/stat has %d fields", pid, len(fields))
+	}
+	return strconv.ParseUint(string(fields[19]), 10, 64)
+}
+
+// nameOf returns the name of a thread or process, which the kernel truncates to 15 bytes. It
+// returns "" if the thread has exited.
+func nameOf(id uint32) string {
+	// os.ReadFile needs three times as many system calls, and each stat of a remote segment gets here.
+	fd, err := sys.Open(unix.AT_FDCWD, fmt.Sprintf("/proc/%d/comm", id), unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return ""
+	}
+	defer unix.Close(fd)
+	var name [64]byte // kernel threads have longer names
+	n, _ := unix.Read(fd, name[:])
+	return strings.TrimSuffix(string(name[:max(n, 0)]), "\n")
+}
+
+// maxName is the length in bytes to which the kernel truncates a process name.
+const maxName = 15
+
+// isNamed reports whether a thread, or its process, has one of these names.
+func isNamed(tid uint32, names []string) bool {
+	if len(names) == 0 || tid == 0 {
+		return false
+	}
+	has := func(id uint32) bool {
+		name := nameOf(id)
+		return slices.ContainsFunc(names, func(n string) bool { return n[:min(len(n), maxName)] == name })
+	}
+	if has(tid) {
+		return true
+	}
+	pid, err := processID(tid)
+	return err == nil && pid != tid && has(pid)
+}

@@ -1,0 +1,170 @@
+package coldread
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
+)
+
+// A starting broker decides from its reads which segments are valid. An error or a gap makes it
+// truncate the log, and so does a file that it cannot create. Its reads therefore wait for the
+// store for as long as the startup lasts, regardless of the settings.
+//
+// A startup begins when a process opens a segment for writing that it has not created. It ends when
+// one of the following happens:
+//
+//   - The process writes to a segment.
+//   - The broker signals that it is serving ([layout.Broker.ServingFile]), which an idle broker
+//     also does.
+//   - The process reads a segment that it has opened, and has opened no other segment for
+//     openIdleTime. This applies to a broker whose startup reads each segment only before opening
+//     it.
+//   - The process has made no progress for stallTimeout. It has opened no segment or index and read
+//     no evicted data, and no read is waiting that is certainly part of the startup. If the broker
+//     has a serving file, every read is certainly part of the startup. If the broker reads segments
+//     before it opens them, the reads of segments that it has not yet opened are. Any other read
+//     may be a consumer's.
+//
+// Kafka first opens, recovers and writes the cluster metadata. It loads its other partitions once
+// it knows them, which may be much later. Neither a write of the metadata nor that delay ends the
+// startup of the other partitions.
+
+// Startup describes the progress of a broker's startup.
+type Startup struct {
+	PID   uint32
+	Since time.Time
+	// Segments is the number of segments opened, and Bytes is the amount of evicted data read. Both
+	// count from the creation of this policy.
+	Segments, Bytes int64
+}
+
+// Opening describes a segment that a thread opens for writing.
+type Opening struct {
+	Segment *Segment
+	Created bool // the process has just created the segment
+	// UsedFirst is set if the broker uses the segment's partition before it loads the others
+	// ([layout.Broker.UsedFirst]).
+	UsedFirst bool
+}
+
+// Opened records that a thread has opened a segment for writing. Its process then counts as a
+// broker. The broker is starting unless it has created this segment and all that it opened before.
+func (p *Policy) Opened(tid uint32, o Opening) {
+	p.startups.opened(tid, o, p.servingStamp(), time.Now())
+}
+
+// OpenedSidecar records that a thread has opened an index or snapshot of a partition that is not
+// used first. That counts as progress of its startup.
+func (p *Policy) OpenedSidecar(tid uint32) { p.startups.read(tid, 0, time.Now()) }
+
+// AnyStarting reports whether any broker is starting, in which case the caller must report writes
+// with Wrote. It costs one atomic load, and is nearly always false.
+func (p *Policy) AnyStarting() bool { return p.startups.active.Load() != 0 }
+
+// Wrote records that a thread writes to a segment of a partition that is not used first, which
+// means that its process is serving. A tid of 0 stands for the kernel's write-back. A volume has
+// only one broker, so such a write is attributed to the broker that is starting.
+func (p *Policy) Wrote(tid uint32) { p.startups.wrote(tid, time.Now()) }
+
+// Starting reports whether a thread's process is a broker whose startup has not ended. Such a
+// broker has opened segments for writing, which includes the cluster metadata, and may have to
+// create files and write a little to recover them. The call costs one atomic load while no broker
+// is starting. It returns false if tid is 0.
+func (p *Policy) Starting(tid uint32) bool { return p.current().isStarting(tid, time.Now()) }
+
+// Startups returns the startups that are in progress, oldest first.
+func (p *Policy) Startups() []Startup {
+	all := p.current().list(time.Now())
+	slices.SortFunc(all, func(a, b Startup) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.PID, b.PID)) })
+	return all
+}
+
+// Admit reports whether a thread's process may continue its startup. It calls decide once for each
+// process, with its PID. inherited is set if the startup began before this policy was created. For
+// a process that has exited, Admit returns true without a decision.
+func (p *Policy) Admit(tid uint32, decide func(pid uint32, inherited bool) bool) bool {
+	return p.startups.admit(tid, decide)
+}
+
+// fileStamp identifies a version of the serving file, which a broker replaces once it is serving.
+type fileStamp struct {
+	known bool
+	inode uint64 // 0 if the file does not exist
+	mtime unix.Timespec
+}
+
+// servingStamp returns the current stamp of the serving file. It returns the zero value if the
+// broker has no such file or the stat fails.
+func (p *Policy) servingStamp() fileStamp {
+	rules := p.opt.Rules()
+	if rules == nil || rules.ServingFile() == "" {
+		return fileStamp{}
+	}
+	var st unix.Stat_t
+	switch err := sys.Stat(p.opt.Root, rules.ServingFile(), &st); {
+	case errors.Is(err, unix.ENOENT):
+		return fileStamp{known: true}
+	case err != nil:
+		return fileStamp{}
+	}
+	return fileStamp{true, st.Ino, st.Mtim}
+}
+
+// current ends the startups of brokers that are serving by now, and returns p.startups. It costs
+// one atomic load while no broker is starting.
+func (p *Policy) current() *startups {
+	if p.AnyStarting() {
+		p.startups.endServing(p.servingStamp())
+	}
+	return &p.startups
+}
+
+// readsOnce reports whether a thread reads data that is unlikely to be needed again soon. That is
+// the case if its process is not a broker, or is a broker that is starting.
+func (p *Policy) readsOnce(tid uint32) bool {
+	return tid != 0 && p.current().readsOnce(tid, time.Now())
+}
+
+// mayBeStartup reports whether a broker's startup may depend on a read that has timed out. See
+// mustNotFail for hasSlot.
+func (p *Policy) mayBeStartup(s *Segment, tid uint32, hasSlot bool) bool {
+	startups, now := p.current(), time.Now()
+	if startups.isStarting(tid, now) {
+		return hasSlot || p.mustBeStartup(s, tid)
+	}
+	rules := p.opt.Rules()
+	if rules == nil || !rules.ReadsBeforeOpens() {
+		return false
+	}
+	if startups.isBroker(tid, now) {
+		return !startups.hasOpened(tid, s, now)
+	}
+	return hasSlot || p.isNewBroker(tid) // a broker may read its first segment before it opens any
+}
+
+// mustBeStartup reports whether a starting broker's read of the segment is certainly part of its
+// startup.
+func (p *Policy) mustBeStartup(s *Segment, tid uint32) bool {
+	rules := p.opt.Rules()
+	switch {
+	case rules == nil:
+		return false
+	case rules.ReadsBeforeOpens():
+		return !p.startups.hasOpened(tid, s, time.Now())
+	}
+	return rules.ServingFile() != ""
+}
+
+// isNewBroker reports whether a thread's process has the name of the broker's program and was
+// started after this policy was created. An older process may be a serving broker that the previous
+// daemon did not recognize.
+func (p *Policy) isNewBroker(tid uint32) bool {
+	rules := p.opt.Rules()
+	process, err := processOfThread(tid)
+	return err == nil && rules.Program() != "" && nameOf(process.pid) == rules.Program() && process.started >= p.created
+}

@@ -1,0 +1,226 @@
+package deletion
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+const (
+	// inUseBackoff is the longest delay before an upload that is still needed is checked again.
+	inUseBackoff = time.Minute
+	// RefusedBackoff is the longest delay before a deletion that the store refused is retried.
+	RefusedBackoff = 10 * time.Minute
+	// MaxRefused is how many uploads the store may refuse individually, without accepting any,
+	// before the collector concludes that the store refuses all deletions.
+	MaxRefused = 8
+)
+
+// Catalog is the collector's view of the volume's local state. The functions are called with no
+// lock held, and may be called in parallel.
+type Catalog struct {
+	// Usage scans the catalog for references to the candidates. It must take every file's lock.
+	Usage func(candidates []marker.Record) *Usage
+	// Registration returns the registry entry that locates an upload's objects.
+	Registration func(marker.Record) (storefmt.Registration, error)
+	// Uncache drops a deleted upload from the chunk cache.
+	Uncache func(marker.Record)
+	// ForgetInode receives the inode of a removed tombstone, which is zero for most tombstones.
+	ForgetInode func(handle.Handle)
+	// ForgetIncarnations removes the registry entries and manifests of the given incarnations that
+	// are no longer in use.
+	ForgetIncarnations func(context.Context, []marker.Incarnation)
+}
+
+// Ownership tells the collector which objects this mount may delete. The rules of [Catalog] apply.
+type Ownership struct {
+	// Check fails unless the store confirms that this mount owns the volume.
+	Check func(context.Context) error
+	// Inherited reports whether a registration's objects belong to another volume.
+	Inherited func(storefmt.Registration) bool
+	// IsClone reports whether the volume is a fork or a drill.
+	IsClone func() bool
+	// Sharing reports whether the volume is currently in a sharing group.
+	Sharing func() bool
+}
+
+// Options configure a [Collector].
+type Options struct {
+	Queue     *Queue
+	Store     objstore.Store
+	Group     *share.Group
+	Catalog   Catalog
+	Ownership Ownership
+	// Point runs a request to the store between two crash points.
+	Point   backing.StepFunc
+	Log     *slog.Logger
+	Metrics *metrics.Tier // may be nil
+}
+
+// Collector deletes the objects of a queue's tombstones. Its methods may be called in parallel.
+type Collector struct {
+	opt Options
+
+	decommissioning atomic.Bool // see [Collector.Drain]
+	lastMember      atomic.Bool // the volume has left its groups, and they have no other member
+
+	lastGuest atomic.Pointer[map[string]bool] // see [Collector.LeaveAsGuest]
+}
+
+// NewCollector returns a collector. It starts no goroutine: the caller decides when to collect.
+func NewCollector(opt Options) *Collector { return &Collector{opt: opt} }
+
+// candidate is a tombstone that has passed the local checks.
+type candidate struct {
+	Tombstone
+	keys []string // the segment's object comes last; empty if another volume owns the objects
+}
+
+// Collect deletes the objects of the given tombstones, which come from [Queue.Due], and then the
+// tombstones. It returns how many tombstones it removed. It postpones an upload that is still
+// needed or that the store refuses to delete, and continues with the others. It deletes nothing
+// unless the store confirms that this mount owns the volume.
+func (c *Collector) Collect(ctx context.Context, due []Tombstone) (int, error) {
+	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
+	ready := c.candidates(due)
+	if len(ready) == 0 {
+		return 0, nil
+	}
+	if err := c.opt.Ownership.Check(ctx); err != nil {
+		return 0, err
+	}
+	shared, private := c.splitShared(ready)
+	done, err := c.releaseAll(ctx, shared)
+	if err == nil {
+		var deleted []candidate
+		deleted, err = c.deleteAll(ctx, private)
+		done = append(done, deleted...)
+	}
+	incarnations := make([]marker.Incarnation, len(done))
+	for i, d := range done {
+		c.opt.Catalog.Uncache(d.Record)
+		if err := c.opt.Queue.Remove(d.Tombstone); err != nil {
+			return i, err
+		}
+		c.opt.Catalog.ForgetInode(d.inode)
+		c.logDeleted(ctx, d)
+		incarnations[i] = d.Record.Incarnation
+	}
+	c.opt.Catalog.ForgetIncarnations(ctx, append(incarnations, c.opt.Queue.takeVacant()...))
+	return len(done), err
+}
+
+// candidates returns the tombstones whose objects the volume no longer needs, and postpones the
+// others. The catalog must be read before the queue; see the package documentation.
+func (c *Collector) candidates(due []Tombstone) (ready []candidate) {
+	q, usage := c.opt.Queue, c.opt.Catalog.Usage(Records(due))
+	for _, t := range due {
+		if !q.unchanged(t) {
+			continue
+		}
+		if blocked := usage.Blocked(t.Record); blocked || usage.Referenced(t.Record) {
+			q.postpone(t, inUseBackoff, blocked)
+			continue
+		}
+		if q.suspendIfRetained(t) {
+			continue
+		}
+		keys, err := c.keys(t.Record)
+		if err != nil {
+			c.opt.Log.Error("a tombstone refers to an unknown partition", "tombstone", t.name, "err", err, alert.Event())
+			q.postpone(t, inUseBackoff, false)
+			continue
+		}
+		ready = append(ready, candidate{t, keys})
+	}
+	return ready
+}
+
+// keys returns the keys of all objects that an upload may have written, or nil if the objects
+// belong to another volume.
+func (c *Collector) keys(rec marker.Record) ([]string, error) {
+	reg, err := c.opt.Catalog.Registration(rec)
+	if err != nil || c.opt.Ownership.Inherited(reg) {
+		return nil, err
+	}
+	var sidecars, keys []string
+	if rules, err := layout.New(reg.Layout, 0); err == nil {
+		sidecars = rules.SideSuffixes()
+	}
+	for _, suffix := range storefmt.Suffixes(rec, sidecars) {
+		keys = append(keys, reg.Key(rec, suffix))
+	}
+	return keys, nil
+}
+
+// deleteAll deletes the objects of private uploads, and returns the uploads that are gone. If the
+// store refuses the batch, deleteAll retries each upload separately: an object lock or a policy
+// can protect one object for years, which must not keep the others.
+func (c *Collector) deleteAll(ctx context.Context, all []candidate) (deleted []candidate, err error) {
+	var keys []string
+	for _, d := range all {
+		keys = append(keys, d.keys...)
+	}
+	if err = c.deleteKeys(ctx, keys); err == nil {
+		return all, nil
+	}
+	refused := 0
+	for _, d := range all {
+		if ctx.Err() != nil || !isRefusal(err) || len(deleted) == 0 && refused == MaxRefused {
+			return deleted, err
+		}
+		single := c.deleteKeys(ctx, d.keys)
+		if single == nil {
+			deleted = append(deleted, d)
+			continue
+		}
+		if err = single; !isRefusal(err) {
+			return deleted, err
+		}
+		refused++
+		c.postponeRefused(d, err)
+	}
+	return deleted, nil
+}
+
+func (c *Collector) deleteKeys(ctx context.Context, keys []string) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	return c.opt.Point("retire:delete", func() error { return c.opt.Store.Delete(ctx, keys...) })
+}
+
+// isRefusal reports whether an error may be specific to one key.
+func isRefusal(err error) bool {
+	return !objstore.Retryable(err) && !errors.Is(err, objstore.ErrConfig) && !errors.Is(err, context.Canceled)
+}
+
+// postponeRefused counts, logs and postpones an upload that the store refuses to delete.
+func (c *Collector) postponeRefused(d candidate, err error) {
+	c.opt.Metrics.RetireRefused()
+	c.opt.Log.Warn("the store refuses to delete the objects of an upload", "object", d.keys[len(d.keys)-1], "err", err, alert.Event())
+	c.opt.Queue.postpone(d.Tombstone, RefusedBackoff, false)
+}
+
+func (c *Collector) logDeleted(ctx context.Context, d candidate) {
+	if len(d.keys) == 0 || !c.opt.Log.Enabled(ctx, slog.LevelDebug) {
+		return
+	}
+	message := "deleted from the store"
+	if d.Record.Shared() {
+		message = "released the reference to a shared object; the object is deleted when no volume references it"
+	}
+	c.opt.Log.Debug(message, "object", d.keys[len(d.keys)-1], "bytes", d.Record.Size)
+}

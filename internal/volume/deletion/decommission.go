@@ -1,0 +1,163 @@
+package deletion
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize/english"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+const (
+	// drainBatch is how many uploads [Collector.Drain] deletes at once.
+	drainBatch = 300
+	// drainWait replaces the sharing protocol's wait between two steps during a drain.
+	drainWait = 10 * time.Millisecond
+)
+
+// LeftGroups describes the sharing groups that a volume has left.
+type LeftGroups struct {
+	empty  []string // the key prefixes of the groups that have no member left
+	others bool     // at least one group still has members
+}
+
+// Drain starts to decommission the volume. It leaves the sharing groups with the given key
+// prefixes, and then collects all tombstones without a grace period. It fails if a tombstone
+// remains. The volume must no longer be mounted, because the collector stays in this mode.
+func (c *Collector) Drain(ctx context.Context, groups []string) (LeftGroups, error) {
+	left, err := c.leaveGroups(ctx, groups)
+	if err != nil {
+		return left, err
+	}
+	c.decommissioning.Store(true)
+	q := c.opt.Queue
+	for rest := q.List(); len(rest) > 0; rest = q.List() {
+		removed, err := c.Collect(ctx, rest[:min(len(rest), drainBatch)])
+		if err == nil && removed == 0 {
+			err = errors.New("the store refuses to delete them")
+		}
+		if err != nil {
+			return left, fmt.Errorf("the objects of %s stay in the store: %w", english.Plural(len(q.List()), "segment", ""), err)
+		}
+	}
+	return left, nil
+}
+
+func (c *Collector) leaveGroups(ctx context.Context, groups []string) (left LeftGroups, err error) {
+	if len(groups) == 0 || c.opt.Ownership.IsClone() { // a clone is not a member
+		return left, nil
+	}
+	for _, dir := range groups {
+		switch last, err := c.opt.Group.Leave(ctx, dir); {
+		case err != nil:
+			return left, fmt.Errorf("leave the group %s: %w", dir, err)
+		case last:
+			left.empty = append(left.empty, dir)
+		default:
+			left.others = true
+		}
+	}
+	c.lastMember.Store(!left.others)
+	return left, nil
+}
+
+// releaseWithoutWaiting completes a release during a drain, which cannot wait the 20 minutes that
+// the protocol takes. While a group has other members, the volume only deletes its reference, and
+// their sweeps delete the unreferenced object. The last member runs the whole protocol with short
+// waits: the long waits protect volumes that adopt the object based on a stale listing. An upload
+// under the volume's own keys has no reference, and always takes the protocol with short waits.
+func (c *Collector) releaseWithoutWaiting(ctx context.Context, r *share.Release) error {
+	if r.RefID != 0 && !c.wasLastMember(r.Upload) {
+		return c.opt.Store.Delete(ctx, r.Upload.Ref(r.RefID))
+	}
+	g := c.opt.Group
+	deletions := &share.Deletions{Group: &share.Group{
+		Store: g.Store, Volume: g.Volume, ID: g.ID, NoClaims: g.NoClaims, ClaimTTL: g.ClaimTTL, Wait: drainWait,
+	}}
+	deletions.Add(share.Release{Upload: r.Upload, RefID: r.RefID})
+	_, err := deletions.Finish(ctx, func(int, time.Time) {})
+	return err
+}
+
+// Drained describes a volume after [Collector.Drain].
+type Drained struct {
+	Prefix, Name string               // of the volume's keys
+	ID           string               // the volume's id
+	Epoch        uint64               // of this mount
+	Incarnations []marker.Incarnation // in the registry
+	Groups       LeftGroups
+	// TakenOver is set if the volume was taken over from another disk, whose references to shared
+	// objects this disk does not know.
+	TakenOver bool
+}
+
+// FinalKeys lists the store, and returns the keys that remain to be deleted: the manifests, the
+// heartbeats, the backup, and last the owner object.
+//
+// unknown describes an object that would remain even then, such as an orphan or a leftover of an
+// earlier disk. If unknown is not empty, the keys omit this mount's heartbeat, because `tierfs gc`
+// and `tierfs restore` find a volume by its heartbeats.
+func (c *Collector) FinalKeys(ctx context.Context, v Drained) (keys []string, unknown string, err error) {
+	manifests := []string{storefmt.VolumeManifestKey(v.Prefix, v.Name)}
+	for _, inc := range v.Incarnations {
+		manifests = append(manifests, storefmt.ManifestKey(v.Prefix, v.Name, inc))
+	}
+	slices.Sort(manifests)
+	keys = slices.Clone(manifests)
+	owner, heartbeat := storefmt.OwnerKey(v.Prefix, v.Name), storefmt.HeartbeatKey(v.Prefix, v.Name, v.Epoch)
+	var backup []objstore.Info
+	errStop := errors.New("stop the listing")
+	err = objstore.EachPage(ctx, c.opt.Store, storefmt.JoinKey(v.Prefix, v.Name)+"/", func(page []objstore.Info) error {
+		for _, o := range page {
+			switch _, isManifest := slices.BinarySearch(manifests, o.Key); {
+			case isManifest, o.Key == owner, o.Key == heartbeat:
+			case strings.HasPrefix(o.Key, storefmt.HeartbeatPrefix(v.Prefix, v.Name)): // of an earlier mount or a lost disk
+				keys = append(keys, o.Key)
+			case v.isBackup(o.Key):
+				backup = append(backup, o)
+			case o.Key == storefmt.ClusterStateKey(v.Prefix, v.Name), strings.HasPrefix(o.Key, storefmt.ConfirmationKey(v.Prefix, v.Name, "")):
+				keys = append(keys, o.Key)
+			default:
+				unknown = o.Key
+				return errStop
+			}
+		}
+		return nil
+	})
+	if err == nil {
+		unknown, err = c.leftInGroups(ctx, v)
+	}
+	if err != nil && !errors.Is(err, errStop) {
+		return nil, "", err
+	}
+	own, other, err := c.backupKeys(ctx, v, backup)
+	if err != nil {
+		return nil, "", err
+	}
+	if keys, unknown = append(keys, own...), cmp.Or(unknown, other); unknown == "" {
+		keys = append(keys, heartbeat)
+	}
+	return append(keys, owner), unknown, nil
+}
+
+// leftInGroups describes a shared object or reference that no sweep will delete, or returns "".
+func (c *Collector) leftInGroups(ctx context.Context, v Drained) (string, error) {
+	for _, dir := range v.Groups.empty {
+		if left, err := c.opt.Group.CleanUp(ctx, dir); left != "" || err != nil {
+			return left, err
+		}
+	}
+	if v.Groups.others && v.TakenOver {
+		return "any references to shared objects from before the change of ownership", nil
+	}
+	return "", nil
+}

@@ -1,0 +1,292 @@
+package keepdeleted
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/deletion"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Volume is the keeper's view of its volume. The functions are called with no lock held, and may be
+// called in parallel.
+type Volume struct {
+	// Identity returns the volume's id and name.
+	Identity func() backing.Identity
+	// CheckOwner fails unless the store confirms that this mount owns the volume.
+	CheckOwner func(context.Context) error
+	// Tombstone durably writes a tombstone for each upload of a manifest that has neither a marker
+	// nor a tombstone.
+	Tombstone func(*storefmt.Manifest) error
+}
+
+// Options configure a [Keeper].
+type Options struct {
+	// Period is how long a removed replica is kept, and also applies to those that were removed
+	// earlier. A negative period keeps nothing. Zero means that the backup is off: the keeper takes no
+	// new manifests, and each existing one keeps its end.
+	Period time.Duration
+	// StateDir is a descriptor of .tierfs. The caller keeps it open and closes it.
+	StateDir            int
+	Store               objstore.Store
+	Prefix, SharePrefix string
+	Volume              Volume
+	Queue               *deletion.Queue
+	// Step runs a durable step on the local disk, and Point a request between two crash points.
+	Step, Point backing.StepFunc
+	Log         *slog.Logger
+}
+
+// Keeper has the final manifests of one volume. It starts no goroutine: the caller runs
+// [Keeper.Sync]. Only one call of Sync or [Keeper.Drain] may run at a time. All other methods may be
+// called in parallel.
+type Keeper struct {
+	opt  Options
+	wake chan struct{} // capacity 1
+
+	// Only Sync uses the next two fields.
+	listed  bool      // the final manifests in the store have been adopted, or need not be
+	checked time.Time // when the catalog was last searched for replicas that have moved
+
+	mu      sync.Mutex // guards the fields below
+	entries map[storefmt.FinalManifestID]*entry
+	uploads map[deletion.UploadKey]int // how many entries name each upload
+	// encrypted and encryptedBytes are the number and the size of the encrypted ones among uploads.
+	encrypted, encryptedBytes int64
+	// damaged has the manifests whose files are unreadable. All uploads are retained until Sync has
+	// looked for their copies in the store.
+	damaged []storefmt.FinalManifestID
+	// keyMissing is set if the store has a manifest that cannot be decrypted. All uploads are retained
+	// until it is adopted.
+	keyMissing bool
+	// describing counts the calls of RetainAll that are not released yet.
+	describing int
+}
+
+// entry is one final manifest. Once the keeper lists it, only Sync uses its fields.
+type entry struct {
+	id       storefmt.FinalManifestID
+	manifest *storefmt.FinalManifest // replaced, but never modified
+	// saved and stored are set if this process knows that the disk and the store have the manifest.
+	saved, stored bool
+	storedKey     string // the name of the key with which this process has stored it, or ""
+}
+
+// Open reads the final manifests on the local disk, and makes the queue retain their uploads. It
+// does not use the store.
+func Open(opt Options) (*Keeper, error) {
+	k := &Keeper{
+		opt: opt, wake: make(chan struct{}, 1),
+		entries: map[storefmt.FinalManifestID]*entry{}, uploads: map[deletion.UploadKey]int{},
+	}
+	if err := k.load(); err != nil {
+		return nil, err
+	}
+	k.listed = opt.Period == 0 && len(k.damaged) == 0
+	opt.Queue.Retain(k.retains)
+	return k, nil
+}
+
+func (k *Keeper) load() error {
+	dir, err := k.openDir()
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer unix.Close(dir)
+	if err := durable.SweepTemp(dir); err != nil {
+		return err
+	}
+	names, err := sys.Names(dir)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		file := backing.StateDir + "/" + storefmt.DeletedDir + "/" + name
+		id, err := marker.ParseIncarnation(name)
+		if err != nil {
+			k.opt.Log.Warn("unexpected file among the manifests of deleted partitions", "file", file)
+			continue
+		}
+		var m storefmt.FinalManifest
+		b, err := durable.ReadFile(dir, name, storefmt.MaxFinalManifest)
+		if err == nil {
+			m, err = storefmt.DecodeManifest[storefmt.FinalManifest](b)
+		}
+		if err != nil {
+			k.opt.Log.Error("cannot read the manifest of a deleted partition; its copy in the store is used instead", "file", file, "err", err)
+			k.damaged = append(k.damaged, id)
+			continue
+		}
+		k.add(&entry{id: id, manifest: &m, saved: true})
+	}
+	return nil
+}
+
+// Enabled reports whether the keeper takes new manifests.
+func (k *Keeper) Enabled() bool { return k.opt.Period > 0 }
+
+// RetainAll retains all uploads until release is called. The caller does so from before it builds
+// a final manifest until [Keeper.Keep] has returned, because the manifest may name uploads that
+// have tombstones already.
+func (k *Keeper) RetainAll() (release func()) {
+	count := func(by int) {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.describing += by
+	}
+	count(1)
+	return func() {
+		count(-1)
+		k.opt.Queue.Reconsider()
+	}
+}
+
+// Keep persists the final manifest of a replica, and then calls rename, whose result it returns. It
+// never waits for the store. If the manifest cannot be persisted, the rename proceeds, because the
+// broker would take the log directory offline otherwise. Sync then tries again.
+func (k *Keeper) Keep(m *storefmt.FinalManifest, rename func() error) error {
+	id := k.opt.Volume.Identity()
+	m.Volume, m.Home = id.ID, storefmt.JoinKey(k.opt.Prefix, id.Name)
+	m.Removed = time.Now().Round(0) // without the monotonic reading, as after a restart
+	m.Until, m.Manifest.Written = m.Removed.Add(k.opt.Period), m.Removed
+	e := &entry{id: marker.NewIncarnation(), manifest: m}
+	saveErr := k.save(e.id, m)
+	if err := rename(); err != nil {
+		if saveErr == nil {
+			_ = k.unlink(e.id) // a manifest without its rename is harmless
+		}
+		return err
+	}
+	if e.saved = saveErr == nil; !e.saved {
+		k.opt.Log.Error("cannot persist the manifest of a removed partition; retrying", "partition", m.Manifest.Path, "err", saveErr, alert.Event())
+	}
+	k.opt.Log.Info("the broker has removed a partition; its objects are kept in case the topic was deleted",
+		"partition", m.Manifest.Path, "segments", len(m.Manifest.Records), "until", m.Until)
+	k.add(e)
+	k.Wake()
+	return nil
+}
+
+// C receives when Sync has a new manifest to upload, and after [Keeper.Wake].
+func (k *Keeper) C() <-chan struct{} { return k.wake }
+
+// Wake signals [Keeper.C] without blocking.
+func (k *Keeper) Wake() {
+	select {
+	case k.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Ping takes and releases the keeper's lock, for the liveness probe.
+func (k *Keeper) Ping() { sys.PingLocks(&k.mu) }
+
+// Encrypted returns the number and the size of the kept segments whose objects are encrypted.
+func (k *Keeper) Encrypted() (segments, bytes int64) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.encrypted, k.encryptedBytes
+}
+
+// retains is the keeper's [deletion.Retainer].
+func (k *Keeper) retains(rec marker.Record) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return len(k.damaged) > 0 || k.keyMissing || k.describing > 0 || k.uploads[deletion.KeyOf(rec)] > 0
+}
+
+func (k *Keeper) list() []*entry {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return slices.Collect(maps.Values(k.entries))
+}
+
+func (k *Keeper) add(e *entry) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.entries[e.id] = e
+	k.count(e.manifest, 1)
+}
+
+// replace gives an entry another manifest, or removes the entry if m is nil.
+func (k *Keeper) replace(e *entry, m *storefmt.FinalManifest) {
+	defer k.opt.Queue.Reconsider()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.count(e.manifest, -1)
+	if m == nil {
+		delete(k.entries, e.id)
+		return
+	}
+	e.manifest = m
+	k.count(m, 1)
+}
+
+// count changes the counts of a manifest's uploads. The caller holds k.mu.
+func (k *Keeper) count(m *storefmt.FinalManifest, by int) {
+	for _, rec := range m.Manifest.Records {
+		key := deletion.KeyOf(rec)
+		before := k.uploads[key]
+		k.uploads[key] += by
+		if k.uploads[key] == 0 {
+			delete(k.uploads, key)
+		}
+		if remote.IsEncrypted(rec) && (before == 0 || before+by == 0) {
+			k.encrypted += int64(by)
+			k.encryptedBytes += int64(by) * rec.Size
+		}
+	}
+}
+
+func (k *Keeper) openDir() (int, error) {
+	return sys.Open(k.opt.StateDir, storefmt.DeletedDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+}
+
+// save durably writes a manifest to the local disk.
+func (k *Keeper) save(id storefmt.FinalManifestID, m *storefmt.FinalManifest) error {
+	b, err := storefmt.EncodeManifest(*m)
+	if err != nil {
+		return err
+	}
+	return k.opt.Step("keep:save", func() error {
+		dir, err := durable.Mkdir(k.opt.StateDir, storefmt.DeletedDir, 0o700)
+		if err != nil {
+			return err
+		}
+		defer unix.Close(dir)
+		return durable.WriteFile(dir, id.String(), b, 0o600)
+	})
+}
+
+// unlink durably removes a manifest from the local disk, if it is there.
+func (k *Keeper) unlink(id storefmt.FinalManifestID) error {
+	return k.opt.Step("keep:unlink", func() error {
+		dir, err := k.openDir()
+		if err == nil {
+			defer unix.Close(dir)
+			err = durable.Unlink(dir, id.String())
+		}
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return err
+	})
+}

@@ -1,0 +1,109 @@
+package keepdeleted
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// firstCheck is the time from a removal to the first search for the partition on other volumes. By
+// then each running volume has written a heartbeat. The searches continue at doubling intervals,
+// because each one reads the manifests of all volumes.
+const firstCheck = storefmt.HeartbeatTimeout
+
+// settled reports whether a manifest is of a replica that has moved, and keeps no upload. Such a
+// manifest remains until its period is over, because it marks the volume's older manifests and its
+// tail as outdated.
+func settled(m *storefmt.FinalManifest) bool { return m.Moved && len(m.Manifest.Records) == 0 }
+
+// nextCheck returns when the catalog has to be searched again, or zero if no manifest needs that.
+func (k *Keeper) nextCheck() (next time.Time) {
+	for _, e := range k.list() {
+		if settled(e.manifest) {
+			continue
+		}
+		at := e.manifest.Removed.Add(firstCheck)
+		if !k.checked.Before(at) {
+			at = k.checked.Add(k.checked.Sub(e.manifest.Removed))
+		}
+		if next.IsZero() || at.Before(next) {
+			next = at
+		}
+	}
+	return next
+}
+
+// findMoved searches the catalog for replicas that have moved, if a search is due. It returns when
+// the next one is due.
+func (p *pass) findMoved(ctx context.Context) (next time.Time, err error) {
+	began := time.Now()
+	if next = p.nextCheck(); next.IsZero() || began.Before(next) {
+		return next, nil
+	}
+	now, err := objstore.Clock(ctx, p.opt.Store, p.opt.Prefix)
+	if err != nil {
+		return next, fmt.Errorf("read the store's clock: %w", err)
+	}
+	c, err := catalog.Open(ctx, catalog.Options{Store: p.opt.Store, Prefix: p.opt.Prefix, SharePrefix: p.opt.SharePrefix, Now: now})
+	if errors.Is(err, keyring.ErrKey) { // a retry would not help, and the uploads stay for their period
+		p.opt.Log.Warn("cannot tell whether removed partitions have only moved; their objects are kept", "err", err)
+		p.checked = began
+		return p.nextCheck(), nil
+	} else if err != nil {
+		return next, err
+	}
+	own := c.Volume(p.opt.Volume.Identity().Name)
+	due := slices.DeleteFunc(p.list(), func(e *entry) bool {
+		return own == nil || settled(e.manifest) || began.Sub(e.manifest.Removed) < firstCheck
+	})
+	err = each(due, func(e *entry) error {
+		moved, uploaded, err := c.Continued(ctx, own, e.manifest)
+		if err != nil || !moved {
+			return err
+		}
+		return p.markMoved(ctx, e, uploaded)
+	})
+	if err != nil {
+		return next, err
+	}
+	p.checked = began
+	return p.nextCheck(), nil
+}
+
+// markMoved records that a replica has moved, and releases its uploads if the remaining replicas
+// have uploaded all of their offsets. It releases all uploads or none, because the replicas' segment
+// boundaries may differ, and a part of the chain would then connect to nothing.
+func (p *pass) markMoved(ctx context.Context, e *entry, uploaded uint64) error {
+	m := *e.manifest
+	records := m.Manifest.Records
+	covered := len(records) == 0 || records[len(records)-1].End < uploaded
+	if m.Moved && !covered {
+		return nil
+	}
+	if m.Moved = true; covered {
+		if err := p.opt.Volume.Tombstone(&m.Manifest); err != nil {
+			return err
+		}
+		m.Manifest.Records, m.Manifest.Registry, m.Manifest.Empty, m.Manifest.Next = nil, nil, nil, m.LogStart
+	}
+	e.stored = false // unknown if the PUT fails
+	if err := p.put(ctx, e.id, &m); err != nil {
+		return err
+	}
+	if err := p.save(e.id, &m); err != nil {
+		return err
+	}
+	e.saved, e.stored = true, true
+	p.replace(e, &m)
+	if covered {
+		p.opt.Log.Info("a removed partition has only moved, and the other replicas have uploaded it; its objects are no longer kept", "partition", m.Manifest.Path)
+	}
+	return nil
+}

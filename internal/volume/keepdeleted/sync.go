@@ -1,0 +1,217 @@
+package keepdeleted
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/format/envelope"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// parallel is the number of manifests that are handled at the same time.
+const parallel = 8
+
+// ErrKept reports that a volume cannot be decommissioned because it keeps a deleted topic.
+var ErrKept = errors.New("the volume keeps the objects of a removed partition")
+
+// Sync uploads the manifests that the store may lack, and deletes those whose period is over. It
+// returns when it has work again, or zero if only [Keeper.C] can bring more. It makes no request if
+// the backup is off and the volume has no final manifest. The volume's scan must be complete.
+func (k *Keeper) Sync(ctx context.Context) (next time.Time, err error) {
+	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
+	p := &pass{Keeper: k, checkOwner: sync.OnceValue(func() error { return k.opt.Volume.CheckOwner(ctx) })}
+	// A failed listing must not keep a new manifest from the store.
+	adoptErr := p.adopt(ctx)
+	if err := errors.Join(adoptErr, each(k.list(), func(e *entry) error { return p.sync(ctx, e) })); err != nil {
+		return time.Time{}, err
+	}
+	if next, err = p.findMoved(ctx); err != nil {
+		return time.Time{}, err
+	}
+	for _, e := range k.list() {
+		if next.IsZero() || e.manifest.Until.Before(next) {
+			next = e.manifest.Until
+		}
+	}
+	return next, nil
+}
+
+// Drain prepares the decommissioning of the volume, and deletes the manifests that keep nothing. It
+// fails with [ErrKept] while any other manifest exists.
+func (k *Keeper) Drain(ctx context.Context) error {
+	if _, err := k.Sync(ctx); err != nil {
+		return err
+	}
+	all := k.list()
+	slices.SortFunc(all, func(a, b *entry) int { return b.manifest.Until.Compare(a.manifest.Until) })
+	if i := slices.IndexFunc(all, func(e *entry) bool { return !settled(e.manifest) }); i >= 0 {
+		m := all[i].manifest
+		return fmt.Errorf("%w, %s, until %s; to release them earlier, mount with backup.enabled and a backup.keep_deleted of 0",
+			ErrKept, m.Manifest.Path, m.Until.UTC().Format(time.RFC3339))
+	}
+	p := &pass{Keeper: k, checkOwner: sync.OnceValue(func() error { return k.opt.Volume.CheckOwner(ctx) })}
+	return each(all, func(e *entry) error { return p.expire(ctx, e) })
+}
+
+// pass is one call of [Keeper.Sync].
+type pass struct {
+	*Keeper
+	checkOwner func() error // asks the store only once
+}
+
+// each calls do for all items, also after a failure, and returns the first error.
+func each[T any](items []T, do func(T) error) error {
+	var g errgroup.Group
+	g.SetLimit(parallel)
+	for _, item := range items {
+		g.Go(func() error { return do(item) })
+	}
+	return g.Wait()
+}
+
+// owns reports whether this volume wrote a manifest, at this prefix. A fork has the files of its
+// original, and a copied bucket has manifests whose keys are in the original bucket.
+func (k *Keeper) owns(m *storefmt.FinalManifest) bool {
+	id := k.opt.Volume.Identity()
+	return m.Volume == id.ID && m.Home == storefmt.JoinKey(k.opt.Prefix, id.Name)
+}
+
+func (k *Keeper) key(id storefmt.FinalManifestID) string {
+	return storefmt.FinalManifestKey(k.opt.Prefix, k.opt.Volume.Identity().Name, id)
+}
+
+// sync brings the disk and the store up to date with one entry and with the configured period.
+func (p *pass) sync(ctx context.Context, e *entry) error {
+	m := *e.manifest
+	if p.opt.Period != 0 {
+		m.Until = m.Removed.Add(max(p.opt.Period, 0))
+	}
+	switch {
+	case !p.owns(&m):
+		return p.forget(e)
+	case p.opt.Period < 0 || !time.Now().Before(m.Until):
+		return p.expire(ctx, e)
+	case !m.Until.Equal(e.manifest.Until):
+		e.saved, e.stored = false, false
+		p.replace(e, &m)
+	}
+	var saveErr error // a full disk must not keep the manifest from the store, nor the reverse
+	if !e.saved {
+		saveErr = p.save(e.id, &m)
+		e.saved = saveErr == nil
+	}
+	key, putErr := keyring.ActiveName(ctx, p.opt.Store)
+	if putErr == nil && (!e.stored || key != e.storedKey) {
+		putErr = p.put(ctx, e.id, &m)
+		e.stored, e.storedKey = putErr == nil, key
+	}
+	return errors.Join(saveErr, putErr)
+}
+
+func (p *pass) put(ctx context.Context, id storefmt.FinalManifestID, m *storefmt.FinalManifest) error {
+	b, err := storefmt.EncodeManifest(*m)
+	if err != nil {
+		return err
+	}
+	if err := p.checkOwner(); err != nil {
+		return err
+	}
+	return p.opt.Point("keep:put", func() error { return envelope.Put(ctx, p.opt.Store, p.key(id), b) })
+}
+
+// expire deletes a manifest, and releases its uploads.
+func (p *pass) expire(ctx context.Context, e *entry) error {
+	if err := p.checkOwner(); err != nil {
+		return err
+	}
+	if err := p.opt.Volume.Tombstone(&e.manifest.Manifest); err != nil {
+		return err
+	}
+	e.stored = false
+	if err := p.opt.Point("keep:delete", func() error { return p.opt.Store.Delete(ctx, p.key(e.id)) }); err != nil {
+		return err
+	}
+	if !settled(e.manifest) {
+		p.opt.Log.Info("the period of a removed partition is over; its objects are now deleted", "partition", e.manifest.Manifest.Path)
+	}
+	return p.forget(e)
+}
+
+func (k *Keeper) forget(e *entry) error {
+	if err := k.unlink(e.id); err != nil {
+		return err
+	}
+	k.replace(e, nil)
+	return nil
+}
+
+// adopt takes over the volume's manifests that only the store has, once. The disk lacks them after
+// a restore, a rollback or a downgrade.
+func (p *pass) adopt(ctx context.Context) error {
+	if p.listed {
+		return nil
+	}
+	known := map[storefmt.FinalManifestID]bool{}
+	for _, e := range p.list() {
+		known[e.id] = true
+	}
+	var missing []objstore.Info
+	prefix, name := p.opt.Prefix, p.opt.Volume.Identity().Name
+	err := objstore.EachPage(ctx, p.opt.Store, storefmt.FinalManifestPrefix(prefix, name), func(page []objstore.Info) error {
+		for _, o := range page {
+			if id, ok := storefmt.ParseFinalManifestKey(prefix, name, o.Key); ok && !known[id] {
+				missing = append(missing, o)
+			}
+		}
+		return nil
+	})
+	if err == nil {
+		err = each(missing, func(o objstore.Info) error { return p.fetch(ctx, o) })
+	}
+	if err != nil {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.keyMissing = p.keyMissing || errors.Is(err, keyring.ErrKey)
+		return fmt.Errorf("read the manifests of deleted partitions: %w", err)
+	}
+	// Only this goroutine changes damaged and keyMissing. The files of adopted manifests are written
+	// again next.
+	for _, id := range p.damaged {
+		if err := p.unlink(id); err != nil {
+			return err
+		}
+	}
+	if len(p.damaged) > 0 || p.keyMissing {
+		defer p.opt.Queue.Reconsider()
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.listed, p.damaged, p.keyMissing = true, nil, false
+	return nil
+}
+
+// fetch adopts one listed manifest. It leaves an unusable object, and that of another volume with
+// this name, to `tierfs gc`.
+func (p *pass) fetch(ctx context.Context, o objstore.Info) error {
+	m, err := storefmt.ReadManifest[storefmt.FinalManifest](ctx, p.opt.Store, o)
+	switch {
+	case errors.Is(err, objstore.ErrNotFound):
+	case errors.Is(err, storefmt.ErrManifest), errors.Is(err, storefmt.ErrNewerManifest), errors.Is(err, objstore.ErrArchived):
+		p.opt.Log.Error("the manifest of a deleted partition is unusable; this volume does not keep the partition", "object", o.Key, "err", err, alert.Event())
+	case err != nil:
+		return err
+	case p.owns(&m):
+		id, _ := storefmt.ParseFinalManifestKey(p.opt.Prefix, p.opt.Volume.Identity().Name, o.Key)
+		p.add(&entry{id: id, manifest: &m, stored: true})
+	}
+	return nil
+}

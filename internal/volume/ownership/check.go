@@ -1,0 +1,218 @@
+package ownership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/dustin/go-humanize/english"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// force says whether a mount may claim a volume that the store attributes to another owner. Each
+// level permits more than the one before.
+type force int
+
+const (
+	forceNone    force = iota
+	forceSetting       // Options.TakeOwnership, which may have been left in the settings by mistake
+	forceCommand       // Manager.Take
+	forceLost          // Manager.Take, even if the store lacks the evicted segments
+)
+
+// MissingGrace is how long the owner object must be missing before a mount recreates it.
+const MissingGrace = time.Minute
+
+// Check verifies that the store names this mount as the owner. The first successful call claims the
+// volume for the mount's epoch. Check fails with [ErrNotOwner] or with the store's error. Either
+// can be temporary, so the caller checks again periodically.
+func (m *Manager) Check(ctx context.Context) error { return m.decide(ctx, forceNone) }
+
+// Take makes this mount the owner at an operator's request. It fails with [ErrNotOwner] if another
+// running volume has the same name, or if the store has none of the evicted segments and lost is
+// false. If the location differs from the recorded one, Take moves or forks the volume.
+func (m *Manager) Take(ctx context.Context, lost bool) error {
+	if lost {
+		return m.decide(ctx, forceLost)
+	}
+	return m.decide(ctx, forceCommand)
+}
+
+// decide runs a check and publishes the result if it is conclusive.
+func (m *Manager) decide(ctx context.Context, f force) error {
+	release, err := m.acquire(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
+	// The setting applies only to a mount's first claim. A later check, or the next daemon after a
+	// takeover, would take the volume back from a mount that an operator has chosen since.
+	spent := m.claimed || m.opt.Takeover && m.snapshot().saved.Claimed
+	if f == forceNone && m.opt.TakeOwnership && !spent {
+		f = forceSetting
+	}
+	err = m.check(ctx, f)
+	if err == nil || errors.Is(err, ErrNotOwner) {
+		m.mu.Lock()
+		m.verdict = err
+		m.mu.Unlock()
+	}
+	m.claimed = m.claimed || err == nil
+	return err
+}
+
+// check compares the owner object with the mount's state, and claims the volume if it may. The
+// caller holds m.checking.
+func (m *Manager) check(ctx context.Context, f force) error {
+	if !m.claimed {
+		if err := m.checkLocation(ctx, f); err != nil {
+			return err
+		}
+	}
+	owner, err := m.readOwner(ctx, m.OwnerKey())
+	if errors.Is(err, objstore.ErrNotFound) {
+		return m.claimMissing(ctx, f)
+	}
+	if err != nil {
+		return err
+	}
+	m.missingSince = time.Time{}
+	s := m.snapshot()
+	switch {
+	case owner.Epoch == s.Epoch && owner.Nonce == s.Nonce && owner.Instance == s.Instance:
+		if m.claimed {
+			return nil
+		}
+		return m.saveClaimed(s.saved.HeartbeatEpochs) // the claim succeeded, but its response was lost
+	case s.cloneOf != "" && owner.Volume == s.cloneOf && !s.saved.Claimed && slices.Contains(s.saved.Ours, owner.Nonce):
+		return m.claim(ctx, false) // a released version let this disk claim here before the fork
+	case owner.Volume != s.ID:
+		return m.claimName(ctx, owner, f)
+	}
+	reason, err := m.conflict(ctx, owner)
+	switch {
+	case err != nil:
+		return err
+	case reason == "":
+		return m.claim(ctx, false)
+	case f == forceNone:
+		return fmt.Errorf("%w: %s", ErrNotOwner, reason)
+	}
+	return m.takeFrom(ctx, owner, f, reason)
+}
+
+// claimMissing handles a missing owner object. If the volume once had one, the store may be the
+// wrong one, may not be mounted, or may have responded wrongly. The mount then claims only at an
+// operator's request, or if the object stays missing while the store has the volume's segments.
+func (m *Manager) claimMissing(ctx context.Context, f force) error {
+	if !m.snapshot().saved.Claimed && !m.claimed {
+		return m.claim(ctx, true)
+	}
+	if f != forceNone {
+		return m.takeFrom(ctx, storefmt.Owner{}, f, m.OwnerKey()+" is missing")
+	}
+	if m.missingSince.IsZero() {
+		m.missingSince = time.Now()
+	}
+	if time.Since(m.missingSince) >= MissingGrace {
+		sample, err := m.opt.Volume.FindSegments(ctx, false)
+		if err != nil {
+			return err
+		}
+		if sample.Found {
+			m.opt.Log.Warn("the volume's owner object is missing but its segments are in the store; claiming the volume again", "object", m.OwnerKey())
+			return m.claim(ctx, true)
+		}
+	}
+	return fmt.Errorf("%w: the owner object %s is missing, although this volume had one: is this the right store, "+
+		"and is it mounted? tierfs checks again every minute; if the store is right, "+
+		"mount with --take-ownership, or run `tierfs take-ownership` on this mount", ErrNotOwner, m.OwnerKey())
+}
+
+// claimName handles an owner object of another volume with the same name: a disk was replaced and
+// store.volume was kept, or two brokers have the same settings. An operator can give the name to
+// this volume unless the other one is running. The other volume's keys are never reused.
+func (m *Manager) claimName(ctx context.Context, owner storefmt.Owner, f force) error {
+	running, last := false, "last claimed by a tierfs version that wrote no heartbeats"
+	if owner.WritesHeartbeats {
+		age, none, err := m.heartbeatAge(ctx, owner.Epoch)
+		if err != nil {
+			return err
+		}
+		running, last = !none && age <= storefmt.HeartbeatTimeout, "its last heartbeat is "+age.Round(time.Second).String()+" old"
+		if none {
+			last = "it has no heartbeat"
+		}
+	}
+	// The setting may be stale, so it applies only to a volume that has never been claimed.
+	if !running && (f > forceSetting || f == forceSetting && !m.snapshot().saved.Claimed) {
+		if err := m.protectBackup(ctx, owner); err != nil {
+			return err
+		}
+		return m.takeFrom(ctx, owner, f, "the name belonged to volume "+owner.Volume)
+	}
+	objects, err := m.countObjects(ctx)
+	if err != nil {
+		return err
+	}
+	remedy := "set a different store.volume or store.prefix"
+	if !running {
+		remedy += "; or, if that volume is permanently gone, mount with --take-ownership, or run `tierfs take-ownership` on this mount: " +
+			"this volume then takes the name and replaces that volume's manifest, and the existing segments stay in the store"
+	}
+	return fmt.Errorf("%w: %s belongs to volume %s (broker %q, %s; %s); %s", ErrNotOwner, m.OwnerKey(), owner.Volume, owner.Broker, objects, last, remedy)
+}
+
+// countObjects describes how many objects exist under the volume's name, for a message. It lists
+// one page, once per mount.
+func (m *Manager) countObjects(ctx context.Context) (string, error) {
+	if m.objectCount == "" {
+		page, err := m.opt.Store.List(ctx, m.keyPrefix(), "")
+		if err != nil {
+			return "", err
+		}
+		m.objectCount = english.Plural(len(page.Objects), "object", "")
+		if page.More {
+			m.objectCount += " and more"
+		}
+	}
+	return m.objectCount, nil
+}
+
+// takeFrom claims the volume at an operator's request. owner is zero if there is no owner object.
+func (m *Manager) takeFrom(ctx context.Context, owner storefmt.Owner, f force, reason string) error {
+	if err := m.verifyStore(ctx, f); err != nil {
+		return err
+	}
+	now, err := m.storeTime(ctx)
+	if err == nil {
+		err = m.opt.Volume.NoteTakeover(now)
+	}
+	if err != nil {
+		return fmt.Errorf("record the takeover of the volume: %w", err)
+	}
+	m.opt.Log.Warn("taking ownership of the volume", "reason", reason, "from", owner.Instance)
+	if owner.Epoch >= m.snapshot().Epoch {
+		m.setEpoch(owner.Epoch + 1)
+	}
+	return m.claim(ctx, owner.Epoch == 0)
+}
+
+// verifyStore fails with [ErrNotOwner] if the volume has evicted segments and the store has none of
+// them, because a claim would then split the volume between two stores. forceLost skips the check.
+func (m *Manager) verifyStore(ctx context.Context, f force) error {
+	if f == forceLost {
+		return nil
+	}
+	sample, err := m.opt.Volume.FindSegments(ctx, true)
+	if err != nil || sample.Found || sample.Checked == 0 {
+		return err
+	}
+	return fmt.Errorf("%w, and did not take ownership: tierfs checked %d of %s and found none in this store; "+
+		"is it the right store, and is it mounted? if the segments are permanently lost, run `tierfs take-ownership --lost`",
+		ErrNotOwner, sample.Checked, english.Plural(sample.Total, "evicted segment", ""))
+}

@@ -1,0 +1,276 @@
+package redundancy
+
+import (
+	"context"
+	"errors"
+	"path"
+	"slices"
+	"sort"
+	"strings"
+
+	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// A partition has diverged if at least minMisaligned uploads, with at least minExcess bytes per byte
+// of log, overlap its recent segments. A truncation leaves fewer behind.
+const (
+	minMisaligned = 3
+	minExcess     = 0.25
+)
+
+// ownSegment is a segment of this volume, with the key of its shared object.
+type ownSegment struct {
+	marker.Record
+	key string
+}
+
+// window contains the recent segments of a partition in ascending order. It has gaps where the
+// volume is still in its stagger delay.
+type window []ownSegment
+
+// bytes returns the size of the window's objects, which is comparable with listed sizes.
+func (w window) bytes() (n int64) {
+	for _, s := range w {
+		n += remote.StoredSize(s.Record)
+	}
+	return n
+}
+
+// at returns the segment that contains an offset.
+func (w window) at(offset uint64) (ownSegment, bool) {
+	i := sort.Search(len(w), func(i int) bool { return w[i].End >= offset })
+	if i == len(w) || w[i].Start > offset {
+		return ownSegment{}, false
+	}
+	return w[i], true
+}
+
+// partitionPrefix returns the prefix of all shared keys of the partition to which key belongs.
+func partitionPrefix(key string) string { return path.Dir(path.Dir(key)) + "/" }
+
+// measurement is the result for one partition.
+type measurement struct {
+	logBytes, storedBytes int64
+	cause                 Cause  // empty if the boundaries have not diverged
+	outlier               string // see [Divergence.Volume]
+}
+
+func (m measurement) ratio() float64 {
+	if m.logBytes == 0 {
+		return 0
+	}
+	return float64(m.storedBytes) / float64(m.logBytes)
+}
+
+// upload is an upload that begins within a segment of the window.
+type upload struct {
+	within  ownSegment
+	start   uint64
+	aligned bool          // it has the same bytes as that segment
+	log     objstore.Info // zero while the upload is in flight
+	refs    []objstore.Info
+}
+
+// measure compares a window, which is not empty, with the store. volume is this volume's name. It
+// takes one LIST as a rule, and up to three more requests if other uploads overlap the window.
+func measure(ctx context.Context, store objstore.Store, volume string, own window) (measurement, error) {
+	uploads, err := listUploads(ctx, store, own)
+	if err != nil {
+		return measurement{}, err
+	}
+	m := measurement{logBytes: own.bytes(), storedBytes: own.bytes()}
+	var misaligned []upload
+	ours := map[uint64]upload{} // by base offset
+	for _, u := range uploads {
+		switch {
+		case u.log.Key == u.within.key:
+			ours[u.within.Start] = u
+		case u.log.Key == "" || len(u.refs) == 0: // in flight, or pending deletion
+		case u.aligned:
+			m.storedBytes += u.log.Size
+		default:
+			misaligned = append(misaligned, u)
+		}
+	}
+	heads := &lastHead{store: store}
+	misaligned, twinBytes, err := withoutTwins(ctx, heads, misaligned)
+	if m.storedBytes += twinBytes; err != nil || len(misaligned) == 0 {
+		return m, err
+	}
+	newest := newestOf(misaligned)
+	if same, err := sameLog(ctx, heads, newest, ours[newest.within.Start]); err != nil || !same {
+		return m, err
+	}
+	var excess int64
+	for _, u := range misaligned {
+		excess += u.log.Size
+	}
+	m.storedBytes += excess
+	if len(misaligned) < minMisaligned || float64(excess) < minExcess*float64(m.logBytes) {
+		return m, nil
+	}
+	var other bool
+	switch m.cause, other = diagnose(ours, misaligned); {
+	case other:
+		m.outlier, err = referrer(ctx, store, newest.refs[0])
+	case m.cause == Replica:
+		m.outlier = volume
+	}
+	return m, err
+}
+
+func newestOf(uploads []upload) upload {
+	return slices.MaxFunc(uploads, func(a, b upload) int { return a.log.Modified.Compare(b.log.Modified) })
+}
+
+// withoutTwins removes the uploads that have another digest only because it is keyed differently, as
+// when one replica encrypts and another does not. It also returns their size. The newest upload that
+// has the base offset of one of our segments decides for all such uploads.
+func withoutTwins(ctx context.Context, heads *lastHead, uploads []upload) (rest []upload, size int64, err error) {
+	var twins []upload
+	for _, u := range uploads {
+		if u.start == u.within.Start {
+			twins, size = append(twins, u), size+u.log.Size
+		} else {
+			rest = append(rest, u)
+		}
+	}
+	if len(twins) == 0 {
+		return uploads, 0, nil
+	}
+	newest := newestOf(twins)
+	info, err := heads.head(ctx, newest.log.Key)
+	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
+		return nil, 0, err
+	}
+	ours := newest.within.Record
+	rec, err := remote.RecordOf(heads.store, info.Metadata)
+	if err != nil || !remote.IsEncrypted(rec) && !remote.IsEncrypted(ours) || rec.End != ours.End || rec.MaxTimestamp != ours.MaxTimestamp {
+		return uploads, 0, nil
+	}
+	return rest, size, nil
+}
+
+// lastHead remembers the result of the last HEAD.
+type lastHead struct {
+	store objstore.Store
+	key   string
+	info  objstore.Info
+	err   error
+}
+
+func (h *lastHead) head(ctx context.Context, key string) (objstore.Info, error) {
+	if key != h.key {
+		h.key = key
+		h.info, h.err = h.store.Head(ctx, key)
+	}
+	return h.info, h.err
+}
+
+// listUploads lists the uploads that begin within a segment of the window, in ascending order.
+func listUploads(ctx context.Context, store objstore.Store, own window) ([]upload, error) {
+	group, dir := sharekey.DirOf(own[0].key), partitionPrefix(own[0].key)
+	after, last := dir+segment.Stem(own[0].Start), dir+segment.Stem(own[len(own)-1].End)
+	prefix := after // as long as possible, because some stores cannot start a listing at a key
+	for !strings.HasPrefix(last, prefix) {
+		prefix = prefix[:len(prefix)-1]
+	}
+	var (
+		uploads []upload
+		current sharekey.Stem
+	)
+	for {
+		page, err := objstore.NextPage(ctx, store, prefix, after)
+		if err != nil {
+			return nil, err
+		}
+		for _, o := range page.Objects {
+			after = o.Key
+			k, ok := sharekey.ParseKey(group, o.Key)
+			within, overlaps := own.at(k.Start)
+			if !ok || !overlaps || k.Kind != sharekey.Log && k.Kind != sharekey.Ref {
+				continue
+			}
+			if stem := k.Folder.Upload(k.Upload); stem != current {
+				current = stem
+				uploads = append(uploads, upload{within: within, start: k.Start, aligned: k.Start == within.Start && k.Digest == within.LogHash})
+			}
+			if u := &uploads[len(uploads)-1]; k.Kind == sharekey.Log {
+				u.log = o
+			} else {
+				u.refs = append(u.refs, o)
+			}
+		}
+		if !page.More || after[:min(len(after), len(last))] > last {
+			return uploads, nil
+		}
+	}
+}
+
+// sameLog reports whether an upload belongs to the same log as our upload that it overlaps.
+// A deleted topic and its successor of the same name use the same keys and offsets, but their
+// records have other timestamps.
+func sameLog(ctx context.Context, heads *lastHead, other, ours upload) (bool, error) {
+	info, err := heads.head(ctx, other.log.Key)
+	if errors.Is(err, objstore.ErrNotFound) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	rec, err := remote.RecordOf(heads.store, info.Metadata)
+	if err != nil { // a later version wrote the object, so its timestamps are unknown
+		return true, nil
+	}
+	// Timestamps need not ascend. An upload that is newer than ours is not from a predecessor.
+	successor := rec.FirstTimestamp > other.within.MaxTimestamp
+	predecessor := rec.FirstTimestamp < other.within.FirstTimestamp && other.log.Modified.Before(ours.log.Modified)
+	return !successor && !predecessor, nil
+}
+
+// diagnose derives the likely cause from how many replicas use the uploads on either side. other
+// is set if the cause is one replica of another volume.
+func diagnose(ours map[uint64]upload, misaligned []upload) (cause Cause, other bool) {
+	var (
+		ownRefs, otherRefs   int
+		ownBytes, otherBytes int64
+	)
+	for _, u := range misaligned {
+		ownRefs, otherRefs = max(ownRefs, len(ours[u.within.Start].refs)), max(otherRefs, len(u.refs))
+		otherBytes += u.log.Size
+	}
+	first, last := misaligned[0].within.Start, misaligned[len(misaligned)-1].within.Start
+	for start, u := range ours {
+		if first <= start && start <= last {
+			ownBytes += u.log.Size
+		}
+	}
+	switch {
+	case ownRefs <= 1 && otherRefs > 1:
+		return Replica, false
+	case ownRefs > 1 && otherRefs == 1:
+		return Replica, true
+	case otherRefs == 1 && 2*otherBytes >= 3*ownBytes: // closer to two other copies than to one
+		return Jitter, false
+	}
+	return Unknown, false
+}
+
+// referrer returns the name of the volume that wrote a reference, or "" if it is unreadable.
+func referrer(ctx context.Context, store objstore.Store, ref objstore.Info) (string, error) {
+	if ref.Size <= 0 || ref.Size > share.MaxControlSize {
+		return "", nil
+	}
+	body, err := objread.All(ctx, store, ref.Key, ref.Size)
+	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
+		return "", err
+	}
+	_, name := path.Split(share.VolumeOf(body))
+	return name, nil
+}

@@ -1,0 +1,165 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/tier"
+)
+
+// Options identify the store to search, and the volume to seed.
+type Options struct {
+	Volume *tier.Volume
+	Store  objstore.Store
+	Prefix string // prefix of all keys
+	// SharePrefix is the key prefix of shared objects.
+	SharePrefix string
+	// TopicIDs maps topic names to Kafka's topic ids, for topics on whose id the volumes disagree.
+	// It may be nil.
+	TopicIDs map[string]string
+}
+
+// Found describes the part of a partition that can be seeded from the store.
+type Found struct {
+	Name string // name of the partition directory
+	// Volume is a comma-separated list of the running volumes that have this log.
+	Volume string
+	// Refused explains why the partition cannot be seeded, and what to do. It is empty if the
+	// partition can be seeded.
+	Refused  string
+	Segments int
+	Bytes    int64  // total size of the segments
+	Next     uint64 // the offset from which the broker will replicate
+	// Findings are the catalog's findings. A gap loses no records here, because the seeded log ends
+	// before it.
+	Findings []catalog.Finding
+
+	log *catalog.Log
+}
+
+// readers is the number of partitions that are read concurrently.
+const readers = 16
+
+// Find looks up partitions by their directory names. It changes nothing.
+func Find(ctx context.Context, o Options, names []string) ([]Found, error) {
+	c, err := o.open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return o.find(ctx, c, names)
+}
+
+// FindMatching is like [Find] for those partitions of running volumes that wanted selects. present
+// lists the selected partitions that the volume already has. The volume must support seeding; see
+// [tier.Volume.CanPlant].
+func FindMatching(ctx context.Context, o Options, wanted func(layout.Partition) bool) (found []Found, present []string, err error) {
+	c, err := o.open(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	var missing []string
+	for _, name := range c.Names() {
+		if p, why := o.Volume.Broker().Classify(name); why != "" || !wanted(p) {
+			continue
+		}
+		if _, ok := o.Volume.PartitionOf(name); ok {
+			present = append(present, name)
+		} else {
+			missing = append(missing, name)
+		}
+	}
+	found, err = o.find(ctx, c, missing)
+	// A partition that has nothing in the store yet does not match.
+	return slices.DeleteFunc(found, func(f Found) bool { return f.Refused == nothingStored || f.Refused == noReplica() }), present, err
+}
+
+func (o Options) open(ctx context.Context) (*catalog.Catalog, error) {
+	now, err := objstore.Clock(ctx, o.Store, o.Prefix)
+	if err != nil {
+		return nil, err
+	}
+	return catalog.Open(ctx, catalog.Options{Store: o.Store, Prefix: o.Prefix, SharePrefix: o.SharePrefix, Now: now})
+}
+
+func (o Options) find(ctx context.Context, c *catalog.Catalog, names []string) ([]Found, error) {
+	query := catalog.Query{Except: c.Volume(o.Volume.Identity().Name), Group: o.Volume.ShareGroup()}
+	if query.Except != nil {
+		query.Cluster = query.Except.Cluster
+	}
+	if query.Cluster == "" && slices.ContainsFunc(c.Volumes(), func(v *catalog.Volume) bool { return v.Cluster == query.Group }) {
+		query.Cluster = query.Group // the volume was formatted after its claim
+	}
+	out := make([]Found, len(names))
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(readers)
+	for i, name := range names {
+		g.Go(func() error {
+			q := query
+			q.Name, q.TopicID = name, o.TopicIDs[catalog.TopicOf(name)]
+			l, err := c.Log(ctx, q)
+			if err == nil {
+				out[i], err = evaluate(ctx, l, q.TopicID)
+			}
+			return err
+		})
+	}
+	return out, g.Wait()
+}
+
+const nothingStored = "none of its segments is in the store yet; let Kafka replicate it"
+
+func noReplica() string {
+	return fmt.Sprintf("no broker with a tierfs heartbeat in the last %v shares it in this store. Check the name. "+
+		"A new partition appears after its broker's housekeeping.manifest_upload_interval. "+
+		"If sharing is off on that broker (store.share), let Kafka replicate the partition", storefmt.HeartbeatTimeout)
+}
+
+// evaluate shortens a log to the part that can be seeded, or explains why no part can be. id is the
+// topic id that the operator gave, if any.
+func evaluate(ctx context.Context, l *catalog.Log, id string) (Found, error) {
+	f := Found{Name: l.Name, Findings: l.Findings(), log: l}
+	fatal := slices.IndexFunc(f.Findings, func(f catalog.Finding) bool { return f.Kind.Severity() == catalog.Loss && f.Kind != catalog.Gap })
+	l.Cut()
+	switch {
+	case fatal >= 0:
+		f.Refused = f.Findings[fatal].Text
+	case len(l.Running) == 0 && id != "":
+		f.Refused = fmt.Sprintf("with the topic id %s, %s", id, noReplica())
+	case len(l.Running) == 0:
+		f.Refused = noReplica()
+	case !l.StartKnown:
+		f.Refused = "no volume has recorded its log start offset; try again after housekeeping.manifest_upload_interval"
+	case len(l.Segments) == 0 && slices.ContainsFunc(f.Findings, func(f catalog.Finding) bool { return f.Kind == catalog.Gap || f.Kind == catalog.Pending }):
+		f.Refused = fmt.Sprintf("the log starts at offset %d, but the shared objects do not: "+
+			"a replica with a later start offset could make the other replicas delete their older records; let Kafka replicate it", l.Start)
+	case len(l.Segments) == 0 && l.Private:
+		f.Refused = "its segments are in the store for one broker only, " +
+			"because they were uploaded without sharing or failed verification; let Kafka replicate it"
+	case len(l.Segments) == 0:
+		f.Refused = nothingStored
+	}
+	if f.Refused != "" {
+		return f, nil
+	}
+	if err := l.EndAtSnapshot(ctx); err != nil {
+		return f, fmt.Errorf("%s: %w", l.Name, err)
+	}
+	if len(l.Segments) == 0 {
+		f.Refused = "only its last segment is in the store; let Kafka replicate it"
+		return f, nil
+	}
+	var sources []string
+	for _, v := range l.Running {
+		sources = append(sources, v.Name)
+	}
+	f.Volume, f.Segments, f.Bytes, f.Next = strings.Join(sources, ","), len(l.Segments), l.Bytes(), l.Next
+	return f, nil
+}

@@ -1,0 +1,152 @@
+package sweep
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// maxHeads is the maximum number of a partition's missing segments that are confirmed with HEAD
+// requests. If more are missing, that many serve as a sample.
+const maxHeads = 10
+
+// confirm rechecks the segments of the current partition that the listing lacks, and handles those
+// that are really missing.
+func (p *pass) confirm(ctx context.Context) error {
+	lost, of := p.lost, p.lostPart
+	p.rechecked = p.rechecked || len(lost) > 0
+	p.lost, p.lostPart = nil, part{}
+	if len(lost) == 0 || !p.Verify {
+		return nil
+	}
+	lost, err := p.relist(ctx, of, lost)
+	if err != nil {
+		return err
+	}
+	if lost = stillReferenced(of.named(p.Volume), lost); len(lost) == 0 {
+		return nil
+	}
+	exact := len(lost) <= maxHeads
+	checked := map[marker.UploadID]bool{}
+	for i := range min(len(lost), maxHeads) {
+		rec := lost[i*len(lost)/min(len(lost), maxHeads)].Record
+		exists, err := p.headObjects(ctx, of, rec)
+		switch {
+		case err != nil:
+			return err
+		case exists && !exact:
+			return fmt.Errorf("%w: the listing lacks %s, which exists", objstore.ErrListing, of.reg.Key(rec, storefmt.LogSuffix))
+		}
+		checked[rec.UploadID] = !exists
+	}
+	for _, n := range lost {
+		missing, known := checked[n.UploadID]
+		if known && !missing {
+			continue
+		}
+		if err := p.handleMissing(ctx, of, n, known); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// handleMissing schedules another upload of a segment whose object is missing, or else counts the
+// segment as missing. checked is true if a HEAD has confirmed that the object is missing.
+func (p *pass) handleMissing(ctx context.Context, of part, n storefmt.Named, checked bool) error {
+	if n.Local && (checked || !p.exhausted()) {
+		if !checked {
+			if exists, err := p.headObjects(ctx, of, n.Record); exists || err != nil {
+				return err
+			}
+		}
+		again, err := p.Volume.GiveUpObject(n.Record)
+		if err != nil {
+			return err
+		}
+		if again {
+			p.Reuploads++
+			p.Log.Error("an object is lost; the local segment is intact and will be uploaded again", "object", of.reg.Key(n.Record, storefmt.LogSuffix), alert.Event())
+			return nil
+		}
+	}
+	if p.Missing++; p.First == "" {
+		p.First = of.reg.Path + "/" + backing.SegmentName(n.Start)
+	}
+	if p.Missing <= maxHeads {
+		p.Log.Error("an object is missing, or its size differs from its marker", "segment", of.reg.Path+"/"+backing.SegmentName(n.Start),
+			"object", of.reg.Key(n.Record, storefmt.LogSuffix))
+	}
+	return nil
+}
+
+// relist lists the range of lost again, and returns lost without the uploads that appear this time.
+// These were uploaded after the first listing, so there can only be a few. If there are more, the
+// first listing was incomplete, and relist fails.
+func (p *pass) relist(ctx context.Context, of part, lost []storefmt.Named) ([]storefmt.Named, error) {
+	first, last := of.reg.Stem(lost[0].Record), of.reg.Stem(lost[len(lost)-1].Record)
+	dir := p.dirOf(of)
+	list := &listing{store: p.Store, dir: dir, after: first}
+	want := make(map[marker.UploadID]marker.Record, len(lost))
+	for _, n := range lost {
+		want[n.UploadID] = n.Record
+	}
+	uploads := len(want)
+	for {
+		u, ok, err := list.read(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if !ok || u.Stem() > last {
+			break
+		}
+		if rec, ok := want[u.Record.UploadID]; ok && hasObjects(u, remote.Of(of.reg, rec).Objects()) {
+			delete(want, u.Record.UploadID)
+		}
+	}
+	if found := uploads - len(want); found > maxHeads {
+		return nil, fmt.Errorf("%w: a second listing has more uploads (%d), starting at %s", objstore.ErrListing, found, first)
+	}
+	return slices.DeleteFunc(lost, func(n storefmt.Named) bool { _, missing := want[n.UploadID]; return !missing }), nil
+}
+
+// dirOf returns the directory that contains the keys of a part.
+func (p *pass) dirOf(of part) directory {
+	dirs := p.directories()
+	return dirs[slices.IndexFunc(dirs, func(dir directory) bool { return dir.shared == of.shared && within(of.key, dir.name) })]
+}
+
+// stillReferenced returns the markers of lost whose uploads are still in now.
+func stillReferenced(now, lost []storefmt.Named) []storefmt.Named {
+	named := make(map[marker.UploadID]bool, len(now))
+	for _, n := range now {
+		named[n.UploadID] = true
+	}
+	return slices.DeleteFunc(lost, func(n storefmt.Named) bool { return !named[n.UploadID] })
+}
+
+// headObjects sends a HEAD for each object of a marker, and reports whether all exist with the
+// right size.
+func (p *pass) headObjects(ctx context.Context, of part, rec marker.Record) (bool, error) {
+	for _, o := range remote.Of(of.reg, rec).Objects() {
+		info, err := p.Store.Head(ctx, o.Key)
+		if errors.Is(err, objstore.ErrNotFound) {
+			return false, nil
+		}
+		if err != nil {
+			return false, err
+		}
+		if !o.Fits(info.Size) {
+			return false, nil
+		}
+	}
+	return true, nil
+}

@@ -1,0 +1,250 @@
+package sweep
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Volume is the interface through which a pass reads and changes a volume's state. An
+// implementation holds no lock for longer than it needs for one partition.
+type Volume interface {
+	// Registry returns the location of each incarnation's objects.
+	Registry() map[marker.Incarnation]storefmt.Registration
+	// Named returns the markers of an incarnation, sorted by base offset and upload id.
+	Named(inc marker.Incarnation) []storefmt.Named
+	// BuryOrphans writes tombstones for the uploads that nothing refers to and that are older than
+	// before, by the store's clock.
+	BuryOrphans(ctx context.Context, all []storefmt.Upload, before time.Time) (storefmt.Buried, error)
+	// GiveUpObject schedules another upload of a segment whose object is lost. It returns false if
+	// the segment has no intact local copy.
+	GiveUpObject(rec marker.Record) (bool, error)
+}
+
+// Options configures a pass.
+type Options struct {
+	Store  objstore.Store
+	Volume Volume
+	Prefix string   // of all keys
+	Dirs   []string // the volume's key directories, in ascending order
+	Owner  string   // a key that is known to exist, so the listing must include it
+	Shared *Shared  // nil if the volume shares nothing
+
+	Sweep         bool          // delete orphans
+	MinAge        time.Duration // of an orphan, by the store's clock
+	Verify        bool          // count missing objects
+	RequestBudget int           // approximate limit on the requests of one pass
+
+	Log *slog.Logger
+}
+
+// Result is the outcome of a pass.
+type Result struct {
+	At       string // keys up to here have been compared
+	Complete bool   // no keys remain
+	Requests int    // to the store
+	Objects  int    // listed
+
+	Orphans   storefmt.Buried
+	Missing   int64  // segments that are neither in the store nor local
+	First     string // path of one missing segment
+	Reuploads int    // segments that are uploaded again because their object is lost
+
+	SharedBytes int64 // of the volume's shared segments
+	SharedPart  int64 // like SharedBytes, with each size divided by its number of references
+}
+
+// maxOrphans limits the orphans that one pass collects. The rest is left to the next pass.
+const maxOrphans = 10_000
+
+// pass is the state of a running pass.
+type pass struct {
+	Options
+	Result
+	registry     map[marker.Incarnation]storefmt.Registration
+	sawOwner     bool // the listing included Owner
+	orphans      []storefmt.Upload
+	unreferenced []storefmt.Upload // orphans that are shared or have a deletion notice
+	missingRefs  []missingRef
+	refIDs       map[marker.HoldID]bool
+	lost         []storefmt.Named // markers of the current part whose objects the listing lacks
+	lostPart     part             // the part that lost belongs to
+	rechecked    bool             // confirm has processed at least one part
+}
+
+// Run runs one pass, which compares the store with the markers, starting after the key at. After an
+// error, the findings of the pass are discarded and Result.At equals at.
+func Run(ctx context.Context, o Options, at string) (Result, error) {
+	p := &pass{Options: o, registry: o.Volume.Registry()}
+	p.Store = &countingStore{o.Store, &p.Requests}
+	p.At = at
+	err := p.run(ctx)
+	if err != nil {
+		return Result{At: at, Requests: p.Requests, Objects: p.Objects, Reuploads: p.Reuploads}, err
+	}
+	return p.Result, nil
+}
+
+func (p *pass) run(ctx context.Context) error {
+	from := p.At
+	p.Complete = true
+	for _, dir := range p.directories() {
+		if p.At >= dir.name+prefixEnd {
+			continue
+		}
+		if err := p.directory(ctx, dir); errors.Is(err, errBudget) {
+			p.Complete = false
+			break
+		} else if err != nil {
+			return err
+		}
+	}
+	if err := p.confirm(ctx); err != nil {
+		return err
+	}
+	if from < p.Owner && p.Owner < p.At && !p.sawOwner {
+		return fmt.Errorf("%w: the listing lacks %s", objstore.ErrListing, p.Owner)
+	}
+	return p.collectGarbage(ctx)
+}
+
+// directory is a key directory. The objects in a shared directory belong to several volumes.
+type directory struct {
+	name   string // without a trailing slash
+	shared bool
+}
+
+// directories returns all directories that the pass compares, in key order.
+func (p *pass) directories() (all []directory) {
+	for _, dir := range p.Dirs {
+		all = append(all, directory{name: dir})
+	}
+	if p.Shared != nil {
+		for _, dir := range p.Shared.Dirs {
+			all = append(all, directory{dir, true})
+		}
+	}
+	slices.SortFunc(all, func(a, b directory) int { return cmp.Compare(a.name+"/", b.name+"/") })
+	return all
+}
+
+// exhausted reports whether the pass has reached its limit on requests or on orphans.
+func (p *pass) exhausted() bool {
+	return p.Requests >= p.RequestBudget || len(p.orphans)+len(p.unreferenced) >= maxOrphans
+}
+
+// directory compares one key directory.
+func (p *pass) directory(ctx context.Context, dir directory) error {
+	p.At = max(p.At, dir.name+"/")
+	list := &listing{store: p.Store, dir: dir, after: p.At, exhausted: p.exhausted, seen: p.countKey}
+	recs := markersAfter(p.Volume, p.registry, dir, p.At)
+	for {
+		u, ok, err := list.read(ctx)
+		if errors.Is(err, errBudget) && list.next.Name == "" && list.after > p.At {
+			p.At = list.after // there are no uploads up to here
+		}
+		if err != nil {
+			return err
+		}
+		stem := dir.name + prefixEnd
+		if ok {
+			stem = u.Stem()
+		}
+		if err := p.markersBefore(ctx, recs, stem); err != nil {
+			return err
+		}
+		if !ok {
+			p.At = dir.name + prefixEnd
+			return nil
+		}
+		if err := p.upload(ctx, recs, u, dir.shared); err != nil {
+			return err
+		}
+		p.At = stem + prefixEnd
+	}
+}
+
+func (p *pass) countKey(key string) {
+	p.Objects++
+	p.sawOwner = p.sawOwner || key == p.Owner
+}
+
+// markersBefore consumes the markers that sort before stem, and notes that the listing lacks their
+// objects.
+func (p *pass) markersBefore(ctx context.Context, recs *markerIter, stem string) error {
+	for {
+		next, ok := recs.stem()
+		if !ok || next >= stem {
+			return nil
+		}
+		if err := p.noteAbsent(ctx, recs); err != nil {
+			return err
+		}
+		recs.advance()
+		p.At = next + prefixEnd
+	}
+}
+
+// upload compares a listed upload with the markers that refer to it, if there are any.
+func (p *pass) upload(ctx context.Context, recs *markerIter, u storefmt.Upload, shared bool) error {
+	if next, ok := recs.stem(); !ok || next != u.Stem() {
+		p.noteOrphan(u, shared)
+		return nil
+	}
+	if shared {
+		p.checkRefs(recs, u)
+	}
+	if !hasObjects(u, remote.Of(recs.current.reg, recs.named[0].Record).Objects()) {
+		if err := p.noteAbsent(ctx, recs); err != nil {
+			return err
+		}
+	}
+	recs.advance()
+	return nil
+}
+
+// noteAbsent notes that the listing lacks objects of the next upload. All such uploads of one
+// partition are confirmed together.
+func (p *pass) noteAbsent(ctx context.Context, recs *markerIter) error {
+	if recs.current.key != p.lostPart.key {
+		if err := p.confirm(ctx); err != nil {
+			return err
+		}
+		if p.exhausted() && p.rechecked { // each pass advances by at least one partition
+			return errBudget
+		}
+		p.lostPart = recs.current
+	}
+	p.lost = append(p.lost, recs.next()...)
+	return nil
+}
+
+// collectGarbage restores missing references, and then schedules the deletion of the orphans.
+func (p *pass) collectGarbage(ctx context.Context) error {
+	if err := p.restoreRefs(ctx); err != nil {
+		return err
+	}
+	if len(p.orphans)+len(p.unreferenced) == 0 {
+		return nil
+	}
+	now, err := objstore.Clock(ctx, p.Store, p.Prefix)
+	if err != nil {
+		return fmt.Errorf("read the store's clock: %w", err)
+	}
+	if len(p.orphans) > 0 {
+		p.Requests += 2 // made by BuryOrphans
+		if p.Orphans, err = p.Volume.BuryOrphans(ctx, p.orphans, now.Add(-p.MinAge)); err != nil {
+			return err
+		}
+	}
+	return p.release(ctx, now.Add(-p.MinAge))
+}

@@ -1,0 +1,134 @@
+package sweep
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Shared contains what a pass needs to compare the volume's shared objects.
+type Shared struct {
+	Group *share.Group
+	Dirs  []string // key directories of the groups; see [sharekey.GroupDir]
+	// Release schedules the deletion of an unreferenced upload, with the steps of [share.Release].
+	Release func(sharekey.Stem)
+	// Clone is set for a volume that only has references in these groups. It deletes nothing there.
+	Clone bool
+}
+
+// missingRef is a marker of a shared object whose reference is not in the listing.
+type missingRef struct {
+	part part
+	rec  marker.Record
+}
+
+// noteOrphan decides what to do with an upload that no marker of the volume refers to.
+func (p *pass) noteOrphan(u storefmt.Upload, shared bool) {
+	member := p.Shared != nil && !p.Shared.Clone
+	if !p.Sweep || shared && !member {
+		return
+	}
+	marked := false
+	for _, suffix := range u.Suffixes {
+		switch kind, _, _ := sharekey.ParseSuffix(suffix); kind {
+		case sharekey.Ref:
+			return // the upload is still referenced
+		case sharekey.DeletionNotice:
+			marked = true
+		}
+	}
+	if shared || marked && member {
+		p.unreferenced = append(p.unreferenced, u)
+	} else {
+		p.orphans = append(p.orphans, u)
+	}
+}
+
+// checkRefs adds a shared upload to the statistics, and notes those of its markers whose references
+// are missing. That happens if the volume was presumed lost and came back. Without its own
+// reference, a marker loses the object once all other references are released.
+func (p *pass) checkRefs(recs *markerIter, u storefmt.Upload) {
+	var refs []marker.HoldID
+	for _, suffix := range u.Suffixes {
+		if kind, refID, _ := sharekey.ParseSuffix(suffix); kind == sharekey.Ref {
+			refs = append(refs, refID)
+		}
+	}
+	for _, n := range recs.next() {
+		p.SharedBytes += n.Size
+		p.SharedPart += n.Size / int64(max(len(refs), 1))
+		inherited := p.registry[n.Incarnation].Apart // the reference belongs to the original volume
+		if !slices.Contains(refs, n.Hold) && !inherited && len(p.missingRefs) < maxOrphans {
+			p.missingRefs = append(p.missingRefs, missingRef{recs.current, n.Record})
+		}
+	}
+}
+
+// restoreRefs recreates the missing references of markers that still exist. If an object is already
+// being deleted, a later pass reports it as missing.
+func (p *pass) restoreRefs(ctx context.Context) error {
+	for i, u := range p.missingRefs {
+		if i == 0 || u.part.key != p.missingRefs[i-1].part.key {
+			p.refIDs = map[marker.HoldID]bool{}
+			for _, inc := range u.part.incs {
+				for _, n := range p.Volume.Named(inc) {
+					p.refIDs[n.Hold] = true
+				}
+			}
+		}
+		if !p.refIDs[u.rec.Hold] {
+			continue
+		}
+		stem := sharekey.Stem(u.part.reg.Stem(u.rec))
+		_, err := p.Store.Head(ctx, stem.Ref(u.rec.Hold))
+		if err == nil { // it was written after the listing
+			continue
+		}
+		if !errors.Is(err, objstore.ErrNotFound) {
+			return err
+		}
+		err = remote.Of(p.registry[u.rec.Incarnation], u.rec).Adopt(ctx, p.Shared.Group)
+		switch {
+		case errors.Is(err, share.ErrNotAdoptable):
+			p.Log.Error("this volume's reference to a shared object was missing, and the "+
+				"object may be deleted; the next comparison with the store will check", "object", stem.Log(), "err", err, alert.Event())
+		case err != nil:
+			return err
+		default:
+			p.Log.Warn("recreated a missing reference to a shared object; check whether `tierfs gc` was run on this volume", "object", stem.Log(), alert.Event())
+		}
+	}
+	return nil
+}
+
+// release schedules the deletion of the unreferenced uploads that are older than before, and
+// deletes claims of that age.
+func (p *pass) release(ctx context.Context, before time.Time) error {
+	var claims []string
+	for _, u := range p.unreferenced {
+		switch {
+		case !u.Newest.Before(before):
+		case u.Record.UploadID == 0:
+			for _, suffix := range u.Suffixes {
+				claims = append(claims, u.Stem()+suffix)
+			}
+		default:
+			p.Shared.Release(sharekey.Stem(u.Stem()))
+			p.Orphans.Uploads++
+			p.Orphans.Bytes += u.Bytes()
+		}
+	}
+	if len(claims) == 0 {
+		return nil
+	}
+	return p.Store.Delete(ctx, claims...)
+}
