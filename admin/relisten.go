@@ -70,7 +70,8 @@ func listenFreed(address string) (net.Listener, error) {
 
 // startPage serves the page and the metrics. s.mu must be held.
 func (s *Server) startPage(address string, l net.Listener, put func(fd int) error) {
-	s.o.Listen, s.monitoring = address, l
+	s.o.Listen = address
+	s.monitoring = l
 	s.page = s.serve(l, public(s.o))
 	s.warn(lend(l.(*net.TCPListener), put))
 }
@@ -78,6 +79,8 @@ func (s *Server) startPage(address string, l net.Listener, put func(fd int) erro
 // stopPage stops the server that startPage started, if any. s.mu must be held.
 func (s *Server) stopPage() error {
 	err := shutdown(s.page)
-	s.o.Listen, s.monitoring, s.page = "", nil, nil
+	s.o.Listen = ""
+	s.monitoring = nil
+	s.page = nil
 	return err
 }

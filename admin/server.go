@@ -52,13 +52,15 @@ type Server struct {
 func Listen(o Options) (*Server, error) {
 	s := &Server{o: o}
 	var err error
-	if s.control, err = listenControl(o); err != nil {
+	s.control, err = listenControl(o)
+	if err != nil {
 		return nil, err
 	}
 	if o.Listen == "" {
 		return s, nil
 	}
-	if s.monitoring, err = listenMonitoring(o); err != nil {
+	s.monitoring, err = listenMonitoring(o)
+	if err != nil {
 		return nil, errors.Join(listenError(o.Listen, err), s.control.Close())
 	}
 	return s, nil

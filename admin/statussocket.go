@@ -44,7 +44,9 @@ func (s *Server) serveStatus() {
 		return
 	}
 	s.status = s.newHTTPServer(s.statusRoutes())
-	s.status.ReadHeaderTimeout, s.status.ReadTimeout, s.status.WriteTimeout = statusReadTimeout, statusReadTimeout, statusWriteTimeout
+	s.status.ReadHeaderTimeout = statusReadTimeout
+	s.status.ReadTimeout = statusReadTimeout
+	s.status.WriteTimeout = statusWriteTimeout
 	s.status.MaxHeaderBytes = statusHeaderBytes
 	s.status.SetKeepAlivesEnabled(false)
 	s.accept(s.status, netutil.LimitListener(l, statusConnections))

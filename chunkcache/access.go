@@ -116,7 +116,8 @@ func (d disk) replace(name string, data []byte) error {
 
 // housekeep saves the access table, monitors the disk's free space, and trims the cache on request.
 func (c *Cache) housekeep() {
-	save, check := time.NewTicker(saveInterval), time.NewTicker(spaceCheckInterval)
+	save := time.NewTicker(saveInterval)
+	check := time.NewTicker(spaceCheckInterval)
 	defer save.Stop()
 	defer check.Stop()
 	trim := time.NewTimer(0)

@@ -24,7 +24,8 @@ func BenchmarkWarm(b *testing.B) {
 				if err := f.ReadAt(ctx, o, p, off); err != nil {
 					b.Fatal(err)
 				}
-				if off += n; off+n > o.Size {
+				off += n
+				if off+n > o.Size {
 					off = 0
 				}
 			}
@@ -53,7 +54,8 @@ func BenchmarkPlain(b *testing.B) {
 				if _, err := f.ReadAt(p, off); err != nil {
 					b.Fatal(err)
 				}
-				if off += n; off+n > size {
+				off += n
+				if off+n > size {
 					off = 0
 				}
 			}

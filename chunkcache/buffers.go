@@ -87,7 +87,8 @@ func (b *buffers) reuse(whole int) []byte {
 func (b *buffers) put(p []byte) {
 	inUse := b.inUse.Add(-int64(len(p)))
 	b.mu.Lock()
-	b.idle, b.size = append(b.idle, p[:cap(p)]), b.size+cap(p)
+	b.idle = append(b.idle, p[:cap(p)])
+	b.size = b.size + cap(p)
 	b.mu.Unlock()
 	b.shrink(min(b.limit, max(2*b.limit-inUse, int64(cap(p)))))
 }

@@ -176,7 +176,8 @@ func (c *Cache) Close() error {
 	}
 	for _, e := range c.open {
 		e.file.close()
-		e.file, e.slot = nil, 0
+		e.file = nil
+		e.slot = 0
 	}
 	c.open = nil
 	for c.inMemory.last != nil {

@@ -50,7 +50,8 @@ func (c *Cache) Purge(ctx context.Context, keys []string, all bool) (int64, erro
 			return bytes, err
 		}
 		c.dispose(d.files)
-		bytes, inFlight = bytes+d.bytes, append(inFlight, d.inFlight...)
+		bytes = bytes + d.bytes
+		inFlight = append(inFlight, d.inFlight...)
 	}
 	wait, cancel := context.WithTimeout(ctx, purgeTimeout)
 	defer cancel()
@@ -97,7 +98,8 @@ func (c *Cache) dropHash(h hash) (dropped, error) {
 // holds c.mu.
 func (c *Cache) dropObject(obj *object) (d dropped) {
 	obj.users++
-	obj.table, obj.streams = nil, nil
+	obj.table = nil
+	obj.streams = nil
 	c.memory.Del(tableKey(obj.hash))
 	if call := obj.index; call != nil {
 		call.ahead = nil

@@ -142,7 +142,9 @@ type lru struct {
 }
 
 func (l *lru) pushFirst(e *extent) {
-	e.list, e.newer, e.older = l, nil, l.first
+	e.list = l
+	e.newer = nil
+	e.older = l.first
 	if l.first != nil {
 		l.first.newer = e
 	} else {
@@ -163,13 +165,17 @@ func (l *lru) insert(e *extent) {
 	case at == l.first:
 		l.pushFirst(e)
 	default:
-		e.list, e.newer, e.older = l, at.newer, at
+		e.list = l
+		e.newer = at.newer
+		e.older = at
 		at.newer.older, at.newer = e, e
 	}
 }
 
 func (l *lru) pushLast(e *extent) {
-	e.list, e.newer, e.older = l, l.last, nil
+	e.list = l
+	e.newer = l.last
+	e.older = nil
 	if l.last != nil {
 		l.last.older = e
 	} else {
@@ -194,5 +200,7 @@ func (e *extent) unlist() {
 	} else {
 		l.last = e.newer
 	}
-	e.list, e.newer, e.older = nil, nil, nil
+	e.list = nil
+	e.newer = nil
+	e.older = nil
 }

@@ -150,7 +150,8 @@ func (f *chunkFile) readAt(p []byte, pos int64, scratch *sync.Pool) error {
 		if err != nil {
 			return err
 		}
-		p, pos = p[n:], pos+n
+		p = p[n:]
+		pos = pos + n
 	}
 	return nil
 }
@@ -179,7 +180,8 @@ func (f *chunkFile) readBlocks(p []byte, pos int64) error {
 		if xxh3.Hash(block) != f.sums[pos/blockSize-first] {
 			return fmt.Errorf("%w: at %d: checksum", errBadChunk, pos)
 		}
-		p, pos = p[len(block):], pos+int64(len(block))
+		p = p[len(block):]
+		pos = pos + int64(len(block))
 	}
 	return nil
 }
@@ -195,7 +197,8 @@ func pread(fd int, p []byte, off int64) error {
 		case n == 0:
 			return io.ErrUnexpectedEOF
 		default:
-			p, off = p[n:], off+int64(n)
+			p = p[n:]
+			off = off + int64(n)
 		}
 	}
 	return nil
@@ -210,7 +213,8 @@ func pwrite(fd int, p []byte, off int64) error {
 		case err != nil:
 			return err
 		default:
-			p, off = p[n:], off+int64(n)
+			p = p[n:]
+			off = off + int64(n)
 		}
 	}
 	return nil

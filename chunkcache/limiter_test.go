@@ -87,12 +87,14 @@ func TestRoomRules(t *testing.T) {
 		t.Error("28 MiB are in use, and 8 more fit")
 	}
 	reader, behind := wait(&r, loadOf(8*mib, false)), wait(&r, loadOf(2*mib, true))
-	if r.admit(); granted(behind) {
+	r.admit()
+	if granted(behind) {
 		t.Error("a fill overtakes a reader")
 	}
 	late := loadOf(8*mib, true)
 	r.readerWaits(late) // its GET was sent, but it has not requested memory yet
-	if wait(&r, late); late.queue() != 0 {
+	wait(&r, late)
+	if late.queue() != 0 {
 		t.Error("a load that a reader waits for queues with the fills")
 	}
 	r.release(fill)

@@ -24,7 +24,10 @@ func (c *Cache) SetLimits(l Limits) {
 	if o.Size != c.opts.Size || o.SizePercent != c.opts.SizePercent {
 		c.thrash = thrash{} // it was measured against the old size
 	}
-	c.opts.Size, c.opts.SizePercent, c.opts.MaxObjects, c.opts.Concurrency = o.Size, o.SizePercent, o.MaxObjects, o.Concurrency
+	c.opts.Size = o.Size
+	c.opts.SizePercent = o.SizePercent
+	c.opts.MaxObjects = o.MaxObjects
+	c.opts.Concurrency = o.Concurrency
 	scheduled := c.bucket.scheduled
 	c.bucket = newBucket(l.Bandwidth, time.Now())
 	c.bucket.scheduled = scheduled

@@ -162,7 +162,8 @@ func (l *load) publish(pos int64) {
 func (l *load) finish(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.done, l.err = true, err
+	l.done = true
+	l.err = err
 	l.wake()
 }
 
@@ -207,7 +208,8 @@ func (l *load) priority() objstore.Priority {
 // stream fetches the missing part of the load with one GET.
 func (c *Cache) stream(ctx context.Context, l *load) error {
 	from := l.ready // only this goroutine changes it
-	pos, requested := from, time.Now()
+	pos := from
+	requested := time.Now()
 	r, err := l.get(ctx, c.opts.Store, from)
 	if err != nil {
 		return l.fetchError(from, err)
@@ -293,7 +295,8 @@ func (l *load) sumBlocks() {
 	}
 	for pos := max(l.start, (l.start/blockSize+int64(len(l.sums)))*blockSize); pos < l.end; {
 		block := firstBlock(l.buf[pos-l.start:], pos)
-		if pos += int64(len(block)); pos > l.ready {
+		pos += int64(len(block))
+		if pos > l.ready {
 			return
 		}
 		l.sums = append(l.sums, xxh3.Hash(block))

@@ -70,6 +70,8 @@ func (s *streams) expect(until, window int64) *stream {
 		}
 	}
 	m, _ := s.match(0, 1)
-	m.ahead, m.window, m.entered = until, window, time.Time{}
+	m.ahead = until
+	m.window = window
+	m.entered = time.Time{}
 	return m
 }

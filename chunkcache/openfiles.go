@@ -50,7 +50,8 @@ func (c *Cache) openFile(e *extent) (*chunkFile, error) {
 // adoptFile makes f the open file of e. If too many files are open as a result, it returns another
 // file, which the caller must close. The caller holds c.mu.
 func (c *Cache) adoptFile(e *extent, f *chunkFile) *chunkFile {
-	e.file, e.referenced = f, true
+	e.file = f
+	e.referenced = true
 	if e.state == removed {
 		return nil // its last reader closes it
 	}
@@ -101,7 +102,8 @@ func (c *Cache) detachFile(e *extent) *chunkFile {
 	e.file = nil
 	if e.slot > 0 {
 		last := c.open[len(c.open)-1]
-		c.open[e.slot-1], last.slot = last, e.slot
+		c.open[e.slot-1] = last
+		last.slot = e.slot
 		c.open = c.open[:len(c.open)-1]
 		e.slot = 0
 	}

@@ -137,7 +137,8 @@ func (c *Cache) addBackground(obj *object, l *load) bool {
 		if c.tooManyCold() {
 			return false
 		}
-		if have = c.coldAheadBytes; c.contended() {
+		have = c.coldAheadBytes
+		if c.contended() {
 			limit = c.coldShare() / 2
 		}
 	}

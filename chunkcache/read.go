@@ -78,7 +78,8 @@ func (c *Cache) TryReadAt(o Object, p []byte, off int64) bool {
 		if errors.Is(err, errBadChunk) {
 			c.discard(g.extent, err)
 		}
-		if c.unpin(&g); err != nil {
+		c.unpin(&g)
+		if err != nil {
 			return false
 		}
 		at += n
@@ -152,7 +153,8 @@ type pinned struct {
 // off that are neither cached nor being fetched.
 func (c *Cache) pin(ctx context.Context, o Object, off, n int64, first bool) (pinned, error) {
 	var t *table
-	planned, cold := false, coldCheck{o: o}
+	planned := false
+	cold := coldCheck{o: o}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for !c.closed {

@@ -48,8 +48,11 @@ func (c *Cache) add(obj *object, l *load) *extent {
 	if !obj.insert(e) {
 		panic(fmt.Sprintf("chunkcache: %s: [%d, %d) is taken", obj.dir, l.start, l.end))
 	}
-	l.ready, l.refs, l.settled = l.start, 1, make(chan struct{})
-	l.object.Cold, l.object.Next = nil, nil // these are specific to one reader
+	l.ready = l.start
+	l.refs = 1
+	l.settled = make(chan struct{})
+	l.object.Cold = nil
+	l.object.Next = nil // these are specific to one reader
 	obj.loads++
 	obj.table = l.table
 	if e.ahead {

@@ -18,7 +18,8 @@ func TestConcurrency(t *testing.T) {
 		now, most, full := 0, 0, make(chan struct{})
 		f.store.before = func(context.Context, get) error {
 			mu.Lock()
-			if now++; now == 3 && most < 3 {
+			now++
+			if now == 3 && most < 3 {
 				close(full)
 			}
 			most = max(most, now)

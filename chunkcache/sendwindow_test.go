@@ -56,7 +56,8 @@ func (r sendRound) wantFetched(when string, from, to int) {
 		want = append(want, target.Object.Key)
 	}
 	slices.Sort(got)
-	if slices.Sort(want); !slices.Equal(got, want) {
+	slices.Sort(want)
+	if !slices.Equal(got, want) {
 		r.t.Fatalf("%s: fetched the partitions %v, want %v", when, got, want)
 	}
 }

@@ -257,13 +257,15 @@ func (c *Cache) persist(e *extent, l *load) {
 	var drop []*extent
 	switch {
 	case e.state == removed && f != nil: // dropped during the fetch
-		e.state, e.cold = stored, false
+		e.state = stored
+		e.cold = false
 		c.remove(e)
 		drop = []*extent{e}
 	case e.state == removed:
 		c.unreserve(e)
 	case f != nil:
-		e.state, e.load = stored, nil
+		e.state = stored
+		e.load = nil
 		switch {
 		case e.ahead && e.cold:
 			c.coldUnread.insert(e)

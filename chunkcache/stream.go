@@ -77,7 +77,8 @@ func (c *Cache) advance(obj *object, o Object, off, n int64, planned bool) {
 	case s.window == 0 && s.next-s.from < c.opts.FirstFetch && s.next < o.Size:
 		return
 	case s.window == 0:
-		s.window, s.entered = c.firstWindow(), time.Now()
+		s.window = c.firstWindow()
+		s.entered = time.Now()
 	case s.next/size > before:
 		c.resizeWindow(s, time.Now())
 	}

@@ -198,7 +198,8 @@ func (c *Cache) loadTable(obj *object, o Object) *indexCall {
 			c.memory.Wait() // the set is asynchronous, and the next read needs the table
 		}
 		c.mu.Lock()
-		call.table, call.err = t, err
+		call.table = t
+		call.err = err
 		obj.index = nil
 		for _, r := range call.ahead {
 			if t != nil && !c.closed {

@@ -87,7 +87,9 @@ func (c *Cache) noteFetch(e *extent) {
 func (t *thrash) roll(now time.Time) {
 	switch age := now.Sub(t.since); {
 	case age >= thrashTime:
-		t.now, t.before, t.since = thrashed{}, thrashed{}, now
+		t.now = thrashed{}
+		t.before = thrashed{}
+		t.since = now
 	case age >= thrashTime/2:
 		t.now, t.before, t.since = thrashed{}, t.now, now
 	}

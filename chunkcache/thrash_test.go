@@ -78,7 +78,8 @@ func testResizeForgetsThrash(t *testing.T) {
 		f.settleDown()
 	}
 	limits := Limits{Size: f.opts.Size, SizePercent: f.opts.SizePercent, MaxObjects: f.opts.MaxObjects, Concurrency: 5}
-	if f.SetLimits(limits); f.Stats().Wanted == 0 {
+	f.SetLimits(limits)
+	if f.Stats().Wanted == 0 {
 		t.Errorf("with the same size: %+v", f.Stats())
 	}
 	limits.Size *= 8

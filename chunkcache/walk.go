@@ -49,7 +49,9 @@ func (c *Cache) walk() {
 		c.freed.Wait()
 	}
 	c.rank(c.found)
-	c.found, c.access, c.scanned = nil, nil, nil
+	c.found = nil
+	c.access = nil
+	c.scanned = nil
 	c.walked = true
 	close(c.walkDone)
 	c.requestTrim()

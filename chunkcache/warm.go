@@ -96,7 +96,8 @@ func (w *warmer) queue(ctx context.Context, group *errgroup.Group, targets []Pla
 		var skipped atomic.Bool
 		for k := t.chunkAt(p.Off); k < len(t.chunks) && !skipped.Load(); k++ {
 			lo, hi := t.chunk(k)
-			w.space, w.files = w.space-fileSize(lo, hi-lo), w.files-1
+			w.space = w.space - fileSize(lo, hi-lo)
+			w.files = w.files - 1
 			if w.space < 0 || w.files < 0 || ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
@@ -108,7 +109,8 @@ func (w *warmer) queue(ctx context.Context, group *errgroup.Group, targets []Pla
 				}
 				w.mu.Lock()
 				defer w.mu.Unlock()
-				if w.fetched += fetched; err == nil && !skipped.Load() {
+				w.fetched += fetched
+				if err == nil && !skipped.Load() {
 					w.done += hi - max(lo, p.Off)
 					w.progress(w.done)
 				}
@@ -198,7 +200,8 @@ func (c *Cache) warmStep(ctx context.Context, o Object, t *table, lo, hi int64, 
 		}
 		c.touch(e)
 		if e.state != stored {
-			loads, complete = append(loads, e.load), false
+			loads = append(loads, e.load)
+			complete = false
 		}
 	}
 	obj.users--

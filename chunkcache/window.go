@@ -39,7 +39,8 @@ type storeSpeed struct {
 
 // observe records a fetch of n bytes.
 func (s *storeSpeed) observe(latency, transfer time.Duration, n int64) {
-	latency, transfer = min(latency, longestSample), min(transfer, longestSample)
+	latency = min(latency, longestSample)
+	transfer = min(transfer, longestSample)
 	weight := 1.0
 	if s.known {
 		weight /= smoothing
@@ -90,7 +91,9 @@ func (c *Cache) startEarly(s *stream) bool {
 // need less time for its first window than another fetch takes, so the window grows at once, as it
 // does for an infinitely fast reader. The caller holds c.mu.
 func (c *Cache) confirmEarly(s *stream) {
-	s.early, s.entered, c.nextEarly = false, time.Now(), time.Time{}
+	s.early = false
+	s.entered = time.Now()
+	c.nextEarly = time.Time{}
 	c.resizeWindow(s, s.entered)
 }
 
@@ -104,5 +107,6 @@ func (c *Cache) resizeWindow(s *stream, now time.Time) {
 		needed = min(needed, congestedWindow)
 	}
 	window := int64(min(needed, float64(2*s.window)))
-	s.window, s.entered = min(max(window, s.window-1, minWindow), int64(c.opts.ReadaheadMax)), now
+	s.window = min(max(window, s.window-1, minWindow), int64(c.opts.ReadaheadMax))
+	s.entered = now
 }

@@ -125,7 +125,8 @@ func (l *loader) table(prefix string, table map[string]any, origin func(string) 
 		return strings.Compare(lineOrder(origin(prefix+a)), lineOrder(origin(prefix+b)))
 	})
 	for _, name := range names {
-		path, v := prefix+name, table[name]
+		path := prefix + name
+		v := table[name]
 		sub, isTable := v.(map[string]any)
 		switch {
 		case path == topicPath:

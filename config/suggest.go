@@ -55,7 +55,8 @@ func nearestPattern(pattern string, topics []string) string {
 			topic = topic[:min(len(topic), len(stem))] + "*"
 		}
 		if lower := strings.ToLower(topic); spelling[lower] == "" {
-			candidates, spelling[lower] = append(candidates, lower), topic
+			candidates = append(candidates, lower)
+			spelling[lower] = topic
 		}
 	}
 	return spelling[suggest.Nearest(strings.ToLower(pattern), candidates, 1+len(stem)/3)]

@@ -89,10 +89,13 @@ func (l *loader) assignmentOn(data string, number int) (a assignment, ok bool) {
 	line := all[number-1]
 	a.name, a.value, ok = strings.Cut(line, "=")
 	if name, value, found := strings.Cut(line, ":"); found && (!ok || len(name) < len(a.name)) {
-		a.name, a.value, a.colon = name, value, true
+		a.name = name
+		a.value = value
+		a.colon = true
 		all[number-1] = name + "="
 	}
-	a.name, a.value = strings.TrimSpace(a.name), strings.TrimSpace(a.value)
+	a.name = strings.TrimSpace(a.name)
+	a.value = strings.TrimSpace(a.value)
 	for path, at := range scanLines(strings.Join(all[:number], "\n")) {
 		if at == number {
 			a.key, ok = l.find(path)

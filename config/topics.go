@@ -90,7 +90,8 @@ func (l *loader) setTopics(v any, origin func(path string) Origin) error {
 			Remedy: "start each entry with [[retention.topic]]",
 		}
 	}
-	l.topicTables, l.topicOrigin = tables, origin
+	l.topicTables = tables
+	l.topicOrigin = origin
 	l.cfg.origins[topicPath] = origin(topicPath)
 	return nil
 }

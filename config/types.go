@@ -84,7 +84,8 @@ func sumOfParts(rest string) (Duration, error) {
 		if err != nil {
 			return 0, err
 		}
-		if sum += part; sum < 0 || sum == math.MaxInt64 {
+		sum += part
+		if sum < 0 || sum == math.MaxInt64 {
 			return 0, errors.New("is too long")
 		}
 	}
@@ -104,7 +105,8 @@ func multiply(number string, unit time.Duration) (time.Duration, error) {
 	if err != nil {
 		return 0, errNoNumber
 	}
-	if f *= float64(unit); f >= math.MaxInt64 {
+	f *= float64(unit)
+	if f >= math.MaxInt64 {
 		return 0, errors.New("is too long")
 	}
 	return time.Duration(math.Round(f)), nil

@@ -137,7 +137,8 @@ func isURL(s string) bool {
 }
 
 func (v *validator) transfers() {
-	u, f := &v.cfg.Upload, &v.cfg.Fetch
+	u := &v.cfg.Upload
+	f := &v.cfg.Fetch
 	second := Duration(time.Second)
 	v.between("upload.concurrency", u.Concurrency, 1, 256)
 	v.duration("upload.loop_backoff_max", u.LoopBackoffMax, Duration(100*time.Millisecond), Duration(time.Hour))

@@ -49,7 +49,8 @@ func (c *Config) Doubts() []*Error {
 		path := fmt.Sprintf("%s.%d.name", topicPath, i)
 		e := &Error{Where: c.Origin(path).Where, Key: path, Value: fmt.Sprintf("%q", t.Name), Problem: "has no effect"}
 		if strings.Contains(t.Name, ",") {
-			e.Problem, e.Remedy = "is a single topic name that contains a comma", "write a rule for each topic"
+			e.Problem = "is a single topic name that contains a comma"
+			e.Remedy = "write a rule for each topic"
 			list = append(list, e)
 			continue
 		}

@@ -215,7 +215,8 @@ func TestMkdir(t *testing.T) {
 		tr.do(os.Symlink("real", filepath.Join(tr.path, "link")))
 		for _, name := range []string{"f", "link"} {
 			fd, err := Mkdir(tr.fd, name, 0o700)
-			if tr.wantErr(err, unix.ENOTDIR); fd != -1 {
+			tr.wantErr(err, unix.ENOTDIR)
+			if fd != -1 {
 				t.Errorf("descriptor %d", fd)
 			}
 		}
@@ -279,7 +280,8 @@ func TestReadFile(t *testing.T) {
 			t.Errorf("ReadFile = %q, %v", data, err)
 		}
 		data, err := ReadFile(proc, "maps", 10)
-		if tr.wantErr(err, unix.EFBIG); data != nil {
+		tr.wantErr(err, unix.EFBIG)
+		if data != nil {
 			t.Errorf("%q beside the error", data)
 		}
 	})

@@ -212,7 +212,8 @@ func TestInterrupted(t *testing.T) {
 			op.setup(tr)
 			n := 0
 			err := op.run(disk{before: func(op, _ string) error {
-				if n++; n%2 == 1 && op != "close" {
+				n++
+				if n%2 == 1 && op != "close" {
 					return unix.EINTR
 				}
 				return nil

@@ -99,7 +99,8 @@ func aclMode(acl []byte) (mode uint32, plain bool, err error) {
 		case aclOther:
 			mode |= uint32(bits) & 7
 		case aclMask:
-			mask, plain = uint32(bits)&7<<3, false
+			mask = uint32(bits) & 7 << 3
+			plain = false
 		default:
 			plain = false
 		}

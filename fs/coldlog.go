@@ -59,11 +59,15 @@ func (l *coldLog) failed(op string, r coldRead, err error, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.failing.Swap(true) || now.Sub(l.lastAt) >= coldLogMaxGap {
-		l.since, l.total, l.unlogged, l.logged = now, 0, 0, false
+		l.since = now
+		l.total = 0
+		l.unlogged = 0
+		l.logged = false
 	}
 	l.total++
 	l.unlogged++
-	l.last, l.lastAt = r, now
+	l.last = r
+	l.lastAt = now
 	if now.Before(l.next) {
 		return true
 	}

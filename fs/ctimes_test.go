@@ -71,7 +71,8 @@ func TestKilledWhileRenaming(t *testing.T) {
 					t.Fatalf("close: %v", err)
 				}
 				got, err := os.ReadFile(path)
-				if check(t, err); string(got) != "new" {
+				check(t, err)
+				if string(got) != "new" {
 					t.Fatalf("got %q", got)
 				}
 			}

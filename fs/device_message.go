@@ -134,7 +134,8 @@ func initDifference(before, now []byte) string {
 	}
 	var differ []string
 	for _, field := range initFields() {
-		was, is := message(before).uint32At(field.at), message(now).uint32At(field.at)
+		was := message(before).uint32At(field.at)
+		is := message(now).uint32At(field.at)
 		if was != is {
 			differ = append(differ, fmt.Sprintf("%s %#x, now %#x", field.name, was, is))
 		}

@@ -74,7 +74,8 @@ func (d *device) end(err error) {
 	d.mu.Lock()
 	first := !d.hasEnded
 	if first {
-		d.hasEnded, d.err = true, err
+		d.hasEnded = true
+		d.err = err
 		if d.running == 0 {
 			close(d.ended)
 		}

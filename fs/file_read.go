@@ -47,7 +47,8 @@ func (f *fileSystem) read(cancel <-chan struct{}, in *fuse.ReadIn, o *openFile, 
 		return inPlace(n), fuse.OK
 	}
 	req := f.requestOf(cancel, &in.InHeader)
-	if req.direct = isDirect(in.Flags); req.direct {
+	req.direct = isDirect(in.Flags)
+	if req.direct {
 		req.Context = coldread.WithQueued(req.Context)
 	}
 	defer req.stop()
@@ -72,7 +73,8 @@ func (f *fileSystem) readCold(op string, req *request, n *node, src tier.Source,
 
 // abortSend is called before a READ of thread tid fails: see [coldread.Aborts].
 func (f *fileSystem) abortSend(tid uint32, r coldRead, err error) {
-	broker, failed := f.volume.Broker(), coldread.FailedRead{Thread: tid, File: r.node.id, Off: r.off, Size: r.size, Err: err}
+	broker := f.volume.Broker()
+	failed := coldread.FailedRead{Thread: tid, File: r.node.id, Off: r.off, Size: r.size, Err: err}
 	if broker != nil && f.aborts.ReadFailed(f.base, broker.ServesClients, failed) {
 		f.forceGetAttr(r.node)
 	}

@@ -36,11 +36,14 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *fuse.WriteIn, data [][]b
 			o.node.mtime.restore(o.fd)
 			return err
 		})
-	} else if err = f.writeThrough(req, in, write); written > 0 && !req.writeback && !req.direct {
-		// Report a short write, so that the next write(2) gets the error. Mapped pages and direct
-		// writes are excluded, because mapped pages have no next write(2), and the kernel turns a
-		// short direct write into EIO.
-		err = nil
+	} else {
+		err = f.writeThrough(req, in, write)
+		if written > 0 && !req.writeback && !req.direct {
+			// Report a short write, so that the next write(2) gets the error. Mapped pages and direct
+			// writes are excluded, because mapped pages have no next write(2), and the kernel turns a
+			// short direct write into EIO.
+			err = nil
+		}
 	}
 	if err != nil {
 		return 0, f.changeStatus("write", o.node, req.forCaller(err))

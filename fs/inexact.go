@@ -75,7 +75,8 @@ func (n *node) lookupsSettled(now time.Time) bool { return now.Sub(n.lastLookup)
 // probe asks the kernel whether it knows a node, and drops the node if not.
 func (t *inodeTable) probe(n *node, now time.Time, ask func(node uint64) fuse.Status) {
 	t.mu.Lock()
-	lastLookup, ok := n.lastLookup, n.lookupsSettled(now) && t.byID[n.id] == n
+	lastLookup := n.lastLookup
+	ok := n.lookupsSettled(now) && t.byID[n.id] == n
 	t.mu.Unlock()
 	if !ok {
 		return

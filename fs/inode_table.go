@@ -261,7 +261,8 @@ func (t *inodeTable) takeAll() map[uint64]*node {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	nodes := t.byID
-	t.byID, t.byHandle = nil, nil
+	t.byID = nil
+	t.byHandle = nil
 	clear(t.toProbe)
 	return nodes
 }

@@ -156,7 +156,8 @@ func mortalChild(args []string) error {
 	opt := Options{Writeback: gather, Log: slog.New(slog.NewTextHandler(os.Stderr, nil)), NoResend: true}
 	d := newDevice(3, fuse.NewProtocolServer(raw, mountOptions(opt)), opt.Log, func() {})
 	var err error
-	if d.requests, err = session.OpenRequests(4, d.buffers.lock); err != nil {
+	d.requests, err = session.OpenRequests(4, d.buffers.lock)
+	if err != nil {
 		return err
 	}
 	const initial = "/proc/self/fd/6"

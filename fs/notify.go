@@ -91,8 +91,12 @@ func (n *notifier) wakeUp() {
 func (n *notifier) take() (inodes map[handle.Handle]struct{}, names bool, waiting []chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	inodes, names, waiting = n.pending, n.namesStale, n.waiting
-	n.pending, n.namesStale, n.waiting = map[handle.Handle]struct{}{}, false, nil
+	inodes = n.pending
+	names = n.namesStale
+	waiting = n.waiting
+	n.pending = map[handle.Handle]struct{}{}
+	n.namesStale = false
+	n.waiting = nil
 	return inodes, names, waiting
 }
 

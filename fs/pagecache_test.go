@@ -38,7 +38,8 @@ func TestDataIsCachedOnce(t *testing.T) {
 			wantOnce("the write")
 			dropPages(t, m.path("log"))
 			got, err := os.ReadFile(m.path("log"))
-			if check(t, err); !bytes.Equal(got, want) {
+			check(t, err)
+			if !bytes.Equal(got, want) {
 				t.Error("the file has other bytes than were written")
 			}
 			wantOnce("the read")

@@ -44,12 +44,14 @@ func TestRequestsOfPartitions(t *testing.T) {
 		}
 		sum, each := 0, ""
 		for op, n := range counts() {
-			if n -= before[op]; n > 0 {
+			n -= before[op]
+			if n > 0 {
 				sum += n
 				each += fmt.Sprintf(", %s %.1f", metrics.FuseOp(op), float64(n)/partitions)
 			}
 		}
-		if t.Logf("%s: %.1f%s", c.phase, float64(sum)/partitions, each); sum > c.most*partitions {
+		t.Logf("%s: %.1f%s", c.phase, float64(sum)/partitions, each)
+		if sum > c.most*partitions {
 			t.Errorf("a broker that %s sends %.1f requests for each partition, want at most %d", c.phase, float64(sum)/partitions, c.most)
 		}
 	}

@@ -89,7 +89,8 @@ func (t *inodeTable) prune(tell func(nodes []uint64) fuse.Status) (more bool) {
 	if tell(nodes) == fuse.EINVAL {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.unopened.limit, t.unopened.order = 0, nil
+		t.unopened.limit = 0
+		t.unopened.order = nil
 		return false
 	}
 	return true

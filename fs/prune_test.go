@@ -51,10 +51,12 @@ func TestPruneOldestUnopened(t *testing.T) {
 		t.Errorf("%d numbers are kept for %d nodes", n, table.unopened.count)
 	}
 	add(30, 40)
-	if answer = fuse.EINVAL; prune() {
+	answer = fuse.EINVAL
+	if prune() {
 		t.Error("an old kernel is asked again")
 	}
-	if add(40, 80); len(table.unopened.order) != 0 || prune() {
+	add(40, 80)
+	if len(table.unopened.order) != 0 || prune() {
 		t.Error("nodes are still counted for an old kernel")
 	}
 }

@@ -114,7 +114,8 @@ func (c *race) checkEnd(t *testing.T) {
 			continue
 		}
 		got, err := os.ReadFile(strings.Replace(r.path, c.m.mnt, c.m.src, 1))
-		if check(t, err); !bytes.Equal(got, r.data) {
+		check(t, err)
+		if !bytes.Equal(got, r.data) {
 			t.Errorf("%s: below are other bytes", r.path)
 		}
 	}
@@ -214,7 +215,8 @@ func (i *racedInode) same(fd int) error {
 	got := make([]byte, len(i.data)+1)
 	for n := 0; ; {
 		k, err := unix.Pread(fd, got[n:], int64(n))
-		if n += max(k, 0); err != nil || k == 0 {
+		n += max(k, 0)
+		if err != nil || k == 0 {
 			return errors.Join(err, same(got[:n], i.data, 0))
 		}
 	}

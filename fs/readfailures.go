@@ -47,7 +47,8 @@ func (s *failureSeries) add(n *node, err error, now time.Time, gap time.Duration
 		s.Since = now
 	}
 	s.Reads++
-	s.Last, s.Err = now, err
+	s.Last = now
+	s.Err = err
 	if n != nil {
 		s.node = n.id
 	}
@@ -71,7 +72,9 @@ func (r *readFailures) record(n *node, err error, now time.Time) {
 func (s *Server) ReadFailures() ReadFailures {
 	r := &s.fs.readFailures
 	r.mu.Lock()
-	all, unavailable, unreadable := r.all, r.unavailable, r.unreadable
+	all := r.all
+	unavailable := r.unavailable
+	unreadable := r.unreadable
 	r.mu.Unlock()
 	if all.Reads == 0 {
 		return ReadFailures{}

@@ -24,7 +24,8 @@ func (f *fileSystem) rebuild() {
 	for _, o := range f.sessionTable.Handles() {
 		needed[o.Node] = true
 	}
-	began, kept := time.Now(), f.storedNames()
+	began := time.Now()
+	kept := f.storedNames()
 	for slot, in := range f.sessionTable.Inodes() {
 		if in.Lookups == 0 && !needed[in.Number] {
 			f.dropSlot(slot, in) // the previous daemon died while it dropped the node
@@ -116,7 +117,8 @@ func (f *fileSystem) rebuildHandle(slot session.HandleSlot, h session.Open) {
 	n := f.inodes.get(h.Node)
 	o := &openFile{id: h.Number, node: n, flags: h.Flags, slot: slot, unique: h.Unique, refs: 1}
 	var err error
-	if o.fd, err = f.reopenHandle(o); err != nil {
+	o.fd, err = f.reopenHandle(o)
+	if err != nil {
 		o.fd = -1
 		f.log.Error("cannot reopen an open file after the takeover; the next request for the file retries",
 			"handle", o.id, "inode", n.String(), "err", err)
@@ -173,7 +175,8 @@ func isResourceShortage(err error) bool {
 // records the file's mtime, which is the last mtime that the kernel sent, so that later WRITEs do
 // not change it.
 func (f *fileSystem) reopenHandle(o *openFile) (fd int, err error) {
-	n, flags := o.node, o.reopenFlags()
+	n := o.node
+	flags := o.reopenFlags()
 	if pin := f.inodes.pinOf(n); pin < 0 {
 		fd, err = f.reopen(n, flags)
 	} else { // omit O_NOFOLLOW, because the path ends in a procfs link
@@ -193,7 +196,8 @@ func (f *fileSystem) reopenHandle(o *openFile) (fd int, err error) {
 // descriptor from the supervisor, pinOf tries again.
 func (t *inodeTable) pinOf(n *node) int {
 	t.mu.RLock()
-	fd, missing := n.pinFD, n.pinFD < 0 && n.pinStored
+	fd := n.pinFD
+	missing := n.pinFD < 0 && n.pinStored
 	t.mu.RUnlock()
 	if !missing {
 		return fd

@@ -210,7 +210,8 @@ func TestRebuildWithoutDescriptors(t *testing.T) {
 	<-back
 	in.Unique |= replayedBit
 	again := fuse.CreateOut{}
-	if l.ok("create", l.f.Create(nil, &in, "created", &again)); again.Fh != created.Fh {
+	l.ok("create", l.f.Create(nil, &in, "created", &again))
+	if again.Fh != created.Fh {
 		t.Errorf("handle %d, was %d", again.Fh, created.Fh)
 	}
 	if n := strings.Count(l.logged.String(), "cannot reopen an open file"); n != 3 {

@@ -142,7 +142,8 @@ func (r *rehydrations) run(c *rehydration) {
 		r.endLocked(c)
 	}()
 	done, err := c.file.Mutate(c.ctx, tier.Mutation{Kind: tier.Write})
-	if c.err = err; err == nil {
+	c.err = err
+	if err == nil {
 		done()
 	}
 }

@@ -52,7 +52,8 @@ const (
 // changeRequest is like requestOf, for a change whose caller is waiting.
 func (f *fileSystem) changeRequest(interrupted <-chan struct{}, in *fuse.InHeader) *request {
 	r := f.requestOf(interrupted, in)
-	r.timeout, r.interruptible = changeTimeout, true
+	r.timeout = changeTimeout
+	r.interruptible = true
 	return r
 }
 

@@ -83,7 +83,8 @@ func TestNamesOfSegmentsAsNative(t *testing.T) {
 				check(t, os.WriteFile(filepath.Join(dir, "file"), []byte("file"), 0o640))
 				before := contents(t, dir)
 				err := c.do(dir)
-				if errs = append(errs, err); err != nil && !slices.Equal(contents(t, dir), before) {
+				errs = append(errs, err)
+				if err != nil && !slices.Equal(contents(t, dir), before) {
 					t.Errorf("%s changed it: %v", err, contents(t, dir))
 				}
 			}

@@ -95,7 +95,8 @@ func (f *fileSystem) mknodBefore(dir tier.Dir, in *fuse.MknodIn, name string, ou
 	if err != nil {
 		return err
 	}
-	if err = unix.EEXIST; n.isRegular() {
+	err = unix.EEXIST
+	if n.isRegular() {
 		err = f.finishNew(dir, n, in.Mode, in.Owner, out)
 	}
 	if err != nil {

@@ -87,7 +87,8 @@ func (r *request) Done() <-chan struct{} {
 		if r.timeout > 0 {
 			inner, end = context.WithTimeout(r.Context, r.timeout)
 		}
-		r.waitCtx, r.cancelWait = inner, end
+		r.waitCtx = inner
+		r.cancelWait = end
 		r.watch.Go(func() { r.watchCaller(inner, end) })
 	}
 	return r.waitCtx.Done()

@@ -315,7 +315,8 @@ func (s *Server) maintainLimit(tick <-chan time.Time) {
 		case <-s.device.ended:
 			return
 		}
-		err, logged := s.limit.refresh(), failed
+		err := s.limit.refresh()
+		logged := failed
 		if failed = err != nil && !errors.Is(err, errNoMinimum); failed && !logged { // errNoMinimum was logged by tune
 			s.device.log.Warn("cannot update the mount's dirty page limit", "err", err)
 		}

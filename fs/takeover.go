@@ -96,7 +96,8 @@ func (s *Server) inherit(request, reply []byte, opt Options) ([]session.RequestS
 		return nil, err
 	}
 	s.fs.rebuild()
-	if s.inheritedV1 = !opt.Table.KeepsRequests(); s.inheritedV1 {
+	s.inheritedV1 = !opt.Table.KeepsRequests()
+	if s.inheritedV1 {
 		return nil, s.inheritV1(opt)
 	}
 	return s.device.findUnanswered()

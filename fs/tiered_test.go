@@ -194,7 +194,8 @@ func modelWithEvictions(t *testing.T, mount func(*testing.T) *tieredMount) {
 					serving.Lock()
 					n, err := m.tryTierOut(ctx)
 					serving.Unlock()
-					if evicted += n; err != nil && ctx.Err() == nil {
+					evicted += n
+					if err != nil && ctx.Err() == nil {
 						ended <- err
 						return
 					}

@@ -106,7 +106,8 @@ func (m *mtime) set(fd int, in *fuse.SetAttrIn) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if t := timeOf(in.Valid, fuse.FATTR_MTIME, fuse.FATTR_MTIME_NOW, in.Mtime, in.Mtimensec); t.Nsec != timeOmit {
-		m.known, m.last = t.Nsec != timeNow, t
+		m.known = t.Nsec != timeNow
+		m.last = t
 	}
 	return setTimes(fd, in)
 }
@@ -117,7 +118,8 @@ func (m *mtime) setInitial(a *fuse.Attr) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.known {
-		m.known, m.last = true, unix.Timespec{Sec: int64(a.Mtime), Nsec: int64(a.Mtimensec)}
+		m.known = true
+		m.last = unix.Timespec{Sec: int64(a.Mtime), Nsec: int64(a.Mtimensec)}
 	}
 }
 
@@ -162,7 +164,8 @@ func (f *fileSystem) write(req *request, o *openFile, in *fuse.WriteIn, data [][
 	for _, p := range data {
 		n, err := writeFull(o.fd, p, off)
 		f.backingPages.Wrote(o.node.handle, off, n)
-		written, off = written+uint32(n), off+int64(n)
+		written = written + uint32(n)
+		off = off + int64(n)
 		if err != nil {
 			return written, err
 		}

@@ -37,7 +37,8 @@ func TestGathered(t *testing.T) {
 		t.Errorf("%d WRITEs for %d appends", n, appends)
 	}
 	backing, err := os.ReadFile(m.backing("log"))
-	if check(t, err); !bytes.Equal(backing, want) {
+	check(t, err)
+	if !bytes.Equal(backing, want) {
 		t.Error("below are other bytes")
 	}
 	if n := m.count(metrics.OpRead); n > 0 {
@@ -226,7 +227,8 @@ func TestLimitKept(t *testing.T) {
 		text, err := os.ReadFile(kept.file(name))
 		check(t, err)
 		now, err := strconv.Atoi(strings.TrimSpace(string(text)))
-		if check(t, err); now < limit*15/16 || now > limit*17/16 {
+		check(t, err)
+		if now < limit*15/16 || now > limit*17/16 {
 			t.Errorf("%s: %d bytes instead of %d", name, now, limit)
 		}
 	}

@@ -40,7 +40,9 @@ func (k *Keeper) Adopt(args, env []string) error {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.link, k.lost, k.watchdogTimeout = l, make(chan struct{}), limit
+	k.link = l
+	k.lost = make(chan struct{})
+	k.watchdogTimeout = limit
 	if err != nil {
 		return fmt.Errorf("start a supervisor: %w", err)
 	}
@@ -64,7 +66,8 @@ func (k *Keeper) killSupervisors(current bool) {
 	old := []*link{k.lostLink}
 	k.lostLink = nil
 	if current {
-		old, k.link = append(old, k.link), nil
+		old = append(old, k.link)
+		k.link = nil
 	}
 	k.mu.Unlock()
 	for _, l := range old {

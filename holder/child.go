@@ -66,7 +66,9 @@ func (s *supervisor) start() error {
 	if err := endOOMExemption("/proc/" + strconv.Itoa(pid)); err != nil {
 		s.warnWhenReady("cannot set the daemon's OOM score", err)
 	}
-	s.pid, s.pidfd, s.sock = pid, pidfd, ours
+	s.pid = pid
+	s.pidfd = pidfd
+	s.sock = ours
 	s.observe(event{kind: started})
 	s.log.Debug("started the daemon", "pid", pid, "descriptors", len(s.kept))
 	return nil
@@ -86,10 +88,12 @@ func spawn(kept, more map[string]int, args, env []string, attr *syscall.SysProcA
 		return 0, -1, fmt.Errorf("open /dev/null: %w", err)
 	}
 	defer closeFD(null)
-	names, files := []string{}, []uintptr{uintptr(null), 1, 2}
+	names := []string{}
+	files := []uintptr{uintptr(null), 1, 2}
 	for _, set := range []map[string]int{kept, more} {
 		for name, fd := range set {
-			names, files = append(names, name), append(files, uintptr(fd))
+			names = append(names, name)
+			files = append(files, uintptr(fd))
 		}
 	}
 	at := slices.Index(names, Binary)
@@ -152,7 +156,9 @@ func reapChild(pid, flags int) (status int, known bool) {
 func (s *supervisor) closeDaemon() {
 	closeFD(s.pidfd)
 	closeFD(s.sock)
-	s.pid, s.pidfd, s.sock = 0, -1, -1
+	s.pid = 0
+	s.pidfd = -1
+	s.sock = -1
 }
 
 // listen wakes the loop of Supervise for each signal and when ctx ends, until stop is called.
@@ -180,7 +186,8 @@ func (s *supervisor) listen(ctx context.Context) (stop func()) {
 // collectSignals queues the caught signals. It also queues a SIGTERM when ctx ends, unless a signal
 // has caused the cancellation.
 func (s *supervisor) collectSignals(ctx context.Context, caught <-chan os.Signal, quit <-chan struct{}) {
-	ended, signaled := ctx.Done(), false
+	ended := ctx.Done()
+	signaled := false
 	var signalDue <-chan time.Time
 	for {
 		sig := unix.SIGTERM
@@ -189,7 +196,8 @@ func (s *supervisor) collectSignals(ctx context.Context, caught <-chan os.Signal
 			sig = got.(syscall.Signal)
 			signaled = signaled || sig != unix.SIGHUP
 		case <-ended:
-			ended, signalDue = nil, time.After(signalDelay)
+			ended = nil
+			signalDue = time.After(signalDelay)
 			continue
 		case <-signalDue:
 			if signaled {

@@ -29,7 +29,8 @@ func daemonChild(arg string) int {
 	d := &child{plan: readPlan(arg), exit: -1, signals: make(chan os.Signal, 10)}
 	signal.Notify(d.signals, unix.SIGTERM, unix.SIGINT, unix.SIGHUP)
 	var err error
-	if d.keeper, err = Connect(os.Getenv); err != nil {
+	d.keeper, err = Connect(os.Getenv)
+	if err != nil {
 		return fail(err)
 	}
 	lock, err := os.OpenFile(filepath.Join(d.plan.Dir, "alive"), os.O_CREATE|os.O_RDWR, 0o600)
@@ -58,7 +59,8 @@ func daemonChild(arg string) int {
 			return 98 // the test is over
 		}
 		result, err := d.do(strings.Split(string(buf[:n]), " "))
-		if answer = "ok " + result; err != nil {
+		answer = "ok " + result
+		if err != nil {
 			answer = "error " + err.Error()
 		}
 	}

@@ -86,7 +86,8 @@ func listenNumbers(getenv func(string) string) ([]int, error) {
 		return nil, fmt.Errorf("LISTEN_FDS=%d, but LISTEN_FDS_AT has %d numbers", n, len(parts))
 	}
 	for i, part := range parts {
-		if numbers[i], err = strconv.Atoi(part); err != nil || numbers[i] < 3 {
+		numbers[i], err = strconv.Atoi(part)
+		if err != nil || numbers[i] < 3 {
 			return nil, fmt.Errorf("LISTEN_FDS_AT: %q is not a descriptor", part)
 		}
 	}

@@ -72,7 +72,8 @@ func (k *Keeper) exec(args, env []string) error {
 	env = append(withoutProtocolVars(env), "LISTEN_PID="+ownPID())
 	switch {
 	case k.link != nil:
-		names, at = append(names, nameSupervisor), append(at, k.link.sock)
+		names = append(names, nameSupervisor)
+		at = append(at, k.link.sock)
 		env = append(env, "HOLDER_PID="+strconv.Itoa(k.link.pid))
 	case k.storeMax == 0: // the supervisor was lost, so a crash of the new program would end the mount
 		return ErrNoHolder

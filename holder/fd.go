@@ -25,7 +25,8 @@ func takeFile(f *os.File) (int, error) {
 	if err != nil {
 		return -1, err
 	}
-	fd, failed := -1, error(nil)
+	fd := -1
+	failed := error(nil)
 	if err := raw.Control(func(n uintptr) { fd, failed = dupFD(int(n)) }); err != nil {
 		return -1, err
 	}

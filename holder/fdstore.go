@@ -33,7 +33,8 @@ func (k *Keeper) WatchStore() error {
 		return err
 	}
 	l := &link{sock: sock, pidfd: -1}
-	if l.wake, err = unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK); err != nil {
+	l.wake, err = unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK)
+	if err != nil {
 		closeFD(sock)
 		return fmt.Errorf("eventfd: %w", err)
 	}

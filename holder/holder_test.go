@@ -90,7 +90,8 @@ func superviseChild(arg string) int {
 	}
 	opt := Options{Binary: binary, Files: map[string]*os.File{}, Notify: p.Notify}
 	for _, name := range p.Files {
-		if opt.Files[name], err = os.Open(filepath.Join(p.Dir, name)); err != nil {
+		opt.Files[name], err = os.Open(filepath.Join(p.Dir, name))
+		if err != nil {
 			return fail(err)
 		}
 	}

@@ -88,8 +88,10 @@ func (k *Keeper) connect(getenv func(string) string) error {
 			closeFD(sock)
 			return fmt.Errorf("HOLDER_PID=%q is not a process ID", getenv("HOLDER_PID"))
 		}
-		k.notify, k.storeMax = nil, 0
-		if k.link, err = newLink(sock, pid, k.linkLost); err != nil {
+		k.notify = nil
+		k.storeMax = 0
+		k.link, err = newLink(sock, pid, k.linkLost)
+		if err != nil {
 			return err
 		}
 	}
@@ -336,7 +338,9 @@ func (k *Keeper) Close() error {
 	defer k.sendMu.Unlock()
 	k.mu.Lock()
 	links := []*link{k.link, k.lostLink, k.storeLink}
-	k.link, k.lostLink, k.storeLink = nil, nil, nil
+	k.link = nil
+	k.lostLink = nil
+	k.storeLink = nil
 	for name, fd := range k.kept {
 		closeFD(fd)
 		delete(k.kept, name)

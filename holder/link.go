@@ -45,7 +45,8 @@ func (l *link) open() (err error) {
 	if err := setSendTimeout(l.sock, sendTimeout); err != nil {
 		return err
 	}
-	if l.wake, err = unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK); err != nil {
+	l.wake, err = unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK)
+	if err != nil {
 		return fmt.Errorf("eventfd: %w", err)
 	}
 	l.pidfd, err = unix.PidfdOpen(l.pid, 0)

@@ -108,11 +108,16 @@ func (p policy) next(now time.Time, e event) (policy, decision) {
 	case startFailed:
 		return p.afterFailure(now, 1)
 	case tookOver:
-		p.running, p.everReady, p.ready, p.lastMessage = true, true, true, now
+		p.running = true
+		p.everReady = true
+		p.ready = true
+		p.lastMessage = now
 	case gotMessage:
 		p.lastMessage = now
 	case gotReady:
-		p.everReady, p.ready, p.failures = true, true, 0
+		p.everReady = true
+		p.ready = true
+		p.failures = 0
 	case gotReloading:
 		p.ready = false
 	case gotStopping:
@@ -123,7 +128,8 @@ func (p policy) next(now time.Time, e event) (policy, decision) {
 		}
 	case signalSent:
 		if e.signal != syscall.SIGHUP {
-			p.lastSignal, p.lastSignalAt = e.signal, now
+			p.lastSignal = e.signal
+			p.lastSignalAt = now
 		}
 	case exited:
 		return p.afterExit(now, e)
@@ -194,7 +200,8 @@ func (p policy) afterExit(now time.Time, e event) (policy, decision) {
 	}
 	d := decision{action: doReplace}
 	if p.ready {
-		p.ready, p.startAt = false, now
+		p.ready = false
+		p.startAt = now
 	} else {
 		p, d = p.afterFailure(now, e.status)
 	}

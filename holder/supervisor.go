@@ -149,17 +149,21 @@ func newSupervisor(opt Options) (*supervisor, error) {
 
 // takeFiles takes ownership of the descriptors in the options.
 func (s *supervisor) takeFiles() (err error) {
-	if s.wake, err = unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK); err != nil {
+	s.wake, err = unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK)
+	if err != nil {
 		return fmt.Errorf("eventfd: %w", err)
 	}
 	if a := s.opt.adopted; a != nil {
-		s.kept, s.pidfd, s.sock = a.kept, a.daemon, a.sock
+		s.kept = a.kept
+		s.pidfd = a.daemon
+		s.sock = a.sock
 	}
 	for name, file := range s.opt.Files {
 		if err := checkName(name); err != nil {
 			return err
 		}
-		if s.kept[name], err = takeFile(file); err != nil {
+		s.kept[name], err = takeFile(file)
+		if err != nil {
 			return fmt.Errorf("store descriptor %s: %w", name, err)
 		}
 	}

@@ -56,7 +56,8 @@ func TestAttachCleanedTransactions(t *testing.T) {
 		s.must(os.Remove(name))
 	}
 	out := s.tierfs(s.attachArgs(store, "lost", "--topic", "t-*", s.View())...)
-	if t.Log(out); strings.Count(out, "\ncommitted: ") != 2 {
+	t.Log(out)
+	if strings.Count(out, "\ncommitted: ") != 2 {
 		t.Error("the report does not name two committed transactions")
 	}
 	for name, want := range cleanedTopics {

@@ -106,7 +106,8 @@ func TestAttachMigration(t *testing.T) {
 	oldStore, newStore := fsStore(t), fsStore(t)
 	o := backupOptions(oldStore, "old")
 	var err error
-	if o.Install, err = install.Previous(); err != nil {
+	o.Install, err = install.Previous()
+	if err != nil {
 		t.Fatal(err)
 	}
 	old := startSite(t, o, "old")

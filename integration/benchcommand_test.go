@@ -126,7 +126,8 @@ func TestBenchCommandCleansUp(t *testing.T) {
 					err = c.stop(b, stderr)
 				}
 			}
-			if _ = b.Wait(); err != nil || b.ProcessState.ExitCode() != 1 || !strings.Contains(said.String(), c.at) {
+			_ = b.Wait()
+			if err != nil || b.ProcessState.ExitCode() != 1 || !strings.Contains(said.String(), c.at) {
 				t.Errorf("%v, %v:\n%s", err, b.ProcessState, &said)
 			}
 			b.checkClean()

@@ -72,7 +72,8 @@ func (e *encoded) waitsForKey(local ...string) {
 		e.t.Errorf("the status is %+v, %v", r, err)
 	}
 	for _, name := range local {
-		if e.whole(name); !bytes.Equal(e.read(name), e.logs[name]) {
+		e.whole(name)
+		if !bytes.Equal(e.read(name), e.logs[name]) {
 			e.t.Errorf("%s is no longer on the disk", name)
 		}
 	}

@@ -52,10 +52,12 @@ func TestLeftovers(t *testing.T) {
 	thaw := p.freeze(disk)
 	p.mount()
 	misses := func() float64 { return p.metric("tierfs_cache_misses_total") }
-	if p.whole(known[0]); misses() != 0 {
+	p.whole(known[0])
+	if misses() != 0 {
 		t.Errorf("%v reads of what is on the disk waited for the store", misses())
 	}
-	if p.whole(others[0]); misses() == 0 { // in another partition, so it is not prefetched
+	p.whole(others[0])
+	if misses() == 0 { // in another partition, so it is not prefetched
 		t.Error("no read of what is not there did")
 	}
 	if _, strangers := left(t, chunks); strangers != count/2 {

@@ -228,7 +228,8 @@ func (b *readBucket) awaitStored() {
 	b.eventually("the bucket has all topics", func() (bool, error) {
 		var report inventory.Report
 		out, err := b.command(b.ctx, "topics", "--json").Output()
-		if differs = fmt.Sprint(err, string(out)); err != nil || json.Unmarshal(out, &report) != nil || len(report.Topics) != len(b.topics) {
+		differs = fmt.Sprint(err, string(out))
+		if err != nil || json.Unmarshal(out, &report) != nil || len(report.Topics) != len(b.topics) {
 			return false, nil
 		}
 		for _, t := range report.Topics {

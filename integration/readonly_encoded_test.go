@@ -41,12 +41,14 @@ func TestReadEncodedStore(t *testing.T) {
 	a.store.Env = slices.Clone(a.store.Env[:len(a.store.Env)-2]) // the readers get the identity by flag
 
 	objects, err := a.store.Objects("orders-0", ".log")
-	if a.must(err); len(objects) != 3 {
+	a.must(err)
+	if len(objects) != 3 {
 		t.Fatalf("the store has the segments %v", objects)
 	}
 	for key, size := range objects {
 		stored, err := os.ReadFile(filepath.Join(a.store.Root, key))
-		if a.must(err); size > 200000 || !bytes.HasPrefix(stored, []byte("age-encryption.org/v1")) {
+		a.must(err)
+		if size > 200000 || !bytes.HasPrefix(stored, []byte("age-encryption.org/v1")) {
 			t.Errorf("%s is not compressed and encrypted: it has %d bytes, and begins with %.30q", key, size, stored)
 		}
 	}

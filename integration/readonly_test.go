@@ -191,7 +191,8 @@ func (m readOnlyMount) ends(signal unix.Signal, status int) {
 	if err := m.Signal(signal); err != nil {
 		m.t.Fatal(err)
 	}
-	if wait.Eventually(m.t, "the mount's process exits", func() bool { return !m.Running() }); m.ExitCode() != status {
+	wait.Eventually(m.t, "the mount's process exits", func() bool { return !m.Running() })
+	if m.ExitCode() != status {
 		m.t.Errorf("got the exit status %d, want %d", m.ExitCode(), status)
 	}
 }

@@ -39,7 +39,8 @@ func newManager(t *testing.T) *manager {
 	t.Helper()
 	m := &manager{t: t, path: filepath.Join(t.TempDir(), "notify"), files: map[string]*os.File{}, heard: map[string]int{}, more: make(chan struct{})}
 	var err error
-	if m.socket, err = net.ListenUnixgram("unixgram", &net.UnixAddr{Name: m.path, Net: "unixgram"}); err != nil {
+	m.socket, err = net.ListenUnixgram("unixgram", &net.UnixAddr{Name: m.path, Net: "unixgram"})
+	if err != nil {
 		t.Fatal(err)
 	}
 	m.read.Go(m.listen)

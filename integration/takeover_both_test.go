@@ -84,7 +84,8 @@ func (l *ackedWriter) record(i int) []byte {
 func (l *ackedWriter) write(p *plain) {
 	var f *os.File
 	if !l.names {
-		if f, l.ended = os.OpenFile(p.view(l.name), os.O_WRONLY|os.O_CREATE|unix.O_APPEND, 0o644); l.ended != nil {
+		f, l.ended = os.OpenFile(p.view(l.name), os.O_WRONLY|os.O_CREATE|unix.O_APPEND, 0o644)
+		if l.ended != nil {
 			return
 		}
 		defer f.Close()

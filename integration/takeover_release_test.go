@@ -58,7 +58,8 @@ func takesOverRelease(t *testing.T, old string) {
 		p.allWhole()
 		seen, err := prober.stop(p.ctx)
 		p.must(err)
-		if t.Logf("%d rounds, longest calls %v", seen.Rounds, seen.Longest); seen.Rounds < 10 {
+		t.Logf("%d rounds, longest calls %v", seen.Rounds, seen.Longest)
+		if seen.Rounds < 10 {
 			t.Error("nobody has worked in the mount")
 		}
 		p.stop()

@@ -45,7 +45,8 @@ func TestTools(t *testing.T) {
 		`touch -c -a "$0"/cold-0/00000000000000000000.log`, `chmod 640 "$0"/cold-0/00000000000000000000.log`,
 		`mv "$0"/cold-0 "$0"/moved-0 && mv "$0"/moved-0 "$0"/cold-0`, `sync -f "$0"`, `sync "$0"/cold-0/00000000000000000000.log`,
 	} {
-		if p.sh(script); reads() != before {
+		p.sh(script)
+		if reads() != before {
 			t.Errorf("%s read from the store: %+v, before %+v", script, reads(), before)
 			before = reads()
 		}

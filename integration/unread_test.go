@@ -76,7 +76,8 @@ func TestTopicMadeAnew(t *testing.T) {
 		f.do("create", "topic=anew", "config.segment.bytes=1048576")
 		f.do("produce", "topic=anew", "records=2300", "batch=262144")
 	}
-	if t.Logf("%d deletions met an upload", during); during == 0 {
+	t.Logf("%d deletions met an upload", during)
+	if during == 0 {
 		t.Error("no deletion has met an upload")
 	}
 	f.evict()

@@ -37,14 +37,16 @@ func Detect(names func(dir string) ([]string, error)) (kind Kind, ok bool) {
 
 // detectBelow detects the broker from the contents of the root's subdirectories.
 func detectBelow(root []string, list func(string) []string) (Kind, bool) {
-	segments, ambiguous := slices.ContainsFunc(root, isLog), false
+	segments := slices.ContainsFunc(root, isLog)
+	ambiguous := false
 	probed := 0
 	for _, dir := range root {
 		_, _, stem := segment.ParseStem(dir)
 		if stem || strings.HasPrefix(dir, ".") {
 			continue
 		}
-		if probed++; probed > maxProbedDirs {
+		probed++
+		if probed > maxProbedDirs {
 			break
 		}
 		names := list(dir)

@@ -131,7 +131,8 @@ func iggyBootRanges(index []byte, log io.ReaderAt, size int64) ([]Range, error) 
 	if err != nil {
 		return nil, err
 	}
-	if from &^= pageSize - 1; size-from <= size/tailFraction {
+	from &^= pageSize - 1
+	if size-from <= size/tailFraction {
 		return []Range{{Offset: from, Length: size - from}}, nil
 	}
 	return reads.ranges, nil
@@ -149,7 +150,8 @@ type headerReads struct {
 // header's pages. The kernel reads ahead if the header is in, or just after, pages that it has
 // already read.
 func (h *headerReads) add(pos int64) {
-	from, to := pos&^(pageSize-1), (pos+iggyHeader+pageSize-1)&^(pageSize-1)
+	from := pos &^ (pageSize - 1)
+	to := (pos + iggyHeader + pageSize - 1) &^ (pageSize - 1)
 	if to == h.end {
 		return // the page is cached
 	}

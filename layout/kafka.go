@@ -117,7 +117,8 @@ func classifyKafka(path string) (Partition, Reason) {
 	if isRoot(path) || strings.Contains(path, "/") {
 		return Partition{}, NotPartition
 	}
-	name, excluded := path, Reason("")
+	name := path
+	excluded := Reason("")
 	future := strings.HasSuffix(path, futureSuffix)
 	switch {
 	case strings.HasSuffix(path, "-delete"):

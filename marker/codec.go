@@ -120,7 +120,9 @@ func Parse(b []byte) (Record, error) {
 // version of tierfs does not write.
 func checkUnused(b []byte, version uint16) error {
 	le := binary.LittleEndian
-	encoding, size, flags := le.Uint32(b[offEncoding:]), le.Uint64(b[offStoredSize:]), le.Uint16(b[offFlags:])
+	encoding := le.Uint32(b[offEncoding:])
+	size := le.Uint64(b[offStoredSize:])
+	flags := le.Uint16(b[offFlags:])
 	switch {
 	case version == plainVersion && !zero(b[offEncoding:offStart]), version == plainVersion && !zero(b[offStoredSize:]):
 		return ErrReserved

@@ -79,7 +79,10 @@ func (b *Breaker) leave(ctx context.Context, key string, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if responded(err) {
-		b.failed, b.open, b.keys, b.last = 0, false, nil, nil
+		b.failed = 0
+		b.open = false
+		b.keys = nil
+		b.last = nil
 		return
 	}
 	if ctx.Err() == nil || b.last == nil {
@@ -89,7 +92,8 @@ func (b *Breaker) leave(ctx context.Context, key string, err error) {
 		b.keys = append(b.keys[max(len(b.keys)+1-breakerFailures, 0):], key)
 	}
 	if ctx.Err() == nil && !b.open {
-		if b.failed++; b.failed == 1 {
+		b.failed++
+		if b.failed == 1 {
 			b.since = time.Now()
 		}
 		if b.failed >= breakerFailures && time.Since(b.since) >= breakerSpan {
@@ -151,7 +155,8 @@ func (c *breakerStore) Put(ctx context.Context, key string, body Body, opts PutO
 	}
 	if probe {
 		_, err := c.s.Head(ctx, key)
-		if c.b.leave(ctx, key, err); !responded(err) {
+		c.b.leave(ctx, key, err)
+		if !responded(err) {
 			return err
 		}
 	}

@@ -141,7 +141,8 @@ func (g *Gate) next() (next *list.Element, class Priority, byAge bool) {
 	}
 	for e := g.queue.Front(); e != nil; e = e.Next() {
 		if p := e.Value.(*caller).u.priority(); next == nil || p > class {
-			next, class = e, p
+			next = e
+			class = p
 		}
 	}
 	return next, class, false
@@ -208,7 +209,8 @@ func (g *Gate) lower(after time.Duration) {
 	if until := now.Add(min(after, maxRetryAfter)); until.After(g.closedUntil) {
 		g.closedUntil = until
 	}
-	g.responses, g.throttled = 0, now
+	g.responses = 0
+	g.throttled = now
 	if now.Sub(g.lowered) < reduceInterval {
 		return
 	}
@@ -216,7 +218,8 @@ func (g *Gate) lower(after time.Duration) {
 	if g.limit > 0 {
 		was = min(was, g.limit)
 	}
-	g.limit, g.lowered = max(was/2, 1), now
+	g.limit = max(was/2, 1)
+	g.lowered = now
 	g.peak = g.active + g.queue.Len()
 }
 
@@ -226,7 +229,8 @@ func (g *Gate) raise() {
 	if quiet < reduceInterval {
 		return
 	}
-	if g.responses++; g.responses < g.limit {
+	g.responses++
+	if g.responses < g.limit {
 		return
 	}
 	g.responses = 0

@@ -135,7 +135,10 @@ func (j *job) end(requested time.Duration) time.Time {
 }
 
 // progress resets the failure counters after the job has received bytes.
-func (j *job) progress() { j.retries, j.failing = 0, time.Time{} }
+func (j *job) progress() {
+	j.retries = 0
+	j.failing = time.Time{}
+}
 
 func (j *job) backoff(throttled bool) time.Duration {
 	base := j.o.Base

@@ -202,7 +202,8 @@ func TestRetryResumes(t *testing.T) {
 		reads := 0
 		bare.SetHook(func(_ context.Context, op, _ string) error {
 			if op == "read" {
-				if reads++; reads%3 == 0 {
+				reads++
+				if reads%3 == 0 {
 					return objstore.ErrShort
 				}
 			}
@@ -297,7 +298,8 @@ func TestPatience(t *testing.T) {
 					return nil
 				}
 				time.Sleep(time.Second)
-				if reads++; reads%2 == 0 {
+				reads++
+				if reads%2 == 0 {
 					return objstore.ErrTransient
 				}
 				return nil

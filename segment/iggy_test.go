@@ -29,7 +29,8 @@ func TestIggyProducers(t *testing.T) {
 	}
 	second := log[len(log)/3 : 2*len(log)/3]
 	sealed := bytes.Clone(second)
-	if segmenttest.IggySeal(sealed); !bytes.Equal(sealed, second) {
+	segmenttest.IggySeal(sealed)
+	if !bytes.Equal(sealed, second) {
 		t.Error("IggySeal computes another checksum than Iggy")
 	}
 }

@@ -126,7 +126,8 @@ func kafkaEntries(index []byte) int {
 // kafkaEntry decodes an index entry. The returned position is negative if either stored number is
 // negative.
 func kafkaEntry(b []byte) (offset uint64, position int64) {
-	relative, at := int32(binary.BigEndian.Uint32(b)), int32(binary.BigEndian.Uint32(b[4:]))
+	relative := int32(binary.BigEndian.Uint32(b))
+	at := int32(binary.BigEndian.Uint32(b[4:]))
 	if relative < 0 {
 		return 0, -1
 	}

@@ -28,9 +28,11 @@ func isMessage(h []byte) bool { return h[messageMagicAt] < kafkaMagic }
 // contains only the set's last offset and highest timestamp.
 func parseMessage(h []byte) (Batch, error) {
 	be := binary.BigEndian
-	header, minSize := messageHeader0, int64(messageMinSize0)
+	header := messageHeader0
+	minSize := int64(messageMinSize0)
 	if h[messageMagicAt] == messageMagic1 {
-		header, minSize = messageHeader1, messageMinSize1
+		header = messageHeader1
+		minSize = messageMinSize1
 	}
 	if len(h) < header {
 		return Batch{}, fmt.Errorf("%w: %d bytes of a message", ErrTorn, len(h))

@@ -152,7 +152,8 @@ func (s *scanner) next() (Batch, error) {
 	if err != nil {
 		return Batch{}, fmt.Errorf("batch at %d: %w", pos, err)
 	}
-	s.last, s.started = b.Last, true
+	s.last = b.Last
+	s.started = true
 	return b, nil
 }
 

@@ -101,7 +101,8 @@ func TestWalkStopsForEach(t *testing.T) {
 			log, _, _ := made(f, 0)
 			seen := 0
 			each := func(segment.Batch) error {
-				if seen++; seen == 2 {
+				seen++
+				if seen == 2 {
 					return stop
 				}
 				return nil

@@ -133,7 +133,8 @@ func (p *Partition) blockedBy(bounds layout.Bounds, next uint64) layout.Reason {
 func (p *Partition) TopicID() string {
 	v := p.v
 	v.mu.RLock()
-	id, broker := p.cleaner.topicID, v.broker
+	id := p.cleaner.topicID
+	broker := v.broker
 	v.mu.RUnlock()
 	if id != "" || broker == nil {
 		return id
@@ -159,7 +160,8 @@ func (p *Partition) ApplyCompaction() {
 		v.mu.Unlock()
 		return
 	}
-	reason, uploaded := p.reason, p.cleaner.uploaded
+	reason := p.reason
+	uploaded := p.cleaner.uploaded
 	p.classify()
 	changed := reason != p.reason || uploaded != p.cleaner.uploaded
 	if changed {
@@ -209,7 +211,8 @@ func (p *Partition) recordCompactedUpload() error {
 		return nil
 	}
 	return p.saveState("partition:never", func(s *backing.PartitionState) {
-		s.Never, s.Compacted = cmp.Or(s.Never, layout.Compaction), true
+		s.Never = cmp.Or(s.Never, layout.Compaction)
+		s.Compacted = true
 	})
 }
 
@@ -260,7 +263,8 @@ func (v *Volume) forgetSwap(d Dir, name string) {
 	if p == nil {
 		return
 	}
-	if delete(p.cleaner.swaps, name); len(p.cleaner.swaps) == 0 {
+	delete(p.cleaner.swaps, name)
+	if len(p.cleaner.swaps) == 0 {
 		p.cleaner.swaps, p.cleaner.below = nil, p.activeStart()
 		p.markDirty()
 	}

@@ -22,7 +22,9 @@ func (p *Partition) EndTiering() error {
 	if v.broker != nil {
 		_, never = v.broker.Classify(p.path)
 	}
-	path, unread, before := p.path, p.stateUnreadable, p.state.Never
+	path := p.path
+	unread := p.stateUnreadable
+	before := p.state.Never
 	v.mu.RUnlock()
 	switch {
 	case never != "": // Its name excludes the partition, so it was never tiered or is about to be deleted.

@@ -37,7 +37,9 @@ const (
 func (p *Partition) Evictable(start uint64, bounds layout.Bounds) layout.Reason {
 	var buf [8]segmentEntry
 	p.v.mu.RLock()
-	reason, floor, version := p.reasonLocal(), p.prefixLen(uploadedPrefix), p.version
+	reason := p.reasonLocal()
+	floor := p.prefixLen(uploadedPrefix)
+	version := p.version
 	i, ok := p.find(start)
 	earlier := buf[:0]
 	var own, next segmentEntry
@@ -112,7 +114,8 @@ func (v *Volume) Evict(ctx context.Context, p *Partition, s Segment) error {
 		return refuse(ReasonBounds)
 	}
 	f.mu.RLock()
-	state, interrupted := f.state, f.isInterrupted()
+	state := f.state
+	interrupted := f.isInterrupted()
 	f.mu.RUnlock()
 	if state == Remote || (state == Leaving || state == Filling) && !interrupted {
 		return refuse(ReasonRemote)
@@ -169,7 +172,8 @@ func (e *eviction) run(ctx context.Context) (err error) {
 
 // checkPreconditions checks the conditions of an eviction that need no store request.
 func (e *eviction) checkPreconditions() error {
-	v, f := e.v, e.s.File
+	v := e.v
+	f := e.s.File
 	if reason := e.p.Evictable(e.s.Start, e.bounds); reason != "" {
 		return refuse(reason)
 	}
@@ -195,14 +199,18 @@ func (e *eviction) checkPreconditions() error {
 // while tierfs was not mounted. The store request comes first, because the store may be unreachable
 // and reading the file takes long.
 func (e *eviction) verifyStored(ctx context.Context) error {
-	v, f := e.v, e.s.File
+	v := e.v
+	f := e.s.File
 	if f.needsCompare() {
 		if err := v.writeback.flushSegment(ctx, e.p, e.s, e.fd); err != nil {
 			return err
 		}
 	}
 	f.mu.RLock()
-	state, rec, before, found := f.state, f.rec, f.changes.Load(), f.transferInfo().needsCompare
+	state := f.state
+	rec := f.rec
+	before := f.changes.Load()
+	found := f.transferInfo().needsCompare
 	same := !found || f.transferInfo().compared == before+1
 	f.mu.RUnlock()
 	if state != Uploaded {
@@ -246,7 +254,8 @@ func (e *eviction) verifyStored(ctx context.Context) error {
 // renameToRemote takes the file's lock, checks all conditions again, and renames N.log to N.remote.
 // From then on, reads go to the store.
 func (e *eviction) renameToRemote() error {
-	v, f := e.v, e.s.File
+	v := e.v
+	f := e.s.File
 	dir, err := v.openDir(e.p.dir)
 	if err != nil {
 		return err
@@ -346,7 +355,8 @@ func (p *Partition) evictionBlocker(start uint64, bounds layout.Bounds) layout.R
 // fails with a [*Refused] if dirty pages may remain. The caller holds no lock, because the
 // resulting WRITE requests take the file's lock.
 func (e *eviction) drainDirtyPages(ctx context.Context) error {
-	v, f := e.v, e.s.File
+	v := e.v
+	f := e.s.File
 	if !v.writeback.mayBeDirty(f) {
 		return nil
 	}
@@ -357,7 +367,8 @@ func (e *eviction) drainDirtyPages(ctx context.Context) error {
 // lock waits for the last local READ. If a write has renamed the file back in the meantime,
 // freeLocalData fails with a [*Refused].
 func (e *eviction) freeLocalData() error {
-	v, f := e.v, e.s.File
+	v := e.v
+	f := e.s.File
 	defer v.notifyAttrChange(f.handle)
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -32,9 +32,11 @@ func (e *eviction) resume(ctx context.Context) error {
 // have all the data. If the inode is the last readable copy, keepIfLastCopy makes it the segment's
 // local file again and fails with a [*Refused]. The next eviction then handles the lost object.
 func (e *eviction) keepIfLastCopy(ctx context.Context) error {
-	v, f := e.v, e.s.File
+	v := e.v
+	f := e.s.File
 	f.mu.RLock()
-	rec, state := f.rec, f.state
+	rec := f.rec
+	state := f.state
 	f.mu.RUnlock()
 	var st unix.Stat_t
 	if err := unix.Fstat(e.fd, &st); err != nil {
@@ -46,7 +48,8 @@ func (e *eviction) keepIfLastCopy(ctx context.Context) error {
 	stored, err := v.checkStored(ctx, rec)
 	why := ReasonLost
 	if errors.Is(err, objstore.ErrArchived) {
-		why, err = ReasonArchived, nil
+		why = ReasonArchived
+		err = nil
 	}
 	if stored || err != nil {
 		return err
@@ -73,7 +76,8 @@ func (e *eviction) keepIfLastCopy(ctx context.Context) error {
 
 // finish takes an interrupted file to the state Remote.
 func (e *eviction) finish() error {
-	v, f := e.v, e.s.File
+	v := e.v
+	f := e.s.File
 	defer v.notifyAttrChange(f.handle)
 	f.mu.Lock()
 	defer f.mu.Unlock()

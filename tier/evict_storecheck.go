@@ -52,7 +52,8 @@ func (a *storeCheckState) backoffErr() error {
 func (a *storeCheckState) recordResult(err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.lastErr = err; err == nil {
+	a.lastErr = err
+	if err == nil {
 		a.failures = 0
 		return
 	}

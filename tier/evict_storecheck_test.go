@@ -33,7 +33,8 @@ func testEvictionAsksTheStoreFirst(t *testing.T) {
 	heads := w.store.Count("head")
 	for _, start := range w.starts[:2] {
 		err := w.evict("t-0", start)
-		if w.wantRefused(err, map[uint64]layout.Reason{0: ReasonAway, w.starts[1]: ReasonAway}[start]); !errors.Is(err, objstore.ErrTransient) {
+		w.wantRefused(err, map[uint64]layout.Reason{0: ReasonAway, w.starts[1]: ReasonAway}[start])
+		if !errors.Is(err, objstore.ErrTransient) {
 			t.Errorf("got %v, want the store's failure", err)
 		}
 	}

@@ -20,7 +20,8 @@ func TestSmallWritesOnFullDisk(t *testing.T) {
 	for w.v.RoomForSmall(0) {
 		b, off := w.accept(64 << 10)
 		w.do(w.write(t.Context(), b, off, func() {}))
-		if written += len(b); written > 4<<20 {
+		written += len(b)
+		if written > 4<<20 {
 			t.Fatal("small writes use up the reserve")
 		}
 	}

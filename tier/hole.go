@@ -70,7 +70,8 @@ func (p *Partition) scanForHoles() bool {
 		return true
 	}
 	v.mu.RLock()
-	rules, path := v.broker, p.path
+	rules := v.broker
+	path := p.path
 	v.mu.RUnlock()
 	return p.updateHoles(backing.Holes(rules, path, names), time.Now(), version)
 }

@@ -51,7 +51,8 @@ func renameKeeping(v *Volume, dir handle.Handle, to string, rename func() error)
 	if !v.deleted.Enabled() || v.opt.Store == nil || v.owner.IsClone() {
 		return rename()
 	}
-	broker, p := v.Broker(), v.loadedPartition(dir)
+	broker := v.Broker()
+	p := v.loadedPartition(dir)
 	if broker == nil || broker.Kind() != layout.Kafka || p == nil || p.Reason() != "" || broker.Moving(p.Path()) {
 		return rename()
 	}
@@ -71,7 +72,8 @@ func renameKeeping(v *Volume, dir handle.Handle, to string, rename func() error)
 
 // finalManifest describes the partition as it is now. It returns nil if there is nothing to keep.
 func (p *Partition) finalManifest(broker *layout.Broker) (*storefmt.FinalManifest, error) {
-	v, first := p.v, p.FirstOffset()
+	v := p.v
+	first := p.FirstOffset()
 	m, err := p.lastManifest()
 	if err != nil {
 		return nil, err
@@ -85,7 +87,8 @@ func (p *Partition) finalManifest(broker *layout.Broker) (*storefmt.FinalManifes
 	}
 	defer unix.Close(dir)
 	// The manifest of a compacted partition may be an earlier one, with outdated leader epochs.
-	if m.Files, err = readSmallFiles(dir, broker.PartitionFiles(m.Next)); err != nil {
+	m.Files, err = readSmallFiles(dir, broker.PartitionFiles(m.Next))
+	if err != nil {
 		return nil, err
 	}
 	return keepdeleted.Describe(keepdeleted.Replica{

@@ -164,7 +164,8 @@ func TestRecordsOfFillingSegments(t *testing.T) {
 			if s != "rehydrate:fill:done" {
 				return
 			}
-			if depth++; depth == 1 {
+			depth++
+			if depth == 1 {
 				w.do(w.v.Rehydrate(t.Context(), w.segment("t-0", w.starts[1]).File))
 				return
 			}

@@ -189,7 +189,8 @@ func (v *Volume) Create(d Dir, name string, flags int, mode uint32) (int, Entry,
 		return -1, Entry{}, err
 	}
 	out := Entry{}
-	if out.Handle, err = handle.At(fd, ""); err == nil {
+	out.Handle, err = handle.At(fd, "")
+	if err == nil {
 		err = unix.Fstat(fd, &out.Stat)
 	}
 	if err != nil {

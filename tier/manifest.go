@@ -27,13 +27,15 @@ func (p *Partition) Manifest() (*storefmt.Manifest, error) { return p.manifest(t
 func (p *Partition) manifest(settled bool) (*storefmt.Manifest, error) {
 	v := p.v
 	v.mu.RLock()
-	broker, unnamed := v.broker, p.awaitsTopicID
+	broker := v.broker
+	unnamed := p.awaitsTopicID
 	m := &storefmt.Manifest{Path: p.path, Incarnation: p.state.Incarnation, Registry: map[string]storefmt.Registration{}}
 	m.Compacted = p.isCompacted()
 	if m.Compacted {
 		m.Cleaner = new(p.cleanerProgress())
 	}
-	entries, minNext := slices.Clone(p.segments), p.settledAt()
+	entries := slices.Clone(p.segments)
+	minNext := p.settledAt()
 	v.mu.RUnlock()
 	if broker == nil || m.Incarnation == "" || unnamed {
 		return nil, nil
@@ -105,11 +107,13 @@ func (p *Partition) ManifestKey() (string, bool) {
 func (v *Volume) VolumeManifest() (m *storefmt.VolumeManifest, key string, err error) {
 	id := v.Identity()
 	m = &storefmt.VolumeManifest{Volume: id.ID, Home: storefmt.JoinKey(v.opt.Prefix, id.Name), Partitions: map[string]string{}}
-	key, broker := storefmt.VolumeManifestKey(v.opt.Prefix, id.Name), v.Broker()
+	key = storefmt.VolumeManifestKey(v.opt.Prefix, id.Name)
+	broker := v.Broker()
 	if broker == nil {
 		return m, key, nil
 	}
-	m.Layout, m.Logs = broker.Kind(), map[string]storefmt.LogState{}
+	m.Layout = broker.Kind()
+	m.Logs = map[string]storefmt.LogState{}
 	for _, p := range v.Partitions() {
 		if err := p.addToVolumeManifest(m, broker); err != nil {
 			return nil, key, err
@@ -130,10 +134,15 @@ func (v *Volume) VolumeManifest() (m *storefmt.VolumeManifest, key string, err e
 // addToVolumeManifest adds the partition to its volume's manifest.
 func (p *Partition) addToVolumeManifest(m *storefmt.VolumeManifest, broker *layout.Broker) error {
 	p.v.mu.RLock()
-	inc, at, entries, tiered := p.state.ID(), p.path, slices.Clone(p.segments), p.reason == ""
+	inc := p.state.ID()
+	at := p.path
+	entries := slices.Clone(p.segments)
+	tiered := p.reason == ""
 	unnamed := p.awaitsTopicID
 	// The stored manifest of a compacted partition stays valid while the cleaner replaces all segments.
-	first, compacted, retained := p.firstOffset(), p.isCompacted(), p.cleaner.uploaded
+	first := p.firstOffset()
+	compacted := p.isCompacted()
+	retained := p.cleaner.uploaded
 	p.v.mu.RUnlock()
 	if !inc.IsZero() && !unnamed && (retained || slices.ContainsFunc(entries, func(e segmentEntry) bool { return hasObject(e.file.State()) })) {
 		m.Partitions[inc.String()] = at

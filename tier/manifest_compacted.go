@@ -37,7 +37,9 @@ func (p *Partition) setUploadedCompacted(uploaded bool) {
 	if uploaded = uploaded && v.partitions[p.dir] == p; uploaded == p.cleaner.uploaded {
 		return
 	}
-	p.cleaner.uploaded, p.cleaner.stored, p.cleaner.released = uploaded, storedManifest{}, !uploaded
+	p.cleaner.uploaded = uploaded
+	p.cleaner.stored = storedManifest{}
+	p.cleaner.released = !uploaded
 	if !uploaded {
 		delete(v.retaining, p)
 		return
@@ -68,7 +70,9 @@ func (p *Partition) settledAt() uint64 {
 func (p *Partition) PublishManifest(store func(*storefmt.Manifest) error) error {
 	v := p.v
 	v.mu.Lock()
-	stored, retains, released := p.cleaner.stored, p.cleaner.uploaded, p.cleaner.released
+	stored := p.cleaner.stored
+	retains := p.cleaner.uploaded
+	released := p.cleaner.released
 	// Until the outcome is known, the new manifest may name any upload.
 	p.cleaner.stored.current, p.cleaner.released = false, false
 	if retains && p.cleaner.below == 0 {

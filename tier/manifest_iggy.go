@@ -29,22 +29,27 @@ func (p *Partition) addIggyToVolumeManifest(m *storefmt.VolumeManifest, at strin
 	// Read purge.gen before the segments. With a new purge.gen and old segments, a restore would
 	// bring the purged messages back. The opposite combination only makes the server purge again.
 	var state storefmt.LogState
-	if state.Files, err = iggylog.PartitionFiles(dir); err != nil {
+	state.Files, err = iggylog.PartitionFiles(dir)
+	if err != nil {
 		return err
 	}
 	p.v.mu.RLock()
 	entries := slices.Clone(p.segments)
 	p.v.mu.RUnlock()
 	if len(entries) > 0 {
-		state.Start, state.Active = entries[0].start, entries[len(entries)-1].start
+		state.Start = entries[0].start
+		state.Active = entries[len(entries)-1].start
 	}
 	// The first segment may be damaged, or retention may have just removed it. A later timestamp is
 	// better than 0, for which a restore ignores all uploads.
 	for _, e := range entries {
 		if rec, uploaded := e.file.Record(); uploaded {
 			state.FirstTimestamp = rec.FirstTimestamp
-		} else if state.FirstTimestamp, err = backing.IggyFirstTimestamp(dir, e.start); err != nil {
-			return err
+		} else {
+			state.FirstTimestamp, err = backing.IggyFirstTimestamp(dir, e.start)
+			if err != nil {
+				return err
+			}
 		}
 		if state.FirstTimestamp != 0 {
 			break

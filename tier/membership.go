@@ -70,7 +70,8 @@ func (m *membership) announceOwn(ctx context.Context) (sharing bool, err error) 
 	if name == "" {
 		return false, nil
 	}
-	dir, partitions := sharekey.GroupDir(m.prefix, name), m.partitions()
+	dir := sharekey.GroupDir(m.prefix, name)
+	partitions := m.partitions()
 	if err := m.group.Announce(ctx, dir, partitions...); err != nil {
 		return true, err
 	}

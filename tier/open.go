@@ -89,15 +89,18 @@ func (v *Volume) boot(ctx context.Context) (err error) {
 	if err := v.loadBlockSize(); err != nil {
 		return err
 	}
-	if v.registry, err = backing.LoadRegistry(v.dirs.partitions, v.step, v.log); err != nil {
+	v.registry, err = backing.LoadRegistry(v.dirs.partitions, v.step, v.log)
+	if err != nil {
 		return err
 	}
-	if v.owner, err = ownership.Open(ownershipOptions(v)); err != nil {
+	v.owner, err = ownership.Open(ownershipOptions(v))
+	if err != nil {
 		return err
 	}
 	v.group = newGroup(v.opt, v.Identity())
 	v.membership = &membership{group: v.group, prefix: v.opt.Share.Prefix, groupName: v.ShareGroup, partitions: v.replicaPaths}
-	v.membership.registry, v.membership.isClone = v.registry, v.owner.IsClone
+	v.membership.registry = v.registry
+	v.membership.isClone = v.owner.IsClone
 	v.mustRenew.Store(v.Housekeeping().Renew)
 	v.format = &formatVersion{
 		stateDir: v.dirs.base, step: v.step, log: v.log, refuseOlder: v.opt.RefuseOlder, refuseUnshared: v.opt.RefuseUnshared,
@@ -107,7 +110,8 @@ func (v *Volume) boot(ctx context.Context) (err error) {
 		return err
 	}
 	v.collector = newCollector(v)
-	if v.deleted, err = openKeeper(v); err != nil {
+	v.deleted, err = openKeeper(v)
+	if err != nil {
 		return err
 	}
 	v.repairer = &repairer{volume: v, registry: v.registry, store: v.opt.Store, wake: v.deletions.Wake, log: v.log}
@@ -131,17 +135,20 @@ func (v *Volume) openState() (err error) {
 			d.close()
 		}
 	}()
-	if d.base, err = durable.Mkdir(v.root, backing.StateDir, 0o700); err != nil {
+	d.base, err = durable.Mkdir(v.root, backing.StateDir, 0o700)
+	if err != nil {
 		return err
 	}
-	if d.lock, err = takeLock(d.base, v.opt.Lock); err != nil {
+	d.lock, err = takeLock(d.base, v.opt.Lock)
+	if err != nil {
 		return err
 	}
 	for _, sub := range []struct {
 		fd   *int
 		name string
 	}{{&d.partitions, "partitions"}, {&d.intents, "intents"}, {&d.tombstones, "tombstones"}} {
-		if *sub.fd, err = durable.Mkdir(d.base, sub.name, 0o700); err != nil {
+		*sub.fd, err = durable.Mkdir(d.base, sub.name, 0o700)
+		if err != nil {
 			return err
 		}
 	}

@@ -141,7 +141,8 @@ const (
 
 // classify decides about an upload that neither the catalog nor .tierfs references.
 func (p *orphanPass) classify(u storefmt.Upload) (verdict, error) {
-	v, inc := p.v, u.Record.Incarnation
+	v := p.v
+	inc := u.Record.Incarnation
 	reg, registered := v.registry.Get(inc)
 	limit := v.opt.DeletePending
 	if limit <= 0 {
@@ -182,7 +183,8 @@ func knownSuffixes(kind layout.Kind, suffixes []string) bool {
 // objects. The incarnation is certain to be this volume's only if the volume's name is its random
 // id, which no other volume can have used.
 func (p *orphanPass) register(u storefmt.Upload) (verdict, error) {
-	v, inc := p.v, u.Record.Incarnation
+	v := p.v
+	inc := u.Record.Incarnation
 	id := v.Identity()
 	root := storefmt.JoinKey(v.opt.Prefix, id.Name) + "/"
 	rules := v.Broker()

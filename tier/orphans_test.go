@@ -259,7 +259,8 @@ func testStored(t *testing.T) {
 		t.Errorf("a remote segment was given up: %v", err)
 	}
 	again, err := s.GiveUpObject(got[1].Record)
-	if w.wantState("t-0", w.starts[1], Local); !again || err != nil {
+	w.wantState("t-0", w.starts[1], Local)
+	if !again || err != nil {
 		t.Errorf("an uploaded one was not: %v", err)
 	}
 	w.do(os.Remove(filepath.Join(w.path, "t-0", backing.PartitionFile)))

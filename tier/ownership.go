@@ -42,7 +42,10 @@ func (o ownedVolume) FirstMissing(ctx context.Context) (string, error) { return 
 func (o ownedVolume) RequireFormat(need backing.FormatVersion) error { return o.v.format.require(need) }
 
 func (o ownedVolume) NoteTakeover(at time.Time) error {
-	return o.requestRenewal(func(h *backing.Housekeeping) { h.Taken, h.Renew = at, true })
+	return o.requestRenewal(func(h *backing.Housekeeping) {
+		h.Taken = at
+		h.Renew = true
+	})
 }
 
 // Disinherit marks every registration as Apart, and resets the housekeeping state. It also forgets

@@ -264,7 +264,8 @@ func (v *Volume) fileChangedLocked(f *File) {
 // updateTally updates the tally with the current state of segment i. The caller holds v.mu and the
 // file's lock.
 func (p *Partition) updateTally(i int) {
-	f, now := p.segments[i].file, tallyEntry{}
+	f := p.segments[i].file
+	now := tallyEntry{}
 	if f.state == Remote {
 		now = tallyEntry{f.rec.Size, remote.StoredSize(f.rec), f.rec.End, f.rec.Flags&marker.FlagSums != 0, f.rec.Shared(), remote.IsEncrypted(f.rec)}
 	}

@@ -83,12 +83,14 @@ func (v *Volume) ensurePartition(d Dir, path string) *Partition {
 	switch {
 	case isNew:
 		p = &Partition{v: v, dir: d.Handle, path: path, state: state, stateUnreadable: err != nil, scanning: v.scanner.isUnpublished(d.Handle)}
-		v.partitions[d.Handle], p.awaitsTopicID = p, noTopicID
+		v.partitions[d.Handle] = p
+		p.awaitsTopicID = noTopicID
 		p.classify()
 		created = !v.writeback.clock.opening && !p.scanning
 	case p.stateUnreadable && err == nil:
 		never = p.state.Never
-		p.state, p.stateUnreadable = state, false
+		p.state = state
+		p.stateUnreadable = false
 		p.classify()
 		v.deletions.Unblock()
 		p.markDirty()
@@ -146,7 +148,8 @@ func (p *Partition) saveState(step string, change func(*backing.PartitionState))
 	p.v.mu.Lock()
 	before := p.state
 	change(&p.state) // the change applies in memory even if the write fails
-	state, unread := p.state, p.stateUnreadable
+	state := p.state
+	unread := p.stateUnreadable
 	p.classify()
 	p.markDirty()
 	p.v.mu.Unlock()
@@ -161,7 +164,8 @@ func (p *Partition) saveState(step string, change func(*backing.PartitionState))
 	if err != nil {
 		p.v.mu.Lock()
 		// these fields count only once they are durable
-		p.state.Incarnation, p.state.Compacted = before.Incarnation, before.Compacted
+		p.state.Incarnation = before.Incarnation
+		p.state.Compacted = before.Compacted
 		p.v.mu.Unlock()
 	}
 	return err

@@ -76,9 +76,11 @@ func (r *remoteObject) prefetchTargets(off int64) []chunkcache.Place {
 	}
 	var targets []chunkcache.Place
 	for _, p := range v.siblingPartitions(r.partition) {
-		backoff, length := &p.timeBackoff, unusedPrefetchBackoff
+		backoff := &p.timeBackoff
+		length := unusedPrefetchBackoff
 		if oldest {
-			backoff, length = &p.oldestBackoff, unusedOldestBackoff
+			backoff = &p.oldestBackoff
+			length = unusedOldestBackoff
 		}
 		if backoff.active(time.Now(), length) { // avoid reading the partition's indexes
 			continue
@@ -170,7 +172,8 @@ func (r *remoteObject) withTimeIndex(use func(segment.KafkaTimes) error) error {
 		if err := unix.Fstat(fd, &st); err != nil {
 			return sys.PathError("stat", name, err)
 		}
-		files[i], sizes[i] = sys.Reader(fd), st.Size
+		files[i] = sys.Reader(fd)
+		sizes[i] = st.Size
 	}
 	return use(segment.KafkaTimes{Offsets: files[0], OffsetsSize: sizes[0], Times: files[1], TimesSize: sizes[1]})
 }

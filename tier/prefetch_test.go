@@ -76,7 +76,8 @@ func testAlike(t *testing.T) {
 		want  bool
 	}{{unusedPrefetchBackoff / 2, false, false}, {2 * unusedPrefetchBackoff, false, true}, {time.Second, true, true}} {
 		for _, backoff := range []*prefetchBackoff{&other.oldestBackoff, &other.timeBackoff} {
-			if backoff.last.Store(now.Unix()); c.read {
+			backoff.last.Store(now.Unix())
+			if c.read {
 				other.noteRemoteRead()
 			}
 			if got := backoff.claim(now.Add(c.after), unusedPrefetchBackoff); got != c.want {

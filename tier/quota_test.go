@@ -38,7 +38,8 @@ func exhaustQuota(t *testing.T, w *lateWorld) (ballast string) {
 			err = f.Sync()
 		}
 	}
-	if w.do(f.Close()); !errors.Is(err, unix.EDQUOT) {
+	w.do(f.Close())
+	if !errors.Is(err, unix.EDQUOT) {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout())

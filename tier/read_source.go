@@ -90,7 +90,8 @@ func (s Source) ReadAt(ctx context.Context, p []byte, off int64) (int, error) {
 	}
 	var eof error
 	if rest := s.rec.Size - off; int64(len(p)) > rest {
-		p, eof = p[:rest], io.EOF
+		p = p[:rest]
+		eof = io.EOF
 	}
 	v := s.f.v
 	if v.opt.Cache == nil {
@@ -156,13 +157,17 @@ func (s *Source) remoteObject() (*remoteObject, error) {
 		return nil, err
 	}
 	r.Object = object
-	r.Next, r.backfill, r.inode = r.nextObject, r.isBackfill, s.f.inodeNumber
+	r.Next = r.nextObject
+	r.backfill = r.isBackfill
+	r.inode = s.f.inodeNumber
 	if start := s.f.v.startFiles.pagesOf(s.rec, r.sidecarLocation); start != nil {
 		r.readLocal = start.readAt
 	}
 	if rules := s.f.v.Broker(); rules != nil && rules.ReadsOneByOne() {
-		if r.partition = s.f.v.partitionByDir(r.link.dir); r.partition != nil {
-			r.predict, r.isOldest = r.prefetchTargets, r.isOldestRecord
+		r.partition = s.f.v.partitionByDir(r.link.dir)
+		if r.partition != nil {
+			r.predict = r.prefetchTargets
+			r.isOldest = r.isOldestRecord
 		}
 	}
 	s.f.ensureUse().object.Store(r)
@@ -190,7 +195,8 @@ func (s *Source) useUploadedIndex(ctx context.Context, reader waitingRead, why e
 	if err != nil || s.from.IndexSize == 0 {
 		return false
 	}
-	intact, from := false, s.from // copying the field keeps s from escaping to the heap on every read
+	intact := false
+	from := s.from // copying the field keeps s from escaping to the heap on every read
 	_ = reader.runRequest(ctx, func(ctx context.Context) { intact, _ = remote.Of(partition, from).VerifyIndex(ctx, v.opt.Store) })
 	if !intact { // after an error, the next read tries again
 		return false

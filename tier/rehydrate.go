@@ -206,8 +206,11 @@ func (v *Volume) downloadUpload(ctx context.Context, w *rehydration, from marker
 	if err != nil {
 		return err
 	}
-	w.off, w.read, w.flushed = 0, 0, 0
-	hash, served := xxh3.New(), stored.Shift.Writer(w)
+	w.off = 0
+	w.read = 0
+	w.flushed = 0
+	hash := xxh3.New()
+	served := stored.Shift.Writer(w)
 	if err := v.copyObject(ctx, w, stored, io.MultiWriter(served, hash)); err != nil {
 		return err
 	}
@@ -223,7 +226,9 @@ func (v *Volume) downloadUpload(ctx context.Context, w *rehydration, from marker
 // copyObject copies the object to the writer. It resumes an interrupted download as often as
 // necessary, but gives up after an attempt that transfers no data.
 func (v *Volume) copyObject(ctx context.Context, w *rehydration, stored remote.Segment, to io.Writer) error {
-	key, from, buf := stored.Key(), stored.Reader(v.opt.Store), make([]byte, 1<<20)
+	key := stored.Key()
+	from := stored.Reader(v.opt.Store)
+	buf := make([]byte, 1<<20)
 	for {
 		before := w.read
 		err := w.copyRest(ctx, key, from, to, buf)

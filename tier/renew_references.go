@@ -98,7 +98,8 @@ func (v *Volume) renewReference(ctx context.Context, f *File) error {
 	}
 	next := rec
 	next.Hold = marker.NewHoldID()
-	if next.Incarnation, err = v.owner.OwnIncarnation(rec); err != nil {
+	next.Incarnation, err = v.owner.OwnIncarnation(rec)
+	if err != nil {
 		return err
 	}
 	intent := backing.UploadFile(next)

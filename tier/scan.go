@@ -135,7 +135,8 @@ func newScanner(v *Volume) (*scanner, error) {
 		s.registered = append(s.registered, inc)
 	}
 	var err error
-	if s.intents, err = sys.Names(v.dirs.intents); err != nil {
+	s.intents, err = sys.Names(v.dirs.intents)
+	if err != nil {
 		return nil, err
 	}
 	tombstones, err := sys.Names(v.dirs.tombstones)
@@ -249,7 +250,8 @@ func (s *scanner) take() (batch []queuedDir, failed []failedRead) {
 	for len(s.queue) == 0 && s.reading > 0 {
 		s.changed.Wait()
 	}
-	if batch, s.queue = s.queue, nil; len(batch) == 0 {
+	batch, s.queue = s.queue, nil
+	if len(batch) == 0 {
 		failed, s.failed = s.failed, nil
 	}
 	return batch, failed

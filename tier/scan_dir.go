@@ -185,10 +185,12 @@ func (s *dirScan) addPossibleLinks(d Dir, path string, files []string) error {
 // inspectHidden examines one of tierfs' own files. It records the partition's incarnation, and
 // whether the file may hide a marker from the scan.
 func (s *dirScan) inspectHidden(dir int, name string) {
-	missed, inc := strings.HasPrefix(name, backing.TwinPrefix), marker.Incarnation{}
+	missed := strings.HasPrefix(name, backing.TwinPrefix)
+	inc := marker.Incarnation{}
 	if name == backing.PartitionFile {
 		state, err := backing.ReadPartition(dir)
-		missed, inc = err != nil, state.ID()
+		missed = err != nil
+		inc = state.ID()
 	}
 	if !missed && inc.IsZero() {
 		return

@@ -45,7 +45,10 @@ func (s *scanner) finish() error {
 	close(s.done)
 	s.pruneRegistry()
 	s.mu.Lock()
-	s.dirs, s.deferred, s.leftoverMarkers, s.holeUploads = nil, nil, nil, nil
+	s.dirs = nil
+	s.deferred = nil
+	s.leftoverMarkers = nil
+	s.holeUploads = nil
 	s.mu.Unlock()
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -95,7 +98,8 @@ func (s *scanner) resolveIntents() error {
 // after the volume was opened, because they may be about to get a marker.
 func (s *scanner) pruneRegistry() {
 	s.mu.Lock()
-	missedMarkers, inUse := s.missedMarkers, s.inUse
+	missedMarkers := s.missedMarkers
+	inUse := s.inUse
 	s.mu.Unlock()
 	if missedMarkers {
 		return

@@ -194,6 +194,8 @@ func (r *dirScan) publish() {
 		p.markDirty()
 	}
 	v.mu.Unlock()
-	r.unmarked, r.leftovers, r.referenced = nil, nil, nil
+	r.unmarked = nil
+	r.leftovers = nil
+	r.referenced = nil
 	close(r.ready)
 }

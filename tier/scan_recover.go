@@ -206,7 +206,8 @@ func (s *dirScan) recoverInterrupted(d Dir, path, name string, f *File) error {
 	f.rec, f.ensureTransfer().markerLink = rec, link{d.Handle, name}
 	f.addLink(f.transferInfo().markerLink)
 	s.addReference(rec)
-	whole, postponed := false, v.opt.Takeover && rec.Size > cmp.Or(v.opt.takeoverCompareLimit, maxTakeoverRead)
+	whole := false
+	postponed := v.opt.Takeover && rec.Size > cmp.Or(v.opt.takeoverCompareLimit, maxTakeoverRead)
 	if !postponed {
 		whole, err = f.hasSegment(s.ctx, fd, rec)
 	}
@@ -266,7 +267,8 @@ func (s *dirScan) recoverTwins(d Dir, path, name string, n backingNames) error {
 			return err
 		}
 	}
-	n.remote, n.found = false, nil
+	n.remote = false
+	n.found = nil
 	return s.recoverFile(d, path, name, n)
 }
 

@@ -113,7 +113,8 @@ func (s *seeder) publish(staging int, dir handle.Handle, name string) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.unopened[dir], s.fresh[dir] = name, true
+	s.unopened[dir] = name
+	s.fresh[dir] = true
 	s.anyFresh.Store(true)
 	s.numUnopened.Store(int64(len(s.unopened)))
 	if s.startups != startups {

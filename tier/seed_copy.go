@@ -52,7 +52,8 @@ type copying struct {
 }
 
 func (c *copying) run(ctx context.Context) error {
-	c.rec.Flags, c.rec.Hold = c.rec.Flags&^marker.FlagShared, 0
+	c.rec.Flags = c.rec.Flags &^ marker.FlagShared
+	c.rec.Hold = 0
 	// As for other uploads, only verified segments with at most one sidecar object are shared.
 	if c.reg.Shared == "" || c.rec.Flags&marker.FlagSums != 0 || c.rec.Flags&marker.FlagSide == 0 {
 		return c.withSlot(ctx, func() error { return c.upload(ctx) })
@@ -124,7 +125,8 @@ func (c *copying) adopt(ctx context.Context, id marker.UploadID) error {
 }
 
 func (c *copying) upload(ctx context.Context) error {
-	if c.rec.UploadID = marker.NewUploadID(); c.rec.Shared() {
+	c.rec.UploadID = marker.NewUploadID()
+	if c.rec.Shared() {
 		c.rec.Hold = marker.NewHoldID()
 	}
 	if err := c.held.intend(c.rec); err != nil {

@@ -104,8 +104,10 @@ func (s *seeding) run(ctx context.Context) error {
 	if s.v.Attached().Exists(s.Name) {
 		return fmt.Errorf("%s: %w", s.Name, seed.ErrExists)
 	}
-	s.manifest, s.incarnations = *s.Manifest, map[storefmt.Registration]marker.Incarnation{}
-	s.manifest.Path, s.manifest.Records = s.Name, slices.Clone(s.Manifest.Records)
+	s.manifest = *s.Manifest
+	s.incarnations = map[storefmt.Registration]marker.Incarnation{}
+	s.manifest.Path = s.Name
+	s.manifest.Records = slices.Clone(s.Manifest.Records)
 	err := s.build(ctx)
 	if err != nil && s.Origins != nil {
 		for _, inc := range s.incarnations { // an unused entry would keep the volume in another group
@@ -158,11 +160,13 @@ func (s *seeding) assignIncarnations(ctx context.Context) (referenced, copied []
 			origin = storefmt.Registration{Shared: s.Origins[i].Shared, Shift: s.Origins[i].Shift}
 		}
 		if origin.Shared == "" && s.Copy != nil {
-			origin.Shared, copied = copies, append(copied, i)
+			origin.Shared = copies
+			copied = append(copied, i)
 		} else {
 			referenced = append(referenced, i)
 		}
-		if s.manifest.Records[i].Incarnation, err = s.incarnation(ctx, origin); err != nil {
+		s.manifest.Records[i].Incarnation, err = s.incarnation(ctx, origin)
+		if err != nil {
 			return nil, nil, err
 		}
 	}
@@ -175,9 +179,12 @@ func (s *seeding) incarnation(ctx context.Context, origin storefmt.Registration)
 	if ok {
 		return inc, nil
 	}
-	v, reg := s.v, origin
+	v := s.v
+	reg := origin
 	inc = marker.NewIncarnation()
-	reg.Prefix, reg.Path, reg.Layout = storefmt.PartitionKey(v.opt.Prefix, v.owner.Name(), s.Name, inc), s.Name, layout.Kafka
+	reg.Prefix = storefmt.PartitionKey(v.opt.Prefix, v.owner.Name(), s.Name, inc)
+	reg.Path = s.Name
+	reg.Layout = layout.Kafka
 	if err := v.format.require(backing.RegistrationFormat(reg)); err != nil {
 		return inc, err
 	}
@@ -211,7 +218,8 @@ func (s *seeding) install(ctx context.Context) error {
 	if err := v.point("plant:make", func() error { return seed.Partition(ctx, &s.manifest, o) }); err != nil {
 		return err
 	}
-	if s.dir, err = openSubdir(staging, s.Name); err != nil {
+	s.dir, err = openSubdir(staging, s.Name)
+	if err != nil {
 		return err
 	}
 	defer unix.Close(s.dir.FD)

@@ -209,7 +209,8 @@ func (s *seeder) loadNote(name string, takeover bool) error {
 		}
 		s.logRollbackFailure(name, err)
 	}
-	s.unopened[dir], s.fresh[dir] = name, true
+	s.unopened[dir] = name
+	s.fresh[dir] = true
 	return nil
 }
 

@@ -65,7 +65,8 @@ func (s *seeding) saveLogStart(ctx context.Context) error {
 // saveLookupRanges writes a start file with the ranges that Kafka reads to find these offsets in a
 // remote segment.
 func (s *seeding) saveLookupRanges(ctx context.Context, rec marker.Record, offsets []uint64) error {
-	v, dir := s.v, s.dir.FD
+	v := s.v
+	dir := s.dir.FD
 	object, err := v.cacheObject(rec, sidecarLocation{}, true)
 	if err != nil {
 		return err

@@ -89,7 +89,8 @@ func (p *Proof) Look(ctx context.Context) error {
 	if u.Record.Flags&marker.FlagSums != 0 { // an unverified segment may differ between replicas
 		return nil
 	}
-	if u.share.key = u.p.sharedKeyPrefix(); u.share.key == "" {
+	u.share.key = u.p.sharedKeyPrefix()
+	if u.share.key == "" {
 		return nil
 	}
 	return u.findOrClaim(ctx)
@@ -174,7 +175,8 @@ func (u *Upload) takeReference(ctx context.Context, verify func(context.Context,
 	if err := u.v.format.require(backing.RequiredFormat(own)); err != nil { // it has the uploader's encoding
 		return err
 	}
-	u.Record, u.Objects = own, nil
+	u.Record = own
+	u.Objects = nil
 	return nil
 }
 

@@ -170,7 +170,9 @@ func (p *Partition) UpdateStartFiles(ctx context.Context, bounds layout.Bounds) 
 // updateStartFile replaces the start file of a remote segment with one for these offsets, or
 // removes it if there are none.
 func (p *Partition) updateStartFile(ctx context.Context, dir int, s Segment, offsets []uint64) error {
-	v, f, home := p.v, s.File, link{p.dir, s.Name()}
+	v := p.v
+	f := s.File
+	home := link{p.dir, s.Name()}
 	var content []byte
 	if len(offsets) > 0 {
 		ctx, cancel := context.WithTimeout(ctx, startFileTimeout)

@@ -129,7 +129,8 @@ func (s *startFiles) warnNoIndex(path string, err error) {
 // writePendingStartFile writes a start file for which the disk had no space before the segment was
 // truncated. If that fails, the broker's startup reads these ranges from the store.
 func (e *eviction) writePendingStartFile(content []byte) {
-	v, f := e.v, e.s.File
+	v := e.v
+	f := e.s.File
 	dir, err := v.openDir(e.p.dir)
 	if err == nil {
 		defer unix.Close(dir)
@@ -212,10 +213,12 @@ func openStartFile(dir int, name string, rec marker.Record) (openedStartFile, er
 	if unix.Fstat(fd, &st) == nil && st.Size <= smallStartFile {
 		content := make([]byte, st.Size)
 		if n, _ := file.ReadAt(content, 0); n == len(content) { // ReadStartFile reports any error
-			f.content, file = &content, bytes.NewReader(content)
+			f.content = &content
+			file = bytes.NewReader(content)
 		}
 	}
-	if f.StartFile, err = backing.ReadStartFile(file, rec); err != nil {
+	f.StartFile, err = backing.ReadStartFile(file, rec)
+	if err != nil {
 		_ = unix.Close(fd)
 	}
 	return f, err

@@ -36,7 +36,8 @@ func TestStartHasRoom(t *testing.T) {
 		t.Fatalf("the disk takes a file: %v", err)
 	}
 	f := w.segment("t-0", w.starts[3]).File
-	if f.OpenedBy(tid, false); !w.v.Starting(tid) || f.AdmitStart(tid) != nil {
+	f.OpenedBy(tid, false)
+	if !w.v.Starting(tid) || f.AdmitStart(tid) != nil {
 		t.Fatal("there is no room for a start")
 	}
 	w.do(w.v.WithRoom(caller, func() error { return create("snapshot") }))
@@ -107,7 +108,8 @@ func TestRehydrationGetsNoReserve(t *testing.T) {
 	had := w.startReserve()
 	tries := 0
 	big := func() error {
-		if tries++; tries == 3 {
+		tries++
+		if tries == 3 {
 			end()
 		}
 		return &reserve.Large{Err: unix.ENOSPC}

@@ -21,7 +21,8 @@ import (
 // one. An evicted segment switches to another copy.
 func (v *Volume) replaceUpload(ctx context.Context, f *File, rec marker.Record, own remote.Condition) (bool, error) {
 	f.mu.RLock()
-	state, same := f.state, f.rec == rec && len(f.links) > 0
+	state := f.state
+	same := f.rec == rec && len(f.links) > 0
 	f.mu.RUnlock()
 	switch {
 	case !same || own == remote.Usable:
@@ -41,7 +42,8 @@ func (v *Volume) replaceUpload(ctx context.Context, f *File, rec marker.Record, 
 	if !ok || err != nil {
 		return false, err
 	}
-	if next.Incarnation, err = v.owner.OwnIncarnation(rec); err != nil {
+	next.Incarnation, err = v.owner.OwnIncarnation(rec)
+	if err != nil {
 		return false, err
 	}
 	if err := v.switchCopy(ctx, copies, f, rec, next); err != nil {

@@ -159,7 +159,8 @@ func (s *straceReader) paths(args string, byFD bool) (out []string) {
 		s.fds[m[1]] = m[2]
 		name := m[3]
 		if fd := procFD.FindStringSubmatch(name); fd != nil && !byFD {
-			if out = append(out, s.fds[fd[1]]); s.fds[fd[1]] == "" {
+			out = append(out, s.fds[fd[1]])
+			if s.fds[fd[1]] == "" {
 				out = append(out[:len(out)-1], s.root+"/?")
 			}
 			continue

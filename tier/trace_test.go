@@ -186,7 +186,8 @@ func filling(run func(w *world) error) func(w *world) error {
 		said, ran := w.step, false
 		var err error
 		w.step = func(s string) {
-			if said(s); s == "rehydrate:fill:done" && !ran {
+			said(s)
+			if s == "rehydrate:fill:done" && !ran {
 				ran = true
 				err = run(w)
 			}

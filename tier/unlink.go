@@ -92,7 +92,8 @@ func (v *Volume) Unlink(d Dir, name string) error {
 		return sys.Unlink(d.FD, name, 0)
 	}
 	remote := l.file.state.remoteNamed()
-	st, was := l.stat, l.file.state
+	st := l.stat
+	was := l.file.state
 	l.file.adjustStat(&st)
 	if err := v.unlinkLocked(l); err != nil {
 		return internalError(err)

@@ -252,7 +252,8 @@ func (u *unlinkedFiles) describe(dir int, name string, leftovers map[string]mark
 	if err != nil {
 		var ok bool
 		if rec, ok = leftovers[name]; !ok {
-			n.state, n.why = Quarantined, "its marker cannot be read"
+			n.state = Quarantined
+			n.why = "its marker cannot be read"
 			u.log.Error("an unlinked segment that may be open is quarantined: reads of it fail", "upload", name, "reason", n.why)
 			return n
 		}

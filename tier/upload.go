@@ -113,7 +113,8 @@ func (p *Proof) Begin() (_ *Upload, err error) {
 	case !slices.Equal(sidecars, p.sidecars):
 		return nil, refuse(ReasonChanged)
 	}
-	if u.Record.Incarnation, err = u.p.ensureIncarnation(); err != nil {
+	u.Record.Incarnation, err = u.p.ensureIncarnation()
+	if err != nil {
 		return nil, err
 	}
 	return u, u.writeIntent()
@@ -128,7 +129,9 @@ func (p *Partition) ensureIncarnation() (marker.Incarnation, error) {
 		return marker.Incarnation{}, err
 	}
 	v.mu.RLock()
-	state, path, rules := p.state, p.path, v.broker
+	state := p.state
+	path := p.path
+	rules := v.broker
 	v.mu.RUnlock()
 	if state.Incarnation != "" {
 		inc, err := marker.ParseIncarnation(state.Incarnation)

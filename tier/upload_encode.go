@@ -35,7 +35,8 @@ func refuseWithoutKey(err error) error {
 
 // describe completes the content and the marker of a verified segment.
 func (u *Upload) describe(fd int, hasher *remote.Hasher) {
-	u.content.Topic, u.content.SpoolDir = u.p.Name().Topic, u.v.dirs.base
+	u.content.Topic = u.p.Name().Topic
+	u.content.SpoolDir = u.v.dirs.base
 	u.content.Log = hasher.Body(sys.Reader(fd), u.Record.Size)
 	u.Record = u.content.Describe(u.Record)
 }
@@ -76,7 +77,8 @@ func (u *Upload) encode(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	u.encoded, u.Record = encoded, encoded.Record
+	u.encoded = encoded
+	u.Record = encoded.Record
 	for _, b := range encoded.Bodies {
 		u.Objects = append(u.Objects, UploadObject{Body: b.Body, Log: b.Suffix == storefmt.LogSuffix, suffix: b.Suffix})
 	}

@@ -28,7 +28,8 @@ func (u *Upload) prepareUnverified(ctx context.Context, fd int, size int64, s Se
 	if err := u.markSuspect(s); err != nil {
 		return err
 	}
-	hasher, blocks := remote.NewHasher(), new(segment.SumsWriter)
+	hasher := remote.NewHasher()
+	blocks := new(segment.SumsWriter)
 	r := sys.WithContext(ctx, io.NewSectionReader(sys.Reader(fd), 0, size))
 	n, err := io.CopyBuffer(io.MultiWriter(hasher, blocks), r, make([]byte, 1<<20))
 	switch {
@@ -37,7 +38,8 @@ func (u *Upload) prepareUnverified(ctx context.Context, fd int, size int64, s Se
 	case n != size || u.file.changes.Load() != u.changes:
 		return refuse(ReasonWriting)
 	}
-	u.Odd, u.sparse = &NotWhole{why}, true
+	u.Odd = &NotWhole{why}
+	u.sparse = true
 	u.Record = marker.Record{Start: s.Start, End: s.Next - 1, Size: size, LogHash: hasher.Digest()}
 	u.content.Sums = blocks
 	u.describe(fd, hasher)

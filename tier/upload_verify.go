@@ -46,7 +46,8 @@ func (v *Volume) Prove(ctx context.Context, p *Partition, s Segment) (_ *Proof, 
 		return nil, refuse(reason)
 	}
 	u.broker = v.Broker()
-	if u.content.Key, err = activeKey(ctx, v.opt.Store); err != nil {
+	u.content.Key, err = activeKey(ctx, v.opt.Store)
+	if err != nil {
 		return nil, err
 	}
 	if err := v.reserve.RoomForStep(); err != nil {
@@ -56,7 +57,8 @@ func (v *Volume) Prove(ctx context.Context, p *Partition, s Segment) (_ *Proof, 
 		return nil, err
 	}
 	var idle bool
-	if u.changes, idle = s.File.changesIfIdle(); !idle {
+	u.changes, idle = s.File.changesIfIdle()
+	if !idle {
 		return nil, refuse(ReasonWriting)
 	}
 	if p.failedVerification(s, u.changes) {
@@ -188,7 +190,8 @@ func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 	r := io.TeeReader(sys.WithContext(ctx, io.NewSectionReader(sys.Reader(fd), 0, st.Size)), hasher)
 	next := s.Start
 	sum, err := segment.Walk(r, st.Size, s.Start, u.broker.Format(), func(b segment.Batch) error {
-		u.sparse, next = u.sparse || b.Cleaned || b.Base != next, b.Last+1
+		u.sparse = u.sparse || b.Cleaned || b.Base != next
+		next = b.Last + 1
 		return index.Visit(b)
 	})
 	switch {
@@ -232,7 +235,8 @@ func (u *Upload) newIndexVerifier(size int64) *backing.IndexVerifier {
 		f := u.content.Others[i]
 		raw = make([]byte, f.Size)
 		if n, _ := f.R.ReadAt(raw, 0); n < len(raw) {
-			raw, u.content.Others = nil, slices.Delete(u.content.Others, i, i+1)
+			raw = nil
+			u.content.Others = slices.Delete(u.content.Others, i, i+1)
 		}
 	}
 	return backing.NewIndexVerifier(raw, size, u.broker.Format())

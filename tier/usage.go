@@ -49,7 +49,9 @@ func (f *File) Usage() (Usage, error) {
 	}
 	m.usage = Usage{Size: st.Size, Allocated: st.Blocks * 512, Modified: time.Unix(st.Mtim.Unix())}
 	m.usage.Created = creationTime(fd, m.usage.Modified)
-	m.changes, m.state, m.valid = changes, state, idle
+	m.changes = changes
+	m.state = state
+	m.valid = idle
 	return m.usage, nil
 }
 

@@ -212,7 +212,8 @@ func (p *flushBackoff) active(now time.Time) bool {
 
 func (p *flushBackoff) failed(now time.Time) time.Duration {
 	for {
-		last, next := p.last.Load(), &flushFailure{backoff: flushBackoffMin}
+		last := p.last.Load()
+		next := &flushFailure{backoff: flushBackoffMin}
 		if last != nil {
 			next.backoff = min(2*last.backoff, flushBackoffMax)
 		}

@@ -74,7 +74,8 @@ func (u *uploader) runAttempt(ctx context.Context, q *partitionQueue, a *attempt
 	began := time.Now()
 	r = result{q: q, a: a}
 	defer func() { r.took = time.Since(began) }()
-	if r.staggeredUntil = u.staggeredUntil(a); !r.staggeredUntil.IsZero() {
+	r.staggeredUntil = u.staggeredUntil(a)
+	if !r.staggeredUntil.IsZero() {
 		return r
 	}
 	if a.upload == nil {
@@ -84,21 +85,26 @@ func (u *uploader) runAttempt(ctx context.Context, q *partitionQueue, a *attempt
 			u.keepVerified(ctx, &r)
 			return r
 		}
-		a.upload, a.sent = up, nil
+		a.upload = up
+		a.sent = nil
 	}
-	r.prepared, r.marker, r.unverified = true, a.upload.Record, a.upload.Odd
+	r.prepared = true
+	r.marker = a.upload.Record
+	r.unverified = a.upload.Odd
 	if s, ok := u.nextToVerify(q, a); ok {
 		r.next = u.verifyNext(ctx, a.p, s)
 	}
 	a.activity.touch()
-	if r.err = u.send(ctx, a); r.err == nil {
+	r.err = u.send(ctx, a)
+	if r.err == nil {
 		r.adopted = len(a.upload.Objects) == 0
 		r.err = a.upload.Commit()
 		a.close()
 		return r
 	}
 	r.claimed = claimedUntil(r.err)
-	if r.store = ctx.Err() == nil && r.claimed.IsZero() && !permanent(r.err); !r.store {
+	r.store = ctx.Err() == nil && r.claimed.IsZero() && !permanent(r.err)
+	if !r.store {
 		if err := a.abort(); err != nil {
 			r.err = fmt.Errorf("%w; its upload intent remains until the next mount: %v", r.err, err)
 		}
@@ -238,7 +244,8 @@ func (u *uploader) addReference(ctx context.Context, a *attempt, features objsto
 }
 
 func (u *uploader) sendObject(ctx context.Context, a *attempt, i int, features objstore.Features) error {
-	opt, o := &u.b.opt, a.upload.Objects[i]
+	opt := &u.b.opt
+	o := a.upload.Objects[i]
 	put := objstore.PutOptions{IfAbsent: opt.ConditionalWrites && features.ConditionalPut, Metadata: o.Metadata}
 	if o.Log {
 		put.StorageClass = opt.StorageClass

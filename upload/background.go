@@ -220,7 +220,8 @@ func (b *Background) keepOwnership(ctx context.Context) {
 		switch {
 		case err == nil:
 			b.becameOwner()
-			n, delay = -1, tier.SignInterval
+			n = -1
+			delay = tier.SignInterval
 		case errors.Is(err, tier.ErrNotOwner):
 			b.notTheOwner(err)
 			delay = min(disownedMin<<min(n, 10), disownedMax)
@@ -242,7 +243,10 @@ func (b *Background) becameOwner() {
 	b.mu.Lock()
 	changed := b.refused || !b.wasOwner
 	regained := b.refused
-	b.unknownSince, b.ownerErr, b.refused, b.wasOwner = time.Time{}, nil, false, true
+	b.unknownSince = time.Time{}
+	b.ownerErr = nil
+	b.refused = false
+	b.wasOwner = true
 	b.mu.Unlock()
 	alert.Clear(b.opt.Log, "owner check")
 	if regained {
@@ -272,7 +276,9 @@ func (b *Background) ownerUnknown(err error) {
 func (b *Background) notTheOwner(err error) {
 	b.mu.Lock()
 	first := !b.refused
-	b.unknownSince, b.ownerErr, b.refused = time.Time{}, nil, true
+	b.unknownSince = time.Time{}
+	b.ownerErr = nil
+	b.refused = true
 	b.mu.Unlock()
 	if first {
 		b.opt.Log.Error("this mount is not the volume's owner: nothing is uploaded, evicted or deleted; reads continue", "err", err)

@@ -63,7 +63,8 @@ func (k *housekeeper) replaceUploads(ctx context.Context, stored *tier.Stored, p
 			if object := reg.Key(rec, storefmt.LogSuffix); object <= from || object > r.At {
 				continue // another pass counts it
 			}
-			if r.Missing++; r.First == "" {
+			r.Missing++
+			if r.First == "" {
 				r.First = reg.Path + "/" + backing.SegmentName(rec.Start)
 			}
 		}

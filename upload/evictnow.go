@@ -74,10 +74,12 @@ func (b *Background) EvictNow(ctx context.Context, topics func(string) bool, all
 	for _, t := range r.targets {
 		b.uploader.makeUrgent(t.p)
 	}
-	r.progress, r.noticed = progress, time.Now()
+	r.progress = progress
+	r.noticed = time.Now()
 	b.opt.Volume.AskAgain()
 	for {
-		uploaded, changed := b.uploader.changed.wait(), b.changed.wait()
+		uploaded := b.uploader.changed.wait()
+		changed := b.changed.wait()
 		if err := b.blocked(); err != nil {
 			return r.result, err
 		}

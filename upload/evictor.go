@@ -114,7 +114,8 @@ func (e *evictor) evictDue(ctx context.Context, p *tier.Partition, pass *pass) {
 	now := time.Now()
 	segs, until := withoutRehydrated(segs, now)
 	n, next := rule.surplus(segs, e.partitionCounts[p.Name().Topic], now)
-	state.due, state.bySize = earlier(next, until), rule.Size != Unlimited
+	state.due = earlier(next, until)
+	state.bySize = rule.Size != Unlimited
 	if state.notBefore.After(now) || !e.b.mayAct() {
 		state.due = now // the next tick tries again
 		return

@@ -66,9 +66,11 @@ func (r *request) predict(t *target, pass *pass) {
 		}
 		var why layout.Reason
 		if s.State == tier.Local {
-			switch why = r.b.uploader.reasonLocal(t.p, s); {
+			why = r.b.uploader.reasonLocal(t.p, s)
+			switch {
 			case !slices.Contains([]layout.Reason{tier.ReasonNotYet, ReasonTurn, ReasonElsewhere}, why):
-				floor, failing = tier.ReasonFloor, failing || why == ReasonFailing
+				floor = tier.ReasonFloor
+				failing = failing || why == ReasonFailing
 			case !failing && r.b.unreachableReason() == "":
 				why = ""
 				r.result.Uploaded.add(w.bytes)

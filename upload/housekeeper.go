@@ -131,7 +131,8 @@ func (k *housekeeper) waitForIdle(ctx context.Context, comparison *backing.Compa
 
 // pass runs as much of a comparison as the request quota allows, and logs the results and the cost.
 func (k *housekeeper) pass(ctx context.Context, comparison backing.Comparison, orphans *share.Deletions) {
-	v, log := k.b.opt.Volume, k.b.opt.Log
+	v := k.b.opt.Volume
+	log := k.b.opt.Log
 	began := time.Now()
 	r, err := k.compare(objstore.WithPriority(ctx, objstore.Housekeeping), comparison, orphans)
 	if ctx.Err() != nil {
@@ -147,7 +148,8 @@ func (k *housekeeper) pass(ctx context.Context, comparison backing.Comparison, o
 		return
 	}
 	comparison.At = r.At
-	if comparison.Missing += r.Missing; comparison.First == "" {
+	comparison.Missing += r.Missing
+	if comparison.First == "" {
 		comparison.First = r.First
 	}
 	comparison.SharedBytes += r.SharedBytes
@@ -178,7 +180,9 @@ func recordProgress(h *backing.Housekeeping, comparison backing.Comparison, whol
 		h.Swept = comparison.Began
 	}
 	if comparison.Verify {
-		h.Verified, h.Missing, h.First = comparison.Began, comparison.Missing, comparison.First
+		h.Verified = comparison.Began
+		h.Missing = comparison.Missing
+		h.First = comparison.First
 	}
 }
 

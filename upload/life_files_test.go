@@ -87,7 +87,8 @@ func (m *life) open(dir, name string) *lifeHandle {
 		if err != nil {
 			return err
 		}
-		if h.fd, err = e.Handle.Open(m.root, unix.O_RDWR); err != nil {
+		h.fd, err = e.Handle.Open(m.root, unix.O_RDWR)
+		if err != nil {
 			e.File.Release()
 			return err
 		}

@@ -171,7 +171,8 @@ func (m *life) uploadStep(t *rapid.T) {
 		proof := u.proof
 		u.proof = nil
 		m.background("begin", func() (err error) {
-			if u.up, err = proof.Begin(); err != nil {
+			u.up, err = proof.Begin()
+			if err != nil {
 				done()
 			}
 			return err

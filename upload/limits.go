@@ -22,7 +22,8 @@ type Tuning struct {
 // partition. Running uploads continue at the new rate.
 func (b *Background) Tune(t Tuning) {
 	o := *b.options()
-	o.Concurrency, o.Bandwidth = cmp.Or(max(t.Concurrency, 0), o.Concurrency), cmp.Or(max(t.Bandwidth, 0), Unlimited)
+	o.Concurrency = cmp.Or(max(t.Concurrency, 0), o.Concurrency)
+	o.Bandwidth = cmp.Or(max(t.Bandwidth, 0), Unlimited)
 	o.Retention.DiskHigh, o.Retention.DiskLow = t.DiskHigh, t.DiskLow
 	b.tuned.Store(&o)
 	setRate(b.uploader.limiter, o.Bandwidth)

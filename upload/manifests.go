@@ -175,12 +175,14 @@ func (m *Manifests) followKey(ctx context.Context) error {
 	if err != nil || key == m.key {
 		return err
 	}
-	m.key, m.volumeStale = key, m.volumeStale || m.summary != 0
+	m.key = key
+	m.volumeStale = m.volumeStale || m.summary != 0
 	m.b.opt.Volume.Deleted().Wake()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for p, w := range m.written {
-		m.written[p], m.due[p] = written{next: w.next}, struct{}{}
+		m.written[p] = written{next: w.next}
+		m.due[p] = struct{}{}
 	}
 	return nil
 }
@@ -195,7 +197,8 @@ func (m *Manifests) partitions(ctx context.Context, confirmed func() error) (cha
 			news, err := m.publish(ctx, p, confirmed)
 			m.mu.Lock()
 			defer m.mu.Unlock()
-			if changed = changed || news; err == nil {
+			changed = changed || news
+			if err == nil {
 				delete(m.due, p)
 			}
 			return err
@@ -266,7 +269,9 @@ func (m *Manifests) volume(ctx context.Context, confirmed func() error, last boo
 	if err := put(ctx, m.b.opt.Store, key, *manifest); err != nil {
 		return err
 	}
-	m.stored, m.volumeStale, m.summary = m.stored || len(manifest.Partitions) > 0, false, summary
+	m.stored = m.stored || len(manifest.Partitions) > 0
+	m.volumeStale = false
+	m.summary = summary
 	return nil
 }
 

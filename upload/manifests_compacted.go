@@ -45,7 +45,8 @@ func (m *Manifests) awaitRound(ctx context.Context, pause time.Duration) bool {
 		events, later := pace.events(uploaded)
 		m.exclusively(ctx, func() {
 			if len(m.unsettled) == 0 && !m.required { // Sync may postpone one at any time
-				events, later = nil, time.Time{}
+				events = nil
+				later = time.Time{}
 			}
 		})
 		select {
@@ -70,7 +71,8 @@ func (m *Manifests) settle(ctx context.Context) {
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
 	m.retryUnsettled()
 	changed, err := m.partitions(ctx, sync.OnceValue(func() error { return m.b.opt.Volume.CheckOwner(ctx) }))
-	if m.volumeStale = m.volumeStale || changed; err != nil {
+	m.volumeStale = m.volumeStale || changed
+	if err != nil {
 		m.report(ctx, err)
 	}
 }

@@ -92,7 +92,8 @@ func TestSharingRatio(t *testing.T) {
 					if math.Abs(got.Ratio-c.ratio) > 0.25*(c.ratio-1) {
 						t.Errorf("volume %d measures %.2f, want %v", i, got.Ratio, c.ratio)
 					}
-					if want.Ratio = got.Ratio; c.cause == "" && got.Diverged != nil || c.cause != "" && (len(got.Diverged) != 1 || got.Diverged[0] != want) {
+					want.Ratio = got.Ratio
+					if c.cause == "" && got.Diverged != nil || c.cause != "" && (len(got.Diverged) != 1 || got.Diverged[0] != want) {
 						t.Errorf("volume %d reports %+v, want %+v", i, got.Diverged, want)
 					}
 					if metric := p.b.Snapshot().SharingRatio; metric != got.Ratio {

@@ -211,7 +211,8 @@ func TestOutageOfTenMinutes(t *testing.T) {
 		// that takes under a minute, plus ten seconds until the first retry.
 		over := time.Now().Add(time.Second)
 		for w.b.Status().LagBytes > 0 {
-			if w.after(time.Second); time.Since(over) > 2*time.Minute {
+			w.after(time.Second)
+			if time.Since(over) > 2*time.Minute {
 				t.Fatalf("%v after the outage: %+v", time.Since(over), w.b.Status())
 			}
 		}

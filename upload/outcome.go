@@ -84,7 +84,8 @@ func (u *uploader) succeeded(r result) {
 	u.mu.Lock()
 	over := u.outage
 	r.q.recovered()
-	u.outage, u.succeededAt = outage{}, time.Now()
+	u.outage = outage{}
+	u.succeededAt = time.Now()
 	u.mu.Unlock()
 	if over.logged {
 		opt.Log.Info("uploads have recovered", "failed", over.failures)
@@ -137,9 +138,11 @@ const tooLargeBackoffMax = 5 * time.Minute
 // failed schedules another try. If the store itself is at fault, all partitions wait for it.
 func (u *uploader) failed(r result) {
 	opt := &u.b.opt
-	outage, longest := r.store, opt.BackoffMax
+	outage := r.store
+	longest := opt.BackoffMax
 	if errors.Is(r.err, objstore.ErrTooLarge) {
-		outage, longest = false, max(longest, tooLargeBackoffMax)
+		outage = false
+		longest = max(longest, tooLargeBackoffMax)
 	}
 	opt.Metrics.Failed(objstore.Class(r.err))
 	now := time.Now()
@@ -158,7 +161,8 @@ func (u *uploader) failed(r result) {
 	if shouldLog {
 		q.logged = now
 		if outage {
-			u.logged, u.outage.logged = now, true
+			u.logged = now
+			u.outage.logged = true
 		}
 	}
 	all := u.outage.failures

@@ -81,7 +81,9 @@ func (q *partitionQueue) advance(r result, now time.Time) bool {
 		delete(q.rejected, q.next.Start)
 		q.waiting--
 	}
-	q.next, q.following, q.queuedSince = q.following[0], q.following[1:], now
+	q.next = q.following[0]
+	q.following = q.following[1:]
+	q.queuedSince = now
 	q.recovered()
 	return true
 }
@@ -94,7 +96,8 @@ func (q *partitionQueue) update(segs []tier.Segment, now time.Time, event bool) 
 	same := len(waiting) > 0 && q.waiting > 0 && waiting[0].File == q.next.File && waiting[0].Start == q.next.Start
 	q.waiting = len(waiting)
 	if q.waiting > 0 {
-		q.next, q.following = waiting[0], slices.Clone(waiting[1:min(q.waiting, 2+q.waiting/backlogDivisor)])
+		q.next = waiting[0]
+		q.following = slices.Clone(waiting[1:min(q.waiting, 2+q.waiting/backlogDivisor)])
 	}
 	if !same {
 		q.queuedSince = now
@@ -156,15 +159,22 @@ func (q *partitionQueue) prune(segs []tier.Segment) {
 
 // recovered clears failures and refusals.
 func (q *partitionQueue) recovered() {
-	q.failures, q.failingSince, q.lastFailure, q.lastTry, q.lastErr = 0, time.Time{}, time.Time{}, time.Time{}, nil
-	q.refused, q.refusedSince, q.notBefore = "", time.Time{}, time.Time{}
+	q.failures = 0
+	q.failingSince = time.Time{}
+	q.lastFailure = time.Time{}
+	q.lastTry = time.Time{}
+	q.lastErr = nil
+	q.refused = ""
+	q.refusedSince = time.Time{}
+	q.notBefore = time.Time{}
 }
 
 func (q *partitionQueue) refuse(why layout.Reason, now, again time.Time) {
 	if q.refused == "" {
 		q.refusedSince = now
 	}
-	q.refused, q.notBefore = why, again
+	q.refused = why
+	q.notBefore = again
 }
 
 // fail records the failure of a try that started at began, and schedules the next try.
@@ -173,9 +183,13 @@ func (q *partitionQueue) fail(err error, began, now time.Time, most time.Duratio
 		q.failingSince = now
 	}
 	q.failures++
-	q.lastFailure, q.lastTry, q.lastErr = now, began, err
-	q.notBefore, q.queuedSince = now.Add(backoff(q.failures-1, most)), now
-	q.refused, q.refusedSince = "", time.Time{}
+	q.lastFailure = now
+	q.lastTry = began
+	q.lastErr = err
+	q.notBefore = now.Add(backoff(q.failures-1, most))
+	q.queuedSince = now
+	q.refused = ""
+	q.refusedSince = time.Time{}
 }
 
 func (q *partitionQueue) reject(s tier.Segment, changes int64, why layout.Reason, postponed bool) {
@@ -195,7 +209,8 @@ func (q *partitionQueue) deferToClaim(a *attempt, until, now time.Time) {
 	delay := max(claimBackoff, 2*q.rejected[a.s.Start].backoff)
 	q.reject(a.s, a.changes, ReasonElsewhere, true)
 	r := q.rejected[a.s.Start]
-	r.backoff, r.verified = delay, a.verified
+	r.backoff = delay
+	r.verified = a.verified
 	r.until = now.Add(max(time.Second, min(delay, until.Sub(now))))
 	q.rejected[a.s.Start] = r
 }

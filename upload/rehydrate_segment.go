@@ -114,10 +114,14 @@ func (r *rehydration) stayed(s storedSegment, why layout.Reason) {
 // fetch downloads a segment, or returns why it stays remote. It retries while the store is failing,
 // for up to rehydrateTimeout without progress.
 func (r *rehydration) fetch(ctx context.Context, s storedSegment) (layout.Reason, error) {
-	received, furthest, since := int64(0), int64(0), time.Now()
+	received := int64(0)
+	furthest := int64(0)
+	since := time.Now()
 	pace := func(ctx context.Context, n int) error {
-		if received += int64(n); received > furthest { // a retry that fails at the same offset is no progress
-			furthest, since = received, time.Now()
+		received += int64(n)
+		if received > furthest { // a retry that fails at the same offset is no progress
+			furthest = received
+			since = time.Now()
 		}
 		r.progress(int64(n))
 		return r.pace(ctx, n)

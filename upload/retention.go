@@ -52,7 +52,8 @@ const ReasonTopicUnknown layout.Reason = "topic settings not known yet"
 // rule returns the local retention of a partition, and the reason for the segments that it keeps.
 func (b *Background) rule(p *tier.Partition) (rule Rule, keeps layout.Reason) {
 	r := &b.opt.Retention
-	rule, known := r.For(p.Name().Topic), true
+	rule = r.For(p.Name().Topic)
+	known := true
 	if r.ForPartition != nil && rule.Tiered {
 		rule, known = r.ForPartition(p, rule)
 	}

@@ -41,7 +41,8 @@ func (b *Background) announce(ctx context.Context) {
 		if err != nil && ctx.Err() == nil {
 			b.opt.Log.Debug("cannot list the other volumes of the sharing group; retrying", "err", err)
 		} else if shares {
-			wait, next = next, min(2*next, tier.AnnounceInterval)
+			wait = next
+			next = min(2*next, tier.AnnounceInterval)
 			if len(b.opt.Volume.GroupMembers()) == 0 {
 				wait = min(wait, share.AloneInterval)
 			}
@@ -105,7 +106,9 @@ func (u *uploader) skipStaggerLocked(q *partitionQueue, now time.Time) {
 	q.skipStaggerUntil = now.Add(share.StaggerWindow) // covers the stagger delay of every segment sealed so far
 	maps.DeleteFunc(q.rejected, func(_ uint64, r rejection) bool { return r.reason == ReasonTurn })
 	if q.refused == ReasonTurn {
-		q.refused, q.refusedSince, q.notBefore = "", time.Time{}, time.Time{}
+		q.refused = ""
+		q.refusedSince = time.Time{}
+		q.notBefore = time.Time{}
 		u.wakeup.wake()
 	}
 }

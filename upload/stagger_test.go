@@ -54,7 +54,8 @@ func TestReplicasTakeTurns(t *testing.T) {
 		var mu sync.Mutex
 		requests := map[string]int{}
 		w.store.SetHook(func(_ context.Context, op, key string) error {
-			if mu.Lock(); strings.Contains(key, "/_shared/c/a-") {
+			mu.Lock()
+			if strings.Contains(key, "/_shared/c/a-") {
 				requests[op]++
 			}
 			mu.Unlock()

@@ -109,7 +109,8 @@ func (u *uploader) waitOf(p *tier.Partition) uploadWait {
 	w.start = q.next.Start
 	claimed := q.rejected[w.start].reason == ReasonElsewhere
 	if claimed { // the other volume's progress is unknown, but its claim expires
-		w.why, w.timeout = ReasonElsewhere, share.DefaultClaimTTL+stallTimeout
+		w.why = ReasonElsewhere
+		w.timeout = share.DefaultClaimTTL + stallTimeout
 	}
 	switch {
 	case q.busy:

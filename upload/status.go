@@ -149,7 +149,8 @@ func (b *Background) stalled(s *Status, now time.Time) (bool, string) {
 		return false, ""
 	}
 	b.mu.Lock()
-	unknownSince, ownerErr := b.unknownSince, b.ownerErr
+	unknownSince := b.unknownSince
+	ownerErr := b.ownerErr
 	b.mu.Unlock()
 	since, unreachable := b.opt.Away()
 	switch long, why := b.uploader.stall(now); {
@@ -176,8 +177,11 @@ type survey struct {
 
 func newSurvey(b *Background, pass *pass) *survey {
 	s := &survey{b: b, now: time.Now(), topics: map[string]*Topic{}, pass: pass}
-	s.Segments, s.Bytes, s.NotEvictable = map[string]int64{}, map[string]int64{}, map[layout.Reason]Amount{}
-	s.WaitingSince, s.Strays = map[layout.Reason]time.Time{}, map[string]int64{}
+	s.Segments = map[string]int64{}
+	s.Bytes = map[string]int64{}
+	s.NotEvictable = map[layout.Reason]Amount{}
+	s.WaitingSince = map[layout.Reason]time.Time{}
+	s.Strays = map[string]int64{}
 	return s
 }
 

@@ -35,7 +35,8 @@ func (b *Background) Stays(p *tier.Partition, all []Segment) []*Stay {
 			stay.Until = lastRecord(s.Segment, now).Add(rule.Age)
 		}
 		if at := s.File.Recalled(); !at.IsZero() && now.Before(at.Add(rehydratedRetention)) {
-			stay.Until, stay.Recalled = at.Add(rehydratedRetention), true
+			stay.Until = at.Add(rehydratedRetention)
+			stay.Recalled = true
 		} else if !stay.Until.IsZero() {
 			if stay.Until.Before(before) {
 				stay.Until = before

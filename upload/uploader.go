@@ -163,7 +163,8 @@ func (u *uploader) refresh(p *tier.Partition, event bool) (scanned int) {
 		delete(u.queues, p)
 	}
 	u.b.opt.Metrics.Queue(u.backlog)
-	waits, next := q.waiting > 0 && !q.busy, q.next
+	waits := q.waiting > 0 && !q.busy
+	next := q.next
 	u.mu.Unlock()
 	if drop != nil {
 		u.abort(drop)
@@ -295,7 +296,8 @@ func (u *uploader) start(ctx context.Context, q *partitionQueue) {
 	}
 	a.skipStagger = q.skipStaggerUntil.After(time.Now())
 	a.activity, q.activity = activity{began: time.Now()}, &a.activity
-	q.busy, q.urgency = true, objstore.NewUrgency(objstore.Ordinary)
+	q.busy = true
+	q.urgency = objstore.NewUrgency(objstore.Ordinary)
 	if q.urgentUntil.After(time.Now()) {
 		q.urgency.Raise(objstore.Pressed)
 	}

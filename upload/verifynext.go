@@ -70,8 +70,10 @@ func (v *nextVerification) drop() {
 // takeVerified returns the result of the verification that was started earlier, and waits for it if
 // necessary.
 func (a *attempt) takeVerified() (*tier.Proof, error) {
-	proof, next := a.verified, a.verifying
-	a.verified, a.verifying = nil, nil
+	proof := a.verified
+	next := a.verifying
+	a.verified = nil
+	a.verifying = nil
 	if proof != nil {
 		return proof, nil
 	}

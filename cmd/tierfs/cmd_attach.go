@@ -117,7 +117,8 @@ func (r *attachRequest) parse(f *pflag.FlagSet) (err error) {
 	if err := r.checkForm(f); err != nil {
 		return err
 	}
-	if r.TopicIDs, _, err = kafkaconf.ReadTopics(r.topicIDs); err != nil {
+	r.TopicIDs, _, err = kafkaconf.ReadTopics(r.topicIDs)
+	if err != nil {
 		return err
 	}
 	for _, value := range r.topicIDs {
@@ -125,7 +126,8 @@ func (r *attachRequest) parse(f *pflag.FlagSet) (err error) {
 			r.NamedIDs = append(r.NamedIDs, topic)
 		}
 	}
-	if r.Rename, err = pairs("--rename", "OLD=NEW", r.renames); err != nil {
+	r.Rename, err = pairs("--rename", "OLD=NEW", r.renames)
+	if err != nil {
 		return err
 	}
 	for old, name := range r.Rename {
@@ -133,11 +135,13 @@ func (r *attachRequest) parse(f *pflag.FlagSet) (err error) {
 			return fmt.Errorf("--rename %s=%s: a topic name has up to 249 letters, digits, '.', '_' and '-'", old, name)
 		}
 	}
-	if r.TopicConfigs, err = pairs("--topic-config", "KEY=VALUE", r.topicConfigs); err != nil {
+	r.TopicConfigs, err = pairs("--topic-config", "KEY=VALUE", r.topicConfigs)
+	if err != nil {
 		return err
 	}
 	if f.Changed("until") {
-		if r.Until, err = control.ParseTime(r.UntilText, time.Now().UTC()); err != nil {
+		r.Until, err = control.ParseTime(r.UntilText, time.Now().UTC())
+		if err != nil {
 			return fmt.Errorf("--until: %w", err)
 		}
 	}
@@ -165,15 +169,18 @@ func (r *attachRequest) checkForm(f *pflag.FlagSet) error {
 	case hasMounts && (r.generate || r.execute):
 		return errors.New("--generate and --execute take no MOUNTPOINT; `tierfs attach --plan FILE MOUNTPOINT` is the step between them")
 	case r.generate:
-		form, unused = "--generate", []string{"execute", "discard", "dry-run"}
+		form = "--generate"
+		unused = []string{"execute", "discard", "dry-run"}
 	case r.execute:
-		form, unused = "--execute", slices.Concat(planningFlags, []string{"discard", "dry-run"})
+		form = "--execute"
+		unused = slices.Concat(planningFlags, []string{"discard", "dry-run"})
 	case r.planFile != "" && r.dryRun:
 		form, unused = "--plan --dry-run", except("plan", "dry-run", "json")
 	case r.planFile != "":
 		form, unused = "--plan without --execute", except("plan", "discard", "json")
 	case hasMounts:
-		form, unused = "a MOUNTPOINT, which tells its own store", []string{"target-store"}
+		form = "a MOUNTPOINT, which tells its own store"
+		unused = []string{"target-store"}
 	case !r.dryRun && r.BootstrapServers != "":
 		return errors.New("name the MOUNTPOINT of each broker; if the brokers are on other machines, begin with --generate")
 	}

@@ -36,7 +36,9 @@ func printPlan(w io.Writer, plan *attachplan.Plan) {
 	for _, t := range plan.Topics {
 		var offsets, referenced, copied int64
 		for _, p := range t.Partitions {
-			offsets, referenced, copied = offsets+p.End-p.Start, referenced+p.ReferencedBytes, copied+p.CopiedBytes
+			offsets = offsets + p.End - p.Start
+			referenced = referenced + p.ReferencedBytes
+			copied = copied + p.CopiedBytes
 		}
 		fmt.Fprintf(table, "%s%s\t%d\t%d\t%d\t%s\t%s\t%s\t%s\n", t.Name, when(t.Name != t.SourceName, " (was "+t.SourceName+")"), len(t.Partitions),
 			len(t.Partitions[0].Replicas), offsets, human.Size(referenced), human.Size(copied), orElse(t.Configs["cleanup.policy"], "-"), orElse(t.Configs["retention.ms"], "-"))
@@ -61,7 +63,9 @@ func savedAt(t time.Time) string { return fmt.Sprintf("%s (%s)", ago(t), t.UTC()
 
 func sumPartitions(partitions []attach.PartitionResult) (missing, aborted, findings int64) {
 	for _, p := range partitions {
-		missing, aborted, findings = missing+p.Missing, aborted+int64(len(p.Aborted)), findings+int64(len(p.Findings))
+		missing = missing + p.Missing
+		aborted = aborted + int64(len(p.Aborted))
+		findings = findings + int64(len(p.Findings))
 	}
 	return missing, aborted, findings
 }
@@ -122,7 +126,8 @@ func (p *program) printAttached(r *attachRequest, report *attach.Report) error {
 		fmt.Fprintln(w, "note: "+note)
 	}
 	printNotApplied(w, report.NotApplied)
-	problems, groups := slices.Clone(report.Problems), 0
+	problems := slices.Clone(report.Problems)
+	groups := 0
 	for _, g := range report.Groups {
 		if g.Kept > 0 {
 			fmt.Fprintf(w, "note: group %q already has other offsets in %s, which were not changed\n", g.Name, quantity(g.Kept, "partition"))
@@ -184,7 +189,8 @@ func brokerList(nodes []int32) string {
 
 // printPrepared prints what the mounts have prepared, and the command that creates the topics.
 func (p *program) printPrepared(r *attachRequest, plan *attachplan.Plan, mounts []attach.Mount, results []attach.MountResult) error {
-	w, others := r.textOutput(p), plan.Nodes()
+	w := r.textOutput(p)
+	others := plan.Nodes()
 	for _, m := range results {
 		fmt.Fprintf(w, "%s: prepared %s for broker %d\n", m.Mountpoint, quantity(len(m.Partitions), "partition"), m.Node)
 		others = slices.DeleteFunc(others, func(node int32) bool { return node == m.Node })

@@ -179,7 +179,8 @@ func (r *attachRequest) settingsOf(p *program, url string) (*config.Config, erro
 // showProposal prints or saves a plan that is not carried out. It fails if a topic is left out,
 // or if the plan is incomplete.
 func (p *program) showProposal(r *attachRequest, proposal *attach.Proposal) error {
-	out, plan := r.textOutput(p), proposal.Plan
+	out := r.textOutput(p)
+	plan := proposal.Plan
 	if len(plan.Topics) > 0 {
 		printPlan(out, plan)
 	}

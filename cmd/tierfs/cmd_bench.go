@@ -64,8 +64,10 @@ func (p *program) benchCommand() *cobra.Command {
 		if err != nil {
 			return exitcode.Usage(fmt.Errorf("--size %q %w; write it like 512MiB", *amount, err))
 		}
-		o.Size, o.Dir = int64(bytes), cmp.Or(o.Dir, os.Getenv("TMPDIR"), "/var/tmp")
-		if o.Settings, err = p.storeSettings(flags, args); err != nil {
+		o.Size = int64(bytes)
+		o.Dir = cmp.Or(o.Dir, os.Getenv("TMPDIR"), "/var/tmp")
+		o.Settings, err = p.storeSettings(flags, args)
+		if err != nil {
 			return err
 		}
 		plan, err := bench.NewPlan(o, storeconn.URL)

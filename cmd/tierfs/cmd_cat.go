@@ -105,9 +105,11 @@ func (r *catRequest) parse(f *pflag.FlagSet) error {
 			return fmt.Errorf("--%s is empty; give a value, or omit the flag", name)
 		}
 	}
-	r.Raw, r.Uncommitted = r.format == "raw", r.isolation == "read_uncommitted"
+	r.Raw = r.format == "raw"
+	r.Uncommitted = r.isolation == "read_uncommitted"
 	size, err := config.ParseBytes(r.maxBatch)
-	switch r.MaxBatchSize = int(size); {
+	r.MaxBatchSize = int(size)
+	switch {
 	case r.partition < 0 || r.offset < 0:
 		return errors.New("--partition and --offset must not be negative")
 	case f.Changed("count") && r.Count < 1:
@@ -129,7 +131,8 @@ func (r *catRequest) parse(f *pflag.FlagSet) error {
 	if err != nil {
 		return err
 	}
-	if r.TopicID = ids[r.Topic]; r.TopicID == "" && len(r.topicIDs) > 0 {
+	r.TopicID = ids[r.Topic]
+	if r.TopicID == "" && len(r.topicIDs) > 0 {
 		return fmt.Errorf("--topic-id %s has no id for the topic %s", strings.Join(r.topicIDs, " "), r.Topic)
 	}
 	return r.parseTimes(f)
@@ -138,12 +141,14 @@ func (r *catRequest) parse(f *pflag.FlagSet) error {
 func (r *catRequest) parseTimes(f *pflag.FlagSet) (err error) {
 	now := time.Now().UTC()
 	if f.Changed("since") {
-		if r.Since, err = control.ParseTime(r.since, now); err != nil {
+		r.Since, err = control.ParseTime(r.since, now)
+		if err != nil {
 			return fmt.Errorf("--since: %w", err)
 		}
 	}
 	if f.Changed("until") {
-		if r.Until, err = control.ParseTime(r.until, now); err != nil {
+		r.Until, err = control.ParseTime(r.until, now)
+		if err != nil {
 			return fmt.Errorf("--until: %w", err)
 		}
 		if !r.Until.After(r.Since) {
@@ -208,7 +213,8 @@ func (p *program) printCatProblems(r *records.Report) (complete bool) {
 	}
 	report(r.Findings)
 	for _, one := range r.Partitions {
-		if report(one.Findings); one.Err != nil {
+		report(one.Findings)
+		if one.Err != nil {
 			fmt.Fprintf(p.stderr, "tierfs: %s: %s\n", one.Name, human.OneLine(one.Err))
 			complete = false
 		}

@@ -203,7 +203,8 @@ func printEstimatedTopics(w io.Writer, topics []estimate.Topic, c *config.Config
 		for _, reason := range reasons {
 			why = append(why, reason.Label()+" "+human.Size(t.StayBytes[reason]))
 		}
-		name, rule := topicCell(t.Name), settings.RetentionText(c.Retention.For(t.Name))
+		name := topicCell(t.Name)
+		rule := settings.RetentionText(c.Retention.For(t.Name))
 		if t.StayBytes[estimate.Internal]+t.StayBytes[estimate.Compacted]+t.StayBytes[estimate.Rule] == t.Bytes {
 			rule = "-"
 		}

@@ -113,9 +113,13 @@ type explained struct {
 }
 
 func (p *program) printEvicted(r evictReport) {
-	uploaded, evicted, stayed := "uploaded", "evicted", "stayed"
+	uploaded := "uploaded"
+	evicted := "evicted"
+	stayed := "stayed"
 	if r.DryRun {
-		uploaded, evicted, stayed = "would upload", "would evict", "would stay"
+		uploaded = "would upload"
+		evicted = "would evict"
+		stayed = "would stay"
 	}
 	fmt.Fprintf(p.stdout, "%s %s%s\n%s %s%s\n",
 		uploaded, human.Segments(r.Uploaded, r.UploadedBytes), already("uploaded", r.UploadedBefore, r.UploadedBeforeBytes),

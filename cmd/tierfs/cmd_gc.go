@@ -94,7 +94,8 @@ func (r *gcRequest) setVolume(args []string) error {
 		}
 		return nil
 	}
-	switch r.Volume = args[0]; {
+	r.Volume = args[0]
+	switch {
 	case !tier.ValidName(r.Volume):
 		return fmt.Errorf("%q is not a valid volume name; `tierfs gc --from STORE` lists the volumes", r.Volume)
 	case r.gone != "" && r.gone != r.Volume:
@@ -149,7 +150,8 @@ func (p *program) gc(ctx context.Context, o gc.Options, location string, what gc
 	o.Waiting = p.gcWaiting
 	bar := p.gcProgress(&o)
 	plan, err := gc.Prepare(ctx, o, what.Target)
-	switch err = errors.Join(err, bar.Clear()); {
+	err = errors.Join(err, bar.Clear())
+	switch {
 	case errors.Is(err, gc.ErrNothing):
 		return fmt.Errorf("%s: %w; `tierfs gc --from STORE` lists the volumes", location, err)
 	case err != nil:

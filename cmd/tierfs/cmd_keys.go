@@ -163,7 +163,8 @@ func (p *program) onKeys(cmd *cobra.Command, edit keysEdit) *cobra.Command {
 		}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
 			return p.withStore(ctx, c, func(s objstore.Store, location string) (err error) {
-				ring, done := keyring.Of(s).(*keystore.Ring), ""
+				ring := keyring.Of(s).(*keystore.Ring)
+				done := ""
 				if edit != nil {
 					done, err = edit(ctx, ring, args)
 				}

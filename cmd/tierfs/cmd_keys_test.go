@@ -56,7 +56,8 @@ func TestKeys(t *testing.T) {
 	if log, _ := w.daemon.log(); strings.Contains(log, "is not encrypted") || strings.Contains(log, "AGE-SECRET-KEY") {
 		t.Errorf("the guard has refused an object, or the log has a secret:\n%s", log)
 	}
-	if w.mount("--config", file); !stopped() {
+	w.mount("--config", file)
+	if !stopped() {
 		t.Error("a new mount has forgotten that the volume is encrypted")
 	}
 	use(own)

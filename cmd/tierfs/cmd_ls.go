@@ -100,7 +100,8 @@ func (p *program) ls(ctx context.Context, c *admin.Client, path, below string, a
 // selectPartitions returns the partitions of a topic or below a directory, or all for "", sorted by
 // topic and number.
 func selectPartitions(all []admin.TopicPartition, name string) ([]admin.TopicPartition, error) {
-	list, topics := []admin.TopicPartition{}, []string(nil)
+	list := []admin.TopicPartition{}
+	topics := []string(nil)
 	for _, t := range all {
 		if name == "" || t.Topic == name || strings.HasPrefix(t.Path, name+"/") {
 			list = append(list, t)
@@ -127,7 +128,9 @@ func printPartitions(w io.Writer, list []admin.TopicPartition) error {
 	var segments, local, remote int64
 	for _, t := range list {
 		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\n", printable(t.Path), printable(t.Topic), t.Segments, human.Size(t.LocalBytes), human.Size(t.RemoteBytes), human.Size(t.LagBytes))
-		segments, local, remote = segments+t.Segments, local+t.LocalBytes, remote+t.RemoteBytes
+		segments = segments + t.Segments
+		local = local + t.LocalBytes
+		remote = remote + t.RemoteBytes
 	}
 	fmt.Fprintf(table, "\n%s, %s, %s\n%s", human.Quantity(int64(len(list)), "partition"), human.Quantity(segments, "segment"), logSize(local, remote), sizeLegend)
 	return table.Flush()

@@ -84,7 +84,8 @@ func (f *settingFlags) addMountArguments(args []string) error {
 	for _, arg := range args {
 		if !storeScheme.MatchString(arg) {
 			paths[0].Value = arg
-			f.settings, paths = append(f.settings, paths[0]), paths[1:]
+			f.settings = append(f.settings, paths[0])
+			paths = paths[1:]
 		} else if err := (&urlFlag{&f.settings, storeArgument}).Set(arg); err != nil {
 			return err
 		}

@@ -112,10 +112,12 @@ func (p *program) mountReadOnly(ctx context.Context, flags *settingFlags, what *
 	}
 	level := new(slog.LevelVar)
 	logging.SetLevel(level, c)
-	o.Log, o.Ready = logging.New(p.stderr, level), p.starter.ReportReady
+	o.Log = logging.New(p.stderr, level)
+	o.Ready = p.starter.ReportReady
 	return interruptible(ctx, func(ctx context.Context) error {
 		return p.withStoreAs(ctx, c, storeconn.ReadOnly, func(s objstore.Store, location string) error {
-			o.Catalog, o.Location = catalog.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}, location
+			o.Catalog = catalog.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}
+			o.Location = location
 			err := bucketfs.Serve(ctx, points[0], o)
 			if errors.Is(err, bucketfs.ErrNoVolumes) {
 				return noVolumes(location, c.Store.Prefix)
@@ -129,7 +131,8 @@ func (p *program) mountReadOnly(ctx context.Context, flags *settingFlags, what *
 func (what *readOnlyRequest) options(c *config.Config) (bucketfs.Options, error) {
 	o := bucketfs.Options{Cluster: what.cluster, Volume: what.volume, Cache: settings.Cache(c), CacheParent: c.Cache.Path}
 	interval, err := config.ParseDuration(what.interval)
-	if o.Interval = interval.Std(); err != nil || o.Interval < minPollInterval {
+	o.Interval = interval.Std()
+	if err != nil || o.Interval < minPollInterval {
 		return o, fmt.Errorf("--poll-interval %q is not a duration of at least %v; give one such as 30s", what.interval, minPollInterval)
 	}
 	if what.pattern != "" {

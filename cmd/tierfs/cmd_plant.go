@@ -125,11 +125,14 @@ func (p *program) plant(ctx context.Context, point string, what plantRequest) er
 		return exitcode.Usage(fmt.Errorf("%s is inside a mount; name the mount point itself", point))
 	}
 	request := admin.PlantRequest{DryRun: what.dryRun}
-	if request.TopicIDs, _, err = kafkaconf.ReadTopics(what.topicIDs); err != nil {
+	request.TopicIDs, _, err = kafkaconf.ReadTopics(what.topicIDs)
+	if err != nil {
 		return exitcode.Usage(err)
 	}
 	if what.topic != "" && what.plan == "" { // only the daemon can query the store
-		request.Topic, request.Number, request.Limit = what.topic, what.number, what.limit
+		request.Topic = what.topic
+		request.Number = what.number
+		request.Limit = what.limit
 		err = kafkaconf.CheckLogDir(point, map[string]string{what.topic: ""})
 	} else {
 		request.Partitions, err = what.partitions(point)

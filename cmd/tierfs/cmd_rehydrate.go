@@ -121,7 +121,8 @@ func (p *program) showRehydration(bar *progressbar.ProgressBar) (report func(adm
 	wg.Go(func() {
 		ticker := time.NewTicker(stallNoticeInterval)
 		defer ticker.Stop()
-		most, what := int64(-1), "the mount to scan its directories" // precedes the first report
+		most := int64(-1)
+		what := "the mount to scan its directories" // precedes the first report
 		for {
 			select {
 			case s, ok := <-reports:
@@ -130,7 +131,8 @@ func (p *program) showRehydration(bar *progressbar.ProgressBar) (report func(adm
 				}
 				showProgress(bar, s.Done, s.Total)
 				if s.Done > most { // a retry that fails at the same offset is no progress
-					most, what = s.Done, "data from the store; `tierfs status` has the details"
+					most = s.Done
+					what = "data from the store; `tierfs status` has the details"
 					ticker.Reset(stallNoticeInterval)
 				}
 				if s.Done >= s.Total {

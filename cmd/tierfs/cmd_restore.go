@@ -91,10 +91,15 @@ func (p *program) restoreCommand() *cobra.Command {
 		if err := parseRestoreFlags(cmd, len(args) > 0, &o, topicIDs, gaps); err != nil {
 			return err
 		}
-		o.Explicit, o.TakeOver, o.Prefix, o.SharePrefix = o.Volume != "", c.Store.TakeOwnership, c.Store.Prefix, settings.SharePrefix(c)
+		o.Explicit = o.Volume != ""
+		o.TakeOver = c.Store.TakeOwnership
+		o.Prefix = c.Store.Prefix
+		o.SharePrefix = settings.SharePrefix(c)
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
 			return p.withStore(ctx, c, func(s objstore.Store, location string) error {
-				if o.Store, o.Location = s, location; len(args) == 0 {
+				o.Store = s
+				o.Location = location
+				if len(args) == 0 {
 					return p.listVolumes(ctx, o, asJSON)
 				}
 				if create {
@@ -111,7 +116,8 @@ func (p *program) restoreCommand() *cobra.Command {
 
 // parseRestoreFlags completes the options from the flags that need parsing or checking.
 func parseRestoreFlags(cmd *cobra.Command, hasDir bool, o *restore.Options, topicIDs []string, gaps string) (err error) {
-	if o.TopicIDs, o.OnlyInSync, err = kafkaconf.ReadTopics(topicIDs); err != nil {
+	o.TopicIDs, o.OnlyInSync, err = kafkaconf.ReadTopics(topicIDs)
+	if err != nil {
 		return exitcode.Usage(err)
 	}
 	for _, value := range topicIDs {
@@ -120,7 +126,8 @@ func parseRestoreFlags(cmd *cobra.Command, hasDir bool, o *restore.Options, topi
 		}
 	}
 	var ok bool
-	if o.Gaps, ok = map[string]restore.Gaps{"": restore.RefuseGaps, "cut": restore.CutAtGaps, "keep": restore.KeepGaps}[gaps]; !ok {
+	o.Gaps, ok = map[string]restore.Gaps{"": restore.RefuseGaps, "cut": restore.CutAtGaps, "keep": restore.KeepGaps}[gaps]
+	if !ok {
 		return exitcode.Usage(fmt.Errorf("--gaps %q: use cut or keep", gaps))
 	}
 	for _, name := range []string{"as", "topic-id", "gaps", "older", "broker-only", "alone", "create"} {
@@ -143,7 +150,8 @@ func (p *program) restore(ctx context.Context, dir string, o restore.Options, en
 	defer unix.Close(root)
 	o.Root = root
 	if o.Volume == "" {
-		if o.Volume, err = onlyVolume(ctx, o); err != nil {
+		o.Volume, err = onlyVolume(ctx, o)
+		if err != nil {
 			return err
 		}
 	}
@@ -171,14 +179,16 @@ func (p *program) restore(ctx context.Context, dir string, o restore.Options, en
 		notes(result.Notes[told:])
 	}
 	result, err := restore.Run(ctx, o)
-	switch err = errors.Join(err, bar.Exit()); {
+	err = errors.Join(err, bar.Exit())
+	switch {
 	case err != nil && ctx.Err() != nil:
 		return fmt.Errorf("%s: interrupted; run the command again to continue", dir)
 	case err != nil && !errors.Is(err, restore.ErrIncomplete):
 		for _, f := range catalog.Losses(result.Findings) {
 			notes([]string{f.String()})
 		}
-		if err = fmt.Errorf("%s: %w", dir, err); asJSON && len(result.Findings) > 0 {
+		err = fmt.Errorf("%s: %w", dir, err)
+		if asJSON && len(result.Findings) > 0 {
 			err = errors.Join(err, json.NewEncoder(p.stdout).Encode(result))
 		}
 		return err

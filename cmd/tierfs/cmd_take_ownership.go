@@ -54,7 +54,8 @@ func (p *program) takeOwnership(ctx context.Context, c *admin.Client, in io.Read
 		}
 		fmt.Fprintf(p.stderr, "To make this mount the owner anyway, type the volume's name (%s): ", before.VolumeName)
 		line, err := bufio.NewReader(in).ReadString('\n')
-		if what.Volume = strings.TrimSpace(line); what.Volume == "" {
+		what.Volume = strings.TrimSpace(line)
+		if what.Volume == "" {
 			if err != nil && err != io.EOF {
 				return err
 			}

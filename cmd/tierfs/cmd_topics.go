@@ -84,7 +84,8 @@ func (p *program) listTopics(ctx context.Context, in catalog.Options, location s
 		o.Match = func(topic string) bool { return config.Match(what.pattern, topic) }
 	}
 	report, err := inventory.List(ctx, o)
-	switch err = errors.Join(err, bar.Clear()); {
+	err = errors.Join(err, bar.Clear())
+	switch {
 	case errors.Is(err, inventory.ErrNoVolumes):
 		return noVolumes(location, in.Prefix)
 	case errors.Is(err, inventory.ErrGeneric):

@@ -38,7 +38,8 @@ daemon still has. The packages run "tierfs upgrade --all" for you.`
   tierfs upgrade --all`
 	cmd.Flags().BoolVar(&all, "all", false, "upgrade every mount whose daemon was started from this binary's path")
 	cmd.Flags().BoolVar(&skipKeyCheck, "skip-key-check", false, "upgrade even if that may discard the last copy of an encryption key")
-	one, oneMount := cmd.Args, cmd.RunE
+	one := cmd.Args
+	oneMount := cmd.RunE
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if all && skipKeyCheck {
 			return exitcode.Usage(errors.New("--skip-key-check applies to one mount; name it instead of --all"))

@@ -45,7 +45,8 @@ func (p *program) printVersion() error {
 // buildVersion returns the version of this binary and the commit that it was built from. After
 // `go install`, which records no commit, the module version stands for the commit.
 func buildVersion() (name, commit string) {
-	name, commit = cmp.Or(version, strings.TrimSpace(sourceVersion)), "unknown"
+	name = cmp.Or(version, strings.TrimSpace(sourceVersion))
+	commit = "unknown"
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return name, commit

@@ -110,7 +110,8 @@ func addSettingFlagsOf(cmd *cobra.Command, command string) *settingFlags {
 			flag := flags.VarPF(&settingFlag{&f.settings, k, name}, name, "", usage)
 			flag.Hidden = i == 0 && k.Path != "encryption.identity_file" || k.Path == "mount.sidecar" && command != "mount"
 			if !affects(k, command) {
-				flag.Hidden, flag.Annotations = true, map[string][]string{noEffect: {}}
+				flag.Hidden = true
+				flag.Annotations = map[string][]string{noEffect: {}}
 			}
 			if k.Bool {
 				flag.NoOptDefVal = "true"

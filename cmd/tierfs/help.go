@@ -140,7 +140,8 @@ func rejectUnknownCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	typed, names := strings.ToLower(args[0]), commandNamesOf(cmd)
+	typed := strings.ToLower(args[0])
+	names := commandNamesOf(cmd)
 	if near := suggest.Name(orElse(commandSynonyms[typed], typed), names); near != "" {
 		return fmt.Errorf("unknown command %q; did you mean `%s %s`?", args[0], cmd.CommandPath(), near)
 	}

@@ -77,7 +77,8 @@ func TestIdentityCommandFails(t *testing.T) {
 	w.says(1, "encryption.identity_command", "upgrade", w.source)
 	must(t, os.Rename(identity+".away", identity))
 	must(t, os.WriteFile(file, append(settings, `retention.accept_risks = ["identity-lost"]`...), 0o600))
-	if w.must("reload", w.source); w.hasProblem("identity-lost") || w.hasProblem("risk-accepted") {
+	w.must("reload", w.source)
+	if w.hasProblem("identity-lost") || w.hasProblem("risk-accepted") {
 		t.Error("the problem outlasts its cause")
 	}
 

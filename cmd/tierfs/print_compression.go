@@ -16,7 +16,9 @@ import (
 
 // compression prints the rows about compression, if it is or was in use.
 func (t statusTable) compression(s *admin.Status) {
-	c, segments, stored := s.Compression, s.Stored.SegmentBytes, s.Stored.Bytes
+	c := s.Compression
+	segments := s.Stored.SegmentBytes
+	stored := s.Stored.Bytes
 	if stored < segments || c.Mode != "" && c.Mode != "off" {
 		t.row("compression", "%s of segments stored as %s: %s; store.compression = %s", human.Size(segments), human.Size(stored), sizeChange(segments, stored), c.Mode)
 	}
@@ -47,7 +49,8 @@ func printEstimatedCompression(w io.Writer, r estimateResult, c *config.Config) 
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "\nTOPIC\tCOMPRESSION\tUNCOMPRESSED\tCOMPRESSED\tDIFFERENCE")
 	for _, t := range topics {
-		before, after := t.Compression.UncompressedBytes, t.Compression.CompressedBytes
+		before := t.Compression.UncompressedBytes
+		after := t.Compression.CompressedBytes
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", topicCell(t.Name), cmp.Or(c.Retention.For(t.Name).Compression, c.Store.Compression),
 			human.Size(before), human.Size(after), sizeChange(before, after))
 	}

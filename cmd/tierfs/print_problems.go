@@ -61,7 +61,8 @@ func since(t, now time.Time) string {
 // duration formats a duration in whole days, hours, minutes or seconds.
 func duration(d time.Duration) string {
 	const day = 24 * time.Hour
-	switch d = max(d, 0); {
+	d = max(d, 0)
+	switch {
 	case d >= 2*day:
 		return fmt.Sprintf("%d days", d/day)
 	case d >= 2*time.Hour:
@@ -123,7 +124,8 @@ func wrapText(text string, width int) []string {
 	line := ""
 	for _, word := range strings.Fields(text) {
 		if line != "" && len([]rune(line))+1+len([]rune(word)) > width {
-			lines, line = append(lines, line), ""
+			lines = append(lines, line)
+			line = ""
 		}
 		if line != "" {
 			line += " "

@@ -241,7 +241,8 @@ func costText(c *admin.Cost) string {
 
 // silentText describes a silent volume in one line.
 func silentText(v admin.SilentVolume, now time.Time) string {
-	state, pins := "no heartbeat", "pinned bytes not counted yet"
+	state := "no heartbeat"
+	pins := "pinned bytes not counted yet"
 	if v.Unmounted {
 		state = "unmounted"
 	}

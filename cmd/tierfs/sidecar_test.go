@@ -64,7 +64,8 @@ func TestRelease(t *testing.T) {
 	release()
 	w.must("status", w.source)
 	w.daemon.kill()
-	if release(); w.isMounted() {
+	release()
+	if w.isMounted() {
 		t.Error("the dead mount remains")
 	}
 }

@@ -125,7 +125,8 @@ func (b bench) onCluster(ctx context.Context, binary string, store rig.Store, br
 
 // attachArchive attaches the archive in three steps.
 func attachArchive(ctx context.Context, b bench, c *rig.Cluster, store rig.Store, clock *stopwatch) error {
-	r, plan := c.Nodes[0], filepath.Join(b.root, "attach-plan.json")
+	r := c.Nodes[0]
+	plan := filepath.Join(b.root, "attach-plan.json")
 	var mounts []string
 	for _, node := range c.Nodes {
 		mounts = append(mounts, node.View())

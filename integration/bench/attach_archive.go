@@ -49,11 +49,13 @@ func archive(ctx context.Context, b bench, store rig.Store, partitions int) erro
 	var g errgroup.Group
 	g.SetLimit(runtime.NumCPU())
 	for p := range partitions {
-		m, name := first, archiveDir(p)
+		m := first
+		name := archiveDir(p)
 		if p > 0 {
 			m = renamedManifest(first, name)
 		}
-		volume.Partitions[m.Incarnation], volume.Logs[name] = name, volume.Logs[first.Path]
+		volume.Partitions[m.Incarnation] = name
+		volume.Logs[name] = volume.Logs[first.Path]
 		g.Go(func() error {
 			return errors.Join(ctx.Err(), writeManifest(filepath.Join(state, "manifest-"+m.Incarnation), m),
 				writeObjects(filepath.Join(store.Root, m.Registry[m.Incarnation].Shared), objects))
@@ -112,7 +114,8 @@ func archivedPartition() map[string][]byte {
 
 // renamedManifest returns the manifest of a copy of a partition.
 func renamedManifest(m storefmt.Manifest, name string) storefmt.Manifest {
-	inc, reg := marker.NewIncarnation(), m.Registry[m.Incarnation]
+	inc := marker.NewIncarnation()
+	reg := m.Registry[m.Incarnation]
 	rename := strings.NewReplacer(m.Path, name, m.Incarnation, inc.String()).Replace
 	reg.Prefix, reg.Shared, reg.Path = rename(reg.Prefix), rename(reg.Shared), name
 	m.Path, m.Incarnation, m.Registry = name, inc.String(), map[string]storefmt.Registration{inc.String(): reg}

@@ -33,7 +33,8 @@ func brokerStartRows(ctx context.Context, b bench) ([]row, error) {
 			return nil, err
 		}
 		for i := range rows {
-			rows[i].lefts, rows[i].rights = append(rows[i].lefts, mount[i]), append(rows[i].rights, native[i])
+			rows[i].lefts = append(rows[i].lefts, mount[i])
+			rows[i].rights = append(rows[i].rights, native[i])
 		}
 	}
 	return rows, nil

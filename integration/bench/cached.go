@@ -25,7 +25,8 @@ type cachedRun struct {
 // reads of local files.
 func cachedRows(ctx context.Context, b bench) (rows []row, err error) {
 	c := cachedRun{b: b, cache: filepath.Join(b.root, "cached-cache")}
-	if c.v, err = newVolume(filepath.Join(b.root, "cached")); err != nil {
+	c.v, err = newVolume(filepath.Join(b.root, "cached"))
+	if err != nil {
 		return nil, err
 	}
 	defer func() { err = joined(err, c.v.unmount()) }()
@@ -49,7 +50,8 @@ func (c *cachedRun) prepare(ctx context.Context) error {
 	for i, name := range names {
 		local := fmt.Sprintf("segment-%d.bak", i)
 		c.cached = append(c.cached, filepath.Join(c.v.source, name))
-		c.beside, c.native = append(c.beside, filepath.Join(c.v.source, local)), append(c.native, filepath.Join(c.b.root, local))
+		c.beside = append(c.beside, filepath.Join(c.v.source, local))
+		c.native = append(c.native, filepath.Join(c.b.root, local))
 		if err := errors.Join(copyFile(c.beside[i], c.cached[i]), os.Link(c.beside[i], c.native[i])); err != nil {
 			return err
 		}

@@ -97,7 +97,8 @@ func fastestGETs(ctx context.Context, store objstore.Store, objects map[string]i
 			return side{}, err
 		}
 		if rate > best {
-			fastest, best = gets, rate
+			fastest = gets
+			best = rate
 		}
 	}
 	return fastest, nil
@@ -108,7 +109,8 @@ func fastestGETs(ctx context.Context, store objstore.Store, objects map[string]i
 func verifyAll(ctx context.Context, store objstore.Store, objects map[string]int64) error {
 	const outputSize = 128 << 10
 	return getAll(ctx, store, objects, scanWorkers, outputSize+coldChunk, func(r io.Reader, size int64, buffer []byte) error {
-		output, chunk := buffer[:outputSize], buffer[outputSize:outputSize+size]
+		output := buffer[:outputSize]
+		chunk := buffer[outputSize : outputSize+size]
 		_, err := io.ReadFull(r, chunk)
 		_, _ = crc32.New(crc32.MakeTable(crc32.Castagnoli)).Write(chunk) // it cannot fail
 		for len(chunk) > 0 {
@@ -128,7 +130,8 @@ func getAll(ctx context.Context, store objstore.Store, objects map[string]int64,
 	var gets errgroup.Group
 	for key, size := range objects {
 		for off := int64(0); off < size; off += coldChunk {
-			buffer, n := <-buffers, min(coldChunk, size-off)
+			buffer := <-buffers
+			n := min(coldChunk, size-off)
 			gets.Go(func() error {
 				defer func() { buffers <- buffer }()
 				r, err := store.GetRange(ctx, key, off, n)

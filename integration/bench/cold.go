@@ -64,7 +64,8 @@ func (b bench) withColdRun(ctx context.Context, name string, segments int, rows 
 	}
 	defer func() { err = joined(err, stop()) }()
 	c := &coldRun{b: b, link: link}
-	if c.v, err = newVolume(filepath.Join(b.root, name)); err != nil {
+	c.v, err = newVolume(filepath.Join(b.root, name))
+	if err != nil {
 		return nil, err
 	}
 	defer func() { err = joined(err, c.v.unmount()) }()
@@ -98,7 +99,8 @@ func (c *coldRun) evicted(ctx context.Context, server *s3Server) (err error) {
 	for key := range objects {
 		c.keys = append(c.keys, key)
 	}
-	if slices.Sort(c.keys); len(c.keys) != len(c.paths) {
+	slices.Sort(c.keys)
+	if len(c.keys) != len(c.paths) {
 		return fmt.Errorf("%d objects of %d segments", len(c.keys), len(c.paths))
 	}
 	c.raw, err = rawS3(ctx, c.link.Endpoint, server.bucket)
@@ -216,7 +218,8 @@ func (c *coldRun) fetch(ctx context.Context, keys []string) (rate float64, err e
 	began := time.Now()
 	var size int64
 	var all sync.WaitGroup
-	slots, failed := make(chan struct{}, scanWorkers), make(chan error, 1000)
+	slots := make(chan struct{}, scanWorkers)
+	failed := make(chan error, 1000)
 	for i, key := range keys {
 		info, err := c.raw.Head(ctx, key)
 		if err != nil {

@@ -18,7 +18,8 @@ func coldFioRows(ctx context.Context, b bench) (_ []row, err error) {
 	}
 	defer func() { err = joined(err, stop()) }()
 	link.Latency(scanLatency)
-	store, file := server.at(link.Endpoint), filepath.Join(b.root, "cold-fio.toml")
+	store := server.at(link.Endpoint)
+	file := filepath.Join(b.root, "cold-fio.toml")
 	if err := os.WriteFile(file, []byte(store.Settings), 0o600); err != nil {
 		return nil, err
 	}
@@ -46,7 +47,10 @@ func reportRows(report fiobench.Report) (rows []row) {
 		rows = append(rows, row{what: what, unit: unit, left: left, right: right, lefts: []float64{l}, rights: []float64{r}})
 	}
 	for results := report.Results; len(results) > 0; results = results[4:] {
-		raw, cold, cached, local := results[0], results[1], results[2], results[3]
+		raw := results[0]
+		cold := results[1]
+		cached := results[2]
+		local := results[3]
 		what := fmt.Sprintf("fio, cold %s, store at %v", cold.Job, scanLatency)
 		pair(what+", throughput", "MB/s", "mount", "raw GETs", cold.MBPerSec, raw.MBPerSec)
 		if raw.ReadBytes == cold.ReadBytes { // the scan's raw GETs are whole chunks

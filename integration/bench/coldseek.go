@@ -60,7 +60,8 @@ func coldSeekRows(ctx context.Context, b bench) (rows []row, err error) {
 	for s.key = range objects {
 		break
 	}
-	if s.raw, err = rawS3(ctx, link.Endpoint, server.bucket); err != nil {
+	s.raw, err = rawS3(ctx, link.Endpoint, server.bucket)
+	if err != nil {
 		return nil, err
 	}
 	link.Latency(scanLatency)
@@ -139,7 +140,8 @@ func (s *seekRun) first(topic string, words ...string) func(context.Context) (fl
 // half of the partitions, while the data that the kernel requests for them is downloaded and
 // verified. objects has the first segment of each partition.
 func (s *seekRun) floor(dir string, objects map[string]int64) func(context.Context) (float64, error) {
-	signal, keys := filepath.Join(dir, "measuring"), slices.Collect(maps.Keys(objects))
+	signal := filepath.Join(dir, "measuring")
+	keys := slices.Collect(maps.Keys(objects))
 	fetch := func(ctx context.Context, keys []string, n int64) error {
 		prefixes := map[string]int64{}
 		for _, key := range keys {

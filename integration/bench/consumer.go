@@ -49,8 +49,10 @@ func coldConsumerRows(ctx context.Context, b bench) (_ []row, err error) {
 		if err != nil {
 			return nil, err
 		}
-		cold, crowded := c.of("cold", nil), c.of("local", func(ctx context.Context) error { return discardAll(ctx, raw, objects, scanWorkers) })
-		cold.goal, crowded.name = "0.8 (aim 0.95)", "local beside raw GETs of as much"
+		cold := c.of("cold", nil)
+		crowded := c.of("local", func(ctx context.Context) error { return discardAll(ctx, raw, objects, scanWorkers) })
+		cold.goal = "0.8 (aim 0.95)"
+		crowded.name = "local beside raw GETs of as much"
 		for _, latency := range latencies {
 			link.Latency(latency)
 			more, err := compareAll(ctx, b.rounds, fmt.Sprintf("Kafka consumer from offset 0, store at %v", latency), "MiB/s", cold, crowded, c.of("local", nil))

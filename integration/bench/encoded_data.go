@@ -52,7 +52,9 @@ func jsonBatches(size, batchSize int, producer kgo.Compressor) (batches [][]byte
 			batch[batchAttributes] = byte(codec)
 			segmenttest.KafkaSeal(batch)
 		}
-		batches, next, size = append(batches, batch), next+uint64(len(values)), size-len(batch)
+		batches = append(batches, batch)
+		next = next + uint64(len(values))
+		size = size - len(batch)
 	}
 	return batches
 }
@@ -84,7 +86,8 @@ func writeBatches(stem string, start uint64, times int, batches [][]byte) (next 
 		return 0, err
 	}
 	defer func() { err = joined(err, f.Close()) }()
-	be, w := binary.BigEndian, bufio.NewWriterSize(f, 1<<20)
+	be := binary.BigEndian
+	w := bufio.NewWriterSize(f, 1<<20)
 	var index []byte
 	var size, indexed int
 	next = start
@@ -93,7 +96,8 @@ func writeBatches(stem string, start uint64, times int, batches [][]byte) (next 
 			be.PutUint64(batch, next) // not covered by the checksum
 			next += uint64(be.Uint32(batch[batchCount:]))
 			if size-indexed > indexInterval {
-				index, indexed = be.AppendUint32(be.AppendUint32(index, uint32(next-1-start)), uint32(size)), size
+				index = be.AppendUint32(be.AppendUint32(index, uint32(next-1-start)), uint32(size))
+				indexed = size
 			}
 			if _, err := w.Write(batch); err != nil {
 				return 0, err

@@ -70,13 +70,16 @@ func (r *encodedRun) evicted(ctx context.Context, e encoding, segments int, batc
 		return nil, err
 	}
 	v := &encodedVolume{encoding: e}
-	if v.volume, err = newVolume(root); err != nil {
+	v.volume, err = newVolume(root)
+	if err != nil {
 		return nil, err
 	}
-	if v.paths, err = v.fillWith("cold-0", segments, 1, batches); err != nil {
+	v.paths, err = v.fillWith("cold-0", segments, 1, batches)
+	if err != nil {
 		return nil, err
 	}
-	if v.store, err = r.b.encodedStore(ctx, r.server, r.link.Endpoint, e); err != nil {
+	v.store, err = r.b.encodedStore(ctx, r.server, r.link.Endpoint, e)
+	if err != nil {
 		return nil, err
 	}
 	if err = v.mountEncoded(ctx, r.b, v.store); err == nil {
@@ -166,7 +169,8 @@ func (r *encodedRun) randomReads(ctx context.Context) (rows []row, err error) {
 	var sides []side
 	for i, v := range r.volumes {
 		for p := range phases {
-			phases[p].ms, phases[p].gets = append(phases[p].ms, nil), append(phases[p].gets, nil)
+			phases[p].ms = append(phases[p].ms, nil)
+			phases[p].gets = append(phases[p].gets, nil)
 		}
 		sides = append(sides, side{name: v.name})
 		runs = append(runs, func(counted bool) error {

@@ -92,9 +92,11 @@ func encodedUploadRows(ctx context.Context, b bench) (rows []row, err error) {
 	if err != nil {
 		return nil, err
 	}
-	cpu, peak := make([]float64, len(encodings)), make([]float64, len(encodings))
+	cpu := make([]float64, len(encodings))
+	peak := make([]float64, len(encodings))
 	for i, e := range encodings {
-		if cpu[i], peak[i], err = b.uploadEncoded(ctx, v, server, e); err != nil {
+		cpu[i], peak[i], err = b.uploadEncoded(ctx, v, server, e)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -123,7 +125,8 @@ func sealTime(size int) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	buf, nonce := make([]byte, chunk, chunk+aead.Overhead()), make([]byte, aead.NonceSize())
+	buf := make([]byte, chunk, chunk+aead.Overhead())
+	nonce := make([]byte, aead.NonceSize())
 	began := time.Now()
 	for range size / chunk {
 		aead.Seal(buf[:0], nonce, buf, nil)

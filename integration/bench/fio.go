@@ -67,7 +67,8 @@ func warmRead(path, rw, bs string) side {
 // tmpfs does, and ext4 and XFS in larger folios: tmpfs shows what that alone costs.
 func fioRows(ctx context.Context, b bench) (rows []row, err error) {
 	root := filepath.Join(b.root, "fio")
-	native, source := filepath.Join(root, "native"), filepath.Join(root, "data")
+	native := filepath.Join(root, "native")
+	source := filepath.Join(root, "data")
 	for _, dir := range []string{native, source} {
 		if err := os.MkdirAll(filepath.Join(dir, "read-0"), 0o755); err != nil {
 			return nil, err

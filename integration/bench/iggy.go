@@ -93,7 +93,8 @@ func iggyRows(ctx context.Context, b bench) ([]row, error) {
 	var rows []row
 	for _, group := range []func(context.Context, bench) ([]row, error){iggySendRows, iggyStartRows, iggyColdPollRows, iggyWaitingRows} {
 		more, err := group(ctx, b)
-		if rows = append(rows, more...); err != nil {
+		rows = append(rows, more...)
+		if err != nil {
 			return rows, err
 		}
 	}

@@ -55,7 +55,8 @@ func (b bench) newColdIggy(ctx context.Context, name string, segments int, laten
 		}
 	}()
 	store := server.at(link.Endpoint)
-	if c.iggyServer, err = b.newIggy(ctx, name, writeback, store, iggybroker.Config{}); err != nil {
+	c.iggyServer, err = b.newIggy(ctx, name, writeback, store, iggybroker.Config{})
+	if err != nil {
 		return nil, nil, err
 	}
 	for topic := range iggySharing + 1 {
@@ -76,10 +77,12 @@ func (b bench) newColdIggy(ctx context.Context, name string, segments int, laten
 	for key := range objects {
 		c.keys = append(c.keys, key)
 	}
-	if slices.Sort(c.keys); len(c.keys) < segments {
+	slices.Sort(c.keys)
+	if len(c.keys) < segments {
 		return nil, nil, fmt.Errorf("%d objects of %d segments", len(c.keys), segments)
 	}
-	if c.raw, err = rawS3(ctx, link.Endpoint, server.bucket); err != nil {
+	c.raw, err = rawS3(ctx, link.Endpoint, server.bucket)
+	if err != nil {
 		return nil, nil, err
 	}
 	c.left = len(c.keys)

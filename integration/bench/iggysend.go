@@ -29,8 +29,10 @@ func (s *iggySender) send(ctx context.Context) (float64, error) {
 	}
 	all := time.Duration(0)
 	for _, r := range sent {
-		if all += r.Took; r.Rolled {
-			s.dirty, s.closing = append(s.dirty, float64(r.Dirty)/(1<<20)), append(s.closing, milliseconds(r.Closing))
+		all += r.Took
+		if r.Rolled {
+			s.dirty = append(s.dirty, float64(r.Dirty)/(1<<20))
+			s.closing = append(s.closing, milliseconds(r.Closing))
 		}
 	}
 	_, err = s.Do(ctx, iggybroker.Request{Do: "delete", Topic: 1})
@@ -75,7 +77,8 @@ func iggySendRows(ctx context.Context, b bench) (rows []row, err error) {
 			return nil, err
 		}
 		all = append(all, sender)
-		sends, polls = append(sends, side{name, goal, sender.send}), append(polls, side{name, goal, sender.poll})
+		sends = append(sends, side{name, goal, sender.send})
+		polls = append(polls, side{name, goal, sender.poll})
 	}
 	for _, uploads := range []struct{ command, what string }{{"pause", "uploads paused"}, {"resume", "with uploads"}} {
 		for _, s := range all {
@@ -87,7 +90,8 @@ func iggySendRows(ctx context.Context, b bench) (rows []row, err error) {
 			s.dirty, s.closing = nil, nil
 		}
 		more, err := compareAll(ctx, b.rounds, "Iggy, messages sent, "+uploads.what, "MB/s", sends...)
-		if rows = append(rows, more...); err != nil {
+		rows = append(rows, more...)
+		if err != nil {
 			return rows, err
 		}
 		for _, s := range all {

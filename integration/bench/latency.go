@@ -41,7 +41,8 @@ func latencyRows(ctx context.Context, b bench) (_ []row, err error) {
 		return nil, err
 	}
 	sides := []side{{name: writeback, goal: "at most 1.2 (aim 1.1)"}, {name: through}, {name: "native"}}
-	p99s, means := make([][]float64, len(sides)), make([][]float64, len(sides))
+	p99s := make([][]float64, len(sides))
+	means := make([][]float64, len(sides))
 	var runs []func(counted bool) error
 	for i, r := range []*rig.Rig{all.writeback, all.through, all.native} {
 		round := 0

@@ -70,7 +70,9 @@ func (w *watch) call(gate *sync.RWMutex, do func() error) {
 	took := time.Since(begun)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.begun, w.longest, w.calls = begun, max(w.longest, took), w.calls+1
+	w.begun = begun
+	w.longest = max(w.longest, took)
+	w.calls = w.calls + 1
 	w.ended.Broadcast()
 }
 
@@ -83,8 +85,10 @@ func (w *watch) take() (longest time.Duration, calls int) {
 	for !w.begun.After(now) {
 		w.ended.Wait()
 	}
-	longest, calls = w.longest, w.calls
-	w.longest, w.calls = 0, 0
+	longest = w.longest
+	calls = w.calls
+	w.longest = 0
+	w.calls = 0
 	return longest, calls
 }
 
@@ -138,7 +142,8 @@ func (l *load) prepare(dir, segments string, open int, appendTo string) (err err
 	if err != nil {
 		return err
 	}
-	if l.appendTo, err = os.OpenFile(filepath.Join(dir, appendTo), os.O_RDWR, 0); err != nil {
+	l.appendTo, err = os.OpenFile(filepath.Join(dir, appendTo), os.O_RDWR, 0)
+	if err != nil {
 		return err
 	}
 	l.open = append(l.open, l.appendTo)
@@ -241,7 +246,8 @@ func (l *load) verify() error {
 		if _, err := l.appendTo.ReadAt(got[:n], at); err != nil {
 			return err
 		}
-		if pattern(want[:n], at); !bytes.Equal(got[:n], want[:n]) {
+		pattern(want[:n], at)
+		if !bytes.Equal(got[:n], want[:n]) {
 			return fmt.Errorf("what was appended at %d to %d has changed", at, at+n)
 		}
 	}

@@ -99,7 +99,9 @@ func startLoad(flags ...string) (*loader, error) {
 	}
 	defer stdout.Close()
 	cmd := exec.Command(self, append([]string{"load"}, flags...)...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, stdout, os.Stderr
+	cmd.Stdin = stdin
+	cmd.Stdout = stdout
+	cmd.Stderr = os.Stderr
 	process, err := child.Start(cmd)
 	if err != nil {
 		return nil, errors.Join(err, requests.Close(), from.Close())

@@ -75,7 +75,8 @@ func (b bench) cachedAfterAppends(ctx context.Context, partitions int, settle ti
 		if err := os.MkdirAll(filepath.Dir(name(dirs[0], i)), 0o755); err != nil {
 			return 0, err
 		}
-		if files[i], err = os.Create(name(dirs[0], i)); err != nil {
+		files[i], err = os.Create(name(dirs[0], i))
+		if err != nil {
 			return 0, err
 		}
 		defer func() { err = joined(err, files[i].Close()) }()
@@ -93,7 +94,8 @@ func (b bench) cachedAfterAppends(ctx context.Context, partitions int, settle ti
 		n, err := demandedBytes(f) // closing a second descriptor would flush the mount's pages
 		for _, dir := range dirs[1:] {
 			more, moreErr := demandedBytesAt(name(dir, i))
-			n, err = n+more, joined(err, moreErr)
+			n = n + more
+			err = joined(err, moreErr)
 		}
 		if err != nil {
 			return 0, err

@@ -54,7 +54,8 @@ func producer(b bench, name string, r *rig.Rig, batch int) side {
 	round := 0
 	return side{name: name, run: func(ctx context.Context) (float64, error) {
 		round++
-		topic, size := fmt.Sprintf("produce-%d-%d", batch, round), batch/8
+		topic := fmt.Sprintf("produce-%d-%d", batch, round)
+		size := batch / 8
 		if _, err := r.Do(ctx, "create", "topic="+topic, fmt.Sprint("partitions=", producedPartitions), fmt.Sprint("min=", size), fmt.Sprint("max=", size)); err != nil {
 			return 0, err
 		}
@@ -108,8 +109,11 @@ func (all *brokers) start(ctx context.Context, b bench) error {
 			*r, err = brokerRig(ctx, b.install, root, "", rig.Store{}, "", "")
 		} else if bucket, bucketErr := b.bucket(); bucketErr != nil {
 			err = bucketErr
-		} else if *r, err = brokerRig(ctx, b.install, root, b.binary, rig.FS(bucket), writesSetting(name), ""); err == nil {
-			err = writesAs(ctx, (*r).Daemon, name)
+		} else {
+			*r, err = brokerRig(ctx, b.install, root, b.binary, rig.FS(bucket), writesSetting(name), "")
+			if err == nil {
+				err = writesAs(ctx, (*r).Daemon, name)
+			}
 		}
 		if err != nil {
 			return err

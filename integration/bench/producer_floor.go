@@ -39,7 +39,8 @@ func producerFloorRows(ctx context.Context, b bench) (rows []row, err error) {
 	if err != nil {
 		return nil, err
 	}
-	mounted, baseline := producer(b, "", rigs[0], batch), producer(b, "a daemon that discards writes", rigs[1], batch)
+	mounted := producer(b, "", rigs[0], batch)
+	baseline := producer(b, "a daemon that discards writes", rigs[1], batch)
 	after := func(command, name, goal string) side {
 		return side{name: name, goal: goal, run: func(ctx context.Context) (float64, error) {
 			if _, err := rigs[0].Daemon.Do(ctx, command, rigs[0].View()); err != nil {

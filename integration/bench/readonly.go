@@ -94,7 +94,8 @@ func (b bench) mountReadOnly(ctx context.Context, store rig.Store, flags ...stri
 	if err != nil {
 		return "", nil, err
 	}
-	point, file := filepath.Join(dir, "mount"), filepath.Join(dir, "tierfs.toml")
+	point = filepath.Join(dir, "mount")
+	file := filepath.Join(dir, "tierfs.toml")
 	if err := joined(os.Mkdir(point, 0o755), os.WriteFile(file, []byte(store.Settings), 0o600)); err != nil {
 		return "", nil, err
 	}
@@ -103,7 +104,8 @@ func (b bench) mountReadOnly(ctx context.Context, store rig.Store, flags ...stri
 		return "", nil, err
 	}
 	cmd := exec.Command(b.binary, append([]string{"mount", "--read-only", "--config", file, "--cache-path", dir, point}, flags...)...)
-	cmd.Env, cmd.Stderr = append(os.Environ(), store.Env...), log
+	cmd.Env = append(os.Environ(), store.Env...)
+	cmd.Stderr = log
 	p, err := child.Start(cmd)
 	if err != nil {
 		return "", nil, joined(err, log.Close())

@@ -41,13 +41,15 @@ func realisticRows(ctx context.Context, b bench) ([]row, error) {
 
 // realisticScans compares one fio reader with the best number of parallel raw GETs.
 func (c *coldRun) realisticScans(ctx context.Context) ([]row, error) {
-	objects, mib := map[string]int64{}, 0.0
+	objects := map[string]int64{}
+	mib := 0.0
 	for _, key := range c.keys {
 		info, err := c.raw.Head(ctx, key)
 		if err != nil {
 			return nil, err
 		}
-		objects[key], mib = info.Size, mib+float64(info.Size)/(1<<20)
+		objects[key] = info.Size
+		mib = mib + float64(info.Size)/(1<<20)
 	}
 	gets := func(workers int) side {
 		return side{name: fmt.Sprint(workers, " raw GETs"), run: func(ctx context.Context) (float64, error) {
@@ -56,14 +58,16 @@ func (c *coldRun) realisticScans(ctx context.Context) ([]row, error) {
 			return mib / time.Since(began).Seconds(), err
 		}}
 	}
-	best, bestRate := 0, 0.0
+	best := 0
+	bestRate := 0.0
 	for _, workers := range []int{8, 16, 32, 64} {
 		rate, err := gets(workers).run(ctx)
 		if err != nil {
 			return nil, err
 		}
 		if rate > bestRate {
-			best, bestRate = workers, rate
+			best = workers
+			bestRate = rate
 		}
 	}
 	cold := side{name: "mount", goal: "0.85 (aim 0.95)", run: func(ctx context.Context) (float64, error) {
@@ -133,7 +137,8 @@ func (c *coldRun) tailLatency(ctx context.Context) ([]row, error) {
 		if err != nil {
 			return nil, err
 		}
-		mount, gets = append(mount, took...), gets+after-before
+		mount = append(mount, took...)
+		gets = gets + after - before
 		took, err = c.randomPass(func(i int, off int64) error { return c.get(ctx, c.keys[i], off, make([]byte, randomRead)) })
 		if err != nil {
 			return nil, err

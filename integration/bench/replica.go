@@ -60,7 +60,8 @@ func newReplicaRun(ctx context.Context, b bench, name string) (r *replicaRun, er
 		if err != nil {
 			return nil, err
 		}
-		o.Binary, o.Store = b.binary, rig.FS(bucket)
+		o.Binary = b.binary
+		o.Store = rig.FS(bucket)
 		o.Settings = "[retention]\ndefault_local_retention_size = \"0\"\n"
 	}
 	if name == "seeded" {
@@ -71,7 +72,8 @@ func newReplicaRun(ctx context.Context, b bench, name string) (r *replicaRun, er
 			return nil, err
 		}
 	}
-	if r.c, err = rig.NewCluster(2, o); err != nil {
+	r.c, err = rig.NewCluster(2, o)
+	if err != nil {
 		return nil, err
 	}
 	if err = r.fill(ctx, b); err != nil {

@@ -51,7 +51,8 @@ type shown struct {
 func rivalRows(ctx context.Context, b bench) (rows []row, err error) {
 	r := &rivalRun{b: b}
 	var stop func() error
-	if r.server, r.slow, stop, err = b.behindProxy(ctx); err != nil {
+	r.server, r.slow, stop, err = b.behindProxy(ctx)
+	if err != nil {
 		return nil, err
 	}
 	defer func() { err = joined(err, stop()) }()
@@ -82,7 +83,8 @@ func rivalRows(ctx context.Context, b bench) (rows []row, err error) {
 
 // fill makes the volume, and has tierfs bring all of it into the store.
 func (r *rivalRun) fill(ctx context.Context) (err error) {
-	if r.v, err = newVolume(filepath.Join(r.b.root, "rivals")); err != nil {
+	r.v, err = newVolume(filepath.Join(r.b.root, "rivals"))
+	if err != nil {
 		return err
 	}
 	if _, err = r.v.fill("cold-0", entered, 1, piece); err != nil {
@@ -99,7 +101,8 @@ func (r *rivalRun) fill(ctx context.Context) (err error) {
 	for key := range objects {
 		r.keys = append(r.keys, key)
 	}
-	if slices.Sort(r.keys); err == nil && len(r.keys) != entered {
+	slices.Sort(r.keys)
+	if err == nil && len(r.keys) != entered {
 		err = fmt.Errorf("%d objects of %d segments", len(r.keys), entered)
 	}
 	return err

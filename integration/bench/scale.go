@@ -30,7 +30,8 @@ func scaleRows(ctx context.Context, b bench) (rows []row, err error) {
 		defer func() { err = joined(err, os.Remove(disk.image)) }()
 	}
 	defer func() { err = joined(err, disk.unmount()) }()
-	source, bucket := filepath.Join(disk.path, "data"), filepath.Join(disk.path, "bucket")
+	source := filepath.Join(disk.path, "data")
+	bucket := filepath.Join(disk.path, "bucket")
 	_, statErr := os.Stat(disk.image)
 	if statErr != nil {
 		if err := disk.plant(ctx, source, bucket, partitions); err != nil {

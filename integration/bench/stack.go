@@ -41,9 +41,12 @@ func stackRows(ctx context.Context, b bench) (rows []row, err error) {
 		what             string
 		size, puts, gets int
 	}{{"1 MiB", 1 << 20, 128, 1024}, {"64 MiB", 64 << 20, 4, 32}, {"1 GiB", b.scaled(1 << 30), 1, 8}} {
-		run.size, run.puts, run.gets = int64(c.size), c.puts, c.gets
+		run.size = int64(c.size)
+		run.puts = c.puts
+		run.gets = c.gets
 		more, err := run.rows(ctx, b, c.what)
-		if rows = append(rows, more...); err != nil {
+		rows = append(rows, more...)
+		if err != nil {
 			return rows, err
 		}
 	}
@@ -52,7 +55,8 @@ func stackRows(ctx context.Context, b bench) (rows []row, err error) {
 
 func (r *stackRun) rows(ctx context.Context, b bench, what string) (rows []row, err error) {
 	path := filepath.Join(b.root, "object")
-	if r.source, err = os.Create(path); err != nil {
+	r.source, err = os.Create(path)
+	if err != nil {
 		return nil, err
 	}
 	defer func() { err = joined(joined(err, r.source.Close()), os.Remove(path)) }()

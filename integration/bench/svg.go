@@ -22,7 +22,8 @@ const (
 // svg draws the headline rows as pairs of bars. Each pair has its own scale, which begins at zero.
 func svg(rows []row) string {
 	var body strings.Builder
-	y, selected := 12, regexp.MustCompile(headline)
+	y := 12
+	selected := regexp.MustCompile(headline)
 	for _, r := range rows {
 		if r.right == "" || !selected.MatchString(r.title()) {
 			continue

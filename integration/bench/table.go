@@ -16,7 +16,8 @@ func table(w io.Writer, rows []row) error {
 	for _, r := range rows {
 		baseline, ratio := "", ""
 		if r.right != "" {
-			baseline, ratio = figure(r.rights, r.unit), fmt.Sprintf("%.2f", r.ratio())
+			baseline = figure(r.rights, r.unit)
+			ratio = fmt.Sprintf("%.2f", r.ratio())
 		}
 		fmt.Fprintf(&out, "| %s | %s | %s | %s | %s | %s |\n",
 			r.title(), figure(r.lefts, r.unit), baseline, ratio, r.better(), cmp.Or(r.goal, "-"))

@@ -72,7 +72,8 @@ func (b bench) takeoversOf(ctx context.Context, writes string) (rows []row, err 
 	if writes == writeback {
 		flags = append(flags, "-sync")
 	}
-	if t.load, err = startLoad(flags...); err != nil {
+	t.load, err = startLoad(flags...)
+	if err != nil {
 		return nil, err
 	}
 	defer func() { err = joined(err, t.load.end()) }()
@@ -146,7 +147,8 @@ func (t *takeoverRun) mount(ctx context.Context) error {
 // ready waits until the load has begun, and checks that it has enough files and that its reads
 // reach the daemon.
 func (t *takeoverRun) ready(ctx context.Context) (err error) {
-	if t.size, err = t.load.ask(ctx, askReady); err != nil {
+	t.size, err = t.load.ask(ctx, askReady)
+	if err != nil {
 		return err
 	}
 	if t.size.Known < t.b.scaled(knownFiles) || t.size.Open != t.b.scaled(openFiles) {

@@ -170,10 +170,12 @@ func (b bench) s3Server(ctx context.Context) (*s3Server, error) {
 		return nil, err
 	}
 	s := &s3Server{}
-	if s.Server, err = s3test.Run(root); err != nil {
+	s.Server, err = s3test.Run(root)
+	if err != nil {
 		return nil, err
 	}
-	if s.bucket, err = s.MakeBucket(ctx); err != nil {
+	s.bucket, err = s.MakeBucket(ctx)
+	if err != nil {
 		return nil, joined(err, s.Stop())
 	}
 	return s, nil

@@ -110,7 +110,8 @@ func command(o Options) (*exec.Cmd, error) {
 	if err != nil {
 		return nil, err
 	}
-	sources, built := filepath.Join(root, "integration/clients"), filepath.Join(root, "build/clients")
+	sources := filepath.Join(root, "integration/clients")
+	built := filepath.Join(root, "build/clients")
 	if _, err := os.Stat(built); err != nil {
 		return nil, fmt.Errorf("run `make setup`: %w", err)
 	}

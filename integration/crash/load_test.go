@@ -276,7 +276,8 @@ func (l *load) evictor(ctx context.Context, rolled <-chan struct{}) error {
 			continue
 		}
 		failed := fmt.Errorf("tierfs evict ended with %d: %s%s", r.Code, r.Stdout, r.Stderr)
-		if deaths++; deaths > mostDeaths {
+		deaths++
+		if deaths > mostDeaths {
 			return failed
 		}
 		select { // The command fails when the daemon dies, which is detected slightly later.

@@ -30,7 +30,8 @@ func (v *volume) hold(k kill, p *partition) (*opened, error) {
 	}
 	var err error
 	if _, there := v.ledger.of(p.log(0)); there {
-		if o.sealed, err = o.open(p.log(0), os.O_RDONLY); err != nil {
+		o.sealed, err = o.open(p.log(0), os.O_RDONLY)
+		if err != nil {
 			return o, err
 		}
 	}

@@ -20,7 +20,7 @@ var (
 
 	// withoutDaemon matches the source files of repairs and restores. Those run without a daemon,
 	// and their own tests interrupt them at each step.
-	withoutDaemon = regexp.MustCompile(`/check/(attached|indexes|repair)|/restore/|/source/restore\.go$`)
+	withoutDaemon = regexp.MustCompile(`/check/(attached|indexes|repair)|/restore/|/backing/restore\.go$`)
 )
 
 // sourceSteps returns the names of all durable steps in the source code of package tier and the

@@ -111,7 +111,9 @@ func (d *Daemon) TakenOver(ctx context.Context, times uint64) error {
 	var statusErr error // expected while no daemon runs
 	err := wait.Until(ctx, func() (bool, error) {
 		s, err := d.Status(ctx)
-		if seen, statusErr = s.Takeovers, err; err == nil && seen >= times {
+		seen = s.Takeovers
+		statusErr = err
+		if err == nil && seen >= times {
 			return true, nil
 		}
 		if !d.process.Running() {

@@ -55,7 +55,8 @@ func (s *story) destroy(ctx context.Context) (err error) {
 	}
 	next := s.options
 	next.Root, next.ClusterID = next.Root+"-2", secondCluster
-	if s.rig, err = s.rig.Replace(s.options.Root, next); err != nil {
+	s.rig, err = s.rig.Replace(s.options.Root, next)
+	if err != nil {
 		return err
 	}
 	return s.show(ctx, "topics", "--from", s.store.URL())

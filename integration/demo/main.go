@@ -41,7 +41,9 @@ func run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(root)) }()
-	binary, bucket, home := filepath.Join(root, "bin", "tierfs"), filepath.Join(root, "bucket"), filepath.Join(root, "home")
+	binary := filepath.Join(root, "bin", "tierfs")
+	bucket := filepath.Join(root, "bucket")
+	home := filepath.Join(root, "home")
 	if err := errors.Join(os.Mkdir(bucket, 0o755), os.Mkdir(home, 0o755), daemon.Build(ctx, binary, false)); err != nil {
 		return err
 	}
@@ -55,7 +57,8 @@ func run(ctx context.Context) (err error) {
 		Install: install, Root: home, Binary: binary, Store: store, Connect: true, ClusterID: firstCluster,
 		Settings: "[backup]\nenabled = true\ninterval = \"2 s\"\n",
 	}}
-	if s.rig, err = rig.New(s.options); err != nil {
+	s.rig, err = rig.New(s.options)
+	if err != nil {
 		return err
 	}
 	defer func() {

@@ -115,10 +115,12 @@ func (s *story) evict(ctx context.Context) error {
 		return err
 	}
 	var err error
-	if s.full, err = s.rig.Used(); err != nil {
+	s.full, err = s.rig.Used()
+	if err != nil {
 		return err
 	}
-	if s.open, err = s.openLogs(); err != nil {
+	s.open, err = s.openLogs()
+	if err != nil {
 		return err
 	}
 	if _, err := s.rig.Daemon.Do(ctx, "evict", "--all", s.rig.View()); err != nil {

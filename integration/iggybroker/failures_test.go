@@ -163,7 +163,8 @@ func (f *failures) restarted() {
 	f.remount()
 	f.serve()
 	before := f.store.reads.Load()
-	if f.wantAll(f.topic, 0, 3500); f.store.reads.Load() != before {
+	f.wantAll(f.topic, 0, 3500)
+	if f.store.reads.Load() != before {
 		f.t.Errorf("%d GETs of what was in the cache", f.store.reads.Load()-before)
 	}
 }

@@ -35,7 +35,8 @@ func message(n uint64, size int) []byte {
 // newBatch returns a batch of count messages that starts at offset base. life is the partition's
 // purge count, and now is in microseconds.
 func (c Config) newBatch(life, base uint64, count int, now uint64) []byte {
-	le, size := binary.LittleEndian, c.MessageSize
+	le := binary.LittleEndian
+	size := c.MessageSize
 	b := make([]byte, batchHeader, batchHeader+count*(frameHeader+size+66))
 	le.PutUint64(b[8:], base)
 	le.PutUint64(b[16:], now)
@@ -88,7 +89,8 @@ func verify(data []byte, life, from uint64, size int) (covered int64, next uint6
 			if want := message(life*lifeLength+offset, size); !bytes.Equal(frame[frameHeader:end], want) {
 				return fmt.Errorf("message %d is not the one that was sent", offset)
 			}
-			if at += end; offset >= from {
+			at += end
+			if offset >= from {
 				count++
 			}
 		}

@@ -118,7 +118,8 @@ func (p *partition) send(r Request, reply *Reply) error {
 
 // roll begins the segment after s.
 func (p *partition) roll(s *segmentFiles, reply *Reply) error {
-	reply.Rolled, reply.Dirty = true, dirtyBytes(s.writers[len(s.writers)-2])
+	reply.Rolled = true
+	reply.Dirty = dirtyBytes(s.writers[len(s.writers)-2])
 	if err := p.begin(s.next); err != nil {
 		return err
 	}
@@ -172,7 +173,8 @@ func (p *partition) flush(s *segmentFiles, counts []int, now uint64) (written in
 		}
 	}
 	entry := appendEntry(nil, s.next, uint64(s.size), now)
-	log, index := s.writers[len(s.writers)-2], s.writers[len(s.writers)-1]
+	log := s.writers[len(s.writers)-2]
+	index := s.writers[len(s.writers)-1]
 	err = p.ring.write(log, batches, s.size)
 	if err == nil {
 		err = p.ring.write(index, entry, int64(len(s.index)))
@@ -181,7 +183,9 @@ func (p *partition) flush(s *segmentFiles, counts []int, now uint64) (written in
 		err = errors.Join(p.ring.sync(log), p.ring.sync(index))
 	}
 	if err == nil {
-		s.size, s.next, s.index = s.size+int64(len(batches)), next, append(s.index, entry...)
+		s.size = s.size + int64(len(batches))
+		s.next = next
+		s.index = append(s.index, entry...)
 	}
 	return written, err
 }
@@ -200,7 +204,8 @@ func (p *partition) poll(r Request, reply *Reply) error {
 		if err != nil || count == 0 {
 			return err
 		}
-		reply.Count, reply.Next = reply.Count+count, next
+		reply.Count = reply.Count + count
+		reply.Next = next
 	}
 	return nil
 }
@@ -242,7 +247,8 @@ func (p *partition) pollOnce(from uint64, reading *time.Duration) (count int, ne
 		if err != nil || covered == 0 {
 			return 0, from, fmt.Errorf("segment %d at %d: %d whole bytes, %w", s.start, pos, covered, err)
 		}
-		if pos += covered; n > 0 {
+		pos += covered
+		if n > 0 {
 			return n, after, nil
 		}
 	}

@@ -74,7 +74,8 @@ func (p *partition) recoverSegment(start uint64) (*segmentFiles, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.index, err = os.ReadFile(p.path(start, ".index")); err != nil {
+	s.index, err = os.ReadFile(p.path(start, ".index"))
+	if err != nil {
 		return nil, fmt.Errorf("failed to open the sparse index: %w", err)
 	}
 	if log.Size() > 0 {
@@ -111,8 +112,10 @@ func (p *partition) walk(s *segmentFiles, size int64) error {
 		return err
 	}
 	defer f.Close()
-	from, entries := int64(0), len(s.index)/indexEntry
-	if s.index = s.index[:entries*indexEntry]; entries > 0 {
+	from := int64(0)
+	entries := len(s.index) / indexEntry
+	s.index = s.index[:entries*indexEntry]
+	if entries > 0 {
 		_, from = entry(s.index, entries-1)
 	}
 	if p.ReadsAll {
@@ -132,7 +135,8 @@ func (p *partition) walk(s *segmentFiles, size int64) error {
 			fmt.Fprintf(os.Stderr, "topic %d, segment %d ends at %d of %d bytes: %v\n", p.topic, s.start, s.size, size, err)
 			return nil
 		}
-		s.size, s.next = s.size+b.Size, b.Last+1
+		s.size = s.size + b.Size
+		s.next = b.Last + 1
 	}
 	return nil
 }
@@ -170,7 +174,8 @@ func (p *partition) fence() error {
 		_ = s.closeAll()
 	}
 	p.segments = nil
-	aside, err := "", fs.ErrExist
+	aside := ""
+	err := fs.ErrExist
 	for i := 0; errors.Is(err, fs.ErrExist); i++ {
 		aside = fmt.Sprintf("%s.fenced.%d", p.dir, i)
 		err = os.Mkdir(aside, 0o755)

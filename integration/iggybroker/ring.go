@@ -137,7 +137,8 @@ func (r *ring) send() {
 // put writes a request into the queue. The queue is never full, because the kernel consumes each
 // request immediately.
 func (s *submissions) put(id uint64, q *ringRequest) {
-	ne, tail := binary.NativeEndian, atomic.LoadUint32(s.tail)
+	ne := binary.NativeEndian
+	tail := atomic.LoadUint32(s.tail)
 	place := tail & s.mask
 	e := s.entries[place*entrySize:][:entrySize]
 	clear(e)
@@ -155,7 +156,8 @@ func (s *submissions) put(id uint64, q *ringRequest) {
 
 // receive passes each result to the waiting caller.
 func (r *ring) receive() {
-	c, ne := r.complete, binary.NativeEndian
+	c := r.complete
+	ne := binary.NativeEndian
 	for {
 		_, _, errno := unix.Syscall6(unix.SYS_IO_URING_ENTER, uintptr(r.fd), 0, 1, getEvents, 0, 0)
 		if errno != 0 && errno != unix.EINTR {
@@ -215,7 +217,8 @@ func (r *ring) all(opcode byte, f *os.File, buf []byte, off int64) error {
 		if n == 0 {
 			return io.ErrUnexpectedEOF
 		}
-		buf, off = buf[n:], off+int64(n)
+		buf = buf[n:]
+		off = off + int64(n)
 	}
 	return nil
 }

@@ -101,7 +101,8 @@ func (s *server) answer(r Request) Reply {
 	if err != nil {
 		reply.Error = err.Error()
 	}
-	reply.ID, reply.Took = r.ID, time.Since(began)
+	reply.ID = r.ID
+	reply.Took = time.Since(began)
 	return reply
 }
 
@@ -205,7 +206,8 @@ func (s *server) load(topics map[int]uint64) error {
 					continue
 				}
 				p := s.partition(topic)
-				if errs[i] = p.recover(); errs[i] == nil && p.life < topics[topic] {
+				errs[i] = p.recover()
+				if errs[i] == nil && p.life < topics[topic] {
 					errs[i] = p.purge(topics[topic])
 				}
 				if errs[i] == nil {

@@ -147,7 +147,8 @@ func (b *Broker) voter() string {
 
 // roleProperties are the settings by which processes find each other.
 func (b *Broker) roleProperties() map[string]string {
-	broker, controller := "PLAINTEXT://"+b.bootstrap, "CONTROLLER://"+b.controller
+	broker := "PLAINTEXT://" + b.bootstrap
+	controller := "CONTROLLER://" + b.controller
 	p := map[string]string{
 		"node.id":                  fmt.Sprint(b.node()),
 		"controller.quorum.voters": b.voter(),
@@ -199,7 +200,8 @@ func (b *Broker) launch() (err error) {
 		heap = "512m"
 	}
 	if b.config.Pool != nil && !b.install.old {
-		if b.host, err = b.config.Pool.host(b, heap); err != nil {
+		b.host, err = b.config.Pool.host(b, heap)
+		if err != nil {
 			return err
 		}
 		b.process = b.host.process
@@ -219,8 +221,10 @@ func (b *Broker) launch() (err error) {
 // Stop shuts the broker down cleanly and waits for it to exit. It is not an error if the broker is
 // not running.
 func (b *Broker) Stop() error {
-	process, host := b.process, b.host
-	b.process, b.host = nil, nil
+	process := b.process
+	host := b.host
+	b.process = nil
+	b.host = nil
 	switch {
 	case process == nil || !process.Running():
 		return nil

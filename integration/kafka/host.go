@@ -49,9 +49,12 @@ func (r *relay) set(to io.Writer) {
 func startHost(install Install, dir, heap string) (*host, error) {
 	cmd := install.java("INFO", install.quick(heap), "tierfs.driver.Host")
 	h := &host{out: &relay{to: io.Discard}, heap: heap, served: map[*Broker]bool{}}
-	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, h.out, h.out
+	cmd.Dir = dir
+	cmd.Stdout = h.out
+	cmd.Stderr = h.out
 	var err error
-	if h.in, err = cmd.StdinPipe(); err != nil {
+	h.in, err = cmd.StdinPipe()
+	if err != nil {
 		return nil, err
 	}
 	h.process, err = child.Start(cmd)

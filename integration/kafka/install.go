@@ -42,7 +42,8 @@ func Locate() (Install, error) {
 	if err != nil {
 		return Install{}, err
 	}
-	driver, archive := filepath.Join(built, "driver.jar"), filepath.Join(built, "classes.jsa")
+	driver := filepath.Join(built, "driver.jar")
+	archive := filepath.Join(built, "classes.jsa")
 	if _, err := os.Stat(driver); err != nil || len(jars) == 0 {
 		return Install{}, fmt.Errorf("no driver.jar, or no jars, in %s: run `make setup`", built)
 	}

@@ -81,7 +81,8 @@ func (p *Pool) takeBack(h *host) error {
 	p.hosts = append(p.hosts, h)
 	var last *host
 	if len(p.hosts) > idleHosts {
-		last, p.hosts = p.hosts[0], p.hosts[1:]
+		last = p.hosts[0]
+		p.hosts = p.hosts[1:]
 	}
 	p.mu.Unlock()
 	if last == nil {
@@ -118,6 +119,7 @@ func (p *Pool) Close() error {
 	for _, h := range p.hosts {
 		errs = append(errs, h.end())
 	}
-	p.idle, p.hosts = nil, nil
+	p.idle = nil
+	p.hosts = nil
 	return errors.Join(errs...)
 }

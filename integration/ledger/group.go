@@ -36,11 +36,13 @@ func Consume(ctx context.Context, t Target, partitions int32, group string, n in
 			return p, fmt.Errorf("group %s has read %v of %s: %w", group, read, t.Topic, err)
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
-			if read[r.Partition]++; read[r.Partition] == 1 {
+			read[r.Partition]++
+			if read[r.Partition] == 1 {
 				p.First[r.Partition] = r.Offset
 			}
 			if read[r.Partition] == n {
-				last[r.Partition], p.Committed[r.Partition] = r, r.Offset+1
+				last[r.Partition] = r
+				p.Committed[r.Partition] = r.Offset + 1
 			}
 		})
 	}

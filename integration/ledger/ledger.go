@@ -117,7 +117,8 @@ func (l *Ledger) Fork(ends map[int32]int64) *Ledger {
 	defer l.mu.Unlock()
 	fork := New(l.partitions, l.keys)
 	for serial, e := range l.entries {
-		e.inherited, e.present = true, e.offset >= 0 && e.offset < ends[int32(serial)%l.partitions]
+		e.inherited = true
+		e.present = e.offset >= 0 && e.offset < ends[int32(serial)%l.partitions]
 		fork.entries = append(fork.entries, e)
 	}
 	return fork

@@ -54,7 +54,8 @@ func (p *Producer) Send(ctx context.Context, n int) error {
 		pending.Add(1)
 		p.client.Produce(ctx, record, func(r *kgo.Record, err error) {
 			defer pending.Done()
-			if errs[i] = err; err == nil {
+			errs[i] = err
+			if err == nil {
 				p.acknowledged(serial, r.Offset)
 			}
 		})

@@ -82,10 +82,12 @@ type reading struct {
 }
 
 func (r *reading) read(ctx context.Context, t Target, o Offsets) error {
-	from, left := map[int32]kgo.Offset{}, map[int32]bool{}
+	from := map[int32]kgo.Offset{}
+	left := map[int32]bool{}
 	for partition, start := range o.Start {
 		if start < o.End[partition] {
-			from[partition], left[partition] = kgo.NewOffset().At(start), true
+			from[partition] = kgo.NewOffset().At(start)
+			left[partition] = true
 		}
 	}
 	if len(left) == 0 {
@@ -132,8 +134,10 @@ func (r *reading) compare(got *kgo.Record) string {
 		return "was never sent"
 	}
 	serial := int(binary.BigEndian.Uint64(got.Value))
-	e, again := r.entries[serial], r.seen[serial]
-	r.seen[serial], r.newest[string(got.Key)] = true, got.Offset
+	e := r.entries[serial]
+	again := r.seen[serial]
+	r.seen[serial] = true
+	r.newest[string(got.Key)] = got.Offset
 	switch want := r.record(serial, e.timestamp); {
 	case again:
 		return "is a duplicate"

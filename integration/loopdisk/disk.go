@@ -62,10 +62,14 @@ func Start(ctx context.Context, cmd *exec.Cmd, view, point, options string) (_ *
 	if err != nil {
 		return nil, err
 	}
-	d.says, d.lines = says, bufio.NewReader(says)
+	d.says = says
+	d.lines = bufio.NewReader(says)
 	defer out.Close()
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = theirs, out, os.Stderr
-	if d.server, err = child.Start(cmd); err != nil {
+	cmd.Stdin = theirs
+	cmd.Stdout = out
+	cmd.Stderr = os.Stderr
+	d.server, err = child.Start(cmd)
+	if err != nil {
 		return nil, err
 	}
 	if err := d.Expect(ctx, "ready"); err != nil {

@@ -62,7 +62,8 @@ func (b *broker) run(ctx context.Context) error {
 	for i := range b.pace.partitions {
 		all.Go(func() {
 			p := &partition{broker: b, dir: fmt.Sprintf("load-%d", i), random: rand.New(rand.NewPCG(uint64(i), 1))}
-			if errs[i] = p.work(ctx); errs[i] != nil {
+			errs[i] = p.work(ctx)
+			if errs[i] != nil {
 				cancel(errs[i])
 			}
 		})

@@ -39,7 +39,8 @@ func StartLink(upstream string) (*Link, error) {
 		return nil, fmt.Errorf("link: %w", err)
 	}
 	l := &Link{upstream: u.Host}
-	if l.listener, err = net.Listen("tcp4", "127.0.0.1:0"); err != nil {
+	l.listener, err = net.Listen("tcp4", "127.0.0.1:0")
+	if err != nil {
 		return nil, fmt.Errorf("link: %w", err)
 	}
 	l.Endpoint = "http://" + l.listener.Addr().String()

@@ -10,7 +10,8 @@ func TestRealisticLatencies(t *testing.T) {
 	m, again := newModel(Realistic()), newModel(Realistic())
 	drawn := make([]time.Duration, 20_000)
 	for i := range drawn {
-		if drawn[i] = m.latency(); drawn[i] != again.latency() {
+		drawn[i] = m.latency()
+		if drawn[i] != again.latency() {
 			t.Fatal("the same seed gives different latencies")
 		}
 	}

@@ -183,7 +183,8 @@ func (p *Proxy) change(delay *time.Duration, d time.Duration) {
 func (p *Proxy) wait(ctx context.Context, delay *time.Duration, part float64) bool {
 	for began := time.Now(); ; {
 		p.mu.Lock()
-		left, changed := time.Duration(float64(*delay)*part)-time.Since(began), p.changed
+		left := time.Duration(float64(*delay)*part) - time.Since(began)
+		changed := p.changed
 		p.mu.Unlock()
 		t := time.NewTimer(left)
 		select {

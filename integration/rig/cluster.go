@@ -44,10 +44,12 @@ func NewCluster(brokers int, o Options) (_ *Cluster, err error) {
 		Dir: dir, DataDir: data, Heap: o.Heap, Measured: o.Measured, Node: controllerNode, Role: kafka.Controller, Pool: o.Clients,
 		ClusterID: o.ClusterID, Properties: o.Controller,
 	}
-	if c.controller, err = kafka.NewBroker(o.Install, config); err != nil {
+	c.controller, err = kafka.NewBroker(o.Install, config)
+	if err != nil {
 		return nil, err
 	}
-	if c.Client, err = o.client(); err != nil {
+	c.Client, err = o.client()
+	if err != nil {
 		return nil, err
 	}
 	var all []string

@@ -85,7 +85,8 @@ func newRig(o Options, m member) (_ *Rig, err error) {
 			return nil, err
 		}
 	}
-	if r.below, err = os.Open(r.Source); err != nil {
+	r.below, err = os.Open(r.Source)
+	if err != nil {
 		return nil, err
 	}
 	if err := r.addBroker(o, m, view); err != nil {
@@ -107,7 +108,8 @@ func newRig(o Options, m member) (_ *Rig, err error) {
 		if o.Apart {
 			options.Mountpoint = view
 		}
-		if r.Daemon, err = daemon.New(options); err != nil {
+		r.Daemon, err = daemon.New(options)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -138,9 +140,11 @@ func (r *Rig) addBroker(o Options, m member, view string) (err error) {
 		TLS: o.TLS, ClusterID: o.ClusterID, Node: cmp.Or(m.node, o.FirstNode),
 	}
 	if m.controller != nil {
-		config.Role, config.Controller = kafka.Member, m.controller
+		config.Role = kafka.Member
+		config.Controller = m.controller
 	}
-	if r.Broker, err = kafka.NewBroker(o.Install, config); err == nil {
+	r.Broker, err = kafka.NewBroker(o.Install, config)
+	if err == nil {
 		r.bootstrap = r.Broker.Bootstrap()
 	}
 	return err

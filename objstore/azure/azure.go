@@ -97,7 +97,8 @@ func New(cfg Config) (*Store, error) {
 	if s.endpointURL == "" {
 		s.endpointURL = fmt.Sprintf("https://%s.blob.core.windows.net", cfg.Account)
 	}
-	if s.key, err = base64.StdEncoding.DecodeString(cfg.AccountKey); err != nil {
+	s.key, err = base64.StdEncoding.DecodeString(cfg.AccountKey)
+	if err != nil {
 		return nil, errors.New("store.azure.account_key is not valid base64")
 	}
 	if cfg.AccountKey == "" {
@@ -106,7 +107,8 @@ func New(cfg Config) (*Store, error) {
 			return nil, err
 		}
 		s.pools = append(s.pools, tokenPool)
-		if s.tokens, err = newTokens(defaultChain(tokenPool), cfg.Log); err != nil {
+		s.tokens, err = newTokens(defaultChain(tokenPool), cfg.Log)
+		if err != nil {
 			return nil, err
 		}
 		s.creds.Invalidate = s.tokens.forget

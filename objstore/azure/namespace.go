@@ -41,7 +41,9 @@ func compareHierarchical(a, b string) int {
 // checkOrder verifies that the keys of a response ascend, and records what the response shows about
 // the namespace.
 func (s *Store) checkOrder(in form.Listing) error {
-	inBytes, inDirectories, last := true, true, ""
+	inBytes := true
+	inDirectories := true
+	last := ""
 	for _, o := range in.Blobs {
 		if o.Directory {
 			continue
@@ -141,14 +143,16 @@ func merge(pages []objstore.Page) (all objstore.Page) {
 			continue
 		}
 		if last := page.Objects[len(page.Objects)-1].Key; !all.More || last < limit {
-			all.More, limit = true, last
+			all.More = true
+			limit = last
 		}
 	}
 	all.Objects = slices.DeleteFunc(all.Objects, func(o objstore.Info) bool { return all.More && o.Key > limit })
 	slices.SortFunc(all.Objects, func(a, b objstore.Info) int { return cmp.Compare(a.Key, b.Key) })
 	all.Objects = slices.CompactFunc(all.Objects, func(a, b objstore.Info) bool { return a.Key == b.Key })
 	if len(all.Objects) > objstore.PageSize {
-		all.Objects, all.More = all.Objects[:objstore.PageSize], true
+		all.Objects = all.Objects[:objstore.PageSize]
+		all.More = true
 	}
 	return all
 }

@@ -120,8 +120,11 @@ func renewal(token azcore.AccessToken) time.Time {
 
 // startFetch starts to fetch a token. t.mu must be held.
 func (t *tokens) startFetch(now time.Time) {
-	f, source, fresh := &flight{done: make(chan struct{})}, t.source, t.fresh
-	t.flight, t.began = f, now
+	f := &flight{done: make(chan struct{})}
+	source := t.source
+	fresh := t.fresh
+	t.flight = f
+	t.began = now
 	t.work.Go(func() {
 		f.token, f.err = t.fetch(source, fresh)
 		t.mu.Lock()
@@ -138,7 +141,8 @@ func (t *tokens) finishFetch(f *flight) {
 	}
 	t.flight = nil
 	if f.err == nil {
-		t.token, t.fresh = f.token, false
+		t.token = f.token
+		t.fresh = false
 	} else if left := time.Until(t.token.ExpiresOn); left > 0 && t.ctx.Err() == nil {
 		t.log.Warn("cannot renew the store's access token yet", "valid_for", left.Round(time.Second), "err", noToken(f.err))
 	}
@@ -167,7 +171,9 @@ func (t *tokens) forget() {
 	source, err := t.chain()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.token, t.flight, t.fresh = azcore.AccessToken{}, nil, true
+	t.token = azcore.AccessToken{}
+	t.flight = nil
+	t.fresh = true
 	if err == nil { // an error is unlikely: the same environment worked at startup
 		t.source = source
 	}

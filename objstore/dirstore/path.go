@@ -59,7 +59,8 @@ func (s *Store) descend(dirs []string, create bool) (*chain, error) {
 			c.close()
 			return nil, err
 		}
-		c.fds, c.names = append(c.fds, fd), append(c.names, name)
+		c.fds = append(c.fds, fd)
+		c.names = append(c.names, name)
 	}
 	return c, nil
 }

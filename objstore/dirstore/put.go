@@ -137,7 +137,9 @@ type writeError struct{ error }
 
 // copyBody writes the body to fd and verifies its checksum.
 func copyBody(ctx context.Context, fd int, body objstore.Body) error {
-	r, sum, buf := body.Reader(), crc64nvme.New(), make([]byte, min(body.Size+1, 1<<20))
+	r := body.Reader()
+	sum := crc64nvme.New()
+	buf := make([]byte, min(body.Size+1, 1<<20))
 	for off := int64(0); ; {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -172,7 +174,8 @@ func pwriteAll(fd int, p []byte, off int64) error {
 		if err != nil {
 			return err
 		}
-		p, off = p[n:], off+int64(n)
+		p = p[n:]
+		off = off + int64(n)
 	}
 	return nil
 }
@@ -259,7 +262,9 @@ func parseAttribute(value []byte, info *objstore.Info) error {
 	if err != nil {
 		return fmt.Errorf("extended attribute %s: %w", xattr, err)
 	}
-	info.Metadata, info.CRC64NVME, info.HasCRC = a.Metadata, crc, true
+	info.Metadata = a.Metadata
+	info.CRC64NVME = crc
+	info.HasCRC = true
 	return nil
 }
 

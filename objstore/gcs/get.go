@@ -74,6 +74,7 @@ func (s *Store) headOnce(ctx context.Context, key string) (objstore.Info, error)
 	if want := form.EncodeCRC32C(put.CRC32C); o.CRC32C != want {
 		return objstore.Info{}, fmt.Errorf("head %s: %w: the stored object has CRC-32C %s, not %s", key, objstore.ErrChecksum, wire.OneLine(o.CRC32C), want)
 	}
-	info.CRC64NVME, info.HasCRC = put.CRC64NVME, true
+	info.CRC64NVME = put.CRC64NVME
+	info.HasCRC = true
 	return info, nil
 }

@@ -60,7 +60,8 @@ func parseBucket(raw, scheme, rest string) (Config, error) {
 		c.Backend, c.GCS.Bucket = "gcs", u.Host
 	case "az":
 		c.Backend, c.Azure.Account = "azure", u.Host
-		if c.Azure.Container, c.Prefix, _ = strings.Cut(c.Prefix, "/"); c.Azure.Container == "" {
+		c.Azure.Container, c.Prefix, _ = strings.Cut(c.Prefix, "/")
+		if c.Azure.Container == "" {
 			return Config{}, fmt.Errorf("store %q: no container; use the form az://account/container/prefix", redact(raw))
 		}
 	}

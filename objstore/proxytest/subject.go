@@ -207,7 +207,8 @@ func (m *meeting) once() {
 		m.t.Errorf("%d requests for one try", n)
 	}
 	m.checkEffect(key, err == nil || m.row.Done)
-	m.passes, m.tries = err == nil || objstore.Retryable(err), 1
+	m.passes = err == nil || objstore.Retryable(err)
+	m.tries = 1
 	if err != nil && m.passes && !m.row.Slow {
 		m.tries = 2
 	}

@@ -175,7 +175,8 @@ func sourceOf(p aws.CredentialsProvider) string {
 // Retrieve implements aws.CredentialsProvider.
 func (c *chain) Retrieve(ctx context.Context) (aws.Credentials, error) {
 	c.mu.Lock()
-	provider, had := c.provider, c.key != ""
+	provider := c.provider
+	had := c.key != ""
 	c.mu.Unlock()
 	found, err := provider.Retrieve(ctx)
 	if err != nil {

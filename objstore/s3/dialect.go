@@ -123,10 +123,15 @@ func (s *Store) nextDialect(d *dialect, r refusal) (next *dialect, why string) {
 	case d.certain, r.op != "put" && r.op != "head":
 		return nil, ""
 	case !d.plain && namesChecksum(r):
-		n.plain, n.crcInMetadata, n.md5 = true, true, md5Sent
+		n.plain = true
+		n.crcInMetadata = true
+		n.md5 = md5Sent
 		return &n, "it does not support x-amz-checksum headers"
 	case !d.plain && maybeUnknownHeader(r):
-		n.plain, n.crcInMetadata, n.md5, n.guess = true, true, md5Sent, true
+		n.plain = true
+		n.crcInMetadata = true
+		n.md5 = md5Sent
+		n.guess = true
 		return &n, "it may not support x-amz-checksum headers"
 	case d.guess && maybeUnknownHeader(r): // the guess was wrong
 		return &dialect{region: d.region, virtual: d.virtual}, ""
@@ -174,7 +179,8 @@ func takeCRC(info *objstore.Info) {
 	}
 	delete(info.Metadata, crcKey)
 	if sum, err := strconv.ParseUint(text, 16, 64); err == nil && !info.HasCRC {
-		info.CRC64NVME, info.HasCRC = sum, true
+		info.CRC64NVME = sum
+		info.HasCRC = true
 	}
 }
 

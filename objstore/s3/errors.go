@@ -123,7 +123,9 @@ var throttleMessage = regexp.MustCompile(`(?i)slow ?down|reduce your|request rat
 // classifyRefusal classifies an error response by its code, or else by its status. Signs of
 // throttling take precedence.
 func (s *Store) classifyRefusal(r refusal) (text string, kind error) {
-	status, code, message := r.status, r.code, r.message
+	status := r.status
+	code := r.code
+	message := r.message
 	text = fmt.Sprintf("%s returned %d %s", s.where, status, code)
 	if message != "" {
 		text += ": " + message

@@ -95,7 +95,8 @@ func TestProbeOfKinds(t *testing.T) {
 			if got := m.Requests(); !slices.Equal(got, want) {
 				t.Errorf("an upload takes the requests %q, not %q", got, want)
 			}
-			if s.Inspect(t.Context(), "p"); m.Refused() != refused {
+			s.Inspect(t.Context(), "p")
+			if m.Refused() != refused {
 				t.Error("what the probe has found out is tried again")
 			}
 		})

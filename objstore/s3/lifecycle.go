@@ -83,7 +83,9 @@ func harmful(all []types.LifecycleRule) (rules []lifecycle.Rule) {
 	for _, rule := range all {
 		add := func(days *int32, date *time.Time, archive bool) {
 			r := scopeOf(rule)
-			r.After, r.Date, r.Archive = lifecycle.Days(int64(aws.ToInt32(days))), aws.ToTime(date), archive
+			r.After = lifecycle.Days(int64(aws.ToInt32(days)))
+			r.Date = aws.ToTime(date)
+			r.Archive = archive
 			rules = append(rules, r)
 		}
 		if e := rule.Expiration; e != nil && (aws.ToInt32(e.Days) > 0 || e.Date != nil) {

@@ -14,7 +14,8 @@ func origins(cfg Config, base aws.Config, endpoint string) *strings.Replacer {
 	if c, ok := base.Credentials.(*chain); ok && cfg.AccessKey == "" {
 		access, secret := "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"
 		if source := sourceOf(c.provider); source != sources[aws.CredentialSourceEnvVars] {
-			access, secret = "the access key ("+source+")", "the secret key ("+source+")"
+			access = "the access key (" + source + ")"
+			secret = "the secret key (" + source + ")"
 		}
 		pairs = append(pairs, "store.s3.access_key", access, "store.s3.secret_key", secret)
 	}

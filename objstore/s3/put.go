@@ -53,7 +53,8 @@ func (s *Store) learnPut(out *s3.PutObjectOutput, wrong bool, err error) {
 	case err == nil:
 		s.learn(func(d *dialect) {
 			if !d.certain && !d.plain && out.ChecksumCRC64NVME == nil {
-				d.md5, d.crcInMetadata = md5Sent, true // the store seems to ignore the CRC-64
+				d.md5 = md5Sent
+				d.crcInMetadata = true // the store seems to ignore the CRC-64
 			}
 			d.certain, d.guess = true, false
 			if wrong {

@@ -344,7 +344,8 @@ func (l *load) await(t *testing.T, n int) {
 		select {
 		case w := <-l.done:
 			l.calls++
-			if made[w]++; made[w] == n {
+			made[w]++
+			if made[w] == n {
 				missing--
 			}
 		case <-late:

@@ -116,7 +116,8 @@ func check(c *Config) error {
 func connections(c *Config) wire.Options {
 	o := wire.Options{IdleTimeout: c.IdleTimeout, CAFile: c.CAFile, Proxy: c.Proxy}
 	if o.CAFile == "" {
-		o.CAFile, o.CASetting = os.Getenv("AWS_CA_BUNDLE"), "AWS_CA_BUNDLE"
+		o.CAFile = os.Getenv("AWS_CA_BUNDLE")
+		o.CASetting = "AWS_CA_BUNDLE"
 	}
 	return o
 }

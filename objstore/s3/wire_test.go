@@ -147,7 +147,8 @@ func TestCredentials(t *testing.T) {
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		mu.Lock()
 		defer mu.Unlock()
-		if requests++; requests <= refuse {
+		requests++
+		if requests <= refuse {
 			says(400, "ExpiredToken")(w, r)
 			return
 		}

@@ -19,7 +19,8 @@ func (s *Store) addKey(key string) {
 		s.added = slices.Insert(s.added, i, key)
 	}
 	if len(s.added) > maxAdded {
-		s.sorted, s.added = slices.Collect(s.keysFrom("")), nil
+		s.sorted = slices.Collect(s.keysFrom(""))
+		s.added = nil
 	}
 }
 

@@ -294,7 +294,8 @@ func (s *Store) Head(ctx context.Context, key string) (objstore.Info, error) {
 	}
 	info := objstore.Info{Key: key, Size: int64(len(o.data)), Modified: o.modified, Metadata: maps.Clone(o.metadata), Archived: o.archived}
 	if !s.opts.HideChecksum {
-		info.CRC64NVME, info.HasCRC = o.sum, true
+		info.CRC64NVME = o.sum
+		info.HasCRC = true
 	}
 	return info, nil
 }

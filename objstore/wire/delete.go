@@ -46,7 +46,8 @@ func (d *deletion) next() (key string, ok bool) {
 	if len(d.rest) == 0 || errors.Is(d.err, objstore.ErrThrottled) {
 		return "", false
 	}
-	key, d.rest = d.rest[0], d.rest[1:]
+	key = d.rest[0]
+	d.rest = d.rest[1:]
 	return key, true
 }
 

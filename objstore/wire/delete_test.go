@@ -46,7 +46,8 @@ func TestDeleteEach(t *testing.T) {
 			if err != nil {
 				gone = append(gone, objstore.Left(err, nil)...)
 			}
-			if slices.Sort(gone); !slices.Equal(gone, keys) {
+			slices.Sort(gone)
+			if !slices.Equal(gone, keys) {
 				t.Errorf("deleted and left are %q", gone)
 			}
 		})

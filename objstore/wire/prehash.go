@@ -15,7 +15,9 @@ const aheadBuffer = 256 << 10
 // SumAhead writes a body to h before the body is sent, for stores that verify a checksum other than
 // CRC-64/NVME. same reports whether the bytes still match the body's own checksum.
 func SumAhead(ctx context.Context, body objstore.Body, h hash.Hash) (same bool, err error) {
-	r, crc, buf := body.Ahead(), crc64nvme.New(), make([]byte, min(body.Size+1, aheadBuffer))
+	r := body.Ahead()
+	crc := crc64nvme.New()
+	buf := make([]byte, min(body.Size+1, aheadBuffer))
 	for {
 		if ctx.Err() != nil {
 			return false, context.Cause(ctx)

@@ -120,7 +120,8 @@ func (b *sentBody) wait(ctx context.Context) error {
 	case <-ctx.Done():
 		b.end(false)
 	}
-	if <-b.ended; !b.whole {
+	<-b.ended
+	if !b.whole {
 		return WrongAnswer{fmt.Errorf("%w: the response arrived before the whole body was sent", objstore.ErrTransient)}
 	}
 	return nil

@@ -22,7 +22,8 @@ func SmallDisk(t testing.TB, percentRoot int) string {
 func Disk(t testing.TB, size int64, percentRoot int) string {
 	t.Helper()
 	dir := t.TempDir()
-	image, path := filepath.Join(dir, "image"), filepath.Join(dir, "disk")
+	image := filepath.Join(dir, "image")
+	path := filepath.Join(dir, "disk")
 	if err := errors.Join(os.WriteFile(image, nil, 0o600), os.Truncate(image, size), os.Mkdir(path, 0o700)); err != nil {
 		t.Fatal(err)
 	}

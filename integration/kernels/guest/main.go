@@ -130,7 +130,8 @@ func loadModules() error {
 		var why error
 		for _, path := range left {
 			if err := load(path); err != nil {
-				failed, why = append(failed, path), errors.Join(why, err)
+				failed = append(failed, path)
+				why = errors.Join(why, err)
 			}
 		}
 		if len(failed) == 0 || len(failed) == len(left) {

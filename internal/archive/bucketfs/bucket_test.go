@@ -56,7 +56,8 @@ func (v view) polled() view {
 func (v view) entry(at string) *entry {
 	v.t.Helper()
 	e, err := v.find(v.t.Context(), at)
-	if must(v.t, err); e == nil {
+	must(v.t, err)
+	if e == nil {
 		v.t.Fatalf("%s does not exist", at)
 	}
 	return e
@@ -237,7 +238,8 @@ func TestOpenSegmentFindsANewCopy(t *testing.T) {
 	must(t, b.Delete(t.Context(), l.Key(l.Records[0], storefmt.LogSuffix)))
 	v.polled()
 	got := make([]byte, l.Records[0].Size)
-	if must(t, read(t.Context(), got, 0)); !bytes.Equal(got, l.Batches(0, 5)) {
+	must(t, read(t.Context(), got, 0))
+	if !bytes.Equal(got, l.Batches(0, 5)) {
 		t.Error("the bytes differ")
 	}
 }
@@ -258,7 +260,8 @@ func TestSidecarFiles(t *testing.T) {
 		t.Errorf("got %v, want four files of each segment and three small files", names)
 	}
 	gets := b.Count("get")
-	if v.names("orders-0", ""); b.Count("get") != gets {
+	v.names("orders-0", "")
+	if b.Count("get") != gets {
 		t.Error("the second listing has read the store")
 	}
 	v.has("orders-0/"+segment.Stem(0)+".txnindex", aborted)
@@ -305,7 +308,8 @@ func TestCacheDirectories(t *testing.T) {
 		defer dir.Close()
 	}
 	left, err := filepath.Glob(filepath.Join(parent, "*"))
-	if must(t, err); len(left) != 3 || slices.Contains(left, filepath.Join(parent, cachePrefix+"killed")) {
+	must(t, err)
+	if len(left) != 3 || slices.Contains(left, filepath.Join(parent, cachePrefix+"killed")) {
 		t.Errorf("got %v, want the directories of both running mounts, and the other one", left)
 	}
 }

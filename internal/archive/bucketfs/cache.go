@@ -31,7 +31,9 @@ func openCache(o Options) (_ *chunkcache.Cache, remove func() error, err error) 
 		return nil, nil, fmt.Errorf("create the cache directory: %w; name a writable directory with --cache-path", err)
 	}
 	removeDir := func() error { return errors.Join(os.RemoveAll(dir.Name()), dir.Close()) }
-	o.Cache.Dir, o.Cache.Store, o.Cache.Log = int(dir.Fd()), o.Catalog.Store, o.Log
+	o.Cache.Dir = int(dir.Fd())
+	o.Cache.Store = o.Catalog.Store
+	o.Cache.Log = o.Log
 	o.Cache.FirstFetch, o.Cache.FirstAnswer = firstFetch, firstAnswer
 	chunks, err := chunkcache.New(o.Cache)
 	if err != nil {

@@ -189,9 +189,11 @@ func (b *bucket) detach(own mountinfo.Mount, ended <-chan struct{}) error {
 func Unmount(point string) error { return unmount(point, false) }
 
 func unmount(point string, force bool) error {
-	flags, option := unix.UMOUNT_NOFOLLOW, "-u"
+	flags := unix.UMOUNT_NOFOLLOW
+	option := "-u"
 	if force {
-		flags, option = flags|unix.MNT_DETACH|unix.MNT_FORCE, "-uz"
+		flags = flags | unix.MNT_DETACH | unix.MNT_FORCE
+		option = "-uz"
 	}
 	if os.Geteuid() == 0 {
 		if err := unix.Unmount(point, flags); err != nil {

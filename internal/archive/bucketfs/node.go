@@ -39,7 +39,8 @@ func newNode(ctx context.Context, b *bucket, at string, e *entry) *node {
 	n.attr = fuse.Attr{Mode: syscall.S_IFREG | 0o444, Nlink: 1, Size: uint64(e.size), Blocks: uint64(e.size+511) / 512, Blksize: maxRead}
 	modified := e.modified
 	if e.children != nil {
-		n.attr.Mode, modified = syscall.S_IFDIR|0o555, b.started
+		n.attr.Mode = syscall.S_IFDIR | 0o555
+		modified = b.started
 	}
 	n.attr.SetTimes(&modified, &modified, &modified)
 	return n

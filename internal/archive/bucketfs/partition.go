@@ -83,7 +83,8 @@ func (p *partition) newListing(log *catalog.Log) *listing {
 	ids := map[string]bool{}
 	for i := range log.Segments {
 		s := newSegmentFile(l, i)
-		l.segments, ids[s.id] = append(l.segments, s), true
+		l.segments = append(l.segments, s)
+		ids[s.id] = true
 		l.files.children[backing.SegmentName(s.Start)] = &entry{id: s.id, size: s.Size, modified: s.modified, open: s.open, segment: s}
 	}
 	for id := range p.sidecars.Range {
@@ -237,7 +238,8 @@ func (s *segmentFile) openSidecar(ctx context.Context, suffix string, listed rem
 		return nil, s.wrap(err)
 	}
 	infos := remote.DescribeSidecars(files)
-	if s.sidecars.Store(s.id, infos); infos[suffix] != listed {
+	s.sidecars.Store(s.id, infos)
+	if infos[suffix] != listed {
 		return nil, errReplaced
 	}
 	return readMemory(files[suffix]), nil

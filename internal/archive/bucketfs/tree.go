@@ -182,27 +182,33 @@ func (b *bucket) addTopics(ctx context.Context, t *tree, c *catalog.Catalog, all
 		return cmp.Or(topic.Clone, &catalog.Volume{}).Name != b.Volume || b.Cluster != "" && topic.Cluster != b.Cluster || b.Match != nil && !b.Match(topic.Name)
 	})
 	slices.SortStableFunc(topics, func(x, y catalog.Topic) int { return lastSeen(y).Compare(lastSeen(x)) })
-	clusters, counts := map[string][]string{}, map[string]map[string]int32{}
+	clusters := map[string][]string{}
+	counts := map[string]map[string]int32{}
 	for _, topic := range topics {
 		if topic.Deleted.IsZero() && !slices.Contains(clusters[topic.Name], topic.Cluster) {
 			clusters[topic.Name] = append(clusters[topic.Name], topic.Cluster)
 		}
 		if counts[topic.Cluster] == nil {
 			var err error
-			if counts[topic.Cluster], err = partitionCounts(ctx, c, topic.Cluster); err != nil {
+			counts[topic.Cluster], err = partitionCounts(ctx, c, topic.Cluster)
+			if err != nil {
 				return err
 			}
 		}
 	}
 	shown := map[[2]string]bool{}
 	for _, topic := range topics {
-		dir, name := ".", [2]string{topic.Cluster, topic.Name}
+		dir := "."
+		name := [2]string{topic.Cluster, topic.Name}
 		var ambiguous error
 		if !topic.Deleted.IsZero() || shown[name] {
 			dir = deletedDir + "/" + topic.ID
-		} else if shown[name] = true; len(clusters[topic.Name]) > 1 {
-			ambiguous = fmt.Errorf("the clusters %q all have a topic %s; choose one with --cluster", slices.Sorted(slices.Values(clusters[topic.Name])), topic.Name)
-			t.ambiguous = ambiguous
+		} else {
+			shown[name] = true
+			if len(clusters[topic.Name]) > 1 {
+				ambiguous = fmt.Errorf("the clusters %q all have a topic %s; choose one with --cluster", slices.Sorted(slices.Values(clusters[topic.Name])), topic.Name)
+				t.ambiguous = ambiguous
+			}
 		}
 		count := max(topic.Partitions[len(topic.Partitions)-1]+1, counts[topic.Cluster][topic.ID])
 		for number := range min(count, maxPartitions) {

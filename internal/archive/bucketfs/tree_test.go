@@ -137,7 +137,8 @@ func TestCompressedAndEncryptedSegment(t *testing.T) {
 	e, err := remote.Encode(t.Context(), store, content.Describe(plain), content)
 	must(t, err)
 	defer e.Close()
-	if l.Records[0] = e.Record; e.Record.Encoding != remote.Compressed|remote.Encrypted {
+	l.Records[0] = e.Record
+	if e.Record.Encoding != remote.Compressed|remote.Encrypted {
 		t.Fatalf("the encoding is %d", e.Record.Encoding)
 	}
 	for _, body := range e.Bodies {

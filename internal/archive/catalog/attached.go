@@ -24,13 +24,15 @@ import (
 // must be called before the registration's objects are listed.
 func (m *merge) noteAttached(s *Segment, reg *storefmt.Registration) {
 	if !m.attached {
-		m.attached, m.sourceRoots = true, map[string]bool{}
+		m.attached = true
+		m.sourceRoots = map[string]bool{}
 	}
 	if _, listed := m.listed[reg.Shared]; !listed && reg.Shared != "" {
 		m.sourceRoots[reg.Shared] = true
 	}
 	if s.shift == 0 {
-		s.shift, s.epoch = reg.Shift, 0
+		s.shift = reg.Shift
+		s.epoch = 0
 		m.witnesses = append(m.witnesses, []Epoch{{0, s.Start}})
 	}
 }
@@ -88,11 +90,13 @@ func (c *Catalog) withShift(ctx context.Context, reg storefmt.Registration, rec 
 		var b []byte
 		_, b, err = objread.Small(ctx, c.opt.Store, sharekey.Stem(reg.Stem(rec)).Ref(rec.Hold), share.MaxControlSize)
 		by := share.ReferrerOf(b)
-		reg.Shift, ok = by.Shift, by.Volume != ""
+		reg.Shift = by.Shift
+		ok = by.Volume != ""
 	} else {
 		var info objstore.Info
 		info, err = c.opt.Store.Head(ctx, reg.Key(rec, storefmt.LogSuffix))
-		reg.Shift, ok = remote.ShiftOf(info.Metadata), err == nil
+		reg.Shift = remote.ShiftOf(info.Metadata)
+		ok = err == nil
 	}
 	if unreadable(err) {
 		err = nil

@@ -72,7 +72,8 @@ func (c *Catalog) LogAt(ctx context.Context, at PathLog) (*Log, error) {
 	}
 	for _, rec := range m.own.manifest.Records {
 		if s := m.segment(rec); len(s.Copies) > 0 {
-			m.Segments, m.Next = append(m.Segments, s), s.End+1
+			m.Segments = append(m.Segments, s)
+			m.Next = s.End + 1
 		} else {
 			m.add(Gap, s.Start, s.End, "the file with the base offset %d is missing or damaged in the store", s.Start)
 		}
@@ -92,7 +93,8 @@ func (l *Log) ListSidecars(ctx context.Context, i int) (map[string]remote.Sideca
 	at := slices.IndexFunc(c.sidecars, func(s sidecar) bool { return s.suffix == storefmt.SideSuffix && s.size > 0 })
 	if at >= 0 && c.Registration.Shift == 0 { // a shift changes the files
 		infos, err := c.segment().ListSidecar(ctx, l.c.opt.Store, c.sidecars[at].size)
-		if delete(infos, storefmt.SumsSuffix); err == nil || objstore.Retryable(err) || errors.Is(err, context.Canceled) {
+		delete(infos, storefmt.SumsSuffix)
+		if err == nil || objstore.Retryable(err) || errors.Is(err, context.Canceled) {
 			return infos, err
 		}
 	}

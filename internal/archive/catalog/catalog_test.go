@@ -79,7 +79,8 @@ func TestVolumesFailedPage(t *testing.T) {
 	pages := 0
 	s.SetHook(func(_ context.Context, op, _ string) error {
 		if op == "list" {
-			if pages++; pages == 3 {
+			pages++
+			if pages == 3 {
 				return objstore.ErrTransient
 			}
 		}

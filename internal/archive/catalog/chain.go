@@ -75,7 +75,8 @@ func (m *merge) readManifestsOnHistory() {
 			continue
 		}
 		// Below Next, neighbours in the manifest are neighbours in the replica's log.
-		from, diverged := beginOf(r.manifest), false
+		from := beginOf(r.manifest)
+		diverged := false
 		for _, rec := range r.manifest.Records {
 			if rec.Start >= r.manifest.Next {
 				break
@@ -224,10 +225,13 @@ func (m *merge) longest(all []*Segment, usable func(*Copy) bool) (chain []*Segme
 			continue
 		}
 		r := &route{Segment: s, reach: m.advance(s.End + 1), cost: s.Copies[i].cost()}
-		if r.then = best[r.reach]; r.then != nil {
-			r.reach, r.cost = r.then.reach, r.cost+r.then.cost
+		r.then = best[r.reach]
+		if r.then != nil {
+			r.reach = r.then.reach
+			r.cost = r.cost + r.then.cost
 		}
-		if routes = append(routes, r); r.beats(best[s.Start]) {
+		routes = append(routes, r)
+		if r.beats(best[s.Start]) {
 			best[s.Start] = r
 		}
 	}
@@ -283,12 +287,14 @@ func (m *merge) lastStranded(all []*Segment) (last *Segment) {
 
 // reportHole adds the finding for a hole. It returns false if the log now ends before the hole.
 func (m *merge) reportHole(h hole, all []*Segment) bool {
-	why, lost := "no replica has uploaded them, or the upload is lost together with its manifest", false
+	why := "no replica has uploaded them, or the upload is lost together with its manifest"
+	lost := false
 	for _, s := range all {
 		switch {
 		case !s.overlaps(h):
 		case len(s.Copies) == 0:
-			why, lost = cmp.Or(s.lost, "a manifest names a segment whose object is missing"), true
+			why = cmp.Or(s.lost, "a manifest names a segment whose object is missing")
+			lost = true
 			m.missing = append(m.missing, s)
 		case !lost && m.q.Group != "" && !m.preferred(s.Copies[0]):
 			why = "they are only in one volume's private objects"

@@ -59,7 +59,8 @@ func (m *merge) decideCompactedChain(ctx context.Context) error {
 	for _, r := range m.replicas {
 		if r.manifest != nil {
 			g := m.generationOf(r)
-			generations, described = append(generations, g), max(described, g.intact())
+			generations = append(generations, g)
+			described = max(described, g.intact())
 		}
 	}
 	if err := m.findComplete(ctx, all, described); err != nil {
@@ -69,7 +70,8 @@ func (m *merge) decideCompactedChain(ctx context.Context) error {
 		m.continueGeneration(g, all)
 	}
 	g := slices.MinFunc(generations, m.compareGenerations)
-	m.Segments, m.Next = g.segments, g.next
+	m.Segments = g.segments
+	m.Next = g.next
 	m.cleaning = g.cleaning
 	m.Empty = slices.DeleteFunc(g.empty, func(start uint64) bool { return start < m.Start || start >= m.Next })
 	for _, s := range m.Segments {
@@ -126,14 +128,16 @@ func (m *merge) generationOf(r *replica) *generation {
 		case m.usable(s):
 			g.segments = append(g.segments, s)
 		case len(s.Copies) > 0:
-			m.Private, g.next = true, max(g.next, s.Start)
+			m.Private = true
+			g.next = max(g.next, s.Start)
 			return g
 		default:
 			g.holes = append(g.holes, hole{max(s.Start, m.Start), s.End})
 		}
 		g.next = s.End + 1
 	}
-	last, epochs := manifest.Next-1, history(epochsIn(manifest.Files))
+	last := manifest.Next - 1
+	epochs := history(epochsIn(manifest.Files))
 	if manifest.Next < g.next || manifest.Next > g.next && !m.history.has(epochs.at(last), last) {
 		return g
 	}
@@ -170,7 +174,8 @@ func (l *Log) compactedValue(ctx context.Context, s *Segment) (string, error) {
 // that follow.
 func (m *merge) continueGeneration(g *generation, all []*Segment) {
 	for n := len(g.holes); n > 0 && (len(g.segments) == 0 || g.holes[n-1].from > g.segments[len(g.segments)-1].End); n-- {
-		g.next, g.holes = g.holes[n-1].from, g.holes[:n-1]
+		g.next = g.holes[n-1].from
+		g.holes = g.holes[:n-1]
 	}
 	g.cleaning.end = g.next
 	for len(all) > 0 && all[0].Start <= g.next {
@@ -184,7 +189,8 @@ func (m *merge) continueGeneration(g *generation, all []*Segment) {
 			}
 		}
 		if longest != nil {
-			g.segments, g.next = append(g.segments, longest), longest.End+1
+			g.segments = append(g.segments, longest)
+			g.next = longest.End + 1
 		}
 	}
 }

@@ -27,12 +27,14 @@ func (l *Log) CompactionDigest(ctx context.Context, end uint64) (string, error) 
 		}
 	}
 	for _, s := range segments {
-		if skipTo(s.Start); !s.complete {
+		skipTo(s.Start)
+		if !s.complete {
 			changes = fmt.Appendln(changes, s.Start, s.End, s.Copies[0].Record.LogHash)
 		}
 		next = s.End + 1
 	}
-	if skipTo(min(l.Next, end)); changes == nil {
+	skipTo(min(l.Next, end))
+	if changes == nil {
 		return "", nil
 	}
 	return fmt.Sprintf("%016x", xxh3.Hash(changes)), nil

@@ -101,7 +101,8 @@ func (m *merge) addRemovedReplicas(ctx context.Context) error {
 
 func (c *Catalog) readRemovedReplica(ctx context.Context, r *replica) error {
 	final, problem, err := readManifest[storefmt.FinalManifest](ctx, c.opt.Store, r.removal.object)
-	if r.problem = problem; final == nil {
+	r.problem = problem
+	if final == nil {
 		return err
 	}
 	r.manifest = &final.Manifest
@@ -122,7 +123,8 @@ func (d *directory) serves() bool { return !d.stray && !d.earlier && d.removal =
 // epoch, which every reassignment that removes a replica begins, or another log directory of the
 // same broker.
 func (c *Catalog) Continued(ctx context.Context, v *Volume, final *storefmt.FinalManifest) (moved bool, uploaded uint64, err error) {
-	topicID, epoch := topicIn(final.Manifest.Files), history(epochsIn(final.Manifest.Files)).last().Epoch
+	topicID := topicIn(final.Manifest.Files)
+	epoch := history(epochsIn(final.Manifest.Files)).last().Epoch
 	for _, other := range c.volumes {
 		if !other.Running || other.Clone() || other.Cluster != v.Cluster || !other.Heartbeat.After(final.Removed) {
 			continue
@@ -137,7 +139,8 @@ func (c *Catalog) Continued(ctx context.Context, v *Volume, final *storefmt.Fina
 			if err != nil {
 				return false, 0, err
 			}
-			if uploaded = max(uploaded, d.state.start, d.logStart); m != nil {
+			uploaded = max(uploaded, d.state.start, d.logStart)
+			if m != nil {
 				uploaded = max(uploaded, m.Next)
 			}
 		}

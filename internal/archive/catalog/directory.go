@@ -65,7 +65,8 @@ func partitionName(path string) (name string, future, stray bool) {
 // add records a directory under its partition's name.
 func (v *Volume) add(path string, d *directory) {
 	var name string
-	if name, d.future, d.stray = partitionName(path); name == "" {
+	name, d.future, d.stray = partitionName(path)
+	if name == "" {
 		return
 	}
 	dirs := append(v.dirs[name], d)
@@ -75,7 +76,8 @@ func (v *Volume) add(path string, d *directory) {
 	slices.SortFunc(dirs, order)
 	if len(dirs) > 1 && dirs[1].current && !dirs[1].stray { // a log directory has each partition once
 		newer, older := dirs[0], dirs[1]
-		if older.current = false; older.listed && older.topicID == newer.topicID && older.topicID != "" {
+		older.current = false
+		if older.listed && older.topicID == newer.topicID && older.topicID != "" {
 			newer.listing = older.listing
 		}
 		slices.SortFunc(dirs, order)
@@ -96,10 +98,13 @@ func rank(a, b bool) int {
 
 // addListed records the directories that the volume's own manifest lists.
 func (v *Volume) addListed(m *storefmt.VolumeManifest) {
-	if v.Files, v.Layout = m.Files, m.Layout; m.Layout == layout.Iggy {
+	v.Files = m.Files
+	v.Layout = m.Layout
+	if m.Layout == layout.Iggy {
 		v.logs = m.Logs
 	}
-	starts, watermarks := checkpoint(m.Files[storefmt.LogStartFile]), checkpoint(m.Files[storefmt.WatermarkFile])
+	starts := checkpoint(m.Files[storefmt.LogStartFile])
+	watermarks := checkpoint(m.Files[storefmt.WatermarkFile])
 	cleaned := checkpoint(m.Files[cleanerFile])
 	dirs := map[string]*directory{}
 	for path, state := range m.Logs {
@@ -113,7 +118,9 @@ func (v *Volume) addListed(m *storefmt.VolumeManifest) {
 		dirs[path].inc, _ = marker.ParseIncarnation(id) // a damaged id names no manifest
 	}
 	for path, d := range dirs {
-		d.at, d.current, d.listed = v.described, true, true
+		d.at = v.described
+		d.current = true
+		d.listed = true
 		if name, _, stray := partitionName(path); !stray {
 			d.logStart, d.watermark = starts[name], watermarks[name]
 			if _, ok := starts[name]; ok {

@@ -62,7 +62,9 @@ func (m *merge) joinEncryptedCopies() {
 // sameContent reports whether two segments with the same extent have the same bytes. If the keys do
 // not allow a comparison of their digests, equal timestamps and leader epochs are enough.
 func (m *merge) sameContent(a, b segmentKey) bool {
-	x, y, forms := m.segments[a], m.segments[b], m.c.formsOf(a.digest)
+	x := m.segments[a]
+	y := m.segments[b]
+	forms := m.c.formsOf(a.digest)
 	switch {
 	case x.shift != y.shift:
 		return false
@@ -71,7 +73,9 @@ func (m *merge) sameContent(a, b segmentKey) bool {
 	case len(x.Copies) == 0 || len(y.Copies) == 0 || x.epoch != y.epoch || x.first != y.first || x.last != y.last:
 		return false
 	}
-	encryptedX, encryptedY, digestKeys := remote.IsEncrypted(x.Copies[0].Record), remote.IsEncrypted(y.Copies[0].Record), len(forms)-1
+	encryptedX := remote.IsEncrypted(x.Copies[0].Record)
+	encryptedY := remote.IsEncrypted(y.Copies[0].Record)
+	digestKeys := len(forms) - 1
 	return digestKeys == 0 && (encryptedX || encryptedY) || digestKeys > 1 && encryptedX && encryptedY
 }
 
@@ -87,10 +91,15 @@ func joinCopies(group []*Segment) {
 				joined.Copies = append(joined.Copies, c)
 			}
 		}
-		joined.lost, joined.named, joined.damaged = cmp.Or(joined.lost, s.lost), joined.named || s.named, joined.damaged || s.damaged
+		joined.lost = cmp.Or(joined.lost, s.lost)
+		joined.named = joined.named || s.named
+		joined.damaged = joined.damaged || s.damaged
 	}
 	for _, s := range group {
-		s.Copies, s.lost, s.named, s.damaged = slices.Clone(joined.Copies), joined.lost, joined.named, joined.damaged
+		s.Copies = slices.Clone(joined.Copies)
+		s.lost = joined.lost
+		s.named = joined.named
+		s.damaged = joined.damaged
 	}
 }
 

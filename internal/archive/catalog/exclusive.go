@@ -37,7 +37,8 @@ type Deletion struct {
 // volume v, which may be nil. The error wraps [remote.ErrLaterObject] if a later version of tierfs
 // has stored a part of these logs. No other method may run meanwhile.
 func (c *Catalog) Exclusive(ctx context.Context, v *Volume, deletions []Deletion, keys []string) ([]Range, error) {
-	deleted, byName := map[string]string{}, map[string][]Deletion{}
+	deleted := map[string]string{}
+	byName := map[string][]Deletion{}
 	for _, key := range keys {
 		deleted[key] = "it is deleted"
 	}
@@ -48,7 +49,8 @@ func (c *Catalog) Exclusive(ctx context.Context, v *Volume, deletions []Deletion
 		}
 		name, _, _ := partitionName(dir)
 		name = cmp.Or(name, dir)
-		deleted[d.Stem], byName[name] = "it is deleted", append(byName[name], d)
+		deleted[d.Stem] = "it is deleted"
+		byName[name] = append(byName[name], d)
 	}
 	queries, err := c.affectedLogs(ctx, v, byName)
 	if err != nil {
@@ -99,7 +101,8 @@ func (c *Catalog) affectedLogs(ctx context.Context, v *Volume, byName map[string
 	for _, t := range topics {
 		for _, number := range t.Partitions {
 			q := t.Query(number)
-			if q.Tails = true; slices.Contains(t.Volumes, v) || t.Clone == nil && byName[q.Name] != nil {
+			q.Tails = true
+			if slices.Contains(t.Volumes, v) || t.Clone == nil && byName[q.Name] != nil {
 				queries = append(queries, q)
 			}
 		}
@@ -178,7 +181,8 @@ func (l *Log) minus(other *Log) (ranges []Range) {
 				if len(rest) > 0 {
 					next = min(next, rest[0].from)
 				}
-				ranges, from = append(ranges, Range{Partition: l.Name, TopicID: l.TopicID, From: from, To: next - 1}), next
+				ranges = append(ranges, Range{Partition: l.Name, TopicID: l.TopicID, From: from, To: next - 1})
+				from = next
 			}
 		}
 	}

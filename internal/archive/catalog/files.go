@@ -137,7 +137,8 @@ func (l *Log) readSidecars(ctx context.Context, c *Copy) (map[string][]byte, err
 	bad := func(suffix string, why any) error { return fmt.Errorf("%w: %s%s: %v", errSidecar, c.stem, suffix, why) }
 	needed := []string{storefmt.SideSuffix}
 	if c.Record.Flags&marker.FlagSide == 0 { // one object for each file
-		if needed = []string{storefmt.IndexSuffix}; l.Layout == layout.Kafka {
+		needed = []string{storefmt.IndexSuffix}
+		if l.Layout == layout.Kafka {
 			needed = append(needed, timeIndexSuffix)
 		}
 	}
@@ -158,10 +159,12 @@ func (l *Log) readSidecars(ctx context.Context, c *Copy) (map[string][]byte, err
 		if s.size > remote.MaxSidecarSize {
 			return nil, bad(s.suffix, fmt.Sprintf("the object has %d bytes, more than tierfs ever stores", s.size))
 		}
-		if files[s.suffix] = nil; s.size == 0 {
+		files[s.suffix] = nil
+		if s.size == 0 {
 			continue
 		}
-		if files[s.suffix], err = c.segment().ReadSidecar(ctx, l.c.opt.Store, s.suffix, s.size); unreadable(err) {
+		files[s.suffix], err = c.segment().ReadSidecar(ctx, l.c.opt.Store, s.suffix, s.size)
+		if unreadable(err) {
 			return nil, bad(s.suffix, err)
 		} else if err != nil {
 			return nil, err
@@ -250,7 +253,8 @@ func (l *Log) openBefore(ctx context.Context, i, limit int) (open []kafkalog.Tra
 		if err != nil {
 			return nil, err
 		}
-		if open = indexes.Open; limit == len(l.Segments) {
+		open = indexes.Open
+		if limit == len(l.Segments) {
 			if l.openAt == nil {
 				l.openAt = map[uint64][]kafkalog.Transaction{}
 			}

@@ -254,7 +254,8 @@ func TestMovedPartition(t *testing.T) {
 		v.Log("stays-0").Upload(0, 10)
 		v.Log("t-0").Upload(0, 10)
 		v.Describe()
-		if delete(v.Logs, "t-0"); !stale {
+		delete(v.Logs, "t-0")
+		if !stale {
 			v.Describe()
 		}
 		sibling.Log("t-0").Upload(0, 10)

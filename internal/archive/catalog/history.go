@@ -67,7 +67,8 @@ func (h history) divergesAt(other history) (offset uint64, ok bool) {
 // replica's history; those of diverged replicas drop out because no later epoch builds on theirs.
 func mergeHistories(witnesses [][]Epoch) history {
 	// A replica raises the start of its first entry when it deletes records, so the lowest counts.
-	starts, before := map[int32]uint64{}, map[int32]int32{}
+	starts := map[int32]uint64{}
+	before := map[int32]int32{}
 	top := int32(unknownEpoch)
 	for _, w := range witnesses {
 		for i, e := range w {
@@ -172,7 +173,8 @@ func (m *merge) decideStart() {
 			known = m.raiseStart(one.start, one.epochs) || known
 			if i == 0 && r.listed { // the checkpoints are of this directory
 				raised := m.raiseStart(max(one.start, r.logStart), one.epochs)
-				known, exact = known || raised, exact || raised && !r.stray
+				known = known || raised
+				exact = exact || raised && !r.stray
 				if r.watermark > 0 && m.history.has(history(one.epochs).at(r.watermark-1), r.watermark-1) {
 					m.Watermark = max(m.Watermark, r.watermark)
 				}
@@ -185,7 +187,8 @@ func (m *merge) decideStart() {
 	if m.q.KeepStart {
 		m.Start = *m.q.Start
 	}
-	if m.StartKnown = known; !known && len(m.segments) > 0 {
+	m.StartKnown = known
+	if !known && len(m.segments) > 0 {
 		m.Start = Unbounded
 		for _, s := range m.segments {
 			if m.history.has(s.epoch, s.End) {
@@ -196,7 +199,8 @@ func (m *merge) decideStart() {
 			m.Start = 0
 		}
 	}
-	unlisted, hinted := m.unlisted(), m.hintedStart()
+	unlisted := m.unlisted()
+	hinted := m.hintedStart()
 	switch {
 	case len(m.segments) == 0:
 	case !known:

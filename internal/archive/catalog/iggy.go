@@ -107,7 +107,8 @@ func (m *merge) findIggyReplicas(ctx context.Context) error {
 	if err := each(ctx, all, m.c.readReplica); err != nil {
 		return err
 	}
-	if m.own = m.ownReplica(all); m.own == nil {
+	m.own = m.ownReplica(all)
+	if m.own == nil {
 		return nil
 	}
 	m.Incarnation = m.own.inc
@@ -146,19 +147,25 @@ func (r *replica) records() storefmt.Records {
 // beginIggyLog sets the offset and the time at which the own volume last saw the log begin. It drops
 // a partition manifest that is of an earlier history.
 func (m *merge) beginIggyLog() {
-	v, records := m.own.volume, m.own.records()
-	if m.Listed = m.q.Listed; m.Listed == nil && v.Lists(m.Name) {
+	v := m.own.volume
+	records := m.own.records()
+	m.Listed = m.q.Listed
+	if m.Listed == nil && v.Lists(m.Name) {
 		m.Listed = &Listed{v.logs[m.Name], v.described.written}
 	}
 	switch {
 	case m.Listed != nil:
-		m.Start, m.StartKnown, m.Watermark = m.Listed.Start, true, m.Listed.Active
+		m.Start = m.Listed.Start
+		m.StartKnown = true
+		m.Watermark = m.Listed.Active
 		m.startDate = cmp.Or(m.Listed.StartSeen, m.Listed.Written)
 		m.Since = cmp.Or(m.Listed.FirstTimestamp, m.Listed.Written.UnixMicro())
 	case v.ListsIggy():
 		m.Since = cmp.Or(m.q.CreatedAfter, v.described.written.UnixMicro())
 	case len(records) > 0:
-		m.Start, m.StartKnown, m.Since = beginOf(m.own.manifest), true, records[0].FirstTimestamp
+		m.Start = beginOf(m.own.manifest)
+		m.StartKnown = true
+		m.Since = records[0].FirstTimestamp
 	}
 	if !slices.ContainsFunc(records, func(rec marker.Record) bool { return rec.MaxTimestamp == 0 || rec.MaxTimestamp >= m.Since }) {
 		m.own.manifest = nil
@@ -176,7 +183,10 @@ func (m *merge) decideIggyHistory() {
 	m.dropReplacedLog(own)
 	if restart := m.lastRestart(own); restart != nil {
 		m.dropSegments(func(s *Segment) bool { return s.first < restart.first })
-		m.Start, m.Since, m.Watermark, m.KeepsObjects = restart.Start, restart.first, 0, true
+		m.Start = restart.Start
+		m.Since = restart.first
+		m.Watermark = 0
+		m.KeepsObjects = true
 		if m.Listed != nil {
 			m.dropConsumerOffsets()
 			m.addMetadataConflict("the partition was purged or fenced, or its topic was recreated, after the last copy of the server's metadata. " +

@@ -79,7 +79,8 @@ type privateDir struct {
 // listPrivate lists the private uploads whose keys begin with below. dir is the key prefix of their
 // volume. Keys that tierfs did not write are ignored.
 func listPrivate(ctx context.Context, s objstore.Store, dir, below string) (privateDirs []*privateDir, err error) {
-	byPrefix, suffixes := map[string]*privateDir{}, map[string]string{}
+	byPrefix := map[string]*privateDir{}
+	suffixes := map[string]string{}
 	var u *upload
 	err = list(ctx, s, below, func(o objstore.Info) {
 		k, ok := storefmt.ParseKey(dir, o.Key)
@@ -90,7 +91,8 @@ func listPrivate(ctx context.Context, s objstore.Store, dir, below string) (priv
 			l := byPrefix[path.Dir(stem)]
 			if l == nil {
 				l = &privateDir{inc: k.Incarnation, path: k.Path, prefix: path.Dir(stem)}
-				byPrefix[l.prefix], privateDirs = l, append(privateDirs, l)
+				byPrefix[l.prefix] = l
+				privateDirs = append(privateDirs, l)
 			}
 			u = &upload{stem: stem, start: k.Start, id: k.Upload, private: l}
 			l.uploads = append(l.uploads, u)
@@ -102,7 +104,8 @@ func listPrivate(ctx context.Context, s objstore.Store, dir, below string) (priv
 			u.sidecars = append(u.sidecars, sidecar{suffixes[k.Suffix], o.Size})
 			return
 		}
-		u.size, u.stored = o.Size, o.Modified
+		u.size = o.Size
+		u.stored = o.Modified
 		if u.private.newest == nil || !u.stored.Before(u.private.newest.stored) {
 			u.private.newest = u
 		}
@@ -120,7 +123,8 @@ func eachSharedPartition(ctx context.Context, s objstore.Store, below string, vi
 			if !ok || k.Kind == sharekey.Claim {
 				continue
 			}
-			root, stem := path.Dir(string(k.Folder)), string(k.Folder.Upload(k.Upload))
+			root := path.Dir(string(k.Folder))
+			stem := string(k.Folder.Upload(k.Upload))
 			if len(uploads) > 0 && uploads[0].root != root {
 				if err := visit(uploads); err != nil {
 					return err
@@ -146,13 +150,15 @@ func eachSharedPartition(ctx context.Context, s objstore.Store, below string, vi
 func (u *upload) addShared(k sharekey.Key, o objstore.Info) {
 	switch k.Kind {
 	case sharekey.Log:
-		u.size, u.stored = o.Size, o.Modified
+		u.size = o.Size
+		u.stored = o.Modified
 	case sharekey.Side:
 		u.sidecars = []sidecar{{storefmt.SideSuffix, o.Size}}
 	case sharekey.Ref:
 		u.refs = append(u.refs, ref{hold: k.RefID, stored: o.Modified, size: o.Size})
 	case sharekey.DeletionNotice:
-		u.pendingDeletion, u.notice = true, new(o)
+		u.pendingDeletion = true
+		u.notice = new(o)
 	case sharekey.Bad:
 		u.bad = true
 	}
@@ -165,7 +171,8 @@ func (c *Catalog) topicOf(ctx context.Context, u *upload) (string, error) {
 		if err != nil && !unreadable(err) {
 			return "", err
 		}
-		u.topic, u.copiedWith = new(info.Metadata[layout.TopicIDKey]), remote.ShiftOf(info.Metadata)
+		u.topic = new(info.Metadata[layout.TopicIDKey])
+		u.copiedWith = remote.ShiftOf(info.Metadata)
 	}
 	return *u.topic, nil
 }
@@ -185,7 +192,8 @@ func (c *Catalog) readWriter(ctx context.Context, o objstore.Info, r *ref) error
 		return err
 	}
 	by := share.ReferrerOf(b)
-	r.known, r.shift = by.Volume != "", by.Shift
+	r.known = by.Volume != ""
+	r.shift = by.Shift
 	for _, v := range c.volumes {
 		if r.known && v.wrote(by) && (r.volume == nil || v.dir == by.Volume) {
 			r.volume = v

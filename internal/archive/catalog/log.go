@@ -252,7 +252,8 @@ func (m *merge) kafkaLog(ctx context.Context) error {
 	m.findRemoteStorage()
 	m.dateStart()
 	m.Start = max(m.Start, sought)
-	if m.Compacted = m.isCompacted(); !m.Compacted {
+	m.Compacted = m.isCompacted()
+	if !m.Compacted {
 		m.decideChain()
 	} else if err := m.decideCompactedChain(ctx); err != nil {
 		return err

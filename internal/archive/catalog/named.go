@@ -34,7 +34,8 @@ type Named struct {
 // EachNamed calls visit, one call at a time, for each upload that a partition manifest of the volume
 // names. It returns a finding for each manifest of a current directory that cannot be read.
 func (c *Catalog) EachNamed(ctx context.Context, v *Volume, visit func(Named)) (map[marker.Incarnation]Finding, error) {
-	removed, findings := v.removed(), map[marker.Incarnation]Finding{}
+	removed := v.removed()
+	findings := map[marker.Incarnation]Finding{}
 	var mu sync.Mutex
 	err := each(ctx, slices.Collect(maps.Keys(v.manifests)), func(ctx context.Context, inc marker.Incarnation) error {
 		m, problem, err := readManifest[storefmt.Manifest](ctx, c.opt.Store, v.manifests[inc])
@@ -49,8 +50,10 @@ func (c *Catalog) EachNamed(ctx context.Context, v *Volume, visit func(Named)) (
 		for _, rec := range m.Records {
 			literal := m.Registry[rec.Incarnation.String()]
 			n := Named{Record: rec, Literal: literal.Stem(rec), Prefix: prefixOf(literal), Apart: literal.Apart}
-			n.Manifest, n.Current = inc, !removed[inc]
-			if n.Stem = n.Literal; !v.elsewhere {
+			n.Manifest = inc
+			n.Current = !removed[inc]
+			n.Stem = n.Literal
+			if !v.elsewhere {
 				n.Stem = c.rebased(literal).Stem(rec)
 			}
 			visit(n)

@@ -280,7 +280,8 @@ func (c *Catalog) Registration(ctx context.Context, v *Volume, inc marker.Incarn
 	name, _, _ := partitionName(dir)
 	keys := []marker.Incarnation{inc}
 	for _, d := range v.dirs[name] {
-		keys, reg.Shared = append(keys, d.inc), cmp.Or(reg.Shared, d.shared)
+		keys = append(keys, d.inc)
+		reg.Shared = cmp.Or(reg.Shared, d.shared)
 	}
 	for _, key := range keys {
 		m, _, err := readManifest[storefmt.Manifest](ctx, c.opt.Store, v.manifests[key])
@@ -302,9 +303,13 @@ func (c *Catalog) Registration(ctx context.Context, v *Volume, inc marker.Incarn
 			}
 		}
 	}
-	reg.Path, reg.Layout, reg.Prefix = dir, LayoutOf(dir), storefmt.PartitionKey("", v.dir, dir, inc)
+	reg.Path = dir
+	reg.Layout = LayoutOf(dir)
+	reg.Prefix = storefmt.PartitionKey("", v.dir, dir, inc)
 	if l := v.everyLife[inc]; l != nil {
-		reg.Path, reg.Prefix, ok = l.path, l.prefix, true
+		reg.Path = l.path
+		reg.Prefix = l.prefix
+		ok = true
 	}
 	if ok = ok || reg.Shared != ""; ok && foreign != nil {
 		return c.withShift(ctx, reg, *foreign)

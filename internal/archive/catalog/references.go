@@ -36,7 +36,8 @@ func (m *merge) findReferences(ctx context.Context) error {
 		if u.private != nil || m.q.Volume == nil || !m.inPrefix(u) {
 			continue
 		}
-		if uploads = append(uploads, u); !slices.ContainsFunc(u.refs, func(r ref) bool { return own(u, r) }) {
+		uploads = append(uploads, u)
+		if !slices.ContainsFunc(u.refs, func(r ref) bool { return own(u, r) }) {
 			unknown = append(unknown, u)
 		}
 	}

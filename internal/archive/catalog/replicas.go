@@ -90,7 +90,8 @@ func (c *Catalog) readReplica(ctx context.Context, r *replica) (err error) {
 		r.reports = append(r.reports, r.state)
 	}
 	info := r.volume.manifests[r.inc]
-	if r.manifest, r.problem, err = readManifest[storefmt.Manifest](ctx, c.opt.Store, info); r.manifest == nil {
+	r.manifest, r.problem, err = readManifest[storefmt.Manifest](ctx, c.opt.Store, info)
+	if r.manifest == nil {
 		return err
 	}
 	r.topic = cmp.Or(r.topic, topicIn(r.manifest.Files))
@@ -156,7 +157,8 @@ func (m *merge) decideTopic(ctx context.Context, all []*replica) error {
 		switch {
 		case m.q.TopicID != "" || r.topic == "" || anyRunning && (!r.volume.Running || r.stray):
 		case first == nil:
-			first, m.TopicID = r, r.topic
+			first = r
+			m.TopicID = r.topic
 		case r.topic != first.topic:
 			m.add(WrongTopic, 0, Unbounded, "the topic was deleted and recreated: volume %s has the id %s, and volume %s has %s. "+
 				"Choose one with --topic-id %s=ID; `kafka-topics.sh --describe` prints the current id", first.volume.Name, first.topic, r.volume.Name, r.topic, TopicOf(m.Name))
@@ -170,13 +172,16 @@ func (m *merge) decideOwnTopic(ctx context.Context, all []*replica) error {
 	own := m.own
 	if l := own.volume.everyLife[own.inc]; own.topic == "" && own.manifest == nil && l != nil && l.newest != nil {
 		var err error
-		if own.topic, err = m.c.topicOf(ctx, l.newest); err != nil {
+		own.topic, err = m.c.topicOf(ctx, l.newest)
+		if err != nil {
 			return err
 		}
 	}
-	if m.TopicID = cmp.Or(own.topic, m.q.TopicID); m.q.TopicID != "" && m.TopicID != m.q.TopicID {
+	m.TopicID = cmp.Or(own.topic, m.q.TopicID)
+	if m.q.TopicID != "" && m.TopicID != m.q.TopicID {
 		if slices.ContainsFunc(all, func(r *replica) bool { return r.topic == m.q.TopicID }) {
-			m.TopicID, m.own = m.q.TopicID, nil // the topic was recreated while the volume was down
+			m.TopicID = m.q.TopicID
+			m.own = nil // the topic was recreated while the volume was down
 			m.KeepsObjects = true
 			return nil
 		}

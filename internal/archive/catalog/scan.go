@@ -84,7 +84,8 @@ func (m *merge) scanRun(ctx context.Context, run []*Segment) error {
 		return cmp.Or(m.scanRun(ctx, run[:len(run)/2]), m.scanRun(ctx, run[len(run)/2:]))
 	default:
 		s := run[0]
-		s.lost, s.Copies = fmt.Sprintf("%s%s: %v", s.Copies[0].stem, storefmt.LogSuffix, err), s.Copies[1:]
+		s.lost = fmt.Sprintf("%s%s: %v", s.Copies[0].stem, storefmt.LogSuffix, err)
+		s.Copies = s.Copies[1:]
 		s.damaged = true
 		if len(s.Copies) > 0 {
 			return m.scanRun(ctx, run)
@@ -276,7 +277,8 @@ func (r *objectReader) ReadAt(p []byte, off int64) (int, error) {
 			r.failed = err
 			return 0, err
 		}
-		r.at, r.kept = off, b
+		r.at = off
+		r.kept = b
 	}
 	return copy(p, r.kept[off-r.at:]), nil
 }

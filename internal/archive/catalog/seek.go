@@ -66,7 +66,8 @@ func (m *merge) applySeek() (start uint64) {
 // trustManifests moves the start of the listing to the last segment of the manifest that ends first,
 // but not beyond offsets that a manifest skips, or a segment that needs a listing to be read.
 func (m *merge) trustManifests() {
-	end, most := Unbounded, 0
+	end := Unbounded
+	most := 0
 	for _, r := range m.replicas {
 		var last, next uint64
 		n := 0
@@ -76,15 +77,20 @@ func (m *merge) trustManifests() {
 			} else if n > 0 && rec.Start != next {
 				break
 			}
-			last, next, n = rec.Start, rec.End+1, n+1
+			last = rec.Start
+			next = rec.End + 1
+			n = n + 1
 			if rec.Start >= r.manifest.Next || rec.Flags&(marker.FlagSide|marker.FlagSums) != marker.FlagSide {
 				break
 			}
 		}
-		end, most = min(end, last), max(most, n)
+		end = min(end, last)
+		most = max(most, n)
 	}
 	if most > minUnlisted && end > m.listFrom {
-		m.Unlisted, m.trustFrom, m.listFrom = true, m.listFrom, end
+		m.Unlisted = true
+		m.trustFrom = m.listFrom
+		m.listFrom = end
 	}
 }
 
@@ -95,7 +101,8 @@ func (m *merge) addUnlistedUpload(reg *storefmt.Registration, rec marker.Record)
 	}
 	u := &upload{stem: reg.Stem(rec), start: rec.Start, id: rec.UploadID, size: remote.StoredSize(rec), unlisted: true}
 	if rec.Shared() {
-		u.root, u.digest = reg.Shared, rec.LogHash
+		u.root = reg.Shared
+		u.digest = rec.LogHash
 	} else {
 		u.private = &privateDir{inc: rec.Incarnation, path: reg.Path, prefix: reg.Prefix}
 	}

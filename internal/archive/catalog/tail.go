@@ -91,7 +91,8 @@ func (m *merge) findParts(from uint64) {
 			if p.next <= max(from, p.from) || p.next == piece.Next && !m.history.has(piece.Epoch, piece.Next-1) {
 				continue
 			}
-			if p.lost = cmp.Or(m.q.unusable[p.pack()], m.q.unusable[p.name()]); t.view.missing[piece.Pack] {
+			p.lost = cmp.Or(m.q.unusable[p.pack()], m.q.unusable[p.name()])
+			if t.view.missing[piece.Pack] {
 				p.lost = p.pack() + ": the object is missing"
 			}
 			m.parts = append(m.parts, p)
@@ -199,7 +200,8 @@ func (m *merge) reportTailHole(h hole, gaps []Finding) bool {
 
 // setTail makes the spans the log's tail.
 func (l *Log) setTail(spans []span) {
-	if l.Tail = nil; len(spans) == 0 {
+	l.Tail = nil
+	if len(spans) == 0 {
 		return
 	}
 	t := &Tail{From: spans[0].from, Next: spans[len(spans)-1].next, spans: spans}
@@ -207,7 +209,9 @@ func (l *Log) setTail(spans []span) {
 		t.Boundaries = append(t.Boundaries, s.from)
 		for at := s.from; at < s.next; {
 			p := best(l.parts, at)
-			t.Size, t.MaxTimestamp, at = t.Size+p.size, max(t.MaxTimestamp, p.maxTimestamp/1000), p.next
+			t.Size = t.Size + p.size
+			t.MaxTimestamp = max(t.MaxTimestamp, p.maxTimestamp/1000)
+			at = p.next
 		}
 	}
 	if i := slices.IndexFunc(l.parts, func(p *part) bool { return p.segment != nil && p.next > t.From }); i >= 0 && !l.Compacted {

@@ -99,7 +99,8 @@ func (b *backup) read(ctx context.Context, s objstore.Store, listed tailKeys) (v
 		for i, p := range x.Partitions {
 			view.byName[p.Name] = append(view.byName[p.Name], &x.Partitions[i])
 		}
-		if view.missing = b.absent(x, listed); len(view.missing) > 0 {
+		view.missing = b.absent(x, listed)
+		if len(view.missing) > 0 {
 			listed = tailKeys{}
 			if err := list(ctx, s, b.PackPrefix(), func(o objstore.Info) { listed[o.Key] = o }); err != nil {
 				return nil, err
@@ -142,7 +143,8 @@ func (b *backup) reload(ctx context.Context, s objstore.Store, stale *backupView
 
 // addIndexed records the volume's identity, and the directories that are newer than its manifests.
 func (v *Volume) addIndexed(view *backupView) {
-	v.Cluster, v.Node = cmp.Or(v.Cluster, view.Cluster), cmp.Or(v.Node, view.Node)
+	v.Cluster = cmp.Or(v.Cluster, view.Cluster)
+	v.Node = cmp.Or(v.Node, view.Node)
 	v.legacyClone = v.legacyClone || view.Clone && v.Owner.Volume == ""
 	if view.at.compare(v.described) < 0 {
 		return
@@ -181,7 +183,8 @@ func (m *merge) findTails() {
 				for _, e := range p.Epochs {
 					t.epochs = append(t.epochs, Epoch(e))
 				}
-				m.tails, m.witnesses = append(m.tails, t), append(m.witnesses, t.epochs)
+				m.tails = append(m.tails, t)
+				m.witnesses = append(m.witnesses, t.epochs)
 				if i >= 0 && !b.earlier && p.Removed.IsZero() {
 					m.replicas[i].indexed = &report{at: view.at, start: p.Start, epochs: t.epochs}
 				}

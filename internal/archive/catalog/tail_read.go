@@ -61,7 +61,8 @@ func (r *tailReader) advance(ctx context.Context) error {
 	if p == nil {
 		return fmt.Errorf("the backup of offset %d: %w", r.from, ErrUnusable)
 	}
-	read, before := r.readPiece, r.written
+	read := r.readPiece
+	before := r.written
 	if p.segment != nil {
 		read = r.readSegment
 	}
@@ -154,7 +155,8 @@ func (r *tailReader) copyBatches(from io.Reader, p *part) error {
 		case !r.log.history.has(h.Epoch, h.Last):
 			return fmt.Errorf("%w: the batch at offset %d has leader epoch %d instead of %d", kafkalog.ErrCorrupt, h.First, h.Epoch, r.log.history.at(h.Last))
 		}
-		if _, r.failed = r.out.Write(r.batch.Bytes()); r.failed != nil {
+		_, r.failed = r.out.Write(r.batch.Bytes())
+		if r.failed != nil {
 			return r.failed
 		}
 		r.from, r.written = h.Last+1, h.Last+1

@@ -218,7 +218,8 @@ func TestDamagedPack(t *testing.T) {
 				if got := tailSummary(l); got != want {
 					t.Errorf("got %s, want %s", got, want)
 				}
-				if l.Cut(); spare == 7 && l.End() != 7 {
+				l.Cut()
+				if spare == 7 && l.End() != 7 {
 					t.Errorf("after the cut: %s", tailSummary(l))
 				}
 				g.wantTail(l, truth)
@@ -309,11 +310,13 @@ func TestRandomPieces(t *testing.T) {
 			requests++
 		}
 		l := g.log()
-		if l.Cut(); l.End() != want {
+		l.Cut()
+		if l.End() != want {
 			t.Fatalf("seed %d: got %s, want the end %d", seed, tailSummary(l), want)
 		}
 		before := g.b.Count("get")
-		if g.wantTail(l, logs[0]); g.b.Count("get")-before != requests {
+		g.wantTail(l, logs[0])
+		if g.b.Count("get")-before != requests {
 			t.Errorf("seed %d: %d GETs, want %d", seed, g.b.Count("get")-before, requests)
 		}
 	}

@@ -143,14 +143,16 @@ func (c *Catalog) gatherTopics(ctx context.Context) ([]*topicEvidence, []Finding
 			if err != nil {
 				return nil, nil, err
 			}
-			states[t.Cluster], s.findings = state, append(s.findings, findings...)
+			states[t.Cluster] = state
+			s.findings = append(s.findings, findings...)
 		}
 		if t.Clone == nil {
 			t.decideDeleted(states[t.Cluster])
 		}
 		slices.Sort(t.Partitions)
 		slices.SortFunc(t.Volumes, func(a, b *Volume) int { return cmp.Compare(a.Name, b.Name) })
-		t.Partitions, t.Volumes = slices.Compact(t.Partitions), slices.Compact(t.Volumes)
+		t.Partitions = slices.Compact(t.Partitions)
+		t.Volumes = slices.Compact(t.Volumes)
 	}
 	slices.SortFunc(s.findings, func(a, b Finding) int { return cmp.Compare(a.String(), b.String()) })
 	return slices.Collect(maps.Values(s.topics)), slices.Compact(s.findings), nil
@@ -201,7 +203,8 @@ func (c *Catalog) addDirectories(ctx context.Context, s *topicSet, v *Volume) er
 				continue
 			}
 			t, number := s.topic(clone, v.Cluster, id, name)
-			t.Partitions, t.Volumes = append(t.Partitions, number), append(t.Volumes, v)
+			t.Partitions = append(t.Partitions, number)
+			t.Volumes = append(t.Volumes, v)
 			if d.stray {
 				t.strayed = latest(t.strayed, d.at.written)
 			} else {
@@ -225,7 +228,8 @@ func (c *Catalog) addRemovalsTo(s *topicSet, v *Volume) {
 			t, number := s.topic(nil, r.cluster, r.topicID, name)
 			t.removals[number] = append(t.removals[number], r)
 			if c.keeps(r) {
-				t.Partitions, t.Volumes = append(t.Partitions, number), append(t.Volumes, v)
+				t.Partitions = append(t.Partitions, number)
+				t.Volumes = append(t.Volumes, v)
 			}
 		}
 	}
@@ -241,7 +245,8 @@ func (s *topicSet) addEarlierBackups(v *Volume) {
 				continue
 			}
 			t, number := s.topic(nil, view.Cluster, p.TopicID, p.Name)
-			t.Partitions, t.Volumes = append(t.Partitions, number), append(t.Volumes, v)
+			t.Partitions = append(t.Partitions, number)
+			t.Volumes = append(t.Volumes, v)
 			t.listed, t.active = true, latest(t.active, view.Written.Add(storefmt.HeartbeatTimeout))
 		}
 	}
@@ -281,7 +286,8 @@ func (t *topicEvidence) decideDeleted(state *clusterstate.State) {
 	outlived := t.active.After(removed)
 	switch saved := state.Topic(t.ID); {
 	case saved != nil && !saved.Deleted.IsZero():
-		if t.Deleted = saved.Deleted; len(t.removals) > 0 && removed.Before(t.Deleted) && !outlived {
+		t.Deleted = saved.Deleted
+		if len(t.removals) > 0 && removed.Before(t.Deleted) && !outlived {
 			t.Deleted = removed // the state noticed it later
 		}
 	case removed.IsZero(), outlived, saved != nil && state.Captured.Sub(removed) > manifestLag:

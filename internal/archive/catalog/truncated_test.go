@@ -102,7 +102,8 @@ func TestTruncatedNames(t *testing.T) {
 		c.attaches(c.ten, "start 0: 0-9 10-19 20-29")
 		c.restores("1: start 0: 0-4 5-9", "10: start 0: 0-9 10-19 20-29")
 		usage, err := c.open().Usage(c.Context())
-		if c.must(err); usage["v"].Partitions != 2 {
+		c.must(err)
+		if usage["v"].Partitions != 2 {
 			c.Errorf("the usage is %+v", usage["v"])
 		}
 	})
@@ -148,7 +149,8 @@ func TestTruncatedNameInExclusive(t *testing.T) {
 		c.v.Describe()
 		catalog := c.open()
 		lost, err := catalog.Exclusive(c.Context(), nil, []Deletion{{Stem: ten.Key(ten.Records[1], ""), Path: c.ten[:200], Start: 10}}, nil)
-		if c.must(err); !slices.Equal(lost, []Range{{c.ten, catalogtest.TopicID, 10, 19}}) {
+		c.must(err)
+		if !slices.Equal(lost, []Range{{c.ten, catalogtest.TopicID, 10, 19}}) {
 			c.Errorf("lost: %v", lost)
 		}
 	})
@@ -166,7 +168,8 @@ func TestTruncatedNamesShareUpload(t *testing.T) {
 	w.Describe()
 	catalog := c.open()
 	l, err := catalog.Log(t.Context(), Query{Name: c.one, Volume: catalog.Volume("v")})
-	if c.must(err); len(l.Segments) != 1 || len(l.Releasable()) > 0 {
+	c.must(err)
+	if len(l.Segments) != 1 || len(l.Releasable()) > 0 {
 		t.Errorf("%s releases %v", summary(l), l.Releasable())
 	}
 }

@@ -124,7 +124,8 @@ func (m *merge) isOwnDir(l *privateDir) bool {
 func (m *merge) wantedDirs(ctx context.Context, owners map[*privateDir]*Volume) (map[*privateDir]bool, error) {
 	wanted := map[*privateDir]bool{}
 	for l, v := range owners {
-		if wanted[l] = m.isOwnDir(l) || slices.ContainsFunc(m.replicas, func(r *replica) bool { return r.inc == l.inc }); wanted[l] || l.newest == nil {
+		wanted[l] = m.isOwnDir(l) || slices.ContainsFunc(m.replicas, func(r *replica) bool { return r.inc == l.inc })
+		if wanted[l] || l.newest == nil {
 			continue
 		}
 		topic, err := m.c.topicOf(ctx, l.newest)
@@ -154,7 +155,8 @@ func (m *merge) superseded(u *upload) bool {
 	if u.private == nil || !m.isOwnDir(u.private) || m.own.manifest == nil {
 		return false
 	}
-	r, records := m.own.reports[len(m.own.reports)-1], m.own.manifest.Records
+	r := m.own.reports[len(m.own.reports)-1]
+	records := m.own.manifest.Records
 	described := m.own.manifest.Next
 	if len(records) > 0 {
 		described = max(described, records[len(records)-1].Start)
@@ -164,12 +166,14 @@ func (m *merge) superseded(u *upload) bool {
 
 // head reads an upload's metadata, and identifies the owners of its references.
 func (m *merge) head(ctx context.Context, p *probe) (err error) {
-	if p.info, err = m.c.opt.Store.Head(ctx, p.stem+storefmt.LogSuffix); errors.Is(err, objstore.ErrNotFound) {
+	p.info, err = m.c.opt.Store.Head(ctx, p.stem+storefmt.LogSuffix)
+	if errors.Is(err, objstore.ErrNotFound) {
 		return nil
 	} else if err != nil {
 		return err
 	}
-	if p.rec, p.err = remote.RecordOf(m.c.opt.Store, p.info.Metadata); p.err != nil {
+	p.rec, p.err = remote.RecordOf(m.c.opt.Store, p.info.Metadata)
+	if p.err != nil {
 		return nil
 	}
 	if p.rec.Start != p.start || p.rec.UploadID != p.id || p.private == nil && p.rec.LogHash != p.digest || p.private != nil && p.rec.Incarnation != p.private.inc {

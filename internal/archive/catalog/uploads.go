@@ -179,7 +179,8 @@ func (m *merge) locationsOf(r *replica) map[marker.Incarnation][]*storefmt.Regis
 		if r.volume.elsewhere {
 			here.Prefix = literal.Prefix
 		}
-		if out[inc] = []*storefmt.Registration{&here}; here != literal && r == m.own {
+		out[inc] = []*storefmt.Registration{&here}
+		if here != literal && r == m.own {
 			literal.Apart = true
 			out[inc] = append(out[inc], &literal)
 		}
@@ -192,10 +193,12 @@ func (m *merge) addNamed(ctx context.Context, r *replica) error {
 	if r.manifest == nil {
 		return nil
 	}
-	epochs, locations := history(r.reports[len(r.reports)-1].epochs), m.locationsOf(r)
+	epochs := history(r.reports[len(r.reports)-1].epochs)
+	locations := m.locationsOf(r)
 	for _, rec := range r.manifest.Records {
 		s := m.segment(rec)
-		if s.named = true; s.epoch == unknownEpoch {
+		s.named = true
+		if s.epoch == unknownEpoch {
 			s.epoch = epochs.at(rec.End)
 		}
 		for i, reg := range locations[rec.Incarnation] {
@@ -218,10 +221,14 @@ func (m *merge) addNamed(ctx context.Context, r *replica) error {
 			}
 			c := m.addCopy(s, u, rec, reg, r.volume)
 			if i := slices.IndexFunc(u.refs, func(one ref) bool { return one.hold == rec.Hold }); i >= 0 && r.volume.OwnsReferences() {
-				u.refs[i].volume, u.refs[i].known, u.refs[i].named = r.volume, true, true
+				u.refs[i].volume = r.volume
+				u.refs[i].known = true
+				u.refs[i].named = true
 			}
 			if c != nil && r == m.own {
-				c.own, c.Owner, c.Registration = true, nil, reg
+				c.own = true
+				c.Owner = nil
+				c.Registration = reg
 			}
 			break
 		}

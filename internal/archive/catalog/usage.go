@@ -150,7 +150,9 @@ func (c *Catalog) identifyAll(ctx context.Context, partition string, uploads []*
 		for i := range u.refs {
 			r := &u.refs[i]
 			if v := named[r.hold]; v != nil {
-				r.volume, r.namesake, r.known = v, v, true
+				r.volume = v
+				r.namesake = v
+				r.known = true
 			}
 			if err := c.identify(ctx, u, r); err != nil {
 				return err

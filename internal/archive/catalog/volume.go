@@ -134,7 +134,8 @@ func (v *Volume) later(stored time.Time, than stamp) bool {
 }
 
 func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
-	state, tails := map[string]objstore.Info{}, tailKeys{}
+	state := map[string]objstore.Info{}
+	tails := tailKeys{}
 	var finals []objstore.Info
 	v.manifests, v.dirs = map[marker.Incarnation]objstore.Info{}, map[string][]*directory{}
 	err := list(ctx, c.opt.Store, v.dir+"/"+backing.StateDir+"/", func(o objstore.Info) {
@@ -168,11 +169,14 @@ func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
 		v.Findings = append(v.Findings, *problem)
 	}
 	if m != nil && (v.Owner.Volume == "" || m.Volume == v.Owner.Volume) { // not an earlier volume of the name
-		v.described, v.home = stamp{m.Written, info.Modified}, m.Home
+		v.described = stamp{m.Written, info.Modified}
+		v.home = m.Home
 		v.addListed(m)
 	}
 	about := properties(v.Owner.Broker + " " + string(v.Files[storefmt.MetaFile]))
-	v.Cluster, v.Node, v.logDir = about["cluster.id"], cmp.Or(about["node.id"], about["broker.id"]), about["directory.id"]
+	v.Cluster = about["cluster.id"]
+	v.Node = cmp.Or(about["node.id"], about["broker.id"])
+	v.logDir = about["directory.id"]
 	if err := c.addUnlisted(ctx, v); err != nil {
 		return err
 	}
@@ -194,7 +198,8 @@ func (c *Catalog) readOwner(ctx context.Context, v *Volume, state map[string]obj
 	if err != nil && !unreadable(err) {
 		return err
 	}
-	if v.Owner, err = storefmt.ParseOwner(b); err != nil {
+	v.Owner, err = storefmt.ParseOwner(b)
+	if err != nil {
 		v.Owner = storefmt.Owner{}
 	}
 	if v.Owner.Volume == "" && v.Seen.IsZero() && !info.Modified.IsZero() {
@@ -205,7 +210,8 @@ func (c *Catalog) readOwner(ctx context.Context, v *Volume, state map[string]obj
 	}
 	v.see(info.Modified)
 	beat := state[storefmt.HeartbeatKey("", v.dir, v.Owner.Epoch)]
-	if v.Heartbeat = beat.Modified; v.Heartbeat.IsZero() {
+	v.Heartbeat = beat.Modified
+	if v.Heartbeat.IsZero() {
 		return nil
 	}
 	if b, err = readSmall(ctx, c.opt.Store, beat, storefmt.MaxOwnerSize); err != nil {
@@ -240,7 +246,8 @@ func (c *Catalog) addUnlisted(ctx context.Context, v *Volume) error {
 	sampled := false
 	for _, inc := range slices.SortedFunc(maps.Keys(v.manifests), compareIncarnations) {
 		if !listed[inc] || !sampled {
-			wanted, sampled = append(wanted, inc), sampled || listed[inc]
+			wanted = append(wanted, inc)
+			sampled = sampled || listed[inc]
 		}
 	}
 	var mu sync.Mutex

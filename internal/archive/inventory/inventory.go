@@ -141,7 +141,8 @@ func (r *Report) find(ctx context.Context, c *catalog.Catalog, o Options) ([]cat
 	all = append(all, iggy...)
 	known := map[[2]string]bool{}
 	for _, t := range all {
-		r.Clusters, known[[2]string{t.Cluster, t.ID}] = append(r.Clusters, t.Cluster), true
+		r.Clusters = append(r.Clusters, t.Cluster)
+		known[[2]string{t.Cluster, t.ID}] = true
 	}
 	for _, v := range c.Volumes() {
 		r.Clusters = append(r.Clusters, v.Cluster)
@@ -153,7 +154,8 @@ func (r *Report) find(ctx context.Context, c *catalog.Catalog, o Options) ([]cat
 		if err != nil {
 			return nil, nil, err
 		}
-		states[cluster], findings = state, append(findings, problems...)
+		states[cluster] = state
+		findings = append(findings, problems...)
 		for _, t := range cmp.Or(state, &clusterstate.State{}).Topics {
 			if t.Deleted.IsZero() && !known[[2]string{cluster, t.ID}] {
 				all = slices.Insert(all, 0, catalog.Topic{Cluster: cluster, ID: t.ID, Name: t.Name})
@@ -192,7 +194,8 @@ func describe(t catalog.Topic, state *clusterstate.State) Topic {
 		out.PartitionCount = min(t.Partitions[n-1], maxPartitions) + 1
 	}
 	if saved := state.Topic(t.ID); saved != nil && saved.Partitions >= out.PartitionCount {
-		out.PartitionCount, out.CountKnown = min(saved.Partitions, maxPartitions), true
+		out.PartitionCount = min(saved.Partitions, maxPartitions)
+		out.CountKnown = true
 	}
 	for number := range out.PartitionCount {
 		if _, stored := slices.BinarySearch(t.Partitions, number); !stored {
@@ -227,7 +230,8 @@ func (r *Report) readLogs(ctx context.Context, c *catalog.Catalog, stored []cata
 				defer mu.Unlock()
 				r.Topics[i].Partitions[j] = p
 				r.Topics[i].add(p.Extent)
-				if done++; progress != nil {
+				done++
+				if progress != nil {
 					progress(done, total)
 				}
 				return err
@@ -249,7 +253,8 @@ func readPartition(ctx context.Context, c *catalog.Catalog, t catalog.Topic, num
 		p.TailBytes = l.Tail.Size
 	}
 	p.Offsets, p.Bytes = max(p.End, p.Start)-p.Start, l.Bytes()+p.TailBytes
-	if p.Oldest, p.Newest, err = l.Times(ctx); errors.Is(err, catalog.ErrUnusable) {
+	p.Oldest, p.Newest, err = l.Times(ctx)
+	if errors.Is(err, catalog.ErrUnusable) {
 		p.Findings = append(p.Findings, catalog.About(catalog.Gap, l.Name, "the first records cannot be read: %v", err))
 	} else if err != nil {
 		return p, fmt.Errorf("%s: %w", l.Name, err)
@@ -259,7 +264,8 @@ func readPartition(ctx context.Context, c *catalog.Catalog, t catalog.Topic, num
 }
 
 func (e *Extent) add(other Extent) {
-	e.Offsets, e.Bytes = e.Offsets+other.Offsets, e.Bytes+other.Bytes
+	e.Offsets = e.Offsets + other.Offsets
+	e.Bytes = e.Bytes + other.Bytes
 	if e.Oldest.IsZero() || !other.Oldest.IsZero() && other.Oldest.Before(e.Oldest) {
 		e.Oldest = other.Oldest
 	}

@@ -49,12 +49,14 @@ func TestRealSegments(t *testing.T) {
 		fetched, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{}, &kmsg.FetchResponseTopicPartition{RecordBatches: data}, kgo.DefaultDecompressor(), nil)
 		var want []truth
 		for _, r := range fetched.Records {
-			if want = append(want, truth{offset: uint64(r.Offset), timestamp: r.Timestamp.UnixMilli(), key: r.Key, value: r.Value}); r.Timestamp.IsZero() {
+			want = append(want, truth{offset: uint64(r.Offset), timestamp: r.Timestamp.UnixMilli(), key: r.Key, value: r.Value})
+			if r.Timestamp.IsZero() {
 				want[len(want)-1].timestamp = noTimestamp
 			}
 		}
 		got, err := decodeAll(f, data)
-		if total += len(got); err != nil || fetched.Err != nil || !reflect.DeepEqual(got, want) {
+		total += len(got)
+		if err != nil || fetched.Err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("segment %d: got %d records, want %d: %v, %v", i, len(got), len(want), err, fetched.Err)
 		}
 	}

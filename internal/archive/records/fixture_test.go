@@ -174,7 +174,8 @@ func (m *model) batch() []byte {
 		return encode(base, base, transactional|controlBatch, producer, []truth{{offset: base, timestamp: m.timestamp(), key: []byte{0, 0, 0, byte(kind)}, value: make([]byte, 6)}})
 	}
 	if producer >= 0 {
-		if attributes = transactional; m.open[producer] == nil {
+		attributes = transactional
+		if m.open[producer] == nil {
 			m.open[producer] = new(kafkalog.Member)
 		}
 	}

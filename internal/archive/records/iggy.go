@@ -24,7 +24,9 @@ func decodeIggy(data []byte, b segment.Batch, take func(*record) error) error {
 	for data = data[iggyBatchHeader:]; len(data) > 0; rec.offset++ {
 		payloadEnd := iggyFrameHeader + int(le.Uint32(data[36:]))
 		end := payloadEnd + int(le.Uint32(data[32:]))
-		rec.id, rec.value, rec.headers = data[8:24], data[iggyFrameHeader:payloadEnd], data[payloadEnd:end]
+		rec.id = data[8:24]
+		rec.value = data[iggyFrameHeader:payloadEnd]
+		rec.headers = data[payloadEnd:end]
 		if err := take(&rec); err != nil {
 			return err
 		}
@@ -48,7 +50,8 @@ func appendIggyHeaders(dst, headers []byte) []byte {
 			dst = append(dst, ',')
 		}
 		dst = append(appendKeyValue(append(dst, '{'), key, value), `,"type":"`...)
-		dst, rest = append(append(dst, iggyKind(kind)...), `"}`...), after
+		dst = append(append(dst, iggyKind(kind)...), `"}`...)
+		rest = after
 	}
 	return dst
 }
@@ -66,7 +69,8 @@ func nextIggyField(b []byte) (kind byte, content, rest []byte) {
 func iggyKind(code byte) string {
 	var n byte
 	for name := range strings.SplitSeq(iggyKinds, " ") {
-		if n++; n == code {
+		n++
+		if n == code {
 			return name
 		}
 	}

@@ -119,7 +119,8 @@ func (f *inflater) decodeKafka(data []byte, take func(*record) error) error {
 
 func decodeRecords(b *kmsg.RecordBatch, plain []byte, take func(*record) error) error {
 	var rec record
-	all, previous := kbin.Reader{Src: plain}, int32(-1)
+	all := kbin.Reader{Src: plain}
+	previous := int32(-1)
 	for i := range b.NumRecords {
 		in := kbin.Reader{Src: all.VarintBytes()}
 		in.Int8() // attributes
@@ -134,7 +135,9 @@ func decodeRecords(b *kmsg.RecordBatch, plain []byte, take func(*record) error) 
 		if !in.Ok() || len(in.Src) > 0 || headers < 0 || delta <= previous || delta > b.LastOffsetDelta {
 			return fmt.Errorf("%w at record %d of %d", errMalformed, i+1, b.NumRecords)
 		}
-		if rec.offset, previous = uint64(b.FirstOffset+int64(delta)), delta; b.Attributes&logAppendTime != 0 {
+		rec.offset = uint64(b.FirstOffset + int64(delta))
+		previous = delta
+		if b.Attributes&logAppendTime != 0 {
 			rec.timestamp = b.MaxTimestamp
 		}
 		if err := take(&rec); err != nil {
@@ -207,12 +210,14 @@ func decodeMessageSet(outer kmsg.MessageV1, set []byte, take func(*record) error
 		if m.Attributes&codecMask != 0 || m.Offset <= last || m.Offset > outer.Offset {
 			return fmt.Errorf("%w: a nested message set, or offsets out of order", errMalformed)
 		}
-		last, rest = m.Offset, after
+		last = m.Offset
+		rest = after
 	}
 	for len(set) > 0 {
 		m, rest, _ := nextMessage(set) // it has been decoded before
 		rec := record{offset: uint64(m.Offset + outer.Offset - last), timestamp: m.Timestamp, key: m.Key, value: m.Value}
-		if set = rest; outer.Attributes&logAppendTime != 0 {
+		set = rest
+		if outer.Attributes&logAppendTime != 0 {
 			rec.timestamp = outer.Timestamp
 		}
 		if err := take(&rec); err != nil {

@@ -65,8 +65,12 @@ func (l *lines) add(rec *record) error {
 
 // flush writes the collected records. It fails with errCountReached once no more are wanted.
 func (l *lines) flush() error {
-	data, ends, o := l.data, l.ends, l.out
-	if l.data, l.ends = data[:0], ends[:0]; len(data) == 0 {
+	data := l.data
+	ends := l.ends
+	o := l.out
+	l.data = data[:0]
+	l.ends = ends[:0]
+	if len(data) == 0 {
 		return nil
 	}
 	o.mu.Lock()
@@ -76,9 +80,11 @@ func (l *lines) flush() error {
 	}
 	if o.limited {
 		n := min(int64(len(ends)), o.left)
-		data, o.left = data[:ends[n-1]], o.left-n
+		data = data[:ends[n-1]]
+		o.left = o.left - n
 	}
-	if _, o.err = o.w.Write(data); o.err == nil && o.limited && o.left == 0 {
+	_, o.err = o.w.Write(data)
+	if o.err == nil && o.limited && o.left == 0 {
 		o.err = errCountReached
 	}
 	return o.err
@@ -126,7 +132,8 @@ func appendEscaped(dst, text []byte) []byte {
 	const digits = "0123456789abcdef"
 	start := 0
 	for i := plainPrefix(text); i < len(text); i = start + plainPrefix(text[start:]) {
-		dst, start = append(dst, text[start:i]...), i+1
+		dst = append(dst, text[start:i]...)
+		start = i + 1
 		switch c := text[i]; c {
 		case '"', '\\':
 			dst = append(dst, '\\', c)

@@ -33,13 +33,15 @@ func (j *job) readPartition(ctx context.Context, q catalog.Query, number int32, 
 		return Partition{}, ctx.Err()
 	}
 	r := &partitionReader{job: j, lines: j.newLines(number), since: max(ceilMillis(j.Since), 0), until: ceilMillis(j.Until)}
-	q.Tails, q.Seek.Time = true, r.since*1000
+	q.Tails = true
+	q.Seek.Time = r.since * 1000
 	if j.Offset != nil {
 		q.Seek = catalog.Seek{Offset: *j.Offset}
 	}
 	q.Seek.TrustManifests = true
 	l, err := j.catalog.Log(ctx, q)
-	if close(found); err != nil {
+	close(found)
+	if err != nil {
 		return Partition{}, err
 	}
 	p := Partition{Number: number, Name: l.Name, Stored: true}
@@ -113,14 +115,17 @@ func (r *partitionReader) readListed(ctx context.Context, q catalog.Query, p *Pa
 	if r.printed > 0 && (l.Compacted || l.Start > r.printed || l.End() < r.printed) {
 		return failure
 	}
-	r.pending, r.pendingBytes, r.scout = nil, 0, nil
+	r.pending = nil
+	r.pendingBytes = 0
+	r.scout = nil
 	return r.read(ctx, l, p)
 }
 
 // read prints the wanted offsets that are not printed yet, up to the first gap or conflict.
 func (r *partitionReader) read(ctx context.Context, l *catalog.Log, p *Partition) error {
 	r.log, p.End, p.Watermark = l, l.End(), l.Watermark
-	if r.from = r.log.Start; r.job.Offset != nil {
+	r.from = r.log.Start
+	if r.job.Offset != nil {
 		r.from = *r.job.Offset
 	}
 	r.from = max(r.from, r.printed)
@@ -136,7 +141,8 @@ func (r *partitionReader) read(ctx context.Context, l *catalog.Log, p *Partition
 		r.from = min(skipOlder(r.log, r.from, r.since), r.log.FirstMissing(r.from, r.since*1000))
 	}
 	loss := firstLoss(r.log, r.from)
-	if r.end = p.End; loss != nil {
+	r.end = p.End
+	if loss != nil {
 		r.end = min(r.end, loss.From)
 	} else if asked > p.End {
 		return partitionErrorf("--offset %d is beyond the store's end offset %d", asked, p.End)
@@ -279,6 +285,7 @@ func (r *partitionReader) take(rec *record) error {
 	case !r.job.Until.IsZero() && rec.timestamp >= r.until:
 		return errUntilReached
 	}
-	r.since, r.printed = 0, rec.offset+1
+	r.since = 0
+	r.printed = rec.offset + 1
 	return r.lines.add(rec)
 }

@@ -64,25 +64,32 @@ func (r *readAhead) next() *block {
 		r.request()
 	}
 	b := r.queue[0]
-	r.queue, r.window = r.queue[1:], min(8*r.window, maxBlocks)
+	r.queue = r.queue[1:]
+	r.window = min(8*r.window, maxBlocks)
 	<-b.done
 	return b
 }
 
 func (r *readAhead) request() {
-	reader, position := r.reader, r.position
+	reader := r.reader
+	position := r.position
 	b := &block{buffer: r.job.buffers.Get().(*buffer), size: min(r.size, r.segments[0].Size-position), done: make(chan struct{})}
 	r.wg.Go(func() {
 		defer close(b.done)
 		body, err := reader.GetRange(r.ctx, position, b.size)
-		if b.err = err; err == nil {
+		b.err = err
+		if err == nil {
 			_, err = io.ReadFull(body, b.buffer[headroom:headroom+b.size])
 			b.err = errors.Join(err, body.Close())
 		}
 	})
-	r.queue, r.size = append(r.queue, b), min(4*r.size, blockSize)
-	if r.position += b.size; r.position == r.segments[0].Size {
-		if r.segments, r.position = r.segments[1:], 0; len(r.segments) > 0 {
+	r.queue = append(r.queue, b)
+	r.size = min(4*r.size, blockSize)
+	r.position += b.size
+	if r.position == r.segments[0].Size {
+		r.segments = r.segments[1:]
+		r.position = 0
+		if len(r.segments) > 0 {
 			r.reader = r.log.Content(r.segments[0].Copies[0])
 		}
 	}

@@ -115,13 +115,16 @@ type job struct {
 // and then has the partitions that were begun.
 func Write(ctx context.Context, w io.Writer, o Options) (*Report, error) {
 	o.MaxBatchSize = cmp.Or(o.MaxBatchSize, DefaultMaxBatchSize)
-	r, j := &Report{}, &job{Options: o, out: &output{w: w, left: o.Count, limited: o.Count > 0}}
+	r := &Report{}
+	j := &job{Options: o, out: &output{w: w, left: o.Count, limited: o.Count > 0}}
 	j.buffers.New = func() any { return new(buffer) }
 	var err error
-	if j.inflater, err = newInflater(o.MaxBatchSize); err != nil {
+	j.inflater, err = newInflater(o.MaxBatchSize)
+	if err != nil {
 		return r, err
 	}
-	if j.catalog, err = catalog.Open(ctx, o.Options); err != nil {
+	j.catalog, err = catalog.Open(ctx, o.Options)
+	if err != nil {
 		return r, err
 	}
 	t, err := j.findTopic(ctx, r)

@@ -186,7 +186,8 @@ func TestPartitions(t *testing.T) {
 	lines, report := cat(t, b, Options{})
 	next := map[int32]uint64{}
 	for _, l := range lines {
-		if next[l.Partition]++; l.Offset+1 != next[l.Partition] {
+		next[l.Partition]++
+		if l.Offset+1 != next[l.Partition] {
 			t.Fatalf("%+v is out of order", l)
 		}
 	}

@@ -49,7 +49,8 @@ func (s *stream) seek(ctx context.Context) (cursor, error) {
 	if i < 0 || i >= n || s.next >= s.end {
 		return cursor{}, nil
 	}
-	at, first := cursor{segments: all[i:n]}, all[i]
+	at := cursor{segments: all[i:n]}
+	first := all[i]
 	if first.Size <= firstBlockSize || s.next <= first.Start && s.since == 0 {
 		return at, nil
 	}
@@ -66,7 +67,8 @@ func (s *stream) seek(ctx context.Context) (cursor, error) {
 		position = kafkaPosition(files[storefmt.IndexSuffix], files[timeIndexSuffix], max(s.next, first.Start)-first.Start, s.since)
 	}
 	if position > 0 && position < uint64(first.Size) {
-		at.position, at.indexed = int64(position), true
+		at.position = int64(position)
+		at.indexed = true
 	}
 	return at, nil
 }

@@ -90,12 +90,17 @@ func (s *stream) deliver(c *chunk) error {
 		c.batches = c.batches[:stop]
 	}
 	for len(c.batches) > 0 && (c.batches[0].Last < s.next || c.batches[0].MaxTimestamp/1000 < s.since) {
-		s.next, c.batches = max(s.next, c.batches[0].Last+1), c.batches[1:]
+		s.next = max(s.next, c.batches[0].Last+1)
+		c.batches = c.batches[1:]
 	}
 	if len(c.batches) == 0 {
 		s.job.release(c)
-	} else if s.next, s.since = c.batches[len(c.batches)-1].Last+1, 0; !s.yield(c, nil) {
-		return errStopped
+	} else {
+		s.next = c.batches[len(c.batches)-1].Last + 1
+		s.since = 0
+		if !s.yield(c, nil) {
+			return errStopped
+		}
 	}
 	if stop >= 0 || s.next >= s.end {
 		return errStopped
@@ -174,12 +179,19 @@ func (s *stream) readChain(ctx context.Context) (*catalog.Segment, error) {
 		current := at.segments[0]
 		err = fmt.Errorf("%s: %w", current.Copies[at.copy].Key(), err)
 		if at.indexed && errors.Is(err, errDamaged) {
-			at.position, at.indexed, failures, err = 0, false, 0, nil
-		} else if failures++; failures < len(current.Copies) {
-			s.report(current, err)
-			at.copy, err = (at.copy+1)%len(current.Copies), nil
+			at.position = 0
+			at.indexed = false
+			failures = 0
+			err = nil
 		} else {
-			return current, err
+			failures++
+			if failures < len(current.Copies) {
+				s.report(current, err)
+				at.copy = (at.copy + 1) % len(current.Copies)
+				err = nil
+			} else {
+				return current, err
+			}
 		}
 	}
 	return nil, err
@@ -191,7 +203,8 @@ func (s *stream) readFrom(ctx context.Context, at *cursor) error {
 	defer ahead.close()
 	var rest []byte // the bytes from the cursor on that earlier blocks have left over
 	for len(at.segments) > 0 {
-		b, current := ahead.next(), at.segments[0]
+		b := ahead.next()
+		current := at.segments[0]
 		if b.err != nil {
 			return b.err
 		}
@@ -200,12 +213,14 @@ func (s *stream) readFrom(ctx context.Context, at *cursor) error {
 			c.data = b.buffer[headroom-len(rest) : headroom+b.size]
 			copy(c.data, rest)
 		} else {
-			c.data, c.buffer = slices.Concat(rest, b.buffer[headroom:headroom+b.size]), nil
+			c.data = slices.Concat(rest, b.buffer[headroom:headroom+b.size])
+			c.buffer = nil
 			s.job.buffers.Put(b.buffer)
 		}
 		used, damage := s.verify(c, at)
 		rest = append(rest[:0], c.data[used:]...)
-		at.position, at.indexed = at.position+used, at.indexed && used == 0
+		at.position = at.position + used
+		at.indexed = at.indexed && used == 0
 		if err := s.deliver(c); err != nil {
 			return err
 		}
@@ -239,7 +254,8 @@ func (s *stream) verify(c *chunk, at *cursor) (used int64, err error) {
 		err = tooLargeError{s.job.MaxBatchSize}
 	case n == 1 || n > 1 && c.batches[n-1].Base != c.batches[n-2].Last+1:
 		// No CRC covers a base offset. The last batch waits until the next one confirms their order.
-		used, c.batches = c.batches[n-1].Position, c.batches[:n-1]
+		used = c.batches[n-1].Position
+		c.batches = c.batches[:n-1]
 	}
 	return used, err
 }

@@ -152,7 +152,8 @@ func numberRanges(numbers []int32) string {
 		for n < len(numbers) && numbers[n] == numbers[n-1]+1 {
 			n++
 		}
-		if list = append(list, fmt.Sprint(numbers[0])); n > 1 {
+		list = append(list, fmt.Sprint(numbers[0]))
+		if n > 1 {
 			list[len(list)-1] += fmt.Sprint(" to ", numbers[n-1])
 		}
 		numbers = numbers[n:]

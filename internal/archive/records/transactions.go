@@ -32,7 +32,8 @@ func (t *transactions) observe(c *chunk) error {
 		if err != nil {
 			return partitionErrorf("offsets %d to %d cannot be read: %w", b.Base, b.Last, err)
 		}
-		if t.scanned = b.Last + 1; role == kafkalog.Outside {
+		t.scanned = b.Last + 1
+		if role == kafkalog.Outside {
 			continue
 		}
 		producer = c.shift.ProducerID(producer)
@@ -74,7 +75,8 @@ func (t *transactions) hides(c *chunk, b segment.Batch) bool {
 		return false
 	}
 	if b.Base == spans[0].marker {
-		if t.aborted[producer] = spans[1:]; len(spans) == 1 {
+		t.aborted[producer] = spans[1:]
+		if len(spans) == 1 {
 			delete(t.aborted, producer)
 		}
 	}

@@ -75,7 +75,8 @@ func (m *Monitor) publish(volumes []Volume) {
 // Pass is called periodically. Most calls do nothing. The others scan the volumes, and count pinned
 // bytes if a silent volume has no recent count.
 func (m *Monitor) Pass(ctx context.Context, o Options) error {
-	if m.skip--; m.skip > 0 {
+	m.skip--
+	if m.skip > 0 {
 		return nil
 	}
 	m.skip = minPasses
@@ -98,7 +99,8 @@ func (m *Monitor) Pass(ctx context.Context, o Options) error {
 		return fmt.Errorf("count the bytes that silent volumes pin: %w", err)
 	}
 	for i, v := range volumes {
-		volumes[i].Pinned, volumes[i].Counted = usage[v.Name].Pinned, time.Now()
+		volumes[i].Pinned = usage[v.Name].Pinned
+		volumes[i].Counted = time.Now()
 		if v.Earlier {
 			volumes[i].Pinned = usage[v.Name].PinnedEarlier
 		}
@@ -123,7 +125,8 @@ func find(c *catalog.Catalog, o Options, now time.Time, previous []Volume) (volu
 	add := func(one Volume) {
 		i := slices.IndexFunc(previous, func(p Volume) bool { return p.Name == one.Name && p.Earlier == one.Earlier })
 		if i >= 0 && previous[i].Counted.After(one.Since) {
-			one.Pinned, one.Counted = previous[i].Pinned, previous[i].Counted
+			one.Pinned = previous[i].Pinned
+			one.Counted = previous[i].Counted
 		}
 		volumes = append(volumes, one)
 	}
@@ -131,7 +134,8 @@ func find(c *catalog.Catalog, o Options, now time.Time, previous []Volume) (volu
 		if !v.Replaced.IsZero() {
 			add(Volume{Name: v.Name, Since: time.Now().Add(v.Replaced.Sub(now)), Earlier: true})
 		}
-		silence, limit := now.Sub(v.Seen), storefmt.HeartbeatTimeout
+		silence := now.Sub(v.Seen)
+		limit := storefmt.HeartbeatTimeout
 		if v.Unmounted {
 			limit = min(limit, o.Restart)
 		}

@@ -91,7 +91,8 @@ func directories(groups string, mounts []mountinfo.Mount) []string {
 		}
 		kind := "cgroup2"
 		if fields[0] != "0" {
-			if kind = "cgroup"; !slices.Contains(strings.Split(fields[1], ","), "memory") {
+			kind = "cgroup"
+			if !slices.Contains(strings.Split(fields[1], ","), "memory") {
 				continue
 			}
 		}

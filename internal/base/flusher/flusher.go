@@ -127,7 +127,9 @@ func (f *Flusher) start() error {
 		return nil
 	}
 	cmd := exec.Command("/proc/self/exe", Command)
-	cmd.Args[0], cmd.Env, cmd.Stderr = os.Args[0], f.environ, os.Stderr
+	cmd.Args[0] = os.Args[0]
+	cmd.Env = f.environ
+	cmd.Stderr = os.Stderr
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		return err
@@ -139,7 +141,10 @@ func (f *Flusher) start() error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	f.cmd, f.stdin, f.stdout, f.answer = cmd, stdin, stdout, bufio.NewReader(stdout)
+	f.cmd = cmd
+	f.stdin = stdin
+	f.stdout = stdout
+	f.answer = bufio.NewReader(stdout)
 	return nil
 }
 

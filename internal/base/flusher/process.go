@@ -41,7 +41,8 @@ type response struct {
 
 // Serve is the helper process. It answers each request on in until in ends.
 func Serve(in io.Reader, out io.Writer) error {
-	requests, responses := json.NewDecoder(in), json.NewEncoder(out)
+	requests := json.NewDecoder(in)
+	responses := json.NewEncoder(out)
 	for {
 		var r request
 		if err := requests.Decode(&r); errors.Is(err, io.EOF) {

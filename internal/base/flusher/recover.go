@@ -30,7 +30,8 @@ type recoveries struct {
 // kernel divides its read-ahead by four at each error, until the file is closed. Recover also drops
 // length bytes at off from the page cache, except pages that are in use.
 func (f *Flusher) Recover(pid, fd int, off, length int64) {
-	q, key := &f.recoveries, descriptor{pid, fd}
+	q := &f.recoveries
+	key := descriptor{pid, fd}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if earlier := q.queued[key]; earlier.Length > 0 {

@@ -22,7 +22,8 @@ type Finding struct{ Topics, Rules []string }
 // unknown, if the rule may not apply, or if the rule only shortens the history.
 func Judge(rules []Rule, topics []Topic, history time.Duration, now time.Time) (loss, doubt Finding) {
 	for _, r := range rules {
-		after, text := r.After, r.String()
+		after := r.After
+		text := r.String()
 		if !r.Date.IsZero() {
 			after = r.Date.Sub(now) // for an object that is uploaded now
 		}

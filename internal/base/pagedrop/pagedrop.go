@@ -82,7 +82,8 @@ func (d *Dropper) add(file handle.Handle, off, end int64, written bool) {
 			r = region{regionID: id, since: time.Now()}
 		}
 		off += n
-		r.end, r.written = max(r.end, off), r.written || written
+		r.end = max(r.end, off)
+		r.written = r.written || written
 		// Counting at least a page also bounds the number of regions.
 		bytes := max(min(r.bytes+n, r.end-r.start), int64(os.Getpagesize()))
 		d.total, r.bytes = d.total+bytes-r.bytes, bytes
@@ -160,7 +161,9 @@ func (d *Dropper) takeVictims() (victims []region) {
 	for taken := int64(0); taken <= d.budget/4 && len(victims) < len(all); {
 		r := d.regions[all[len(victims)].regionID] // it may have grown
 		delete(d.regions, r.regionID)
-		d.total, taken, victims = d.total-r.bytes, taken+r.bytes, append(victims, r)
+		d.total = d.total - r.bytes
+		taken = taken + r.bytes
+		victims = append(victims, r)
 	}
 	d.wakeIfOverBudget()
 	return victims

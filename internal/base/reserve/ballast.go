@@ -37,7 +37,8 @@ func (b *ballast) open() error {
 		_ = unix.Close(fd)
 		return err
 	}
-	b.fd, b.size = fd, st.Size
+	b.fd = fd
+	b.size = st.Size
 	return nil
 }
 
@@ -45,7 +46,8 @@ func (b *ballast) close() {
 	if b.fd >= 0 {
 		_ = unix.Close(b.fd)
 	}
-	b.fd, b.size = -1, 0
+	b.fd = -1
+	b.size = 0
 }
 
 func (b *ballast) remove() error {

@@ -161,7 +161,8 @@ func (r *Reserve) resize(starts int64) {
 	case r.large.fd < 0 && (r.space().Available >= largeFactor*size || r.Full() && !r.lacks(size)):
 		r.makeLarge(size)
 	case r.large.fd >= 0:
-		if r.size = size; r.large.size > size {
+		r.size = size
+		if r.large.size > size {
 			r.shrink(size)
 		}
 	}

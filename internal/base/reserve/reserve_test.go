@@ -207,7 +207,8 @@ func TestFullUntilThereIsRoom(t *testing.T) {
 	w.eat()
 	size, tries := w.largeSize(), 0
 	w.do(w.Writeback(t.Context(), func() error {
-		if tries++; tries == 1 {
+		tries++
+		if tries == 1 {
 			return fmt.Errorf("write: %w", unix.ENOSPC)
 		}
 		return nil
@@ -257,7 +258,8 @@ func TestRoomForStarts(t *testing.T) {
 	}
 	tries = 0
 	w.do(w.WithRoom(t.Context(), starting, func() error {
-		if tries++; tries == 5 {
+		tries++
+		if tries == 5 {
 			return nil
 		}
 		select { // it does not wait for its timer

@@ -66,13 +66,15 @@ type steps struct {
 }
 
 func (s *steps) open(stateDir int) {
-	s.dir, s.files = -1, map[int]bool{}
+	s.dir = -1
+	s.files = map[int]bool{}
 	dir, err := durable.Mkdir(stateDir, Dir, 0o700)
 	if err != nil {
 		s.log.Warn("cannot allocate the disk reserve; uploads and evictions stop if the disk fills up completely", "err", err, alert.Event())
 		return
 	}
-	s.dir, s.each = dir, smallFile{bytes: smallMinSize}
+	s.dir = dir
+	s.each = smallFile{bytes: smallMinSize}
 	var disk unix.Statfs_t
 	if unix.Fstatfs(dir, &disk) == nil {
 		s.each = smallFileOn(disk.Type)

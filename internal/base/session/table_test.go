@@ -315,7 +315,8 @@ func TestRefuseUnattached(t *testing.T) {
 	}
 	defer table.Close()
 	for i, step := range []func(){table.RefuseUnattached, table.RefuseUnshared, table.KeepRequests, table.RefuseUnshared, table.RefuseOlder, table.RefuseUnattached} {
-		if step(); table.version() <= sharedVersion || table.KeepsRequests() != (i >= 2) {
+		step()
+		if table.version() <= sharedVersion || table.KeepsRequests() != (i >= 2) {
 			t.Errorf("version %d after step %d", table.version(), i)
 		}
 	}

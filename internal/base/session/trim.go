@@ -27,7 +27,8 @@ func (r *Requests) trimLater() {
 	if t.started || t.ended || len(r.ready) <= keptLarge {
 		return
 	}
-	t.started, t.unneeded = true, len(r.ready)
+	t.started = true
+	t.unneeded = len(r.ready)
 	if t.timer == nil {
 		t.timer = time.AfterFunc(t.after, r.trim)
 	} else {

@@ -11,7 +11,8 @@ func Nearest(typed string, names []string, limit int) string {
 	best := ""
 	for _, n := range names {
 		if d := editDistance(typed, n); d < limit {
-			best, limit = n, d
+			best = n
+			limit = d
 		}
 	}
 	return best

@@ -21,7 +21,8 @@ type ColdPages struct {
 
 // FindCold inspects a file of size bytes before it is read. After an error no range counts as cold.
 func FindCold(fd int, size int64) ColdPages {
-	c, cached := ColdPages{fd: fd}, cachedByStat
+	c := ColdPages{fd: fd}
+	cached := cachedByStat
 	for off := int64(0); off < size; off += ColdStretch {
 		some, err := cached(fd, off)
 		if errors.Is(err, unix.ENOSYS) {

@@ -36,7 +36,8 @@ func TestFilesByDescriptor(t *testing.T) {
 		t.Error(err)
 	}
 	names, err := Names(dir)
-	if slices.Sort(names); err != nil || !slices.Equal(names, []string{"three", "two"}) {
+	slices.Sort(names)
+	if err != nil || !slices.Equal(names, []string{"three", "two"}) {
 		t.Errorf("the directory has %v, %v", names, err)
 	}
 	var st unix.Stat_t
@@ -61,7 +62,8 @@ func TestFilesByDescriptor(t *testing.T) {
 func TestRetry(t *testing.T) {
 	tries := 0
 	err := Retry(func() error {
-		if tries++; tries < 3 {
+		tries++
+		if tries < 3 {
 			return unix.EINTR
 		}
 		return unix.EIO

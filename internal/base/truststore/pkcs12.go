@@ -141,7 +141,8 @@ func decrypt(der []byte, password string) []byte {
 	if !unmarshal(der, &data) {
 		return nil
 	}
-	scheme, content := data.Content.Algorithm.Parameters, data.Content.Ciphertext
+	scheme := data.Content.Algorithm.Parameters
+	content := data.Content.Ciphertext
 	key, err := pbkdf2.Key(sha256.New, password, scheme.Derivation.Parameters.Salt, scheme.Derivation.Parameters.Iterations, 32)
 	if err != nil || len(scheme.Cipher.IV) != aes.BlockSize || len(content)%aes.BlockSize != 0 {
 		return nil

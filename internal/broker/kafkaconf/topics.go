@@ -73,7 +73,8 @@ func (t topicList) addFile(name string) error {
 func describedEntries(text string) (entries []map[string]string) {
 	names := describedField.FindAllStringSubmatchIndex(text, -1)
 	for i, at := range names {
-		name, end := text[at[2]:at[3]], len(text)
+		name := text[at[2]:at[3]]
+		end := len(text)
 		if i+1 < len(names) {
 			end = names[i+1][0]
 		}

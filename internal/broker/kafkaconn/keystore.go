@@ -221,7 +221,8 @@ func chainOf(key crypto.PrivateKey, certificates []*x509.Certificate) (chain [][
 	})
 	for next >= 0 {
 		last := rest[next]
-		chain, rest = append(chain, last.Raw), slices.DeleteFunc(rest, last.Equal)
+		chain = append(chain, last.Raw)
+		rest = slices.DeleteFunc(rest, last.Equal)
 		next = slices.IndexFunc(rest, func(c *x509.Certificate) bool { return bytes.Equal(c.RawSubject, last.RawIssuer) })
 	}
 	return chain

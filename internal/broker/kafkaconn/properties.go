@@ -99,14 +99,17 @@ func parseProperties(file string, raw []byte) (*properties, error) {
 	p := &properties{file: file, entries: map[string]entry{}}
 	lines := strings.Split(text, "\n")
 	for i := 0; i < len(lines); i++ {
-		number, line := i+1, strings.TrimLeft(lines[i], blank)
+		number := i + 1
+		line := strings.TrimLeft(lines[i], blank)
 		if line == "" || line[0] == '#' || line[0] == '!' {
 			continue
 		}
 		var joined strings.Builder
 		for continues(line) {
 			joined.WriteString(line[:len(line)-1])
-			if line, i = "", i+1; i < len(lines) {
+			line = ""
+			i = i + 1
+			if i < len(lines) {
 				line = strings.TrimLeft(lines[i], blank)
 			}
 		}
@@ -152,7 +155,8 @@ func unescape(s string) (string, bool) {
 				if err != nil || len(in) < 5 {
 					return "", false
 				}
-				units, in = append(units, uint16(unit)), in[4:]
+				units = append(units, uint16(unit))
+				in = in[4:]
 				continue
 			}
 			if i := strings.IndexRune("tnrf", r); i >= 0 {

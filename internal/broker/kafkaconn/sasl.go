@@ -68,7 +68,8 @@ func parseJAAS(text string) (map[string]string, error) {
 		if match == nil {
 			return nil, errors.New("has a quotation mark that is typographic or not closed")
 		}
-		if text = text[len(match[0]):]; match[1] != "" {
+		text = text[len(match[0]):]
+		if match[1] != "" {
 			tokens = append(tokens, match[1])
 		}
 	}

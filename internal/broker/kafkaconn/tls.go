@@ -67,13 +67,16 @@ func (p *properties) tlsDialer() (_ *dialer, err error) {
 		}
 	}
 	c := &tls.Config{}
-	if c.MinVersion, c.MaxVersion, err = p.tlsVersions(); err != nil {
+	c.MinVersion, c.MaxVersion, err = p.tlsVersions()
+	if err != nil {
 		return nil, err
 	}
-	if c.RootCAs, err = p.truststore(); err != nil {
+	c.RootCAs, err = p.truststore()
+	if err != nil {
 		return nil, err
 	}
-	if c.Certificates, err = p.keystore(); err != nil {
+	c.Certificates, err = p.keystore()
+	if err != nil {
 		return nil, err
 	}
 	_, set := p.entries[keyIdentification]
@@ -107,7 +110,8 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 	}
 	c := d.tls.Clone()
 	// verify replaces the built-in verification, which cannot follow Java's rules for host names.
-	c.ServerName, c.InsecureSkipVerify = host, true
+	c.ServerName = host
+	c.InsecureSkipVerify = true
 	c.VerifyConnection = func(s tls.ConnectionState) error { return d.verify(s.PeerCertificates, host) }
 	return (&tls.Dialer{NetDialer: tcp, Config: c}).DialContext(ctx, network, address)
 }

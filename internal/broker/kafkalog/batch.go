@@ -106,7 +106,8 @@ func parseBatch(h []byte) (batch, error) {
 	if len(h) < minMessageSize {
 		return batch{}, fmt.Errorf("%w: the segment ends inside a header", ErrCorrupt)
 	}
-	offset, size := int64(be.Uint64(h)), prefixSize+int64(int32(be.Uint32(h[lengthAt:])))
+	offset := int64(be.Uint64(h))
+	size := prefixSize + int64(int32(be.Uint32(h[lengthAt:])))
 	if offset < 0 || size < minMessageSize {
 		return batch{}, fmt.Errorf("%w: offset %d, size %d", ErrCorrupt, offset, size)
 	}
@@ -114,7 +115,9 @@ func parseBatch(h []byte) (batch, error) {
 	b := batch{size: size, first: uint64(offset), last: uint64(offset), maxTimestamp: noTimestamp}
 	switch magic := h[magicAt]; {
 	case magic < 2:
-		b.crc, b.crcFrom, b.crcTable = be.Uint32(h[messageCRCAt:]), magicAt, crc32.IEEETable
+		b.crc = be.Uint32(h[messageCRCAt:])
+		b.crcFrom = magicAt
+		b.crcTable = crc32.IEEETable
 		if magic == 1 {
 			b.maxTimestamp = int64(be.Uint64(h[messageTimestampAt:]))
 		}
@@ -127,7 +130,9 @@ func parseBatch(h []byte) (batch, error) {
 		return batch{}, fmt.Errorf("%w: negative last offset delta", ErrCorrupt)
 	}
 	b.last += uint64(delta)
-	b.crc, b.crcFrom, b.crcTable = be.Uint32(h[crcAt:]), attributesAt, castagnoli
+	b.crc = be.Uint32(h[crcAt:])
+	b.crcFrom = attributesAt
+	b.crcTable = castagnoli
 	b.maxTimestamp = int64(be.Uint64(h[maxTimestampAt:]))
 	b.producerID = int64(be.Uint64(h[producerIDAt:]))
 	b.producerEpoch = int16(be.Uint16(h[producerEpochAt:]))

@@ -39,7 +39,8 @@ func (s Segment) LookupRanges(offsets []uint64) ([]Range, error) {
 	for _, offset := range offsets {
 		// Kafka scans headers from the index entry on, and may read one beyond the batch it wants.
 		err := segment.Headers(s.Log, s.indexed(offset), s.Size, segment.Kafka, func(b segment.Batch) error {
-			from, to := b.Position&^(pageSize-1), (b.Position+headerSize+pageSize-1)&^(pageSize-1)
+			from := b.Position &^ (pageSize - 1)
+			to := (b.Position + headerSize + pageSize - 1) &^ (pageSize - 1)
 			headers = append(headers, Range{from, to - from})
 			if b.Base > offset {
 				return done

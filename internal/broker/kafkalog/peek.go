@@ -27,7 +27,8 @@ func PeekHeader(r *bufio.Reader) (Header, error) {
 		return Header{}, err
 	}
 	h := Header{First: b.first, Last: b.last, Size: b.size, Legacy: head[magicAt] < 2, Epoch: -1, MaxTimestamp: b.maxTimestamp}
-	h.Role, h.ProducerID = b.role(head), b.producerID
+	h.Role = b.role(head)
+	h.ProducerID = b.producerID
 	if !h.Legacy {
 		h.Epoch = int32(be.Uint32(head[prefixSize:]))
 	}

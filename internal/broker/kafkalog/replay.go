@@ -67,7 +67,8 @@ func (s *replay) apply(b batch) error {
 		return fmt.Errorf("%w: offsets %d to %d, expected %d", ErrCorrupt, b.first, b.last, s.next)
 	}
 	if b.maxTimestamp > s.maxTimestamp {
-		s.maxTimestamp, s.maxTimestampOffset = b.maxTimestamp, b.last
+		s.maxTimestamp = b.maxTimestamp
+		s.maxTimestampOffset = b.last
 	}
 	if s.position-s.indexedPosition > indexInterval {
 		s.Offset = be.AppendUint32(s.Offset, uint32(b.last-s.base))
@@ -75,7 +76,8 @@ func (s *replay) apply(b batch) error {
 		s.indexedPosition = s.position
 		s.indexTime()
 	}
-	s.position, s.next = s.position+b.size, b.last+1
+	s.position = s.position + b.size
+	s.next = b.last + 1
 	if b.transactional || b.ends {
 		s.track(b)
 	}

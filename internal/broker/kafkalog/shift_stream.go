@@ -59,7 +59,8 @@ func (r *ShiftReader) Read(p []byte) (n int, err error) {
 			want = min(want, r.left)
 		}
 		got, err := r.in.Read(p[n : n+int(want)])
-		n, r.left = n+got, r.left-int64(got)
+		n = n + got
+		r.left = r.left - int64(got)
 		if err != nil {
 			r.err = err
 			return n, err
@@ -79,7 +80,9 @@ func (r *ShiftReader) nextBatch() error {
 		return r.err
 	}
 	size, ok := BatchSize(h)
-	if r.left, r.lost = size, !ok; ok {
+	r.left = size
+	r.lost = !ok
+	if ok {
 		r.shift.rewriteHeader(h, size)
 	}
 	return nil
@@ -137,6 +140,7 @@ func (w *ShiftWriter) pass(need int64) error {
 		return nil
 	}
 	_, err := w.out.Write(w.head[:done])
-	w.head, w.left = w.head[:copy(w.head, w.head[done:])], at-done
+	w.head = w.head[:copy(w.head, w.head[done:])]
+	w.left = at - done
 	return err
 }

@@ -54,7 +54,8 @@ func OpenTransactions(snapshot []byte) ([]Transaction, error) {
 	if crc32.Checksum(snapshot[snapshotCountAt:], castagnoli) != be.Uint32(snapshot[snapshotCRCAt:]) {
 		return nil, fmt.Errorf("%w: the producer snapshot fails its checksum", ErrCorrupt)
 	}
-	count, entries := int64(be.Uint32(snapshot[snapshotCountAt:])), snapshot[snapshotHeaderSize:]
+	count := int64(be.Uint32(snapshot[snapshotCountAt:]))
+	entries := snapshot[snapshotHeaderSize:]
 	if count*entrySize != int64(len(entries)) {
 		return nil, fmt.Errorf("%w: a producer snapshot with %d entries in %d bytes",
 			ErrCorrupt, count, len(entries))

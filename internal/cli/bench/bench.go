@@ -67,7 +67,8 @@ func (p *Plan) Run(ctx context.Context, progress func(step string)) (report Repo
 		return report, err
 	}
 	err = r.measureAll(ctx)
-	if report.Results = r.results; err != nil {
+	report.Results = r.results
+	if err != nil {
 		return report, err
 	}
 	report.Complete = true
@@ -93,7 +94,8 @@ func (r *run) setUp(ctx context.Context) (err error) {
 		}
 		r.made = append(r.made, dir)
 	}
-	if r.store, _, err = backend.Open(ctx, r.settings.Store.Location(), slog.New(slog.DiscardHandler)); err != nil {
+	r.store, _, err = backend.Open(ctx, r.settings.Store.Location(), slog.New(slog.DiscardHandler))
+	if err != nil {
 		return err
 	}
 	r.progress("probing the store")
@@ -108,7 +110,8 @@ func (r *run) setUp(ctx context.Context) (err error) {
 	if err := errors.Join(writeJobFiles(r.Dir), r.data.write(ctx, r.settings.Mount.Source)); err != nil {
 		return err
 	}
-	if r.volume, err = startVolume(r.options, r.settings, r.Dir); err != nil {
+	r.volume, err = startVolume(r.options, r.settings, r.Dir)
+	if err != nil {
 		return err
 	}
 	if err := r.volume.awaitReady(ctx); err != nil {

@@ -4,7 +4,8 @@ import "fmt"
 
 // check returns why a sample does not measure reads from the source, or "" if it does.
 func check(j job, source Source, s sample) string {
-	d, reads := s.daemon, s.latencies.count()
+	d := s.daemon
+	reads := s.latencies.count()
 	switch source {
 	case Raw:
 		return ""

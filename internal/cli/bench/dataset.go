@@ -100,7 +100,9 @@ func (d dataset) writeSegment(ctx context.Context, dir string, base uint64) (err
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	out, value, now := bufio.NewWriterSize(f, 1<<20), make([]byte, batchSize-batchOverhead), time.Now()
+	out := bufio.NewWriterSize(f, 1<<20)
+	value := make([]byte, batchSize-batchOverhead)
+	now := time.Now()
 	var index []byte
 	for i := range uint32(d.segmentSize / batchSize) {
 		if ctx.Err() != nil {

@@ -50,7 +50,8 @@ func jobsFor(depths []int) []job {
 // measureAll measures each job with each source. The cold scan is the last cold job, because it
 // loads most or all of the chunks that the cached jobs need.
 func (r *run) measureAll(ctx context.Context) error {
-	done, total := 0, len(r.jobs)*len(sources())
+	done := 0
+	total := len(r.jobs) * len(sources())
 	for _, phase := range [][]Source{{Cold, Raw}, {Cached, Local}} {
 		if phase[0] == Cached { // the cache skips chunks while its disk is slower than the store
 			r.progress("filling the chunk cache")
@@ -75,9 +76,11 @@ func (r *run) measureAll(ctx context.Context) error {
 
 // measure runs passes of a job until its passes or its time are used up.
 func (r *run) measure(ctx context.Context, j job, source Source) (total sample, err error) {
-	passes, limit := j.passes, r.options.Runtime
+	passes := j.passes
+	limit := r.options.Runtime
 	if source == Cached || source == Local {
-		passes, limit = 1, limit/warmDivisor
+		passes = 1
+		limit = limit / warmDivisor
 	}
 	for began, left := time.Now(), limit; passes > 0 && left > limit/10; left = limit - time.Since(began) {
 		var s sample
@@ -126,7 +129,8 @@ func (r *run) fioPass(ctx context.Context, j job, source Source, limit time.Dura
 	deadline := time.Now().Add(countTimeout)
 	err = poll(ctx, func() (bool, error) {
 		after, sinceNow, err := r.volume.counters(ctx)
-		if s.daemon = after.plus(before, -1); !sinceNow.Equal(since) {
+		s.daemon = after.plus(before, -1)
+		if !sinceNow.Equal(since) {
 			s = sample{}
 		}
 		return source != Cold || fetchedAll(j, s) || time.Now().After(deadline), err

@@ -60,7 +60,8 @@ func NewPlan(o Options, describe func(*config.Config) string) (*Plan, error) {
 	if err := p.validate(); err != nil {
 		return nil, err
 	}
-	if p.Tuning, err = tuning(o.Settings); err != nil {
+	p.Tuning, err = tuning(o.Settings)
+	if err != nil {
 		return nil, err
 	}
 	p.settings = scratchSettings(o.Settings, p.Dir, p.data.size())
@@ -119,20 +120,32 @@ func tuning(c *config.Config) ([]string, error) {
 func scratchSettings(user *config.Config, dir string, size int64) *config.Config {
 	c, defaults := config.Default(), config.Default()
 	name := "_" + filepath.Base(dir) // not a valid volume name, so the user's mounts skip it in listings
-	c.Mount.Source, c.Mount.Mountpoint = filepath.Join(dir, "data"), filepath.Join(dir, mountName)
-	c.Mount.Layout, c.Mount.ReadAhead = "kafka", user.Mount.ReadAhead
-	c.Store, c.Upload, c.Fetch, c.Cache = user.Store, user.Upload, user.Fetch, user.Cache
-	c.Store.Volume, c.Store.TakeOwnership, c.Store.Share, c.Store.SharePrefix = "", false, "off", ""
+	c.Mount.Source = filepath.Join(dir, "data")
+	c.Mount.Mountpoint = filepath.Join(dir, mountName)
+	c.Mount.Layout = "kafka"
+	c.Mount.ReadAhead = user.Mount.ReadAhead
+	c.Store = user.Store
+	c.Upload = user.Upload
+	c.Fetch = user.Fetch
+	c.Cache = user.Cache
+	c.Store.Volume = ""
+	c.Store.TakeOwnership = false
+	c.Store.Share = "off"
+	c.Store.SharePrefix = ""
 	// The raw GETs read the objects at the offsets of the segments.
 	c.Store.Compression = defaults.Store.Compression
 	if c.Store.Backend == "fs" { // a store of its own, because a mount marks the store's directory
-		c.Store.FS.Path, c.Store.Prefix = filepath.Join(c.Store.FS.Path, name), defaults.Store.Prefix
+		c.Store.FS.Path = filepath.Join(c.Store.FS.Path, name)
+		c.Store.Prefix = defaults.Store.Prefix
 	} else { // below the user's prefix, to which the credentials may be limited
 		c.Store.Prefix = path.Join(c.Store.Prefix, name)
 	}
-	c.Fetch.Deny, c.Encryption = nil, user.Encryption
-	c.Cache.Path, c.Cache.MaxObjects = filepath.Join(dir, "cache"), defaults.Cache.MaxObjects
-	c.Cache.Size, c.Cache.SizePercent = max(defaults.Cache.Size, config.Bytes(2*size)), 100
+	c.Fetch.Deny = nil
+	c.Encryption = user.Encryption
+	c.Cache.Path = filepath.Join(dir, "cache")
+	c.Cache.MaxObjects = defaults.Cache.MaxObjects
+	c.Cache.Size = max(defaults.Cache.Size, config.Bytes(2*size))
+	c.Cache.SizePercent = 100
 	c.Retention.Topic = []config.Topic{{
 		Name: localTopic, LocalRetentionAge: config.Unlimited, LocalRetentionSize: config.UnlimitedBytes,
 	}}

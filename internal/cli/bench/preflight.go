@@ -27,7 +27,8 @@ func (p *Plan) preflight() (err error) {
 	if err := device.Close(); err != nil {
 		return err
 	}
-	if p.Fio, err = fioVersion(p.options.Environ); err != nil {
+	p.Fio, err = fioVersion(p.options.Environ)
+	if err != nil {
 		return err
 	}
 	parent := filepath.Dir(p.Dir)
@@ -97,7 +98,8 @@ func inspect(dir string) (d disk, err error) {
 	if err := unix.Statfs(dir, &st); err != nil {
 		return d, &os.PathError{Op: "statfs", Path: dir, Err: err}
 	}
-	d.free, d.size = int64(st.Bavail)*st.Bsize, int64(st.Blocks)*st.Bsize
+	d.free = int64(st.Bavail) * st.Bsize
+	d.size = int64(st.Blocks) * st.Bsize
 	return d, nil
 }
 

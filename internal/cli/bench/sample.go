@@ -20,7 +20,8 @@ func (h histogram) count() (n int64) {
 func (h histogram) percentile(percent int64) time.Duration {
 	rank := (h.count()*percent + 99) / 100
 	for _, latency := range slices.Sorted(maps.Keys(h)) {
-		if rank -= h[latency]; rank <= 0 {
+		rank -= h[latency]
+		if rank <= 0 {
 			return latency
 		}
 	}

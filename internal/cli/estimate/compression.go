@@ -41,11 +41,13 @@ func (t *totals) addCompression(ctx context.Context, o Options) error {
 	names := slices.SortedFunc(maps.Keys(t.uploads), func(a, b string) int {
 		return cmp.Or(cmp.Compare(t.topics[b].Compression.UncompressedBytes, t.topics[a].Compression.UncompressedBytes), cmp.Compare(a, b))
 	})
-	sampler, each := remote.NewSampler(), min(max(maxSamples/max(len(names), 1), 1), samplesPerTopic)
+	sampler := remote.NewSampler()
+	each := min(max(maxSamples/max(len(names), 1), 1), samplesPerTopic)
 	var unsampled []string
 	var firstErr error
 	for i, name := range names {
-		c, mode := &t.topics[name].Compression, remote.CompressOff
+		c := &t.topics[name].Compression
+		mode := remote.CompressOff
 		if o.Compression != nil {
 			mode = o.Compression(name)
 		}
@@ -107,7 +109,8 @@ func (c *Compression) sample(ctx context.Context, sampler remote.Sampler, mode r
 			continue
 		}
 		c.Samples++
-		sum, weights = sum+ratio*float64(part-first), weights+part-first
+		sum = sum + ratio*float64(part-first)
+		weights = weights + part - first
 	}
 	if weights == 0 {
 		return failed

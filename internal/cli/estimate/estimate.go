@@ -291,7 +291,8 @@ func (t *totals) addUploads(p *partition, now time.Time) {
 			t.writes += writesFurther / months
 			continue
 		case id.group != "":
-			t.stored[id], writes = true, writesFirst
+			t.stored[id] = true
+			writes = writesFirst
 		}
 		t.Store.Segments++
 		t.topics[p.name.Topic].Compression.UncompressedBytes += s.size + s.sidecars

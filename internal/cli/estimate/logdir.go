@@ -104,7 +104,8 @@ func (d *logDir) stat() error {
 		return err
 	}
 	defer f.Close()
-	if d.info, err = f.Stat(); err != nil {
+	d.info, err = f.Stat()
+	if err != nil {
 		return err
 	}
 	d.space, err = reserve.SpaceOf(int(f.Fd()))
@@ -203,7 +204,8 @@ func (d *logDir) logDirsBelow() (found []string) {
 }
 
 func (d *logDir) readCheckpoints() (err error) {
-	if d.bounds, err = d.broker.Bounds(d.read); err != nil {
+	d.bounds, err = d.broker.Bounds(d.read)
+	if err != nil {
 		return err
 	}
 	compacted, err := d.broker.Compacted(d.read)

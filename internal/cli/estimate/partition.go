@@ -104,7 +104,8 @@ func (p *partition) statFiles() error {
 	if err := sys.Stat(dir, ".", &st); err != nil {
 		return err
 	}
-	p.block, p.bytes = min(int64(st.Blksize), 4096), allocated(&st)
+	p.block = min(int64(st.Blksize), 4096)
+	p.bytes = allocated(&st)
 	sidecars := map[uint64]int64{}
 	for _, name := range p.others {
 		if err := sys.Stat(dir, name, &st); vanished(err) {

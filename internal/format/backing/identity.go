@@ -144,7 +144,9 @@ func plainID(id string) (plain string, format FormatVersion) {
 		known := false
 		for f, of := range digits {
 			if value := strings.IndexByte(of, out[i]); value >= 0 {
-				out[i], format, known = digits[BaseFormat][value], max(format, FormatVersion(f)), true
+				out[i] = digits[BaseFormat][value]
+				format = max(format, FormatVersion(f))
+				known = true
 				break
 			}
 		}

@@ -16,7 +16,8 @@ import (
 // refer to, each with the path of one such marker, and the format version that the markers require.
 // It does not depend on .tierfs.
 func Incarnations(ctx context.Context, root int) (map[marker.Incarnation]string, FormatVersion, error) {
-	named, format := map[marker.Incarnation]string{}, BaseFormat
+	named := map[marker.Incarnation]string{}
+	format := BaseFormat
 	err := walk(ctx, root, "", func(dir int, at string, entries []os.DirEntry) error {
 		for _, e := range entries {
 			_, remote := VisibleOfRemote(e.Name())

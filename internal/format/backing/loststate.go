@@ -102,7 +102,8 @@ type evictedCounter struct {
 func (e *evictedCounter) count(dir int, at string, entries []os.DirEntry) error {
 	for _, entry := range entries {
 		if entry.Type().IsRegular() && isMarker(dir, entry.Name()) {
-			if e.segments++; e.segments == 1 {
+			e.segments++
+			if e.segments == 1 {
 				e.first = path.Join(at, entry.Name())
 			}
 		}

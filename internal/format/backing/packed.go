@@ -167,7 +167,8 @@ func collectFrom(dir int, where string, files map[string][]byte) error {
 		}
 		b, err := durable.ReadFile(dir, name, limit)
 		if errors.Is(err, unix.EFBIG) && where == TombstonesDir { // a tombstone's name is sufficient
-			b, err = nil, nil
+			b = nil
+			err = nil
 		}
 		if err != nil {
 			return fmt.Errorf("%s/%s: %w", StateDir, path.Join(where, name), err)
@@ -234,7 +235,8 @@ func extractFiles(root int, files map[string][]byte) error {
 		return err
 	}
 	defer unix.Close(base)
-	dirs, wanted := map[string]int{".": base}, slices.Clone(packedDirs)
+	dirs := map[string]int{".": base}
+	wanted := slices.Clone(packedDirs)
 	if slices.ContainsFunc(slices.Collect(maps.Keys(files)), func(name string) bool { return path.Dir(name) == storefmt.DeletedDir }) {
 		wanted = append(wanted, storefmt.DeletedDir)
 	}

@@ -56,7 +56,8 @@ func RestoreRecoveryPoints(root int) (restored bool, err error) {
 	for _, b := range layout.Brokers() {
 		if name, empty := b.EmptiedFile(); name != "" {
 			one, failed := restoreFile(from, root, name, empty)
-			restored, err = restored || one, errors.Join(err, failed)
+			restored = restored || one
+			err = errors.Join(err, failed)
 		}
 	}
 	return restored, err

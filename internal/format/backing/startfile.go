@@ -161,7 +161,8 @@ func (s *StartFile) Has(off, size int64) bool {
 // find returns the extents that cover size bytes at off, or false if the range is not fully
 // covered.
 func (s *StartFile) find(off, size int64) ([]startExtent, bool) {
-	first, next := -1, off
+	first := -1
+	next := off
 	for i, p := range s.extents {
 		switch {
 		case p.off+p.size <= next:

@@ -56,7 +56,8 @@ func Merge(newer, older *State) *State {
 // has as deleted, which tells whether the older state saw the topic last.
 func (s *State) mergeTopics(newer, older *State) (fromOlder map[string]bool) {
 	s.Topics = slices.Clone(newer.Topics)
-	index, names := map[string]int{}, map[string]bool{}
+	index := map[string]int{}
+	names := map[string]bool{}
 	fromOlder = map[string]bool{}
 	for i, t := range s.Topics {
 		index[t.ID] = i
@@ -75,18 +76,23 @@ func (s *State) mergeTopics(newer, older *State) (fromOlder map[string]bool) {
 			if old.Effective == nil || t.Effective != nil && !old.Read.After(cmp.Or(t.Read, newer.Captured)) {
 				continue
 			}
-			deleted, old.Partitions = t.Deleted, max(old.Partitions, t.Partitions)
+			deleted = t.Deleted
+			old.Partitions = max(old.Partitions, t.Partitions)
 		} else {
-			i, s.Topics, fromOlder[old.ID] = len(s.Topics), append(s.Topics, Topic{}), true
+			i = len(s.Topics)
+			s.Topics = append(s.Topics, Topic{})
+			fromOlder[old.ID] = true
 			if !old.Deleted.IsZero() || names[old.Name] || newer.Complete(PartTopics).Sub(older.Captured) > captureOverlap {
 				deleted = newer.Captured
 			}
 		}
 		if deleted.IsZero() {
-			old.Deleted, old.ACLs = time.Time{}, nil
+			old.Deleted = time.Time{}
+			old.ACLs = nil
 		} else {
 			old.ACLs = older.TopicACLs(&old)
-			old.Deleted, fromOlder[old.ID] = cmp.Or(old.Deleted, deleted), true
+			old.Deleted = cmp.Or(old.Deleted, deleted)
+			fromOlder[old.ID] = true
 		}
 		s.Topics[i] = old
 	}
@@ -99,7 +105,8 @@ func (s *State) mergeGroups(newer, older *State, fromOlder map[string]bool) {
 		group, topic string
 		number       int32
 	}
-	groups, offsets := map[string]Group{}, map[partition]Offset{}
+	groups := map[string]Group{}
+	offsets := map[partition]Offset{}
 	for _, g := range newer.Groups {
 		groups[g.Name] = Group{Name: g.Name, Read: g.Read}
 		for _, o := range g.Offsets {

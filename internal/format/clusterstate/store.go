@@ -62,7 +62,8 @@ const parallelReads = 16
 func Load(ctx context.Context, store objstore.Store, prefix string, volumes []string, cluster string) (*State, error) {
 	var states []*State
 	var unusable []error
-	read, errs := make([]*State, len(volumes)), make([]error, len(volumes))
+	read := make([]*State, len(volumes))
+	errs := make([]error, len(volumes))
 	var g errgroup.Group
 	g.SetLimit(parallelReads)
 	for i, volume := range volumes {

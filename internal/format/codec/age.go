@@ -120,7 +120,9 @@ func (n *namedIdentity) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
 		return nil, errors.New("the name of the key is invalid")
 	}
 	key, err := n.lookup(name)
-	if n.label, n.lookupErr = stanzas[1].Body, err; err != nil {
+	n.label = stanzas[1].Body
+	n.lookupErr = err
+	if err != nil {
 		return nil, err
 	}
 	return key.Identity.Unwrap(stanzas)

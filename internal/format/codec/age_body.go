@@ -77,7 +77,8 @@ func (e *encrypted) load(i int64) error {
 	if e.sealed != nil && e.current == i {
 		return nil
 	}
-	if e.sealed = nil; e.buf == nil {
+	e.sealed = nil
+	if e.buf == nil {
 		e.buf = make([]byte, min(chunkSize, e.content.Size)+tagSize)
 	}
 	chunk := e.buf[:min(chunkSize, e.content.Size-i*chunkSize)]
@@ -87,7 +88,8 @@ func (e *encrypted) load(i int64) error {
 	if xxh3.Hash128Seed(chunk, e.seed) != e.hashes[i] {
 		return ErrChanged
 	}
-	e.sealed, e.current = e.seal(chunk, i), i
+	e.sealed = e.seal(chunk, i)
+	e.current = i
 	return nil
 }
 

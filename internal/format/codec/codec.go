@@ -111,9 +111,11 @@ func (r *blockReader) Read(p []byte) (int, error) {
 		return 0, r.err
 	}
 	n := copy(p, r.rest)
-	r.rest, r.pos = r.rest[n:], r.pos+int64(n)
+	r.rest = r.rest[n:]
+	r.pos = r.pos + int64(n)
 	if r.pos == r.end {
-		r.rest, r.err = nil, io.EOF
+		r.rest = nil
+		r.err = io.EOF
 		r.done()
 	}
 	return n, nil
@@ -172,7 +174,8 @@ func eachBlock(content objstore.Body, blockSize, spare int64, use func(block []b
 	if content.Size <= 0 {
 		return fmt.Errorf("%w: empty content cannot be encoded", objstore.ErrInvalid)
 	}
-	crc, buf := crc64nvme.New(), make([]byte, min(blockSize, content.Size)+spare)
+	crc := crc64nvme.New()
+	buf := make([]byte, min(blockSize, content.Size)+spare)
 	for off := int64(0); off < content.Size; off += blockSize {
 		block := buf[:min(blockSize, content.Size-off)]
 		if err := readContent(content.R, block, off); err != nil {

@@ -87,7 +87,8 @@ func (c *Compressor) Sample(ctx context.Context, content io.ReaderAt, size int64
 		if err != nil {
 			return 0, err
 		}
-		before, after = before+len(block), after+len(frame)+entrySize
+		before = before + len(block)
+		after = after + len(frame) + entrySize
 	}
 	return float64(after+tailSize(0)) / float64(max(before, 1)), nil
 }

@@ -97,11 +97,13 @@ func readTable(read ReadFunc, storedSize, size int64, label Label) (*seekTable, 
 }
 
 func parseEntries(entries []byte) (*seekTable, error) {
-	le, frames := binary.LittleEndian, len(entries)/entrySize
+	le := binary.LittleEndian
+	frames := len(entries) / entrySize
 	t := &seekTable{starts: make([]int64, frames+1), checksums: make([]uint32, frames)}
 	for i := range frames {
 		entry := entries[i*entrySize:]
-		stored, size := int64(le.Uint32(entry)), int64(le.Uint32(entry[4:]))
+		stored := int64(le.Uint32(entry))
+		size := int64(le.Uint32(entry[4:]))
 		if stored < minStoredFrame || stored > maxStoredFrame || size == 0 || size > FrameSize || size < FrameSize && i < frames-1 {
 			return nil, fmt.Errorf("%w: frame %d claims %d bytes of content in %d stored bytes", ErrCorrupt, i, size, stored)
 		}

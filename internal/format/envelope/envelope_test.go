@@ -66,7 +66,8 @@ func TestGet(t *testing.T) {
 		}
 		store.SetHook(func(_ context.Context, op, _ string) error {
 			if op == "get" {
-				if gets++; gets <= c.damaged {
+				gets++
+				if gets <= c.damaged {
 					return objstore.ErrChecksum
 				}
 			}

@@ -133,7 +133,8 @@ func ParseKey(dir, key string) (k Key, ok bool) {
 	name := key[slash+1:]
 	if number, isClaim := strings.CutPrefix(name, ClaimPrefix); isClaim {
 		n, err := strconv.ParseUint(number, 10, 64)
-		k.Kind, k.Number = Claim, n
+		k.Kind = Claim
+		k.Number = n
 		return k, err == nil && n > 0
 	}
 	id, suffix, _ := strings.Cut(name, ".")

@@ -30,7 +30,8 @@ func ParseKey(dir, key string) (s Stored, ok bool) {
 		return s, false
 	}
 	var err error
-	if s.Incarnation, err = marker.ParseIncarnation(where[slash+1:]); err != nil {
+	s.Incarnation, err = marker.ParseIncarnation(where[slash+1:])
+	if err != nil {
 		return s, false
 	}
 	s.Path = where[:slash]
@@ -40,10 +41,12 @@ func ParseKey(dir, key string) (s Stored, ok bool) {
 	if !ok || suffix != "" || dot < 0 {
 		return s, false
 	}
-	if s.Upload, err = marker.ParseUploadID(name[:dot]); err != nil {
+	s.Upload, err = marker.ParseUploadID(name[:dot])
+	if err != nil {
 		return s, false
 	}
-	s.Start, s.Suffix = start, name[dot:]
+	s.Start = start
+	s.Suffix = name[dot:]
 	return s, true
 }
 

@@ -107,9 +107,12 @@ func (d *decoder) partition(written int64) Partition {
 	p.Uploaded = d.delta(colOffsets, p.Start)
 	p.Watermark = d.delta(colOffsets, p.Uploaded)
 	p.LastCRC = uint32(d.uint(colCRC))
-	piece, pack, stamp := Piece{Next: p.Uploaded}, int64(0), written
+	piece := Piece{Next: p.Uploaded}
+	pack := int64(0)
+	stamp := written
 	for n := d.uint(colShape); n > 0 && d.err == nil; n-- {
-		if pack += d.int(colPack); pack < 0 || pack >= int64(len(d.packs)) {
+		pack += d.int(colPack)
+		if pack < 0 || pack >= int64(len(d.packs)) {
 			d.err = fmt.Errorf("%s: a piece is in an unknown pack", p.Name)
 			break
 		}

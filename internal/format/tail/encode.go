@@ -131,7 +131,8 @@ func (e *encoder) head(x *Index) {
 	for i, id := range slices.Sorted(maps.Keys(x.Packs)) {
 		e.uint(colPacks, uint64(id-previous))
 		e.uint(colPacks, uint64(x.Packs[id]))
-		e.number[id], previous = i, id
+		e.number[id] = i
+		previous = id
 		switch p := x.Pack(id); {
 		case p.Key != nil:
 			e.uint(colPacks, packWithKey)
@@ -160,7 +161,9 @@ func (e *encoder) partition(p *Partition, written int64) {
 	e.delta(colOffsets, p.Watermark, p.Uploaded)
 	e.uint(colCRC, uint64(p.LastCRC))
 	e.uint(colShape, uint64(len(p.Pieces)))
-	last, pack, stamp := Piece{Next: p.Uploaded}, 0, written
+	last := Piece{Next: p.Uploaded}
+	pack := 0
+	stamp := written
 	for _, piece := range p.Pieces {
 		e.int(colPack, int64(e.number[piece.Pack]-pack))
 		e.int(colShape, piece.Position-e.end[piece.Pack])
@@ -170,7 +173,9 @@ func (e *encoder) partition(p *Partition, written int64) {
 		e.uint(colSize, uint64(piece.Size))
 		e.uint(colCount, piece.Next-piece.From)
 		e.int(colTime, piece.MaxTimestamp/1000-stamp)
-		last, pack, stamp = piece, e.number[piece.Pack], piece.MaxTimestamp/1000
+		last = piece
+		pack = e.number[piece.Pack]
+		stamp = piece.MaxTimestamp / 1000
 		e.end[piece.Pack] = piece.Position + piece.Size + TrailerSize
 	}
 }

@@ -151,7 +151,8 @@ func (l Location) ReadPiece(ctx context.Context, s objstore.Store, x *Index, p P
 	if err != nil {
 		return nil, err
 	}
-	data, sum := b[:p.Size], binary.LittleEndian.Uint64(b[p.Size:])
+	data := b[:p.Size]
+	sum := binary.LittleEndian.Uint64(b[p.Size:])
 	if sum != checksum(xxh3.Hash(data), p.Pack, p.Position) {
 		return nil, fmt.Errorf("%s: %w: the piece with the offsets %d to %d does not match its checksum", key, ErrCorrupt, p.From, p.Next-1)
 	}

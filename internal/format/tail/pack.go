@@ -56,7 +56,9 @@ func (p *Pack) Write(batches []byte) {
 // EndPiece makes a piece of the bytes that were written since the last one, which are also in r
 // from offset on. It returns the piece with its Pack, Position and Size set.
 func (p *Pack) EndPiece(piece Piece, r io.ReaderAt, offset int64) Piece {
-	piece.Pack, piece.Position, piece.Size = p.ID, p.size, p.written
+	piece.Pack = p.ID
+	piece.Position = p.size
+	piece.Size = p.written
 	p.parts = append(p.parts, part{p.size, r, offset})
 	p.size += p.written
 	p.literal(binary.LittleEndian.AppendUint64(nil, checksum(p.piece.Sum64(), p.ID, piece.Position)))
@@ -97,7 +99,8 @@ func (p *Pack) ReadAt(b []byte, off int64) (n int, err error) {
 		}
 		want := int(min(int64(len(b)-n), end-at))
 		got, err := p.parts[i].r.ReadAt(b[n:n+want], p.parts[i].offset+at-p.parts[i].position)
-		if n += got; got < want {
+		n += got
+		if got < want {
 			if err == io.EOF {
 				err = io.ErrUnexpectedEOF
 			}

@@ -122,7 +122,8 @@ func (d *Dropped) dropFiles(ctx context.Context, dir string, files []string, pro
 			return nil, 0, err
 		}
 		if before > 0 {
-			cached, found = append(cached, name), found+before
+			cached = append(cached, name)
+			found = found + before
 			d.PageCacheBytes += max(before-after, 0)
 		}
 		progress(admin.Progress{Done: int64(i + 1), Total: int64(len(files))})

@@ -31,7 +31,8 @@ func CacheTargets(runDir string, paths []string) ([]CacheTarget, error) {
 		}
 		i := slices.IndexFunc(targets, func(t CacheTarget) bool { return t.Mountpoint == m.Point })
 		if i < 0 {
-			i, targets = len(targets), append(targets, CacheTarget{Client: admin.NewClient(runDir, m.Source), Mountpoint: m.Point})
+			i = len(targets)
+			targets = append(targets, CacheTarget{Client: admin.NewClient(runDir, m.Source), Mountpoint: m.Point})
 		}
 		targets[i].Paths = append(targets[i].Paths, below)
 	}

@@ -99,7 +99,8 @@ func (o *directives) pass(point string, again bool) (crash, die, hold bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if text := string(b); text != o.last {
-		o.last, o.passed = text, map[string]int{}
+		o.last = text
+		o.passed = map[string]int{}
 	}
 	for line := range strings.Lines(o.last) {
 		verb, what, _ := strings.Cut(strings.TrimSpace(line), " ")
@@ -114,7 +115,8 @@ func (o *directives) pass(point string, again bool) (crash, die, hold bool) {
 			}
 			n, err := strconv.Atoi(count)
 			now := err == nil && o.passed[point] == n
-			crash, die = crash || now && verb == "crash", die || now && verb == "die"
+			crash = crash || now && verb == "crash"
+			die = die || now && verb == "die"
 		case "panic":
 			panic("ordered at " + point)
 		case "hold":

@@ -38,5 +38,6 @@ func (l *activityLog) write(total metrics.Moved, now time.Time) {
 		"uploaded", total.Uploads-l.reported.Uploads, "uploaded_bytes", total.UploadedBytes-l.reported.UploadedBytes,
 		"evicted", total.Evictions-l.reported.Evictions, "evicted_bytes", total.EvictedBytes-l.reported.EvictedBytes,
 		"deleted_by_broker", total.BrokerDeleted-l.reported.BrokerDeleted, "deleted", total.Retired-l.reported.Retired)
-	l.reported, l.logged = total, now
+	l.reported = total
+	l.logged = now
 }

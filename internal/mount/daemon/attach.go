@@ -58,7 +58,8 @@ func attachResult(r attachdir.Result, err error) (admin.AttachResult, error) {
 
 // putCopy writes an object of a copied segment as an upload would.
 func (d *daemon) putCopy(ctx context.Context, key string, body objstore.Body, metadata map[string]string) error {
-	c, features := d.settings(), d.conn.Features()
+	c := d.settings()
+	features := d.conn.Features()
 	o := objstore.PutOptions{IfAbsent: c.Store.ConditionalWrites && features.ConditionalPut, Metadata: metadata}
 	if metadata != nil {
 		o.StorageClass = c.Store.StorageClass()

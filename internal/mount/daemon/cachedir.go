@@ -110,9 +110,11 @@ func (d *daemon) reopenCacheDir() (moved bool, err error) {
 	if err := unix.Fstat(d.cache.Dir(), &has); err != nil {
 		return false, err
 	}
-	at, path := unix.AT_FDCWD, d.cfg.Cache.Path
+	at := unix.AT_FDCWD
+	path := d.cfg.Cache.Path
 	if below := ownCachePath(d.cfg); below != "" { // the path leads into the mount
-		at, path = d.source.FD, filepath.Join(".tierfs", below)
+		at = d.source.FD
+		path = filepath.Join(".tierfs", below)
 	}
 	err = unix.Fstatat(at, path, &named, 0)
 	switch {

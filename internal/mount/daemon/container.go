@@ -69,7 +69,8 @@ func (d *daemon) watchSettings(ctx context.Context) {
 	if !d.cfg.Mount.Sidecar {
 		return
 	}
-	seen, failed := "", false
+	seen := ""
+	failed := false
 	for n, tick := 1, time.Tick(settingsCheckInterval); ; n++ {
 		select {
 		case <-ctx.Done():
@@ -82,7 +83,8 @@ func (d *daemon) watchSettings(ctx context.Context) {
 		}
 		failure, _ := d.unappliedSettings() // `tierfs reload` may have failed too
 		if now != seen || (failed || failure != "") && n%settingsRetryChecks == 0 {
-			seen, failed = now, !d.reloadAndLog(ctx)
+			seen = now
+			failed = !d.reloadAndLog(ctx)
 		}
 	}
 }

@@ -39,13 +39,15 @@ func (d *daemon) Segments(partition string) ([]admin.Segment, error) {
 			WhyLabel: health.ReasonLabel(string(s.Why)),
 		}
 		if s.Held() && !s.Empty {
-			line.End, line.Stored = &s.Record.End, remote.StoredSize(s.Record)
+			line.End = &s.Record.End
+			line.Stored = remote.StoredSize(s.Record)
 		}
 		first, last := d.volume.RecordTimes(s.Segment)
 		line.First, line.Last = encodable(first), encodable(last)
 		line.Object = d.volume.ObjectKey(s.Segment)
 		if stay := stays[i]; stay != nil {
-			line.Until, line.Kept = encodable(stay.Until), keptBy(stay)
+			line.Until = encodable(stay.Until)
+			line.Kept = keptBy(stay)
 			line.KeptLabel = health.ReasonLabel(line.Kept)
 		}
 		list = append(list, line)

@@ -137,7 +137,8 @@ func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *con
 		return nil, err
 	}
 	volume := storeconn.Volume{Root: d.source.FD, Known: d.source.Known, Takeover: d.takeover}
-	if d.conn, err = storeconn.Connect(ctx, c, volume, d.metrics, log); err != nil {
+	d.conn, err = storeconn.Connect(ctx, c, volume, d.metrics, log)
+	if err != nil {
 		return nil, err
 	}
 	d.onClose(d.conn.Close)
@@ -213,7 +214,8 @@ func (d *daemon) openVolume(ctx context.Context) error {
 		return err
 	}
 	d.onClose(func() error { return unix.Close(dir) })
-	if d.cache, err = openCache(d.cfg, d.memory.Bytes, dir, d.conn.Store, d.metrics, d.log); err != nil {
+	d.cache, err = openCache(d.cfg, d.memory.Bytes, dir, d.conn.Store, d.metrics, d.log)
+	if err != nil {
 		return err
 	}
 	d.onClose(d.closeCache)
@@ -260,7 +262,8 @@ func (d *daemon) listen() (err error) {
 			*file = os.NewFile(uintptr(fd), name)
 		}
 	}
-	if d.admin, err = admin.Listen(o); err != nil {
+	d.admin, err = admin.Listen(o)
+	if err != nil {
 		return err
 	}
 	d.onClose(d.admin.Close)
@@ -301,16 +304,21 @@ func (d *daemon) mount(ctx context.Context) error {
 		Log:         d.log,
 		Metrics:     d.metrics.Fuse,
 	}
-	o.DirtyRoom, o.DirtyRoomChanged, o.LowMemory = d.dirtyLimit(), d.limitChanged, isLowMemory(d.memory.Bytes)
+	o.DirtyRoom = d.dirtyLimit()
+	o.DirtyRoomChanged = d.limitChanged
+	o.LowMemory = isLowMemory(d.memory.Bytes)
 	var why string
-	if o.Writeback, why = d.useWriteback(); !o.Writeback && d.cfg.Mount.Writes == writeback && !d.takeover {
+	o.Writeback, why = d.useWriteback()
+	if !o.Writeback && d.cfg.Mount.Writes == writeback && !d.takeover {
 		return d.recordWriteMode(why)
 	}
-	if o.Crash, err = watchCrashes(d.keeper); err != nil {
+	o.Crash, err = watchCrashes(d.keeper)
+	if err != nil {
 		d.log.Warn("cannot track requests across crashes; a poison request that crashes or hangs every daemon will not be detected", "err", err)
 	}
 	if d.takeover {
-		if o.Fuse, err = inherit(d.keeper, keptFuse); err != nil {
+		o.Fuse, err = inherit(d.keeper, keptFuse)
+		if err != nil {
 			return err
 		}
 		o.Drained = d.drained

@@ -73,7 +73,8 @@ func checkIdentityFile(c *config.Config) error {
 // reloadKeys reads the identity and the keys again, and adds the changes and problems to a
 // reload's result.
 func (d *daemon) reloadKeys(ctx context.Context, result *admin.Reloaded) {
-	s, before := keystore.Settings(d.settings().Encryption), d.conn.Keys.Status()
+	s := keystore.Settings(d.settings().Encryption)
+	before := d.conn.Keys.Status()
 	d.conn.Keys.Configure(s)
 	var err error
 	if s.HasIdentity() {
@@ -146,7 +147,8 @@ func (d *daemon) withSourceKeys(s attachdir.Source, url string) attachdir.Source
 	if s.Own && prefix == d.cfg.Store.Prefix {
 		return s
 	}
-	ring, closeStore := d.conn.Keys.Other(s.Store, prefix), s.Close
+	ring := d.conn.Keys.Other(s.Store, prefix)
+	closeStore := s.Close
 	s.Store, s.Close = keyring.With(s.Store, ring), func() error {
 		if err := ring.Close(); err != nil || closeStore == nil {
 			return err

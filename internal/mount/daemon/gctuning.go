@@ -38,7 +38,8 @@ func tuneCollector(ctx context.Context, tick <-chan time.Time, scarce func() boo
 		}
 		now := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/gogc:percent"}}
 		metrics.Read(now)
-		want, is := collectorPercent(now[0].Value.Uint64()), now[1].Value.Uint64()
+		want := collectorPercent(now[0].Value.Uint64())
+		is := now[1].Value.Uint64()
 		if scarce() {
 			want = gcPercent
 		}

@@ -25,7 +25,8 @@ func (d *daemon) addHealth(s *admin.Status, b *upload.Status) {
 	now := time.Now()
 	s.Started = d.startTime
 	s.SetAside = d.setAside()
-	s.Fenced, s.SilentVolumes = b.Fenced, silentList(b.Silent)
+	s.Fenced = b.Fenced
+	s.SilentVolumes = silentList(b.Silent)
 	for _, dir := range slices.Sorted(maps.Keys(b.Strays)) {
 		s.Strays = append(s.Strays, admin.Stray{Path: dir, RemoteBytes: b.Strays[dir]})
 	}
@@ -48,10 +49,12 @@ func (d *daemon) addHealth(s *admin.Status, b *upload.Status) {
 	s.BusyHandlers = d.volume.BusyHandlers()
 	if r := d.server.ReadFailures(); r.Reads > 0 {
 		s.FailedReads = admin.FailedReads{Reads: r.Reads, Since: r.Since, Last: r.Last, File: r.File, Error: message(r.Err)}
-		s.FailedReads.Unavailable, s.FailedReads.Unreadable = readSeries(r.Unavailable), readSeries(r.Unreadable)
+		s.FailedReads.Unavailable = readSeries(r.Unavailable)
+		s.FailedReads.Unreadable = readSeries(r.Unreadable)
 	}
 	if since, err := d.conn.Failing(); err != nil {
-		s.Store.Cause, s.Store.Since = causeOf(err), since
+		s.Store.Cause = causeOf(err)
+		s.Store.Since = since
 		if !d.conn.HasResponded() {
 			s.Store.Since = s.Started
 		}
@@ -71,9 +74,12 @@ func readSeries(r *fs.ReadFailures) admin.ReadSeries {
 // always agree.
 func (d *daemon) snapshot() metrics.Snapshot {
 	b := d.background.Status()
-	out, s := b.Snapshot(), d.statusOf(&b, false)
-	out.Bytes, out.Version = s.Bytes, s.Version
-	out.Reachable, out.ReadFailures = s.Store.Reachable, s.FailedReads.Reads
+	out := b.Snapshot()
+	s := d.statusOf(&b, false)
+	out.Bytes = s.Bytes
+	out.Version = s.Version
+	out.Reachable = s.Store.Reachable
+	out.ReadFailures = s.FailedReads.Reads
 	out.Disk = metrics.Disk{Size: s.Disk.Size, Used: s.Disk.Used, Full: s.Disk.Full}
 	if s.Backup != nil && s.Backup.State == "on" {
 		out.Backup = &metrics.Backup{AgeSeconds: s.Backup.AgeSeconds, IntervalSeconds: s.Backup.IntervalSeconds}

@@ -35,7 +35,8 @@ func (d *daemon) watchIdentity(ctx context.Context) {
 			interval = failingCommandInterval
 		}
 		if d.settings().Encryption.IdentityCommand == "" || time.Since(checked) >= interval {
-			checked, err = time.Now(), d.checkIdentity(ctx)
+			checked = time.Now()
+			err = d.checkIdentity(ctx)
 		}
 	}
 }

@@ -14,7 +14,8 @@ const idleRulesInterval = time.Minute
 // idleRules returns the topic rules that match no topic, with a warning for each. It returns
 // nothing until all directories have been scanned.
 func (d *daemon) idleRules() (names, warnings []string) {
-	broker, rules := d.volume.Broker(), d.settings().Retention.Topic
+	broker := d.volume.Broker()
+	rules := d.settings().Retention.Topic
 	if broker == nil || len(rules) == 0 || d.volume.Unread() > 0 {
 		return nil, nil
 	}

@@ -72,7 +72,8 @@ func withKeyRules(risk admin.Risk, rules []string, fix string) admin.Risk {
 	}
 	problem := strings.Join(rules, ", and ") + ", including the encryption keys, which a recovery needs at any age"
 	if risk.Problem != "" {
-		problem, fix = risk.Problem+"; "+problem, risk.Fix+"; for the keys, "+fix
+		problem = risk.Problem + "; " + problem
+		fix = risk.Fix + "; for the keys, " + fix
 	}
 	return admin.Risk{Code: risk.Code, Problem: problem, Fix: fix}
 }

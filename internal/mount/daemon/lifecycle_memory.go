@@ -36,7 +36,8 @@ func (d *daemon) restoreLifecycle() {
 		d.log.Warn("cannot read the saved lifecycle rules; checking the store again", "err", err)
 		return
 	}
-	d.lifecycle.memory, d.lifecycle.restoring = m, true
+	d.lifecycle.memory = m
+	d.lifecycle.restoring = true
 	d.conn.Lifecycle.Restore(m.Evidence)
 	d.reportRisk(admin.Risk{Code: lifecycleLoss, Problem: m.Problem, Fix: topicRuleFix})
 }

@@ -62,10 +62,12 @@ func fetchSizes(chunk, limit int64) (chunkSize, buffers int64) {
 
 // findMemoryLimit finds the memory limit of this process, and fails if that is too low for a mount.
 func (d *daemon) findMemoryLimit() (err error) {
-	if d.limits, err = cgroup.NewWatcher(); err != nil {
+	d.limits, err = cgroup.NewWatcher()
+	if err != nil {
 		d.log.Warn("cannot read the memory limit of this process; with a low limit, writes may hang", "err", err)
 	}
-	d.memory, d.limitChanged = d.limits.Limit(), make(chan struct{}, 1)
+	d.memory = d.limits.Limit()
+	d.limitChanged = make(chan struct{}, 1)
 	if limit := d.memory.Bytes; limit > 0 && limit < minMemory && !d.takeover {
 		return fmt.Errorf("the memory limit of %s in %s is too low: tierfs needs %s, plus "+
 			"the broker's memory if the broker shares the limit; raise the limit",

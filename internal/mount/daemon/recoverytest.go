@@ -82,10 +82,12 @@ func (t *recoveryTester) record(read int, err error) (done bool) {
 		t.failed, done = false, err == nil
 		t.d.clearRisk(recoveryFails)
 	case errors.Is(err, check.ErrNotChecked): // a reported failure stands
-		t.failed, done = t.d.risks.Has(recoveryFails), true
+		t.failed = t.d.risks.Has(recoveryFails)
+		done = true
 		result.Why = strings.Replace(result.Why, check.ErrNotChecked.Error()+": ", "", 1)
 	case !t.failed: // the broker may have deleted a sample during the test
-		t.failed, result.Why = true, "repeating after an error: "+result.Why
+		t.failed = true
+		result.Why = "repeating after an error: " + result.Why
 	default:
 		result.State = "failed"
 		t.d.reportRisk(admin.Risk{
@@ -96,7 +98,8 @@ func (t *recoveryTester) record(read int, err error) (done bool) {
 		})
 	}
 	if err == nil {
-		result.State, result.Partitions = "passed", read
+		result.State = "passed"
+		result.Partitions = read
 	}
 	t.d.recoveryTest.Store(&result)
 	return done
@@ -175,7 +178,8 @@ func sampleOf(p *tier.Partition, listed uint64, format segment.Format) (sample c
 			return found, true
 		}
 		if !ok {
-			sample, ok = found, true
+			sample = found
+			ok = true
 		}
 	}
 	return sample, ok

@@ -50,7 +50,8 @@ func (d *daemon) Reload(ctx context.Context) (result admin.Reloaded, err error) 
 	}
 	before := d.settings()
 	changes := before.Changes(read, from.Fixed)
-	now, later := before.With(read, changes, config.AtOnce), before.With(read, changes, config.AtUpgrade)
+	now := before.With(read, changes, config.AtOnce)
+	later := before.With(read, changes, config.AtUpgrade)
 	if err := errors.Join(now.Validate(), later.Validate()); err != nil {
 		return admin.Reloaded{}, fmt.Errorf("nothing was changed: the new settings conflict with settings that only a new mount can change: %w", err)
 	}

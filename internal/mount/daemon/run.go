@@ -70,7 +70,10 @@ func Supervise(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
-	h.Args, h.Env, h.Hang, h.Log = []string{os.Args[0], "daemon"}, o.Environ, hangLimit, log
+	h.Args = []string{os.Args[0], "daemon"}
+	h.Env = o.Environ
+	h.Hang = hangLimit
+	h.Log = log
 	return supervise(ctx, h)
 }
 

@@ -29,7 +29,8 @@ func (d *daemon) Plant(ctx context.Context, what admin.PlantRequest, progress fu
 		return result, err
 	}
 	result.Present = present
-	total, done := int64(0), atomic.Int64{}
+	total := int64(0)
+	done := atomic.Int64{}
 	for _, f := range found {
 		total += int64(f.Segments)
 	}

@@ -21,7 +21,9 @@ func (d *daemon) Status(topics bool) admin.Status {
 
 // statusOf combines the status of the background loops with that of the other components.
 func (d *daemon) statusOf(b *upload.Status, topics bool) admin.Status {
-	c, id, unreachable := d.cache.Stats(), d.volume.Identity(), d.conn.Reachable()
+	c := d.cache.Stats()
+	id := d.volume.Identity()
+	unreachable := d.conn.Reachable()
 	s := admin.Status{
 		PID:                 os.Getpid(),
 		Binary:              executable(),
@@ -99,12 +101,15 @@ func addAmounts(s *admin.Status, b *upload.Status) {
 func (d *daemon) addDurability(s *admin.Status, b *upload.Status) {
 	oldest := b.Unstored
 	s.UnstoredOldestSeconds = oldest.Age(time.Now()).Seconds()
-	s.UnstoredOldest, s.UnstoredOldestActive = oldest.Partition, oldest.Active
+	s.UnstoredOldest = oldest.Partition
+	s.UnstoredOldestActive = oldest.Active
 	if rules := d.volume.Broker(); rules != nil && oldest.Active {
 		s.UnstoredOldestCure = cmp.Or(rules.SealSetting(), rules.SizeSetting())
 	}
 	kept := d.background.Housekept()
-	s.Missing, s.MissingFirst, s.Verified = kept.Missing, kept.First, kept.Verified
+	s.Missing = kept.Missing
+	s.MissingFirst = kept.First
+	s.Verified = kept.Verified
 	s.Shared.SavedBytes = savedBytes(b.Stored.SharedBytes, kept, d.metrics.Upload.Moved())
 }
 

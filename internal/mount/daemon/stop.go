@@ -23,7 +23,8 @@ func (s *stopRequest) try() (again <-chan time.Time) {
 		return nil
 	}
 	if now := time.Now(); err.Error() != s.lastErr || now.Sub(s.loggedAt) >= unmountLogInterval {
-		s.lastErr, s.loggedAt = err.Error(), now
+		s.lastErr = err.Error()
+		s.loggedAt = now
 		s.d.log.Warn("received a stop request, but not unmounted yet; serving until no process uses the mount", "err", err)
 	}
 	return time.After(unmountBackoff)

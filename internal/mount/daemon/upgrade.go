@@ -68,7 +68,9 @@ func (d *daemon) checkBinary(ctx context.Context, binary *os.File) error {
 		files = append(files, f)
 	}
 	cmd := exec.CommandContext(ctx, "/proc/self/fd/3", "daemon", "--check")
-	cmd.Args[0], cmd.Env, cmd.ExtraFiles = WithoutKeyCheck(binary.Name()), d.options.Environ, files
+	cmd.Args[0] = WithoutKeyCheck(binary.Name())
+	cmd.Env = d.options.Environ
+	cmd.ExtraFiles = files
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	if err := cmd.Run(); err != nil {

@@ -35,7 +35,8 @@ func (d *daemon) recordHistory(ctx context.Context) {
 	moved := activityLog{log: d.log, logged: time.Now()}
 	for {
 		moved.observe(d.metrics.Moved(), time.Now())
-		totals, cache := d.requests(), d.cache.Stats()
+		totals := d.requests()
+		cache := d.cache.Stats()
 		d.history.Add(admin.Sample{
 			At: time.Now(), Sent: totals.Sent, Received: totals.Received, Hits: int64(cache.Hits), Misses: int64(cache.Misses),
 			FailedReads: d.server.ReadFailures().Reads, DiskUsed: d.disk().Used,
@@ -128,7 +129,9 @@ var unreadable = regexp.MustCompile(`[^A-Za-z0-9._-]`)
 // cachedBytes returns the number of cached bytes by topic. It cannot distinguish shared partitions
 // whose names end in the same 85 characters.
 func (d *daemon) cachedBytes() map[string]int64 {
-	own, shared, cached := d.volume.IncarnationTopics(), map[string]string{}, map[string]int64{}
+	own := d.volume.IncarnationTopics()
+	shared := map[string]string{}
+	cached := map[string]int64{}
 	for prefix, topic := range d.volume.SharedTopics() {
 		shared[unreadable.ReplaceAllString(prefix[max(0, len(prefix)+sharedTail-readableKey):], "_")] = topic
 	}

@@ -22,7 +22,10 @@ import (
 
 func openCache(c *config.Config, memory int64, dir int, store objstore.Store, m *metrics.Metrics, log *slog.Logger) (*chunkcache.Cache, error) {
 	o := settings.Cache(c)
-	o.Dir, o.Store, o.Log, o.Metrics = dir, store, log, m.Cache
+	o.Dir = dir
+	o.Store = store
+	o.Log = log
+	o.Metrics = m.Cache
 	o.ChunkSize, o.Buffers = fetchSizes(o.ChunkSize, memory)
 	o.Memory = limited(o.Memory, memory/indexDivisor)
 	return chunkcache.New(o)
@@ -62,12 +65,15 @@ func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 		Step:             d.step,
 	}
 	var allowed bool
-	if allowed, d.writes.why = d.writebackAllowed(); allowed {
+	allowed, d.writes.why = d.writebackAllowed()
+	if allowed {
 		var err error
-		if d.maxDirty, d.writes.why, err = dirtyCap(d.source.FD, d.takeover, d.memory.Bytes); err != nil {
+		d.maxDirty, d.writes.why, err = dirtyCap(d.source.FD, d.takeover, d.memory.Bytes)
+		if err != nil {
 			return nil, err
 		}
-		o.Writeback, o.DirtyCap = d.maxDirty > 0, d.maxDirty
+		o.Writeback = d.maxDirty > 0
+		o.DirtyCap = d.maxDirty
 	}
 	if d.takeover {
 		lock, err := inherit(d.keeper, keptLock)

@@ -36,12 +36,14 @@ func needsAttention(m mount) (f finding) {
 		if len(messages) == 0 {
 			f.since = a.Since
 		}
-		messages, details = append(messages, `"`+a.Message+`"`), append(details, a.Detail)
+		messages = append(messages, `"`+a.Message+`"`)
+		details = append(details, a.Detail)
 	}
 	if len(messages) == 0 {
 		return finding{}
 	}
-	f.problem, f.detail = "the daemon has logged "+strings.Join(messages, " and "), strings.Join(details, "; ")
+	f.problem = "the daemon has logged " + strings.Join(messages, " and ")
+	f.detail = strings.Join(details, "; ")
 	f.fix = "correct the cause in the message and the details, and run " + m.command("check") + " if they name a segment or an object. " +
 		"This warning ends when a retry succeeds, or an hour after the last event"
 	return f

@@ -58,7 +58,8 @@ func replicasDiverged(m mount) finding {
 		byCause = map[string][]string{}
 	)
 	for _, d := range diverged {
-		names, worst = append(names, d.Partition), max(worst, d.Ratio)
+		names = append(names, d.Partition)
+		worst = max(worst, d.Ratio)
 		cause := m.divergenceCause(d)
 		byCause[cause] = append(byCause[cause], d.Partition)
 	}
@@ -83,16 +84,21 @@ func replicasDiverged(m mount) finding {
 func (m mount) divergenceCause(d admin.Diverged) string {
 	const copied = "segment.bytes differs between brokers or changed while one was down, " +
 		"or Kafka copied a replica after DeleteRecords or a change of segment.bytes"
-	who, why := "the replicas differ", "segment.jitter.ms is set, "+copied
+	who := "the replicas differ"
+	why := "segment.jitter.ms is set, " + copied
 	switch cause := redundancy.Cause(d.Cause); {
 	case cause == redundancy.Jitter:
-		who, why = "every replica differs", "segment.jitter.ms is set"
+		who = "every replica differs"
+		why = "segment.jitter.ms is set"
 	case cause == redundancy.Replica && d.Volume == m.VolumeName:
-		who, why = "this broker's replica differs", copied
+		who = "this broker's replica differs"
+		why = copied
 	case cause == redundancy.Replica && d.Volume != "":
-		who, why = "the replica on volume "+d.Volume+" differs", copied
+		who = "the replica on volume " + d.Volume + " differs"
+		why = copied
 	case cause == redundancy.Replica:
-		who, why = "another broker's replica differs", copied
+		who = "another broker's replica differs"
+		why = copied
 	}
 	if m.Layout != string(layout.Kafka) {
 		return who

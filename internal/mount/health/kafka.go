@@ -22,7 +22,8 @@ func kafkaConnection(m mount) finding {
 		f.fix = "correct the file of kafka.command_config, which tierfs reads again by itself; after a change of the [kafka] settings, run " +
 			m.command("reload") + " and " + m.command("upgrade")
 	case k.Cause == "" && m.lasts(cmp.Or(k.Captured, m.Started), 2*interval+kafkaGrace):
-		f.problem, f.since = "the cluster state from Kafka is out of date", k.Captured
+		f.problem = "the cluster state from Kafka is out of date"
+		f.since = k.Captured
 		f.fix = "check whether the brokers at " + k.BootstrapServers + " respond slowly"
 	case !m.lasts(k.Since, kafkaGrace):
 	case k.Cause == "connection":

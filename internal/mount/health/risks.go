@@ -132,7 +132,8 @@ func riskAccepted(m mount) finding {
 	var problems, fixes []string
 	for _, r := range m.Risks {
 		if r.Accepted {
-			problems, fixes = append(problems, r.Problem), append(fixes, r.Fix)
+			problems = append(problems, r.Problem)
+			fixes = append(fixes, r.Fix)
 		}
 	}
 	if len(problems) == 0 {

@@ -256,7 +256,8 @@ func (d candidate) logsBelow() (found []string) {
 		for _, dir := range level {
 			for _, name := range d.names(dir) {
 				at := path.Join(dir, name)
-				if examined++; examined > maxDirs || strings.HasPrefix(name, ".") {
+				examined++
+				if examined > maxDirs || strings.HasPrefix(name, ".") {
 					continue
 				}
 				if kind := kindOfDir(d.fd, at); kind != "" && kind != layout.Generic {

@@ -63,7 +63,8 @@ func checkRestoreTarget(ctx context.Context, root int, dir string, o *restore.Op
 	case err != nil || errStopped != nil:
 		return cmp.Or(err, errStopped)
 	case len(earlier.Partitions) > 0 && whole:
-		o.Volume, o.As = cmp.Or(o.Volume, earlier.Volume), cmp.Or(o.As, earlier.As)
+		o.Volume = cmp.Or(o.Volume, earlier.Volume)
+		o.As = cmp.Or(o.As, earlier.As)
 	case o.Older && whole:
 		o.Volume = cmp.Or(o.Volume, id.Name)
 	case known && !whole: // .tierfs/volume is damaged

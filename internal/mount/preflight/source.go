@@ -109,7 +109,8 @@ func (s *Source) lock(path string) (err error) {
 		s.Known = true
 		return nil
 	}
-	if s.Known, err = tier.Known(s.FD); err != nil {
+	s.Known, err = tier.Known(s.FD)
+	if err != nil {
 		return fmt.Errorf("%s/.tierfs: %w", path, err)
 	}
 	guarded, err := backing.Guarded(s.FD)

@@ -114,7 +114,8 @@ func (r *Rules) Compaction(name, id string) retention.Compaction {
 	if _, ok := t.Effective["cleanup.policy"]; hasPolicy(t, "compact") {
 		out.Policy = retention.PolicyCompact
 	} else if ok && time.Since(at) < reportTimeout(c) {
-		out.Policy, out.Reported = retention.PolicyDelete, at
+		out.Policy = retention.PolicyDelete
+		out.Reported = at
 	}
 	return out
 }
@@ -136,12 +137,14 @@ func (r *Rules) Retention(name, id string, rule upload.Rule) (adjusted upload.Ru
 		return rule, true
 	}
 	if ms, ok := localRetention(t, "ms", ruleSets(c, name, "local_retention_age")); ok {
-		if rule.Age = time.Duration(upload.Unlimited); ms < math.MaxInt64/int64(time.Millisecond) {
+		rule.Age = time.Duration(upload.Unlimited)
+		if ms < math.MaxInt64/int64(time.Millisecond) {
 			rule.Age = time.Duration(ms) * time.Millisecond
 		}
 	}
 	if bytes, ok := localRetention(t, "bytes", ruleSets(c, name, "local_retention_size")); ok {
-		rule.Size, rule.PerPartition = bytes, true
+		rule.Size = bytes
+		rule.PerPartition = true
 	}
 	return rule, true
 }
@@ -206,7 +209,8 @@ func localRetention(t *clusterstate.Topic, unit string, ruleSets bool) (limit in
 // Text describes the local retention of a topic in a few words.
 func (r *Rules) Text(name string) string {
 	c := r.settings()
-	topic, own := c.Retention.For(name), Retention(c, name)
+	topic := c.Retention.For(name)
+	own := Retention(c, name)
 	if !own.Tiered || !c.Kafka.TopicConfigs {
 		return RetentionText(topic)
 	}
@@ -217,6 +221,7 @@ func (r *Rules) Text(name string) string {
 	case rule == own:
 		return RetentionText(topic)
 	}
-	topic.LocalRetentionAge, topic.LocalRetentionSize = config.Duration(rule.Age), config.Bytes(rule.Size)
+	topic.LocalRetentionAge = config.Duration(rule.Age)
+	topic.LocalRetentionSize = config.Bytes(rule.Size)
 	return RetentionText(topic) + " (from Kafka)"
 }

@@ -82,7 +82,8 @@ func Connect(ctx context.Context, c *config.Config, v Volume, m *metrics.Metrics
 		return nil, err
 	}
 	a := newConn(bare, c, m, log)
-	a.Location, a.files = location, files
+	a.Location = location
+	a.files = files
 	if v.Known {
 		return a, nil
 	}
@@ -242,7 +243,8 @@ func (a *Conn) observe(err error) {
 	if err != nil && a.err == nil {
 		a.since = time.Now()
 	}
-	a.err, a.last = err, time.Now()
+	a.err = err
+	a.last = time.Now()
 	a.responded = a.responded || err == nil
 }
 

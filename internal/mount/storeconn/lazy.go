@@ -40,7 +40,8 @@ func newLazyStore(open func(ctx context.Context) (objstore.Store, error)) *lazyS
 
 func (l *lazyStore) get(ctx context.Context) (objstore.Store, error) {
 	l.mu.Lock()
-	store, o := l.store, l.opening
+	store := l.store
+	o := l.opening
 	switch {
 	case store != nil || o != nil:
 	case l.closed:

@@ -81,7 +81,8 @@ func (l *Lifecycle) Refresh(ctx context.Context, sample []string) {
 	for _, w := range before {
 		keys = append(keys, w.key)
 	}
-	found, failed := map[witnessKind]witness{}, map[string]bool{}
+	found := map[witnessKind]witness{}
+	failed := map[string]bool{}
 	for _, key := range slices.Compact(slices.Sorted(slices.Values(keys))) {
 		rules, err := l.head(ctx, key)
 		failed[key] = err != nil && !errors.Is(err, objstore.ErrNotFound)

@@ -114,7 +114,8 @@ func (a *Conn) WatchFiles(ctx context.Context, settings func() *config.Config, r
 }
 
 func (a *Conn) watchFiles(ctx context.Context, settings func() *config.Config, reloading sync.Locker, interval time.Duration) {
-	seen, failed := a.files, false
+	seen := a.files
+	failed := false
 	for n, tick := 1, time.Tick(interval); ; n++ {
 		select {
 		case <-ctx.Done():
@@ -129,7 +130,8 @@ func (a *Conn) watchFiles(ctx context.Context, settings func() *config.Config, r
 		reloading.Lock()
 		err := a.Renew(ctx, settings())
 		reloading.Unlock()
-		seen, failed = now, err != nil
+		seen = now
+		failed = err != nil
 		switch {
 		case err == nil:
 			alert.Clear(a.log, "store files")

@@ -61,7 +61,8 @@ func TestCheckIsToldSoon(t *testing.T) {
 	const incarnation = "101112131415161718191a1b1c1d1e1f"
 	record := marker.Record{Start: 0, End: 9, Size: 100, UploadID: marker.NewUploadID()}
 	var err error
-	if record.Incarnation, err = marker.ParseIncarnation(incarnation); err != nil {
+	record.Incarnation, err = marker.ParseIncarnation(incarnation)
+	if err != nil {
 		t.Fatal(err)
 	}
 	content := record.Marshal()

@@ -36,7 +36,8 @@ func (a *assigner) next(factor int) []int32 {
 			return cmp.Or(cmp.Compare(racks[x.Rack], racks[y.Rack]), cmp.Compare(a.followers(x), a.followers(y)), load)
 		})
 		free = slices.DeleteFunc(free, func(b Broker) bool { return b == best })
-		if nodes = append(nodes, best.Node); best.Rack != "" {
+		nodes = append(nodes, best.Node)
+		if best.Rack != "" {
 			racks[best.Rack]++
 		}
 		a.replicas[best.Node]++

@@ -148,7 +148,8 @@ func (c *Client) TopicConfigs(ctx context.Context, topics []string) (map[string]
 // CreateTopics implements [Kafka].
 func (c *Client) CreateTopics(ctx context.Context, topics []*attachplan.Topic, validateOnly bool) (map[string]error, error) {
 	req := kmsg.NewPtrCreateTopicsRequest()
-	req.TimeoutMillis, req.ValidateOnly = int32(requestTimeout.Milliseconds()), validateOnly
+	req.TimeoutMillis = int32(requestTimeout.Milliseconds())
+	req.ValidateOnly = validateOnly
 	for _, t := range topics {
 		one := kmsg.CreateTopicsRequestTopic{Topic: t.Name, NumPartitions: -1, ReplicationFactor: -1}
 		for _, p := range t.Partitions {
@@ -262,7 +263,8 @@ func (c *Client) listOffsets(ctx context.Context, node int32, partitions []Parti
 		one := kmsg.ListOffsetsRequestTopic{Topic: topic}
 		for _, number := range numbers {
 			p := kmsg.NewListOffsetsRequestTopicPartition()
-			p.Partition, p.Timestamp = number, timestamp
+			p.Partition = number
+			p.Timestamp = timestamp
 			one.Partitions = append(one.Partitions, p)
 		}
 		req.Topics = append(req.Topics, one)
@@ -306,7 +308,8 @@ func (c *Client) GroupOffsets(ctx context.Context, group string) (map[Partition]
 	}
 	offsets := map[Partition]int64{}
 	fetched.Each(func(o kadm.OffsetResponse) {
-		if err = cmp.Or(err, o.Err); o.At >= 0 {
+		err = cmp.Or(err, o.Err)
+		if o.At >= 0 {
 			offsets[Partition{o.Topic, o.Partition}] = o.At
 		}
 	})

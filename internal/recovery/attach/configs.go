@@ -71,7 +71,8 @@ func (g *generator) configure(context.Context) error {
 			g.remark(d.Name, "%s is lowered from %d to the replication factor %d", minISR, required, factor)
 		}
 		g.checkCompaction(d)
-		if g.checkRetention(d); len(d.problems) > 0 {
+		g.checkRetention(d)
+		if len(d.problems) > 0 {
 			continue
 		}
 		for i := range d.Partitions {

@@ -77,7 +77,8 @@ func (e *execution) survey(ctx context.Context, resume bool) (missing []*attachp
 			return nil, err
 		}
 	}
-	if e.confirmed, err = readConfirmations(ctx, e.Stores, e.plan); err != nil {
+	e.confirmed, err = readConfirmations(ctx, e.Stores, e.plan)
+	if err != nil {
 		return nil, err
 	}
 	return e.classify(ctx, cluster, resume)
@@ -176,7 +177,8 @@ func (e *execution) classify(ctx context.Context, cluster *Cluster, resume bool)
 		err := e.confirmed.check(t, partitions != nil)
 		switch {
 		case partitions != nil && err == nil && isPlanned(t, partitions, configs[t.Name]):
-			e.active[t.Name], e.unsettled[t.Name] = t, true
+			e.active[t.Name] = t
+			e.unsettled[t.Name] = true
 			e.checkSettings(t, configs[t.Name])
 		case resume:
 		case partitions != nil && err != nil && isPlanned(t, partitions, configs[t.Name]):
@@ -190,7 +192,8 @@ func (e *execution) classify(ctx context.Context, cluster *Cluster, resume bool)
 				e.fail(t.Name, err)
 				continue
 			}
-			e.active[t.Name], missing = t, append(missing, t)
+			e.active[t.Name] = t
+			missing = append(missing, t)
 		}
 	}
 	return missing, nil

@@ -48,7 +48,8 @@ func lacking(wanted, actual map[string]string) string {
 
 // sameValue compares two values of a setting. Kafka normalizes lists, booleans and numbers.
 func sameValue(a, b string) bool {
-	a, b = strings.ReplaceAll(a, " ", ""), strings.ReplaceAll(b, " ", "")
+	a = strings.ReplaceAll(a, " ", "")
+	b = strings.ReplaceAll(b, " ", "")
 	x, errA := strconv.ParseFloat(a, 64)
 	y, errB := strconv.ParseFloat(b, 64)
 	return strings.EqualFold(a, b) || errA == nil && errB == nil && x == y

@@ -312,7 +312,8 @@ func (m *fakeMount) confirm(ctx context.Context, plan *attachplan.Plan) error {
 			c.Partitions = append(c.Partitions, attachplan.Confirmed{Name: name, Start: d.start, End: d.end})
 		}
 	}
-	if ctx = context.WithoutCancel(ctx); len(c.Partitions) == 0 {
+	ctx = context.WithoutCancel(ctx)
+	if len(c.Partitions) == 0 {
 		return attachplan.Withdraw(ctx, m.c.bucket, catalogtest.Prefix, m.info.Volume, plan.ID)
 	}
 	return attachplan.Write(ctx, m.c.bucket, catalogtest.Prefix, m.info.Volume, c)

@@ -125,7 +125,8 @@ func Generate(ctx context.Context, target Target, o Options) (*Proposal, error) 
 func generate(ctx context.Context, target Target, o Options, done map[string]string) (*Proposal, error) {
 	g := &generator{Options: o, target: target, remarks: map[remark][]string{}}
 	var err error
-	if g.cluster, err = target.Kafka.Describe(ctx, nil); err != nil {
+	g.cluster, err = target.Kafka.Describe(ctx, nil)
+	if err != nil {
 		return nil, err
 	}
 	if len(g.cluster.Brokers) == 0 {
@@ -259,7 +260,8 @@ func (g *generator) selectTopics(ctx context.Context, done map[string]string) er
 
 // readSource chooses the source cluster, loads its saved state, and returns its topics by name.
 func (g *generator) readSource(ctx context.Context, done map[string]string) (_ map[string][]*candidate, err error) {
-	if g.catalog, err = g.Source.catalog(ctx); err != nil {
+	g.catalog, err = g.Source.catalog(ctx)
+	if err != nil {
 		return nil, err
 	}
 	topics, findings, err := g.catalog.Topics(ctx)
@@ -300,7 +302,8 @@ func (g *generator) chooseState(context.Context) error {
 	}
 	for i, one := range g.state.Incarnations() {
 		if slices.ContainsFunc(g.drafts, func(d *draft) bool { return d.source.state == one }) {
-			g.state, g.earlier = one, i > 0
+			g.state = one
+			g.earlier = i > 0
 			break
 		}
 	}

@@ -73,7 +73,8 @@ func (e *execution) commitGroup(ctx context.Context, g attachplan.Group) (result
 		if err != nil {
 			return err
 		}
-		result, taken = GroupResult{}, map[string]bool{}
+		result = GroupResult{}
+		taken = map[string]bool{}
 		var missing []attachplan.GroupOffset
 		for _, o := range offsets {
 			switch at, exists := current[Partition{o.Topic, o.Partition}]; {
@@ -82,7 +83,8 @@ func (e *execution) commitGroup(ctx context.Context, g attachplan.Group) (result
 			case at == o.Offset:
 				result.Committed++
 			default:
-				if result.Kept++; e.created[o.Topic] {
+				result.Kept++
+				if e.created[o.Topic] {
 					taken[o.Topic] = true
 				}
 			}
@@ -95,7 +97,8 @@ func (e *execution) commitGroup(ctx context.Context, g attachplan.Group) (result
 		}
 		return err
 	})
-	switch result.Name = g.Name; {
+	result.Name = g.Name
+	switch {
 	case errors.Is(err, ErrGroupActive):
 		result.Problem = "the group has active members, so its offsets were not committed; stop its consumers and repeat the command"
 	case err != nil:

@@ -54,7 +54,8 @@ func (g *generator) readLogs(ctx context.Context) error {
 				log, err := g.readLog(groupCtx, d.source, int32(number))
 				mu.Lock()
 				defer mu.Unlock()
-				if d.logs[number] = log; isDamage(err) {
+				d.logs[number] = log
+				if isDamage(err) {
 					d.problems = append(d.problems, err.Error())
 					err = nil
 				}
@@ -126,11 +127,13 @@ func (g *generator) readLog(ctx context.Context, c *candidate, number int32) (re
 func (g *generator) resolve(ctx context.Context, l *catalog.Log) (r resolved, err error) {
 	r = resolved{knownEnd: max(l.Watermark, l.End()), compacted: l.Compacted, remote: l.RemoteStart != nil, running: len(l.Running) > 0}
 	l.Cut()
-	if r.Range, err = attachdir.Resolve(ctx, l, g.Until); err != nil {
+	r.Range, err = attachdir.Resolve(ctx, l, g.Until)
+	if err != nil {
 		return r, err
 	}
 	r.cut = r.End < l.End()
-	if r.firstSize = r.Local; len(l.Segments) > 0 {
+	r.firstSize = r.Local
+	if len(l.Segments) > 0 {
 		r.firstSize = l.Segments[0].Size
 	}
 	for _, f := range l.Findings() {

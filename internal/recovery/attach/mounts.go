@@ -117,12 +117,14 @@ func Prepare(ctx context.Context, plan *attachplan.Plan, mounts []Mount, progres
 	if err != nil {
 		return nil, err
 	}
-	results, errs := make([]MountResult, len(mounts)), make([]error, len(mounts))
+	results := make([]MountResult, len(mounts))
+	errs := make([]error, len(mounts))
 	reached := make([]admin.Progress, len(mounts))
 	var mu sync.Mutex
 	var group sync.WaitGroup
 	for i, names := range distribute(plan, mounts) {
-		if results[i] = (MountResult{mounts[i].Path, admin.AttachResult{Node: mounts[i].Node, Confirmed: true}}); len(names) == 0 {
+		results[i] = (MountResult{mounts[i].Path, admin.AttachResult{Node: mounts[i].Node, Confirmed: true}})
+		if len(names) == 0 {
 			continue
 		}
 		group.Go(func() {
@@ -142,7 +144,8 @@ func Prepare(ctx context.Context, plan *attachplan.Plan, mounts []Mount, progres
 			if err == nil && !result.Confirmed {
 				err = errors.New("the mount has not confirmed its directories in the store")
 			}
-			if results[i].AttachResult = result; err != nil {
+			results[i].AttachResult = result
+			if err != nil {
 				errs[i] = fmt.Errorf("%s: %w", mounts[i].Path, err)
 			}
 		})
@@ -180,7 +183,8 @@ func Discard(ctx context.Context, plan *attachplan.Plan, mounts []Mount) (result
 			unused.Partitions = slices.DeleteFunc(slices.Clone(result.Partitions), func(p admin.AttachedPartition) bool { return p.Opened })
 			err = refusals(unused)
 		}
-		if results = append(results, MountResult{m.Path, result}); err != nil {
+		results = append(results, MountResult{m.Path, result})
+		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: unused directories were not removed: %w", m.Path, err))
 		}
 	}

@@ -81,7 +81,8 @@ func (r *Report) add(other *Report) {
 	if r.StateCaptured.IsZero() {
 		r.StateCaptured = other.StateCaptured
 	}
-	r.Topics, r.Failed = append(r.Topics, other.Topics...), append(r.Failed, other.Failed...)
+	r.Topics = append(r.Topics, other.Topics...)
+	r.Failed = append(r.Failed, other.Failed...)
 	for _, g := range other.Groups { // a group can have offsets in the topics of several plans
 		if i := slices.IndexFunc(r.Groups, func(one GroupResult) bool { return one.Name == g.Name }); i >= 0 {
 			old := r.Groups[i]
@@ -90,7 +91,8 @@ func (r *Report) add(other *Report) {
 			r.Groups = append(r.Groups, g)
 		}
 	}
-	r.Problems, r.Notes = distinct(append(r.Problems, other.Problems...)), append(r.Notes, other.Notes...)
+	r.Problems = distinct(append(r.Problems, other.Problems...))
+	r.Notes = append(r.Notes, other.Notes...)
 	r.NotApplied = append(r.NotApplied, other.NotApplied...)
 	r.addACLs(other.acls)
 	r.conclude()

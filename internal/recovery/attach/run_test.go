@@ -59,7 +59,8 @@ func stopAndRepeat(t *testing.T, o Options, point int, killed bool) (reached boo
 	defer cancel()
 	calls, where := 0, ""
 	c.fault = func(call string, done bool) error {
-		if calls++; calls == point+1 {
+		calls++
+		if calls == point+1 {
 			where = fmt.Sprintf("killed %t, %s, done %t", killed, call, done)
 			cancel()
 		}
@@ -72,13 +73,15 @@ func stopAndRepeat(t *testing.T, o Options, point int, killed bool) (reached boo
 	if reached = calls > point; !reached && (err != nil || !report.Complete) {
 		t.Fatalf("without a fault: %+v, %v", report, err)
 	}
-	if c.fault = nil; !killed && len(c.topics) == 0 && len(c.unused()) > 0 && !strings.Contains(where, "CreateTopics") {
+	c.fault = nil
+	if !killed && len(c.topics) == 0 && len(c.unused()) > 0 && !strings.Contains(where, "CreateTopics") {
 		t.Errorf("%s: the directories %v are left", where, c.unused())
 	}
 	if report, err = c.run(t.Context(), o); err != nil || !report.Complete || len(report.Topics) != 2 {
 		t.Fatalf("%s: the repeat gave %+v, %v", where, report, err)
 	}
-	if c.checkAttached(t); t.Failed() {
+	c.checkAttached(t)
+	if t.Failed() {
 		t.Fatal(where)
 	}
 	return reached

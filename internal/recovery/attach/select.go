@@ -122,7 +122,9 @@ func candidates(topics []catalog.Topic, cluster string, state *clusterstate.Stat
 				byName[t.Name] = append(byName[t.Name], c)
 			}
 			if c != nil && c.saved == nil {
-				c.saved, c.state, c.Deleted = &one.Topics[i], one, cmp.Or(c.Deleted, t.Deleted)
+				c.saved = &one.Topics[i]
+				c.state = one
+				c.Deleted = cmp.Or(c.Deleted, t.Deleted)
 			}
 		}
 	}

@@ -65,7 +65,8 @@ func (e *execution) reconfirm(ctx context.Context) (err error) {
 	if len(e.active) == 0 {
 		return nil
 	}
-	if e.confirmed, err = readConfirmations(ctx, e.Stores, e.plan); err != nil {
+	e.confirmed, err = readConfirmations(ctx, e.Stores, e.plan)
+	if err != nil {
 		return err
 	}
 	for _, t := range e.activeTopics() {
@@ -91,13 +92,15 @@ func (e *execution) verifyOnce(ctx context.Context, entries []attachplan.Entry, 
 		}
 		start, err := seen.check(entry, first)
 		if err == nil && start < entry.Partition.Start {
-			starts[p], err = entry.Partition.Start, fmt.Errorf("its log start offset is %d instead of %d", start, entry.Partition.Start)
+			starts[p] = entry.Partition.Start
+			err = fmt.Errorf("its log start offset is %d instead of %d", start, entry.Partition.Start)
 		}
 		switch {
 		case errors.Is(err, errWrongLog):
 			e.fail(p.Topic, fmt.Errorf("%s: %w; delete the topic, and attach it again", p, err))
 		case err != nil:
-			waiting[p], pending = err, append(pending, entry)
+			waiting[p] = err
+			pending = append(pending, entry)
 		case start > entry.Partition.Start && e.created[p.Topic]:
 			e.report.Notes = append(e.report.Notes, fmt.Sprintf("%s: Kafka has already deleted the records before offset %d", p, start))
 		}
@@ -118,17 +121,20 @@ func (e *execution) verifyOnce(ctx context.Context, entries []attachplan.Entry, 
 
 // observe asks all brokers for their replicas of the partitions.
 func (e *execution) observe(ctx context.Context, entries []attachplan.Entry) (seen observation, err error) {
-	byNode, topics := map[int32][]Partition{}, map[string]bool{}
+	byNode := map[int32][]Partition{}
+	topics := map[string]bool{}
 	for _, entry := range entries {
 		topics[entry.Topic.Name] = true
 		for _, node := range entry.Partition.Replicas {
 			byNode[node] = append(byNode[node], partitionOf(entry))
 		}
 	}
-	if seen.cluster, err = e.Kafka.Describe(ctx, slices.Sorted(maps.Keys(topics))); err != nil {
+	seen.cluster, err = e.Kafka.Describe(ctx, slices.Sorted(maps.Keys(topics)))
+	if err != nil {
 		return seen, err
 	}
-	seen.offsets, seen.errors = map[int32]map[Partition]Offsets{}, map[int32]error{}
+	seen.offsets = map[int32]map[Partition]Offsets{}
+	seen.errors = map[int32]error{}
 	var mu sync.Mutex
 	var group errgroup.Group
 	group.SetLimit(parallel)
@@ -137,7 +143,8 @@ func (e *execution) observe(ctx context.Context, entries []attachplan.Entry) (se
 			offsets, err := e.Kafka.Offsets(ctx, node, partitions)
 			mu.Lock()
 			defer mu.Unlock()
-			seen.offsets[node], seen.errors[node] = offsets, err
+			seen.offsets[node] = offsets
+			seen.errors[node] = err
 			return ctx.Err()
 		})
 	}
@@ -151,7 +158,8 @@ var errWrongLog = errors.New("the leader has not loaded the prepared directory")
 // have the attached records. first is the offset at which the prepared directories begin. Producers
 // and retention may have advanced the offsets since.
 func (o observation) check(entry attachplan.Entry, first int64) (start int64, err error) {
-	p, end := partitionOf(entry), entry.Partition.AttachedEnd()
+	p := partitionOf(entry)
+	end := entry.Partition.AttachedEnd()
 	partitions := o.cluster.Topics[p.Topic]
 	if int(p.Number) >= len(partitions) || partitions[p.Number].Leader < 0 {
 		return 0, errors.New("it has no leader")

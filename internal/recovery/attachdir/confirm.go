@@ -124,7 +124,8 @@ func (c *confirmations) confirm(ctx context.Context, confirmation attachplan.Con
 	}
 	defer c.writing.release()
 	plan := confirmation.Plan
-	dirs, digest := dirsOf(c.Volume.Attached().Dirs(), plan.ID), plan.Digest()
+	dirs := dirsOf(c.Volume.Attached().Dirs(), plan.ID)
+	digest := plan.Digest()
 	for _, o := range required {
 		if _, ok := dirs[o.Name]; !ok {
 			return fmt.Errorf("%s was removed again, probably because the broker has restarted; run the command again", o.Name)
@@ -194,7 +195,8 @@ func (c *confirmations) limitTo(ctx context.Context, id string, dirs map[string]
 	case err != nil:
 		return err
 	}
-	confirmed, digest := len(stored.Partitions), stored.Plan.Digest()
+	confirmed := len(stored.Partitions)
+	digest := stored.Plan.Digest()
 	stored.Partitions = slices.DeleteFunc(stored.Partitions, func(p attachplan.Confirmed) bool { return dirs[p.Name].Digest != digest })
 	if len(stored.Partitions) == confirmed {
 		return nil

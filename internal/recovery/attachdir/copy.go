@@ -172,7 +172,9 @@ func (r *objectReader) load(at int64) (err error) {
 		r.chunk, err = objread.Range(r.ctx, r.store, r.key, at, n)
 	}
 	if err != nil {
-		if r.chunk, err = nil, asDamage(err); errors.Is(err, errDamaged) {
+		r.chunk = nil
+		err = asDamage(err)
+		if errors.Is(err, errDamaged) {
 			r.damage = err
 		}
 		return err

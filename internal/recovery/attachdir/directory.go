@@ -78,7 +78,9 @@ func (d *directory) use(ctx context.Context, l *catalog.Log) error {
 	if err := checkCompaction(ctx, l, d.Partition); err != nil {
 		return err
 	}
-	d.log, d.whole, d.local = l, nil, nil
+	d.log = l
+	d.whole = nil
+	d.local = nil
 	for _, p := range pieces(l, d.bounds) {
 		if p.whole(d.bounds) {
 			d.whole = append(d.whole, p)
@@ -137,7 +139,8 @@ func (d *directory) planting(ctx context.Context) tier.Planting {
 	for i, p := range d.whole {
 		c := p.segment.Copies[0]
 		m.Records = append(m.Records, c.Record)
-		if origins[i].Shift = c.Registration.Shift.Then(d.shift()); d.source.Own && referenceable(c) {
+		origins[i].Shift = c.Registration.Shift.Then(d.shift())
+		if d.source.Own && referenceable(c) {
 			origins[i].Shared = c.Registration.Shared
 		} else if d.key != nil && !remote.IsEncrypted(c.Record) {
 			m.Records[i] = remote.EncryptedRecord(c.Record, d.key)
@@ -179,7 +182,8 @@ func (d *directory) sidecars(ctx context.Context, i int) (map[string][]byte, err
 	files = maps.Clone(files)
 	delete(files, snapshotSuffix)
 	if index, ok := files[txnIndexSuffix]; ok {
-		if files[txnIndexSuffix], err = d.shift().TxnIndex(index); err != nil {
+		files[txnIndexSuffix], err = d.shift().TxnIndex(index)
+		if err != nil {
 			return nil, fmt.Errorf("segment %d: %w", p.base, err)
 		}
 	}

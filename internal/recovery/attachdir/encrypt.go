@@ -24,7 +24,8 @@ import (
 // it also gives the mount's store the source's keys, so that the topic outlives the source's prefix.
 // That includes all of them, because the volume may later switch to another upload of a segment.
 func (d *directory) prepareKeys(ctx context.Context) (err error) {
-	if d.key, err = keyring.Of(d.Store).Active(ctx); err != nil {
+	d.key, err = keyring.Of(d.Store).Active(ctx)
+	if err != nil {
 		return err
 	}
 	i := slices.IndexFunc(d.whole, func(p piece) bool { return remote.IsEncrypted(p.segment.Copies[0].Record) })
@@ -139,7 +140,8 @@ func (d *directory) uploadedSidecars(ctx context.Context, from remote.Segment) (
 		case info.Size == 0:
 			files[suffix] = nil
 		default:
-			if files[suffix], err = from.ReadSidecar(ctx, d.source.Store, suffix, info.Size); err != nil {
+			files[suffix], err = from.ReadSidecar(ctx, d.source.Store, suffix, info.Size)
+			if err != nil {
 				return nil, asDamage(err)
 			}
 		}

@@ -51,7 +51,8 @@ func randomHistory(r *rand.Rand, n int, compacted bool) (h history) {
 		default:
 			b.kind, open[b.producer] = inTransaction, true
 		}
-		if next = b.last + 1; !compacted || b.kind != plain || r.IntN(2) == 0 {
+		next = b.last + 1
+		if !compacted || b.kind != plain || r.IntN(2) == 0 {
 			h = append(h, b)
 		}
 	}
@@ -167,7 +168,8 @@ func (h history) readCommitted(indexesFrom func(offset uint64) []byte) (offsets 
 		aborted := false
 		for entry := range slices.Chunk(indexesFrom(b.first), 34) {
 			producer, first, last, stable := int64(be.Uint64(entry[2:])), be.Uint64(entry[10:]), be.Uint64(entry[18:]), be.Uint64(entry[26:])
-			if aborted = aborted || producer == b.producer && first <= b.last && last >= b.first; stable > b.last {
+			aborted = aborted || producer == b.producer && first <= b.last && last >= b.first
+			if stable > b.last {
 				break
 			}
 		}

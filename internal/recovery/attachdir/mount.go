@@ -85,7 +85,8 @@ func (m *Mount) Prepare(ctx context.Context, plan *attachplan.Plan, names []stri
 		return result, err
 	}
 	defer m.requests.release()
-	if result.Node, err = m.identify(ctx, plan); err != nil {
+	result.Node, err = m.identify(ctx, plan)
+	if err != nil {
 		return result, err
 	}
 	entries, err := selectEntries(plan, result.Node, names)
@@ -99,7 +100,8 @@ func (m *Mount) Prepare(ctx context.Context, plan *attachplan.Plan, names []stri
 		return result, err
 	}
 	r := &request{Options: m.opt, plan: plan, digest: plan.Digest(), node: result.Node, progress: &counter{report: progress}}
-	if result.Partitions, err = r.run(ctx, entries, names != nil); err != nil {
+	result.Partitions, err = r.run(ctx, entries, names != nil)
+	if err != nil {
 		return result, err
 	}
 	if slices.ContainsFunc(result.Partitions, func(o Outcome) bool { return o.Err != nil }) {

@@ -145,13 +145,17 @@ func (s *selection) nextBatch() error {
 	}
 	s.skips = s.skips || h.First > max(s.next, s.start)
 	if h.MaxTimestamp > s.until {
-		s.late, s.lateTime = true, h.MaxTimestamp
+		s.late = true
+		s.lateTime = h.MaxTimestamp
 		return io.EOF
 	}
 	if s.size == 0 {
 		s.first = min(h.First, s.start)
 	}
-	s.left, s.next, s.size, s.maxTimestamp = h.Size, h.Last+1, s.size+h.Size, max(s.maxTimestamp, h.MaxTimestamp)
+	s.left = h.Size
+	s.next = h.Last + 1
+	s.size = s.size + h.Size
+	s.maxTimestamp = max(s.maxTimestamp, h.MaxTimestamp)
 	return nil
 }
 

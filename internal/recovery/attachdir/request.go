@@ -66,7 +66,8 @@ func (r *request) run(ctx context.Context, entries []attachplan.Entry, chosen bo
 		case elsewhere[name] != "":
 			o.Err = fmt.Errorf("the broker already has it in its log directory %s", elsewhere[name])
 		}
-		if outcomes = append(outcomes, o); !o.Existed && o.Err == nil {
+		outcomes = append(outcomes, o)
+		if !o.Existed && o.Err == nil {
 			missing = append(missing, job{newDirectory(r, e), &outcomes[len(outcomes)-1]})
 		}
 	}
@@ -92,7 +93,8 @@ func (r *request) inOtherLogDirs(ctx context.Context) (map[string]string, error)
 	if err != nil {
 		return nil, err
 	}
-	found, node := map[string]string{}, strconv.Itoa(int(r.node))
+	found := map[string]string{}
+	node := strconv.Itoa(int(r.node))
 	for _, v := range c.Volumes() {
 		if !v.Running || v.Name == r.Volume.Identity().Name || v.Node != "" && v.Node != node {
 			continue
@@ -121,7 +123,8 @@ func (r *request) buildAll(ctx context.Context, jobs []job) (err error) {
 	if len(jobs) == 0 {
 		return nil
 	}
-	if r.source, err = r.OpenSource(ctx, r.plan.Source.Store); err != nil {
+	r.source, err = r.OpenSource(ctx, r.plan.Source.Store)
+	if err != nil {
 		return fmt.Errorf("open %s: %w", r.plan.Source.Store, err)
 	}
 	if r.source.Close != nil {

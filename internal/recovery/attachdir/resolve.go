@@ -66,12 +66,14 @@ func Resolve(ctx context.Context, l *catalog.Log, until time.Time) (Range, error
 		if err != nil {
 			return Range{}, fmt.Errorf("%s: %w", l.Name, err)
 		}
-		if unknownAt = -1; late {
+		unknownAt = -1
+		if late {
 			break
 		}
 	}
 	var err error
-	if r.Compaction, err = l.CompactionDigest(ctx, r.End); err != nil {
+	r.Compaction, err = l.CompactionDigest(ctx, r.End)
+	if err != nil {
 		return Range{}, fmt.Errorf("%s: %w", l.Name, err)
 	}
 	if r.Segments == 0 && r.Local == 0 {
@@ -136,7 +138,8 @@ func checkCompaction(ctx context.Context, l *catalog.Log, p *attachplan.Partitio
 }
 
 func (r *Range) addWhole(p piece) {
-	if r.Segments++; referenceable(p.segment.Copies[0]) {
+	r.Segments++
+	if referenceable(p.segment.Copies[0]) {
 		r.Shared += p.size
 		if !remote.IsEncrypted(p.segment.Copies[0].Record) {
 			r.Unencrypted += p.size
@@ -163,11 +166,13 @@ func (r *Range) addLocal(ctx context.Context, p piece, b bounds) (late bool, err
 		return false, err
 	}
 	if read.size > 0 {
-		r.First, r.Local = min(r.First, read.first), r.Local+read.size
+		r.First = min(r.First, read.first)
+		r.Local = r.Local + read.size
 		r.addTimestamp(read.maxTimestamp)
 	}
 	if read.late {
-		r.End, r.Excluded = max(r.Start, read.next), time.UnixMilli(read.lateTime)
+		r.End = max(r.Start, read.next)
+		r.Excluded = time.UnixMilli(read.lateTime)
 		r.skips = read.skips
 	}
 	return read.late, nil

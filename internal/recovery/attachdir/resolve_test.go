@@ -40,7 +40,8 @@ func TestSourceCompacts(t *testing.T) {
 					metadata[storefmt.CompactedKey] = storefmt.CompactedValue(s.removed > 0)
 					bucket.Object(l.Key(rec, storefmt.LogSuffix), content, metadata)
 				}
-				if r.Describe(); tail != nil {
+				r.Describe()
+				if tail != nil {
 					l.Pieces = [][]byte{l.Batches(tail[0], tail[1])}
 					r.Backup()
 				}

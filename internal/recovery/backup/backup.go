@@ -85,7 +85,8 @@ func (b *Backup) Status() Status {
 	s := b.status
 	b.mu.Unlock()
 	if since, name := b.progress.oldest(); name != "" {
-		s.Age, s.Oldest = max(0, b.opt.Now().Sub(since)), name
+		s.Age = max(0, b.opt.Now().Sub(since))
+		s.Oldest = name
 	}
 	return s
 }
@@ -131,7 +132,8 @@ func (b *Backup) Run(ctx context.Context) {
 			merged = began
 		}
 		_ = b.run(ctx, r) // logged, and shown in the status
-		switch delay = time.Until(r.due); {
+		delay = time.Until(r.due)
+		switch {
 		case b.Status().Deleted:
 			return
 		case !r.stored && !r.owner: // it has read no segments, so it is cheap to repeat
@@ -171,7 +173,8 @@ func (b *Backup) run(ctx context.Context, r *round) error {
 	}
 	b.mu.Lock()
 	before := b.status.Err
-	b.status.Err, b.status.Deleted = problem, b.status.Deleted || r.deleted
+	b.status.Err = problem
+	b.status.Deleted = b.status.Deleted || r.deleted
 	if r.stored {
 		b.status.LastRound = r.now
 		b.status.Packs, b.status.Bytes = usage(b.state.stored)

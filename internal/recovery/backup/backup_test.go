@@ -45,7 +45,8 @@ func TestDirtyPagesAreFlushedWithoutBlocking(t *testing.T) {
 	w.commit(10)
 	n.part().Active().Dirty = len(w.log[2])
 	w.rounds(1)
-	if w.wantStored(0, 3); n.Syncs != 0 {
+	w.wantStored(0, 3)
+	if n.Syncs != 0 {
 		t.Errorf("%d flushes blocked the broker", n.Syncs)
 	}
 }
@@ -103,7 +104,8 @@ func TestRestartResumes(t *testing.T) {
 	w.run(3)
 	w.restart(w.nodes[0], nil)
 	w.run(1)
-	if w.wantStored(0, 4); len(w.packs()) != 4 || len(w.index(w.nodes[0]).Packs) != 4 {
+	w.wantStored(0, 4)
+	if len(w.packs()) != 4 || len(w.index(w.nodes[0]).Packs) != 4 {
 		t.Errorf("got the packs %v", w.packs())
 	}
 }
@@ -150,10 +152,12 @@ func TestObsoletePacksAreDeletedAfterTheGracePeriod(t *testing.T) {
 	w.wantStored(1, 4)
 	p.Uploaded = 6
 	w.rounds(int(backup.Grace/interval) - 1)
-	if w.wantStored(3, 4); len(w.packs()) != 4 {
+	w.wantStored(3, 4)
+	if len(w.packs()) != 4 {
 		t.Fatalf("within the grace period: %v", w.packs())
 	}
-	if w.rounds(2); len(w.packs()) != 1 {
+	w.rounds(2)
+	if len(w.packs()) != 1 {
 		t.Errorf("after the grace period: %v", w.packs())
 	}
 }
@@ -176,7 +180,8 @@ func TestOrphanedAndLostPacks(t *testing.T) {
 	w.store.SetHook(nil)
 	w.restart(n, nil)
 	w.rounds(int(backup.Grace/interval) + 1)
-	if w.wantStored(0, 3); len(w.packs()) != len(w.index(n).Packs) {
+	w.wantStored(0, 3)
+	if len(w.packs()) != len(w.index(n).Packs) {
 		t.Errorf("got the packs %v", w.packs())
 	}
 }
@@ -192,7 +197,8 @@ func TestSparsePack(t *testing.T) {
 	busy.Roll()
 	busy.Uploaded = 2
 	w.rounds(2)
-	if w.wantStored(0, 1); n.Status().Bytes > 1000 {
+	w.wantStored(0, 1)
+	if n.Status().Bytes > 1000 {
 		t.Errorf("got %+v", n.Status())
 	}
 }

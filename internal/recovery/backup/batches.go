@@ -58,7 +58,9 @@ type batchReader struct {
 // batch, or zero. Neither it nor the offset index is trusted without a valid batch in that place.
 func (r *batchReader) seek(base, offset uint64, hint cursor) {
 	try := func(position int64) bool {
-		r.position, r.lowest, r.window = position, base, nil
+		r.position = position
+		r.lowest = base
+		r.window = nil
 		b, err := r.peek()
 		return err == nil && b.Base <= offset
 	}
@@ -67,7 +69,9 @@ func (r *batchReader) seek(base, offset uint64, hint cursor) {
 		return
 	}
 	if position := r.file.Near(offset); position <= 0 || !try(position) {
-		r.position, r.lowest, r.window = 0, base, nil
+		r.position = 0
+		r.lowest = base
+		r.window = nil
 	}
 }
 
@@ -82,7 +86,9 @@ func (r *batchReader) peek() (batch, error) {
 
 // skip advances past the batch that peek has returned.
 func (r *batchReader) skip(b batch) {
-	r.position, r.lowest, r.window = r.position+b.Size, b.Last+1, r.window[b.Size:]
+	r.position = r.position + b.Size
+	r.lowest = b.Last + 1
+	r.window = r.window[b.Size:]
 }
 
 func (r *batchReader) verify() (b batch, err error) {
@@ -132,7 +138,8 @@ func (r *batchReader) fill(n int64) error {
 		r.buf = make([]byte, want)
 	}
 	got, err := r.file.ReadAt(r.buf[:want], r.position)
-	if r.window = r.buf[:got]; int64(got) >= n {
+	r.window = r.buf[:got]
+	if int64(got) >= n {
 		return nil
 	}
 	if errors.Is(err, io.EOF) { // truncated just now
@@ -167,7 +174,8 @@ func rewritten(ctx context.Context, r *replica) bool {
 			return false
 		}
 		if b.Last >= last {
-			r.verified, r.last = l.Watermark, cursor{l.Segments[i].Base, b.Position, span{b.Base, b.Last + 1}}
+			r.verified = l.Watermark
+			r.last = cursor{l.Segments[i].Base, b.Position, span{b.Base, b.Last + 1}}
 			return b.Last != last || b.crc() != r.LastCRC
 		}
 		reader.skip(b)

@@ -82,7 +82,8 @@ func (r *round) storedPacks(ctx context.Context) (map[tail.PackID]int64, error) 
 // deleteUnused deletes the packs that the stored index has not had for the grace period. The index
 // must describe the current state.
 func (r *round) deleteUnused(ctx context.Context) error {
-	s, now := r.state, r.opt.Now()
+	s := r.state
+	now := r.opt.Now()
 	var due []tail.PackID
 	for id, p := range s.packs {
 		switch _, used := s.stored.Packs[id]; {

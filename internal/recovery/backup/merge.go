@@ -116,7 +116,8 @@ func (s *state) sparsePacks(replicas []*replica) map[tail.PackID]bool {
 // isLocal reports whether a piece can be read from the local log again.
 func (r *replica) isLocal(p tail.Piece) bool {
 	l := r.log
-	first, last := max(l.segmentOf(p.From), 0), l.segmentOf(p.Next-1)
+	first := max(l.segmentOf(p.From), 0)
+	last := l.segmentOf(p.Next - 1)
 	return p.From >= l.Cleaned && p.Next <= l.Watermark && last >= 0 && !slices.ContainsFunc(l.Segments[first:last+1], func(s Segment) bool { return s.Uploaded })
 }
 
@@ -130,13 +131,15 @@ func (r *replica) merge(budget int64) (rewrite, bool) {
 	// The merge takes whole levels, from the lowest on, until few enough pieces remain.
 	i := n - 1
 	for size := small[i].Size; i > 0 && (i >= maxPieces || small[i-1].Level <= small[i].Level); i-- {
-		if size += small[i-1].Size; size > budget && i < n-1 {
+		size += small[i-1].Size
+		if size > budget && i < n-1 {
 			break
 		}
 	}
 	w := rewrite{rep: r, span: span{small[i].From, small[n-1].Next}}
 	for _, p := range small[i:] {
-		w.size, w.level = w.size+p.Size, max(w.level, min(p.Level, math.MaxUint8-1)+1)
+		w.size = w.size + p.Size
+		w.level = max(w.level, min(p.Level, math.MaxUint8-1)+1)
 	}
 	return w, true
 }

@@ -80,7 +80,8 @@ func (m *model) produce() {
 func (m *model) disturb(n *node) {
 	switch {
 	case m.chance(25):
-		if n.down = !n.down; !n.down {
+		n.down = !n.down
+		if !n.down {
 			m.restart(n, nil)
 		}
 	case n.down:
@@ -127,7 +128,8 @@ func (m *model) round(n *node) {
 			}
 			return nil
 		}
-		if m.calm = 0; m.chance(2) {
+		m.calm = 0
+		if m.chance(2) {
 			m.store.SetHook(hook)
 		} else {
 			m.store.SetAfter(hook)

@@ -118,7 +118,8 @@ func (r *round) discover(ctx context.Context) error {
 		}
 		for _, o := range page.Objects {
 			if at, ok := tail.ParseIndexKey(o.Key); ok {
-				if found[at] = s.peers.all[at]; found[at] == nil {
+				found[at] = s.peers.all[at]
+				if found[at] == nil {
 					found[at] = &peer{}
 				}
 			}
@@ -181,9 +182,13 @@ func (r *round) readPeer(ctx context.Context, at tail.Location, p *peer, again b
 		p.seen = r.now
 	}
 	if !same && p.info.Key != "" {
-		p.changed, p.dead = r.now, false
+		p.changed = r.now
+		p.dead = false
 	}
-	p.info, p.volume, p.running, p.replicas = info, x.Volume, x.State == tail.Running, map[replicaKey]peerReplica{}
+	p.info = info
+	p.volume = x.Volume
+	p.running = x.State == tail.Running
+	p.replicas = map[replicaKey]peerReplica{}
 	// An index of the same volume id in another directory is a copy.
 	if id := r.state.id; x.Clone || x.Cluster != id.Cluster || x.Volume == id.ID || x.State == tail.Disabled {
 		return nil

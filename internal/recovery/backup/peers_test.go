@@ -86,7 +86,8 @@ func TestDisabledBackupHandsOver(t *testing.T) {
 	w, first, others := settled(t)
 	w.restart(first, func(o *backup.Options) { o.Disabled = true })
 	for i := 0; !first.Status().Deleted; i++ {
-		if w.run(1); i > 6 {
+		w.run(1)
+		if i > 6 {
 			t.Fatal("the tails were not deleted")
 		}
 		if got := slices.Compact(w.stored()); len(got) < len(w.log)-1 || got[0] != 0 {

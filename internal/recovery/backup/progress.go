@@ -45,7 +45,8 @@ func (m *marks) raise(watermark uint64, now time.Time) {
 		return
 	}
 	for len(m.list) == maxMarks && m.list[0].next <= m.stored {
-		m.pruned, m.list = m.list[0].next, m.list[1:]
+		m.pruned = m.list[0].next
+		m.list = m.list[1:]
 	}
 	if len(m.list) == maxMarks { // join pairs, so that no record looks younger than it is
 		for i := range maxMarks / 2 {
@@ -81,7 +82,8 @@ func (p *progress) track(logs []Log, now time.Time) {
 		}
 		m.lower(l.Watermark)
 		m.raise(l.Watermark, now)
-		known[l.Name], m.stored = true, max(m.stored, l.Uploaded)
+		known[l.Name] = true
+		m.stored = max(m.stored, l.Uploaded)
 	}
 	maps.DeleteFunc(p.logs, func(name string, _ *marks) bool { return !known[name] })
 }
@@ -92,7 +94,8 @@ func (p *progress) setStored(name string, offset uint64, now, old time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.logs[name]
-	if m.stored = offset; offset < m.pruned { // the copy that was counted has disappeared
+	m.stored = offset
+	if offset < m.pruned { // the copy that was counted has disappeared
 		at := now
 		if len(m.list) > 0 && m.list[0].at.Before(now) {
 			at = m.list[0].at
@@ -105,7 +108,8 @@ func (p *progress) setStored(name string, offset uint64, now, old time.Time) {
 		m.pruned = offset
 	}
 	for len(m.list) > 0 && m.list[0].next <= offset && !m.list[0].at.After(old) {
-		m.pruned, m.list = m.list[0].next, m.list[1:]
+		m.pruned = m.list[0].next
+		m.list = m.list[1:]
 	}
 }
 
@@ -134,7 +138,8 @@ func (p *progress) oldest() (since time.Time, name string) {
 			continue
 		}
 		if at := m.list[i].at; name == "" || at.Before(since) || at.Equal(since) && one < name {
-			since, name = at, one
+			since = at
+			name = one
 		}
 	}
 	return since, name

@@ -43,7 +43,9 @@ func (r *replica) follow(l *Log) {
 	if n := len(l.Segments); l.Unlisted && r.Removed.IsZero() && n > 0 && r.Uploaded <= min(at, l.Segments[n-1].Base) {
 		l.Uploaded = max(l.Uploaded, r.Uploaded) // the manifest from before the restart is still there
 	}
-	r.log, r.Removed, r.removedRounds = l, time.Time{}, 0
+	r.log = l
+	r.Removed = time.Time{}
+	r.removedRounds = 0
 	r.Start, r.Uploaded = l.Start, l.Uploaded
 	if l.Watermark > 0 {
 		r.Watermark = l.Watermark
@@ -58,7 +60,8 @@ func (r *replica) follow(l *Log) {
 		// The replica has lost committed records, for example in a power cut, and will fetch them
 		// again. Until then the pieces may be their only copy.
 	default:
-		r.Epochs, r.refill = l.Epochs, true
+		r.Epochs = l.Epochs
+		r.refill = true
 		r.drop(beyond)
 	}
 	uploaded := l.uploaded()
@@ -71,7 +74,8 @@ func (r *replica) drop(obsolete func(tail.Piece) bool) {
 		return
 	}
 	if obsolete(r.Pieces[len(r.Pieces)-1]) {
-		r.last, r.LastCRC = cursor{}, 0
+		r.last = cursor{}
+		r.LastCRC = 0
 	}
 	r.Pieces = slices.DeleteFunc(slices.Clone(r.Pieces), obsolete)
 }
@@ -82,7 +86,8 @@ func (r *replica) add(s stretch) {
 	r.drop(func(p tail.Piece) bool { return p.From < all.next && all.from < p.Next })
 	i := sort.Search(len(r.Pieces), func(i int) bool { return r.Pieces[i].From >= all.next })
 	if i == len(r.Pieces) {
-		r.last, r.LastCRC = s.last, s.lastCRC
+		r.last = s.last
+		r.LastCRC = s.lastCRC
 	}
 	r.Pieces = slices.Concat(r.Pieces[:i], s.pieces, r.Pieces[i:])
 }

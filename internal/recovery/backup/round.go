@@ -57,7 +57,8 @@ func (r *round) run(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", ErrWaiting, held)
 	}
 	if r.state == nil || r.state.id != id {
-		if r.state, err = r.load(ctx, id); err != nil {
+		r.state, err = r.load(ctx, id)
+		if err != nil {
 			return err
 		}
 	}
@@ -172,7 +173,8 @@ func (r *round) plan() (tasks []task) {
 		gaps := r.missing(rep)
 		settled[rep] = r.progress.watermarkAt(rep.Name, r.old)
 		s.peers.markDead(rep, settled[rep], r.old)
-		if rep.refill = rep.refill && len(gaps) > 0; len(gaps) > 0 && gaps[0].from >= rep.log.Cleaned {
+		rep.refill = rep.refill && len(gaps) > 0
+		if len(gaps) > 0 && gaps[0].from >= rep.log.Cleaned {
 			tasks = append(tasks, task{rep: rep, gaps: gaps})
 		}
 	}
@@ -284,7 +286,9 @@ func (r *round) storeIndex(ctx context.Context, writer tail.State) error {
 		if err := s.at.WriteIndex(ctx, r.opt.Store, x); err != nil {
 			return err
 		}
-		s.stored, s.uncertain, s.storedKey = x, false, key
+		s.stored = x
+		s.uncertain = false
+		s.storedKey = key
 	}
 	r.stored = true
 	for _, rep := range s.replicas {

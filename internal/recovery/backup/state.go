@@ -76,7 +76,8 @@ func (s *state) follow(logs []Log, now time.Time) (added bool) {
 		l := &logs[i]
 		byName[l.Name] = l
 		if key := (replicaKey{l.Name, l.TopicID}); l.Err == nil && !l.Off && l.TopicID != "" && s.replicas[key] == nil {
-			s.replicas[key], added = &replica{Partition: tail.Partition{Name: l.Name, TopicID: l.TopicID}}, true
+			s.replicas[key] = &replica{Partition: tail.Partition{Name: l.Name, TopicID: l.TopicID}}
+			added = true
 		}
 	}
 	for key, r := range s.replicas {

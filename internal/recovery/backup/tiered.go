@@ -189,7 +189,8 @@ func (t *Tiered) Logs() ([]Log, error) {
 		if excluded != "" || broker.Moving(l.Name) {
 			continue
 		}
-		if l.Off = p.Reason() == tier.ReasonLeft || t.Off != nil && t.Off(name.Topic); !l.Off {
+		l.Off = p.Reason() == tier.ReasonLeft || t.Off != nil && t.Off(name.Topic)
+		if !l.Off {
 			l.History, l.Err = t.History(l.Name)
 			created := modified(t.Root, l.Name+"/"+storefmt.TopicFile)
 			l.Watermark, l.Start = watermarks.offset(l.Name, created), starts.offset(l.Name, created)
@@ -213,7 +214,8 @@ func (t *Tiered) addSegments(l *Log, p *tier.Partition) error {
 		return nil
 	}
 	active := segments[len(segments)-1].Start
-	l.Start, l.Cleaned = max(l.Start, p.FirstOffset()), min(max(l.Cleaned, incomplete), active)
+	l.Start = max(l.Start, p.FirstOffset())
+	l.Cleaned = min(max(l.Cleaned, incomplete), active)
 	if t.Manifests != nil {
 		var known bool
 		l.Uploaded, known = t.Manifests.Listed(p)

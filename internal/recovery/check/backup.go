@@ -71,7 +71,8 @@ func (c *checker) checkBackup(ctx context.Context, at tail.Location) error {
 		return err
 	}
 	// A running backup may have replaced and deleted packs meanwhile.
-	switch x, err = at.ReadIndex(ctx, c.Store, 0); {
+	x, err = at.ReadIndex(ctx, c.Store, 0)
+	switch {
 	case errors.Is(err, objstore.ErrNotFound): // the backup was turned off
 		return nil
 	case err != nil:
@@ -126,7 +127,8 @@ func (p packContent) describe() string {
 
 // checkPacks returns what is wrong with each pack of an index that is not intact.
 func (c *checker) checkPacks(ctx context.Context, at tail.Location, x *tail.Index) (map[tail.PackID]string, error) {
-	packs, problems := packsOf(x), map[tail.PackID]string{}
+	packs := packsOf(x)
+	problems := map[tail.PackID]string{}
 	listed := &listing{store: c.Store, prefix: at.PackPrefix()}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(concurrentPacks)
@@ -153,7 +155,8 @@ func (c *checker) checkPacks(ctx context.Context, at tail.Location, x *tail.Inde
 
 // checkPack returns what is wrong with the pack of the given pieces, or "".
 func (c *checker) checkPack(ctx context.Context, at tail.Location, x *tail.Index, pieces []tail.Piece) (problem string, err error) {
-	key, size := at.PackKey(pieces[0].Pack), x.Packs[pieces[0].Pack]
+	key := at.PackKey(pieces[0].Pack)
+	size := x.Packs[pieces[0].Pack]
 	info, err := c.Store.Head(ctx, key)
 	if err == nil && info.Size != size {
 		return fmt.Sprintf("has %d bytes; it should have %d", info.Size, size), nil

@@ -164,7 +164,8 @@ func (c *checker) report(d *directory) {
 			c.Report(f)
 		}
 	}
-	c.groups.oldest, c.groups.mixed = c.groups.oldest || d.lost == oldestLost, c.groups.mixed || d.lost == someLost
+	c.groups.oldest = c.groups.oldest || d.lost == oldestLost
+	c.groups.mixed = c.groups.mixed || d.lost == someLost
 	for _, r := range d.records {
 		c.partitions[r.Incarnation] = true
 	}

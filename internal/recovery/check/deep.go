@@ -142,7 +142,8 @@ func (c *checker) walk(ctx context.Context, r io.Reader, size int64, start uint6
 	if _, err := io.Copy(io.Discard, r); err != nil { // hash the data after a verification error too
 		w.err = errors.Join(w.err, err)
 	}
-	w.hash, w.read = sum.Sum128().Bytes(), bytes.failed
+	w.hash = sum.Sum128().Bytes()
+	w.read = bytes.failed
 	return w
 }
 
@@ -220,9 +221,11 @@ func (c *checker) deepSidecar(ctx context.Context, d *directory, o object) error
 	case !errors.Is(err, remote.ErrCorrupt):
 		return err
 	}
-	kind, remedy := o.record.either(RemoteObjectBytes, LocalObjectBytes), o.record.remedy()
+	kind := o.record.either(RemoteObjectBytes, LocalObjectBytes)
+	remedy := o.record.remedy()
 	if o.Suffix == storefmt.SumsSuffix {
-		kind, remedy = RemoteObjectBytes, "restore the object: without it, a mount downloads the whole segment before the first read"
+		kind = RemoteObjectBytes
+		remedy = "restore the object: without it, a mount downloads the whole segment before the first read"
 	}
 	if err != nil {
 		d.foundf(kind, d.at(o), remedy, "its object %s is damaged: %v", o.Key, err)

@@ -166,7 +166,8 @@ func (g *groups) finish(objects int64) (list []Group) {
 		}
 	}
 	for _, in := range g.list {
-		in.Problem, in.Cause = summaries[in.Kind].problem, summaries[in.Kind].cause
+		in.Problem = summaries[in.Kind].problem
+		in.Cause = summaries[in.Kind].cause
 		switch in.Kind {
 		case RemoteObjectMissing:
 			in.Problem, in.Cause = objectsMissing, g.whyMissing(missing == objects)

@@ -236,7 +236,8 @@ type offsets struct{ from, to uint64 }
 // unaccounted returns the offset ranges, after the directory's first offset, that none of its
 // sealed segments covers.
 func unaccounted(dir int, entries []os.DirEntry, withActive bool) (out []offsets) {
-	set, ends := map[uint64]bool{}, map[uint64]uint64{}
+	set := map[uint64]bool{}
+	ends := map[uint64]uint64{}
 	for _, e := range entries {
 		start, suffix, ok := segment.ParseStem(e.Name())
 		if ok && (suffix == storefmt.LogSuffix || suffix == backing.RemoteSuffix) {

@@ -83,7 +83,8 @@ func (r *repairer) restoreIndex(dir int, name string, replace bool) (string, err
 	if reader.failed != nil {
 		return "", fmt.Errorf("read %s: %w", name, reader.failed)
 	}
-	file, done := segment.Stem(start)+r.Rules.IndexSuffix(), "has a new index, rebuilt from the segment"
+	file := segment.Stem(start) + r.Rules.IndexSuffix()
+	done := "has a new index, rebuilt from the segment"
 	if len(index) == 0 {
 		if sys.Stat(dir, file, &old) == nil && old.Size < iggylog.IndexEntry {
 			return "", nil

@@ -266,7 +266,8 @@ func (l *listing) find(ctx context.Context, key string) (size int64, ok bool, er
 		if err != nil {
 			return 0, false, err
 		}
-		l.page, l.ended = page.Objects, !page.More
+		l.page = page.Objects
+		l.ended = !page.More
 		if len(l.page) > 0 {
 			l.last = l.page[len(l.page)-1].Key
 		}

@@ -114,7 +114,8 @@ func (r Recovery) logOf(ctx context.Context, c *catalog.Catalog, sample Sample) 
 
 // decodeBatch reads and verifies the first batch of an upload.
 func (r Recovery) decodeBatch(ctx context.Context, log *catalog.Log, stored *catalog.Copy) error {
-	content, rec := log.Content(stored), stored.Record
+	content := log.Content(stored)
+	rec := stored.Record
 	for n := int64(firstRead); n <= maxRead; n *= 4 {
 		data, err := content.ReadRange(ctx, 0, min(n, rec.Size))
 		if err != nil {

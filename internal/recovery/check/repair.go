@@ -117,19 +117,23 @@ type leftover struct {
 }
 
 func (r *repairer) open() (err error) {
-	if r.state, err = sys.Open(r.Root, backing.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0); err != nil {
+	r.state, err = sys.Open(r.Root, backing.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
 		return err
 	}
 	if _, err := backing.ReadFormat(r.state); errors.Is(err, backing.ErrNewerFormat) {
 		return err
 	}
-	if r.tombstones, err = durable.Mkdir(r.state, backing.TombstonesDir, 0o700); err != nil {
+	r.tombstones, err = durable.Mkdir(r.state, backing.TombstonesDir, 0o700)
+	if err != nil {
 		return err
 	}
-	if r.intents, err = durable.Mkdir(r.state, backing.IntentsDir, 0o700); err != nil {
+	r.intents, err = durable.Mkdir(r.state, backing.IntentsDir, 0o700)
+	if err != nil {
 		return err
 	}
-	if r.partitions, err = durable.Mkdir(r.state, backing.PartitionsDir, 0o700); err != nil {
+	r.partitions, err = durable.Mkdir(r.state, backing.PartitionsDir, 0o700)
+	if err != nil {
 		return err
 	}
 	err = backing.ReadJSON(r.state, backing.VolumeFile, &r.id)
@@ -165,7 +169,10 @@ func (r *repairer) step(name string, do func() error) error {
 func (r *repairer) repairDisk() error {
 	o := r.Options
 	var state []Finding
-	o.Deep, o.MaxPerKind, o.Progress, o.Report = false, 0, func(Progress) {}, func(f Finding) { state = append(state, f) }
+	o.Deep = false
+	o.MaxPerKind = 0
+	o.Progress = func(Progress) {}
+	o.Report = func(f Finding) { state = append(state, f) }
 	r.c = &checker{Options: o, partitions: map[marker.Incarnation]bool{}}
 	if err := r.c.checkState(); err != nil {
 		return err
@@ -233,7 +240,8 @@ func (r *repairer) repairDirectory(fd int, at string) error {
 		if err != nil {
 			return err
 		}
-		repaired, known := false, len(r.c.registry)
+		repaired := false
+		known := len(r.c.registry)
 		for _, f := range l.findings {
 			done, err := r.repairFile(fd, l, f)
 			if err != nil {

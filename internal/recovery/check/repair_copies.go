@@ -102,7 +102,8 @@ func MarkDamaged(ctx context.Context, o RepairOptions) (Result, error) {
 	r := &repairer{RepairOptions: o, ctx: ctx}
 	r.c = &checker{Options: o.Options, registry: map[marker.Incarnation]storefmt.Registration{}}
 	var err error
-	if r.id, _, err = backing.IdentityOf(o.Root); err != nil {
+	r.id, _, err = backing.IdentityOf(o.Root)
+	if err != nil {
 		return Result{}, err
 	}
 	return r.checkAndRepair(func(f Finding) bool {

@@ -92,7 +92,8 @@ func (r *repairer) repairObject(f Finding) bool {
 	if r.err != nil || r.ctx.Err() != nil {
 		return false
 	}
-	done, err := "", error(nil)
+	done := ""
+	err := error(nil)
 	repaired := false
 	err = inDir(r.Root, path.Join(".", path.Dir(f.Path)), func(dir int) (err error) {
 		name := path.Base(f.Path)

@@ -147,7 +147,8 @@ func (r *repairer) markerFromRef(partition storefmt.Registration, inc marker.Inc
 		return rec, false, nil
 	}
 	rec.Flags |= marker.FlagShared
-	rec.Incarnation, rec.Hold = inc, ref.RefID
+	rec.Incarnation = inc
+	rec.Hold = ref.RefID
 	var st unix.Stat_t
 	return rec, partition.Key(rec, storefmt.LogSuffix) == key && remote.StoredSize(rec) == info.Size && sys.Stat(r.tombstones, backing.UploadFile(rec), &st) != nil, nil
 }

@@ -36,12 +36,14 @@ func (r *repairer) register(inc marker.Incarnation, at string, shared bool) (boo
 			return false, err
 		}
 		if path := cmp.Or(reg.Path, at); path != "" {
-			if reg.Shared, err = r.sharedKey(path); err != nil {
+			reg.Shared, err = r.sharedKey(path)
+			if err != nil {
 				return false, err
 			}
 		}
 		if reg.Prefix == "" && reg.Shared != "" && dir == dirs[len(dirs)-1] { // all its objects are shared
-			reg.Prefix, reg.Path = storefmt.PartitionKey("", dirs[0], at, inc), at
+			reg.Prefix = storefmt.PartitionKey("", dirs[0], at, inc)
+			reg.Path = at
 		}
 		if reg.Prefix == "" || shared && reg.Shared == "" {
 			continue

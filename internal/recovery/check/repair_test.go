@@ -151,7 +151,8 @@ func TestRepair(t *testing.T) {
 				b.damage(d)
 				n := 0
 				_, _, _, err := d.repair(func(string) error {
-					if n++; n == kill+1 {
+					n++
+					if n == kill+1 {
 						return errKilled
 					}
 					return nil

@@ -38,7 +38,8 @@ func advance(previous *clusterstate.State, r *reading, keepDeleted time.Duration
 		Topics: slices.Collect(maps.Values(r.before.topics)),
 	}
 	previous = predecessor(previous, next)
-	next.Topics, next.Earlier = nil, previous.Earlier
+	next.Topics = nil
+	next.Earlier = previous.Earlier
 	t := transition{
 		previous: previous, next: next, reading: r, keepDeleted: keepDeleted, verified: map[string]bool{}, frozen: map[string]bool{},
 	}
@@ -111,12 +112,16 @@ func (t *transition) existingTopics() {
 		if t.before.topics[name].ID != topic.ID {
 			continue
 		}
-		topic.Configs, topic.Effective = t.configs[name].explicit, t.configs[name].effective
+		topic.Configs = t.configs[name].explicit
+		topic.Effective = t.configs[name].effective
 		failed[name] = t.configErrors[name]
 		if old := known[topic.ID]; old != nil && failed[name] != nil {
-			topic.Configs, topic.Effective, topic.Read = old.Configs, old.Effective, cmp.Or(old.Read, t.previous.Captured)
+			topic.Configs = old.Configs
+			topic.Effective = old.Effective
+			topic.Read = cmp.Or(old.Read, t.previous.Captured)
 		}
-		t.next.Topics, t.verified[topic.ID] = append(t.next.Topics, topic), true
+		t.next.Topics = append(t.next.Topics, topic)
+		t.verified[topic.ID] = true
 	}
 	t.fail(clusterstate.PartTopics, firstError("topic", t.after.errors))
 	t.fail(clusterstate.PartConfigs, firstError("topic", failed))
@@ -135,7 +140,8 @@ func (t *transition) missingTopics() {
 			topic.Deleted = t.at
 		}
 		if topic.Deleted.IsZero() || t.at.Sub(topic.Deleted) < t.keepDeleted {
-			t.next.Topics, t.frozen[topic.ID] = append(t.next.Topics, topic), true
+			t.next.Topics = append(t.next.Topics, topic)
+			t.frozen[topic.ID] = true
 		}
 	}
 }
@@ -159,10 +165,12 @@ func (t *transition) group(name string, old clusterstate.Group) clusterstate.Gro
 		topic  string
 		number int32
 	}
-	g, reported := clusterstate.Group{Name: name}, map[partition]bool{}
+	g := clusterstate.Group{Name: name}
+	reported := map[partition]bool{}
 	for _, o := range t.groups[name] {
 		if t.verified[o.TopicID] {
-			g.Offsets, reported[partition{o.TopicID, o.Partition}] = append(g.Offsets, o), true
+			g.Offsets = append(g.Offsets, o)
+			reported[partition{o.TopicID, o.Partition}] = true
 		}
 	}
 	failed := t.groupErrors[name] != nil
@@ -174,7 +182,8 @@ func (t *transition) group(name string, old clusterstate.Group) clusterstate.Gro
 		case t.frozen[o.TopicID], failed && t.verified[o.TopicID]:
 			g.Offsets = append(g.Offsets, o)
 		case t.verified[o.TopicID] && !reported[partition{o.TopicID, o.Partition}]:
-			if o.Missing = cmp.Or(o.Missing, t.at); t.at.Sub(o.Missing) < missingGrace {
+			o.Missing = cmp.Or(o.Missing, t.at)
+			if t.at.Sub(o.Missing) < missingGrace {
 				g.Offsets = append(g.Offsets, o)
 			}
 		}
@@ -187,7 +196,8 @@ func knownNames(s *clusterstate.State) (topics, groups []string) {
 	exists := map[string]bool{}
 	for _, t := range s.Topics {
 		if t.Deleted.IsZero() {
-			topics, exists[t.ID] = append(topics, t.Name), true
+			topics = append(topics, t.Name)
+			exists[t.ID] = true
 		}
 	}
 	for _, g := range s.Groups {

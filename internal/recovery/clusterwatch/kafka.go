@@ -72,7 +72,8 @@ type capture struct {
 // read fails only if the topics cannot be listed. Other errors are part of the result.
 func (c capture) read(ctx context.Context) (r *reading, err error) {
 	r = &reading{cluster: c.cluster, directory: c.directory, at: time.Now().UTC()}
-	if r.before, err = c.listTopics(ctx, nil); err != nil {
+	r.before, err = c.listTopics(ctx, nil)
+	if err != nil {
 		return nil, err
 	}
 	names := slices.Sorted(maps.Keys(r.before.topics))
@@ -83,7 +84,8 @@ func (c capture) read(ctx context.Context) (r *reading, err error) {
 		r.quotas, r.quotaError = c.readQuotas(ctx)
 	}
 	if names = distinct(slices.Concat(names, slices.Collect(maps.Keys(r.before.errors)), c.topics)); len(names) > 0 {
-		if r.after, err = c.listTopics(ctx, names); err != nil {
+		r.after, err = c.listTopics(ctx, names)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -125,7 +127,8 @@ func (c capture) listTopics(ctx context.Context, names []string) (listing, error
 		case t.TopicID == [16]byte{}:
 			l.errors[name] = errors.New("the topic has no id, which Kafka assigns from version 2.8 on")
 		default:
-			l.topics[name], l.names[topicID(t.TopicID)] = topicOf(t), name
+			l.topics[name] = topicOf(t)
+			l.names[topicID(t.TopicID)] = name
 		}
 	}
 	return l, nil
@@ -154,7 +157,8 @@ func text(s *string) string {
 func (c capture) readConfigs(ctx context.Context, r *reading, names []string) {
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
-	r.configs, r.configErrors = map[string]topicConfigs{}, map[string]error{}
+	r.configs = map[string]topicConfigs{}
+	r.configErrors = map[string]error{}
 	shared := map[string]topicConfigs{} // most topics have the same settings, so they share the maps
 	for batch := range slices.Chunk(names, batchSize) {
 		req := kmsg.NewPtrDescribeConfigsRequest()
@@ -170,7 +174,8 @@ func (c capture) readConfigs(ctx context.Context, r *reading, names []string) {
 		}
 		for _, resource := range resp.Resources {
 			name := resource.ResourceName
-			if r.configErrors[name] = kerr.ErrorForCode(resource.ErrorCode); r.configErrors[name] != nil {
+			r.configErrors[name] = kerr.ErrorForCode(resource.ErrorCode)
+			if r.configErrors[name] != nil {
 				continue
 			}
 			configs := configsOf(resource.Configs)
@@ -203,7 +208,8 @@ func configsOf(list []kmsg.DescribeConfigsResponseResourceConfig) topicConfigs {
 }
 
 func (c capture) readGroups(ctx context.Context, r *reading) {
-	r.groups, r.groupErrors = map[string][]clusterstate.Offset{}, map[string]error{}
+	r.groups = map[string][]clusterstate.Offset{}
+	r.groupErrors = map[string]error{}
 	var listed []string
 	listed, r.listError = c.listGroups(ctx)
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
@@ -246,7 +252,8 @@ func (c capture) fetchOffsets(ctx context.Context, r *reading, names []string) {
 	req := kmsg.NewPtrOffsetFetchRequest()
 	for _, name := range names {
 		group := kmsg.NewOffsetFetchRequestGroup()
-		group.Group, r.groupErrors[name] = name, errNoResponse
+		group.Group = name
+		r.groupErrors[name] = errNoResponse
 		req.Groups = append(req.Groups, group)
 	}
 	for _, shard := range c.client.RequestSharded(ctx, req) {
@@ -294,8 +301,10 @@ func (c capture) readACLs(ctx context.Context) (acls []clusterstate.ACL, err err
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
 	req := kmsg.NewPtrDescribeACLsRequest()
-	req.ResourceType, req.ResourcePatternType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny
-	req.Operation, req.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
+	req.ResourceType = kmsg.ACLResourceTypeAny
+	req.ResourcePatternType = kmsg.ACLResourcePatternTypeAny
+	req.Operation = kmsg.ACLOperationAny
+	req.PermissionType = kmsg.ACLPermissionTypeAny
 	resp, err := req.RequestWith(ctx, c.client)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)

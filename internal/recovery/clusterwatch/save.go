@@ -96,7 +96,8 @@ func (s *saver) save(ctx context.Context, state *clusterstate.State) error {
 		return errSuspended
 	}
 	s.attempted = time.Now()
-	if s.failed = clusterstate.Write(ctx, s.Store, s.Prefix, s.Volume(), state); s.failed == nil {
+	s.failed = clusterstate.Write(ctx, s.Store, s.Prefix, s.Volume(), state)
+	if s.failed == nil {
 		s.stored.Store(state)
 		s.storedKey = key
 	}
@@ -111,7 +112,8 @@ func sameContent(a, b *clusterstate.State) bool {
 		for _, f := range s.Failures {
 			failures = append(failures, clusterstate.Failure{Part: f.Part})
 		}
-		s.Captured, s.Failures = time.Time{}, failures
+		s.Captured = time.Time{}
+		s.Failures = failures
 		return s
 	}
 	return reflect.DeepEqual(content(*a), content(*b))

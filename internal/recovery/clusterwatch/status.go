@@ -47,14 +47,17 @@ func (e settingsError) Unwrap() error { return e.error }
 func (w *Watcher) Status() (s Status) {
 	if latest := w.Latest(); latest != nil {
 		topics, groups := knownNames(latest)
-		s.Captured, s.Topics, s.Groups = latest.Captured, len(topics), len(groups)
+		s.Captured = latest.Captured
+		s.Topics = len(topics)
+		s.Groups = len(groups)
 	}
 	if stored := w.saver.stored.Load(); stored != nil {
 		s.Saved = stored.Captured
 	}
 	causes := []Cause{CauseConnection, CauseStore, CauseIncomplete}
 	for i, c := range []*condition{w.connection, w.saving, w.parts} {
-		if s.Since, s.Err = c.get(); s.Err != nil {
+		s.Since, s.Err = c.get()
+		if s.Err != nil {
 			s.Cause = causes[i]
 			break
 		}
@@ -104,8 +107,11 @@ func (c *condition) get() (since time.Time, err error) {
 // set records the result of the step. Only one goroutine may call it.
 func (c *condition) set(err error) {
 	c.mu.Lock()
-	if c.err, c.since = err, cmp.Or(c.since, time.Now()); err == nil || errors.Is(err, errSuspended) {
-		c.err, c.since = nil, time.Time{}
+	c.err = err
+	c.since = cmp.Or(c.since, time.Now())
+	if err == nil || errors.Is(err, errSuspended) {
+		c.err = nil
+		c.since = time.Time{}
 	}
 	c.mu.Unlock()
 	switch {

@@ -100,7 +100,8 @@ func (w *Watcher) Run(ctx context.Context) {
 		if w.round(ctx) {
 			backoff = minBackoff
 		} else {
-			delay, backoff = min(delay, backoff), min(2*backoff, maxBackoff)
+			delay = min(delay, backoff)
+			backoff = min(2*backoff, maxBackoff)
 		}
 		select {
 		case <-ctx.Done():
@@ -136,10 +137,12 @@ var errNoCluster = errors.New("the directory has no meta.properties with a clust
 // renewed certificates and passwords.
 func (w *Watcher) capture(ctx context.Context) (err error) {
 	c := capture{all: w.opt.Backup != nil}
-	if c.cluster, c.directory = w.opt.Identity(); c.cluster == "" {
+	c.cluster, c.directory = w.opt.Identity()
+	if c.cluster == "" {
 		return errNoCluster
 	}
-	if c.client, err = kafkaconn.New(w.opt.Bootstrap, w.opt.CommandConfig, w.client...); err != nil {
+	c.client, err = kafkaconn.New(w.opt.Bootstrap, w.opt.CommandConfig, w.client...)
+	if err != nil {
 		return settingsError{err}
 	}
 	defer c.client.Close()

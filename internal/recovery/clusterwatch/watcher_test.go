@@ -39,7 +39,8 @@ func TestSavesChangesAndRefreshes(t *testing.T) {
 			w.t.Errorf("%d PUTs of an unchanged state, or no refresh", puts)
 		}
 		w.commit("billing", "orders", 8)
-		if w.round(w.t.Context()); w.store.Count("put") != 2 {
+		w.round(w.t.Context())
+		if w.store.Count("put") != 2 {
 			w.t.Error("two PUTs in one interval")
 		}
 		if s := w.next(); s.Groups[0].Offsets[0].Offset != 8 || w.kafka.TopicInfo("stray") != nil {
@@ -111,7 +112,8 @@ func TestOffsetsVanishFirst(t *testing.T) {
 			_, err := w.admin.DeleteGroup(w.t.Context(), "billing")
 			w.do(err)
 			w.checkOrders(w.next(), id, false)
-			if w.restart(); deleted {
+			w.restart()
+			if deleted {
 				w.do(w.kafka.DeleteTopic("orders"))
 				w.checkOrders(w.next(), id, true)
 			} else if s := w.next(); s.Groups != nil {
@@ -170,7 +172,8 @@ func TestPartialFailures(t *testing.T) {
 				if s := w.Status(); (s.Cause == CauseIncomplete) == (c.err == kerr.SecurityDisabled) || w.store.Count("put") != 2 {
 					w.t.Errorf("status %+v after %d PUTs", s, w.store.Count("put"))
 				}
-				if fault.Remove(); w.next().Failures != nil || w.Status().Err != nil {
+				fault.Remove()
+				if w.next().Failures != nil || w.Status().Err != nil {
 					w.t.Errorf("after the fault: %+v", w.Status())
 				}
 			})
@@ -181,7 +184,8 @@ func TestPartialFailures(t *testing.T) {
 func TestOtherCluster(t *testing.T) {
 	inWorld(t, func(w *world) {
 		for cluster, want := range map[string]Cause{"": CauseConnection, "other": CauseSettings} {
-			if w.cluster = cluster; w.next() != nil || w.Latest() != nil || w.Status().Cause != want {
+			w.cluster = cluster
+			if w.next() != nil || w.Latest() != nil || w.Status().Cause != want {
 				w.t.Errorf("cluster %q: %+v", cluster, w.Status())
 			}
 		}
@@ -225,7 +229,8 @@ func TestKeepsEarlierClusterWithTheSameID(t *testing.T) {
 				w.create("orders", "2000")
 				w.next()
 				s, err := clusterstate.Load(w.t.Context(), w.store, "", []string{"v"}, "c")
-				if w.do(err); len(s.Topics) != 1 || s.ACLs != nil || len(s.Earlier) != 1 {
+				w.do(err)
+				if len(s.Topics) != 1 || s.ACLs != nil || len(s.Earlier) != 1 {
 					w.t.Fatalf("got %+v", s)
 				}
 				w.checkOrders(s.Earlier[0], lost.Topics[0].ID, false)
@@ -277,7 +282,8 @@ func TestStoreUnusable(t *testing.T) {
 				w.create("new", "1")
 				w.restart()
 				set(w, true)
-				if w.next(); w.store.Count("put") != 1 || w.Latest().TopicNamed("new") == nil {
+				w.next()
+				if w.store.Count("put") != 1 || w.Latest().TopicNamed("new") == nil {
 					w.t.Errorf("%d PUTs, latest %+v", w.store.Count("put"), w.Latest())
 				}
 				set(w, false)

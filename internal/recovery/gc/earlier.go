@@ -44,8 +44,11 @@ func findEarlier(ctx context.Context, s objstore.Store, v *catalog.Volume, own *
 		if !ok {
 			continue
 		}
-		if e.heartbeats = append(e.heartbeats, o); o.stored.After(e.seen) {
-			e.id, e.seen, e.until = sign.Volume, o.stored, until
+		e.heartbeats = append(e.heartbeats, o)
+		if o.stored.After(e.seen) {
+			e.id = sign.Volume
+			e.seen = o.stored
+			e.until = until
 		}
 	}
 	if len(e.heartbeats) == 0 {

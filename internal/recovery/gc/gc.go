@@ -49,7 +49,8 @@ func (o Options) progress(step string, done, total int64) {
 func (o Options) open(ctx context.Context) (*catalog.Catalog, time.Time, error) {
 	now, err := objstore.Clock(ctx, o.Store, o.Prefix)
 	if errors.Is(err, objstore.ErrAuth) {
-		now, err = time.Now(), nil
+		now = time.Now()
+		err = nil
 	}
 	if err != nil {
 		return nil, now, fmt.Errorf("read the store's clock: %w", err)

@@ -30,7 +30,8 @@ func (g *guard) Unwrap() objstore.Store { return g.Store }
 func newGuard(ctx context.Context, s objstore.Store, dir string, v *catalog.Volume, silent bool) (g *guard, changed bool, err error) {
 	g = &guard{Store: s, ownerKey: storefmt.OwnerKey("", dir), foreign: map[string]bool{}}
 	var b []byte
-	if g.owner, b, err = objread.Small(ctx, s, g.ownerKey, storefmt.MaxOwnerSize); unlessUnreadable(err) != nil {
+	g.owner, b, err = objread.Small(ctx, s, g.ownerKey, storefmt.MaxOwnerSize)
+	if unlessUnreadable(err) != nil {
 		return nil, false, err
 	}
 	if owner, err := storefmt.ParseOwner(b); err == nil && owner != v.Owner {

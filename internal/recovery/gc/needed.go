@@ -39,7 +39,8 @@ func (s *survey) findNeeded(ctx context.Context) error {
 // addNeeds records the uploads that one volume needs. outside is set if the volume is under another
 // prefix.
 func (s *survey) addNeeds(ctx context.Context, v *catalog.Volume, outside bool) error {
-	names, namesOurs := 0, false
+	names := 0
+	namesOurs := false
 	damaged, err := s.catalog.EachNamed(ctx, v, func(n catalog.Named) {
 		if v == s.volume && s.earlier.directories[n.Manifest] || v != s.volume && !n.Current {
 			return
@@ -133,7 +134,8 @@ const maxPrefixRequests = 100
 
 // subPrefixes returns the prefixes that are one level below another one.
 func subPrefixes(ctx context.Context, s objstore.Store, prefix string) (prefixes []string, err error) {
-	below, after := strings.TrimPrefix(prefix+"/", "/"), ""
+	below := strings.TrimPrefix(prefix+"/", "/")
+	after := ""
 	for range maxPrefixRequests {
 		page, err := s.List(ctx, below, after)
 		if err != nil {
@@ -142,10 +144,12 @@ func subPrefixes(ctx context.Context, s objstore.Store, prefix string) (prefixes
 		for _, o := range page.Objects {
 			after = o.Key
 			if name, _, nested := strings.Cut(o.Key[len(below):], "/"); nested {
-				prefixes, after = append(prefixes, below+name), below+name+"0" // '0' follows '/'
+				prefixes = append(prefixes, below+name)
+				after = below + name + "0" // '0' follows '/'
 			}
 		}
-		if prefixes = slices.Compact(prefixes); !page.More {
+		prefixes = slices.Compact(prefixes)
+		if !page.More {
 			break
 		}
 	}

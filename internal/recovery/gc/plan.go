@@ -92,7 +92,8 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 		p.State = stateOf(s.volume, p.Seen, now)
 		s.refuseIfInUse(p.State)
 	}
-	if p.Refusal = s.refusal; p.Refusal != nil {
+	p.Refusal = s.refusal
+	if p.Refusal != nil {
 		return p, nil
 	}
 	var keys []string
@@ -101,7 +102,9 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 	}
 	p.Lost, err = c.Exclusive(ctx, c.Volume(t.Volume), deletions, keys)
 	if errors.Is(err, remote.ErrLaterObject) {
-		p.Refusal, p.Lost, err = fmt.Errorf("%w: %w; use that version", ErrLater, err), nil, nil
+		p.Refusal = fmt.Errorf("%w: %w; use that version", ErrLater, err)
+		p.Lost = nil
+		err = nil
 	}
 	return p, err
 }
@@ -109,19 +112,23 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 // evaluate lists the objects below the volume's name, and decides whether they may be removed.
 func (p *Plan) evaluate(ctx context.Context, s *survey, now time.Time) (err error) {
 	v := s.volume
-	if s.own, err = listOwn(ctx, s.Options, v.Name); err != nil {
+	s.own, err = listOwn(ctx, s.Options, v.Name)
+	if err != nil {
 		return err
 	}
 	if own := s.own; v.Seen.IsZero() && len(own.owner) > 0 && len(own.private) == 0 && own.later == "" {
 		// The catalog found nothing of a volume here, so the file only has an owner object's name.
-		own.foreign, own.owner, own.seen = append(own.foreign, own.owner[0].key), nil, time.Time{}
+		own.foreign = append(own.foreign, own.owner[0].key)
+		own.owner = nil
+		own.seen = time.Time{}
 	}
 	e, err := findEarlier(ctx, s.Store, v, s.own)
 	if err != nil {
 		return err
 	}
 	var changed bool
-	if p.guard, changed, err = newGuard(ctx, s.Store, s.own.dir, v, !p.Earlier); err != nil {
+	p.guard, changed, err = newGuard(ctx, s.Store, s.own.dir, v, !p.Earlier)
+	if err != nil {
 		return err
 	}
 	if s.own.later != "" {
@@ -131,7 +138,10 @@ func (p *Plan) evaluate(ctx context.Context, s *survey, now time.Time) (err erro
 	case p.Earlier && e == nil:
 		return fmt.Errorf("%w: the store has no heartbeat of an earlier volume named %s", ErrNothing, v.Name)
 	case p.Earlier:
-		s.earlier, p.id, p.Seen, p.State = e, e.id, e.seen, Replaced
+		s.earlier = e
+		p.id = e.id
+		p.Seen = e.seen
+		p.State = Replaced
 		if err := e.narrow(ctx, s); err != nil {
 			return err
 		}
@@ -176,7 +186,8 @@ func (p *Plan) keeps(s *survey, stem string, count bool) bool {
 // addShared plans the removal of the volume's references, and returns the uploads that leave its
 // history.
 func (p *Plan) addShared(s *survey) (deletions []catalog.Deletion) {
-	last, inUse := s.lastOfCluster(), s.groupsOfOthers()
+	last := s.lastOfCluster()
+	inUse := s.groupsOfOthers()
 	p.Foreign = slices.Concat(s.own.foreign, s.shared.foreign)
 	for _, u := range s.shared.uploads {
 		stem := string(u.stem)
@@ -198,7 +209,8 @@ func (p *Plan) addShared(s *survey) (deletions []catalog.Deletion) {
 		} else {
 			p.drops = append(p.drops, u.releases()...)
 		}
-		if p.References += int64(ours); others == 0 && u.size > 0 {
+		p.References += int64(ours)
+		if others == 0 && u.size > 0 {
 			p.SharedSegments, p.SharedBytes = p.SharedSegments+1, p.SharedBytes+u.size
 		}
 		if u.size > 0 && s.leavesHistory(u) {

@@ -23,7 +23,8 @@ func (own *ownObjects) addTail(o object) bool {
 // narrowTails reduces the tail indexes and packs to those of the earlier volumes. An interrupted
 // run leaves packs without an index, which are recognized by their age.
 func (e *earlier) narrowTails(s *survey) {
-	own, current := s.own, map[tail.Location]bool{}
+	own := s.own
+	current := map[tail.Location]bool{}
 	earlier := s.volume.EarlierBackups()
 	own.indexes = slices.DeleteFunc(own.indexes, func(o object) bool {
 		at, _ := tail.ParseIndexKey(o.key)

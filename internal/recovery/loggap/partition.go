@@ -73,13 +73,15 @@ func (p *partition) rolledAbove(offset uint64) (spans []span) {
 			if local && f.base > offset {
 				spans = append(spans, span{base, f.base})
 			}
-			base, local = f.base, false
+			base = f.base
+			local = false
 		}
 		switch f.suffix {
 		case storefmt.LogSuffix:
 			local = true
 		case backing.RemoteSuffix:
-			spans, local = nil, false
+			spans = nil
+			local = false
 		}
 	}
 	return spans

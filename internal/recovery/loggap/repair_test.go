@@ -173,7 +173,8 @@ func TestRepairsLostWrites(t *testing.T) {
 			c.damage(d)
 			d.repairs(d.files(), c.missing, 200)
 			d.log.Reset()
-			if d.repairs(d.files(), "", 0); d.log.Len() > 0 {
+			d.repairs(d.files(), "", 0)
+			if d.log.Len() > 0 {
 				t.Errorf("the second repair logged: %s", &d.log)
 			}
 		})
@@ -237,7 +238,8 @@ func TestInterruptedRepair(t *testing.T) {
 		d.lose()
 		before, o, left := d.files(), d.options, moves
 		o.moved = func() error {
-			if left--; left == 0 {
+			left--
+			if left == 0 {
 				return crash
 			}
 			return nil

@@ -40,7 +40,8 @@ func newIggy(r *run) (rules, error) {
 	b := &iggy{run: r, metadata: maps.Clone(r.volume.Files)}
 	maps.DeleteFunc(b.metadata, func(name string, _ []byte) bool { return !iggylog.IsMetadataFile(name) })
 	local, err := iggylog.Metadata(r.Root)
-	b.hasMetadata, b.order = len(local) > 0, iggylog.CompareMetadata(local, b.metadata)
+	b.hasMetadata = len(local) > 0
+	b.order = iggylog.CompareMetadata(local, b.metadata)
 	return b, err
 }
 
@@ -109,14 +110,16 @@ func (b *iggy) seed(ctx context.Context, l *catalog.Log, p *partition, o seed.Op
 	if err != nil {
 		return err
 	}
-	if o.Parent, err = b.makeDirs(b.staging, path.Dir(l.Name)); err != nil {
+	o.Parent, err = b.makeDirs(b.staging, path.Dir(l.Name))
+	if err != nil {
 		return err
 	}
 	defer unix.Close(o.Parent)
 	dirs := iggylog.OffsetDirs()
 	if b.unknown(l) && len(l.Segments) > 0 {
 		p.Path = b.asideName(l.Name)
-		dirs, files = nil, nil // a fenced directory has only segments
+		dirs = nil
+		files = nil // a fenced directory has only segments
 	}
 	o.Finish = func(dir int) error {
 		if err := b.writeFiles(dir, dirs, files); err != nil {
@@ -211,7 +214,8 @@ func (b *iggy) writeRoot() error {
 func (b *iggy) reportNotUploaded() {
 	for name, planned := range b.journal.Planned {
 		f := catalog.Finding{Kind: catalog.NotUploaded, Partition: name, From: planned.Stored, To: catalog.Unbounded}
-		if f.Text = fmt.Sprintf("messages from offset %d on, if there were any, were not uploaded", f.From); f.From < planned.Watermark {
+		f.Text = fmt.Sprintf("messages from offset %d on, if there were any, were not uploaded", f.From)
+		if f.From < planned.Watermark {
 			f.Text = fmt.Sprintf("offsets %d to %d at least were not uploaded", f.From, planned.Watermark-1)
 			b.result.Lost = append(b.result.Lost, f.String())
 		}

@@ -43,7 +43,8 @@ func (b *iggy) compareLocal(l *catalog.Log) (*localLog, error) {
 	case (s.until == 0 || s.until < l.Since) && !b.keepsNewerMetadata() && !unflushed:
 		return nil, nil
 	case s.since > max(l.Since, l.Until()) || s.until == 0 && !local.ahead:
-		local.newer, local.ahead = "its log began after the last message in the store", true
+		local.newer = "its log began after the last message in the store"
+		local.ahead = true
 	}
 	return local, nil
 }
@@ -59,18 +60,21 @@ func (b *iggy) spanOf(name string, active uint64) (s span, err error) {
 		for _, file := range files {
 			visible, remote := backing.VisibleOfRemote(file)
 			if start, ok := backing.SegmentStart(file); ok {
-				starts, s.first = append(starts, start), min(s.first, start)
+				starts = append(starts, start)
+				s.first = min(s.first, start)
 			} else if start, ok := backing.SegmentStart(visible); ok && remote {
 				starts = append(starts, start)
 			}
 		}
 		slices.Sort(starts)
 		starts = slices.Compact(starts)
-		if s.end, s.until, err = endOf(dir, active, segment.Iggy); err != nil {
+		s.end, s.until, err = endOf(dir, active, segment.Iggy)
+		if err != nil {
 			return err
 		}
 		if s.until == 0 && len(starts) > 1 {
-			if s.until, err = backing.IggyFirstTimestamp(dir, starts[len(starts)-2]); err != nil {
+			s.until, err = backing.IggyFirstTimestamp(dir, starts[len(starts)-2])
+			if err != nil {
 				return err
 			}
 		}

@@ -117,10 +117,13 @@ func TestIggyChangedAfterManifest(t *testing.T) {
 					if _, err := os.Stat(filepath.Join(dir, at)); err == nil {
 						t.Error("a new topic would inherit the partition")
 					}
-				} else if n.want(t, dir, iggyOther, nil, 0); gaps == KeepGaps {
-					n.want(t, dir, at, n.logs[at].records, 2*perSegment)
 				} else {
-					n.want(t, dir, at, nil, 0)
+					n.want(t, dir, iggyOther, nil, 0)
+					if gaps == KeepGaps {
+						n.want(t, dir, at, n.logs[at].records, 2*perSegment)
+					} else {
+						n.want(t, dir, at, nil, 0)
+					}
 				}
 			})
 		}
@@ -193,7 +196,8 @@ func TestIggyReleased(t *testing.T) {
 		n, dir := newNode(t), t.TempDir()
 		n.upload(iggyPartition, 3)
 		n.purge(iggyPartition)
-		if n.upload(iggyPartition, 1); manifests {
+		n.upload(iggyPartition, 1)
+		if manifests {
 			n.describe(true)
 		}
 		n.upload(iggyPartition, 1)

@@ -174,7 +174,8 @@ func (n *node) want(t *testing.T, dir, at string, records storefmt.Records, next
 		}
 	}
 	got = slices.DeleteFunc(got, func(name string) bool { return filepath.Ext(name) == ".anchor" })
-	if slices.Sort(want); err != nil || !slices.Equal(got, want) {
+	slices.Sort(want)
+	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("%s has %q, %v; want %q", at, got, err, want)
 	}
 }

@@ -43,13 +43,15 @@ func ReadIncomplete(root int) (in Incomplete, err error) {
 
 // readEarlier determines whether this run completes an earlier restore.
 func (r *run) readEarlier() (err error) {
-	if r.earlier, err = ReadIncomplete(r.Root); err != nil || len(r.earlier.Partitions) == 0 {
+	r.earlier, err = ReadIncomplete(r.Root)
+	if err != nil || len(r.earlier.Partitions) == 0 {
 		return err
 	}
 	if r.earlier.Volume != r.Volume || r.earlier.As != r.As {
 		return fmt.Errorf("the directory has an incomplete restore of volume %s; omit --volume and --as to complete it, or use an empty directory", r.earlier.Volume)
 	}
-	r.completing, r.result.NoMetadata = slices.Sorted(maps.Keys(r.earlier.Partitions)), r.earlier.NoMetadata
+	r.completing = slices.Sorted(maps.Keys(r.earlier.Partitions))
+	r.result.NoMetadata = r.earlier.NoMetadata
 	return nil
 }
 

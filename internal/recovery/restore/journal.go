@@ -117,7 +117,8 @@ func (j *journal) stop(l *catalog.Log) {
 	if j.Known == nil {
 		j.Known = map[string]stopped{}
 	}
-	j.Stopped, j.Known[l.Name] = append(j.Stopped, l.Name), known
+	j.Stopped = append(j.Stopped, l.Name)
+	j.Known[l.Name] = known
 }
 
 // leftOut reports whether a finding already states that a partition is not restored.

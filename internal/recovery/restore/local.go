@@ -21,10 +21,12 @@ import (
 // scanLocal reads the contents of the target directory, and the partitions that an interrupted run
 // has created.
 func (r *run) scanLocal(ctx context.Context) (err error) {
-	if r.local, err = activeSegments(r.Root); err != nil {
+	r.local, err = activeSegments(r.Root)
+	if err != nil {
 		return err
 	}
-	if r.named, r.formatVersion, err = backing.Incarnations(ctx, r.Root); err != nil {
+	r.named, r.formatVersion, err = backing.Incarnations(ctx, r.Root)
+	if err != nil {
 		return err
 	}
 	if err := r.readEarlier(); err != nil {
@@ -92,7 +94,8 @@ func (r *run) recoverRegistry(ctx context.Context) error {
 		return err
 	}
 	identified = identified || r.origin.Older // the first run has checked the identity, and replaced it
-	missing, one := 0, ""
+	missing := 0
+	one := ""
 	for inc, at := range r.named {
 		foreign, err := r.foreignMarker(at)
 		if err != nil {
@@ -107,7 +110,8 @@ func (r *run) recoverRegistry(ctx context.Context) error {
 			r.registry[inc] = reg
 		case !r.Older || !identified || reg.Layout != layout.Iggy:
 			// otherwise the topic has since been deleted or purged
-			missing, one = missing+1, at
+			missing = missing + 1
+			one = at
 		}
 	}
 	if missing == 0 {
@@ -174,7 +178,8 @@ func (r *run) writeHousekeeping(ctx context.Context) error {
 	defer unix.Close(state)
 	h := backing.Housekeeping{Renew: r.inUse()}
 	if r.journal.Partial || len(r.journal.Stopped) > 0 || r.inUse() && !r.Older {
-		if h.Taken, err = objstore.Clock(ctx, r.Store, r.Prefix); err != nil {
+		h.Taken, err = objstore.Clock(ctx, r.Store, r.Prefix)
+		if err != nil {
 			return err
 		}
 	}

@@ -61,14 +61,16 @@ func (r kafka) compareLocal(l *catalog.Log) (*localLog, error) {
 	}
 	diverges, newer := l.DivergesAt(epochs)
 	if l.End() > active || diverges != catalog.Unbounded {
-		if local.end, _, err = endOf(dir, active, segment.Kafka); err != nil {
+		local.end, _, err = endOf(dir, active, segment.Kafka)
+		if err != nil {
 			return nil, err
 		}
 	}
 	if newer && diverges < l.End() {
 		local.newer = "it has a later leader epoch than the store"
 	} else if !newer && diverges < local.end {
-		local.end, local.truncated = diverges, true
+		local.end = diverges
+		local.truncated = true
 	}
 	local.ahead = l.End() <= local.end
 	return local, nil
@@ -88,7 +90,8 @@ func endOf(dir int, start uint64, format segment.Format) (end uint64, last int64
 	}
 	end = start
 	_, err = segment.Walk(f, info.Size(), start, format, func(b segment.Batch) error {
-		end, last = b.Last+1, b.MaxTimestamp
+		end = b.Last + 1
+		last = b.MaxTimestamp
 		return nil
 	})
 	if failed, ok := errors.AsType[*fs.PathError](err); ok {
@@ -131,7 +134,8 @@ func (local *localLog) keep(j *journal, l *catalog.Log) {
 	})
 	leftOut := func(from uint64, format string, args ...any) {
 		f := catalog.About(catalog.LeftOut, l.Name, "the partition directory is left unchanged: "+format, args...)
-		f.From, j.Partial = from, true
+		f.From = from
+		j.Partial = true
 		j.Findings = append(j.Findings, f)
 	}
 	switch {

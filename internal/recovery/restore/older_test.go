@@ -71,7 +71,8 @@ func TestOlderStateAgainstTheStore(t *testing.T) {
 				t.Fatal(err)
 			}
 			o.Older = true
-			if tc.then(since{b, v, l, &o}); tc.finding != catalog.Duplicate {
+			tc.then(since{b, v, l, &o})
+			if tc.finding != catalog.Duplicate {
 				v.Describe()
 			}
 			result, err := Run(t.Context(), o)

@@ -140,7 +140,8 @@ func (r *run) identity() backing.Identity {
 	owner := r.volume.Owner
 	id := backing.Identity{ID: owner.Volume, Name: r.result.Volume, CloneOf: owner.CloneOf}
 	if r.As != "" {
-		id.ID, id.CloneOf = "", cmp.Or(owner.Volume, r.Volume)
+		id.ID = ""
+		id.CloneOf = cmp.Or(owner.Volume, r.Volume)
 		if drill := r.catalog.Volume(r.As); drill != nil && len(r.completing) > 0 {
 			id.ID = drill.Owner.Volume
 		}

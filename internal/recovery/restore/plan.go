@@ -25,14 +25,16 @@ func (r *run) plan(ctx context.Context) error {
 	if i := slices.IndexFunc(catalog.Losses(findings), func(f catalog.Finding) bool { return f.Partition == "" }); i >= 0 {
 		return fmt.Errorf("%s; nothing was changed", catalog.Losses(findings)[i])
 	}
-	if r.rules, err = r.chooseRules(names); err != nil {
+	r.rules, err = r.chooseRules(names)
+	if err != nil {
 		return err
 	}
 	if err := r.recoverRegistry(ctx); err != nil || !r.restoresPartitions() {
 		return err
 	}
 	if len(r.completing) > 0 && !r.Older {
-		names, findings = slices.Clone(r.completing), nil
+		names = slices.Clone(r.completing)
+		findings = nil
 	}
 	for _, topic := range r.NamedTopics {
 		if !slices.ContainsFunc(slices.Concat(names, slices.Collect(maps.Keys(r.local))), func(name string) bool { return catalog.TopicOf(name) == topic }) {
@@ -77,7 +79,8 @@ func (r *run) query(name string) catalog.Query {
 	q.Listed = r.earlier.Partitions[name].Listed
 	q.CreatedAfter = r.earlier.Partitions[name].CreatedAfter
 	if was := r.earlier.Partitions[name]; was.TopicID != "" && (q.TopicID == "" || q.TopicID == was.TopicID) {
-		q.TopicID, q.Start = was.TopicID, was.Start
+		q.TopicID = was.TopicID
+		q.Start = was.Start
 	}
 	return q
 }
@@ -89,8 +92,11 @@ func (r *run) resume(names []string, findings []catalog.Finding) []string {
 	unseeded := func(name string) bool { _, ok := r.seeded[name]; return !ok }
 	names = slices.DeleteFunc(names, func(name string) bool { return !unseeded(name) || j.moved(name) })
 	j.Findings = slices.DeleteFunc(j.Findings, func(f catalog.Finding) bool { return unseeded(f.Partition) && f.Kind != catalog.Moved })
-	earlier, starts := j.Planned, j.Starts
-	j.Planned, j.Starts, j.Stopped = map[string]planned{}, map[string]uint64{}, nil
+	earlier := j.Planned
+	starts := j.Starts
+	j.Planned = map[string]planned{}
+	j.Starts = map[string]uint64{}
+	j.Stopped = nil
 	for name := range r.seeded {
 		j.Planned[name] = earlier[name]
 		if start, ok := starts[name]; ok {
@@ -220,7 +226,8 @@ func (r *run) checkSpace() error {
 		return nil
 	}
 	what := humanize.IBytes(needed) + " are only in objects that this volume cannot reference, such as the private objects of other volumes, and must be downloaded"
-	if free -= tails; free < needed {
+	free -= tails
+	if free < needed {
 		return fmt.Errorf("%s, but the disk has %s free; use a larger disk, or add --alone to use only this volume's objects; nothing was changed", what, humanize.IBytes(free))
 	}
 	r.note("%s; --alone uses only this volume's objects", what)

@@ -144,7 +144,8 @@ func Run(ctx context.Context, o Options) (result Result, err error) {
 			"upload and delete objects of the original volume; nothing was changed")
 	}
 	if err := r.check(ctx); err != nil {
-		r.result.Stopped, r.result.Findings = r.journal.Stopped, r.journal.Findings
+		r.result.Stopped = r.journal.Stopped
+		r.result.Findings = r.journal.Findings
 		return r.result, err
 	}
 	if o.Begin != nil {
@@ -181,10 +182,12 @@ func (r *run) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if r.catalog, err = catalog.Open(ctx, catalog.Options{Store: r.Store, Prefix: r.Prefix, SharePrefix: r.SharePrefix, Now: now}); err != nil {
+	r.catalog, err = catalog.Open(ctx, catalog.Options{Store: r.Store, Prefix: r.Prefix, SharePrefix: r.SharePrefix, Now: now})
+	if err != nil {
 		return err
 	}
-	if r.volume = r.catalog.Volume(r.Volume); r.volume == nil {
+	r.volume = r.catalog.Volume(r.Volume)
+	if r.volume == nil {
 		return fmt.Errorf("%s has no volume %s; check the volume name, the store and the prefix; nothing was changed", cmp.Or(r.Location, "the store"), r.Volume)
 	}
 	r.journal.Broker = r.broker()

@@ -35,7 +35,8 @@ func (r kafka) writeRoot() error {
 		return err
 	}
 	// Kafka recovers the active segment, and so rebuilds the producer state from a tail's records.
-	ends, recoveryPoints := map[layout.Partition]uint64{}, map[layout.Partition]uint64{}
+	ends := map[layout.Partition]uint64{}
+	recoveryPoints := map[layout.Partition]uint64{}
 	for at, offset := range next {
 		p := partitionOf(at)
 		ends[p], recoveryPoints[p] = offset, offset
@@ -128,7 +129,8 @@ func (r kafka) reportNotUploaded(ends map[layout.Partition]uint64) {
 		case seeded:
 			f.Text = fmt.Sprintf("offsets %d to %d at least were not uploaded", end, mark-1)
 		case local && has < mark && r.Older:
-			f.From, f.Text = has, fmt.Sprintf("offsets %d to %d at least were not uploaded, and are beyond the high watermark of this older state", has, mark-1)
+			f.From = has
+			f.Text = fmt.Sprintf("offsets %d to %d at least were not uploaded, and are beyond the high watermark of this older state", has, mark-1)
 		case local || mark == 0 || len(r.completing) > 0 || r.journal.leftOut(name):
 			continue
 		default:

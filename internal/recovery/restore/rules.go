@@ -77,7 +77,8 @@ func (k kafka) advise() {
 }
 
 func (k kafka) seed(ctx context.Context, l *catalog.Log, p *partition, o seed.Options) error {
-	p.Files, o.Parent = l.Files(), k.staging
+	p.Files = l.Files()
+	o.Parent = k.staging
 	if l.Tail != nil {
 		o.Active = func(dir int) error { return k.writeTail(ctx, l, o, dir) }
 	}

@@ -37,7 +37,8 @@ func (r *run) seed(ctx context.Context, v *tier.Volume) error {
 			return err
 		}
 	}
-	total, done := int64(0), atomic.Int64{}
+	total := int64(0)
+	done := atomic.Int64{}
 	for _, l := range r.logs {
 		total += int64(len(l.Segments))
 	}
@@ -96,7 +97,9 @@ func (r *run) seedPartition(ctx context.Context, v *tier.Volume, l *catalog.Log,
 	}
 	p.Records = refs.Records
 	o := r.owner
-	o.Sidecars, o.Local, o.OnSegment = l.Sidecars, p.local, onSegment
+	o.Sidecars = l.Sidecars
+	o.Local = p.local
+	o.OnSegment = onSegment
 	err = r.rules.seed(ctx, l, p, o)
 	if err != nil {
 		return errors.Join(err, refs.Abort())
@@ -127,10 +130,15 @@ func (r *run) newPartition(l *catalog.Log) *partition {
 			return storefmt.PartitionKey(r.Prefix, r.result.Volume, l.Name, inc)
 		},
 	}
-	p.Path, p.Layout, p.Next, p.Empty, p.Compacted = l.Name, l.Layout, l.Next, l.Empty, l.Compacted
+	p.Path = l.Name
+	p.Layout = l.Layout
+	p.Next = l.Next
+	p.Empty = l.Empty
+	p.Compacted = l.Compacted
 	for i, s := range l.Segments {
 		c := s.Copies[0]
-		if p.Records = append(p.Records, c.Record); c.NeedsDownload() {
+		p.Records = append(p.Records, c.Record)
+		if c.NeedsDownload() {
 			p.Records[i].Flags &^= marker.FlagShared // it gets no reference
 			p.local[i] = func(ctx context.Context, to *os.File) error {
 				return l.Read(ctx, s, func(from io.Reader) error {
@@ -140,7 +148,8 @@ func (r *run) newPartition(l *catalog.Log) *partition {
 			}
 		} else if !c.Record.Shared() {
 			reg := *c.Registration
-			reg.Shared, reg.Apart = "", reg.Apart || r.As != ""
+			reg.Shared = ""
+			reg.Apart = reg.Apart || r.As != ""
 			p.registry[c.Record.Incarnation] = reg
 		}
 	}

@@ -57,7 +57,10 @@ func openDirectory(_ context.Context, c location.Config, _ *slog.Logger) (objsto
 
 func openS3(ctx context.Context, c location.Config, log *slog.Logger) (objstore.Store, string, error) {
 	cfg := c.S3
-	cfg.IdleTimeout, cfg.CAFile, cfg.Proxy, cfg.Log = c.ConnectionIdleTimeout, c.CAFile, c.Proxy, log
+	cfg.IdleTimeout = c.ConnectionIdleTimeout
+	cfg.CAFile = c.CAFile
+	cfg.Proxy = c.Proxy
+	cfg.Log = log
 	s, err := s3.New(ctx, cfg)
 	if err != nil {
 		return nil, "", err
@@ -67,7 +70,9 @@ func openS3(ctx context.Context, c location.Config, log *slog.Logger) (objstore.
 
 func openGCS(ctx context.Context, c location.Config, _ *slog.Logger) (objstore.Store, string, error) {
 	cfg := c.GCS
-	cfg.IdleTimeout, cfg.CAFile, cfg.Proxy = c.ConnectionIdleTimeout, c.CAFile, c.Proxy
+	cfg.IdleTimeout = c.ConnectionIdleTimeout
+	cfg.CAFile = c.CAFile
+	cfg.Proxy = c.Proxy
 	s, err := gcs.New(ctx, cfg)
 	if err != nil {
 		return nil, "", err
@@ -77,7 +82,10 @@ func openGCS(ctx context.Context, c location.Config, _ *slog.Logger) (objstore.S
 
 func openAzure(_ context.Context, c location.Config, log *slog.Logger) (objstore.Store, string, error) {
 	cfg := c.Azure
-	cfg.IdleTimeout, cfg.CAFile, cfg.Proxy, cfg.Log = c.ConnectionIdleTimeout, c.CAFile, c.Proxy, log
+	cfg.IdleTimeout = c.ConnectionIdleTimeout
+	cfg.CAFile = c.CAFile
+	cfg.Proxy = c.Proxy
+	cfg.Log = log
 	s, err := azure.New(cfg)
 	if err != nil {
 		return nil, "", err

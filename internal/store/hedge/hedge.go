@@ -63,7 +63,8 @@ func (s *store) GetRange(ctx context.Context, key string, off, n int64) (io.Read
 		s.policy.observe(time.Since(began))
 		return &body{<-second, cancelSecond}, nil
 	}
-	if cancelSecond(); !timer.Stop() {
+	cancelSecond()
+	if !timer.Stop() {
 		<-second
 	}
 	if err != nil {

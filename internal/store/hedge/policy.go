@@ -52,7 +52,8 @@ func (p *policy) observe(took time.Duration) {
 		return
 	}
 	sorted := slices.Sorted(slices.Values(p.recent[:min(p.observed, history)]))
-	median, high := sorted[len(sorted)/2], sorted[(len(sorted)-1)*latePercentile/100]
+	median := sorted[len(sorted)/2]
+	high := sorted[(len(sorted)-1)*latePercentile/100]
 	p.late = max(high, median+median/4, minDelay)
 }
 

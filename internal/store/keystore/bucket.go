@@ -101,7 +101,8 @@ func (b *bucket) list(ctx context.Context) (objects map[string]objstore.Info, na
 		err := objstore.EachPage(ctx, b.store, dir, func(page []objstore.Info) error {
 			for _, o := range page {
 				if name := strings.TrimPrefix(o.Key, dir); IsRecipient(name) {
-					objects[o.Key], names = o, append(names, name)
+					objects[o.Key] = o
+					names = append(names, name)
 				}
 			}
 			return nil
@@ -129,7 +130,8 @@ func (b *bucket) scan(ctx context.Context, ids identities, known map[string][]by
 			} else if err != nil {
 				return nil, err
 			}
-			if e.stored[dir], err = openVersion(name, object, ids); err != nil {
+			e.stored[dir], err = openVersion(name, object, ids)
+			if err != nil {
 				e.err = cmp.Or(e.err, err)
 			} else {
 				e.offer(e.stored[dir])
@@ -173,7 +175,8 @@ func (b *bucket) read(ctx context.Context, key string, listed objstore.Info) ([]
 // put writes the object of a key into a directory, and reads it back. Unless replace is set, it
 // keeps an object that another mount has just written.
 func (b *bucket) put(ctx context.Context, dir, name string, object []byte, replace bool) ([]byte, error) {
-	key, body := dir+name, objstore.BytesBody(object)
+	key := dir + name
+	body := objstore.BytesBody(object)
 	delete(b.cache, key)
 	err := b.store.Put(ctx, key, body, objstore.PutOptions{IfAbsent: !replace})
 	if errors.Is(err, objstore.ErrUnsupported) {
@@ -217,7 +220,8 @@ func (b *bucket) repair(ctx context.Context, e *entry) (written []string, err er
 		if _, err := b.put(ctx, dir, e.name, e.best.object, exists); err != nil {
 			return written, err
 		}
-		e.stored[dir], written = e.best, append(written, dir+e.name)
+		e.stored[dir] = e.best
+		written = append(written, dir+e.name)
 	}
 	return written, nil
 }

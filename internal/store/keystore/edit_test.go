@@ -106,7 +106,8 @@ func TestRemovalWithoutMACIsNotUndone(t *testing.T) {
 		key := f.active(r)
 		r.Configure(using(t, removed, recovery))
 		must(t, errorOf(f.command(using(t, recovery)).Remove(t.Context(), recipient(removed))))
-		if must(t, r.Refresh(t.Context())); f.opens(s, key) {
+		must(t, r.Refresh(t.Context()))
+		if f.opens(s, key) {
 			t.Error("the mount has restored the removed recipient")
 		}
 	})
@@ -137,12 +138,14 @@ func TestRestoredKeyNamesItsRecipients(t *testing.T) {
 		must(t, f.store.Delete(t.Context(), f.objectKey(key)))
 		r := f.mount(s, disk)
 		for range 2 {
-			if f.active(r); !strings.Contains(r.Status().Warning, removed) || !strings.Contains(r.Status().Warning, "keys list") {
+			f.active(r)
+			if !strings.Contains(r.Status().Warning, removed) || !strings.Contains(r.Status().Warning, "keys list") {
 				t.Errorf("got %+v", r.Status())
 			}
 		}
 		r.Configure(s)
-		if f.active(r); r.Status().Warning != "" {
+		f.active(r)
+		if r.Status().Warning != "" {
 			t.Errorf("after a reload: %+v", r.Status())
 		}
 	})

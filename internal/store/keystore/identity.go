@@ -90,7 +90,8 @@ func runIdentityCommand(ctx context.Context, command string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", `eval "$IDENTITY_COMMAND"`)
 	cmd.Env = append(os.Environ(), "IDENTITY_COMMAND="+command)
 	var out limitedBuffer
-	cmd.Stdout, cmd.WaitDelay = &out, time.Second
+	cmd.Stdout = &out
+	cmd.WaitDelay = time.Second
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	// ErrWaitDelay means that the command succeeded, and that an agent which it started has stdout.

@@ -46,11 +46,13 @@ func TestMACCoversEverything(t *testing.T) {
 	}
 	for i := range text {
 		changed := bytes.Clone(text)
-		if changed[i] ^= 1; authentic(changed) {
+		changed[i] ^= 1
+		if authentic(changed) {
 			t.Errorf("byte %d is not covered", i)
 		}
 	}
-	if f.recipients = union(f.recipients, recipient(newIdentity(t))); authentic(f.encode()) {
+	f.recipients = union(f.recipients, recipient(newIdentity(t)))
+	if authentic(f.encode()) {
 		t.Error("the recipients are not covered")
 	}
 }
@@ -91,7 +93,8 @@ func TestIdentities(t *testing.T) {
 		"yes hunter2":                            "too large",
 	} {
 		_, err := readIdentities(t.Context(), Settings{IdentityCommand: command})
-		if failsWith(t, err, want); !errors.Is(err, keyring.ErrKey) || strings.Contains(err.Error(), "hunter2") {
+		failsWith(t, err, want)
+		if !errors.Is(err, keyring.ErrKey) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s: %v", command, err)
 		}
 	}

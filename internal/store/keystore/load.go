@@ -36,7 +36,10 @@ const identityRetry = 5 * time.Second
 // records a missing or wrong key in the state. The caller has the turn.
 func (r *Ring) load(ctx context.Context) (entries, error) {
 	r.mu.Lock()
-	s, epoch, volume, failing := r.settings, r.epoch, r.volume, r.state.problem != nil
+	s := r.settings
+	epoch := r.epoch
+	volume := r.volume
+	failing := r.state.problem != nil
 	r.mu.Unlock()
 	if !s.HasIdentity() {
 		return nil, r.warnOfPlainUploads(ctx, s, epoch)
@@ -49,7 +52,10 @@ func (r *Ring) load(ctx context.Context) (entries, error) {
 		if r.life.Err() != nil {
 			return nil, r.life.Err()
 		}
-		r.ids, r.idsErr, r.idsEpoch, r.idsRead = ids, err, epoch, time.Now()
+		r.ids = ids
+		r.idsErr = err
+		r.idsEpoch = epoch
+		r.idsRead = time.Now()
 		clear(r.bucket.cache)
 	}
 	r.applyIdentity(epoch)
@@ -80,7 +86,9 @@ func (r *Ring) applyIdentity(epoch int) {
 		if s.identified && s.ids == nil { // the problem was the identity itself
 			s.problem = nil
 		}
-		s.identified, s.ids, s.problem = true, r.ids, cmp.Or(r.idsErr, s.problem)
+		s.identified = true
+		s.ids = r.ids
+		s.problem = cmp.Or(r.idsErr, s.problem)
 		if s.active != nil && !trusted[s.active.Name()] {
 			s.active = nil
 		}
@@ -107,7 +115,8 @@ func (r *Ring) remember(v *version) {
 	r.opened[key.Name()] = v.object
 	maps.Copy(r.openers, r.ids)
 	if have := r.keys[key.Name()]; have == nil || have.DigestKey != key.DigestKey {
-		r.keys[key.Name()], r.loaded = key, append(r.loaded, key)
+		r.keys[key.Name()] = key
+		r.loaded = append(r.loaded, key)
 		r.notify()
 	}
 }
@@ -132,7 +141,10 @@ func (r *Ring) update(epoch int, change func(s *state)) {
 func (r *Ring) decide(epoch int, volume *Volume, settings Settings, list entries) {
 	active, problem := choose(list, r.ids, settings.DecryptOnly)
 	r.update(epoch, func(s *state) {
-		s.active, s.problem, s.warning, s.unreadable = nil, problem, "", map[string]error{}
+		s.active = nil
+		s.problem = problem
+		s.warning = ""
+		s.unreadable = map[string]error{}
 		for _, e := range list {
 			if e.err != nil {
 				s.unreadable[e.name] = e.err
@@ -147,7 +159,8 @@ func (r *Ring) decide(epoch int, volume *Volume, settings Settings, list entries
 		if active == nil || len(active.stored) == 0 || volume != r.volume {
 			return
 		}
-		s.active, s.recipients = r.keys[active.name], len(active.best.recipients)
+		s.active = r.keys[active.name]
+		s.recipients = len(active.best.recipients)
 		for _, recipient := range settings.Recipients {
 			if !slices.Contains(active.best.recipients, recipient) && r.restored == nil {
 				s.warning = fmt.Sprintf("encryption.recipients lists %s, which cannot open the store's keys; "+
@@ -203,7 +216,8 @@ func (r *Ring) warnOfPlainUploads(ctx context.Context, settings Settings, epoch 
 		return err
 	}
 	r.update(epoch, func(s *state) {
-		if s.warning = ""; len(names) > 0 {
+		s.warning = ""
+		if len(names) > 0 {
 			s.warning = "the store has encryption keys, but this volume has no identity and uploads in the clear; " +
 				"set encryption.identity_file, or set encryption.decrypt_only if that is intended"
 		}

@@ -97,7 +97,9 @@ func (r *Ring) Other(store objstore.Store, prefix string) *Ring {
 	defer r.mu.Unlock()
 	other := New(Options{Store: store, Prefix: prefix, SharePrefix: prefix, Settings: r.settings})
 	if r.state.ids != nil {
-		other.ids, other.idsEpoch, other.idsRead = r.state.ids, other.epoch, time.Now()
+		other.ids = r.state.ids
+		other.idsEpoch = other.epoch
+		other.idsRead = time.Now()
 	}
 	return other
 }
@@ -107,8 +109,11 @@ func (r *Ring) withIdentities(ids identities) *Ring {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	other := New(Options{Store: r.bucket.store, Settings: r.settings})
-	other.bucket.dirs, other.known = r.bucket.dirs, maps.Clone(r.opened)
-	other.ids, other.idsEpoch, other.idsRead = ids, other.epoch, time.Now()
+	other.bucket.dirs = r.bucket.dirs
+	other.known = maps.Clone(r.opened)
+	other.ids = ids
+	other.idsEpoch = other.epoch
+	other.idsRead = time.Now()
 	return other
 }
 
@@ -181,7 +186,9 @@ func (r *Ring) problem() error {
 // Active implements [keyring.Keys]. It sends requests only until the key or a problem is known.
 func (r *Ring) Active(ctx context.Context) (key *keyring.Key, err error) {
 	decided := func() bool {
-		if key, err = nil, nil; !r.mustEncrypt() {
+		key = nil
+		err = nil
+		if !r.mustEncrypt() {
 			return true
 		}
 		if err = r.problem(); err == nil {
@@ -204,7 +211,8 @@ const (
 // Lookup implements [keyring.Keys].
 func (r *Ring) Lookup(ctx context.Context, name string) (key *keyring.Key, err error) {
 	decided := func() bool {
-		switch key = r.keys[name]; {
+		key = r.keys[name]
+		switch {
 		case key != nil:
 		case !r.settings.HasIdentity():
 			err = fmt.Errorf("%w: the data is encrypted, but the settings name no identity; "+
@@ -288,7 +296,8 @@ func (r *Ring) Status() Status {
 	s := Status{Encrypts: r.mustEncrypt(), DecryptOnly: r.settings.DecryptOnly, Problem: r.problem(), Since: r.state.since, Warning: r.state.warning}
 	s.Identities = strings.Join(r.state.ids.recipients(), ", ")
 	if s.Encrypts && s.Problem == nil && r.state.active != nil {
-		s.Key, s.NoRecoveryKey = r.state.active.Name(), r.state.recipients == 1
+		s.Key = r.state.active.Name()
+		s.NoRecoveryKey = r.state.recipients == 1
 	}
 	return s
 }
@@ -326,9 +335,12 @@ func (r *Ring) await(ctx context.Context, decided func() bool) (bool, error) {
 	var f *refresh
 	for finished, epoch := false, 0; ; {
 		r.mu.Lock()
-		ok, changed := decided(), r.changed
+		ok := decided()
+		changed := r.changed
 		if !ok && (f == nil || finished && epoch != r.epoch) { // a reload discards a refresh's result
-			f, finished, epoch = r.schedule(), false, r.epoch
+			f = r.schedule()
+			finished = false
+			epoch = r.epoch
 		}
 		r.mu.Unlock()
 		if ok {
@@ -358,7 +370,8 @@ func (r *Ring) schedule() *refresh {
 		return r.next
 	}
 	f := &refresh{done: make(chan struct{})}
-	if f.err = r.life.Err(); f.err != nil {
+	f.err = r.life.Err()
+	if f.err != nil {
 		close(f.done)
 		return f
 	}

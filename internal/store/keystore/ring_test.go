@@ -125,7 +125,8 @@ func TestLocalCopy(t *testing.T) {
 		f.stopped(f.mount(using(t, newIdentity(t)), disk), "missing from the store")
 		misplaced := f.mount(s, disk)
 		misplaced.Maintain(Volume{Root: disk, Misplaced: func() bool { return true }})
-		if must(t, misplaced.Refresh(t.Context())); len(f.store.Keys()) > 0 {
+		must(t, misplaced.Refresh(t.Context()))
+		if len(f.store.Keys()) > 0 {
 			t.Fatalf("wrote %q", f.store.Keys())
 		}
 		f.active(r)
@@ -150,7 +151,8 @@ func TestLookupIsRateLimited(t *testing.T) {
 			_, err := b.Lookup(t.Context(), unknown)
 			failsWith(t, err, "is missing from p/_keys/")
 		}
-		if lists, gets = f.store.Count("list")-lists, f.store.Count("get")-gets; lists != 1 || gets != 0 {
+		lists, gets = f.store.Count("list")-lists, f.store.Count("get")-gets
+		if lists != 1 || gets != 0 {
 			t.Errorf("%d LISTs and %d GETs", lists, gets)
 		}
 	})
@@ -190,7 +192,8 @@ func TestSharePrefix(t *testing.T) {
 		}
 		_, err := a.command(s).Add(t.Context(), recipient(other))
 		must(t, err)
-		if b.active(r); !bAlone.opens(using(t, other), key) {
+		b.active(r)
+		if !bAlone.opens(using(t, other), key) {
 			t.Error("the copy under the other prefix is outdated")
 		}
 	})
@@ -206,7 +209,8 @@ func TestKeyIsStoredBeforeUseAtNewLocation(t *testing.T) {
 		must(t, r.Refresh(t.Context()))
 		misplaced = false // take-ownership
 		key, err := r.Active(t.Context())
-		if must(t, err); !moved.opens(s, key) {
+		must(t, err)
+		if !moved.opens(s, key) {
 			t.Error("the active key is not in the store")
 		}
 	})

@@ -39,7 +39,8 @@ func (r *Ring) Verify(ctx context.Context) error {
 	}
 	result := make(chan error, 1)
 	r.mu.Lock()
-	s, objects := r.settings, maps.Clone(r.opened)
+	s := r.settings
+	objects := maps.Clone(r.opened)
 	if len(objects) == 0 || r.life.Err() != nil {
 		r.mu.Unlock()
 		<-r.verifying
@@ -76,7 +77,8 @@ type Rescued struct {
 // Unlike Add, Rescue accepts that, because the ring may have the last copy of the keys.
 func (r *Ring) Rescue(ctx context.Context) (result Rescued, err error) {
 	r.mu.Lock()
-	s, earlier := r.settings, maps.Clone(r.openers)
+	s := r.settings
+	earlier := maps.Clone(r.openers)
 	r.mu.Unlock()
 	if len(earlier) == 0 {
 		return result, errors.New("this daemon has opened no store key, so it has none to rescue")

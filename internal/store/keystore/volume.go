@@ -33,7 +33,8 @@ func (r *Ring) ReadCopy(ctx context.Context, root int) error {
 		}
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.used, r.copied = len(r.known) > 0, slices.Collect(maps.Keys(r.known))
+		r.used = len(r.known) > 0
+		r.copied = slices.Collect(maps.Keys(r.known))
 		return err
 	})
 }
@@ -66,7 +67,8 @@ func (r *Ring) writeCopy(root int) (err error) {
 func (r *Ring) Maintain(v Volume) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.volume, r.state.active = &v, nil // the key must be in the local copy before it is used
+	r.volume = &v
+	r.state.active = nil // the key must be in the local copy before it is used
 }
 
 // maintain is the part of a refresh that writes. It returns the keys that the store has afterwards.
@@ -144,13 +146,16 @@ func (r *Ring) Run(ctx context.Context) {
 	defer timer.Stop()
 	for interval, seen := minInterval, 0; ; {
 		r.mu.Lock()
-		changed, epoch, hasIdentity := r.changed, r.epoch, r.settings.HasIdentity()
+		changed := r.changed
+		epoch := r.epoch
+		hasIdentity := r.settings.HasIdentity()
 		r.mu.Unlock()
 		if seen != 0 && epoch != seen {
 			interval = minInterval
 			timer.Reset(interval)
 		}
-		seen, logged = epoch, r.logChange(logged)
+		seen = epoch
+		logged = r.logChange(logged)
 		select {
 		case <-ctx.Done():
 			return

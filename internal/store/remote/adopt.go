@@ -44,7 +44,8 @@ func (s Segment) AdoptFound(ctx context.Context, group *share.Group, partition s
 	if err != nil {
 		return s.Record, err
 	}
-	if s.Record, err = withUpload(group.Store, s.Record, s.Record.UploadID, held.Log.Metadata); err != nil {
+	s.Record, err = withUpload(group.Store, s.Record, s.Record.UploadID, held.Log.Metadata)
+	if err != nil {
 		return s.Record, fmt.Errorf("%w: %s: %w", share.ErrNotAdoptable, s.Key(), err)
 	}
 	switch {

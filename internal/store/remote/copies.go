@@ -182,7 +182,8 @@ func (c Copies) Replacement(ctx context.Context, rec marker.Record, own Conditio
 			continue
 		}
 		if other.Condition <= worst && own != Missing {
-			if other.Condition, err = c.Verify(ctx, other.Record); err != nil {
+			other.Condition, err = c.Verify(ctx, other.Record)
+			if err != nil {
 				return next, false, err
 			}
 		}

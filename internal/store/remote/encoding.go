@@ -161,7 +161,8 @@ func (o encodedObject) openLayers(ctx context.Context, read func(outer codec.Dec
 		if outer != nil {
 			d = nested{outer, d}
 		}
-		outer, storedSize = d, d.Size()
+		outer = d
+		storedSize = d.Size()
 	}
 	switch size := outer.Size(); {
 	case o.size != 0 && size != o.size:

@@ -126,8 +126,11 @@ func withUpload(store objstore.Store, rec marker.Record, id marker.UploadID, met
 	if IsEncrypted(theirs) != IsEncrypted(rec) {
 		return rec, fmt.Errorf("%w: only one of it and the segment's marker is encrypted", ErrMetadata)
 	}
-	rec.UploadID, rec.Flags, rec.IndexSize = id, theirs.Flags|marker.FlagShared, theirs.IndexSize
-	rec.Encoding, rec.StoredSize = theirs.Encoding, theirs.StoredSize
+	rec.UploadID = id
+	rec.Flags = theirs.Flags | marker.FlagShared
+	rec.IndexSize = theirs.IndexSize
+	rec.Encoding = theirs.Encoding
+	rec.StoredSize = theirs.StoredSize
 	return rec, nil
 }
 

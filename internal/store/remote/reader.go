@@ -78,7 +78,9 @@ func (r *Reader) open(ctx context.Context, store objstore.Store) (codec.Decoder,
 		if (errors.Is(err, ErrCorrupt) || err == nil && r.suspect.Load()) && !r.strict {
 			second := s.sidecarTable(ctx, r.store, store)
 			if d, invalid := o.openTable(ctx, second); invalid == nil {
-				decoder, table, err = d, second, nil
+				decoder = d
+				table = second
+				err = nil
 			}
 		}
 		if err == nil {
@@ -134,7 +136,8 @@ func (b *decodedBody) Read(p []byte) (n int, err error) {
 		return 0, b.err
 	}
 	n, b.err = b.content.Read(p[:min(int64(len(p)), b.left)])
-	switch b.left -= int64(n); {
+	b.left -= int64(n)
+	switch {
 	case b.left == 0 && b.err == nil:
 		b.err = io.EOF
 	case b.left > 0 && b.err == io.EOF:

@@ -52,7 +52,8 @@ func (s Segment) ServedSidecars(files map[string][]byte) (map[string][]byte, err
 	delete(served, snapshotSuffix)
 	if index, ok := served[txnIndexSuffix]; ok {
 		var err error
-		if served[txnIndexSuffix], err = s.Shift.TxnIndex(index); err != nil {
+		served[txnIndexSuffix], err = s.Shift.TxnIndex(index)
+		if err != nil {
 			return nil, fmt.Errorf("%w: %v", ErrSidecar, err)
 		}
 	}
@@ -104,7 +105,8 @@ func (o Original) Matches(digest marker.Digest) bool {
 
 // IsCopy reports whether r begins with a copy of the served bytes. An error is that of r.
 func (o Original) IsCopy(r io.Reader) (bool, error) {
-	hash, size := xxh3.New(), o.segment.Record.Size
+	hash := xxh3.New()
+	size := o.segment.Record.Size
 	n, err := io.CopyBuffer(hash, io.LimitReader(r, size), make([]byte, 1<<20))
 	return err == nil && n == size && o.Matches(hash.Sum128().Bytes()), err
 }

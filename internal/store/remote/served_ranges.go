@@ -90,7 +90,8 @@ func (r *servedRanges) find(ctx context.Context, store objstore.Store, batch, of
 		if size > maxWindow {
 			next = minWindow
 		}
-		start, window = start+size, window[min(size, int64(len(window))):]
+		start = start + size
+		window = window[min(size, int64(len(window))):]
 	}
 }
 

@@ -125,7 +125,9 @@ func parseSidecar(b []byte) ([]parsedSidecar, error) {
 		if len(directory) < sidecarEntry || len(directory) < sidecarEntry+int(directory[sidecarEntry-1]) {
 			return nil, fmt.Errorf("%w: its directory is truncated", ErrSidecar)
 		}
-		size, sum, end := le.Uint64(directory), le.Uint64(directory[8:]), sidecarEntry+int(directory[sidecarEntry-1])
+		size := le.Uint64(directory)
+		sum := le.Uint64(directory[8:])
+		end := sidecarEntry + int(directory[sidecarEntry-1])
 		suffix := string(directory[sidecarEntry:end])
 		directory = directory[end:]
 		switch {
@@ -178,7 +180,8 @@ func (c sidecarContent) ReadAt(p []byte, off int64) (n int, err error) {
 		}
 		want := min(int64(len(p)-n), f.Size-off)
 		got, err := f.R.ReadAt(p[n:n+int(want)], off)
-		if n += got; int64(got) < want {
+		n += got
+		if int64(got) < want {
 			if err == nil || errors.Is(err, io.EOF) {
 				err = io.ErrUnexpectedEOF // the file became shorter
 			}

@@ -79,7 +79,8 @@ func listSidecar(end []byte, size int64) (map[string]SidecarInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	infos, le := map[string]SidecarInfo{}, binary.LittleEndian
+	infos := map[string]SidecarInfo{}
+	le := binary.LittleEndian
 	for len(directory) > 0 {
 		if len(directory) < sidecarEntry || len(directory) < sidecarEntry+int(directory[sidecarEntry-1]) {
 			return nil, fmt.Errorf("%w: its directory is truncated", ErrSidecar)

@@ -38,7 +38,8 @@ func (v *verifiedBlocks) get(ctx context.Context, store objstore.Store, off, n i
 	if err != nil {
 		return nil, err
 	}
-	from, to := off-off%sumsBlock, min((off+n+sumsBlock-1)/sumsBlock*sumsBlock, v.Record.Size)
+	from := off - off%sumsBlock
+	to := min((off+n+sumsBlock-1)/sumsBlock*sumsBlock, v.Record.Size)
 	body, err := v.reader.getFrom(ctx, store, from, to-from)
 	if err != nil {
 		return nil, err
@@ -98,7 +99,8 @@ func (b *blockReader) Read(p []byte) (int, error) {
 		if _, err := b.sums.Check(b.at, block); err != nil {
 			return 0, fmt.Errorf("%w: %v", objstore.ErrChecksum, err)
 		}
-		b.ready, b.at = block[max(0, b.from-b.at):], b.at+int64(len(block))
+		b.ready = block[max(0, b.from-b.at):]
+		b.at = b.at + int64(len(block))
 	}
 	n := copy(p, b.ready)
 	b.ready = b.ready[n:]

@@ -73,7 +73,8 @@ func (s Segment) RebuildSums(ctx context.Context, store objstore.Store) (*segmen
 
 // copyTo writes the segment to w, and returns the digest of the bytes written, also with an error.
 func (r *Reader) copyTo(ctx context.Context, w io.Writer) (marker.Digest, error) {
-	s, hash := r.segment, xxh3.New()
+	s := r.segment
+	hash := xxh3.New()
 	for off := int64(0); off < s.Record.Size; off += verifyRange {
 		if err := copyRange(ctx, r, off, min(verifyRange, s.Record.Size-off), io.MultiWriter(w, hash)); err != nil {
 			return hash.Sum128().Bytes(), fmt.Errorf("read %s: %w", s.Key(), err)

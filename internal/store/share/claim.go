@@ -105,7 +105,8 @@ func (g *Group) claimRemaining(ctx context.Context, f sharekey.Folder, c claim) 
 // the claim's author from the store.
 func (g *Group) isOwn(ctx context.Context, f sharekey.Folder, c claim) (bool, error) {
 	g.mu.Lock()
-	known, begun := g.claims[f].number == c.number, g.clock.begun
+	known := g.claims[f].number == c.number
+	begun := g.clock.begun
 	g.mu.Unlock()
 	if known || c.modified.After(begun) || c.size <= 0 || c.size > MaxControlSize {
 		return known, nil

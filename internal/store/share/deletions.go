@@ -67,13 +67,15 @@ func (d *Deletions) Advance(ctx context.Context) (deleted int, next time.Time, e
 	steps.SetLimit(parallelReleases)
 	for key, p := range d.take() {
 		steps.Go(func() error {
-			again, err := time.Time{}, untilFailure.Err()
+			again := time.Time{}
+			err := untilFailure.Err()
 			if err == nil {
 				again, err = d.Group.Release(ctx, &p.r)
 			}
 			d.mu.Lock()
 			defer d.mu.Unlock()
-			p.due, p.running = again, false
+			p.due = again
+			p.running = false
 			if err == nil && again.IsZero() {
 				delete(d.all, key)
 				if p.r.Deleted {

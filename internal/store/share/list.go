@@ -75,7 +75,8 @@ func (c *contents) add(dir string, o objstore.Info) {
 		u.notices = append(u.notices, o)
 		return
 	case sharekey.Log:
-		u.log, u.stored = o.Size, o.Modified
+		u.log = o.Size
+		u.stored = o.Modified
 	case sharekey.Bad:
 		u.bad = true
 	case sharekey.Side:

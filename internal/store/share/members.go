@@ -86,7 +86,8 @@ func (g *Group) setOthers(dir string, others []string) {
 	now := g.time()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.dir, g.others = dir, others
+	g.dir = dir
+	g.others = others
 	switch {
 	case len(others) > 0:
 		g.aloneSince = time.Time{}

@@ -114,7 +114,9 @@ func (r *Roster) Refresh(ctx context.Context, g *Group, dir string, partitions [
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.members, r.previous, r.own = members, r.own, newPartitionSet(partitions)
+	r.members = members
+	r.previous = r.own
+	r.own = newPartitionSet(partitions)
 	return err
 }
 
@@ -163,7 +165,8 @@ func (r *Roster) replicas(g *Group, partition string) []string {
 func (r *Roster) StaggerDelay(g *Group, partition, stem string) time.Duration {
 	replicas := r.replicas(g, partition)
 	rank := func(volume string) uint64 { return xxh3.HashString(volume + "\n" + partition + "/" + stem) }
-	own, before := rank(g.Volume), 0
+	own := rank(g.Volume)
+	before := 0
 	for _, other := range replicas {
 		if cmp.Or(cmp.Compare(rank(other), own), cmp.Compare(other, g.Volume)) < 0 {
 			before++

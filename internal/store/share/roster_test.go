@@ -55,7 +55,8 @@ func TestTurnsAmongReplicas(t *testing.T) {
 		var turns []time.Duration
 		for j, b := range all[:3] {
 			turn := b.roster.StaggerDelay(b.Group, "t-0", fmt.Sprint(i))
-			if turns = append(turns, turn); turn == 0 {
+			turns = append(turns, turn)
+			if turn == 0 {
 				first[j]++
 			}
 		}

@@ -142,7 +142,8 @@ func (n *names) keys(b []byte, keys []string) []byte {
 // fromHex parses hexadecimal digits.
 func fromHex(digits string) (id uint64) {
 	for _, d := range []byte(digits) {
-		if d -= '0'; d > 9 {
+		d -= '0'
+		if d > 9 {
 			d -= 'a' - '0' - 10
 		}
 		id = id<<4 | uint64(d)

@@ -132,7 +132,8 @@ func failOnce(t *testing.T, n int, effect, needed bool) (failed bool) {
 	}
 	calls := 0
 	fail := func(_ context.Context, op, _ string) error {
-		if calls++; calls == n {
+		calls++
+		if calls == n {
 			failed = true
 			return objstore.ErrTransient
 		}

@@ -251,7 +251,8 @@ func (w *world) advance(i int) *turn {
 	r := &w.all[i]
 	if r.phase == has { // the broker deletes the segment
 		w.bury(i)
-		if r.left--; r.left == 0 {
+		r.left--
+		if r.left == 0 {
 			r.phase = rests
 			return w.delete(i, len(r.deletions)-1)
 		}
@@ -277,7 +278,8 @@ func (w *world) advance(i int) *turn {
 		v := volume{Group: g}
 		err = v.uploadAs(context.Background(), s, r.use.hold, false)
 	}
-	if r.calls = (calls{t.answers, t.parked}); t.parked != "" {
+	r.calls = (calls{t.answers, t.parked})
+	if t.parked != "" {
 		return t
 	}
 	r.calls = calls{}
@@ -316,7 +318,8 @@ func (w *world) delete(i, n int) *turn {
 	g, t := w.group(i, d.answers, d.attempt)
 	r := d.r
 	again, err := g.Release(context.Background(), &r)
-	switch d.calls = (calls{t.answers, t.parked}); {
+	d.calls = (calls{t.answers, t.parked})
+	switch {
 	case t.parked != "":
 	case err != nil:
 		panic(err) // no call fails here

@@ -44,7 +44,8 @@ func TestKeptForThePeriod(t *testing.T) {
 		w.after(time.Second)
 		w.want("old deleted 13-30") // before the next manifests
 		topics, _, err := w.catalog().Topics(t.Context())
-		if w.must(err); !topics[0].Deleted.Equal(deleted) || !topics[0].KeptUntil.Equal(deleted.Add(period)) {
+		w.must(err)
+		if !topics[0].Deleted.Equal(deleted) || !topics[0].KeptUntil.Equal(deleted.Add(period)) {
 			t.Errorf("deleted at %v and kept until %v, want %v and %v later", topics[0].Deleted, topics[0].KeptUntil, deleted, period)
 		}
 		w.after(settle)
@@ -279,7 +280,8 @@ func TestRestoreAndPlantLeaveItDeleted(t *testing.T) {
 		w.after(time.Second)
 		for _, ids := range []map[string]string{nil, {"t": oldID}} {
 			found, err := replica.Find(t.Context(), replica.Options{Volume: c.volume, Store: w.store, Prefix: prefix, SharePrefix: prefix, TopicIDs: ids}, []string{partition})
-			if w.must(err); found[0].Refused == "" {
+			w.must(err)
+			if found[0].Refused == "" {
 				t.Errorf("plant with the ids %v accepts the deleted topic", ids)
 			}
 		}

@@ -78,7 +78,8 @@ func (w *world) planAttach(j *judge, p *partition) *attachplan.Plan {
 		}
 		l, err = l.Retry(ctx)
 	}
-	if j.reports = reportsOf(l.Findings()); len(catalog.Losses(l.Findings())) > 0 {
+	j.reports = reportsOf(l.Findings())
+	if len(catalog.Losses(l.Findings())) > 0 {
 		return nil
 	}
 	part := attachplan.Partition{Replicas: []int32{1}, Start: int64(r.Start), End: int64(r.End), Aborts: r.Aborts, Commits: r.Commits}
@@ -105,7 +106,8 @@ func (w *world) prepareAttach(b *broker, plan *attachplan.Plan) {
 	})
 	result, err := mount.Prepare(w.t.Context(), plan, nil, func(int64, int64) {})
 	w.must(err)
-	if w.note("prepare: %+v", result); !result.Confirmed && !w.bucket.damaged {
+	w.note("prepare: %+v", result)
+	if !result.Confirmed && !w.bucket.damaged {
 		w.fault(unusedCopy, "the directory was not built: %+v", result)
 	}
 }

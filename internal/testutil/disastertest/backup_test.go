@@ -39,7 +39,8 @@ func (o *object) indexedStates() map[string]replicaState {
 	}
 	listed := map[string]bool{}
 	for _, p := range o.index.Partitions {
-		if listed[p.TopicID] = true; o.state != nil && p.Removed.IsZero() {
+		listed[p.TopicID] = true
+		if o.state != nil && p.Removed.IsZero() {
 			if r := o.state.replicas[p.Name]; r.replica != nil && r.replica.partition.topicID == p.TopicID {
 				states[p.TopicID] = r
 			}
@@ -67,7 +68,8 @@ func (j *judge) pieces(index *object, topicID string) (pieces []*object) {
 			}
 			o := *pack
 			var ok bool
-			if o.batches, ok = j.w.bucket.parse(pack.content[piece.Position:][:piece.Size]); !ok || o.batches[0].topicID != topicID {
+			o.batches, ok = j.w.bucket.parse(pack.content[piece.Position:][:piece.Size])
+			if !ok || o.batches[0].topicID != topicID {
 				j.w.fault(wrongRecords, "%s has bytes that no producer wrote to %s", pack.key, p.Name)
 				continue
 			}

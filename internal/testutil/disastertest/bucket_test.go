@@ -98,7 +98,8 @@ func (c client) Put(ctx context.Context, key string, body objstore.Body, options
 	k.objects[key], o.content = o, o.data
 	if s := c.user.w.settings; s != nil {
 		var err error
-		if o.content, err = s.decode(key, o.data, options.Metadata); err != nil {
+		o.content, err = s.decode(key, o.data, options.Metadata)
+		if err != nil {
 			c.user.w.t.Errorf("%s has written %s: %v", c.user.name, key, err)
 		}
 	}
@@ -117,7 +118,8 @@ func (c client) Put(ctx context.Context, key string, body objstore.Body, options
 		}
 	case strings.HasPrefix(name, "tail-"):
 		var err error
-		if o.index, err = tail.Decode(o.content); err == nil {
+		o.index, err = tail.Decode(o.content)
+		if err == nil {
 			o.indexed = o.indexedStates()
 		}
 		return err

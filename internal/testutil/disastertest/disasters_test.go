@@ -119,7 +119,8 @@ func (w *world) drill() {
 	}
 	b := &broker{w: w, name: fmt.Sprint("drill", len(w.brokers)), node: original.node, prefix: w.prefix, shares: original.shares, clone: true}
 	w.brokers = append(w.brokers, b)
-	if w.restoreAndStart(original, b); b.running() && !w.t.Failed() {
+	w.restoreAndStart(original, b)
+	if b.running() && !w.t.Failed() {
 		w.experiment(b)
 	}
 }
@@ -251,7 +252,8 @@ func (w *world) seedReplica() {
 	j := w.newJudge(b, refuseGaps)
 	j.seeding = true
 	topicIDs := map[string]string{}
-	if j.topicIDGiven = w.chance(50); j.topicIDGiven {
+	j.topicIDGiven = w.chance(50)
+	if j.topicIDGiven {
 		topicIDs[p.name[:strings.LastIndexByte(p.name, '-')]] = p.topicID
 	}
 	j.outcome = w.plant(b, p.name, topicIDs)

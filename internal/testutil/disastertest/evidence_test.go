@@ -196,7 +196,8 @@ func (e *evidence) reach(last func(*object) bool) uint64 {
 	byBase := func(a, b *object) int { return int(a.segment().base) - int(b.segment().base) }
 	for _, o := range slices.SortedFunc(slices.Values(e.usable), byBase) {
 		if s := o.segment(); (s.covers(from) || reached[s.base]) && s.end() <= e.agreed {
-			if reached[s.end()] = true; last(o) {
+			reached[s.end()] = true
+			if last(o) {
 				reach = max(reach, s.end())
 			}
 		}

@@ -40,7 +40,8 @@ func (w *world) run() {
 		events = append(events, event{3, w.damageBackup})
 	}
 	for range 6 + w.random.IntN(14) {
-		if w.apply(events); w.chance(rehearsals) {
+		w.apply(events)
+		if w.chance(rehearsals) {
 			w.apply([]event{{1, w.rehearse}})
 		}
 	}
@@ -169,7 +170,8 @@ func (w *world) settle() {
 			}
 		}
 		if inSync := p.inSync(); !slices.Contains(inSync, p.leader) {
-			if p.leader = nil; len(inSync) > 0 {
+			p.leader = nil
+			if len(inSync) > 0 {
 				p.elect(inSync[0])
 				w.note("%s leads %s in epoch %d", p.leader.name, p.name, p.epoch)
 			}

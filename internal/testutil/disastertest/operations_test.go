@@ -66,7 +66,8 @@ func (w *world) recreateTopic() {
 	}
 	p.deleted = true
 	w.note("delete %s", p.name)
-	if w.settle(); w.chance(50) {
+	w.settle()
+	if w.chance(50) {
 		w.cleanUp()
 	}
 	p = w.createTopic(p.name)

@@ -110,9 +110,11 @@ func (b *broker) readSegment(dir string, base uint64) recoveredSegment {
 	w, s := b.w, recoveredSegment{segment: segment{base: base}}
 	before := w.bucket.ledger()
 	data, err := b.read(dir, segmentFile(base, ".log"))
-	if s.err = err; err == nil {
+	s.err = err
+	if err == nil {
 		var ok bool
-		if s.batches, ok = w.bucket.parse(data); !ok || len(data) > 0 && s.batches[0].base != base {
+		s.batches, ok = w.bucket.parse(data)
+		if !ok || len(data) > 0 && s.batches[0].base != base {
 			w.fault(wrongRecords, "%s serves bytes that no producer wrote in %s at %d", b.name, dir, base)
 			w.t.FailNow()
 		}

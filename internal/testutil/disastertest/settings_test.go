@@ -98,7 +98,8 @@ func (s *settings) encodingOf(volume string) uint32 {
 	defer s.mu.Unlock()
 	encoding, ok := s.encodings[volume]
 	if !ok {
-		if encoding = s.random.Uint32N(4); s.alwaysEncrypt {
+		encoding = s.random.Uint32N(4)
+		if s.alwaysEncrypt {
 			encoding |= remote.Encrypted
 		}
 		s.encodings[volume] = encoding
@@ -168,7 +169,8 @@ func (s *settings) decode(key string, data []byte, metadata map[string]string) (
 			return nil, err
 		}
 	}
-	if s.uploads[encoding].Add(1); metadata["encoding"] != fmt.Sprint(encoding) {
+	s.uploads[encoding].Add(1)
+	if metadata["encoding"] != fmt.Sprint(encoding) {
 		return nil, fmt.Errorf("it has encoding %d, but the metadata %v", encoding, metadata)
 	}
 	return data, nil

@@ -50,7 +50,8 @@ func (k Kind) format() []string {
 func Mount(t testing.TB, kind Kind, size int64, options string) string {
 	t.Helper()
 	dir := t.TempDir()
-	image, point := filepath.Join(dir, "image"), filepath.Join(dir, "disk")
+	image := filepath.Join(dir, "image")
+	point := filepath.Join(dir, "disk")
 	if err := errors.Join(os.WriteFile(image, nil, 0o600), os.Truncate(image, size), os.Mkdir(point, 0o755)); err != nil {
 		t.Fatal(err)
 	}

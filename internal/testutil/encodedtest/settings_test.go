@@ -94,7 +94,8 @@ func TestReplicaThatCannotDecrypt(t *testing.T) {
 		b.store = c.store // it loses the key of the uploads that it has adopted
 		b.open()
 		for i := range sealed {
-			if c.do(c.read(i)); c.record(i).UploadID == a.record(i).UploadID {
+			c.do(c.read(i))
+			if c.record(i).UploadID == a.record(i).UploadID {
 				t.Errorf("segment %d was adopted without its key", i)
 			}
 			p, s := b.segment(i)
@@ -118,7 +119,8 @@ func TestReplicaThatCannotDecrypt(t *testing.T) {
 		b.open()
 		b.tierOut()
 		for i := range sealed {
-			if b.do(b.read(i)); b.record(i).UploadID != a.record(i).UploadID {
+			b.do(b.read(i))
+			if b.record(i).UploadID != a.record(i).UploadID {
 				t.Errorf("segment %d was uploaded again", i)
 			}
 		}
@@ -139,7 +141,8 @@ func (w *wiretap) Put(ctx context.Context, key string, body objstore.Body, optio
 		data, _ := io.ReadAll(body.Reader()) // the bytes before an error would have been sent too
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if w.sent = append(w.sent, data); w.down {
+		w.sent = append(w.sent, data)
+		if w.down {
 			return objstore.ErrTransient
 		}
 	}

@@ -43,14 +43,16 @@ type Server struct {
 
 // MinIO starts MinIO.
 func MinIO(t *testing.T) *Server {
-	dir, ports := t.TempDir(), freePorts(t, 1)
+	dir := t.TempDir()
+	ports := freePorts(t, 1)
 	env := []string{"MINIO_ROOT_USER=" + AccessKey, "MINIO_ROOT_PASSWORD=" + SecretKey, "MINIO_UPDATE=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_BROWSER=off"}
 	return start(t, ports[0], env, "minio", "server", "--address", fmt.Sprintf("127.0.0.1:%d", ports[0]), dir)
 }
 
 // SeaweedFS starts a master, a volume server, a filer and the S3 gateway in one process.
 func SeaweedFS(t *testing.T) *Server {
-	dir, ports := t.TempDir(), freePorts(t, 8)
+	dir := t.TempDir()
+	ports := freePorts(t, 8)
 	args := []string{
 		"server", "-dir=" + dir, "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-master.peers=none",
 		"-master.volumeSizeLimitMB=64", "-volume.max=2000", "-volume.preStopSeconds=0", "-s3", "-s3.port.iceberg=0",
@@ -74,7 +76,8 @@ func removeSockets(ports []int) {
 
 // Rclone starts `rclone serve s3` on a local directory.
 func Rclone(t *testing.T) *Server {
-	dir, ports := t.TempDir(), freePorts(t, 1)
+	dir := t.TempDir()
+	ports := freePorts(t, 1)
 	return start(t, ports[0], nil, "rclone", "serve", "s3", "--addr", fmt.Sprintf("127.0.0.1:%d", ports[0]), "--auth-key", AccessKey+","+SecretKey, dir)
 }
 
@@ -164,7 +167,8 @@ func (s *Server) send(service, method, path, body string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	sha, sum := sha256.Sum256([]byte(body)), md5.Sum([]byte(body))
+	sha := sha256.Sum256([]byte(body))
+	sum := md5.Sum([]byte(body))
 	hash := hex.EncodeToString(sha[:])
 	req.Header.Set("X-Amz-Content-Sha256", hash)
 	req.Header.Set("Content-Md5", base64.StdEncoding.EncodeToString(sum[:]))

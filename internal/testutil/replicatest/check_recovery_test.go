@@ -75,7 +75,8 @@ func TestRecoveryCost(t *testing.T) {
 		a.must(err)
 		costs = append(costs, requests()-before)
 	}
-	if t.Log(costs); costs[2] != costs[0] || costs[0] > 15 {
+	t.Log(costs)
+	if costs[2] != costs[0] || costs[0] > 15 {
 		t.Errorf("with one, two and three volumes, the test needs %v requests", costs)
 	}
 }

@@ -181,7 +181,8 @@ func TestRepairEndsDuringSwitch(t *testing.T) {
 		c, good := withOtherCopy(t)
 		steps := 0
 		_, err := c.repair(func(string) error {
-			if steps++; steps > last {
+			steps++
+			if steps > last {
 				return killed
 			}
 			return nil

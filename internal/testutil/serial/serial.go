@@ -58,7 +58,8 @@ func Lock(t testing.TB, step Step) {
 }
 
 func lock(step Step) (unlock func(), err error) {
-	path, how := mountNamespace, unix.LOCK_EX
+	path := mountNamespace
+	how := unix.LOCK_EX
 	switch step {
 	case Unmount:
 		how = unix.LOCK_SH

@@ -23,7 +23,8 @@ func Segment(r *rand.Rand, start uint64, old bool, sizes ...int) (log, index []b
 	for i, size := range sizes {
 		offset := start + uint64(i)
 		if len(log)-indexed > 4096 {
-			index, indexed = be.AppendUint32(be.AppendUint32(index, uint32(i)), uint32(len(log))), len(log)
+			index = be.AppendUint32(be.AppendUint32(index, uint32(i)), uint32(len(log)))
+			indexed = len(log)
 		}
 		value := make([]byte, size)
 		copy(value, segmenttest.Payload(offset, min(size, 4096)))
@@ -62,7 +63,8 @@ func Served(log []byte, shift uint16) []byte {
 	log = slices.Clone(log)
 	for rest := log; len(rest) > 0; {
 		batch := rest[:12+be.Uint32(rest[8:])]
-		if rest = rest[len(batch):]; batch[16] == 2 {
+		rest = rest[len(batch):]
+		if batch[16] == 2 {
 			be.PutUint32(batch[12:], 0)
 			be.PutUint64(batch[43:], uint64(ProducerID(int64(be.Uint64(batch[43:])), shift)))
 			be.PutUint32(batch[17:], crc32.Checksum(batch[21:], crc32.MakeTable(crc32.Castagnoli)))

@@ -76,7 +76,7 @@ func registerFacts(a *analysis.Analyzer) {
 }
 
 func all() []*analysis.Analyzer {
-	checks := slices.Clone(vet.Suite)
+	checks := append(slices.Clone(vet.Suite), packedSteps)
 	for _, a := range slices.Concat(simple.Analyzers, staticcheck.Analyzers, stylecheck.Analyzers, []*lint.Analyzer{unusedCode}) {
 		if !a.Doc.NonDefault {
 			obeyIgnore(a.Analyzer)

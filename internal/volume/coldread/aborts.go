@@ -98,7 +98,8 @@ func (r FailedRead) underTLS() bool {
 // kernel's cached attributes of the file before it fails the READ, and keep them invalid while
 // Pending is true. When ctx is done, the abort is left to the next daemon.
 func (a *Aborts) ReadFailed(ctx context.Context, serves func(name string) bool, r FailedRead) bool {
-	tid, file := r.Thread, r.File
+	tid := r.Thread
+	file := r.File
 	if tid == 0 || !serves(nameOf(tid)) || !r.underTLS() {
 		return false
 	}
@@ -200,7 +201,8 @@ func awaitWriters(ctx context.Context, tid uint32) {
 		} else if c := callOf(tid); c.kind == hiddenCall || time.Since(began) > pollWithin {
 			return // the thread has ended, or is a request handler
 		} else if c.kind == pollCall {
-			epoll, writers = c.fd, parseWriters(fdInfo(tid, c.fd))
+			epoll = c.fd
+			writers = parseWriters(fdInfo(tid, c.fd))
 		}
 		if writers != nil && len(writers) == 0 {
 			return

@@ -67,7 +67,8 @@ func TestAbortLastsUntilTheConnectionIsGone(t *testing.T) {
 
 	limited, cancel := context.WithTimeout(t.Context(), 20*abortPoll)
 	defer cancel()
-	if awaitWriters(limited, tid); limited.Err() == nil {
+	awaitWriters(limited, tid)
+	if limited.Err() == nil {
 		t.Error("the abort has ended while its connection may still send")
 	}
 	table, err := session.NewTable()

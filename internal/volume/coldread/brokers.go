@@ -116,7 +116,8 @@ func (s *startups) opened(tid uint32, o Opening, serving fileStamp, now time.Tim
 		b.segments++
 	}
 	if !b.loading { // until now, a previous process may still have been exiting
-		b.loading, b.stamp = !o.UsedFirst, serving
+		b.loading = !o.UsedFirst
+		b.stamp = serving
 	}
 	s.progress(p, b, now)
 }
@@ -285,7 +286,8 @@ func (s *startups) list(now time.Time) (all []Startup) {
 	defer s.mu.Unlock()
 	s.forgetExited()
 	for p, b := range s.brokers {
-		if s.endStalled(p, b, now); b.phase == ongoing {
+		s.endStalled(p, b, now)
+		if b.phase == ongoing {
 			all = append(all, Startup{PID: p.pid, Since: b.began, Segments: b.segments, Bytes: b.bytes})
 		}
 	}
@@ -302,7 +304,8 @@ func (s *startups) startupOf(tid uint32, now time.Time) (process, *broker) {
 	if !ok || b == nil {
 		return p, nil
 	}
-	if s.endStalled(p, b, now); b.phase != ongoing {
+	s.endStalled(p, b, now)
+	if b.phase != ongoing {
 		return p, nil
 	}
 	return p, b
@@ -376,7 +379,8 @@ func (s *startups) forgetExited() {
 // the results are cached for a second. The caller holds mu.
 func (s *startups) processOf(tid uint32, now time.Time) (process, bool) {
 	if s.threads == nil || now.Sub(s.since) > time.Second || now.Before(s.since) {
-		s.threads, s.since = map[uint32]process{}, now
+		s.threads = map[uint32]process{}
+		s.since = now
 	}
 	p, ok := s.threads[tid]
 	if !ok {

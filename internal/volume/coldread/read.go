@@ -47,7 +47,9 @@ func (r *coldRead) getBytes(ctx context.Context) (err error) {
 
 // run waits for as long as the reading thread is allowed to.
 func (r *coldRead) run(ctx context.Context) error {
-	p, tid, backfill := r.p, r.tid, r.Backfill
+	p := r.p
+	tid := r.tid
+	backfill := r.Backfill
 	r.Object.Cold = func() bool { return p.readsOnce(tid) || backfill != nil && backfill() }
 	serves, isLookup := r.forClient()
 	if serves && !(isLookup && p.mustNotFail(r.Segment, tid, true)) {
@@ -65,7 +67,8 @@ func (r *coldRead) run(ctx context.Context) error {
 // serveOther waits for a READ that is neither a lookup nor a send. If it was read-ahead for a lookup, the
 // kernel requests the lookup's page again after an error.
 func (r *coldRead) serveOther(ctx context.Context) error {
-	p, tid := r.p, r.tid
+	p := r.p
+	tid := r.tid
 	if err := r.Segment.recentError(r.Off, len(r.Buf)); err != nil && !p.mustNotFail(r.Segment, tid, true) {
 		return err
 	}

@@ -41,7 +41,8 @@ func (r *coldRead) send(ctx context.Context) error {
 	if r.cached {
 		return nil
 	}
-	p, began := r.p, time.Now()
+	p := r.p
+	began := time.Now()
 	err := r.Segment.recentError(r.Off, len(r.Buf))
 	if IsFinal(err) {
 		r.recoverFile(0, 0)
@@ -98,7 +99,8 @@ func (r *coldRead) tryWithin(ctx context.Context, budget time.Duration) error {
 // latency of a slow store. Further retries do not, because the sends of other network threads wait behind
 // theirs.
 func (r *coldRead) sendBudget(repeated bool, now time.Time) time.Duration {
-	p, earlier := r.p, r.earlierSend(now)
+	p := r.p
+	earlier := r.earlierSend(now)
 	switch {
 	case p.opt.Cache.Throttled() || !p.storeResponds():
 		return 0

@@ -20,7 +20,8 @@ type shortage struct {
 // HandlerShortage returns the number of Kafka's request handlers if they have recently been too few for
 // the lookups of evicted data. It returns 0 otherwise, and as soon as the broker has more of them.
 func (p *Policy) HandlerShortage() (handlers int) {
-	t, now := &p.threads, time.Now()
+	t := &p.threads
+	now := time.Now()
 	t.mu.Lock()
 	s := t.shortage
 	t.mu.Unlock()

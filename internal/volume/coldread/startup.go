@@ -133,7 +133,8 @@ func (p *Policy) readsOnce(tid uint32) bool {
 // mayBeStartup reports whether a broker's startup may depend on a read that has timed out. See
 // mustNotFail for hasSlot.
 func (p *Policy) mayBeStartup(s *Segment, tid uint32, hasSlot bool) bool {
-	startups, now := p.current(), time.Now()
+	startups := p.current()
+	now := time.Now()
 	if startups.isStarting(tid, now) {
 		return hasSlot || p.mustBeStartup(s, tid)
 	}

@@ -99,7 +99,8 @@ func TestStartAfterHoursWithTheMetadata(t *testing.T) {
 		t.Error("the start of the partitions does not count")
 	}
 	s.wrote(self(), now)
-	if s.open(Opening{}, now); s.isStarting(self(), now) {
+	s.open(Opening{}, now)
+	if s.isStarting(self(), now) {
 		t.Error("it starts once more")
 	}
 }
@@ -142,7 +143,8 @@ func TestReadsOfAStartMustNotFail(t *testing.T) {
 			t.Errorf("%s: another process waits for the start", tc.kind)
 		}
 		neverOpened := tc.kind == layout.Iggy && tc.of == &other // keeps waiting even after the startup
-		if p.Wrote(self()); p.mustNotFail(tc.of, self(), true) != neverOpened {
+		p.Wrote(self())
+		if p.mustNotFail(tc.of, self(), true) != neverOpened {
 			t.Errorf("%s: it waits after its start: %v", tc.kind, !neverOpened)
 		}
 	}
@@ -218,7 +220,8 @@ func TestNewBrokerIsKnownByItsName(t *testing.T) {
 	if !p.mustNotFail(&s, self(), false) {
 		t.Error("the server's first read fails")
 	}
-	if p.created++; p.mustNotFail(&s, self(), false) {
+	p.created++
+	if p.mustNotFail(&s, self(), false) {
 		t.Error("a server that may serve already is taken for one that starts")
 	}
 }
@@ -240,7 +243,8 @@ func TestStartsOutliveATakeover(t *testing.T) {
 	third.open(Opening{}, now)
 	third.wrote(self(), now)
 	last := newStarts(table)
-	if last.open(Opening{}, now); last.active.Load() != 0 {
+	last.open(Opening{}, now)
+	if last.active.Load() != 0 {
 		t.Error("it starts once more")
 	}
 	p, err := processOfThread(self())

@@ -83,7 +83,8 @@ func parseCall(line string) call {
 		}
 		words[i] = int64(word)
 	}
-	number, args := words[0], words[1:]
+	number := words[0]
+	args := words[1:]
 	switch number {
 	case unix.SYS_SENDFILE:
 		return call{kind: sendCall, fd: args[1], off: -1, size: args[3]}

@@ -164,7 +164,9 @@ func (t *threads) sample(now time.Time) {
 			stuck[thread] = c
 		}
 	}
-	t.calls, t.stuck, t.sampled = calls, stuck, now
+	t.calls = calls
+	t.stuck = stuck
+	t.sampled = now
 }
 
 // relist lists the threads again, and forgets those that have exited. The caller holds t.sampling.

@@ -102,7 +102,8 @@ func (w *workers) wait(owner, tid uint32, segment *Segment, maxWaiting int, now 
 }
 
 func countDown[K comparable](counts map[K]int, key K) {
-	if counts[key]--; counts[key] <= 0 {
+	counts[key]--
+	if counts[key] <= 0 {
 		delete(counts, key)
 	}
 }

@@ -39,7 +39,8 @@ func TestWorkers(t *testing.T) {
 	for _, done := range ends {
 		done()
 	}
-	if w.forgetIdle(begun.Add(slowResponse + slowFor + time.Second)); len(w.rings) != 0 {
+	w.forgetIdle(begun.Add(slowResponse + slowFor + time.Second))
+	if len(w.rings) != 0 {
 		t.Errorf("nobody waits any more, but %v is known", w.rings)
 	}
 	if got := ringOf(uint32(os.Getpid())); got != uint32(os.Getpid()) && got != thread {

@@ -125,7 +125,8 @@ func (c *Collector) Collect(ctx context.Context, due []Tombstone) (int, error) {
 // candidates returns the tombstones whose objects the volume no longer needs, and postpones the
 // others. The catalog must be read before the queue; see the package documentation.
 func (c *Collector) candidates(due []Tombstone) (ready []candidate) {
-	q, usage := c.opt.Queue, c.opt.Catalog.Usage(Records(due))
+	q := c.opt.Queue
+	usage := c.opt.Catalog.Usage(Records(due))
 	for _, t := range due {
 		if !q.unchanged(t) {
 			continue

@@ -113,7 +113,8 @@ func (c *Collector) FinalKeys(ctx context.Context, v Drained) (keys []string, un
 	}
 	slices.Sort(manifests)
 	keys = slices.Clone(manifests)
-	owner, heartbeat := storefmt.OwnerKey(v.Prefix, v.Name), storefmt.HeartbeatKey(v.Prefix, v.Name, v.Epoch)
+	owner := storefmt.OwnerKey(v.Prefix, v.Name)
+	heartbeat := storefmt.HeartbeatKey(v.Prefix, v.Name, v.Epoch)
 	var backup []objstore.Info
 	errStop := errors.New("stop the listing")
 	err = objstore.EachPage(ctx, c.opt.Store, storefmt.JoinKey(v.Prefix, v.Name)+"/", func(page []objstore.Info) error {
@@ -143,7 +144,9 @@ func (c *Collector) FinalKeys(ctx context.Context, v Drained) (keys []string, un
 	if err != nil {
 		return nil, "", err
 	}
-	if keys, unknown = append(keys, own...), cmp.Or(unknown, other); unknown == "" {
+	keys = append(keys, own...)
+	unknown = cmp.Or(unknown, other)
+	if unknown == "" {
 		keys = append(keys, heartbeat)
 	}
 	return append(keys, owner), unknown, nil

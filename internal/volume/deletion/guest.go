@@ -14,7 +14,8 @@ import (
 func (c *Collector) LeaveAsGuest(ctx context.Context, groups []string) (err error) {
 	last := map[string]bool{}
 	for _, dir := range slices.Compact(slices.Sorted(slices.Values(groups))) {
-		if last[dir], err = c.opt.Group.Leave(ctx, dir); err != nil {
+		last[dir], err = c.opt.Group.Leave(ctx, dir)
+		if err != nil {
 			return fmt.Errorf("leave the group %s: %w", dir, err)
 		}
 	}

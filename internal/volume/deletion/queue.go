@@ -166,7 +166,8 @@ func (q *Queue) unchanged(listed Tombstone) bool {
 func (q *Queue) postpone(listed Tombstone, backoff time.Duration, blocked bool) {
 	q.update(listed.name, func(t *Tombstone) {
 		if t.Due.Equal(listed.Due) {
-			t.Due, t.blocked = time.Now().Add(min(max(q.opt.Grace, time.Second), backoff)), blocked
+			t.Due = time.Now().Add(min(max(q.opt.Grace, time.Second), backoff))
+			t.blocked = blocked
 		}
 	})
 }
@@ -178,7 +179,8 @@ func (q *Queue) Unblock() {
 	defer q.mu.Unlock()
 	for _, t := range q.tombstones {
 		if t.blocked {
-			t.blocked, t.Due = false, time.Now()
+			t.blocked = false
+			t.Due = time.Now()
 		}
 	}
 	q.Wake()

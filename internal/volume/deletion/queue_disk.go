@@ -19,7 +19,8 @@ import (
 // A tombstone that contains a marker may be the inode of a remote segment that the broker unlinked
 // and still has open. Load calls found for each such inode.
 func (q *Queue) Load(found func(inode handle.Handle, rec marker.Record)) error {
-	dir, grace := q.opt.Dir, q.opt.Grace
+	dir := q.opt.Dir
+	grace := q.opt.Grace
 	names, err := sys.Names(dir)
 	if err != nil {
 		return err
@@ -39,7 +40,8 @@ func (q *Queue) Load(found func(inode handle.Handle, rec marker.Record)) error {
 		t := Tombstone{name: name, Record: rec, Due: now.Add(grace - min(max(age, 0), grace))}
 		if rec, err := marker.Read(dir, name); err == nil {
 			if inode, err := handle.At(dir, name); err == nil {
-				t.Record, t.inode = rec, inode
+				t.Record = rec
+				t.inode = inode
 				found(inode, rec)
 			}
 		}

@@ -22,7 +22,8 @@ func (c *Collector) backupKeys(ctx context.Context, v Drained, listed []objstore
 		case err == nil && x.Volume == v.ID, errors.Is(err, objstore.ErrNotFound):
 			keys = append(keys, o.Key)
 		case err == nil, errors.Is(err, tail.ErrCorrupt), errors.Is(err, tail.ErrNewer), errors.Is(err, objstore.ErrArchived):
-			foreign[at], other = true, o.Key
+			foreign[at] = true
+			other = o.Key
 		default:
 			return nil, "", err
 		}

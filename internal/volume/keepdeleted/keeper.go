@@ -164,9 +164,11 @@ func (k *Keeper) RetainAll() (release func()) {
 // broker would take the log directory offline otherwise. Sync then tries again.
 func (k *Keeper) Keep(m *storefmt.FinalManifest, rename func() error) error {
 	id := k.opt.Volume.Identity()
-	m.Volume, m.Home = id.ID, storefmt.JoinKey(k.opt.Prefix, id.Name)
+	m.Volume = id.ID
+	m.Home = storefmt.JoinKey(k.opt.Prefix, id.Name)
 	m.Removed = time.Now().Round(0) // without the monotonic reading, as after a restart
-	m.Until, m.Manifest.Written = m.Removed.Add(k.opt.Period), m.Removed
+	m.Until = m.Removed.Add(k.opt.Period)
+	m.Manifest.Written = m.Removed
 	e := &entry{id: marker.NewIncarnation(), manifest: m}
 	saveErr := k.save(e.id, m)
 	if err := rename(); err != nil {
@@ -175,7 +177,8 @@ func (k *Keeper) Keep(m *storefmt.FinalManifest, rename func() error) error {
 		}
 		return err
 	}
-	if e.saved = saveErr == nil; !e.saved {
+	e.saved = saveErr == nil
+	if !e.saved {
 		k.opt.Log.Error("cannot persist the manifest of a removed partition; retrying", "partition", m.Manifest.Path, "err", saveErr, alert.Event())
 	}
 	k.opt.Log.Info("the broker has removed a partition; its objects are kept in case the topic was deleted",

@@ -87,11 +87,15 @@ func (p *pass) markMoved(ctx context.Context, e *entry, uploaded uint64) error {
 	if m.Moved && !covered {
 		return nil
 	}
-	if m.Moved = true; covered {
+	m.Moved = true
+	if covered {
 		if err := p.opt.Volume.Tombstone(&m.Manifest); err != nil {
 			return err
 		}
-		m.Manifest.Records, m.Manifest.Registry, m.Manifest.Empty, m.Manifest.Next = nil, nil, nil, m.LogStart
+		m.Manifest.Records = nil
+		m.Manifest.Registry = nil
+		m.Manifest.Empty = nil
+		m.Manifest.Next = m.LogStart
 	}
 	e.stored = false // unknown if the PUT fails
 	if err := p.put(ctx, e.id, &m); err != nil {

@@ -112,7 +112,8 @@ func (p *pass) sync(ctx context.Context, e *entry) error {
 	key, putErr := keyring.ActiveName(ctx, p.opt.Store)
 	if putErr == nil && (!e.stored || key != e.storedKey) {
 		putErr = p.put(ctx, e.id, &m)
-		e.stored, e.storedKey = putErr == nil, key
+		e.stored = putErr == nil
+		e.storedKey = key
 	}
 	return errors.Join(saveErr, putErr)
 }
@@ -165,7 +166,8 @@ func (p *pass) adopt(ctx context.Context) error {
 		known[e.id] = true
 	}
 	var missing []objstore.Info
-	prefix, name := p.opt.Prefix, p.opt.Volume.Identity().Name
+	prefix := p.opt.Prefix
+	name := p.opt.Volume.Identity().Name
 	err := objstore.EachPage(ctx, p.opt.Store, storefmt.FinalManifestPrefix(prefix, name), func(page []objstore.Info) error {
 		for _, o := range page {
 			if id, ok := storefmt.ParseFinalManifestKey(prefix, name, o.Key); ok && !known[id] {
@@ -195,7 +197,9 @@ func (p *pass) adopt(ctx context.Context) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.listed, p.damaged, p.keyMissing = true, nil, false
+	p.listed = true
+	p.damaged = nil
+	p.keyMissing = false
 	return nil
 }
 

@@ -137,13 +137,15 @@ func (m *Manager) claimMissing(ctx context.Context, f force) error {
 // store.volume was kept, or two brokers have the same settings. An operator can give the name to
 // this volume unless the other one is running. The other volume's keys are never reused.
 func (m *Manager) claimName(ctx context.Context, owner storefmt.Owner, f force) error {
-	running, last := false, "last claimed by a tierfs version that wrote no heartbeats"
+	running := false
+	last := "last claimed by a tierfs version that wrote no heartbeats"
 	if owner.WritesHeartbeats {
 		age, none, err := m.heartbeatAge(ctx, owner.Epoch)
 		if err != nil {
 			return err
 		}
-		running, last = !none && age <= storefmt.HeartbeatTimeout, "its last heartbeat is "+age.Round(time.Second).String()+" old"
+		running = !none && age <= storefmt.HeartbeatTimeout
+		last = "its last heartbeat is " + age.Round(time.Second).String() + " old"
 		if none {
 			last = "it has no heartbeat"
 		}

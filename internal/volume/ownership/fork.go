@@ -42,7 +42,8 @@ func (m *Manager) OwnIncarnation(rec marker.Record) (marker.Incarnation, error) 
 	if _, ok := registry.Get(inc); ok {
 		return inc, nil
 	}
-	reg.Prefix, reg.Apart = storefmt.PartitionKey(m.opt.Location.Prefix, m.name, reg.Path, inc), false
+	reg.Prefix = storefmt.PartitionKey(m.opt.Location.Prefix, m.name, reg.Path, inc)
+	reg.Apart = false
 	return inc, registry.Put("renew:registry", inc, reg)
 }
 

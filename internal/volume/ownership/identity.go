@@ -64,7 +64,9 @@ func (m *Manager) loadIdentity() error {
 	case m.opt.Name != "" && m.opt.Name != id.Name:
 		return fmt.Errorf("store.volume is %q, but this volume was created as %q; its name cannot change", m.opt.Name, id.Name)
 	}
-	m.name, m.shares, m.state.Name = id.Name, id.Shares, id.Name
+	m.name = id.Name
+	m.shares = id.Shares
+	m.state.Name = id.Name
 	return m.setIdentity(id)
 }
 
@@ -91,7 +93,8 @@ func (m *Manager) generateIdentity() (id backing.Identity, err error) {
 	case used:
 		return id, fmt.Errorf("%s/%s is missing, and %[1]s/partitions is not empty; restore it from a backup", backing.StateDir, backing.VolumeFile)
 	}
-	id.ID, id.Shares = randomHex(16), true
+	id.ID = randomHex(16)
+	id.Shares = true
 	id.Name = cmp.Or(m.opt.Name, id.ID)
 	if !id.Valid() {
 		return id, fmt.Errorf("store.volume %q: use up to 63 letters, digits, '.', '_' and '-', starting with a letter or digit", id.Name)
@@ -114,14 +117,17 @@ func (m *Manager) loadEpoch() error {
 func (m *Manager) setEpoch(epoch uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.state.Epoch, m.state.Nonce = epoch, randomHex(8)
+	m.state.Epoch = epoch
+	m.state.Nonce = randomHex(8)
 }
 
 // saveEpoch persists next with this mount's epoch and nonce, as the named step. It keeps the saved
 // serial number, and the saved location unless next has one.
 func (m *Manager) saveEpoch(step string, next backing.Epoch) error {
 	s := m.snapshot()
-	next.Epoch, next.Nonce, next.Serial = s.Epoch, s.Nonce, s.saved.Serial
+	next.Epoch = s.Epoch
+	next.Nonce = s.Nonce
+	next.Serial = s.saved.Serial
 	next.Location = cmp.Or(next.Location, s.saved.Location)
 	return m.opt.Step(step, func() error { return m.writeEpoch(next) })
 }

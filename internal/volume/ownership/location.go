@@ -34,7 +34,8 @@ func (m *Manager) checkLocation(ctx context.Context, f force) error {
 	if err := m.resumeFork(ctx); err != nil {
 		return err
 	}
-	recorded, now := m.snapshot().saved.Location, m.opt.Location
+	recorded := m.snapshot().saved.Location
+	now := m.opt.Location
 	if recorded == nil {
 		return m.inferLocation(ctx, f)
 	}
@@ -46,7 +47,8 @@ func (m *Manager) checkLocation(ctx context.Context, f force) error {
 			return m.fork(ctx, *recorded, f)
 		}
 	}
-	now.URL, now.Shared = cmp.Or(now.URL, recorded.URL), cmp.Or(now.Shared, recorded.Shared)
+	now.URL = cmp.Or(now.URL, recorded.URL)
+	now.Shared = cmp.Or(now.Shared, recorded.Shared)
 	now.Heartbeats = recorded.Heartbeats
 	m.location = &now
 	return nil

@@ -61,7 +61,8 @@ func TestStoreRequestsBlockOnlyChecks(t *testing.T) {
 		go func() { first <- m.Heartbeat(t.Context()) }()
 		canceled, cancel := context.WithCancel(t.Context())
 		cancel()
-		if synctest.Wait(); !errors.Is(m.Check(canceled), context.Canceled) {
+		synctest.Wait()
+		if !errors.Is(m.Check(canceled), context.Canceled) {
 			t.Error("a second check did not end with its context")
 		}
 		if err := m.Err(); err == nil || errors.Is(err, ErrNotOwner) {

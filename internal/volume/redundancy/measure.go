@@ -100,7 +100,8 @@ func measure(ctx context.Context, store objstore.Store, volume string, own windo
 	}
 	heads := &lastHead{store: store}
 	misaligned, twinBytes, err := withoutTwins(ctx, heads, misaligned)
-	if m.storedBytes += twinBytes; err != nil || len(misaligned) == 0 {
+	m.storedBytes += twinBytes
+	if err != nil || len(misaligned) == 0 {
 		return m, err
 	}
 	newest := newestOf(misaligned)
@@ -116,7 +117,8 @@ func measure(ctx context.Context, store objstore.Store, volume string, own windo
 		return m, nil
 	}
 	var other bool
-	switch m.cause, other = diagnose(ours, misaligned); {
+	m.cause, other = diagnose(ours, misaligned)
+	switch {
 	case other:
 		m.outlier, err = referrer(ctx, store, newest.refs[0])
 	case m.cause == Replica:
@@ -136,7 +138,8 @@ func withoutTwins(ctx context.Context, heads *lastHead, uploads []upload) (rest 
 	var twins []upload
 	for _, u := range uploads {
 		if u.start == u.within.Start {
-			twins, size = append(twins, u), size+u.log.Size
+			twins = append(twins, u)
+			size = size + u.log.Size
 		} else {
 			rest = append(rest, u)
 		}
@@ -175,8 +178,10 @@ func (h *lastHead) head(ctx context.Context, key string) (objstore.Info, error) 
 
 // listUploads lists the uploads that begin within a segment of the window, in ascending order.
 func listUploads(ctx context.Context, store objstore.Store, own window) ([]upload, error) {
-	group, dir := sharekey.DirOf(own[0].key), partitionPrefix(own[0].key)
-	after, last := dir+segment.Stem(own[0].Start), dir+segment.Stem(own[len(own)-1].End)
+	group := sharekey.DirOf(own[0].key)
+	dir := partitionPrefix(own[0].key)
+	after := dir + segment.Stem(own[0].Start)
+	last := dir + segment.Stem(own[len(own)-1].End)
 	prefix := after // as long as possible, because some stores cannot start a listing at a key
 	for !strings.HasPrefix(last, prefix) {
 		prefix = prefix[:len(prefix)-1]
@@ -242,10 +247,12 @@ func diagnose(ours map[uint64]upload, misaligned []upload) (cause Cause, other b
 		ownBytes, otherBytes int64
 	)
 	for _, u := range misaligned {
-		ownRefs, otherRefs = max(ownRefs, len(ours[u.within.Start].refs)), max(otherRefs, len(u.refs))
+		ownRefs = max(ownRefs, len(ours[u.within.Start].refs))
+		otherRefs = max(otherRefs, len(u.refs))
 		otherBytes += u.log.Size
 	}
-	first, last := misaligned[0].within.Start, misaligned[len(misaligned)-1].within.Start
+	first := misaligned[0].within.Start
+	last := misaligned[len(misaligned)-1].within.Start
 	for start, u := range ours {
 		if first <= start && start <= last {
 			ownBytes += u.log.Size

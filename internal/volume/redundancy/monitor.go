@@ -98,7 +98,8 @@ func (m *Monitor) Pass(ctx context.Context, store objstore.Store, v *tier.Volume
 	m.rotate(partitions)
 	defer m.summarize()
 
-	alone, name := len(v.GroupMembers()) == 0, v.Identity().Name
+	alone := len(v.GroupMembers()) == 0
+	name := v.Identity().Name
 	measured := map[bool]int{} // by whether the partition had diverged
 	for _, p := range partitions {
 		diverged := m.results[p].cause != ""
@@ -112,7 +113,8 @@ func (m *Monitor) Pass(ctx context.Context, store objstore.Store, v *tier.Volume
 		r := result{measurement{logBytes: own.bytes(), storedBytes: own.bytes()}, m.passes}
 		if len(own) > 0 && !alone {
 			var err error
-			if r.measurement, err = measure(ctx, store, name, own); err != nil {
+			r.measurement, err = measure(ctx, store, name, own)
+			if err != nil {
 				m.results[p] = result{m.results[p].measurement, m.passes} // the others go first next time
 				return fmt.Errorf("measure the copies of %s: %w", p.Path(), err)
 			}

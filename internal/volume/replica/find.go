@@ -103,7 +103,8 @@ func (o Options) find(ctx context.Context, c *catalog.Catalog, names []string) (
 	for i, name := range names {
 		g.Go(func() error {
 			q := query
-			q.Name, q.TopicID = name, o.TopicIDs[catalog.TopicOf(name)]
+			q.Name = name
+			q.TopicID = o.TopicIDs[catalog.TopicOf(name)]
 			l, err := c.Log(ctx, q)
 			if err == nil {
 				out[i], err = evaluate(ctx, l, q.TopicID)

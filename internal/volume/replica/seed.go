@@ -29,13 +29,15 @@ func (f *Found) Seed(ctx context.Context, v *tier.Volume, onSegment func()) erro
 			p.Origins = nil
 		}
 		err := v.Plant(ctx, p)
-		if f.Findings = l.Findings(); err == nil || !l.CanRetry(err) {
+		f.Findings = l.Findings()
+		if err == nil || !l.CanRetry(err) {
 			return err
 		}
 		if l, err = l.Retry(ctx); err != nil {
 			return err
 		}
-		if *f, err = evaluate(ctx, l, ""); err != nil {
+		*f, err = evaluate(ctx, l, "")
+		if err != nil {
 			return err
 		}
 	}

@@ -189,7 +189,8 @@ func (o Options) writeSegments(ctx context.Context, dir int, m *storefmt.Manifes
 // writeSegment writes a segment's sidecar files, and its marker or its local data.
 func (o Options) writeSegment(ctx context.Context, dir int, m *storefmt.Manifest, i int) error {
 	rec := m.Records[i]
-	modified, stem := modifiedAt(rec.MaxTimestamp), segment.Stem(rec.Start)
+	modified := modifiedAt(rec.MaxTimestamp)
+	stem := segment.Stem(rec.Start)
 	files, err := o.Sidecars(ctx, i)
 	if err != nil {
 		return err

@@ -111,7 +111,8 @@ func (w *streamWriter) writeSegment(first kafkalog.Header) error {
 
 // copyBatches copies batches until the stream ends, or the next one needs a new segment.
 func (w *streamWriter) copyBatches(f *os.File, base uint64) error {
-	out, limit := bufio.NewWriterSize(f, streamBuffer), min(cmp.Or(w.MaxBytes, defaultSegmentBytes), math.MaxInt32)
+	out := bufio.NewWriterSize(f, streamBuffer)
+	limit := min(cmp.Or(w.MaxBytes, defaultSegmentBytes), math.MaxInt32)
 	for size := int64(0); ; {
 		b, err := kafkalog.PeekHeader(w.in)
 		if err != nil && err != io.EOF {
@@ -119,7 +120,8 @@ func (w *streamWriter) copyBatches(f *os.File, base uint64) error {
 		}
 		roll := b.First != w.written.Next && !b.Legacy && !w.Compacted
 		for len(w.Boundaries) > 0 && w.Boundaries[0] <= b.First {
-			roll, w.Boundaries = true, w.Boundaries[1:]
+			roll = true
+			w.Boundaries = w.Boundaries[1:]
 		}
 		if err == io.EOF || size > 0 && (roll || size+b.Size > limit || b.Last-base > math.MaxInt32) {
 			return out.Flush()
@@ -127,7 +129,9 @@ func (w *streamWriter) copyBatches(f *os.File, base uint64) error {
 		if err := copyBatch(out, w.in, b); err != nil {
 			return err
 		}
-		size, w.written.Bytes, w.written.Next = size+b.Size, w.written.Bytes+b.Size, b.Last+1
+		size = size + b.Size
+		w.written.Bytes = w.written.Bytes + b.Size
+		w.written.Next = b.Last + 1
 	}
 }
 

@@ -21,9 +21,11 @@ const maxHeads = 10
 // confirm rechecks the segments of the current partition that the listing lacks, and handles those
 // that are really missing.
 func (p *pass) confirm(ctx context.Context) error {
-	lost, of := p.lost, p.lostPart
+	lost := p.lost
+	of := p.lostPart
 	p.rechecked = p.rechecked || len(lost) > 0
-	p.lost, p.lostPart = nil, part{}
+	p.lost = nil
+	p.lostPart = part{}
 	if len(lost) == 0 || !p.Verify {
 		return nil
 	}
@@ -78,7 +80,8 @@ func (p *pass) handleMissing(ctx context.Context, of part, n storefmt.Named, che
 			return nil
 		}
 	}
-	if p.Missing++; p.First == "" {
+	p.Missing++
+	if p.First == "" {
 		p.First = of.reg.Path + "/" + backing.SegmentName(n.Start)
 	}
 	if p.Missing <= maxHeads {
@@ -92,7 +95,8 @@ func (p *pass) handleMissing(ctx context.Context, of part, n storefmt.Named, che
 // These were uploaded after the first listing, so there can only be a few. If there are more, the
 // first listing was incomplete, and relist fails.
 func (p *pass) relist(ctx context.Context, of part, lost []storefmt.Named) ([]storefmt.Named, error) {
-	first, last := of.reg.Stem(lost[0].Record), of.reg.Stem(lost[len(lost)-1].Record)
+	first := of.reg.Stem(lost[0].Record)
+	last := of.reg.Stem(lost[len(lost)-1].Record)
 	dir := p.dirOf(of)
 	list := &listing{store: p.Store, dir: dir, after: first}
 	want := make(map[marker.UploadID]marker.Record, len(lost))

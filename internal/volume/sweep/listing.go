@@ -41,7 +41,8 @@ func (l *listing) read(ctx context.Context) (u storefmt.Upload, ok bool, err err
 			if isUpload && l.next.Name != "" && !l.continues(o.Key) {
 				break // l.next is complete
 			}
-			l.page, l.after = l.page[1:], o.Key
+			l.page = l.page[1:]
+			l.after = o.Key
 			if l.seen != nil {
 				l.seen(o.Key)
 			}
@@ -94,7 +95,8 @@ func (l *listing) add(o objstore.Info, next storefmt.Upload, suffix string) {
 	if l.next.Name == "" {
 		l.next = next
 	}
-	l.next.Suffixes, l.next.Sizes = append(l.next.Suffixes, suffix), append(l.next.Sizes, o.Size)
+	l.next.Suffixes = append(l.next.Suffixes, suffix)
+	l.next.Sizes = append(l.next.Sizes, o.Size)
 	if o.Modified.After(l.next.Newest) {
 		l.next.Newest = o.Modified
 	}
@@ -109,7 +111,9 @@ func (l *listing) fetch(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	l.page, l.more, l.begun = page.Objects, page.More, true
+	l.page = page.Objects
+	l.more = page.More
+	l.begun = true
 	return nil
 }
 

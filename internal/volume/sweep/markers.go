@@ -89,7 +89,10 @@ func (r *markerIter) next() []storefmt.Named {
 }
 
 // advance moves past the markers of the next upload.
-func (r *markerIter) advance() { r.named, r.first = r.named[len(r.next()):], "" }
+func (r *markerIter) advance() {
+	r.named = r.named[len(r.next()):]
+	r.first = ""
+}
 
 // prefixEnd, appended to a directory's name or an upload's stem, gives a key that sorts after all
 // keys of that directory or upload. In byte order, "0" follows "/" and ".".
@@ -105,7 +108,8 @@ func (r *markerIter) stem() (string, bool) {
 		if len(r.parts) == 0 {
 			return "", false
 		}
-		r.current, r.parts = r.parts[0], r.parts[1:]
+		r.current = r.parts[0]
+		r.parts = r.parts[1:]
 		r.named = r.current.named(r.v)
 	}
 	if r.first == "" {

@@ -40,7 +40,8 @@ type measured struct {
 }
 
 func (m *measured) Named(inc marker.Incarnation) []storefmt.Named {
-	if m.calls++; m.calls%200 == 100 {
+	m.calls++
+	if m.calls%200 == 100 {
 		began := time.Now()
 		m.most = max(m.most, live())
 		m.took += time.Since(began)

@@ -242,7 +242,8 @@ func (p *pass) collectGarbage(ctx context.Context) error {
 	}
 	if len(p.orphans) > 0 {
 		p.Requests += 2 // made by BuryOrphans
-		if p.Orphans, err = p.Volume.BuryOrphans(ctx, p.orphans, now.Add(-p.MinAge)); err != nil {
+		p.Orphans, err = p.Volume.BuryOrphans(ctx, p.orphans, now.Add(-p.MinAge))
+		if err != nil {
 			return err
 		}
 	}

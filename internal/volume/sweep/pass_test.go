@@ -141,7 +141,8 @@ func TestOrphansWithWrongClock(t *testing.T) {
 		w.opt.Store = sim.Behind(w.store, sim.Weather{Skew: skew})
 		want := w.orphan(w.incs[0], 200, w.opt.MinAge+time.Hour, ".log")
 		w.orphan(w.incs[0], 300, w.opt.MinAge-time.Hour, ".log")
-		if w.run(""); len(w.buried) != 1 || w.buried[0].Record != want {
+		w.run("")
+		if len(w.buried) != 1 || w.buried[0].Record != want {
 			t.Errorf("the store's clock is %v ahead: buried %v", skew, w.buried)
 		}
 	}

@@ -36,7 +36,8 @@ func ParseMetadata(in map[string]*string) (m map[string]string, crc uint64, hasC
 		case k == metadataCRC:
 			sum, err := strconv.ParseUint(*v, 16, 64)
 			if err == nil && len(*v) == 16 {
-				crc, hasCRC = sum, true
+				crc = sum
+				hasCRC = true
 			}
 		default:
 			if m == nil {

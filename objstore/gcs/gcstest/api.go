@@ -45,7 +45,9 @@ type resource struct {
 }
 
 func (o *object) set(data []byte) {
-	o.data, o.Size, o.CRC32C = data, int64(len(data)), encodeCRC(data)
+	o.data = data
+	o.Size = int64(len(data))
+	o.CRC32C = encodeCRC(data)
 }
 
 func encodeCRC(data []byte) string {
@@ -227,7 +229,10 @@ func (s *Server) insert(bucketName string, r *http.Request) (any, *refusal) {
 		return nil, no
 	}
 	s.last++
-	o.Kind, o.Bucket, o.Generation, o.TimeCreated = "storage#object", bucketName, s.last, time.Now()
+	o.Kind = "storage#object"
+	o.Bucket = bucketName
+	o.Generation = s.last
+	o.TimeCreated = time.Now()
 	b.objects[o.Name] = o
 	return o.resource, nil
 }
@@ -252,7 +257,8 @@ func receive(r *http.Request, o *object) error {
 		return err
 	}
 	_, data, ok := bytes.Cut(parts[2], []byte("\r\n\r\n"))
-	if o.data = data; !ok {
+	o.data = data
+	if !ok {
 		return errors.New("a part without a head")
 	}
 	return nil

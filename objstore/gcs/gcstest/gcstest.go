@@ -60,7 +60,8 @@ func (s *Server) Restart() error {
 	}
 	s.addr = l.Addr().String()
 	s.Endpoint = "http://" + s.addr
-	s.server, s.done = &http.Server{Handler: s}, make(chan error, 1)
+	s.server = &http.Server{Handler: s}
+	s.done = make(chan error, 1)
 	go func(server *http.Server, done chan error) { done <- server.Serve(l) }(s.server, s.done)
 	return nil
 }

@@ -264,7 +264,8 @@ func (m *Memory) list(w http.ResponseWriter, r *http.Request) {
 			continue
 		}
 		if len(answer.Contents) == most {
-			answer.IsTruncated, answer.NextContinuationToken = true, answer.Contents[most-1].Key
+			answer.IsTruncated = true
+			answer.NextContinuationToken = answer.Contents[most-1].Key
 			break
 		}
 		o := m.objects[key]

@@ -69,7 +69,8 @@ func (s *Server) Restart() error {
 	cmd := exec.Command(path, s.Dir, strings.TrimPrefix(s.Endpoint, "http://"), Region, AccessKey, SecretKey)
 	process, endpoint, err := testserver.Start(cmd, "listening on ")
 	if err == nil {
-		s.process, s.Endpoint = process, endpoint
+		s.process = process
+		s.Endpoint = endpoint
 	}
 	return err
 }

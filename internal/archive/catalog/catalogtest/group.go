@@ -134,7 +134,8 @@ func (l *Log) Store(start, end uint64, content []byte, files map[string][]byte) 
 		Flags: marker.FlagSide, Start: start, End: end, Size: int64(len(content)), Incarnation: l.inc, UploadID: marker.NewUploadID(), LogHash: xxh3.Hash128(content).Bytes(),
 	}
 	if !l.r.Private {
-		rec.Flags, rec.Hold = rec.Flags|marker.FlagShared, marker.NewHoldID()
+		rec.Flags = rec.Flags | marker.FlagShared
+		rec.Hold = marker.NewHoldID()
 		folder := l.reg.Folder(rec)
 		if _, there := b.Bytes(folder.Upload(b.uploads[folder]).Log()); there {
 			rec.UploadID = b.uploads[folder]

@@ -27,7 +27,9 @@ type Partition struct {
 func Write(t testing.TB, s objstore.Store, dir string, x tail.Index, partitions ...Partition) (tail.Location, *tail.Index) {
 	t.Helper()
 	at := tail.Location{Dir: dir, ID: tail.IDOf(x.Volume, x.Cluster)}
-	x.Partitions, x.Packs, x.Encrypted = slices.Clone(x.Partitions), maps.Collect(maps.All(x.Packs)), maps.Clone(x.Encrypted)
+	x.Partitions = slices.Clone(x.Partitions)
+	x.Packs = maps.Collect(maps.All(x.Packs))
+	x.Encrypted = maps.Clone(x.Encrypted)
 	for _, p := range partitions {
 		p.Pieces = slices.Clone(p.Pieces)
 		for _, data := range p.Data {
@@ -61,7 +63,8 @@ func describe(t testing.TB, data []byte) tail.Piece {
 		if !b.Old {
 			piece.Epoch = int32(binary.BigEndian.Uint32(data[b.Position+12:]))
 		}
-		piece.Next, piece.MaxTimestamp = b.Last+1, max(piece.MaxTimestamp, b.MaxTimestamp)
+		piece.Next = b.Last + 1
+		piece.MaxTimestamp = max(piece.MaxTimestamp, b.MaxTimestamp)
 		return nil
 	})
 	if err != nil {

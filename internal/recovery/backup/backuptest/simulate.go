@@ -71,7 +71,9 @@ func Simulate(ctx context.Context, load Load) (Figures, error) {
 	for range load.Intervals {
 		produced += produce(volumes, load, now, random)
 		for _, b := range backups { // the brokers' rounds are spread over the interval
-			now, store.puts, store.merging = now.Add(time.Minute/time.Duration(brokers)), 0, false
+			now = now.Add(time.Minute / time.Duration(brokers))
+			store.puts = 0
+			store.merging = false
 			if err := b.Round(ctx); err != nil {
 				return f, err
 			}
@@ -82,7 +84,8 @@ func Simulate(ctx context.Context, load Load) (Figures, error) {
 			if err := verify(ctx, counted, volumes[0], name); err != nil {
 				return f, err
 			}
-			pieces, f.Gets = n, max(f.Gets, counted.Count("get"))
+			pieces = n
+			f.Gets = max(f.Gets, counted.Count("get"))
 		}
 	}
 	rounds := float64(brokers * load.Intervals)
@@ -153,7 +156,8 @@ func (m *meter) Put(ctx context.Context, key string, body objstore.Body, o objst
 		if err != nil {
 			return err
 		}
-		m.indexed, m.merging = m.indexed+body.Size, true
+		m.indexed = m.indexed + body.Size
+		m.merging = true
 	case m.merging:
 		m.merged += body.Size
 	default:
@@ -167,8 +171,10 @@ func (m *meter) mostPieces() (name string, most int) {
 	pieces := map[string]int{}
 	for _, x := range m.indexes {
 		for _, p := range x.Partitions {
-			if pieces[p.Name] += len(p.Pieces); pieces[p.Name] > most {
-				name, most = p.Name, pieces[p.Name]
+			pieces[p.Name] += len(p.Pieces)
+			if pieces[p.Name] > most {
+				name = p.Name
+				most = pieces[p.Name]
 			}
 		}
 	}

@@ -79,12 +79,15 @@ func (p *Partition) Active() *Segment { return p.Segments[len(p.Segments)-1] }
 
 // Append adds a record batch of version 2 to the log, and its leader epoch to the history.
 func (p *Partition) Append(batch []byte) {
-	be, s := binary.BigEndian, p.Active()
-	base, epoch := be.Uint64(batch), int32(be.Uint32(batch[12:]))
+	be := binary.BigEndian
+	s := p.Active()
+	base := be.Uint64(batch)
+	epoch := int32(be.Uint32(batch[12:]))
 	if epoch > p.Epochs.At(base) {
 		p.Epochs = append(slices.Clone(p.Epochs), tail.Epoch{Epoch: epoch, Start: base})
 	}
-	s.batches, s.Data = append(s.batches, indexEntry{base, len(s.Data)}), append(s.Data, batch...)
+	s.batches = append(s.batches, indexEntry{base, len(s.Data)})
+	s.Data = append(s.Data, batch...)
 	if s.Dirty > 0 {
 		s.Dirty += len(batch)
 	}
@@ -105,9 +108,13 @@ func (p *Partition) Truncate(offset uint64) {
 	}
 	s := p.Active()
 	if i := slices.IndexFunc(s.batches, func(e indexEntry) bool { return e.base >= offset }); i >= 0 {
-		s.Data, s.batches, s.Dirty = slices.Clone(s.Data[:s.batches[i].position]), s.batches[:i], 0
+		s.Data = slices.Clone(s.Data[:s.batches[i].position])
+		s.batches = s.batches[:i]
+		s.Dirty = 0
 	}
-	p.End, p.Watermark, p.Uploaded = min(p.End, offset), min(p.Watermark, offset), min(p.Uploaded, s.Base)
+	p.End = min(p.End, offset)
+	p.Watermark = min(p.Watermark, offset)
+	p.Uploaded = min(p.Uploaded, s.Base)
 	p.Epochs = slices.DeleteFunc(slices.Clone(p.Epochs), func(e tail.Epoch) bool { return e.Start >= offset })
 }
 
@@ -185,7 +192,8 @@ func (f file) Near(offset uint64) int64 {
 }
 
 func (f file) Flush(_ context.Context, wait bool) error {
-	if f.Dirty = 0; wait {
+	f.Dirty = 0
+	if wait {
 		f.v.Syncs++
 	}
 	return nil

@@ -132,7 +132,8 @@ func (r *frameReader) Read(p []byte) (int, error) {
 		r.rest = frame[r.pos%FrameSize:]
 	}
 	n := copy(p, r.rest)
-	r.rest, r.pos = r.rest[n:], r.pos+int64(n)
+	r.rest = r.rest[n:]
+	r.pos = r.pos + int64(n)
 	return n, nil
 }
 

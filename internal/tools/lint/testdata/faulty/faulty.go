@@ -17,3 +17,10 @@ func Faulty() {
 	//lint:ignore SA4017 its result does not matter here
 	strings.ToUpper("a")
 }
+
+// Packed has a step in the header of an if.
+func Packed(counts map[string]int) {
+	if counts["a"] = 1; len(counts) > 1 {
+		clear(counts)
+	}
+}
