@@ -10,7 +10,7 @@ export GOFLAGS := $(GOFLAGS) -trimpath
 GOFLAGS_BUILD := -ldflags "-s -w -X main.version=$(VERSION)"
 
 KAFKA_LIBS := build/kafka/libs
-DRIVER_SRC := $(wildcard integration/kafka/driver/*.java)
+DRIVER_SRC := $(wildcard integration/internal/kafka/driver/*.java)
 VERSITYGW := objstore/s3/s3test/versitygw
 
 .PHONY: build compiled setup lint lint-clients test extended faults race ci test-kernels test-systemd test-kubernetes test-stores test-iggy demo bench bench-cold soak fuzz clean packages test-packages
@@ -43,13 +43,13 @@ build/bench-packages.stamp: scripts/packages.sh
 	scripts/packages.sh bench
 	@touch $@
 
-build/kafka/libs.stamp: integration/kafka/pom.xml scripts/kafka.sh | build/java.stamp
+build/kafka/libs.stamp: integration/internal/kafka/pom.xml scripts/kafka.sh | build/java.stamp
 	@mkdir -p $(@D)
 	scripts/kafka.sh $(KAFKA_LIBS)
 	@touch $@
 
 # The previous major version, for the tests of attach.
-build/kafka-3.9.stamp: integration/kafka/pom.xml scripts/kafka.sh | build/java.stamp
+build/kafka-3.9.stamp: integration/internal/kafka/pom.xml scripts/kafka.sh | build/java.stamp
 	scripts/kafka.sh build/kafka-3.9 3.9.1
 	@touch $@
 
@@ -82,7 +82,7 @@ build/clients.stamp: scripts/clients.sh | build/packages.stamp
 	scripts/clients.sh build/clients
 	@touch $@
 
-build/clients/classes.stamp: integration/clients/Consumers.java build/clients.stamp build/kafka/libs.stamp
+build/clients/classes.stamp: integration/internal/clients/Consumers.java build/clients.stamp build/kafka/libs.stamp
 	javac -Xlint:all,-processing -Werror -cp '$(KAFKA_LIBS)/*' -d build/clients/classes $<
 	@touch $@
 
@@ -100,10 +100,10 @@ lint: build/packages.stamp lint-clients
 
 # The Python and JavaScript programs of the tests.
 lint-clients: build/clients.stamp
-	build/clients/python/bin/ruff check --no-cache integration/clients
-	build/clients/python/bin/ruff format --no-cache --check integration/clients
-	PYTHONPATH=build/clients/python python3 -m mypy --strict --cache-dir=/dev/null integration/clients/consumers.py
-	node build/clients/node_modules/typescript/bin/tsc --project integration/clients
+	build/clients/python/bin/ruff check --no-cache integration/internal/clients
+	build/clients/python/bin/ruff format --no-cache --check integration/internal/clients
+	PYTHONPATH=build/clients/python python3 -m mypy --strict --cache-dir=/dev/null integration/internal/clients/consumers.py
+	node build/clients/node_modules/typescript/bin/tsc --project integration/internal/clients
 
 # All tests except those of `extended` and `faults`, including a real mount under a real Kafka. On a
 # new machine the set-up mostly waits for downloads, so the code is compiled at the same time.

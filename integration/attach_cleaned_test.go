@@ -14,8 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tierfs/tierfs/integration/ledger"
-	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/integration/internal/ledger"
+	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
 // cleanedTopics has the value that all keys of each topic must have after a recovery. In each topic

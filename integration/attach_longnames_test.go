@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/integration/ledger"
+	"github.com/tierfs/tierfs/integration/internal/ledger"
 )
 
 // TestAttachLongNames recovers a topic with the longest name that Kafka allows, whose partitions all

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/tierfs/tierfs/integration/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafka"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 

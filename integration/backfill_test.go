@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/kafka"
-	"github.com/tierfs/tierfs/integration/proxy"
-	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/proxy"
+	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
 // backfills is a set of consumers of evicted topics that outnumber the broker's threads. Records

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/integration/proxy"
-	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/integration/internal/proxy"
+	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
 // faultyStore is an S3 server behind a proxy that fails on demand.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
 // described makes a mount upload its manifests promptly, because seeding depends on them.

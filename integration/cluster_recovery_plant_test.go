@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/integration/daemon"
-	"github.com/tierfs/tierfs/integration/proxy"
+	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/integration/child"
-	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/integration/internal/child"
+	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
 // formatCommand matches the arguments of the kafka-storage.sh command that restore prints.

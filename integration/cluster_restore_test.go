@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/integration/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafka"
 )
 
 // restored destroys a broker, its tierfs and its disk under load, and restores the broker from the

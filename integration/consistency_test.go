@@ -3,7 +3,7 @@ package integration
 import (
 	"testing"
 
-	"github.com/tierfs/tierfs/integration/daemon"
+	"github.com/tierfs/tierfs/integration/internal/daemon"
 )
 
 // consistent fails a test for each finding of `tierfs check` that contains none of the announced

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/integration/kafka"
-	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
 // durableTopic is a topic whose acknowledged records are on disk, because the broker flushes every

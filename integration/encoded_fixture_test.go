@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 

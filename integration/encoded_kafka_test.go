@@ -24,8 +24,8 @@ import (
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/integration/ledger"
-	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/integration/internal/ledger"
+	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
 // These strings must not be visible in an encrypted bucket.

@@ -15,10 +15,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	consumers "github.com/tierfs/tierfs/integration/clients"
-	"github.com/tierfs/tierfs/integration/ledger"
-	"github.com/tierfs/tierfs/integration/proxy"
-	"github.com/tierfs/tierfs/integration/rig"
+	consumers "github.com/tierfs/tierfs/integration/internal/clients"
+	"github.com/tierfs/tierfs/integration/internal/ledger"
+	"github.com/tierfs/tierfs/integration/internal/proxy"
+	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	consumers "github.com/tierfs/tierfs/integration/clients"
+	consumers "github.com/tierfs/tierfs/integration/internal/clients"
 )
 
 // TestEveryClient has 50 consumers of five libraries each read eight evicted partitions, with the

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/objstore/gcs/gcstest"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/integration/loopdisk"
+	"github.com/tierfs/tierfs/integration/internal/loopdisk"
 )
 
 // manyInodes mounts a dedicated disk with enough inodes for files, until the test ends.

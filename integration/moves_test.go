@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/proxy"
-	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/integration/internal/proxy"
+	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
 // patience is the cold read timeout of the settings in impatient.

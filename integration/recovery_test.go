@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/proxy"
+	"github.com/tierfs/tierfs/integration/internal/proxy"
 )
 
 // recovers starts a Kafka that must read every segment from the beginning, as it does after an

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
 // remoteStorageBroker returns the server properties that turn on Kafka's own tiered storage, with

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/integration/child"
-	"github.com/tierfs/tierfs/integration/daemon"
-	"github.com/tierfs/tierfs/integration/proxy"
-	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/integration/internal/child"
+	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/integration/internal/proxy"
+	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
 // trimmed has the broker delete the records below an offset (`kafka-delete-records`), which deletes

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/integration/loopdisk"
+	"github.com/tierfs/tierfs/integration/internal/loopdisk"
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 

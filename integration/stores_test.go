@@ -3,7 +3,7 @@ package integration
 import (
 	"testing"
 
-	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/integration/child"
+	"github.com/tierfs/tierfs/integration/internal/child"
 )
 
 // TestSystemdGivesUp has the service manager keep a mount that no daemon can take over. The next

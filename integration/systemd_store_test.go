@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/integration/child"
+	"github.com/tierfs/tierfs/integration/internal/child"
 )
 
 // TestSystemdClosesStore has the service manager close the descriptors of a running mount, as

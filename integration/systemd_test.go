@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/integration/child"
-	"github.com/tierfs/tierfs/integration/daemon"
+	"github.com/tierfs/tierfs/integration/internal/child"
+	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/integration/daemon"
+	"github.com/tierfs/tierfs/integration/internal/daemon"
 )
 
 // kept returns the kernel's names for the files that the supervisor has open.

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/child"
-	"github.com/tierfs/tierfs/integration/daemon"
+	"github.com/tierfs/tierfs/integration/internal/child"
+	"github.com/tierfs/tierfs/integration/internal/daemon"
 )
 
 // fioJobs write each in its own way, and read what they wrote.

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/integration/child"
-	"github.com/tierfs/tierfs/integration/proxy"
+	"github.com/tierfs/tierfs/integration/internal/child"
+	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 

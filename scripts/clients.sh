@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# clients.sh DIR: installs the Kafka client libraries of integration/clients, and the linters of its
+# clients.sh DIR: installs the Kafka client libraries of integration/internal/clients, and the linters of its
 # programs, into DIR/python and DIR/node_modules. Every package, also an indirect one, is pinned.
 set -euo pipefail
 python=(

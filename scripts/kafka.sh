@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# kafka.sh LIBS [VERSION]: downloads the unmodified Kafka jars that integration/kafka/pom.xml names
+# kafka.sh LIBS [VERSION]: downloads the unmodified Kafka jars that integration/internal/kafka/pom.xml names
 # into LIBS. VERSION replaces the version of Kafka in that file.
 set -euo pipefail
 libs=$1
-pom=$(dirname "$0")/../integration/kafka/pom.xml
+pom=$(dirname "$0")/../integration/internal/kafka/pom.xml
 
 rm -rf "$libs"
 mkdir -p "$libs"

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/daemon"
-	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
 // makeCold removes a broker's segments from the page cache and from the chunk cache.

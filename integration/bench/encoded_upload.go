@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/crypto/chacha20poly1305"
 
-	"github.com/tierfs/tierfs/integration/daemon"
-	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
 // jsonBatchSize is the default of a producer's batch.size.

@@ -11,8 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/tierfs/tierfs/integration/daemon"
-	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
 // fioFile is what fio reads, in MiB: small enough to stay in the page cache whole.

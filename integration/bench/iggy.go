@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/iggybroker"
-	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/format/backing"
 )
 

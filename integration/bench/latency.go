@@ -10,9 +10,9 @@ import (
 	"regexp"
 	"strconv"
 
-	"github.com/tierfs/tierfs/integration/child"
-	"github.com/tierfs/tierfs/integration/kafka"
-	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/integration/internal/child"
+	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/testutil/testserver"
 )
 
@@ -88,7 +88,7 @@ func pacedProducer(ctx context.Context, broker *kafka.Broker, topic string, reco
 		return latency{}, err
 	}
 	cmd := exec.Command("java", "-Xms512m", "-Xmx512m", "-cp", filepath.Join(root, "build/kafka/libs")+"/*",
-		"-Dlog4j2.configurationFile="+filepath.Join(root, "integration/kafka/log4j2.xml"), "-Dlog.level=WARN",
+		"-Dlog4j2.configurationFile="+filepath.Join(root, "integration/internal/kafka/log4j2.xml"), "-Dlog.level=WARN",
 		"org.apache.kafka.tools.ProducerPerformance", "--topic", topic, "--num-records", fmt.Sprint(records), "--warmup-records", fmt.Sprint(warmup),
 		"--record-size", "1024", "--throughput", fmt.Sprint(pace), "--bootstrap-server", broker.Bootstrap(), "--command-property", "acks=all")
 	var out, stderr bytes.Buffer

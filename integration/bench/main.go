@@ -21,9 +21,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/iggybroker"
-	"github.com/tierfs/tierfs/integration/kafka"
+	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/integration/internal/kafka"
 )
 
 // bench is what the groups of rows share.

@@ -7,8 +7,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/kafka"
-	"github.com/tierfs/tierfs/integration/proxy"
+	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/proxy"
 )
 
 const (

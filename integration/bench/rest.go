@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/daemon"
+	"github.com/tierfs/tierfs/integration/internal/daemon"
 )
 
 const (

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/daemon"
-	"github.com/tierfs/tierfs/integration/proxy"
-	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/integration/internal/proxy"
+	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tierfs/tierfs/integration/ledger"
+	"github.com/tierfs/tierfs/integration/internal/ledger"
 )
 
 // The ids of the cluster before the disaster and after it.

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/child"
+	"github.com/tierfs/tierfs/integration/internal/child"
 )
 
 // Config is that of a server.

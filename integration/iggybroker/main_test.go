@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/tierfs/tierfs/integration/daemon"
+	"github.com/tierfs/tierfs/integration/internal/daemon"
 )
 
 func TestMain(m *testing.M) {

@@ -19,7 +19,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/child"
+	"github.com/tierfs/tierfs/integration/internal/child"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/daemon"
-	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
 // TestMemoryLimit runs many readers of evicted segments, and writers that are faster than the disk,

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tierfs/tierfs/integration/ledger"
+	"github.com/tierfs/tierfs/integration/internal/ledger"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/integration/loopdisk"
+	"github.com/tierfs/tierfs/integration/internal/loopdisk"
 )
 
 const diskSize = 96 << 20

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/integration/loopdisk"
+	"github.com/tierfs/tierfs/integration/internal/loopdisk"
 )
 
 // blockSize is the unit that a disk writes atomically.

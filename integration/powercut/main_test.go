@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/tierfs/tierfs/integration/daemon"
+	"github.com/tierfs/tierfs/integration/internal/daemon"
 )
 
 // tierfs is the daemon, built once by TestMain.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/integration/daemon"
+	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/segment"
 )

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"sync"
 
-	"github.com/tierfs/tierfs/integration/loopdisk"
+	"github.com/tierfs/tierfs/integration/internal/loopdisk"
 )
 
 // The files of a disk, in its directory.

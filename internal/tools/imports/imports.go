@@ -27,13 +27,13 @@ var independent = map[string]string{"fs": "upload"}
 
 // onlyFor maps a third-party module to the only packages that may import it.
 var onlyFor = map[string][]string{
-	"github.com/hanwen/go-fuse/":          {"fs", "internal/archive/bucketfs", "integration/loopdisk"},
+	"github.com/hanwen/go-fuse/":          {"fs", "internal/archive/bucketfs", "integration/internal/loopdisk"},
 	"github.com/aws/":                     {"objstore/s3", "objstore/s3/s3test", "internal/testutil/realstores"},
 	"github.com/Azure/":                   {"objstore/azure"},
 	"cloud.google.com/":                   {"objstore/gcs"},
 	"github.com/prometheus/client_golang": {"metrics", "admin", "internal/mount/daemon", "cmd/tierfs"},
 	"github.com/BurntSushi/toml":          {"config"},
-	"github.com/twmb/franz-go":            {"internal/broker/kafkaconn", "internal/recovery/clusterwatch", "internal/recovery/attach", "internal/archive/records", "internal/testutil/fakekafka", "integration", "integration/bench", "integration/clients", "integration/demo", "integration/kubernetes", "integration/ledger"},
+	"github.com/twmb/franz-go":            {"internal/broker/kafkaconn", "internal/recovery/clusterwatch", "internal/recovery/attach", "internal/archive/records", "internal/testutil/fakekafka", "integration", "integration/bench", "integration/internal/clients", "integration/demo", "integration/kubernetes", "integration/internal/ledger"},
 	"github.com/spf13/cobra":              {"cmd/tierfs"},
 }
 

@@ -12,9 +12,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tierfs/tierfs/integration/child"
-	"github.com/tierfs/tierfs/integration/kafka"
-	"github.com/tierfs/tierfs/integration/ledger"
+	"github.com/tierfs/tierfs/integration/internal/child"
+	"github.com/tierfs/tierfs/integration/internal/kafka"
+	"github.com/tierfs/tierfs/integration/internal/ledger"
 	"github.com/tierfs/tierfs/internal/testutil/testserver"
 )
 
@@ -110,7 +110,7 @@ func command(o Options) (*exec.Cmd, error) {
 	if err != nil {
 		return nil, err
 	}
-	sources := filepath.Join(root, "integration/clients")
+	sources := filepath.Join(root, "integration/internal/clients")
 	built := filepath.Join(root, "build/clients")
 	if _, err := os.Stat(built); err != nil {
 		return nil, fmt.Errorf("run `make setup`: %w", err)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tierfs/tierfs/integration/ledger"
+	"github.com/tierfs/tierfs/integration/internal/ledger"
 )
 
 // Report is what the applications of one library have received. The caller must not modify its

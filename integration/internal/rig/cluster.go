@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tierfs/tierfs/integration/kafka"
+	"github.com/tierfs/tierfs/integration/internal/kafka"
 )
 
 // Cluster is a set of brokers that use one store. Each has its own directory, mount, daemon and

@@ -53,7 +53,7 @@ func Locate() (Install, error) {
 	return Install{
 		classpath: strings.Join(append([]string{driver}, jars...), ":"),
 		archive:   archive,
-		log4j:     filepath.Join(root, "integration/kafka/log4j2.xml"),
+		log4j:     filepath.Join(root, "integration/internal/kafka/log4j2.xml"),
 	}, nil
 }
 

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/integration/child"
+	"github.com/tierfs/tierfs/integration/internal/child"
 	"github.com/tierfs/tierfs/internal/testutil/serial"
 	"github.com/tierfs/tierfs/internal/testutil/testserver"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
@@ -44,7 +44,7 @@ func BuildRaced(ctx context.Context, path string) error {
 		return err
 	}
 	overlay, err := json.Marshal(map[string]map[string]string{"Replace": {
-		filepath.Join(root, "internal/store/backend/backend.go"): filepath.Join(root, "integration/daemon/testdata/backend.go"),
+		filepath.Join(root, "internal/store/backend/backend.go"): filepath.Join(root, "integration/internal/daemon/testdata/backend.go"),
 	}})
 	if err != nil {
 		return err
