@@ -94,7 +94,7 @@ lint: build/packages.stamp lint-clients
 	go vet -vettool=$(CURDIR)/build/lint ./... # all checks of vet and staticcheck
 	go vet -vettool=$(CURDIR)/build/lint -tags kubernetes ./integration/kubernetes
 	go vet -vettool=$(CURDIR)/build/lint -tags stores ./cmd/tierfs
-	go vet -vettool=$(CURDIR)/build/lint -tags iggyserver ./integration/iggybroker
+	go vet -vettool=$(CURDIR)/build/lint -tags iggyserver ./integration/iggy
 	go test -count=1 ./internal/tools/imports ./internal/tools/lint ./internal/tools/released # the test cache does not track what `go list` reads
 	go test -run TestReleased ./cmd/tierfs
 
@@ -158,7 +158,7 @@ test-stores: build/stores.stamp
 test-iggy:
 	@[ -f '$(IGGY_SERVER)' ] && [ -x '$(IGGY_SERVER)' ] || { \
 		echo "IGGY_SERVER='$(IGGY_SERVER)' is not a program; run: make test-iggy IGGY_SERVER=/path/to/iggy-server" >&2; exit 2; }
-	TIERFS_TEST_IGGY_SERVER="$$(realpath -- '$(IGGY_SERVER)')" scripts/sandbox.sh --no-flush go test -tags iggyserver -count=1 -timeout 30m ./integration/iggybroker
+	TIERFS_TEST_IGGY_SERVER="$$(realpath -- '$(IGGY_SERVER)')" scripts/sandbox.sh --no-flush go test -tags iggyserver -count=1 -timeout 30m ./integration/iggy
 
 build/stores.stamp: scripts/stores.sh
 	scripts/stores.sh build/stores
@@ -198,7 +198,7 @@ soak: setup build/kafka-3.9.stamp fuzz
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 120m -v -run 'TestTakeover$$' ./integration
 	scripts/sandbox.sh go test -race -count=1 -timeout 20m -tags=soak ./objstore/... ./internal/recovery/attach ./internal/cli/bench ./internal/recovery/clusterwatch ./internal/mount/daemon ./internal/broker/kafkaconn ./internal/mount/storeconn ./cmd/tierfs
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 60m -v ./integration/crash ./integration/powercut
-	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 60m -v ./integration/iggybroker
+	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 60m -v ./integration/iggy
 	TIERFS_SOAK=1 go test -count=1 -timeout 20m -v -run TestMillion ./internal/volume/sweep
 	TIERFS_SOAK=1 scripts/sandbox.sh --memory go test -count=1 -timeout 20m -v ./internal/recovery/backup
 	TIERFS_SOAK=1 scripts/sandbox.sh --memory go test -count=1 -timeout 180m ./internal/testutil/disastertest

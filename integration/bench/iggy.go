@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/iggybroker"
 	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/format/backing"
 )
@@ -25,13 +25,13 @@ const (
 type iggyServer struct {
 	name   string
 	root   string
-	config iggybroker.Config
+	config iggyserver.Config
 	d      *daemon.Daemon // nil for a plain directory
-	*iggybroker.Server
+	*iggyserver.Server
 }
 
 // newIggy starts a server; writes is empty for a plain directory.
-func (b bench) newIggy(ctx context.Context, name, writes string, store rig.Store, config iggybroker.Config) (*iggyServer, error) {
+func (b bench) newIggy(ctx context.Context, name, writes string, store rig.Store, config iggyserver.Config) (*iggyServer, error) {
 	s := &iggyServer{name: name, root: filepath.Join(b.root, "iggy-"+strings.ReplaceAll(name, " ", "-")), config: config}
 	s.config.Dir = filepath.Join(s.root, "data")
 	if err := os.MkdirAll(filepath.Join(s.config.Dir, "streams"), 0o755); err != nil {
@@ -55,7 +55,7 @@ func (b bench) newIggy(ctx context.Context, name, writes string, store rig.Store
 }
 
 func (s *iggyServer) serve(ctx context.Context) (err error) {
-	s.Server, err = iggybroker.Start(ctx, s.root, s.config)
+	s.Server, err = iggyserver.Start(ctx, s.root, s.config)
 	return err
 }
 
@@ -77,9 +77,9 @@ func (s *iggyServer) close() error {
 }
 
 // send sends the given number of requests to a topic, each with 500 messages (0.5 MB).
-func (s *iggyServer) send(ctx context.Context, topic, times int) (all []iggybroker.Reply, err error) {
+func (s *iggyServer) send(ctx context.Context, topic, times int) (all []iggyserver.Reply, err error) {
 	for range times {
-		got, err := s.Do(ctx, iggybroker.Request{Do: "send", Topic: topic, Count: 500, Batch: 250})
+		got, err := s.Do(ctx, iggyserver.Request{Do: "send", Topic: topic, Count: 500, Batch: 250})
 		if err != nil {
 			return all, err
 		}
@@ -110,7 +110,7 @@ func iggyStartRows(ctx context.Context, b bench) (_ []row, err error) {
 	}
 	var sides []side
 	for _, name := range []string{"evicted", "local"} {
-		s, err := b.newIggy(ctx, name, writeback, rig.FS(bucket), iggybroker.Config{})
+		s, err := b.newIggy(ctx, name, writeback, rig.FS(bucket), iggyserver.Config{})
 		if s != nil {
 			defer func() { err = joined(err, s.close()) }()
 		}
@@ -118,7 +118,7 @@ func iggyStartRows(ctx context.Context, b bench) (_ []row, err error) {
 			return nil, err
 		}
 		for topic := range iggyTopics {
-			if _, err := s.Do(ctx, iggybroker.Request{Do: "create", Topic: topic}); err != nil {
+			if _, err := s.Do(ctx, iggyserver.Request{Do: "create", Topic: topic}); err != nil {
 				return nil, err
 			}
 			if _, err := s.send(ctx, topic, 2*b.scaled(iggySegments)/iggyTopics); err != nil {

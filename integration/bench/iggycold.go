@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/iggybroker"
+	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -55,12 +55,12 @@ func (b bench) newColdIggy(ctx context.Context, name string, segments int, laten
 		}
 	}()
 	store := server.at(link.Endpoint)
-	c.iggyServer, err = b.newIggy(ctx, name, writeback, store, iggybroker.Config{})
+	c.iggyServer, err = b.newIggy(ctx, name, writeback, store, iggyserver.Config{})
 	if err != nil {
 		return nil, nil, err
 	}
 	for topic := range iggySharing + 1 {
-		if _, err := c.Do(ctx, iggybroker.Request{Do: "create", Topic: topic}); err != nil {
+		if _, err := c.Do(ctx, iggyserver.Request{Do: "create", Topic: topic}); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -101,7 +101,7 @@ func iggyColdPollRows(ctx context.Context, b bench) (_ []row, err error) {
 		side{name: "mount", goal: "at most 1.1, and 2 ms", run: func(ctx context.Context) (float64, error) {
 			return timedBy(iggyPolls, func(int) (time.Duration, error) {
 				c.left--
-				got, err := c.Do(ctx, iggybroker.Request{Do: "poll", Topic: 0, Offset: uint64(c.left) * 1000, Count: 1})
+				got, err := c.Do(ctx, iggyserver.Request{Do: "poll", Topic: 0, Offset: uint64(c.left) * 1000, Count: 1})
 				if err == nil && got.Count == 0 {
 					err = fmt.Errorf("an empty poll: %s", c.Log.Tail(2))
 				}
@@ -175,7 +175,7 @@ func iggyWaitingRows(ctx context.Context, b bench) (_ []row, err error) {
 // count messages or ctx is canceled. It retries empty polls.
 func (c *coldIggy) consume(ctx context.Context, segment, count int) {
 	for n := 0; n < count && ctx.Err() == nil; {
-		got, err := c.Do(ctx, iggybroker.Request{Do: "poll", Topic: 0, Offset: uint64(segment+n*iggyReaders) * 1000, Count: 1})
+		got, err := c.Do(ctx, iggyserver.Request{Do: "poll", Topic: 0, Offset: uint64(segment+n*iggyReaders) * 1000, Count: 1})
 		if err == nil && got.Count > 0 {
 			n++
 			continue

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/iggybroker"
+	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
@@ -20,7 +20,7 @@ type iggySender struct {
 
 // send is how many megabytes a producer sends in a second.
 func (s *iggySender) send(ctx context.Context) (float64, error) {
-	if _, err := s.Do(ctx, iggybroker.Request{Do: "create", Topic: 1}); err != nil {
+	if _, err := s.Do(ctx, iggyserver.Request{Do: "create", Topic: 1}); err != nil {
 		return 0, err
 	}
 	sent, err := s.iggyServer.send(ctx, 1, s.b.scaled(iggySends))
@@ -35,13 +35,13 @@ func (s *iggySender) send(ctx context.Context) (float64, error) {
 			s.closing = append(s.closing, milliseconds(r.Closing))
 		}
 	}
-	_, err = s.Do(ctx, iggybroker.Request{Do: "delete", Topic: 1})
+	_, err = s.Do(ctx, iggyserver.Request{Do: "delete", Topic: 1})
 	return float64(len(sent)) / 2 / all.Seconds(), err
 }
 
 // poll is how many megabytes of local data a consumer reads in a second.
 func (s *iggySender) poll(ctx context.Context) (float64, error) {
-	got, err := s.Do(ctx, iggybroker.Request{Do: "poll", Topic: 2, Count: 1 << 30})
+	got, err := s.Do(ctx, iggyserver.Request{Do: "poll", Topic: 2, Count: 1 << 30})
 	if err == nil && got.Count != 500*s.b.scaled(iggySends) {
 		err = fmt.Errorf("a consumer got %d messages", got.Count)
 	}
@@ -62,7 +62,7 @@ func iggySendRows(ctx context.Context, b bench) (rows []row, err error) {
 		if writes == "" {
 			name, goal = "native", ""
 		}
-		s, err := b.newIggy(ctx, name, writes, rig.FS(bucket), iggybroker.Config{SegmentSize: 64 << 20})
+		s, err := b.newIggy(ctx, name, writes, rig.FS(bucket), iggyserver.Config{SegmentSize: 64 << 20})
 		if s != nil {
 			defer func() { err = joined(err, s.close()) }()
 		}
@@ -70,7 +70,7 @@ func iggySendRows(ctx context.Context, b bench) (rows []row, err error) {
 			return nil, err
 		}
 		sender := &iggySender{iggyServer: s, b: b}
-		if _, err := s.Do(ctx, iggybroker.Request{Do: "create", Topic: 2}); err != nil {
+		if _, err := s.Do(ctx, iggyserver.Request{Do: "create", Topic: 2}); err != nil {
 			return nil, err
 		}
 		if _, err := s.send(ctx, 2, b.scaled(iggySends)); err != nil {

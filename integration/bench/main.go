@@ -21,8 +21,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/integration/iggybroker"
 	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/integration/internal/kafka"
 )
 
@@ -79,7 +79,7 @@ var groups = []group{
 var helpers = map[string]func(args []string) error{"reader": reader, "load": runLoad, "partitions": runPartitions}
 
 func main() {
-	iggybroker.Main()
+	iggyserver.Main()
 	if len(os.Args) > 1 && helpers[os.Args[1]] != nil {
 		if err := helpers[os.Args[1]](os.Args[2:]); err != nil {
 			fmt.Fprintf(os.Stderr, "bench %s: %v\n", os.Args[1], err)

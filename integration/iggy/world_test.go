@@ -1,4 +1,4 @@
-package iggybroker
+package iggy
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -34,12 +35,12 @@ func bothInSoak(t *testing.T, test func(t *testing.T, persisted bool)) {
 type world struct {
 	t      *testing.T
 	ctx    context.Context
-	config Config
+	config iggyserver.Config
 	root   string
-	server *Server // nil: none runs
+	server *iggyserver.Server // nil: none runs
 }
 
-func newWorld(t *testing.T, config Config) *world {
+func newWorld(t *testing.T, config iggyserver.Config) *world {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*wait.Timeout())
 	t.Cleanup(cancel)
@@ -91,7 +92,7 @@ func (w *world) restart() {
 	w.serve()
 }
 
-func (w *world) do(r Request) Reply {
+func (w *world) do(r iggyserver.Request) iggyserver.Reply {
 	w.t.Helper()
 	reply, err := w.server.Do(w.ctx, r)
 	w.must(err)
@@ -102,14 +103,14 @@ func (w *world) do(r Request) Reply {
 func (w *world) send(topic, count int) {
 	w.t.Helper()
 	for ; count > 0; count -= 500 {
-		w.do(Request{Do: "send", Topic: topic, Count: min(count, 500), Batch: 250})
+		w.do(iggyserver.Request{Do: "send", Topic: topic, Count: min(count, 500), Batch: 250})
 	}
 }
 
 // wantAll polls a topic and checks that it has exactly the messages from offset from up to next.
 func (w *world) wantAll(topic int, from, next uint64) {
 	w.t.Helper()
-	if got := w.do(Request{Do: "poll", Topic: topic, Offset: from, Count: 1 << 30}); got.Count != int(next-from) || got.Next != next {
+	if got := w.do(iggyserver.Request{Do: "poll", Topic: topic, Offset: from, Count: 1 << 30}); got.Count != int(next-from) || got.Next != next {
 		w.t.Fatalf("topic %d has %d messages up to %d, want those from %d to %d; the server says: %s", topic, got.Count, got.Next, from, next, w.server.Log.Tail(5))
 	}
 }

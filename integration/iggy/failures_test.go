@@ -1,4 +1,4 @@
-package iggybroker
+package iggy
 
 import (
 	"fmt"
@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
@@ -41,7 +42,7 @@ func TestFailures(t *testing.T) {
 			t.Parallel()
 			disk := tiertest.Disk(t, 64<<20, 5)
 			// The timeout lets reads succeed on a busy machine, and twice that is less than pollLimit.
-			m := newMounted(t, Config{Persisted: persisted}, "", "[fetch]\ntimeout = \"4 s\"\n[retention]\ndelete_grace = \"0 s\"\n"+
+			m := newMounted(t, iggyserver.Config{Persisted: persisted}, "", "[fetch]\ntimeout = \"4 s\"\n[retention]\ndelete_grace = \"0 s\"\n"+
 				fmt.Sprintf("[cache]\npath = %q\nsize_percent = 100\n", filepath.Join(disk, "cache")))
 			m.serve()
 			for i, stage := range []struct {
@@ -54,7 +55,7 @@ func TestFailures(t *testing.T) {
 				f := &failures{m, i + 1, disk}
 				if !t.Run(stage.name, func(t *testing.T) {
 					m.t = t
-					m.do(Request{Do: "create", Topic: f.topic})
+					m.do(iggyserver.Request{Do: "create", Topic: f.topic})
 					stage.run(f)
 				}) {
 					return
@@ -91,7 +92,7 @@ func (f *failures) noPoll() {
 	f.evict()
 	f.forget()
 	f.store.refuses.Store(true)
-	if got := f.do(Request{Do: "poll", Topic: f.topic, Count: 1}); got.Count != 0 || got.Took > pollLimit {
+	if got := f.do(iggyserver.Request{Do: "poll", Topic: f.topic, Count: 1}); got.Count != 0 || got.Took > iggyserver.PollLimit {
 		f.t.Errorf("a poll without a store gives %d messages after %v", got.Count, got.Took)
 	}
 	f.send(f.topic, 100)
@@ -108,7 +109,7 @@ func (f *failures) noObject() {
 	f.forget()
 	second := f.starts(f.topic)[1]
 	put := f.take(f.segments(f.topic)[0].Object)
-	if got := f.do(Request{Do: "poll", Topic: f.topic, Count: 1}); got.Count != 0 {
+	if got := f.do(iggyserver.Request{Do: "poll", Topic: f.topic, Count: 1}); got.Count != 0 {
 		f.t.Errorf("%d messages of a segment without its object", got.Count)
 	}
 	f.wantAll(f.topic, second, 3500)
@@ -130,7 +131,7 @@ func (f *failures) purged() {
 	case <-f.ctx.Done():
 		f.t.Fatal("no upload begins")
 	}
-	f.do(Request{Do: "purge", Topic: f.topic})
+	f.do(iggyserver.Request{Do: "purge", Topic: f.topic})
 	f.send(f.topic, 2000)
 	back()
 	f.allEvicted(2000)
@@ -187,7 +188,7 @@ func (f *failures) allEvicted(next uint64) {
 func (f *failures) complete(next uint64) {
 	f.t.Helper()
 	wait.Eventually(f.t, "all messages are back", func() bool {
-		return f.do(Request{Do: "poll", Topic: f.topic, Count: 1 << 30}).Next == next
+		return f.do(iggyserver.Request{Do: "poll", Topic: f.topic, Count: 1 << 30}).Next == next
 	})
 }
 

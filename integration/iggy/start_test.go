@@ -1,4 +1,4 @@
-package iggybroker
+package iggy
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -41,12 +42,12 @@ func (m *mounted) serveWithoutStore() {
 // segment is followed by many batches, whose headers the server reads one by one.
 func TestStartWithSeveralHeaders(t *testing.T) {
 	t.Parallel()
-	m := newMounted(t, Config{SaveEvery: 500}, "")
+	m := newMounted(t, iggyserver.Config{SaveEvery: 500}, "")
 	m.serve()
-	m.do(Request{Do: "create", Topic: 0})
+	m.do(iggyserver.Request{Do: "create", Topic: 0})
 	for _, batch := range []int{250, 20, 2} {
 		for range 3 {
-			m.do(Request{Do: "send", Count: 500, Batch: batch})
+			m.do(iggyserver.Request{Do: "send", Count: 500, Batch: batch})
 		}
 	}
 	if got := m.evict(); got != 4 {
@@ -61,10 +62,10 @@ func TestStartWithSeveralHeaders(t *testing.T) {
 // completely at every startup. That segment therefore stays local, without blocking later ones,
 // until a repair has rebuilt its index.
 func TestStartWithEmptyIndex(t *testing.T) {
-	m := newMounted(t, Config{}, "")
+	m := newMounted(t, iggyserver.Config{}, "")
 	m.tierfs("pause", m.config.Dir) // an upload fails if its index is truncated meanwhile
 	m.serve()
-	m.do(Request{Do: "create", Topic: 1})
+	m.do(iggyserver.Request{Do: "create", Topic: 1})
 	m.send(1, 4000)
 	m.stop()
 	m.must(os.Truncate(filepath.Join(m.partition(1), segment.Stem(1000)+".index"), 0))
@@ -92,10 +93,10 @@ func TestStartWithEmptyIndex(t *testing.T) {
 // segment that was uploaded without a whole entry, whether the file is empty or missing, and the
 // next startup needs no store.
 func TestRepairOfIndexesThatTheStoreLacks(t *testing.T) {
-	m := newMounted(t, Config{}, "")
+	m := newMounted(t, iggyserver.Config{}, "")
 	m.tierfs("pause", m.config.Dir) // no upload reads an index before or while it is truncated
 	m.serve()
-	m.do(Request{Do: "create", Topic: 1})
+	m.do(iggyserver.Request{Do: "create", Topic: 1})
 	m.send(1, 3000)
 	m.stop()
 	m.shell("cd streams/0/topics/1/partitions/0 && mkdir saved && cp *000000.index *001000.index saved/ && truncate -s 0 *000000.index && truncate -s 10 *001000.index")
@@ -118,9 +119,9 @@ func TestRepairOfIndexesThatTheStoreLacks(t *testing.T) {
 // TestGuardAfterACopy checks that a mount and a repair each restore the attribute that protects the
 // guard, which cp -a does not copy.
 func TestGuardAfterACopy(t *testing.T) {
-	m := newMounted(t, Config{}, "")
+	m := newMounted(t, iggyserver.Config{}, "")
 	m.serve()
-	m.do(Request{Do: "create", Topic: 1})
+	m.do(iggyserver.Request{Do: "create", Topic: 1})
 	m.send(1, 2000)
 	m.evict()
 	m.stop()

@@ -1,4 +1,4 @@
-package iggybroker
+package iggy
 
 import (
 	"os"
@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -38,9 +39,9 @@ func (w *world) shell(line string) {
 func (w *world) fence(between func()) {
 	w.t.Helper()
 	w.serve()
-	w.do(Request{Do: "create", Topic: 1})
+	w.do(iggyserver.Request{Do: "create", Topic: 1})
 	w.send(1, 500)
-	w.do(Request{Do: "purge", Topic: 1})
+	w.do(iggyserver.Request{Do: "purge", Topic: 1})
 	w.send(1, 6000)
 	between()
 	w.stop()
@@ -71,7 +72,7 @@ func (m *mounted) repair() {
 // TestRenamingTheFencedDirectoryLosesAll checks that the server purges a once-purged topic again
 // if the fenced directory replaces the partition's directory.
 func TestRenamingTheFencedDirectoryLosesAll(t *testing.T) {
-	w := newWorld(t, Config{})
+	w := newWorld(t, iggyserver.Config{})
 	w.fence(func() {})
 	w.stop()
 	w.shell("cd streams/0/topics/1/partitions && rm -r 0 0.fenced.0/*000000.* 0.fenced.0/*001000.* && mv 0.fenced.0 0 && mkdir -p 0/offsets/consumers 0/offsets/groups")
@@ -84,7 +85,7 @@ func TestRenamingTheFencedDirectoryLosesAll(t *testing.T) {
 // They restore all messages of a fenced topic that was once purged, and keep the messages sent
 // since the fence.
 func TestWayBackFromAFence(t *testing.T) {
-	m := newMounted(t, Config{}, "")
+	m := newMounted(t, iggyserver.Config{}, "")
 	m.fence(func() { m.evict() })
 	m.send(1, 2500)
 	m.evict()

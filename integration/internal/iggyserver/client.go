@@ -1,4 +1,4 @@
-package iggybroker
+package iggyserver
 
 import (
 	"context"
@@ -83,8 +83,8 @@ type Reply struct {
 	Dirty   int64
 }
 
-// client is the connection to a server. The simulator has one implementation, and the tests have
-// another for the real server.
+// client is the connection to a server. The simulator and the real server each have an
+// implementation.
 type client interface {
 	// Serves waits until the server serves.
 	Serves(ctx context.Context) error

@@ -1,4 +1,4 @@
-package iggybroker
+package iggy
 
 import (
 	"bytes"
@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
@@ -54,14 +55,14 @@ func (m *mounted) sealed(topic int) [2]uint64 {
 func (m *mounted) changeTopics() map[int][2]uint64 {
 	m.t.Helper()
 	m.send(0, 2500)
-	m.do(Request{Do: "purge", Topic: 1})
+	m.do(iggyserver.Request{Do: "purge", Topic: 1})
 	m.send(1, 1500)
-	m.do(Request{Do: "retain", Topic: 2, Count: 2})
-	m.do(Request{Do: "delete", Topic: 3})
-	m.do(Request{Do: "create", Topic: 3})
+	m.do(iggyserver.Request{Do: "retain", Topic: 2, Count: 2})
+	m.do(iggyserver.Request{Do: "delete", Topic: 3})
+	m.do(iggyserver.Request{Do: "create", Topic: 3})
 	m.send(3, 1500)
-	m.do(Request{Do: "delete", Topic: 4})
-	m.do(Request{Do: "purge", Topic: 5})
+	m.do(iggyserver.Request{Do: "delete", Topic: 4})
+	m.do(iggyserver.Request{Do: "purge", Topic: 5})
 	m.evict()
 	want := map[int][2]uint64{}
 	for _, topic := range []int{0, 1, 2, 3, 5} {
@@ -74,7 +75,7 @@ func (m *mounted) fillTopics() {
 	m.t.Helper()
 	m.serve()
 	for topic := range 6 {
-		m.do(Request{Do: "create", Topic: topic})
+		m.do(iggyserver.Request{Do: "create", Topic: topic})
 		m.send(topic, 3500)
 	}
 	m.evict()
@@ -103,15 +104,15 @@ func (m *mounted) wantTopics(want map[int][2]uint64) {
 // none that were deleted.
 func TestRestoreLostDisk(t *testing.T) {
 	t.Parallel()
-	m := newMounted(t, Config{}, "")
+	m := newMounted(t, iggyserver.Config{}, "")
 	m.fillTopics()
 	want := m.changeTopics()
-	offset := filepath.Join(m.partition(0), groupFile)
-	m.must(os.WriteFile(offset, encodeOffset(7), 0o644))
+	offset := filepath.Join(m.partition(0), iggyserver.GroupFile)
+	m.must(os.WriteFile(offset, iggyserver.EncodeOffset(7), 0o644))
 	m.unmount()
 	m.loseDisk()
 	m.restoreAndServe()
-	if got, err := os.ReadFile(offset); err != nil || !bytes.Equal(got, encodeOffset(7)) {
+	if got, err := os.ReadFile(offset); err != nil || !bytes.Equal(got, iggyserver.EncodeOffset(7)) {
 		t.Errorf("the group's offset is %q, %v", got, err)
 	}
 	m.wantTopics(want)
@@ -121,7 +122,7 @@ func TestRestoreLostDisk(t *testing.T) {
 // and metadata.
 func TestRestoreOlder(t *testing.T) {
 	t.Parallel()
-	m := newMounted(t, Config{}, "")
+	m := newMounted(t, iggyserver.Config{}, "")
 	m.fillTopics()
 	m.unmount()
 	snapshot := filepath.Join(m.root, "snapshot")

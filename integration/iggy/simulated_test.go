@@ -1,20 +1,18 @@
 //go:build !iggyserver
 
-package iggybroker
+package iggy
 
 import (
 	"path/filepath"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 )
 
 // The tests in this file need what only the simulator offers: segments below 1 MiB, batches at exact
 // positions, the file operations of a cluster, or the format of a later release.
-
-const simulated = true
-
-func launch(dir string, config Config) (*Server, error) { return Launch(dir, config) }
 
 // shapes are how many messages there are in each batch of a topic, by its number. They decide which
 // pages a start reads, and what the kernel reads ahead.
@@ -25,10 +23,10 @@ func (m *mounted) fill(segments int) {
 	m.t.Helper()
 	var all sync.WaitGroup
 	for topic, batch := range shapes {
-		m.do(Request{Do: "create", Topic: topic})
+		m.do(iggyserver.Request{Do: "create", Topic: topic})
 		all.Go(func() {
 			for range 3 * segments {
-				if _, err := m.server.Do(m.ctx, Request{Do: "send", Topic: topic, Count: 24, Batch: batch}); err != nil {
+				if _, err := m.server.Do(m.ctx, iggyserver.Request{Do: "send", Topic: topic, Count: 24, Batch: batch}); err != nil {
 					m.t.Error(err)
 					return
 				}
@@ -48,7 +46,7 @@ func testStartWithoutStore(t *testing.T, persisted bool) {
 	if soak {
 		segments = 126
 	}
-	m := newMounted(t, Config{Persisted: persisted, SegmentSize: 64 << 10}, "")
+	m := newMounted(t, iggyserver.Config{Persisted: persisted, SegmentSize: 64 << 10}, "")
 	m.serve()
 	m.fill(segments)
 	if got := m.evict(); got < int64(len(shapes)*(segments-1)) {
@@ -78,14 +76,14 @@ func testStartWithoutStore(t *testing.T, persisted bool) {
 // TestStartWithHeadersOnAdjacentPages checks that a startup needs no store wherever the batch
 // headers after the last index entry are. The kernel reads ahead when they are on adjacent pages.
 func TestStartWithHeadersOnAdjacentPages(t *testing.T) {
-	m := newMounted(t, Config{SegmentSize: 256 << 10}, "")
+	m := newMounted(t, iggyserver.Config{SegmentSize: 256 << 10}, "")
 	m.serve()
-	m.do(Request{Do: "create", Topic: 1})
+	m.do(iggyserver.Request{Do: "create", Topic: 1})
 	next := uint64(0)
 	for lead := 100; lead < 104; lead++ { // moves the headers within their pages
 		for _, batches := range [][]int{{3, 200}, {1, 200}, {4, 4, 4, 200}, {4, 12, 40, 70, 200}, {3, 3, 3, 3, 3, 3, 60, 400}} {
-			m.do(Request{Do: "send", Topic: 1, Count: lead, Batch: lead})
-			next = m.do(Request{Do: "send", Topic: 1, Batches: batches}).Next
+			m.do(iggyserver.Request{Do: "send", Topic: 1, Count: lead, Batch: lead})
+			next = m.do(iggyserver.Request{Do: "send", Topic: 1, Batches: batches}).Next
 		}
 	}
 	if got := m.evict(); got != 20 {
@@ -99,13 +97,13 @@ func TestStartWithHeadersOnAdjacentPages(t *testing.T) {
 // TestStartAfterBackupAndRestore checks that start files follow their segments through the hard
 // links of the server's backup.
 func TestStartAfterBackupAndRestore(t *testing.T) {
-	m := newMounted(t, Config{}, "")
+	m := newMounted(t, iggyserver.Config{}, "")
 	m.serve()
-	m.do(Request{Do: "create", Topic: 1})
+	m.do(iggyserver.Request{Do: "create", Topic: 1})
 	m.send(1, 3000)
 	m.evict()
-	m.do(Request{Do: "backup", Topic: 1})
-	m.do(Request{Do: "restore", Topic: 1})
+	m.do(iggyserver.Request{Do: "backup", Topic: 1})
+	m.do(iggyserver.Request{Do: "restore", Topic: 1})
 	m.serveWithoutStore()
 	m.wantAll(1, 0, 3000)
 	m.stop()
@@ -114,9 +112,9 @@ func TestStartAfterBackupAndRestore(t *testing.T) {
 // TestIdempotentProducer checks that segments with the batch headers of idempotent producers
 // verify, are evicted and can be read.
 func TestIdempotentProducer(t *testing.T) {
-	m := newMounted(t, Config{Idempotent: true}, "")
+	m := newMounted(t, iggyserver.Config{Idempotent: true}, "")
 	m.serve()
-	m.do(Request{Do: "create", Topic: 1})
+	m.do(iggyserver.Request{Do: "create", Topic: 1})
 	m.send(1, 3000)
 	if got := m.evict(); got != 3 {
 		t.Errorf("%d of 3 segments are evicted", got)
@@ -132,16 +130,16 @@ func TestIdempotentProducer(t *testing.T) {
 func TestLinkedSegmentsStay(t *testing.T) { bothDurabilities(t, testLinkedSegmentsStay) }
 
 func testLinkedSegmentsStay(t *testing.T, persisted bool) {
-	m := newMounted(t, Config{Persisted: persisted}, "")
+	m := newMounted(t, iggyserver.Config{Persisted: persisted}, "")
 	m.serve()
-	m.do(Request{Do: "create", Topic: 1})
+	m.do(iggyserver.Request{Do: "create", Topic: 1})
 	m.send(1, 3000)
-	m.do(Request{Do: "backup", Topic: 1})
+	m.do(iggyserver.Request{Do: "backup", Topic: 1})
 	m.send(1, 3000)
 	if got := m.evict(); got != 0 {
 		t.Errorf("%d segments are evicted", got)
 	}
-	m.do(Request{Do: "restore", Topic: 1})
+	m.do(iggyserver.Request{Do: "restore", Topic: 1})
 	if got := m.evict(); got != 3 {
 		t.Errorf("%d segments are evicted when they have one name", got)
 	}

@@ -1,10 +1,6 @@
-// Package iggybroker simulates the Apache Iggy server, which is not available from any package
+// Package iggyserver simulates the Apache Iggy server, which is not available from any package
 // registry. The simulator is a process that stores topics in a data directory as the real server
 // does.
-//
-// The package's tests are scenarios of Iggy on tierfs. With the build tag iggyserver, they run
-// against a real server instead; see `make test-iggy`. Tests that need the simulator's additional
-// requests are in files that the tag excludes.
 //
 // It writes the real format, issues the file system requests that were recorded from release
 // 0.9.0-edge.5 in the same order, and keeps the same files open. It also reacts to unreadable data
@@ -16,5 +12,5 @@
 // and uses ordinary system calls to read at startup.
 //
 // [Start] runs a server, and requires the program to call [Main] before anything else. See
-// [Request] for the supported requests.
-package iggybroker
+// [Request] for the supported requests. [LaunchReal] runs a real server behind the same interface.
+package iggyserver

@@ -1,4 +1,4 @@
-package iggybroker
+package iggy
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -16,9 +17,9 @@ func TestKilledDaemon(t *testing.T) {
 	for _, writes := range []string{"through", "writeback"} {
 		t.Run(writes, func(t *testing.T) {
 			t.Parallel()
-			m := newMounted(t, Config{Persisted: writes == "through"}, fmt.Sprintf("writes = %q\n", writes))
+			m := newMounted(t, iggyserver.Config{Persisted: writes == "through"}, fmt.Sprintf("writes = %q\n", writes))
 			m.serve()
-			m.do(Request{Do: "create", Topic: 1})
+			m.do(iggyserver.Request{Do: "create", Topic: 1})
 			sent := uint64(0)
 			const kills = 3
 			for i := range kills {
@@ -27,7 +28,7 @@ func TestKilledDaemon(t *testing.T) {
 				done := make(chan error, 1)
 				go func() {
 					for range 10 {
-						if _, err := m.server.Do(m.ctx, Request{Do: "send", Topic: 1, Count: 100, Batch: 50}); err != nil {
+						if _, err := m.server.Do(m.ctx, iggyserver.Request{Do: "send", Topic: 1, Count: 100, Batch: 50}); err != nil {
 							done <- err
 							return
 						}

@@ -1,4 +1,4 @@
-package iggybroker
+package iggy
 
 import (
 	"encoding/json"

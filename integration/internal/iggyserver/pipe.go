@@ -1,4 +1,4 @@
-package iggybroker
+package iggyserver
 
 import (
 	"bufio"

@@ -1,6 +1,4 @@
-//go:build iggyserver
-
-package iggybroker
+package iggyserver
 
 import (
 	"bytes"
@@ -24,8 +22,6 @@ import (
 )
 
 const (
-	simulated = false
-
 	programVariable    = "TIERFS_TEST_IGGY_SERVER"
 	username, password = "tester", "only-for-tests"
 	messageSize        = 1000
@@ -38,9 +34,9 @@ type httpClient struct {
 	url, token string
 }
 
-// launch starts the real server. Its only listener is HTTP on loopback, and it gets none of the
-// caller's environment.
-func launch(dir string, config Config) (*Server, error) {
+// LaunchReal starts the real server that TIERFS_TEST_IGGY_SERVER names, without waiting for it. Its
+// only listener is HTTP on loopback, and it gets none of the caller's environment.
+func LaunchReal(dir string, config Config) (*Server, error) {
 	program, err := os.Open(os.Getenv(programVariable))
 	if err != nil {
 		return nil, fmt.Errorf("%s must name an Iggy server; use `make test-iggy IGGY_SERVER=PATH`: %w", programVariable, err)

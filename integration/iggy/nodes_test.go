@@ -1,6 +1,6 @@
 //go:build !iggyserver
 
-package iggybroker
+package iggy
 
 import (
 	"crypto/sha256"
@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
@@ -20,10 +21,10 @@ type nodes []*mounted
 func newNodes(t *testing.T, store *store) nodes {
 	t.Helper()
 	var all nodes
-	for _, config := range []Config{{}, {Persisted: true}, {}} {
+	for _, config := range []iggyserver.Config{{}, {Persisted: true}, {}} {
 		m := newNode(t, store, config, "", "[retention]\ndelete_grace = \"0 s\"\n")
 		m.serve()
-		m.do(Request{Do: "create", Topic: 1})
+		m.do(iggyserver.Request{Do: "create", Topic: 1})
 		all = append(all, m)
 	}
 	return all
@@ -34,7 +35,7 @@ func (all nodes) send(count int) {
 	for ; count > 0; count -= 500 {
 		now := uint64(time.Now().UnixMicro())
 		for i, m := range all {
-			m.do(Request{Do: "send", Topic: 1, Count: 500, Batch: 125, Flush: 500 >> i, Time: now})
+			m.do(iggyserver.Request{Do: "send", Topic: 1, Count: 500, Batch: 125, Flush: 500 >> i, Time: now})
 		}
 	}
 }
@@ -100,7 +101,7 @@ func TestThreeNodes(t *testing.T) {
 		m.serve()
 		m.wantAll(1, 0, nodeMessages)
 	}
-	all[0].do(Request{Do: "retain", Topic: 1, Count: 2})
+	all[0].do(iggyserver.Request{Do: "retain", Topic: 1, Count: 2})
 	wait.Eventually(all[0].t, "its objects go, and no others", func() bool { return len(store.logs()) == 2*nodeSealed+1 })
 	for _, m := range all[1:] {
 		m.wantAll(1, 0, nodeMessages)
@@ -121,7 +122,7 @@ func TestNodesShareSegments(t *testing.T) {
 	if got := store.logs(); len(got) != nodeSealed {
 		t.Errorf("%d objects of %d segments: %q", len(got), nodeSealed, got)
 	}
-	all[0].do(Request{Do: "retain", Topic: 1, Count: 1})
+	all[0].do(iggyserver.Request{Do: "retain", Topic: 1, Count: 1})
 	for _, m := range all[1:] {
 		m.remount()
 		m.serve()
@@ -151,7 +152,7 @@ func TestRestoreThreeNodes(t *testing.T) {
 	all[:2].send(2000)
 	var want [2]uint64
 	for _, m := range all[:2] {
-		m.do(Request{Do: "retain", Topic: 1, Count: 5})
+		m.do(iggyserver.Request{Do: "retain", Topic: 1, Count: 5})
 		m.evict()
 		want = m.sealed(1)
 		m.unmount()

@@ -1,4 +1,4 @@
-package iggybroker
+package iggyserver
 
 import (
 	"bytes"
@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	batchHeader = 256
-	frameHeader = 48
-	indexEntry  = 24
+	BatchHeaderSize = 256
+	frameHeader     = 48
+	IndexEntrySize  = 24
 )
 
 // lifeLength is the maximum number of messages in a partition between two purges.
@@ -37,7 +37,7 @@ func message(n uint64, size int) []byte {
 func (c Config) newBatch(life, base uint64, count int, now uint64) []byte {
 	le := binary.LittleEndian
 	size := c.MessageSize
-	b := make([]byte, batchHeader, batchHeader+count*(frameHeader+size+66))
+	b := make([]byte, BatchHeaderSize, BatchHeaderSize+count*(frameHeader+size+66))
 	le.PutUint64(b[8:], base)
 	le.PutUint64(b[16:], now)
 	le.PutUint64(b[24:], now)
@@ -68,9 +68,9 @@ func appendEntry(index []byte, offset, position, now uint64) []byte {
 	return le.AppendUint64(index, position)
 }
 
-// entry returns the offset and position of an index entry.
-func entry(index []byte, i int) (offset uint64, position int64) {
-	return binary.LittleEndian.Uint64(index[i*indexEntry:]), int64(binary.LittleEndian.Uint64(index[i*indexEntry+16:]))
+// IndexEntryAt returns the offset and position of an index entry.
+func IndexEntryAt(index []byte, i int) (offset uint64, position int64) {
+	return binary.LittleEndian.Uint64(index[i*IndexEntrySize:]), int64(binary.LittleEndian.Uint64(index[i*IndexEntrySize+16:]))
 }
 
 // verify checks the whole batches at the beginning of data and each message in them. It returns how
@@ -82,7 +82,7 @@ func verify(data []byte, life, from uint64, size int) (covered int64, next uint6
 		return 0, 0, 0, err
 	}
 	err = segment.Headers(bytes.NewReader(data), 0, covered, segment.Iggy, func(b segment.Batch) error {
-		at := b.Position + batchHeader
+		at := b.Position + BatchHeaderSize
 		for offset := b.Base; offset <= b.Last; offset++ {
 			frame := data[at:]
 			end := frameHeader + int64(binary.LittleEndian.Uint32(frame[36:]))

@@ -1,4 +1,4 @@
-package iggybroker
+package iggy
 
 import (
 	"fmt"
@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
@@ -24,14 +25,14 @@ type mounted struct {
 }
 
 // newMounted mounts with further lines of [mount], and with other tables of settings.
-func newMounted(t *testing.T, config Config, mount string, settings ...string) *mounted {
+func newMounted(t *testing.T, config iggyserver.Config, mount string, settings ...string) *mounted {
 	t.Helper()
 	return newNode(t, startStore(t), config, mount, settings...)
 }
 
 // newNode is newMounted on a store that others may use, too. The test ends with a `tierfs check`
 // that must find nothing.
-func newNode(t *testing.T, store *store, config Config, mount string, settings ...string) *mounted {
+func newNode(t *testing.T, store *store, config iggyserver.Config, mount string, settings ...string) *mounted {
 	t.Helper()
 	program, err := buildTierfs()
 	if err != nil {
@@ -112,7 +113,7 @@ func TestLivesOnTierfs(t *testing.T) { bothDurabilities(t, testLivesOnTierfs) }
 func testLivesOnTierfs(t *testing.T, persisted bool) {
 	for _, writes := range []string{"through", "writeback"} {
 		t.Run(writes, func(t *testing.T) {
-			m := newMounted(t, Config{Persisted: persisted}, fmt.Sprintf("writes = %q\n", writes))
+			m := newMounted(t, iggyserver.Config{Persisted: persisted}, fmt.Sprintf("writes = %q\n", writes))
 			m.serve()
 			m.lives(func() {
 				if m.evict() == 0 {
@@ -130,9 +131,9 @@ func testLivesOnTierfs(t *testing.T, persisted bool) {
 func TestSendsWhileTheStoreIsAway(t *testing.T) { bothInSoak(t, testSendsWhileTheStoreIsAway) }
 
 func testSendsWhileTheStoreIsAway(t *testing.T, persisted bool) {
-	m := newMounted(t, Config{Persisted: persisted}, "")
+	m := newMounted(t, iggyserver.Config{Persisted: persisted}, "")
 	m.serve()
-	m.do(Request{Do: "create", Topic: 1})
+	m.do(iggyserver.Request{Do: "create", Topic: 1})
 	m.send(1, 14_000)
 	if got := m.evict(); got < 12 {
 		t.Fatalf("%d segments are evicted", got)
@@ -145,14 +146,14 @@ func testSendsWhileTheStoreIsAway(t *testing.T, persisted bool) {
 	var readers sync.WaitGroup
 	for i := range 12 {
 		readers.Go(func() {
-			if _, err := m.server.Do(m.ctx, Request{Do: "poll", Topic: 1, Offset: uint64(i) * 1000, Count: 1}); err != nil {
+			if _, err := m.server.Do(m.ctx, iggyserver.Request{Do: "poll", Topic: 1, Offset: uint64(i) * 1000, Count: 1}); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 	wait.Eventually(t, "the reads of the store", func() bool { return m.store.reads.Load() >= 7 })
 	// A send must not wait for the store. A cold read gives up after 9 s.
-	if got := m.do(Request{Do: "send", Topic: 1, Count: 100, Batch: 100}); got.Took > 5*time.Second {
+	if got := m.do(iggyserver.Request{Do: "send", Topic: 1, Count: 100, Batch: 100}); got.Took > 5*time.Second {
 		t.Errorf("a send takes %v", got.Took)
 	}
 	if s, err := m.daemon.Status(m.ctx); err != nil || len(s.BrokerStarts) > 0 {
@@ -170,9 +171,9 @@ func testSendsWhileTheStoreIsAway(t *testing.T, persisted bool) {
 func TestSlowStore(t *testing.T) { bothInSoak(t, testSlowStore) }
 
 func testSlowStore(t *testing.T, persisted bool) {
-	m := newMounted(t, Config{Persisted: persisted}, "")
+	m := newMounted(t, iggyserver.Config{Persisted: persisted}, "")
 	m.serve()
-	m.do(Request{Do: "create", Topic: 1})
+	m.do(iggyserver.Request{Do: "create", Topic: 1})
 	m.send(1, 28_000)
 	m.evict()
 	m.remount()
@@ -182,7 +183,7 @@ func testSlowStore(t *testing.T, persisted bool) {
 		t.Errorf("the server still starts: %+v, %v", s.BrokerStarts, err)
 	}
 	poll := func(segment int) uint64 {
-		got, err := m.server.Do(m.ctx, Request{Do: "poll", Topic: 1, Offset: uint64(segment) * 1000, Count: 1})
+		got, err := m.server.Do(m.ctx, iggyserver.Request{Do: "poll", Topic: 1, Offset: uint64(segment) * 1000, Count: 1})
 		if err != nil {
 			t.Error(err)
 		}
@@ -208,7 +209,7 @@ func testSlowStore(t *testing.T, persisted bool) {
 		})
 	}
 	for range 20 {
-		if got := m.do(Request{Do: "send", Topic: 1, Count: 10, Batch: 10}); got.Took > slow/2 {
+		if got := m.do(iggyserver.Request{Do: "send", Topic: 1, Count: 10, Batch: 10}); got.Took > slow/2 {
 			t.Errorf("a send takes %v", got.Took)
 		}
 		time.Sleep(50 * time.Millisecond) // so that some come when the store has been slow for a while

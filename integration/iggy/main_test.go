@@ -1,4 +1,4 @@
-package iggybroker
+package iggy
 
 import (
 	"context"
@@ -9,10 +9,11 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 )
 
 func TestMain(m *testing.M) {
-	Main()
+	iggyserver.Main()
 	status := m.Run()
 	if tierfs.dir != "" {
 		_ = os.RemoveAll(tierfs.dir)

@@ -1,4 +1,4 @@
-package iggybroker
+package iggy
 
 import (
 	"maps"
@@ -9,17 +9,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/segment"
 )
 
 // newEvicted has a server with 14 segments in topic 1, all but the last evicted.
-func newEvicted(t *testing.T, config Config) *mounted {
+func newEvicted(t *testing.T, config iggyserver.Config) *mounted {
 	t.Helper()
 	m := newMounted(t, config, "")
 	m.serve()
-	m.do(Request{Do: "create", Topic: 1})
+	m.do(iggyserver.Request{Do: "create", Topic: 1})
 	m.send(1, 14_000)
 	if got := m.evict(); got < 13 {
 		t.Fatalf("%d segments are evicted", got)
@@ -40,7 +41,7 @@ func testStartWaitsForTheStore(t *testing.T, persisted bool) {
 	for what, readsAll := range cases {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
-			m := newEvicted(t, Config{Persisted: persisted, ReadsAll: readsAll})
+			m := newEvicted(t, iggyserver.Config{Persisted: persisted, ReadsAll: readsAll})
 			m.stop()
 			m.must(m.daemon.Stop())
 			kept, err := filepath.Glob(filepath.Join(m.partition(1), ".tierfs-start-*"))
@@ -77,7 +78,7 @@ func testStartWaitsForTheStore(t *testing.T, persisted bool) {
 func TestBareDirectory(t *testing.T) { bothDurabilities(t, testBareDirectory) }
 
 func testBareDirectory(t *testing.T, persisted bool) {
-	m := newEvicted(t, Config{Persisted: persisted})
+	m := newEvicted(t, iggyserver.Config{Persisted: persisted})
 	m.stop()
 	m.must(m.daemon.Stop())
 	before := m.names()
@@ -140,7 +141,7 @@ func (m *mounted) names() map[string]int64 {
 // start, whether the segment is evicted or local. The repair that it advises must restore all
 // messages.
 func TestDamagedIndexes(t *testing.T) {
-	m := newEvicted(t, Config{})
+	m := newEvicted(t, iggyserver.Config{})
 	m.send(1, 3000)
 	starts := m.starts(1)
 	m.stop()

@@ -1,4 +1,4 @@
-package iggybroker
+package iggy
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
@@ -21,9 +22,9 @@ const rarelyDescribed = "[housekeeping]\nmanifest_upload_interval = \"1 h\"\n"
 // newTopic returns a mount with a server whose topic 0 has this many messages, evicted if sealed.
 func newTopic(t *testing.T, count int, settings ...string) *mounted {
 	t.Helper()
-	m := newMounted(t, Config{}, "", settings...)
+	m := newMounted(t, iggyserver.Config{}, "", settings...)
 	m.serve()
-	m.do(Request{Do: "create", Topic: 0})
+	m.do(iggyserver.Request{Do: "create", Topic: 0})
 	m.send(0, count)
 	m.evict()
 	return m
@@ -49,7 +50,7 @@ func (m *mounted) loseMachine() []string {
 // wantConsumed lets the consumer of a topic read count messages, which must begin at offset from.
 func (w *world) wantConsumed(topic int, from uint64, count int) {
 	w.t.Helper()
-	if got := w.do(Request{Do: "consume", Topic: topic, Count: count}); got.Count != count || got.Next != from+uint64(count) {
+	if got := w.do(iggyserver.Request{Do: "consume", Topic: topic, Count: count}); got.Count != count || got.Next != from+uint64(count) {
 		w.t.Fatalf("the consumer of topic %d has read %d messages up to offset %d, want %d from offset %d on", topic, got.Count, got.Next, count, from)
 	}
 }
@@ -87,19 +88,19 @@ func TestInterruptedRestore(t *testing.T) {
 func TestConsumerBeyondTheRestoredLog(t *testing.T) {
 	t.Parallel()
 	m := newTopic(t, 2800)
-	m.do(Request{Do: "create", Topic: 1})
+	m.do(iggyserver.Request{Do: "create", Topic: 1})
 	m.send(1, 500)
 	m.wantConsumed(0, 0, 2700)
 	m.wantConsumed(1, 0, 300)
 	// The HTTP API cannot commit for a group, whose file has the same format.
-	m.shell("cd streams/0/topics/0/partitions/0 && cp " + consumerFile + " " + groupFile)
+	m.shell("cd streams/0/topics/0/partitions/0 && cp " + iggyserver.ConsumerFile + " " + iggyserver.GroupFile)
 	m.unmount()
 	m.loseDisk()
 	out := m.restoreAndServe()
 	m.send(0, 1000)
 	m.send(1, 1000)
 	m.restart()
-	m.shell("cd streams/0/topics/0/partitions/0 && cmp " + consumerFile + " " + groupFile)
+	m.shell("cd streams/0/topics/0/partitions/0 && cmp " + iggyserver.ConsumerFile + " " + iggyserver.GroupFile)
 	m.wantConsumed(0, 2000, 1000)
 	m.wantConsumed(1, 0, 1000)
 	if !strings.Contains(out, "streams/0/topics/0/partitions/0 ends at offset 2000; each consumer") {
@@ -115,7 +116,7 @@ func TestConsumerAfterPurge(t *testing.T) {
 	m.wantConsumed(0, 0, 700)
 	m.remount()
 	m.serve()
-	m.do(Request{Do: "purge", Topic: 0})
+	m.do(iggyserver.Request{Do: "purge", Topic: 0})
 	m.send(0, 2500)
 	m.wantConsumed(0, 0, 100)
 	m.evict()
@@ -133,10 +134,10 @@ func TestConsumerAfterPurge(t *testing.T) {
 func TestRestoreOlderForAnotherUser(t *testing.T) {
 	t.Parallel()
 	const user = 4711
-	m := newMounted(t, Config{User: user}, "")
+	m := newMounted(t, iggyserver.Config{User: user}, "")
 	m.must(errors.Join(os.Chmod(filepath.Dir(m.root), 0o755), os.Chown(m.config.Dir, user, user)))
 	m.serve()
-	m.do(Request{Do: "create", Topic: 0})
+	m.do(iggyserver.Request{Do: "create", Topic: 0})
 	m.send(0, 1500)
 	m.evict()
 	m.unmount()
@@ -145,14 +146,14 @@ func TestRestoreOlderForAnotherUser(t *testing.T) {
 	m.must(m.daemon.Start(m.ctx))
 	m.serve()
 	m.send(0, 2000)
-	m.do(Request{Do: "create", Topic: 1})
+	m.do(iggyserver.Request{Do: "create", Topic: 1})
 	m.send(1, 1500)
 	m.evict()
 	m.unmount()
 	m.loseDisk()
 	m.must(exec.CommandContext(m.ctx, "cp", "-a", snapshot+"/.", m.config.Dir).Run())
 	m.restoreAndServe("--older")
-	m.do(Request{Do: "create", Topic: 2})
+	m.do(iggyserver.Request{Do: "create", Topic: 2})
 	for topic, restored := range []uint64{3000, 1000, 0} {
 		m.send(topic, 1000)
 		m.wantAll(topic, 0, restored+1000)
@@ -166,7 +167,7 @@ func TestTopicThatTheMetadataLacks(t *testing.T) {
 	m := newTopic(t, 1500, rarelyDescribed)
 	m.remount()
 	m.serve()
-	m.do(Request{Do: "create", Topic: 1})
+	m.do(iggyserver.Request{Do: "create", Topic: 1})
 	m.send(1, 3500)
 	m.evict()
 	flags := m.loseMachine()
@@ -174,7 +175,7 @@ func TestTopicThatTheMetadataLacks(t *testing.T) {
 		t.Fatalf("the restore without --gaps: %+v, %v", first, err)
 	}
 	out := m.restoreAndServe(append(flags, "--gaps", "keep")...)
-	if got := m.do(Request{Do: "add"}).Topic; got != 1 {
+	if got := m.do(iggyserver.Request{Do: "add"}).Topic; got != 1 {
 		t.Fatalf("the new topic has the number %d", got)
 	}
 	m.send(1, 500)
@@ -223,15 +224,15 @@ func (m *mounted) wantListed(status int, want map[string]uint64) {
 func TestListTopics(t *testing.T) {
 	t.Parallel()
 	m := newTopic(t, 3500, rarelyDescribed)
-	m.do(Request{Do: "create", Topic: 1})
+	m.do(iggyserver.Request{Do: "create", Topic: 1})
 	m.remount()
 	m.serve()
 	m.wantListed(0, map[string]uint64{"0/0": 3000, "0/1": 0})
 
 	// The manifests know nothing of these changes.
-	m.do(Request{Do: "purge", Topic: 0})
+	m.do(iggyserver.Request{Do: "purge", Topic: 0})
 	m.send(0, 2500)
-	m.do(Request{Do: "create", Topic: 2})
+	m.do(iggyserver.Request{Do: "create", Topic: 2})
 	m.send(2, 3500)
 	m.evict()
 	want := map[string]uint64{"0/0": 2000, "0/1": 0, "0/2": 3000}

@@ -1,4 +1,4 @@
-package iggybroker
+package iggyserver
 
 import (
 	"encoding/binary"
@@ -113,10 +113,10 @@ func (p *partition) walk(s *segmentFiles, size int64) error {
 	}
 	defer f.Close()
 	from := int64(0)
-	entries := len(s.index) / indexEntry
-	s.index = s.index[:entries*indexEntry]
+	entries := len(s.index) / IndexEntrySize
+	s.index = s.index[:entries*IndexEntrySize]
 	if entries > 0 {
-		_, from = entry(s.index, entries-1)
+		_, from = IndexEntryAt(s.index, entries-1)
 	}
 	if p.ReadsAll {
 		if err := p.verifyAll(f, size); err != nil {

@@ -1,4 +1,4 @@
-package iggybroker
+package iggyserver
 
 import (
 	"cmp"
@@ -193,7 +193,7 @@ func (p *partition) flush(s *segmentFiles, counts []int, now uint64) (written in
 const (
 	pollSize  = 1 << 20 // bytes that a poll reads at once
 	pollTries = 3
-	pollLimit = 10 * time.Second
+	PollLimit = 10 * time.Second
 )
 
 // poll reads messages until there are enough of them, or none come.
@@ -225,8 +225,8 @@ func (p *partition) pollOnce(from uint64, reading *time.Duration) (count int, ne
 		file, err = p.open(s)
 	}
 	pos := int64(0)
-	for k := range len(s.index) / indexEntry {
-		if offset, position := entry(s.index, k); offset <= from {
+	for k := range len(s.index) / IndexEntrySize {
+		if offset, position := IndexEntryAt(s.index, k); offset <= from {
 			pos = position
 		}
 	}
@@ -234,7 +234,7 @@ func (p *partition) pollOnce(from uint64, reading *time.Duration) (count int, ne
 	if file == nil || err != nil {
 		return 0, from, err
 	}
-	for deadline := time.Now().Add(pollLimit); pos < size && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(PollLimit); pos < size && time.Now().Before(deadline); {
 		data := make([]byte, min(pollSize, size-pos))
 		began := time.Now()
 		err := p.read(file, data, pos)
@@ -280,7 +280,7 @@ func (p *partition) open(s *segmentFiles) (*os.File, error) {
 		p.readers = p.readers[1:]
 		reader := old.reader
 		old.reader = nil
-		time.AfterFunc(2*pollLimit, func() { _ = reader.Close() }) // a poll may still use it
+		time.AfterFunc(2*PollLimit, func() { _ = reader.Close() }) // a poll may still use it
 	}
 	return s.reader, nil
 }

@@ -1,45 +1,21 @@
-package iggybroker
+package iggy
 
 import (
 	"bytes"
-	"compress/gzip"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/segment"
 )
-
-// TestRealMessages checks that the simulator accepts the batches, checksums and messages that the
-// real server wrote.
-func TestRealMessages(t *testing.T) {
-	for name, size := range map[string]int{"topic0-00000000000000008250": 300, "topic1-00000000000000002000": 1000, "topic2-00000000000000000000": 37} {
-		file, err := os.Open(filepath.Join("../../segment/testdata/iggy", name+".log.gz"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		unzipped, err := gzip.NewReader(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		log, err := io.ReadAll(unzipped)
-		if err != nil {
-			t.Fatal(err)
-		}
-		_ = file.Close()
-		if covered, _, count, err := verify(log, 0, 0, size); err != nil || covered != int64(len(log)) || count == 0 {
-			t.Errorf("%s: %d messages in %d of %d bytes, %v", name, count, covered, len(log), err)
-		}
-	}
-}
 
 // TestPlainDirectory checks that none of the server's operations loses data on a directory
 // without tierfs.
 func TestPlainDirectory(t *testing.T) {
 	for _, persisted := range []bool{false, true} {
-		w := newWorld(t, Config{Persisted: persisted})
+		w := newWorld(t, iggyserver.Config{Persisted: persisted})
 		w.serve()
 		w.lives(func() {})
 		w.stop()
@@ -50,31 +26,31 @@ func TestPlainDirectory(t *testing.T) {
 // is called before each change.
 func (w *world) lives(between func()) {
 	w.t.Helper()
-	w.do(Request{Do: "create", Topic: 1})
+	w.do(iggyserver.Request{Do: "create", Topic: 1})
 	w.send(1, 9000)
 	between()
 	w.wantAll(1, 0, 9000)
 	w.restart()
 	w.wantAll(1, 0, 9000)
-	w.do(Request{Do: "retain", Topic: 1, Count: 5})
+	w.do(iggyserver.Request{Do: "retain", Topic: 1, Count: 5})
 	oldest := w.oldest(1)
 	w.wantAll(1, oldest, 9000)
 	if simulated { // a real server does this only in a cluster
-		w.do(Request{Do: "backup", Topic: 1})
-		w.do(Request{Do: "restore", Topic: 1})
+		w.do(iggyserver.Request{Do: "backup", Topic: 1})
+		w.do(iggyserver.Request{Do: "restore", Topic: 1})
 		w.wantAll(1, oldest, 9000)
 		between()
-		w.do(Request{Do: "transfer", Topic: 1})
+		w.do(iggyserver.Request{Do: "transfer", Topic: 1})
 		w.wantAll(1, oldest, 9000)
 	}
 	between()
-	w.do(Request{Do: "purge", Topic: 1})
+	w.do(iggyserver.Request{Do: "purge", Topic: 1})
 	w.wantAll(1, 0, 0)
 	w.send(1, 3000)
 	between()
 	w.wantAll(1, 0, 3000)
-	w.do(Request{Do: "delete", Topic: 1})
-	w.do(Request{Do: "create", Topic: 1})
+	w.do(iggyserver.Request{Do: "delete", Topic: 1})
+	w.do(iggyserver.Request{Do: "create", Topic: 1})
 	w.send(1, 1000)
 	w.wantAll(1, 0, 1000)
 }
@@ -92,9 +68,9 @@ func TestItsDecisions(t *testing.T) {
 		"the first header that it reads is damaged": {func(log, index string) error { return zero(log, index) }, "divergence", 0},
 	} {
 		t.Run(what, func(t *testing.T) {
-			w := newWorld(t, Config{})
+			w := newWorld(t, iggyserver.Config{})
 			w.serve()
-			w.do(Request{Do: "create", Topic: 1})
+			w.do(iggyserver.Request{Do: "create", Topic: 1})
 			w.send(1, 3000)
 			w.stop()
 			dir := filepath.Join(w.config.Dir, "streams/0/topics/1/partitions/0")
@@ -124,12 +100,12 @@ func zero(path, indexPath string) error {
 	if err != nil {
 		return err
 	}
-	_, pos := entry(index, len(index)/indexEntry-1)
+	_, pos := iggyserver.IndexEntryAt(index, len(index)/iggyserver.IndexEntrySize-1)
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	_, err = f.WriteAt(bytes.Repeat([]byte{0}, batchHeader), pos)
+	_, err = f.WriteAt(bytes.Repeat([]byte{0}, iggyserver.BatchHeaderSize), pos)
 	return err
 }

@@ -1,4 +1,4 @@
-package iggybroker
+package iggyserver
 
 import (
 	"bytes"
@@ -12,17 +12,17 @@ import (
 )
 
 // Each topic has one consumer and one group, whose files have the offset of the last message read.
-const consumerFile, groupFile = "offsets/consumers/1", "offsets/groups/0"
+const ConsumerFile, GroupFile = "offsets/consumers/1", "offsets/groups/0"
 
-// encodeOffset returns the content of a consumer's file: the offset and its checksum.
-func encodeOffset(offset uint64) []byte {
+// EncodeOffset returns the content of a consumer's file: the offset and its checksum.
+func EncodeOffset(offset uint64) []byte {
 	b := binary.LittleEndian.AppendUint64(nil, offset)
 	return binary.LittleEndian.AppendUint64(b, xxh3.Hash(b))
 }
 
 // storedOffset reads the consumer's file. ok is false if the file is missing or damaged.
 func (p *partition) storedOffset() (offset uint64, ok bool, err error) {
-	b, err := os.ReadFile(filepath.Join(p.dir, consumerFile))
+	b, err := os.ReadFile(filepath.Join(p.dir, ConsumerFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, false, nil
 	}
@@ -30,7 +30,7 @@ func (p *partition) storedOffset() (offset uint64, ok bool, err error) {
 		return 0, false, err
 	}
 	offset = binary.LittleEndian.Uint64(b)
-	return offset, bytes.Equal(b, encodeOffset(offset)), nil
+	return offset, bytes.Equal(b, EncodeOffset(offset)), nil
 }
 
 // loadOffset limits the consumer's offset to the end of the log, but only in memory. In an empty
@@ -45,9 +45,9 @@ func (p *partition) loadOffset() error {
 
 // removeUnknownGroups removes the offsets of the groups that the metadata does not have.
 func (p *partition) removeUnknownGroups() error {
-	names, err := filepath.Glob(filepath.Join(p.dir, filepath.Dir(groupFile), "*"))
+	names, err := filepath.Glob(filepath.Join(p.dir, filepath.Dir(GroupFile), "*"))
 	for _, name := range names {
-		if name != filepath.Join(p.dir, groupFile) {
+		if name != filepath.Join(p.dir, GroupFile) {
 			err = errors.Join(err, os.Remove(name))
 		}
 	}
@@ -56,7 +56,7 @@ func (p *partition) removeUnknownGroups() error {
 
 func (p *partition) removeOffset() error {
 	p.consumed = 0
-	if err := os.Remove(filepath.Join(p.dir, consumerFile)); !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(filepath.Join(p.dir, ConsumerFile)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
@@ -79,5 +79,5 @@ func (p *partition) consume(r Request, reply *Reply) error {
 	if stored, ok, err := p.storedOffset(); err != nil || ok && stored >= reply.Next {
 		return err
 	}
-	return os.WriteFile(filepath.Join(p.dir, consumerFile), encodeOffset(reply.Next-1), 0o644)
+	return os.WriteFile(filepath.Join(p.dir, ConsumerFile), EncodeOffset(reply.Next-1), 0o644)
 }
