@@ -192,6 +192,6 @@ func (p *plain) stateAndSegments() map[string]string {
 func (p *plain) failsWith(binary, want string, args ...string) {
 	p.t.Helper()
 	if out, err := p.daemon.DoWith(p.ctx, binary, args...); err == nil || !strings.Contains(err.Error(), want) {
-		p.t.Errorf("%s %s: %s%v; want %q", filepath.Base(binary), args[0], out, err, want)
+		p.t.Errorf("%s %s: %s%v; want %q", binary, args[0], out, err, want)
 	}
 }

@@ -114,7 +114,7 @@ func (e *encoded) replicatesOn(release string, segments int) {
 	}
 	e.allWhole()
 	e.stop()
-	if !strings.HasSuffix(release, sharingRelease) {
+	if release != binaryOfCommit(e.t, sharingRelease) {
 		return
 	}
 	e.settings += "[housekeeping]\ninterval = \"1 s\"\nidle_timeout = \"0 s\"\n"

@@ -3,11 +3,9 @@ package integration
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/integration/internal/binaries"
 	"github.com/tierfs/tierfs/integration/internal/child"
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/kafka"
@@ -29,15 +28,12 @@ var (
 	install         kafka.Install
 	clients         *kafka.Pool
 	binary, checked string
+	built           *binaries.Dir
 )
 
 // collects is the environment variable that tunes Go's garbage collector. Only memory tests set it
 // to the empty string, which selects tierfs' own default.
 const collects = "GOGC"
-
-// withOrders is the build tag that lets a test pause tierfs at a step. Without such an instruction,
-// the binary behaves like a normal build.
-const withOrders = "crashpoints"
 
 func TestMain(m *testing.M) {
 	if where := os.Getenv(stormAt); where != "" {
@@ -69,28 +65,32 @@ func buildAndRun(m *testing.M) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
-	dir, err := os.MkdirTemp("", "tierfs-binary-")
+	dir, err := os.MkdirTemp("", "tierfs-clients-")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
 	defer os.RemoveAll(dir)
-	binary = filepath.Join(dir, "tierfs")
-	checked = binary
+	built, err = binaries.Open()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	defer built.Close()
 	// tierfs collects garbage four times as often as other programs. Under the race detector, that
 	// takes more CPU time than everything else.
 	if err := os.Setenv(collects, "400"); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
-	err = daemon.Build(context.Background(), binary, false, withOrders)
-	if os.Getenv("TIERFS_RACE") != "" {
-		checked = filepath.Join(dir, "tierfs-race")
+	binary, err = built.Get(context.Background(), binaries.CrashPoints)
+	checked = binary
+	if err == nil && os.Getenv("TIERFS_RACE") != "" {
+		variant := binaries.Race
 		if soak() {
-			err = errors.Join(err, daemon.Build(context.Background(), checked, true, withOrders))
-		} else {
-			err = errors.Join(err, daemon.BuildRaced(context.Background(), checked))
+			variant = binaries.RaceAllStores
 		}
+		checked, err = built.Get(context.Background(), variant)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)

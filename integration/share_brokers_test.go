@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/integration/internal/binaries"
 	"github.com/tierfs/tierfs/integration/internal/kafka"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
@@ -22,11 +22,9 @@ func TestSharingBrokers(t *testing.T) {
 	t.Parallel()
 	store, orders := rig.FS(t.TempDir()), filepath.Join(t.TempDir(), "orders")
 	store.Env = append(store.Env, "TIERFS_CRASHPOINTS="+orders)
+	deaf := binaryOf(t, binaries.Release) // ignores the crash instructions, which are meant for one node
 	c := newCluster(t, 3, rig.Options{Store: store, Settings: clusterSettings, Broker: clusterBroker})
 	first, dying, away := c.nodes[0], c.nodes[1], c.nodes[2]
-	// ignores the crash instructions, which are meant for one node
-	deaf := filepath.Join(t.TempDir(), "tierfs")
-	first.must(daemon.Build(c.ctx, deaf, false))
 	for _, f := range c.nodes { // other tests cover this with the race detector
 		f.Daemon.SetBinary(deaf)
 	}

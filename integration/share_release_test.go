@@ -1,15 +1,11 @@
 package integration
 
 import (
-	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/integration/internal/binaries"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/internal/testutil/testserver"
 )
 
 // release is the commit of the first release, which does not support shared objects.
@@ -25,23 +21,20 @@ func firstRelease(t *testing.T) string {
 	return binaryOfCommit(t, release)
 }
 
-// binaryOfCommit builds tierfs as it was at a commit, once for all tests.
+// binaryOfCommit returns tierfs as it was at a commit.
 func binaryOfCommit(t *testing.T, commit string) string {
 	t.Helper()
-	tierfs := filepath.Join(filepath.Dir(binary), "tierfs-"+commit)
-	if _, err := os.Stat(tierfs); err == nil {
-		return tierfs
-	}
-	root, err := testserver.ModuleRoot()
+	return binaryOf(t, binaries.Commit(commit))
+}
+
+// binaryOf returns the path of a variant of tierfs, which other tests share.
+func binaryOf(t *testing.T, v binaries.Variant) string {
+	t.Helper()
+	path, err := built.Get(t.Context(), v)
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := t.TempDir()
-	script := fmt.Sprintf("git -C %q archive %s | tar -x -C %q && go build -C %[3]q -o %q ./cmd/tierfs", root, commit, dir, tierfs)
-	if out, err := exec.CommandContext(t.Context(), "bash", "-o", "pipefail", "-c", script).CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v: %s", commit, err, out)
-	}
-	return tierfs
+	return path
 }
 
 // TestFirstReleaseRefusesShared checks that the first release refuses a volume with shared objects,

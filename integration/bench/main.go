@@ -21,7 +21,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/integration/internal/binaries"
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/integration/internal/kafka"
 )
@@ -29,6 +29,7 @@ import (
 // bench is what the groups of rows share.
 type bench struct {
 	install kafka.Install
+	built   *binaries.Dir
 	root    string // for everything that a group writes
 	binary  string // path of tierfs; if empty, tierfs is built
 	rounds  int
@@ -132,9 +133,14 @@ func run(ctx context.Context, b bench, only string, charted bool, svgFile string
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(b.root)) }()
+	b.built, err = binaries.Open()
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, b.built.Close()) }()
 	if b.binary == "" {
-		b.binary = filepath.Join(b.root, "tierfs")
-		if err := daemon.Build(ctx, b.binary, false); err != nil {
+		b.binary, err = b.built.Get(ctx, binaries.Release)
+		if err != nil {
 			return err
 		}
 	}

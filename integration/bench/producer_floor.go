@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/integration/internal/binaries"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment/segmenttest"
@@ -20,8 +20,8 @@ import (
 // which has only the costs of FUSE. The floors add the work that no daemon can avoid.
 func producerFloorRows(ctx context.Context, b bench) (rows []row, err error) {
 	const batch = 256 << 10
-	discarding := filepath.Join(b.root, "tierfs-discarding")
-	if err := daemon.BuildDiscarding(ctx, discarding); err != nil {
+	discarding, err := b.built.Get(ctx, binaries.Discarding)
+	if err != nil {
 		return nil, err
 	}
 	var rigs []*rig.Rig

@@ -4,29 +4,27 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"testing"
 
 	"go.uber.org/goleak"
 
-	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/integration/internal/binaries"
 )
 
 // tierfs is the daemon with its crash points, built once by TestMain.
 var tierfs string
 
 func TestMain(m *testing.M) {
-	dir, err := os.MkdirTemp("", "tierfs-crash-")
+	built, err := binaries.Open()
 	if err == nil {
-		tierfs = filepath.Join(dir, "tierfs")
-		err = daemon.Build(context.Background(), tierfs, false, "crashpoints")
+		tierfs, err = built.Get(context.Background(), binaries.CrashPoints)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 	goleak.VerifyTestMain(m, goleak.Cleanup(func(status int) {
-		os.RemoveAll(dir)
+		_ = built.Close()
 		os.Exit(status)
 	}))
 }

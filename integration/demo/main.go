@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/integration/internal/binaries"
 	"github.com/tierfs/tierfs/integration/internal/kafka"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
@@ -41,10 +41,18 @@ func run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(root)) }()
-	binary := filepath.Join(root, "bin", "tierfs")
+	built, err := binaries.Open()
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, built.Close()) }()
+	binary, err := built.Get(ctx, binaries.Release)
+	if err != nil {
+		return err
+	}
 	bucket := filepath.Join(root, "bucket")
 	home := filepath.Join(root, "home")
-	if err := errors.Join(os.Mkdir(bucket, 0o755), os.Mkdir(home, 0o755), daemon.Build(ctx, binary, false)); err != nil {
+	if err := errors.Join(os.Mkdir(bucket, 0o755), os.Mkdir(home, 0o755)); err != nil {
 		return err
 	}
 	limit := 2 * wait.Timeout()

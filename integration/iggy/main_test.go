@@ -1,37 +1,26 @@
 package iggy
 
 import (
-	"context"
-	"errors"
+	"fmt"
 	"os"
-	"path/filepath"
-	"sync"
 	"testing"
 
-	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/integration/internal/binaries"
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 )
 
+// built has the tierfs under test, which the first test that mounts builds.
+var built *binaries.Dir
+
 func TestMain(m *testing.M) {
 	iggyserver.Main()
-	status := m.Run()
-	if tierfs.dir != "" {
-		_ = os.RemoveAll(tierfs.dir)
+	var err error
+	built, err = binaries.Open()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
 	}
+	status := m.Run()
+	_ = built.Close()
 	os.Exit(status)
-}
-
-// tierfs is the program under test, built for the first test that mounts.
-var tierfs struct {
-	once sync.Once
-	dir  string
-	err  error
-}
-
-func buildTierfs() (string, error) {
-	tierfs.once.Do(func() {
-		tierfs.dir, tierfs.err = os.MkdirTemp("", "tierfs-binary-")
-		tierfs.err = errors.Join(tierfs.err, daemon.Build(context.Background(), filepath.Join(tierfs.dir, "tierfs"), false))
-	})
-	return filepath.Join(tierfs.dir, "tierfs"), tierfs.err
 }

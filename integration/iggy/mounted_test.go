@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/integration/internal/binaries"
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/internal/format/backing"
@@ -34,7 +35,7 @@ func newMounted(t *testing.T, config iggyserver.Config, mount string, settings .
 // that must find nothing.
 func newNode(t *testing.T, store *store, config iggyserver.Config, mount string, settings ...string) *mounted {
 	t.Helper()
-	program, err := buildTierfs()
+	program, err := built.Get(t.Context(), binaries.CrashPoints)
 	if err != nil {
 		t.Fatal(err)
 	}

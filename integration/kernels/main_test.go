@@ -4,11 +4,10 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strconv"
 	"testing"
 
-	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/integration/internal/binaries"
 )
 
 // Variables with which TestKernels starts this binary in a virtual machine.
@@ -31,11 +30,10 @@ func buildAndRun(m *testing.M) int {
 	if binary = os.Getenv(binaryVar); binary != "" {
 		return m.Run()
 	}
-	dir, err := os.MkdirTemp("", "tierfs-binary-")
+	built, err := binaries.Open()
 	if err == nil {
-		defer os.RemoveAll(dir)
-		binary = filepath.Join(dir, "tierfs")
-		err = daemon.Build(context.Background(), binary, false)
+		defer built.Close()
+		binary, err = built.Get(context.Background(), binaries.CrashPoints)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)

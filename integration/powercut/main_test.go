@@ -4,12 +4,11 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"testing"
 
 	"go.uber.org/goleak"
 
-	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/integration/internal/binaries"
 )
 
 // tierfs is the daemon, built once by TestMain.
@@ -26,17 +25,16 @@ func TestMain(m *testing.M) {
 		}
 		os.Exit(0)
 	}
-	dir, err := os.MkdirTemp("", "tierfs-powercut-")
+	built, err := binaries.Open()
 	if err == nil {
-		tierfs = filepath.Join(dir, "tierfs")
-		err = daemon.Build(context.Background(), tierfs, false)
+		tierfs, err = built.Get(context.Background(), binaries.CrashPoints)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 	goleak.VerifyTestMain(m, goleak.Cleanup(func(status int) {
-		os.RemoveAll(dir)
+		_ = built.Close()
 		os.Exit(status)
 	}))
 }

@@ -1,11 +1,10 @@
-// Package daemon builds and runs tierfs as an operator does, with the real binary, a settings file,
-// the command line and the metrics page. It does not depend on the daemon's internals.
+// Package daemon runs tierfs as an operator does, with the real binary, a settings file, the
+// command line and the metrics page. It does not depend on the daemon's internals.
 package daemon
 
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -18,53 +17,12 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/child"
 	"github.com/tierfs/tierfs/internal/testutil/serial"
-	"github.com/tierfs/tierfs/internal/testutil/testserver"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // busyGrace is how long a daemon may keep retrying to unmount a busy mount. A child that another
 // test has forked keeps this process's descriptors open until it calls execve.
 const busyGrace = 10 * time.Second
-
-// Build compiles tierfs from the module that the current directory belongs to into the file at
-// path, with the race detector if wanted, and with build tags.
-func Build(ctx context.Context, path string, race bool, tags ...string) error {
-	args := []string{"-tags", strings.Join(tags, ",")}
-	if race {
-		args = append(args, "-race")
-	}
-	return build(ctx, path, args...)
-}
-
-// BuildRaced is like Build with the race detector and crash points. It includes only the directory
-// store, because recompiling the providers' SDKs would take minutes.
-func BuildRaced(ctx context.Context, path string) error {
-	root, err := testserver.ModuleRoot()
-	if err != nil {
-		return err
-	}
-	overlay, err := json.Marshal(map[string]map[string]string{"Replace": {
-		filepath.Join(root, "internal/store/backend/backend.go"): filepath.Join(root, "integration/internal/daemon/testdata/backend.go"),
-	}})
-	if err != nil {
-		return err
-	}
-	file := path + ".overlay"
-	if err := os.WriteFile(file, overlay, 0o600); err != nil {
-		return err
-	}
-	return errors.Join(build(ctx, path, "-race", "-tags", "crashpoints", "-overlay", file), os.Remove(file))
-}
-
-func build(ctx context.Context, path string, args ...string) error {
-	// Omitting debug information cuts the link time by a third.
-	args = append([]string{"build", "-ldflags=-w", "-o", path}, args...)
-	cmd := exec.CommandContext(ctx, "go", append(args, "github.com/tierfs/tierfs/cmd/tierfs")...)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("build tierfs: %w: %s", err, out)
-	}
-	return nil
-}
 
 // Options describe a daemon.
 type Options struct {

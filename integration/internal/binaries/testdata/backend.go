@@ -1,5 +1,5 @@
-// Package backend replaces internal/store/backend in the tierfs that BuildRaced compiles. It
-// opens directories only.
+// Package backend replaces internal/store/backend in the variant Race. It opens
+// directories only.
 package backend
 
 import (

@@ -1,0 +1,124 @@
+package binaries
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"github.com/tierfs/tierfs/internal/testutil/testserver"
+)
+
+// Variant selects how tierfs is built.
+type Variant string
+
+const (
+	// Release has no build tags.
+	Release Variant = "release"
+	// CrashPoints lets a test crash or pause the daemon at a step. Unless TIERFS_CRASHPOINTS is set,
+	// it behaves like Release, so all tests can share it.
+	CrashPoints Variant = "crashpoints"
+	// Race is CrashPoints with the race detector. It includes only the directory store, because
+	// recompiling the providers' SDKs takes minutes.
+	Race Variant = "race"
+	// RaceAllStores is Race with all stores.
+	RaceAllStores Variant = "race-all-stores"
+	// Discarding discards every write of at least 64 KiB, as a baseline for benchmarks. A broker
+	// runs on it as long as its data stays in the mount's page cache.
+	Discarding Variant = "discarding"
+)
+
+const commitPrefix = "commit-"
+
+// Commit returns the variant that is tierfs as it was at a commit.
+func Commit(hash string) Variant { return Variant(commitPrefix + hash) }
+
+func (v Variant) build(ctx context.Context, path string) error {
+	root, err := testserver.ModuleRoot()
+	if err != nil {
+		return err
+	}
+	if hash, ok := strings.CutPrefix(string(v), commitPrefix); ok {
+		return buildCommit(ctx, root, path, hash)
+	}
+	switch v {
+	case Release:
+		return compile(ctx, root, path)
+	case CrashPoints:
+		return compile(ctx, root, path, "-tags=crashpoints")
+	case Race:
+		dirsOnly := filepath.Join(root, "integration/internal/binaries/testdata/backend.go")
+		return compileReplaced(ctx, root, path, "internal/store/backend/backend.go", dirsOnly, "-tags=crashpoints", "-race")
+	case RaceAllStores:
+		return compile(ctx, root, path, "-tags=crashpoints", "-race")
+	case Discarding:
+		return buildDiscarding(ctx, root, path)
+	}
+	return errors.New("unknown variant")
+}
+
+func buildCommit(ctx context.Context, root, path, hash string) (err error) {
+	tree, err := os.MkdirTemp("", "tierfs-commit-")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(tree)) }()
+	if err := run(ctx, root, "bash", "-o", "pipefail", "-c", `git archive "$0" | tar -x -C "$1"`, hash, tree); err != nil {
+		return err
+	}
+	return compile(ctx, tree, path)
+}
+
+func buildDiscarding(ctx context.Context, root, path string) error {
+	const (
+		file     = "fs/file_write.go"
+		function = "func writeFull(fd int, p []byte, off int64) (int, error) {\n"
+	)
+	code, err := os.ReadFile(filepath.Join(root, file))
+	if err != nil {
+		return err
+	}
+	before, after, found := strings.Cut(string(code), function)
+	if !found {
+		return fmt.Errorf("%s has no line %q", file, function)
+	}
+	patched := path + ".go"
+	code = []byte(before + function + "if len(p) >= 64<<10 { return len(p), nil }\n" + after)
+	if err := os.WriteFile(patched, code, 0o600); err != nil {
+		return err
+	}
+	return compileReplaced(ctx, root, path, file, patched)
+}
+
+// compileReplaced is compile with one file of the module replaced by another.
+func compileReplaced(ctx context.Context, root, path, file, replacement string, flags ...string) error {
+	text, err := json.Marshal(map[string]map[string]string{"Replace": {filepath.Join(root, file): replacement}})
+	if err != nil {
+		return err
+	}
+	overlay := path + ".overlay"
+	if err := os.WriteFile(overlay, text, 0o600); err != nil {
+		return err
+	}
+	return compile(ctx, root, path, append(flags, "-overlay", overlay)...)
+}
+
+// compile builds the tierfs of the module in root. Omitting debug information cuts the link time by
+// a third.
+func compile(ctx context.Context, root, path string, flags ...string) error {
+	args := append([]string{"build", "-ldflags=-w", "-o", path}, flags...)
+	return run(ctx, root, "go", append(args, "./cmd/tierfs")...)
+}
+
+func run(ctx context.Context, dir, program string, args ...string) error {
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Dir = dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%w: %s", err, out)
+	}
+	return nil
+}
