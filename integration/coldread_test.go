@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/rig"
+	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 )
 
 // readerOf makes the test binary read files with one method and verify them. Its arguments are the
@@ -269,9 +270,10 @@ func TestColdReaders(t *testing.T) {
 	t.Parallel()
 	p, files := largePlain(t, "[cache]\nchunk_size = \"1 MiB\"\n")
 	before := p.metric("tierfs_fetched_bytes_total", "topic", "large")
-	p.readers(4, files[:2])
+	random := seedtest.Rand(t)
+	p.readers(random, 4, files[:2])
 	p.forget(files)
-	p.readers(1, files)
+	p.readers(random, 1, files)
 	var total float64
 	for _, name := range p.segmentsIn("large")[:segmentsOf-1] { // the active one is local
 		total += float64(len(p.logs[name]))
@@ -291,6 +293,8 @@ func TestKilledFills(t *testing.T) {
 	if soak() {
 		kills = 200
 	}
+	moments := seedtest.Rand(t)
+	random := rand.New(rand.NewPCG(moments.Uint64(), 0))
 	stop, read := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(read)
@@ -300,32 +304,32 @@ func TestKilledFills(t *testing.T) {
 				return
 			default:
 				p.forget(files)
-				p.readers(1, files)
+				p.readers(random, 1, files)
 			}
 		}
 	}()
 	for range kills {
 		began := p.metric("tierfs_fetched_bytes_total", "topic", "large")
 		p.eventually("a fetch", func() bool { return p.metric("tierfs_fetched_bytes_total", "topic", "large") > began })
-		time.Sleep(rand.N(20 * time.Millisecond)) // a random moment
+		time.Sleep(time.Duration(moments.Int64N(int64(20 * time.Millisecond)))) // a random moment
 		p.die()
 	}
 	close(stop)
 	<-read
 	p.forget(files)
-	p.readers(1, files)
+	p.readers(random, 1, files)
 	p.stop()
 }
 
 // readers reads the files concurrently, with the given number of processes per method.
-func (p *plain) readers(each int, files []string) {
+func (p *plain) readers(random *rand.Rand, each int, files []string) {
 	p.t.Helper()
 	var all sync.WaitGroup
-	seed := time.Now().UnixNano()
+	seed := random.Uint64()
 	for way := range ways {
 		for i := range each {
 			all.Go(func() {
-				cmd := exec.CommandContext(p.ctx, os.Args[0], append([]string{way, strconv.FormatInt(seed+int64(i), 10)}, files...)...)
+				cmd := exec.CommandContext(p.ctx, os.Args[0], append([]string{way, strconv.FormatUint(seed+uint64(i), 10)}, files...)...)
 				cmd.Env = append(os.Environ(), readerOf+"=1")
 				if out, err := cmd.CombinedOutput(); err != nil {
 					p.t.Errorf("%v: %s", err, out)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -12,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 )
 
 // TestKilledBoth kills the supervisor and the daemon together, at random moments. No acknowledged
@@ -24,6 +25,7 @@ func TestKilledBoth(t *testing.T) {
 			rounds = 50
 		}
 		p := newPlain(t, writing(fsStore(t), mode), "", "cold", "held")
+		random := seedtest.Rand(t)
 		for round := range rounds {
 			p.mountAs(mode)
 			p.evict()
@@ -37,7 +39,7 @@ func TestKilledBoth(t *testing.T) {
 			for _, w := range writers {
 				p.eventually(w.name+" has written", w.begun.Load)
 			}
-			time.Sleep(time.Duration(100+rand.IntN(500)) * time.Millisecond) // a random moment
+			time.Sleep(time.Duration(100+random.IntN(500)) * time.Millisecond) // a random moment
 			p.must(p.daemon.Kill())
 			for _, w := range writers {
 				w.over.Store(true)

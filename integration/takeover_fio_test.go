@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"strings"
@@ -13,15 +12,17 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/child"
 	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 )
 
-// fioJobs write each in its own way, and read what they wrote.
+// fioJobs write each in its own way, and read what they wrote. The format takes a seed.
 const fioJobs = `[global]
 verify=crc32c
 verify_fatal=1
 do_verify=1
 verify_state_save=0
 randrepeat=0
+randseed=%d
 direct=0
 size=8m
 thread=0
@@ -66,12 +67,14 @@ func TestTakeoverUnderFio(t *testing.T) {
 		p.evict()
 		p.must(os.Mkdir(p.view("fio"), 0o755))
 		stop, result := make(chan struct{}), make(chan fioResult, 1)
-		go func() { result <- p.fioUntil(stop) }()
+		random := seedtest.Rand(t)
+		seed := random.Uint32()
+		go func() { result <- p.fioUntil(stop, seed) }()
 		binaries := []string{copyOf(t, checked), copyOf(t, checked)}
 		kills, upgrades := takeovers()
 		n := uint64(0)
 		for ; n < uint64(kills+upgrades) && len(result) == 0; n++ {
-			time.Sleep(time.Duration(rand.IntN(300)) * time.Millisecond) // a random moment
+			time.Sleep(time.Duration(random.IntN(300)) * time.Millisecond) // a random moment
 			if (n+1)%uint64((kills+upgrades)/upgrades) == 0 {
 				_, err := p.daemon.DoWith(p.ctx, binaries[int(n)%2], "upgrade", p.source)
 				p.must(err)
@@ -100,10 +103,10 @@ type fioResult struct {
 	err     error
 }
 
-// fioUntil runs fio again and again.
-func (p *plain) fioUntil(stop <-chan struct{}) (r fioResult) {
+// fioUntil runs fio again and again, each time with the next seed.
+func (p *plain) fioUntil(stop <-chan struct{}, seed uint32) (r fioResult) {
 	for {
-		longest, err := p.fio()
+		longest, err := p.fio(seed + uint32(r.runs))
 		if err != nil {
 			r.err = fmt.Errorf("run %d: %w", r.runs, err)
 			return r
@@ -118,10 +121,10 @@ func (p *plain) fioUntil(stop <-chan struct{}) (r fioResult) {
 }
 
 // fio runs all jobs once.
-func (p *plain) fio() (longest time.Duration, err error) {
+func (p *plain) fio(seed uint32) (longest time.Duration, err error) {
 	cmd := exec.Command("fio", "--output-format=json", "--directory="+p.view("fio"), "-")
 	var out, said bytes.Buffer
-	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.Dir = strings.NewReader(fioJobs), &out, &said, p.t.TempDir()
+	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.Dir = strings.NewReader(fmt.Sprintf(fioJobs, seed)), &out, &said, p.t.TempDir()
 	run, err := child.Start(cmd)
 	if err != nil {
 		return 0, err

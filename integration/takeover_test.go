@@ -2,7 +2,6 @@ package integration
 
 import (
 	"io"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/kafka"
 	"github.com/tierfs/tierfs/integration/internal/rig"
+	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 )
 
 // takeovers is how often tierfs is killed, and upgraded, under a broker. With the race detector a
@@ -38,7 +38,7 @@ func TestTakeover(t *testing.T) {
 	prober := startProbe(t, filepath.Join(f.View(), "probe"))
 
 	binaries := []string{copyOf(t, checked), copyOf(t, checked)}
-	random := rand.New(rand.NewPCG(rand.Uint64(), 0))
+	random := seedtest.Rand(t)
 	kills, upgrades := takeovers()
 	var cold *kafka.Call
 	for n := uint64(1); n <= uint64(kills+upgrades); n++ {

@@ -44,7 +44,7 @@ func (v *volume) startLoad(quiet bool) {
 	v.load = l
 	rolled := make(chan struct{}, 1)
 	for i := range loadPartitions {
-		p := &partition{v: v, topic: "load", dir: fmt.Sprintf("load-%d", i)}
+		p := &partition{v: v, topic: "load", dir: fmt.Sprintf("load-%d", i), random: rand.New(rand.NewPCG(v.random.Uint64(), 0))}
 		l.wait.Go(func() { l.ended(l.broker(ctx, p, &l.done[i], rolled)) })
 	}
 	l.wait.Go(func() { l.ended(l.evictor(ctx, rolled)) })
@@ -135,7 +135,7 @@ func (l *load) roll(p *partition, done *atomic.Int64) error {
 		}
 		done.Add(1)
 		have = end
-		if rand.IntN(2) == 0 {
+		if p.random.IntN(2) == 0 {
 			if err := f.Sync(); err != nil {
 				return err
 			}
@@ -192,12 +192,12 @@ func (l *load) active(path string, ends []int) (f *os.File, have int, err error)
 
 // old reads a sealed segment back, and now and then writes into it.
 func (l *load) old(p *partition) error {
-	i := rand.IntN(len(p.starts))
+	i := p.random.IntN(len(p.starts))
 	if i == len(p.starts)-1 {
 		return nil
 	}
-	if rand.IntN(4) == 0 {
-		if err := l.v.touch(p.log(i), byte(rand.IntN(256))); err != nil {
+	if p.random.IntN(4) == 0 {
+		if err := l.v.touch(p.log(i), byte(p.random.IntN(256))); err != nil {
 			return err
 		}
 	}
@@ -211,7 +211,7 @@ func (l *load) idle(p *partition, f *os.File, path string) error {
 			return err
 		}
 	}
-	if err := l.v.add(f, path, fmt.Appendf(nil, "%d\n", rand.IntN(100))); err != nil {
+	if err := l.v.add(f, path, fmt.Appendf(nil, "%d\n", p.random.IntN(100))); err != nil {
 		return err
 	}
 	if err := f.Sync(); err != nil {

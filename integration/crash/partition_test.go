@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"slices"
 	"strings"
@@ -34,8 +35,9 @@ type partition struct {
 	v       *volume
 	topic   string
 	dir     string
-	starts  []uint64 // base offsets of the segments as created; the last one is active
-	damaged bool     // a bit of the first segment is flipped
+	starts  []uint64   // base offsets of the segments as created; the last one is active
+	damaged bool       // a bit of the first segment is flipped
+	random  *rand.Rand // chooses the operations of the load; nil in other partitions
 }
 
 // newPartition names a partition of a topic of its own; nothing is there yet.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,6 +22,7 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/child"
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/rig"
+	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
@@ -35,10 +37,11 @@ type volume struct {
 	daemon *daemon.Daemon
 	ledger *ledger
 	store  rig.Store
-	orders string   // the file with the daemon's crash-point instructions
-	root   *os.File // the backing directory, opened before the mount covers it
-	verb   string   // of the orders that kill: crash or die
-	writes string   // mode
+	orders string     // the file with the daemon's crash-point instructions
+	root   *os.File   // the backing directory, opened before the mount covers it
+	verb   string     // of the orders that kill: crash or die
+	writes string     // mode
+	random *rand.Rand // provides the seeds of the load
 	load   *load
 	death  *death // the last one that was expected
 
@@ -60,6 +63,7 @@ func newVolume(t *testing.T, disk, verb, writes string) *volume {
 	source, bucket := filepath.Join(cmp.Or(disk, dir), "data"), filepath.Join(dir, "bucket")
 	v.must(errors.Join(os.Mkdir(source, 0o755), os.Mkdir(bucket, 0o755)))
 	v.store = rig.FS(bucket)
+	v.random = seedtest.Rand(t)
 	var err error
 	v.root, err = os.Open(source)
 	v.must(err)

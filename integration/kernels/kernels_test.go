@@ -45,6 +45,7 @@ func plan(accelerator string) []command {
 		own = append(own, emulatedVar+"=1")
 	}
 	own = append(own, killsVar+"="+cmp.Or(os.Getenv(killsVar), kills))
+	own = append(own, "TIERFS_TEST_SEED="+os.Getenv("TIERFS_TEST_SEED"))
 	all := []command{
 		{"main path", []string{"/bin/kernels.test", "-test.run=TestMainPath", "-test.v"}, own, 300},
 		{"kills", []string{"/bin/kernels.test", "-test.run=TestWriterUnderKills", "-test.v"}, own, 3600},

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
@@ -24,11 +25,12 @@ func TestWriterUnderKills(t *testing.T) {
 			t.Parallel()
 			m := newMount(t, writes)
 			over, ended := make(chan struct{}), make(chan error, 1)
-			w := &writer{dir: m.source}
+			random := seedtest.Rand(t)
+			w := &writer{dir: m.source, random: rand.New(rand.NewPCG(random.Uint64(), 0))}
 			go func() { ended <- w.run(over) }()
 			var longest time.Duration
 			for range kills(t) {
-				time.Sleep(time.Duration(rand.IntN(50)) * time.Millisecond) // a random moment
+				time.Sleep(time.Duration(random.IntN(50)) * time.Millisecond) // a random moment
 				from, began := m.daemon.Log().Len(), time.Now()
 				_, err := m.daemon.KillRole(daemon.Serves)
 				check(t, err)
@@ -57,6 +59,7 @@ func TestWriterUnderKills(t *testing.T) {
 // replaces another file.
 type writer struct {
 	dir     string
+	random  *rand.Rand
 	want    []byte // what the file must hold
 	rounds  int
 	longest time.Duration // of a round
@@ -88,7 +91,7 @@ func (w *writer) run(over <-chan struct{}) error {
 const mostWritten = 4 << 20
 
 func (w *writer) round(f *os.File) error {
-	data := bytes.Repeat(fmt.Appendf(nil, "%10d", w.rounds), 1+rand.IntN(1000))
+	data := bytes.Repeat(fmt.Appendf(nil, "%10d", w.rounds), 1+w.random.IntN(1000))
 	at := len(w.want)
 	switch {
 	case at > mostWritten:
@@ -97,7 +100,7 @@ func (w *writer) round(f *os.File) error {
 		}
 		w.want, at = nil, 0
 	case w.rounds%3 == 0 && at > len(data):
-		at = rand.IntN(at - len(data)) // detects an old write that is replayed
+		at = w.random.IntN(at - len(data)) // detects an old write that is replayed
 	}
 	if _, err := f.WriteAt(data, int64(at)); err != nil {
 		return err

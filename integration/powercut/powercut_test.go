@@ -10,13 +10,16 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 )
 
 // world is one disk with its log and its cuts.
 type world struct {
 	dir    string
-	writes string // the mode of the mount
-	volume string // the name of the one that is restored, if any
+	writes string     // the mode of the mount
+	volume string     // the name of the one that is restored, if any
+	random *rand.Rand // chooses the moments of the cuts
 	cuts   []cut
 	took   time.Duration
 	met    map[string]int // number of backing files of each kind found after the cuts
@@ -38,7 +41,7 @@ func record(t *testing.T, binary, writes string, pace pace, cut func(*world) cut
 }
 
 func newWorld(t *testing.T, writes string) *world {
-	return &world{dir: t.TempDir(), writes: writes, met: map[string]int{}}
+	return &world{dir: t.TempDir(), writes: writes, random: seedtest.Rand(t), met: map[string]int{}}
 }
 
 // onDisk calls f with the world's disk, mounted, and an empty store.
@@ -102,7 +105,7 @@ func spread(cuts, spacing int, orders ...string) func(*world) cutter {
 	return func(w *world) cutter {
 		return func(ctx context.Context, disk *disk, b *broker, store string) error {
 			for i := range cuts {
-				order, after := orders[i%len(orders)], 1+rand.IntN(2*spacing)
+				order, after := orders[i%len(orders)], 1+w.random.IntN(2*spacing)
 				if order == atOnce {
 					if err := b.ledger.await(ctx, 1+after/6); err != nil {
 						return err
