@@ -20,6 +20,7 @@ import (
 // defaults, a topic of its own and a controller mutation quota. It compares what the two describe.
 func TestAttachSettingsAndACLs(t *testing.T) {
 	t.Parallel()
+	reserveBrokers(t, 2)
 	store := fsStore(t)
 	options := func(name string) rig.Options {
 		o := backupOptions(store, name)

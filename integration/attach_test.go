@@ -56,6 +56,7 @@ func TestAttachDeletedTopic(t *testing.T) {
 // staging does may affect production.
 func TestAttachClone(t *testing.T) {
 	t.Parallel()
+	reserveBrokers(t, 2)
 	store := fsStore(t)
 	production := startSite(t, backupOptions(store, "production"), "production")
 	orders := production.create("orders", 2, 0)
@@ -103,6 +104,7 @@ func TestAttachClone(t *testing.T) {
 // back under another name. The target needs nothing of the source's bucket afterwards.
 func TestAttachMigration(t *testing.T) {
 	t.Parallel()
+	reserveBrokers(t, 2)
 	oldStore, newStore := fsStore(t), fsStore(t)
 	o := backupOptions(oldStore, "old")
 	var err error

@@ -45,10 +45,11 @@ var clusterBroker = map[string]string{
 	"replica.lag.time.max.ms":      "5000",
 }
 
-// newCluster sets up the given number of brokers. It uses only the store, the settings and the
-// server properties of o.
+// newCluster waits until the test may run the given number of brokers, and then sets them up. It
+// replaces the root, the installation, the clients and the binary of o.
 func newCluster(t *testing.T, brokers int, o rig.Options) *cluster {
 	t.Helper()
+	brokerLimit.Use(t, brokers)
 	limit := 4 * wait.Timeout() // what a busy machine may take; alone it is a minute and a half
 	if soak() {
 		limit = 40 * time.Minute

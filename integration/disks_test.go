@@ -76,6 +76,7 @@ func TestDisks(t *testing.T) {
 	for _, c := range combinations(soak()) {
 		t.Run(c.String(), func(t *testing.T) {
 			t.Parallel()
+			reserveBrokers(t, 2) // the second is for the comparison without tierfs
 			p := newPlace(t, c)
 			f := newFixture(t, fsStore(t), rig.Options{
 				Root: p.root, Apart: true, Mount: fmt.Sprintf("writes = %q\n", c.writes), Settings: "[retention]\ndefault_local_retention_size = \"0\"\n",

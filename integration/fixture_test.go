@@ -127,10 +127,11 @@ type fixture struct {
 	announced []string // expected findings of the final check
 }
 
-// newFixture sets a rig up with a time limit for all of the test. Nothing is mounted and no broker
-// runs yet.
+// newFixture waits until the test may run a broker, and then sets a rig up with a time limit for all
+// of the test. Nothing is mounted and no broker runs yet.
 func newFixture(t *testing.T, store rig.Store, o rig.Options) *fixture {
 	t.Helper()
+	brokerLimit.Use(t, 1)
 	limit := 3 * wait.Timeout() // far more than any test needs on an idle machine
 	if soak() {
 		limit = 2 * time.Hour
