@@ -67,7 +67,7 @@ func adoption(f *fixture) {
 		}
 	}
 	f.checkHidden()
-	f.must(f.Forget())
+	f.must(f.DropPages())
 	f.consume(backlog, 10)
 	now := f.objects("orders")
 	for key := range uploaded {
@@ -81,9 +81,9 @@ func adoption(f *fixture) {
 // nothing.
 func (f *fixture) refusesWhileUsed() {
 	f.t.Helper()
-	before, rest := f.picture(f.Source), sealed(f.segments())
-	refuses(f.t, f.Daemon, []string{"mount", "--config", f.Daemon.Config(), f.Source}, fmt.Sprint(f.Broker.PID()), "java")
-	unchanged(f.t, before, f.picture(f.Source))
+	before, rest := f.picture(f.BackingDir), sealed(f.segments())
+	refuses(f.t, f.Daemon, []string{"mount", "--config", f.Daemon.Config(), f.BackingDir}, fmt.Sprint(f.Broker.PID()), "java")
+	unchanged(f.t, before, f.picture(f.BackingDir))
 	for path, now := range f.segments() {
 		if was, ok := rest[path]; ok && was != now {
 			f.t.Errorf("%s was %v and is %v", path, was, now)
@@ -98,7 +98,7 @@ func (f *fixture) withoutTierfs() map[string]int64 {
 	f.must(f.Broker.Stop())
 	f.must(f.Daemon.Stop())
 	uploaded := f.objects("orders")
-	if info, err := os.Stat(f.Source); err != nil || info.Mode().Perm() != 0o755 {
+	if info, err := os.Stat(f.BackingDir); err != nil || info.Mode().Perm() != 0o755 {
 		f.t.Errorf("the source is closed: %v, %v", info.Mode(), err)
 	}
 	f.must(f.Broker.Start(f.ctx))

@@ -209,6 +209,6 @@ func operateAttached(c *cluster, s *site, topics map[string]*ledger.Ledger) {
 	if remote := s.status().Segments["remote"]; remote != 0 {
 		c.t.Errorf("%d segments are still remote", remote)
 	}
-	s.must(s.Forget())
+	s.must(s.DropPages())
 	use(1, "orders", "payments", "profiles", "quiet")
 }

@@ -32,7 +32,7 @@ func TestAttachLongNames(t *testing.T) {
 			s.Daemon.SetBinary(binary)
 			s.catMatches(topic, written)
 			if upgrade {
-				s.tierfs("upgrade", s.Source)
+				s.tierfs("upgrade", s.BackingDir)
 			}
 		}
 		drill := t.TempDir()

@@ -153,7 +153,7 @@ func TestRestoreWithTails(t *testing.T) {
 	s.must(s.Broker.Kill())
 	s.must(s.Daemon.Stop())
 	s.wipe()
-	t.Log(s.tierfs("restore", "--config", s.Daemon.Config(), "--volume", volume, "--take-ownership", s.Source))
+	t.Log(s.tierfs("restore", "--config", s.Daemon.Config(), "--volume", volume, "--take-ownership", s.BackingDir))
 	s.up()
 	s.matches("payments", payments)
 	s.write("quiet", quiet, false, 6)

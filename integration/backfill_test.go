@@ -92,7 +92,7 @@ func (b *backfills) hangs() {
 func (b *backfills) slow() {
 	b.leader.must(b.leader.Broker.Stop())
 	b.leader.must(b.leader.Daemon.Stop())
-	b.leader.must(os.RemoveAll(filepath.Join(b.leader.Below(), ".tierfs", "cache")))
+	b.leader.must(os.RemoveAll(filepath.Join(b.leader.BackingPath(), ".tierfs", "cache")))
 	b.leader.must(b.leader.Daemon.Start(b.ctx))
 	b.leader.must(b.leader.Broker.Start(b.ctx))
 	b.inSync()
@@ -111,7 +111,7 @@ func (b *backfills) slow() {
 // begin starts a producer and sets the proxy's mode.
 func (b *backfills) begin(m proxy.Mode) *kafka.Call {
 	b.t.Helper()
-	b.leader.must(b.leader.Forget())
+	b.leader.must(b.leader.DropPages())
 	load := b.leader.Go("produce", "topic=hot", fmt.Sprint("rate=", calmRate))
 	b.leader.must(load.More(b.ctx, calmRate))
 	b.leader.must(b.store.Set(b.ctx, m))

@@ -142,7 +142,7 @@ func TestStrangeAnswers(t *testing.T) {
 	p := newPlain(t, store, "[fetch]\ntimeout = \"5 m\"\n", "cold")
 	p.mount()
 	p.evict()
-	for i, mode := range []proxy.Mode{proxy.SlowDown, proxy.OtherRange, proxy.ShortAnswer} {
+	for i, mode := range []proxy.Mode{proxy.SlowDown, proxy.OtherRange, proxy.ShortResponse} {
 		t.Run(mode.String(), func(t *testing.T) {
 			p := p.in(t)
 			p.must(faults.Set(p.ctx, mode))

@@ -28,7 +28,7 @@ func TestObviousRepair(t *testing.T) {
 	f.must(f.Broker.Stop())
 	f.must(f.Daemon.Stop())
 	logs := f.segments()
-	if info, err := os.Stat(f.Source); err != nil || info.Mode().Perm() != 0o700 {
+	if info, err := os.Stat(f.BackingDir); err != nil || info.Mode().Perm() != 0o700 {
 		t.Errorf("the bare source is open to others: %v, %v", info.Mode(), err)
 	}
 	f.refusedBare()
@@ -38,11 +38,11 @@ func TestObviousRepair(t *testing.T) {
 	f.refusedBare()
 	unchanged(t, logs, f.segments())
 
-	r, err := f.Daemon.Run(f.ctx, "mount", "--config", f.Daemon.Config(), f.Source)
+	r, err := f.Daemon.Run(f.ctx, "mount", "--config", f.Daemon.Config(), f.BackingDir)
 	f.must(err)
 	_, command, ok := strings.Cut(r.Stderr, "`")
 	command, _, _ = strings.Cut(command, "`")
-	if r.Code != 1 || !ok || !strings.Contains(r.Stderr, f.Source) {
+	if r.Code != 1 || !ok || !strings.Contains(r.Stderr, f.BackingDir) {
 		t.Fatalf("got %+v", r)
 	}
 	unchanged(t, logs, f.segments())
@@ -68,7 +68,7 @@ func (f *fixture) refusedBare() {
 func (f *fixture) shell(command string) {
 	f.t.Helper()
 	cmd := exec.CommandContext(f.ctx, "sh", "-c", command)
-	cmd.Dir = f.Source
+	cmd.Dir = f.BackingDir
 	if out, err := cmd.CombinedOutput(); err != nil {
 		f.t.Fatalf("%s: %v: %s", command, err, out)
 	}

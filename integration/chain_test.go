@@ -37,7 +37,7 @@ func faultyStore(t *testing.T) (rig.Store, *proxy.Proxy) {
 func (f *fixture) held(topic string) map[string]int {
 	f.t.Helper()
 	records, all, newest := map[string]bool{}, map[string][]string{}, map[string]string{}
-	f.walk(f.Below(), func(path string, e fs.DirEntry) {
+	f.walk(f.BackingPath(), func(path string, e fs.DirEntry) {
 		dir, name := filepath.Split(path)
 		stem, kind, _ := strings.Cut(name, ".")
 		if !strings.HasPrefix(path, topic+"-") || len(stem) != 20 {
@@ -72,7 +72,7 @@ func (f *fixture) held(topic string) map[string]int {
 
 // hasRecord reports whether a local segment has a marker.
 func (f *fixture) hasRecord(stem string) bool {
-	_, err := os.Lstat(filepath.Join(f.Below(), stem+".uploaded"))
+	_, err := os.Lstat(filepath.Join(f.BackingPath(), stem+".uploaded"))
 	return err == nil
 }
 
@@ -105,8 +105,8 @@ var uploadKey = regexp.MustCompile(`^(.*/([^/]+)/[0-9a-f]+/(\d{20})-[0-9a-f]+)(\
 // or tombstone remains. `tierfs check` must then find nothing missing.
 func (f *fixture) exact() {
 	f.t.Helper()
-	f.eventually("the store holds exactly what is live", func() (bool, error) { return exactly(f.store, f.Below()) })
-	f.t.Logf("check: %s", strings.TrimSpace(f.tierfs("check", f.Source)))
+	f.eventually("the store holds exactly what is live", func() (bool, error) { return exactly(f.store, f.BackingPath()) })
+	f.t.Logf("check: %s", strings.TrimSpace(f.tierfs("check", f.BackingDir)))
 }
 
 // exactly reports whether the store has exactly one upload for each marker in a backing directory,

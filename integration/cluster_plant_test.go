@@ -88,7 +88,7 @@ func (c *cluster) plantInVain(f *fixture, topic string, partitions int) {
 		c.t.Fatalf("a start after a clean stop has found %v", left)
 	}
 	f.eventually("what was taken back is removed", func() (bool, error) {
-		left, err := os.ReadDir(filepath.Join(f.Below(), ".tierfs", "planting"))
+		left, err := os.ReadDir(filepath.Join(f.BackingPath(), ".tierfs", "planting"))
 		return len(left) == 0, err
 	})
 }

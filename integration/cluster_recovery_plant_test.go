@@ -46,7 +46,7 @@ func (f *fixture) drill(settings string) *daemon.Daemon {
 	f.t.Helper()
 	dir := f.t.TempDir()
 	d, err := daemon.New(daemon.Options{
-		Binary: binary, Dir: f.t.TempDir(), Source: dir, Settings: f.store.Settings + settings, Env: f.store.Env,
+		Binary: binary, Dir: f.t.TempDir(), BackingDir: dir, Settings: f.store.Settings + settings, Env: f.store.Env,
 	})
 	f.must(err)
 	f.tierfs("restore", "--config", d.Config(), "--volume", f.status().Volume, "--as", "drill", dir)

@@ -43,7 +43,7 @@ func TestRecoveryOfDynamicVoter(t *testing.T) {
 	f.must(f.Daemon.Stop())
 	f.wipe()
 
-	said := f.tierfs("restore", "--config", f.Daemon.Config(), "--volume", volume, "--take-ownership", "--topic-id", "orders="+id, f.Source)
+	said := f.tierfs("restore", "--config", f.Daemon.Config(), "--volume", volume, "--take-ownership", "--topic-id", "orders="+id, f.BackingDir)
 	command := formatCommand.FindStringSubmatch(said)
 	if command == nil {
 		t.Fatalf("restore prints no format command:\n%s", said)

@@ -221,16 +221,16 @@ func (c *cluster) loseBroker() *lostBroker {
 
 func (c *cluster) restoresFromGroup() {
 	l, f := c.loseBroker(), c.nodes[0]
-	r, err := f.Daemon.Run(c.ctx, "restore", "--config", f.Daemon.Config(), "--volume", l.volume, "--take-ownership", f.Source)
+	r, err := f.Daemon.Run(c.ctx, "restore", "--config", f.Daemon.Config(), "--volume", l.volume, "--take-ownership", f.BackingDir)
 	f.must(err)
 	said := r.Stdout + r.Stderr
 	c.t.Log(said)
-	if _, err := os.Stat(filepath.Join(f.Source, "gap-0")); r.Code != 1 || !strings.Contains(said, "gap-0") || !os.IsNotExist(err) {
+	if _, err := os.Stat(filepath.Join(f.BackingDir, "gap-0")); r.Code != 1 || !strings.Contains(said, "gap-0") || !os.IsNotExist(err) {
 		c.t.Errorf("exit status %d; the partition with a gap must be named and left out: %v", r.Code, err)
 	}
 	// This precedes the broker's start, because replication would hide a log that ends too early.
 	for topic, want := range l.bases {
-		if got := f.baseOffsets(filepath.Join(f.Source, topic+"-0")); !slices.Equal(got, want) {
+		if got := f.baseOffsets(filepath.Join(f.BackingDir, topic+"-0")); !slices.Equal(got, want) {
 			c.t.Errorf("%s has the segments %v, want %v", topic, got, want)
 		}
 	}

@@ -24,7 +24,7 @@ func (c *cluster) restored(f *fixture, load *kafka.Call) {
 	f.wipe()
 	// Under load the volume may have uploaded a segment while it waited for another replica to
 	// upload the one before.
-	said := f.tierfs("restore", "--config", f.Daemon.Config(), "--volume", volume, "--take-ownership", "--gaps", "cut", f.Source)
+	said := f.tierfs("restore", "--config", f.Daemon.Config(), "--volume", volume, "--take-ownership", "--gaps", "cut", f.BackingDir)
 	c.t.Log(said)
 	if before, _, _ := strings.Cut(said, "restored volume"); !strings.Contains(before, "only in-sync replica") {
 		c.t.Error("it was not said before the restore what an only replica may cost")

@@ -138,7 +138,7 @@ func (c *cluster) evict() {
 			return err
 		}
 		_, err = r.Daemon.Do(c.ctx, "evict", "--all", r.View())
-		return errors.Join(err, r.Forget())
+		return errors.Join(err, r.DropPages())
 	})
 }
 
@@ -187,9 +187,9 @@ func (f *fixture) set(from, to string) {
 }
 
 // named returns the uploads that a node's volume refers to, including those pending deletion.
-func (f *fixture) named() rig.Named {
+func (f *fixture) named() rig.Referenced {
 	f.t.Helper()
-	n, err := rig.ReadNamed(f.Below())
+	n, err := rig.ReadReferenced(f.BackingPath())
 	f.must(err)
 	return n
 }

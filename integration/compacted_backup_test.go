@@ -60,7 +60,7 @@ func TestCompactedBackup(t *testing.T) {
 	}
 
 	// All keys are unique, so the cleaner keeps every record, and merges all sealed segments.
-	f.must(f.Forget())
+	f.must(f.DropPages())
 	before := f.coldReads()
 	for _, name := range []string{"kept", "evicted"} {
 		f.do("alter", "topic="+name, "config.min.compaction.lag.ms=0", "config.min.cleanable.dirty.ratio=0.001", "config.segment.bytes=67108864")
@@ -80,7 +80,7 @@ func TestCompactedBackup(t *testing.T) {
 
 	f.do("alter", "topic=kept", "config.cleanup.policy=delete")
 	f.eventually("a topic that is no longer compacted is evicted", func() (bool, error) { return len(f.evicted("kept")) == 1, nil })
-	f.must(f.Forget())
+	f.must(f.DropPages())
 	for _, name := range []string{"kept", "evicted"} {
 		if r := f.do("consume", "topic="+name); r.Int("records") != 1500 {
 			t.Errorf("consumed %v of %s", r, name)

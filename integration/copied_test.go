@@ -157,7 +157,7 @@ func (p *plain) copied() *plain {
 	c.below, err = os.Open(c.source)
 	p.must(err)
 	p.t.Cleanup(func() { p.must(c.below.Close()) })
-	c.daemon, err = daemon.New(daemon.Options{Binary: checked, Dir: filepath.Join(root, "tierfs"), Source: c.source, Settings: p.store.Settings + soon})
+	c.daemon, err = daemon.New(daemon.Options{Binary: checked, Dir: filepath.Join(root, "tierfs"), BackingDir: c.source, Settings: p.store.Settings + soon})
 	p.must(err)
 	c.announced = []string{"is not in the store"} // what the original has deleted
 	p.t.Cleanup(c.close)
@@ -276,7 +276,7 @@ func (p *plain) roll(dir string) {
 // live are the uploads that markers name.
 func (p *plain) live() map[string]string {
 	p.t.Helper()
-	n, err := rig.ReadNamed(p.path(""))
+	n, err := rig.ReadReferenced(p.path(""))
 	p.must(err)
 	return n.Live
 }

@@ -45,7 +45,7 @@ func (f *fixture) finish(run *kafka.Call, evicted map[string]int64, sizes map[st
 		f.t.Errorf("records failed: %v", r)
 	}
 	f.evict()
-	f.must(f.Forget())
+	f.must(f.DropPages())
 	f.t.Logf("produced %v, consumed %v", r, f.do("consume", "topic=durable"))
 	if dirs := f.do("logdirs"); dirs.Int("offline") != 0 {
 		f.t.Errorf("a log directory is offline: %v", dirs)
@@ -132,7 +132,7 @@ func TestDeletedTopic(t *testing.T) {
 				return !found, nil
 			})
 			unchanged(f.t, kept, f.objects("kept-"))
-			f.must(f.Forget())
+			f.must(f.DropPages())
 			f.do("consume", "topic=kept")
 
 			f.do("create", "topic=gone", "partitions=1") // a new topic with the same name has separate data

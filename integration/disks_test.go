@@ -90,7 +90,7 @@ func TestDisks(t *testing.T) {
 			l.afterwards(kept)
 			f.must(f.Broker.Stop())
 			f.must(f.Daemon.Stop())
-			if out := f.tierfs("check", "--config", f.Daemon.Config(), f.Source); !strings.Contains(out, " 0 findings") {
+			if out := f.tierfs("check", "--config", f.Daemon.Config(), f.BackingDir); !strings.Contains(out, " 0 findings") {
 				t.Error(out)
 			}
 		})
@@ -216,7 +216,7 @@ func (l *life) afterwards(kept bool) {
 			l.t.Errorf("records were refused: %v", r)
 		}
 	}
-	l.must(l.Forget())
+	l.must(l.DropPages())
 	for _, topic := range l.topics {
 		if _, err := l.Do(l.ctx, "consume", "topic="+topic); err != nil {
 			l.t.Errorf("%s: %v", topic, err)

@@ -166,7 +166,7 @@ func (f *fixture) close() {
 
 // afterwards checks the logs of tierfs and the broker, and the state that they leave behind.
 func (f *fixture) afterwards() {
-	consistent(f.t, f.Daemon, f.Source, f.announced)
+	consistent(f.t, f.Daemon, f.BackingDir, f.announced)
 	if races := strings.Count(f.Daemon.Log().Text(), "WARNING: DATA RACE"); races > 0 {
 		f.t.Errorf("the race detector found %d races in tierfs", races)
 	}

@@ -149,7 +149,7 @@ func TestFollowerRefetchesGap(t *testing.T) {
 // returns the missing offsets.
 func (f *fixture) loseEndOfSegment(topic string, partition int) string {
 	f.t.Helper()
-	logs, err := filepath.Glob(fmt.Sprintf("%s/%s-%d/*.log", f.Below(), topic, partition))
+	logs, err := filepath.Glob(fmt.Sprintf("%s/%s-%d/*.log", f.BackingPath(), topic, partition))
 	f.must(err)
 	if len(logs) < 3 {
 		f.t.Fatalf("too few local segments: %v", logs)
@@ -165,7 +165,7 @@ func (f *fixture) loseEndOfSegment(topic string, partition int) string {
 	firstLost := batches[len(batches)/2]
 	f.must(os.Truncate(short, firstLost.Position))
 
-	checkpoint := filepath.Join(f.Below(), "recovery-point-offset-checkpoint")
+	checkpoint := filepath.Join(f.BackingPath(), "recovery-point-offset-checkpoint")
 	data, err = os.ReadFile(checkpoint)
 	f.must(err)
 	entry := fmt.Sprintf("%s %d ", topic, partition)

@@ -57,7 +57,7 @@ func (f *fixture) never(pattern string) {
 	f.evict()
 	match := regexp.MustCompile(pattern)
 	logs := map[string]int{}
-	f.walk(f.Below(), func(path string, e fs.DirEntry) {
+	f.walk(f.BackingPath(), func(path string, e fs.DirEntry) {
 		dir, name := filepath.Split(path)
 		if dir = strings.TrimSuffix(dir, "/"); !match.MatchString(dir) {
 			return

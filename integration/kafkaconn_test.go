@@ -35,7 +35,7 @@ func TestClusterStateOverSASL(t *testing.T) {
 	f.must(err)
 	bad := bytes.Replace(good, []byte("SCRAM-SHA-512"), []byte("GSSAPI"), 1)
 	f.must(os.WriteFile(file, bad, 0o600))
-	refused, err := f.Daemon.Run(f.ctx, "mount", "--config", f.Daemon.Config(), f.Source)
+	refused, err := f.Daemon.Run(f.ctx, "mount", "--config", f.Daemon.Config(), f.BackingDir)
 	if err != nil || refused.Code == 0 || !strings.Contains(refused.Stderr, file+":2: sasl.mechanism is GSSAPI") {
 		t.Fatalf("a mount with GSSAPI: %+v, %v", refused, err)
 	}

@@ -29,7 +29,7 @@ func TestLeave(t *testing.T) {
 	f.consume(few, 10)
 	f.must(f.Broker.Stop())
 	f.must(f.Daemon.Stop())
-	if _, err := os.Lstat(filepath.Join(f.Source, ".tierfs")); !os.IsNotExist(err) {
+	if _, err := os.Lstat(filepath.Join(f.BackingDir, ".tierfs")); !os.IsNotExist(err) {
 		t.Errorf(".tierfs is there: %v", err)
 	}
 	if left := f.objects(""); len(left) > 0 {

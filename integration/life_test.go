@@ -34,7 +34,7 @@ func TestBrokersOwnWork(t *testing.T) {
 			t.Fatalf("%d segments of %s were evicted", n, name)
 		}
 	}
-	f.must(f.Forget())
+	f.must(f.DropPages())
 	t.Run("retention", func(t *testing.T) { f.in(t).retention() })
 	t.Run("compaction", func(t *testing.T) { f.in(t).compaction() })
 	t.Run("delete records", func(t *testing.T) { f.in(t).trimmed() })
@@ -85,7 +85,7 @@ func (f *fixture) compaction() {
 		objects, err := f.store.Objects("compacted-", ".log")
 		return len(objects) == 0, err
 	})
-	f.must(f.Forget())
+	f.must(f.DropPages())
 	r := f.do("consume", "topic=compacted")
 	f.t.Logf("%d evicted segments were compacted, consumed %v", len(before), r)
 	if r.Int("records") != 5000 {
@@ -98,7 +98,7 @@ func (f *fixture) compaction() {
 func (f *fixture) lostIndex() {
 	evicted := f.evicted("reindexed")
 	f.must(f.Broker.Stop())
-	f.must(f.Forget())
+	f.must(f.DropPages())
 	logs := f.segments()
 	was := map[string]string{}
 	for _, path := range evicted[:3] {

@@ -25,7 +25,7 @@ func TestMoveToASmallDisk(t *testing.T) {
 		"replica.high.watermark.checkpoint.interval.ms": moveCheckpoints,
 	}})
 	f.must(os.Mkdir(small, 0o755))
-	target, err := daemon.New(daemon.Options{Binary: binary, Dir: filepath.Join(root, "target"), Source: small, Settings: store.Settings})
+	target, err := daemon.New(daemon.Options{Binary: binary, Dir: filepath.Join(root, "target"), BackingDir: small, Settings: store.Settings})
 	f.must(err)
 	t.Cleanup(func() {
 		if err := errors.Join(f.Broker.Stop(), target.Close()); err != nil {

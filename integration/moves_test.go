@@ -41,7 +41,7 @@ func TestNoReadFails(t *testing.T) {
 	if a, b := len(f.evicted("moved")), len(f.evicted("recovered")); a < 3 || b < 3 {
 		t.Fatalf("%d and %d segments are evicted", a, b)
 	}
-	f.must(f.Forget())
+	f.must(f.DropPages())
 	t.Run("move", func(t *testing.T) { f.in(t).moves(p, other) })
 	t.Run("recovery", func(t *testing.T) { f.in(t).recovers(p) })
 	f.online()

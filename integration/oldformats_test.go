@@ -29,7 +29,7 @@ func (f *fixture) ageSegments(topic string) {
 // of its batches if half is set. It removes the indexes, which the broker rebuilds.
 func (f *fixture) ageSegment(path string, half bool) {
 	f.t.Helper()
-	whole := filepath.Join(f.Source, path)
+	whole := filepath.Join(f.BackingDir, path)
 	log, err := os.ReadFile(whole)
 	f.must(err)
 	var aged []byte

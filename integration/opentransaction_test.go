@@ -37,12 +37,12 @@ func TestOpenTransactionNeedsNoStore(t *testing.T) {
 	f.must(f.Daemon.Start(f.ctx))
 	f.must(f.Broker.Start(f.ctx))
 	f.produceBatches(plain, 1)
-	f.must(f.Forget()) // the next append reads from tierfs again
+	f.must(f.DropPages()) // the next append reads from tierfs again
 	f.produceBatches(plain, 1)
 
 	f.do("alter", "topic=open", "config.retention.bytes=3145728")
 	f.eventually("retention deletes the first segment", func() (bool, error) { return len(f.evicted("open")) < evicted, nil })
-	f.must(f.Forget())
+	f.must(f.DropPages())
 	f.produceBatches(plain, 1)
 	if len(f.evicted("open")) == 0 {
 		t.Error("the log does not start in an evicted segment")

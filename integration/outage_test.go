@@ -23,7 +23,7 @@ type fault struct {
 
 // faults are the phases of one outage, in order. A truncated body is resumed, so reads eventually
 // succeed in that phase.
-var faults = []fault{{mode: proxy.Refuse}, {mode: proxy.Hang}, {mode: proxy.SlowDown}, {mode: proxy.LostAnswer}, {proxy.Cut, true}}
+var faults = []fault{{mode: proxy.Refuse}, {mode: proxy.Hang}, {mode: proxy.SlowDown}, {mode: proxy.LostResponse}, {proxy.Truncate, true}}
 
 // stallAfter is how long uploads fail before that is called a stall.
 const stallAfter = 60 * time.Second
@@ -71,7 +71,7 @@ func TestStoreOutage(t *testing.T) {
 	inOrder(t, p, "hot")
 	f.exact()
 	t.Run("start", func(t *testing.T) { o.in(t).start() })
-	f.must(f.Forget())
+	f.must(f.DropPages())
 	t.Logf("produced %v, consumed %v", r, f.do("consume", "topic=hot"))
 	f.online()
 }
@@ -116,7 +116,7 @@ func (o *outage) away(prefix string, faults ...fault) {
 		o.cold(topic(fault))
 	}
 	o.cold(compacted)
-	o.must(o.Forget())
+	o.must(o.DropPages())
 	from := o.Daemon.Log().Len()
 	each := 1 + int(stallAfter/time.Second)/len(faults)
 	var base map[string]int
@@ -174,7 +174,7 @@ func (o *outage) unmoved(base map[string]int, f fault) {
 	for dir := range o.sealedOf("hot") {
 		stored, err := o.store.Objects("/"+dir, ".log")
 		o.must(err)
-		settled := f.mode == proxy.Cut && now[dir] == base[dir]+1 && now[dir] == len(stored)
+		settled := f.mode == proxy.Truncate && now[dir] == base[dir]+1 && now[dir] == len(stored)
 		if now[dir] != base[dir] && !settled {
 			o.t.Errorf("%v: %s had %d segments on record, and has %d; the store has %d", f.mode, dir, base[dir], now[dir], len(stored))
 		}
@@ -260,7 +260,7 @@ func (o *outage) said(log string, reads bool) {
 // slow checks that everything continues with a slow store.
 func (o *outage) slow() {
 	o.cold("slow")
-	o.must(o.Forget())
+	o.must(o.DropPages())
 	o.set(proxy.Slow)
 	base := o.held("hot")
 	consumer := o.Go("consume", "topic=slow", "stall=300000")
@@ -284,7 +284,7 @@ func (o *outage) slow() {
 // segments without a cold read, and keeps working.
 func (o *outage) start() {
 	o.must(o.Broker.Stop())
-	o.must(o.Forget())
+	o.must(o.DropPages())
 	o.set(proxy.Refuse)
 	evicted, logs := o.remote(), o.segments()
 	o.must(o.Daemon.Stop())

@@ -130,7 +130,7 @@ func wholePath(f *fixture) {
 	}
 	f.checkHidden()
 
-	f.must(f.Forget())
+	f.must(f.DropPages())
 	f.consume(wide(), 40)
 	if got, want := f.metric("tierfs_store_bytes_total", "op", "get"), f.status().Bytes["remote"]; want == 0 || int64(got) < want {
 		f.t.Errorf("%d bytes are in the store only, and %.0f were fetched to read them all", want, got)
@@ -156,7 +156,7 @@ func (f *fixture) sameBroker(pid int, open []string) {
 // restartBroker shows that a clean start over evicted segments needs nothing from the store.
 func restartBroker(f *fixture) {
 	f.must(f.Broker.Stop())
-	f.must(f.Forget())
+	f.must(f.DropPages())
 	before := storeReadsOf(f.metric)
 	f.must(f.Broker.Start(f.ctx))
 	if now := storeReadsOf(f.metric); now != before {

@@ -76,7 +76,7 @@ func newPlainIn(t *testing.T, root string, store rig.Store, settings string, top
 	for _, name := range []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
 		p.write(name, []byte(checkpoint))
 	}
-	p.daemon, err = daemon.New(daemon.Options{Binary: checkedFor(store), Dir: t.TempDir(), Source: p.source, Settings: store.Settings + settings, Env: store.Env})
+	p.daemon, err = daemon.New(daemon.Options{Binary: checkedFor(store), Dir: t.TempDir(), BackingDir: p.source, Settings: store.Settings + settings, Env: store.Env})
 	p.must(err)
 	t.Cleanup(p.close)
 	return p

@@ -98,7 +98,7 @@ func (a *archive) kafkaDir() string {
 // tier mounts a log directory, and uploads its sealed segments.
 func (a *archive) tier(source, layout string) *daemon.Daemon {
 	d, err := daemon.New(daemon.Options{
-		Binary: binary, Dir: a.t.TempDir(), Source: source, Env: a.store.Env, Mount: fmt.Sprintf("layout = %q\ngeneric_quiet_time = \"1 s\"", layout),
+		Binary: binary, Dir: a.t.TempDir(), BackingDir: source, Env: a.store.Env, Mount: fmt.Sprintf("layout = %q\ngeneric_quiet_time = \"1 s\"", layout),
 		Settings: a.store.Settings + "[housekeeping]\nmanifest_upload_interval = \"1 s\"\n",
 	})
 	a.must(err)

@@ -16,7 +16,7 @@ func (f *fixture) recovers(store *proxy.Proxy) {
 	f.must(f.Broker.Stop())
 	f.must(os.WriteFile(filepath.Join(f.View(), "recovery-point-offset-checkpoint"), []byte("0\n0\n"), 0o644))
 	f.must(os.Remove(filepath.Join(f.View(), ".kafka_cleanshutdown")))
-	f.must(f.Forget())
+	f.must(f.DropPages())
 
 	f.must(store.Set(f.ctx, proxy.Refuse))
 	started := make(chan error, 1)

@@ -140,7 +140,7 @@ func bareDaemon(t *testing.T, store rig.Store) (*daemon.Daemon, string) {
 			t.Fatal(err)
 		}
 	}
-	d, err := daemon.New(daemon.Options{Binary: checkedFor(store), Dir: t.TempDir(), Source: source, Settings: store.Settings, Env: store.Env})
+	d, err := daemon.New(daemon.Options{Binary: checkedFor(store), Dir: t.TempDir(), BackingDir: source, Settings: store.Settings, Env: store.Env})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -105,7 +105,7 @@ func TestRecoveryWithRemoteStorage(t *testing.T) {
 	}
 
 	for i, f := range c.nodes {
-		t.Log(f.tierfs("restore", "--config", f.Daemon.Config(), "--volume", volumes[i], f.Source))
+		t.Log(f.tierfs("restore", "--config", f.Daemon.Config(), "--volume", volumes[i], f.BackingDir))
 	}
 	c.each(func(r *rig.Rig) error { return r.Up(c.ctx) })
 	readable(first)

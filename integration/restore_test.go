@@ -22,7 +22,7 @@ func TestRestore(t *testing.T) {
 	f.produce(few)
 	f.evict()
 	uploaded, sums := f.uploadedUpTo("orders"), f.sums()
-	restore := []string{"restore", "--config", f.Daemon.Config(), "--volume", f.status().Volume, "--take-ownership", "--topic-id", "orders=" + f.topicID("orders-0"), f.Source}
+	restore := []string{"restore", "--config", f.Daemon.Config(), "--volume", f.status().Volume, "--take-ownership", "--topic-id", "orders=" + f.topicID("orders-0"), f.BackingDir}
 	f.must(f.Broker.Kill())
 	f.must(f.Daemon.Stop())
 	f.wipe()
@@ -95,9 +95,9 @@ func (f *fixture) topicID(partition string) string {
 // wipe gives a broker whose mount is gone a new disk.
 func (f *fixture) wipe() {
 	f.t.Helper()
-	entries, err := os.ReadDir(f.Source)
+	entries, err := os.ReadDir(f.BackingDir)
 	f.must(err)
 	for _, e := range entries {
-		f.must(os.RemoveAll(filepath.Join(f.Source, e.Name())))
+		f.must(os.RemoveAll(filepath.Join(f.BackingDir, e.Name())))
 	}
 }

@@ -31,7 +31,7 @@ func (f *fixture) trimmed() {
 	if n := len(f.evicted("trimmed")); n == 0 || n >= before {
 		f.t.Errorf("of %d evicted segments %d are left", before, n)
 	}
-	f.must(f.Forget())
+	f.must(f.DropPages())
 	if r := f.do("consume", "topic=trimmed", "from=start"); r.Int("records") != 2*(2500-offset) {
 		f.t.Errorf("consumed %v", r)
 	}
@@ -93,7 +93,7 @@ func TestIngestBeatsUpload(t *testing.T) {
 		}
 	}
 	f.evict()
-	f.must(f.Forget())
+	f.must(f.DropPages())
 	if r := f.do("consume", "topic=burst", "from=start"); r.Int("records") == 0 || r.Int("records") == 16000 {
 		t.Errorf("consumed %v", r)
 	}
@@ -120,7 +120,7 @@ func (f *fixture) heldOpen() {
 	if len(f.evicted("open-evicted")) < 2 || len(f.evicted("open-local")) != 0 {
 		f.t.Fatalf("evicted are %v", f.remote())
 	}
-	f.must(f.Forget())
+	f.must(f.DropPages())
 	open := map[string]*os.File{}
 	for topic := range want {
 		file, err := os.Open(filepath.Join(f.View(), topic+"-0", name))
@@ -168,7 +168,7 @@ func (f *fixture) unlinked() []string {
 	f.t.Helper()
 	pid, err := f.Daemon.PID(daemon.Serves)
 	f.must(err)
-	open, err := child.OpenFiles(pid, f.Source)
+	open, err := child.OpenFiles(pid, f.BackingDir)
 	f.must(err)
 	open = slices.DeleteFunc(open, func(s string) bool {
 		return !strings.HasSuffix(s, "(deleted)") || !strings.Contains(s, ".log") || strings.Contains(s, ".remote") || strings.Contains(s, ".tierfs")

@@ -69,7 +69,7 @@ func (s sample) serves(t *testing.T, volume string) {
 	p := &plain{t: t, ctx: t.Context(), source: filepath.Join(s.dir, volume, "data"), store: s.store()}
 	var err error
 	p.daemon, err = daemon.New(daemon.Options{
-		Binary: binary, Dir: t.TempDir(), Source: p.source, Settings: withEncoding(settings, encoding{compress: true, identity: s.identity()}),
+		Binary: binary, Dir: t.TempDir(), BackingDir: p.source, Settings: withEncoding(settings, encoding{compress: true, identity: s.identity()}),
 	})
 	p.must(err)
 	t.Cleanup(p.close)

@@ -69,7 +69,7 @@ func neverAppear(t *testing.T, s secretive) {
 	}
 	settings := []string{"--config", p.daemon.Config()}
 
-	bad, err := daemon.New(daemon.Options{Binary: binary, Dir: t.TempDir(), Source: p.source, Settings: wrong.Settings, Env: slices.Concat(s.Env, wrong.Env)})
+	bad, err := daemon.New(daemon.Options{Binary: binary, Dir: t.TempDir(), BackingDir: p.source, Settings: wrong.Settings, Env: slices.Concat(s.Env, wrong.Env)})
 	p.must(err)
 	defer func() { p.must(bad.Close()) }()
 	run(bad, "mount", "--config", bad.Config(), p.source)
@@ -135,7 +135,7 @@ func everyPage(p *plain, all said) {
 
 // dump makes a working daemon dump its goroutines and exit. A new daemon takes over.
 func dump(p *plain, s secretive) string {
-	d, err := daemon.New(daemon.Options{Binary: binary, Dir: p.t.TempDir(), Source: p.source, Settings: s.Settings, Env: s.Env})
+	d, err := daemon.New(daemon.Options{Binary: binary, Dir: p.t.TempDir(), BackingDir: p.source, Settings: s.Settings, Env: s.Env})
 	p.must(err)
 	defer func() { p.must(d.Close()) }()
 	p.must(d.Start(p.ctx))

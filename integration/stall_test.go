@@ -43,7 +43,7 @@ func TestProducersDoNotWaitForTheStore(t *testing.T) {
 		}
 	}
 	leader.evict()
-	leader.must(leader.Forget())
+	leader.must(leader.DropPages())
 	p.Bandwidth(0)
 	p.Latency(0)
 	leader.must(p.Set(c.ctx, proxy.Slow))
@@ -119,7 +119,7 @@ func TestShareGroupInAnOutage(t *testing.T) {
 	f.do("create", "topic=jobs", "partitions=3", "min=8192", "max=8192")
 	f.do("produce", "topic=jobs", "records=6000", "batch=524288", "linger=100")
 	f.evict()
-	f.must(f.Forget())
+	f.must(f.DropPages())
 	p.Bandwidth(0)
 	p.Latency(0)
 	p.Pace(slowPace / 4)

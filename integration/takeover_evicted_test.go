@@ -14,7 +14,7 @@ import (
 // kept returns the kernel's names for the files that the supervisor has open.
 func (p *plain) kept() []string {
 	p.t.Helper()
-	pid, err := p.daemon.PID(daemon.Holder)
+	pid, err := p.daemon.PID(daemon.Supervisor)
 	p.must(err)
 	entries, err := os.ReadDir(procOf(pid, "fd"))
 	p.must(err)

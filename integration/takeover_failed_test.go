@@ -47,7 +47,7 @@ func (p *plain) failsForGood(says string, damage func(holder int)) {
 	p.must(all(f.WriteString("synced")))
 	p.must(errors.Join(f.Sync(), f.Close()))
 
-	holder, err := p.daemon.PID(daemon.Holder)
+	holder, err := p.daemon.PID(daemon.Supervisor)
 	p.must(err)
 	serves, err := p.daemon.PID(daemon.Serves)
 	p.must(err)

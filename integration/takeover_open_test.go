@@ -50,7 +50,7 @@ func TestTakeoverOfMany(t *testing.T) {
 			p.t.Logf("taken over after %v", p.die())
 			m.use(round)
 		}
-		_, err := p.daemon.KillRole(daemon.Holder)
+		_, err := p.daemon.KillRole(daemon.Supervisor)
 		p.must(err)
 		p.eventually("another holder", func() bool { return len(p.daemon.Processes()) > 1 && p.status().Holder.Kind == "process" })
 		p.t.Logf("with another holder taken over after %v", p.die())

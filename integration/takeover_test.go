@@ -59,7 +59,7 @@ func TestTakeover(t *testing.T) {
 				_, err := cold.Wait(f.ctx)
 				f.must(err)
 			}
-			f.must(f.Forget())
+			f.must(f.DropPages())
 			cold = f.Go("consume", "topic=durable")
 		}
 	}
@@ -129,7 +129,7 @@ func TestKilledHolder(t *testing.T) {
 	p.evict()
 	first := p.status()
 	for i := range uint64(3) {
-		holder, err := p.daemon.KillRole(daemon.Holder)
+		holder, err := p.daemon.KillRole(daemon.Supervisor)
 		p.must(err)
 		p.eventually("another holder", func() bool {
 			s := p.status()

@@ -106,10 +106,10 @@ func (c *cluster) wiped(f *fixture) {
 	f.must(f.Daemon.Stop())
 	c.lost[old] = f.objects(old)
 	f.set(shortGrace, longGrace)
-	entries, err := os.ReadDir(f.Source)
+	entries, err := os.ReadDir(f.BackingDir)
 	f.must(err)
 	for _, e := range entries {
-		f.must(os.RemoveAll(filepath.Join(f.Source, e.Name())))
+		f.must(os.RemoveAll(filepath.Join(f.BackingDir, e.Name())))
 	}
 	var fetched float64
 	var remote int64

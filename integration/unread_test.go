@@ -51,7 +51,7 @@ func TestStartBeforeAllIsRead(t *testing.T) {
 	if now := len(f.remote()); evicted < 9 || now < evicted-9 {
 		t.Errorf("%d segments were evicted, and %d are now", evicted, now)
 	}
-	f.must(f.Forget())
+	f.must(f.DropPages())
 	for _, topic := range []string{"read", "written", "deleted"} {
 		f.do("consume", "topic="+topic)
 	}
@@ -68,7 +68,7 @@ func TestTopicMadeAnew(t *testing.T) {
 	during := 0 // deletions of the topic while an upload was in flight
 	for i := range 50 {
 		if i > 0 {
-			intents, err := os.ReadDir(filepath.Join(f.Below(), ".tierfs", "intents"))
+			intents, err := os.ReadDir(filepath.Join(f.BackingPath(), ".tierfs", "intents"))
 			f.must(err)
 			during += min(len(intents), 1)
 			f.do("delete", "topic=anew")
@@ -81,7 +81,7 @@ func TestTopicMadeAnew(t *testing.T) {
 		t.Error("no deletion has met an upload")
 	}
 	f.evict()
-	f.must(f.Forget())
+	f.must(f.DropPages())
 	if r := f.do("consume", "topic=anew"); r.Int("records") != 2300 {
 		t.Errorf("consumed %v", r)
 	}

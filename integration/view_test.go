@@ -74,7 +74,7 @@ func sealed(all map[string]attributes) map[string]attributes {
 func (f *fixture) remote() map[string]int64 {
 	f.t.Helper()
 	all := map[string]int64{}
-	f.walk(f.Below(), func(path string, e fs.DirEntry) {
+	f.walk(f.BackingPath(), func(path string, e fs.DirEntry) {
 		if stem, ok := strings.CutSuffix(path, ".remote"); ok {
 			info, err := e.Info()
 			if os.IsNotExist(err) {
@@ -99,7 +99,7 @@ func (f *fixture) checkHidden() {
 			f.t.Errorf("%s is visible in the mount", path)
 		}
 	})
-	f.walk(f.Below(), func(path string, e fs.DirEntry) {
+	f.walk(f.BackingPath(), func(path string, e fs.DirEntry) {
 		if own(e.Name()) {
 			if _, err := os.Lstat(filepath.Join(f.View(), path)); !os.IsNotExist(err) {
 				f.t.Errorf("%s can be looked up through the mount: %v", path, err)

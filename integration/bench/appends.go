@@ -121,7 +121,7 @@ func (b bench) appendMount(ctx context.Context, root, writes string) (*daemon.Da
 		return nil, err
 	}
 	d, err := daemon.New(daemon.Options{
-		Binary: b.binary, Dir: filepath.Join(root, "tierfs"), Source: source, Mount: writesSetting(writes), Settings: rig.FS(bucket).Settings,
+		Binary: b.binary, Dir: filepath.Join(root, "tierfs"), BackingDir: source, Mount: writesSetting(writes), Settings: rig.FS(bucket).Settings,
 	})
 	if err != nil {
 		return nil, err

@@ -56,7 +56,7 @@ func backfillRows(ctx context.Context, b bench) (rows []row, err error) {
 	if err := evict(ctx, r, "cold-*"); err != nil {
 		return nil, err
 	}
-	if err := joined(r.Forget(), slow.Set(ctx, proxy.Slow)); err != nil {
+	if err := joined(r.DropPages(), slow.Set(ctx, proxy.Slow)); err != nil {
 		return nil, err
 	}
 	hot := filepath.Join(r.View(), hotSegmentName)

@@ -11,7 +11,7 @@ import (
 
 // makeCold removes a broker's segments from the page cache and from the chunk cache.
 func makeCold(ctx context.Context, r *rig.Rig) error {
-	if err := r.Forget(); err != nil { // `cache drop` skips segments that are not uploaded yet
+	if err := r.DropPages(); err != nil { // `cache drop` skips segments that are not uploaded yet
 		return err
 	}
 	return dropCaches(ctx, r.Daemon)

@@ -84,7 +84,7 @@ func fioRows(ctx context.Context, b bench) (rows []row, err error) {
 		return nil, err
 	}
 	d, err := daemon.New(daemon.Options{
-		Binary: b.binary, Dir: filepath.Join(root, "tierfs"), Source: source, Mount: "layout = \"kafka\"", Settings: rig.FS(bucket).Settings,
+		Binary: b.binary, Dir: filepath.Join(root, "tierfs"), BackingDir: source, Mount: "layout = \"kafka\"", Settings: rig.FS(bucket).Settings,
 	})
 	if err != nil {
 		return nil, err

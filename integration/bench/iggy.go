@@ -39,7 +39,7 @@ func (b bench) newIggy(ctx context.Context, name, writes string, store rig.Store
 	}
 	if writes != "" {
 		d, err := daemon.New(daemon.Options{
-			Binary: b.binary, Dir: filepath.Join(s.root, "tierfs"), Source: s.config.Dir, Env: store.Env,
+			Binary: b.binary, Dir: filepath.Join(s.root, "tierfs"), BackingDir: s.config.Dir, Env: store.Env,
 			// less than what is read in a round
 			Mount: fmt.Sprintf("layout = \"iggy\"\nwrites = %q", writes), Settings: store.Settings + keepLocal + "[cache]\nsize = \"64 MiB\"\n",
 		})

@@ -53,7 +53,7 @@ func mountMany(ctx context.Context, b bench, source string, store rig.Store, par
 	if err != nil {
 		return 0, 0, 0, err
 	}
-	d, err := daemon.New(daemon.Options{Binary: b.binary, Dir: dir, Source: source, Settings: store.Settings})
+	d, err := daemon.New(daemon.Options{Binary: b.binary, Dir: dir, BackingDir: source, Settings: store.Settings})
 	if err != nil {
 		return 0, 0, 0, err
 	}

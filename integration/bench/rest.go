@@ -21,7 +21,7 @@ func (t *takeoverRun) atRest(ctx context.Context) ([]row, error) {
 		role, name, goal string
 		goalRow          int // index into sizes
 	}{
-		{daemon.Holder, "supervisor", "at most 20 MiB (aim 10)", 1},
+		{daemon.Supervisor, "supervisor", "at most 20 MiB (aim 10)", 1},
 		{daemon.Serves, "daemon", "at most 150 MiB (aim 80)", 0},
 	}
 	sizes := []struct {

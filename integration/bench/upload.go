@@ -72,7 +72,7 @@ func backlog(ctx context.Context, b bench) (string, error) {
 	if _, err = r.Do(ctx, "create", "topic=up", "min=8192", "max=8192"); err == nil {
 		_, err = r.Do(ctx, "produce", "topic=up", fmt.Sprint("records=", (uploaded*segmentBytes+segmentBytes/2)/8192), "batch=262144")
 	}
-	return r.Source, joined(err, r.Close())
+	return r.BackingDir, joined(err, r.Close())
 }
 
 func (b bench) fsTarget(ctx context.Context) (target, error) {
@@ -172,7 +172,7 @@ func uploadOnce(ctx context.Context, b bench, source string, fresh func(context.
 	if err != nil {
 		return 0, err
 	}
-	d, err := daemon.New(daemon.Options{Binary: b.binary, Dir: dir, Source: source, Settings: t.store.Settings, Env: t.store.Env})
+	d, err := daemon.New(daemon.Options{Binary: b.binary, Dir: dir, BackingDir: source, Settings: t.store.Settings, Env: t.store.Env})
 	if err != nil {
 		return 0, err
 	}

@@ -132,7 +132,7 @@ func (v *volume) mount(ctx context.Context, b bench, store rig.Store, mount, set
 		return err
 	}
 	v.d, err = daemon.New(daemon.Options{
-		Binary: b.binary, Dir: dir, Source: v.source, Mount: mount, Settings: store.Settings + settings, Env: store.Env,
+		Binary: b.binary, Dir: dir, BackingDir: v.source, Mount: mount, Settings: store.Settings + settings, Env: store.Env,
 	})
 	if err == nil {
 		err = v.d.Start(ctx)

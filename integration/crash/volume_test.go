@@ -68,7 +68,7 @@ func newVolume(t *testing.T, disk, verb, writes string) *volume {
 	v.root, err = os.Open(source)
 	v.must(err)
 	v.daemon, err = daemon.New(daemon.Options{
-		Binary: tierfs, Dir: filepath.Join(dir, "tierfs"), Source: source,
+		Binary: tierfs, Dir: filepath.Join(dir, "tierfs"), BackingDir: source,
 		Mount:    fmt.Sprintf("layout = \"kafka\"\nwrites = %q", writes),
 		Settings: v.store.Settings + fmt.Sprintf("[retention]\ndelete_grace = %q\ndefault_local_retention_age = \"36500 d\"\n[upload]\nloop_backoff_max = \"100 ms\"\n", grace),
 		Env:      []string{"TIERFS_CRASHPOINTS=" + v.orders, "GOGC=400"}, // the daemons are short-lived

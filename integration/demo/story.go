@@ -81,7 +81,7 @@ func (s *story) produce(ctx context.Context, name, create, produce string) error
 
 func (s *story) refused(ctx context.Context) error {
 	s.chapter("tierfs does not mount over a directory that a broker is using.")
-	r, err := s.rig.Daemon.Run(ctx, "mount", "--config", s.rig.Daemon.Config(), s.rig.Source)
+	r, err := s.rig.Daemon.Run(ctx, "mount", "--config", s.rig.Daemon.Config(), s.rig.BackingDir)
 	if err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ func (s *story) sameBroker() error {
 
 func (s *story) readCold(ctx context.Context) error {
 	s.chapter("A consumer reads everything from offset 0; each record is compared byte for byte.")
-	if err := s.rig.Forget(); err != nil {
+	if err := s.rig.DropPages(); err != nil {
 		return err
 	}
 	if err := s.consume(ctx, "read"); err != nil {

@@ -41,7 +41,7 @@ func newNode(t *testing.T, store *store, config iggyserver.Config, mount string,
 	}
 	m := &mounted{world: newWorld(t, config), store: store}
 	m.daemon, err = daemon.New(daemon.Options{
-		Binary: program, Dir: filepath.Join(m.root, "tierfs"), Source: m.config.Dir, Env: []string{"TIERFS_STORE_S3_SECRET_KEY=secret"},
+		Binary: program, Dir: filepath.Join(m.root, "tierfs"), BackingDir: m.config.Dir, Env: []string{"TIERFS_STORE_S3_SECRET_KEY=secret"},
 		Mount: mount,
 		Settings: fmt.Sprintf("[store]\nbackend = \"s3\"\nshare = %q\n[store.s3]\nbucket = %q\nregion = \"here\"\nendpoint = %q\naccess_key = \"key\"\n", store.share, s3test.Bucket, store.server.URL) +
 			strings.Join(settings, "\n"),

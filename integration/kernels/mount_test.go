@@ -49,7 +49,7 @@ func newMountOf(t *testing.T, program, writes string) *mount {
 	}
 	check(t, os.WriteFile(filepath.Join(m.source, "meta.properties"), []byte("version=1\nnode.id=1\n"), 0o644))
 	m.daemon, err = daemon.New(daemon.Options{
-		Binary: program, Dir: filepath.Join(root, "daemon"), Source: m.source, Settings: rig.FS(store).Settings + patientReads, Mount: fmt.Sprintf("writes = %q", writes),
+		Binary: program, Dir: filepath.Join(root, "daemon"), BackingDir: m.source, Settings: rig.FS(store).Settings + patientReads, Mount: fmt.Sprintf("writes = %q", writes),
 	})
 	check(t, err)
 	t.Cleanup(func() {

@@ -65,7 +65,7 @@ func linkAll(from, to string) error {
 // newDaemon returns a daemon for the backing directory on the disk that is mounted at point.
 func newDaemon(binary, dir, point, store, writes string) (*daemon.Daemon, error) {
 	return daemon.New(daemon.Options{
-		Binary: binary, Dir: dir, Source: filepath.Join(point, "data"),
+		Binary: binary, Dir: dir, BackingDir: filepath.Join(point, "data"),
 		Mount: fmt.Sprintf("layout = \"kafka\"\nwrites = %q", writes),
 		Settings: rig.FS(store).Settings +
 			"[retention]\ndelete_grace = \"100 ms\"\ndefault_local_retention_age = \"36500 d\"\n[upload]\nloop_backoff_max = \"100 ms\"\n",

@@ -28,7 +28,7 @@ const busyGrace = 10 * time.Second
 type Options struct {
 	Binary     string
 	Dir        string   // its own directory: settings and log
-	Source     string   // the backing directory
+	BackingDir string   // the backing directory
 	Mountpoint string   // if empty, the mount covers Source
 	Settings   string   // TOML besides [admin] and [mount]
 	Mount      string   // further lines of [mount]
@@ -77,7 +77,7 @@ func (d *Daemon) Mountpoint() string {
 	if d.options.Mountpoint != "" {
 		return d.options.Mountpoint
 	}
-	return d.options.Source
+	return d.options.BackingDir
 }
 
 // Admin is the address of the monitoring pages.
@@ -111,7 +111,7 @@ func (d *Daemon) Start(ctx context.Context) error {
 
 // Launch starts `tierfs mount` without waiting for the mount.
 func (d *Daemon) Launch() (*child.Process, error) {
-	args := []string{"mount", "--config", d.config, d.options.Source}
+	args := []string{"mount", "--config", d.config, d.options.BackingDir}
 	if d.options.Mountpoint != "" {
 		args = append(args, d.options.Mountpoint)
 	}

@@ -21,14 +21,14 @@ const markVariable = "INTEGRATION_DAEMON"
 
 // Roles of the processes of a mount, by the command that they run.
 const (
-	Holder = "mount"  // the supervisor; a replacement supervisor runs "holder"
-	Serves = "daemon" // the process that serves the kernel's requests
+	Supervisor = "mount"  // the supervisor; a replacement supervisor runs "holder"
+	Serves     = "daemon" // the process that serves the kernel's requests
 )
 
 // PID returns the id of the process that currently has the role.
 func (d *Daemon) PID(role string) (int, error) {
 	for pid, command := range d.Processes() {
-		if command == role || role == Holder && command == "holder" {
+		if command == role || role == Supervisor && command == "holder" {
 			return pid, nil
 		}
 	}

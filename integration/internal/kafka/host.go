@@ -87,11 +87,11 @@ func (h *host) stop(b *Broker) (free bool, err error) {
 		return false, nil
 	}
 	h.out.set(io.Discard)
-	return h.holdsNothing(b.dirs), nil
+	return h.hasNothingOpen(b.dirs), nil
 }
 
-// holdsNothing reports whether the process has no file below the directories open or mapped.
-func (h *host) holdsNothing(dirs []string) bool {
+// hasNothingOpen reports whether the process has no file below the directories open or mapped.
+func (h *host) hasNothingOpen(dirs []string) bool {
 	maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", h.process.PID()))
 	for _, dir := range dirs {
 		open, openErr := child.OpenFiles(h.process.PID(), dir)

@@ -40,23 +40,23 @@ const (
 	SlowDown
 	// Slow forwards with added latency. All bodies, in both directions, share one bandwidth limit.
 	Slow
-	// Cut closes the connection in the middle of the request body, or of the response body if the
+	// Truncate closes the connection in the middle of the request body, or of the response body if the
 	// request has none. Short bodies pass intact, so a client that resumes its transfer eventually
 	// gets everything.
-	Cut
-	// LostAnswer forwards the request and closes the connection instead of responding.
-	LostAnswer
+	Truncate
+	// LostResponse forwards the request and closes the connection instead of responding.
+	LostResponse
 	// OtherRange forwards the request and shifts the range that the response claims to contain by
 	// one byte.
 	OtherRange
-	// ShortAnswer forwards the request and returns the first half of the requested bytes as a
+	// ShortResponse forwards the request and returns the first half of the requested bytes as a
 	// complete response. Short bodies pass intact.
-	ShortAnswer
+	ShortResponse
 )
 
 var names = map[Mode]string{
-	Pass: "pass", Refuse: "refuse", Hang: "hang", SlowDown: "503", Slow: "slow", Cut: "cut", LostAnswer: "lost answer",
-	OtherRange: "other range", ShortAnswer: "short answer",
+	Pass: "pass", Refuse: "refuse", Hang: "hang", SlowDown: "503", Slow: "slow", Truncate: "cut", LostResponse: "lost answer",
+	OtherRange: "other range", ShortResponse: "short answer",
 }
 
 // String is a short name.
@@ -330,13 +330,13 @@ func (p *Proxy) handle(w *recorder, r *http.Request, m Mode) {
 		}
 		r.Body = &slowBody{r.Body, r.Context(), p}
 		p.forward.ServeHTTP(w, r)
-	case Cut:
+	case Truncate:
 		if r.ContentLength > short {
 			_, _ = io.CopyN(io.Discard, r.Body, r.ContentLength/2)
 			panic(http.ErrAbortHandler)
 		}
 		p.forward.ServeHTTP(w, r)
-	case LostAnswer:
+	case LostResponse:
 		p.forward.ServeHTTP(httptest.NewRecorder(), r)
 		panic(http.ErrAbortHandler)
 	default:
@@ -349,13 +349,13 @@ func (p *Proxy) answer(r *http.Response) error {
 	switch r.Request.Context().Value(modeKey{}) {
 	case Slow:
 		r.Body = &slowBody{r.Body, r.Request.Context(), p}
-	case Cut:
+	case Truncate:
 		if r.ContentLength > short {
 			r.Body = &cutBody{r.Body, r.ContentLength / 2}
 		}
 	case OtherRange:
 		shiftRange(r.Header)
-	case ShortAnswer:
+	case ShortResponse:
 		if r.ContentLength > short {
 			r.ContentLength /= 2
 			r.Header.Set("Content-Length", strconv.FormatInt(r.ContentLength, 10))

@@ -123,10 +123,10 @@ func TestModes(t *testing.T) {
 		{mode: Refuse},
 		{mode: SlowDown, put: 503, get: 503, bytes: 80, counts: 2},
 		{mode: Slow, put: 200, keeps: true, get: 200, bytes: body, counts: 2},
-		{mode: Cut, bytes: body / 2, counts: 2},
-		{mode: LostAnswer, keeps: true, counts: 2},
+		{mode: Truncate, bytes: body / 2, counts: 2},
+		{mode: LostResponse, keeps: true, counts: 2},
 		{mode: OtherRange, put: 200, keeps: true, get: 200, bytes: body, counts: 2},
-		{mode: ShortAnswer, put: 200, keeps: true, get: 200, bytes: body / 2, counts: 2},
+		{mode: ShortResponse, put: 200, keeps: true, get: 200, bytes: body / 2, counts: 2},
 	} {
 		t.Run(c.mode.String(), func(t *testing.T) {
 			w := newWorld(t)

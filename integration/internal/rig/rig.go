@@ -54,12 +54,12 @@ type member struct {
 // Rig is a broker with its data directory, daemon, store and client. Its fields may be used
 // directly.
 type Rig struct {
-	Source string // the data directory
-	Daemon *daemon.Daemon
-	Broker *kafka.Broker
-	Client *kafka.Driver
+	BackingDir string // the data directory
+	Daemon     *daemon.Daemon
+	Broker     *kafka.Broker
+	Client     *kafka.Driver
 
-	below     *os.File // the backing directory, opened before the mount covers it
+	backing   *os.File // the backing directory, opened before the mount covers it
 	own       bool     // set unless the client belongs to a cluster
 	clients   *kafka.Pool
 	bootstrap string // for clients
@@ -70,22 +70,22 @@ type Rig struct {
 func New(o Options) (*Rig, error) { return newRig(o, member{}) }
 
 func newRig(o Options, m member) (_ *Rig, err error) {
-	r := &Rig{Source: filepath.Join(o.Root, "data"), Client: m.client, own: m.client == nil, clients: o.Clients}
+	r := &Rig{BackingDir: filepath.Join(o.Root, "data"), Client: m.client, own: m.client == nil, clients: o.Clients}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, r.Close())
 		}
 	}()
-	view := r.Source
+	view := r.BackingDir
 	if o.Apart {
 		view = filepath.Join(o.Root, "view")
 	}
-	for _, dir := range []string{r.Source, view} {
+	for _, dir := range []string{r.BackingDir, view} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return nil, err
 		}
 	}
-	r.below, err = os.Open(r.Source)
+	r.backing, err = os.Open(r.BackingDir)
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +94,7 @@ func newRig(o Options, m member) (_ *Rig, err error) {
 	}
 	if o.Binary != "" {
 		options := daemon.Options{
-			Binary: o.Binary, Dir: filepath.Join(o.Root, "tierfs"), Source: r.Source,
+			Binary: o.Binary, Dir: filepath.Join(o.Root, "tierfs"), BackingDir: r.BackingDir,
 			Settings: o.Store.Settings + o.Settings, Mount: o.Mount, Env: o.Store.Env,
 		}
 		// A single broker has no replicas to share with, and shared objects take 20 minutes to be
@@ -162,8 +162,8 @@ func (r *Rig) Close() error {
 	if r.Daemon != nil {
 		errs = append(errs, r.Daemon.Close())
 	}
-	if r.below != nil {
-		errs = append(errs, r.below.Close())
+	if r.backing != nil {
+		errs = append(errs, r.backing.Close())
 	}
 	return errors.Join(errs...)
 }
@@ -186,24 +186,24 @@ func (r *Rig) Replace(root string, o Options) (*Rig, error) {
 // Bootstrap returns the addresses of the broker, or of its cluster's brokers.
 func (r *Rig) Bootstrap() string { return r.bootstrap }
 
-// Below returns a path to the backing directory that works even while the mount covers it.
-func (r *Rig) Below() string { return fmt.Sprintf("/proc/self/fd/%d/.", r.below.Fd()) }
+// BackingPath returns a path to the backing directory that works even while the mount covers it.
+func (r *Rig) BackingPath() string { return fmt.Sprintf("/proc/self/fd/%d/.", r.backing.Fd()) }
 
 // Used returns the disk usage of the backing directory. It includes tierfs' own state, except for
 // the reserve, which contains no segments.
 func (r *Rig) Used() (int64, error) {
-	used, err := daemon.DiskUsage(r.Below())
+	used, err := daemon.DiskUsage(r.BackingPath())
 	if err != nil {
 		return 0, err
 	}
-	reserve, err := daemon.DiskUsage(filepath.Join(r.Below(), ".tierfs", "reserve")) // not there before the first mount
+	reserve, err := daemon.DiskUsage(filepath.Join(r.BackingPath(), ".tierfs", "reserve")) // not there before the first mount
 	return used - reserve, err
 }
 
 // View returns the directory that the broker uses.
 func (r *Rig) View() string {
 	if r.Daemon == nil {
-		return r.Source
+		return r.BackingDir
 	}
 	return r.Daemon.Mountpoint()
 }
@@ -271,5 +271,5 @@ func replaced(ctx context.Context, path string) error {
 	})
 }
 
-// Forget drops the broker's segments from the page cache, so that the next read reaches tierfs.
-func (r *Rig) Forget() error { return dropPages(r.View()) }
+// DropPages drops the broker's segments from the page cache, so that the next read reaches tierfs.
+func (r *Rig) DropPages() error { return dropPages(r.View()) }

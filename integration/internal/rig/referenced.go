@@ -12,16 +12,16 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// Named lists the uploads that a volume's backing directory refers to.
-type Named struct {
+// Referenced lists the uploads that a volume's backing directory refers to.
+type Referenced struct {
 	Live map[string]string // marker paths, by the upload's key without a suffix
 	Dead map[string]bool   // keys of tombstones and intents, in the same form
 }
 
-// ReadNamed reads every marker in the backing directory source, which may be a symbolic link. For
+// ReadReferenced reads every marker in the backing directory source, which may be a symbolic link. For
 // an upload that is pending deletion, it needs only the file name.
-func ReadNamed(source string) (Named, error) {
-	n := Named{map[string]string{}, map[string]bool{}}
+func ReadReferenced(source string) (Referenced, error) {
+	n := Referenced{map[string]string{}, map[string]bool{}}
 	prefixes, err := prefixes(source)
 	if err != nil {
 		return n, err
