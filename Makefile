@@ -194,8 +194,8 @@ soak: setup build/kafka-3.9.stamp fuzz
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -race -count=1 -timeout 60m ./tier ./upload ./fs ./holder ./internal/base/session
 	scripts/sandbox.sh go test -race -count=1 -timeout 60m ./chunkcache -run TestModel -rapid.checks=1000
 	TIERFS_SOAK=1 TIERFS_FS_TEST_WRITES=writeback scripts/sandbox.sh go test -race -count=1 -timeout 60m ./fs
-	TIERFS_SOAK=1 TIERFS_RACE=1 scripts/sandbox.sh go test -count=1 -timeout 120m -v ./integration
-	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 120m -v -run 'TestTakeover$$' ./integration
+	TIERFS_SOAK=1 TIERFS_RACE=1 scripts/sandbox.sh go test -count=1 -timeout 120m -v ./integration/{mount,tiering,coldread,takeover,cluster,recovery,compat,readbucket}
+	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 120m -v -run 'TestTakeover$$' ./integration/takeover
 	scripts/sandbox.sh go test -race -count=1 -timeout 20m -tags=soak ./objstore/... ./internal/recovery/attach ./internal/cli/bench ./internal/recovery/clusterwatch ./internal/mount/daemon ./internal/broker/kafkaconn ./internal/mount/storeconn ./cmd/tierfs
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 60m -v ./integration/crash ./integration/powercut
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 60m -v ./integration/iggy

@@ -3,7 +3,6 @@ package crash
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -12,13 +11,6 @@ import (
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/testutil/shifttest"
 )
-
-// attachSteps are reached while a mount prepares a plan and discards it again. A volume reaches the
-// first of them only once.
-var attachSteps = []string{
-	"volume:form", "plant:plan", "hold:registry", "hold:intents", "hold:adopt", "plant:copy-intent", "plant:copy", "plant:make",
-	"plant:fresh", "plant:note", "plant:rename", "hold:intents-gone", "plant:uproot", "plant:plan-gone",
-}
 
 // attachment is a plan with one topic whose objects are referenced, and one whose objects are copied.
 type attachment struct {
@@ -130,9 +122,4 @@ func (a *attachment) prepareAndDiscard(v *volume, between func()) error {
 	between()
 	_, err = v.daemon.Do(v.ctx, "attach", "--plan", a.file, "--discard", v.daemon.Mountpoint())
 	return err
-}
-
-// format writes meta.properties into the backing directory.
-func (v *volume) format(cluster string, node int) {
-	v.must(os.WriteFile(v.below("meta.properties"), fmt.Appendf(nil, "cluster.id=%s\nnode.id=%d\n", cluster, node), 0o644))
 }

@@ -12,16 +12,6 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/inventory"
 )
 
-// These steps are reached only with the backup: when a topic is deleted, and when its period is
-// over. The last two are reached only if the disk has lost the tombstones.
-var (
-	keepingSteps  = []string{"keep:save", "keep:put"}
-	expiringSteps = []string{"keep:delete", "keep:unlink", "keep:registry", "keep:tombstone"}
-)
-
-// tailSteps create and remove the file that says that the store may have tails of the volume.
-var tailSteps = []string{"tails:set", "tails:clear"}
-
 // setBackup replaces the table [backup] of the settings.
 func (v *volume) setBackup(table string) {
 	text, err := os.ReadFile(v.daemon.Config())

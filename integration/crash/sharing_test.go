@@ -2,19 +2,10 @@ package crash
 
 import (
 	"errors"
-	"os"
 	"path"
 	"strings"
 	"testing"
-
-	"github.com/tierfs/tierfs/integration/internal/rig"
 )
-
-// sharingSteps are reached only by volumes that share objects.
-var sharingSteps = []string{"share:look", "share:registry", "share:hold", "retire:release"}
-
-// together are two volumes with the same segments, on one store.
-type together struct{ dies, lives *volume }
 
 func newTogether(t *testing.T) together {
 	t.Helper()
@@ -24,16 +15,6 @@ func newTogether(t *testing.T) together {
 		v.must(v.restart())
 	}
 	return all
-}
-
-// useStore changes the volume's store, and sets store.share.
-func (v *volume) useStore(store rig.Store, share string) {
-	text, err := os.ReadFile(v.daemon.Config())
-	v.must(err)
-	settings := strings.ReplaceAll(string(text), v.store.Root, store.Root)
-	settings = strings.Replace(settings, "[store]\n", "[store]\nshare = \""+share+"\"\n", 1)
-	v.must(os.WriteFile(v.daemon.Config(), []byte(settings), 0o600))
-	v.store = store
 }
 
 // TestKilledSharing kills a volume at each step of sharing: while it uploads, while it adopts
@@ -62,22 +43,6 @@ func (a together) in(t *testing.T) together {
 // partitions creates the same new partition on both volumes.
 func (a together) partitions() (dies, lives *partition) {
 	return a.dies.newPartition("shared"), a.lives.newPartition("shared")
-}
-
-// kill runs an operation until the first volume dies, and mounts that volume again.
-func (a together) kill(at point, run func() error) {
-	v := a.dies
-	v.t.Helper()
-	v.death = v.crashing()
-	process, from := v.daemon.Process(), v.daemon.Log().Len()
-	v.order(at.order(crash))
-	ended := make(chan error, 1)
-	go func() { ended <- run() }()
-	v.must(v.died(process, from, at.name()))
-	if err := <-ended; err != nil && !v.byDeath(err) {
-		v.t.Fatal(err)
-	}
-	v.must(v.restart())
 }
 
 func (a together) uploading(at point) {

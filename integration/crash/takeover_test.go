@@ -12,12 +12,6 @@ import (
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
-// Modes of writing.
-const (
-	through   = "through"
-	writeback = "writeback"
-)
-
 // TestTakenOver runs the matrix with takeovers. Only the daemon dies, at each point that a running
 // mount or a successor reaches, and the mount's users must not notice. The short run uses
 // write-back mode, because [TestKilled] covers write-through.

@@ -2,7 +2,6 @@ package iggy
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -10,29 +9,6 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/segment"
 )
-
-// documented returns the line of docs/iggy.md that begins with prefix, without its indentation.
-func (w *world) documented(prefix string) string {
-	w.t.Helper()
-	page, err := os.ReadFile("../../docs/iggy.md")
-	w.must(err)
-	for line := range strings.Lines(string(page)) {
-		if line = strings.TrimSpace(line); strings.HasPrefix(line, prefix) {
-			return line
-		}
-	}
-	w.t.Fatalf("no line of the page begins with %q", prefix)
-	return ""
-}
-
-// shell runs a command line in the data directory.
-func (w *world) shell(line string) {
-	w.t.Helper()
-	cmd := exec.CommandContext(w.ctx, "sh", "-c", `cd "$0" && `+line, w.config.Dir)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		w.t.Fatalf("%s: %v: %s", line, err, out)
-	}
-}
 
 // fence creates topic 1, purges it once, sends 6,000 messages and calls between. It then makes the
 // server fence the partition by moving a segment to away.log, and leaves the server running.
@@ -48,25 +24,6 @@ func (w *world) fence(between func()) {
 	w.must(os.Rename(filepath.Join(w.partition(1), segment.Stem(2000)+".log"), filepath.Join(w.config.Dir, "away.log")))
 	w.serve()
 	w.wantAll(1, 0, 0)
-}
-
-// findings runs a check that must find something, and returns its output.
-func (m *mounted) findings(flags ...string) string {
-	m.t.Helper()
-	found, err := m.daemon.Run(m.ctx, append(append([]string{"check"}, flags...), "--config", m.daemon.Config(), m.config.Dir)...)
-	m.must(err)
-	if found.Code != 1 {
-		m.t.Fatalf("the check ends with status %d: %s%s", found.Code, found.Stdout, found.Stderr)
-	}
-	return found.Stdout
-}
-
-// repair unmounts, runs a repair that must leave nothing to be found, and mounts again.
-func (m *mounted) repair() {
-	m.t.Helper()
-	m.must(m.daemon.Stop())
-	m.tierfs("check", "--repair", "--config", m.daemon.Config(), m.config.Dir)
-	m.must(m.daemon.Start(m.ctx))
 }
 
 // TestRenamingTheFencedDirectoryLosesAll checks that the server purges a once-purged topic again

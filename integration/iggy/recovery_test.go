@@ -19,22 +19,6 @@ import (
 // rarelyDescribed makes a mount write its manifests only after the first upload and when it ends.
 const rarelyDescribed = "[housekeeping]\nmanifest_upload_interval = \"1 h\"\n"
 
-// newTopic returns a mount with a server whose topic 0 has this many messages, evicted if sealed.
-func newTopic(t *testing.T, count int, settings ...string) *mounted {
-	t.Helper()
-	m := newMounted(t, iggyserver.Config{}, "", settings...)
-	m.serve()
-	m.do(iggyserver.Request{Do: "create", Topic: 0})
-	m.send(0, count)
-	m.evict()
-	return m
-}
-
-// restoreArgs returns the arguments of a restore of the data directory.
-func (m *mounted) restoreArgs(flags ...string) []string {
-	return append([]string{"restore", "--config", m.daemon.Config(), m.config.Dir}, flags...)
-}
-
 // loseMachine kills the server and the mount, so that no further manifest is written, and empties
 // the data directory. It returns the flags that a restore then needs.
 func (m *mounted) loseMachine() []string {

@@ -9,46 +9,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
-	"github.com/tierfs/tierfs/internal/format/backing"
 )
-
-// unmount stops the server and the mount, which writes the last manifests.
-func (m *mounted) unmount() {
-	m.t.Helper()
-	m.stop()
-	m.must(m.daemon.Stop())
-}
-
-// loseDisk empties the data directory.
-func (m *mounted) loseDisk() {
-	m.t.Helper()
-	if dir, err := os.Open(filepath.Join(m.config.Dir, "runtime")); err == nil {
-		defer dir.Close()
-		m.must(backing.RemoveWipeGuard(int(dir.Fd())))
-	}
-	m.must(os.RemoveAll(m.config.Dir))
-	m.must(os.Mkdir(m.config.Dir, 0o755))
-}
-
-// restoreAndServe restores the data directory, and checks that the server starts without reading
-// from the store.
-func (m *mounted) restoreAndServe(args ...string) string {
-	m.t.Helper()
-	out := m.tierfs(m.restoreArgs(args...)...)
-	m.must(m.daemon.Start(m.ctx))
-	reads := m.store.reads.Load()
-	m.serve()
-	if n := m.store.reads.Load() - reads; n > 0 {
-		m.t.Errorf("the startup has read %d times from the store", n)
-	}
-	return out
-}
-
-// sealed returns the offsets of a topic that are in sealed segments.
-func (m *mounted) sealed(topic int) [2]uint64 {
-	starts := m.starts(topic)
-	return [2]uint64{starts[0], starts[len(starts)-1]}
-}
 
 // changeTopics gives each of the topics 0 to 5 another history, and evicts all that may go. The
 // objects of the deleted messages stay in the store. It returns the sealed offsets of each topic.

@@ -1,9 +1,6 @@
 package iggy
 
 import (
-	"context"
-	"errors"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,31 +9,6 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/iggyserver"
 	"github.com/tierfs/tierfs/segment"
 )
-
-// serveWithoutStore mounts again and starts the server while the store is
-// unreachable. The test fails at the first GET of a segment.
-func (m *mounted) serveWithoutStore() {
-	m.t.Helper()
-	if m.server != nil {
-		m.stop()
-	}
-	m.must(m.daemon.Stop())
-	ctx, cancel := context.WithCancelCause(m.ctx)
-	defer cancel(nil)
-	back := m.store.hold(func(r *http.Request) bool {
-		if r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, ".log") {
-			cancel(errors.New("the startup needs the store: GET " + r.URL.Path + " " + r.Header.Get("Range")))
-		}
-		return true
-	})
-	defer back()
-	m.must(m.daemon.Start(m.ctx))
-	var err error
-	m.server, err = launch(m.root, m.config)
-	m.must(err)
-	m.must(m.server.Serves(ctx))
-	m.must(context.Cause(ctx))
-}
 
 // TestStartWithSeveralHeaders checks that a startup needs no store if the last index entry of a
 // segment is followed by many batches, whose headers the server reads one by one.

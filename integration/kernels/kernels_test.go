@@ -16,10 +16,6 @@ import (
 	"time"
 )
 
-// kernelsVar is the directory with the kernels to test on, as scripts/kernels.sh makes it. Without
-// it TestKernels is skipped.
-const kernelsVar = "TIERFS_KERNELS"
-
 // onlyVar names the parts of the plan to run, with "," between them. Without it all run.
 const onlyVar = "TIERFS_KERNELS_ONLY"
 
@@ -126,13 +122,6 @@ func copyLibraries(t *testing.T, root string) {
 			}
 		}
 	}
-}
-
-func copyFile(t *testing.T, from, to string) {
-	t.Helper()
-	data, err := os.ReadFile(from)
-	check(t, err)
-	check(t, os.WriteFile(to, data, 0o755))
 }
 
 // boot runs the plan on a kernel and has a subtest for each command.

@@ -3,11 +3,8 @@ package powercut
 import (
 	"context"
 	"errors"
-	"os"
-	"path/filepath"
 	"testing"
 
-	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
@@ -39,31 +36,4 @@ func (w *world) first(ctx context.Context, disk *disk, store string) (err error)
 		}
 		return owns(ctx, d)
 	})
-}
-
-// onEmptySource durably creates an empty backing directory on the disk, and returns a daemon for it
-// that is not started.
-func (w *world) onEmptySource(disk *disk, store string) (*daemon.Daemon, error) {
-	if err := errors.Join(os.Mkdir(filepath.Join(disk.Point, "data"), 0o755), syncfs(disk.Point)); err != nil {
-		return nil, err
-	}
-	return newDaemon(tierfs, w.path("tierfs"), disk.Point, store, w.writes)
-}
-
-// cutAtFlushes cuts the power before the flushes that occur while work runs. Nothing is guaranteed
-// to survive these cuts.
-func (w *world) cutAtFlushes(ctx context.Context, disk *disk, store string, work func() error) (err error) {
-	ended := make(chan error, 1)
-	watch, stop := context.WithCancel(ctx)
-	go func() {
-		defer stop()
-		ended <- work()
-	}()
-	for watch.Err() == nil && err == nil {
-		err = w.cut(watch, disk, newLedger(), store, beforeFlush, 0)
-	}
-	if watch.Err() != nil { // no further flush has come
-		err = nil
-	}
-	return errors.Join(err, <-ended)
 }

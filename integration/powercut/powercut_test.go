@@ -4,101 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
-	"time"
-
-	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 )
-
-// world is one disk with its log and its cuts.
-type world struct {
-	dir    string
-	writes string     // the mode of the mount
-	volume string     // the name of the one that is restored, if any
-	random *rand.Rand // chooses the moments of the cuts
-	cuts   []cut
-	took   time.Duration
-	met    map[string]int // number of backing files of each kind found after the cuts
-}
-
-// cutter makes cuts while a broker works.
-type cutter func(ctx context.Context, d *disk, b *broker, store string) error
-
-// record runs a broker on a mount until all cuts are made, and then tears everything down. A broker
-// error fails the test.
-func record(t *testing.T, binary, writes string, pace pace, cut func(*world) cutter) *world {
-	t.Helper()
-	w := newWorld(t, writes)
-	err := w.onDisk(t.Context(), func(disk *disk, store string) error { return w.work(t, disk, binary, store, pace, cut(w)) })
-	if err != nil {
-		t.Fatal(err)
-	}
-	return w
-}
-
-func newWorld(t *testing.T, writes string) *world {
-	return &world{dir: t.TempDir(), writes: writes, random: seedtest.Rand(t), met: map[string]int{}}
-}
-
-// onDisk calls f with the world's disk, mounted, and an empty store.
-func (w *world) onDisk(ctx context.Context, f func(disk *disk, store string) error) error {
-	dir, point, store := w.path("disk"), w.path("point"), w.path("store")
-	for _, dir := range []string{dir, point, store} {
-		if err := os.Mkdir(dir, 0o755); err != nil {
-			return err
-		}
-	}
-	disk, err := newDisk(ctx, dir, point)
-	if err != nil {
-		return err
-	}
-	began := time.Now()
-	err = f(disk, store)
-	w.took = time.Since(began)
-	return errors.Join(err, disk.Close())
-}
-
-func (w *world) path(name string) string { return filepath.Join(w.dir, name) }
-
-// work lets the broker work. The disk is mounted.
-func (w *world) work(t *testing.T, disk *disk, binary, store string, pace pace, cut cutter) (err error) {
-	if err := os.Mkdir(filepath.Join(disk.Point, "data"), 0o755); err != nil {
-		return err
-	}
-	tierfs, err := newDaemon(binary, w.path("tierfs"), disk.Point, store, w.writes)
-	if err != nil {
-		return err
-	}
-	defer func() {
-		err = errors.Join(err, tierfs.Close())
-		if err != nil {
-			t.Logf("tierfs:\n%s", tierfs.Log().Tail(30))
-		}
-	}()
-	if err := tierfs.Start(t.Context()); err != nil {
-		return err
-	}
-	if err := syncfs(disk.Point); err != nil { // so that the volume exists at every cut
-		return err
-	}
-	b := &broker{
-		view: &view{tierfs.Mountpoint(), newLedger()}, daemon: tierfs, pace: pace, offsets: map[string]uint64{}, rolled: make(chan struct{}, 1),
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	ended := make(chan error, 1)
-	go func() {
-		defer cancel()
-		ended <- b.run(ctx)
-	}()
-	err = cut(ctx, disk, b, store)
-	cancel()
-	return errors.Join(err, <-ended)
-}
 
 // spread makes the given number of cuts, cycling through orders, about spacing log entries apart.
 func spread(cuts, spacing int, orders ...string) func(*world) cutter {
@@ -116,58 +25,6 @@ func spread(cuts, spacing int, orders ...string) func(*world) cutter {
 				}
 			}
 			return nil
-		}
-	}
-}
-
-func (w *world) cut(ctx context.Context, disk *disk, l *ledger, store, order string, after int) error {
-	return disk.still(ctx, order, after, func(entries int) error { return w.take(entries, l, store) })
-}
-
-// shares are the fractions of unflushed writes that survive.
-var shares = []float64{0.5, 0, 1, 0.9, 0.1}
-
-// replay builds the images of all cuts in sequence, and calls f with the violations in each. f
-// reports whether to continue.
-func (w *world) replay(t *testing.T, images int, deaf bool, f func(name string, wrong []string) bool) {
-	t.Helper()
-	h, err := newHistory(w.path("disk"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer h.close()
-	for i, c := range w.cuts {
-		if deaf && h.deafAt == 0 {
-			h.deafAt = c.entries
-		}
-		if err := h.goTo(c.entries); err != nil {
-			t.Fatal(err)
-		}
-		for k := range images {
-			kept := shares[(i+k)%len(shares)]
-			if deaf || c.bare {
-				kept = 0
-			}
-			name := fmt.Sprintf("cut %d after %d entries, %d of them open, %v kept", i, c.entries, len(h.open), kept)
-			dir := w.path(fmt.Sprintf("cut-%d-%d", i, k))
-			if err := os.Mkdir(dir, 0o755); err != nil {
-				t.Fatal(err)
-			}
-			image := filepath.Join(dir, "image")
-			if err := h.image(image, uint64(k), kept); err != nil {
-				t.Fatal(err)
-			}
-			wrong, err := w.after(t.Context(), image, c)
-			if err != nil {
-				t.Fatalf("%s: %v", name, err)
-			}
-			more := f(name, wrong)
-			if err := os.RemoveAll(dir); err != nil {
-				t.Fatal(err)
-			}
-			if !more {
-				return
-			}
 		}
 	}
 }
@@ -201,22 +58,6 @@ func TestPowerCut(t *testing.T) {
 			})
 		})
 	}
-}
-
-// holds fails the test for each image with a violation.
-func (w *world) holds(t *testing.T, images int) {
-	t.Helper()
-	looked, began := 0, time.Now()
-	w.replay(t, images, false, func(name string, wrong []string) bool {
-		looked++
-		if len(wrong) > 0 {
-			t.Errorf("%s:\n%s", name, strings.Join(wrong, "\n"))
-		}
-		return true
-	})
-	last := w.cuts[len(w.cuts)-1]
-	t.Logf("recorded in %v: %d entries and %d promises; %d images of %d cuts in %v had %v",
-		w.took, last.entries, last.ledger.acks, looked, len(w.cuts), time.Since(began), w.met)
 }
 
 // found returns the first violation.

@@ -1,8 +1,9 @@
 // Package binaries builds tierfs for the tests, the demo and the benchmarks.
 //
 // Processes that have the same directory in TIERFS_TEST_BINARIES share their binaries: the first
-// process that needs a variant builds it, and the others wait for its lock. Nothing is ever rebuilt,
-// so each run needs a fresh directory. Without the variable, a process uses a temporary directory.
+// process that needs a variant builds it, and the others wait for its lock. Nothing is ever
+// rebuilt, so each run needs a fresh directory. Without the variable, a process uses a temporary
+// directory.
 //
 // A test that changes or removes a binary must make a copy first.
 package binaries
@@ -49,8 +50,8 @@ func (d *Dir) Close() error {
 	return os.RemoveAll(d.path)
 }
 
-// Get returns the path of a variant, and builds it if necessary. The file's name is tierfs. The path
-// has no symbolic links, like the one that `tierfs status` reports.
+// Get returns the path of a variant, and builds it if necessary. The file's name is tierfs. The
+// path has no symbolic links, like the one that `tierfs status` reports.
 func (d *Dir) Get(ctx context.Context, v Variant) (string, error) {
 	return d.once(string(v), func(path string) error { return v.build(ctx, path) })
 }

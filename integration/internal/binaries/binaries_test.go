@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// Users of the same directory build a variant once, and none of them gets the file of a failed build.
+// Users of the same directory build a variant once, and none of them gets the file of a failed
+// build.
 func TestBuildsOnce(t *testing.T) {
 	t.Setenv(variable, t.TempDir())
 	get := func(build func(path string) error) (string, error) {

@@ -1,7 +1,7 @@
 // Package brokerlimit limits the number of brokers that the tests of one process run at a time.
 //
-// A test waits only before it has any broker, so tests cannot wait for each other in a cycle. For the
-// same reason, a test that has brokers must not call t.Parallel, and neither may its subtests.
+// A test waits only before it has any broker, so tests cannot wait for each other in a cycle. For
+// the same reason, a test that has brokers must not call t.Parallel, and neither may its subtests.
 package brokerlimit
 
 import (
@@ -27,8 +27,8 @@ func New(size int) *Limit {
 	return &Limit{size: size, free: semaphore.NewWeighted(int64(size)), unused: map[string]int{}}
 }
 
-// Reserve waits until n brokers are free, and keeps them for t and its subtests until t ends. A test
-// that needs more brokers than the limit runs alone.
+// Reserve waits until n brokers are free, and keeps them for t and its subtests until t ends. A
+// test that needs more brokers than the limit runs alone.
 func (l *Limit) Reserve(t testing.TB, n int) {
 	t.Helper()
 	if owner := l.owner(t); owner != "" {

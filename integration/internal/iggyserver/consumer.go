@@ -11,7 +11,8 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// Each topic has one consumer and one group, whose files have the offset of the last message read.
+// ConsumerFile and GroupFile have the offset of the last message that a topic's only consumer and
+// only group have read.
 const ConsumerFile, GroupFile = "offsets/consumers/1", "offsets/groups/0"
 
 // EncodeOffset returns the content of a consumer's file: the offset and its checksum.

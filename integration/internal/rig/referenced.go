@@ -18,8 +18,8 @@ type Referenced struct {
 	Dead map[string]bool   // keys of tombstones and intents, in the same form
 }
 
-// ReadReferenced reads every marker in the backing directory source, which may be a symbolic link. For
-// an upload that is pending deletion, it needs only the file name.
+// ReadReferenced reads every marker in the backing directory source, which may be a symbolic link.
+// For an upload that is pending deletion, it needs only the file name.
 func ReadReferenced(source string) (Referenced, error) {
 	n := Referenced{map[string]string{}, map[string]bool{}}
 	prefixes, err := prefixes(source)

@@ -1,0 +1,96 @@
+package compat
+
+import (
+	"os"
+	"testing"
+
+	"github.com/tierfs/tierfs/integration/internal/fixture"
+)
+
+// keysRelease is the commit of 0.3.0, which introduced encryption.
+const keysRelease = "4cca2ff"
+
+// TestUpgradeKeepsLastKey deletes the identity under a daemon of a release that does not notice it.
+func TestUpgradeKeepsLastKey(t *testing.T) {
+	old := fixture.BinaryOfCommit(t, keysRelease)
+	t.Parallel()
+	e, id := fixture.NewEncoded(t, fixture.FSStore(t), "v", 1), fixture.NewIdentity(t)
+	const refusal = "last copy of the encryption key"
+	e.Configure(fixture.Encoding{Identity: id.File})
+	e.Daemon.SetBinary(old)
+	e.Mount()
+	e.TierOut()
+
+	e.Must(os.Rename(id.File, id.File+".away"))
+	e.FailsWith(fixture.Binary, refusal, "upgrade", e.BackingDir)
+	e.Tierfs("keys", "new", id.File)
+	e.FailsWith(fixture.Binary, refusal, "upgrade", e.BackingDir)
+	e.Reload(fixture.Encoding{DecryptOnly: true, Identity: id.File + ".away"})
+	e.Must(os.Rename(id.File+".away", id.File))
+	e.FailsWith(fixture.Binary, refusal, "upgrade", e.BackingDir)
+
+	e.Reload(fixture.Encoding{Identity: id.File})
+	e.Daemon.SetBinary(fixture.Binary)
+	e.Tierfs("upgrade", e.BackingDir)
+	e.AllCold()
+}
+
+func TestTakeoverOfFirstRelease(t *testing.T) { takesOverRelease(t, firstRelease(t)) }
+
+func TestTakeoverOfLastRelease(t *testing.T) {
+	takesOverRelease(t, fixture.BinaryOfCommit(t, lastRelease))
+}
+
+// The daemon of 0.3.0 does not check its keys before an upgrade, so the new binary has to.
+func TestTakeoverOfLastReleaseWithoutIdentity(t *testing.T) {
+	old := fixture.BinaryOfCommit(t, lastRelease)
+	t.Parallel()
+	e := fixture.NewEncoded(t, fixture.FSStore(t), "v", 1)
+	identity := fixture.NewIdentity(t).File
+	e.Configure(fixture.Encoding{Identity: identity})
+	e.Daemon.SetBinary(old)
+	e.Mount()
+	e.TierOut()
+	e.Daemon.SetBinary(fixture.Binary)
+
+	e.Must(os.Rename(identity, identity+".moved"))
+	e.FailsWith(fixture.Binary, "last copy of the encryption key", "upgrade", e.BackingDir)
+	e.AllCold()
+	e.Tierfs("upgrade", "--skip-key-check", e.BackingDir)
+	if s := e.Status(); s.Takeovers != 1 {
+		t.Errorf("after the upgrade status says %+v", s)
+	}
+	e.Must(os.Rename(identity+".moved", identity))
+	e.Tierfs("reload", e.BackingDir)
+	e.AllCold()
+}
+
+// takesOverRelease upgrades a running mount of a release to this version while another process
+// performs all of a broker's file operations, and then kills daemons of this version.
+func takesOverRelease(t *testing.T, old string) {
+	fixture.EachWriteMode(t, func(t *testing.T, mode string) {
+		p := fixture.NewPlain(t, fixture.WithWriteMode(fixture.FSStore(t), mode), "", "orders", "held")
+		p.Daemon.SetBinary(old)
+		p.MountAs(mode)
+		p.Evict()
+		prober := fixture.StartProbe(t, p.View("probe"))
+		_, err := p.Daemon.DoWith(p.Ctx, fixture.Binary, "upgrade", p.BackingDir)
+		p.Must(err)
+		p.Daemon.SetBinary(fixture.Binary)
+		if s := p.Status(); s.Binary != fixture.Binary || s.Takeovers != 1 || s.Segments["remote"] == 0 {
+			t.Errorf("after the upgrade status says %+v", s)
+		}
+		p.VerifyAll()
+		for range 5 {
+			p.KillDaemon()
+		}
+		p.VerifyAll()
+		seen, err := prober.Stop(p.Ctx)
+		p.Must(err)
+		t.Logf("%d rounds, longest calls %v", seen.Rounds, seen.Longest)
+		if seen.Rounds < 10 {
+			t.Error("nobody has worked in the mount")
+		}
+		p.Stop()
+	})
+}

@@ -1,0 +1,104 @@
+package iggy
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/integration/internal/binaries"
+	"github.com/tierfs/tierfs/integration/internal/daemon"
+	"github.com/tierfs/tierfs/integration/internal/iggyserver"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/objstore/s3/s3test"
+)
+
+// mounted is a world with tierfs over the data directory.
+type mounted struct {
+	*world
+	daemon *daemon.Daemon
+	store  *store
+}
+
+// newMounted mounts with further lines of [mount], and with other tables of settings.
+func newMounted(t *testing.T, config iggyserver.Config, mount string, settings ...string) *mounted {
+	t.Helper()
+	return newNode(t, startStore(t), config, mount, settings...)
+}
+
+// newNode is newMounted on a store that others may use, too. The test ends with a `tierfs check`
+// that must find nothing.
+func newNode(t *testing.T, store *store, config iggyserver.Config, mount string, settings ...string) *mounted {
+	t.Helper()
+	program, err := built.Get(t.Context(), binaries.CrashPoints)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := &mounted{world: newWorld(t, config), store: store}
+	m.daemon, err = daemon.New(daemon.Options{
+		Binary: program, Dir: filepath.Join(m.root, "tierfs"), BackingDir: m.config.Dir, Env: []string{"TIERFS_STORE_S3_SECRET_KEY=secret"},
+		Mount: mount,
+		Settings: fmt.Sprintf("[store]\nbackend = \"s3\"\nshare = %q\n[store.s3]\nbucket = %q\nregion = \"here\"\nendpoint = %q\naccess_key = \"key\"\n", store.share, s3test.Bucket, store.server.URL) +
+			strings.Join(settings, "\n"),
+	})
+	m.must(err)
+	t.Cleanup(func() {
+		if m.server != nil {
+			_ = m.server.Kill()
+			m.server = nil
+		}
+		if err := m.daemon.Close(); err != nil {
+			t.Error(err)
+		}
+		if !t.Failed() && !t.Skipped() {
+			if err := m.daemon.Consistent(m.config.Dir); err != nil {
+				t.Error(err)
+			}
+		}
+		// Otherwise the test's directory could not be removed.
+		if dir, err := os.Open(filepath.Join(m.config.Dir, "runtime")); err == nil {
+			if err := backing.RemoveWipeGuard(int(dir.Fd())); err != nil {
+				t.Error(err)
+			}
+			_ = dir.Close()
+		}
+		if t.Failed() {
+			t.Log(m.daemon.Log().Tail(60))
+		}
+	})
+	m.must(m.daemon.Start(m.ctx))
+	return m
+}
+
+// tierfs runs a command that has to succeed.
+func (m *mounted) tierfs(args ...string) string {
+	m.t.Helper()
+	out, err := m.daemon.Do(m.ctx, args...)
+	m.must(err)
+	return out
+}
+
+// evict uploads and evicts all eligible segments, and returns the total number of evicted segments.
+func (m *mounted) evict() int64 {
+	m.t.Helper()
+	m.tierfs("evict", "--all", m.config.Dir)
+	return m.evicted()
+}
+
+func (m *mounted) evicted() int64 {
+	m.t.Helper()
+	s, err := m.daemon.Status(m.ctx)
+	m.must(err)
+	return s.Segments["remote"]
+}
+
+// remount stops everything and mounts again, so that the kernel has no page left.
+func (m *mounted) remount() {
+	m.t.Helper()
+	if m.server != nil {
+		m.stop()
+	}
+	m.must(m.daemon.Stop())
+	m.must(m.daemon.Start(m.ctx))
+}

@@ -1,0 +1,64 @@
+package iggy
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/tierfs/tierfs/integration/internal/iggyserver"
+	"github.com/tierfs/tierfs/internal/format/backing"
+)
+
+// newTopic returns a mount with a server whose topic 0 has this many messages, evicted if sealed.
+func newTopic(t *testing.T, count int, settings ...string) *mounted {
+	t.Helper()
+	m := newMounted(t, iggyserver.Config{}, "", settings...)
+	m.serve()
+	m.do(iggyserver.Request{Do: "create", Topic: 0})
+	m.send(0, count)
+	m.evict()
+	return m
+}
+
+// restoreArgs returns the arguments of a restore of the data directory.
+func (m *mounted) restoreArgs(flags ...string) []string {
+	return append([]string{"restore", "--config", m.daemon.Config(), m.config.Dir}, flags...)
+}
+
+// unmount stops the server and the mount, which writes the last manifests.
+func (m *mounted) unmount() {
+	m.t.Helper()
+	m.stop()
+	m.must(m.daemon.Stop())
+}
+
+// loseDisk empties the data directory.
+func (m *mounted) loseDisk() {
+	m.t.Helper()
+	if dir, err := os.Open(filepath.Join(m.config.Dir, "runtime")); err == nil {
+		defer dir.Close()
+		m.must(backing.RemoveWipeGuard(int(dir.Fd())))
+	}
+	m.must(os.RemoveAll(m.config.Dir))
+	m.must(os.Mkdir(m.config.Dir, 0o755))
+}
+
+// restoreAndServe restores the data directory, and checks that the server starts without reading
+// from the store.
+func (m *mounted) restoreAndServe(args ...string) string {
+	m.t.Helper()
+	out := m.tierfs(m.restoreArgs(args...)...)
+	m.must(m.daemon.Start(m.ctx))
+	reads := m.store.reads.Load()
+	m.serve()
+	if n := m.store.reads.Load() - reads; n > 0 {
+		m.t.Errorf("the startup has read %d times from the store", n)
+	}
+	return out
+}
+
+// sealed returns the offsets of a topic that are in sealed segments.
+func (m *mounted) sealed(topic int) [2]uint64 {
+	starts := m.starts(topic)
+	return [2]uint64{starts[0], starts[len(starts)-1]}
+}

@@ -1,0 +1,45 @@
+package recovery
+
+import (
+	"testing"
+
+	"github.com/tierfs/tierfs/integration/internal/fixture"
+)
+
+// TestAttachMigration moves a topic from a cluster with Kafka 3.9 to one with another bucket, and
+// back under another name. The target needs nothing of the source's bucket afterwards.
+func TestAttachMigration(t *testing.T) {
+	t.Parallel()
+	fixture.ReserveBrokers(t, 2)
+	oldStore, newStore := fixture.FSStore(t), fixture.FSStore(t)
+	o := fixture.BackupOptions(oldStore, "old")
+	var err error
+	o.Install, err = fixture.Install.Previous()
+	if err != nil {
+		t.Fatal(err)
+	}
+	old := fixture.StartSite(t, o, "old")
+	payments := old.Create("payments", 2, 0)
+	old.Write("payments", payments, true, 3600)
+	old.Evict()
+	offsets := old.SavedRead("audit", "payments", payments, 20)
+	old.BackedUp("payments", payments)
+	before := old.Objects("/_shared/")
+
+	s := fixture.StartSite(t, fixture.BackupOptions(newStore, "new"), "new")
+	t.Log(s.Tierfs(s.AttachArgs(oldStore, "old", s.View())...))
+	moved := s.Attached("payments", payments, 0)
+	s.Resumes("audit", "payments", moved, offsets)
+	if after := old.Objects("/_shared/"); len(after) != len(before) {
+		t.Errorf("the source's bucket had %d shared objects, and has %d", len(before), len(after))
+	}
+	s.Write("payments", moved, true, 1800)
+	s.Evict()
+	s.BackedUp("payments", moved)
+	s.Tierfs("check", "--deep", s.View())
+
+	t.Log(old.Tierfs(old.AttachArgs(newStore, "new", "--rename", "payments=returned", old.View())...))
+	returned := old.Attached("returned", moved, 0)
+	old.Write("returned", returned, true, 60)
+	old.Matches("returned", returned)
+}

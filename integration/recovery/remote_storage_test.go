@@ -1,0 +1,125 @@
+package recovery
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/integration/internal/fixture"
+	"github.com/tierfs/tierfs/integration/internal/rig"
+)
+
+// remoteStorageBroker returns the server properties that turn on Kafka's own tiered storage, with
+// its segments in dir.
+func remoteStorageBroker(t *testing.T, dir string) map[string]string {
+	classes := t.TempDir()
+	if err := fixture.Install.Compile(t.Context(), classes, "testdata/DirectoryStorage.java"); err != nil {
+		t.Fatal(err)
+	}
+	properties := map[string]string{
+		"remote.log.storage.system.enable":                         "true",
+		"remote.log.storage.manager.class.name":                    "DirectoryStorage",
+		"remote.log.storage.manager.class.path":                    classes,
+		"remote.log.manager.task.interval.ms":                      "500",
+		"remote.log.metadata.manager.listener.name":                "PLAINTEXT",
+		"rlmm.config.remote.log.metadata.topic.num.partitions":     "1",
+		"rlmm.config.remote.log.metadata.topic.replication.factor": "2",
+		"rlmm.config.remote.log.metadata.topic.min.isr":            "1",
+		"rsm.config.dir": dir,
+	}
+	maps.Copy(properties, fixture.ClusterBroker)
+	return properties
+}
+
+// TestRecoveryWithRemoteStorage seeds and restores a topic whose first records are only in Kafka's
+// own remote storage, and an ordinary topic that has deleted its first records. tierfs has no
+// connection to Kafka. All brokers lose their disks, so __remote_log_metadata comes from the store.
+func TestRecoveryWithRemoteStorage(t *testing.T) {
+	t.Parallel()
+	const records, localSegments = 10_000, 4
+	remote := t.TempDir()
+	settings := fixture.ClusterSettings + fixture.PromptManifests + "[backup]\nenabled = true\ninterval = \"2 s\"\n"
+	c := fixture.NewCluster(t, 2, rig.Options{
+		Store: fixture.FSStore(t), Settings: settings, Broker: remoteStorageBroker(t, remote),
+		Controller: map[string]string{"remote.log.storage.system.enable": "true"},
+	})
+	first, second := c.Nodes[0], c.Nodes[1]
+	first.Must(c.Up(c.Ctx))
+	common := []string{"brokers=1", "config.segment.bytes=1048576", "config.file.delete.delay.ms=0"}
+	c.MustDo("create", append(common, "topic=tiered", "config.remote.storage.enable=true", "config.local.retention.bytes=2500000")...)
+	c.MustDo("create", append(common, "topic=ordinary", "config.retention.bytes=2500000")...)
+	for _, topic := range []string{"tiered", "ordinary"} {
+		c.MustDo("produce", "topic="+topic, fmt.Sprint("records=", records), "batch=65536")
+		first.Eventually("retention has deleted the first segments", func() (bool, error) {
+			return len(basesOf(first, topic)) <= localSegments, nil
+		})
+	}
+	trimmed := int(basesOf(first, "ordinary")[1]) + 10
+	c.MustDo("trim", "topic=ordinary", fmt.Sprint("offset=", trimmed))
+	c.Evict()
+	stored, err := os.ReadDir(remote)
+	first.Must(err)
+	readable := func(f *fixture.Node) {
+		t.Helper()
+		c.AwaitInSync()
+		c.MustDo("lead", "topic=tiered", fmt.Sprint("broker=", c.ID(f)))
+		if got := c.MustDo("consume", "topic=tiered").Int("records"); got != records {
+			t.Errorf("broker %d serves %d records", c.ID(f), got)
+		}
+	}
+
+	first.Eventually("the store has the partition's local start", func() (bool, error) {
+		r, err := second.Daemon.Run(c.Ctx, "plant", "--dry-run", "--topic", "tiered", second.View())
+		return r.Code == 0 && strings.Contains(r.Stdout+r.Stderr, fmt.Sprintf("offsets 0 to %d are only", basesOf(first, "tiered")[0]-1)), err
+	})
+	t.Log(second.Tierfs("plant", "--topic", "tiered", second.View()))
+	c.MustDo("reassign", "topic=tiered", "brokers=1,2")
+	readable(second)
+	t.Log(first.Tierfs("check", first.View()))
+
+	volumes := []string{first.Status().Volume, second.Status().Volume}
+	for _, f := range c.Nodes {
+		f.Must(f.Broker.Stop())
+		f.Must(f.Daemon.Stop())
+		f.Wipe()
+	}
+	for _, tc := range []struct {
+		command     []string
+		code, lines int
+		warns       bool
+	}{
+		{[]string{"cat", "ordinary"}, 0, records - trimmed, false},
+		{[]string{"cat", "tiered"}, 1, -1, true},
+		{[]string{"cat", "--offset", fmt.Sprint(records - 5), "tiered"}, 0, 5, false},
+		{[]string{"topics"}, 0, -1, true},
+	} {
+		r, err := first.Daemon.Run(c.Ctx, append(tc.command, "--config", first.Daemon.Config())...)
+		first.Must(err)
+		lines, warns := strings.Count(r.Stdout, "\n"), strings.Contains(r.Stdout+r.Stderr, "Kafka's own remote storage")
+		if r.Code != tc.code || warns != tc.warns || tc.lines >= 0 && lines != tc.lines {
+			t.Errorf("%v printed %d lines and exited with %d: %s", tc.command, lines, r.Code, r.Stderr)
+		}
+	}
+
+	for i, f := range c.Nodes {
+		t.Log(f.Tierfs("restore", "--config", f.Daemon.Config(), "--volume", volumes[i], f.BackingDir))
+	}
+	c.MustEach(func(r *rig.Rig) error { return r.Up(c.Ctx) })
+	readable(first)
+	readable(second)
+	if got := c.MustDo("consume", "topic=ordinary", "from=start").Int("records"); int(got) != records-trimmed {
+		t.Errorf("the ordinary topic has %d records, want %d", got, records-trimmed)
+	}
+	for _, e := range stored {
+		if _, err := os.Stat(filepath.Join(remote, e.Name())); err != nil {
+			t.Errorf("Kafka has deleted a remote segment: %v", err)
+		}
+	}
+	if !slices.ContainsFunc(stored, func(e os.DirEntry) bool { return strings.HasPrefix(e.Name(), "0-") }) {
+		t.Errorf("the remote storage had %v", stored)
+	}
+}

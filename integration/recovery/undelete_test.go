@@ -1,0 +1,53 @@
+package recovery
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/integration/internal/fixture"
+)
+
+// TestAttachDeletedTopic brings a deleted topic back in its own cluster, and then the result once
+// more, so that its oldest records are attached twice.
+func TestAttachDeletedTopic(t *testing.T) {
+	t.Parallel()
+	store := fixture.FSStore(t)
+	s := fixture.StartSite(t, fixture.BackupOptions(store, "own"), "own")
+	payments := s.Create("payments", 2, 0, "config.max.message.bytes=2000000")
+	s.Write("payments", payments, true, 3600)
+	s.MustDo("trim", "topic=payments", "offset=7")
+	s.Evict()
+	attach := s.AttachArgs(store, "own", "--topic", "payments", s.View())
+	if r, err := s.Daemon.Run(s.Ctx, attach...); err != nil || r.Code != 1 || !strings.Contains(r.Stderr+r.Stdout, "has a topic of this name") {
+		t.Fatalf("attach under a name that exists: %+v, %v", r, err)
+	}
+	for range 2 {
+		offsets := s.SavedRead("audit", "payments", payments, 20)
+		s.Write("payments", payments, true, 60)
+		s.BackedUp("payments", payments)
+		id := topicIDOf(s.Node, "payments-0")
+		s.DeleteTopic("payments")
+		s.Eventually("the broker has removed the topic's directories", func() (bool, error) {
+			left, err := filepath.Glob(filepath.Join(s.View(), "payments-*"))
+			return len(left) == 0, err
+		})
+		s.Eventually("the store lists the topic as deleted", func() (bool, error) {
+			for line := range strings.Lines(s.Tierfs("topics", "--from", store.URL())) {
+				if strings.Contains(line, "payments") && !strings.Contains(line, "deleted") {
+					return false, nil
+				}
+			}
+			return true, nil
+		})
+		t.Log(s.Tierfs(s.AttachArgs(store, "own", "--topic", "payments", "--topic-id", "payments="+id, s.View())...))
+		payments = s.Attached("payments", payments, 7)
+		s.Resumes("audit", "payments", payments, offsets)
+		if got := s.Setting("payments", "max.message.bytes"); got != "2000000" {
+			t.Errorf("max.message.bytes is %s", got)
+		}
+		s.Write("payments", payments, true, 1800)
+		s.Evict()
+		s.Matches("payments", payments)
+	}
+}

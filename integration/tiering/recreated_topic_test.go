@@ -1,0 +1,44 @@
+package tiering
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/tierfs/tierfs/integration/internal/fixture"
+	"github.com/tierfs/tierfs/integration/internal/rig"
+)
+
+// TestTopicMadeAnew repeatedly deletes and recreates a topic while its segments are being uploaded.
+// Consumers get the latest records, and no object of an earlier incarnation remains.
+func TestTopicMadeAnew(t *testing.T) {
+	t.Parallel()
+	// The bandwidth is low, so that uploads are in flight.
+	const settings = "[retention]\ndelete_grace = \"1 s\"\n[upload]\nbandwidth = \"2 MiB/s\"\n"
+	f := fixture.NewNode(t, fixture.FSStore(t), rig.Options{Binary: fixture.RaceBinary, Settings: settings, Broker: map[string]string{"file.delete.delay.ms": "100"}})
+	f.MustUp()
+	during := 0 // deletions of the topic while an upload was in flight
+	for i := range 50 {
+		if i > 0 {
+			intents, err := os.ReadDir(filepath.Join(f.BackingPath(), ".tierfs", "intents"))
+			f.Must(err)
+			during += min(len(intents), 1)
+			f.MustDo("delete", "topic=anew")
+		}
+		f.MustDo("create", "topic=anew", "config.segment.bytes=1048576")
+		f.MustDo("produce", "topic=anew", "records=2300", "batch=262144")
+	}
+	t.Logf("%d deletions met an upload", during)
+	if during == 0 {
+		t.Error("no deletion has met an upload")
+	}
+	f.Evict()
+	f.Must(f.DropPages())
+	if r := f.MustDo("consume", "topic=anew"); r.Int("records") != 2300 {
+		t.Errorf("consumed %v", r)
+	}
+	f.Eventually("the objects of what was before go", func() (bool, error) {
+		objects, err := f.Store.Objects("anew-", ".log")
+		return len(objects) == len(f.Evicted("anew")), err
+	})
+}

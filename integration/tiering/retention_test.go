@@ -1,0 +1,51 @@
+package tiering
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/integration/internal/fixture"
+	"github.com/tierfs/tierfs/integration/internal/proxy"
+	"github.com/tierfs/tierfs/integration/internal/rig"
+)
+
+// TestIngestBeatsUpload produces faster than the store accepts uploads, with so little retention
+// that most segments are deleted before they are uploaded.
+func TestIngestBeatsUpload(t *testing.T) {
+	t.Parallel()
+	store, p := fixture.FaultyStore(t)
+	f := fixture.NewNode(t, store, rig.Options{Binary: fixture.RaceBinary, Settings: "[retention]\ndelete_grace = \"1 s\"\n"})
+	f.MustUp()
+	p.Bandwidth(64 << 10) // 16 s for a segment
+	f.Must(p.Set(f.Ctx, proxy.Slow))
+	f.MustDo("create", "topic=burst", "config.segment.bytes=1048576", "config.retention.bytes=2097152")
+	r := f.MustDo("produce", "topic=burst", "records=16000")
+	f.Eventually("the broker deletes the oldest", func() (bool, error) { return sealedOf(f, "burst")["burst-0/"] <= 3, nil })
+	f.Must(p.Set(f.Ctx, proxy.Pass))
+	f.Eventually("the newest are in the store", func() (bool, error) {
+		return reaches(countUploaded(f, "burst"), sealedOf(f, "burst")), nil
+	})
+	awaitExactStore(f)
+	inOrder(t, p, "burst")
+	put := map[string]bool{}
+	for _, r := range p.Requests() {
+		if m := uploadKey.FindStringSubmatch(r.Path); m != nil && r.Method == "PUT" && m[4] == ".log" {
+			put[m[3]] = true
+		}
+	}
+	if n := int(r.Int("bytes") >> 20); len(put) > n/2 {
+		t.Errorf("%d of %d segments were put: that is not more than the store takes", len(put), n)
+	}
+	t.Logf("of %d MiB %d segments were put", r.Int("bytes")>>20, len(put))
+	for _, bad := range []string{"level=ERROR", "upload failed", "left alone", "skipping the upload", "leaving it in place"} {
+		if strings.Contains(f.Daemon.Log().Text(), bad) {
+			t.Errorf("tierfs said %q:\n%s", bad, f.Daemon.Log().Tail(20))
+		}
+	}
+	f.Evict()
+	f.Must(f.DropPages())
+	if r := f.MustDo("consume", "topic=burst", "from=start"); r.Int("records") == 0 || r.Int("records") == 16000 {
+		t.Errorf("consumed %v", r)
+	}
+	f.CheckOnline()
+}

@@ -1,0 +1,152 @@
+package tiering
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/integration/internal/fixture"
+	"github.com/tierfs/tierfs/integration/internal/proxy"
+	"github.com/tierfs/tierfs/integration/internal/rig"
+)
+
+// countUploaded returns, for each partition of a topic, the number of consecutive segments from the
+// first that have a marker. A marker after a segment without one is a gap, and fails the test.
+// Nothing may be evicted or deleted concurrently.
+func countUploaded(f *fixture.Node, topic string) map[string]int {
+	f.T.Helper()
+	records, all, newest := map[string]bool{}, map[string][]string{}, map[string]string{}
+	f.Walk(f.BackingPath(), func(path string, e fs.DirEntry) {
+		dir, name := filepath.Split(path)
+		stem, kind, _ := strings.Cut(name, ".")
+		if !strings.HasPrefix(path, topic+"-") || len(stem) != 20 {
+			return
+		}
+		switch kind {
+		case "log":
+			all[dir] = append(all[dir], stem)
+		case "remote", "uploaded":
+			all[dir] = append(all[dir], stem)
+			records[dir+stem], newest[dir] = true, max(newest[dir], stem)
+		}
+	})
+	held := map[string]int{}
+	for dir, stems := range all {
+		slices.Sort(stems)
+		hole := false
+		for _, stem := range slices.Compact(stems) {
+			// A listing may miss files that are created concurrently.
+			switch has := records[dir+stem] || stem < newest[dir] && hasMarker(f, dir+stem); {
+			case has && hole:
+				f.T.Errorf("%s%s has a record, and one below it has none", dir, stem)
+			case has:
+				held[dir]++
+			default:
+				hole = true
+			}
+		}
+	}
+	return held
+}
+
+// hasMarker reports whether a local segment has a marker.
+func hasMarker(f *fixture.Node, stem string) bool {
+	_, err := os.Lstat(filepath.Join(f.BackingPath(), stem+".uploaded"))
+	return err == nil
+}
+
+// sealedOf counts the sealed segments of each partition of a topic.
+func sealedOf(f *fixture.Node, topic string) map[string]int {
+	f.T.Helper()
+	n := map[string]int{}
+	for path := range fixture.Sealed(f.Segments()) {
+		if dir, _ := filepath.Split(path); strings.HasPrefix(dir, topic+"-") {
+			n[dir]++
+		}
+	}
+	return n
+}
+
+// reaches reports whether every partition's count is at least the wanted one.
+func reaches(have, want map[string]int) bool {
+	for dir, n := range want {
+		if have[dir] < n {
+			return false
+		}
+	}
+	return len(want) > 0
+}
+
+// uploadKey matches an object's key. The part before the suffix identifies the upload.
+var uploadKey = regexp.MustCompile(`^(.*/([^/]+)/[0-9a-f]+/(\d{20})-[0-9a-f]+)(\.[a-z]+)$`)
+
+// awaitExactStore waits until the store contains exactly the uploads that the markers refer to, and
+// no intent or tombstone remains. `tierfs check` must then find nothing missing.
+func awaitExactStore(f *fixture.Node) {
+	f.T.Helper()
+	f.Eventually("the store holds exactly what is live", func() (bool, error) { return exactly(f.Store, f.BackingPath()) })
+	f.T.Logf("check: %s", strings.TrimSpace(f.Tierfs("check", f.BackingDir)))
+}
+
+// exactly reports whether the store has exactly one upload for each marker in a backing directory,
+// and no intent or tombstone remains.
+func exactly(store rig.Store, below string) (bool, error) {
+	records, waiting := 0, 0
+	err := filepath.WalkDir(below, func(path string, e fs.DirEntry, err error) error {
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		} else if err != nil || e.IsDir() {
+			return err
+		}
+		within, err := filepath.Rel(below, path)
+		switch {
+		case err != nil:
+			return err
+		case strings.HasPrefix(within, ".tierfs/intents/"), strings.HasPrefix(within, ".tierfs/tombstones/"):
+			waiting++
+		case strings.HasSuffix(path, ".uploaded"), strings.HasSuffix(path, ".remote"):
+			records++
+		}
+		return nil
+	})
+	if err != nil {
+		return false, err
+	}
+	objects, err := store.Objects("/", "")
+	uploads, logs := map[string]bool{}, 0
+	for key := range objects {
+		if m := uploadKey.FindStringSubmatch(key); m != nil {
+			uploads[m[1]] = true
+			if m[4] == ".log" {
+				logs++
+			}
+		}
+	}
+	return waiting == 0 && len(uploads) == records && logs == records, err
+}
+
+// inOrder checks that each partition's segments were uploaded oldest first.
+func inOrder(t *testing.T, p *proxy.Proxy, topic string) {
+	t.Helper()
+	last := map[string]string{}
+	for _, r := range p.Requests() {
+		m := uploadKey.FindStringSubmatch(r.Path)
+		// 412 means that the object already existed, because the first response was lost.
+		stored := r.Method == "PUT" && (r.Status == 200 || r.Status == 412)
+		if m == nil || !stored || m[4] != ".log" || !strings.HasPrefix(m[2], topic+"-") {
+			continue
+		}
+		if m[3] < last[m[2]] {
+			t.Errorf("%s: segment %s was put after %s", m[2], m[3], last[m[2]])
+		}
+		last[m[2]] = m[3]
+	}
+	if len(last) == 0 {
+		t.Errorf("no segment of %s was put", topic)
+	}
+}
