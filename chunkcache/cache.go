@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -133,6 +134,40 @@ func New(o Options) (*Cache, error) {
 	return c, nil
 }
 
+// Dir returns the descriptor of the cache directory. A caller can move the cache by pointing the
+// descriptor at another directory with dup3(2). The cache then fetches again whatever it does not
+// find there.
+func (c *Cache) Dir() int { return c.opts.Dir }
+
+// SetLimits replaces the limits. Running fetches continue. SetLimits returns once the cache has
+// been trimmed to the new limits.
+func (c *Cache) SetLimits(l Limits) {
+	o := Options{Size: l.Size, SizePercent: l.SizePercent, MaxObjects: l.MaxObjects, Concurrency: l.Concurrency}.withDefaults()
+	c.mu.Lock()
+	if o.Size != c.opts.Size || o.SizePercent != c.opts.SizePercent {
+		c.thrash = thrash{} // it was measured against the old size
+	}
+	c.opts.Size = o.Size
+	c.opts.SizePercent = o.SizePercent
+	c.opts.MaxObjects = o.MaxObjects
+	c.opts.Concurrency = o.Concurrency
+	scheduled := c.bucket.scheduled
+	c.bucket = newBucket(l.Bandwidth, time.Now())
+	c.bucket.scheduled = scheduled
+	c.dispatch()
+	c.mu.Unlock()
+	if c.refreshBudget() {
+		c.trim()
+	}
+}
+
+// SetFirstFetch changes Options.FirstFetch and Options.FirstAnswer for future reads.
+func (c *Cache) SetFirstFetch(fetch, answer int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.opts.FirstFetch, c.opts.FirstAnswer = fetch, min(answer, fetch)
+}
+
 // Stats returns the cache's statistics. During startup, a file is counted once its directory has
 // been scanned.
 func (c *Cache) Stats() Stats {
@@ -147,6 +182,33 @@ func (c *Cache) Stats() Stats {
 		Refetched: again.refetched, Wanted: wanted,
 		Bytes: c.space.used, Budget: c.space.budget, Chunks: c.space.files,
 		Hits: c.hits.Load(), Misses: c.misses.Load(), Waiting: int(c.waiting.Load()), Degraded: c.failing,
+	}
+}
+
+// Usage calls each for every object that has data in the cache. It passes the readable end of the
+// key, in which _ may replace other characters, and the number of cached bytes.
+func (c *Cache) Usage(each func(readable string, bytes int64)) {
+	type use struct {
+		dir   string
+		bytes int64
+	}
+	c.mu.Lock()
+	all := make([]use, 0, len(c.objects))
+	for _, o := range c.objects {
+		bytes := int64(0)
+		for _, e := range o.extents {
+			if e.state == stored || e.state == inMemory {
+				bytes += e.length()
+			}
+		}
+		if bytes > 0 {
+			all = append(all, use{o.dir, bytes})
+		}
+	}
+	c.mu.Unlock()
+	for _, u := range all {
+		_, readable, _ := strings.Cut(u.dir, "-")
+		each(readable, u.bytes)
 	}
 }
 

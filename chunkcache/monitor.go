@@ -21,9 +21,7 @@ const (
 // received anything for the given timeout, although at least two were waiting or had failed. A store
 // with a high latency gets more time, and a single fetch gets twice as much.
 func (c *Cache) StoreResponds(timeout time.Duration) bool {
-	c.mu.Lock()
-	latency := c.speed.latest
-	c.mu.Unlock()
+	latency := c.recentLatency()
 	timeout = max(timeout, min(silentLatencies*latency, longestSample))
 	return c.monitor.responds(timeout, time.Now())
 }

@@ -158,3 +158,12 @@ func (o Options) validate() error {
 	}
 	return nil
 }
+
+// Limits are the options that may change while the cache is in use. They have the same meaning as
+// in [Options].
+type Limits struct {
+	Size                    int64
+	SizePercent, MaxObjects int
+	Concurrency             int
+	Bandwidth               int64
+}

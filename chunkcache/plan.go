@@ -16,13 +16,6 @@ func (c *Cache) minFetch(n int64) int64 {
 	return min(c.opts.FirstFetch, smallFetch)
 }
 
-// SetFirstFetch changes Options.FirstFetch and Options.FirstAnswer for future reads.
-func (c *Cache) SetFirstFetch(fetch, answer int64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.opts.FirstFetch, c.opts.FirstAnswer = fetch, min(answer, fetch)
-}
-
 // plan queues fetches for the parts of the n bytes at off that are neither cached nor being
 // fetched. Each fetch begins at the last batch boundary before the first missing byte. It has at
 // least minFetch bytes from off on, unless cached data follows sooner or the read is scattered. The

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 )
 
 // prefetchChunks is the number of chunks that one Prefetch requests at a time.
@@ -36,4 +37,179 @@ func (c *Cache) Prefetch(ctx context.Context, o Object, off, n int64) error {
 		off = g.need
 	}
 	return nil
+}
+
+// Place is a prefetch target: a position at which a reader may soon read a batch header.
+type Place struct {
+	Object Object
+	Off    int64
+	// Exact is set if the read will be at Off, and not somewhere after it.
+	Exact bool
+	// WithSend is set if the read will also wait for the data that a broker sends after the header.
+	// tierfs itself does not set it.
+	WithSend bool
+	// Claim, if not nil, is called before anything is fetched for the target. If it returns false,
+	// the target is skipped.
+	Claim func() bool
+}
+
+// Foresee prefetches, in the background, the data that reads of batch headers at some targets would
+// wait for. The data may never be needed, so nothing more is fetched for a target until a reader
+// arrives. find returns the targets. It is called in the background, with no lock held, and may
+// read small local files.
+//
+// Without this prefetch, a Kafka consumer of 100 evicted partitions waits for 100 GETs in sequence,
+// and at least 2.5 times as long for its first record. See docs/benchmarks.md.
+func (c *Cache) Foresee(find func() []Place) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed || c.failing {
+		return
+	}
+	c.wg.Go(func() {
+		for _, p := range find() {
+			if p.Claim == nil || p.Claim() {
+				c.prefetchAt(p)
+			}
+		}
+	})
+}
+
+// prefetchAt queues the fetch for one target, unless the data is cached or being fetched.
+func (c *Cache) prefetchAt(p Place) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var t *table
+	for !c.closed && p.Off >= 0 && p.Off < p.Object.Size {
+		obj := c.byKey[p.Object.Key]
+		if obj == nil || obj.scan != nil {
+			if c.registerObject(c.ctx, p.Object.Key) != nil {
+				return
+			}
+			continue
+		}
+		if t == nil {
+			t = c.cachedTable(obj, p.Object.Size)
+		}
+		if t == nil { // keep the result, because the memory cache may not retain it
+			var err error
+			if t, err = c.awaitTable(c.ctx, obj, p.Object, awaitUncounted); err != nil {
+				return
+			}
+			continue
+		}
+		obj.users++ // keeps obj registered even if nothing is fetched
+		length := c.opts.FirstAnswer
+		if p.WithSend {
+			length = c.opts.FirstFetch
+		} else if p.Exact {
+			length = min(length, smallFetch)
+		}
+		c.dropMisaligned(obj, t, p.Off, p.Off+length)
+		if obj.find(p.Off) == nil {
+			lo, hi := obj.gap(p.Off, p.Object.Size)
+			start := max(lo, t.floor(p.Off))
+			end := min(hi, t.ceil(min(t.size, start+length)))
+			if c.addBackground(obj, &load{object: p.Object, table: t, start: start, end: end, class: predicted}) {
+				if e := obj.find(start); e != nil {
+					e.predicted = true
+					c.opts.Metrics.Foreseen()
+				}
+				c.dispatch()
+			}
+		}
+		obj.users--
+		c.forgetIfUnused(obj)
+		return
+	}
+}
+
+// predictionHit is called when a reader reaches a prefetched extent. The extent usually contains
+// only the data that a header read waits for, so predictionHit fetches the data that a broker sends
+// after the header. The caller holds c.mu.
+func (c *Cache) predictionHit(e *extent, o Object, off int64) {
+	e.predicted = false
+	c.opts.Metrics.ForeseenRight()
+	t := c.cachedTable(e.obj, o.Size)
+	if t == nil || c.failing {
+		return
+	}
+	for _, g := range c.missing(e.obj, t, e.end, t.ceil(off+c.opts.FirstFetch)) {
+		c.addSend(e.obj, &load{object: o, table: t, start: g[0], end: g[1], class: sending})
+	}
+	c.dispatch()
+}
+
+// readNextAhead reads ahead into the object that follows obj, for a reader that approaches the end
+// of obj. window is the reader's read-ahead in chunks. Object.Next is called in the background, so
+// that the reader does not wait for it. The caller holds c.mu.
+func (c *Cache) readNextAhead(obj *object, next func() (Object, bool), bytes, window int64) {
+	obj.readingNext = true
+	obj.users++
+	cold := obj.cold
+	c.wg.Go(func() {
+		o, ok := next()
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if ok {
+			c.readAheadInto(o, bytes, window, cold)
+		}
+		obj.readingNext = false
+		obj.users--
+		c.forgetIfUnused(obj)
+	})
+}
+
+// readAheadInto reads ahead the first bytes of an object. The caller holds c.mu, which is released
+// while readAheadInto waits.
+func (c *Cache) readAheadInto(o Object, bytes, window int64, cold bool) {
+	obj := c.byKey[o.Key]
+	for obj == nil || obj.scan != nil {
+		if c.closed || c.registerObject(c.ctx, o.Key) != nil {
+			return
+		}
+		obj = c.byKey[o.Key]
+	}
+	if c.closed {
+		return
+	}
+	if len(obj.extents) == 0 {
+		obj.cold = cold // the object has no reader of its own yet
+	}
+	until := min(bytes, o.Size)
+	if obj.streams == nil {
+		obj.streams = new(streams)
+	}
+	stream := obj.streams.expect(until, window)
+	if stream != nil { // the first extent may be short, so the second is preloaded too
+		c.preloadAt(obj, stream, 0)
+		c.preloadAfter(obj, stream, 0)
+	}
+	if t := c.cachedTable(obj, o.Size); t != nil {
+		obj.users++ // keeps obj registered even if nothing is fetched
+		until = c.readAhead(obj, o, t, 0, until)
+		if stream != nil {
+			stream.ahead = until
+		}
+		obj.users--
+		c.forgetIfUnused(obj)
+		return
+	}
+	call := c.loadTable(obj, o)
+	call.ahead = append(call.ahead, [2]int64{0, until})
+}
+
+// expect adds a stream that starts at 0 and has been read ahead up to until. It returns nil if a
+// reader is already at the start of the object.
+func (s *streams) expect(until, window int64) *stream {
+	for i := range s.list {
+		if m := &s.list[i]; m.next > 1 && m.next <= slack {
+			return nil
+		}
+	}
+	m, _ := s.match(0, 1)
+	m.ahead = until
+	m.window = window
+	m.entered = time.Time{}
+	return m
 }

@@ -231,6 +231,13 @@ func (c *Cache) backgroundSlots() int {
 	return min(c.opts.Concurrency*3/4, max(fewSlots, int(c.limiter.inFlight()/requestMemory)))
 }
 
+// recentLatency returns the store's latency in the latest fetch.
+func (c *Cache) recentLatency() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.speed.latest
+}
+
 // roundPriority is how long other background fetches are delayed after a fetch for a fetch round
 // has started. The limit keeps a hanging request from blocking them too.
 const roundPriority = time.Second
@@ -322,6 +329,14 @@ func (c *Cache) freeSlot(e *extent) {
 		c.busyRound--
 	}
 	c.loadEnded(e.obj)
+}
+
+// leaveSendWindow makes e's part of the send window available to the next loads.
+func (c *Cache) leaveSendWindow(e *extent) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.sendWindow.bytes -= e.length()
+	c.dispatch()
 }
 
 // loadEnded decrements the number of loads of obj. The caller holds c.mu.

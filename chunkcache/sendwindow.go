@@ -37,14 +37,6 @@ func (c *Cache) addSend(obj *object, l *load) {
 	c.addBackground(obj, l)
 }
 
-// leaveSendWindow makes e's part of the send window available to the next loads.
-func (c *Cache) leaveSendWindow(e *extent) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.sendWindow.bytes -= e.length()
-	c.dispatch()
-}
-
 // overtakeSendWindow is called when a broker needs e, a load of class sending that has not started.
 // The window is then occupied by data that is not being sent, such as that of another consumer. The
 // broker will need the loads behind e next, so half a window of them start outside the window. The
