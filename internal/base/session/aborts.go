@@ -24,7 +24,7 @@ func (t *Table) Aborts() (all []Abort) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := range maxAborts {
-		if word := t.get64(abortsAt + 8*i); word != 0 {
+		if word := t.mem.get64(abortsAt + 8*i); word != 0 {
 			all = append(all, Abort{Thread: uint32(word % (1 << threadBits)), Node: word >> threadBits})
 		}
 	}
@@ -42,8 +42,8 @@ func (t *Table) replaceAbort(old, word uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := range maxAborts {
-		if at := abortsAt + 8*i; t.get64(at) == old {
-			t.set64(at, word)
+		if at := abortsAt + 8*i; t.mem.get64(at) == old {
+			t.mem.set64(at, word)
 			return true
 		}
 	}

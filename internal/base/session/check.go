@@ -25,8 +25,8 @@ func parseTable(mem []byte) (*Table, error) {
 	if err := t.checkExchanges(); err != nil {
 		return nil, err
 	}
-	t.inodeMemory = int(t.get64(usedInodesAt)) * inodeSize
-	t.handleMemory = int(t.get64(usedHandlesAt)) * handleSize
+	t.inodeMemory = int(t.mem.get64(usedInodesAt)) * inodeSize
+	t.handleMemory = int(t.mem.get64(usedHandlesAt)) * handleSize
 	return t, nil
 }
 
@@ -43,8 +43,8 @@ func parseHeader(mem []byte) (*Table, error) {
 	if binary.NativeEndian.Uint32(mem[sumAt:]) != headerSum(mem, version) {
 		return nil, damaged("wrong header checksum")
 	}
-	t := &Table{mem: mem, fd: -1}
-	t.inodes, t.handles = t.get64(inodesAt), t.get64(handlesAt)
+	t := &Table{mem: sharedMemory{bytes: mem}, fd: -1}
+	t.inodes, t.handles = t.mem.get64(inodesAt), t.mem.get64(handlesAt)
 	if t.inodes > maxInodes || t.handles > maxHandles || sizeOf(t.inodes, t.handles) != int64(len(mem)) {
 		return nil, damaged("capacity of %d inodes and %d handles in %d bytes", t.inodes, t.handles, len(mem))
 	}
@@ -53,18 +53,18 @@ func parseHeader(mem []byte) (*Table, error) {
 
 func (t *Table) checkHeader() error {
 	for _, at := range []int{requestAt, replyAt, deviceAt, nameAt} {
-		n := t.get64(at)
+		n := t.mem.get64(at)
 		if n == 0 {
 			continue
 		}
-		if n > maxTextBytes || t.get64(at+8) != xxh3.Hash(t.mem[at+16:at+16+int(n)]) {
+		if n > maxTextBytes || t.mem.get64(at+8) != xxh3.Hash(t.mem.bytes[at+16:at+16+int(n)]) {
 			return damaged("the string at %d is corrupt", at)
 		}
 	}
-	if t.get64(lastNodeAt) < rootNumber || t.get64(pausedAt) > 1 {
-		return damaged("last node %d, paused %d", t.get64(lastNodeAt), t.get64(pausedAt))
+	if t.mem.get64(lastNodeAt) < rootNumber || t.mem.get64(pausedAt) > 1 {
+		return damaged("last node %d, paused %d", t.mem.get64(lastNodeAt), t.mem.get64(pausedAt))
 	}
-	if i, h := t.get64(usedInodesAt), t.get64(usedHandlesAt); i > t.inodes || h > t.handles {
+	if i, h := t.mem.get64(usedInodesAt), t.mem.get64(usedHandlesAt); i > t.inodes || h > t.handles {
 		return damaged("%d of %d inode slots and %d of %d handle slots in use", i, t.inodes, h, t.handles)
 	}
 	return t.checkStarts()
@@ -73,16 +73,16 @@ func (t *Table) checkHeader() error {
 // checkInodes validates the inode slots and collects the free slots. It returns the numbers of all
 // inodes.
 func (t *Table) checkInodes() (map[uint64]bool, error) {
-	used, last := t.get64(usedInodesAt), t.get64(lastNodeAt)
+	used, last := t.mem.get64(usedInodesAt), t.mem.get64(lastNodeAt)
 	numbers := map[uint64]bool{rootNumber: true}
 	files := map[handle.Handle]bool{}
 	for s := range InodeSlot(used) {
 		at := t.inodeAt(s)
-		if t.get64(at) == 0 {
+		if t.mem.get64(at) == 0 {
 			t.freeInodes = append(t.freeInodes, uint32(s))
 			continue
 		}
-		b := t.mem[at : at+inodeSize]
+		b := t.mem.bytes[at : at+inodeSize]
 		if n := b[26]; n == 0 || n > maxHandleBytes || b[27] != 0 || binary.NativeEndian.Uint32(b[28:]) != inodeSum(b) {
 			return nil, damaged("inode slot %d: wrong checksum", s)
 		}
@@ -96,8 +96,8 @@ func (t *Table) checkInodes() (map[uint64]bool, error) {
 			return nil, damaged("inode slot %d: duplicate file handle %s", s, in.Handle)
 		case !formats[in.Format]:
 			return nil, damaged("inode slot %d: format %o", s, in.Format)
-		case t.get32(at+16)&^(keptBit|errnoMask) != 0:
-			return nil, damaged("inode slot %d: flags %#x", s, t.get32(at+16))
+		case t.mem.get32(at+16)&^(keptBit|errnoMask) != 0:
+			return nil, damaged("inode slot %d: flags %#x", s, t.mem.get32(at+16))
 		}
 		numbers[in.Number] = true
 		if in.Lookups > 0 { // an inode that is being dropped may already have a second, new slot
@@ -114,7 +114,7 @@ var formats = map[uint32]bool{
 
 // checkHandles validates the slots of open files and collects the free slots.
 func (t *Table) checkHandles(nodes map[uint64]bool) error {
-	used, last := t.get64(usedHandlesAt), t.get64(lastHandleAt)
+	used, last := t.mem.get64(usedHandlesAt), t.mem.get64(lastHandleAt)
 	numbers := map[uint64]bool{}
 	for s := range HandleSlot(used) {
 		at := t.handleAt(s)
@@ -123,7 +123,7 @@ func (t *Table) checkHandles(nodes map[uint64]bool) error {
 			t.freeHandles = append(t.freeHandles, uint32(s))
 			continue
 		}
-		b := t.mem[at : at+handleSize]
+		b := t.mem.bytes[at : at+handleSize]
 		switch {
 		case binary.NativeEndian.Uint32(b[28:]) != uint32(xxh3.Hash(b[:28])):
 			return damaged("handle slot %d: wrong checksum", s)
@@ -142,11 +142,11 @@ func (t *Table) checkHandles(nodes map[uint64]bool) error {
 func (t *Table) checkExchanges() error {
 	for i := range exchanges {
 		at := headerSize + i*exchangeSize
-		if t.get64(at) == 0 {
+		if t.mem.get64(at) == 0 {
 			continue
 		}
-		b := t.mem[at : at+exchangeSize]
-		if t.get64(at+8) != xxh3.Hash(b[16:]) {
+		b := t.mem.bytes[at : at+exchangeSize]
+		if t.mem.get64(at+8) != xxh3.Hash(b[16:]) {
 			return damaged("exchange %d: wrong checksum", i)
 		}
 		for k := range 2 {

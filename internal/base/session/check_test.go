@@ -65,7 +65,7 @@ func TestDamagedTable(t *testing.T) {
 		"what nobody looks at": {nil, func(mem []byte) { mem[200] = 7 }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			mem := alignedCopy(exampleTable(t).mem)
+			mem := alignedCopy(exampleTable(t).mem.bytes)
 			tc.harm(mem)
 			if _, err := parseTable(mem); !errors.Is(err, tc.want) {
 				t.Errorf("got %v, want %v", err, tc.want)
@@ -81,7 +81,7 @@ func TestDamagedTable(t *testing.T) {
 		fd, err := unix.MemfdCreate("test", unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING)
 		must(t, err)
 		defer unix.Close(fd)
-		_, err = unix.Write(fd, exampleTable(t).mem)
+		_, err = unix.Write(fd, exampleTable(t).mem.bytes)
 		must(t, err)
 		if _, err := OpenTable(fd); !errors.Is(err, ErrDamaged) {
 			t.Errorf("got %v", err)
@@ -98,7 +98,7 @@ func FuzzTable(f *testing.F) {
 	f.Add([]byte{}, []byte{})
 	f.Add([]byte{}, []byte{0, 80, 9})
 	f.Add([]byte(tableMagic), []byte{9, 0, 1})
-	whole := exampleTable(f).mem
+	whole := exampleTable(f).mem.bytes
 	f.Fuzz(func(t *testing.T, data, patches []byte) {
 		for _, mem := range [][]byte{alignedCopy(data), append(alignedCopy(data), whole[min(len(data), len(whole)):]...)} {
 			for p := patches; len(p) >= 3; p = p[3:] {

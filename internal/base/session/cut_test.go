@@ -161,9 +161,9 @@ func TestTableCutAnywhere(t *testing.T) {
 	}
 	var then before
 	cuts := 0
-	table.stored = func() {
+	table.mem.stored = func() {
 		cuts++
-		cut, err := parseTable(alignedCopy(table.mem))
+		cut, err := parseTable(alignedCopy(table.mem.bytes))
 		if err != nil {
 			t.Fatalf("cut %d: %v", cuts, err)
 		}

@@ -33,10 +33,10 @@ func (t *Table) NoteExchange(e Exchange) error {
 	at := headerSize + int(t.exchangeCount%exchanges)*exchangeSize
 	binary.NativeEndian.PutUint64(b[16:], t.exchangeCount)
 	t.exchangeCount++
-	t.set64(at, 0)
-	t.write(at+16, b[16:])
-	t.set64(at+8, xxh3.Hash(b[16:]))
-	t.set64(at, e.Unique)
+	t.mem.set64(at, 0)
+	t.mem.write(at+16, b[16:])
+	t.mem.set64(at+8, xxh3.Hash(b[16:]))
+	t.mem.set64(at, e.Unique)
 	return nil
 }
 
@@ -46,8 +46,8 @@ func (t *Table) ExchangeOf(unique uint64) (Exchange, bool) {
 	defer t.mu.Unlock()
 	for i := range exchanges {
 		at := headerSize + i*exchangeSize
-		if unique != 0 && t.get64(at) == unique {
-			b := t.mem[at : at+exchangeSize]
+		if unique != 0 && t.mem.get64(at) == unique {
+			b := t.mem.bytes[at : at+exchangeSize]
 			e := Exchange{Unique: unique}
 			for k := range e.Before {
 				p := b[32+k*112:]

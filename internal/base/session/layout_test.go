@@ -32,7 +32,7 @@ func TestLayoutIsReleased(t *testing.T) {
 		must(t, err)
 	}
 	must(t, table.NoteExchange(Exchange{Unique: 5, Before: [2]handle.Handle{file("a"), file("bc")}}))
-	if got := xxh3.Hash(table.mem); got != 0x2431f69ea024ba6a {
+	if got := xxh3.Hash(table.mem.bytes); got != 0x2431f69ea024ba6a {
 		t.Errorf("the layout has changed: checksum %#x", got)
 	}
 }

@@ -69,10 +69,10 @@ func (t *Table) AddInode(in Inode) (InodeSlot, error) {
 	copy(b[32:], in.Handle.Bytes)
 	binary.NativeEndian.PutUint32(b[28:], inodeSum(b[:]))
 	at := t.inodeAt(InodeSlot(slot))
-	t.write(at+20, b[20:])
-	t.set64(at+8, in.Lookups)
-	t.set32(at+16, mutableOf(in))
-	t.set64(at, in.Number)
+	t.mem.write(at+20, b[20:])
+	t.mem.set64(at+8, in.Lookups)
+	t.mem.set32(at+16, mutableOf(in))
+	t.mem.set64(at, in.Number)
 	return InodeSlot(slot), nil
 }
 
@@ -95,27 +95,27 @@ func inodeSum(slot []byte) uint32 {
 }
 
 // SetLookups sets the lookup count of an inode.
-func (t *Table) SetLookups(s InodeSlot, n uint64) { t.set64(t.inodeAt(s)+8, n) }
+func (t *Table) SetLookups(s InodeSlot, n uint64) { t.mem.set64(t.inodeAt(s)+8, n) }
 
 // SetKept sets an inode's Kept field.
 func (t *Table) SetKept(s InodeSlot, kept bool) {
 	at := t.inodeAt(s) + 16
-	v := t.get32(at) &^ keptBit
+	v := t.mem.get32(at) &^ keptBit
 	if kept {
 		v |= keptBit
 	}
-	t.set32(at, v)
+	t.mem.set32(at, v)
 }
 
 // SetSyncError sets an inode's SyncError field.
 func (t *Table) SetSyncError(s InodeSlot, e unix.Errno) {
 	at := t.inodeAt(s) + 16
-	t.set32(at, t.get32(at)&^errnoMask|uint32(e)&errnoMask)
+	t.mem.set32(at, t.mem.get32(at)&^errnoMask|uint32(e)&errnoMask)
 }
 
 // DropInode removes an inode. No open file may still refer to it.
 func (t *Table) DropInode(s InodeSlot) {
-	t.set64(t.inodeAt(s), 0)
+	t.mem.set64(t.inodeAt(s), 0)
 	t.mu.Lock()
 	t.freeInodes = append(t.freeInodes, uint32(s))
 	t.mu.Unlock()
@@ -137,14 +137,14 @@ func (t *Table) AddHandle(o Open) (HandleSlot, error) {
 	binary.NativeEndian.PutUint32(b[24:], o.Flags)
 	binary.NativeEndian.PutUint32(b[28:], uint32(xxh3.Hash(b[:28])))
 	at := t.handleAt(HandleSlot(slot))
-	t.write(at+8, b[8:])
-	t.set64(at, o.Number)
+	t.mem.write(at+8, b[8:])
+	t.mem.set64(at, o.Number)
 	return HandleSlot(slot), nil
 }
 
 // DropHandle removes an open file.
 func (t *Table) DropHandle(s HandleSlot) {
-	t.set64(t.handleAt(s), 0)
+	t.mem.set64(t.handleAt(s), 0)
 	t.mu.Lock()
 	t.freeHandles = append(t.freeHandles, uint32(s))
 	t.mu.Unlock()
@@ -164,18 +164,18 @@ func (t *Table) freeSlot(free *[]uint32, usedAt int, capacity uint64, from, size
 		*free = (*free)[:n-1]
 		return slot, nil
 	}
-	used := t.get64(usedAt)
+	used := t.mem.get64(usedAt)
 	if used == capacity {
 		return 0, fmt.Errorf("%w: %w", ErrFull, unix.ENOMEM)
 	}
 	if end := int(used+1) * size; end > *memory {
-		length := min(int64(growth), int64(len(t.mem)-from-*memory))
+		length := min(int64(growth), int64(len(t.mem.bytes)-from-*memory))
 		if err := unix.Fallocate(t.fd, 0, int64(from+*memory), length); err != nil {
 			return 0, fmt.Errorf("%w (%v): %w", ErrFull, err, unix.ENOMEM)
 		}
 		*memory += int(length)
 	}
-	t.set64(usedAt, used+1)
+	t.mem.set64(usedAt, used+1)
 	return uint32(used), nil
 }
 
@@ -183,7 +183,7 @@ func (t *Table) freeSlot(free *[]uint32, usedAt int, capacity uint64, from, size
 // inode may be dropped.
 func (t *Table) Inodes() iter.Seq2[InodeSlot, Inode] {
 	return func(yield func(InodeSlot, Inode) bool) {
-		for s := range InodeSlot(t.get64(usedInodesAt)) {
+		for s := range InodeSlot(t.mem.get64(usedInodesAt)) {
 			if in, ok := t.inode(s); ok && !yield(s, in) {
 				return
 			}
@@ -193,17 +193,17 @@ func (t *Table) Inodes() iter.Seq2[InodeSlot, Inode] {
 
 func (t *Table) inode(s InodeSlot) (Inode, bool) {
 	at := t.inodeAt(s)
-	number := t.get64(at)
+	number := t.mem.get64(at)
 	if number == 0 {
 		return Inode{}, false
 	}
-	b := t.mem[at : at+inodeSize]
-	mutable := t.get32(at + 16)
+	b := t.mem.bytes[at : at+inodeSize]
+	mutable := t.mem.get32(at + 16)
 	return Inode{
 		Number:    number,
 		Handle:    fileHandle(b[20:], int(b[26]), b[32:]),
 		Format:    uint32(binary.NativeEndian.Uint16(b[24:])),
-		Lookups:   t.get64(at + 8),
+		Lookups:   t.mem.get64(at + 8),
 		Kept:      mutable&keptBit != 0,
 		SyncError: unix.Errno(mutable & errnoMask),
 	}, true
@@ -216,7 +216,7 @@ func fileHandle(kind []byte, n int, b []byte) handle.Handle {
 // Handles iterates over all open files, under the same rule as [Table.Inodes].
 func (t *Table) Handles() iter.Seq2[HandleSlot, Open] {
 	return func(yield func(HandleSlot, Open) bool) {
-		for s := range HandleSlot(t.get64(usedHandlesAt)) {
+		for s := range HandleSlot(t.mem.get64(usedHandlesAt)) {
 			if o, ok := t.open(s); ok && !yield(s, o) {
 				return
 			}
@@ -226,11 +226,11 @@ func (t *Table) Handles() iter.Seq2[HandleSlot, Open] {
 
 func (t *Table) open(s HandleSlot) (Open, bool) {
 	at := t.handleAt(s)
-	number := t.get64(at)
+	number := t.mem.get64(at)
 	if number == 0 {
 		return Open{}, false
 	}
-	b := t.mem[at : at+handleSize]
+	b := t.mem.bytes[at : at+handleSize]
 	return Open{
 		Number: number,
 		Node:   binary.NativeEndian.Uint64(b[8:]),

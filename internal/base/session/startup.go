@@ -29,9 +29,9 @@ func (t *Table) Starts() []Start {
 	var all []Start
 	for i := range maxStarts {
 		at := startsAt + i*startSize
-		if pid := t.get64(at); pid != 0 {
-			s := Start{PID: uint32(pid), Born: t.get64(at + 8)}
-			s.Until, s.Since = t.time(at+16), t.time(at+24)
+		if pid := t.mem.get64(at); pid != 0 {
+			s := Start{PID: uint32(pid), Born: t.mem.get64(at + 8)}
+			s.Until, s.Since = t.mem.time(at+16), t.mem.time(at+24)
 			all = append(all, s)
 		}
 	}
@@ -48,29 +48,12 @@ func (t *Table) SetStart(s Start) bool {
 		if at, ok = t.findStart(Start{}); !ok {
 			return false
 		}
-		t.set64(at+8, s.Born)
+		t.mem.set64(at+8, s.Born)
 	}
-	t.setTime(at+24, s.Since)
-	t.setTime(at+16, s.Until)
-	t.set64(at, uint64(s.PID)) // publishes a new entry
+	t.mem.setTime(at+24, s.Since)
+	t.mem.setTime(at+16, s.Until)
+	t.mem.set64(at, uint64(s.PID)) // publishes a new entry
 	return true
-}
-
-// time returns the time at an offset, which is stored in nanoseconds since 1970. 0 is the zero
-// Time.
-func (t *Table) time(at int) time.Time {
-	if ns := t.get64(at); ns != 0 {
-		return time.Unix(0, int64(ns))
-	}
-	return time.Time{}
-}
-
-func (t *Table) setTime(at int, when time.Time) {
-	if when.IsZero() {
-		t.set64(at, 0)
-		return
-	}
-	t.set64(at, uint64(when.UnixNano()))
 }
 
 // DropStart removes the startup of a process.
@@ -78,8 +61,8 @@ func (t *Table) DropStart(s Start) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if at, ok := t.findStart(s); ok {
-		t.set64(at+24, 0) // older binaries do not set this field when they reuse the slot
-		t.set64(at, 0)
+		t.mem.set64(at+24, 0) // older binaries do not set this field when they reuse the slot
+		t.mem.set64(at, 0)
 	}
 }
 
@@ -88,7 +71,7 @@ func (t *Table) DropStart(s Start) {
 func (t *Table) findStart(s Start) (at int, ok bool) {
 	for i := range maxStarts {
 		at := startsAt + i*startSize
-		if t.get64(at) == uint64(s.PID) && (s.PID == 0 || t.get64(at+8) == s.Born) {
+		if t.mem.get64(at) == uint64(s.PID) && (s.PID == 0 || t.mem.get64(at+8) == s.Born) {
 			return at, true
 		}
 	}
@@ -98,7 +81,7 @@ func (t *Table) findStart(s Start) (at int, ok bool) {
 func (t *Table) checkStarts() error {
 	for i := range maxStarts {
 		at := startsAt + i*startSize
-		if pid, until, since := t.get64(at), t.get64(at+16), t.get64(at+24); pid > math.MaxUint32 || until > math.MaxInt64 || since > math.MaxInt64 {
+		if pid, until, since := t.mem.get64(at), t.mem.get64(at+16), t.mem.get64(at+24); pid > math.MaxUint32 || until > math.MaxInt64 || since > math.MaxInt64 {
 			return damaged("broker startup %d: process %d, until %d, since %d", i, pid, until, since)
 		}
 	}

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
-	"unsafe"
 
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
@@ -32,11 +30,10 @@ var (
 //
 // Methods are safe for concurrent use, provided that no two calls change the same slot.
 type Table struct {
-	mem []byte
+	mem sharedMemory
 	fd  int // -1 for a read-only table
 
 	inodes, handles uint64 // the capacities, in slots
-	stored          func() // set by tests; called after each store
 
 	mu            sync.Mutex // guards the fields below, and the texts, exchanges and startups
 	freeInodes    []uint32   // free slots that were in use
@@ -70,7 +67,7 @@ func newTable(inodes, handles uint64) (*Table, error) {
 		_ = unix.Close(fd)
 		return nil, fmt.Errorf("create the table of inodes and handles: %w", err)
 	}
-	t := &Table{mem: mem, fd: fd, inodes: inodes, handles: handles}
+	t := &Table{mem: sharedMemory{bytes: mem}, fd: fd, inodes: inodes, handles: handles}
 	t.format()
 	return t, nil
 }
@@ -83,22 +80,22 @@ func seal(fd int) error {
 
 // format writes the header of an empty table that is not shared yet.
 func (t *Table) format() {
-	copy(t.mem, tableMagic)
-	binary.NativeEndian.PutUint64(t.mem[inodesAt:], t.inodes)
-	binary.NativeEndian.PutUint64(t.mem[handlesAt:], t.handles)
+	copy(t.mem.bytes, tableMagic)
+	binary.NativeEndian.PutUint64(t.mem.bytes[inodesAt:], t.inodes)
+	binary.NativeEndian.PutUint64(t.mem.bytes[handlesAt:], t.handles)
 	t.setVersion(firstVersion)
-	t.set64(lastNodeAt, rootNumber)
+	t.mem.set64(lastNodeAt, rootNumber)
 }
 
 // setVersion stores the version and the header's checksum atomically.
 func (t *Table) setVersion(v uint32) {
 	var word [8]byte
 	binary.NativeEndian.PutUint32(word[:], v)
-	binary.NativeEndian.PutUint32(word[4:], headerSum(t.mem, v))
-	t.set64(versionAt, binary.NativeEndian.Uint64(word[:]))
+	binary.NativeEndian.PutUint32(word[4:], headerSum(t.mem.bytes, v))
+	t.mem.set64(versionAt, binary.NativeEndian.Uint64(word[:]))
 }
 
-func (t *Table) version() uint32 { return t.get32(versionAt) }
+func (t *Table) version() uint32 { return t.mem.get32(versionAt) }
 
 // RefuseOlder makes binaries that know only table version 1 refuse to take over the mount.
 func (t *Table) RefuseOlder() { t.setVersion(max(t.version(), laterVersion)) }
@@ -177,7 +174,7 @@ func InitOf(fd int) (request, reply []byte, err error) {
 		return nil, nil, err
 	}
 	request, reply = t.Init()
-	return request, reply, unix.Munmap(t.mem)
+	return request, reply, unix.Munmap(t.mem.bytes)
 }
 
 func openTable(fd int) (*Table, error) {
@@ -225,17 +222,17 @@ func (t *Table) FD() int { return t.fd }
 // Close unmaps the table in this process and closes its descriptor. No other method may be called
 // during or after Close.
 func (t *Table) Close() error {
-	return errors.Join(unix.Munmap(t.mem), unix.Close(t.fd))
+	return errors.Join(unix.Munmap(t.mem.bytes), unix.Close(t.fd))
 }
 
 // Takeovers returns the number of takeovers of the mount.
-func (t *Table) Takeovers() uint64 { return t.get64(takeoversAt) }
+func (t *Table) Takeovers() uint64 { return t.mem.get64(takeoversAt) }
 
 // CountTakeover counts one more takeover and returns the new count.
-func (t *Table) CountTakeover() uint64 { return t.increment(takeoversAt) }
+func (t *Table) CountTakeover() uint64 { return t.mem.increment(takeoversAt) }
 
 // Paused reports whether an operator has paused uploads and evictions.
-func (t *Table) Paused() bool { return t.get64(pausedAt) != 0 }
+func (t *Table) Paused() bool { return t.mem.get64(pausedAt) != 0 }
 
 // SetPaused records for the next daemon whether uploads and evictions are paused.
 func (t *Table) SetPaused(paused bool) {
@@ -243,21 +240,14 @@ func (t *Table) SetPaused(paused bool) {
 	if paused {
 		v = 1
 	}
-	t.set64(pausedAt, v)
+	t.mem.set64(pausedAt, v)
 }
 
 // NextNode returns an inode number that was never used before.
-func (t *Table) NextNode() uint64 { return t.increment(lastNodeAt) }
+func (t *Table) NextNode() uint64 { return t.mem.increment(lastNodeAt) }
 
 // NextHandle returns a number for an open file that was never used before.
-func (t *Table) NextHandle() uint64 { return t.increment(lastHandleAt) }
-
-// increment adds 1 to the counter at an offset and returns the new value.
-func (t *Table) increment(at int) uint64 {
-	v := atomic.AddUint64((*uint64)(unsafe.Pointer(&t.mem[at])), 1)
-	t.afterStore()
-	return v
-}
+func (t *Table) NextHandle() uint64 { return t.mem.increment(lastHandleAt) }
 
 // SetInit stores the kernel's INIT request and its reply, of at most 256 bytes each. If the daemon
 // dies during the call, the table lacks them, unless they were unchanged.
@@ -286,13 +276,13 @@ func (t *Table) setText(at int, text []byte) error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if string(t.mem[at+16:at+16+int(t.get64(at))]) == string(text) {
+	if string(t.mem.bytes[at+16:at+16+int(t.mem.get64(at))]) == string(text) {
 		return nil // a daemon that dies while rewriting the same text must not lose it
 	}
-	t.set64(at, 0)
-	t.write(at+16, text)
-	t.set64(at+8, xxh3.Hash(text))
-	t.set64(at, uint64(len(text)))
+	t.mem.set64(at, 0)
+	t.mem.write(at+16, text)
+	t.mem.set64(at+8, xxh3.Hash(text))
+	t.mem.set64(at, uint64(len(text)))
 	return nil
 }
 
@@ -300,44 +290,6 @@ func (t *Table) setText(at int, text []byte) error {
 func (t *Table) text(at int) []byte {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	n := t.get64(at)
-	return append([]byte(nil), t.mem[at+16:at+16+int(n)]...)
-}
-
-func (t *Table) get64(at int) uint64 {
-	return atomic.LoadUint64((*uint64)(unsafe.Pointer(&t.mem[at])))
-}
-
-func (t *Table) get32(at int) uint32 {
-	return atomic.LoadUint32((*uint32)(unsafe.Pointer(&t.mem[at])))
-}
-
-// set64 stores a word after all preceding stores. It is enough that the compiler keeps the order,
-// because a thread is killed between two instructions.
-func (t *Table) set64(at int, v uint64) {
-	atomic.StoreUint64((*uint64)(unsafe.Pointer(&t.mem[at])), v)
-	t.afterStore()
-}
-
-func (t *Table) set32(at int, v uint32) {
-	atomic.StoreUint32((*uint32)(unsafe.Pointer(&t.mem[at])), v)
-	t.afterStore()
-}
-
-// write copies bytes into a slot or a text that is not published yet.
-func (t *Table) write(at int, p []byte) {
-	if t.stored == nil {
-		copy(t.mem[at:], p)
-		return
-	}
-	for i := 0; i < len(p); i += 8 {
-		copy(t.mem[at+i:], p[i:min(i+8, len(p))])
-		t.afterStore()
-	}
-}
-
-func (t *Table) afterStore() {
-	if t.stored != nil {
-		t.stored()
-	}
+	n := t.mem.get64(at)
+	return append([]byte(nil), t.mem.bytes[at+16:at+16+int(n)]...)
 }

@@ -200,8 +200,8 @@ func TestExchangesOfPredecessor(t *testing.T) {
 func TestTextsOfPredecessor(t *testing.T) {
 	table := smallTable(t)
 	must(t, table.SetMount("0:42", "name"))
-	table.stored = func() {
-		cut, err := parseTable(alignedCopy(table.mem))
+	table.mem.stored = func() {
+		cut, err := parseTable(alignedCopy(table.mem.bytes))
 		must(t, err)
 		if device, name := cut.Mount(); device != "0:42" || name != "name" {
 			t.Errorf("%q, %q", device, name)
@@ -285,13 +285,13 @@ func TestRefuseOlder(t *testing.T) {
 	if err := table.SetInit([]byte("request"), []byte("reply")); err != nil {
 		t.Fatal(err)
 	}
-	if v := binary.NativeEndian.Uint32(table.mem[8:]); v != 1 {
+	if v := binary.NativeEndian.Uint32(table.mem.bytes[8:]); v != 1 {
 		t.Fatalf("a new table has version %d", v)
 	}
 	for range 2 {
 		table.RefuseOlder()
 		// The released version compares this word with 1 before it looks at anything else.
-		if v := binary.NativeEndian.Uint32(table.mem[8:]); v == 1 {
+		if v := binary.NativeEndian.Uint32(table.mem.bytes[8:]); v == 1 {
 			t.Fatal("the released version would take the table over")
 		}
 		if request, reply, err := InitOf(table.FD()); err != nil || string(request) != "request" || string(reply) != "reply" {
