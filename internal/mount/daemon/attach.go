@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"path"
 	"strings"
 
@@ -14,38 +15,51 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/recovery/attachdir"
+	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/store/keystore"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/location"
+	"github.com/tierfs/tierfs/tier"
 )
 
-// newAttach configures the mount's side of `tierfs attach`.
-func newAttach(d *daemon) *attachdir.Mount {
-	return attachdir.New(attachdir.Options{
-		Volume: d.volume, Store: d.conn.Checks, Prefix: d.cfg.Store.Prefix, SharePrefix: settings.SharePrefix(d.cfg),
-		LogDir: d.cfg.Mount.Mountpoint, Put: d.putCopy, OpenSource: d.openAttachSource, Log: d.log,
+// attachCommands is the mount's side of `tierfs attach`.
+type attachCommands struct {
+	settings *liveSettings
+	conn     *storeconn.Conn
+	uploads  backup.UploadStore
+	log      *slog.Logger
+	dirs     *attachdir.Mount
+}
+
+func newAttachCommands(live *liveSettings, volume *tier.Volume, conn *storeconn.Conn, uploads backup.UploadStore, log *slog.Logger) *attachCommands {
+	a := &attachCommands{settings: live, conn: conn, uploads: uploads, log: log}
+	c := live.initial
+	a.dirs = attachdir.New(attachdir.Options{
+		Volume: volume, Store: conn.Checks, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c),
+		LogDir: c.Mount.Mountpoint, Put: a.putCopy, OpenSource: a.openSource, Log: log,
 		ImportKeys: func(ctx context.Context, keys ...*keyring.Key) error {
-			return keystore.Import(ctx, d.conn.Checks, keys...)
+			return keystore.Import(ctx, conn.Checks, keys...)
 		},
 	})
+	return a
 }
 
 // PrepareAttach serves `tierfs attach`.
-func (d *daemon) PrepareAttach(ctx context.Context, what admin.AttachRequest, progress func(admin.Progress)) (admin.AttachResult, error) {
+func (a *attachCommands) PrepareAttach(ctx context.Context, what admin.AttachRequest, progress func(admin.Progress)) (admin.AttachResult, error) {
 	plan, err := attachplan.Parse(what.Plan)
 	if err != nil {
 		return admin.AttachResult{}, err
 	}
-	return attachResult(d.attach.Prepare(ctx, plan, what.Partitions, func(done, total int64) { progress(admin.Progress{Done: done, Total: total}) }))
+	return attachResult(a.dirs.Prepare(ctx, plan, what.Partitions, func(done, total int64) { progress(admin.Progress{Done: done, Total: total}) }))
 }
 
 // DiscardAttach removes the unused directories of an attach that has failed.
-func (d *daemon) DiscardAttach(ctx context.Context, what admin.AttachRequest) (admin.AttachResult, error) {
+func (a *attachCommands) DiscardAttach(ctx context.Context, what admin.AttachRequest) (admin.AttachResult, error) {
 	plan, err := attachplan.Parse(what.Plan)
 	if err != nil {
 		return admin.AttachResult{}, err
 	}
-	return attachResult(d.attach.Discard(ctx, plan.ID))
+	return attachResult(a.dirs.Discard(ctx, plan.ID))
 }
 
 func attachResult(r attachdir.Result, err error) (admin.AttachResult, error) {
@@ -57,34 +71,58 @@ func attachResult(r attachdir.Result, err error) (admin.AttachResult, error) {
 }
 
 // putCopy writes an object of a copied segment as an upload would.
-func (d *daemon) putCopy(ctx context.Context, key string, body objstore.Body, metadata map[string]string) error {
-	c := d.settings()
-	features := d.conn.Features()
+func (a *attachCommands) putCopy(ctx context.Context, key string, body objstore.Body, metadata map[string]string) error {
+	c := a.settings.current()
+	features := a.conn.Features()
 	o := objstore.PutOptions{IfAbsent: c.Store.ConditionalWrites && features.ConditionalPut, Metadata: metadata}
 	if metadata != nil {
 		o.StorageClass = c.Store.StorageClass()
 	}
-	return d.uploadStore().Put(ctx, key, body, o)
+	return a.uploads.Put(ctx, key, body, o)
 }
 
-// openAttachSource returns the mount's own connection if a URL names its bucket. Otherwise it opens
+// openSource returns the mount's own connection if a URL names its bucket. Otherwise it opens
 // that bucket for reading, with the endpoint and the credentials that the mount's settings have for
 // its kind of store.
-func (d *daemon) openAttachSource(ctx context.Context, url string) (attachdir.Source, error) {
-	own := d.settings()
+func (a *attachCommands) openSource(ctx context.Context, url string) (attachdir.Source, error) {
+	own := a.settings.current()
 	other, err := withBucket(own, url)
 	if err != nil {
 		return attachdir.Source{}, err
 	}
 	if storeconn.URL(other) == storeconn.URL(own) {
-		return d.withSourceKeys(attachdir.Source{Store: d.conn.Checks, Own: true}, url), nil
+		return a.withSourceKeys(attachdir.Source{Store: a.conn.Checks, Own: true}, url), nil
 	}
-	store, _, err := storeconn.Open(ctx, other, storeconn.NoVolume, d.log)
+	store, _, err := storeconn.Open(ctx, other, storeconn.NoVolume, a.log)
 	if err != nil {
 		return attachdir.Source{}, err
 	}
 	s := attachdir.Source{Store: readOnly{storeconn.FailFast(store, nil, nil)}, Close: func() error { return storeconn.Close(store) }}
-	return d.withSourceKeys(s, url), nil
+	return a.withSourceKeys(s, url), nil
+}
+
+// withSourceKeys gives the source of an attach the keys of the prefix in its URL, which the mount's
+// identity opens.
+func (a *attachCommands) withSourceKeys(s attachdir.Source, url string) attachdir.Source {
+	prefix := a.settings.initial.Store.Prefix
+	named, _ := config.StoreURL(url, "") // the caller has parsed the URL
+	for _, setting := range named {
+		if setting.Path == "store.prefix" {
+			prefix = setting.Value
+		}
+	}
+	if s.Own && prefix == a.settings.initial.Store.Prefix {
+		return s
+	}
+	ring := a.conn.Keys.Other(s.Store, prefix)
+	closeStore := s.Close
+	s.Store, s.Close = keyring.With(s.Store, ring), func() error {
+		if err := ring.Close(); err != nil || closeStore == nil {
+			return err
+		}
+		return closeStore()
+	}
+	return s
 }
 
 // withBucket returns a copy of the settings with the bucket of a store URL. It keeps the prefix.

@@ -53,8 +53,9 @@ func TestCopiesObeyTheUploadBandwidth(t *testing.T) {
 		v.Start()
 		d := &daemon{conn: &storeconn.Conn{Uploads: store}, background: upload.New(upload.Options{Volume: v.Volume, Store: store, Bandwidth: bandwidth})}
 		d.cfg = config.Default()
+		a := &attachCommands{settings: &liveSettings{initial: d.cfg}, conn: d.conn, uploads: d.uploadStore()}
 		began := time.Now()
-		err := d.putCopy(t.Context(), "copy", objstore.BytesBody(make([]byte, 10*bandwidth)), nil)
+		err := a.putCopy(t.Context(), "copy", objstore.BytesBody(make([]byte, 10*bandwidth)), nil)
 		if took := time.Since(began); err != nil || took < 9*time.Second {
 			t.Errorf("the copy took %v: %v", took, err)
 		}

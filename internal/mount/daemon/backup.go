@@ -18,10 +18,10 @@ func (d *daemon) newBackup() *backup.Backup {
 		return nil
 	}
 	volume := &backup.Tiered{
-		Volume: d.volume, Root: d.source.FD, Prefix: c.Store.Prefix,
+		Volume: d.volume, Root: d.dir.FD, Prefix: c.Store.Prefix,
 		Manifests: d.manifests, ManifestTimeout: max(c.Backup.Interval.Std()/4, 5*time.Second),
 		Paused: d.background.Paused,
-		Off:    func(topic string) bool { return !d.settings().Retention.For(topic).TieredStorage },
+		Off:    func(topic string) bool { return !d.settings.current().Retention.For(topic).TieredStorage },
 	}
 	if d.writes.mode == writeback {
 		volume.Flush = func(ctx context.Context, path string, inode uint64, wait bool) error {
@@ -58,22 +58,22 @@ func (d *daemon) finishBackup() {
 }
 
 // backupStatus returns the status of the backup, or nil if there is none.
-func (d *daemon) backupStatus() *admin.Backup {
-	if d.backup == nil {
+func (r *statusReporter) backupStatus() *admin.Backup {
+	if r.backup == nil {
 		return nil
 	}
-	s := d.backup.Status()
+	s := r.backup.Status()
 	state := "on"
 	switch {
 	case s.Deleted:
 		return nil
-	case !d.cfg.Backup.Enabled:
+	case !r.settings.initial.Backup.Enabled:
 		state = "deleting"
 	case errors.Is(s.Err, backup.ErrNotKafka):
 		state = "unsupported"
 	}
 	return &admin.Backup{
-		State: state, IntervalSeconds: d.cfg.Backup.Interval.Std().Seconds(), AgeSeconds: s.Age.Seconds(), Oldest: s.Oldest,
+		State: state, IntervalSeconds: r.settings.initial.Backup.Interval.Std().Seconds(), AgeSeconds: s.Age.Seconds(), Oldest: s.Oldest,
 		LastRound: s.LastRound, Packs: int64(s.Packs), Bytes: s.Bytes, Error: message(s.Err),
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/holder"
 )
 
 // openCacheDir creates, opens and locks the cache's directory, before the mount covers its path.
@@ -48,11 +49,11 @@ func lockCacheDir(c *config.Config, fd int) error {
 // ownCachePath returns the cache's path relative to .tierfs in the backing directory, or "" if the
 // cache is elsewhere.
 func ownCachePath(c *config.Config) string {
-	below, ok := strings.CutPrefix(c.Cache.Path, filepath.Join(c.Mount.Source, ".tierfs")+"/")
+	relative, ok := strings.CutPrefix(c.Cache.Path, filepath.Join(c.Mount.Source, ".tierfs")+"/")
 	if !ok {
 		return ""
 	}
-	return below
+	return relative
 }
 
 func makeCacheDir(c *config.Config, root int) (int, error) {
@@ -81,9 +82,18 @@ func makeCacheDir(c *config.Config, root int) (int, error) {
 // cacheCheckInterval is the time between two checks of the cache directory.
 const cacheCheckInterval = 5 * time.Second
 
-// watchCacheDir recreates the cache directory if it is removed. It switches the cache to another
+// cacheDirWatcher keeps the cache's descriptor pointing at the directory that cache.path names.
+type cacheDirWatcher struct {
+	cfg    *config.Config
+	root   int // the backing directory
+	dir    int // the cache's descriptor
+	keeper *holder.Keeper
+	log    *slog.Logger
+}
+
+// run recreates the cache directory if it is removed. It switches the cache to another
 // directory that appears at the same path, for example when a disk is mounted late.
-func (d *daemon) watchCacheDir(ctx context.Context, interval time.Duration) {
+func (w *cacheDirWatcher) run(ctx context.Context, interval time.Duration) {
 	lastErr := ""
 	for tick := time.Tick(interval); ; {
 		select {
@@ -91,30 +101,30 @@ func (d *daemon) watchCacheDir(ctx context.Context, interval time.Duration) {
 			return
 		case <-tick:
 		}
-		moved, err := d.reopenCacheDir()
+		moved, err := w.reopen()
 		switch {
 		case err != nil && err.Error() != lastErr:
 			lastErr = err.Error()
-			d.log.Warn("the cache directory is gone and cannot be recreated; reads bypass the cache", "err", err)
+			w.log.Warn("the cache directory is gone and cannot be recreated; reads bypass the cache", "err", err)
 		case moved:
 			lastErr = ""
-			d.log.Info("switched to a new cache directory", "cache.path", d.cfg.Cache.Path)
+			w.log.Info("switched to a new cache directory", "cache.path", w.cfg.Cache.Path)
 		}
 	}
 }
 
-// reopenCacheDir replaces the cache's directory descriptor if the directory was removed, or if its
+// reopen replaces the cache's directory descriptor if the directory was removed, or if its
 // path now names another directory.
-func (d *daemon) reopenCacheDir() (moved bool, err error) {
+func (w *cacheDirWatcher) reopen() (moved bool, err error) {
 	var has, named unix.Stat_t
-	if err := unix.Fstat(d.cache.Dir(), &has); err != nil {
+	if err := unix.Fstat(w.dir, &has); err != nil {
 		return false, err
 	}
 	at := unix.AT_FDCWD
-	path := d.cfg.Cache.Path
-	if below := ownCachePath(d.cfg); below != "" { // the path leads into the mount
-		at = d.source.FD
-		path = filepath.Join(".tierfs", below)
+	path := w.cfg.Cache.Path
+	if relative := ownCachePath(w.cfg); relative != "" { // the path leads into the mount
+		at = w.root
+		path = filepath.Join(".tierfs", relative)
 	}
 	err = unix.Fstatat(at, path, &named, 0)
 	switch {
@@ -126,19 +136,19 @@ func (d *daemon) reopenCacheDir() (moved bool, err error) {
 		err = unix.Mkdirat(at, path, 0o700) // no parents: a disk may be missing there
 	}
 	if err != nil {
-		return false, fmt.Errorf("cache.path %s: %w", d.cfg.Cache.Path, err)
+		return false, fmt.Errorf("cache.path %s: %w", w.cfg.Cache.Path, err)
 	}
 	next, err := unix.Openat(at, path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return false, fmt.Errorf("cache.path %s: %w", d.cfg.Cache.Path, err)
+		return false, fmt.Errorf("cache.path %s: %w", w.cfg.Cache.Path, err)
 	}
 	defer unix.Close(next)
-	if err := lockCacheDir(d.cfg, next); err != nil {
+	if err := lockCacheDir(w.cfg, next); err != nil {
 		return false, err
 	}
 	// The cache keeps its descriptor number, and downloads the missing chunks again.
-	if err := unix.Dup3(next, d.cache.Dir(), unix.O_CLOEXEC); err != nil {
+	if err := unix.Dup3(next, w.dir, unix.O_CLOEXEC); err != nil {
 		return false, fmt.Errorf("replace the cache directory: %w", err)
 	}
-	return true, d.keeper.Put(keptCache, d.cache.Dir())
+	return true, w.keeper.Put(keptCache, w.dir)
 }

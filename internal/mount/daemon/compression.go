@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"log/slog"
 	"sync"
 	"time"
 
@@ -8,30 +9,42 @@ import (
 	"github.com/tierfs/tierfs/internal/base/reserve"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/objstore"
 )
 
 // skipLogInterval is the minimum time between two log lines about uncompressed uploads.
 const skipLogInterval = time.Minute
 
-// compressing returns a store whose uploads are compressed according to the current settings.
-func (d *daemon) compressing(store objstore.Store) objstore.Store {
+// compressor decides whether an upload is compressed, and counts those that cannot be.
+type compressor struct {
+	settings *liveSettings
+	cores    int         // see process.cores
+	root     int         // the backing directory
+	diskFull func() bool // see tier.Volume.Full
+	metrics  *metrics.Upload
+	log      *slog.Logger
+	skipped  skippedCompression
+}
+
+// decorate returns a store whose uploads are compressed according to the current settings.
+func (c *compressor) decorate(store objstore.Store) objstore.Store {
 	return remote.WithCompression(store, remote.NewCompression(remote.CompressionOptions{
-		Cores:    d.cores,
-		Mode:     func(topic string) remote.Mode { return settings.Compression(d.settings(), topic) },
-		Headroom: d.headroom,
-		Skipped:  d.compressionSkipped,
+		Cores:    c.cores,
+		Mode:     func(topic string) remote.Mode { return settings.Compression(c.settings.current(), topic) },
+		Headroom: c.headroom,
+		Skipped:  c.recordSkipped,
 	}))
 }
 
 // headroom returns how many bytes can be written to the backing disk before the evictor frees space
 // regardless of retention. It costs one statfs.
-func (d *daemon) headroom() int64 {
-	space, err := reserve.SpaceOf(d.source.FD)
-	if err != nil || d.volume.Full() {
+func (c *compressor) headroom() int64 {
+	space, err := reserve.SpaceOf(c.root)
+	if err != nil || c.diskFull() {
 		return -1
 	}
-	return headroomOf(space, d.settings().Retention.DiskHighPercent)
+	return headroomOf(space, c.settings.current().Retention.DiskHighPercent)
 }
 
 // headroomOf returns the bytes until the usage of a disk, as df computes it, reaches percent.
@@ -40,18 +53,18 @@ func headroomOf(space reserve.Space, percent int) int64 {
 	return (used+space.Available)/100*int64(percent) - used
 }
 
-func (d *daemon) compressionSkipped(topic string, why error) {
-	d.metrics.Upload.CompressionSkipped()
-	if total, log := d.uncompressed.add(time.Now(), why); log {
-		d.log.Warn("uploading a segment without compression", "topic", topic, "err", why, "since_startup", total)
+func (c *compressor) recordSkipped(topic string, why error) {
+	c.metrics.CompressionSkipped()
+	if total, log := c.skipped.add(time.Now(), why); log {
+		c.log.Warn("uploading a segment without compression", "topic", topic, "err", why, "since_startup", total)
 	}
 }
 
-func (d *daemon) compressionStatus() admin.Compression {
-	d.uncompressed.mu.Lock()
-	defer d.uncompressed.mu.Unlock()
-	status := d.uncompressed.status
-	status.Mode = d.settings().Store.Compression
+func (c *compressor) status() admin.Compression {
+	c.skipped.mu.Lock()
+	defer c.skipped.mu.Unlock()
+	status := c.skipped.status
+	status.Mode = c.settings.current().Store.Compression
 	return status
 }
 

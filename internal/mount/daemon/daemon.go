@@ -6,9 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"sync"
-	"sync/atomic"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -19,15 +16,12 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/fs"
 	"github.com/tierfs/tierfs/holder"
-	"github.com/tierfs/tierfs/internal/base/cgroup"
 	"github.com/tierfs/tierfs/internal/base/flusher"
 	"github.com/tierfs/tierfs/internal/base/session"
 	"github.com/tierfs/tierfs/internal/mount/crashpoint"
-	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
-	"github.com/tierfs/tierfs/internal/recovery/attachdir"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
 	"github.com/tierfs/tierfs/metrics"
@@ -35,71 +29,54 @@ import (
 	"github.com/tierfs/tierfs/upload"
 )
 
-// daemon owns all components of one mount. It implements admin.Daemon for its control socket.
+// daemon opens the components of one mount, connects them, and closes them in reverse order.
 type daemon struct {
-	options    Options
-	cores      int // see process.cores
-	cfg        *config.Config
-	log        *slog.Logger
-	step       func(string) // see tier.Options.Step
-	registry   *prometheus.Registry
-	metrics    *metrics.Metrics
-	source     *preflight.Source
-	conn       *storeconn.Conn
-	cache      *chunkcache.Cache
-	volume     *tier.Volume
-	background *upload.Background
-	manifests  *upload.Manifests
-	attach     *attachdir.Mount
-	backup     *backup.Backup        // may be nil
-	kafka      *clusterwatch.Watcher // nil without kafka.bootstrap_servers
-	rules      *settings.Rules
-	server     *fs.Server
-	admin      *admin.Server
+	options  Options
+	cores    int            // see process.cores
+	cfg      *config.Config // the same as settings.initial
+	settings *liveSettings
+	level    *slog.LevelVar
+	log      *slog.Logger
+	step     func(string) // see tier.Options.Step
+	registry *prometheus.Registry
+	metrics  *metrics.Metrics
 
 	keeper         *holder.Keeper
-	table          *session.Table
+	supervisor     *supervisorLink
 	takeover       bool // this process took over a running mount
+	drained        bool // no request was in flight at the takeover
 	ended          bool // the mount is gone
 	decommissioned bool // the volume was removed from the store
-	drained        bool // no request was in flight at the takeover
-	upgrades       chan upgrade
+
+	// startDaemon sets these fields.
+	sysWasReadOnly bool
+	flusher        *flusher.Flusher
+	memory         *memoryLimit
+	dir            *backingDir
+	table          *session.Table
+	conn           *storeconn.Conn
+	kafka          *clusterwatch.Watcher // nil without kafka.bootstrap_servers
+	rules          *settings.Rules
+	setAside       func() []string // lists the directories of repaired offset gaps
+	cache          *chunkcache.Cache
+	compressor     *compressor
+	volume         *tier.Volume
+	admin          *admin.Server
+	server         *fs.Server
 	writes         writeMode
 	maxDirty       int64 // cap on dirty bytes; 0 in write-through mode
-	flusher        *flusher.Flusher
-	reloads
 
-	memory         cgroup.MemoryLimit // at startup; sizes the cache's buffers
-	limits         *cgroup.Watcher    // tracks the current memory limit
-	limitChanged   chan struct{}      // notifies the server of a new limit
-	sysWasReadOnly bool               // at startup
+	// serve sets these fields, before the control socket responds.
+	risks      *riskTracker
+	lifecycle  *lifecycleMonitor
+	background *upload.Background
+	manifests  *upload.Manifests
+	backup     *backup.Backup // may be nil
+	topics     *topicRules
+	recovery   *recoveryTester
+	api        controlAPI
 
-	startTime   time.Time                 // when this process began to serve
-	pausedSince atomic.Pointer[time.Time] // nil unless this process was told to pause
-
-	recoveryTest     atomic.Pointer[admin.RecoveryTest] // nil before the first test
-	checkingIdentity sync.Mutex
-	risks            health.Risks
-	lifecycle        lifecycleState
-	history          health.History
-	uncompressed     skippedCompression
-
-	setAside func() []string // lists the directories of repaired offset gaps
-
-	closers []func() error // in the order of opening
-}
-
-// onClose registers a function for close to call.
-func (d *daemon) onClose(f func() error) { d.closers = append(d.closers, f) }
-
-// close closes all components in reverse order. The mount must be gone already.
-func (d *daemon) close() error {
-	var errs []error
-	for i := len(d.closers) - 1; i >= 0; i-- {
-		errs = append(errs, d.closers[i]())
-	}
-	d.closers = nil
-	return errors.Join(errs...)
+	closers closerStack
 }
 
 // startDaemon mounts, or takes over a running mount.
@@ -109,39 +86,41 @@ func (d *daemon) close() error {
 // are undone. After a failed takeover, the supervisor keeps all descriptors for the next daemon.
 func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *config.Config, log *slog.Logger) (_ *daemon, err error) {
 	d := &daemon{
-		cfg: c, log: log, keeper: keeper, takeover: keeper.Has(keptFuse), drained: p.handedOver, options: p.Options, upgrades: make(chan upgrade),
-		step: crashpoint.Hook(p.Environ, p.Stderr, keeper.PID()), registry: prometheus.NewRegistry(), reloads: reloads{level: &p.level},
-		cores: p.cores,
+		cfg: c, log: log, keeper: keeper, takeover: keeper.Has(keptFuse), drained: p.handedOver, options: p.Options,
+		step: crashpoint.Hook(p.Environ, p.Stderr, keeper.PID()), registry: prometheus.NewRegistry(), level: &p.level,
+		cores: p.cores, settings: &liveSettings{initial: c}, supervisor: &supervisorLink{keeper: keeper, environ: p.Environ, log: log},
 	}
-	d.rules = settings.NewRules(d.settings)
+	d.rules = settings.NewRules(d.settings.current)
 	d.sysWasReadOnly = preflight.SysReadOnly()
 	d.flusher = flusher.New(c.Mount.Mountpoint, p.Environ, d.log)
-	d.onClose(d.flusher.Close)
+	d.closers.push(d.flusher.Close)
 	d.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	d.metrics = metrics.New(d.registry)
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, d.close())
+			err = errors.Join(err, d.closers.closeAll())
 		}
 		if err != nil && !d.takeover {
-			err = errors.Join(err, d.dropKept())
+			err = errors.Join(err, dropKept(keeper))
 		}
 	}()
 	if err := d.checkCommandConfig(); err != nil {
 		return nil, err
 	}
-	if err := d.findMemoryLimit(); err != nil {
+	d.memory, err = findMemoryLimit(d.takeover, log)
+	if err != nil {
 		return nil, err
 	}
-	if err := d.openSource(); err != nil {
+	if err := d.openBackingDir(); err != nil {
 		return nil, err
 	}
-	volume := storeconn.Volume{Root: d.source.FD, Known: d.source.Known, Takeover: d.takeover}
+	volume := storeconn.Volume{Root: d.dir.FD, Known: d.dir.Known, Takeover: d.takeover}
 	d.conn, err = storeconn.Connect(ctx, c, volume, d.metrics, log)
 	if err != nil {
 		return nil, err
 	}
-	d.onClose(d.conn.Close)
+	d.closers.push(d.conn.Close)
+	d.dir.location = d.conn.Location
 	d.kafka = d.newKafkaWatcher()
 	raiseFileLimit(log)
 	if err := d.openVolume(ctx); err != nil {
@@ -161,27 +140,29 @@ func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *con
 	return d, nil
 }
 
-// openSource opens the backing directory and the session table, or inherits them from the previous
+// openBackingDir opens the backing directory and the session table, or inherits them from the previous
 // daemon.
-func (d *daemon) openSource() (err error) {
+func (d *daemon) openBackingDir() (err error) {
+	var opened *preflight.BackingDir
 	if d.takeover {
-		d.source, err = inheritSource(d.keeper)
+		opened, err = inheritBackingDir(d.keeper)
 	} else {
-		d.source, err = preflight.Open(d.cfg, d.log)
+		opened, err = preflight.Open(d.cfg, d.log)
 	}
 	if err != nil {
 		return err
 	}
-	d.onClose(d.releaseSource)
+	d.dir = &backingDir{BackingDir: opened, cfg: d.cfg, log: d.log}
+	d.closers.push(d.releaseBackingDir)
 	d.table, err = d.openTable()
 	if err != nil {
 		return err
 	}
-	d.onClose(d.table.Close)
+	d.closers.push(d.table.Close)
 	if d.takeover {
 		return nil
 	}
-	return errors.Join(d.keeper.Put(keptSource, d.source.FD), d.keeper.Put(keptTable, d.table.FD()))
+	return errors.Join(d.keeper.Put(keptBackingDir, d.dir.FD), d.keeper.Put(keptTable, d.table.FD()))
 }
 
 func (d *daemon) openTable() (*session.Table, error) {
@@ -199,7 +180,7 @@ func (d *daemon) openTable() (*session.Table, error) {
 // openVolume opens the chunk cache and the volume.
 func (d *daemon) openVolume(ctx context.Context) error {
 	if !d.takeover {
-		if err := d.prepareSource(); err != nil {
+		if err := d.dir.prepare(); err != nil {
 			return err
 		}
 	}
@@ -213,17 +194,17 @@ func (d *daemon) openVolume(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.onClose(func() error { return unix.Close(dir) })
-	d.cache, err = openCache(d.cfg, d.memory.Bytes, dir, d.conn.Store, d.metrics, d.log)
+	d.closers.push(func() error { return unix.Close(dir) })
+	d.cache, err = openCache(d.cfg, d.memory.atStart, dir, d.conn.Store, d.metrics, d.log)
 	if err != nil {
 		return err
 	}
-	d.onClose(d.closeCache)
+	d.closers.push(d.closeCache)
 	d.volume, err = d.openTier(ctx)
 	if err != nil {
 		return err
 	}
-	d.onClose(d.volume.Close)
+	d.closers.push(d.volume.Close)
 	if d.takeover {
 		return nil
 	}
@@ -243,7 +224,7 @@ func (d *daemon) openCacheDir() (int, error) {
 	if d.takeover {
 		return inherit(d.keeper, keptCache)
 	}
-	dir, err := openCacheDir(d.cfg, d.source.FD)
+	dir, err := openCacheDir(d.cfg, d.dir.FD)
 	if err == nil {
 		err = d.keeper.Put(keptCache, dir)
 	}
@@ -254,7 +235,7 @@ func (d *daemon) openCacheDir() (int, error) {
 // uses it.
 func (d *daemon) listen() (err error) {
 	o := admin.Options{
-		Daemon: d, RunDir: d.options.RunDir, Volume: d.volume.Identity().ID, Listen: d.cfg.Admin.Listen,
+		Daemon: &d.api, RunDir: d.options.RunDir, Volume: d.volume.Identity().ID, Listen: d.cfg.Admin.Listen,
 		Metrics: d.registry, Ready: d.ready, Log: d.log,
 	}
 	for name, file := range map[string]**os.File{keptControl: &o.Control, keptMonitoring: &o.Monitoring} {
@@ -266,7 +247,7 @@ func (d *daemon) listen() (err error) {
 	if err != nil {
 		return err
 	}
-	d.onClose(d.admin.Close)
+	d.closers.push(d.admin.Close)
 	if d.takeover {
 		return nil
 	}
@@ -280,7 +261,7 @@ func (d *daemon) listen() (err error) {
 // step of the startup that can fail.
 func (d *daemon) mount(ctx context.Context) error {
 	if !d.takeover { // already restricted at a takeover, and the disk may be read-only by now
-		if err := d.restrictSource(); err != nil {
+		if err := d.dir.restrict(d.volume); err != nil {
 			return err
 		}
 	}
@@ -289,7 +270,7 @@ func (d *daemon) mount(ctx context.Context) error {
 		return err
 	}
 	o := fs.Options{
-		Root:        d.source.FD,
+		Root:        d.dir.FD,
 		Volume:      d.volume,
 		Mountpoint:  d.cfg.Mount.Mountpoint,
 		FsName:      d.admin.Name(),
@@ -305,8 +286,8 @@ func (d *daemon) mount(ctx context.Context) error {
 		Metrics:     d.metrics.Fuse,
 	}
 	o.DirtyRoom = d.dirtyLimit()
-	o.DirtyRoomChanged = d.limitChanged
-	o.LowMemory = isLowMemory(d.memory.Bytes)
+	o.DirtyRoomChanged = d.memory.changed
+	o.LowMemory = isLowMemory(d.memory.atStart)
 	var why string
 	o.Writeback, why = d.useWriteback()
 	if !o.Writeback && d.cfg.Mount.Writes == writeback && !d.takeover {
@@ -346,12 +327,12 @@ func raiseFileLimit(log *slog.Logger) {
 	}
 }
 
-// inheritSource returns the backing directory of a mount that is taken over. It uses the previous
+// inheritBackingDir returns the backing directory of a mount that is taken over. It uses the previous
 // daemon's descriptor, because the path leads into the mount.
-func inheritSource(keeper *holder.Keeper) (*preflight.Source, error) {
-	fd, err := inherit(keeper, keptSource)
+func inheritBackingDir(keeper *holder.Keeper) (*preflight.BackingDir, error) {
+	fd, err := inherit(keeper, keptBackingDir)
 	if err != nil {
 		return nil, err
 	}
-	return &preflight.Source{FD: fd, Known: true}, nil
+	return &preflight.BackingDir{FD: fd, Known: true}, nil
 }

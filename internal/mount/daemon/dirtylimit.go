@@ -15,7 +15,7 @@ const dirtyAtClose = 32 << 20
 // dirtyLimit returns a function that gives the current cap on dirty bytes, which applies in
 // addition to the static cap.
 func (d *daemon) dirtyLimit() func() int64 {
-	memory := memoryForDirty(d.limits, d.log)
+	memory := memoryForDirty(d.memory.watcher, d.log)
 	return func() int64 { return min(memory(), brokerDirtyLimit(d.volume.Broker())) }
 }
 

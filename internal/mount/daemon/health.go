@@ -2,64 +2,114 @@ package daemon
 
 import (
 	"errors"
+	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/fs"
+	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/reserve"
 	"github.com/tierfs/tierfs/internal/mount/health"
-	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/internal/mount/preflight"
+	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
+	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
 )
 
-// addHealth adds the health of the mount to a status, and then derives the list of problems from
+// healthReporter collects the part of the status from which the problems are derived.
+type healthReporter struct {
+	settings   *liveSettings
+	conn       *storeconn.Conn
+	volume     *tier.Volume
+	background *upload.Background
+	server     *fs.Server
+	log        *slog.Logger // has the alerts
+
+	history   *historyRecorder
+	pause     *pauseSwitch
+	recovery  *recoveryTester
+	risks     *riskTracker
+	lifecycle *lifecycleMonitor
+	setAside  func() []string // lists the directories of repaired offset gaps
+
+	memory         *memoryLimit
+	maxDirty       int64 // see daemon.maxDirty
+	sysWasReadOnly bool  // at startup
+}
+
+// addTo adds the health of the mount to a status, and then derives the list of problems from
 // the complete status.
-func (d *daemon) addHealth(s *admin.Status, b *upload.Status) {
+func (h *healthReporter) addTo(s *admin.Status, b *upload.Status) {
 	now := time.Now()
-	s.Started = d.startTime
-	s.SetAside = d.setAside()
+	s.Started = h.history.started
+	s.SetAside = h.setAside()
 	s.Fenced = b.Fenced
 	s.SilentVolumes = silentList(b.Silent)
 	for _, dir := range slices.Sorted(maps.Keys(b.Strays)) {
 		s.Strays = append(s.Strays, admin.Stray{Path: dir, RemoteBytes: b.Strays[dir]})
 	}
 	s.Disowned = errors.Is(b.Owner, tier.ErrNotOwner)
-	if since := d.pausedSince.Load(); b.Paused && since != nil {
+	if since := h.pause.since.Load(); b.Paused && since != nil {
 		s.PausedSince = *since
 	}
 	s.WaitingSince = make(map[string]time.Time)
 	for why, since := range b.WaitingSince {
 		s.WaitingSince[string(why)] = since
 	}
-	s.Alerts = d.alerts()
-	s.Disk = d.disk()
-	s.Disk.Growth = d.history.DiskGrowth()
-	s.RecoveryTest = d.recoveryStatus()
-	s.Risks = d.risks.List(d.settings().Retention.AcceptRisks)
-	s.Lifecycle = d.lifecycle.status.Load()
-	s.Host = d.hostStatus()
-	s.StartupError = message(d.background.BrokerReadsError())
-	s.BusyHandlers = d.volume.BusyHandlers()
-	if r := d.server.ReadFailures(); r.Reads > 0 {
+	s.Alerts = h.alerts()
+	s.Disk = diskStatus(h.volume, h.settings.current())
+	s.Disk.Growth = h.history.samples.DiskGrowth()
+	s.RecoveryTest = h.recovery.status()
+	s.Risks = h.risks.list()
+	s.Lifecycle = h.lifecycle.status.Load()
+	s.Host = h.hostStatus()
+	s.StartupError = message(h.background.BrokerReadsError())
+	s.BusyHandlers = h.volume.BusyHandlers()
+	if r := h.server.ReadFailures(); r.Reads > 0 {
 		s.FailedReads = admin.FailedReads{Reads: r.Reads, Since: r.Since, Last: r.Last, File: r.File, Error: message(r.Err)}
 		s.FailedReads.Unavailable = readSeries(r.Unavailable)
 		s.FailedReads.Unreadable = readSeries(r.Unreadable)
 	}
-	if since, err := d.conn.Failing(); err != nil {
+	if since, err := h.conn.Failing(); err != nil {
 		s.Store.Cause = causeOf(err)
 		s.Store.Since = since
-		if !d.conn.HasResponded() {
+		if !h.conn.HasResponded() {
 			s.Store.Since = s.Started
 		}
 	}
 	s.Problems = health.Problems(s, now)
+}
+
+// alerts returns the log lines that need an operator, each in one line and without credentials.
+func (h *healthReporter) alerts() (list []admin.Alert) {
+	for _, a := range alert.Active(h.log) {
+		detail := location.Redact(strings.Join(strings.Fields(a.Detail), " "))
+		list = append(list, admin.Alert{Condition: a.Condition, Message: a.Message, Detail: detail, Since: a.Since})
+	}
+	return list
+}
+
+// hostStatus returns the limits that the host imposes on this daemon.
+func (h *healthReporter) hostStatus() admin.Host {
+	limit := h.memory.watcher.Limit()
+	var fixedDirty int64
+	if h.server.Writeback() && limit.Bytes > 0 && !fs.HasDirtyLimit() {
+		fixedDirty = h.maxDirty
+	}
+	return admin.Host{
+		SysReadOnly: h.sysWasReadOnly || preflight.SysReadOnly(),
+		MemoryLimit: limit.Bytes, MemoryLimitFile: limit.File,
+		MemoryNeeds: memoryNeeds(h.memory.atStart, limit.Bytes, fixedDirty),
+	}
 }
 
 // readSeries converts the file system's counts for the status.
@@ -70,45 +120,24 @@ func readSeries(r *fs.ReadFailures) admin.ReadSeries {
 	return admin.ReadSeries{Reads: r.Reads, Since: r.Since, Last: r.Last, File: r.File, Error: message(r.Err)}
 }
 
-// snapshot returns the values for a metrics scrape. They are derived from the status, so the two
-// always agree.
-func (d *daemon) snapshot() metrics.Snapshot {
-	b := d.background.Status()
-	out := b.Snapshot()
-	s := d.statusOf(&b, false)
-	out.Bytes = s.Bytes
-	out.Version = s.Version
-	out.Reachable = s.Store.Reachable
-	out.ReadFailures = s.FailedReads.Reads
-	out.Disk = metrics.Disk{Size: s.Disk.Size, Used: s.Disk.Used, Full: s.Disk.Full}
-	if s.Backup != nil && s.Backup.State == "on" {
-		out.Backup = &metrics.Backup{AgeSeconds: s.Backup.AgeSeconds, IntervalSeconds: s.Backup.IntervalSeconds}
-	}
-	for _, kind := range health.Kinds() {
-		found := slices.ContainsFunc(s.Problems, func(p admin.Problem) bool { return p.Code == kind.Code })
-		out.Problems = append(out.Problems, metrics.Problem{Code: kind.Code, Severity: string(kind.Severity), Found: found})
-	}
-	return out
-}
-
 // fullBelow is the free space in bytes below which the disk counts as full, even if the volume's
 // reserve does not report a full disk.
 const fullBelow = 1 << 20
 
-// disk returns the usage of the backing disk.
-func (d *daemon) disk() admin.Disk {
-	space, err := reserve.SpaceOf(d.volume.StateDir())
+// diskStatus returns the usage of the backing disk.
+func diskStatus(volume *tier.Volume, c *config.Config) admin.Disk {
+	space, err := reserve.SpaceOf(volume.StateDir())
 	if err != nil {
 		return admin.Disk{Full: true, FullWhy: err.Error()}
 	}
 	used := space.Size - space.Free
 	disk := admin.Disk{
 		Size: used + space.Available, Used: used, Available: space.Available,
-		HighPercent: d.settings().Retention.DiskHighPercent, LowPercent: d.settings().Retention.DiskLowPercent,
+		HighPercent: c.Retention.DiskHighPercent, LowPercent: c.Retention.DiskLowPercent,
 	}
 	switch {
-	case d.volume.Full():
-		disk.Full, disk.FullWhy = true, d.volume.WhyFull().Error()
+	case volume.Full():
+		disk.Full, disk.FullWhy = true, volume.WhyFull().Error()
 	case space.Available < fullBelow:
 		disk.Full, disk.FullWhy = true, unix.ENOSPC.Error()
 	}

@@ -3,11 +3,15 @@ package daemon
 import (
 	"context"
 	"fmt"
+	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/store/keystore"
+	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/upload"
 )
 
 // identityLost is the code of the risk that the keys exist only in this process.
@@ -20,8 +24,20 @@ const (
 	failingCommandInterval  = 30 * time.Second
 )
 
-// watchIdentity checks the identity periodically, until ctx ends.
-func (d *daemon) watchIdentity(ctx context.Context) {
+// keyMonitor checks that the next daemon could load the encryption keys, and reloads and rescues
+// them.
+type keyMonitor struct {
+	settings   *liveSettings
+	ring       *keystore.Ring
+	volume     *tier.Volume
+	background *upload.Background
+	risks      *riskTracker
+	log        *slog.Logger
+	checking   sync.Mutex // serializes the checks of the identity
+}
+
+// run checks the identity periodically, until ctx ends.
+func (m *keyMonitor) run(ctx context.Context) {
 	var checked time.Time
 	var err error
 	for {
@@ -34,28 +50,28 @@ func (d *daemon) watchIdentity(ctx context.Context) {
 		if err != nil {
 			interval = failingCommandInterval
 		}
-		if d.settings().Encryption.IdentityCommand == "" || time.Since(checked) >= interval {
+		if m.settings.current().Encryption.IdentityCommand == "" || time.Since(checked) >= interval {
 			checked = time.Now()
-			err = d.checkIdentity(ctx)
+			err = m.checkIdentity(ctx)
 		}
 	}
 }
 
 // checkIdentity reports a risk, and returns an error, if the next daemon could not load keys that
 // this one has and that the volume needs.
-func (d *daemon) checkIdentity(ctx context.Context) error {
-	d.checkingIdentity.Lock() // an outdated result must not replace a newer one
-	defer d.checkingIdentity.Unlock()
-	err := d.conn.Keys.Verify(ctx)
+func (m *keyMonitor) checkIdentity(ctx context.Context) error {
+	m.checking.Lock() // an outdated result must not replace a newer one
+	defer m.checking.Unlock()
+	err := m.ring.Verify(ctx)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if err == nil || !d.conn.Keys.MustEncrypt() && d.volume.Unread() == 0 && d.background.Status().Encrypted.Segments == 0 {
-		d.clearRisk(identityLost)
+	if err == nil || !m.ring.MustEncrypt() && m.volume.Unread() == 0 && m.background.Status().Encrypted.Segments == 0 {
+		m.risks.clear(identityLost)
 		return nil
 	}
-	at := text.ShellQuote(d.cfg.Mount.Mountpoint)
-	d.reportRisk(admin.Risk{
+	at := text.ShellQuote(m.settings.initial.Mount.Mountpoint)
+	m.risks.report(admin.Risk{
 		Code: identityLost, Detail: err.Error(),
 		Problem: "the encryption key cannot be loaded again, so the encrypted data becomes unreadable when this daemon exits",
 		Fix: fmt.Sprintf("do not unmount or restart; put the identity back and run `tierfs reload %s`, "+
@@ -65,27 +81,27 @@ func (d *daemon) checkIdentity(ctx context.Context) error {
 }
 
 // missingKey returns why encrypted objects are unreadable now or after a restart, or nil.
-func (d *daemon) missingKey(ctx context.Context) error {
-	if err := d.checkIdentity(ctx); err != nil {
+func (m *keyMonitor) missingKey(ctx context.Context) error {
+	if err := m.checkIdentity(ctx); err != nil {
 		return err
 	}
-	return d.conn.Keys.Keyless(ctx)
+	return m.ring.Keyless(ctx)
 }
 
 // RescueKeys implements admin.KeyRescuer.
-func (d *daemon) RescueKeys(ctx context.Context) (admin.RescuedKeys, error) {
-	d.reloading.Lock()
-	defer d.reloading.Unlock()
-	rescued, err := d.conn.Keys.Rescue(ctx)
+func (m *keyMonitor) RescueKeys(ctx context.Context) (admin.RescuedKeys, error) {
+	m.settings.reloading.Lock()
+	defer m.settings.reloading.Unlock()
+	rescued, err := m.ring.Rescue(ctx)
 	if err != nil {
 		return admin.RescuedKeys{}, err
 	}
-	d.conn.Keys.Configure(keystore.Settings(d.settings().Encryption))
-	if err := d.conn.Keys.Refresh(ctx); err != nil {
+	m.ring.Configure(keystore.Settings(m.settings.current().Encryption))
+	if err := m.ring.Refresh(ctx); err != nil {
 		return admin.RescuedKeys{}, err
 	}
-	recipients := d.conn.Keys.Status().Identities
-	d.log.Warn("gave a new identity access to the store keys", "recipients", recipients, "keys", rescued.Keys, "former_writers", rescued.Demoted)
+	recipients := m.ring.Status().Identities
+	m.log.Warn("gave a new identity access to the store keys", "recipients", recipients, "keys", rescued.Keys, "former_writers", rescued.Demoted)
 	result := admin.RescuedKeys{Keys: rescued.Keys, Recipients: recipients, LostWriters: rescued.Lost, FormerWriters: rescued.Demoted}
-	return result, d.checkIdentity(ctx)
+	return result, m.checkIdentity(ctx)
 }

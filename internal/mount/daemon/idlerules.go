@@ -6,50 +6,51 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/tier"
 )
 
 // idleRulesInterval is the time between two checks for rules that have stopped matching.
 const idleRulesInterval = time.Minute
 
-// idleRules returns the topic rules that match no topic, with a warning for each. It returns
+// idle returns the topic rules that match no topic, with a warning for each. It returns
 // nothing until all directories have been scanned.
-func (d *daemon) idleRules() (names, warnings []string) {
-	broker := d.volume.Broker()
-	rules := d.settings().Retention.Topic
-	if broker == nil || len(rules) == 0 || d.volume.Unread() > 0 {
+func (t *topicRules) idle() (names, warnings []string) {
+	broker := t.volume.Broker()
+	rules := t.settings.current().Retention.Topic
+	if broker == nil || len(rules) == 0 || t.volume.Unread() > 0 {
 		return nil, nil
 	}
-	return settings.IdleRules(broker, rules, d.topicNames())
+	return settings.IdleRules(broker, rules, topicNames(t.volume))
 }
 
-// topicNames returns the sorted names of the volume's topics.
-func (d *daemon) topicNames() (topics []string) {
-	for _, p := range d.volume.Partitions() {
+// topicNames returns the sorted names of a volume's topics.
+func topicNames(volume *tier.Volume) (topics []string) {
+	for _, p := range volume.Partitions() {
 		topics = append(topics, p.Name().Topic)
 	}
 	slices.Sort(topics)
 	return slices.Compact(topics)
 }
 
-// logIdleRules logs each rule that has become idle since the last call, and returns all warnings.
-// The caller holds d.reloading.
-func (d *daemon) logIdleRules() []string {
-	names, warnings := d.idleRules()
+// logIdle logs each rule that has become idle since the last call, and returns all warnings.
+// The caller holds t.settings.reloading.
+func (t *topicRules) logIdle() []string {
+	names, warnings := t.idle()
 	for i, name := range names {
-		if !slices.Contains(d.loggedIdle, name) {
-			d.log.Warn("a topic rule has no effect", "problem", warnings[i])
+		if !slices.Contains(t.loggedIdle, name) {
+			t.log.Warn("a topic rule has no effect", "problem", warnings[i])
 		}
 	}
-	d.loggedIdle = names
+	t.loggedIdle = names
 	return warnings
 }
 
-// watchIdleRules logs idle rules after the startup, and as topics are created and deleted.
-func (d *daemon) watchIdleRules(ctx context.Context) {
-	for tick := time.Tick(idleRulesInterval); d.volume.Complete(ctx) == nil; {
-		d.reloading.Lock()
-		d.logIdleRules()
-		d.reloading.Unlock()
+// watchIdle logs idle rules after the startup, and as topics are created and deleted.
+func (t *topicRules) watchIdle(ctx context.Context) {
+	for tick := time.Tick(idleRulesInterval); t.volume.Complete(ctx) == nil; {
+		t.settings.reloading.Lock()
+		t.logIdle()
+		t.settings.reloading.Unlock()
 		select {
 		case <-ctx.Done():
 			return

@@ -39,12 +39,12 @@ func (d *daemon) newKafkaWatcher() *clusterwatch.Watcher {
 	o := clusterwatch.Options{
 		Bootstrap: c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig, Interval: c.Backup.Interval.Std(), Log: d.log,
 		Identity: func() (cluster, directory string) {
-			about := layout.About(func(name string) ([]byte, error) { return durable.ReadFile(d.source.FD, name, 4<<10) })
+			about := layout.About(func(name string) ([]byte, error) { return durable.ReadFile(d.dir.FD, name, 4<<10) })
 			meta := kafkaconf.Properties(about)
 			return meta["cluster.id"], d.volume.Identity().ID + "/" + meta["directory.id"]
 		},
 		LocalTopics: func() []string {
-			return slices.DeleteFunc(d.topicNames(), func(name string) bool { return name == "" || strings.HasPrefix(name, "__") })
+			return slices.DeleteFunc(topicNames(d.volume), func(name string) bool { return name == "" || strings.HasPrefix(name, "__") })
 		},
 	}
 	if c.Backup.Enabled {
@@ -62,13 +62,13 @@ func (d *daemon) newKafkaWatcher() *clusterwatch.Watcher {
 }
 
 // kafkaStatus returns the status of the connection to Kafka, or nil if there is none.
-func (d *daemon) kafkaStatus() *admin.KafkaConnection {
-	if d.kafka == nil {
+func (r *statusReporter) kafkaStatus() *admin.KafkaConnection {
+	if r.kafka == nil {
 		return nil
 	}
-	s := d.kafka.Status()
+	s := r.kafka.Status()
 	return &admin.KafkaConnection{
-		BootstrapServers: d.cfg.Kafka.BootstrapServers, IntervalSeconds: d.cfg.Backup.Interval.Std().Seconds(),
+		BootstrapServers: r.settings.initial.Kafka.BootstrapServers, IntervalSeconds: r.settings.initial.Backup.Interval.Std().Seconds(),
 		Captured: s.Captured, Saved: s.Saved, Topics: int64(s.Topics), Groups: int64(s.Groups),
 		Error: message(s.Err), Cause: string(s.Cause), Since: s.Since,
 	}

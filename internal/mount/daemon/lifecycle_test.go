@@ -13,23 +13,22 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/lifecycle"
 	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/mount/preflight"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 )
 
-// restartedDaemon returns a daemon for dir that has heard from neither the store nor Kafka.
-func restartedDaemon(t *testing.T, dir string) *daemon {
+// restartedMonitor returns a monitor for dir that has heard from neither the store nor Kafka.
+func restartedMonitor(t *testing.T, dir string) *lifecycleMonitor {
 	t.Helper()
 	root, err := os.Open(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { root.Close() })
-	d := &daemon{cfg: &config.Config{}, log: slog.New(slog.DiscardHandler), source: &preflight.Source{}}
-	d.source.FD = int(root.Fd())
-	d.conn = &storeconn.Conn{Lifecycle: &storeconn.Lifecycle{}}
-	d.restoreLifecycle()
-	return d
+	l := &lifecycleMonitor{settings: &liveSettings{initial: &config.Config{}}, root: int(root.Fd()), log: slog.New(slog.DiscardHandler)}
+	l.risks = &riskTracker{log: l.log}
+	l.conn = &storeconn.Conn{Lifecycle: &storeconn.Lifecycle{}}
+	l.restore()
+	return l
 }
 
 func TestLifecycleLossSurvivesRestart(t *testing.T) {
@@ -39,20 +38,20 @@ func TestLifecycleLossSurvivesRestart(t *testing.T) {
 	clicks := lifecycle.Topic{Name: "clicks", Retention: lifecycle.Day, Known: true}
 	_, _, memory := lifecycleFacts{rules: rules, topics: []lifecycle.Topic{orders, clicks}}.judge(time.Now())
 	memory.Read = rules
-	d := restartedDaemon(t, dir)
-	d.saveLifecycle(memory) // fails, and is retried
+	l := restartedMonitor(t, dir)
+	l.save(memory) // fails, and is retried
 	if err := os.Mkdir(filepath.Join(dir, backing.StateDir), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	d.saveLifecycle(memory)
+	l.save(memory)
 
-	d = restartedDaemon(t, dir)
-	if loss, _ := d.risks.Of("orders", nil); !loss {
+	l = restartedMonitor(t, dir)
+	if loss, _ := l.risks.active.Of("orders", nil); !loss {
 		t.Fatal("eviction is allowed before the first check")
 	}
-	recall := d.lifecycle.memory.Recall
-	f := lifecycleFacts{unscanned: &lifecycle.Topic{Retention: d.lifecycle.memory.Retention, Known: true}}
-	f.rules, _ = d.conn.Lifecycle.Rules([]string{"volume"})
+	recall := l.memory.Recall
+	f := lifecycleFacts{unscanned: &lifecycle.Topic{Retention: l.memory.Retention, Known: true}}
+	f.rules, _ = l.conn.Lifecycle.Rules([]string{"volume"})
 	if loss, _, _ := f.judge(time.Now()); loss.Problem == "" || loss.Topics != nil {
 		t.Errorf("during the scan: %+v", loss)
 	}
@@ -63,8 +62,8 @@ func TestLifecycleLossSurvivesRestart(t *testing.T) {
 	orders.Retention = lifecycle.Day
 	f.topics = []lifecycle.Topic{recall(orders)}
 	_, _, memory = f.judge(time.Now())
-	d.saveLifecycle(memory)
-	if restartedDaemon(t, dir).risks.Has(lifecycleLoss) {
+	l.save(memory)
+	if restartedMonitor(t, dir).risks.has(lifecycleLoss) {
 		t.Error("a shorter retention has not ended the loss")
 	}
 }

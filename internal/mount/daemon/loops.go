@@ -5,29 +5,36 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/store/keystore"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
 )
 
 // serve starts the background loops and serves the control socket.
 func (d *daemon) serve() {
-	d.startTime = time.Now()
-	d.conn.Keys.Maintain(keystore.Volume{Root: d.source.FD, Misplaced: d.misplaced})
-	d.restoreLifecycle()
-	d.background = newBackground(d)
+	started := time.Now()
+	d.conn.Keys.Maintain(keystore.Volume{Root: d.dir.FD, Misplaced: d.dir.misplaced})
+	d.risks = &riskTracker{settings: d.settings, keys: d.conn.Keys, log: d.log}
+	d.lifecycle = &lifecycleMonitor{
+		settings: d.settings, root: d.dir.FD, conn: d.conn, volume: d.volume, rules: d.rules, connected: d.kafka != nil,
+		risks: d.risks, log: d.log,
+	}
+	d.lifecycle.restore()
+	d.background = d.newBackground()
 	d.manifests = d.background.Manifests(d.cfg.Housekeeping.ManifestUploadInterval.Std())
-	d.attach = newAttach(d)
+	attach := newAttachCommands(d.settings, d.volume, d.conn, d.uploadStore(), d.log)
 	d.backup = d.newBackup()
+	d.connectAPI(started, attach)
 	if d.table.Paused() {
 		d.background.Pause()
 	}
-	d.metrics.Tier.Collect(d.snapshot)
+	d.metrics.Tier.Collect(d.api.statusReporter.snapshot)
 	if d.takeover {
 		d.metrics.Fuse.Takeovers(d.table.Takeovers())
 	}
 	d.admin.Serve()
-	d.onClose(d.runBackground())
+	d.closers.push(d.runBackground())
 }
 
 // runBackground starts the loops that use the store. The returned function stops them and waits for
@@ -41,23 +48,21 @@ func (d *daemon) runBackground() (stop func() error) {
 	if d.backup != nil {
 		running.Go(func() { d.backup.Run(ctx) })
 	}
-	running.Go(func() { d.source.WatchNestedLogs(ctx, d.cfg, d.log) })
-	running.Go(func() { d.attach.Run(ctx) })
-	running.Go(func() { d.recordHistory(ctx) })
+	running.Go(func() { d.dir.WatchNestedLogs(ctx, d.cfg, d.log) })
+	running.Go(func() { d.api.attachCommands.dirs.Run(ctx) })
+	running.Go(func() { d.api.historyRecorder.run(ctx) })
 	running.Go(func() { d.conn.Keys.Run(ctx) })
-	running.Go(func() { d.watchIdentity(ctx) })
-	running.Go(func() { d.testRecovery(ctx) })
+	running.Go(func() { d.api.keyMonitor.run(ctx) })
+	running.Go(func() { d.recovery.run(ctx) })
 	running.Go(func() { d.conn.Recheck(ctx) })
-	running.Go(func() { d.watchLifecycle(ctx) })
-	running.Go(func() { d.followMemoryLimit(ctx) })
-	running.Go(func() {
-		tuneCollector(ctx, time.Tick(gcTuneInterval), func() bool { return isLowMemory(d.limits.Limit().Bytes) })
-	})
+	running.Go(func() { d.lifecycle.run(ctx) })
+	running.Go(func() { d.memory.follow(ctx) })
+	running.Go(func() { tuneCollector(ctx, time.Tick(gcTuneInterval), d.memory.isLow) })
 	if d.kafka != nil {
 		running.Go(func() { d.kafka.Run(ctx) })
-		running.Go(func() { d.followTopicSettings(ctx) })
+		running.Go(func() { d.topics.followKafka(ctx, d.kafka) })
 	}
-	if d.source.Known {
+	if d.dir.Known {
 		running.Go(func() { d.conn.ProbeUntilReachable(ctx) })
 	}
 	return func() error {
@@ -68,7 +73,7 @@ func (d *daemon) runBackground() (stop func() error) {
 }
 
 // newBackground configures the background loops from the settings.
-func newBackground(d *daemon) *upload.Background {
+func (d *daemon) newBackground() *upload.Background {
 	c := d.cfg
 	return upload.New(upload.Options{
 		Volume:            d.volume,
@@ -83,9 +88,9 @@ func newBackground(d *daemon) *upload.Background {
 		SegmentTimeout:    c.Upload.SegmentTimeout.Std(),
 		Bandwidth:         int64(c.Upload.Bandwidth),
 		Retention: upload.Retention{
-			For:          d.rule,
+			For:          d.settings.retention,
 			ForPartition: d.partitionRule,
-			Risk:         d.riskOf,
+			Risk:         d.risks.reason,
 			DiskHigh:     c.Retention.DiskHighPercent,
 			DiskLow:      c.Retention.DiskLowPercent,
 		},
@@ -96,5 +101,10 @@ func newBackground(d *daemon) *upload.Background {
 	})
 }
 
-// rule returns the retention of a topic from the settings.
-func (d *daemon) rule(topic string) upload.Rule { return settings.Retention(d.settings(), topic) }
+// partitionRule adjusts the retention of a partition to the topic settings from Kafka.
+func (d *daemon) partitionRule(p *tier.Partition, rule upload.Rule) (adjusted upload.Rule, known bool) {
+	if broker := d.volume.Broker(); d.kafka == nil || broker == nil || broker.Kind() != layout.Kafka {
+		return rule, true
+	}
+	return d.rules.Retention(p.Name().Topic, p.TopicID(), rule)
+}

@@ -60,32 +60,43 @@ func fetchSizes(chunk, limit int64) (chunkSize, buffers int64) {
 	return chunk, limited(maxFetchMemory, limit/fetchDivisor)
 }
 
-// findMemoryLimit finds the memory limit of this process, and fails if that is too low for a mount.
-func (d *daemon) findMemoryLimit() (err error) {
-	d.limits, err = cgroup.NewWatcher()
-	if err != nil {
-		d.log.Warn("cannot read the memory limit of this process; with a low limit, writes may hang", "err", err)
-	}
-	d.memory = d.limits.Limit()
-	d.limitChanged = make(chan struct{}, 1)
-	if limit := d.memory.Bytes; limit > 0 && limit < minMemory && !d.takeover {
-		return fmt.Errorf("the memory limit of %s in %s is too low: tierfs needs %s, plus "+
-			"the broker's memory if the broker shares the limit; raise the limit",
-			human.Size(limit), d.memory.File, human.Size(minMemory))
-	}
-	limitHeap(d.memory.Bytes)
-	return nil
+// memoryLimit tracks the memory limit of this process.
+type memoryLimit struct {
+	atStart int64 // in bytes, or 0 without a limit; sizes the cache's buffers
+	watcher *cgroup.Watcher
+	changed chan struct{} // notifies the FUSE server of a new limit
+	log     *slog.Logger
 }
 
-// followMemoryLimit adapts the cap on dirty pages and the heap to each new limit until ctx ends.
-func (d *daemon) followMemoryLimit(ctx context.Context) {
-	d.limits.Run(ctx, func(limit cgroup.MemoryLimit) {
+// findMemoryLimit finds the memory limit of this process, and fails if that is too low for a new
+// mount.
+func findMemoryLimit(takeover bool, log *slog.Logger) (*memoryLimit, error) {
+	watcher, err := cgroup.NewWatcher()
+	if err != nil {
+		log.Warn("cannot read the memory limit of this process; with a low limit, writes may hang", "err", err)
+	}
+	limit := watcher.Limit()
+	if limit.Bytes > 0 && limit.Bytes < minMemory && !takeover {
+		return nil, fmt.Errorf("the memory limit of %s in %s is too low: tierfs needs %s, plus "+
+			"the broker's memory if the broker shares the limit; raise the limit",
+			human.Size(limit.Bytes), limit.File, human.Size(minMemory))
+	}
+	limitHeap(limit.Bytes)
+	return &memoryLimit{atStart: limit.Bytes, watcher: watcher, changed: make(chan struct{}, 1), log: log}, nil
+}
+
+// isLow reports whether the current limit is below lowMemory.
+func (m *memoryLimit) isLow() bool { return isLowMemory(m.watcher.Limit().Bytes) }
+
+// follow adapts the cap on dirty pages and the heap to each new limit until ctx ends.
+func (m *memoryLimit) follow(ctx context.Context) {
+	m.watcher.Run(ctx, func(limit cgroup.MemoryLimit) {
 		select {
-		case d.limitChanged <- struct{}{}:
+		case m.changed <- struct{}{}:
 		default: // the server has not handled the previous change yet
 		}
 		limitHeap(limit.Bytes)
-		d.log.Info("the memory limit has changed", "bytes", limit.Bytes, "file", limit.File)
+		m.log.Info("the memory limit has changed", "bytes", limit.Bytes, "file", limit.File)
 	})
 }
 

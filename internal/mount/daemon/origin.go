@@ -46,10 +46,10 @@ func (o settingsOrigin) memfd() (*os.File, error) {
 }
 
 // origin returns where the settings of this mount come from.
-func (d *daemon) origin() (o settingsOrigin, err error) {
-	fd, ok := d.keeper.Take(keptOrigin)
+func (r *reloader) origin() (o settingsOrigin, err error) {
+	fd, ok := r.keeper.Take(keptOrigin)
 	if !ok {
-		return originFromSupervisor(d.keeper, d.options.ParseMountArgs)
+		return originFromSupervisor(r.keeper, r.options.ParseMountArgs)
 	}
 	f := os.NewFile(uintptr(fd), keptOrigin)
 	defer f.Close()

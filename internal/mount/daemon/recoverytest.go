@@ -7,17 +7,20 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/recovery/check"
 	"github.com/tierfs/tierfs/internal/store/keystore"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/upload"
 )
 
 // recoveryFails is the code of the risk that the recovery test fails.
@@ -39,18 +42,25 @@ var (
 	errNoSamples = errors.New("the manifests in the store list no segment yet")
 )
 
-// recoveryTester runs the recovery test. Only its own goroutine uses it.
+// recoveryTester tests that the recovery commands could read the volume's data.
 type recoveryTester struct {
-	d      *daemon
+	settings  *liveSettings
+	conn      *storeconn.Conn
+	volume    *tier.Volume
+	manifests *upload.Manifests
+	risks     *riskTracker
+
+	last atomic.Pointer[admin.RecoveryTest] // nil before the first test
+
+	// Only the goroutine of run uses these fields.
 	next   int  // the position of the next partition to sample, modulo their number
 	failed bool // the last test with a result has failed
 }
 
-// testRecovery tests periodically that the recovery commands could read the volume's data, until
-// ctx ends.
-func (d *daemon) testRecovery(ctx context.Context) {
-	interval := d.cfg.Housekeeping.RecoveryTestInterval.Std()
-	t := recoveryTester{d: d, next: rand.IntN(1 << 20)} // so that restarts do not favor some partitions
+// run repeats the test until ctx ends.
+func (t *recoveryTester) run(ctx context.Context) {
+	interval := t.settings.initial.Housekeeping.RecoveryTestInterval.Std()
+	t.next = rand.IntN(1 << 20) // so that restarts do not favor some partitions
 	for delay := firstRecoveryTest; ; {
 		select {
 		case <-ctx.Done():
@@ -58,7 +68,7 @@ func (d *daemon) testRecovery(ctx context.Context) {
 		case <-time.After(min(delay, interval)):
 		}
 		samples, next := t.samples()
-		read, err := t.run(ctx, samples)
+		read, err := t.testOnce(ctx, samples)
 		if ctx.Err() != nil {
 			return
 		}
@@ -80,9 +90,9 @@ func (t *recoveryTester) record(read int, err error) (done bool) {
 	case errors.Is(err, errPostponed):
 	case err == nil, errors.Is(err, errNoSamples):
 		t.failed, done = false, err == nil
-		t.d.clearRisk(recoveryFails)
+		t.risks.clear(recoveryFails)
 	case errors.Is(err, check.ErrNotChecked): // a reported failure stands
-		t.failed = t.d.risks.Has(recoveryFails)
+		t.failed = t.risks.has(recoveryFails)
 		done = true
 		result.Why = strings.Replace(result.Why, check.ErrNotChecked.Error()+": ", "", 1)
 	case !t.failed: // the broker may have deleted a sample during the test
@@ -90,10 +100,10 @@ func (t *recoveryTester) record(read int, err error) (done bool) {
 		result.Why = "repeating after an error: " + result.Why
 	default:
 		result.State = "failed"
-		t.d.reportRisk(admin.Risk{
+		t.risks.report(admin.Risk{
 			Code: recoveryFails, Detail: result.Why,
 			Problem: "a test could not read this volume's data from the store as `tierfs restore`, `attach` and `cat` would",
-			Fix: "`tierfs probe` with the settings of this mount tests the store, and `tierfs check " + text.ShellQuote(t.d.cfg.Mount.Mountpoint) +
+			Fix: "`tierfs probe` with the settings of this mount tests the store, and `tierfs check " + text.ShellQuote(t.settings.initial.Mount.Mountpoint) +
 				"` finds missing objects; tierfs repeats the test every minute",
 		})
 	}
@@ -101,26 +111,26 @@ func (t *recoveryTester) record(read int, err error) (done bool) {
 		result.State = "passed"
 		result.Partitions = read
 	}
-	t.d.recoveryTest.Store(&result)
+	t.last.Store(&result)
 	return done
 }
 
-// run runs one test, with keys that it loads from the identity and the store alone.
-func (t *recoveryTester) run(ctx context.Context, samples []check.Sample) (read int, err error) {
-	d, c := t.d, t.d.settings()
+// testOnce runs one test, with keys that it loads from the identity and the store alone.
+func (t *recoveryTester) testOnce(ctx context.Context, samples []check.Sample) (read int, err error) {
+	c := t.settings.current()
 	switch {
-	case d.volume.Owner() != nil:
+	case t.volume.Owner() != nil:
 		return 0, fmt.Errorf("%w until this mount owns the volume", errPostponed)
-	case d.conn.Keys.Status().Problem != nil, d.risks.Has(identityLost):
+	case t.conn.Keys.Status().Problem != nil, t.risks.has(identityLost):
 		return 0, fmt.Errorf("%w until the encryption key is fixed", errPostponed)
 	case len(samples) == 0:
 		return 0, errNoSamples
 	}
-	store, ring := d.conn.ForRecovery(c)
+	store, ring := t.conn.ForRecovery(c)
 	defer ring.Close()
 	test := check.Recovery{
-		Store: store, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c), Volume: d.volume.Identity().Name,
-		Format: d.volume.Broker().Format(), Samples: samples,
+		Store: store, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c), Volume: t.volume.Identity().Name,
+		Format: t.volume.Broker().Format(), Samples: samples,
 	}
 	limited, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
@@ -138,10 +148,10 @@ func (t *recoveryTester) run(ctx context.Context, samples []check.Sample) (read 
 
 // loadKeys loads each key of the mount into ring, because the samples may not need the older keys.
 func (t *recoveryTester) loadKeys(ctx context.Context, ring *keystore.Ring) error {
-	if !keystore.Settings(t.d.settings().Encryption).HasIdentity() {
+	if !keystore.Settings(t.settings.current().Encryption).HasIdentity() {
 		return nil
 	}
-	for _, key := range t.d.conn.Keys.Loaded() {
+	for _, key := range t.conn.Keys.Loaded() {
 		if _, err := ring.Lookup(ctx, key.Name()); err != nil {
 			return err
 		}
@@ -151,14 +161,14 @@ func (t *recoveryTester) loadKeys(ctx context.Context, ring *keystore.Ring) erro
 
 // samples returns a segment from each of the next partitions, and the position after them.
 func (t *recoveryTester) samples() (samples []check.Sample, next int) {
-	partitions := t.d.volume.Partitions()
+	partitions := t.volume.Partitions()
 	for next = t.next; next < t.next+len(partitions) && len(samples) < recoverySamples; next++ {
 		p := partitions[next%len(partitions)]
-		listed, _ := t.d.manifests.Listed(p)
+		listed, _ := t.manifests.Listed(p)
 		if listed == 0 || p.Reason() != "" {
 			continue
 		}
-		if sample, ok := sampleOf(p, listed, t.d.volume.Broker().Format()); ok {
+		if sample, ok := sampleOf(p, listed, t.volume.Broker().Format()); ok {
 			samples = append(samples, sample)
 		}
 	}
@@ -185,9 +195,9 @@ func sampleOf(p *tier.Partition, listed uint64, format segment.Format) (sample c
 	return sample, ok
 }
 
-// recoveryStatus returns the result of the last recovery test.
-func (d *daemon) recoveryStatus() *admin.RecoveryTest {
-	if result := d.recoveryTest.Load(); result != nil {
+// status returns the result of the last recovery test.
+func (t *recoveryTester) status() *admin.RecoveryTest {
+	if result := t.last.Load(); result != nil {
 		return result
 	}
 	return &admin.RecoveryTest{State: "not_checked", Why: "the first test runs two minutes after the daemon's start"}

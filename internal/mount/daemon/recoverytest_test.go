@@ -10,8 +10,9 @@ import (
 )
 
 func TestInconclusiveRecoveryTestKeepsRisk(t *testing.T) {
-	d := &daemon{cfg: &config.Config{}, log: slog.New(slog.DiscardHandler)}
-	tester, failure := recoveryTester{d: d}, errors.New("an object is missing")
+	risks := &riskTracker{log: slog.New(slog.DiscardHandler)}
+	tester := recoveryTester{settings: &liveSettings{initial: &config.Config{}}, risks: risks}
+	failure := errors.New("an object is missing")
 	for i, step := range []struct {
 		result error
 		risk   bool
@@ -21,7 +22,7 @@ func TestInconclusiveRecoveryTestKeepsRisk(t *testing.T) {
 		{failure, false}, {failure, true}, {errNoSamples, false},
 	} {
 		tester.record(0, step.result)
-		if d.risks.Has(recoveryFails) != step.risk {
+		if risks.has(recoveryFails) != step.risk {
 			t.Errorf("step %d (%v): want the risk: %t", i, step.result, step.risk)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // Rehydrate implements admin.Rehydrater.
-func (d *daemon) Rehydrate(ctx context.Context, what admin.RehydrateRequest, progress func(admin.Progress)) (admin.RehydrateResult, error) {
+func (c *volumeCommands) Rehydrate(ctx context.Context, what admin.RehydrateRequest, progress func(admin.Progress)) (admin.RehydrateResult, error) {
 	o := upload.BringBackOptions{
 		Off: what.Off, Bandwidth: what.Bandwidth,
 		Progress: func(done, total int64) { progress(admin.Progress{Done: done, Total: total}) },
@@ -24,7 +24,7 @@ func (d *daemon) Rehydrate(ctx context.Context, what admin.RehydrateRequest, pro
 	if what.Topic != "" && !(what.Off && what.Topic == "*") {
 		o.Topics = func(topic string) bool { return config.Match(what.Topic, topic) }
 	}
-	r, err := d.background.BringBack(ctx, o)
+	r, err := c.background.BringBack(ctx, o)
 	result := admin.RehydrateResult{
 		Segments: r.Back.Segments, Bytes: r.Back.Bytes, Partitions: r.Partitions, Deleted: r.GivenUp.Segments, Stayed: []admin.Stayed{},
 		AllTopics: what.Off && o.Topics == nil,
@@ -35,10 +35,10 @@ func (d *daemon) Rehydrate(ctx context.Context, what admin.RehydrateRequest, pro
 	var noSpace *upload.NoRoomError
 	switch {
 	case errors.Is(err, upload.ErrNoTopic):
-		err = settings.NoTopicError(d.cfg.Mount.Mountpoint, what.Topic, d.topicNames())
+		err = settings.NoTopicError(c.settings.initial.Mount.Mountpoint, what.Topic, topicNames(c.volume))
 	case errors.As(err, &noSpace) && r.Back.Segments == 0:
 		err = fmt.Errorf("%s: not enough free space: rehydrating %s needs %s, but only %s is free until the disk is %d %% full; nothing was changed. Free some space, or choose fewer topics with --topic",
-			d.cfg.Mount.Source, human.Quantity(int64(noSpace.Segments), "segment"), human.Size(noSpace.Need), human.Size(noSpace.Room), noSpace.Percent)
+			c.settings.initial.Mount.Source, human.Quantity(int64(noSpace.Segments), "segment"), human.Size(noSpace.Need), human.Size(noSpace.Room), noSpace.Percent)
 	case err != nil:
 		err = fmt.Errorf("%w; rehydrated %s so far; run the command again to continue", err, human.Segments(r.Back.Segments, r.Back.Bytes))
 	}

@@ -24,9 +24,9 @@ import (
 // maxStarts is how many daemons in a row may die before they complete a takeover.
 const maxStarts = 5
 
-// resume serves the mount whose descriptors systemd keeps. givenUp is true if no daemon can take
+// resume serves the mount whose descriptors systemd keeps. aborted is true if no daemon can take
 // over the mount, and resume has aborted it.
-func (p *process) resume(ctx context.Context, keeper *holder.Keeper, log *slog.Logger) (givenUp bool, err error) {
+func (p *process) resume(ctx context.Context, keeper *holder.Keeper, log *slog.Logger) (aborted bool, err error) {
 	starts, err := countStart(keeper)
 	switch {
 	case err != nil:
@@ -101,9 +101,5 @@ func abortMount(keeper *holder.Keeper, why error, log *slog.Logger) error {
 			return fmt.Errorf("force the unmount of %s: %w", m.Point, err)
 		}
 	}
-	var errs []error
-	for _, name := range keeper.Names() {
-		errs = append(errs, keeper.Drop(name))
-	}
-	return errors.Join(errs...)
+	return dropKept(keeper)
 }

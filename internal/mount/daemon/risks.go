@@ -1,30 +1,50 @@
 package daemon
 
 import (
+	"log/slog"
+
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/internal/store/keystore"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
 )
 
-// reportRisk restricts eviction and shows a problem, until clearRisk is called with the same code.
-func (d *daemon) reportRisk(risk admin.Risk) {
-	if d.risks.Report(risk) {
-		d.log.Warn("the data in the store is at risk; see `tierfs status`", "code", risk.Code, "problem", risk.Problem, "details", risk.Detail)
+// riskTracker has the current risks to the data in the store. It is safe for concurrent use.
+type riskTracker struct {
+	settings *liveSettings
+	keys     *keystore.Ring
+	log      *slog.Logger
+	active   health.Risks
+}
+
+// report restricts eviction and shows a problem, until clear is called with the same code.
+func (t *riskTracker) report(risk admin.Risk) {
+	if t.active.Report(risk) {
+		t.log.Warn("the data in the store is at risk; see `tierfs status`", "code", risk.Code, "problem", risk.Problem, "details", risk.Detail)
 	}
 }
 
-// clearRisk ends a risk, if it was reported.
-func (d *daemon) clearRisk(code string) {
-	if d.risks.Clear(code) {
-		d.log.Info("a risk to the data in the store has ended", "code", code)
+// clear ends a risk, if it was reported.
+func (t *riskTracker) clear(code string) {
+	if t.active.Clear(code) {
+		t.log.Info("a risk to the data in the store has ended", "code", code)
 	}
 }
 
-// riskOf implements upload.Retention.Risk.
-func (d *daemon) riskOf(topic string) layout.Reason {
-	switch loss, doubt := d.risks.Of(topic, d.settings().Retention.AcceptRisks); {
-	case loss && d.conn.Keys.Status().Problem != nil: // the more specific reason, which scripts know
+// has reports whether a risk is in effect.
+func (t *riskTracker) has(code string) bool { return t.active.Has(code) }
+
+// list returns the risks, and marks those that the operator has accepted.
+func (t *riskTracker) list() []admin.Risk {
+	return t.active.List(t.settings.current().Retention.AcceptRisks)
+}
+
+// reason implements upload.Retention.Risk.
+func (t *riskTracker) reason(topic string) layout.Reason {
+	switch loss, doubt := t.active.Of(topic, t.settings.current().Retention.AcceptRisks); {
+	case loss && t.keys.Status().Problem != nil: // the more specific reason, which scripts know
 		return tier.ReasonKey
 	case loss:
 		return upload.ReasonAtRisk

@@ -97,7 +97,7 @@ func Mount(ctx context.Context, in config.Input, o Options) (err error) {
 	}
 	defer func() { err = errors.Join(err, keeper.Close()) }()
 	if keeper.Has(keptFuse) { // the mount exists: paths lead into it, so the settings are not resolved again
-		if givenUp, err := p.resume(ctx, keeper, log); !givenUp || err != nil {
+		if aborted, err := p.resume(ctx, keeper, log); !aborted || err != nil {
 			return err
 		}
 	}

@@ -19,12 +19,12 @@ import (
 const MaxSeeded = 1000
 
 // Plant implements admin.Planter.
-func (d *daemon) Plant(ctx context.Context, what admin.PlantRequest, progress func(admin.Progress)) (admin.PlantResult, error) {
+func (c *volumeCommands) Plant(ctx context.Context, what admin.PlantRequest, progress func(admin.Progress)) (admin.PlantResult, error) {
 	result := admin.PlantResult{Partitions: []admin.Planted{}}
-	if err := d.volume.CanPlant(ctx); err != nil {
-		return result, fmt.Errorf("%s: %w", d.cfg.Mount.Mountpoint, err)
+	if err := c.volume.CanPlant(ctx); err != nil {
+		return result, fmt.Errorf("%s: %w", c.settings.initial.Mount.Mountpoint, err)
 	}
-	found, present, err := d.findReplicas(ctx, what)
+	found, present, err := c.findReplicas(ctx, what)
 	if err != nil {
 		return result, err
 	}
@@ -36,7 +36,7 @@ func (d *daemon) Plant(ctx context.Context, what admin.PlantRequest, progress fu
 	}
 	for _, f := range found {
 		if f.Refused == "" && !what.DryRun {
-			if err := f.Seed(ctx, d.volume, func() { done.Add(1) }); ctx.Err() != nil {
+			if err := f.Seed(ctx, c.volume, func() { done.Add(1) }); ctx.Err() != nil {
 				return result, ctx.Err()
 			} else if what.Topic != "" && errors.Is(err, seed.ErrExists) {
 				// the broker has created it meanwhile
@@ -60,8 +60,8 @@ func (d *daemon) Plant(ctx context.Context, what admin.PlantRequest, progress fu
 
 // findReplicas searches the store for the partitions of a request. present lists the partitions
 // that match the request's pattern but already exist on the broker.
-func (d *daemon) findReplicas(ctx context.Context, what admin.PlantRequest) (found []replica.Found, present []string, err error) {
-	o := replica.Options{Volume: d.volume, Store: d.conn.Checks, Prefix: d.cfg.Store.Prefix, SharePrefix: settings.Sharing(d.cfg).Prefix, TopicIDs: what.TopicIDs}
+func (c *volumeCommands) findReplicas(ctx context.Context, what admin.PlantRequest) (found []replica.Found, present []string, err error) {
+	o := replica.Options{Volume: c.volume, Store: c.store, Prefix: c.settings.initial.Store.Prefix, SharePrefix: settings.Sharing(c.settings.initial).Prefix, TopicIDs: what.TopicIDs}
 	if what.Topic == "" {
 		found, err = replica.Find(ctx, o, what.Partitions)
 		return found, nil, err

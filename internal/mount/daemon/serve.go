@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/mount/background"
 	"github.com/tierfs/tierfs/internal/mount/logging"
+	"github.com/tierfs/tierfs/tier"
 )
 
 // gcPercent is the default of GOGC. It is low because each cold read needs a buffer of up to 1 MiB,
@@ -92,7 +93,7 @@ func (p *process) serve(ctx context.Context, keeper *holder.Keeper, c *config.Co
 func (d *daemon) wait(ctx context.Context, signals, hangups <-chan os.Signal) error {
 	beating := make(chan struct{})
 	var beats sync.WaitGroup // also tracks reloads on SIGHUP
-	beats.Go(func() { d.sendHeartbeats(beating) })
+	beats.Go(func() { d.supervisor.sendHeartbeats(beating, d.server.Alive) })
 	defer beats.Wait()
 	defer close(beating)
 	lost, done := d.keeper.Lost(), ctx.Done()
@@ -102,14 +103,14 @@ func (d *daemon) wait(ctx context.Context, signals, hangups <-chan os.Signal) er
 		lost = none
 	}
 	var again, unmount <-chan time.Time
-	stop := stopRequest{d: d}
+	stop := stopRequest{unmount: d.api.Unmount, log: d.log}
 	stopWatching := d.watch()
 	for {
 		select {
 		case <-signals:
 			unmount = stop.try()
 		case <-hangups:
-			beats.Go(d.hangup)
+			beats.Go(d.api.reloader.hangup)
 		case <-unmount:
 			unmount = stop.try()
 		case <-done:
@@ -117,13 +118,13 @@ func (d *daemon) wait(ctx context.Context, signals, hangups <-chan os.Signal) er
 			done = nil
 		case <-lost:
 			d.log.Warn("the supervisor has died; starting a new one")
-			again = d.replaceSupervisor()
+			again = d.supervisor.replace()
 			lost = d.keeper.Lost()
 		case <-again:
-			again = d.replaceSupervisor()
+			again = d.supervisor.replace()
 			lost = d.keeper.Lost()
-		case u := <-d.upgrades:
-			u.failed <- d.execute(u)
+		case u := <-d.api.upgrader.requests:
+			u.failed <- d.api.upgrader.execute(u)
 		case <-d.server.Failed():
 			stopWatching()
 			return d.end()
@@ -149,31 +150,27 @@ func (d *daemon) reportStarted() {
 		d.log.Warn("tierfs will not notice if systemd closes its file descriptor store", "err", err)
 	}
 	// systemd's watchdog keeps running during an upgrade, and the next heartbeat could be too late.
-	d.notifySupervisor("a heartbeat", d.keeper.Beat)
-	d.notifySupervisor("ready", d.keeper.Ready)
+	d.supervisor.notify("a heartbeat", d.keeper.Beat)
+	d.supervisor.notify("ready", d.keeper.Ready)
 	if err := resetStarts(d.keeper); err != nil {
 		d.log.Warn("cannot reset the count of failed daemon startups", "err", err)
 	}
 	d.log.Info(word, args...)
 }
 
-// sendHeartbeats sends heartbeats to the supervisor until quit is closed. It takes the locks of the
-// in-memory tables before each heartbeat, so a deadlock stops the heartbeats but a hung store or
-// disk does not.
-func (d *daemon) sendHeartbeats(quit <-chan struct{}) {
-	for {
-		every := d.keeper.BeatEvery() // a new supervisor may use another interval
-		if every <= 0 {
-			every = supervisorBackoff
-		}
-		select {
-		case <-quit:
-			return
-		case <-time.After(every):
-		}
-		d.server.Alive()
-		d.notifySupervisor("a heartbeat", d.keeper.Beat)
+// ready returns nil if the mount serves reads and is allowed to tier. A store that is unreachable,
+// or has not confirmed the owner yet, does not make the mount unready, because the broker can still
+// serve its clients.
+func (d *daemon) ready() error {
+	select {
+	case <-d.server.Done():
+		return errors.New("unmounted")
+	default:
 	}
+	if err := d.volume.Owner(); errors.Is(err, tier.ErrNotOwner) {
+		return fmt.Errorf("uploads, evictions and deletions are suspended: %w; `tierfs status` shows the fix", err)
+	}
+	return nil
 }
 
 // alive acquires and releases the volume's locks, so it blocks if they are deadlocked.
@@ -182,72 +179,4 @@ func (d *daemon) alive() {
 	if d.step != nil {
 		d.step("alive")
 	}
-}
-
-func (d *daemon) notifySupervisor(what string, send func() error) {
-	if err := send(); err != nil {
-		d.log.Warn("cannot notify the supervisor", "what", what, "err", err)
-	}
-}
-
-// supervisorBackoff is how long a daemon without a supervisor waits before it retries.
-const supervisorBackoff = 5 * time.Second
-
-// replaceSupervisor starts a new supervisor after the old one has died. If that fails, the daemon
-// continues to serve, but the mount would not survive its death. The returned channel then fires
-// when it is time to retry.
-func (d *daemon) replaceSupervisor() (again <-chan time.Time) {
-	err := d.keeper.Adopt([]string{os.Args[0], "holder"}, d.options.Environ)
-	switch {
-	case err == nil:
-		d.log.Info("started a new supervisor", "pid", d.keeper.PID())
-	case !errors.Is(err, holder.ErrStopping):
-		d.log.Error("there is no supervisor: if this process dies, the mount fails", "err", err)
-		return time.After(supervisorBackoff)
-	}
-	return nil
-}
-
-// end closes all components after the unmount. If the server has failed and the mount still exists,
-// end returns the error and changes nothing, as a crash would, and the supervisor starts the next
-// daemon.
-func (d *daemon) end() error {
-	if err := d.server.Err(); err != nil {
-		return err
-	}
-	d.notifySupervisor("stopping", d.keeper.Stopping)
-	d.ended = true
-	stopped := d.closeLast() // stops the background loops, which must no longer use the volume
-	d.decommission()
-	if err := errors.Join(stopped, d.close(), d.stillMounted(), d.dropKept()); err != nil {
-		return err
-	}
-	d.log.Info("unmounted", "mountpoint", d.cfg.Mount.Mountpoint)
-	return nil
-}
-
-// closeLast closes the component that was opened last.
-func (d *daemon) closeLast() error {
-	last := len(d.closers) - 1
-	f := d.closers[last]
-	d.closers = d.closers[:last]
-	return f()
-}
-
-// dropKept removes all descriptors from the supervisor.
-func (d *daemon) dropKept() error {
-	var errs []error
-	for _, name := range d.keeper.Names() {
-		errs = append(errs, d.keeper.Drop(name))
-	}
-	return errors.Join(errs...)
-}
-
-// inherit returns the named descriptor that the supervisor has kept. It fails if there is none.
-func inherit(keeper *holder.Keeper, name string) (int, error) {
-	fd, ok := keeper.Take(name)
-	if !ok {
-		return -1, fmt.Errorf("the previous daemon did not hand over %q; unmount, and mount again", name)
-	}
-	return fd, nil
 }

@@ -3,42 +3,99 @@ package daemon
 import (
 	"cmp"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/archive/silent"
+	"github.com/tierfs/tierfs/internal/base/session"
+	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
+	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/recovery/backup"
+	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
 )
 
+// statusReporter combines the state of all components into the status and the metrics.
+type statusReporter struct {
+	version  string
+	settings *liveSettings
+	root     int // the backing directory
+	writes   writeMode
+
+	keeper     *holder.Keeper
+	table      *session.Table
+	metrics    *metrics.Metrics
+	conn       *storeconn.Conn
+	cache      *chunkcache.Cache
+	volume     *tier.Volume
+	background *upload.Background
+	backup     *backup.Backup        // may be nil
+	kafka      *clusterwatch.Watcher // may be nil
+
+	compressor *compressor
+	keys       *keyMonitor
+	topics     *topicRules
+	reloader   *reloader
+	history    *historyRecorder
+	health     *healthReporter
+}
+
 // Status implements admin.Daemon.
-func (d *daemon) Status(topics bool) admin.Status {
-	b := d.background.Status()
-	return d.statusOf(&b, topics)
+func (r *statusReporter) Status(topics bool) admin.Status {
+	b := r.background.Status()
+	return r.statusOf(&b, topics)
+}
+
+// snapshot returns the values for a metrics scrape. They are derived from the status, so the two
+// always agree.
+func (r *statusReporter) snapshot() metrics.Snapshot {
+	b := r.background.Status()
+	out := b.Snapshot()
+	s := r.statusOf(&b, false)
+	out.Bytes = s.Bytes
+	out.Version = s.Version
+	out.Reachable = s.Store.Reachable
+	out.ReadFailures = s.FailedReads.Reads
+	out.Disk = metrics.Disk{Size: s.Disk.Size, Used: s.Disk.Used, Full: s.Disk.Full}
+	if s.Backup != nil && s.Backup.State == "on" {
+		out.Backup = &metrics.Backup{AgeSeconds: s.Backup.AgeSeconds, IntervalSeconds: s.Backup.IntervalSeconds}
+	}
+	for _, kind := range health.Kinds() {
+		found := slices.ContainsFunc(s.Problems, func(p admin.Problem) bool { return p.Code == kind.Code })
+		out.Problems = append(out.Problems, metrics.Problem{Code: kind.Code, Severity: string(kind.Severity), Found: found})
+	}
+	return out
 }
 
 // statusOf combines the status of the background loops with that of the other components.
-func (d *daemon) statusOf(b *upload.Status, topics bool) admin.Status {
-	c := d.cache.Stats()
-	id := d.volume.Identity()
-	unreachable := d.conn.Reachable()
+func (r *statusReporter) statusOf(b *upload.Status, topics bool) admin.Status {
+	c := r.cache.Stats()
+	id := r.volume.Identity()
+	unreachable := r.conn.Reachable()
 	s := admin.Status{
 		PID:                 os.Getpid(),
 		Binary:              executable(),
-		Holder:              admin.Holder{Kind: string(d.keeper.Kind()), PID: d.keeper.PID()},
-		Writes:              d.writes.mode,
-		WritesWhy:           d.writes.why,
-		Takeovers:           d.table.Takeovers(),
-		Version:             d.options.Version,
-		Source:              d.cfg.Mount.Source,
-		Mountpoint:          d.cfg.Mount.Mountpoint,
+		Holder:              admin.Holder{Kind: string(r.keeper.Kind()), PID: r.keeper.PID()},
+		Writes:              r.writes.mode,
+		WritesWhy:           r.writes.why,
+		Takeovers:           r.table.Takeovers(),
+		Version:             r.version,
+		Source:              r.settings.initial.Mount.Source,
+		Mountpoint:          r.settings.initial.Mount.Mountpoint,
 		Volume:              id.ID,
 		VolumeName:          id.Name,
 		Owner:               b.Owner == nil,
 		OwnerWhy:            message(b.Owner),
-		Store:               admin.Store{Backend: d.cfg.Store.Backend, Location: d.conn.Location, Reachable: unreachable == nil, Error: message(unreachable)},
+		Store:               admin.Store{Backend: r.settings.initial.Store.Backend, Location: r.conn.Location, Reachable: unreachable == nil, Error: message(unreachable)},
 		Paused:              b.Paused,
 		Unread:              int64(b.Unread),
 		Segments:            b.Segments,
@@ -60,25 +117,27 @@ func (d *daemon) statusOf(b *upload.Status, topics bool) admin.Status {
 			RefetchedBytes: c.Refetched, WantedBytes: c.Wanted,
 		},
 	}
-	s.Encryption = d.encryptionStatus(b.Encrypted)
-	s.Backup, s.Kafka = d.backupStatus(), d.kafkaStatus()
-	s.Stored, s.Compression = admin.Stored{SegmentBytes: b.Stored.SegmentBytes, Bytes: b.Stored.Bytes}, d.compressionStatus()
-	s.Hostname, s.BrokerID = d.hostAndBroker()
+	s.Encryption = r.keys.status(b.Encrypted)
+	s.Backup = r.backupStatus()
+	s.Kafka = r.kafkaStatus()
+	s.Stored = admin.Stored{SegmentBytes: b.Stored.SegmentBytes, Bytes: b.Stored.Bytes}
+	s.Compression = r.compressor.status()
+	s.Hostname, s.BrokerID = r.hostAndBroker()
 	s.Bytes["cache"] = c.Bytes
 	addAmounts(&s, b)
-	d.addDurability(&s, b)
-	if rules := d.volume.Broker(); rules != nil {
+	r.addDurability(&s, b)
+	if rules := r.volume.Broker(); rules != nil {
 		s.Layout = string(rules.Kind())
 	}
-	s.IdleRules, s.IdleRuleWarnings = d.idleRules()
-	s.ReloadError, s.PendingSettings = d.unappliedSettings()
-	s.BrokerStarts = startList(d.volume.BrokerStarts())
+	s.IdleRules, s.IdleRuleWarnings = r.topics.idle()
+	s.ReloadError, s.PendingSettings = r.reloader.unappliedSettings()
+	s.BrokerStarts = startList(r.volume.BrokerStarts())
 	if topics {
-		s.Topics = d.topicList(b.Topics)
+		s.Topics = r.topicList(b.Topics)
 	}
-	s.Today = d.history.Today(d.requests())
-	s.Cost = costOf(d.settings().Prices, b.Topics, s.Shared.SavedBytes, s.Today)
-	d.addHealth(&s, b)
+	s.Today = r.history.samples.Today(r.history.requests())
+	s.Cost = costOf(r.settings.current().Prices, b.Topics, s.Shared.SavedBytes, s.Today)
+	r.health.addTo(&s, b)
 	return s
 }
 
@@ -98,19 +157,26 @@ func addAmounts(s *admin.Status, b *upload.Status) {
 
 // addDurability adds the age of the oldest data that is not uploaded, the objects that are missing
 // from the store, and the bytes that sharing saves.
-func (d *daemon) addDurability(s *admin.Status, b *upload.Status) {
+func (r *statusReporter) addDurability(s *admin.Status, b *upload.Status) {
 	oldest := b.Unstored
 	s.UnstoredOldestSeconds = oldest.Age(time.Now()).Seconds()
 	s.UnstoredOldest = oldest.Partition
 	s.UnstoredOldestActive = oldest.Active
-	if rules := d.volume.Broker(); rules != nil && oldest.Active {
+	if rules := r.volume.Broker(); rules != nil && oldest.Active {
 		s.UnstoredOldestCure = cmp.Or(rules.SealSetting(), rules.SizeSetting())
 	}
-	kept := d.background.Housekept()
+	kept := r.background.Housekept()
 	s.Missing = kept.Missing
 	s.MissingFirst = kept.First
 	s.Verified = kept.Verified
-	s.Shared.SavedBytes = savedBytes(b.Stored.SharedBytes, kept, d.metrics.Upload.Moved())
+	s.Shared.SavedBytes = savedBytes(b.Stored.SharedBytes, kept, r.metrics.Upload.Moved())
+}
+
+// hostAndBroker returns the host name and the broker's ID. Either is empty if it is unknown.
+func (r *statusReporter) hostAndBroker() (host, broker string) {
+	host, _ = os.Hostname() // empty after an error
+	about := kafkaconf.Properties(layout.About(func(name string) ([]byte, error) { return durable.ReadFile(r.root, name, 4<<10) }))
+	return host, cmp.Or(about["node.id"], about["broker.id"])
 }
 
 // startList converts the broker startups in progress for the status. It returns nil if there are

@@ -1,6 +1,9 @@
 package daemon
 
-import "time"
+import (
+	"log/slog"
+	"time"
+)
 
 const (
 	unmountBackoff     = 2 * time.Second // between two unmount attempts
@@ -10,7 +13,8 @@ const (
 // stopRequest is a request to unmount that came from a signal. It is retried until no process uses
 // the mount.
 type stopRequest struct {
-	d        *daemon
+	unmount  func() error
+	log      *slog.Logger
 	lastErr  string // the last error that was logged
 	loggedAt time.Time
 }
@@ -18,14 +22,14 @@ type stopRequest struct {
 // try attempts to unmount. If that fails, it logs the reason, such as the process that uses the
 // mount, and returns a channel that fires when it is time to retry.
 func (s *stopRequest) try() (again <-chan time.Time) {
-	err := s.d.Unmount()
+	err := s.unmount()
 	if err == nil {
 		return nil
 	}
 	if now := time.Now(); err.Error() != s.lastErr || now.Sub(s.loggedAt) >= unmountLogInterval {
 		s.lastErr = err.Error()
 		s.loggedAt = now
-		s.d.log.Warn("received a stop request, but not unmounted yet; serving until no process uses the mount", "err", err)
+		s.log.Warn("received a stop request, but not unmounted yet; serving until no process uses the mount", "err", err)
 	}
 	return time.After(unmountBackoff)
 }

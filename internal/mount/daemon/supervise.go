@@ -19,13 +19,13 @@ import (
 
 // Names of the descriptors that outlive a daemon. Package fs has more, for unlinked files.
 const (
-	keptSettings = "settings" // memfd with the effective settings, as TOML
-	keptSource   = "source"   // the backing directory, locked
-	keptLock     = "lock"     // .tierfs/lock, locked
-	keptCache    = "cache"    // the chunk cache's directory, locked
-	keptTable    = "table"    // a session.Table
-	keptFuse     = "fuse"     // the FUSE connection
-	keptControl  = "control"  // the listening control socket
+	keptSettings   = "settings" // memfd with the effective settings, as TOML
+	keptBackingDir = "source"   // the backing directory, locked
+	keptLock       = "lock"     // .tierfs/lock, locked
+	keptCache      = "cache"    // the chunk cache's directory, locked
+	keptTable      = "table"    // a session.Table
+	keptFuse       = "fuse"     // the FUSE connection
+	keptControl    = "control"  // the listening control socket
 	// keptMonitoring is the listener of admin.listen. It is kept so that no other process
 	// can take the address between two daemons.
 	keptMonitoring = "monitoring"

@@ -2,10 +2,12 @@ package daemon
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
 	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
 )
@@ -14,30 +16,33 @@ import (
 // Kafka, or the wait for one, can expire.
 const topicRulesInterval = time.Minute
 
-// partitionRule adjusts the retention of a partition to the topic settings from Kafka.
-func (d *daemon) partitionRule(p *tier.Partition, rule upload.Rule) (adjusted upload.Rule, known bool) {
-	if broker := d.volume.Broker(); d.kafka == nil || broker == nil || broker.Kind() != layout.Kafka {
-		return rule, true
-	}
-	return d.rules.Retention(p.Name().Topic, p.TopicID(), rule)
+// topicRules applies the settings and Kafka's topic settings to the partitions, and reports the rules
+// that match no topic.
+type topicRules struct {
+	settings   *liveSettings
+	rules      *settings.Rules
+	volume     *tier.Volume
+	background *upload.Background
+	log        *slog.Logger
+	loggedIdle []string // idle rules already logged; guarded by settings.reloading
 }
 
-// followTopicSettings applies each cluster state to the partitions, until ctx ends.
-func (d *daemon) followTopicSettings(ctx context.Context) {
+// followKafka applies each cluster state to the partitions, until ctx ends.
+func (t *topicRules) followKafka(ctx context.Context, kafka *clusterwatch.Watcher) {
 	updated := make(chan struct{}, 1)
-	d.kafka.Subscribe(func(*clusterstate.State) {
+	kafka.Subscribe(func(*clusterstate.State) {
 		select {
 		case updated <- struct{}{}:
 		default:
 		}
 	})
 	for {
-		d.reloading.Lock()
-		if state := d.kafka.Latest(); state != nil {
-			d.rules.Update(state)
+		t.settings.reloading.Lock()
+		if state := kafka.Latest(); state != nil {
+			t.rules.Update(state)
 		}
-		d.applyRules()
-		d.reloading.Unlock()
+		t.apply()
+		t.settings.reloading.Unlock()
 		select {
 		case <-ctx.Done():
 			return
@@ -47,14 +52,14 @@ func (d *daemon) followTopicSettings(ctx context.Context) {
 	}
 }
 
-// applyRules applies the current settings to every partition and to the background loops. The
-// caller holds d.reloading.
-func (d *daemon) applyRules() {
-	for _, p := range d.volume.Partitions() {
+// apply applies the current settings to every partition and to the background loops. The
+// caller holds t.settings.reloading.
+func (t *topicRules) apply() {
+	for _, p := range t.volume.Partitions() {
 		p.ApplyCompaction()
 	}
-	c := d.settings()
-	d.background.Tune(upload.Tuning{
+	c := t.settings.current()
+	t.background.Tune(upload.Tuning{
 		Concurrency: c.Upload.Concurrency, Bandwidth: int64(c.Upload.Bandwidth),
 		DiskHigh: c.Retention.DiskHighPercent, DiskLow: c.Retention.DiskLowPercent,
 	})

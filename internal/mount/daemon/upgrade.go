@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/exec"
 	"strings"
@@ -12,8 +13,20 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/fs"
 	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/internal/base/flusher"
 	"github.com/tierfs/tierfs/internal/base/session"
 )
+
+// upgrader replaces the binary of a running daemon.
+type upgrader struct {
+	keeper    *holder.Keeper
+	environ   []string
+	keys      *keyMonitor
+	flusher   *flusher.Flusher
+	unmounted <-chan struct{}
+	log       *slog.Logger
+	requests  chan upgrade // daemon.wait passes them to execute
+}
 
 // upgrade is a request to replace the binary of this process.
 type upgrade struct {
@@ -26,27 +39,27 @@ const checkTimeout = 20 * time.Second
 
 // Upgrade implements admin.Daemon. It first checks that the new binary can read the state that this
 // daemon would hand over.
-func (d *daemon) Upgrade(ctx context.Context, what admin.UpgradeRequest) (commit func() error, err error) {
-	if d.keeper.Kind() == holder.None {
+func (up *upgrader) Upgrade(ctx context.Context, what admin.UpgradeRequest) (commit func() error, err error) {
+	if up.keeper.Kind() == holder.None {
 		return nil, errors.New("this mount has no supervisor, so it cannot be upgraded in place; unmount, and mount again")
 	}
-	if err := d.checkKeysBeforeUpgrade(ctx, what.Binary); err != nil {
+	if err := up.keys.checkBeforeUpgrade(ctx, what.Binary); err != nil {
 		return nil, err
 	}
 	binary, err := os.Open(what.Binary)
 	if err != nil {
 		return nil, err
 	}
-	if err := d.checkBinary(ctx, binary); err != nil {
+	if err := up.checkBinary(ctx, binary); err != nil {
 		return nil, errors.Join(err, binary.Close())
 	}
 	return func() error {
 		u := upgrade{binary, make(chan error, 1)}
 		defer binary.Close()
 		select {
-		case d.upgrades <- u:
+		case up.requests <- u:
 			return <-u.failed
-		case <-d.server.Done():
+		case <-up.unmounted:
 			return errors.New("the directory was unmounted during the upgrade")
 		}
 	}, nil
@@ -54,12 +67,12 @@ func (d *daemon) Upgrade(ctx context.Context, what admin.UpgradeRequest) (commit
 
 // checkBinary runs `daemon --check` of a binary. That command reads the session table and the
 // settings, and fails if the binary cannot take over the mount. The caller has checked the keys.
-func (d *daemon) checkBinary(ctx context.Context, binary *os.File) error {
+func (up *upgrader) checkBinary(ctx context.Context, binary *os.File) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	files := []*os.File{binary}
 	for _, name := range []string{keptTable, keptSettings} {
-		fd, err := inherit(d.keeper, name)
+		fd, err := inherit(up.keeper, name)
 		if err != nil {
 			return err
 		}
@@ -69,7 +82,7 @@ func (d *daemon) checkBinary(ctx context.Context, binary *os.File) error {
 	}
 	cmd := exec.CommandContext(ctx, "/proc/self/fd/3", "daemon", "--check")
 	cmd.Args[0] = WithoutKeyCheck(binary.Name())
-	cmd.Env = d.options.Environ
+	cmd.Env = up.environ
 	cmd.ExtraFiles = files
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
@@ -111,9 +124,9 @@ func CheckTakeover() error {
 
 // execute replaces the binary of this process. It returns only if the exec fails, and the process
 // then continues to serve.
-func (d *daemon) execute(u upgrade) error {
-	d.log.Info("handing the mount over", "binary", u.binary.Name())
-	d.flusher.Pause()
-	defer d.flusher.Resume()
-	return d.keeper.Exec(int(u.binary.Fd()), []string{os.Args[0], "daemon", "--handed-over"}, d.options.Environ)
+func (up *upgrader) execute(u upgrade) error {
+	up.log.Info("handing the mount over", "binary", u.binary.Name())
+	up.flusher.Pause()
+	defer up.flusher.Resume()
+	return up.keeper.Exec(int(u.binary.Fd()), []string{os.Args[0], "daemon", "--handed-over"}, up.environ)
 }

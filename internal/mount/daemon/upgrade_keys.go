@@ -31,13 +31,13 @@ func WithoutKeyCheck(binary string) string { return skipKeysPrefix + strings.Tri
 
 func skipsKeyCheck(binary string) bool { return strings.HasPrefix(binary, skipKeysPrefix) }
 
-// checkKeysBeforeUpgrade returns an error if an upgrade would discard a key that this daemon has, that
+// checkBeforeUpgrade returns an error if an upgrade would discard a key that this daemon has, that
 // the volume needs, and that cannot be loaded again.
-func (d *daemon) checkKeysBeforeUpgrade(ctx context.Context, binary string) error {
-	if skipsKeyCheck(binary) || slices.Contains(d.settings().Retention.AcceptRisks, identityLost) {
+func (m *keyMonitor) checkBeforeUpgrade(ctx context.Context, binary string) error {
+	if skipsKeyCheck(binary) || slices.Contains(m.settings.current().Retention.AcceptRisks, identityLost) {
 		return nil
 	}
-	return keysRefusal(d.checkIdentity(ctx))
+	return keysRefusal(m.checkIdentity(ctx))
 }
 
 // errKeysTimeout means that checkKeysSurvive has no result.
@@ -58,7 +58,7 @@ func keysRefusal(err error) error {
 
 // checkKeysSurvive returns an error if this binary could not load the volume's encryption keys, of
 // which the running daemon may have the last copy. That daemon is the parent process, and is of a
-// version without checkKeysBeforeUpgrade.
+// version without keyMonitor.checkBeforeUpgrade.
 func checkKeysSurvive(c *config.Config) error {
 	s := keystore.Settings(c.Encryption)
 	var objects map[string][]byte

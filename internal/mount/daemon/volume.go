@@ -34,8 +34,12 @@ func openCache(c *config.Config, memory int64, dir int, store objstore.Store, m 
 // openTier opens the volume.
 func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 	c := d.cfg
+	d.compressor = &compressor{
+		settings: d.settings, cores: d.cores, root: d.dir.FD, metrics: d.metrics.Upload, log: d.log,
+		diskFull: func() bool { return d.volume.Full() }, // the volume is not open yet
+	}
 	o := tier.Options{
-		Root:             d.source.FD,
+		Root:             d.dir.FD,
 		Takeover:         d.takeover,
 		Behind:           true,
 		Starts:           d.table,
@@ -46,7 +50,7 @@ func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 		RecoverReads:     d.flusher.Recover,
 		Layout:           settings.Layout(c),
 		QuietTime:        c.Mount.GenericQuietTime.Std(),
-		Store:            d.compressing(d.conn.Store),
+		Store:            d.compressor.decorate(d.conn.Store),
 		Cache:            d.cache,
 		Prefix:           c.Store.Prefix,
 		Location:         storeconn.URL(c),
@@ -68,7 +72,7 @@ func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 	allowed, d.writes.why = d.writebackAllowed()
 	if allowed {
 		var err error
-		d.maxDirty, d.writes.why, err = dirtyCap(d.source.FD, d.takeover, d.memory.Bytes)
+		d.maxDirty, d.writes.why, err = dirtyCap(d.dir.FD, d.takeover, d.memory.atStart)
 		if err != nil {
 			return nil, err
 		}

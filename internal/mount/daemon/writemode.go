@@ -37,7 +37,7 @@ func (d *daemon) writebackAllowed() (allowed bool, why string) {
 		return false, "/sys is read-only, so tierfs cannot limit the kernel's dirty pages"
 	case !fs.Lockable():
 		return false, "memory cannot be locked; raise LimitMEMLOCK"
-	case preflight.QuotaRefuses(d.source.FD):
+	case preflight.QuotaRefuses(d.dir.FD):
 		return false, "the backing disk enforces quotas, and a quota error during write-back could not be reported to the broker"
 	case preflight.FileSizeLimited():
 		return false, "this process has a file size limit; set LimitFSIZE=infinity"

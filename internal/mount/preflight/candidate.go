@@ -35,7 +35,7 @@ type candidate struct {
 
 // checkPath returns an error, which suggests the right command, if the backing directory is the
 // wrong one to mount. If tierfs has mounted the directory before, checkPath only logs a warning.
-func (s *Source) checkPath(c *config.Config, log *slog.Logger) error {
+func (s *BackingDir) checkPath(c *config.Config, log *slog.Logger) error {
 	d := candidate{path: c.Mount.Source, fd: s.FD, fixed: settings.Layout(c)}
 	var err error
 	for _, check := range []func() error{d.refuseSystemDir, func() error { return refuseMountsBelow(c) }, d.refusePart, d.refuseWithoutLog} {
@@ -173,7 +173,7 @@ const nestedLogsInterval = 10 * time.Second
 // WatchNestedLogs logs an error if the directory was mounted while empty, and a broker then creates
 // its log in a subdirectory. It ends the alert and returns when the directory has partitions. It
 // also returns when ctx ends.
-func (s *Source) WatchNestedLogs(ctx context.Context, c *config.Config, log *slog.Logger) {
+func (s *BackingDir) WatchNestedLogs(ctx context.Context, c *config.Config, log *slog.Logger) {
 	if settings.Layout(c) == layout.Generic {
 		return
 	}

@@ -31,7 +31,7 @@ func TestNestedLogsWarningEnds(t *testing.T) {
 				t.Errorf("want %d alerts, got %v", n, got)
 			}
 		}
-		go (&Source{FD: int(root.Fd())}).WatchNestedLogs(t.Context(), &config.Config{}, log)
+		go (&BackingDir{FD: int(root.Fd())}).WatchNestedLogs(t.Context(), &config.Config{}, log)
 		wantAlerts(1, fstest.MapFS{"kafka/meta.properties": {}, "kafka/t-0/partition.metadata": {}})
 		wantAlerts(0, fstest.MapFS{"t-0/00000000000000000000.log": {}})
 	})

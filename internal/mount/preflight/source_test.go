@@ -36,7 +36,7 @@ func TestOverlay(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer unix.Close(fd)
-	if err := (&Source{FD: fd}).checkHandles(merged); err == nil || !strings.Contains(err.Error(), "in a container, a volume") {
+	if err := (&BackingDir{FD: fd}).checkHandles(merged); err == nil || !strings.Contains(err.Error(), "in a container, a volume") {
 		t.Errorf("got %v", err)
 	}
 }

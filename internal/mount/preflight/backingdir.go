@@ -19,9 +19,9 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// Source is an open backing directory. It is opened before the mount covers its path, and is locked
+// BackingDir is an open backing directory. It is opened before the mount covers its path, and is locked
 // against a concurrent `tierfs mount`.
-type Source struct {
+type BackingDir struct {
 	FD    int  // the caller closes it, which releases the lock
 	Known bool // tierfs has mounted the directory before
 	Older bool // the last mount was by a version that does not hand the directory back at the unmount
@@ -30,7 +30,7 @@ type Source struct {
 // Open opens the backing directory and checks that it can be mounted now: it is the right
 // directory, and neither tierfs nor another process uses it. Open detaches a dead tierfs mount from
 // the path, and changes nothing on disk.
-func Open(c *config.Config, log *slog.Logger) (*Source, error) {
+func Open(c *config.Config, log *slog.Logger) (*BackingDir, error) {
 	for _, point := range []string{c.Mount.Mountpoint, c.Mount.Source} {
 		if err := clearMount(point, log); err != nil {
 			return nil, err
@@ -43,7 +43,7 @@ func Open(c *config.Config, log *slog.Logger) (*Source, error) {
 	if err != nil {
 		return nil, &os.PathError{Op: "open", Path: c.Mount.Source, Err: err}
 	}
-	s := &Source{FD: fd}
+	s := &BackingDir{FD: fd}
 	for _, check := range []func() error{
 		func() error { return s.checkHandles(c.Mount.Source) },
 		func() error { return s.lock(c.Mount.Source) },
@@ -59,7 +59,7 @@ func Open(c *config.Config, log *slog.Logger) (*Source, error) {
 }
 
 // checkHandles returns an error if the backing file system does not support file handles.
-func (s *Source) checkHandles(path string) error {
+func (s *BackingDir) checkHandles(path string) error {
 	if _, err := handle.At(s.FD, ""); !errors.Is(err, unix.EOPNOTSUPP) {
 		return err
 	}
@@ -68,7 +68,7 @@ func (s *Source) checkHandles(path string) error {
 }
 
 // checkState returns an error if .tierfs lacks state that evicted segments need.
-func (s *Source) checkState(path string) error {
+func (s *BackingDir) checkState(path string) error {
 	if err := backing.CheckState(context.Background(), s.FD); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
@@ -77,7 +77,7 @@ func (s *Source) checkState(path string) error {
 
 // checkUnused returns an error that names a process with open files in the backing directory, if
 // there is one.
-func (s *Source) checkUnused(path string) error {
+func (s *BackingDir) checkUnused(path string) error {
 	u, used, err := openfiles.InDirectory(path)
 	if used {
 		return &OpenFilesError{path, u}
@@ -97,7 +97,7 @@ func (e *OpenFilesError) Error() string {
 
 // lock locks the backing directory against concurrent startups, and checks that no other daemon
 // serves it. It also sets Known and Older.
-func (s *Source) lock(path string) (err error) {
+func (s *BackingDir) lock(path string) (err error) {
 	if err := unix.Flock(s.FD, unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return LockedError(path)
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
-	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
@@ -41,12 +40,12 @@ func TestTakeUpUnderQuota(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer unix.Close(fd)
-	d := &daemon{cfg: &config.Config{}, log: slog.New(slog.DiscardHandler), source: &preflight.Source{FD: fd, Known: true}, conn: &storeconn.Conn{}}
-	if err := d.prepareSource(); err != nil {
+	d := &backingDir{BackingDir: &preflight.BackingDir{FD: fd, Known: true}, cfg: &config.Config{}, log: slog.New(slog.DiscardHandler)}
+	if err := d.prepare(); err != nil {
 		t.Error(err)
 	}
-	d.source.Known = false
-	if err := d.prepareSource(); !errors.Is(err, unix.EDQUOT) {
+	d.Known = false
+	if err := d.prepare(); !errors.Is(err, unix.EDQUOT) {
 		t.Errorf("a new volume: %v", err)
 	}
 }
@@ -56,7 +55,7 @@ func TestTakeUpUnderQuota(t *testing.T) {
 func TestReadme(t *testing.T) {
 	c := config.Default()
 	c.Mount.Source, c.Mount.Mountpoint = "/data", "/data"
-	text := (&daemon{cfg: c, conn: &storeconn.Conn{Location: "s3://bucket"}}).readme()
+	text := (&backingDir{cfg: c, location: "s3://bucket"}).readme()
 	for _, want := range []string{
 		"\nWithout the mount, Kafka and Iggy treat the old segments as lost and drop them from the log.\n",
 		"\n\n    AccessDeniedException: /data/meta.properties\n    Found directory ... is not in the form of topic-partition\n    Error: Iggy(CannotRemoveRuntimeDirectory(\"/data/runtime\"))\n\n",

@@ -4,10 +4,31 @@ import (
 	"errors"
 	"fmt"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/fs"
+	"github.com/tierfs/tierfs/internal/base/flusher"
 	"github.com/tierfs/tierfs/internal/base/openfiles"
 )
+
+// unmounter ends a mount that no process uses.
+type unmounter struct {
+	mountpoint string
+	server     *fs.Server
+	flusher    *flusher.Flusher
+}
+
+// Unmount implements admin.Daemon.
+func (u *unmounter) Unmount() error {
+	u.flusher.Pause()
+	defer u.flusher.Resume()
+	err := u.server.Unmount()
+	if !errors.Is(err, unix.EBUSY) {
+		return err
+	}
+	return busyError(u.mountpoint, u.server.Device(), err)
+}
 
 // busyError returns an error that names the process or mount that keeps a mount busy. device is the
 // mount's device number, and err is the error of the failed unmount.

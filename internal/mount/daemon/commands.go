@@ -1,0 +1,192 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/mount/control"
+	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/internal/recovery/check"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/upload"
+)
+
+// volumeCommands serves the requests that list, check or move the volume's segments.
+type volumeCommands struct {
+	settings   *liveSettings
+	root       int            // the backing directory
+	store      objstore.Store // fails fast during an outage
+	volume     *tier.Volume
+	cache      *chunkcache.Cache
+	background *upload.Background
+	keys       *keyMonitor
+}
+
+// Segments implements admin.Daemon.
+func (c *volumeCommands) Segments(partition string) ([]admin.Segment, error) {
+	p, ok := c.volume.PartitionOf(partition)
+	if !ok {
+		return nil, fmt.Errorf("%s: %w: no partition with that name has segments", partition, admin.ErrNotFound)
+	}
+	segments := c.background.Segments(p)
+	stays := c.background.Stays(p, segments)
+	list := make([]admin.Segment, 0, len(segments))
+	for i, s := range segments {
+		line := admin.Segment{
+			Stem: segment.Stem(s.Start), Size: s.Usage.Size, Allocated: s.Usage.Allocated, State: stateName(s.Segment), Why: string(s.Why), Odd: string(s.Odd()),
+			WhyLabel: health.ReasonLabel(string(s.Why)),
+		}
+		if s.Held() && !s.Empty {
+			line.End = &s.Record.End
+			line.Stored = remote.StoredSize(s.Record)
+		}
+		first, last := c.volume.RecordTimes(s.Segment)
+		line.First, line.Last = encodable(first), encodable(last)
+		line.Object = c.volume.ObjectKey(s.Segment)
+		if stay := stays[i]; stay != nil {
+			line.Until = encodable(stay.Until)
+			line.Kept = keptBy(stay)
+			line.KeptLabel = health.ReasonLabel(line.Kept)
+		}
+		list = append(list, line)
+	}
+	return list, nil
+}
+
+// Partitions implements admin.Viewer.
+func (c *volumeCommands) Partitions(topic string) []admin.Partition {
+	list := []admin.Partition{}
+	for _, p := range c.background.Partitions(topic) {
+		list = append(list, partitionLine(p))
+	}
+	return list
+}
+
+// PartitionList serves `tierfs ls` on a mount or a topic.
+func (c *volumeCommands) PartitionList() admin.PartitionList {
+	list := admin.PartitionList{Unread: int64(c.volume.Unread())}
+	for _, p := range c.background.AllPartitions() {
+		list.Partitions = append(list.Partitions, admin.TopicPartition{Topic: p.Name, Partition: partitionLine(p)})
+	}
+	return list
+}
+
+func partitionLine(p upload.PartitionStatus) admin.Partition {
+	line := admin.Partition{Path: p.Path, LocalBytes: p.Local, UploadedBytes: p.Uploaded, RemoteBytes: p.Remote, LagBytes: p.LagBytes}
+	for _, n := range p.Segments {
+		line.Segments += n
+	}
+	return line
+}
+
+// stateName returns a segment's state as the metrics name it, or the state of a quarantined
+// segment.
+func stateName(s tier.Segment) string {
+	switch {
+	case s.Empty:
+		return tier.Uploaded.String()
+	case s.State == tier.Local && s.Active:
+		return "active"
+	case s.State == tier.Local:
+		return "sealed"
+	case s.State == tier.Uploaded, s.State == tier.Quarantined:
+		return s.State.String()
+	}
+	return "remote"
+}
+
+// keptBy returns the rule that keeps a segment local. The values are released, and [health.ReasonLabel]
+// has the text for display.
+func keptBy(s *upload.Stay) string {
+	switch {
+	case s.Recalled:
+		return health.ReasonRehydrated
+	case s.TopicUnknown:
+		return string(upload.ReasonTopicUnknown)
+	case s.Size == upload.Unlimited && s.Until.IsZero():
+		return "retention: until the disk is full"
+	case s.Size == upload.Unlimited:
+		return "retention: age"
+	case s.Until.IsZero():
+		return fmt.Sprintf("retention: until its partition has %s", human.Size(s.Size))
+	default:
+		return fmt.Sprintf("retention: age, or until its partition has %s", human.Size(s.Size))
+	}
+}
+
+// Evict implements admin.Daemon.
+func (c *volumeCommands) Evict(ctx context.Context, what admin.EvictRequest, progress func(admin.EvictStep)) (admin.EvictResult, error) {
+	_ = c.keys.checkIdentity(ctx) // an error becomes the reason why segments stay local
+	r, err := c.background.EvictNow(ctx, topicFilter(what.Topic), what.All, func(s upload.Step) { progress(admin.EvictStep(s)) })
+	return evictResult(r), err
+}
+
+// PlanEviction serves `tierfs evict --dry-run`.
+func (c *volumeCommands) PlanEviction(ctx context.Context, what admin.EvictRequest) (admin.EvictResult, error) {
+	r, err := c.background.PlanEviction(ctx, topicFilter(what.Topic), what.All)
+	return evictResult(r), err
+}
+
+// topicFilter returns a function that matches topics against a pattern, or nil for all topics.
+func topicFilter(pattern string) func(string) bool {
+	if pattern == "" {
+		return nil
+	}
+	return func(topic string) bool { return config.Match(pattern, topic) }
+}
+
+func evictResult(r upload.Result) admin.EvictResult {
+	result := admin.EvictResult{
+		Uploaded: r.Uploaded.Segments, UploadedBytes: r.Uploaded.Bytes,
+		Evicted: r.Evicted.Segments, EvictedBytes: r.Evicted.Bytes,
+		UploadedBefore: r.UploadedBefore.Segments, UploadedBeforeBytes: r.UploadedBefore.Bytes,
+		EvictedBefore: r.EvictedBefore.Segments, EvictedBeforeBytes: r.EvictedBefore.Bytes,
+		Stayed: []admin.Stayed{}, Cause: message(r.Cause),
+	}
+	all := slices.AppendSeq(slices.Collect(maps.Keys(r.Stayed)), maps.Keys(r.NotDue))
+	slices.Sort(all)
+	for _, why := range slices.Compact(all) {
+		due, notDue := r.Stayed[why], r.NotDue[why]
+		result.Stayed = append(result.Stayed, admin.Stayed{Reason: string(why), Segments: due.Segments + notDue.Segments, Bytes: due.Bytes + notDue.Bytes})
+	}
+	return result
+}
+
+// DropCache serves `tierfs cache drop`.
+func (c *volumeCommands) DropCache(ctx context.Context, what admin.CacheRequest) (admin.DropResult, error) {
+	return control.DropChunks(ctx, c.volume, c.cache, what)
+}
+
+// WarmCache serves `tierfs cache warm`.
+func (c *volumeCommands) WarmCache(ctx context.Context, what admin.CacheRequest, progress func(admin.Progress)) (admin.WarmResult, error) {
+	return control.WarmCache(ctx, c.volume, c.cache, c.settings.current().Cache, what, progress)
+}
+
+// Check implements admin.Daemon.
+func (c *volumeCommands) Check(ctx context.Context, what admin.CheckRequest, report func(admin.Finding), progress func(admin.Progress)) (admin.CheckResult, error) {
+	return control.Check(ctx, check.Options{
+		Root: c.root, Store: c.store, Rules: c.volume.Layout(), Deep: what.Deep, MaxPerKind: what.Each, ListStable: c.volume.Unswapped,
+		MissingKey: c.keys.missingKey(ctx),
+	}, report, progress)
+}
+
+// TakeOwnership implements admin.Claimer.
+func (c *volumeCommands) TakeOwnership(ctx context.Context, what admin.OwnRequest) error {
+	switch name := c.volume.Identity().Name; {
+	case what.Volume == "":
+		return errors.New("the volume's name is missing")
+	case what.Volume != name:
+		return fmt.Errorf("the volume of this mount is %s, not %s; nothing was changed", name, what.Volume)
+	}
+	return c.background.TakeOwnership(ctx, what.Lost)
+}

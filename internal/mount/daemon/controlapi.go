@@ -1,0 +1,80 @@
+package daemon
+
+import (
+	"context"
+	"time"
+
+	"github.com/tierfs/tierfs/admin"
+)
+
+// controlAPI serves the control socket. Each part implements some of the requests.
+type controlAPI struct {
+	*statusReporter
+	*historyRecorder
+	*volumeCommands
+	*attachCommands
+	*pauseSwitch
+	*keyMonitor
+	*reloader
+	*upgrader
+	*unmounter
+}
+
+// Package admin detects the optional requests at run time, so a missing or ambiguous method would
+// otherwise compile.
+var _ interface {
+	admin.Daemon
+	admin.Viewer
+	admin.Claimer
+	admin.Rehydrater
+	admin.Reloader
+	admin.KeyRescuer
+	admin.Planter
+	PartitionList() admin.PartitionList
+	PlanEviction(context.Context, admin.EvictRequest) (admin.EvictResult, error)
+	DropCache(context.Context, admin.CacheRequest) (admin.DropResult, error)
+	WarmCache(context.Context, admin.CacheRequest, func(admin.Progress)) (admin.WarmResult, error)
+	PrepareAttach(context.Context, admin.AttachRequest, func(admin.Progress)) (admin.AttachResult, error)
+	DiscardAttach(context.Context, admin.AttachRequest) (admin.AttachResult, error)
+} = (*controlAPI)(nil)
+
+// connectAPI creates the parts of d.api, and the monitors that need the background loops. It starts
+// nothing.
+func (d *daemon) connectAPI(started time.Time, attach *attachCommands) {
+	d.topics = &topicRules{settings: d.settings, rules: d.rules, volume: d.volume, background: d.background, log: d.log}
+	d.recovery = &recoveryTester{settings: d.settings, conn: d.conn, volume: d.volume, manifests: d.manifests, risks: d.risks}
+
+	api := &d.api
+	api.attachCommands = attach
+	api.pauseSwitch = &pauseSwitch{table: d.table, background: d.background}
+	api.unmounter = &unmounter{mountpoint: d.cfg.Mount.Mountpoint, server: d.server, flusher: d.flusher}
+	api.keyMonitor = &keyMonitor{
+		settings: d.settings, ring: d.conn.Keys, volume: d.volume, background: d.background, risks: d.risks, log: d.log,
+	}
+	api.volumeCommands = &volumeCommands{
+		settings: d.settings, root: d.dir.FD, store: d.conn.Checks, volume: d.volume, cache: d.cache, background: d.background,
+		keys: api.keyMonitor,
+	}
+	api.upgrader = &upgrader{
+		keeper: d.keeper, environ: d.options.Environ, keys: api.keyMonitor, flusher: d.flusher, unmounted: d.server.Done(),
+		log: d.log, requests: make(chan upgrade),
+	}
+	api.reloader = &reloader{
+		settings: d.settings, options: d.options, keeper: d.keeper, log: d.log,
+		level: d.level, conn: d.conn, cache: d.cache, admin: d.admin, rules: d.topics, keys: api.keyMonitor, lifecycle: d.lifecycle,
+	}
+	api.historyRecorder = &historyRecorder{
+		started: started, settings: d.settings, metrics: d.metrics, cache: d.cache, volume: d.volume, server: d.server, log: d.log,
+	}
+	health := &healthReporter{
+		settings: d.settings, conn: d.conn, volume: d.volume, background: d.background, server: d.server, log: d.log,
+		history: api.historyRecorder, pause: api.pauseSwitch, recovery: d.recovery, risks: d.risks, lifecycle: d.lifecycle, setAside: d.setAside,
+		memory: d.memory, maxDirty: d.maxDirty, sysWasReadOnly: d.sysWasReadOnly,
+	}
+	api.statusReporter = &statusReporter{
+		version: d.options.Version, settings: d.settings, root: d.dir.FD, writes: d.writes,
+		keeper: d.keeper, table: d.table, metrics: d.metrics, conn: d.conn, cache: d.cache, volume: d.volume,
+		background: d.background, backup: d.backup, kafka: d.kafka,
+		compressor: d.compressor, keys: api.keyMonitor, topics: d.topics, reloader: api.reloader, history: api.historyRecorder, health: health,
+	}
+}

@@ -1,0 +1,60 @@
+package daemon
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/fs"
+	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/tier"
+)
+
+// historyRecorder samples the mount's counters for the status and its web page.
+type historyRecorder struct {
+	started  time.Time // when this process began to serve
+	settings *liveSettings
+	metrics  *metrics.Metrics
+	cache    *chunkcache.Cache
+	volume   *tier.Volume
+	server   *fs.Server
+	log      *slog.Logger
+	samples  health.History
+}
+
+// requests returns the totals of store requests since the daemon started.
+func (h *historyRecorder) requests() admin.Requests {
+	t := h.metrics.Store.Totals()
+	return admin.Requests{
+		Since: h.started, Put: t.Put, Get: t.Get, Head: t.Head, Delete: t.Delete, List: t.List, Sent: t.Sent, Received: t.Received,
+	}
+}
+
+// run adds a sample to the history at each health.HistoryInterval, and logs the tiering activity,
+// until ctx ends.
+func (h *historyRecorder) run(ctx context.Context) {
+	tick := time.NewTicker(health.HistoryInterval)
+	defer tick.Stop()
+	moved := activityLog{log: h.log, logged: time.Now()}
+	for {
+		moved.observe(h.metrics.Moved(), time.Now())
+		totals := h.requests()
+		cache := h.cache.Stats()
+		h.samples.Add(admin.Sample{
+			At: time.Now(), Sent: totals.Sent, Received: totals.Received, Hits: int64(cache.Hits), Misses: int64(cache.Misses),
+			FailedReads: h.server.ReadFailures().Reads, DiskUsed: diskStatus(h.volume, h.settings.current()).Used,
+		}, totals)
+		select {
+		case <-ctx.Done():
+			moved.write(h.metrics.Moved(), time.Now())
+			return
+		case <-tick.C:
+		}
+	}
+}
+
+// History implements admin.Viewer.
+func (h *historyRecorder) History() admin.History { return h.samples.Samples() }

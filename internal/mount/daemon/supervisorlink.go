@@ -1,0 +1,79 @@
+package daemon
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"time"
+
+	"github.com/tierfs/tierfs/holder"
+)
+
+// supervisorLink keeps a daemon's supervisor informed, and replaces a supervisor that has died.
+type supervisorLink struct {
+	keeper  *holder.Keeper
+	environ []string // for a new supervisor
+	log     *slog.Logger
+}
+
+func (l *supervisorLink) notify(what string, send func() error) {
+	if err := send(); err != nil {
+		l.log.Warn("cannot notify the supervisor", "what", what, "err", err)
+	}
+}
+
+// sendHeartbeats sends heartbeats to the supervisor until quit is closed. It calls alive before each
+// heartbeat. alive takes the locks of the in-memory tables, so a deadlock stops the heartbeats but a
+// hung store or disk does not.
+func (l *supervisorLink) sendHeartbeats(quit <-chan struct{}, alive func()) {
+	for {
+		every := l.keeper.BeatEvery() // a new supervisor may use another interval
+		if every <= 0 {
+			every = supervisorBackoff
+		}
+		select {
+		case <-quit:
+			return
+		case <-time.After(every):
+		}
+		alive()
+		l.notify("a heartbeat", l.keeper.Beat)
+	}
+}
+
+// supervisorBackoff is how long a daemon without a supervisor waits before it retries.
+const supervisorBackoff = 5 * time.Second
+
+// replace starts a new supervisor after the old one has died. If that fails, the daemon
+// continues to serve, but the mount would not survive its death. The returned channel then fires
+// when it is time to retry.
+func (l *supervisorLink) replace() (again <-chan time.Time) {
+	err := l.keeper.Adopt([]string{os.Args[0], "holder"}, l.environ)
+	switch {
+	case err == nil:
+		l.log.Info("started a new supervisor", "pid", l.keeper.PID())
+	case !errors.Is(err, holder.ErrStopping):
+		l.log.Error("there is no supervisor: if this process dies, the mount fails", "err", err)
+		return time.After(supervisorBackoff)
+	}
+	return nil
+}
+
+// inherit returns the named descriptor that the supervisor has kept. It fails if there is none.
+func inherit(keeper *holder.Keeper, name string) (int, error) {
+	fd, ok := keeper.Take(name)
+	if !ok {
+		return -1, fmt.Errorf("the previous daemon did not hand over %q; unmount, and mount again", name)
+	}
+	return fd, nil
+}
+
+// dropKept removes all descriptors from the supervisor.
+func dropKept(keeper *holder.Keeper) error {
+	var errs []error
+	for _, name := range keeper.Names() {
+		errs = append(errs, keeper.Drop(name))
+	}
+	return errors.Join(errs...)
+}
