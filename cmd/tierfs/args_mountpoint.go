@@ -2,17 +2,13 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/archive/bucketfs"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/cli/bench"
+	"github.com/tierfs/tierfs/internal/cli/mountctl"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -35,38 +31,14 @@ func (p *program) mountArgument(args []string) (string, error) {
 
 // onlyMount returns the mount point of the only tierfs mount. It prints nothing.
 func (p *program) onlyMount() (string, error) {
-	var points []string
-	if p.mountTable != nil {
-		table, err := p.mountTable()
-		if err != nil {
-			return "", err
-		}
-		points = mountPoints(table)
-		if i := slices.IndexFunc(table, func(m mountinfo.Mount) bool { return m.Type == bucketfs.FSType }); i >= 0 && len(points) == 0 {
-			return "", fmt.Errorf("this machine has only read-only mounts, which have no daemon; to unmount one, run `tierfs unmount %s`", table[i].Point)
-		}
+	if p.mountTable == nil {
+		return mountctl.Only(nil)
 	}
-	switch len(points) {
-	case 0:
-		return "", errors.New("no tierfs is mounted on this machine; see `tierfs help mount`")
-	case 1:
-		return points[0], nil
+	table, err := p.mountTable()
+	if err != nil {
+		return "", err
 	}
-	return "", fmt.Errorf("there are %d tierfs mounts; name one of them: %s", len(points), strings.Join(points, ", "))
-}
-
-// mountPoints returns one mount point for each tierfs mount, except the scratch mount of a
-// running `tierfs bench`. A bind mount has the same source as its original, which precedes it in
-// the table.
-func mountPoints(table []mountinfo.Mount) (points []string) {
-	seen := make(map[string]bool)
-	for _, m := range table {
-		if m.Type == mountinfo.FSType && !bench.IsScratchMount(m.Point) && !seen[m.Source] && !slices.Contains(points, m.Point) {
-			points = append(points, m.Point)
-			seen[m.Source] = true
-		}
-	}
-	return points
+	return mountctl.Only(table)
 }
 
 // completeMounts offers the tierfs mount points to a shell that completes a command's argument.
@@ -75,7 +47,7 @@ func completeMounts(_ *cobra.Command, args []string, _ string) ([]cobra.Completi
 	if err != nil || len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveDefault
 	}
-	return mountPoints(table), cobra.ShellCompDirectiveDefault
+	return mountctl.Points(table), cobra.ShellCompDirectiveDefault
 }
 
 // onMount returns a command that talks to the daemon of a mount. Its optional argument is a path

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 
 	"github.com/schollz/progressbar/v3"
@@ -14,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -23,7 +23,7 @@ func (p *program) attach(ctx context.Context, r *attachRequest) error {
 	if r.planFile == "" || r.generate {
 		return p.attachFromStore(ctx, r)
 	}
-	plan, err := readPlan(r.planFile)
+	plan, err := attach.ReadPlan(r.planFile)
 	switch {
 	case err != nil:
 		return exitcode.Usage(err)
@@ -48,27 +48,11 @@ func (p *program) attach(ctx context.Context, r *attachRequest) error {
 		return errors.Join(err, p.printDiscarded(r, results))
 	}
 	bar := p.progress("preparing the directories", progressbar.OptionShowBytes(false))
-	results, err := attach.Prepare(ctx, plan, mounts, func(done, total int64) { showProgress(bar, done, total) })
-	if err != nil && results != nil && ctx.Err() == nil { // a repeat after an interruption reuses the directories
-		err = errors.Join(err, attach.Abandon(ctx, plan, mounts))
-	}
+	results, err := attach.PrepareOrDiscard(ctx, plan, mounts, func(done, total int64) { showProgress(bar, done, total) })
 	if err = errors.Join(err, bar.Exit()); err != nil {
 		return err
 	}
 	return p.printPrepared(r, plan, mounts, results)
-}
-
-// readPlan reads a plan, which a shell or an editor may have saved with a byte-order mark.
-func readPlan(name string) (*attachplan.Plan, error) {
-	content, err := os.ReadFile(name)
-	if err != nil {
-		return nil, err
-	}
-	plan, err := attachplan.Parse([]byte(config.Text(content)))
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
-	}
-	return plan, nil
 }
 
 // attachFromStore makes a plan, and carries it out unless the request only asks for the plan.
@@ -84,7 +68,7 @@ func (p *program) attachFromStore(ctx context.Context, r *attachRequest) error {
 	for _, m := range mounts {
 		r.targetStores = append(r.targetStores, m.Store)
 	}
-	return p.withStore(ctx, c, func(s objstore.Store, location string) error {
+	return storeconn.With(ctx, c, storeconn.NoVolume, func(s objstore.Store, location string) error {
 		r.Source = attach.Store{Store: s, URL: location, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}
 		return p.withTarget(ctx, r, func(target attach.Target, bar *progressbar.ProgressBar) error {
 			if r.generate || r.dryRun {
@@ -138,28 +122,16 @@ func (p *program) withTarget(ctx context.Context, r *attachRequest, f func(attac
 		bar.Describe(step)
 		showProgress(bar, done, total)
 	}}
-	// Each store stays open until f returns.
-	var open func(urls []string) error
-	open = func(urls []string) error {
-		switch {
-		case len(urls) == 0:
-			return f(target, bar)
-		case urls[0] == r.Source.URL:
-			target.Stores = append(target.Stores, r.Source)
-			return open(urls[1:])
-		}
-		c, err := r.settingsOf(p, urls[0])
+	open := func(url string, use func(attach.Store) error) error {
+		c, err := r.settingsOf(p, url)
 		if err != nil {
 			return err
 		}
-		return p.withStore(ctx, c, func(s objstore.Store, location string) error {
-			if !slices.ContainsFunc(target.Stores, func(other attach.Store) bool { return other.URL == location }) {
-				target.Stores = append(target.Stores, attach.Store{Store: s, URL: location, Prefix: c.Store.Prefix, SharePrefix: c.Store.Prefix})
-			}
-			return open(urls[1:])
+		return storeconn.With(ctx, c, storeconn.NoVolume, func(s objstore.Store, location string) error {
+			return use(attach.Store{Store: s, URL: location, Prefix: c.Store.Prefix, SharePrefix: c.Store.Prefix})
 		})
 	}
-	return open(slices.Compact(slices.Sorted(slices.Values(r.targetStores))))
+	return target.WithStores(r.targetStores, r.Source, open, func(target attach.Target) error { return f(target, bar) })
 }
 
 // settingsOf returns the command's settings with another store. The endpoint and the credentials
@@ -209,19 +181,13 @@ func (p *program) showProposal(r *attachRequest, proposal *attach.Proposal) erro
 }
 
 func (p *program) savePlan(r *attachRequest, plan *attachplan.Plan) error {
+	if r.planFile != "" {
+		return attach.WritePlan(r.planFile, plan)
+	}
 	content, err := plan.Marshal()
 	if err != nil {
 		return err
 	}
-	if r.planFile == "" {
-		_, err = p.stdout.Write(content)
-		return err
-	}
-	// A plan that is prepared somewhere is needed to finish it or to discard it.
-	f, err := os.OpenFile(r.planFile, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
-	if err != nil {
-		return fmt.Errorf("--plan: %w; name a new file", err)
-	}
-	_, err = f.Write(content)
-	return errors.Join(err, f.Close())
+	_, err = p.stdout.Write(content)
+	return err
 }

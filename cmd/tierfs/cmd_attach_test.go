@@ -59,7 +59,7 @@ func TestAttachOutput(t *testing.T) {
 	}
 	for _, encoded := range [][]byte{wide, append([]byte("\ufeff"), content...)} {
 		must(t, os.WriteFile(r.planFile, encoded, 0o600))
-		_, err = readPlan(r.planFile)
+		_, err = attach.ReadPlan(r.planFile)
 		must(t, err)
 	}
 	must(t, p.printAttached(r, &attach.Report{Topics: []attach.TopicResult{{Name: "new", Existed: true}}}))

@@ -75,7 +75,7 @@ func (p *program) catCommand() *cobra.Command {
 			return err
 		}
 		// There is nothing to clean up, so Ctrl-C ends the process, even while a write is blocked.
-		return p.withStoreAs(cmd.Context(), c, storeconn.ReadOnly, func(s objstore.Store, location string) error {
+		return storeconn.With(cmd.Context(), c, storeconn.ReadOnly, func(s objstore.Store, location string) error {
 			r.Options.Options = catalog.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}
 			return p.cat(cmd.Context(), r.Options, location)
 		})
@@ -164,7 +164,7 @@ func (p *program) cat(ctx context.Context, o records.Options, location string) e
 	defer signal.Stop(brokenPipes)
 	report, err := records.Write(ctx, p.stdout, o)
 	if errors.Is(err, records.ErrNoVolumes) {
-		return noVolumes(location, o.Prefix)
+		return catalog.NoVolumesError(location, o.Prefix)
 	}
 	if err == nil {
 		p.printCatEnds(o.Topic, report)

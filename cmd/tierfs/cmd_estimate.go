@@ -7,15 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"text/tabwriter"
-	"time"
-	"unicode"
 
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
@@ -25,12 +20,7 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/cli/estimate"
-	"github.com/tierfs/tierfs/internal/mount/daemon"
 	"github.com/tierfs/tierfs/internal/mount/settings"
-	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/internal/volume/retention"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // estimateFlags are the settings that have a flag of their own in `tierfs estimate`.
@@ -82,94 +72,30 @@ the same retention rules and settings file as a mount. See docs/estimate.md for 
 	return cmd
 }
 
-// estimateResult is what `tierfs estimate --json` prints.
-type estimateResult struct {
-	*estimate.Report
-	Cost *estimate.Cost `json:"cost"` // null if prices are missing
-}
-
 func (p *program) estimate(ctx context.Context, flags *settingFlags, dirs []string, asJSON bool) error {
-	c, warnings, err := estimateSettings(flags.input(p))
+	c, warnings, err := estimate.LoadSettings(flags.input(p))
 	if err != nil {
 		return err
 	}
 	bar := p.progress("reading segments", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
-	options := estimateOptions(c)
-	options.Progress = func(done, total int64) { showProgress(bar, done, total) }
-	report, err := estimate.Run(ctx, dirs, options)
+	result, err := estimate.ForSettings(ctx, dirs, c, warnings, func(done, total int64) { showProgress(bar, done, total) })
 	_ = bar.Finish() // an error means that the terminal is gone
 	if err != nil {
 		return err
 	}
-	cost, missing := estimate.CostOf(report, c)
-	if cost == nil {
-		warnings = append(warnings, fmt.Sprintf("the cost is not estimated; set %s in %s", strings.Join(missing, ", "), c.Prices.Currency))
-	}
-	report.Warnings = append(append(report.Warnings, warnings...), unmatchedRules(c, report)...)
-	result := estimateResult{report, cost}
 	if asJSON {
 		err = printJSON(p.stdout, result)
 	} else {
 		err = printEstimate(p.stdout, result, c)
 	}
-	if n := len(report.Unreadable); n > 0 && err == nil {
+	if n := len(result.Unreadable); n > 0 && err == nil {
 		return fmt.Errorf("the estimate leaves out %s that could not be read, such as %s; run the command as the broker's user if permissions are the cause",
-			english.Plural(n, "directory", "directories"), report.Unreadable[0])
+			english.Plural(n, "directory", "directories"), result.Unreadable[0])
 	}
 	return err
 }
 
-// estimateSettings loads the settings. The packages make the default file readable by root only,
-// which must not keep other users from running an estimate.
-func estimateSettings(in config.Input) (c *config.Config, warnings []string, err error) {
-	c, err = settings.Load(in)
-	if in.File == "" && errors.Is(err, fs.ErrPermission) {
-		warnings = append(warnings, config.DefaultFile+" is not readable by this user, so its topic rules and prices "+
-			"are not applied; pass a readable copy with --config")
-		in.File = os.DevNull
-		c, err = settings.Load(in)
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-	for _, suspect := range c.Doubts() {
-		warnings = append(warnings, suspect.Error())
-	}
-	return c, warnings, nil
-}
-
-func estimateOptions(c *config.Config) estimate.Options {
-	return estimate.Options{
-		Layout: settings.Layout(c), QuietTime: c.Mount.GenericQuietTime.Std(),
-		Rule:            func(topic string) retention.Rule { return retention.Rule(settings.Retention(c, topic)) },
-		EvictsCompacted: func(topic string) bool { return c.Retention.For(topic).EvictCompacted },
-		Compression:     func(topic string) remote.Mode { return settings.Compression(c, topic) },
-		ShareGroup: func(cluster string) string {
-			if group := settings.Sharing(c).Group; group != tier.ShareByCluster {
-				return group
-			}
-			return cluster
-		},
-		Reserve:   daemon.DirtyReserve,
-		CacheSize: int64(c.Cache.Size), CacheSizePercent: c.Cache.SizePercent,
-		DiskHighPercent: c.Retention.DiskHighPercent,
-		Now:             time.Now(),
-	}
-}
-
-// unmatchedRules returns a warning for each topic rule that applies to none of the topics.
-func unmatchedRules(c *config.Config, r *estimate.Report) (warnings []string) {
-	var topics []string
-	for _, t := range r.Topics {
-		topics = append(topics, t.Name)
-	}
-	if broker, err := layout.Find(r.Directories[0].Layout, 0); err == nil {
-		_, warnings = settings.IdleRules(broker, c.Retention.Topic, topics)
-	}
-	return warnings
-}
-
-func printEstimate(out io.Writer, r estimateResult, c *config.Config) error {
+func printEstimate(out io.Writer, r estimate.Result, c *config.Config) error {
 	w := bufio.NewWriter(out)
 	for _, d := range r.Directories {
 		fmt.Fprintf(w, "Log directory: %s (%s)\n", d.Path, d.Layout)
@@ -203,7 +129,7 @@ func printEstimatedTopics(w io.Writer, topics []estimate.Topic, c *config.Config
 		for _, reason := range reasons {
 			why = append(why, reason.Label()+" "+human.Size(t.StayBytes[reason]))
 		}
-		name := topicCell(t.Name)
+		name := printable(t.Name)
 		rule := settings.RetentionText(c.Retention.For(t.Name))
 		if t.StayBytes[estimate.Internal]+t.StayBytes[estimate.Compacted]+t.StayBytes[estimate.Rule] == t.Bytes {
 			rule = "-"
@@ -218,20 +144,12 @@ func printEstimatedTopics(w io.Writer, topics []estimate.Topic, c *config.Config
 	}
 }
 
-// topicCell quotes a name that would break a table. A generic topic is any directory.
-func topicCell(name string) string {
-	if strings.ContainsFunc(name, unicode.IsControl) {
-		return strconv.Quote(name)
-	}
-	return name
-}
-
 // moneyText formats an amount in the currency of a cost.
 func moneyText(c *estimate.Cost, amount float64) string {
 	return strings.TrimSpace(humanize.FormatFloat("#,###.##", amount) + " " + c.Currency)
 }
 
-func printEstimatedTotals(w io.Writer, r estimateResult) {
+func printEstimatedTotals(w io.Writer, r estimate.Result) {
 	d := r.Disk
 	fmt.Fprintf(w, "Disk:   %s now, %s with tierfs: %s\n", human.Size(d.Before), human.Size(d.After), change(float64(d.Before), float64(d.After), human.Size(max(d.Saved, -d.Saved))))
 	added := human.Size(d.Overhead) + " for markers and the reserve"

@@ -4,16 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/cli/mountctl"
 	"github.com/tierfs/tierfs/internal/mount/health"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
-	"github.com/tierfs/tierfs/upload"
 )
 
 // evictOptions are the flags of `tierfs evict`.
@@ -56,7 +53,7 @@ func (p *program) evict(ctx context.Context, c *admin.Client, o evictOptions) (e
 		result, err = p.evictNow(ctx, c, o.EvictRequest)
 	}
 	if err == nil {
-		err = p.checkTopic(ctx, c, o.Topic) // only now has the daemon read all directories
+		err = mountctl.CheckTopic(ctx, c, o.Topic, p.warn) // only now has the daemon read all directories
 	}
 	if err != nil && len(result.Stayed) == 0 && result.Uploaded+result.Evicted == 0 {
 		return err
@@ -85,19 +82,7 @@ func (p *program) evictNow(ctx context.Context, c *admin.Client, what admin.Evic
 	if err = errors.Join(err, bar.Exit()); err != nil {
 		return result, err
 	}
-	failures := []layout.Reason{upload.ReasonFailing, upload.ReasonEvictionFailed, tier.ReasonAway}
-	for _, s := range result.Stayed {
-		if slices.Contains(failures, layout.Reason(s.Reason)) {
-			return result, fmt.Errorf("not all segments were evicted: %s; the daemon keeps retrying, see `tierfs status`", orElse(result.Cause, health.ReasonLabel(s.Reason)))
-		}
-	}
-	problems := []layout.Reason{tier.ReasonBounds, tier.ReasonHiddenFile, tier.ReasonKey, upload.ReasonAtRisk, upload.ReasonInDoubt}
-	for _, s := range result.Stayed {
-		if slices.Contains(problems, layout.Reason(s.Reason)) {
-			return result, fmt.Errorf("not all segments were evicted: %s; `tierfs status` shows the fix", health.ReasonLabel(s.Reason))
-		}
-	}
-	return result, nil
+	return result, mountctl.EvictionError(result)
 }
 
 // evictReport is what `tierfs evict --json` prints.

@@ -18,9 +18,11 @@ import (
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
+	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/objstore"
@@ -74,7 +76,7 @@ old, you must confirm its name at the prompt or with --volume-is-gone. See docs/
 			return err
 		}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
-			return p.withStore(ctx, c, func(s objstore.Store, location string) error {
+			return storeconn.With(ctx, c, storeconn.NoVolume, func(s objstore.Store, location string) error {
 				o := gc.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}
 				if what.Volume == "" {
 					return p.gcList(ctx, o, location)
@@ -121,7 +123,7 @@ func (p *program) gcList(ctx context.Context, o gc.Options, location string) err
 		return err
 	}
 	if len(volumes) == 0 {
-		return noVolumes(location, o.Prefix)
+		return catalog.NoVolumesError(location, o.Prefix)
 	}
 	fmt.Fprintf(p.stdout, "store: %s\n", location)
 	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)

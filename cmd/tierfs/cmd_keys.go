@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/store/keystore"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -162,7 +163,7 @@ func (p *program) onKeys(cmd *cobra.Command, edit keysEdit) *cobra.Command {
 			return err
 		}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
-			return p.withStore(ctx, c, func(s objstore.Store, location string) (err error) {
+			return storeconn.With(ctx, c, storeconn.NoVolume, func(s objstore.Store, location string) (err error) {
 				ring := keyring.Of(s).(*keystore.Ring)
 				done := ""
 				if edit != nil {

@@ -1,26 +1,21 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/cli/mountctl"
 	"github.com/tierfs/tierfs/internal/mount/health"
-	"github.com/tierfs/tierfs/mountinfo"
 )
 
 func (p *program) lsCommand() *cobra.Command {
@@ -44,7 +39,7 @@ If the machine has exactly one mount, the name of a topic or a partition is enou
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) == 0 || !isBareName(args[0]) {
+		if len(args) == 0 || !mountctl.IsBareName(args[0]) {
 			return run(cmd, args)
 		}
 		point, err := p.mountArgument(nil)
@@ -56,22 +51,13 @@ If the machine has exactly one mount, the name of a topic or a partition is enou
 	return cmd
 }
 
-// isBareName reports whether an argument is the name of a topic or a partition rather than a path.
-func isBareName(arg string) bool {
-	if !filepath.IsLocal(arg) || arg == "." || strings.HasPrefix(arg, "./") {
-		return false
-	}
-	_, _, err := mountinfo.Find(arg)
-	return err != nil
-}
-
 // ls lists the segments of the partition at below. If there is none, it lists the partitions of the
 // topic with that name, or those in that directory.
 func (p *program) ls(ctx context.Context, c *admin.Client, path, below string, asJSON bool) error {
 	if below != "" {
 		switch list, err := c.Segments(ctx, below); {
 		case err == nil:
-			updateSizes(path, list)
+			mountctl.UpdateSizes(path, list)
 			if asJSON {
 				return printJSON(p.stdout, list)
 			}
@@ -87,7 +73,7 @@ func (p *program) ls(ctx context.Context, c *admin.Client, path, below string, a
 	if all.Unread > 0 {
 		p.warn(fmt.Sprintf("the list is incomplete: the mount has %s still to be read", human.Quantity(all.Unread, "directory")))
 	}
-	list, err := selectPartitions(all.Partitions, below)
+	list, err := mountctl.SelectPartitions(all.Partitions, below)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%s: %w", path, err)
@@ -95,31 +81,6 @@ func (p *program) ls(ctx context.Context, c *admin.Client, path, below string, a
 		return printJSON(p.stdout, list)
 	}
 	return printPartitions(p.stdout, list)
-}
-
-// selectPartitions returns the partitions of a topic or below a directory, or all for "", sorted by
-// topic and number.
-func selectPartitions(all []admin.TopicPartition, name string) ([]admin.TopicPartition, error) {
-	list := []admin.TopicPartition{}
-	topics := []string(nil)
-	for _, t := range all {
-		if name == "" || t.Topic == name || strings.HasPrefix(t.Path, name+"/") {
-			list = append(list, t)
-		}
-		topics = append(topics, t.Topic)
-	}
-	if len(list) == 0 && name != "" {
-		advice := "ls takes one name, not a pattern or a list"
-		if !strings.ContainsAny(name, `*?^$|,()[]+\`) {
-			advice = config.SuggestPattern(name, topics)
-		}
-		problem := human.WithAdvice("there is no partition or topic with this name", advice)
-		return nil, errors.New(problem + "; `tierfs ls` on the mount point lists them")
-	}
-	slices.SortFunc(list, func(a, b admin.TopicPartition) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(len(a.Path), len(b.Path)), cmp.Compare(a.Path, b.Path))
-	})
-	return list, nil
 }
 
 func printPartitions(w io.Writer, list []admin.TopicPartition) error {
@@ -134,22 +95,6 @@ func printPartitions(w io.Writer, list []admin.TopicPartition) error {
 	}
 	fmt.Fprintf(table, "\n%s, %s, %s\n%s", human.Quantity(int64(len(list)), "partition"), human.Quantity(segments, "segment"), logSize(local, remote), sizeLegend)
 	return table.Flush()
-}
-
-// updateSizes corrects the sizes of the segments that are being written. With the write-back cache,
-// the daemon does not see the latest writes, and it would deadlock if it called stat on its own
-// mount. This process can call stat safely.
-func updateSizes(partition string, list []admin.Segment) {
-	for i := range list {
-		s := &list[i]
-		if s.State != "active" && s.State != "sealed" {
-			continue
-		}
-		// fails if just deleted
-		if seen, err := os.Lstat(filepath.Join(partition, s.Stem+storefmt.LogSuffix)); err == nil {
-			s.Size = seen.Size()
-		}
-	}
 }
 
 // printSegments lists the segments of a partition with their offsets, sizes and states, and how

@@ -3,16 +3,13 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/mount/background"
@@ -117,7 +114,7 @@ func (p *program) mountInBackground(ctx context.Context, in config.Input, args [
 	if err != nil {
 		return err
 	}
-	if err := checkAbsolutePaths(c); err != nil {
+	if err := background.CheckPaths(c); err != nil {
 		return exitcode.Usage(err)
 	}
 	log, err := logging.Open(c.Log.File, p.environ)
@@ -130,92 +127,20 @@ func (p *program) mountInBackground(ctx context.Context, in config.Input, args [
 			return err
 		}
 		fmt.Fprintf(p.stdout, "mounted %s with the store %s\n", orElse(c.Mount.Mountpoint, c.Mount.Source), storeconn.URL(c))
-		p.warnOfProblems(ctx, orElse(c.Mount.Mountpoint, c.Mount.Source), c.Store.TakeOwnership)
+		background.WarnOfProblems(ctx, p.runDir, orElse(c.Mount.Mountpoint, c.Mount.Source), c.Store.TakeOwnership, p.warn)
 		return p.confirmOwnership(ctx, c)
 	})
 }
 
-// warnOfProblems prints the problems of a new mount. A failed status request does not fail the mount.
-func (p *program) warnOfProblems(ctx context.Context, point string, takesOwnership bool) {
-	client, _, err := admin.Connect(p.runDir, point)
-	if err != nil {
-		return
-	}
-	if problem := awaitStore(ctx, client.Status); problem != "" {
-		p.warn(problem + "; see `tierfs status`")
-	}
-	if problem := awaitKey(ctx, client.Status); problem != "" {
-		p.warn(problem + "; see `tierfs status`")
-	}
-	for _, problem := range awaitProblems(ctx, client.Status, takesOwnership) {
-		p.warn(problem.Problem + when(problem.Detail != "", " ("+problem.Detail+")") + "; see `tierfs status`")
-	}
-}
-
-// awaitKey waits until a mount that encrypts has checked its identity against a reachable store. It
-// returns the problem, or "".
-func awaitKey(ctx context.Context, status func(context.Context, bool) (admin.Status, error)) string {
-	for deadline := time.Now().Add(firstResponseTimeout); ; time.Sleep(statusPoll) {
-		s, err := status(ctx, false)
-		switch e := s.Encryption; {
-		case err != nil || e == nil:
-			return ""
-		case e.Error != "":
-			return when(e.State == "on", "nothing is uploaded or evicted: ") + e.Error
-		case e.State != "on" || e.Key != "" || !s.Store.Reachable:
-			return e.Warning
-		case time.Now().After(deadline):
-			return fmt.Sprintf("the mount has no encryption key after %s", firstResponseTimeout)
-		}
-	}
-}
-
-// awaitStore waits for the result of a mount's first request to its store, which the daemon sends
-// only after reads work. It returns the problem, or "" if the store has responded.
-func awaitStore(ctx context.Context, status func(context.Context, bool) (admin.Status, error)) string {
-	for deadline := time.Now().Add(firstResponseTimeout); ; time.Sleep(statusPoll) {
-		switch s, err := status(ctx, false); {
-		case err != nil || s.Store.Reachable:
-			return ""
-		case s.Store.Error != storeconn.ErrNoResponseYet.Error():
-			return "the store is unreachable: " + s.Store.Error
-		case time.Now().After(deadline):
-			return fmt.Sprintf("the store has not responded within %s", firstResponseTimeout)
-		}
-	}
-}
-
-// checkAbsolutePaths returns an error if the settings name a file by a relative path, because a
-// background mount changes its working directory.
-func checkAbsolutePaths(c *config.Config) error {
-	for path, value := range map[string]string{"store.ca_file": c.Store.CAFile, "store.gcs.credentials_file": c.Store.GCS.CredentialsFile} {
-		if value != "" && !strings.HasPrefix(value, "/") {
-			return &config.Error{Where: c.Origin(path).Where, Key: path, Value: value, Problem: "is not an absolute path", Remedy: "use a path that starts with /"}
-		}
-	}
-	return nil
-}
-
-const (
-	// ownershipTimeout is how long a mount in the background waits for the result of taking ownership.
-	ownershipTimeout = 30 * time.Second
-	// firstResponseTimeout is how long it waits for the store's first response.
-	firstResponseTimeout = 5 * time.Second
-	statusPoll           = 50 * time.Millisecond
-)
-
-// confirmOwnership waits until a new mount with store.take_ownership owns its volume. The daemon
-// claims it only after reads work. A failure is an error if a flag asked for ownership. If a file, a
-// variable or fstab did, it is a warning: that setting applies to every later mount too.
+// confirmOwnership waits until a new mount with store.take_ownership owns its volume. A failure is
+// an error if a flag asked for ownership. If a file, a variable or fstab did, it is a warning: that
+// setting applies to every later mount too.
 func (p *program) confirmOwnership(ctx context.Context, c *config.Config) error {
 	if !c.Store.TakeOwnership {
 		return nil
 	}
 	point := cmp.Or(c.Mount.Mountpoint, c.Mount.Source)
-	client, _, err := admin.Connect(p.runDir, point)
-	if err == nil {
-		err = awaitOwnership(ctx, client)
-	}
+	err := background.AwaitOwnership(ctx, p.runDir, point)
 	if err == nil {
 		return nil
 	}
@@ -225,17 +150,4 @@ func (p *program) confirmOwnership(ctx context.Context, c *config.Config) error 
 	}
 	fmt.Fprintf(p.stderr, "warning: %v\n", err)
 	return nil
-}
-
-func awaitOwnership(ctx context.Context, client *admin.Client) error {
-	for deadline := time.Now().Add(ownershipTimeout); ; time.Sleep(statusPoll) {
-		switch s, err := client.Status(ctx, false); {
-		case err != nil || s.Owner:
-			return err
-		case s.Disowned:
-			return errors.New(s.OwnerWhy)
-		case time.Now().After(deadline):
-			return fmt.Errorf("%s; the mount keeps trying, and `tierfs status` shows the result", cmp.Or(s.Store.Error, s.OwnerWhy))
-		}
-	}
 }

@@ -1,20 +1,15 @@
 package main
 
 import (
-	"context"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
@@ -46,29 +41,6 @@ func TestBackground(t *testing.T) {
 	text, err := os.ReadFile(log)
 	if err != nil || strings.Count(string(text), "msg=mounted") != 1 || !strings.Contains(string(text), "msg=unmounted") {
 		t.Errorf("the log: %v\n%s", err, text)
-	}
-}
-
-// A mount in the background warns only about the result of a request, or if no result arrives.
-func TestAwaitStore(t *testing.T) {
-	pending := admin.Store{Error: storeconn.ErrNoResponseYet.Error()}
-	for want, result := range map[string]admin.Store{
-		"":                                      {Reachable: true},
-		"the store is unreachable: refused":     {Error: "refused"},
-		"the store has not responded within 5s": pending,
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			start := time.Now()
-			got := awaitStore(t.Context(), func(context.Context, bool) (admin.Status, error) {
-				if time.Since(start) < time.Second {
-					return admin.Status{Store: pending}, nil
-				}
-				return admin.Status{Store: result}, nil
-			})
-			if got != want {
-				t.Errorf("got %q, want %q", got, want)
-			}
-		})
 	}
 }
 

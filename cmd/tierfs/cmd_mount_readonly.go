@@ -4,30 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"os"
-	"os/signal"
-	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/archive/bucketfs"
-	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/mount/background"
-	"github.com/tierfs/tierfs/internal/mount/daemon"
 	"github.com/tierfs/tierfs/internal/mount/logging"
-	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/internal/mount/readonly"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/mountinfo"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // readOnlyFlags are the flags of `tierfs mount` that a broker's mount refuses.
@@ -102,50 +93,22 @@ func (p *program) mountReadOnly(ctx context.Context, flags *settingFlags, what *
 	if detach {
 		return p.startReadOnly(ctx, c, points[0])
 	}
-	if os.Getenv("GOMAXPROCS") == "" {
-		runtime.GOMAXPROCS(max(daemon.MinProcs, runtime.GOMAXPROCS(0)))
-	}
-	if !signal.Ignored(unix.SIGHUP) { // a closed terminal must not leave a dead mount
-		var stop context.CancelFunc
-		ctx, stop = signal.NotifyContext(ctx, unix.SIGHUP)
-		defer stop()
-	}
-	level := new(slog.LevelVar)
-	logging.SetLevel(level, c)
-	o.Log = logging.New(p.stderr, level)
 	o.Ready = p.starter.ReportReady
-	return interruptible(ctx, func(ctx context.Context) error {
-		return p.withStoreAs(ctx, c, storeconn.ReadOnly, func(s objstore.Store, location string) error {
-			o.Catalog = catalog.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}
-			o.Location = location
-			err := bucketfs.Serve(ctx, points[0], o)
-			if errors.Is(err, bucketfs.ErrNoVolumes) {
-				return noVolumes(location, c.Store.Prefix)
-			}
-			return err
-		})
-	})
+	return interruptible(ctx, func(ctx context.Context) error { return readonly.Serve(ctx, c, points[0], o, p.stderr) })
 }
 
 // options returns the options that follow from the flags and the settings alone.
 func (what *readOnlyRequest) options(c *config.Config) (bucketfs.Options, error) {
-	o := bucketfs.Options{Cluster: what.cluster, Volume: what.volume, Cache: settings.Cache(c), CacheParent: c.Cache.Path}
 	interval, err := config.ParseDuration(what.interval)
-	o.Interval = interval.Std()
-	if err != nil || o.Interval < minPollInterval {
-		return o, fmt.Errorf("--poll-interval %q is not a duration of at least %v; give one such as 30s", what.interval, minPollInterval)
+	if err != nil || interval.Std() < minPollInterval {
+		return bucketfs.Options{}, fmt.Errorf("--poll-interval %q is not a duration of at least %v; give one such as 30s", what.interval, minPollInterval)
 	}
+	o := readonly.Options(c)
+	o.Cluster = what.cluster
+	o.Volume = what.volume
+	o.Interval = interval.Std()
 	if what.pattern != "" {
 		o.Match = func(topic string) bool { return config.Match(what.pattern, topic) }
-	}
-	if os.Geteuid() == 0 || c.Origin("mount.read_ahead").Source != config.FromDefault {
-		o.ReadAhead = int64(c.Mount.ReadAhead)
-	}
-	if c.Origin("cache.path").Source == config.FromDefault {
-		o.CacheParent = os.TempDir()
-		if dir, err := os.UserCacheDir(); err == nil && os.MkdirAll(filepath.Join(dir, "tierfs"), 0o700) == nil {
-			o.CacheParent = filepath.Join(dir, "tierfs")
-		}
 	}
 	return o, nil
 }

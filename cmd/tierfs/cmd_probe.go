@@ -2,9 +2,7 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"log/slog"
 	"text/tabwriter"
 	"time"
 
@@ -13,8 +11,6 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/dirstore"
 )
 
 // probeCommand returns the command that tests each operation of a store.
@@ -41,7 +37,7 @@ The exit status is 1 if an operation fails. docs/stores.md lists the required pe
 		if err != nil {
 			return err
 		}
-		return interruptible(cmd.Context(), func(ctx context.Context) error { return p.probe(ctx, c) })
+		return interruptible(cmd.Context(), func(ctx context.Context) error { return storeconn.Probe(ctx, c, p.printProbe) })
 	}
 	return cmd
 }
@@ -66,25 +62,16 @@ func (p *program) storeSettings(flags *settingFlags, args []string) (c *config.C
 	return c, err
 }
 
-func (p *program) probe(ctx context.Context, c *config.Config) (err error) {
-	store, location, err := storeconn.Open(ctx, c, storeconn.NoVolume, slog.New(slog.DiscardHandler))
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, storeconn.Close(store)) }()
-	report, err := objstore.Probe(ctx, store, c.Store.Prefix)
-	if c.Store.Backend == "fs" && !dirstore.Initialised(c.Store.FS.Path) {
-		report.Warnings = append(report.Warnings, "no volume has used this directory yet; if you expect one, the store's file system is not mounted yet")
-	}
+func (p *program) printProbe(report storeconn.ProbeResult) error {
 	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
-	fmt.Fprintf(table, "store\t%s\n", location)
-	if server, ok := store.(fmt.Stringer); ok { // it names the endpoint
-		fmt.Fprintf(table, "server\t%s\n", server)
+	fmt.Fprintf(table, "store\t%s\n", report.Location)
+	if report.Server != nil {
+		fmt.Fprintf(table, "server\t%s\n", report.Server)
 	}
 	for _, s := range report.Steps {
 		fmt.Fprintf(table, "%s\t%s\n", s.Name, s.Took.Round(10*time.Microsecond))
 	}
-	if err == nil {
+	if report.Err == nil {
 		f := report.Features
 		fmt.Fprintf(table, "enforces checksums\t%s\nreturns checksums\t%s\nconditional writes\t%s\nobject metadata\t%s\n",
 			yes(f.EnforcesChecksum), yes(f.ReturnsChecksum), yes(f.ConditionalPut), yes(f.Metadata))
@@ -95,5 +82,5 @@ func (p *program) probe(ctx context.Context, c *config.Config) (err error) {
 	for _, what := range report.NotChecked {
 		fmt.Fprintf(table, "not checked\t%s\n", what)
 	}
-	return errors.Join(err, table.Flush())
+	return table.Flush()
 }

@@ -7,14 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"path/filepath"
-	"slices"
 	"strings"
 	"text/tabwriter"
-	"time"
 
-	"github.com/dustin/go-humanize"
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
@@ -96,7 +92,7 @@ func (p *program) restoreCommand() *cobra.Command {
 		o.Prefix = c.Store.Prefix
 		o.SharePrefix = settings.SharePrefix(c)
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
-			return p.withStore(ctx, c, func(s objstore.Store, location string) error {
+			return storeconn.With(ctx, c, storeconn.NoVolume, func(s objstore.Store, location string) error {
 				o.Store = s
 				o.Location = location
 				if len(args) == 0 {
@@ -150,7 +146,7 @@ func (p *program) restore(ctx context.Context, dir string, o restore.Options, en
 	defer unix.Close(root)
 	o.Root = root
 	if o.Volume == "" {
-		o.Volume, err = onlyVolume(ctx, o)
+		o.Volume, err = restore.OnlyVolume(ctx, o)
 		if err != nil {
 			return err
 		}
@@ -249,95 +245,11 @@ func printRestored(out io.Writer, dir, keyFlags string, o restore.Options, resul
 	}
 }
 
-// openCatalog opens the catalog of a store. It fails if the store has no volume.
-func openCatalog(ctx context.Context, o restore.Options) (*catalog.Catalog, error) {
-	c, err := catalog.Open(ctx, catalog.Options{Store: o.Store, Prefix: o.Prefix, SharePrefix: o.SharePrefix})
-	if err == nil && len(c.Volumes()) == 0 {
-		err = noVolumes(o.Location, o.Prefix)
-	}
-	return c, err
-}
-
-// onlyVolume returns the name of the only volume in a store. The drill that o.As names does not
-// count if there are other volumes.
-func onlyVolume(ctx context.Context, o restore.Options) (string, error) {
-	c, err := openCatalog(ctx, o)
-	if err != nil {
-		return "", err
-	}
-	volumes := c.Volumes()
-	if len(volumes) > 1 {
-		volumes = slices.DeleteFunc(volumes, func(v *catalog.Volume) bool { return v.Name == o.As })
-	}
-	if len(volumes) > 1 {
-		return "", exitcode.Usage(fmt.Errorf("%s has %d volumes; choose one with --volume; `tierfs restore` without a directory lists them", o.Location, len(volumes)))
-	}
-	return volumes[0].Name, nil
-}
-
-func noVolumes(location, prefix string) error {
-	return fmt.Errorf("%s has no volume under the prefix %q; check the store and the prefix (`--store-prefix` sets another prefix)", location, prefix)
-}
-
-// withStore calls f with the store of the settings, which carries its encryption keys. It fails if
-// the file system of a directory store is not mounted.
-func (p *program) withStore(ctx context.Context, c *config.Config, f func(s objstore.Store, location string) error) error {
-	return p.withStoreAs(ctx, c, storeconn.NoVolume, f)
-}
-
-// withStoreAs is withStore for storeconn.NoVolume or storeconn.ReadOnly.
-func (p *program) withStoreAs(ctx context.Context, c *config.Config, access int, f func(s objstore.Store, location string) error) error {
-	if c.Store.Backend == "fs" {
-		if err := storeconn.CheckFstab(c); err != nil {
-			return err
-		}
-	}
-	bare, location, err := storeconn.Open(ctx, c, access, slog.New(slog.DiscardHandler))
-	if err != nil {
-		return err
-	}
-	if err := storeconn.CheckMounted(ctx, bare); err != nil {
-		return errors.Join(err, storeconn.Close(bare))
-	}
-	store, keys, err := storeconn.ForCommand(ctx, c, bare, storeconn.NoVolume)
-	if err == nil {
-		err = errors.Join(f(store, location), keys.Close())
-	}
-	return errors.Join(err, storeconn.Close(bare))
-}
-
-func ago(t time.Time) string { return humanize.Time(t) }
-
-// listedVolume is one line of the list of volumes.
-type listedVolume struct {
-	Volume     string    `json:"volume"`
-	Node       string    `json:"node,omitempty"`
-	Cluster    string    `json:"cluster,omitempty"`
-	Clone      bool      `json:"clone,omitempty"`
-	LastSeen   time.Time `json:"last_seen"`
-	Partitions int       `json:"partitions"`
-	Segments   int64     `json:"segments"`
-	Bytes      int64     `json:"bytes"`
-}
-
 // listVolumes prints the volumes in a store, or the one that the options name.
 func (p *program) listVolumes(ctx context.Context, o restore.Options, asJSON bool) error {
-	c, err := openCatalog(ctx, o)
+	all, err := restore.ListVolumes(ctx, o)
 	if err != nil {
 		return err
-	}
-	usage, err := c.Usage(ctx)
-	if err != nil {
-		return err
-	}
-	var all []listedVolume
-	for _, v := range c.Volumes() {
-		if u := usage[v.Name]; o.Volume == "" || o.Volume == v.Name {
-			all = append(all, listedVolume{v.Name, v.Node, v.Cluster, v.Clone(), v.Seen, u.Partitions, u.Segments, u.Bytes})
-		}
-	}
-	if len(all) == 0 {
-		return fmt.Errorf("%s has no volume %s; omit --volume to list the volumes", o.Location, o.Volume)
 	}
 	if asJSON {
 		return json.NewEncoder(p.stdout).Encode(all)

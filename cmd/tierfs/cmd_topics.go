@@ -69,7 +69,7 @@ docs/backup.md.`,
 			return err
 		}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
-			return p.withStoreAs(ctx, c, storeconn.ReadOnly, func(s objstore.Store, location string) error {
+			return storeconn.With(ctx, c, storeconn.ReadOnly, func(s objstore.Store, location string) error {
 				return p.listTopics(ctx, catalog.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}, location, what)
 			})
 		})
@@ -87,7 +87,7 @@ func (p *program) listTopics(ctx context.Context, in catalog.Options, location s
 	err = errors.Join(err, bar.Clear())
 	switch {
 	case errors.Is(err, inventory.ErrNoVolumes):
-		return noVolumes(location, in.Prefix)
+		return catalog.NoVolumesError(location, in.Prefix)
 	case errors.Is(err, inventory.ErrGeneric):
 		return fmt.Errorf("%s: %w; `tierfs restore --from STORE` lists the volumes", location, err)
 	case err != nil:

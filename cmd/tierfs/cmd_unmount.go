@@ -4,18 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/deadmount"
 	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/mountinfo"
+	"github.com/tierfs/tierfs/internal/cli/mountctl"
 )
-
-// errLastKey is the refusal to stop a daemon whose encryption key cannot be loaded again.
-var errLastKey = errors.New("the daemon may have the last copy of the encryption key")
 
 func (p *program) unmountCommand() *cobra.Command {
 	var force bool
@@ -44,19 +40,8 @@ For a read-only mount, give MOUNTPOINT. The command then does not wait for the m
 
 // unmount unmounts, and warns if evicted segments keep the broker from using the directory.
 func (p *program) unmount(ctx context.Context, c *admin.Client, force bool) error {
-	s, err := c.Status(ctx, false)
+	s, err := mountctl.Unmount(ctx, c, force)
 	if err != nil {
-		return err
-	}
-	identityLost := slices.ContainsFunc(s.Problems, func(p admin.Problem) bool { return p.Code == "identity-lost" })
-	if identityLost && !force {
-		return fmt.Errorf("%s: %w; put the identity back and run `tierfs reload`, or run `tierfs keys rescue`; "+
-			"--force unmounts and discards the key; see docs/trouble.md#identity-lost", s.Mountpoint, errLastKey)
-	}
-	if err := c.Unmount(ctx); err != nil {
-		if m, _, findErr := mountinfo.Find("."); errors.Is(err, admin.ErrBusy) && findErr == nil && m.Point == s.Mountpoint {
-			return fmt.Errorf("%s: %w: your current directory is inside the mount; cd out of it first", s.Mountpoint, admin.ErrBusy)
-		}
 		return err
 	}
 	fmt.Fprintf(p.stdout, "unmounted %s\n", s.Mountpoint)
@@ -75,7 +60,7 @@ func (p *program) orRemoveDeadMount(run func(*cobra.Command, []string) error) fu
 			return err
 		}
 		failed := run(cmd, []string{point})
-		if failed == nil || errors.Is(failed, admin.ErrBusy) || errors.Is(failed, errLastKey) {
+		if failed == nil || errors.Is(failed, admin.ErrBusy) || errors.Is(failed, mountctl.ErrLastKey) {
 			return failed
 		}
 		if removed, err := deadmount.Remove(point); !removed {

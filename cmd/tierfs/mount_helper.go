@@ -12,10 +12,9 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/human"
-	"github.com/tierfs/tierfs/mountinfo"
+	"github.com/tierfs/tierfs/internal/cli/mountctl"
 )
 
 // Exit statuses of mount(8) and umount(8).
@@ -173,7 +172,7 @@ func (h *mountCall) run(p *program) error {
 	if h.fake {
 		return p.run(ctx, append([]string{"config"}, h.settings...))
 	}
-	if h.mounted(ctx, p) {
+	if mountctl.Serves(ctx, p.runDir, h.source, h.point) {
 		fmt.Fprintf(p.stderr, "tierfs: %s is already mounted\n", h.point)
 		return nil
 	}
@@ -190,20 +189,6 @@ func (h *mountCall) run(p *program) error {
 	return nil
 }
 
-// mounted reports whether a running daemon serves the backing directory at the mount point.
-func (h *mountCall) mounted(ctx context.Context, p *program) bool {
-	m, ok, err := mountinfo.At(h.point)
-	if err != nil || !ok || m.Type != mountinfo.FSType {
-		return false
-	}
-	s, err := admin.NewClient(p.runDir, m.Source).Status(ctx, false)
-	if err != nil {
-		return false
-	}
-	source, err := mountinfo.Clean(h.source)
-	return err == nil && source == s.Source
-}
-
 // unmountHelper implements `umount.fuse.tierfs MOUNTPOINT [-flnrv] [-t TYPE]`. Unlike umount(2), it
 // waits for the daemon to exit, so that the backing disk can be unmounted next.
 func (p *program) unmountHelper(args []string) (status int) {
@@ -215,33 +200,8 @@ func (p *program) unmountHelper(args []string) (status int) {
 	case flags.NArg() != 1:
 		err = exitcode.Usage(errors.New("usage: umount.tierfs MOUNTPOINT [-flnrv]"))
 	default:
-		err = p.unmountAt(flags.Arg(0), flags.Changed("flag-l"), flags.Changed("flag-f"))
+		err = mountctl.UnmountAt(p.runDir, flags.Arg(0), flags.Changed("flag-l"), flags.Changed("flag-f"))
 	}
 	p.report(err)
 	return helperStatus(err)
-}
-
-// unmountAt asks the daemon to unmount. It calls umount2 directly if the daemon does not respond,
-// or if lazy or force is set.
-func (p *program) unmountAt(point string, lazy, force bool) error {
-	how := unix.UMOUNT_NOFOLLOW
-	if lazy {
-		how |= unix.MNT_DETACH
-	}
-	if force {
-		how |= unix.MNT_FORCE
-	}
-	if !lazy && !force {
-		client, _, err := admin.Connect(p.runDir, point)
-		if err != nil {
-			return err
-		}
-		if _, err := client.Status(context.Background(), false); err == nil {
-			return client.Unmount(context.Background())
-		}
-	}
-	if err := unix.Unmount(point, how); err != nil {
-		return fmt.Errorf("unmount %s: %w", point, err)
-	}
-	return nil
 }

@@ -7,8 +7,10 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"time"
 	"unicode"
 
+	"github.com/dustin/go-humanize"
 	"golang.org/x/term"
 )
 
@@ -63,3 +65,5 @@ func isTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }
+
+func ago(t time.Time) string { return humanize.Time(t) }

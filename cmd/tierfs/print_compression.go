@@ -33,7 +33,7 @@ func sizeChange(before, after int64) string {
 }
 
 // printEstimatedCompression prints what compression would save, with the largest saving first.
-func printEstimatedCompression(w io.Writer, r estimateResult, c *config.Config) {
+func printEstimatedCompression(w io.Writer, r estimate.Result, c *config.Config) {
 	all := r.Store.Compression
 	if all.Samples == 0 {
 		return
@@ -51,7 +51,7 @@ func printEstimatedCompression(w io.Writer, r estimateResult, c *config.Config) 
 	for _, t := range topics {
 		before := t.Compression.UncompressedBytes
 		after := t.Compression.CompressedBytes
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", topicCell(t.Name), cmp.Or(c.Retention.For(t.Name).Compression, c.Store.Compression),
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", printable(t.Name), cmp.Or(c.Retention.For(t.Name).Compression, c.Store.Compression),
 			human.Size(before), human.Size(after), sizeChange(before, after))
 	}
 	_ = table.Flush() // the caller's Flush reports the error

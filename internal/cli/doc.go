@@ -1,3 +1,4 @@
-// Package cli has the work of the commands that need no running mount and recover nothing: doctor,
-// estimate, bench and the manual pages. cmd/tierfs parses their flags and prints their results.
+// Package cli has the work that commands do in their own process, other than mounting and recovery:
+// doctor, estimate, bench, the manual pages, and the control of running mounts (mountctl).
+// cmd/tierfs parses their flags and prints their results.
 package cli

@@ -10,12 +10,25 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/mount/logging"
 )
+
+// CheckPaths returns an error if the settings name a file by a relative path, because a
+// background mount changes its working directory.
+func CheckPaths(c *config.Config) error {
+	for path, value := range map[string]string{"store.ca_file": c.Store.CAFile, "store.gcs.credentials_file": c.Store.GCS.CredentialsFile} {
+		if value != "" && !strings.HasPrefix(value, "/") {
+			return &config.Error{Where: c.Origin(path).Where, Key: path, Value: value, Problem: "is not an absolute path", Remedy: "use a path that starts with /"}
+		}
+	}
+	return nil
+}
 
 // Start runs this binary with args, and returns when the mount serves reads. If the mount fails,
 // Start prints the reason to stderr and returns an [exitcode.ChildError]. Cancelling ctx stops the

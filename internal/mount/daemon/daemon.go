@@ -140,8 +140,8 @@ func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *con
 	return d, nil
 }
 
-// openBackingDir opens the backing directory and the session table, or inherits them from the previous
-// daemon.
+// openBackingDir opens the backing directory and the session table, or inherits them from the
+// previous daemon.
 func (d *daemon) openBackingDir() (err error) {
 	var opened *preflight.BackingDir
 	if d.takeover {
@@ -327,8 +327,8 @@ func raiseFileLimit(log *slog.Logger) {
 	}
 }
 
-// inheritBackingDir returns the backing directory of a mount that is taken over. It uses the previous
-// daemon's descriptor, because the path leads into the mount.
+// inheritBackingDir returns the backing directory of a mount that is taken over. It uses the
+// previous daemon's descriptor, because the path leads into the mount.
 func inheritBackingDir(keeper *holder.Keeper) (*preflight.BackingDir, error) {
 	fd, err := inherit(keeper, keptBackingDir)
 	if err != nil {

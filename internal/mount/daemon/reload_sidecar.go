@@ -67,7 +67,8 @@ type unapplied struct {
 	pending []string // the keys of the settings that need a restart
 }
 
-// recordReload saves the result of a sidecar's reload for the status. The caller holds r.settings.reloading.
+// recordReload saves the result of a sidecar's reload for the status. The caller holds
+// r.settings.reloading.
 func (r *reloader) recordReload(result admin.Reloaded, err error) {
 	if !r.settings.initial.Mount.Sidecar {
 		return

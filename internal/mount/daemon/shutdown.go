@@ -81,10 +81,10 @@ func (d *daemon) decommission() {
 	}
 }
 
-// releaseBackingDir closes the backing directory. If the directory is not mounted, it is first handed
-// back to the broker, provided that all segments are local. A failed startup on a directory that a
-// version without hand-back last used only removes the guard, so that this version can still mount
-// the directory. A restored directory looks the same, and must keep its wipe guard.
+// releaseBackingDir closes the backing directory. If the directory is not mounted, it is first
+// handed back to the broker, provided that all segments are local. A failed startup on a directory
+// that a version without hand-back last used only removes the guard, so that this version can still
+// mount the directory. A restored directory looks the same, and must keep its wipe guard.
 func (d *daemon) releaseBackingDir() error {
 	var err error
 	switch {

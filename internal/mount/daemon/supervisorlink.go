@@ -23,9 +23,9 @@ func (l *supervisorLink) notify(what string, send func() error) {
 	}
 }
 
-// sendHeartbeats sends heartbeats to the supervisor until quit is closed. It calls alive before each
-// heartbeat. alive takes the locks of the in-memory tables, so a deadlock stops the heartbeats but a
-// hung store or disk does not.
+// sendHeartbeats sends heartbeats to the supervisor until quit is closed. It calls alive before
+// each heartbeat. alive takes the locks of the in-memory tables, so a deadlock stops the heartbeats
+// but a hung store or disk does not.
 func (l *supervisorLink) sendHeartbeats(quit <-chan struct{}, alive func()) {
 	for {
 		every := l.keeper.BeatEvery() // a new supervisor may use another interval

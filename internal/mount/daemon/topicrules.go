@@ -16,8 +16,8 @@ import (
 // Kafka, or the wait for one, can expire.
 const topicRulesInterval = time.Minute
 
-// topicRules applies the settings and Kafka's topic settings to the partitions, and reports the rules
-// that match no topic.
+// topicRules applies the settings and Kafka's topic settings to the partitions, and reports the
+// rules that match no topic.
 type topicRules struct {
 	settings   *liveSettings
 	rules      *settings.Rules

@@ -19,8 +19,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// BackingDir is an open backing directory. It is opened before the mount covers its path, and is locked
-// against a concurrent `tierfs mount`.
+// BackingDir is an open backing directory. It is opened before the mount covers its path, and is
+// locked against a concurrent `tierfs mount`.
 type BackingDir struct {
 	FD    int  // the caller closes it, which releases the lock
 	Known bool // tierfs has mounted the directory before

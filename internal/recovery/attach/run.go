@@ -137,6 +137,16 @@ func (e *execution) discardUnused(ctx context.Context, mounts []Mount) error {
 	return Abandon(ctx, e.plan, mounts)
 }
 
+// PrepareOrDiscard is [Prepare] as a step of its own. It removes the directories after a failure,
+// but not after an interruption, because a repeat reuses them.
+func PrepareOrDiscard(ctx context.Context, plan *attachplan.Plan, mounts []Mount, progress func(done, total int64)) ([]MountResult, error) {
+	results, err := Prepare(ctx, plan, mounts, progress)
+	if err != nil && results != nil && ctx.Err() == nil {
+		err = errors.Join(err, Abandon(ctx, plan, mounts))
+	}
+	return results, err
+}
+
 // Abandon calls [Discard] after a failure, even if the failure is that ctx has ended.
 func Abandon(ctx context.Context, plan *attachplan.Plan, mounts []Mount) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stallTimeout)

@@ -15,7 +15,9 @@ import (
 // validate asks the target whether it would create the topics, and drops the saved settings that it
 // refuses. An error need not name the setting, for example if it comes from a CreateTopicPolicy. A
 // refused topic is therefore tried without each setting in turn. If that does not help, it is tried
-// with only its essential settings, and then gets the others back one by one.
+// with only its essential settings, and then gets the others back one by one. Both searches are
+// needed: the first cannot find two refused settings, and the second fails if a policy requires a
+// setting that is not essential.
 func (g *generator) validate(ctx context.Context) error {
 	refused, err := g.tryDrafts(ctx, g.drafts)
 	if err != nil {

@@ -1,0 +1,8 @@
+package catalog
+
+import "fmt"
+
+// NoVolumesError returns the error of a command that has found no volume in the store at location.
+func NoVolumesError(location, prefix string) error {
+	return fmt.Errorf("%s has no volume under the prefix %q; check the store and the prefix (`--store-prefix` sets another prefix)", location, prefix)
+}

@@ -1,0 +1,60 @@
+package storeconn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/dirstore"
+)
+
+// With calls f with the store of the settings, which carries its encryption keys, and then closes
+// the store. access is [NoVolume] or [ReadOnly]. With fails if the file system of a directory store
+// is not mounted.
+func With(ctx context.Context, c *config.Config, access int, f func(s objstore.Store, location string) error) error {
+	if c.Store.Backend == "fs" {
+		if err := CheckFstab(c); err != nil {
+			return err
+		}
+	}
+	bare, location, err := Open(ctx, c, access, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return err
+	}
+	if err := CheckMounted(ctx, bare); err != nil {
+		return errors.Join(err, Close(bare))
+	}
+	store, keys, err := ForCommand(ctx, c, bare, NoVolume)
+	if err == nil {
+		err = errors.Join(f(store, location), keys.Close())
+	}
+	return errors.Join(err, Close(bare))
+}
+
+// ProbeResult is the result of testing each operation of a store.
+type ProbeResult struct {
+	objstore.Report
+	Err      error        // of the operation that failed
+	Location string       // see [URL]
+	Server   fmt.Stringer // names the endpoint; nil if the store has none
+}
+
+// Probe tests the store of the settings. Unless the store cannot be opened, it passes the result to
+// report, also after a failed operation. The returned error includes that of the result.
+func Probe(ctx context.Context, c *config.Config, report func(ProbeResult) error) (err error) {
+	store, location, err := Open(ctx, c, NoVolume, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, Close(store)) }()
+	r := ProbeResult{Location: location}
+	r.Report, r.Err = objstore.Probe(ctx, store, c.Store.Prefix)
+	if c.Store.Backend == "fs" && !dirstore.Initialised(c.Store.FS.Path) {
+		r.Warnings = append(r.Warnings, "no volume has used this directory yet; if you expect one, the store's file system is not mounted yet")
+	}
+	r.Server, _ = store.(fmt.Stringer)
+	return errors.Join(r.Err, report(r))
+}

@@ -1,0 +1,71 @@
+package restore
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+)
+
+// openCatalog opens the catalog of a store. It fails if the store has no volume.
+func openCatalog(ctx context.Context, o Options) (*catalog.Catalog, error) {
+	c, err := catalog.Open(ctx, catalog.Options{Store: o.Store, Prefix: o.Prefix, SharePrefix: o.SharePrefix})
+	if err == nil && len(c.Volumes()) == 0 {
+		err = catalog.NoVolumesError(o.Location, o.Prefix)
+	}
+	return c, err
+}
+
+// OnlyVolume returns the name of the only volume in a store. The drill that o.As names does not
+// count if there are other volumes.
+func OnlyVolume(ctx context.Context, o Options) (string, error) {
+	c, err := openCatalog(ctx, o)
+	if err != nil {
+		return "", err
+	}
+	volumes := c.Volumes()
+	if len(volumes) > 1 {
+		volumes = slices.DeleteFunc(volumes, func(v *catalog.Volume) bool { return v.Name == o.As })
+	}
+	if len(volumes) > 1 {
+		return "", exitcode.Usage(fmt.Errorf("%s has %d volumes; choose one with --volume; `tierfs restore` without a directory lists them", o.Location, len(volumes)))
+	}
+	return volumes[0].Name, nil
+}
+
+// ListedVolume is one line of the list of volumes.
+type ListedVolume struct {
+	Volume     string    `json:"volume"`
+	Node       string    `json:"node,omitempty"`
+	Cluster    string    `json:"cluster,omitempty"`
+	Clone      bool      `json:"clone,omitempty"`
+	LastSeen   time.Time `json:"last_seen"`
+	Partitions int       `json:"partitions"`
+	Segments   int64     `json:"segments"`
+	Bytes      int64     `json:"bytes"`
+}
+
+// ListVolumes returns the volumes in a store, or the one that the options name.
+func ListVolumes(ctx context.Context, o Options) ([]ListedVolume, error) {
+	c, err := openCatalog(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	usage, err := c.Usage(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var all []ListedVolume
+	for _, v := range c.Volumes() {
+		if u := usage[v.Name]; o.Volume == "" || o.Volume == v.Name {
+			all = append(all, ListedVolume{v.Name, v.Node, v.Cluster, v.Clone(), v.Seen, u.Partitions, u.Segments, u.Bytes})
+		}
+	}
+	if len(all) == 0 {
+		return nil, fmt.Errorf("%s has no volume %s; omit --volume to list the volumes", o.Location, o.Volume)
+	}
+	return all, nil
+}
