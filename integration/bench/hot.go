@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/internal/child"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
+	"github.com/tierfs/tierfs/internal/testutil/child"
 )
 
 const (

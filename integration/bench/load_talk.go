@@ -11,7 +11,7 @@ import (
 	"os/exec"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/internal/child"
+	"github.com/tierfs/tierfs/internal/testutil/child"
 )
 
 // Requests to a load, one a line; each gets one loadReply as a line of JSON.

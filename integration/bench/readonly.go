@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/integration/internal/child"
 	"github.com/tierfs/tierfs/integration/internal/rig"
+	"github.com/tierfs/tierfs/internal/testutil/child"
 )
 
 // readOnlyRows compares cold scans of read-only mounts with those of a broker's mount. All sides read

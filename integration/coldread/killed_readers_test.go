@@ -6,9 +6,9 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/tierfs/tierfs/integration/internal/child"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
+	"github.com/tierfs/tierfs/internal/testutil/child"
 )
 
 // These are the read methods: with readahead, with direct I/O, and through the page cache.

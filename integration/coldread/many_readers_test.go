@@ -11,10 +11,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/integration/internal/child"
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
+	"github.com/tierfs/tierfs/internal/testutil/child"
 )
 
 // manyReaders is the number of concurrent readers. All must wait for the store at once, so it may

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/integration/internal/child"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/rig"
+	"github.com/tierfs/tierfs/internal/testutil/child"
 )
 
 // formatCommand matches the arguments of the kafka-storage.sh command that restore prints.

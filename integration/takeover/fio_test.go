@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/internal/child"
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
+	"github.com/tierfs/tierfs/internal/testutil/child"
 	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 )
 

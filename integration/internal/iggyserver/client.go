@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/internal/child"
+	"github.com/tierfs/tierfs/internal/testutil/child"
 )
 
 // Config is that of a server.

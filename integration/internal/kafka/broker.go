@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tierfs/tierfs/integration/internal/child"
+	"github.com/tierfs/tierfs/internal/testutil/child"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 

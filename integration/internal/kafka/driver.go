@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/integration/internal/child"
+	"github.com/tierfs/tierfs/internal/testutil/child"
 )
 
 // clusterID is any id in the form that StorageTool wants: 16 bytes in URL-safe base64.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tierfs/tierfs/integration/internal/child"
+	"github.com/tierfs/tierfs/internal/testutil/child"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
