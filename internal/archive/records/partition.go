@@ -234,7 +234,7 @@ func (r *partitionReader) lookAhead(ctx context.Context, l *catalog.Log) error {
 	} else if err != nil {
 		return err
 	}
-	defer r.job.release(c)
+	defer c.release()
 	r.scoutAt = c.batches[len(c.batches)-1].Last + 1
 	return r.advance(c)
 }
@@ -258,7 +258,7 @@ func (r *partitionReader) advance(latest *chunk) (err error) {
 		}
 		r.pending[0] = nil
 		r.pending, r.pendingBytes = r.pending[1:], r.pendingBytes-c.footprint()
-		r.job.release(c)
+		c.release()
 	}
 	return cmp.Or(r.lines.flush(), err)
 }

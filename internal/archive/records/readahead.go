@@ -24,6 +24,10 @@ const (
 
 type buffer [headroom + blockSize]byte
 
+// buffers is shared by all calls of [Write]. A pool per call would keep its buffers reachable for two
+// more garbage collections, so that the heap of a process with many calls would grow with each.
+var buffers = sync.Pool{New: func() any { return new(buffer) }}
+
 // block is the response to one ranged GET.
 type block struct {
 	buffer *buffer // has the content after its headroom
@@ -73,7 +77,7 @@ func (r *readAhead) next() *block {
 func (r *readAhead) request() {
 	reader := r.reader
 	position := r.position
-	b := &block{buffer: r.job.buffers.Get().(*buffer), size: min(r.size, r.segments[0].Size-position), done: make(chan struct{})}
+	b := &block{buffer: buffers.Get().(*buffer), size: min(r.size, r.segments[0].Size-position), done: make(chan struct{})}
 	r.wg.Go(func() {
 		defer close(b.done)
 		body, err := reader.GetRange(r.ctx, position, b.size)
@@ -100,7 +104,7 @@ func (r *readAhead) close() {
 	r.cancel()
 	r.wg.Wait()
 	for _, b := range r.queue {
-		r.job.buffers.Put(b.buffer)
+		buffers.Put(b.buffer)
 	}
 	r.job.reading.Add(-1)
 }

@@ -106,7 +106,6 @@ type job struct {
 	catalog  *catalog.Catalog
 	out      *output
 	inflater *inflater
-	buffers  sync.Pool    // of *buffer
 	reading  atomic.Int32 // the number of running read-aheads
 }
 
@@ -117,7 +116,6 @@ func Write(ctx context.Context, w io.Writer, o Options) (*Report, error) {
 	o.MaxBatchSize = cmp.Or(o.MaxBatchSize, DefaultMaxBatchSize)
 	r := &Report{}
 	j := &job{Options: o, out: &output{w: w, left: o.Count, limited: o.Count > 0}}
-	j.buffers.New = func() any { return new(buffer) }
 	var err error
 	j.inflater, err = newInflater(o.MaxBatchSize)
 	if err != nil {

@@ -41,9 +41,9 @@ func (c *chunk) footprint() int {
 	return len(c.data) + 256
 }
 
-func (j *job) release(c *chunk) {
+func (c *chunk) release() {
 	if c.buffer != nil {
-		j.buffers.Put(c.buffer)
+		buffers.Put(c.buffer)
 	}
 }
 
@@ -94,7 +94,7 @@ func (s *stream) deliver(c *chunk) error {
 		c.batches = c.batches[1:]
 	}
 	if len(c.batches) == 0 {
-		s.job.release(c)
+		c.release()
 	} else {
 		s.next = c.batches[len(c.batches)-1].Last + 1
 		s.since = 0
@@ -215,7 +215,7 @@ func (s *stream) readFrom(ctx context.Context, at *cursor) error {
 		} else {
 			c.data = slices.Concat(rest, b.buffer[headroom:headroom+b.size])
 			c.buffer = nil
-			s.job.buffers.Put(b.buffer)
+			buffers.Put(b.buffer)
 		}
 		used, damage := s.verify(c, at)
 		rest = append(rest[:0], c.data[used:]...)

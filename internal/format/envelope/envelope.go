@@ -14,6 +14,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/objread"
@@ -33,6 +34,9 @@ type document[T any] struct {
 	Content T   `json:"content"`
 }
 
+// compressors saves the allocation of a compressor, which is far larger than most objects.
+var compressors = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
+
 // Encode returns the stored encoding of content. It fails if that is too large to be read again.
 func (f Format) Encode(version int, content any) ([]byte, error) {
 	plain, err := json.Marshal(document[any]{version, content})
@@ -41,7 +45,9 @@ func (f Format) Encode(version int, content any) ([]byte, error) {
 	}
 	plain = append(plain, '\n')
 	var out bytes.Buffer
-	w := gzip.NewWriter(&out)
+	w := compressors.Get().(*gzip.Writer)
+	defer compressors.Put(w)
+	w.Reset(&out)
 	_, err = w.Write(plain)
 	if err = errors.Join(err, w.Close()); err == nil && (int64(len(plain)) > f.MaxPlain || int64(out.Len()) > f.MaxStored) {
 		err = fmt.Errorf("the object is too large to store: %d bytes, or %d after compression", len(plain), out.Len())

@@ -107,7 +107,7 @@ func (o Original) Matches(digest marker.Digest) bool {
 func (o Original) IsCopy(r io.Reader) (bool, error) {
 	hash := xxh3.New()
 	size := o.segment.Record.Size
-	n, err := io.CopyBuffer(hash, io.LimitReader(r, size), make([]byte, 1<<20))
+	n, err := io.CopyBuffer(hash, io.LimitReader(r, size), make([]byte, min(max(size, 1), 1<<20)))
 	return err == nil && n == size && o.Matches(hash.Sum128().Bytes()), err
 }
 
