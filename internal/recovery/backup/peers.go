@@ -54,9 +54,9 @@ type peer struct {
 
 // peerReplica is a current replica of a peer.
 type peerReplica struct {
-	epochs              tail.Epochs
-	uploaded, watermark uint64
-	pieces              spans
+	epochs                     tail.Epochs
+	start, uploaded, watermark uint64
+	pieces                     spans
 }
 
 // reached reports whether the peer has committed a replica's records up to a high watermark.
@@ -195,7 +195,7 @@ func (r *round) readPeer(ctx context.Context, at tail.Location, p *peer, again b
 	}
 	for _, one := range x.Partitions {
 		if key := (replicaKey{one.Name, one.TopicID}); one.Removed.IsZero() && r.state.replicas[key] != nil {
-			p.replicas[key] = peerReplica{one.Epochs, one.Uploaded, one.Watermark, spansOf(one.Pieces)}
+			p.replicas[key] = peerReplica{one.Epochs, one.Start, one.Uploaded, one.Watermark, spansOf(one.Pieces)}
 		}
 	}
 	return nil
@@ -211,7 +211,14 @@ func (ps *peers) coverage(r *replica) (out spans) {
 		}
 		diverges := other.epochs.DivergesAt(r.Epochs)
 		if !p.stale && other.uploaded <= diverges { // beyond that, its last usable segment is unknown
-			out = append(out, span{0, other.uploaded})
+			from := other.start
+			// The peer's deleted offsets count only if its remaining epochs show the same history.
+			if len(other.epochs) > 0 && other.epochs[0].Start < diverges {
+				from = 0
+			}
+			if from < other.uploaded {
+				out = append(out, span{from, other.uploaded})
+			}
 		}
 		for _, s := range other.pieces {
 			out = append(out, span{s.from, min(s.next, diverges)})
