@@ -19,6 +19,7 @@ type removal struct {
 	inc              marker.Incarnation
 	at, until        time.Time // by the writer's clock
 	moved            bool
+	state            *report // its start is the log start offset
 }
 
 // manifestLag bounds the time from reading a volume's directories to stamping its manifest.
@@ -47,6 +48,7 @@ func (c *Catalog) addRemovals(ctx context.Context, v *Volume, objects []objstore
 			return nil
 		}
 		r.inc, _ = marker.ParseIncarnation(m.Manifest.Incarnation) // zero if nothing was uploaded
+		r.state = &report{at: stamp{m.Removed, o.Modified}, start: m.LogStart, epochs: epochsIn(m.Manifest.Files)}
 		v.removals[name] = append(v.removals[name], r)
 		for _, d := range v.dirs[name] {
 			d.current = d.current && !r.ended(d.topicID, d.inc, d.at.written)
@@ -65,6 +67,25 @@ func (r *removal) ended(topicID string, inc marker.Incarnation, described time.T
 // its volume knows.
 func (c *Catalog) keeps(r *removal) bool { return !r.moved && c.opt.Now.Before(r.until) }
 
+// findRemovals collects the last state of the replicas that brokers have removed. It counts for every
+// query, because it may be the store's only evidence of an election or of a DeleteRecords call.
+func (m *merge) findRemovals() {
+	for _, v := range m.c.volumes {
+		if v != m.q.Volume && (!m.mayUse(v) || m.clones[v]) {
+			continue
+		}
+		for _, r := range v.removals[m.Name] {
+			if r.topicID == m.TopicID && r.inCluster(m.q.Cluster) {
+				m.removed = append(m.removed, r.state)
+				m.witnesses = append(m.witnesses, r.state.epochs)
+			}
+		}
+	}
+}
+
+// inCluster reports whether the replica may have been in a cluster. An empty id stands for any.
+func (r *removal) inCluster(id string) bool { return id == "" || r.cluster == "" || r.cluster == id }
+
 // addRemovedReplicas adds the replicas that brokers have removed, for a query that names a topic id
 // and is on behalf of no volume. The log start offset of a replica that has only moved is outdated,
 // but the highest one of all replicas counts.
@@ -75,8 +96,7 @@ func (m *merge) addRemovedReplicas(ctx context.Context) error {
 	var removed []*replica
 	for _, v := range m.c.volumes {
 		for _, r := range v.removals[m.Name] {
-			inCluster := m.q.Cluster == "" || r.cluster == "" || r.cluster == m.q.Cluster
-			if r.topicID == m.q.TopicID && inCluster && !v.Clone() && v != m.q.Except && m.q.unusable[r.object.Key] == "" {
+			if r.topicID == m.q.TopicID && r.inCluster(m.q.Cluster) && !v.Clone() && v != m.q.Except && m.q.unusable[r.object.Key] == "" {
 				at := stamp{r.at, r.object.Modified}
 				removed = append(removed, &replica{volume: v, topic: r.topicID, directory: &directory{inc: r.inc, topicID: r.topicID, at: at, removal: r}})
 			}

@@ -8,6 +8,7 @@ import (
 	"sort"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // Epoch is one entry of Kafka's leader-epoch-checkpoint: the first offset written in a leader epoch.
@@ -184,9 +185,6 @@ func (m *merge) decideStart() {
 	if m.raiseStartFromTails() {
 		known, exact = true, true
 	}
-	if m.q.KeepStart {
-		m.Start = *m.q.Start
-	}
 	m.StartKnown = known
 	if !known && len(m.segments) > 0 {
 		m.Start = Unbounded
@@ -199,8 +197,15 @@ func (m *merge) decideStart() {
 			m.Start = 0
 		}
 	}
+	for _, one := range m.removed { // a lower bound, because the replica may have moved long ago
+		m.raiseStart(one.start, one.epochs)
+	}
+	if m.q.KeepStart {
+		m.Start = *m.q.Start
+	}
 	unlisted := m.unlisted()
 	hinted := m.hintedStart()
+	rewound := m.rewoundStart()
 	switch {
 	case len(m.segments) == 0:
 	case !known:
@@ -214,6 +219,9 @@ func (m *merge) decideStart() {
 	case hinted > m.Start:
 		m.add(UnknownStart, m.Start, hinted-1, "offsets %d to %d may have been deleted: a broker's leader epochs "+
 			"begin after them, but no volume manifest has such a log start offset", m.Start, hinted-1)
+	case rewound > m.Start:
+		m.add(UnknownStart, m.Start, rewound-1, "offsets %d to %d may have been deleted: an empty replica began after them, "+
+			"but a replica that was described later has them", m.Start, rewound-1)
 	}
 }
 
@@ -222,24 +230,31 @@ func (m *merge) decideStart() {
 // log start, while the volume manifest, which has the checkpoint, may be older, lost or in the old
 // format. The offset is only a hint, because deleting the epoch file has the same effect.
 func (m *merge) hintedStart() (start uint64) {
-	consider := func(epochs history) {
+	for _, epochs := range m.hints() {
 		if m.startsOnHistory(epochs.first(), epochs) {
 			start = max(start, epochs.first())
 		}
 	}
+	return start
+}
+
+// hints returns the epochs that hintedStart considers. None of them is empty.
+func (m *merge) hints() (all []history) {
 	for _, s := range m.segments {
-		consider(s.trimmedEpochs)
+		if s.trimmedEpochs != nil {
+			all = append(all, s.trimmedEpochs)
+		}
 	}
 	for _, r := range m.replicas {
 		if r.manifest == nil || r.suspect {
 			continue
 		}
 		epochs := history(epochsIn(r.manifest.Files))
-		if r.state == nil || history(r.state.epochs).first() < epochs.first() {
-			consider(epochs)
+		if len(epochs) > 0 && (r.state == nil || history(r.state.epochs).first() < epochs.first()) {
+			all = append(all, epochs)
 		}
 	}
-	return start
+	return all
 }
 
 // unlisted returns a volume whose manifest, in the old format, lists the partition without an
@@ -266,8 +281,11 @@ func (m *merge) raiseStart(start uint64, epochs history) bool {
 
 // startsOnHistory reports whether the records that a replica has deleted may be those of the history.
 func (m *merge) startsOnHistory(start uint64, epochs history) bool {
-	if start == 0 || len(epochs) == 0 {
+	if start == 0 {
 		return true
+	}
+	if len(epochs) == 0 {
+		return !m.rewoundBelow(start)
 	}
 	if before := epochs.at(start - 1); before != unknownEpoch {
 		return m.history.has(before, start-1)
@@ -288,13 +306,69 @@ func (l *Log) DivergesAt(checkpoint []byte) (offset uint64, newer bool) {
 
 // mayEndAt reports whether an epoch that the history lacks may have ended at an offset. A replica
 // that has deleted all records of its last epoch no longer shows where that epoch began, so the
-// history omits it, unless a witness says which epoch came before the next one.
+// history omits it, unless a witness says which epoch came before the next one. Such a witness also
+// omits an epoch without records, so it does not count if the history's own epochs are trimmed there.
 func (m *merge) mayEndAt(epoch int32, offset uint64) bool {
 	following := m.history.at(offset)
-	return m.history.at(offset-1) < epoch && epoch < following && !slices.ContainsFunc(m.witnesses, func(w []Epoch) bool {
+	if epoch <= m.history.at(offset-1) || epoch >= following {
+		return false
+	}
+	omits := func(w []Epoch) bool {
 		i := slices.IndexFunc(w, func(e Epoch) bool { return e.Epoch == following })
 		return i > 0 && w[i-1].Epoch != epoch
-	})
+	}
+	trimmed := func(h history) bool { return h.first() >= offset && m.history.at(h.first()) == h[0].Epoch }
+	return !slices.ContainsFunc(m.witnesses, omits) || slices.ContainsFunc(m.hints(), trimmed)
+}
+
+// reports returns all that the manifests and the tail indexes say about the replicas' logs.
+func (m *merge) reports() []*report {
+	all := slices.Clone(m.removed)
+	for _, r := range m.replicas {
+		all = append(all, r.reports...)
+	}
+	for _, t := range m.tails {
+		all = append(all, &report{at: t.view.at, start: t.Start, epochs: t.epochs})
+	}
+	return all
+}
+
+// rewoundBelow reports whether the history may have been written below the start of an empty replica,
+// after an unclean election. Such a replica has no leader epochs, so only the order of the reports
+// can tell: the epoch before its start first appears later, and with records below that start.
+func (m *merge) rewoundBelow(start uint64) (rewound bool) {
+	reports := m.reports()
+	var since time.Time
+	for _, one := range reports {
+		if len(one.epochs) == 0 && one.start == start && (since.IsZero() || one.since().Before(since)) {
+			since = one.since()
+		}
+	}
+	epoch := m.history.at(start - 1)
+	if since.IsZero() || epoch == unknownEpoch {
+		return false
+	}
+	for _, one := range reports {
+		epochs := history(one.epochs)
+		if epochs.last().Epoch < epoch {
+			continue
+		}
+		if !one.at.written.After(since) {
+			return false
+		}
+		rewound = rewound || epochs.at(start-1) == epoch
+	}
+	return rewound
+}
+
+// rewoundStart returns the highest start of an empty replica that does not count, or 0.
+func (m *merge) rewoundStart() (start uint64) {
+	for _, one := range m.reports() {
+		if len(one.epochs) == 0 && one.start > start && m.rewoundBelow(one.start) {
+			start = one.start
+		}
+	}
+	return start
 }
 
 // ErrEpochs reports text that is not a leader-epoch-checkpoint.

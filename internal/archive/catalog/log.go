@@ -179,6 +179,7 @@ type merge struct {
 	*Log
 	replicas []*replica
 	tails    []*tailReplica
+	removed  []*report        // from the final manifests
 	own      *replica         // of the query's volume; it may be nil
 	clones   map[*Volume]bool // volumes that this partition's manifests reveal as clones
 
@@ -236,6 +237,7 @@ func (m *merge) kafkaLog(ctx context.Context) error {
 		return err
 	}
 	m.findTails()
+	m.findRemovals()
 	sought := m.applySeek()
 	if err := m.findSegments(ctx); err != nil {
 		return err

@@ -34,6 +34,9 @@ type report struct {
 	compacted bool
 }
 
+// since returns the earliest time at which the log is known to have had its start, or zero.
+func (r *report) since() time.Time { return cmp.Or(r.startSeen, r.at.written) }
+
 // findReplicas reads the manifests of the volumes that have the partition, and decides its topic id.
 func (m *merge) findReplicas(ctx context.Context) error {
 	var all []*replica

@@ -1,7 +1,6 @@
 package catalog
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -54,7 +53,7 @@ func (l *Log) DeletedSince(t time.Time) bool {
 func (m *merge) dateStart() {
 	for _, r := range m.replicas {
 		for _, one := range r.reports {
-			seen := cmp.Or(one.startSeen, one.at.written)
+			seen := one.since()
 			if one.start == m.Start && (m.startDate.IsZero() || seen.Before(m.startDate)) {
 				m.startDate = seen
 			}

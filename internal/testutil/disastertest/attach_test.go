@@ -195,6 +195,22 @@ func (b *batch) served() []byte {
 	return data
 }
 
+// inheritsHoles reports whether a log lacks only what the source lacked after a restore with
+// --gaps keep, and the attach has reported that. The store cannot tell such a hole from compaction.
+func (j *judge) inheritsHoles(p *partition, log *recoveredLog) (inherits bool) {
+	for offset := log.start; offset < log.end(); offset++ {
+		if log.has(offset) {
+			continue
+		}
+		accepted := func(l *recoveredLog) bool { return l.start <= offset && offset < l.end() && !l.has(offset) }
+		if !slices.ContainsFunc(p.incomplete, accepted) || !j.says(skippedRecords, p.name, offset) {
+			return false
+		}
+		inherits = true
+	}
+	return inherits
+}
+
 // judgeAttach checks an attached log. log is nil if the attach has refused or failed.
 func (j *judge) judgeAttach(p *partition, log *recoveredLog) {
 	e := j.gather(p)
@@ -208,7 +224,7 @@ func (j *judge) judgeAttach(p *partition, log *recoveredLog) {
 	if start := min(p.securedStart, p.start); log.start < start && !j.w.bucket.damaged && !e.misled {
 		j.fault(resurrected, e, log, "the log has started at %d for longer than the bound", start)
 	}
-	if len(log.batches()) > 0 && !log.contiguous() && !e.misled {
+	if len(log.batches()) > 0 && !log.contiguous() && !e.misled && !j.inheritsHoles(p, log) {
 		j.fault(unacceptedLoss, e, log, "it has a hole")
 	}
 	if j.judgeRecords(e, log) {

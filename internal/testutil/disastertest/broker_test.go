@@ -49,12 +49,13 @@ type broker struct {
 
 	dir       string // "" if the disk is lost
 	replicas  map[string]*replica
-	discarded []string                 // directories that wait for their deletion
-	written   map[string]string        // the checkpoints in the root
-	needs     map[string]string        // keys of the objects that its markers name, and their segments
-	leftOut   []*object                // usable segments of partitions that a restore has left out
-	lastHad   map[*partition]time.Time // when it last had a directory of the partition
-	attached  string                   // the directory of an attached topic, which has no replica in the model
+	discarded []string                    // directories that wait for their deletion
+	removed   map[replicaKey]replicaState // see brokerState
+	written   map[string]string           // the checkpoints in the root
+	needs     map[string]string           // keys of the objects that its markers name, and their segments
+	leftOut   []*object                   // usable segments of partitions that a restore has left out
+	lastHad   map[*partition]time.Time    // when it last had a directory of the partition
+	attached  string                      // the directory of an attached topic, which has no replica in the model
 	stopped   time.Time
 	replaced  bool // a new volume has taken its name
 	collected bool // gc has deleted the volume
@@ -93,6 +94,7 @@ func (b *broker) store() objstore.Store {
 func (b *broker) newDisk() {
 	if b.lastHad == nil {
 		b.lastHad = map[*partition]time.Time{}
+		b.removed = map[replicaKey]replicaState{}
 	}
 	b.dir, b.replicas, b.discarded, b.written = b.w.newDir(), map[string]*replica{}, nil, map[string]string{}
 }
@@ -240,7 +242,7 @@ func (b *broker) cleanUp() {
 // checkpoint writes the checkpoints in the root, and publishes the state for the ledger.
 func (b *broker) checkpoint() {
 	lines := map[string][]string{}
-	state := &brokerState{replicas: map[string]replicaState{}}
+	state := &brokerState{replicas: map[string]replicaState{}, removed: maps.Clone(b.removed)}
 	for _, r := range b.sortedReplicas() {
 		name := r.partition.name
 		b.lastHad[r.partition] = time.Now()
@@ -249,7 +251,7 @@ func (b *broker) checkpoint() {
 		if r.start > r.segments[0].base { // Kafka leaves the others out
 			lines[logStartFile] = append(lines[logStartFile], offsetLine(name, r.start))
 		}
-		state.replicas[name] = replicaState{replica: r, tip: r.tip, start: r.start, firstBase: r.segments[0].base, epochs: r.epochs}
+		state.replicas[name] = r.state()
 	}
 	for _, name := range []string{recoveryPointFile, highWatermarkFile, logStartFile} {
 		if data := checkpointFile(lines[name]); b.written[name] != string(data) {

@@ -30,7 +30,10 @@ type bucket struct {
 // brokerState is a broker's state after a step of the history. It is immutable.
 type brokerState struct {
 	replicas map[string]replicaState
+	removed  map[replicaKey]replicaState // the last states of the directories that it has removed
 }
+
+type replicaKey struct{ name, topicID string }
 
 type replicaState struct {
 	replica   *replica
@@ -67,6 +70,8 @@ type object struct {
 	batches  []*batch                 // of a segment
 	manifest *storefmt.Manifest       // of a partition
 	volume   *storefmt.VolumeManifest // of a volume
+	final    *replicaKey              // of a final manifest
+	removed  replicaState             // what that describes
 	index    *tail.Index
 	indexed  map[string]replicaState // what the entries of index describe, by topic id
 }
@@ -121,6 +126,16 @@ func (c client) Put(ctx context.Context, key string, body objstore.Body, options
 		o.index, err = tail.Decode(o.content)
 		if err == nil {
 			o.indexed = o.indexedStates()
+		}
+		return err
+	case strings.HasPrefix(name, "deleted-"):
+		m, err := storefmt.DecodeManifest[storefmt.FinalManifest](o.content)
+		_, topicID, _ := strings.Cut(string(m.Manifest.Files[topicFile]), "topic_id: ")
+		o.final = &replicaKey{m.Manifest.Path, topicID}
+		if o.previous != nil {
+			o.removed = o.previous.removed
+		} else if o.state != nil {
+			o.removed = o.state.removed[*o.final]
 		}
 		return err
 	case name == "manifest":

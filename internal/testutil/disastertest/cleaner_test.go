@@ -81,7 +81,7 @@ func (t *table) run() {
 
 func (t *table) pause() {
 	time.Sleep(backupBound)
-	synctest.Wait()
+	t.scheduler.drain()
 }
 
 func (t *table) produceKeys() {

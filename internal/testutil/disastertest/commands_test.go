@@ -31,6 +31,8 @@ func reportsOf(findings []catalog.Finding) (reports []report) {
 		switch {
 		case r.loss, f.Kind == catalog.NotUploaded, f.Kind == catalog.Pending, f.Kind == catalog.Cut:
 			r.subject = missingRecords
+		case f.Kind == catalog.Skipped:
+			r.subject = skippedRecords
 		case f.Kind == catalog.UnknownStart:
 			r.subject = uncertainStart
 		case f.Kind == catalog.OpenTransaction:

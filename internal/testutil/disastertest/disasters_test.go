@@ -174,6 +174,12 @@ func (b *broker) adopt(log *recoveredLog) {
 	b.lastHad[p] = time.Now()
 	if p == nil || !log.contiguous() || log.first() > p.everDeleted() || log.start > log.end() {
 		b.w.note("%s discards %s", b.name, log.name)
+		if p != nil && len(log.batches()) > 0 {
+			b.removed[p.key()] = replicaState{tip: log.tip(), epochs: parseEpochs(log.files[epochFile])}
+			if !b.clone {
+				p.incomplete = append(p.incomplete, log)
+			}
+		}
 		b.discard(log.name)
 		return
 	}

@@ -59,10 +59,15 @@ func (j *judge) gather(p *partition) *evidence {
 			if o.usableIndex() && (!j.seeding || o.writer.name != j.volume.name) {
 				j.addIndex(e, o)
 			}
+		case o.final != nil:
+			if r := o.removed; *o.final == p.key() && len(r.epochs) > 0 && (!j.seeding || o.writer.name != j.volume.name) {
+				e.witnesses = append(e.witnesses, witness{r.tip, r.epochs, true})
+			}
 		case !o.exists() || o.writer.replaced: // only the newest manifest under a name counts
 		case j.seeding && o.writer == j.volume: // the broker no longer has the partition
 		case o.describes(p.name) && !j.superseded(o):
 			e.addManifest(o)
+			e.offered = e.offered || e.counts(o.state.replicas[p.name]) && o.writer.running() && !j.revoked(o, p)
 		}
 	}
 	e.start, e.hintedStart = min(e.start, p.start), min(e.hintedStart, p.start)
@@ -86,6 +91,14 @@ func (j *judge) superseded(o *object) bool {
 	return o.manifest != nil && len(j.ledger.all(func(newer *object) bool {
 		return newer.volume != nil && newer.writer == o.writer && newer.exists() && newer.state != nil && !newer.time.Before(o.time) &&
 			newer.state.replicas[o.manifest.Path].replica != o.state.replicas[o.manifest.Path].replica
+	})) > 0
+}
+
+// revoked reports whether a final manifest says that the writer of a manifest has since removed a
+// partition.
+func (j *judge) revoked(o *object, p *partition) bool {
+	return len(j.ledger.all(func(later *object) bool {
+		return later.final != nil && *later.final == p.key() && later.writer == o.writer && later.exists() && !later.time.Before(o.time)
 	})) > 0
 }
 
@@ -115,7 +128,6 @@ func (e *evidence) addManifest(o *object) {
 		return
 	}
 	e.addState(r)
-	e.offered = e.offered || e.counts(r) && o.writer.running()
 	if o.volume != nil {
 		if e.counts(r) {
 			e.start = max(e.start, r.start)

@@ -30,6 +30,7 @@ type subject int
 
 const (
 	missingRecords subject = iota
+	skippedRecords
 	uncertainStart
 	openTransaction
 	otherSubject

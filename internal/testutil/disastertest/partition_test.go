@@ -90,7 +90,11 @@ type partition struct {
 	// secured and securedStart are the end and the start of the log that the backup must have by now.
 	secured      *batch
 	securedStart uint64
+
+	incomplete []*recoveredLog // what restores of the cluster's brokers have made with --gaps keep
 }
+
+func (p *partition) key() replicaKey { return replicaKey{p.name, p.topicID} }
 
 // newBatch appends a batch to the true log.
 func (p *partition) newBatch(kind batchKind, producer int64, records int) *batch {

@@ -48,8 +48,13 @@ func (b *broker) createReplica(p *partition) *replica {
 // remove renames the directory for deletion. The broker's next cleanup deletes it.
 func (r *replica) remove() {
 	r.broker.lastHad[r.partition] = time.Now()
+	r.broker.removed[r.partition.key()] = r.state()
 	delete(r.broker.replicas, r.partition.name)
 	r.broker.discard(r.partition.name)
+}
+
+func (r *replica) state() replicaState {
+	return replicaState{replica: r, tip: r.tip, start: r.start, firstBase: r.segments[0].base, epochs: r.epochs}
 }
 
 func (r *replica) active() *segment { return &r.segments[len(r.segments)-1] }

@@ -1,0 +1,34 @@
+package disastertest
+
+import (
+	"fmt"
+	"testing"
+)
+
+// TestRegressions runs the seeds that have failed. A change of the generator gives them other
+// histories, so it needs new seeds for these cases.
+func TestRegressions(t *testing.T) {
+	plain := func(*world) {}
+	backup := func(w *world) { w.backup = true }
+	ids := prepareSeeds(t)
+	for _, tc := range []struct {
+		seed      uint64
+		configure func(*world)
+		name      string
+	}{
+		{7000012, plain, "an unclean election rewinds the log below the start of an empty replica"},
+		{7000028, backup, "the log starts in a leader epoch without records"},
+		{7001042, backup, "another replica's log starts in a leader epoch without records"},
+		{7000228, backup, "only a final manifest shows an election"},
+		{7000565, backup, "a final manifest shows an election that its tail index lacks"},
+		{7100005, backup, "a peer has deleted the offsets of another history"},
+		{7000556, backup, "an attach reads a log that was restored with a gap"},
+		{7000798, backup, "the only described replica has moved away before a seed"},
+	} {
+		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
+			t.Parallel()
+			t.Log(tc.name)
+			runSeed(t, ids, tc.seed, tc.configure)
+		})
+	}
+}
