@@ -8,12 +8,12 @@ import "slices"
 //
 // all is ascending. A segment is removed if no replica is known to have it, and it either overlaps a
 // usable segment that a manifest names or only continues a removed one.
-func (m *merge) alignedWithReplicas(all []*Segment) []*Segment {
-	if m.q.Group == "" {
+func (cb *chainBuilder) alignedWithReplicas(all []*Segment) []*Segment {
+	if cb.q.Group == "" {
 		return all
 	}
 	named := slices.DeleteFunc(slices.Clone(all), func(s *Segment) bool {
-		return !s.named || !slices.ContainsFunc(s.Copies, m.preferred)
+		return !s.named || !slices.ContainsFunc(s.Copies, cb.preferred)
 	})
 	kept := map[uint64]bool{} // whether a kept segment ends before the given offset
 	return slices.DeleteFunc(all, func(s *Segment) bool {
@@ -22,7 +22,7 @@ func (m *merge) alignedWithReplicas(all []*Segment) []*Segment {
 		}
 		continuesKept, continues := kept[s.Start]
 		overlaps := len(named) > 0 && named[0].Start <= s.End
-		remove := !s.named && (overlaps || continues && !continuesKept) && !m.referencedSinceManifest(s)
+		remove := !s.named && (overlaps || continues && !continuesKept) && !cb.referencedSinceManifest(s)
 		kept[s.End+1] = kept[s.End+1] || !remove
 		return remove
 	})
@@ -30,14 +30,14 @@ func (m *merge) alignedWithReplicas(all []*Segment) []*Segment {
 
 // referencedSinceManifest reports whether a volume has taken a reference on a segment that its
 // manifests are too old to name.
-func (m *merge) referencedSinceManifest(s *Segment) bool {
+func (cb *chainBuilder) referencedSinceManifest(s *Segment) bool {
 	recent := func(one ref) bool {
-		if one.volume == nil || one.shift != 0 || !m.mayUse(one.volume) {
+		if one.volume == nil || one.shift != 0 || !cb.mayUse(one.volume) {
 			return false
 		}
 		described := one.volume.described
-		if i := slices.IndexFunc(m.replicas, func(r *replica) bool { return r.volume == one.volume }); i >= 0 {
-			described = stamp{stored: one.volume.manifests[m.replicas[i].inc].Modified}
+		if i := slices.IndexFunc(cb.replicas, func(r *replica) bool { return r.volume == one.volume }); i >= 0 {
+			described = stamp{stored: one.volume.manifests[cb.replicas[i].inc].Modified}
 		}
 		return one.volume.later(one.stored, described)
 	}

@@ -12,7 +12,7 @@ import (
 // A new replica gets the segments of the current replicas, including their uploads after the last
 // manifest, although the segments of a former replica reach further.
 func TestAlignedWithReplicas(t *testing.T) {
-	m := &merge{Log: &Log{Name: "t-0", c: &Catalog{}, q: Query{Group: "g"}}}
+	m := &chainBuilder{inventory: newInventory(&Log{Name: "t-0", c: &Catalog{}, q: Query{Group: "g"}})}
 	segment := func(start, end uint64, named bool) *Segment {
 		s := &Segment{named: named}
 		s.Start, s.End = start, end

@@ -22,24 +22,24 @@ import (
 
 // noteAttached records that a manifest names the segment under a registration with a shift. It
 // must be called before the registration's objects are listed.
-func (m *merge) noteAttached(s *Segment, reg *storefmt.Registration) {
-	if !m.attached {
-		m.attached = true
-		m.sourceRoots = map[string]bool{}
+func (inv *inventory) noteAttached(s *Segment, reg *storefmt.Registration) {
+	if !inv.attached {
+		inv.attached = true
+		inv.sourceRoots = map[string]bool{}
 	}
-	if _, listed := m.listed[reg.Shared]; !listed && reg.Shared != "" {
-		m.sourceRoots[reg.Shared] = true
+	if _, listed := inv.listed[reg.Shared]; !listed && reg.Shared != "" {
+		inv.sourceRoots[reg.Shared] = true
 	}
 	if s.shift == 0 {
 		s.shift = reg.Shift
 		s.epoch = 0
-		m.witnesses = append(m.witnesses, []Epoch{{0, s.Start}})
+		inv.witnesses = append(inv.witnesses, []Epoch{{0, s.Start}})
 	}
 }
 
 // shiftOf returns the shift of the attached segment that a shared upload is a copy of, or zero.
-func (m *merge) shiftOf(u *upload) kafkalog.Shift {
-	if s := m.segments[segmentKey{u.start, u.digest}]; s != nil && u.private == nil {
+func (inv *inventory) shiftOf(u *upload) kafkalog.Shift {
+	if s := inv.segments[segmentKey{u.start, u.digest}]; s != nil && u.private == nil {
 		return s.shift
 	}
 	return 0
@@ -49,13 +49,13 @@ func (m *merge) shiftOf(u *upload) kafkalog.Shift {
 // other. A replica that Kafka has copied uploads the served bytes, which have another digest. Equal
 // offsets in leader epoch 0 have equal records, so the size is enough to recognize them, unless
 // the log is compacted.
-func (m *merge) joinServedCopies() {
-	if !m.attached || m.isCompacted() {
+func (inv *inventory) joinServedCopies() {
+	if !inv.attached || inv.isCompacted() {
 		return
 	}
 	same := map[extent][]*Segment{}
-	for _, key := range slices.SortedFunc(maps.Keys(m.segments), byDigest) {
-		s := m.segments[key]
+	for _, key := range slices.SortedFunc(maps.Keys(inv.segments), byDigest) {
+		s := inv.segments[key]
 		at := extent{s.Start, s.End, s.Size}
 		// Two digests with one shift are different bytes, which remains a conflict.
 		if s.epoch <= 0 && !slices.ContainsFunc(same[at], func(other *Segment) bool { return other.shift == s.shift && !shareCopies(s, other) }) {

@@ -54,32 +54,29 @@ func (c *Catalog) LogAt(ctx context.Context, at PathLog) (*Log, error) {
 	if at.Volume.Layout != layout.Generic {
 		return c.Log(ctx, q)
 	}
-	m := &merge{
-		Log:     &Log{Name: at.Path, Layout: layout.Generic, Incarnation: at.inc, c: c, q: q},
-		own:     &replica{volume: at.Volume, directory: &directory{inc: at.inc}},
-		uploads: map[string]*upload{}, listed: map[string]int{}, segments: map[segmentKey]*Segment{}, of: map[*upload]*Segment{},
-	}
-	err := c.readReplica(ctx, m.own)
+	inv := newInventory(&Log{Name: at.Path, Layout: layout.Generic, Incarnation: at.inc, c: c, q: q})
+	inv.own = &replica{volume: at.Volume, directory: &directory{inc: at.inc}}
+	err := c.readReplica(ctx, inv.own)
 	if err == nil {
-		err = m.addNamed(ctx, m.own)
+		err = inv.addNamed(ctx, inv.own)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", at.Path, err)
 	}
-	if m.own.manifest == nil {
-		m.add(Gap, 0, Unbounded, "the manifest of the directory is missing or unusable, so its files are unknown")
-		return m.Log, nil
+	if inv.own.manifest == nil {
+		inv.add(Gap, 0, Unbounded, "the manifest of the directory is missing or unusable, so its files are unknown")
+		return inv.Log, nil
 	}
-	for _, rec := range m.own.manifest.Records {
-		if s := m.segment(rec); len(s.Copies) > 0 {
-			m.Segments = append(m.Segments, s)
-			m.Next = s.End + 1
+	for _, rec := range inv.own.manifest.Records {
+		if s := inv.segment(rec); len(s.Copies) > 0 {
+			inv.Segments = append(inv.Segments, s)
+			inv.Next = s.End + 1
 		} else {
-			m.add(Gap, s.Start, s.End, "the file with the base offset %d is missing or damaged in the store", s.Start)
+			inv.add(Gap, s.Start, s.End, "the file with the base offset %d is missing or damaged in the store", s.Start)
 		}
 	}
-	m.Empty = m.own.manifest.Empty
-	return m.Log, nil
+	inv.Empty = inv.own.manifest.Empty
+	return inv.Log, nil
 }
 
 // Stored returns the upload that the copy refers to, for reading its ranges.

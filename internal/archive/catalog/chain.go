@@ -9,6 +9,12 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
+// chainBuilder picks the segments and the tail of a log whose history and start are decided.
+type chainBuilder struct {
+	*inventory
+	skips []skip
+}
+
 // skip is a range of offsets between two segments in which a replica has no record.
 type skip struct {
 	from, next uint64
@@ -19,39 +25,39 @@ type skip struct {
 type hole struct{ from, to uint64 }
 
 // decideChain picks the log's segments, and reports what is missing among and after them.
-func (m *merge) decideChain() {
-	m.readManifestsOnHistory()
-	all := m.alignedWithReplicas(m.onHistory())
-	chain, holes := m.longest(all, m.preferred)
-	if len(holes) > 0 && m.q.Group == "" {
-		enough := m.end(chain)
-		chain, _ = m.longest(all, func(*Copy) bool { return true })
-		for n := len(chain) - 1; n >= 0 && chain[n].Start >= enough && !m.preferred(chain[n].Copies[0]); n-- {
+func (cb *chainBuilder) decideChain() {
+	cb.readManifestsOnHistory()
+	all := cb.alignedWithReplicas(cb.onHistory())
+	chain, holes := cb.longest(all, cb.preferred)
+	if len(holes) > 0 && cb.q.Group == "" {
+		enough := cb.end(chain)
+		chain, _ = cb.longest(all, func(*Copy) bool { return true })
+		for n := len(chain) - 1; n >= 0 && chain[n].Start >= enough && !cb.preferred(chain[n].Copies[0]); n-- {
 			chain = chain[:n]
 		}
-		holes = m.holesIn(chain)
+		holes = cb.holesIn(chain)
 	}
 	for _, s := range chain {
-		if m.q.Group != "" {
-			s.Copies = slices.DeleteFunc(s.Copies, func(c *Copy) bool { return !m.preferred(c) })
+		if cb.q.Group != "" {
+			s.Copies = slices.DeleteFunc(s.Copies, func(c *Copy) bool { return !cb.preferred(c) })
 		}
 	}
-	m.Segments, m.Next = chain, m.end(chain)
-	if last := m.lastStranded(all); last != nil {
-		holes = append(holes, hole{m.Next, last.End})
+	cb.Segments, cb.Next = chain, cb.end(chain)
+	if last := cb.lastStranded(all); last != nil {
+		holes = append(holes, hole{cb.Next, last.End})
 	}
 	for _, h := range holes {
-		if !m.reportHole(h, all) {
+		if !cb.reportHole(h, all) {
 			break
 		}
 	}
-	m.Empty = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(m.Empty))), func(start uint64) bool {
-		return start < m.Start || start >= m.Next || m.covers(start, start)
+	cb.Empty = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(cb.Empty))), func(start uint64) bool {
+		return start < cb.Start || start >= cb.Next || cb.covers(start, start)
 	})
-	m.reportSkips()
+	cb.reportSkips()
 	for _, s := range all {
-		if s.damaged && s.End < m.Next && !slices.ContainsFunc(holes, s.overlaps) {
-			m.add(BadObject, s.Start, s.End, "offsets %d to %d come from another copy: %s", s.Start, s.End, s.lost)
+		if s.damaged && s.End < cb.Next && !slices.ContainsFunc(holes, s.overlaps) {
+			cb.add(BadObject, s.Start, s.End, "offsets %d to %d come from another copy: %s", s.Start, s.End, s.lost)
 		}
 	}
 }
@@ -60,17 +66,17 @@ func (s *Segment) overlaps(h hole) bool { return s.Start <= h.to && s.End >= h.f
 
 // preferred reports whether a copy can be used without downloading what Kafka would copy anyway. A
 // query for no volume has no replica that Kafka could copy from.
-func (m *merge) preferred(c *Copy) bool {
-	if m.q.Group != "" {
-		return c.Record.Shared() && (c.Registration.Shift != 0 || c.root == storefmt.SharedKey(m.c.opt.SharePrefix, m.q.Group, m.Name))
+func (cb *chainBuilder) preferred(c *Copy) bool {
+	if cb.q.Group != "" {
+		return c.Record.Shared() && (c.Registration.Shift != 0 || c.root == storefmt.SharedKey(cb.c.opt.SharePrefix, cb.q.Group, cb.Name))
 	}
-	return c.Owner == nil || !c.Owner.Running || m.q.Volume == nil
+	return c.Owner == nil || !c.Owner.Running || cb.q.Volume == nil
 }
 
 // readManifestsOnHistory collects the skipped offsets, the empty segments and the producer
 // snapshots from the parts of the manifests that are on the history.
-func (m *merge) readManifestsOnHistory() {
-	for _, r := range m.replicas {
+func (cb *chainBuilder) readManifestsOnHistory() {
+	for _, r := range cb.replicas {
 		if r.manifest == nil {
 			continue
 		}
@@ -81,11 +87,11 @@ func (m *merge) readManifestsOnHistory() {
 			if rec.Start >= r.manifest.Next {
 				break
 			}
-			if diverged = !m.history.has(m.segment(rec).epoch, rec.End); diverged {
+			if diverged = !cb.history.has(cb.segment(rec).epoch, rec.End); diverged {
 				break
 			}
 			if from < rec.Start {
-				m.skips = append(m.skips, skip{from, rec.Start, r})
+				cb.skips = append(cb.skips, skip{from, rec.Start, r})
 			}
 			from = rec.End + 1
 		}
@@ -93,29 +99,29 @@ func (m *merge) readManifestsOnHistory() {
 			continue
 		}
 		if from < r.manifest.Next {
-			m.skips = append(m.skips, skip{from, r.manifest.Next, r})
+			cb.skips = append(cb.skips, skip{from, r.manifest.Next, r})
 		}
-		m.Empty = append(m.Empty, r.manifest.Empty...)
+		cb.Empty = append(cb.Empty, r.manifest.Empty...)
 		if snapshot := r.manifest.Files[segment.Stem(r.manifest.Next)+snapshotSuffix]; len(snapshot) > 0 {
-			m.snapshots[r.manifest.Next] = snapshot
+			cb.snapshots[r.manifest.Next] = snapshot
 		}
 	}
 	// A replica that was restored with a gap skips offsets that others have.
 	starts := map[uint64]bool{}
-	for _, s := range m.segments {
-		starts[s.Start] = starts[s.Start] || m.history.has(s.epoch, s.End)
+	for _, s := range cb.segments {
+		starts[s.Start] = starts[s.Start] || cb.history.has(s.epoch, s.End)
 	}
-	m.skips = slices.DeleteFunc(m.skips, func(s skip) bool { return starts[s.from] || !m.maySkipTo(s.next) })
-	slices.SortFunc(m.skips, func(a, b skip) int { return cmp.Or(cmp.Compare(a.from, b.from), rank(a.by == m.own, b.by == m.own)) })
-	m.skips = slices.CompactFunc(m.skips, func(a, b skip) bool { return a.from == b.from && a.next == b.next })
+	cb.skips = slices.DeleteFunc(cb.skips, func(s skip) bool { return starts[s.from] || !cb.maySkipTo(s.next) })
+	slices.SortFunc(cb.skips, func(a, b skip) int { return cmp.Or(cmp.Compare(a.from, b.from), rank(a.by == cb.own, b.by == cb.own)) })
+	cb.skips = slices.CompactFunc(cb.skips, func(a, b skip) bool { return a.from == b.from && a.next == b.next })
 }
 
 // reportSkips reports the offsets that the chain lacks because another replica's log skips them
 // too.
-func (m *merge) reportSkips() {
-	for _, s := range m.skips {
-		if s.by != m.own && s.from >= m.Start && s.next <= m.Next && !m.covers(s.from, s.next-1) {
-			m.add(Skipped, s.from, s.next-1, "offsets %d to %d have no records on volume %s: compaction removed them, or the volume was restored with a gap there", s.from, s.next-1, s.by.volume.Name)
+func (cb *chainBuilder) reportSkips() {
+	for _, s := range cb.skips {
+		if s.by != cb.own && s.from >= cb.Start && s.next <= cb.Next && !cb.covers(s.from, s.next-1) {
+			cb.add(Skipped, s.from, s.next-1, "offsets %d to %d have no records on volume %s: compaction removed them, or the volume was restored with a gap there", s.from, s.next-1, s.by.volume.Name)
 		}
 	}
 }
@@ -130,8 +136,8 @@ func (l *Log) covers(first, last uint64) bool {
 }
 
 // advance returns the first offset at or after the given one that may have a record.
-func (m *merge) advance(offset uint64) uint64 {
-	for _, s := range m.skips {
+func (cb *chainBuilder) advance(offset uint64) uint64 {
+	for _, s := range cb.skips {
 		if s.from <= offset && offset < s.next {
 			offset = s.next
 		}
@@ -140,18 +146,18 @@ func (m *merge) advance(offset uint64) uint64 {
 }
 
 // end returns the offset that follows a chain.
-func (m *merge) end(chain []*Segment) uint64 {
+func (cb *chainBuilder) end(chain []*Segment) uint64 {
 	if len(chain) == 0 {
-		return m.Start
+		return cb.Start
 	}
-	return m.advance(chain[len(chain)-1].End + 1)
+	return cb.advance(chain[len(chain)-1].End + 1)
 }
 
 // onHistory returns the segments on the history that have records at or above the log start,
 // ascending. Of two with the same offsets and different bytes it keeps one.
-func (m *merge) onHistory() (all []*Segment) {
-	for _, s := range m.segments {
-		if s.End >= m.Start && m.history.has(s.epoch, s.End) {
+func (cb *chainBuilder) onHistory() (all []*Segment) {
+	for _, s := range cb.segments {
+		if s.End >= cb.Start && cb.history.has(s.epoch, s.End) {
 			slices.SortFunc(s.Copies, compareCopies)
 			all = append(all, s)
 		}
@@ -172,7 +178,7 @@ func (m *merge) onHistory() (all []*Segment) {
 		if len(a.Copies) > 0 && len(b.Copies) > 0 {
 			x, y := a.Copies[0], b.Copies[0]
 			if x != y && x.verified() && y.verified() && (x.private == nil || x.private != y.private) {
-				m.add(Conflict, a.Start, Unbounded, "offsets %d to %d exist twice with different bytes, and the leader epochs do not show which copy is correct: %s and %s",
+				cb.add(Conflict, a.Start, Unbounded, "offsets %d to %d exist twice with different bytes, and the leader epochs do not show which copy is correct: %s and %s",
 					a.Start, a.End, min(x.stem, y.stem)+storefmt.LogSuffix, max(x.stem, y.stem)+storefmt.LogSuffix)
 			}
 		}
@@ -216,7 +222,7 @@ func (r *route) beats(other *route) bool {
 // longest returns the chain of segments with a usable copy that reaches furthest from the log
 // start, and after each hole continues with the next existing segment. A chain changes from one
 // replica's segments to another's only where one ends and the other begins.
-func (m *merge) longest(all []*Segment, usable func(*Copy) bool) (chain []*Segment, holes []hole) {
+func (cb *chainBuilder) longest(all []*Segment, usable func(*Copy) bool) (chain []*Segment, holes []hole) {
 	best := map[uint64]*route{} // by base offset
 	var routes []*route
 	for _, s := range slices.Backward(all) {
@@ -224,7 +230,7 @@ func (m *merge) longest(all []*Segment, usable func(*Copy) bool) (chain []*Segme
 		if i < 0 {
 			continue
 		}
-		r := &route{Segment: s, reach: m.advance(s.End + 1), cost: s.Copies[i].cost()}
+		r := &route{Segment: s, reach: cb.advance(s.End + 1), cost: s.Copies[i].cost()}
 		r.then = best[r.reach]
 		if r.then != nil {
 			r.reach = r.then.reach
@@ -238,7 +244,7 @@ func (m *merge) longest(all []*Segment, usable func(*Copy) bool) (chain []*Segme
 	slices.Reverse(routes)
 	var next *route
 	for _, r := range routes { // the first segment may begin below the log start
-		if r.Start <= m.advance(m.Start) && r.beats(next) {
+		if r.Start <= cb.advance(cb.Start) && r.beats(next) {
 			next = r
 		}
 	}
@@ -246,7 +252,7 @@ func (m *merge) longest(all []*Segment, usable func(*Copy) bool) (chain []*Segme
 		for ; next != nil; next = next.then {
 			chain = append(chain, next.Segment)
 		}
-		end := m.end(chain)
+		end := cb.end(chain)
 		for len(routes) > 0 && routes[0].Start < end {
 			routes = routes[1:]
 		}
@@ -255,12 +261,12 @@ func (m *merge) longest(all []*Segment, usable func(*Copy) bool) (chain []*Segme
 		}
 		next = best[routes[0].Start]
 	}
-	return chain, m.holesIn(chain)
+	return chain, cb.holesIn(chain)
 }
 
-func (m *merge) holesIn(chain []*Segment) (holes []hole) {
+func (cb *chainBuilder) holesIn(chain []*Segment) (holes []hole) {
 	for i, s := range chain {
-		if from := m.advance(m.end(chain[:i])); from < s.Start {
+		if from := cb.advance(cb.end(chain[:i])); from < s.Start {
 			holes = append(holes, hole{from, s.Start - 1})
 		}
 	}
@@ -270,15 +276,15 @@ func (m *merge) holesIn(chain []*Segment) (holes []hole) {
 // lastStranded returns the last segment beyond the chain whose records were once in the store but
 // are not in any running replica's private objects. Such a segment is lost, or no chain leads to
 // it.
-func (m *merge) lastStranded(all []*Segment) (last *Segment) {
+func (cb *chainBuilder) lastStranded(all []*Segment) (last *Segment) {
 	var covered uint64
-	if chain, holes := m.longest(all, func(*Copy) bool { return m.q.Group == "" }); len(holes) == 0 {
-		covered = m.end(chain)
+	if chain, holes := cb.longest(all, func(*Copy) bool { return cb.q.Group == "" }); len(holes) == 0 {
+		covered = cb.end(chain)
 	}
 	for _, s := range all {
-		private := m.q.Group != "" && len(s.Copies) > 0 && !slices.ContainsFunc(s.Copies, m.preferred)
-		m.Private = m.Private || private
-		if s.End >= max(m.Next, covered) && !private && (last == nil || s.End > last.End) {
+		private := cb.q.Group != "" && len(s.Copies) > 0 && !slices.ContainsFunc(s.Copies, cb.preferred)
+		cb.Private = cb.Private || private
+		if s.End >= max(cb.Next, covered) && !private && (last == nil || s.End > last.End) {
 			last = s
 		}
 	}
@@ -286,7 +292,7 @@ func (m *merge) lastStranded(all []*Segment) (last *Segment) {
 }
 
 // reportHole adds the finding for a hole. It returns false if the log now ends before the hole.
-func (m *merge) reportHole(h hole, all []*Segment) bool {
+func (cb *chainBuilder) reportHole(h hole, all []*Segment) bool {
 	why := "no replica has uploaded them, or the upload is lost together with its manifest"
 	lost := false
 	for _, s := range all {
@@ -295,21 +301,21 @@ func (m *merge) reportHole(h hole, all []*Segment) bool {
 		case len(s.Copies) == 0:
 			why = cmp.Or(s.lost, "a manifest names a segment whose object is missing")
 			lost = true
-			m.missing = append(m.missing, s)
-		case !lost && m.q.Group != "" && !m.preferred(s.Copies[0]):
+			cb.missing = append(cb.missing, s)
+		case !lost && cb.q.Group != "" && !cb.preferred(s.Copies[0]):
 			why = "they are only in one volume's private objects"
-		case !lost && m.Compacted:
+		case !lost && cb.Compacted:
 			why = "they are only in compacted segments that no usable manifest leads to"
 		case !lost:
 			why = "they are only in a segment whose base offset does not follow the end of another segment"
 		}
 	}
-	if !lost && len(m.Running) > 0 {
-		m.add(Pending, h.from, Unbounded, "the log ends before offset %d although the store has later records; "+
+	if !lost && len(cb.Running) > 0 {
+		cb.add(Pending, h.from, Unbounded, "the log ends before offset %d although the store has later records; "+
 			"a running replica will supply the rest. Offsets %d to %d cannot be used: %s", h.from, h.from, h.to, why)
-		m.EndBefore(h.from)
+		cb.EndBefore(h.from)
 		return false
 	}
-	m.add(Gap, h.from, h.to, "offsets %d to %d are missing: %s", h.from, h.to, why)
+	cb.add(Gap, h.from, h.to, "offsets %d to %d are missing: %s", h.from, h.to, why)
 	return true
 }

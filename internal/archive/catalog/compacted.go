@@ -37,53 +37,54 @@ func (g *generation) intact() uint64 {
 }
 
 // isCompacted reports whether a manifest or the metadata of an upload says that the log is compacted.
-func (m *merge) isCompacted() bool {
-	return m.Compacted || slices.ContainsFunc(m.replicas, func(r *replica) bool {
+func (src *sources) isCompacted() bool {
+	return src.Compacted || slices.ContainsFunc(src.replicas, func(r *replica) bool {
 		return r.manifest != nil && r.manifest.Compacted || r.state != nil && r.state.compacted
 	})
 }
 
 // noteCompaction records what the metadata of an upload that no manifest names says about compaction.
 // An upload without the entry was made before the cleaner had worked on its replica.
-func (m *merge) noteCompaction(s *Segment, metadata map[string]string) {
+func (inv *inventory) noteCompaction(s *Segment, metadata map[string]string) {
 	value, compacted := metadata[storefmt.CompactedKey]
-	m.Compacted = m.Compacted || compacted
+	inv.Compacted = inv.Compacted || compacted
 	s.complete = s.complete || value == storefmt.CompactedComplete || !compacted && !s.named && s.shift == 0
 }
 
 // decideCompactedChain is decideChain for a compacted log.
-func (m *merge) decideCompactedChain(ctx context.Context) error {
-	all := m.everyGeneration()
-	generations := []*generation{{next: m.Start}}
-	described := m.Start
-	for _, r := range m.replicas {
+func (cb *chainBuilder) decideCompactedChain(ctx context.Context) error {
+	all := cb.everyGeneration()
+	generations := []*generation{{next: cb.Start}}
+	described := cb.Start
+	for _, r := range cb.replicas {
 		if r.manifest != nil {
-			g := m.generationOf(r)
+			g := cb.generationOf(r)
 			generations = append(generations, g)
 			described = max(described, g.intact())
 		}
 	}
-	if err := m.findComplete(ctx, all, described); err != nil {
+	usable := slices.DeleteFunc(slices.Clone(all), func(s *Segment) bool { return !cb.usable(s) })
+	if err := cb.findComplete(ctx, usable, described); err != nil {
 		return err
 	}
 	for _, g := range generations {
-		m.continueGeneration(g, all)
+		cb.continueGeneration(g, all)
 	}
-	g := slices.MinFunc(generations, m.compareGenerations)
-	m.Segments = g.segments
-	m.Next = g.next
-	m.cleaning = g.cleaning
-	m.Empty = slices.DeleteFunc(g.empty, func(start uint64) bool { return start < m.Start || start >= m.Next })
-	for _, s := range m.Segments {
-		if m.q.Group != "" {
-			s.Copies = slices.DeleteFunc(s.Copies, func(c *Copy) bool { return !m.preferred(c) })
+	g := slices.MinFunc(generations, cb.compareGenerations)
+	cb.Segments = g.segments
+	cb.Next = g.next
+	cb.cleaning = g.cleaning
+	cb.Empty = slices.DeleteFunc(g.empty, func(start uint64) bool { return start < cb.Start || start >= cb.Next })
+	for _, s := range cb.Segments {
+		if cb.q.Group != "" {
+			s.Copies = slices.DeleteFunc(s.Copies, func(c *Copy) bool { return !cb.preferred(c) })
 		}
 		if s.damaged {
-			m.add(BadObject, s.Start, s.End, "offsets %d to %d come from another copy: %s", s.Start, s.End, s.lost)
+			cb.add(BadObject, s.Start, s.End, "offsets %d to %d come from another copy: %s", s.Start, s.End, s.lost)
 		}
 	}
-	for _, h := range append(g.holes, m.strandedAfterChain(all)...) {
-		if !m.reportHole(h, all) {
+	for _, h := range append(g.holes, cb.strandedAfterChain(all)...) {
+		if !cb.reportHole(h, all) {
 			break
 		}
 	}
@@ -92,12 +93,12 @@ func (m *merge) decideCompactedChain(ctx context.Context) error {
 
 // everyGeneration returns all segments on the history that have records at or above the log start,
 // ascending. They may overlap.
-func (m *merge) everyGeneration() (all []*Segment) {
+func (cb *chainBuilder) everyGeneration() (all []*Segment) {
 	order := func(a, b segmentKey) int {
 		return cmp.Or(cmp.Compare(a.start, b.start), slices.Compare(a.digest[:], b.digest[:]))
 	}
-	for _, key := range slices.SortedFunc(maps.Keys(m.segments), order) {
-		if s := m.segments[key]; s.End >= m.Start && m.history.has(s.epoch, s.End) {
+	for _, key := range slices.SortedFunc(maps.Keys(cb.segments), order) {
+		if s := cb.segments[key]; s.End >= cb.Start && cb.history.has(s.epoch, s.End) {
 			slices.SortFunc(s.Copies, compareCopies)
 			all = append(all, s)
 		}
@@ -106,56 +107,56 @@ func (m *merge) everyGeneration() (all []*Segment) {
 }
 
 // usable reports whether a segment has a copy that the query accepts.
-func (m *merge) usable(s *Segment) bool {
-	return slices.ContainsFunc(s.Copies, func(c *Copy) bool { return m.q.Group == "" || m.preferred(c) })
+func (cb *chainBuilder) usable(s *Segment) bool {
+	return slices.ContainsFunc(s.Copies, func(c *Copy) bool { return cb.q.Group == "" || cb.preferred(c) })
 }
 
 // generationOf returns the part of a replica's manifest that is on the history, and that the query
 // can use.
-func (m *merge) generationOf(r *replica) *generation {
+func (cb *chainBuilder) generationOf(r *replica) *generation {
 	manifest := r.manifest
-	g := &generation{by: r, next: max(m.Start, beginOf(manifest)), empty: slices.Clone(manifest.Empty), cleaning: cleaningOf(r)}
-	if g.next > m.Start {
-		g.holes = append(g.holes, hole{m.Start, g.next - 1})
+	g := &generation{by: r, next: max(cb.Start, beginOf(manifest)), empty: slices.Clone(manifest.Empty), cleaning: cleaningOf(r)}
+	if g.next > cb.Start {
+		g.holes = append(g.holes, hole{cb.Start, g.next - 1})
 	}
 	for _, rec := range manifest.Records {
-		s := m.segment(rec)
+		s := cb.segment(rec)
 		switch {
-		case rec.End < m.Start || rec.Start >= manifest.Next:
+		case rec.End < cb.Start || rec.Start >= manifest.Next:
 			continue
-		case !m.history.has(s.epoch, s.End):
+		case !cb.history.has(s.epoch, s.End):
 			return g
-		case m.usable(s):
+		case cb.usable(s):
 			g.segments = append(g.segments, s)
 		case len(s.Copies) > 0:
-			m.Private = true
+			cb.Private = true
 			g.next = max(g.next, s.Start)
 			return g
 		default:
-			g.holes = append(g.holes, hole{max(s.Start, m.Start), s.End})
+			g.holes = append(g.holes, hole{max(s.Start, cb.Start), s.End})
 		}
 		g.next = s.End + 1
 	}
 	last := manifest.Next - 1
 	epochs := history(epochsIn(manifest.Files))
-	if manifest.Next < g.next || manifest.Next > g.next && !m.history.has(epochs.at(last), last) {
+	if manifest.Next < g.next || manifest.Next > g.next && !cb.history.has(epochs.at(last), last) {
 		return g
 	}
 	g.next = manifest.Next
 	if snapshot := manifest.Files[segment.Stem(g.next)+snapshotSuffix]; len(snapshot) > 0 {
-		m.snapshots[g.next] = snapshot
+		cb.snapshots[g.next] = snapshot
 	}
 	return g
 }
 
 // findComplete reads the metadata of the named segments that extend beyond an offset. There are
-// usually none.
-func (m *merge) findComplete(ctx context.Context, all []*Segment, offset uint64) error {
+// usually none. Each segment must have a copy.
+func (l *Log) findComplete(ctx context.Context, all []*Segment, offset uint64) error {
 	unknown := slices.DeleteFunc(slices.Clone(all), func(s *Segment) bool {
-		return s.End < offset || !s.named || s.complete || !m.usable(s)
+		return s.End < offset || !s.named || s.complete
 	})
 	return each(ctx, unknown, func(ctx context.Context, s *Segment) error {
-		value, err := m.compactedValue(ctx, s)
+		value, err := l.compactedValue(ctx, s)
 		s.complete = value == storefmt.CompactedComplete
 		return err
 	})
@@ -172,7 +173,7 @@ func (l *Log) compactedValue(ctx context.Context, s *Segment) (string, error) {
 
 // continueGeneration ends a generation before its trailing holes, and appends the complete segments
 // that follow.
-func (m *merge) continueGeneration(g *generation, all []*Segment) {
+func (cb *chainBuilder) continueGeneration(g *generation, all []*Segment) {
 	for n := len(g.holes); n > 0 && (len(g.segments) == 0 || g.holes[n-1].from > g.segments[len(g.segments)-1].End); n-- {
 		g.next = g.holes[n-1].from
 		g.holes = g.holes[:n-1]
@@ -183,8 +184,8 @@ func (m *merge) continueGeneration(g *generation, all []*Segment) {
 		for ; len(all) > 0 && all[0].Start <= g.next; all = all[1:] {
 			s := all[0]
 			// Only the first segment may begin earlier, with records that are deleted.
-			follows := s.Start == g.next || g.next == m.Start && len(g.segments) == 0
-			if follows && s.complete && m.usable(s) && (longest == nil || s.End > longest.End) {
+			follows := s.Start == g.next || g.next == cb.Start && len(g.segments) == 0
+			if follows && s.complete && cb.usable(s) && (longest == nil || s.End > longest.End) {
 				longest = s
 			}
 		}
@@ -197,30 +198,30 @@ func (m *merge) continueGeneration(g *generation, all []*Segment) {
 
 // compareGenerations orders the best generation first. That is the one that reaches furthest, unless
 // that takes downloads of records that a running replica will supply anyway.
-func (m *merge) compareGenerations(a, b *generation) int {
+func (cb *chainBuilder) compareGenerations(a, b *generation) int {
 	local := func(g *generation) bool {
-		return m.q.Volume != nil && len(m.Running) > 0 && len(g.holes) == 0 && len(g.segments) > 0 &&
-			!slices.ContainsFunc(g.segments, func(s *Segment) bool { return !slices.ContainsFunc(s.Copies, m.preferred) })
+		return cb.q.Volume != nil && len(cb.Running) > 0 && len(g.holes) == 0 && len(g.segments) > 0 &&
+			!slices.ContainsFunc(g.segments, func(s *Segment) bool { return !slices.ContainsFunc(s.Copies, cb.preferred) })
 	}
 	order := cmp.Or(rank(local(a), local(b)), cmp.Compare(b.intact(), a.intact()), cmp.Compare(b.next, a.next), rank(a.by != nil, b.by != nil))
 	if order != 0 || a.by == nil {
 		return order
 	}
-	return cmp.Or(rank(a.by == m.own, b.by == m.own), b.by.manifest.Written.Compare(a.by.manifest.Written), cmp.Compare(a.by.volume.Name, b.by.volume.Name))
+	return cmp.Or(rank(a.by == cb.own, b.by == cb.own), b.by.manifest.Written.Compare(a.by.manifest.Written), cmp.Compare(a.by.volume.Name, b.by.volume.Name))
 }
 
 // strandedAfterChain returns the hole, if any, between the chain and the end of the last segment that
 // it does not lead to. An intact segment does not count while a running replica has the partition.
-func (m *merge) strandedAfterChain(all []*Segment) []hole {
-	next := m.Next
+func (cb *chainBuilder) strandedAfterChain(all []*Segment) []hole {
+	next := cb.Next
 	for _, s := range all {
-		m.Private = m.Private || len(s.Copies) > 0 && !m.usable(s)
-		if len(m.Running) == 0 || len(s.Copies) == 0 && s.named {
+		cb.Private = cb.Private || len(s.Copies) > 0 && !cb.usable(s)
+		if len(cb.Running) == 0 || len(s.Copies) == 0 && s.named {
 			next = max(next, s.End+1)
 		}
 	}
-	if next == m.Next {
+	if next == cb.Next {
 		return nil
 	}
-	return []hole{{m.Next, next - 1}}
+	return []hole{{cb.Next, next - 1}}
 }

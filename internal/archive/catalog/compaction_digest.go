@@ -16,7 +16,7 @@ func (l *Log) CompactionDigest(ctx context.Context, end uint64) (string, error) 
 		return "", nil
 	}
 	segments := slices.DeleteFunc(slices.Clone(l.Segments), func(s *Segment) bool { return s.Start >= end })
-	if err := (&merge{Log: l}).findComplete(ctx, segments, l.Start); err != nil {
+	if err := l.findComplete(ctx, segments, l.Start); err != nil {
 		return "", err
 	}
 	var changes []byte

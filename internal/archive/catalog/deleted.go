@@ -69,15 +69,15 @@ func (c *Catalog) keeps(r *removal) bool { return !r.moved && c.opt.Now.Before(r
 
 // findRemovals collects the last state of the replicas that brokers have removed. It counts for every
 // query, because it may be the store's only evidence of an election or of a DeleteRecords call.
-func (m *merge) findRemovals() {
-	for _, v := range m.c.volumes {
-		if v != m.q.Volume && (!m.mayUse(v) || m.clones[v]) {
+func (src *sources) findRemovals() {
+	for _, v := range src.c.volumes {
+		if v != src.q.Volume && (!src.mayUse(v) || src.clones[v]) {
 			continue
 		}
-		for _, r := range v.removals[m.Name] {
-			if r.topicID == m.TopicID && r.inCluster(m.q.Cluster) {
-				m.removed = append(m.removed, r.state)
-				m.witnesses = append(m.witnesses, r.state.epochs)
+		for _, r := range v.removals[src.Name] {
+			if r.topicID == src.TopicID && r.inCluster(src.q.Cluster) {
+				src.removed = append(src.removed, r.state)
+				src.witnesses = append(src.witnesses, r.state.epochs)
 			}
 		}
 	}
@@ -89,31 +89,31 @@ func (r *removal) inCluster(id string) bool { return id == "" || r.cluster == ""
 // addRemovedReplicas adds the replicas that brokers have removed, for a query that names a topic id
 // and is on behalf of no volume. The log start offset of a replica that has only moved is outdated,
 // but the highest one of all replicas counts.
-func (m *merge) addRemovedReplicas(ctx context.Context) error {
-	if m.q.Volume != nil || m.q.TopicID == "" {
+func (src *sources) addRemovedReplicas(ctx context.Context) error {
+	if src.q.Volume != nil || src.q.TopicID == "" {
 		return nil
 	}
 	var removed []*replica
-	for _, v := range m.c.volumes {
-		for _, r := range v.removals[m.Name] {
-			if r.topicID == m.q.TopicID && r.inCluster(m.q.Cluster) && !v.Clone() && v != m.q.Except && m.q.unusable[r.object.Key] == "" {
+	for _, v := range src.c.volumes {
+		for _, r := range v.removals[src.Name] {
+			if r.topicID == src.q.TopicID && r.inCluster(src.q.Cluster) && !v.Clone() && v != src.q.Except && src.q.unusable[r.object.Key] == "" {
 				at := stamp{r.at, r.object.Modified}
 				removed = append(removed, &replica{volume: v, topic: r.topicID, directory: &directory{inc: r.inc, topicID: r.topicID, at: at, removal: r}})
 			}
 		}
 	}
-	if len(m.replicas) == 0 && len(removed) > 0 && !slices.ContainsFunc(removed, func(r *replica) bool { return m.c.keeps(r.removal) }) {
-		m.add(UnknownStart, 0, Unbounded, "the replicas in the store have moved away, or their backup.keep_deleted is over: records may have been deleted since")
+	if len(src.replicas) == 0 && len(removed) > 0 && !slices.ContainsFunc(removed, func(r *replica) bool { return src.c.keeps(r.removal) }) {
+		src.add(UnknownStart, 0, Unbounded, "the replicas in the store have moved away, or their backup.keep_deleted is over: records may have been deleted since")
 	}
-	if err := each(ctx, removed, m.c.readRemovedReplica); err != nil {
+	if err := each(ctx, removed, src.c.readRemovedReplica); err != nil {
 		return err
 	}
 	for _, r := range removed {
 		if r.problem != nil {
-			m.add(r.problem.Kind, 0, Unbounded, "%s", r.problem.Text)
+			src.add(r.problem.Kind, 0, Unbounded, "%s", r.problem.Text)
 		}
 		if r.manifest != nil {
-			m.replicas = append(m.replicas, r)
+			src.replicas = append(src.replicas, r)
 		}
 	}
 	return nil

@@ -34,24 +34,24 @@ func (c *Catalog) formsOf(digest marker.Digest) []marker.Digest {
 // joinEncryptedCopies makes the uploads of one segment copies of each other, if only encryption gives
 // them different digests. A compacted log needs no such step, because it has no conflicts, and its
 // chain comes from one manifest.
-func (m *merge) joinEncryptedCopies() {
-	if m.isCompacted() {
+func (inv *inventory) joinEncryptedCopies() {
+	if inv.isCompacted() {
 		return
 	}
 	same := map[extent][]segmentKey{}
-	for key, s := range m.segments {
+	for key, s := range inv.segments {
 		at := extent{s.Start, s.End, s.Size}
 		same[at] = append(same[at], key)
 	}
 	for _, keys := range same {
 		slices.SortFunc(keys, byDigest)
 		for len(keys) > 1 {
-			first, group := keys[0], []*Segment{m.segments[keys[0]]}
+			first, group := keys[0], []*Segment{inv.segments[keys[0]]}
 			keys = slices.DeleteFunc(keys[1:], func(key segmentKey) bool {
-				if !m.sameContent(first, key) {
+				if !inv.sameContent(first, key) {
 					return false
 				}
-				group = append(group, m.segments[key])
+				group = append(group, inv.segments[key])
 				return true
 			})
 			joinCopies(group)
@@ -61,14 +61,14 @@ func (m *merge) joinEncryptedCopies() {
 
 // sameContent reports whether two segments with the same extent have the same bytes. If the keys do
 // not allow a comparison of their digests, equal timestamps and leader epochs are enough.
-func (m *merge) sameContent(a, b segmentKey) bool {
-	x := m.segments[a]
-	y := m.segments[b]
-	forms := m.c.formsOf(a.digest)
+func (inv *inventory) sameContent(a, b segmentKey) bool {
+	x := inv.segments[a]
+	y := inv.segments[b]
+	forms := inv.c.formsOf(a.digest)
 	switch {
 	case x.shift != y.shift:
 		return false
-	case slices.Contains(forms, b.digest), slices.Contains(m.c.formsOf(b.digest), a.digest):
+	case slices.Contains(forms, b.digest), slices.Contains(inv.c.formsOf(b.digest), a.digest):
 		return true
 	case len(x.Copies) == 0 || len(y.Copies) == 0 || x.epoch != y.epoch || x.first != y.first || x.last != y.last:
 		return false

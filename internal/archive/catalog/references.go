@@ -25,15 +25,15 @@ type reference struct {
 }
 
 // findReferences collects the references that the query's volume has to the topic's uploads.
-func (m *merge) findReferences(ctx context.Context) error {
+func (inv *inventory) findReferences(ctx context.Context) error {
 	// One volume may have a topic and an attached clone of it, each with its own references.
-	ofHistory := func(u *upload, r ref) bool { return r.named || r.shift == m.of[u].shift }
+	ofHistory := func(u *upload, r ref) bool { return r.named || r.shift == inv.of[u].shift }
 	// Partitions in one folder may share an upload, each with its own references.
-	ofPartition := func(r ref) bool { return cmp.Or(m.namesByID[r.hold.String()], m.Name) == m.Name }
-	own := func(u *upload, r ref) bool { return r.volume == m.q.Volume && ofHistory(u, r) && ofPartition(r) }
+	ofPartition := func(r ref) bool { return cmp.Or(inv.namesByID[r.hold.String()], inv.Name) == inv.Name }
+	own := func(u *upload, r ref) bool { return r.volume == inv.q.Volume && ofHistory(u, r) && ofPartition(r) }
 	var uploads, unknown []*upload
-	for u := range m.of {
-		if u.private != nil || m.q.Volume == nil || !m.inPrefix(u) {
+	for u := range inv.of {
+		if u.private != nil || inv.q.Volume == nil || !inv.inPrefix(u) {
 			continue
 		}
 		uploads = append(uploads, u)
@@ -43,13 +43,13 @@ func (m *merge) findReferences(ctx context.Context) error {
 	}
 	err := each(ctx, unknown, func(ctx context.Context, u *upload) (err error) {
 		for i := 0; i < len(u.refs) && err == nil; i++ {
-			err = m.c.identify(ctx, u, &u.refs[i])
+			err = inv.c.identify(ctx, u, &u.refs[i])
 		}
 		return err
 	})
 	slices.SortFunc(uploads, func(a, b *upload) int { return cmp.Compare(a.stem, b.stem) })
 	for _, u := range uploads {
-		s := m.of[u]
+		s := inv.of[u]
 		for _, r := range u.refs {
 			if !own(u, r) {
 				continue
@@ -57,10 +57,10 @@ func (m *merge) findReferences(ctx context.Context) error {
 			one := reference{Reference: Reference{Shared: u.root, Shift: s.shift, Record: marker.Record{
 				Flags: marker.FlagShared, Start: s.Start, End: s.End, Size: s.Size, UploadID: u.id, LogHash: u.digest, Hold: r.hold,
 			}}}
-			if s.End >= m.Start && m.history.has(s.epoch, s.End) && !slices.ContainsFunc(u.refs, func(r ref) bool { return r.volume != nil && ofHistory(u, r) && !own(u, r) }) {
+			if s.End >= inv.Start && inv.history.has(s.epoch, s.End) && !slices.ContainsFunc(u.refs, func(r ref) bool { return r.volume != nil && ofHistory(u, r) && !own(u, r) }) {
 				one.last = s
 			}
-			m.references = append(m.references, one)
+			inv.references = append(inv.references, one)
 		}
 		u.refs = nil
 	}

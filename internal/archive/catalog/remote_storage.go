@@ -16,36 +16,36 @@ import "slices"
 // no harm, so the first sign is enough for that. Only both signs together make a finding.
 
 // findRemoteStorage decides whether the log continues below Start in Kafka's own remote storage.
-func (m *merge) findRemoteStorage() {
-	epochsFrom := m.Start
+func (tl *timeline) findRemoteStorage() {
+	epochsFrom := tl.Start
 	witness := func(start uint64, epochs []Epoch) {
-		if start == m.Start && len(epochs) > 0 { // the epochs of an outdated report do not count
+		if start == tl.Start && len(epochs) > 0 { // the epochs of an outdated report do not count
 			epochsFrom = min(epochsFrom, epochs[0].Start)
 		}
 	}
 	var checkpointed []uint64
-	for _, r := range m.replicas {
+	for _, r := range tl.replicas {
 		for _, one := range r.reports {
 			witness(one.start, one.epochs)
 		}
-		if r.checkpointed != nil && *r.checkpointed <= m.Start { // a higher one is of another history
+		if r.checkpointed != nil && *r.checkpointed <= tl.Start { // a higher one is of another history
 			checkpointed = append(checkpointed, *r.checkpointed)
 		}
 	}
-	for _, t := range m.tails {
+	for _, t := range tl.tails {
 		witness(t.Start, t.epochs)
 	}
-	m.startHasEntry = slices.Contains(checkpointed, m.Start)
-	if epochsFrom == m.Start || m.startHasEntry {
+	tl.startHasEntry = slices.Contains(checkpointed, tl.Start)
+	if epochsFrom == tl.Start || tl.startHasEntry {
 		return
 	}
-	m.epochsFrom = &epochsFrom
+	tl.epochsFrom = &epochsFrom
 	if len(checkpointed) == 0 {
 		return
 	}
 	start := slices.Max(checkpointed)
-	m.RemoteStart, m.epochsFrom = &start, &start
-	m.add(RemoteStorage, start, m.Start-1, "offsets %d to %d are only in Kafka's own remote storage (remote.storage.enable), which tierfs does not read", start, m.Start-1)
+	tl.RemoteStart, tl.epochsFrom = &start, &start
+	tl.add(RemoteStorage, start, tl.Start-1, "offsets %d to %d are only in Kafka's own remote storage (remote.storage.enable), which tierfs does not read", start, tl.Start-1)
 }
 
 // CheckpointEntry returns the entry that a directory with this log needs in Kafka's checkpoint of

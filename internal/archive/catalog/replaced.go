@@ -51,19 +51,19 @@ func (c *Catalog) findPredecessor(ctx context.Context, v *Volume, state map[stri
 // predecessorReplicas returns the replicas that earlier volumes had according to their tail indexes,
 // for a query that names a topic id and is on behalf of no volume. They are all that is left of a
 // lost cluster whose volume names a new cluster has taken.
-func (m *merge) predecessorReplicas() (found []*replica) {
-	if m.q.Volume != nil || m.q.TopicID == "" {
+func (src *sources) predecessorReplicas() (found []*replica) {
+	if src.q.Volume != nil || src.q.TopicID == "" {
 		return nil
 	}
 	had := func(b *backup) bool {
 		view := b.view.Load()
-		return b.earlier && m.mayUseBackup(b, view) &&
-			slices.ContainsFunc(view.byName[m.Name], func(p *tail.Partition) bool { return p.TopicID == m.q.TopicID && p.Removed.IsZero() })
+		return b.earlier && src.mayUseBackup(b, view) &&
+			slices.ContainsFunc(view.byName[src.Name], func(p *tail.Partition) bool { return p.TopicID == src.q.TopicID && p.Removed.IsZero() })
 	}
-	for _, v := range m.c.volumes {
-		i := slices.IndexFunc(v.dirs[m.Name], func(d *directory) bool { return d.topicID == m.q.TopicID })
+	for _, v := range src.c.volumes {
+		i := slices.IndexFunc(v.dirs[src.Name], func(d *directory) bool { return d.topicID == src.q.TopicID })
 		if i >= 0 && slices.ContainsFunc(v.backups, had) {
-			d := *v.dirs[m.Name][i]
+			d := *v.dirs[src.Name][i]
 			d.earlier = true
 			found = append(found, &replica{volume: v, directory: &d, topic: d.topicID})
 		}

@@ -13,6 +13,17 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
+// sources has the replicas from which a query builds its log.
+type sources struct {
+	*Log
+	replicas  []*replica
+	tails     []*tailReplica
+	removed   []*report        // from the final manifests
+	own       *replica         // of the query's volume; it may be nil
+	clones    map[*Volume]bool // volumes that this partition's manifests reveal as clones
+	witnesses [][]Epoch        // parts of the replicas' histories; later stages add to them
+}
+
 // replica is one volume's directory of the partition.
 type replica struct {
 	volume *Volume
@@ -38,54 +49,54 @@ type report struct {
 func (r *report) since() time.Time { return cmp.Or(r.startSeen, r.at.written) }
 
 // findReplicas reads the manifests of the volumes that have the partition, and decides its topic id.
-func (m *merge) findReplicas(ctx context.Context) error {
+func (src *sources) findReplicas(ctx context.Context) error {
 	var all []*replica
-	for _, v := range m.c.volumes {
-		if i := slices.IndexFunc(v.Findings, func(f Finding) bool { return f.Kind == Unsupported }); i >= 0 && v != m.q.Volume && m.mayUse(v) {
-			m.add(Unsupported, 0, Unbounded, "volume %s may be a replica, and %s", v.Name, v.Findings[i].Text)
+	for _, v := range src.c.volumes {
+		if i := slices.IndexFunc(v.Findings, func(f Finding) bool { return f.Kind == Unsupported }); i >= 0 && v != src.q.Volume && src.mayUse(v) {
+			src.add(Unsupported, 0, Unbounded, "volume %s may be a replica, and %s", v.Name, v.Findings[i].Text)
 		}
-		for _, d := range v.dirs[m.Name] {
-			if v == m.q.Volume || d.current && m.mayUse(v) {
+		for _, d := range v.dirs[src.Name] {
+			if v == src.q.Volume || d.current && src.mayUse(v) {
 				all = append(all, &replica{volume: v, directory: d, topic: d.topicID})
 			}
 		}
 	}
-	if !slices.ContainsFunc(all, func(r *replica) bool { return r.topic == m.q.TopicID }) {
-		all = append(all, m.predecessorReplicas()...)
+	if !slices.ContainsFunc(all, func(r *replica) bool { return r.topic == src.q.TopicID }) {
+		all = append(all, src.predecessorReplicas()...)
 	}
-	if err := each(ctx, all, m.c.readReplica); err != nil {
+	if err := each(ctx, all, src.c.readReplica); err != nil {
 		return err
 	}
-	m.own = m.ownReplica(all)
-	if m.own != nil && isLegacyClone(m.own.volume, m.own.manifest) {
-		m.q.Alone = true
+	src.own = src.ownReplica(all)
+	if src.own != nil && isLegacyClone(src.own.volume, src.own.manifest) {
+		src.q.Alone = true
 	}
 	all = slices.DeleteFunc(all, func(r *replica) bool {
-		if r.volume != m.q.Volume && (m.q.Alone || isLegacyClone(r.volume, r.manifest)) {
-			m.clones[r.volume] = true
+		if r.volume != src.q.Volume && (src.q.Alone || isLegacyClone(r.volume, r.manifest)) {
+			src.clones[r.volume] = true
 			return true
 		}
-		return r.volume == m.q.Volume && r != m.own
+		return r.volume == src.q.Volume && r != src.own
 	})
-	if err := m.decideTopic(ctx, all); err != nil {
+	if err := src.decideTopic(ctx, all); err != nil {
 		return err
 	}
 	for _, r := range all {
-		if r != m.own && (r.topic != m.TopicID || r.topic == "") {
+		if r != src.own && (r.topic != src.TopicID || r.topic == "") {
 			continue
 		}
-		m.replicas = append(m.replicas, r)
+		src.replicas = append(src.replicas, r)
 		if r.problem != nil {
-			m.add(r.problem.Kind, 0, Unbounded, "%s", r.problem.Text)
+			src.add(r.problem.Kind, 0, Unbounded, "%s", r.problem.Text)
 		}
 	}
-	return m.addRemovedReplicas(ctx)
+	return src.addRemovedReplicas(ctx)
 }
 
 // mayUse reports whether another volume can be a source for the query.
-func (m *merge) mayUse(v *Volume) bool {
-	cluster := m.q.Cluster
-	return !m.q.Alone && !v.Clone() && v != m.q.Except && (cluster == "" || v.Cluster == "" || v.Cluster == cluster)
+func (src *sources) mayUse(v *Volume) bool {
+	cluster := src.q.Cluster
+	return !src.q.Alone && !v.Clone() && v != src.q.Except && (cluster == "" || v.Cluster == "" || v.Cluster == cluster)
 }
 
 func (c *Catalog) readReplica(ctx context.Context, r *replica) (err error) {
@@ -134,11 +145,11 @@ func isLegacyClone(v *Volume, m *storefmt.Manifest) bool {
 
 // ownReplica picks among the directories that the query's volume had under the partition's name:
 // the one with the wanted topic id, or else the newest.
-func (m *merge) ownReplica(all []*replica) (newest *replica) {
+func (src *sources) ownReplica(all []*replica) (newest *replica) {
 	for _, r := range all {
 		switch {
-		case r.volume != m.q.Volume:
-		case m.q.TopicID != "" && r.topic == m.q.TopicID:
+		case r.volume != src.q.Volume:
+		case src.q.TopicID != "" && r.topic == src.q.TopicID:
 			return r
 		case newest == nil:
 			newest = r
@@ -149,60 +160,60 @@ func (m *merge) ownReplica(all []*replica) (newest *replica) {
 
 // decideTopic sets the log's topic id: the caller's, the own volume's, or the one on which the
 // running replicas agree.
-func (m *merge) decideTopic(ctx context.Context, all []*replica) error {
-	m.TopicID = m.q.TopicID
-	if m.own != nil {
-		return m.decideOwnTopic(ctx, all)
+func (src *sources) decideTopic(ctx context.Context, all []*replica) error {
+	src.TopicID = src.q.TopicID
+	if src.own != nil {
+		return src.decideOwnTopic(ctx, all)
 	}
 	var first *replica
 	anyRunning := slices.ContainsFunc(all, func(r *replica) bool { return r.volume.Running && !r.stray })
 	for _, r := range all {
 		switch {
-		case m.q.TopicID != "" || r.topic == "" || anyRunning && (!r.volume.Running || r.stray):
+		case src.q.TopicID != "" || r.topic == "" || anyRunning && (!r.volume.Running || r.stray):
 		case first == nil:
 			first = r
-			m.TopicID = r.topic
+			src.TopicID = r.topic
 		case r.topic != first.topic:
-			m.add(WrongTopic, 0, Unbounded, "the topic was deleted and recreated: volume %s has the id %s, and volume %s has %s. "+
-				"Choose one with --topic-id %s=ID; `kafka-topics.sh --describe` prints the current id", first.volume.Name, first.topic, r.volume.Name, r.topic, TopicOf(m.Name))
+			src.add(WrongTopic, 0, Unbounded, "the topic was deleted and recreated: volume %s has the id %s, and volume %s has %s. "+
+				"Choose one with --topic-id %s=ID; `kafka-topics.sh --describe` prints the current id", first.volume.Name, first.topic, r.volume.Name, r.topic, TopicOf(src.Name))
 			return nil
 		}
 	}
 	return nil
 }
 
-func (m *merge) decideOwnTopic(ctx context.Context, all []*replica) error {
-	own := m.own
+func (src *sources) decideOwnTopic(ctx context.Context, all []*replica) error {
+	own := src.own
 	if l := own.volume.everyLife[own.inc]; own.topic == "" && own.manifest == nil && l != nil && l.newest != nil {
 		var err error
-		own.topic, err = m.c.topicOf(ctx, l.newest)
+		own.topic, err = src.c.topicOf(ctx, l.newest)
 		if err != nil {
 			return err
 		}
 	}
-	m.TopicID = cmp.Or(own.topic, m.q.TopicID)
-	if m.q.TopicID != "" && m.TopicID != m.q.TopicID {
-		if slices.ContainsFunc(all, func(r *replica) bool { return r.topic == m.q.TopicID }) {
-			m.TopicID = m.q.TopicID
-			m.own = nil // the topic was recreated while the volume was down
-			m.KeepsObjects = true
+	src.TopicID = cmp.Or(own.topic, src.q.TopicID)
+	if src.q.TopicID != "" && src.TopicID != src.q.TopicID {
+		if slices.ContainsFunc(all, func(r *replica) bool { return r.topic == src.q.TopicID }) {
+			src.TopicID = src.q.TopicID
+			src.own = nil // the topic was recreated while the volume was down
+			src.KeepsObjects = true
 			return nil
 		}
-		m.add(WrongTopic, 0, Unbounded, "--topic-id says %s, but the store has the partition only with the id %s. The records of "+
-			"one topic cannot be restored as another; omit --topic-id to restore them with their own id", m.q.TopicID, own.topic)
+		src.add(WrongTopic, 0, Unbounded, "--topic-id says %s, but the store has the partition only with the id %s. The records of "+
+			"one topic cannot be restored as another; omit --topic-id to restore them with their own id", src.q.TopicID, own.topic)
 	}
 	if own.stray {
-		m.add(Stray, 0, Unbounded, "the broker had set the partition aside as a stray, because its cluster did not know the topic id %s. It will do so again unless the cluster's metadata has that id", own.topic)
+		src.add(Stray, 0, Unbounded, "the broker had set the partition aside as a stray, because its cluster did not know the topic id %s. It will do so again unless the cluster's metadata has that id", own.topic)
 	}
-	for _, d := range own.volume.dirs[m.Name] {
+	for _, d := range own.volume.dirs[src.Name] {
 		if d != own.directory && d.current {
-			m.KeepsObjects = true
-			m.add(LeftOut, 0, Unbounded, "a second directory of the partition (a stray, or another topic of that name) is not restored, and its objects stay in the store; --topic-id with its id selects it")
+			src.KeepsObjects = true
+			src.add(LeftOut, 0, Unbounded, "a second directory of the partition (a stray, or another topic of that name) is not restored, and its objects stay in the store; --topic-id with its id selects it")
 		}
 	}
-	if i := slices.IndexFunc(all, func(r *replica) bool { return r.volume.Running && !r.stray && r.topic != "" && r.topic != m.TopicID }); i >= 0 && m.q.TopicID == "" && m.TopicID != "" {
-		m.add(Stray, 0, Unbounded, "this volume had the topic id %s, and the running volume %s has %s. If the topic was recreated, the broker will set the restored partition aside as a stray; --topic-id selects the id",
-			m.TopicID, all[i].volume.Name, all[i].topic)
+	if i := slices.IndexFunc(all, func(r *replica) bool { return r.volume.Running && !r.stray && r.topic != "" && r.topic != src.TopicID }); i >= 0 && src.q.TopicID == "" && src.TopicID != "" {
+		src.add(Stray, 0, Unbounded, "this volume had the topic id %s, and the running volume %s has %s. If the topic was recreated, the broker will set the restored partition aside as a stray; --topic-id selects the id",
+			src.TopicID, all[i].volume.Name, all[i].topic)
 	}
 	return nil
 }

@@ -18,11 +18,11 @@ import (
 // scanEpochs reads the epochs of the segments for which neither a manifest nor their metadata has
 // all of them. Segments that were stored in the order of their offsets belong to one log, so a binary
 // search over each such run needs few requests.
-func (m *merge) scanEpochs(ctx context.Context) error {
+func (inv *inventory) scanEpochs(ctx context.Context) error {
 	var unknown []*Segment
-	for _, s := range m.segments {
+	for _, s := range inv.segments {
 		incomplete := s.epoch == unknownEpoch || s.trimmedEpochs != nil
-		if incomplete && len(s.Copies) > 0 && s.Copies[0].Record.Flags&marker.FlagSums == 0 && s.End >= m.highestStart() {
+		if incomplete && len(s.Copies) > 0 && s.Copies[0].Record.Flags&marker.FlagSums == 0 && s.End >= inv.highestStart() {
 			unknown = append(unknown, s)
 		}
 	}
@@ -34,7 +34,7 @@ func (m *merge) scanEpochs(ctx context.Context) error {
 		for n < len(unknown) && follows(unknown[n-1], unknown[n]) {
 			n++
 		}
-		if err := m.scanRun(ctx, unknown[:n]); err != nil {
+		if err := inv.scanRun(ctx, unknown[:n]); err != nil {
 			return err
 		}
 		unknown = unknown[n:]
@@ -44,8 +44,8 @@ func (m *merge) scanEpochs(ctx context.Context) error {
 
 // highestStart is the highest base offset at which a replica with known epochs begins. Kafka drops
 // the epochs below its log start, and segments there are not needed.
-func (m *merge) highestStart() (start uint64) {
-	for _, r := range m.replicas {
+func (src *sources) highestStart() (start uint64) {
+	for _, r := range src.replicas {
 		for _, one := range r.reports {
 			if len(one.epochs) > 0 {
 				start = max(start, one.start)
@@ -59,15 +59,15 @@ func follows(before, s *Segment) bool {
 	return before.End < s.Start && !s.Copies[0].stored.Before(before.Copies[0].stored)
 }
 
-func (m *merge) scanRun(ctx context.Context, run []*Segment) error {
+func (inv *inventory) scanRun(ctx context.Context, run []*Segment) error {
 	objects := make([]logObject, len(run))
 	for i, s := range run {
 		c := s.Copies[0]
 		objects[i] = logObject{
 			size: s.Size,
-			log:  &objectReader{ctx: ctx, from: c.segment().Reader(m.c.opt.Store), size: s.Size},
+			log:  &objectReader{ctx: ctx, from: c.segment().Reader(inv.c.opt.Store), size: s.Size},
 			index: func() ([]byte, error) {
-				files, err := m.readSidecars(ctx, c)
+				files, err := inv.readSidecars(ctx, c)
 				if errors.Is(err, errSidecar) { // the scan then begins at the first batch
 					err = nil
 				}
@@ -81,18 +81,18 @@ func (m *merge) scanRun(ctx context.Context, run []*Segment) error {
 	case !unreadable(err) && !errors.Is(err, segment.ErrTorn) && !errors.Is(err, segment.ErrNotBatch) && !errors.Is(err, io.ErrUnexpectedEOF):
 		return fmt.Errorf("read the leader epochs: %w", err)
 	case len(run) > 1: // find the unreadable segments
-		return cmp.Or(m.scanRun(ctx, run[:len(run)/2]), m.scanRun(ctx, run[len(run)/2:]))
+		return cmp.Or(inv.scanRun(ctx, run[:len(run)/2]), inv.scanRun(ctx, run[len(run)/2:]))
 	default:
 		s := run[0]
 		s.lost = fmt.Sprintf("%s%s: %v", s.Copies[0].stem, storefmt.LogSuffix, err)
 		s.Copies = s.Copies[1:]
 		s.damaged = true
 		if len(s.Copies) > 0 {
-			return m.scanRun(ctx, run)
+			return inv.scanRun(ctx, run)
 		}
 		return nil
 	}
-	m.witnesses = append(m.witnesses, epochs)
+	inv.witnesses = append(inv.witnesses, epochs)
 	for _, s := range run {
 		s.epoch = history(epochs).at(s.End)
 	}

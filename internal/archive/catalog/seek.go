@@ -36,43 +36,43 @@ func (s Seek) wants(rec marker.Record) bool {
 
 // applySeek decides which segments to leave out: those that precede the position according to the
 // manifests of all replicas. It returns the offset at which the log then begins.
-func (m *merge) applySeek() (start uint64) {
-	if m.q.Seek.Offset == 0 && m.q.Seek.Time == 0 || len(m.replicas) == 0 {
+func (inv *inventory) applySeek() (start uint64) {
+	if inv.q.Seek.Offset == 0 && inv.q.Seek.Time == 0 || len(inv.replicas) == 0 {
 		return 0
 	}
 	start = Unbounded
-	for _, r := range m.replicas {
+	for _, r := range inv.replicas {
 		var last uint64
 		for _, rec := range r.records() {
-			if rec.Start >= r.manifest.Next || m.q.Seek.wants(rec) {
+			if rec.Start >= r.manifest.Next || inv.q.Seek.wants(rec) {
 				break
 			}
 			last = rec.Start
 		}
 		start = min(start, last)
 	}
-	m.listFrom = start
-	for _, r := range m.replicas { // replicas may roll at different offsets
+	inv.listFrom = start
+	for _, r := range inv.replicas { // replicas may roll at different offsets
 		if i := slices.IndexFunc(r.records(), func(rec marker.Record) bool { return rec.End >= start }); i >= 0 {
-			m.listFrom = min(m.listFrom, r.records()[i].Start)
+			inv.listFrom = min(inv.listFrom, r.records()[i].Start)
 		}
 	}
-	if start > 0 && m.q.Seek.TrustManifests && m.q.Volume == nil && !m.isCompacted() {
-		m.trustManifests()
+	if start > 0 && inv.q.Seek.TrustManifests && inv.q.Volume == nil && !inv.isCompacted() {
+		inv.trustManifests()
 	}
 	return start
 }
 
 // trustManifests moves the start of the listing to the last segment of the manifest that ends first,
 // but not beyond offsets that a manifest skips, or a segment that needs a listing to be read.
-func (m *merge) trustManifests() {
+func (inv *inventory) trustManifests() {
 	end := Unbounded
 	most := 0
-	for _, r := range m.replicas {
+	for _, r := range inv.replicas {
 		var last, next uint64
 		n := 0
 		for _, rec := range r.records() {
-			if rec.Start < m.listFrom {
+			if rec.Start < inv.listFrom {
 				continue
 			} else if n > 0 && rec.Start != next {
 				break
@@ -87,16 +87,16 @@ func (m *merge) trustManifests() {
 		end = min(end, last)
 		most = max(most, n)
 	}
-	if most > minUnlisted && end > m.listFrom {
-		m.Unlisted = true
-		m.trustFrom = m.listFrom
-		m.listFrom = end
+	if most > minUnlisted && end > inv.listFrom {
+		inv.Unlisted = true
+		inv.trustFrom = inv.listFrom
+		inv.listFrom = end
 	}
 }
 
 // addUnlistedUpload adds the upload that a record names, if the manifests replace its listing.
-func (m *merge) addUnlistedUpload(reg *storefmt.Registration, rec marker.Record) {
-	if !m.Unlisted || rec.Start >= m.listFrom {
+func (inv *inventory) addUnlistedUpload(reg *storefmt.Registration, rec marker.Record) {
+	if !inv.Unlisted || rec.Start >= inv.listFrom {
 		return
 	}
 	u := &upload{stem: reg.Stem(rec), start: rec.Start, id: rec.UploadID, size: remote.StoredSize(rec), unlisted: true}
@@ -106,7 +106,7 @@ func (m *merge) addUnlistedUpload(reg *storefmt.Registration, rec marker.Record)
 	} else {
 		u.private = &privateDir{inc: rec.Incarnation, path: reg.Path, prefix: reg.Prefix}
 	}
-	m.uploads[u.stem] = cmp.Or(m.uploads[u.stem], u)
+	inv.uploads[u.stem] = cmp.Or(inv.uploads[u.stem], u)
 }
 
 // sidecarsOf returns the sidecar objects of an upload.
@@ -123,11 +123,11 @@ func (l *Log) sidecarsOf(ctx context.Context, u *upload) ([]sidecar, error) {
 
 // lister returns the store with which to list the uploads of the partition. flat is set if the base
 // offsets directly follow the listed prefix.
-func (m *merge) lister(flat bool) objstore.Store {
-	if m.listFrom == 0 {
-		return m.c.opt.Store
+func (inv *inventory) lister(flat bool) objstore.Store {
+	if inv.listFrom == 0 {
+		return inv.c.opt.Store
 	}
-	return skippingLister{m.c.opt.Store, segment.Stem(m.listFrom), flat}
+	return skippingLister{inv.c.opt.Store, segment.Stem(inv.listFrom), flat}
 }
 
 // skippingLister leaves out the uploads below a base offset. The keys of a directory are sorted by

@@ -56,61 +56,61 @@ func (l *Log) End() uint64 {
 
 // decideTail continues the chain with the backup. It revises the findings about the offsets after
 // the chain, which were made without the backup.
-func (m *merge) decideTail() {
-	if !m.q.Tails || len(m.tails) == 0 {
+func (cb *chainBuilder) decideTail() {
+	if !cb.q.Tails || len(cb.tails) == 0 {
 		return
 	}
-	gaps := slices.DeleteFunc(m.Findings(), func(f Finding) bool { return f.Kind != Gap || f.To == Unbounded })
-	from := m.Next
+	gaps := slices.DeleteFunc(cb.Findings(), func(f Finding) bool { return f.Kind != Gap || f.To == Unbounded })
+	from := cb.Next
 	if len(gaps) > 0 {
 		from = min(from, gaps[0].From)
 	}
-	m.partsFrom = from
-	m.findParts(from)
+	cb.partsFrom = from
+	cb.findParts(from)
 	// Segments are not uploaded in order, so the backup may have the offsets before later segments.
 	for _, g := range gaps {
 		fills := func(p *part) bool { return p.segment == nil && p.lost == "" && p.overlaps(hole{g.From, g.To}) }
-		if g.From < m.Next && (slices.ContainsFunc(m.parts, fills) || reach(m.parts, g.From) >= m.Next) {
-			m.EndBefore(g.From)
+		if g.From < cb.Next && (slices.ContainsFunc(cb.parts, fills) || reach(cb.parts, g.From) >= cb.Next) {
+			cb.EndBefore(g.From)
 		}
 	}
-	gaps = slices.DeleteFunc(gaps, func(f Finding) bool { return f.From < m.Next })
-	m.findings = slices.DeleteFunc(m.findings, func(f Finding) bool {
-		return slices.Contains(gaps, f) || f.Kind == Pending && reach(m.parts, m.Next) > m.Next
+	gaps = slices.DeleteFunc(gaps, func(f Finding) bool { return f.From < cb.Next })
+	cb.findings = slices.DeleteFunc(cb.findings, func(f Finding) bool {
+		return slices.Contains(gaps, f) || f.Kind == Pending && reach(cb.parts, cb.Next) > cb.Next
 	})
-	m.setTail(m.findSpans(gaps))
-	m.reportReplaced()
+	cb.setTail(cb.findSpans(gaps))
+	cb.reportReplaced()
 }
 
 // findParts collects the parts that are on the history and have records from an offset on.
-func (m *merge) findParts(from uint64) {
-	for _, t := range m.tails {
-		diverges, _ := m.history.divergesAt(t.epochs)
+func (cb *chainBuilder) findParts(from uint64) {
+	for _, t := range cb.tails {
+		diverges, _ := cb.history.divergesAt(t.epochs)
 		for _, piece := range t.Pieces {
 			p := &part{span: span{piece.From, min(piece.Next, diverges)}, size: piece.Size, maxTimestamp: piece.MaxTimestamp, piece: piece, of: t}
-			if p.next <= max(from, p.from) || p.next == piece.Next && !m.history.has(piece.Epoch, piece.Next-1) {
+			if p.next <= max(from, p.from) || p.next == piece.Next && !cb.history.has(piece.Epoch, piece.Next-1) {
 				continue
 			}
-			p.lost = cmp.Or(m.q.unusable[p.pack()], m.q.unusable[p.name()])
+			p.lost = cmp.Or(cb.q.unusable[p.pack()], cb.q.unusable[p.name()])
 			if t.view.missing[piece.Pack] {
 				p.lost = p.pack() + ": the object is missing"
 			}
-			m.parts = append(m.parts, p)
+			cb.parts = append(cb.parts, p)
 		}
 	}
-	for _, s := range m.segments {
+	for _, s := range cb.segments {
 		// A restored broker fetches what only a running replica's private objects have.
-		usable := func(c *Copy) bool { return c.verified() && (m.q.Volume == nil || m.preferred(c)) }
-		if s.End >= from && (s.complete || !m.Compacted) && m.history.has(s.epoch, s.End) && slices.ContainsFunc(s.Copies, usable) {
-			m.parts = append(m.parts, segmentPart(s))
+		usable := func(c *Copy) bool { return c.verified() && (cb.q.Volume == nil || cb.preferred(c)) }
+		if s.End >= from && (s.complete || !cb.Compacted) && cb.history.has(s.epoch, s.End) && slices.ContainsFunc(s.Copies, usable) {
+			cb.parts = append(cb.parts, segmentPart(s))
 		}
 	}
-	for _, p := range m.parts {
-		if i := slices.IndexFunc(m.skips, func(s skip) bool { return s.next == p.from }); i >= 0 {
-			p.from = m.skips[i].from
+	for _, p := range cb.parts {
+		if i := slices.IndexFunc(cb.skips, func(s skip) bool { return s.next == p.from }); i >= 0 {
+			p.from = cb.skips[i].from
 		}
 	}
-	slices.SortStableFunc(m.parts, compareParts)
+	slices.SortStableFunc(cb.parts, compareParts)
 }
 
 func segmentPart(s *Segment) *part {
@@ -152,24 +152,24 @@ func reach(parts []*part, offset uint64) uint64 {
 
 // findSpans returns the offsets that the parts have after the chain, and reports those that are
 // missing in between or are known to have followed. gaps are the chain's findings about them.
-func (m *merge) findSpans(gaps []Finding) (spans []span) {
-	known := m.Next
+func (cb *chainBuilder) findSpans(gaps []Finding) (spans []span) {
+	known := cb.Next
 	for _, g := range gaps {
 		known = max(known, g.To+1)
 	}
-	for _, p := range m.parts {
+	for _, p := range cb.parts {
 		known = max(known, p.next)
 	}
-	for at := m.Next; at < known; {
-		next := reach(m.parts, at)
+	for at := cb.Next; at < known; {
+		next := reach(cb.parts, at)
 		if next > at {
 			spans = append(spans, span{at, next})
 		}
 		at = known
-		if i := slices.IndexFunc(m.parts, func(p *part) bool { return p.from > next && p.lost == "" }); i >= 0 {
-			at = m.parts[i].from
+		if i := slices.IndexFunc(cb.parts, func(p *part) bool { return p.from > next && p.lost == "" }); i >= 0 {
+			at = cb.parts[i].from
 		}
-		if next < at && !m.reportTailHole(hole{next, at - 1}, gaps) {
+		if next < at && !cb.reportTailHole(hole{next, at - 1}, gaps) {
 			break
 		}
 	}
@@ -177,22 +177,22 @@ func (m *merge) findSpans(gaps []Finding) (spans []span) {
 }
 
 // reportTailHole adds the finding for a hole after the chain. It returns false if the log ends there.
-func (m *merge) reportTailHole(h hole, gaps []Finding) bool {
+func (cb *chainBuilder) reportTailHole(h hole, gaps []Finding) bool {
 	if i := slices.IndexFunc(gaps, func(g Finding) bool { return g.From <= h.to && g.To >= h.from }); i >= 0 {
 		_, why, _ := strings.Cut(gaps[i].Text, ": ")
-		m.add(Gap, h.from, h.to, "offsets %d to %d are missing: %s", h.from, h.to, why)
+		cb.add(Gap, h.from, h.to, "offsets %d to %d are missing: %s", h.from, h.to, why)
 		return true
 	}
 	why := "they are in no uploaded segment and in no volume's backup"
-	if i := slices.IndexFunc(m.parts, func(p *part) bool { return p.lost != "" && p.overlaps(h) }); i >= 0 {
-		why = m.parts[i].lost
+	if i := slices.IndexFunc(cb.parts, func(p *part) bool { return p.lost != "" && p.overlaps(h) }); i >= 0 {
+		why = cb.parts[i].lost
 	}
-	if len(m.Running) == 0 {
-		m.add(Gap, h.from, h.to, "offsets %d to %d are missing: %s", h.from, h.to, why)
+	if len(cb.Running) == 0 {
+		cb.add(Gap, h.from, h.to, "offsets %d to %d are missing: %s", h.from, h.to, why)
 		return true
 	}
-	if !slices.ContainsFunc(m.findings, func(f Finding) bool { return f.Kind == Pending }) {
-		m.add(Pending, h.from, Unbounded, "the log ends before offset %d although the backup has had later records; "+
+	if !slices.ContainsFunc(cb.findings, func(f Finding) bool { return f.Kind == Pending }) {
+		cb.add(Pending, h.from, Unbounded, "the log ends before offset %d although the backup has had later records; "+
 			"a running replica will supply the rest. Offsets %d to %d cannot be used: %s", h.from, h.from, h.to, why)
 	}
 	return false
@@ -244,20 +244,20 @@ func (l *Log) endTailBefore(offset uint64) {
 }
 
 // reportReplaced reports the unusable pieces and segments whose offsets the tail has all the same.
-func (m *merge) reportReplaced() {
+func (cb *chainBuilder) reportReplaced() {
 	report := func(s span, why string) {
-		s.from = max(s.from, m.Next)
-		if m.Tail != nil && s.from < s.next && slices.ContainsFunc(m.Tail.spans, func(t span) bool { return t.from <= s.from && s.next <= t.next }) {
-			m.add(BadObject, s.from, s.next-1, "offsets %d to %d come from another copy: %s", s.from, s.next-1, why)
+		s.from = max(s.from, cb.Next)
+		if cb.Tail != nil && s.from < s.next && slices.ContainsFunc(cb.Tail.spans, func(t span) bool { return t.from <= s.from && s.next <= t.next }) {
+			cb.add(BadObject, s.from, s.next-1, "offsets %d to %d come from another copy: %s", s.from, s.next-1, why)
 		}
 	}
-	for _, p := range m.parts {
+	for _, p := range cb.parts {
 		if p.lost != "" {
 			report(p.span, p.lost)
 		}
 	}
-	for _, s := range m.segments {
-		if s.damaged && m.history.has(s.epoch, s.End) {
+	for _, s := range cb.segments {
+		if s.damaged && cb.history.has(s.epoch, s.End) {
 			report(span{s.Start, s.End + 1}, s.lost)
 		}
 	}

@@ -167,26 +167,26 @@ type tailReplica struct {
 
 // findTails collects the entries of the tail indexes for the topic's partition. Their leader epochs
 // count for every query, because an index is usually newer than the manifests.
-func (m *merge) findTails() {
-	for _, v := range m.c.volumes {
-		i := slices.IndexFunc(m.replicas, func(r *replica) bool { return r.volume == v })
-		if v.damagedIndex.Kind != "" && m.q.Tails && i >= 0 {
-			m.add(BadObject, 0, Unbounded, "%s", v.damagedIndex.Text)
+func (src *sources) findTails() {
+	for _, v := range src.c.volumes {
+		i := slices.IndexFunc(src.replicas, func(r *replica) bool { return r.volume == v })
+		if v.damagedIndex.Kind != "" && src.q.Tails && i >= 0 {
+			src.add(BadObject, 0, Unbounded, "%s", v.damagedIndex.Text)
 		}
 		for _, b := range v.backups {
 			view := b.view.Load()
-			for _, p := range view.byName[m.Name] {
-				if p.TopicID != m.TopicID || p.TopicID == "" || !m.mayUseBackup(b, view) {
+			for _, p := range view.byName[src.Name] {
+				if p.TopicID != src.TopicID || p.TopicID == "" || !src.mayUseBackup(b, view) {
 					continue
 				}
 				t := &tailReplica{Partition: p, backup: b, view: view}
 				for _, e := range p.Epochs {
 					t.epochs = append(t.epochs, Epoch(e))
 				}
-				m.tails = append(m.tails, t)
-				m.witnesses = append(m.witnesses, t.epochs)
+				src.tails = append(src.tails, t)
+				src.witnesses = append(src.witnesses, t.epochs)
 				if i >= 0 && !b.earlier && p.Removed.IsZero() {
-					m.replicas[i].indexed = &report{at: view.at, start: p.Start, epochs: t.epochs}
+					src.replicas[i].indexed = &report{at: view.at, start: p.Start, epochs: t.epochs}
 				}
 			}
 		}
@@ -194,26 +194,26 @@ func (m *merge) findTails() {
 }
 
 // mayUseBackup reports whether a tail index can be a source for the query.
-func (m *merge) mayUseBackup(b *backup, view *backupView) bool {
+func (src *sources) mayUseBackup(b *backup, view *backupView) bool {
 	switch v := b.volume; {
-	case v == m.q.Volume && !b.earlier:
+	case v == src.q.Volume && !b.earlier:
 		return true
-	case m.q.Alone, v == m.q.Except, view.Clone, !b.earlier && (v.Clone() || m.clones[v]):
+	case src.q.Alone, v == src.q.Except, view.Clone, !b.earlier && (v.Clone() || src.clones[v]):
 		return false
 	}
-	return cmp.Or(m.q.Cluster, view.Cluster) == view.Cluster
+	return cmp.Or(src.q.Cluster, view.Cluster) == view.Cluster
 }
 
 // raiseStartFromTails raises the log start offset and the high watermark to those in the tail
 // indexes. It reports whether one of them has a log start offset on the history.
-func (m *merge) raiseStartFromTails() (known bool) {
-	for _, t := range m.tails {
-		if slices.ContainsFunc(m.replicas, func(r *replica) bool { return r.suspect && r.volume == t.backup.volume }) {
+func (tl *timeline) raiseStartFromTails() (known bool) {
+	for _, t := range tl.tails {
+		if slices.ContainsFunc(tl.replicas, func(r *replica) bool { return r.suspect && r.volume == t.backup.volume }) {
 			continue
 		}
-		known = m.raiseStart(t.Start, t.epochs) || known
-		if t.Watermark > 0 && m.history.has(t.epochs.at(t.Watermark-1), t.Watermark-1) {
-			m.Watermark = max(m.Watermark, t.Watermark)
+		known = tl.raiseStart(t.Start, t.epochs) || known
+		if t.Watermark > 0 && tl.history.has(t.epochs.at(t.Watermark-1), t.Watermark-1) {
+			tl.Watermark = max(tl.Watermark, t.Watermark)
 		}
 	}
 	return known

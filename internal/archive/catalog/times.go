@@ -50,12 +50,12 @@ func (l *Log) DeletedSince(t time.Time) bool {
 }
 
 // dateStart sets startDate.
-func (m *merge) dateStart() {
-	for _, r := range m.replicas {
+func (tl *timeline) dateStart() {
+	for _, r := range tl.replicas {
 		for _, one := range r.reports {
 			seen := one.since()
-			if one.start == m.Start && (m.startDate.IsZero() || seen.Before(m.startDate)) {
-				m.startDate = seen
+			if one.start == tl.Start && (tl.startDate.IsZero() || seen.Before(tl.startDate)) {
+				tl.startDate = seen
 			}
 		}
 	}

@@ -140,25 +140,25 @@ func (c *Catalog) eachSharedDirectory(ctx context.Context, below string, visit f
 
 // dropOtherPartitions forgets the listed uploads of other partitions in the same folder. It returns
 // the uploads that may be of any of them. An upload with the bytes of a named segment is its copy.
-func (m *merge) dropOtherPartitions(ctx context.Context) (unknown map[*upload]bool, err error) {
-	if !storefmt.Truncated(m.Name) {
+func (inv *inventory) dropOtherPartitions(ctx context.Context) (unknown map[*upload]bool, err error) {
+	if !storefmt.Truncated(inv.Name) {
 		return nil, nil
 	}
-	m.namesByID, err = m.c.namesByID(ctx)
+	inv.namesByID, err = inv.c.namesByID(ctx)
 	if err != nil {
 		return nil, err
 	}
-	unnamed := slices.DeleteFunc(slices.Collect(maps.Values(m.uploads)), func(u *upload) bool {
-		return m.of[u] != nil || u.size == 0 || m.shiftOf(u) != 0
+	unnamed := slices.DeleteFunc(slices.Collect(maps.Values(inv.uploads)), func(u *upload) bool {
+		return inv.of[u] != nil || u.size == 0 || inv.shiftOf(u) != 0
 	})
-	groups, err := m.c.byFullPath(ctx, m.Name, unnamed)
+	groups, err := inv.c.byFullPath(ctx, inv.Name, unnamed)
 	unknown = map[*upload]bool{}
 	for name, uploads := range groups {
 		for _, u := range uploads {
-			if name == m.Name+unknownSuffix {
-				unknown[u] = m.segments[segmentKey{u.start, u.digest}] == nil
-			} else if name != m.Name {
-				delete(m.uploads, u.stem)
+			if name == inv.Name+unknownSuffix {
+				unknown[u] = inv.segments[segmentKey{u.start, u.digest}] == nil
+			} else if name != inv.Name {
+				delete(inv.uploads, u.stem)
 			}
 		}
 	}
@@ -167,14 +167,14 @@ func (m *merge) dropOtherPartitions(ctx context.Context) (unknown map[*upload]bo
 
 // reportUnattributed reports the first upload of an unknown partition that could extend the log. A
 // seeded replica needs no such finding, because it fetches the rest from the leader.
-func (m *merge) reportUnattributed() {
-	i := slices.IndexFunc(m.unattributed, func(p *probe) bool { return p.rec.End >= m.End() || !m.StartKnown && p.start < m.Start })
-	if i < 0 || m.q.Group != "" {
+func (inv *inventory) reportUnattributed() {
+	i := slices.IndexFunc(inv.unattributed, func(p *probe) bool { return p.rec.End >= inv.End() || !inv.StartKnown && p.start < inv.Start })
+	if i < 0 || inv.q.Group != "" {
 		return
 	}
-	p := m.unattributed[i]
-	m.KeepsObjects = true
-	m.add(Conflict, m.End(), Unbounded, "the offsets %d to %d in %s are left out, because they may be of this partition or of another one: %s",
+	p := inv.unattributed[i]
+	inv.KeepsObjects = true
+	inv.add(Conflict, inv.End(), Unbounded, "the offsets %d to %d in %s are left out, because they may be of this partition or of another one: %s",
 		p.start, p.rec.End, p.stem+storefmt.LogSuffix, whyUnattributed)
 }
 

@@ -1,0 +1,78 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/tierfs/tierfs/layout"
+)
+
+// A query builds its log in stages. Each stage has a type, which embeds the stages whose results it
+// reads:
+//
+//   - sources selects the replicas.
+//   - inventory finds their segments, and the copies of each.
+//   - timeline decides the history and the log start offset of a Kafka log, and iggyBuilder those
+//     of an Iggy log.
+//   - chainBuilder picks the segments and the tail.
+
+// Log returns the log of a partition. It may be called in parallel.
+func (c *Catalog) Log(ctx context.Context, q Query) (*Log, error) {
+	if q.Volume != nil {
+		q.Cluster, q.Alone = cmp.Or(q.Cluster, q.Volume.Cluster), q.Alone || q.Volume.Clone()
+	}
+	inv := newInventory(&Log{Name: q.Name, Layout: LayoutOf(q.Name), c: c, q: q, snapshots: map[uint64][]byte{}})
+	var err error
+	if inv.Layout == layout.Iggy {
+		err = (&iggyBuilder{inv}).build(ctx)
+	} else {
+		err = buildKafkaLog(ctx, inv)
+	}
+	if err == nil {
+		err = inv.findReferences(ctx)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", q.Name, err)
+	}
+	return inv.Log, nil
+}
+
+// buildKafkaLog fills in the log of a Kafka partition.
+func buildKafkaLog(ctx context.Context, inv *inventory) error {
+	if err := inv.findReplicas(ctx); err != nil {
+		return err
+	}
+	inv.findTails()
+	inv.findRemovals()
+	sought := inv.applySeek()
+	if err := inv.findSegments(ctx); err != nil {
+		return err
+	}
+	l := inv.Log
+	if inv.own != nil {
+		l.Incarnation = inv.own.inc
+	}
+	if l.TopicID == "" && len(inv.segments) > 0 {
+		l.add(WrongTopic, 0, Unbounded, "the store does not record the topic id, without which a broker would not recognize the partition; give "+
+			"the id with --topic-id %s=ID, or with --topic-id @FILE and the output of `kafka-topics.sh --describe`", TopicOf(l.Name))
+	}
+
+	tl := &timeline{inv}
+	tl.decideHistory()
+	tl.decideStart()
+	tl.findRemoteStorage()
+	tl.dateStart()
+	l.Start = max(l.Start, sought)
+	l.Compacted = inv.isCompacted()
+
+	cb := &chainBuilder{inventory: inv}
+	if !l.Compacted {
+		cb.decideChain()
+	} else if err := cb.decideCompactedChain(ctx); err != nil {
+		return err
+	}
+	cb.decideTail()
+	inv.reportUnattributed()
+	return nil
+}

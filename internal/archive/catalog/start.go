@@ -1,0 +1,208 @@
+package catalog
+
+import (
+	"slices"
+	"time"
+)
+
+// decideStart sets the log start offset: the highest that a replica recorded on the history.
+func (tl *timeline) decideStart() {
+	known, exact := tl.q.Start != nil, tl.q.Start != nil
+	if known {
+		tl.Start = *tl.q.Start
+	}
+	for _, r := range tl.replicas {
+		if r.suspect {
+			continue
+		}
+		for i, one := range r.reports {
+			known = tl.raiseStart(one.start, one.epochs) || known
+			if i == 0 && r.listed { // the checkpoints are of this directory
+				raised := tl.raiseStart(max(one.start, r.logStart), one.epochs)
+				known = known || raised
+				exact = exact || raised && !r.stray
+				if r.watermark > 0 && tl.history.has(history(one.epochs).at(r.watermark-1), r.watermark-1) {
+					tl.Watermark = max(tl.Watermark, r.watermark)
+				}
+			}
+		}
+	}
+	if tl.raiseStartFromTails() {
+		known, exact = true, true
+	}
+	tl.StartKnown = known
+	if !known && len(tl.segments) > 0 {
+		tl.Start = Unbounded
+		for _, s := range tl.segments {
+			if tl.history.has(s.epoch, s.End) {
+				tl.Start = min(tl.Start, s.Start)
+			}
+		}
+		if tl.Start == Unbounded {
+			tl.Start = 0
+		}
+	}
+	for _, one := range tl.removed { // a lower bound, because the replica may have moved long ago
+		tl.raiseStart(one.start, one.epochs)
+	}
+	if tl.q.KeepStart {
+		tl.Start = *tl.q.Start
+	}
+	unlisted := tl.unlisted()
+	hinted := tl.hintedStart()
+	rewound := tl.rewoundStart()
+	switch {
+	case len(tl.segments) == 0:
+	case !known:
+		tl.add(UnknownStart, 0, Unbounded, "the log begins at offset %d, and no manifest records the broker's log start offset. "+
+			"Compare with `kafka-get-offsets.sh --time earliest`: if that offset is lower, remove "+
+			"the directory through the mount before the broker starts, so that Kafka copies the partition", tl.Start)
+	case !exact:
+		tl.add(UnknownStart, tl.Start, Unbounded, "the log begins at offset %d; no volume manifest records whether later records had been deleted with DeleteRecords", tl.Start)
+	case unlisted != nil:
+		tl.add(UnknownStart, tl.Start, Unbounded, "the log begins at offset %d, but volume %s no longer has any of its segments in the store: the records may have been deleted", tl.Start, unlisted.Name)
+	case hinted > tl.Start:
+		tl.add(UnknownStart, tl.Start, hinted-1, "offsets %d to %d may have been deleted: a broker's leader epochs "+
+			"begin after them, but no volume manifest has such a log start offset", tl.Start, hinted-1)
+	case rewound > tl.Start:
+		tl.add(UnknownStart, tl.Start, rewound-1, "offsets %d to %d may have been deleted: an empty replica began after them, "+
+			"but a replica that was described later has them", tl.Start, rewound-1)
+	}
+}
+
+// hintedStart returns the highest offset at which the epochs of an upload or of a partition manifest
+// begin, unless the volume's own manifest has those epochs too. Kafka advances that offset with the
+// log start, while the volume manifest, which has the checkpoint, may be older, lost or in the old
+// format. The offset is only a hint, because deleting the epoch file has the same effect.
+func (tl *timeline) hintedStart() (start uint64) {
+	for _, epochs := range tl.hints() {
+		if tl.startsOnHistory(epochs.first(), epochs) {
+			start = max(start, epochs.first())
+		}
+	}
+	return start
+}
+
+// hints returns the epochs that hintedStart considers. None of them is empty.
+func (tl *timeline) hints() (all []history) {
+	for _, s := range tl.segments {
+		if s.trimmedEpochs != nil {
+			all = append(all, s.trimmedEpochs)
+		}
+	}
+	for _, r := range tl.replicas {
+		if r.manifest == nil || r.suspect {
+			continue
+		}
+		epochs := history(epochsIn(r.manifest.Files))
+		if len(epochs) > 0 && (r.state == nil || history(r.state.epochs).first() < epochs.first()) {
+			all = append(all, epochs)
+		}
+	}
+	return all
+}
+
+// unlisted returns a volume whose manifest, in the old format, lists the partition without an
+// upload and is newer than all replicas' manifests. Such a volume does not record where its log
+// begins.
+func (tl *timeline) unlisted() *Volume {
+	for _, v := range tl.c.volumes {
+		newer := func(r *replica) bool { return r.at.compare(v.described) >= 0 }
+		if v.checkpointOnly[tl.Name] && tl.mayUse(v) && !slices.ContainsFunc(tl.replicas, newer) {
+			return v
+		}
+	}
+	return nil
+}
+
+// raiseStart raises the log start to a replica's, and reports whether that was on the history.
+func (tl *timeline) raiseStart(start uint64, epochs history) bool {
+	if !tl.startsOnHistory(start, epochs) {
+		return false
+	}
+	tl.Start = max(tl.Start, start)
+	return true
+}
+
+// startsOnHistory reports whether the records that a replica has deleted may be those of the history.
+func (tl *timeline) startsOnHistory(start uint64, epochs history) bool {
+	if start == 0 {
+		return true
+	}
+	if len(epochs) == 0 {
+		return !tl.rewoundBelow(start)
+	}
+	if before := epochs.at(start - 1); before != unknownEpoch {
+		return tl.history.has(before, start-1)
+	}
+	// The replica has dropped the entry of the last deleted record, and kept only the next.
+	next := epochs[0]
+	return tl.history.has(next.Epoch, start-1) || tl.history.has(next.Epoch, max(start, next.Start)) || tl.mayEndAt(next.Epoch, start)
+}
+
+// mayEndAt reports whether an epoch that the history lacks may have ended at an offset. A replica
+// that has deleted all records of its last epoch no longer shows where that epoch began, so the
+// history omits it, unless a witness says which epoch came before the next one. Such a witness also
+// omits an epoch without records, so it does not count if the history's own epochs are trimmed there.
+func (tl *timeline) mayEndAt(epoch int32, offset uint64) bool {
+	following := tl.history.at(offset)
+	if epoch <= tl.history.at(offset-1) || epoch >= following {
+		return false
+	}
+	omits := func(w []Epoch) bool {
+		i := slices.IndexFunc(w, func(e Epoch) bool { return e.Epoch == following })
+		return i > 0 && w[i-1].Epoch != epoch
+	}
+	trimmed := func(h history) bool { return h.first() >= offset && tl.history.at(h.first()) == h[0].Epoch }
+	return !slices.ContainsFunc(tl.witnesses, omits) || slices.ContainsFunc(tl.hints(), trimmed)
+}
+
+// reports returns all that the manifests and the tail indexes say about the replicas' logs.
+func (src *sources) reports() []*report {
+	all := slices.Clone(src.removed)
+	for _, r := range src.replicas {
+		all = append(all, r.reports...)
+	}
+	for _, t := range src.tails {
+		all = append(all, &report{at: t.view.at, start: t.Start, epochs: t.epochs})
+	}
+	return all
+}
+
+// rewoundBelow reports whether the history may have been written below the start of an empty replica,
+// after an unclean election. Such a replica has no leader epochs, so only the order of the reports
+// can tell: the epoch before its start first appears later, and with records below that start.
+func (tl *timeline) rewoundBelow(start uint64) (rewound bool) {
+	reports := tl.reports()
+	var since time.Time
+	for _, one := range reports {
+		if len(one.epochs) == 0 && one.start == start && (since.IsZero() || one.since().Before(since)) {
+			since = one.since()
+		}
+	}
+	epoch := tl.history.at(start - 1)
+	if since.IsZero() || epoch == unknownEpoch {
+		return false
+	}
+	for _, one := range reports {
+		epochs := history(one.epochs)
+		if epochs.last().Epoch < epoch {
+			continue
+		}
+		if !one.at.written.After(since) {
+			return false
+		}
+		rewound = rewound || epochs.at(start-1) == epoch
+	}
+	return rewound
+}
+
+// rewoundStart returns the highest start of an empty replica that does not count, or 0.
+func (tl *timeline) rewoundStart() (start uint64) {
+	for _, one := range tl.reports() {
+		if len(one.epochs) == 0 && one.start > start && tl.rewoundBelow(one.start) {
+			start = one.start
+		}
+	}
+	return start
+}
