@@ -163,12 +163,18 @@ func (l *Log) findComplete(ctx context.Context, all []*Segment, offset uint64) e
 }
 
 // compactedValue returns a segment's value of [storefmt.CompactedKey], or "" if that is unknown.
+// It sends one request per segment.
 func (l *Log) compactedValue(ctx context.Context, s *Segment) (string, error) {
-	info, err := l.c.opt.Store.Head(ctx, s.Copies[0].stem+storefmt.LogSuffix)
-	if unreadable(err) {
-		return "", nil
+	if value := s.compacted.Load(); value != nil {
+		return *value, nil
 	}
-	return info.Metadata[storefmt.CompactedKey], err
+	info, err := l.c.opt.Store.Head(ctx, s.Copies[0].stem+storefmt.LogSuffix)
+	if err != nil && !unreadable(err) {
+		return "", err
+	}
+	value := info.Metadata[storefmt.CompactedKey]
+	s.compacted.Store(&value)
+	return value, nil
 }
 
 // continueGeneration ends a generation before its trailing holes, and appends the complete segments

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
@@ -152,6 +153,8 @@ type Segment struct {
 	lost     string // why an upload of it is unusable
 	complete bool   // it is known to have all its records; only a compacted log uses this
 	damaged  bool   // lost has another cause than a pending deletion
+
+	compacted atomic.Pointer[string] // caches [Log.compactedValue]
 }
 
 // Copy is one upload of a segment.
