@@ -42,7 +42,7 @@ func (r *run) makeDirs(parent int, at string) (int, error) {
 	if err != nil {
 		return -1, err
 	}
-	if err = r.owner.SetOwner(dir, name, 0o755); err == nil && !nested {
+	if err = r.seedOptions().SetOwner(dir, name, 0o755); err == nil && !nested {
 		return dir, nil
 	}
 	defer unix.Close(dir)
@@ -79,5 +79,5 @@ func (r *run) writeFile(dir int, name string, content []byte) error {
 		return err
 	}
 	defer unix.Close(fd)
-	return r.owner.SetOwner(fd, name, 0o644)
+	return r.seedOptions().SetOwner(fd, name, 0o644)
 }

@@ -34,8 +34,7 @@ func (r *run) guard() error {
 	if os.Geteuid() != 0 {
 		return nil
 	}
-	attr := backing.RootAttr{Mode: r.owner.RootMode, UID: uint32(r.owner.UID), GID: uint32(r.owner.GID)}
-	return r.Step.Do("begin:lock", func() error { return backing.SaveAndRestrict(r.Root, attr) })
+	return r.Step.Do("begin:lock", func() error { return backing.SaveAndRestrict(r.Root, r.owner) })
 }
 
 // needsWipeGuard reports whether the run changes the data directory of an Iggy server. If the

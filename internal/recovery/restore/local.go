@@ -152,18 +152,35 @@ func (r *run) findOwner() error {
 	if err != nil {
 		return err
 	}
-	for at := range r.local {
-		var st unix.Stat_t
-		if !known && attr.UID == 0 && sys.Stat(r.Root, at, &st) == nil {
-			attr = backing.RootAttr{Mode: st.Mode & 0o7777, UID: st.Uid, GID: st.Gid}
-		}
-	}
-	if !known && len(r.local) == 0 {
+	r.owner = attr
+	switch {
+	case known:
+	case len(r.local) == 0:
 		r.note("only root can access the directory, so the restored files belong to root. " +
 			"If the broker has its own user, run `chown -R` on the directory after the restore")
+	case attr.UID == 0:
+		r.takeOwnerFromPartitions()
 	}
-	r.owner = seed.Options{UID: int(attr.UID), GID: int(attr.GID), RootMode: attr.Mode}
 	return nil
+}
+
+// takeOwnerFromPartitions uses the owner of an existing partition, and prefers one that is not root.
+func (r *run) takeOwnerFromPartitions() {
+	for at := range r.local {
+		var st unix.Stat_t
+		if sys.Stat(r.Root, at, &st) != nil {
+			continue
+		}
+		r.owner = backing.RootAttr{Mode: st.Mode & 0o7777, UID: st.Uid, GID: st.Gid}
+		if st.Uid != 0 {
+			return
+		}
+	}
+}
+
+// seedOptions returns the options that give new files their owner and mode.
+func (r *run) seedOptions() seed.Options {
+	return seed.Options{UID: int(r.owner.UID), GID: int(r.owner.GID), RootMode: r.owner.Mode}
 }
 
 // writeHousekeeping keeps the next mount from deleting as orphans the objects that this restore has

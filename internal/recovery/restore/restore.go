@@ -14,7 +14,6 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -96,7 +95,7 @@ type run struct {
 	seeded, local map[string]uint64
 	named         map[marker.Incarnation]string
 	formatVersion backing.FormatVersion // the format version that the directory's markers require
-	owner         seed.Options          // only UID, GID and RootMode are set
+	owner         backing.RootAttr      // of the directory, as the broker sees it
 	origin        backing.Origin
 	// completing lists the partitions that an earlier restore into the directory has left out.
 	completing []string

@@ -96,7 +96,7 @@ func (r *run) seedPartition(ctx context.Context, v *tier.Volume, l *catalog.Log,
 		return err
 	}
 	p.Records = refs.Records
-	o := r.owner
+	o := r.seedOptions()
 	o.Sidecars = l.Sidecars
 	o.Local = p.local
 	o.OnSegment = onSegment
