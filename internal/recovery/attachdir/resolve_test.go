@@ -1,12 +1,15 @@
 package attachdir
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
 
@@ -58,5 +61,42 @@ func TestSourceCompacts(t *testing.T) {
 				t.Errorf("refused: %s", why)
 			}
 		})
+	}
+}
+
+// The source commits a transaction that the plan aborts, and the cleaner removes the previous values
+// of its keys. The store lacks the marker, so the log still ends where the plan does.
+func TestSourceCompactsAfterPlannedAbort(t *testing.T) {
+	bucket := catalogtest.New(t)
+	r := bucket.Replica("src", 1, 0)
+	stored := r.Log("old-0")
+	stored.Compacted = true
+	stored.Sparse = true
+	stored.Upload(0, 10, 20)
+	r.Describe()
+	c, err := catalog.Open(t.Context(), catalog.Options{Store: bucket.Store, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := c.Log(t.Context(), catalog.Query{Name: "old-0", TopicID: catalogtest.TopicID})
+	if err != nil {
+		t.Fatal(err)
+	}
+	current, err := l.CompactionDigest(t.Context(), 20)
+	if err != nil || current == "" {
+		t.Fatalf("the digest is %q: %v", current, err)
+	}
+	aborts := []attachplan.Transaction{{ProducerID: 9, FirstOffset: 15}}
+	for name, test := range map[string]struct {
+		planned attachplan.Partition
+		want    error
+	}{
+		"an abort, planned before the pass": {attachplan.Partition{End: 20, Aborts: aborts}, errChanged},
+		"an abort, planned after the pass":  {attachplan.Partition{End: 20, Aborts: aborts, Compaction: current}, nil},
+		"a commit, planned before the pass": {attachplan.Partition{End: 20, Commits: aborts}, nil},
+	} {
+		if err := checkCompaction(t.Context(), l, &test.planned); !errors.Is(err, test.want) {
+			t.Errorf("%s: got %v, want %v", name, err, test.want)
+		}
 	}
 }
