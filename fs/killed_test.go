@@ -119,13 +119,14 @@ func rewrite(path string, stop <-chan struct{}) error {
 	}
 	defer unix.Close(fd)
 	want, got := make([]byte, pages*page), make([]byte, pages*page)
+	random := rand.New(rand.NewPCG(1, 0))
 	for i := 0; ; i++ {
 		select {
 		case <-stop:
 			return unix.Fsync(fd)
 		default:
 		}
-		at := rand.N(pages) * page
+		at := random.IntN(pages) * page
 		part := want[at : at+page]
 		copy(part, pattern(page, byte(i)))
 		if n, err := unix.Pwrite(fd, part, int64(at)); n != page {

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -56,11 +57,11 @@ func TestRaces(t *testing.T) {
 	for i := range segments {
 		c.all = append(c.all, &raced{path: c.m.path(segmentPath(i * 1000)), racedInode: &racedInode{pattern(size, byte(i))}})
 	}
-	seed, length := rand.Uint64(), 2*time.Second
+	seed := seedtest.Seed(t)
+	length := 2 * time.Second
 	if os.Getenv("TIERFS_SOAK") != "" {
 		length = time.Minute
 	}
-	t.Logf("seed %d", seed)
 	ctx, stop := context.WithTimeout(t.Context(), wait.Timeout()+length)
 	defer stop()
 	begin := time.Now()

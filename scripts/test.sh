@@ -1,37 +1,107 @@
 #!/usr/bin/env bash
-# test.sh: runs every test except those of faults.sh and extended.sh once, cheapest first, and stops
-# at the first failure. `make test` runs it inside scripts/sandbox.sh.
+# test.sh SUITE: runs a suite of tests, and records the time of each test in build/times-SUITE.txt.
+# The Makefile runs it inside scripts/sandbox.sh. The build tag of a test's file selects its suite:
+#
+#   default   the files without a tag
+#   ci        the files with the tag ci, and the race detector on the data path
+#   all       the files without a tag, with ci and with nightly; the file system's second write mode
+#   race      the race detector on all of those, and on the daemon in the files with the tag raced
 set -euo pipefail
 cd "$(dirname "$0")/.."
-. scripts/faults.sh
-. scripts/extended.sh
-. scripts/logs.sh
 
-brokers=github.com/tierfs/tierfs/integration
-packages=$(go list ./... | grep -vE "/internal/tools/(imports|lint|released)$|^$brokers(/crash|/powercut)?$|$extended") # `make lint` runs the first three
-# These packages need a real disk, and mostly wait for the disk, for other programs and for timeouts.
-slow=$(grep -E '/(cmd/tierfs|integration|internal/base/sys|objstore/(azure|gcs|s3))(/|$)' <<<"$packages")
-units=$(grep -vxF "$slow" <<<"$packages" | grep -v '/fs$')
+suite=$1
+times=build/times-$suite.txt
+work=$(mktemp -d)
+chmod 755 "$work" # tests run the binaries as other users, too
+: >"$times"
 
 export GOFLAGS="${GOFLAGS-} -vet=off" # `make lint` runs vet
+export TIERFS_TEST_BINARIES=$work
+export RAPID_SEED=$((${TIERFS_TEST_SEED:-0} + 1))
+go build -o "$work/testreport" ./internal/tools/testreport
 
-beside() {
-  scripts/sandbox.sh --memory go test -timeout 20m -skip "$fs_on_disk" ./fs
-  # shellcheck disable=SC2086
-  go test -p 3 -timeout 20m $slow
+# These packages start brokers. Each limits its own JVMs, so they run one after another.
+brokers='/integration/'
+# These packages need a real disk. The others run on a tmpfs, which needs half the CPU time.
+on_disk='/(cmd/tierfs|fs|internal/base/sys|objstore/(azure|gcs|s3))(/|$)'
+in_lint='/internal/tools/(imports|lint|released)$'
+data_path=(./fs ./tier ./upload ./chunkcache ./holder ./internal/volume/... ./internal/store/remote ./internal/base/session)
+# These packages start real programs, or link the providers' SDKs or the Kafka client, which take
+# minutes to compile with the race detector. `make soak` covers them.
+not_raced='/(cmd|integration|internal/(cli/(bench|doctor)|mount/(control|daemon|storeconn)|recovery/(attach|clusterwatch)|broker/kafkaconn|store/backend|tools)|objstore/(azure|backend|gcs|s3))(/|$)'
+
+# test_files TAGS prints a line with the package and the path of each test file.
+test_files() {
+  # shellcheck disable=SC2016 # a Go template
+  go list -tags "$1" -f '{{range $f := .TestGoFiles}}{{$.ImportPath}} {{$.Dir}}/{{$f}}
+{{end}}{{range $f := .XTestGoFiles}}{{$.ImportPath}} {{$.Dir}}/{{$f}}
+{{end}}' ./... | sort
 }
-beside >"$logs/beside" 2>&1 &
-beside=$!
 
-echo "== unit tests" # "make race" runs them on a real file system
-# shellcheck disable=SC2086
-scripts/sandbox.sh --memory go test -p 4 -timeout 20m $units | tee "$logs/units"
+# tagged TAG prints those lines for the files that a tag adds.
+tagged() { comm -13 <(test_files "") <(test_files "$1"); }
 
-echo "== a real mount under a real Kafka"
-go test -count=1 -timeout 40m -parallel 5 -skip "$faults|$extended_brokers" $brokers | tee "$logs/integration"
+packages_of() { cut -d ' ' -f 1 | uniq | grep -vE "$in_lint"; }
 
-status=0
-wait "$beside" || status=$?
-echo "== meanwhile: the file system, the commands, and the stores' servers"
-cat "$logs/beside"
-exit "$status"
+# pattern_of prints the argument of -run for the tests in some files.
+pattern_of() {
+  echo "^($(cut -d ' ' -f 2- | xargs -d '\n' sed -nE 's/^func ((Test|Fuzz|Example)\w*).*/\1/p' | paste -sd '|'))\$"
+}
+
+# run OPTION... tests the packages on its standard input. It returns 0 also if a test fails.
+run() {
+  local packages
+  mapfile -t packages
+  [ "${#packages[@]}" -gt 0 ] || return 0
+  "${sandbox[@]}" go test -json -count=1 -timeout 40m "$@" "${packages[@]}" | "$work/testreport" "$times" || touch "$work/failed"
+}
+sandbox=()
+
+run_in_memory() {
+  local sandbox=(scripts/sandbox.sh --memory)
+  run "$@"
+}
+
+# run_all OPTION... tests the packages on its standard input. The tests with brokers mostly wait, so
+# the others run at the same time.
+run_all() {
+  local packages
+  packages=$(cat)
+  sed -nE "\\#$brokers#p" <<<"$packages" | run -p 1 -parallel 4 "$@" &
+  sed -nE "\\#$on_disk#p" <<<"$packages" | run -p 2 -parallel 4 "$@" &
+  sed -E "\\#$brokers|$on_disk#d" <<<"$packages" | run_in_memory -p 2 "$@"
+  wait
+}
+
+case $suite in
+default)
+  test_files "" | packages_of | run_all
+  ;;
+ci)
+  files=$(tagged ci)
+  packages_of <<<"$files" | run_all -tags ci -run "$(pattern_of <<<"$files")"
+  echo "== the race detector on the data path"
+  go list "${data_path[@]}" | run -race -p 3
+  ;;
+all)
+  test_files ci,nightly | packages_of | run_all -tags ci,nightly
+  echo "== the file system with the write-back cache"
+  go list ./fs | TIERFS_FS_TEST_WRITES=writeback run -tags ci,nightly
+  ;;
+race)
+  test_files ci,nightly | packages_of | grep -vE "$not_raced" | run -race -p 4 -tags ci,nightly
+  echo "== the race detector in the daemon, under a real Kafka"
+  files=$(tagged raced)
+  packages_of <<<"$files" | TIERFS_RACE=1 run -p 1 -parallel 4 -tags raced -run "$(pattern_of <<<"$files")"
+  ;;
+*)
+  echo "unknown suite '$suite'; use default, ci, all or race" >&2
+  exit 2
+  ;;
+esac
+
+if [ -e "$work/failed" ]; then
+  echo "== failed, with TIERFS_TEST_SEED=${TIERFS_TEST_SEED:-0}" >&2
+  grep -F ' fail ' "$times" >&2
+  exit 1
+fi

@@ -4,6 +4,8 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 2 * * *"
 
 permissions:
   contents: read
@@ -11,7 +13,7 @@ permissions:
 jobs:
   ci:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 180
     # The tests install Debian packages, mount file systems and attach loop devices as root.
     container:
       image: golang:1.26-bookworm
@@ -24,3 +26,6 @@ jobs:
           fetch-depth: 0 # the compatibility tests build the released commits
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run
+        if: github.event_name != 'schedule'
+      - run: make test-all
+        if: github.event_name == 'schedule'
