@@ -9,11 +9,14 @@ VERSION ?= $(file <cmd/tierfs/VERSION)
 export GOFLAGS := $(GOFLAGS) -trimpath
 GOFLAGS_BUILD := -ldflags "-s -w -X main.version=$(VERSION)"
 
+# The build tags of the slower tests. See scripts/test.sh.
+SUITES := ci,nightly
+
 KAFKA_LIBS := build/kafka/libs
 DRIVER_SRC := $(wildcard integration/internal/kafka/driver/*.java)
 VERSITYGW := objstore/s3/s3test/versitygw
 
-.PHONY: build compiled setup lint lint-clients test extended faults race ci test-kernels test-systemd test-kubernetes test-stores test-iggy demo bench bench-cold soak fuzz clean packages test-packages
+.PHONY: build compiled setup lint lint-clients test test-ci test-all ci test-kernels test-systemd test-kubernetes test-stores test-iggy demo bench bench-cold soak fuzz clean packages test-packages
 
 # The binary is built without cgo, so it needs no libc.
 build:
@@ -91,10 +94,10 @@ lint: build/packages.stamp lint-clients
 	if [ -n "$$unformatted" ]; then echo "not formatted by gofmt:"; echo "$$unformatted"; exit 1; fi
 	find .ci integration packaging scripts -type f \( -name '*.sh' -o -path .ci/run \) -print0 | xargs -0 shellcheck -x
 	go build -o build/lint ./internal/tools/lint
-	go vet -vettool=$(CURDIR)/build/lint ./... # all checks of vet and staticcheck
+	go vet -vettool=$(CURDIR)/build/lint -tags $(SUITES) ./... # all checks of vet and staticcheck
 	go vet -vettool=$(CURDIR)/build/lint -tags kubernetes ./integration/kubernetes
-	go vet -vettool=$(CURDIR)/build/lint -tags stores ./cmd/tierfs
-	go vet -vettool=$(CURDIR)/build/lint -tags iggyserver ./integration/iggy
+	go vet -vettool=$(CURDIR)/build/lint -tags $(SUITES),stores ./cmd/tierfs
+	go vet -vettool=$(CURDIR)/build/lint -tags $(SUITES),iggyserver ./integration/iggy
 	go test -count=1 ./internal/tools/imports ./internal/tools/lint ./internal/tools/released # the test cache does not track what `go list` reads
 	go test -run TestReleased ./cmd/tierfs
 
@@ -105,23 +108,22 @@ lint-clients: build/clients.stamp
 	PYTHONPATH=build/clients/python python3 -m mypy --strict --cache-dir=/dev/null integration/internal/clients/consumers.py
 	node build/clients/node_modules/typescript/bin/tsc --project integration/internal/clients
 
-# All tests except those of `extended` and `faults`, including a real mount under a real Kafka. On a
-# new machine the set-up mostly waits for downloads, so the code is compiled at the same time.
+# The tests without a build tag, including a real mount under a real Kafka. On a new machine the
+# set-up mostly waits for downloads, so the code is compiled at the same time.
 test:
 	@$(MAKE) --no-print-directory -j3 setup compiled
-	scripts/sandbox.sh --no-flush scripts/test.sh
+	scripts/sandbox.sh --no-flush scripts/test.sh default
 
-# The model tests, the second write mode, Iggy, Azure, the Kafka test client, and the manual's commands.
-extended: setup
-	scripts/sandbox.sh --no-flush scripts/extended.sh
+# The tests with the tag ci, and the race detector on the data path.
+test-ci: setup
+	scripts/sandbox.sh --no-flush scripts/test.sh ci
 
-# Tests in which disks, stores, processes and machines fail.
-faults: setup build/kafka-3.9.stamp
-	scripts/sandbox.sh --no-flush scripts/faults.sh
-
-# Tests under the race detector, which makes them several times slower.
-race: setup
-	scripts/sandbox.sh --no-flush scripts/race.sh
+# Every test that needs only `make setup`, with fresh seeds. SEED=N repeats an earlier run.
+SEED := $(shell echo $$SRANDOM)
+test-all: setup build/kafka-3.9.stamp lint build demo
+	@echo "== make test-all SEED=$(SEED)"
+	TIERFS_TEST_SEED=$(SEED) scripts/sandbox.sh --no-flush scripts/test.sh all
+	TIERFS_TEST_SEED=$(SEED) scripts/sandbox.sh --no-flush scripts/test.sh race
 
 # The checks that must pass before a change is merged.
 ci:
@@ -131,11 +133,11 @@ ci:
 # machines are emulated, which takes hours on two busy cores.
 test-kernels: build/kernels.stamp build/systemd.stamp
 	TIERFS_KERNELS=$(CURDIR)/build/kernels TIERFS_SYSTEMD_ROOT=$(CURDIR)/build/systemd \
-		scripts/sandbox.sh go test -count=1 -timeout 6h -v ./integration/kernels
+		scripts/sandbox.sh go test -tags $(SUITES) -count=1 -timeout 6h -v ./integration/kernels
 
 # Only the tests of the units, under this machine's systemd and under versions 254 and 257. They need no virtual machine.
 test-systemd: build/packages.stamp build/systemd.stamp
-	TIERFS_SYSTEMD_ROOT=$(CURDIR)/build/systemd scripts/sandbox.sh go test -count=1 -v -run 'UnderSystemd' ./integration/kernels
+	TIERFS_SYSTEMD_ROOT=$(CURDIR)/build/systemd scripts/sandbox.sh go test -tags $(SUITES) -count=1 -v -run 'UnderSystemd' ./integration/kernels
 
 # The Helm chart, the StatefulSet and compose.yaml, on a Kubernetes of one node. See scripts/kubernetes.sh.
 test-kubernetes: build/kubernetes.stamp build/kubernetes-packages.stamp build/kafka/archive.stamp build/versitygw
@@ -152,13 +154,13 @@ build/kubernetes-packages.stamp: scripts/packages.sh | build/packages.stamp
 
 # The store contract and the life cycle of a volume, against MinIO, SeaweedFS and `rclone serve s3`.
 test-stores: build/stores.stamp
-	TIERFS_TEST_STORES=$(CURDIR)/build/stores scripts/sandbox.sh --no-flush go test -tags stores -count=1 -timeout 30m -run TestRealStores ./cmd/tierfs
+	TIERFS_TEST_STORES=$(CURDIR)/build/stores scripts/sandbox.sh --no-flush go test -tags $(SUITES),stores -count=1 -timeout 30m -run TestRealStores ./cmd/tierfs
 
 # The Iggy scenarios against a real server, which the caller supplies, instead of the simulator.
 test-iggy:
 	@[ -f '$(IGGY_SERVER)' ] && [ -x '$(IGGY_SERVER)' ] || { \
 		echo "IGGY_SERVER='$(IGGY_SERVER)' is not a program; run: make test-iggy IGGY_SERVER=/path/to/iggy-server" >&2; exit 2; }
-	TIERFS_TEST_IGGY_SERVER="$$(realpath -- '$(IGGY_SERVER)')" scripts/sandbox.sh --no-flush go test -tags iggyserver -count=1 -timeout 30m ./integration/iggy
+	TIERFS_TEST_IGGY_SERVER="$$(realpath -- '$(IGGY_SERVER)')" scripts/sandbox.sh --no-flush go test -tags $(SUITES),iggyserver -count=1 -timeout 30m ./integration/iggy
 
 build/stores.stamp: scripts/stores.sh
 	scripts/stores.sh build/stores
@@ -191,17 +193,17 @@ bench-cold: setup build/bench-packages.stamp
 # longer outages, more rounds and every kind of disk; the store contract under the race detector and
 # against one more emulator; a sweep over a million objects; and 20,000 seeds of the disaster model.
 soak: setup build/kafka-3.9.stamp fuzz
-	TIERFS_SOAK=1 scripts/sandbox.sh go test -race -count=1 -timeout 60m ./tier ./upload ./fs ./holder ./internal/base/session
-	scripts/sandbox.sh go test -race -count=1 -timeout 60m ./chunkcache -run TestModel -rapid.checks=1000
-	TIERFS_SOAK=1 TIERFS_FS_TEST_WRITES=writeback scripts/sandbox.sh go test -race -count=1 -timeout 60m ./fs
-	TIERFS_SOAK=1 TIERFS_RACE=1 scripts/sandbox.sh go test -count=1 -timeout 120m -v ./integration/{mount,tiering,coldread,takeover,cluster,recovery,compat,readbucket}
-	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 120m -v -run 'TestTakeover$$' ./integration/takeover
-	scripts/sandbox.sh go test -race -count=1 -timeout 20m -tags=soak ./objstore/... ./internal/recovery/attach ./internal/cli/bench ./internal/recovery/clusterwatch ./internal/mount/daemon ./internal/broker/kafkaconn ./internal/mount/storeconn ./cmd/tierfs
-	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 60m -v ./integration/crash ./integration/powercut
-	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 60m -v ./integration/iggy
-	TIERFS_SOAK=1 go test -count=1 -timeout 20m -v -run TestMillion ./internal/volume/sweep
-	TIERFS_SOAK=1 scripts/sandbox.sh --memory go test -count=1 -timeout 20m -v ./internal/recovery/backup
-	TIERFS_SOAK=1 scripts/sandbox.sh --memory go test -count=1 -timeout 180m ./internal/testutil/disastertest
+	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./tier ./internal/volume/... ./upload ./fs ./holder ./internal/base/session
+	scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./chunkcache -run TestModel -rapid.checks=1000
+	TIERFS_SOAK=1 TIERFS_FS_TEST_WRITES=writeback scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./fs
+	TIERFS_SOAK=1 TIERFS_RACE=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -timeout 120m -v ./integration/{mount,tiering,coldread,takeover,cluster,recovery,compat,readbucket}
+	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -timeout 120m -v -run 'TestTakeover$$' ./integration/takeover
+	scripts/sandbox.sh go test -race -count=1 -timeout 20m -tags $(SUITES),soak ./objstore/... ./internal/recovery/attach ./internal/cli/bench ./internal/recovery/clusterwatch ./internal/mount/daemon ./internal/broker/kafkaconn ./internal/mount/storeconn ./cmd/tierfs
+	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -timeout 60m -v ./integration/crash ./integration/powercut
+	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -timeout 60m -v ./integration/iggy
+	TIERFS_SOAK=1 go test -tags $(SUITES) -count=1 -timeout 20m -v -run TestMillion ./internal/volume/sweep
+	TIERFS_SOAK=1 scripts/sandbox.sh --memory go test -tags $(SUITES) -count=1 -timeout 20m -v ./internal/recovery/backup
+	TIERFS_SOAK=1 scripts/sandbox.sh --memory go test -tags $(SUITES) -count=1 -timeout 180m ./internal/testutil/disastertest
 
 # A deb, an rpm, a tar.gz and a container image for each of ARCHS, in build/dist.
 packages:
