@@ -53,6 +53,3 @@ func IsUpload(name string) bool { return backing.IsUpload(name) }
 // ValidName reports whether name is a valid volume name: up to 63 letters, digits, '.', '_' and
 // '-', beginning with a letter or digit. The name is part of the volume's keys.
 func ValidName(name string) bool { return backing.ValidName(name) }
-
-// Layout is like [Volume.Broker], but returns only the [layout.Rules] interface.
-func (v *Volume) Layout() layout.Rules { return v.Broker().Rules() }

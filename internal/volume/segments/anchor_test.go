@@ -1,0 +1,52 @@
+package segments
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// A gap in Iggy's offsets counts as damage unless the segment after it has an anchor file. An
+// eviction does not touch the anchor.
+func TestGapWithAnchor(t *testing.T) {
+	for _, c := range []struct {
+		name     string
+		anchored []int // which of three segments have an anchor; the second one is missing
+		odd      bool
+	}{
+		{"no anchor", nil, true},
+		{"an anchor before the gap", []int{0}, true},
+		{"an anchor after the gap", []int{2}, false},
+	} {
+		runInBubble(t, c.name, func(t *testing.T) {
+			w := newWorld(t, 0)
+			becomeIggy(w)
+			w.close()
+			for _, suffix := range []string{".log", ".index"} {
+				w.do(os.Remove(filepath.Join(w.path, iggyPartition, segment.Stem(w.starts[1])+suffix)))
+			}
+			for _, i := range c.anchored {
+				w.write(iggyPartition+"/"+segment.Stem(w.starts[i])+".anchor", []byte("anchor"))
+			}
+			w.open()
+			u, err := w.prepare(w.partition(iggyPartition), w.segment(iggyPartition, 0))
+			w.do(err)
+			if (u.Odd != nil) != c.odd || c.odd && !strings.Contains(u.Odd.Error(), string(layout.Gap)) {
+				t.Errorf("the upload finds: %v", u.Odd)
+			}
+			w.do(u.Abort())
+			u.Close()
+
+			w.do(w.upload(iggyPartition, 0))
+			w.do(evictIggy(w))
+			w.wantContent(w.dir(iggyPartition), name(0), w.logs[0])
+			for _, i := range c.anchored {
+				w.wantContent(w.dir(iggyPartition), segment.Stem(w.starts[i])+".anchor", []byte("anchor"))
+			}
+		})
+	}
+}

@@ -1,0 +1,215 @@
+package segments
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+func withdraw(w *world) error {
+	done, err := w.v.Withdraw(w.t.Context())
+	if err == nil && !done {
+		err = errors.New("the volume did not withdraw")
+	}
+	return err
+}
+
+func left(w *world) {
+	remoteOnly(w)
+	claimed(w)
+	w.do(leaveTiering(w))
+}
+
+// After tiering is turned off for all topics, an unmount leaves a plain directory and no object.
+// The next mount creates a new volume, and still knows that tiering is off for the topic.
+func TestWithdraw(t *testing.T) { bubble(t, testWithdraw) }
+
+func testWithdraw(t *testing.T) {
+	w := newWorld(t, 3)
+	w.tune = func(o *Options) { o.Name = "readable" }
+	w.close()
+	w.do(os.RemoveAll(filepath.Join(w.path, backing.StateDir)))
+	w.open()
+	w.do(os.Chmod(w.path, 0o750))
+	left(w)
+	w.do(w.store.Put(t.Context(), storefmt.ClusterStateKey(w.v.opt.Prefix, "readable"), objstore.BytesBody([]byte("x")), objstore.PutOptions{}))
+	w.do(withdraw(w))
+	if keys := w.store.Keys(); len(keys) != 0 {
+		t.Errorf("objects stay: %v", keys)
+	}
+	w.closed()
+	if got := w.leave(); got != (backing.HandBackResult{}) {
+		t.Errorf("got %+v", got)
+	}
+	w.native(0o750)
+	if _, err := os.Lstat(filepath.Join(w.path, backing.StateDir)); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf(".tierfs is there: %v", err)
+	}
+	w.open()
+	w.do(w.v.CheckOwner(t.Context()))
+	if why := w.partition("t-0").Reason(); why != ReasonLeft {
+		t.Errorf("the topic is tiered again: %q", why)
+	}
+}
+
+// Nothing is removed if tiering is still on for any data, or if the store refuses deletions.
+func TestWithdrawNot(t *testing.T) { bubble(t, testWithdrawNot) }
+
+func testWithdrawNot(t *testing.T) {
+	w := newWorld(t, 3)
+	remoteOnly(w)
+	claimed(w)
+	n := len(w.store.Keys())
+	if done, err := w.v.Withdraw(t.Context()); done || err != nil || len(w.store.Keys()) != n {
+		t.Errorf("%v, %v, %d of %d objects", done, err, len(w.store.Keys()), n)
+	}
+	w.do(leaveTiering(w))
+	w.store.SetHook(func(_ context.Context, op, _ string) error {
+		if op == "delete" {
+			return objstore.ErrAuth
+		}
+		return nil
+	})
+	if done, err := w.v.Withdraw(t.Context()); done || err == nil || len(w.store.Keys()) != n {
+		t.Errorf("%v, %v, %d of %d objects", done, err, len(w.store.Keys()), n)
+	}
+	w.store.SetHook(nil)
+	w.reopen()
+	claimed(w)
+	w.do(withdraw(w))
+}
+
+// Decommissioning a restored volume also deletes the heartbeat of the lost disk.
+func TestWithdrawTakesAllSigns(t *testing.T) { bubble(t, testWithdrawTakesAllSigns) }
+
+func testWithdrawTakesAllSigns(t *testing.T) {
+	w := newWorld(t, 3)
+	left(w)
+	w.do(w.store.Put(t.Context(), w.v.owner.HeartbeatKey(77), objstore.BytesBody([]byte("{}")), objstore.PutOptions{}))
+	w.do(withdraw(w))
+	if keys := w.store.Keys(); len(keys) != 0 {
+		t.Errorf("objects stay: %v", keys)
+	}
+}
+
+// Objects that the volume does not know stay in the store, are reported, and can still be found by
+// `tierfs gc`. A failed listing does not count as an empty one.
+func TestWithdrawLeavesUnknown(t *testing.T) { bubble(t, testWithdrawLeavesUnknown) }
+
+func testWithdrawLeavesUnknown(t *testing.T) {
+	w := newWorld(t, 3)
+	left(w)
+	orphan := w.lostOrphan()
+	key := storefmt.Registration{Prefix: orphan.Prefix}.Key(orphan.Record, ".log")
+	w.store.SetHook(func(_ context.Context, op, _ string) error {
+		if op == "list" {
+			return objstore.ErrTransient
+		}
+		return nil
+	})
+	if done, err := w.v.Withdraw(t.Context()); done || !errors.Is(err, objstore.ErrTransient) {
+		t.Errorf("without a listing: %v, %v", done, err)
+	}
+	w.store.SetHook(nil)
+	w.reopen()
+	if done, err := w.v.Withdraw(t.Context()); !done || err == nil || !strings.Contains(err.Error(), key) {
+		t.Errorf("%v, %v", done, err)
+	}
+	if got, want := w.store.Keys(), []string{w.v.owner.HeartbeatKey(w.v.Identity().Epoch), key}; !slices.Equal(got, want) {
+		t.Errorf("the store has %v, want %v", got, want)
+	}
+}
+
+// A sharing volume whose ownership was taken may have references that it does not know. It stays
+// visible to `tierfs gc`.
+func TestWithdrawAfterTakeover(t *testing.T) { bubble(t, testWithdrawAfterTakeover) }
+
+func testWithdrawAfterTakeover(t *testing.T) {
+	w := newWorld(t, 3)
+	sharing(w)
+	claimed(w)
+	member := share.MemberKey(sharekey.GroupDir(w.v.opt.Share.Prefix, "c"), "p/other")
+	w.do(w.store.Put(t.Context(), member, objstore.BytesBody([]byte("{}")), objstore.PutOptions{}))
+	w.editOwner(func(rec *storefmt.Owner) { rec.Nonce = "another" })
+	w.do(w.v.TakeOwnership(t.Context(), false))
+	w.do(endTiering(w))
+	done, err := w.v.Withdraw(t.Context())
+	if keys := w.store.Keys(); !done || err == nil || len(keys) != 2 || !slices.Contains(keys, w.v.owner.HeartbeatKey(w.v.Identity().Epoch)) {
+		t.Errorf("%v, %v, and the store has %v", done, err, keys)
+	}
+}
+
+// members returns volumes that know each other, and would wait an hour between the steps of a
+// deletion.
+func members(t *testing.T, count int) []*world {
+	all := replicas(t, count, 3)
+	for _, w := range all {
+		w.tune = func(o *Options) { o.Share.Wait = time.Hour }
+		w.reopen()
+		claimed(w)
+		_, err := w.v.Announce(t.Context())
+		w.do(err)
+	}
+	return all
+}
+
+// The last volume of a group to be decommissioned deletes the shared objects. Until then, they
+// remain for the other volumes.
+func TestGroupWithdraws(t *testing.T) { bubble(t, testGroupWithdraws) }
+
+func testGroupWithdraws(t *testing.T) {
+	for _, count := range []int{1, 3} {
+		all := members(t, count)
+		for _, w := range all {
+			remoteOnly(w)
+		}
+		for _, w := range all {
+			w.do(leaveTiering(w))
+			w.do(withdraw(w))
+		}
+		if keys := all[0].store.Keys(); len(keys) != 0 {
+			t.Errorf("of %d volumes objects stay: %v", count, keys)
+		}
+	}
+}
+
+// The last member reports an orphan of an earlier member that no sweep has found yet, and stays
+// visible to `tierfs gc`.
+func TestLastMemberNamesOrphans(t *testing.T) { bubble(t, testLastMemberNamesOrphans) }
+
+func testLastMemberNamesOrphans(t *testing.T) {
+	all := members(t, 2)
+	first, last := all[0], all[1]
+	left(first)
+	first.do(withdraw(first))
+	last.do(endTiering(last))
+	done, err := last.v.Withdraw(t.Context())
+	if !done || err == nil || !strings.Contains(err.Error(), sharekey.Dir) || !slices.Contains(last.store.Keys(), last.v.owner.HeartbeatKey(last.v.Identity().Epoch)) {
+		t.Errorf("%v, %v, and the store has %v", done, err, last.store.Keys())
+	}
+}
+
+// The last member does not delete an object that a volume outside of the group references.
+func TestLastMemberSparesHeld(t *testing.T) { bubble(t, testLastMemberSparesHeld) }
+
+func testLastMemberSparesHeld(t *testing.T) {
+	all := replicas(t, 2, 3)
+	last, silent := all[0], all[1]
+	remoteOnly(silent)
+	left(last)
+	if done, err := last.v.Withdraw(t.Context()); !done || err == nil {
+		t.Errorf("%v, %v", done, err)
+	}
+	silent.wantContent(silent.dir("t-0"), name(0), silent.logs[0])
+}

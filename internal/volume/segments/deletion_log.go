@@ -1,0 +1,30 @@
+package segments
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// deletedSuffix is what Kafka appends to the name of a segment that it deletes a minute later.
+const deletedSuffix = ".deleted"
+
+// logBrokerDeletion counts and logs the broker's deletion of a segment of the given size. It
+// ignores other files.
+func (v *Volume) logBrokerDeletion(d Dir, name string, bytes int64, was State) {
+	_, suffix, ok := segment.ParseStem(name)
+	if !ok || suffix != storefmt.LogSuffix && suffix != storefmt.LogSuffix+deletedSuffix {
+		return
+	}
+	v.opt.Metrics.BrokerDeleted()
+	if !v.log.Enabled(context.Background(), slog.LevelDebug) {
+		return
+	}
+	path, err := v.pathOf(d.FD)
+	if err != nil {
+		path = err.Error()
+	}
+	v.log.Debug("deleted by the broker", "partition", path, "segment", name, "bytes", bytes, "was", was.String())
+}

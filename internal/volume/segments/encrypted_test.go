@@ -1,0 +1,74 @@
+package segments
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/store/remote"
+)
+
+// useKeys mounts the volume again with these keys.
+func (w *world) useKeys(keys keyring.Keys) {
+	w.tune = func(o *Options) { o.Store = keyring.With(w.store, keys) }
+	w.reopen()
+}
+
+func (w *world) newKeys() keyring.Static {
+	key, err := keyring.NewKey()
+	w.do(err)
+	return keyring.Static{key}
+}
+
+// The inode of an interrupted eviction may be the last readable copy. Nothing discards it while the
+// key to verify it is missing.
+func TestMissingKeyKeepsInterruptedSegment(t *testing.T) {
+	bubble(t, testMissingKeyKeepsInterruptedSegment)
+}
+
+func testMissingKeyKeepsInterruptedSegment(t *testing.T) {
+	w := newWorld(t, 3)
+	keys := w.newKeys()
+	w.useKeys(keys)
+	claimed(w)
+	w.do(w.upload("t-0", 0))
+	w.crashIn("evict:rename:done", func() { _ = w.evict("t-0", 0) })
+	w.useKeys(keyring.Static{})
+	claimed(w)
+	w.wantState("t-0", 0, Filling)
+	w.wantRefused(w.evict("t-0", 0), ReasonKey)
+	if err := w.v.Rehydrate(t.Context(), w.segment("t-0", 0).File); !errors.Is(err, keyring.ErrKey) {
+		t.Errorf("a rehydration without the key: %v", err)
+	}
+	w.do(w.store.Delete(t.Context(), w.logObjects()...))
+	w.wantRefused(w.evict("t-0", 0), ReasonKey)
+	w.useKeys(keys)
+	w.wantState("t-0", 0, Uploaded)
+	w.wantContent(w.dir("t-0"), name(0), w.logs[0])
+}
+
+// A segment that was verified before encryption was turned on is not uploaded in the clear.
+func TestEncryptionOvertakesProof(t *testing.T) { bubble(t, testEncryptionOvertakesProof) }
+
+func testEncryptionOvertakesProof(t *testing.T) {
+	w, keys := newWorld(t, 3), new(keyring.Static)
+	w.useKeys(keys)
+	proof, err := w.v.Prove(t.Context(), w.partition("t-0"), w.segment("t-0", 0))
+	w.do(err)
+	defer proof.Close()
+	*keys = w.newKeys()
+	w.wantRefused(proof.Encode(t.Context()), ReasonChanged)
+}
+
+// A write to a segment whose object cannot be decoded fails, and does not wait as for an outage.
+func TestWriteToUndecodableSegment(t *testing.T) { bubble(t, testWriteToUndecodableSegment) }
+
+func testWriteToUndecodableSegment(t *testing.T) {
+	w := newWorld(t, 3)
+	w.useKeys(w.newKeys())
+	w.remote(0)
+	w.store.Corrupt(w.logObjects()[0], func(b []byte) []byte { b[len(b)-1]++; return b })
+	if err := w.v.rehydrateForWrite(t.Context(), w.segment("t-0", 0).File); !errors.Is(err, remote.ErrCorrupt) {
+		t.Errorf("the write: %v", err)
+	}
+}

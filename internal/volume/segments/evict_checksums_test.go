@@ -1,0 +1,23 @@
+package segments
+
+import (
+	"testing"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+)
+
+// An unverified segment is not evicted if the store lacks its block checksums, because it could not
+// be read.
+func TestOddSegmentWithoutItsSums(t *testing.T) { bubble(t, testOddSegmentWithoutItsSums) }
+
+func testOddSegmentWithoutItsSums(t *testing.T) {
+	w := oddWorld(t, damages["torn"])
+	w.do(w.upload("t-0", 0))
+	key, err := w.v.registry.Key(w.segment("t-0", 0).Record, storefmt.SideSuffix)
+	w.do(err)
+	w.do(w.store.Delete(t.Context(), key))
+	w.do(w.v.CheckOwner(t.Context()))
+	w.wantRefused(w.evict("t-0", 0), ReasonLost)
+	w.wantState("t-0", 0, Local)
+	w.remote(0)
+}

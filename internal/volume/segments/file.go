@@ -1,0 +1,336 @@
+package segments
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// These are the errors of reads and mutations.
+var (
+	// ErrQuarantined reports that the marker that locates a segment's data is missing or invalid.
+	ErrQuarantined = backing.ErrQuarantined
+)
+
+// A link is one name of a file. It consists of the directory and the name that the broker sees.
+type link struct {
+	dir  handle.Handle
+	name string
+}
+
+// A File represents one inode of the backing directory. Each regular file that the kernel knows or
+// the catalog needs has one File, however many names it has. All methods may be called in parallel.
+type File struct {
+	v      *Volume
+	handle handle.Handle
+
+	// There may be millions of files, and most are remote segments that are not in use. Fields that
+	// few files need are therefore in fileUse and fileTransfer. TestFileSize limits the size of
+	// this struct.
+
+	refs int32 // references held by package fs; guarded by v.mu
+	// mutating counts the mutations in flight, which may not have changed the data yet.
+	mutating atomic.Int32
+	opens    atomic.Int32 // the broker's open handles
+	writers  atomic.Int32 // the open handles that may write
+	// changes counts the mutations of the data. An upload is valid for one value of the counter.
+	changes atomic.Int64
+	use     atomic.Pointer[fileUse] // nil until first needed; see ensureUse
+
+	// dirty is set if the file was written through the mount since the last fsync or close, or
+	// since the release of its last writable handle.
+	dirty atomic.Bool
+
+	// catalogued is set if the catalog needs the file, because it is a segment or has a marker. It
+	// is guarded by v.mu.
+	catalogued bool
+
+	// state is changed only by setState. mu guards it and the fields after mu.
+	state State
+	// mu is held shared by each mutation and each local READ. It is held exclusively by the steps
+	// that change where the data is, and by changes of the file's names.
+	mu            sync.RWMutex
+	rec           marker.Record // the marker; valid unless state is Local or Quarantined
+	links         []link        // the known names, in no order
+	transferState *fileTransfer // may be nil; see transferInfo and ensureTransfer
+}
+
+func newFile(v *Volume, h handle.Handle) *File { return &File{v: v, handle: h} }
+
+// fileUse is the state of a file that has been read, changed, synced or measured.
+type fileUse struct {
+	synced atomic.Int64 // the tick of the last successful fsync
+	flush  flushBackoff
+
+	// reopened is set for a file that was open for writing at a takeover. File.dirty is then only
+	// an assumption, and the broker may never fsync the file again, so tierfs flushes it.
+	reopened atomic.Bool
+	// hasNonSegmentName is set if the backing file is named *.remote under a name that is not a
+	// segment's. See Volume.hasMarker.
+	hasNonSegmentName atomic.Bool
+
+	// retained is the name of the file's link in .tierfs/unlinked. See unlinkedFiles.retain.
+	retained atomic.Pointer[string]
+
+	cold coldread.Segment // the cold read policy's state for this file
+	// archived is set if an eviction found the object in an archive storage class.
+	archived atomic.Pointer[archivedObject]
+	// rehydrateRequested is when BringBack was last called for the file, in Unix nanoseconds, or 0.
+	rehydrateRequested atomic.Int64
+	// object caches the description of the object that the last remote read used.
+	object atomic.Pointer[remoteObject]
+	// suspectIndex is the id of the upload for which the local index is no longer used, or 0.
+	suspectIndex atomic.Uint64
+	// unindexed is the id of the upload that is read without any index, or 0.
+	unindexed atomic.Uint64
+	// lookups has the offsets for which the start file was made, or is nil.
+	lookups atomic.Pointer[[]uint64]
+	// fallback is the copy that reads use after the marker's upload has failed, or nil.
+	fallback atomic.Pointer[fallback]
+
+	rehydrationSlot atomic.Pointer[chan struct{}]     // a semaphore of capacity 1, held during a rehydration
+	sizes           atomic.Pointer[usageCache]        // nil until the first call of Usage
+	doneFuncs       atomic.Pointer[mutationDoneFuncs] // nil until the first mutation
+}
+
+// ensureUse returns the file's fileUse, which it allocates on first use. The caller may change it.
+func (f *File) ensureUse() *fileUse {
+	return loadOrInit(&f.use, func() *fileUse { return new(fileUse) })
+}
+
+// fileTransfer is the state of a file that has an N.uploaded marker, or that is quarantined.
+// File.mu guards it.
+type fileTransfer struct {
+	// markerLink is the name next to which N.uploaded is, in the states Uploaded, Leaving and
+	// Filling.
+	markerLink link
+	// needsCompare is set if the scan found the file with its marker, and the two have not been
+	// compared yet.
+	needsCompare bool
+	// compared is the change counter, plus 1, at the last successful comparison of the file's data
+	// with its marker. It is 0 if they were never compared.
+	compared         int64
+	quarantineReason string       // for Quarantined
+	times            fileTimes    // for Filling: the original timestamps, which the download changes
+	rehydration      *rehydration // the only rehydration that may write into the inode, or nil
+	evicting         bool         // for Leaving: an eviction is about to truncate the file
+}
+
+// transferInfo returns a copy of the file's transfer state, or the zero value if there is none. The
+// caller holds mu.
+func (f *File) transferInfo() fileTransfer {
+	if f.transferState == nil {
+		return fileTransfer{}
+	}
+	return *f.transferState
+}
+
+// ensureTransfer returns the file's transfer state for modification, and allocates it if necessary.
+// The caller holds mu exclusively.
+func (f *File) ensureTransfer() *fileTransfer {
+	if f.transferState == nil {
+		f.transferState = new(fileTransfer)
+	}
+	return f.transferState
+}
+
+// endTransfer discards the transfer state of a file that is now Local or Remote, and has no
+// N.uploaded. The caller holds mu exclusively.
+func (f *File) endTransfer() { f.transferState = nil }
+
+// isInterrupted reports whether the file is between local and remote although no eviction or
+// rehydration is in flight. The caller holds mu.
+func (f *File) isInterrupted() bool {
+	return f.state == Leaving && !f.transferInfo().evicting || f.state == Filling && f.transferInfo().rehydration == nil
+}
+
+// needsCompare reports whether the scan found the file with its marker, and the two have not been
+// compared yet.
+func (f *File) needsCompare() bool {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.transferInfo().needsCompare
+}
+
+// loadOrInit returns the value of p. If p is nil, it first stores the result of make. Concurrent
+// callers all get the same value.
+func loadOrInit[T any](p *atomic.Pointer[T], make func() *T) *T {
+	if have := p.Load(); have != nil {
+		return have
+	}
+	p.CompareAndSwap(nil, make())
+	return p.Load()
+}
+
+// Handle returns the file handle that identifies the file's inode.
+func (f *File) Handle() handle.Handle { return f.handle }
+
+// State returns where the file's data is. The result may be outdated as soon as State returns.
+func (f *File) State() State {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.state
+}
+
+// Record returns the file's marker. It returns false if no object has the file's data.
+func (f *File) Record() (marker.Record, bool) {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.rec, f.hasMarker()
+}
+
+// Changes returns the number of mutations of the data. The data is unchanged as long as the number
+// is.
+func (f *File) Changes() int64 { return f.changes.Load() }
+
+// changesIfIdle returns the change counter, and whether no mutation is in flight. Only in that case
+// does a later read see all the counted changes.
+func (f *File) changesIfIdle() (changes int64, idle bool) {
+	changes = f.changes.Load()
+	return changes, f.mutating.Load() == 0
+}
+
+func (f *File) hasMarker() bool { return hasObject(f.state) }
+
+// Stat returns the attributes of an open descriptor of the file as the broker sees them. A remote
+// segment has its full size, and a segment that is being rehydrated has its original timestamps.
+// Once a segment is uploaded, its ctime is the time of its last write, as it was right after that
+// write. The block count is that of the backing file, so it shows the real disk usage. No step can
+// run between the fstat and the check of the file's state.
+func (f *File) Stat(fd int, st *unix.Stat_t) error {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	if err := unix.Fstat(fd, st); err != nil {
+		return err
+	}
+	f.adjustStat(st)
+	return nil
+}
+
+// adjustStat turns the attributes of the backing file into those that the broker sees. The caller
+// has held mu since before it read the attributes.
+func (f *File) adjustStat(st *unix.Stat_t) {
+	if f.state == Quarantined && st.Size == 0 {
+		st.Size = marker.Size // With a size of 0, reads would succeed without the kernel sending any request.
+	}
+	defer f.adjustCtime(st)
+	if !f.state.readRemotely() {
+		return
+	}
+	st.Size = f.rec.Size
+	if f.state == Filling {
+		st.Atim, st.Mtim = f.transferInfo().times[0], f.transferInfo().times[1]
+	}
+	if len(f.links) == 0 {
+		st.Nlink = 0 // the remaining link is the tombstone
+	}
+}
+
+// adjustCtime is the part of adjustStat that sets the ctime. A segment with a marker reports the
+// time of its last write. Otherwise an eviction would change the ctime, and a backup tool would
+// read the segment again from the store.
+func (f *File) adjustCtime(st *unix.Stat_t) {
+	if f.hasMarker() {
+		st.Ctim = st.Mtim
+	}
+}
+
+// Opened counts a handle that the broker has opened. write is set if the handle may write.
+func (f *File) Opened(write bool) {
+	f.opens.Add(1)
+	if write {
+		f.writers.Add(1)
+	}
+}
+
+// Reopened is Opened for a handle from before a takeover. If the handle may write, the file counts
+// as dirty, because the kernel may have dirty pages of it that this daemon does not know about.
+func (f *File) Reopened(write bool) {
+	f.Opened(write)
+	if write {
+		f.dirty.Store(true)
+		f.ensureUse().reopened.Store(true)
+	}
+}
+
+// Closed undoes Opened. After the last writable handle is closed, the file counts as clean, because
+// the kernel has written back its dirty pages.
+func (f *File) Closed(write bool) {
+	if write && f.writers.Add(-1) == 0 {
+		f.markClean()
+	}
+	if f.opens.Add(-1) == 0 {
+		f.v.unlinked.unretain(f)
+		f.v.deletions.Wake()
+	}
+}
+
+// Writable reports whether the broker has a writable handle, or a mapping that was made from one.
+func (f *File) Writable() bool { return f.writers.Load() > 0 }
+
+// Synced reports a successful close through the mount, before which the kernel wrote back the
+// file's dirty pages. The kernel may have accepted more writes in the meantime, so with several
+// writers a close guarantees less than an fsync. See [File.Syncing].
+func (f *File) Synced() { f.markClean() }
+
+func (f *File) markClean() {
+	if f.dirty.Swap(false) {
+		f.v.fileChanged(f)
+	}
+}
+
+// Release releases the reference that Lookup, Create, Link or FileOf took.
+func (f *File) Release() {
+	v := f.v
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	f.refs--
+	v.dropIfUnused(f)
+}
+
+// open opens the backing file.
+func (f *File) open(flags int) (int, error) {
+	return f.handle.Open(f.v.root, flags|unix.O_CLOEXEC|unix.O_NOFOLLOW)
+}
+
+// primaryLink returns the name next to which the segment's sidecar files are expected. It prefers a
+// name with the marker's base offset, and returns false if the file has no name. The caller holds
+// mu.
+func (f *File) primaryLink() (link, bool) {
+	for _, l := range f.links {
+		if start, _, ok := segment.ParseStem(l.name); ok && start == f.rec.Start {
+			return l, true
+		}
+	}
+	if len(f.links) == 0 {
+		return link{}, false
+	}
+	return f.links[0], true
+}
+
+func (f *File) addLink(l link) {
+	if !slices.Contains(f.links, l) {
+		f.links = append(f.links, l)
+	}
+}
+
+func (f *File) removeLink(l link) {
+	f.links = slices.DeleteFunc(f.links, func(have link) bool { return have == l })
+}
+
+// moveLink replaces one of the file's names. The caller renames the marker file.
+func (f *File) moveLink(old, new link) {
+	f.removeLink(old)
+	f.addLink(new)
+	if f.transferInfo().markerLink == old {
+		f.ensureTransfer().markerLink = new
+	}
+}

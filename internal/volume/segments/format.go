@@ -1,0 +1,101 @@
+package segments
+
+import (
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+
+	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// formatVersion is the volume's format version, which makes earlier versions of tierfs refuse a
+// volume that has segments they cannot read. It never decreases. See [backing.FormatVersion].
+type formatVersion struct {
+	stateDir int
+	step     backing.StepFunc
+	log      *slog.Logger
+	// These are the callbacks of [Options], and may be nil.
+	refuseOlder, refuseUnshared, refuseUnattached func()
+
+	mu      sync.Mutex   // held while the file is changed
+	current atomic.Int32 // a backing.FormatVersion
+}
+
+func (f *formatVersion) load() backing.FormatVersion { return backing.FormatVersion(f.current.Load()) }
+
+// read loads the version from .tierfs/volume, and raises it if the volume is a clone.
+func (f *formatVersion) read(clone bool) error {
+	version, err := backing.ReadFormat(f.stateDir)
+	if err != nil {
+		return err
+	}
+	f.current.Store(int32(version))
+	f.announce(version)
+	if clone {
+		return f.require(backing.CloneFormat)
+	}
+	return nil
+}
+
+// require durably raises the version to at least need. Versions of tierfs that do not know need
+// then refuse to mount the volume or to take its mount over.
+func (f *formatVersion) require(need backing.FormatVersion) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.load() >= need {
+		return nil
+	}
+	f.announce(need)
+	if err := f.step("volume:form", func() error { return backing.RaiseFormat(f.stateDir, need) }); err != nil {
+		return fmt.Errorf("raise the volume's format version: %w", err)
+	}
+	f.current.Store(int32(need))
+	switch need {
+	case backing.AttachFormat:
+		f.log.Info("the volume now has attached segments, which earlier versions of tierfs do not support; they refuse to mount the volume from now on")
+	case backing.EncodedFormat:
+		f.log.Info("the volume now has compressed or encrypted objects, which earlier versions of tierfs cannot read; " +
+			"they refuse to mount the volume from now on")
+	case backing.CloneFormat:
+		f.log.Info("the volume is a clone, which earlier versions of tierfs do not support; they refuse to mount the volume from now on")
+	case backing.SharedFormat:
+		f.log.Info("the volume now shares objects with other volumes, which earlier versions of tierfs do not support; " +
+			"they refuse to mount the volume from now on")
+	default:
+		f.log.Info("the volume now has segments that tierfs 0.1.0 cannot read; that version refuses to mount the volume from now on")
+	}
+	return nil
+}
+
+// restore is require for a marker that the scan has found, and only logs a failure. The version can
+// be too low if the identity was restored from a backup or recreated from the store.
+func (f *formatVersion) restore(need backing.FormatVersion) {
+	if err := f.require(need); err != nil {
+		f.log.Warn("cannot raise the volume's format version; an earlier version of tierfs would mount this volume and quarantine segments", "err", err, alert.Event())
+	}
+}
+
+// announce tells the supervisor which versions of tierfs must not take the mount over.
+func (f *formatVersion) announce(version backing.FormatVersion) {
+	if version > backing.BaseFormat && f.refuseOlder != nil {
+		f.refuseOlder()
+	}
+	if version >= backing.SharedFormat && f.refuseUnshared != nil {
+		f.refuseUnshared()
+	}
+	if version >= backing.CloneFormat && f.refuseUnattached != nil {
+		f.refuseUnattached()
+	}
+}
+
+// formatForUpload returns the format version that a volume needs before it may have the marker. old
+// is set if the segment has a message format that tierfs 0.1.0 cannot read.
+func formatForUpload(rec marker.Record, old bool) backing.FormatVersion {
+	if old {
+		return max(backing.RequiredFormat(rec), backing.FlagsFormat)
+	}
+	return backing.RequiredFormat(rec)
+}

@@ -1,0 +1,25 @@
+package segments
+
+import (
+	"fmt"
+	"testing"
+)
+
+// If the identity is recreated from the store, the markers raise its format version again. Deleting
+// their segments deletes all their objects.
+func TestFormComesBack(t *testing.T) { bubble(t, testFormComesBack) }
+
+func testFormComesBack(t *testing.T) {
+	w := oddWorld(t, damages["torn"])
+	w.remote(0)
+	id := w.v.Identity()
+	w.close()
+	w.write(".tierfs/volume", fmt.Appendf(nil, `{"id":%q,"name":%q}`, id.ID, id.Name))
+	w.open()
+	w.wantRefusedByReleased()
+	w.do(w.v.Unlink(w.dir("t-0"), name(0)))
+	w.retireAll()
+	if keys := w.store.Keys(); len(keys) != 2 { // the owner object and the heartbeat
+		t.Errorf("the store has %v", keys)
+	}
+}

@@ -1,0 +1,157 @@
+package segments
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/backing"
+)
+
+// A broker moves a partition to another log directory by copying all its records as fast as the
+// disks allow. A copied segment can be evicted only when it is uploaded and the broker's
+// checkpoints cover it, and Kafka writes checkpoints once a minute. The copy would therefore fill a
+// disk that is smaller than the partition, and the broker would take the whole log directory
+// offline.
+//
+// tierfs throttles the copy's writes once the copy uses as much disk space as remains free. The
+// free space then lasts for at least moveHeadroomTime, whatever its size. A write waits for at most
+// maxMoveDelay, because the broker holds locks of the partition during the write, and needs them to
+// sync the copy and advance its recovery point. Writes to other partitions never wait.
+const (
+	moveHeadroomTime = 2 * time.Minute
+	maxMoveDelay     = 2 * time.Second
+	// moveWriteSize is the assumed size of one write, which is Kafka's default
+	// replica.fetch.max.bytes.
+	moveWriteSize = 1 << 20
+	// moveMeasureInterval is how often the disk usage of the copies is measured. Between two
+	// measurements, any decrease of the free space is attributed to the copies.
+	moveMeasureInterval = time.Second
+	// moveLogInterval is the minimum time between two log messages about throttling.
+	moveLogInterval = time.Minute
+)
+
+// moveThrottle throttles the writes of all partitions that are moving into a volume together. Its
+// lock is taken before all others.
+type moveThrottle struct {
+	mu          sync.Mutex
+	measured    time.Time
+	local, free int64     // disk usage of the copies and free space at that time, in bytes
+	next        time.Time // when the last admitted write may proceed
+	logged      time.Time // when throttling was last logged
+}
+
+// Moving reports whether the partition is tiered, and is a copy that the broker is moving here from
+// another log directory.
+func (p *Partition) Moving() bool {
+	p.v.mu.RLock()
+	defer p.v.mu.RUnlock()
+	return p.isMovingLocked()
+}
+
+// isMovingLocked is Moving for callers that hold v.mu.
+func (p *Partition) isMovingLocked() bool {
+	return p.v.broker != nil && p.reason == "" && p.v.broker.Moving(p.path) && p.reasonLocal() == ""
+}
+
+// Moving reports whether the file is a segment of a partition that is moving here. See
+// [Partition.Moving].
+func (f *File) Moving() bool {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	f.v.mu.RLock()
+	defer f.v.mu.RUnlock()
+	for _, l := range f.links {
+		if p := f.v.partitions[l.dir]; p != nil && p.isMovingLocked() {
+			if _, ok := backing.SegmentStart(l.name); ok {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// MovingBytes returns the disk usage of the partitions that the broker is moving here from other
+// log directories.
+func (v *Volume) MovingBytes() int64 {
+	v.mu.RLock()
+	var copies []*Partition
+	for _, p := range v.partitions {
+		if p.isMovingLocked() {
+			copies = append(copies, p)
+		}
+	}
+	v.mu.RUnlock()
+	sum := int64(0)
+	for _, p := range copies {
+		for _, s := range p.NotRemote() {
+			if use, err := s.File.Usage(); err == nil { // after an error, the file has been deleted
+				sum += use.Allocated
+			}
+		}
+	}
+	return sum
+}
+
+// Pace delays a write into a segment of a partition that is moving here, for as long as the free
+// space requires or until ctx ends. It returns immediately for all other files.
+func (f *File) Pace(ctx context.Context) {
+	if !f.Moving() {
+		return
+	}
+	delay := f.v.moveThrottle.admit(f.v.reserve.UntilFull(), f.v.MovingBytes, f.v.log)
+	if delay <= 0 {
+		return
+	}
+	wait := time.NewTimer(delay)
+	defer wait.Stop()
+	select {
+	case <-ctx.Done():
+	case <-wait.C:
+	}
+}
+
+// admit returns how long a write that arrives now has to wait. free is the disk's free space, and
+// measure returns the disk usage of all copies, both in bytes.
+func (m *moveThrottle) admit(free int64, measure func() int64, log *slog.Logger) time.Duration {
+	now := time.Now()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if now.Sub(m.measured) >= moveMeasureInterval {
+		m.measured, m.local, m.free = now, measure(), free
+	}
+	local := m.local + max(m.free-free, 0)
+	delay := m.delay(now, local, free)
+	if delay > 0 && now.Sub(m.logged) >= moveLogInterval {
+		m.logged = now
+		log.Info("a partition is moving here faster than it can be uploaded and evicted; throttling the copy", "local", local, "free", free)
+	}
+	return delay
+}
+
+// delay queues a write behind the writes that are already waiting, and returns its delay. The
+// caller holds mu.
+func (m *moveThrottle) delay(now time.Time, local, free int64) time.Duration {
+	if m.next.Before(now) {
+		m.next = now
+	}
+	m.next = m.next.Add(moveWriteInterval(local, free))
+	if latest := now.Add(maxMoveDelay); m.next.After(latest) {
+		m.next = latest
+	}
+	return m.next.Sub(now)
+}
+
+// moveWriteInterval returns the time between two writes that makes the free space last for
+// moveHeadroomTime. local is the disk usage of the copies, and free is the free space, both in
+// bytes.
+func moveWriteInterval(local, free int64) time.Duration {
+	switch {
+	case local < free:
+		return 0
+	case free <= moveWriteSize:
+		return maxMoveDelay
+	}
+	return min(moveHeadroomTime/time.Duration(free/moveWriteSize), maxMoveDelay)
+}

@@ -1,0 +1,257 @@
+package segments
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/deletion"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// An orphan is an upload that is in the store although no intent, marker or tombstone references
+// it, for example because its PUT took effect long after the attempt was abandoned. An orphan gets
+// a tombstone, and is then garbage-collected like any other upload.
+
+// defaultDeletePending is the default of Options.DeletePending.
+const defaultDeletePending = 5000
+
+// BuryOrphans writes tombstones for the given uploads that are orphans and whose objects are all
+// older than before, by the store's clock. It fails unless the store confirms that this mount owns
+// the volume, which takes two requests.
+func (v *Volume) BuryOrphans(ctx context.Context, all []storefmt.Upload, before time.Time) (storefmt.Buried, error) {
+	if err := v.CheckOwner(objstore.WithPriority(ctx, objstore.Housekeeping)); err != nil {
+		return storefmt.Buried{}, err
+	}
+	pass, err := newOrphanPass(v, all)
+	if err != nil {
+		return storefmt.Buried{}, err
+	}
+	for _, u := range all {
+		if err := ctx.Err(); err != nil {
+			return pass.result, err
+		}
+		if !u.Newest.Before(before) || pass.referenced(u.Record) {
+			continue
+		}
+		if err := pass.collect(u); err != nil {
+			return pass.result, err
+		}
+	}
+	return pass.result, nil
+}
+
+// orphanPass is the state of one call of [Volume.BuryOrphans]. It is not safe for concurrent use.
+type orphanPass struct {
+	v         *Volume
+	takenOver time.Time // older objects may belong to the disk that owned the volume until then
+	usage     *deletion.Usage
+	tracked   map[uploadKey]bool         // has an intent or a tombstone
+	pending   map[marker.Incarnation]int // the number of tombstones
+	markers   map[marker.Incarnation]dirMarkers
+	result    storefmt.Buried
+}
+
+// dirMarkers describes the marker files in a partition's directory.
+type dirMarkers struct {
+	uploads    map[uploadKey]bool
+	unreadable bool // at least one marker file cannot be read
+}
+
+// newOrphanPass reads the intents, the catalog and the tombstones. This order misses no upload that
+// changes state meanwhile: an intent becomes a marker or a tombstone, and a marker a tombstone.
+func newOrphanPass(v *Volume, all []storefmt.Upload) (*orphanPass, error) {
+	p := &orphanPass{
+		v: v, takenOver: v.housekeeping.read().Taken,
+		tracked: map[uploadKey]bool{}, pending: map[marker.Incarnation]int{}, markers: map[marker.Incarnation]dirMarkers{},
+	}
+	names, err := sys.Names(v.dirs.intents)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		if rec, err := backing.ParseUpload(name); err == nil {
+			p.tracked[keyOf(rec)] = true
+		}
+	}
+	candidates := make([]marker.Record, len(all))
+	for i, u := range all {
+		candidates[i] = u.Record
+	}
+	p.usage = v.inUse(candidates)
+	for _, t := range v.deletions.List() {
+		p.tracked[keyOf(t.Record)] = true
+		p.pending[t.Record.Incarnation]++
+	}
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	for _, partition := range v.partitions {
+		if partition.stateUnreadable {
+			p.usage.BlockAll()
+		}
+	}
+	return p, nil
+}
+
+func (p *orphanPass) referenced(rec marker.Record) bool {
+	return p.tracked[keyOf(rec)] || p.usage.Referenced(rec)
+}
+
+// collect writes a tombstone for an unreferenced upload if that is safe, and counts the outcome.
+func (p *orphanPass) collect(u storefmt.Upload) error {
+	// The tombstone needs its incarnation's registry entry, which may have no other user yet.
+	p.v.registry.Lock()
+	defer p.v.registry.Unlock()
+	switch verdict, err := p.classify(u); {
+	case err != nil:
+		return err
+	case verdict == isForeign:
+		p.result.Foreign++
+		return nil
+	case verdict == mustWait:
+		p.result.Held++
+		return nil
+	}
+	if err := p.v.deletions.AddOrphan(u.Record); err != nil {
+		return err
+	}
+	p.pending[u.Record.Incarnation]++
+	p.result.Uploads++
+	p.result.Bytes += u.Bytes()
+	return nil
+}
+
+// verdict says whether an unreferenced upload gets a tombstone.
+type verdict int
+
+const (
+	isOrphan  verdict = iota
+	mustWait          // its partition has a missing or unreadable file, or too many tombstones
+	isForeign         // it may belong to an earlier disk of the volume, or to a later version
+)
+
+// classify decides about an upload that neither the catalog nor .tierfs references.
+func (p *orphanPass) classify(u storefmt.Upload) (verdict, error) {
+	v := p.v
+	inc := u.Record.Incarnation
+	reg, registered := v.registry.Get(inc)
+	limit := v.opt.DeletePending
+	if limit <= 0 {
+		limit = defaultDeletePending
+	}
+	switch {
+	case !u.Newest.After(p.takenOver), registered && (reg.Prefix != u.Prefix || v.owner.Inherited(reg)):
+		return isForeign, nil
+	// readMarkers finds only the directory of an incarnation that is not attached.
+	case reg.Shift != 0, p.usage.Blocked(u.Record), p.pending[inc] >= limit:
+		return mustWait, nil
+	case !registered:
+		return p.register(u)
+	case !knownSuffixes(reg.Layout, u.Suffixes):
+		return isForeign, nil
+	}
+	markers, ok := p.markers[inc]
+	if !ok {
+		markers = p.readMarkers(inc)
+		p.markers[inc] = markers
+	}
+	if markers.unreadable || markers.uploads[keyOf(u.Record)] {
+		return mustWait, nil
+	}
+	return isOrphan, nil
+}
+
+// knownSuffixes reports whether this version writes objects with all of the given suffixes.
+func knownSuffixes(kind layout.Kind, suffixes []string) bool {
+	ours := []string{storefmt.LogSuffix, storefmt.SideSuffix, storefmt.SumsSuffix}
+	if rules, err := layout.New(kind, 0); err == nil {
+		ours = append(ours, rules.SideSuffixes()...)
+	}
+	return !slices.ContainsFunc(suffixes, func(s string) bool { return !slices.Contains(ours, s) })
+}
+
+// register adds an upload's unknown incarnation to the registry, so that a tombstone can locate the
+// objects. The incarnation is certain to be this volume's only if the volume's name is its random
+// id, which no other volume can have used.
+func (p *orphanPass) register(u storefmt.Upload) (verdict, error) {
+	v := p.v
+	inc := u.Record.Incarnation
+	id := v.Identity()
+	root := storefmt.JoinKey(v.opt.Prefix, id.Name) + "/"
+	rules := v.Broker()
+	if id.Name != id.ID || rules == nil || !strings.HasPrefix(u.Prefix, root) || !knownSuffixes(rules.Kind(), u.Suffixes) {
+		return isForeign, nil
+	}
+	if p.usage.AnyBlocked() { // a missing segment may belong to any incarnation
+		return mustWait, nil
+	}
+	path := strings.TrimSuffix(strings.TrimPrefix(u.Prefix, root), "/"+inc.String())
+	reg := storefmt.Registration{Prefix: u.Prefix, Path: path, Layout: rules.Kind()}
+	err := v.registry.Create("sweep:registry", inc, reg)
+	if errors.Is(err, unix.EEXIST) { // the entry exists but is unreadable
+		return mustWait, nil
+	}
+	if err != nil {
+		return mustWait, err
+	}
+	return isOrphan, nil
+}
+
+// readMarkers reads every marker file in the directory of an incarnation's partition. That includes
+// markers that were set aside, which the catalog does not know.
+func (p *orphanPass) readMarkers(inc marker.Incarnation) dirMarkers {
+	partition := p.v.partitionByIncarnation(inc)
+	if partition == nil {
+		return dirMarkers{}
+	}
+	dir, err := p.v.openDir(partition.dir)
+	if errors.Is(err, unix.ESTALE) {
+		return dirMarkers{} // the directory was removed
+	}
+	if err != nil {
+		return dirMarkers{unreadable: true}
+	}
+	defer unix.Close(dir)
+	names, err := sys.Names(dir)
+	if err != nil {
+		return dirMarkers{unreadable: true}
+	}
+	found := dirMarkers{uploads: map[uploadKey]bool{}}
+	for _, name := range names {
+		segment, uploaded := backing.VisibleOfUploaded(name)
+		if !backing.Reserved(dir, false, name) || !uploaded && !strings.HasSuffix(name, backing.RemoteSuffix) {
+			continue
+		}
+		rec, err := marker.Read(dir, name)
+		switch {
+		case err == nil:
+			found.uploads[keyOf(rec)] = true
+		case errors.Is(err, unix.ENOENT): // the marker is being renamed, so the catalog knows it
+		case uploaded && slices.Contains(names, segment): // the segment is local and needs no object
+		default:
+			found.unreadable = true
+		}
+	}
+	return found
+}
+
+// partitionByIncarnation returns the partition whose current incarnation is inc, or nil.
+func (v *Volume) partitionByIncarnation(inc marker.Incarnation) *Partition {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	for _, p := range v.partitions {
+		if p.state.ID() == inc {
+			return p
+		}
+	}
+	return nil
+}

@@ -1,0 +1,370 @@
+package segments
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/sim"
+)
+
+// A backing directory owns its volume across restarts, but not after a rollback. A copy becomes the
+// owner only by taking ownership from the original.
+func TestOwner(t *testing.T) { bubble(t, testOwner) }
+
+func testOwner(t *testing.T) {
+	w := newWorld(t, 2)
+	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.CheckOwner(t.Context()))
+	w.reopen()
+	w.do(w.v.CheckOwner(t.Context()))
+
+	copied := newWorld(t, 0)
+	copied.close()
+	copied.store = w.store
+	for _, f := range []string{"volume", "epoch"} {
+		b, err := os.ReadFile(filepath.Join(w.path, ".tierfs", f))
+		w.do(err)
+		copied.write(filepath.Join(".tierfs", f), b)
+	}
+	copied.open()
+	if err := copied.v.CheckOwner(t.Context()); err == nil {
+		t.Fatal("a copy owns the volume")
+	}
+	w.do(w.v.CheckOwner(t.Context()))
+	copied.take = true
+	copied.reopen()
+	w.do(copied.v.CheckOwner(t.Context()))
+	if err := w.v.CheckOwner(t.Context()); err == nil {
+		t.Fatal("the original still owns the volume")
+	}
+
+	old := newWorld(t, 0)
+	old.do(old.v.CheckOwner(t.Context()))
+	epoch, err := os.ReadFile(filepath.Join(old.path, ".tierfs/epoch"))
+	old.do(err)
+	for range 2 {
+		old.reopen()
+		old.do(old.v.CheckOwner(t.Context()))
+	}
+	old.close()
+	old.write(".tierfs/epoch", epoch)
+	old.open()
+	if err := old.v.CheckOwner(t.Context()); err == nil {
+		t.Fatal("a rolled-back source owns the volume")
+	}
+}
+
+// If the store of a known volume is suddenly empty, it is the wrong store or is not mounted. The
+// volume's objects must not count as lost.
+func TestAnotherStoreIsNotClaimed(t *testing.T) { bubble(t, testAnotherStoreIsNotClaimed) }
+
+func testAnotherStoreIsNotClaimed(t *testing.T) {
+	w := newWorld(t, 2)
+	w.do(w.v.CheckOwner(t.Context()))
+	right := w.store
+	w.store = sim.New(sim.Options{})
+	w.reopen()
+	if err := w.v.CheckOwner(t.Context()); !errors.Is(err, ErrNotOwner) {
+		t.Fatalf("got %v, want ErrNotOwner", err)
+	}
+	if len(w.store.Keys()) != 0 {
+		t.Fatal("the empty store was claimed")
+	}
+	w.store = right
+	w.reopen()
+	w.do(w.v.CheckOwner(t.Context()))
+	w.store, w.take = sim.New(sim.Options{}), true
+	w.reopen()
+	w.do(w.v.CheckOwner(t.Context()))
+}
+
+// A disk that was rolled back does not know the last claim in the store. It is refused at every
+// mount, not only at the first.
+func TestRolledBackSourceStaysRefused(t *testing.T) { bubble(t, testRolledBackSourceStaysRefused) }
+
+func testRolledBackSourceStaysRefused(t *testing.T) {
+	w := newWorld(t, 0)
+	w.do(w.v.CheckOwner(t.Context()))
+	epoch, err := os.ReadFile(filepath.Join(w.path, ".tierfs/epoch"))
+	w.do(err)
+	w.reopen()
+	w.do(w.v.CheckOwner(t.Context()))
+	w.close()
+	w.write(".tierfs/epoch", epoch)
+	for i := range 3 {
+		w.open()
+		if err := w.v.CheckOwner(t.Context()); !errors.Is(err, ErrNotOwner) {
+			t.Errorf("mount %d of a rolled-back source: %v", i+1, err)
+		}
+		w.close()
+	}
+}
+
+// A snapshot that was taken during the last mount knows that mount's claim. It still counts as
+// rolled back once the mount has written another heartbeat.
+func TestSnapshotOfLivingMount(t *testing.T) {
+	for name, goOn := range map[string]func(*world) error{
+		"the next sign": func(w *world) error { time.Sleep(SignInterval); return w.v.GiveSign(w.t.Context()) },
+		"an unmount":    lastSign,
+	} {
+		runInBubble(t, name, func(t *testing.T) {
+			w := newWorld(t, 3)
+			claimed(w)
+			w.remote(0)
+			w.do(goOn(w))
+			w.reopen()
+			claimed(w) // the original backing directory knows its last heartbeat
+			epoch, err := os.ReadFile(filepath.Join(w.path, ".tierfs/epoch"))
+			w.do(err)
+			since := w.ownOrphan(".log")
+			w.do(goOn(w))
+			w.close()
+			w.write(".tierfs/epoch", epoch)
+			w.open()
+			if _, err := w.v.BuryOrphans(t.Context(), []storefmt.Upload{since}, later()); !errors.Is(err, ErrNotOwner) || !strings.Contains(err.Error(), "restore --older") {
+				t.Errorf("a sweep of the older state: %v", err)
+			}
+			w.do(w.v.TakeOwnership(t.Context(), false))
+			w.reopen()
+			if b := w.sweep(since); b != (storefmt.Buried{Foreign: 1}) {
+				t.Errorf("after it was taken over: %+v", b)
+			}
+		})
+	}
+}
+
+// A version without serial numbers drops the stored one when it begins a claim. The backing
+// directory stays the owner if that claim has not reached the store.
+func TestSerialDroppedByEarlierVersion(t *testing.T) { bubble(t, testSerialDroppedByEarlierVersion) }
+
+func testSerialDroppedByEarlierVersion(t *testing.T) {
+	w := newWorld(t, 0)
+	claimed(w)
+	w.do(lastSign(w))
+	id := w.v.Identity()
+	w.close()
+	epoch, err := json.Marshal(backing.Epoch{Epoch: id.Epoch + 1, Nonce: "failed", Claimed: true, Ours: []string{id.Nonce, "failed"}})
+	w.do(err)
+	w.write(".tierfs/epoch", epoch)
+	w.open()
+	w.do(w.v.CheckOwner(t.Context()))
+}
+
+func lastSign(w *world) error { return w.v.GiveLastSign(w.t.Context()) }
+
+// movedWorld returns a remounted volume whose last claim was made on another machine.
+func movedWorld(t *testing.T) *world {
+	w := newWorld(t, 3)
+	claimed(w)
+	w.remote(0)
+	w.reopen()
+	w.editOwner(func(rec *storefmt.Owner) { rec.Instance, rec.Boot = "another"+rec.Instance, "another" })
+	return w
+}
+
+// A backing directory on another machine counts as moved if the last heartbeat is old, and as a
+// copy if it is recent.
+func TestAnotherMachine(t *testing.T) {
+	for _, c := range []struct {
+		name string
+		do   func(w *world)
+		want error
+	}{
+		{"a fresh sign", func(*world) {}, ErrNotOwner},
+		{"an old sign", func(w *world) { w.ageSign(1, storefmt.HeartbeatTimeout+time.Minute) }, nil},
+		{"no sign", func(w *world) { w.do(w.store.Delete(t.Context(), w.v.owner.HeartbeatKey(1))) }, nil},
+		{"a version without signs", func(w *world) {
+			w.editOwner(func(rec *storefmt.Owner) { rec.WritesHeartbeats, rec.Fingerprint = false, storefmt.Fingerprint{} })
+			w.ageSign(1, storefmt.HeartbeatTimeout+time.Minute)
+		}, ErrNotOwner},
+		{"the original has claimed it since", func(w *world) {
+			w.editOwner(func(rec *storefmt.Owner) { rec.Nonce = "since" })
+			w.ageSign(1, storefmt.HeartbeatTimeout+time.Minute)
+		}, ErrNotOwner},
+	} {
+		runInBubble(t, c.name, func(t *testing.T) {
+			w := movedWorld(t)
+			c.do(w)
+			if err := w.v.CheckOwner(t.Context()); !errors.Is(err, c.want) {
+				t.Fatalf("got %v, want %v", err, c.want)
+			}
+			if c.want == nil {
+				return
+			}
+			// The operator tells the running mount that the original is gone.
+			w.do(w.v.TakeOwnership(t.Context(), false))
+			w.do(w.v.CheckOwner(t.Context()))
+			w.do(w.v.Owner())
+		})
+	}
+}
+
+// ageSign makes a heartbeat older, by the store's clock.
+func (w *world) ageSign(epoch uint64, age time.Duration) {
+	w.t.Helper()
+	w.store.Touch(w.v.owner.HeartbeatKey(epoch), time.Now().Add(-age))
+}
+
+func (w *world) editOwner(edit func(*storefmt.Owner)) {
+	w.t.Helper()
+	b, _ := w.store.Bytes(w.v.owner.OwnerKey())
+	rec, err := storefmt.ParseOwner(b)
+	w.do(err)
+	edit(&rec)
+	b, err = json.Marshal(rec)
+	w.do(err)
+	w.do(w.store.Put(w.t.Context(), w.v.owner.OwnerKey(), objstore.BytesBody(b), objstore.PutOptions{}))
+}
+
+// Each mount leaves one heartbeat, and removes that of the previous mount.
+func TestOneSignOfLife(t *testing.T) { bubble(t, testOneSignOfLife) }
+
+func testOneSignOfLife(t *testing.T) {
+	w := newWorld(t, 0)
+	for range 3 {
+		w.do(w.v.GiveSign(t.Context()))
+		w.do(w.v.GiveSign(t.Context()))
+		var signs []string
+		for _, key := range w.store.Keys() {
+			if strings.Contains(key, "/.tierfs/") {
+				signs = append(signs, key)
+			}
+		}
+		if !slices.Equal(signs, []string{w.v.owner.HeartbeatKey(w.v.Identity().Epoch)}) {
+			t.Errorf("signs of life: %v", signs)
+		}
+		w.reopen()
+	}
+}
+
+// A mount keeps checking for a missing owner object. It becomes the owner if the object reappears,
+// and recreates an object that a cleanup has deleted.
+func TestMissingOwnerComesBack(t *testing.T) { bubble(t, testMissingOwnerComesBack) }
+
+func testMissingOwnerComesBack(t *testing.T) {
+	w := newWorld(t, 3)
+	claimed(w)
+	w.do(w.upload("t-0", 0))
+	w.reopen()
+	w.store.SetHook(func(_ context.Context, op, key string) error {
+		if key == w.v.owner.OwnerKey() && op == "head" {
+			return objstore.ErrNotFound
+		}
+		return nil
+	})
+	if err := w.v.CheckOwner(t.Context()); !errors.Is(err, ErrNotOwner) {
+		t.Fatalf("got %v, want ErrNotOwner", err)
+	}
+	w.store.SetHook(nil)
+	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner())
+
+	w.do(w.store.Delete(t.Context(), w.v.owner.OwnerKey()))
+	if err := w.v.CheckOwner(t.Context()); !errors.Is(err, ErrNotOwner) {
+		t.Fatalf("got %v, want ErrNotOwner", err)
+	}
+	time.Sleep(ownership.MissingGrace)
+	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner())
+}
+
+// Taking ownership is refused if the store has none of the remote segments, unless they are
+// declared lost.
+func TestWrongStoreIsNotTakenOver(t *testing.T) { bubble(t, testWrongStoreIsNotTakenOver) }
+
+func testWrongStoreIsNotTakenOver(t *testing.T) {
+	w := newWorld(t, 3)
+	claimed(w)
+	w.remote(0)
+	right := w.store
+	w.store, w.take = sim.New(sim.Options{}), true
+	w.reopen()
+	heads := w.store.Count("head")
+	for _, err := range []error{w.v.CheckOwner(t.Context()), w.v.TakeOwnership(t.Context(), false)} {
+		if !errors.Is(err, ErrNotOwner) || !strings.Contains(err.Error(), "--lost") {
+			t.Errorf("got %v, want a refusal that names --lost", err)
+		}
+	}
+	if n := len(w.store.Keys()); n != 0 || w.store.Count("head")-heads > 2*(1+objectSampleSize) {
+		t.Errorf("%d objects and %d requests in the wrong store", n, w.store.Count("head")-heads)
+	}
+	wrong := w.store
+	w.store = right
+	w.reopen()
+	w.do(w.v.CheckOwner(t.Context()))
+	w.store, w.take = wrong, false
+	w.reopen()
+	w.do(w.v.TakeOwnership(t.Context(), true))
+}
+
+// A new volume can take the name of a volume whose disk was replaced, and touches none of the old
+// objects. It cannot take the name of a running volume.
+func TestNameOfAnotherVolume(t *testing.T) { bubble(t, testNameOfAnotherVolume) }
+
+func testNameOfAnotherVolume(t *testing.T) {
+	named := func(o *Options) { o.Name = "orders" }
+	old := newWorld(t, 3)
+	old.tune = named
+	old.close()
+	old.do(os.RemoveAll(filepath.Join(old.path, backing.StateDir)))
+	old.open()
+	claimed(old)
+	old.remote(0)
+
+	w := newWorld(t, 3)
+	w.close()
+	w.do(os.RemoveAll(filepath.Join(w.path, backing.StateDir)))
+	w.tune, w.store = named, old.store
+	w.open()
+	for _, err := range []error{w.v.CheckOwner(t.Context()), w.v.TakeOwnership(t.Context(), false)} {
+		if !errors.Is(err, ErrNotOwner) || !strings.Contains(err.Error(), old.v.Identity().ID) || strings.Contains(err.Error(), "take-ownership") {
+			t.Errorf("the other one lives, but: %v", err)
+		}
+	}
+	old.ageSign(1, storefmt.HeartbeatTimeout+time.Minute)
+	if err := w.v.CheckOwner(t.Context()); !errors.Is(err, ErrNotOwner) || !strings.Contains(err.Error(), "take-ownership") || !strings.Contains(err.Error(), "4 objects") {
+		t.Errorf("it does not say what is there and what to do: %v", err)
+	}
+	w.take = true
+	w.reopen()
+	w.do(w.v.CheckOwner(t.Context()))
+	w.remote(0)
+	if n := len(w.logObjects()); n != 2 {
+		t.Errorf("%d segments, want that of the old one and that of the new one", n)
+	}
+	old.wantContent(old.dir("t-0"), name(0), old.logs[0])
+	if err := old.v.CheckOwner(t.Context()); !errors.Is(err, ErrNotOwner) {
+		t.Errorf("the old one: %v", err)
+	}
+}
+
+// The setting that once made a mount the owner does not take the volume back from a later owner.
+func TestTakingIsForTheFirstClaim(t *testing.T) { bubble(t, testTakingIsForTheFirstClaim) }
+
+func testTakingIsForTheFirstClaim(t *testing.T) {
+	w := newWorld(t, 0)
+	w.take = true
+	w.reopen()
+	claimed(w)
+	w.editOwner(func(rec *storefmt.Owner) { rec.Nonce, rec.Epoch, rec.Instance = "other", 9, "m/f/h" })
+	for range 2 {
+		if err := w.v.CheckOwner(t.Context()); !errors.Is(err, ErrNotOwner) {
+			t.Errorf("got %v, want ErrNotOwner", err)
+		}
+	}
+	w.takeOver(nil)
+	if err := w.v.CheckOwner(t.Context()); !errors.Is(err, ErrNotOwner) {
+		t.Errorf("the successor: %v, want ErrNotOwner", err)
+	}
+}

@@ -1,0 +1,88 @@
+package segments
+
+import (
+	"encoding/binary"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/segment/segmenttest"
+)
+
+// A read of one partition prefetches the oldest records, or those with the same timestamp, in the
+// other partitions if they are remote. A partition whose prefetch was not used is skipped.
+func TestAlike(t *testing.T) { bubble(t, testAlike) }
+
+func testAlike(t *testing.T) {
+	w := newWorld(t, 3)
+	w.mkdir("t-1")
+	next := uint64(0)
+	for range 3 {
+		w.addSegment("t-1", &next)
+	}
+	w.starts = w.starts[:3]
+	for _, name := range []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
+		w.write(name, []byte("0\n2\nt 0 1000000\nt 1 1000000\n"))
+	}
+	w.reopen()
+	for _, dir := range []string{"t-0", "t-1"} {
+		for _, start := range w.starts[:2] {
+			entry := binary.BigEndian.AppendUint64(nil, uint64(segmenttest.Time(start).UnixMilli()))
+			w.write(fmt.Sprintf("%s/%020d.timeindex", dir, start), binary.BigEndian.AppendUint32(entry, 0))
+			w.do(w.upload(dir, start))
+			w.do(w.evict(dir, start))
+		}
+	}
+	other := w.partition("t-1")
+	for _, tc := range []struct {
+		segment int
+		off     int64
+	}{{0, 0}, {1, 0}, {1, 4096}} {
+		r, ok := w.segment("t-0", w.starts[tc.segment]).File.tryRemoteObject()
+		r.partition = w.partition("t-0")
+		want, _ := w.segment("t-1", w.starts[tc.segment]).File.tryRemoteObject()
+		// The third case shares the second's backoff, so a read resets it. The second case needs no
+		// reset, because the backoff for the oldest record is independent of the one for a time.
+		if tc.off > 0 {
+			other.noteRemoteRead()
+		}
+		if got, want := r.isOldestRecord(tc.off), tc.segment == 0; got != want {
+			t.Errorf("segment %d at %d is the oldest record: %v", tc.segment, tc.off, got)
+		}
+		places := r.prefetchTargets(tc.off)
+		if !ok || len(places) != 1 || places[0].Object.Key != want.Key {
+			t.Fatalf("segment %d at %d: %+v, want %s", tc.segment, tc.off, places, want.Key)
+		}
+		if again := r.prefetchTargets(tc.off); len(again) != 1 {
+			t.Errorf("nothing was fetched, and the partition is left out")
+		}
+		if !places[0].Claim() || places[0].Claim() {
+			t.Error("a place must be fetched once")
+		}
+		if again := r.prefetchTargets(tc.off); len(again) > 0 {
+			t.Errorf("a place was foreseen again: %+v", again)
+		}
+		time.Sleep(unusedOldestBackoff)
+		if again := r.prefetchTargets(tc.off); (len(again) > 0) != (tc.segment == 0) {
+			t.Errorf("segment %d: the targets after the short backoff are %+v", tc.segment, again)
+		} else if len(again) > 0 {
+			again[0].Claim()
+		}
+	}
+	now := time.Now()
+	for _, c := range []struct {
+		after time.Duration
+		read  bool
+		want  bool
+	}{{unusedPrefetchBackoff / 2, false, false}, {2 * unusedPrefetchBackoff, false, true}, {time.Second, true, true}} {
+		for _, backoff := range []*prefetchBackoff{&other.oldestBackoff, &other.timeBackoff} {
+			backoff.last.Store(now.Unix())
+			if c.read {
+				other.noteRemoteRead()
+			}
+			if got := backoff.claim(now.Add(c.after), unusedPrefetchBackoff); got != c.want {
+				t.Errorf("%v after the last time, read since: %v: %v", c.after, c.read, got)
+			}
+		}
+	}
+}

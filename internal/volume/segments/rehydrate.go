@@ -1,0 +1,313 @@
+package segments
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/zeebo/xxh3"
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/reserve"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// storeError wraps an error of the store. It tells such errors from those of the local disk, which
+// can have the same errno.
+type storeError struct{ error }
+
+func (e *storeError) Unwrap() error { return e.error }
+
+// storeReader wraps the read errors of an object's body in a storeError.
+type storeReader struct{ r io.Reader }
+
+func (s storeReader) Read(p []byte) (int, error) {
+	n, err := s.r.Read(p)
+	if err != nil && err != io.EOF {
+		err = &storeError{err}
+	}
+	return n, err
+}
+
+// A rehydration is one download of a segment into its inode. Each write checks, under the file's
+// lock, that the rehydration is still the file's current one. A caller that detaches it from the
+// file may therefore change the inode immediately.
+type rehydration struct {
+	f      *File
+	fd     int
+	rec    marker.Record
+	off    int64              // bytes written to the inode
+	read   int64              // bytes read from the store; a rewrite may not have passed on the last ones yet
+	cancel context.CancelFunc // cancels the download
+	pace   Pace               // nil if a request is waiting for the data
+	// flushed is the offset up to which the data is known to be on disk. It advances only if pace
+	// is set.
+	flushed int64
+	// resumed is set if an earlier rehydration or eviction was interrupted. The inode may then have
+	// all the data already.
+	resumed bool
+}
+
+// errSuperseded ends a rehydration whose data is no longer needed. It is never returned from the
+// package.
+var errSuperseded = errors.New("the rehydration is no longer needed")
+
+// Write appends p to the data that the rehydration has written into the inode.
+func (w *rehydration) Write(p []byte) (int, error) {
+	n, err := w.write(p)
+	if err == nil && w.pace != nil {
+		err = w.flushBehind()
+	}
+	return n, err
+}
+
+func (w *rehydration) write(p []byte) (int, error) {
+	w.f.mu.RLock()
+	defer w.f.mu.RUnlock()
+	if w.f.transferInfo().rehydration != w {
+		return 0, errSuperseded
+	}
+	n, err := sys.Writer(w.fd).WriteAt(p, w.off)
+	w.off += int64(n)
+	return n, err
+}
+
+// cancelRehydration cancels the file's rehydration, if there is one, and detaches it from the file.
+// The caller holds the file's lock exclusively.
+func (f *File) cancelRehydration() {
+	if f.transferInfo().rehydration != nil {
+		f.transferInfo().rehydration.cancel()
+		f.ensureTransfer().rehydration = nil
+	}
+}
+
+// Rehydrate downloads a remote segment into its backing file, and verifies all of the data against
+// the marker. The segment is then in the state Uploaded. After a failure it is remote as before.
+//
+// Only one rehydration of a file runs at a time, and a truncation to zero ends it early. Rehydrate
+// may fail with a [*Refused] if the file was unlinked in the meantime and is not open.
+func (v *Volume) Rehydrate(ctx context.Context, f *File) error { return v.rehydrate(ctx, f, nil) }
+
+// rehydrate is Rehydrate with a rate limit. If pace is nil, it runs at full speed.
+func (v *Volume) rehydrate(ctx context.Context, f *File, pace Pace) error {
+	sem := *loadOrInit(&f.ensureUse().rehydrationSlot, func() *chan struct{} { c := make(chan struct{}, 1); return &c })
+	select {
+	case sem <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	defer func() { <-sem }()
+
+	fd, err := f.open(unix.O_RDWR)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	w, err := v.beginRehydration(f, fd, cancel)
+	if w == nil || err != nil {
+		return err
+	}
+	w.pace = pace
+	err = v.download(ctx, w)
+	if _, ofStore := errors.AsType[*storeError](err); errors.Is(err, unix.ENOSPC) && !ofStore {
+		err = &reserve.Large{Err: err} // another writer has taken the free space
+	}
+	if err == nil {
+		err = v.point("rehydrate:fsync", func() error { return sys.PathError("fsync", "", unix.Fsync(fd)) })
+	}
+	if err = v.endRehydration(w, err); err == nil {
+		v.notifyAttrChange(f.handle)
+	}
+	return err
+}
+
+// beginRehydration puts the file into the state Filling and attaches a new rehydration to it. It
+// returns nil if the inode already has the data.
+func (v *Volume) beginRehydration(f *File, fd int, cancel context.CancelFunc) (*rehydration, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	resumed := f.state == Filling
+	switch f.state {
+	case Quarantined:
+		return nil, quarantined(f.transferInfo().quarantineReason)
+	case Filling: // a step has failed and could not be undone, or a previous daemon was interrupted
+	case Remote:
+		if err := reserve.RoomFor(fd, f.rec.Size); err != nil { // check before anything is downloaded
+			return nil, fmt.Errorf("rehydrate a segment: %w", err)
+		}
+		if err := v.copyMarkerOut("rehydrate:record", f, fd); err != nil {
+			return nil, err
+		}
+	default:
+		return nil, nil
+	}
+	f.ensureTransfer().rehydration = &rehydration{f: f, fd: fd, rec: f.rec, cancel: cancel, resumed: resumed}
+	return f.transferInfo().rehydration, nil
+}
+
+// copyMarkerOut saves the marker of a remote file outside of the file's inode, which is about to be
+// overwritten, and sets the state Filling. The copy is N.uploaded, or the tombstone if the file is
+// unlinked. The caller holds the file's lock exclusively.
+func (v *Volume) copyMarkerOut(step string, f *File, fd int) error {
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil {
+		return sys.PathError("stat", "", err)
+	}
+	if l, ok := f.primaryLink(); ok {
+		dir, err := v.openDir(l.dir)
+		if err != nil {
+			return err
+		}
+		defer unix.Close(dir)
+		if err := v.step(step, func() error { return writeUploadedMarker(dir, l.name, f.rec, timesOf(&st)) }); err != nil {
+			return err
+		}
+		f.ensureTransfer().markerLink = l
+	} else if err := v.unlinked.detachTombstone(step, f); err != nil {
+		return err
+	}
+	f.setState(Filling, byOperation)
+	f.ensureTransfer().times = timesOf(&st)
+	v.fileChangedLocked(f)
+	return nil
+}
+
+// download writes the segment's data into the inode and verifies it. It does not need the store if
+// the inode already has the data.
+func (v *Volume) download(ctx context.Context, w *rehydration) error {
+	if w.resumed {
+		if whole, err := w.f.hasSegment(ctx, w.fd, w.rec); err == nil && whole {
+			return w.trimAndRestoreTimes()
+		}
+	}
+	if v.opt.Store == nil {
+		return fmt.Errorf("%w: no store is configured", ErrUnavailable)
+	}
+	return v.point("rehydrate:fill", func() error {
+		return w.f.withAnyCopy(ctx, w.rec, waitingRead{}, func(from marker.Record) error { return v.downloadUpload(ctx, w, from) })
+	})
+}
+
+// errDigest means that a downloaded object does not have the digest that its marker records.
+var errDigest = errors.New("does not match the digest in its marker")
+
+// downloadUpload downloads and verifies the segment from one specific upload.
+func (v *Volume) downloadUpload(ctx context.Context, w *rehydration, from marker.Record) error {
+	stored, err := v.uploadOf(from)
+	if err != nil {
+		return err
+	}
+	w.off = 0
+	w.read = 0
+	w.flushed = 0
+	hash := xxh3.New()
+	served := stored.Shift.Writer(w)
+	if err := v.copyObject(ctx, w, stored, io.MultiWriter(served, hash)); err != nil {
+		return err
+	}
+	if !stored.HasDigest(v.opt.Store, hash.Sum128().Bytes()) {
+		return fmt.Errorf("object %s %w", stored.Key(), errDigest)
+	}
+	if err := served.Flush(); err != nil {
+		return err
+	}
+	return w.trimAndRestoreTimes()
+}
+
+// copyObject copies the object to the writer. It resumes an interrupted download as often as
+// necessary, but gives up after an attempt that transfers no data.
+func (v *Volume) copyObject(ctx context.Context, w *rehydration, stored remote.Segment, to io.Writer) error {
+	key := stored.Key()
+	from := stored.Reader(v.opt.Store)
+	buf := make([]byte, 1<<20)
+	for {
+		before := w.read
+		err := w.copyRest(ctx, key, from, to, buf)
+		_, ofStore := errors.AsType[*storeError](err)
+		if !ofStore || coldread.IsFinal(err) || ctx.Err() != nil || w.read == before {
+			return err
+		}
+		v.log.Info("the download of a segment was interrupted; resuming", "object", key, "at", w.read, "err", err)
+	}
+}
+
+// The timeout of one download attempt is downloadBaseTimeout plus the time that the remaining data
+// takes at minDownloadRate, in bytes per second.
+const (
+	downloadBaseTimeout = 90 * time.Second
+	minDownloadRate     = 1 << 20
+)
+
+// copyRest makes one attempt to copy the remainder of the object. The timeout cancels the context
+// and is not its deadline, so that the store still applies its own shorter timeout to a request
+// that stalls.
+func (w *rehydration) copyRest(ctx context.Context, key string, from *remote.Reader, to io.Writer, buf []byte) error {
+	rest := w.rec.Size - w.read
+	limit := downloadBaseTimeout + time.Duration(float64(rest)/minDownloadRate*float64(time.Second))
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	timer := time.AfterFunc(limit, func() { cancel(fmt.Errorf("%w: %d bytes of %s within %v", context.DeadlineExceeded, rest, key, limit)) })
+	defer timer.Stop()
+	body, err := from.GetRange(ctx, w.read, rest)
+	if err == nil {
+		defer body.Close()
+		var n int64
+		n, err = io.CopyBuffer(to, storeReader{newPacedReader(ctx, body, w.pace)}, buf)
+		w.read += n
+	} else {
+		err = &storeError{err}
+	}
+	if err != nil && ctx.Err() != nil {
+		return &storeError{fmt.Errorf("%w, after: %w", context.Cause(ctx), err)}
+	}
+	return err
+}
+
+// trimAndRestoreTimes truncates the inode to the segment's size, because the marker may have been
+// longer than the segment. It then restores the file's timestamps.
+func (w *rehydration) trimAndRestoreTimes() error {
+	w.f.mu.RLock()
+	defer w.f.mu.RUnlock()
+	if w.f.transferInfo().rehydration != w {
+		return errSuperseded
+	}
+	if err := unix.Ftruncate(w.fd, w.rec.Size); err != nil {
+		return sys.PathError("truncate", "", err)
+	}
+	return restoreTimes(w.fd, w.f.transferInfo().times)
+}
+
+// endRehydration renames the rehydrated inode back to N.log. If failed is not nil, it turns the
+// inode into a marker again.
+func (v *Volume) endRehydration(w *rehydration, failed error) error {
+	f := w.f
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.transferInfo().rehydration != w { // superseded by an operation that needs no data
+		return nil
+	}
+	f.ensureTransfer().rehydration = nil
+	if w.resumed && errors.Is(failed, keyring.ErrKey) { // the inode may have the last readable copy
+		return failed
+	}
+	if failed != nil {
+		if errors.Is(failed, objstore.ErrNotFound) && len(f.links) == 0 && f.opens.Load() == 0 {
+			failed = refuse(ReasonGone) // the object was deleted along with its segment
+		}
+		return errors.Join(failed, v.convertToMarker("rehydrate", f, w.fd))
+	}
+	err := v.restoreLocalNames("rehydrate:name", f, Uploaded, byOperation)
+	if err == nil && len(f.links) == 0 { // the tombstone already exists
+		v.unlinked.makeLocal(f)
+	}
+	return err
+}

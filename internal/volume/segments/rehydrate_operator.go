@@ -1,0 +1,139 @@
+package segments
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/base/sys"
+)
+
+// A Pace limits the rate of a transfer. It is called after each piece with the size of the piece.
+// It returns when the next piece may be fetched, or returns an error to end the transfer.
+type Pace func(ctx context.Context, bytes int) error
+
+type pacedReader struct {
+	ctx  context.Context
+	r    io.Reader
+	pace Pace
+}
+
+// newPacedReader limits the rate at which r is read. A nil pace means no limit.
+func newPacedReader(ctx context.Context, r io.Reader, pace Pace) io.Reader {
+	if pace == nil {
+		return r
+	}
+	return &pacedReader{ctx, r, pace}
+}
+
+func (p *pacedReader) Read(b []byte) (int, error) {
+	n, err := p.r.Read(b)
+	if n > 0 {
+		if paceErr := p.pace(p.ctx, n); paceErr != nil {
+			return n, paceErr
+		}
+	}
+	return n, err
+}
+
+// flushChunkSize is the number of bytes that flushBehind writes back at once.
+const flushChunkSize = 8 << 20
+
+// flushBehind writes the downloaded data back and drops it from the page cache, so that at most two
+// chunks compete with the broker's data for memory. An error must fail the rehydration, because a
+// later fsync on the same descriptor would not report the error again.
+func (w *rehydration) flushBehind() error {
+	for w.off-w.flushed >= 2*flushChunkSize {
+		const whole = unix.SYNC_FILE_RANGE_WAIT_BEFORE | unix.SYNC_FILE_RANGE_WRITE | unix.SYNC_FILE_RANGE_WAIT_AFTER
+		err := unix.SyncFileRange(w.fd, w.flushed, flushChunkSize, whole)
+		if err == nil {
+			err = unix.SyncFileRange(w.fd, w.flushed+flushChunkSize, flushChunkSize, unix.SYNC_FILE_RANGE_WRITE)
+		}
+		if err != nil {
+			return sys.PathError("sync_file_range", "", err)
+		}
+		_ = unix.Fadvise(w.fd, w.flushed, flushChunkSize, unix.FADV_DONTNEED) // only advisory
+		w.flushed += flushChunkSize
+	}
+	return nil
+}
+
+// BringBack rehydrates a segment at an operator's request. pace limits the rate, and may be nil.
+// Reads and changes of the segment continue meanwhile. BringBack cancels an eviction that is in
+// flight, and refuses a quarantined segment.
+func (v *Volume) BringBack(ctx context.Context, f *File, pace Pace) error {
+	// Record the request before the file is local, so that the evictor cannot get to the file
+	// first.
+	f.ensureUse().rehydrateRequested.Store(time.Now().UnixNano())
+	pace = yieldToReaders(v.opt.Cache, pace)
+	for {
+		switch f.State() {
+		case Local, Uploaded:
+			return nil
+		case Quarantined:
+			return refuse(ReasonQuarantine)
+		case Leaving:
+			if err := v.cancelEviction(f); err != nil {
+				return err
+			}
+		case Remote, Filling:
+			if err := v.rehydrate(ctx, f, pace); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// yieldToReaders limits a transfer to the part of the download bandwidth that readers leave unused.
+// cache may be nil.
+func yieldToReaders(cache *chunkcache.Cache, pace Pace) Pace {
+	return func(ctx context.Context, n int) error {
+		if pace != nil {
+			if err := pace(ctx, n); err != nil {
+				return err
+			}
+		}
+		if cache == nil {
+			return nil
+		}
+		return cache.Throttle(ctx, int64(n))
+	}
+}
+
+// Recalled returns when [Volume.BringBack] was last called for the file during this mount, or the
+// zero time if it never was.
+func (f *File) Recalled() time.Time {
+	if use := f.use.Load(); use != nil {
+		if at := use.rehydrateRequested.Load(); at != 0 {
+			return time.Unix(0, at)
+		}
+	}
+	return time.Time{}
+}
+
+// GiveUpObject takes an uploaded segment back to the state Local. It makes the local file durable,
+// and then writes a tombstone for the segment's objects. It does not change a segment in any other
+// state.
+func (v *Volume) GiveUpObject(f *File) error {
+	fd, err := f.open(unix.O_RDONLY)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	if err := v.point("leave:fsync", func() error { return sys.PathError("fsync", "", unix.Fsync(fd)) }); err != nil {
+		return err
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.state != Uploaded {
+		return nil
+	}
+	// The rename back to N.log may not be durable, because the fsync after it may have failed.
+	if err := v.point("leave:dirsync", func() error { return v.syncDir(f.transferInfo().markerLink.dir) }); err != nil {
+		return err
+	}
+	return v.tombstoneUpload("leave:tombstone", f)
+}

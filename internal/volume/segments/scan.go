@@ -1,0 +1,349 @@
+package segments
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// A scanner reads the names and markers of all backing directories into the catalog when the volume
+// is opened. It recovers each file to one of the states of [State], and does not need the store.
+// See docs/internals/crash-recovery.md.
+//
+// With Options.Behind, the volume is used during the scan. These rules make that safe:
+//
+//   - No name in a directory is used before the directory is scanned (see ensureDir). All segments
+//     of a directory are published at once.
+//   - If a remote file has hard links in several directories, these directories are published only
+//     after all directories are scanned.
+//   - Until all directories are scanned, nothing is deleted from the store, and no conclusion is
+//     drawn from the absence of a marker.
+type scanner struct {
+	v    *Volume
+	ctx  context.Context
+	stop context.CancelFunc
+	dev  uint64
+
+	// These fields describe the volume at the time when it was opened, and do not change.
+	tombstoned      map[uploadKey]bool  // uploads that had a tombstone
+	deletedSegments map[segmentKey]bool // segments of which an upload had a tombstone
+	registered      []marker.Incarnation
+	holesSince      time.Time // the hole.since of the holes found; zero if no broker is running
+
+	complete atomic.Bool    // set when all directories are scanned
+	done     chan struct{}  // closed when complete is set
+	work     sync.WaitGroup // the background goroutine of Options.Behind
+
+	mu              sync.Mutex // guards the fields below; a leaf lock
+	changed         *sync.Cond // signals changes of queue, reading and urgent
+	queue           []queuedDir
+	dirs            map[handle.Handle]*dirScan // directories that are scanned or being scanned
+	reading         int
+	urgent          int // scans in flight for which a request is waiting
+	unstarted       int // directories taken from the queue whose scan has not begun
+	failed          []failedRead
+	deferred        []*dirScan                  // scanned, but published only when all directories are
+	inUse           map[marker.Incarnation]bool // incarnations of the partitions found
+	holeUploads     map[uploadKey]bool          // uploads whose marker remains at a hole
+	intents         []string                    // uploads that a previous daemon began, and leftover markers
+	leftoverMarkers map[string]marker.Record    // markers without a segment file, by upload name
+	// missedMarkers is set if a file or directory that may contain a marker was not read.
+	missedMarkers bool
+}
+
+// A queuedDir is a directory that was found but is not scanned yet.
+type queuedDir struct {
+	parent handle.Handle
+	name   string
+}
+
+// A failedRead is a directory whose scan has failed. If the directory could not even be opened, dir
+// is zero and queuedDir identifies it.
+type failedRead struct {
+	queuedDir
+	dir handle.Handle
+	err error
+}
+
+const (
+	// scanParallelDirs is the number of directories that are scanned in parallel, and scanReaders
+	// the number of markers that are read in parallel in each. With a cold page cache, a disk
+	// serves many concurrent reads as fast as one.
+	scanParallelDirs = 4
+	scanReaders      = 16
+	scanParallelMin  = 32              // smaller batches of directories are scanned sequentially
+	scanWait         = 2 * time.Second // how long Open waits for a background scan
+	// scanBackoff is the delay before a failed scan of a directory is retried.
+	scanBackoff = 10 * time.Second
+)
+
+// scan builds the catalog. With Options.Behind, it scans only the root and leaves the rest to
+// startBackground, except at a takeover.
+func (v *Volume) scan(ctx context.Context) error {
+	s, err := newScanner(v)
+	if err != nil {
+		return err
+	}
+	v.scanner = s
+	if !v.opt.Behind || v.opt.Takeover {
+		defer context.AfterFunc(ctx, s.stop)()
+		if err := s.readAll(); err != nil {
+			return err
+		}
+		return s.finish()
+	}
+	// before this daemon adds links of its own
+	if err := v.unlinked.load(s.mayBeOpenUnlinked, nil); err != nil {
+		return err
+	}
+	return s.readRoot()
+}
+
+func newScanner(v *Volume) (*scanner, error) {
+	s := &scanner{
+		v: v, done: make(chan struct{}), tombstoned: map[uploadKey]bool{}, deletedSegments: map[segmentKey]bool{}, dirs: map[handle.Handle]*dirScan{},
+		inUse: map[marker.Incarnation]bool{}, holeUploads: map[uploadKey]bool{}, leftoverMarkers: map[string]marker.Record{},
+	}
+	s.ctx, s.stop = context.WithCancel(context.Background())
+	s.changed = sync.NewCond(&s.mu)
+	context.AfterFunc(s.ctx, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.changed.Broadcast()
+	})
+	if v.opt.Takeover {
+		s.holesSince = time.Now()
+	}
+	var st unix.Stat_t
+	if err := unix.Fstat(v.root, &st); err != nil {
+		return nil, fmt.Errorf("stat the backing directory: %w", err)
+	}
+	s.dev = st.Dev
+	for inc := range v.registry.All() {
+		s.registered = append(s.registered, inc)
+	}
+	var err error
+	s.intents, err = sys.Names(v.dirs.intents)
+	if err != nil {
+		return nil, err
+	}
+	tombstones, err := sys.Names(v.dirs.tombstones)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range tombstones {
+		if rec, err := backing.ParseUpload(name); err == nil {
+			s.tombstoned[keyOf(rec)] = true
+			s.deletedSegments[segmentKey{rec.Incarnation, rec.Start}] = true
+		}
+	}
+	return s, nil
+}
+
+// readRoot scans the root directory, unless it is already scanned.
+func (s *scanner) readRoot() error {
+	h, err := handle.At(s.v.root, "")
+	if err != nil {
+		return fmt.Errorf("file handle of the backing directory: %w", err)
+	}
+	return s.read(h, false).err
+}
+
+// startBackground scans the remaining directories in the background, if there are any. It returns
+// when the scan is complete or after scanWait, so most volumes are complete when Open returns.
+func (s *scanner) startBackground() {
+	if s.complete.Load() {
+		return
+	}
+	s.work.Go(s.runBackground)
+	if s.v.opt.scanGate != nil {
+		return
+	}
+	select {
+	case <-s.done:
+	case <-time.After(scanWait):
+	}
+}
+
+// close cancels the scan and waits for it to end. s may be nil.
+func (s *scanner) close() {
+	if s != nil {
+		s.stop()
+		s.work.Wait()
+	}
+}
+
+// runBackground scans all directories while the volume is in use, and retries after errors.
+func (s *scanner) runBackground() {
+	if s.v.opt.scanGate != nil {
+		select {
+		case <-s.v.opt.scanGate:
+		case <-s.ctx.Done():
+		}
+	}
+	if s.v.opt.Step != nil {
+		s.v.opt.Step("directories")
+	}
+	began := time.Now()
+	for try := s.readAll; ; try = s.finish {
+		err := try()
+		if s.complete.Load() {
+			break
+		}
+		if err != nil {
+			s.v.log.Error("the scan of the backing directory is incomplete, so nothing is deleted from the store; retrying", "err", err, alert.Ongoing("scan"))
+			select {
+			case <-s.ctx.Done():
+				return
+			case <-time.After(scanBackoff):
+			}
+		}
+		if s.ctx.Err() != nil {
+			return
+		}
+	}
+	alert.Clear(s.v.log, "scan")
+	s.v.propagateTieringOff()
+	s.v.log.Info("scanned all directories", "partitions", len(s.v.Partitions()), "took", time.Since(began).Round(time.Millisecond))
+}
+
+// readAll scans the root and then the queued directories, until none is left. If a directory cannot
+// be read, a background scan retries until it succeeds, and any other scan returns the error.
+func (s *scanner) readAll() error {
+	if err := s.readRoot(); err != nil {
+		return err
+	}
+	for {
+		batch, failed := s.take()
+		switch {
+		case s.ctx.Err() != nil:
+			return s.ctx.Err()
+		case len(batch) > 0:
+			s.visitAll(batch)
+		case len(failed) == 0:
+			return nil
+		case !s.v.opt.Behind || s.v.opt.Takeover:
+			return failed[0].err
+		default:
+			s.retryFailed(failed)
+		}
+	}
+}
+
+// take waits until directories are queued or no scan is in flight. It takes the queued directories,
+// or the failed ones if the queue is empty.
+func (s *scanner) take() (batch []queuedDir, failed []failedRead) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for len(s.queue) == 0 && s.reading > 0 {
+		s.changed.Wait()
+	}
+	batch, s.queue = s.queue, nil
+	if len(batch) == 0 {
+		failed, s.failed = s.failed, nil
+	}
+	return batch, failed
+}
+
+// retryFailed waits for scanBackoff, and then scans the failed directories again.
+func (s *scanner) retryFailed(failed []failedRead) {
+	s.v.log.Error("cannot read some directories, and requests for them fail; retrying", "directories", len(failed), "err", failed[0].err, alert.Ongoing("scan"))
+	select {
+	case <-s.ctx.Done():
+	case <-time.After(scanBackoff):
+	}
+	for _, f := range failed {
+		if f.dir.IsZero() {
+			s.visit(f.queuedDir)
+		} else {
+			s.read(f.dir, false)
+		}
+	}
+}
+
+// visitAll scans a batch of directories, in parallel if the batch is large.
+func (s *scanner) visitAll(batch []queuedDir) {
+	var g errgroup.Group
+	g.SetLimit(scanParallelDirs)
+	for i, u := range batch {
+		s.yieldToUrgent(len(batch) - i)
+		if s.ctx.Err() != nil {
+			break
+		}
+		if len(batch) < scanParallelMin {
+			s.visit(u)
+			continue
+		}
+		g.Go(func() error { s.visit(u); return nil })
+	}
+	_ = g.Wait()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.unstarted = 0
+}
+
+// yieldToUrgent waits while a request is waiting for the scan of a directory. unstarted is the
+// number of directories that remain in the current batch.
+func (s *scanner) yieldToUrgent(unstarted int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.unstarted = unstarted
+	for s.urgent > 0 && s.ctx.Err() == nil {
+		s.changed.Wait()
+	}
+}
+
+// visit scans a queued directory. It skips a directory that has been removed or renamed, because
+// that operation has already scanned it.
+func (s *scanner) visit(u queuedDir) {
+	parent, err := s.v.openDir(u.parent)
+	if errors.Is(err, unix.ESTALE) {
+		return
+	}
+	if err != nil {
+		s.fail(failedRead{queuedDir: u, err: err})
+		return
+	}
+	defer unix.Close(parent)
+	fd, err := sys.Open(parent, u.name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) {
+		return
+	}
+	var st unix.Stat_t
+	if err == nil {
+		defer unix.Close(fd)
+		err = unix.Fstat(fd, &st)
+	}
+	var h handle.Handle
+	if err == nil && st.Dev == s.dev {
+		h, err = handle.At(fd, "")
+	}
+	switch {
+	case err != nil:
+		s.fail(failedRead{queuedDir: u, err: fmt.Errorf("scan of %q: %w", u.name, err)})
+	case h.IsZero(): // the mount point of another file system
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.missedMarkers = true
+	default:
+		s.read(h, false)
+	}
+}
+
+func (s *scanner) fail(f failedRead) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.failed = append(s.failed, f)
+}

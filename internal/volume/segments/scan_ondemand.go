@@ -1,0 +1,201 @@
+package segments
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/layout"
+)
+
+// ensureDir returns when a directory is scanned and published, and scans it if necessary. It must
+// be called before a name in the directory is used. Once the scan is complete, it costs one atomic
+// load.
+func (s *scanner) ensureDir(d Dir) error {
+	if s == nil || s.complete.Load() {
+		return nil
+	}
+	r := s.read(d.Handle, true)
+	select {
+	case <-r.ready:
+		return internalError(r.err)
+	case <-s.ctx.Done():
+		return s.ctx.Err()
+	}
+}
+
+// ensureSubdir is ensureDir for the subdirectory of d with the given name. It does nothing if the
+// name is not a directory.
+func (s *scanner) ensureSubdir(d Dir, name string) error {
+	if s == nil || s.complete.Load() {
+		return nil
+	}
+	sub, found, err := dirAt(d, name)
+	if !found || err != nil {
+		return err
+	}
+	return s.ensureDir(sub)
+}
+
+// ensureTree is ensureSubdir for a directory that is about to be renamed, along with everything
+// under it. If the directory has subdirectories, it waits for the whole scan.
+func (s *scanner) ensureTree(d Dir, name string) error {
+	if s == nil || s.complete.Load() {
+		return nil
+	}
+	sub, found, err := dirAt(d, name)
+	if !found || err != nil {
+		return err
+	}
+	if err := s.ensureDir(sub); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	r := s.dirs[sub.Handle]
+	s.mu.Unlock()
+	if r == nil || !r.hasSubdirs {
+		return nil
+	}
+	return s.wait(s.ctx)
+}
+
+// dirAt looks up a subdirectory of d. The result has a handle but no open descriptor, which is
+// enough for ensureDir.
+func dirAt(d Dir, name string) (sub Dir, found bool, err error) {
+	fd, err := sys.Open(d.FD, name, unix.O_PATH|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return Dir{}, false, nil // the caller's own operation will hit the same error
+	}
+	defer unix.Close(fd)
+	sub.FD = -1
+	sub.Handle, err = handle.At(fd, "")
+	return sub, err == nil, err
+}
+
+// wait blocks until all directories are scanned.
+func (s *scanner) wait(ctx context.Context) error {
+	if s.complete.Load() {
+		return nil
+	}
+	select {
+	case <-s.done:
+		return nil
+	case <-s.ctx.Done():
+		return s.ctx.Err()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// remaining implements [Volume.Unread].
+func (s *scanner) remaining() int {
+	if s == nil || s.complete.Load() {
+		return 0
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return max(len(s.queue)+s.unstarted+s.reading+len(s.failed)+len(s.deferred), 1)
+}
+
+// isUnpublished reports whether a directory's scan has begun but is not published yet. Its
+// partition must stay invisible until then.
+func (s *scanner) isUnpublished(dir handle.Handle) bool {
+	if s == nil || s.complete.Load() {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := s.dirs[dir]
+	return r != nil && !r.published
+}
+
+// read scans a directory and returns its dirScan. If a scan of the directory is in flight or
+// finished, it returns that one without waiting. urgent is set if a request is waiting.
+func (s *scanner) read(dir handle.Handle, urgent bool) *dirScan {
+	s.mu.Lock()
+	if r := s.dirs[dir]; r != nil {
+		s.mu.Unlock()
+		return r
+	}
+	r := &dirScan{scanner: s, dir: dir, ready: make(chan struct{}), referenced: map[uploadKey]bool{}}
+	s.dirs[dir] = r
+	s.reading++
+	if urgent {
+		s.urgent++
+	}
+	s.mu.Unlock()
+	r.err = r.run()
+	if r.err == nil && !r.hasOutsideLinks {
+		r.publish()
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case r.err != nil:
+		delete(s.dirs, dir) // the next caller tries again
+		s.failed = append(s.failed, failedRead{dir: dir, err: r.err})
+		close(r.ready)
+	case r.hasOutsideLinks:
+		s.deferred = append(s.deferred, r)
+	}
+	s.reading--
+	if urgent {
+		s.urgent--
+	}
+	s.changed.Broadcast()
+	return r
+}
+
+func (r *dirScan) run() error {
+	fd, err := r.v.openDir(r.dir)
+	if errors.Is(err, unix.ESTALE) { // the directory was removed
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	path, err := r.v.pathOf(fd)
+	if err != nil {
+		return err
+	}
+	return r.scanEntries(Dir{fd, r.dir}, path)
+}
+
+// publish makes a scanned directory and its partition available to the rest of the volume.
+func (r *dirScan) publish() {
+	v := r.v
+	v.mu.RLock()
+	p := v.partitions[r.dir]
+	compacted := false
+	if p != nil && p.state.Never == "" {
+		_, compacted = v.compacted[p.name]
+	}
+	v.mu.RUnlock()
+	if compacted {
+		if err := p.disqualify(layout.Compaction); err != nil {
+			v.log.Error("cannot persist that a partition is excluded from tiering", "partition", p.Path(), "reason", layout.Compaction, "err", err, alert.Event())
+		}
+	}
+	v.format.restore(r.format)
+	v.mu.Lock()
+	r.mu.Lock()
+	r.published = true
+	r.mu.Unlock()
+	if p != nil {
+		p.scanning = false
+		// free the spare capacity, because most partitions grow slowly
+		p.segments = slices.Clip(slices.Clone(p.segments))
+		p.markDirty()
+	}
+	v.mu.Unlock()
+	r.unmarked = nil
+	r.leftovers = nil
+	r.referenced = nil
+	close(r.ready)
+}

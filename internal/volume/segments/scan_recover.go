@@ -1,0 +1,279 @@
+package segments
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// recoverFile derives the state of one visible name from its backing files.
+func (s *dirScan) recoverFile(d Dir, path, name string, n backingNames) error {
+	v := s.v
+	switch {
+	case n.local && n.remote:
+		return s.recoverTwins(d, path, name, n)
+	case n.remote:
+		return s.recoverRemote(d, path, name, n)
+	case !n.local:
+		return s.addLeftover(d, name)
+	}
+	f, unlock, err := s.lock(d, name, nil)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if n.uploaded {
+		if err := s.recoverUploaded(d, name, f); err != nil {
+			return err
+		}
+	}
+	v.addName(f, d, name)
+	return nil
+}
+
+// lock locks the File of a backing name. found saves a system call, and may be nil.
+func (s *dirScan) lock(d Dir, backing string, found *foundMarker) (f *File, unlock func(), err error) {
+	var h handle.Handle
+	if found != nil {
+		h = found.handle
+	} else if h, err = handle.At(d.FD, backing); err != nil {
+		return nil, nil, err
+	}
+	f = s.v.FileOf(h)
+	f.mu.Lock()
+	return f, func() {
+		f.mu.Unlock()
+		f.Release()
+	}, nil
+}
+
+// recoverUploaded handles an N.log that has an N.uploaded. If the marker is plausible, the file
+// becomes Uploaded, and its data is compared with the marker before an eviction. A stale marker
+// becomes a tombstone.
+func (s *dirScan) recoverUploaded(d Dir, name string, f *File) error {
+	v := s.v
+	rec, err := marker.Read(d.FD, backing.UploadedName(name))
+	if err != nil {
+		v.log.Warn("a marker is unusable; the segment will be uploaded again", "segment", name, "err", err)
+		return nil
+	}
+	var st unix.Stat_t
+	if err := sys.Stat(d.FD, name, &st); err != nil {
+		return err
+	}
+	if st.Size != rec.Size || s.tombstoned[keyOf(rec)] || s.referenced[keyOf(rec)] || !s.isRegistered(rec) {
+		return v.deletions.MoveMarker("boot:tombstone", d.FD, backing.UploadedName(name), rec)
+	}
+	f.setState(Uploaded, byRecovery)
+	f.rec = rec
+	*f.ensureTransfer() = fileTransfer{markerLink: link{d.Handle, name}, needsCompare: true}
+	s.addReference(rec)
+	return nil
+}
+
+// addReference records that a marker in the directory refers to an upload.
+func (s *dirScan) addReference(rec marker.Record) {
+	s.referenced[keyOf(rec)] = true
+	if !slices.Contains(s.incarnations, rec.Incarnation) {
+		s.incarnations = append(s.incarnations, rec.Incarnation)
+	}
+	reg, _ := s.v.registry.Get(rec.Incarnation)
+	s.format = max(s.format, backing.RequiredFormat(rec), backing.RegistrationFormat(reg))
+}
+
+// isRegistered reports whether the registry can locate a marker's object. It does not check the
+// file's name, because the broker may have renamed the segment, even to another base offset.
+func (s *dirScan) isRegistered(rec marker.Record) bool {
+	reg, err := s.v.registry.Lookup(rec)
+	return err == nil && (reg.Shared != "" || !rec.Shared())
+}
+
+// recoverRemote handles a backing file that is named N.remote. The file is either a marker, or the
+// inode of an eviction or rehydration that a crash has interrupted.
+func (s *dirScan) recoverRemote(d Dir, path, name string, n backingNames) error {
+	v := s.v
+	backing := backing.RemoteName(name)
+	f, unlock, err := s.lock(d, backing, n.found)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	rec, links, err := n.readMarker(d, backing)
+	if links > 1 {
+		s.linkedFiles = append(s.linkedFiles, linkedFile{f, links})
+	}
+	switch {
+	case err == nil && s.isRegistered(rec):
+		f.setState(Remote, byRecovery)
+		f.rec = rec
+		s.addReference(rec)
+		if err = s.removeTombstone(rec); err == nil && n.uploaded {
+			err = s.removeRedundantMarker(d, name, rec)
+		}
+	case err == nil:
+		s.quarantine(f, path, name, "its marker refers to an unknown partition")
+		err = nil
+	case n.uploaded:
+		err = s.recoverInterrupted(d, path, name, f)
+	default:
+		s.hasOutsideLinks = s.hasOutsideLinks || links > 1
+		s.unmarked = append(s.unmarked, unmarked{d.Handle, path, name, err})
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	v.addName(f, d, name)
+	return nil
+}
+
+// readMarker returns the marker in N.remote and the file's link count.
+func (n backingNames) readMarker(d Dir, backing string) (marker.Record, uint64, error) {
+	if n.found != nil {
+		return n.found.rec, n.found.links, nil
+	}
+	var st unix.Stat_t
+	if err := sys.Stat(d.FD, backing, &st); err != nil {
+		return marker.Record{}, 0, err
+	}
+	rec, err := marker.Read(d.FD, backing)
+	return rec, uint64(st.Nlink), err
+}
+
+// removeTombstone removes the tombstone of an upload that a valid N.remote refers to. Such a
+// tombstone was written for a truncation or rename that a crash interrupted before it changed the
+// segment, and the object is the only copy.
+func (s *dirScan) removeTombstone(rec marker.Record) error {
+	if !s.tombstoned[keyOf(rec)] {
+		return nil
+	}
+	return s.v.step("boot:unbury", func() error {
+		return ignoreENOENT(durable.Unlink(s.v.dirs.tombstones, backing.UploadFile(rec)))
+	})
+}
+
+// removeRedundantMarker removes the N.uploaded next to a valid N.remote. If N.uploaded refers to a
+// different upload, it becomes a tombstone.
+func (s *dirScan) removeRedundantMarker(d Dir, name string, rec marker.Record) error {
+	uploaded, err := marker.Read(d.FD, backing.UploadedName(name))
+	if err == nil && keyOf(uploaded) != keyOf(rec) {
+		return s.v.deletions.MoveMarker("boot:tombstone", d.FD, backing.UploadedName(name), uploaded)
+	}
+	if err := finishInodeMarker(d, name); err != nil {
+		return err
+	}
+	return s.v.step("boot:record", func() error { return durable.Unlink(d.FD, backing.UploadedName(name)) })
+}
+
+// maxTakeoverRead is the size in bytes of the largest segment that recoverInterrupted reads during
+// a takeover, while the broker is waiting.
+const maxTakeoverRead = 16 << 20
+
+// recoverInterrupted finishes or undoes an interrupted eviction, rehydration or truncation. If the
+// inode has all the data, the file becomes Uploaded. Otherwise only the object has the data, and
+// the inode becomes the marker.
+//
+// In three cases the file is left in the state Filling, with no rehydration in flight: if the segment
+// is too large to read during a takeover, if its encryption key is missing, and if the disk has no
+// block for the marker. Reads then go to the store, a write verifies or downloads the data, and the
+// evictor finishes the work later.
+func (s *dirScan) recoverInterrupted(d Dir, path, name string, f *File) error {
+	v := s.v
+	rec, err := marker.Read(d.FD, backing.UploadedName(name))
+	if err != nil || !s.isRegistered(rec) {
+		s.quarantine(f, path, name, "neither its .remote file nor its .uploaded file has a valid marker")
+		return nil
+	}
+	fd, err := f.open(unix.O_RDWR)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	saved, err := markerTimes(d.FD, name)
+	if err != nil {
+		return err
+	}
+	f.rec, f.ensureTransfer().markerLink = rec, link{d.Handle, name}
+	f.addLink(f.transferInfo().markerLink)
+	s.addReference(rec)
+	whole := false
+	postponed := v.opt.Takeover && rec.Size > cmp.Or(v.opt.takeoverCompareLimit, maxTakeoverRead)
+	if !postponed {
+		whole, err = f.hasSegment(s.ctx, fd, rec)
+	}
+	if postponed || errors.Is(err, keyring.ErrKey) { // without its key, the inode may be the last readable copy
+		f.setState(Filling, byRecovery)
+		f.ensureTransfer().times = saved
+		return s.removeTombstone(rec)
+	}
+	if err == nil && whole {
+		// The previous daemon may have been killed before its fsync.
+		if err = restoreTimes(fd, saved); err == nil {
+			err = durable.SyncFile(fd)
+		}
+	}
+	if err != nil && !errors.Is(err, unix.EIO) {
+		return err
+	}
+	if whole && err == nil {
+		v.log.Info("rolled back an interrupted eviction: the local copy is intact", "segment", join(path, name))
+		if err := v.restoreLocalNames("boot:back", f, Uploaded, byRecovery); err != nil || !s.tombstoned[keyOf(rec)] {
+			return err
+		}
+		return v.tombstoneUpload("boot:tombstone", f)
+	}
+	v.log.Info("completed an interrupted eviction", "segment", join(path, name))
+	if err := s.removeTombstone(rec); err != nil {
+		return err
+	}
+	f.setState(Filling, byRecovery)
+	f.ensureTransfer().times = saved
+	err = v.convertToMarker("boot", f, fd)
+	if errors.Is(err, unix.ENOSPC) {
+		v.log.Warn("cannot complete an interrupted eviction: the disk is full", "segment", join(path, name), "err", err)
+		return nil
+	}
+	return err
+}
+
+// recoverTwins handles a name that has both N.log and N.remote, and serves the local file. If the
+// remote segment has a tombstone, a rename over it was interrupted, and N.remote is removed.
+// Otherwise another program has created the local file, and N.remote is kept under a hidden name.
+func (s *dirScan) recoverTwins(d Dir, path, name string, n backingNames) error {
+	rec, err := marker.Read(d.FD, backing.RemoteName(name))
+	if err != nil && n.uploaded { // the segment was being rehydrated
+		rec, err = marker.Read(d.FD, backing.UploadedName(name))
+	}
+	if err == nil && s.tombstoned[keyOf(rec)] {
+		err = s.v.step("boot:twin", func() error { return durable.Unlink(d.FD, backing.RemoteName(name)) })
+		if err != nil {
+			return err
+		}
+	} else {
+		aside := backing.TwinPrefix + backing.RemoteName(name)
+		s.v.log.Error("a segment has both a local and a remote file; serving the local file",
+			"segment", join(path, name), "other", aside, alert.Event())
+		if err := sys.Rename(d.FD, backing.RemoteName(name), d.FD, aside, unix.RENAME_NOREPLACE); err != nil {
+			return err
+		}
+	}
+	n.remote = false
+	n.found = nil
+	return s.recoverFile(d, path, name, n)
+}
+
+func (s *dirScan) quarantine(f *File, path, name, why string) {
+	f.setState(Quarantined, byRecovery)
+	f.ensureTransfer().quarantineReason = why
+	s.v.log.Error("a segment is quarantined: reads of it fail", "segment", join(path, name), "reason", why)
+}

@@ -1,0 +1,103 @@
+package segments
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// snapshotOf returns a producer snapshot with a transaction that began at first.
+func snapshotOf(first uint64) []byte {
+	be := binary.BigEndian
+	body := be.AppendUint64(append(be.AppendUint32(nil, 1), make([]byte, 38)...), first)
+	head := be.AppendUint32([]byte{0, 1}, crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)))
+	return append(head, body...)
+}
+
+// plantingInTransaction describes a partition that ends in a transaction which began at first.
+func (p *planter) plantingInTransaction(first uint64) Planting {
+	planting := p.planting("u-1")
+	planting.Manifest.Files = map[string][]byte{segment.Stem(p.starts[2]) + ".snapshot": snapshotOf(first)}
+	return planting
+}
+
+func newCachingPlanter(t *testing.T) *planter {
+	p := newPlanter(t)
+	withCache(p.world)
+	p.reopen()
+	p.startBroker()
+	return p
+}
+
+// firstPage reads the beginning of a seeded segment.
+func (p *planter) firstPage(start uint64) error {
+	e, err := p.v.Lookup(p.dir("u-1"), name(start))
+	p.do(err)
+	defer e.File.Release()
+	src := e.File.Source()
+	defer src.Release()
+	page := make([]byte, 4096)
+	n, err := src.ReadAt(p.t.Context(), page, 0)
+	if err != nil && err != io.EOF {
+		return err
+	}
+	if n == 0 || !bytes.HasPrefix(p.from.logs[start], page[:n]) {
+		p.t.Errorf("segment %d has wrong bytes", start)
+	}
+	return nil
+}
+
+func TestPlantKeepsOpenTransactions(t *testing.T) { bubble(t, testPlantKeepsOpenTransactions) }
+
+func testPlantKeepsOpenTransactions(t *testing.T) {
+	p := newCachingPlanter(t)
+	p.do(p.v.Plant(t.Context(), p.plantingInTransaction(p.starts[1]+1)))
+	p.takeUp("u-1")
+	p.store.SetHook(func(_ context.Context, op, _ string) error {
+		if op == "get" {
+			return objstore.ErrTransient
+		}
+		return nil
+	})
+	p.do(p.firstPage(p.starts[1]))
+	if p.firstPage(p.starts[0]) == nil {
+		t.Error("a segment without an open transaction was read without the store")
+	}
+	p.store.SetHook(nil)
+	p.do(p.v.Unlink(p.dir("u-1"), name(p.starts[1])))
+	if left := p.below("u-1"); slices.ContainsFunc(left, func(n string) bool { return strings.HasPrefix(n, backing.StartPrefix) }) {
+		t.Errorf("the start file outlives its segment: %v", left)
+	}
+}
+
+func TestPlantFailsWithoutOpenTransaction(t *testing.T) {
+	bubble(t, testPlantFailsWithoutOpenTransaction)
+}
+
+func testPlantFailsWithoutOpenTransaction(t *testing.T) {
+	p := newCachingPlanter(t)
+	planting := p.plantingInTransaction(0)
+	p.store.SetHook(func(_ context.Context, op, key string) error {
+		if op == "get" && strings.HasSuffix(key, storefmt.LogSuffix) {
+			return objstore.ErrArchived
+		}
+		return nil
+	})
+	if err := p.v.Plant(t.Context(), planting); !errors.Is(err, objstore.ErrArchived) {
+		t.Errorf("got %v", err)
+	}
+	if left := p.left(stagingDir, unopenedDir); len(left) > 0 || slices.Contains(p.below("."), "u-1") {
+		t.Errorf("the partition is still there: %v", left)
+	}
+}

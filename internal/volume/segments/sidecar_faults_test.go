@@ -1,0 +1,84 @@
+package segments
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+)
+
+var sidecarFaults = map[string]func(x *indexed, key string){
+	"missing":  func(x *indexed, key string) { x.do(x.store.Delete(x.t.Context(), key)) },
+	"archived": func(x *indexed, key string) { x.store.Archive(key, true) },
+	"damaged": func(x *indexed, key string) {
+		x.store.Corrupt(key, func(b []byte) []byte { copy(b, shifted(x.index)); return b })
+	},
+}
+
+// Without a usable sidecar object the local index stays in use, also after a read has failed: it
+// keeps damaged bytes from being served, and serves good ones.
+func TestLocalIndexOutlivesSidecar(t *testing.T) {
+	for fault, apply := range sidecarFaults {
+		runInBubble(t, fault, func(t *testing.T) {
+			x := newIndexed(t)
+			stem, err := x.v.registry.Key(x.segment("t-1", 0).Record, "")
+			x.do(err)
+			apply(x, stem+storefmt.SideSuffix)
+			x.store.Corrupt(stem+storefmt.LogSuffix, flipBit)
+			for range 2 {
+				if _, err := x.read(); !errors.Is(err, chunkcache.ErrBadObject) {
+					t.Errorf("a damaged segment: %v", err)
+				}
+				x.repairCopies(0)
+				x.file.ensureUse().cold.Forget()
+			}
+			x.store.Corrupt(stem+storefmt.LogSuffix, flipBit)
+			_, err = x.read()
+			x.do(err)
+		})
+	}
+}
+
+// If both indexes are unusable, the segment is read without one once its digest is verified.
+func TestNoUsableIndex(t *testing.T) {
+	for fault, apply := range sidecarFaults {
+		runInBubble(t, fault, func(t *testing.T) {
+			x := newIndexed(t)
+			key, err := x.v.registry.Key(x.segment("t-1", 0).Record, storefmt.SideSuffix)
+			x.do(err)
+			apply(x, key)
+			x.beside(shifted(x.index))
+			if _, err := x.read(); !errors.Is(err, chunkcache.ErrBadObject) {
+				t.Fatal(err)
+			}
+			x.repairCopies(0)
+			_, err = x.read()
+			x.do(err)
+		})
+	}
+}
+
+// Block checksums are rebuilt from the segment. A damaged segment is not downloaded for each read.
+func TestSumsAreRebuilt(t *testing.T) { bubble(t, testSumsAreRebuilt) }
+
+func testSumsAreRebuilt(t *testing.T) {
+	w := oddWorld(t, damages["several blocks"])
+	w.remote(0)
+	w.do(w.store.Delete(t.Context(), w.stem().Side()))
+	w.do(w.readsFirst())
+	w.store.Corrupt(w.stem().Log(), flipBit)
+	w.v.uncache(w.segment("t-0", 0).Record)
+	downloads := 0
+	w.store.SetHook(func(_ context.Context, op, key string) error {
+		if op == "get" && strings.HasSuffix(key, storefmt.LogSuffix) {
+			downloads++
+		}
+		return nil
+	})
+	if first, second := w.readsFirst(), w.readsFirst(); first == nil || second == nil || downloads != 1 {
+		t.Errorf("%d downloads: %v, %v", downloads, first, second)
+	}
+}

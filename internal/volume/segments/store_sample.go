@@ -1,0 +1,102 @@
+package segments
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// objectSampleSize is the number of objects that are checked to tell whether a store is the right
+// one.
+const objectSampleSize = 5
+
+// sampleObjects checks a sample of the objects that the volume's markers refer to, and stops at the
+// first object that exists. If evicted is set, it considers only segments without a local copy.
+// total is the number of segments to sample from, and checked is the number of requests.
+func (v *Volume) sampleObjects(ctx context.Context, evicted bool) (found bool, total, checked int, err error) {
+	if v.Unread() > 0 { // During the scan, only a positive result is conclusive.
+		if found, total, checked, err = v.sampleScannedObjects(ctx, evicted); found || err != nil {
+			return found, total, checked, err
+		}
+		if err := v.Complete(ctx); err != nil {
+			return false, 0, 0, fmt.Errorf("the scan of the backing directory is not complete yet: %w", err)
+		}
+	}
+	return v.sampleScannedObjects(ctx, evicted)
+}
+
+// sampleScannedObjects is sampleObjects for the segments that are in the catalog now.
+func (v *Volume) sampleScannedObjects(ctx context.Context, evicted bool) (found bool, total, checked int, err error) {
+	records := v.sortedMarkers(evicted)
+	for _, rec := range sampleEvenly(records, objectSampleSize) {
+		key, err := v.registry.Key(rec, storefmt.LogSuffix)
+		if err != nil {
+			continue // the incarnation is unknown, so the segment is quarantined
+		}
+		checked++
+		info, err := v.opt.Store.Head(ctx, key)
+		switch {
+		case err == nil && info.Size == remote.StoredSize(rec):
+			return true, len(records), checked, nil
+		case err != nil && !errors.Is(err, objstore.ErrNotFound):
+			return false, len(records), checked, err
+		}
+	}
+	return false, len(records), checked, nil
+}
+
+// firstMissing returns the key of an evicted segment that the store lacks, or "". It checks a
+// sample that includes the newest one, which an outdated copy of a store lacks first.
+func (v *Volume) firstMissing(ctx context.Context) (string, error) {
+	if err := v.Complete(ctx); err != nil {
+		return "", fmt.Errorf("the scan of the backing directory is not complete yet: %w", err)
+	}
+	for _, rec := range sampleEvenly(v.sortedMarkers(true), objectSampleSize) {
+		key, err := v.registry.Key(rec, storefmt.LogSuffix)
+		if err != nil {
+			continue // the incarnation is unknown, so the segment is quarantined
+		}
+		if info, err := v.opt.Store.Head(ctx, key); err != nil || info.Size != remote.StoredSize(rec) {
+			if errors.Is(err, objstore.ErrNotFound) {
+				err = nil
+			}
+			return key, err
+		}
+	}
+	return "", nil
+}
+
+// sortedMarkers returns the markers of the segments whose objects should exist, oldest first. If
+// evicted is set, it omits the segments that are still local.
+func (v *Volume) sortedMarkers(evicted bool) []marker.Record {
+	var all []marker.Record
+	for _, f := range v.allFiles() {
+		f.mu.RLock()
+		if f.hasMarker() && len(f.links) > 0 && (f.state.readRemotely() || !evicted) {
+			all = append(all, f.rec)
+		}
+		f.mu.RUnlock()
+	}
+	slices.SortFunc(all, func(a, b marker.Record) int {
+		return cmp.Or(cmp.Compare(a.MaxTimestamp, b.MaxTimestamp), cmp.Compare(a.Start, b.Start), cmp.Compare(a.UploadID, b.UploadID))
+	})
+	return all
+}
+
+// sampleEvenly picks up to limit evenly spaced markers. It begins with the newest, whose object a
+// cleanup would delete last.
+func sampleEvenly(all []marker.Record, limit int) []marker.Record {
+	n := min(len(all), limit)
+	out := make([]marker.Record, n)
+	for i := range n {
+		out[i] = all[len(all)-1-i*len(all)/n]
+	}
+	return out
+}

@@ -1,0 +1,188 @@
+package segments
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+func evictFirst(w *world) error { return w.evict("t-0", w.starts[0]) }
+
+// leaving sets up an eviction that waits for its last reader.
+func leaving(w *world) {
+	uploaded(w)
+	w.crashIn("evict:empty", func() { _ = evictFirst(w) })
+}
+
+func tracedOperations() []tracedOperation {
+	var all []tracedOperation
+	for _, ops := range [][]tracedOperation{tracedUploads(), tracedMutations(), tracedMoves(), tracedReturns(), tracedSwitches(), tracedForks(), tracedBoots()} {
+		all = append(all, ops...)
+	}
+	return all
+}
+
+func tracedUploads() []tracedOperation {
+	return []tracedOperation{
+		{name: "mint", prepare: func(w *world) {
+			w.close()
+			w.do(os.RemoveAll(filepath.Join(w.path, backing.StateDir)))
+		}, run: (*world).tryOpen},
+		{name: "claim", prepare: local, run: claim},
+		{name: "claim again", prepare: both(claimed, (*world).reopen), run: claim},
+		{name: "sign of life", prepare: claimed, run: lastSign},
+		{name: "upload", prepare: local, run: proveUpload(0)},
+		{name: "upload of another", prepare: uploaded, run: proveUpload(1)},
+		{name: "upload overtaken", prepare: local, run: func(w *world) error {
+			err := proveUpload(0, write)(w)
+			if r := (*Refused)(nil); !errors.As(err, &r) {
+				return errors.Join(err, errors.New("the upload was not refused"))
+			}
+			return nil
+		}},
+		{name: "evict", prepare: uploaded, run: evictFirst},
+		{name: "evict of Iggy", prepare: iggyUploaded, run: evictIggy},
+		{name: "evict open", prepare: uploadedAndOpen, run: evictFirst},
+		{name: "evict what was found", prepare: both(uploaded, (*world).reopen), run: evictFirst},
+		{name: "retire", prepare: func(w *world) {
+			uploaded(w)
+			w.do(write(w))
+			claimed(w)
+		}, run: (*world).retireDue},
+		{name: "upload shared", prepare: sharing, run: proveUpload(0)},
+		{name: "adopt", prepare: both(sharing, uploadedElsewhere), run: uploadFirst},
+		{name: "renew a hold", prepare: both(sharing, remoteOnly), run: renew},
+		{name: "renew a hold of a lost object", prepare: func(w *world) {
+			sharing(w)
+			remoteOnly(w)
+			w.do(w.store.Delete(w.t.Context(), w.logObjects()[0]))
+		}, run: func(w *world) error {
+			if err := renew(w); !errors.Is(err, objstore.ErrNotFound) {
+				return errors.Join(err, errors.New("the object was not missed"))
+			}
+			return nil
+		}},
+		{name: "retire shared", prepare: func(w *world) {
+			sharing(w)
+			uploaded(w)
+			w.do(write(w))
+			claimed(w)
+		}, run: (*world).retireDue},
+		{name: "sweep", prepare: both(both(uploaded, claimed), withOrphan), run: sweepAll},
+		{name: "sweep of a forgotten partition", prepare: func(w *world) {
+			w.close()
+			w.do(os.RemoveAll(filepath.Join(w.path, backing.StateDir)))
+			w.tune = nil // only a volume that is named after its id treats such objects as its own
+			w.open()
+			uploaded(w)
+			claimed(w)
+			withLostOrphan(w)
+		}, run: sweepAll},
+		{name: "note housekeeping", prepare: local, run: func(w *world) error {
+			return w.v.NoteHousekeeping(func(h *backing.Housekeeping) { h.Missing = 1 })
+		}},
+	}
+}
+
+func tracedMutations() []tracedOperation {
+	return []tracedOperation{
+		{name: "write uploaded", prepare: uploaded, run: write},
+		{name: "truncate uploaded", prepare: uploaded, run: mutation(Truncate, 100, truncate(100))},
+		{name: "empty uploaded", prepare: uploaded, run: empty(first)},
+		{name: "punch uploaded", prepare: uploaded, run: mutation(Allocate, 0, punch(0, 100))},
+		{name: "write leaving", prepare: leaving, run: write},
+		{name: "write remote", prepare: remoteOnly, run: write},
+		{name: "truncate remote", prepare: remoteOnly, run: mutation(Truncate, 100, truncate(100))},
+		{name: "empty remote", prepare: remoteOnly, run: empty(first)},
+		{name: "empty filling", prepare: remoteOnly, run: filling(empty(first))},
+		{name: "punch remote", prepare: remoteOnly, run: mutation(Allocate, 0, punch(0, 100))},
+	}
+}
+
+func tracedMoves() []tracedOperation {
+	overUploaded := both(remoteOnly, func(w *world) { w.do(w.upload("t-0", w.starts[1])) })
+	return []tracedOperation{
+		{name: "unlink uploaded", prepare: uploaded, run: unlink},
+		{name: "unlink leaving", prepare: leaving, run: unlink},
+		{name: "unlink remote", prepare: remoteOnly, run: unlink},
+		{name: "unlink filling", prepare: remoteOnly, run: filling(unlink)},
+		{name: "rename uploaded", prepare: uploaded, run: rename(first, deleted)},
+		{name: "rename leaving", prepare: leaving, run: rename(first, deleted)},
+		{name: "rename remote", prepare: remoteOnly, run: rename(first, deleted)},
+		{name: "rename filling", prepare: remoteOnly, run: filling(rename(first, deleted))},
+		{name: "rename over uploaded", prepare: withSwap(uploaded), run: replace},
+		{name: "rename over remote", prepare: withSwap(remoteOnly), run: replace},
+		{name: "rename over filling", prepare: withSwap(remoteOnly), run: filling(replace)},
+		{name: "rename remote over local", prepare: remoteOnly, run: rename(first, second)},
+		{name: "rename remote over uploaded", prepare: overUploaded, run: rename(first, second)},
+		{name: "rename uploaded over remote", prepare: overUploaded, run: rename(second, first)},
+		{name: "rmdir", prepare: func(w *world) { // a marker without a segment file, as a crash leaves it
+			uploaded(w)
+			w.empty("t-0")
+			w.do(os.Remove(filepath.Join(w.path, "t-0", backing.PartitionFile)))
+			w.do(os.Rename(filepath.Join(w.path, ".tierfs/tombstones", w.below(".tierfs/tombstones")[0]),
+				filepath.Join(w.path, "t-0", backing.UploadedName(first(w)))))
+		}, run: func(w *world) error { return w.v.Rmdir(w.dir("."), "t-0") }},
+	}
+}
+
+func tracedReturns() []tracedOperation {
+	return []tracedOperation{
+		{name: "rehydrate", prepare: remoteOnly, run: rehydrate},
+		{name: "end tiering", prepare: uploaded, run: endTiering},
+		{name: "give up object", prepare: uploaded, run: giveUp},
+		{name: "withdraw", prepare: left, run: withdraw},
+		{name: "withdraw as the last member", prepare: both(sharing, left), run: withdraw},
+		{name: "rehydrate from a bad object", prepare: func(w *world) {
+			remoteOnly(w)
+			w.store.Corrupt(w.logObjects()[0], func(b []byte) []byte { b[0]++; return b })
+		}, run: func(w *world) error {
+			if rehydrate(w) == nil {
+				return errors.New("bad bytes were taken")
+			}
+			return nil
+		}},
+	}
+}
+
+func tracedForks() []tracedOperation {
+	elsewhere := func(w *world) {
+		sharing(w)
+		remoteOnly(w)
+		claimed(w)
+		w.mountAt("", "q")
+		_, err := w.v.owner.StoreTime(w.t.Context()) // its probe has a random key
+		w.do(err)
+	}
+	fork := func(w *world) error { return w.v.TakeOwnership(w.t.Context(), false) }
+	return []tracedOperation{
+		{name: "fork", prepare: elsewhere, run: fork},
+		{name: "renew a hold in a fork", prepare: both(elsewhere, func(w *world) { w.do(fork(w)) }), run: renew},
+	}
+}
+
+// tracedBoots returns the mounts that recover from a kill.
+func tracedBoots() []tracedOperation {
+	upload := func(w *world) error { return w.upload("t-0", w.starts[0]) }
+	cut := func(w *world) { w.do(os.Truncate(filepath.Join(w.path, "t-0", backing.RemoteName(first(w))), 100)) }
+	all := []tracedOperation{
+		{name: "boot of an intent", prepare: crashed(local, "upload:record", upload)},
+		{name: "boot of an intent that ended", prepare: crashed(local, "upload:intent-gone", upload)},
+		{name: "boot of an eviction", prepare: crashed(uploaded, "evict:empty", evictFirst)},
+		{name: "boot of an emptied eviction", prepare: both(crashed(uploaded, "evict:empty", evictFirst), cut)},
+		{name: "boot of an eviction that ended", prepare: crashed(uploaded, "evict:record", evictFirst)},
+		{name: "boot of a fill", prepare: both(crashed(remoteOnly, "rehydrate:fill:done", rehydrate), cut)},
+		{name: "boot of a whole fill", prepare: crashed(remoteOnly, "rehydrate:fsync", rehydrate)},
+		{name: "boot of a truncation", prepare: crashed(remoteOnly, "truncate:empty", empty(first))},
+		{name: "boot of an unlink", prepare: crashed(both(remoteOnly, indexGone), "unlink:tombstone", whileFilling(unlink))},
+		{name: "boot of a replacement", prepare: crashed(withSwap(remoteOnly), "rename:discard", replace)},
+		{name: "boot of a replacement to come", prepare: crashed(withSwap(remoteOnly), "rename:name", replace)},
+	}
+	for i := range all {
+		all[i].run, all[i].found = (*world).tryOpen, true
+	}
+	return all
+}

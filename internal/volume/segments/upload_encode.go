@@ -1,0 +1,86 @@
+package segments
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// ReasonKey is why no segment is uploaded or evicted while the volume lacks its encryption key.
+const ReasonKey layout.Reason = "the encryption key is missing or wrong"
+
+// activeKey returns the key for new uploads, or nil if they are not encrypted. It fails with a
+// [*Refused] if the key is missing or wrong.
+func activeKey(ctx context.Context, store objstore.Store) (*keyring.Key, error) {
+	wait, cancel := context.WithTimeout(ctx, storeCheckTimeout)
+	defer cancel()
+	key, err := keyring.Of(store).Active(wait)
+	return key, refuseWithoutKey(err)
+}
+
+// refuseWithoutKey adds a [*Refused] to an error about a missing or wrong key.
+func refuseWithoutKey(err error) error {
+	if errors.Is(err, keyring.ErrKey) {
+		return fmt.Errorf("%w: %w", refuse(ReasonKey), err)
+	}
+	return err
+}
+
+// describe completes the content and the marker of a verified segment.
+func (u *Upload) describe(fd int, hasher *remote.Hasher) {
+	u.content.Topic = u.p.Name().Topic
+	u.content.SpoolDir = u.v.dirs.base
+	u.content.Log = hasher.Body(sys.Reader(fd), u.Record.Size)
+	u.Record = u.content.Describe(u.Record)
+}
+
+// Encode builds the objects of the upload, which takes a while if they are compressed or encrypted.
+// It does nothing if Look has found an upload to adopt. Begin calls it if the caller has not. Encode
+// fails with a [*Refused] if the segment has changed, and the caller must call Close after any error.
+func (p *Proof) Encode(ctx context.Context) error {
+	if err := p.u.refuseIfPlain(ctx); err != nil {
+		return err
+	}
+	return p.u.encode(ctx)
+}
+
+// refuseIfPlain fails with a [*Refused] if encryption has been turned on since the segment was
+// verified. An upload can wait for the store or for another replica for a long time.
+func (u *Upload) refuseIfPlain(ctx context.Context) error {
+	key, err := activeKey(ctx, u.v.opt.Store)
+	if key != nil && u.content.Key == nil {
+		return refuse(ReasonChanged)
+	}
+	return err
+}
+
+func (u *Upload) encode(ctx context.Context) error {
+	switch {
+	case u.share.found != 0:
+		return nil
+	case u.share.closed:
+		return refuse(ReasonChanged)
+	case u.encoded != nil:
+		return nil
+	}
+	encoded, err := remote.Encode(ctx, u.v.opt.Store, u.Record, u.content)
+	if errors.Is(err, remote.ErrChanged) {
+		return refuse(ReasonChanged)
+	}
+	if err != nil {
+		return err
+	}
+	u.encoded = encoded
+	u.Record = encoded.Record
+	for _, b := range encoded.Bodies {
+		u.Objects = append(u.Objects, UploadObject{Body: b.Body, Log: b.Suffix == storefmt.LogSuffix, suffix: b.Suffix})
+	}
+	return nil
+}

@@ -1,0 +1,101 @@
+package segments
+
+import (
+	"errors"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// A sidecarStat has the attributes that show whether a sidecar file has changed since it was read.
+type sidecarStat struct {
+	suffix       string
+	inode        uint64
+	size         int64
+	mtime, ctime unix.Timespec
+}
+
+// statSidecars returns the attributes of the segment's sidecar files. It fails with a [*Refused] if
+// one of the files is being written.
+func (u *Upload) statSidecars(dir int, start uint64) (found []sidecarStat, err error) {
+	for _, suffix := range u.broker.SideSuffixes() {
+		f, exists, err := u.v.statSidecar(dir, segment.Stem(start), suffix)
+		if err != nil {
+			return nil, err
+		}
+		if exists {
+			found = append(found, f)
+		}
+	}
+	return found, nil
+}
+
+func (v *Volume) statSidecar(dir int, stem, suffix string) (f sidecarStat, exists bool, err error) {
+	var st unix.Stat_t
+	err = sys.Stat(dir, stem+suffix, &st)
+	if errors.Is(err, unix.ENOENT) {
+		return f, false, nil
+	}
+	if err != nil {
+		return f, false, err
+	}
+	dirty, err := v.isDirty(dir, stem+suffix)
+	if err != nil {
+		return f, false, err
+	}
+	if dirty {
+		return f, false, refuse(ReasonSideFile)
+	}
+	return sidecarStat{suffix, st.Ino, st.Size, st.Mtim, st.Ctim}, true, nil
+}
+
+// openSidecars opens the segment's sidecar files, and checks whether the next segment has an anchor
+// file.
+func (u *Upload) openSidecars(dir int, s Segment) error {
+	for _, suffix := range u.broker.SideSuffixes() {
+		if err := u.openSidecar(dir, segment.Stem(s.Start), suffix); err != nil {
+			return err
+		}
+	}
+	if anchor := u.broker.AnchorSuffix(); anchor != "" {
+		var st unix.Stat_t
+		err := sys.Stat(dir, segment.Stem(s.Next)+anchor, &st)
+		u.anchored = err == nil
+		if err != nil && !errors.Is(err, unix.ENOENT) {
+			return err
+		}
+	}
+	return nil
+}
+
+// openSidecar opens one sidecar file and adds it to the upload. A file that is not regular cannot
+// be the broker's and is skipped. Opening such a file never blocks.
+func (u *Upload) openSidecar(dir int, stem, suffix string) error {
+	name := stem + suffix
+	fd, err := sys.Open(dir, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	switch {
+	case errors.Is(err, unix.ENOENT):
+		return nil
+	case errors.Is(err, unix.ELOOP), errors.Is(err, unix.ENXIO): // a symbolic link or a socket
+		u.v.log.Warn("a segment's sidecar file is not a regular file and is not uploaded", "file", name)
+		return nil
+	case err != nil:
+		return err
+	}
+	u.fds = append(u.fds, fd)
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil {
+		return sys.PathError("stat", name, err)
+	}
+	if st.Mode&unix.S_IFMT != unix.S_IFREG {
+		u.v.log.Warn("a segment's sidecar file is not a regular file and is not uploaded", "file", name)
+		return nil
+	}
+	if st.Size <= maxSidecarSize {
+		u.content.Others = append(u.content.Others, remote.SidecarFile{Suffix: suffix, Size: st.Size, R: sys.Reader(fd)})
+	}
+	return nil
+}

@@ -1,0 +1,97 @@
+package segments
+
+import (
+	"context"
+	"io"
+
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// A partition is evicted in order, so one abnormal segment must not keep all later segments local.
+// An empty segment needs no object. A segment that fails verification is uploaded unchanged, with
+// block checksums in its sidecar object.
+
+// NotWhole reports that a sealed segment failed verification, because it is corrupt or has an
+// unknown format.
+type NotWhole struct{ Err error }
+
+func (e *NotWhole) Error() string { return "segment failed verification: " + e.Err.Error() }
+func (e *NotWhole) Unwrap() error { return e.Err }
+
+// prepareUnverified prepares the upload of a segment that failed verification, and computes its
+// block checksums.
+func (u *Upload) prepareUnverified(ctx context.Context, fd int, size int64, s Segment, why error) error {
+	if err := u.markSuspect(s); err != nil {
+		return err
+	}
+	hasher := remote.NewHasher()
+	blocks := new(segment.SumsWriter)
+	r := sys.WithContext(ctx, io.NewSectionReader(sys.Reader(fd), 0, size))
+	n, err := io.CopyBuffer(io.MultiWriter(hasher, blocks), r, make([]byte, 1<<20))
+	switch {
+	case err != nil:
+		return err
+	case n != size || u.file.changes.Load() != u.changes:
+		return refuse(ReasonWriting)
+	}
+	u.Odd = &NotWhole{why}
+	u.sparse = true
+	u.Record = marker.Record{Start: s.Start, End: s.Next - 1, Size: size, LogHash: hasher.Digest()}
+	u.content.Sums = blocks
+	u.describe(fd, hasher)
+	return nil
+}
+
+// Odd returns what is abnormal about an uploaded segment: it failed verification, or it overlaps
+// the next segment. The result is empty for a normal segment, and for one without an object.
+func (s Segment) Odd() layout.Reason {
+	switch {
+	case !hasObject(s.State):
+	case s.Record.Flags&marker.FlagSums != 0:
+		return ReasonNotWhole
+	case !s.Active && s.Record.End >= s.Next:
+		return layout.Overlap
+	}
+	return ""
+}
+
+// noteEmpty records that the segment is empty, and returns a [*Refused] because there is nothing to
+// upload.
+func (u *Upload) noteEmpty(s Segment) error {
+	if u.p.Compacted() { // it needs a manifest even if the cleaner has emptied all segments
+		if _, err := u.p.ensureIncarnation(); err != nil {
+			return err
+		}
+	}
+	u.p.withEntry(s, func(e *segmentEntry) {
+		e.empty = u.changes + 1
+		u.p.hasEmpty = true
+		u.p.markDirty()
+	})
+	return refuse(ReasonEmpty)
+}
+
+// markSuspect records that the segment failed verification. It returns a [*Refused] if the broker
+// may still repair the segment.
+func (u *Upload) markSuspect(s Segment) error {
+	u.p.withEntry(s, func(e *segmentEntry) { e.unverified = u.changes + 1 })
+	return u.refuseIfRepairable(s)
+}
+
+// refuseIfRepairable returns a [*Refused] as long as the broker's checkpoints keep the segment
+// local. Until then, log recovery may truncate or repair the segment, and an upload would gain
+// nothing.
+func (u *Upload) refuseIfRepairable(s Segment) error {
+	bounds, err := u.v.Bounds()
+	if err != nil {
+		return refuse(ReasonBounds)
+	}
+	if reason := layout.IgnoreCompaction(bounds).Evictable(u.p.Name(), s.Next); reason != "" {
+		return refuse(reason)
+	}
+	return nil
+}

@@ -1,0 +1,27 @@
+package segments
+
+import (
+	"path"
+
+	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/format/backing"
+)
+
+// restoreWipeGuard recreates the wipe guard, the file that keeps a broker from starting without
+// tierfs, in the directory that the broker wipes and recreates at startup. It is called for each
+// new file, and acts when the broker creates the file that shows that it is serving.
+//
+// A volume with the base format version gets no guard, because tierfs 0.1.0 can mount such a volume
+// and could not remove the directory for the broker.
+func (v *Volume) restoreWipeGuard(d Dir, name string) {
+	broker := v.Broker()
+	if broker == nil || broker.WipedDir() == "" || name != path.Base(broker.ServingFile()) || v.format.load() == backing.BaseFormat {
+		return
+	}
+	if at, err := v.pathOf(d.FD); err != nil || at != broker.WipedDir() {
+		return
+	}
+	if err := backing.CreateWipeGuard(d.FD); err != nil {
+		v.log.Warn("the broker could start while tierfs is not mounted and lose the evicted segments; make the broker's unit require the mount", "err", err, alert.Event())
+	}
+}

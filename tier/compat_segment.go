@@ -1,7 +1,0 @@
-package tier
-
-import "time"
-
-// RecordTimes returns the timestamps of a segment's first and last record, according to its batches.
-// For a segment without an object, last is the time of the last write. Unknown times are zero.
-func (v *Volume) RecordTimes(s Segment) (first, last time.Time) { return s.recordTimes() }
