@@ -32,7 +32,7 @@ func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut)
 	}
 	if n.isRegular() && in.Flags&unix.O_ACCMODE != unix.O_RDONLY {
 		n.file.OpenedBy(in.Pid, false)
-		if err := n.file.AdmitStart(in.Pid); err != nil && !isReplayed(in.Unique) {
+		if err := n.file.AdmitStartup(in.Pid); err != nil && !isReplayed(in.Unique) {
 			return f.status("open", n, err)
 		}
 	}
@@ -137,7 +137,7 @@ func (f *fileSystem) Lseek(_ <-chan struct{}, in *fuse.LseekIn, out *fuse.LseekO
 	if f.writeback {
 		return fuse.ENOSYS
 	}
-	src := o.file.Source()
+	src := o.file.ReadLocation()
 	defer src.Release()
 	size := src.Size()
 	if src.Local() {

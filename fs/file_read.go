@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // Read fills buf completely unless the file ends first, because the kernel treats a short read as
@@ -36,7 +36,7 @@ func (f *fileSystem) read(cancel <-chan struct{}, in *fuse.ReadIn, o *openFile, 
 	if f.holes && len(buf) >= minSparseRead && !o.file.TakesRecords() {
 		readLocal = readSparse
 	}
-	src := o.file.Source()
+	src := o.file.ReadLocation()
 	defer src.Release()
 	if src.Local() {
 		n, err := readLocal(o.fd, buf, int64(in.Offset))
@@ -60,7 +60,7 @@ func (f *fileSystem) read(cancel <-chan struct{}, in *fuse.ReadIn, o *openFile, 
 }
 
 // readCold calls readRemote, logs any error, and converts the error to a FUSE status.
-func (f *fileSystem) readCold(op string, req *request, n *node, src tier.Source, p []byte, off int64) (int, fuse.Status) {
+func (f *fileSystem) readCold(op string, req *request, n *node, src segments.ReadLocation, p []byte, off int64) (int, fuse.Status) {
 	read := coldRead{n, off, len(p)}
 	done, err := readRemote(req, src, p, off)
 	if err != nil {
@@ -73,7 +73,7 @@ func (f *fileSystem) readCold(op string, req *request, n *node, src tier.Source,
 
 // abortSend is called before a READ of thread tid fails: see [coldread.Aborts].
 func (f *fileSystem) abortSend(tid uint32, r coldRead, err error) {
-	broker := f.volume.Broker()
+	broker := f.volume.Table.Broker()
 	failed := coldread.FailedRead{Thread: tid, File: r.node.id, Off: r.off, Size: r.size, Err: err}
 	if broker != nil && f.aborts.ReadFailed(f.base, broker.ServesClients, failed) {
 		f.forceGetAttr(r.node)
@@ -84,7 +84,7 @@ func (f *fileSystem) abortSend(tid uint32, r coldRead, err error) {
 // with a handle is never refused, because it precedes a read or a write. Neither is a GETATTR of a
 // segment that is local again, because the thread may be rolling that segment.
 func (f *fileSystem) refusesStat(in *fuse.GetAttrIn, n *node) bool {
-	return f.aborts.Pending(n.id) && in.Flags()&fuse.FUSE_GETATTR_FH == 0 && n.file.State() != tier.Local && f.aborts.Refuses(in.Pid, n.id)
+	return f.aborts.Pending(n.id) && in.Flags()&fuse.FUSE_GETATTR_FH == 0 && n.file.State() != segments.Local && f.aborts.Refuses(in.Pid, n.id)
 }
 
 // readFull reads from off until p is full or the file ends.
@@ -107,7 +107,7 @@ func readFull(fd int, p []byte, off int64) (int, error) {
 
 // readRemote is like readFull, for a remote segment. A short read before the end of the segment is
 // an error.
-func readRemote(req *request, src tier.Source, p []byte, off int64) (int, error) {
+func readRemote(req *request, src segments.ReadLocation, p []byte, off int64) (int, error) {
 	n, err := src.ReadAt(req, p, off)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return 0, err

@@ -196,7 +196,7 @@ func (f *fileSystem) copyStep(req *request, from, to *openFile, buf []byte, offI
 }
 
 func (f *fileSystem) copyRead(req *request, from *openFile, buf []byte, off int64) (int, fuse.Status) {
-	src := from.file.Source()
+	src := from.file.ReadLocation()
 	defer src.Release()
 	if src.Local() {
 		n, err := readFull(from.fd, buf, off)

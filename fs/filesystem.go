@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/pagedrop"
 	"github.com/tierfs/tierfs/internal/base/session"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -29,7 +30,7 @@ type fileSystem struct {
 	root             int    // descriptor of the backing directory, used to open file handles
 	rootDev          uint64 // device of the backing directory
 	holes            bool   // the backing file system reports holes reliably
-	volume           *tier.Volume
+	volume           *segments.Volume
 	sessionTable     *session.Table // inodes and open files, for the next daemon
 	ownsSessionTable bool           // the table was created here, so there is no next daemon
 	inodes           *inodeTable
@@ -85,11 +86,11 @@ func newFileSystem(ctx context.Context, opt Options) (*fileSystem, error) {
 		root:             opt.Root,
 		rootDev:          st.Dev,
 		holes:            reportsHoles(opt.Root),
-		volume:           opt.Volume,
+		volume:           opt.Volume.Parts(),
 		sessionTable:     table,
 		ownsSessionTable: opt.Table == nil,
 		inodes:           inodes,
-		handles:          newHandleTable(opt.Volume, inodes, table),
+		handles:          newHandleTable(opt.Volume.Parts(), inodes, table),
 		backingPages:     pagedrop.New(opt.Root, cmp.Or(opt.backingCache, backingCache)),
 		base:             ctx,
 		fuseFD:           -1,

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/session"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/tier"
 )
 
@@ -46,7 +47,7 @@ func (o *openFile) put() {
 // handleTable maps handle numbers to open files. Numbers are never reused. A handle is added to the
 // session table, for the next daemon, before the kernel learns of it.
 type handleTable struct {
-	volume       *tier.Volume
+	volume       *segments.Volume
 	inodes       *inodeTable
 	sessionTable *session.Table
 
@@ -55,7 +56,7 @@ type handleTable struct {
 	byUnique map[uint64]*openFile // handles that a previous daemon opened, by request id
 }
 
-func newHandleTable(v *tier.Volume, inodes *inodeTable, m *session.Table) *handleTable {
+func newHandleTable(v *segments.Volume, inodes *inodeTable, m *session.Table) *handleTable {
 	return &handleTable{volume: v, inodes: inodes, sessionTable: m, byID: map[uint64]*openFile{}, byUnique: map[uint64]*openFile{}}
 }
 
@@ -83,7 +84,7 @@ func (f *fileSystem) addHandle(n *node, fd int, flags uint32, unique uint64) (*o
 func (t *handleTable) add(o *openFile, opened func(f *tier.File, write bool)) {
 	n := o.node
 	if n.isRegular() {
-		o.file = t.volume.FileOf(n.handle)
+		o.file = t.volume.Table.FileOf(n.handle)
 		opened(o.file, o.writes())
 	}
 	t.mu.Lock()

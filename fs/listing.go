@@ -63,7 +63,7 @@ func (f *fileSystem) list(o *openFile, off uint64) ([]dirEntry, error) {
 }
 
 func (f *fileSystem) readNames(o *openFile) ([]dirEntry, error) {
-	names, err := f.volume.List(tier.Dir{FD: o.fd, Handle: o.node.handle})
+	names, err := f.volume.Namespace.List(tier.Dir{FD: o.fd, Handle: o.node.handle})
 	if err != nil {
 		return nil, err
 	}

@@ -91,7 +91,7 @@ func (f *fileSystem) openExisting(dir tier.Dir, name string, in *fuse.CreateIn, 
 
 // create creates a regular file that belongs to owner. The caller owns the returned descriptor.
 func (f *fileSystem) create(dir tier.Dir, name string, flags, mode uint32, owner fuse.Owner, out *fuse.EntryOut) (*node, int, error) {
-	fd, e, err := f.volume.Create(dir, name, backingFlags(flags), mode&0o7777)
+	fd, e, err := f.volume.Namespace.Create(dir, name, backingFlags(flags), mode&0o7777)
 	if err != nil {
 		return nil, -1, err
 	}
@@ -99,12 +99,12 @@ func (f *fileSystem) create(dir tier.Dir, name string, flags, mode uint32, owner
 	if err != nil {
 		_ = unix.Close(fd)
 		e.File.Release()
-		return nil, -1, errors.Join(err, f.volume.Unlink(dir, name))
+		return nil, -1, errors.Join(err, f.volume.Namespace.Unlink(dir, name))
 	}
 	n, err := f.addEntry(e, out)
 	if err != nil {
 		_ = unix.Close(fd)
-		return nil, -1, errors.Join(err, f.volume.Unlink(dir, name))
+		return nil, -1, errors.Join(err, f.volume.Namespace.Unlink(dir, name))
 	}
 	return n, fd, nil
 }
@@ -223,7 +223,7 @@ type maker struct {
 // make creates an inode other than a regular file.
 func (f *fileSystem) make(op string, in *fuse.InHeader, name string, mode uint32, out *fuse.EntryOut, m maker) fuse.Status {
 	return f.createIn(in, func(parent *node, dir tier.Dir) fuse.Status {
-		if f.volume.Reserves(dir, name) {
+		if f.volume.Namespace.Reserves(dir, name) {
 			return fuse.EPERM
 		}
 		err := m.do(dir.FD)
@@ -289,9 +289,9 @@ func (f *fileSystem) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *
 
 func (f *fileSystem) link(n *node, dir tier.Dir, name string) (tier.Entry, error) {
 	if n.file != nil {
-		return f.volume.Link(n.file, dir, name)
+		return f.volume.Namespace.Link(n.file, dir, name)
 	}
-	if f.volume.Reserves(dir, name) {
+	if f.volume.Namespace.Reserves(dir, name) {
 		return tier.Entry{}, unix.EPERM
 	}
 	l, err := f.descriptor(n, unix.O_PATH|unix.O_NOFOLLOW)
@@ -302,7 +302,7 @@ func (f *fileSystem) link(n *node, dir tier.Dir, name string) (tier.Entry, error
 	if err := unix.Linkat(l.fd, "", dir.FD, name, unix.AT_EMPTY_PATH); err != nil {
 		return tier.Entry{}, err
 	}
-	return f.volume.Lookup(dir, name)
+	return f.volume.Namespace.Lookup(dir, name)
 }
 
 // Tmpfile creates and opens an unnamed regular file.
@@ -338,5 +338,5 @@ func (f *fileSystem) addTmpfileEntry(dir tier.Dir, fd int, in *fuse.CreateIn, ou
 	if err != nil {
 		return nil, err
 	}
-	return f.addEntry(tier.Entry{Stat: st, Handle: h, File: f.volume.FileOf(h)}, out)
+	return f.addEntry(tier.Entry{Stat: st, Handle: h, File: f.volume.Table.FileOf(h)}, out)
 }

@@ -33,7 +33,7 @@ func (f *fileSystem) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, o
 
 // lookup returns the node of a name, increments its lookup count, and describes it in out.
 func (f *fileSystem) lookup(dir tier.Dir, name string, out *fuse.EntryOut) (*node, error) {
-	e, err := f.volume.Lookup(dir, name)
+	e, err := f.volume.Namespace.Lookup(dir, name)
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func (f *fileSystem) addEntry(e tier.Entry, out *fuse.EntryOut) (*node, error) {
 		return nil, err
 	}
 	fillEntry(n, &e.Stat, out)
-	if f.volume.Unopened(n.handle) { // a seeded partition that no broker has opened may be removed again
+	if f.volume.Tracker.Unopened(n.handle) { // a seeded partition that no broker has opened may be removed again
 		out.SetEntryTimeout(backing.UnopenedTimeout)
 	}
 	if f.throttled(n) {

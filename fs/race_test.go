@@ -101,7 +101,7 @@ func (c *race) checkEnd(t *testing.T) {
 		check(t, c.retire(t.Context(), nil))
 		held := 0
 		for _, s := range c.m.volume.Partitions()[0].Segments() {
-			if s.Held() {
+			if s.CountsAsUploaded() {
 				held++
 			}
 		}

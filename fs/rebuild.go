@@ -61,7 +61,7 @@ func (f *fileSystem) rebuildNode(slot session.InodeSlot, in session.Inode, kept 
 		f.sessionTable.SetKept(slot, false)
 	}
 	if n.isRegular() {
-		n.file = f.volume.FileOf(n.handle)
+		n.file = f.volume.Table.FileOf(n.handle)
 	}
 	t := f.inodes
 	t.mu.Lock()

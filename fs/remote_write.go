@@ -14,6 +14,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/tier"
 )
 
@@ -102,12 +103,12 @@ func (f *fileSystem) mustRehydrate(n *node) bool {
 		return false
 	}
 	s := n.file.State()
-	return needsRehydration(s) || s == tier.Quarantined
+	return needsRehydration(s) || s == segments.Quarantined
 }
 
 // needsRehydration reports whether a file in state s must be rehydrated before its data is changed.
 func needsRehydration(s tier.State) bool {
-	return s == tier.Leaving || s == tier.Remote || s == tier.Filling
+	return s == segments.Evicting || s == segments.Remote || s == segments.Rehydrating
 }
 
 // forceGetAttr is called before a reply that contains a file's attributes. If the kernel must send
@@ -148,7 +149,7 @@ func (f *fileSystem) beforeWrite(cancel <-chan struct{}, in *fuse.GetAttrIn, n *
 		return nil
 	}
 	if full {
-		return f.volume.WhyFull()
+		return f.volume.Disk.Reserve.WhyFull()
 	}
 	req := f.requestOf(cancel, &in.InHeader)
 	req.interruptible = true

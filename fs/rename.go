@@ -21,7 +21,7 @@ func (f *fileSystem) Unlink(_ <-chan struct{}, in *fuse.InHeader, name string) f
 	defer l.release()
 	defer f.segmentRemoved(name)
 	pinned := f.pinBeforeUnlink(dir, name)
-	if err := f.volume.Unlink(dir, name); err != nil && !alreadyGone(in, err) {
+	if err := f.volume.Namespace.Unlink(dir, name); err != nil && !alreadyGone(in, err) {
 		f.unpin(pinned)
 		f.refreshNames()
 		return f.status("unlink", parent, err)
@@ -38,7 +38,7 @@ func (f *fileSystem) Rmdir(_ <-chan struct{}, in *fuse.InHeader, name string) fu
 	}
 	defer l.release()
 	pinned := f.pinBeforeUnlink(dir, name)
-	if err := f.volume.Rmdir(dir, name); err != nil && !alreadyGone(in, err) {
+	if err := f.volume.Namespace.Rmdir(dir, name); err != nil && !alreadyGone(in, err) {
 		f.unpin(pinned)
 		return f.status("rmdir", parent, err)
 	}
@@ -100,7 +100,7 @@ func (f *fileSystem) rename(in *fuse.RenameIn, oldDir tier.Dir, oldName string, 
 		return nil
 	}
 	pinned := f.pinBeforeUnlink(newDir, newName)
-	err := f.volume.Rename(oldDir, oldName, newDir, newName, in.Flags)
+	err := f.volume.Namespace.Rename(oldDir, oldName, newDir, newName, in.Flags)
 	if err != nil {
 		f.unpin(pinned)
 	}

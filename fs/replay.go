@@ -108,7 +108,7 @@ func (f *fileSystem) mknodBefore(dir tier.Dir, in *fuse.MknodIn, name string, ou
 // linkedBefore returns the existing entry that a replayed LINK finds, provided that the entry
 // refers to n.
 func (f *fileSystem) linkedBefore(n *node, dir tier.Dir, name string) (tier.Entry, error) {
-	e, err := f.volume.Lookup(dir, name)
+	e, err := f.volume.Namespace.Lookup(dir, name)
 	if err != nil || e.Handle == n.handle {
 		return e, err
 	}
@@ -129,7 +129,7 @@ func (f *fileSystem) renamedBefore(oldDir tier.Dir, oldName string, newDir tier.
 }
 
 func (f *fileSystem) handleOf(dir tier.Dir, name string) (handle.Handle, error) {
-	e, err := f.volume.Lookup(dir, name)
+	e, err := f.volume.Namespace.Lookup(dir, name)
 	if err == nil && e.File != nil {
 		e.File.Release()
 	}
@@ -152,7 +152,7 @@ func (f *fileSystem) exchange(in *fuse.RenameIn, oldDir tier.Dir, oldName string
 			return err
 		}
 	}
-	return f.volume.Rename(oldDir, oldName, newDir, newName, in.Flags)
+	return f.volume.Namespace.Rename(oldDir, oldName, newDir, newName, in.Flags)
 }
 
 // syncError is the error of an fsync whose caller may not have received the reply. The backing file

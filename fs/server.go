@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/session"
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/mountinfo"
 	"github.com/tierfs/tierfs/tier"
@@ -118,7 +119,7 @@ type Server struct {
 	fs         *fileSystem
 	stop       context.CancelFunc // cancels the contexts of all requests
 	device     *device
-	volume     *tier.Volume
+	volume     *segments.Volume
 	limit      dirtyLimit
 	limitPoll  time.Duration // how often limit is checked
 	alive      func()        // Options.Alive; may be nil
@@ -180,7 +181,7 @@ func newServer(ctx context.Context, opt *Options) (*Server, error) {
 		poll = headroomPoll
 	}
 	return &Server{
-		mountpoint: point, fs: f, stop: stop, volume: opt.Volume, limitPoll: poll, alive: opt.Alive,
+		mountpoint: point, fs: f, stop: stop, volume: opt.Volume.Parts(), limitPoll: poll, alive: opt.Alive,
 		tuned: make(chan struct{}), abandoned: make(chan struct{}), done: make(chan struct{}),
 	}, nil
 }
@@ -225,13 +226,13 @@ func (s *Server) startSession(opt Options) error {
 func (s *Server) serve() {
 	f := s.fs
 	f.notify = newNotifier(f.inodes, s.device)
-	s.volume.OnChange(f.notify.changed)
-	s.volume.OnNames(f.notify.namesChanged)
-	s.volume.OnLeave(f.notify.dropAttributes)
+	s.volume.Table.OnChange(f.notify.changed)
+	s.volume.Tracker.OnNames(f.notify.namesChanged)
+	s.volume.Transfers.OnEvicting(f.notify.dropAttributes)
 	f.writeback = s.Writeback()
 	f.acls = s.features&fuse.CAP_POSIX_ACL != 0
 	f.xattrFlags = s.features&fuse.CAP_SETXATTR_EXT != 0
-	s.volume.OnFull(f.fullChanged)
+	s.volume.Disk.Reserve.OnFull(f.fullChanged)
 	f.fullChanged(f.full())
 	f.aborts.Resume(f.base, f.sessionTable)
 	f.invalidateRemote()
@@ -254,7 +255,7 @@ func (s *Server) finish() {
 	background.Go(func() { s.fs.ctimes.watch(s.device.ended, s.fs.refreshNames) })
 	<-s.device.ended
 	s.fs.rehydrations.close()
-	s.volume.OnChange(nil)
+	s.volume.Table.OnChange(nil)
 	if s.device.silent.Load() {
 		s.fs.abandon()
 		close(s.abandoned)

@@ -21,7 +21,7 @@ const unlinkedPrefix = "unlinked."
 // the inode is open, the supervisor also gets the descriptor before the name is removed. A request
 // that fails must call unpin with the result.
 func (f *fileSystem) pinBeforeUnlink(dir tier.Dir, name string) handle.Handle {
-	e, err := f.volume.Lookup(dir, name)
+	e, err := f.volume.Namespace.Lookup(dir, name)
 	if err != nil {
 		return handle.Handle{} // the name does not exist, or the request will get the same error
 	}

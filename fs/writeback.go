@@ -21,43 +21,44 @@ import (
 //     a GETATTR with the file's handle, and write(2) returns that request's error. tierfs therefore
 //     invalidates the attributes of files that are open for writing. An fsync or close also fails,
 //     once, if data of the file has used the reserve.
-//   - Small writes are allowed while there is space for them ([tier.Volume.RoomForSmall]). These
-//     are new names, and writes to files that contain no topic records, such as the cluster's
-//     metadata. A starting broker is never refused: see [tier.Volume.WithRoom].
+//   - Small writes are allowed while there is space for them
+//     ([segments.Startups.AllowsSmallWrite]). These are new names, and writes to files that contain
+//     no topic records, such as the cluster's metadata. A starting broker is never refused: see
+//     [segments.Startups.WithFreeSpace].
 //   - Only the kernel knows where a file has data and holes: see Lseek.
 
 // full reports whether the broker's writes must be refused because the volume is full.
-func (f *fileSystem) full() bool { return f.writeback && f.volume.Full() }
+func (f *fileSystem) full() bool { return f.writeback && f.volume.Disk.Reserve.Full() }
 
 // refusesCreate reports whether a request for a new name must be refused because the volume is
 // full. A replayed request is never refused, because it may already have been executed.
 func (f *fileSystem) refusesCreate(in *fuse.InHeader) bool {
-	return f.full() && !isReplayed(in.Unique) && !f.volume.RoomForSmall(in.Pid)
+	return f.full() && !isReplayed(in.Unique) && !f.volume.Startups.AllowsSmallWrite(in.Pid)
 }
 
 // fullStatus returns the status for a request that is refused because the volume is full.
-func (f *fileSystem) fullStatus() fuse.Status { return fuse.Status(f.volume.WhyFull()) }
+func (f *fileSystem) fullStatus() fuse.Status { return fuse.Status(f.volume.Disk.Reserve.WhyFull()) }
 
 // mayWrite reports whether thread tid may write to an open file now.
 func (f *fileSystem) mayWrite(handle uint64, tid uint32) bool {
 	return !f.full() || !f.handles.writes(handle) ||
-		!f.handles.get(handle).file.TakesRecords() && f.volume.RoomForSmall(tid)
+		!f.handles.get(handle).file.TakesRecords() && f.volume.Startups.AllowsSmallWrite(tid)
 }
 
 // writeThrough runs a WRITE that does not come from the write-back cache. It may still contain the
 // dirty pages of a mapping.
 func (f *fileSystem) writeThrough(req *request, in *fuse.WriteIn, write func() error) error {
 	if in.WriteFlags&fuse.WRITE_CACHE != 0 {
-		return f.volume.Mapped(write)
+		return f.volume.Disk.Reserve.Mapped(write)
 	}
-	return f.volume.WithRoom(req, write)
+	return f.volume.Startups.WithFreeSpace(req, write)
 }
 
 // withSpace calls do, which needs a small amount of disk space, on behalf of a request's caller.
 func (f *fileSystem) withSpace(cancel <-chan struct{}, in *fuse.InHeader, do func() error) error {
 	req := f.requestOf(cancel, in)
 	defer req.stop()
-	return f.volume.WithRoom(req, do)
+	return f.volume.Startups.WithFreeSpace(req, do)
 }
 
 // fullChanged is called when the volume becomes full, and when it stops being full. In the first
@@ -84,7 +85,7 @@ func (f *fileSystem) invalidateIfFull(n *node) {
 // runWriteback runs a WRITE from the write-back cache. If the disk is full, it takes space from the
 // reserve and calls write again from the start.
 func (f *fileSystem) runWriteback(n *node, write func() error) error {
-	return f.volume.Late(f.base, func() error {
+	return f.volume.Disk.Reserve.Writeback(f.base, func() error {
 		err := write()
 		if reserve.NoSpace(err) {
 			n.onReserve.Store(true)
@@ -137,7 +138,7 @@ func (m *mtime) restore(fd int) {
 // are exempt, because small writes are still allowed.
 func (f *fileSystem) reserveError(o *openFile) error {
 	if o.writes() && f.full() && o.file.TakesRecords() && o.node.onReserve.Swap(false) {
-		return f.volume.WhyFull()
+		return f.volume.Disk.Reserve.WhyFull()
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
@@ -20,13 +21,13 @@ import (
 type attempt struct {
 	p           *tier.Partition
 	s           tier.Segment
-	changes     int64             // the file's change count when the attempt began
-	verifying   *nextVerification // started while the previous segment was sent; may be nil
-	verified    *tier.Proof       // set while the upload waits for the store's permission to begin
-	upload      *tier.Upload      // nil until prepared
-	sent        []bool            // whether each of the upload's objects was put and verified
-	activity    activity          // of the current try
-	skipStagger bool              // upload without waiting for the stagger delay
+	changes     int64              // the file's change count when the attempt began
+	verifying   *nextVerification  // started while the previous segment was sent; may be nil
+	verified    *segments.Verified // set while the upload waits for the store's permission to begin
+	upload      *tier.Upload       // nil until prepared
+	sent        []bool             // whether each of the upload's objects was put and verified
+	activity    activity           // of the current try
+	skipStagger bool               // upload without waiting for the stagger delay
 }
 
 // isOf reports whether the attempt uploads the current content of s.
@@ -58,14 +59,14 @@ type result struct {
 	a              *attempt
 	err            error
 	took           time.Duration
-	store          bool              // the store failed; the attempt can be resumed
-	claimed        time.Time         // expiry of another volume's claim on the same bytes, or zero
-	staggeredUntil time.Time         // end of the stagger delay that postponed the upload, or zero
-	prepared       bool              // the upload had begun
-	marker         marker.Record     // the upload's marker
-	adopted        bool              // another volume had uploaded the same bytes
-	unverified     *tier.NotWhole    // why the segment failed verification; nil if it passed
-	next           *nextVerification // verification of the next segment; may be nil
+	store          bool                        // the store failed; the attempt can be resumed
+	claimed        time.Time                   // expiry of another volume's claim on the same bytes, or zero
+	staggeredUntil time.Time                   // end of the stagger delay that postponed the upload, or zero
+	prepared       bool                        // the upload had begun
+	marker         marker.Record               // the upload's marker
+	adopted        bool                        // another volume had uploaded the same bytes
+	unverified     *segments.VerificationError // why the segment failed verification; nil if it passed
+	next           *nextVerification           // verification of the next segment; may be nil
 }
 
 // runAttempt prepares, sends and commits an upload. After a failure the attempt keeps its
@@ -127,7 +128,7 @@ func (u *uploader) staggeredUntil(a *attempt) (until time.Time) {
 // staggerEnd returns the end of this volume's stagger delay for a segment that other volumes also
 // have. The time is in the past if there are no such volumes.
 func (u *uploader) staggerEnd(p *tier.Partition, s tier.Segment) time.Time {
-	delay := u.b.opt.Volume.Turn(p, s)
+	delay := u.b.volume.Transfers.StaggerDelay(p, s)
 	if delay == 0 || p.Compacted() { // the manifest of a compacted partition waits for all its uploads
 		return time.Time{}
 	}
@@ -142,36 +143,36 @@ func (u *uploader) staggerEnd(p *tier.Partition, s tier.Segment) time.Time {
 // refusal, prepare verifies the segment again, because the reason may no longer apply.
 func (u *uploader) prepare(ctx context.Context, a *attempt) (*tier.Upload, error) {
 	if a.verified != nil || a.verifying != nil {
-		proof, err := a.takeVerified()
-		up, err := u.begin(ctx, a, proof, err)
+		verified, err := a.takeVerified()
+		up, err := u.begin(ctx, a, verified, err)
 		if _, refused := errors.AsType[*tier.Refused](err); !refused {
 			return up, err
 		}
 	}
-	proof, err := u.b.opt.Volume.Prove(ctx, a.p, a.s)
-	return u.begin(ctx, a, proof, err)
+	verified, err := u.b.volume.Transfers.Verify(ctx, a.p, a.s)
+	return u.begin(ctx, a, verified, err)
 }
 
 // begin begins the upload of a verified segment, unless the store shows that another volume is
 // uploading it. The attempt keeps proof until the store allows the upload. err is the error of the
 // verification.
-func (u *uploader) begin(ctx context.Context, a *attempt, proof *tier.Proof, err error) (*tier.Upload, error) {
+func (u *uploader) begin(ctx context.Context, a *attempt, verified *segments.Verified, err error) (*tier.Upload, error) {
 	if err != nil {
 		return nil, err
 	}
 	a.activity.touch() // the try waits for the store from here on
 	checkCtx, cancel := context.WithTimeout(ctx, u.b.opt.SegmentTimeout)
 	defer cancel()
-	if err := proof.Look(checkCtx); err != nil {
-		a.verified = proof
+	if err := verified.FindOrClaim(checkCtx); err != nil {
+		a.verified = verified
 		return nil, err
 	}
 	a.activity.pause() // encoding needs only the local disk
-	if err := proof.Encode(ctx); err != nil {
-		proof.Close()
+	if err := verified.Encode(ctx); err != nil {
+		verified.Close()
 		return nil, err
 	}
-	return proof.Begin()
+	return verified.Begin()
 }
 
 // nextToVerify returns the segment that may be verified while the attempt is sent. There is no such
@@ -234,11 +235,11 @@ func (u *uploader) addReference(ctx context.Context, a *attempt, features objsto
 		}
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		return a.upload.Hold(ctx, nil)
+		return a.upload.Reference(ctx, nil)
 	}
 	ctx, cancel := context.WithTimeout(ctx, opt.deadline(a.upload.Record.Size, true))
 	defer cancel()
-	return a.upload.Hold(ctx, func(ctx context.Context, o tier.UploadObject) error {
+	return a.upload.Reference(ctx, func(ctx context.Context, o tier.UploadObject) error {
 		return objstore.Verify(ctx, a.activity.observe(opt.Store), o.Key, o.Body, features, true)
 	})
 }
@@ -272,7 +273,7 @@ func (u *uploader) keepVerified(ctx context.Context, r *result) {
 	r.store = ctx.Err() == nil && r.claimed.IsZero() && !permanent(r.err)
 	switch {
 	case !r.claimed.IsZero():
-		r.a.verified.Rest()
+		r.a.verified.CloseFiles()
 	case !r.store:
 		_ = r.a.abort() // cannot fail, because there is no upload
 	}

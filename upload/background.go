@@ -15,7 +15,9 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/silent"
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/internal/volume/redundancy"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
@@ -91,8 +93,8 @@ func (o Options) withDefaults() Options {
 		o.Retention.For = func(string) Rule { return Rule{} }
 	}
 	if o.Disk == nil {
-		v := o.Volume
-		o.Disk = func() (Disk, error) { return diskOf(v.StateDir()) }
+		v := o.Volume.Parts()
+		o.Disk = func() (Disk, error) { return diskOf(v.Disk.State) }
 	}
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
@@ -103,6 +105,7 @@ func (o Options) withDefaults() Options {
 // Background runs the background loops of a volume. Its methods are safe for concurrent use.
 type Background struct {
 	opt       Options                 // the initial options; see Tune for the fields that can change
+	volume    *segments.Volume        // the parts of opt.Volume
 	tuned     atomic.Pointer[Options] // nil before the first Tune
 	paused    atomic.Bool
 	uploader  *uploader
@@ -129,7 +132,7 @@ type Background struct {
 
 // New returns a Background. Nothing runs until Run is called.
 func New(opt Options) *Background {
-	b := &Background{opt: opt.withDefaults(), stopped: make(chan struct{}), disowned: newWakeup()}
+	b := &Background{opt: opt.withDefaults(), volume: opt.Volume.Parts(), stopped: make(chan struct{}), disowned: newWakeup()}
 	b.uploader = newUploader(b)
 	b.evictor = newEvictor(b)
 	b.collector = &collector{b: b, wakeup: newWakeup()}
@@ -165,7 +168,7 @@ func (b *Background) maintainReserve(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			b.opt.Volume.CheckRoom()
+			b.volume.Disk.Reserve.Resize()
 		}
 	}
 }
@@ -186,7 +189,7 @@ func (b *Background) Resume() {
 func (b *Background) Paused() bool { return b.paused.Load() }
 
 // mayAct reports whether anything may be put, evicted or deleted now.
-func (b *Background) mayAct() bool { return !b.paused.Load() && b.opt.Volume.Owner() == nil }
+func (b *Background) mayAct() bool { return !b.paused.Load() && b.volume.Owner.Err() == nil }
 
 // wakeAll wakes every loop.
 func (b *Background) wakeAll() {
@@ -211,7 +214,7 @@ func (b *Background) keepOwnership(ctx context.Context) {
 	for n := 0; ; n++ {
 		// uploads wait for the claim
 		try, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Pressed), claimTimeout)
-		err := b.opt.Volume.GiveSign(try)
+		err := b.volume.Owner.Heartbeat(try)
 		cancel()
 		if ctx.Err() != nil {
 			return
@@ -221,11 +224,11 @@ func (b *Background) keepOwnership(ctx context.Context) {
 		case err == nil:
 			b.becameOwner()
 			n = -1
-			delay = tier.SignInterval
+			delay = ownership.HeartbeatInterval
 		case errors.Is(err, tier.ErrNotOwner):
 			b.notTheOwner(err)
 			delay = min(disownedMin<<min(n, 10), disownedMax)
-		case b.opt.Volume.Owner() != nil:
+		case b.volume.Owner.Err() != nil:
 			b.ownerUnknown(err)
 		}
 		select {
@@ -296,7 +299,7 @@ func (b *Background) learnedNotOwner(err error) {
 func (b *Background) TakeOwnership(ctx context.Context, lost bool) error {
 	ctx, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Pressed), claimTimeout)
 	defer cancel()
-	err := b.opt.Volume.TakeOwnership(ctx, lost)
+	err := b.volume.Owner.Take(ctx, lost)
 	if err == nil {
 		b.becameOwner()
 	}
@@ -346,7 +349,7 @@ func (b *Background) blocked() error {
 	if b.paused.Load() {
 		return ErrPaused
 	}
-	if err := b.opt.Volume.Owner(); err != nil {
+	if err := b.volume.Owner.Err(); err != nil {
 		return fmt.Errorf("cannot evict: %w", err)
 	}
 	return nil

@@ -27,7 +27,7 @@ const (
 // append. An eviction leaves such data on the disk, but a restore, a seeding and earlier versions
 // do not.
 func (b *Background) keepBrokerReadsLocal(ctx context.Context) {
-	if b.opt.Volume.Complete(ctx) != nil {
+	if b.volume.Scanner.Wait(ctx) != nil {
 		return
 	}
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
@@ -72,8 +72,8 @@ func (b *Background) BrokerReadsError() error {
 
 // updateStartFiles updates the start files of all partitions, and returns the first error.
 func (b *Background) updateStartFiles(ctx context.Context) (first error) {
-	pass := &pass{v: b.opt.Volume}
-	for _, p := range b.opt.Volume.Partitions() {
+	pass := &pass{v: b.volume}
+	for _, p := range b.volume.Table.Partitions() {
 		if p.Reason() == layout.Deleted || !pass.readBounds() { // the evictor reports unreadable checkpoints
 			continue
 		}
@@ -89,12 +89,12 @@ func (b *Background) updateStartFiles(ctx context.Context) (first error) {
 // because the broker reads them.
 func (b *Background) rehydrateInternalTopics(ctx context.Context) error {
 	topics := map[string]bool{}
-	for _, p := range b.opt.Volume.Partitions() {
+	for _, p := range b.volume.Table.Partitions() {
 		if p.ReasonLocal() != layout.InternalTopic {
 			continue
 		}
 		for _, s := range p.Segments() {
-			if s.Held() && !local(s) {
+			if s.CountsAsUploaded() && !local(s) {
 				topics[p.Name().Topic] = true
 			}
 		}

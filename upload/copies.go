@@ -9,9 +9,9 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/internal/volume/sweep"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // damageWatch observes the requests of one sweep, and notes the shared partitions in which an
@@ -50,7 +50,7 @@ func (w *damageWatch) note(dir, key string, kind sharekey.Kind) {
 // sweep that began after the key from. replaceUploads returns r with the segments that stay damaged
 // counted as missing. After a repair the sweep's count is stale, so the next pass repeats the same
 // keys.
-func (k *housekeeper) replaceUploads(ctx context.Context, stored *tier.Stored, partitions map[string]bool, from string, r sweep.Result) sweep.Result {
+func (k *housekeeper) replaceUploads(ctx context.Context, stored *segments.SweepView, partitions map[string]bool, from string, r sweep.Result) sweep.Result {
 	repeat := false
 	for _, key := range slices.Sorted(maps.Keys(partitions)) {
 		repaired, damaged, err := stored.ReplaceUploads(ctx, key)

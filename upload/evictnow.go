@@ -7,6 +7,7 @@ import (
 	"sort"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -76,14 +77,14 @@ func (b *Background) EvictNow(ctx context.Context, topics func(string) bool, all
 	}
 	r.progress = progress
 	r.noticed = time.Now()
-	b.opt.Volume.AskAgain()
+	b.volume.StoreCheck.EndBackoff()
 	for {
 		uploaded := b.uploader.changed.wait()
 		changed := b.changed.wait()
 		if err := b.blocked(); err != nil {
 			return r.result, err
 		}
-		pass := &pass{v: b.opt.Volume}
+		pass := &pass{v: b.volume}
 		waiting := r.targets[:0]
 		for _, t := range r.targets {
 			if !r.advance(ctx, t, pass) && !r.abandonStalled(t) {
@@ -126,7 +127,7 @@ func (b *Background) newRequest(ctx context.Context, topics func(string) bool, a
 	if err := b.waitForOwner(ctx); err != nil {
 		return r, err
 	}
-	if err := b.awaitCatalog(ctx); err != nil {
+	if err := b.awaitScan(ctx); err != nil {
 		return r, err
 	}
 	r.collect(topics, all)
@@ -154,7 +155,7 @@ type pendingSegment struct {
 func (r *request) collect(topics func(string) bool, all bool) {
 	opt := &r.b.opt
 	now := time.Now()
-	parts := partitionCounts(opt.Volume)
+	parts := partitionCounts(r.b.volume)
 	for _, p := range opt.Volume.Partitions() {
 		topic := p.Name().Topic
 		if topics != nil && !topics(topic) {
@@ -179,7 +180,7 @@ func (r *request) collect(topics func(string) bool, all bool) {
 // countRemote counts the segments that are remote already.
 func (r *request) countRemote(segs []tier.Segment) {
 	for _, s := range segs {
-		if s.State == tier.Remote || s.State == tier.Filling {
+		if s.State == segments.Remote || s.State == segments.Rehydrating {
 			r.result.EvictedBefore.add(s.Record.Size)
 		}
 	}
@@ -189,16 +190,16 @@ func (r *request) countRemote(segs []tier.Segment) {
 // untiered is the reason why the whole partition is not tiered, or "".
 func (r *request) add(t *target, s tier.Segment, untiered layout.Reason) {
 	switch bytes := localSize(s); {
-	case s.State == tier.Quarantined:
-		r.countStayed(tier.ReasonQuarantine, bytes)
-	case s.State == tier.Remote || s.State == tier.Filling || s.Empty:
+	case s.State == segments.Quarantined:
+		r.countStayed(segments.ReasonQuarantine, bytes)
+	case s.State == segments.Remote || s.State == segments.Rehydrating || s.Empty:
 	case untiered != "":
 		r.countStayed(untiered, bytes)
 	case s.Active:
-		r.countStayed(tier.ReasonActive, bytes)
+		r.countStayed(segments.ReasonActive, bytes)
 	default:
-		t.rest = append(t.rest, pendingSegment{s.Start, s.File, bytes, s.Held()})
-		if s.Held() {
+		t.rest = append(t.rest, pendingSegment{s.Start, s.File, bytes, s.CountsAsUploaded()})
+		if s.CountsAsUploaded() {
 			r.result.UploadedBefore.add(bytes)
 		}
 		r.total += bytes
@@ -246,7 +247,7 @@ func (r *request) advance(ctx context.Context, t *target, pass *pass) bool {
 	r.result.scanned += len(segs)
 	for i := range t.rest {
 		w := &t.rest[i]
-		if s, ok := w.find(segs); ok && s.Held() && !s.Empty && !w.uploaded {
+		if s, ok := w.find(segs); ok && s.CountsAsUploaded() && !s.Empty && !w.uploaded {
 			w.uploaded = true
 			r.result.Uploaded.add(w.bytes)
 			r.step("upload", t, s, w.bytes)
@@ -297,14 +298,14 @@ func (w pendingSegment) find(segs []tier.Segment) (tier.Segment, bool) {
 func (r *request) uploading(t *target, segs []tier.Segment) bool {
 	for _, w := range t.rest {
 		s, ok := w.find(segs)
-		if !ok || s.State != tier.Local || s.Empty {
+		if !ok || s.State != segments.Local || s.Empty {
 			continue
 		}
 		why, final := r.b.uploader.gaveUp(t.p, s, r.began, refusalTimeout)
 		switch {
 		case !final:
 			return true
-		case why != tier.ReasonTooLarge && !awaitsCheckpoint(why):
+		case why != segments.ReasonTooLarge && !awaitsCheckpoint(why):
 			return false // later segments wait for this segment
 		}
 	}
@@ -315,15 +316,15 @@ func (r *request) uploading(t *target, segs []tier.Segment) bool {
 // known yet and the caller must try again.
 func (r *request) evict(ctx context.Context, t *target, s tier.Segment, pass *pass) (why layout.Reason, wait bool) {
 	switch s.State {
-	case tier.Remote, tier.Filling:
+	case segments.Remote, segments.Rehydrating:
 		return "", false
-	case tier.Quarantined:
-		return tier.ReasonQuarantine, false
+	case segments.Quarantined:
+		return segments.ReasonQuarantine, false
 	}
 	if untiered := r.b.unevictedReason(t.p); untiered != "" { // tiering was turned off during the call
 		return untiered, false
 	}
-	if s.State == tier.Local {
+	if s.State == segments.Local {
 		r.b.uploader.makeUrgent(t.p)
 		why, final := r.b.uploader.gaveUp(t.p, s, r.began, refusalTimeout)
 		return why, !final
@@ -348,8 +349,8 @@ func (r *request) evict(ctx context.Context, t *target, s tier.Segment, pass *pa
 func (r *request) countRest(t *target, segs []tier.Segment) {
 	r.countStayed(t.stuck, t.rest[0].bytes)
 	r.noteCause(t.p, r.b.uploader.lastError(t.p))
-	if t.stuck == tier.ReasonAway {
-		r.noteCause(t.p, r.b.opt.Volume.StoreAway())
+	if t.stuck == segments.ReasonUnreachable {
+		r.noteCause(t.p, r.b.volume.StoreCheck.Err())
 	}
 	reasons := r.b.reasons(t.p)
 	for _, w := range t.rest[1:] {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -49,7 +50,7 @@ func newEvictor(b *Background) *evictor {
 }
 
 func (e *evictor) run(ctx context.Context) {
-	watch := e.b.opt.Volume.Watch()
+	watch := e.b.volume.Table.Watch()
 	defer watch.Close()
 	pace := pacer{every: evictMinInterval}
 	tick := time.NewTicker(evictTick)
@@ -62,7 +63,7 @@ func (e *evictor) run(ctx context.Context) {
 		case <-events:
 			pace.handled(e.changed(ctx, watch.Take()))
 		case <-e.retuned:
-			pace.handled(e.changed(ctx, e.b.opt.Volume.Partitions()))
+			pace.handled(e.changed(ctx, e.b.volume.Table.Partitions()))
 		case <-e.wakeup:
 			e.tick(ctx)
 		case <-tick.C:
@@ -75,7 +76,7 @@ func (e *evictor) run(ctx context.Context) {
 // changed evicts the due segments of partitions that have changed, and returns the number of
 // segments that it has scanned.
 func (e *evictor) changed(ctx context.Context, ps []*tier.Partition) (scanned int) {
-	e.partitionCounts = partitionCounts(e.b.opt.Volume)
+	e.partitionCounts = partitionCounts(e.b.volume)
 	pass := e.pass()
 	for _, p := range ps {
 		e.evictDue(ctx, p, pass)
@@ -121,10 +122,10 @@ func (e *evictor) evictDue(ctx context.Context, p *tier.Partition, pass *pass) {
 		return
 	}
 	for i, s := range segs {
-		if stopped := s.State == tier.Leaving || s.State == tier.Filling; s.State == tier.Remote || s.Empty || i >= n && !stopped {
+		if stopped := s.State == segments.Evicting || s.State == segments.Rehydrating; s.State == segments.Remote || s.Empty || i >= n && !stopped {
 			continue
 		}
-		if s.State == tier.Local {
+		if s.State == segments.Local {
 			e.b.uploader.skipStagger(p)
 		}
 		if !e.evict(ctx, state, p, s, pass, keepRehydrated) {
@@ -147,7 +148,7 @@ func (e *evictor) evict(ctx context.Context, state *evictionState, p *tier.Parti
 	switch {
 	case err == nil:
 		state.failures = 0
-		e.logReachability(reason != tier.ReasonAway)
+		e.logReachability(reason != segments.ReasonUnreachable)
 		return reason == "" || staysAlone(reason)
 	case ctx.Err() != nil:
 		return false
@@ -165,18 +166,18 @@ func (e *evictor) evict(ctx context.Context, state *evictionState, p *tier.Parti
 // staysAlone reports whether later segments may be evicted although a segment stays local for this
 // reason.
 func staysAlone(reason layout.Reason) bool {
-	return reason == tier.ReasonArchived || reason == tier.ReasonStart
+	return reason == segments.ReasonArchived || reason == segments.ReasonStartFile
 }
 
 // logReachability logs that the store is unreachable, once a minute for all partitions together,
 // and logs once when the store is reachable again.
 func (e *evictor) logReachability(reachable bool) {
 	switch log := e.b.opt.Log; {
-	case reachable && !e.unreachableLogged.IsZero() && e.b.opt.Volume.StoreAway() == nil:
+	case reachable && !e.unreachableLogged.IsZero() && e.b.volume.StoreCheck.Err() == nil:
 		log.Info("the store is reachable again; evictions resume")
 		e.unreachableLogged = time.Time{}
 	case !reachable && time.Since(e.unreachableLogged) >= evictBackoffMax:
-		log.Warn("eviction failed; retrying when the store is reachable", "err", e.b.opt.Volume.StoreAway())
+		log.Warn("eviction failed; retrying when the store is reachable", "err", e.b.volume.StoreCheck.Err())
 		e.unreachableLogged = time.Now()
 	}
 }
@@ -184,27 +185,28 @@ func (e *evictor) logReachability(reachable bool) {
 // pass is one scan over several partitions. It reads the broker's checkpoints at most once, when
 // they are first needed.
 type pass struct {
-	v       *tier.Volume
+	v       *segments.Volume
 	read    bool
 	bounds  layout.Bounds
 	err     error
 	scanned int // number of segments
 }
 
-func (e *evictor) pass() *pass { return &pass{v: e.b.opt.Volume} }
+func (e *evictor) pass() *pass { return &pass{v: e.b.volume} }
 
 func (p *pass) readBounds() bool {
 	if !p.read {
-		p.bounds, p.err = p.v.Bounds()
+		p.bounds, p.err = p.v.Table.Bounds()
 		p.read = true
 	}
 	return p.err == nil
 }
 
-// reasonLocal returns why a segment may not be evicted, or "" if it may. It uses only the catalog.
+// reasonLocal returns why a segment may not be evicted, or "" if it may. It uses only the segment
+// table.
 func (p *pass) reasonLocal(part *tier.Partition, s tier.Segment) layout.Reason {
 	if !p.readBounds() {
-		return tier.ReasonBounds
+		return segments.ReasonBounds
 	}
 	return part.Evictable(s.Start, p.bounds)
 }
@@ -213,7 +215,7 @@ func (p *pass) reasonLocal(part *tier.Partition, s tier.Segment) layout.Reason {
 // none.
 func (p *pass) blockedByCheckpoint(part *tier.Partition, s tier.Segment) layout.Reason {
 	if !p.readBounds() {
-		return tier.ReasonBounds
+		return segments.ReasonBounds
 	}
 	return part.BlockedBy(p.bounds, s.Next)
 }
@@ -239,7 +241,7 @@ func (b *Background) lockEviction(ctx context.Context, f *tier.File) (unlock fun
 	}
 }
 
-// evict evicts a segment, or returns why it stays local. It checks the catalog first, so that
+// evict evicts a segment, or returns why it stays local. It checks the segment table first, so that
 // nothing is opened or flushed for a segment that must stay.
 func (b *Background) evict(ctx context.Context, p *tier.Partition, s tier.Segment, pass *pass, policy rehydratedPolicy) (layout.Reason, error) {
 	unlock, err := b.lockEviction(ctx, s.File)
@@ -249,10 +251,10 @@ func (b *Background) evict(ctx context.Context, p *tier.Partition, s tier.Segmen
 	defer unlock()
 	// The segment may have been evicted and rehydrated since the caller selected it, so the checks
 	// use its current state. The transitions Leaving and Filling may have been interrupted.
-	if state := s.File.State(); state != tier.Leaving && state != tier.Filling {
+	if state := s.File.State(); state != segments.Evicting && state != segments.Rehydrating {
 		switch reason := cmp.Or(pass.reasonLocal(p, s), b.riskReason(p)); reason {
 		case "":
-		case tier.ReasonRemote:
+		case segments.ReasonRemote:
 			return "", nil // another goroutine has evicted it
 		default:
 			return reason, nil
@@ -261,7 +263,7 @@ func (b *Background) evict(ctx context.Context, p *tier.Partition, s tier.Segmen
 	if policy == keepRehydrated && time.Now().Before(keptUntil(s)) {
 		return ReasonRetention, nil
 	}
-	err = b.opt.Volume.Evict(ctx, p, s)
+	err = b.volume.Transfers.Evict(ctx, p, s)
 	var refused *tier.Refused
 	switch {
 	case err == nil:
@@ -274,9 +276,9 @@ func (b *Background) evict(ctx context.Context, p *tier.Partition, s tier.Segmen
 		return "", err
 	case !errors.As(err, &refused):
 		return "", err
-	case refused.Reason == tier.ReasonRemote, s.File.State() == tier.Remote:
+	case refused.Reason == segments.ReasonRemote, s.File.State() == segments.Remote:
 		return "", nil
-	case refused.Reason == tier.ReasonLost:
+	case refused.Reason == segments.ReasonLost:
 		b.losses.add(p, s.File)
 	}
 	return refused.Reason, nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -30,7 +31,7 @@ func (r *request) due(p *tier.Partition, segs []tier.Segment, partitions int, un
 			rest = rest[1:]
 		case !local(s) || s.Empty:
 		case s.Active:
-			count(r.result.NotDue, cmp.Or(untiered, tier.ReasonActive), localSize(s))
+			count(r.result.NotDue, cmp.Or(untiered, segments.ReasonActive), localSize(s))
 		default:
 			count(r.result.NotDue, cmp.Or(untiered, keeps), localSize(s))
 		}
@@ -42,7 +43,7 @@ func (r *request) due(p *tier.Partition, segs []tier.Segment, partitions int, un
 // last upload attempts. It changes nothing and sends no request to the store.
 func (b *Background) PlanEviction(ctx context.Context, topics func(string) bool, all bool) (Result, error) {
 	r, err := b.newRequest(ctx, topics, all)
-	pass := &pass{v: b.opt.Volume}
+	pass := &pass{v: b.volume}
 	for _, t := range r.targets {
 		r.predict(t, pass)
 	}
@@ -54,7 +55,7 @@ func (r *request) predict(t *target, pass *pass) {
 	segs := t.p.Segments()
 	r.noteCause(t.p, r.b.uploader.lastError(t.p))
 	var floor, behind layout.Reason // set once an earlier segment is not uploaded, or stays local
-	quarantined := slices.IndexFunc(segs, func(s tier.Segment) bool { return s.State == tier.Quarantined })
+	quarantined := slices.IndexFunc(segs, func(s tier.Segment) bool { return s.State == segments.Quarantined })
 	failing := false
 	for _, w := range t.rest {
 		s, ok := w.find(segs)
@@ -62,14 +63,14 @@ func (r *request) predict(t *target, pass *pass) {
 			continue
 		}
 		if quarantined >= 0 && segs[quarantined].Start < s.Start {
-			floor = tier.ReasonFloor
+			floor = segments.ReasonFloor
 		}
 		var why layout.Reason
-		if s.State == tier.Local {
+		if s.State == segments.Local {
 			why = r.b.uploader.reasonLocal(t.p, s)
 			switch {
-			case !slices.Contains([]layout.Reason{tier.ReasonNotYet, ReasonTurn, ReasonElsewhere}, why):
-				floor = tier.ReasonFloor
+			case !slices.Contains([]layout.Reason{segments.ReasonNotYet, ReasonTurn, ReasonElsewhere}, why):
+				floor = segments.ReasonFloor
 				failing = failing || why == ReasonFailing
 			case !failing && r.b.unreachableReason() == "":
 				why = ""

@@ -23,13 +23,13 @@ type collector struct {
 const gcMinInterval = 500 * time.Millisecond
 
 func (r *collector) run(ctx context.Context) {
-	v := r.b.opt.Volume
+	v := r.b.volume
 	pace := pacer{every: gcMinInterval}
 	for {
 		next := earlier(r.pass(ctx), r.repairCopies(ctx))
 		pace.handled(0)
 		for again := false; !again; {
-			events, later := pace.events(v.RetireC())
+			events, later := pace.events(v.Deletions.C())
 			select {
 			case <-ctx.Done():
 				return
@@ -47,30 +47,30 @@ func (r *collector) run(ctx context.Context) {
 // repairCopies repairs the segments whose upload a reader found unusable, and returns when to
 // continue, or zero if that is unknown. It runs in this loop because it also releases references.
 func (r *collector) repairCopies(ctx context.Context) time.Time {
-	if r.b.opt.Volume.Unread() > 0 || !r.b.mayAct() {
+	if r.b.volume.Scanner.Remaining() > 0 || !r.b.mayAct() {
 		return time.Time{}
 	}
-	return r.b.opt.Volume.RepairCopies(ctx, time.Now())
+	return r.b.volume.Repairer.Repair(ctx, time.Now())
 }
 
 // pass deletes all objects that are due, and returns when the next deletion is due, or zero if that
 // is unknown.
 func (r *collector) pass(ctx context.Context) time.Time {
-	if r.b.opt.Volume.Unread() > 0 { // the volume wakes the loop once it has read all markers
+	if r.b.volume.Scanner.Remaining() > 0 { // the volume wakes the loop once it has read all markers
 		return time.Time{}
 	}
 	if r.b.mayAct() {
-		if err := r.b.opt.Volume.RenewHolds(ctx); err != nil {
+		if err := r.b.volume.Renewer.Renew(ctx); err != nil {
 			return r.failed(ctx, err)
 		}
 	}
 	for ctx.Err() == nil && r.b.mayAct() {
-		due, next := r.b.opt.Volume.Due(time.Now(), r.b.opt.DeleteBatch)
+		due, next := r.b.volume.Deletions.Due(time.Now(), r.b.opt.DeleteBatch)
 		if len(due) == 0 {
 			alert.Clear(r.b.opt.Log, "deletion")
 			return next
 		}
-		n, err := r.b.opt.Volume.Retire(ctx, due)
+		n, err := r.b.volume.Collector.Collect(ctx, due)
 		r.b.opt.Metrics.Retired(n)
 		if err != nil {
 			return r.failed(ctx, err)

@@ -51,7 +51,7 @@ func (k *housekeeper) run(ctx context.Context) {
 	if k.opt.Store == nil {
 		return
 	}
-	k.opt.Metrics.Missing(k.b.opt.Volume.Housekeeping().Missing)
+	k.opt.Metrics.Missing(k.b.volume.Disk.Housekeeping.Read().Missing)
 	orphans := &share.Deletions{} // shared objects that no volume needs, pending deletion
 	for sleep(ctx, k.opt.Interval) {
 		if !k.b.mayAct() {
@@ -79,7 +79,7 @@ func sleep(ctx context.Context, d time.Duration) bool {
 // due returns the comparison to continue or to begin, or nil if there is none. A comparison is
 // persisted when it becomes due, so that its waiting time carries over to later daemons and mounts.
 func (k *housekeeper) due(now time.Time) *backing.Comparison {
-	h := k.b.opt.Volume.Housekeeping()
+	h := k.b.volume.Disk.Housekeeping.Read()
 	if h.Under != nil {
 		return h.Under
 	}
@@ -96,7 +96,7 @@ func (k *housekeeper) due(now time.Time) *backing.Comparison {
 	comparison := &backing.Comparison{
 		Began: now, Sweep: elapsed(now, h.Swept, k.opt.SweepInterval/2), Verify: elapsed(now, h.Verified, verifyInterval/2),
 	}
-	if err := k.b.opt.Volume.NoteHousekeeping(func(h *backing.Housekeeping) { h.Under = comparison }); err != nil {
+	if err := k.b.volume.Disk.Housekeeping.Update(func(h *backing.Housekeeping) { h.Under = comparison }); err != nil {
 		k.b.opt.Log.Warn("skipping housekeeping: cannot persist its state", "err", err, alert.Ongoing("housekeeping"))
 		return nil
 	}
@@ -114,7 +114,7 @@ func elapsed(now, then time.Time, d time.Duration) bool { return now.Sub(then) >
 // due for longer than its interval, and does not wait while objects are reported as missing. It
 // returns false if ctx has ended.
 func (k *housekeeper) waitForIdle(ctx context.Context, comparison *backing.Comparison) bool {
-	if k.b.opt.Volume.Housekeeping().Missing > 0 {
+	if k.b.volume.Disk.Housekeeping.Read().Missing > 0 {
 		return true
 	}
 	for k.opt.Answered != nil && k.opt.IdleTimeout > 0 && !elapsed(time.Now(), comparison.Began, max(k.opt.SweepInterval, k.opt.VerifyInterval)) {
@@ -131,7 +131,7 @@ func (k *housekeeper) waitForIdle(ctx context.Context, comparison *backing.Compa
 
 // pass runs as much of a comparison as the request quota allows, and logs the results and the cost.
 func (k *housekeeper) pass(ctx context.Context, comparison backing.Comparison, orphans *share.Deletions) {
-	v := k.b.opt.Volume
+	v := k.b.volume
 	log := k.b.opt.Log
 	began := time.Now()
 	r, err := k.compare(objstore.WithPriority(ctx, objstore.Housekeeping), comparison, orphans)
@@ -154,7 +154,7 @@ func (k *housekeeper) pass(ctx context.Context, comparison backing.Comparison, o
 	}
 	comparison.SharedBytes += r.SharedBytes
 	comparison.SharedPart += r.SharedPart
-	err = v.NoteHousekeeping(func(h *backing.Housekeeping) { recordProgress(h, comparison, r.Complete) })
+	err = v.Disk.Housekeeping.Update(func(h *backing.Housekeeping) { recordProgress(h, comparison, r.Complete) })
 	if err != nil {
 		log.Warn("cannot persist the progress of housekeeping; it starts over at the next mount", "err", err, alert.Ongoing("housekeeping"))
 	} else {
@@ -190,14 +190,14 @@ func recordProgress(h *backing.Housekeeping, comparison backing.Comparison, whol
 const ownerRequests = 2
 
 func (k *housekeeper) compare(ctx context.Context, comparison backing.Comparison, orphans *share.Deletions) (sweep.Result, error) {
-	v := k.b.opt.Volume
-	if err := v.CheckOwner(ctx); err != nil {
+	v := k.b.volume
+	if err := v.Owner.Check(ctx); err != nil {
 		return sweep.Result{At: comparison.At, Requests: ownerRequests}, err
 	}
-	if err := v.Complete(ctx); err != nil { // an unread marker would appear to be missing
+	if err := v.Scanner.Wait(ctx); err != nil { // an unread marker would appear to be missing
 		return sweep.Result{At: comparison.At, Requests: ownerRequests}, err
 	}
-	stored := v.Stored()
+	stored := v.Sweeper.View()
 	shared := stored.Shared()
 	if shared != nil {
 		orphans.Group = shared.Group
@@ -205,7 +205,7 @@ func (k *housekeeper) compare(ctx context.Context, comparison backing.Comparison
 	}
 	watch := &damageWatch{Store: k.opt.Store, partitions: map[string]bool{}}
 	r, err := sweep.Run(ctx, sweep.Options{
-		Store: watch, Volume: stored, Prefix: k.opt.Prefix, Dirs: stored.Dirs(), Owner: storefmt.OwnerKey(k.opt.Prefix, v.Identity().Name),
+		Store: watch, Volume: stored, Prefix: k.opt.Prefix, Dirs: stored.Dirs(), Owner: storefmt.OwnerKey(k.opt.Prefix, v.Owner.Identity().Name),
 		Shared: shared, Sweep: comparison.Sweep, MinAge: k.opt.MinAge, Verify: comparison.Verify, RequestBudget: k.opt.Requests, Log: k.b.opt.Log,
 	}, comparison.At)
 	r.Requests += ownerRequests
@@ -222,7 +222,7 @@ func (k *housekeeper) release(ctx context.Context, orphans *share.Deletions) {
 		return
 	}
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
-	err := k.b.opt.Volume.CheckOwner(ctx)
+	err := k.b.volume.Owner.Check(ctx)
 	if err == nil {
 		_, _, err = orphans.Advance(ctx)
 	}
@@ -245,6 +245,6 @@ type Housekept struct {
 
 // Housekept returns the results of the last comparisons with the store. It reads a small file.
 func (b *Background) Housekept() Housekept {
-	h := b.opt.Volume.Housekeeping()
+	h := b.volume.Disk.Housekeeping.Read()
 	return Housekept{h.Swept, h.Verified, h.Missing, h.First, h.SharedBytes, h.SharedPart}
 }

@@ -15,10 +15,10 @@ const keepDeletedBackoffMax = time.Minute
 // keepDeleted uploads the manifests of the partitions that the broker has removed, and deletes them
 // when their period is over.
 func (b *Background) keepDeleted(ctx context.Context) {
-	if b.opt.Volume.Complete(ctx) != nil {
+	if b.volume.Scanner.Wait(ctx) != nil {
 		return
 	}
-	keeper := b.opt.Volume.Deleted()
+	keeper := b.volume.Deleted
 	for failures := 0; ; {
 		changed := b.changed.wait()
 		var next time.Time

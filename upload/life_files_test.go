@@ -206,7 +206,7 @@ func (m *life) hardLink(dir, from, to string) {
 
 // read reads a whole file through a descriptor of it.
 func (m *life) read(f *tier.File, fd int, size int) ([]byte, error) {
-	src := f.Source()
+	src := f.ReadLocation()
 	defer src.Release()
 	b := make([]byte, size+10)
 	if src.Local() {

@@ -156,7 +156,7 @@ func (l *sharedLife) check() {
 			continue
 		}
 		for _, s := range p.partition("a-0").Segments() {
-			if !s.Held() || s.Empty {
+			if !s.CountsAsUploaded() || s.Empty {
 				continue
 			}
 			object, there := l.store.Bytes(p.v.ObjectKey(s))

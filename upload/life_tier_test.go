@@ -156,9 +156,9 @@ func (m *life) uploadStep(t *rapid.T) {
 	if i >= len(m.under) {
 		p, s := m.segment(t, nil)
 		m.background("prove", func() error {
-			proof, err := m.v.Prove(ctx, p, s)
+			verified, err := m.v.Prove(ctx, p, s)
 			if err == nil {
-				m.under = append(m.under, &lifeUpload{proof: proof})
+				m.under = append(m.under, &lifeUpload{proof: verified})
 			}
 			return err
 		})
@@ -168,10 +168,10 @@ func (m *life) uploadStep(t *rapid.T) {
 	done := func() { m.under = slices.DeleteFunc(m.under, func(o *lifeUpload) bool { return o == u }) }
 	switch {
 	case u.proof != nil:
-		proof := u.proof
+		verified := u.proof
 		u.proof = nil
 		m.background("begin", func() (err error) {
-			u.up, err = proof.Begin()
+			u.up, err = verified.Begin()
 			if err != nil {
 				done()
 			}

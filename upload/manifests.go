@@ -66,7 +66,7 @@ const manifestConcurrency = 8
 // per interval.
 func (b *Background) Manifests(every time.Duration) *Manifests {
 	return &Manifests{
-		b: b, every: every, watch: b.opt.Volume.Watch(), busy: make(chan struct{}, 1),
+		b: b, every: every, watch: b.volume.Table.Watch(), busy: make(chan struct{}, 1),
 		due: map[*tier.Partition]struct{}{}, written: map[*tier.Partition]written{}, unsettled: map[*tier.Partition]struct{}{},
 	}
 }
@@ -136,10 +136,10 @@ func (m *Manifests) Finish(ctx context.Context) {
 // writeFinalHeartbeat records the mount's final state in the store, so that a rollback to a
 // snapshot taken during this mount can be detected.
 func (m *Manifests) writeFinalHeartbeat(ctx context.Context) {
-	if m.b.opt.Volume.Owner() != nil {
+	if m.b.volume.Owner.Err() != nil {
 		return
 	}
-	if err := m.b.opt.Volume.GiveLastSign(ctx); err != nil {
+	if err := m.b.volume.Owner.FinalHeartbeat(ctx); err != nil {
 		m.b.opt.Log.Info("cannot write the final heartbeat; a rollback to a snapshot from the last minutes of this mount would not be detected", "err", err)
 	}
 }
@@ -151,7 +151,7 @@ func (m *Manifests) round(ctx context.Context, last bool) (ok bool) {
 	for _, p := range m.watch.Take() {
 		m.due[p] = struct{}{}
 	}
-	if !m.b.mayAct() || m.b.opt.Volume.Unread() > 0 { // the volume manifest must list all partitions
+	if !m.b.mayAct() || m.b.volume.Scanner.Remaining() > 0 { // the volume manifest must list all partitions
 		return false
 	}
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
@@ -159,7 +159,7 @@ func (m *Manifests) round(ctx context.Context, last bool) (ok bool) {
 		m.report(ctx, err)
 		return false
 	}
-	confirmed := sync.OnceValue(func() error { return m.b.opt.Volume.CheckOwner(ctx) })
+	confirmed := sync.OnceValue(func() error { return m.b.volume.Owner.Check(ctx) })
 	changed, err := m.partitions(ctx, confirmed)
 	m.volumeStale = m.volumeStale || changed
 	if err == nil {
@@ -177,7 +177,7 @@ func (m *Manifests) followKey(ctx context.Context) error {
 	}
 	m.key = key
 	m.volumeStale = m.volumeStale || m.summary != 0
-	m.b.opt.Volume.Deleted().Wake()
+	m.b.volume.Deleted.Wake()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for p, w := range m.written {
@@ -244,13 +244,13 @@ func (m *Manifests) partition(ctx context.Context, p *tier.Partition, manifest *
 // volume writes the volume manifest if it has changed, or if this is the last round.
 func (m *Manifests) volume(ctx context.Context, confirmed func() error, last bool) error {
 	there := map[*tier.Partition]bool{}
-	for _, p := range m.b.opt.Volume.Partitions() {
+	for _, p := range m.b.volume.Table.Partitions() {
 		there[p] = true
 	}
 	m.mu.Lock()
 	maps.DeleteFunc(m.written, func(p *tier.Partition, _ written) bool { return !there[p] })
 	m.mu.Unlock()
-	manifest, key, err := m.b.opt.Volume.VolumeManifest()
+	manifest, key, err := m.b.volume.Manifest()
 	if err != nil {
 		return err
 	}

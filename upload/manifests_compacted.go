@@ -70,7 +70,7 @@ func (m *Manifests) settle(ctx context.Context) {
 	}
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
 	m.retryUnsettled()
-	changed, err := m.partitions(ctx, sync.OnceValue(func() error { return m.b.opt.Volume.CheckOwner(ctx) }))
+	changed, err := m.partitions(ctx, sync.OnceValue(func() error { return m.b.volume.Owner.Check(ctx) }))
 	m.volumeStale = m.volumeStale || changed
 	if err != nil {
 		m.report(ctx, err)

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/silent"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // firstObservation is the maximum time from startup to the first pass of an observer.
@@ -22,7 +22,7 @@ func (b *Background) observe(ctx context.Context, subject string, timeout time.D
 	}
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
 	for wait := min(opt.Interval, firstObservation); sleep(ctx, wait); wait = opt.Interval {
-		if _, unreachable := b.opt.Away(); unreachable || b.opt.Volume.Owner() != nil {
+		if _, unreachable := b.opt.Away(); unreachable || b.volume.Owner.Err() != nil {
 			continue
 		}
 		try, cancel := context.WithTimeout(ctx, timeout)
@@ -37,17 +37,17 @@ func (b *Background) observe(ctx context.Context, subject string, timeout time.D
 // observeSharing keeps [Status.Redundancy] up to date.
 func (b *Background) observeSharing(ctx context.Context) {
 	b.observe(ctx, "sharing ratio", 2*time.Minute, func(ctx context.Context) error {
-		return b.redundancy.Pass(ctx, b.opt.Housekeeping.Store, b.opt.Volume)
+		return b.redundancy.Pass(ctx, b.opt.Housekeeping.Store, b.volume)
 	})
 }
 
 // observeVolumes keeps [Status.Silent] up to date. A pass may list the whole store.
 func (b *Background) observeVolumes(ctx context.Context) {
 	b.observe(ctx, "silent volumes", 6*time.Hour, func(ctx context.Context) error {
-		opt, id := b.opt.Housekeeping, b.opt.Volume.Identity()
+		opt, id := b.opt.Housekeeping, b.volume.Owner.Identity()
 		return b.silent.Pass(ctx, silent.Options{
-			Store: opt.Store, Prefix: opt.Prefix, SharePrefix: cmp.Or(b.opt.Volume.SharePrefix(), opt.Prefix),
-			Self: id.Name, Epoch: id.Epoch, HeartbeatInterval: tier.SignInterval, Restart: opt.Interval,
+			Store: opt.Store, Prefix: opt.Prefix, SharePrefix: cmp.Or(b.volume.Member.Sharing.Prefix, opt.Prefix),
+			Self: id.Name, Epoch: id.Epoch, HeartbeatInterval: ownership.HeartbeatInterval, Restart: opt.Interval,
 		})
 	})
 }

@@ -47,7 +47,7 @@ func TestOrderOfAnUpload(t *testing.T) {
 				w.run()
 				w.after(time.Minute)
 				w.want("a-0", "ul")
-				proof := func(ext string) []string {
+				verified := func(ext string) []string {
 					if features.EnforcesChecksum {
 						return []string{"head " + ext}
 					}
@@ -56,7 +56,7 @@ func TestOrderOfAnUpload(t *testing.T) {
 				want := slices.Concat(
 					[]string{"head ", "epoch:local:done", "put ", "sign:store:done", "put ", "epoch:store:done", "head ", "get ", "epoch:claimed:done"},
 					[]string{"upload:fsync:done", "mint:registry:done", "mint:partition:done", "volume:form:done", "upload:intent:done"},
-					[]string{"put side"}, proof("side"), []string{"put log"}, proof("log"),
+					[]string{"put side"}, verified("side"), []string{"put log"}, verified("log"),
 					[]string{"upload:record:done", "upload:intent-gone:done"})
 				mu.Lock()
 				defer mu.Unlock()

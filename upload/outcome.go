@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
@@ -62,12 +63,12 @@ func (u *uploader) applyResult(ctx context.Context, r result) {
 		u.mu.Lock()
 		defer u.mu.Unlock()
 		r.q.deferToClaim(r.a, r.claimed, time.Now())
-	case errors.As(r.err, &refused) && refused.Reason == tier.ReasonTooLarge:
-		u.rejected(r, tier.ReasonTooLarge)
+	case errors.As(r.err, &refused) && refused.Reason == segments.ReasonTooLarge:
+		u.rejected(r, segments.ReasonTooLarge)
 	case errors.As(r.err, &refused):
 		u.refused(r, refused.Reason)
 	case !r.store && (errors.Is(r.err, unix.ESTALE) || errors.Is(r.err, unix.ENOENT)):
-		u.refused(r, tier.ReasonGone)
+		u.refused(r, segments.ReasonGone)
 	default:
 		u.failed(r)
 	}
@@ -127,7 +128,7 @@ func (u *uploader) refused(r result, why layout.Reason) {
 // awaitsCheckpoint reports whether a segment is refused because its broker may still truncate or
 // repair it.
 func awaitsCheckpoint(why layout.Reason) bool {
-	return why == layout.RecoveryPoint || why == layout.HighWatermark || why == tier.ReasonBounds
+	return why == layout.RecoveryPoint || why == layout.HighWatermark || why == segments.ReasonBounds
 }
 
 // tooLargeBackoffMax is the maximum backoff for a segment that the store, or a proxy in front of
@@ -195,20 +196,20 @@ func (u *uploader) reasonLocal(p *tier.Partition, s tier.Segment) layout.Reason 
 	defer u.mu.Unlock()
 	q := u.queues[p]
 	if q == nil {
-		return tier.ReasonNotYet
+		return segments.ReasonNotYet
 	}
 	if r, ok := q.rejected[s.Start]; ok && r.appliesTo(s) {
 		return r.reason
 	}
 	switch {
 	case q.waiting == 0 || q.next.Start != s.Start || q.busy && q.failures == 0:
-		return tier.ReasonNotYet
+		return segments.ReasonNotYet
 	case q.failures > 0:
 		return ReasonFailing
 	case q.refused != "":
 		return q.refused
 	}
-	return tier.ReasonNotYet
+	return segments.ReasonNotYet
 }
 
 // gaveUp reports whether a caller that has waited for the upload of s since the given time should

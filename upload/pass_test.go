@@ -121,7 +121,7 @@ func TestPassCost(t *testing.T) {
 			t.Errorf("%d requests", n)
 		}
 		for _, p := range w.v.Partitions() {
-			if n, m := len(p.NotHeld()), len(p.NotRemote()); n != 1 || m != 1 {
+			if n, m := len(p.NotUploaded()), len(p.NotRemote()); n != 1 || m != 1 {
 				t.Errorf("a pass looks at %d and %d of %d segments", n, m, segments)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/volume/retention"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/tier"
 )
 
@@ -51,7 +52,7 @@ func (e *evictor) relieve(ctx context.Context, pass *pass) {
 // directory, regardless of retention. It does so once they occupy half as much space as is free,
 // because the broker copies a whole partition even to a smaller disk.
 func (e *evictor) relieveMoves(ctx context.Context, pass *pass) {
-	bytes := e.b.opt.Volume.MovingBytes()
+	bytes := e.b.volume.Table.MovingBytes()
 	if bytes == 0 || !e.b.mayAct() {
 		return
 	}
@@ -100,17 +101,17 @@ func (e *evictor) candidates(selected func(*tier.Partition) bool) []candidate {
 		}
 		var after time.Time
 		for _, s := range p.NotRemote() {
-			if s.Active || s.State == tier.Quarantined {
+			if s.Active || s.State == segments.Quarantined {
 				break
 			}
 			if s.Empty {
 				continue
 			}
-			if s.State == tier.Local {
+			if s.State == segments.Local {
 				e.b.uploader.makeUrgent(p)
 				break
 			}
-			if s.State != tier.Uploaded {
+			if s.State != segments.Uploaded {
 				continue
 			}
 			age := lastRecord(s, now)

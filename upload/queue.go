@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
@@ -51,9 +52,9 @@ type rejection struct {
 	reason    layout.Reason
 
 	// The following fields are for a segment that is left to another volume.
-	until    time.Time     // when to try again; zero for other rejections
-	backoff  time.Duration // the current backoff
-	verified *tier.Proof   // kept for an adoption, without open descriptors; may be nil
+	until    time.Time          // when to try again; zero for other rejections
+	backoff  time.Duration      // the current backoff
+	verified *segments.Verified // kept for an adoption, without open descriptors; may be nil
 }
 
 func (r rejection) appliesTo(s tier.Segment) bool {
@@ -61,14 +62,14 @@ func (r rejection) appliesTo(s tier.Segment) bool {
 }
 
 // backlogDivisor determines the fraction of its backlog that a queue keeps in memory: one segment
-// in backlogDivisor. The catalog is listed again when those segments are done, so each upload costs
-// about backlogDivisor segment checks. A change of the catalog also causes a listing, at most once
-// per watchMinInterval.
+// in backlogDivisor. The segment table is listed again when those segments are done, so each upload
+// costs about backlogDivisor segment checks. A change of the segment table also causes a listing,
+// at most once per watchMinInterval.
 const backlogDivisor = 16
 
 // advance moves on to the successor of a segment that was uploaded or postponed. It returns false
-// if that requires a listing of the catalog. The next update finds any segment that has changed
-// meanwhile.
+// if that requires a listing of the segment table. The next update finds any segment that has
+// changed meanwhile.
 func (q *partitionQueue) advance(r result, now time.Time) bool {
 	postponed := !r.staggeredUntil.IsZero() || !r.claimed.IsZero()
 	if r.err != nil && !postponed {
@@ -88,9 +89,9 @@ func (q *partitionQueue) advance(r result, now time.Time) bool {
 	return true
 }
 
-// update rebuilds the queue from the partition's segments in the catalog. event means that the
-// catalog has changed since the last call. The caller must abort the returned attempt, because its
-// segment has changed or is gone.
+// update rebuilds the queue from the partition's segments in the segment table. event means that
+// the segment table has changed since the last call. The caller must abort the returned attempt,
+// because its segment has changed or is gone.
 func (q *partitionQueue) update(segs []tier.Segment, now time.Time, event bool) (drop *attempt) {
 	waiting := q.toUpload(segs)
 	same := len(waiting) > 0 && q.waiting > 0 && waiting[0].File == q.next.File && waiting[0].Start == q.next.Start
@@ -122,7 +123,7 @@ func (q *partitionQueue) toUpload(segs []tier.Segment) []tier.Segment {
 	out := make([]tier.Segment, 0, len(segs))
 	kept := 0
 	for _, s := range segs {
-		if s.Active || s.State != tier.Local || s.Empty {
+		if s.Active || s.State != segments.Local || s.Empty {
 			continue
 		}
 		if r, ok := q.rejected[s.Start]; ok {
@@ -148,7 +149,7 @@ func (q *partitionQueue) toUpload(segs []tier.Segment) []tier.Segment {
 func (q *partitionQueue) prune(segs []tier.Segment) {
 	local := map[uint64]bool{}
 	for _, s := range segs {
-		local[s.Start] = !s.Active && s.State == tier.Local
+		local[s.Start] = !s.Active && s.State == segments.Local
 	}
 	for start := range q.rejected {
 		if !local[start] {
@@ -217,15 +218,15 @@ func (q *partitionQueue) deferToClaim(a *attempt, until, now time.Time) {
 
 // takeVerified returns the verification result of the next segment that was saved when another
 // volume claimed the segment first. It returns nil if there is none.
-func (q *partitionQueue) takeVerified() *tier.Proof {
+func (q *partitionQueue) takeVerified() *segments.Verified {
 	r := q.rejected[q.next.Start]
 	if r.verified == nil || !r.appliesTo(q.next) {
 		return nil
 	}
-	proof := r.verified
+	verified := r.verified
 	r.verified = nil
 	q.rejected[q.next.Start] = r
-	return proof
+	return verified
 }
 
 // ready reports whether the queue can start an upload now.
@@ -259,5 +260,5 @@ func verifyFailure(err error) layout.Reason {
 			return layout.Reason(known.Error())
 		}
 	}
-	return tier.ReasonNotWhole
+	return segments.ReasonUnverified
 }

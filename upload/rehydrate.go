@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
@@ -76,7 +77,7 @@ const (
 func (b *Background) BringBack(ctx context.Context, o BringBackOptions) (BroughtBack, error) {
 	r := &rehydration{b: b, o: o, limiter: newLimiter(cmp.Or(max(o.Bandwidth, 0), Unlimited))}
 	r.result.Stayed = map[layout.Reason]Amount{}
-	if err := b.awaitCatalog(ctx); err != nil {
+	if err := b.awaitScan(ctx); err != nil {
 		return r.result, err
 	}
 	parts := r.partitions()
@@ -111,7 +112,7 @@ func (b *Background) BringBack(ctx context.Context, o BringBackOptions) (Brought
 // selection it marks the volume first, so that no partition that is created meanwhile is missed.
 func (r *rehydration) endTiering() ([]*tier.Partition, error) {
 	if r.o.Topics == nil {
-		if err := backing.SetTieringOff(r.b.opt.Volume.StateDir()); err != nil {
+		if err := backing.SetTieringOff(r.b.volume.Disk.State); err != nil {
 			return nil, fmt.Errorf("end tiering of the volume: %w", err)
 		}
 	}
@@ -120,7 +121,7 @@ func (r *rehydration) endTiering() ([]*tier.Partition, error) {
 		if err := p.EndTiering(); err != nil {
 			return nil, fmt.Errorf("end tiering of %s: %w", p.Path(), err)
 		}
-		if p.Reason() == tier.ReasonLeft { // excludes partitions that were never tiered
+		if p.Reason() == segments.ReasonTieringOff { // excludes partitions that were never tiered
 			r.result.Partitions++
 		}
 	}
@@ -134,8 +135,8 @@ func (r *rehydration) endTiering() ([]*tier.Partition, error) {
 func (r *rehydration) countQuarantined(parts []*tier.Partition) {
 	for _, p := range parts {
 		for _, s := range p.Segments() {
-			if s.State == tier.Quarantined {
-				r.stayed(storedSegment{s, p}, tier.ReasonQuarantine)
+			if s.State == segments.Quarantined {
+				r.stayed(storedSegment{s, p}, segments.ReasonQuarantine)
 			}
 		}
 	}
@@ -166,7 +167,7 @@ func (r *rehydration) rehydrateAll(ctx context.Context, segs []storedSegment) er
 // partitions returns the partitions of the selected topics, except those that the broker is
 // deleting.
 func (r *rehydration) partitions() []*tier.Partition {
-	return slices.DeleteFunc(r.b.opt.Volume.Partitions(), func(p *tier.Partition) bool {
+	return slices.DeleteFunc(r.b.volume.Table.Partitions(), func(p *tier.Partition) bool {
 		return p.Reason() == layout.Deleted || r.o.Topics != nil && !r.o.Topics(p.Name().Topic)
 	})
 }
@@ -191,7 +192,7 @@ func (s storedSegment) gone() bool {
 func (r *rehydration) collect(parts []*tier.Partition) (out []storedSegment) {
 	for _, p := range parts {
 		for _, s := range p.Segments() {
-			if s.State != tier.Local && s.State != tier.Quarantined {
+			if s.State != segments.Local && s.State != segments.Quarantined {
 				out = append(out, storedSegment{s, p})
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/tierfs/tierfs/internal/base/reserve"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
@@ -84,7 +85,7 @@ func (r *rehydration) segment(ctx context.Context, s storedSegment) error {
 	if !r.o.Off {
 		return nil
 	}
-	if err := r.b.opt.Volume.GiveUpObject(s.File); err != nil && !s.gone() {
+	if err := r.b.volume.Transfers.DiscardUpload(s.File); err != nil && !s.gone() {
 		return fmt.Errorf("%s: %w", s, err)
 	}
 	r.count(&r.result.GivenUp, s)
@@ -101,7 +102,7 @@ func (r *rehydration) count(a *Amount, s storedSegment) {
 }
 
 func (r *rehydration) stayed(s storedSegment, why layout.Reason) {
-	if why == "" || why == tier.ReasonGone {
+	if why == "" || why == segments.ReasonGone {
 		return
 	}
 	r.mu.Lock()
@@ -127,7 +128,7 @@ func (r *rehydration) fetch(ctx context.Context, s storedSegment) (layout.Reason
 		return r.pace(ctx, n)
 	}
 	for try := 0; ; try++ {
-		err := r.b.opt.Volume.BringBack(ctx, s.File, pace)
+		err := r.b.volume.Transfers.RehydrateOnRequest(ctx, s.File, pace)
 		if err == nil {
 			r.progress(s.Record.Size - received)
 			r.b.opt.Log.Debug("rehydrated a segment", "segment", s.String(), "bytes", s.Record.Size)
@@ -142,11 +143,11 @@ func (r *rehydration) fetch(ctx context.Context, s storedSegment) (layout.Reason
 		case errors.As(err, &refused):
 			return refused.Reason, nil
 		case s.gone():
-			return tier.ReasonGone, nil
+			return segments.ReasonGone, nil
 		case errors.Is(err, objstore.ErrNotFound):
-			return tier.ReasonLost, nil
+			return segments.ReasonLost, nil
 		case errors.Is(err, objstore.ErrArchived):
-			return tier.ReasonArchived, nil
+			return segments.ReasonArchived, nil
 		case reserve.NoSpace(err), errors.Is(err, objstore.ErrAuth), errors.Is(err, objstore.ErrConfig):
 			return "", fmt.Errorf("%s: %w", s, err)
 		case !objstore.Retryable(err):

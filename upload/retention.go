@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/reserve"
 	"github.com/tierfs/tierfs/internal/volume/retention"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -86,7 +87,9 @@ const (
 
 // keptUntil returns when the rehydratedRetention of a segment ends. The time is in the distant past
 // if no operator has rehydrated the segment.
-func keptUntil(s tier.Segment) time.Time { return s.File.Recalled().Add(rehydratedRetention) }
+func keptUntil(s tier.Segment) time.Time {
+	return s.File.RehydrationRequested().Add(rehydratedRetention)
+}
 
 // withoutRehydrated removes from segs the segments that retention must not evict yet because they
 // were recently rehydrated. until is when the first of them may be evicted, or zero if there are
@@ -132,7 +135,7 @@ func (r Rule) surplus(segs []tier.Segment, share int, now time.Time) (n int, nex
 }
 
 // local reports whether a segment's bytes are in its local file.
-func local(s tier.Segment) bool { return s.State == tier.Local || s.State == tier.Uploaded }
+func local(s tier.Segment) bool { return s.State == segments.Local || s.State == segments.Uploaded }
 
 func localSize(s tier.Segment) int64 {
 	if !local(s) {
@@ -148,7 +151,7 @@ func localSize(s tier.Segment) int64 {
 // lastRecord returns when a segment's last record was produced. That is the segment's largest
 // timestamp, or its modification time if it has no plausible timestamp.
 func lastRecord(s tier.Segment, now time.Time) time.Time {
-	if last, ok := retention.LastRecord(s.Record.MaxTimestamp, now); ok && s.Held() {
+	if last, ok := retention.LastRecord(s.Record.MaxTimestamp, now); ok && s.CountsAsUploaded() {
 		return last
 	}
 	use, err := s.File.Usage()
@@ -159,9 +162,9 @@ func lastRecord(s tier.Segment, now time.Time) time.Time {
 }
 
 // partitionCounts counts the partitions of each topic.
-func partitionCounts(v *tier.Volume) map[string]int {
+func partitionCounts(v *segments.Volume) map[string]int {
 	out := map[string]int{}
-	for _, p := range v.Partitions() {
+	for _, p := range v.Table.Partitions() {
 		out[p.Name().Topic]++
 	}
 	return out

@@ -25,7 +25,7 @@ func (b *Background) announce(ctx context.Context) {
 	var announced []string
 	for {
 		changed := b.changed.wait()
-		if b.opt.Volume.Owner() != nil {
+		if b.volume.Owner.Err() != nil {
 			select {
 			case <-ctx.Done():
 				return
@@ -35,7 +35,7 @@ func (b *Background) announce(ctx context.Context) {
 		}
 		partitions := b.tieredPaths()
 		try, cancel := context.WithTimeout(ctx, claimTimeout)
-		shares, err := b.opt.Volume.Announce(try)
+		shares, err := b.volume.Member.Announce(try)
 		cancel()
 		wait := announceFirst
 		if err != nil && ctx.Err() == nil {
@@ -43,7 +43,7 @@ func (b *Background) announce(ctx context.Context) {
 		} else if shares {
 			wait = next
 			next = min(2*next, tier.AnnounceInterval)
-			if len(b.opt.Volume.GroupMembers()) == 0 {
+			if len(b.volume.Member.Others()) == 0 {
 				wait = min(wait, share.AloneInterval)
 			}
 			if !slices.Equal(partitions, announced) { // the other replicas may announce them later
@@ -74,7 +74,7 @@ func (b *Background) awaitAnnouncement(ctx context.Context, wait time.Duration, 
 
 // tieredPaths returns the sorted paths of the partitions that the volume may upload.
 func (b *Background) tieredPaths() (paths []string) {
-	for _, p := range b.opt.Volume.Partitions() {
+	for _, p := range b.volume.Table.Partitions() {
 		if p.Reason() == "" {
 			paths = append(paths, p.Path())
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -30,17 +31,17 @@ const reasonHangs layout.Reason = "the store does not accept its upload"
 // errStalled is the error of a command that has stopped waiting.
 var errStalled = errors.New("no progress")
 
-// awaitCatalog waits until all directories are read, for as long as that makes progress.
-func (b *Background) awaitCatalog(ctx context.Context) error {
+// awaitScan waits until all directories are read, for as long as that makes progress.
+func (b *Background) awaitScan(ctx context.Context) error {
 	for {
-		unread := b.opt.Volume.Unread()
+		unread := b.volume.Scanner.Remaining()
 		try, cancel := context.WithTimeout(ctx, stallTimeout)
-		err := b.opt.Volume.Complete(try)
+		err := b.volume.Scanner.Wait(try)
 		cancel()
 		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			return err
 		}
-		if b.opt.Volume.Unread() == unread {
+		if b.volume.Scanner.Remaining() == unread {
 			return fmt.Errorf("%w: %s still not scanned after %v; see the mount's log for the cause",
 				errStalled, english.Plural(unread, "directory is", "directories are"), stallTimeout)
 		}
@@ -61,7 +62,7 @@ func (r *request) abandonStalled(t *target) bool {
 	var err error
 	switch {
 	case lost:
-		wait.why = tier.ReasonLost
+		wait.why = segments.ReasonLost
 		err = fmt.Errorf("%s: the store acknowledges the upload and then does not have the object; "+
 			"check its lifecycle rules, and other programs that delete objects", segment)
 	case idle >= wait.timeout:
@@ -101,7 +102,7 @@ type uploadWait struct {
 func (u *uploader) waitOf(p *tier.Partition) uploadWait {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	w := uploadWait{why: tier.ReasonNotYet, timeout: stallTimeout}
+	w := uploadWait{why: segments.ReasonNotYet, timeout: stallTimeout}
 	q := u.queues[p]
 	if q == nil || q.waiting == 0 {
 		return w

@@ -9,6 +9,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/silent"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/volume/redundancy"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/metrics"
@@ -89,10 +90,10 @@ type Segment struct {
 // file that has changed since the last scan costs one fstat. Remote segments are covered by running
 // totals. Status never waits for the store.
 func (b *Background) Status() Status {
-	s := newSurvey(b, &pass{v: b.opt.Volume})
+	s := newSurvey(b, &pass{v: b.volume})
 	// read first, because the scan may miss directories that are loaded meanwhile
-	s.Unread = b.opt.Volume.Unread()
-	for _, p := range b.opt.Volume.Partitions() {
+	s.Unread = b.volume.Scanner.Remaining()
+	for _, p := range b.volume.Table.Partitions() {
 		s.partition(p)
 	}
 	for _, t := range s.topics {
@@ -100,13 +101,13 @@ func (b *Background) Status() Status {
 	}
 	slices.SortFunc(s.Topics, func(a, c Topic) int { return cmp.Compare(a.Name, c.Name) })
 	slices.Sort(s.Fenced)
-	kept, keptBytes := b.opt.Volume.Deleted().Encrypted()
+	kept, keptBytes := b.volume.Deleted.Encrypted()
 	s.Encrypted.Segments += kept
 	s.Encrypted.Bytes += keptBytes
-	s.Paused, s.Owner = b.Paused(), b.opt.Volume.Owner()
+	s.Paused, s.Owner = b.Paused(), b.volume.Owner.Err()
 	s.Running, s.Queued = b.uploader.counts()
-	s.Tombstones = int64(len(b.opt.Volume.Tombstones()))
-	s.Shared.Group, s.Shared.Others = b.opt.Volume.ShareGroup(), b.opt.Volume.GroupMembers()
+	s.Tombstones = int64(len(b.volume.Deletions.Pending()))
+	s.Shared.Group, s.Shared.Others = b.volume.Member.GroupName(), b.volume.Member.Others()
 	s.Redundancy, s.Silent = b.redundancy.Report(), b.silent.Volumes()
 	s.Stalled, s.StalledWhy = b.stalled(&s.Status, s.now)
 	return s.Status
@@ -138,7 +139,7 @@ func (s *Status) Snapshot() metrics.Snapshot {
 
 // Segments lists a partition's segments with the reasons why they stay local.
 func (b *Background) Segments(p *tier.Partition) []Segment {
-	return b.explain(p, p.Segments(), &pass{v: b.opt.Volume})
+	return b.explain(p, p.Segments(), &pass{v: b.volume})
 }
 
 // stalled reports whether uploads are stalled, and why. Uploads never count as stalled while none
@@ -201,23 +202,23 @@ func (s *survey) partition(p *tier.Partition) {
 	tally, others := p.Survey()
 	remoteBefore := t.Remote
 	s.remote(t, tally)
-	segments := s.b.explain(p, others, s.pass)
-	for i, seg := range segments {
-		s.noteWaiting(segments, i)
-		if seg.State == tier.Quarantined {
+	explained := s.b.explain(p, others, s.pass)
+	for i, seg := range explained {
+		s.noteWaiting(explained, i)
+		if seg.State == segments.Quarantined {
 			s.Quarantined++
 			continue
 		}
-		if seg.Odd() != "" {
+		if seg.Anomaly() != "" {
 			s.Odd++
 		}
-		if seg.Held() {
+		if seg.CountsAsUploaded() {
 			s.object(t, seg.Record)
 		}
 		state := stateOf(seg.Segment)
 		s.Segments[state]++
 		t.Segments[state]++
-		if seg.Held() && !local(seg.Segment) {
+		if seg.CountsAsUploaded() && !local(seg.Segment) {
 			s.Bytes["remote"] += seg.Record.Size
 			t.Remote += seg.Record.Size
 		}
@@ -285,9 +286,9 @@ func stateOf(s tier.Segment) string {
 	switch {
 	case s.Active && local(s):
 		return "active"
-	case s.State == tier.Local && !s.Empty:
+	case s.State == segments.Local && !s.Empty:
 		return "sealed"
-	case s.State == tier.Uploaded, s.Empty:
+	case s.State == segments.Uploaded, s.Empty:
 		return "uploaded"
 	}
 	return "remote"
@@ -316,22 +317,22 @@ func (b *Background) explain(p *tier.Partition, segs []tier.Segment, pass *pass)
 			out[i].Usage = use
 		}
 		switch {
-		case s.State == tier.Quarantined:
-			out[i].Why = tier.ReasonQuarantine
+		case s.State == segments.Quarantined:
+			out[i].Why = segments.ReasonQuarantine
 		case !local(s), s.Empty:
 			continue
 		case untiered != "":
 			out[i].Why = untiered
 		case s.Active:
-			out[i].Why = tier.ReasonActive
-		case s.State == tier.Local:
+			out[i].Why = segments.ReasonActive
+		case s.State == segments.Local:
 			out[i].Why = b.uploader.reasonLocal(p, s)
 		case !prefix:
-			out[i].Why = tier.ReasonFloor
+			out[i].Why = segments.ReasonFloor
 		default:
 			out[i].Why = cmp.Or(pass.blockedByCheckpoint(p, s), b.riskReason(p), archived(s), b.unreachableReason())
 		}
-		prefix = prefix && s.Held()
+		prefix = prefix && s.CountsAsUploaded()
 	}
 	return out
 }
@@ -339,7 +340,7 @@ func (b *Background) explain(p *tier.Partition, segs []tier.Segment, pass *pass)
 // archived returns ReasonArchived for a segment whose object is in an archive class, else "".
 func archived(s tier.Segment) layout.Reason {
 	if s.File.Archived() {
-		return tier.ReasonArchived
+		return segments.ReasonArchived
 	}
 	return ""
 }
@@ -347,8 +348,8 @@ func archived(s tier.Segment) layout.Reason {
 // unreachableReason returns ReasonAway while the store is unreachable, and "" otherwise. An
 // eviction needs the store to confirm that it still has the object.
 func (b *Background) unreachableReason() layout.Reason {
-	if _, unreachable := b.opt.Away(); unreachable || b.opt.Volume.StoreAway() != nil {
-		return tier.ReasonAway
+	if _, unreachable := b.opt.Away(); unreachable || b.volume.StoreCheck.Err() != nil {
+		return segments.ReasonUnreachable
 	}
 	return ""
 }

@@ -3,6 +3,7 @@ package upload
 import (
 	"time"
 
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/tier"
 )
 
@@ -23,18 +24,18 @@ type Stay struct {
 func (b *Background) Stays(p *tier.Partition, all []Segment) []*Stay {
 	now := time.Now()
 	rule, keeps := b.rule(p)
-	limit := rule.limit(partitionCounts(b.opt.Volume)[p.Name().Topic])
+	limit := rule.limit(partitionCounts(b.volume)[p.Name().Topic])
 	out := make([]*Stay, len(all))
 	var before time.Time // a segment is evicted only after its predecessors
 	for i, s := range all {
-		if s.Why != "" || s.State != tier.Uploaded {
+		if s.Why != "" || s.State != segments.Uploaded {
 			continue
 		}
 		stay := &Stay{Size: limit, TopicUnknown: keeps == ReasonTopicUnknown}
 		if int64(rule.Age) != Unlimited {
 			stay.Until = lastRecord(s.Segment, now).Add(rule.Age)
 		}
-		if at := s.File.Recalled(); !at.IsZero() && now.Before(at.Add(rehydratedRetention)) {
+		if at := s.File.RehydrationRequested(); !at.IsZero() && now.Before(at.Add(rehydratedRetention)) {
 			stay.Until = at.Add(rehydratedRetention)
 			stay.Recalled = true
 		} else if !stay.Until.IsZero() {
@@ -66,8 +67,8 @@ func (b *Background) AllPartitions() []PartitionStatus {
 
 func (b *Background) partitions(selected func(topic string) bool) []PartitionStatus {
 	var out []PartitionStatus
-	pass := &pass{v: b.opt.Volume}
-	for _, p := range b.opt.Volume.Partitions() {
+	pass := &pass{v: b.volume}
+	for _, p := range b.volume.Table.Partitions() {
 		if !selected(p.Name().Topic) {
 			continue
 		}
@@ -89,7 +90,7 @@ func (t *Topic) include(s Segment, state string) {
 		return
 	}
 	first := s.Usage.Created
-	if s.State == tier.Uploaded && s.Record.FirstTimestamp > 0 {
+	if s.State == segments.Uploaded && s.Record.FirstTimestamp > 0 {
 		first = time.UnixMicro(s.Record.FirstTimestamp)
 	}
 	if t.Oldest.IsZero() || first.Before(t.Oldest) {

@@ -3,6 +3,7 @@ package upload
 import (
 	"time"
 
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/tier"
 )
 
@@ -27,7 +28,7 @@ func (u Unstored) Age(now time.Time) time.Duration {
 
 // include replaces u with s if s is an older segment that has not been uploaded.
 func (u *Unstored) include(p *tier.Partition, s Segment) {
-	if s.State != tier.Local || s.Usage.Size == 0 || !u.Since.IsZero() && !s.Usage.Created.Before(u.Since) {
+	if s.State != segments.Local || s.Usage.Size == 0 || !u.Since.IsZero() && !s.Usage.Created.Before(u.Since) {
 		return
 	}
 	*u = Unstored{s.Usage.Created, p.Path(), s.Active}

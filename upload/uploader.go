@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -70,7 +71,7 @@ func newUploader(b *Background) *uploader {
 }
 
 func (u *uploader) run(ctx context.Context) {
-	watch := u.b.opt.Volume.Watch()
+	watch := u.b.volume.Table.Watch()
 	defer watch.Close()
 	defer u.stop()
 	pace := pacer{every: watchMinInterval}
@@ -83,7 +84,7 @@ func (u *uploader) run(ctx context.Context) {
 		case <-events:
 			pace.handled(u.refreshAll(watch.Take()))
 		case <-u.retuned:
-			pace.handled(u.refreshAll(u.b.opt.Volume.Partitions()))
+			pace.handled(u.refreshAll(u.b.volume.Table.Partitions()))
 		case r := <-u.results:
 			u.finish(ctx, r)
 		case <-u.wakeup:
@@ -144,7 +145,7 @@ func (u *uploader) refreshAll(ps []*tier.Partition) (scanned int) {
 func (u *uploader) refresh(p *tier.Partition, event bool) (scanned int) {
 	var segs []tier.Segment
 	if u.b.untieredReason(p) == "" {
-		segs = p.NotHeld()
+		segs = p.NotUploaded()
 	}
 	u.mu.Lock()
 	q := u.queues[p]
@@ -197,7 +198,7 @@ func (u *uploader) advance(r result) bool {
 
 // waitForQuiet postpones the upload of a segment until its layout's quiet time is over.
 func (u *uploader) waitForQuiet(q *partitionQueue, s tier.Segment) {
-	rules := u.b.opt.Volume.Broker()
+	rules := u.b.volume.Table.Broker()
 	if rules == nil || rules.QuietTime() <= 0 {
 		return
 	}
@@ -209,7 +210,7 @@ func (u *uploader) waitForQuiet(q *partitionQueue, s tier.Segment) {
 	if until := use.Modified.Add(rules.QuietTime()); until.After(now) && !use.Modified.After(now) {
 		u.mu.Lock()
 		defer u.mu.Unlock()
-		q.refuse(tier.ReasonWriting, now, until)
+		q.refuse(segments.ReasonWriting, now, until)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/tier"
 )
 
@@ -18,10 +19,10 @@ type nextVerification struct {
 	result  chan verifyResult // delivers a single result
 }
 
-// verifyResult is the outcome of a verification: a [tier.Proof] or an error.
+// verifyResult is the outcome of a verification: a [segments.Verified] or an error.
 type verifyResult struct {
-	proof *tier.Proof
-	err   error
+	verified *segments.Verified
+	err      error
 }
 
 // verifyNext starts to verify s, the successor of a segment that is being sent. It returns nil if
@@ -34,12 +35,12 @@ func (u *uploader) verifyNext(ctx context.Context, p *tier.Partition, s tier.Seg
 	v := &nextVerification{s: s, changes: s.File.Changes(), cancel: cancel, ended: ctx.Done(), result: make(chan verifyResult)}
 	u.verifiers.Go(func() {
 		defer cancel()
-		proof, err := u.b.opt.Volume.Prove(ctx, p, s)
+		verified, err := u.b.volume.Transfers.Verify(ctx, p, s)
 		select {
-		case v.result <- verifyResult{proof, err}:
+		case v.result <- verifyResult{verified, err}:
 		case <-ctx.Done():
 			if err == nil {
-				proof.Close()
+				verified.Close()
 			}
 		}
 	})
@@ -51,10 +52,10 @@ func (v *nextVerification) isOf(s tier.Segment) bool {
 }
 
 // wait waits for the verification and returns its result.
-func (v *nextVerification) wait() (*tier.Proof, error) {
+func (v *nextVerification) wait() (*segments.Verified, error) {
 	select {
 	case r := <-v.result:
-		return r.proof, r.err
+		return r.verified, r.err
 	case <-v.ended:
 		return nil, context.Canceled
 	}
@@ -69,13 +70,13 @@ func (v *nextVerification) drop() {
 
 // takeVerified returns the result of the verification that was started earlier, and waits for it if
 // necessary.
-func (a *attempt) takeVerified() (*tier.Proof, error) {
-	proof := a.verified
+func (a *attempt) takeVerified() (*segments.Verified, error) {
+	verified := a.verified
 	next := a.verifying
 	a.verified = nil
 	a.verifying = nil
-	if proof != nil {
-		return proof, nil
+	if verified != nil {
+		return verified, nil
 	}
 	return next.wait()
 }

@@ -63,7 +63,7 @@ func sourceSteps(t *testing.T) map[string]bool {
 				if called, ok := n.Fun.(*ast.SelectorExpr); ok && len(n.Args) > 0 {
 					switch s := literal(n.Args[0]); {
 					case s == "", s == "alive": // "alive" is the liveness probe's hook, not a durable step
-					case called.Sel.Name == "step":
+					case called.Sel.Name == "step", called.Sel.Name == "Step":
 						found[s] = true
 					case called.Sel.Name == "convertToMarker":
 						operations = append(operations, s)
@@ -105,7 +105,7 @@ func TestReleaseHasNoCrashPoints(t *testing.T) {
 }
 
 // notHere lists the steps that no scenario reaches. A name that ends in a colon stands for all
-// steps of an operation. The crash tests of package tier cover them.
+// steps of an operation. The crash tests of package segments cover them.
 //
 // evict:flush occurs only in write-back mode while the broker has the segment open for writing.
 // Orphan collection needs a day, and a serial ten minutes. No volume here changes its owner or
@@ -115,7 +115,7 @@ var notHere = []string{
 	"evict:flush", "leave:fsync", "leave:dirsync", "leave:tombstone", "withdraw:epoch", "withdraw:owner", "withdraw:forget", "withdraw:registry",
 	"sign:serial", "housekeeping:note", "sweep:registry", "sweep:tombstone", "renew:", "evict:start",
 	"hold:abort", "hold:tombstones", "plant:start", "plant:taken", "plant:recovery-points", "plant:fresh-gone", "boot:planting",
-	"fork:", "switch:", // no volume here is copied or has a second upload; see tier's TestFork and TestCrashSwitchCopy
+	"fork:", "switch:", // no volume here is copied or has a second upload; see TestFork and TestCrashSwitchCopy of segments
 }
 
 func isNotHere(step string) bool {

@@ -64,8 +64,8 @@ func TestRehydrateAndEvictAgain(t *testing.T) {
 		b.serves(name, shift)
 		b.wantNoFindings(false)
 		b.close()
-		// Segment 0 has an interrupted eviction, and segment 60 a changed leader epoch, which no CRC
-		// covers.
+		// Segment 0 has an interrupted eviction, and segment 60 a changed leader epoch, which no
+		// CRC covers.
 		first := filepath.Join(b.dir, name, backing.SegmentName(0))
 		w.must(os.Rename(first, filepath.Join(b.dir, name, backing.RemoteName(backing.SegmentName(0)))))
 		changed := w.served(2, shift)
@@ -220,10 +220,10 @@ func TestPlantKeepsTheShift(t *testing.T) {
 		b := w.broker("planted", first.cluster)
 		b.start()
 		found, err := replica.Find(w.Context(), replica.Options{
-			Volume: b.Volume, Store: w.store, Prefix: prefix, SharePrefix: prefix, TopicIDs: map[string]string{name[:1]: newID},
+			Volume: b.Parts(), Store: w.store, Prefix: prefix, SharePrefix: prefix, TopicIDs: map[string]string{name[:1]: newID},
 		}, []string{name})
 		w.must(err)
-		w.must(found[0].Seed(w.Context(), b.Volume, nil))
+		w.must(found[0].Seed(w.Context(), b.Parts(), nil))
 		b.serves(name, shift)
 		b.describe()
 		first.close()

@@ -28,8 +28,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// A deleted topic outlasts restarts, orphan sweeps, a repair and a new topic of its name. It does not
-// have the records that were deleted before, and is gone after the period.
+// A deleted topic outlasts restarts, orphan sweeps, a repair and a new topic of its name. It does
+// not have the records that were deleted before, and is gone after the period.
 func TestKeptForThePeriod(t *testing.T) {
 	eachMode(t, func(t *testing.T, w *world) {
 		all := w.replicas("a", "b")
@@ -266,9 +266,9 @@ func (b *broker) restore() (restored bool, err error) {
 	return missing == nil, err
 }
 
-// The volume that deleted the topic does not get it back, even before its next manifest. A volume that
-// died before the deletion does, unless the cluster state rules out that the topic has moved to c.
-// plant refuses it in any case.
+// The volume that deleted the topic does not get it back, even before its next manifest. A volume
+// that died before the deletion does, unless the cluster state rules out that the topic has moved
+// to c. plant refuses it in any case.
 func TestRestoreAndPlantLeaveItDeleted(t *testing.T) {
 	eachMode(t, func(t *testing.T, w *world) {
 		all := w.replicas("a", "b")
@@ -279,7 +279,7 @@ func TestRestoreAndPlantLeaveItDeleted(t *testing.T) {
 		all[0].remove()
 		w.after(time.Second)
 		for _, ids := range []map[string]string{nil, {"t": oldID}} {
-			found, err := replica.Find(t.Context(), replica.Options{Volume: c.volume, Store: w.store, Prefix: prefix, SharePrefix: prefix, TopicIDs: ids}, []string{partition})
+			found, err := replica.Find(t.Context(), replica.Options{Volume: c.volume.Parts(), Store: w.store, Prefix: prefix, SharePrefix: prefix, TopicIDs: ids}, []string{partition})
 			w.must(err)
 			if found[0].Refused == "" {
 				t.Errorf("plant with the ids %v accepts the deleted topic", ids)
@@ -364,7 +364,8 @@ func TestNothingIsKeptWithoutTheBackup(t *testing.T) {
 	})
 }
 
-// An unmount without evicted segments packs the state, and a damaged file is replaced from the store.
+// An unmount without evicted segments packs the state, and a damaged file is replaced from the
+// store.
 func TestLocalStateSurvives(t *testing.T) {
 	bubble(t, false, func(t *testing.T, w *world) {
 		a := w.replicas("a")[0]

@@ -94,7 +94,8 @@ func TestTurningEncryptionOn(t *testing.T) {
 	}
 }
 
-// A plain replica and two with different digest keys have one history, and replace each other's copies.
+// A plain replica and two with different digest keys have one history, and replace each other's
+// copies.
 func TestMixedReplicas(t *testing.T) {
 	bubble(t, true, func(t *testing.T, w *world) {
 		all := []*broker{w.replica("a", 1, nil)}
@@ -107,7 +108,7 @@ func TestMixedReplicas(t *testing.T) {
 			b.remount() // it reads the members of its group
 			w.after(settle)
 			var m redundancy.Monitor
-			w.must(m.Pass(t.Context(), w.store, b.volume))
+			w.must(m.Pass(t.Context(), w.store, b.volume.Parts()))
 			if r := m.Report(); len(r.Diverged) > 0 || r.Ratio < 2 {
 				t.Errorf("%s: %+v", b.name, r)
 			}

@@ -61,10 +61,10 @@ func (w *world) restore(from, into *broker, policy gapPolicy) outcome {
 func (w *world) plant(b *broker, name string, topicIDs map[string]string) outcome {
 	ctx := w.t.Context()
 	w.must(b.volume.CanPlant(ctx))
-	options := replicas.Options{Volume: b.volume, Store: b.store(), Prefix: w.prefix, SharePrefix: w.prefix, TopicIDs: topicIDs}
+	options := replicas.Options{Volume: b.volume.Parts(), Store: b.store(), Prefix: w.prefix, SharePrefix: w.prefix, TopicIDs: topicIDs}
 	found, err := replicas.Find(ctx, options, []string{name})
 	w.must(err)
-	err = found[0].Seed(ctx, b.volume, func() {})
+	err = found[0].Seed(ctx, b.volume.Parts(), func() {})
 	return outcome{failed: err != nil, err: err, reports: reportsOf(found[0].Findings)}
 }
 

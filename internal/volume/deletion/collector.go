@@ -28,10 +28,11 @@ const (
 	MaxRefused = 8
 )
 
-// Catalog is the collector's view of the volume's local state. The functions are called with no
+// Table is the collector's view of the volume's local state. The functions are called with no
 // lock held, and may be called in parallel.
-type Catalog struct {
-	// Usage scans the catalog for references to the candidates. It must take every file's lock.
+type Table struct {
+	// Usage scans the segment table for references to the candidates. It must take every file's
+	// lock.
 	Usage func(candidates []marker.Record) *Usage
 	// Registration returns the registry entry that locates an upload's objects.
 	Registration func(marker.Record) (storefmt.Registration, error)
@@ -44,7 +45,7 @@ type Catalog struct {
 	ForgetIncarnations func(context.Context, []marker.Incarnation)
 }
 
-// Ownership tells the collector which objects this mount may delete. The rules of [Catalog] apply.
+// Ownership tells the collector which objects this mount may delete. The rules of [Table] apply.
 type Ownership struct {
 	// Check fails unless the store confirms that this mount owns the volume.
 	Check func(context.Context) error
@@ -61,7 +62,7 @@ type Options struct {
 	Queue     *Queue
 	Store     objstore.Store
 	Group     *share.Group
-	Catalog   Catalog
+	Table     Table
 	Ownership Ownership
 	// Point runs a request to the store between two crash points.
 	Point   backing.StepFunc
@@ -110,23 +111,23 @@ func (c *Collector) Collect(ctx context.Context, due []Tombstone) (int, error) {
 	}
 	incarnations := make([]marker.Incarnation, len(done))
 	for i, d := range done {
-		c.opt.Catalog.Uncache(d.Record)
+		c.opt.Table.Uncache(d.Record)
 		if err := c.opt.Queue.Remove(d.Tombstone); err != nil {
 			return i, err
 		}
-		c.opt.Catalog.ForgetInode(d.inode)
+		c.opt.Table.ForgetInode(d.inode)
 		c.logDeleted(ctx, d)
 		incarnations[i] = d.Record.Incarnation
 	}
-	c.opt.Catalog.ForgetIncarnations(ctx, append(incarnations, c.opt.Queue.takeVacant()...))
+	c.opt.Table.ForgetIncarnations(ctx, append(incarnations, c.opt.Queue.takeVacant()...))
 	return len(done), err
 }
 
 // candidates returns the tombstones whose objects the volume no longer needs, and postpones the
-// others. The catalog must be read before the queue; see the package documentation.
+// others. The segment table must be read before the queue; see the package documentation.
 func (c *Collector) candidates(due []Tombstone) (ready []candidate) {
 	q := c.opt.Queue
-	usage := c.opt.Catalog.Usage(Records(due))
+	usage := c.opt.Table.Usage(Records(due))
 	for _, t := range due {
 		if !q.unchanged(t) {
 			continue
@@ -152,7 +153,7 @@ func (c *Collector) candidates(due []Tombstone) (ready []candidate) {
 // keys returns the keys of all objects that an upload may have written, or nil if the objects
 // belong to another volume.
 func (c *Collector) keys(rec marker.Record) ([]string, error) {
-	reg, err := c.opt.Catalog.Registration(rec)
+	reg, err := c.opt.Table.Registration(rec)
 	if err != nil || c.opt.Ownership.Inherited(reg) {
 		return nil, err
 	}

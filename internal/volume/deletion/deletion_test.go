@@ -23,7 +23,7 @@ import (
 
 const grace = time.Hour
 
-// fixture is a collector with a fake catalog, and one upload whose tombstone is due.
+// fixture is a collector with a fake segment table, and one upload whose tombstone is due.
 type fixture struct {
 	*testing.T
 	queue     *Queue
@@ -32,7 +32,7 @@ type fixture struct {
 	rec       marker.Record
 	reg       storefmt.Registration
 
-	scan     func(*Usage)            // runs during the catalog scan
+	scan     func(*Usage)            // runs during the segment table scan
 	hook     func(name string) error // runs at each crash point
 	ownerErr error
 }
@@ -55,7 +55,7 @@ func newFixture(t *testing.T) *fixture {
 	f.queue = NewQueue(QueueOptions{Dir: int(dir.Fd()), Grace: grace, Step: f.step, Log: log})
 	f.collector = NewCollector(Options{
 		Queue: f.queue, Store: f.store, Group: &share.Group{Store: f.store, Volume: "p/v"}, Point: f.step, Log: log,
-		Catalog: Catalog{
+		Table: Table{
 			Usage: func(candidates []marker.Record) *Usage {
 				u := NewUsage(candidates)
 				f.scan(u)
@@ -201,8 +201,8 @@ func TestRemoveLosesNoTombstone(t *testing.T) {
 	})
 }
 
-// The catalog calls the queue with its own locks held, so the collector must hold no lock when it
-// calls the catalog, the disk or the store.
+// The segment table calls the queue with its own locks held, so the collector must hold no lock
+// when it calls the segment table, the disk or the store.
 func TestNoLockHeldAcrossCalls(t *testing.T) {
 	for name, sharing := range map[string]bool{"private": false, "sharing": true} {
 		run(t, name, func(f *fixture) {

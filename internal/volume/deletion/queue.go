@@ -148,7 +148,7 @@ func (q *Queue) RestartGrace(rec marker.Record, from time.Time) {
 	q.update(backing.UploadFile(rec), func(t *Tombstone) { t.Due = from.Add(q.opt.Grace) })
 }
 
-// SetInode records the inode that [Catalog.ForgetInode] receives after the named tombstone's removal.
+// SetInode records the inode that [Table.ForgetInode] receives after the named tombstone's removal.
 func (q *Queue) SetInode(name string, inode handle.Handle) {
 	q.update(name, func(t *Tombstone) { t.inode = inode })
 }
@@ -173,7 +173,7 @@ func (q *Queue) postpone(listed Tombstone, backoff time.Duration, blocked bool) 
 }
 
 // Unblock makes the tombstones due that were postponed because of a missing or quarantined segment.
-// The collector checks them against the catalog again.
+// The collector checks them against the segment table again.
 func (q *Queue) Unblock() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -187,7 +187,7 @@ func (q *Queue) Unblock() {
 }
 
 // AddVacant records that the directory of an incarnation was removed. The next collection that
-// reaches the store passes the incarnation to [Catalog.ForgetIncarnations].
+// reaches the store passes the incarnation to [Table.ForgetIncarnations].
 func (q *Queue) AddVacant(inc marker.Incarnation) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

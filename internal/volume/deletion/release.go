@@ -104,7 +104,7 @@ func (c *Collector) releaseAll(ctx context.Context, all []candidate) (released [
 
 // release advances one tombstone's release, and reports whether the release is complete.
 func (c *Collector) release(ctx context.Context, t Tombstone) (complete bool, err error) {
-	reg, err := c.opt.Catalog.Registration(t.Record)
+	reg, err := c.opt.Table.Registration(t.Record)
 	if err != nil {
 		return false, err
 	}

@@ -11,8 +11,8 @@ type UploadKey struct {
 // KeyOf returns the key of a marker's upload.
 func KeyOf(rec marker.Record) UploadKey { return UploadKey{rec.Incarnation, rec.Own()} }
 
-// Usage is the result of a scan of the catalog for the objects that a volume still needs. It is
-// not safe for concurrent use.
+// Usage is the result of a scan of the segment table for the objects that a volume still needs. It
+// is not safe for concurrent use.
 type Usage struct {
 	uploads      map[UploadKey]bool          // the candidates; true if referenced
 	incarnations map[marker.Incarnation]bool // with any referenced upload
@@ -52,7 +52,7 @@ func (u *Usage) Block(inc marker.Incarnation) {
 	u.blocked[inc] = true
 }
 
-// BlockAll records that the catalog is incomplete, so that any object may be needed.
+// BlockAll records that the segment table is incomplete, so that any object may be needed.
 func (u *Usage) BlockAll() { u.allBlocked = true }
 
 // Referenced reports whether a marker or an open file references a candidate.

@@ -140,7 +140,7 @@ func (m *Manager) claimName(ctx context.Context, owner storefmt.Owner, f force) 
 	running := false
 	last := "last claimed by a tierfs version that wrote no heartbeats"
 	if owner.WritesHeartbeats {
-		age, none, err := m.heartbeatAge(ctx, owner.Epoch)
+		age, none, err := m.heartbeats.age(ctx, owner.Epoch)
 		if err != nil {
 			return err
 		}
@@ -190,7 +190,7 @@ func (m *Manager) takeFrom(ctx context.Context, owner storefmt.Owner, f force, r
 	if err := m.verifyStore(ctx, f); err != nil {
 		return err
 	}
-	now, err := m.storeTime(ctx)
+	now, err := m.heartbeats.storeTime(ctx)
 	if err == nil {
 		err = m.opt.Volume.NoteTakeover(now)
 	}

@@ -41,7 +41,7 @@ func (m *Manager) claim(ctx context.Context, first bool) error {
 		return err
 	}
 	// Write the heartbeat before the claim, because a claim without one looks abandoned.
-	if err := m.putHeartbeat(ctx, false); err != nil {
+	if err := m.heartbeats.put(ctx, false); err != nil {
 		return err
 	}
 	err = m.opt.Point("epoch:store", func() error { return m.putOwner(ctx, body, first && !m.opt.Unconditional) })
@@ -55,7 +55,7 @@ func (m *Manager) claim(ctx context.Context, first bool) error {
 	if owner != want {
 		return fmt.Errorf("%w: instance %s claimed it at the same time", ErrNotOwner, owner.Instance)
 	}
-	return m.saveClaimed(m.deleteOldHeartbeats(ctx, pending.HeartbeatEpochs))
+	return m.saveClaimed(m.heartbeats.deleteOld(ctx, pending.HeartbeatEpochs))
 }
 
 // putOwner writes the owner object. It ignores ifAbsent if the store lacks conditional writes.

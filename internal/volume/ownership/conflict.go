@@ -40,7 +40,7 @@ func (m *Manager) conflict(ctx context.Context, owner storefmt.Owner) (reason st
 // heartbeatConflict is conflict for a backing directory that knows the last claim. It decides by
 // the heartbeat of the mount that made the claim.
 func (m *Manager) heartbeatConflict(ctx context.Context, owner storefmt.Owner, rel relation) (reason string, err error) {
-	switch ahead, err := m.heartbeatIsAhead(ctx, owner); {
+	switch ahead, err := m.heartbeats.isAhead(ctx, owner); {
 	case err != nil:
 		return "", err
 	case ahead:
@@ -48,7 +48,7 @@ func (m *Manager) heartbeatConflict(ctx context.Context, owner storefmt.Owner, r
 	case rel == original:
 		return "", nil
 	}
-	age, none, err := m.heartbeatAge(ctx, owner.Epoch)
+	age, none, err := m.heartbeats.age(ctx, owner.Epoch)
 	if err != nil {
 		return "", err
 	}

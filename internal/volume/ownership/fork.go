@@ -61,7 +61,7 @@ func (m *Manager) fork(ctx context.Context, expected backing.Location, f force) 
 	if err := m.checkFork(ctx, expected, owner, f); err != nil {
 		return err
 	}
-	now, err := m.storeTime(ctx)
+	now, err := m.heartbeats.storeTime(ctx)
 	if err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func (m *Manager) checkFork(ctx context.Context, expected backing.Location, owne
 		}
 	}
 	if owner.WritesHeartbeats && owner.Instance != s.Instance {
-		age, none, err := m.heartbeatAge(ctx, owner.Epoch)
+		age, none, err := m.heartbeats.age(ctx, owner.Epoch)
 		if err != nil {
 			return err
 		}

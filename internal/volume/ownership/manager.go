@@ -100,15 +100,14 @@ type Manager struct {
 	name   string // see Name
 	shares bool   // see SharesByDefault
 
-	clone         atomic.Bool               // state.cloneOf is set
-	lastHeartbeat atomic.Pointer[time.Time] // nil if the next heartbeat is due at once
+	clone      atomic.Bool // state.cloneOf is set
+	heartbeats *heartbeats
 
 	// checking has capacity 1. It serializes checks and changes of state, and guards the fields
 	// of this group.
 	checking     chan struct{}
 	claimed      bool              // this mount has owned the volume at some time
 	missingSince time.Time         // when the owner object was first found missing; zero if it exists
-	clock        storeClock        // see storeTime
 	objectCount  string            // see countObjects; empty before the first listing
 	location     *backing.Location // recorded by the next claim; nil keeps the recorded location
 
@@ -125,6 +124,7 @@ func Open(opt Options) (*Manager, error) {
 		checking: make(chan struct{}, 1),
 		verdict:  errors.New("ownership has not been checked with the store yet"),
 	}
+	m.heartbeats = &heartbeats{store: opt.Store, prefix: opt.Location.Prefix, key: m.HeartbeatKey, state: m.snapshot, point: opt.Point, log: opt.Log}
 	if err := m.loadIdentity(); err != nil {
 		return nil, err
 	}

@@ -13,7 +13,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// The tests of package tier cover the protocol with real volumes. These tests cover the locking.
+// The tests of package segments cover the protocol with real volumes. These tests cover the
+// locking.
 
 // emptyVolume is a volume without segments. A claim of a new volume needs no other method.
 type emptyVolume struct{ Volume }

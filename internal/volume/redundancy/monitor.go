@@ -18,8 +18,8 @@ import (
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 const (
@@ -65,7 +65,7 @@ type Report struct {
 // may be called at any time, and Pass by one goroutine at a time.
 type Monitor struct {
 	passes  uint64
-	results map[*tier.Partition]result
+	results map[*segments.Partition]result
 
 	mu     sync.Mutex
 	report Report
@@ -86,10 +86,10 @@ func (m *Monitor) Report() Report {
 
 // Pass measures the partitions with the oldest results. It stops at the first error. A volume that
 // is alone in its group makes no requests.
-func (m *Monitor) Pass(ctx context.Context, store objstore.Store, v *tier.Volume) error {
-	var partitions []*tier.Partition
-	if v.ShareGroup() != "" {
-		partitions = slices.DeleteFunc(v.Partitions(), func(p *tier.Partition) bool {
+func (m *Monitor) Pass(ctx context.Context, store objstore.Store, v *segments.Volume) error {
+	var partitions []*segments.Partition
+	if v.Member.GroupName() != "" {
+		partitions = slices.DeleteFunc(v.Table.Partitions(), func(p *segments.Partition) bool {
 			// The replicas of a compacted partition always differ. A listing under a truncated name
 			// also has the uploads of other partitions.
 			return p.Reason() != "" || p.Compacted() || storefmt.Truncated(p.Path())
@@ -98,8 +98,8 @@ func (m *Monitor) Pass(ctx context.Context, store objstore.Store, v *tier.Volume
 	m.rotate(partitions)
 	defer m.summarize()
 
-	alone := len(v.GroupMembers()) == 0
-	name := v.Identity().Name
+	alone := len(v.Member.Others()) == 0
+	name := v.Owner.Identity().Name
 	measured := map[bool]int{} // by whether the partition had diverged
 	for _, p := range partitions {
 		diverged := m.results[p].cause != ""
@@ -126,14 +126,14 @@ func (m *Monitor) Pass(ctx context.Context, store objstore.Store, v *tier.Volume
 
 // rotate begins a pass. It drops the results of all other partitions, and sorts the given ones by
 // the age of their results.
-func (m *Monitor) rotate(partitions []*tier.Partition) {
+func (m *Monitor) rotate(partitions []*segments.Partition) {
 	m.passes++
-	results := make(map[*tier.Partition]result, len(partitions))
+	results := make(map[*segments.Partition]result, len(partitions))
 	for _, p := range partitions {
 		results[p] = m.results[p]
 	}
 	m.results = results
-	slices.SortStableFunc(partitions, func(a, b *tier.Partition) int { return cmp.Compare(results[a].pass, results[b].pass) })
+	slices.SortStableFunc(partitions, func(a, b *segments.Partition) int { return cmp.Compare(results[a].pass, results[b].pass) })
 }
 
 // summarize publishes the results.
@@ -157,13 +157,13 @@ func (m *Monitor) summarize() {
 }
 
 // recentSegments returns the latest segments of a partition that are in shared objects.
-func recentSegments(v *tier.Volume, p *tier.Partition, now time.Time) (own window) {
+func recentSegments(v *segments.Volume, p *segments.Partition, now time.Time) (own window) {
 	settled := 0
 	for _, s := range slices.Backward(p.Segments()) {
 		if settled == settledSegments || len(own) == maxSegments {
 			break
 		}
-		key := v.ObjectKey(s)
+		key := v.Table.ObjectKey(s)
 		if key == "" || !s.Record.Shared() || sharekey.DirOf(key) == "" {
 			continue
 		}
@@ -171,7 +171,7 @@ func recentSegments(v *tier.Volume, p *tier.Partition, now time.Time) (own windo
 			break // older segments belong to another group
 		}
 		own = append(own, ownSegment{s.Record, key})
-		if _, last := v.RecordTimes(s); now.Sub(last).Abs() >= settleTime {
+		if _, last := v.Table.RecordTimes(s); now.Sub(last).Abs() >= settleTime {
 			settled++
 		}
 	}

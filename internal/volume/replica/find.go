@@ -10,14 +10,14 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // Options identify the store to search, and the volume to seed.
 type Options struct {
-	Volume *tier.Volume
+	Volume *segments.Volume
 	Store  objstore.Store
 	Prefix string // prefix of all keys
 	// SharePrefix is the key prefix of shared objects.
@@ -59,7 +59,7 @@ func Find(ctx context.Context, o Options, names []string) ([]Found, error) {
 
 // FindMatching is like [Find] for those partitions of running volumes that wanted selects. present
 // lists the selected partitions that the volume already has. The volume must support seeding; see
-// [tier.Volume.CanPlant].
+// [seed.Seeder.Check].
 func FindMatching(ctx context.Context, o Options, wanted func(layout.Partition) bool) (found []Found, present []string, err error) {
 	c, err := o.open(ctx)
 	if err != nil {
@@ -67,10 +67,10 @@ func FindMatching(ctx context.Context, o Options, wanted func(layout.Partition) 
 	}
 	var missing []string
 	for _, name := range c.Names() {
-		if p, why := o.Volume.Broker().Classify(name); why != "" || !wanted(p) {
+		if p, why := o.Volume.Table.Broker().Classify(name); why != "" || !wanted(p) {
 			continue
 		}
-		if _, ok := o.Volume.PartitionOf(name); ok {
+		if _, ok := o.Volume.Table.PartitionOf(name); ok {
 			present = append(present, name)
 		} else {
 			missing = append(missing, name)
@@ -90,7 +90,7 @@ func (o Options) open(ctx context.Context) (*catalog.Catalog, error) {
 }
 
 func (o Options) find(ctx context.Context, c *catalog.Catalog, names []string) ([]Found, error) {
-	query := catalog.Query{Except: c.Volume(o.Volume.Identity().Name), Group: o.Volume.ShareGroup()}
+	query := catalog.Query{Except: c.Volume(o.Volume.Owner.Identity().Name), Group: o.Volume.Member.GroupName()}
 	if query.Except != nil {
 		query.Cluster = query.Except.Cluster
 	}

@@ -29,7 +29,7 @@ func find(t *testing.T, s *sim.Store, ids map[string]string) (*replicatest.Broke
 	if err := b.CanPlant(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	found, err := Find(t.Context(), Options{Volume: b.Volume, Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, TopicIDs: ids}, []string{replicatest.Partition})
+	found, err := Find(t.Context(), Options{Volume: b.Parts(), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, TopicIDs: ids}, []string{replicatest.Partition})
 	if err != nil || len(found) != 1 {
 		t.Fatalf("%+v, %v", found, err)
 	}
@@ -47,7 +47,7 @@ func TestPlant(t *testing.T) {
 	if f.Refused != "" || f.Volume != "a" || f.Segments != 3 || f.Next != 3*replicatest.PerSegment {
 		t.Fatalf("%+v", f)
 	}
-	if err := f.Seed(t.Context(), b.Volume, nil); err != nil {
+	if err := f.Seed(t.Context(), b.Parts(), nil); err != nil {
 		t.Fatal(err)
 	}
 	p, ok := b.PartitionOf(replicatest.Partition)
@@ -112,7 +112,7 @@ func TestFindMatching(t *testing.T) {
 		}
 		return nil
 	})
-	o := Options{Volume: b.Volume, Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix}
+	o := Options{Volume: b.Parts(), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix}
 	found, present, err := FindMatching(t.Context(), o, func(layout.Partition) bool { return true })
 	if err != nil || len(present) != 0 || len(found) != 1 || found[0].Name != replicatest.Partition || found[0].Segments != 3 {
 		t.Errorf("found %+v, present %q, %v", found, present, err)

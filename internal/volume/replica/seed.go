@@ -6,18 +6,19 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/seed"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // Seed creates the partition in the volume. The broker loads it when the partition is assigned to
 // the broker. onSegment is called for each segment, concurrently. If copies turn out to be
 // unusable, Seed uses other copies or ends the log before them, and updates f.
-func (f *Found) Seed(ctx context.Context, v *tier.Volume, onSegment func()) error {
+func (f *Found) Seed(ctx context.Context, v *segments.Volume, onSegment func()) error {
 	for f.Refused == "" {
 		l := f.log
 		m := &storefmt.Manifest{Layout: layout.Kafka, Next: l.Next, Empty: l.Empty, Compacted: l.Compacted, Files: l.Files()}
-		p := tier.Planting{Name: f.Name, Manifest: m, Beside: l.Sidecars, Planted: onSegment}
+		p := seed.Request{Name: f.Name, Manifest: m, Sidecars: l.Sidecars, OnSegment: onSegment}
 		for _, s := range l.Segments {
 			c := s.Copies[0]
 			m.Records, p.Origins = append(m.Records, c.Record), append(p.Origins, *c.Registration)
@@ -28,7 +29,7 @@ func (f *Found) Seed(ctx context.Context, v *tier.Volume, onSegment func()) erro
 		if !slices.ContainsFunc(p.Origins, func(o storefmt.Registration) bool { return o.Shift != 0 }) {
 			p.Origins = nil
 		}
-		err := v.Plant(ctx, p)
+		err := v.Seeder.Seed(ctx, p)
 		f.Findings = l.Findings()
 		if err == nil || !l.CanRetry(err) {
 			return err

@@ -17,4 +17,16 @@
 // At startup, Kafka reads none of the seeded segments if the partition's recovery point is the base
 // offset of its active segment (see [Checkpoint] and [AddRecoveryPoints]) and {next}.snapshot
 // exists. Without that file, Kafka reads the last segment once.
+//
+// # Seeding an open volume
+//
+// [Partition] only writes files. A [Seeder] adds such a directory to a volume whose broker is
+// running: it takes [References] on the objects, builds the directory in [StagingDir], and adds it
+// to the segment table. The [Tracker] then moves the directory into the root, and rolls it back if
+// a broker starts before it was opened.
+//
+// # Lock order
+//
+// The Tracker's lock comes after the locks of files, and before the segment table's. It is held
+// across disk I/O. The other locks of this package are leaves.
 package seed

@@ -40,7 +40,7 @@ func testArchivedObject(t *testing.T) {
 	}
 	w.do(w.evict("t-0", w.starts[2]))
 	w.store.Archive(w.logObjects()[0], false)
-	w.v.AskAgain()
+	w.v.StoreCheck.EndBackoff()
 	w.do(w.evict("t-0", w.starts[0]))
 }
 

@@ -31,17 +31,17 @@ func testBehind(t *testing.T) {
 		{w.starts[4], 0, false},
 		{w.starts[4] + 1000, 0, false},
 	} {
-		if got := w.v.partitionByDir(dir).hasRemoteAfter(tc.start, tc.bytes); got != tc.want {
+		if got := w.v.Table.partitionByDir(dir).hasRemoteAfter(tc.start, tc.bytes); got != tc.want {
 			t.Errorf("%d bytes behind %d: %v", tc.bytes, tc.start, got)
 		}
 	}
 	f := w.segment("t-0", w.starts[2]).File
 	f.mu.Lock()
-	if w.v.partitionByDir(dir).hasRemoteAfter(w.starts[0], second) {
+	if w.v.Table.partitionByDir(dir).hasRemoteAfter(w.starts[0], second) {
 		t.Error("a segment that somebody changes was waited for, or counts")
 	}
 	f.mu.Unlock()
-	if w.v.partitionByDir(w.dir(".").Handle).hasRemoteAfter(0, 0) {
+	if w.v.Table.partitionByDir(w.dir(".").Handle).hasRemoteAfter(0, 0) {
 		t.Error("a directory without segments")
 	}
 }

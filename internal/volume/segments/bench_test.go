@@ -31,7 +31,7 @@ func BenchmarkOpen(b *testing.B) {
 		}
 		runtime.GC()
 		runtime.ReadMemStats(&after)
-		if n := len(v.Partitions()[0].Segments()); n != 1001 {
+		if n := len(v.Table.Partitions()[0].Segments()); n != 1001 {
 			b.Fatalf("%d segments", n)
 		}
 		b.ReportMetric(float64(after.HeapAlloc-before.HeapAlloc)/100_000, "heap-B/segment")

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/segment"
@@ -24,8 +25,8 @@ func testLock(t *testing.T) {
 	fd, err := unix.Open(w.path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	w.do(err)
 	defer unix.Close(fd)
-	if _, err := Open(t.Context(), Options{Root: fd}); err != ErrLocked {
-		t.Fatalf("got %v, want ErrLocked", err)
+	if _, err := Open(t.Context(), Options{Root: fd}); err != backing.ErrServed {
+		t.Fatalf("got %v, want backing.ErrServed", err)
 	}
 }
 
@@ -77,7 +78,7 @@ func testBadMarkers(t *testing.T) {
 		if _, err := w.content(w.dir("t-0"), name(start)); err == nil {
 			t.Error("reads of a quarantined segment succeed")
 		}
-		if e, err := w.v.Lookup(w.dir("t-0"), name(start)); err != nil || e.Stat.Size == 0 {
+		if e, err := w.v.Namespace.Lookup(w.dir("t-0"), name(start)); err != nil || e.Stat.Size == 0 {
 			t.Errorf("it looks empty: a read would end at once, without an error (%v)", err)
 		} else {
 			e.File.Release()
@@ -101,7 +102,7 @@ func testQuarantineOfOtherNames(t *testing.T) {
 	start := w.starts[0]
 	w.remote(start)
 	d := w.dir("t-0")
-	w.do(w.v.Rename(d, name(start), d, "backup", 0))
+	w.do(w.v.Namespace.Rename(d, name(start), d, "backup", 0))
 	w.close()
 	p := filepath.Join(w.path, "t-0", "backup.remote")
 	b, err := os.ReadFile(p)
@@ -110,7 +111,7 @@ func testQuarantineOfOtherNames(t *testing.T) {
 	w.do(os.WriteFile(p, b, 0o644))
 	w.open()
 	for range 2 { // the second mount finds what the first has left
-		if got, err := w.content(w.dir("t-0"), "backup"); !errors.Is(err, ErrQuarantined) {
+		if got, err := w.content(w.dir("t-0"), "backup"); !errors.Is(err, backing.ErrQuarantined) {
 			t.Errorf("a quarantined file gives %d bytes, %v", len(got), err)
 		}
 	}
@@ -129,7 +130,7 @@ func testTwins(t *testing.T) {
 	w.open()
 	d := w.dir("t-0")
 	w.wantContent(d, name(start), []byte("made by hand"))
-	w.do(w.v.Unlink(d, name(start)))
+	w.do(w.v.Namespace.Unlink(d, name(start)))
 	if got, err := w.content(d, name(start)); !isNotExist(err) {
 		t.Errorf("after the unlink the name gives %d bytes, %v", len(got), err)
 	}
@@ -169,11 +170,11 @@ func testRenameToAnotherStart(t *testing.T) {
 			w.do(w.evict("t-0", start))
 		}
 		d := w.dir("t-0")
-		w.do(w.v.Rename(d, name(start), d, name(7), 0))
+		w.do(w.v.Namespace.Rename(d, name(start), d, name(7), 0))
 		w.wantContent(d, name(7), w.logs[start])
 		w.reopen()
 		w.wantContent(w.dir("t-0"), name(7), w.logs[start])
-		if s := w.segment("t-0", 7); !s.Held() {
+		if s := w.segment("t-0", 7); !s.CountsAsUploaded() {
 			t.Errorf("it is %v", s.State)
 		}
 		w.retireAll()
@@ -195,7 +196,7 @@ func TestLostObjectIsUploadedAgain(t *testing.T) {
 			w := newWorld(t, 3)
 			start := w.starts[0]
 			w.do(w.upload("t-0", start))
-			w.do(w.v.CheckOwner(t.Context()))
+			w.do(w.v.Owner.Check(t.Context()))
 			w.reopen()
 			lose(w, w.logObjects()[0])
 			w.wantRefused(w.evict("t-0", start), ReasonLost)
@@ -208,17 +209,18 @@ func TestLostObjectIsUploadedAgain(t *testing.T) {
 	runInBubble(t, "another store", func(t *testing.T) {
 		w := newWorld(t, 3)
 		w.do(w.upload("t-0", 0))
-		w.do(w.v.CheckOwner(t.Context()))
+		w.do(w.v.Owner.Check(t.Context()))
 		w.store = sim.New(sim.Options{})
 		w.reopen()
-		if err := w.evict("t-0", 0); !errors.Is(err, ErrNotOwner) {
+		if err := w.evict("t-0", 0); !errors.Is(err, ownership.ErrNotOwner) {
 			t.Errorf("got %v, want ErrNotOwner", err)
 		}
 		w.wantState("t-0", 0, Uploaded)
 	})
 }
 
-// A marker that the catalog does not know is quarantined, and not served as a file of 128 bytes.
+// A marker that the segment table does not know is quarantined, and not served as a file of 128
+// bytes.
 func TestStrayMarker(t *testing.T) { bubble(t, testStrayMarker) }
 
 func testStrayMarker(t *testing.T) {
@@ -229,12 +231,12 @@ func testStrayMarker(t *testing.T) {
 	w.do(err)
 	w.write("t-0/"+backing.RemoteName("stray"), b)
 	d := w.dir("t-0")
-	if got, err := w.content(d, "stray"); !errors.Is(err, ErrQuarantined) {
+	if got, err := w.content(d, "stray"); !errors.Is(err, backing.ErrQuarantined) {
 		t.Errorf("it gives %d bytes, %v", len(got), err)
 	}
-	w.do(w.v.Rename(d, "stray", d, "moved", 0))
-	if got, err := w.content(d, "moved"); !errors.Is(err, ErrQuarantined) {
+	w.do(w.v.Namespace.Rename(d, "stray", d, "moved", 0))
+	if got, err := w.content(d, "moved"); !errors.Is(err, backing.ErrQuarantined) {
 		t.Errorf("renamed it gives %d bytes, %v", len(got), err)
 	}
-	w.do(w.v.Unlink(d, "moved"))
+	w.do(w.v.Namespace.Unlink(d, "moved"))
 }

@@ -52,7 +52,7 @@ func cached(w *world, dir string, tune func(*Options)) {
 // cold reads the start of a remote file as fs does.
 func cold(ctx context.Context, f *File) ([]byte, error) {
 	b := make([]byte, 100)
-	src := f.Source()
+	src := f.ReadLocation()
 	defer src.Release()
 	_, err := src.ReadAt(ctx, b, 0)
 	return b, err
@@ -101,7 +101,7 @@ func TestColdReadWaitsForWhatMayPass(t *testing.T) {
 		runInBubble(t, what, func(t *testing.T) {
 			w, f := newColdWorld(t, nil)
 			gets, began := w.failFirst(1<<30, failure), time.Now()
-			if _, err := cold(t.Context(), f); !errors.Is(err, failure) || errors.Is(err, ErrUnavailable) {
+			if _, err := cold(t.Context(), f); !errors.Is(err, failure) || errors.Is(err, coldread.ErrUnavailable) {
 				t.Errorf("got %v after %d requests", err, gets.Load())
 			}
 			if took := time.Since(began); took > 0 {
@@ -140,10 +140,10 @@ func TestWarmReadsAllocateNothing(t *testing.T) { bubble(t, testWarmReadsAllocat
 
 func testWarmReadsAllocateNothing(t *testing.T) {
 	w, f := newColdWorld(t, nil)
-	w.v.cold.Opened(uint32(os.Getpid()), coldread.Opening{Segment: new(coldread.Segment), Created: true}) // a broker
-	ctx, buf := WithCaller(t.Context(), uint32(os.Getpid())), make([]byte, 1000)
+	w.v.Cold.Opened(uint32(os.Getpid()), coldread.Opening{Segment: new(coldread.Segment), Created: true}) // a broker
+	ctx, buf := coldread.WithCaller(t.Context(), uint32(os.Getpid())), make([]byte, 1000)
 	read := func() {
-		s := f.Source()
+		s := f.ReadLocation()
 		defer s.Release()
 		if _, err := s.ReadAt(ctx, buf, 0); err != nil {
 			t.Fatal(err)

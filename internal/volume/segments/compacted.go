@@ -4,13 +4,17 @@ import (
 	"cmp"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/disk"
+	"github.com/tierfs/tierfs/internal/volume/manifest"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/layout"
 )
@@ -28,7 +32,21 @@ import (
 // automatically could fill the disk. The cleaner's next pass reads them from the store and writes
 // the surviving records to the local disk.
 
-// cleanerState is what a partition knows about the log cleaner's work on it. Volume.mu guards it.
+// A compactionTracker decides which partitions count as compacted, and follows the log cleaner's
+// passes over them. It has no lock of its own.
+type compactionTracker struct {
+	table    *Table
+	disk     *disk.Disk
+	registry *backing.Registry
+	rule     func(topic, topicID string) retention.Compaction
+	log      *slog.Logger
+
+	// Table.mu guards the fields below.
+	checkpoint map[layout.Partition]uint64 // the log cleaner's checkpoint, which lists the compacted partitions
+	retaining  map[*Partition]struct{}     // the partitions whose cleanerState.uploaded is set
+}
+
+// cleanerState is what a partition knows about the log cleaner's work on it. Table.mu guards it.
 type cleanerState struct {
 	topicID string    // empty until [Partition.TopicID] has read it
 	seen    time.Time // when a file of the cleaner last appeared, or zero
@@ -40,70 +58,70 @@ type cleanerState struct {
 	below uint64
 	// uploaded is set if the partition is, or was, compacted and is uploaded all the same.
 	uploaded bool
-	stored   storedManifest
+	stored   manifest.Stored
 	released bool // uploaded was cleared, and the deletion queue has not been told yet
 }
 
-// compactionRule returns the current rule for the partition's topic. The caller holds v.mu.
-func (p *Partition) compactionRule() retention.Compaction {
-	if p.v.opt.Compaction == nil || p.name.Topic == "" {
+// ruleOf returns the current rule for the partition's topic. The caller holds Table.mu.
+func (ct *compactionTracker) ruleOf(p *Partition) retention.Compaction {
+	if ct.rule == nil || p.name.Topic == "" {
 		return retention.Compaction{}
 	}
-	rule := p.v.opt.Compaction(p.name.Topic, p.cleaner.topicID)
+	rule := ct.rule(p.name.Topic, p.cleaner.topicID)
 	if rule.Policy == retention.PolicyDelete && !rule.Reported.After(p.cleaner.seen) {
 		rule.Policy = retention.PolicyUnknown
 	}
 	return rule
 }
 
-// isCleaned reports whether the cleaner may rewrite the partition now. The caller holds v.mu.
+// isCleaned reports whether the cleaner may rewrite the partition now. The caller holds Table.mu.
 func (p *Partition) isCleaned(rule retention.Compaction) bool {
 	return rule.Policy == retention.PolicyCompact || rule.Policy == retention.PolicyUnknown && p.state.Never == layout.Compaction
 }
 
-// classifyCompacted is the last step of classify. The caller holds v.mu exclusively.
-func (p *Partition) classifyCompacted() {
-	rule := p.compactionRule()
+// classify is the last step of Partition.classify. The caller holds Table.mu exclusively.
+func (ct *compactionTracker) classify(p *Partition) {
+	rule := ct.ruleOf(p)
 	cleaned := p.isCleaned(rule)
 	excluded := cleaned && !rule.Upload
 	if excluded && (p.reason == "" || p.reason == ReasonHiddenFile) {
 		p.reason = layout.Compaction
 	}
 	// The stored manifest of a stray must stay usable.
-	stray := p.reason == layout.Stray && p.state.Compacted && p.state.Never != ReasonLeft
-	p.setUploadedCompacted(!excluded && (cleaned || p.state.Never == layout.Compaction) && (p.reason == "" || stray))
+	stray := p.reason == layout.Stray && p.state.Compacted && p.state.Never != ReasonTieringOff
+	ct.setUploadedCompacted(p, !excluded && (cleaned || p.state.Never == layout.Compaction) && (p.reason == "" || stray))
 }
 
 // Compacted reports whether the partition's uploads are those of a compacted log. Offsets may then
 // be missing inside and between its segments, and other replicas may have different segments.
 func (p *Partition) Compacted() bool {
-	p.v.mu.RLock()
-	defer p.v.mu.RUnlock()
+	p.table.mu.RLock()
+	defer p.table.mu.RUnlock()
 	return p.isCompacted()
 }
 
-// isCompacted is Compacted for callers that hold v.mu.
+// isCompacted is Compacted for callers that hold Table.mu.
 func (p *Partition) isCompacted() bool { return p.cleaner.uploaded || p.state.Compacted }
 
 // ReasonLocal returns why no segment of the partition is evicted, or "" if segments may be. Unlike
 // [Partition.Reason], it is also set for a partition that is only uploaded: a compacted one, or one
 // that the broker reads itself.
 func (p *Partition) ReasonLocal() layout.Reason {
-	p.v.mu.RLock()
-	defer p.v.mu.RUnlock()
+	p.table.mu.RLock()
+	defer p.table.mu.RUnlock()
 	return p.reasonLocal()
 }
 
-// reasonLocal is ReasonLocal for callers that hold v.mu. It consults the current rule, so that no
-// eviction begins between a change of the rule and [Partition.ApplyCompaction].
+// reasonLocal is ReasonLocal for callers that hold Table.mu. It consults the current rule, so that
+// no eviction begins between a change of the rule and [Partition.ApplyCompaction].
 func (p *Partition) reasonLocal() layout.Reason {
 	if p.reason != "" {
 		return p.reason
 	}
-	if p.v.broker != nil && p.v.broker.ReadsTopic(p.name.Topic) {
+	if p.table.broker != nil && p.table.broker.ReadsTopic(p.name.Topic) {
 		return layout.InternalTopic
 	}
-	if rule := p.compactionRule(); p.isCleaned(rule) && !rule.Evict {
+	if rule := p.table.compaction.ruleOf(p); p.isCleaned(rule) && !rule.Evict {
 		return layout.Compaction
 	}
 	return ""
@@ -112,18 +130,18 @@ func (p *Partition) reasonLocal() layout.Reason {
 // BlockedBy returns the checkpoint of the broker that keeps the segment before the offset next
 // local, or "".
 func (p *Partition) BlockedBy(bounds layout.Bounds, next uint64) layout.Reason {
-	p.v.mu.RLock()
-	defer p.v.mu.RUnlock()
+	p.table.mu.RLock()
+	defer p.table.mu.RUnlock()
 	return p.blockedBy(bounds, next)
 }
 
-// blockedBy is BlockedBy for callers that hold v.mu.
+// blockedBy is BlockedBy for callers that hold Table.mu.
 func (p *Partition) blockedBy(bounds layout.Bounds, next uint64) layout.Reason {
 	reason := bounds.Evictable(p.name, next)
 	if reason != layout.Compaction {
 		return reason
 	}
-	if rule := p.compactionRule(); rule.Evict || rule.Policy == retention.PolicyDelete {
+	if rule := p.table.compaction.ruleOf(p); rule.Evict || rule.Policy == retention.PolicyDelete {
 		return layout.IgnoreCompaction(bounds).Evictable(p.name, next)
 	}
 	return reason
@@ -131,33 +149,31 @@ func (p *Partition) blockedBy(bounds layout.Bounds, next uint64) layout.Reason {
 
 // TopicID returns the id of the partition's topic, or "" if the broker has not written one.
 func (p *Partition) TopicID() string {
-	v := p.v
-	v.mu.RLock()
+	p.table.mu.RLock()
 	id := p.cleaner.topicID
-	broker := v.broker
-	v.mu.RUnlock()
+	broker := p.table.broker
+	p.table.mu.RUnlock()
 	if id != "" || broker == nil {
 		return id
 	}
-	dir, err := v.openDir(p.dir)
+	dir, err := p.table.disk.OpenDir(p.dir)
 	if err != nil {
 		return ""
 	}
 	defer unix.Close(dir)
-	id = broker.AboutSegment(func(name string) ([]byte, error) { return readSmallFile(dir, name) }, 0, 0)[layout.TopicIDKey]
-	v.mu.Lock()
-	defer v.mu.Unlock()
+	id = broker.AboutSegment(func(name string) ([]byte, error) { return disk.ReadSmallFile(dir, name) }, 0, 0)[layout.TopicIDKey]
+	p.table.mu.Lock()
+	defer p.table.mu.Unlock()
 	p.cleaner.topicID = cmp.Or(p.cleaner.topicID, id)
 	return id
 }
 
 // ApplyCompaction must be called after the result of [Options.Compaction] may have changed.
 func (p *Partition) ApplyCompaction() {
-	v := p.v
 	identified := p.TopicID() != "" // a report for a mere name may be that of an earlier topic
-	v.mu.Lock()
-	if v.partitions[p.dir] != p {
-		v.mu.Unlock()
+	p.table.mu.Lock()
+	if p.table.partitions[p.dir] != p {
+		p.table.mu.Unlock()
 		return
 	}
 	reason := p.reason
@@ -169,22 +185,22 @@ func (p *Partition) ApplyCompaction() {
 	}
 	resumed := reason == layout.Compaction && p.reason == ""
 	record := identified && p.state.Never == "" && (p.reason == layout.Compaction || p.cleaner.uploaded)
-	v.mu.Unlock()
+	p.table.mu.Unlock()
 	if resumed {
-		v.propagateTieringOff()
+		p.table.propagateTieringOff()
 	}
 	if changed {
-		v.deletions.Reconsider()
+		p.table.deletions.Reconsider()
 	}
 	if record {
-		p.recordCompaction()
+		p.table.compaction.recordCompaction(p)
 	}
 }
 
 // recordCompaction durably records that the partition is compacted.
-func (p *Partition) recordCompaction() {
+func (ct *compactionTracker) recordCompaction(p *Partition) {
 	if err := p.disqualify(layout.Compaction); err != nil {
-		p.v.log.Error("cannot persist that a partition is excluded from tiering", "partition", p.Path(), "reason", layout.Compaction, "err", err, alert.Event())
+		ct.log.Error("cannot persist that a partition is excluded from tiering", "partition", p.Path(), "reason", layout.Compaction, "err", err, alert.Event())
 	}
 	if p.ReasonLocal() != layout.Compaction {
 		return
@@ -196,17 +212,17 @@ func (p *Partition) recordCompaction() {
 		}
 	}
 	if remote > 0 {
-		p.v.log.Warn("a compacted partition has evicted segments: they stay readable, and the broker's next compaction of it needs the store",
+		ct.log.Warn("a compacted partition has evicted segments: they stay readable, and the broker's next compaction of it needs the store",
 			"partition", p.Path(), "segments", remote)
 	}
 }
 
 // recordCompactedUpload durably records that the partition is uploaded as a compacted log, if it
 // is. Its manifests then say so for the rest of its lifetime, whatever the settings are.
-func (p *Partition) recordCompactedUpload() error {
-	p.v.mu.RLock()
+func (ct *compactionTracker) recordCompactedUpload(p *Partition) error {
+	ct.table.mu.RLock()
 	needed := p.cleaner.uploaded && !p.state.Compacted
-	p.v.mu.RUnlock()
+	ct.table.mu.RUnlock()
 	if !needed {
 		return nil
 	}
@@ -217,9 +233,9 @@ func (p *Partition) recordCompactedUpload() error {
 }
 
 // noteCleanerFile records that a file of the cleaner has appeared in the partition's directory.
-func (p *Partition) noteCleanerFile(name string) {
-	p.v.mu.Lock()
-	defer p.v.mu.Unlock()
+func (ct *compactionTracker) noteCleanerFile(p *Partition, name string) {
+	ct.table.mu.Lock()
+	defer ct.table.mu.Unlock()
 	p.cleaner.seen = time.Now()
 	if layout.IsSwap(name) {
 		if p.cleaner.swaps == nil {
@@ -231,11 +247,11 @@ func (p *Partition) noteCleanerFile(name string) {
 
 // recordPass durably records that the cleaner is in a pass, so that the manifests also say so after
 // a restart of the daemon.
-func (p *Partition) recordPass() error {
-	p.v.mu.RLock()
-	progress := p.cleanerProgress()
+func (ct *compactionTracker) recordPass(p *Partition) error {
+	ct.table.mu.RLock()
+	progress := ct.cleanerProgress(p)
 	needed := p.cleaner.uploaded && !progress.InPass
-	p.v.mu.RUnlock()
+	ct.table.mu.RUnlock()
 	if !needed {
 		return nil
 	}
@@ -244,69 +260,61 @@ func (p *Partition) recordPass() error {
 }
 
 // cleanerProgress returns how far the cleaner has come. Kafka cleans only a log with new records, so
-// a pass has ended once the checkpoint has advanced. The caller holds v.mu.
-func (p *Partition) cleanerProgress() storefmt.CleanerProgress {
-	offset := p.v.compacted[p.name]
+// a pass has ended once the checkpoint has advanced. The caller holds Table.mu.
+func (ct *compactionTracker) cleanerProgress(p *Partition) storefmt.CleanerProgress {
+	offset := ct.checkpoint[p.name]
 	pass := p.state.LastPass
 	return storefmt.CleanerProgress{Offset: offset, InPass: pass.InPass && offset <= pass.Offset}
 }
 
 // forgetSwap is called after the broker has removed or renamed a file. A swap ends with its last
 // .swap file.
-func (v *Volume) forgetSwap(d Dir, name string) {
+func (ct *compactionTracker) forgetSwap(d Dir, name string) {
 	if !layout.IsSwap(name) {
 		return
 	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	p := v.partitions[d.Handle]
+	ct.table.mu.Lock()
+	defer ct.table.mu.Unlock()
+	p := ct.table.partitions[d.Handle]
 	if p == nil {
 		return
 	}
 	delete(p.cleaner.swaps, name)
 	if len(p.cleaner.swaps) == 0 {
-		p.cleaner.swaps, p.cleaner.below = nil, p.activeStart()
+		p.cleaner.swaps, p.cleaner.below = nil, p.segments.activeStart()
 		p.markDirty()
 	}
 }
 
-// activeStart returns the base offset of the last segment, or 0. The caller holds v.mu.
-func (p *Partition) activeStart() uint64 {
-	if len(p.segments) == 0 {
-		return 0
-	}
-	return p.segments[len(p.segments)-1].start
-}
-
 // loadCompacted reads the broker's list of compacted partitions, and durably records that they are
 // compacted.
-func (v *Volume) loadCompacted() {
-	rules := v.Broker()
+func (ct *compactionTracker) loadCompacted() {
+	rules := ct.table.Broker()
 	if rules == nil || rules.CompactedFile() == "" {
 		return
 	}
-	compacted, err := v.readOffsets(rules.CompactedFile())
+	compacted, err := ct.readOffsets(rules.CompactedFile())
 	if err != nil {
-		v.log.Warn("cannot tell which partitions are compacted; nothing is evicted until the file can be read", "file", rules.CompactedFile(), "err", err, alert.Ongoing("compacted partitions"))
+		ct.log.Warn("cannot tell which partitions are compacted; nothing is evicted until the file can be read", "file", rules.CompactedFile(), "err", err, alert.Ongoing("compacted partitions"))
 		return
 	}
-	alert.Clear(v.log, "compacted partitions")
-	v.mu.Lock()
-	for p := range v.retaining {
-		if compacted[p.name] != v.compacted[p.name] {
+	alert.Clear(ct.log, "compacted partitions")
+	ct.table.mu.Lock()
+	for p := range ct.retaining {
+		if compacted[p.name] != ct.checkpoint[p.name] {
 			p.markDirty()
 		}
 	}
-	v.compacted = compacted
-	v.mu.Unlock()
-	for _, p := range v.notYetExcluded(compacted) {
-		p.recordCompaction()
+	ct.checkpoint = compacted
+	ct.table.mu.Unlock()
+	for _, p := range ct.notYetExcluded(compacted) {
+		ct.recordCompaction(p)
 	}
 }
 
 // readOffsets reads a checkpoint in the root. A missing or empty one has no offsets.
-func (v *Volume) readOffsets(name string) (map[layout.Partition]uint64, error) {
-	b, err := v.readCheckpoint(name)
+func (ct *compactionTracker) readOffsets(name string) (map[layout.Partition]uint64, error) {
+	b, err := ct.disk.ReadCheckpoint(name)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(b) == 0 {
 		return nil, nil
 	} else if err != nil {
@@ -317,10 +325,10 @@ func (v *Volume) readOffsets(name string) (map[layout.Partition]uint64, error) {
 
 // notYetExcluded returns the partitions with these names that are not permanently excluded from
 // tiering yet.
-func (v *Volume) notYetExcluded(names map[layout.Partition]uint64) (out []*Partition) {
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	for _, p := range v.partitions {
+func (ct *compactionTracker) notYetExcluded(names map[layout.Partition]uint64) (out []*Partition) {
+	ct.table.mu.RLock()
+	defer ct.table.mu.RUnlock()
+	for _, p := range ct.table.partitions {
 		if _, ok := names[p.name]; ok && p.state.Never == "" {
 			out = append(out, p)
 		}
@@ -328,14 +336,32 @@ func (v *Volume) notYetExcluded(names map[layout.Partition]uint64) (out []*Parti
 	return out
 }
 
-// afterRename is called with the new name after each rename by the broker.
-func (v *Volume) afterRename(d Dir, name string) {
-	rules := v.Broker()
-	if rules == nil {
+// listedAsCompacted returns the partition of a directory, or nil. listed is set if the broker lists
+// the partition as compacted, and the partition is not permanently excluded from tiering yet.
+func (ct *compactionTracker) listedAsCompacted(dir handle.Handle) (p *Partition, listed bool) {
+	ct.table.mu.RLock()
+	defer ct.table.mu.RUnlock()
+	p = ct.table.partitions[dir]
+	if p != nil && p.state.Never == "" {
+		_, listed = ct.checkpoint[p.name]
+	}
+	return p, listed
+}
+
+// setUploadedCompacted sets p.cleaner.uploaded. The caller holds Table.mu exclusively.
+func (ct *compactionTracker) setUploadedCompacted(p *Partition, uploaded bool) {
+	if uploaded = uploaded && ct.table.partitions[p.dir] == p; uploaded == p.cleaner.uploaded {
 		return
 	}
-	if name == rules.CompactedFile() && v.isRoot(d) {
-		v.loadCompacted()
+	p.cleaner.uploaded = uploaded
+	p.cleaner.stored = manifest.Stored{}
+	p.cleaner.released = !uploaded
+	if !uploaded {
+		delete(ct.retaining, p)
+		return
 	}
-	v.noteManifestFileReplaced(d, name, rules)
+	if ct.retaining == nil {
+		ct.retaining = map[*Partition]struct{}{}
+	}
+	ct.retaining[p] = struct{}{}
 }

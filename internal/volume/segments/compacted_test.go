@@ -31,7 +31,7 @@ func TestCompactedBeforeTheMount(t *testing.T) {
 		w.write(file, []byte(names))
 		w.tune = func(o *Options) { o.Log = slog.New(slog.NewTextHandler(&said, nil)) }
 		w.reopen()
-		w.v.Watch().Close()
+		w.v.Table.Watch().Close()
 		wantNever(t, w)
 		w.wantContent(w.dir("t-0"), name(w.starts[0]), w.logs[w.starts[0]])
 		if !strings.Contains(said.String(), "partition=t-0 segments=1") {
@@ -39,16 +39,16 @@ func TestCompactedBeforeTheMount(t *testing.T) {
 		}
 		w.do(os.Remove(filepath.Join(w.path, file))) // as operators do to force a full compaction
 		w.reopen()
-		w.v.Watch().Close()
+		w.v.Table.Watch().Close()
 		wantNever(t, w)
 	})
 	runInBubble(t, "written by a running broker", func(t *testing.T) {
 		w := newWorld(t, 3)
-		w.v.Watch().Close()
+		w.v.Table.Watch().Close()
 		w.do(w.upload("t-0", w.starts[0]))
 		w.write(file+".tmp", []byte(names))
 		root := w.dir(".")
-		w.do(w.v.Rename(root, file+".tmp", root, file, 0))
+		w.do(w.v.Namespace.Rename(root, file+".tmp", root, file, 0))
 		wantNever(t, w)
 	})
 	runInBubble(t, "written before anybody looks", func(t *testing.T) {
@@ -60,7 +60,7 @@ func TestCompactedBeforeTheMount(t *testing.T) {
 	runInBubble(t, "of another partition", func(t *testing.T) {
 		w := newWorld(t, 3)
 		w.write(file, []byte("0\n1\nt 1 17\n"))
-		w.v.Watch().Close()
+		w.v.Table.Watch().Close()
 		w.remote(w.starts[0])
 	})
 }

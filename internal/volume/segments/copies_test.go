@@ -34,7 +34,7 @@ func (w *world) hasKey(key string) bool { return slices.Contains(w.store.Keys(),
 func (w *world) readsFirst() error {
 	w.t.Helper()
 	f := w.segment("t-0", 0).File
-	f.ensureUse().cold.Forget()
+	f.ensureUse().read.Cold.Forget()
 	b, err := coldBytes(w.t, f)
 	if err == nil && !bytes.Equal(b, w.logs[0]) {
 		w.t.Fatal("a read returned wrong bytes")
@@ -44,7 +44,7 @@ func (w *world) readsFirst() error {
 
 // repairCopies runs the queued repairs, as if the given time had passed.
 func (w *world) repairCopies(after time.Duration) {
-	w.v.RepairCopies(w.t.Context(), time.Now().Add(after))
+	w.v.Repairer.Repair(w.t.Context(), time.Now().Add(after))
 }
 
 // twoCopies returns two replicas that have evicted their first segment, each to its own upload.
@@ -165,13 +165,13 @@ func testRefusedUploadIsMarked(t *testing.T) {
 	w := all[1]
 	sharing(w)
 	w.store.Corrupt(all[0].stem().Log(), flipBit)
-	proof, err := w.v.Prove(t.Context(), w.partition("t-0"), w.segment("t-0", 0))
+	verified, err := w.v.Transfers.Verify(t.Context(), w.partition("t-0"), w.segment("t-0", 0))
 	w.do(err)
-	w.do(proof.Look(t.Context()))
-	u, err := proof.Begin()
+	w.do(verified.FindOrClaim(t.Context()))
+	u, err := verified.Begin()
 	w.do(err)
 	defer u.Close()
-	w.do(u.Hold(t.Context(), func(context.Context, UploadObject) error { return objstore.ErrChecksum }))
+	w.do(u.Reference(t.Context(), func(context.Context, UploadObject) error { return objstore.ErrChecksum }))
 	w.repairCopies(0)
 	if !w.hasKey(all[0].stem().Bad()) {
 		t.Errorf("the store has %v", w.store.Keys())
@@ -205,7 +205,7 @@ func testDamageInTransitIsNotMarked(t *testing.T) {
 		w.store.Corrupt(own.Log(), flipBit)
 		w.do(w.readsFirst())
 		w.store.Corrupt(own.Log(), flipBit)
-		w.v.group.Store = &noisy{w.store, damagedReads}
+		w.v.Member.Group.Store = &noisy{w.store, damagedReads}
 		w.repairCopies(0)
 		if w.hasKey(own.Bad()) || w.stem() != own {
 			t.Errorf("%d damaged reads: the marker names %s, and the store has %v", damagedReads, w.stem(), w.store.Keys())
@@ -221,7 +221,7 @@ func testReplacementIsVerified(t *testing.T) {
 	own := w.stem()
 	uploadFaults["archived"](w)
 	other.store.Corrupt(other.stem().Log(), flipBit)
-	w.v.repairer.suspect(w.segment("t-0", 0).File, w.segment("t-0", 0).Record, w.segment("t-0", 0).Record, false)
+	w.v.Repairer.suspect(w.segment("t-0", 0).File, w.segment("t-0", 0).Record, w.segment("t-0", 0).Record, false)
 	w.repairCopies(0)
 	if w.stem() != own || !w.hasKey(other.stem().Bad()) {
 		t.Errorf("the marker names %s, and the store has %v", w.stem(), w.store.Keys())
@@ -234,16 +234,16 @@ func testSwitchIsRetried(t *testing.T) {
 	w, other := twoCopies(t)
 	uploadFaults["missing"](w)
 	w.do(w.readsFirst())
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	w.store.SetHook(func(_ context.Context, op, _ string) error {
 		if op == "put" {
 			return objstore.ErrTransient
 		}
 		return nil
 	})
-	next := w.v.RepairCopies(t.Context(), time.Now())
+	next := w.v.Repairer.Repair(t.Context(), time.Now())
 	w.store.SetHook(nil)
-	w.v.RepairCopies(t.Context(), next)
+	w.v.Repairer.Repair(t.Context(), next)
 	w.retireAll()
 	if w.stem() != other.stem() || refs(w.store) != 2 {
 		t.Errorf("the marker names %s, and the store has %v", w.stem(), w.store.Keys())
@@ -259,7 +259,7 @@ func testCrashSwitchCopy(t *testing.T) {
 	for i := -1; i < len(steps); i++ {
 		w, _ := twoCopies(t)
 		uploadFaults["flipped"](w)
-		w.do(w.v.CheckOwner(t.Context()))
+		w.do(w.v.Owner.Check(t.Context()))
 		w.do(w.readsFirst())
 		if i < 0 {
 			w.step = func(s string) { steps = append(steps, s) }
@@ -294,7 +294,7 @@ func testSwitchKeepsStartFile(t *testing.T) {
 	for _, key := range w.logObjects() {
 		w.store.Archive(key, false)
 	}
-	if done, err := w.v.replaceUpload(t.Context(), s.File, s.Record, remote.Missing); !done || err != nil {
+	if done, err := w.v.Repairer.replaceUpload(t.Context(), s.File, s.Record, remote.Missing); !done || err != nil {
 		t.Fatal(done, err)
 	}
 	cached(w, t.TempDir(), nil)
@@ -313,14 +313,14 @@ func tracedSwitches() []tracedOperation {
 	run := func(deleted bool) func(*world) error {
 		return func(w *world) error {
 			s := w.segment("t-0", 0)
-			copies, err := w.v.copiesOf(s.Record)
+			copies, err := w.v.reader.CopiesOf(s.Record)
 			w.do(err)
 			next, _, err := copies.Replacement(w.t.Context(), s.Record, remote.Archived)
 			w.do(err)
 			if deleted {
 				next.UploadID++ // no upload has this id
 			}
-			if err := w.v.switchCopy(w.t.Context(), copies, s.File, s.Record, next); errors.Is(err, share.ErrNotAdoptable) != deleted {
+			if err := w.v.Repairer.switchCopy(w.t.Context(), copies, s.File, s.Record, next); errors.Is(err, share.ErrNotAdoptable) != deleted {
 				return errors.Join(err, errors.New("the switch had the wrong result"))
 			}
 			return nil

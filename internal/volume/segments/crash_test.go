@@ -53,10 +53,10 @@ func write(w *world) error {
 }
 
 func rehydrate(w *world) error {
-	return w.v.Rehydrate(w.t.Context(), w.segment("t-0", w.starts[0]).File)
+	return w.v.Transfers.Rehydrate(w.t.Context(), w.segment("t-0", w.starts[0]).File)
 }
 
-func unlink(w *world) error { return w.v.Unlink(w.dir("t-0"), first(w)) }
+func unlink(w *world) error { return w.v.Namespace.Unlink(w.dir("t-0"), first(w)) }
 
 func empty(name func(*world) string) func(*world) error {
 	return func(w *world) error {
@@ -65,10 +65,13 @@ func empty(name func(*world) string) func(*world) error {
 }
 
 func rename(from, to func(*world) string) func(*world) error {
-	return func(w *world) error { d := w.dir("t-0"); return w.v.Rename(d, from(w), d, to(w), 0) }
+	return func(w *world) error { d := w.dir("t-0"); return w.v.Namespace.Rename(d, from(w), d, to(w), 0) }
 }
 
-func replace(w *world) error { d := w.dir("t-0"); return w.v.Rename(d, "swap", d, first(w), 0) }
+func replace(w *world) error {
+	d := w.dir("t-0")
+	return w.v.Namespace.Rename(d, "swap", d, first(w), 0)
+}
 
 // These functions return the possible contents afterwards.
 func firstLog(w *world) []byte { return w.logs[w.starts[0]] }
@@ -127,7 +130,7 @@ func operations() []operation {
 		{"sweep a lost partition", both(both(uploaded, claimed), withLostOrphan), sweepAll, sweptAgain},
 		{"sign", claimed, lastSign, whole},
 		{"epoch", local, func(w *world) error {
-			if err := w.v.CheckOwner(w.t.Context()); err != nil {
+			if err := w.v.Owner.Check(w.t.Context()); err != nil {
 				return err
 			}
 			_ = w.v.Close()
@@ -174,7 +177,7 @@ func mutations() []operation {
 	)
 }
 
-// whileFilling runs an operation after a rehydration of the segment has written all data, but
+// whileRehydrating runs an operation after a rehydration of the segment has written all data, but
 // before it has finished. From then on, the steps of both are crash points.
 func whileFilling(run func(w *world) error) func(w *world) error {
 	return func(w *world) error {
@@ -186,7 +189,7 @@ func whileFilling(run func(w *world) error) func(w *world) error {
 				err = run(w)
 			}
 		}
-		return errors.Join(w.v.Rehydrate(w.t.Context(), w.segment("t-0", w.starts[0]).File), err)
+		return errors.Join(w.v.Transfers.Rehydrate(w.t.Context(), w.segment("t-0", w.starts[0]).File), err)
 	}
 }
 
@@ -276,11 +279,11 @@ func check(t *testing.T, w *world, op operation) {
 	w.tune = nil
 	w.partition("t-0") // scans the directory
 	w.brokerStarts()
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	d := w.dir("t-0")
 	wantOneOf(t, w, d, op.after(w))
-	w.do(w.v.Complete(t.Context()))
-	for _, p := range w.v.Partitions() {
+	w.do(w.v.Scanner.Wait(t.Context()))
+	for _, p := range w.v.Table.Partitions() {
 		for _, s := range p.Segments() {
 			if s.State == Quarantined {
 				t.Errorf("segment %d is quarantined", s.Start)

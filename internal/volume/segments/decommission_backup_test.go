@@ -17,16 +17,16 @@ func TestWithdrawWithBackup(t *testing.T) { bubble(t, testWithdrawWithBackup) }
 func testWithdrawWithBackup(t *testing.T) {
 	w := newWorld(t, 3)
 	left(w)
-	id := w.v.Identity()
+	id := w.v.Owner.Identity()
 	dir := storefmt.JoinKey(w.v.opt.Prefix, id.Name)
 	data, _, _ := segmenttest.Kafka(0, 2, 2, 10)
 	p := tailtest.Partition{Partition: tail.Partition{Name: "t-0"}, Data: [][]byte{data}}
 	tailtest.Write(t, w.store, dir, tail.Index{Volume: id.ID}, p)
 	earlier, x := tailtest.Write(t, w.store, dir, tail.Index{Volume: "earlier"}, p)
-	if done, err := w.v.Withdraw(t.Context()); !done || err == nil || !strings.Contains(err.Error(), earlier.IndexKey()) {
+	if done, err := w.v.Decommission(t.Context()); !done || err == nil || !strings.Contains(err.Error(), earlier.IndexKey()) {
 		t.Errorf("%v, %v", done, err)
 	}
-	want := []string{w.v.owner.HeartbeatKey(id.Epoch), earlier.PackKey(x.Partitions[0].Pieces[0].Pack), earlier.IndexKey()}
+	want := []string{w.v.Owner.HeartbeatKey(id.Epoch), earlier.PackKey(x.Partitions[0].Pieces[0].Pack), earlier.IndexKey()}
 	if got := w.store.Keys(); !slices.Equal(got, want) {
 		t.Errorf("the store has %v, want %v", got, want)
 	}

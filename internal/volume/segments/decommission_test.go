@@ -18,7 +18,7 @@ import (
 )
 
 func withdraw(w *world) error {
-	done, err := w.v.Withdraw(w.t.Context())
+	done, err := w.v.Decommission(w.t.Context())
 	if err == nil && !done {
 		err = errors.New("the volume did not withdraw")
 	}
@@ -57,8 +57,8 @@ func testWithdraw(t *testing.T) {
 		t.Errorf(".tierfs is there: %v", err)
 	}
 	w.open()
-	w.do(w.v.CheckOwner(t.Context()))
-	if why := w.partition("t-0").Reason(); why != ReasonLeft {
+	w.do(w.v.Owner.Check(t.Context()))
+	if why := w.partition("t-0").Reason(); why != ReasonTieringOff {
 		t.Errorf("the topic is tiered again: %q", why)
 	}
 }
@@ -71,7 +71,7 @@ func testWithdrawNot(t *testing.T) {
 	remoteOnly(w)
 	claimed(w)
 	n := len(w.store.Keys())
-	if done, err := w.v.Withdraw(t.Context()); done || err != nil || len(w.store.Keys()) != n {
+	if done, err := w.v.Decommission(t.Context()); done || err != nil || len(w.store.Keys()) != n {
 		t.Errorf("%v, %v, %d of %d objects", done, err, len(w.store.Keys()), n)
 	}
 	w.do(leaveTiering(w))
@@ -81,7 +81,7 @@ func testWithdrawNot(t *testing.T) {
 		}
 		return nil
 	})
-	if done, err := w.v.Withdraw(t.Context()); done || err == nil || len(w.store.Keys()) != n {
+	if done, err := w.v.Decommission(t.Context()); done || err == nil || len(w.store.Keys()) != n {
 		t.Errorf("%v, %v, %d of %d objects", done, err, len(w.store.Keys()), n)
 	}
 	w.store.SetHook(nil)
@@ -96,7 +96,7 @@ func TestWithdrawTakesAllSigns(t *testing.T) { bubble(t, testWithdrawTakesAllSig
 func testWithdrawTakesAllSigns(t *testing.T) {
 	w := newWorld(t, 3)
 	left(w)
-	w.do(w.store.Put(t.Context(), w.v.owner.HeartbeatKey(77), objstore.BytesBody([]byte("{}")), objstore.PutOptions{}))
+	w.do(w.store.Put(t.Context(), w.v.Owner.HeartbeatKey(77), objstore.BytesBody([]byte("{}")), objstore.PutOptions{}))
 	w.do(withdraw(w))
 	if keys := w.store.Keys(); len(keys) != 0 {
 		t.Errorf("objects stay: %v", keys)
@@ -118,15 +118,15 @@ func testWithdrawLeavesUnknown(t *testing.T) {
 		}
 		return nil
 	})
-	if done, err := w.v.Withdraw(t.Context()); done || !errors.Is(err, objstore.ErrTransient) {
+	if done, err := w.v.Decommission(t.Context()); done || !errors.Is(err, objstore.ErrTransient) {
 		t.Errorf("without a listing: %v, %v", done, err)
 	}
 	w.store.SetHook(nil)
 	w.reopen()
-	if done, err := w.v.Withdraw(t.Context()); !done || err == nil || !strings.Contains(err.Error(), key) {
+	if done, err := w.v.Decommission(t.Context()); !done || err == nil || !strings.Contains(err.Error(), key) {
 		t.Errorf("%v, %v", done, err)
 	}
-	if got, want := w.store.Keys(), []string{w.v.owner.HeartbeatKey(w.v.Identity().Epoch), key}; !slices.Equal(got, want) {
+	if got, want := w.store.Keys(), []string{w.v.Owner.HeartbeatKey(w.v.Owner.Identity().Epoch), key}; !slices.Equal(got, want) {
 		t.Errorf("the store has %v, want %v", got, want)
 	}
 }
@@ -139,13 +139,13 @@ func testWithdrawAfterTakeover(t *testing.T) {
 	w := newWorld(t, 3)
 	sharing(w)
 	claimed(w)
-	member := share.MemberKey(sharekey.GroupDir(w.v.opt.Share.Prefix, "c"), "p/other")
+	member := share.MemberKey(sharekey.GroupDir(w.v.Member.Sharing.Prefix, "c"), "p/other")
 	w.do(w.store.Put(t.Context(), member, objstore.BytesBody([]byte("{}")), objstore.PutOptions{}))
 	w.editOwner(func(rec *storefmt.Owner) { rec.Nonce = "another" })
-	w.do(w.v.TakeOwnership(t.Context(), false))
+	w.do(w.v.Owner.Take(t.Context(), false))
 	w.do(endTiering(w))
-	done, err := w.v.Withdraw(t.Context())
-	if keys := w.store.Keys(); !done || err == nil || len(keys) != 2 || !slices.Contains(keys, w.v.owner.HeartbeatKey(w.v.Identity().Epoch)) {
+	done, err := w.v.Decommission(t.Context())
+	if keys := w.store.Keys(); !done || err == nil || len(keys) != 2 || !slices.Contains(keys, w.v.Owner.HeartbeatKey(w.v.Owner.Identity().Epoch)) {
 		t.Errorf("%v, %v, and the store has %v", done, err, keys)
 	}
 }
@@ -158,7 +158,7 @@ func members(t *testing.T, count int) []*world {
 		w.tune = func(o *Options) { o.Share.Wait = time.Hour }
 		w.reopen()
 		claimed(w)
-		_, err := w.v.Announce(t.Context())
+		_, err := w.v.Member.Announce(t.Context())
 		w.do(err)
 	}
 	return all
@@ -194,8 +194,8 @@ func testLastMemberNamesOrphans(t *testing.T) {
 	left(first)
 	first.do(withdraw(first))
 	last.do(endTiering(last))
-	done, err := last.v.Withdraw(t.Context())
-	if !done || err == nil || !strings.Contains(err.Error(), sharekey.Dir) || !slices.Contains(last.store.Keys(), last.v.owner.HeartbeatKey(last.v.Identity().Epoch)) {
+	done, err := last.v.Decommission(t.Context())
+	if !done || err == nil || !strings.Contains(err.Error(), sharekey.Dir) || !slices.Contains(last.store.Keys(), last.v.Owner.HeartbeatKey(last.v.Owner.Identity().Epoch)) {
 		t.Errorf("%v, %v, and the store has %v", done, err, last.store.Keys())
 	}
 }
@@ -208,7 +208,7 @@ func testLastMemberSparesHeld(t *testing.T) {
 	last, silent := all[0], all[1]
 	remoteOnly(silent)
 	left(last)
-	if done, err := last.v.Withdraw(t.Context()); !done || err == nil {
+	if done, err := last.v.Decommission(t.Context()); !done || err == nil {
 		t.Errorf("%v, %v", done, err)
 	}
 	silent.wantContent(silent.dir("t-0"), name(0), silent.logs[0])

@@ -13,18 +13,18 @@ const deletedSuffix = ".deleted"
 
 // logBrokerDeletion counts and logs the broker's deletion of a segment of the given size. It
 // ignores other files.
-func (v *Volume) logBrokerDeletion(d Dir, name string, bytes int64, was State) {
+func (ns *Namespace) logBrokerDeletion(d Dir, name string, bytes int64, was State) {
 	_, suffix, ok := segment.ParseStem(name)
 	if !ok || suffix != storefmt.LogSuffix && suffix != storefmt.LogSuffix+deletedSuffix {
 		return
 	}
-	v.opt.Metrics.BrokerDeleted()
-	if !v.log.Enabled(context.Background(), slog.LevelDebug) {
+	ns.metrics.BrokerDeleted()
+	if !ns.log.Enabled(context.Background(), slog.LevelDebug) {
 		return
 	}
-	path, err := v.pathOf(d.FD)
+	path, err := ns.disk.PathOf(d.FD)
 	if err != nil {
 		path = err.Error()
 	}
-	v.log.Debug("deleted by the broker", "partition", path, "segment", name, "bytes", bytes, "was", was.String())
+	ns.log.Debug("deleted by the broker", "partition", path, "segment", name, "bytes", bytes, "was", was.String())
 }

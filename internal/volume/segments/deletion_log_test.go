@@ -22,15 +22,15 @@ func testDeletionsAreLogged(t *testing.T) {
 	w.remote(w.starts[0])
 	for i, want := range []string{"was=remote", "was=local"} {
 		segment := name(w.starts[i])
-		w.do(w.v.Rename(d, segment, d, segment+".deleted", 0))
+		w.do(w.v.Namespace.Rename(d, segment, d, segment+".deleted", 0))
 		log.Reset()
-		w.do(w.v.Unlink(d, segment+".deleted"))
+		w.do(w.v.Namespace.Unlink(d, segment+".deleted"))
 		if got := log.String(); !strings.Contains(got, `msg="deleted by the broker" partition=t-0 segment=`+segment) || !strings.Contains(got, want) {
 			t.Errorf("got %q, want %s", got, want)
 		}
 	}
 	log.Reset()
-	w.do(w.v.Unlink(d, strings.TrimSuffix(name(w.starts[1]), "log")+"index"))
+	w.do(w.v.Namespace.Unlink(d, strings.TrimSuffix(name(w.starts[1]), "log")+"index"))
 	if log.Len() > 0 {
 		t.Errorf("an index is no segment: %s", log.String())
 	}

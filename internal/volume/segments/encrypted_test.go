@@ -35,9 +35,9 @@ func testMissingKeyKeepsInterruptedSegment(t *testing.T) {
 	w.crashIn("evict:rename:done", func() { _ = w.evict("t-0", 0) })
 	w.useKeys(keyring.Static{})
 	claimed(w)
-	w.wantState("t-0", 0, Filling)
+	w.wantState("t-0", 0, Rehydrating)
 	w.wantRefused(w.evict("t-0", 0), ReasonKey)
-	if err := w.v.Rehydrate(t.Context(), w.segment("t-0", 0).File); !errors.Is(err, keyring.ErrKey) {
+	if err := w.v.Transfers.Rehydrate(t.Context(), w.segment("t-0", 0).File); !errors.Is(err, keyring.ErrKey) {
 		t.Errorf("a rehydration without the key: %v", err)
 	}
 	w.do(w.store.Delete(t.Context(), w.logObjects()...))
@@ -53,11 +53,11 @@ func TestEncryptionOvertakesProof(t *testing.T) { bubble(t, testEncryptionOverta
 func testEncryptionOvertakesProof(t *testing.T) {
 	w, keys := newWorld(t, 3), new(keyring.Static)
 	w.useKeys(keys)
-	proof, err := w.v.Prove(t.Context(), w.partition("t-0"), w.segment("t-0", 0))
+	verified, err := w.v.Transfers.Verify(t.Context(), w.partition("t-0"), w.segment("t-0", 0))
 	w.do(err)
-	defer proof.Close()
+	defer verified.Close()
 	*keys = w.newKeys()
-	w.wantRefused(proof.Encode(t.Context()), ReasonChanged)
+	w.wantRefused(verified.Encode(t.Context()), ReasonChanged)
 }
 
 // A write to a segment whose object cannot be decoded fails, and does not wait as for an outage.
@@ -68,7 +68,7 @@ func testWriteToUndecodableSegment(t *testing.T) {
 	w.useKeys(w.newKeys())
 	w.remote(0)
 	w.store.Corrupt(w.logObjects()[0], func(b []byte) []byte { b[len(b)-1]++; return b })
-	if err := w.v.rehydrateForWrite(t.Context(), w.segment("t-0", 0).File); !errors.Is(err, remote.ErrCorrupt) {
+	if err := w.v.Transfers.rehydrateForWrite(t.Context(), w.segment("t-0", 0).File); !errors.Is(err, remote.ErrCorrupt) {
 		t.Errorf("the write: %v", err)
 	}
 }

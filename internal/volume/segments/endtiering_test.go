@@ -11,14 +11,14 @@ import (
 
 func endTiering(w *world) error { return w.partition("t-0").EndTiering() }
 
-func giveUp(w *world) error { return w.v.GiveUpObject(w.segment("t-0", w.starts[0]).File) }
+func giveUp(w *world) error { return w.v.Transfers.DiscardUpload(w.segment("t-0", w.starts[0]).File) }
 
 // leaveTiering takes a segment through the steps of turning tiering off for its topic.
 func leaveTiering(w *world) error {
 	if err := endTiering(w); err != nil {
 		return err
 	}
-	if err := w.v.BringBack(w.t.Context(), w.segment("t-0", w.starts[0]).File, nil); err != nil {
+	if err := w.v.Transfers.RehydrateOnRequest(w.t.Context(), w.segment("t-0", w.starts[0]).File, nil); err != nil {
 		return err
 	}
 	return giveUp(w)
@@ -30,11 +30,11 @@ func TestEndTieringDuringUpload(t *testing.T) { bubble(t, testEndTieringDuringUp
 func testEndTieringDuringUpload(t *testing.T) {
 	w := newWorld(t, 3)
 	err := proveUpload(0, endTiering)(w)
-	if r := (*Refused)(nil); !errors.As(err, &r) || r.Reason != ReasonLeft {
+	if r := (*Refused)(nil); !errors.As(err, &r) || r.Reason != ReasonTieringOff {
 		t.Errorf("the upload ended with %v", err)
 	}
 	w.wantState("t-0", w.starts[0], Local)
-	if n := len(w.v.Tombstones()); n != 1 {
+	if n := len(w.v.Deletions.Pending()); n != 1 {
 		t.Errorf("%d tombstones", n)
 	}
 }
@@ -52,7 +52,7 @@ func testEndTieringFails(t *testing.T) {
 	w.do(os.Remove(hidden))
 	w.do(endTiering(w))
 	w.reopen()
-	if why := w.partition("t-0").Reason(); why != ReasonLeft {
+	if why := w.partition("t-0").Reason(); why != ReasonTieringOff {
 		t.Errorf("after a restart: %q", why)
 	}
 }
@@ -70,8 +70,8 @@ func testEndTieringLater(t *testing.T) {
 	w.write("t-1/"+first(w), firstLog(w))
 	w.write("u-0/"+first(w), firstLog(w))
 	w.open()
-	w.v.Watch().Close()
-	if why, other := w.partition("t-1").Reason(), w.partition("u-0").Reason(); why != ReasonLeft || other != "" {
+	w.v.Table.Watch().Close()
+	if why, other := w.partition("t-1").Reason(), w.partition("u-0").Reason(); why != ReasonTieringOff || other != "" {
 		t.Errorf("got %q, and %q for another topic", why, other)
 	}
 }
@@ -83,10 +83,10 @@ func testBringBackLeaving(t *testing.T) {
 	w := newWorld(t, 3)
 	leaving(w)
 	f := w.segment("t-0", w.starts[0]).File
-	w.do(w.v.BringBack(t.Context(), f, nil))
+	w.do(w.v.Transfers.RehydrateOnRequest(t.Context(), f, nil))
 	w.wantState("t-0", w.starts[0], Uploaded)
 	w.wantContent(w.dir("t-0"), first(w), firstLog(w))
-	if f.Recalled().IsZero() {
+	if f.RehydrationRequested().IsZero() {
 		t.Error("retention would evict it at once")
 	}
 }
@@ -111,10 +111,10 @@ func TestTieringOffForTheVolume(t *testing.T) { bubble(t, testTieringOffForTheVo
 
 func testTieringOffForTheVolume(t *testing.T) {
 	w := newWorld(t, 3)
-	w.do(backing.SetTieringOff(w.v.StateDir()))
+	w.do(backing.SetTieringOff(w.v.Disk.State))
 	w.reopen()
-	w.v.Watch().Close()
-	if why := w.partition("t-0").Reason(); why != ReasonLeft {
+	w.v.Table.Watch().Close()
+	if why := w.partition("t-0").Reason(); why != ReasonTieringOff {
 		t.Errorf("got %q", why)
 	}
 }

@@ -16,7 +16,7 @@ func testOddSegmentWithoutItsSums(t *testing.T) {
 	key, err := w.v.registry.Key(w.segment("t-0", 0).Record, storefmt.SideSuffix)
 	w.do(err)
 	w.do(w.store.Delete(t.Context(), key))
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	w.wantRefused(w.evict("t-0", 0), ReasonLost)
 	w.wantState("t-0", 0, Local)
 	w.remote(0)

@@ -32,7 +32,6 @@ func (e *eviction) resume(ctx context.Context) error {
 // have all the data. If the inode is the last readable copy, keepIfLastCopy makes it the segment's
 // local file again and fails with a [*Refused]. The next eviction then handles the lost object.
 func (e *eviction) keepIfLastCopy(ctx context.Context) error {
-	v := e.v
 	f := e.s.File
 	f.mu.RLock()
 	rec := f.rec
@@ -45,7 +44,7 @@ func (e *eviction) keepIfLastCopy(ctx context.Context) error {
 	if st.Size != rec.Size {
 		return nil
 	}
-	stored, err := v.checkStored(ctx, rec)
+	stored, err := e.storeCheck.checkStored(ctx, rec)
 	why := ReasonLost
 	if errors.Is(err, objstore.ErrArchived) {
 		why = ReasonArchived
@@ -54,21 +53,21 @@ func (e *eviction) keepIfLastCopy(ctx context.Context) error {
 	if stored || err != nil {
 		return err
 	}
-	if state == Filling {
-		if complete, err := f.hasSegment(ctx, e.fd, rec); !complete || err != nil {
+	if state == Rehydrating {
+		if complete, err := e.reader.IsLocalCopy(ctx, e.fd, rec); !complete || err != nil {
 			return refuseWithoutKey(err) // nil if the inode has no intact data to upload again
 		}
-		if err := v.Rehydrate(ctx, f); err != nil {
+		if err := e.Rehydrate(ctx, f); err != nil {
 			return err
 		}
 		return refuse(why)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.state != Leaving || f.transferInfo().evicting {
+	if f.state != Evicting || f.transferInfo().evicting {
 		return refuse(ReasonChanged)
 	}
-	if err := v.undoEviction(f); err != nil {
+	if err := e.markers.undoEviction(f); err != nil {
 		return err
 	}
 	return refuse(why)
@@ -76,18 +75,17 @@ func (e *eviction) keepIfLastCopy(ctx context.Context) error {
 
 // finish takes an interrupted file to the state Remote.
 func (e *eviction) finish() error {
-	v := e.v
 	f := e.s.File
-	defer v.notifyAttrChange(f.handle)
+	defer e.table.notifyAttrChange(f.handle)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.isInterrupted() {
 		return refuse(ReasonChanged)
 	}
 	for _, l := range f.links {
-		if err := v.step("evict:dirsync", func() error { return v.syncDir(l.dir) }); err != nil {
+		if err := e.disk.Step("evict:dirsync", func() error { return e.disk.SyncDir(l.dir) }); err != nil {
 			return err
 		}
 	}
-	return v.convertToMarker("evict", f, e.fd)
+	return e.markers.convertToMarker("evict", f, e.fd)
 }

@@ -33,7 +33,7 @@ func testEvictionAsksTheStoreFirst(t *testing.T) {
 	heads := w.store.Count("head")
 	for _, start := range w.starts[:2] {
 		err := w.evict("t-0", start)
-		w.wantRefused(err, map[uint64]layout.Reason{0: ReasonAway, w.starts[1]: ReasonAway}[start])
+		w.wantRefused(err, map[uint64]layout.Reason{0: ReasonUnreachable, w.starts[1]: ReasonUnreachable}[start])
 		if !errors.Is(err, objstore.ErrTransient) {
 			t.Errorf("got %v, want the store's failure", err)
 		}
@@ -42,14 +42,14 @@ func testEvictionAsksTheStoreFirst(t *testing.T) {
 	if n := w.store.Count("head") - heads; n != 2 {
 		t.Errorf("%d requests, want 2", n)
 	}
-	if w.v.StoreAway() == nil {
+	if w.v.StoreCheck.Err() == nil {
 		t.Error("nobody is told that the store does not answer")
 	}
 	w.store.SetHook(nil)
-	w.v.AskAgain()
+	w.v.StoreCheck.EndBackoff()
 	w.wantRefused(w.evict("t-0", 0), ReasonChanged)
 	w.wantContent(w.dir("t-0"), name(0), differs)
-	if err := w.v.StoreAway(); err != nil {
+	if err := w.v.StoreCheck.Err(); err != nil {
 		t.Errorf("the store has answered: %v", err)
 	}
 }
@@ -79,7 +79,7 @@ func testEvictionAsksOnce(t *testing.T) {
 	if n := w.store.Count("head") - heads; n != 0 {
 		t.Errorf("%d requests for a segment that stays anyway", n)
 	}
-	w.do(w.v.Unlink(w.dir("t-0"), "backup"))
+	w.do(w.v.Namespace.Unlink(w.dir("t-0"), "backup"))
 	w.do(w.evict("t-0", 0))
 	if n := w.store.Count("head") - heads; n != 1 {
 		t.Errorf("%d requests, want 1", n)
@@ -103,7 +103,7 @@ func TestEvictionKeepsTheLastCopy(t *testing.T) {
 		"filling": func(w *world) {
 			leaving(w)
 			w.takeOver(func(o *Options) { o.takeoverCompareLimit = 1 })
-			if s := w.segment("t-0", 0).State; s != Filling {
+			if s := w.segment("t-0", 0).State; s != Rehydrating {
 				t.Fatalf("it is %v", s)
 			}
 		},
@@ -113,7 +113,7 @@ func TestEvictionKeepsTheLastCopy(t *testing.T) {
 				w := newWorld(t, 3)
 				claimed(w)
 				prepare(w)
-				if f := w.segment("t-0", 0).File; f.State() == Leaving {
+				if f := w.segment("t-0", 0).File; f.State() == Evicting {
 					f.ensureTransfer().evicting = false // as if the eviction had failed
 				}
 				lose(w, w.logObjects()[0])
@@ -144,7 +144,7 @@ func testEvictionOfOneObjectFails(t *testing.T) {
 	w.write("recovery-point-offset-checkpoint", []byte("0\n2\nt 0 1000000\nt 1 1000000\n"))
 	w.write("replication-offset-checkpoint", []byte("0\n2\nt 0 1000000\nt 1 1000000\n"))
 	w.reopen()
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	w.do(w.upload("t-0", 0))
 	w.do(w.upload("t-1", 0))
 	for _, why := range []error{objstore.ErrAuth, objstore.ErrTransient} {
@@ -158,7 +158,7 @@ func testEvictionOfOneObjectFails(t *testing.T) {
 		if _, refused := errors.AsType[*Refused](err); refused || !errors.Is(err, why) {
 			t.Errorf("got %v", err)
 		}
-		if w.v.StoreAway() != nil {
+		if w.v.StoreCheck.Err() != nil {
 			t.Error("the store counts as away")
 		}
 	}
@@ -174,7 +174,7 @@ func testEvictionAsksBesideUploads(t *testing.T) {
 	gate := new(objstore.Gate)
 	w.tune = func(o *Options) { o.Store = objstore.WithGate(w.store, gate, objstore.Ordinary) }
 	w.reopen()
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	w.do(w.upload("t-0", 0))
 	putting, end := make(chan struct{}), make(chan struct{})
 	w.store.SetHook(func(_ context.Context, op, key string) error {

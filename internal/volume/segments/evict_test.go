@@ -22,7 +22,7 @@ func testEvictionAtWork(t *testing.T) {
 		if err := w.evict("t-0", 0); !errors.As(err, &refused) || refused.Reason != ReasonRemote {
 			t.Errorf("the second eviction: %v", err)
 		}
-		if state := w.segment("t-0", 0).State; state != Leaving {
+		if state := w.segment("t-0", 0).State; state != Evicting {
 			t.Errorf("the segment is %v", state)
 		}
 	}

@@ -53,7 +53,7 @@ func testWriteJustBeforeEviction(t *testing.T) {
 	w := newWorld(t, 3)
 	var told []handle.Handle
 	o := heldOpen(w, func(o *opened) error {
-		if len(told) != 1 || o.f.State() != Leaving {
+		if len(told) != 1 || o.f.State() != Evicting {
 			t.Errorf("the kernel is asked for writes of a file that is %v, and was told to forget %d", o.f.State(), len(told))
 		}
 		done, err := o.f.Mutate(t.Context(), Mutation{Kind: Write})
@@ -63,7 +63,7 @@ func testWriteJustBeforeEviction(t *testing.T) {
 		defer done()
 		return overwrite(20, []byte("changed"))(o.fd)
 	})
-	w.v.OnLeave(func(h handle.Handle) bool { told = append(told, h); return true })
+	w.v.Transfers.OnEvicting(func(h handle.Handle) bool { told = append(told, h); return true })
 	o.f.Syncing().Done(true)
 	w.do(w.upload("t-0", w.starts[0]))
 	w.wantRefused(w.evict("t-0", w.starts[0]), ReasonChanged)
@@ -85,17 +85,17 @@ func testEvictionWithoutFlush(t *testing.T) {
 	o.f.Syncing().Done(true)
 	w.do(w.upload("t-0", w.starts[0]))
 	for range 2 {
-		w.wantRefused(w.evict("t-0", w.starts[0]), ReasonUnsent)
+		w.wantRefused(w.evict("t-0", w.starts[0]), ReasonDirtyPages)
 		w.wantState("t-0", w.starts[0], Uploaded)
 	}
 	if below := w.below("t-0"); asked != 1 || !slices.Contains(below, first(w)) || slices.Contains(below, backing.RemoteName(first(w))) {
 		t.Errorf("asked %d times; below: %v", asked, below)
 	}
 	o.f.ensureUse().flush.reset()
-	w.v.OnLeave(func(handle.Handle) bool { return false })
-	w.wantRefused(w.evict("t-0", w.starts[0]), ReasonUnsent)
+	w.v.Transfers.OnEvicting(func(handle.Handle) bool { return false })
+	w.wantRefused(w.evict("t-0", w.starts[0]), ReasonDirtyPages)
 	w.wantState("t-0", w.starts[0], Uploaded)
-	w.v.OnLeave(nil)
+	w.v.Transfers.OnEvicting(nil)
 	fail = nil
 	w.do(w.evict("t-0", w.starts[0]))
 	o.want(firstLog(w))
@@ -130,8 +130,8 @@ func testWriteBeforeKilledEviction(t *testing.T) {
 	w.do(err)
 	defer unix.Close(fd)
 	o.fd = fd
-	w.do(w.v.CheckOwner(t.Context()))
-	w.wantState("t-0", w.starts[0], Filling)
+	w.do(w.v.Owner.Check(t.Context()))
+	w.wantState("t-0", w.starts[0], Rehydrating)
 	gets := w.store.Count("get")
 	w.wantRefused(w.evict("t-0", w.starts[0]), ReasonChanged)
 	if n := w.store.Count("get") - gets; n != 0 {

@@ -8,7 +8,7 @@ import (
 
 // exchange swaps two names in one system call. An uploaded file becomes Local, because its marker
 // cannot move in the same system call.
-func (v *Volume) exchange(src, dst *lockedName, flags uint32) error {
+func (ns *Namespace) exchange(src, dst *lockedName, flags uint32) error {
 	switch {
 	case flags&unix.RENAME_NOREPLACE != 0:
 		return unix.EINVAL
@@ -20,19 +20,19 @@ func (v *Volume) exchange(src, dst *lockedName, flags uint32) error {
 		return unix.EINVAL
 	}
 	for _, l := range []*lockedName{src, dst} {
-		if err := v.dropMarkerForExchange(l); err != nil {
+		if err := ns.dropMarkerForExchange(l); err != nil {
 			return internalError(err)
 		}
 	}
 	paths := [2]string{}
 	for i, l := range []*lockedName{src, dst} {
-		dir, err := v.pathOf(l.dir.FD)
+		dir, err := ns.disk.PathOf(l.dir.FD)
 		if err != nil {
 			return err
 		}
 		paths[i] = join(dir, l.name)
 	}
-	err := v.step("exchange:name", func() error {
+	err := ns.disk.Step("exchange:name", func() error {
 		return sys.Rename(src.dir.FD, src.backingName, dst.dir.FD, dst.backingName, unix.RENAME_EXCHANGE)
 	})
 	if err != nil {
@@ -40,22 +40,22 @@ func (v *Volume) exchange(src, dst *lockedName, flags uint32) error {
 	}
 	const nowhere = "\x00"
 	if dst.backingEntry.dir() {
-		v.renamePartitions(paths[1], nowhere)
+		ns.table.renamePartitions(paths[1], nowhere)
 	}
 	if src.backingEntry.dir() {
-		v.renamePartitions(paths[0], paths[1])
+		ns.table.renamePartitions(paths[0], paths[1])
 	}
 	if dst.backingEntry.dir() {
-		v.renamePartitions(nowhere, paths[0])
+		ns.table.renamePartitions(nowhere, paths[0])
 	}
 	for _, l := range []*lockedName{src, dst} {
 		if l.file != nil {
-			v.removeName(l.file, l.link())
+			ns.table.removeName(l.file, l.link())
 		}
 	}
 	for _, move := range []struct{ from, to *lockedName }{{src, dst}, {dst, src}} {
 		if f := move.from.file; f != nil {
-			v.addName(f, move.to.dir, move.to.name)
+			ns.table.addName(f, move.to.dir, move.to.name)
 		}
 	}
 	return nil
@@ -64,26 +64,26 @@ func (v *Volume) exchange(src, dst *lockedName, flags uint32) error {
 // staysRemote reports whether the backing file is named N.remote and keeps that name. An eviction
 // that has not truncated the file yet is undone instead.
 func (l *lockedName) staysRemote() bool {
-	return l.file != nil && l.file.state.remoteNamed() && l.file.state != Leaving
+	return l.file != nil && l.file.state.remoteNamed() && l.file.state != Evicting
 }
 
-func (l *lockedName) isRehydrating() bool { return l.file != nil && l.file.state == Filling }
+func (l *lockedName) isRehydrating() bool { return l.file != nil && l.file.state == Rehydrating }
 
 // dropMarkerForExchange turns the marker next to a local file into a tombstone. It first undoes an
 // eviction that has not truncated the file yet.
-func (v *Volume) dropMarkerForExchange(l *lockedName) error {
+func (ns *Namespace) dropMarkerForExchange(l *lockedName) error {
 	f := l.file
 	if f == nil {
 		return nil
 	}
-	if f.state == Leaving {
-		if err := v.undoEviction(f); err != nil {
+	if f.state == Evicting {
+		if err := ns.markers.undoEviction(f); err != nil {
 			return err
 		}
 		l.backingName = l.name
 	}
 	if f.state == Uploaded && f.transferInfo().markerLink == l.link() {
-		return v.tombstoneUpload("exchange:tombstone", f)
+		return ns.markers.tombstoneUpload("exchange:tombstone", f)
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func TestExchange(t *testing.T) {
 					second(w, b)
 				}
 				d := w.dir("t-0")
-				err := w.v.Rename(d, name(a), d, name(b), unix.RENAME_EXCHANGE)
+				err := w.v.Namespace.Rename(d, name(a), d, name(b), unix.RENAME_EXCHANGE)
 				want := map[uint64][]byte{a: w.logs[b], b: w.logs[a]}
 				if (one == "remote") != (other == "remote") {
 					want = w.logs
@@ -94,23 +94,23 @@ func wantErrno(t *testing.T, err error, want unix.Errno) {
 
 // otherThingOnto checks that the volume refuses the renames that a native directory refuses.
 func otherThingOnto(t *testing.T, w *world, d Dir, _ string) {
-	wantErrno(t, w.v.Rename(d, "sub", d, name(0), 0), unix.ENOTDIR)
-	wantErrno(t, w.v.Rename(d, name(0), d, "sub", 0), unix.EISDIR)
+	wantErrno(t, w.v.Namespace.Rename(d, "sub", d, name(0), 0), unix.ENOTDIR)
+	wantErrno(t, w.v.Namespace.Rename(d, name(0), d, "sub", 0), unix.EISDIR)
 	w.wantContent(d, name(0), w.logs[0])
-	wantErrno(t, w.v.Rename(d, "sym", d, name(0), unix.RENAME_NOREPLACE), unix.EEXIST)
+	wantErrno(t, w.v.Namespace.Rename(d, "sym", d, name(0), unix.RENAME_NOREPLACE), unix.EEXIST)
 	wantErrno(t, w.link(name(w.starts[1]), name(0)), unix.EEXIST)
-	wantErrno(t, w.v.Rename(d, name(0), d, "missing", unix.RENAME_EXCHANGE), unix.ENOENT)
-	wantErrno(t, w.v.Rename(d, name(0), d, name(w.starts[1]), unix.RENAME_EXCHANGE|unix.RENAME_NOREPLACE), unix.EINVAL)
+	wantErrno(t, w.v.Namespace.Rename(d, name(0), d, "missing", unix.RENAME_EXCHANGE), unix.ENOENT)
+	wantErrno(t, w.v.Namespace.Rename(d, name(0), d, name(w.starts[1]), unix.RENAME_EXCHANGE|unix.RENAME_NOREPLACE), unix.EINVAL)
 	w.reopen()
 	w.wantContent(w.dir("t-0"), name(0), w.logs[0])
 }
 
 // overASymlink checks that a segment remains usable under the name of the symlink that it replaces.
 func overASymlink(t *testing.T, w *world, d Dir, _ string) {
-	w.do(w.v.Rename(d, name(0), d, "sym", 0))
+	w.do(w.v.Namespace.Rename(d, name(0), d, "sym", 0))
 	for range 2 {
 		w.wantContent(d, "sym", w.logs[0])
-		if _, err := w.v.Lookup(d, name(0)); !isNotExist(err) {
+		if _, err := w.v.Namespace.Lookup(d, name(0)); !isNotExist(err) {
 			t.Errorf("the old name: %v", err)
 		}
 		w.reopen()
@@ -120,9 +120,9 @@ func overASymlink(t *testing.T, w *world, d Dir, _ string) {
 
 // symlinkOver checks that a segment that a symlink replaces is deleted with its objects.
 func symlinkOver(t *testing.T, w *world, d Dir, _ string) {
-	w.do(w.v.Rename(d, "sym", d, name(0), 0))
+	w.do(w.v.Namespace.Rename(d, "sym", d, name(0), 0))
 	for range 2 {
-		if e, err := w.v.Lookup(d, name(0)); err != nil || e.Stat.Mode&unix.S_IFMT != unix.S_IFLNK {
+		if e, err := w.v.Namespace.Lookup(d, name(0)); err != nil || e.Stat.Mode&unix.S_IFMT != unix.S_IFLNK {
 			t.Errorf("mode %o, %v", e.Stat.Mode, err)
 		}
 		w.reopen()
@@ -141,7 +141,7 @@ func exchangeWithDirectory(t *testing.T, w *world, d Dir, state string) {
 	if state == "uploaded" {
 		from, to = to, from
 	}
-	err := w.v.Rename(d, from, d, to, unix.RENAME_EXCHANGE)
+	err := w.v.Namespace.Rename(d, from, d, to, unix.RENAME_EXCHANGE)
 	if state == "remote" {
 		wantErrno(t, err, unix.EINVAL)
 		w.wantContent(d, name(0), w.logs[0])
@@ -149,7 +149,7 @@ func exchangeWithDirectory(t *testing.T, w *world, d Dir, state string) {
 	}
 	w.do(err)
 	w.wantContent(d, "sub", w.logs[0])
-	if e, err := w.v.Lookup(d, name(0)); err != nil || e.Stat.Mode&unix.S_IFMT != unix.S_IFDIR {
+	if e, err := w.v.Namespace.Lookup(d, name(0)); err != nil || e.Stat.Mode&unix.S_IFMT != unix.S_IFDIR {
 		t.Errorf("mode %o, %v", e.Stat.Mode, err)
 	}
 }
@@ -167,7 +167,7 @@ func testExchangeOfPartitions(t *testing.T) {
 	w.reopen()
 	w.remote(0)
 	root := w.dir(".")
-	w.do(w.v.Rename(root, "t-0", root, "t-1", unix.RENAME_EXCHANGE))
+	w.do(w.v.Namespace.Rename(root, "t-0", root, "t-1", unix.RENAME_EXCHANGE))
 	for range 2 {
 		w.wantContent(w.dir("t-1"), name(0), w.logs[0])
 		if got := w.partition("t-1").Segments()[0]; got.State != Remote || got.Start != 0 {

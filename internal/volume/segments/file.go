@@ -8,16 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
-)
-
-// These are the errors of reads and mutations.
-var (
-	// ErrQuarantined reports that the marker that locates a segment's data is missing or invalid.
-	ErrQuarantined = backing.ErrQuarantined
 )
 
 // A link is one name of a file. It consists of the directory and the name that the broker sees.
@@ -27,16 +20,17 @@ type link struct {
 }
 
 // A File represents one inode of the backing directory. Each regular file that the kernel knows or
-// the catalog needs has one File, however many names it has. All methods may be called in parallel.
+// the segment table needs has one File, however many names it has. All methods may be called in
+// parallel.
 type File struct {
-	v      *Volume
+	table  *Table
 	handle handle.Handle
 
 	// There may be millions of files, and most are remote segments that are not in use. Fields that
 	// few files need are therefore in fileUse and fileTransfer. TestFileSize limits the size of
 	// this struct.
 
-	refs int32 // references held by package fs; guarded by v.mu
+	refs int32 // references held by package fs; guarded by Table.mu
 	// mutating counts the mutations in flight, which may not have changed the data yet.
 	mutating atomic.Int32
 	opens    atomic.Int32 // the broker's open handles
@@ -49,9 +43,9 @@ type File struct {
 	// since the release of its last writable handle.
 	dirty atomic.Bool
 
-	// catalogued is set if the catalog needs the file, because it is a segment or has a marker. It
-	// is guarded by v.mu.
-	catalogued bool
+	// inTable is set if the segment table needs the file, because it is a segment or has a marker.
+	// It is guarded by Table.mu.
+	inTable bool
 
 	// state is changed only by setState. mu guards it and the fields after mu.
 	state State
@@ -63,7 +57,7 @@ type File struct {
 	transferState *fileTransfer // may be nil; see transferInfo and ensureTransfer
 }
 
-func newFile(v *Volume, h handle.Handle) *File { return &File{v: v, handle: h} }
+func newFile(table *Table, h handle.Handle) *File { return &File{table: table, handle: h} }
 
 // fileUse is the state of a file that has been read, changed, synced or measured.
 type fileUse struct {
@@ -74,27 +68,20 @@ type fileUse struct {
 	// an assumption, and the broker may never fsync the file again, so tierfs flushes it.
 	reopened atomic.Bool
 	// hasNonSegmentName is set if the backing file is named *.remote under a name that is not a
-	// segment's. See Volume.hasMarker.
+	// segment's. See Namespace.hasMarker.
 	hasNonSegmentName atomic.Bool
 
 	// retained is the name of the file's link in .tierfs/unlinked. See unlinkedFiles.retain.
 	retained atomic.Pointer[string]
 
-	cold coldread.Segment // the cold read policy's state for this file
+	read reader.State // the state of remote reads
 	// archived is set if an eviction found the object in an archive storage class.
 	archived atomic.Pointer[archivedObject]
-	// rehydrateRequested is when BringBack was last called for the file, in Unix nanoseconds, or 0.
+	// rehydrateRequested is when RehydrateOnRequest was last called for the file, in Unix
+	// nanoseconds, or 0.
 	rehydrateRequested atomic.Int64
-	// object caches the description of the object that the last remote read used.
-	object atomic.Pointer[remoteObject]
-	// suspectIndex is the id of the upload for which the local index is no longer used, or 0.
-	suspectIndex atomic.Uint64
-	// unindexed is the id of the upload that is read without any index, or 0.
-	unindexed atomic.Uint64
 	// lookups has the offsets for which the start file was made, or is nil.
 	lookups atomic.Pointer[[]uint64]
-	// fallback is the copy that reads use after the marker's upload has failed, or nil.
-	fallback atomic.Pointer[fallback]
 
 	rehydrationSlot atomic.Pointer[chan struct{}]     // a semaphore of capacity 1, held during a rehydration
 	sizes           atomic.Pointer[usageCache]        // nil until the first call of Usage
@@ -109,8 +96,8 @@ func (f *File) ensureUse() *fileUse {
 // fileTransfer is the state of a file that has an N.uploaded marker, or that is quarantined.
 // File.mu guards it.
 type fileTransfer struct {
-	// markerLink is the name next to which N.uploaded is, in the states Uploaded, Leaving and
-	// Filling.
+	// markerLink is the name next to which N.uploaded is, in the states Uploaded, Evicting and
+	// Rehydrating.
 	markerLink link
 	// needsCompare is set if the scan found the file with its marker, and the two have not been
 	// compared yet.
@@ -119,9 +106,9 @@ type fileTransfer struct {
 	// with its marker. It is 0 if they were never compared.
 	compared         int64
 	quarantineReason string       // for Quarantined
-	times            fileTimes    // for Filling: the original timestamps, which the download changes
+	times            fileTimes    // for Rehydrating: the original timestamps, which the download changes
 	rehydration      *rehydration // the only rehydration that may write into the inode, or nil
-	evicting         bool         // for Leaving: an eviction is about to truncate the file
+	evicting         bool         // for Evicting: an eviction is about to truncate the file
 }
 
 // transferInfo returns a copy of the file's transfer state, or the zero value if there is none. The
@@ -149,7 +136,7 @@ func (f *File) endTransfer() { f.transferState = nil }
 // isInterrupted reports whether the file is between local and remote although no eviction or
 // rehydration is in flight. The caller holds mu.
 func (f *File) isInterrupted() bool {
-	return f.state == Leaving && !f.transferInfo().evicting || f.state == Filling && f.transferInfo().rehydration == nil
+	return f.state == Evicting && !f.transferInfo().evicting || f.state == Rehydrating && f.transferInfo().rehydration == nil
 }
 
 // needsCompare reports whether the scan found the file with its marker, and the two have not been
@@ -185,6 +172,22 @@ func (f *File) Record() (marker.Record, bool) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.rec, f.hasMarker()
+}
+
+// A fileSnapshot is one consistent view of a file.
+type fileSnapshot struct {
+	state State
+	rec   marker.Record
+	links int // the number of known names
+}
+
+// hasNamedMarker reports whether the file has a marker and is not unlinked.
+func (s fileSnapshot) hasNamedMarker() bool { return hasObject(s.state) && s.links > 0 }
+
+func (f *File) snapshot() fileSnapshot {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return fileSnapshot{f.state, f.rec, len(f.links)}
 }
 
 // Changes returns the number of mutations of the data. The data is unchanged as long as the number
@@ -226,7 +229,7 @@ func (f *File) adjustStat(st *unix.Stat_t) {
 		return
 	}
 	st.Size = f.rec.Size
-	if f.state == Filling {
+	if f.state == Rehydrating {
 		st.Atim, st.Mtim = f.transferInfo().times[0], f.transferInfo().times[1]
 	}
 	if len(f.links) == 0 {
@@ -268,8 +271,8 @@ func (f *File) Closed(write bool) {
 		f.markClean()
 	}
 	if f.opens.Add(-1) == 0 {
-		f.v.unlinked.unretain(f)
-		f.v.deletions.Wake()
+		f.table.unlinked.unretain(f)
+		f.table.deletions.Wake()
 	}
 }
 
@@ -283,22 +286,13 @@ func (f *File) Synced() { f.markClean() }
 
 func (f *File) markClean() {
 	if f.dirty.Swap(false) {
-		f.v.fileChanged(f)
+		f.table.fileChanged(f)
 	}
-}
-
-// Release releases the reference that Lookup, Create, Link or FileOf took.
-func (f *File) Release() {
-	v := f.v
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	f.refs--
-	v.dropIfUnused(f)
 }
 
 // open opens the backing file.
 func (f *File) open(flags int) (int, error) {
-	return f.handle.Open(f.v.root, flags|unix.O_CLOEXEC|unix.O_NOFOLLOW)
+	return f.handle.Open(f.table.disk.Root, flags|unix.O_CLOEXEC|unix.O_NOFOLLOW)
 }
 
 // primaryLink returns the name next to which the segment's sidecar files are expected. It prefers a
@@ -314,6 +308,21 @@ func (f *File) primaryLink() (link, bool) {
 		return link{}, false
 	}
 	return f.links[0], true
+}
+
+// dirs returns the directories in which the file has a name.
+func (f *File) dirs() []handle.Handle {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return dirsOf(f.links)
+}
+
+func dirsOf(links []link) []handle.Handle {
+	dirs := make([]handle.Handle, len(links))
+	for i, l := range links {
+		dirs[i] = l.dir
+	}
+	return dirs
 }
 
 func (f *File) addLink(l link) {

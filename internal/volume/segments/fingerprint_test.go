@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
@@ -29,7 +30,7 @@ func TestRenumberedDisk(t *testing.T) {
 			check := func(point string, want error) {
 				t.Helper()
 				v := openAt(t, point, store)
-				if err := v.CheckOwner(t.Context()); !errors.Is(err, want) {
+				if err := v.Owner.Check(t.Context()); !errors.Is(err, want) {
 					t.Errorf("got %v, want %v", err, want)
 				}
 				if err := v.Close(); err != nil {
@@ -53,7 +54,7 @@ func TestRenumberedDisk(t *testing.T) {
 			options := map[disktest.Kind]string{disktest.Ext4: "rw", disktest.XFS: "nouuid"}[kind]
 			twin, gone := mountImage(t, kind, clone, options)
 			defer gone()
-			check(filepath.Join(dir, twin), ErrNotOwner)
+			check(filepath.Join(dir, twin), ownership.ErrNotOwner)
 			check(filepath.Join(dir, now), nil)
 		})
 	}

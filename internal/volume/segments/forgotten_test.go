@@ -42,7 +42,7 @@ func testStoppedHalfWayBackIsListed(t *testing.T) {
 	if len(segs) == 0 || segs[0].Start != w.starts[1] {
 		t.Fatalf("not remote: %v", segs)
 	}
-	w.do(w.v.Evict(t.Context(), p, segs[0]))
+	w.do(w.v.Transfers.Evict(t.Context(), p, segs[0]))
 	w.wantState("t-0", w.starts[1], Remote)
 	w.wantContent(w.dir("t-0"), n, w.logs[w.starts[1]])
 }
@@ -54,10 +54,10 @@ func testUploadEndsDuringARetirement(t *testing.T) {
 	w := newWorld(t, 4)
 	root, d := w.dir("."), w.dir("t-0")
 	w.do(w.upload("t-0", w.starts[0]))
-	w.do(w.v.Unlink(d, name(w.starts[0])))
+	w.do(w.v.Namespace.Unlink(d, name(w.starts[0])))
 	w.mkdir("u-0")
 	w.do(w.create("u-0", name(w.starts[2])))
-	moved, err := w.v.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", w.starts[1]))
+	moved, err := w.v.Transfers.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", w.starts[1]))
 	w.do(err)
 	defer moved.Close()
 	for _, o := range moved.Objects {
@@ -67,9 +67,9 @@ func testUploadEndsDuringARetirement(t *testing.T) {
 		if s == "retire:delete" {
 			w.step = nil
 			w.do(moved.Commit())
-			w.do(w.v.Rename(d, name(w.starts[1]), w.dir("u-0"), name(w.starts[1]), 0))
+			w.do(w.v.Namespace.Rename(d, name(w.starts[1]), w.dir("u-0"), name(w.starts[1]), 0))
 			w.empty("t-0")
-			w.do(w.v.Rmdir(root, "t-0"))
+			w.do(w.v.Namespace.Rmdir(root, "t-0"))
 		}
 	}
 	w.retireAll()
@@ -88,7 +88,7 @@ func testHoleOutlivesOtherFiles(t *testing.T) {
 	w.close()
 	w.do(os.Remove(filepath.Join(w.path, "t-0", name(w.starts[0]))))
 	w.open()
-	w.do(w.v.Unlink(w.dir("t-0"), other))
+	w.do(w.v.Namespace.Unlink(w.dir("t-0"), other))
 	if got := w.partition("t-0").Holes(); !slices.Equal(got, w.starts[:1]) {
 		t.Errorf("holes %v", got)
 	}
@@ -123,9 +123,9 @@ func testSegmentGoesDuringALook(t *testing.T) {
 	p := w.partition("t-0")
 	before, err := p.fileNames()
 	w.do(err)
-	version := p.version
-	w.do(w.v.Unlink(w.dir("t-0"), name(w.starts[0])))
-	if p.updateHoles(backing.Holes(w.v.Layout(), p.Path(), before), time.Now(), version) || p.scanForHoles() {
+	version := p.segments.version
+	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(w.starts[0])))
+	if p.updateHoles(backing.Holes(w.v.Table.Broker().Rules(), p.Path(), before), time.Now(), version) || p.scanForHoles() {
 		t.Error("a hole")
 	}
 }
@@ -136,7 +136,7 @@ func TestHoleAfterAnUploadThatFailed(t *testing.T) { bubble(t, testHoleAfterAnUp
 
 func testHoleAfterAnUploadThatFailed(t *testing.T) {
 	w := newWorld(t, 3)
-	u, err := w.v.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", w.starts[0]))
+	u, err := w.v.Transfers.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", w.starts[0]))
 	w.do(err)
 	w.do(u.Abort())
 	u.Close()

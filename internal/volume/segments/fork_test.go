@@ -33,22 +33,22 @@ func staging(t *testing.T, group string) (original, copied *world) {
 	copied = original.copyDisk()
 	original.do(u.Commit())
 	copied.mountAt("s3://b", "staging")
-	copied.do(copied.v.Unlink(copied.dir("t-0"), second(copied)))
+	copied.do(copied.v.Namespace.Unlink(copied.dir("t-0"), second(copied)))
 	return original, copied
 }
 
 func forkAndRenew(w *world) error {
-	return errors.Join(w.v.TakeOwnership(w.t.Context(), false), w.v.RenewHolds(w.t.Context()))
+	return errors.Join(w.v.Owner.Take(w.t.Context(), false), w.v.Renewer.Renew(w.t.Context()))
 }
 
 // checkFork uses a fork and deletes all its segments. before are the original's keys before the fork.
 func checkFork(original, fork *world, before []string) {
-	t, id := fork.t, fork.v.Identity()
+	t, id := fork.t, fork.v.Owner.Identity()
 	t.Helper()
 	var owner storefmt.Owner
-	b, _ := fork.store.Bytes(fork.v.owner.OwnerKey())
+	b, _ := fork.store.Bytes(fork.v.Owner.OwnerKey())
 	fork.do(json.Unmarshal(b, &owner))
-	if was := original.v.Identity().ID; id.ID == was || owner.Volume != id.ID || owner.CloneOf != was || fork.v.ShareGroup() != "" {
+	if was := original.v.Owner.Identity().ID; id.ID == was || owner.Volume != id.ID || owner.CloneOf != was || fork.v.Member.GroupName() != "" {
 		t.Errorf("the fork is %+v, its owner object %+v", id, owner)
 	}
 	fork.remote(fork.starts[2])
@@ -72,8 +72,8 @@ func checkFork(original, fork *world, before []string) {
 	if after := fork.keysBelow("p"); !slices.Equal(before, after) {
 		t.Errorf("the original's keys were %v, and are %v", before, after)
 	}
-	if left := fork.keysBelow("staging"); len(left) != 2 || len(fork.v.Tombstones()) > 0 {
-		t.Errorf("the fork has %d tombstones and %v, want its owner object and heartbeat", len(fork.v.Tombstones()), left)
+	if left := fork.keysBelow("staging"); len(left) != 2 || len(fork.v.Deletions.Pending()) > 0 {
+		t.Errorf("the fork has %d tombstones and %v, want its owner object and heartbeat", len(fork.v.Deletions.Pending()), left)
 	}
 	claimed(original)
 }
@@ -88,7 +88,7 @@ func TestFork(t *testing.T) {
 				original, fork := staging(t, group)
 				before := original.keysBelow("p")
 				take := func() {
-					fork.do(fork.v.TakeOwnership(t.Context(), false))
+					fork.do(fork.v.Owner.Take(t.Context(), false))
 					if group != "" { // RenewHolds would take the same steps in a goroutine that the crash does not end
 						fork.do(renew(fork))
 					}
@@ -102,10 +102,10 @@ func TestFork(t *testing.T) {
 					fork.reopen()
 				}
 				decided := i < 0 || i >= slices.Index(steps, "fork:decide:done")
-				if form, err := backing.ReadFormat(fork.v.dirs.base); decided && form != backing.CloneFormat {
+				if form, err := backing.ReadFormat(fork.v.Disk.State); decided && form != backing.CloneFormat {
 					t.Errorf("form %d, %v", form, err)
 				}
-				if err := fork.v.CheckOwner(t.Context()); (err == nil) != decided {
+				if err := fork.v.Owner.Check(t.Context()); (err == nil) != decided {
 					t.Fatalf("decided is %v, but the mount gets %v", decided, err)
 				}
 				fork.do(forkAndRenew(fork))
@@ -139,7 +139,7 @@ func TestForkUploadsLocalSegmentsAgain(t *testing.T) { bubble(t, testForkUploads
 func testForkUploadsLocalSegmentsAgain(t *testing.T) {
 	fork := production(t, "").copyDisk()
 	fork.mountAt("s3://b", "staging")
-	fork.do(fork.v.TakeOwnership(t.Context(), false))
+	fork.do(fork.v.Owner.Take(t.Context(), false))
 	fork.wantState("t-0", fork.starts[1], Local)
 }
 
@@ -148,12 +148,12 @@ func TestForkWithdraws(t *testing.T) { bubble(t, testForkWithdraws) }
 
 func testForkWithdraws(t *testing.T) {
 	original, fork := staging(t, "c")
-	_, err := original.v.Announce(t.Context())
+	_, err := original.v.Member.Announce(t.Context())
 	original.do(err)
 	before := original.store.Keys()
 	fork.do(forkAndRenew(fork))
 	fork.do(leaveTiering(fork))
-	if gone, err := fork.v.Withdraw(t.Context()); !gone || err != nil || !slices.Equal(before, fork.store.Keys()) {
+	if gone, err := fork.v.Decommission(t.Context()); !gone || err != nil || !slices.Equal(before, fork.store.Keys()) {
 		t.Errorf("%v, %v; the store had %v, and has %v", gone, err, before, fork.store.Keys())
 	}
 }
@@ -165,8 +165,8 @@ func testForkWithoutApart(t *testing.T) {
 	original, fork := staging(t, "")
 	before := original.keysBelow("p")
 	fork.do(forkAndRenew(fork))
-	for inc, reg := range original.v.Stored().Registry() {
-		fork.do(fork.v.Register(inc, reg))
+	for inc, reg := range original.v.Sweeper.View().Registry() {
+		fork.do(fork.v.Seeder.Register(inc, reg))
 	}
 	checkFork(original, fork, before)
 }
@@ -203,8 +203,8 @@ func testSettingDoesNotForkInAnotherBucket(t *testing.T) {
 	w.store, w.take = sim.New(sim.Options{}), true
 	w.mountAt("s3://mistyped", "p")
 	w.wantElsewhere("s3://b/p", "store.take_ownership")
-	w.do(w.v.TakeOwnership(t.Context(), false))
-	if !w.v.owner.IsClone() {
+	w.do(w.v.Owner.Take(t.Context(), false))
+	if !w.v.Owner.IsClone() {
 		t.Error("the command has not forked the volume")
 	}
 }

@@ -12,12 +12,12 @@ func TestFormComesBack(t *testing.T) { bubble(t, testFormComesBack) }
 func testFormComesBack(t *testing.T) {
 	w := oddWorld(t, damages["torn"])
 	w.remote(0)
-	id := w.v.Identity()
+	id := w.v.Owner.Identity()
 	w.close()
 	w.write(".tierfs/volume", fmt.Appendf(nil, `{"id":%q,"name":%q}`, id.ID, id.Name))
 	w.open()
 	w.wantRefusedByReleased()
-	w.do(w.v.Unlink(w.dir("t-0"), name(0)))
+	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(0)))
 	w.retireAll()
 	if keys := w.store.Keys(); len(keys) != 2 { // the owner object and the heartbeat
 		t.Errorf("the store has %v", keys)

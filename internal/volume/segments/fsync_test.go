@@ -45,7 +45,7 @@ func fsyncChild(t *testing.T, dir string) {
 	w.do(os.Rename(w.path, dir)) // strace matches this path
 	w.path = dir
 	w.open()
-	if _, err := w.v.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", 0)); !errors.Is(err, unix.ENOSPC) {
+	if _, err := w.v.Transfers.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", 0)); !errors.Is(err, unix.ENOSPC) {
 		t.Errorf("the upload of bytes that may not be on the disk: %v", err)
 	}
 }

@@ -47,13 +47,13 @@ func TestFullDisksTakeDeletions(t *testing.T) {
 				w.segment("t-0", start).File.Opened(true)
 			}
 			if i%8 == 0 {
-				w.do(w.v.Rename(d, name(start), d, name(start)+".deleted", 0))
-				w.do(w.v.Unlink(d, name(start)+".deleted"))
+				w.do(w.v.Namespace.Rename(d, name(start), d, name(start)+".deleted", 0))
+				w.do(w.v.Namespace.Unlink(d, name(start)+".deleted"))
 				continue
 			}
-			w.do(w.v.Unlink(d, name(start)))
+			w.do(w.v.Namespace.Unlink(d, name(start)))
 		}
 		w.empty("t-0")
-		w.do(w.v.Rmdir(w.dir("."), "t-0"))
+		w.do(w.v.Namespace.Rmdir(w.dir("."), "t-0"))
 	})
 }

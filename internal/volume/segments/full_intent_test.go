@@ -41,14 +41,14 @@ func TestNoRoomForAnIntent(t *testing.T) {
 	if err := os.WriteFile(filler, make([]byte, 1<<20), 0o600); !errors.Is(err, unix.ENOSPC) {
 		t.Fatalf("the disk takes everything: %v", err)
 	}
-	w.v.reserve.Close()
+	w.v.Disk.Reserve.Close()
 	defer w.close() // before the disk is unmounted
-	w.v.reserve = reserve.Open(reserve.Options{StateDir: fd, Log: w.v.log, Point: w.v.point})
-	if _, err := w.v.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", 0)); !errors.Is(err, unix.ENOSPC) {
+	w.v.Disk.Reserve = reserve.Open(reserve.Options{StateDir: fd, Log: w.v.log, Point: w.v.Disk.Point})
+	if _, err := w.v.Transfers.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", 0)); !errors.Is(err, unix.ENOSPC) {
 		t.Errorf("got %v, want ENOSPC", err)
 	}
 	w.do(os.Remove(filler))
-	u, err := w.v.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", 0))
+	u, err := w.v.Transfers.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", 0))
 	w.do(err)
 	defer u.Close()
 	if u.Odd == nil {

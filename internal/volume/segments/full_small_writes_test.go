@@ -14,10 +14,10 @@ func TestSmallWritesOnFullDisk(t *testing.T) {
 	w := &lateWorld{fullWorld: newFullWorldOn(t, tiertest.Disk(t, 256<<20, 0), 8, 0, 0, 2), said: make(chan bool, 100)}
 	w.tune = func(o *Options) { o.Writeback, o.DirtyCap = true, testCap }
 	w.start()
-	w.v.CheckRoom() // allocates the startup reserve
+	w.v.Disk.Reserve.Resize() // allocates the startup reserve
 	w.do(tiertest.Eat(filepath.Join(w.path, "fill")))
 	written := 0
-	for w.v.RoomForSmall(0) {
+	for w.v.Startups.AllowsSmallWrite(0) {
 		b, off := w.accept(64 << 10)
 		w.do(w.write(t.Context(), b, off, func() {}))
 		written += len(b)
@@ -25,10 +25,10 @@ func TestSmallWritesOnFullDisk(t *testing.T) {
 			t.Fatal("small writes use up the reserve")
 		}
 	}
-	if !w.v.Full() || written < 1<<20 {
-		t.Errorf("full: %v, and it took %d bytes", w.v.Full(), written)
+	if !w.v.Disk.Reserve.Full() || written < 1<<20 {
+		t.Errorf("full: %v, and it took %d bytes", w.v.Disk.Reserve.Full(), written)
 	}
-	if need, has := w.v.reserve.RoomForStart(); has < need {
+	if need, has := w.v.Disk.Reserve.RoomForStart(); has < need {
 		t.Errorf("%d bytes are left for a start, which needs %d", has, need)
 	}
 	w.wantAll()

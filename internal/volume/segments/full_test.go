@@ -57,7 +57,7 @@ func newFullWorldOn(t *testing.T, path string, batches, remote, uploaded, local 
 		next = end
 	}
 	w.open()
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	for _, start := range w.starts[:remote] {
 		w.remote(start)
 	}
@@ -126,7 +126,7 @@ const reserveFiles = 8
 // remakeReserve checks that the reserve is refilled once there is free space.
 func (w *fullWorld) remakeReserve() {
 	w.t.Helper()
-	w.v.reserve.Refill()
+	w.v.Disk.Reserve.Refill()
 	if got := w.below(".tierfs/reserve"); len(got) != reserveFiles {
 		w.t.Errorf("the reserve has %v", got)
 	}
@@ -150,13 +150,13 @@ func TestFullDiskTakesDeletions(t *testing.T) {
 	w.write("fill-4096", nil) // the broker's own directory may have to grow
 	for _, all := range [][]uint64{remote[1:], uploaded[1:], local} {
 		for _, start := range all {
-			w.do(w.v.Rename(d, name(start), d, name(start)+".deleted", 0))
+			w.do(w.v.Namespace.Rename(d, name(start), d, name(start)+".deleted", 0))
 		}
 	}
 	w.eat()
 	for _, all := range [][]uint64{remote[1:], uploaded[1:], local} {
 		for _, start := range all {
-			w.do(w.v.Unlink(d, name(start)+".deleted"))
+			w.do(w.v.Namespace.Unlink(d, name(start)+".deleted"))
 		}
 	}
 	if free := w.freed(); free < 100*4 {
@@ -176,7 +176,7 @@ func TestFullDiskTakesReplacements(t *testing.T) {
 	d := w.dir("t-0")
 	s := w.starts
 	for _, pair := range [][2]uint64{{s[0], s[3]}, {s[4], s[1]}, {s[6], s[2]}, {s[7], s[5]}} {
-		w.do(w.v.Rename(d, name(pair[0]), d, name(pair[1]), 0))
+		w.do(w.v.Namespace.Rename(d, name(pair[0]), d, name(pair[1]), 0))
 		w.wantContent(d, name(pair[1]), w.logs[pair[0]])
 	}
 }
@@ -184,15 +184,15 @@ func TestFullDiskTakesReplacements(t *testing.T) {
 // A mount on a full disk succeeds, and recovers from a crash.
 func TestFullDiskStarts(t *testing.T) {
 	w := newFullWorld(t, 1, 1, 5)
-	w.do(w.v.CloseSource())
+	w.do(w.v.Disk.RestrictAccess())
 	leaving, uploading := w.starts[1], w.starts[2]
 	w.crashIn("evict:empty", func() { _ = w.evict("t-0", leaving) })
 	w.crashIn("upload:record", func() { _ = w.upload("t-0", uploading) })
 	w.eat()
 	w.close()
 	w.open()
-	w.do(w.v.CloseSource())
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Disk.RestrictAccess())
+	w.do(w.v.Owner.Check(t.Context()))
 	for _, start := range []uint64{uploading, w.starts[3]} {
 		w.remote(start)
 	}
@@ -254,7 +254,7 @@ func TestReserveIsStolen(t *testing.T) {
 	w.do(os.Remove(filepath.Join(w.path, fmt.Sprintf("fill-%d", 1<<20))))
 	w.remote(w.starts[3])
 	w.remakeReserve()
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	w.retireAll()
 	if got, want := w.logObjects(), w.liveObjects(); !slices.Equal(got, want) {
 		t.Errorf("the store has %v, named are %v", got, want)
@@ -273,7 +273,7 @@ func TestFullDiskLeavesEviction(t *testing.T) {
 	w.eat()
 	for range 2 {
 		w.reopen()
-		if state := w.segment("t-0", w.starts[0]).State; state != Filling {
+		if state := w.segment("t-0", w.starts[0]).State; state != Rehydrating {
 			t.Fatalf("the segment is %v", state)
 		}
 		w.wantContent(w.dir("t-0"), first, w.logs[w.starts[0]])
@@ -310,7 +310,7 @@ func TestEvictionLosesItsBlock(t *testing.T) {
 	}()
 	for _, start := range w.starts[:3] {
 		err := w.evict("t-0", start)
-		if state := w.segment("t-0", start).State; err == nil && state != Remote || err != nil && (state != Filling || !errors.Is(err, unix.ENOSPC)) {
+		if state := w.segment("t-0", start).State; err == nil && state != Remote || err != nil && (state != Rehydrating || !errors.Is(err, unix.ENOSPC)) {
 			t.Errorf("segment %d is %v after %v", start, state, err)
 		}
 	}

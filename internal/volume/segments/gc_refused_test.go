@@ -21,7 +21,7 @@ func unlinkedUploads(t *testing.T, n int) *world {
 	w.reopen()
 	for _, start := range w.starts[:n] {
 		w.do(w.upload("t-0", start))
-		w.do(w.v.Unlink(w.dir("t-0"), name(start)))
+		w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(start)))
 	}
 	return w
 }
@@ -42,7 +42,7 @@ func testRefusedDeletion(t *testing.T) {
 	if got := w.logObjects(); !slices.Equal(got, []string{locked}) {
 		t.Errorf("left are %v", got)
 	}
-	left := w.v.Tombstones()
+	left := w.v.Deletions.Pending()
 	if len(left) != 1 || len(w.below(".tierfs/tombstones")) != 1 {
 		t.Fatalf("tombstones %v", left)
 	}
@@ -54,7 +54,7 @@ func testRefusedDeletion(t *testing.T) {
 	}
 	w.store.SetHook(nil)
 	w.retireAll()
-	if len(w.logObjects()) != 0 || len(w.v.Tombstones()) != 0 {
+	if len(w.logObjects()) != 0 || len(w.v.Deletions.Pending()) != 0 {
 		t.Error("it is never deleted")
 	}
 }
@@ -81,7 +81,7 @@ func TestRefusingStore(t *testing.T) {
 			if n := w.store.Count("delete") - before; n != requests {
 				t.Errorf("%d requests, want %d", n, requests)
 			}
-			if n := len(w.v.Tombstones()); n != uploads {
+			if n := len(w.v.Deletions.Pending()); n != uploads {
 				t.Errorf("%d tombstones", n)
 			}
 		})

@@ -20,10 +20,10 @@ func testUnlinkWhileOpen(t *testing.T) {
 	d := w.dir("t-0")
 	start := w.starts[0]
 	w.remote(start)
-	e, err := w.v.Lookup(d, name(start))
+	e, err := w.v.Namespace.Lookup(d, name(start))
 	w.do(err)
 	e.File.Opened(true)
-	w.do(w.v.Unlink(d, name(start)))
+	w.do(w.v.Namespace.Unlink(d, name(start)))
 	if _, err := w.content(d, name(start)); err == nil {
 		t.Fatal("the name is still there")
 	}
@@ -35,8 +35,8 @@ func testUnlinkWhileOpen(t *testing.T) {
 	e.File.Closed(true)
 	e.File.Release()
 	w.retireAll()
-	if got := w.logObjects(); len(got) != 0 || len(w.v.Tombstones()) != 0 || len(w.below(".tierfs/tombstones")) != 0 {
-		t.Fatalf("objects %v, tombstones %v", got, w.v.Tombstones())
+	if got := w.logObjects(); len(got) != 0 || len(w.v.Deletions.Pending()) != 0 || len(w.below(".tierfs/tombstones")) != 0 {
+		t.Fatalf("objects %v, tombstones %v", got, w.v.Deletions.Pending())
 	}
 }
 
@@ -50,7 +50,7 @@ func testKafkaDeletes(t *testing.T) {
 	w.remote(w.starts[0])
 	w.do(w.upload("t-0", w.starts[1]))
 	for _, start := range w.starts[:2] {
-		w.do(w.v.Rename(d, name(start), d, name(start)+".deleted", 0))
+		w.do(w.v.Namespace.Rename(d, name(start), d, name(start)+".deleted", 0))
 		w.wantContent(d, name(start)+".deleted", w.logs[start])
 	}
 	if got := len(w.partition("t-0").Segments()); got != 2 {
@@ -60,15 +60,15 @@ func testKafkaDeletes(t *testing.T) {
 	root, d := w.dir("."), w.dir("t-0")
 	for _, start := range w.starts[:2] {
 		w.wantContent(d, name(start)+".deleted", w.logs[start])
-		w.do(w.v.Unlink(d, name(start)+".deleted"))
+		w.do(w.v.Namespace.Unlink(d, name(start)+".deleted"))
 	}
-	w.do(w.v.Rename(root, "t-0", root, "t-0.0123456789abcdef0123456789abcdef-delete", 0))
+	w.do(w.v.Namespace.Rename(root, "t-0", root, "t-0.0123456789abcdef0123456789abcdef-delete", 0))
 	gone := "t-0.0123456789abcdef0123456789abcdef-delete"
 	if w.partition(gone).Reason() == "" {
 		t.Error("a deleted topic is still tiered")
 	}
 	w.empty(gone)
-	w.do(w.v.Rmdir(root, gone))
+	w.do(w.v.Namespace.Rmdir(root, gone))
 	w.retireAll()
 	if got := w.logObjects(); len(got) != 0 {
 		t.Fatalf("objects %v, want none", got)
@@ -86,9 +86,9 @@ func testGraceGoesOnAfterARestart(t *testing.T) {
 	w.grace = time.Hour
 	w.reopen()
 	w.remote(w.starts[0])
-	w.do(w.v.Unlink(w.dir("t-0"), name(w.starts[0])))
+	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(w.starts[0])))
 	w.reopen()
-	due, next := w.v.Due(time.Now(), 10)
+	due, next := w.v.Deletions.Due(time.Now(), 10)
 	if len(due) != 0 || time.Until(next) > time.Hour || time.Until(next) < 55*time.Minute {
 		t.Fatalf("due %v, next in %v", due, time.Until(next))
 	}
@@ -101,11 +101,11 @@ func TestTopicDeletedDuringAnUpload(t *testing.T) { bubble(t, testTopicDeletedDu
 func testTopicDeletedDuringAnUpload(t *testing.T) {
 	w := newWorld(t, 4)
 	w.do(w.upload("t-0", w.starts[0]))
-	u, err := w.v.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", w.starts[1]))
+	u, err := w.v.Transfers.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", w.starts[1]))
 	w.do(err)
 	defer u.Close()
 	w.empty("t-0")
-	w.do(w.v.Rmdir(w.dir("."), "t-0"))
+	w.do(w.v.Namespace.Rmdir(w.dir("."), "t-0"))
 	w.retireAll()
 	for _, o := range u.Objects {
 		w.do(w.store.Put(t.Context(), o.Key, o.Body, objstore.PutOptions{IfAbsent: true}))
@@ -113,7 +113,7 @@ func testTopicDeletedDuringAnUpload(t *testing.T) {
 	w.wantRefused(u.Commit(), ReasonGone)
 	w.retireAll()
 	if got := w.logObjects(); len(got) != 0 {
-		t.Errorf("objects leak: %v, tombstones %v", got, w.v.Tombstones())
+		t.Errorf("objects leak: %v, tombstones %v", got, w.v.Deletions.Pending())
 	}
 }
 
@@ -129,9 +129,9 @@ func testUnlinkedAndOpenOverARestart(t *testing.T) {
 	w.do(err)
 	defer unix.Close(fd)
 	h := f.Handle()
-	w.do(w.v.Unlink(w.dir("t-0"), name(start)))
+	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(start)))
 	w.reopen()
-	f = w.v.FileOf(h)
+	f = w.v.Table.FileOf(h)
 	f.Opened(true)
 	wantBytes := func(want []byte) {
 		t.Helper()
@@ -192,7 +192,7 @@ func TestRegistrySweep(t *testing.T) {
 		w := prepare(t)
 		w.empty("t-1")
 		w.retireAll() // the last tombstone is removed before the directory
-		w.do(w.v.Rmdir(w.dir("."), "t-1"))
+		w.do(w.v.Namespace.Rmdir(w.dir("."), "t-1"))
 		w.reopen()
 		if got := entries(w); got != 1 {
 			t.Errorf("%d entries, want 1", got)
@@ -201,9 +201,9 @@ func TestRegistrySweep(t *testing.T) {
 	})
 	runInBubble(t, "moved segment", func(t *testing.T) {
 		w := prepare(t)
-		w.do(w.v.Rename(w.dir("t-1"), name(0), w.dir("."), "kept", 0))
+		w.do(w.v.Namespace.Rename(w.dir("t-1"), name(0), w.dir("."), "kept", 0))
 		w.empty("t-1")
-		w.do(w.v.Rmdir(w.dir("."), "t-1"))
+		w.do(w.v.Namespace.Rmdir(w.dir("."), "t-1"))
 		w.retireAll()
 		w.reopen()
 		if got := entries(w); got != 2 {
@@ -214,7 +214,7 @@ func TestRegistrySweep(t *testing.T) {
 		w := prepare(t)
 		w.empty("t-1")
 		w.retireAll()
-		w.do(w.v.Rmdir(w.dir("."), "t-1"))
+		w.do(w.v.Namespace.Rmdir(w.dir("."), "t-1"))
 		w.write("t-0/"+backing.RemoteName(name(7)), []byte("nonsense"))
 		w.reopen()
 		if got := entries(w); got != 2 {
@@ -229,14 +229,14 @@ func TestQuarantineOutsideAPartition(t *testing.T) { bubble(t, testQuarantineOut
 func testQuarantineOutsideAPartition(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(0)
-	w.do(w.v.Unlink(w.dir("t-0"), name(0)))
+	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(0)))
 	w.write(backing.RemoteName(name(7)), []byte("nonsense"))
 	w.reopen()
 	w.retireAll()
 	if len(w.logObjects()) != 1 {
 		t.Error("an object was deleted that a quarantined segment may name")
 	}
-	w.do(w.v.Unlink(w.dir("."), name(7)))
+	w.do(w.v.Namespace.Unlink(w.dir("."), name(7)))
 	w.retireAll()
 	if len(w.logObjects()) != 0 {
 		t.Error("its object is left")
@@ -254,18 +254,18 @@ func testVacantIncarnation(t *testing.T) {
 	w.addSegment("u-0", &next)
 	w.addSegment("u-0", &next)
 	w.reopen()
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	for _, dir := range []string{"t-0", "u-0"} {
 		w.do(w.upload(dir, 0))
 	}
-	w.do(w.v.Unlink(w.dir("t-0"), name(0)))
+	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(0)))
 	w.retireAll()
 	w.empty("t-0")
-	w.do(w.v.Rmdir(w.dir("."), "t-0"))
+	w.do(w.v.Namespace.Rmdir(w.dir("."), "t-0"))
 	if n := len(w.below(".tierfs/partitions")); n != 2 {
 		t.Fatalf("%d incarnations before the retirement", n)
 	}
-	w.do(w.v.Unlink(w.dir("u-0"), name(0)))
+	w.do(w.v.Namespace.Unlink(w.dir("u-0"), name(0)))
 	w.retireAll()
 	if n := len(w.below(".tierfs/partitions")); n != 1 { // the entry of u-0, which still exists
 		t.Errorf("%d incarnations after it", n)

@@ -18,18 +18,18 @@ func testHeartbeatAfterUnmount(t *testing.T) {
 		t.Helper()
 		w.do(err)
 		var heartbeat storefmt.Heartbeat
-		b, _ := w.store.Bytes(w.v.owner.HeartbeatKey(w.v.Identity().Epoch))
+		b, _ := w.store.Bytes(w.v.Owner.HeartbeatKey(w.v.Owner.Identity().Epoch))
 		w.do(json.Unmarshal(b, &heartbeat))
 		if heartbeat.Unmounted != want {
 			t.Errorf("after %s: unmounted is %v", after, heartbeat.Unmounted)
 		}
 	}
-	check("the claim", w.v.GiveSign(t.Context()), false)
+	check("the claim", w.v.Owner.Heartbeat(t.Context()), false)
 	check("the last heartbeat", lastSign(w), true)
-	check("a further heartbeat", w.v.GiveSign(t.Context()), false)
+	check("a further heartbeat", w.v.Owner.Heartbeat(t.Context()), false)
 	w.do(lastSign(w))
 	w.reopen()
-	check("the next mount", w.v.GiveSign(t.Context()), false)
+	check("the next mount", w.v.Owner.Heartbeat(t.Context()), false)
 }
 
 func TestReferencesNameTheVolumeID(t *testing.T) { bubble(t, testReferencesNameTheVolumeID) }
@@ -46,7 +46,7 @@ func testReferencesNameTheVolumeID(t *testing.T) {
 			got = append(got, share.ReferrerOf(b))
 		}
 	}
-	if id := w.v.Identity(); len(got) != 1 || got[0] != (share.Referrer{Volume: "p/" + id.Name, ID: id.ID}) {
+	if id := w.v.Owner.Identity(); len(got) != 1 || got[0] != (share.Referrer{Volume: "p/" + id.Name, ID: id.ID}) {
 		t.Errorf("references: %+v", got)
 	}
 }

@@ -22,8 +22,8 @@ func holeWorld(t *testing.T) (w *world, logged *bytes.Buffer) {
 	w.tune = func(o *Options) { o.Log = slog.New(slog.NewTextHandler(logged, nil)) }
 	w.remote(w.starts[0])
 	w.do(w.upload("t-0", w.starts[1]))
-	w.do(w.v.Unlink(w.dir("t-0"), name(w.starts[1])))
-	w.do(w.v.Unlink(w.dir("t-0"), segment.Stem(w.starts[1])+".index"))
+	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(w.starts[1])))
+	w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.Stem(w.starts[1])+".index"))
 	w.close()
 	w.do(os.Remove(filepath.Join(w.path, "t-0", backing.RemoteName(name(w.starts[0])))))
 	w.open()
@@ -38,11 +38,11 @@ func (w *world) wantHeldBack() {
 	if got := w.logObjects(); len(got) != 2 {
 		w.t.Fatalf("beside a hole the store has %v", got)
 	}
-	if due, next := w.v.Due(before, 10); len(due) != 0 || next.IsZero() {
+	if due, next := w.v.Deletions.Due(before, 10); len(due) != 0 || next.IsZero() {
 		w.t.Fatalf("the tombstone is %v, next %v", due, next)
 	}
 	select {
-	case <-w.v.RetireC(): // drain an earlier signal
+	case <-w.v.Deletions.C(): // drain an earlier signal
 	default:
 	}
 }
@@ -51,12 +51,12 @@ func (w *world) wantHeldBack() {
 func (w *world) wantGoesOn() {
 	w.t.Helper()
 	select {
-	case <-w.v.RetireC():
+	case <-w.v.Deletions.C():
 	default:
 		w.t.Error("nobody is told that tombstones go on")
 	}
-	due, _ := w.v.Due(time.Now(), 10)
-	if _, err := w.v.Retire(w.t.Context(), due); err != nil {
+	due, _ := w.v.Deletions.Due(time.Now(), 10)
+	if _, err := w.v.Collector.Collect(w.t.Context(), due); err != nil {
 		w.t.Fatal(err)
 	}
 	if got := w.logObjects(); len(got) != 1 {
@@ -70,14 +70,14 @@ func TestHoleFoundAtBoot(t *testing.T) {
 	back := func(w *world) { w.write("t-0/"+name(w.starts[0]), w.logs[w.starts[0]]) }
 	index := func(w *world) string { return segment.Stem(w.starts[0]) + ".index" }
 	for what, mend := range map[string]func(w *world){
-		"the broker deletes the index": func(w *world) { w.do(w.v.Unlink(w.dir("t-0"), index(w))) },
+		"the broker deletes the index": func(w *world) { w.do(w.v.Namespace.Unlink(w.dir("t-0"), index(w))) },
 		"the broker renames the index": func(w *world) {
 			d := w.dir("t-0")
-			w.do(w.v.Rename(d, index(w), d, index(w)+".deleted", 0))
+			w.do(w.v.Namespace.Rename(d, index(w), d, index(w)+".deleted", 0))
 		},
 		"the segment is put back":                   func(w *world) { back(w); w.partition("t-0").Holes() },
 		"the segment is put back through the mount": func(w *world) { w.do(w.create("t-0", name(w.starts[0]))) },
-		"the topic is deleted":                      func(w *world) { w.do(w.v.Rename(w.dir("."), "t-0", w.dir("."), "t-0.abc-delete", 0)) },
+		"the topic is deleted":                      func(w *world) { w.do(w.v.Namespace.Rename(w.dir("."), "t-0", w.dir("."), "t-0.abc-delete", 0)) },
 	} {
 		runInBubble(t, what, func(t *testing.T) {
 			w, logged := holeWorld(t)
@@ -89,7 +89,7 @@ func TestHoleFoundAtBoot(t *testing.T) {
 			}
 			w.wantHeldBack()
 			mend(w)
-			for _, p := range w.v.Partitions() {
+			for _, p := range w.v.Table.Partitions() {
 				if got := p.Holes(); len(got) != 0 {
 					t.Errorf("mended, and still %v", got)
 				}
@@ -113,21 +113,21 @@ func TestHoleFoundAtBoot(t *testing.T) {
 // brokerStarts treats an index without a segment as Kafka's startup does.
 func (w *world) brokerStarts() {
 	w.t.Helper()
-	for _, p := range w.v.Partitions() {
+	for _, p := range w.v.Table.Partitions() {
 		for _, start := range p.Holes() {
-			w.do(w.v.Unlink(w.dir(p.Path()), segment.Stem(start)+".index"))
+			w.do(w.v.Namespace.Unlink(w.dir(p.Path()), segment.Stem(start)+".index"))
 		}
 	}
 }
 
 // indexGone removes the index, as a broker does when it deletes a segment.
 func indexGone(w *world) {
-	w.do(w.v.Unlink(w.dir("t-0"), segment.Stem(w.starts[0])+".index"))
+	w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.Stem(w.starts[0])+".index"))
 }
 
 // create makes an empty file as the broker does.
 func (w *world) create(dir, name string) error {
-	fd, e, err := w.v.Create(w.dir(dir), name, os.O_RDWR, 0o644)
+	fd, e, err := w.v.Namespace.Create(w.dir(dir), name, os.O_RDWR, 0o644)
 	if err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func TestHolesOnly(t *testing.T) { bubble(t, testHolesOnly) }
 func testHolesOnly(t *testing.T) {
 	w := newWorld(t, 3)
 	w.do(w.upload("t-0", w.starts[0]))
-	w.do(w.v.Unlink(w.dir("t-0"), name(w.starts[0])))
+	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(w.starts[0])))
 	w.close()
 	for _, start := range w.starts[1:] {
 		w.do(os.Remove(filepath.Join(w.path, "t-0", name(start))))
@@ -156,7 +156,7 @@ func testHolesOnly(t *testing.T) {
 		t.Errorf("the store has %v", got)
 	}
 	w.empty("t-0")
-	w.do(w.v.Rmdir(w.dir("."), "t-0"))
+	w.do(w.v.Namespace.Rmdir(w.dir("."), "t-0"))
 	w.retireAll()
 	if got := w.logObjects(); len(got) != 0 {
 		t.Errorf("the directory is gone, the store has %v", got)
@@ -175,19 +175,19 @@ func testHoleAtRunTime(t *testing.T) {
 	w.remote(w.starts[0])
 	w.do(w.upload("t-0", w.starts[1]))
 	logged.Reset()
-	w.do(w.v.Unlink(w.dir("t-0"), name(w.starts[1])))
-	w.do(w.v.Unlink(w.dir("t-0"), segment.Stem(w.starts[1])+".index"))
+	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(w.starts[1])))
+	w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.Stem(w.starts[1])+".index"))
 	w.do(os.Remove(filepath.Join(w.path, "t-0", backing.RemoteName(name(w.starts[0])))))
 	w.wantHeldBack()
 	if got := w.partition("t-0").Holes(); len(got) != 0 || logged.Len() > 0 {
 		t.Errorf("a moment later there are holes %v, log %s", got, logged)
 	}
 	p := w.partition("t-0")
-	w.v.mu.Lock()
+	w.v.Table.mu.Lock()
 	h := p.holes[w.starts[0]]
 	h.since = h.since.Add(-holeAge)
 	p.holes[w.starts[0]] = h
-	w.v.mu.Unlock()
+	w.v.Table.mu.Unlock()
 	if got := p.Holes(); !slices.Equal(got, w.starts[:1]) || !strings.Contains(logged.String(), name(w.starts[0])) {
 		t.Errorf("later there are holes %v, log %s", got, logged)
 	}
@@ -217,7 +217,7 @@ func testBrokerLeavesAnIndex(t *testing.T) {
 		w.do(w.upload("t-0", w.starts[0]))
 		w.do(w.upload("t-0", w.starts[1]))
 		for _, start := range w.starts[:2] {
-			w.do(w.v.Unlink(w.dir("t-0"), name(start)))
+			w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(start)))
 			if restart {
 				w.reopen()
 			}
@@ -225,7 +225,7 @@ func testBrokerLeavesAnIndex(t *testing.T) {
 			if got := w.partition("t-0").Holes(); len(got) > 0 {
 				t.Errorf("restart %v: holes %v", restart, got)
 			}
-			w.do(w.v.Unlink(w.dir("t-0"), segment.Stem(start)+".index"))
+			w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.Stem(start)+".index"))
 		}
 		if got := w.logObjects(); len(got) != 0 {
 			t.Errorf("restart %v: the store has %v", restart, got)
@@ -278,7 +278,7 @@ func TestRecordOfALostSegment(t *testing.T) {
 	})
 	runInBubble(t, "the index goes too", func(t *testing.T) {
 		w := lost(t)
-		w.do(w.v.Unlink(w.dir("t-0"), segment.Stem(w.starts[0])+".index"))
+		w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.Stem(w.starts[0])+".index"))
 		w.retireAll()
 		if got := w.logObjects(); len(got) != 0 {
 			t.Errorf("the store has %v", got)

@@ -50,7 +50,7 @@ func (x *indexed) read() (int, error) {
 	before := x.store.Count("get")
 	b := make([]byte, 1000)
 	off := int64(len(x.log) / 2)
-	src := x.file.Source()
+	src := x.file.ReadLocation()
 	defer src.Release()
 	n, err := src.ReadAt(x.t.Context(), b, off)
 	if err == nil && !bytes.Equal(b[:n], x.log[off:off+int64(n)]) {
@@ -89,7 +89,7 @@ func TestIndexBesideASegment(t *testing.T) {
 		if _, err := x.read(); err != nil {
 			t.Error(err)
 		}
-		if x.file.ensureUse().suspectIndex.Load() != 0 {
+		if x.file.ensureUse().read.SuspectIndex.Load() != 0 {
 			t.Error("it was used until the object looked bad")
 		}
 	})
@@ -101,7 +101,7 @@ func TestIndexBesideASegment(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if x.file.ensureUse().suspectIndex.Load() == 0 {
+		if x.file.ensureUse().read.SuspectIndex.Load() == 0 {
 			t.Error("it was never used")
 		}
 	})
@@ -150,7 +150,7 @@ func TestIndexBesideASegment(t *testing.T) {
 		if err == nil {
 			t.Fatal("bad bytes were served")
 		}
-		x.file.ensureUse().cold.Forget()
+		x.file.ensureUse().read.Cold.Forget()
 		second, err := x.read()
 		if err == nil || second >= first {
 			t.Errorf("%d and %d GETs: it is tried again for ever, %v", first, second, err)

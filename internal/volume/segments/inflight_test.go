@@ -23,7 +23,7 @@ func testEvictGoesOnAfterAFailure(t *testing.T) {
 	w := newWorld(t, 2)
 	w.do(w.upload("t-0", 0))
 	w.crashIn("evict:dirsync", func() { _ = w.evict("t-0", 0) })
-	w.wantState("t-0", 0, Leaving)
+	w.wantState("t-0", 0, Evicting)
 	w.do(w.evict("t-0", 0))
 	w.wantState("t-0", 0, Remote)
 	w.wantContent(w.dir("t-0"), backing.SegmentName(0), w.logs[0])
@@ -66,7 +66,7 @@ func testEvictionTakenBackHalfWay(t *testing.T) {
 	d := w.dir("t-0")
 	w.do(w.upload("t-0", start))
 	w.crashIn("evict:empty", func() { _ = w.evict("t-0", start) })
-	w.wantState("t-0", start, Leaving)
+	w.wantState("t-0", start, Evicting)
 	w.step = func(s string) {
 		if s == "evict:back" {
 			w.do(os.Rename(filepath.Join(w.path, "t-0", backing.RemoteName(name(start))), filepath.Join(w.path, "t-0", name(start))))
@@ -83,7 +83,7 @@ func testEvictionTakenBackHalfWay(t *testing.T) {
 	w.wantContent(w.dir("t-0"), name(start), w.logs[start])
 }
 
-// A file that is named N.log is never truncated, whatever the catalog says.
+// A file that is named N.log is never truncated, whatever the segment table says.
 func TestOwnNameIsNeverEmptied(t *testing.T) { bubble(t, testOwnNameIsNeverEmptied) }
 
 func testOwnNameIsNeverEmptied(t *testing.T) {
@@ -112,7 +112,7 @@ func testTombstoneThatIsThereAlready(t *testing.T) {
 	rec := w.segment("t-0", start).Record
 	w.do(os.Rename(filepath.Join(w.path, "t-0", backing.UploadedName(name(start))), filepath.Join(w.path, ".tierfs/tombstones", backing.UploadFile(rec))))
 	w.do(w.mutate(d, name(start), Mutation{Kind: Write}, overwrite(0, w.logs[start][:4])))
-	w.do(w.v.Unlink(d, name(start)))
+	w.do(w.v.Namespace.Unlink(d, name(start)))
 }
 
 // A segment that is renamed over an uploaded one during its rehydration keeps its own
@@ -127,19 +127,20 @@ func testRenameOfAFillingSegmentOverAnUploadedOne(t *testing.T) {
 	a, b := w.starts[0], w.starts[1]
 	w.remote(a)
 	w.do(w.upload("t-0", b))
-	w.do(w.v.Rename(d, name(b), d, "x", 0)) // the marker moves with the file
+	w.do(w.v.Namespace.Rename(d, name(b), d, "x", 0)) // the marker moves with the file
 	w.step = func(s string) {
 		if s == "rehydrate:fill" {
-			w.do(w.v.Rename(d, name(a), d, "x", 0))
+			w.do(w.v.Namespace.Rename(d, name(a), d, "x", 0))
 		}
 	}
-	w.do(w.v.Rehydrate(t.Context(), w.segment("t-0", a).File))
+	w.do(w.v.Transfers.Rehydrate(t.Context(), w.segment("t-0", a).File))
 	w.step = nil
 	w.wantContent(d, "x", w.logs[a])
 	w.do(w.mutate(d, "x", Mutation{Kind: Write}, overwrite(0, w.logs[a][:4])))
 }
 
-// A rename that fails after it has removed its target also removes the target from the catalog.
+// A rename that fails after it has removed its target also removes the target from the segment
+// table.
 func TestRenameFailsBehindItsTarget(t *testing.T) { bubble(t, testRenameFailsBehindItsTarget) }
 
 func testRenameFailsBehindItsTarget(t *testing.T) {
@@ -152,10 +153,10 @@ func testRenameFailsBehindItsTarget(t *testing.T) {
 			w.do(os.Rename(filepath.Join(w.path, "t-0", backing.RemoteName(name(a))), filepath.Join(w.path, "t-0", "away")))
 		}
 	}
-	if err := w.v.Rename(d, name(a), d, name(b), 0); err == nil {
+	if err := w.v.Namespace.Rename(d, name(a), d, name(b), 0); err == nil {
 		t.Fatal("the rename succeeded")
 	}
-	_, err := w.v.Lookup(d, name(b))
+	_, err := w.v.Namespace.Lookup(d, name(b))
 	for _, s := range w.partition("t-0").Segments() {
 		if s.Start == b && err != nil {
 			t.Errorf("the catalog has segment %d, a lookup gives %v", b, err)
@@ -171,7 +172,7 @@ func testEvictionOfWhatBecameActive(t *testing.T) {
 	w := newWorld(t, 2)
 	start := w.starts[0]
 	w.do(w.upload("t-0", start))
-	src := w.segment("t-0", start).File.Source()
+	src := w.segment("t-0", start).File.ReadLocation()
 	p, s := w.partition("t-0"), w.segment("t-0", start)
 	evicted, waits := make(chan error, 1), make(chan struct{})
 	w.step = func(name string) {
@@ -179,9 +180,9 @@ func testEvictionOfWhatBecameActive(t *testing.T) {
 			close(waits)
 		}
 	}
-	go func() { evicted <- w.v.Evict(t.Context(), p, s) }()
+	go func() { evicted <- w.v.Transfers.Evict(t.Context(), p, s) }()
 	<-waits
-	w.do(w.v.Unlink(w.dir("t-0"), name(w.starts[1])))
+	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(w.starts[1])))
 	src.Release()
 	w.wantRefused(<-evicted, ReasonActive)
 }
@@ -205,7 +206,7 @@ func testTruncationEndsARehydration(t *testing.T) {
 	})
 	filled := make(chan error, 1)
 	f := w.segment("t-0", start).File
-	go func() { filled <- w.v.Rehydrate(context.Background(), f) }()
+	go func() { filled <- w.v.Transfers.Rehydrate(context.Background(), f) }()
 	<-waits
 	f.mu.RLock()
 	fill := f.transferInfo().rehydration
@@ -245,12 +246,12 @@ func testHalfEmptiedIsFinished(t *testing.T) {
 		defer unix.Close(fd)
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		if err := w.v.copyMarkerOut("rehydrate:record", f, fd); err != nil {
+		if err := w.v.markers.copyMarkerOut("rehydrate:record", f, fd); err != nil {
 			return err
 		}
 		return unix.Ftruncate(fd, 0)
 	}())
-	w.wantState("t-0", start, Filling)
+	w.wantState("t-0", start, Rehydrating)
 	w.wantContent(w.dir("t-0"), name(start), w.logs[start])
 	w.do(w.evict("t-0", start))
 	w.wantState("t-0", start, Remote)
@@ -270,7 +271,7 @@ func testRehydrateAShortSegment(t *testing.T) {
 	w.do(os.Remove(filepath.Join(w.path, "t-0", segment.Stem(0)+".index")))
 	w.write("t-0/"+name(0), log)
 	w.remote(0)
-	w.do(w.v.Rehydrate(t.Context(), w.segment("t-0", 0).File))
+	w.do(w.v.Transfers.Rehydrate(t.Context(), w.segment("t-0", 0).File))
 	w.wantContent(w.dir("t-0"), name(0), log)
 }
 
@@ -280,10 +281,10 @@ func TestErrorsOfHiddenFiles(t *testing.T) {
 		"write": func(w *world, d Dir) error {
 			return w.mutate(d, name(0), Mutation{Kind: Write}, overwrite(0, w.logs[0][:4]))
 		},
-		"unlink": func(w *world, d Dir) error { return w.v.Unlink(d, name(0)) },
+		"unlink": func(w *world, d Dir) error { return w.v.Namespace.Unlink(d, name(0)) },
 		"rename": func(w *world, d Dir) error {
 			w.write("t-0/swap", nil)
-			return w.v.Rename(d, "swap", d, name(0), 0)
+			return w.v.Namespace.Rename(d, "swap", d, name(0), 0)
 		},
 	} {
 		runInBubble(t, what, func(t *testing.T) {
@@ -312,7 +313,7 @@ func testRmdirDuringTheFirstUpload(t *testing.T) {
 			w.write("t-0/.tierfs-partition", []byte("{}"))
 		}
 	}
-	w.do(w.v.Rmdir(w.dir("."), "t-0"))
+	w.do(w.v.Namespace.Rmdir(w.dir("."), "t-0"))
 }
 
 // An upload whose marker cannot be written leaves a tombstone, and the segment can be uploaded
@@ -331,8 +332,8 @@ func testCommitFails(t *testing.T) {
 	}
 	w.step = nil
 	w.wantState("t-0", 0, Local)
-	if len(w.v.Tombstones()) != 1 || len(w.below(".tierfs/intents")) != 0 {
-		t.Errorf("tombstones %v, intents %v", w.v.Tombstones(), w.below(".tierfs/intents"))
+	if len(w.v.Deletions.Pending()) != 1 || len(w.below(".tierfs/intents")) != 0 {
+		t.Errorf("tombstones %v, intents %v", w.v.Deletions.Pending(), w.below(".tierfs/intents"))
 	}
 	w.do(os.Remove(filepath.Join(w.path, "t-0", backing.UploadedName(name(0)))))
 	w.remote(0)

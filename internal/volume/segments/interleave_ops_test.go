@@ -128,7 +128,7 @@ func moves() []cutIn {
 		{"link and write", func(w *world) error { return errors.Join(w.link(first(w), "backup"), write(w)) },
 			func(w *world) outcome { return outcome{first(w): changedLog(w), "backup": changedLog(w)} }, changedLog},
 		{"link, unlink and rename", func(w *world) error {
-			return errors.Join(w.link(first(w), "backup"), w.v.Unlink(w.dir("t-0"), first(w)),
+			return errors.Join(w.link(first(w), "backup"), w.v.Namespace.Unlink(w.dir("t-0"), first(w)),
 				rename(func(*world) string { return "backup" }, first)(w))
 		}, same, nil},
 	}
@@ -138,7 +138,7 @@ func replacements() []cutIn {
 	other := func(w *world) outcome { return outcome{first(w): otherLog(w)} }
 	return []cutIn{
 		{"unlink", func(w *world) error { // with its sidecar files, as brokers do
-			err := errors.Join(unlink(w), w.v.Unlink(w.dir("t-0"), segment.Stem(w.starts[0])+".index"))
+			err := errors.Join(unlink(w), w.v.Namespace.Unlink(w.dir("t-0"), segment.Stem(w.starts[0])+".index"))
 			return err
 		}, func(w *world) outcome { return outcome{first(w): nil} }, nil},
 		{"unlink and create", recreate, other, nil},
@@ -164,7 +164,7 @@ func recreate(w *world) error {
 		return err
 	}
 	d := w.dir("t-0")
-	fd, e, err := w.v.Create(d, first(w), unix.O_RDWR, 0o644)
+	fd, e, err := w.v.Namespace.Create(d, first(w), unix.O_RDWR, 0o644)
 	if err != nil {
 		return fmt.Errorf("create: %w", err)
 	}

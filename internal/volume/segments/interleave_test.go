@@ -36,11 +36,11 @@ func uploader(prepare func(w *world)) actor {
 }
 
 func evictor(prepare func(w *world)) actor {
-	return actor{"evict", prepare, func(w *world, p *Partition, s Segment) error { return w.v.Evict(w.t.Context(), p, s) }, []string{"evict:"}}
+	return actor{"evict", prepare, func(w *world, p *Partition, s Segment) error { return w.v.Transfers.Evict(w.t.Context(), p, s) }, []string{"evict:"}}
 }
 
 func rehydrator(prepare func(w *world)) actor {
-	return actor{"rehydrate", prepare, func(w *world, _ *Partition, s Segment) error { return w.v.Rehydrate(w.t.Context(), s.File) },
+	return actor{"rehydrate", prepare, func(w *world, _ *Partition, s Segment) error { return w.v.Transfers.Rehydrate(w.t.Context(), s.File) },
 		[]string{"rehydrate:", "store:get", "store:read"}}
 }
 
@@ -143,7 +143,7 @@ func pointsOf(t *testing.T, a actor) (points []string) {
 // overtaken reports whether an error was caused by a concurrent change of the file.
 func overtaken(err error) bool {
 	var refused *Refused
-	var torn *NotWhole
+	var torn *VerificationError
 	return errors.As(err, &refused) || errors.As(err, &torn) || // the backing file changed during the PUT
 		errors.Is(err, objstore.ErrChecksum) || errors.Is(err, objstore.ErrInvalid)
 }
@@ -198,7 +198,7 @@ func (c *chain) run(k int) {
 		})
 		return
 	}
-	p, ok := c.w.v.PartitionOf("t-0")
+	p, ok := c.w.v.Table.PartitionOf("t-0")
 	if !ok {
 		return
 	}
@@ -236,7 +236,7 @@ func interleave(t *testing.T, actors []actor, at []int, in cutIn, open bool) {
 	agree("after the grace")
 	w.tierAll()
 	agree("tiered at once")
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	w.retireAll()
 	agree("after another grace")
 	l.close()
@@ -283,7 +283,7 @@ func look(w *world, in cutIn, open bool) *watcher {
 	if !open {
 		return l
 	}
-	e, err := w.v.Lookup(w.dir("t-0"), first(w))
+	e, err := w.v.Namespace.Lookup(w.dir("t-0"), first(w))
 	w.do(err)
 	l.held = e.File
 	l.held.Opened(false)

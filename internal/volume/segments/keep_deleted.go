@@ -2,7 +2,7 @@ package segments
 
 import (
 	"errors"
-	"fmt"
+	"log/slog"
 	"slices"
 
 	"golang.org/x/sys/unix"
@@ -11,68 +11,58 @@ import (
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/deletion"
+	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/internal/volume/keepdeleted"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
 )
 
-// This file connects the volume to package internal/volume/keepdeleted, which keeps deleted topics in the
+// This file connects the volume to package keepdeleted, which keeps deleted topics in the
 // store for Options.KeepDeleted.
 
-// Deleted returns the keeper of the partitions that the broker has removed.
-func (v *Volume) Deleted() *keepdeleted.Keeper { return v.deleted }
-
-func openKeeper(v *Volume) (*keepdeleted.Keeper, error) {
-	sharePrefix := v.opt.Share.Prefix
-	if v.opt.Share == (Sharing{}) {
-		sharePrefix = v.opt.Prefix
-	}
-	k, err := keepdeleted.Open(keepdeleted.Options{
-		Period: v.opt.KeepDeleted, StateDir: v.dirs.base, Store: v.opt.Store, Prefix: v.opt.Prefix, SharePrefix: sharePrefix,
-		Queue: v.deletions, Step: v.step, Point: v.point, Log: v.log,
-		Volume: keepdeleted.Volume{
-			Identity: func() backing.Identity {
-				id := v.Identity()
-				return backing.Identity{ID: id.ID, Name: id.Name}
-			},
-			CheckOwner: v.CheckOwner,
-			Tombstone:  func(m *storefmt.Manifest) error { return tombstoneUntracked(v, m) },
-		},
-	})
-	if err != nil {
-		return nil, fmt.Errorf("%s/%s: %w", backing.StateDir, storefmt.DeletedDir, err)
-	}
-	return k, nil
+// deletedTopics hands the partitions that the broker removes over to the [keepdeleted.Keeper].
+type deletedTopics struct {
+	table      *Table
+	references *referenceFinder
+	disk       *disk.Disk
+	owner      *ownership.Manager
+	registry   *backing.Registry
+	deletions  *deletion.Queue
+	deleted    *keepdeleted.Keeper
+	store      objstore.Store
+	log        *slog.Logger
 }
 
 // renameKeeping calls rename, which gives a directory the path to. If the broker thereby removes a
 // tiered partition, the partition's uploads are kept.
-func renameKeeping(v *Volume, dir handle.Handle, to string, rename func() error) error {
-	if !v.deleted.Enabled() || v.opt.Store == nil || v.owner.IsClone() {
+func (dt *deletedTopics) renameKeeping(dir handle.Handle, to string, rename func() error) error {
+	if !dt.deleted.Enabled() || dt.store == nil || dt.owner.IsClone() {
 		return rename()
 	}
-	broker := v.Broker()
-	p := v.loadedPartition(dir)
+	broker := dt.table.Broker()
+	p := dt.table.loadedPartition(dir)
 	if broker == nil || broker.Kind() != layout.Kafka || p == nil || p.Reason() != "" || broker.Moving(p.Path()) {
 		return rename()
 	}
 	if _, reason := broker.Classify(to); reason != layout.Deleted {
 		return rename()
 	}
-	defer v.deleted.RetainAll()()
-	m, err := p.finalManifest(broker)
+	defer dt.deleted.RetainAll()()
+	m, err := dt.finalManifest(p, broker)
 	if err != nil {
-		v.log.Error("cannot describe a partition that the broker removes; its objects are not kept", "partition", p.Path(), "err", err, alert.Event())
+		dt.log.Error("cannot describe a partition that the broker removes; its objects are not kept", "partition", p.Path(), "err", err, alert.Event())
 	}
 	if m == nil {
 		return rename()
 	}
-	return v.deleted.Keep(m, rename)
+	return dt.deleted.Keep(m, rename)
 }
 
 // finalManifest describes the partition as it is now. It returns nil if there is nothing to keep.
-func (p *Partition) finalManifest(broker *layout.Broker) (*storefmt.FinalManifest, error) {
-	v := p.v
+func (dt *deletedTopics) finalManifest(p *Partition, broker *layout.Broker) (*storefmt.FinalManifest, error) {
 	first := p.FirstOffset()
 	m, err := p.lastManifest()
 	if err != nil {
@@ -81,33 +71,33 @@ func (p *Partition) finalManifest(broker *layout.Broker) (*storefmt.FinalManifes
 	if m == nil { // no segment is uploaded, but the partition may have a tail
 		m = &storefmt.Manifest{Path: p.Path(), Layout: broker.Kind(), Next: first, Compacted: p.Compacted()}
 	}
-	dir, err := v.openDir(p.dir)
+	dir, err := dt.disk.OpenDir(p.dir)
 	if err != nil {
 		return nil, err
 	}
 	defer unix.Close(dir)
 	// The manifest of a compacted partition may be an earlier one, with outdated leader epochs.
-	m.Files, err = readSmallFiles(dir, broker.PartitionFiles(m.Next))
+	m.Files, err = disk.ReadSmallFiles(dir, broker.PartitionFiles(m.Next))
 	if err != nil {
 		return nil, err
 	}
 	return keepdeleted.Describe(keepdeleted.Replica{
-		Root: v.root, Dir: dir, Name: p.Name(), Cluster: broker.Cluster(v.readCheckpoint), First: first, Manifest: *m,
+		Root: dt.disk.Root, Dir: dir, Name: p.Name(), Cluster: broker.Cluster(dt.disk.ReadCheckpoint), First: first, Manifest: *m,
 	}), nil
 }
 
 // tombstoneUntracked writes a tombstone for each upload of a manifest that has neither a marker nor
 // a tombstone, because the disk that had them was lost or rolled back.
-func tombstoneUntracked(v *Volume, m *storefmt.Manifest) error {
+func (dt *deletedTopics) tombstoneUntracked(m *storefmt.Manifest) error {
 	tombstoned := func(rec marker.Record) bool {
-		_, err := v.deletions.Inode(rec)
+		_, err := dt.deletions.Inode(rec)
 		return err == nil
 	}
 	rest := slices.DeleteFunc(slices.Clone(m.Records), tombstoned)
 	if len(rest) == 0 {
 		return nil
 	}
-	usage := v.inUse(rest)
+	usage := dt.references.inUse(rest)
 	for _, rec := range rest {
 		// The tombstone is checked again after the markers, because a marker becomes a tombstone.
 		reg, located := m.Registry[rec.Incarnation.String()]
@@ -117,7 +107,7 @@ func tombstoneUntracked(v *Volume, m *storefmt.Manifest) error {
 		if usage.Blocked(rec) {
 			return errors.New("a partition has a missing or quarantined segment, whose upload may be one of a deleted topic")
 		}
-		if err := tombstoneRegistered(v, rec, reg); err != nil {
+		if err := dt.tombstoneRegistered(rec, reg); err != nil {
 			return err
 		}
 	}
@@ -125,19 +115,19 @@ func tombstoneUntracked(v *Volume, m *storefmt.Manifest) error {
 }
 
 // tombstoneRegistered writes a tombstone, and before it the registry entry that locates its objects.
-func tombstoneRegistered(v *Volume, rec marker.Record, reg storefmt.Registration) error {
-	v.registry.Lock() // the entry has no other user until the tombstone exists
-	defer v.registry.Unlock()
-	have, exists := v.registry.Get(rec.Incarnation)
+func (dt *deletedTopics) tombstoneRegistered(rec marker.Record, reg storefmt.Registration) error {
+	dt.registry.Lock() // the entry has no other user until the tombstone exists
+	defer dt.registry.Unlock()
+	have, exists := dt.registry.Get(rec.Incarnation)
 	if !exists {
 		have = reg
 		have.Shift = 0 // nothing is read through this entry, so it needs no later format version
 	}
 	if !exists || rec.Shared() && have.Shared == "" {
 		have.Shared = reg.Shared
-		if err := v.registry.Put("keep:registry", rec.Incarnation, have); err != nil {
+		if err := dt.registry.Put("keep:registry", rec.Incarnation, have); err != nil {
 			return err
 		}
 	}
-	return v.deletions.CopyMarker("keep:tombstone", rec)
+	return dt.deletions.CopyMarker("keep:tombstone", rec)
 }

@@ -20,7 +20,7 @@ import (
 func (w *world) closed() {
 	w.t.Helper()
 	w.do(backing.Guard(w.root, "read me"))
-	w.do(w.v.CloseSource())
+	w.do(w.v.Disk.RestrictAccess())
 	w.do(w.v.Close())
 	w.v = nil
 }
@@ -67,8 +67,8 @@ func testLeaveUploads(t *testing.T) {
 	w.do(os.Chmod(w.path, 0o750))
 	w.do(w.upload("t-0", w.starts[0]))
 	w.do(w.upload("t-0", w.starts[1]))
-	w.do(w.v.CheckOwner(t.Context()))
-	id, objects := w.v.Identity(), w.logObjects()
+	w.do(w.v.Owner.Check(t.Context()))
+	id, objects := w.v.Owner.Identity(), w.logObjects()
 	w.closed()
 	if left := w.leave(); !left.Uploads || left.Evicted != 0 {
 		t.Errorf("got %+v", left)
@@ -86,10 +86,10 @@ func testLeaveUploads(t *testing.T) {
 
 	w.do(backing.Unpack(w.root))
 	w.open()
-	if now := w.v.Identity(); now.ID != id.ID || now.Instance != id.Instance || now.Epoch <= id.Epoch {
+	if now := w.v.Owner.Identity(); now.ID != id.ID || now.Instance != id.Instance || now.Epoch <= id.Epoch {
 		t.Errorf("%+v was %+v", now, id)
 	}
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	w.wantState("t-0", w.starts[0], Uploaded)
 	w.do(w.evict("t-0", w.starts[0]))
 	if err := w.evict("t-0", w.starts[1]); err == nil {
@@ -140,7 +140,7 @@ func TestSavedState(t *testing.T) { bubble(t, testSavedState) }
 func testSavedState(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(w.starts[0])
-	instance := w.v.Identity().Instance
+	instance := w.v.Owner.Identity().Instance
 	w.closed()
 	w.leave()
 	w.do(backing.SaveState(w.root))
@@ -156,10 +156,10 @@ func testSavedState(t *testing.T) {
 	w.do(backing.CheckState(t.Context(), w.root))
 	w.do(backing.Unpack(w.root))
 	w.open()
-	if w.v.Identity().Instance != instance {
+	if w.v.Owner.Identity().Instance != instance {
 		t.Error("it is another instance")
 	}
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	w.wantContent(w.dir("t-0"), name(w.starts[0]), w.logs[w.starts[0]])
 }
 
@@ -185,8 +185,8 @@ func testOwnerChangedWhileParked(t *testing.T) {
 	w.do(os.Chown(w.path, 777, 777))
 	w.do(backing.Unpack(w.root))
 	w.open()
-	w.do(w.v.CloseSource())
-	if a, err := w.v.RootAttr(); err != nil || a.UID != 777 || a.GID != 777 {
+	w.do(w.v.Disk.RestrictAccess())
+	if a, err := w.v.Disk.RootAttr(); err != nil || a.UID != 777 || a.GID != 777 {
 		t.Errorf("the broker sees %+v, %v", a, err)
 	}
 }
@@ -206,8 +206,8 @@ func TestLeaveNothingHalfWay(t *testing.T) {
 		t.Fatal("a mount point was removed")
 	}
 	w.open()
-	w.do(w.v.CloseSource())
-	if a, err := w.v.RootAttr(); err != nil || a.UID != 1234 {
+	w.do(w.v.Disk.RestrictAccess())
+	if a, err := w.v.Disk.RootAttr(); err != nil || a.UID != 1234 {
 		t.Errorf("the broker sees %+v, %v", a, err)
 	}
 }
@@ -219,17 +219,17 @@ func TestSavedStateOfEarlierForm(t *testing.T) { bubble(t, testSavedStateOfEarli
 func testSavedStateOfEarlierForm(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(w.starts[0])
-	instance := w.v.Identity().Instance
+	instance := w.v.Owner.Identity().Instance
 	w.closed()
 	w.do(backing.SaveState(w.root))
 	w.open()
-	w.do(w.v.format.require(backing.FlagsFormat))
+	w.do(w.v.Disk.Format.Require(backing.FlagsFormat))
 	w.closed()
 	w.do(os.RemoveAll(filepath.Join(w.path, ".tierfs")))
 	w.shell("mv *RUN-tierfs*/state/.tierfs* .")
 	w.do(backing.Unpack(w.root))
 	w.open()
-	if w.v.Identity().Instance != instance {
+	if w.v.Owner.Identity().Instance != instance {
 		t.Error("it is another instance")
 	}
 	w.wantRefusedByReleased()
@@ -239,7 +239,7 @@ func testSavedStateOfEarlierForm(t *testing.T) {
 func TestLeaveFullDisk(t *testing.T) {
 	w := newFullWorld(t, 0, 2, 1)
 	w.do(backing.Guard(w.root, "read me"))
-	w.do(w.v.CloseSource())
+	w.do(w.v.Disk.RestrictAccess())
 	w.eat()
 	w.do(w.v.Close())
 	w.v = nil

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -33,7 +34,7 @@ func testUploadAndEvict(t *testing.T) {
 	w.wantState("t-0", start, Remote)
 	w.wantContent(d, name(start), w.logs[start])
 
-	e, err := w.v.Lookup(d, name(start))
+	e, err := w.v.Namespace.Lookup(d, name(start))
 	w.do(err)
 	defer e.File.Release()
 	if e.Stat.Ino != before.Ino || e.Stat.Mtim != before.Mtim || e.Stat.Mode != before.Mode || e.Stat.Size != before.Size {
@@ -86,7 +87,7 @@ func testWriteForgetsTheObject(t *testing.T) {
 	old := w.logObjects()
 	w.do(w.mutate(d, name(start), Mutation{Kind: Write}, overwrite(0, []byte("X"))))
 	w.wantState("t-0", start, Local)
-	if got := len(w.v.Tombstones()); got != 1 {
+	if got := len(w.v.Deletions.Pending()); got != 1 {
 		t.Fatalf("%d tombstones, want 1", got)
 	}
 	w.wantRefused(w.evict("t-0", start), ReasonNotYet)
@@ -109,14 +110,14 @@ func testChangeDuringUpload(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
 	start := w.starts[0]
-	u, err := w.v.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", start))
+	u, err := w.v.Transfers.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", start))
 	w.do(err)
 	defer u.Close()
 	w.do(w.mutate(d, name(start), Mutation{Kind: Write}, overwrite(0, []byte("X"))))
 	w.wantRefused(u.Commit(), ReasonChanged)
 	w.wantState("t-0", start, Local)
-	if len(w.v.Tombstones()) != 1 || len(w.below(".tierfs/intents")) != 0 {
-		t.Fatalf("tombstones %v, intents %v", w.v.Tombstones(), w.below(".tierfs/intents"))
+	if len(w.v.Deletions.Pending()) != 1 || len(w.below(".tierfs/intents")) != 0 {
+		t.Fatalf("tombstones %v, intents %v", w.v.Deletions.Pending(), w.below(".tierfs/intents"))
 	}
 }
 
@@ -173,15 +174,15 @@ func testDirtySideFileWaits(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
 	index := segment.Stem(w.starts[0]) + ".index"
-	e, err := w.v.Lookup(d, index)
+	e, err := w.v.Namespace.Lookup(d, index)
 	w.do(err)
 	defer e.File.Release()
 	e.File.Opened(true)
 	done, err := e.File.Mutate(t.Context(), Mutation{Kind: Write})
 	w.do(err)
 	done()
-	w.wantRefused(w.upload("t-0", w.starts[0]), ReasonSideFile)
-	watch := w.v.Watch()
+	w.wantRefused(w.upload("t-0", w.starts[0]), ReasonSidecar)
+	watch := w.v.Table.Watch()
 	defer watch.Close()
 	watch.Take()
 	e.File.Synced()
@@ -200,7 +201,7 @@ func testHotPathsAllocateNothing(t *testing.T) {
 	fd, err := f.open(unix.O_RDONLY)
 	w.do(err)
 	defer unix.Close(fd)
-	ctx := WithCaller(t.Context(), 1)
+	ctx := coldread.WithCaller(t.Context(), 1)
 	var st unix.Stat_t
 	for what, do := range map[string]func(){
 		"mutate": func() {
@@ -212,7 +213,7 @@ func testHotPathsAllocateNothing(t *testing.T) {
 			done()
 		},
 		"source": func() {
-			s := f.Source()
+			s := f.ReadLocation()
 			s.Release()
 		},
 		"stat": func() { _ = f.Stat(fd, &st) },

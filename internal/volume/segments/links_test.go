@@ -32,14 +32,14 @@ func testLinkOfRemote(t *testing.T) {
 	d := w.dir("t-0")
 	start := w.starts[0]
 	w.remote(start)
-	e, err := w.v.Lookup(d, name(start))
+	e, err := w.v.Namespace.Lookup(d, name(start))
 	w.do(err)
-	e2, err := w.v.Link(e.File, d, "backup")
+	e2, err := w.v.Namespace.Link(e.File, d, "backup")
 	w.do(err)
 	e2.File.Release()
 	e.File.Release()
 	w.wantContent(d, "backup", w.logs[start])
-	w.do(w.v.Unlink(d, name(start)))
+	w.do(w.v.Namespace.Unlink(d, name(start)))
 	w.wantContent(d, "backup", w.logs[start])
 	w.retireAll()
 	w.reopen()
@@ -48,7 +48,7 @@ func testLinkOfRemote(t *testing.T) {
 	w.wantContent(d, "backup", w.logs[start])
 	w.do(w.mutate(d, "backup", Mutation{Kind: Write}, overwrite(0, w.logs[start][:4])))
 	w.wantContent(d, "backup", w.logs[start])
-	w.do(w.v.Unlink(d, "backup"))
+	w.do(w.v.Namespace.Unlink(d, "backup"))
 	w.retireAll()
 	if got := w.logObjects(); len(got) != 0 {
 		t.Fatalf("objects %v, want none", got)
@@ -71,13 +71,13 @@ func TestCrashWhileALinkedSegmentIsFilled(t *testing.T) {
 		w := newWorld(t, 3)
 		_, f := linkedRemote(w)
 		w.step = func(s string) { steps = append(steps, s) }
-		w.do(w.v.Rehydrate(t.Context(), f))
+		w.do(w.v.Transfers.Rehydrate(t.Context(), f))
 	})
 	for i, step := range steps {
 		runInBubble(t, step, func(t *testing.T) {
 			w := newWorld(t, 3)
 			_, f := linkedRemote(w)
-			w.crashAt(i, func() { _ = w.v.Rehydrate(t.Context(), f) })
+			w.crashAt(i, func() { _ = w.v.Transfers.Rehydrate(t.Context(), f) })
 			for range 2 {
 				w.reopen()
 				d := w.dir("t-0")
@@ -97,7 +97,7 @@ func TestUnlinkOfTheHomeWhileFilling(t *testing.T) {
 		w.step = func(s string) {
 			switch s {
 			case "rehydrate:fill":
-				w.do(w.v.Unlink(d, name(w.starts[0])))
+				w.do(w.v.Namespace.Unlink(d, name(w.starts[0])))
 			case "rehydrate:fsync":
 				fd, err := f.open(unix.O_RDWR)
 				w.do(err)
@@ -106,7 +106,7 @@ func TestUnlinkOfTheHomeWhileFilling(t *testing.T) {
 				panic(crash{s})
 			}
 		}
-		runToCrash(func() { _ = w.v.Rehydrate(t.Context(), f) })
+		runToCrash(func() { _ = w.v.Transfers.Rehydrate(t.Context(), f) })
 		w.reopen()
 		w.retireAll()
 		w.wantContent(w.dir("t-0"), "backup", w.logs[w.starts[0]])
@@ -119,7 +119,7 @@ func TestUnlinkOfTheHomeWhileFilling(t *testing.T) {
 		d, _ := linkedRemote(w)
 		w.step = func(s string) {
 			if s == "rehydrate:fill" {
-				w.do(w.v.Unlink(d, name(w.starts[0])))
+				w.do(w.v.Namespace.Unlink(d, name(w.starts[0])))
 			}
 		}
 		w.do(w.mutate(d, "backup", Mutation{Kind: Write}, overwrite(0, w.logs[w.starts[0]][:4])))
@@ -145,7 +145,7 @@ func testRecordStaysBesideItsNameOverARestart(t *testing.T) {
 	w.reopen()
 	d := w.dir("t-0")
 	w.do(w.mutate(d, name(start), Mutation{Kind: Write}, overwrite(0, w.logs[start][:4])))
-	w.do(w.v.Unlink(d, name(start)))
+	w.do(w.v.Namespace.Unlink(d, name(start)))
 	w.retireAll()
 	if got := w.logObjects(); len(got) != 0 {
 		t.Errorf("objects leak: %v", got)
@@ -166,14 +166,14 @@ func TestRecordsOfFillingSegments(t *testing.T) {
 			}
 			depth++
 			if depth == 1 {
-				w.do(w.v.Rehydrate(t.Context(), w.segment("t-0", w.starts[1]).File))
+				w.do(w.v.Transfers.Rehydrate(t.Context(), w.segment("t-0", w.starts[1]).File))
 				return
 			}
 			w.step = nil
 			do(w.dir("t-0"))
 			panic(crash{s})
 		}
-		if !runToCrash(func() { _ = w.v.Rehydrate(t.Context(), w.segment("t-0", w.starts[0]).File) }) {
+		if !runToCrash(func() { _ = w.v.Transfers.Rehydrate(t.Context(), w.segment("t-0", w.starts[0]).File) }) {
 			t.Fatal("not reached")
 		}
 		// make the data incomplete
@@ -193,24 +193,24 @@ func TestRecordsOfFillingSegments(t *testing.T) {
 	}
 	runInBubble(t, "one over the other", func(t *testing.T) {
 		w := prepare(t)
-		while(t, w, func(d Dir) { w.do(w.v.Rename(d, first(w), d, second(w), 0)) })
+		while(t, w, func(d Dir) { w.do(w.v.Namespace.Rename(d, first(w), d, second(w), 0)) })
 		w.wantContent(w.dir("t-0"), second(w), w.logs[w.starts[0]])
 	})
 	runInBubble(t, "over one of two names", func(t *testing.T) {
 		w := prepare(t)
 		w.do(w.link(first(w), "backup"))
 		w.write("t-0/swap", swapped)
-		while(t, w, func(d Dir) { w.do(w.v.Rename(d, "swap", d, first(w), 0)) })
+		while(t, w, func(d Dir) { w.do(w.v.Namespace.Rename(d, "swap", d, first(w), 0)) })
 		w.wantContent(w.dir("t-0"), "backup", w.logs[w.starts[0]])
 		w.wantContent(w.dir("t-0"), first(w), swapped)
 	})
 	runInBubble(t, "the other name moves", func(t *testing.T) {
 		w := prepare(t)
 		w.do(w.link(first(w), "backup"))
-		while(t, w, func(d Dir) { w.do(w.v.Rename(d, "backup", d, "moved", 0)) })
+		while(t, w, func(d Dir) { w.do(w.v.Namespace.Rename(d, "backup", d, "moved", 0)) })
 		w.wantContent(w.dir("t-0"), "moved", w.logs[w.starts[0]])
 		w.wantContent(w.dir("t-0"), first(w), w.logs[w.starts[0]])
-		if got := len(w.v.Tombstones()); got != 0 {
+		if got := len(w.v.Deletions.Pending()); got != 0 {
 			t.Errorf("%d tombstones of a segment that is needed", got)
 		}
 	})
@@ -226,10 +226,10 @@ func testRenameOfTheOtherNameWhileFilling(t *testing.T) {
 	d, f := linkedRemote(w)
 	w.step = func(s string) {
 		if s == "rehydrate:fill:done" {
-			w.do(w.v.Rename(d, "backup", d, "moved", 0))
+			w.do(w.v.Namespace.Rename(d, "backup", d, "moved", 0))
 		}
 	}
-	w.do(w.v.Rehydrate(t.Context(), f))
+	w.do(w.v.Transfers.Rehydrate(t.Context(), f))
 	for _, n := range w.below("t-0") {
 		if vis, ok := backing.VisibleOfUploaded(n); ok && vis != first(w) {
 			t.Errorf("a second record: %s", n)

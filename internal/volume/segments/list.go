@@ -17,15 +17,15 @@ type ListEntry struct {
 
 // List returns all entries of a directory as the broker sees them, in no order. It excludes
 // concurrent renames by evictions, so that every segment appears exactly once.
-func (v *Volume) List(d Dir) ([]ListEntry, error) {
-	if err := v.scanner.ensureDir(d); err != nil {
+func (ns *Namespace) List(d Dir) ([]ListEntry, error) {
+	if err := ns.scanner.ensureDir(d); err != nil {
 		return nil, err
 	}
 	var out []ListEntry
 	remote := map[string]int{}
-	err := v.withoutSwaps(d.Handle, func() error {
+	err := ns.disk.WithoutSwaps(d.Handle, func() error {
 		raw, err := rawList(d.FD)
-		out = toVisible(raw, remote, func(below string) (string, bool) { return v.visibleName(d, below) })
+		out = toVisible(raw, remote, func(below string) (string, bool) { return ns.visibleName(d, below) })
 		return err
 	})
 	if err != nil {

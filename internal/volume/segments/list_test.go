@@ -16,7 +16,7 @@ func testListingsAllocateLittle(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	for range listings {
-		_, err := w.v.List(d)
+		_, err := w.v.Namespace.List(d)
 		w.do(err)
 	}
 	runtime.ReadMemStats(&after)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -67,21 +68,21 @@ func (w *world) forgetLocation() {
 func (w *world) claimAsReleased(prefix string) {
 	w.t.Helper()
 	w.mountAt("s3://b", prefix)
-	id := w.v.Identity()
+	id := w.v.Owner.Identity()
 	b, _ := w.store.Bytes(storefmt.OwnerKey("p", id.Name))
 	owner, err := storefmt.ParseOwner(b)
 	w.do(err)
 	owner.Instance, owner.Epoch, owner.Nonce = id.Instance, id.Epoch, id.Nonce
 	for key, content := range map[string]any{
-		w.v.owner.OwnerKey():             owner,
-		w.v.owner.HeartbeatKey(id.Epoch): storefmt.Heartbeat{Volume: id.ID, Instance: id.Instance, Epoch: id.Epoch, Nonce: id.Nonce},
+		w.v.Owner.OwnerKey():             owner,
+		w.v.Owner.HeartbeatKey(id.Epoch): storefmt.Heartbeat{Volume: id.ID, Instance: id.Instance, Epoch: id.Epoch, Nonce: id.Nonce},
 	} {
 		b, err := json.Marshal(content)
 		w.do(err)
 		w.do(w.store.Put(w.t.Context(), key, objstore.BytesBody(b), objstore.PutOptions{}))
 	}
 	epoch := backing.Epoch{Epoch: id.Epoch, Nonce: id.Nonce, Claimed: true, Ours: []string{id.Nonce}, HeartbeatEpochs: []uint64{id.Epoch}}
-	w.do(backing.WriteJSON(w.v.StateDir(), backing.EpochFile, epoch))
+	w.do(backing.WriteJSON(w.v.Disk.State, backing.EpochFile, epoch))
 	w.reopen()
 }
 
@@ -89,7 +90,7 @@ func (w *world) claimAsReleased(prefix string) {
 func (w *world) cloneOf() string {
 	w.t.Helper()
 	var id backing.Identity
-	w.do(backing.ReadJSON(w.v.StateDir(), backing.VolumeFile, &id))
+	w.do(backing.ReadJSON(w.v.Disk.State, backing.VolumeFile, &id))
 	return id.CloneOf
 }
 
@@ -98,8 +99,8 @@ func (w *world) wantElsewhere(words ...string) {
 	w.t.Helper()
 	writes := w.store.Count("put") + w.store.Count("delete")
 	for range 2 {
-		err := w.v.GiveSign(w.t.Context())
-		if !errors.Is(err, ErrNotOwner) || !errors.Is(err, backing.ErrLocation) || strings.Contains(err.Error(), "restore") {
+		err := w.v.Owner.Heartbeat(w.t.Context())
+		if !errors.Is(err, ownership.ErrNotOwner) || !errors.Is(err, backing.ErrLocation) || strings.Contains(err.Error(), "restore") {
 			w.t.Fatalf("got %v, want a refusal of the location", err)
 		}
 		for _, word := range words {
@@ -117,7 +118,7 @@ func (w *world) wantElsewhere(words ...string) {
 func (w *world) recorded() backing.Location {
 	w.t.Helper()
 	var epoch backing.Epoch
-	w.do(backing.ReadJSON(w.v.StateDir(), backing.EpochFile, &epoch))
+	w.do(backing.ReadJSON(w.v.Disk.State, backing.EpochFile, &epoch))
 	if l := epoch.Location; l != nil {
 		return *l
 	}
@@ -137,7 +138,7 @@ func TestWrongLocation(t *testing.T) {
 	} {
 		runInBubble(t, name, func(t *testing.T) {
 			w := production(t, "c")
-			id := w.v.Identity().ID
+			id := w.v.Owner.Identity().ID
 			if c.released {
 				w.forgetLocation()
 			}
@@ -149,7 +150,7 @@ func TestWrongLocation(t *testing.T) {
 			}
 			w.mountAt("s3://b", "p")
 			claimed(w)
-			if got := w.recorded(); w.v.Identity().ID != id || got.URL != "s3://b/p" || got.Shared != "p/_shared" {
+			if got := w.recorded(); w.v.Owner.Identity().ID != id || got.URL != "s3://b/p" || got.Shared != "p/_shared" {
 				t.Errorf("after the settings were corrected: %+v", got)
 			}
 		})
@@ -164,7 +165,7 @@ func testSameLocation(t *testing.T) {
 	for _, tune := range []func(*Options){
 		func(*Options) {},
 		func(o *Options) { o.Location = "s3://b/p/" },
-		func(o *Options) { o.Location, o.Share = "s3://b/p", Sharing{} },
+		func(o *Options) { o.Location, o.Share = "s3://b/p", membership.Sharing{} },
 	} {
 		w.tune = tune
 		w.reopen()
@@ -186,14 +187,14 @@ func testChangedSharePrefix(t *testing.T) {
 		disk.reopen()
 		disk.wantElsewhere(`"p/_shared", not "other/_shared"`)
 	}
-	if err := copied.v.TakeOwnership(t.Context(), false); !errors.Is(err, backing.ErrLocation) {
+	if err := copied.v.Owner.Take(t.Context(), false); !errors.Is(err, backing.ErrLocation) {
 		t.Errorf("the copy: %v", err)
 	}
-	w.do(w.v.TakeOwnership(t.Context(), false))
+	w.do(w.v.Owner.Take(t.Context(), false))
 	w.reopen()
 	claimed(w)
-	if w.v.owner.IsClone() || w.recorded().Shared != "other/_shared" {
-		t.Errorf("the original: %+v", w.v.Identity())
+	if w.v.Owner.IsClone() || w.recorded().Shared != "other/_shared" {
+		t.Errorf("the original: %+v", w.v.Owner.Identity())
 	}
 }
 
@@ -208,24 +209,24 @@ func testMovedStore(t *testing.T) {
 		w.remote(0)
 		outdated := w.store.Clone()
 		w.remote(w.starts[1])
-		complete, id := w.store.Clone(), w.v.Identity().ID
+		complete, id := w.store.Clone(), w.v.Owner.Identity().ID
 
 		w.store = outdated
 		w.mountAt(to, "p")
 		w.wantElsewhere(from + "/p")
-		if err := w.v.TakeOwnership(t.Context(), false); !errors.Is(err, backing.ErrLocation) || !strings.Contains(err.Error(), "--lost") {
+		if err := w.v.Owner.Take(t.Context(), false); !errors.Is(err, backing.ErrLocation) || !strings.Contains(err.Error(), "--lost") {
 			t.Errorf("an outdated copy at %s: %v", to, err)
 		}
 		w.store = complete
 		w.reopen()
 		if !strings.HasPrefix(to, "fs:") {
 			w.wantElsewhere("moves the volume")
-			w.do(w.v.TakeOwnership(t.Context(), false))
+			w.do(w.v.Owner.Take(t.Context(), false))
 			w.reopen()
 		}
 		claimed(w)
-		if w.v.Identity().ID != id || w.v.owner.IsClone() || w.recorded().URL != to+"/p" {
-			t.Errorf("after the move to %s: %+v", to, w.v.Identity())
+		if w.v.Owner.Identity().ID != id || w.v.Owner.IsClone() || w.recorded().URL != to+"/p" {
+			t.Errorf("after the move to %s: %+v", to, w.v.Owner.Identity())
 		}
 	}
 }
@@ -268,13 +269,13 @@ func TestSplitByReleasedVersion(t *testing.T) { bubble(t, testSplitByReleasedVer
 
 func testSplitByReleasedVersion(t *testing.T) {
 	w := production(t, "")
-	old := w.v.owner.HeartbeatKey(w.v.Identity().Epoch)
+	old := w.v.Owner.HeartbeatKey(w.v.Owner.Identity().Epoch)
 	w.claimAsReleased("q")
 	claimed(w)
 	w.reopen()
 	w.do(w.store.Delete(t.Context(), old))
 	claimed(w)
-	if _, ok := w.store.Bytes(old); !ok || w.v.owner.IsClone() || w.recorded().URL != "s3://b/q" {
+	if _, ok := w.store.Bytes(old); !ok || w.v.Owner.IsClone() || w.recorded().URL != "s3://b/q" {
 		t.Errorf("recorded %+v, the store has %v", w.recorded(), w.store.Keys())
 	}
 	w.do(unlink(w))
@@ -295,8 +296,8 @@ func testCopyClaimedByReleasedVersion(t *testing.T) {
 	copied.take = true
 	copied.reopen()
 	claimed(copied)
-	if copied.cloneOf() != w.v.Identity().ID {
-		t.Errorf("it is no fork: %+v", copied.v.Identity())
+	if copied.cloneOf() != w.v.Owner.Identity().ID {
+		t.Errorf("it is no fork: %+v", copied.v.Owner.Identity())
 	}
 }
 
@@ -305,32 +306,32 @@ func TestForkIsRefused(t *testing.T) { bubble(t, testForkIsRefused) }
 
 func testForkIsRefused(t *testing.T) {
 	w := production(t, "c")
-	id := w.v.Identity().ID
+	id := w.v.Owner.Identity().ID
 	one, other := w.copyDisk(), w.copyDisk()
 	w.take = true
 	w.mountAt("s3://b", "mistyped")
 	w.wantElsewhere("this disk is the original")
 
 	one.mountAt("s3://b", "staging")
-	one.do(one.v.TakeOwnership(t.Context(), false))
+	one.do(one.v.Owner.Take(t.Context(), false))
 	other.mountAt("s3://b", "staging")
-	if err := other.v.TakeOwnership(t.Context(), false); !errors.Is(err, backing.ErrLocation) || other.v.Identity().ID != id {
+	if err := other.v.Owner.Take(t.Context(), false); !errors.Is(err, backing.ErrLocation) || other.v.Owner.Identity().ID != id {
 		t.Errorf("a second fork under one prefix: %v", err)
 	}
 	other.store = sim.New(sim.Options{})
 	other.mountAt("s3://c", "p")
-	if err := other.v.TakeOwnership(t.Context(), false); !errors.Is(err, ErrNotOwner) || other.v.Identity().ID != id {
+	if err := other.v.Owner.Take(t.Context(), false); !errors.Is(err, ownership.ErrNotOwner) || other.v.Owner.Identity().ID != id {
 		t.Errorf("a fork in an empty bucket: %v", err)
 	}
-	other.do(other.v.TakeOwnership(t.Context(), true))
+	other.do(other.v.Owner.Take(t.Context(), true))
 	if other.cloneOf() != id {
-		t.Errorf("with lost segments: %+v", other.v.Identity())
+		t.Errorf("with lost segments: %+v", other.v.Owner.Identity())
 	}
 
 	before := w.store.Keys()
 	one.mountAt("s3://b", "p")
 	one.wantElsewhere("at s3://b/staging")
-	if err := one.v.TakeOwnership(t.Context(), false); !errors.Is(err, ErrNotOwner) || !slices.Equal(before, w.store.Keys()) {
+	if err := one.v.Owner.Take(t.Context(), false); !errors.Is(err, ownership.ErrNotOwner) || !slices.Equal(before, w.store.Keys()) {
 		t.Errorf("a fork with the original's settings: %v", err)
 	}
 }
@@ -343,11 +344,11 @@ func testMoveBeforeFirstUpload(t *testing.T) {
 	w.group, w.brief = "c", true
 	w.mountAt("s3://b", "typo")
 	claimed(w)
-	id := w.v.Identity().ID
+	id := w.v.Owner.Identity().ID
 	w.mountAt("s3://b", "p")
 	w.wantElsewhere("uploaded nothing yet")
-	w.do(w.v.TakeOwnership(t.Context(), false))
-	if got := w.recorded(); w.v.Identity().ID != id || w.v.ShareGroup() != "c" || got.URL != "s3://b/p" {
-		t.Errorf("the volume %s is now %s, in the group %q at %+v", id, w.v.Identity().ID, w.v.ShareGroup(), got)
+	w.do(w.v.Owner.Take(t.Context(), false))
+	if got := w.recorded(); w.v.Owner.Identity().ID != id || w.v.Member.GroupName() != "c" || got.URL != "s3://b/p" {
+		t.Errorf("the volume %s is now %s, in the group %q at %+v", id, w.v.Owner.Identity().ID, w.v.Member.GroupName(), got)
 	}
 }

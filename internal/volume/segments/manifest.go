@@ -1,214 +1,43 @@
 package segments
 
 import (
-	"context"
 	"errors"
-	"io/fs"
-	"path"
+	"iter"
+	"math"
 	"slices"
 
-	"golang.org/x/sys/unix"
-
-	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/internal/broker/iggylog"
-	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/manifest"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
 )
 
 // Manifest returns the manifest of the partition's uploaded segments, without a timestamp. It
-// returns nil if no segment is uploaded. For a compacted partition it can fail with [ErrUnsettled].
-func (p *Partition) Manifest() (*storefmt.Manifest, error) { return p.manifest(true) }
-
-// manifest implements Manifest. It never fails with [ErrUnsettled] unless settled is set.
-func (p *Partition) manifest(settled bool) (*storefmt.Manifest, error) {
-	v := p.v
-	v.mu.RLock()
-	broker := v.broker
-	unnamed := p.awaitsTopicID
-	m := &storefmt.Manifest{Path: p.path, Incarnation: p.state.Incarnation, Registry: map[string]storefmt.Registration{}}
-	m.Compacted = p.isCompacted()
-	if m.Compacted {
-		m.Cleaner = new(p.cleanerProgress())
-	}
-	entries := slices.Clone(p.segments)
-	minNext := p.settledAt()
-	v.mu.RUnlock()
-	if broker == nil || m.Incarnation == "" || unnamed {
-		return nil, nil
-	}
-	m.Layout = broker.Kind()
-	switch err := addSegments(m, snapshotSegments(entries), v.registry); {
-	case err != nil:
-		return nil, err
-	case settled && m.Next < minNext:
-		return nil, ErrUnsettled
-	case len(m.Records) == 0 && (!m.Compacted || len(m.Empty) == 0):
-		return nil, nil
-	}
-	dir, err := v.openDir(p.dir)
-	if errors.Is(err, unix.ESTALE) { // the broker has just removed the directory
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	defer unix.Close(dir)
-	m.Files, err = readSmallFiles(dir, broker.PartitionFiles(m.Next))
-	return m, err
-}
-
-// addSegments adds a partition's segments, and the registry entries of their objects, to a manifest.
-func addSegments(m *storefmt.Manifest, segments []Segment, registry *backing.Registry) error {
-	contiguous := true // all segments so far are uploaded or empty
-	for i, s := range segments {
-		if i == 0 {
-			m.Next = s.Start
-		}
-		switch {
-		case hasObject(s.State):
-			m.Records = append(m.Records, s.Record)
-			if inc := s.Record.Incarnation.String(); m.Registry[inc].Prefix == "" {
-				r, err := registry.Lookup(s.Record)
-				if err != nil {
-					return err
-				}
-				m.Registry[inc] = r
-			}
-		case s.Empty:
-			m.Empty = append(m.Empty, s.Start)
-		default:
-			contiguous = false
-		}
-		switch {
-		case !contiguous:
-		case s.Active:
-			m.Next = s.Record.End + 1
-		default:
-			m.Next = s.Next
-		}
-	}
-	return nil
+// returns nil if no segment is uploaded. For a compacted partition it can fail with
+// [manifest.ErrUnsettled].
+func (p *Partition) Manifest() (*storefmt.Manifest, error) {
+	return p.table.manifests.Partition(p.manifestSnapshot(), true)
 }
 
 // ManifestKey returns the key of the partition's manifest. It returns false if the partition has
 // never begun an upload.
 func (p *Partition) ManifestKey() (string, bool) {
-	p.v.mu.RLock()
-	defer p.v.mu.RUnlock()
+	p.table.mu.RLock()
+	defer p.table.mu.RUnlock()
 	inc := p.state.ID()
-	return storefmt.ManifestKey(p.v.opt.Prefix, p.v.owner.Name(), inc), !inc.IsZero()
-}
-
-// VolumeManifest returns the volume's manifest, without a timestamp, and its key.
-func (v *Volume) VolumeManifest() (m *storefmt.VolumeManifest, key string, err error) {
-	id := v.Identity()
-	m = &storefmt.VolumeManifest{Volume: id.ID, Home: storefmt.JoinKey(v.opt.Prefix, id.Name), Partitions: map[string]string{}}
-	key = storefmt.VolumeManifestKey(v.opt.Prefix, id.Name)
-	broker := v.Broker()
-	if broker == nil {
-		return m, key, nil
-	}
-	m.Layout = broker.Kind()
-	m.Logs = map[string]storefmt.LogState{}
-	for _, p := range v.Partitions() {
-		if err := p.addToVolumeManifest(m, broker); err != nil {
-			return nil, key, err
-		}
-	}
-	for _, reg := range v.registry.All() {
-		m.AttachedCopies = m.AttachedCopies || reg.Shift != 0 && reg.Shared == ""
-	}
-	// Read last, so that the log start offsets are no older than the partitions' own files.
-	if m.Layout == layout.Iggy {
-		m.Files, err = iggylog.Metadata(v.root)
-	} else {
-		m.Files, err = readSmallFiles(v.root, broker.RootFiles())
-	}
-	return m, key, err
-}
-
-// addToVolumeManifest adds the partition to its volume's manifest.
-func (p *Partition) addToVolumeManifest(m *storefmt.VolumeManifest, broker *layout.Broker) error {
-	p.v.mu.RLock()
-	inc := p.state.ID()
-	at := p.path
-	entries := slices.Clone(p.segments)
-	tiered := p.reason == ""
-	unnamed := p.awaitsTopicID
-	// The stored manifest of a compacted partition stays valid while the cleaner replaces all segments.
-	first := p.firstOffset()
-	compacted := p.isCompacted()
-	retained := p.cleaner.uploaded
-	p.v.mu.RUnlock()
-	if !inc.IsZero() && !unnamed && (retained || slices.ContainsFunc(entries, func(e segmentEntry) bool { return hasObject(e.file.State()) })) {
-		m.Partitions[inc.String()] = at
-	}
-	if m.Layout == layout.Iggy {
-		return p.addIggyToVolumeManifest(m, at, broker)
-	}
-	names := slices.DeleteFunc(broker.PartitionFiles(0), func(name string) bool {
-		_, _, perSegment := segment.ParseStem(name)
-		return perSegment
-	})
-	if !tiered || len(entries) == 0 || len(names) == 0 {
-		return nil
-	}
-	dir, err := p.v.openDir(p.dir)
-	if errors.Is(err, unix.ESTALE) { // the broker has just removed the directory
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	defer unix.Close(dir)
-	files, err := readSmallFiles(dir, names)
-	m.Logs[at] = storefmt.LogState{Start: first, Files: files, Compacted: compacted}
-	return err
-}
-
-// readSmallFiles returns the contents of the files at these paths relative to dir. It skips missing
-// files.
-func readSmallFiles(dir int, paths []string) (map[string][]byte, error) {
-	out := map[string][]byte{}
-	for _, name := range paths {
-		b, err := readSmallFile(dir, name)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		out[name] = b
-	}
-	return out, nil
-}
-
-func readSmallFile(dir int, name string) ([]byte, error) {
-	parent, base := path.Split(name)
-	if parent != "" {
-		fd, err := sys.Open(dir, parent, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
-		if err != nil {
-			return nil, err
-		}
-		defer unix.Close(fd)
-		dir = fd
-	}
-	return durable.ReadFile(dir, base, maxSmallFile)
+	return p.table.manifests.Key(inc), !inc.IsZero()
 }
 
 // noteManifestFileReplaced notifies the watches if the broker has replaced a file that is part of a
 // partition's manifest.
-func (v *Volume) noteManifestFileReplaced(d Dir, name string, broker *layout.Broker) {
+func (t *Table) noteManifestFileReplaced(d Dir, name string, broker *layout.Broker) {
 	if !slices.Contains(broker.PartitionFiles(0), name) {
 		return
 	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if p := v.partitions[d.Handle]; p != nil {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if p := t.partitions[d.Handle]; p != nil {
 		if name == storefmt.TopicFile {
 			p.noteTopicID()
 		}
@@ -216,17 +45,155 @@ func (v *Volume) noteManifestFileReplaced(d Dir, name string, broker *layout.Bro
 	}
 }
 
-// deleteManifests deletes the manifests of incarnations that have no segments left. It only logs a
-// failure, because a leftover manifest describes no existing segment.
-func (v *Volume) deleteManifests(ctx context.Context, of []marker.Incarnation) {
-	keys := make([]string, len(of))
-	for i, inc := range of {
-		keys[i] = storefmt.ManifestKey(v.opt.Prefix, v.owner.Name(), inc)
+// manifestSnapshot returns what a manifest needs to know about the partition.
+func (p *Partition) manifestSnapshot() manifest.Snapshot {
+	p.table.mu.RLock()
+	defer p.table.mu.RUnlock()
+	entries := slices.Clone(p.segments.entries)
+	s := manifest.Snapshot{
+		Broker: p.table.broker, Dir: p.dir, Path: p.path, State: p.state, Tiered: p.reason == "", AwaitsTopicID: p.awaitsTopicID,
+		Compacted: p.isCompacted(), Retained: p.cleaner.uploaded, Cleaner: p.table.compaction.cleanerProgress(p), SettledAt: p.settledAt(),
+		First: p.firstOffset(), Count: len(entries), Active: p.segments.activeStart(), Segments: manifestSegments(entries),
 	}
-	if len(keys) == 0 {
-		return
+	if len(entries) > 0 {
+		s.Oldest = entries[0].start
 	}
-	if err := v.opt.Store.Delete(ctx, keys...); err != nil {
-		v.log.Debug("cannot delete the manifests of removed partitions from the store", "first", keys[0], "err", err)
+	return s
+}
+
+// manifestSegments yields the current state of all of a partition's entries. Its consumer holds no
+// lock.
+func manifestSegments(entries []segmentEntry) iter.Seq[manifest.Segment] {
+	return func(yield func(manifest.Segment) bool) {
+		for i := range entries {
+			s := withNext(entries, i).snapshot()
+			if !yield(manifest.Segment{Start: s.Start, Next: s.Next, Active: s.Active, Empty: s.Empty, Uploaded: hasObject(s.State), Record: s.Record}) {
+				return
+			}
+		}
 	}
+}
+
+// settledAt returns the lowest Next of a consistent manifest. The caller holds Table.mu.
+func (p *Partition) settledAt() uint64 {
+	switch c := &p.cleaner; {
+	case len(c.swaps) > 0 && p.isCompacted():
+		return math.MaxUint64
+	case !c.uploaded: // if nothing more is uploaded, the manifest shows what is left
+		return 0
+	case c.below == 0:
+		return p.segments.activeStart()
+	default:
+		return min(c.below, p.segments.activeStart()) // the broker may have truncated the log
+	}
+}
+
+// PublishManifest passes the result of [Partition.Manifest] to store, which must return nil only if
+// the store has that manifest, or has none if it is nil. The uploads that only earlier manifests
+// needed can then be deleted. Only one call may run at a time for a partition.
+func (p *Partition) PublishManifest(store func(*storefmt.Manifest) error) error {
+	p.table.mu.Lock()
+	stored := p.cleaner.stored
+	retains := p.cleaner.uploaded
+	released := p.cleaner.released
+	// Until the outcome is known, the new manifest may name any upload.
+	p.cleaner.stored.Supersede()
+	p.cleaner.released = false
+	if retains && p.cleaner.below == 0 {
+		p.cleaner.below = p.segments.activeStart()
+	}
+	first := p.firstOffset()
+	p.table.mu.Unlock()
+	if retains || released {
+		defer p.table.deletions.Reconsider()
+	}
+
+	m, err := p.Manifest()
+	if err == nil {
+		if err := store(m); err != nil {
+			return err // the store may have either manifest
+		}
+		if retains {
+			stored = manifest.NewStored(m, first)
+		}
+	}
+	p.table.mu.Lock()
+	defer p.table.mu.Unlock()
+	if retains && p.cleaner.uploaded {
+		p.cleaner.stored = stored
+	}
+	return err
+}
+
+// lastManifest is like [Partition.Manifest] for a partition that the broker is removing, and that
+// will therefore never settle. It falls back to the stored manifest, and then to the segments that
+// are uploaded now. A newer manifest can release the result's uploads at any time, so the caller
+// must retain them from before the call. It must not modify the result's slices and maps.
+func (p *Partition) lastManifest() (*storefmt.Manifest, error) {
+	m, err := p.Manifest()
+	if !errors.Is(err, manifest.ErrUnsettled) {
+		return m, err
+	}
+	p.table.mu.RLock()
+	stored := p.cleaner.stored.Manifest()
+	p.table.mu.RUnlock()
+	if stored != nil {
+		return new(*stored), nil
+	}
+	return p.table.manifests.Partition(p.manifestSnapshot(), false)
+}
+
+// SegmentsInSwap is like [Partition.Segments]. While the log cleaner swaps segments, the result may
+// lack offsets below incomplete, which is 0 at all other times.
+func (p *Partition) SegmentsInSwap() (segments []Segment, incomplete uint64) {
+	p.table.mu.RLock()
+	entries := slices.Clone(p.segments.entries)
+	for name := range p.cleaner.swaps {
+		start, _, _ := segment.ParseStem(name)
+		if i, _ := p.segments.find(start + 1); i < len(entries) {
+			incomplete = max(incomplete, entries[i].start)
+		}
+	}
+	p.table.mu.RUnlock()
+	return snapshotSegments(entries), incomplete
+}
+
+// FirstOffset returns the base offset of the log's first segment, or 0 if there is none. Unlike
+// the result of [Partition.Segments], it is also right while the log cleaner swaps that segment.
+func (p *Partition) FirstOffset() uint64 {
+	p.table.mu.RLock()
+	defer p.table.mu.RUnlock()
+	return p.firstOffset()
+}
+
+// firstOffset is FirstOffset for callers that hold Table.mu.
+func (p *Partition) firstOffset() uint64 {
+	if len(p.segments.entries) == 0 {
+		return 0
+	}
+	first := p.segments.entries[0].start
+	for name := range p.cleaner.swaps {
+		start, _, _ := segment.ParseStem(name)
+		first = min(first, start)
+	}
+	return first
+}
+
+// retainsForManifest reports whether the stored manifest of a compacted partition may name an
+// upload, or may be continued by it.
+func (ct *compactionTracker) retainsForManifest(rec marker.Record) bool {
+	ct.table.mu.RLock()
+	defer ct.table.mu.RUnlock()
+	if len(ct.retaining) == 0 {
+		return false
+	}
+	// A restored or attached directory also has segments of other incarnations.
+	reg, _ := ct.registry.Get(rec.Incarnation)
+	name, _ := ct.table.broker.Classify(reg.Path)
+	for p := range ct.retaining {
+		if p.name == name && p.cleaner.stored.Retains(rec, p.state.ID()) {
+			return true
+		}
+	}
+	return false
 }

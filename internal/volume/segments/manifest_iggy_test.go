@@ -18,7 +18,7 @@ func TestIggyManifestWithUnreadableFirstSegment(t *testing.T) {
 			w.do(w.upload(iggyPartition, w.starts[1]))
 			want := w.segment(iggyPartition, w.starts[1]).Record.FirstTimestamp
 			w.do(damage(filepath.Join(w.path, iggyPartition, name(0))))
-			m, _, err := w.v.VolumeManifest()
+			m, _, err := w.v.Manifest()
 			w.do(err)
 			if got := m.Logs[iggyPartition]; got.FirstTimestamp != want || want == 0 {
 				t.Errorf("the log is %+v, want the first timestamp %d", got, want)

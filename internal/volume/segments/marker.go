@@ -3,9 +3,7 @@ package segments
 import (
 	"cmp"
 	"fmt"
-	"hash/maphash"
-	"sync"
-	"sync/atomic"
+	"log/slog"
 
 	"golang.org/x/sys/unix"
 
@@ -13,12 +11,26 @@ import (
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/volume/deletion"
+	"github.com/tierfs/tierfs/internal/volume/disk"
+	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/marker"
 )
 
 // Before a step changes the timestamps of a segment's inode, it copies them to the segment's marker
 // file, N.uploaded. Otherwise a crash during the step would make an old segment look new, and the
 // broker's retention would keep it.
+
+// markerSteps runs the durable steps that move a segment's marker between N.uploaded, the inode and
+// the tombstones. Transfers, the namespace and crash recovery are all made of these steps.
+type markerSteps struct {
+	table      *Table
+	disk       *disk.Disk
+	startFiles *reader.StartFiles
+	deletions  *deletion.Queue
+	unlinked   *unlinkedFiles
+	log        *slog.Logger
+}
 
 // writeUploadedMarker writes N.uploaded for the segment with the given visible name, and gives it
 // the segment's timestamps t.
@@ -77,40 +89,41 @@ func finishInodeMarker(d Dir, name string) error {
 	return durable.SyncFile(fd)
 }
 
-// convertToMarker truncates the inode of a file in the state Leaving or Filling, writes the marker
-// into it, and removes N.uploaded. If the disk fails after the truncation, the file is left in the
-// state Filling, with no rehydration in flight. The caller holds the file's lock exclusively.
-func (v *Volume) convertToMarker(op string, f *File, fd int) error {
-	defer v.fileChangedLocked(f)
-	if err := v.checkRemoteNames(f); err != nil {
+// convertToMarker truncates the inode of a file in the state Evicting or Rehydrating, writes the
+// marker into it, and removes N.uploaded. If the disk fails after the truncation, the file is left
+// in the state Rehydrating, with no rehydration in flight. The caller holds the file's lock
+// exclusively.
+func (ms *markerSteps) convertToMarker(op string, f *File, fd int) error {
+	defer ms.table.fileChangedLocked(f)
+	if err := ms.checkRemoteNames(f); err != nil {
 		return err
 	}
-	if f.state == Leaving {
+	if f.state == Evicting {
 		var st unix.Stat_t
 		if err := unix.Fstat(fd, &st); err != nil {
 			return sys.PathError("stat", f.transferInfo().markerLink.name, err)
 		}
 		f.ensureTransfer().times = timesOf(&st)
 	}
-	emptied, err := v.writeInodeMarker(op+":empty", fd, f.rec, f.transferInfo().times)
+	emptied, err := ms.writeInodeMarker(op+":empty", fd, f.rec, f.transferInfo().times)
 	switch {
 	case err == nil:
 		f.setState(Remote, byOperation)
-		err = v.removeUploadedMarker(op+":record", f)
+		err = ms.removeUploadedMarker(op+":record", f)
 		f.endTransfer()
 		return err
 	case emptied:
-		f.setState(Filling, byOperation) // the inode has neither data nor a marker, but N.uploaded exists
+		f.setState(Rehydrating, byOperation) // the inode has neither data nor a marker, but N.uploaded exists
 	}
 	return err
 }
 
 // checkRemoteNames verifies on disk that every link of the file is named N.remote. A file that can
-// be opened as N.log must never become a marker, and after a failure the catalog may be out of
-// date.
-func (v *Volume) checkRemoteNames(f *File) error {
+// be opened as N.log must never become a marker, and after a failure the segment table may be out
+// of date.
+func (ms *markerSteps) checkRemoteNames(f *File) error {
 	for _, l := range f.links {
-		dir, err := v.openDir(l.dir)
+		dir, err := ms.disk.OpenDir(l.dir)
 		if err != nil {
 			return err
 		}
@@ -126,8 +139,8 @@ func (v *Volume) checkRemoteNames(f *File) error {
 // writeInodeMarker replaces the content of a segment's inode with the marker, and sets the inode's
 // timestamps to t. emptied reports whether the data is gone, and is valid even after an error. The
 // caller holds the file's lock exclusively.
-func (v *Volume) writeInodeMarker(step string, fd int, rec marker.Record, t fileTimes) (emptied bool, err error) {
-	err = v.step(step, func() error {
+func (ms *markerSteps) writeInodeMarker(step string, fd int, rec marker.Record, t fileTimes) (emptied bool, err error) {
+	err = ms.disk.Step(step, func() error {
 		if err := unix.Ftruncate(fd, 0); err != nil {
 			return sys.PathError("truncate", "", err)
 		}
@@ -145,68 +158,16 @@ func (v *Volume) writeInodeMarker(step string, fd int, rec marker.Record, t file
 }
 
 // removeUploadedMarker durably removes the file's N.uploaded. The caller holds the file's lock.
-func (v *Volume) removeUploadedMarker(step string, f *File) error {
+func (ms *markerSteps) removeUploadedMarker(step string, f *File) error {
 	if len(f.links) == 0 {
 		return nil
 	}
-	dir, err := v.openDir(f.transferInfo().markerLink.dir)
+	dir, err := ms.disk.OpenDir(f.transferInfo().markerLink.dir)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(dir)
-	return v.step(step, func() error { return durable.Unlink(dir, backing.UploadedName(f.transferInfo().markerLink.name)) })
-}
-
-// swaps synchronizes swaps with lookups and listings. A swap is a rename of a backing file from
-// N.log to N.remote or back, of which the kernel knows nothing.
-//
-// A lookup tries one name after the other, and must not miss a file that is swapped in between. It
-// takes no lock, and retries if a swap has begun. A listing takes a lock (see [Volume.Unswapped]),
-// because it must not see a file under both names or under neither.
-type swaps struct {
-	begun atomic.Int64 // number of swaps, incremented before the system call
-
-	// listing is a striped lock over all directories. A listing holds its directory's stripe in
-	// shared mode, and a swap holds it exclusively.
-	listing [64]sync.RWMutex
-	seed    maphash.Seed
-}
-
-func (s *swaps) init() { s.seed = maphash.MakeSeed() }
-
-func (s *swaps) lock(dir handle.Handle) *sync.RWMutex {
-	return &s.listing[maphash.String(s.seed, dir.Bytes)%uint64(len(s.listing))]
-}
-
-// swap runs rename, which swaps a name in the directory. The caller holds the file's lock, so that
-// only one swap of the file runs at a time.
-func (v *Volume) swap(dir handle.Handle, rename func() error) error {
-	mu := v.swaps.lock(dir)
-	mu.Lock()
-	defer mu.Unlock()
-	v.swaps.begun.Add(1)
-	return rename()
-}
-
-// Unswapped calls read, which lists the directory that is open as dir. No backing file in that
-// directory is renamed between N.log and N.remote during the call, so read sees each segment
-// exactly once.
-//
-// read must open the directory itself, because on btrfs a descriptor does not list names that were
-// created after it was opened. read must be quick, because evictions wait for it.
-func (v *Volume) Unswapped(dir int, read func() error) error {
-	h, err := handle.At(dir, "")
-	if err != nil {
-		return err
-	}
-	return v.withoutSwaps(h, read)
-}
-
-func (v *Volume) withoutSwaps(dir handle.Handle, read func() error) error {
-	mu := v.swaps.lock(dir)
-	mu.RLock()
-	defer mu.RUnlock()
-	return read()
+	return ms.disk.Step(step, func() error { return durable.Unlink(dir, backing.UploadedName(f.transferInfo().markerLink.name)) })
 }
 
 // fileTimes is a file's access time and modification time.
@@ -219,4 +180,31 @@ func restoreTimes(fd int, t fileTimes) error {
 	return sys.PathError("utimes", "", sys.Retry(func() error {
 		return unix.UtimesNanoAt(unix.AT_FDCWD, fmt.Sprintf("/proc/self/fd/%d", fd), t[:], 0)
 	}))
+}
+
+// copyMarkerOut saves the marker of a remote file outside of the file's inode, which is about to be
+// overwritten, and sets the state Rehydrating. The copy is N.uploaded, or the tombstone if the file
+// is unlinked. The caller holds the file's lock exclusively.
+func (ms *markerSteps) copyMarkerOut(step string, f *File, fd int) error {
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil {
+		return sys.PathError("stat", "", err)
+	}
+	if l, ok := f.primaryLink(); ok {
+		dir, err := ms.disk.OpenDir(l.dir)
+		if err != nil {
+			return err
+		}
+		defer unix.Close(dir)
+		if err := ms.disk.Step(step, func() error { return writeUploadedMarker(dir, l.name, f.rec, timesOf(&st)) }); err != nil {
+			return err
+		}
+		f.ensureTransfer().markerLink = l
+	} else if err := ms.unlinked.detachTombstone(step, f); err != nil {
+		return err
+	}
+	f.setState(Rehydrating, byOperation)
+	f.ensureTransfer().times = timesOf(&st)
+	ms.table.fileChangedLocked(f)
+	return nil
 }

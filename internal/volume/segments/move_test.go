@@ -27,7 +27,7 @@ func testMovingPartitionIsTiered(t *testing.T) {
 	}
 	objects := w.logObjects()
 	root := w.dir(".")
-	w.do(w.v.Rename(root, movingDir, root, "t-0", 0))
+	w.do(w.v.Namespace.Rename(root, movingDir, root, "t-0", 0))
 	for range 2 {
 		for _, start := range w.starts[:2] {
 			w.wantState("t-0", start, Remote)

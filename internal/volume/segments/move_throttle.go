@@ -5,8 +5,6 @@ import (
 	"log/slog"
 	"sync"
 	"time"
-
-	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
 // A broker moves a partition to another log directory by copying all its records as fast as the
@@ -42,65 +40,13 @@ type moveThrottle struct {
 	logged      time.Time // when throttling was last logged
 }
 
-// Moving reports whether the partition is tiered, and is a copy that the broker is moving here from
-// another log directory.
-func (p *Partition) Moving() bool {
-	p.v.mu.RLock()
-	defer p.v.mu.RUnlock()
-	return p.isMovingLocked()
-}
-
-// isMovingLocked is Moving for callers that hold v.mu.
-func (p *Partition) isMovingLocked() bool {
-	return p.v.broker != nil && p.reason == "" && p.v.broker.Moving(p.path) && p.reasonLocal() == ""
-}
-
-// Moving reports whether the file is a segment of a partition that is moving here. See
-// [Partition.Moving].
-func (f *File) Moving() bool {
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	f.v.mu.RLock()
-	defer f.v.mu.RUnlock()
-	for _, l := range f.links {
-		if p := f.v.partitions[l.dir]; p != nil && p.isMovingLocked() {
-			if _, ok := backing.SegmentStart(l.name); ok {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// MovingBytes returns the disk usage of the partitions that the broker is moving here from other
-// log directories.
-func (v *Volume) MovingBytes() int64 {
-	v.mu.RLock()
-	var copies []*Partition
-	for _, p := range v.partitions {
-		if p.isMovingLocked() {
-			copies = append(copies, p)
-		}
-	}
-	v.mu.RUnlock()
-	sum := int64(0)
-	for _, p := range copies {
-		for _, s := range p.NotRemote() {
-			if use, err := s.File.Usage(); err == nil { // after an error, the file has been deleted
-				sum += use.Allocated
-			}
-		}
-	}
-	return sum
-}
-
 // Pace delays a write into a segment of a partition that is moving here, for as long as the free
 // space requires or until ctx ends. It returns immediately for all other files.
 func (f *File) Pace(ctx context.Context) {
 	if !f.Moving() {
 		return
 	}
-	delay := f.v.moveThrottle.admit(f.v.reserve.UntilFull(), f.v.MovingBytes, f.v.log)
+	delay := f.table.moveThrottle.admit(f.table.disk.Reserve.UntilFull(), f.table.MovingBytes, f.table.log)
 	if delay <= 0 {
 		return
 	}

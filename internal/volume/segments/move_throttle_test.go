@@ -52,7 +52,7 @@ func testOnlyMovingWritesWait(t *testing.T) {
 	copies := w.partition("m-0.0123456789abcdef0123456789abcdef-future").Segments()
 	others := w.segment("t-0", 0)
 	waits := func(f *File) time.Duration {
-		w.v.moveThrottle = moveThrottle{measured: time.Now().Add(time.Hour), local: 1 << 60}
+		w.v.Table.moveThrottle = moveThrottle{measured: time.Now().Add(time.Hour), local: 1 << 60}
 		began := time.Now()
 		f.Pace(t.Context())
 		return time.Since(began)
@@ -64,7 +64,7 @@ func testOnlyMovingWritesWait(t *testing.T) {
 		t.Errorf("a write of another partition waits %v", got)
 	}
 	root := w.dir(".")
-	w.do(w.v.Rename(root, "m-0.0123456789abcdef0123456789abcdef-future", root, "m-0", 0))
+	w.do(w.v.Namespace.Rename(root, "m-0.0123456789abcdef0123456789abcdef-future", root, "m-0", 0))
 	if got := waits(copies[0].File); got != 0 {
 		t.Errorf("a write waits %v after the move", got)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -47,10 +48,10 @@ func (f *File) Mutate(ctx context.Context, m Mutation) (done func(), err error) 
 			f.changes.Add(1)
 			f.dirty.Store(true)
 			if m.Kind == Write {
-				f.noteWriter(coldread.Caller(ctx))
+				f.table.startups.noteWriter(f, coldread.Caller(ctx))
 			}
 			return f.doneFuncs().bytes, nil
-		case m.Kind == Attr && f.state != Leaving && f.state != Filling:
+		case m.Kind == Attr && f.state != Evicting && f.state != Rehydrating:
 			return f.doneFuncs().attributes, nil
 		case f.state == Quarantined:
 			why := f.transferInfo().quarantineReason
@@ -61,7 +62,7 @@ func (f *File) Mutate(ctx context.Context, m Mutation) (done func(), err error) 
 		if m.Kind == Attr {
 			return f.beginAttrMutation()
 		}
-		if err := f.makeMutable(ctx, m); err != nil {
+		if err := f.table.transfers.makeMutable(ctx, f, m); err != nil {
 			return nil, internalError(err)
 		}
 	}
@@ -98,7 +99,7 @@ func (f *File) endAttrMutation() {
 func (f *File) beginAttrMutation() (done func(), err error) {
 	f.mu.Lock()
 	fd, err := f.open(unix.O_RDONLY)
-	if err == nil && f.state == Filling {
+	if err == nil && f.state == Rehydrating {
 		if err = restoreTimes(fd, f.transferInfo().times); err != nil {
 			_ = unix.Close(fd)
 		}
@@ -109,7 +110,7 @@ func (f *File) beginAttrMutation() (done func(), err error) {
 	}
 	return func() {
 		if err := f.saveTimes(fd); err != nil {
-			f.v.log.Warn("cannot persist a timestamp change; a crash would undo it", "err", err)
+			f.table.log.Warn("cannot persist a timestamp change; a crash would undo it", "err", err)
 		}
 		_ = unix.Close(fd)
 		f.mu.Unlock()
@@ -120,7 +121,7 @@ func (f *File) beginAttrMutation() (done func(), err error) {
 // saveTimes saves the inode's current timestamps as the file's original ones, in memory and on
 // N.uploaded.
 func (f *File) saveTimes(fd int) error {
-	if f.state != Filling && f.state != Leaving {
+	if f.state != Rehydrating && f.state != Evicting {
 		return nil
 	}
 	var st unix.Stat_t
@@ -131,7 +132,7 @@ func (f *File) saveTimes(fd int) error {
 	if len(f.links) == 0 {
 		return nil
 	}
-	dir, err := f.v.openDir(f.transferInfo().markerLink.dir)
+	dir, err := f.table.disk.OpenDir(f.transferInfo().markerLink.dir)
 	if err != nil {
 		return err
 	}
@@ -140,21 +141,21 @@ func (f *File) saveTimes(fd int) error {
 }
 
 // makeMutable takes the file one step closer to the state Local.
-func (f *File) makeMutable(ctx context.Context, m Mutation) error {
+func (tr *Transfers) makeMutable(ctx context.Context, f *File, m Mutation) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch f.state {
-	case Leaving:
-		return f.v.undoEviction(f)
+	case Evicting:
+		return tr.markers.undoEviction(f)
 	case Uploaded:
-		return f.v.tombstoneUpload("mutate:tombstone", f)
-	case Remote, Filling:
+		return tr.markers.tombstoneUpload("mutate:tombstone", f)
+	case Remote, Rehydrating:
 		if m.Kind == Truncate && m.Size == 0 {
-			return f.v.truncateRemote(f)
+			return tr.truncateRemote(f)
 		}
 		f.mu.Unlock()
 		defer f.mu.Lock()
-		return f.v.rehydrateForWrite(ctx, f)
+		return tr.rehydrateForWrite(ctx, f)
 	}
 	return nil
 }
@@ -163,19 +164,19 @@ func (f *File) makeMutable(ctx context.Context, m Mutation) error {
 // store, and cancels a rehydration in flight. The marker stays in N.uploaded until the file is
 // named N.log again, so a crash before that leaves the segment unchanged. The caller holds the
 // file's lock exclusively.
-func (v *Volume) truncateRemote(f *File) error {
+func (tr *Transfers) truncateRemote(f *File) error {
 	fd, err := f.open(unix.O_RDWR)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(fd)
 	if f.state == Remote {
-		if err := v.copyMarkerOut("truncate:record", f, fd); err != nil {
+		if err := tr.markers.copyMarkerOut("truncate:record", f, fd); err != nil {
 			return err
 		}
 	}
 	f.cancelRehydration()
-	err = v.step("truncate:empty", func() error {
+	err = tr.disk.Step("truncate:empty", func() error {
 		if err := unix.Ftruncate(fd, 0); err != nil {
 			return sys.PathError("truncate", "", err)
 		}
@@ -185,19 +186,19 @@ func (v *Volume) truncateRemote(f *File) error {
 		return err
 	}
 	if len(f.links) == 0 { // an unlinked file already has a tombstone
-		v.unlinked.makeLocal(f)
+		tr.unlinked.makeLocal(f)
 		return nil
 	}
-	if err := v.restoreLocalNames("truncate:name", f, Uploaded, byOperation); err != nil {
+	if err := tr.markers.restoreLocalNames("truncate:name", f, Uploaded, byOperation); err != nil {
 		return err
 	}
-	return v.tombstoneUpload("truncate:tombstone", f)
+	return tr.markers.tombstoneUpload("truncate:tombstone", f)
 }
 
 // rehydrateForWrite rehydrates a remote file before a write. It retries store errors until ctx
 // ends, because the broker would halt on an error. It does not retry errors of the local disk or
 // permanent errors of the store.
-func (v *Volume) rehydrateForWrite(ctx context.Context, f *File) error {
+func (tr *Transfers) rehydrateForWrite(ctx context.Context, f *File) error {
 	ctx = objstore.WithPriority(ctx, objstore.Waiting)
 	name := "(unlinked)"
 	f.mu.RLock()
@@ -205,16 +206,16 @@ func (v *Volume) rehydrateForWrite(ctx context.Context, f *File) error {
 		name = l.name
 	}
 	f.mu.RUnlock()
-	v.log.Warn("rehydrating a remote segment because of a write to it", "segment", name)
+	tr.log.Warn("rehydrating a remote segment because of a write to it", "segment", name)
 	for backoff := 100 * time.Millisecond; ; backoff = min(2*backoff, 10*time.Second) {
-		err := v.Rehydrate(ctx, f)
+		err := tr.Rehydrate(ctx, f)
 		if err == nil {
-			v.opt.Metrics.Rehydrated()
+			tr.metrics.Rehydrated()
 		}
-		if _, isStoreErr := errors.AsType[*storeError](err); !isStoreErr || coldread.IsFinal(err) || hasBadBytes(err) {
+		if _, isStoreErr := errors.AsType[*storeError](err); !isStoreErr || coldread.IsFinal(err) || reader.HasBadBytes(err) {
 			return err
 		}
-		v.log.Warn("a write to a remote segment is waiting for the store", "segment", name, "err", err)
+		tr.log.Warn("a write to a remote segment is waiting for the store", "segment", name, "err", err)
 		select {
 		case <-ctx.Done():
 			return ctx.Err()

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/metrics"
@@ -35,7 +37,7 @@ type Options struct {
 	Name string
 	// Share selects the volumes with which this volume shares objects. The zero value disables
 	// sharing.
-	Share Sharing
+	Share membership.Sharing
 	// TakeOwnership lets this mount take the volume over from another instance.
 	TakeOwnership bool
 	// Unconditional disables conditional writes to the store. It need not be set for a store that
@@ -57,23 +59,23 @@ type Options struct {
 
 	// Behind lets Open return before the scan is complete, if the scan takes more than two seconds.
 	// The scan continues in the background, and a directory is always scanned before its names are
-	// first used. See [Volume.Complete]. A takeover always scans everything first, because the
+	// first used. See [Scanner.Wait]. A takeover always scans everything first, because the
 	// kernel then refers to files without looking them up in their directories.
 	Behind bool
 
 	// Lock is a descriptor of .tierfs/lock that another process has locked for this one (see
-	// [Volume.LockFD]). The volume works under that lock, which outlives it. The descriptor belongs
-	// to the caller. If Lock is 0, Open takes the lock itself.
+	// [disk.Disk.LockFD]). The volume works under that lock, which outlives it. The descriptor
+	// belongs to the caller. If Lock is 0, Open takes the lock itself.
 	Lock int
 	// Takeover is set if this process succeeds a daemon that served the volume until just now. The
 	// broker is running and has files open, and unanswered requests are replayed. The caller must
-	// register every open handle ([Volume.FileOf], [File.Opened]) before it starts to upload, evict
+	// register every open handle ([Table.FileOf], [File.Opened]) before it starts to upload, evict
 	// or delete. To return quickly, Open postpones the recovery of large segments whose eviction or
 	// rehydration was interrupted.
 	Takeover bool
 	// Starts records the broker startups in progress for a successor (see [File.OpenedBy]). If it
 	// is nil, a takeover forgets them.
-	Starts StartKeeper
+	Starts coldread.StartupTable
 	// RefuseOlder is called when the volume has, or is about to get, a format version above the
 	// base format. A binary that knows only the base format must then not take the mount over. It
 	// may be nil.
@@ -92,7 +94,7 @@ type Options struct {
 	// Flush must fail if the file at path does not have the inode number ino.
 	//
 	// Flush must return when ctx ends. The fsync must not run in this process, which could not be
-	// killed while it waits for itself. Prove and Evict call Flush with no lock held. If Flush is
+	// killed while it waits for itself. Verify and Evict call Flush with no lock held. If Flush is
 	// nil, operations that need it are refused.
 	Flush func(ctx context.Context, path string, ino uint64) error
 	// RecoverReads is called after a read of descriptor fd of process pid has failed. It restores the
@@ -100,7 +102,7 @@ type Options struct {
 	// nor use the descriptor in this process. It may be nil.
 	RecoverReads func(pid, fd int, off, length int64)
 	// DirtyCap is the limit on the kernel's dirty pages in bytes, if the write-back cache is used.
-	// Open reserves disk space for them (see [Volume.LateReserve]). 0 reserves none.
+	// Open reserves disk space for them (see [reserve.Reserve.ForWriteback]). 0 reserves none.
 	DirtyCap int64
 
 	// DeleteGrace is the grace period between the deletion of a segment and the deletion of its
@@ -115,8 +117,8 @@ type Options struct {
 	KeepDeleted time.Duration
 
 	// Compaction returns the rule for the compacted partitions of a topic. topicID is empty if it
-	// is unknown. The function is called often, with the catalog's lock held, and must not block.
-	// If it is nil, compacted partitions are not tiered. See [Partition.ApplyCompaction].
+	// is unknown. The function is called often, with the segment table's lock held, and must not
+	// block. If it is nil, compacted partitions are not tiered. See [Partition.ApplyCompaction].
 	Compaction func(topic, topicID string) retention.Compaction
 
 	Log     *slog.Logger

@@ -12,7 +12,11 @@ import (
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/internal/volume/deletion"
+	"github.com/tierfs/tierfs/internal/volume/disk"
+	"github.com/tierfs/tierfs/internal/volume/membership"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -25,14 +29,31 @@ import (
 // defaultDeletePending is the default of Options.DeletePending.
 const defaultDeletePending = 5000
 
-// BuryOrphans writes tombstones for the given uploads that are orphans and whose objects are all
-// older than before, by the store's clock. It fails unless the store confirms that this mount owns
-// the volume, which takes two requests.
-func (v *Volume) BuryOrphans(ctx context.Context, all []storefmt.Upload, before time.Time) (storefmt.Buried, error) {
-	if err := v.CheckOwner(objstore.WithPriority(ctx, objstore.Housekeeping)); err != nil {
+// A Sweeper gives the orphan sweep its view of the volume, and writes the tombstones of orphans.
+type Sweeper struct {
+	table         *Table
+	scanner       *Scanner
+	transfers     *Transfers
+	repairer      *Repairer
+	references    *referenceFinder
+	disk          *disk.Disk
+	member        *membership.Member
+	group         *share.Group
+	owner         *ownership.Manager
+	registry      *backing.Registry
+	deletions     *deletion.Queue
+	prefix        string
+	deletePending int
+}
+
+// TombstoneOrphans writes tombstones for the given uploads that are orphans and whose objects are
+// all older than before, by the store's clock. It fails unless the store confirms that this mount
+// owns the volume, which takes two requests.
+func (sw *Sweeper) TombstoneOrphans(ctx context.Context, all []storefmt.Upload, before time.Time) (storefmt.Buried, error) {
+	if err := sw.owner.Check(objstore.WithPriority(ctx, objstore.Housekeeping)); err != nil {
 		return storefmt.Buried{}, err
 	}
-	pass, err := newOrphanPass(v, all)
+	pass, err := sw.newOrphanPass(all)
 	if err != nil {
 		return storefmt.Buried{}, err
 	}
@@ -50,9 +71,10 @@ func (v *Volume) BuryOrphans(ctx context.Context, all []storefmt.Upload, before 
 	return pass.result, nil
 }
 
-// orphanPass is the state of one call of [Volume.BuryOrphans]. It is not safe for concurrent use.
+// orphanPass is the state of one call of [Sweeper.TombstoneOrphans]. It is not safe for concurrent
+// use.
 type orphanPass struct {
-	v         *Volume
+	*Sweeper
 	takenOver time.Time // older objects may belong to the disk that owned the volume until then
 	usage     *deletion.Usage
 	tracked   map[uploadKey]bool         // has an intent or a tombstone
@@ -67,14 +89,15 @@ type dirMarkers struct {
 	unreadable bool // at least one marker file cannot be read
 }
 
-// newOrphanPass reads the intents, the catalog and the tombstones. This order misses no upload that
-// changes state meanwhile: an intent becomes a marker or a tombstone, and a marker a tombstone.
-func newOrphanPass(v *Volume, all []storefmt.Upload) (*orphanPass, error) {
+// newOrphanPass reads the intents, the segment table and the tombstones. This order misses no
+// upload that changes state meanwhile: an intent becomes a marker or a tombstone, and a marker a
+// tombstone.
+func (sw *Sweeper) newOrphanPass(all []storefmt.Upload) (*orphanPass, error) {
 	p := &orphanPass{
-		v: v, takenOver: v.housekeeping.read().Taken,
+		Sweeper: sw, takenOver: sw.disk.Housekeeping.Read().Taken,
 		tracked: map[uploadKey]bool{}, pending: map[marker.Incarnation]int{}, markers: map[marker.Incarnation]dirMarkers{},
 	}
-	names, err := sys.Names(v.dirs.intents)
+	names, err := sys.Names(sw.disk.Intents)
 	if err != nil {
 		return nil, err
 	}
@@ -87,17 +110,13 @@ func newOrphanPass(v *Volume, all []storefmt.Upload) (*orphanPass, error) {
 	for i, u := range all {
 		candidates[i] = u.Record
 	}
-	p.usage = v.inUse(candidates)
-	for _, t := range v.deletions.List() {
+	p.usage = sw.references.inUse(candidates)
+	for _, t := range sw.deletions.List() {
 		p.tracked[keyOf(t.Record)] = true
 		p.pending[t.Record.Incarnation]++
 	}
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	for _, partition := range v.partitions {
-		if partition.stateUnreadable {
-			p.usage.BlockAll()
-		}
+	if sw.table.anyStateUnreadable() {
+		p.usage.BlockAll()
 	}
 	return p, nil
 }
@@ -109,8 +128,8 @@ func (p *orphanPass) referenced(rec marker.Record) bool {
 // collect writes a tombstone for an unreferenced upload if that is safe, and counts the outcome.
 func (p *orphanPass) collect(u storefmt.Upload) error {
 	// The tombstone needs its incarnation's registry entry, which may have no other user yet.
-	p.v.registry.Lock()
-	defer p.v.registry.Unlock()
+	p.registry.Lock()
+	defer p.registry.Unlock()
 	switch verdict, err := p.classify(u); {
 	case err != nil:
 		return err
@@ -121,7 +140,7 @@ func (p *orphanPass) collect(u storefmt.Upload) error {
 		p.result.Held++
 		return nil
 	}
-	if err := p.v.deletions.AddOrphan(u.Record); err != nil {
+	if err := p.deletions.AddOrphan(u.Record); err != nil {
 		return err
 	}
 	p.pending[u.Record.Incarnation]++
@@ -139,17 +158,16 @@ const (
 	isForeign         // it may belong to an earlier disk of the volume, or to a later version
 )
 
-// classify decides about an upload that neither the catalog nor .tierfs references.
+// classify decides about an upload that neither the segment table nor .tierfs references.
 func (p *orphanPass) classify(u storefmt.Upload) (verdict, error) {
-	v := p.v
 	inc := u.Record.Incarnation
-	reg, registered := v.registry.Get(inc)
-	limit := v.opt.DeletePending
+	reg, registered := p.registry.Get(inc)
+	limit := p.deletePending
 	if limit <= 0 {
 		limit = defaultDeletePending
 	}
 	switch {
-	case !u.Newest.After(p.takenOver), registered && (reg.Prefix != u.Prefix || v.owner.Inherited(reg)):
+	case !u.Newest.After(p.takenOver), registered && (reg.Prefix != u.Prefix || p.owner.Inherited(reg)):
 		return isForeign, nil
 	// readMarkers finds only the directory of an incarnation that is not attached.
 	case reg.Shift != 0, p.usage.Blocked(u.Record), p.pending[inc] >= limit:
@@ -183,11 +201,10 @@ func knownSuffixes(kind layout.Kind, suffixes []string) bool {
 // objects. The incarnation is certain to be this volume's only if the volume's name is its random
 // id, which no other volume can have used.
 func (p *orphanPass) register(u storefmt.Upload) (verdict, error) {
-	v := p.v
 	inc := u.Record.Incarnation
-	id := v.Identity()
-	root := storefmt.JoinKey(v.opt.Prefix, id.Name) + "/"
-	rules := v.Broker()
+	id := p.owner.Identity()
+	root := storefmt.JoinKey(p.prefix, id.Name) + "/"
+	rules := p.table.Broker()
 	if id.Name != id.ID || rules == nil || !strings.HasPrefix(u.Prefix, root) || !knownSuffixes(rules.Kind(), u.Suffixes) {
 		return isForeign, nil
 	}
@@ -196,7 +213,7 @@ func (p *orphanPass) register(u storefmt.Upload) (verdict, error) {
 	}
 	path := strings.TrimSuffix(strings.TrimPrefix(u.Prefix, root), "/"+inc.String())
 	reg := storefmt.Registration{Prefix: u.Prefix, Path: path, Layout: rules.Kind()}
-	err := v.registry.Create("sweep:registry", inc, reg)
+	err := p.registry.Create("sweep:registry", inc, reg)
 	if errors.Is(err, unix.EEXIST) { // the entry exists but is unreadable
 		return mustWait, nil
 	}
@@ -207,13 +224,13 @@ func (p *orphanPass) register(u storefmt.Upload) (verdict, error) {
 }
 
 // readMarkers reads every marker file in the directory of an incarnation's partition. That includes
-// markers that were set aside, which the catalog does not know.
+// markers that were set aside, which the segment table does not know.
 func (p *orphanPass) readMarkers(inc marker.Incarnation) dirMarkers {
-	partition := p.v.partitionByIncarnation(inc)
+	partition := p.table.partitionByIncarnation(inc)
 	if partition == nil {
 		return dirMarkers{}
 	}
-	dir, err := p.v.openDir(partition.dir)
+	dir, err := p.disk.OpenDir(partition.dir)
 	if errors.Is(err, unix.ESTALE) {
 		return dirMarkers{} // the directory was removed
 	}
@@ -235,23 +252,11 @@ func (p *orphanPass) readMarkers(inc marker.Incarnation) dirMarkers {
 		switch {
 		case err == nil:
 			found.uploads[keyOf(rec)] = true
-		case errors.Is(err, unix.ENOENT): // the marker is being renamed, so the catalog knows it
+		case errors.Is(err, unix.ENOENT): // the marker is being renamed, so the segment table knows it
 		case uploaded && slices.Contains(names, segment): // the segment is local and needs no object
 		default:
 			found.unreadable = true
 		}
 	}
 	return found
-}
-
-// partitionByIncarnation returns the partition whose current incarnation is inc, or nil.
-func (v *Volume) partitionByIncarnation(inc marker.Incarnation) *Partition {
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	for _, p := range v.partitions {
-		if p.state.ID() == inc {
-			return p
-		}
-	}
-	return nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -36,7 +37,7 @@ func later() time.Time { return time.Now().Add(time.Hour) }
 
 func (w *world) sweep(all ...storefmt.Upload) storefmt.Buried {
 	w.t.Helper()
-	b, err := w.v.BuryOrphans(w.t.Context(), all, later())
+	b, err := w.v.Sweeper.TombstoneOrphans(w.t.Context(), all, later())
 	w.do(err)
 	return b
 }
@@ -47,7 +48,7 @@ func withLostOrphan(w *world) { w.lostOrphan() }
 
 // sweepAll sweeps all objects of the volume.
 func sweepAll(w *world) error {
-	dir := "p/" + w.v.Identity().Name
+	dir := "p/" + w.v.Owner.Identity().Name
 	var all []storefmt.Upload
 	for _, key := range w.store.Keys() {
 		if k, ok := storefmt.ParseKey(dir, key); ok && k.Suffix == storefmt.LogSuffix {
@@ -55,7 +56,7 @@ func sweepAll(w *world) error {
 			all = append(all, storefmt.Upload{Prefix: k.RegistrationPrefix(dir), Record: rec, Newest: time.Now(), Suffixes: []string{k.Suffix}, Sizes: []int64{1}})
 		}
 	}
-	_, err := w.v.BuryOrphans(w.t.Context(), all, later())
+	_, err := w.v.Sweeper.TombstoneOrphans(w.t.Context(), all, later())
 	return err
 }
 
@@ -66,7 +67,7 @@ func sweptAgain(w *world) []outcome {
 
 func (w *world) lostOrphan() storefmt.Upload {
 	inc := marker.NewIncarnation()
-	return w.orphan(storefmt.PartitionKey("p", w.v.owner.Name(), "gone-0", inc), inc, ".log")
+	return w.orphan(storefmt.PartitionKey("p", w.v.Owner.Name(), "gone-0", inc), inc, ".log")
 }
 
 // An orphan gets a tombstone, and all its objects are deleted. A forgotten partition leaves no
@@ -108,23 +109,23 @@ func testSweepKeeps(t *testing.T) {
 	w.remote(w.starts[0])
 	w.do(w.upload("t-0", w.starts[1]))
 	remoteRec, uploadedRec := w.segment("t-0", w.starts[0]).Record, w.segment("t-0", w.starts[1]).Record
-	u, err := w.v.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", w.starts[2]))
+	u, err := w.v.Transfers.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", w.starts[2]))
 	w.do(err)
 	defer u.Close()
 	strange := w.ownOrphan(".log", ".frames")
 	if b := w.sweep(w.listed(remoteRec), w.listed(uploadedRec), w.listed(u.Record), strange); b != (storefmt.Buried{Foreign: 1}) {
 		t.Errorf("%+v", b)
 	}
-	w.do(w.v.Rename(w.dir("t-0"), name(w.starts[0]), w.dir("t-0"), name(w.starts[0])+".deleted", 0))
+	w.do(w.v.Namespace.Rename(w.dir("t-0"), name(w.starts[0]), w.dir("t-0"), name(w.starts[0])+".deleted", 0))
 	if b := w.sweep(w.listed(remoteRec)); b != (storefmt.Buried{}) {
 		t.Errorf("a renamed segment: %+v", b)
 	}
-	b, err := w.v.BuryOrphans(t.Context(), []storefmt.Upload{w.ownOrphan(".log")}, time.Now().Add(-time.Hour))
+	b, err := w.v.Sweeper.TombstoneOrphans(t.Context(), []storefmt.Upload{w.ownOrphan(".log")}, time.Now().Add(-time.Hour))
 	if err != nil || b != (storefmt.Buried{}) {
 		t.Errorf("a young one: %+v, %v", b, err)
 	}
-	if len(w.v.Tombstones()) != 0 {
-		t.Errorf("tombstones %v", w.v.Tombstones())
+	if len(w.v.Deletions.Pending()) != 0 {
+		t.Errorf("tombstones %v", w.v.Deletions.Pending())
 	}
 }
 
@@ -163,10 +164,12 @@ func TestSweepNotOwner(t *testing.T) { bubble(t, testSweepNotOwner) }
 func testSweepNotOwner(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(w.starts[0])
-	w.do(w.v.CheckOwner(t.Context()))
-	w.store.Corrupt(w.v.owner.OwnerKey(), func(b []byte) []byte { return []byte(strings.Replace(string(b), w.v.Identity().Nonce, "another", 1)) })
-	if _, err := w.v.BuryOrphans(t.Context(), []storefmt.Upload{w.ownOrphan(".log")}, later()); !errors.Is(err, ErrNotOwner) || len(w.v.Tombstones()) > 0 {
-		t.Errorf("%v, tombstones %v", err, w.v.Tombstones())
+	w.do(w.v.Owner.Check(t.Context()))
+	w.store.Corrupt(w.v.Owner.OwnerKey(), func(b []byte) []byte {
+		return []byte(strings.Replace(string(b), w.v.Owner.Identity().Nonce, "another", 1))
+	})
+	if _, err := w.v.Sweeper.TombstoneOrphans(t.Context(), []storefmt.Upload{w.ownOrphan(".log")}, later()); !errors.Is(err, ownership.ErrNotOwner) || len(w.v.Deletions.Pending()) > 0 {
+		t.Errorf("%v, tombstones %v", err, w.v.Deletions.Pending())
 	}
 }
 
@@ -177,10 +180,12 @@ func TestSweepAfterTakeover(t *testing.T) { bubble(t, testSweepAfterTakeover) }
 func testSweepAfterTakeover(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(w.starts[0])
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	unknown := w.ownOrphan(".log")
-	w.store.Corrupt(w.v.owner.OwnerKey(), func(b []byte) []byte { return []byte(strings.Replace(string(b), w.v.Identity().Nonce, "another", 1)) })
-	w.do(w.v.TakeOwnership(t.Context(), false))
+	w.store.Corrupt(w.v.Owner.OwnerKey(), func(b []byte) []byte {
+		return []byte(strings.Replace(string(b), w.v.Owner.Identity().Nonce, "another", 1))
+	})
+	w.do(w.v.Owner.Take(t.Context(), false))
 	w.reopen()
 	time.Sleep(time.Second) // the next orphan is newer than the takeover
 	if b := w.sweep(unknown, w.ownOrphan(".log")); b != (storefmt.Buried{Foreign: 1, Uploads: 1, Bytes: b.Bytes}) {
@@ -199,10 +204,10 @@ func TestSweepAfterCrashedTakeover(t *testing.T) {
 				unknown := w.ownOrphan(".log")
 				w.editOwner(func(rec *storefmt.Owner) { rec.Nonce = "another" })
 				w.reopen()
-				w.crashIn(at, func() { _ = w.v.TakeOwnership(t.Context(), false) })
+				w.crashIn(at, func() { _ = w.v.Owner.Take(t.Context(), false) })
 				w.reopen()
-				if errors.Is(w.v.CheckOwner(t.Context()), ErrNotOwner) {
-					w.do(w.v.TakeOwnership(t.Context(), false))
+				if errors.Is(w.v.Owner.Check(t.Context()), ownership.ErrNotOwner) {
+					w.do(w.v.Owner.Take(t.Context(), false))
 				}
 				if b := w.sweep(unknown); b != (storefmt.Buried{Foreign: 1}) {
 					t.Errorf("%+v", b)
@@ -250,15 +255,15 @@ func testStored(t *testing.T) {
 	w.remote(w.starts[0])
 	w.do(w.upload("t-0", w.starts[1]))
 	inc := w.partition("t-0").state.ID()
-	s := w.v.Stored()
+	s := w.v.Sweeper.View()
 	got := s.Named(inc)
 	if len(got) != 2 || got[0].Start != w.starts[0] || got[0].Local || got[1].Start != w.starts[1] || !got[1].Local {
 		t.Errorf("%+v", got)
 	}
-	if again, err := s.GiveUpObject(got[0].Record); again || err != nil {
+	if again, err := s.DiscardUpload(got[0].Record); again || err != nil {
 		t.Errorf("a remote segment was given up: %v", err)
 	}
-	again, err := s.GiveUpObject(got[1].Record)
+	again, err := s.DiscardUpload(got[1].Record)
 	w.wantState("t-0", w.starts[1], Local)
 	if !again || err != nil {
 		t.Errorf("an uploaded one was not: %v", err)
@@ -266,11 +271,11 @@ func testStored(t *testing.T) {
 	w.do(os.Remove(filepath.Join(w.path, "t-0", backing.PartitionFile)))
 	w.reopen()
 	w.do(w.upload("t-0", w.starts[1]))
-	s = w.v.Stored()
+	s = w.v.Sweeper.View()
 	if got := s.Named(inc); len(got) != 1 || got[0].Start != w.starts[0] {
 		t.Errorf("after a new incarnation: %+v", got)
 	}
-	if dirs := s.Dirs(); len(dirs) != 1 || dirs[0] != "p/"+w.v.owner.Name() {
+	if dirs := s.Dirs(); len(dirs) != 1 || dirs[0] != "p/"+w.v.Owner.Name() {
 		t.Errorf("%v", dirs)
 	}
 }

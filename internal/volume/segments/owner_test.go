@@ -24,10 +24,10 @@ func TestOwner(t *testing.T) { bubble(t, testOwner) }
 
 func testOwner(t *testing.T) {
 	w := newWorld(t, 2)
-	w.do(w.v.CheckOwner(t.Context()))
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	w.reopen()
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 
 	copied := newWorld(t, 0)
 	copied.close()
@@ -38,29 +38,29 @@ func testOwner(t *testing.T) {
 		copied.write(filepath.Join(".tierfs", f), b)
 	}
 	copied.open()
-	if err := copied.v.CheckOwner(t.Context()); err == nil {
+	if err := copied.v.Owner.Check(t.Context()); err == nil {
 		t.Fatal("a copy owns the volume")
 	}
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	copied.take = true
 	copied.reopen()
-	w.do(copied.v.CheckOwner(t.Context()))
-	if err := w.v.CheckOwner(t.Context()); err == nil {
+	w.do(copied.v.Owner.Check(t.Context()))
+	if err := w.v.Owner.Check(t.Context()); err == nil {
 		t.Fatal("the original still owns the volume")
 	}
 
 	old := newWorld(t, 0)
-	old.do(old.v.CheckOwner(t.Context()))
+	old.do(old.v.Owner.Check(t.Context()))
 	epoch, err := os.ReadFile(filepath.Join(old.path, ".tierfs/epoch"))
 	old.do(err)
 	for range 2 {
 		old.reopen()
-		old.do(old.v.CheckOwner(t.Context()))
+		old.do(old.v.Owner.Check(t.Context()))
 	}
 	old.close()
 	old.write(".tierfs/epoch", epoch)
 	old.open()
-	if err := old.v.CheckOwner(t.Context()); err == nil {
+	if err := old.v.Owner.Check(t.Context()); err == nil {
 		t.Fatal("a rolled-back source owns the volume")
 	}
 }
@@ -71,11 +71,11 @@ func TestAnotherStoreIsNotClaimed(t *testing.T) { bubble(t, testAnotherStoreIsNo
 
 func testAnotherStoreIsNotClaimed(t *testing.T) {
 	w := newWorld(t, 2)
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	right := w.store
 	w.store = sim.New(sim.Options{})
 	w.reopen()
-	if err := w.v.CheckOwner(t.Context()); !errors.Is(err, ErrNotOwner) {
+	if err := w.v.Owner.Check(t.Context()); !errors.Is(err, ownership.ErrNotOwner) {
 		t.Fatalf("got %v, want ErrNotOwner", err)
 	}
 	if len(w.store.Keys()) != 0 {
@@ -83,10 +83,10 @@ func testAnotherStoreIsNotClaimed(t *testing.T) {
 	}
 	w.store = right
 	w.reopen()
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	w.store, w.take = sim.New(sim.Options{}), true
 	w.reopen()
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 }
 
 // A disk that was rolled back does not know the last claim in the store. It is refused at every
@@ -95,16 +95,16 @@ func TestRolledBackSourceStaysRefused(t *testing.T) { bubble(t, testRolledBackSo
 
 func testRolledBackSourceStaysRefused(t *testing.T) {
 	w := newWorld(t, 0)
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	epoch, err := os.ReadFile(filepath.Join(w.path, ".tierfs/epoch"))
 	w.do(err)
 	w.reopen()
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	w.close()
 	w.write(".tierfs/epoch", epoch)
 	for i := range 3 {
 		w.open()
-		if err := w.v.CheckOwner(t.Context()); !errors.Is(err, ErrNotOwner) {
+		if err := w.v.Owner.Check(t.Context()); !errors.Is(err, ownership.ErrNotOwner) {
 			t.Errorf("mount %d of a rolled-back source: %v", i+1, err)
 		}
 		w.close()
@@ -115,8 +115,11 @@ func testRolledBackSourceStaysRefused(t *testing.T) {
 // rolled back once the mount has written another heartbeat.
 func TestSnapshotOfLivingMount(t *testing.T) {
 	for name, goOn := range map[string]func(*world) error{
-		"the next sign": func(w *world) error { time.Sleep(SignInterval); return w.v.GiveSign(w.t.Context()) },
-		"an unmount":    lastSign,
+		"the next sign": func(w *world) error {
+			time.Sleep(ownership.HeartbeatInterval)
+			return w.v.Owner.Heartbeat(w.t.Context())
+		},
+		"an unmount": lastSign,
 	} {
 		runInBubble(t, name, func(t *testing.T) {
 			w := newWorld(t, 3)
@@ -132,10 +135,10 @@ func TestSnapshotOfLivingMount(t *testing.T) {
 			w.close()
 			w.write(".tierfs/epoch", epoch)
 			w.open()
-			if _, err := w.v.BuryOrphans(t.Context(), []storefmt.Upload{since}, later()); !errors.Is(err, ErrNotOwner) || !strings.Contains(err.Error(), "restore --older") {
+			if _, err := w.v.Sweeper.TombstoneOrphans(t.Context(), []storefmt.Upload{since}, later()); !errors.Is(err, ownership.ErrNotOwner) || !strings.Contains(err.Error(), "restore --older") {
 				t.Errorf("a sweep of the older state: %v", err)
 			}
-			w.do(w.v.TakeOwnership(t.Context(), false))
+			w.do(w.v.Owner.Take(t.Context(), false))
 			w.reopen()
 			if b := w.sweep(since); b != (storefmt.Buried{Foreign: 1}) {
 				t.Errorf("after it was taken over: %+v", b)
@@ -152,16 +155,16 @@ func testSerialDroppedByEarlierVersion(t *testing.T) {
 	w := newWorld(t, 0)
 	claimed(w)
 	w.do(lastSign(w))
-	id := w.v.Identity()
+	id := w.v.Owner.Identity()
 	w.close()
 	epoch, err := json.Marshal(backing.Epoch{Epoch: id.Epoch + 1, Nonce: "failed", Claimed: true, Ours: []string{id.Nonce, "failed"}})
 	w.do(err)
 	w.write(".tierfs/epoch", epoch)
 	w.open()
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 }
 
-func lastSign(w *world) error { return w.v.GiveLastSign(w.t.Context()) }
+func lastSign(w *world) error { return w.v.Owner.FinalHeartbeat(w.t.Context()) }
 
 // movedWorld returns a remounted volume whose last claim was made on another machine.
 func movedWorld(t *testing.T) *world {
@@ -181,31 +184,31 @@ func TestAnotherMachine(t *testing.T) {
 		do   func(w *world)
 		want error
 	}{
-		{"a fresh sign", func(*world) {}, ErrNotOwner},
+		{"a fresh sign", func(*world) {}, ownership.ErrNotOwner},
 		{"an old sign", func(w *world) { w.ageSign(1, storefmt.HeartbeatTimeout+time.Minute) }, nil},
-		{"no sign", func(w *world) { w.do(w.store.Delete(t.Context(), w.v.owner.HeartbeatKey(1))) }, nil},
+		{"no sign", func(w *world) { w.do(w.store.Delete(t.Context(), w.v.Owner.HeartbeatKey(1))) }, nil},
 		{"a version without signs", func(w *world) {
 			w.editOwner(func(rec *storefmt.Owner) { rec.WritesHeartbeats, rec.Fingerprint = false, storefmt.Fingerprint{} })
 			w.ageSign(1, storefmt.HeartbeatTimeout+time.Minute)
-		}, ErrNotOwner},
+		}, ownership.ErrNotOwner},
 		{"the original has claimed it since", func(w *world) {
 			w.editOwner(func(rec *storefmt.Owner) { rec.Nonce = "since" })
 			w.ageSign(1, storefmt.HeartbeatTimeout+time.Minute)
-		}, ErrNotOwner},
+		}, ownership.ErrNotOwner},
 	} {
 		runInBubble(t, c.name, func(t *testing.T) {
 			w := movedWorld(t)
 			c.do(w)
-			if err := w.v.CheckOwner(t.Context()); !errors.Is(err, c.want) {
+			if err := w.v.Owner.Check(t.Context()); !errors.Is(err, c.want) {
 				t.Fatalf("got %v, want %v", err, c.want)
 			}
 			if c.want == nil {
 				return
 			}
 			// The operator tells the running mount that the original is gone.
-			w.do(w.v.TakeOwnership(t.Context(), false))
-			w.do(w.v.CheckOwner(t.Context()))
-			w.do(w.v.Owner())
+			w.do(w.v.Owner.Take(t.Context(), false))
+			w.do(w.v.Owner.Check(t.Context()))
+			w.do(w.v.Owner.Err())
 		})
 	}
 }
@@ -213,18 +216,18 @@ func TestAnotherMachine(t *testing.T) {
 // ageSign makes a heartbeat older, by the store's clock.
 func (w *world) ageSign(epoch uint64, age time.Duration) {
 	w.t.Helper()
-	w.store.Touch(w.v.owner.HeartbeatKey(epoch), time.Now().Add(-age))
+	w.store.Touch(w.v.Owner.HeartbeatKey(epoch), time.Now().Add(-age))
 }
 
 func (w *world) editOwner(edit func(*storefmt.Owner)) {
 	w.t.Helper()
-	b, _ := w.store.Bytes(w.v.owner.OwnerKey())
+	b, _ := w.store.Bytes(w.v.Owner.OwnerKey())
 	rec, err := storefmt.ParseOwner(b)
 	w.do(err)
 	edit(&rec)
 	b, err = json.Marshal(rec)
 	w.do(err)
-	w.do(w.store.Put(w.t.Context(), w.v.owner.OwnerKey(), objstore.BytesBody(b), objstore.PutOptions{}))
+	w.do(w.store.Put(w.t.Context(), w.v.Owner.OwnerKey(), objstore.BytesBody(b), objstore.PutOptions{}))
 }
 
 // Each mount leaves one heartbeat, and removes that of the previous mount.
@@ -233,15 +236,15 @@ func TestOneSignOfLife(t *testing.T) { bubble(t, testOneSignOfLife) }
 func testOneSignOfLife(t *testing.T) {
 	w := newWorld(t, 0)
 	for range 3 {
-		w.do(w.v.GiveSign(t.Context()))
-		w.do(w.v.GiveSign(t.Context()))
+		w.do(w.v.Owner.Heartbeat(t.Context()))
+		w.do(w.v.Owner.Heartbeat(t.Context()))
 		var signs []string
 		for _, key := range w.store.Keys() {
 			if strings.Contains(key, "/.tierfs/") {
 				signs = append(signs, key)
 			}
 		}
-		if !slices.Equal(signs, []string{w.v.owner.HeartbeatKey(w.v.Identity().Epoch)}) {
+		if !slices.Equal(signs, []string{w.v.Owner.HeartbeatKey(w.v.Owner.Identity().Epoch)}) {
 			t.Errorf("signs of life: %v", signs)
 		}
 		w.reopen()
@@ -258,25 +261,25 @@ func testMissingOwnerComesBack(t *testing.T) {
 	w.do(w.upload("t-0", 0))
 	w.reopen()
 	w.store.SetHook(func(_ context.Context, op, key string) error {
-		if key == w.v.owner.OwnerKey() && op == "head" {
+		if key == w.v.Owner.OwnerKey() && op == "head" {
 			return objstore.ErrNotFound
 		}
 		return nil
 	})
-	if err := w.v.CheckOwner(t.Context()); !errors.Is(err, ErrNotOwner) {
+	if err := w.v.Owner.Check(t.Context()); !errors.Is(err, ownership.ErrNotOwner) {
 		t.Fatalf("got %v, want ErrNotOwner", err)
 	}
 	w.store.SetHook(nil)
-	w.do(w.v.CheckOwner(t.Context()))
-	w.do(w.v.Owner())
+	w.do(w.v.Owner.Check(t.Context()))
+	w.do(w.v.Owner.Err())
 
-	w.do(w.store.Delete(t.Context(), w.v.owner.OwnerKey()))
-	if err := w.v.CheckOwner(t.Context()); !errors.Is(err, ErrNotOwner) {
+	w.do(w.store.Delete(t.Context(), w.v.Owner.OwnerKey()))
+	if err := w.v.Owner.Check(t.Context()); !errors.Is(err, ownership.ErrNotOwner) {
 		t.Fatalf("got %v, want ErrNotOwner", err)
 	}
 	time.Sleep(ownership.MissingGrace)
-	w.do(w.v.CheckOwner(t.Context()))
-	w.do(w.v.Owner())
+	w.do(w.v.Owner.Check(t.Context()))
+	w.do(w.v.Owner.Err())
 }
 
 // Taking ownership is refused if the store has none of the remote segments, unless they are
@@ -291,8 +294,8 @@ func testWrongStoreIsNotTakenOver(t *testing.T) {
 	w.store, w.take = sim.New(sim.Options{}), true
 	w.reopen()
 	heads := w.store.Count("head")
-	for _, err := range []error{w.v.CheckOwner(t.Context()), w.v.TakeOwnership(t.Context(), false)} {
-		if !errors.Is(err, ErrNotOwner) || !strings.Contains(err.Error(), "--lost") {
+	for _, err := range []error{w.v.Owner.Check(t.Context()), w.v.Owner.Take(t.Context(), false)} {
+		if !errors.Is(err, ownership.ErrNotOwner) || !strings.Contains(err.Error(), "--lost") {
 			t.Errorf("got %v, want a refusal that names --lost", err)
 		}
 	}
@@ -302,10 +305,10 @@ func testWrongStoreIsNotTakenOver(t *testing.T) {
 	wrong := w.store
 	w.store = right
 	w.reopen()
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	w.store, w.take = wrong, false
 	w.reopen()
-	w.do(w.v.TakeOwnership(t.Context(), true))
+	w.do(w.v.Owner.Take(t.Context(), true))
 }
 
 // A new volume can take the name of a volume whose disk was replaced, and touches none of the old
@@ -327,24 +330,24 @@ func testNameOfAnotherVolume(t *testing.T) {
 	w.do(os.RemoveAll(filepath.Join(w.path, backing.StateDir)))
 	w.tune, w.store = named, old.store
 	w.open()
-	for _, err := range []error{w.v.CheckOwner(t.Context()), w.v.TakeOwnership(t.Context(), false)} {
-		if !errors.Is(err, ErrNotOwner) || !strings.Contains(err.Error(), old.v.Identity().ID) || strings.Contains(err.Error(), "take-ownership") {
+	for _, err := range []error{w.v.Owner.Check(t.Context()), w.v.Owner.Take(t.Context(), false)} {
+		if !errors.Is(err, ownership.ErrNotOwner) || !strings.Contains(err.Error(), old.v.Owner.Identity().ID) || strings.Contains(err.Error(), "take-ownership") {
 			t.Errorf("the other one lives, but: %v", err)
 		}
 	}
 	old.ageSign(1, storefmt.HeartbeatTimeout+time.Minute)
-	if err := w.v.CheckOwner(t.Context()); !errors.Is(err, ErrNotOwner) || !strings.Contains(err.Error(), "take-ownership") || !strings.Contains(err.Error(), "4 objects") {
+	if err := w.v.Owner.Check(t.Context()); !errors.Is(err, ownership.ErrNotOwner) || !strings.Contains(err.Error(), "take-ownership") || !strings.Contains(err.Error(), "4 objects") {
 		t.Errorf("it does not say what is there and what to do: %v", err)
 	}
 	w.take = true
 	w.reopen()
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	w.remote(0)
 	if n := len(w.logObjects()); n != 2 {
 		t.Errorf("%d segments, want that of the old one and that of the new one", n)
 	}
 	old.wantContent(old.dir("t-0"), name(0), old.logs[0])
-	if err := old.v.CheckOwner(t.Context()); !errors.Is(err, ErrNotOwner) {
+	if err := old.v.Owner.Check(t.Context()); !errors.Is(err, ownership.ErrNotOwner) {
 		t.Errorf("the old one: %v", err)
 	}
 }
@@ -359,12 +362,12 @@ func testTakingIsForTheFirstClaim(t *testing.T) {
 	claimed(w)
 	w.editOwner(func(rec *storefmt.Owner) { rec.Nonce, rec.Epoch, rec.Instance = "other", 9, "m/f/h" })
 	for range 2 {
-		if err := w.v.CheckOwner(t.Context()); !errors.Is(err, ErrNotOwner) {
+		if err := w.v.Owner.Check(t.Context()); !errors.Is(err, ownership.ErrNotOwner) {
 			t.Errorf("got %v, want ErrNotOwner", err)
 		}
 	}
 	w.takeOver(nil)
-	if err := w.v.CheckOwner(t.Context()); !errors.Is(err, ErrNotOwner) {
+	if err := w.v.Owner.Check(t.Context()); !errors.Is(err, ownership.ErrNotOwner) {
 		t.Errorf("the successor: %v, want ErrNotOwner", err)
 	}
 }

@@ -87,7 +87,7 @@ func TestComparisonLeavesNoPages(t *testing.T) {
 	w.do(unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM))
 	_, err = f.ReadAt(make([]byte, sys.ColdStretch/2), sys.ColdStretch) // the upload has dropped this range
 	w.do(err)
-	if same, err := w.segment("t-0", 100_000).File.hasSegment(t.Context(), int(f.Fd()), rec); !same || err != nil {
+	if same, err := w.v.reader.IsLocalCopy(t.Context(), int(f.Fd()), rec); !same || err != nil {
 		t.Errorf("the bytes are the record's: %v, %v", same, err)
 	}
 	w.wantResident(path, before)

@@ -48,7 +48,7 @@ func testHiddenFileCannotBeRead(t *testing.T) {
 	if p.Reason() == "" {
 		t.Error("tiered")
 	}
-	w.do(w.v.Unlink(w.dir("t-0"), segment.Stem(1<<40)+".log.cleaned"))
+	w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.Stem(1<<40)+".log.cleaned"))
 
 	w.reopen()
 	w.write("t-0/"+backing.PartitionFile, kept)
@@ -84,8 +84,8 @@ func TestHiddenFileOfADamagedPartition(t *testing.T) {
 			w := newWorld(t, 4)
 			w.remote(w.starts[0])
 			w.do(w.upload("t-0", w.starts[1]))
-			w.do(w.v.Unlink(w.dir("t-0"), name(w.starts[1])))
-			w.do(w.v.Unlink(w.dir("t-0"), segment.Stem(w.starts[1])+".index"))
+			w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(w.starts[1])))
+			w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.Stem(w.starts[1])+".index"))
 			w.close()
 			w.write("t-0/"+backing.PartitionFile, []byte("{"))
 			damage(w)

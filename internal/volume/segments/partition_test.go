@@ -16,7 +16,7 @@ func TestCompactionDisqualifies(t *testing.T) { bubble(t, testCompactionDisquali
 func testCompactionDisqualifies(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
-	fd, e, err := w.v.Create(d, name(0)+".cleaned", unix.O_RDWR, 0o644)
+	fd, e, err := w.v.Namespace.Create(d, name(0)+".cleaned", unix.O_RDWR, 0o644)
 	w.do(err)
 	_ = unix.Close(fd)
 	e.File.Release()
@@ -24,7 +24,7 @@ func testCompactionDisqualifies(t *testing.T) {
 		t.Fatal("still tiered")
 	}
 	w.reopen()
-	w.do(w.v.Unlink(w.dir("t-0"), name(0)+".cleaned"))
+	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(0)+".cleaned"))
 	w.reopen()
 	if w.partition("t-0").Reason() == "" {
 		t.Fatal("tiered again after a restart")
@@ -36,7 +36,7 @@ func TestRules(t *testing.T) { bubble(t, testRules) }
 
 func testRules(t *testing.T) {
 	w := newWorld(t, 1)
-	if got := w.v.Layout().Kind(); got != layout.Kafka {
+	if got := w.v.Table.Broker().Rules().Kind(); got != layout.Kafka {
 		t.Fatalf("layout %s", got)
 	}
 }
@@ -50,7 +50,7 @@ func testCompactionDuringTheFirstUpload(t *testing.T) {
 	d := w.dir("t-0")
 	w.step = func(s string) {
 		if s == "mint:registry:done" {
-			fd, e, err := w.v.Create(d, name(0)+".cleaned", unix.O_RDWR, 0o644)
+			fd, e, err := w.v.Namespace.Create(d, name(0)+".cleaned", unix.O_RDWR, 0o644)
 			w.do(err)
 			_ = unix.Close(fd)
 			e.File.Release()
@@ -60,14 +60,14 @@ func testCompactionDuringTheFirstUpload(t *testing.T) {
 	if w.partition("t-0").Reason() == "" {
 		t.Error("a compacted partition is still tiered")
 	}
-	w.do(w.v.Unlink(d, name(0)+".cleaned"))
+	w.do(w.v.Namespace.Unlink(d, name(0)+".cleaned"))
 	w.reopen()
 	if w.partition("t-0").Reason() == "" {
 		t.Error("and after a restart")
 	}
 }
 
-// A partition whose empty directory is replaced by a rename leaves both the catalog and
+// A partition whose empty directory is replaced by a rename leaves both the segment table and
 // the registry.
 func TestRenameOverAnEmptyPartition(t *testing.T) { bubble(t, testRenameOverAnEmptyPartition) }
 
@@ -77,13 +77,13 @@ func testRenameOverAnEmptyPartition(t *testing.T) {
 	w.do(w.upload("t-0", w.starts[0]))
 	w.empty("t-0")
 	w.mkdir("t-1")
-	fd, e, err := w.v.Create(w.dir("t-1"), name(0), unix.O_RDWR, 0o644)
+	fd, e, err := w.v.Namespace.Create(w.dir("t-1"), name(0), unix.O_RDWR, 0o644)
 	w.do(err)
 	_ = unix.Close(fd)
 	e.File.Release()
-	w.do(w.v.Rename(root, "t-1", root, "t-0", 0))
+	w.do(w.v.Namespace.Rename(root, "t-1", root, "t-0", 0))
 	n := 0
-	for _, p := range w.v.Partitions() {
+	for _, p := range w.v.Table.Partitions() {
 		if p.Path() == "t-0" {
 			n++
 		}
@@ -103,7 +103,7 @@ func TestFloor(t *testing.T) { bubble(t, testFloor) }
 func testFloor(t *testing.T) {
 	w := newWorld(t, 6)
 	p, d := w.partition("t-0"), w.dir("t-0")
-	bounds, err := w.v.Bounds()
+	bounds, err := w.v.Table.Bounds()
 	w.do(err)
 	want := func(i int, want layout.Reason) {
 		t.Helper()
@@ -124,8 +124,8 @@ func testFloor(t *testing.T) {
 	want(4, ReasonFloor)
 	w.do(w.upload("t-0", w.starts[2]))
 	want(4, "")
-	if p.prefixes[uploadedPrefix] != 4 {
-		t.Errorf("the floor is at %d", p.prefixes[uploadedPrefix])
+	if p.segments.prefixes[uploadedPrefix] != 4 {
+		t.Errorf("the floor is at %d", p.segments.prefixes[uploadedPrefix])
 	}
 	change(1)
 	want(0, "")
@@ -133,11 +133,11 @@ func testFloor(t *testing.T) {
 	want(4, ReasonFloor)
 	w.do(w.upload("t-0", w.starts[1]))
 	want(4, "")
-	w.do(w.v.Unlink(d, name(w.starts[0])))
+	w.do(w.v.Namespace.Unlink(d, name(w.starts[0])))
 	want(4, "")
-	w.do(w.v.Rename(d, name(w.starts[2]), d, "x", 0))
+	w.do(w.v.Namespace.Rename(d, name(w.starts[2]), d, "x", 0))
 	w.write("t-0/y", w.logs[w.starts[2]])
-	w.do(w.v.Rename(d, "y", d, name(w.starts[2]), 0))
+	w.do(w.v.Namespace.Rename(d, "y", d, name(w.starts[2]), 0))
 	want(4, ReasonFloor)
 	w.do(w.upload("t-0", w.starts[2]))
 	want(4, "")
@@ -147,7 +147,7 @@ func testFloor(t *testing.T) {
 			want(4, "")
 		}
 	}
-	version := p.version
+	version := p.segments.version
 	change(3)
 	w.step = nil
 	p.extendPrefix(uploadedPrefix, 5, version) // the result of a scan that began before the change
@@ -169,9 +169,9 @@ func testMarks(t *testing.T) {
 				mark int
 				segs []Segment
 				want int
-			}{{"held", uploadedPrefix, p.NotHeld(), held}, {"remote", remotePrefix, p.NotRemote(), remote}} {
-				if p.prefixes[c.mark] != c.want || len(c.segs) != 6-c.want {
-					t.Fatalf("%s: the mark of %s segments is at %d, and %d are listed; want %d", what, c.name, p.prefixes[c.mark], len(c.segs), c.want)
+			}{{"held", uploadedPrefix, p.NotUploaded(), held}, {"remote", remotePrefix, p.NotRemote(), remote}} {
+				if p.segments.prefixes[c.mark] != c.want || len(c.segs) != 6-c.want {
+					t.Fatalf("%s: the mark of %s segments is at %d, and %d are listed; want %d", what, c.name, p.segments.prefixes[c.mark], len(c.segs), c.want)
 				}
 				if all := p.Segments(); !slices.Equal(c.segs, all[c.want:]) {
 					t.Fatalf("%s: not the last segments: %v", what, c.segs)
@@ -188,7 +188,7 @@ func testMarks(t *testing.T) {
 		w.do(w.evict("t-0", w.starts[i]))
 	}
 	want("evicted", 4, 3)
-	w.do(w.v.Rehydrate(t.Context(), p.Segments()[1].File))
+	w.do(w.v.Transfers.Rehydrate(t.Context(), p.Segments()[1].File))
 	want("one is back", 4, 1)
 	w.do(w.evict("t-0", w.starts[1]))
 	want("and gone again", 4, 3)

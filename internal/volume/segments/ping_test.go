@@ -12,23 +12,23 @@ import (
 
 // notPinged lists the locks that Ping must not wait for, each with the I/O that runs under it.
 var notPinged = map[string]string{
-	"coldread.startups.deciding": "reads /proc of a process that may be blocked on the mount",
-	"coldread.startups.mu":       "reads /proc of a process that may be blocked on the mount",
-	"coldread.threads.sampling":  "reads /proc of threads that may be blocked on the mount",
-	"reserve.Reserve.mu":         "allocates and truncates the ballast file",
-	"reserve.fullness.notifying": "runs the OnFull callback, which calls the kernel",
-	"reserve.steps.mu":           "creates and removes ballast files",
-	"source.Registry.changing":   "writes and removes registry entries",
-	"tier.File.mu":               "reads, writes and renames the backing file",
-	"tier.Partition.saving":      "writes the partition's state file",
-	"tier.moveThrottle.mu":       "calls statfs, and stat on segments",
-	"tier.formatVersion.mu":      "writes the format version",
-	"tier.groupSync.mu":          "calls syncfs",
-	"tier.housekeepingFile.mu":   "reads and writes the housekeeping file",
-	"tier.seeder.mu":             "writes notes and renames seeded partitions",
-	"tier.usageCache.mu":         "calls stat on the backing file",
-	"tier.swaps.listing":         "lists a directory or renames a segment",
-	"tier.unlinkedFiles.dirMu":   "creates and opens .tierfs/unlinked",
+	"backing.Registry.changing":    "writes and removes registry entries",
+	"coldread.startups.deciding":   "reads /proc of a process that may be blocked on the mount",
+	"coldread.startups.mu":         "reads /proc of a process that may be blocked on the mount",
+	"coldread.threads.sampling":    "reads /proc of threads that may be blocked on the mount",
+	"disk.Format.mu":               "writes the format version",
+	"disk.Housekeeping.mu":         "reads and writes the housekeeping file",
+	"disk.swaps.listing":           "lists a directory or renames a segment",
+	"reserve.Reserve.mu":           "allocates and truncates the ballast file",
+	"reserve.fullness.notifying":   "runs the OnFull callback, which calls the kernel",
+	"reserve.steps.mu":             "creates and removes ballast files",
+	"seed.Tracker.mu":              "writes notes and renames seeded partitions",
+	"seed.groupSync.mu":            "calls syncfs",
+	"segments.File.mu":             "reads, writes and renames the backing file",
+	"segments.Partition.saving":    "writes the partition's state file",
+	"segments.moveThrottle.mu":     "calls statfs, and stat on segments",
+	"segments.unlinkedFiles.dirMu": "creates and opens .tierfs/unlinked",
+	"segments.usageCache.mu":       "calls stat on the backing file",
 }
 
 // Every mutex that is reachable from a Volume either blocks Ping or is listed in notPinged.
@@ -171,5 +171,5 @@ func isComponent(pkg string) bool {
 	if !ours {
 		return pkg == "" || pkg == "sync/atomic"
 	}
-	return name == "tier" || strings.HasPrefix(name, "internal/")
+	return strings.HasPrefix(name, "internal/")
 }

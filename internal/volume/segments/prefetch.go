@@ -1,18 +1,22 @@
 package segments
 
 import (
-	"cmp"
-	"slices"
-	"strconv"
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
 )
+
+// A remoteObject is a remote segment in relation to the segments around it.
+type remoteObject struct {
+	chunkcache.Object // set only by tryRemoteObject
+	f                 *File
+	rec               marker.Record
+	link              link
+	partition         *Partition // nil if nothing is prefetched in other partitions
+}
 
 const (
 	// unusedPrefetchBackoff is how long nothing more is prefetched by timestamp in a partition that
@@ -25,9 +29,6 @@ const (
 	// because a consumer is not equally far in all partitions.
 	prefetchMargin = 256 << 10
 )
-
-// timeIndexSuffix is the suffix of Kafka's time index.
-const timeIndexSuffix = ".timeindex"
 
 // prefetchBackoff suspends one kind of prefetch in a partition for some time, or until the
 // partition is read.
@@ -65,7 +66,6 @@ func (p *Partition) noteRemoteRead() {
 // oldest records of this partition, the targets are the oldest records of the others. Otherwise
 // they are the records with the same timestamp.
 func (r *remoteObject) prefetchTargets(off int64) []chunkcache.Place {
-	v := r.f.v
 	oldest := r.isOldestRecord(off)
 	at := int64(0)
 	if !oldest {
@@ -75,7 +75,7 @@ func (r *remoteObject) prefetchTargets(off int64) []chunkcache.Place {
 		}
 	}
 	var targets []chunkcache.Place
-	for _, p := range v.siblingPartitions(r.partition) {
+	for _, p := range r.f.table.siblingPartitions(r.partition) {
 		backoff := &p.timeBackoff
 		length := unusedPrefetchBackoff
 		if oldest {
@@ -85,7 +85,7 @@ func (r *remoteObject) prefetchTargets(off int64) []chunkcache.Place {
 		if backoff.active(time.Now(), length) { // avoid reading the partition's indexes
 			continue
 		}
-		if target, ok := p.prefetchTargetAt(at, oldest); ok {
+		if target, ok := prefetchTargetAt(p.Segments(), at, oldest); ok {
 			target.Claim = func() bool { return backoff.claim(time.Now(), length) }
 			targets = append(targets, target)
 		}
@@ -95,37 +95,13 @@ func (r *remoteObject) prefetchTargets(off int64) []chunkcache.Place {
 
 // isOldestRecord reports whether off is the start of the partition's oldest segment.
 func (r *remoteObject) isOldestRecord(off int64) bool {
-	p := r.partition
-	if off > 0 {
-		return false
-	}
-	p.v.mu.RLock()
-	defer p.v.mu.RUnlock()
-	return len(p.segments) > 0 && p.segments[0].file == r.f
-}
-
-// siblingPartitions returns the other tiered partitions of a topic, those with the closest numbers
-// first.
-func (v *Volume) siblingPartitions(own *Partition) (others []*Partition) {
-	distance := map[*Partition]int{}
-	v.mu.RLock()
-	number, _ := strconv.Atoi(own.name.Number)
-	for _, p := range v.partitions {
-		if p != own && p.name.Topic == own.name.Topic && p.reason == "" {
-			n, _ := strconv.Atoi(p.name.Number)
-			distance[p] = max(n-number, number-n)
-			others = append(others, p)
-		}
-	}
-	v.mu.RUnlock()
-	slices.SortFunc(others, func(a, b *Partition) int { return cmp.Compare(distance[a], distance[b]) })
-	return others
+	return off <= 0 && r.f.table.isOldestSegment(r.partition, r.f)
 }
 
 // prefetchTargetAt returns the position of the records with the timestamp at, in ms, or of the
 // oldest records. It returns false if these records are local.
-func (p *Partition) prefetchTargetAt(at int64, oldest bool) (chunkcache.Place, bool) {
-	for _, s := range p.Segments() {
+func prefetchTargetAt(segments []Segment, at int64, oldest bool) (chunkcache.Place, bool) {
+	for _, s := range segments {
 		if !oldest && hasObject(s.State) && s.Record.MaxTimestamp/1000 < at {
 			continue
 		}
@@ -134,7 +110,7 @@ func (p *Partition) prefetchTargetAt(at int64, oldest bool) (chunkcache.Place, b
 			return chunkcache.Place{Object: r.Object, Exact: true}, ok
 		}
 		off := int64(0)
-		err := r.withTimeIndex(func(k segment.KafkaTimes) (err error) {
+		err := s.File.table.reader.WithTimeIndex(r.link.dir, r.rec.Start, func(k segment.KafkaTimes) (err error) {
 			off, err = k.PositionAt(at)
 			return err
 		})
@@ -145,35 +121,9 @@ func (p *Partition) prefetchTargetAt(at int64, oldest bool) (chunkcache.Place, b
 
 // timeAt returns the timestamp, in ms, of the records at a byte position.
 func (r *remoteObject) timeAt(off int64) (at int64, err error) {
-	err = r.withTimeIndex(func(k segment.KafkaTimes) (err error) {
+	err = r.f.table.reader.WithTimeIndex(r.link.dir, r.rec.Start, func(k segment.KafkaTimes) (err error) {
 		at, err = k.TimeAt(off)
 		return err
 	})
 	return at, err
-}
-
-// withTimeIndex opens the segment's local offset index and time index, and calls use with them.
-func (r *remoteObject) withTimeIndex(use func(segment.KafkaTimes) error) error {
-	dir, err := r.f.v.openDir(r.link.dir)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(dir)
-	var files [2]sys.Reader
-	var sizes [2]int64
-	for i, suffix := range []string{r.f.v.Broker().IndexSuffix(), timeIndexSuffix} {
-		name := segment.Stem(r.rec.Start) + suffix
-		fd, err := unix.Openat(dir, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
-		if err != nil {
-			return sys.PathError("open", name, err)
-		}
-		defer unix.Close(fd)
-		var st unix.Stat_t
-		if err := unix.Fstat(fd, &st); err != nil {
-			return sys.PathError("stat", name, err)
-		}
-		files[i] = sys.Reader(fd)
-		sizes[i] = st.Size
-	}
-	return use(segment.KafkaTimes{Offsets: files[0], OffsetsSize: sizes[0], Times: files[1], TimesSize: sizes[1]})
 }

@@ -57,12 +57,12 @@ func exhaustQuota(t *testing.T, w *lateWorld) (ballast string) {
 func TestStartupAfterQuotaIsRaised(t *testing.T) {
 	w := quotaWorld(t)
 	exhaustQuota(t, w)
-	if need, has := w.v.reserve.RoomForStart(); has >= need || !w.v.Full() {
-		t.Fatalf("with an exhausted quota, a startup needs %d bytes and has %d; full: %v", need, has, w.v.Full())
+	if need, has := w.v.Disk.Reserve.RoomForStart(); has >= need || !w.v.Disk.Reserve.Full() {
+		t.Fatalf("with an exhausted quota, a startup needs %d bytes and has %d; full: %v", need, has, w.v.Disk.Reserve.Full())
 	}
 	disktest.Run(t, "btrfs", "qgroup", "limit", "200m", w.path)
-	if need, has := w.v.reserve.RoomForStart(); has < need || w.v.Full() {
-		t.Errorf("with a raised quota, a startup needs %d bytes and has %d; full: %v", need, has, w.v.Full())
+	if need, has := w.v.Disk.Reserve.RoomForStart(); has < need || w.v.Disk.Reserve.Full() {
+		t.Errorf("with a raised quota, a startup needs %d bytes and has %d; full: %v", need, has, w.v.Disk.Reserve.Full())
 	}
 }
 
@@ -71,25 +71,25 @@ func TestStartupAfterQuotaIsRaised(t *testing.T) {
 // again.
 func TestLateWritesUnderQuota(t *testing.T) {
 	w := quotaWorld(t)
-	if got := w.v.LateReserve(); got != 10<<20 {
+	if got := w.v.Disk.Reserve.ForWriteback(); got != 10<<20 {
 		t.Fatalf("a reserve of %d bytes", got)
 	}
 	ballast := exhaustQuota(t, w)
 	w.wantAll()
-	if !w.v.Full() || w.v.WhyFull() != unix.EDQUOT {
-		t.Errorf("full: %v, %v", w.v.Full(), w.v.WhyFull())
+	if !w.v.Disk.Reserve.Full() || w.v.Disk.Reserve.WhyFull() != unix.EDQUOT {
+		t.Errorf("full: %v, %v", w.v.Disk.Reserve.Full(), w.v.Disk.Reserve.WhyFull())
 	}
-	w.v.CheckRoom()
-	if !w.v.Full() {
+	w.v.Disk.Reserve.Resize()
+	if !w.v.Disk.Reserve.Full() {
 		t.Error("room where there is none")
 	}
 	w.do(w.evict("t-0", w.starts[1])) // an eviction, which frees space, still works
 	w.do(os.Remove(ballast))
 	// only this file system, because those of other tests may be frozen
 	disktest.Run(t, "sync", "-f", filepath.Dir(ballast))
-	w.v.CheckRoom()
-	if w.v.Full() || w.v.LateReserve() != 10<<20 {
-		t.Errorf("with room full: %v, reserve %d", w.v.Full(), w.v.LateReserve())
+	w.v.Disk.Reserve.Resize()
+	if w.v.Disk.Reserve.Full() || w.v.Disk.Reserve.ForWriteback() != 10<<20 {
+		t.Errorf("with room full: %v, reserve %d", w.v.Disk.Reserve.Full(), w.v.Disk.Reserve.ForWriteback())
 	}
 	w.wantAll()
 }

@@ -89,10 +89,10 @@ func TestScanReadsRegistryConcurrently(t *testing.T) { bubble(t, testScanReadsRe
 func testScanReadsRegistryConcurrently(t *testing.T) {
 	w := newWorld(t, 0)
 	inc := marker.NewIncarnation()
-	scan := &dirScan{scanner: w.v.scanner}
+	scan := &dirScan{Scanner: w.v.Scanner}
 	var lookup sync.WaitGroup
 	lookup.Go(func() { scan.isRegistered(marker.Record{Incarnation: inc}) })
-	err := w.v.Register(inc, storefmt.Registration{Prefix: "p/" + inc.String()})
+	err := w.v.Seeder.Register(inc, storefmt.Registration{Prefix: "p/" + inc.String()})
 	lookup.Wait()
 	if err != nil || !scan.isRegistered(marker.Record{Incarnation: inc}) {
 		t.Errorf("the scan does not find a registered incarnation: %v", err)

@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -93,10 +94,10 @@ func (f *File) cancelRehydration() {
 //
 // Only one rehydration of a file runs at a time, and a truncation to zero ends it early. Rehydrate
 // may fail with a [*Refused] if the file was unlinked in the meantime and is not open.
-func (v *Volume) Rehydrate(ctx context.Context, f *File) error { return v.rehydrate(ctx, f, nil) }
+func (tr *Transfers) Rehydrate(ctx context.Context, f *File) error { return tr.rehydrate(ctx, f, nil) }
 
 // rehydrate is Rehydrate with a rate limit. If pace is nil, it runs at full speed.
-func (v *Volume) rehydrate(ctx context.Context, f *File, pace Pace) error {
+func (tr *Transfers) rehydrate(ctx context.Context, f *File, pace Pace) error {
 	sem := *loadOrInit(&f.ensureUse().rehydrationSlot, func() *chan struct{} { c := make(chan struct{}, 1); return &c })
 	select {
 	case sem <- struct{}{}:
@@ -112,39 +113,39 @@ func (v *Volume) rehydrate(ctx context.Context, f *File, pace Pace) error {
 	defer unix.Close(fd)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	w, err := v.beginRehydration(f, fd, cancel)
+	w, err := tr.beginRehydration(f, fd, cancel)
 	if w == nil || err != nil {
 		return err
 	}
 	w.pace = pace
-	err = v.download(ctx, w)
+	err = tr.download(ctx, w)
 	if _, ofStore := errors.AsType[*storeError](err); errors.Is(err, unix.ENOSPC) && !ofStore {
 		err = &reserve.Large{Err: err} // another writer has taken the free space
 	}
 	if err == nil {
-		err = v.point("rehydrate:fsync", func() error { return sys.PathError("fsync", "", unix.Fsync(fd)) })
+		err = tr.disk.Point("rehydrate:fsync", func() error { return sys.PathError("fsync", "", unix.Fsync(fd)) })
 	}
-	if err = v.endRehydration(w, err); err == nil {
-		v.notifyAttrChange(f.handle)
+	if err = tr.endRehydration(w, err); err == nil {
+		tr.table.notifyAttrChange(f.handle)
 	}
 	return err
 }
 
-// beginRehydration puts the file into the state Filling and attaches a new rehydration to it. It
-// returns nil if the inode already has the data.
-func (v *Volume) beginRehydration(f *File, fd int, cancel context.CancelFunc) (*rehydration, error) {
+// beginRehydration puts the file into the state Rehydrating and attaches a new rehydration to it.
+// It returns nil if the inode already has the data.
+func (tr *Transfers) beginRehydration(f *File, fd int, cancel context.CancelFunc) (*rehydration, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	resumed := f.state == Filling
+	resumed := f.state == Rehydrating
 	switch f.state {
 	case Quarantined:
 		return nil, quarantined(f.transferInfo().quarantineReason)
-	case Filling: // a step has failed and could not be undone, or a previous daemon was interrupted
+	case Rehydrating: // a step has failed and could not be undone, or a previous daemon was interrupted
 	case Remote:
 		if err := reserve.RoomFor(fd, f.rec.Size); err != nil { // check before anything is downloaded
 			return nil, fmt.Errorf("rehydrate a segment: %w", err)
 		}
-		if err := v.copyMarkerOut("rehydrate:record", f, fd); err != nil {
+		if err := tr.markers.copyMarkerOut("rehydrate:record", f, fd); err != nil {
 			return nil, err
 		}
 	default:
@@ -154,55 +155,25 @@ func (v *Volume) beginRehydration(f *File, fd int, cancel context.CancelFunc) (*
 	return f.transferInfo().rehydration, nil
 }
 
-// copyMarkerOut saves the marker of a remote file outside of the file's inode, which is about to be
-// overwritten, and sets the state Filling. The copy is N.uploaded, or the tombstone if the file is
-// unlinked. The caller holds the file's lock exclusively.
-func (v *Volume) copyMarkerOut(step string, f *File, fd int) error {
-	var st unix.Stat_t
-	if err := unix.Fstat(fd, &st); err != nil {
-		return sys.PathError("stat", "", err)
-	}
-	if l, ok := f.primaryLink(); ok {
-		dir, err := v.openDir(l.dir)
-		if err != nil {
-			return err
-		}
-		defer unix.Close(dir)
-		if err := v.step(step, func() error { return writeUploadedMarker(dir, l.name, f.rec, timesOf(&st)) }); err != nil {
-			return err
-		}
-		f.ensureTransfer().markerLink = l
-	} else if err := v.unlinked.detachTombstone(step, f); err != nil {
-		return err
-	}
-	f.setState(Filling, byOperation)
-	f.ensureTransfer().times = timesOf(&st)
-	v.fileChangedLocked(f)
-	return nil
-}
-
 // download writes the segment's data into the inode and verifies it. It does not need the store if
 // the inode already has the data.
-func (v *Volume) download(ctx context.Context, w *rehydration) error {
+func (tr *Transfers) download(ctx context.Context, w *rehydration) error {
 	if w.resumed {
-		if whole, err := w.f.hasSegment(ctx, w.fd, w.rec); err == nil && whole {
+		if whole, err := tr.reader.IsLocalCopy(ctx, w.fd, w.rec); err == nil && whole {
 			return w.trimAndRestoreTimes()
 		}
 	}
-	if v.opt.Store == nil {
-		return fmt.Errorf("%w: no store is configured", ErrUnavailable)
+	if tr.store == nil {
+		return fmt.Errorf("%w: no store is configured", coldread.ErrUnavailable)
 	}
-	return v.point("rehydrate:fill", func() error {
-		return w.f.withAnyCopy(ctx, w.rec, waitingRead{}, func(from marker.Record) error { return v.downloadUpload(ctx, w, from) })
+	return tr.disk.Point("rehydrate:fill", func() error {
+		return tr.reader.WithAnyCopy(ctx, readerFile{w.f}, w.rec, func(from marker.Record) error { return tr.downloadUpload(ctx, w, from) })
 	})
 }
 
-// errDigest means that a downloaded object does not have the digest that its marker records.
-var errDigest = errors.New("does not match the digest in its marker")
-
 // downloadUpload downloads and verifies the segment from one specific upload.
-func (v *Volume) downloadUpload(ctx context.Context, w *rehydration, from marker.Record) error {
-	stored, err := v.uploadOf(from)
+func (tr *Transfers) downloadUpload(ctx context.Context, w *rehydration, from marker.Record) error {
+	stored, err := tr.reader.UploadOf(from)
 	if err != nil {
 		return err
 	}
@@ -211,11 +182,11 @@ func (v *Volume) downloadUpload(ctx context.Context, w *rehydration, from marker
 	w.flushed = 0
 	hash := xxh3.New()
 	served := stored.Shift.Writer(w)
-	if err := v.copyObject(ctx, w, stored, io.MultiWriter(served, hash)); err != nil {
+	if err := tr.copyObject(ctx, w, stored, io.MultiWriter(served, hash)); err != nil {
 		return err
 	}
-	if !stored.HasDigest(v.opt.Store, hash.Sum128().Bytes()) {
-		return fmt.Errorf("object %s %w", stored.Key(), errDigest)
+	if !stored.HasDigest(tr.store, hash.Sum128().Bytes()) {
+		return fmt.Errorf("object %s %w", stored.Key(), reader.ErrDigest)
 	}
 	if err := served.Flush(); err != nil {
 		return err
@@ -225,9 +196,9 @@ func (v *Volume) downloadUpload(ctx context.Context, w *rehydration, from marker
 
 // copyObject copies the object to the writer. It resumes an interrupted download as often as
 // necessary, but gives up after an attempt that transfers no data.
-func (v *Volume) copyObject(ctx context.Context, w *rehydration, stored remote.Segment, to io.Writer) error {
+func (tr *Transfers) copyObject(ctx context.Context, w *rehydration, stored remote.Segment, to io.Writer) error {
 	key := stored.Key()
-	from := stored.Reader(v.opt.Store)
+	from := stored.Reader(tr.store)
 	buf := make([]byte, 1<<20)
 	for {
 		before := w.read
@@ -236,7 +207,7 @@ func (v *Volume) copyObject(ctx context.Context, w *rehydration, stored remote.S
 		if !ofStore || coldread.IsFinal(err) || ctx.Err() != nil || w.read == before {
 			return err
 		}
-		v.log.Info("the download of a segment was interrupted; resuming", "object", key, "at", w.read, "err", err)
+		tr.log.Info("the download of a segment was interrupted; resuming", "object", key, "at", w.read, "err", err)
 	}
 }
 
@@ -288,7 +259,7 @@ func (w *rehydration) trimAndRestoreTimes() error {
 
 // endRehydration renames the rehydrated inode back to N.log. If failed is not nil, it turns the
 // inode into a marker again.
-func (v *Volume) endRehydration(w *rehydration, failed error) error {
+func (tr *Transfers) endRehydration(w *rehydration, failed error) error {
 	f := w.f
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -303,11 +274,11 @@ func (v *Volume) endRehydration(w *rehydration, failed error) error {
 		if errors.Is(failed, objstore.ErrNotFound) && len(f.links) == 0 && f.opens.Load() == 0 {
 			failed = refuse(ReasonGone) // the object was deleted along with its segment
 		}
-		return errors.Join(failed, v.convertToMarker("rehydrate", f, w.fd))
+		return errors.Join(failed, tr.markers.convertToMarker("rehydrate", f, w.fd))
 	}
-	err := v.restoreLocalNames("rehydrate:name", f, Uploaded, byOperation)
+	err := tr.markers.restoreLocalNames("rehydrate:name", f, Uploaded, byOperation)
 	if err == nil && len(f.links) == 0 { // the tombstone already exists
-		v.unlinked.makeLocal(f)
+		tr.unlinked.makeLocal(f)
 	}
 	return err
 }

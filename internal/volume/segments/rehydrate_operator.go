@@ -61,26 +61,26 @@ func (w *rehydration) flushBehind() error {
 	return nil
 }
 
-// BringBack rehydrates a segment at an operator's request. pace limits the rate, and may be nil.
-// Reads and changes of the segment continue meanwhile. BringBack cancels an eviction that is in
-// flight, and refuses a quarantined segment.
-func (v *Volume) BringBack(ctx context.Context, f *File, pace Pace) error {
+// RehydrateOnRequest rehydrates a segment at an operator's request. pace limits the rate, and may
+// be nil. Reads and changes of the segment continue meanwhile. RehydrateOnRequest cancels an
+// eviction that is in flight, and refuses a quarantined segment.
+func (tr *Transfers) RehydrateOnRequest(ctx context.Context, f *File, pace Pace) error {
 	// Record the request before the file is local, so that the evictor cannot get to the file
 	// first.
 	f.ensureUse().rehydrateRequested.Store(time.Now().UnixNano())
-	pace = yieldToReaders(v.opt.Cache, pace)
+	pace = yieldToReaders(tr.cache, pace)
 	for {
 		switch f.State() {
 		case Local, Uploaded:
 			return nil
 		case Quarantined:
 			return refuse(ReasonQuarantine)
-		case Leaving:
-			if err := v.cancelEviction(f); err != nil {
+		case Evicting:
+			if err := tr.cancelEviction(f); err != nil {
 				return err
 			}
-		case Remote, Filling:
-			if err := v.rehydrate(ctx, f, pace); err != nil {
+		case Remote, Rehydrating:
+			if err := tr.rehydrate(ctx, f, pace); err != nil {
 				return err
 			}
 		}
@@ -103,37 +103,13 @@ func yieldToReaders(cache *chunkcache.Cache, pace Pace) Pace {
 	}
 }
 
-// Recalled returns when [Volume.BringBack] was last called for the file during this mount, or the
-// zero time if it never was.
-func (f *File) Recalled() time.Time {
+// RehydrationRequested returns when [Transfers.RehydrateOnRequest] was last called for the file
+// during this mount, or the zero time if it never was.
+func (f *File) RehydrationRequested() time.Time {
 	if use := f.use.Load(); use != nil {
 		if at := use.rehydrateRequested.Load(); at != 0 {
 			return time.Unix(0, at)
 		}
 	}
 	return time.Time{}
-}
-
-// GiveUpObject takes an uploaded segment back to the state Local. It makes the local file durable,
-// and then writes a tombstone for the segment's objects. It does not change a segment in any other
-// state.
-func (v *Volume) GiveUpObject(f *File) error {
-	fd, err := f.open(unix.O_RDONLY)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(fd)
-	if err := v.point("leave:fsync", func() error { return sys.PathError("fsync", "", unix.Fsync(fd)) }); err != nil {
-		return err
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.state != Uploaded {
-		return nil
-	}
-	// The rename back to N.log may not be durable, because the fsync after it may have failed.
-	if err := v.point("leave:dirsync", func() error { return v.syncDir(f.transferInfo().markerLink.dir) }); err != nil {
-		return err
-	}
-	return v.tombstoneUpload("leave:tombstone", f)
 }

@@ -44,7 +44,7 @@ func TestRehydrationGoesOn(t *testing.T) {
 		var offs []int64
 		w.tune = func(o *Options) { o.Store = breaking{w.store, after, &offs, t} }
 		w.reopen()
-		err := w.v.Rehydrate(t.Context(), w.segment("t-0", 0).File)
+		err := w.v.Transfers.Rehydrate(t.Context(), w.segment("t-0", 0).File)
 		return w, offs, err
 	}
 	runInBubble(t, "from where it broke off", func(t *testing.T) {
@@ -81,9 +81,9 @@ func testRehydrationOfTheUnlinked(t *testing.T) {
 	w.step = func(step string) {
 		if step == "rehydrate:fill" {
 			w.step = nil
-			w.do(w.v.Unlink(w.dir("t-0"), name(0)))
+			w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(0)))
 			w.retireAll()
 		}
 	}
-	w.wantRefused(w.v.Rehydrate(t.Context(), f), ReasonGone)
+	w.wantRefused(w.v.Transfers.Rehydrate(t.Context(), f), ReasonGone)
 }

@@ -85,7 +85,7 @@ func TestReleasedVolumeOpens(t *testing.T) {
 	w.wantState("t-0", 40, Remote)
 	w.wantState("t-0", 80, Remote)
 	w.wantState("t-0", 120, Uploaded)
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	w.do(w.evict("t-0", 120))
 	for _, with := range []string{"the indexes beside them", "those in the store, each in an object of its own"} {
 		for start := uint64(40); start < 160; start += 40 {
@@ -97,17 +97,17 @@ func TestReleasedVolumeOpens(t *testing.T) {
 			if stats := cache.Stats(); stats.Hits == 0 {
 				t.Errorf("nothing was read from the cache that it left: %+v", stats)
 			}
-			key, err := w.v.registry.Key(f.Source().rec, ".log")
+			key, err := w.v.registry.Key(f.ReadLocation().rec, ".log")
 			w.do(err)
 			cache.Drop(key)
 			_ = os.Remove(filepath.Join(w.path, "t-0", segment.Stem(start)+".index"))
 		}
 	}
-	if n := len(w.v.Tombstones()); n != 1 {
+	if n := len(w.v.Deletions.Pending()); n != 1 {
 		t.Errorf("%d tombstones", n)
 	}
 	w.retireAll()
-	if after, _, _ := w.identity(); after != before || len(w.v.Tombstones()) != 0 {
-		t.Errorf("id %s, was %s; tombstones %v", after, before, w.v.Tombstones())
+	if after, _, _ := w.identity(); after != before || len(w.v.Deletions.Pending()) != 0 {
+		t.Errorf("id %s, was %s; tombstones %v", after, before, w.v.Deletions.Pending())
 	}
 }

@@ -13,6 +13,10 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/deletion"
+	"github.com/tierfs/tierfs/internal/volume/disk"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
+	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -25,29 +29,22 @@ const (
 	verifiedBackoff = time.Hour
 )
 
-// repairVolume is the part of the volume that the repairer uses.
-type repairVolume interface {
-	CheckOwner(ctx context.Context) error
-	copiesOf(rec marker.Record) (remote.Copies, error)
-	replaceUpload(ctx context.Context, f *File, rec marker.Record, own remote.Condition) (bool, error)
-	uncache(rec marker.Record)
-}
-
-// A repairer queues the segments whose upload has made a read fail, and examines and repairs them
+// A Repairer queues the segments whose upload has made a read fail, and examines and repairs them
 // in the background.
-type repairer struct {
-	volume   repairVolume
-	registry *backing.Registry
-	store    objstore.Store
-	wake     func() // makes the background loop call RepairCopies
-	log      *slog.Logger
+type Repairer struct {
+	table     *Table
+	transfers *Transfers
+	markers   *markerSteps
+	disk      *disk.Disk
+	reader    *reader.Reader
+	owner     *ownership.Manager
+	registry  *backing.Registry
+	deletions *deletion.Queue
+	store     objstore.Store
+	log       *slog.Logger
 
 	mu    sync.Mutex // guards files; a leaf lock
 	files map[*File]*suspicion
-
-	// rebuildFailed maps the key of a damaged segment to the time at which rebuilding its block
-	// checksums last failed.
-	rebuildFailed sync.Map
 }
 
 // A suspicion collects the failures that readers have reported for one segment.
@@ -58,8 +55,8 @@ type suspicion struct {
 	due     time.Time
 }
 
-// suspect queues a segment for RepairCopies after a read from the upload from has failed.
-func (r *repairer) suspect(f *File, rec, from marker.Record, badBytes bool) {
+// suspect queues a segment for Repair after a read from the upload from has failed.
+func (r *Repairer) suspect(f *File, rec, from marker.Record, badBytes bool) {
 	if !rec.Shared() && !badBytes {
 		return
 	}
@@ -77,12 +74,12 @@ func (r *repairer) suspect(f *File, rec, from marker.Record, badBytes bool) {
 		s.corrupt = append(s.corrupt, from)
 	}
 	s.pending = true
-	r.wake()
+	r.deletions.Wake()
 }
 
 // take returns a suspicion that is due. If there is none, f is nil and next is when the next one is
 // due.
-func (r *repairer) take(now time.Time) (f *File, taken suspicion, next time.Time) {
+func (r *Repairer) take(now time.Time) (f *File, taken suspicion, next time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	maps.DeleteFunc(r.files, func(_ *File, s *suspicion) bool { return !s.pending && !s.due.After(now) })
@@ -100,7 +97,7 @@ func (r *repairer) take(now time.Time) (f *File, taken suspicion, next time.Time
 }
 
 // postpone keeps a segment from being examined before due.
-func (r *repairer) postpone(f *File, due time.Time) {
+func (r *Repairer) postpone(f *File, due time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if s := r.files[f]; s != nil {
@@ -108,16 +105,11 @@ func (r *repairer) postpone(f *File, due time.Time) {
 	}
 }
 
-// RepairCopies examines the segments whose upload has made a read fail. It marks a shared upload
+// Repair examines the segments whose upload has made a read fail. It marks a shared upload
 // whose data is damaged, and switches the segment to another copy. Failures are only logged. It
 // returns when it should be called again, or the zero time if no call is needed before
-// [Volume.RetireC] receives.
-func (v *Volume) RepairCopies(ctx context.Context, now time.Time) time.Time {
-	return v.repairer.run(ctx, now)
-}
-
-// run examines every suspicion that is due.
-func (r *repairer) run(ctx context.Context, now time.Time) time.Time {
+// [deletion.Queue.C] receives.
+func (r *Repairer) Repair(ctx context.Context, now time.Time) time.Time {
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
 	for ctx.Err() == nil {
 		f, s, next := r.take(now)
@@ -148,13 +140,13 @@ func (r *repairer) run(ctx context.Context, now time.Time) time.Time {
 
 // examine verifies the failures that readers have reported for a segment, and repairs the segment
 // if it can. intact is set if an upload was downloaded and its segment had the right digest.
-func (r *repairer) examine(ctx context.Context, f *File, s suspicion) (intact bool, err error) {
+func (r *Repairer) examine(ctx context.Context, f *File, s suspicion) (intact bool, err error) {
 	if !s.rec.Shared() {
 		return r.examinePrivate(ctx, f, s.rec)
 	}
-	copies, err := r.volume.copiesOf(s.rec)
+	copies, err := r.reader.CopiesOf(s.rec)
 	if err == nil {
-		err = r.volume.CheckOwner(ctx)
+		err = r.owner.Check(ctx)
 	}
 	if err != nil {
 		return false, err
@@ -176,16 +168,16 @@ func (r *repairer) examine(ctx context.Context, f *File, s suspicion) (intact bo
 		case remote.Damaged:
 			r.log.Error("an object is damaged in the store", "object", copies.Partition.Key(from, storefmt.LogSuffix), alert.Event())
 		case remote.BadSidecar:
-			r.dropIndexes(f, from)
+			r.reader.DropIndexes(&f.ensureUse().read, from)
 		}
 	}
-	_, err = r.volume.replaceUpload(ctx, f, s.rec, own)
+	_, err = r.replaceUpload(ctx, f, s.rec, own)
 	return intact, err
 }
 
 // examinePrivate handles corrupt data from an upload that is not shared. Such an upload has no
 // other copies, so only a bad index can be worked around.
-func (r *repairer) examinePrivate(ctx context.Context, f *File, rec marker.Record) (downloaded bool, err error) {
+func (r *Repairer) examinePrivate(ctx context.Context, f *File, rec marker.Record) (downloaded bool, err error) {
 	partition, err := r.registry.Lookup(rec)
 	if err != nil || rec.Flags&marker.FlagSums != 0 {
 		return false, err
@@ -194,20 +186,11 @@ func (r *repairer) examinePrivate(ctx context.Context, f *File, rec marker.Recor
 		return false, err
 	}
 	intact, err := remote.Of(partition, rec).Verify(ctx, r.store)
-	if isUploadFault(err) {
+	if reader.IsUploadFault(err) {
 		return false, nil
 	}
 	if intact {
-		r.dropIndexes(f, rec)
+		r.reader.DropIndexes(&f.ensureUse().read, rec)
 	}
 	return true, err
-}
-
-// dropIndexes makes reads of an upload work without an index. The segment has the right digest, so
-// the index that the failed read used is wrong, and the uploaded index is not usable either.
-func (r *repairer) dropIndexes(f *File, from marker.Record) {
-	f.ensureUse().unindexed.Store(uint64(from.UploadID))
-	f.ensureUse().object.Store(nil)
-	r.volume.uncache(from)
-	f.ensureUse().cold.Forget()
 }

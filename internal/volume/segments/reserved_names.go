@@ -1,8 +1,6 @@
 package segments
 
 import (
-	"strings"
-
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
@@ -12,18 +10,13 @@ import (
 
 // Reserves reports whether tierfs reserves a name in a directory for its own files. Such a name is
 // not visible through the mount, and cannot be created there.
-func (v *Volume) Reserves(d Dir, name string) bool {
-	return backing.ReservedBy(v.hasMarker, d.FD, name == backing.StateDir && v.isRoot(d), name)
-}
-
-func (v *Volume) isRoot(d Dir) bool {
-	h, err := handle.At(v.root, "")
-	return err == nil && h == d.Handle
+func (ns *Namespace) Reserves(d Dir, name string) bool {
+	return backing.ReservedBy(ns.hasMarker, d.FD, name == backing.StateDir && ns.disk.IsRoot(d), name)
 }
 
 // hasMarker is [backing.HasMarker] for an open volume. It also recognizes the other hard links of a
 // segment that is being rehydrated, whose marker is next to only one of its names.
-func (v *Volume) hasMarker(dir int, name string) bool {
+func (ns *Namespace) hasMarker(dir int, name string) bool {
 	if backing.HasMarker(dir, name) {
 		return true
 	}
@@ -31,7 +24,7 @@ func (v *Volume) hasMarker(dir int, name string) bool {
 	if err != nil {
 		return false
 	}
-	f := v.knownFile(h)
+	f := ns.table.knownFile(h)
 	if f == nil {
 		return false
 	}
@@ -41,8 +34,8 @@ func (v *Volume) hasMarker(dir int, name string) bool {
 
 // visibleName returns the name under which an entry of a backing directory appears in the mount, or
 // false if the entry is hidden.
-func (v *Volume) visibleName(d Dir, backingName string) (string, bool) {
-	if !v.Reserves(d, backingName) {
+func (ns *Namespace) visibleName(d Dir, backingName string) (string, bool) {
+	if !ns.Reserves(d, backingName) {
 		return backingName, true
 	}
 	return backing.VisibleOfRemote(backingName)
@@ -51,11 +44,11 @@ func (v *Volume) visibleName(d Dir, backingName string) (string, bool) {
 // checkMarkerName fails with EXDEV if a visible name cannot have a marker in a directory. That is
 // the case if older versions would not recognize the marker, or if an unrelated file has the
 // marker's name.
-func (v *Volume) checkMarkerName(dir int, name string) error {
+func (ns *Namespace) checkMarkerName(dir int, name string) error {
 	if backing.Hidden(name) {
 		return unix.EXDEV
 	}
-	if backing.HasStem(name) || v.hasMarker(dir, name) {
+	if backing.HasStem(name) || ns.hasMarker(dir, name) {
 		return nil
 	}
 	for _, backingName := range []string{backing.RemoteName(name), backing.UploadedName(name)} {
@@ -65,17 +58,4 @@ func (v *Volume) checkMarkerName(dir int, name string) error {
 		}
 	}
 	return nil
-}
-
-// hasUploadsUnder reports whether segments in the directory at path, or in its subdirectories, may
-// have been uploaded.
-func (v *Volume) hasUploadsUnder(path string) bool {
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	for _, p := range v.partitions {
-		if rest, ok := strings.CutPrefix(p.path, path); ok && (rest == "" || rest[0] == '/') && (p.stateUnreadable || p.state.Incarnation != "") {
-			return true
-		}
-	}
-	return false
 }

@@ -23,20 +23,20 @@ func testHidden(t *testing.T) {
 	w.remote(w.starts[0])
 	w.do(w.upload("t-0", w.starts[1]))
 	for _, n := range []string{segment.Stem(w.starts[0]) + ".remote", segment.Stem(w.starts[1]) + ".uploaded", ".tierfs-partition"} {
-		if _, err := w.v.Lookup(d, n); err != unix.ENOENT {
+		if _, err := w.v.Namespace.Lookup(d, n); err != unix.ENOENT {
 			t.Errorf("lookup of %s: %v", n, err)
 		}
-		if err := w.v.Unlink(d, n); err != unix.ENOENT {
+		if err := w.v.Namespace.Unlink(d, n); err != unix.ENOENT {
 			t.Errorf("unlink of %s: %v", n, err)
 		}
-		if _, _, err := w.v.Create(d, n, unix.O_RDWR, 0o644); err != unix.EPERM {
+		if _, _, err := w.v.Namespace.Create(d, n, unix.O_RDWR, 0o644); err != unix.EPERM {
 			t.Errorf("create of %s: %v", n, err)
 		}
-		if err := w.v.Rename(d, name(w.starts[2]), d, n, 0); err != unix.EPERM {
+		if err := w.v.Namespace.Rename(d, name(w.starts[2]), d, n, 0); err != unix.EPERM {
 			t.Errorf("rename to %s: %v", n, err)
 		}
 	}
-	list, err := w.v.List(d)
+	list, err := w.v.Namespace.List(d)
 	w.do(err)
 	var names []string
 	for _, e := range list {
@@ -67,20 +67,20 @@ func TestLookupOvertakenByARename(t *testing.T) {
 			}
 			go func() {
 				defer close(looked)
-				if e, err := w.v.Lookup(d, old); err == nil {
+				if e, err := w.v.Namespace.Lookup(d, old); err == nil {
 					e.File.Release()
 				}
 			}()
 			time.Sleep(20 * time.Millisecond) // let it reach the file's lock, which cannot be observed
 		}
-		w.do(w.v.Rename(d, old, d, old+".deleted", 0))
+		w.do(w.v.Namespace.Rename(d, old, d, old+".deleted", 0))
 		<-looked
 		w.step = nil
 		return w, d, old + ".deleted"
 	}
 	t.Run("the object goes", func(t *testing.T) {
 		w, d, gone := overtaken(t)
-		w.do(w.v.Unlink(d, gone))
+		w.do(w.v.Namespace.Unlink(d, gone))
 		w.retireAll()
 		if got := w.logObjects(); len(got) != 0 {
 			t.Errorf("objects leak: %v", got)
@@ -100,11 +100,11 @@ func TestLongNames(t *testing.T) { bubble(t, testLongNames) }
 func testLongNames(t *testing.T) {
 	w := newWorld(t, 1)
 	for _, n := range []int{248, 249, 255} {
-		if _, err := w.v.Lookup(w.dir("."), strings.Repeat("a", n)); !isNotExist(err) {
+		if _, err := w.v.Namespace.Lookup(w.dir("."), strings.Repeat("a", n)); !isNotExist(err) {
 			t.Errorf("lookup of a missing name of %d bytes: %v", n, err)
 		}
 	}
-	if _, err := w.v.Lookup(w.dir("."), strings.Repeat("a", 256)); !errors.Is(err, unix.ENAMETOOLONG) {
+	if _, err := w.v.Namespace.Lookup(w.dir("."), strings.Repeat("a", 256)); !errors.Is(err, unix.ENAMETOOLONG) {
 		t.Errorf("lookup of a name of 256 bytes: %v", err)
 	}
 }
@@ -115,10 +115,10 @@ func TestDirectoryCalledLikeAMarker(t *testing.T) { bubble(t, testDirectoryCalle
 func testDirectoryCalledLikeAMarker(t *testing.T) {
 	w := newWorld(t, 1)
 	w.mkdir("x.remote")
-	if _, err := w.v.Lookup(w.dir("."), "x"); !isNotExist(err) {
+	if _, err := w.v.Namespace.Lookup(w.dir("."), "x"); !isNotExist(err) {
 		t.Errorf("lookup: %v", err)
 	}
-	if _, err := w.v.Lookup(w.dir("."), "x.remote"); err != nil {
+	if _, err := w.v.Namespace.Lookup(w.dir("."), "x.remote"); err != nil {
 		t.Errorf("lookup of its own name: %v", err)
 	}
 	if got := w.names("."); slices.Contains(got, "x") || !slices.Contains(got, "x.remote") {
@@ -129,7 +129,7 @@ func testDirectoryCalledLikeAMarker(t *testing.T) {
 // names returns the names that the broker sees in a directory.
 func (w *world) names(path string) []string {
 	w.t.Helper()
-	list, err := w.v.List(w.dir(path))
+	list, err := w.v.Namespace.List(w.dir(path))
 	w.do(err)
 	var out []string
 	for _, e := range list {
@@ -144,7 +144,7 @@ func TestReserves(t *testing.T) { bubble(t, testReserves) }
 func testReserves(t *testing.T) {
 	w := newWorld(t, 0)
 	for dir, want := range map[string]bool{".": true, "t-0": false} {
-		if got := w.v.Reserves(w.dir(dir), backing.StateDir); got != want {
+		if got := w.v.Namespace.Reserves(w.dir(dir), backing.StateDir); got != want {
 			t.Errorf("in %s: reserved is %v", dir, got)
 		}
 	}
@@ -173,13 +173,13 @@ func testFilesThatEndAsMarkersDo(t *testing.T) {
 			t.Errorf("listed: %q", got)
 		}
 		for _, to := range []string{"x", "y", "new.remote", ".tierfs-new"} {
-			if err := w.v.Rename(d, name(w.starts[0]), d, to, 0); err != unix.EXDEV {
+			if err := w.v.Namespace.Rename(d, name(w.starts[0]), d, to, 0); err != unix.EXDEV {
 				t.Errorf("rename of a remote segment to %s: %v", to, err)
 			}
 		}
 		w.reopen()
 	}
-	w.do(w.v.Rename(d, name(w.starts[0]), d, "free", 0))
+	w.do(w.v.Namespace.Rename(d, name(w.starts[0]), d, "free", 0))
 	w.wantContent(d, "free", w.logs[w.starts[0]])
 	if err := w.create("t-0", "free.remote"); err != unix.EPERM {
 		t.Errorf("create of a name that a marker has: %v", err)

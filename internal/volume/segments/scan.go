@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,12 +16,16 @@ import (
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/volume/deletion"
+	"github.com/tierfs/tierfs/internal/volume/disk"
+	"github.com/tierfs/tierfs/internal/volume/reader"
+	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/marker"
 )
 
-// A scanner reads the names and markers of all backing directories into the catalog when the volume
-// is opened. It recovers each file to one of the states of [State], and does not need the store.
-// See docs/internals/crash-recovery.md.
+// A Scanner reads the names and markers of all backing directories into the segment table when the
+// volume is opened. It recovers each file to one of the states of [State], and does not need the
+// store. See docs/internals/crash-recovery.md.
 //
 // With Options.Behind, the volume is used during the scan. These rules make that safe:
 //
@@ -30,8 +35,9 @@ import (
 //     after all directories are scanned.
 //   - Until all directories are scanned, nothing is deleted from the store, and no conclusion is
 //     drawn from the absence of a marker.
-type scanner struct {
-	v    *Volume
+type Scanner struct {
+	scanParts
+
 	ctx  context.Context
 	stop context.CancelFunc
 	dev  uint64
@@ -63,6 +69,26 @@ type scanner struct {
 	missedMarkers bool
 }
 
+// scanParts has the parts of the volume and the options that a Scanner uses.
+type scanParts struct {
+	table                *Table
+	markers              *markerSteps
+	references           *referenceFinder
+	compaction           *compactionTracker
+	disk                 *disk.Disk
+	reader               *reader.Reader
+	startFiles           *reader.StartFiles
+	tracker              *seed.Tracker
+	registry             *backing.Registry
+	deletions            *deletion.Queue
+	unlinked             *unlinkedFiles
+	background           bool
+	takeover             bool
+	scanGate             <-chan struct{}
+	takeoverCompareLimit int64
+	log                  *slog.Logger
+}
+
 // A queuedDir is a directory that was found but is not scanned yet.
 type queuedDir struct {
 	parent handle.Handle
@@ -89,15 +115,13 @@ const (
 	scanBackoff = 10 * time.Second
 )
 
-// scan builds the catalog. With Options.Behind, it scans only the root and leaves the rest to
+// scan builds the segment table. With Options.Behind, it scans only the root and leaves the rest to
 // startBackground, except at a takeover.
-func (v *Volume) scan(ctx context.Context) error {
-	s, err := newScanner(v)
-	if err != nil {
+func (s *Scanner) scan(ctx context.Context) error {
+	if err := s.prepare(); err != nil {
 		return err
 	}
-	v.scanner = s
-	if !v.opt.Behind || v.opt.Takeover {
+	if !s.background || s.takeover {
 		defer context.AfterFunc(ctx, s.stop)()
 		if err := s.readAll(); err != nil {
 			return err
@@ -105,43 +129,42 @@ func (v *Volume) scan(ctx context.Context) error {
 		return s.finish()
 	}
 	// before this daemon adds links of its own
-	if err := v.unlinked.load(s.mayBeOpenUnlinked, nil); err != nil {
+	if err := s.unlinked.load(s.mayBeOpenUnlinked, nil); err != nil {
 		return err
 	}
 	return s.readRoot()
 }
 
-func newScanner(v *Volume) (*scanner, error) {
-	s := &scanner{
-		v: v, done: make(chan struct{}), tombstoned: map[uploadKey]bool{}, deletedSegments: map[segmentKey]bool{}, dirs: map[handle.Handle]*dirScan{},
-		inUse: map[marker.Incarnation]bool{}, holeUploads: map[uploadKey]bool{}, leftoverMarkers: map[string]marker.Record{},
-	}
-	s.ctx, s.stop = context.WithCancel(context.Background())
-	s.changed = sync.NewCond(&s.mu)
+// prepare records the state of the volume before the scan changes anything.
+func (s *Scanner) prepare() error {
+	s.done = make(chan struct{})
+	s.tombstoned = map[uploadKey]bool{}
+	s.deletedSegments = map[segmentKey]bool{}
+	s.init(context.Background())
 	context.AfterFunc(s.ctx, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.changed.Broadcast()
 	})
-	if v.opt.Takeover {
+	if s.takeover {
 		s.holesSince = time.Now()
 	}
 	var st unix.Stat_t
-	if err := unix.Fstat(v.root, &st); err != nil {
-		return nil, fmt.Errorf("stat the backing directory: %w", err)
+	if err := unix.Fstat(s.disk.Root, &st); err != nil {
+		return fmt.Errorf("stat the backing directory: %w", err)
 	}
 	s.dev = st.Dev
-	for inc := range v.registry.All() {
+	for inc := range s.registry.All() {
 		s.registered = append(s.registered, inc)
 	}
 	var err error
-	s.intents, err = sys.Names(v.dirs.intents)
+	s.intents, err = sys.Names(s.disk.Intents)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	tombstones, err := sys.Names(v.dirs.tombstones)
+	tombstones, err := sys.Names(s.disk.Tombstones)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	for _, name := range tombstones {
 		if rec, err := backing.ParseUpload(name); err == nil {
@@ -149,12 +172,22 @@ func newScanner(v *Volume) (*scanner, error) {
 			s.deletedSegments[segmentKey{rec.Incarnation, rec.Start}] = true
 		}
 	}
-	return s, nil
+	return nil
+}
+
+// init prepares the state that the scans of directories share. They end with ctx.
+func (s *Scanner) init(ctx context.Context) {
+	s.dirs = map[handle.Handle]*dirScan{}
+	s.inUse = map[marker.Incarnation]bool{}
+	s.holeUploads = map[uploadKey]bool{}
+	s.leftoverMarkers = map[string]marker.Record{}
+	s.ctx, s.stop = context.WithCancel(ctx)
+	s.changed = sync.NewCond(&s.mu)
 }
 
 // readRoot scans the root directory, unless it is already scanned.
-func (s *scanner) readRoot() error {
-	h, err := handle.At(s.v.root, "")
+func (s *Scanner) readRoot() error {
+	h, err := handle.At(s.disk.Root, "")
 	if err != nil {
 		return fmt.Errorf("file handle of the backing directory: %w", err)
 	}
@@ -163,12 +196,12 @@ func (s *scanner) readRoot() error {
 
 // startBackground scans the remaining directories in the background, if there are any. It returns
 // when the scan is complete or after scanWait, so most volumes are complete when Open returns.
-func (s *scanner) startBackground() {
+func (s *Scanner) startBackground() {
 	if s.complete.Load() {
 		return
 	}
 	s.work.Go(s.runBackground)
-	if s.v.opt.scanGate != nil {
+	if s.scanGate != nil {
 		return
 	}
 	select {
@@ -177,25 +210,23 @@ func (s *scanner) startBackground() {
 	}
 }
 
-// close cancels the scan and waits for it to end. s may be nil.
-func (s *scanner) close() {
-	if s != nil {
+// close cancels the scan and waits for it to end. The scan need not have begun.
+func (s *Scanner) close() {
+	if s.stop != nil {
 		s.stop()
 		s.work.Wait()
 	}
 }
 
 // runBackground scans all directories while the volume is in use, and retries after errors.
-func (s *scanner) runBackground() {
-	if s.v.opt.scanGate != nil {
+func (s *Scanner) runBackground() {
+	if s.scanGate != nil {
 		select {
-		case <-s.v.opt.scanGate:
+		case <-s.scanGate:
 		case <-s.ctx.Done():
 		}
 	}
-	if s.v.opt.Step != nil {
-		s.v.opt.Step("directories")
-	}
+	s.disk.Notify("directories")
 	began := time.Now()
 	for try := s.readAll; ; try = s.finish {
 		err := try()
@@ -203,7 +234,7 @@ func (s *scanner) runBackground() {
 			break
 		}
 		if err != nil {
-			s.v.log.Error("the scan of the backing directory is incomplete, so nothing is deleted from the store; retrying", "err", err, alert.Ongoing("scan"))
+			s.log.Error("the scan of the backing directory is incomplete, so nothing is deleted from the store; retrying", "err", err, alert.Ongoing("scan"))
 			select {
 			case <-s.ctx.Done():
 				return
@@ -214,14 +245,14 @@ func (s *scanner) runBackground() {
 			return
 		}
 	}
-	alert.Clear(s.v.log, "scan")
-	s.v.propagateTieringOff()
-	s.v.log.Info("scanned all directories", "partitions", len(s.v.Partitions()), "took", time.Since(began).Round(time.Millisecond))
+	alert.Clear(s.log, "scan")
+	s.table.propagateTieringOff()
+	s.log.Info("scanned all directories", "partitions", len(s.table.Partitions()), "took", time.Since(began).Round(time.Millisecond))
 }
 
 // readAll scans the root and then the queued directories, until none is left. If a directory cannot
 // be read, a background scan retries until it succeeds, and any other scan returns the error.
-func (s *scanner) readAll() error {
+func (s *Scanner) readAll() error {
 	if err := s.readRoot(); err != nil {
 		return err
 	}
@@ -234,7 +265,7 @@ func (s *scanner) readAll() error {
 			s.visitAll(batch)
 		case len(failed) == 0:
 			return nil
-		case !s.v.opt.Behind || s.v.opt.Takeover:
+		case !s.background || s.takeover:
 			return failed[0].err
 		default:
 			s.retryFailed(failed)
@@ -244,7 +275,7 @@ func (s *scanner) readAll() error {
 
 // take waits until directories are queued or no scan is in flight. It takes the queued directories,
 // or the failed ones if the queue is empty.
-func (s *scanner) take() (batch []queuedDir, failed []failedRead) {
+func (s *Scanner) take() (batch []queuedDir, failed []failedRead) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for len(s.queue) == 0 && s.reading > 0 {
@@ -258,8 +289,8 @@ func (s *scanner) take() (batch []queuedDir, failed []failedRead) {
 }
 
 // retryFailed waits for scanBackoff, and then scans the failed directories again.
-func (s *scanner) retryFailed(failed []failedRead) {
-	s.v.log.Error("cannot read some directories, and requests for them fail; retrying", "directories", len(failed), "err", failed[0].err, alert.Ongoing("scan"))
+func (s *Scanner) retryFailed(failed []failedRead) {
+	s.log.Error("cannot read some directories, and requests for them fail; retrying", "directories", len(failed), "err", failed[0].err, alert.Ongoing("scan"))
 	select {
 	case <-s.ctx.Done():
 	case <-time.After(scanBackoff):
@@ -274,7 +305,7 @@ func (s *scanner) retryFailed(failed []failedRead) {
 }
 
 // visitAll scans a batch of directories, in parallel if the batch is large.
-func (s *scanner) visitAll(batch []queuedDir) {
+func (s *Scanner) visitAll(batch []queuedDir) {
 	var g errgroup.Group
 	g.SetLimit(scanParallelDirs)
 	for i, u := range batch {
@@ -296,7 +327,7 @@ func (s *scanner) visitAll(batch []queuedDir) {
 
 // yieldToUrgent waits while a request is waiting for the scan of a directory. unstarted is the
 // number of directories that remain in the current batch.
-func (s *scanner) yieldToUrgent(unstarted int) {
+func (s *Scanner) yieldToUrgent(unstarted int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unstarted = unstarted
@@ -307,8 +338,8 @@ func (s *scanner) yieldToUrgent(unstarted int) {
 
 // visit scans a queued directory. It skips a directory that has been removed or renamed, because
 // that operation has already scanned it.
-func (s *scanner) visit(u queuedDir) {
-	parent, err := s.v.openDir(u.parent)
+func (s *Scanner) visit(u queuedDir) {
+	parent, err := s.disk.OpenDir(u.parent)
 	if errors.Is(err, unix.ESTALE) {
 		return
 	}
@@ -342,7 +373,7 @@ func (s *scanner) visit(u queuedDir) {
 	}
 }
 
-func (s *scanner) fail(f failedRead) {
+func (s *Scanner) fail(f failedRead) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.failed = append(s.failed, f)

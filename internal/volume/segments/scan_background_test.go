@@ -28,7 +28,7 @@ func (w *world) held() (resumeScan func()) {
 	w.tune = before
 	return func() {
 		close(hold)
-		w.do(w.v.Complete(w.t.Context()))
+		w.do(w.v.Scanner.Wait(w.t.Context()))
 	}
 }
 
@@ -63,17 +63,17 @@ func dirOf(t *testing.T, root int, name string) Dir {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return Dir{fd, h}
+	return Dir{FD: fd, Handle: h}
 }
 
 // A mount becomes ready without reading any marker, and a lookup scans only its own partition.
 func TestOpenBehindReadsNoSegment(t *testing.T) {
 	hold := make(chan struct{})
 	root, v := planted(t, tiertest.Plan{Prefix: "p", Partitions: 5, Segments: 20}, Options{Behind: true, scanGate: hold})
-	if n, m := len(v.files), len(v.Partitions()); n != 0 || m != 0 || v.Unread() != 5 {
-		t.Errorf("when it is ready, %d files and %d partitions are known, and %d directories are not read", n, m, v.Unread())
+	if n, m := len(v.Table.files), len(v.Table.Partitions()); n != 0 || m != 0 || v.Scanner.Remaining() != 5 {
+		t.Errorf("when it is ready, %d files and %d partitions are known, and %d directories are not read", n, m, v.Scanner.Remaining())
 	}
-	e, err := v.Lookup(dirOf(t, root, "t-3"), backing.SegmentName(0))
+	e, err := v.Namespace.Lookup(dirOf(t, root, "t-3"), backing.SegmentName(0))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,18 +81,18 @@ func TestOpenBehindReadsNoSegment(t *testing.T) {
 		t.Errorf("a segment is %v and has %d bytes", e.File.State(), e.Stat.Size)
 	}
 	e.File.Release()
-	if n, ps := len(v.files), v.Partitions(); n != 21 || len(ps) != 1 || len(ps[0].Segments()) != 21 {
+	if n, ps := len(v.Table.files), v.Table.Partitions(); n != 21 || len(ps) != 1 || len(ps[0].Segments()) != 21 {
 		t.Errorf("%d files and %d partitions are known", n, len(ps))
 	}
-	if _, ok := v.PartitionOf("t-4"); !ok {
+	if _, ok := v.Table.PartitionOf("t-4"); !ok {
 		t.Error("a partition that is asked for by its path is not there")
 	}
 	close(hold)
-	if err := v.Complete(t.Context()); err != nil {
+	if err := v.Scanner.Wait(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if n := len(v.Partitions()); n != 5 || v.Unread() != 0 || len(v.files) != 5*21 {
-		t.Errorf("%d partitions, %d files, %d directories are not read", n, len(v.files), v.Unread())
+	if n := len(v.Table.Partitions()); n != 5 || v.Scanner.Remaining() != 0 || len(v.Table.files) != 5*21 {
+		t.Errorf("%d partitions, %d files, %d directories are not read", n, len(v.Table.files), v.Scanner.Remaining())
 	}
 }
 
@@ -101,7 +101,7 @@ func TestOpenBehindReadsNoSegment(t *testing.T) {
 func TestUseWhileDirectoriesAreRead(t *testing.T) {
 	const partitions, segments = 30, 20
 	root, v := planted(t, tiertest.Plan{Prefix: "p", Partitions: partitions, Segments: segments}, Options{Behind: true})
-	watch := v.Watch()
+	watch := v.Table.Watch()
 	defer watch.Close()
 	var dirs []Dir
 	for i := range partitions {
@@ -112,7 +112,7 @@ func TestUseWhileDirectoriesAreRead(t *testing.T) {
 	for hand := range 4 {
 		all.Go(func() {
 			for _, i := range rand.New(rand.NewPCG(number, uint64(hand))).Perm(partitions) {
-				e, err := v.Lookup(dirs[i], backing.SegmentName(0))
+				e, err := v.Namespace.Lookup(dirs[i], backing.SegmentName(0))
 				if err != nil {
 					t.Error(err)
 					continue
@@ -124,7 +124,7 @@ func TestUseWhileDirectoriesAreRead(t *testing.T) {
 				if hand > 0 {
 					continue
 				}
-				fd, e, err := v.Create(dirs[i], segment.Stem(1<<40)+".log", unix.O_RDWR, 0o644)
+				fd, e, err := v.Namespace.Create(dirs[i], segment.Stem(1<<40)+".log", unix.O_RDWR, 0o644)
 				if err != nil {
 					t.Error(err)
 					continue
@@ -135,9 +135,9 @@ func TestUseWhileDirectoriesAreRead(t *testing.T) {
 		})
 	}
 	all.Go(func() {
-		for v.Unread() > 0 {
+		for v.Scanner.Remaining() > 0 {
 			for _, p := range watch.Take() {
-				if n := len(p.NotHeld()); n < 1 || n > 2 || len(p.Segments()) < segments+1 {
+				if n := len(p.NotUploaded()); n < 1 || n > 2 || len(p.Segments()) < segments+1 {
 					t.Errorf("%s is seen with %d segments, %d of them not uploaded", p.Path(), len(p.Segments()), n)
 				}
 			}
@@ -148,7 +148,7 @@ func TestUseWhileDirectoriesAreRead(t *testing.T) {
 	if wrong := wrongTally(v); wrong != "" {
 		t.Error(wrong)
 	}
-	for _, p := range v.Partitions() {
+	for _, p := range v.Table.Partitions() {
 		if n := len(p.Segments()); n != segments+2 {
 			t.Errorf("%s has %d segments", p.Path(), n)
 		}
@@ -166,7 +166,7 @@ func testNothingIsDeletedBeforeAllIsRead(t *testing.T) {
 	w.remote(w.starts[0])
 	w.crashIn("rename:name", func() { _ = replace(w) }) // the tombstone exists, but nothing was replaced
 	resumeScan := w.held()
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	w.retireAll()
 	if len(w.logObjects()) != 1 {
 		t.Fatal("the only copy was deleted")
@@ -189,9 +189,9 @@ func testLinkedDirectoriesAreReadTogether(t *testing.T) {
 	w := newWorld(t, 3)
 	w.mkdir("u-0")
 	w.remote(w.starts[0])
-	e, err := w.v.Lookup(w.dir("t-0"), first(w))
+	e, err := w.v.Namespace.Lookup(w.dir("t-0"), first(w))
 	w.do(err)
-	other, err := w.v.Link(e.File, w.dir("u-0"), first(w))
+	other, err := w.v.Namespace.Link(e.File, w.dir("u-0"), first(w))
 	w.do(err)
 	other.File.Release()
 	e.File.Release()
@@ -220,17 +220,17 @@ func testMovedBeforeItIsRead(t *testing.T) {
 	resumeScan := w.held()
 	root := w.dir(".")
 	gone := "t-0.0123456789abcdef0123456789abcdef-delete"
-	w.do(w.v.Rename(root, "t-0", root, gone, 0))
+	w.do(w.v.Namespace.Rename(root, "t-0", root, gone, 0))
 	if w.partition(gone).Reason() == "" {
 		t.Error("a deleted topic is still tiered")
 	}
 	w.empty(gone)
-	w.do(w.v.Rmdir(root, gone))
+	w.do(w.v.Namespace.Rmdir(root, gone))
 	resumeScan()
-	if n := len(w.v.Partitions()); n != 0 {
+	if n := len(w.v.Table.Partitions()); n != 0 {
 		t.Errorf("%d partitions are left", n)
 	}
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	w.retireAll()
 	if got := w.logObjects(); len(got) != 0 {
 		t.Errorf("objects are left: %v", got)

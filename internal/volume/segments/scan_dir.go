@@ -22,11 +22,11 @@ import (
 
 // A dirScan is the scan of one directory.
 type dirScan struct {
-	*scanner
+	*Scanner
 	dir       handle.Handle
 	ready     chan struct{} // closed when the directory is published, or its scan has failed
 	err       error         // why the scan has failed; valid once ready is closed
-	published bool          // set when the segments are visible to other code; guarded by scanner.mu
+	published bool          // set when the segments are visible to other code; guarded by Scanner.mu
 
 	hasSubdirs      bool                  // set if the directory has subdirectories
 	hasOutsideLinks bool                  // set if a remote file may have hard links in other directories
@@ -204,12 +204,12 @@ func (s *dirScan) inspectHidden(dir int, name string) {
 }
 
 func (s *dirScan) disqualifies(name string) bool {
-	rules := s.v.Broker()
+	rules := s.table.Broker()
 	return rules != nil && rules.Disqualifies(name) != ""
 }
 
-// recoverFiles adds the directory's files to the catalog. It does so in sorted order, which is the
-// order in which the catalog stores segments.
+// recoverFiles adds the directory's files to the segment table. It does so in sorted order, which
+// is the order in which the segment table stores segments.
 func (s *dirScan) recoverFiles(d Dir, path string, files map[string]*backingNames) error {
 	s.readMarkers(d, files)
 	for _, name := range slices.Sorted(maps.Keys(files)) {
@@ -225,17 +225,16 @@ func (s *dirScan) recoverFiles(d Dir, path string, files map[string]*backingName
 		}
 	}
 	for _, f := range s.linkedFiles {
-		f.mu.RLock()
-		s.hasOutsideLinks = s.hasOutsideLinks || uint64(len(f.links)) < f.nlink
-		f.mu.RUnlock()
+		links := f.snapshot().links
+		s.hasOutsideLinks = s.hasOutsideLinks || uint64(links) < f.nlink
 	}
 	return nil
 }
 
-// isSidecar reports whether a name is a plain sidecar file, such as an index. The catalog does not
-// track such a file until the broker looks it up.
+// isSidecar reports whether a name is a plain sidecar file, such as an index. The segment table
+// does not track such a file until the broker looks it up.
 func (s *dirScan) isSidecar(name string, n backingNames) bool {
-	rules := s.v.Broker()
+	rules := s.table.Broker()
 	if rules == nil || !n.local || n.remote || n.uploaded {
 		return false
 	}
@@ -290,4 +289,14 @@ func readInodeMarker(dir int, name string) *foundMarker {
 		return nil
 	}
 	return &foundMarker{rec, h, uint64(st.Nlink)}
+}
+
+// removeStaleStartFiles removes the directory's start files that have no remote segment. They
+// remain after an unfinished eviction, or if the segment was removed without them.
+func (s *dirScan) removeStaleStartFiles(d Dir, l dirListing) {
+	for _, name := range l.starts {
+		if n := l.files[name]; n == nil || !n.remote {
+			s.startFiles.Remove(d.FD, name)
+		}
+	}
 }

@@ -3,7 +3,6 @@ package segments
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -16,8 +15,8 @@ import (
 // ensureDir returns when a directory is scanned and published, and scans it if necessary. It must
 // be called before a name in the directory is used. Once the scan is complete, it costs one atomic
 // load.
-func (s *scanner) ensureDir(d Dir) error {
-	if s == nil || s.complete.Load() {
+func (s *Scanner) ensureDir(d Dir) error {
+	if s.complete.Load() {
 		return nil
 	}
 	r := s.read(d.Handle, true)
@@ -31,8 +30,8 @@ func (s *scanner) ensureDir(d Dir) error {
 
 // ensureSubdir is ensureDir for the subdirectory of d with the given name. It does nothing if the
 // name is not a directory.
-func (s *scanner) ensureSubdir(d Dir, name string) error {
-	if s == nil || s.complete.Load() {
+func (s *Scanner) ensureSubdir(d Dir, name string) error {
+	if s.complete.Load() {
 		return nil
 	}
 	sub, found, err := dirAt(d, name)
@@ -44,8 +43,8 @@ func (s *scanner) ensureSubdir(d Dir, name string) error {
 
 // ensureTree is ensureSubdir for a directory that is about to be renamed, along with everything
 // under it. If the directory has subdirectories, it waits for the whole scan.
-func (s *scanner) ensureTree(d Dir, name string) error {
-	if s == nil || s.complete.Load() {
+func (s *Scanner) ensureTree(d Dir, name string) error {
+	if s.complete.Load() {
 		return nil
 	}
 	sub, found, err := dirAt(d, name)
@@ -61,7 +60,7 @@ func (s *scanner) ensureTree(d Dir, name string) error {
 	if r == nil || !r.hasSubdirs {
 		return nil
 	}
-	return s.wait(s.ctx)
+	return s.Wait(s.ctx)
 }
 
 // dirAt looks up a subdirectory of d. The result has a handle but no open descriptor, which is
@@ -77,8 +76,9 @@ func dirAt(d Dir, name string) (sub Dir, found bool, err error) {
 	return sub, err == nil, err
 }
 
-// wait blocks until all directories are scanned.
-func (s *scanner) wait(ctx context.Context) error {
+// Wait waits until the segment table has all partitions. With Options.Behind, some are missing for
+// a while after Open. A caller must wait before it concludes anything from a missing entry.
+func (s *Scanner) Wait(ctx context.Context) error {
 	if s.complete.Load() {
 		return nil
 	}
@@ -92,9 +92,10 @@ func (s *scanner) wait(ctx context.Context) error {
 	}
 }
 
-// remaining implements [Volume.Unread].
-func (s *scanner) remaining() int {
-	if s == nil || s.complete.Load() {
+// Remaining returns the number of known directories that are not scanned yet. It is 0 only when the
+// segment table is complete.
+func (s *Scanner) Remaining() int {
+	if s.complete.Load() {
 		return 0
 	}
 	s.mu.Lock()
@@ -104,8 +105,8 @@ func (s *scanner) remaining() int {
 
 // isUnpublished reports whether a directory's scan has begun but is not published yet. Its
 // partition must stay invisible until then.
-func (s *scanner) isUnpublished(dir handle.Handle) bool {
-	if s == nil || s.complete.Load() {
+func (s *Scanner) isUnpublished(dir handle.Handle) bool {
+	if s.complete.Load() {
 		return false
 	}
 	s.mu.Lock()
@@ -116,13 +117,13 @@ func (s *scanner) isUnpublished(dir handle.Handle) bool {
 
 // read scans a directory and returns its dirScan. If a scan of the directory is in flight or
 // finished, it returns that one without waiting. urgent is set if a request is waiting.
-func (s *scanner) read(dir handle.Handle, urgent bool) *dirScan {
+func (s *Scanner) read(dir handle.Handle, urgent bool) *dirScan {
 	s.mu.Lock()
 	if r := s.dirs[dir]; r != nil {
 		s.mu.Unlock()
 		return r
 	}
-	r := &dirScan{scanner: s, dir: dir, ready: make(chan struct{}), referenced: map[uploadKey]bool{}}
+	r := &dirScan{Scanner: s, dir: dir, ready: make(chan struct{}), referenced: map[uploadKey]bool{}}
 	s.dirs[dir] = r
 	s.reading++
 	if urgent {
@@ -152,7 +153,7 @@ func (s *scanner) read(dir handle.Handle, urgent bool) *dirScan {
 }
 
 func (r *dirScan) run() error {
-	fd, err := r.v.openDir(r.dir)
+	fd, err := r.disk.OpenDir(r.dir)
 	if errors.Is(err, unix.ESTALE) { // the directory was removed
 		return nil
 	}
@@ -160,42 +161,40 @@ func (r *dirScan) run() error {
 		return err
 	}
 	defer unix.Close(fd)
-	path, err := r.v.pathOf(fd)
+	path, err := r.disk.PathOf(fd)
 	if err != nil {
 		return err
 	}
-	return r.scanEntries(Dir{fd, r.dir}, path)
+	return r.scanEntries(Dir{FD: fd, Handle: r.dir}, path)
 }
 
 // publish makes a scanned directory and its partition available to the rest of the volume.
 func (r *dirScan) publish() {
-	v := r.v
-	v.mu.RLock()
-	p := v.partitions[r.dir]
-	compacted := false
-	if p != nil && p.state.Never == "" {
-		_, compacted = v.compacted[p.name]
-	}
-	v.mu.RUnlock()
+	p, compacted := r.compaction.listedAsCompacted(r.dir)
 	if compacted {
 		if err := p.disqualify(layout.Compaction); err != nil {
-			v.log.Error("cannot persist that a partition is excluded from tiering", "partition", p.Path(), "reason", layout.Compaction, "err", err, alert.Event())
+			r.log.Error("cannot persist that a partition is excluded from tiering", "partition", p.Path(), "reason", layout.Compaction, "err", err, alert.Event())
 		}
 	}
-	v.format.restore(r.format)
-	v.mu.Lock()
-	r.mu.Lock()
-	r.published = true
-	r.mu.Unlock()
-	if p != nil {
-		p.scanning = false
-		// free the spare capacity, because most partitions grow slowly
-		p.segments = slices.Clip(slices.Clone(p.segments))
-		p.markDirty()
-	}
-	v.mu.Unlock()
+	r.disk.Format.Restore(r.format)
+	r.table.publish(p, func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.published = true
+	})
 	r.unmarked = nil
 	r.leftovers = nil
 	r.referenced = nil
 	close(r.ready)
+}
+
+// scanSeeded reads a seeded directory into the segment table, under the path that it will have in
+// the root. It shares no state with the scan of the volume.
+func (s *Scanner) scanSeeded(ctx context.Context, d Dir, path string) error {
+	own := &Scanner{scanParts: s.scanParts}
+	own.init(ctx)
+	defer own.stop()
+	s.table.ensurePartition(d, path)
+	r := &dirScan{Scanner: own, dir: d.Handle, ready: make(chan struct{}), referenced: map[uploadKey]bool{}}
+	return r.scanEntries(d, path)
 }

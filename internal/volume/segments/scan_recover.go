@@ -13,12 +13,12 @@ import (
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/marker"
 )
 
 // recoverFile derives the state of one visible name from its backing files.
 func (s *dirScan) recoverFile(d Dir, path, name string, n backingNames) error {
-	v := s.v
 	switch {
 	case n.local && n.remote:
 		return s.recoverTwins(d, path, name, n)
@@ -37,7 +37,7 @@ func (s *dirScan) recoverFile(d Dir, path, name string, n backingNames) error {
 			return err
 		}
 	}
-	v.addName(f, d, name)
+	s.table.addName(f, d, name)
 	return nil
 }
 
@@ -49,7 +49,7 @@ func (s *dirScan) lock(d Dir, backing string, found *foundMarker) (f *File, unlo
 	} else if h, err = handle.At(d.FD, backing); err != nil {
 		return nil, nil, err
 	}
-	f = s.v.FileOf(h)
+	f = s.table.FileOf(h)
 	f.mu.Lock()
 	return f, func() {
 		f.mu.Unlock()
@@ -61,10 +61,9 @@ func (s *dirScan) lock(d Dir, backing string, found *foundMarker) (f *File, unlo
 // becomes Uploaded, and its data is compared with the marker before an eviction. A stale marker
 // becomes a tombstone.
 func (s *dirScan) recoverUploaded(d Dir, name string, f *File) error {
-	v := s.v
 	rec, err := marker.Read(d.FD, backing.UploadedName(name))
 	if err != nil {
-		v.log.Warn("a marker is unusable; the segment will be uploaded again", "segment", name, "err", err)
+		s.log.Warn("a marker is unusable; the segment will be uploaded again", "segment", name, "err", err)
 		return nil
 	}
 	var st unix.Stat_t
@@ -72,7 +71,7 @@ func (s *dirScan) recoverUploaded(d Dir, name string, f *File) error {
 		return err
 	}
 	if st.Size != rec.Size || s.tombstoned[keyOf(rec)] || s.referenced[keyOf(rec)] || !s.isRegistered(rec) {
-		return v.deletions.MoveMarker("boot:tombstone", d.FD, backing.UploadedName(name), rec)
+		return s.deletions.MoveMarker("boot:tombstone", d.FD, backing.UploadedName(name), rec)
 	}
 	f.setState(Uploaded, byRecovery)
 	f.rec = rec
@@ -87,21 +86,20 @@ func (s *dirScan) addReference(rec marker.Record) {
 	if !slices.Contains(s.incarnations, rec.Incarnation) {
 		s.incarnations = append(s.incarnations, rec.Incarnation)
 	}
-	reg, _ := s.v.registry.Get(rec.Incarnation)
+	reg, _ := s.registry.Get(rec.Incarnation)
 	s.format = max(s.format, backing.RequiredFormat(rec), backing.RegistrationFormat(reg))
 }
 
 // isRegistered reports whether the registry can locate a marker's object. It does not check the
 // file's name, because the broker may have renamed the segment, even to another base offset.
 func (s *dirScan) isRegistered(rec marker.Record) bool {
-	reg, err := s.v.registry.Lookup(rec)
+	reg, err := s.registry.Lookup(rec)
 	return err == nil && (reg.Shared != "" || !rec.Shared())
 }
 
 // recoverRemote handles a backing file that is named N.remote. The file is either a marker, or the
 // inode of an eviction or rehydration that a crash has interrupted.
 func (s *dirScan) recoverRemote(d Dir, path, name string, n backingNames) error {
-	v := s.v
 	backing := backing.RemoteName(name)
 	f, unlock, err := s.lock(d, backing, n.found)
 	if err != nil {
@@ -133,7 +131,7 @@ func (s *dirScan) recoverRemote(d Dir, path, name string, n backingNames) error 
 	if err != nil {
 		return err
 	}
-	v.addName(f, d, name)
+	s.table.addName(f, d, name)
 	return nil
 }
 
@@ -157,8 +155,8 @@ func (s *dirScan) removeTombstone(rec marker.Record) error {
 	if !s.tombstoned[keyOf(rec)] {
 		return nil
 	}
-	return s.v.step("boot:unbury", func() error {
-		return ignoreENOENT(durable.Unlink(s.v.dirs.tombstones, backing.UploadFile(rec)))
+	return s.disk.Step("boot:unbury", func() error {
+		return disk.IgnoreENOENT(durable.Unlink(s.disk.Tombstones, backing.UploadFile(rec)))
 	})
 }
 
@@ -167,12 +165,12 @@ func (s *dirScan) removeTombstone(rec marker.Record) error {
 func (s *dirScan) removeRedundantMarker(d Dir, name string, rec marker.Record) error {
 	uploaded, err := marker.Read(d.FD, backing.UploadedName(name))
 	if err == nil && keyOf(uploaded) != keyOf(rec) {
-		return s.v.deletions.MoveMarker("boot:tombstone", d.FD, backing.UploadedName(name), uploaded)
+		return s.deletions.MoveMarker("boot:tombstone", d.FD, backing.UploadedName(name), uploaded)
 	}
 	if err := finishInodeMarker(d, name); err != nil {
 		return err
 	}
-	return s.v.step("boot:record", func() error { return durable.Unlink(d.FD, backing.UploadedName(name)) })
+	return s.disk.Step("boot:record", func() error { return durable.Unlink(d.FD, backing.UploadedName(name)) })
 }
 
 // maxTakeoverRead is the size in bytes of the largest segment that recoverInterrupted reads during
@@ -183,12 +181,11 @@ const maxTakeoverRead = 16 << 20
 // inode has all the data, the file becomes Uploaded. Otherwise only the object has the data, and
 // the inode becomes the marker.
 //
-// In three cases the file is left in the state Filling, with no rehydration in flight: if the segment
-// is too large to read during a takeover, if its encryption key is missing, and if the disk has no
-// block for the marker. Reads then go to the store, a write verifies or downloads the data, and the
-// evictor finishes the work later.
+// In three cases the file is left in the state Rehydrating, with no rehydration in flight: if the
+// segment is too large to read during a takeover, if its encryption key is missing, and if the disk
+// has no block for the marker. Reads then go to the store, a write verifies or downloads the data,
+// and the evictor finishes the work later.
 func (s *dirScan) recoverInterrupted(d Dir, path, name string, f *File) error {
-	v := s.v
 	rec, err := marker.Read(d.FD, backing.UploadedName(name))
 	if err != nil || !s.isRegistered(rec) {
 		s.quarantine(f, path, name, "neither its .remote file nor its .uploaded file has a valid marker")
@@ -207,12 +204,12 @@ func (s *dirScan) recoverInterrupted(d Dir, path, name string, f *File) error {
 	f.addLink(f.transferInfo().markerLink)
 	s.addReference(rec)
 	whole := false
-	postponed := v.opt.Takeover && rec.Size > cmp.Or(v.opt.takeoverCompareLimit, maxTakeoverRead)
+	postponed := s.takeover && rec.Size > cmp.Or(s.takeoverCompareLimit, maxTakeoverRead)
 	if !postponed {
-		whole, err = f.hasSegment(s.ctx, fd, rec)
+		whole, err = s.reader.IsLocalCopy(s.ctx, fd, rec)
 	}
 	if postponed || errors.Is(err, keyring.ErrKey) { // without its key, the inode may be the last readable copy
-		f.setState(Filling, byRecovery)
+		f.setState(Rehydrating, byRecovery)
 		f.ensureTransfer().times = saved
 		return s.removeTombstone(rec)
 	}
@@ -226,21 +223,21 @@ func (s *dirScan) recoverInterrupted(d Dir, path, name string, f *File) error {
 		return err
 	}
 	if whole && err == nil {
-		v.log.Info("rolled back an interrupted eviction: the local copy is intact", "segment", join(path, name))
-		if err := v.restoreLocalNames("boot:back", f, Uploaded, byRecovery); err != nil || !s.tombstoned[keyOf(rec)] {
+		s.log.Info("rolled back an interrupted eviction: the local copy is intact", "segment", join(path, name))
+		if err := s.markers.restoreLocalNames("boot:back", f, Uploaded, byRecovery); err != nil || !s.tombstoned[keyOf(rec)] {
 			return err
 		}
-		return v.tombstoneUpload("boot:tombstone", f)
+		return s.markers.tombstoneUpload("boot:tombstone", f)
 	}
-	v.log.Info("completed an interrupted eviction", "segment", join(path, name))
+	s.log.Info("completed an interrupted eviction", "segment", join(path, name))
 	if err := s.removeTombstone(rec); err != nil {
 		return err
 	}
-	f.setState(Filling, byRecovery)
+	f.setState(Rehydrating, byRecovery)
 	f.ensureTransfer().times = saved
-	err = v.convertToMarker("boot", f, fd)
+	err = s.markers.convertToMarker("boot", f, fd)
 	if errors.Is(err, unix.ENOSPC) {
-		v.log.Warn("cannot complete an interrupted eviction: the disk is full", "segment", join(path, name), "err", err)
+		s.log.Warn("cannot complete an interrupted eviction: the disk is full", "segment", join(path, name), "err", err)
 		return nil
 	}
 	return err
@@ -255,13 +252,13 @@ func (s *dirScan) recoverTwins(d Dir, path, name string, n backingNames) error {
 		rec, err = marker.Read(d.FD, backing.UploadedName(name))
 	}
 	if err == nil && s.tombstoned[keyOf(rec)] {
-		err = s.v.step("boot:twin", func() error { return durable.Unlink(d.FD, backing.RemoteName(name)) })
+		err = s.disk.Step("boot:twin", func() error { return durable.Unlink(d.FD, backing.RemoteName(name)) })
 		if err != nil {
 			return err
 		}
 	} else {
 		aside := backing.TwinPrefix + backing.RemoteName(name)
-		s.v.log.Error("a segment has both a local and a remote file; serving the local file",
+		s.log.Error("a segment has both a local and a remote file; serving the local file",
 			"segment", join(path, name), "other", aside, alert.Event())
 		if err := sys.Rename(d.FD, backing.RemoteName(name), d.FD, aside, unix.RENAME_NOREPLACE); err != nil {
 			return err
@@ -275,5 +272,5 @@ func (s *dirScan) recoverTwins(d Dir, path, name string, n backingNames) error {
 func (s *dirScan) quarantine(f *File, path, name, why string) {
 	f.setState(Quarantined, byRecovery)
 	f.ensureTransfer().quarantineReason = why
-	s.v.log.Error("a segment is quarantined: reads of it fail", "segment", join(path, name), "reason", why)
+	s.log.Error("a segment is quarantined: reads of it fail", "segment", join(path, name), "reason", why)
 }

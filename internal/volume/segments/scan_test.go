@@ -28,10 +28,10 @@ func TestOpenOverManyRemoteSegments(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer v.Close()
-	if n := len(v.Partitions()); n != 3 {
+	if n := len(v.Table.Partitions()); n != 3 {
 		t.Errorf("%d partitions", n)
 	}
-	for _, p := range v.Partitions() {
+	for _, p := range v.Table.Partitions() {
 		segs := p.Segments()
 		if len(segs) != 51 || p.Reason() != "" {
 			t.Fatalf("%s: %d segments, %s", p.Path(), len(segs), p.Reason())
@@ -46,7 +46,7 @@ func TestOpenOverManyRemoteSegments(t *testing.T) {
 			t.Errorf("%s: the last one is %v", p.Path(), last.State)
 		}
 	}
-	if n := len(v.files); n != 3*51 {
+	if n := len(v.Table.files); n != 3*51 {
 		t.Errorf("the catalog has %d files", n)
 	}
 	for _, op := range []string{"get", "head", "list", "put", "delete"} {

@@ -18,11 +18,11 @@ import (
 // link. Otherwise the segment is quarantined.
 func (s *dirScan) recoverUnmarked() error {
 	for _, u := range s.unmarked {
-		fd, err := s.v.openDir(u.dir)
+		fd, err := s.disk.OpenDir(u.dir)
 		if err != nil {
 			return err
 		}
-		err = s.recoverUnmarkedFile(Dir{fd, u.dir}, u)
+		err = s.recoverUnmarkedFile(Dir{FD: fd, Handle: u.dir}, u)
 		_ = unix.Close(fd)
 		if err != nil {
 			return fmt.Errorf("%s: %w", join(u.path, u.name), err)
@@ -32,7 +32,6 @@ func (s *dirScan) recoverUnmarked() error {
 }
 
 func (s *dirScan) recoverUnmarkedFile(d Dir, u unmarked) error {
-	v := s.v
 	var st unix.Stat_t
 	if err := sys.Stat(d.FD, backing.RemoteName(u.name), &st); err != nil {
 		if errors.Is(err, unix.ENOENT) {
@@ -48,10 +47,10 @@ func (s *dirScan) recoverUnmarkedFile(d Dir, u unmarked) error {
 	f.addLink(link{d.Handle, u.name})
 	ofSegment := slices.ContainsFunc(f.links, func(l link) bool { return backing.HasStem(l.name) })
 	switch {
-	case f.state == Remote, f.state == Filling:
+	case f.state == Remote, f.state == Rehydrating:
 	case ofSegment && (f.state == Uploaded || f.state == Local && len(f.links) > 1):
 		// another hard link is already named N.log
-		err = v.restoreLocalNames("boot:back", f, f.state, byRecovery)
+		err = s.markers.restoreLocalNames("boot:back", f, f.state, byRecovery)
 	case !ofSegment && !backing.HasMarker(d.FD, u.name):
 		f.removeLink(link{d.Handle, u.name}) // the file is not tierfs' own
 		return nil
@@ -61,7 +60,7 @@ func (s *dirScan) recoverUnmarkedFile(d Dir, u unmarked) error {
 	if err != nil {
 		return err
 	}
-	v.addName(f, d, u.name)
+	s.table.addName(f, d, u.name)
 	return nil
 }
 
@@ -72,7 +71,7 @@ func (s *dirScan) addLeftover(d Dir, name string) error {
 		s.mu.Lock()
 		s.missedMarkers = true
 		s.mu.Unlock()
-		s.v.log.Warn("cannot read a marker that has no segment file; leaving it in place", "record", backing.UploadedName(name), "err", err)
+		s.log.Warn("cannot read a marker that has no segment file; leaving it in place", "record", backing.UploadedName(name), "err", err)
 		return nil
 	}
 	s.mu.Lock()
@@ -88,7 +87,7 @@ func (s *dirScan) addLeftover(d Dir, name string) error {
 func (s *dirScan) moveLeftoversToIntents(d Dir) error {
 	for _, l := range s.leftovers {
 		name := backing.UploadFile(l.rec)
-		if err := s.v.step("boot:aside", func() error { return durable.Rename(d.FD, l.name, s.v.dirs.intents, name) }); err != nil {
+		if err := s.disk.Step("boot:aside", func() error { return durable.Rename(d.FD, l.name, s.disk.Intents, name) }); err != nil {
 			return err
 		}
 		s.mu.Lock()

@@ -16,7 +16,7 @@ import (
 // recovery points.
 func newTakenUp(t *testing.T, points string) *planter {
 	p := newPlanter(t)
-	p.do(p.v.Plant(t.Context(), p.planting("u-1")))
+	p.do(p.v.Seeder.Seed(t.Context(), p.planting("u-1")))
 	p.takeUp("u-1")
 	p.write(seed.RecoveryFile, []byte(points))
 	return p
@@ -53,10 +53,10 @@ func TestPlantedRecoveryPoint(t *testing.T) {
 		"crash after the add":  {without, with, crashIn("plant:fresh-gone")},
 		"a later segment":      {without, with, func(p *planter) { p.write("u-1/"+name(p.starts[2]+100), nil) }},
 		"another is not opened": {without, with, func(p *planter) {
-			p.do(p.v.Plant(p.t.Context(), p.planting("u-2")))
+			p.do(p.v.Seeder.Seed(p.t.Context(), p.planting("u-2")))
 		}},
 		"deleted": {without, without, func(p *planter) {
-			p.do(p.v.Rename(p.dir("."), "u-1", p.dir("."), "u-1.0123-delete", 0))
+			p.do(p.v.Namespace.Rename(p.dir("."), "u-1", p.dir("."), "u-1.0123-delete", 0))
 		}},
 	} {
 		runInBubble(t, title, func(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/volume/seed"
 )
 
 // Only the seeded directory itself is rolled back, never one that the broker has created under the
@@ -15,17 +16,17 @@ import (
 func TestTakeBackSparesBrokersOwn(t *testing.T) {
 	histories := map[string]func(*planter){
 		"the daemon died before the rename": func(p *planter) {
-			p.crashIn("plant:rename", func() { _ = p.v.Plant(p.t.Context(), p.planting("u-1")) })
+			p.crashIn("plant:rename", func() { _ = p.v.Seeder.Seed(p.t.Context(), p.planting("u-1")) })
 			p.takeOver(nil)
 		},
 		"the daemon died while it took it back": func(p *planter) {
-			p.do(p.v.Plant(p.t.Context(), p.planting("u-1")))
+			p.do(p.v.Seeder.Seed(p.t.Context(), p.planting("u-1")))
 			p.crashIn("plant:uproot:done", p.startBroker)
 			p.takeOver(nil)
 		},
 		"an operator removed it": func(p *planter) {
-			p.do(p.v.Plant(p.t.Context(), p.planting("u-1")))
-			p.do(p.v.seeder.remove(p.root, "u-1"))
+			p.do(p.v.Seeder.Seed(p.t.Context(), p.planting("u-1")))
+			p.do(p.v.Tracker.Remove(p.root, "u-1"))
 		},
 	}
 	for history, leaveNote := range histories {
@@ -52,8 +53,8 @@ func TestTakeBackFails(t *testing.T) { bubble(t, testTakeBackFails) }
 
 func testTakeBackFails(t *testing.T) {
 	p := newPlanter(t)
-	p.do(p.v.Plant(t.Context(), p.planting("u-1")))
-	obstacle := filepath.Join(p.path, ".tierfs", stagingDir)
+	p.do(p.v.Seeder.Seed(t.Context(), p.planting("u-1")))
+	obstacle := filepath.Join(p.path, ".tierfs", seed.StagingDir)
 	p.do(os.Remove(obstacle))
 	p.do(os.WriteFile(obstacle, nil, 0o600))
 	p.startBroker()
@@ -69,7 +70,7 @@ func TestTakeBackAfterTakeover(t *testing.T) { bubble(t, testTakeBackAfterTakeov
 
 func testTakeBackAfterTakeover(t *testing.T) {
 	p := newPlanter(t)
-	p.do(p.v.Plant(t.Context(), p.planting("u-1")))
+	p.do(p.v.Seeder.Seed(t.Context(), p.planting("u-1")))
 	p.takeOver(nil)
 	p.wantContent(p.dir("u-1"), name(0), p.from.logs[0])
 	p.startBroker()
@@ -83,13 +84,13 @@ func TestHalfWrittenNotes(t *testing.T) { bubble(t, testHalfWrittenNotes) }
 
 func testHalfWrittenNotes(t *testing.T) {
 	p := newTakenUp(t, "0\n0\n")
-	for _, dir := range []string{unopenedDir, freshDir} {
+	for _, dir := range []string{seed.UnopenedDir, seed.FreshDir} {
 		p.write(filepath.Join(".tierfs", dir, durable.TempPrefix+"0123456789abcdef"), nil)
 	}
 	p.reopen()
 	p.startBroker()
 	p.wantRecoveryPoints("0\n1\nu 1 END\n")
-	if left := p.left(unopenedDir, freshDir); len(left) > 0 {
+	if left := p.left(seed.UnopenedDir, seed.FreshDir); len(left) > 0 {
 		t.Errorf("left: %v", left)
 	}
 }
@@ -98,9 +99,9 @@ func testHalfWrittenNotes(t *testing.T) {
 func TestRollbackOutlastsCachedName(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := newPlanter(t)
-		p.do(p.v.Plant(t.Context(), p.planting("u-1")))
-		cached, began := p.v.Unopened(p.dir("u-1").Handle), time.Now()
-		opened, err := p.v.Attached().Discard("u-1")
+		p.do(p.v.Seeder.Seed(t.Context(), p.planting("u-1")))
+		cached, began := p.v.Tracker.Unopened(p.dir("u-1").Handle), time.Now()
+		opened, err := p.v.Seeder.Attached().Discard("u-1")
 		if took := time.Since(began); !cached || opened || err != nil || took <= backing.UnopenedTimeout {
 			t.Errorf("cached %v, opened %v, after %v: %v", cached, opened, took, err)
 		}

@@ -27,7 +27,7 @@ func newPlanter(t *testing.T) *planter {
 	p := &planter{world: all[1], from: all[0]}
 	p.from.do(p.from.upload("t-0", 0))
 	p.from.do(p.from.upload("t-0", p.from.starts[1]))
-	p.write(brokerLock, nil)
+	p.write(seed.BrokerLock, nil)
 	p.startBroker()
 	return p
 }
@@ -35,31 +35,31 @@ func newPlanter(t *testing.T) *planter {
 // startBroker opens the lock file as Kafka does.
 func (p *planter) startBroker() {
 	p.t.Helper()
-	e, err := p.v.Lookup(p.dir("."), brokerLock)
+	e, err := p.v.Namespace.Lookup(p.dir("."), seed.BrokerLock)
 	p.do(err)
 	p.lock = e.File
-	p.do(p.lock.AdmitStart(1))
+	p.do(p.lock.AdmitStartup(1))
 	p.lock.Opened(true)
 }
 
 // takeUp opens the active segment of a seeded partition as Kafka does.
 func (p *planter) takeUp(dir string) {
 	p.t.Helper()
-	e, err := p.v.Lookup(p.dir(dir), name(p.starts[2]))
+	e, err := p.v.Namespace.Lookup(p.dir(dir), name(p.starts[2]))
 	p.do(err)
-	p.do(e.File.AdmitStart(1))
+	p.do(e.File.AdmitStartup(1))
 	e.File.Release()
 }
 
 // planting describes the other volume's partition under another name.
-func (p *planter) planting(name string) Planting {
+func (p *planter) planting(name string) seed.Request {
 	p.t.Helper()
 	m, err := p.from.partition("t-0").Manifest()
 	p.do(err)
 	m.Next = p.starts[2]
-	return Planting{
+	return seed.Request{
 		Name: name, Shared: storefmt.SharedKey("p", "c", "t-0"), Manifest: m,
-		Beside: func(context.Context, int) (map[string][]byte, error) { return nil, nil },
+		Sidecars: func(context.Context, int) (map[string][]byte, error) { return nil, nil },
 	}
 }
 
@@ -79,8 +79,8 @@ func TestPlant(t *testing.T) { bubble(t, testPlant) }
 
 func testPlant(t *testing.T) {
 	p := newPlanter(t)
-	p.do(p.v.CanPlant(t.Context()))
-	p.do(p.v.Plant(t.Context(), p.planting("u-1")))
+	p.do(p.v.Seeder.Check(t.Context()))
+	p.do(p.v.Seeder.Seed(t.Context(), p.planting("u-1")))
 	for i, start := range p.starts[:2] {
 		if s := p.segment("u-1", start); s.State != Remote || s.Record.Incarnation != p.partition("u-1").state.ID() {
 			t.Errorf("segment %d: %v %+v", start, s.State, s.Record)
@@ -96,21 +96,21 @@ func testPlant(t *testing.T) {
 	if left := p.left("intents", "planting"); len(left) > 0 {
 		t.Errorf("left: %v", left)
 	}
-	if err := p.v.Plant(t.Context(), p.planting("u-1")); !errors.Is(err, seed.ErrExists) {
+	if err := p.v.Seeder.Seed(t.Context(), p.planting("u-1")); !errors.Is(err, seed.ErrExists) {
 		t.Errorf("again: %v", err)
 	}
 	dir := p.dir("u-1")
-	if !p.v.Unopened(dir.Handle) {
+	if !p.v.Tracker.Unopened(dir.Handle) {
 		t.Error("the kernel may keep the name")
 	}
-	e, err := p.v.Lookup(dir, name(p.starts[2]))
+	e, err := p.v.Namespace.Lookup(dir, name(p.starts[2]))
 	p.do(err)
-	p.do(e.File.AdmitStart(1))
+	p.do(e.File.AdmitStartup(1))
 	e.File.OpenedBy(1, false)
-	if p.v.Starting(1) {
+	if p.v.Cold.Starting(1) {
 		t.Error("the broker counts as one that starts")
 	}
-	if p.v.Unopened(dir.Handle) || len(p.left("planted")) > 0 {
+	if p.v.Tracker.Unopened(dir.Handle) || len(p.left("planted")) > 0 {
 		t.Error("a broker uses it, and nobody knows")
 	}
 	e.File.Release()
@@ -124,8 +124,8 @@ func TestPlantTakenBack(t *testing.T) {
 	for name, start := range map[string]func(*planter){
 		"a start of the broker": func(p *planter) { p.startBroker() },
 		"a start after a clean stop": func(p *planter) {
-			p.do(p.v.Unlink(p.dir("."), brokerLock))
-			fd, e, err := p.v.Create(p.dir("."), brokerLock, unix.O_RDWR, 0o644)
+			p.do(p.v.Namespace.Unlink(p.dir("."), seed.BrokerLock))
+			fd, e, err := p.v.Namespace.Create(p.dir("."), seed.BrokerLock, unix.O_RDWR, 0o644)
 			p.do(err)
 			e.File.Release()
 			p.do(unix.Close(fd))
@@ -134,15 +134,15 @@ func TestPlantTakenBack(t *testing.T) {
 	} {
 		runInBubble(t, name, func(t *testing.T) {
 			p := newPlanter(t)
-			p.do(p.v.Plant(t.Context(), p.planting("u-1")))
+			p.do(p.v.Seeder.Seed(t.Context(), p.planting("u-1")))
 			start(p)
-			if _, err := p.v.Lookup(p.dir("."), "u-1"); !errors.Is(err, unix.ENOENT) {
+			if _, err := p.v.Namespace.Lookup(p.dir("."), "u-1"); !errors.Is(err, unix.ENOENT) {
 				t.Errorf("the broker sees it: %v", err)
 			}
-			if _, ok := p.v.PartitionOf("u-1"); ok {
+			if _, ok := p.v.Table.PartitionOf("u-1"); ok {
 				t.Error("it is in the catalog")
 			}
-			p.v.seeder.deleting.Wait()
+			p.v.Tracker.Wait()
 			for range 4 {
 				p.retireAll()
 			}
@@ -164,14 +164,14 @@ func TestPlantCrash(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := newPlanter(t)
 		p.step = func(s string) { steps = append(steps, s) }
-		p.do(p.v.Plant(t.Context(), p.planting("u-1")))
+		p.do(p.v.Seeder.Seed(t.Context(), p.planting("u-1")))
 	})
 	for i, step := range steps {
 		runInBubble(t, fmt.Sprintf("%d %s", i, step), func(t *testing.T) {
 			p := newPlanter(t)
-			p.crashAt(i, func() { _ = p.v.Plant(t.Context(), p.planting("u-1")) })
+			p.crashAt(i, func() { _ = p.v.Seeder.Seed(t.Context(), p.planting("u-1")) })
 			p.reopen()
-			if _, ok := p.v.PartitionOf("u-1"); ok {
+			if _, ok := p.v.Table.PartitionOf("u-1"); ok {
 				t.Error("it is in the catalog")
 			}
 			for range 4 {
@@ -193,18 +193,18 @@ func TestCanPlant(t *testing.T) { bubble(t, testCanPlant) }
 func testCanPlant(t *testing.T) {
 	p := newPlanter(t)
 	p.lock.Closed(true)
-	if err := p.v.CanPlant(t.Context()); err == nil {
+	if err := p.v.Seeder.Check(t.Context()); err == nil {
 		t.Error("no broker runs")
 	}
 	p.startBroker()
-	p.do(p.v.CanPlant(t.Context()))
+	p.do(p.v.Seeder.Check(t.Context()))
 	p.group = ""
 	p.reopen()
 	p.startBroker()
-	if err := p.v.CanPlant(t.Context()); err == nil {
+	if err := p.v.Seeder.Check(t.Context()); err == nil {
 		t.Error("it shares nothing")
 	}
-	if p.v.Broker().Kind() != layout.Kafka {
+	if p.v.Table.Broker().Kind() != layout.Kafka {
 		t.Error("no Kafka")
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -26,7 +27,7 @@ func snapshotOf(first uint64) []byte {
 }
 
 // plantingInTransaction describes a partition that ends in a transaction which began at first.
-func (p *planter) plantingInTransaction(first uint64) Planting {
+func (p *planter) plantingInTransaction(first uint64) seed.Request {
 	planting := p.planting("u-1")
 	planting.Manifest.Files = map[string][]byte{segment.Stem(p.starts[2]) + ".snapshot": snapshotOf(first)}
 	return planting
@@ -42,10 +43,10 @@ func newCachingPlanter(t *testing.T) *planter {
 
 // firstPage reads the beginning of a seeded segment.
 func (p *planter) firstPage(start uint64) error {
-	e, err := p.v.Lookup(p.dir("u-1"), name(start))
+	e, err := p.v.Namespace.Lookup(p.dir("u-1"), name(start))
 	p.do(err)
 	defer e.File.Release()
-	src := e.File.Source()
+	src := e.File.ReadLocation()
 	defer src.Release()
 	page := make([]byte, 4096)
 	n, err := src.ReadAt(p.t.Context(), page, 0)
@@ -62,7 +63,7 @@ func TestPlantKeepsOpenTransactions(t *testing.T) { bubble(t, testPlantKeepsOpen
 
 func testPlantKeepsOpenTransactions(t *testing.T) {
 	p := newCachingPlanter(t)
-	p.do(p.v.Plant(t.Context(), p.plantingInTransaction(p.starts[1]+1)))
+	p.do(p.v.Seeder.Seed(t.Context(), p.plantingInTransaction(p.starts[1]+1)))
 	p.takeUp("u-1")
 	p.store.SetHook(func(_ context.Context, op, _ string) error {
 		if op == "get" {
@@ -75,7 +76,7 @@ func testPlantKeepsOpenTransactions(t *testing.T) {
 		t.Error("a segment without an open transaction was read without the store")
 	}
 	p.store.SetHook(nil)
-	p.do(p.v.Unlink(p.dir("u-1"), name(p.starts[1])))
+	p.do(p.v.Namespace.Unlink(p.dir("u-1"), name(p.starts[1])))
 	if left := p.below("u-1"); slices.ContainsFunc(left, func(n string) bool { return strings.HasPrefix(n, backing.StartPrefix) }) {
 		t.Errorf("the start file outlives its segment: %v", left)
 	}
@@ -94,10 +95,10 @@ func testPlantFailsWithoutOpenTransaction(t *testing.T) {
 		}
 		return nil
 	})
-	if err := p.v.Plant(t.Context(), planting); !errors.Is(err, objstore.ErrArchived) {
+	if err := p.v.Seeder.Seed(t.Context(), planting); !errors.Is(err, objstore.ErrArchived) {
 		t.Errorf("got %v", err)
 	}
-	if left := p.left(stagingDir, unopenedDir); len(left) > 0 || slices.Contains(p.below("."), "u-1") {
+	if left := p.left(seed.StagingDir, seed.UnopenedDir); len(left) > 0 || slices.Contains(p.below("."), "u-1") {
 		t.Errorf("the partition is still there: %v", left)
 	}
 }

@@ -5,14 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path"
-	"strings"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -20,42 +19,25 @@ import (
 // sharedKeyPrefix returns the key prefix of the partition's shared objects, or "" if its segments
 // are not shared. A partition stays in the group of its first shared upload, because its markers
 // locate their objects through that prefix.
-func (p *Partition) sharedKeyPrefix() string {
-	v := p.v
-	group := v.ShareGroup()
+func (tr *Transfers) sharedKeyPrefix(p *Partition) string {
+	group := tr.member.GroupName()
 	if group == "" {
 		return ""
 	}
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	if reg, _ := v.registry.Get(p.state.ID()); reg.Shared != "" {
-		return reg.Shared
-	}
-	return storefmt.SharedKey(v.opt.Share.Prefix, group, p.replicaPath())
-}
-
-// replicaPath returns the path that the partition's directory has on every replica, without the
-// suffix that the broker appends while it moves or deletes the partition. The caller holds v.mu.
-func (p *Partition) replicaPath() string {
-	name := p.name.Topic + "-" + p.name.Number
-	if dir, base := path.Split(p.path); strings.HasPrefix(base, name) {
-		return dir + name
-	}
-	return p.path
+	return tr.table.sharedKeyOf(p, tr.member.Sharing.Prefix, group)
 }
 
 // kafkaName returns the name that a Kafka partition has on every replica.
-func (p *Partition) kafkaName() string {
-	name := p.Name()
+func kafkaName(name layout.Partition) string {
 	return name.Topic + "-" + name.Number
 }
 
 // joinGroup durably records the key prefix of an incarnation's shared objects in the registry. It
 // must be called before the incarnation's first shared marker is written.
-func (v *Volume) joinGroup(inc marker.Incarnation, key string) error {
-	v.registry.Lock() // keeps Put from recreating an entry that is being removed
-	defer v.registry.Unlock()
-	reg, ok := v.registry.Get(inc)
+func (tr *Transfers) joinGroup(inc marker.Incarnation, key string) error {
+	tr.registry.Lock() // keeps Put from recreating an entry that is being removed
+	defer tr.registry.Unlock()
+	reg, ok := tr.registry.Get(inc)
 	switch {
 	case !ok:
 		return refuse(ReasonGone)
@@ -65,7 +47,7 @@ func (v *Volume) joinGroup(inc marker.Incarnation, key string) error {
 		return refuse(ReasonChanged)
 	}
 	reg.Shared = key
-	return v.registry.Put("share:registry", inc, reg)
+	return tr.registry.Put("share:registry", inc, reg)
 }
 
 // sharedUpload is an upload's state in the sharing protocol.
@@ -75,21 +57,21 @@ type sharedUpload struct {
 	rejected   []marker.UploadID // existing uploads of the same data that cannot be adopted
 	referenced bool              // set when the reference is in the store
 	aborted    bool              // set when the intent has become a tombstone
-	closed     bool              // set when Proof.Rest has closed the descriptors
+	closed     bool              // set when Verified.CloseFiles has closed the descriptors
 }
 
-// Look checks whether another volume has uploaded the same data, and otherwise claims the upload.
-// If another volume is uploading the data now, it fails with a [*share.ClaimedError], which gives
-// the latest time for the next check. Look can be called again after any error.
+// FindOrClaim checks whether another volume has uploaded the same data, and otherwise claims the
+// upload. If another volume is uploading the data now, it fails with a [*share.ClaimedError], which
+// gives the latest time for the next check. FindOrClaim can be called again after any error.
 //
-// Look does nothing if the volume does not share objects. If it is not called, Begin starts a
-// private upload.
-func (p *Proof) Look(ctx context.Context) error {
+// FindOrClaim does nothing if the volume does not share objects. If it is not called, Begin starts
+// a private upload.
+func (p *Verified) FindOrClaim(ctx context.Context) error {
 	u := p.u
 	if u.Record.Flags&marker.FlagSums != 0 { // an unverified segment may differ between replicas
 		return nil
 	}
-	u.share.key = u.p.sharedKeyPrefix()
+	u.share.key = u.transfers.sharedKeyPrefix(u.p)
 	if u.share.key == "" {
 		return nil
 	}
@@ -97,23 +79,23 @@ func (p *Proof) Look(ctx context.Context) error {
 }
 
 func (u *Upload) findOrClaim(ctx context.Context) (err error) {
-	return u.v.point("share:look", func() error {
+	return u.transfers.disk.Point("share:look", func() error {
 		folder := sharekey.FolderOf(u.share.key, u.Record.Start, u.Record.LogHash)
-		u.share.found, err = u.v.group.FindOrClaim(ctx, folder, u.share.rejected...)
+		u.share.found, err = u.transfers.group.FindOrClaim(ctx, folder, u.share.rejected...)
 		return err
 	})
 }
 
-// Rest closes the descriptors of a verified segment while another volume uploads it. Begin can then
-// only adopt an existing upload, and refuses to start a new one.
-func (p *Proof) Rest() {
+// CloseFiles closes the descriptors of a verified segment while another volume uploads it. Begin
+// can then only adopt an existing upload, and refuses to start a new one.
+func (p *Verified) CloseFiles() {
 	p.u.Close()
 	p.u.share.closed = true
 }
 
 // assignSharedIDs sets the upload id of a shared upload, and generates the id of its reference.
 func (u *Upload) assignSharedIDs() error {
-	if err := u.v.joinGroup(u.Record.Incarnation, u.share.key); err != nil {
+	if err := u.transfers.joinGroup(u.Record.Incarnation, u.share.key); err != nil {
 		return err
 	}
 	u.Record.Flags |= marker.FlagShared
@@ -123,19 +105,19 @@ func (u *Upload) assignSharedIDs() error {
 	return nil
 }
 
-// Hold writes the volume's reference, which keeps other volumes from deleting the objects that the
-// upload is about to PUT. If another volume has uploaded the same data, Hold adopts that upload and
-// clears Objects. verify, if it is not nil, then checks that the adopted object has the segment's
-// data.
+// Reference writes the volume's reference, which keeps other volumes from deleting the objects that
+// the upload is about to PUT. If another volume has uploaded the same data, Reference adopts that
+// upload and clears Objects. verify, if it is not nil, then checks that the adopted object has the
+// segment's data.
 //
-// Hold can be called again after any error except a [*Refused]. It does nothing if the upload is
-// not shared.
-func (u *Upload) Hold(ctx context.Context, verify func(context.Context, UploadObject) error) error {
+// Reference can be called again after any error except a [*Refused]. It does nothing if the upload
+// is not shared.
+func (u *Upload) Reference(ctx context.Context, verify func(context.Context, UploadObject) error) error {
 	for u.Record.Shared() && !u.share.referenced {
 		if err := u.refuseIfPlain(ctx); err != nil {
 			return err
 		}
-		err := u.v.point("share:hold", func() error { return u.takeReference(ctx, verify) })
+		err := u.transfers.disk.Point("share:hold", func() error { return u.takeReference(ctx, verify) })
 		if err == nil {
 			u.share.referenced = true
 			return nil
@@ -143,7 +125,7 @@ func (u *Upload) Hold(ctx context.Context, verify func(context.Context, UploadOb
 		if !errors.Is(err, share.ErrNotAdoptable) {
 			return err
 		}
-		u.v.log.Info("cannot share a segment that another volume uploaded; uploading it again", "segment", u.home.name, "err", err)
+		u.transfers.log.Info("cannot share a segment that another volume uploaded; uploading it again", "segment", u.home.name, "err", err)
 		if err := u.restart(ctx); err != nil {
 			return fmt.Errorf("%w: %w", refuse(ReasonChanged), err)
 		}
@@ -152,27 +134,27 @@ func (u *Upload) Hold(ctx context.Context, verify func(context.Context, UploadOb
 }
 
 func (u *Upload) takeReference(ctx context.Context, verify func(context.Context, UploadObject) error) error {
-	reg, err := u.v.registry.Lookup(u.Record)
+	reg, err := u.transfers.registry.Lookup(u.Record)
 	if err != nil {
 		return err
 	}
 	stem := sharekey.Stem(reg.Stem(u.Record))
 	if u.share.found == 0 {
-		return u.v.group.PutRef(ctx, stem, u.Record.Hold)
+		return u.transfers.group.PutRef(ctx, stem, u.Record.Hold)
 	}
 	var compare func() error
 	if verify != nil {
 		log := UploadObject{Key: stem.Log(), Body: u.content.Log, Log: true}
 		compare = func() error { return verify(ctx, log) }
 	}
-	own, err := remote.Of(reg, u.Record).AdoptFound(ctx, u.v.group, u.p.kafkaName(), u.content.Log, compare)
+	own, err := remote.Of(reg, u.Record).AdoptFound(ctx, u.transfers.group, kafkaName(u.p.Name()), u.content.Log, compare)
 	if errors.Is(err, share.ErrNotAdoptable) && errors.Is(err, objstore.ErrChecksum) {
-		u.v.repairer.suspect(u.file, own, own, true)
+		u.transfers.repairer.suspect(u.file, own, own, true)
 	}
 	if err != nil {
 		return err
 	}
-	if err := u.v.format.require(backing.RequiredFormat(own)); err != nil { // it has the uploader's encoding
+	if err := u.transfers.disk.Format.Require(backing.RequiredFormat(own)); err != nil { // it has the uploader's encoding
 		return err
 	}
 	u.Record = own
@@ -194,4 +176,14 @@ func (u *Upload) restart(ctx context.Context) error {
 		return err
 	}
 	return u.writeIntent()
+}
+
+// StaggerDelay returns the stagger delay of a newly sealed segment: how long this volume leaves the
+// upload to the other volumes that have the partition, unless the upload is urgent. It is 0 for the
+// first volume in the order.
+func (tr *Transfers) StaggerDelay(p *Partition, s Segment) time.Duration {
+	if len(tr.group.Others()) == 0 {
+		return 0
+	}
+	return tr.member.StaggerDelay(p.currentReplicaPath(), s.Start)
 }

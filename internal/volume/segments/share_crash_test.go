@@ -75,10 +75,10 @@ func testCrashAdoption(t *testing.T) {
 func (w *world) passes(d time.Duration) {
 	w.t.Helper()
 	for end := time.Now().Add(d); ; {
-		due, next := w.v.Due(time.Now(), 100)
+		due, next := w.v.Deletions.Due(time.Now(), 100)
 		switch {
 		case len(due) > 0:
-			_, err := w.v.Retire(w.t.Context(), due)
+			_, err := w.v.Collector.Collect(w.t.Context(), due)
 			w.do(err)
 		case next.IsZero() || next.After(end):
 			time.Sleep(time.Until(end))
@@ -102,8 +102,8 @@ func TestKilledBehindUpload(t *testing.T) {
 			want := func(objects, tombstones int, marked bool) {
 				t.Helper()
 				marks := slices.ContainsFunc(w.store.Keys(), func(key string) bool { return strings.HasSuffix(key, ".doomed") })
-				if n := len(w.logObjects()); n != objects || len(w.v.Tombstones()) != tombstones || marks != marked {
-					t.Errorf("%d objects, want %d; %d tombstones, want %d; marks of deletion: %v", n, objects, len(w.v.Tombstones()), tombstones, marks)
+				if n := len(w.logObjects()); n != objects || len(w.v.Deletions.Pending()) != tombstones || marks != marked {
+					t.Errorf("%d objects, want %d; %d tombstones, want %d; marks of deletion: %v", n, objects, len(w.v.Deletions.Pending()), tombstones, marks)
 				}
 			}
 			w.crashIn("upload:record", func() { _ = w.upload("t-0", 0) })

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/volume/membership"
 )
 
 // By default, a volume shares only if it has a cluster id and was created by a version that shares
@@ -15,23 +16,23 @@ func testShareGroup(t *testing.T) {
 	for _, tc := range []struct {
 		about  string
 		minted bool
-		share  Sharing
+		share  membership.Sharing
 		want   string
 	}{
-		{"cluster.id=abc-_1\n", true, Sharing{Group: ShareByCluster}, "abc-_1"},
-		{"cluster.id=abc\n", false, Sharing{Group: ShareByCluster}, ""},
-		{"cluster.id=abc\n", false, Sharing{Group: ShareByCluster, Asked: true}, "abc"},
-		{"cluster.id=../x\n", true, Sharing{Group: ShareByCluster}, ""},
-		{"node.id=1\n", true, Sharing{Group: ShareByCluster}, ""},
-		{"cluster.id=abc\n", false, Sharing{Group: "mine"}, "mine"},
-		{"cluster.id=abc\n", true, Sharing{}, ""},
+		{"cluster.id=abc-_1\n", true, membership.Sharing{Group: membership.ByCluster}, "abc-_1"},
+		{"cluster.id=abc\n", false, membership.Sharing{Group: membership.ByCluster}, ""},
+		{"cluster.id=abc\n", false, membership.Sharing{Group: membership.ByCluster, Asked: true}, "abc"},
+		{"cluster.id=../x\n", true, membership.Sharing{Group: membership.ByCluster}, ""},
+		{"node.id=1\n", true, membership.Sharing{Group: membership.ByCluster}, ""},
+		{"cluster.id=abc\n", false, membership.Sharing{Group: "mine"}, "mine"},
+		{"cluster.id=abc\n", true, membership.Sharing{}, ""},
 	} {
 		w.write("meta.properties", []byte(tc.about))
-		id := w.v.Identity()
-		w.do(backing.WriteJSON(w.v.StateDir(), backing.VolumeFile, backing.Identity{ID: id.ID, Name: id.Name, Shares: tc.minted}))
+		id := w.v.Owner.Identity()
+		w.do(backing.WriteJSON(w.v.Disk.State, backing.VolumeFile, backing.Identity{ID: id.ID, Name: id.Name, Shares: tc.minted}))
 		w.tune = func(o *Options) { o.Share = tc.share }
 		w.reopen()
-		if got := w.v.ShareGroup(); got != tc.want {
+		if got := w.v.Member.GroupName(); got != tc.want {
 			t.Errorf("%+v: %q", tc, got)
 		}
 	}

@@ -18,12 +18,12 @@ func testHoldsAreRenewed(t *testing.T) {
 	w.remote(0)
 	w.do(w.upload("t-0", w.starts[1]))
 	all[1].remote(0)
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	old, _ := w.segment("t-0", 0).File.Record()
-	w.do(ownedVolume{w.v}.NoteTakeover(time.Now()))
+	w.do(w.v.owned.NoteTakeover(time.Now()))
 	w.reopen()
 	w.wantRefused(w.evict("t-0", w.starts[1]), ReasonRenewing)
-	w.do(w.v.RenewHolds(t.Context()))
+	w.do(w.v.Renewer.Renew(t.Context()))
 	now, _ := w.segment("t-0", 0).File.Record()
 	if now.Hold == old.Hold || now.UploadID != old.UploadID {
 		t.Errorf("record %+v, was %+v", now, old)
@@ -31,7 +31,7 @@ func testHoldsAreRenewed(t *testing.T) {
 	reg, err := w.v.registry.Lookup(old)
 	w.do(err)
 	w.do(w.store.Delete(t.Context(), sharekey.Stem(reg.Stem(old)).Ref(old.Hold))) // as the previous owner would
-	all[1].do(all[1].v.Unlink(all[1].dir("t-0"), name(0)))
+	all[1].do(all[1].v.Namespace.Unlink(all[1].dir("t-0"), name(0)))
 	all[1].retireAll()
 	w.retireAll()
 	w.do(w.upload("t-0", w.starts[1]))
@@ -40,7 +40,7 @@ func testHoldsAreRenewed(t *testing.T) {
 	for _, start := range w.starts[:2] {
 		w.wantContent(w.dir("t-0"), name(start), w.logs[start])
 	}
-	w.do(w.v.RenewHolds(t.Context()))
+	w.do(w.v.Renewer.Renew(t.Context()))
 	if again, _ := w.segment("t-0", 0).File.Record(); again != now || len(w.below(".tierfs/intents"))+len(w.below(".tierfs/tombstones")) > 0 {
 		t.Errorf("it is done twice: %+v, intents %v, tombstones %v", again, w.below(".tierfs/intents"), w.below(".tierfs/tombstones"))
 	}
@@ -53,16 +53,16 @@ func TestMarkedObjectIsHeldAgain(t *testing.T) { bubble(t, testMarkedObjectIsHel
 func testMarkedObjectIsHeldAgain(t *testing.T) {
 	w := replicas(t, 2, 3)[0]
 	w.remote(0)
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	old, _ := w.segment("t-0", 0).File.Record()
 	reg, err := w.v.registry.Lookup(old)
 	w.do(err)
-	last := share.Group{Store: w.store, Volume: w.v.group.Volume}
+	last := share.Group{Store: w.store, Volume: w.v.Member.Group.Volume}
 	_, err = last.Release(t.Context(), &share.Release{Upload: sharekey.Stem(reg.Stem(old)), RefID: old.Hold})
 	w.do(err)
-	w.do(ownedVolume{w.v}.NoteTakeover(time.Now()))
+	w.do(w.v.owned.NoteTakeover(time.Now()))
 	w.reopen()
-	w.do(w.v.RenewHolds(t.Context()))
+	w.do(w.v.Renewer.Renew(t.Context()))
 	w.retireAll()
 	w.remote(w.starts[1])
 	w.wantContent(w.dir("t-0"), name(0), w.logs[0])

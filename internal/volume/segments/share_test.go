@@ -15,6 +15,8 @@ import (
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/volume/membership"
+	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -45,7 +47,7 @@ func sharing(w *world) {
 func uploadFirst(w *world) error { return w.upload("t-0", w.starts[0]) }
 
 func renew(w *world) error {
-	return w.v.renewReference(w.t.Context(), w.segment("t-0", w.starts[0]).File)
+	return w.v.Renewer.renewReference(w.t.Context(), w.segment("t-0", w.starts[0]).File)
 }
 
 // uploadedElsewhere makes another volume of the group upload the first segment.
@@ -58,19 +60,19 @@ func uploadedElsewhere(w *world) {
 
 // prepare runs an upload up to the point where its objects would be PUT.
 func (w *world) prepare(p *Partition, s Segment) (*Upload, error) {
-	proof, err := w.v.Prove(w.t.Context(), p, s)
+	verified, err := w.v.Transfers.Verify(w.t.Context(), p, s)
 	if err != nil {
 		return nil, err
 	}
-	if err := proof.Look(w.t.Context()); err != nil {
-		proof.Close()
+	if err := verified.FindOrClaim(w.t.Context()); err != nil {
+		verified.Close()
 		return nil, err
 	}
-	u, err := proof.Begin()
+	u, err := verified.Begin()
 	if err != nil {
 		return nil, err
 	}
-	if err := u.Hold(w.t.Context(), nil); err != nil {
+	if err := u.Reference(w.t.Context(), nil); err != nil {
 		defer u.Close()
 		return nil, errors.Join(err, u.Abort())
 	}
@@ -99,7 +101,7 @@ func testReplicasShareObjects(t *testing.T) {
 		for _, other := range all[i:] {
 			other.wantContent(other.dir("t-0"), name(0), other.logs[0])
 		}
-		w.do(w.v.Unlink(w.dir("t-0"), name(0)))
+		w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(0)))
 		w.retireAll()
 		if n := len(w.below(".tierfs/tombstones")); n > 0 {
 			t.Errorf("volume %d has %d tombstones", i, n)
@@ -182,22 +184,22 @@ func TestClaimedUpload(t *testing.T) { bubble(t, testClaimedUpload) }
 
 func testClaimedUpload(t *testing.T) {
 	all := replicas(t, 2, 2)
-	proofs := make([]*Proof, 2)
+	proofs := make([]*Verified, 2)
 	for i, w := range all {
 		var err error
-		proofs[i], err = w.v.Prove(t.Context(), w.partition("t-0"), w.segment("t-0", 0))
+		proofs[i], err = w.v.Transfers.Verify(t.Context(), w.partition("t-0"), w.segment("t-0", 0))
 		w.do(err)
 		defer proofs[i].Close()
 	}
-	all[0].do(proofs[0].Look(t.Context()))
+	all[0].do(proofs[0].FindOrClaim(t.Context()))
 	var claimed *share.ClaimedError
-	if err := proofs[1].Look(t.Context()); !errors.As(err, &claimed) || time.Until(claimed.Until) <= 0 {
+	if err := proofs[1].FindOrClaim(t.Context()); !errors.As(err, &claimed) || time.Until(claimed.Until) <= 0 {
 		t.Fatalf("%v", err)
 	}
 	if names := all[1].below(".tierfs/intents"); len(names) > 0 {
 		t.Errorf("there are intents: %v", names)
 	}
-	proofs[1].Rest()
+	proofs[1].CloseFiles()
 	if len(proofs[1].u.fds) > 0 {
 		t.Error("the proof has descriptors")
 	}
@@ -205,10 +207,10 @@ func testClaimedUpload(t *testing.T) {
 		t.Error("an upload without descriptors begins")
 	}
 	all[0].do(all[0].upload("t-0", 0))
-	all[1].do(proofs[1].Look(t.Context()))
+	all[1].do(proofs[1].FindOrClaim(t.Context()))
 	u, err := proofs[1].Begin()
 	all[1].do(err)
-	all[1].do(u.Hold(t.Context(), nil))
+	all[1].do(u.Reference(t.Context(), nil))
 	if len(u.Objects) > 0 {
 		t.Errorf("%d objects are to be put", len(u.Objects))
 	}
@@ -227,13 +229,13 @@ func testUnfitObject(t *testing.T) {
 	w := all[1]
 	w.brief = true
 	w.reopen()
-	proof, err := w.v.Prove(t.Context(), w.partition("t-0"), w.segment("t-0", 0))
+	verified, err := w.v.Transfers.Verify(t.Context(), w.partition("t-0"), w.segment("t-0", 0))
 	w.do(err)
-	w.do(proof.Look(t.Context()))
-	u, err := proof.Begin()
+	w.do(verified.FindOrClaim(t.Context()))
+	u, err := verified.Begin()
 	w.do(err)
 	defer u.Close()
-	w.do(u.Hold(t.Context(), func(context.Context, UploadObject) error { return objstore.ErrChecksum }))
+	w.do(u.Reference(t.Context(), func(context.Context, UploadObject) error { return objstore.ErrChecksum }))
 	if len(u.Objects) != 2 {
 		t.Fatalf("%d objects are to be put", len(u.Objects))
 	}
@@ -241,7 +243,7 @@ func testUnfitObject(t *testing.T) {
 		w.do(w.store.Put(t.Context(), o.Key, o.Body, objstore.PutOptions{Metadata: o.Metadata}))
 	}
 	w.do(u.Commit())
-	if n := len(w.v.Tombstones()); n != 1 {
+	if n := len(w.v.Deletions.Pending()); n != 1 {
 		t.Errorf("%d tombstones", n)
 	}
 	w.retireAll()
@@ -260,17 +262,17 @@ func testFirstSharedRecord(t *testing.T) {
 	w.tune = func(o *Options) { o.RefuseUnshared = func() { told++ } }
 	w.reopen()
 	w.do(w.uploadPrivately(w.starts[1]))
-	if form, err := backing.ReadFormat(w.v.dirs.base); err != nil || form != backing.FlagsFormat || told != 0 {
+	if form, err := backing.ReadFormat(w.v.Disk.State); err != nil || form != backing.FlagsFormat || told != 0 {
 		t.Fatalf("form %d, told %d times, %v", form, told, err)
 	}
 	w.step = func(s string) {
 		if s == "upload:intent" {
-			if form, err := backing.ReadFormat(w.v.dirs.base); err != nil || form != backing.SharedFormat || told != 1 {
+			if form, err := backing.ReadFormat(w.v.Disk.State); err != nil || form != backing.SharedFormat || told != 1 {
 				t.Errorf("form %d, told %d times, %v", form, told, err)
 			}
 			var reg storefmt.Registration
 			inc := w.partition("t-0").state.Incarnation
-			if err := backing.ReadJSON(w.v.dirs.partitions, inc, &reg); err != nil || reg.Shared != "p/_shared/c/t-0" {
+			if err := backing.ReadJSON(w.v.Disk.Partitions, inc, &reg); err != nil || reg.Shared != "p/_shared/c/t-0" {
 				t.Errorf("the registry has %+v, %v", reg, err)
 			}
 		}
@@ -286,9 +288,9 @@ func testFirstSharedRecord(t *testing.T) {
 
 // uploadPrivately uploads a segment without sharing it.
 func (w *world) uploadPrivately(start uint64) error {
-	group := w.v.opt.Share
-	w.v.opt.Share = Sharing{}
-	defer func() { w.v.opt.Share = group }()
+	group := w.v.Member.Sharing
+	w.v.Member.Sharing = membership.Sharing{}
+	defer func() { w.v.Member.Sharing = group }()
 	return w.upload("t-0", start)
 }
 
@@ -316,17 +318,17 @@ func testSharingVolumeLeaves(t *testing.T) {
 	for _, w := range all {
 		w.tune = func(o *Options) { o.Share.Wait = time.Hour }
 		w.reopen()
-		w.do(w.v.CheckOwner(t.Context()))
+		w.do(w.v.Owner.Check(t.Context()))
 	}
 	w := all[0]
 	w.do(w.uploadPrivately(w.starts[1]))
 	w.remote(0)
 	all[1].remote(0)
 	w.do(leaveTiering(w))
-	w.do(w.v.GiveUpObject(w.segment("t-0", w.starts[1]).File))
-	_, err := all[1].v.Announce(t.Context())
+	w.do(w.v.Transfers.DiscardUpload(w.segment("t-0", w.starts[1]).File))
+	_, err := all[1].v.Member.Announce(t.Context())
 	w.do(err)
-	gone, err := w.v.Withdraw(t.Context())
+	gone, err := w.v.Decommission(t.Context())
 	if !gone || err != nil {
 		t.Fatalf("%v, %v", gone, err)
 	}
@@ -356,7 +358,7 @@ func testOwnIndexOfAdopted(t *testing.T) {
 		t.Fatalf("the object has an index of %d bytes", rec.IndexSize)
 	}
 	before := w.store.Count("get")
-	starts, err := w.v.boundaries(t.Context(), rec, sidecarLocation{link: link{w.dir("t-0").Handle, name(0)}, ok: true}, segment.Kafka)
+	starts, err := w.v.reader.Boundaries(t.Context(), rec, reader.Sidecars{Dir: w.dir("t-0").Handle, Name: name(0), OK: true}, segment.Kafka)
 	if err != nil || len(starts) == 0 || w.store.Count("get") != before {
 		t.Errorf("%d boundaries, %d requests, %v", len(starts), w.store.Count("get")-before, err)
 	}

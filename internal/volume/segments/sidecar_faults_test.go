@@ -33,7 +33,7 @@ func TestLocalIndexOutlivesSidecar(t *testing.T) {
 					t.Errorf("a damaged segment: %v", err)
 				}
 				x.repairCopies(0)
-				x.file.ensureUse().cold.Forget()
+				x.file.ensureUse().read.Cold.Forget()
 			}
 			x.store.Corrupt(stem+storefmt.LogSuffix, flipBit)
 			_, err = x.read()
@@ -70,7 +70,7 @@ func testSumsAreRebuilt(t *testing.T) {
 	w.do(w.store.Delete(t.Context(), w.stem().Side()))
 	w.do(w.readsFirst())
 	w.store.Corrupt(w.stem().Log(), flipBit)
-	w.v.uncache(w.segment("t-0", 0).Record)
+	w.v.reader.Uncache(w.segment("t-0", 0).Record)
 	downloads := 0
 	w.store.SetHook(func(_ context.Context, op, key string) error {
 		if op == "get" && strings.HasSuffix(key, storefmt.LogSuffix) {

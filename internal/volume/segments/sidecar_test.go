@@ -42,9 +42,9 @@ func testNoPlaceForARecord(t *testing.T) {
 	start := w.starts[0]
 	place := filepath.Join(w.path, "t-0", backing.UploadedName(name(start)))
 	w.do(os.Mkdir(place, 0o755))
-	w.wantRefused(w.upload("t-0", start), ReasonNoPlace)
-	if n := w.store.Count("put"); n != 0 || len(w.v.Tombstones()) != 0 {
-		t.Errorf("%d PUTs, tombstones %v", n, w.v.Tombstones())
+	w.wantRefused(w.upload("t-0", start), ReasonMarkerPath)
+	if n := w.store.Count("put"); n != 0 || len(w.v.Deletions.Pending()) != 0 {
+		t.Errorf("%d PUTs, tombstones %v", n, w.v.Deletions.Pending())
 	}
 	w.do(os.Remove(place))
 	w.remote(start)

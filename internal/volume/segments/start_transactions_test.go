@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -37,7 +38,7 @@ func (w *world) failGets() {
 }
 
 func (w *world) updateStartFiles() error {
-	bounds, err := w.v.Bounds()
+	bounds, err := w.v.Table.Bounds()
 	w.do(err)
 	return w.partition("t-0").UpdateStartFiles(w.t.Context(), bounds)
 }
@@ -120,7 +121,7 @@ func testStartFileAtLogStart(t *testing.T) {
 	w.evictFirst(3)
 	w.wantStartFiles(0, 1, 2)
 	w.do(w.updateStartFiles())
-	w.do(os.WriteFile(filepath.Join(w.path, logStartFile), fmt.Appendf(nil, "0\n1\nt 0 %d\n", w.starts[2]-1), 0o644))
+	w.do(os.WriteFile(filepath.Join(w.path, reader.LogStartFile), fmt.Appendf(nil, "0\n1\nt 0 %d\n", w.starts[2]-1), 0o644))
 	w.do(w.updateStartFiles())
 	if got := w.segment("t-0", w.starts[1]).File.savedLookups(); !slices.Equal(got, []uint64{w.starts[2] - 1}) {
 		t.Errorf("the start file has the offsets %v", got)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"
@@ -65,16 +66,16 @@ func (w *world) startFiles() []string {
 // first error.
 func (w *world) readsAtStart() error {
 	w.t.Helper()
-	e, err := w.v.Lookup(w.dir(iggyPartition), name(0))
+	e, err := w.v.Namespace.Lookup(w.dir(iggyPartition), name(0))
 	w.do(err)
 	defer e.File.Release()
 	index, err := os.ReadFile(filepath.Join(w.path, iggyPartition, segment.Stem(0)+".index"))
 	w.do(err)
 	log := w.logs[0]
-	ranges, err := w.v.Broker().BootRanges(index, bytes.NewReader(log), int64(len(log)))
+	ranges, err := w.v.Table.Broker().BootRanges(index, bytes.NewReader(log), int64(len(log)))
 	w.do(err)
 	for _, r := range ranges {
-		src := e.File.Source()
+		src := e.File.ReadLocation()
 		got := make([]byte, r.Length)
 		n, err := src.ReadAt(w.t.Context(), got, r.Offset)
 		src.Release()
@@ -124,7 +125,7 @@ func testAStartNeedsNoStore(t *testing.T) {
 		wrong := bytes.Clone(whole)
 		wrong[at]++
 		w.do(os.WriteFile(file, wrong, 0o644))
-		if err := w.readsAtStart(); !errors.Is(err, ErrUnavailable) {
+		if err := w.readsAtStart(); !errors.Is(err, coldread.ErrUnavailable) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
@@ -168,15 +169,15 @@ func testStartFileGoesWithItsSegment(t *testing.T) {
 		t.Fatal(got)
 	}
 	d := w.dir(iggyPartition)
-	if _, err := w.v.Lookup(d, w.startFiles()[0]); !isNotExist(err) {
+	if _, err := w.v.Namespace.Lookup(d, w.startFiles()[0]); !isNotExist(err) {
 		t.Errorf("it is seen through the mount: %v", err)
 	}
-	w.do(w.v.Rehydrate(t.Context(), w.segment(iggyPartition, 0).File))
+	w.do(w.v.Transfers.Rehydrate(t.Context(), w.segment(iggyPartition, 0).File))
 	if got := w.startFiles(); len(got) != 0 {
 		t.Errorf("after the segment came back: %v", got)
 	}
 	w.do(evictIggy(w))
-	w.do(w.v.Unlink(d, name(0)))
+	w.do(w.v.Namespace.Unlink(d, name(0)))
 	if got := w.startFiles(); len(got) != 0 {
 		t.Errorf("after the segment was deleted: %v", got)
 	}
@@ -193,7 +194,7 @@ func testWithoutAnIndexNothingIsEvicted(t *testing.T) {
 	whole, err := os.ReadFile(index)
 	w.do(err)
 	w.do(os.Remove(index))
-	w.wantRefused(evictIggy(w), ReasonStart)
+	w.wantRefused(evictIggy(w), ReasonStartFile)
 	w.do(os.WriteFile(index, whole, 0o644))
 	w.do(evictIggy(w))
 }
@@ -235,7 +236,9 @@ func TestStartFileFollowsARename(t *testing.T) {
 		w.mkdir(fenced)
 		return w
 	}
-	move := func(w *world, from, to string) error { return w.v.Rename(w.dir(from), name(0), w.dir(to), name(0), 0) }
+	move := func(w *world, from, to string) error {
+		return w.v.Namespace.Rename(w.dir(from), name(0), w.dir(to), name(0), 0)
+	}
 	steps := 0
 	bubble(t, func(t *testing.T) {
 		w := prepare(t)

@@ -3,71 +3,68 @@ package segments
 import (
 	"context"
 	"fmt"
+	"log/slog"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/alert"
-	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/internal/volume/disk"
+	"github.com/tierfs/tierfs/internal/volume/seed"
 )
 
 // Package coldread decides how long a read of remote data may wait. It needs to know which brokers
 // are starting, which it infers from the kinds of files that they open and write. This file
-// classifies the files, because that requires the catalog.
+// reports those files. startupRole classifies them, because that requires the segment table.
 
-type (
-	// BrokerStart is the progress of a broker's startup.
-	BrokerStart = coldread.Startup
-	// StartKeeper saves the brokers' startups for the next daemon. A *session.Table implements it.
-	StartKeeper = coldread.StartupTable
-)
-
-// These are the errors of a cold read.
-var (
-	// ErrDenied means that the reading process is listed in Options.Deny.
-	ErrDenied = coldread.ErrDenied
-	// ErrUnavailable means that the store did not deliver the data before the read's deadline.
-	ErrUnavailable = coldread.ErrUnavailable
-)
-
-// WithCaller returns a context that tells the volume which thread has made a request.
-func WithCaller(ctx context.Context, tid uint32) context.Context {
-	return coldread.WithCaller(ctx, tid)
+// Startups connects the files of a volume to the logic that depends on a broker's startup: the read
+// timeouts, the reserve of free space, and the rollback of seeded partitions.
+type Startups struct {
+	disk    *disk.Disk
+	tracker *seed.Tracker
+	cold    *coldread.Policy
+	log     *slog.Logger
 }
 
 // OpenedBy reports that a thread has opened the file for writing. created is set if the thread has
 // just created the file. If the file is a segment, the thread's process is a broker. That broker
 // counts as starting, unless it has created this segment and all that it opened before.
 func (f *File) OpenedBy(tid uint32, created bool) {
-	created = created || f.v.seeder.isFresh(f)
+	f.table.startups.opened(f, tid, created)
+}
+
+func (su *Startups) opened(f *File, tid uint32, created bool) {
+	created = created || su.isFresh(f)
 	switch role := f.startupRole(); role {
 	case noStartupRole:
 	case partitionSidecar:
-		f.v.cold.OpenedSidecar(tid)
+		su.cold.OpenedSidecar(tid)
 	default:
-		f.v.cold.Opened(tid, coldread.Opening{Segment: &f.ensureUse().cold, Created: created, UsedFirst: role == firstSegment})
+		su.cold.Opened(tid, coldread.Opening{Segment: &f.ensureUse().read.Cold, Created: created, UsedFirst: role == firstSegment})
 	}
 }
 
-// AdmitStart is called before a thread opens the file for writing. It fails if the file is a
+// AdmitStartup is called before a thread opens the file for writing. It fails if the file is a
 // segment, the thread belongs to a starting broker, and the disk has too little free space for a
 // startup. The decision is made once per startup. A startup that began before a takeover is
 // admitted, because it may already have used its space.
-func (f *File) AdmitStart(tid uint32) error {
-	v := f.v
-	if err := v.seeder.beforeOpen(f); err != nil {
+func (f *File) AdmitStartup(tid uint32) error {
+	return f.table.startups.admit(f, tid)
+}
+
+func (su *Startups) admit(f *File, tid uint32) error {
+	if err := su.tracker.BeforeOpen(f.handle, f.dirs); err != nil {
 		return err
 	}
-	if kind := f.startupRole(); kind != firstSegment && kind != laterSegment || !v.cold.Starting(tid) {
+	if kind := f.startupRole(); kind != firstSegment && kind != laterSegment || !su.cold.Starting(tid) {
 		return nil
 	}
-	admitted := v.cold.Admit(tid, func(pid uint32, inherited bool) bool {
-		need, has := v.reserve.RoomForStart()
+	admitted := su.cold.Admit(tid, func(pid uint32, inherited bool) bool {
+		need, has := su.disk.Reserve.RoomForStart()
 		if has >= need || inherited {
 			return true
 		}
-		v.log.Error("the disk is full; blocking broker startup, because the broker would truncate its log; free some space and start the broker again", "pid", pid, "need", need, "free", has, alert.Event())
+		su.log.Error("the disk is full; blocking broker startup, because the broker would truncate its log; free some space and start the broker again", "pid", pid, "need", need, "free", has, alert.Event())
 		return false
 	})
 	if !admitted {
@@ -82,50 +79,22 @@ func (f *File) TakesRecords() bool { return f.startupRole() == laterSegment }
 
 // noteWriter records that a thread is about to write to the file. tid is 0 if the thread is
 // unknown. The caller holds the file's lock in shared mode.
-func (f *File) noteWriter(tid uint32) {
-	if f.v.cold.AnyStarting() && f.startupRoleLocked() == laterSegment {
-		f.v.cold.Wrote(tid)
+func (su *Startups) noteWriter(f *File, tid uint32) {
+	if su.cold.AnyStarting() && f.startupRoleLocked() == laterSegment {
+		su.cold.Wrote(tid)
 	}
 }
 
-// A startupRole classifies a file by what its use says about a broker's startup.
-type startupRole uint8
-
-const (
-	noStartupRole    startupRole = iota
-	partitionSidecar             // an index or snapshot of an ordinary partition
-	firstSegment                 // a segment of a partition that the broker uses before it loads the others
-	laterSegment                 // every other segment
-)
-
-func (f *File) startupRole() startupRole {
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	return f.startupRoleLocked()
+// WithFreeSpace runs a request that may need a little disk space, such as a new file or a few
+// bytes. If the caller in ctx is a starting broker, it waits for free space: see Reserve.WithRoom
+// of package reserve.
+func (su *Startups) WithFreeSpace(ctx context.Context, do func() error) error {
+	return su.disk.Reserve.WithRoom(ctx, func() bool { return su.cold.Starting(coldread.Caller(ctx)) }, do)
 }
 
-// startupRoleLocked is startupRole for a caller that holds the file's lock.
-func (f *File) startupRoleLocked() startupRole {
-	role := noStartupRole
-	for _, l := range f.links {
-		_, segment := backing.SegmentStart(l.name)
-		switch first := f.v.usedFirst(l.dir); {
-		case segment && first:
-			role = max(role, firstSegment)
-		case segment:
-			return laterSegment
-		case !first:
-			role = max(role, partitionSidecar)
-		}
-	}
-	return role
-}
-
-// usedFirst reports whether a directory belongs to a partition that the broker uses before it loads
-// the others, such as Kafka's metadata log.
-func (v *Volume) usedFirst(dir handle.Handle) bool {
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	p := v.partitions[dir]
-	return p != nil && v.broker != nil && v.broker.UsedFirst(p.name)
+// AllowsSmallWrite reports whether a thread may create a file, or write to a file without records,
+// although the volume is full. A starting broker always may. For other threads, see
+// Reserve.RoomForSmall of package reserve.
+func (su *Startups) AllowsSmallWrite(tid uint32) bool {
+	return su.disk.Reserve.RoomForSmall() || su.cold.Starting(tid)
 }

@@ -12,12 +12,13 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/reserve"
 	"github.com/tierfs/tierfs/internal/base/session"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
 )
 
 // startingWorld returns a full disk with a reserve, on which this process is a starting broker.
 func startingWorld(t *testing.T) (w *fullWorld, tid uint32, create func(name string) error) {
 	w = newFullWorld(t, 0, 0, 3)
-	w.v.CheckRoom() // allocates the startup reserve
+	w.v.Disk.Reserve.Resize() // allocates the startup reserve
 	w.eat()
 	tid = uint32(os.Getpid())
 	create = func(name string) error {
@@ -31,20 +32,20 @@ func startingWorld(t *testing.T) (w *fullWorld, tid uint32, create func(name str
 // treat an error as a corrupt log.
 func TestStartHasRoom(t *testing.T) {
 	w, tid, create := startingWorld(t)
-	caller := WithCaller(t.Context(), tid)
-	if err := w.v.WithRoom(caller, func() error { return create("others") }); !errors.Is(err, unix.ENOSPC) {
+	caller := coldread.WithCaller(t.Context(), tid)
+	if err := w.v.Startups.WithFreeSpace(caller, func() error { return create("others") }); !errors.Is(err, unix.ENOSPC) {
 		t.Fatalf("the disk takes a file: %v", err)
 	}
 	f := w.segment("t-0", w.starts[3]).File
 	f.OpenedBy(tid, false)
-	if !w.v.Starting(tid) || f.AdmitStart(tid) != nil {
+	if !w.v.Cold.Starting(tid) || f.AdmitStartup(tid) != nil {
 		t.Fatal("there is no room for a start")
 	}
-	w.do(w.v.WithRoom(caller, func() error { return create("snapshot") }))
+	w.do(w.v.Startups.WithFreeSpace(caller, func() error { return create("snapshot") }))
 	w.eat()
 	tries, made := results(), results()
 	go func() {
-		made <- w.v.WithRoom(caller, func() error {
+		made <- w.v.Startups.WithFreeSpace(caller, func() error {
 			err := create("late")
 			tries <- err
 			return err
@@ -59,7 +60,7 @@ func TestStartHasRoom(t *testing.T) {
 	w.do(<-made)
 	ended, end := context.WithCancel(caller)
 	end() // as if the caller were killed
-	if err := w.v.WithRoom(ended, func() error { return unix.ENOSPC }); !errors.Is(err, context.Canceled) {
+	if err := w.v.Startups.WithFreeSpace(ended, func() error { return unix.ENOSPC }); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -72,22 +73,22 @@ func TestStartWithoutRoomIsRefused(t *testing.T) {
 	w, tid := newFullWorld(t, 0, 0, 3), uint32(os.Getpid())
 	w.eat() // before the reserve exists
 	f := w.segment("t-0", w.starts[3]).File
-	if err := f.AdmitStart(tid); err != nil {
+	if err := f.AdmitStartup(tid); err != nil {
 		t.Fatalf("who does not start: %v", err)
 	}
 	f.OpenedBy(tid, false)
-	if err := f.AdmitStart(tid); !errors.Is(err, unix.ENOSPC) {
+	if err := f.AdmitStartup(tid); !errors.Is(err, unix.ENOSPC) {
 		t.Fatalf("a start without room: %v", err)
 	}
 	w.do(os.Remove(filepath.Join(w.path, "fill-1048576")))
-	if err := f.AdmitStart(tid); !errors.Is(err, unix.ENOSPC) {
+	if err := f.AdmitStartup(tid); !errors.Is(err, unix.ENOSPC) {
 		t.Errorf("half a start: %v", err)
 	}
 	next := exec.CommandContext(t.Context(), "sleep", "600")
 	w.do(next.Start())
 	defer func() { _, _ = next.Process.Kill(), next.Wait() }()
 	f.OpenedBy(uint32(next.Process.Pid), false)
-	w.do(f.AdmitStart(uint32(next.Process.Pid)))
+	w.do(f.AdmitStartup(uint32(next.Process.Pid)))
 }
 
 // startReserve returns the size of the reserve's large file.
@@ -102,7 +103,7 @@ func (w *fullWorld) startReserve() int64 {
 // which startups and write-backs depend on.
 func TestRehydrationGetsNoReserve(t *testing.T) {
 	w, tid, create := startingWorld(t)
-	caller, end := context.WithCancel(WithCaller(t.Context(), tid))
+	caller, end := context.WithCancel(coldread.WithCaller(t.Context(), tid))
 	defer end()
 	w.segment("t-0", w.starts[3]).File.OpenedBy(tid, false)
 	had := w.startReserve()
@@ -114,13 +115,13 @@ func TestRehydrationGetsNoReserve(t *testing.T) {
 		}
 		return &reserve.Large{Err: unix.ENOSPC}
 	}
-	if err := w.v.WithRoom(caller, big); !errors.Is(err, unix.ENOSPC) || w.startReserve() != had {
+	if err := w.v.Startups.WithFreeSpace(caller, big); !errors.Is(err, unix.ENOSPC) || w.startReserve() != had {
 		t.Errorf("a start: %v, %d of %d bytes are left", err, w.startReserve(), had)
 	}
-	if err := w.v.Mapped(big); !errors.Is(err, unix.ENOSPC) || w.startReserve() != had {
+	if err := w.v.Disk.Reserve.Mapped(big); !errors.Is(err, unix.ENOSPC) || w.startReserve() != had {
 		t.Errorf("a mapped page: %v, %d of %d bytes are left", err, w.startReserve(), had)
 	}
-	w.do(w.v.WithRoom(WithCaller(t.Context(), tid), func() error { return create("snapshot") }))
+	w.do(w.v.Startups.WithFreeSpace(coldread.WithCaller(t.Context(), tid), func() error { return create("snapshot") }))
 }
 
 // TestAdmittedStartGoesOn checks that a startup that has used up its space continues after a
@@ -134,15 +135,15 @@ func TestAdmittedStartGoesOn(t *testing.T) {
 	w := newFullWorld(t, 0, 0, 3)
 	w.tune = func(o *Options) { o.Starts = table }
 	w.reopen()
-	w.v.CheckRoom()
+	w.v.Disk.Reserve.Resize()
 	tid := uint32(os.Getpid())
 	open := func() error {
 		f := w.segment("t-0", w.starts[3]).File
 		f.OpenedBy(tid, false)
-		return f.AdmitStart(tid)
+		return f.AdmitStartup(tid)
 	}
 	w.do(open())
-	w.do(w.v.WithRoom(WithCaller(t.Context(), tid), func() error { // uses up the reserve
+	w.do(w.v.Startups.WithFreeSpace(coldread.WithCaller(t.Context(), tid), func() error { // uses up the reserve
 		w.eat()
 		if w.startReserve() > 0 {
 			return unix.ENOSPC

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -26,7 +27,7 @@ func newStarter(t *testing.T, tune func(*Options)) *starter {
 		s.tune = tune
 		s.reopen()
 	}
-	s.ctx = WithCaller(t.Context(), s.tid)
+	s.ctx = coldread.WithCaller(t.Context(), s.tid)
 	for name, f := range map[string]**File{name(0): &s.log, name(s.starts[1]): &s.other, segment.Stem(0) + ".index": &s.index} {
 		*f = s.file("t-0", name)
 	}
@@ -36,7 +37,7 @@ func newStarter(t *testing.T, tune func(*Options)) *starter {
 // file looks a name up, as the kernel does before it opens a file.
 func (s *starter) file(dir, name string) *File {
 	s.t.Helper()
-	e, err := s.v.Lookup(s.dir(dir), name)
+	e, err := s.v.Namespace.Lookup(s.dir(dir), name)
 	s.do(err)
 	s.t.Cleanup(e.File.Release)
 	return e.File
@@ -53,18 +54,18 @@ func (s *starter) mustWrite(ctx context.Context, f *File) {
 func (s *starter) replace(dir, name string) {
 	s.t.Helper()
 	d := s.dir(dir)
-	fd, e, err := s.v.Create(d, name+".tmp", unix.O_RDWR, 0o600)
+	fd, e, err := s.v.Namespace.Create(d, name+".tmp", unix.O_RDWR, 0o600)
 	s.do(err)
 	e.File.OpenedBy(s.tid, true)
 	s.mustWrite(s.ctx, e.File)
 	s.do(unix.Close(fd))
-	s.do(s.v.Rename(d, name+".tmp", d, name, 0))
+	s.do(s.v.Namespace.Rename(d, name+".tmp", d, name, 0))
 	e.File.Release()
 }
 
 func (s *starter) want(starting bool, when string) {
 	s.t.Helper()
-	if s.v.Starting(s.tid) != starting || len(s.v.BrokerStarts()) != 0 != starting {
+	if s.v.Cold.Starting(s.tid) != starting || len(s.v.Cold.Startups()) != 0 != starting {
 		s.t.Errorf("%s: starting is %v, want %v", when, !starting, starting)
 	}
 }
@@ -83,7 +84,7 @@ func TestReadsOfABrokerThatStarts(t *testing.T) {
 			s.want(true, "a segment was opened")
 			s.mustWrite(s.ctx, s.index)
 			s.want(true, "an index was written")
-			s.mustWrite(WithCaller(t.Context(), tid(s)), s.log)
+			s.mustWrite(coldread.WithCaller(t.Context(), tid(s)), s.log)
 			s.want(false, "a segment was written")
 			s.other.OpenedBy(s.tid, false)
 			s.want(false, "a segment was opened later")
@@ -93,7 +94,7 @@ func TestReadsOfABrokerThatStarts(t *testing.T) {
 		s := newStarter(t, nil)
 		s.log.OpenedBy(uint32(unix.Getppid()), false)
 		s.mustWrite(s.ctx, s.log)
-		if s.v.Starting(s.tid) || len(s.v.BrokerStarts()) != 1 {
+		if s.v.Cold.Starting(s.tid) || len(s.v.Cold.Startups()) != 1 {
 			t.Error("somebody else's write ended it, or it is ours")
 		}
 	})
@@ -145,7 +146,7 @@ func testMetadataBeforeAStart(t *testing.T) {
 	metadata.OpenedBy(s.tid, false)
 	s.want(true, "the metadata was opened")
 	s.mustWrite(s.ctx, metadata)
-	s.mustWrite(WithCaller(t.Context(), 0), metadata)
+	s.mustWrite(coldread.WithCaller(t.Context(), 0), metadata)
 	s.want(true, "the metadata was written")
 	s.log.OpenedBy(s.tid, false)
 	s.mustWrite(s.ctx, metadata)
@@ -163,7 +164,7 @@ func TestLateWriteBeforeAStart(t *testing.T) { bubble(t, testLateWriteBeforeASta
 func testLateWriteBeforeAStart(t *testing.T) {
 	s := newStarter(t, nil)
 	s.metadata().OpenedBy(s.tid, false)
-	s.mustWrite(WithCaller(t.Context(), 0), s.log)
+	s.mustWrite(coldread.WithCaller(t.Context(), 0), s.log)
 	s.want(false, "a late write came")
 	s.log.OpenedBy(s.tid, false)
 	s.want(true, "a segment was opened")
@@ -176,7 +177,7 @@ func testLateWriteBeforeAStart(t *testing.T) {
 // metadata creates the cluster's metadata partition with one segment, and returns the segment.
 func (s *starter) metadata() *File {
 	s.mkdir("__cluster_metadata-0")
-	fd, e, err := s.v.Create(s.dir("__cluster_metadata-0"), name(0), unix.O_RDWR, 0o600)
+	fd, e, err := s.v.Namespace.Create(s.dir("__cluster_metadata-0"), name(0), unix.O_RDWR, 0o600)
 	s.do(err)
 	s.t.Cleanup(func() { s.do(unix.Close(fd)); e.File.Release() })
 	return e.File

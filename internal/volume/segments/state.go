@@ -12,14 +12,14 @@ import (
 // State says where a file's data is.
 type State uint8
 
-// The states of a file. Leaving and Filling are the two transitional states. In both, the backing
-// file is named N.remote, the marker is in N.uploaded, and reads go to the store.
+// The states of a file. Evicting and Rehydrating are the two transitional states. In both, the
+// backing file is named N.remote, the marker is in N.uploaded, and reads go to the store.
 const (
 	Local       State = iota // in the inode; no object has this data
 	Uploaded                 // in the inode, and in an object: N.uploaded
-	Leaving                  // being evicted: N.remote and N.uploaded, the inode not yet truncated
+	Evicting                 // being evicted: N.remote and N.uploaded, the inode not yet truncated
 	Remote                   // in the object only: N.remote
-	Filling                  // being rehydrated: N.remote and N.uploaded, the inode being rewritten
+	Rehydrating              // being rehydrated: N.remote and N.uploaded, the inode being rewritten
 	Quarantined              // N.remote without a usable marker: reads fail
 )
 
@@ -28,10 +28,10 @@ var stateNames = [...]string{"local", "uploaded", "leaving", "remote", "filling"
 func (s State) String() string { return stateNames[s] }
 
 // remoteNamed reports whether the backing file is named N.remote.
-func (s State) remoteNamed() bool { return s >= Leaving }
+func (s State) remoteNamed() bool { return s >= Evicting }
 
 // readRemotely reports whether a READ goes to the store.
-func (s State) readRemotely() bool { return s == Leaving || s == Remote || s == Filling }
+func (s State) readRemotely() bool { return s == Evicting || s == Remote || s == Rehydrating }
 
 // A stateCause says why a file's state changes.
 type stateCause uint8
@@ -40,7 +40,7 @@ const (
 	// byOperation is a step that has changed the backing files.
 	byOperation stateCause = iota
 	// byRecovery derives the state from backing files that tierfs has found: in the scan after a
-	// mount or a takeover, or when a lookup meets a name that the catalog does not explain.
+	// mount or a takeover, or when a lookup meets a name that the segment table does not explain.
 	byRecovery
 )
 
@@ -57,43 +57,44 @@ func (t transition) String() string { return fmt.Sprintf("%s to %s by %s", t.fro
 // legalTransitions lists every change that a file's state may undergo. A new File is Local.
 // docs/internals/segment-lifecycle.md draws the same table.
 var legalTransitions = map[transition]bool{
-	{byOperation, Local, Uploaded}:   true, // an upload is committed
-	{byOperation, Uploaded, Local}:   true, // the data or the name changes, or the object is lost
-	{byOperation, Uploaded, Leaving}: true, // an eviction has renamed the file
-	{byOperation, Leaving, Uploaded}: true, // the eviction is undone
-	{byOperation, Leaving, Remote}:   true, // the inode has become the marker
-	{byOperation, Leaving, Filling}:  true, // the inode is truncated, but the marker is not written
-	{byOperation, Remote, Filling}:   true, // the marker in the inode is about to be overwritten
-	{byOperation, Filling, Remote}:   true, // a rehydration failed, or an eviction is finished
-	{byOperation, Filling, Filling}:  true, // writing the marker has failed again
-	{byOperation, Filling, Uploaded}: true, // the file is rehydrated, or truncated to zero
-	{byOperation, Filling, Local}:    true, // an unlinked file is truncated to zero
+	{byOperation, Local, Uploaded}:          true, // an upload is committed
+	{byOperation, Uploaded, Local}:          true, // the data or the name changes, or the object is lost
+	{byOperation, Uploaded, Evicting}:       true, // an eviction has renamed the file
+	{byOperation, Evicting, Uploaded}:       true, // the eviction is undone
+	{byOperation, Evicting, Remote}:         true, // the inode has become the marker
+	{byOperation, Evicting, Rehydrating}:    true, // the inode is truncated, but the marker is not written
+	{byOperation, Remote, Rehydrating}:      true, // the marker in the inode is about to be overwritten
+	{byOperation, Rehydrating, Remote}:      true, // a rehydration failed, or an eviction is finished
+	{byOperation, Rehydrating, Rehydrating}: true, // writing the marker has failed again
+	{byOperation, Rehydrating, Uploaded}:    true, // the file is rehydrated, or truncated to zero
+	{byOperation, Rehydrating, Local}:       true, // an unlinked file is truncated to zero
 
 	// Recovery meets a file for the first time.
 	{byRecovery, Local, Local}:       true, // one of its hard links was still named N.remote
 	{byRecovery, Local, Uploaded}:    true,
 	{byRecovery, Local, Remote}:      true,
-	{byRecovery, Local, Filling}:     true,
+	{byRecovery, Local, Rehydrating}: true,
 	{byRecovery, Local, Quarantined}: true,
 
-	// Recovery meets a file again, under another hard link or in a retry of a failed scan. Each name
-	// has its own N.uploaded, and a read of the marker can fail, so the verdicts can differ. Leaving
-	// does not occur, because no eviction begins before the scan has seen all names of the file.
+	// Recovery meets a file again, under another hard link or in a retry of a failed scan. Each
+	// name has its own N.uploaded, and a read of the marker can fail, so the verdicts can differ.
+	// Evicting does not occur, because no eviction begins before the scan has seen all names of the
+	// file.
 	{byRecovery, Uploaded, Uploaded}:       true,
 	{byRecovery, Uploaded, Remote}:         true,
-	{byRecovery, Uploaded, Filling}:        true,
+	{byRecovery, Uploaded, Rehydrating}:    true,
 	{byRecovery, Uploaded, Quarantined}:    true,
 	{byRecovery, Remote, Uploaded}:         true,
 	{byRecovery, Remote, Remote}:           true,
-	{byRecovery, Remote, Filling}:          true,
+	{byRecovery, Remote, Rehydrating}:      true,
 	{byRecovery, Remote, Quarantined}:      true,
-	{byRecovery, Filling, Uploaded}:        true,
-	{byRecovery, Filling, Remote}:          true,
-	{byRecovery, Filling, Filling}:         true,
-	{byRecovery, Filling, Quarantined}:     true,
+	{byRecovery, Rehydrating, Uploaded}:    true,
+	{byRecovery, Rehydrating, Remote}:      true,
+	{byRecovery, Rehydrating, Rehydrating}: true,
+	{byRecovery, Rehydrating, Quarantined}: true,
 	{byRecovery, Quarantined, Uploaded}:    true,
 	{byRecovery, Quarantined, Remote}:      true,
-	{byRecovery, Quarantined, Filling}:     true,
+	{byRecovery, Quarantined, Rehydrating}: true,
 	{byRecovery, Quarantined, Quarantined}: true,
 }
 
@@ -106,7 +107,7 @@ func (f *File) setState(to State, by stateCause) {
 	t := transition{by, f.state, to}
 	f.state = to
 	if !legalTransitions[t] {
-		t.reportIllegal(f.v.log, testing.Testing())
+		t.reportIllegal(f.table.log, testing.Testing())
 	}
 }
 

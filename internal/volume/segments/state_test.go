@@ -24,17 +24,17 @@ func TestLegalTransitions(t *testing.T) {
 		byOperation: {
 			Local:       ".x....",
 			Uploaded:    "x.x...",
-			Leaving:     ".x.xx.",
+			Evicting:    ".x.xx.",
 			Remote:      "....x.",
-			Filling:     "xx.xx.",
+			Rehydrating: "xx.xx.",
 			Quarantined: "......",
 		},
 		byRecovery: {
 			Local:       "xx.xxx",
 			Uploaded:    ".x.xxx",
-			Leaving:     "......",
+			Evicting:    "......",
 			Remote:      ".x.xxx",
-			Filling:     ".x.xxx",
+			Rehydrating: ".x.xxx",
 			Quarantined: ".x.xxx",
 		},
 	}
@@ -55,7 +55,7 @@ func TestIllegalTransitionCrashesTests(t *testing.T) {
 	const child = "TIERFS_TEST_ILLEGAL_TRANSITION"
 	if os.Getenv(child) != "" {
 		defer func() { _ = recover() }()
-		newFile(&Volume{}, handle.Handle{}).setState(Remote, byOperation)
+		newFile(&Table{}, handle.Handle{}).setState(Remote, byOperation)
 		return
 	}
 	cmd := exec.CommandContext(t.Context(), "/proc/self/exe", "-test.run=^"+t.Name()+"$")

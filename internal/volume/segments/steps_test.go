@@ -37,7 +37,11 @@ func TestEveryStepIsTraced(t *testing.T) {
 		return all
 	}
 	traces := read(traceDir + "/*.txt")
-	for _, quoted := range regexp.MustCompile(`"[a-z]+:[a-z-]+"`).FindAllString(read("*.go")+read("../deletion/*.go")+read("../ownership/*.go"), -1) {
+	var sources string
+	for _, pkg := range []string{"segments", "disk", "reader", "manifest", "membership", "seed", "deletion", "ownership"} {
+		sources += read("../" + pkg + "/*.go")
+	}
+	for _, quoted := range regexp.MustCompile(`"[a-z]+:[a-z-]+"`).FindAllString(sources, -1) {
 		step := strings.Trim(quoted, `"`)
 		traced, known := strings.Contains(traces, "-- "+step+"\n"), slices.Contains(notTraced, step)
 		if !traced && !known {

@@ -20,28 +20,28 @@ const objectSampleSize = 5
 // sampleObjects checks a sample of the objects that the volume's markers refer to, and stops at the
 // first object that exists. If evicted is set, it considers only segments without a local copy.
 // total is the number of segments to sample from, and checked is the number of requests.
-func (v *Volume) sampleObjects(ctx context.Context, evicted bool) (found bool, total, checked int, err error) {
-	if v.Unread() > 0 { // During the scan, only a positive result is conclusive.
-		if found, total, checked, err = v.sampleScannedObjects(ctx, evicted); found || err != nil {
+func (o *ownedVolume) sampleObjects(ctx context.Context, evicted bool) (found bool, total, checked int, err error) {
+	if o.scanner.Remaining() > 0 { // During the scan, only a positive result is conclusive.
+		if found, total, checked, err = o.sampleScannedObjects(ctx, evicted); found || err != nil {
 			return found, total, checked, err
 		}
-		if err := v.Complete(ctx); err != nil {
+		if err := o.scanner.Wait(ctx); err != nil {
 			return false, 0, 0, fmt.Errorf("the scan of the backing directory is not complete yet: %w", err)
 		}
 	}
-	return v.sampleScannedObjects(ctx, evicted)
+	return o.sampleScannedObjects(ctx, evicted)
 }
 
-// sampleScannedObjects is sampleObjects for the segments that are in the catalog now.
-func (v *Volume) sampleScannedObjects(ctx context.Context, evicted bool) (found bool, total, checked int, err error) {
-	records := v.sortedMarkers(evicted)
+// sampleScannedObjects is sampleObjects for the segments that are in the segment table now.
+func (o *ownedVolume) sampleScannedObjects(ctx context.Context, evicted bool) (found bool, total, checked int, err error) {
+	records := o.sortedMarkers(evicted)
 	for _, rec := range sampleEvenly(records, objectSampleSize) {
-		key, err := v.registry.Key(rec, storefmt.LogSuffix)
+		key, err := o.registry.Key(rec, storefmt.LogSuffix)
 		if err != nil {
 			continue // the incarnation is unknown, so the segment is quarantined
 		}
 		checked++
-		info, err := v.opt.Store.Head(ctx, key)
+		info, err := o.store.Head(ctx, key)
 		switch {
 		case err == nil && info.Size == remote.StoredSize(rec):
 			return true, len(records), checked, nil
@@ -52,18 +52,18 @@ func (v *Volume) sampleScannedObjects(ctx context.Context, evicted bool) (found 
 	return false, len(records), checked, nil
 }
 
-// firstMissing returns the key of an evicted segment that the store lacks, or "". It checks a
+// FirstMissing returns the key of an evicted segment that the store lacks, or "". It checks a
 // sample that includes the newest one, which an outdated copy of a store lacks first.
-func (v *Volume) firstMissing(ctx context.Context) (string, error) {
-	if err := v.Complete(ctx); err != nil {
+func (o *ownedVolume) FirstMissing(ctx context.Context) (string, error) {
+	if err := o.scanner.Wait(ctx); err != nil {
 		return "", fmt.Errorf("the scan of the backing directory is not complete yet: %w", err)
 	}
-	for _, rec := range sampleEvenly(v.sortedMarkers(true), objectSampleSize) {
-		key, err := v.registry.Key(rec, storefmt.LogSuffix)
+	for _, rec := range sampleEvenly(o.sortedMarkers(true), objectSampleSize) {
+		key, err := o.registry.Key(rec, storefmt.LogSuffix)
 		if err != nil {
 			continue // the incarnation is unknown, so the segment is quarantined
 		}
-		if info, err := v.opt.Store.Head(ctx, key); err != nil || info.Size != remote.StoredSize(rec) {
+		if info, err := o.store.Head(ctx, key); err != nil || info.Size != remote.StoredSize(rec) {
 			if errors.Is(err, objstore.ErrNotFound) {
 				err = nil
 			}
@@ -75,14 +75,12 @@ func (v *Volume) firstMissing(ctx context.Context) (string, error) {
 
 // sortedMarkers returns the markers of the segments whose objects should exist, oldest first. If
 // evicted is set, it omits the segments that are still local.
-func (v *Volume) sortedMarkers(evicted bool) []marker.Record {
+func (o *ownedVolume) sortedMarkers(evicted bool) []marker.Record {
 	var all []marker.Record
-	for _, f := range v.allFiles() {
-		f.mu.RLock()
-		if f.hasMarker() && len(f.links) > 0 && (f.state.readRemotely() || !evicted) {
-			all = append(all, f.rec)
+	for _, f := range o.table.allFiles() {
+		if now := f.snapshot(); now.hasNamedMarker() && (now.state.readRemotely() || !evicted) {
+			all = append(all, now.rec)
 		}
-		f.mu.RUnlock()
 	}
 	slices.SortFunc(all, func(a, b marker.Record) int {
 		return cmp.Or(cmp.Compare(a.MaxTimestamp, b.MaxTimestamp), cmp.Compare(a.Start, b.Start), cmp.Compare(a.UploadID, b.UploadID))

@@ -46,7 +46,7 @@ func (s *stress) fresh(m *model) []byte {
 }
 
 func (s *stress) create(m *model) error {
-	fd, e, err := s.w.v.Create(s.d, name(m.start), unix.O_RDWR, 0o644)
+	fd, e, err := s.w.v.Namespace.Create(s.d, name(m.start), unix.O_RDWR, 0o644)
 	if err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ func (s *stress) rename(m *model) error {
 	if m.name == to {
 		to += ".deleted"
 	}
-	err := s.w.v.Rename(s.d, m.name, s.d, to, 0)
+	err := s.w.v.Namespace.Rename(s.d, m.name, s.d, to, 0)
 	if err == nil {
 		m.name = to
 	}
@@ -153,7 +153,7 @@ func (s *stress) replace(m *model) error {
 	if err := os.WriteFile(filepath.Join(s.w.path, "t-0", from), b, 0o644); err != nil {
 		return err
 	}
-	err := s.w.v.Rename(s.d, from, s.d, m.name, 0)
+	err := s.w.v.Namespace.Rename(s.d, from, s.d, m.name, 0)
 	if err == nil {
 		m.inode = &inode{b}
 	}
@@ -162,24 +162,24 @@ func (s *stress) replace(m *model) error {
 
 // link adds a second hard link, and then removes one of the two.
 func (s *stress) link(m *model) error {
-	e, err := s.w.v.Lookup(s.d, m.name)
+	e, err := s.w.v.Namespace.Lookup(s.d, m.name)
 	if err != nil {
 		return err
 	}
 	defer e.File.Release()
 	other := fmt.Sprint("link-", m.start)
-	l, err := s.w.v.Link(e.File, s.d, other)
+	l, err := s.w.v.Namespace.Link(e.File, s.d, other)
 	if err != nil {
 		return err
 	}
 	l.File.Release()
 	if m.turn%2 == 0 {
-		return s.w.v.Unlink(s.d, other)
+		return s.w.v.Namespace.Unlink(s.d, other)
 	}
-	if err := s.w.v.Unlink(s.d, m.name); err != nil {
+	if err := s.w.v.Namespace.Unlink(s.d, m.name); err != nil {
 		return err
 	}
-	return s.w.v.Rename(s.d, other, s.d, m.name, 0)
+	return s.w.v.Namespace.Rename(s.d, other, s.d, m.name, 0)
 }
 
 // linkAndWrite writes through a temporary hard link.
@@ -191,7 +191,7 @@ func (s *stress) linkAndWrite(m *model) error {
 	m.name = other
 	err := s.overwrite(m)
 	m.name = own
-	return errors.Join(err, s.w.v.Unlink(s.d, other))
+	return errors.Join(err, s.w.v.Namespace.Unlink(s.d, other))
 }
 
 func (s *stress) touch(m *model) error {
@@ -200,7 +200,7 @@ func (s *stress) touch(m *model) error {
 	if err != nil {
 		return err
 	}
-	e, err := s.w.v.Lookup(s.d, m.name)
+	e, err := s.w.v.Namespace.Lookup(s.d, m.name)
 	if err != nil {
 		return err
 	}
@@ -213,18 +213,18 @@ func (s *stress) touch(m *model) error {
 
 // unlink removes the file while it is open.
 func (s *stress) unlink(m *model) error {
-	e, err := s.w.v.Lookup(s.d, m.name)
+	e, err := s.w.v.Namespace.Lookup(s.d, m.name)
 	if err != nil {
 		return err
 	}
 	defer e.File.Release()
 	e.File.Opened(false)
 	defer e.File.Closed(false)
-	if err := s.w.v.Unlink(s.d, m.name); err != nil {
+	if err := s.w.v.Namespace.Unlink(s.d, m.name); err != nil {
 		return err
 	}
 	m.name = ""
-	if err := s.w.v.Unlink(s.d, segment.Stem(m.start)+".index"); !isNotExist(err) {
+	if err := s.w.v.Namespace.Unlink(s.d, segment.Stem(m.start)+".index"); !isNotExist(err) {
 		return err
 	}
 	return nil
@@ -277,7 +277,7 @@ func (s *stress) open(m *model) error {
 	if m.name == "" {
 		return nil
 	}
-	e, err := s.w.v.Lookup(s.d, m.name)
+	e, err := s.w.v.Namespace.Lookup(s.d, m.name)
 	if err != nil {
 		return err
 	}

@@ -138,7 +138,7 @@ func (s *stress) pick(r *rand.Rand) *model { return s.files[r.IntN(len(s.files))
 
 // segment picks a random segment that is in one of the given states.
 func (s *stress) segment(r *rand.Rand, in ...State) (*Partition, Segment, bool) {
-	p, ok := s.w.v.PartitionOf("t-0")
+	p, ok := s.w.v.Table.PartitionOf("t-0")
 	if !ok {
 		return nil, Segment{}, false
 	}
@@ -155,7 +155,7 @@ func (s *stress) upload(r *rand.Rand) error {
 	if !ok {
 		return nil
 	}
-	u, err := s.w.v.Prepare(context.Background(), p, seg)
+	u, err := s.w.v.Transfers.Prepare(context.Background(), p, seg)
 	if isNotExist(err) { // a sidecar file was removed
 		return nil
 	}
@@ -172,11 +172,11 @@ func (s *stress) upload(r *rand.Rand) error {
 }
 
 func (s *stress) evict(r *rand.Rand) error {
-	p, seg, ok := s.segment(r, Uploaded, Leaving, Filling)
+	p, seg, ok := s.segment(r, Uploaded, Evicting, Rehydrating)
 	if !ok {
 		return nil
 	}
-	return s.count("evict", s.gone(seg.File, s.w.v.Evict(context.Background(), p, seg)))
+	return s.count("evict", s.gone(seg.File, s.w.v.Transfers.Evict(context.Background(), p, seg)))
 }
 
 func (s *stress) rehydrate(r *rand.Rand) error {
@@ -185,7 +185,7 @@ func (s *stress) rehydrate(r *rand.Rand) error {
 	if !ok {
 		return nil
 	}
-	return s.count("rehydrate", s.gone(seg.File, s.w.v.Rehydrate(context.Background(), seg.File)))
+	return s.count("rehydrate", s.gone(seg.File, s.w.v.Transfers.Rehydrate(context.Background(), seg.File)))
 }
 
 // gone ignores an error if the file was unlinked in the meantime.
@@ -200,8 +200,8 @@ func (s *stress) gone(f *File, err error) error {
 
 func (s *stress) retire(*rand.Rand) error {
 	time.Sleep(time.Millisecond)
-	due, _ := s.w.v.Due(time.Now().Add(time.Hour), 100)
-	_, err := s.w.v.Retire(context.Background(), due)
+	due, _ := s.w.v.Deletions.Due(time.Now().Add(time.Hour), 100)
+	_, err := s.w.v.Collector.Collect(context.Background(), due)
 	return s.count("retire", err)
 }
 
@@ -212,7 +212,7 @@ func (s *stress) list(*rand.Rand) error {
 		m.RLock()
 		defer m.RUnlock()
 	}
-	list, err := s.w.v.List(s.d)
+	list, err := s.w.v.Namespace.List(s.d)
 	if err != nil {
 		return err
 	}
@@ -238,7 +238,7 @@ func (s *stress) read(r *rand.Rand) error {
 // agrees compares a file with its model. The caller holds the model's lock.
 func (s *stress) agrees(m *model) error {
 	if m.name == "" {
-		if _, err := s.w.v.Lookup(s.d, name(m.start)); !isNotExist(err) {
+		if _, err := s.w.v.Namespace.Lookup(s.d, name(m.start)); !isNotExist(err) {
 			return fmt.Errorf("%s is unlinked: %v", name(m.start), err)
 		}
 		return nil
@@ -255,7 +255,7 @@ func (s *stress) agrees(m *model) error {
 
 // stored compares the object of a file's marker with the model.
 func (s *stress) stored(m *model) error {
-	e, err := s.w.v.Lookup(s.d, m.name)
+	e, err := s.w.v.Namespace.Lookup(s.d, m.name)
 	if err != nil {
 		return err
 	}
@@ -283,7 +283,7 @@ func (s *stress) checkModels() {
 			t.Error(err)
 		}
 	}
-	s.w.do(s.w.v.CheckOwner(t.Context()))
+	s.w.do(s.w.v.Owner.Check(t.Context()))
 	s.w.retireAll()
 	if got, want := s.w.logObjects(), s.w.liveObjects(); !slices.Equal(got, want) {
 		t.Errorf("the store has %v, named are %v", got, want)

@@ -40,7 +40,7 @@ func namesDuringSwaps(t *testing.T) {
 			if swaps%2 == 1 {
 				from, to = to, from
 			}
-			if err := w.v.swap(d.Handle, func() error { return sys.Rename(d.FD, from, d.FD, to, unix.RENAME_NOREPLACE) }); err != nil {
+			if err := w.v.Disk.Swap(d.Handle, func() error { return sys.Rename(d.FD, from, d.FD, to, unix.RENAME_NOREPLACE) }); err != nil {
 				t.Error(err)
 				return
 			}
@@ -48,7 +48,7 @@ func namesDuringSwaps(t *testing.T) {
 	})
 	all.Go(func() {
 		for ; ctx.Err() == nil; looks++ {
-			if _, _, err := w.v.resolve(d, name(0)); err != nil {
+			if _, _, err := w.v.Namespace.resolve(d, name(0)); err != nil {
 				t.Error(err)
 				return
 			}
@@ -56,7 +56,7 @@ func namesDuringSwaps(t *testing.T) {
 	})
 	all.Go(func() {
 		for ; ctx.Err() == nil; lists++ {
-			list, err := w.v.List(d)
+			list, err := w.v.Namespace.List(d)
 			n := 0
 			for _, e := range list {
 				if e.Name == name(0) {
@@ -72,7 +72,7 @@ func namesDuringSwaps(t *testing.T) {
 	all.Go(func() {
 		for ; ctx.Err() == nil; holes++ {
 			names, err := p.fileNames()
-			if found := backing.Holes(w.v.Layout(), "t-0", names); err != nil || len(found) != 0 {
+			if found := backing.Holes(w.v.Table.Broker().Rules(), "t-0", names); err != nil || len(found) != 0 {
 				t.Errorf("holes %v, %v", found, err)
 				return
 			}
@@ -80,7 +80,7 @@ func namesDuringSwaps(t *testing.T) {
 	})
 	all.Wait()
 	t.Logf("%d swaps, %d lookups, %d listings, %d looks for holes", swaps, looks, lists, holes)
-	if _, _, err := w.v.resolve(d, name(5)); err != unix.ENOENT && !isNotExist(err) {
+	if _, _, err := w.v.Namespace.resolve(d, name(5)); err != unix.ENOENT && !isNotExist(err) {
 		t.Errorf("a missing name: %v", err)
 	}
 }

@@ -6,14 +6,16 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/sweep"
 	"github.com/tierfs/tierfs/marker"
 )
 
-// Stored is the view of the volume for a sweep, which compares the store with the volume's markers.
-// It examines one partition at a time, and holds no lock in between.
-type Stored struct {
-	v          *Volume
+// SweepView is the view of the volume for a sweep, which compares the store with the volume's
+// markers. It examines one partition at a time, and holds no lock in between.
+type SweepView struct {
+	sweeper    *Sweeper
 	registry   map[marker.Incarnation]storefmt.Registration
 	partitions map[marker.Incarnation]*Partition
 	// moved has the markers of segments that are no longer in the partition of their incarnation.
@@ -21,31 +23,23 @@ type Stored struct {
 	moved map[marker.Incarnation][]storefmt.Named
 }
 
-// Stored returns a view for one sweep. The caller must have waited for [Volume.Complete].
-func (v *Volume) Stored() *Stored {
-	s := &Stored{v: v, partitions: map[marker.Incarnation]*Partition{}}
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	s.registry = v.registry.All() // under v.mu, so that no partition has a newer incarnation
-	for _, p := range v.partitions {
-		if inc := p.state.ID(); !inc.IsZero() {
-			s.partitions[inc] = p
-		}
-	}
-	return s
+// View returns a view for one sweep. The caller must have waited for [Scanner.Wait].
+func (sw *Sweeper) View() *SweepView {
+	registry, partitions := sw.table.byIncarnation()
+	return &SweepView{sweeper: sw, registry: registry, partitions: partitions}
 }
 
 // Registry returns the location of each incarnation's objects.
-func (s *Stored) Registry() map[marker.Incarnation]storefmt.Registration { return s.registry }
+func (s *SweepView) Registry() map[marker.Incarnation]storefmt.Registration { return s.registry }
 
 // Dirs returns the key prefixes that belong to the volume, in ascending order. There can be
 // several, because older versions allowed store.prefix to change. Prefixes that a clone has
 // inherited belong to the original, and are left out.
-func (s *Stored) Dirs() []string {
-	name := s.v.Identity().Name
-	dirs := []string{storefmt.JoinKey(s.v.opt.Prefix, name)}
+func (s *SweepView) Dirs() []string {
+	name := s.sweeper.owner.Identity().Name
+	dirs := []string{storefmt.JoinKey(s.sweeper.prefix, name)}
 	for _, r := range s.registry {
-		if prefix, ok := r.PrefixOf(name); ok && !s.v.owner.Inherited(r) && !s.v.owner.OwnsKeys(r) {
+		if prefix, ok := r.PrefixOf(name); ok && !s.sweeper.owner.Inherited(r) && !s.sweeper.owner.OwnsKeys(r) {
 			dirs = append(dirs, storefmt.JoinKey(prefix, name))
 		}
 	}
@@ -54,7 +48,7 @@ func (s *Stored) Dirs() []string {
 }
 
 // Named returns the markers of an incarnation, sorted by base offset and upload id.
-func (s *Stored) Named(inc marker.Incarnation) []storefmt.Named {
+func (s *SweepView) Named(inc marker.Incarnation) []storefmt.Named {
 	p := s.partitions[inc]
 	if p == nil {
 		s.findMoved()
@@ -75,12 +69,12 @@ func namedUploads(p *Partition) (out []storefmt.Named) {
 
 // findMoved collects the markers whose incarnation has no partition. Their segments were moved to
 // another partition, or their partition has a new incarnation.
-func (s *Stored) findMoved() {
+func (s *SweepView) findMoved() {
 	if s.moved != nil {
 		return
 	}
 	s.moved = map[marker.Incarnation][]storefmt.Named{}
-	for _, p := range s.v.Partitions() {
+	for _, p := range s.sweeper.table.Partitions() {
 		for _, n := range namedUploads(p) {
 			if s.partitions[n.Incarnation] == nil {
 				s.moved[n.Incarnation] = append(s.moved[n.Incarnation], n)
@@ -94,18 +88,18 @@ func (s *Stored) findMoved() {
 	}
 }
 
-// BuryOrphans waits for the scan, and then calls [Volume.BuryOrphans].
-func (s *Stored) BuryOrphans(ctx context.Context, all []storefmt.Upload, before time.Time) (storefmt.Buried, error) {
-	if err := s.v.Complete(ctx); err != nil { // a directory that is not scanned yet may refer to the uploads
+// TombstoneOrphans waits for the scan, and then calls [Sweeper.TombstoneOrphans].
+func (s *SweepView) TombstoneOrphans(ctx context.Context, all []storefmt.Upload, before time.Time) (storefmt.Buried, error) {
+	if err := s.sweeper.scanner.Wait(ctx); err != nil { // a directory that is not scanned yet may refer to the uploads
 		return storefmt.Buried{}, err
 	}
-	return s.v.BuryOrphans(ctx, all, before)
+	return s.sweeper.TombstoneOrphans(ctx, all, before)
 }
 
-// GiveUpObject makes a segment whose object is lost local, so that it is uploaded again. It returns
-// false if the segment's data is not local, or if rec is no longer the segment's marker.
-func (s *Stored) GiveUpObject(rec marker.Record) (bool, error) {
-	p := s.partitions[directoryIncarnation(s.v, rec.Incarnation)]
+// DiscardUpload makes a segment whose object is lost local, so that it is uploaded again. It
+// returns false if the segment's data is not local, or if rec is no longer the segment's marker.
+func (s *SweepView) DiscardUpload(rec marker.Record) (bool, error) {
+	p := s.partitions[s.sweeper.references.directoryIncarnation(rec.Incarnation)]
 	if p == nil {
 		return false, nil
 	}
@@ -114,5 +108,24 @@ func (s *Stored) GiveUpObject(rec marker.Record) (bool, error) {
 	if i < 0 {
 		return false, nil
 	}
-	return true, s.v.GiveUpObject(segments[i].File)
+	return true, s.sweeper.transfers.DiscardUpload(segments[i].File)
+}
+
+// Shared returns the parameters for the sweep of shared objects, or nil if the volume has never
+// shared any.
+func (s *SweepView) Shared() *sweep.Shared {
+	var dirs []string
+	if group := s.sweeper.member.GroupName(); group != "" {
+		dirs = append(dirs, sharekey.GroupDir(s.sweeper.member.Sharing.Prefix, group))
+	}
+	for _, r := range s.registry {
+		if dir := sharekey.DirOf(r.Shared); dir != "" {
+			dirs = append(dirs, dir)
+		}
+	}
+	if len(dirs) == 0 {
+		return nil
+	}
+	slices.Sort(dirs)
+	return &sweep.Shared{Group: s.sweeper.group, Dirs: slices.Compact(dirs), Clone: s.sweeper.owner.IsClone()}
 }

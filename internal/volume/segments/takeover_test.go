@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -21,7 +22,7 @@ import (
 // inodes have survived.
 func (w *world) takeOver(tune func(*Options)) {
 	w.t.Helper()
-	lock, err := unix.FcntlInt(uintptr(w.v.LockFD()), unix.F_DUPFD_CLOEXEC, 0)
+	lock, err := unix.FcntlInt(uintptr(w.v.Disk.LockFD()), unix.F_DUPFD_CLOEXEC, 0)
 	w.do(err)
 	w.do(w.v.Close())
 	w.step = nil
@@ -50,7 +51,7 @@ type opened struct {
 
 func (w *world) openHandle(name string) *opened {
 	w.t.Helper()
-	e, err := w.v.Lookup(w.dir("t-0"), name)
+	e, err := w.v.Namespace.Lookup(w.dir("t-0"), name)
 	w.do(err)
 	fd, err := e.File.open(unix.O_RDWR)
 	w.do(err)
@@ -61,7 +62,7 @@ func (w *world) openHandle(name string) *opened {
 
 // rebuilt registers the descriptor with the new daemon's volume.
 func (o *opened) rebuilt() {
-	o.f = o.w.v.FileOf(o.h)
+	o.f = o.w.v.Table.FileOf(o.h)
 	o.f.Opened(true)
 }
 
@@ -89,22 +90,22 @@ func TestInheritedLock(t *testing.T) { bubble(t, testInheritedLock) }
 
 func testInheritedLock(t *testing.T) {
 	w := newWorld(t, 1)
-	kept, err := unix.FcntlInt(uintptr(w.v.LockFD()), unix.F_DUPFD_CLOEXEC, 0)
+	kept, err := unix.FcntlInt(uintptr(w.v.Disk.LockFD()), unix.F_DUPFD_CLOEXEC, 0)
 	w.do(err)
 	defer unix.Close(kept)
 	w.do(w.v.Close())
-	if err := w.tryOpen(); !errors.Is(err, ErrLocked) {
+	if err := w.tryOpen(); !errors.Is(err, backing.ErrServed) {
 		t.Fatalf("a stranger opens the volume: %v", err)
 	}
 	w.tune = func(o *Options) { o.Lock = w.root }
-	if err := w.tryOpen(); err == nil || errors.Is(err, ErrLocked) {
+	if err := w.tryOpen(); err == nil || errors.Is(err, backing.ErrServed) {
 		t.Fatalf("another file is taken for the lock: %v", err)
 	}
 	w.tune = func(o *Options) { o.Lock = kept }
 	w.do(w.tryOpen())
 	w.do(w.v.Close())
 	w.tune = nil
-	if err := w.tryOpen(); !errors.Is(err, ErrLocked) {
+	if err := w.tryOpen(); !errors.Is(err, backing.ErrServed) {
 		t.Fatalf("the holder's lock went with the volume: %v", err)
 	}
 	w.v = nil
@@ -222,7 +223,7 @@ func (op resent) takenOver(t *testing.T, step int, quick int64) {
 	op.repeat(w)
 	o.want(now)
 	wantOneOf(t, w, w.dir("t-0"), []outcome{op.want(w)})
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	w.retireAll()
 	o.want(now)
 	w.takeOver(nil) // a second takeover
@@ -232,13 +233,13 @@ func (op resent) takenOver(t *testing.T, step int, quick int64) {
 	if strings.HasPrefix(op.name, "unlink") {
 		indexGone(w)
 	}
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	for _, s := range w.partition("t-0").Segments() {
 		if s.State == Quarantined {
 			t.Errorf("segment %d is quarantined", s.Start)
 		}
-		if s.State == Filling { // finish it as the evictor would
-			w.do(w.v.Evict(t.Context(), w.partition("t-0"), s))
+		if s.State == Rehydrating { // finish it as the evictor would
+			w.do(w.v.Transfers.Evict(t.Context(), w.partition("t-0"), s))
 		}
 	}
 	w.retireAll()
@@ -333,7 +334,7 @@ func testTakeoverNeedsNoStoreForWholeBytes(t *testing.T) {
 	w.crashIn("evict:empty", func() { _ = w.evict("t-0", w.starts[0]) })
 	w.takeOver(func(o *Options) { o.takeoverCompareLimit, o.Store = 1, nil })
 	o.rebuilt()
-	if o.f.State() != Filling {
+	if o.f.State() != Rehydrating {
 		t.Fatalf("it is %v", o.f.State())
 	}
 	w.do(write(w))
@@ -347,13 +348,13 @@ func TestTakeoverDuringADeletion(t *testing.T) { bubble(t, testTakeoverDuringADe
 func testTakeoverDuringADeletion(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
-	w.do(w.v.Unlink(d, first(w))) // a local segment, which leaves no tombstone
+	w.do(w.v.Namespace.Unlink(d, first(w))) // a local segment, which leaves no tombstone
 	w.takeOver(nil)
 	p := w.partition("t-0")
 	if got := p.Holes(); len(got) != 0 {
 		t.Errorf("holes at once: %v", got)
 	}
-	w.do(w.v.Unlink(d, segment.Stem(w.starts[0])+".index"))
+	w.do(w.v.Namespace.Unlink(d, segment.Stem(w.starts[0])+".index"))
 	if p.scanForHoles() {
 		t.Error("a hole")
 	}
@@ -364,14 +365,14 @@ func TestTakeoverOfAnUpload(t *testing.T) { bubble(t, testTakeoverOfAnUpload) }
 
 func testTakeoverOfAnUpload(t *testing.T) {
 	w := newWorld(t, 3)
-	u, err := w.v.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", 0))
+	u, err := w.v.Transfers.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", 0))
 	w.do(err)
 	for _, o := range u.Objects {
 		w.do(w.store.Put(t.Context(), o.Key, o.Body, objstore.PutOptions{IfAbsent: true}))
 	}
 	u.Close()
 	w.takeOver(nil)
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	w.do(w.upload("t-0", 0))
 	w.retireAll()
 	if got, want := w.logObjects(), w.liveObjects(); !slices.Equal(got, want) {
@@ -386,7 +387,7 @@ func testTakeoverOfALinkedFill(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(w.starts[0])
 	w.do(w.link(first(w), "backup"))
-	w.crashIn("rehydrate:fsync", func() { w.do(w.v.Rehydrate(t.Context(), w.segment("t-0", w.starts[0]).File)) })
+	w.crashIn("rehydrate:fsync", func() { w.do(w.v.Transfers.Rehydrate(t.Context(), w.segment("t-0", w.starts[0]).File)) })
 	w.takeOver(func(o *Options) { o.takeoverCompareLimit = 1 })
 	d := w.dir("t-0")
 	w.wantContent(d, first(w), firstLog(w))

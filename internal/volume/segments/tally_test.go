@@ -10,7 +10,7 @@ import (
 
 // wrongTally describes how the tallies differ from a full count, or returns "".
 func wrongTally(v *Volume) string {
-	for _, p := range v.Partitions() {
+	for _, p := range v.Table.Partitions() {
 		var want Tally
 		others := 0
 		for _, s := range p.Segments() {
@@ -21,8 +21,8 @@ func wrongTally(v *Volume) string {
 			want.Segments++
 			want.Bytes += s.Record.Size
 			want.Stored += remote.StoredSize(s.Record)
-			want.Local += v.blockSize
-			if s.Odd() != "" {
+			want.Local += v.Disk.BlockSize
+			if s.Anomaly() != "" {
 				want.Odd++
 			}
 		}
@@ -55,16 +55,16 @@ func testTally(t *testing.T) {
 		case 0:
 			uploadAll()
 		case 1, 2, 3, 4:
-			_ = w.v.Evict(t.Context(), w.partition("t-0"), s)
+			_ = w.v.Transfers.Evict(t.Context(), w.partition("t-0"), s)
 		case 5:
-			_ = w.v.Rehydrate(t.Context(), s.File)
+			_ = w.v.Transfers.Rehydrate(t.Context(), s.File)
 		case 6:
 			_ = w.mutate(d, s.Name(), Mutation{Kind: Write}, overwrite(0, firstLog(w)[:4]))
 		case 7: // to another base offset, where it overlaps the next segment
-			w.do(w.v.Rename(d, s.Name(), d, name(s.Start+1), 0))
+			w.do(w.v.Namespace.Rename(d, s.Name(), d, name(s.Start+1), 0))
 		case 8:
 			if len(segs) > 4 {
-				w.do(w.v.Rename(d, s.Name(), d, other, 0))
+				w.do(w.v.Namespace.Rename(d, s.Name(), d, other, 0))
 			}
 		}
 		if wrong := wrongTally(w.v); wrong != "" {

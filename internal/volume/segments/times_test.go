@@ -26,7 +26,7 @@ func aged(t *testing.T) (*world, *File) {
 
 func (w *world) wantModified(want time.Time) {
 	w.t.Helper()
-	e, err := w.v.Lookup(w.dir("t-0"), name(w.starts[0]))
+	e, err := w.v.Namespace.Lookup(w.dir("t-0"), name(w.starts[0]))
 	w.do(err)
 	defer e.File.Release()
 	if got := time.Unix(e.Stat.Mtim.Unix()); !got.Equal(want) {
@@ -49,9 +49,9 @@ func (w *world) wantModified(want time.Time) {
 // Retention falls back to a segment's mtime, so no crash may make an old segment look new.
 func TestTimesOverACrash(t *testing.T) {
 	for what, run := range map[string]func(w *world, f *File) error{
-		"rehydrate": func(w *world, f *File) error { return w.v.Rehydrate(w.t.Context(), f) },
+		"rehydrate": func(w *world, f *File) error { return w.v.Transfers.Rehydrate(w.t.Context(), f) },
 		"evict": func(w *world, f *File) error {
-			if err := w.v.Rehydrate(w.t.Context(), f); err != nil {
+			if err := w.v.Transfers.Rehydrate(w.t.Context(), f); err != nil {
 				return err
 			}
 			return w.evict("t-0", w.starts[0])
@@ -63,11 +63,11 @@ func TestTimesOverACrash(t *testing.T) {
 				if s == "rehydrate:fill:done" {
 					w.step = step
 					d := w.dir("t-0")
-					w.do(w.v.Rename(d, name(w.starts[0]), d, "x", 0))
-					w.do(w.v.Rename(d, "x", d, name(w.starts[0]), 0))
+					w.do(w.v.Namespace.Rename(d, name(w.starts[0]), d, "x", 0))
+					w.do(w.v.Namespace.Rename(d, "x", d, name(w.starts[0]), 0))
 				}
 			}
-			return w.v.Rehydrate(w.t.Context(), f)
+			return w.v.Transfers.Rehydrate(w.t.Context(), f)
 		},
 	} {
 		var steps []string
@@ -83,8 +83,8 @@ func TestTimesOverACrash(t *testing.T) {
 				w.crashAt(i, func() { _ = run(w, f) })
 				w.reopen()
 				d := w.dir("t-0")
-				if _, err := w.v.Lookup(d, "x"); err == nil { // between the two renames
-					w.do(w.v.Rename(d, "x", d, name(w.starts[0]), 0))
+				if _, err := w.v.Namespace.Lookup(d, "x"); err == nil { // between the two renames
+					w.do(w.v.Namespace.Rename(d, "x", d, name(w.starts[0]), 0))
 				}
 				w.wantModified(longAgo)
 				w.wantContent(d, name(w.starts[0]), w.logs[w.starts[0]])
@@ -98,7 +98,7 @@ func TestTimesOfAHalfEmptiedSegment(t *testing.T) { bubble(t, testTimesOfAHalfEm
 
 func testTimesOfAHalfEmptiedSegment(t *testing.T) {
 	w, f := aged(t)
-	w.do(w.v.Rehydrate(t.Context(), f))
+	w.do(w.v.Transfers.Rehydrate(t.Context(), f))
 	w.crashIn("evict:empty", func() { _ = w.evict("t-0", w.starts[0]) })
 	w.close()
 	w.do(os.Truncate(filepath.Join(w.path, "t-0", backing.RemoteName(name(w.starts[0]))), 0))
@@ -121,7 +121,7 @@ func testTimesWhileFilling(t *testing.T) {
 			w.wantModified(longAgo)
 		}
 	}
-	w.do(w.v.Rehydrate(t.Context(), f))
+	w.do(w.v.Transfers.Rehydrate(t.Context(), f))
 	if !slices.Contains(seen, "rehydrate:fill:done") || !slices.Contains(seen, "rehydrate:fsync") {
 		t.Errorf("looked only at %v", seen)
 	}
@@ -152,7 +152,7 @@ func TestTimesSetOnTheWay(t *testing.T) {
 						}
 					}
 				}
-				runToCrash(func() { w.do(w.v.Rehydrate(t.Context(), f)) })
+				runToCrash(func() { w.do(w.v.Transfers.Rehydrate(t.Context(), f)) })
 				w.wantModified(want)
 				w.reopen()
 				w.wantModified(want)
@@ -161,7 +161,7 @@ func TestTimesSetOnTheWay(t *testing.T) {
 	}
 	runInBubble(t, "leaving", func(t *testing.T) {
 		w, f := aged(t)
-		w.do(w.v.Rehydrate(t.Context(), f))
+		w.do(w.v.Transfers.Rehydrate(t.Context(), f))
 		w.crashIn("evict:empty", func() { _ = w.evict("t-0", w.starts[0]) })
 		set(w)
 		w.close()
@@ -171,7 +171,7 @@ func TestTimesSetOnTheWay(t *testing.T) {
 	})
 	runInBubble(t, "during the eviction", func(t *testing.T) {
 		w, f := aged(t)
-		w.do(w.v.Rehydrate(t.Context(), f))
+		w.do(w.v.Transfers.Rehydrate(t.Context(), f))
 		w.step = func(s string) {
 			if s == "evict:times:done" {
 				set(w)

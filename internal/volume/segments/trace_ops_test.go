@@ -82,7 +82,7 @@ func tracedUploads() []tracedOperation {
 			withLostOrphan(w)
 		}, run: sweepAll},
 		{name: "note housekeeping", prepare: local, run: func(w *world) error {
-			return w.v.NoteHousekeeping(func(h *backing.Housekeeping) { h.Missing = 1 })
+			return w.v.Disk.Housekeeping.Update(func(h *backing.Housekeeping) { h.Missing = 1 })
 		}},
 	}
 }
@@ -125,7 +125,7 @@ func tracedMoves() []tracedOperation {
 			w.do(os.Remove(filepath.Join(w.path, "t-0", backing.PartitionFile)))
 			w.do(os.Rename(filepath.Join(w.path, ".tierfs/tombstones", w.below(".tierfs/tombstones")[0]),
 				filepath.Join(w.path, "t-0", backing.UploadedName(first(w)))))
-		}, run: func(w *world) error { return w.v.Rmdir(w.dir("."), "t-0") }},
+		}, run: func(w *world) error { return w.v.Namespace.Rmdir(w.dir("."), "t-0") }},
 	}
 }
 
@@ -154,10 +154,10 @@ func tracedForks() []tracedOperation {
 		remoteOnly(w)
 		claimed(w)
 		w.mountAt("", "q")
-		_, err := w.v.owner.StoreTime(w.t.Context()) // its probe has a random key
+		_, err := w.v.Owner.StoreTime(w.t.Context()) // its probe has a random key
 		w.do(err)
 	}
-	fork := func(w *world) error { return w.v.TakeOwnership(w.t.Context(), false) }
+	fork := func(w *world) error { return w.v.Owner.Take(w.t.Context(), false) }
 	return []tracedOperation{
 		{name: "fork", prepare: elsewhere, run: fork},
 		{name: "renew a hold in a fork", prepare: both(elsewhere, func(w *world) { w.do(fork(w)) }), run: renew},

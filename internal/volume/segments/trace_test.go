@@ -27,7 +27,7 @@ const (
 )
 
 // TestTraces runs each operation under strace. It compares the system calls that write to the disk,
-// and the store requests between them, with the golden files in testdata/traces. `go test ./tier
+// and the store requests between them, with the golden files in testdata/traces. `go test
 // -run TestTraces -update` rewrites these files, which must then be reviewed against the durable
 // steps. The rules of checkTrace apply whatever the files contain.
 func TestTraces(t *testing.T) {
@@ -152,9 +152,9 @@ func crashed(prepare func(*world), step string, run func(*world) error) func(*wo
 	}
 }
 
-func claimed(w *world) { w.do(w.v.CheckOwner(w.t.Context())) }
+func claimed(w *world) { w.do(w.v.Owner.Check(w.t.Context())) }
 
-func claim(w *world) error { return w.v.CheckOwner(w.t.Context()) }
+func claim(w *world) error { return w.v.Owner.Check(w.t.Context()) }
 
 // proveUpload uploads a segment as the uploader does, including the verification of the stored
 // object.
@@ -180,7 +180,7 @@ func proveUpload(start int, between ...func(*world) error) func(*world) error {
 	}
 }
 
-// filling is whileFilling with all steps in the trace.
+// filling is whileRehydrating with all steps in the trace.
 func filling(run func(w *world) error) func(w *world) error {
 	return func(w *world) error {
 		said, ran := w.step, false

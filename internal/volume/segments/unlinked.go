@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/volume/deletion"
+	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -36,7 +37,7 @@ type unlinkedFiles struct {
 	log                    *slog.Logger
 
 	// dirMu guards dir, and is held while the directory is created. It is a leaf. It is separate
-	// from mu so that no caller waits for the disk while it holds Volume.mu.
+	// from mu so that no caller waits for the disk while it holds Table.mu.
 	dirMu sync.Mutex
 	dir   int // -1 until the first link is needed
 
@@ -46,16 +47,16 @@ type unlinkedFiles struct {
 
 // unlinkedInode describes an inode that a previous daemon may have left open.
 type unlinkedInode struct {
-	state State // Remote, Filling or Quarantined
+	state State // Remote, Rehydrating or Quarantined
 	rec   marker.Record
-	times fileTimes // for Filling
+	times fileTimes // for Rehydrating
 	why   string    // for Quarantined
 	link  string    // the name in .tierfs/unlinked, if there is one
 }
 
-func newUnlinkedFiles(dirs stateDirs, q *deletion.Queue, r *reserve.Reserve, log *slog.Logger) *unlinkedFiles {
+func newUnlinkedFiles(d *disk.Disk, q *deletion.Queue, log *slog.Logger) *unlinkedFiles {
 	return &unlinkedFiles{
-		stateDir: dirs.base, tombstoneDir: dirs.tombstones, deletions: q, reserve: r, log: log,
+		stateDir: d.State, tombstoneDir: d.Tombstones, deletions: q, reserve: d.Reserve, log: log,
 		dir: -1, inodes: map[handle.Handle]unlinkedInode{},
 	}
 }
@@ -90,7 +91,7 @@ func (u *unlinkedFiles) take(h handle.Handle) unlinkedInode {
 func (u *unlinkedFiles) forget(h handle.Handle) { u.removeLink(u.take(h).link) }
 
 // restore initializes a new File if a previous daemon may have left its inode open. The caller
-// holds Volume.mu, and has not published the file yet.
+// holds Table.mu, and has not published the file yet.
 func (u *unlinkedFiles) restore(f *File) {
 	u.mu.Lock()
 	n, ok := u.inodes[f.handle]
@@ -247,7 +248,7 @@ func (u *unlinkedFiles) load(mayBeOpen func(handle.Handle) bool, leftovers map[s
 
 // describe derives the state of a retained inode from its content and its tombstone.
 func (u *unlinkedFiles) describe(dir int, name string, leftovers map[string]marker.Record) unlinkedInode {
-	n := unlinkedInode{state: Filling, link: name}
+	n := unlinkedInode{state: Rehydrating, link: name}
 	rec, err := marker.Read(u.tombstoneDir, name)
 	if err != nil {
 		var ok bool
@@ -275,7 +276,7 @@ func (u *unlinkedFiles) describe(dir int, name string, leftovers map[string]mark
 // mayBeOpenUnlinked reports whether the broker may have a retained inode open without a name. If
 // the inode still has a name, the previous daemon died before the unlink, and the kernel replays
 // it.
-func (s *scanner) mayBeOpenUnlinked(h handle.Handle) bool {
-	f := s.v.knownFile(h)
-	return s.v.opt.Takeover && (f == nil || len(f.links) == 0)
+func (s *Scanner) mayBeOpenUnlinked(h handle.Handle) bool {
+	f := s.table.knownFile(h)
+	return s.takeover && (f == nil || len(f.links) == 0)
 }

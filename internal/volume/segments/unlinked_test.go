@@ -13,13 +13,13 @@ import (
 func (w *world) unlinkRemote() (*File, int) {
 	w.t.Helper()
 	w.remote(w.starts[0])
-	e, err := w.v.Lookup(w.dir("t-0"), name(w.starts[0]))
+	e, err := w.v.Namespace.Lookup(w.dir("t-0"), name(w.starts[0]))
 	w.do(err)
 	e.File.Opened(true)
 	fd, err := e.File.open(unix.O_RDWR)
 	w.do(err)
 	w.t.Cleanup(func() { _ = unix.Close(fd) })
-	w.do(w.v.Unlink(w.dir("t-0"), name(w.starts[0])))
+	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(w.starts[0])))
 	return e.File, fd
 }
 
@@ -36,23 +36,23 @@ func TestGraceOfReadsUnderWay(t *testing.T) { bubble(t, testGraceOfReadsUnderWay
 func testGraceOfReadsUnderWay(t *testing.T) {
 	w := newWorld(t, 3)
 	f, fd := w.unlinkRemote()
-	for _, stone := range w.v.Tombstones() { // it was unlinked long ago
-		w.v.deletions.RestartGrace(stone.Record, time.Now().Add(-w.grace-time.Hour))
+	for _, stone := range w.v.Deletions.Pending() { // it was unlinked long ago
+		w.v.Deletions.RestartGrace(stone.Record, time.Now().Add(-w.grace-time.Hour))
 	}
 	before := time.Now().Add(-time.Minute)
-	if due, _ := w.v.Due(before, 10); len(due) != 1 {
+	if due, _ := w.v.Deletions.Due(before, 10); len(due) != 1 {
 		t.Fatalf("due: %v", due)
 	}
-	listed, _ := w.v.Due(before, 10)
+	listed, _ := w.v.Deletions.Due(before, 10)
 	done, err := f.Mutate(context.Background(), Mutation{Kind: Write})
 	w.do(err)
 	w.do(overwrite(0, []byte("x"))(fd))
 	done()
-	if due, next := w.v.Due(before, 10); len(due) != 0 || next.IsZero() {
+	if due, next := w.v.Deletions.Due(before, 10); len(due) != 0 || next.IsZero() {
 		t.Errorf("its grace did not begin anew: due %v, next %v", due, next)
 	}
 	f.Closed(true)
-	if n, err := w.v.Retire(t.Context(), listed); n != 0 || err != nil {
+	if n, err := w.v.Collector.Collect(t.Context(), listed); n != 0 || err != nil {
 		t.Errorf("a pass that had begun before deleted %d, %v", n, err)
 	}
 	w.retireAll()
@@ -66,14 +66,14 @@ func TestTombstoneWrittenWhileItGoes(t *testing.T) {
 			w := newWorld(t, 3)
 			f, _ := w.unlinkRemote()
 			f.Closed(true)
-			due, _ := w.v.Due(time.Now().Add(24*time.Hour), 10)
+			due, _ := w.v.Deletions.Due(time.Now().Add(24*time.Hour), 10)
 			w.step = func(s string) {
 				if s == at {
 					w.step = nil
-					w.do(w.v.deletions.Remove(due[0]))
+					w.do(w.v.Deletions.Remove(due[0]))
 				}
 			}
-			w.do(w.v.Rehydrate(t.Context(), f))
+			w.do(w.v.Transfers.Rehydrate(t.Context(), f))
 			if w.step != nil {
 				t.Fatal("nothing was retired meanwhile")
 			}

@@ -42,7 +42,7 @@ func oddWorld(t *testing.T, change func([]byte) []byte) *world {
 // coldBytes reads a whole remote segment through the cache, in unaligned pieces.
 func coldBytes(t *testing.T, f *File) ([]byte, error) {
 	t.Helper()
-	src := f.Source()
+	src := f.ReadLocation()
 	defer src.Release()
 	if src.Local() {
 		t.Fatal("it is local")
@@ -66,7 +66,7 @@ func TestOddSegments(t *testing.T) {
 				w.remote(start)
 			}
 			s := w.segment("t-0", 0)
-			if s.Odd() != ReasonNotWhole || s.Record.End != s.Next-1 || w.segment("t-0", w.starts[1]).Odd() != "" {
+			if s.Anomaly() != ReasonUnverified || s.Record.End != s.Next-1 || w.segment("t-0", w.starts[1]).Anomaly() != "" {
 				t.Fatalf("%+v", s)
 			}
 			for range 2 {
@@ -108,11 +108,11 @@ func testOddSegmentDamagedInTheStore(t *testing.T) {
 			t.Errorf("%s: %v", key, err)
 		}
 		w.store.Corrupt(key, flip)
-		f.ensureUse().cold.Forget()
+		f.ensureUse().read.Cold.Forget()
 		if b, err := coldBytes(t, f); err != nil || !bytes.Equal(b, w.logs[0]) {
 			t.Errorf("%s is whole again: %v", key, err)
 		}
-		w.v.uncache(w.segment("t-0", 0).Record) // the next one is fetched, too
+		w.v.reader.Uncache(w.segment("t-0", 0).Record) // the next one is fetched, too
 	}
 }
 
@@ -133,7 +133,7 @@ func testOddSegmentWaitsForTheCheckpoints(t *testing.T) {
 		}
 	}
 	w.wantRefused(w.upload("t-0", 0), layout.RecoveryPoint)
-	if fsyncs != 0 || len(w.store.Keys()) != 0 || w.v.format.load() > backing.BaseFormat {
+	if fsyncs != 0 || len(w.store.Keys()) != 0 || w.v.Disk.Format.Version() > backing.BaseFormat {
 		t.Errorf("%d looks at it, objects %v", fsyncs, w.store.Keys())
 	}
 	w.write("recovery-point-offset-checkpoint", []byte("0\n1\nt 0 1000000\n"))
@@ -152,19 +152,19 @@ func testEmptySegment(t *testing.T) {
 	w.wantRefused(w.upload("t-0", w.starts[1]), ReasonEmpty)
 	w.remote(w.starts[2])
 	p := w.partition("t-0")
-	if s := w.segment("t-0", w.starts[1]); !s.Empty || !s.Held() || len(p.NotHeld()) != 1 || len(p.NotRemote()) != 1 {
-		t.Errorf("%+v, %d not held, %d not remote", s, len(p.NotHeld()), len(p.NotRemote()))
+	if s := w.segment("t-0", w.starts[1]); !s.Empty || !s.CountsAsUploaded() || len(p.NotUploaded()) != 1 || len(p.NotRemote()) != 1 {
+		t.Errorf("%+v, %d not held, %d not remote", s, len(p.NotUploaded()), len(p.NotRemote()))
 	}
-	if w.v.format.load() > backing.BaseFormat {
+	if w.v.Disk.Format.Version() > backing.BaseFormat {
 		t.Error("the released version could not serve the volume any more")
 	}
 	w.do(w.mutate(w.dir("t-0"), name(w.starts[1]), Mutation{Kind: Write}, overwrite(0, w.logs[w.starts[1]])))
-	if s := w.segment("t-0", w.starts[1]); s.Empty || s.Held() || len(p.NotHeld()) != 3 || len(p.NotRemote()) != 3 {
-		t.Errorf("with bytes: %+v, %d not held, %d not remote", s, len(p.NotHeld()), len(p.NotRemote()))
+	if s := w.segment("t-0", w.starts[1]); s.Empty || s.CountsAsUploaded() || len(p.NotUploaded()) != 3 || len(p.NotRemote()) != 3 {
+		t.Errorf("with bytes: %+v, %d not held, %d not remote", s, len(p.NotUploaded()), len(p.NotRemote()))
 	}
 	w.remote(w.starts[1])
-	if len(p.NotHeld()) != 1 || len(p.NotRemote()) != 1 {
-		t.Errorf("%d not held, %d not remote", len(p.NotHeld()), len(p.NotRemote()))
+	if len(p.NotUploaded()) != 1 || len(p.NotRemote()) != 1 {
+		t.Errorf("%d not held, %d not remote", len(p.NotUploaded()), len(p.NotRemote()))
 	}
 }
 
@@ -176,7 +176,7 @@ func testOldFormatSegment(t *testing.T) {
 	w := oddWorld(t, func([]byte) []byte { log, _, _ := segmenttest.KafkaOld(0, 8, 5, 200); return log })
 	w.remote(0)
 	s := w.segment("t-0", 0)
-	if s.Odd() != "" || s.Record.Flags != 0 || s.Record.End != w.starts[1]-1 || s.Record.MaxTimestamp == 0 {
+	if s.Anomaly() != "" || s.Record.Flags != 0 || s.Record.End != w.starts[1]-1 || s.Record.MaxTimestamp == 0 {
 		t.Errorf("%+v", s.Record)
 	}
 	if b, err := coldBytes(t, s.File); err != nil || !bytes.Equal(b, w.logs[0]) {
@@ -240,7 +240,7 @@ func testRefuseOlder(t *testing.T) {
 		torn := strings.Replace(string(whole), after, after[:n]+before[n:], 1)
 		w.do(os.WriteFile(path, []byte(torn), 0o600))
 		w.reopen()
-		if id := w.v.Identity(); id.ID != before || id.Name != name {
+		if id := w.v.Owner.Identity(); id.ID != before || id.Name != name {
 			t.Errorf("%d digits written: %+v", n, id)
 		}
 		w.wantRefusedByReleased()

@@ -9,9 +9,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -19,19 +21,18 @@ import (
 
 // These are the reasons why a segment is not uploaded.
 const (
-	ReasonNotWhole layout.Reason = "does not verify"
-	ReasonSideFile layout.Reason = "a file beside it is being written"
-	ReasonUploaded layout.Reason = "uploaded already"
-	ReasonWriting  layout.Reason = "being written"
-	ReasonTooLarge layout.Reason = "larger than a single object may be"
-	ReasonNoPlace  layout.Reason = "a directory stands where its record belongs"
-	ReasonEmpty    layout.Reason = "has no bytes" // the segment counts as uploaded
+	ReasonUnverified layout.Reason = "does not verify"
+	ReasonSidecar    layout.Reason = "a file beside it is being written"
+	ReasonUploaded   layout.Reason = "uploaded already"
+	ReasonWriting    layout.Reason = "being written"
+	ReasonTooLarge   layout.Reason = "larger than a single object may be"
+	ReasonMarkerPath layout.Reason = "a directory stands where its record belongs"
+	ReasonEmpty      layout.Reason = "has no bytes" // the segment counts as uploaded
 )
 
 const (
 	maxObject      = 5 << 30 // S3's limit for one PUT, in bytes
 	maxSidecarSize = 64 << 20
-	maxSmallFile   = 4 << 20 // limit for a broker's metadata file, in bytes
 )
 
 // UploadObject is one object of an upload.
@@ -51,9 +52,9 @@ type Upload struct {
 	Objects []UploadObject // the segment is last; empty if an existing upload was adopted
 	// Odd says why the segment failed verification, in which case it is uploaded unchanged. It is
 	// nil for a valid segment.
-	Odd *NotWhole
+	Odd *VerificationError
 
-	v                *Volume
+	transfers        *Transfers
 	p                *Partition
 	broker           *layout.Broker
 	file             *File
@@ -69,24 +70,24 @@ type Upload struct {
 	dropPages        func() // drops the segment from the page cache; nil until the upload has read it
 }
 
-// Prepare combines Prove, Encode and Begin. It verifies a sealed segment and writes the intent of
+// Prepare combines Verify, Encode and Begin. It verifies a sealed segment and writes the intent of
 // its upload.
-func (v *Volume) Prepare(ctx context.Context, p *Partition, s Segment) (*Upload, error) {
-	proof, err := v.Prove(ctx, p, s)
+func (tr *Transfers) Prepare(ctx context.Context, p *Partition, s Segment) (*Upload, error) {
+	verified, err := tr.Verify(ctx, p, s)
 	if err != nil {
 		return nil, err
 	}
-	if err := proof.Encode(ctx); err != nil {
-		proof.Close()
+	if err := verified.Encode(ctx); err != nil {
+		verified.Close()
 		return nil, err
 	}
-	return proof.Begin()
+	return verified.Begin()
 }
 
-// Begin generates the ids and keys of the upload, and writes the intent. The Proof cannot be used
-// again, even after an error. Begin fails with a [*Refused] if the segment or a sidecar file has
-// changed since it was verified. The caller may then call Prove again.
-func (p *Proof) Begin() (_ *Upload, err error) {
+// Begin generates the ids and keys of the upload, and writes the intent. The Verified cannot be
+// used again, even after an error. Begin fails with a [*Refused] if the segment or a sidecar file
+// has changed since it was verified. The caller may then call Verify again.
+func (p *Verified) Begin() (_ *Upload, err error) {
 	u := p.u
 	defer func() {
 		if err != nil {
@@ -102,7 +103,7 @@ func (p *Proof) Begin() (_ *Upload, err error) {
 	if changes, idle := u.file.changesIfIdle(); !idle || changes != u.changes {
 		return nil, refuse(ReasonChanged)
 	}
-	dir, err := u.v.openDir(u.p.dir)
+	dir, err := u.transfers.disk.OpenDir(u.p.dir)
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +114,7 @@ func (p *Proof) Begin() (_ *Upload, err error) {
 	case !slices.Equal(sidecars, p.sidecars):
 		return nil, refuse(ReasonChanged)
 	}
-	u.Record.Incarnation, err = u.p.ensureIncarnation()
+	u.Record.Incarnation, err = u.transfers.ensureIncarnation(u.p)
 	if err != nil {
 		return nil, err
 	}
@@ -123,29 +124,24 @@ func (p *Proof) Begin() (_ *Upload, err error) {
 // ensureIncarnation returns the partition's incarnation, and generates one if necessary. It writes
 // the registry entry first, and then the partition's state file. A fork replaces an incarnation
 // that it has inherited.
-func (p *Partition) ensureIncarnation() (marker.Incarnation, error) {
-	v := p.v
-	if err := p.recordCompactedUpload(); err != nil {
+func (tr *Transfers) ensureIncarnation(p *Partition) (marker.Incarnation, error) {
+	if err := tr.compaction.recordCompactedUpload(p); err != nil {
 		return marker.Incarnation{}, err
 	}
-	v.mu.RLock()
-	state := p.state
-	path := p.path
-	rules := v.broker
-	v.mu.RUnlock()
+	state, path, rules := p.savedState()
 	if state.Incarnation != "" {
 		inc, err := marker.ParseIncarnation(state.Incarnation)
 		if err != nil {
 			return inc, err
 		}
-		reg, ok := v.registry.Get(inc)
-		if ok && !v.owner.Inherited(reg) && reg.Shift == 0 {
+		reg, ok := tr.registry.Get(inc)
+		if ok && !tr.owner.Inherited(reg) && reg.Shift == 0 {
 			return inc, nil
 		}
 	}
 	inc := marker.NewIncarnation()
-	reg := storefmt.Registration{Prefix: storefmt.PartitionKey(v.opt.Prefix, v.owner.Name(), path, inc), Path: path, Layout: rules.Kind()}
-	if err := v.registry.Create("mint:registry", inc, reg); err != nil {
+	reg := storefmt.Registration{Prefix: storefmt.PartitionKey(tr.prefix, tr.owner.Name(), path, inc), Path: path, Layout: rules.Kind()}
+	if err := tr.registry.Create("mint:registry", inc, reg); err != nil {
 		return inc, err
 	}
 	return inc, p.saveState("mint:partition", func(s *backing.PartitionState) { s.Incarnation = inc.String() })
@@ -159,26 +155,26 @@ func (u *Upload) writeIntent() error {
 	} else if err := u.assignSharedIDs(); err != nil {
 		return err
 	}
-	if err := u.v.format.require(formatForUpload(u.Record, u.oldMessageFormat)); err != nil {
+	if err := u.transfers.disk.Format.Require(formatForUpload(u.Record, u.oldMessageFormat)); err != nil {
 		return err
 	}
 	if err := u.assignKeys(); err != nil {
 		return err
 	}
-	return u.v.step("upload:intent", func() error {
-		return marker.Write(u.v.dirs.intents, backing.UploadFile(u.Record), u.Record)
+	return u.transfers.disk.Step("upload:intent", func() error {
+		return marker.Write(u.transfers.disk.Intents, backing.UploadFile(u.Record), u.Record)
 	})
 }
 
 // assignKeys sets the key of each object, and the metadata of the segment's object.
 func (u *Upload) assignKeys() (err error) {
-	dir, err := u.v.openDir(u.p.dir)
+	dir, err := u.transfers.disk.OpenDir(u.p.dir)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(dir)
-	read := func(name string) ([]byte, error) { return durable.ReadFile(dir, name, maxSmallFile) }
-	reg, err := u.v.registry.Lookup(u.Record)
+	read := func(name string) ([]byte, error) { return durable.ReadFile(dir, name, disk.MaxSmallFile) }
+	reg, err := u.transfers.registry.Lookup(u.Record)
 	if err != nil {
 		return err
 	}
@@ -191,7 +187,7 @@ func (u *Upload) assignKeys() (err error) {
 				o.Metadata[storefmt.CompactedKey] = storefmt.CompactedValue(u.sparse)
 			}
 			if u.broker.Kind() == layout.Kafka && storefmt.Truncated(reg.Path) {
-				o.Metadata[storefmt.PartitionNameKey] = u.p.kafkaName()
+				o.Metadata[storefmt.PartitionNameKey] = kafkaName(u.p.Name())
 			}
 		}
 		o.Key = reg.Key(u.Record, o.suffix)
@@ -206,14 +202,14 @@ func (u *Upload) Commit() error {
 	if err := u.commit(); err != nil {
 		return errors.Join(err, u.Abort())
 	}
-	return u.v.step("upload:intent-gone", func() error {
-		return durable.Unlink(u.v.dirs.intents, backing.UploadFile(u.Record))
+	return u.transfers.disk.Step("upload:intent-gone", func() error {
+		return durable.Unlink(u.transfers.disk.Intents, backing.UploadFile(u.Record))
 	})
 }
 
 func (u *Upload) commit() error {
 	f := u.file
-	dir, err := u.v.openDir(u.home.dir)
+	dir, err := u.transfers.disk.OpenDir(u.home.dir)
 	if errors.Is(err, unix.ESTALE) {
 		return refuse(ReasonGone)
 	}
@@ -227,7 +223,7 @@ func (u *Upload) commit() error {
 		return refuse(ReasonChanged)
 	}
 	if u.p.isTieringOff() {
-		return refuse(ReasonLeft)
+		return refuse(ReasonTieringOff)
 	}
 	if !slices.Contains(f.links, u.home) {
 		return refuse(ReasonGone)
@@ -235,11 +231,11 @@ func (u *Upload) commit() error {
 	name := backing.UploadedName(u.home.name)
 	// the marker of an earlier segment with this name; see addHoles
 	if old, err := marker.Read(dir, name); err == nil {
-		if err := u.v.deletions.MoveMarker("upload:tombstone", dir, name, old); err != nil {
+		if err := u.transfers.deletions.MoveMarker("upload:tombstone", dir, name, old); err != nil {
 			return err
 		}
 	}
-	err = u.v.step("upload:record", func() error { return marker.Write(dir, name, u.Record) })
+	err = u.transfers.disk.Step("upload:record", func() error { return marker.Write(dir, name, u.Record) })
 	if err != nil {
 		// The marker may exist despite the error. The tombstone that Commit writes next invalidates
 		// it.
@@ -249,7 +245,7 @@ func (u *Upload) commit() error {
 	f.setState(Uploaded, byOperation)
 	f.rec = u.Record
 	*f.ensureTransfer() = fileTransfer{markerLink: u.home}
-	u.v.fileChangedLocked(f)
+	u.transfers.table.fileChangedLocked(f)
 	return nil
 }
 
@@ -258,7 +254,7 @@ func (u *Upload) Abort() error {
 	if u.share.aborted {
 		return nil
 	}
-	err := u.v.deletions.MoveMarker("upload:abort", u.v.dirs.intents, backing.UploadFile(u.Record), u.Record)
+	err := u.transfers.deletions.MoveMarker("upload:abort", u.transfers.disk.Intents, backing.UploadFile(u.Record), u.Record)
 	u.share.aborted = err == nil
 	return err
 }
@@ -277,4 +273,37 @@ func (u *Upload) Close() {
 		_ = unix.Close(fd)
 	}
 	u.fds = nil
+}
+
+// formatForUpload returns the format version that a volume needs before it may have the marker. old
+// is set if the segment has a message format that tierfs 0.1.0 cannot read.
+func formatForUpload(rec marker.Record, old bool) backing.FormatVersion {
+	if old {
+		return max(backing.RequiredFormat(rec), backing.FlagsFormat)
+	}
+	return backing.RequiredFormat(rec)
+}
+
+// DiscardUpload takes an uploaded segment back to the state Local. It makes the local file durable,
+// and then writes a tombstone for the segment's objects. It does not change a segment in any other
+// state.
+func (tr *Transfers) DiscardUpload(f *File) error {
+	fd, err := f.open(unix.O_RDONLY)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	if err := tr.disk.Point("leave:fsync", func() error { return sys.PathError("fsync", "", unix.Fsync(fd)) }); err != nil {
+		return err
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.state != Uploaded {
+		return nil
+	}
+	// The rename back to N.log may not be durable, because the fsync after it may have failed.
+	if err := tr.disk.Point("leave:dirsync", func() error { return tr.disk.SyncDir(f.transferInfo().markerLink.dir) }); err != nil {
+		return err
+	}
+	return tr.markers.tombstoneUpload("leave:tombstone", f)
 }

@@ -36,15 +36,16 @@ func refuseWithoutKey(err error) error {
 // describe completes the content and the marker of a verified segment.
 func (u *Upload) describe(fd int, hasher *remote.Hasher) {
 	u.content.Topic = u.p.Name().Topic
-	u.content.SpoolDir = u.v.dirs.base
+	u.content.SpoolDir = u.transfers.disk.State
 	u.content.Log = hasher.Body(sys.Reader(fd), u.Record.Size)
 	u.Record = u.content.Describe(u.Record)
 }
 
 // Encode builds the objects of the upload, which takes a while if they are compressed or encrypted.
-// It does nothing if Look has found an upload to adopt. Begin calls it if the caller has not. Encode
-// fails with a [*Refused] if the segment has changed, and the caller must call Close after any error.
-func (p *Proof) Encode(ctx context.Context) error {
+// It does nothing if FindOrClaim has found an upload to adopt. Begin calls it if the caller has
+// not. Encode fails with a [*Refused] if the segment has changed, and the caller must call Close
+// after any error.
+func (p *Verified) Encode(ctx context.Context) error {
 	if err := p.u.refuseIfPlain(ctx); err != nil {
 		return err
 	}
@@ -54,7 +55,7 @@ func (p *Proof) Encode(ctx context.Context) error {
 // refuseIfPlain fails with a [*Refused] if encryption has been turned on since the segment was
 // verified. An upload can wait for the store or for another replica for a long time.
 func (u *Upload) refuseIfPlain(ctx context.Context) error {
-	key, err := activeKey(ctx, u.v.opt.Store)
+	key, err := activeKey(ctx, u.transfers.store)
 	if key != nil && u.content.Key == nil {
 		return refuse(ReasonChanged)
 	}
@@ -70,7 +71,7 @@ func (u *Upload) encode(ctx context.Context) error {
 	case u.encoded != nil:
 		return nil
 	}
-	encoded, err := remote.Encode(ctx, u.v.opt.Store, u.Record, u.content)
+	encoded, err := remote.Encode(ctx, u.transfers.store, u.Record, u.content)
 	if errors.Is(err, remote.ErrChanged) {
 		return refuse(ReasonChanged)
 	}

@@ -22,7 +22,7 @@ type sidecarStat struct {
 // one of the files is being written.
 func (u *Upload) statSidecars(dir int, start uint64) (found []sidecarStat, err error) {
 	for _, suffix := range u.broker.SideSuffixes() {
-		f, exists, err := u.v.statSidecar(dir, segment.Stem(start), suffix)
+		f, exists, err := u.transfers.statSidecar(dir, segment.Stem(start), suffix)
 		if err != nil {
 			return nil, err
 		}
@@ -33,7 +33,7 @@ func (u *Upload) statSidecars(dir int, start uint64) (found []sidecarStat, err e
 	return found, nil
 }
 
-func (v *Volume) statSidecar(dir int, stem, suffix string) (f sidecarStat, exists bool, err error) {
+func (tr *Transfers) statSidecar(dir int, stem, suffix string) (f sidecarStat, exists bool, err error) {
 	var st unix.Stat_t
 	err = sys.Stat(dir, stem+suffix, &st)
 	if errors.Is(err, unix.ENOENT) {
@@ -42,12 +42,12 @@ func (v *Volume) statSidecar(dir int, stem, suffix string) (f sidecarStat, exist
 	if err != nil {
 		return f, false, err
 	}
-	dirty, err := v.isDirty(dir, stem+suffix)
+	dirty, err := tr.table.isDirty(dir, stem+suffix)
 	if err != nil {
 		return f, false, err
 	}
 	if dirty {
-		return f, false, refuse(ReasonSideFile)
+		return f, false, refuse(ReasonSidecar)
 	}
 	return sidecarStat{suffix, st.Ino, st.Size, st.Mtim, st.Ctim}, true, nil
 }
@@ -80,7 +80,7 @@ func (u *Upload) openSidecar(dir int, stem, suffix string) error {
 	case errors.Is(err, unix.ENOENT):
 		return nil
 	case errors.Is(err, unix.ELOOP), errors.Is(err, unix.ENXIO): // a symbolic link or a socket
-		u.v.log.Warn("a segment's sidecar file is not a regular file and is not uploaded", "file", name)
+		u.transfers.log.Warn("a segment's sidecar file is not a regular file and is not uploaded", "file", name)
 		return nil
 	case err != nil:
 		return err
@@ -91,7 +91,7 @@ func (u *Upload) openSidecar(dir int, stem, suffix string) error {
 		return sys.PathError("stat", name, err)
 	}
 	if st.Mode&unix.S_IFMT != unix.S_IFREG {
-		u.v.log.Warn("a segment's sidecar file is not a regular file and is not uploaded", "file", name)
+		u.transfers.log.Warn("a segment's sidecar file is not a regular file and is not uploaded", "file", name)
 		return nil
 	}
 	if st.Size <= maxSidecarSize {

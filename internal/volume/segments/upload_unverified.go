@@ -15,12 +15,13 @@ import (
 // An empty segment needs no object. A segment that fails verification is uploaded unchanged, with
 // block checksums in its sidecar object.
 
-// NotWhole reports that a sealed segment failed verification, because it is corrupt or has an
-// unknown format.
-type NotWhole struct{ Err error }
+// VerificationError reports that a sealed segment failed verification, because it is corrupt or has
+// an unknown format.
+type VerificationError struct{ Err error }
 
-func (e *NotWhole) Error() string { return "segment failed verification: " + e.Err.Error() }
-func (e *NotWhole) Unwrap() error { return e.Err }
+func (e *VerificationError) Error() string { return "segment failed verification: " + e.Err.Error() }
+
+func (e *VerificationError) Unwrap() error { return e.Err }
 
 // prepareUnverified prepares the upload of a segment that failed verification, and computes its
 // block checksums.
@@ -38,7 +39,7 @@ func (u *Upload) prepareUnverified(ctx context.Context, fd int, size int64, s Se
 	case n != size || u.file.changes.Load() != u.changes:
 		return refuse(ReasonWriting)
 	}
-	u.Odd = &NotWhole{why}
+	u.Odd = &VerificationError{why}
 	u.sparse = true
 	u.Record = marker.Record{Start: s.Start, End: s.Next - 1, Size: size, LogHash: hasher.Digest()}
 	u.content.Sums = blocks
@@ -46,30 +47,17 @@ func (u *Upload) prepareUnverified(ctx context.Context, fd int, size int64, s Se
 	return nil
 }
 
-// Odd returns what is abnormal about an uploaded segment: it failed verification, or it overlaps
-// the next segment. The result is empty for a normal segment, and for one without an object.
-func (s Segment) Odd() layout.Reason {
-	switch {
-	case !hasObject(s.State):
-	case s.Record.Flags&marker.FlagSums != 0:
-		return ReasonNotWhole
-	case !s.Active && s.Record.End >= s.Next:
-		return layout.Overlap
-	}
-	return ""
-}
-
 // noteEmpty records that the segment is empty, and returns a [*Refused] because there is nothing to
 // upload.
 func (u *Upload) noteEmpty(s Segment) error {
 	if u.p.Compacted() { // it needs a manifest even if the cleaner has emptied all segments
-		if _, err := u.p.ensureIncarnation(); err != nil {
+		if _, err := u.transfers.ensureIncarnation(u.p); err != nil {
 			return err
 		}
 	}
 	u.p.withEntry(s, func(e *segmentEntry) {
 		e.empty = u.changes + 1
-		u.p.hasEmpty = true
+		u.p.segments.hasEmpty = true
 		u.p.markDirty()
 	})
 	return refuse(ReasonEmpty)
@@ -86,7 +74,7 @@ func (u *Upload) markSuspect(s Segment) error {
 // local. Until then, log recovery may truncate or repair the segment, and an upload would gain
 // nothing.
 func (u *Upload) refuseIfRepairable(s Segment) error {
-	bounds, err := u.v.Bounds()
+	bounds, err := u.transfers.table.Bounds()
 	if err != nil {
 		return refuse(ReasonBounds)
 	}
@@ -94,4 +82,11 @@ func (u *Upload) refuseIfRepairable(s Segment) error {
 		return refuse(reason)
 	}
 	return nil
+}
+
+// failedVerification reports whether the segment has failed verification at the current value of
+// its change counter.
+func (u *Upload) failedVerification(s Segment) (yes bool) {
+	u.p.withEntry(s, func(e *segmentEntry) { yes = e.unverified == u.changes+1 })
+	return yes
 }

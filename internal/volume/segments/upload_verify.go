@@ -18,22 +18,22 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// Proof is a sealed segment that is durable and verified, together with the checksums and offsets
-// that its upload needs. It has open descriptors, but has written nothing to the disk. The caller
-// must call Begin or Close.
-type Proof struct {
+// Verified is a sealed segment that is durable and verified, together with the checksums and
+// offsets that its upload needs. It has open descriptors, but has written nothing to the disk. The
+// caller must call Begin or Close.
+type Verified struct {
 	u        *Upload
 	sidecars []sidecarStat
 }
 
-// Prove prepares a sealed segment for upload. It flushes the kernel's dirty pages, fsyncs the
+// Verify prepares a sealed segment for upload. It flushes the kernel's dirty pages, fsyncs the
 // segment, and verifies it in one pass over the data. A segment that fails verification is accepted
 // unchanged (see [Upload.Odd]), as soon as the broker will no longer truncate it.
 //
-// Prove fails with a [*Refused] if the segment must not be uploaded now. If the disk has no space
+// Verify fails with a [*Refused] if the segment must not be uploaded now. If the disk has no space
 // for an intent, it fails with ENOSPC before it reads anything.
-func (v *Volume) Prove(ctx context.Context, p *Partition, s Segment) (_ *Proof, err error) {
-	u := &Upload{v: v, p: p, file: s.File, home: link{p.dir, s.Name()}}
+func (tr *Transfers) Verify(ctx context.Context, p *Partition, s Segment) (_ *Verified, err error) {
+	u := &Upload{transfers: tr, p: p, file: s.File, home: link{p.dir, s.Name()}}
 	defer func() {
 		if err != nil {
 			u.Close()
@@ -45,12 +45,12 @@ func (v *Volume) Prove(ctx context.Context, p *Partition, s Segment) (_ *Proof, 
 	if reason := u.refusalReason(); reason != "" {
 		return nil, refuse(reason)
 	}
-	u.broker = v.Broker()
-	u.content.Key, err = activeKey(ctx, v.opt.Store)
+	u.broker = tr.table.Broker()
+	u.content.Key, err = activeKey(ctx, tr.store)
 	if err != nil {
 		return nil, err
 	}
-	if err := v.reserve.RoomForStep(); err != nil {
+	if err := tr.disk.Reserve.RoomForStep(); err != nil {
 		return nil, sys.PathError("write", backing.StateDir+"/intents", err)
 	}
 	if err := u.flushDirtyPages(ctx, s); err != nil {
@@ -61,12 +61,12 @@ func (v *Volume) Prove(ctx context.Context, p *Partition, s Segment) (_ *Proof, 
 	if !idle {
 		return nil, refuse(ReasonWriting)
 	}
-	if p.failedVerification(s, u.changes) {
+	if u.failedVerification(s) {
 		if err := u.refuseIfRepairable(s); err != nil { // avoid reading the segment again in vain
 			return nil, err
 		}
 	}
-	dir, err := v.openDir(p.dir)
+	dir, err := tr.disk.OpenDir(p.dir)
 	if err != nil {
 		return nil, err
 	}
@@ -88,11 +88,11 @@ func (v *Volume) Prove(ctx context.Context, p *Partition, s Segment) (_ *Proof, 
 	if err := u.verify(ctx, log, s); err != nil {
 		return nil, err
 	}
-	return &Proof{u, sidecars}, nil
+	return &Verified{u, sidecars}, nil
 }
 
-// Close closes the descriptors of a Proof for which Begin was not called.
-func (p *Proof) Close() { p.u.Close() }
+// Close closes the descriptors of a Verified for which Begin was not called.
+func (p *Verified) Close() { p.u.Close() }
 
 // refusalReason returns why the partition or the segment's state rules out an upload, or "".
 func (u *Upload) refusalReason() layout.Reason {
@@ -102,25 +102,15 @@ func (u *Upload) refusalReason() layout.Reason {
 	if u.file.State() != Local {
 		return ReasonUploaded
 	}
-	// Check the catalog after the state, because Unlink returns an uploaded file to the state Local.
-	p := u.p
-	p.v.mu.RLock()
-	defer p.v.mu.RUnlock()
-	if p.cleaner.uploaded && len(p.cleaner.swaps) > 0 {
-		return ReasonSideFile // during a swap, the sidecar files may belong to another segment
-	}
-	start, _ := backing.SegmentStart(u.home.name)
-	if i, ok := p.find(start); !ok || p.segments[i].file != u.file {
-		return ReasonGone
-	}
-	return ""
+	// Check the segment table after the state, because Unlink returns an uploaded file to the state
+	// Local.
+	return u.p.uploadBlocker(u.file, u.home.name)
 }
 
 // flushDirtyPages ensures that the kernel has no dirty pages of the segment or its sidecar files,
 // or fails with a [*Refused].
 func (u *Upload) flushDirtyPages(ctx context.Context, s Segment) error {
-	v := u.v
-	if !v.opt.Writeback && v.opt.Flush == nil {
+	if !u.transfers.writeback.enabled && u.transfers.writeback.fsync == nil {
 		return nil
 	}
 	fd, err := u.file.open(unix.O_PATH)
@@ -128,16 +118,16 @@ func (u *Upload) flushDirtyPages(ctx context.Context, s Segment) error {
 		return err
 	}
 	defer unix.Close(fd)
-	if err := v.writeback.flushSegment(ctx, u.p, s, fd); err != nil {
+	if err := u.transfers.writeback.flushSegment(ctx, u.p, s, fd); err != nil {
 		return err
 	}
-	dir, err := v.openDir(u.p.dir)
+	dir, err := u.transfers.disk.OpenDir(u.p.dir)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(dir)
 	for _, suffix := range u.broker.SideSuffixes() {
-		if err := v.writeback.flushSidecar(ctx, u.p, s, dir, segment.Stem(s.Start)+suffix); err != nil {
+		if err := u.transfers.writeback.flushSidecar(ctx, u.p, s, dir, segment.Stem(s.Start)+suffix); err != nil {
 			return err
 		}
 	}
@@ -153,7 +143,7 @@ func (u *Upload) checkMarkerPath(dir int) error {
 	case errors.Is(err, unix.ENOENT):
 		return nil
 	case err == nil && st.Mode&unix.S_IFMT == unix.S_IFDIR:
-		return refuse(ReasonNoPlace)
+		return refuse(ReasonMarkerPath)
 	}
 	return err
 }
@@ -165,7 +155,7 @@ func (u *Upload) openLog() (int, error) {
 		return -1, err
 	}
 	u.fds = append(u.fds, fd)
-	return fd, u.v.point("upload:fsync", func() error { return sys.PathError("fsync", u.home.name, unix.Fsync(fd)) })
+	return fd, u.transfers.disk.Point("upload:fsync", func() error { return sys.PathError("fsync", u.home.name, unix.Fsync(fd)) })
 }
 
 // verify reads the segment once, checks its batches and its index, and computes the marker.
@@ -214,7 +204,7 @@ func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 		if err := u.markSuspect(s); err != nil {
 			return err
 		}
-		u.Odd = &NotWhole{fault}
+		u.Odd = &VerificationError{fault}
 	}
 	u.oldMessageFormat = sum.Old
 	u.Record = marker.Record{
@@ -258,7 +248,7 @@ func (u *Upload) useIndex(p *backing.IndexVerifier) {
 	index := u.content.Others[i]
 	u.content.Others = slices.Delete(u.content.Others, i, i+1)
 	if p.Err() != nil {
-		u.v.log.Warn("an index does not match its segment and is not used", "segment", u.home.name)
+		u.transfers.log.Warn("an index does not match its segment and is not used", "segment", u.home.name)
 		return
 	}
 	u.content.Index = &index

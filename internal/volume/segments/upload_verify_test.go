@@ -12,7 +12,7 @@ import (
 // soil writes to a file through the volume and does not close it.
 func (w *world) soil(name string) {
 	w.t.Helper()
-	e, err := w.v.Lookup(w.dir("t-0"), name)
+	e, err := w.v.Namespace.Lookup(w.dir("t-0"), name)
 	w.do(err)
 	defer e.File.Release()
 	e.File.Opened(true)
@@ -26,14 +26,14 @@ func TestProofLeavesNothing(t *testing.T) { bubble(t, testProofLeavesNothing) }
 
 func testProofLeavesNothing(t *testing.T) {
 	w := newWorld(t, 3)
-	proof, err := w.v.Prove(t.Context(), w.partition("t-0"), w.segment("t-0", w.starts[0]))
+	verified, err := w.v.Transfers.Verify(t.Context(), w.partition("t-0"), w.segment("t-0", w.starts[0]))
 	w.do(err)
-	if len(proof.u.fds) == 0 {
+	if len(verified.u.fds) == 0 {
 		t.Error("a proof holds no descriptor")
 	}
-	proof.Close()
-	if n := len(proof.u.fds); n != 0 || len(w.below(".tierfs/intents")) != 0 || len(w.v.Tombstones()) != 0 {
-		t.Errorf("%d descriptors, intents %v, tombstones %v", n, w.below(".tierfs/intents"), w.v.Tombstones())
+	verified.Close()
+	if n := len(verified.u.fds); n != 0 || len(w.below(".tierfs/intents")) != 0 || len(w.v.Deletions.Pending()) != 0 {
+		t.Errorf("%d descriptors, intents %v, tombstones %v", n, w.below(".tierfs/intents"), w.v.Deletions.Pending())
 	}
 }
 
@@ -48,9 +48,9 @@ func testDeletedSegmentIsNotUploaded(t *testing.T) {
 	open, err := os.Open(filepath.Join(w.path, "t-0", listed.Name()))
 	w.do(err)
 	defer open.Close()
-	w.do(w.v.Unlink(w.dir("t-0"), listed.Name()))
+	w.do(w.v.Namespace.Unlink(w.dir("t-0"), listed.Name()))
 	w.wantRefused(w.uploadSegment(w.partition("t-0"), listed), ReasonGone)
-	if objects, tombstones := w.logObjects(), w.v.Tombstones(); len(objects) != 1 || len(tombstones) != 1 {
+	if objects, tombstones := w.logObjects(), w.v.Deletions.Pending(); len(objects) != 1 || len(tombstones) != 1 {
 		t.Errorf("one upload left the objects %v and %d tombstones", objects, len(tombstones))
 	}
 }
@@ -70,7 +70,7 @@ func TestProofIsChecked(t *testing.T) {
 			w.do(w.mutate(w.dir("t-0"), log(w), Mutation{Kind: Write}, overwrite(0, nil)))
 		}, ReasonChanged},
 		{"it is uploaded", func(w *world) { w.do(w.upload("t-0", w.starts[0])) }, ReasonUploaded},
-		{"the index is being written", func(w *world) { w.soil(index(w)) }, ReasonSideFile},
+		{"the index is being written", func(w *world) { w.soil(index(w)) }, ReasonSidecar},
 		{"the index is replaced", func(w *world) {
 			path := filepath.Join(w.path, "t-0", index(w))
 			b, err := os.ReadFile(path)
@@ -85,11 +85,11 @@ func TestProofIsChecked(t *testing.T) {
 	} {
 		runInBubble(t, c.name, func(t *testing.T) {
 			w := newWorld(t, 3)
-			proof, err := w.v.Prove(t.Context(), w.partition("t-0"), w.segment("t-0", w.starts[0]))
+			verified, err := w.v.Transfers.Verify(t.Context(), w.partition("t-0"), w.segment("t-0", w.starts[0]))
 			w.do(err)
 			c.change(w)
 			before := len(w.below(".tierfs/intents"))
-			u, err := proof.Begin()
+			u, err := verified.Begin()
 			if c.why == "" {
 				w.do(err)
 				w.do(u.Abort())
@@ -97,7 +97,7 @@ func TestProofIsChecked(t *testing.T) {
 				return
 			}
 			w.wantRefused(err, c.why)
-			if n := len(proof.u.fds); n != 0 || len(w.below(".tierfs/intents")) != before {
+			if n := len(verified.u.fds); n != 0 || len(w.below(".tierfs/intents")) != before {
 				t.Errorf("%d descriptors or an intent are left", n)
 			}
 		})

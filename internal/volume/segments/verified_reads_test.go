@@ -17,7 +17,7 @@ import (
 // readAt reads n bytes of a remote segment of t-0 as fs does, and checks them if the read succeeds.
 func (w *world) readAt(start uint64, off, n int64) error {
 	w.t.Helper()
-	src := w.segment("t-0", start).File.Source()
+	src := w.segment("t-0", start).File.ReadLocation()
 	defer src.Release()
 	got := make([]byte, n)
 	read, err := src.ReadAt(w.t.Context(), got, off)

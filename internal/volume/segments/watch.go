@@ -1,6 +1,6 @@
 package segments
 
-// Lock order: Volume.mu, then watchSet.mu, which is a leaf.
+// Lock order: Table.mu, then watchSet.mu, which is a leaf.
 
 import (
 	"maps"
@@ -24,24 +24,24 @@ type watchSet struct {
 
 // Watch starts a watch in which every partition counts as changed. A caller that uploads or evicts
 // starts a watch first.
-func (v *Volume) Watch() *Watch {
-	v.loadCompacted()
-	v.propagateTieringOff()
-	v.mu.RLock() // until the watch is in the set, so that it misses no new partition
-	defer v.mu.RUnlock()
+func (t *Table) Watch() *Watch {
+	t.compaction.loadCompacted()
+	t.propagateTieringOff()
+	t.mu.RLock() // until the watch is in the set, so that it misses no new partition
+	defer t.mu.RUnlock()
 	dirty := map[*Partition]struct{}{}
-	for _, p := range v.partitions {
+	for _, p := range t.partitions {
 		if !p.scanning {
 			dirty[p] = struct{}{}
 		}
 	}
-	return v.watches.start(dirty)
+	return t.watches.start(dirty)
 }
 
-// markDirty reports the partition to every watch. The caller holds Volume.mu exclusively.
+// markDirty reports the partition to every watch. The caller holds Table.mu exclusively.
 func (p *Partition) markDirty() {
 	if !p.scanning { // the scan marks the partition when it publishes it
-		p.v.watches.notify(p)
+		p.table.watches.notify(p)
 	}
 }
 

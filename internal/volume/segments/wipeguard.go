@@ -13,15 +13,15 @@ import (
 //
 // A volume with the base format version gets no guard, because tierfs 0.1.0 can mount such a volume
 // and could not remove the directory for the broker.
-func (v *Volume) restoreWipeGuard(d Dir, name string) {
-	broker := v.Broker()
-	if broker == nil || broker.WipedDir() == "" || name != path.Base(broker.ServingFile()) || v.format.load() == backing.BaseFormat {
+func (ns *Namespace) restoreWipeGuard(d Dir, name string) {
+	broker := ns.table.Broker()
+	if broker == nil || broker.WipedDir() == "" || name != path.Base(broker.ServingFile()) || ns.disk.Format.Version() == backing.BaseFormat {
 		return
 	}
-	if at, err := v.pathOf(d.FD); err != nil || at != broker.WipedDir() {
+	if at, err := ns.disk.PathOf(d.FD); err != nil || at != broker.WipedDir() {
 		return
 	}
 	if err := backing.CreateWipeGuard(d.FD); err != nil {
-		v.log.Warn("the broker could start while tierfs is not mounted and lose the evicted segments; make the broker's unit require the mount", "err", err, alert.Event())
+		ns.log.Warn("the broker could start while tierfs is not mounted and lose the evicted segments; make the broker's unit require the mount", "err", err, alert.Event())
 	}
 }

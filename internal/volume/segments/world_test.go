@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -106,7 +107,7 @@ func (w *world) tryOpen() (err error) {
 		},
 	}
 	if w.group != "" {
-		opt.Share = Sharing{Group: w.group, Prefix: "p", Wait: elapsed}
+		opt.Share = membership.Sharing{Group: w.group, Prefix: "p", Wait: elapsed}
 		if w.brief {
 			opt.Share.ClaimFor = elapsed
 		}
@@ -143,12 +144,12 @@ func (w *world) dir(path string) Dir {
 	w.t.Cleanup(func() { _ = unix.Close(fd) })
 	h, err := handle.At(fd, "")
 	w.do(err)
-	return Dir{fd, h}
+	return Dir{FD: fd, Handle: h}
 }
 
 func (w *world) partition(path string) *Partition {
 	w.t.Helper()
-	p, ok := w.v.PartitionOf(path)
+	p, ok := w.v.Table.PartitionOf(path)
 	if !ok {
 		w.t.Fatalf("no partition %s", path)
 	}
@@ -188,7 +189,7 @@ func (w *world) uploadSegment(p *Partition, s Segment) error {
 
 func (w *world) evict(path string, start uint64) error {
 	w.t.Helper()
-	return w.v.Evict(w.t.Context(), w.partition(path), w.segment(path, start))
+	return w.v.Transfers.Evict(w.t.Context(), w.partition(path), w.segment(path, start))
 }
 
 // remote uploads and evicts a segment.
@@ -200,7 +201,7 @@ func (w *world) remote(start uint64) {
 
 // content reads a whole file as the broker would.
 func (w *world) content(d Dir, name string) ([]byte, error) {
-	e, err := w.v.Lookup(d, name)
+	e, err := w.v.Namespace.Lookup(d, name)
 	if err != nil {
 		return nil, err
 	}
@@ -213,7 +214,7 @@ func (w *world) content(d Dir, name string) ([]byte, error) {
 }
 
 func (w *world) bytesOf(f *File) ([]byte, error) {
-	src := f.Source()
+	src := f.ReadLocation()
 	defer src.Release()
 	if src.err != nil {
 		return nil, src.err
@@ -291,7 +292,7 @@ func (w *world) empty(path string) {
 	d := w.dir(path)
 	for _, n := range w.below(path) {
 		if vis, ok := backing.Visible(n); ok {
-			w.do(w.v.Unlink(d, vis))
+			w.do(w.v.Namespace.Unlink(d, vis))
 		}
 	}
 }
@@ -303,20 +304,20 @@ func (w *world) retireAll() {
 }
 
 func (w *world) retireDue() error {
-	due, _ := w.v.Due(time.Now().Add(24*time.Hour), 1000)
-	_, err := w.v.Retire(w.t.Context(), due)
+	due, _ := w.v.Deletions.Due(time.Now().Add(24*time.Hour), 1000)
+	_, err := w.v.Collector.Collect(w.t.Context(), due)
 	return err
 }
 
 // link creates a hard link within the partition.
 func (w *world) link(from, to string) error {
 	d := w.dir("t-0")
-	e, err := w.v.Lookup(d, from)
+	e, err := w.v.Namespace.Lookup(d, from)
 	if err != nil {
 		return err
 	}
 	defer e.File.Release()
-	l, err := w.v.Link(e.File, d, to)
+	l, err := w.v.Namespace.Link(e.File, d, to)
 	if err == nil {
 		l.File.Release()
 	}
@@ -338,12 +339,12 @@ func (w *world) logObjects() []string {
 // liveObjects returns the keys that the markers of segments and other files refer to.
 func (w *world) liveObjects() []string {
 	var out []string
-	w.v.mu.RLock()
+	w.v.Table.mu.RLock()
 	files := make([]*File, 0)
-	for _, f := range w.v.files {
+	for _, f := range w.v.Table.files {
 		files = append(files, f)
 	}
-	w.v.mu.RUnlock()
+	w.v.Table.mu.RUnlock()
 	for _, f := range files {
 		if rec, ok := f.Record(); ok {
 			key, err := w.v.registry.Key(rec, ".log")
@@ -357,7 +358,7 @@ func (w *world) liveObjects() []string {
 
 // mutate changes a file's data as fs does.
 func (w *world) mutate(d Dir, name string, m Mutation, change func(fd int) error) error {
-	e, err := w.v.Lookup(d, name)
+	e, err := w.v.Namespace.Lookup(d, name)
 	if err != nil {
 		return err
 	}

@@ -28,8 +28,8 @@ import (
 // written before the call, and it blocks write(2) on the file until the fsync ends. The flush at a
 // close gives no such guarantee about other writers.
 
-// ReasonUnsent means that a segment waits because the kernel may have dirty pages of it.
-const ReasonUnsent layout.Reason = "the kernel may hold unwritten pages of it"
+// ReasonDirtyPages means that a segment waits because the kernel may have dirty pages of it.
+const ReasonDirtyPages layout.Reason = "the kernel may hold unwritten pages of it"
 
 const (
 	// flushTimeout is the timeout of Options.Flush.
@@ -47,7 +47,7 @@ type writeback struct {
 	log     *slog.Logger
 
 	clock           logicalClock
-	invalidateAttrs atomic.Pointer[func(handle.Handle) bool] // see Volume.OnLeave
+	invalidateAttrs atomic.Pointer[func(handle.Handle) bool] // see Transfers.OnEvicting
 }
 
 // A logicalClock orders two kinds of events in a volume: the arrival of an fsync, and the
@@ -88,7 +88,7 @@ type Sync struct {
 // Syncing reports that an fsync request for the file has arrived through the mount. The caller must
 // call it before it does any work for the request, and must call Done on the result before it
 // responds.
-func (f *File) Syncing() Sync { return Sync{f, f.v.writeback.clock.next()} }
+func (f *File) Syncing() Sync { return Sync{f, f.table.writeback.clock.next()} }
 
 // Done reports the end of the fsync. ok is set if the fsync succeeded.
 func (s Sync) Done(ok bool) {
@@ -98,30 +98,15 @@ func (s Sync) Done(ok bool) {
 	f := s.f
 	for synced, have := &f.ensureUse().synced, int64(0); have < s.tick && !synced.CompareAndSwap(have, s.tick); have = synced.Load() {
 	}
-	if f.dirty.Swap(false) || f.v.writeback.enabled { // an upload or eviction may be waiting for the fsync
-		f.v.fileChanged(f)
+	if f.dirty.Swap(false) || s.f.table.writeback.enabled { // an upload or eviction may be waiting for the fsync
+		s.f.table.fileChanged(f)
 	}
 }
 
 // mayHaveDirtyPages reports whether the kernel may have dirty pages of the file that were written
 // before the given tick.
 func (f *File) mayHaveDirtyPages(before int64) bool {
-	return f.v.writeback.enabled && f.writers.Load() > 0 && f.ensureUse().synced.Load() < before
-}
-
-// sealedAt returns the tick at which a segment was sealed, or the reason why there is no such
-// sealed segment.
-func (p *Partition) sealedAt(start uint64) (int64, layout.Reason) {
-	p.v.mu.RLock()
-	defer p.v.mu.RUnlock()
-	i, ok := p.find(start)
-	switch {
-	case !ok:
-		return 0, ReasonGone
-	case i+1 >= len(p.segments):
-		return 0, ReasonActive
-	}
-	return p.segments[i+1].addedTick, ""
+	return f.table.writeback.enabled && f.writers.Load() > 0 && f.ensureUse().synced.Load() < before
 }
 
 // flushSegment makes the kernel write back its dirty pages of a sealed segment, or fails with a
@@ -153,7 +138,7 @@ func (w *writeback) flushSidecar(ctx context.Context, p *Partition, s Segment, d
 	if err != nil {
 		return err
 	}
-	f := p.v.knownFile(h)
+	f := p.table.knownFile(h)
 	if f == nil { // the file is not open
 		return nil
 	}
@@ -173,7 +158,7 @@ func (w *writeback) flush(ctx context.Context, f *File, fd int, path string, nee
 		return nil
 	}
 	if !w.canFlush(f) {
-		return refuse(ReasonUnsent)
+		return refuse(ReasonDirtyPages)
 	}
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
@@ -191,7 +176,7 @@ func (w *writeback) flush(ctx context.Context, f *File, fd int, path string, nee
 	}
 	backoff := f.ensureUse().flush.failed(time.Now())
 	w.log.Warn("the kernel failed to write back a file's dirty pages; retrying", "file", path, "in", backoff, "err", err)
-	return refuse(ReasonUnsent)
+	return refuse(ReasonDirtyPages)
 }
 
 // flushBackoff delays the next flush of a file after a failure.
@@ -238,7 +223,7 @@ func (w *writeback) mayBeDirty(f *File) bool { return w.enabled && f.Writable() 
 // all that was written until now. It fails with a [*Refused] if dirty pages may remain.
 func (w *writeback) drain(ctx context.Context, f *File, fd int, path string) error {
 	if invalidate := w.invalidateAttrs.Load(); invalidate != nil && *invalidate != nil && !(*invalidate)(f.handle) {
-		return refuse(ReasonUnsent)
+		return refuse(ReasonDirtyPages)
 	}
 	now := w.clock.next()
 	return w.flush(ctx, f, fd, path, func() bool { return f.mayHaveDirtyPages(now) })

@@ -34,8 +34,8 @@ func newLateWorldOf(full *fullWorld) *lateWorld {
 	w := &lateWorld{fullWorld: full, said: make(chan bool, 100)}
 	w.tune = func(o *Options) { o.Writeback, o.DirtyCap = true, testCap }
 	w.start()
-	if got := w.v.LateReserve(); got != testCap/4*5 || w.v.Full() {
-		t.Fatalf("a reserve of %d bytes, full: %v", got, w.v.Full())
+	if got := w.v.Disk.Reserve.ForWriteback(); got != testCap/4*5 || w.v.Disk.Reserve.Full() {
+		t.Fatalf("a reserve of %d bytes, full: %v", got, w.v.Disk.Reserve.Full())
 	}
 	w.eat()
 	return w
@@ -44,8 +44,8 @@ func newLateWorldOf(full *fullWorld) *lateWorld {
 func (w *lateWorld) start() {
 	w.t.Helper()
 	w.reopen()
-	w.do(w.v.CheckOwner(w.t.Context()))
-	w.v.OnFull(func(full bool) { w.said <- full })
+	w.do(w.v.Owner.Check(w.t.Context()))
+	w.v.Disk.Reserve.OnFull(func(full bool) { w.said <- full })
 	active := w.starts[len(w.starts)-1]
 	w.f = w.segment("t-0", active).File
 	if w.fd != 0 {
@@ -60,7 +60,7 @@ func (w *lateWorld) start() {
 
 // write simulates a write-back. tried is called before each attempt.
 func (w *lateWorld) write(ctx context.Context, b []byte, off int64, tried func()) error {
-	return w.v.Late(ctx, func() error {
+	return w.v.Disk.Reserve.Writeback(ctx, func() error {
 		tried()
 		done, err := w.f.Mutate(ctx, Mutation{Kind: Write})
 		if err != nil {
@@ -120,23 +120,23 @@ func TestLateWritesFindRoom(t *testing.T) {
 				w.do(err)
 			}
 			w.wantAll()
-			if !w.v.Full() || len(w.said) != 1 || !<-w.said {
-				t.Errorf("full: %v", w.v.Full())
+			if !w.v.Disk.Reserve.Full() || len(w.said) != 1 || !<-w.said {
+				t.Errorf("full: %v", w.v.Disk.Reserve.Full())
 			}
-			left := w.v.LateReserve()
+			left := w.v.Disk.Reserve.ForWriteback()
 			w.start()
-			if !w.v.Full() || w.v.LateReserve() != left || left >= testCap {
-				t.Errorf("after a restart full: %v, reserve %d, before it %d", w.v.Full(), w.v.LateReserve(), left)
+			if !w.v.Disk.Reserve.Full() || w.v.Disk.Reserve.ForWriteback() != left || left >= testCap {
+				t.Errorf("after a restart full: %v, reserve %d, before it %d", w.v.Disk.Reserve.Full(), w.v.Disk.Reserve.ForWriteback(), left)
 			}
-			w.v.CheckRoom()
-			if !w.v.Full() {
+			w.v.Disk.Reserve.Resize()
+			if !w.v.Disk.Reserve.Full() {
 				t.Error("room where there is none")
 			}
 			w.remote(w.starts[2]) // eviction, which frees space, still works
 			w.makeRoom()
-			w.v.CheckRoom()
-			if w.v.Full() || w.v.LateReserve() != testCap/4*5 {
-				t.Errorf("with room full: %v, reserve %d", w.v.Full(), w.v.LateReserve())
+			w.v.Disk.Reserve.Resize()
+			if w.v.Disk.Reserve.Full() || w.v.Disk.Reserve.ForWriteback() != testCap/4*5 {
+				t.Errorf("with room full: %v, reserve %d", w.v.Disk.Reserve.Full(), w.v.Disk.Reserve.ForWriteback())
 			}
 			w.wantAll()
 		})
@@ -146,9 +146,9 @@ func TestLateWritesFindRoom(t *testing.T) {
 // When the reserve is used up, a write-back waits for free space.
 func TestLateWritesWait(t *testing.T) {
 	w := newLateWorld(t)
-	w.do(w.v.Late(t.Context(), func() error { // use up the reserve for another file
+	w.do(w.v.Disk.Reserve.Writeback(t.Context(), func() error { // use up the reserve for another file
 		w.eat()
-		if w.v.LateReserve() > 0 {
+		if w.v.Disk.Reserve.ForWriteback() > 0 {
 			return unix.ENOSPC
 		}
 		return nil
@@ -163,15 +163,15 @@ func TestLateWritesWait(t *testing.T) {
 	<-tries
 	<-tries
 	d := w.dir("t-0") // the broker may delete the file in the meantime
-	w.do(w.v.Rename(d, name(w.starts[4]), d, "x", 0))
-	w.do(w.v.Unlink(d, name(w.starts[2])))
+	w.do(w.v.Namespace.Rename(d, name(w.starts[4]), d, "x", 0))
+	w.do(w.v.Namespace.Unlink(d, name(w.starts[2])))
 	delete(w.logs, w.starts[2])
 	w.makeRoom()
 	w.do(<-written)
-	w.do(w.v.Rename(d, "x", d, name(w.starts[4]), 0))
-	w.v.CheckRoom()
-	if w.v.Full() || w.v.LateReserve() != testCap/4*5 {
-		t.Errorf("with room full: %v, reserve %d", w.v.Full(), w.v.LateReserve())
+	w.do(w.v.Namespace.Rename(d, "x", d, name(w.starts[4]), 0))
+	w.v.Disk.Reserve.Resize()
+	if w.v.Disk.Reserve.Full() || w.v.Disk.Reserve.ForWriteback() != testCap/4*5 {
+		t.Errorf("with room full: %v, reserve %d", w.v.Disk.Reserve.Full(), w.v.Disk.Reserve.ForWriteback())
 	}
 	w.wantAll()
 	var said []bool
@@ -189,14 +189,14 @@ func TestLateWriteIntoRemote(t *testing.T) {
 	w := newLateWorldOf(newFullWorldOf(t, 1600, 1, 0, 0)) // larger than the reserve
 	start := w.starts[0]
 	f := w.segment("t-0", start).File
-	reserve := w.v.LateReserve()
+	reserve := w.v.Disk.Reserve.ForWriteback()
 	fd, err := f.open(unix.O_RDWR)
 	w.do(err)
 	defer unix.Close(fd)
 	gets := w.store.Count("get")
 	tries, written := make(chan struct{}, 100), make(chan error, 1)
 	go func() {
-		written <- w.v.Late(t.Context(), func() error {
+		written <- w.v.Disk.Reserve.Writeback(t.Context(), func() error {
 			tries <- struct{}{}
 			done, err := f.Mutate(t.Context(), Mutation{Kind: Write})
 			if err != nil {
@@ -214,15 +214,15 @@ func TestLateWriteIntoRemote(t *testing.T) {
 			t.Fatalf("not a block is free, and it is written: %v", err)
 		}
 	}
-	if left := w.v.LateReserve(); left != reserve || w.store.Count("get") != gets || !w.v.Full() {
-		t.Errorf("a reserve of %d bytes, it was %d; %d GETs; full: %v", left, reserve, w.store.Count("get")-gets, w.v.Full())
+	if left := w.v.Disk.Reserve.ForWriteback(); left != reserve || w.store.Count("get") != gets || !w.v.Disk.Reserve.Full() {
+		t.Errorf("a reserve of %d bytes, it was %d; %d GETs; full: %v", left, reserve, w.store.Count("get")-gets, w.v.Disk.Reserve.Full())
 	}
 	w.makeRoom()
 	w.do(<-written)
 	copy(w.logs[start], "late")
 	w.wantAll()
-	w.v.CheckRoom()
-	if w.v.Full() {
+	w.v.Disk.Reserve.Resize()
+	if w.v.Disk.Reserve.Full() {
 		t.Error("full")
 	}
 }
@@ -234,7 +234,7 @@ func TestFullWithoutReserve(t *testing.T) {
 	w.do(os.Remove(filepath.Join(w.path, ".tierfs/reserve/late")))
 	w.eat()
 	w.start()
-	if w.v.LateReserve() != 0 {
+	if w.v.Disk.Reserve.ForWriteback() != 0 {
 		t.Fatal("there is a reserve")
 	}
 	b, off := w.accept(1 << 20)
@@ -242,14 +242,14 @@ func TestFullWithoutReserve(t *testing.T) {
 	go func() { written <- w.write(t.Context(), b, off, func() { tries <- struct{}{} }) }()
 	<-tries
 	<-tries
-	w.v.CheckRoom()
-	if !w.v.Full() {
+	w.v.Disk.Reserve.Resize()
+	if !w.v.Disk.Reserve.Full() {
 		t.Error("room where there is none")
 	}
 	w.makeRoom()
 	w.do(<-written)
-	w.v.CheckRoom()
-	if w.v.Full() {
+	w.v.Disk.Reserve.Resize()
+	if w.v.Disk.Reserve.Full() {
 		t.Error("full for ever")
 	}
 	w.wantAll()
@@ -262,7 +262,7 @@ func TestEvictionRefillsTheLateReserve(t *testing.T) {
 	w.do(w.write(t.Context(), b, off, func() {}))
 	w.makeRoom()
 	w.do(w.evict("t-0", w.starts[1]))
-	if w.v.Full() {
+	if w.v.Disk.Reserve.Full() {
 		t.Error("full")
 	}
 	w.wantAll()

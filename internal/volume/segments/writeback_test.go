@@ -96,8 +96,8 @@ func testTailThatTheKernelHolds(t *testing.T) {
 	}
 
 	b = newBackWorld(t, true)
-	b.wantRefused(b.upload("t-0", 0), ReasonUnsent)
-	b.wantRefused(b.upload("t-0", 0), ReasonUnsent)
+	b.wantRefused(b.upload("t-0", 0), ReasonDirtyPages)
+	b.wantRefused(b.upload("t-0", 0), ReasonDirtyPages)
 	if len(b.asked) != 1 {
 		t.Errorf("the kernel was asked for %v at once", b.asked)
 	}
@@ -124,7 +124,7 @@ func TestFlushThatComesToNothing(t *testing.T) { bubble(t, testFlushThatComesToN
 func testFlushThatComesToNothing(t *testing.T) {
 	b := newBackWorld(t, true)
 	b.flush = func(context.Context, string, uint64) error { return b.send(false) }
-	b.wantRefused(b.upload("t-0", 0), ReasonUnsent)
+	b.wantRefused(b.upload("t-0", 0), ReasonDirtyPages)
 	ctx, cancel := context.WithCancel(t.Context())
 	b.flush = func(ctx context.Context, _ string, _ uint64) error {
 		cancel()
@@ -132,14 +132,14 @@ func testFlushThatComesToNothing(t *testing.T) {
 		return ctx.Err()
 	}
 	b.o.f.ensureUse().flush.reset()
-	_, err := b.v.Prepare(ctx, b.partition("t-0"), b.segment("t-0", 0))
+	_, err := b.v.Transfers.Prepare(ctx, b.partition("t-0"), b.segment("t-0", 0))
 	if !errors.Is(err, context.Canceled) {
 		t.Errorf("an upload that was given up: %v", err)
 	}
 	b.tune = func(o *Options) { o.Writeback = true }
 	b.takeOver(nil)
 	b.o.rebuilt()
-	b.wantRefused(b.upload("t-0", 0), ReasonUnsent)
+	b.wantRefused(b.upload("t-0", 0), ReasonDirtyPages)
 }
 
 // The backoff after a failed flush doubles from its minimum to its maximum.
@@ -177,7 +177,7 @@ func TestSent(t *testing.T) {
 		"another's close": {func(b *backWorld) { b.o.f.Opened(true); b.o.f.Closed(true) }, false},
 		"fsync from before the sealing": {func(b *backWorld) {
 			s := b.o.f.Syncing()
-			b.do(b.v.Unlink(b.dir("t-0"), second(b.world)))
+			b.do(b.v.Namespace.Unlink(b.dir("t-0"), second(b.world)))
 			b.do(b.create("t-0", second(b.world)))
 			s.Done(true)
 		}, false},
@@ -197,7 +197,7 @@ func TestSent(t *testing.T) {
 			c.do(b)
 			b.write("t-0/"+first(b.world), firstLog(b.world))
 			if err := b.upload("t-0", 0); !c.sent {
-				b.wantRefused(err, ReasonUnsent)
+				b.wantRefused(err, ReasonDirtyPages)
 			} else if err != nil {
 				t.Fatal(err)
 			}
@@ -223,14 +223,14 @@ func testSentBeforeAStart(t *testing.T) {
 	w.takeOver(func(opt *Options) { opt.Flush = nil })
 	o.rebuilt()
 	o2.rebuilt()
-	w.do(w.v.CheckOwner(t.Context()))
-	w.wantRefused(w.upload("t-0", w.starts[1]), ReasonUnsent)
-	w.wantRefused(w.evict("t-0", w.starts[0]), ReasonUnsent)
+	w.do(w.v.Owner.Check(t.Context()))
+	w.wantRefused(w.upload("t-0", w.starts[1]), ReasonDirtyPages)
+	w.wantRefused(w.evict("t-0", w.starts[0]), ReasonDirtyPages)
 	o2.f.Closed(true)
 	w.do(w.upload("t-0", w.starts[1]))
 	w.takeOver(nil)
 	o.rebuilt()
-	w.do(w.v.CheckOwner(t.Context()))
+	w.do(w.v.Owner.Check(t.Context()))
 	w.do(w.evict("t-0", w.starts[0]))
 }
 
@@ -255,7 +255,7 @@ func testSentBeside(t *testing.T) {
 		w.reopen()
 		o = w.openHandle(index)
 		w.takeOver(nil)
-		o.f = w.v.FileOf(o.h)
+		o.f = w.v.Table.FileOf(o.h)
 		o.f.Reopened(true)
 		w.do(w.upload("t-0", w.starts[0]))
 		if !slices.Equal(asked, []string{"t-0/" + index}) {
@@ -265,9 +265,9 @@ func testSentBeside(t *testing.T) {
 	w := newWorld(t, 3)
 	o := w.openHandle(segment.Stem(w.starts[0]) + ".index")
 	w.takeOver(nil)
-	o.f = w.v.FileOf(o.h)
+	o.f = w.v.Table.FileOf(o.h)
 	o.f.Reopened(true)
-	w.wantRefused(w.upload("t-0", w.starts[0]), ReasonSideFile)
+	w.wantRefused(w.upload("t-0", w.starts[0]), ReasonSidecar)
 	o.f.Closed(true)
 	w.do(w.upload("t-0", w.starts[0]))
 }
@@ -281,7 +281,7 @@ func TestLateTimes(t *testing.T) {
 		prepare func(*world)
 	}{{"local", local}, {"uploaded", uploaded}, {"leaving", leaving}, {"remote", remoteOnly}, {"filling", func(w *world) {
 		w.remote(w.starts[0])
-		w.crashIn("rehydrate:fsync", func() { w.do(w.v.Rehydrate(w.t.Context(), w.segment("t-0", w.starts[0]).File)) })
+		w.crashIn("rehydrate:fsync", func() { w.do(w.v.Transfers.Rehydrate(w.t.Context(), w.segment("t-0", w.starts[0]).File)) })
 	}}} {
 		runInBubble(t, at.name, func(t *testing.T) {
 			w := newWorld(t, 3)
@@ -298,7 +298,7 @@ func TestLateTimes(t *testing.T) {
 			w.wantContent(w.dir("t-0"), first(w), firstLog(w))
 			w.takeOver(func(o *Options) { o.takeoverCompareLimit = 1 })
 			w.wantModified(want)
-			w.do(w.v.CheckOwner(t.Context()))
+			w.do(w.v.Owner.Check(t.Context()))
 			if now := w.segment("t-0", w.starts[0]); now.State == Local {
 				w.do(w.upload("t-0", w.starts[0]))
 			}
@@ -306,7 +306,7 @@ func TestLateTimes(t *testing.T) {
 				w.do(w.evict("t-0", w.starts[0]))
 			}
 			w.wantModified(want)
-			w.do(w.v.Rehydrate(t.Context(), w.segment("t-0", w.starts[0]).File))
+			w.do(w.v.Transfers.Rehydrate(t.Context(), w.segment("t-0", w.starts[0]).File))
 			w.wantModified(want)
 			w.wantContent(w.dir("t-0"), first(w), firstLog(w))
 		})

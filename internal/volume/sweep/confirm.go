@@ -70,7 +70,7 @@ func (p *pass) handleMissing(ctx context.Context, of part, n storefmt.Named, che
 				return err
 			}
 		}
-		again, err := p.Volume.GiveUpObject(n.Record)
+		again, err := p.Volume.DiscardUpload(n.Record)
 		if err != nil {
 			return err
 		}

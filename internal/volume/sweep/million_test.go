@@ -20,7 +20,7 @@ func TestMillion(t *testing.T) {
 	w := newWorld(t, 1000, 1000)
 	w.orphan(w.incs[500], 50, old, ".log")
 	w.opt.RequestBudget = 5000
-	m := &measured{catalog: w.catalog, least: live()}
+	m := &measured{fakeVolume: w.fakeVolume, least: live()}
 	w.opt.Volume = m
 	began := time.Now()
 	r := w.run("")
@@ -33,7 +33,7 @@ func TestMillion(t *testing.T) {
 
 // measured periodically samples the memory in use while a pass calls the catalog.
 type measured struct {
-	*catalog
+	*fakeVolume
 	calls       int
 	least, most uint64
 	took        time.Duration
@@ -46,7 +46,7 @@ func (m *measured) Named(inc marker.Incarnation) []storefmt.Named {
 		m.most = max(m.most, live())
 		m.took += time.Since(began)
 	}
-	return m.catalog.Named(inc)
+	return m.fakeVolume.Named(inc)
 }
 
 // live returns the amount of memory in use.

@@ -22,12 +22,12 @@ type Volume interface {
 	Registry() map[marker.Incarnation]storefmt.Registration
 	// Named returns the markers of an incarnation, sorted by base offset and upload id.
 	Named(inc marker.Incarnation) []storefmt.Named
-	// BuryOrphans writes tombstones for the uploads that nothing refers to and that are older than
-	// before, by the store's clock.
-	BuryOrphans(ctx context.Context, all []storefmt.Upload, before time.Time) (storefmt.Buried, error)
-	// GiveUpObject schedules another upload of a segment whose object is lost. It returns false if
+	// TombstoneOrphans writes tombstones for the uploads that nothing refers to and that are older
+	// than before, by the store's clock.
+	TombstoneOrphans(ctx context.Context, all []storefmt.Upload, before time.Time) (storefmt.Buried, error)
+	// DiscardUpload schedules another upload of a segment whose object is lost. It returns false if
 	// the segment has no intact local copy.
-	GiveUpObject(rec marker.Record) (bool, error)
+	DiscardUpload(rec marker.Record) (bool, error)
 }
 
 // Options configures a pass.
@@ -241,8 +241,8 @@ func (p *pass) collectGarbage(ctx context.Context) error {
 		return fmt.Errorf("read the store's clock: %w", err)
 	}
 	if len(p.orphans) > 0 {
-		p.Requests += 2 // made by BuryOrphans
-		p.Orphans, err = p.Volume.BuryOrphans(ctx, p.orphans, now.Add(-p.MinAge))
+		p.Requests += 2 // made by TombstoneOrphans
+		p.Orphans, err = p.Volume.TombstoneOrphans(ctx, p.orphans, now.Add(-p.MinAge))
 		if err != nil {
 			return err
 		}

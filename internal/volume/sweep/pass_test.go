@@ -16,18 +16,20 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// catalog is a fake [Volume]. It accepts every orphan that is old enough for deletion.
-type catalog struct {
+// fakeVolume is a fake [Volume]. It accepts every orphan that is old enough for deletion.
+type fakeVolume struct {
 	registry map[marker.Incarnation]storefmt.Registration
 	named    map[marker.Incarnation][]storefmt.Named
 	buried   []storefmt.Upload
 	again    []marker.Record
 }
 
-func (c *catalog) Registry() map[marker.Incarnation]storefmt.Registration { return c.registry }
-func (c *catalog) Named(inc marker.Incarnation) []storefmt.Named          { return slices.Clone(c.named[inc]) }
+func (c *fakeVolume) Registry() map[marker.Incarnation]storefmt.Registration { return c.registry }
+func (c *fakeVolume) Named(inc marker.Incarnation) []storefmt.Named {
+	return slices.Clone(c.named[inc])
+}
 
-func (c *catalog) BuryOrphans(_ context.Context, all []storefmt.Upload, before time.Time) (b storefmt.Buried, err error) {
+func (c *fakeVolume) TombstoneOrphans(_ context.Context, all []storefmt.Upload, before time.Time) (b storefmt.Buried, err error) {
 	for _, u := range all {
 		if u.Newest.Before(before) {
 			c.buried = append(c.buried, u)
@@ -38,14 +40,14 @@ func (c *catalog) BuryOrphans(_ context.Context, all []storefmt.Upload, before t
 	return b, nil
 }
 
-func (c *catalog) GiveUpObject(rec marker.Record) (bool, error) {
+func (c *fakeVolume) DiscardUpload(rec marker.Record) (bool, error) {
 	c.again = append(c.again, rec)
 	return true, nil
 }
 
 // world is a store that contains the volume "p/v", together with that volume's catalog.
 type world struct {
-	*catalog
+	*fakeVolume
 	t     testing.TB
 	store *sim.Store
 	incs  []marker.Incarnation // in key order
@@ -56,7 +58,7 @@ const old = 48 * time.Hour
 
 // newWorld creates the given number of partitions, each with the given number of uploaded segments.
 func newWorld(t testing.TB, partitions, segments int) *world {
-	w := &world{t: t, store: sim.New(sim.Options{}), catalog: &catalog{
+	w := &world{t: t, store: sim.New(sim.Options{}), fakeVolume: &fakeVolume{
 		registry: map[marker.Incarnation]storefmt.Registration{}, named: map[marker.Incarnation][]storefmt.Named{},
 	}}
 	w.put("p/v/owner", nil)
@@ -73,7 +75,7 @@ func newWorld(t testing.TB, partitions, segments int) *world {
 		}
 	}
 	w.opt = Options{
-		Store: w.store, Volume: w.catalog, Prefix: "p", Dirs: []string{"p/v"}, Owner: "p/v/owner",
+		Store: w.store, Volume: w.fakeVolume, Prefix: "p", Dirs: []string{"p/v"}, Owner: "p/v/owner",
 		Sweep: true, MinAge: 24 * time.Hour, Verify: true, RequestBudget: 1000, Log: slog.New(slog.DiscardHandler),
 	}
 	return w

@@ -1,0 +1,49 @@
+package manifest
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/disk"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Options configure a Builder.
+type Options struct {
+	Disk     *disk.Disk
+	Registry *backing.Registry
+	Owner    *ownership.Manager
+	Store    objstore.Store
+	Prefix   string // the prefix of the volume's keys
+	Log      *slog.Logger
+}
+
+// A Builder builds the manifests of one volume. Its methods may be called in parallel.
+type Builder struct{ opt Options }
+
+// New returns the Builder of a volume.
+func New(opt Options) *Builder { return &Builder{opt} }
+
+// Key returns the key of an incarnation's manifest. It takes no lock.
+func (b *Builder) Key(inc marker.Incarnation) string {
+	return storefmt.ManifestKey(b.opt.Prefix, b.opt.Owner.Name(), inc)
+}
+
+// Delete deletes the manifests of incarnations that have no segments left. It only logs a
+// failure, because a leftover manifest describes no existing segment.
+func (b *Builder) Delete(ctx context.Context, of []marker.Incarnation) {
+	keys := make([]string, len(of))
+	for i, inc := range of {
+		keys[i] = b.Key(inc)
+	}
+	if len(keys) == 0 {
+		return
+	}
+	if err := b.opt.Store.Delete(ctx, keys...); err != nil {
+		b.opt.Log.Debug("cannot delete the manifests of removed partitions from the store", "first", keys[0], "err", err)
+	}
+}

@@ -1,0 +1,55 @@
+package manifest
+
+import (
+	"errors"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/broker/iggylog"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/layout"
+)
+
+// addIggyPartition adds an Iggy partition to its volume's manifest, even if the partition is
+// fenced or not tiered. A restore treats a partition that is not in the manifest as deleted.
+func (b *Builder) addIggyPartition(m *storefmt.VolumeManifest, p Snapshot, snapshot func() Snapshot, broker *layout.Broker) error {
+	if _, why := broker.Classify(p.Path); why == layout.NotPartition {
+		return nil
+	}
+	dir, err := b.opt.Disk.OpenDir(p.Dir)
+	if errors.Is(err, unix.ESTALE) { // the broker has just removed the directory
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer unix.Close(dir)
+	// Read purge.gen before the segments. With a new purge.gen and old segments, a restore would
+	// bring the purged messages back. The opposite combination only makes the server purge again.
+	var state storefmt.LogState
+	state.Files, err = iggylog.PartitionFiles(dir)
+	if err != nil {
+		return err
+	}
+	now := snapshot()
+	state.Start = now.Oldest
+	state.Active = now.Active
+	// The first segment may be damaged, or retention may have just removed it. A later timestamp is
+	// better than 0, for which a restore ignores all uploads.
+	for s := range now.Segments {
+		if s.Uploaded {
+			state.FirstTimestamp = s.Record.FirstTimestamp
+		} else {
+			state.FirstTimestamp, err = backing.IggyFirstTimestamp(dir, s.Start)
+			if err != nil {
+				return err
+			}
+		}
+		if state.FirstTimestamp != 0 {
+			break
+		}
+	}
+	m.Logs[p.Path] = state
+	return nil
+}

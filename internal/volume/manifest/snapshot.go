@@ -1,0 +1,54 @@
+package manifest
+
+import (
+	"iter"
+
+	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// A Snapshot is one consistent view of a partition in the segment table.
+type Snapshot struct {
+	Broker *layout.Broker // nil while the layout is unknown
+	Dir    handle.Handle
+	Path   string // relative to the volume's root
+	State  backing.PartitionState
+	Tiered bool
+	// AwaitsTopicID is set for an attached partition until the broker has written its topic id.
+	AwaitsTopicID bool
+
+	Compacted bool // the uploads are those of a compacted log
+	Retained  bool // the stored manifest stays valid while the log cleaner replaces all segments
+	Cleaner   storefmt.CleanerProgress
+	SettledAt uint64 // the lowest Next of a consistent manifest
+	// First is the log's first base offset. It is also right while the log cleaner swaps that
+	// segment.
+	First uint64
+
+	Count          int    // the number of segments
+	Oldest, Active uint64 // the base offsets of the first and the last segment, or 0
+	// Segments yields the segments in ascending order. It reads each one's state as it gets there.
+	Segments iter.Seq[Segment]
+}
+
+// A Segment is one segment of a [Snapshot].
+type Segment struct {
+	Start    uint64
+	Next     uint64 // the base offset of the next segment; 0 if Active is set
+	Active   bool
+	Empty    bool          // sealed, and without data
+	Uploaded bool          // an object has the data
+	Record   marker.Record // valid if Uploaded is set
+}
+
+func (s Snapshot) hasUploads() bool {
+	for seg := range s.Segments {
+		if seg.Uploaded {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,129 @@
+package ownership
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// heartbeats reads and writes the heartbeats of one volume, and the clock by which they age.
+type heartbeats struct {
+	store  objstore.Store
+	prefix string                    // of all keys
+	key    func(epoch uint64) string // see Manager.HeartbeatKey
+	state  func() state              // returns the mount's current state
+	point  backing.StepFunc
+	log    *slog.Logger
+
+	last  atomic.Pointer[time.Time] // nil if the next heartbeat is due at once
+	clock storeClock                // guarded by Manager.checking
+}
+
+// put writes a heartbeat with the saved serial number.
+func (h *heartbeats) put(ctx context.Context, unmounted bool) error {
+	return h.point("sign:store", func() error {
+		s := h.state()
+		body, err := json.Marshal(storefmt.Heartbeat{
+			Volume: s.ID, Instance: s.Instance, Epoch: s.Epoch, Nonce: s.Nonce, Serial: s.saved.Serial, Unmounted: unmounted,
+		})
+		if err != nil {
+			return err
+		}
+		began := time.Now()
+		if err := h.store.Put(ctx, h.key(s.Epoch), objstore.BytesBody(body), objstore.PutOptions{}); err != nil {
+			return err
+		}
+		if l := s.saved.Location; l != nil {
+			h.copy(ctx, l.Heartbeats, body)
+		}
+		if unmounted {
+			h.last.Store(nil) // if the mount continues after all, a heartbeat is due at once
+		} else {
+			h.last.Store(&began)
+		}
+		return nil
+	})
+}
+
+// copy writes a heartbeat to its keys under the volume's former prefixes.
+func (h *heartbeats) copy(ctx context.Context, keys []string, body []byte) {
+	for _, key := range keys {
+		if err := h.store.Put(ctx, key, objstore.BytesBody(body), objstore.PutOptions{}); err != nil {
+			h.log.Warn("cannot write the heartbeat under a former prefix; `tierfs gc` could treat the volume as abandoned there", "object", key, "err", err)
+		}
+	}
+}
+
+// isAhead reports whether the heartbeat of a claim has a higher serial number than the
+// disk, which means that the disk is a snapshot taken during that mount. A missing or damaged
+// heartbeat is no evidence.
+func (h *heartbeats) isAhead(ctx context.Context, owner storefmt.Owner) (bool, error) {
+	saved := h.state().saved
+	if saved.Nonce != owner.Nonce {
+		// A later mount has tried to claim. If it ran a released version, it dropped the serial.
+		return false, nil
+	}
+	_, body, err := objread.Small(ctx, h.store, h.key(owner.Epoch), storefmt.MaxOwnerSize)
+	if ignoreNotFound(err) != nil {
+		return false, err
+	}
+	var heartbeat storefmt.Heartbeat
+	return json.Unmarshal(body, &heartbeat) == nil && heartbeat.Nonce == owner.Nonce && heartbeat.Serial > saved.Serial, nil
+}
+
+// age returns the age of an epoch's heartbeat by the store's clock, or none if there is no
+// heartbeat. The caller holds Manager.checking.
+func (h *heartbeats) age(ctx context.Context, epoch uint64) (age time.Duration, none bool, err error) {
+	info, err := h.store.Head(ctx, h.key(epoch))
+	if errors.Is(err, objstore.ErrNotFound) {
+		return 0, true, nil
+	}
+	if err != nil {
+		return 0, false, err
+	}
+	now, err := h.storeTime(ctx)
+	return max(now.Sub(info.Modified), 0), false, err
+}
+
+// deleteOld deletes the heartbeats of the given epochs except the current one, and returns
+// the epochs whose heartbeats may remain. A failure is harmless, and the next claim tries again.
+func (h *heartbeats) deleteOld(ctx context.Context, epochs []uint64) []uint64 {
+	current := h.state().Epoch
+	var keys []string
+	for _, epoch := range epochs {
+		if epoch != current {
+			keys = append(keys, h.key(epoch))
+		}
+	}
+	if len(keys) == 0 {
+		return epochs
+	}
+	if err := h.point("sign:delete", func() error { return h.store.Delete(ctx, keys...) }); err != nil {
+		h.log.Debug("cannot delete old heartbeats; they remain until the next mount", "first", keys[0], "err", err)
+		return epochs
+	}
+	return []uint64{current}
+}
+
+// storeClock is a reading of the store's clock, and the local time of that reading.
+type storeClock struct{ store, local time.Time }
+
+// storeTime returns the current time by the store's clock. The caller holds Manager.checking.
+func (h *heartbeats) storeTime(ctx context.Context) (time.Time, error) {
+	if h.clock.local.IsZero() {
+		now, err := objstore.Clock(ctx, h.store, h.prefix)
+		if err != nil {
+			return time.Time{}, err
+		}
+		h.clock = storeClock{now, time.Now()}
+	}
+	return h.clock.store.Add(time.Since(h.clock.local)), nil
+}

@@ -1,0 +1,51 @@
+package reader
+
+import (
+	"context"
+	"time"
+
+	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// rebuildBackoff is how long a failure to rebuild a segment's block checksums is remembered.
+const rebuildBackoff = time.Hour
+
+// blockChecksums returns the block checksums of an unverified segment, whose marker has
+// marker.FlagSums. If the uploaded checksums are missing or damaged, it rebuilds them from the
+// whole object.
+func (r *Reader) blockChecksums(ctx context.Context, rec marker.Record, label string) (*segment.Sums, error) {
+	stored, err := r.UploadOf(rec)
+	if err != nil {
+		return nil, err
+	}
+	sums, err := r.remoteCache(label).Sums(ctx, stored)
+	if !IsUploadFault(err) {
+		return sums, err
+	}
+	key := stored.Key()
+	if at, failed := r.rebuildFailed.Load(key); failed && time.Since(at.(time.Time)) < rebuildBackoff {
+		return nil, err
+	}
+	r.opt.Log.Warn("the block checksums of a segment are missing or damaged; rebuilding them from the whole object", "object", key, "err", err)
+	rebuilt, readErr := stored.RebuildSums(ctx, r.opt.Store)
+	if rebuilt == nil && readErr == nil {
+		r.rebuildFailed.Store(key, time.Now())
+		return nil, err
+	}
+	return rebuilt, readErr
+}
+
+// withBlockChecksums makes the chunk cache verify the object of an unverified segment with its
+// block checksums.
+func (r *Reader) withBlockChecksums(o chunkcache.Object, rec marker.Record) chunkcache.Object {
+	o.Proof = func(ctx context.Context) (chunkcache.Proof, error) {
+		sums, err := r.blockChecksums(ctx, rec, o.Label)
+		if err != nil {
+			return chunkcache.Proof{}, err
+		}
+		return chunkcache.Proof{Starts: sums.Starts(), Check: sums.Check, Cost: sums.Cost()}, nil
+	}
+	return o
+}

@@ -1,0 +1,125 @@
+package reader
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// UploadOf returns the upload that a marker refers to.
+func (r *Reader) UploadOf(rec marker.Record) (remote.Segment, error) {
+	partition, err := r.opt.Registry.Lookup(rec)
+	if err != nil {
+		return remote.Segment{}, err
+	}
+	return remote.Of(partition, rec), nil
+}
+
+// remoteCache returns the reader of uploads through the chunk cache. label names the topic.
+func (r *Reader) remoteCache(label string) remote.Cache {
+	return remote.Cache{Chunks: r.opt.Cache, Store: r.opt.Store, Tables: r.opt.Tables, Label: label}
+}
+
+// Object describes the upload in a segment's marker for the chunk cache, so that it can be
+// prefetched.
+func (r *Reader) Object(s Segment) (chunkcache.Object, error) {
+	return r.describe(s.trustedFor(s.Record), s.Record)
+}
+
+// describe describes an upload of a segment for the chunk cache. Its batches are located with an
+// index, unless [Reader.DropIndexes] was called for the upload.
+func (r *Reader) describe(s Segment, from marker.Record) (chunkcache.Object, error) {
+	return r.cacheObject(from, s.Sidecars, s.File.State().unindexed.Load() != uint64(from.UploadID))
+}
+
+// errNoLayout means that a remote segment cannot be verified, because its format is unknown.
+var errNoLayout = errors.New("cannot verify a remote segment, because the directory's broker is unknown; set mount.layout")
+
+// cacheObject describes a marker's object for the chunk cache, including how to verify its data.
+func (r *Reader) cacheObject(rec marker.Record, b Sidecars, useIndex bool) (chunkcache.Object, error) {
+	stored, err := r.UploadOf(rec)
+	if err != nil {
+		return chunkcache.Object{}, err
+	}
+	cache := r.remoteCache(r.opt.TopicOf(b.Dir))
+	o := cache.Object(stored)
+	if rec.Flags&marker.FlagSums != 0 {
+		if stored.Shift != 0 {
+			return o, nil
+		}
+		return r.withBlockChecksums(o, rec), nil
+	}
+	rules := r.opt.Broker()
+	if rules == nil {
+		return chunkcache.Object{}, errNoLayout
+	}
+	format := rules.Format()
+	if format == segment.Generic {
+		return o, nil
+	}
+	var index remote.IndexLoader
+	if useIndex {
+		index = func(ctx context.Context) ([]int64, error) { return r.Boundaries(ctx, rec, b, format) }
+	}
+	return cache.WithBatchChecks(o, stored, format, index), nil
+}
+
+// CacheKeys returns the keys under which the chunk cache may have the data, index and block
+// checksums of the segment with the marker rec. state is nil if the file has none yet.
+func (r *Reader) CacheKeys(state *State, rec marker.Record) ([]string, error) {
+	var keys []string
+	for _, from := range slices.Compact([]marker.Record{rec, state.currentCopy(rec).from}) {
+		stored, err := r.UploadOf(from)
+		if err != nil {
+			return nil, err
+		}
+		keys = append(keys, stored.CacheKeys()...)
+	}
+	return keys, nil
+}
+
+// Place returns the object that reads of a segment use, and the position of the first record that
+// may be as new as since. The position is 0 if Kafka's time index cannot tell.
+func (r *Reader) Place(s Segment, since time.Time) (chunkcache.Place, error) {
+	from := s.File.State().currentCopy(s.Record).from
+	s = s.trustedFor(from)
+	o, err := r.objectOf(s, from)
+	if err != nil {
+		return chunkcache.Place{}, err
+	}
+	place := chunkcache.Place{Object: o.Object}
+	if since.IsZero() || !s.Sidecars.OK || r.opt.Broker() == nil {
+		return place, nil
+	}
+	// Without usable indexes, the position stays 0.
+	_ = r.WithTimeIndex(s.Sidecars.Dir, from.Start, func(k segment.KafkaTimes) error {
+		if off, err := k.PositionAt(since.UnixMilli()); err == nil && off < o.Size {
+			place.Off = off
+		}
+		return nil
+	})
+	return place, nil
+}
+
+// Uncache drops an upload's table, and its objects from the chunk cache.
+func (r *Reader) Uncache(rec marker.Record) {
+	r.opt.Tables.Remove(rec)
+	if r.opt.Cache == nil {
+		return
+	}
+	partition, err := r.opt.Registry.Lookup(rec)
+	if err != nil {
+		return
+	}
+	r.opt.Cache.Drop(remote.Of(partition, rec).CacheKeys()[0])
+	for _, suffix := range []string{storefmt.SideSuffix, storefmt.IndexSuffix, storefmt.SumsSuffix} {
+		r.opt.Cache.Drop(partition.Key(rec, suffix))
+	}
+}

@@ -1,0 +1,132 @@
+package reader
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// A reader whose upload is missing, archived or damaged continues with another upload of the same
+// bytes. It only reads the store and changes nothing on the disk, so this also works on a mount
+// that is paused or does not own its volume. The volume's repairer makes the switch durable.
+
+// fallback is the upload that reads of a segment use. It is immutable.
+type fallback struct {
+	of    marker.Record // the file's marker; the fallback applies only while that is unchanged
+	from  marker.Record
+	cause error // the last failure for which no other copy was found
+}
+
+// waitingRead is a read for which a broker's thread may wait. The zero value stands for a reader
+// that may wait for as long as a request takes.
+type waitingRead struct {
+	f   File
+	buf []byte
+	off int64
+}
+
+// requestTimeout limits a store request that a read needs after a failure.
+const requestTimeout = 5 * time.Second
+
+// runRequest runs a store request that a read needs after a failure, possibly more than once. It
+// returns an error if the read could not wait for the request to finish.
+func (r *Reader) runRequest(ctx context.Context, waiting waitingRead, request func(context.Context)) error {
+	do := func(ctx context.Context) error {
+		limited, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Waiting), requestTimeout)
+		defer cancel()
+		request(limited)
+		return context.Cause(ctx)
+	}
+	f := waiting.f
+	if f == nil {
+		return do(ctx)
+	}
+	return r.opt.Cold.Wait(ctx, coldread.Request{Segment: &f.State().Cold, Buf: waiting.buf, Off: waiting.off, Inode: f.Inode}, do)
+}
+
+// currentCopy returns the upload that reads of rec's segment try first. s may be nil.
+func (s *State) currentCopy(rec marker.Record) fallback {
+	if s != nil {
+		if last := s.fallback.Load(); last != nil && last.of == rec {
+			return *last
+		}
+	}
+	return fallback{of: rec, from: rec}
+}
+
+// WithAnyCopy calls read with one upload of rec's segment after the other, until it succeeds or
+// fails for a reason that another copy cannot fix. It returns the last error of read.
+func (r *Reader) WithAnyCopy(ctx context.Context, f File, rec marker.Record, read func(from marker.Record) error) error {
+	return r.withAnyCopy(ctx, f, rec, waitingRead{}, read)
+}
+
+// withAnyCopy is WithAnyCopy for a read for which a broker's thread may wait.
+func (r *Reader) withAnyCopy(ctx context.Context, f File, rec marker.Record, waiting waitingRead, read func(from marker.Record) error) error {
+	now := f.State().currentCopy(rec)
+	var tried []marker.UploadID
+	for {
+		err := read(now.from)
+		// The read policy repeats a recent failure without a request, so the same error is not a
+		// new fault.
+		if err == nil || !IsUploadFault(err) || now.cause != nil && errors.Is(err, now.cause) {
+			return err
+		}
+		f.Suspect(rec, now.from, HasBadBytes(err))
+		tried = append(tried, now.from.UploadID)
+		next, ok := r.nextCopy(ctx, waiting, rec, tried)
+		if !ok {
+			f.State().fallback.Store(&fallback{of: rec, from: now.from, cause: err})
+			return err
+		}
+		now = fallback{of: rec, from: next}
+		f.State().fallback.Store(&fallback{of: rec, from: next})
+		f.State().Cold.Forget()
+	}
+}
+
+// ErrDigest means that a downloaded object does not have the digest that its marker records.
+var ErrDigest = errors.New("does not match the digest in its marker")
+
+// HasBadBytes reports whether a read failed because the bytes from the store failed verification.
+func HasBadBytes(err error) bool {
+	return errors.Is(err, chunkcache.ErrBadObject) || errors.Is(err, ErrDigest) || errors.Is(err, remote.ErrCorrupt)
+}
+
+// IsUploadFault reports whether a read failed because of its upload, while the store is reachable.
+func IsUploadFault(err error) bool {
+	return HasBadBytes(err) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrArchived) || errors.Is(err, objstore.ErrRange)
+}
+
+// nextCopy returns the best upload of a segment that is not in tried. An upload that is marked as
+// damaged is the last resort. It can still be useful, because each batch is verified and the damage
+// may be in other batches.
+func (r *Reader) nextCopy(ctx context.Context, waiting waitingRead, rec marker.Record, tried []marker.UploadID) (next marker.Record, ok bool) {
+	copies, err := r.CopiesOf(rec)
+	if err != nil || !rec.Shared() {
+		return next, false
+	}
+	var others []remote.Copy
+	if r.runRequest(ctx, waiting, func(ctx context.Context) { others, err = copies.Others(ctx, rec, tried...) }) != nil {
+		return next, false // the next read tries again
+	}
+	if err != nil {
+		r.opt.Log.Warn("cannot search for another copy of an unreadable object", "object", copies.Partition.Key(rec, storefmt.LogSuffix), "err", err)
+	}
+	if len(others) == 0 {
+		return next, false
+	}
+	return others[0].Record, true
+}
+
+// CopiesOf returns the set of uploads that may have the same bytes as a marker's.
+func (r *Reader) CopiesOf(rec marker.Record) (remote.Copies, error) {
+	partition, err := r.opt.Registry.Lookup(rec)
+	return remote.Copies{Group: r.opt.Group, Partition: partition}, err
+}

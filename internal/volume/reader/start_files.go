@@ -1,0 +1,121 @@
+package reader
+
+import (
+	"errors"
+	"io"
+	"log/slog"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/volume/disk"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// Some brokers read a part of each sealed segment at startup, and treat data that they cannot read
+// as lost. An eviction saves these parts in a start file next to the segment (see
+// [backing.NewStartFile]), so that the broker can start without the store. Kafka needs them only
+// for open transactions; see start_transactions.go.
+
+// StartFiles keeps the start files in step with the names of their segments, and serves reads from
+// them. Without its start file a segment is read from the store, so failures are only logged.
+type StartFiles struct {
+	disk   *disk.Disk
+	broker func() *layout.Broker
+	log    *slog.Logger
+
+	mu     sync.Mutex // guards warned; a leaf lock
+	warned time.Time  // when WarnNoIndex last logged
+}
+
+// Ping acquires and releases the lock of the in-memory state, for the liveness probe.
+func (s *StartFiles) Ping() { sys.PingLocks(&s.mu) }
+
+// Build returns the content of a segment's start file. offsets are those that Kafka looks up
+// in the segment.
+func (s *StartFiles) Build(dir int, rec marker.Record, log io.ReaderAt, offsets []uint64) ([]byte, error) {
+	broker := s.broker()
+	index, err := durable.ReadFile(dir, segment.Stem(rec.Start)+broker.IndexSuffix(), maxIndex)
+	if err != nil {
+		return nil, err
+	}
+	var ranges []layout.Range
+	if broker.HasBootRanges() {
+		ranges, err = broker.BootRanges(index, log, rec.Size)
+	} else {
+		ranges, err = lookupRanges(index, log, rec, offsets)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return backing.NewStartFile(rec, log, ranges)
+}
+
+// HasStartFile reports whether the file with this backing name is a valid start file of an upload.
+func HasStartFile(dir int, name string, rec marker.Record) bool {
+	f, err := openStartFile(dir, name, rec)
+	if err != nil {
+		return false
+	}
+	f.close()
+	return true
+}
+
+// noIndexInterval is the minimum time between two messages of WarnNoIndex.
+const noIndexInterval = time.Hour
+
+// WarnNoIndex logs that a segment stays local because its index is unusable.
+func (s *StartFiles) WarnNoIndex(path string, err error) {
+	now := time.Now()
+	s.mu.Lock()
+	due := now.Sub(s.warned) >= noIndexInterval
+	if due {
+		s.warned = now
+	}
+	s.mu.Unlock()
+	if due {
+		s.log.Warn("segments without a usable index stay local, because the broker's startup would need the store; `tierfs check --deep` says how to repair them",
+			"first", path, "err", err, alert.Event())
+	}
+}
+
+// Remove deletes the start file of a segment that is no longer remote. If that fails, the next scan
+// deletes the file, or the next eviction replaces it.
+func (s *StartFiles) Remove(dir int, name string) {
+	backing, ok := backing.StartName(name)
+	if !ok {
+		return
+	}
+	if err := sys.Unlink(dir, backing, 0); err != nil && !errors.Is(err, unix.ENOENT) {
+		s.log.Warn("cannot remove a segment's unused startup file", "file", backing, "err", err)
+	}
+}
+
+// Link gives the start file of a remote segment, if there is one, the name that matches the
+// segment's new name. It reports whether the old name can be removed. After a crash, the next scan
+// removes a start file that has no segment.
+func (s *StartFiles) Link(fromDir int, fromName string, toDir int, toName string) bool {
+	target, ok := backing.StartName(toName)
+	origin, has := backing.StartName(fromName)
+	if !ok || !has {
+		return false
+	}
+	link := func() error { return unix.Linkat(fromDir, origin, toDir, target, 0) }
+	err := link()
+	if errors.Is(err, unix.EEXIST) { // the start file of the segment that is being replaced
+		s.Remove(toDir, toName)
+		err = link()
+	}
+	if err != nil && !errors.Is(err, unix.ENOENT) {
+		s.log.Warn("the next broker startup will need the store for a segment", "segment", toName, "err", err)
+		return false
+	}
+	return true
+}

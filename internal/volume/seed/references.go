@@ -1,0 +1,192 @@
+package seed
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/volume/disk"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// References is a set of markers whose shared objects the volume references, but that no segment
+// has yet because the partition's directory is still being built. The caller must call Commit or
+// Abort.
+type References struct {
+	// Records are the given markers, with this volume's references.
+	Records []marker.Record
+
+	seeder *Seeder
+
+	mu     sync.Mutex      // guards copies
+	copies []marker.Record // the intents of the segments that are copied into the store
+}
+
+// maxAdoptions is the number of objects that are adopted in parallel.
+const maxAdoptions = 32
+
+// Reference takes a reference on each shared object of the given markers. The registry must have
+// their incarnations, with the location of the shared objects. Markers of private objects stay
+// unchanged. After an error, no reference is kept.
+func (s *Seeder) Reference(ctx context.Context, records []marker.Record) (*References, error) {
+	r := &References{Records: slices.Clone(records), seeder: s}
+	for i, rec := range r.Records {
+		if rec.Shared() {
+			r.Records[i].Hold = marker.NewHoldID()
+		}
+		if rec.Encoding != remote.Plain {
+			if err := s.opt.Disk.Format.Require(backing.EncodedFormat); err != nil {
+				return nil, err
+			}
+		}
+	}
+	if len(r.shared()) == 0 {
+		return r, nil
+	}
+	if err := s.opt.Disk.Format.Require(backing.SharedFormat); err != nil {
+		return nil, err
+	}
+	if err := s.opt.Disk.Step("hold:intents", func() error { return writeMarkers(&s.syncs, s.opt.Disk.Intents, r.shared()) }); err != nil {
+		return nil, errors.Join(err, r.Abort())
+	}
+	if err := r.adopt(ctx); err != nil {
+		return nil, errors.Join(err, r.Abort())
+	}
+	return r, nil
+}
+
+func (r *References) shared() []marker.Record {
+	return slices.DeleteFunc(slices.Clone(r.Records), func(rec marker.Record) bool { return !rec.Shared() })
+}
+
+// adopt writes the references to the store, in parallel. If some objects cannot be adopted, it fails
+// with a [share.NotAdoptableError] that names all of them.
+func (r *References) adopt(ctx context.Context) error {
+	var mu sync.Mutex
+	rejected := share.NotAdoptableError{}
+	g, groupCtx := errgroup.WithContext(ctx)
+	g.SetLimit(maxAdoptions)
+	return r.seeder.opt.Disk.Point("hold:adopt", func() error {
+		for _, rec := range r.shared() {
+			g.Go(func() error {
+				err := r.adoptOne(groupCtx, rec)
+				if !errors.Is(err, share.ErrNotAdoptable) {
+					return err
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				rejected[rec.UploadID] = err
+				return nil
+			})
+		}
+		if err := g.Wait(); err != nil || len(rejected) == 0 {
+			return err
+		}
+		return rejected
+	})
+}
+
+func (r *References) adoptOne(ctx context.Context, rec marker.Record) error {
+	reg, err := r.seeder.opt.Registry.Lookup(rec)
+	if err != nil {
+		return err
+	}
+	return remote.Of(reg, rec).Adopt(ctx, r.seeder.opt.Member.Group)
+}
+
+// Commit removes the intents. The caller has durably written all markers.
+func (r *References) Commit() error {
+	intents := append(r.shared(), r.copies...)
+	if len(intents) == 0 {
+		return nil
+	}
+	return r.seeder.opt.Disk.Step("hold:intents-gone", func() error {
+		for _, rec := range intents {
+			if err := disk.IgnoreENOENT(sys.Unlink(r.seeder.opt.Disk.Intents, backing.UploadFile(rec), 0)); err != nil {
+				return err
+			}
+		}
+		return durable.SyncDir(r.seeder.opt.Disk.Intents)
+	})
+}
+
+// Abort releases all references after the grace period.
+func (r *References) Abort() error {
+	var errs []error
+	for _, rec := range append(r.shared(), r.copies...) {
+		errs = append(errs, r.abandon(rec))
+	}
+	return errors.Join(errs...)
+}
+
+// abandon turns an intent into a tombstone, if the intent exists.
+func (r *References) abandon(rec marker.Record) error {
+	return disk.IgnoreENOENT(r.seeder.opt.Deletions.MoveMarker("hold:abort", r.seeder.opt.Disk.Intents, backing.UploadFile(rec), rec))
+}
+
+// intend durably writes the intent of one more marker. It may be called in parallel.
+func (r *References) intend(rec marker.Record) error {
+	if err := r.seeder.opt.Disk.Format.Require(backing.RequiredFormat(rec)); err != nil {
+		return err
+	}
+	r.mu.Lock()
+	r.copies = append(r.copies, rec)
+	r.mu.Unlock()
+	return r.seeder.opt.Disk.Step("plant:copy-intent", func() error { return marker.Write(r.seeder.opt.Disk.Intents, backing.UploadFile(rec), rec) })
+}
+
+// Release releases, after the grace period, references that the volume took before it was restored.
+func (s *Seeder) Release(records []marker.Record) error {
+	shared := slices.DeleteFunc(slices.Clone(records), func(rec marker.Record) bool { return !rec.Shared() })
+	if len(shared) == 0 {
+		return nil
+	}
+	if err := s.opt.Disk.Step("hold:tombstones", func() error { return writeMarkers(&s.syncs, s.opt.Disk.Tombstones, shared) }); err != nil {
+		return err
+	}
+	for _, rec := range shared {
+		s.opt.Deletions.Add(rec)
+	}
+	return nil
+}
+
+// writeMarkers writes a file for each marker into a directory of .tierfs, and syncs only once.
+func writeMarkers(syncs *groupSync, dir int, records []marker.Record) error {
+	flush := syncs.begin()
+	for _, rec := range records {
+		if err := writeMarkerUnsynced(dir, backing.UploadFile(rec), rec); err != nil {
+			return err
+		}
+	}
+	return flush()
+}
+
+func writeMarkerUnsynced(dir int, name string, rec marker.Record) error {
+	fd, err := sys.Open(dir, name, unix.O_WRONLY|unix.O_CREAT|unix.O_TRUNC|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
+	if err != nil {
+		return err
+	}
+	content := rec.Marshal()
+	_, err = sys.Writer(fd).WriteAt(content[:], 0)
+	return errors.Join(sys.PathError("write", name, err), sys.PathError("close", name, unix.Close(fd)))
+}
+
+// Register durably adds an incarnation to the registry.
+func (s *Seeder) Register(inc marker.Incarnation, reg storefmt.Registration) error {
+	if err := s.opt.Disk.Format.Require(backing.RegistrationFormat(reg)); err != nil {
+		return err
+	}
+	s.opt.Registry.Lock() // keeps Put from recreating an entry that is being removed
+	defer s.opt.Registry.Unlock()
+	return s.opt.Registry.Put("hold:registry", inc, reg)
+}

@@ -1,0 +1,33 @@
+package seed
+
+import (
+	"context"
+
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+)
+
+// A Request describes a partition of other volumes that is to be seeded into this volume.
+type Request struct {
+	Name     string             // name of the partition's directory
+	Shared   string             // key prefix of its objects, which are all shared
+	Manifest *storefmt.Manifest // the manifest that another volume wrote
+	// Sidecars returns the sidecar files of the segment with this index in Manifest.Records, by
+	// suffix.
+	Sidecars func(ctx context.Context, record int) (map[string][]byte, error)
+	// OnSegment is called for each finished segment, possibly in parallel. It may be nil.
+	OnSegment func()
+
+	// Origins, if it is not nil, has the registry entry of each record. Only Shared and Shift are
+	// used. Request.Shared then applies only to the partition's own uploads, and may be empty.
+	Origins []storefmt.Registration
+	// Copy is called for each record whose origin has no Shared. It puts the segment's objects under
+	// the keys of to, and verifies them. It is not called if another replica has made the copy.
+	Copy func(ctx context.Context, record int, to remote.Segment) error
+	// Local writes local segments into the directory before it is synced. It may be nil.
+	Local func(o Options, dir int) error
+	// Attach is set for the directory of an attach plan, whose Manifest has no topic id. Such a
+	// partition is not tiered until the broker has written one.
+	Attach backing.Attachment
+}

@@ -1,0 +1,148 @@
+package seed
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/marker"
+)
+
+const (
+	// maxCopies is the number of segments that a volume copies at the same time.
+	maxCopies = 4
+	// A volume that waits for another replica's copy checks for it with these backoffs.
+	firstCopyBackoff, maxCopyBackoff = 100 * time.Millisecond, 5 * time.Second
+)
+
+// copyAll gives each of these segments an upload in the volume's own store, and updates its marker.
+// Each upload gets an intent, which refs removes or turns into a tombstone.
+func (s *seeding) copyAll(ctx context.Context, which []int, refs *References) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(maxCopies)
+	for _, i := range which {
+		g.Go(func() error {
+			reg, err := s.opt.Registry.Lookup(s.manifest.Records[i])
+			if err != nil {
+				return err
+			}
+			c := copying{seeding: s, refs: refs, index: i, reg: reg, rec: s.manifest.Records[i]}
+			err = c.run(ctx)
+			s.manifest.Records[i] = c.rec
+			return err
+		})
+	}
+	return g.Wait()
+}
+
+// copying is the copy of one segment.
+type copying struct {
+	*seeding
+	refs  *References
+	index int // in the manifest's Records
+	reg   storefmt.Registration
+	rec   marker.Record
+}
+
+func (c *copying) run(ctx context.Context) error {
+	c.rec.Flags = c.rec.Flags &^ marker.FlagShared
+	c.rec.Hold = 0
+	// As for other uploads, only verified segments with at most one sidecar object are shared.
+	if c.reg.Shared == "" || c.rec.Flags&marker.FlagSums != 0 || c.rec.Flags&marker.FlagSide == 0 {
+		return c.withSlot(ctx, func() error { return c.upload(ctx) })
+	}
+	c.rec.Flags |= marker.FlagShared
+	var rejected []marker.UploadID
+	for backoff := firstCopyBackoff; ; backoff = min(2*backoff, maxCopyBackoff) {
+		// The slot comes first, because a claim would expire while this volume waits for one.
+		err := c.withSlot(ctx, func() error { return c.adoptOrUpload(ctx, &rejected) })
+		if !errors.Is(err, share.ErrClaimed) {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(backoff):
+		}
+	}
+}
+
+func (c *copying) withSlot(ctx context.Context, do func() error) error {
+	select {
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case c.copySlots <- struct{}{}:
+	}
+	defer func() { <-c.copySlots }()
+	return do()
+}
+
+// adoptOrUpload adopts another replica's copy, or else makes the copy. It fails with
+// share.ErrClaimed while another replica is making it.
+func (c *copying) adoptOrUpload(ctx context.Context, rejected *[]marker.UploadID) error {
+	group := c.opt.Member.Group
+	for {
+		id, err := group.FindOrClaim(ctx, c.reg.Folder(c.rec), *rejected...)
+		if err != nil {
+			return err
+		}
+		if id == 0 {
+			return c.upload(ctx)
+		}
+		if err := c.adopt(ctx, id); !errors.Is(err, share.ErrNotAdoptable) {
+			return err
+		}
+		*rejected = append(*rejected, id)
+	}
+}
+
+func (c *copying) adopt(ctx context.Context, id marker.UploadID) error {
+	found, err := remote.Copies{Group: c.opt.Member.Group, Partition: c.reg}.Others(ctx, c.rec)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(found, func(other remote.Copy) bool { return other.UploadID == id && other.Condition == remote.Usable })
+	if i < 0 {
+		return share.ErrNotAdoptable
+	}
+	rec := found[i].Record
+	rec.Hold = marker.NewHoldID()
+	if err := c.refs.intend(rec); err != nil {
+		return err
+	}
+	if err := c.refs.adoptOne(ctx, rec); err != nil {
+		return errors.Join(err, c.refs.abandon(rec))
+	}
+	c.rec = rec
+	return nil
+}
+
+func (c *copying) upload(ctx context.Context) error {
+	c.rec.UploadID = marker.NewUploadID()
+	if c.rec.Shared() {
+		c.rec.Hold = marker.NewHoldID()
+	}
+	if err := c.refs.intend(c.rec); err != nil {
+		return err
+	}
+	to := remote.Of(c.reg, c.rec)
+	return c.opt.Disk.Point("plant:copy", func() error {
+		if !c.rec.Shared() {
+			return c.Copy(ctx, c.index, to)
+		}
+		if err := c.opt.Member.Group.PutRef(ctx, sharekey.Stem(to.Stem), c.rec.Hold); err != nil {
+			return err
+		}
+		if err := c.Copy(ctx, c.index, to); err != nil {
+			return err
+		}
+		return to.Adopt(ctx, c.opt.Member.Group) // gives the reference the content of an attached segment's
+	})
+}

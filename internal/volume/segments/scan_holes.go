@@ -1,0 +1,65 @@
+package segments
+
+import (
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// segmentKey identifies a segment within one incarnation of its partition.
+type segmentKey struct {
+	inc   marker.Incarnation
+	start uint64
+}
+
+// findHoles adds the holes of one directory to the segment table.
+func (s *dirScan) findHoles(d Dir, path string, names []string) {
+	if found := backing.Holes(s.table.Broker().Rules(), path, names); len(found) > 0 {
+		s.addHoles(s.table.ensurePartition(d, path), d, found)
+	}
+}
+
+// addHoles records the holes of a partition. A tombstone shows that the broker deleted the segment,
+// unless the marker of another upload is still there. The marker of a hole stays next to the index,
+// because nothing else locates the segment's data.
+//
+// Attached segments have other incarnations than their directory, and only its markers say which.
+// The path in the registry does not, because an earlier topic may have had the same name.
+func (s *dirScan) addHoles(p *Partition, d Dir, loneIndexes []uint64) {
+	for _, start := range loneIndexes {
+		deleted := func(inc marker.Incarnation) bool { return s.deletedSegments[segmentKey{inc, start}] }
+		if (deleted(p.state.ID()) || slices.ContainsFunc(s.incarnations, deleted)) && !s.hasLiveLeftover(d, start) {
+			p.removed.add(start)
+		}
+	}
+	p.updateHoles(loneIndexes, s.holesSince, p.segments.version)
+	s.leftovers = slices.DeleteFunc(s.leftovers, func(l leftover) bool {
+		start, _, ok := segment.ParseStem(l.name)
+		_, holed := p.holes[start]
+		if !ok || !holed || !l.belongsTo(d, start) {
+			return false
+		}
+		s.addReference(l.rec)
+		s.mu.Lock()
+		s.holeUploads[keyOf(l.rec)] = true
+		s.mu.Unlock()
+		if p.holeMarkers == nil {
+			p.holeMarkers = map[uint64]struct{}{}
+		}
+		p.holeMarkers[start] = struct{}{}
+		return true
+	})
+}
+
+// hasLiveLeftover reports whether a missing segment has left a marker whose upload has no
+// tombstone.
+func (s *dirScan) hasLiveLeftover(d Dir, start uint64) bool {
+	return slices.ContainsFunc(s.leftovers, func(l leftover) bool { return l.belongsTo(d, start) && !s.tombstoned[keyOf(l.rec)] })
+}
+
+// belongsTo reports whether the leftover is the N.uploaded of the segment with this base offset.
+func (l leftover) belongsTo(d Dir, start uint64) bool {
+	return l.dir == d.Handle && l.name == backing.UploadedName(backing.SegmentName(start))
+}

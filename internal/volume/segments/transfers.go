@@ -1,0 +1,52 @@
+package segments
+
+import (
+	"log/slog"
+
+	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/internal/volume/deletion"
+	"github.com/tierfs/tierfs/internal/volume/disk"
+	"github.com/tierfs/tierfs/internal/volume/membership"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
+	"github.com/tierfs/tierfs/internal/volume/reader"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Transfers moves the data of segments between the disk and the store: it uploads, evicts and
+// rehydrates them. It checks every condition of safety itself, and the caller decides only when to
+// act. All methods may be called in parallel.
+type Transfers struct {
+	table      *Table
+	markers    *markerSteps
+	storeCheck *StoreCheck
+	repairer   *Repairer
+	renewer    *Renewer
+	compaction *compactionTracker
+	disk       *disk.Disk
+	reader     *reader.Reader
+	startFiles *reader.StartFiles
+	member     *membership.Member
+	group      *share.Group
+	owner      *ownership.Manager
+	registry   *backing.Registry
+	deletions  *deletion.Queue
+	unlinked   *unlinkedFiles
+	writeback  *writeback
+	store      objstore.Store
+	cache      *chunkcache.Cache
+	metrics    *metrics.Tier
+	prefix     string
+	log        *slog.Logger
+}
+
+// Refused is the error of an operation whose conditions are not met. It does not indicate a
+// failure.
+type Refused struct{ Reason layout.Reason }
+
+func (r *Refused) Error() string { return "refused: " + string(r.Reason) }
+
+func refuse(r layout.Reason) error { return &Refused{r} }
