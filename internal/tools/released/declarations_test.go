@@ -18,6 +18,7 @@ var moved = map[string]string{
 	"internal/format/storefmt.Manifest":       "internal/source.Manifest",
 	"internal/format/storefmt.Named":          "internal/source.Named",
 	"internal/format/storefmt.Registration":   "internal/source.Registration",
+	"internal/format/storefmt.Upload":         "internal/source.Upload",
 	"internal/format/storefmt.VolumeManifest": "internal/source.VolumeManifest",
 	"internal/archive/silent.Volume":          "internal/silent.Volume",
 	"internal/store/remote.Segment":           "internal/remote.Segment",
