@@ -56,12 +56,16 @@ func (h history) last() Epoch {
 func (h history) divergesAt(other history) (offset uint64, ok bool) {
 	offset = Unbounded
 	for _, e := range slices.Concat(h, other) {
-		if !other.has(h.at(e.Start), e.Start) {
+		if !other.has(h.at(e.Start), e.Start) || h.excludes(e) || other.excludes(e) {
 			offset = min(offset, e.Start)
 		}
 	}
 	return offset, offset != Unbounded
 }
+
+// excludes reports whether an epoch begins before the history's first entry, and is too high for the
+// records there.
+func (h history) excludes(e Epoch) bool { return e.Start < h.first() && e.Epoch > h[0].Epoch }
 
 // mergeHistories returns the history that ends in the highest epoch. Each witness is a part of one
 // replica's history; those of diverged replicas drop out because no later epoch builds on theirs.

@@ -77,3 +77,22 @@ func TestPrivateCopyOfNewPartition(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+// A replica's epochs begin at its log start offset, but its pieces may begin earlier.
+func TestDivergenceAmongDeletedRecords(t *testing.T) {
+	trimmed := history{{1, 7}}
+	for _, tc := range []struct {
+		other history
+		want  uint64
+	}{
+		{history{{0, 0}, {2, 3}}, 3},
+		{history{{0, 0}, {2, 7}}, 7},
+		{history{{0, 0}, {1, 3}}, Unbounded},
+	} {
+		forward, _ := trimmed.divergesAt(tc.other)
+		backward, _ := tc.other.divergesAt(trimmed)
+		if forward != tc.want || backward != tc.want {
+			t.Errorf("%v: got %d and %d, want %d", tc.other, forward, backward, tc.want)
+		}
+	}
+}

@@ -152,9 +152,15 @@ func (h Epochs) At(offset uint64) int32 {
 func (h Epochs) DivergesAt(other Epochs) uint64 {
 	offset := uint64(math.MaxUint64)
 	for _, e := range slices.Concat(h, other) {
-		if a, b := h.At(e.Start), other.At(e.Start); a != b && a != NoEpoch && b != NoEpoch {
+		if a, b := h.At(e.Start), other.At(e.Start); a != b && a != NoEpoch && b != NoEpoch || h.excludes(e) || other.excludes(e) {
 			offset = min(offset, e.Start)
 		}
 	}
 	return offset
+}
+
+// excludes reports whether an epoch begins among the deleted records of a history, and is too high
+// for them.
+func (h Epochs) excludes(e Epoch) bool {
+	return len(h) > 0 && e.Start < h[0].Start && e.Epoch > h[0].Epoch
 }
