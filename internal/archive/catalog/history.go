@@ -37,6 +37,11 @@ func (h history) has(epoch int32, offset uint64) bool {
 	return epoch == unknownEpoch || own == unknownEpoch || own == epoch
 }
 
+// omitsAt reports whether an epoch is between those of an offset and of the offset before it.
+func (h history) omitsAt(epoch int32, offset uint64) bool {
+	return h.at(offset-1) < epoch && epoch < h.at(offset)
+}
+
 // first returns the offset of the first entry, or 0.
 func (h history) first() uint64 {
 	if len(h) == 0 {

@@ -50,7 +50,7 @@ func (tl *timeline) decideStart() {
 	}
 	unlisted := tl.unlisted()
 	hinted := tl.hintedStart()
-	rewound := tl.rewoundStart()
+	doubtful := tl.doubtfulStart()
 	switch {
 	case len(tl.segments) == 0:
 	case !known:
@@ -61,12 +61,12 @@ func (tl *timeline) decideStart() {
 		tl.add(UnknownStart, tl.Start, Unbounded, "the log begins at offset %d; no volume manifest records whether later records had been deleted with DeleteRecords", tl.Start)
 	case unlisted != nil:
 		tl.add(UnknownStart, tl.Start, Unbounded, "the log begins at offset %d, but volume %s no longer has any of its segments in the store: the records may have been deleted", tl.Start, unlisted.Name)
+	case doubtful > max(tl.Start, hinted):
+		tl.add(UnknownStart, tl.Start, doubtful-1, "offsets %d to %d may have been deleted: a replica's log begins after them, "+
+			"but its leader epochs do not show whether it had these records or others", tl.Start, doubtful-1)
 	case hinted > tl.Start:
 		tl.add(UnknownStart, tl.Start, hinted-1, "offsets %d to %d may have been deleted: a broker's leader epochs "+
 			"begin after them, but no volume manifest has such a log start offset", tl.Start, hinted-1)
-	case rewound > tl.Start:
-		tl.add(UnknownStart, tl.Start, rewound-1, "offsets %d to %d may have been deleted: an empty replica began after them, "+
-			"but a replica that was described later has them", tl.Start, rewound-1)
 	}
 }
 
@@ -146,7 +146,7 @@ func (tl *timeline) startsOnHistory(start uint64, epochs history) bool {
 // omits an epoch without records, so it does not count if the history's own epochs are trimmed there.
 func (tl *timeline) mayEndAt(epoch int32, offset uint64) bool {
 	following := tl.history.at(offset)
-	if epoch <= tl.history.at(offset-1) || epoch >= following {
+	if !tl.history.omitsAt(epoch, offset) {
 		return false
 	}
 	omits := func(w []Epoch) bool {
@@ -162,6 +162,9 @@ func (src *sources) reports() []*report {
 	all := slices.Clone(src.removed)
 	for _, r := range src.replicas {
 		all = append(all, r.reports...)
+		if r.state != nil && r.logStart > r.state.start {
+			all = append(all, &report{at: r.state.at, start: r.logStart, epochs: r.state.epochs})
+		}
 	}
 	for _, t := range src.tails {
 		all = append(all, &report{at: t.view.at, start: t.Start, epochs: t.epochs})
@@ -197,10 +200,14 @@ func (tl *timeline) rewoundBelow(start uint64) (rewound bool) {
 	return rewound
 }
 
-// rewoundStart returns the highest start of an empty replica that does not count, or 0.
-func (tl *timeline) rewoundStart() (start uint64) {
+// doubtfulStart returns the highest start of a replica that is not known to be on the history, nor
+// known to be off it. It returns 0 if there is none.
+func (tl *timeline) doubtfulStart() (start uint64) {
 	for _, one := range tl.reports() {
-		if len(one.epochs) == 0 && one.start > start && tl.rewoundBelow(one.start) {
+		if one.start <= start || tl.startsOnHistory(one.start, one.epochs) {
+			continue
+		}
+		if len(one.epochs) == 0 || one.epochs[0].Start >= one.start && tl.history.omitsAt(one.epochs[0].Epoch, one.start) {
 			start = one.start
 		}
 	}

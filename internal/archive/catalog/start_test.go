@@ -96,3 +96,26 @@ func TestDivergenceAmongDeletedRecords(t *testing.T) {
 		}
 	}
 }
+
+// A leader deletes records before it has written any in its epoch, and the next leader continues at
+// the same offset. The deleted records may also have been those of a diverged log.
+func TestStartInEpochWithoutRecords(t *testing.T) {
+	for trimmed, want := range map[bool]string{false: "start 0: 0-9 10-19@2 [unknown_start 0-14]", true: "start 15: 10-19@2"} {
+		b := catalogtest.New(t)
+		v, w := b.Replica("v", 1, dead), b.Replica("w", 2, dead)
+		deleted := w.Log("t-0", epoch{1, 15})
+		deleted.Start = 15
+		w.Describe()
+		l := v.Log("t-0").Upload(0, 10)
+		v.Describe()
+		l.Epochs = []epoch{{0, 0}, {2, 15}}
+		content := l.Batches(10, 20)
+		if trimmed {
+			l.Epochs = l.Epochs[1:]
+		}
+		l.Store(10, 19, content, nil)
+		if got := summary(read(t, b).Logs[0]); got != want {
+			t.Errorf("trimmed is %t: got %s, want %s", trimmed, got, want)
+		}
+	}
+}

@@ -201,6 +201,9 @@ func (inv *inventory) referencedBySource(p *probe) bool {
 	if inv.q.Alone {
 		return slices.ContainsFunc(refs, func(r ref) bool { return r.volume == inv.q.Volume })
 	}
+	if len(refs) < len(p.refs) { // an attached topic keeps the upload, whether or not a drill has adopted it
+		refs = slices.DeleteFunc(refs, p.adoptedByClone)
+	}
 	return len(refs) == 0 && !p.pendingDeletion || slices.ContainsFunc(refs, func(r ref) bool {
 		v := r.volume
 		if v == nil {
@@ -209,6 +212,15 @@ func (inv *inventory) referencedBySource(p *probe) bool {
 		twin := len(v.dirs[inv.Name]) == 0 && slices.ContainsFunc(inv.replicas, func(r *replica) bool { return v.sameNode(r.volume) && v.Running && r.volume.Running })
 		return v == inv.q.Volume || !v.Clone() && !inv.clones[v] && !twin
 	})
+}
+
+// adoptedByClone reports whether a reference is that of a clone which has not stored the upload.
+func (p *probe) adoptedByClone(r ref) bool {
+	if r.volume == nil || r.volume.Owner.CloneOf == "" {
+		return false
+	}
+	_, stored := r.volume.manifests[p.rec.Incarnation]
+	return !stored
 }
 
 func (inv *inventory) addProbed(p *probe, owner *Volume) {

@@ -83,9 +83,7 @@ func (j *judge) pieces(index *object, topicID string) (pieces []*object) {
 func (j *judge) addIndex(e *evidence, o *object) {
 	if r, ok := o.indexed[e.p.topicID]; ok {
 		e.addState(r)
-		if e.counts(r) {
-			e.start = max(e.start, r.start)
-		}
+		e.raiseStart(r, r.start)
 	}
 	for _, piece := range j.pieces(o, e.p.topicID) {
 		e.witnesses = append(e.witnesses, witnessOf(piece))

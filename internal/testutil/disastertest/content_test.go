@@ -43,7 +43,10 @@ func (j *judge) judgeRecords(e *evidence, log *recoveredLog) bool {
 			return false
 		}
 	}
-	return true
+	// If the store does not show where an epoch began, truncated records may precede its records. No
+	// transaction state is right for such a log.
+	spliced := func(b *batch) bool { return b.next > log.start && !log.tip().contains(b) }
+	return !e.misled || !slices.ContainsFunc(log.batches(), spliced)
 }
 
 func (j *judge) clusterWrote(b *batch) bool {

@@ -118,8 +118,23 @@ func (e *evidence) addState(r replicaState) {
 		e.witnesses = append(e.witnesses, witness{r.tip, r.epochs, true})
 	}
 	if e.counts(r) {
-		e.start, e.hintedStart, e.described = max(e.start, r.firstBase), max(e.hintedStart, r.start), true
+		e.hintedStart, e.described = max(e.hintedStart, r.start), true
 	}
+	e.raiseStart(r, r.firstBase)
+}
+
+// raiseStart notes a start offset that a replica has recorded. It is only a hint if the replica's
+// first leader epoch has no records and another epoch has followed: the same report could be that of a
+// diverged log of the same length.
+func (e *evidence) raiseStart(r replicaState, start uint64) {
+	if !e.counts(r) {
+		return
+	}
+	if len(r.epochs) > 0 && r.epochs[0].epoch < e.p.epoch &&
+		!slices.ContainsFunc(e.p.tip.since(0), func(b *batch) bool { return b.epoch == r.epochs[0].epoch }) {
+		return
+	}
+	e.start = max(e.start, start)
 }
 
 func (e *evidence) addManifest(o *object) {
@@ -129,9 +144,7 @@ func (e *evidence) addManifest(o *object) {
 	}
 	e.addState(r)
 	if o.volume != nil {
-		if e.counts(r) {
-			e.start = max(e.start, r.start)
-		}
+		e.raiseStart(r, r.start)
 		return
 	}
 	for _, record := range o.manifest.Records {

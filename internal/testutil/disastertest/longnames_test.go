@@ -8,15 +8,17 @@ import (
 // TestDisastersWithLongNames runs histories with two partitions that have the same name in keys. In
 // the even seeds they belong to one topic. The odd seeds have two topics, and the backup.
 func TestDisastersWithLongNames(t *testing.T) {
+	runSeeds(t, max(*seedCount/5, min(*seedCount, 40)), useLongNames)
+}
+
+func useLongNames(w *world) {
 	long := strings.Repeat("x", 200)
-	runSeeds(t, max(*seedCount/5, min(*seedCount, 40)), func(w *world) {
-		w.oneTopic = w.seed%2 == 0
-		w.backup = !w.oneTopic
-		w.names = []string{long + "a-0", long + "b-0"}
-		if w.oneTopic {
-			w.names = []string{long + "-0", long + "-1"}
-		}
-	})
+	w.oneTopic = w.seed%2 == 0
+	w.backup = !w.oneTopic
+	w.names = []string{long + "a-0", long + "b-0"}
+	if w.oneTopic {
+		w.names = []string{long + "-0", long + "-1"}
+	}
 }
 
 // owns reports whether a batch was written to the partition.

@@ -22,6 +22,9 @@ func TestRegressions(t *testing.T) {
 		{7000228, backup, "only a final manifest shows an election"},
 		{7000565, backup, "a final manifest shows an election that its tail index lacks"},
 		{7100005, backup, "a peer has deleted the offsets of another history"},
+		{8000741, useLongNames, "only a replica whose leader epoch has no records shows the log start"},
+		{8000605, useLongNames, "retention has removed the only evidence of where an epoch began"},
+		{8000686, backup, "a drill adopts an upload that only an attached topic keeps"},
 		{7000556, backup, "an attach reads a log that was restored with a gap"},
 		{7000798, backup, "the only described replica has moved away before a seed"},
 	} {
