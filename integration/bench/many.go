@@ -123,7 +123,7 @@ func passRows(ctx context.Context, b bench) (rows []row, err error) {
 
 // goTest runs tests or benchmarks of another package and returns what they print.
 func goTest(ctx context.Context, env []string, args ...string) ([]byte, error) {
-	cmd := exec.CommandContext(ctx, "go", append([]string{"test"}, args...)...)
+	cmd := exec.CommandContext(ctx, "go", append([]string{"test", "-tags", "ci,nightly"}, args...)...)
 	cmd.Env = append(os.Environ(), env...)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
