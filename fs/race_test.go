@@ -173,7 +173,7 @@ func (c *race) rehydrate(ctx context.Context, r *rand.Rand) error {
 
 func (c *race) retire(ctx context.Context, _ *rand.Rand) error {
 	due, _ := c.m.volume.Due(time.Now().Add(time.Hour), 100)
-	n, err := c.m.volume.Retire(ctx, due)
+	n, err := c.m.volume.Parts().Collector.Collect(ctx, due)
 	if n > 0 {
 		c.count("retire", n)
 	}

@@ -16,7 +16,7 @@ func TestReadWhileFull(t *testing.T) {
 	check(t, os.Chmod(path, 0o600)) // the kernel drops the attributes
 	ended, end := context.WithCancel(t.Context())
 	end()
-	_ = m.volume.Late(ended, func() error { return unix.ENOSPC })
+	_ = m.volume.Parts().Disk.Reserve.Writeback(ended, func() error { return unix.ENOSPC })
 	if !m.volume.Full() {
 		t.Fatal("the volume is not full")
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -84,7 +85,7 @@ func (m *tieredMount) tryTierOut(ctx context.Context) (evicted int, err error) {
 
 // harmless reports whether err means that a segment may not be tiered now, or is gone.
 func harmless(err error) bool {
-	refused, notWhole := (*tier.Refused)(nil), (*tier.NotWhole)(nil)
+	refused, notWhole := (*tier.Refused)(nil), (*segments.VerificationError)(nil)
 	return err == nil || errors.As(err, &refused) || errors.As(err, &notWhole) ||
 		errors.Is(err, unix.ESTALE) || errors.Is(err, unix.ENOENT)
 }

@@ -121,8 +121,8 @@ func TestFullWhileGathering(t *testing.T) {
 	m := mountTest(t, withWriteback, func(c *mountConfig) {
 		c.disk, c.options.DirtyCap, c.fs.MaxDirty = disk, maxAccepted, smallCap
 	})
-	if m.volume.LateReserve() < maxAccepted {
-		t.Fatalf("a reserve of %d bytes", m.volume.LateReserve())
+	if m.volume.Parts().Disk.Reserve.ForWriteback() < maxAccepted {
+		t.Fatalf("a reserve of %d bytes", m.volume.Parts().Disk.Reserve.ForWriteback())
 	}
 	log := m.path("t-0/00000000000000000000.log")
 	check(t, os.Mkdir(filepath.Dir(log), 0o777))
@@ -135,9 +135,9 @@ func TestFullWhileGathering(t *testing.T) {
 		t.Error("the volume is not full")
 	}
 	check(t, os.Remove(filepath.Join(disk, "ballast")))
-	m.volume.CheckRoom()
-	if m.volume.Full() || m.volume.LateReserve() < maxAccepted {
-		t.Errorf("there is room, but full %v, reserve %d", m.volume.Full(), m.volume.LateReserve())
+	m.volume.Parts().Disk.Reserve.Resize()
+	if m.volume.Full() || m.volume.Parts().Disk.Reserve.ForWriteback() < maxAccepted {
+		t.Errorf("there is room, but full %v, reserve %d", m.volume.Full(), m.volume.Parts().Disk.Reserve.ForWriteback())
 	}
 	out, err = child("append", log).CombinedOutput()
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -133,7 +134,7 @@ func TestNothingToDoCostsNothing(t *testing.T) {
 		before, requests := calls.Load(), w.requests()
 		w.after(time.Hour)
 		synctest.Wait()
-		if signs := int(time.Hour / tier.SignInterval); calls.Load() != before || w.requests()-requests > 3*signs {
+		if signs := int(time.Hour / ownership.HeartbeatInterval); calls.Load() != before || w.requests()-requests > 3*signs {
 			t.Errorf("%d looks at a partition and %d requests while nothing changed", calls.Load()-before, w.requests()-requests)
 		}
 	})

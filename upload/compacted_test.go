@@ -19,6 +19,7 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/restore"
 	"github.com/tierfs/tierfs/internal/volume/replica"
 	"github.com/tierfs/tierfs/internal/volume/retention"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -120,7 +121,7 @@ func TestCompactedWithTieringOff(t *testing.T) {
 		r.mount()
 		r.after(2 * time.Minute)
 		r.want("t-0", "lll")
-		r.wantWhy(tier.ReasonLeft)
+		r.wantWhy(segments.ReasonTieringOff)
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
@@ -187,7 +188,7 @@ func TestEvictNowFileBeingWritten(t *testing.T) {
 		began := time.Now()
 		r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
-		if d := time.Since(began); r.Stayed[tier.ReasonSideFile].Segments != 1 || d < refusalTimeout || d > refusalTimeout+5*time.Second {
+		if d := time.Since(began); r.Stayed[segments.ReasonSidecar].Segments != 1 || d < refusalTimeout || d > refusalTimeout+5*time.Second {
 			t.Errorf("after %v: %+v", d, r)
 		}
 	})

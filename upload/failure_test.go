@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -269,7 +270,7 @@ func TestSideFileBeingWritten(t *testing.T) {
 		w.run()
 		w.after(30 * time.Second)
 		w.want("a-0", "ll")
-		if s := w.b.Status(); s.Stalled || s.NotEvictable[tier.ReasonSideFile].Segments != 1 {
+		if s := w.b.Status(); s.Stalled || s.NotEvictable[segments.ReasonSidecar].Segments != 1 {
 			t.Errorf("status %+v", s)
 		}
 		f.sync()

@@ -25,7 +25,7 @@ func TestFullVolumeIsLookedAt(t *testing.T) {
 		eaten := filepath.Join(disk, "eaten")
 		w.do(tiertest.Eat(eaten))
 		failed := false
-		w.do(w.v.Late(t.Context(), func() error {
+		w.do(w.v.Parts().Disk.Reserve.Writeback(t.Context(), func() error {
 			if !failed {
 				failed = true
 				return unix.ENOSPC
@@ -33,13 +33,13 @@ func TestFullVolumeIsLookedAt(t *testing.T) {
 			return nil
 		}))
 		w.after(time.Minute)
-		if !w.v.Full() || w.v.LateReserve() >= w.tier.DirtyCap {
-			t.Fatalf("full: %v, reserve %d", w.v.Full(), w.v.LateReserve())
+		if !w.v.Full() || w.v.Parts().Disk.Reserve.ForWriteback() >= w.tier.DirtyCap {
+			t.Fatalf("full: %v, reserve %d", w.v.Full(), w.v.Parts().Disk.Reserve.ForWriteback())
 		}
 		w.do(os.Remove(eaten))
 		w.after(2 * evictTick)
-		if w.v.Full() || w.v.LateReserve() < w.tier.DirtyCap {
-			t.Errorf("with room full: %v, reserve %d", w.v.Full(), w.v.LateReserve())
+		if w.v.Full() || w.v.Parts().Disk.Reserve.ForWriteback() < w.tier.DirtyCap {
+			t.Errorf("with room full: %v, reserve %d", w.v.Full(), w.v.Parts().Disk.Reserve.ForWriteback())
 		}
 	})
 }

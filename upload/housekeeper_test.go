@@ -30,7 +30,7 @@ func (w *world) passes() int { return strings.Count(w.logs.String(), "msg=housek
 func (w *world) orphan(dir string) string {
 	w.t.Helper()
 	rec := w.partition(dir).Segments()[0].Record
-	reg := w.v.Stored().Registry()[rec.Incarnation]
+	reg := w.v.Parts().Sweeper.View().Registry()[rec.Incarnation]
 	key := reg.Key(marker.Record{Start: 5, UploadID: marker.NewUploadID()}, ".log")
 	w.do(w.store.Put(w.t.Context(), key, objstore.BytesBody([]byte("late")), objstore.PutOptions{}))
 	return key
@@ -47,7 +47,7 @@ func TestHousekeeping(t *testing.T) {
 		w.want("t-0", "uuul")
 		orphan := w.orphan("t-0")
 		lost := w.partition("t-0").Segments()[1].Record
-		w.do(w.store.Delete(t.Context(), w.v.Stored().Registry()[lost.Incarnation].Key(lost, ".log")))
+		w.do(w.store.Delete(t.Context(), w.v.Parts().Sweeper.View().Registry()[lost.Incarnation].Key(lost, ".log")))
 		w.after(10 * time.Minute)
 		if _, there := w.store.Bytes(orphan); !there || w.passes() != 1 {
 			t.Fatalf("a young orphan is gone: %v, %d passes", !there, w.passes())

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
@@ -91,7 +92,7 @@ func (m *life) agreesDir(path string, remote map[*lifeFile]bool) error {
 		if err != nil {
 			return fmt.Errorf("%s/%s: %w", path, name, err)
 		}
-		if state >= tier.Leaving {
+		if state >= segments.Evicting {
 			remote[f] = true
 			if !m.remote[f] {
 				m.seen["evicted"]++

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
 
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/internal/volume/sweep"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
@@ -22,7 +23,7 @@ import (
 
 // lifeUpload is an upload that is interleaved with broker operations.
 type lifeUpload struct {
-	proof *tier.Proof
+	proof *segments.Verified
 	up    *tier.Upload
 	sent  int
 }
@@ -43,7 +44,7 @@ func (m *life) background(what string, run func() error) {
 
 // tolerate fails the run for an unexpected error.
 func (m *life) tolerate(what string, err error) {
-	refused, notWhole := (*tier.Refused)(nil), (*tier.NotWhole)(nil)
+	refused, notWhole := (*tier.Refused)(nil), (*segments.VerificationError)(nil)
 	switch {
 	case err == nil, errors.As(err, &refused), errors.As(err, &notWhole):
 	case errors.Is(err, unix.ESTALE), errors.Is(err, unix.ENOENT): // the broker has deleted it
@@ -156,7 +157,7 @@ func (m *life) uploadStep(t *rapid.T) {
 	if i >= len(m.under) {
 		p, s := m.segment(t, nil)
 		m.background("prove", func() error {
-			verified, err := m.v.Prove(ctx, p, s)
+			verified, err := m.v.Parts().Transfers.Verify(ctx, p, s)
 			if err == nil {
 				m.under = append(m.under, &lifeUpload{proof: verified})
 			}
@@ -241,7 +242,7 @@ func (m *life) tierOut(*rapid.T) {
 }
 
 func (m *life) rehydrate(t *rapid.T) {
-	_, s := m.segment(t, func(s tier.Segment) bool { return s.State == tier.Remote || s.State == tier.Filling })
+	_, s := m.segment(t, func(s tier.Segment) bool { return s.State == tier.Remote || s.State == segments.Rehydrating })
 	m.background("rehydrate", func() error { return m.v.Rehydrate(context.Background(), s.File) })
 }
 
@@ -304,7 +305,7 @@ func (m *life) sweep() {
 }
 
 func (m *life) compare() (sweep.Result, error) {
-	stored := m.v.Stored()
+	stored := m.v.Parts().Sweeper.View()
 	return sweep.Run(context.Background(), sweep.Options{
 		Store: m.store, Volume: stored, Prefix: "p", Dirs: stored.Dirs(), Owner: "p/" + m.v.Identity().Name + "/owner",
 		Sweep: true, Verify: true, RequestBudget: 1000, Log: m.b.opt.Log,

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/internal/volume/redundancy"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment/segmenttest"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // replicaLog describes one replica of a log that has one record per batch.
@@ -226,7 +226,7 @@ func TestStatusListsSilentVolumes(t *testing.T) {
 		stopped := time.Now()
 		w.after(90 * time.Minute)
 		got, first := w.b.Status().Silent, counts.Load()
-		if len(got) != 1 || got[0].Name != name || got[0].Pinned != 2*segmentSize || got[0].Since.Sub(stopped).Abs() > tier.SignInterval {
+		if len(got) != 1 || got[0].Name != name || got[0].Pinned != 2*segmentSize || got[0].Since.Sub(stopped).Abs() > ownership.HeartbeatInterval {
 			t.Fatalf("the status lists %+v, want %s with %d bytes", got, name, 2*segmentSize)
 		}
 		w.after(20 * time.Hour)

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/tier/tiertest"
@@ -146,7 +147,7 @@ func TestPassFinishesWhatStopped(t *testing.T) {
 		t.Fatal("truncated")
 	}
 	w.do(unix.Unlinkat(w.root, inWay, unix.AT_REMOVEDIR))
-	if got := s.File.State(); got != tier.Filling {
+	if got := s.File.State(); got != segments.Rehydrating {
 		t.Fatalf("it is %v", got)
 	}
 	w.pass(t.Context())

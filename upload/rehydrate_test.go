@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
@@ -146,7 +147,7 @@ func TestBringBackOff(t *testing.T) {
 		w.do(os.Mkdir(filepath.Join(w.path, "a-1"), 0o755))
 		f := w.create("a-1", "00000000000000000000.log", nil)
 		defer f.close()
-		if why := w.partition("a-1").Reason(); why != tier.ReasonLeft {
+		if why := w.partition("a-1").Reason(); why != segments.ReasonTieringOff {
 			t.Errorf("a new partition: %q", why)
 		}
 		w.halt()
@@ -156,7 +157,7 @@ func TestBringBackOff(t *testing.T) {
 		_, err = w.b.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
 		w.want("a-0", "llll")
-		if why := w.partition("a-1").Reason(); why != tier.ReasonLeft {
+		if why := w.partition("a-1").Reason(); why != segments.ReasonTieringOff {
 			t.Errorf("after a restart: %q", why)
 		}
 	})

@@ -146,7 +146,7 @@ func TestTurnsFollowPartitions(t *testing.T) {
 		longestTurn := func(w *world, partition string) (longest time.Duration) {
 			p := w.partition(partition)
 			for start := range uint64(100) {
-				longest = max(longest, w.v.Turn(p, tier.Segment{Start: start}))
+				longest = max(longest, w.v.Parts().Transfers.StaggerDelay(p, tier.Segment{Start: start}))
 			}
 			return longest
 		}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // While the store is unreachable, nothing is evicted and the status reports why. Evictions resume
@@ -25,16 +25,16 @@ func TestNoEvictionWithoutTheStore(t *testing.T) {
 		began := time.Now()
 		r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
-		if d := time.Since(began); r.Evicted.Segments != 0 || r.Stayed[tier.ReasonAway].Segments != 4 || d > 10*time.Second {
+		if d := time.Since(began); r.Evicted.Segments != 0 || r.Stayed[segments.ReasonUnreachable].Segments != 4 || d > 10*time.Second {
 			t.Errorf("after %v: %+v", d, r)
 		}
-		if s := w.b.Status(); s.NotEvictable[tier.ReasonAway].Segments != 4 {
+		if s := w.b.Status(); s.NotEvictable[segments.ReasonUnreachable].Segments != 4 {
 			t.Errorf("the status says %v", s.NotEvictable)
 		}
 		w.want("a-0", "uul")
 		w.store.SetHook(nil)
 		w.after(2 * time.Minute) // nothing is due, so there are no requests
-		if s := w.b.Status(); s.NotEvictable[tier.ReasonAway].Segments != 0 {
+		if s := w.b.Status(); s.NotEvictable[segments.ReasonUnreachable].Segments != 0 {
 			t.Errorf("the store is back, the status says %v", s.NotEvictable)
 		}
 		_, err = w.b.EvictNow(w.t.Context(), nil, true, nil)

@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
@@ -17,7 +18,7 @@ import (
 
 // EvictionError returns an error if a failure or a problem of the mount has kept a segment local.
 func EvictionError(result admin.EvictResult) error {
-	failures := []layout.Reason{upload.ReasonFailing, upload.ReasonEvictionFailed, tier.ReasonAway}
+	failures := []layout.Reason{upload.ReasonFailing, upload.ReasonEvictionFailed, segments.ReasonUnreachable}
 	for _, s := range result.Stayed {
 		if slices.Contains(failures, layout.Reason(s.Reason)) {
 			return fmt.Errorf("not all segments were evicted: %s; the daemon keeps retrying, see `tierfs status`", cmp.Or(result.Cause, health.ReasonLabel(s.Reason)))

@@ -58,7 +58,7 @@ func endsBefore(s tier.Segment, since time.Time) bool {
 	if since.IsZero() {
 		return false
 	}
-	if s.Held() && s.Record.MaxTimestamp > 0 {
+	if s.CountsAsUploaded() && s.Record.MaxTimestamp > 0 {
 		return time.UnixMicro(s.Record.MaxTimestamp).Before(since)
 	}
 	use, err := s.File.Usage()

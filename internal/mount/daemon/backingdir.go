@@ -44,7 +44,7 @@ func (d *backingDir) prepare() error {
 // restrict makes the backing directory accessible to root only, just before the mount covers
 // it. It also restores Kafka's recovery points if a broker has emptied them.
 func (d *backingDir) restrict(volume *tier.Volume) error {
-	if err := volume.CloseSource(); err != nil {
+	if err := volume.Parts().Disk.RestrictAccess(); err != nil {
 		return err
 	}
 	returned, err := backing.RestoreRecoveryPoints(d.FD)

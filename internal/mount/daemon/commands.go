@@ -43,10 +43,10 @@ func (c *volumeCommands) Segments(partition string) ([]admin.Segment, error) {
 	list := make([]admin.Segment, 0, len(segments))
 	for i, s := range segments {
 		line := admin.Segment{
-			Stem: segment.Stem(s.Start), Size: s.Usage.Size, Allocated: s.Usage.Allocated, State: stateName(s.Segment), Why: string(s.Why), Odd: string(s.Odd()),
+			Stem: segment.Stem(s.Start), Size: s.Usage.Size, Allocated: s.Usage.Allocated, State: stateName(s.Segment), Why: string(s.Why), Odd: string(s.Anomaly()),
 			WhyLabel: health.ReasonLabel(string(s.Why)),
 		}
-		if s.Held() && !s.Empty {
+		if s.CountsAsUploaded() && !s.Empty {
 			line.End = &s.Record.End
 			line.Stored = remote.StoredSize(s.Record)
 		}

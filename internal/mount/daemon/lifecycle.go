@@ -102,10 +102,10 @@ func (l *lifecycleMonitor) recheck(ctx context.Context) {
 func (l *lifecycleMonitor) sampleKeys(round int) []string {
 	keys := []string{storefmt.OwnerKey(l.settings.initial.Store.Prefix, l.volume.Identity().Name)}
 	partitions := l.volume.Partitions()
-	registry := l.volume.Stored().Registry()
+	registry := l.volume.Parts().Sweeper.View().Registry()
 	for i := 0; i < len(partitions) && len(keys) <= lifecycleSample; i++ {
 		segments := partitions[(round*lifecycleSample+i)%len(partitions)].Segments()
-		oldest := slices.IndexFunc(segments, func(s tier.Segment) bool { return s.Held() && !s.Empty })
+		oldest := slices.IndexFunc(segments, func(s tier.Segment) bool { return s.CountsAsUploaded() && !s.Empty })
 		if oldest < 0 {
 			continue
 		}
@@ -138,7 +138,7 @@ func (l *lifecycleMonitor) compare() {
 	defer l.mu.Unlock()
 	l.restoring = l.restoring && l.volume.Unread() > 0
 	c := l.settings.current()
-	dirs := append(l.volume.Stored().Dirs(), storefmt.JoinKey(settings.SharePrefix(c), sharekey.Dir))
+	dirs := append(l.volume.Parts().Sweeper.View().Dirs(), storefmt.JoinKey(settings.SharePrefix(c), sharekey.Dir))
 	rules, unread := l.conn.Lifecycle.Rules(dirs)
 	in := lifecycleFacts{rules: rules, history: c.Retention.DeleteGrace.Std(), connected: l.connected}
 	if c.Backup.Enabled {

@@ -179,8 +179,8 @@ func (t *recoveryTester) samples() (samples []check.Sample, next int) {
 // one. Retention deletes these last, and the catalog need not list the segments before them.
 func sampleOf(p *tier.Partition, listed uint64, format segment.Format) (sample check.Sample, ok bool) {
 	for _, s := range slices.Backward(p.Segments()) {
-		unverified := format != segment.Generic && s.Odd() != "" // its first batch may be invalid
-		if !s.Held() || s.Empty || s.Start >= listed || unverified {
+		unverified := format != segment.Generic && s.Anomaly() != "" // its first batch may be invalid
+		if !s.CountsAsUploaded() || s.Empty || s.Start >= listed || unverified {
 			continue
 		}
 		found := check.Sample{Path: p.Path(), Start: s.Start, End: s.Record.End, Local: s.State != tier.Remote}

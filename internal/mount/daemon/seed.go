@@ -21,7 +21,7 @@ const MaxSeeded = 1000
 // Plant implements admin.Planter.
 func (c *volumeCommands) Plant(ctx context.Context, what admin.PlantRequest, progress func(admin.Progress)) (admin.PlantResult, error) {
 	result := admin.PlantResult{Partitions: []admin.Planted{}}
-	if err := c.volume.CanPlant(ctx); err != nil {
+	if err := c.volume.Parts().Seeder.Check(ctx); err != nil {
 		return result, fmt.Errorf("%s: %w", c.settings.initial.Mount.Mountpoint, err)
 	}
 	found, present, err := c.findReplicas(ctx, what)

@@ -58,7 +58,7 @@ func (d *daemon) decommission() {
 	ctx, cancel := context.WithTimeout(context.Background(), decommissionTimeout)
 	defer cancel()
 	var err error
-	d.decommissioned, err = d.volume.Withdraw(ctx)
+	d.decommissioned, err = d.volume.Parts().Decommission(ctx)
 	if d.decommissioned {
 		_ = backing.SetHasTails(d.volume.StateDir(), false) // after an error, the unmount only keeps a file
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
@@ -131,7 +132,7 @@ func (r *statusReporter) statusOf(b *upload.Status, topics bool) admin.Status {
 	}
 	s.IdleRules, s.IdleRuleWarnings = r.topics.idle()
 	s.ReloadError, s.PendingSettings = r.reloader.unappliedSettings()
-	s.BrokerStarts = startList(r.volume.BrokerStarts())
+	s.BrokerStarts = startList(r.volume.Parts().Cold.Startups())
 	if topics {
 		s.Topics = r.topicList(b.Topics)
 	}
@@ -181,7 +182,7 @@ func (r *statusReporter) hostAndBroker() (host, broker string) {
 
 // startList converts the broker startups in progress for the status. It returns nil if there are
 // none.
-func startList(starts []tier.BrokerStart) (list []admin.BrokerStart) {
+func startList(starts []coldread.Startup) (list []admin.BrokerStart) {
 	for _, b := range starts {
 		list = append(list, admin.BrokerStart{
 			PID: int(b.PID), Since: b.Since, SegmentsOpened: b.Segments, EvictedBytesRead: b.Bytes,

@@ -51,7 +51,7 @@ func (d *daemon) useWriteback() (bool, string) {
 	switch {
 	case d.maxDirty == 0:
 		return false, d.writes.why
-	case !d.takeover && d.volume.LateReserve() < d.maxDirty:
+	case !d.takeover && d.volume.Parts().Disk.Reserve.ForWriteback() < d.maxDirty:
 		return false, fmt.Sprintf("the disk has too little free space to reserve %s for the kernel's dirty pages", human.Size(d.maxDirty))
 	}
 	return true, ""

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strings"
 
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
@@ -16,22 +17,22 @@ const ReasonRehydrated = "brought back by tierfs rehydrate"
 // themselves are released as JSON values and metric labels, so their wording is fixed.
 func ReasonLabel(reason string) string {
 	return cmp.Or(map[layout.Reason]string{
-		ReasonRehydrated:        "rehydrated on request",
-		upload.ReasonBehind:     "an earlier segment stays local",
-		upload.ReasonTurn:       "waiting for another replica's upload",
-		upload.ReasonElsewhere:  "another replica is uploading it",
-		upload.ReasonUnreadable: "rehydration failed, see the log",
-		tier.ReasonFloor:        "an earlier segment is not uploaded",
-		tier.ReasonLeft:         "tiering off",
-		tier.ReasonAway:         "store unreachable",
-		tier.ReasonSideFile:     "an index file is being written",
-		tier.ReasonNotWhole:     "fails verification",
-		tier.ReasonNoPlace:      "a directory has the marker's name",
-		tier.ReasonEmpty:        "empty",
-		tier.ReasonStart:        "index missing or damaged",
-		tier.ReasonUnsent:       "may have dirty pages",
-		tier.ReasonRenewing:     "reference to the shared object not renewed yet",
-		tier.ReasonHiddenName:   "reserved directory name",
+		ReasonRehydrated:           "rehydrated on request",
+		upload.ReasonBehind:        "an earlier segment stays local",
+		upload.ReasonTurn:          "waiting for another replica's upload",
+		upload.ReasonElsewhere:     "another replica is uploading it",
+		upload.ReasonUnreadable:    "rehydration failed, see the log",
+		tier.ReasonFloor:           "an earlier segment is not uploaded",
+		segments.ReasonTieringOff:  "tiering off",
+		segments.ReasonUnreachable: "store unreachable",
+		segments.ReasonSidecar:     "an index file is being written",
+		segments.ReasonUnverified:  "fails verification",
+		segments.ReasonMarkerPath:  "a directory has the marker's name",
+		tier.ReasonEmpty:           "empty",
+		segments.ReasonStartFile:   "index missing or damaged",
+		segments.ReasonDirtyPages:  "may have dirty pages",
+		tier.ReasonRenewing:        "reference to the shared object not renewed yet",
+		tier.ReasonHiddenName:      "reserved directory name",
 	}[layout.Reason(reason)], strings.Replace(reason, "until its partition has", "until the partition exceeds", 1))
 }
 
@@ -59,15 +60,15 @@ func ExplainReason(reason string) string {
 		layout.Stray:         "The broker no longer hosts the partition. See docs/trouble.md#stray-partitions.",
 		layout.Fenced:        "The broker has set the partition aside as damaged. See docs/trouble.md#partition-fenced.",
 
-		upload.ReasonOff:      "tiered_storage is false for the topic. Change the setting and run `tierfs reload`.",
-		tier.ReasonLeft:       "Tiering was turned off with `tierfs rehydrate --off`. See docs/leave.md.",
-		tier.ReasonBounds:     "The broker's checkpoint files are unreadable or invalid. See docs/trouble.md#checkpoints-unreadable.",
-		tier.ReasonHiddenFile: "The partition's .tierfs-partition file is unreadable. See docs/trouble.md#partition-file.",
-		tier.ReasonHiddenName: "Directories with such a name are never tiered. Rename the directory.",
+		upload.ReasonOff:          "tiered_storage is false for the topic. Change the setting and run `tierfs reload`.",
+		segments.ReasonTieringOff: "Tiering was turned off with `tierfs rehydrate --off`. See docs/leave.md.",
+		tier.ReasonBounds:         "The broker's checkpoint files are unreadable or invalid. See docs/trouble.md#checkpoints-unreadable.",
+		tier.ReasonHiddenFile:     "The partition's .tierfs-partition file is unreadable. See docs/trouble.md#partition-file.",
+		tier.ReasonHiddenName:     "Directories with such a name are never tiered. Rename the directory.",
 
 		upload.ReasonFailing:        "The upload failed." + seeStatus,
 		upload.ReasonEvictionFailed: "The eviction failed. The daemon's log shows the error.",
-		tier.ReasonAway:             "The store is unreachable, so tierfs cannot confirm that it has the segment." + seeStatus,
+		segments.ReasonUnreachable:  "The store is unreachable, so tierfs cannot confirm that it has the segment." + seeStatus,
 		tier.ReasonNotYet:           "The segment is waiting for its upload. `tierfs status` shows the upload queue.",
 		tier.ReasonLost:             "The uploaded object has disappeared. Check the bucket's lifecycle rules.",
 		tier.ReasonArchived:         "The object is in an archive storage class and cannot be read. See docs/trouble.md#objects-archived.",
@@ -81,15 +82,15 @@ func ExplainReason(reason string) string {
 		upload.ReasonBehind:         earlier,
 		tier.ReasonFloor:            earlier,
 
-		tier.ReasonWriting:    changing,
-		tier.ReasonSideFile:   changing,
-		tier.ReasonChanged:    changing,
-		tier.ReasonUnsent:     "The kernel may still have dirty pages of the segment." + retry,
-		tier.ReasonLinked:     "The segment file has another hard link. Remove that link.",
-		tier.ReasonNoPlace:    "A directory has the name of the segment's marker file. Remove that directory.",
-		tier.ReasonNotWhole:   "The segment fails verification. Run `tierfs check --deep`.",
-		tier.ReasonStart:      "The segment's index is missing or damaged. Run `tierfs check --deep`.",
-		tier.ReasonQuarantine: "tierfs cannot locate the segment's data. Run `tierfs check`.",
+		tier.ReasonWriting:        changing,
+		segments.ReasonSidecar:    changing,
+		tier.ReasonChanged:        changing,
+		segments.ReasonDirtyPages: "The kernel may still have dirty pages of the segment." + retry,
+		tier.ReasonLinked:         "The segment file has another hard link. Remove that link.",
+		segments.ReasonMarkerPath: "A directory has the name of the segment's marker file. Remove that directory.",
+		segments.ReasonUnverified: "The segment fails verification. Run `tierfs check --deep`.",
+		segments.ReasonStartFile:  "The segment's index is missing or damaged. Run `tierfs check --deep`.",
+		tier.ReasonQuarantine:     "tierfs cannot locate the segment's data. Run `tierfs check`.",
 	}[layout.Reason(reason)]
 	return cmp.Or(text, "See `tierfs status` and the daemon's log.")
 }

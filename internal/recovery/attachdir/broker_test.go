@@ -112,7 +112,7 @@ func (b *broker) start() *broker {
 	b.v, err = tier.Open(t.Context(), o)
 	must(t, err)
 	must(t, b.v.CheckOwner(t.Context()))
-	must(t, b.v.GiveSign(t.Context()))
+	must(t, b.v.Parts().Owner.Heartbeat(t.Context()))
 	b.mount = New(Options{
 		Volume: b.v, Store: b.keyed(), ImportKeys: b.ring.add, Prefix: b.prefix, SharePrefix: b.prefix, LogDir: b.dir, Log: slog.New(slog.DiscardHandler),
 		Put: func(ctx context.Context, key string, body objstore.Body, metadata map[string]string) error {
@@ -150,7 +150,7 @@ func (b *broker) openFile(dir, name string) *tier.File {
 	b.t.Helper()
 	e, err := b.v.Lookup(b.openDir(dir), name)
 	must(b.t, err)
-	must(b.t, e.File.AdmitStart(1))
+	must(b.t, e.File.AdmitStartup(1))
 	return e.File
 }
 
@@ -191,7 +191,7 @@ func (b *broker) collect() {
 	b.t.Helper()
 	for range 6 {
 		due, _ := b.v.Due(time.Now().Add(24*time.Hour), 1000)
-		_, err := b.v.Retire(b.t.Context(), due)
+		_, err := b.v.Parts().Collector.Collect(b.t.Context(), due)
 		must(b.t, err)
 	}
 }
@@ -243,7 +243,7 @@ func (b *broker) publish() {
 	}
 	for _, p := range b.v.Partitions() {
 		for _, s := range p.Segments() {
-			if !s.Active && !s.Held() && p.Reason() == "" {
+			if !s.Active && !s.CountsAsUploaded() && p.Reason() == "" {
 				must(b.t, b.upload(p, s))
 			}
 		}
@@ -264,21 +264,21 @@ func (b *broker) publish() {
 
 func (b *broker) upload(p *tier.Partition, s tier.Segment) error {
 	ctx := b.t.Context()
-	proof, err := b.v.Prove(ctx, p, s)
+	proof, err := b.v.Parts().Transfers.Verify(ctx, p, s)
 	if refused, ok := errors.AsType[*tier.Refused](err); ok && refused.Reason == tier.ReasonEmpty {
 		return nil
 	} else if err != nil {
 		return err
 	}
 	defer proof.Close()
-	if err := proof.Look(ctx); err != nil {
+	if err := proof.FindOrClaim(ctx); err != nil {
 		return err
 	}
 	u, err := proof.Begin()
 	if err != nil {
 		return err
 	}
-	err = u.Hold(ctx, nil)
+	err = u.Reference(ctx, nil)
 	for _, o := range u.Objects {
 		err = errors.Join(err, b.store.Put(ctx, o.Key, o.Body, objstore.PutOptions{Metadata: o.Metadata}))
 	}
@@ -289,7 +289,7 @@ func (b *broker) upload(p *tier.Partition, s tier.Segment) error {
 func (b *broker) served(name string) (all []byte) {
 	b.t.Helper()
 	for _, s := range b.partition(name).Segments() {
-		from := s.File.Source()
+		from := s.File.ReadLocation()
 		content := b.read(name + "/" + s.Name())
 		if !from.Local() {
 			content = make([]byte, from.Size())

@@ -19,7 +19,6 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/segment"
-	"github.com/tierfs/tierfs/tier"
 )
 
 const (
@@ -111,7 +110,7 @@ func (d *directory) build(ctx context.Context) error {
 		}
 		err := d.prepareKeys(ctx)
 		if err == nil {
-			err = d.Volume.Plant(ctx, d.planting(ctx))
+			err = d.Volume.Parts().Seeder.Seed(ctx, d.planting(ctx))
 		}
 		if err == nil || d.log == nil || !d.log.CanRetry(err) {
 			return err
@@ -129,7 +128,7 @@ func (d *directory) build(ctx context.Context) error {
 func (d *directory) shift() kafkalog.Shift { return kafkalog.Shift(d.plan.Shift) }
 
 // planting describes the directory to the volume.
-func (d *directory) planting(ctx context.Context) tier.Planting {
+func (d *directory) planting(ctx context.Context) seed.Request {
 	end := uint64(d.Partition.AttachedEnd())
 	m := &storefmt.Manifest{Layout: layout.Kafka, Next: end, Files: map[string][]byte{
 		storefmt.LeaderEpochFile:           catalog.FormatEpochs([]catalog.Epoch{{Epoch: 0, Start: d.start}}),
@@ -150,8 +149,8 @@ func (d *directory) planting(ctx context.Context) tier.Planting {
 		m.Compacted = d.log.Compacted
 		m.Empty = slices.DeleteFunc(slices.Clone(d.log.Empty), func(start uint64) bool { return start <= d.start || start >= d.end })
 	}
-	return tier.Planting{
-		Name: d.Dir(), Manifest: m, Origins: origins, Beside: d.sidecars, Planted: d.progress.step,
+	return seed.Request{
+		Name: d.Dir(), Manifest: m, Origins: origins, Sidecars: d.sidecars, OnSegment: d.progress.step,
 		Attach: backing.Attachment{Plan: d.plan.ID, Digest: d.digest, End: end},
 		Copy: func(ctx context.Context, i int, to remote.Segment) error {
 			d.progress.step()

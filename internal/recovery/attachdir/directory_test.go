@@ -155,7 +155,7 @@ func TestRequests(t *testing.T) {
 		t.Errorf("the lookup of the log start needs the store: %s %s", op, key)
 		return nil
 	})
-	from := target.partition("new-0").Segments()[0].File.Source()
+	from := target.partition("new-0").Segments()[0].File.ReadLocation()
 	defer from.Release()
 	header := make([]byte, 61)
 	if _, err := from.ReadAt(t.Context(), header, 0); err != nil || !bytes.HasPrefix(h.shifted(plan.Shift).encode(0), header) {

@@ -178,9 +178,9 @@ func TestMembership(t *testing.T) {
 			must(b.t, p.EndTiering())
 			for _, s := range p.Segments() {
 				must(b.t, b.v.Rehydrate(b.t.Context(), s.File))
-				must(b.t, b.v.GiveUpObject(s.File))
+				must(b.t, b.v.Parts().Transfers.DiscardUpload(s.File))
 			}
-			if done, err := b.v.Withdraw(b.t.Context()); !done || err != nil || len(keys(b.store, "q/")) > 0 {
+			if done, err := b.v.Parts().Decommission(b.t.Context()); !done || err != nil || len(keys(b.store, "q/")) > 0 {
 				b.t.Errorf("%v, %v; left: %v", done, err, keys(b.store, "q/"))
 			}
 		},

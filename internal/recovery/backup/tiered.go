@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
@@ -189,7 +190,7 @@ func (t *Tiered) Logs() ([]Log, error) {
 		if excluded != "" || broker.Moving(l.Name) {
 			continue
 		}
-		l.Off = p.Reason() == tier.ReasonLeft || t.Off != nil && t.Off(name.Topic)
+		l.Off = p.Reason() == segments.ReasonTieringOff || t.Off != nil && t.Off(name.Topic)
 		if !l.Off {
 			l.History, l.Err = t.History(l.Name)
 			created := modified(t.Root, l.Name+"/"+storefmt.TopicFile)
@@ -220,7 +221,7 @@ func (t *Tiered) addSegments(l *Log, p *tier.Partition) error {
 		var known bool
 		l.Uploaded, known = t.Manifests.Listed(p)
 		l.Unlisted = !known
-	} else if rest := p.NotHeld(); len(rest) > 0 {
+	} else if rest := p.NotUploaded(); len(rest) > 0 {
 		l.Uploaded = rest[0].Start
 	}
 	l.Uploaded = max(min(l.Uploaded, active), l.Start)

@@ -43,7 +43,7 @@ func (f *tieredFile) Close() error {
 
 // ReadAt reads from the store if the segment has been uploaded and evicted since it was opened.
 func (f *tieredFile) ReadAt(b []byte, off int64) (int, error) {
-	from := f.s.File.Source()
+	from := f.s.File.ReadLocation()
 	defer from.Release()
 	if from.Local() {
 		n, err := sys.Reader(f.fd).ReadAt(b, off)

@@ -69,7 +69,7 @@ func TestEarlier(t *testing.T) {
 					return slices.Contains(earlier, key) && key != "p/a/owner" && key != "p/a/.tierfs/manifest" && !adopted
 				})
 				p := w.prepare(earlierA)
-				w.do(b.GiveSign(w.t.Context()))
+				w.do(b.Parts().Owner.Heartbeat(w.t.Context()))
 				w.do(w.run(p))
 				w.same("keys", w.Keys(), want)
 				w.same("plan", []any{p.State, p.References, p.SharedSegments}, "[replaced 3 2]")

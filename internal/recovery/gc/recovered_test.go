@@ -36,7 +36,7 @@ func TestEndDrill(t *testing.T) {
 			if b := w.drill("a"); mounted {
 				b.Open()
 				b.Describe()
-				w.do(b.GiveLastSign(w.t.Context()))
+				w.do(b.Parts().Owner.FinalHeartbeat(w.t.Context()))
 			} else {
 				time.Sleep(time.Hour)
 			}
@@ -82,9 +82,9 @@ func TestEndFork(t *testing.T) {
 		})
 		w.do(err)
 		w.do(fork.TakeOwnership(w.t.Context(), false))
-		w.do(fork.RenewHolds(w.t.Context()))
+		w.do(fork.Parts().Renewer.Renew(w.t.Context()))
 		fork.Describe()
-		w.do(fork.GiveLastSign(w.t.Context()))
+		w.do(fork.Parts().Owner.FinalHeartbeat(w.t.Context()))
 
 		w.opt.Prefix, w.opt.SharePrefix = "staging", "staging"
 		v := w.list()["a"]

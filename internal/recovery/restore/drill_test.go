@@ -42,7 +42,7 @@ func TestDrill(t *testing.T) {
 		}
 	}
 	due, _ := v.Due(time.Now().Add(time.Hour), 10)
-	if n, err := v.Retire(t.Context(), due); n != 2 || err != nil {
+	if n, err := v.Parts().Collector.Collect(t.Context(), due); n != 2 || err != nil {
 		t.Errorf("retired %d of %d, %v", n, len(due), err)
 	}
 	after := b.Keys()

@@ -19,6 +19,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -86,10 +87,10 @@ func (r *run) whileOwner(ctx context.Context, f func(context.Context, *tier.Volu
 	stop := make(chan struct{})
 	var heartbeats sync.WaitGroup
 	heartbeats.Go(func() {
-		for tick := time.Tick(tier.SignInterval / 2); ; {
+		for tick := time.Tick(ownership.HeartbeatInterval / 2); ; {
 			select {
 			case <-tick:
-				if err := v.GiveSign(ctx); err != nil {
+				if err := v.Parts().Owner.Heartbeat(ctx); err != nil {
 					r.Log.Warn("cannot write a heartbeat", "err", err)
 				}
 			case <-stop:
@@ -105,7 +106,7 @@ func (r *run) whileOwner(ctx context.Context, f func(context.Context, *tier.Volu
 	}
 	// The final heartbeat states that no mount is running, so that the restore of another broker
 	// does not rely on this volume for missing records.
-	if err := v.GiveLastSign(ctx); err != nil {
+	if err := v.Parts().Owner.FinalHeartbeat(ctx); err != nil {
 		return fmt.Errorf("confirm that this restore still owns volume %s: %w", r.result.Volume, err)
 	}
 	return nil

@@ -34,7 +34,7 @@ func renews(t *testing.T, o Options) bool {
 	p, _ := v.PartitionOf(replicatest.Partition)
 	hold := func() marker.HoldID { return p.Segments()[0].Record.Hold }
 	before := hold()
-	if err := v.RenewHolds(t.Context()); err != nil {
+	if err := v.Parts().Renewer.Renew(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	return hold() != before

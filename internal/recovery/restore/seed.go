@@ -91,7 +91,7 @@ func (r *run) seedPartition(ctx context.Context, v *tier.Volume, l *catalog.Log,
 			return err
 		}
 	}
-	refs, err := v.Hold(ctx, p.Records)
+	refs, err := v.Parts().Seeder.Reference(ctx, p.Records)
 	if err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func (r *run) seedPartition(ctx context.Context, v *tier.Volume, l *catalog.Log,
 	}
 	// Release the old references last, because a partition that is left out must keep them. A crash
 	// before this point leaves them in the store until the volume is removed.
-	return cmp.Or(v.GiveBack(p.released), refs.Named())
+	return cmp.Or(v.Parts().Seeder.Release(p.released), refs.Commit())
 }
 
 // partition is a log as the restored volume will have it.

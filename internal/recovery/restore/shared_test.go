@@ -83,7 +83,7 @@ func TestRestoreShared(t *testing.T) {
 			}
 			for range 4 {
 				due, _ := v.Due(time.Now().Add(time.Hour), 100)
-				if _, err := v.Retire(t.Context(), due); err != nil {
+				if _, err := v.Parts().Collector.Collect(t.Context(), due); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -105,7 +105,7 @@ func TestUploadAgainAfterLoss(t *testing.T) {
 func TestReadFallsBackToAnotherCopy(t *testing.T) {
 	eachTarget(t, func(w *world, b *broker, name string) {
 		_, all := w.old.segments("t-0")
-		stem := sharekey.Stem(w.old.Stored().Registry()[all[0].Record.Incarnation].Stem(all[0].Record))
+		stem := sharekey.Stem(w.old.Parts().Sweeper.View().Registry()[all[0].Record.Incarnation].Stem(all[0].Record))
 		w.store.Corrupt(stem.Log(), func(b []byte) []byte { b[100] ^= 1; return b })
 		w.old.wantNoFindings(true)
 		w.old.open()
@@ -238,7 +238,7 @@ func TestWarmReadsAllocateNothing(t *testing.T) {
 	b.serves("u-0", shift)
 	_, all := b.segments("u-0")
 	ctx, p := t.Context(), make([]byte, 4096)
-	if n := testing.AllocsPerRun(1000, func() { _, _ = all[0].File.Source().ReadAt(ctx, p, 100) }); n > 0 {
+	if n := testing.AllocsPerRun(1000, func() { _, _ = all[0].File.ReadLocation().ReadAt(ctx, p, 100) }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

@@ -16,7 +16,7 @@ import (
 
 // referrer returns the author of a marker's reference, or the zero value if there is no reference.
 func (b *broker) referrer(rec marker.Record) share.Referrer {
-	ref, _ := b.w.store.Bytes(sharekey.Stem(b.Stored().Registry()[rec.Incarnation].Stem(rec)).Ref(rec.Hold))
+	ref, _ := b.w.store.Bytes(sharekey.Stem(b.Parts().Sweeper.View().Registry()[rec.Incarnation].Stem(rec)).Ref(rec.Hold))
 	return share.ReferrerOf(ref)
 }
 
@@ -32,7 +32,7 @@ func TestMissingSegmentBlocksDeletions(t *testing.T) {
 		w.must(os.Remove(filepath.Join(dir, backing.RemoteName(backing.SegmentName(30)))))
 		b.open()
 		due, _ := b.Due(time.Now().Add(24*time.Hour), 10)
-		_, err := b.Retire(w.Context(), due)
+		_, err := b.Parts().Collector.Collect(w.Context(), due)
 		if len(due) != 1 || err != nil || b.referrer(all[0].Record).Shift != shift {
 			w.Errorf("%d tombstones were due, %v; the reference is %+v", len(due), err, b.referrer(all[0].Record))
 		}
@@ -43,7 +43,7 @@ func TestSweepUploadsALocalSegmentAgain(t *testing.T) {
 	eachTarget(t, func(w *world, b *broker, name string) {
 		b.rehydrate(name)
 		_, all := b.segments(name)
-		if again, err := b.Stored().GiveUpObject(all[0].Record); !again || err != nil || all[0].File.State() != tier.Local {
+		if again, err := b.Parts().Sweeper.View().DiscardUpload(all[0].Record); !again || err != nil || all[0].File.State() != tier.Local {
 			w.Errorf("%v, %v; the segment is %v", again, err, all[0].File.State())
 		}
 	})
@@ -54,7 +54,7 @@ func TestRenewalKeepsTheShift(t *testing.T) {
 		_, before := b.segments(name)
 		w.must(b.NoteHousekeeping(func(h *backing.Housekeeping) { h.Renew = true }))
 		b.open()
-		w.must(b.RenewHolds(w.Context()))
+		w.must(b.Parts().Renewer.Renew(w.Context()))
 		_, after := b.segments(name)
 		for i, s := range after {
 			if by := b.referrer(s.Record); s.Record.Hold == before[i].Record.Hold || by.Shift != shift {

@@ -160,7 +160,7 @@ func (b *broker) open() {
 	b.w.must(err)
 	b.w.must(b.Complete(b.w.Context()))
 	b.w.must(b.CheckOwner(b.w.Context()))
-	b.w.must(b.GiveSign(b.w.Context()))
+	b.w.must(b.Parts().Owner.Heartbeat(b.w.Context()))
 }
 
 // start opens the lock file, as a broker does.
@@ -170,7 +170,7 @@ func (b *broker) start() {
 	b.w.must(err)
 	e, err := b.Lookup(tier.Dir{FD: b.root, Handle: h}, ".lock")
 	b.w.must(err)
-	b.w.must(e.File.AdmitStart(1))
+	b.w.must(e.File.AdmitStartup(1))
 	e.File.Opened(true)
 }
 
@@ -215,12 +215,12 @@ func (b *broker) attach(name string) {
 		m.Records = append(m.Records, s.Copies[0].Record)
 		m.Records[i].Incarnation = attached
 	}
-	held, err := b.Hold(ctx, m.Records)
+	held, err := b.Parts().Seeder.Reference(ctx, m.Records)
 	b.w.must(err)
 	m.Records = held.Records
 	b.w.must(os.RemoveAll(filepath.Join(b.dir, name)))
 	b.w.must(seed.Partition(ctx, m, seed.Options{Parent: b.root, UID: os.Getuid(), GID: os.Getgid(), Sidecars: b.w.servedSidecars}))
-	b.w.must(held.Named())
+	b.w.must(held.Commit())
 	b.open()
 }
 
@@ -237,15 +237,15 @@ func (b *broker) upload(name string) {
 	ctx := b.w.Context()
 	p, all := b.segments(name)
 	for _, s := range all {
-		if s.Held() {
+		if s.CountsAsUploaded() {
 			continue
 		}
-		proof, err := b.Prove(ctx, p, s)
+		proof, err := b.Parts().Transfers.Verify(ctx, p, s)
 		b.w.must(err)
-		b.w.must(proof.Look(ctx))
+		b.w.must(proof.FindOrClaim(ctx))
 		u, err := proof.Begin()
 		b.w.must(err)
-		b.w.must(u.Hold(ctx, nil))
+		b.w.must(u.Reference(ctx, nil))
 		for _, o := range u.Objects {
 			b.w.must(b.w.store.Put(ctx, o.Key, o.Body, objstore.PutOptions{Metadata: o.Metadata}))
 		}
@@ -280,7 +280,7 @@ func (b *broker) serves(name string, s kafkalog.Shift) {
 	for i, one := range all {
 		stem := filepath.Join(b.dir, name, fmt.Sprintf("%020d", one.Start))
 		got, err := os.ReadFile(stem + ".log")
-		if src := one.File.Source(); src.Local() {
+		if src := one.File.ReadLocation(); src.Local() {
 			src.Release()
 		} else {
 			got = make([]byte, src.Size())

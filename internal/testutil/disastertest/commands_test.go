@@ -60,7 +60,7 @@ func (w *world) restore(from, into *broker, policy gapPolicy) outcome {
 
 func (w *world) plant(b *broker, name string, topicIDs map[string]string) outcome {
 	ctx := w.t.Context()
-	w.must(b.volume.CanPlant(ctx))
+	w.must(b.volume.Parts().Seeder.Check(ctx))
 	options := replicas.Options{Volume: b.volume.Parts(), Store: b.store(), Prefix: w.prefix, SharePrefix: w.prefix, TopicIDs: topicIDs}
 	found, err := replicas.Find(ctx, options, []string{name})
 	w.must(err)

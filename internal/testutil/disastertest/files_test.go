@@ -129,7 +129,7 @@ func (b *broker) openForBroker(dir, name string) (file *tier.File) {
 		}
 		file = e.File
 		defer file.Opened(true)
-		return file.AdmitStart(1)
+		return file.AdmitStartup(1)
 	}))
 	return file
 }
@@ -142,7 +142,7 @@ func (b *broker) read(dir, name string) (data []byte, err error) {
 			return err
 		}
 		defer e.File.Release()
-		source := e.File.Source()
+		source := e.File.ReadLocation()
 		defer source.Release()
 		if source.Local() {
 			data, err = os.ReadFile(filepath.Join(b.dir, dir, name))

@@ -133,7 +133,7 @@ func count(t *testing.T, bucket *sim.Store) (plain, encoded int) {
 // read reads an evicted segment through the cache, and compares its bytes.
 func (b *broker) read(i int) error {
 	_, s := b.segment(i)
-	from := s.File.Source()
+	from := s.File.ReadLocation()
 	defer from.Release()
 	got := make([]byte, from.Size())
 	_, err := from.ReadAt(b.t.Context(), got, 0)
@@ -249,12 +249,12 @@ func TestReplicaAdoptsTheUploadersEncoding(t *testing.T) {
 		a.Upload()
 		for i := range sealed {
 			p, s := b.segment(i)
-			proof, err := b.Prove(t.Context(), p, s)
+			proof, err := b.Parts().Transfers.Verify(t.Context(), p, s)
 			b.do(err)
-			b.do(proof.Look(t.Context()))
+			b.do(proof.FindOrClaim(t.Context()))
 			u, err := proof.Begin()
 			b.do(err)
-			b.do(u.Hold(t.Context(), func(ctx context.Context, o tier.UploadObject) error {
+			b.do(u.Reference(t.Context(), func(ctx context.Context, o tier.UploadObject) error {
 				return objstore.Verify(ctx, bucket, o.Key, o.Body, objstore.Features{}, true)
 			}))
 			b.do(u.Commit())

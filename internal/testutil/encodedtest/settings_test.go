@@ -206,7 +206,7 @@ func TestSegmentChangesBetweenTries(t *testing.T) {
 				time.Sleep(time.Hour)
 				stop()
 				b.do(err)
-				if _, s := b.segment(0); tries < 2 || !s.Held() {
+				if _, s := b.segment(0); tries < 2 || !s.CountsAsUploaded() {
 					t.Fatalf("%d tries before the change; the segment is %+v", tries, s)
 				}
 				requireUniqueNonces(t, tap.sent)

@@ -95,7 +95,7 @@ func (b *Broker) Open() {
 	})
 	b.do(err)
 	b.do(b.CheckOwner(b.t.Context()))
-	b.do(b.GiveSign(b.t.Context()))
+	b.do(b.Parts().Owner.Heartbeat(b.t.Context()))
 }
 
 // Start formats the directory, opens the lock file as a broker does at startup, and keeps it open.
@@ -107,7 +107,7 @@ func (b *Broker) Start() {
 	b.do(err)
 	e, err := b.Lookup(tier.Dir{FD: b.Root, Handle: h}, ".lock")
 	b.do(err)
-	b.do(e.File.AdmitStart(1))
+	b.do(e.File.AdmitStartup(1))
 	e.File.Opened(true)
 }
 
@@ -127,7 +127,7 @@ func (b *Broker) UploadFrom(start uint64) {
 	b.t.Helper()
 	p, _ := b.PartitionOf(Partition)
 	for _, s := range p.Segments() {
-		if !s.Active && !s.Held() && s.Start >= start {
+		if !s.Active && !s.CountsAsUploaded() && s.Start >= start {
 			b.do(b.upload(p, s))
 		}
 	}
@@ -148,12 +148,12 @@ func (b *Broker) Delete(start uint64) {
 
 func (b *Broker) upload(p *tier.Partition, s tier.Segment) error {
 	ctx := b.t.Context()
-	proof, err := b.Prove(ctx, p, s)
+	proof, err := b.Parts().Transfers.Verify(ctx, p, s)
 	if err != nil {
 		return err
 	}
 	defer proof.Close()
-	if err := proof.Look(ctx); err != nil {
+	if err := proof.FindOrClaim(ctx); err != nil {
 		return err
 	}
 	u, err := proof.Begin()
@@ -161,7 +161,7 @@ func (b *Broker) upload(p *tier.Partition, s tier.Segment) error {
 		return err
 	}
 	defer u.Close()
-	if err := u.Hold(ctx, nil); err != nil {
+	if err := u.Reference(ctx, nil); err != nil {
 		return errors.Join(err, u.Abort())
 	}
 	for _, o := range u.Objects {

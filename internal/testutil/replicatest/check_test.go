@@ -58,7 +58,7 @@ func (c *checked) first() (*tier.Partition, tier.Segment) {
 // stem returns the key stem of the first segment's upload.
 func (c *checked) stem() sharekey.Stem {
 	_, s := c.first()
-	return sharekey.Stem(c.Stored().Registry()[s.Record.Incarnation].Stem(s.Record))
+	return sharekey.Stem(c.Parts().Sweeper.View().Registry()[s.Record.Incarnation].Stem(s.Record))
 }
 
 func (c *checked) evict() {
@@ -70,7 +70,7 @@ func (c *checked) evict() {
 func (c *checked) retire() {
 	c.t.Helper()
 	due, _ := c.Due(time.Now().Add(time.Hour), 100)
-	_, err := c.Retire(c.t.Context(), due)
+	_, err := c.Parts().Collector.Collect(c.t.Context(), due)
 	c.must(err)
 }
 
@@ -168,7 +168,7 @@ func withOtherCopy(t *testing.T) (*checked, sharekey.Stem) {
 	store.Archive(c.stem().Log(), true)
 	store.Archive(c.stem().Side(), true)
 	_, s := other.first()
-	c.must(other.GiveUpObject(s.File))
+	c.must(other.Parts().Transfers.DiscardUpload(s.File))
 	other.Upload()
 	other.retire()
 	return c, other.stem()

@@ -26,7 +26,7 @@ func find(t *testing.T, s *sim.Store, ids map[string]string) (*replicatest.Broke
 	b := replicatest.Empty(t, s, "new")
 	b.Open()
 	b.Start()
-	if err := b.CanPlant(t.Context()); err != nil {
+	if err := b.Parts().Seeder.Check(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	found, err := Find(t.Context(), Options{Volume: b.Parts(), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, TopicIDs: ids}, []string{replicatest.Partition})
