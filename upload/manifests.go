@@ -254,9 +254,7 @@ func (m *Manifests) volume(ctx context.Context, confirmed func() error, last boo
 	if err != nil {
 		return err
 	}
-	m.fillTruncated(manifest)
-	m.dateStarts(manifest)
-	m.logs = manifest.Logs
+	m.carryOver(manifest)
 	summary := summaryOf(manifest)
 	empty := !m.required && m.summary == 0 && len(manifest.Partitions)+len(manifest.Logs) == 0
 	if !m.volumeStale && !last && (empty || summary == m.summary) {
@@ -273,6 +271,13 @@ func (m *Manifests) volume(ctx context.Context, confirmed func() error, last boo
 	m.volumeStale = false
 	m.summary = summary
 	return nil
+}
+
+// carryOver completes a manifest with what the previous one has.
+func (m *Manifests) carryOver(manifest *storefmt.VolumeManifest) {
+	m.fillTruncated(manifest)
+	m.dateStarts(manifest)
+	m.logs = manifest.Logs
 }
 
 // fillTruncated gives the empty files of Iggy's partitions their previous content. The server

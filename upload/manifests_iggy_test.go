@@ -19,7 +19,7 @@ func TestTruncatedOffsetFile(t *testing.T) {
 	var m Manifests
 	for _, one := range [][2]string{{"5", "5"}, {"", "5"}, {"", "5"}, {"9", "9"}} {
 		manifest := iggyManifest(one[0], "")
-		m.fillTruncated(manifest)
+		m.carryOver(manifest)
 		if got := string(manifest.Logs["p"].Files["offsets/groups/1"]); got != one[1] {
 			t.Errorf("the file has %q and the manifest %q, want %q", one[0], got, one[1])
 		}
