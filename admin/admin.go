@@ -73,17 +73,17 @@ type Status struct {
 	Problems []Problem `json:"problems"`
 	Alerts   []Alert   `json:"alerts,omitempty"`
 
-	PID        int    `json:"pid"`
-	Binary     string `json:"binary"` // the path, as the kernel reports it
-	Holder     Holder `json:"holder"`
-	Host       Host   `json:"host,omitzero"`
-	Writes     string `json:"writes"`               // through or writeback
-	WritesWhy  string `json:"writes_why,omitempty"` // why the mode is not writeback
-	Takeovers  uint64 `json:"takeovers"`            // since the mount was made
-	Version    string `json:"version"`
-	Source     string `json:"source"`
-	Mountpoint string `json:"mountpoint"`
-	Layout     string `json:"layout"` // "" until the layout is detected
+	PID        int        `json:"pid"`
+	Binary     string     `json:"binary"` // the path, as the kernel reports it
+	Holder     Supervisor `json:"holder"`
+	Host       Host       `json:"host,omitzero"`
+	Writes     string     `json:"writes"`               // through or writeback
+	WritesWhy  string     `json:"writes_why,omitempty"` // why the mode is not writeback
+	Takeovers  uint64     `json:"takeovers"`            // since the mount was made
+	Version    string     `json:"version"`
+	Source     string     `json:"source"`
+	Mountpoint string     `json:"mountpoint"`
+	Layout     string     `json:"layout"` // "" until the layout is detected
 
 	Hostname string `json:"hostname,omitempty"`
 	BrokerID string `json:"broker_id,omitempty"` // Kafka's node.id
@@ -223,8 +223,8 @@ type BrokerStart struct {
 	EvictedBytesRead int64     `json:"evicted_bytes_read"` // as counted by this daemon
 }
 
-// Holder describes the supervisor, which keeps the state that outlives a daemon.
-type Holder struct {
+// Supervisor describes the supervisor, which keeps the state that outlives a daemon.
+type Supervisor struct {
 	Kind string `json:"kind"` // process, systemd, none
 	PID  int    `json:"pid"`
 }
@@ -331,7 +331,7 @@ type Line struct {
 	Evicted    *EvictResult     `json:"evicted,omitempty"`
 	Checked    *CheckResult     `json:"checked,omitempty"`
 	Rehydrated *RehydrateResult `json:"rehydrated,omitempty"`
-	Planted    *PlantResult     `json:"planted,omitempty"`
+	Planted    *SeedResult      `json:"planted,omitempty"`
 	Warmed     *WarmResult      `json:"warmed,omitempty"`
 	Attached   *AttachResult    `json:"attached,omitempty"`
 	Error      string           `json:"error,omitempty"`

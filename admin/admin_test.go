@@ -104,7 +104,7 @@ func start(t *testing.T, f *fake, change func(*Options)) (*Server, *Client) {
 // The client's calls reach the daemon with their arguments, and results and ErrNotFound
 // come back.
 func TestCommands(t *testing.T) {
-	f := &fake{status: Status{PID: 7, Writes: "through", Holder: Holder{Kind: "none"}, Segments: map[string]int64{"remote": 3}}}
+	f := &fake{status: Status{PID: 7, Writes: "through", Holder: Supervisor{Kind: "none"}, Segments: map[string]int64{"remote": 3}}}
 	_, c := start(t, f, nil)
 	ctx := t.Context()
 	t.Run("status", func(t *testing.T) {
@@ -175,7 +175,7 @@ func TestUpgrade(t *testing.T) {
 // The JSON of /api/status keeps the field names that scripts use.
 func TestStatusFields(t *testing.T) {
 	f := &fake{status: Status{
-		PID: 7, Holder: Holder{Kind: "none"}, Writes: "through", Volume: volume, Owner: true, Store: Store{Backend: "fs", Reachable: true},
+		PID: 7, Holder: Supervisor{Kind: "none"}, Writes: "through", Volume: volume, Owner: true, Store: Store{Backend: "fs", Reachable: true},
 		Segments: map[string]int64{"active": 1}, Bytes: map[string]int64{"local": 2}, UploadLagBytes: 3,
 	}}
 	s, _ := start(t, f, func(o *Options) { o.Listen = "127.0.0.1:0" })
@@ -326,7 +326,7 @@ func TestWaitExit(t *testing.T) {
 }
 
 // Without a control socket the client's error says that no daemon answers.
-func TestNobodyAnswers(t *testing.T) {
+func TestNoDaemon(t *testing.T) {
 	_, err := NewClient(tempDir(t), volume).Status(t.Context(), false)
 	if err == nil || !strings.Contains(err.Error(), "no daemon answers") {
 		t.Errorf("got %v", err)

@@ -18,12 +18,12 @@ import (
 // browser is a headless Chromium with one page, as wide as a phone. It is controlled with
 // NUL-terminated JSON messages over two pipes.
 type browser struct {
-	t       *testing.T
-	in      *os.File
-	out     *bufio.Reader
-	session string
-	last    int
-	said    []string // console errors and content security policy violations
+	t             *testing.T
+	in            *os.File
+	out           *bufio.Reader
+	session       string
+	last          int
+	consoleErrors []string // console errors and content security policy violations
 }
 
 // startBrowser opens a page in the Chromium that `make setup` installs.
@@ -104,23 +104,23 @@ func (b *browser) call(method string, params map[string]any, result any) {
 		if err != nil {
 			b.t.Fatalf("%s: no answer of the browser: %v", method, err)
 		}
-		var answer struct {
+		var response struct {
 			ID             int
 			Method         string
 			Params, Result json.RawMessage
 			Error          any
 		}
-		if err := json.Unmarshal(line[:len(line)-1], &answer); err != nil {
+		if err := json.Unmarshal(line[:len(line)-1], &response); err != nil {
 			b.t.Fatal(err)
 		}
 		switch {
-		case answer.Method == "Runtime.exceptionThrown", answer.Method == "Log.entryAdded":
-			b.said = append(b.said, string(answer.Params))
-		case answer.ID != b.last:
-		case answer.Error != nil:
-			b.t.Fatalf("%s: %v", method, answer.Error)
+		case response.Method == "Runtime.exceptionThrown", response.Method == "Log.entryAdded":
+			b.consoleErrors = append(b.consoleErrors, string(response.Params))
+		case response.ID != b.last:
+		case response.Error != nil:
+			b.t.Fatalf("%s: %v", method, response.Error)
 		case result != nil:
-			if err := json.Unmarshal(answer.Result, result); err != nil {
+			if err := json.Unmarshal(response.Result, result); err != nil {
 				b.t.Fatal(err)
 			}
 			return
@@ -149,8 +149,8 @@ func (b *browser) await(expression string) {
 	b.t.Helper()
 	err := wait.Until(b.t.Context(), func() (bool, error) { return b.eval(expression) == "true", nil })
 	if err != nil {
-		b.t.Fatalf("never true: %s: %v\n%q", expression, err, b.said)
+		b.t.Fatalf("never true: %s: %v\n%q", expression, err, b.consoleErrors)
 	}
 }
 
-func (b *browser) complaints() []string { return b.said }
+func (b *browser) errors() []string { return b.consoleErrors }

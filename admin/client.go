@@ -67,11 +67,11 @@ func isUnserved(err error) bool {
 
 // Connect finds the daemon that serves path, and the path below its mount point.
 func Connect(runDir, path string) (*Client, string, error) {
-	m, below, err := mountinfo.Find(path)
+	m, relative, err := mountinfo.Find(path)
 	if err != nil {
 		return nil, "", err
 	}
-	return NewClient(runDir, m.Source), below, nil
+	return NewClient(runDir, m.Source), relative, nil
 }
 
 // Status requests the status. Unlike the other methods, it does not need root.

@@ -18,7 +18,7 @@ type OwnRequest struct {
 	Lost bool `json:"lost,omitempty"`
 }
 
-func (s *Server) own(w http.ResponseWriter, r *http.Request) {
+func (s *Server) takeOwnership(w http.ResponseWriter, r *http.Request) {
 	var what OwnRequest
 	claimer, ok := daemonFor[Claimer](s, w, r, &what, "taking ownership")
 	if !ok {

@@ -116,8 +116,8 @@ func TestPageInBrowser(t *testing.T) {
 	if got := b.eval(`document.documentElement.scrollWidth <= window.innerWidth`); got != "true" {
 		t.Error("a phone has to scroll sideways")
 	}
-	if said := b.complaints(); len(said) > 0 {
-		t.Errorf("the browser complains: %q", said)
+	if messages := b.errors(); len(messages) > 0 {
+		t.Errorf("the browser complains: %q", messages)
 	}
 }
 
@@ -146,8 +146,8 @@ func TestPageBehindProxy(t *testing.T) {
 			t.Errorf("%q is not in:\n%s", want, text)
 		}
 	}
-	if cut := b.eval(`[...document.querySelectorAll(".tile div, .row .name")].filter(e => e.scrollWidth > e.clientWidth).map(e => e.textContent).join()`); cut != "" {
-		t.Errorf("cut off on a phone: %s", cut)
+	if clipped := b.eval(`[...document.querySelectorAll(".tile div, .row .name")].filter(e => e.scrollWidth > e.clientWidth).map(e => e.textContent).join()`); clipped != "" {
+		t.Errorf("cut off on a phone: %s", clipped)
 	}
 
 	for _, level := range []string{"#topics .row", ".cells .cell", ".cell.segment"} {
@@ -163,7 +163,7 @@ func TestPageBehindProxy(t *testing.T) {
 	b.await(`location.pathname.endsWith("/") && document.querySelector(".detail") !== null`)
 	b.eval(`location.hash = "topic=" + encodeURIComponent("<img src=x>")`)
 	b.await(`document.querySelector("#missing").innerText.includes("<img src=x>") && document.querySelector(".detail, img") === null`)
-	if said := b.complaints(); len(said) > 0 {
-		t.Errorf("the browser complains: %q", said)
+	if messages := b.errors(); len(messages) > 0 {
+		t.Errorf("the browser complains: %q", messages)
 	}
 }

@@ -16,7 +16,7 @@ func TestRelisten(t *testing.T) {
 	put := func(int) error { kept++; return nil }
 	drop := func() error { kept--; return nil }
 	move := func(address string) error { return s.Relisten(address, put, drop) }
-	answers := func(address string) bool {
+	responds := func(address string) bool {
 		client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 		resp, err := client.Get("http://" + address + "/healthz")
 		return err == nil && errors.Join(resp.Body.Close()) == nil && resp.StatusCode == http.StatusOK
@@ -25,7 +25,7 @@ func TestRelisten(t *testing.T) {
 		t.Fatal(err)
 	}
 	first := s.Address()
-	if !answers(first) {
+	if !responds(first) {
 		t.Errorf("nothing answers at %s", first)
 	}
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
@@ -33,22 +33,22 @@ func TestRelisten(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer taken.Close()
-	if err := move(taken.Addr().String()); err == nil || !strings.Contains(err.Error(), "admin.listen") || !answers(s.Address()) {
+	if err := move(taken.Addr().String()); err == nil || !strings.Contains(err.Error(), "admin.listen") || !responds(s.Address()) {
 		t.Errorf("an address that is taken: %v, and now %q", err, s.Address())
 	}
 	_, port, _ := net.SplitHostPort(s.Address())
-	if err := move("localhost:" + port); err != nil || !answers(s.Address()) {
+	if err := move("localhost:" + port); err != nil || !responds(s.Address()) {
 		t.Errorf("the same port: %v", err)
 	}
 	if kept < 1 {
 		t.Error("a successor does not get the listener")
 	}
 	broken := func(int) error { return errors.New("the holder is away") }
-	if err := s.Relisten("127.0.0.1:"+port, broken, func() error { return broken(0) }); err != nil || !answers("127.0.0.1:"+port) {
+	if err := s.Relisten("127.0.0.1:"+port, broken, func() error { return broken(0) }); err != nil || !responds("127.0.0.1:"+port) {
 		t.Errorf("while the holder is away: %v", err)
 	}
 	last := s.Address()
-	if err := move(""); err != nil || s.Address() != "" || answers(last) {
+	if err := move(""); err != nil || s.Address() != "" || responds(last) {
 		t.Errorf("without an address: %v, and still %q", err, s.Address())
 	}
 }

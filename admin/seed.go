@@ -5,15 +5,15 @@ import (
 	"net/http"
 )
 
-// Planter is a [Daemon] that can seed replicas from the partitions of other brokers.
-type Planter interface {
+// Seeder is a [Daemon] that can seed replicas from the partitions of other brokers.
+type Seeder interface {
 	// Plant returns when it has finished or ctx ends. It calls progress with segment counts, from
 	// one goroutine at a time.
-	Plant(ctx context.Context, what PlantRequest, progress func(Progress)) (PlantResult, error)
+	Plant(ctx context.Context, what SeedRequest, progress func(Progress)) (SeedResult, error)
 }
 
-// PlantRequest selects the partitions that a broker is about to receive.
-type PlantRequest struct {
+// SeedRequest selects the partitions that a broker is about to receive.
+type SeedRequest struct {
 	Partitions []string `json:"partitions"` // directory names
 	// Topic is an alternative to Partitions: a pattern for the topics of the shared partitions in
 	// the store.
@@ -28,15 +28,15 @@ type PlantRequest struct {
 	DryRun   bool              `json:"dry_run,omitempty"` // only report the plan
 }
 
-// PlantResult reports the outcome for each partition.
-type PlantResult struct {
-	Partitions []Planted `json:"partitions"`
+// SeedResult reports the outcome for each partition.
+type SeedResult struct {
+	Partitions []SeededPartition `json:"partitions"`
 	// Present are the partitions that match the request's Topic and that the broker has already.
 	Present []string `json:"present,omitempty"`
 }
 
-// Planted is the outcome for one requested partition.
-type Planted struct {
+// SeededPartition is the outcome for one requested partition.
+type SeededPartition struct {
 	Partition string `json:"partition"`
 	Volume    string `json:"volume,omitempty"` // the source volumes, comma-separated
 	Segments  int64  `json:"segments"`
@@ -46,10 +46,10 @@ type Planted struct {
 	Notes     string `json:"notes,omitempty"`   // missing or repaired data, one line each
 }
 
-// plant responds with lines for the progress, and a line for the result.
-func (s *Server) plant(w http.ResponseWriter, r *http.Request) {
-	var what PlantRequest
-	d, ok := daemonFor[Planter](s, w, r, &what, "seeding replicas")
+// seed responds with lines for the progress, and a line for the result.
+func (s *Server) seed(w http.ResponseWriter, r *http.Request) {
+	var what SeedRequest
+	d, ok := daemonFor[Seeder](s, w, r, &what, "seeding replicas")
 	if !ok {
 		return
 	}
@@ -58,11 +58,11 @@ func (s *Server) plant(w http.ResponseWriter, r *http.Request) {
 	end(line, Line{Planted: &result}, err)
 }
 
-// Plant asks the daemon to seed replicas, and calls progress with the number of seeded segments.
-func (c *Client) Plant(ctx context.Context, request PlantRequest, progress func(Progress)) (PlantResult, error) {
+// Seed asks the daemon to seed replicas, and calls progress with the number of seeded segments.
+func (c *Client) Seed(ctx context.Context, request SeedRequest, progress func(Progress)) (SeedResult, error) {
 	last, err := c.stream(ctx, "/plant", request, onProgress(progress))
 	if err != nil {
-		return PlantResult{}, err
+		return SeedResult{}, err
 	}
 	return *last.Planted, nil
 }

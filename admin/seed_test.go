@@ -7,20 +7,20 @@ import (
 	"testing"
 )
 
-// planter accepts every partition.
-type planter struct{ fake }
+// fakeSeeder accepts every partition.
+type fakeSeeder struct{ fake }
 
-func (*planter) Plant(_ context.Context, request PlantRequest, _ func(Progress)) (PlantResult, error) {
-	return PlantResult{Present: request.Partitions}, nil
+func (*fakeSeeder) Plant(_ context.Context, request SeedRequest, _ func(Progress)) (SeedResult, error) {
+	return SeedResult{Present: request.Partitions}, nil
 }
 
 func TestLargePlan(t *testing.T) {
-	_, c := start(t, nil, func(o *Options) { o.Daemon = new(planter) })
-	var what PlantRequest
+	_, c := start(t, nil, func(o *Options) { o.Daemon = new(fakeSeeder) })
+	var what SeedRequest
 	for i := range 10_000 {
 		what.Partitions = append(what.Partitions, fmt.Sprintf("%s-%d", strings.Repeat("t", 249), i))
 	}
-	result, err := c.Plant(t.Context(), what, func(Progress) {})
+	result, err := c.Seed(t.Context(), what, func(Progress) {})
 	if err != nil || len(result.Present) != len(what.Partitions) {
 		t.Errorf("%d of %d partitions arrived: %v", len(result.Present), len(what.Partitions), err)
 	}

@@ -228,14 +228,14 @@ func (s *Server) routes() http.Handler {
 		writeJSON(w, struct{}{})
 	})
 	mux.HandleFunc("POST /upgrade", s.upgrade)
-	mux.HandleFunc("POST /own", s.own)
+	mux.HandleFunc("POST /own", s.takeOwnership)
 	mux.HandleFunc("POST /reload", s.reload)
 	mux.HandleFunc("POST /keys/rescue", s.rescueKeys)
 	mux.HandleFunc("POST /evict", s.evict)
 	mux.HandleFunc("POST /evict/dry-run", s.planEviction)
 	mux.HandleFunc("POST /check", s.check)
 	mux.HandleFunc("POST /rehydrate", s.rehydrate)
-	mux.HandleFunc("POST /plant", s.plant)
+	mux.HandleFunc("POST /plant", s.seed)
 	mux.HandleFunc("POST /attach/prepare", s.attach(false))
 	mux.HandleFunc("POST /attach/discard", s.attach(true))
 	mux.HandleFunc("POST /cache/drop", s.dropCache)
@@ -284,7 +284,7 @@ func (s *Server) check(w http.ResponseWriter, r *http.Request) {
 	end(line, Line{Checked: &result}, err)
 }
 
-// maxRequestBytes limits the body of a request. The largest request is a PlantRequest, and the
+// maxRequestBytes limits the body of a request. The largest request is a SeedRequest, and the
 // limit fits 100,000 partitions and their topic ids with names of Kafka's maximum length.
 const maxRequestBytes = 64 << 20
 

@@ -21,8 +21,8 @@ func outage(f *fixture) (over func()) {
 	return func() { close(gate) }
 }
 
-// leave starts a read and cancels it as soon as it is queued.
-func (f *fixture) leave(o Object, off, n int64) {
+// abandonRead starts a read and cancels it as soon as it is queued.
+func (f *fixture) abandonRead(o Object, off, n int64) {
 	f.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error)
@@ -52,7 +52,7 @@ func TestAbandoned(t *testing.T) {
 		over := outage(f)
 		for i := range 200 {
 			o, _ := f.store.object(fmt.Sprint("k", i), 100<<10, 3000)
-			f.leave(o, 50<<10, 1000)
+			f.abandonRead(o, 50<<10, 1000)
 		}
 		if n := f.queued(); n > backgroundQueue*2 {
 			t.Errorf("%d fetches are queued for nobody", n)
@@ -65,10 +65,10 @@ func TestAbandoned(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Concurrency, o.ChunkSize = 1, 64<<10 })
 		over := outage(f)
 		first, _ := f.store.object("first", 100<<10, 3000)
-		f.leave(first, 0, 1000) // has the only slot
+		f.abandonRead(first, 0, 1000) // has the only slot
 		for i := range 50 {
 			o, _ := f.store.object(fmt.Sprint("k", i), 1<<20, 3000)
-			f.leave(o, 0, 400<<10)
+			f.abandonRead(o, 0, 400<<10)
 		}
 		if n := f.queued(); n > backgroundQueue {
 			t.Errorf("%d fetches are queued for nobody", n)
@@ -81,10 +81,10 @@ func TestAbandoned(t *testing.T) {
 		over := outage(f)
 		for i := range 4 {
 			o, _ := f.store.object(fmt.Sprint("k", i), 100<<10, 3000)
-			f.leave(o, 0, 1000)
+			f.abandonRead(o, 0, 1000)
 		}
 		over()
-		f.settleDown()
+		f.waitForBackground()
 		gets := f.store.reset()
 		o, data := f.store.object("k3", 100<<10, 3000)
 		f.read(o, data, 0, 1000)
@@ -99,7 +99,7 @@ func readerComesFirst(t *testing.T) {
 	over := outage(f)
 	for i := range 6 {
 		o, _ := f.store.object(fmt.Sprint("k", i), 100<<10, 3000)
-		f.leave(o, 50<<10, 1000)
+		f.abandonRead(o, 50<<10, 1000)
 	}
 	o, data := f.store.object("patient", 100<<10, 3000)
 	done := make(chan struct{})
@@ -110,7 +110,7 @@ func readerComesFirst(t *testing.T) {
 	f.wantWaiting(1)
 	over()
 	<-done
-	f.settleDown()
+	f.waitForBackground()
 	if gets := f.store.reset(); gets[1].key != o.Key { // the first GET was in flight
 		t.Errorf("%v", gets)
 	}

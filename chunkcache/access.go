@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	accessMagic  = "TIERFSAC"
-	accessRecord = 16
-	saveInterval = time.Minute
+	accessMagic     = "TIERFSAC"
+	accessEntrySize = 16
+	saveInterval    = time.Minute
 	// spaceCheckInterval is short enough that a fast writer cannot use up maxHeadroom between two
 	// checks.
 	spaceCheckInterval = time.Second
@@ -35,15 +35,15 @@ func sealAccess(b []byte) []byte { return binary.LittleEndian.AppendUint64(b, xx
 // parseAccess decodes a whole access table.
 func parseAccess(b []byte) (accessTable, error) {
 	n := len(b) - len(accessMagic) - 8
-	if n < 0 || n%accessRecord != 0 || string(b[:len(accessMagic)]) != accessMagic {
+	if n < 0 || n%accessEntrySize != 0 || string(b[:len(accessMagic)]) != accessMagic {
 		return nil, errAccess
 	}
 	body := b[:len(b)-8]
 	if xxh3.Hash(body) != binary.LittleEndian.Uint64(b[len(body):]) {
 		return nil, fmt.Errorf("%w: checksum", errAccess)
 	}
-	t := make(accessTable, n/accessRecord)
-	for body = body[len(accessMagic):]; len(body) > 0; body = body[accessRecord:] {
+	t := make(accessTable, n/accessEntrySize)
+	for body = body[len(accessMagic):]; len(body) > 0; body = body[accessEntrySize:] {
 		t[binary.LittleEndian.Uint64(body)] = int64(binary.LittleEndian.Uint64(body[8:]))
 	}
 	return t, nil
@@ -76,7 +76,7 @@ func (c *Cache) loadAccess() (accessTable, error) {
 // saveAccess writes the access table. The file is not synced, because its loss affects only the
 // order in which files are dropped. The caller holds c.mu, which is released during the write.
 func (c *Cache) saveAccess() error {
-	b := make([]byte, 0, len(accessMagic)+accessRecord*c.space.files+8)
+	b := make([]byte, 0, len(accessMagic)+accessEntrySize*c.space.files+8)
 	b = append(b, accessMagic...)
 	for _, l := range []*lru{&c.lru, &c.unread, &c.cold, &c.coldDone, &c.coldUnread} {
 		for e := l.first; e != nil; e = e.older {
@@ -130,7 +130,7 @@ func (c *Cache) housekeep() {
 			return
 		case <-save.C:
 			c.buffers.drop()
-			c.disposeAgain()
+			c.retryDispose()
 			c.mu.Lock()
 			c.backfills.prune()
 			var err error

@@ -14,7 +14,7 @@ func backfill(t *testing.T) (f *fixture, warm []Object, data [][]byte, old Objec
 	for i := range 10 { // together with the cold share, below the low watermark
 		o, d := f.store.object(fmt.Sprint("k", i), 512<<10, 3000)
 		f.read(o, d, 0, o.Size)
-		f.settleDown()
+		f.waitForBackground()
 		warm, data = append(warm, o), append(data, d)
 	}
 	old, oldData = f.store.object("old", 12<<20, 3000)
@@ -27,7 +27,7 @@ func (f *fixture) scan(o Object, data []byte) {
 	f.t.Helper()
 	for off := int64(0); off < o.Size; off += 50_000 {
 		f.read(o, data, off, min(50_000, o.Size-off))
-		f.settleDown() // the disk keeps up
+		f.waitForBackground() // the disk keeps up
 	}
 }
 
@@ -75,7 +75,7 @@ func TestBackfill(t *testing.T) {
 			o, d := f.store.object(fmt.Sprint("k", i), 512<<10, 3000)
 			f.scan(o, d)
 			f.read(old, oldData, int64(i)<<20, 300_000) // the backfill continues
-			f.settleDown()
+			f.waitForBackground()
 			warm, data = append(warm, o), append(data, d)
 		}
 		f.store.reset()
@@ -92,7 +92,7 @@ func TestBackfill(t *testing.T) {
 		first, firstData := f.store.object("first", 300<<10, 3000)
 		first.Cold = always
 		f.read(first, firstData, 0, first.Size)
-		f.settleDown()
+		f.waitForBackground()
 		first.Cold = nil
 		f.Cache.mu.Lock()
 		for _, e := range f.byKey["first"].extents {
@@ -111,9 +111,9 @@ func TestBackfill(t *testing.T) {
 	runInBubble(t, "is remembered over a restart", func(t *testing.T) {
 		f, warm, data, old, oldData := backfill(t)
 		f.read(old, oldData, 0, 400<<10)
-		f.settleDown()
+		f.waitForBackground()
 		f.restart()
-		f.settleDown()
+		f.waitForBackground()
 		f.read(old, oldData, 6<<20, 100_000) // the others are older than what was read before
 		f.scan(old, oldData)
 		f.store.reset()
@@ -128,7 +128,7 @@ func TestBackfill(t *testing.T) {
 		f := newFixture(t, nil)
 		o, data := f.store.object("k", 100<<10, 3000)
 		f.read(o, data, 0, o.Size)
-		f.settleDown()
+		f.waitForBackground()
 		o.Cold = func() bool { t.Error("asked"); return true }
 		f.read(o, data, 0, o.Size)
 	})
@@ -152,7 +152,7 @@ func TestManyBackfills(t *testing.T) {
 			for off := int64(0); off < 300<<10; off += 50_000 {
 				for i, o := range olds {
 					f.read(o, oldData[i], off, min(50_000, o.Size-off))
-					f.settleDown()
+					f.waitForBackground()
 				}
 			}
 			gets := f.store.reset()

@@ -123,11 +123,11 @@ func testBadObjectLog(t *testing.T) {
 	}
 }
 
-// TestLateSaysWhy checks that a read that ends before its data has arrived reports the store's
+// TestTimeoutReportsStoreError checks that a read that ends before its data has arrived reports the store's
 // error.
-func TestLateSaysWhy(t *testing.T) { bubble(t, testLateSaysWhy) }
+func TestTimeoutReportsStoreError(t *testing.T) { bubble(t, testTimeoutReportsStoreError) }
 
-func testLateSaysWhy(t *testing.T) {
+func testTimeoutReportsStoreError(t *testing.T) {
 	store := sim.New(sim.Options{})
 	if err := store.Put(t.Context(), "k", objstore.BytesBody(make([]byte, 1000)), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)

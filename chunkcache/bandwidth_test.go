@@ -70,15 +70,15 @@ func TestBandwidth(t *testing.T) {
 		for i := range 10 {
 			o, data := f.store.object(fmt.Sprint("k", i), 1<<20, 3000)
 			total += o.Size
-			asked := time.Now()
+			requested := time.Now()
 			f.read(o, data, 0, 1000)
 			// the previous read's 32 KiB take 63 ms
-			if took := time.Since(asked); took > 100*time.Millisecond {
+			if took := time.Since(requested); took > 100*time.Millisecond {
 				t.Errorf("read %d waits %v behind the fills", i, took)
 			}
 		}
 		time.Sleep(time.Minute) // the fills wait for bandwidth
-		f.settleDown()
+		f.waitForBackground()
 		var sum int64
 		for _, g := range all {
 			sum += g.n

@@ -14,7 +14,7 @@ func BenchmarkWarm(b *testing.B) {
 			f := newRealTimeFixture(b, "a benchmark measures real time", func(o *Options) { o.ChunkSize = 8 << 20 })
 			o, data := f.store.object("k", 32<<20, 16<<10)
 			f.read(o, data, 0, o.Size)
-			f.settleDown()
+			f.waitForBackground()
 			p := make([]byte, n)
 			ctx := b.Context()
 			b.SetBytes(n)

@@ -162,10 +162,10 @@ func (c *Cache) SetLimits(l Limits) {
 }
 
 // SetFirstFetch changes Options.FirstFetch and Options.FirstAnswer for future reads.
-func (c *Cache) SetFirstFetch(fetch, answer int64) {
+func (c *Cache) SetFirstFetch(fetch, response int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.opts.FirstFetch, c.opts.FirstAnswer = fetch, min(answer, fetch)
+	c.opts.FirstFetch, c.opts.FirstAnswer = fetch, min(response, fetch)
 }
 
 // Stats returns the cache's statistics. During startup, a file is counted once its directory has

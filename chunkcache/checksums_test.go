@@ -11,31 +11,31 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// proved returns an object that only its block checksums can verify. Its Index and Check are wrong.
-func proved(f *fixture, key string, size int64) (Object, []byte) {
+// withBlockChecksums returns an object that only its block checksums can verify. Its Index and Check are wrong.
+func withBlockChecksums(f *fixture, key string, size int64) (Object, []byte) {
 	o, data := f.store.object(key, int(size), 3000)
-	var s segment.SumsWriter
+	var s segment.BlockChecksumsWriter
 	_, _ = s.Write(data)
 	hash := xxh3.Hash128(data).Bytes()
 	raw := s.Marshal(hash)
 	o.Check = func([]byte) (int64, error) { return 0, errors.New("not asked") }
-	o.Proof = func(context.Context) (Proof, error) {
-		sums, err := segment.ParseSums(raw, o.Size, hash)
+	o.Proof = func(context.Context) (BlockChecksums, error) {
+		sums, err := segment.ParseBlockChecksums(raw, o.Size, hash)
 		if err != nil {
-			return Proof{}, err
+			return BlockChecksums{}, err
 		}
-		return Proof{Starts: sums.Starts(), Check: sums.Check, Cost: sums.Cost()}, nil
+		return BlockChecksums{Starts: sums.Starts(), Check: sums.Check, Cost: sums.Cost()}, nil
 	}
 	return o, data
 }
 
 // An object with block checksums can be read anywhere, cached or not, and a wrong byte is never
 // served.
-func TestProof(t *testing.T) { bubble(t, testProof) }
+func TestBlockChecksums(t *testing.T) { bubble(t, testBlockChecksums) }
 
-func testProof(t *testing.T) {
+func testBlockChecksums(t *testing.T) {
 	f := newFixture(t, nil)
-	o, data := proved(f, "k", 3<<20+12345)
+	o, data := withBlockChecksums(f, "k", 3<<20+12345)
 	size := o.Size
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 200 {
@@ -44,10 +44,10 @@ func testProof(t *testing.T) {
 	}
 	f.consistent()
 
-	o, data = proved(f, "flipped once", size)
+	o, data = withBlockChecksums(f, "flipped once", size)
 	f.store.set(func(s *fakeStore) { s.mangle = flip(1, 1_000_000) })
 	f.read(o, data, 999_000, 5000)
-	o, data = proved(f, "flipped", size)
+	o, data = withBlockChecksums(f, "flipped", size)
 	f.store.set(func(s *fakeStore) { s.mangle = flip(-1, 1_000_000) })
 	if err := f.tryRead(o, data, 999_000, 5000); !errors.Is(err, ErrBadObject) {
 		t.Fatalf("%v", err)
@@ -56,18 +56,18 @@ func testProof(t *testing.T) {
 
 // If the block checksums cannot be loaded, nothing of the object is served or fetched, and the next
 // read tries to load them again.
-func TestProofFails(t *testing.T) { bubble(t, testProofFails) }
+func TestBlockChecksumsFailToLoad(t *testing.T) { bubble(t, testBlockChecksumsFailToLoad) }
 
-func testProofFails(t *testing.T) {
+func testBlockChecksumsFailToLoad(t *testing.T) {
 	f := newFixture(t, nil)
-	o, data := proved(f, "k", 1<<20)
-	away := errors.New("away")
+	o, data := withBlockChecksums(f, "k", 1<<20)
+	unreachable := errors.New("away")
 	whole := o.Proof
-	o.Proof = func(context.Context) (Proof, error) { return Proof{}, away }
-	if err := f.tryRead(o, data, 100, 1000); !errors.Is(err, away) {
+	o.Proof = func(context.Context) (BlockChecksums, error) { return BlockChecksums{}, unreachable }
+	if err := f.tryRead(o, data, 100, 1000); !errors.Is(err, unreachable) {
 		t.Fatalf("%v", err)
 	}
-	o.Proof = func(context.Context) (Proof, error) { return Proof{}, nil }
+	o.Proof = func(context.Context) (BlockChecksums, error) { return BlockChecksums{}, nil }
 	if err := f.tryRead(o, data, 100, 1000); err == nil {
 		t.Fatal("read without any proof")
 	}

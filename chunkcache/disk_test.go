@@ -22,7 +22,7 @@ func TestDamage(t *testing.T) {
 				f := newFixture(t, nil)
 				o, data := f.store.object("k", 300<<10, 3000)
 				f.read(o, data, 0, o.Size)
-				f.settleDown()
+				f.waitForBackground()
 				if !open {
 					f.restart()
 				}
@@ -46,10 +46,10 @@ func testMovedFile(t *testing.T) {
 	a, aData := f.store.object("a", 20<<10, 3000)
 	b, bData := f.store.object("b", 20<<10, 3000)
 	f.read(a, aData, 0, 10<<10)
-	f.settleDown()
+	f.waitForBackground()
 	from := f.files()[0]
 	f.read(b, bData, 0, 10<<10)
-	f.settleDown()
+	f.waitForBackground()
 	f.stop()
 	for _, name := range f.files() {
 		if name == from {
@@ -73,7 +73,7 @@ func testWalk(t *testing.T) {
 	f := newFixture(t, nil)
 	o, data := f.store.object("topic-1/00.log", 1<<20, 3000)
 	f.read(o, data, 0, o.Size)
-	f.settleDown()
+	f.waitForBackground()
 	object := filepath.Dir(f.files()[0])
 	var whole string
 	for _, name := range f.files() {
@@ -133,7 +133,7 @@ func testReadBeforeWalk(t *testing.T) {
 	f := newFixture(t, nil)
 	o, data := f.store.object("a", 100<<10, 3000)
 	f.read(o, data, 0, o.Size)
-	f.settleDown()
+	f.waitForBackground()
 	f.stop()
 	f.start()
 	synctest.Wait() // the startup scan has finished
@@ -179,7 +179,7 @@ func testLeftovers(t *testing.T) {
 		}
 	}
 	f.start()
-	f.settleDown()
+	f.waitForBackground()
 	if n := f.Stats().Chunks; n > 100 {
 		t.Errorf("%d chunks", n)
 	}
@@ -216,7 +216,7 @@ func testFullDisk(t *testing.T) {
 		for off := int64(0); off < o.Size; off += 100_000 {
 			f.read(o, data, off, min(100_000, o.Size-off))
 		}
-		f.settleDown()
+		f.waitForBackground()
 		f.consistent()
 		if f.Stats().Degraded {
 			t.Error("a full disk counts as one that fails")
@@ -241,7 +241,7 @@ func testFullDisk(t *testing.T) {
 	for f.refreshBudget() {
 		f.trim()
 	}
-	f.settleDown() // the cache may have begun to remove files by itself
+	f.waitForBackground() // the cache may have begun to remove files by itself
 	isLeft()
 	readAll()
 	if err := os.Remove(other); err != nil {
@@ -263,7 +263,7 @@ func testReadOnlyDisk(t *testing.T) {
 	f := newFixtureAt(t, dir, nil)
 	o, data := f.store.object("k", 1<<20, 3000)
 	f.read(o, data, 0, 100_000)
-	f.settleDown()
+	f.waitForBackground()
 	f.closeIdle() // a file open for writing would keep the mount writable
 	if err := unix.Mount("", dir, "", unix.MS_REMOUNT|unix.MS_RDONLY, ""); err != nil {
 		t.Fatal(err)
@@ -274,7 +274,7 @@ func testReadOnlyDisk(t *testing.T) {
 		t.Errorf("%d GETs of what is on the disk", n)
 	}
 	f.read(o, data, 0, o.Size)
-	f.settleDown()
+	f.waitForBackground()
 	if !f.Stats().Degraded {
 		t.Errorf("%+v", f.Stats())
 	}
@@ -282,7 +282,7 @@ func testReadOnlyDisk(t *testing.T) {
 		t.Errorf("close: %v", err)
 	}
 	f.start() // starting on a read-only disk also works
-	f.settleDown()
+	f.waitForBackground()
 	f.read(o, data, 0, o.Size)
 	if err := f.Cache.Close(); !errors.Is(err, unix.EROFS) {
 		t.Errorf("close: %v", err)
@@ -298,20 +298,20 @@ func testRemovedLater(t *testing.T) {
 	f := newFixtureAt(t, dir, nil)
 	o, data := f.store.object("k", 1<<20, 3000)
 	f.read(o, data, 0, o.Size)
-	f.settleDown()
+	f.waitForBackground()
 	f.closeIdle() // a file open for writing would keep the mount writable
 	if err := unix.Mount("", dir, "", unix.MS_REMOUNT|unix.MS_RDONLY, ""); err != nil {
 		t.Fatal(err)
 	}
 	f.Drop(o.Key)
-	f.disposeAgain()
+	f.retryDispose()
 	if st := f.Stats(); st.Bytes != f.onDisk() || st.Bytes == 0 {
 		t.Errorf("%d bytes count of %d", st.Bytes, f.onDisk())
 	}
 	if err := unix.Mount("", dir, "", unix.MS_REMOUNT, ""); err != nil {
 		t.Fatal(err)
 	}
-	f.disposeAgain()
+	f.retryDispose()
 	if st := f.Stats(); st.Bytes != 0 || st.Chunks != 0 || len(f.files()) > 0 {
 		t.Errorf("%+v, and %q", st, f.files())
 	}
@@ -326,7 +326,7 @@ func testUnreadableDisk(t *testing.T) {
 	f := newFixture(t, nil)
 	o, data := f.store.object("k", 1<<20, 3000)
 	f.read(o, data, 0, 100_000)
-	f.settleDown()
+	f.waitForBackground()
 	unreadable, err := os.Open("/proc/self/mem") // reading unmapped addresses returns EIO
 	if err != nil {
 		t.Fatal(err)
@@ -338,7 +338,7 @@ func testUnreadableDisk(t *testing.T) {
 		}
 	}
 	f.read(o, data, 0, 100_000)
-	f.settleDown()
+	f.waitForBackground()
 	if st := f.Stats(); !st.Degraded {
 		t.Errorf("%+v", st)
 	}
@@ -346,7 +346,7 @@ func testUnreadableDisk(t *testing.T) {
 	f.retryAt = time.Time{}
 	f.mu.Unlock()
 	f.read(o, data, 500_000, 100_000)
-	f.settleDown()
+	f.waitForBackground()
 	if st := f.Stats(); st.Degraded {
 		t.Errorf("%+v", st)
 	}

@@ -172,10 +172,10 @@ func TestAccessTable(t *testing.T) {
 func FuzzAccessTable(f *testing.F) {
 	f.Add(sealAccess(appendAccess([]byte(accessMagic), 7, 100)))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if table, err := parseAccess(b); err == nil && len(table) > len(b)/accessRecord {
+		if table, err := parseAccess(b); err == nil && len(table) > len(b)/accessEntrySize {
 			t.Errorf("%x has %d records", b, len(table))
 		}
-		if table, err := parseAccess(sealAccess(append([]byte(accessMagic), b...))); (err == nil) != (len(b)%accessRecord == 0) {
+		if table, err := parseAccess(sealAccess(append([]byte(accessMagic), b...))); (err == nil) != (len(b)%accessEntrySize == 0) {
 			t.Errorf("%x: %v %v", b, table, err)
 		}
 	})

@@ -42,14 +42,14 @@ func TestPrefetchLeavesHeadroom(t *testing.T) {
 			f.lingerTime = time.Hour
 			o, data := f.store.object("a", 7<<20, 3000)
 			f.read(o, data, 0, 64<<10)
-			f.settleDown()
+			f.waitForBackground()
 			f.read(o, data, 64<<10, 64<<10)
 			synctest.Wait() // only the prefetched extent is unwritten
 			waiting := f.lingeringBytes()
 			defer f.leaveFree(waiting + inFlight/2)()
 			finish := func() error {
 				f.read(o, data, 5<<20, o.Size-5<<20)
-				f.settleDown()
+				f.waitForBackground()
 				if inFlight == 0 {
 					return nil
 				}

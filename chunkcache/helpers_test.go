@@ -149,10 +149,10 @@ func (f *fixture) tryRead(o Object, data []byte, off, n int64) error {
 	return nil
 }
 
-// settleDown waits until the background work has finished. In a bubble it advances the clock by a
+// waitForBackground waits until the background work has finished. In a bubble it advances the clock by a
 // millisecond, so that earlier and later accesses have different times; a test whose background
 // work waits for a longer timer sleeps first.
-func (f *fixture) settleDown() {
+func (f *fixture) waitForBackground() {
 	f.t.Helper()
 	if !inBubble() {
 		<-f.walkDone
@@ -240,10 +240,10 @@ func (f *fixture) onDisk() (n int64) {
 // consistent checks the accounting of an idle cache against its actual state.
 func (f *fixture) consistent() {
 	f.t.Helper()
-	f.settleDown()
+	f.waitForBackground()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	var used, heldBytes, aheadBytes, coldAheadBytes, coldBytes int64
+	var used, memoryBytes, aheadBytes, coldAheadBytes, coldBytes int64
 	var files, open int
 	for h, o := range f.objects {
 		if o.hash != h || o.users != 0 || o.loads != 0 || o.key != "" && f.byKey[o.key] != o || len(o.extents) == 0 {
@@ -259,7 +259,7 @@ func (f *fixture) consistent() {
 			if e.state == stored {
 				files++
 			} else {
-				heldBytes += e.length()
+				memoryBytes += e.length()
 			}
 			if e.ahead && e.cold {
 				coldAheadBytes += e.length()
@@ -277,8 +277,8 @@ func (f *fixture) consistent() {
 			}
 		}
 	}
-	if s := f.space; used != s.used || files != s.files || heldBytes != f.inMemoryBytes || aheadBytes != f.aheadBytes || coldAheadBytes != f.coldAheadBytes || coldBytes != f.coldBytes || open != len(f.open) {
-		f.t.Fatalf("used %d %d, files %d %d, held %d %d, ahead %d %d, %d %d, cold %d %d, open %d %d", used, s.used, files, s.files, heldBytes, f.inMemoryBytes,
+	if s := f.space; used != s.used || files != s.files || memoryBytes != f.inMemoryBytes || aheadBytes != f.aheadBytes || coldAheadBytes != f.coldAheadBytes || coldBytes != f.coldBytes || open != len(f.open) {
+		f.t.Fatalf("used %d %d, files %d %d, held %d %d, ahead %d %d, %d %d, cold %d %d, open %d %d", used, s.used, files, s.files, memoryBytes, f.inMemoryBytes,
 			aheadBytes, f.aheadBytes, coldAheadBytes, f.coldAheadBytes, coldBytes, f.coldBytes, open, len(f.open))
 	}
 }

@@ -24,7 +24,7 @@ func TestIndex(t *testing.T) {
 		for off := int64(7); off < o.Size-100; off += 100_001 {
 			f.read(o, data, off, 99)
 		}
-		f.settleDown()
+		f.waitForBackground()
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		for _, e := range f.byKey["k"].extents {
@@ -131,11 +131,11 @@ func TestIndexFallback(t *testing.T) {
 	})
 }
 
-// TestMisfit checks that extents that were split at fixed offsets do not prevent the verification
+// TestMisalignedExtents checks that extents that were split at fixed offsets do not prevent the verification
 // of adjacent data once there is an index.
-func TestMisfit(t *testing.T) { bubble(t, testMisfit) }
+func TestMisalignedExtents(t *testing.T) { bubble(t, testMisalignedExtents) }
 
-func testMisfit(t *testing.T) {
+func testMisalignedExtents(t *testing.T) {
 	f := newFixture(t, nil)
 	o, data := f.store.object("k", 200<<10, 3000)
 	plain := o
@@ -149,7 +149,7 @@ func testMisfit(t *testing.T) {
 		}
 	})
 	f.read(plain, data, 100_000, 10_000)
-	f.settleDown()
+	f.waitForBackground()
 	f.mu.Lock()
 	end := f.byKey["k"].extents[0].end
 	f.mu.Unlock()
@@ -173,16 +173,16 @@ func testMisfit(t *testing.T) {
 	f.consistent()
 }
 
-// TestMisfitInMemory is like TestMisfit for extents that could not be written to the disk.
-func TestMisfitInMemory(t *testing.T) { bubble(t, testMisfitInMemory) }
+// TestMisalignedExtentsInMemory is like TestMisalignedExtents for extents that could not be written to the disk.
+func TestMisalignedExtentsInMemory(t *testing.T) { bubble(t, testMisalignedExtentsInMemory) }
 
-func testMisfitInMemory(t *testing.T) {
+func testMisalignedExtentsInMemory(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.Size = 4096 }) // smaller than any chunk
 	o, data := f.store.object("k", 200<<10, 3000)
 	plain := o
 	plain.Index, plain.Check = nil, nil
 	f.read(plain, data, 100_000, 10_000)
-	f.settleDown()
+	f.waitForBackground()
 	f.mu.Lock()
 	e := f.byKey["k"].extents[0]
 	f.memory.Del(tableKey(e.obj.hash)) // as if it had expired

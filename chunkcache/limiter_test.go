@@ -9,16 +9,16 @@ import (
 
 // More data is requested than fits in memory. The responses stay within the limit, and a reader's
 // fetch still gets memory.
-func TestRoom(t *testing.T) { bubble(t, testRoom) }
+func TestMemoryLimiter(t *testing.T) { bubble(t, testMemoryLimiter) }
 
-func testRoom(t *testing.T) {
+func testMemoryLimiter(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.Size, o.ChunkSize, o.FirstFetch = 200<<20, 8<<20, 1<<20 })
 	const fills = 6 // of about 7 MiB each
-	asked, begun, release := make(chan get, 100), make(chan struct{}, 100), make(chan struct{})
+	requested, begun, release := make(chan get, 100), make(chan struct{}, 100), make(chan struct{})
 	var read atomic.Int64
 	f.store.before = func(_ context.Context, g get) error {
 		if g.off > 0 {
-			asked <- g
+			requested <- g
 		}
 		return nil
 	}
@@ -44,7 +44,7 @@ func testRoom(t *testing.T) {
 	}
 	var bytes int64
 	for range fills {
-		bytes += (<-asked).n
+		bytes += (<-requested).n
 	}
 	if bytes <= f.Cache.opts.Buffers {
 		t.Fatalf("only %d bytes were asked for", bytes)
@@ -59,7 +59,7 @@ func testRoom(t *testing.T) {
 	for _, o := range objects {
 		f.read(o, data, 0, o.Size)
 	}
-	f.settleDown()
+	f.waitForBackground()
 	f.Cache.mu.Lock()
 	if r := &f.Cache.limiter; r.used != 0 || r.background != 0 || r.queues[0].Len()+r.queues[1].Len() != 0 {
 		t.Errorf("left: %d and %d bytes, %d and %d who wait", r.used, r.background, r.queues[0].Len(), r.queues[1].Len())
@@ -69,7 +69,7 @@ func testRoom(t *testing.T) {
 }
 
 // The limiter admits the next load according to the memory in use and the loads that wait.
-func TestRoomRules(t *testing.T) {
+func TestMemoryLimiterRules(t *testing.T) {
 	const mib = 1 << 20
 	loadOf := func(n int64, background bool) *load { return &load{end: n, background: background} }
 	wait := func(r *memoryLimiter, l *load) *load {

@@ -19,7 +19,7 @@ func lingering(t *testing.T, wait time.Duration) (f *fixture, o Object, data []b
 	f.lingerTime = wait
 	o, data = f.store.object("a", 7<<20, 3000)
 	f.read(o, data, 0, 64<<10)
-	f.settleDown()
+	f.waitForBackground()
 	f.read(o, data, 64<<10, 64<<10)
 	return f, o, data
 }
@@ -62,9 +62,9 @@ func testLingerUntilRead(t *testing.T) {
 }
 
 // Read-ahead is written even if its reader never arrives.
-func TestLingerInVain(t *testing.T) { bubble(t, testLingerInVain) }
+func TestLingerWithoutReader(t *testing.T) { bubble(t, testLingerWithoutReader) }
 
-func testLingerInVain(t *testing.T) {
+func testLingerWithoutReader(t *testing.T) {
 	f, o, data := lingering(t, time.Millisecond)
 	f.wantOnDisk(o, data)
 }
@@ -102,9 +102,9 @@ func testShortSendLingers(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.ChunkSize, o.FirstFetch, o.FirstAnswer = 4<<20, 2<<20, 1<<20 })
 	f.lingerTime = lingerTime
 	o, data := f.store.object("a", 4<<20, 3000)
-	f.Foresee(func() []Place { return []Place{{Object: o}} })
+	f.PrefetchHeaders(func() []PrefetchTarget { return []PrefetchTarget{{Object: o}} })
 	f.wantGets(1)
-	f.settleDown()
+	f.waitForBackground()
 	f.read(o, data, 0, 4096)
 	synctest.Wait()
 	f.lingeringBytes()

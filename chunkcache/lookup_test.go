@@ -43,7 +43,7 @@ func TestLookup(t *testing.T) { bubble(t, testLookup) }
 
 func testLookup(t *testing.T) {
 	f := newKafkaFixture(t, 0)
-	f.settleDown()
+	f.waitForBackground()
 	o, data := f.store.object("a", 4<<20, 3000)
 	send := f.lookup(o, data, 0)
 	synctest.Wait()

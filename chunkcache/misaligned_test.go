@@ -17,7 +17,7 @@ func TestFetchAmongMisalignedExtents(t *testing.T) {
 	fetches := map[string]func(f *fixture, o Object, data []byte, off int64){
 		"read": func(f *fixture, o Object, data []byte, off int64) { f.read(o, data, off, 100) },
 		"prefetch": func(f *fixture, o Object, _ []byte, off int64) {
-			f.Foresee(func() []Place { return []Place{{Object: o, Off: off}} })
+			f.PrefetchHeaders(func() []PrefetchTarget { return []PrefetchTarget{{Object: o, Off: off}} })
 		},
 	}
 	for name, fetch := range fetches {
@@ -30,7 +30,7 @@ func TestFetchAmongMisalignedExtents(t *testing.T) {
 				for off := int64(0); off < o.Size; off += chunk {
 					f.read(plain, data, off, 1)
 				}
-				f.settleDown()
+				f.waitForBackground()
 				files := f.files()
 				slices.Sort(files)
 				f.stop()
@@ -39,11 +39,11 @@ func TestFetchAmongMisalignedExtents(t *testing.T) {
 				}
 				f.opts.FirstFetch, f.opts.FirstAnswer = 3*chunk, 3*chunk
 				f.start()
-				f.settleDown()
+				f.waitForBackground()
 				f.store.reset()
 
 				fetch(f, o, data, int64(k*chunk))
-				f.settleDown()
+				f.waitForBackground()
 				f.wantWholeBatches(o, index)
 			})
 		}
@@ -59,8 +59,8 @@ func testFetchAfterMisalignedPrefetch(t *testing.T) {
 	o, data, index := f.store.indexed("a", 1<<20, 30<<10)
 	plain := o
 	plain.Index, plain.Check = nil, nil
-	f.Foresee(func() []Place { return []Place{{Object: plain}} })
-	f.settleDown()
+	f.PrefetchHeaders(func() []PrefetchTarget { return []PrefetchTarget{{Object: plain}} })
+	f.waitForBackground()
 	f.memory.Clear() // removes the table of fixed offsets
 	if _, err := f.tableOf(t.Context(), o); err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func testFetchAfterMisalignedPrefetch(t *testing.T) {
 	f.store.reset()
 
 	f.read(o, data, 0, 100)
-	f.settleDown()
+	f.waitForBackground()
 	f.wantWholeBatches(o, index)
 }
 
@@ -94,7 +94,7 @@ func testFillAfterLostExtent(t *testing.T) {
 	f.mu.Unlock()
 	f.discard(e, errBadChunk)
 	close(resume)
-	f.settleDown()
+	f.waitForBackground()
 	f.wantWholeBatches(o, index)
 }
 

@@ -76,7 +76,7 @@ func (m *model) faultsLeft() bool {
 	m.hit = hit && left
 	m.mu.Unlock()
 	if hit && !left {
-		m.settleDown()
+		m.waitForBackground()
 	}
 	return left
 }
@@ -137,12 +137,12 @@ func (m *model) reindex(t *rapid.T) {
 		}
 		return out, nil
 	}
-	m.again()
+	m.restartCache()
 }
 
 // damage corrupts one chunk file.
 func (m *model) damage(t *rapid.T) {
-	m.settleDown()
+	m.waitForBackground()
 	files := m.files()
 	if len(files) == 0 || m.broken {
 		return
@@ -192,7 +192,7 @@ func damage(t rapid.TB, name, how string, where float64) {
 
 // breakDisk moves the chunks directory away, or restores it.
 func (m *model) breakDisk(t *rapid.T) {
-	m.settleDown() // or the cache recreates the directory in between
+	m.waitForBackground() // or the cache recreates the directory in between
 	dir := filepath.Join(m.dir, chunksDir)
 	if m.broken {
 		if err := errors.Join(os.Remove(dir), os.Rename(dir+".away", dir)); err != nil {
@@ -212,10 +212,10 @@ func (m *model) breakDisk(t *rapid.T) {
 	m.broken, m.strays = !m.broken, true
 }
 
-// again restarts the cache.
-func (m *model) again() {
+// restartCache restarts the cache.
+func (m *model) restartCache() {
 	m.restart()
-	m.settleDown()
+	m.waitForBackground()
 	if st := m.Stats(); st.Bytes > st.Budget || st.Chunks > m.opts.MaxObjects {
 		m.t.Fatalf("over budget after a restart: %+v", st)
 	}
@@ -245,7 +245,7 @@ func runModel(t *rapid.T) {
 		"read 8":  func(t *rapid.T) { m.reads(t, 8) },
 		"scan":    m.scan,
 		"trim":    func(*rapid.T) { m.trim() },
-		"restart": func(*rapid.T) { m.again() },
+		"restart": func(*rapid.T) { m.restartCache() },
 		"reindex": m.reindex,
 		"damage":  m.damage,
 		"damage more": func(t *rapid.T) {

@@ -22,7 +22,7 @@ func testReadAheadIntoTheNext(t *testing.T) {
 		t.Fatalf("%d GETs of the next object, want %d", n, minWindow)
 	}
 	f.read(last, lastData, 0, 1000)
-	f.settleDown()
+	f.waitForBackground()
 	if st := f.Stats(); st.Misses > 2 {
 		t.Errorf("%d reads waited", st.Misses)
 	}
@@ -65,12 +65,12 @@ func testNextObject(t *testing.T) {
 	last, lastData := f.store.object("last", 300<<10, 3000)
 	short.Next = func() (Object, bool) { return last, true }
 	f.read(last, lastData, 0, last.Size)
-	f.settleDown()
+	f.waitForBackground()
 	f.store.reset()
 	for off := int64(0); off < short.Size; off += 1000 {
 		f.read(short, shortData, off, min(1000, short.Size-off))
 	}
-	f.settleDown()
+	f.waitForBackground()
 	for _, g := range f.store.reset() {
 		if g.key != "short" {
 			t.Errorf("fetched %+v", g)

@@ -53,7 +53,7 @@ type Object struct {
 	// Proof loads the block checksums of an object that has no reliable checksums of its own, and
 	// replaces Index and Check. It may be slow. While it fails, reads of uncached data fail too. If
 	// it is nil, Index and Check are used.
-	Proof func(ctx context.Context) (Proof, error)
+	Proof func(ctx context.Context) (BlockChecksums, error)
 	// Cold reports whether the reader must not displace the data of other readers, as the package
 	// documentation explains. It is called only when the result matters, with no lock held, and
 	// must not block. If it is nil, the reader is not cold.
@@ -70,8 +70,8 @@ type Object struct {
 	forLookup bool // set by Cache.Lookup
 }
 
-// Proof contains the block checksums of an object that has no checksums of its own.
-type Proof struct {
+// BlockChecksums contains the block checksums of an object that has no checksums of its own.
+type BlockChecksums struct {
 	// Starts are the positions at which a verified range may begin. They ascend from 0, and are at
 	// least 16 KiB apart.
 	Starts []int64

@@ -7,26 +7,26 @@ import (
 	"testing/synctest"
 )
 
-// TestForesee checks that a target is prefetched once, that nothing more is fetched until it is
+// TestPrefetchHeaders checks that a target is prefetched once, that nothing more is fetched until it is
 // read, and that the data after the header is fetched then.
-func TestForesee(t *testing.T) { bubble(t, testForesee) }
+func TestPrefetchHeaders(t *testing.T) { bubble(t, testPrefetchHeaders) }
 
-func testForesee(t *testing.T) {
+func testPrefetchHeaders(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.ChunkSize, o.FirstFetch, o.FirstAnswer = 4<<20, 1<<20, 512<<10 })
 	a, data := f.store.object("a", 4<<20, 3000)
 	b, _ := f.store.object("b", 4<<20, 3000)
-	f.Foresee(func() []Place {
-		return []Place{{Object: a, Off: 2 << 20}, {Object: b, Exact: true}, {Object: a, Off: 2<<20 + 4096}, {Object: a, Off: 5 << 20}}
+	f.PrefetchHeaders(func() []PrefetchTarget {
+		return []PrefetchTarget{{Object: a, Off: 2 << 20}, {Object: b, Exact: true}, {Object: a, Off: 2<<20 + 4096}, {Object: a, Off: 5 << 20}}
 	})
 	f.wantGets(2)
-	f.settleDown()
+	f.waitForBackground()
 	for _, g := range f.store.reset() {
 		if most := map[string]int64{"a": 560 << 10, "b": 96 << 10}[g.key]; g.n > most {
 			t.Errorf("%v is more than what the next read waits for", g)
 		}
 	}
 	f.read(a, data, 2<<20, 4096)
-	f.settleDown()
+	f.waitForBackground()
 	gets := f.store.reset()
 	if len(gets) != 1 || gets[0].off < 2<<20+480<<10 || gets[0].off+gets[0].n < 3<<20 {
 		t.Errorf("after the read: %v", gets)
@@ -34,38 +34,38 @@ func testForesee(t *testing.T) {
 	if miss := f.Stats().Misses; miss > 0 {
 		t.Errorf("%d reads waited for the store", miss)
 	}
-	f.Foresee(func() []Place { return []Place{{Object: a, Off: 2 << 20}} })
-	f.settleDown()
+	f.PrefetchHeaders(func() []PrefetchTarget { return []PrefetchTarget{{Object: a, Off: 2 << 20}} })
+	f.waitForBackground()
 	if gets := f.store.reset(); len(gets) > 0 {
 		t.Errorf("what is there was fetched again: %v", gets)
 	}
 }
 
-// TestForeseeGivesWay checks that a reader's fetch does not wait for prefetches.
-func TestForeseeGivesWay(t *testing.T) { bubble(t, testForeseeGivesWay) }
+// TestPrefetchYieldsToReaders checks that a reader's fetch does not wait for prefetches.
+func TestPrefetchYieldsToReaders(t *testing.T) { bubble(t, testPrefetchYieldsToReaders) }
 
-func testForeseeGivesWay(t *testing.T) {
+func testPrefetchYieldsToReaders(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.Concurrency = 2 })
-	var places []Place
+	var targets []PrefetchTarget
 	for _, key := range []string{"a", "b", "c", "d"} {
 		o, _ := f.store.object(key, 1<<20, 3000)
-		places = append(places, Place{Object: o})
+		targets = append(targets, PrefetchTarget{Object: o})
 	}
 	o, data := f.store.object("wanted", 1<<20, 3000)
-	hold := make(chan struct{})
+	unblock := make(chan struct{})
 	f.store.before = func(_ context.Context, g get) error {
 		if g.key != "wanted" {
-			<-hold
+			<-unblock
 		}
 		return nil
 	}
-	f.Foresee(func() []Place { return places })
+	f.PrefetchHeaders(func() []PrefetchTarget { return targets })
 	synctest.Wait()
 	if n := f.queued(); n != 3 {
 		t.Errorf("%d fetches are queued behind the first, want 3", n)
 	}
 	f.read(o, data, 0, 4096)
-	close(hold)
+	close(unblock)
 }
 
 // With little memory, fewer prefetches run at a time than the concurrency allows.
@@ -73,7 +73,7 @@ func TestPrefetchSlots(t *testing.T) {
 	for buffers, want := range map[int64]int{defaultBuffers: 48, 8 << 20: 24, 1 << 20: fewSlots} {
 		runInBubble(t, fmt.Sprint(buffers), func(t *testing.T) {
 			f := newFixture(t, func(o *Options) { o.Concurrency, o.Buffers, o.Size = 64, buffers, 1<<30 })
-			targets, respond := make([]Place, 60), make(chan struct{})
+			targets, respond := make([]PrefetchTarget, 60), make(chan struct{})
 			for n := range targets {
 				targets[n].Object, _ = f.store.object(fmt.Sprint(n), 16<<10, 3000)
 			}
@@ -81,7 +81,7 @@ func TestPrefetchSlots(t *testing.T) {
 				<-respond
 				return nil
 			}
-			f.Foresee(func() []Place { return targets })
+			f.PrefetchHeaders(func() []PrefetchTarget { return targets })
 			synctest.Wait()
 			if running := len(targets) - f.queued(); running != want {
 				t.Errorf("%d prefetches are running, want %d", running, want)

@@ -18,7 +18,7 @@ func (c *Cache) Prefetch(ctx context.Context, o Object, off, n int64) error {
 		return fmt.Errorf("%w: %d bytes at %d of %s, which has %d", ErrRange, n, off, o.Key, o.Size)
 	}
 	c.readers.Add(1)
-	defer c.readerLeft()
+	defer c.endRead()
 	for end := off + n; off < end; {
 		g, err := c.pin(ctx, o, off, min(end-off, prefetchChunks*c.opts.ChunkSize), false)
 		if err == nil {
@@ -39,8 +39,8 @@ func (c *Cache) Prefetch(ctx context.Context, o Object, off, n int64) error {
 	return nil
 }
 
-// Place is a prefetch target: a position at which a reader may soon read a batch header.
-type Place struct {
+// PrefetchTarget is a prefetch target: a position at which a reader may soon read a batch header.
+type PrefetchTarget struct {
 	Object Object
 	Off    int64
 	// Exact is set if the read will be at Off, and not somewhere after it.
@@ -53,14 +53,14 @@ type Place struct {
 	Claim func() bool
 }
 
-// Foresee prefetches, in the background, the data that reads of batch headers at some targets would
+// PrefetchHeaders prefetches, in the background, the data that reads of batch headers at some targets would
 // wait for. The data may never be needed, so nothing more is fetched for a target until a reader
 // arrives. find returns the targets. It is called in the background, with no lock held, and may
 // read small local files.
 //
 // Without this prefetch, a Kafka consumer of 100 evicted partitions waits for 100 GETs in sequence,
 // and at least 2.5 times as long for its first record. See docs/benchmarks.md.
-func (c *Cache) Foresee(find func() []Place) {
+func (c *Cache) PrefetchHeaders(find func() []PrefetchTarget) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed || c.failing {
@@ -76,7 +76,7 @@ func (c *Cache) Foresee(find func() []Place) {
 }
 
 // prefetchAt queues the fetch for one target, unless the data is cached or being fetched.
-func (c *Cache) prefetchAt(p Place) {
+func (c *Cache) prefetchAt(p PrefetchTarget) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var t *table
@@ -113,7 +113,7 @@ func (c *Cache) prefetchAt(p Place) {
 			if c.addBackground(obj, &load{object: p.Object, table: t, start: start, end: end, class: predicted}) {
 				if e := obj.find(start); e != nil {
 					e.predicted = true
-					c.opts.Metrics.Foreseen()
+					c.opts.Metrics.Prefetched()
 				}
 				c.dispatch()
 			}
@@ -129,7 +129,7 @@ func (c *Cache) prefetchAt(p Place) {
 // after the header. The caller holds c.mu.
 func (c *Cache) predictionHit(e *extent, o Object, off int64) {
 	e.predicted = false
-	c.opts.Metrics.ForeseenRight()
+	c.opts.Metrics.PrefetchHit()
 	t := c.cachedTable(e.obj, o.Size)
 	if t == nil || c.failing {
 		return

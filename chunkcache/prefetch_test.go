@@ -20,7 +20,7 @@ func testPrefetch(t *testing.T) {
 	if !f.TryReadAt(o, got, off) || string(got) != string(data[off:off+n]) {
 		t.Error("the range is not there")
 	}
-	f.settleDown()
+	f.waitForBackground()
 	if g, ok := twice(f.store.reset()); ok {
 		t.Errorf("%v was fetched twice", g)
 	}
@@ -36,17 +36,17 @@ func testPrefetchGivesUp(t *testing.T) {
 	f := newFixture(t, nil)
 	o, _ := f.store.object("a", 1<<20, 3000)
 	ctx, cancel := context.WithCancel(t.Context())
-	answer := make(chan struct{})
+	respond := make(chan struct{})
 	f.store.before = func(context.Context, get) error {
 		cancel()
-		<-answer
+		<-respond
 		return nil
 	}
 	if err := f.Prefetch(ctx, o, 0, 100_000); !errors.Is(err, context.Canceled) {
 		t.Errorf("while the store hangs: %v", err)
 	}
-	close(answer)
-	f.settleDown()
+	close(respond)
+	f.waitForBackground()
 	if !f.TryReadAt(o, make([]byte, 100_000), 0) {
 		t.Error("the fetch has not continued")
 	}

@@ -28,7 +28,7 @@ func (c *Cache) read(ctx context.Context, o Object, p []byte, off int64) (sendEn
 		return 0, fmt.Errorf("%w: %d bytes at %d of %s, which has %d", ErrRange, len(p), off, o.Key, o.Size)
 	}
 	c.readers.Add(1)
-	defer c.readerLeft()
+	defer c.endRead()
 	cold, retried := false, false
 	for at := 0; at < len(p); {
 		pos := off + int64(at)
@@ -66,7 +66,7 @@ func (c *Cache) TryReadAt(o Object, p []byte, off int64) bool {
 		return false
 	}
 	c.readers.Add(1)
-	defer c.readerLeft()
+	defer c.endRead()
 	for at := 0; at < len(p); {
 		pos := off + int64(at)
 		g, ok := c.pinReady(o, pos, int64(len(p)-at), at == 0)
@@ -117,8 +117,8 @@ func (c *Cache) pinReady(o Object, off, n int64, first bool) (pinned, bool) {
 	return g, true
 }
 
-// readerLeft ends a read, and wakes Close after the last one.
-func (c *Cache) readerLeft() {
+// endRead ends a read, and wakes Close after the last one.
+func (c *Cache) endRead() {
 	if c.readers.Add(-1) == 0 && c.closing.Load() {
 		c.mu.Lock()
 		defer c.mu.Unlock()

@@ -40,7 +40,7 @@ func TestRequests(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.ReadaheadMax = 0 })
 		o, data := f.store.object("k", 2<<20, 3000)
 		f.read(o, data, 1<<20+100_000, 1000)
-		f.settleDown()
+		f.waitForBackground()
 		f.store.reset()
 		f.read(o, data, 1<<20+3000, 250<<10)
 		if gets := f.store.reset(); len(gets) > 0 {
@@ -71,7 +71,7 @@ func TestShared(t *testing.T) {
 		f.wantWaiting(64)
 		close(all)
 		wg.Wait()
-		f.settleDown()
+		f.waitForBackground()
 		gets := f.store.reset()
 		if g, ok := twice(gets); ok || len(gets) > 3 {
 			t.Errorf("GETs %v, twice: %v", gets, g)
@@ -84,7 +84,7 @@ func TestShared(t *testing.T) {
 			for off := int64(0); off < o.Size; off += n {
 				f.read(o, data, off, min(n, o.Size-off))
 			}
-			f.settleDown()
+			f.waitForBackground()
 			gets := f.store.reset()
 			most := int((o.Size+f.opts.ChunkSize-1)/f.opts.ChunkSize) + 2
 			if g, ok := twice(gets); ok || len(gets) > most {
@@ -102,13 +102,13 @@ func TestRestart(t *testing.T) {
 		for off := int64(0); off < o.Size; off += 64 << 10 {
 			f.read(o, data, off, min(64<<10, o.Size-off))
 		}
-		f.settleDown()
+		f.waitForBackground()
 		f.restart()
 		f.store.reset()
 		for off := int64(0); off < o.Size; off += 64 << 10 {
 			f.read(o, data, off, min(64<<10, o.Size-off))
 		}
-		f.settleDown()
+		f.waitForBackground()
 		if gets := f.store.reset(); len(gets) > 0 {
 			t.Errorf("GETs after a restart: %v", gets)
 		}
@@ -153,7 +153,7 @@ func TestWaiting(t *testing.T) {
 		}
 		close(resume)
 		f.read(o, data, 5000, 1000)
-		f.settleDown()
+		f.waitForBackground()
 		if n := f.store.count(); n != 1 {
 			t.Errorf("%d GETs", n)
 		}
@@ -161,10 +161,10 @@ func TestWaiting(t *testing.T) {
 	runInBubble(t, "a reader waits for its own bytes of a fill, not for the chunk", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.ChunkSize, o.ReadaheadMax, o.FirstFetch = 4<<20, 1, 64<<10 })
 		o, data := f.store.object("k", 4<<20, 3000)
-		hold := make(chan struct{})
+		unblock := make(chan struct{})
 		f.store.gate = func(_ context.Context, g get, pos int64) error {
 			if g.off > 0 && pos >= 1<<20 {
-				<-hold
+				<-unblock
 			}
 			return nil
 		}
@@ -174,7 +174,7 @@ func TestWaiting(t *testing.T) {
 		if n := f.store.count(); n != 2 {
 			t.Errorf("%d GETs", n)
 		}
-		close(hold)
+		close(unblock)
 	})
 }
 
@@ -193,30 +193,30 @@ func TestFirstFetch(t *testing.T) {
 				}
 				return nil
 			}
-			answered := make(chan struct{})
+			responded := make(chan struct{})
 			go func() {
 				f.read(o, data, 0, n)
-				close(answered)
+				close(responded)
 			}()
 			<-half
 			f.read(o, data, 0, 64<<10) // a read that starts no fetch waits only for its own bytes
 			f.wantWaiting(1)
 			close(resume)
-			<-answered
+			<-responded
 		})
 	}
 	runInBubble(t, "answered before all is there", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.ChunkSize, o.FirstFetch, o.FirstAnswer = 4<<20, 2<<20, 1<<20 })
 		o, data := f.store.object("k", 4<<20, 3000)
-		answered := make(chan struct{})
+		responded := make(chan struct{})
 		f.store.gate = func(_ context.Context, g get, pos int64) error {
 			if g.off == 0 && pos > 1<<20+256<<10 {
-				<-answered
+				<-responded
 			}
 			return nil
 		}
 		f.read(o, data, 0, 4096)
-		close(answered)
+		close(responded)
 		f.read(o, data, 1<<20, 1<<20-4096)
 		if g := f.store.reset()[0]; g.n < 2<<20 {
 			t.Errorf("%d bytes were fetched at first", g.n)
@@ -227,12 +227,12 @@ func TestFirstFetch(t *testing.T) {
 		o, data := f.store.object("k", 4<<20, 256<<10)
 		for off := int64(0); off < 1<<20; off += 100 << 10 {
 			f.read(o, data, off, 4096)
-			f.settleDown()
+			f.waitForBackground()
 			if g := f.store.reset()[0]; g.off+g.n < off+1<<20 {
 				t.Errorf("%v was fetched first for a header at %d", g, off)
 			}
 			f.Drop("k")
-			f.settleDown()
+			f.waitForBackground()
 		}
 	})
 	runInBubble(t, "more than a header", func(t *testing.T) {
@@ -254,7 +254,7 @@ func testFillOrder(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.ReadaheadMax, o.MaxObjects = 0, files })
 		o, data := f.store.object("k", 256<<10, 3000)
 		f.read(o, data, 100<<10, 20<<10)
-		f.settleDown()
+		f.waitForBackground()
 		gets := f.store.reset()
 		if len(gets) > 3 || files > 3 && (len(gets) < 3 || gets[1].off < gets[0].off || gets[2].off > 0) {
 			t.Errorf("room for %d files: %v; want the read, the part after it, and the part before it", files, gets)
@@ -291,17 +291,17 @@ func TestFailedFetch(t *testing.T) {
 	runInBubble(t, "the failure of a fill is no reader's failure", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.ChunkSize = 4 << 20 })
 		o, data := f.store.object("k", 4<<20, 3000)
-		hold := make(chan struct{})
+		unblock := make(chan struct{})
 		f.store.gate = func(_ context.Context, g get, pos int64) error {
 			if g.n > 1<<20 {
-				<-hold
+				<-unblock
 				return objstore.ErrTransient
 			}
 			return nil
 		}
 		f.read(o, data, 0, 1000)
 		f.wantGets(2)
-		time.AfterFunc(time.Millisecond, func() { close(hold) }) // when the next read is blocked
+		time.AfterFunc(time.Millisecond, func() { close(unblock) }) // when the next read is blocked
 		f.read(o, data, 100<<10, 1000)
 	})
 }

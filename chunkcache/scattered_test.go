@@ -22,7 +22,7 @@ func TestScatteredReads(t *testing.T) {
 			var end, fetched int64
 			for _, off := range c.scattered {
 				f.read(o, data, off, block)
-				f.settleDown()
+				f.waitForBackground()
 				gets := f.store.reset()
 				if len(gets) != 1 || gets[0].n > 3*minSpacing {
 					t.Fatalf("a read of %d bytes at %d caused %v", block, off, gets)

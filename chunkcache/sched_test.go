@@ -41,19 +41,19 @@ func TestConcurrency(t *testing.T) {
 		}
 		wg.Wait()
 		time.Sleep(time.Second) // the queued fills take a millisecond each
-		f.settleDown()
+		f.waitForBackground()
 		if most != 3 {
 			t.Errorf("%d GETs at once", most)
 		}
 	})
 	runInBubble(t, "readers come before fills and read-ahead", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Concurrency, o.ChunkSize = 2, 1<<20 })
-		hold := make(chan struct{})
-		defer close(hold)
+		unblock := make(chan struct{})
+		defer close(unblock)
 		f.store.before = func(ctx context.Context, g get) error {
 			if g.n > 100<<10 { // a fill
 				select {
-				case <-hold:
+				case <-unblock:
 				case <-ctx.Done():
 				}
 			}
@@ -77,10 +77,10 @@ func TestConcurrency(t *testing.T) {
 func TestOvertaking(t *testing.T) {
 	runInBubble(t, "a fill that has not begun lets a reader by", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Concurrency, o.ChunkSize = 2, 1<<20 })
-		hold := make(chan struct{})
+		unblock := make(chan struct{})
 		f.store.before = func(ctx context.Context, g get) error {
 			if g.key == "a" && g.off > 0 {
-				<-hold
+				<-unblock
 			}
 			return nil
 		}
@@ -94,12 +94,12 @@ func TestOvertaking(t *testing.T) {
 		if last := gets[len(gets)-1]; last.key != "b" || last.off < 600<<10 || last.n > 100<<10 {
 			t.Errorf("%v", gets)
 		}
-		close(hold)
-		f.settleDown()
+		close(unblock)
+		f.waitForBackground()
 		for off := int64(0); off < b.Size; off += 32 << 10 {
 			f.read(b, bData, off, min(32<<10, b.Size-off))
 		}
-		f.settleDown()
+		f.waitForBackground()
 		var ofB []get
 		for _, g := range append(gets, f.store.reset()...) {
 			if g.key == "b" {
@@ -120,7 +120,7 @@ func TestReadahead(t *testing.T) {
 		o, data := f.store.object("k", 8<<20, 3000)
 		chunk := f.opts.ChunkSize
 		reached := func() int64 {
-			f.settleDown()
+			f.waitForBackground()
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			ext := f.byKey["k"].extents
@@ -155,7 +155,7 @@ func TestReadahead(t *testing.T) {
 				f.read(o, data, off, 4096)
 			}
 		}
-		f.settleDown()
+		f.waitForBackground()
 		before := f.Stats().Misses
 		for r := range int64(4) {
 			f.read(o, data, r*(6<<20)+400_000, 1000)
@@ -175,7 +175,7 @@ func TestReadaheadBounds(t *testing.T) {
 		for i := range int64(12) {
 			f.read(o, data, (i*7%12)<<21+100_000, 4096)
 		}
-		f.settleDown()
+		f.waitForBackground()
 		if st := f.Stats(); st.Bytes > 12*(f.opts.ChunkSize+f.opts.ChunkSize/4) {
 			t.Errorf("%+v", st)
 		}

@@ -11,7 +11,7 @@ import (
 // sendRound is a fetch round over partitions of one object each.
 type sendRound struct {
 	*fixture
-	targets []Place
+	targets []PrefetchTarget
 	data    [][]byte
 }
 
@@ -24,16 +24,16 @@ func newSendRound(t *testing.T, partitions, size int) sendRound {
 	r.lingerTime = lingerTime
 	for n := range partitions {
 		o, data := r.store.object(fmt.Sprint(n), size, 3000)
-		r.targets, r.data = append(r.targets, Place{Object: o, Exact: true}), append(r.data, data)
+		r.targets, r.data = append(r.targets, PrefetchTarget{Object: o, Exact: true}), append(r.data, data)
 	}
 	r.prefetchHeaders()
 	return r
 }
 
 func (r sendRound) prefetchHeaders() {
-	r.Foresee(func() []Place { return r.targets })
+	r.PrefetchHeaders(func() []PrefetchTarget { return r.targets })
 	r.wantGets(len(r.targets))
-	r.settleDown()
+	r.waitForBackground()
 	r.store.reset()
 }
 
@@ -104,7 +104,7 @@ func testSendWindowEndsWithResponse(t *testing.T) {
 		for _, target := range r.targets {
 			r.Drop(target.Object.Key)
 		}
-		r.settleDown()
+		r.waitForBackground()
 		r.prefetchHeaders()
 	}
 }

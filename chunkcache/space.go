@@ -228,8 +228,8 @@ func (c *Cache) dispose(extents []*extent) {
 	}
 }
 
-// disposeAgain retries the deletion of files that could not be deleted earlier.
-func (c *Cache) disposeAgain() {
+// retryDispose retries the deletion of files that could not be deleted earlier.
+func (c *Cache) retryDispose() {
 	c.mu.Lock()
 	left := c.space.undeleted
 	c.space.undeleted = nil

@@ -49,7 +49,7 @@ func TestBudget(t *testing.T) {
 			o, data := f.store.object(fmt.Sprint("k", i), 150<<10, 3000)
 			f.read(o, data, 0, o.Size)
 		}
-		f.settleDown() // or pending writes displace data that was read later
+		f.waitForBackground() // or pending writes displace data that was read later
 		o, data := f.store.object("k29", 150<<10, 3000)
 		f.read(o, data, 0, o.Size)
 		f.consistent()
@@ -66,7 +66,7 @@ func TestBudget(t *testing.T) {
 		for i := range 10 {
 			o, data := f.store.object(fmt.Sprint("k", i), 20<<10, 3000)
 			f.read(o, data, 0, o.Size)
-			f.settleDown()
+			f.waitForBackground()
 			if n := len(f.files()); n > 3 {
 				t.Fatalf("%d files", n)
 			}
@@ -114,7 +114,7 @@ func fill(f *fixture, n int) {
 	for i := range n {
 		o, data := f.store.object(fmt.Sprint("k", i), 100<<10, 3000)
 		f.read(o, data, 0, o.Size)
-		f.settleDown()
+		f.waitForBackground()
 	}
 }
 
@@ -143,7 +143,7 @@ func TestTrim(t *testing.T) {
 			f.read(o, data, 5, 5)
 		}
 		f.restart()
-		f.settleDown()
+		f.waitForBackground()
 		f.trim()
 		f.consistent()
 		left, _ := filepath.Glob(filepath.Join(f.dir, chunksDir, "*-k[13489]"))
@@ -234,7 +234,7 @@ func testDrop(t *testing.T) {
 	if n := f.store.count(); n == 0 {
 		t.Error("no GET")
 	}
-	f.settleDown()
+	f.waitForBackground()
 	f.restart()
 	f.Drop("k")
 	f.consistent()
@@ -258,7 +258,7 @@ func testOpenFiles(t *testing.T) {
 		for off := int64(0); off < o.Size; off += 4096 {
 			f.read(o, data, off, min(4096, o.Size-off))
 		}
-		f.settleDown()
+		f.waitForBackground()
 	}
 	f.consistent()
 	if n := f.Stats().Chunks; n < maxOpen+100 {
@@ -280,7 +280,7 @@ func testNoDescriptorLeft(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.ChunkSize, o.FirstFetch, o.ReadaheadMax = 64<<10, 64<<10, 0 })
 	o, data := f.store.object("k", 1<<20, 1000)
 	f.read(o, data, 0, o.Size)
-	f.settleDown()
+	f.waitForBackground()
 	f.closeIdle()
 	f.store.reset()
 	f.read(o, data, 0, 1000)

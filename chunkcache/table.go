@@ -24,10 +24,10 @@ const (
 type table struct {
 	hash      hash
 	size      int64
-	plain     bool    // there are no batches, so any multiple of plainStep is allowed
-	starts    []int64 // known batch starts, ascending from 0
-	chunks    []int64 // chunk starts, ascending from 0; batch starts or multiples of plainStep
-	checksums Proof   // the block checksums, if the object has them
+	plain     bool           // there are no batches, so any multiple of plainStep is allowed
+	starts    []int64        // known batch starts, ascending from 0
+	chunks    []int64        // chunk starts, ascending from 0; batch starts or multiples of plainStep
+	checksums BlockChecksums // the block checksums, if the object has them
 }
 
 // newTable derives a table from an index, which may be nil. It fails if the positions do not ascend

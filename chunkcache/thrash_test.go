@@ -21,7 +21,7 @@ func TestThrash(t *testing.T) {
 		around := func(n int) {
 			for i := range n {
 				f.read(objects[i], data[i], 0, objects[i].Size)
-				f.settleDown()
+				f.waitForBackground()
 			}
 		}
 		around(8)
@@ -75,7 +75,7 @@ func testResizeForgetsThrash(t *testing.T) {
 	o, data := f.store.object("k", 4<<20, 3000)
 	for off := int64(0); off < 8<<20; off += 256 << 10 {
 		f.read(o, data, off%(4<<20), 250<<10)
-		f.settleDown()
+		f.waitForBackground()
 	}
 	limits := Limits{Size: f.opts.Size, SizePercent: f.opts.SizePercent, MaxObjects: f.opts.MaxObjects, Concurrency: 5}
 	f.SetLimits(limits)

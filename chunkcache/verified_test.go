@@ -32,11 +32,11 @@ func TestUnverifiedFiles(t *testing.T) {
 			if err := f.ReadAt(t.Context(), unchecked, make([]byte, o.Size), 0); err != nil {
 				t.Fatal(err)
 			}
-			f.settleDown()
+			f.waitForBackground()
 			f.restart()
 			f.store.reset()
 			f.read(o, data, 0, o.Size)
-			f.settleDown()
+			f.waitForBackground()
 			if gets := f.store.reset(); (len(gets) > 0) != (flips > 0) {
 				t.Errorf("GETs: %v", gets)
 			}

@@ -36,12 +36,12 @@ type WarmResult struct {
 // Warm skips a lost, archived or corrupt object, and returns the first such error at the end. It
 // stops at any other error, and before it would displace its own chunks. The result is always
 // valid. progress gets the number of requested bytes that are done, from one goroutine at a time.
-func (c *Cache) Warm(ctx context.Context, targets []Place, progress func(done int64)) (WarmResult, error) {
+func (c *Cache) Warm(ctx context.Context, targets []PrefetchTarget, progress func(done int64)) (WarmResult, error) {
 	if err := c.awaitWalk(ctx); err != nil {
 		return WarmResult{}, err
 	}
 	c.readers.Add(1)
-	defer c.readerLeft()
+	defer c.endRead()
 	c.mu.Lock()
 	w := &warmer{c: c, progress: progress, space: c.low(c.space.budget), files: c.low(int64(c.opts.MaxObjects))}
 	c.mu.Unlock()
@@ -81,7 +81,7 @@ func (w *warmer) skips(o Object, err error) bool {
 }
 
 // queue starts loading one chunk after another, for as long as the chunks fit.
-func (w *warmer) queue(ctx context.Context, group *errgroup.Group, targets []Place) error {
+func (w *warmer) queue(ctx context.Context, group *errgroup.Group, targets []PrefetchTarget) error {
 	for _, p := range targets {
 		if p.Off < 0 || p.Off >= p.Object.Size {
 			return fmt.Errorf("%w: position %d of %s, which has %d bytes", ErrRange, p.Off, p.Object.Key, p.Object.Size)
@@ -211,7 +211,7 @@ func (c *Cache) warmStep(ctx context.Context, o Object, t *table, lo, hi int64, 
 }
 
 // storedFrom returns how many bytes of an object are on disk, from p.Off to the end.
-func (c *Cache) storedFrom(p Place) (n int64) {
+func (c *Cache) storedFrom(p PrefetchTarget) (n int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	obj := c.objects[hashKey(p.Object.Key)]

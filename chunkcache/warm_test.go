@@ -10,8 +10,8 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-func (f *fixture) warm(places ...Place) (WarmResult, error) {
-	return f.Warm(f.t.Context(), places, func(int64) {})
+func (f *fixture) warm(targets ...PrefetchTarget) (WarmResult, error) {
+	return f.Warm(f.t.Context(), targets, func(int64) {})
 }
 
 // Warm fetches with background priority, and its chunks displace older ones and serve reads.
@@ -22,7 +22,7 @@ func testWarm(t *testing.T) {
 	old, oldData := f.store.object("old", 3<<20, 3000)
 	o, data := f.store.object("a", 3<<20, 3000)
 	f.read(old, oldData, 0, old.Size)
-	f.settleDown()
+	f.waitForBackground()
 	f.store.set(func(s *fakeStore) {
 		s.before = func(_ context.Context, g get) error {
 			f.mu.Lock()
@@ -33,13 +33,13 @@ func testWarm(t *testing.T) {
 			return nil
 		}
 	})
-	if r, err := f.warm(Place{Object: o}); err != nil || r.Cached != o.Size || r.Fetched != o.Size {
+	if r, err := f.warm(PrefetchTarget{Object: o}); err != nil || r.Cached != o.Size || r.Fetched != o.Size {
 		t.Fatalf("%+v, %v", r, err)
 	}
 	f.trim()
 	f.store.reset()
 	f.read(o, data, 0, o.Size)
-	f.settleDown()
+	f.waitForBackground()
 	if gets := f.store.reset(); len(gets) != 0 {
 		t.Errorf("a read after Warm fetched %v", gets)
 	}
@@ -51,7 +51,7 @@ func TestWarmKeepsTheBeginning(t *testing.T) { bubble(t, testWarmKeepsTheBeginni
 func testWarmKeepsTheBeginning(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.Size = 2 << 20 })
 	o, _ := f.store.object("a", 4<<20, 3000)
-	r, err := f.warm(Place{Object: o})
+	r, err := f.warm(PrefetchTarget{Object: o})
 	if err != nil || r.Cached != r.Fetched || r.Cached > r.Capacity || r.Cached < r.Capacity/2 {
 		t.Fatalf("%+v, %v", r, err)
 	}
@@ -66,10 +66,10 @@ func TestWarmSkipsALostObject(t *testing.T) { bubble(t, testWarmSkipsALostObject
 func testWarmSkipsALostObject(t *testing.T) {
 	f := newFixture(t, nil)
 	o, _ := f.store.object("a", 1<<20, 3000)
-	if r, err := f.warm(Place{Object: Object{Key: "missing", Size: 1 << 20}}, Place{Object: o}); !errors.Is(err, objstore.ErrNotFound) || r.Cached != o.Size {
+	if r, err := f.warm(PrefetchTarget{Object: Object{Key: "missing", Size: 1 << 20}}, PrefetchTarget{Object: o}); !errors.Is(err, objstore.ErrNotFound) || r.Cached != o.Size {
 		t.Errorf("%+v, %v", r, err)
 	}
-	f.settleDown()
+	f.waitForBackground()
 	f.consistent()
 }
 
@@ -80,7 +80,7 @@ func testPurgeAll(t *testing.T) {
 	f := newFixture(t, nil)
 	o, data := f.store.object("a", 1<<20, 3000)
 	f.read(o, data, 0, o.Size)
-	f.settleDown()
+	f.waitForBackground()
 	f.restart()
 	if n, err := f.Purge(t.Context(), nil, true); err != nil || n != o.Size || len(f.files()) != 0 {
 		t.Errorf("%d bytes, %v; left are %v", n, err, f.files())
@@ -121,7 +121,7 @@ func testWarmWithABusyDisk(t *testing.T) {
 	f.mu.Lock()
 	f.writing = f.opts.Buffers
 	f.mu.Unlock()
-	if r, err := f.warm(Place{Object: o}); err != nil || r.Cached != o.Size || r.Fetched != o.Size {
+	if r, err := f.warm(PrefetchTarget{Object: o}); err != nil || r.Cached != o.Size || r.Fetched != o.Size {
 		t.Errorf("%+v, %v", r, err)
 	}
 }

@@ -93,12 +93,12 @@ func TestFirstWindow(t *testing.T) {
 			}
 			o, data := f.store.object("k", 8*chunk, 3000)
 			f.read(o, data, 0, 64<<10)
-			var others []Place
+			var others []PrefetchTarget
 			for n := range c.others {
 				other, _ := f.store.object(fmt.Sprint(n), chunk, 3000)
-				others = append(others, Place{Object: other})
+				others = append(others, PrefetchTarget{Object: other})
 			}
-			f.Foresee(func() []Place { return others })
+			f.PrefetchHeaders(func() []PrefetchTarget { return others })
 			synctest.Wait()
 			f.read(o, data, 64<<10, 64<<10)
 			time.Sleep(time.Second)

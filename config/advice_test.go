@@ -29,7 +29,7 @@ func TestAdvice(t *testing.T) {
 		loaded, err := Load(Input{File: path, Env: []string{c.env}})
 		got := fmt.Sprint(err)
 		if err == nil {
-			got = fmt.Sprint(loaded.Doubts())
+			got = fmt.Sprint(loaded.Warnings())
 		}
 		if !strings.Contains(got, c.want) || (err == nil) != c.accepted {
 			t.Errorf("%s%s: got %s (error: %t), want %s", c.file, c.env, got, err != nil, c.want)

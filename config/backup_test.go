@@ -16,8 +16,8 @@ func TestUnknownBackupVariablesOnlyWarn(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		if doubts := c.Doubts(); len(doubts) != 1 || !strings.Contains(doubts[0].Error(), hint) {
-			t.Errorf("%s: the warnings are %v; want one with %q", name, doubts, hint)
+		if warnings := c.Warnings(); len(warnings) != 1 || !strings.Contains(warnings[0].Error(), hint) {
+			t.Errorf("%s: the warnings are %v; want one with %q", name, warnings, hint)
 		}
 	}
 }

@@ -19,17 +19,17 @@ func TestEveryLayout(t *testing.T) {
 		if err := c.Validate(); err != nil {
 			t.Error(err)
 		}
-		says := func(setting, text string) {
+		mentions := func(setting, text string) {
 			if !strings.Contains(help[setting], text) {
 				t.Errorf("the help of %s does not say %q", setting, text)
 			}
 		}
-		says("mount.layout", string(b.Kind()))
+		mentions("mount.layout", string(b.Kind()))
 		if wait := b.FetchTimeout(); wait != generic.FetchTimeout() {
-			says("fetch.timeout", fmt.Sprintf("%.0f s for %s", wait.Seconds(), b.Name()))
+			mentions("fetch.timeout", fmt.Sprintf("%.0f s for %s", wait.Seconds(), b.Name()))
 		}
 		if b.MaxBlocked(4) != generic.MaxBlocked(4) {
-			says("fetch.max_blocked", " for "+b.Name())
+			mentions("fetch.max_blocked", " for "+b.Name())
 		}
 	}
 }

@@ -186,7 +186,7 @@ func (l *loader) value(path string, v any, origin Origin) error {
 		return l.unknown(path, origin)
 	}
 	if err := k.setValue(v); err != nil {
-		return wrong(k, fmt.Sprint(v), err, origin)
+		return valueError(k, fmt.Sprint(v), err, origin)
 	}
 	l.set(k, fmt.Sprint(v), origin)
 	return nil
@@ -204,7 +204,7 @@ func (l *loader) text(path, s string, origin Origin) error {
 		return l.unknown(path, origin)
 	}
 	if err := k.setText(s); err != nil {
-		return wrong(k, s, err, origin)
+		return valueError(k, s, err, origin)
 	}
 	l.set(k, s, origin)
 	return nil
@@ -235,7 +235,7 @@ func (l *loader) storeURL(url string, origin Origin) error {
 	return nil
 }
 
-func wrong(k key, value string, err error, origin Origin) *Error {
+func valueError(k key, value string, err error, origin Origin) *Error {
 	if value == "" {
 		value = `""`
 	}

@@ -9,20 +9,20 @@ import (
 
 // mountAt returns a backing directory, an unrelated directory, and a function that resolves the
 // paths for a mount of the backing directory.
-func mountAt(t *testing.T) (source, elsewhere string, resolve func(change func(c *Config)) (*Config, error)) {
+func mountAt(t *testing.T) (backingDir, elsewhere string, resolve func(change func(c *Config)) (*Config, error)) {
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
-	source, elsewhere = filepath.Join(dir, "source"), filepath.Join(dir, "elsewhere")
-	for _, d := range []string{source, elsewhere} {
+	backingDir, elsewhere = filepath.Join(dir, "source"), filepath.Join(dir, "elsewhere")
+	for _, d := range []string{backingDir, elsewhere} {
 		if err := os.Mkdir(d, 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
-	return source, elsewhere, func(change func(c *Config)) (*Config, error) {
+	return backingDir, elsewhere, func(change func(c *Config)) (*Config, error) {
 		c := Default()
-		c.Mount.Source = source
+		c.Mount.Source = backingDir
 		change(c)
 		return c, c.Resolve()
 	}
@@ -31,26 +31,26 @@ func mountAt(t *testing.T) (source, elsewhere string, resolve func(change func(c
 // Resolve derives the default paths from the backing directory, follows symlinks, and accepts safe
 // locations.
 func TestResolve(t *testing.T) {
-	source, elsewhere, resolve := mountAt(t)
+	backingDir, elsewhere, resolve := mountAt(t)
 	t.Run("defaults", func(t *testing.T) {
 		c, err := resolve(func(*Config) {})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if c.Mount.Mountpoint != source || c.Mount.StateDir != source+"/.tierfs" || c.Cache.Path != source+"/.tierfs/cache" {
+		if c.Mount.Mountpoint != backingDir || c.Mount.StateDir != backingDir+"/.tierfs" || c.Cache.Path != backingDir+"/.tierfs/cache" {
 			t.Errorf("got %+v, cache in %s", c.Mount, c.Cache.Path)
 		}
 	})
 	t.Run("by a link", func(t *testing.T) {
 		link := filepath.Join(elsewhere, "link")
-		if err := os.Symlink(source, link); err != nil {
+		if err := os.Symlink(backingDir, link); err != nil {
 			t.Fatal(err)
 		}
 		c, err := resolve(func(c *Config) { c.Mount.Source, c.Cache.Path = link, link+"/.tierfs/chunks" })
 		if err != nil {
 			t.Fatal(err)
 		}
-		if c.Mount.Source != source || c.Mount.Mountpoint != source || c.Mount.StateDir != source+"/.tierfs" {
+		if c.Mount.Source != backingDir || c.Mount.Mountpoint != backingDir || c.Mount.StateDir != backingDir+"/.tierfs" {
 			t.Errorf("got %+v", c.Mount)
 		}
 	})
@@ -61,8 +61,8 @@ func TestResolve(t *testing.T) {
 	})
 	for name, change := range map[string]func(*Config){
 		"cache elsewhere":          func(c *Config) { c.Cache.Path = elsewhere },
-		"cache beside":             func(c *Config) { c.Cache.Path = source + "-cache" },
-		"cache in the state":       func(c *Config) { c.Cache.Path = source + "/.tierfs/chunks" },
+		"cache beside":             func(c *Config) { c.Cache.Path = backingDir + "-cache" },
+		"cache in the state":       func(c *Config) { c.Cache.Path = backingDir + "/.tierfs/chunks" },
 		"store elsewhere":          func(c *Config) { c.Store.FS.Path = elsewhere + "/store" },
 		"mount point is elsewhere": func(c *Config) { c.Mount.Mountpoint = elsewhere },
 	} {
@@ -77,21 +77,21 @@ func TestResolve(t *testing.T) {
 // A path that is relative, or is among the broker's files or inside the mount, is refused with a
 // remedy.
 func TestResolveRefuses(t *testing.T) {
-	source, elsewhere, resolve := mountAt(t)
+	backingDir, elsewhere, resolve := mountAt(t)
 	link := filepath.Join(elsewhere, "link")
-	if err := os.Symlink(source, link); err != nil {
+	if err := os.Symlink(backingDir, link); err != nil {
 		t.Fatal(err)
 	}
 	for name, change := range map[string]func(*Config){
-		"mount point in the source":   func(c *Config) { c.Mount.Mountpoint = source + "/sub" },
-		"cache in the source":         func(c *Config) { c.Cache.Path = source + "/cache" },
+		"mount point in the source":   func(c *Config) { c.Mount.Mountpoint = backingDir + "/sub" },
+		"cache in the source":         func(c *Config) { c.Cache.Path = backingDir + "/cache" },
 		"cache in the mount point":    func(c *Config) { c.Mount.Mountpoint = elsewhere; c.Cache.Path = elsewhere + "/c" },
 		"cache by a link":             func(c *Config) { c.Cache.Path = link + "/not/there" },
-		"cache is the source":         func(c *Config) { c.Cache.Path = source },
+		"cache is the source":         func(c *Config) { c.Cache.Path = backingDir },
 		"cache is relative":           func(c *Config) { c.Cache.Path = "cache" },
-		"store in the source":         func(c *Config) { c.Store.FS.Path = source + "/store" },
-		"store in the state":          func(c *Config) { c.Store.FS.Path = source + "/.tierfs/store" },
-		"state in the source":         func(c *Config) { c.Mount.StateDir = source + "/state" },
+		"store in the source":         func(c *Config) { c.Store.FS.Path = backingDir + "/store" },
+		"store in the state":          func(c *Config) { c.Store.FS.Path = backingDir + "/.tierfs/store" },
+		"state in the source":         func(c *Config) { c.Mount.StateDir = backingDir + "/state" },
 		"state dir in the mountpoint": func(c *Config) { c.Mount.Mountpoint = elsewhere; c.Mount.StateDir = elsewhere + "/s" },
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -158,9 +158,9 @@ func TestFileInUTF16(t *testing.T) {
 	}
 }
 
-// TestDoubts checks that values that look like mistakes cause a warning. They remain accepted for
+// TestWarnings checks that values that look like mistakes cause a warning. They remain accepted for
 // compatibility.
-func TestDoubts(t *testing.T) {
+func TestWarnings(t *testing.T) {
 	for text, want := range map[string]string{
 		"[retention]\ndefault_local_retention_size = 50\n":                                     `FILE:2: retention.default_local_retention_size = 50 is 50 bytes, which is smaller than any segment: write "50 GiB" if you mean that, or "0" to evict every evictable segment`,
 		"[retention]\ndefault_local_retention_size = 0\n":                                      "",
@@ -180,7 +180,7 @@ func TestDoubts(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := ""
-		for _, d := range c.Doubts() {
+		for _, d := range c.Warnings() {
 			got += strings.ReplaceAll(d.Error(), file, "FILE")
 		}
 		if got != want {
@@ -188,7 +188,7 @@ func TestDoubts(t *testing.T) {
 		}
 	}
 	c := load(t, "[retention]\ndefault_local_retention_size = 50\n", nil, Setting{"retention.default_local_retention_size", "50 GiB", "--x"})
-	if d := c.Doubts(); len(d) > 0 {
+	if d := c.Warnings(); len(d) > 0 {
 		t.Errorf("a value that does not count is doubted: %v", d)
 	}
 }

@@ -140,7 +140,7 @@ func (a assignment) misspelled() *Error {
 	try.field = reflect.New(a.key.field.Type()).Elem()
 	if err != nil {
 		if wrongly := try.setText(value); wrongly != nil {
-			return wrong(a.key, value, wrongly, Origin{})
+			return valueError(a.key, value, wrongly, Origin{})
 		}
 		value = strconv.Quote(value)
 	}

@@ -124,7 +124,7 @@ func (v *validator) store() {
 		v.must(s.Backend != inMemory, "store.backend", memoryProblem, memoryRemedy)
 		v.word("store.backend", s.Backend)
 	}
-	for _, wrong := range []*location.Wrong{s.S3.Check(), s.GCS.Check(), s.Azure.Check()} {
+	for _, wrong := range []*location.SettingError{s.S3.Check(), s.GCS.Check(), s.Azure.Check()} {
 		if wrong != nil {
 			v.must(false, wrong.Key, wrong.Problem, wrong.Remedy)
 		}

@@ -17,7 +17,7 @@ type wrongSetting struct {
 
 // TestWrong checks the error for each kind of mistake in the file, the environment or a flag.
 func TestWrong(t *testing.T) {
-	for name, tc := range wrongs() {
+	for name, tc := range wrongSettings() {
 		t.Run(name, func(t *testing.T) {
 			in := Input{File: writeFile(t, tc.file), Env: []string{tc.env}}
 			if tc.flag.Path != "" {
@@ -38,16 +38,16 @@ func TestWrong(t *testing.T) {
 	}
 }
 
-func wrongs() map[string]wrongSetting {
+func wrongSettings() map[string]wrongSetting {
 	all := map[string]wrongSetting{}
-	for _, some := range []map[string]wrongSetting{wrongForms(), wrongKeys(), wrongPlaces(), wrongSizes(), wrongValues()} {
+	for _, some := range []map[string]wrongSetting{wrongSyntax(), wrongKeys(), wrongVariablesAndFlags(), wrongSizes(), wrongValues()} {
 		maps.Copy(all, some)
 	}
 	return all
 }
 
-// wrongForms returns values and files that cannot be parsed.
-func wrongForms() map[string]wrongSetting {
+// wrongSyntax returns values and files that cannot be parsed.
+func wrongSyntax() map[string]wrongSetting {
 	return map[string]wrongSetting{
 		"unit": {
 			file: "[fetch]\n\nbusy_timeout = \"300 ticks\"\n",
@@ -146,8 +146,8 @@ func wrongKeys() map[string]wrongSetting {
 	}
 }
 
-// wrongPlaces returns mistakes in variables and flags.
-func wrongPlaces() map[string]wrongSetting {
+// wrongVariablesAndFlags returns mistakes in variables and flags.
+func wrongVariablesAndFlags() map[string]wrongSetting {
 	return map[string]wrongSetting{
 		"variable": {
 			env:  "TIERFS_CACHE_SIZE=big",

@@ -38,9 +38,9 @@ func (k key) warning(written string) *Error {
 	return nil
 }
 
-// Doubts returns warnings about settings that are valid but look like mistakes. Each warning is one
+// Warnings returns warnings about settings that are valid but look like mistakes. Each warning is one
 // line, like any [Error].
-func (c *Config) Doubts() []*Error {
+func (c *Config) Warnings() []*Error {
 	var list []*Error
 	for _, path := range slices.Sorted(maps.Keys(c.warnings)) {
 		list = append(list, c.warnings[path])

@@ -86,7 +86,7 @@ func (d disk) unlinkat(dir int, name string, flags int) error {
 }
 
 // discard removes a temporary file or directory after a failure. If the removal fails too,
-// SweepTemp removes the file later.
+// RemoveTemp removes the file later.
 func (d disk) discard(dir int, temp string, flags int) {
 	_ = d.unlinkat(dir, temp, flags)
 }

@@ -12,13 +12,13 @@
 // are never followed. System calls are retried on EINTR.
 //
 // A crash can leave temporary files and empty temporary directories. IsTemp recognizes their names,
-// and SweepTemp removes them.
+// and RemoveTemp removes them.
 //
 // An existing name is not necessarily durable: the process that created it may have been killed
-// before its fsync. The next process must call SweepTemp or SyncDir on a directory before it acts
+// before its fsync. The next process must call RemoveTemp or SyncDir on a directory before it acts
 // on the directory's entries.
 //
-// All functions are safe for concurrent use, except as noted for SweepTemp. Errors are
+// All functions are safe for concurrent use, except as noted for RemoveTemp. Errors are
 // *fs.PathError or *os.LinkError values that wrap the errno and contain the full path. The file
 // system must support renameat2 with RENAME_NOREPLACE, as ext4, XFS, btrfs, tmpfs and overlayfs do.
 package durable

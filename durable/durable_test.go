@@ -325,9 +325,9 @@ func TestSync(t *testing.T) {
 	tr.wantErr(SyncFile(tr.open(".", unix.O_PATH)), unix.EBADF)
 }
 
-// SweepTemp removes this package's temporary files and empty temporary directories from
+// RemoveTemp removes this package's temporary files and empty temporary directories from
 // one directory, and nothing else.
-func TestSweepTemp(t *testing.T) {
+func TestRemoveTemp(t *testing.T) {
 	tr := newTree(t)
 	const file, dir = TempPrefix + "0123456789abcdef", TempPrefix + "fedcba9876543210"
 	tr.write(file, "left")
@@ -336,20 +336,20 @@ func TestSweepTemp(t *testing.T) {
 	tr.write("x"+TempPrefix, "stays")
 	tr.do(os.Mkdir(filepath.Join(tr.path, "sub"), 0o700))
 	tr.write("sub/"+file, "stays")
-	tr.do(SweepTemp(tr.open(".", unix.O_PATH)))
+	tr.do(RemoveTemp(tr.open(".", unix.O_PATH)))
 	tr.want("-rw------- .tierfs-partition \"stays\"\ndrwx------ sub \"\"\n-rw------- sub/" + file + " \"stays\"\n-rw------- x" + TempPrefix + " \"stays\"\n")
 	t.Run("a directory that is in use", func(t *testing.T) {
 		tr := newTree(t)
 		tr.do(os.MkdirAll(filepath.Join(tr.path, dir, "sub"), 0o700))
 		tr.write(file, "left")
-		tr.wantErr(SweepTemp(tr.fd), unix.ENOTEMPTY)
+		tr.wantErr(RemoveTemp(tr.fd), unix.ENOTEMPTY)
 		tr.want("drwx------ " + dir + " \"\"\ndrwx------ " + dir + "/sub \"\"\n")
 	})
 	// A Kafka topic named .tierfs-tmp has such directories. Even an empty one is a partition.
 	t.Run("a directory of somebody else", func(t *testing.T) {
 		tr := newTree(t)
 		tr.do(os.Mkdir(filepath.Join(tr.path, TempPrefix+"2147483647"), 0o700))
-		tr.do(SweepTemp(tr.fd))
+		tr.do(RemoveTemp(tr.fd))
 		tr.want("drwx------ " + TempPrefix + "2147483647 \"\"\n")
 	})
 }

@@ -62,7 +62,7 @@ func TestKill(t *testing.T) {
 		if !bytes.Equal(got, content(last)) && !bytes.Equal(got, content(last+1)) {
 			t.Errorf("after version %d the file holds %d bytes, %.20q…", last, len(got), got)
 		}
-		tr.do(SweepTemp(tr.fd))
+		tr.do(RemoveTemp(tr.fd))
 		if entries, err := os.ReadDir(tr.path); err != nil || len(entries) != 1 {
 			t.Errorf("the sweep left %v, %v", entries, err)
 		}

@@ -64,15 +64,15 @@ func checkReadable(st unix.Stat_t, limit int64) error {
 	return nil
 }
 
-// SweepTemp removes the temporary files and directories that crashes left directly in dir, and then
+// RemoveTemp removes the temporary files and directories that crashes left directly in dir, and then
 // syncs dir, so that all remaining entries are durable. It must not run concurrently with another
-// function of this package on dir, which would lose its temporary file. SweepTemp continues after a
+// function of this package on dir, which would lose its temporary file. RemoveTemp continues after a
 // failed removal and returns all errors joined.
-func SweepTemp(dir int) error {
-	return disk{}.sweepTemp(dir)
+func RemoveTemp(dir int) error {
+	return disk{}.removeTemp(dir)
 }
 
-func (d disk) sweepTemp(dir int) error {
+func (d disk) removeTemp(dir int) error {
 	dir, done, err := d.syncable(dir)
 	if err != nil {
 		return err

@@ -67,7 +67,7 @@ func operations() []operation {
 		{"SyncDir", none, func(d disk, tr tree) error { return d.syncDir(tr.fd) }},
 		{"SweepTemp", func(tr tree) {
 			tr.write(TempPrefix+"0123456789abcdef", "left")
-		}, func(d disk, tr tree) error { return d.sweepTemp(tr.fd) }},
+		}, func(d disk, tr tree) error { return d.removeTemp(tr.fd) }},
 		{"ReadFile", file, func(d disk, tr tree) error {
 			_, err := d.readFile(tr.fd, "f", 3)
 			return err
@@ -167,7 +167,7 @@ func TestCrash(t *testing.T) {
 				if got != withoutTemp(old) && got != done && (op.name != "MkdirAll" || !strings.HasPrefix(done, got)) {
 					t.Errorf("dead before call %d, %s: left\n%swant\n%sor\n%s", k, fail.op, got, old, done)
 				}
-				if err := SweepTemp(tr.fd); err != nil {
+				if err := RemoveTemp(tr.fd); err != nil {
 					t.Error(err)
 				}
 				for line := range strings.Lines(tr.state()) {

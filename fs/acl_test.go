@@ -88,7 +88,7 @@ func xattrNames(t *testing.T, path string) []string {
 // A mount that did not negotiate ACLs has none after a takeover either, because the kernel would
 // not enforce them, and applies umasks itself.
 func TestWithoutACLs(t *testing.T) {
-	m := mountTest(t, kept, func(c *mountConfig) { c.fs.noACLs = true })
+	m := mountTest(t, withTakeover, func(c *mountConfig) { c.fs.noACLs = true })
 	before := m.sh(`umask 027; touch one; setfacl -m u:1234:r one 2>&1 || getfacl -cn one; stat -c %A one`)
 	if !strings.Contains(before, "not supported") || !strings.Contains(before, "-rw-r-----") {
 		t.Errorf("at first: %s", before)

@@ -48,7 +48,7 @@ func TestOwnership(t *testing.T) {
 	if got, want := <-kept, (RootAttr{Mode: 0o700, UID: nobody, GID: nogroup}); got != want {
 		t.Errorf("kept %+v", got)
 	}
-	if st := stat(t, m.src); st.Uid != 0 || st.Mode&0o777 != 0o700 {
+	if st := stat(t, m.backingDir); st.Uid != 0 || st.Mode&0o777 != 0o700 {
 		t.Errorf("the root below: %d %o", st.Uid, st.Mode)
 	}
 }
@@ -193,7 +193,7 @@ func TestStatFs(t *testing.T) {
 	m := mountTest(t)
 	var got, backing unix.Statfs_t
 	check(t, unix.Statfs(m.mnt, &got))
-	check(t, unix.Statfs(m.src, &backing))
+	check(t, unix.Statfs(m.backingDir, &backing))
 	if got.Blocks != backing.Blocks || got.Bsize != backing.Bsize || got.Namelen != backing.Namelen || got.Files != backing.Files {
 		t.Errorf("got  %+v\nwant %+v", got, backing)
 	}

@@ -84,13 +84,13 @@ func TestEvictedFileWithoutStore(t *testing.T) {
 	m.tierOut()
 	m.store.SetHook(func(context.Context, string, string) error { return errors.New("the store is away") })
 	path := m.path(segmentPath(0))
-	held, err := os.OpenFile(path, os.O_RDWR, 0)
+	opened, err := os.OpenFile(path, os.O_RDWR, 0)
 	check(t, err)
-	defer held.Close()
-	dropFD(t, held)
+	defer opened.Close()
+	dropFD(t, opened)
 	check(t, os.Chmod(path, 0o600))
 	check(t, os.Chtimes(path, time.Unix(1, 0), time.Unix(2, 0)))
-	check(t, held.Sync())
+	check(t, opened.Sync())
 	check(t, os.Link(path, m.path("linked")))
 	check(t, os.Rename(path, path+".deleted"))
 	for _, p := range []string{path + ".deleted", m.path("linked")} {
@@ -103,7 +103,7 @@ func TestEvictedFileWithoutStore(t *testing.T) {
 	check(t, os.Rename(m.path("t-0"), m.path("t-0.x-delete")))
 
 	m.store.SetHook(nil)
-	got, err := io.ReadAll(io.NewSectionReader(held, 0, size))
+	got, err := io.ReadAll(io.NewSectionReader(opened, 0, size))
 	if !bytes.Equal(got, pattern(size, 0)) || err != nil {
 		t.Errorf("the unlinked open segment: %d bytes, %v", len(got), err)
 	}

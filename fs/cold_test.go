@@ -161,7 +161,7 @@ func TestUnmountDuringColdRead(t *testing.T) {
 
 // A process that has opened a segment for writing, and has written to none yet, is a starting
 // broker: its reads wait beyond the deadline.
-func TestColdReadOfABrokerThatStarts(t *testing.T) {
+func TestColdReadDuringBrokerStartup(t *testing.T) {
 	const deadline = 200 * time.Millisecond
 	m := tieredTest(t, func(c *mountConfig) { c.options.FetchTimeout = deadline })
 	m.fill(1, 200000)
@@ -180,6 +180,6 @@ func TestColdReadOfABrokerThatStarts(t *testing.T) {
 		t.Fatalf("a broker that starts does not wait: %v", err)
 	case <-time.After(4 * deadline):
 	}
-	store.back()
+	store.resume()
 	check(t, <-broker.ended)
 }

@@ -18,16 +18,16 @@ import (
 func TestColdLog(t *testing.T) {
 	var out bytes.Buffer
 	l := &coldLog{log: slog.New(slog.NewTextHandler(&out, nil)), nameOf: (*node).String}
-	said := func(want ...string) {
+	wantLogged := func(want ...string) {
 		t.Helper()
 		wantLines(t, &out, want)
 	}
 	now := time.Now()
 	a, b := &node{}, &node{}
-	away := func(key string) error { return fmt.Errorf("%w: no answer for %s", tier.ErrUnavailable, key) }
+	unavailable := func(key string) error { return fmt.Errorf("%w: no answer for %s", tier.ErrUnavailable, key) }
 	fail := func(n *node, off int64, key string) {
 		t.Helper()
-		if !l.failed("read", coldRead{n, off, 4096}, away(key), now) {
+		if !l.failed("read", coldRead{n, off, 4096}, unavailable(key), now) {
 			t.Error("a store that is away is somebody else's to log")
 		}
 	}
@@ -35,43 +35,43 @@ func TestColdLog(t *testing.T) {
 	if l.failed("read", coldRead{a, 0, 4096}, fmt.Errorf("%w: k", chunkcache.ErrBadObject), now) || l.failed("read", coldRead{a, 0, 4096}, errors.New("other"), now) {
 		t.Error("an object that is bad was taken for an outage")
 	}
-	said()
+	wantLogged()
 	for i := range 1000 {
 		fail(a, 0, fmt.Sprint("key-", i))
 	}
-	said("level=WARN request failed key-0")
+	wantLogged("level=WARN request failed key-0")
 	now = now.Add(61 * time.Second)
 	fail(b, 8192, "key-b")
 	fail(b, 8192, "key-c")
-	said("level=WARN reads=1000 key-b")
+	wantLogged("level=WARN reads=1000 key-b")
 
 	l.succeeded(coldRead{a, 0, 4096}, now) // another range, which may have come from the cache
 	l.succeeded(coldRead{b, 0, 4096}, now)
-	said()
+	wantLogged()
 	l.succeeded(coldRead{b, 4096, 8192}, now)
-	said("level=INFO failed=1002 after=1m1s")
+	wantLogged("level=INFO failed=1002 after=1m1s")
 	l.succeeded(coldRead{b, 4096, 8192}, now)
-	said()
+	wantLogged()
 
 	for range 20 { // the store is flapping
 		now = now.Add(100 * time.Millisecond)
 		fail(a, 0, "key")
 		l.succeeded(coldRead{a, 0, 4096}, now)
 	}
-	said()
+	wantLogged()
 	now = now.Add(coldLogQuiet)
 	fail(a, 0, "key-d")
-	said("request failed key-d")
+	wantLogged("request failed key-d")
 	now = now.Add(coldLogInterval)
 	l.succeeded(coldRead{b, 0, 4096}, now) // a is no longer read
-	said("failed=1")
+	wantLogged("failed=1")
 
 	now = now.Add(coldLogQuiet)
 	fail(a, 0, "key-e")
-	said("request failed key-e")
+	wantLogged("request failed key-e")
 	now = now.Add(5 * time.Hour) // without reads, the end of the outage is unknown
 	fail(a, 0, "key-f")
-	said("request failed key-f")
+	wantLogged("request failed key-f")
 }
 
 // wantLines fails the test unless the log since the last call has one line for each element of

@@ -50,7 +50,7 @@ func passFiles(cmd *exec.Cmd, files ...*os.File) {
 
 // A command starts although the descriptor after its output is a file of the mount. With one
 // processor, a FLUSH before exec deadlocks without a garbage collection.
-func TestCommandBesideOpenFile(t *testing.T) {
+func TestCommandWhileFileIsOpen(t *testing.T) {
 	m := mountTest(t)
 	f, err := os.Create(m.path("file"))
 	check(t, err)

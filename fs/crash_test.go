@@ -64,8 +64,8 @@ func hang(slow bool) {
 	d.requests, _ = session.NewRequests(func([]byte) {})
 	d.lastCrash = "SIGABRT: abort"
 	slots := []session.RequestSlot{d.requests.Take(), d.requests.Take()}
-	copy(slots[0].Room(), requestBytes(opRead, poisonID+2, 5, readBody(4096)))
-	copy(slots[1].Room(), requestBytes(opWrite, poisonID, 5, writeBody(nil)))
+	copy(slots[0].Buffer(), requestBytes(opRead, poisonID+2, 5, readBody(4096)))
+	copy(slots[1].Buffer(), requestBytes(opWrite, poisonID, 5, writeBody(nil)))
 	rest := d.replaySerially(slots, func() { lock.Lock(); defer lock.Unlock(); close(looked) })
 	if len(rest) != 1 || message(rest[0].Request()).unique() != poisonID+2 {
 		os.Exit(0) // no crash: the test fails
@@ -105,7 +105,7 @@ func crashChild(args []string) error {
 
 // However a daemon crashes, the next daemon learns whether a replayed request caused it. A kill
 // does not count as a crash.
-func TestCulprit(t *testing.T) {
+func TestPoisonRequest(t *testing.T) {
 	for how, c := range crashes {
 		t.Run(how, func(t *testing.T) {
 			t.Parallel()
@@ -134,7 +134,7 @@ func TestCulprit(t *testing.T) {
 
 // The request that crashed two daemons gets EIO, and the others are answered. The same READ is not
 // tried again until a daemon is killed or upgraded.
-func TestCulpritIsRefused(t *testing.T) {
+func TestPoisonRequestIsRefused(t *testing.T) {
 	const report = "panic: one\n\ngoroutine 7 [running labels:{\"repeated request\": \"1002\"}]:\nmain.main()\n"
 	var mu sync.Mutex
 	var read []uint64
@@ -151,7 +151,7 @@ func TestCulpritIsRefused(t *testing.T) {
 	}
 	for i := range uint64(3) { // the first daemon dies with three requests
 		slot := first.requests.Take()
-		copy(slot.Room(), readAt(opUnique+2*i, i<<20))
+		copy(slot.Buffer(), readAt(opUnique+2*i, i<<20))
 		first.requests.Shrink(slot)
 	}
 	for _, life := range []struct {
@@ -168,25 +168,25 @@ func TestCulpritIsRefused(t *testing.T) {
 		slots, err := d.findUnanswered()
 		check(t, err)
 		for range slots {
-			answer(t, kernel) // the probe for whether the kernel is still waiting
+			receiveReply(t, kernel) // the probe for whether the kernel is still waiting
 		}
 		if len(slots) != life.waiting {
 			t.Fatalf("after %q %d requests are left", life.last, len(slots))
 		}
 		slots = d.refusePoisonRequest(slots, func(uint64) string { return "file" })
 		if life.waiting > 0 {
-			if unique, errno, _ := answer(t, kernel); unique != 1002 || errno != unix.EIO {
+			if unique, errno, _ := receiveReply(t, kernel); unique != 1002 || errno != unix.EIO {
 				t.Errorf("request %d got %v", unique, errno)
 			}
 		}
 		d.resume(slots, func() {})
 		for range slots {
-			if unique, errno, _ := answer(t, kernel); unique == 1002 || errno != 0 {
+			if unique, errno, _ := receiveReply(t, kernel); unique == 1002 || errno != 0 {
 				t.Errorf("request %d got %v", unique, errno)
 			}
 		}
 		send(t, kernel, readAt(2000, 1<<20))
-		if _, errno, _ := answer(t, kernel); (errno == unix.EIO) != life.refused {
+		if _, errno, _ := receiveReply(t, kernel); (errno == unix.EIO) != life.refused {
 			t.Errorf("after %q the same READ got %v", life.last, errno)
 		}
 		s.end(d)

@@ -12,7 +12,7 @@ import (
 // TestNoDescriptors checks that the log says what to do when no file can be opened, and says it
 // once.
 func TestNoDescriptors(t *testing.T) {
-	for errno, cure := range map[unix.Errno]string{unix.EMFILE: "LimitNOFILE", unix.ENFILE: "fs.file-max"} {
+	for errno, remedy := range map[unix.Errno]string{unix.EMFILE: "LimitNOFILE", unix.ENFILE: "fs.file-max"} {
 		f := unmounted(t)
 		var log strings.Builder
 		f.log = slog.New(slog.NewTextHandler(&log, nil))
@@ -21,7 +21,7 @@ func TestNoDescriptors(t *testing.T) {
 				t.Errorf("got %v", got)
 			}
 		}
-		if strings.Count(log.String(), "\n") != 1 || !strings.Contains(log.String(), cure) {
+		if strings.Count(log.String(), "\n") != 1 || !strings.Contains(log.String(), remedy) {
 			t.Errorf("%v: the log says %q", errno, log.String())
 		}
 	}

@@ -96,7 +96,7 @@ func (d *device) loop() {
 	defer d.loopEnded()
 	for forgets := false; d.mayRead(forgets); {
 		slot := d.requests.Take()
-		n, err := d.read(slot.Room())
+		n, err := d.read(slot.Buffer())
 		if err == nil && (n < inHeaderBytes || len(slot.Request()) != n) {
 			err = fmt.Errorf("invalid FUSE request of %d bytes", n)
 		}

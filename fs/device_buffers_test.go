@@ -7,7 +7,7 @@ import (
 
 // If memory is scarce and many READs are waiting, the next READ does not get the pages of a
 // finished reply. Otherwise buffers are reused.
-func TestFrugalBuffers(t *testing.T) {
+func TestLowMemoryBuffers(t *testing.T) {
 	for _, c := range []struct {
 		frugal  bool
 		waiting int

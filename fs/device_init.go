@@ -17,11 +17,11 @@ var ErrCannotTakeOver = errors.New("the mount cannot be taken over")
 func (d *device) handleInit(choose func(request []byte), keep func(request, reply []byte) error) error {
 	slot := d.requests.Take()
 	defer d.requests.Free(slot)
-	n, err := d.read(slot.Room())
+	n, err := d.read(slot.Buffer())
 	if err != nil {
 		return fmt.Errorf("read INIT: %w", err)
 	}
-	request := slot.Room()[:n]
+	request := slot.Buffer()[:n]
 	choose(request)
 	reply, err := d.initReply(request)
 	if err != nil {

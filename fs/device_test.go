@@ -58,8 +58,8 @@ func send(t testing.TB, kernel int, m []byte) {
 	check(t, err)
 }
 
-// answer receives the next reply, and returns its request id, error and body.
-func answer(t testing.TB, kernel int) (unique uint64, errno unix.Errno, body []byte) {
+// receiveReply receives the next reply, and returns its request id, error and body.
+func receiveReply(t testing.TB, kernel int) (unique uint64, errno unix.Errno, body []byte) {
 	t.Helper()
 	fds := []unix.PollFd{{Fd: int32(kernel), Events: unix.POLLIN}}
 	check(t, retry(func() error {
@@ -133,7 +133,7 @@ func TestDeviceReads(t *testing.T) {
 			body := readBody(uint32(size))
 			binary.NativeEndian.PutUint64(body[8:], uint64(short))
 			send(t, kernel, requestBytes(opRead, uint64(opUnique+i), 5, body))
-			unique, errno, got := answer(t, kernel)
+			unique, errno, got := receiveReply(t, kernel)
 			if unique != uint64(opUnique+i) || errno != 0 || !bytes.Equal(got, pattern(size-short, byte(size))) {
 				t.Errorf("READ of %d, %d less: %d, %v, %d bytes", size, short, unique, errno, len(got))
 			}
@@ -156,7 +156,7 @@ func TestDeviceWrites(t *testing.T) {
 	d.start()
 	for _, size := range []int{0, 1, session.SmallRequest - 80, session.SmallRequest - 79, 4096, maxRequest} {
 		send(t, kernel, requestBytes(opWrite, opUnique, 5, writeBody(pattern(size, 3))))
-		_, errno, body := answer(t, kernel)
+		_, errno, body := receiveReply(t, kernel)
 		if errno != 0 || int(binary.NativeEndian.Uint32(body)) != size || !bytes.Equal(got, pattern(size, 3)) {
 			t.Errorf("WRITE of %d: %v, %d bytes arrived", size, errno, len(got))
 		}
@@ -164,7 +164,7 @@ func TestDeviceWrites(t *testing.T) {
 }
 
 // An error in a handler, or before it, is answered, so that no caller waits for ever.
-func TestDeviceAnswersFailures(t *testing.T) {
+func TestDeviceRepliesWithErrors(t *testing.T) {
 	s := &scripted{
 		statfs: func() fuse.Status { panic("for the test") },
 		read: func(<-chan struct{}, *fuse.ReadIn, []byte) (fuse.ReadResult, fuse.Status) {
@@ -186,7 +186,7 @@ func TestDeviceAnswersFailures(t *testing.T) {
 		"interrupt of no one": {requestBytes(36, opUnique, 0, make([]byte, 8)), unix.EAGAIN},
 	} {
 		send(t, kernel, tc.request)
-		if unique, errno, _ := answer(t, kernel); unique != opUnique || errno != tc.want {
+		if unique, errno, _ := receiveReply(t, kernel); unique != opUnique || errno != tc.want {
 			t.Errorf("%s: %d, %v", name, unique, errno)
 		}
 	}
@@ -216,7 +216,7 @@ func TestDeviceInterrupts(t *testing.T) {
 		interrupt(unique)
 	}
 	for len(left) > 0 {
-		unique, errno, _ := answer(t, kernel)
+		unique, errno, _ := receiveReply(t, kernel)
 		switch {
 		case unique&1 != 0 && errno == unix.EAGAIN: // the INTERRUPT was handled before its request
 			interrupt(unique &^ 1)
@@ -243,10 +243,10 @@ func TestDeviceForgets(t *testing.T) {
 		statfs: func() fuse.Status { return fuse.OK },
 	})
 	d.start()
-	requireAnswer := func() {
+	requireReply := func() {
 		t.Helper()
 		send(t, kernel, requestBytes(opStatFs, opUnique, 1, nil))
-		if _, errno, _ := answer(t, kernel); errno != 0 {
+		if _, errno, _ := receiveReply(t, kernel); errno != 0 {
 			t.Error(errno)
 		}
 	}
@@ -255,7 +255,7 @@ func TestDeviceForgets(t *testing.T) {
 		forget()
 		<-begun
 	}
-	requireAnswer()
+	requireReply()
 	for range 2 { // for the goroutine that has answered, and the one that it has started
 		forget()
 		<-begun
@@ -266,7 +266,7 @@ func TestDeviceForgets(t *testing.T) {
 	}
 	d.mu.Unlock()
 	release()
-	requireAnswer()
+	requireReply()
 }
 
 // A device that can no longer read reports that, answers the requests that it has read, and ends.
@@ -299,7 +299,7 @@ func TestNotifications(t *testing.T) {
 		if status := tc.tell(); status != fuse.OK {
 			t.Errorf("%s: %v", name, status)
 		}
-		unique, errno, body := answer(t, kernel)
+		unique, errno, body := receiveReply(t, kernel)
 		if unique != 0 || int32(-errno) != tc.code || !bytes.Equal(body, tc.body) {
 			t.Errorf("%s: number %d, code %d, %x", name, unique, -int32(errno), body)
 		}
@@ -379,7 +379,7 @@ func TestDeviceAllocations(t *testing.T) {
 		d.fd = null
 		once := func() {
 			slot := d.requests.Take()
-			copy(slot.Room(), m)
+			copy(slot.Buffer(), m)
 			slot = d.requests.Shrink(slot)
 			d.handleRequest(slot, slot.Request())
 		}

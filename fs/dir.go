@@ -17,7 +17,7 @@ func (f *fileSystem) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenO
 	if n == nil {
 		return fuse.Status(unix.ESTALE)
 	}
-	if f.openedBefore(&in.InHeader, out) != nil {
+	if f.replayedOpen(&in.InHeader, out) != nil {
 		return fuse.OK
 	}
 	fd, err := f.reopen(n, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC)

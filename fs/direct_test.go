@@ -25,7 +25,7 @@ func TestQueuedDirectReads(t *testing.T) {
 	wait.Eventually(t, "all reads", func() bool {
 		return m.cache.Stats().Waiting == maxDirectRequests && m.server.fs.direct.queuedReads.Load() == 40-maxDirectRequests
 	})
-	store.back()
+	store.resume()
 	check(t, <-fio.ended)
 }
 
@@ -40,7 +40,7 @@ func TestDirectReadsOfManyHandles(t *testing.T) {
 	wait.Eventually(t, "all reads", func() bool {
 		return m.cache.Stats().Waiting == maxDirectColdReads && m.server.fs.direct.queuedReads.Load() == maxDirectRequests
 	})
-	store.back()
+	store.resume()
 	check(t, <-fio.ended)
 }
 
@@ -62,7 +62,7 @@ func TestLargeDirectCalls(t *testing.T) {
 
 // Queued direct reads fail only if there is no progress and they are so many that they could block
 // write-back.
-func TestCrowdOfDirectReads(t *testing.T) {
+func TestManyDirectReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mount directLoad
 		var reads directReads

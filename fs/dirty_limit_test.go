@@ -28,10 +28,10 @@ func TestOwnDirtyLimit(t *testing.T) {
 }
 
 // The dirty page limit shrinks while memory is scarce, but never to zero.
-func TestDirtyRoom(t *testing.T) {
-	for room, want := range map[int64]int64{64 << 20: 32 << 20, 8 << 20: 8 << 20, -1: minDirtyLimit} {
-		if got := (dirtyLimit{maxBytes: 32 << 20, headroom: func() int64 { return room }}).bytes(); got != want {
-			t.Errorf("with room for %d: %d, want %d", room, got, want)
+func TestDirtyHeadroom(t *testing.T) {
+	for headroom, want := range map[int64]int64{64 << 20: 32 << 20, 8 << 20: 8 << 20, -1: minDirtyLimit} {
+		if got := (dirtyLimit{maxBytes: 32 << 20, headroom: func() int64 { return headroom }}).bytes(); got != want {
+			t.Errorf("with room for %d: %d, want %d", headroom, got, want)
 		}
 	}
 }

@@ -24,9 +24,9 @@ func TestEvictedFile(t *testing.T) {
 	check(t, os.Chown(e.path, 12, 34))
 	check(t, unix.Setxattr(e.path, "user.a", []byte("b"), 0))
 	var err error
-	e.held, err = os.OpenFile(e.path, os.O_RDWR, 0)
+	e.opened, err = os.OpenFile(e.path, os.O_RDWR, 0)
 	check(t, err)
-	defer e.held.Close()
+	defer e.opened.Close()
 	e.before = stat(t, e.path)
 	if n := m.tierOut(); n != 2 {
 		t.Fatalf("evicted %d segments, want 2", n)
@@ -45,7 +45,7 @@ type evictedFile struct {
 	m      *tieredMount
 	path   string
 	want   []byte
-	held   *os.File
+	opened *os.File
 	before unix.Stat_t
 }
 
@@ -85,8 +85,8 @@ func (e *evictedFile) warm(t *testing.T) {
 }
 
 func (e *evictedFile) cold(t *testing.T) {
-	dropFD(t, e.held)
-	got, err := io.ReadAll(io.NewSectionReader(e.held, 0, int64(len(e.want))+100))
+	dropFD(t, e.opened)
+	got, err := io.ReadAll(io.NewSectionReader(e.opened, 0, int64(len(e.want))+100))
 	if !bytes.Equal(got, e.want) || err != nil {
 		t.Errorf("through the old handle: %d bytes, %v", len(got), err)
 	}
@@ -94,13 +94,13 @@ func (e *evictedFile) cold(t *testing.T) {
 		t.Error("nothing was fetched")
 	}
 	part := make([]byte, 10)
-	if n, err := unix.Pread(int(e.held.Fd()), part, int64(len(e.want))); n != 0 || err != nil {
+	if n, err := unix.Pread(int(e.opened.Fd()), part, int64(len(e.want))); n != 0 || err != nil {
 		t.Errorf("at the end: %d, %v", n, err)
 	}
 }
 
 func (e *evictedFile) mapped(t *testing.T) {
-	dropFD(t, e.held)
+	dropFD(t, e.opened)
 	out, err := child("map", e.path).Output()
 	if !bytes.Equal(out, e.want) || err != nil {
 		t.Errorf("mapped: %d bytes, %v", len(out), err)
@@ -109,12 +109,12 @@ func (e *evictedFile) mapped(t *testing.T) {
 
 func (e *evictedFile) lseek(t *testing.T) {
 	size := int64(len(e.want))
-	end, err := unix.Seek(int(e.held.Fd()), 5, unix.SEEK_HOLE)
-	data, err2 := unix.Seek(int(e.held.Fd()), 5, unix.SEEK_DATA)
+	end, err := unix.Seek(int(e.opened.Fd()), 5, unix.SEEK_HOLE)
+	data, err2 := unix.Seek(int(e.opened.Fd()), 5, unix.SEEK_DATA)
 	if end != size || data != 5 || err != nil || err2 != nil {
 		t.Errorf("hole at %d, %v; data at %d, %v", end, err, data, err2)
 	}
-	_, err = unix.Seek(int(e.held.Fd()), size, unix.SEEK_DATA)
+	_, err = unix.Seek(int(e.opened.Fd()), size, unix.SEEK_DATA)
 	wantErrno(t, "behind the end", err, unix.ENXIO)
 }
 
@@ -123,7 +123,7 @@ func (e *evictedFile) copyRange(t *testing.T) {
 	check(t, err)
 	defer to.Close()
 	off := int64(1000)
-	n, err := unix.CopyFileRange(int(e.held.Fd()), &off, int(to.Fd()), nil, 100000, 0)
+	n, err := unix.CopyFileRange(int(e.opened.Fd()), &off, int(to.Fd()), nil, 100000, 0)
 	check(t, err)
 	if got, _ := os.ReadFile(e.m.path("copy")); n != 100000 || !bytes.Equal(got, e.want[1000:101000]) {
 		t.Errorf("copied %d", n)

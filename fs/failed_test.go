@@ -14,7 +14,7 @@ import (
 
 // A failed request may have changed names and attributes in part, so the kernel must ask for them
 // again.
-func TestAskedAgain(t *testing.T) {
+func TestFailedRequestInvalidatesCache(t *testing.T) {
 	for name, tc := range map[string]struct {
 		// a file that is replaced by a directory in the backing directory, so that the request
 		// fails
@@ -61,7 +61,7 @@ func TestAskedAgain(t *testing.T) {
 // During a request the kernel holds the lock of a directory. A notification about names must not
 // wait for that lock: a daemon that is killed in that wait could not end, and the request would
 // wait for the next daemon.
-func TestToldOfNamesUnderLock(t *testing.T) {
+func TestNameNotificationUnderDirectoryLock(t *testing.T) {
 	const opMkdir = 9
 	held, release := make(chan struct{}), make(chan struct{})
 	m := mountTest(t, func(c *mountConfig) {

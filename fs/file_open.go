@@ -47,7 +47,7 @@ func (f *fileSystem) open(n *node, in *fuse.InHeader, flags uint32, out *fuse.Op
 	if flags&unix.O_ACCMODE != unix.O_RDONLY {
 		defer f.forceGetAttr(n) // the kernel may have cached the attributes before this open
 	}
-	if f.openedBefore(in, out) != nil {
+	if f.replayedOpen(in, out) != nil {
 		return fuse.OK
 	}
 	fd, err := f.reopen(n, backingFlags(flags))

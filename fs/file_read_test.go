@@ -11,7 +11,7 @@ import (
 )
 
 // Large READs never deadlock with operations that need the file's lock exclusively.
-func TestReadsBesideRenames(t *testing.T) {
+func TestReadsDuringRenames(t *testing.T) {
 	l := newDaemonChain(t, tier.Options{})
 	l.f.holes = true
 	from, to := "00000000000000000000.log", "00000000000000000000.log.deleted"

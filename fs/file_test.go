@@ -214,7 +214,7 @@ func TestFullDisk(t *testing.T) {
 	small := t.TempDir()
 	check(t, unix.Mount("tmpfs", small, "tmpfs", 0, "size=4m"))
 	t.Cleanup(func() { disktest.Unmount(t, small) })
-	m := &testMount{t: t, src: small, mnt: t.TempDir(), log: &syncBuffer{}}
+	m := &testMount{t: t, backingDir: small, mnt: t.TempDir(), log: &syncBuffer{}}
 	m.start(mountConfig{})
 	f, err := os.Create(m.path("file"))
 	check(t, err)

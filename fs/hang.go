@@ -29,10 +29,10 @@ import (
 const (
 	// replayWait is how long the search waits for a replayed request to finish.
 	replayWait = time.Second
-	// aliveChecks times aliveInterval is how long the locks may stay held. The time is split into
+	// livenessChecks times livenessInterval is how long the locks may stay held. The time is split into
 	// checks so that a process that was suspended for that long misses only one check.
-	aliveChecks   = 100
-	aliveInterval = 100 * time.Millisecond
+	livenessChecks   = 100
+	livenessInterval = 100 * time.Millisecond
 )
 
 // resume replays the requests that a previous daemon had read, and starts reading new requests.
@@ -63,7 +63,7 @@ func (d *device) replaySerially(slots []session.RequestSlot, alive func()) []ses
 		labelGoroutine(message(slot.Request()).unique())
 		d.addRunning(1)
 		quick := returnsWithin(func() { d.replay(slot) }, 1, replayWait)
-		if !returnsWithin(alive, aliveChecks, aliveInterval) {
+		if !returnsWithin(alive, livenessChecks, livenessInterval) {
 			debug.SetTraceback("all")
 			panic("a replayed request hangs the daemon")
 		}

@@ -19,12 +19,12 @@ const pod = 1000
 // TestIdmapped checks that the mount can be idmapped, as for a pod with its own user namespace, and
 // that files created there get the right owner in the backing directory.
 func TestIdmapped(t *testing.T) {
-	m := mountTest(t, kept)
+	m := mountTest(t, withTakeover)
 	if request, _ := m.cfg.fs.Table.Init(); offered(request)&fuse.CAP_ALLOW_IDMAP == 0 {
 		t.Skip("this kernel has no idmapped mounts of FUSE (Linux 6.12)")
 	}
 	m.sh("touch old; chmod 755 .")
-	shown, err := m.showToPod()
+	shown, err := m.idmapForPod()
 	check(t, err)
 	defer disktest.Unmount(t, shown)
 	owner := func(path string, want uint32) {
@@ -48,17 +48,17 @@ func TestIdmapped(t *testing.T) {
 
 // A mount that did not negotiate idmapped mounts is taken over unchanged.
 func TestWithoutIdmap(t *testing.T) {
-	m := mountTest(t, kept, func(c *mountConfig) { c.fs.noIDMap = true })
+	m := mountTest(t, withTakeover, func(c *mountConfig) { c.fs.noIDMap = true })
 	m.cfg.fs.noIDMap = false
 	m.takeOver()
 	m.sh("touch new")
-	_, err := m.showToPod()
+	_, err := m.idmapForPod()
 	wantErrno(t, "an idmapped mount", err, unix.EINVAL)
 }
 
-// showToPod creates an idmapped mount of m in which the files of user 0 belong to pod, and returns
+// idmapForPod creates an idmapped mount of m in which the files of user 0 belong to pod, and returns
 // its path.
-func (m *testMount) showToPod() (string, error) {
+func (m *testMount) idmapForPod() (string, error) {
 	shown := filepath.Join(filepath.Dir(m.mnt), "shown")
 	check(m.t, os.Mkdir(shown, 0o755))
 	attr := unix.MountAttr{Attr_set: unix.MOUNT_ATTR_IDMAP, Userns_fd: uint64(userNamespace(m.t, pod))}

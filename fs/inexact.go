@@ -33,11 +33,11 @@ const (
 // probeInexact probes the inexact nodes every lookupSettleTime until quit is closed. ask
 // invalidates a node's attributes in the kernel. It is called with no lock held, and never from a
 // request handler.
-func (f *fileSystem) probeInexact(quit <-chan struct{}, ask func(node uint64) fuse.Status) {
+func (f *fileSystem) probeInexact(quit <-chan struct{}, query func(node uint64) fuse.Status) {
 	rounds := time.NewTicker(lookupSettleTime)
 	defer rounds.Stop()
-	pause := time.NewTicker(probeInterval)
-	defer pause.Stop()
+	ticker := time.NewTicker(probeInterval)
+	defer ticker.Stop()
 	for {
 		select {
 		case <-quit:
@@ -48,9 +48,9 @@ func (f *fileSystem) probeInexact(quit <-chan struct{}, ask func(node uint64) fu
 			select {
 			case <-quit:
 				return
-			case <-pause.C:
+			case <-ticker.C:
 			}
-			f.inodes.probe(n, time.Now(), ask)
+			f.inodes.probe(n, time.Now(), query)
 		}
 	}
 }
@@ -73,7 +73,7 @@ func (t *inodeTable) dueForProbe(now time.Time) []*node {
 func (n *node) lookupsSettled(now time.Time) bool { return now.Sub(n.lastLookup) >= lookupSettleTime }
 
 // probe asks the kernel whether it knows a node, and drops the node if not.
-func (t *inodeTable) probe(n *node, now time.Time, ask func(node uint64) fuse.Status) {
+func (t *inodeTable) probe(n *node, now time.Time, query func(node uint64) fuse.Status) {
 	t.mu.Lock()
 	lastLookup := n.lastLookup
 	ok := n.lookupsSettled(now) && t.byID[n.id] == n
@@ -82,7 +82,7 @@ func (t *inodeTable) probe(n *node, now time.Time, ask func(node uint64) fuse.St
 		return
 	}
 	unknown := false
-	switch code := ask(n.id); {
+	switch code := query(n.id); {
 	case code.Ok():
 	case code == fuse.ENOENT:
 		unknown = true

@@ -33,7 +33,7 @@ func kills() int {
 // in the middle of the change, before the answer, and after it. The writer notices nothing: no call
 // fails, and what it reads is what it wrote last.
 func TestKilledServers(t *testing.T) {
-	for name, gather := range map[string]bool{"through": false, "writeback": true} {
+	for name, writeback := range map[string]bool{"through": false, "writeback": true} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			back, err := os.Create(filepath.Join(dir, "back"))
@@ -66,8 +66,8 @@ func TestKilledServers(t *testing.T) {
 			check(t, writer.Start())
 			done := make(chan error, 1)
 			go func() { done <- writer.Wait() }()
-			serve := func(lives bool) *exec.Cmd {
-				cmd := child(mortal, strconv.FormatBool(gather), strconv.FormatBool(lives))
+			serve := func(survives bool) *exec.Cmd {
+				cmd := child(selfKilling, strconv.FormatBool(writeback), strconv.FormatBool(survives))
 				passFiles(cmd, dev, memory, back, initial)
 				cmd.Stderr = os.Stderr
 				check(t, cmd.Start())
@@ -148,13 +148,13 @@ func rewrite(path string, stop <-chan struct{}) error {
 	}
 }
 
-// mortal is the child that serves one file until it kills itself.
-const mortal = "serve until killed"
+// selfKilling is the child that serves one file until it kills itself.
+const selfKilling = "serve until killed"
 
-func mortalChild(args []string) error {
-	gather, lives := args[0] == "true", args[1] == "true"
+func selfKillingChild(args []string) error {
+	writeback, survives := args[0] == "true", args[1] == "true"
 	raw := &oneFile{RawFileSystem: fuse.NewDefaultRawFileSystem(), back: 5}
-	opt := Options{Writeback: gather, Log: slog.New(slog.NewTextHandler(os.Stderr, nil)), NoResend: true}
+	opt := Options{Writeback: writeback, Log: slog.New(slog.NewTextHandler(os.Stderr, nil)), NoResend: true}
 	d := newDevice(3, fuse.NewProtocolServer(raw, mountOptions(opt)), opt.Log, func() {})
 	var err error
 	d.requests, err = session.OpenRequests(4, d.buffers.lock)
@@ -171,7 +171,7 @@ func mortalChild(args []string) error {
 	if err != nil {
 		return err
 	}
-	if !lives {
+	if !survives {
 		raw.die, d.beforeReply, d.afterReply = die, die, die
 	}
 	left, err := d.findUnanswered()

@@ -16,20 +16,20 @@ func TestWriteBeforeEviction(t *testing.T) {
 	const size = 300000
 	m := tieredTest(t, withWriteback, func(c *mountConfig) { c.fs.writebackTimeout = time.Second })
 	m.fill(2, size)
-	var held []*os.File
+	var opened []*os.File
 	for _, start := range []int{0, 1000} { // open for writing, as in a broker
 		f, err := os.OpenFile(m.path(segmentPath(start)), os.O_RDWR, 0)
 		check(t, err)
 		defer f.Close()
-		held = append(held, f)
+		opened = append(opened, f)
 	}
 	p := m.volume.Partitions()[0]
 	for _, s := range p.Segments()[:2] {
 		check(t, m.upload(t.Context(), p, s))
 	}
-	check(t, command("cat", held[0].Name(), held[1].Name()).Run()) // the pages are cached
+	check(t, command("cat", opened[0].Name(), opened[1].Name()).Run()) // the pages are cached
 	writes := m.count(metrics.OpWrite)
-	_, err := held[1].WriteAt([]byte("acknowledged"), 100)
+	_, err := opened[1].WriteAt([]byte("acknowledged"), 100)
 	check(t, err)
 	if m.count(metrics.OpWrite) != writes {
 		t.Fatal("the kernel has sent the write already")
@@ -44,9 +44,9 @@ func TestWriteBeforeEviction(t *testing.T) {
 		}
 	}
 	m.hang()
-	check(t, launch(t, child("fsync", held[1].Name())).ends(t))
-	dropPages(t, held[1].Name())
-	got, err := os.ReadFile(held[1].Name())
+	check(t, launch(t, child("fsync", opened[1].Name())).ends(t))
+	dropPages(t, opened[1].Name())
+	got, err := os.ReadFile(opened[1].Name())
 	want := pattern(size, 1)
 	copy(want[100:], "acknowledged")
 	if !bytes.Equal(got, want) || err != nil {

@@ -13,9 +13,9 @@ import (
 
 const networkThread = "data-plane-kafka-network-thread-1"
 
-// heldByKafka returns a mount with an evicted Kafka segment, a broker's open file for that segment,
+// openedByKafka returns a mount with an evicted Kafka segment, a broker's open file for that segment,
 // and the path of the active segment.
-func heldByKafka(t *testing.T) (m *tieredMount, held *os.File, active string) {
+func openedByKafka(t *testing.T) (m *tieredMount, opened *os.File, active string) {
 	t.Helper()
 	m = tieredTest(t, withWriteback, func(c *mountConfig) { c.options.Layout = layout.Kafka })
 	log, _, next := segmenttest.Kafka(0, 10, 2, 1000)
@@ -29,10 +29,10 @@ func heldByKafka(t *testing.T) (m *tieredMount, held *os.File, active string) {
 	if n := m.tierOut(); n != 1 {
 		t.Fatalf("%d evicted", n)
 	}
-	held, err := os.OpenFile(m.path(segmentPath(0)), os.O_RDWR, 0)
+	opened, err := os.OpenFile(m.path(segmentPath(0)), os.O_RDWR, 0)
 	check(t, err)
-	t.Cleanup(func() { check(t, held.Close()) })
-	return m, held, active
+	t.Cleanup(func() { check(t, opened.Close()) })
+	return m, opened, active
 }
 
 // statsAs makes a thread with the given name stat a file 100 times, and returns the number of
@@ -68,18 +68,18 @@ func TestAttrLeases(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m, held, active := heldByKafka(t)
-			if n := m.statsAs("ReplicaFetcherThread-0-1", held); n < 100 {
+			m, opened, active := openedByKafka(t)
+			if n := m.statsAs("ReplicaFetcherThread-0-1", opened); n < 100 {
 				t.Errorf("another thread got a lease: %d requests", n)
 			}
-			if n := m.statsAs(networkThread, held); n > 10 {
+			if n := m.statsAs(networkThread, opened); n > 10 {
 				t.Errorf("%d requests under a lease", n)
 			}
-			allowWrites(t, held.Name(), active)
-			if n := m.statsAs(networkThread, held); n < 100 {
+			allowWrites(t, opened.Name(), active)
+			if n := m.statsAs(networkThread, opened); n < 100 {
 				t.Errorf("the lease goes on: %d requests", n)
 			}
-			_, err := held.WriteAt(make([]byte, pageBytes), 0)
+			_, err := opened.WriteAt(make([]byte, pageBytes), 0)
 			check(t, err)
 			if state := m.volume.Partitions()[0].Segments()[0].State; state != tier.Local {
 				t.Errorf("the kernel took a write into a segment that is %v", state)

@@ -117,7 +117,7 @@ func TestListingOverTakeovers(t *testing.T) {
 }
 
 // A daemon that lists a partition sends no request to itself, although ".." leads into its own mount.
-func TestListingAsksNothingOfOwnMount(t *testing.T) {
+func TestListingSendsNoRequestToOwnMount(t *testing.T) {
 	m := mountTest(t, func(c *mountConfig) { c.over = true })
 	check(t, os.Mkdir(m.path("t-0"), 0o755))
 	d, err := os.Open(m.path("t-0"))

@@ -26,10 +26,10 @@ func TestMappedIndex(t *testing.T) {
 	m := tieredTest(t, func(c *mountConfig) { c.options.Layout = layout.Kafka })
 	log, index, next := segmenttest.Kafka(0, 40, 3, 1000)
 	tail, _, _ := segmenttest.Kafka(next, 1, 1, 10)
-	check(t, os.WriteFile(m.path("t-0", segment.Stem(0)+".log"), log, 0o644))
+	check(t, os.WriteFile(m.path("t-0", segment.FormatBaseOffset(0)+".log"), log, 0o644))
 
 	const preallocated = 1 << 20
-	name := m.path("t-0", segment.Stem(0)+".index")
+	name := m.path("t-0", segment.FormatBaseOffset(0)+".index")
 	f, err := os.Create(name)
 	check(t, err)
 	check(t, f.Truncate(preallocated))
@@ -46,7 +46,7 @@ func TestMappedIndex(t *testing.T) {
 	check(t, err)
 	defer func() { check(t, unix.Munmap(again)) }()
 	check(t, trim.Close())
-	check(t, os.WriteFile(m.path("t-0", segment.Stem(next)+".log"), tail, 0o644))
+	check(t, os.WriteFile(m.path("t-0", segment.FormatBaseOffset(next)+".log"), tail, 0o644))
 
 	p := m.volume.Partitions()[0]
 	u, err := m.volume.Prepare(t.Context(), p, p.Segments()[0])

@@ -37,8 +37,8 @@ func (m *model) mapped(h *modelHandle) error {
 	return errors.Join(err, unix.Munmap(mem))
 }
 
-// mapForLong creates a mapping that persists while the file is closed, unlinked or evicted.
-func (m *model) mapForLong(h *modelHandle) error {
+// mapPersistently creates a mapping that persists while the file is closed, unlinked or evicted.
+func (m *model) mapPersistently(h *modelHandle) error {
 	if len(h.inode.data) == 0 || len(m.maps) >= 5 {
 		return m.unmap()
 	}

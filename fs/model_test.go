@@ -81,10 +81,10 @@ func slowness(t testing.TB) int {
 // runModel runs the child. answers are functions that the child can ask for by name, and that must
 // change nothing for the child. Before a restart the child has closed all files. tiered means that
 // files may be evicted at any time.
-func runModel(t *testing.T, m *testMount, seed uint64, tiered bool, answers map[string]func()) {
+func runModel(t *testing.T, m *testMount, seed uint64, tiered bool, handlers map[string]func()) {
 	t.Helper()
-	asks := slices.Sorted(maps.Keys(answers))
-	cmd := child("model", m.mnt, fmt.Sprint(seed), fmt.Sprint(modelOps/slowness(t)), fmt.Sprint(tiered), strings.Join(asks, " "))
+	requests := slices.Sorted(maps.Keys(handlers))
+	cmd := child("model", m.mnt, fmt.Sprint(seed), fmt.Sprint(modelOps/slowness(t)), fmt.Sprint(tiered), strings.Join(requests, " "))
 	out, err := cmd.StdoutPipe()
 	check(t, err)
 	in, err := cmd.StdinPipe()
@@ -95,7 +95,7 @@ func runModel(t *testing.T, m *testMount, seed uint64, tiered bool, answers map[
 	dead := time.AfterFunc(2*wait.Timeout()*time.Duration(slowness(t)), func() { _ = cmd.Process.Kill() })
 	defer dead.Stop()
 	for lines := bufio.NewScanner(out); lines.Scan(); {
-		answers[lines.Text()]()
+		handlers[lines.Text()]()
 		_, err := fmt.Fprintln(in)
 		check(t, err)
 	}
@@ -123,15 +123,15 @@ type modelHandle struct {
 }
 
 type model struct {
-	dir     string
-	rnd     *rand.Rand
-	names   map[string]*modelInode
-	handles []*modelHandle
-	maps    []*modelMap
-	trace   []string
-	tiered  bool
-	asks    []string
-	ask     func(what string) error
+	dir      string
+	rnd      *rand.Rand
+	names    map[string]*modelInode
+	handles  []*modelHandle
+	maps     []*modelMap
+	trace    []string
+	tiered   bool
+	requests []string
+	request  func(what string) error
 }
 
 func modelChild(args []string) error {
@@ -145,10 +145,10 @@ func modelChild(args []string) error {
 	}
 	m := &model{
 		dir: args[0], rnd: rand.New(rand.NewPCG(seed, 42)), names: map[string]*modelInode{},
-		tiered: args[3] == "true", asks: strings.Fields(args[4]),
+		tiered: args[3] == "true", requests: strings.Fields(args[4]),
 	}
 	parent := bufio.NewReader(os.Stdin)
-	m.ask = func(what string) error {
+	m.request = func(what string) error {
 		m.log("%s", what)
 		fmt.Println(what)
 		_, err := parent.ReadString('\n')
@@ -196,11 +196,11 @@ func (m *model) someHandle() (*modelHandle, bool) {
 }
 
 func (m *model) step() error {
-	if slices.Contains(m.asks, "upset") && m.rnd.IntN(40) == 0 {
-		return m.ask("upset")
+	if slices.Contains(m.requests, "upset") && m.rnd.IntN(40) == 0 {
+		return m.request("upset")
 	}
-	if slices.Contains(m.asks, "restart") && m.rnd.IntN(400) == 0 {
-		return errors.Join(m.releaseAll(), m.ask("restart"), m.compareAll())
+	if slices.Contains(m.requests, "restart") && m.rnd.IntN(400) == 0 {
+		return errors.Join(m.releaseAll(), m.request("restart"), m.compareAll())
 	}
 	if len(m.handles) < 3 || m.rnd.IntN(12) == 0 {
 		return m.open()
@@ -215,7 +215,7 @@ func (m *model) step() error {
 	}
 	open := []func(*modelHandle) error{
 		m.write, m.write, m.write, m.read, m.read, m.read, m.mapped, m.mapped, m.ftruncate, m.punch, m.zero,
-		m.allocate, m.sync, m.drop, m.seekHole, m.closeIt, m.copyRange, m.mapForLong, m.useMap, m.useMap,
+		m.allocate, m.sync, m.drop, m.seekHole, m.closeIt, m.copyRange, m.mapPersistently, m.useMap, m.useMap,
 	}
 	h, _ := m.someHandle()
 	return open[m.rnd.IntN(len(open))](h)

@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestRemedies checks that the error says what is missing if a machine or container does not allow
+// TestMountHints checks that the error says what is missing if a machine or container does not allow
 // FUSE mounts.
-func TestRemedies(t *testing.T) {
+func TestMountHints(t *testing.T) {
 	for err, want := range map[error]string{
 		unix.ENOENT: "modprobe fuse", unix.ENODEV: "--device /dev/fuse", unix.ENXIO: "--device /dev/fuse",
 		unix.EPERM: "--cap-add SYS_ADMIN", unix.EACCES: "--cap-add SYS_ADMIN",

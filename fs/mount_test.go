@@ -46,23 +46,23 @@ func TestMain(m *testing.M) {
 
 // A testMount is a real mount over a fresh directory.
 type testMount struct {
-	t      testing.TB
-	src    string // path of the backing directory
-	mnt    string
-	root   int
-	volume *tier.Volume
-	server *Server
-	reg    *prometheus.Registry
-	log    *syncBuffer
-	cfg    mountConfig // of the last start
+	t          testing.TB
+	backingDir string // path of the backing directory
+	mnt        string
+	root       int
+	volume     *tier.Volume
+	server     *Server
+	reg        *prometheus.Registry
+	log        *syncBuffer
+	cfg        mountConfig // of the last start
 
 	// These fields outlive each server of a mount that is taken over.
-	keeper     *fakeKeeper
-	stopper    stopper
-	past       []*Server // servers that were abandoned
-	attr       *atomic.Pointer[RootAttr]
-	suppressed *atomic.Uint32 // the operation whose replies are suppressed
-	wasCut     chan struct{}
+	keeper          *fakeKeeper
+	stopper         stopper
+	abandoned       []*Server // servers that were abandoned
+	attr            *atomic.Pointer[RootAttr]
+	suppressed      *atomic.Uint32 // the operation whose replies are suppressed
+	replySuppressed chan struct{}
 
 	interrupts *atomic.Int32 // INTERRUPTs that the servers received
 }
@@ -72,7 +72,7 @@ type mountConfig struct {
 	fs        Options
 	over      bool // mount over the backing directory
 	prepare   func(src string)
-	kept      bool   // a successor can take the mount over
+	takeover  bool   // a successor can take the mount over
 	writeback bool   // enable the write-back cache
 	disk      string // location of the backing directory; "" for the default
 }
@@ -113,17 +113,17 @@ func mountTest(t testing.TB, configure ...func(*mountConfig)) *testMount {
 	check(t, err)
 	t.Cleanup(func() { check(t, os.RemoveAll(base)) })
 	check(t, os.Chmod(base, 0o755))
-	m := &testMount{t: t, src: filepath.Join(base, "src"), mnt: filepath.Join(base, "mnt"), log: &syncBuffer{}}
+	m := &testMount{t: t, backingDir: filepath.Join(base, "src"), mnt: filepath.Join(base, "mnt"), log: &syncBuffer{}}
 	if cfg.disk != "" {
-		m.src = filepath.Join(cfg.disk, "src")
+		m.backingDir = filepath.Join(cfg.disk, "src")
 	}
-	check(t, os.Mkdir(m.src, 0o755))
+	check(t, os.Mkdir(m.backingDir, 0o755))
 	check(t, os.Mkdir(m.mnt, 0o755))
 	if cfg.over {
-		m.mnt = m.src
+		m.mnt = m.backingDir
 	}
 	if cfg.prepare != nil {
-		cfg.prepare(m.src)
+		cfg.prepare(m.backingDir)
 	}
 	m.start(cfg)
 	return m
@@ -134,7 +134,7 @@ func (m *testMount) start(cfg mountConfig) {
 	t.Helper()
 	m.cfg = cfg
 	var err error
-	m.root, err = unix.Open(m.src, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	m.root, err = unix.Open(m.backingDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	check(t, err)
 	root := m.root
 	t.Cleanup(func() { check(t, unix.Close(root)) })
@@ -160,8 +160,8 @@ func (m *testMount) start(cfg mountConfig) {
 	if cfg.fs.SetRootAttr == nil {
 		cfg.fs.SetRootAttr = func(a RootAttr) error { m.attr.Store(&a); return nil }
 	}
-	if cfg.kept {
-		m.keep(&cfg.fs)
+	if cfg.takeover {
+		m.enableTakeover(&cfg.fs)
 	}
 	m.cfg.fs, m.cfg.options = cfg.fs, cfg.options
 	m.server, err = Mount(context.Background(), cfg.fs)
@@ -178,7 +178,7 @@ func (m *testMount) close() {
 		m.unmount()
 		m.server = nil
 	}
-	m.forget()
+	m.releaseAbandoned()
 	if m.volume != nil {
 		check(m.t, m.volume.Close())
 		m.volume = nil
@@ -229,7 +229,7 @@ func (m *testMount) path(name ...string) string {
 
 // backing returns the path of a name in the backing directory.
 func (m *testMount) backing(name ...string) string {
-	return filepath.Join(append([]string{m.src}, name...)...)
+	return filepath.Join(append([]string{m.backingDir}, name...)...)
 }
 
 // count returns how many requests of an operation the kernel has sent.
@@ -346,7 +346,7 @@ var children = map[string]func(args []string) error{
 	"write":        writeChild,
 	"write mapped": writeMappedChild,
 	"model":        modelChild,
-	mortal:         mortalChild,
+	selfKilling:    selfKillingChild,
 	rewriting:      rewriteChild,
 	crashing:       crashChild,
 	partitionsOf:   partitionsChild,

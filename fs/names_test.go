@@ -302,7 +302,7 @@ func TestRename(t *testing.T) {
 }
 
 // An unnamed file gets its first name through link.
-func TestNameForNamelessFile(t *testing.T) {
+func TestLinkOfUnnamedFile(t *testing.T) {
 	m := mountTest(t)
 	make := func(flags int) int {
 		fd, err := unix.Open(m.mnt, unix.O_TMPFILE|unix.O_RDWR|unix.O_CLOEXEC|flags, 0o640)
@@ -327,7 +327,7 @@ func TestNameForNamelessFile(t *testing.T) {
 
 // A file system that is mounted inside the backing directory is not shown, because its inodes may
 // have the same numbers and file handles.
-func TestOtherFileSystemBelow(t *testing.T) {
+func TestOtherFileSystemInBackingDir(t *testing.T) {
 	m := mountTest(t)
 	check(t, os.Mkdir(m.backing("other"), 0o755))
 	check(t, unix.Mount("tmpfs", m.backing("other"), "tmpfs", 0, ""))

@@ -15,7 +15,7 @@ import (
 // Create creates and opens a regular file.
 func (f *fileSystem) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
 	defer f.recordRequest(metrics.OpCreate, time.Now())
-	if code, ok := f.createdBefore(&in.InHeader, out); ok {
+	if code, ok := f.replayedCreate(&in.InHeader, out); ok {
 		return code
 	}
 	return f.createIn(&in.InHeader, func(parent *node, dir tier.Dir) fuse.Status {
@@ -25,7 +25,7 @@ func (f *fileSystem) Create(cancel <-chan struct{}, in *fuse.CreateIn, name stri
 			n, fd, err = f.create(dir, name, in.Flags, in.Mode, in.Owner, &out.EntryOut)
 			return err
 		})
-		if errors.Is(err, unix.EEXIST) && in.Flags&unix.O_EXCL == 0 || alreadyThere(&in.InHeader, err) {
+		if errors.Is(err, unix.EEXIST) && in.Flags&unix.O_EXCL == 0 || alreadyExists(&in.InHeader, err) {
 			return f.openExisting(dir, name, in, out)
 		}
 		if err != nil {
@@ -202,8 +202,8 @@ func (f *fileSystem) Mknod(_ <-chan struct{}, in *fuse.MknodIn, name string, out
 func (f *fileSystem) mknodRegular(in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
 	return f.createIn(&in.InHeader, func(parent *node, dir tier.Dir) fuse.Status {
 		_, fd, err := f.create(dir, name, unix.O_RDONLY, in.Mode, in.Owner, out)
-		if alreadyThere(&in.InHeader, err) {
-			return f.status("mknod", parent, f.mknodBefore(dir, in, name, out))
+		if alreadyExists(&in.InHeader, err) {
+			return f.status("mknod", parent, f.replayedMknod(dir, in, name, out))
 		}
 		if err != nil {
 			return f.status("mknod", parent, err)
@@ -227,7 +227,7 @@ func (f *fileSystem) make(op string, in *fuse.InHeader, name string, mode uint32
 			return fuse.EPERM
 		}
 		err := m.do(dir.FD)
-		if alreadyThere(in, err) {
+		if alreadyExists(in, err) {
 			var st unix.Stat_t
 			if unix.Fstatat(dir.FD, name, &st, unix.AT_SYMLINK_NOFOLLOW) == nil && m.matches(dir.FD, &st) {
 				err = nil
@@ -277,8 +277,8 @@ func (f *fileSystem) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *
 	}
 	defer l.release()
 	e, err := f.link(n, dir, name)
-	if alreadyThere(&in.InHeader, err) {
-		e, err = f.linkedBefore(n, dir, name)
+	if alreadyExists(&in.InHeader, err) {
+		e, err = f.replayedLink(n, dir, name)
 	}
 	if err == nil {
 		_, err = f.addEntry(e, out)
@@ -308,7 +308,7 @@ func (f *fileSystem) link(n *node, dir tier.Dir, name string) (tier.Entry, error
 // Tmpfile creates and opens an unnamed regular file.
 func (f *fileSystem) Tmpfile(_ <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOut) fuse.Status {
 	defer f.recordRequest(metrics.OpCreate, time.Now())
-	if code, ok := f.createdBefore(&in.InHeader, out); ok {
+	if code, ok := f.replayedCreate(&in.InHeader, out); ok {
 		return code
 	}
 	return f.createIn(&in.InHeader, func(parent *node, dir tier.Dir) fuse.Status {

@@ -59,14 +59,14 @@ func (n *notifier) changed(h handle.Handle) {
 // dropAttributes is like changed, but waits until the kernel has invalidated the attributes. It
 // returns false if the notifier has stopped. Request handlers must not call it.
 func (n *notifier) dropAttributes(h handle.Handle) bool {
-	told := make(chan struct{})
+	notified := make(chan struct{})
 	n.mu.Lock()
 	n.pending[h] = struct{}{}
-	n.waiting = append(n.waiting, told)
+	n.waiting = append(n.waiting, notified)
 	n.mu.Unlock()
 	n.wakeUp()
 	select {
-	case <-told:
+	case <-notified:
 		return true
 	case <-n.ended:
 		return false
@@ -125,8 +125,8 @@ func (n *notifier) run() {
 				n.kernel.InodeNotify(node.id, attrsOnly, 0)
 			}
 		}
-		for _, told := range waiting {
-			close(told)
+		for _, notified := range waiting {
+			close(notified)
 		}
 	}
 }

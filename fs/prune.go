@@ -79,14 +79,14 @@ func (t *inodeTable) neverPrune(n *node) {
 
 // prune makes the kernel drop some inodes if there are too many, and reports whether there are more
 // to drop.
-func (t *inodeTable) prune(tell func(nodes []uint64) fuse.Status) (more bool) {
+func (t *inodeTable) prune(notifyPrune func(nodes []uint64) fuse.Status) (more bool) {
 	t.pruning.Lock()
 	defer t.pruning.Unlock()
 	nodes := t.oldestUnopened()
 	if len(nodes) == 0 {
 		return false
 	}
-	if tell(nodes) == fuse.EINVAL {
+	if notifyPrune(nodes) == fuse.EINVAL {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.unopened.limit = 0

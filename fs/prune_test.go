@@ -30,18 +30,18 @@ func TestPruneOldestUnopened(t *testing.T) {
 			}
 		}
 	}
-	var asked []uint64
+	var pruned []uint64
 	answer := fuse.OK
 	prune := func() bool {
-		return table.prune(func(of []uint64) fuse.Status { asked = append(asked, of...); return answer })
+		return table.prune(func(of []uint64) fuse.Status { pruned = append(pruned, of...); return answer })
 	}
 	add(0, 20)
 	if len(table.unopened.tooMany) > 0 {
 		t.Error("15 files are too many")
 	}
 	add(20, 24) // 18 are unopened now
-	if len(table.unopened.tooMany) != 1 || !prune() || !slices.Equal(asked, []uint64{nodes[1], nodes[2], nodes[3], nodes[5]}) {
-		t.Errorf("asked to drop %v of %v", asked, nodes)
+	if len(table.unopened.tooMany) != 1 || !prune() || !slices.Equal(pruned, []uint64{nodes[1], nodes[2], nodes[3], nodes[5]}) {
+		t.Errorf("asked to drop %v of %v", pruned, nodes)
 	}
 	for range 100 { // they come and go
 		add(25, 26)

@@ -32,7 +32,7 @@ func (c *race) change(_ context.Context, r *rand.Rand) error {
 		return fmt.Errorf("%s, turn %d: %w", f.path, f.turn, err)
 	}
 	c.count("change", 1)
-	if err := c.agrees(f); err != nil {
+	if err := c.matchesModel(f); err != nil {
 		return fmt.Errorf("behind a change: %w", err)
 	}
 	return nil

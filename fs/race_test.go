@@ -36,8 +36,8 @@ type race struct {
 	all  []*raced
 	done sync.Map // how often each operation was done, as *atomic.Int64
 
-	holding sync.Mutex // guards held
-	held    []racedHandle
+	handlesMu sync.Mutex // guards held
+	handles   []racedHandle
 }
 
 // racedHandle is an open file, whose name may have changed.
@@ -70,8 +70,8 @@ func TestRaces(t *testing.T) {
 		does string
 		step func(context.Context, *rand.Rand) error
 	}{
-		{"change", c.change}, {"change", c.change}, {"change", c.change}, {"read", c.read}, {"read of a handle", c.hold}, {"read of a handle", c.hold},
-		{"evict", c.tierOut}, {"rehydrate", c.rehydrate}, {"retire", c.retire},
+		{"change", c.change}, {"change", c.change}, {"change", c.change}, {"read", c.read}, {"read of a handle", c.useHandle}, {"read of a handle", c.useHandle},
+		{"evict", c.tierOut}, {"rehydrate", c.rehydrate}, {"retire", c.collectGarbage},
 	} {
 		hands.Go(func() {
 			random := rand.New(rand.NewPCG(seed, uint64(i)))
@@ -91,14 +91,14 @@ func TestRaces(t *testing.T) {
 }
 
 func (c *race) checkEnd(t *testing.T) {
-	for _, h := range c.held {
+	for _, h := range c.handles {
 		check(t, unix.Close(h.fd))
 	}
 	for _, r := range c.all {
-		check(t, c.agrees(r))
+		check(t, c.matchesModel(r))
 	}
 	wait.Eventually(t, "the closes have come", func() bool { // the kernel sends them after close(2) has returned
-		check(t, c.retire(t.Context(), nil))
+		check(t, c.collectGarbage(t.Context(), nil))
 		held := 0
 		for _, s := range c.m.volume.Partitions()[0].Segments() {
 			if s.CountsAsUploaded() {
@@ -114,7 +114,7 @@ func (c *race) checkEnd(t *testing.T) {
 		if r.racedInode == nil {
 			continue
 		}
-		got, err := os.ReadFile(strings.Replace(r.path, c.m.mnt, c.m.src, 1))
+		got, err := os.ReadFile(strings.Replace(r.path, c.m.mnt, c.m.backingDir, 1))
 		check(t, err)
 		if !bytes.Equal(got, r.data) {
 			t.Errorf("%s: below are other bytes", r.path)
@@ -171,7 +171,7 @@ func (c *race) rehydrate(ctx context.Context, r *rand.Rand) error {
 	return nil
 }
 
-func (c *race) retire(ctx context.Context, _ *rand.Rand) error {
+func (c *race) collectGarbage(ctx context.Context, _ *rand.Rand) error {
 	due, _ := c.m.volume.Due(time.Now().Add(time.Hour), 100)
 	n, err := c.m.volume.Parts().Collector.Collect(ctx, due)
 	if n > 0 {
@@ -185,11 +185,11 @@ func (c *race) read(_ context.Context, r *rand.Rand) error {
 	f.RLock()
 	defer f.RUnlock()
 	c.count("read", 1)
-	return c.agrees(f)
+	return c.matchesModel(f)
 }
 
-// agrees compares the file under a name with the model. The caller holds the lock of the name.
-func (c *race) agrees(f *raced) error {
+// matchesModel compares the file under a name with the model. The caller holds the lock of the name.
+func (c *race) matchesModel(f *raced) error {
 	fd, err := unix.Open(f.path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if f.racedInode == nil {
 		if err == nil {
@@ -223,12 +223,12 @@ func (i *racedInode) same(fd int) error {
 	}
 }
 
-// hold opens a file, reads through an open one, or closes one.
-func (c *race) hold(_ context.Context, r *rand.Rand) error {
-	c.holding.Lock()
-	defer c.holding.Unlock()
+// useHandle opens a file, reads through an open one, or closes one.
+func (c *race) useHandle(_ context.Context, r *rand.Rand) error {
+	c.handlesMu.Lock()
+	defer c.handlesMu.Unlock()
 	switch n := r.IntN(20); {
-	case n == 0 || len(c.held) == 0:
+	case n == 0 || len(c.handles) == 0:
 		f := c.all[r.IntN(len(c.all))]
 		f.RLock()
 		defer f.RUnlock()
@@ -237,15 +237,15 @@ func (c *race) hold(_ context.Context, r *rand.Rand) error {
 		}
 		fd, err := unix.Open(f.path, unix.O_RDWR|unix.O_CLOEXEC, 0)
 		if err == nil {
-			c.held = append(c.held, racedHandle{f, fd, f.racedInode})
+			c.handles = append(c.handles, racedHandle{f, fd, f.racedInode})
 		}
 		return err
-	case n == 1 || len(c.held) > 10:
-		h := c.held[0]
-		c.held = c.held[1:]
+	case n == 1 || len(c.handles) > 10:
+		h := c.handles[0]
+		c.handles = c.handles[1:]
 		return unix.Close(h.fd)
 	}
-	h := c.held[r.IntN(len(c.held))]
+	h := c.handles[r.IntN(len(c.handles))]
 	h.r.RLock()
 	defer h.r.RUnlock()
 	c.count("read of a handle", 1)

@@ -12,7 +12,7 @@ import (
 // its end, although the kernel sends the same GETATTR as before a write.
 func TestReadWhileFull(t *testing.T) {
 	const size = 300000
-	m, path, held := heldEvicted(t, size)
+	m, path, held := openEvicted(t, size)
 	check(t, os.Chmod(path, 0o600)) // the kernel drops the attributes
 	ended, end := context.WithCancel(t.Context())
 	end()

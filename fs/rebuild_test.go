@@ -109,7 +109,7 @@ func TestTimeOutlivesTakeover(t *testing.T) {
 }
 
 // When an unlinked file is opened, the supervisor gets its descriptor.
-func TestKeptWhenOpened(t *testing.T) {
+func TestUnlinkedDescriptorStoredOnOpen(t *testing.T) {
 	l := newDaemonChain(t, tier.Options{})
 	l.write("a", "a")
 	node := l.lookup("a").NodeId
@@ -131,7 +131,7 @@ func TestKeptWhenOpened(t *testing.T) {
 
 // If a name was not removed after all, the same daemon or the next one drops the descriptor that
 // the supervisor got for it.
-func TestKeptForNothing(t *testing.T) {
+func TestNeedlessStoredDescriptorIsDropped(t *testing.T) {
 	l := newDaemonChain(t, tier.Options{})
 	check(t, os.MkdirAll(l.at("dir/sub"), 0o700))
 	var out fuse.OpenOut
@@ -232,18 +232,18 @@ func noDescriptors(t *testing.T) (restore func()) {
 
 // probeRound runs one round of probeInexact at the time now, with a kernel that has only the known
 // inodes. It returns the numbers of the probed nodes.
-func (l *daemonChain) probeRound(now time.Time, known ...uint64) (asked []uint64) {
+func (l *daemonChain) probeRound(now time.Time, known ...uint64) (probed []uint64) {
 	for _, n := range l.f.inodes.dueForProbe(now) {
 		l.f.inodes.probe(n, now, func(node uint64) fuse.Status {
-			asked = append(asked, node)
+			probed = append(probed, node)
 			if slices.Contains(known, node) {
 				return fuse.OK
 			}
 			return fuse.ENOENT
 		})
 	}
-	slices.Sort(asked)
-	return asked
+	slices.Sort(probed)
+	return probed
 }
 
 // After a takeover, nodes that the kernel has forgotten are dropped. Those that it knows, or has
@@ -259,14 +259,14 @@ func TestInexactLookups(t *testing.T) {
 	root := l.request(fuse.FUSE_ROOT_ID)
 	l.ok("unlink", l.f.Unlink(nil, &root, "open"))
 	now := time.Now()
-	if asked := l.probeRound(now.Add(lookupSettleTime)); len(asked) > 0 {
-		t.Errorf("asked %v before any takeover", asked)
+	if probed := l.probeRound(now.Add(lookupSettleTime)); len(probed) > 0 {
+		t.Errorf("asked %v before any takeover", probed)
 	}
 	l.takeOver()
 	l.lookup("again")
-	asked := l.probeRound(now, ids["known"])
-	if want := []uint64{ids["known"], ids["forgotten"], ids["open"]}; !slices.Equal(asked, want) {
-		t.Errorf("asked %v, want %v", asked, want)
+	probed := l.probeRound(now, ids["known"])
+	if want := []uint64{ids["known"], ids["forgotten"], ids["open"]}; !slices.Equal(probed, want) {
+		t.Errorf("asked %v, want %v", probed, want)
 	}
 	for name, want := range map[string]bool{"known": true, "forgotten": false, "again": true, "open": true} {
 		if got := l.f.inodes.get(ids[name]) != nil; got != want {
@@ -275,15 +275,15 @@ func TestInexactLookups(t *testing.T) {
 	}
 	now = time.Now().Add(2 * lookupSettleTime)
 	l.release(fh)
-	if asked := l.probeRound(now, ids["again"]); !slices.Equal(asked, []uint64{ids["again"], ids["open"]}) {
-		t.Errorf("asked %v", asked)
+	if probed := l.probeRound(now, ids["again"]); !slices.Equal(probed, []uint64{ids["again"], ids["open"]}) {
+		t.Errorf("asked %v", probed)
 	}
 	if len(l.kept.fds) > 0 {
 		t.Errorf("kept %v", l.kept.names())
 	}
 	l.f.Forget(ids["again"], 1) // one of two lookups: the other one was not answered
-	if asked := l.probeRound(now); !slices.Equal(asked, []uint64{ids["again"]}) {
-		t.Errorf("asked %v", asked)
+	if probed := l.probeRound(now); !slices.Equal(probed, []uint64{ids["again"]}) {
+		t.Errorf("asked %v", probed)
 	}
 	if n := l.f.inodes.size(); n != 2 {
 		t.Errorf("%d inodes", n)
@@ -316,7 +316,7 @@ func TestInexactRace(t *testing.T) {
 
 // probeInexact returns when it is told to quit, so that its goroutine does not outlive the
 // server.
-func TestAskKernelEnds(t *testing.T) {
+func TestProbeInexactStops(t *testing.T) {
 	l := newDaemonChain(t, tier.Options{})
 	quit, ended := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -329,7 +329,7 @@ func TestAskKernelEnds(t *testing.T) {
 
 // If a daemon was killed between the last FORGET of an inode and the release of its slot, the next
 // daemon finishes the cleanup.
-func TestRebuildAfterHalfAnEnd(t *testing.T) {
+func TestRebuildAfterPartialRelease(t *testing.T) {
 	l := newDaemonChain(t, tier.Options{})
 	l.write("a", "a")
 	node, fh := l.open("a", unix.O_RDWR)

@@ -20,22 +20,22 @@ import (
 
 // inBothModes runs a test on a mount with the write-back cache, and on a mount without it.
 func inBothModes(t *testing.T, test func(t *testing.T, mode func(*mountConfig))) {
-	for name, gather := range map[string]bool{"through": false, "writeback": true} {
-		t.Run(name, func(t *testing.T) { test(t, func(c *mountConfig) { c.writeback = gather }) })
+	for name, writeback := range map[string]bool{"through": false, "writeback": true} {
+		t.Run(name, func(t *testing.T) { test(t, func(c *mountConfig) { c.writeback = writeback }) })
 	}
 }
 
 // A hungStore answers no request until it is told to.
 type hungStore struct {
-	asked atomic.Int32
-	back  func()
+	requests atomic.Int32
+	resume   func()
 }
 
 func (m *tieredMount) hang() *hungStore {
 	over := make(chan struct{})
-	h := &hungStore{back: sync.OnceFunc(func() { close(over) })}
+	h := &hungStore{resume: sync.OnceFunc(func() { close(over) })}
 	m.store.SetHook(func(ctx context.Context, _, _ string) error {
-		h.asked.Add(1)
+		h.requests.Add(1)
 		select {
 		case <-over:
 			return nil
@@ -43,7 +43,7 @@ func (m *tieredMount) hang() *hungStore {
 			return ctx.Err()
 		}
 	})
-	m.t.Cleanup(h.back)
+	m.t.Cleanup(h.resume)
 	return h
 }
 
@@ -103,9 +103,9 @@ func TestWriteWhileStoreHangs(t *testing.T) {
 		m.fill(2, size)
 		written, removed := m.path(segmentPath(0)), m.path(segmentPath(1000))
 		for _, path := range []string{written, removed} { // open for writing, as in a broker
-			held, err := os.OpenFile(path, os.O_RDWR, 0)
+			opened, err := os.OpenFile(path, os.O_RDWR, 0)
 			check(t, err)
-			defer held.Close()
+			defer opened.Close()
 		}
 		if n := m.tierOut(); n != 2 {
 			t.Fatalf("%d evicted", n)
@@ -113,7 +113,7 @@ func TestWriteWhileStoreHangs(t *testing.T) {
 		store := m.hang()
 		victims := []launched{launch(t, child("write", written, "5", "victim")), launch(t, child("write", removed, "5", "victim"))}
 		survivor := launch(t, child("write", written, "100", "survivor"))
-		wait.Eventually(t, "the writes", func() bool { return store.asked.Load() >= 2 })
+		wait.Eventually(t, "the writes", func() bool { return store.requests.Load() >= 2 })
 		others := []launched{
 			launch(t, command("head", "-c", "10", written)),
 			launch(t, command("sync", "-f", m.mnt)),
@@ -132,7 +132,7 @@ func TestWriteWhileStoreHangs(t *testing.T) {
 			t.Fatalf("the other writer has ended: %v", err)
 		default:
 		}
-		store.back()
+		store.resume()
 		check(t, <-survivor.ended)
 		dropPages(t, written)
 		got, err := os.ReadFile(written)
@@ -189,33 +189,36 @@ func TestMappedWriteWhileStoreHangs(t *testing.T) {
 	})
 }
 
-// heldEvicted returns a mount with the write-back cache, and one evicted segment of size bytes that
+// openEvicted returns a mount with the write-back cache, and one evicted segment of size bytes that
 // stays open for writing until the test ends.
-func heldEvicted(t *testing.T, size int) (m *tieredMount, path string, held *os.File) {
+func openEvicted(t *testing.T, size int) (m *tieredMount, path string, opened *os.File) {
 	m = tieredTest(t, withWriteback)
 	m.fill(1, size)
 	path = m.path(segmentPath(0))
-	held, err := os.OpenFile(path, os.O_RDWR, 0)
+	opened, err := os.OpenFile(path, os.O_RDWR, 0)
 	check(t, err)
-	t.Cleanup(func() { held.Close() })
+	t.Cleanup(func() { opened.Close() })
 	if n := m.tierOut(); n != 1 {
 		t.Fatalf("%d evicted", n)
 	}
-	return m, path, held
+	return m, path, opened
 }
 
 // Reading an evicted segment that is open for writing does not rehydrate it, although a read at the
 // end of the file and a seek to the end may cause the same GETATTR as a write.
-func TestReadRecallsNothing(t *testing.T) {
+func TestReadRehydratesNothing(t *testing.T) {
 	const size = 300000
-	m, path, held := heldEvicted(t, size)
+	m, path, opened := openEvicted(t, size)
 	before := m.count(metrics.OpGetAttr)
 	for what, read := range map[string]func() (int64, error){
 		"pread": func() (int64, error) {
-			n, err := unix.Pread(int(held.Fd()), make([]byte, 10), size-5)
+			n, err := unix.Pread(int(opened.Fd()), make([]byte, 10), size-5)
 			return int64(n), err
 		},
-		"lseek": func() (int64, error) { n, err := unix.Seek(int(held.Fd()), 0, unix.SEEK_END); return n - size + 5, err },
+		"lseek": func() (int64, error) {
+			n, err := unix.Seek(int(opened.Fd()), 0, unix.SEEK_END)
+			return n - size + 5, err
+		},
 	} {
 		check(t, os.Chmod(path, 0o600)) // the kernel drops the attributes
 		asked := m.count(metrics.OpGetAttr)

@@ -21,7 +21,7 @@ func (f *fileSystem) Unlink(_ <-chan struct{}, in *fuse.InHeader, name string) f
 	defer l.release()
 	defer f.segmentRemoved(name)
 	pinned := f.pinBeforeUnlink(dir, name)
-	if err := f.volume.Namespace.Unlink(dir, name); err != nil && !alreadyGone(in, err) {
+	if err := f.volume.Namespace.Unlink(dir, name); err != nil && !alreadyRemoved(in, err) {
 		f.unpin(pinned)
 		f.refreshNames()
 		return f.status("unlink", parent, err)
@@ -38,7 +38,7 @@ func (f *fileSystem) Rmdir(_ <-chan struct{}, in *fuse.InHeader, name string) fu
 	}
 	defer l.release()
 	pinned := f.pinBeforeUnlink(dir, name)
-	if err := f.volume.Namespace.Rmdir(dir, name); err != nil && !alreadyGone(in, err) {
+	if err := f.volume.Namespace.Rmdir(dir, name); err != nil && !alreadyRemoved(in, err) {
 		f.unpin(pinned)
 		return f.status("rmdir", parent, err)
 	}
@@ -96,7 +96,7 @@ func (f *fileSystem) rename(in *fuse.RenameIn, oldDir tier.Dir, oldName string, 
 	if in.Flags&unix.RENAME_EXCHANGE != 0 {
 		return f.exchange(in, oldDir, oldName, newDir, newName)
 	}
-	if isReplayed(in.Unique) && f.renamedBefore(oldDir, oldName, newDir, newName) {
+	if isReplayed(in.Unique) && f.alreadyRenamed(oldDir, oldName, newDir, newName) {
 		return nil
 	}
 	pinned := f.pinBeforeUnlink(newDir, newName)

@@ -23,21 +23,21 @@ import (
 // first execution must therefore have done it. Package tier has finished or undone any partial
 // operation when it opened the volume.
 
-// alreadyGone reports whether err means that the first execution of a replayed request has removed
+// alreadyRemoved reports whether err means that the first execution of a replayed request has removed
 // the name.
-func alreadyGone(in *fuse.InHeader, err error) bool {
+func alreadyRemoved(in *fuse.InHeader, err error) bool {
 	return isReplayed(in.Unique) && errnoOf(err) == unix.ENOENT
 }
 
-// alreadyThere reports whether err means that the first execution of a replayed request may have
+// alreadyExists reports whether err means that the first execution of a replayed request may have
 // created the name.
-func alreadyThere(in *fuse.InHeader, err error) bool {
+func alreadyExists(in *fuse.InHeader, err error) bool {
 	return isReplayed(in.Unique) && errors.Is(err, unix.EEXIST)
 }
 
-// openedBefore fills in the reply to a replayed request with the handle that its first execution
+// replayedOpen fills in the reply to a replayed request with the handle that its first execution
 // created. It returns that handle, or nil if there is none.
-func (f *fileSystem) openedBefore(in *fuse.InHeader, out *fuse.OpenOut) *openFile {
+func (f *fileSystem) replayedOpen(in *fuse.InHeader, out *fuse.OpenOut) *openFile {
 	o := f.handles.takeReplayed(in.Unique)
 	if o == nil {
 		return nil
@@ -49,10 +49,10 @@ func (f *fileSystem) openedBefore(in *fuse.InHeader, out *fuse.OpenOut) *openFil
 	return o
 }
 
-// createdBefore is like openedBefore, for a CREATE. If a handle exists, the first execution has
+// replayedCreate is like replayedOpen, for a CREATE. If a handle exists, the first execution has
 // fully created the file.
-func (f *fileSystem) createdBefore(in *fuse.InHeader, out *fuse.CreateOut) (fuse.Status, bool) {
-	o := f.openedBefore(in, &out.OpenOut)
+func (f *fileSystem) replayedCreate(in *fuse.InHeader, out *fuse.CreateOut) (fuse.Status, bool) {
+	o := f.replayedOpen(in, &out.OpenOut)
 	if o == nil {
 		return fuse.OK, false
 	}
@@ -89,8 +89,8 @@ func (f *fileSystem) finishNew(dir tier.Dir, n *node, mode uint32, owner fuse.Ow
 	return nil
 }
 
-// mknodBefore handles a replayed MKNOD of a regular file that already exists.
-func (f *fileSystem) mknodBefore(dir tier.Dir, in *fuse.MknodIn, name string, out *fuse.EntryOut) error {
+// replayedMknod handles a replayed MKNOD of a regular file that already exists.
+func (f *fileSystem) replayedMknod(dir tier.Dir, in *fuse.MknodIn, name string, out *fuse.EntryOut) error {
 	n, err := f.lookup(dir, name, out)
 	if err != nil {
 		return err
@@ -105,9 +105,9 @@ func (f *fileSystem) mknodBefore(dir tier.Dir, in *fuse.MknodIn, name string, ou
 	return err
 }
 
-// linkedBefore returns the existing entry that a replayed LINK finds, provided that the entry
+// replayedLink returns the existing entry that a replayed LINK finds, provided that the entry
 // refers to n.
-func (f *fileSystem) linkedBefore(n *node, dir tier.Dir, name string) (tier.Entry, error) {
+func (f *fileSystem) replayedLink(n *node, dir tier.Dir, name string) (tier.Entry, error) {
 	e, err := f.volume.Namespace.Lookup(dir, name)
 	if err != nil || e.Handle == n.handle {
 		return e, err
@@ -118,9 +118,9 @@ func (f *fileSystem) linkedBefore(n *node, dir tier.Dir, name string) (tier.Entr
 	return tier.Entry{}, unix.EEXIST
 }
 
-// renamedBefore reports whether the first execution of a replayed RENAME succeeded, which is the
+// alreadyRenamed reports whether the first execution of a replayed RENAME succeeded, which is the
 // case if the old name is gone and the new name exists.
-func (f *fileSystem) renamedBefore(oldDir tier.Dir, oldName string, newDir tier.Dir, newName string) bool {
+func (f *fileSystem) alreadyRenamed(oldDir tier.Dir, oldName string, newDir tier.Dir, newName string) bool {
 	if _, err := f.handleOf(oldDir, oldName); errnoOf(err) != unix.ENOENT {
 		return false
 	}
@@ -167,9 +167,9 @@ type syncError struct {
 // and the replay.
 const syncErrorTTL = 10 * time.Second
 
-// syncedBefore returns the error from the first execution of a replayed fsync, or 0. For an fsync
+// replayedSyncError returns the error from the first execution of a replayed fsync, or 0. For an fsync
 // that is not a replay, it clears an expired error.
-func (t *inodeTable) syncedBefore(n *node, unique uint64) unix.Errno {
+func (t *inodeTable) replayedSyncError(n *node, unique uint64) unix.Errno {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
@@ -196,7 +196,7 @@ func (t *inodeTable) syncFailed(n *node, err error) {
 
 // sync executes an FSYNC request on an open file or directory.
 func (f *fileSystem) sync(o *openFile, in *fuse.FsyncIn) error {
-	if errno := f.inodes.syncedBefore(o.node, in.Unique); errno != 0 {
+	if errno := f.inodes.replayedSyncError(o.node, in.Unique); errno != 0 {
 		return errno
 	}
 	err := syncFD(o.fd, in.FsyncFlags)

@@ -149,7 +149,7 @@ func (l *tieredChain) run(do func() fuse.Status, at string) (steps []string, cod
 
 // The daemon is killed before or after each durable step of a request. The next daemon replays the
 // request, which succeeds. If the request has unlinked an open file, that file can still be read.
-func TestRepeatedAtEveryStep(t *testing.T) {
+func TestReplayedAtEveryStep(t *testing.T) {
 	for name, op := range stepOps() {
 		t.Run(name, func(t *testing.T) {
 			l := newTieredChain(t, op.evict)

@@ -102,7 +102,7 @@ func replayOps() map[string]replayOp {
 
 // A replayed request succeeds whether it was executed completely, partly or not at all before. A
 // request that is not flagged as a replay fails if its work is already done.
-func TestRepeated(t *testing.T) {
+func TestReplayed(t *testing.T) {
 	for name, op := range replayOps() {
 		begin := func(t *testing.T) (*daemonChain, fuse.InHeader) {
 			l := newDaemonChain(t, tier.Options{})
@@ -149,7 +149,7 @@ func TestRepeated(t *testing.T) {
 }
 
 // A replayed request fails if another request has created the name that it finds.
-func TestRepeatedNotDone(t *testing.T) {
+func TestReplayedNotDone(t *testing.T) {
 	l := newDaemonChain(t, tier.Options{})
 	l.write("a", "a")
 	l.write("full", "something")
@@ -183,7 +183,7 @@ func TestRepeatedNotDone(t *testing.T) {
 
 // A SETXATTR or REMOVEXATTR that is replayed after a takeover succeeds again, where a new request
 // would fail.
-func TestRepeatedXAttr(t *testing.T) {
+func TestReplayedXAttr(t *testing.T) {
 	l := newDaemonChain(t, tier.Options{})
 	l.write("a", "")
 	node := l.lookup("a").NodeId
@@ -205,7 +205,7 @@ func TestRepeatedXAttr(t *testing.T) {
 }
 
 // A replayed open gets the handle that its first execution created, but only once.
-func TestRepeatedOpen(t *testing.T) {
+func TestReplayedOpen(t *testing.T) {
 	l := newDaemonChain(t, tier.Options{})
 	l.write("a", "a")
 	node := l.lookup("a").NodeId
@@ -254,7 +254,7 @@ func TestRepeatedOpen(t *testing.T) {
 }
 
 // The error of an fsync survives a takeover, but eventually expires.
-func TestRepeatedFsync(t *testing.T) {
+func TestReplayedFsync(t *testing.T) {
 	l := newDaemonChain(t, tier.Options{})
 	l.write("a", "a")
 	node, fh := l.open("a", unix.O_RDWR)

@@ -89,7 +89,7 @@ func TestRequestCostsNothingUnlessWaitedFor(t *testing.T) {
 
 // A replayed request ends when its caller has exited, even without an INTERRUPT, which may have
 // gone to the previous daemon.
-func TestRepeatedRequestEndsWithItsCaller(t *testing.T) {
+func TestReplayedRequestEndsWithItsCaller(t *testing.T) {
 	gone := command("true")
 	check(t, gone.Run())
 	f := working(t)

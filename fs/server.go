@@ -114,7 +114,7 @@ type Options struct {
 type Server struct {
 	mountpoint string // without symbolic links
 	name       string // device as in /proc/self/mountinfo
-	source     string // Options.FsName
+	fsName     string // Options.FsName
 	features   uint64 // negotiated with the kernel
 	fs         *fileSystem
 	stop       context.CancelFunc // cancels the contexts of all requests
@@ -122,7 +122,7 @@ type Server struct {
 	volume     *segments.Volume
 	limit      dirtyLimit
 	limitPoll  time.Duration // how often limit is checked
-	alive      func()        // Options.Alive; may be nil
+	onAlive    func()        // Options.Alive; may be nil
 	tuned      chan struct{} // closed when limit is set
 	// inheritedV1 is set if the session table had version 1 at the takeover.
 	inheritedV1 bool
@@ -181,7 +181,7 @@ func newServer(ctx context.Context, opt *Options) (*Server, error) {
 		poll = headroomPoll
 	}
 	return &Server{
-		mountpoint: point, fs: f, stop: stop, volume: opt.Volume.Parts(), limitPoll: poll, alive: opt.Alive,
+		mountpoint: point, fs: f, stop: stop, volume: opt.Volume.Parts(), limitPoll: poll, onAlive: opt.Alive,
 		tuned: make(chan struct{}), abandoned: make(chan struct{}), done: make(chan struct{}),
 	}, nil
 }
@@ -277,7 +277,7 @@ func (s *Server) finish() {
 // through the FUSE protocol.
 func (s *Server) tune(opt Options) {
 	defer close(s.tuned)
-	s.source = opt.FsName
+	s.fsName = opt.FsName
 	own, err := ownMount(s.mountpoint, opt.FsName)
 	if err == nil {
 		s.name = own.Device

@@ -15,7 +15,7 @@ import (
 )
 
 // A mount can cover its own backing directory.
-func TestMountOverSource(t *testing.T) {
+func TestMountOverBackingDir(t *testing.T) {
 	m := mountTest(t, func(c *mountConfig) {
 		c.over = true
 		c.prepare = func(src string) { check(t, os.WriteFile(src+"/old", []byte("old"), 0o644)) }
@@ -28,10 +28,10 @@ func TestMountOverSource(t *testing.T) {
 	}
 	check(t, m.unmountAlone())
 	m.server.Wait()
-	if got, err := os.ReadFile(m.src + "/dir/new"); string(got) != "new" || err != nil {
+	if got, err := os.ReadFile(m.backingDir + "/dir/new"); string(got) != "new" || err != nil {
 		t.Errorf("in the source: %q, %v", got, err)
 	}
-	if _, err := os.Lstat(m.src + "/.tierfs"); err != nil {
+	if _, err := os.Lstat(m.backingDir + "/.tierfs"); err != nil {
 		t.Error(err)
 	}
 }
@@ -52,7 +52,7 @@ func TestUnmountBusy(t *testing.T) {
 }
 
 // Unmount waits briefly for processes that are about to close their files.
-func TestUnmountWaitsForLeaving(t *testing.T) {
+func TestUnmountWaitsForClosingFiles(t *testing.T) {
 	m := mountTest(t)
 	f, err := os.Create(m.path("file"))
 	check(t, err)
@@ -77,7 +77,7 @@ func TestUnmountedByOthers(t *testing.T) {
 // Mount refuses a missing mount point, which it names, and a backing path that is not a directory.
 func TestMountFails(t *testing.T) {
 	m := mountTest(t)
-	opt := Options{Root: m.root, Volume: m.volume, FsName: "x", Mountpoint: filepath.Join(m.src, "missing")}
+	opt := Options{Root: m.root, Volume: m.volume, FsName: "x", Mountpoint: filepath.Join(m.backingDir, "missing")}
 	_, err := Mount(t.Context(), opt)
 	wantErrno(t, "missing mount point", err, unix.ENOENT)
 	if err != nil && !strings.Contains(err.Error(), opt.Mountpoint) {
@@ -117,7 +117,7 @@ func TestMountParameters(t *testing.T) {
 
 // A takeover sets the kernel's read-ahead only if no earlier daemon has done so.
 func TestTakeoverKeepsReadAhead(t *testing.T) {
-	m := mountTest(t, kept, func(c *mountConfig) { c.fs.ReadAhead = 0 })
+	m := mountTest(t, withTakeover, func(c *mountConfig) { c.fs.ReadAhead = 0 })
 	for _, bytes := range []int64{1 << 20, 512 << 10} {
 		m.cfg.fs.ReadAhead = bytes
 		m.takeOver()

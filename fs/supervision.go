@@ -13,14 +13,14 @@ import (
 func (s *Server) Alive() {
 	s.fs.inodes.size()
 	s.fs.handles.size()
-	if s.alive != nil {
-		s.alive()
+	if s.onAlive != nil {
+		s.onAlive()
 	}
 }
 
-// GathersWrites reports whether a mount uses the kernel's write-back cache. reply is the reply to
+// UsesWritebackCache reports whether a mount uses the kernel's write-back cache. reply is the reply to
 // the mount's INIT request.
-func GathersWrites(reply []byte) bool {
+func UsesWritebackCache(reply []byte) bool {
 	if len(reply) < outHeaderBytes {
 		return false
 	}

@@ -11,7 +11,7 @@ import (
 // v1Mount creates a mount whose session table has version 1. The servers that take it over use the
 // current version.
 func v1Mount(t *testing.T, resend bool) *testMount {
-	m := mountTest(t, kept, func(c *mountConfig) {
+	m := mountTest(t, withTakeover, func(c *mountConfig) {
 		c.fs.tableV1, c.fs.NoResend = true, !resend
 		c.writeback = c.writeback && resend
 	})
@@ -51,7 +51,7 @@ func TestTakeOverReleasedWithoutResend(t *testing.T) {
 		t.Errorf("after a crash: %v", err)
 	}
 	m.cfg.fs.Drained = true
-	m.succeed(fd)
+	m.startSuccessor(fd)
 	m.cfg.fs.Drained = false
 	m.takeOver()
 	if got, err := os.ReadFile(m.path("file")); string(got) != "data" || err != nil {

@@ -15,36 +15,36 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// keep gives a mount the table and the keeper that later servers need.
-func (m *testMount) keep(opt *Options) {
+// enableTakeover gives a mount the table and the keeper that later servers need.
+func (m *testMount) enableTakeover(opt *Options) {
 	table, err := session.NewTable()
 	check(m.t, err)
 	m.keeper = &fakeKeeper{kept: map[string]int{}}
 	opt.Table, opt.Keeper = table, m.keeper
 	m.stopper = newStopper(m.t)
 	opt.receive = m.stopper.receive
-	m.suppressed, m.wasCut, m.interrupts = new(atomic.Uint32), make(chan struct{}, 1), new(atomic.Int32)
+	m.suppressed, m.replySuppressed, m.interrupts = new(atomic.Uint32), make(chan struct{}, 1), new(atomic.Int32)
 	opt.beforeReply = func(op uint32) {
 		if op == opInterrupt {
 			m.interrupts.Add(1)
 		}
 		if m.suppressed.CompareAndSwap(op, 0) {
 			m.server.device.silent.Store(true)
-			m.wasCut <- struct{}{}
+			m.replySuppressed <- struct{}{}
 		}
 	}
 }
 
-// forget waits for the earlier servers and releases what they have left.
-func (m *testMount) forget() {
-	for _, s := range m.past {
+// releaseAbandoned waits for the earlier servers and releases what they have left.
+func (m *testMount) releaseAbandoned() {
+	for _, s := range m.abandoned {
 		select {
 		case <-s.Done():
 		case <-time.After(wait.Timeout()):
 			m.t.Fatal("a server that was left does not end")
 		}
 	}
-	m.past = nil
+	m.abandoned = nil
 	if m.keeper == nil {
 		return
 	}
@@ -63,7 +63,7 @@ func (m *testMount) takeOver() {
 	m.t.Helper()
 	fd := m.abandon()
 	m.reopen()
-	m.succeed(fd)
+	m.startSuccessor(fd)
 }
 
 // abandon stops the server immediately, as a kill would. No further reply is written, and all state
@@ -77,7 +77,7 @@ func (m *testMount) abandon() (fuse int) {
 	case <-s.abandoned:
 	case <-s.done: // the mount was gone before
 	}
-	m.past = append(m.past, s)
+	m.abandoned = append(m.abandoned, s)
 	return s.device.fd
 }
 
@@ -95,7 +95,7 @@ func (m *testMount) reopen() {
 	m.volume, m.cfg.fs.Volume = v, v
 }
 
-func (m *testMount) succeed(fd int) {
+func (m *testMount) startSuccessor(fd int) {
 	m.t.Helper()
 	opt := m.cfg.fs
 	opt.Fuse, opt.RootAttr = fd, *m.attr.Load()
@@ -110,17 +110,17 @@ func (m *testMount) succeed(fd int) {
 // for up to pause plus the duration of the last takeover, so that a slow machine makes progress
 // too. Meanwhile, m.server and the volume may be used only with serving locked. stop returns the
 // number of takeovers.
-func (m *testMount) keepTakingOver(pause time.Duration, serving sync.Locker) (stop func() int) {
+func (m *testMount) keepTakingOver(interval time.Duration, serving sync.Locker) (stop func() int) {
 	quit, done := make(chan struct{}), make(chan struct{})
 	times, took := 0, time.Duration(0)
-	pause *= time.Duration(slowness(m.t))
+	interval *= time.Duration(slowness(m.t))
 	go func() {
 		defer close(done)
 		for {
 			select {
 			case <-quit:
 				return
-			case <-time.After(took + rand.N(pause)):
+			case <-time.After(took + rand.N(interval)):
 			}
 			serving.Lock()
 			began := time.Now()
@@ -137,7 +137,7 @@ func (m *testMount) keepTakingOver(pause time.Duration, serving sync.Locker) (st
 	}
 }
 
-func kept(c *mountConfig) { c.kept = true }
+func withTakeover(c *mountConfig) { c.takeover = true }
 
 // unanswered starts a call, and returns when the call's request op has been executed. The server
 // sends no reply to that request or to any later one. answer receives the result of the call.
@@ -147,7 +147,7 @@ func (m *testMount) unanswered(op uint32, call func() error) (answer chan error)
 	answer = make(chan error, 1)
 	go func() { answer <- call() }()
 	select {
-	case <-m.wasCut:
+	case <-m.replySuppressed:
 	case err := <-answer:
 		m.t.Fatalf("nothing was cut: %v", err)
 	case <-time.After(wait.Timeout()):

@@ -22,7 +22,7 @@ import (
 
 // A request that a server has executed but not answered is replayed by the next server, which gives
 // the same reply.
-func TestAnsweredBySuccessor(t *testing.T) {
+func TestSuccessorReplies(t *testing.T) {
 	file := func(m *testMount) { check(m.t, os.WriteFile(m.path("file"), []byte("old"), 0o644)) }
 	for name, tc := range map[string]struct {
 		op      uint32
@@ -71,7 +71,7 @@ func TestAnsweredBySuccessor(t *testing.T) {
 		}, "cat file"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := mountTest(t, kept)
+			m := mountTest(t, withTakeover)
 			if tc.prepare != nil {
 				tc.prepare(m)
 			}
@@ -96,10 +96,10 @@ func TestAnsweredBySuccessor(t *testing.T) {
 
 // Open files, including unlinked ones, open directories and locks survive many takeovers.
 func TestHandlesOutliveServers(t *testing.T) {
-	m := mountTest(t, kept)
+	m := mountTest(t, withTakeover)
 	f, err := os.Create(m.path("file"))
 	check(t, err)
-	nameless, err := os.Create(m.path("nameless"))
+	unlinked, err := os.Create(m.path("nameless"))
 	check(t, err)
 	check(t, os.Remove(m.path("nameless")))
 	check(t, unix.Flock(int(f.Fd()), unix.LOCK_EX))
@@ -113,13 +113,13 @@ func TestHandlesOutliveServers(t *testing.T) {
 	var want []byte
 	for i := range 10 {
 		m.takeOver()
-		for _, f := range []*os.File{f, nameless} {
+		for _, f := range []*os.File{f, unlinked} {
 			_, err := fmt.Fprintln(f, "line", i)
 			check(t, err)
 		}
 		want = fmt.Appendln(want, "line", i)
 	}
-	for _, f := range []*os.File{f, nameless} {
+	for _, f := range []*os.File{f, unlinked} {
 		got := make([]byte, len(want)+1)
 		n, err := f.ReadAt(got, 0)
 		if !bytes.Equal(got[:n], want) || !errors.Is(err, io.EOF) {
@@ -136,7 +136,7 @@ func TestHandlesOutliveServers(t *testing.T) {
 	other, err := unix.Open(m.path("file"), unix.O_RDWR|unix.O_CLOEXEC, 0)
 	check(t, err)
 	wantErrno(t, "lock", unix.Flock(other, unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK)
-	check(t, errors.Join(unix.Close(other), f.Close(), nameless.Close(), dir.Close()))
+	check(t, errors.Join(unix.Close(other), f.Close(), unlinked.Close(), dir.Close()))
 	wait.Eventually(t, "only the requests are kept", func() bool { return len(m.keeper.Names()) == 1 })
 	m.waitReleased()
 	if got := m.cfg.fs.Table.Takeovers(); got != 10 {
@@ -152,7 +152,7 @@ func TestColdReadersOutliveServer(t *testing.T) {
 }
 
 func coldReadersOutliveServer(t *testing.T, noAsyncDirect bool) {
-	m := tieredTest(t, kept, func(c *mountConfig) { c.options.FetchTimeout, c.fs.noAsyncDirect = -1, noAsyncDirect })
+	m := tieredTest(t, withTakeover, func(c *mountConfig) { c.options.FetchTimeout, c.fs.noAsyncDirect = -1, noAsyncDirect })
 	m.cfg.fs.noAsyncDirect = false // the next server finds out by itself
 	m.fill(1, 200000)
 	m.tierOut()
@@ -200,7 +200,7 @@ func coldReadersOutliveServer(t *testing.T, noAsyncDirect bool) {
 
 // A server that cannot take the mount over returns an error, and another one still can.
 func TestTakeOverRefused(t *testing.T) {
-	m := mountTest(t, kept)
+	m := mountTest(t, withTakeover)
 	check(t, os.WriteFile(m.path("file"), []byte("data"), 0o644))
 	fd := m.abandon()
 	opt := m.cfg.fs
@@ -217,7 +217,7 @@ func TestTakeOverRefused(t *testing.T) {
 	if _, err := TakeOver(t.Context(), opt); !errors.Is(err, ErrCannotTakeOver) {
 		t.Errorf("no table: %v", err)
 	}
-	m.succeed(fd)
+	m.startSuccessor(fd)
 	if got, err := os.ReadFile(m.path("file")); string(got) != "data" || err != nil {
 		t.Errorf("got %q, %v", got, err)
 	}
@@ -235,7 +235,7 @@ func takeoverSeeds() uint64 {
 func TestModelTakeOver(t *testing.T) {
 	for seed := range takeoverSeeds() {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			m := mountTest(t, kept)
+			m := mountTest(t, withTakeover)
 			stop := m.keepTakingOver(10*time.Millisecond, new(sync.Mutex))
 			defer func() { t.Logf("%d takeovers", stop()) }()
 			runModel(t, m, seed, false, nil)
@@ -247,7 +247,7 @@ func TestModelTakeOver(t *testing.T) {
 func TestModelTakeOverWithEvictions(t *testing.T) {
 	for seed := range takeoverSeeds() {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			m := tieredTest(t, kept)
+			m := tieredTest(t, withTakeover)
 			ctx, cancel := context.WithCancel(t.Context())
 			evicted, ended := 0, make(chan error)
 			var serving sync.Mutex
@@ -286,7 +286,7 @@ func TestModelTakeOverWithEvictions(t *testing.T) {
 func TestPosixTakeOver(t *testing.T) {
 	for _, name := range slices.DeleteFunc(posixTests(), func(name string) bool { return name == "OpenSymlinkRace" }) {
 		t.Run(name, func(t *testing.T) {
-			m := mountTest(t, kept)
+			m := mountTest(t, withTakeover)
 			stop := m.keepTakingOver(3*time.Millisecond, new(sync.Mutex))
 			defer stop()
 			posixtest.All[name](t, m.mnt)
@@ -296,7 +296,7 @@ func TestPosixTakeOver(t *testing.T) {
 
 // A server that can no longer read requests leaves the mount to the next one.
 func TestUnreadableDevice(t *testing.T) {
-	m := mountTest(t, kept)
+	m := mountTest(t, withTakeover)
 	check(t, os.WriteFile(m.path("file"), []byte("data"), 0o644))
 	held, err := os.Open(m.path("file"))
 	check(t, err)
@@ -323,9 +323,9 @@ func TestUnreadableDevice(t *testing.T) {
 	if err := m.server.Err(); !errors.Is(err, unix.EISDIR) {
 		t.Errorf("why it ended: %v", err)
 	}
-	m.past = append(m.past, m.server)
+	m.abandoned = append(m.abandoned, m.server)
 	m.reopen()
-	m.succeed(fuse)
+	m.startSuccessor(fuse)
 	if err := <-answer; !errors.Is(err, unix.ENOENT) {
 		t.Errorf("stat: %v", err)
 	}
@@ -336,7 +336,7 @@ func TestUnreadableDevice(t *testing.T) {
 
 // With the write-back cache, the kernel looks up every name again after a takeover.
 func TestNamesAfterTakeover(t *testing.T) {
-	m := mountTest(t, kept, withWriteback)
+	m := mountTest(t, withTakeover, withWriteback)
 	check(t, os.WriteFile(m.path("file"), nil, 0o644))
 	stat(t, m.path("file"))
 	lookups := m.count(metrics.OpLookup)

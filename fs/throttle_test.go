@@ -12,7 +12,7 @@ import (
 // With the write-back cache, the kernel sends a GETATTR before each write(2) into a segment that
 // the broker copies from another log directory, so that the write can be delayed. It sends none for
 // other segments, or once the copy has been renamed to the partition's name.
-func TestAskedBeforeMovingWrites(t *testing.T) {
+func TestGetAttrBeforeWritesOfMovingReplica(t *testing.T) {
 	m := tieredTest(t, withWriteback, func(c *mountConfig) { c.options.Layout = layout.Kafka })
 	m.fill(1, 1000)
 	const copied = "m-0.0123456789abcdef0123456789abcdef-future"
@@ -28,22 +28,22 @@ func TestAskedBeforeMovingWrites(t *testing.T) {
 	}
 	moving, other := write(filepath.Join(copied, "00000000000000000000.log")), write("t-0/00000000000000002000.log")
 	other() // the kernel may ask before the first write for other reasons
-	asks := func(write func()) (times int64) {
+	getAttrs := func(write func()) (times int64) {
 		before := m.count(metrics.OpGetAttr)
 		for range 3 {
 			write()
 		}
 		return int64(m.count(metrics.OpGetAttr) - before)
 	}
-	if n := asks(moving); n != 3 {
+	if n := getAttrs(moving); n != 3 {
 		t.Errorf("the kernel asked %d times before 3 writes into a copy", n)
 	}
-	if n := asks(other); n != 0 {
+	if n := getAttrs(other); n != 0 {
 		t.Errorf("the kernel asked %d times before 3 writes into another partition", n)
 	}
 	check(t, os.Rename(m.path(copied), m.path("m-0")))
 	moving()
-	if n := asks(moving); n != 0 {
+	if n := getAttrs(moving); n != 0 {
 		t.Errorf("the kernel asked %d times before 3 writes after the move", n)
 	}
 }

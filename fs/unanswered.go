@@ -61,7 +61,7 @@ func inheritRequests(k Keeper, lock func([]byte)) (*session.Requests, error) {
 // findUnanswered returns the requests for which the kernel is still waiting.
 func (d *device) findUnanswered() ([]session.RequestSlot, error) {
 	var waiting []session.RequestSlot
-	for _, slot := range d.requests.Left() {
+	for _, slot := range d.requests.Inherited() {
 		request := message(slot.Request())
 		waits := false
 		switch {

@@ -103,15 +103,15 @@ func TestInodeTableInParallel(t *testing.T) {
 }
 
 type fakeKernel struct {
-	told    chan uint64
-	release chan struct{}
+	notified chan uint64
+	release  chan struct{}
 }
 
 func (k *fakeKernel) InodeNotify(node uint64, off, length int64) fuse.Status {
 	if off != attrsOnly || length != 0 {
 		node = 0
 	}
-	k.told <- node
+	k.notified <- node
 	<-k.release
 	return fuse.OK
 }
@@ -128,25 +128,25 @@ const allNames = 1 << 40
 func TestNotifier(t *testing.T) {
 	table := newNodes(t)
 	a, b := table.enter(entryOf("a")), table.enter(entryOf("b"))
-	k := &fakeKernel{told: make(chan uint64), release: make(chan struct{})}
+	k := &fakeKernel{notified: make(chan uint64), release: make(chan struct{})}
 	n := newNotifier(table.inodeTable, nil)
 	n.kernel = k
 	go n.run()
 	n.changed(a.handle)
-	if got := <-k.told; got != a.id {
+	if got := <-k.notified; got != a.id {
 		t.Errorf("told %d, want %d", got, a.id)
 	}
 	n.changed(handle.Handle{Type: 1, Bytes: "unknown"})
 	n.changed(b.handle)
 	n.changed(b.handle)
 	k.release <- struct{}{}
-	if got := <-k.told; got != b.id {
+	if got := <-k.notified; got != b.id {
 		t.Errorf("told %d, want %d", got, b.id)
 	}
 	n.namesChanged()
 	n.namesChanged()
 	k.release <- struct{}{}
-	if got := <-k.told; got != allNames {
+	if got := <-k.notified; got != allNames {
 		t.Errorf("told %d, want all names", got)
 	}
 	k.release <- struct{}{}
@@ -155,7 +155,7 @@ func TestNotifier(t *testing.T) {
 
 // The backing file is always opened for reading too, and keeps the caller's sync flags but not
 // O_APPEND, O_TRUNC or O_DIRECT.
-func TestFlagsBelow(t *testing.T) {
+func TestBackingFlags(t *testing.T) {
 	for flags, want := range map[uint32]int{
 		unix.O_RDONLY:                                 unix.O_RDONLY,
 		unix.O_WRONLY | unix.O_APPEND:                 unix.O_RDWR,

@@ -15,7 +15,7 @@ import (
 )
 
 // An unlinked inode can still be used by a caller that looked it up before.
-func TestNameless(t *testing.T) {
+func TestUnlinkedInodeStaysUsable(t *testing.T) {
 	m := mountTest(t)
 	for name, lose := range map[string]func(t *testing.T, path string){
 		"unlinked": func(t *testing.T, path string) { check(t, os.Remove(path)) },
@@ -57,7 +57,7 @@ func TestNameless(t *testing.T) {
 }
 
 // If a name could not be removed, no descriptor of its inode is kept.
-func TestNotKept(t *testing.T) {
+func TestFailedUnlinkStoresNoDescriptor(t *testing.T) {
 	m := mountTest(t)
 	check(t, os.MkdirAll(m.path("dir", "sub"), 0o755))
 	before := len(openFDs(t))
@@ -72,7 +72,7 @@ func TestNotKept(t *testing.T) {
 // kernel looks the name up again. The kernel does that only once per call, so the test lets no call
 // span two takeovers.
 func TestOpenOfReplacedAtTakeOver(t *testing.T) {
-	m := mountTest(t, kept)
+	m := mountTest(t, withTakeover)
 	path, target := m.path("file"), filepath.Join(t.TempDir(), "target")
 	check(t, errors.Join(os.WriteFile(path, []byte("data"), 0o644), os.WriteFile(target, []byte("data"), 0o644)))
 	ctx, stop := context.WithCancel(t.Context())

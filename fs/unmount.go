@@ -85,7 +85,7 @@ func (s *Server) detach() (detached bool, err error) {
 	}
 	if at >= 0 {
 		// reattach detects the copies that this process cannot see
-		if c, left, err := mountinfo.Left(on[at]); err == nil && left {
+		if c, left, err := mountinfo.RemainingCopy(on[at]); err == nil && left {
 			return false, &CopyError{c}
 		}
 	}
@@ -103,7 +103,7 @@ func (s *Server) reattach() error {
 		return nil
 	case <-ends.C:
 	}
-	err := attach(s.device.fd, s.source, s.mountpoint)
+	err := attach(s.device.fd, s.fsName, s.mountpoint)
 	select {
 	case <-s.fs.base.Done(): // the session has ended in the meantime
 		return nil

@@ -22,7 +22,7 @@ func TestMountByLink(t *testing.T) {
 	check(t, m.unmountAlone())
 	m.server.Wait()
 	opt := Options{
-		Root: m.root, Volume: m.volume, FsName: "test-volume", Mountpoint: m.src + "-link",
+		Root: m.root, Volume: m.volume, FsName: "test-volume", Mountpoint: m.backingDir + "-link",
 		ReadAhead: 1 << 20, RootAttr: RootAttr{Mode: 0o755}, Log: m.server.fs.log, Metrics: m.server.fs.metrics,
 	}
 	var err error
@@ -100,7 +100,7 @@ func TestUnmountWhileCopied(t *testing.T) {
 }
 
 // An invisible copy of the mount is detected because the session does not end.
-func TestUnmountPutBack(t *testing.T) {
+func TestUnmountReattaches(t *testing.T) {
 	m := mountTest(t)
 	check(t, os.WriteFile(m.path("file"), []byte("x"), 0o644))
 	other := t.TempDir()
@@ -116,12 +116,12 @@ func TestUnmountPutBack(t *testing.T) {
 
 // If the kernel has ended the session but the server has not noticed yet, the mount is not
 // reattached, and that is not an error.
-func TestPutBackAfterTheEnd(t *testing.T) {
+func TestNoReattachAfterSessionEnd(t *testing.T) {
 	m := mountTest(t)
 	fd, err := unix.FcntlInt(uintptr(m.server.device.fd), unix.F_DUPFD_CLOEXEC, 0)
 	check(t, err)
 	defer unix.Close(fd)
 	check(t, m.unmountAlone())
-	unaware := &Server{mountpoint: m.mnt, source: m.server.source, device: &device{fd: fd}, fs: &fileSystem{base: t.Context()}}
+	unaware := &Server{mountpoint: m.mnt, fsName: m.server.fsName, device: &device{fd: fd}, fs: &fileSystem{base: t.Context()}}
 	check(t, unaware.reattach())
 }

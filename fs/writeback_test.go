@@ -20,7 +20,7 @@ import (
 )
 
 // The kernel sends many appends in few WRITEs, and after an fsync the backing file has all of them.
-func TestGathered(t *testing.T) {
+func TestWritebackCoalescesAppends(t *testing.T) {
 	m := mountTest(t, withWriteback)
 	f, err := os.OpenFile(m.path("log"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	check(t, err)
@@ -47,7 +47,7 @@ func TestGathered(t *testing.T) {
 }
 
 // A WRITE that the kernel sends after the file's mtime does not change the backing file's mtime.
-func TestTimeBehindLateWrites(t *testing.T) {
+func TestMtimeAfterWriteback(t *testing.T) {
 	m := mountTest(t, withWriteback)
 	f, err := os.Create(m.path("log"))
 	check(t, err)
@@ -116,7 +116,7 @@ const (
 
 // When the backing disk fills up, write(2) soon fails with ENOSPC, and every byte that it accepted
 // before is in the files.
-func TestFullWhileGathering(t *testing.T) {
+func TestFullDiskWithWriteback(t *testing.T) {
 	disk := tiertest.Disk(t, 64<<20, 0)
 	m := mountTest(t, withWriteback, func(c *mountConfig) {
 		c.disk, c.options.DirtyCap, c.fs.MaxDirty = disk, maxAccepted, smallCap
@@ -209,19 +209,19 @@ func appendChild(args []string) error {
 }
 
 // The dirty page limit is set again when it has drifted, as it does when memory usage changes.
-func TestLimitKept(t *testing.T) {
+func TestDirtyLimitIsMaintained(t *testing.T) {
 	const limit = 8 << 20
 	m := mountTest(t, withWriteback, func(c *mountConfig) { c.options.DirtyCap, c.fs.MaxDirty = limit, limit })
 	kept := m.server.limit
 	check(t, dirtyLimit{device: kept.device, maxBytes: 4 * limit}.set())
-	look := make(chan time.Time)
+	ticks := make(chan time.Time)
 	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)
-		m.server.maintainLimit(look)
+		m.server.maintainLimit(ticks)
 	}()
 	for range 2 { // the second tick is taken when the first one was handled
-		look <- time.Now()
+		ticks <- time.Now()
 	}
 	for _, name := range []string{"max_bytes", "min_bytes"} {
 		text, err := os.ReadFile(kept.file(name))

@@ -91,7 +91,7 @@ func (f *fileSystem) SetXAttr(cancel <-chan struct{}, in *fuse.SetXAttrIn, attr 
 		}
 		path := procPath(fd)
 		err := unix.Setxattr(path, attr, data, int(in.Flags))
-		if alreadyThere(&in.InHeader, err) && hasXAttr(path, attr, data) {
+		if alreadyExists(&in.InHeader, err) && hasXAttr(path, attr, data) {
 			return nil
 		}
 		return err

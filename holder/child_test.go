@@ -46,9 +46,9 @@ func daemonChild(arg string) int {
 	if err != nil {
 		return fail(err)
 	}
-	buf, answer := make([]byte, 4096), hello
+	buf, response := make([]byte, 4096), hello
 	for {
-		if _, err := d.conn.Write([]byte(answer)); err != nil {
+		if _, err := d.conn.Write([]byte(response)); err != nil {
 			return fail(err)
 		}
 		if d.exit >= 0 {
@@ -59,9 +59,9 @@ func daemonChild(arg string) int {
 			return 98 // the test is over
 		}
 		result, err := d.do(strings.Split(string(buf[:n]), " "))
-		answer = "ok " + result
+		response = "ok " + result
 		if err != nil {
-			answer = "error " + err.Error()
+			response = "error " + err.Error()
 		}
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrNoHolder means that there is no supervisor to keep the descriptors that the next daemon needs.
-var ErrNoHolder = errors.New("there is no supervisor")
+// ErrNoSupervisor means that there is no supervisor to keep the descriptors that the next daemon needs.
+var ErrNoSupervisor = errors.New("there is no supervisor")
 
 // Exec replaces this process's program with another binary, given as a descriptor that is open for
 // reading. args[0] is the program's name. The pid, the supervisor and the stored descriptors
@@ -21,7 +21,7 @@ var ErrNoHolder = errors.New("there is no supervisor")
 //
 // Exec notifies the supervisor first, so that the supervisor restarts the old binary if the new
 // program dies before it is ready. Exec returns only if it fails, and everything is then unchanged,
-// including the stored Binary. Without a supervisor it fails with [ErrNoHolder].
+// including the stored Binary. Without a supervisor it fails with [ErrNoSupervisor].
 //
 // The stored descriptors keep their numbers in the new program (LISTEN_FDS_AT). They cannot be
 // renumbered from 3, because those numbers are in use: other threads still write to them, and the
@@ -76,7 +76,7 @@ func (k *Keeper) exec(args, env []string) error {
 		at = append(at, k.link.sock)
 		env = append(env, "HOLDER_PID="+strconv.Itoa(k.link.pid))
 	case k.storeMax == 0: // the supervisor was lost, so a crash of the new program would end the mount
-		return ErrNoHolder
+		return ErrNoSupervisor
 	default:
 		env = append(env, "NOTIFY_SOCKET="+k.notify.path, "FDSTORE="+strconv.Itoa(k.storeMax))
 	}

@@ -250,8 +250,8 @@ func (r *rig) none(d time.Duration) {
 	}
 }
 
-// says waits until the supervisor's log contains a text.
-func (r *rig) says(text string) {
+// waitForLog waits until the supervisor's log contains a text.
+func (r *rig) waitForLog(text string) {
 	r.t.Helper()
 	wait.Eventually(r.t, fmt.Sprintf("%q in the log", text), func() bool { return strings.Contains(r.output(), text) })
 }
@@ -273,11 +273,11 @@ func (r *rig) descriptors(d *tester) int {
 	return len(entries)
 }
 
-// holdExit keeps a killed process from exiting, as if it were blocked in the kernel, until the
+// blockExit keeps a killed process from exiting, as if it were blocked in the kernel, until the
 // returned function is called.
-func holdExit(t *testing.T, pid int) (let func()) {
+func blockExit(t *testing.T, pid int) (let func()) {
 	t.Helper()
-	begin, end, held := make(chan error), make(chan struct{}), make(chan error)
+	begin, end, blocked := make(chan error), make(chan struct{}), make(chan error)
 	go func() {
 		runtime.LockOSThread() // the tracer is this thread, which ends with the goroutine
 		_, _, errno := unix.Syscall6(unix.SYS_PTRACE, unix.PTRACE_SEIZE, uintptr(pid), 0, unix.PTRACE_O_TRACEEXIT, 0, 0)
@@ -289,12 +289,12 @@ func holdExit(t *testing.T, pid int) (let func()) {
 		<-end
 		var ws unix.WaitStatus
 		_, err := unix.Wait4(pid, &ws, unix.WALL, nil)
-		held <- errors.Join(err, unix.PtraceDetach(pid))
+		blocked <- errors.Join(err, unix.PtraceDetach(pid))
 	}()
 	check(t, <-begin)
 	return func() {
 		close(end)
-		check(t, <-held)
+		check(t, <-blocked)
 	}
 }
 
@@ -315,22 +315,22 @@ func (d *tester) send(format string, args ...any) {
 	check(d.t, err)
 }
 
-// ask sends a command. It fails the test unless the response begins with "ok", and returns the
+// request sends a command. It fails the test unless the response begins with "ok", and returns the
 // rest.
-func (d *tester) ask(format string, args ...any) string {
+func (d *tester) request(format string, args ...any) string {
 	d.t.Helper()
 	d.send(format, args...)
-	answer := d.read()
-	rest, ok := strings.CutPrefix(answer, "ok")
+	response := d.read()
+	rest, ok := strings.CutPrefix(response, "ok")
 	if !ok {
-		d.t.Fatalf("%s: the daemon says %q", fmt.Sprintf(format, args...), answer)
+		d.t.Fatalf("%s: the daemon says %q", fmt.Sprintf(format, args...), response)
 	}
 	return strings.TrimPrefix(rest, " ")
 }
 
 func (d *tester) want(want, format string, args ...any) {
 	d.t.Helper()
-	if got := d.ask(format, args...); got != want {
+	if got := d.request(format, args...); got != want {
 		d.t.Errorf("%s: got %q, want %q", fmt.Sprintf(format, args...), got, want)
 	}
 }

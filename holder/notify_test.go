@@ -23,11 +23,11 @@ type fakeSystemd struct {
 	conn *net.UnixConn
 	wait sync.WaitGroup
 
-	mu     sync.Mutex
-	kept   []string // name=content
-	heard  []string
-	silent bool // it reads messages, but closes no descriptor of BARRIER=1
-	hold   []int
+	mu       sync.Mutex
+	kept     []string // name=content
+	received []string
+	silent   bool // it reads messages, but closes no descriptor of BARRIER=1
+	hold     []int
 }
 
 func startSystemd(t *testing.T, address string) *fakeSystemd {
@@ -60,15 +60,15 @@ func (s *fakeSystemd) serve() {
 				fd = fds[0]
 			}
 		}
-		s.hear(string(buf[:n]), fd)
+		s.receive(string(buf[:n]), fd)
 	}
 }
 
-func (s *fakeSystemd) hear(text string, fd int) {
+func (s *fakeSystemd) receive(text string, fd int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	text = strings.ReplaceAll(text, "\n", " ")
-	s.heard = append(s.heard, text)
+	s.received = append(s.received, text)
 	_, rest, _ := strings.Cut(text, "FDNAME=")
 	name, _, _ := strings.Cut(rest, " ")
 	switch {
@@ -90,16 +90,16 @@ func (s *fakeSystemd) has() string {
 	return strings.Join(s.kept, " ")
 }
 
-func (s *fakeSystemd) hasHeard(text string) bool {
+func (s *fakeSystemd) hasReceived(text string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Contains(s.heard, text)
+	return slices.Contains(s.received, text)
 }
 
-// waitToHear waits until a message has arrived.
-func (s *fakeSystemd) waitToHear(t *testing.T, text string) {
+// waitForMessage waits until a message has arrived.
+func (s *fakeSystemd) waitForMessage(t *testing.T, text string) {
 	t.Helper()
-	wait.Eventually(t, text+" at the service manager", func() bool { return s.hasHeard(text) })
+	wait.Eventually(t, text+" at the service manager", func() bool { return s.hasReceived(text) })
 }
 
 func connect(t *testing.T, env map[string]string) *Keeper {
@@ -149,7 +149,7 @@ func TestSystemd(t *testing.T) {
 			check(t, k.Beat())
 			check(t, k.Stopping())
 			for _, text := range []string{"READY=1", "WATCHDOG=1", "STOPPING=1", "FDSTORE=1 FDNAME=a FDPOLL=0"} {
-				systemd.waitToHear(t, text)
+				systemd.waitForMessage(t, text)
 			}
 			if err := k.Adopt([]string{"x"}, nil); err == nil {
 				t.Error("adopted beside systemd")
@@ -159,7 +159,7 @@ func TestSystemd(t *testing.T) {
 }
 
 // Put fails if the service manager does not confirm it, and keeps the old descriptor.
-func TestSystemdDoesNotAnswer(t *testing.T) {
+func TestSystemdDoesNotRespond(t *testing.T) {
 	address := filepath.Join(t.TempDir(), "notify")
 	systemd := startSystemd(t, address)
 	k := connect(t, map[string]string{"NOTIFY_SOCKET": address, "FDSTORE": "2"})
@@ -195,16 +195,16 @@ func TestPlainNotify(t *testing.T) {
 	check(t, k.Drop("a"))
 	check(t, k.Ready())
 	check(t, k.Stopping())
-	systemd.waitToHear(t, "STOPPING=1")
+	systemd.waitForMessage(t, "STOPPING=1")
 	systemd.mu.Lock()
 	defer systemd.mu.Unlock()
-	if got := strings.Join(systemd.heard, " "); got != "READY=1 STOPPING=1" {
+	if got := strings.Join(systemd.received, " "); got != "READY=1 STOPPING=1" {
 		t.Errorf("the service manager heard %s", got)
 	}
 }
 
 // Without a supervisor the calls succeed, and descriptors are kept in this process.
-func TestNoHolder(t *testing.T) {
+func TestNoSupervisor(t *testing.T) {
 	k := connect(t, nil)
 	put(t, k, "a", "1")
 	put(t, k, "a", "2")
@@ -255,18 +255,18 @@ func TestOuterNotify(t *testing.T) {
 	systemd := startSystemd(t, address)
 	r := startRig(t, plan{Notify: address})
 	d := r.next()
-	d.ask("ready")
+	d.request("ready")
 	d.kill(unix.SIGKILL)
 	d = r.next()
-	d.ask("ready")
-	d.ask("beat")
-	d.ask("stopping")
-	d.ask("exit 0")
+	d.request("ready")
+	d.request("beat")
+	d.request("stopping")
+	d.request("exit 0")
 	r.exit()
-	systemd.waitToHear(t, "STOPPING=1")
+	systemd.waitForMessage(t, "STOPPING=1")
 	systemd.mu.Lock()
 	defer systemd.mu.Unlock()
-	if got := strings.Join(systemd.heard, " "); got != "READY=1 WATCHDOG=1 STOPPING=1" {
+	if got := strings.Join(systemd.received, " "); got != "READY=1 WATCHDOG=1 STOPPING=1" {
 		t.Errorf("the service manager heard %s", got)
 	}
 }

@@ -18,12 +18,12 @@ func TestRestartWithAllDescriptors(t *testing.T) {
 	d := r.next()
 	d.want("process", "kind")
 	d.want("binary lock source", "names")
-	d.ask("ready")
-	d.ask("put table one")
-	d.ask("put table two")
-	d.ask("put gone x")
-	d.ask("drop gone")
-	d.ask("drop never")
+	d.request("ready")
+	d.request("put table one")
+	d.request("put table two")
+	d.request("put gone x")
+	d.request("drop gone")
+	d.request("drop never")
 	for range 3 {
 		d.kill(unix.SIGKILL)
 		d = r.next()
@@ -32,10 +32,10 @@ func TestRestartWithAllDescriptors(t *testing.T) {
 		d.want("two", "get table")
 		d.want("none", "get gone")
 		d.want("file source", "get source")
-		d.ask("ready")
+		d.request("ready")
 	}
-	d.ask("stopping")
-	d.ask("exit 7")
+	d.request("stopping")
+	d.request("exit 7")
 	if got := r.exit(); got != 7 {
 		t.Errorf("exit status %d, want 7", got)
 	}
@@ -59,7 +59,7 @@ func TestPutThenDeath(t *testing.T) {
 func TestDeathBeforeFirstReady(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
-	r.next().ask("exit 3")
+	r.next().request("exit 3")
 	if got := r.exit(); got != 3 {
 		t.Errorf("exit status %d, want 3", got)
 	}
@@ -71,8 +71,8 @@ func TestDeathWhileStopping(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
 	d := r.next()
-	d.ask("ready")
-	d.ask("stopping")
+	d.request("ready")
+	d.request("stopping")
 	d.kill(unix.SIGKILL)
 	if got := r.exit(); got != 128+9 {
 		t.Errorf("exit status %d, want 137", got)
@@ -85,11 +85,11 @@ func TestGiveUp(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
 	d := r.next()
-	d.ask("ready")
+	d.request("ready")
 	begin := time.Now()
 	d.kill(unix.SIGKILL)
 	for range maxFailures {
-		r.next().ask("exit 4")
+		r.next().request("exit 4")
 	}
 	if got := r.exit(); got != 4 {
 		t.Errorf("exit status %d, want 4", got)
@@ -103,18 +103,18 @@ func TestGiveUp(t *testing.T) {
 }
 
 // A supervisor that cannot start a daemon for want of descriptors tries again, and does not give up.
-func TestScarcity(t *testing.T) {
+func TestRetryWithoutFreeDescriptors(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
 	d := r.next()
-	d.ask("ready")
+	d.request("ready")
 	var limit unix.Rlimit
 	check(t, unix.Prlimit(r.cmd.Process.Pid, unix.RLIMIT_NOFILE, nil, &limit))
 	check(t, unix.Prlimit(r.cmd.Process.Pid, unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: 3, Max: limit.Max}, nil))
 	d.kill(unix.SIGKILL)
-	r.says("cannot start the daemon; retrying")
+	r.waitForLog("cannot start the daemon; retrying")
 	check(t, unix.Prlimit(r.cmd.Process.Pid, unix.RLIMIT_NOFILE, &limit, nil))
-	r.next().ask("ready")
+	r.next().request("ready")
 }
 
 // SIGTERM, SIGINT and SIGHUP to the supervisor each reach the daemon exactly once.
@@ -122,15 +122,15 @@ func TestSignalsAreForwarded(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
 	d := r.next()
-	d.ask("ready")
+	d.request("ready")
 	for sig, name := range map[unix.Signal]string{unix.SIGTERM: "terminated", unix.SIGINT: "interrupt", unix.SIGHUP: "hangup"} {
 		check(t, r.cmd.Process.Signal(sig))
 		d.want(name, "signal")
 	}
 	time.Sleep(2 * signalDelay) // a signal that also ends the context must arrive only once
 	d.want("0", "pending")
-	d.ask("stopping")
-	d.ask("exit 0")
+	d.request("stopping")
+	d.request("exit 0")
 	if got := r.exit(); got != 0 {
 		t.Errorf("exit status %d, want 0", got)
 	}
@@ -141,11 +141,11 @@ func TestEndOfContextIsForwarded(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
 	d := r.next()
-	d.ask("ready")
+	d.request("ready")
 	check(t, r.cmd.Process.Signal(unix.SIGUSR1))
 	d.want("terminated", "signal")
-	d.ask("stopping")
-	d.ask("exit 0")
+	d.request("stopping")
+	d.request("exit 0")
 	if got := r.exit(); got != 0 {
 		t.Errorf("exit status %d, want 0", got)
 	}
@@ -156,19 +156,19 @@ func TestSignalsWaitForReady(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
 	d := r.next()
-	d.ask("ready")
+	d.request("ready")
 	d.kill(unix.SIGKILL)
 	d = r.next()
 	check(t, r.cmd.Process.Signal(unix.SIGTERM))
-	r.says("queued a signal for the next daemon")
+	r.waitForLog("queued a signal for the next daemon")
 	if strings.Contains(r.output(), "forwarding a signal") {
 		t.Error("the signal went to a daemon that was not ready")
 	}
-	d.ask("exit 1") // before the signal was forwarded: the next daemon gets it
+	d.request("exit 1") // before the signal was forwarded: the next daemon gets it
 	d = r.next()
 	check(t, r.cmd.Process.Signal(unix.SIGINT))
 	d.want("interrupt", "signal")
-	d.ask("ready")
+	d.request("ready")
 	d.want("terminated", "signal")
 }
 
@@ -193,15 +193,15 @@ func TestFlood(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
 	d := r.next()
-	d.ask("ready")
+	d.request("ready")
 	before := r.descriptors(d)
-	d.ask("flood")
-	r.says("sent an invalid message")
+	d.request("flood")
+	r.waitForLog("sent an invalid message")
 	r.hangUp(d)
-	d.ask("ready")
+	d.request("ready")
 	d.kill(unix.SIGKILL)
 	d = r.next()
-	d.ask("ready")
+	d.request("ready")
 	if after := r.descriptors(d); after != before {
 		t.Errorf("%d descriptors are open, before there were %d", after, before)
 	}
@@ -215,27 +215,27 @@ func TestBadMessages(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
 	d := r.next()
-	d.ask("ready")
+	d.request("ready")
 	for _, raw := range []string{"", "x", "FDSTORE=1|FDNAME=x", "FDSTOREREMOVE=1", "FDSTOREREMOVE=1|FDNAME=binary", strings.Repeat("y", maxMessage-10)} {
-		d.ask("raw %s", raw)
+		d.request("raw %s", raw)
 	}
-	d.ask("put table x")
+	d.request("put table x")
 	d.kill(unix.SIGKILL)
 	d = r.next()
 	d.want("binary table", "names")
 }
 
 // No daemon is started while a thread of the previous daemon still exists.
-func TestNeverTwo(t *testing.T) {
+func TestNeverTwoDaemons(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
 	d := r.next()
-	d.ask("ready")
-	hold := holdExit(t, d.pid)
+	d.request("ready")
+	unblock := blockExit(t, d.pid)
 	d.kill(unix.SIGKILL)
 	r.none(2 * time.Second)
-	hold()
-	r.next().ask("ready")
+	unblock()
+	r.next().request("ready")
 }
 
 // A daemon is an I/O flusher and is protected from the OOM killer if the supervisor has the
@@ -251,12 +251,12 @@ func TestWhatADaemonInherits(t *testing.T) {
 		want = "true -900"
 	}
 	d.want(want+" /dev/null true", "flags")
-	d.ask("ready")
-	d.ask("stopping")
-	d.ask("exit 0")
+	d.request("ready")
+	d.request("stopping")
+	d.request("exit 0")
 	r.exit()
-	if says := strings.Contains(r.output(), "cannot set PR_SET_IO_FLUSHER"); says == mayUseResources(t) {
-		t.Errorf("the supervisor says that cannot set PR_SET_IO_FLUSHER: %v", says)
+	if logged := strings.Contains(r.output(), "cannot set PR_SET_IO_FLUSHER"); logged == mayUseResources(t) {
+		t.Errorf("the supervisor says that cannot set PR_SET_IO_FLUSHER: %v", logged)
 	}
 }
 
@@ -278,27 +278,27 @@ func TestNoDescriptorLeaks(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
 	d := r.next()
-	d.ask("ready")
-	d.ask("put table x")
-	d.ask("put other x")
+	d.request("ready")
+	d.request("put table x")
+	d.request("put other x")
 	d.kill(unix.SIGKILL) // when the next one runs, the supervisor has handled all messages
 	d = r.next()
-	d.ask("ready")
-	holder, daemon := r.descriptors(d), d.ask("fds")
+	d.request("ready")
+	ofSupervisor, daemon := r.descriptors(d), d.request("fds")
 	for i := range 20 {
-		d.ask("put table %d", i)
-		d.ask("get table")
-		d.ask("drop other")
-		d.ask("put other %d", i)
+		d.request("put table %d", i)
+		d.request("get table")
+		d.request("drop other")
+		d.request("put other %d", i)
 	}
 	d.want(daemon, "fds")
 	for range 10 {
 		d.kill(unix.SIGKILL)
 		d = r.next()
-		d.ask("ready")
+		d.request("ready")
 		d.want(daemon, "fds")
 	}
-	if after := r.descriptors(d); after != holder {
-		t.Errorf("the supervisor has %d descriptors open, before it had %d", after, holder)
+	if after := r.descriptors(d); after != ofSupervisor {
+		t.Errorf("the supervisor has %d descriptors open, before it had %d", after, ofSupervisor)
 	}
 }

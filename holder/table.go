@@ -19,7 +19,7 @@ type (
 	Exchange = session.Exchange
 	// A Start describes a broker startup: one of the broker's processes, and the time until which
 	// its reads must not fail.
-	Start = session.Start
+	Start = session.Startup
 )
 
 var (

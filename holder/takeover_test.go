@@ -16,7 +16,7 @@ import (
 // pidOf returns the process id of a daemon's supervisor, which is killed at the end of the test.
 func (r *rig) pidOf(d *tester) int {
 	r.t.Helper()
-	pid, err := strconv.Atoi(d.ask("holder"))
+	pid, err := strconv.Atoi(d.request("holder"))
 	check(r.t, err)
 	r.t.Cleanup(func() { _ = unix.Kill(pid, unix.SIGKILL) }) // usually it has ended
 	return pid
@@ -35,8 +35,8 @@ func waitFor(t *testing.T, pid int) {
 	}
 }
 
-// gone waits until a process has ended and was reaped.
-func gone(t *testing.T, pid int) {
+// waitForExit waits until a process has ended and was reaped.
+func waitForExit(t *testing.T, pid int) {
 	t.Helper()
 	wait.Eventually(t, "process "+strconv.Itoa(pid)+" to be reaped", func() bool { return unix.Kill(pid, 0) != nil })
 }
@@ -69,48 +69,48 @@ func (r *rig) executable(name string, content []byte) string {
 
 // A daemon outlives its supervisor and starts a new supervisor, which gets all descriptors and
 // restarts the daemon in turn.
-func TestHolderDies(t *testing.T) {
+func TestSupervisorDies(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{Files: []string{"source"}, Hang: time.Minute})
 	d := r.next()
-	d.ask("ready")
-	d.ask("put a 1")
+	d.request("ready")
+	d.request("put a 1")
 	check(t, r.cmd.Process.Kill())
 	r.exit()
-	d.ask("lost")
+	d.request("lost")
 	d.want("none", "kind")
 	d.want("0", "holder")
-	d.ask("put b 2") // not an error without a supervisor; the next supervisor gets the descriptor
-	d.ask("drop a")
-	d.ask("beat")
+	d.request("put b 2") // not an error without a supervisor; the next supervisor gets the descriptor
+	d.request("drop a")
+	d.request("beat")
 	before := ""
 	for range 3 {
-		d.ask("adopt")
+		d.request("adopt")
 		d.want("process", "kind")
 		d.want("30s", "every")
-		if now := d.ask("fds"); before != "" && now != before {
+		if now := d.request("fds"); before != "" && now != before {
 			t.Errorf("%s descriptors are open, before there were %s", now, before)
 		} else {
 			before = now
 		}
 		pid := r.pidOf(d)
 		check(t, unix.Kill(pid, unix.SIGKILL))
-		d.ask("lost")
-		gone(t, pid)
+		d.request("lost")
+		waitForExit(t, pid)
 	}
-	d.ask("adopt")
-	d.ask("put c 3")
+	d.request("adopt")
+	d.request("put c 3")
 	pid := r.pidOf(d)
 	d.kill(unix.SIGKILL)
 	d = r.next()
 	d.want(strconv.Itoa(pid), "holder")
 	d.want("b binary c source", "names")
 	d.want("2", "get b")
-	d.ask("ready")
+	d.request("ready")
 	check(t, unix.Kill(pid, unix.SIGTERM))
 	d.want("terminated", "signal")
-	d.ask("stopping")
-	d.ask("exit 0")
+	d.request("stopping")
+	d.request("exit 0")
 	waitFor(t, pid)
 }
 
@@ -119,20 +119,20 @@ func TestAdoptedDaemonStops(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
 	d := r.next()
-	d.ask("ready")
-	d.ask("adopt") // replaces a running supervisor
+	d.request("ready")
+	d.request("adopt") // replaces a running supervisor
 	if got := r.exit(); got != -1 {
 		t.Errorf("the supervisor of before ended with %d, and was not killed", got)
 	}
 	pid := r.pidOf(d)
-	d.ask("stopping")
+	d.request("stopping")
 	d.send("adopt")
 	if got := d.read(); got != "error "+ErrStopping.Error() {
 		t.Errorf("adopt: %s", got)
 	}
-	d.ask("exit 5")
+	d.request("exit 5")
 	waitFor(t, pid)
-	r.says(`msg="the daemon exited" status=0`)
+	r.waitForLog(`msg="the daemon exited" status=0`)
 	r.none(100 * time.Millisecond)
 }
 
@@ -141,31 +141,31 @@ func TestAdoptWhileDying(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
 	d := r.next()
-	d.ask("ready")
+	d.request("ready")
 	d.send("adopt")
-	r.says("took over as the supervisor")
+	r.waitForLog("took over as the supervisor")
 	d.kill(unix.SIGKILL)
 	d = r.next()
-	d.ask("ready")
+	d.request("ready")
 	pid := r.pidOf(d)
-	d.ask("stopping")
-	d.ask("exit 0")
+	d.request("stopping")
+	d.request("exit 0")
 	waitFor(t, pid)
 }
 
 // A stopped supervisor counts as lost when its queue is full. It is killed when another supervisor
 // replaces it.
-func TestStoppedHolderIsReplaced(t *testing.T) {
+func TestStoppedSupervisorIsReplaced(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
 	d := r.next()
-	d.ask("ready")
+	d.request("ready")
 	check(t, r.cmd.Process.Signal(unix.SIGSTOP))
-	for d.ask("kind") == "process" {
-		d.ask("put x 1")
+	for d.request("kind") == "process" {
+		d.request("put x 1")
 	}
-	d.ask("lost")
-	d.ask("adopt")
+	d.request("lost")
+	d.request("adopt")
 	if got := r.exit(); got != -1 {
 		t.Errorf("the stopped supervisor ended with %d, and was not killed", got)
 	}
@@ -173,9 +173,9 @@ func TestStoppedHolderIsReplaced(t *testing.T) {
 	d.kill(unix.SIGKILL)
 	d = r.next()
 	d.want("binary x", "names")
-	d.ask("ready")
-	d.ask("stopping")
-	d.ask("exit 0")
+	d.request("ready")
+	d.request("stopping")
+	d.request("exit 0")
 	waitFor(t, pid)
 }
 
@@ -185,9 +185,9 @@ func TestAdoptFails(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
 	d := r.next()
-	d.ask("ready")
-	d.ask("open binary %s", "/bin/true")
-	fds := d.ask("fds")
+	d.request("ready")
+	d.request("open binary %s", "/bin/true")
+	fds := d.request("fds")
 	for range 2 {
 		d.send("adopt")
 		if got := d.read(); got != `error start a supervisor: the new supervisor died or sent the unexpected response ""` {
@@ -195,13 +195,13 @@ func TestAdoptFails(t *testing.T) {
 		}
 	}
 	d.want("none", "kind")
-	d.ask("open binary %s", "/proc/self/exe")
-	d.ask("adopt")
+	d.request("open binary %s", "/proc/self/exe")
+	d.request("adopt")
 	d.want("process", "kind")
 	d.want(fds, "fds")
 	pid := r.pidOf(d)
-	d.ask("stopping")
-	d.ask("exit 0")
+	d.request("stopping")
+	d.request("exit 0")
 	waitFor(t, pid)
 }
 
@@ -211,8 +211,8 @@ func TestExec(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{Files: []string{"source"}, Hang: time.Minute})
 	d := r.next()
-	d.ask("ready")
-	d.ask("put table 1")
+	d.request("ready")
+	d.request("put table 1")
 	pid, copied, fds := d.pid, r.copyOfBinary(), ""
 	for range 3 {
 		d.send("exec %s", copied)
@@ -226,21 +226,21 @@ func TestExec(t *testing.T) {
 		d.want(strconv.Itoa(r.cmd.Process.Pid), "holder")
 		d.want("binary source table", "names")
 		d.want("1", "get table")
-		d.ask("ready")
-		if now := d.ask("fds"); fds != "" && now != fds {
+		d.request("ready")
+		if now := d.request("fds"); fds != "" && now != fds {
 			t.Errorf("%s descriptors are open, before there were %s", now, fds)
 		} else {
 			fds = now
 		}
 	}
-	d.ask("put table 2")
+	d.request("put table 2")
 	d.kill(unix.SIGKILL)
 	d = r.next()
 	d.want(copied, "exe")
 	d.want("2", "get table")
-	d.ask("ready")
-	d.ask("stopping")
-	d.ask("exit 0")
+	d.request("ready")
+	d.request("stopping")
+	d.request("exit 0")
 	if got := r.exit(); got != 0 {
 		t.Errorf("exit status %d, want 0", got)
 	}
@@ -251,10 +251,10 @@ func TestExecFails(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
 	d := r.next()
-	d.ask("ready")
-	d.ask("put table 1")
-	exe := d.ask("exe")
-	fds, inherited := d.ask("fds"), d.ask("inherited")
+	d.request("ready")
+	d.request("put table 1")
+	exe := d.request("exe")
+	fds, inherited := d.request("fds"), d.request("inherited")
 	d.send("exec %s", r.garbage())
 	if got := d.read(); got != "error execute the new binary: exec format error" {
 		t.Errorf("exec: %s", got)
@@ -266,46 +266,46 @@ func TestExecFails(t *testing.T) {
 	d = r.next()
 	d.want(exe, "exe")
 	d.want("1", "get table")
-	d.ask("ready")
+	d.request("ready")
 }
 
 // If a new program dies before it is ready, the supervisor starts the old program.
-func TestExecOfWhatDies(t *testing.T) {
+func TestExecOfCrashingBinary(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
 	d := r.next()
-	d.ask("ready")
-	exe, copied := d.ask("exe"), r.copyOfBinary()
+	d.request("ready")
+	exe, copied := d.request("exe"), r.copyOfBinary()
 	d.send("exec %s", copied)
 	d = r.next()
 	d.want(copied, "exe")
-	d.ask("exit 3")
+	d.request("exit 3")
 	d = r.next()
 	d.want(exe, "exe")
-	d.ask("ready")
-	r.says("rolling back to the previous binary")
+	d.request("ready")
+	r.waitForLog("rolling back to the previous binary")
 }
 
 // A binary that was put runs at the next start. If it dies before it is ready, the old one is used
 // again.
-func TestPutOfWhatDies(t *testing.T) {
+func TestPutOfCrashingBinary(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
 	d := r.next()
-	d.ask("ready")
-	exe := d.ask("exe")
-	d.ask("open binary %s", r.garbage())
+	d.request("ready")
+	exe := d.request("exe")
+	d.request("open binary %s", r.garbage())
 	d.kill(unix.SIGKILL)
 	d = r.next()
 	d.want(exe, "exe")
-	r.says("rolling back to the previous binary")
-	d.ask("ready")
+	r.waitForLog("rolling back to the previous binary")
+	d.request("ready")
 	copied := r.copyOfBinary()
-	d.ask("open binary %s", copied)
+	d.request("open binary %s", copied)
 	d.kill(unix.SIGKILL)
 	d = r.next()
 	d.want(copied, "exe")
-	d.ask("ready")
+	d.request("ready")
 	d.kill(unix.SIGKILL)
 	r.next().want(copied, "exe")
 }
@@ -315,36 +315,36 @@ func TestExecAfterAdopt(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
 	d := r.next()
-	d.ask("ready")
-	d.ask("adopt")
+	d.request("ready")
+	d.request("adopt")
 	pid := r.pidOf(d)
 	d.send("exec /proc/self/exe")
 	d = r.next()
 	d.want(strconv.Itoa(pid), "holder")
-	d.ask("ready")
+	d.request("ready")
 	check(t, unix.Kill(pid, unix.SIGKILL))
-	d.ask("lost")
-	gone(t, pid)
-	d.ask("adopt")
+	d.request("lost")
+	waitForExit(t, pid)
+	d.request("adopt")
 	pid = r.pidOf(d)
-	d.ask("stopping")
-	d.ask("exit 0")
+	d.request("stopping")
+	d.request("exit 0")
 	waitFor(t, pid)
 }
 
 // Without a supervisor Exec fails, because the mount would end if the new program died.
-func TestExecWithoutHolder(t *testing.T) {
+func TestExecWithoutSupervisor(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
 	d := r.next()
-	d.ask("ready")
+	d.request("ready")
 	check(t, r.cmd.Process.Kill())
 	r.exit()
-	d.ask("lost")
+	d.request("lost")
 	d.send("exec %s", r.copyOfBinary())
 	if got := d.read(); got != "error there is no supervisor" {
 		t.Errorf("exec: %s", got)
 	}
 	d.want("none", "kind")
-	d.ask("exit 0")
+	d.request("exit 0")
 }

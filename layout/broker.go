@@ -39,7 +39,7 @@ type Broker struct {
 	contents        []string
 	rootSetting     string
 	manyRoots       bool
-	aboutFile       string
+	identityFile    string
 	unmountedErrors []string // %s stands for the path of the data directory
 	emptiedFile     string
 	emptyContent    string // the content of emptiedFile when it is empty
@@ -60,10 +60,10 @@ type Broker struct {
 
 	// The data needed to recreate a directory; the methods are in metadata.go.
 
-	aboutSegment   func(read ReadFile, start, end uint64) map[string]string
-	partitionFiles func(next uint64) []string
-	rootFiles      []string
-	cluster        func(read ReadFile) string
+	segmentMetadata func(read ReadFile, start, end uint64) map[string]string
+	partitionFiles  func(next uint64) []string
+	rootFiles       []string
+	cluster         func(read ReadFile) string
 
 	// When a segment is sealed, and when it may be evicted.
 
@@ -80,7 +80,7 @@ type Broker struct {
 	fetchTimeout     time.Duration      // 0 means 30 seconds
 	maxBlocked       func(cpus int) int // nil means 64
 	firstFetch       int64              // 0 means 64 KiB
-	firstAnswer      int64              // 0 means firstFetch
+	firstResponse    int64              // 0 means firstFetch
 	readsOneByOne    bool
 	readsTopic       func(topic string) bool
 	firstTopic       string // the topic that the broker opens first, if any

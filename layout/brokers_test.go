@@ -88,12 +88,12 @@ func TestEveryBrokerIsListed(t *testing.T) {
 }
 
 // The owner object gets the broker's identity, if the broker stores it in a file.
-func TestAbout(t *testing.T) {
+func TestDescribeBroker(t *testing.T) {
 	root := files{"meta.properties": "#\nversion=1\nnode.id=1\n"}
-	if got := layout.About(root.read); got != "# version=1 node.id=1" {
+	if got := layout.DescribeBroker(root.read); got != "# version=1 node.id=1" {
 		t.Errorf("%q", got)
 	}
-	if got := layout.About(files{}.read); got != "" {
+	if got := layout.DescribeBroker(files{}.read); got != "" {
 		t.Errorf("without a file: %q", got)
 	}
 }

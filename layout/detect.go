@@ -41,8 +41,8 @@ func detectBelow(root []string, list func(string) []string) (Kind, bool) {
 	ambiguous := false
 	probed := 0
 	for _, dir := range root {
-		_, _, stem := segment.ParseStem(dir)
-		if stem || strings.HasPrefix(dir, ".") {
+		_, _, hasBaseOffset := segment.ParseBaseOffset(dir)
+		if hasBaseOffset || strings.HasPrefix(dir, ".") {
 			continue
 		}
 		probed++
@@ -101,14 +101,14 @@ func (b *Broker) UnmountedErrors(dir string) []string {
 // file.
 func (b *Broker) EmptiedFile() (name, empty string) { return b.emptiedFile, b.emptyContent }
 
-// About returns the content of the broker's identity file on a single line, for use in messages, or
+// DescribeBroker returns the content of the broker's identity file on a single line, for use in messages, or
 // "" if there is no such file.
-func About(read ReadFile) string {
+func DescribeBroker(read ReadFile) string {
 	for _, b := range brokers {
-		if b.aboutFile == "" {
+		if b.identityFile == "" {
 			continue
 		}
-		if text, err := read(b.aboutFile); err == nil {
+		if text, err := read(b.identityFile); err == nil {
 			return strings.Join(strings.Fields(string(text)), " ")
 		}
 	}
@@ -117,6 +117,6 @@ func About(read ReadFile) string {
 
 // isLog reports whether name is the name of a segment file.
 func isLog(name string) bool {
-	_, suffix, ok := segment.ParseStem(name)
+	_, suffix, ok := segment.ParseBaseOffset(name)
 	return ok && suffix == ".log"
 }

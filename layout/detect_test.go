@@ -75,13 +75,13 @@ func TestDetectIsBounded(t *testing.T) {
 		wide[""] = append(wide[""], name)
 		wide[name] = []string{"x"}
 	}
-	looked := 0
+	scanned := 0
 	_, ok := layout.Detect(func(dir string) ([]string, error) {
-		looked++
+		scanned++
 		return wide.names(dir)
 	})
-	if ok || looked > 1001 {
-		t.Fatalf("%v after %d", ok, looked)
+	if ok || scanned > 1001 {
+		t.Fatalf("%v after %d", ok, scanned)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	aboutFile         = "meta.properties"
+	identityFile      = "meta.properties"
 	recoveryPointFile = "recovery-point-offset-checkpoint"
 	highWatermarkFile = "replication-offset-checkpoint"
 	logStartFile      = "log-start-offset-checkpoint"
@@ -48,12 +48,12 @@ var kafka = Broker{
 		p, _ := classifyKafka(filepath.Base(path))
 		return filepath.Dir(path), p.Topic != ""
 	},
-	contents:    []string{aboutFile, "TOPIC-PARTITION directories"},
-	rootSetting: "log.dirs",
-	manyRoots:   true,
-	aboutFile:   aboutFile,
+	contents:     []string{identityFile, "TOPIC-PARTITION directories"},
+	rootSetting:  "log.dirs",
+	manyRoots:    true,
+	identityFile: identityFile,
 	unmountedErrors: []string{
-		"AccessDeniedException: %s/" + aboutFile,
+		"AccessDeniedException: %s/" + identityFile,
 		"Found directory ... is not in the form of topic-partition",
 	},
 	// Without recovery points, the next startup would read every segment from its beginning.
@@ -66,9 +66,9 @@ var kafka = Broker{
 	readsTopic:      kafkaReadsTopic,
 	moving:          func(path string) bool { return strings.HasSuffix(path, futureSuffix) },
 
-	aboutSegment:   aboutKafkaSegment,
-	partitionFiles: kafkaPartitionFiles,
-	rootFiles: []string{aboutFile, recoveryPointFile, highWatermarkFile, logStartFile, cleanerFile,
+	segmentMetadata: kafkaSegmentMetadata,
+	partitionFiles:  kafkaPartitionFiles,
+	rootFiles: []string{identityFile, recoveryPointFile, highWatermarkFile, logStartFile, cleanerFile,
 		metadataTopic + "-0/quorum-state"}, // shows whether the node is a voting controller
 	cluster:       kafkaCluster,
 	sealSetting:   "segment.ms",
@@ -82,7 +82,7 @@ var kafka = Broker{
 	// A consumer receives up to 1 MiB, starting at the batch whose header the broker has read.
 	// Meanwhile the kernel requests up to twice the default of mount.read_ahead beyond that.
 	firstFetch:    2 << 20,
-	firstAnswer:   1 << 20,
+	firstResponse: 1 << 20,
 	readsOneByOne: true,
 	firstTopic:    metadataTopic,
 	// Kafka writes the high watermarks of the partitions that it serves every few seconds, even
@@ -96,7 +96,7 @@ var kafka = Broker{
 // directory.
 func isKafkaRootFile(name string) bool {
 	switch name {
-	case aboutFile, ".kafka_cleanshutdown", recoveryPointFile, highWatermarkFile, logStartFile, cleanerFile:
+	case identityFile, ".kafka_cleanshutdown", recoveryPointFile, highWatermarkFile, logStartFile, cleanerFile:
 		return true
 	}
 	return false
@@ -201,7 +201,7 @@ func kafkaReadsTopic(topic string) bool {
 
 // disqualifiesKafka recognizes the files that Kafka's log cleaner creates.
 func disqualifiesKafka(name string) Reason {
-	_, suffix, ok := segment.ParseStem(name)
+	_, suffix, ok := segment.ParseBaseOffset(name)
 	if ok && (strings.HasSuffix(suffix, ".cleaned") || strings.HasSuffix(suffix, ".swap")) {
 		return Compaction
 	}

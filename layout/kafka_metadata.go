@@ -17,7 +17,7 @@ const (
 	maxEpochs = 1000
 )
 
-// The keys in the result of AboutSegment.
+// The keys in the result of SegmentMetadata.
 const (
 	TopicIDKey = "topicid" // the id as written in partition.metadata
 	// LeaderEpochKey has a comma-separated EPOCH:FIRST_OFFSET pair for each leader epoch with
@@ -25,9 +25,9 @@ const (
 	LeaderEpochKey = "leaderepochs"
 )
 
-// aboutKafkaSegment omits the leader epochs if there are too many. Readers then take the epochs
+// kafkaSegmentMetadata omits the leader epochs if there are too many. Readers then take the epochs
 // from the batches, as they do for older objects without this metadata.
-func aboutKafkaSegment(read ReadFile, start, end uint64) map[string]string {
+func kafkaSegmentMetadata(read ReadFile, start, end uint64) map[string]string {
 	metadata := map[string]string{}
 	if b, err := read(partitionMetadataFile); err == nil {
 		for line := range strings.Lines(string(b)) {
@@ -71,12 +71,12 @@ func kafkaEpochs(file string, start, end uint64) string {
 }
 
 func kafkaPartitionFiles(next uint64) []string {
-	return []string{partitionMetadataFile, leaderEpochFile, fmt.Sprint(segment.Stem(next), ".snapshot")}
+	return []string{partitionMetadataFile, leaderEpochFile, fmt.Sprint(segment.FormatBaseOffset(next), ".snapshot")}
 }
 
 // kafkaCluster reads the id of the cluster from the file that `kafka-storage.sh format` writes.
 func kafkaCluster(read ReadFile) string {
-	b, err := read(aboutFile)
+	b, err := read(identityFile)
 	if err != nil {
 		return ""
 	}

@@ -10,7 +10,7 @@ import (
 
 // A segment's metadata lists the leader epochs that have records in it, or no epochs if they would
 // not fit.
-func TestAboutKafkaSegment(t *testing.T) {
+func TestKafkaSegmentMetadata(t *testing.T) {
 	many := "0\n200\n"
 	for i := range 200 {
 		many += fmt.Sprintf("%d %d\n", i, 1_000_000+i)
@@ -34,7 +34,7 @@ func TestAboutKafkaSegment(t *testing.T) {
 			}
 			return []byte(content), nil
 		}
-		if got := kafka.AboutSegment(read, 100, 1_000_199); !maps.Equal(got, tc.want) {
+		if got := kafka.SegmentMetadata(read, 100, 1_000_199); !maps.Equal(got, tc.want) {
 			t.Errorf("%s: %v, want %v", name, got, tc.want)
 		}
 	}

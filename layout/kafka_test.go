@@ -264,7 +264,7 @@ func TestKafkaConstants(t *testing.T) {
 	if !slices.Equal(r.SideSuffixes(), []string{".index", ".timeindex", ".txnindex", ".snapshot"}) {
 		t.Error("side files")
 	}
-	if r.FetchTimeout() != 20*time.Second || r.MaxBlocked(1) != 4 || r.MaxBlocked(64) != 4 || !r.ReadsOneByOne() || r.FirstFetch() != 2<<20 || r.FirstAnswer() != 1<<20 || r.QuietTime() != 0 {
+	if r.FetchTimeout() != 20*time.Second || r.MaxBlocked(1) != 4 || r.MaxBlocked(64) != 4 || !r.ReadsOneByOne() || r.FirstFetch() != 2<<20 || r.FirstResponse() != 1<<20 || r.QuietTime() != 0 {
 		t.Error("limits")
 	}
 	if ranges, err := r.BootRanges(nil, nil, 1<<20); ranges != nil || err != nil {

@@ -1,14 +1,14 @@
 package layout
 
-// AboutSegment returns the broker-specific metadata that a segment's object carries in addition to
+// SegmentMetadata returns the broker-specific metadata that a segment's object carries in addition to
 // the marker's fields. The keys are lowercase. start and end are the segment's first and last
 // offsets, and read returns the content of a file in the partition directory. Values that cannot be
 // read are omitted.
-func (b *Broker) AboutSegment(read ReadFile, start, end uint64) map[string]string {
-	if b.aboutSegment == nil {
+func (b *Broker) SegmentMetadata(read ReadFile, start, end uint64) map[string]string {
+	if b.segmentMetadata == nil {
 		return nil
 	}
-	return b.aboutSegment(read, start, end)
+	return b.segmentMetadata(read, start, end)
 }
 
 // PartitionFiles returns the names of the small files that are needed to recreate a partition

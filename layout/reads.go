@@ -23,9 +23,9 @@ func (b *Broker) MaxBlocked(cpus int) int {
 // a segment.
 func (b *Broker) FirstFetch() int64 { return cmp.Or(b.firstFetch, 64<<10) }
 
-// FirstAnswer returns how many bytes of the first fetch must arrive before the read of a batch
+// FirstResponse returns how many bytes of the first fetch must arrive before the read of a batch
 // header completes. The broker sends these bytes next, on a thread that must not block.
-func (b *Broker) FirstAnswer() int64 { return cmp.Or(b.firstAnswer, b.FirstFetch()) }
+func (b *Broker) FirstResponse() int64 { return cmp.Or(b.firstResponse, b.FirstFetch()) }
 
 // ReadsOneByOne reports whether the broker reads many segments sequentially for a single request,
 // on a thread that other requests wait for.

@@ -32,11 +32,11 @@ const (
 	offLogHash        = 88
 	offChecksum       = 104
 	offStoredSize     = 112
-	offHoldID         = 120
+	offRefID          = 120
 )
 
 // Marshal returns the encoding of r. Unlike [Write], it does not validate r.
-func (r Record) Marshal() [Size]byte {
+func (r Marker) Marshal() [Size]byte {
 	var b [Size]byte
 	le := binary.LittleEndian
 	copy(b[:], magic)
@@ -57,7 +57,7 @@ func (r Record) Marshal() [Size]byte {
 	le.PutUint64(b[offUploadID:], uint64(r.UploadID))
 	copy(b[offLogHash:], r.LogHash[:])
 	le.PutUint64(b[offStoredSize:], uint64(r.StoredSize))
-	le.PutUint64(b[offHoldID:], uint64(r.Hold))
+	le.PutUint64(b[offRefID:], uint64(r.Hold))
 	le.PutUint64(b[offChecksum:], checksum(b[:], version))
 	return b
 }
@@ -73,25 +73,25 @@ func checksum(b []byte, version uint16) uint64 {
 
 // Parse decodes b, which must be exactly one marker. It fails with one of the package's sentinel
 // errors, wrapped with details. [ErrField] is returned as a *[FieldError].
-func Parse(b []byte) (Record, error) {
+func Parse(b []byte) (Marker, error) {
 	le := binary.LittleEndian
 	if len(b) != Size {
-		return Record{}, fmt.Errorf("marker: %w: %d", ErrSize, len(b))
+		return Marker{}, fmt.Errorf("marker: %w: %d", ErrSize, len(b))
 	}
 	if string(b[:len(magic)]) != magic {
-		return Record{}, fmt.Errorf("marker: %w: %q", ErrMagic, b[:len(magic)])
+		return Marker{}, fmt.Errorf("marker: %w: %q", ErrMagic, b[:len(magic)])
 	}
 	version := le.Uint16(b[offVersion:])
 	if version != plainVersion && version != flagVersion {
-		return Record{}, fmt.Errorf("marker: %w: %d", ErrVersion, version)
+		return Marker{}, fmt.Errorf("marker: %w: %d", ErrVersion, version)
 	}
 	if want, got := le.Uint64(b[offChecksum:]), checksum(b, version); want != got {
-		return Record{}, fmt.Errorf("marker: %w: stored %016x, computed %016x", ErrChecksum, want, got)
+		return Marker{}, fmt.Errorf("marker: %w: stored %016x, computed %016x", ErrChecksum, want, got)
 	}
 	if err := checkUnused(b, version); err != nil {
-		return Record{}, fmt.Errorf("marker: %w", err)
+		return Marker{}, fmt.Errorf("marker: %w", err)
 	}
-	r := Record{
+	r := Marker{
 		Flags:          le.Uint16(b[offFlags:]),
 		Encoding:       le.Uint32(b[offEncoding:]),
 		Start:          le.Uint64(b[offStart:]),
@@ -104,14 +104,14 @@ func Parse(b []byte) (Record, error) {
 		Incarnation:    Incarnation(b[offIncarnation:offUploadID]),
 		UploadID:       UploadID(le.Uint64(b[offUploadID:])),
 		LogHash:        Digest(b[offLogHash:offChecksum]),
-		Hold:           HoldID(le.Uint64(b[offHoldID:])),
+		Hold:           RefID(le.Uint64(b[offRefID:])),
 	}
 	err := r.Validate()
 	if version == plainVersion && r.Flags != 0 {
 		err = &FieldError{"Flags", fmt.Sprintf("flags %#04x in version %d", r.Flags, version)}
 	}
 	if err != nil {
-		return Record{}, fmt.Errorf("marker: %w", err)
+		return Marker{}, fmt.Errorf("marker: %w", err)
 	}
 	return r, nil
 }

@@ -43,9 +43,9 @@ func goldenFile(t testing.TB, name string) []byte {
 	return b
 }
 
-// goldenRecord returns the marker in testdata/v1.txt.
-func goldenRecord() Record {
-	return Record{
+// goldenMarker returns the marker in testdata/v1.txt.
+func goldenMarker() Marker {
+	return Marker{
 		Start:          1472,
 		End:            1952,
 		Size:           1073741000,
@@ -61,11 +61,11 @@ func goldenRecord() Record {
 // Both format versions match the output of another implementation, and only a marker with a flag
 // uses version 2.
 func TestGolden(t *testing.T) {
-	flagged := goldenRecord()
-	flagged.Flags = FlagSums
-	shared := goldenRecord()
-	shared.Flags, shared.Hold = FlagSide|FlagShared, 0x8899aabbccddeeff
-	for file, r := range map[string]Record{"v1.txt": goldenRecord(), "v2.txt": flagged, "v2-shared.txt": shared} {
+	flagged := goldenMarker()
+	flagged.Flags = FlagBlockChecksums
+	shared := goldenMarker()
+	shared.Flags, shared.Hold = FlagSidecar|FlagShared, 0x8899aabbccddeeff
+	for file, r := range map[string]Marker{"v1.txt": goldenMarker(), "v2.txt": flagged, "v2-shared.txt": shared} {
 		want := goldenFile(t, file)
 		t.Run("marshal "+file, func(t *testing.T) {
 			got := r.Marshal()
@@ -196,7 +196,7 @@ func wantRejected(t *testing.T, b []byte, want error, field string) {
 	if errors.As(err, &fe) != (field != "") || (fe != nil && fe.Field != field) {
 		t.Errorf("Parse: %v, want the field %q named", err, field)
 	}
-	if r != (Record{}) {
+	if r != (Marker{}) {
 		t.Errorf("Parse returned %+v beside its error", r)
 	}
 }
@@ -208,17 +208,17 @@ func TestEncoding(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want.Flags, want.Encoding, want.StoredSize = want.Flags|FlagSide, firstTestEncoding, 1<<33
+	want.Flags, want.Encoding, want.StoredSize = want.Flags|FlagSidecar, firstTestEncoding, 1<<33
 	b := want.Marshal()
 	if got, err := Parse(b[:]); got != want || err != nil {
 		t.Errorf("got %+v, %v", got, err)
 	}
-	for name, spoil := range map[string]func(*Record){
-		"no encoding":       func(r *Record) { r.Encoding = 0 },
-		"a later encoding":  func(r *Record) { r.Encoding = firstTestEncoding - 1 },
-		"no stored size":    func(r *Record) { r.StoredSize = 0 },
-		"a negative size":   func(r *Record) { r.StoredSize = -1 },
-		"no sidecar object": func(r *Record) { r.Flags &^= FlagSide },
+	for name, spoil := range map[string]func(*Marker){
+		"no encoding":       func(r *Marker) { r.Encoding = 0 },
+		"a later encoding":  func(r *Marker) { r.Encoding = firstTestEncoding - 1 },
+		"no stored size":    func(r *Marker) { r.StoredSize = 0 },
+		"a negative size":   func(r *Marker) { r.StoredSize = -1 },
+		"no sidecar object": func(r *Marker) { r.Flags &^= FlagSidecar },
 	} {
 		r := want
 		spoil(&r)
@@ -245,18 +245,18 @@ func TestParseRejectsEveryFlippedBit(t *testing.T) {
 
 // Markers with extreme but legal values are read back unchanged.
 func TestParseAcceptsLimits(t *testing.T) {
-	for name, change := range map[string]func(*Record){
-		"one message":         func(r *Record) { r.End = r.Start },
-		"highest offsets":     func(r *Record) { r.Start, r.End = math.MaxUint64, math.MaxUint64 },
-		"lowest offsets":      func(r *Record) { r.Start, r.End = 0, 0 },
-		"largest sizes":       func(r *Record) { r.Size, r.IndexSize = math.MaxInt64, math.MaxInt64 },
-		"no index":            func(r *Record) { r.IndexSize = 0 },
-		"earliest timestamps": func(r *Record) { r.FirstTimestamp, r.MaxTimestamp = math.MinInt64, math.MinInt64 },
-		"timestamps crossed":  func(r *Record) { r.FirstTimestamp, r.MaxTimestamp = 2, 1 },
-		"log hash zero":       func(r *Record) { r.LogHash = [16]byte{} },
+	for name, change := range map[string]func(*Marker){
+		"one message":         func(r *Marker) { r.End = r.Start },
+		"highest offsets":     func(r *Marker) { r.Start, r.End = math.MaxUint64, math.MaxUint64 },
+		"lowest offsets":      func(r *Marker) { r.Start, r.End = 0, 0 },
+		"largest sizes":       func(r *Marker) { r.Size, r.IndexSize = math.MaxInt64, math.MaxInt64 },
+		"no index":            func(r *Marker) { r.IndexSize = 0 },
+		"earliest timestamps": func(r *Marker) { r.FirstTimestamp, r.MaxTimestamp = math.MinInt64, math.MinInt64 },
+		"timestamps crossed":  func(r *Marker) { r.FirstTimestamp, r.MaxTimestamp = 2, 1 },
+		"log hash zero":       func(r *Marker) { r.LogHash = [16]byte{} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := goldenRecord()
+			r := goldenMarker()
 			change(&r)
 			b := r.Marshal()
 			got, err := Parse(b[:])
@@ -270,9 +270,9 @@ func TestParseAcceptsLimits(t *testing.T) {
 // Parse accepts exactly the markers that Validate accepts, and returns them unchanged.
 func TestRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		r := Record{
+		r := Marker{
 			Flags:          uint16(rapid.IntRange(0, 8).Draw(t, "flags")),
-			Hold:           HoldID(rapid.Uint64Range(0, 2).Draw(t, "hold")),
+			Hold:           RefID(rapid.Uint64Range(0, 2).Draw(t, "hold")),
 			Start:          rapid.Uint64().Draw(t, "start"),
 			End:            rapid.Uint64().Draw(t, "end"),
 			Size:           rapid.Int64().Draw(t, "size"),

@@ -10,11 +10,11 @@ import (
 
 // A marker is encoded in 128 bytes, and Parse detects any damage to them.
 func Example() {
-	record := marker.Record{
+	m := marker.Marker{
 		Start: 1000, End: 1999, Size: 64 << 20,
 		Incarnation: marker.NewIncarnation(), UploadID: marker.NewUploadID(),
 	}
-	encoded := record.Marshal()
+	encoded := m.Marshal()
 
 	decoded, err := marker.Parse(encoded[:])
 	if err != nil {

@@ -27,9 +27,9 @@ const name = "00000000000000001472.uploaded"
 // Write replaces the marker, and leaves one file that only its owner can read.
 func TestWriteRead(t *testing.T) {
 	dir, path := openDir(t)
-	first, second := goldenRecord(), goldenRecord()
+	first, second := goldenMarker(), goldenMarker()
 	second.UploadID++
-	for _, want := range []Record{first, second} {
+	for _, want := range []Marker{first, second} {
 		if err := Write(dir, name, want); err != nil {
 			t.Fatal(err)
 		}
@@ -49,7 +49,7 @@ func TestWriteRead(t *testing.T) {
 // Writing an invalid marker creates no file, and the error contains the file's name.
 func TestWriteRefusesInvalid(t *testing.T) {
 	dir, path := openDir(t)
-	r := goldenRecord()
+	r := goldenMarker()
 	r.Size = 0
 	if err := Write(dir, name, r); !errors.Is(err, ErrField) || !strings.Contains(err.Error(), name) {
 		t.Errorf("Write: %v", err)

@@ -77,22 +77,22 @@ func parseID(field, s string) (uint64, error) {
 // String returns 16 lower-case hex digits.
 func (u UploadID) String() string { return fmt.Sprintf("%016x", uint64(u)) }
 
-// HoldID identifies one reference from a volume to a shared object. It consists of 64 random bits,
+// RefID identifies one reference from a volume to a shared object. It consists of 64 random bits,
 // and each marker gets a new value. Zero means no reference.
-type HoldID uint64
+type RefID uint64
 
-// NewHoldID returns a random reference id. It never fails.
-func NewHoldID() HoldID { return HoldID(newID()) }
+// NewRefID returns a random reference id. It never fails.
+func NewRefID() RefID { return RefID(newID()) }
 
-// ParseHoldID is the inverse of [HoldID.String]. It accepts exactly 16 lower-case hex digits that
+// ParseRefID is the inverse of [RefID.String]. It accepts exactly 16 lower-case hex digits that
 // are not all zero, and otherwise fails with a *[FieldError].
-func ParseHoldID(s string) (HoldID, error) {
+func ParseRefID(s string) (RefID, error) {
 	n, err := parseID("Hold", s)
-	return HoldID(n), err
+	return RefID(n), err
 }
 
 // String returns 16 lower-case hex digits.
-func (h HoldID) String() string { return UploadID(h).String() }
+func (h RefID) String() string { return UploadID(h).String() }
 
 func idError(field, s string) error {
 	return &FieldError{Field: field, Reason: fmt.Sprintf("cannot be %q", s)}

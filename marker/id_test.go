@@ -22,7 +22,7 @@ func TestIncarnation(t *testing.T) {
 	t.Run("text", func(t *testing.T) {
 		const want = "101112131415161718191a1b1c1d1e1f"
 		i, err := ParseIncarnation(want)
-		if err != nil || i != goldenRecord().Incarnation || i.String() != want {
+		if err != nil || i != goldenMarker().Incarnation || i.String() != want {
 			t.Errorf("ParseIncarnation = %v, %v", i, err)
 		}
 	})
@@ -96,24 +96,24 @@ func FuzzIDs(f *testing.F) {
 }
 
 // A reference id is formatted like an upload id, and zero is invalid.
-func TestHoldID(t *testing.T) {
-	id := NewHoldID()
-	if got, err := ParseHoldID(id.String()); err != nil || got != id {
+func TestRefID(t *testing.T) {
+	id := NewRefID()
+	if got, err := ParseRefID(id.String()); err != nil || got != id {
 		t.Errorf("ParseHoldID(%s) = %v, %v", id, got, err)
 	}
-	if _, err := ParseHoldID("0000000000000000"); !errors.Is(err, ErrField) {
+	if _, err := ParseRefID("0000000000000000"); !errors.Is(err, ErrField) {
 		t.Errorf("zero is accepted: %v", err)
 	}
 }
 
 // Own distinguishes two markers of the same shared upload.
-func TestOwn(t *testing.T) {
-	r := goldenRecord()
-	if r.Own() != r.UploadID {
-		t.Errorf("Own = %s", r.Own())
+func TestUniqueID(t *testing.T) {
+	r := goldenMarker()
+	if r.UniqueID() != r.UploadID {
+		t.Errorf("Own = %s", r.UniqueID())
 	}
 	r.Flags, r.Hold = FlagShared, 7
-	if r.Own() != 7 {
-		t.Errorf("Own of a shared object = %s", r.Own())
+	if r.UniqueID() != 7 {
+		t.Errorf("Own of a shared object = %s", r.UniqueID())
 	}
 }

@@ -43,19 +43,19 @@ import (
 // Size is the length of a marker in bytes.
 const Size = 128
 
-// FlagSums is set if the segment's own checksums are not sufficient to verify its bytes. The block
+// FlagBlockChecksums is set if the segment's own checksums are not sufficient to verify its bytes. The block
 // checksums that were uploaded with the segment are used instead.
-const FlagSums uint16 = 1
+const FlagBlockChecksums uint16 = 1
 
-// FlagSide is set if one sidecar object contains all sidecar files of the segment, including the
+// FlagSidecar is set if one sidecar object contains all sidecar files of the segment, including the
 // block checksums. Without the flag, each sidecar file has its own object.
-const FlagSide uint16 = 2
+const FlagSidecar uint16 = 2
 
 // FlagShared is set if the object is shared between volumes. The object stays in the store for as
-// long as any volume has a reference to it. [Record.Hold] identifies this volume's reference.
+// long as any volume has a reference to it. [Marker.Hold] identifies this volume's reference.
 const FlagShared uint16 = 4
 
-const knownFlags = FlagSums | FlagSide | FlagShared
+const knownFlags = FlagBlockChecksums | FlagSidecar | FlagShared
 
 const (
 	// lastEncoding is that of an object that is both compressed (1) and encrypted (2).
@@ -81,11 +81,11 @@ var (
 	ErrField    = errors.New("invalid field")
 )
 
-// Record is a decoded marker. Offsets are the broker's message offsets, and sizes are in bytes.
+// Marker is a decoded marker. Offsets are the broker's message offsets, and sizes are in bytes.
 // Timestamps are microseconds since 1970, and may be negative (Kafka uses -1 for none). Both
 // timestamps are taken from the batches, so FirstTimestamp may be later than MaxTimestamp.
-type Record struct {
-	Flags          uint16 // FlagSums, FlagSide and FlagShared
+type Marker struct {
+	Flags          uint16 // FlagBlockChecksums, FlagSidecar and FlagShared
 	Encoding       uint32 // of the upload's objects; 0 if they are stored unmodified
 	Start          uint64
 	End            uint64 // inclusive
@@ -97,19 +97,19 @@ type Record struct {
 	Incarnation    Incarnation
 	UploadID       UploadID
 	LogHash        Digest // of the segment; keyed if the objects are encrypted
-	Hold           HoldID // reference id; zero without FlagShared
+	Hold           RefID  // reference id; zero without FlagShared
 }
 
 // Digest is the XXH3-128 of a segment, in the byte order of xxh3.Uint128.Bytes.
 type Digest = [16]byte
 
 // Shared reports whether the marker refers to a shared object.
-func (r Record) Shared() bool { return r.Flags&FlagShared != 0 }
+func (r Marker) Shared() bool { return r.Flags&FlagShared != 0 }
 
-// Own returns an id that distinguishes the marker from all other markers of its incarnation. This
+// UniqueID returns an id that distinguishes the marker from all other markers of its incarnation. This
 // is the upload id or, for a shared object, the reference id, because a volume may have several
 // references to one upload.
-func (r Record) Own() UploadID {
+func (r Marker) UniqueID() UploadID {
 	if r.Shared() {
 		return UploadID(r.Hold)
 	}
@@ -129,11 +129,11 @@ func (e *FieldError) Unwrap() error { return ErrField }
 
 // Validate returns a *[FieldError] for the first field that is out of range. A valid marker is
 // unchanged by a round trip through Marshal and Parse.
-func (r Record) Validate() error {
+func (r Marker) Validate() error {
 	switch {
 	case r.Flags&^knownFlags != 0:
 		return &FieldError{"Flags", fmt.Sprintf("unknown flags %#04x", r.Flags)}
-	case !knownEncoding(r.Encoding), r.Encoding != 0 && r.Flags&FlagSide == 0:
+	case !knownEncoding(r.Encoding), r.Encoding != 0 && r.Flags&FlagSidecar == 0:
 		return &FieldError{"Encoding", fmt.Sprintf("is %d with flags %#04x", r.Encoding, r.Flags)}
 	case r.StoredSize < 0, (r.StoredSize == 0) != (r.Encoding == 0):
 		return &FieldError{"StoredSize", fmt.Sprintf("is %d with encoding %d", r.StoredSize, r.Encoding)}

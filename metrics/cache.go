@@ -53,15 +53,15 @@ func (c *Cache) Trimmed(n int) {
 	}
 }
 
-// Foreseen counts a prefetch.
-func (c *Cache) Foreseen() {
+// Prefetched counts a prefetch.
+func (c *Cache) Prefetched() {
 	if c != nil {
 		c.prefetches.Inc()
 	}
 }
 
-// ForeseenRight counts a prefetch whose data is read for the first time.
-func (c *Cache) ForeseenRight() {
+// PrefetchHit counts a prefetch whose data is read for the first time.
+func (c *Cache) PrefetchHit() {
 	if c != nil {
 		c.prefetchHits.Inc()
 	}

@@ -106,8 +106,8 @@ func (f *Fuse) DeferredSend() {
 	}
 }
 
-// Answered returns the number of completed requests.
-func (f *Fuse) Answered() int64 {
+// Completed returns the number of completed requests.
+func (f *Fuse) Completed() int64 {
 	if f == nil {
 		return 0
 	}

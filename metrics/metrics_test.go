@@ -87,8 +87,8 @@ func useAll(m *Metrics) {
 	m.Store.Request("put", "ok", 1.5, 100)
 	m.Store.Request("get", "not_found", 0.5, 0)
 	m.Store.Retry("get")
-	m.Cache.Foreseen()
-	m.Cache.ForeseenRight()
+	m.Cache.Prefetched()
+	m.Cache.PrefetchHit()
 	m.Cache.Hit()
 	m.Cache.Miss()
 	m.Cache.Trimmed(2)
@@ -105,9 +105,9 @@ func useAll(m *Metrics) {
 	m.Upload.CompressionSkipped()
 	m.Upload.Rejected("torn")
 	m.Upload.Evicted(1000)
-	m.Upload.Retired(4)
+	m.Upload.GarbageCollected(4)
 	m.Tier.Rehydrated()
-	m.Tier.RetireRefused()
+	m.Tier.DeletionRefused()
 	m.Tier.BrokerDeleted()
 	m.Tier.Collect(func() Snapshot {
 		return Snapshot{

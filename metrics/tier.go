@@ -67,7 +67,7 @@ type TopicBytes struct {
 
 // Tier contains the segment gauges, which each scrape reads, and the counters of package tier.
 type Tier struct {
-	source       atomic.Pointer[func() Snapshot]
+	takeSnapshot atomic.Pointer[func() Snapshot]
 	rehydrations prometheus.Counter
 	refused      prometheus.Counter
 	deletions    prometheus.Counter
@@ -85,15 +85,15 @@ func newTier(r registry) *Tier {
 
 // Collect sets the function from which each scrape gets its values. That function may be called
 // concurrently. All values are 0 while no function is set.
-func (t *Tier) Collect(source func() Snapshot) {
+func (t *Tier) Collect(takeSnapshot func() Snapshot) {
 	if t == nil {
 		return
 	}
-	if source == nil {
-		t.source.Store(nil)
+	if takeSnapshot == nil {
+		t.takeSnapshot.Store(nil)
 		return
 	}
-	t.source.Store(&source)
+	t.takeSnapshot.Store(&takeSnapshot)
 }
 
 // Rehydrated counts one rehydrated segment.
@@ -103,9 +103,9 @@ func (t *Tier) Rehydrated() {
 	}
 }
 
-// RetireRefused counts one attempt to delete an upload's objects that the store
+// DeletionRefused counts one attempt to delete an upload's objects that the store
 // refused.
-func (t *Tier) RetireRefused() {
+func (t *Tier) DeletionRefused() {
 	if t != nil {
 		t.refused.Inc()
 	}
@@ -127,7 +127,7 @@ func (m *Metrics) Moved() Moved {
 }
 
 func (t *Tier) snapshot() Snapshot {
-	if f := t.source.Load(); f != nil {
+	if f := t.takeSnapshot.Load(); f != nil {
 		return (*f)()
 	}
 	return Snapshot{}

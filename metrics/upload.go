@@ -18,8 +18,8 @@ type Upload struct {
 	uncompressed   prometheus.Counter
 	evictions      prometheus.Counter
 	evictedBytes   prometheus.Counter
-	retired        prometheus.Counter
-	moved          struct{ uploads, uploaded, adopted, evictions, evicted, retired atomic.Int64 }
+	collected      prometheus.Counter
+	moved          struct{ uploads, uploaded, adopted, evictions, evicted, collected atomic.Int64 }
 }
 
 // Moved counts the segments and bytes that were transferred or deleted since the daemon started.
@@ -37,7 +37,7 @@ func (u *Upload) Moved() Moved {
 		return Moved{}
 	}
 	m := &u.moved
-	return Moved{m.uploads.Load(), m.uploaded.Load(), m.adopted.Load(), m.evictions.Load(), m.evicted.Load(), m.retired.Load(), 0}
+	return Moved{m.uploads.Load(), m.uploaded.Load(), m.adopted.Load(), m.evictions.Load(), m.evicted.Load(), m.collected.Load(), 0}
 }
 
 func newUpload(r registry) *Upload {
@@ -53,7 +53,7 @@ func newUpload(r registry) *Upload {
 		uncompressed: r.counter(descUncompressed),
 		evictions:    r.counter(descEvictions),
 		evictedBytes: r.counter(descEvictedBytes),
-		retired:      r.counter(descCollected),
+		collected:    r.counter(descCollected),
 	}
 	u.uploads.WithLabelValues("ok")
 	return u
@@ -128,10 +128,10 @@ func (u *Upload) Evicted(bytes int64) {
 	u.moved.evicted.Add(bytes)
 }
 
-// Retired counts n segments whose objects were deleted from the store.
-func (u *Upload) Retired(n int) {
+// GarbageCollected counts n segments whose objects were deleted from the store.
+func (u *Upload) GarbageCollected(n int) {
 	if u != nil {
-		add(u.retired, int64(n))
-		u.moved.retired.Add(int64(n))
+		add(u.collected, int64(n))
+		u.moved.collected.Add(int64(n))
 	}
 }

@@ -11,12 +11,12 @@ type Copy struct {
 	Point string
 }
 
-// Left returns a copy of m that would remain after umount(2) of m: a bind mount, or a mount in
+// RemainingCopy returns a copy of m that would remain after umount(2) of m: a bind mount, or a mount in
 // another process's mount namespace. Users of that copy would continue to use the file system,
 // while all other processes would see the directory under the mount point. Left ignores copies that
 // the kernel unmounts along with m through mount propagation (see mount_namespaces(7)), such as
 // those in the namespaces of most services.
-func Left(m Mount) (Copy, bool, error) {
+func RemainingCopy(m Mount) (Copy, bool, error) {
 	var namespaces []namespace
 	err := eachNamespace(func(n namespace) bool {
 		namespaces = append(namespaces, n)
@@ -25,13 +25,13 @@ func Left(m Mount) (Copy, bool, error) {
 	if err != nil {
 		return Copy{}, false, err
 	}
-	c, found := left(namespaces, m)
+	c, found := remainingCopy(namespaces, m)
 	return c, found, nil
 }
 
-// left implements Left for the given namespaces, of which the first contains m. Mount ids are
+// remainingCopy implements Left for the given namespaces, of which the first contains m. Mount ids are
 // unique across all namespaces.
-func left(namespaces []namespace, m Mount) (Copy, bool) {
+func remainingCopy(namespaces []namespace, m Mount) (Copy, bool) {
 	parent, ok := namespaces[0].find(m.parent)
 	groups := receivers(namespaces, parent.shared)
 	at := parent.inside(m.Point)

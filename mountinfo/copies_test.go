@@ -14,9 +14,9 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// TestLeft checks that the propagation settings determine which copies of a mount the kernel
+// TestRemainingCopy checks that the propagation settings determine which copies of a mount the kernel
 // unmounts with it.
-func TestLeft(t *testing.T) {
+func TestRemainingCopy(t *testing.T) {
 	const (
 		own    = "1 0 8:1 / / rw shared:5 - ext4 a rw\n9 1 0:7 / /srv/data rw - fuse.tierfs v rw\n"
 		shared = "21 0 8:1 / / rw shared:5 - ext4 a rw\n29 21 0:7 / /srv/data rw - fuse.tierfs v rw\n"
@@ -45,7 +45,7 @@ func TestLeft(t *testing.T) {
 			all = append(all, namespace{i, mounts})
 		}
 		m := all[0].mounts[1]
-		c, found := left(all, m)
+		c, found := remainingCopy(all, m)
 		if found != (tc.want != "") || c.Point != tc.want {
 			t.Errorf("%s: %v, %v; want %q", what, c, found, tc.want)
 		}
@@ -55,8 +55,8 @@ func TestLeft(t *testing.T) {
 	}
 }
 
-// TestLeftByKernel compares the prediction with the kernel's behavior at an unmount.
-func TestLeftByKernel(t *testing.T) {
+// TestRemainingCopyByKernel compares the prediction with the kernel's behavior at an unmount.
+func TestRemainingCopyByKernel(t *testing.T) {
 	for _, propagation := range []string{"private", "slave", "shared"} {
 		t.Run(propagation, func(t *testing.T) {
 			serial.Lock(t, serial.CopyMounts) // serial.Unshare makes only private namespaces
@@ -94,7 +94,7 @@ func TestLeftByKernel(t *testing.T) {
 			if err != nil || !ok {
 				t.Fatal(ok, err)
 			}
-			c, left, err := Left(m)
+			c, left, err := RemainingCopy(m)
 			if err != nil || left && c.PID != cmd.Process.Pid {
 				t.Errorf("%+v, %v", c, err)
 			}

@@ -40,7 +40,7 @@ func stack(mounts []Mount, point string) []Mount {
 
 // Find returns the tierfs mount that contains path, and the path relative to the mount point (""
 // for the mount point itself).
-func Find(path string) (m Mount, below string, err error) {
+func Find(path string) (m Mount, relative string, err error) {
 	mounts, err := Mounts()
 	if err != nil {
 		return Mount{}, "", err
@@ -59,11 +59,11 @@ func Find(path string) (m Mount, below string, err error) {
 			if m.Type != FSType {
 				break
 			}
-			below, err = filepath.Rel(at, clean)
-			if below == "." {
-				below = ""
+			relative, err = filepath.Rel(at, clean)
+			if relative == "." {
+				relative = ""
 			}
-			return m, below, err
+			return m, relative, err
 		}
 		if at == "/" {
 			break

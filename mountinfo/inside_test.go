@@ -60,8 +60,8 @@ func TestInsideElsewhere(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	said := make([]byte, 8)
-	if _, err := out.Read(said); err != nil {
+	output := make([]byte, 8)
+	if _, err := out.Read(output); err != nil {
 		t.Error(err)
 	} else if is, err := Inside(m.Device); !is || err != nil {
 		t.Errorf("%v, %v with a mount in another namespace", is, err)

@@ -16,17 +16,17 @@ import (
 // outage is a store behind a breaker that fails while down.
 type outage struct {
 	objstore.Store
-	bare    *sim.Store
-	breaker objstore.Breaker
-	down    atomic.Pointer[error]
-	asked   atomic.Int64
+	bare     *sim.Store
+	breaker  objstore.Breaker
+	down     atomic.Pointer[error]
+	requests atomic.Int64
 }
 
 func newOutage(t *testing.T) *outage {
 	o := &outage{bare: sim.New(sim.Options{})}
 	put(t, o.bare, "k", []byte("0123456789"))
 	o.bare.SetHook(func(context.Context, string, string) error {
-		o.asked.Add(1)
+		o.requests.Add(1)
 		if err := o.down.Load(); err != nil {
 			return *err
 		}
@@ -61,7 +61,7 @@ func TestBreaker(t *testing.T) {
 	}
 	run("makes a long outage cheap", func(t *testing.T, o *outage) {
 		o.open(t)
-		before := o.asked.Load()
+		before := o.requests.Load()
 		for range 6000 { // ten minutes
 			err := call(t.Context(), o, "get")
 			if !errors.Is(err, objstore.ErrTransient) {
@@ -72,7 +72,7 @@ func TestBreaker(t *testing.T) {
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
-		if n := o.asked.Load() - before; n < 250 || n > 310 {
+		if n := o.requests.Load() - before; n < 250 || n > 310 {
 			t.Errorf("%d requests in ten minutes", n)
 		}
 		o.down.Store(nil)
@@ -86,10 +86,10 @@ func TestBreaker(t *testing.T) {
 	run("lets one probe through", func(t *testing.T, o *outage) {
 		o.open(t)
 		time.Sleep(5 * time.Second)
-		before := o.asked.Load()
+		before := o.requests.Load()
 		release := make(chan struct{})
 		o.bare.SetHook(func(context.Context, string, string) error {
-			o.asked.Add(1)
+			o.requests.Add(1)
 			<-release
 			return nil
 		})
@@ -103,7 +103,7 @@ func TestBreaker(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		if n := o.asked.Load() - before; n != 1 || refused.Load() != 15 {
+		if n := o.requests.Load() - before; n != 1 || refused.Load() != 15 {
 			t.Errorf("%d requests, %d refused", n, refused.Load())
 		}
 		close(release)

@@ -77,10 +77,10 @@ func (b *bounded) Delete(ctx context.Context, keys ...string) error {
 	left := keys
 	err := b.do(ctx, "delete", limit, func(ctx context.Context) error {
 		err := b.s.Delete(ctx, keys...)
-		left = Left(err, keys)
+		left = RemainingKeys(err, keys)
 		return err
 	})
-	return WithLeft(err, left)
+	return WithRemainingKeys(err, left)
 }
 
 func (b *bounded) List(ctx context.Context, prefix, after string) (page Page, err error) {

@@ -11,7 +11,7 @@ type Options struct {
 	Metrics  *metrics.Store // may be nil
 	Deadline DeadlineOptions
 	Breaker  *Breaker     // shared by the store's decorators; may be nil
-	Gate     *Gate        // shared by the store's decorators; may be nil
+	Gate     *Limiter     // shared by the store's decorators; may be nil
 	Priority Priority     // for calls whose context sets no priority
 	Retry    RetryOptions // Decorate sets Retry.Metrics to Metrics
 }
@@ -21,7 +21,7 @@ type Options struct {
 func Decorate(s Store, o Options) Store {
 	o.Retry.Metrics = o.Metrics
 	s = WithBreaker(WithDeadline(WithMetrics(s, o.Metrics), o.Deadline), o.Breaker)
-	return WithRetry(WithGate(s, o.Gate, o.Priority), o.Retry)
+	return WithRetry(WithLimiter(s, o.Gate, o.Priority), o.Retry)
 }
 
 // around passes each call to a store through do. The embedding type must implement GetRange,

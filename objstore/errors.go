@@ -104,18 +104,18 @@ type partialDelete struct {
 
 func (e partialDelete) Unwrap() error { return e.error }
 
-// WithLeft records in err, the error of a Delete, the keys that are not deleted yet. WithRetry
+// WithRemainingKeys records in err, the error of a Delete, the keys that are not deleted yet. WithRetry
 // retries only those keys.
-func WithLeft(err error, keys []string) error {
+func WithRemainingKeys(err error, keys []string) error {
 	if err == nil {
 		return nil
 	}
 	return partialDelete{err, keys}
 }
 
-// Left returns the keys that WithLeft recorded in err, or else keys, which are all keys of the
+// RemainingKeys returns the keys that WithRemainingKeys recorded in err, or else keys, which are all keys of the
 // call.
-func Left(err error, keys []string) []string {
+func RemainingKeys(err error, keys []string) []string {
 	if e, ok := errors.AsType[partialDelete](err); ok {
 		return e.keys
 	}

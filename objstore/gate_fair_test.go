@@ -13,17 +13,17 @@ import (
 
 // An endless stream of readers does not starve other callers of a store that accepts three
 // concurrent calls.
-func TestGateStarvesNobody(t *testing.T) {
-	for _, room := range []int{1, 3} {
-		t.Run(fmt.Sprint(room), func(t *testing.T) { starvesNobody(t, room) })
+func TestLimiterStarvesNoCall(t *testing.T) {
+	for _, slots := range []int{1, 3} {
+		t.Run(fmt.Sprint(slots), func(t *testing.T) { starvesNoCall(t, slots) })
 	}
 }
 
-// starvesNobody runs the test with a store that accepts the given number of concurrent calls.
-func starvesNobody(t *testing.T, room int) {
-	behindGate(t, func(t *testing.T, g *gated) {
-		s := objstore.Decorate(g.bare, objstore.Options{Gate: &g.gate})
-		places := make(chan struct{}, room)
+// starvesNoCall runs the test with a store that accepts the given number of concurrent calls.
+func starvesNoCall(t *testing.T, slots int) {
+	behindLimiter(t, func(t *testing.T, g *limitedStore) {
+		s := objstore.Decorate(g.bare, objstore.Options{Gate: &g.limiter})
+		places := make(chan struct{}, slots)
 		g.bare.SetHook(func(_ context.Context, op, _ string) error {
 			if op == "read" {
 				return nil
@@ -53,7 +53,7 @@ func starvesNobody(t *testing.T, room int) {
 			repeat(objstore.Waiting, &reads[i], func(ctx context.Context) error { return call(ctx, s, "get") })
 		}
 		var puts, heads, deletes int
-		repeat(objstore.Pressed, &puts, func(ctx context.Context) error { return call(ctx, s, "put") })
+		repeat(objstore.DiskPressure, &puts, func(ctx context.Context) error { return call(ctx, s, "put") })
 		repeat(objstore.Ordinary, &heads, func(ctx context.Context) error { return call(ctx, s, "head") })
 		repeat(objstore.Housekeeping, &deletes, func(ctx context.Context) error { return s.Delete(ctx, "another") })
 		time.Sleep(5 * time.Minute)
@@ -67,8 +67,8 @@ func starvesNobody(t *testing.T, room int) {
 }
 
 // A caller that has waited long neither exceeds the limit nor prevents a reader from exceeding it.
-func TestGateLongQueue(t *testing.T) {
-	behindGate(t, func(t *testing.T, g *gated) {
+func TestLimiterLongQueue(t *testing.T) {
+	behindLimiter(t, func(t *testing.T, g *limitedStore) {
 		long := g.reader(objstore.Ordinary)
 		g.throttle(1, 0)
 		let := make(chan func())
@@ -79,7 +79,7 @@ func TestGateLongQueue(t *testing.T) {
 		if waited := time.Since(began); waited != time.Second {
 			t.Errorf("a reader waited %v", waited)
 		}
-		if _, queued := g.gate.Limit(); queued != 1 {
+		if _, queued := g.limiter.Limit(); queued != 1 {
 			t.Errorf("%d are queued", queued)
 		}
 		long()

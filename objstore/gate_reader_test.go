@@ -10,8 +10,8 @@ import (
 )
 
 // A reader that is closed twice releases its slot once.
-func TestGateReaderClosedTwice(t *testing.T) {
-	behindGate(t, func(t *testing.T, g *gated) {
+func TestLimiterReaderClosedTwice(t *testing.T) {
+	behindLimiter(t, func(t *testing.T, g *limitedStore) {
 		long := g.reader(objstore.Ordinary)
 		g.throttle(1, 0)
 		resumed := g.reader(objstore.Resumed)
@@ -27,8 +27,8 @@ func TestGateReaderClosedTwice(t *testing.T) {
 }
 
 // Readers overtake a slow upload after a second, one at a time, and calls in flight continue.
-func TestGateReaders(t *testing.T) {
-	behindGate(t, func(t *testing.T, g *gated) {
+func TestLimiterReaders(t *testing.T) {
+	behindLimiter(t, func(t *testing.T, g *limitedStore) {
 		long := g.reader(objstore.Ordinary)
 		g.throttle(1, 0)
 		began := time.Now()
@@ -39,7 +39,7 @@ func TestGateReaders(t *testing.T) {
 		second := make(chan func())
 		go func() { second <- g.reader(objstore.Waiting) }()
 		time.Sleep(time.Minute)
-		if _, queued := g.gate.Limit(); queued != 1 {
+		if _, queued := g.limiter.Limit(); queued != 1 {
 			t.Fatalf("%d wait behind the first reader", queued)
 		}
 		resumed := g.reader(objstore.Resumed)

@@ -17,7 +17,7 @@
 //	WithMetrics   counts and times every attempt
 //	WithDeadline  limits the duration of every attempt
 //	WithBreaker   fails attempts immediately while the store is unreachable
-//	WithGate      admits urgent attempts first while the store throttles
+//	WithLimiter      admits urgent attempts first while the store throttles
 //	WithRetry     retries until the call's deadline
 //
 // [Decorate] applies all five. Callers decide how many calls are in flight, and the gate limits

@@ -18,7 +18,7 @@ func TestEachPage(t *testing.T) {
 		}
 		return p
 	}
-	away := errors.New("away")
+	unreachable := errors.New("away")
 	for name, c := range map[string]struct {
 		pages pages
 		want  []string
@@ -30,11 +30,11 @@ func TestEachPage(t *testing.T) {
 		"an empty first one": {pages{page(true), page(false, "a/1")}, nil, objstore.ErrListing},
 		"begins anew":        {pages{page(true, "a/1", "a/2"), page(false, "a/1", "a/2")}, []string{"a/1", "a/2"}, objstore.ErrListing},
 		"other keys":         {pages{page(false, "a/1", "b/1")}, nil, objstore.ErrListing},
-		"fails":              {pages{page(true, "a/1")}, []string{"a/1"}, away},
+		"fails":              {pages{page(true, "a/1")}, []string{"a/1"}, unreachable},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var got []string
-			err := objstore.EachPage(t.Context(), &listed{pages: c.pages, end: away}, "a/", func(of []objstore.Info) error {
+			err := objstore.EachPage(t.Context(), &listed{pages: c.pages, end: unreachable}, "a/", func(of []objstore.Info) error {
 				for _, o := range of {
 					got = append(got, o.Key)
 				}

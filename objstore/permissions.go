@@ -8,30 +8,30 @@ import (
 	"strings"
 )
 
-// A Right is a permission that the credentials need for the objects below a volume's prefix.
-type Right string
+// A Permission is a permission that the credentials need for the objects below a volume's prefix.
+type Permission string
 
 // The permissions that tierfs needs.
 const (
-	RightPut    Right = "put"
-	RightGet    Right = "get"
-	RightList   Right = "list"
-	RightDelete Right = "delete"
+	PermissionPut    Permission = "put"
+	PermissionGet    Permission = "get"
+	PermissionList   Permission = "list"
+	PermissionDelete Permission = "delete"
 )
 
-// RightNamer is implemented by stores that have their own names for permissions, such as
+// PermissionNamer is implemented by stores that have their own names for permissions, such as
 // s3:PutObject.
-type RightNamer interface {
-	RightName(r Right) string
+type PermissionNamer interface {
+	RightName(r Permission) string
 }
 
 // denials collects the permissions that a probe found to be missing.
 type denials struct {
 	first       error // the error of the first denial
-	permissions []Right
+	permissions []Permission
 }
 
-func (d *denials) add(r Right, err error) {
+func (d *denials) add(r Permission, err error) {
 	if d.first == nil {
 		d.first = err
 	}
@@ -40,25 +40,25 @@ func (d *denials) add(r Right, err error) {
 	}
 }
 
-func (d *denials) has(r Right) bool { return slices.Contains(d.permissions, r) }
+func (d *denials) has(r Permission) bool { return slices.Contains(d.permissions, r) }
 
 // err returns the first denial with the names of all missing permissions, or nil. If every
 // operation was denied, the credentials themselves are wrong, and the first denial is returned
 // alone.
 func (d *denials) err(s Store) error {
-	if d.first == nil || d.has(RightPut) && d.has(RightList) && d.has(RightDelete) {
+	if d.first == nil || d.has(PermissionPut) && d.has(PermissionList) && d.has(PermissionDelete) {
 		return d.first
 	}
 	var names []string
 	for _, r := range d.permissions {
 		name := string(r)
-		if n, ok := s.(RightNamer); ok {
+		if n, ok := s.(PermissionNamer); ok {
 			name = n.RightName(r)
 		}
 		names = append(names, name)
 	}
 	what := "the credentials lack " + strings.Join(names, ", ")
-	if d.has(RightPut) && !d.has(RightGet) {
+	if d.has(PermissionPut) && !d.has(PermissionGet) {
 		what = "the credentials may read but not write: they lack " + strings.Join(names, ", ")
 	}
 	return fmt.Errorf("%w (%s)", d.first, what)
@@ -104,7 +104,7 @@ func (p *probe) readAny(ctx context.Context, page Page) {
 			continue
 		}
 		if _, err := p.s.Read(ctx, o.Key, 0, 1); errors.Is(err, ErrAuth) {
-			p.denied.add(RightGet, err)
+			p.denied.add(PermissionGet, err)
 		}
 		return
 	}

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 )
 
-// Priority is the urgency class of a call; see [Gate]. The zero value is Ordinary.
+// Priority is the urgency class of a call; see [Limiter]. The zero value is Ordinary.
 type Priority int8
 
 // The priority classes, most urgent first.
@@ -15,9 +15,9 @@ const (
 	Resumed Priority = 3 - iota
 	// Waiting is for a call that a reader or a writer waits for.
 	Waiting
-	// Pressed is for an upload that relieves disk pressure, and for a call that all uploads wait
+	// DiskPressure is for an upload that relieves disk pressure, and for a call that all uploads wait
 	// for.
-	Pressed
+	DiskPressure
 	// Ordinary is for other uploads and for read-ahead.
 	Ordinary
 	// Housekeeping is for deletions and checks.
@@ -27,8 +27,8 @@ const (
 // Urgency is a priority that can rise while its calls wait. All methods are safe for concurrent
 // use, and Raise may be called on nil.
 type Urgency struct {
-	p    atomic.Int32
-	gate atomic.Pointer[Gate] // the gate that one of the calls entered last
+	p       atomic.Int32
+	limiter atomic.Pointer[Limiter] // the gate that one of the calls entered last
 }
 
 // NewUrgency returns an Urgency with the initial priority p.
@@ -49,7 +49,7 @@ func (u *Urgency) Raise(p Priority) {
 		if !u.p.CompareAndSwap(was, int32(p)) {
 			continue
 		}
-		if g := u.gate.Load(); g != nil {
+		if g := u.limiter.Load(); g != nil {
 			g.recheck()
 		}
 	}

@@ -80,13 +80,13 @@ func Probe(ctx context.Context, s Store, prefix string) (Report, error) {
 	steps := []struct {
 		name  string
 		run   func(context.Context) error
-		right Right // the permission tested; a step without one is skipped after a denial
+		right Permission // the permission tested; a step without one is skipped after a denial
 	}{
-		{"put", p.put, RightPut}, {"head", p.head, RightGet}, {"get", p.get, RightGet}, {"list", p.list, RightList},
-		{"conditional put", p.conditional, ""}, {"wrong checksum", p.wrongChecksum, ""}, {"delete", p.delete, RightDelete},
+		{"put", p.put, PermissionPut}, {"head", p.head, PermissionGet}, {"get", p.get, PermissionGet}, {"list", p.list, PermissionList},
+		{"conditional put", p.conditional, ""}, {"wrong checksum", p.wrongChecksum, ""}, {"delete", p.delete, PermissionDelete},
 	}
 	for _, step := range steps {
-		if step.right == "" && (p.denied.first != nil || p.undeletable != nil) || step.right == RightGet && p.denied.has(RightPut) {
+		if step.right == "" && (p.denied.first != nil || p.undeletable != nil) || step.right == PermissionGet && p.denied.has(PermissionPut) {
 			continue
 		}
 		start := time.Now()
@@ -156,7 +156,7 @@ func (p *probe) get(ctx context.Context) error {
 }
 
 func (p *probe) list(ctx context.Context) error {
-	if p.denied.has(RightPut) {
+	if p.denied.has(PermissionPut) {
 		page, err := p.s.List(ctx, p.prefix, "")
 		if err == nil {
 			p.readAny(ctx, page)
@@ -177,7 +177,7 @@ func (p *probe) list(ctx context.Context) error {
 func (p *probe) conditional(ctx context.Context) error {
 	err := p.s.Put(ctx, p.key, BytesBody(p.body[1:]), PutOptions{IfAbsent: true})
 	p.report.Features.ConditionalPut = errors.Is(err, ErrExists)
-	return serious(err)
+	return unlessUnsupported(err)
 }
 
 func (p *probe) wrongChecksum(ctx context.Context) error {
@@ -185,18 +185,18 @@ func (p *probe) wrongChecksum(ctx context.Context) error {
 	body.CRC64NVME ^= 1
 	err := p.s.Put(ctx, p.key+"-bad", body, PutOptions{})
 	p.report.Features.EnforcesChecksum = errors.Is(err, ErrChecksum)
-	return serious(err)
+	return unlessUnsupported(err)
 }
 
 // Lacking reports whether err, the result of a Put that used an optional feature, means that the
 // store lacks the feature. Stores report this with many different errors.
 func Lacking(err error) bool {
-	return err != nil && !errors.Is(err, ErrExists) && !errors.Is(err, ErrChecksum) && serious(err) == nil
+	return err != nil && !errors.Is(err, ErrExists) && !errors.Is(err, ErrChecksum) && unlessUnsupported(err) == nil
 }
 
-// serious filters the error of a Put that used an optional feature. It returns nil for any
+// unlessUnsupported filters the error of a Put that used an optional feature. It returns nil for any
 // rejection that may only mean that the store lacks the feature.
-func serious(err error) error {
+func unlessUnsupported(err error) error {
 	if Retryable(err) || errors.Is(err, ErrAuth) || errors.Is(err, ErrConfig) || errors.Is(err, context.Canceled) {
 		return err
 	}

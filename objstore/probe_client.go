@@ -43,7 +43,7 @@ func (c probeClient) Put(ctx context.Context, key string, body Body, opts PutOpt
 func (c probeClient) Delete(ctx context.Context, keys ...string) error {
 	return c.send(ctx, func(ctx context.Context) error {
 		err := c.s.Delete(ctx, keys...)
-		keys = Left(err, keys)
+		keys = RemainingKeys(err, keys)
 		return err
 	})
 }

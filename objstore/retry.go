@@ -176,7 +176,7 @@ func (r *retrying) Head(ctx context.Context, key string) (info Info, err error) 
 func (r *retrying) Delete(ctx context.Context, keys ...string) error {
 	return r.job(ctx, "delete").do(ctx, func() error {
 		err := r.s.Delete(ctx, keys...)
-		keys = Left(err, keys)
+		keys = RemainingKeys(err, keys)
 		return err
 	})
 }

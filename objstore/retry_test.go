@@ -131,10 +131,10 @@ func TestRetryDeadline(t *testing.T) {
 				}
 				longest := time.Duration(0)
 				for i := 1; i < len(tries); i++ {
-					pause := tries[i].Sub(tries[i-1])
-					longest = max(longest, pause)
-					if pause > c.bound(i-1) {
-						t.Errorf("pause %d was %v, at most %v expected", i, pause, c.bound(i-1))
+					backoff := tries[i].Sub(tries[i-1])
+					longest = max(longest, backoff)
+					if backoff > c.bound(i-1) {
+						t.Errorf("pause %d was %v, at most %v expected", i, backoff, c.bound(i-1))
 					}
 				}
 				if len(tries) < 5 || longest < time.Second {
@@ -249,7 +249,7 @@ func TestRetryGivesUpInABody(t *testing.T) {
 }
 
 // A conditional put whose response was lost succeeds.
-func TestRetryLostAnswer(t *testing.T) {
+func TestRetryLostResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bare := sim.New(sim.Options{})
 		bare.SetAfter(failing("put", 1, objstore.ErrTransient))
@@ -269,7 +269,7 @@ func TestRetryLostAnswer(t *testing.T) {
 
 // The Patience timeout bounds the time without progress, not the duration of a download that
 // advances.
-func TestPatience(t *testing.T) {
+func TestProgressTimeout(t *testing.T) {
 	long := func(t *testing.T) context.Context {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		t.Cleanup(cancel)

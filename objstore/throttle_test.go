@@ -48,7 +48,7 @@ func TestProbeRetriesThrottledRequests(t *testing.T) {
 
 // Commands give up on an unreachable store after their Patience timeout. A store that names a time
 // to retry is not unreachable.
-func TestRetryAfterOutlastsPatience(t *testing.T) {
+func TestRetryAfterOutlastsTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
 		retrying := objstore.WithRetry(s, objstore.RetryOptions{Patience: 10 * time.Second})

@@ -19,7 +19,7 @@ import (
 func TestVerifyCorrupt(t *testing.T) {
 	body := objstore.BytesBody(bytes.Repeat([]byte("segment"), 1000))
 	flip := func(b []byte) []byte { b[3000] ^= 1; return b }
-	cut := func(b []byte) []byte { return b[:6999] }
+	truncate := func(b []byte) []byte { return b[:6999] }
 	cases := []struct {
 		name   string
 		opts   sim.Options
@@ -32,13 +32,13 @@ func TestVerifyCorrupt(t *testing.T) {
 		{"enforced", sim.Options{}, objstore.Features{EnforcesChecksum: true}, false, nil, nil, 0},
 		{"enforced_always", sim.Options{}, objstore.Features{EnforcesChecksum: true}, true, nil, nil, 1},
 		{"enforced_always_flipped", sim.Options{}, objstore.Features{EnforcesChecksum: true}, true, flip, objstore.ErrChecksum, 1},
-		{"enforced_cut", sim.Options{}, objstore.Features{EnforcesChecksum: true}, false, cut, objstore.ErrChecksum, 0},
+		{"enforced_cut", sim.Options{}, objstore.Features{EnforcesChecksum: true}, false, truncate, objstore.ErrChecksum, 0},
 		{"enforced_hidden", sim.Options{HideChecksum: true}, objstore.Features{EnforcesChecksum: true}, false, nil, nil, 1},
 		{"enforced_hidden_flipped", sim.Options{HideChecksum: true}, objstore.Features{EnforcesChecksum: true}, false, flip, objstore.ErrChecksum, 1},
 		{"ignored", sim.Options{IgnoreChecksum: true}, objstore.Features{}, false, nil, nil, 1},
 		{"ignored_flipped", sim.Options{IgnoreChecksum: true}, objstore.Features{}, false, flip, objstore.ErrChecksum, 1},
 		{"hidden_flipped", sim.Options{HideChecksum: true}, objstore.Features{}, false, flip, objstore.ErrChecksum, 1},
-		{"hidden_cut", sim.Options{HideChecksum: true}, objstore.Features{}, false, cut, objstore.ErrChecksum, 0},
+		{"hidden_cut", sim.Options{HideChecksum: true}, objstore.Features{}, false, truncate, objstore.ErrChecksum, 0},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
@@ -125,7 +125,7 @@ func (s agedStore) List(ctx context.Context, prefix, after string) (objstore.Pag
 }
 
 // A probe deletes the leftovers of killed probes that are older than an hour, and nothing else.
-func TestProbeSweeps(t *testing.T) {
+func TestProbeDeletesLeftovers(t *testing.T) {
 	scratch := strings.Repeat("ab2", 9)[:26]
 	for _, dir := range []string{"", "p/"} {
 		aged := []string{dir + "probe-" + scratch, dir + "probe-" + scratch + "-bad"}
@@ -190,7 +190,7 @@ func TestProbeRefusals(t *testing.T) {
 
 // A store that allows one change per name and second, as GCS does, is probed completely, and no
 // object is left.
-func TestProbeUnhurried(t *testing.T) {
+func TestProbeOfRateLimitedStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
 		changed := map[string]time.Time{}

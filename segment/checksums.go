@@ -8,21 +8,21 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// ErrSums reports data that is not a valid set of block checksums for the segment.
-var ErrSums = errors.New("invalid block checksums")
+// ErrBlockChecksums reports data that is not a valid set of block checksums for the segment.
+var ErrBlockChecksums = errors.New("invalid block checksums")
 
 const (
-	// sumBlock is the number of segment bytes that each checksum covers. The last block may be
+	// checksumBlockSize is the number of segment bytes that each checksum covers. The last block may be
 	// shorter.
-	sumBlock = 64 << 10
+	checksumBlockSize = 64 << 10
 
-	sumsMagic   = "TIERFSSU"
-	sumsVersion = 1
-	sumsHeader  = 40
-	sumsTrailer = 8
+	checksumsMagic   = "TIERFSSU"
+	checksumsVersion = 1
+	checksumsHeader  = 40
+	checksumsTrailer = 8
 )
 
-// Sums contains a checksum for each 64 KiB block of a segment whose own checksums are not
+// BlockChecksums contains a checksum for each 64 KiB block of a segment whose own checksums are not
 // sufficient to verify its bytes. The stored format is little-endian:
 //
 //	 0 magic "TIERFSSU"
@@ -31,32 +31,34 @@ const (
 //	16 size of the segment in bytes, u64
 //	24 XXH3-128 of the segment, high half first, big-endian
 //	40 XXH3-64 of each block, u64, then the XXH3-64 of all preceding bytes
-type Sums struct {
+type BlockChecksums struct {
 	size   int64
 	blocks []uint64
 }
 
-// SumsSize returns the stored size of the block checksums for a segment of size bytes.
-func SumsSize(size int64) int64 { return sumsHeader + 8*sumBlocks(size) + sumsTrailer }
+// BlockChecksumsSize returns the stored size of the block checksums for a segment of size bytes.
+func BlockChecksumsSize(size int64) int64 {
+	return checksumsHeader + 8*checksumBlocks(size) + checksumsTrailer
+}
 
-func sumBlocks(size int64) int64 { return (size + sumBlock - 1) / sumBlock }
+func checksumBlocks(size int64) int64 { return (size + checksumBlockSize - 1) / checksumBlockSize }
 
-// A SumsWriter computes the Sums of the bytes written to it. The zero value is ready to use. Write
+// A BlockChecksumsWriter computes the Sums of the bytes written to it. The zero value is ready to use. Write
 // never fails.
-type SumsWriter struct {
-	sums Sums
+type BlockChecksumsWriter struct {
+	sums BlockChecksums
 	hash xxh3.Hasher
 	have int // bytes written to the current block
 }
 
 // Write implements io.Writer.
-func (s *SumsWriter) Write(p []byte) (int, error) {
+func (s *BlockChecksumsWriter) Write(p []byte) (int, error) {
 	for rest := p; len(rest) > 0; {
-		n := min(len(rest), sumBlock-s.have)
+		n := min(len(rest), checksumBlockSize-s.have)
 		_, _ = s.hash.Write(rest[:n])
 		s.have += n
 		rest = rest[n:]
-		if s.have == sumBlock {
+		if s.have == checksumBlockSize {
 			s.endBlock()
 		}
 	}
@@ -64,7 +66,7 @@ func (s *SumsWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (s *SumsWriter) endBlock() {
+func (s *BlockChecksumsWriter) endBlock() {
 	s.sums.blocks = append(s.sums.blocks, s.hash.Sum64())
 	s.hash.Reset()
 	s.have = 0
@@ -72,15 +74,15 @@ func (s *SumsWriter) endBlock() {
 
 // Marshal returns the checksums in their stored format. hash is the XXH3-128 of the whole segment.
 // Write must not be called afterwards.
-func (s *SumsWriter) Marshal(hash [16]byte) []byte {
+func (s *BlockChecksumsWriter) Marshal(hash [16]byte) []byte {
 	if s.have > 0 {
 		s.endBlock()
 	}
 	le := binary.LittleEndian
-	b := append(make([]byte, 0, SumsSize(s.sums.size)), sumsMagic...)
-	b = le.AppendUint16(b, sumsVersion)
+	b := append(make([]byte, 0, BlockChecksumsSize(s.sums.size)), checksumsMagic...)
+	b = le.AppendUint16(b, checksumsVersion)
 	b = le.AppendUint16(b, 0)
-	b = le.AppendUint32(b, sumBlock)
+	b = le.AppendUint32(b, checksumBlockSize)
 	b = le.AppendUint64(b, uint64(s.sums.size))
 	b = append(b, hash[:]...)
 	for _, sum := range s.sums.blocks {
@@ -89,55 +91,55 @@ func (s *SumsWriter) Marshal(hash [16]byte) []byte {
 	return le.AppendUint64(b, xxh3.Hash(b))
 }
 
-// ParseSums decodes the result of Marshal for a segment of size bytes whose XXH3-128 is hash. Any
-// other input results in ErrSums.
-func ParseSums(b []byte, size int64, hash [16]byte) (*Sums, error) {
+// ParseBlockChecksums decodes the result of Marshal for a segment of size bytes whose XXH3-128 is hash. Any
+// other input results in ErrBlockChecksums.
+func ParseBlockChecksums(b []byte, size int64, hash [16]byte) (*BlockChecksums, error) {
 	le := binary.LittleEndian
-	if size <= 0 || int64(len(b)) != SumsSize(size) || string(b[:len(sumsMagic)]) != sumsMagic {
-		return nil, fmt.Errorf("%w: %d bytes for a segment of %d", ErrSums, len(b), size)
+	if size <= 0 || int64(len(b)) != BlockChecksumsSize(size) || string(b[:len(checksumsMagic)]) != checksumsMagic {
+		return nil, fmt.Errorf("%w: %d bytes for a segment of %d", ErrBlockChecksums, len(b), size)
 	}
-	if v, unused, block := le.Uint16(b[8:]), le.Uint16(b[10:]), le.Uint32(b[12:]); v != sumsVersion || unused != 0 || block != sumBlock {
-		return nil, fmt.Errorf("%w: version %d with blocks of %d", ErrSums, v, block)
+	if v, unused, block := le.Uint16(b[8:]), le.Uint16(b[10:]), le.Uint32(b[12:]); v != checksumsVersion || unused != 0 || block != checksumBlockSize {
+		return nil, fmt.Errorf("%w: version %d with blocks of %d", ErrBlockChecksums, v, block)
 	}
-	body := b[:len(b)-sumsTrailer]
+	body := b[:len(b)-checksumsTrailer]
 	if xxh3.Hash(body) != le.Uint64(b[len(body):]) {
-		return nil, fmt.Errorf("%w: their own checksum is wrong", ErrSums)
+		return nil, fmt.Errorf("%w: their own checksum is wrong", ErrBlockChecksums)
 	}
-	if int64(le.Uint64(b[16:])) != size || [16]byte(b[24:sumsHeader]) != hash {
-		return nil, fmt.Errorf("%w: they belong to another segment", ErrSums)
+	if int64(le.Uint64(b[16:])) != size || [16]byte(b[24:checksumsHeader]) != hash {
+		return nil, fmt.Errorf("%w: they belong to another segment", ErrBlockChecksums)
 	}
-	s := &Sums{size: size, blocks: make([]uint64, sumBlocks(size))}
+	s := &BlockChecksums{size: size, blocks: make([]uint64, checksumBlocks(size))}
 	for i := range s.blocks {
-		s.blocks[i] = le.Uint64(body[sumsHeader+8*i:])
+		s.blocks[i] = le.Uint64(body[checksumsHeader+8*i:])
 	}
 	return s, nil
 }
 
 // Starts returns the start positions of the blocks, ascending from 0.
-func (s *Sums) Starts() []int64 {
+func (s *BlockChecksums) Starts() []int64 {
 	out := make([]int64, len(s.blocks))
 	for i := range out {
-		out[i] = int64(i) * sumBlock
+		out[i] = int64(i) * checksumBlockSize
 	}
 	return out
 }
 
 // Cost estimates the memory, in bytes, that s and the result of Starts use.
-func (s *Sums) Cost() int64 { return 16 * int64(len(s.blocks)) }
+func (s *BlockChecksums) Cost() int64 { return 16 * int64(len(s.blocks)) }
 
 // Check verifies every complete block in data and returns the number of bytes that these blocks
 // cover. at is the position of data in the segment, and must be the start of a block. On an error,
 // covered is the position of the corrupt block in data.
-func (s *Sums) Check(at int64, data []byte) (covered int64, err error) {
-	if at < 0 || at%sumBlock != 0 || at+int64(len(data)) > s.size {
-		return 0, fmt.Errorf("%w: %d bytes at %d of %d", ErrSums, len(data), at, s.size)
+func (s *BlockChecksums) Check(at int64, data []byte) (covered int64, err error) {
+	if at < 0 || at%checksumBlockSize != 0 || at+int64(len(data)) > s.size {
+		return 0, fmt.Errorf("%w: %d bytes at %d of %d", ErrBlockChecksums, len(data), at, s.size)
 	}
 	for covered < int64(len(data)) {
-		n := min(sumBlock, s.size-at-covered)
+		n := min(checksumBlockSize, s.size-at-covered)
 		if n > int64(len(data))-covered {
 			break
 		}
-		if xxh3.Hash(data[covered:covered+n]) != s.blocks[(at+covered)/sumBlock] {
+		if xxh3.Hash(data[covered:covered+n]) != s.blocks[(at+covered)/checksumBlockSize] {
 			return covered, fmt.Errorf("block at %d: %w", at+covered, ErrChecksum)
 		}
 		covered += n

@@ -13,11 +13,11 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// summed returns the marshaled block checksums of data, which it writes in pieces of irregular
+// checksumsOf returns the marshaled block checksums of data, which it writes in pieces of irregular
 // size.
-func summed(t testing.TB, data []byte) (sums []byte, hash [16]byte) {
+func checksumsOf(t testing.TB, data []byte) (sums []byte, hash [16]byte) {
 	t.Helper()
-	var s segment.SumsWriter
+	var s segment.BlockChecksumsWriter
 	if _, err := io.CopyBuffer(struct{ io.Writer }{&s}, iotest.HalfReader(bytes.NewReader(data)), make([]byte, 100_003)); err != nil {
 		t.Fatal(err)
 	}
@@ -27,15 +27,15 @@ func summed(t testing.TB, data []byte) (sums []byte, hash [16]byte) {
 
 // Block checksums accept exactly the segment's bytes, starting at any block and covering whole
 // blocks.
-func TestSums(t *testing.T) {
+func TestBlockChecksums(t *testing.T) {
 	const block = 64 << 10
 	for _, size := range []int{1, block - 1, block, block + 1, 5*block + 17} {
 		data := segmenttest.Payload(uint64(size), size)
-		raw, hash := summed(t, data)
-		if int64(len(raw)) != segment.SumsSize(int64(size)) {
+		raw, hash := checksumsOf(t, data)
+		if int64(len(raw)) != segment.BlockChecksumsSize(int64(size)) {
 			t.Fatalf("%d bytes for %d", len(raw), size)
 		}
-		s, err := segment.ParseSums(raw, int64(size), hash)
+		s, err := segment.ParseBlockChecksums(raw, int64(size), hash)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -59,47 +59,47 @@ func TestSums(t *testing.T) {
 }
 
 // Block checksums are rejected if any single bit is flipped, or if they belong to another segment.
-func TestParseSumsRejects(t *testing.T) {
+func TestParseBlockChecksumsRejects(t *testing.T) {
 	data := segmenttest.Payload(1, 100_000)
-	raw, hash := summed(t, data)
+	raw, hash := checksumsOf(t, data)
 	for bit := range len(raw) * 8 {
 		b := bytes.Clone(raw)
 		b[bit/8] ^= 1 << (bit % 8)
-		if _, err := segment.ParseSums(b, 100_000, hash); !errors.Is(err, segment.ErrSums) {
+		if _, err := segment.ParseBlockChecksums(b, 100_000, hash); !errors.Is(err, segment.ErrBlockChecksums) {
 			t.Fatalf("bit %d: %v", bit, err)
 		}
 	}
 	for n := range raw {
-		if _, err := segment.ParseSums(raw[:n], 100_000, hash); !errors.Is(err, segment.ErrSums) {
+		if _, err := segment.ParseBlockChecksums(raw[:n], 100_000, hash); !errors.Is(err, segment.ErrBlockChecksums) {
 			t.Fatalf("%d bytes: %v", n, err)
 		}
 	}
-	if _, err := segment.ParseSums(raw, 100_001, hash); !errors.Is(err, segment.ErrSums) {
+	if _, err := segment.ParseBlockChecksums(raw, 100_001, hash); !errors.Is(err, segment.ErrBlockChecksums) {
 		t.Fatal(err)
 	}
 	hash[0]++
-	if _, err := segment.ParseSums(raw, 100_000, hash); !errors.Is(err, segment.ErrSums) {
+	if _, err := segment.ParseBlockChecksums(raw, 100_000, hash); !errors.Is(err, segment.ErrBlockChecksums) {
 		t.Fatal(err)
 	}
 }
 
-// FuzzParseSums checks that parsing never panics, and that accepted input equals the output of
+// FuzzParseBlockChecksums checks that parsing never panics, and that accepted input equals the output of
 // Marshal.
-func FuzzParseSums(f *testing.F) {
-	raw, hash := summed(f, segmenttest.Payload(1, 100_000))
+func FuzzParseBlockChecksums(f *testing.F) {
+	raw, hash := checksumsOf(f, segmenttest.Payload(1, 100_000))
 	f.Add(raw, int64(100_000), hash[:])
 	f.Add([]byte{}, int64(0), hash[:])
 	f.Fuzz(func(t *testing.T, b []byte, size int64, hash []byte) {
 		var h [16]byte
 		copy(h[:], hash)
-		s, err := segment.ParseSums(b, size, h)
+		s, err := segment.ParseBlockChecksums(b, size, h)
 		if err != nil {
-			if !errors.Is(err, segment.ErrSums) {
+			if !errors.Is(err, segment.ErrBlockChecksums) {
 				t.Fatal(err)
 			}
 			return
 		}
-		if n := int64(len(s.Starts())); segment.SumsSize(size) != int64(len(b)) || n != (size+64<<10-1)/(64<<10) {
+		if n := int64(len(s.Starts())); segment.BlockChecksumsSize(size) != int64(len(b)) || n != (size+64<<10-1)/(64<<10) {
 			t.Fatalf("%d bytes for %d, %d blocks", len(b), size, n)
 		}
 		if _, err := s.Check(0, nil); err != nil {

@@ -28,9 +28,9 @@ type codec struct {
 	parse func(h []byte) (Batch, error)
 	// newVerifier returns a verifier for a single pass over consecutive batches.
 	newVerifier func() verifier
-	// startsAtStem is set if the first batch must begin exactly at the base offset in the file
+	// startsAtBaseOffset is set if the first batch must begin exactly at the base offset in the file
 	// name.
-	startsAtStem bool
+	startsAtBaseOffset bool
 
 	index indexCodec
 }

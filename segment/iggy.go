@@ -18,12 +18,12 @@ const (
 
 // iggy is the format of Iggy's segments.
 var iggy = codec{
-	name:         "iggy",
-	headerSize:   iggyHeaderSize,
-	parse:        parseIggy,
-	newVerifier:  func() verifier { return new(iggyVerifier).verify },
-	startsAtStem: true,
-	index:        indexCodec{entrySize: 24, entry: iggyEntry},
+	name:               "iggy",
+	headerSize:         iggyHeaderSize,
+	parse:              parseIggy,
+	newVerifier:        func() verifier { return new(iggyVerifier).verify },
+	startsAtBaseOffset: true,
+	index:              indexCodec{entrySize: 24, entry: iggyEntry},
 }
 
 // parseIggy decodes a batch header and leaves Position unset.

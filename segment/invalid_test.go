@@ -67,7 +67,7 @@ func TestCheckBounds(t *testing.T) {
 	}
 }
 
-func itoa(n int) string { return strings.TrimLeft(segment.Stem(uint64(n)), "0") }
+func itoa(n int) string { return strings.TrimLeft(segment.FormatBaseOffset(uint64(n)), "0") }
 
 // Each kind of damage to a Kafka batch is refused with the error for that kind.
 func TestInvalidKafka(t *testing.T) {
@@ -151,7 +151,7 @@ func TestIggyFramesMustFill(t *testing.T) {
 
 // Kafka's first batch may begin above the offset in the file's name; Iggy's must begin
 // exactly there.
-func TestStemOrder(t *testing.T) {
+func TestBaseOffsetOrder(t *testing.T) {
 	for _, c := range []struct {
 		what  string
 		f     segment.Format

@@ -152,7 +152,7 @@ func TestRealTransactions(t *testing.T) {
 		start, end uint64
 		batches    int64
 	}{{0, 19, 3}, {20, 251, 45}} {
-		stem := segment.Stem(c.start)
+		stem := segment.FormatBaseOffset(c.start)
 		t.Run(stem, func(t *testing.T) {
 			log := load(t, "kafka/tx-1-0/"+stem+".log")
 			sum, batches, err := walk(log, c.start, segment.Kafka)

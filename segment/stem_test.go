@@ -9,7 +9,7 @@ import (
 
 // A name splits into offset and suffix, up to the highest 64-bit offset, and Stem puts it
 // together again.
-func TestParseStem(t *testing.T) {
+func TestParseBaseOffset(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		start  uint64
@@ -24,11 +24,11 @@ func TestParseStem(t *testing.T) {
 		{"18446744073709551615.log", math.MaxUint64, ".log"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			start, suffix, ok := segment.ParseStem(c.name)
+			start, suffix, ok := segment.ParseBaseOffset(c.name)
 			if !ok || start != c.start || suffix != c.suffix {
 				t.Fatalf("got %d, %q, %v", start, suffix, ok)
 			}
-			if got := segment.Stem(start) + suffix; got != c.name {
+			if got := segment.FormatBaseOffset(start) + suffix; got != c.name {
 				t.Fatalf("back: %q", got)
 			}
 		})
@@ -36,7 +36,7 @@ func TestParseStem(t *testing.T) {
 }
 
 // A stem is exactly 20 ASCII digits that fit 64 bits, followed by a dot or nothing.
-func TestParseStemRefuses(t *testing.T) {
+func TestParseBaseOffsetRefuses(t *testing.T) {
 	for what, name := range map[string]string{
 		"nothing":             "",
 		"19 digits":           "0000000000000000042.log",
@@ -53,7 +53,7 @@ func TestParseStemRefuses(t *testing.T) {
 		"another file":        "leader-epoch-checkpoint",
 	} {
 		t.Run(what, func(t *testing.T) {
-			if start, suffix, ok := segment.ParseStem(name); ok {
+			if start, suffix, ok := segment.ParseBaseOffset(name); ok {
 				t.Fatalf("%q gave %d and %q", name, start, suffix)
 			}
 		})
@@ -61,20 +61,20 @@ func TestParseStemRefuses(t *testing.T) {
 }
 
 // Parsing a name does not allocate, and making one allocates only the string.
-func TestStemAllocatesOnce(t *testing.T) {
-	parse := testing.AllocsPerRun(100, func() { _, _, _ = segment.ParseStem("00000000000000000042.log") })
-	format := testing.AllocsPerRun(100, func() { _ = segment.Stem(42) })
+func TestFormatBaseOffsetAllocatesOnce(t *testing.T) {
+	parse := testing.AllocsPerRun(100, func() { _, _, _ = segment.ParseBaseOffset("00000000000000000042.log") })
+	format := testing.AllocsPerRun(100, func() { _ = segment.FormatBaseOffset(42) })
 	if parse != 0 || format > 1 {
 		t.Fatalf("ParseStem allocates %v times, Stem %v times", parse, format)
 	}
 }
 
-func FuzzParseStem(f *testing.F) {
+func FuzzParseBaseOffset(f *testing.F) {
 	f.Add("00000000000000000042.log.deleted")
 	f.Add("18446744073709551616.log")
 	f.Fuzz(func(t *testing.T, name string) {
-		start, suffix, ok := segment.ParseStem(name)
-		if ok && segment.Stem(start)+suffix != name {
+		start, suffix, ok := segment.ParseBaseOffset(name)
+		if ok && segment.FormatBaseOffset(start)+suffix != name {
 			t.Fatalf("%q is read as %d and %q", name, start, suffix)
 		}
 		if ok && suffix != "" && suffix[0] != '.' {

@@ -34,7 +34,7 @@ func Walk(r io.Reader, size int64, start uint64, f Format, each func(Batch) erro
 		if err != nil {
 			return Summary{}, err
 		}
-		if sum.Batches == 0 && s.startsAtStem && b.Base != start {
+		if sum.Batches == 0 && s.startsAtBaseOffset && b.Base != start {
 			return Summary{}, fmt.Errorf("batch at 0: %w: base offset %d, but the file name has %d", ErrOrder, b.Base, start)
 		}
 		sum.Batches++

@@ -46,7 +46,7 @@ func (v *Volume) Tombstones() []Tombstone { return v.parts.Deletions.Pending() }
 // older than before, by the store's clock.
 //
 // Deprecated: Use Sweeper.TombstoneOrphans of [Volume.Parts].
-func (v *Volume) BuryOrphans(ctx context.Context, all []storefmt.Upload, before time.Time) (storefmt.Buried, error) {
+func (v *Volume) BuryOrphans(ctx context.Context, all []storefmt.Upload, before time.Time) (storefmt.OrphanResult, error) {
 	return v.parts.Sweeper.TombstoneOrphans(ctx, all, before)
 }
 

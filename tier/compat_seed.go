@@ -72,14 +72,14 @@ func (v *Volume) CanPlant(ctx context.Context) error { return v.parts.Seeder.Che
 // GiveBack releases, after the grace period, references that the volume took before it was restored.
 //
 // Deprecated: Use Seeder.Release of [Volume.Parts].
-func (v *Volume) GiveBack(records []marker.Record) error {
+func (v *Volume) GiveBack(records []marker.Marker) error {
 	return v.parts.Seeder.Release(records)
 }
 
 // Hold takes a reference on each shared object of the given markers.
 //
 // Deprecated: Use Seeder.Reference of [Volume.Parts].
-func (v *Volume) Hold(ctx context.Context, records []marker.Record) (*Held, error) {
+func (v *Volume) Hold(ctx context.Context, records []marker.Marker) (*Held, error) {
 	return v.parts.Seeder.Reference(ctx, records)
 }
 

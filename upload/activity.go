@@ -44,9 +44,9 @@ type observedStore struct {
 func (s observedStore) Unwrap() objstore.Store { return s.Store }
 
 func (s observedStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
-	body.R = observedSource{body.R, s.a}
+	body.R = observedReader{body.R, s.a}
 	if body.Unlimited != nil {
-		body.Unlimited = observedSource{body.Unlimited, s.a}
+		body.Unlimited = observedReader{body.Unlimited, s.a}
 	}
 	return s.Store.Put(ctx, key, body, opts)
 }
@@ -59,12 +59,12 @@ func (s observedStore) GetRange(ctx context.Context, key string, off, n int64) (
 	return observedDownload{r, s.a}, nil
 }
 
-type observedSource struct {
+type observedReader struct {
 	r io.ReaderAt
 	a *activity
 }
 
-func (o observedSource) ReadAt(p []byte, off int64) (int, error) {
+func (o observedReader) ReadAt(p []byte, off int64) (int, error) {
 	defer o.a.touch()
 	return o.r.ReadAt(p, off)
 }

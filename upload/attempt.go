@@ -63,7 +63,7 @@ type result struct {
 	claimed        time.Time                   // expiry of another volume's claim on the same bytes, or zero
 	staggeredUntil time.Time                   // end of the stagger delay that postponed the upload, or zero
 	prepared       bool                        // the upload had begun
-	marker         marker.Record               // the upload's marker
+	marker         marker.Marker               // the upload's marker
 	adopted        bool                        // another volume had uploaded the same bytes
 	unverified     *segments.VerificationError // why the segment failed verification; nil if it passed
 	next           *nextVerification           // verification of the next segment; may be nil

@@ -38,8 +38,8 @@ var (
 // zero value where that is special.
 type Options struct {
 	Volume *tier.Volume
-	// Store must be decorated with deadlines (at the rate [FloorRate]) and retries (for at most
-	// [Patience]). It is used only for uploads; evictions and deletions use the volume's store.
+	// Store must be decorated with deadlines (at the rate [MinRate]) and retries (for at most
+	// [StoreRetryTimeout]). It is used only for uploads; evictions and deletions use the volume's store.
 	Store objstore.Store
 	// Features returns the store's features that are known so far. If Features is nil or returns
 	// the zero value, every object is read back after its upload.
@@ -58,7 +58,7 @@ type Options struct {
 	Concurrency int           // maximum concurrent uploads; 0 means 4
 	BackoffMax  time.Duration // maximum backoff of a partition; 0 means 10 s
 	// SegmentTimeout is the timeout for the upload of one segment. The time needed to transfer the
-	// segment at [FloorRate] is added to it. 0 means 90 s.
+	// segment at [MinRate] is added to it. 0 means 90 s.
 	SegmentTimeout time.Duration
 	Bandwidth      int64 // total for all uploads, in bytes per second; 0 or Unlimited for no limit
 
@@ -213,7 +213,7 @@ const (
 func (b *Background) keepOwnership(ctx context.Context) {
 	for n := 0; ; n++ {
 		// uploads wait for the claim
-		try, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Pressed), claimTimeout)
+		try, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.DiskPressure), claimTimeout)
 		err := b.volume.Owner.Heartbeat(try)
 		cancel()
 		if ctx.Err() != nil {
@@ -297,7 +297,7 @@ func (b *Background) learnedNotOwner(err error) {
 
 // TakeOwnership makes this mount the volume's owner; see [tier.Volume.TakeOwnership].
 func (b *Background) TakeOwnership(ctx context.Context, lost bool) error {
-	ctx, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Pressed), claimTimeout)
+	ctx, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.DiskPressure), claimTimeout)
 	defer cancel()
 	err := b.volume.Owner.Take(ctx, lost)
 	if err == nil {
@@ -306,10 +306,10 @@ func (b *Background) TakeOwnership(ctx context.Context, lost bool) error {
 	return err
 }
 
-// Patience is the timeout for the store's own retries of a failing upload. After that time the
+// StoreRetryTimeout is the timeout for the store's own retries of a failing upload. After that time the
 // uploader takes over the retries. Only then does the failure show as a stall, and only one upload
 // at a time tests whether the store has recovered.
-const Patience = 10 * time.Second
+const StoreRetryTimeout = 10 * time.Second
 
 // backoff returns the delay after the n-th consecutive failure, counted from 0.
 func backoff(n int, limit time.Duration) time.Duration {

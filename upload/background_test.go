@@ -22,7 +22,7 @@ import (
 func TestPause(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 4)
-		g := w.gate()
+		g := w.blockPuts()
 		w.open()
 		w.after(time.Second)
 		w.b.Pause()
@@ -47,7 +47,7 @@ func TestPause(t *testing.T) {
 func TestStopDuringUpload(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 1)
-		w.gate()
+		w.blockPuts()
 		w.open()
 		w.after(time.Second)
 		w.halt()
@@ -75,8 +75,8 @@ func TestNotOwner(t *testing.T) {
 		w.do(w.v.Unlink(w.dir("a-0"), filepath.Base(logName("a-0", 0))))
 		// Another mount takes the volume over, and the garbage collector notices.
 		owner := "p/" + w.v.Identity().Name + "/owner"
-		record, _ := w.store.Bytes(owner)
-		other := strings.Replace(string(record), `"epoch":1`, `"epoch":7`, 1)
+		claim, _ := w.store.Bytes(owner)
+		other := strings.Replace(string(claim), `"epoch":1`, `"epoch":7`, 1)
 		w.do(w.store.Put(w.t.Context(), owner, objstore.BytesBody([]byte(other)), objstore.PutOptions{}))
 		w.after(2 * time.Hour)
 		w.seal("a-0", 20)
@@ -101,7 +101,7 @@ func TestNotOwner(t *testing.T) {
 
 // Until the store has confirmed the owner, nothing is uploaded and the status is stalled. Uploads
 // then begin automatically.
-func TestStoreAwayAtStart(t *testing.T) {
+func TestStoreUnreachableAtStartup(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 1)
 		w.store.SetHook(func(context.Context, string, string) error { return objstore.ErrTransient })
@@ -134,7 +134,7 @@ func TestNothingToDoCostsNothing(t *testing.T) {
 		before, requests := calls.Load(), w.requests()
 		w.after(time.Hour)
 		synctest.Wait()
-		if signs := int(time.Hour / ownership.HeartbeatInterval); calls.Load() != before || w.requests()-requests > 3*signs {
+		if heartbeats := int(time.Hour / ownership.HeartbeatInterval); calls.Load() != before || w.requests()-requests > 3*heartbeats {
 			t.Errorf("%d looks at a partition and %d requests while nothing changed", calls.Load()-before, w.requests()-requests)
 		}
 	})
@@ -150,7 +150,7 @@ func (w *world) requests() int {
 
 // The slowest rate that an upload is allowed is half its share of the bandwidth, between
 // 1 byte and 1 MiB a second.
-func TestFloorRate(t *testing.T) {
+func TestMinRate(t *testing.T) {
 	for _, c := range []struct {
 		bandwidth   int64
 		concurrency int
@@ -159,7 +159,7 @@ func TestFloorRate(t *testing.T) {
 		{0, 4, 1 << 20}, {Unlimited, 4, 1 << 20}, {1 << 30, 4, 1 << 20}, {1 << 20, 4, 1 << 17}, {1, 4, 1},
 	} {
 		t.Run(fmt.Sprint(c.bandwidth), func(t *testing.T) {
-			if got := FloorRate(c.bandwidth, c.concurrency); got != c.want {
+			if got := MinRate(c.bandwidth, c.concurrency); got != c.want {
 				t.Errorf("%d, want %d", got, c.want)
 			}
 		})
@@ -187,7 +187,7 @@ func TestHolesAreReported(t *testing.T) {
 
 // A mount that is not the owner repeats the check. Uploads begin as soon as the store shows the
 // owner object that was missing at startup.
-func TestOwnerIsAskedForAgain(t *testing.T) {
+func TestOwnershipIsRechecked(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 2)
 		w.open()

@@ -20,8 +20,8 @@ import (
 
 const benchSegments = 8
 
-// benchSource creates a Kafka partition with segments of 64 MiB.
-func benchSource(b *testing.B) (root string, logs []string, size int64) {
+// benchBackingDir creates a Kafka partition with segments of 64 MiB.
+func benchBackingDir(b *testing.B) (root string, logs []string, size int64) {
 	b.Helper()
 	root = b.TempDir()
 	check(b, os.WriteFile(filepath.Join(root, "meta.properties"), []byte("node.id=1\n"), 0o644))
@@ -51,7 +51,7 @@ func check(b *testing.B, err error) {
 // BenchmarkOnePartition uploads the backlog of one partition to a directory store. As a baseline,
 // it also puts the same files directly.
 func BenchmarkOnePartition(b *testing.B) {
-	root, logs, size := benchSource(b)
+	root, logs, size := benchBackingDir(b)
 	for _, c := range []struct {
 		name string
 		run  func(*testing.B, *dirstore.Store)
@@ -135,10 +135,10 @@ func uploadedOf(p *tier.Partition) (n int) {
 	return n
 }
 
-// BenchmarkBringBack rehydrates a remote partition from a directory store. As a baseline, it also
+// BenchmarkRehydrate rehydrates a remote partition from a directory store. As a baseline, it also
 // gets and writes the same objects directly.
-func BenchmarkBringBack(b *testing.B) {
-	root, _, size := benchSource(b)
+func BenchmarkRehydrate(b *testing.B) {
+	root, _, size := benchBackingDir(b)
 	everyCheckpoint(b, root)
 	s, err := dirstore.Open(b.TempDir())
 	check(b, err)
@@ -165,7 +165,7 @@ func BenchmarkBringBack(b *testing.B) {
 	b.Run("tierfs", func(b *testing.B) {
 		b.SetBytes(size)
 		for b.Loop() {
-			r, err := bg.BringBack(b.Context(), BringBackOptions{})
+			r, err := bg.Rehydrate(b.Context(), RehydrateOptions{})
 			check(b, err)
 			if r.Back.Segments != benchSegments {
 				b.Fatalf("%+v", r)
@@ -183,7 +183,7 @@ func BenchmarkBringBack(b *testing.B) {
 	})
 }
 
-// benchGets downloads the partition's objects with the concurrency of BringBack, writes them to
+// benchGets downloads the partition's objects with the concurrency of Rehydrate, writes them to
 // files, and syncs the files.
 func benchGets(b *testing.B, v *tier.Volume, s *dirstore.Store, dir string) {
 	var g errgroup.Group

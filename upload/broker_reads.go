@@ -102,7 +102,7 @@ func (b *Background) rehydrateInternalTopics(ctx context.Context) error {
 	if len(topics) == 0 {
 		return nil
 	}
-	result, err := b.BringBack(ctx, BringBackOptions{Topics: func(topic string) bool { return topics[topic] }})
+	result, err := b.Rehydrate(ctx, RehydrateOptions{Topics: func(topic string) bool { return topics[topic] }})
 	if err == nil && len(result.Stayed) > 0 {
 		err = fmt.Errorf("some segments stay remote: %s", slices.Sorted(maps.Keys(result.Stayed)))
 	}

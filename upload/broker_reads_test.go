@@ -50,7 +50,7 @@ func TestTopicsOfTheBrokerAreRehydrated(t *testing.T) {
 		w.open()
 		w.after(30 * time.Second)
 		w.want(internal, "rrl")
-		if _, ok := errors.AsType[*NoRoomError](w.b.BrokerReadsError()); !ok {
+		if _, ok := errors.AsType[*NoSpaceError](w.b.BrokerReadsError()); !ok {
 			t.Errorf("on a full disk: %v", w.b.BrokerReadsError())
 		}
 		size.Store(1 << 30)

@@ -172,7 +172,7 @@ func TestTopicSettingsAwaited(t *testing.T) {
 		w.after(time.Hour)
 		w.want("t-0", "uul")
 		p := w.partition("t-0")
-		if stay := w.b.Stays(p, w.b.Segments(p))[0]; stay == nil || !stay.TopicUnknown {
+		if stay := w.b.LocalRetentions(p, w.b.Segments(p))[0]; stay == nil || !stay.TopicUnknown {
 			t.Errorf("the first segment stays %+v", stay)
 		}
 		result, err := w.b.EvictNow(w.t.Context(), nil, false, nil)
@@ -267,7 +267,7 @@ func (w *world) wantCompactedDirectory(root string, want []tableSegment) {
 }
 
 // A restored and a seeded replica each get the segments of one volume.
-func TestCompactedRestoreAndPlant(t *testing.T) {
+func TestCompactedRestoreAndSeed(t *testing.T) {
 	bubble(t, func(w *world) {
 		share := tier.Sharing{Group: "c", Prefix: "p"}
 		a, b := twoTables(w, share)

@@ -33,7 +33,7 @@ type tableSegment struct {
 	offsets []uint64
 }
 
-func (s tableSegment) name(suffix string) string { return segment.Stem(s.base) + suffix }
+func (s tableSegment) name(suffix string) string { return segment.FormatBaseOffset(s.base) + suffix }
 
 func (s tableSegment) log() (log []byte) {
 	for _, offset := range s.offsets {

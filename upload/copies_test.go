@@ -11,7 +11,7 @@ import (
 
 // evictedAndLocal returns two replicas with two uploaded segments. Only the first has evicted them.
 func evictedAndLocal(w *world) (evicted, local *world) {
-	w.housekept()
+	w.enableHousekeeping()
 	all := peers(w, 2, func(w *world) {
 		w.fill("a-0", 2)
 		w.checkpoint(map[string]uint64{"a-0": 1000})
@@ -58,7 +58,7 @@ func TestHousekeepingSwitchesCopies(t *testing.T) {
 				if a, b := evicted.partition("a-0").Segments()[0], local.partition("a-0").Segments()[0]; a.Record.UploadID != b.Record.UploadID {
 					t.Errorf("%+v and %+v", a.Record, b.Record)
 				}
-				if h := evicted.b.Housekept(); h.Missing != 0 {
+				if h := evicted.b.HousekeepingResult(); h.Missing != 0 {
 					t.Errorf("%+v", h)
 				}
 			})
@@ -74,7 +74,7 @@ func TestHousekeepingCountsDamagedSegments(t *testing.T) {
 		old := w.shared(".log")[0]
 		w.markBad(old)
 		w.after(2 * day)
-		if h := evicted.b.Housekept(); h.Missing != 1 || h.First != logName("a-0", 0) || !slices.Contains(w.shared(".log"), old) {
+		if h := evicted.b.HousekeepingResult(); h.Missing != 1 || h.First != logName("a-0", 0) || !slices.Contains(w.shared(".log"), old) {
 			t.Errorf("%+v; the store has %v", h, w.shared(""))
 		}
 		if scans := evicted.passes(); scans < 5 || scans > 20 {

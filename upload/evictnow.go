@@ -144,10 +144,10 @@ type target struct {
 
 // pendingSegment is a segment that is to be evicted.
 type pendingSegment struct {
-	start    uint64
-	file     *tier.File
-	bytes    int64
-	uploaded bool // as of the last check
+	baseOffset uint64
+	file       *tier.File
+	bytes      int64
+	uploaded   bool // as of the last check
 }
 
 // collect lists the segments that are to be evicted. If all is set, it also counts the segments
@@ -264,7 +264,7 @@ func (r *request) advance(ctx context.Context, t *target, pass *pass) bool {
 			case why == "":
 				r.result.Evicted.add(w.bytes)
 				r.step("evict", t, s, w.bytes)
-			case staysAlone(why):
+			case allowsLaterEvictions(why):
 				r.countStayed(why, w.bytes)
 			default:
 				t.stuck = why
@@ -286,8 +286,8 @@ func (r *request) advance(ctx context.Context, t *target, pass *pass) bool {
 // find looks the segment up in segs, which must be sorted. It returns false if the broker has
 // deleted or replaced the segment.
 func (w pendingSegment) find(segs []tier.Segment) (tier.Segment, bool) {
-	i := sort.Search(len(segs), func(i int) bool { return segs[i].Start >= w.start })
-	if i == len(segs) || segs[i].Start != w.start || segs[i].File != w.file {
+	i := sort.Search(len(segs), func(i int) bool { return segs[i].Start >= w.baseOffset })
+	if i == len(segs) || segs[i].Start != w.baseOffset || segs[i].File != w.file {
 		return tier.Segment{}, false
 	}
 	return segs[i], true
@@ -301,7 +301,7 @@ func (r *request) uploading(t *target, segs []tier.Segment) bool {
 		if !ok || s.State != segments.Local || s.Empty {
 			continue
 		}
-		why, final := r.b.uploader.gaveUp(t.p, s, r.began, refusalTimeout)
+		why, final := r.b.uploader.shouldStopWaiting(t.p, s, r.began, refusalTimeout)
 		switch {
 		case !final:
 			return true
@@ -326,7 +326,7 @@ func (r *request) evict(ctx context.Context, t *target, s tier.Segment, pass *pa
 	}
 	if s.State == segments.Local {
 		r.b.uploader.makeUrgent(t.p)
-		why, final := r.b.uploader.gaveUp(t.p, s, r.began, refusalTimeout)
+		why, final := r.b.uploader.shouldStopWaiting(t.p, s, r.began, refusalTimeout)
 		return why, !final
 	}
 	why, err := r.b.evict(ctx, t.p, s, pass, evictRehydrated)
@@ -340,8 +340,8 @@ func (r *request) evict(ctx context.Context, t *target, s tier.Segment, pass *pa
 	}
 	// A segment that was refused because it changed, or because its object is lost, is uploaded
 	// again. If that has already happened, the segment has a different marker.
-	now, held := s.File.Record()
-	return why, why != "" && (!held || now != s.Record)
+	now, uploaded := s.File.Record()
+	return why, why != "" && (!uploaded || now != s.Record)
 }
 
 // countRest counts the segments of a target that stay local. The first segment is counted under
@@ -357,7 +357,7 @@ func (r *request) countRest(t *target, segs []tier.Segment) {
 		if _, ok := w.find(segs); !ok {
 			continue
 		}
-		own := reasons[w.start]
+		own := reasons[w.baseOffset]
 		if own == "" {
 			own = ReasonBehind
 		}

@@ -24,7 +24,7 @@ func TestEvictNowDue(t *testing.T) {
 		w.fill("a-0", 3)
 		w.fill("b-0", 2)
 		w.checkpoint(everything)
-		g := w.gate()
+		g := w.blockPuts()
 		w.opt.Retention.For = func(topic string) Rule {
 			if topic == "a" {
 				return Rule{Tiered: true, Age: time.Duration(Unlimited), Size: 2*segmentSize + 100}
@@ -71,7 +71,7 @@ func TestEvictNowAll(t *testing.T) {
 			return r
 		}
 		w.checkpoint(map[string]uint64{"a-0": 20, "b-0": 30, "c-0": 30})
-		w.spoil("b-0", 10)
+		w.corrupt("b-0", 10)
 		w.do(os.Link(filepath.Join(w.path, logName("c-0", 10)), filepath.Join(w.path, "c-0/backup")))
 		w.open()
 		r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
@@ -198,7 +198,7 @@ func TestEvictNowFileBeingWritten(t *testing.T) {
 func TestEvictNowCallerLeaves(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 1)
-		w.gate()
+		w.blockPuts()
 		w.open()
 		w.after(time.Second)
 		ctx, cancel := context.WithTimeout(w.t.Context(), time.Second)
@@ -213,7 +213,7 @@ func TestEvictNowCallerLeaves(t *testing.T) {
 func TestEvictNowPaused(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 1)
-		w.gate()
+		w.blockPuts()
 		w.open()
 		w.after(time.Second)
 		got := make(chan error, 1)
@@ -229,8 +229,8 @@ func TestEvictNowPaused(t *testing.T) {
 	})
 }
 
-// spoil damages a segment of a partition that is not open yet.
-func (w *world) spoil(dir string, start uint64) {
+// corrupt damages a segment of a partition that is not open yet.
+func (w *world) corrupt(dir string, start uint64) {
 	w.t.Helper()
 	name := filepath.Join(w.path, logName(dir, start))
 	b, err := os.ReadFile(name)
@@ -251,7 +251,7 @@ func short3(path string) string {
 
 // Right after startup, EvictNow waits for the ownership check, but fails if the store is
 // unreachable.
-func TestEvictNowAtStart(t *testing.T) {
+func TestEvictNowAtStartup(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		hook func(context.Context, string, string) error
@@ -287,7 +287,7 @@ func TestEvictNowDoesNotPoll(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 5)
 		w.checkpoint(everything)
-		g := w.gate()
+		g := w.blockPuts()
 		w.open()
 		w.after(time.Second)
 		close(g.release)
@@ -319,8 +319,8 @@ func TestEvictNowIsLinear(t *testing.T) {
 				t.Errorf("%d of %d segments went after %d looks", r.Evicted.Segments, segments, r.scanned)
 			}
 			w.halt()
-			if looks := w.b.uploader.scanned; looks > 30*segments {
-				t.Errorf("%d segments were uploaded after %d looks", segments, looks)
+			if checks := w.b.uploader.scanned; checks > 30*segments {
+				t.Errorf("%d segments were uploaded after %d looks", segments, checks)
 			}
 		})
 	}
@@ -328,7 +328,7 @@ func TestEvictNowIsLinear(t *testing.T) {
 
 // EvictNow waits for a segment that another goroutine is evicting. A second eviction would find the
 // segment changed, and give up on all later segments.
-func TestEvictNowBesideAnotherEviction(t *testing.T) {
+func TestEvictNowDuringAnotherEviction(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 3)
 		w.checkpoint(map[string]uint64{"a-0": 1 << 40})

@@ -32,7 +32,7 @@ type evictor struct {
 
 	partitions        map[*tier.Partition]*evictionState
 	partitionCounts   map[string]int // number of partitions of each topic
-	relieving         atomic.Bool    // the disk was above retention.DoubtLimit and is not below DiskLow yet
+	underPressure     atomic.Bool    // the disk was above retention.DoubtLimit and is not below DiskLow yet
 	diskFails         bool           // the last statfs failed
 	unreachableLogged time.Time      // when the unreachable store was last logged; zero while it is reachable
 }
@@ -93,8 +93,8 @@ func (e *evictor) tick(ctx context.Context) {
 			e.evictDue(ctx, p, pass)
 		}
 	}
-	e.relieveMoves(ctx, pass)
-	e.relieve(ctx, pass)
+	e.evictMoving(ctx, pass)
+	e.evictForSpace(ctx, pass)
 }
 
 // evictDue evicts the segments of a partition that local retention does not keep, and finishes
@@ -149,7 +149,7 @@ func (e *evictor) evict(ctx context.Context, state *evictionState, p *tier.Parti
 	case err == nil:
 		state.failures = 0
 		e.logReachability(reason != segments.ReasonUnreachable)
-		return reason == "" || staysAlone(reason)
+		return reason == "" || allowsLaterEvictions(reason)
 	case ctx.Err() != nil:
 		return false
 	}
@@ -163,9 +163,9 @@ func (e *evictor) evict(ctx context.Context, state *evictionState, p *tier.Parti
 	return false
 }
 
-// staysAlone reports whether later segments may be evicted although a segment stays local for this
+// allowsLaterEvictions reports whether later segments may be evicted although a segment stays local for this
 // reason.
-func staysAlone(reason layout.Reason) bool {
+func allowsLaterEvictions(reason layout.Reason) bool {
 	return reason == segments.ReasonArchived || reason == segments.ReasonStartFile
 }
 

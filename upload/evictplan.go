@@ -69,7 +69,7 @@ func (r *request) predict(t *target, pass *pass) {
 		if s.State == segments.Local {
 			why = r.b.uploader.reasonLocal(t.p, s)
 			switch {
-			case !slices.Contains([]layout.Reason{segments.ReasonNotYet, ReasonTurn, ReasonElsewhere}, why):
+			case !slices.Contains([]layout.Reason{segments.ReasonNotYet, ReasonStaggered, ReasonElsewhere}, why):
 				floor = segments.ReasonFloor
 				failing = failing || why == ReasonFailing
 			case !failing && r.b.unreachableReason() == "":
@@ -82,7 +82,7 @@ func (r *request) predict(t *target, pass *pass) {
 			continue
 		}
 		r.countStayed(why, w.bytes)
-		if !staysAlone(why) {
+		if !allowsLaterEvictions(why) {
 			behind = ReasonBehind
 		}
 	}

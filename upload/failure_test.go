@@ -156,7 +156,7 @@ func TestOutageTriesOneAtATime(t *testing.T) {
 
 // A segment that fails verification is uploaded as it is, once, and logged once. Later segments do
 // not wait for it.
-func TestNotWhole(t *testing.T) {
+func TestUnverifiedSegment(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 3)
 		name := logName("a-0", 10)
@@ -165,17 +165,17 @@ func TestNotWhole(t *testing.T) {
 		bad := slices.Clone(log)
 		bad[len(bad)-1] ^= 1
 		w.write(name, bad)
-		var looks atomic.Int64
+		var checks atomic.Int64
 		w.tier.Step = func(step string) {
 			if step == "upload:fsync" {
-				looks.Add(1)
+				checks.Add(1)
 			}
 		}
 		w.open()
 		w.after(time.Hour)
 		w.want("a-0", "ulul") // its broker may still repair it
-		if looks.Load() != 3 {
-			t.Errorf("%d looks at 3 segments", looks.Load())
+		if checks.Load() != 3 {
+			t.Errorf("%d looks at 3 segments", checks.Load())
 		}
 		w.checkpoint(everything)
 		w.after(10 * time.Second)
@@ -261,7 +261,7 @@ func TestTooLargeForTheStore(t *testing.T) {
 
 // An upload waits for the sync of a sidecar file without counting as stalled, and then includes
 // that file.
-func TestSideFileBeingWritten(t *testing.T) {
+func TestSidecarBeingWritten(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 1)
 		w.openVolume()
@@ -276,7 +276,7 @@ func TestSideFileBeingWritten(t *testing.T) {
 		f.sync()
 		w.after(watchMinInterval + time.Millisecond)
 		w.want("a-0", "ul")
-		if files := w.beside("a-0"); files[".timeindex"] == nil || files[".index"] == nil {
+		if files := w.storedSidecars("a-0"); files[".timeindex"] == nil || files[".index"] == nil {
 			t.Errorf("beside the segment the store has %v", files)
 		}
 	})
@@ -287,7 +287,7 @@ func TestSideFileBeingWritten(t *testing.T) {
 func TestChangedDuringUpload(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 1)
-		g := w.gate()
+		g := w.blockPuts()
 		w.open()
 		w.after(time.Second)
 		f := w.edit("a-0", filepath.Base(logName("a-0", 0)))

@@ -33,7 +33,7 @@ func TestCopiedCluster(t *testing.T) {
 	for _, group := range []string{"", "c"} {
 		bubble(t, func(w *world) {
 			t := w.t
-			w.housekept()
+			w.enableHousekeeping()
 			h := &w.opt.Housekeeping
 			h.SweepInterval, h.VerifyInterval, h.MinAge = time.Hour, time.Hour, time.Hour
 			w.opt.Retention = evictAll()
@@ -90,7 +90,7 @@ func forkAndDelete(w *world, staging []*world, before []string) {
 		w.wantShared("forked", "b-0", 3, 18)
 	}
 	for _, c := range staging {
-		if kept := c.b.Housekept(); kept.Swept.IsZero() || kept.Missing > 0 {
+		if kept := c.b.HousekeepingResult(); kept.Swept.IsZero() || kept.Missing > 0 {
 			w.t.Errorf("a fork's housekeeping: %+v", kept)
 		}
 		c.deleteFirst("b-0", 4)

@@ -13,7 +13,7 @@ import (
 
 // A volume that has no space left for write-back is checked periodically, even while nothing may be
 // evicted.
-func TestFullVolumeIsLookedAt(t *testing.T) {
+func TestFullVolumeIsChecked(t *testing.T) {
 	disk := tiertest.SmallDisk(t, 0)
 	bubble(t, func(w *world) {
 		w.path = disk

@@ -71,7 +71,7 @@ func (r *collector) pass(ctx context.Context) time.Time {
 			return next
 		}
 		n, err := r.b.volume.Collector.Collect(ctx, due)
-		r.b.opt.Metrics.Retired(n)
+		r.b.opt.Metrics.GarbageCollected(n)
 		if err != nil {
 			return r.failed(ctx, err)
 		}

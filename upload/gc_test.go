@@ -12,7 +12,7 @@ import (
 )
 
 // The objects of deleted segments stay for the whole grace period, and are then deleted in batches.
-func TestRetire(t *testing.T) {
+func TestGC(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 25)
 		w.checkpoint(map[string]uint64{"a-0": 100})
@@ -42,7 +42,7 @@ func TestRetire(t *testing.T) {
 
 // A pause, a failing store and an open handle each delay the deletion of an object, which
 // follows when they end.
-func TestRetireWaits(t *testing.T) {
+func TestGCWaits(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		hold func(w *world) (release func())
@@ -105,7 +105,7 @@ func (w *world) objects() []string {
 
 // A tombstone with a time in the future, as after the clock was set back, waits for exactly one
 // grace period. The clock of a synctest bubble is years behind the disk's timestamps.
-func TestRetireClockSetBack(t *testing.T) {
+func TestGCClockSetBack(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.evicted("a-0")
 		w.do(w.v.Unlink(w.dir("a-0"), filepath.Base(logName("a-0", 0))))

@@ -233,8 +233,8 @@ func (k *housekeeper) release(ctx context.Context, orphans *share.Deletions) {
 	}
 }
 
-// Housekept contains the results of the last comparisons with the store.
-type Housekept struct {
+// HousekeepingResult contains the results of the last comparisons with the store.
+type HousekeepingResult struct {
 	Swept, Verified time.Time // start of the last complete scans; zero if there was none
 	Missing         int64     // segments whose objects are missing, or differ in size from their markers
 	First           string    // the path of one such segment
@@ -243,8 +243,8 @@ type Housekept struct {
 	SharedBytes, SharedPart int64
 }
 
-// Housekept returns the results of the last comparisons with the store. It reads a small file.
-func (b *Background) Housekept() Housekept {
+// HousekeepingResult returns the results of the last comparisons with the store. It reads a small file.
+func (b *Background) HousekeepingResult() HousekeepingResult {
 	h := b.volume.Disk.Housekeeping.Read()
-	return Housekept{h.Swept, h.Verified, h.Missing, h.First, h.SharedBytes, h.SharedPart}
+	return HousekeepingResult{h.Swept, h.Verified, h.Missing, h.First, h.SharedBytes, h.SharedPart}
 }

@@ -14,7 +14,7 @@ import (
 // is old enough, a removed reference is recreated, and a lost object is uploaded again.
 func TestHousekeepingShared(t *testing.T) {
 	bubble(t, func(w *world) {
-		w.housekept()
+		w.enableHousekeeping()
 		all := peers(w, 2, func(w *world) {
 			w.fill("a-0", 3)
 			w.checkpoint(map[string]uint64{"a-0": 1000})
@@ -44,7 +44,7 @@ func TestHousekeepingShared(t *testing.T) {
 		}
 		for _, p := range all {
 			p.want("a-0", "uuul")
-			if h := p.b.Housekept(); h.Missing != 0 || h.Swept.IsZero() || h.SharedBytes != 3*segmentSize || h.SharedPart < h.SharedBytes/2 || h.SharedPart == h.SharedBytes {
+			if h := p.b.HousekeepingResult(); h.Missing != 0 || h.Swept.IsZero() || h.SharedBytes != 3*segmentSize || h.SharedPart < h.SharedBytes/2 || h.SharedPart == h.SharedBytes {
 				t.Errorf("%+v", h)
 			}
 		}

@@ -16,8 +16,8 @@ import (
 
 const day = 24 * time.Hour
 
-// housekept configures a daily comparison with the store.
-func (w *world) housekept() {
+// enableHousekeeping configures a daily comparison with the store.
+func (w *world) enableHousekeeping() {
 	w.opt.Housekeeping = Housekeeping{
 		Store: w.store, Prefix: "p", Interval: 5 * time.Minute, Requests: 100, SweepInterval: day, MinAge: day, VerifyInterval: day,
 	}
@@ -31,7 +31,7 @@ func (w *world) orphan(dir string) string {
 	w.t.Helper()
 	rec := w.partition(dir).Segments()[0].Record
 	reg := w.v.Parts().Sweeper.View().Registry()[rec.Incarnation]
-	key := reg.Key(marker.Record{Start: 5, UploadID: marker.NewUploadID()}, ".log")
+	key := reg.Key(marker.Marker{Start: 5, UploadID: marker.NewUploadID()}, ".log")
 	w.do(w.store.Put(w.t.Context(), key, objstore.BytesBody([]byte("late")), objstore.PutOptions{}))
 	return key
 }
@@ -40,7 +40,7 @@ func (w *world) orphan(dir string) string {
 // uploaded again, and the cost of a listing is logged.
 func TestHousekeeping(t *testing.T) {
 	bubble(t, func(w *world) {
-		w.housekept()
+		w.enableHousekeeping()
 		w.fill("t-0", 3)
 		w.open()
 		w.after(time.Minute)
@@ -69,7 +69,7 @@ func TestHousekeeping(t *testing.T) {
 // A daemon that is restarted every hour still compares the store once a day.
 func TestHousekeepingAcrossRestarts(t *testing.T) {
 	bubble(t, func(w *world) {
-		w.housekept()
+		w.enableHousekeeping()
 		w.fill("t-0", 3)
 		w.open()
 		for range 3 * 24 {
@@ -86,7 +86,7 @@ func TestHousekeepingAcrossRestarts(t *testing.T) {
 // Housekeeping is postponed while the mount is busy, but not indefinitely.
 func TestHousekeepingWaitsForQuiet(t *testing.T) {
 	bubble(t, func(w *world) {
-		w.housekept()
+		w.enableHousekeeping()
 		began, rate := time.Now(), 100.0
 		w.opt.Housekeeping.IdleTimeout, w.opt.Housekeeping.IdleRate = 10*time.Second, 10
 		w.opt.Housekeeping.Answered = func() int64 { return int64(time.Since(began).Seconds() * rate) }
@@ -106,7 +106,7 @@ func TestHousekeepingWaitsForQuiet(t *testing.T) {
 // A pass that has waited for a busy mount begins soon after the mount becomes idle.
 func TestHousekeepingWhenQuiet(t *testing.T) {
 	bubble(t, func(w *world) {
-		w.housekept()
+		w.enableHousekeeping()
 		began := time.Now()
 		w.opt.Housekeeping.IdleTimeout, w.opt.Housekeeping.IdleRate = 10*time.Second, 10
 		w.opt.Housekeeping.Answered = func() int64 { // 100 a second for an hour, then 5
@@ -126,7 +126,7 @@ func TestHousekeepingWhenQuiet(t *testing.T) {
 // The log says how many requests a pass took.
 func TestHousekeepingCost(t *testing.T) {
 	bubble(t, func(w *world) {
-		w.housekept()
+		w.enableHousekeeping()
 		requests := func() int {
 			return w.store.Count("list") + w.store.Count("head") + w.store.Count("get") + w.store.Count("put") + w.store.Count("delete")
 		}
@@ -144,7 +144,7 @@ func TestHousekeepingCost(t *testing.T) {
 // A clock that was a day ahead has left times in the future. They must not postpone housekeeping.
 func TestHousekeepingClockSetBack(t *testing.T) {
 	bubble(t, func(w *world) {
-		w.housekept()
+		w.enableHousekeeping()
 		w.fill("t-0", 3)
 		w.openVolume()
 		ahead := time.Now().Add(day)
@@ -161,7 +161,7 @@ func TestHousekeepingClockSetBack(t *testing.T) {
 // deleted when it accepts deletions again.
 func TestHousekeepingRefused(t *testing.T) {
 	bubble(t, func(w *world) {
-		w.housekept()
+		w.enableHousekeeping()
 		var refuses atomic.Bool
 		refuses.Store(true)
 		w.store.SetHook(func(_ context.Context, op, key string) error {
@@ -190,7 +190,7 @@ func TestHousekeepingRefused(t *testing.T) {
 // draws no conclusions from the missing results.
 func TestHousekeepingFails(t *testing.T) {
 	bubble(t, func(w *world) {
-		w.housekept()
+		w.enableHousekeeping()
 		var fails atomic.Bool
 		fails.Store(true)
 		w.store.SetHook(func(_ context.Context, op, _ string) error {
@@ -213,7 +213,7 @@ func TestHousekeepingFails(t *testing.T) {
 		if active := alert.Active(w.opt.Log); len(active) > 0 {
 			t.Errorf("the alerts after a successful pass are %+v", active)
 		}
-		if h := w.b.Housekept(); w.passes() != 1 || h.Missing != 0 || h.Swept.IsZero() {
+		if h := w.b.HousekeepingResult(); w.passes() != 1 || h.Missing != 0 || h.Swept.IsZero() {
 			t.Errorf("%d passes, %+v", w.passes(), h)
 		}
 	})

@@ -23,7 +23,7 @@ func pick[T any](t *rapid.T, what string, from []T) T {
 	return rapid.SampledFrom(from).Draw(t, what)
 }
 
-func (m *life) partition(t *rapid.T) string { return pick(t, "partition", m.tree.paths(living)) }
+func (m *life) partition(t *rapid.T) string { return pick(t, "partition", m.tree.paths(isServed)) }
 
 // name draws a file of a directory.
 func (m *life) name(t *rapid.T, dir string, ok func(string) bool) string {
@@ -53,7 +53,7 @@ func (m *life) newPartition(path string, start uint64) {
 
 // last returns a partition's active segment.
 func (m *life) last(dir string) (start uint64, f *lifeFile) {
-	starts := m.tree[dir].starts()
+	starts := m.tree[dir].baseOffsets()
 	if len(starts) == 0 {
 		m.t.Skip("no segment")
 	}
@@ -113,8 +113,8 @@ func (m *life) grow(t *rapid.T) {
 // high watermark sometimes lags behind the recovery point.
 func (m *life) checkpoint() {
 	var points, marks []string
-	for i, dir := range m.tree.paths(living) {
-		starts := m.tree[dir].starts()
+	for i, dir := range m.tree.paths(isServed) {
+		starts := m.tree[dir].baseOffsets()
 		if len(starts) == 0 {
 			continue
 		}
@@ -154,7 +154,7 @@ func (m *life) discard(dir string, start uint64) {
 // deleteOldest models the broker's retention, or a DeleteRecords request.
 func (m *life) deleteOldest(t *rapid.T) {
 	dir := m.partition(t)
-	starts := m.tree[dir].starts()
+	starts := m.tree[dir].baseOffsets()
 	if len(starts) < 2 {
 		t.Skip("nothing to delete")
 	}
@@ -220,7 +220,7 @@ func (m *life) makeTopic(t *rapid.T) {
 // follower then fetches the same records again, in the same leader epoch, but may roll elsewhere.
 func (m *life) truncate(t *rapid.T) {
 	dir := m.partition(t)
-	starts := m.tree[dir].starts()
+	starts := m.tree[dir].baseOffsets()
 	if len(starts) == 0 {
 		t.Skip("no segment")
 	}
@@ -235,7 +235,7 @@ func (m *life) truncate(t *rapid.T) {
 
 // truncateTo ends a log at a position in the segment with the given base offset.
 func (m *life) truncateTo(dir string, start uint64, size int) {
-	for _, later := range slices.Backward(m.tree[dir].starts()) {
+	for _, later := range slices.Backward(m.tree[dir].baseOffsets()) {
 		if later > start {
 			m.discard(dir, later)
 		}
@@ -283,8 +283,8 @@ func (m *life) link(t *rapid.T) {
 
 // moveAway renames the directory of a replica that is no longer wanted, or undoes the rename.
 func (m *life) moveAway(t *rapid.T) {
-	dir := pick(t, "directory", m.tree.paths(func(p string) bool { return living(p) || strings.HasSuffix(p, "-stray") }))
-	if living(dir) {
+	dir := pick(t, "directory", m.tree.paths(func(p string) bool { return isServed(p) || strings.HasSuffix(p, "-stray") }))
+	if isServed(dir) {
 		m.renameDir(dir, m.once(dir, "-stray"))
 		return
 	}
@@ -309,7 +309,7 @@ func (m *life) copyReplica(t *rapid.T) {
 func (m *life) copyOf(from string) string {
 	to := m.once(from, "-future")
 	m.mkdir(to)
-	for _, start := range m.tree[from].starts() {
+	for _, start := range m.tree[from].baseOffsets() {
 		f := *m.tree[from].segment(start)
 		f.names, f.mtime = 0, unix.Timespec{}
 		m.create(to, lifeName(start, ".log"), &f)
@@ -334,7 +334,7 @@ func (m *life) compact(t *rapid.T) {
 		t.Skip("most topics are not compacted")
 	}
 	dir := m.partition(t)
-	starts := m.tree[dir].starts()
+	starts := m.tree[dir].baseOffsets()
 	if len(starts) < 2 {
 		t.Skip("nothing is sealed")
 	}

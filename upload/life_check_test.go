@@ -23,19 +23,19 @@ import (
 
 // check compares the volume with the model after an action.
 func (m *life) check() {
-	if err := m.agrees(); err != nil {
+	if err := m.matchesModel(); err != nil {
 		m.fail("%v", err)
 	}
 }
 
-// agrees returns an error if the volume differs from the model.
-func (m *life) agrees() error {
+// matchesModel returns an error if the volume differs from the model.
+func (m *life) matchesModel() error {
 	if err := m.list("", slices.Collect(maps.Keys(m.tree))); err != nil {
 		return err
 	}
 	remote := map[*lifeFile]bool{}
 	for _, path := range slices.Sorted(maps.Keys(m.tree)) {
-		if err := m.agreesDir(path, remote); err != nil {
+		if err := m.matchesDir(path, remote); err != nil {
 			return err
 		}
 	}
@@ -44,7 +44,7 @@ func (m *life) agrees() error {
 		if h.inode.names == 0 && h.file.State() == tier.Remote {
 			m.seen["unlinked while open and remote"]++
 		}
-		if err := m.agreesFile("an open file", h.file, h.fd, h.inode); err != nil {
+		if err := m.matchesFile("an open file", h.file, h.fd, h.inode); err != nil {
 			return err
 		}
 	}
@@ -74,19 +74,19 @@ func (m *life) list(path string, dirs []string) error {
 	return err
 }
 
-func (m *life) agreesDir(path string, remote map[*lifeFile]bool) error {
+func (m *life) matchesDir(path string, remote map[*lifeFile]bool) error {
 	if path != "" {
 		if err := m.list(path, nil); err != nil {
 			return err
 		}
 	}
 	dir := m.tree[path]
-	held := true // every segment so far has an object
+	uploaded := true // every segment so far has an object
 	for _, name := range sortedNames(dir) {
 		f := dir.files[name]
 		var state tier.State
 		err := m.in(path, func(d tier.Dir) (err error) {
-			state, err = m.agreesName(d, name, f)
+			state, err = m.matchesName(d, name, f)
 			return err
 		})
 		if err != nil {
@@ -96,20 +96,20 @@ func (m *life) agreesDir(path string, remote map[*lifeFile]bool) error {
 			remote[f] = true
 			if !m.remote[f] {
 				m.seen["evicted"]++
-				err = m.mayBeRemote(path, name, held)
+				err = m.mayBeRemote(path, name, uploaded)
 			}
 		}
 		if err != nil {
 			return fmt.Errorf("%s/%s was evicted: %w", path, name, err)
 		}
-		if _, suffix, ok := segment.ParseStem(name); ok && suffix == ".log" {
-			held = held && state != tier.Local
+		if _, suffix, ok := segment.ParseBaseOffset(name); ok && suffix == ".log" {
+			uploaded = uploaded && state != tier.Local
 		}
 	}
 	return nil
 }
 
-func (m *life) agreesName(d tier.Dir, name string, f *lifeFile) (tier.State, error) {
+func (m *life) matchesName(d tier.Dir, name string, f *lifeFile) (tier.State, error) {
 	e, err := m.v.Lookup(d, name)
 	if err != nil {
 		return 0, err
@@ -132,11 +132,11 @@ func (m *life) agreesName(d tier.Dir, name string, f *lifeFile) (tier.State, err
 		return 0, err
 	}
 	defer unix.Close(fd)
-	return e.File.State(), m.agreesFile("", e.File, fd, f)
+	return e.File.State(), m.matchesFile("", e.File, fd, f)
 }
 
-// agreesFile reads a file and checks the object that its marker names.
-func (m *life) agreesFile(what string, file *tier.File, fd int, f *lifeFile) error {
+// matchesFile reads a file and checks the object that its marker names.
+func (m *life) matchesFile(what string, file *tier.File, fd int, f *lifeFile) error {
 	if file.State() == tier.Quarantined {
 		return fmt.Errorf("%s is quarantined", what)
 	}
@@ -146,7 +146,7 @@ func (m *life) agreesFile(what string, file *tier.File, fd int, f *lifeFile) err
 	}
 	b, err := m.read(file, fd, len(f.data))
 	switch {
-	case err != nil && errors.Is(err, tier.ErrUnavailable) && m.weather != fair:
+	case err != nil && errors.Is(err, tier.ErrUnavailable) && m.storeFault != storeHealthy:
 	case err != nil:
 		m.t.Logf("%v", err)
 		return fmt.Errorf("%s cannot be read", what)
@@ -167,11 +167,11 @@ func (m *life) agreesFile(what string, file *tier.File, fd int, f *lifeFile) err
 }
 
 // uploadName returns the name of an upload as it appears at the end of its keys.
-func uploadName(rec marker.Record) string {
+func uploadName(rec marker.Marker) string {
 	return fmt.Sprintf("/%s/%020d-%s", rec.Incarnation, rec.Start, rec.UploadID)
 }
 
-func (m *life) objectOf(rec marker.Record) string {
+func (m *life) objectOf(rec marker.Marker) string {
 	for _, k := range m.store.Keys() {
 		if strings.HasSuffix(k, uploadName(rec)+".log") {
 			return k
@@ -181,21 +181,21 @@ func (m *life) objectOf(rec marker.Record) string {
 }
 
 // mayBeRemote returns an error if a segment should not have been evicted.
-func (m *life) mayBeRemote(path, name string, held bool) error {
+func (m *life) mayBeRemote(path, name string, uploaded bool) error {
 	d := m.tree[path]
-	start, suffix, ok := segment.ParseStem(name)
-	starts := d.starts()
+	start, suffix, ok := segment.ParseBaseOffset(name)
+	starts := d.baseOffsets()
 	i := slices.Index(starts, start)
 	switch {
 	case !ok || suffix != ".log" || path == "":
 		return errors.New("it is no segment")
-	case !living(path) && !future(path):
+	case !isServed(path) && !future(path):
 		return errors.New("its partition is not tiered")
 	case d.never:
 		return errors.New("its partition is compacted")
 	case i == len(starts)-1:
 		return errors.New("it is the active segment")
-	case !held:
+	case !uploaded:
 		return errors.New("one before it is not uploaded")
 	case d.files[name].names > 1:
 		return errors.New("it has several names")
@@ -221,23 +221,23 @@ func (m *life) bound(path string) uint64 {
 
 // quiesce lets all pending work finish. The store must then contain exactly the live objects.
 func (m *life) quiesce() {
-	m.fuse = -1
-	m.clear()
+	m.stepsToKill = -1
+	m.clearFaults()
 	m.claim()
-	for _, u := range m.under {
+	for _, u := range m.inFlight {
 		if u.up != nil {
 			m.must("abort", u.up.Abort())
 		}
 		u.close()
 	}
-	m.under = nil
+	m.inFlight = nil
 	for range 3 {
 		time.Sleep(time.Minute) // backoff after failures
 		m.uploadAll()
 	}
 	m.sweep()
 	for range 3 {
-		m.retire(2 * lifeGrace)
+		m.collectGarbage(2 * lifeGrace)
 	}
 	m.check()
 	if err := errors.Join(m.exact(), m.complete()); err != nil {
@@ -338,7 +338,7 @@ func (m *life) complete() error {
 		if d == nil {
 			return fmt.Errorf("the catalog has a partition %s", p.Path())
 		}
-		if !living(p.Path()) || d.never {
+		if !isServed(p.Path()) || d.never {
 			continue
 		}
 		for _, s := range p.Segments() {

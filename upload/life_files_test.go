@@ -123,7 +123,7 @@ func (m *life) mutate(what string, h *lifeHandle, kind tier.Mutation, change fun
 		defer done()
 		return change()
 	}, after)
-	if err != nil && (m.weather == fair || !errors.Is(err, context.DeadlineExceeded)) {
+	if err != nil && (m.storeFault == storeHealthy || !errors.Is(err, context.DeadlineExceeded)) {
 		m.must(what, err)
 	}
 	return err
@@ -145,7 +145,7 @@ func (m *life) write(h *lifeHandle, off int, b []byte) error {
 func (m *life) shorten(h *lifeHandle, size int) error {
 	return m.mutate("truncate", h, tier.Mutation{Kind: tier.Truncate, Size: int64(size)}, func() error {
 		return unix.Ftruncate(h.fd, int64(size))
-	}, func() { h.inode.cut(size) })
+	}, func() { h.inode.truncate(size) })
 }
 
 func (m *life) unlink(dir, name string) {

@@ -27,7 +27,7 @@ type lifeObject struct {
 func (m *life) loseDisk() bool {
 	// The last restart has closed the files of removed directories. The model gives all directories
 	// one topic id and one leader epoch, so a restore could not tell their objects from current ones.
-	m.retire(2 * lifeGrace)
+	m.collectGarbage(2 * lifeGrace)
 	m.must("collect the objects of closed files", m.exact())
 	current, former := m.uploaded()
 	if len(current) == 0 {
@@ -46,7 +46,7 @@ func (m *life) loseDisk() bool {
 // uploaded returns the uploaded segments that are in the partitions' logs, and those that the broker
 // has removed from the logs but not yet unlinked.
 func (m *life) uploaded() (current, former []lifeObject) {
-	for _, dir := range m.tree.paths(living) {
+	for _, dir := range m.tree.paths(isServed) {
 		if m.hasCopy(dir) {
 			continue
 		}
@@ -88,7 +88,7 @@ func (m *life) restoreAll() restore.Result {
 // restored returns an error unless the restored volume has a segment with exactly these bytes.
 func (m *life) restored(s lifeObject) error {
 	return m.in(s.dir, func(dir tier.Dir) error {
-		_, err := m.agreesName(dir, lifeName(s.start, ".log"), &lifeFile{data: s.data, names: 1}) // with other times
+		_, err := m.matchesName(dir, lifeName(s.start, ".log"), &lifeFile{data: s.data, names: 1}) // with other times
 		return err
 	})
 }
@@ -124,11 +124,11 @@ func (m *life) checkDisplaced(s lifeObject, former []lifeObject, findings []cata
 func (m *life) takeRestored() {
 	if !m.v.Housekeeping().Taken.IsZero() { // something was left out
 		m.spared = m.store.Keys()
-		m.clear() // advances the clock, so that later uploads are newer than the restore
+		m.clearFaults() // advances the clock, so that later uploads are newer than the restore
 	}
 	known := map[string]lifeFile{}
 	for _, d := range m.tree {
-		for _, start := range d.starts() {
+		for _, start := range d.baseOffsets() {
 			known[string(d.segment(start).data)] = *d.segment(start)
 		}
 	}

@@ -27,11 +27,11 @@ const sharedSegments = 5
 // of all segments that it has uploaded. When all replicas have deleted everything, the store must
 // be empty.
 func TestSharedLife(t *testing.T) {
-	lives := uint64(5)
+	runs := uint64(5)
 	if os.Getenv("TIERFS_SOAK") != "" {
-		lives = 2000
+		runs = 2000
 	}
-	for seed := range lives {
+	for seed := range runs {
 		bubble(t, func(w *world) {
 			l := &sharedLife{world: w, random: rand.New(rand.NewPCG(seed, 0))}
 			l.live()
@@ -47,10 +47,10 @@ func TestSharedLife(t *testing.T) {
 
 type sharedLife struct {
 	*world
-	random *rand.Rand
-	all    []*world
-	away   atomic.Bool // the store is unreachable
-	did    []string
+	random      *rand.Rand
+	all         []*world
+	unreachable atomic.Bool // the store is unreachable
+	did         []string
 }
 
 func (l *sharedLife) live() {
@@ -61,7 +61,7 @@ func (l *sharedLife) live() {
 		w.checkpoint(map[string]uint64{"a-0": 1000})
 	})
 	l.store.SetHook(func(_ context.Context, op, _ string) error {
-		if l.away.Load() {
+		if l.unreachable.Load() {
 			return objstore.ErrTransient
 		}
 		return nil
@@ -76,7 +76,7 @@ func (l *sharedLife) live() {
 		l.act(p)
 		l.check()
 	}
-	l.away.Store(false)
+	l.unreachable.Store(false)
 	for _, p := range l.all {
 		if p.v == nil {
 			p.open()
@@ -126,7 +126,7 @@ func (l *sharedLife) act(p *world) {
 			}
 		}
 	case 5:
-		l.away.Store(!l.away.Load())
+		l.unreachable.Store(!l.unreachable.Load())
 		l.note(l.world, "the store changes")
 	default:
 		wait := waits[l.random.IntN(len(waits))]

@@ -18,8 +18,8 @@ func lifeTime() time.Duration {
 	return 20 * time.Second
 }
 
-// enoughLives is the number of runs that almost certainly covers all required events.
-const enoughLives = 300
+// enoughRuns is the number of runs that almost certainly covers all required events.
+const enoughRuns = 300
 
 // TestLife is a model-based test. It runs a few partitions of one volume through random sequences
 // of broker operations, background operations, store faults, kills at named steps, and restarts.
@@ -28,9 +28,9 @@ const enoughLives = 300
 // continues on the restored volume.
 func TestLife(t *testing.T) {
 	rapidtest.Checks(t, "10") // so that the time limit is checked more often
-	seen, lives := map[string]int{}, 0
+	seen, runs := map[string]int{}, 0
 	for began := time.Now(); ; {
-		lives += 10
+		runs += 10
 		rapid.Check(t, func(t *rapid.T) {
 			rapid.SyncTest(t, func(t *rapid.T) {
 				m := newLife(t, seen)
@@ -50,8 +50,8 @@ func TestLife(t *testing.T) {
 		// A busy machine may need longer to cover all required events.
 		took := time.Since(began)
 		if missing := unseen(seen); took >= lifeTime() && (len(missing) == 0 || took >= 5*lifeTime()) {
-			t.Log(lives, seen, missing)
-			if len(missing) > 0 && lives >= enoughLives {
+			t.Log(runs, seen, missing)
+			if len(missing) > 0 && runs >= enoughRuns {
 				t.Errorf("never: %q", missing)
 			}
 			return
@@ -97,20 +97,20 @@ func (m *life) actions() map[string]func(*rapid.T) {
 		"another step":    m.uploadStep,
 		"evict":           m.evict,
 		"evict backwards": m.evictBackwards,
-		"undermine":       m.undermine,
+		"undermine":       m.evictAfterLocalGap,
 		"evict by age":    func(*rapid.T) { m.evictByRule(Rule{Tiered: true, Age: time.Minute, Size: Unlimited}) },
 		"evict by size": func(t *rapid.T) {
 			m.evictByRule(Rule{Tiered: true, Age: time.Duration(Unlimited), Size: rapid.Int64Range(0, 5000).Draw(t, "size")})
 		},
 		"tier out":  m.tierOut,
 		"rehydrate": m.rehydrate,
-		"retire":    func(*rapid.T) { m.retire(0) },
-		"graces":    func(*rapid.T) { m.retire(2 * lifeGrace) },
+		"retire":    func(*rapid.T) { m.collectGarbage(0) },
+		"graces":    func(*rapid.T) { m.collectGarbage(2 * lifeGrace) },
 		"claim":     func(*rapid.T) { m.claim() },
 		"sweep":     m.sweepOne,
 
-		"weather":      m.changeWeather,
-		"fair weather": func(*rapid.T) { m.clear() },
+		"weather":      m.changeStoreFault,
+		"fair weather": func(*rapid.T) { m.clearFaults() },
 		"arm":          m.arm,
 		"arm again":    m.arm,
 		"arm anyway":   m.arm,

@@ -23,14 +23,14 @@ import (
 
 // lifeUpload is an upload that is interleaved with broker operations.
 type lifeUpload struct {
-	proof *segments.Verified
-	up    *tier.Upload
-	sent  int
+	verification *segments.Verified
+	up           *tier.Upload
+	sent         int
 }
 
 func (u *lifeUpload) close() {
-	if u.proof != nil {
-		u.proof.Close()
+	if u.verification != nil {
+		u.verification.Close()
 	}
 	if u.up != nil {
 		u.up.Close()
@@ -48,7 +48,7 @@ func (m *life) tolerate(what string, err error) {
 	switch {
 	case err == nil, errors.As(err, &refused), errors.As(err, &notWhole):
 	case errors.Is(err, unix.ESTALE), errors.Is(err, unix.ENOENT): // the broker has deleted it
-	case m.weather != fair && (objstore.Retryable(err) || errors.Is(err, objstore.ErrAuth) || errors.Is(err, tier.ErrUnavailable)):
+	case m.storeFault != storeHealthy && (objstore.Retryable(err) || errors.Is(err, objstore.ErrAuth) || errors.Is(err, tier.ErrUnavailable)):
 	default:
 		m.must(what, err)
 	}
@@ -58,8 +58,8 @@ func (m *life) claim() {
 	m.background("claim", func() error { return m.v.CheckOwner(context.Background()) })
 }
 
-// catalogued draws one of the partitions that the catalog knows.
-func (m *life) catalogued(t *rapid.T) *tier.Partition {
+// knownPartition draws one of the partitions that the catalog knows.
+func (m *life) knownPartition(t *rapid.T) *tier.Partition {
 	var paths []string
 	for _, p := range m.v.Partitions() {
 		paths = append(paths, p.Path())
@@ -70,7 +70,7 @@ func (m *life) catalogued(t *rapid.T) *tier.Partition {
 
 // segment draws one of all segments that the catalog knows.
 func (m *life) segment(t *rapid.T, ok func(tier.Segment) bool) (*tier.Partition, tier.Segment) {
-	p := m.catalogued(t)
+	p := m.knownPartition(t)
 	var segs []tier.Segment
 	for _, s := range p.Segments() {
 		if ok == nil || ok(s) {
@@ -111,7 +111,7 @@ func (m *life) uploadNext(p *tier.Partition) bool {
 		l.waiting = len(l.toUpload(p.Segments()))
 		u.backlog = l.waiting
 		u.finish(context.Background(), r)
-		if m.weather == fair || objstore.Retryable(r.err) {
+		if m.storeFault == storeHealthy || objstore.Retryable(r.err) {
 			return r.err
 		}
 		return nil
@@ -120,13 +120,13 @@ func (m *life) uploadNext(p *tier.Partition) bool {
 }
 
 func (m *life) upload(t *rapid.T) {
-	if !m.uploadNext(m.catalogued(t)) {
+	if !m.uploadNext(m.knownPartition(t)) {
 		t.Skip("nothing to upload")
 	}
 }
 
 func (m *life) uploadAll() {
-	m.lookAtGone()
+	m.refreshDeleted()
 	for _, p := range m.v.Partitions() {
 		for range 30 {
 			if !m.uploadNext(p) {
@@ -136,9 +136,9 @@ func (m *life) uploadAll() {
 	}
 }
 
-// lookAtGone makes the uploader refresh the deleted partitions once more, because the watch also
+// refreshDeleted makes the uploader refresh the deleted partitions once more, because the watch also
 // reports them.
-func (m *life) lookAtGone() {
+func (m *life) refreshDeleted() {
 	u := m.b.uploader
 	gone := slices.SortedFunc(maps.Keys(u.queues), func(a, b *tier.Partition) int { return strings.Compare(a.Path(), b.Path()) })
 	gone = slices.DeleteFunc(gone, func(p *tier.Partition) bool { return slices.Contains(m.v.Partitions(), p) })
@@ -154,23 +154,23 @@ func (m *life) uploadStep(t *rapid.T) {
 	}
 	ctx := context.Background()
 	i := rapid.IntRange(0, 2).Draw(t, "which")
-	if i >= len(m.under) {
+	if i >= len(m.inFlight) {
 		p, s := m.segment(t, nil)
 		m.background("prove", func() error {
 			verified, err := m.v.Parts().Transfers.Verify(ctx, p, s)
 			if err == nil {
-				m.under = append(m.under, &lifeUpload{proof: verified})
+				m.inFlight = append(m.inFlight, &lifeUpload{verification: verified})
 			}
 			return err
 		})
 		return
 	}
-	u := m.under[i]
-	done := func() { m.under = slices.DeleteFunc(m.under, func(o *lifeUpload) bool { return o == u }) }
+	u := m.inFlight[i]
+	done := func() { m.inFlight = slices.DeleteFunc(m.inFlight, func(o *lifeUpload) bool { return o == u }) }
 	switch {
-	case u.proof != nil:
-		verified := u.proof
-		u.proof = nil
+	case u.verification != nil:
+		verified := u.verification
+		u.verification = nil
 		m.background("begin", func() (err error) {
 			u.up, err = verified.Begin()
 			if err != nil {
@@ -217,9 +217,9 @@ func (m *life) evictBackwards(*rapid.T) {
 	}
 }
 
-// undermine makes a segment local that precedes uploaded segments, and tries to evict those
+// evictAfterLocalGap makes a segment local that precedes uploaded segments, and tries to evict those
 // segments.
-func (m *life) undermine(t *rapid.T) {
+func (m *life) evictAfterLocalGap(t *rapid.T) {
 	m.uploadAll()
 	m.overwrite(t)
 	m.evictBackwards(t)
@@ -246,8 +246,8 @@ func (m *life) rehydrate(t *rapid.T) {
 	m.background("rehydrate", func() error { return m.v.Rehydrate(context.Background(), s.File) })
 }
 
-// retire advances the clock and deletes the objects that are due.
-func (m *life) retire(wait time.Duration) {
+// collectGarbage advances the clock and deletes the objects that are due.
+func (m *life) collectGarbage(wait time.Duration) {
 	time.Sleep(wait)
 	m.background("retire", func() error {
 		m.b.collector.pass(context.Background())
@@ -263,13 +263,13 @@ func (m *life) sweepOne(t *rapid.T) {
 	case 1:
 		m.sweep()
 	default: // the next sweep finds it, before or after a restart
-		m.latePut(t)
+		m.delayedPut(t)
 	}
 }
 
-// latePut simulates a delayed PUT. It puts an unreferenced upload into the store, in the place of
+// delayedPut simulates a delayed PUT. It puts an unreferenced upload into the store, in the place of
 // an earlier upload.
-func (m *life) latePut(t *rapid.T) {
+func (m *life) delayedPut(t *rapid.T) {
 	var there []string
 	for _, key := range m.store.Keys() {
 		if strings.HasSuffix(key, ".log") {
@@ -281,9 +281,9 @@ func (m *life) latePut(t *rapid.T) {
 	}
 	key := pick(t, "beside", there)
 	key = key[:strings.LastIndexByte(key, '-')]
-	weather := m.weather
-	m.weather = fair // the request was already in flight
-	defer func() { m.weather = weather }()
+	fault := m.storeFault
+	m.storeFault = storeHealthy // the request was already in flight
+	defer func() { m.storeFault = fault }()
 	m.serial++
 	m.must("put late", m.store.Put(context.Background(), fmt.Sprintf("%s-%016x.log", key, m.serial), objstore.BytesBody([]byte("late")), objstore.PutOptions{}))
 }
@@ -315,7 +315,7 @@ func (m *life) compare() (sweep.Result, error) {
 // lose deletes the object of a segment that is still local, and runs housekeeping before any other
 // operation can notice.
 func (m *life) lose(t *rapid.T) {
-	if m.weather != fair || m.fuse >= 0 || m.v.Owner() != nil {
+	if m.storeFault != storeHealthy || m.stepsToKill >= 0 || m.v.Owner() != nil {
 		t.Skip("other things go wrong")
 	}
 	_, s := m.segment(t, func(s tier.Segment) bool { return s.State == tier.Uploaded })

@@ -71,14 +71,14 @@ func (t lifeTree) paths(ok func(path string) bool) []string {
 	return out
 }
 
-// living reports whether a directory is a partition that the broker serves.
-func living(path string) bool { return !strings.Contains(path, ".") }
+// isServed reports whether a directory is a partition that the broker serves.
+func isServed(path string) bool { return !strings.Contains(path, ".") }
 
-// starts returns the sorted base offsets of the segments in a directory.
-func (d *lifeDir) starts() []uint64 {
+// baseOffsets returns the sorted base offsets of the segments in a directory.
+func (d *lifeDir) baseOffsets() []uint64 {
 	var out []uint64
 	for name := range d.files {
-		if start, suffix, ok := segment.ParseStem(name); ok && suffix == ".log" {
+		if start, suffix, ok := segment.ParseBaseOffset(name); ok && suffix == ".log" {
 			out = append(out, start)
 		}
 	}
@@ -104,8 +104,8 @@ func (f *lifeFile) put(data []byte) {
 	f.mtime = unix.Timespec{}
 }
 
-// cut truncates a segment.
-func (f *lifeFile) cut(size int) {
+// truncate truncates a segment.
+func (f *lifeFile) truncate(size int) {
 	f.put(f.data[:size:size])
 	f.batches = slices.DeleteFunc(slices.Clone(f.batches), func(b lifeBatch) bool { return b.at > size })
 	whole := 0

@@ -27,38 +27,38 @@ const (
 
 // The states of the store.
 const (
-	fair     = iota
-	away     // all requests fail
-	slow     // all requests are slow
-	deaf     // PUT and DELETE take effect, but the response is lost
-	stubborn // deletions are rejected
-	weathers
+	storeHealthy        = iota
+	storeUnreachable    // all requests fail
+	storeSlow           // all requests are slow
+	storeLosesResponses // PUT and DELETE take effect, but the response is lost
+	storeRejectsDeletes // deletions are rejected
+	storeFaults
 )
 
 // life is one run of the model-based test: a volume and its expected content.
 type life struct {
-	t     *rapid.T
-	seen  map[string]int // counts the events of this run and of others
-	path  string         // of the backing directory and the cache
-	root  int
-	store *sim.Store
-	cache *chunkcache.Cache
-	where int // of the cache
-	v     *tier.Volume
-	b     *Background
-	logs  syncBuffer
+	t             *rapid.T
+	seen          map[string]int // counts the events of this run and of others
+	path          string         // of the backing directory and the cache
+	root          int
+	store         *sim.Store
+	cache         *chunkcache.Cache
+	cacheLocation int // of the cache
+	v             *tier.Volume
+	b             *Background
+	logs          syncBuffer
 
-	weather int
-	fuse    int    // steps until the next kill; negative if none is planned
-	fuseIn  string // the operation whose steps count; empty for all
-	bootToo int    // steps until a kill during the following startup
+	storeFault         int
+	stepsToKill        int    // steps until the next kill; negative if none is planned
+	killOperation      string // the operation whose steps count; empty for all
+	startupStepsToKill int    // steps until a kill during the following startup
 
-	tree    lifeTree
-	handles []*lifeHandle
-	under   []*lifeUpload
-	remote  map[*lifeFile]bool // evicted as of the last check
-	spared  []string           // keys that the sweep has to leave after a restore
-	serial  int                // names that are used once
+	tree     lifeTree
+	handles  []*lifeHandle
+	inFlight []*lifeUpload
+	remote   map[*lifeFile]bool // evicted as of the last check
+	spared   []string           // keys that the sweep has to leave after a restore
+	serial   int                // names that are used once
 }
 
 // lifeHandle is a file that the broker has open.
@@ -75,7 +75,7 @@ func newLife(t *rapid.T, seen map[string]int) *life {
 	time.Sleep(time.Until(segmenttest.Epoch.Add(time.Hour)))
 	path, err := os.MkdirTemp(inMemory(), "life")
 	m := &life{
-		t: t, seen: seen, path: path, store: sim.New(sim.Options{}), fuse: -1, bootToo: -1,
+		t: t, seen: seen, path: path, store: sim.New(sim.Options{}), stepsToKill: -1, startupStepsToKill: -1,
 		tree: lifeTree{"": {files: map[string]*lifeFile{}}}, remote: map[*lifeFile]bool{},
 	}
 	m.must("make the source", err)
@@ -123,13 +123,13 @@ func (m *life) must(what string, err error) {
 
 func (m *life) fail(format string, args ...any) {
 	m.t.Helper()
-	m.t.Logf("below:\n%s", m.below())
+	m.t.Logf("below:\n%s", m.listBacking())
 	m.t.Logf("log:\n%s", m.logs.String())
 	m.t.Fatalf(format, args...)
 }
 
-// below lists everything in the backing directory.
-func (m *life) below() string {
+// listBacking lists everything in the backing directory.
+func (m *life) listBacking() string {
 	var out strings.Builder
 	_ = filepath.WalkDir(m.path+"/src", func(path string, d os.DirEntry, err error) error {
 		if err == nil && !d.IsDir() {
@@ -144,11 +144,11 @@ func (m *life) below() string {
 // before injects the store's faults before a request is executed.
 func (m *life) before(ctx context.Context, op, _ string) error {
 	switch {
-	case m.weather == away:
+	case m.storeFault == storeUnreachable:
 		return objstore.ErrTransient
-	case m.weather == stubborn && op == "delete":
+	case m.storeFault == storeRejectsDeletes && op == "delete":
 		return objstore.ErrAuth
-	case m.weather == slow && op != "read":
+	case m.storeFault == storeSlow && op != "read":
 		select {
 		case <-time.After(3 * time.Second):
 		case <-ctx.Done():
@@ -162,43 +162,43 @@ func (m *life) after(_ context.Context, op, key string) error {
 	if op == "delete" && strings.HasSuffix(key, ".log") {
 		m.seen["object deleted"]++
 	}
-	if m.weather == deaf {
+	if m.storeFault == storeLosesResponses {
 		return objstore.ErrTransient
 	}
 	return nil
 }
 
-func (m *life) changeWeather(t *rapid.T) {
-	m.weather = rapid.IntRange(away, weathers-1).Draw(t, "weather")
+func (m *life) changeStoreFault(t *rapid.T) {
+	m.storeFault = rapid.IntRange(storeUnreachable, storeFaults-1).Draw(t, "weather")
 }
 
-// clear ends the store's faults, and waits until their effects have expired.
-func (m *life) clear() {
-	m.weather = fair
+// clearFaults ends the store's faults, and waits until their effects have expired.
+func (m *life) clearFaults() {
+	m.storeFault = storeHealthy
 	time.Sleep(time.Minute)
 }
 
 // arm schedules a kill of tierfs at one of the following steps.
 func (m *life) arm(t *rapid.T) {
-	m.fuseIn = rapid.SampledFrom([]string{
+	m.killOperation = rapid.SampledFrom([]string{
 		"", "upload", "evict", "rehydrate", "mutate", "truncate", "unlink", "rename", "rmdir", "retire", "mint", "partition", "sweep",
 	}).Draw(t, "kill in")
-	m.fuse = rapid.IntRange(0, 5).Draw(t, "steps")
-	m.bootToo = rapid.IntRange(-6, 12).Draw(t, "steps of the start")
+	m.stepsToKill = rapid.IntRange(0, 5).Draw(t, "steps")
+	m.startupStepsToKill = rapid.IntRange(-6, 12).Draw(t, "steps of the start")
 }
 
 func (m *life) step(name string) {
 	step, _, _ := strings.Cut(name, ":")
-	if m.fuseIn != "" && m.fuseIn != step {
+	if m.killOperation != "" && m.killOperation != step {
 		return
 	}
-	if m.fuse == 0 {
-		m.fuse = -1
+	if m.stepsToKill == 0 {
+		m.stepsToKill = -1
 		m.seen["killed"]++
 		m.seen["killed in "+step]++
 		panic(killed{})
 	}
-	m.fuse = max(m.fuse-1, -1)
+	m.stepsToKill = max(m.stepsToKill-1, -1)
 }
 
 // start opens the backing directory as a mount does.
@@ -206,10 +206,10 @@ func (m *life) start() {
 	var err error
 	m.root, err = unix.Open(m.path+"/src", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	m.must("open the source", err)
-	m.where, err = unix.Open(m.path+"/cache", unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	m.cacheLocation, err = unix.Open(m.path+"/cache", unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	m.must("open the cache", err)
 	m.cache, err = chunkcache.New(chunkcache.Options{
-		Dir: m.where, Store: m.store, ChunkSize: 1 << 20, Size: 8 << 20, SizePercent: 100, Memory: 1 << 20,
+		Dir: m.cacheLocation, Store: m.store, ChunkSize: 1 << 20, Size: 8 << 20, SizePercent: 100, Memory: 1 << 20,
 	})
 	m.must("open the cache", err)
 	log := slog.New(slog.NewTextHandler(&m.logs, nil))
@@ -230,7 +230,7 @@ func (m *life) stop() {
 	for _, h := range m.handles {
 		_ = unix.Close(h.fd)
 	}
-	for _, u := range m.under {
+	for _, u := range m.inFlight {
 		u.close()
 	}
 	if m.b != nil {
@@ -240,7 +240,7 @@ func (m *life) stop() {
 			}
 		}
 	}
-	m.handles, m.under, m.b = nil, nil, nil
+	m.handles, m.inFlight, m.b = nil, nil, nil
 	if m.v != nil {
 		_ = m.v.Close()
 		m.v = nil
@@ -248,7 +248,7 @@ func (m *life) stop() {
 	m.closeLeft()
 	if m.cache != nil {
 		m.must("close the cache", m.cache.Close())
-		_ = unix.Close(m.where)
+		_ = unix.Close(m.cacheLocation)
 		m.cache = nil
 	}
 	_ = unix.Close(m.root)
@@ -275,21 +275,21 @@ func (m *life) restart(t *rapid.T) {
 		m.must("lose the cache", errors.Join(os.RemoveAll(m.path+"/cache"), os.Mkdir(m.path+"/cache", 0o755)))
 	}
 	if m.dies(m.start) {
-		m.again()
+		m.restartAfterKill()
 	}
 	m.recover()
 }
 
-// again starts tierfs after a kill. The startup itself may be killed.
-func (m *life) again() {
-	m.fuse, m.bootToo, m.fuseIn = m.bootToo, -1, ""
+// restartAfterKill starts tierfs after a kill. The startup itself may be killed.
+func (m *life) restartAfterKill() {
+	m.stepsToKill, m.startupStepsToKill, m.killOperation = m.startupStepsToKill, -1, ""
 	m.stop()
 	if died := m.dies(func() { m.start() }); died {
 		m.stop()
-		m.fuse = -1
+		m.stepsToKill = -1
 		m.start()
 	}
-	m.fuse = -1
+	m.stepsToKill = -1
 }
 
 // dies calls run, and reports whether it was killed.
@@ -325,17 +325,17 @@ func (m *life) try(what string, run func() error, after ...func()) error {
 		return err
 	}
 	m.t.Logf("killed in %s", what)
-	m.again()
+	m.restartAfterKill()
 	undo := m.tree.save()
-	why := m.agrees()
+	why := m.matchesModel()
 	for _, happened := range after {
 		if why == nil {
 			break
 		}
 		undo()
 		happened()
-		why = errors.Join(why, m.agrees())
-		if m.agrees() == nil {
+		why = errors.Join(why, m.matchesModel())
+		if m.matchesModel() == nil {
 			why = nil
 		}
 	}

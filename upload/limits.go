@@ -104,9 +104,9 @@ func (t *throttled) ReadAt(p []byte, off int64) (int, error) {
 	return done, nil
 }
 
-// FloorRate returns the rate in bytes per second below which an upload counts as hung. It is 1
+// MinRate returns the rate in bytes per second below which an upload counts as hung. It is 1
 // MiB/s, or less if the total bandwidth does not allow each upload that rate.
-func FloorRate(bandwidth int64, concurrency int) int64 {
+func MinRate(bandwidth int64, concurrency int) int64 {
 	const floor = 1 << 20
 	if bandwidth <= 0 || bandwidth == Unlimited {
 		return floor
@@ -117,9 +117,9 @@ func FloorRate(bandwidth int64, concurrency int) int64 {
 // deadline returns the timeout for uploading the given number of bytes. In addition, a decorator of
 // the store sets a deadline for each request.
 func (o *Options) deadline(bytes int64, readBack bool) time.Duration {
-	d := o.SegmentTimeout + transfer(bytes, FloorRate(o.Bandwidth, o.Concurrency))
+	d := o.SegmentTimeout + transfer(bytes, MinRate(o.Bandwidth, o.Concurrency))
 	if readBack {
-		d += transfer(bytes, FloorRate(Unlimited, 1))
+		d += transfer(bytes, MinRate(Unlimited, 1))
 	}
 	return d
 }

@@ -74,8 +74,8 @@ func (b *Background) Manifests(every time.Duration) *Manifests {
 // Run writes the manifests that change, until ctx ends. It checks the volume manifest in every
 // interval, because a broker advances a log start offset without touching the partition.
 func (m *Manifests) Run(ctx context.Context) {
-	for pause := min(m.every, firstManifestDelay); ; {
-		if !m.awaitRound(ctx, pause) {
+	for delay := min(m.every, firstManifestDelay); ; {
+		if !m.awaitRound(ctx, delay) {
 			return
 		}
 		m.exclusively(ctx, func() {
@@ -84,7 +84,7 @@ func (m *Manifests) Run(ctx context.Context) {
 				m.round(ctx, false)
 			}
 			if m.stored {
-				pause = m.every
+				delay = m.every
 			}
 		})
 	}
@@ -276,7 +276,7 @@ func (m *Manifests) volume(ctx context.Context, confirmed func() error, last boo
 // carryOver completes a manifest with what the previous one has.
 func (m *Manifests) carryOver(manifest *storefmt.VolumeManifest) {
 	m.fillTruncated(manifest)
-	m.dateStarts(manifest)
+	m.recordLogStartTimes(manifest)
 	m.logs = manifest.Logs
 }
 
@@ -295,8 +295,8 @@ func (m *Manifests) fillTruncated(manifest *storefmt.VolumeManifest) {
 	}
 }
 
-// dateStarts records since when each log has had its first segment.
-func (m *Manifests) dateStarts(manifest *storefmt.VolumeManifest) {
+// recordLogStartTimes records since when each log has had its first segment.
+func (m *Manifests) recordLogStartTimes(manifest *storefmt.VolumeManifest) {
 	for at, state := range manifest.Logs {
 		before := m.logs[at]
 		sameTopic := bytes.Equal(before.Files[storefmt.TopicFile], state.Files[storefmt.TopicFile])

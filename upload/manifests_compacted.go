@@ -37,8 +37,8 @@ func (m *Manifests) retryUnsettled() {
 // awaitRound waits for the next round, and returns false if ctx has ended. Meanwhile it retries the
 // postponed manifests after each upload, because a busy log cleaner may leave a partition settled
 // only for moments.
-func (m *Manifests) awaitRound(ctx context.Context, pause time.Duration) bool {
-	round := time.After(pause)
+func (m *Manifests) awaitRound(ctx context.Context, delay time.Duration) bool {
+	round := time.After(delay)
 	pace := pacer{every: watchMinInterval}
 	uploaded := m.b.uploader.changed.wait()
 	for {

@@ -36,7 +36,7 @@ func (w *world) manifestsEvery(pace time.Duration) (finish func()) {
 }
 
 // onDisk reads the markers of a partition from its directory.
-func (w *world) onDisk(partition string) (all storefmt.Records) {
+func (w *world) onDisk(partition string) (all storefmt.Markers) {
 	w.t.Helper()
 	entries, err := os.ReadDir(filepath.Join(w.path, partition))
 	w.do(err)
@@ -113,7 +113,7 @@ func TestManifests(t *testing.T) {
 		}
 		for path, m := range parts {
 			want := w.onDisk(path)
-			slices.SortFunc(want, func(a, b marker.Record) int { return int(a.Start) - int(b.Start) })
+			slices.SortFunc(want, func(a, b marker.Marker) int { return int(a.Start) - int(b.Start) })
 			if diff := cmp.Diff(want, m.Records); diff != "" || len(want) == 0 || m.Next != want[len(want)-1].End+1 || root.Partitions[m.Incarnation] != path {
 				t.Errorf("%s: next %d, in the volume %v\n%s", path, m.Next, root.Partitions, diff)
 			}
@@ -179,7 +179,7 @@ func TestManifestsFail(t *testing.T) {
 }
 
 // A mount that is not the owner does not overwrite the owner's manifests.
-func TestManifestsOfAnother(t *testing.T) {
+func TestManifestsOfAnotherOwner(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 2)
 		w.open()

@@ -31,7 +31,7 @@ func TestMetadata(t *testing.T) {
 			if !strings.HasSuffix(key, storefmt.LogSuffix) {
 				continue
 			}
-			if got, err := remote.RecordOf(nil, o.Metadata); err != nil || got != rec {
+			if got, err := remote.MarkerOf(nil, o.Metadata); err != nil || got != rec {
 				t.Errorf("%+v, %v, want %+v", got, err, rec)
 			}
 			size := len(layout.LeaderEpochKey) + 1000 + len("crc64nvme") + 16

@@ -8,7 +8,7 @@ import (
 // Segments that the broker copies here from another log directory are evicted before they fill the
 // disk, regardless of retention and disk_high_percent. Other partitions stay local, and so does a
 // copy for which there is enough free space.
-func TestCopiesGiveWay(t *testing.T) {
+func TestMovingSegmentsAreEvictedEarly(t *testing.T) {
 	const copied = "m-0.0123456789abcdef0123456789abcdef-future"
 	for name, c := range map[string]struct {
 		free int64

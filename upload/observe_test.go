@@ -43,7 +43,7 @@ func (w *world) fillReplica(dir string, r replicaLog) {
 
 // replicasOf runs one volume for each replica of the given partitions. The caller closes them.
 func replicasOf(w *world, logs []replicaLog, partitions ...string) []*world {
-	w.housekept()
+	w.enableHousekeeping()
 	w.opt.Housekeeping.Interval = 30 * time.Second
 	all := peers(w, len(logs), func(w *world) { w.checkpoint(nil) })
 	for _, late := range []bool{false, true} {
@@ -106,9 +106,9 @@ func TestSharingRatio(t *testing.T) {
 }
 
 // The gaps that staggered uploads leave in each volume's markers do not count as divergence.
-func TestSharingRatioWhileTakingTurns(t *testing.T) {
+func TestSharingRatioWhileStaggered(t *testing.T) {
 	bubble(t, func(w *world) {
-		w.housekept()
+		w.enableHousekeeping()
 		w.opt.Housekeeping.Interval = 20 * time.Second
 		all := finishTogether(w, 1, 40)
 		for _, p := range all {
@@ -199,7 +199,7 @@ func TestStatusListsStrays(t *testing.T) {
 // needs. The store is listed for that once a day, and never while all volumes are running.
 func TestStatusListsSilentVolumes(t *testing.T) {
 	bubble(t, func(w *world) {
-		w.housekept()
+		w.enableHousekeeping()
 		all := peers(w, 2, func(w *world) {
 			w.fill("both-0", 3)
 			w.checkpoint(nil)

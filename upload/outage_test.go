@@ -17,7 +17,7 @@ import (
 // The store's own retries do not hide an outage.
 func TestStallShowsBehindRetries(t *testing.T) {
 	bubble(t, func(w *world) {
-		w.opt.Store = objstore.Decorate(w.puts, objstore.Options{Retry: objstore.RetryOptions{Patience: Patience}})
+		w.opt.Store = objstore.Decorate(w.puts, objstore.Options{Retry: objstore.RetryOptions{Patience: StoreRetryTimeout}})
 		w.opt.SegmentTimeout = 20 * time.Minute // the timeout for 1 GiB
 		for i := range 8 {
 			w.fill(fmt.Sprintf("a-%d", i), 2)
@@ -106,15 +106,15 @@ func TestLongOutageOfManyPartitions(t *testing.T) {
 			}
 			return nil
 		})
-		var looks atomic.Int64
+		var checks atomic.Int64
 		w.tier.Step = func(step string) {
 			if step == "upload:fsync" {
-				looks.Add(1)
+				checks.Add(1)
 			}
 		}
 		w.open()
 		w.after(time.Hour)
-		if n := looks.Load(); n > maxInterrupted+8 {
+		if n := checks.Load(); n > maxInterrupted+8 {
 			t.Errorf("%d segments were read during the outage", n)
 		}
 		if n := len(w.v.Tombstones()); n > 8 {
@@ -134,14 +134,14 @@ func TestLongOutageOfManyPartitions(t *testing.T) {
 
 // Every segment is uploaded intact although the store throttles, loses responses, truncates bodies,
 // is unreachable for a while, and has a clock that is an hour ahead.
-func TestBadWeather(t *testing.T) {
+func TestFlakyStore(t *testing.T) {
 	bubble(t, func(w *world) {
-		weather := sim.Behind(w.store, sim.Weather{
+		flaky := sim.WithFaults(w.store, sim.Faults{
 			Seed: 1, Latency: 50 * time.Millisecond, BytesPerSecond: 1 << 20, Throttled: 0.1, Lost: 0.1, Cut: 0.2, Stale: 10 * time.Second, Skew: time.Hour,
 			Outages: []sim.Outage{{From: 2 * time.Second, Until: time.Minute}},
 		})
-		w.opt.Store = objstore.Decorate(weather, objstore.Options{Gate: &objstore.Gate{}, Retry: objstore.RetryOptions{Patience: Patience}})
-		w.tier.Store = objstore.Decorate(weather, objstore.Options{})
+		w.opt.Store = objstore.Decorate(flaky, objstore.Options{Gate: &objstore.Limiter{}, Retry: objstore.RetryOptions{Patience: StoreRetryTimeout}})
+		w.tier.Store = objstore.Decorate(flaky, objstore.Options{})
 		// so that every object is read back
 		w.opt.Features = func() objstore.Features { return objstore.Features{} }
 		const partitions = 8
@@ -165,10 +165,10 @@ func TestOutageOfTenMinutes(t *testing.T) {
 			w.fill(fmt.Sprintf("a-%d", i), sealed)
 		}
 		from := time.Now().Add(time.Second)
-		var asked atomic.Int64 // during the outage
+		var requests atomic.Int64 // during the outage
 		w.store.SetHook(func(ctx context.Context, op, key string) error {
 			if since := time.Since(from); since >= 0 && since < outage {
-				asked.Add(1)
+				requests.Add(1)
 				return objstore.ErrTransient
 			}
 			time.Sleep(latency)
@@ -177,7 +177,7 @@ func TestOutageOfTenMinutes(t *testing.T) {
 		var stored segmentsStored
 		w.store.SetAfter(stored.hook)
 		var breaker objstore.Breaker // as in a daemon's store
-		w.opt.Store = objstore.Decorate(w.store, objstore.Options{Breaker: &breaker, Retry: objstore.RetryOptions{Patience: Patience}})
+		w.opt.Store = objstore.Decorate(w.store, objstore.Options{Breaker: &breaker, Retry: objstore.RetryOptions{Patience: StoreRetryTimeout}})
 		w.tier.Store = objstore.Decorate(w.store, objstore.Options{Breaker: &breaker, Retry: objstore.RetryOptions{Max: 2 * time.Second}})
 		w.opt.Away = breaker.Open
 		w.opt.SegmentTimeout = 20 * time.Minute
@@ -195,7 +195,7 @@ func TestOutageOfTenMinutes(t *testing.T) {
 		// makes hardly more than ten tries. Then one upload at a time sends a request every two
 		// seconds for Patience, which makes six requests including both ends, and backs off for ten
 		// seconds.
-		if n, most := asked.Load(), int64(4*10+10*60/20*6); n > most || n < 60 {
+		if n, most := requests.Load(), int64(4*10+10*60/20*6); n > most || n < 60 {
 			t.Errorf("%d requests during the outage, want at most %d, and one in ten seconds", n, most)
 		}
 		// Each partition may keep one prepared upload, of a few KiB.
@@ -205,7 +205,7 @@ func TestOutageOfTenMinutes(t *testing.T) {
 		if s := w.b.Status(); !s.Stalled {
 			t.Errorf("not stalled: %+v", s)
 		}
-		t.Logf("%d requests, the heap grew by %d bytes", asked.Load(), grown)
+		t.Logf("%d requests, the heap grew by %d bytes", requests.Load(), grown)
 
 		// Each segment needs two PUTs of 50 ms and their verification. With four concurrent uploads
 		// that takes under a minute, plus ten seconds until the first retry.

@@ -21,7 +21,7 @@ const (
 	ReasonOff            layout.Reason = "tiered storage is off"
 	ReasonBehind         layout.Reason = "behind one that stays"
 	ReasonElsewhere      layout.Reason = "another volume is uploading it"
-	ReasonTurn           layout.Reason = "left to another volume for some minutes"
+	ReasonStaggered      layout.Reason = "left to another volume for some minutes"
 )
 
 // finish handles the result of an upload and refreshes its partition.
@@ -187,7 +187,7 @@ func (u *uploader) makeUrgent(p *tier.Partition) {
 	}
 	q.urgentUntil = now.Add(urgentTime)
 	u.skipStaggerLocked(q, now)
-	q.urgency.Raise(objstore.Pressed)
+	q.urgency.Raise(objstore.DiskPressure)
 }
 
 // reasonLocal returns why a sealed segment is not uploaded yet.
@@ -212,11 +212,11 @@ func (u *uploader) reasonLocal(p *tier.Partition, s tier.Segment) layout.Reason 
 	return segments.ReasonNotYet
 }
 
-// gaveUp reports whether a caller that has waited for the upload of s since the given time should
+// shouldStopWaiting reports whether a caller that has waited for the upload of s since the given time should
 // stop waiting. That is the case if s is rejected, if a try that began during the wait has failed,
 // or if s has been refused for the duration timeout. The failure of an earlier try counts only
 // after timeout, because its cause may be an outage that is over.
-func (u *uploader) gaveUp(p *tier.Partition, s tier.Segment, since time.Time, timeout time.Duration) (layout.Reason, bool) {
+func (u *uploader) shouldStopWaiting(p *tier.Partition, s tier.Segment, since time.Time, timeout time.Duration) (layout.Reason, bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	q := u.queues[p]

@@ -27,9 +27,9 @@ type passes struct {
 	watch *tier.Watch
 }
 
-// planted opens a seeded volume with many remote segments, as its owner. Retention is by size and
+// seeded opens a seeded volume with many remote segments, as its owner. Retention is by size and
 // by age, so that the evictor has the most work.
-func planted(tb testing.TB, partitions, segments int) *passes {
+func seeded(tb testing.TB, partitions, segments int) *passes {
 	tb.Helper()
 	path := tb.TempDir()
 	w := &passes{tb: tb, store: sim.New(sim.Options{})}
@@ -101,7 +101,7 @@ func (w *passes) pass(ctx context.Context) {
 // What a pass costs depends on what changed, not on how many segments are remote.
 func TestPassCost(t *testing.T) {
 	cost := func(segments int) (bytes uint64) {
-		w := planted(t, 2, segments)
+		w := seeded(t, 2, segments)
 		files := w.actives(2)
 		requests := func() int {
 			return w.store.Count("put") + w.store.Count("head") + w.store.Count("get") + w.store.Count("list")
@@ -137,7 +137,7 @@ func TestPassCost(t *testing.T) {
 // The next pass finishes an interrupted transition between local and remote, although retention
 // requires no eviction.
 func TestPassFinishesWhatStopped(t *testing.T) {
-	w := planted(t, 1, 5)
+	w := seeded(t, 1, 5)
 	w.pass(t.Context())
 	p := w.v.Partitions()[0]
 	s := p.Segments()[2]
@@ -159,7 +159,7 @@ func TestPassFinishesWhatStopped(t *testing.T) {
 // BenchmarkPass is a pass over 100,000 segments of which 1, 10 or 100 changed, each
 // in another partition.
 func BenchmarkPass(b *testing.B) {
-	w := planted(b, 100, 1000)
+	w := seeded(b, 100, 1000)
 	w.pass(b.Context()) // the first pass scans everything
 	for _, changed := range []int{1, 10, 100} {
 		files := w.actives(changed)

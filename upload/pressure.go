@@ -11,14 +11,14 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// relieve evicts the oldest segments of all partitions while the disk is too full. Partitions whose
+// evictForSpace evicts the oldest segments of all partitions while the disk is too full. Partitions whose
 // next segment is not uploaded yet become urgent.
-func (e *evictor) relieve(ctx context.Context, pass *pass) {
+func (e *evictor) evictForSpace(ctx context.Context, pass *pass) {
 	r := e.b.options().Retention
 	high := retention.DoubtLimit(r.DiskHigh)
 	enabled := high == r.DiskHigh // otherwise the disk usage only lifts doubts
 	if !enabled && r.Risk == nil {
-		e.relieving.Store(false)
+		e.underPressure.Store(false)
 		return
 	}
 	if !e.b.mayAct() {
@@ -36,22 +36,22 @@ func (e *evictor) relieve(ctx context.Context, pass *pass) {
 	low := min(r.DiskLow, high)
 	switch {
 	case disk.over(high) > 0:
-		if enabled && !e.relieving.Load() {
+		if enabled && !e.underPressure.Load() {
 			e.b.opt.Log.Info("disk usage is above disk_high_percent; evicting the oldest segments", "bytes", disk.over(low))
 		}
-		e.relieving.Store(true)
+		e.underPressure.Store(true)
 	case disk.over(low) <= 0:
-		e.relieving.Store(false)
+		e.underPressure.Store(false)
 	}
-	if enabled && e.relieving.Load() {
+	if enabled && e.underPressure.Load() {
 		e.free(ctx, disk.over(low), pass, func(*tier.Partition) bool { return true })
 	}
 }
 
-// relieveMoves evicts the evictable segments of partitions that are moving here from another log
+// evictMoving evicts the evictable segments of partitions that are moving here from another log
 // directory, regardless of retention. It does so once they occupy half as much space as is free,
 // because the broker copies a whole partition even to a smaller disk.
-func (e *evictor) relieveMoves(ctx context.Context, pass *pass) {
+func (e *evictor) evictMoving(ctx context.Context, pass *pass) {
 	bytes := e.b.volume.Table.MovingBytes()
 	if bytes == 0 || !e.b.mayAct() {
 		return

@@ -44,7 +44,7 @@ func TestPressure(t *testing.T) {
 }
 
 // A disk above its high mark makes the uploads urgent that eviction waits for.
-func TestPressurePressesUploads(t *testing.T) {
+func TestPressureMakesUploadsUrgent(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.opt.Concurrency = 1
 		for _, p := range []string{"a-0", "b-0", "c-0"} {
@@ -53,7 +53,7 @@ func TestPressurePressesUploads(t *testing.T) {
 		w.checkpoint(everything)
 		w.opt.Retention.DiskHigh, w.opt.Retention.DiskLow = 90, 80
 		w.opt.Disk = func() (Disk, error) { return Disk{Used: 95 << 30, Total: 100 << 30}, nil }
-		g := w.gate()
+		g := w.blockPuts()
 		w.open()
 		w.after(evictTick + time.Second)
 		w.b.uploader.mu.Lock()

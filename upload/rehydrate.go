@@ -25,8 +25,8 @@ const ReasonUnreadable layout.Reason = "cannot be brought back, see the log"
 // ErrNoTopic means that no topic matches the selection.
 var ErrNoTopic = errors.New("no topic matches")
 
-// BringBackOptions are the options of a rehydration. See [Background.BringBack].
-type BringBackOptions struct {
+// RehydrateOptions are the options of a rehydration. See [Background.Rehydrate].
+type RehydrateOptions struct {
 	Topics func(topic string) bool // nil selects all topics
 	// Off ends tiering for these topics: see [tier.Partition.EndTiering]. If Topics is nil, it also
 	// applies to topics that are created later.
@@ -37,8 +37,8 @@ type BringBackOptions struct {
 	Progress func(done, total int64)
 }
 
-// BroughtBack is the result of a rehydration.
-type BroughtBack struct {
+// RehydrateResult is the result of a rehydration.
+type RehydrateResult struct {
 	Back   Amount // segments that were rehydrated
 	Before Amount // uploaded segments of the same topics that were already local
 	// Partitions and GivenUp are set only with Off. They count the partitions that are no longer
@@ -48,33 +48,33 @@ type BroughtBack struct {
 	Stayed     map[layout.Reason]Amount // segments that are still remote
 }
 
-// NoRoomError reports that the disk has too little free space for a rehydration.
-type NoRoomError struct {
+// NoSpaceError reports that the disk has too little free space for a rehydration.
+type NoSpaceError struct {
 	Segments, Need, Room int64 // Need and Room (the free space) are in bytes
 	Percent              int   // maximum disk usage
 }
 
-func (e *NoRoomError) Error() string {
+func (e *NoSpaceError) Error() string {
 	return fmt.Sprintf("rehydrating %s needs %d bytes, but only %d are available before the disk is %d %% full",
 		english.Plural(int(e.Segments), "segment", ""), e.Need, e.Room, e.Percent)
 }
 
 const (
 	rehydrateConcurrency = 4
-	// rehydrateTimeout is how long the store may keep failing before BringBack gives up.
+	// rehydrateTimeout is how long the store may keep failing before Rehydrate gives up.
 	rehydrateTimeout = 2 * time.Minute
-	// downloadStallTimeout ends a BringBack whose requests hang instead of failing. It leaves time
+	// downloadStallTimeout ends a Rehydrate whose requests hang instead of failing. It leaves time
 	// for a failing store to be reported with its own error.
 	downloadStallTimeout = 2 * rehydrateTimeout
 )
 
-// BringBack rehydrates remote segments, the oldest of each topic first, while reads and writes
+// Rehydrate rehydrates remote segments, the oldest of each topic first, while reads and writes
 // continue. The segments then stay local for at least a day, unless the disk gets too full. If they
-// do not all fit on the disk, BringBack fails with a [*NoRoomError] and changes nothing.
+// do not all fit on the disk, Rehydrate fails with a [*NoSpaceError] and changes nothing.
 //
-// If BringBack fails or ctx ends, the rehydrated segments stay local, and another call continues
+// If Rehydrate fails or ctx ends, the rehydrated segments stay local, and another call continues
 // with the rest.
-func (b *Background) BringBack(ctx context.Context, o BringBackOptions) (BroughtBack, error) {
+func (b *Background) Rehydrate(ctx context.Context, o RehydrateOptions) (RehydrateResult, error) {
 	r := &rehydration{b: b, o: o, limiter: newLimiter(cmp.Or(max(o.Bandwidth, 0), Unlimited))}
 	r.result.Stayed = map[layout.Reason]Amount{}
 	if err := b.awaitScan(ctx); err != nil {

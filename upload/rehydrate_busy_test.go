@@ -18,7 +18,7 @@ import (
 
 // While a rehydration waits for the store, the broker appends, rolls, and reads every segment,
 // including those that are being rehydrated.
-func TestBringBackBesideBroker(t *testing.T) {
+func TestRehydrateWhileBrokerRuns(t *testing.T) {
 	for _, off := range []bool{false, true} {
 		bubble(t, func(w *world) {
 			dir, err := unix.Open(w.t.TempDir(), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -30,8 +30,8 @@ func TestBringBackBesideBroker(t *testing.T) {
 			w.tier.Cache = cache
 			w.evicted("a-0")
 
-			waiting, answer := context.WithCancel(w.t.Context())
-			defer answer()
+			waiting, respond := context.WithCancel(w.t.Context())
+			defer respond()
 			w.store.SetHook(func(_ context.Context, op, key string) error {
 				if op == "get" && path.Ext(key) == storefmt.LogSuffix {
 					<-waiting.Done()
@@ -40,7 +40,7 @@ func TestBringBackBesideBroker(t *testing.T) {
 			})
 			ended := make(chan error, 1)
 			go func() {
-				_, err := w.b.BringBack(w.t.Context(), BringBackOptions{Topics: only("a"), Off: off})
+				_, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{Topics: only("a"), Off: off})
 				ended <- err
 			}()
 			synctest.Wait()
@@ -50,7 +50,7 @@ func TestBringBackBesideBroker(t *testing.T) {
 			if len(ended) > 0 {
 				w.t.Fatalf("the rehydration has not waited: %v", <-ended)
 			}
-			answer()
+			respond()
 			w.do(<-ended)
 			if remote := w.readSealed("a-0", 4); remote > 0 {
 				w.t.Errorf("off %v: %d segments are still remote", off, remote)

@@ -16,23 +16,23 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// rehydration is the state of one BringBack call.
+// rehydration is the state of one Rehydrate call.
 type rehydration struct {
 	b        *Background
-	o        BringBackOptions
+	o        RehydrateOptions
 	limiter  *rate.Limiter
 	watchdog *time.Timer // ends the call unless resetWatchdog keeps resetting it
 
 	mu          sync.Mutex // guards the fields below
 	done, total int64      // bytes
 	reported    time.Time  // when Progress was last called
-	result      BroughtBack
+	result      RehydrateResult
 }
 
 // progressInterval is the minimum time between two calls of Progress, except for the final call.
 const progressInterval = 200 * time.Millisecond
 
-// checkSpace returns a [*NoRoomError] if rehydrating the segments would exceed the disk usage
+// checkSpace returns a [*NoSpaceError] if rehydrating the segments would exceed the disk usage
 // limit.
 func (r *rehydration) checkSpace(segs []storedSegment) error {
 	percent := r.b.options().Retention.DiskHigh
@@ -43,7 +43,7 @@ func (r *rehydration) checkSpace(segs []storedSegment) error {
 	if err != nil {
 		return err
 	}
-	e := &NoRoomError{Room: max(-disk.over(percent), 0), Percent: percent}
+	e := &NoSpaceError{Room: max(-disk.over(percent), 0), Percent: percent}
 	for _, s := range segs {
 		if s.remote() {
 			e.Segments++

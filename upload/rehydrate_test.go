@@ -42,7 +42,7 @@ func (w *world) evicted(partitions ...string) {
 func only(topic string) func(string) bool { return func(t string) bool { return t == topic } }
 
 // The oldest segments of a topic are fetched first, whatever their partition.
-func TestBringBackOldestFirst(t *testing.T) {
+func TestRehydrateOldestFirst(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.evicted("a-0", "a-1", "a-2", "a-3")
 		var mu sync.Mutex
@@ -57,7 +57,7 @@ func TestBringBackOldestFirst(t *testing.T) {
 			}
 			return nil
 		})
-		_, err := w.b.BringBack(w.t.Context(), BringBackOptions{})
+		_, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{})
 		if err != nil || len(stems) != 4*3 || !slices.IsSorted(stems) {
 			t.Errorf("fetched %v, %v", stems, err)
 		}
@@ -65,12 +65,12 @@ func TestBringBackOldestFirst(t *testing.T) {
 }
 
 // Rehydrated segments stay local for a day, although retention keeps nothing local.
-func TestBringBack(t *testing.T) {
+func TestRehydrate(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.opt.Retention.For = func(string) Rule { return Rule{Tiered: true} }
 		w.evicted("a-0", "b-0")
 		var done, total int64
-		r, err := w.b.BringBack(w.t.Context(), BringBackOptions{Topics: only("a"), Progress: func(d, t int64) { done, total = d, t }})
+		r, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{Topics: only("a"), Progress: func(d, t int64) { done, total = d, t }})
 		w.do(err)
 		three := Amount{3, 3 * segmentSize}
 		if r.Back != three || r.GivenUp.Segments != 0 || len(r.Stayed) != 0 || done != total || total != three.Bytes {
@@ -86,7 +86,7 @@ func TestBringBack(t *testing.T) {
 
 // The evictor selects its segments first, and then evicts them one at a time. A segment that is
 // rehydrated between the selection and its turn stays local too.
-func TestBringBackDuringEvictorPass(t *testing.T) {
+func TestRehydrateDuringEvictorPass(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.opt.Disk = func() (Disk, error) { return Disk{Used: 1, Total: 100 << 20}, nil }
 		changeRule := w.changingRule(keepAll().For(""))
@@ -111,7 +111,7 @@ func TestBringBackDuringEvictorPass(t *testing.T) {
 		}
 		p := w.partition("a-0")
 		err := w.v.Evict(w.t.Context(), p, p.Segments()[1])
-		r, backErr := w.b.BringBack(w.t.Context(), BringBackOptions{})
+		r, backErr := w.b.Rehydrate(w.t.Context(), RehydrateOptions{})
 		close(resume)
 		if err != nil || backErr != nil || r.Back.Segments != 1 {
 			t.Errorf("eviction: %v; rehydration: %+v, %v", err, r, backErr)
@@ -125,10 +125,10 @@ func TestBringBackDuringEvictorPass(t *testing.T) {
 
 // A topic whose tiering has ended is neither uploaded nor evicted again, even after a restart and
 // in new partitions. Its objects, and no others, are deleted after the grace period.
-func TestBringBackOff(t *testing.T) {
+func TestRehydrateOff(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.evicted("a-0", "b-0")
-		r, err := w.b.BringBack(w.t.Context(), BringBackOptions{Topics: only("a"), Off: true})
+		r, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{Topics: only("a"), Off: true})
 		w.do(err)
 		if r.Back.Segments != 3 || r.GivenUp.Segments != 3 || r.Partitions != 1 {
 			t.Errorf("%+v", r)
@@ -174,7 +174,7 @@ func (w *world) objectsOf(partition string) (keys []string) {
 }
 
 // If not all segments fit on the disk, nothing changes and the error contains the sizes.
-func TestBringBackNoRoom(t *testing.T) {
+func TestRehydrateNoSpace(t *testing.T) {
 	bubble(t, func(w *world) {
 		var used atomic.Int64
 		const total = 100 << 20
@@ -182,9 +182,9 @@ func TestBringBackNoRoom(t *testing.T) {
 		w.opt.Retention.DiskHigh = 90
 		w.evicted("a-0")
 		used.Store(total/100*90 - 2*segmentSize)
-		_, err := w.b.BringBack(w.t.Context(), BringBackOptions{Off: true})
-		var room *NoRoomError
-		if !errors.As(err, &room) || *room != (NoRoomError{3, 3 * segmentSize, 2 * segmentSize, 90}) {
+		_, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{Off: true})
+		var noSpace *NoSpaceError
+		if !errors.As(err, &noSpace) || *noSpace != (NoSpaceError{3, 3 * segmentSize, 2 * segmentSize, 90}) {
 			t.Errorf("%v", err)
 		}
 		w.want("a-0", "rrrl")
@@ -195,7 +195,7 @@ func TestBringBackNoRoom(t *testing.T) {
 }
 
 // An interrupted call leaves only complete segments, and the next call continues.
-func TestBringBackInterrupted(t *testing.T) {
+func TestRehydrateInterrupted(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.evicted("a-0")
 		ctx, cancel := context.WithCancel(w.t.Context())
@@ -208,14 +208,14 @@ func TestBringBackInterrupted(t *testing.T) {
 			}
 			return nil
 		})
-		if _, err := w.b.BringBack(ctx, BringBackOptions{Off: true}); !errors.Is(err, context.Canceled) {
+		if _, err := w.b.Rehydrate(ctx, RehydrateOptions{Off: true}); !errors.Is(err, context.Canceled) {
 			t.Errorf("%v", err)
 		}
 		w.store.SetHook(nil)
 		if s := w.states("a-0"); s[2] != 'r' {
 			t.Errorf("segments are %s", s)
 		}
-		r, err := w.b.BringBack(w.t.Context(), BringBackOptions{Off: true})
+		r, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{Off: true})
 		w.do(err)
 		w.want("a-0", "llll")
 		if r.Back.Segments < 1 {
@@ -225,7 +225,7 @@ func TestBringBackInterrupted(t *testing.T) {
 }
 
 // A lost object keeps only its own segment remote, and an outage of a minute keeps none remote.
-func TestBringBackFailures(t *testing.T) {
+func TestRehydrateFailures(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.evicted("a-0")
 		back := time.Now().Add(time.Minute)
@@ -238,13 +238,13 @@ func TestBringBackFailures(t *testing.T) {
 			}
 			return nil
 		})
-		r, err := w.b.BringBack(w.t.Context(), BringBackOptions{})
+		r, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{})
 		w.do(err)
 		w.want("a-0", "urul")
 		if want := map[layout.Reason]Amount{tier.ReasonLost: {1, segmentSize}}; !maps.Equal(r.Stayed, want) {
 			t.Errorf("stayed %v", r.Stayed)
 		}
-		if _, err := w.b.BringBack(w.t.Context(), BringBackOptions{Topics: only("none")}); !errors.Is(err, ErrNoTopic) {
+		if _, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{Topics: only("none")}); !errors.Is(err, ErrNoTopic) {
 			t.Errorf("%v", err)
 		}
 	})

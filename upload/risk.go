@@ -23,7 +23,7 @@ func (b *Background) riskReason(p *tier.Partition) layout.Reason {
 		return ""
 	}
 	why := risk(p.Name().Topic)
-	if why == ReasonInDoubt && b.evictor.relieving.Load() {
+	if why == ReasonInDoubt && b.evictor.underPressure.Load() {
 		return ""
 	}
 	return why

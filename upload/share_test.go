@@ -153,22 +153,22 @@ func (w *world) deleteFirst(dir string, count int) {
 }
 
 // wantShared checks the number of objects and of references for a partition's segments.
-func (w *world) wantShared(when, dir string, objects, holds int) {
+func (w *world) wantShared(when, dir string, objects, references int) {
 	w.t.Helper()
 	of := func(suffix string) int {
 		return len(slices.DeleteFunc(w.shared(suffix), func(key string) bool { return !strings.Contains(key, "/"+dir+"/") }))
 	}
-	if n, held := of(".log"), of(".ref"); n != objects || held != holds {
-		w.t.Errorf("%s: %s has %d objects and %d holds, not %d and %d", when, dir, n, held, objects, holds)
+	if n, gotReferences := of(".log"), of(".ref"); n != objects || gotReferences != references {
+		w.t.Errorf("%s: %s has %d objects and %d holds, not %d and %d", when, dir, n, gotReferences, objects, references)
 	}
 }
 
 // Segments that two brokers delete, by retention or with their topic, stay in the store for a third
 // broker that is offline for longer than the grace period. They are deleted when the third broker
 // has deleted them too.
-func TestDeletedWhileOneIsAway(t *testing.T) {
+func TestDeletedWhileOneReplicaIsDown(t *testing.T) {
 	bubble(t, func(w *world) {
-		w.housekept()
+		w.enableHousekeeping()
 		all := peers(w, 3, func(w *world) {
 			w.fill("a-0", 4)
 			w.fill("b-0", 2)

@@ -11,11 +11,11 @@ import (
 	"github.com/tierfs/tierfs/internal/store/remote"
 )
 
-// beside returns the sidecar files of the partition's only uploaded segment, as the store has them.
-func (w *world) beside(partition string) map[string][]byte {
+// storedSidecars returns the sidecar files of the partition's only uploaded segment, as the store has them.
+func (w *world) storedSidecars(partition string) map[string][]byte {
 	w.t.Helper()
 	for _, key := range w.store.Keys() {
-		if strings.Contains(key, "/"+partition+"/") && strings.HasSuffix(key, storefmt.SideSuffix) {
+		if strings.Contains(key, "/"+partition+"/") && strings.HasSuffix(key, storefmt.SidecarSuffix) {
 			b, _ := w.store.Bytes(key)
 			files, err := remote.ParseSidecar(b)
 			w.do(err)
@@ -47,7 +47,7 @@ func TestRequestsOfAnUpload(t *testing.T) {
 		if len(puts) != 2 {
 			t.Errorf("an upload put %v", puts)
 		}
-		got := w.beside("a-0")
+		got := w.storedSidecars("a-0")
 		for suffix, content := range want {
 			if b, there := got[suffix]; !there || !bytes.Equal(b, []byte(content)) {
 				t.Errorf("%s is %q, %v", suffix, b, there)

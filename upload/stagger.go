@@ -84,7 +84,7 @@ func (b *Background) tieredPaths() (paths []string) {
 
 // stagger moves a segment to the end of the queue until this volume's stagger delay has ended.
 func (q *partitionQueue) stagger(a *attempt, until time.Time) {
-	q.reject(a.s, a.changes, ReasonTurn, true)
+	q.reject(a.s, a.changes, ReasonStaggered, true)
 	r := q.rejected[a.s.Start]
 	r.until = until
 	q.rejected[a.s.Start] = r
@@ -104,8 +104,8 @@ func (u *uploader) skipStagger(p *tier.Partition) {
 // skipStaggerLocked is skipStagger for a caller that holds u.mu.
 func (u *uploader) skipStaggerLocked(q *partitionQueue, now time.Time) {
 	q.skipStaggerUntil = now.Add(share.StaggerWindow) // covers the stagger delay of every segment sealed so far
-	maps.DeleteFunc(q.rejected, func(_ uint64, r rejection) bool { return r.reason == ReasonTurn })
-	if q.refused == ReasonTurn {
+	maps.DeleteFunc(q.rejected, func(_ uint64, r rejection) bool { return r.reason == ReasonStaggered })
+	if q.refused == ReasonStaggered {
 		q.refused = ""
 		q.refusedSince = time.Time{}
 		q.notBefore = time.Time{}

@@ -48,7 +48,7 @@ func finishTogether(w *world, partitions, segments int) []*world {
 // Volumes that know each other stagger their uploads. The volume that uploads a segment pays for 4
 // PUT and 2 LIST, and a volume that adopts it for 1 PUT, 2 LIST and 1 HEAD. In addition, the two
 // objects of an upload are verified as usual. Adoptions do not count as uploads.
-func TestReplicasTakeTurns(t *testing.T) {
+func TestReplicasStagger(t *testing.T) {
 	bubble(t, func(w *world) {
 		all := finishTogether(w, newPartitions, 1)
 		var mu sync.Mutex
@@ -90,7 +90,7 @@ func TestReplicasTakeTurns(t *testing.T) {
 }
 
 // When disk space is needed, uploads skip the stagger delay.
-func TestNoTurnsInAHurry(t *testing.T) {
+func TestNoStaggerWhenUrgent(t *testing.T) {
 	bubble(t, func(w *world) {
 		all := finishTogether(w, newPartitions, 1)
 		for _, p := range all {
@@ -109,7 +109,7 @@ func TestNoTurnsInAHurry(t *testing.T) {
 
 // A long backlog of staggered uploads is stored once, at a cost that is linear in its length, not
 // quadratic.
-func TestTurnsOverLongBacklog(t *testing.T) {
+func TestStaggerOverLongBacklog(t *testing.T) {
 	const segments = 200
 	bubble(t, func(w *world) {
 		all := finishTogether(w, 1, segments)
@@ -135,7 +135,7 @@ func TestTurnsOverLongBacklog(t *testing.T) {
 
 // A volume does not wait for members that lack the partition, and the members learn within minutes
 // that a partition has gained replicas.
-func TestTurnsFollowPartitions(t *testing.T) {
+func TestStaggerFollowsPartitions(t *testing.T) {
 	bubble(t, func(w *world) {
 		all := peers(w, 4, func(w *world) { w.fill("other-0", 0) })
 		w.fill("a-0", 20)
@@ -143,7 +143,7 @@ func TestTurnsFollowPartitions(t *testing.T) {
 			p.open()
 			defer p.close()
 		}
-		longestTurn := func(w *world, partition string) (longest time.Duration) {
+		longestStagger := func(w *world, partition string) (longest time.Duration) {
 			p := w.partition(partition)
 			for start := range uint64(100) {
 				longest = max(longest, w.v.Parts().Transfers.StaggerDelay(p, tier.Segment{Start: start}))
@@ -151,8 +151,8 @@ func TestTurnsFollowPartitions(t *testing.T) {
 			return longest
 		}
 		w.after(2*time.Hour + 10*time.Minute)
-		if turn := longestTurn(w, "a-0"); turn != 0 {
-			t.Errorf("the only replica waits for up to %v", turn)
+		if stagger := longestStagger(w, "a-0"); stagger != 0 {
+			t.Errorf("the only replica waits for up to %v", stagger)
 		}
 		for _, p := range all[:2] {
 			p.do(os.Mkdir(filepath.Join(p.path, "new-0"), 0o755))
@@ -162,8 +162,8 @@ func TestTurnsFollowPartitions(t *testing.T) {
 		}
 		w.after(2*announceChanges + announceFirst)
 		for _, p := range all[:2] {
-			if turn := longestTurn(p, "new-0"); turn != share.StaggerWindow/2 {
-				t.Errorf("one of two replicas waits for up to %v", turn)
+			if stagger := longestStagger(p, "new-0"); stagger != share.StaggerWindow/2 {
+				t.Errorf("one of two replicas waits for up to %v", stagger)
 			}
 		}
 	})

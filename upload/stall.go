@@ -58,7 +58,7 @@ func (r *request) abandonStalled(t *target) bool {
 	wait := r.b.uploader.waitOf(t.p)
 	t.progressed = later(t.progressed, wait.progressed)
 	idle := time.Since(t.progressed)
-	segment := t.p.Path() + "/" + backing.SegmentName(max(wait.start, t.rest[0].start))
+	segment := t.p.Path() + "/" + backing.SegmentName(max(wait.baseOffset, t.rest[0].baseOffset))
 	var err error
 	switch {
 	case lost:
@@ -92,7 +92,7 @@ func (r *request) stallError() error {
 
 // uploadWait describes the wait for a partition's next upload.
 type uploadWait struct {
-	start      uint64 // base offset of the segment; 0 if it is not known
+	baseOffset uint64 // base offset of the segment; 0 if it is not known
 	why        layout.Reason
 	progressed time.Time     // the last progress; zero if none is known
 	timeout    time.Duration // how long the wait may last without progress
@@ -107,8 +107,8 @@ func (u *uploader) waitOf(p *tier.Partition) uploadWait {
 	if q == nil || q.waiting == 0 {
 		return w
 	}
-	w.start = q.next.Start
-	claimed := q.rejected[w.start].reason == ReasonElsewhere
+	w.baseOffset = q.next.Start
+	claimed := q.rejected[w.baseOffset].reason == ReasonElsewhere
 	if claimed { // the other volume's progress is unknown, but its claim expires
 		w.why = ReasonElsewhere
 		w.timeout = share.DefaultClaimTTL + stallTimeout
@@ -133,7 +133,7 @@ func (u *uploader) waitOf(p *tier.Partition) uploadWait {
 func (u *uploader) queueProgressed() time.Time {
 	last := u.succeededAt
 	for _, q := range u.queues {
-		if q.busy && (u.outage.failures == 0 || q.progressed().Sub(q.activity.began) > 2*Patience) {
+		if q.busy && (u.outage.failures == 0 || q.progressed().Sub(q.activity.began) > 2*StoreRetryTimeout) {
 			last = later(last, q.progressed())
 		}
 	}

@@ -210,7 +210,7 @@ func TestEvictNowTieringTurnedOff(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 2)
 		change := w.changingRule(keepAll().For(""))
-		w.gate()
+		w.blockPuts()
 		w.open()
 		time.AfterFunc(5*time.Second, func() { change(Rule{}) })
 		if r, _, err := w.evictAll(nil); err != nil || r.Stayed[ReasonOff].Segments != 2 {
@@ -239,8 +239,8 @@ type failingReader struct{}
 
 func (failingReader) Read([]byte) (int, error) { return 0, objstore.ErrTransient }
 
-// BringBack ends if a download hangs or always fails at the same offset, but not if it is slow.
-func TestBringBackWithoutProgress(t *testing.T) {
+// Rehydrate ends if a download hangs or always fails at the same offset, but not if it is slow.
+func TestRehydrateWithoutProgress(t *testing.T) {
 	fails := func(context.Context) error { return objstore.ErrTransient }
 	hangs := func(ctx context.Context) error {
 		<-ctx.Done()
@@ -271,7 +271,7 @@ func TestBringBackWithoutProgress(t *testing.T) {
 				w.do(err)
 				ctx, cancel := context.WithTimeout(w.t.Context(), time.Hour)
 				defer cancel()
-				if _, err := w.b.BringBack(ctx, BringBackOptions{}); !errors.Is(err, c.want) || ctx.Err() != nil {
+				if _, err := w.b.Rehydrate(ctx, RehydrateOptions{}); !errors.Is(err, c.want) || ctx.Err() != nil {
 					t.Errorf("it ended with %v", err)
 				}
 			})

@@ -245,7 +245,7 @@ func (s *survey) partition(p *tier.Partition) {
 }
 
 // object adds the object of a segment that is not in its partition's tally.
-func (s *survey) object(t *Topic, rec marker.Record) {
+func (s *survey) object(t *Topic, rec marker.Marker) {
 	stored := remote.StoredSize(rec)
 	s.Stored.SegmentBytes += rec.Size
 	s.Stored.Bytes += stored

@@ -7,8 +7,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// Stay describes how long retention keeps an evictable segment local.
-type Stay struct {
+// LocalRetention describes how long retention keeps an evictable segment local.
+type LocalRetention struct {
 	Until time.Time // zero if there is no time limit
 	// Size is the limit for the partition's local segments in bytes, or Unlimited. If they exceed
 	// it, the segment may be evicted before Until.
@@ -19,19 +19,19 @@ type Stay struct {
 	TopicUnknown bool
 }
 
-// Stays returns, for each of a partition's segments, how long retention keeps it local. An entry is
+// LocalRetentions returns, for each of a partition's segments, how long retention keeps it local. An entry is
 // nil if the segment is not local, or may not be evicted for another reason.
-func (b *Background) Stays(p *tier.Partition, all []Segment) []*Stay {
+func (b *Background) LocalRetentions(p *tier.Partition, all []Segment) []*LocalRetention {
 	now := time.Now()
 	rule, keeps := b.rule(p)
 	limit := rule.limit(partitionCounts(b.volume)[p.Name().Topic])
-	out := make([]*Stay, len(all))
+	out := make([]*LocalRetention, len(all))
 	var before time.Time // a segment is evicted only after its predecessors
 	for i, s := range all {
 		if s.Why != "" || s.State != segments.Uploaded {
 			continue
 		}
-		stay := &Stay{Size: limit, TopicUnknown: keeps == ReasonTopicUnknown}
+		stay := &LocalRetention{Size: limit, TopicUnknown: keeps == ReasonTopicUnknown}
 		if int64(rule.Age) != Unlimited {
 			stay.Until = lastRecord(s.Segment, now).Add(rule.Age)
 		}

@@ -300,7 +300,7 @@ func (u *uploader) start(ctx context.Context, q *partitionQueue) {
 	q.busy = true
 	q.urgency = objstore.NewUrgency(objstore.Ordinary)
 	if q.urgentUntil.After(time.Now()) {
-		q.urgency.Raise(objstore.Pressed)
+		q.urgency.Raise(objstore.DiskPressure)
 	}
 	ctx = objstore.WithUrgency(ctx, q.urgency)
 	u.running++

@@ -18,15 +18,15 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// gatekeeper blocks the PUTs of segments until the test releases them.
-type gatekeeper struct {
+// putBlocker blocks the PUTs of segments until the test releases them.
+type putBlocker struct {
 	mu      sync.Mutex
 	inside  map[string]int // by partition
 	most    int
 	release chan struct{}
 }
 
-func (g *gatekeeper) hook(ctx context.Context, op, key string) error {
+func (g *putBlocker) hook(ctx context.Context, op, key string) error {
 	if op != "put" || !strings.HasSuffix(key, ".log") {
 		return nil
 	}
@@ -48,7 +48,7 @@ func (g *gatekeeper) hook(ctx context.Context, op, key string) error {
 	}
 }
 
-func (g *gatekeeper) total() int {
+func (g *putBlocker) total() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	n := 0
@@ -58,8 +58,8 @@ func (g *gatekeeper) total() int {
 	return n
 }
 
-func (w *world) gate() *gatekeeper {
-	g := &gatekeeper{inside: map[string]int{}, release: make(chan struct{})}
+func (w *world) blockPuts() *putBlocker {
+	g := &putBlocker{inside: map[string]int{}, release: make(chan struct{})}
 	w.store.SetHook(g.hook)
 	return g
 }
@@ -119,7 +119,7 @@ func TestPutOptions(t *testing.T) {
 func TestOneUploadPerPartition(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 12)
-		g := w.gate()
+		g := w.blockPuts()
 		w.open()
 		w.after(time.Minute) // within the deadline
 		if n := g.total(); n != 1 {
@@ -151,7 +151,7 @@ func TestConcurrencyGrows(t *testing.T) {
 				for i := range c.partitions {
 					w.fill(fmt.Sprintf("a-%d", i), c.each)
 				}
-				g := w.gate()
+				g := w.blockPuts()
 				w.open()
 				w.after(time.Second)
 				if n := g.total(); n != c.now {
@@ -168,13 +168,13 @@ func TestConcurrencyGrows(t *testing.T) {
 }
 
 // An urgent partition gets the next free slot, before others that wait.
-func TestPressedGoFirst(t *testing.T) {
+func TestUrgentGoFirst(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.opt.Concurrency = 1
 		for i := range 5 {
 			w.fill(fmt.Sprintf("a-%d", i), 1)
 		}
-		g := w.gate()
+		g := w.blockPuts()
 		w.open()
 		w.after(time.Second)
 		first := w.puts.logs()[0]
@@ -224,7 +224,7 @@ func TestDeadline(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.opt.SegmentTimeout = 7 * time.Second
 		w.fill("a-0", 1)
-		g := w.gate()
+		g := w.blockPuts()
 		w.open()
 		w.after(6 * time.Second)
 		if s := w.b.Status(); s.NotEvictable[ReasonFailing].Segments != 0 || g.total() != 1 {
@@ -255,7 +255,7 @@ func TestDeadline(t *testing.T) {
 func TestBandwidth(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.opt.Bandwidth = 64 << 10
-		w.opt.Store = looksAhead{w.opt.Store}
+		w.opt.Store = prereadingStore{w.opt.Store}
 		w.do(os.Mkdir(filepath.Join(w.path, "a-0"), 0o755))
 		log, _, next := segmenttest.Kafka(0, 64, 10, 1000)
 		w.write(logName("a-0", 0), log)
@@ -269,10 +269,10 @@ func TestBandwidth(t *testing.T) {
 	})
 }
 
-// looksAhead is a store that reads a body before it is sent.
-type looksAhead struct{ objstore.Store }
+// prereadingStore is a store that reads a body before it is sent.
+type prereadingStore struct{ objstore.Store }
 
-func (s looksAhead) Put(ctx context.Context, key string, body objstore.Body, o objstore.PutOptions) error {
+func (s prereadingStore) Put(ctx context.Context, key string, body objstore.Body, o objstore.PutOptions) error {
 	if _, err := io.Copy(io.Discard, body.Ahead()); err != nil {
 		return err
 	}
@@ -304,17 +304,17 @@ func TestQuietTime(t *testing.T) {
 		w.fill("a", 1)
 		name := filepath.Join(w.path, logName("a", 0))
 		w.do(os.Chtimes(name, time.Now(), time.Now()))
-		var looks atomic.Int64
+		var checks atomic.Int64
 		w.tier.Step = func(step string) {
 			if step == "upload:fsync" {
-				looks.Add(1)
+				checks.Add(1)
 			}
 		}
 		w.open()
 		w.after(59 * time.Second)
 		w.want("a", "ll")
-		if looks.Load() != 0 {
-			t.Errorf("looked at a file %d times that was just written", looks.Load())
+		if checks.Load() != 0 {
+			t.Errorf("looked at a file %d times that was just written", checks.Load())
 		}
 		w.after(2 * time.Second)
 		w.want("a", "ul")

@@ -32,12 +32,12 @@ func (w *world) countSteps() *steps {
 }
 
 // want fails unless so many segments were read, and so many intents written.
-func (s *steps) want(t *testing.T, looks, intents int) {
+func (s *steps) want(t *testing.T, checks, intents int) {
 	t.Helper()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.n["upload:fsync"] != looks || s.n["upload:intent"] != intents {
-		t.Errorf("%d segments were read and %d intents written, want %d and %d", s.n["upload:fsync"], s.n["upload:intent"], looks, intents)
+	if s.n["upload:fsync"] != checks || s.n["upload:intent"] != intents {
+		t.Errorf("%d segments were read and %d intents written, want %d and %d", s.n["upload:fsync"], s.n["upload:intent"], checks, intents)
 	}
 }
 
@@ -65,10 +65,10 @@ func (w *world) wantReading(names ...string) {
 }
 
 // sending sets up a partition of n segments, the first of which is blocked in its PUT.
-func (w *world) sending(n int) (*gatekeeper, *steps) {
+func (w *world) sending(n int) (*putBlocker, *steps) {
 	w.t.Helper()
 	w.fill("a-0", n)
-	s, g := w.countSteps(), w.gate()
+	s, g := w.countSteps(), w.blockPuts()
 	w.open()
 	w.after(time.Second)
 	return g, s
@@ -76,7 +76,7 @@ func (w *world) sending(n int) (*gatekeeper, *steps) {
 
 // While a segment is sent, only the next segment is verified. Each segment is verified once, and
 // they are sent in order.
-func TestAheadOfTheNext(t *testing.T) {
+func TestVerifyNext(t *testing.T) {
 	bubble(t, func(w *world) {
 		g, steps := w.sending(5)
 		steps.want(t, 2, 1)
@@ -102,7 +102,7 @@ func TestAheadOfTheNext(t *testing.T) {
 }
 
 // An early verification is repeated if the segment or its index changes, and only then.
-func TestAheadIsReadAgain(t *testing.T) {
+func TestVerifyNextIsReadAgain(t *testing.T) {
 	for _, suffix := range []string{".log", ".index"} {
 		t.Run(suffix+" changed", func(t *testing.T) {
 			bubble(t, func(w *world) {
@@ -144,7 +144,7 @@ func TestAheadIsReadAgain(t *testing.T) {
 			good, err := os.ReadFile(filepath.Join(w.path, logName("a-0", 10)))
 			w.do(err)
 			w.write(logName("a-0", 10), make([]byte, len(good)))
-			g := w.gate()
+			g := w.blockPuts()
 			w.open()
 			w.after(time.Second)
 			f := w.edit("a-0", filepath.Base(logName("a-0", 10)))
@@ -158,7 +158,7 @@ func TestAheadIsReadAgain(t *testing.T) {
 }
 
 // A pause closes the files of the segment that was verified early, without a tombstone.
-func TestAheadWhenPaused(t *testing.T) {
+func TestVerifyNextWhenPaused(t *testing.T) {
 	bubble(t, func(w *world) {
 		g, steps := w.sending(3)
 		w.b.Pause()
@@ -177,11 +177,11 @@ func TestAheadWhenPaused(t *testing.T) {
 }
 
 // After a pause during a segment's verification, the next segment is not verified early.
-func TestAheadNotWhenPausedBefore(t *testing.T) {
+func TestVerifyNextNotWhenPausedBefore(t *testing.T) {
 	bubble(t, func(w *world) {
-		var looks atomic.Int64
+		var checks atomic.Int64
 		w.tier.Step = func(step string) {
-			if step == "upload:fsync" && looks.Add(1) == 1 {
+			if step == "upload:fsync" && checks.Add(1) == 1 {
 				time.Sleep(time.Minute)
 			}
 		}
@@ -191,14 +191,14 @@ func TestAheadNotWhenPausedBefore(t *testing.T) {
 		w.b.Pause()
 		w.after(time.Hour)
 		w.want("a-0", "ulll")
-		if n := looks.Load(); n != 1 {
+		if n := checks.Load(); n != 1 {
 			t.Errorf("%d segments were read", n)
 		}
 	})
 }
 
 // While uploads fail, no segment is verified early.
-func TestAheadOfAFailure(t *testing.T) {
+func TestVerifyNextBeforeFailure(t *testing.T) {
 	bubble(t, func(w *world) {
 		g, steps := w.sending(3)
 		w.store.SetHook(func(_ context.Context, op, _ string) error {
@@ -225,7 +225,7 @@ func TestAheadOfAFailure(t *testing.T) {
 }
 
 // A queue verifies early only while no other queue is waiting.
-func TestAheadGivesWay(t *testing.T) {
+func TestVerifyNextYields(t *testing.T) {
 	t.Run("one waits already", func(t *testing.T) {
 		bubble(t, func(w *world) {
 			w.opt.Concurrency = 1
@@ -260,26 +260,26 @@ func TestAheadGivesWay(t *testing.T) {
 
 // A stop closes the files of an early verification, whether it has finished or not. Only the upload
 // in flight gets a tombstone.
-func TestAheadAtTheEnd(t *testing.T) {
+func TestVerifyNextAtTheEnd(t *testing.T) {
 	for _, slow := range []time.Duration{0, time.Minute} {
 		t.Run(fmt.Sprintf("a look of %v", slow), func(t *testing.T) {
 			bubble(t, func(w *world) {
 				w.fill("a-0", 3)
-				var looks atomic.Int64
+				var checks atomic.Int64
 				w.tier.Step = func(step string) {
-					if step == "upload:fsync" && looks.Add(1) == 2 {
+					if step == "upload:fsync" && checks.Add(1) == 2 {
 						time.Sleep(slow)
 					}
 				}
-				w.gate()
+				w.blockPuts()
 				w.open()
 				w.after(time.Second)
 				w.wantReading(logName("a-0", 0), logName("a-0", 10))
 				w.halt()
 				w.wantReading()
 				w.want("a-0", "llll")
-				if n, looks := len(w.v.Tombstones()), looks.Load(); n != 1 || looks != 2 {
-					t.Errorf("%d tombstones, %d looks", n, looks)
+				if n, checks := len(w.v.Tombstones()), checks.Load(); n != 1 || checks != 2 {
+					t.Errorf("%d tombstones, %d looks", n, checks)
 				}
 			})
 		})

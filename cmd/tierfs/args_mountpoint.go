@@ -52,7 +52,7 @@ func completeMounts(_ *cobra.Command, args []string, _ string) ([]cobra.Completi
 
 // onMount returns a command that talks to the daemon of a mount. Its optional argument is a path
 // in that mount; see mountArgument.
-func (p *program) onMount(use, short string, f func(ctx context.Context, c *admin.Client, path, below string) error) *cobra.Command {
+func (p *program) onMount(use, short string, f func(ctx context.Context, c *admin.Client, path, subpath string) error) *cobra.Command {
 	return &cobra.Command{
 		Use:               use,
 		Short:             short,
@@ -64,11 +64,11 @@ func (p *program) onMount(use, short string, f func(ctx context.Context, c *admi
 				return err
 			}
 			return interruptible(cmd.Context(), func(ctx context.Context) error {
-				client, below, err := admin.Connect(p.runDir, path)
+				client, subpath, err := admin.Connect(p.runDir, path)
 				if err != nil {
 					return err
 				}
-				return f(ctx, client, path, below)
+				return f(ctx, client, path, subpath)
 			})
 		},
 	}
@@ -78,8 +78,8 @@ func (p *program) onMount(use, short string, f func(ctx context.Context, c *admi
 // below the mount point.
 func (p *program) onMountPoint(use, short string, f func(ctx context.Context, c *admin.Client) error) *cobra.Command {
 	var cmd *cobra.Command
-	cmd = p.onMount(use, short, func(ctx context.Context, c *admin.Client, path, below string) error {
-		if below != "" {
+	cmd = p.onMount(use, short, func(ctx context.Context, c *admin.Client, path, subpath string) error {
+		if subpath != "" {
 			return exitcode.Usage(fmt.Errorf("%s is inside a mount; name the mount point itself%s", path,
 				when(cmd.Flags().Lookup("topic") != nil, ", and select a topic with --topic")))
 		}

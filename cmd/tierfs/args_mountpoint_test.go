@@ -46,8 +46,8 @@ func (w *world) runOnOwnMount(args ...string) string {
 	w.t.Helper()
 	var stdout, stderr strings.Builder
 	p := program{stdout: &stdout, stderr: &stderr, runDir: admin.RunDir}
-	p.mountTable = func() ([]mountinfo.Mount, error) { return mountinfo.Stack(w.source) }
-	if err := p.run(w.t.Context(), args); err != nil || !strings.Contains(stderr.String(), w.source) {
+	p.mountTable = func() ([]mountinfo.Mount, error) { return mountinfo.Stack(w.backingDir) }
+	if err := p.run(w.t.Context(), args); err != nil || !strings.Contains(stderr.String(), w.backingDir) {
 		w.t.Fatalf("tierfs %s: %v; stderr should name the mount: %s", args, err, &stderr)
 	}
 	return strings.Join(strings.Fields(stdout.String()), " ")
@@ -58,15 +58,15 @@ func (w *world) runOnOwnMount(args ...string) string {
 func TestCommandsOnTheOnlyMount(t *testing.T) {
 	w := newWorld(t, 2)
 	for _, name := range []string{"orders-10", "orders-2", "clicks-0"} {
-		must(t, os.CopyFS(filepath.Join(w.source, name), os.DirFS(filepath.Join(w.source, "orders-0"))))
+		must(t, os.CopyFS(filepath.Join(w.backingDir, name), os.DirFS(filepath.Join(w.backingDir, "orders-0"))))
 	}
-	out := w.must("mount", "--background", "--log-file", filepath.Join(t.TempDir(), "log"), "fs:"+w.store, w.source)
-	if !strings.HasPrefix(out, "mounted "+w.source+" with the store fs:"+w.store) {
+	out := w.must("mount", "--background", "--log-file", filepath.Join(t.TempDir(), "log"), "fs:"+w.store, w.backingDir)
+	if !strings.HasPrefix(out, "mounted "+w.backingDir+" with the store fs:"+w.store) {
 		t.Errorf("mount said %q", out)
 	}
-	w.must("evict", w.source) // waits until all directories are read
+	w.must("evict", w.backingDir) // waits until all directories are read
 	for _, step := range [][2]string{
-		{"status", "mount " + w.source},
+		{"status", "mount " + w.backingDir},
 		{"pause", ": paused uploads"}, {"pause", "already paused"}, {"resume", ": resumed uploads"}, {"resume", "not paused"},
 		{"reload", "nothing has changed"}, {"reload --json", "{"}, {"take-ownership", "already owns"},
 		{"rehydrate", "rehydrated "}, {"rehydrate --json", `"segments":`},
@@ -77,17 +77,17 @@ func TestCommandsOnTheOnlyMount(t *testing.T) {
 		}
 	}
 	var list []admin.TopicPartition
-	must(t, json.Unmarshal([]byte(w.must("ls", "--json", filepath.Join(w.source, "orders"))), &list))
+	must(t, json.Unmarshal([]byte(w.must("ls", "--json", filepath.Join(w.backingDir, "orders"))), &list))
 	if len(list) != 3 || list[1].Path != "orders-2" || list[2].Path != "orders-10" || list[0].Topic != "orders" || list[0].Segments != 2 {
 		t.Errorf("the partitions of a topic: %+v", list)
 	}
-	w.fails(1, []string{`did you mean "orders"?`}, "ls", filepath.Join(w.source, "ordres"))
-	w.fails(1, []string{"not a pattern"}, "ls", filepath.Join(w.source, "orders-*"))
-	w.fails(1, []string{"TOPIC-[0-9]*"}, "cache", "warm", filepath.Join(w.source, "orders"))
-	w.fails(2, []string{"with --topic"}, "evict", filepath.Join(w.source, "orders-0"))
-	w.fails(2, []string{"already mounted"}, "mount", w.source)
+	w.fails(1, []string{`did you mean "orders"?`}, "ls", filepath.Join(w.backingDir, "ordres"))
+	w.fails(1, []string{"not a pattern"}, "ls", filepath.Join(w.backingDir, "orders-*"))
+	w.fails(1, []string{"TOPIC-[0-9]*"}, "cache", "warm", filepath.Join(w.backingDir, "orders"))
+	w.fails(2, []string{"with --topic"}, "evict", filepath.Join(w.backingDir, "orders-0"))
+	w.fails(2, []string{"already mounted"}, "mount", w.backingDir)
 	w.fails(2, []string{"was taken as DIR"}, "mount", t.TempDir(), t.TempDir())
-	if out := w.must("unmount", w.source); out != "unmounted "+w.source+"\n" {
+	if out := w.must("unmount", w.backingDir); out != "unmounted "+w.backingDir+"\n" {
 		t.Errorf("unmount said %q", out)
 	}
 }

@@ -12,12 +12,12 @@ import (
 // store.
 func TestBackupAfterEviction(t *testing.T) {
 	w := newWorld(t, 3)
-	look := func() map[string][4]int64 {
+	snapshot := func() map[string][4]int64 {
 		t.Helper()
 		seen := make(map[string][4]int64)
 		for name := range w.logs {
 			var st unix.Stat_t
-			if err := unix.Stat(filepath.Join(w.source, name), &st); err != nil {
+			if err := unix.Stat(filepath.Join(w.backingDir, name), &st); err != nil {
 				t.Fatal(err)
 			}
 			seen[name] = [4]int64{st.Size, int64(st.Ino), st.Mtim.Nano(), st.Ctim.Nano()}
@@ -25,10 +25,10 @@ func TestBackupAfterEviction(t *testing.T) {
 		return seen
 	}
 	w.mount()
-	before := look()
-	w.must("evict", "--all", w.source)
+	before := snapshot()
+	w.must("evict", "--all", w.backingDir)
 	for _, when := range []string{"after the eviction", "after another mount"} {
-		for name, now := range look() {
+		for name, now := range snapshot() {
 			if now != before[name] {
 				t.Errorf("%s, %s: size, inode, mtime, ctime are %v, were %v", when, name, now, before[name])
 			}

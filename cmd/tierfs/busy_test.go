@@ -17,15 +17,15 @@ func TestUnmountCopied(t *testing.T) {
 	w := newWorld(t, 1)
 	held := map[string]string{"nothing open": "/dev/null"}
 	for name := range w.logs {
-		held["a segment open"] = filepath.Join(w.source, name)
+		held["a segment open"] = filepath.Join(w.backingDir, name)
 	}
 	for what, file := range held {
 		w.mount()
 		t.Run(what, func(t *testing.T) {
 			const script = `exec 3<"$0"; echo ready; read -r end; :`
-			pid := keepOpenWith(t, serial.Unshare(context.Background(), w.source, "sh", "-c", script, file))
+			pid := keepOpenWith(t, serial.Unshare(context.Background(), w.backingDir, "sh", "-c", script, file))
 			who := fmt.Sprintf("process %d (sh)", pid)
-			w.fails(1, []string{"in use", who}, "unmount", w.source)
+			w.fails(1, []string{"in use", who}, "unmount", w.backingDir)
 			if err := w.daemon.cmd.Process.Signal(unix.SIGTERM); err != nil {
 				t.Fatal(err)
 			}
@@ -40,7 +40,7 @@ func TestUnmountFromInside(t *testing.T) {
 	w := newWorld(t, 1)
 	w.mount()
 	t.Run("inside", func(t *testing.T) {
-		t.Chdir(w.source)
+		t.Chdir(w.backingDir)
 		w.fails(1, []string{"in use", "your current directory"}, "unmount", ".")
 	})
 }

@@ -32,6 +32,6 @@ func TestSharedCache(t *testing.T) {
 	w.mount("--cache-path", cache)
 	other.start("--cache-path", cache)
 	other.failsToStart("cache.path")
-	other.asIs()
+	other.wantUnchanged()
 	w.stop()
 }

@@ -21,7 +21,7 @@ func TestRemovedCache(t *testing.T) {
 	cache := filepath.Join(t.TempDir(), "missing", "cache")
 	w.mount("--cache-path", cache)
 	w.daemon.await(t, "if a disk belongs there", 1)
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	w.readBack()
 	// The cache is filled after the read returns. Removing the directory would fail if a chunk file
 	// appeared in it meanwhile.
@@ -56,7 +56,7 @@ func TestRemovedCache(t *testing.T) {
 func TestStopWaits(t *testing.T) {
 	w := newWorld(t, 1)
 	w.mount()
-	in, pid := startShellIn(t, w.source)
+	in, pid := startShellIn(t, w.backingDir)
 	if err := w.daemon.cmd.Process.Signal(unix.SIGTERM); err != nil {
 		t.Fatal(err)
 	}

@@ -114,7 +114,7 @@ func (r *attachRequest) addFlags(f *pflag.FlagSet) {
 
 // parse checks that the flags belong to one form of the command, and completes the options.
 func (r *attachRequest) parse(f *pflag.FlagSet) (err error) {
-	if err := r.checkForm(f); err != nil {
+	if err := r.checkUsage(f); err != nil {
 		return err
 	}
 	r.TopicIDs, _, err = kafkaconf.ReadTopics(r.topicIDs)
@@ -151,9 +151,9 @@ func (r *attachRequest) parse(f *pflag.FlagSet) (err error) {
 	return nil
 }
 
-// checkForm rejects the flags and arguments that would have no effect.
-func (r *attachRequest) checkForm(f *pflag.FlagSet) error {
-	var form string
+// checkUsage rejects the flags and arguments that would have no effect.
+func (r *attachRequest) checkUsage(f *pflag.FlagSet) error {
+	var syntax string
 	var unused []string
 	except := func(used ...string) (others []string) {
 		f.Visit(func(one *pflag.Flag) {
@@ -169,17 +169,17 @@ func (r *attachRequest) checkForm(f *pflag.FlagSet) error {
 	case hasMounts && (r.generate || r.execute):
 		return errors.New("--generate and --execute take no MOUNTPOINT; `tierfs attach --plan FILE MOUNTPOINT` is the step between them")
 	case r.generate:
-		form = "--generate"
+		syntax = "--generate"
 		unused = []string{"execute", "discard", "dry-run"}
 	case r.execute:
-		form = "--execute"
+		syntax = "--execute"
 		unused = slices.Concat(planningFlags, []string{"discard", "dry-run"})
 	case r.planFile != "" && r.dryRun:
-		form, unused = "--plan --dry-run", except("plan", "dry-run", "json")
+		syntax, unused = "--plan --dry-run", except("plan", "dry-run", "json")
 	case r.planFile != "":
-		form, unused = "--plan without --execute", except("plan", "discard", "json")
+		syntax, unused = "--plan without --execute", except("plan", "discard", "json")
 	case hasMounts:
-		form = "a MOUNTPOINT, which tells its own store"
+		syntax = "a MOUNTPOINT, which tells its own store"
 		unused = []string{"target-store"}
 	case !r.dryRun && r.BootstrapServers != "":
 		return errors.New("name the MOUNTPOINT of each broker; if the brokers are on other machines, begin with --generate")
@@ -188,7 +188,7 @@ func (r *attachRequest) checkForm(f *pflag.FlagSet) error {
 		if r.planFile != "" && slices.Contains(planningFlags, unused[i]) {
 			return fmt.Errorf("--%s cannot be used with an existing plan; pass it to --generate to make a new one", unused[i])
 		}
-		return fmt.Errorf("--%s cannot be used with %s", unused[i], form)
+		return fmt.Errorf("--%s cannot be used with %s", unused[i], syntax)
 	}
 	if (r.planFile == "" || r.generate) && r.BootstrapServers == "" {
 		return errors.New("name the target cluster with --bootstrap-server HOST:PORT, or an existing plan with --plan FILE")
@@ -197,12 +197,12 @@ func (r *attachRequest) checkForm(f *pflag.FlagSet) error {
 }
 
 // pairs parses the values of a flag that have the form KEY=VALUE.
-func pairs(flag, form string, values []string) (map[string]string, error) {
+func pairs(flag, syntax string, values []string) (map[string]string, error) {
 	all := map[string]string{}
 	for _, one := range values {
 		key, value, ok := strings.Cut(one, "=")
 		if !ok || key == "" {
-			return nil, fmt.Errorf("%s %q: use %s", flag, one, form)
+			return nil, fmt.Errorf("%s %q: use %s", flag, one, syntax)
 		}
 		if _, repeated := all[key]; repeated {
 			return nil, fmt.Errorf("%s names %s twice", flag, key)

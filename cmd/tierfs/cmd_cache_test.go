@@ -41,16 +41,16 @@ func (w *world) chunksFetched() int64 {
 func TestCacheDropAndWarm(t *testing.T) {
 	w := newWorld(t, 4)
 	w.mount("--cache-readahead-max", "0") // so that only reads fetch chunks
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	names := slices.Sorted(maps.Keys(w.logs))
-	first, each := filepath.Join(w.source, names[0]), len(w.logs[names[0]])
+	first, each := filepath.Join(w.backingDir, names[0]), len(w.logs[names[0]])
 	open, err := os.OpenFile(first, os.O_RDWR, 0) // as the broker opens it
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer open.Close()
 	w.readBack()
-	for path, want := range map[string]int{w.source: 3, filepath.Dir(first): 3, first: 1} {
+	for path, want := range map[string]int{w.backingDir: 3, filepath.Dir(first): 3, first: 1} {
 		d, _ := decoded[control.Dropped](w, 0, "cache", "drop", path, first)
 		if d.ChunkCacheBytes != int64(want*each) || d.PageCacheBytes < d.ChunkCacheBytes || d.RemoteSegments != int64(want) {
 			t.Errorf("drop %s: %+v", path, d)
@@ -59,12 +59,12 @@ func TestCacheDropAndWarm(t *testing.T) {
 			t.Errorf("drop %s: reads fetched %d chunks, want %d", path, got, want)
 		}
 	}
-	if out := w.must("cache", "drop", w.source); !strings.Contains(out, "3 evicted segments will be read from the store\nskipped 1 local segment (") {
+	if out := w.must("cache", "drop", w.backingDir); !strings.Contains(out, "3 evicted segments will be read from the store\nskipped 1 local segment (") {
 		t.Errorf("drop: %s", out)
 	}
 	for _, fetched := range []int{3 * each, 0} {
 		want := admin.WarmResult{Segments: 3, Bytes: int64(3 * each), CachedBytes: int64(3 * each), FetchedBytes: int64(fetched), LocalSegments: 1}
-		if r, _ := decoded[admin.WarmResult](w, 0, "cache", "warm", w.source); r != want {
+		if r, _ := decoded[admin.WarmResult](w, 0, "cache", "warm", w.backingDir); r != want {
 			t.Errorf("warm: got %+v, want %+v", r, want)
 		}
 	}
@@ -85,14 +85,14 @@ func TestCacheDropAndWarm(t *testing.T) {
 func TestCacheArguments(t *testing.T) {
 	w := newWorld(t, 2)
 	w.mount()
-	m, _, err := mountinfo.At(w.source)
+	m, _, err := mountinfo.At(w.backingDir)
 	var out strings.Builder
 	p := program{stdout: &out, stderr: &out, runDir: admin.RunDir, mountTable: func() ([]mountinfo.Mount, error) { return []mountinfo.Mount{m}, err }}
 	if err := p.run(t.Context(), []string{"cache", "drop"}); err != nil || !strings.Contains(out.String(), "0 evicted segments") {
 		t.Errorf("without a path: %v: %s", err, &out)
 	}
-	w.fails(1, []string{"orders-1", "not found"}, "cache", "drop", filepath.Join(w.source, "orders-1"))
-	w.fails(2, []string{"--since", "yesterday"}, "cache", "warm", "--since", "yesterday", w.source)
+	w.fails(1, []string{"orders-1", "not found"}, "cache", "drop", filepath.Join(w.backingDir, "orders-1"))
+	w.fails(2, []string{"--since", "yesterday"}, "cache", "warm", "--since", "yesterday", w.backingDir)
 	w.fails(2, []string{"no path"}, "cache", "warm")
 	w.fails(2, []string{"dorp"}, "cache", "dorp")
 	w.stop()
@@ -112,16 +112,16 @@ func TestCacheWarmSince(t *testing.T) {
 		w.write(name+".timeindex", binary.BigEndian.AppendUint32(middle, 499))
 	}
 	w.mount("--cache-size", "10 MiB", "--cache-chunk-size", "1 MiB")
-	w.must("evict", "--all", w.source)
-	r, _ := decoded[admin.WarmResult](w, 0, "cache", "warm", "--since", segmenttest.Time(records+500).Format(time.RFC3339Nano), w.source)
+	w.must("evict", "--all", w.backingDir)
+	r, _ := decoded[admin.WarmResult](w, 0, "cache", "warm", "--since", segmenttest.Time(records+500).Format(time.RFC3339Nano), w.backingDir)
 	if r.Segments != 2 || r.CachedBytes != r.Bytes || r.Bytes/4096/100 != 15 {
 		t.Errorf("want one and a half segments: %+v", r)
 	}
-	r, stderr := decoded[admin.WarmResult](w, 1, "cache", "warm", w.source)
+	r, stderr := decoded[admin.WarmResult](w, 1, "cache", "warm", w.backingDir)
 	if r.Segments != 3 || r.CachedBytes == 0 || r.CachedBytes >= r.Bytes || !strings.Contains(stderr, "set cache.size to at least 17 MiB") {
 		t.Errorf("%+v: %s", r, stderr)
 	}
-	if out := w.must("cache", "warm", "--since", "9999-01-01", w.source); !strings.HasPrefix(out, "nothing to load") {
+	if out := w.must("cache", "warm", "--since", "9999-01-01", w.backingDir); !strings.HasPrefix(out, "nothing to load") {
 		t.Errorf("got %s", out)
 	}
 	w.stop()
@@ -132,7 +132,7 @@ func TestCacheRefusesABindMountOfAPartition(t *testing.T) {
 	w := newWorld(t, 2)
 	w.mount()
 	bound := t.TempDir()
-	must(t, unix.Mount(filepath.Join(w.source, "orders-0"), bound, "", unix.MS_BIND, ""))
+	must(t, unix.Mount(filepath.Join(w.backingDir, "orders-0"), bound, "", unix.MS_BIND, ""))
 	defer func() { must(t, unix.Unmount(bound, unix.MNT_DETACH)) }()
 	w.fails(1, []string{"bind mount"}, "cache", "drop", bound)
 }

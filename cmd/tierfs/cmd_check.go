@@ -77,8 +77,8 @@ status is 1 if there are findings.`,
 
 // check sends the request to the daemon if the path is mounted, and runs the check in this process
 // otherwise.
-func (p *program) check(ctx context.Context, flags *settingFlags, source string, what admin.CheckRequest, show checkOptions) error {
-	m, mounted, err := mountinfo.At(source)
+func (p *program) check(ctx context.Context, flags *settingFlags, backingDir string, what admin.CheckRequest, show checkOptions) error {
+	m, mounted, err := mountinfo.At(backingDir)
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (p *program) check(ctx context.Context, flags *settingFlags, source string,
 	if show.repair {
 		if served {
 			return fmt.Errorf("%s is mounted, and a repair changes the backing files: stop "+
-				"the broker, run `tierfs unmount %[1]s`, and run this command again", source)
+				"the broker, run `tierfs unmount %[1]s`, and run this command again", backingDir)
 		}
 		repaired = func(r admin.Repair) {
 			_ = bar.Clear()
@@ -121,8 +121,8 @@ func (p *program) check(ctx context.Context, flags *settingFlags, source string,
 		}
 	} else {
 		var c *config.Config
-		if c, err = flags.load(p, config.Setting{Path: "mount.source", Value: source, Where: "DIR"}); err == nil {
-			result, err = control.CheckOffline(ctx, c, source, what, repaired, report, progress)
+		if c, err = flags.load(p, config.Setting{Path: "mount.source", Value: backingDir, Where: "DIR"}); err == nil {
+			result, err = control.CheckOffline(ctx, c, backingDir, what, repaired, report, progress)
 		}
 	}
 	if err = errors.Join(err, bar.Exit()); err != nil {

@@ -37,7 +37,7 @@ func TestCheckAsJSON(t *testing.T) {
 	w.make("lost+found/")
 	w.mount()
 	w.make("data/meta.properties")
-	r := w.run("check", "--json", w.source)
+	r := w.run("check", "--json", w.backingDir)
 	if r.code != 1 || !strings.HasPrefix(r.stdout, `{"finding":{"path":"`) || !strings.Contains(r.stdout, "}}\n"+`{"checked":{"partitions":0,`) {
 		t.Errorf("got %+v", r)
 	}
@@ -49,12 +49,12 @@ func TestCheckAsJSON(t *testing.T) {
 func TestCheckRepair(t *testing.T) {
 	w := newWorld(t, 3)
 	w.mount()
-	w.must("evict", "--all", w.source)
-	w.fails(1, []string{"tierfs unmount"}, "check", "--repair", w.source)
-	w.must("unmount", w.source)
+	w.must("evict", "--all", w.backingDir)
+	w.fails(1, []string{"tierfs unmount"}, "check", "--repair", w.backingDir)
+	w.must("unmount", w.backingDir)
 	w.ended(0)
 	for _, pattern := range []string{".tierfs/partitions/*", "*/00000000000000000000.remote"} {
-		found, err := filepath.Glob(filepath.Join(w.source, pattern))
+		found, err := filepath.Glob(filepath.Join(w.backingDir, pattern))
 		if err != nil || len(found) != 1 {
 			t.Fatalf("%s: %q, %v", pattern, found, err)
 		}
@@ -63,10 +63,10 @@ func TestCheckRepair(t *testing.T) {
 		}
 	}
 	store := "--store=fs:" + w.store
-	if r := w.run("check", store, w.source); r.code != 1 || !strings.Contains(r.stdout, "tierfs check --repair") {
+	if r := w.run("check", store, w.backingDir); r.code != 1 || !strings.Contains(r.stdout, "tierfs check --repair") {
 		t.Errorf("got %+v", r)
 	}
-	if out := w.must("check", "--repair", store, w.source); strings.Count(out, ": repaired: ") != 2 || !strings.Contains(out, ": 0 findings") {
+	if out := w.must("check", "--repair", store, w.backingDir); strings.Count(out, ": repaired: ") != 2 || !strings.Contains(out, ": 0 findings") {
 		t.Errorf("got %s", out)
 	}
 	w.mount()
@@ -79,14 +79,14 @@ func TestCheckRepair(t *testing.T) {
 func TestCheckOtherLocation(t *testing.T) {
 	w := newWorld(t, 3)
 	w.mount()
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	w.stop()
 	for flag, want := range map[string]string{"--store-prefix=other": w.store + "?prefix=tierfs", "--store-share-prefix=other": "tierfs/_shared"} {
-		if r := w.run("check", "--store", "fs:"+w.store, flag, w.source); r.code != 1 || !strings.Contains(r.stdout, want) {
+		if r := w.run("check", "--store", "fs:"+w.store, flag, w.backingDir); r.code != 1 || !strings.Contains(r.stdout, want) {
 			t.Errorf("%s: %+v", flag, r)
 		}
 	}
 	moved := filepath.Join(t.TempDir(), "moved")
 	must(t, os.Rename(w.store, moved))
-	w.must("check", "--store", "fs:"+moved, w.source)
+	w.must("check", "--store", "fs:"+moved, w.backingDir)
 }

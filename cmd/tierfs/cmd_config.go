@@ -31,7 +31,7 @@ The output shows the settings that a new mount would use. The command does not q
 		if err != nil {
 			return err
 		}
-		for _, suspect := range c.Doubts() {
+		for _, suspect := range c.Warnings() {
 			p.warn(human.OneLine(suspect))
 		}
 		table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)

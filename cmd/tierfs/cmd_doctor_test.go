@@ -15,23 +15,23 @@ import (
 // without credentials.
 func TestDoctor(t *testing.T) {
 	w := newWorld(t, 2)
-	if out := w.must("doctor", "--store", "fs:"+w.store, w.source); !strings.Contains(out, w.source+" can be mounted") || !strings.Contains(out, "works") {
+	if out := w.must("doctor", "--store", "fs:"+w.store, w.backingDir); !strings.Contains(out, w.backingDir+" can be mounted") || !strings.Contains(out, "works") {
 		t.Errorf("before the mount:\n%s", out)
 	}
-	if r := w.run("doctor", "--store", "fs:"+w.store, w.source+"/none"); r.code != 1 || !strings.Contains(r.stdout, "ERROR ") || !strings.Contains(r.stdout, "found 1 error and ") {
+	if r := w.run("doctor", "--store", "fs:"+w.store, w.backingDir+"/none"); r.code != 1 || !strings.Contains(r.stdout, "ERROR ") || !strings.Contains(r.stdout, "found 1 error and ") {
 		t.Errorf("without a directory: exit status %d:\n%s%s", r.code, r.stdout, r.stderr)
 	}
 	w.mount()
-	w.must("pause", w.source)
+	w.must("pause", w.backingDir)
 	bundle := filepath.Join(t.TempDir(), "help.tar.gz")
 	w.env = []string{"TIERFS_STORE_S3_ACCESS_KEY=me", "TIERFS_STORE_S3_SECRET_KEY=sesame", "TIERFS_STORE_PROXY=http://me:sesame@127.0.0.1:1"}
-	out := w.must("doctor", "--bundle", bundle, "--store", "fs:"+w.store, w.source)
+	out := w.must("doctor", "--bundle", bundle, "--store", "fs:"+w.store, w.backingDir)
 	if !strings.Contains(out, "tierfs resume") || !strings.Contains(out, "is mounted") {
 		t.Errorf("of a mount that is paused:\n%s", out)
 	}
 	parts := unpack(t, bundle)
 	for name, words := range map[string]string{
-		"doctor.txt": "tierfs resume", "status.json": `"orders"`, "settings.txt": "store.s3.secret_key = ***", "version.txt": "kernel", "mounts.txt": w.source,
+		"doctor.txt": "tierfs resume", "status.json": `"orders"`, "settings.txt": "store.s3.secret_key = ***", "version.txt": "kernel", "mounts.txt": w.backingDir,
 	} {
 		if !strings.Contains(parts["tierfs/"+name], words) {
 			t.Errorf("%s has no %s:\n%.500s", name, words, parts["tierfs/"+name])
@@ -42,20 +42,20 @@ func TestDoctor(t *testing.T) {
 			t.Errorf("%s has a secret", name)
 		}
 	}
-	w.fails(1, []string{"--bundle", "exists"}, "doctor", "--bundle", bundle, w.source)
+	w.fails(1, []string{"--bundle", "exists"}, "doctor", "--bundle", bundle, w.backingDir)
 }
 
 // Doctor warns about a prefix that differs from the one that an unmounted volume has recorded.
 func TestDoctorFindsWrongPrefix(t *testing.T) {
 	w := newWorld(t, 2)
 	w.mount()
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	w.stop()
 	const advice = "docs/relocate.md"
-	if out := w.must("doctor", "--store", "fs:"+w.store, w.source); strings.Contains(out, advice) {
+	if out := w.must("doctor", "--store", "fs:"+w.store, w.backingDir); strings.Contains(out, advice) {
 		t.Errorf("with the recorded prefix:\n%s", out)
 	}
-	w.says(0, "the volume is at|"+advice, "doctor", "--store", "fs:"+w.store, "--store-prefix", "mistyped", w.source)
+	w.wantOutput(0, "the volume is at|"+advice, "doctor", "--store", "fs:"+w.store, "--store-prefix", "mistyped", w.backingDir)
 }
 
 func unpack(t *testing.T, path string) map[string]string {

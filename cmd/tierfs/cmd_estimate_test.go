@@ -25,7 +25,7 @@ import (
 func (w *world) agedPartition(name string, hours ...int) {
 	w.mkdirAll(name)
 	for i, age := range hours {
-		at, stem := time.Now().Add(-time.Duration(age)*time.Hour), name+"/"+segment.Stem(uint64(i))
+		at, stem := time.Now().Add(-time.Duration(age)*time.Hour), name+"/"+segment.FormatBaseOffset(uint64(i))
 		w.write(stem+".log", segmenttest.KafkaBatch(uint64(i), at, [][]byte{make([]byte, 10<<10)}))
 		w.write(stem+".index", nil)
 		w.write(stem+".timeindex", append(binary.BigEndian.AppendUint64(nil, uint64(at.UnixMilli())), 0, 0, 0, 0))
@@ -33,7 +33,7 @@ func (w *world) agedPartition(name string, hours ...int) {
 }
 
 func (w *world) mkdirAll(name string) {
-	if err := os.MkdirAll(filepath.Join(w.source, name), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Join(w.backingDir, name), 0o755); err != nil {
 		w.t.Fatal(err)
 	}
 }
@@ -47,17 +47,17 @@ func (w *world) compareEstimate(settings string, want map[string]int64) map[stri
 		t.Fatal(err)
 	}
 	var report estimate.Report
-	if err := json.Unmarshal([]byte(w.must("estimate", "--json", "--config", file, "--local-retention", "24h", w.source)), &report); err != nil {
+	if err := json.Unmarshal([]byte(w.must("estimate", "--json", "--config", file, "--local-retention", "24h", w.backingDir)), &report); err != nil {
 		t.Fatal(err)
 	}
 	w.mount("--config", file, "--retention-default-local-retention-age", "24h")
 	defer w.stop()
 	// A mount learns the timestamps of a segment when it uploads the segment.
 	wait.Eventually(t, "the uploads", func() bool { return w.status().UploadLagBytes == 0 })
-	w.run("evict", w.source) // the counts below tell whether it worked
-	w.fails(1, []string{"already managed", "tierfs status " + w.source}, "estimate", w.source)
+	w.run("evict", w.backingDir) // the counts below tell whether it worked
+	w.fails(1, []string{"already managed", "tierfs status " + w.backingDir}, "estimate", w.backingDir)
 	var status admin.Status
-	if err := json.Unmarshal([]byte(w.must("status", "--json", "--topics", w.source)), &status); err != nil {
+	if err := json.Unmarshal([]byte(w.must("status", "--json", "--topics", w.backingDir)), &status); err != nil {
 		t.Fatal(err)
 	}
 	topics := map[string]estimate.Topic{}
@@ -92,7 +92,7 @@ func TestEstimateMatchesKafkaMount(t *testing.T) {
 	w.write("recovery-point-offset-checkpoint", []byte(checkpoint))
 	w.write("replication-offset-checkpoint", []byte(checkpoint))
 	w.write("cleaner-offset-checkpoint", []byte("0\n1\ntable 0 1\n"))
-	if err := os.Link(w.source+"/linked-0/"+segment.Stem(1)+".log", w.source+"/../backup"); err != nil {
+	if err := os.Link(w.backingDir+"/linked-0/"+segment.FormatBaseOffset(1)+".log", w.backingDir+"/../backup"); err != nil {
 		t.Fatal(err)
 	}
 	topics := w.compareEstimate(`
@@ -113,7 +113,7 @@ tiered_storage = false
 			t.Errorf("%s: nothing stays for the reason %q: %v", name, why, topics[name].StayBytes)
 		}
 	}
-	w.fails(1, []string{"already managed", "not mounted"}, "estimate", w.source)
+	w.fails(1, []string{"already managed", "not mounted"}, "estimate", w.backingDir)
 }
 
 func TestEstimateMatchesIggyMount(t *testing.T) {
@@ -125,8 +125,8 @@ func TestEstimateMatchesIggyMount(t *testing.T) {
 		if i == 1 {
 			index = nil
 		}
-		w.write(dir+segment.Stem(start)+".log", log)
-		w.write(dir+segment.Stem(start)+".index", index)
+		w.write(dir+segment.FormatBaseOffset(start)+".log", log)
+		w.write(dir+segment.FormatBaseOffset(start)+".index", index)
 		start = next
 	}
 	if topic := w.compareEstimate("", map[string]int64{"0/1": 2})["0/1"]; topic.StayBytes[estimate.BadIndex] == 0 {
@@ -138,9 +138,9 @@ func TestEstimateMatchesGenericMount(t *testing.T) {
 	w := emptyWorld(t)
 	w.mkdirAll("events")
 	for i, hours := range []time.Duration{72, 48, 2, 1} {
-		name := "events/" + segment.Stem(uint64(i)) + ".log"
+		name := "events/" + segment.FormatBaseOffset(uint64(i)) + ".log"
 		w.write(name, []byte("a line\n"))
-		if err := os.Chtimes(filepath.Join(w.source, name), time.Time{}, time.Now().Add(-hours*time.Hour)); err != nil {
+		if err := os.Chtimes(filepath.Join(w.backingDir, name), time.Time{}, time.Now().Add(-hours*time.Hour)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -154,7 +154,7 @@ func TestEstimateExplainsASmallNewDirectory(t *testing.T) {
 	for _, name := range []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
 		w.write(name, []byte("0\n1\norders 0 0\n"))
 	}
-	out := w.must("estimate", w.source)
+	out := w.must("estimate", w.backingDir)
 	for text, want := range map[string]bool{"once a minute": true, "fixed cost": true, "chunk cache": false, "storage 0.00": false} {
 		if strings.Contains(out, text) != want {
 			t.Errorf("%q present: want %v in\n%s", text, want, out)
@@ -166,14 +166,14 @@ func TestEstimateWithoutRoot(t *testing.T) {
 	w := newWorld(t, 3)
 	w.agedPartition("secret-0", 72, 72)
 	estimateAsNobody := func() (string, int) {
-		cmd := exec.Command("/proc/self/exe", "estimate", w.source)
+		cmd := exec.Command("/proc/self/exe", "estimate", w.backingDir)
 		cmd.Env = append(os.Environ(), asProgram+"=1")
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
 		out, _ := cmd.CombinedOutput() // the exit status tells
 		return string(out), cmd.ProcessState.ExitCode()
 	}
 	chmod := func(path string, mode fs.FileMode) {
-		if err := os.Chmod(filepath.Join(w.source, path), mode); err != nil {
+		if err := os.Chmod(filepath.Join(w.backingDir, path), mode); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -182,10 +182,10 @@ func TestEstimateWithoutRoot(t *testing.T) {
 	if out, code := estimateAsNobody(); code != 0 || !strings.Contains(out, "\nsecret ") || !strings.Contains(out, "a month now") {
 		t.Errorf("exit status %d:\n%s", code, out)
 	}
-	for _, path := range []string{"secret-0/" + segment.Stem(0) + ".timeindex", "secret-0"} {
+	for _, path := range []string{"secret-0/" + segment.FormatBaseOffset(0) + ".timeindex", "secret-0"} {
 		chmod(path, 0o700)
 		out, code := estimateAsNobody()
-		if code != 1 || !strings.Contains(out, "\norders ") || !strings.Contains(out, fmt.Sprintf("Not counted: %s/secret-0", w.source)) {
+		if code != 1 || !strings.Contains(out, "\norders ") || !strings.Contains(out, fmt.Sprintf("Not counted: %s/secret-0", w.backingDir)) {
 			t.Errorf("%s is unreadable: exit status %d:\n%s", path, code, out)
 		}
 	}

@@ -25,20 +25,20 @@ func TestEvictExplains(t *testing.T) {
 	w := newWorld(t, 4)
 	w.write("recovery-point-offset-checkpoint", []byte("0\n1\norders 0 80\n")) // after two segments
 	w.mount()
-	out := w.must("evict", w.source)
+	out := w.must("evict", w.backingDir)
 	for _, want := range []string{"evicted 0 segments", "stayed local: 3 segments, ", "(local retention)", "Use --all", "stayed local: 1 segment, "} {
 		if !strings.Contains(out, want) {
 			t.Errorf("%q is not in:\n%s", want, out)
 		}
 	}
-	if out := w.must("evict", "--all", "--dry-run", w.source); !strings.Contains(out, "would evict 2 segments") {
+	if out := w.must("evict", "--all", "--dry-run", w.backingDir); !strings.Contains(out, "would evict 2 segments") {
 		t.Errorf("got %s", out)
 	}
-	plan, _ := decoded[evictReport](w, 0, "evict", "--all", "--dry-run", w.source)
+	plan, _ := decoded[evictReport](w, 0, "evict", "--all", "--dry-run", w.backingDir)
 	if n := w.status().Segments["remote"]; n != 0 || !plan.DryRun {
 		t.Errorf("a dry run has evicted %d segments: %+v", n, plan)
 	}
-	done, _ := decoded[evictReport](w, 0, "evict", "--all", w.source)
+	done, _ := decoded[evictReport](w, 0, "evict", "--all", w.backingDir)
 	for _, r := range []evictReport{plan, done} {
 		diff := cmp.Diff(map[string]int64{"active": 1, "recovery point": 1}, stayedSegments(r))
 		if diff != "" || r.Evicted != 2 || r.Uploaded+r.UploadedBefore != 3 {
@@ -56,16 +56,16 @@ func TestEvictFailsWithItsUploads(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = unix.Unmount(w.store, unix.MNT_DETACH) })
 	w.mount()
-	w.must("evict", "--all", w.source) // waits until the volume is claimed
+	w.must("evict", "--all", w.backingDir) // waits until the volume is claimed
 	w.makeStoreReadOnly()
-	if err := os.WriteFile(filepath.Join(w.source, "orders-0/00000000000000000040.log"), nil, 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(w.backingDir, "orders-0/00000000000000000040.log"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	r, stderr := decoded[evictReport](w, 1, "evict", "--all", w.source)
+	r, stderr := decoded[evictReport](w, 1, "evict", "--all", w.backingDir)
 	if stayedSegments(r)["upload fails"] != 1 || r.Cause == "" || !strings.Contains(stderr, r.Cause) {
 		t.Errorf("%+v: %s", r, stderr)
 	}
-	if plan, _ := decoded[evictReport](w, 0, "evict", "--all", "--dry-run", w.source); plan.Evicted != 0 {
+	if plan, _ := decoded[evictReport](w, 0, "evict", "--all", "--dry-run", w.backingDir); plan.Evicted != 0 {
 		t.Errorf("%+v", plan)
 	}
 }
@@ -92,7 +92,7 @@ func TestEvictFailsWithUnreadableFiles(t *testing.T) {
 			w := newWorld(t, 2)
 			w.write(file, []byte("garbage"))
 			w.mount()
-			w.fails(1, []string{want}, "evict", "--all", w.source)
+			w.fails(1, []string{want}, "evict", "--all", w.backingDir)
 		})
 	}
 }

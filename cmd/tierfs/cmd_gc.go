@@ -154,7 +154,7 @@ func (p *program) gc(ctx context.Context, o gc.Options, location string, what gc
 	plan, err := gc.Prepare(ctx, o, what.Target)
 	err = errors.Join(err, bar.Clear())
 	switch {
-	case errors.Is(err, gc.ErrNothing):
+	case errors.Is(err, gc.ErrNothingToRemove):
 		return fmt.Errorf("%s: %w; `tierfs gc --from STORE` lists the volumes", location, err)
 	case err != nil:
 		return err

@@ -32,7 +32,7 @@ func storeWithVolume(t *testing.T, name string, owner storefmt.Owner, age time.D
 	}
 	reg := storefmt.Registration{Prefix: storefmt.PartitionKey("tierfs", name, "orders-0", marker.NewIncarnation())}
 	for key, content := range map[string]string{
-		storefmt.OwnerKey("tierfs", name): string(b), reg.Key(marker.Record{UploadID: 7}, ".log"): "segment", reg.Key(marker.Record{UploadID: 7}, ".index"): "index",
+		storefmt.OwnerKey("tierfs", name): string(b), reg.Key(marker.Marker{UploadID: 7}, ".log"): "segment", reg.Key(marker.Marker{UploadID: 7}, ".index"): "index",
 	} {
 		path, then := filepath.Join(dir, key), time.Now().Add(-age)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -59,7 +59,7 @@ func hasVolume(t *testing.T, store, name string) bool {
 // volume that may be in use only if its name is typed.
 func TestGC(t *testing.T) {
 	const month = 30 * 24 * time.Hour
-	signs, none := storefmt.Owner{Volume: "id", Epoch: 1, WritesHeartbeats: true, Broker: "# #Sun Dec 27 node.id=7 version=1 cluster.id=C"}, storefmt.Owner{Volume: "id", Epoch: 1}
+	withHeartbeats, none := storefmt.Owner{Volume: "id", Epoch: 1, WritesHeartbeats: true, Broker: "# #Sun Dec 27 node.id=7 version=1 cluster.id=C"}, storefmt.Owner{Volume: "id", Epoch: 1}
 	for _, tc := range []struct {
 		name    string
 		owner   storefmt.Owner
@@ -69,10 +69,10 @@ func TestGC(t *testing.T) {
 		deleted bool
 		says    string
 	}{
-		{"dry run", signs, month, nil, 0, false, "volume kafka-1 (node 7, cluster C): 3 objects"},
-		{"gone", signs, month, []string{"--yes"}, 0, true, "is deleted"},
-		{"in use", signs, time.Minute, []string{"--yes", "--volume-is-gone", "kafka-1"}, 1, false, "in use"},
-		{"down since yesterday", signs, 24 * time.Hour, []string{"--yes"}, 2, false, "--volume-is-gone kafka-1"},
+		{"dry run", withHeartbeats, month, nil, 0, false, "volume kafka-1 (node 7, cluster C): 3 objects"},
+		{"gone", withHeartbeats, month, []string{"--yes"}, 0, true, "is deleted"},
+		{"in use", withHeartbeats, time.Minute, []string{"--yes", "--volume-is-gone", "kafka-1"}, 1, false, "in use"},
+		{"down since yesterday", withHeartbeats, 24 * time.Hour, []string{"--yes"}, 2, false, "--volume-is-gone kafka-1"},
 		{"nobody knows", none, month, []string{"--yes"}, 2, false, "--volume-is-gone kafka-1"},
 		{"another name", none, month, []string{"--yes", "--volume-is-gone", "kafka-2"}, 2, false, "--volume-is-gone kafka-1"},
 		{"known to be gone", none, month, []string{"--yes", "--volume-is-gone", "kafka-1"}, 0, true, "is deleted"},
@@ -109,7 +109,7 @@ func TestGCShared(t *testing.T) {
 	upload := sharekey.FolderOf(sharekey.GroupDir("tierfs", "cluster")+"/orders-0", 0, marker.Digest{1}).Upload(7)
 	for i, volume := range []string{"tierfs/kafka-1", "tierfs/kafka-2"} {
 		g := &share.Group{Store: s, Volume: volume}
-		if err := g.PutRef(t.Context(), upload, marker.HoldID(i+1)); err != nil {
+		if err := g.PutRef(t.Context(), upload, marker.RefID(i+1)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -148,7 +148,7 @@ func TestGCFlagsNeedVolume(t *testing.T) {
 func TestGCAfterUnmount(t *testing.T) {
 	w := newWorld(t, 2)
 	w.mount("--store-volume", "kafka-1")
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	args := []string{"gc", "--from", "fs:" + w.store, "--yes", "kafka-1"}
 	w.fails(1, []string{"in use"}, append(args, "--volume-is-gone", "kafka-1")...)
 	w.stop()

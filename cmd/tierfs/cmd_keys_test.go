@@ -25,7 +25,7 @@ func TestKeys(t *testing.T) {
 	w.fails(1, []string{"exists"}, "keys", "new", own)
 	use(own)
 	w.mount("--config", file, "--backup-enabled")
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	first := w.status().Encryption.Key
 	if out := w.must(keys(own, "list")...); !strings.Contains(out, first+"  active") || !strings.Contains(out, ownPublic+" (writer)") {
 		t.Errorf("the key is %q, but the list is\n%s", first, out)
@@ -36,11 +36,11 @@ func TestKeys(t *testing.T) {
 
 	w.fails(2, []string{"--encryption-recipients does not apply"}, keys(own, "rotate", "--encryption-recipients", otherPublic)...)
 	w.must(keys(own, "rotate")...)
-	w.must("reload", w.source)
+	w.must("reload", w.backingDir)
 	if e := w.status().Encryption; e.Key == first || e.Key == "" {
 		t.Errorf("after the rotation: %+v", e)
 	}
-	w.must("upgrade", w.source)
+	w.must("upgrade", w.backingDir)
 	w.readBack()
 
 	stopped := func() bool {
@@ -48,7 +48,7 @@ func TestKeys(t *testing.T) {
 	}
 	for _, identity := range []string{other, ""} {
 		use(identity)
-		if r := w.run("reload", w.source); r.code != 1 || !strings.Contains(r.stdout, "missing or wrong encryption key") || !stopped() {
+		if r := w.run("reload", w.backingDir); r.code != 1 || !strings.Contains(r.stdout, "missing or wrong encryption key") || !stopped() {
 			t.Errorf("a reload with the identity %q: %+v", identity, r)
 		}
 	}
@@ -61,7 +61,7 @@ func TestKeys(t *testing.T) {
 		t.Error("a new mount has forgotten that the volume is encrypted")
 	}
 	use(own)
-	if out := w.must("reload", w.source); stopped() || !strings.Contains(out, "new objects use the key age1") || !strings.Contains(out, "the identity of "+ownPublic) {
+	if out := w.must("reload", w.backingDir); stopped() || !strings.Contains(out, "new objects use the key age1") || !strings.Contains(out, "the identity of "+ownPublic) {
 		t.Errorf("the right identity does not solve the problem:\n%s", out)
 	}
 	w.readBack()
@@ -75,7 +75,7 @@ func TestKeys(t *testing.T) {
 func TestKeyAdvice(t *testing.T) {
 	w, dir := newWorld(t, 2), t.TempDir()
 	own, recovery, public := filepath.Join(dir, "own.key"), filepath.Join(dir, "recovery.key"), filepath.Join(dir, "public.key")
-	says := func(identity, command string, words ...string) {
+	wantOutput := func(identity, command string, words ...string) {
 		t.Helper()
 		r := w.run(append(strings.Fields(command), "--store", "fs:"+w.store, "--encryption-identity-file", identity)...)
 		for _, word := range words {
@@ -89,19 +89,19 @@ func TestKeyAdvice(t *testing.T) {
 	must(t, os.WriteFile(public, []byte(recipient), 0o600))
 	must(t, os.Chmod(own, 0o440))
 	w.mount("--encryption-identity-file", own, "--store-volume", "first")
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	w.stop()
 
 	const restore = "restore --broker-only --topic-id orders=AAAAAAAAAAAAAAAAAAAAAQ --volume first --as "
-	says(own, "doctor", "the mode 0440", "no recovery key")
-	says(own, "keys list", "no recovery key")
-	says(public, "keys list", "line 1 is a public key")
-	says(recipient, "keys list", "is a public key")
-	says(own, "keys add "+recipient, "rewrote 1 key")
-	says(recovery, "keys list", "readable (this identity is not a writer)")
-	says(own, restore+"a "+t.TempDir(), "--encryption-identity-file "+own)
-	says(recovery, restore+"b "+t.TempDir(), "cannot upload", "--encryption-identity-file IDENTITY")
-	says(recovery, "mount --background --log-file "+filepath.Join(dir, "log")+" "+w.source,
+	wantOutput(own, "doctor", "the mode 0440", "no recovery key")
+	wantOutput(own, "keys list", "no recovery key")
+	wantOutput(public, "keys list", "line 1 is a public key")
+	wantOutput(recipient, "keys list", "is a public key")
+	wantOutput(own, "keys add "+recipient, "rewrote 1 key")
+	wantOutput(recovery, "keys list", "readable (this identity is not a writer)")
+	wantOutput(own, restore+"a "+t.TempDir(), "--encryption-identity-file "+own)
+	wantOutput(recovery, restore+"b "+t.TempDir(), "cannot upload", "--encryption-identity-file IDENTITY")
+	wantOutput(recovery, "mount --background --log-file "+filepath.Join(dir, "log")+" "+w.backingDir,
 		"mounted ", "warning: nothing is uploaded or evicted", "not a writer")
-	w.must("unmount", w.source)
+	w.must("unmount", w.backingDir)
 }

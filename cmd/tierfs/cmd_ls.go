@@ -21,8 +21,8 @@ import (
 func (p *program) lsCommand() *cobra.Command {
 	var asJSON bool
 	cmd := p.onMount("ls [MOUNTPOINT[/TOPIC | /PARTITION]]", "List the partitions of a mount or a topic, or the segments of a partition",
-		func(ctx context.Context, c *admin.Client, path, below string) error {
-			return p.ls(ctx, c, path, below, asJSON)
+		func(ctx context.Context, c *admin.Client, path, subpath string) error {
+			return p.ls(ctx, c, path, subpath, asJSON)
 		})
 	cmd.Long = `For a mount or a topic, list the partitions with their local and remote sizes. For a partition,
 list the segments: their offsets, their state, and why and until when each stays local.
@@ -53,9 +53,9 @@ If the machine has exactly one mount, the name of a topic or a partition is enou
 
 // ls lists the segments of the partition at below. If there is none, it lists the partitions of the
 // topic with that name, or those in that directory.
-func (p *program) ls(ctx context.Context, c *admin.Client, path, below string, asJSON bool) error {
-	if below != "" {
-		switch list, err := c.Segments(ctx, below); {
+func (p *program) ls(ctx context.Context, c *admin.Client, path, subpath string, asJSON bool) error {
+	if subpath != "" {
+		switch list, err := c.Segments(ctx, subpath); {
 		case err == nil:
 			mountctl.UpdateSizes(path, list)
 			if asJSON {
@@ -73,7 +73,7 @@ func (p *program) ls(ctx context.Context, c *admin.Client, path, below string, a
 	if all.Unread > 0 {
 		p.warn(fmt.Sprintf("the list is incomplete: the mount has %s still to be read", human.Quantity(all.Unread, "directory")))
 	}
-	list, err := mountctl.SelectPartitions(all.Partitions, below)
+	list, err := mountctl.SelectPartitions(all.Partitions, subpath)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%s: %w", path, err)

@@ -17,8 +17,8 @@ import (
 // leaves it running, or prints why it failed. The log goes to a file.
 func TestBackground(t *testing.T) {
 	w := newWorld(t, 2)
-	log := filepath.Join(filepath.Dir(w.source), "log")
-	args := []string{"mount", "--store", "fs:" + w.store, "--background", "--log-file", log, w.source}
+	log := filepath.Join(filepath.Dir(w.backingDir), "log")
+	args := []string{"mount", "--store", "fs:" + w.store, "--background", "--log-file", log, w.backingDir}
 	w.must(args...)
 	w.readBack()
 	s := w.status()
@@ -34,8 +34,8 @@ func TestBackground(t *testing.T) {
 		return !hasPipe(t, s.Holder.PID)
 	})
 	w.fails(1, []string{"already", "tierfs upgrade"}, args...)
-	w.must("unmount", w.source)
-	w.fails(1, []string{w.source + "-none", "no such"}, slices.Replace(slices.Clone(args), len(args)-1, len(args), w.source+"-none")...)
+	w.must("unmount", w.backingDir)
+	w.fails(1, []string{w.backingDir + "-none", "no such"}, slices.Replace(slices.Clone(args), len(args)-1, len(args), w.backingDir+"-none")...)
 	w.fails(2, []string{"store.ca_file", "absolute"}, append(args, "--store-ca-file=ca.pem")...)
 	w.fails(1, []string{"--log-file"}, append(args, "--log-file=/no/such/dir/log")...)
 	text, err := os.ReadFile(log)

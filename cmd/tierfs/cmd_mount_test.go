@@ -15,34 +15,34 @@ import (
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
-// TestLife follows an operator through the life cycle of a real mount: mount, inspect, evict, read
+// TestMountLifeCycle follows an operator through the life cycle of a real mount: mount, inspect, evict, read
 // back, check and unmount.
-func TestLife(t *testing.T) {
+func TestMountLifeCycle(t *testing.T) {
 	w := newWorld(t, 4)
 	w.mount()
 	w.readBack()
 	t.Run("status", func(t *testing.T) { statusOfNew(t, w) })
 	t.Run("the source is closed, the mount is not", func(t *testing.T) {
-		info, err := os.Stat(w.source)
+		info, err := os.Stat(w.backingDir)
 		if err != nil || info.Mode().Perm() != 0o755 {
 			t.Errorf("through the mount: %v, %v", info.Mode(), err)
 		}
-		if _, err := os.Lstat(filepath.Join(w.source, ".tierfs")); !errors.Is(err, os.ErrNotExist) {
+		if _, err := os.Lstat(filepath.Join(w.backingDir, ".tierfs")); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf(".tierfs can be seen: %v", err)
 		}
 	})
 	t.Run("mounted twice", func(t *testing.T) {
-		w.fails(1, []string{w.source, "already", "tierfs upgrade", "tierfs unmount " + w.source}, "mount", "--store", "fs:"+w.store, w.source)
+		w.fails(1, []string{w.backingDir, "already", "tierfs upgrade", "tierfs unmount " + w.backingDir}, "mount", "--store", "fs:"+w.store, w.backingDir)
 	})
 	t.Run("evict", func(t *testing.T) {
-		out := w.must("evict", "--all", w.source)
+		out := w.must("evict", "--all", w.backingDir)
 		if !strings.Contains(out, "evicted 3 segments") || !strings.Contains(out, "active") {
 			t.Errorf("got %s", out)
 		}
 		if s := w.status(); s.Segments["remote"] != 3 || s.Segments["active"] != 1 || s.Bytes["remote"] == 0 || s.UploadLagBytes != 0 {
 			t.Errorf("got %+v", s)
 		}
-		if out := w.must("evict", "--all", w.source); !strings.Contains(out, "uploaded 0 segments, 0 B\nevicted 0 segments, 0 B (3 segments, ") {
+		if out := w.must("evict", "--all", w.backingDir); !strings.Contains(out, "uploaded 0 segments, 0 B\nevicted 0 segments, 0 B (3 segments, ") {
 			t.Errorf("again: got %s", out)
 		}
 		w.readBack()
@@ -50,22 +50,22 @@ func TestLife(t *testing.T) {
 	t.Run("ls", func(t *testing.T) { lsAfterEviction(t, w) })
 	t.Run("pause", func(t *testing.T) { pauseAndResume(t, w) })
 	t.Run("check", func(t *testing.T) {
-		if out := w.must("check", w.source); !strings.Contains(out, "1 partition, 3 uploaded segments, 6 objects: 0 findings") {
+		if out := w.must("check", w.backingDir); !strings.Contains(out, "1 partition, 3 uploaded segments, 6 objects: 0 findings") {
 			t.Errorf("got %s", out)
 		}
 	})
-	w.must("unmount", w.source)
+	w.must("unmount", w.backingDir)
 	if left := w.daemon.processes(); len(left) > 0 {
 		t.Errorf("unmount did not wait for processes %v", left)
 	}
 	w.ended(0)
 	t.Run("after unmount", func(t *testing.T) {
-		info, err := os.Stat(w.source)
+		info, err := os.Stat(w.backingDir)
 		if err != nil || info.Mode().Perm() != 0o700 {
 			t.Errorf("the source is %v, %v", info.Mode(), err)
 		}
-		w.fails(1, []string{"no tierfs is mounted"}, "status", w.source)
-		if out := w.must("check", "--store", "fs:"+w.store, w.source); !strings.Contains(out, "0 findings") {
+		w.fails(1, []string{"no tierfs is mounted"}, "status", w.backingDir)
+		if out := w.must("check", "--store", "fs:"+w.store, w.backingDir); !strings.Contains(out, "0 findings") {
 			t.Errorf("got %s", out)
 		}
 	})
@@ -73,12 +73,12 @@ func TestLife(t *testing.T) {
 
 func pauseAndResume(t *testing.T, w *world) {
 	t.Helper()
-	w.must("pause", w.source)
+	w.must("pause", w.backingDir)
 	if !w.status().Paused {
 		t.Error("not paused")
 	}
-	w.fails(1, []string{"paused"}, "evict", "--all", w.source)
-	if out := w.must("status", w.source); !strings.HasPrefix(out, "WARNING ") || !strings.Contains(out, "tierfs resume "+w.source) {
+	w.fails(1, []string{"paused"}, "evict", "--all", w.backingDir)
+	if out := w.must("status", w.backingDir); !strings.HasPrefix(out, "WARNING ") || !strings.Contains(out, "tierfs resume "+w.backingDir) {
 		t.Errorf("the status does not begin with what is wrong:\n%s", out)
 	}
 	if err := unix.Kill(w.status().PID, unix.SIGKILL); err != nil {
@@ -88,11 +88,11 @@ func pauseAndResume(t *testing.T, w *world) {
 	if !w.status().Paused {
 		t.Error("the successor is not paused")
 	}
-	w.must("resume", w.source)
+	w.must("resume", w.backingDir)
 	if w.status().Paused {
 		t.Error("still paused")
 	}
-	if out := w.must("status", w.source); !strings.HasPrefix(out, "OK ") {
+	if out := w.must("status", w.backingDir); !strings.HasPrefix(out, "OK ") {
 		t.Errorf("something is wrong:\n%s", out)
 	}
 }
@@ -101,10 +101,10 @@ func statusOfNew(t *testing.T, w *world) {
 	t.Helper()
 	s := w.status()
 	if s.Holder.PID != w.daemon.cmd.Process.Pid || s.PID == s.Holder.PID || s.Holder.Kind != "process" || s.Writes != "writeback" || s.Layout != "kafka" ||
-		!s.Store.Reachable || s.Store.Backend != "fs" || s.Mountpoint != w.source || len(s.Volume) != 32 {
+		!s.Store.Reachable || s.Store.Backend != "fs" || s.Mountpoint != w.backingDir || len(s.Volume) != 32 {
 		t.Errorf("got %+v", s)
 	}
-	if out := w.must("status", "--topics", w.source); !strings.Contains(out, "orders  ") || !strings.Contains(out, ", reachable") {
+	if out := w.must("status", "--topics", w.backingDir); !strings.Contains(out, "orders  ") || !strings.Contains(out, ", reachable") {
 		t.Errorf("got %s", out)
 	}
 }
@@ -112,7 +112,7 @@ func statusOfNew(t *testing.T, w *world) {
 func lsAfterEviction(t *testing.T, w *world) {
 	t.Helper()
 	var list []admin.Segment
-	if err := json.Unmarshal([]byte(w.must("ls", "--json", w.source+"/orders-0")), &list); err != nil {
+	if err := json.Unmarshal([]byte(w.must("ls", "--json", w.backingDir+"/orders-0")), &list); err != nil {
 		t.Fatal(err)
 	}
 	if len(list) != 4 || list[0].State != "remote" || list[0].End == nil || list[3].State != "active" || list[3].Why != "active" {
@@ -124,12 +124,12 @@ func lsAfterEviction(t *testing.T, w *world) {
 	if list[0].First.IsZero() || list[0].Last.Before(list[0].First) || !strings.HasSuffix(list[0].Object, ".log") || list[3].First.IsZero() || list[3].Object != "" {
 		t.Errorf("records and objects: %+v and %+v", list[0], list[3])
 	}
-	w.must("rehydrate", w.source)
-	if out := w.must("ls", w.source+"/orders-0"); strings.Count(out, "rehydrated on request") != 3 || !strings.Contains(out, "LOCAL UNTIL") {
+	w.must("rehydrate", w.backingDir)
+	if out := w.must("ls", w.backingDir+"/orders-0"); strings.Count(out, "rehydrated on request") != 3 || !strings.Contains(out, "LOCAL UNTIL") {
 		t.Errorf("until when segments stay:\n%s", out)
 	}
-	w.must("evict", "--all", w.source)
-	w.fails(1, []string{"orders-7", "no partition"}, "ls", w.source+"/orders-7")
+	w.must("evict", "--all", w.backingDir)
+	w.fails(1, []string{"orders-7", "no partition"}, "ls", w.backingDir+"/orders-7")
 }
 
 // Neither the unmount command nor SIGTERM ends a mount that is in use, and both name the
@@ -137,8 +137,8 @@ func lsAfterEviction(t *testing.T, w *world) {
 func TestUnmountWhileInUse(t *testing.T) {
 	w := newWorld(t, 2)
 	w.mount()
-	busy := fmt.Sprintf("process %d (sh)", keepOpen(t, `cd "$1"; echo ready; read x; :`, w.source))
-	w.fails(1, []string{"in use", busy}, "unmount", w.source)
+	busy := fmt.Sprintf("process %d (sh)", keepOpen(t, `cd "$1"; echo ready; read x; :`, w.backingDir))
+	w.fails(1, []string{"in use", busy}, "unmount", w.backingDir)
 	if err := w.daemon.cmd.Process.Signal(unix.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
@@ -150,9 +150,9 @@ func TestUnmountWhileInUse(t *testing.T) {
 func TestDeadMount(t *testing.T) {
 	w := newWorld(t, 3)
 	w.mount()
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	w.daemon.kill()
-	w.fails(1, []string{"no daemon answers"}, "status", w.source)
+	w.fails(1, []string{"no daemon answers"}, "status", w.backingDir)
 	if err := os.Rename(w.store, w.store+"-away"); err != nil { // the store is unavailable too
 		t.Fatal(err)
 	}
@@ -161,7 +161,7 @@ func TestDeadMount(t *testing.T) {
 		t.Errorf("got %+v", s)
 	}
 	active := fmt.Sprintf("orders-0/%020d.log", 80)
-	if got, err := os.ReadFile(filepath.Join(w.source, active)); err != nil || string(got) != string(w.logs[active]) {
+	if got, err := os.ReadFile(filepath.Join(w.backingDir, active)); err != nil || string(got) != string(w.logs[active]) {
 		t.Errorf("the local segment cannot be read: %v", err)
 	}
 	if err := os.Rename(w.store+"-away", w.store); err != nil {
@@ -187,7 +187,7 @@ func TestAbortedSession(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	m, _, err := mountinfo.At(w.source)
+	m, _, err := mountinfo.At(w.backingDir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -211,7 +211,7 @@ func TestRefusals(t *testing.T) {
 	if err := os.WriteFile(config, []byte("[cache]\nchunk_size = \"5 MB\"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	file := filepath.Join(w.source, "orders-0", fmt.Sprintf("%020d.log", 0))
+	file := filepath.Join(w.backingDir, "orders-0", fmt.Sprintf("%020d.log", 0))
 	store := "fs:" + w.store
 	w.env = []string{"TIERFS_STORE_S3_ACCESS_KEY=me", "TIERFS_STORE_S3_SECRET_KEY=hush"}
 	for name, tc := range map[string]struct {
@@ -219,16 +219,16 @@ func TestRefusals(t *testing.T) {
 		words []string
 		args  []string
 	}{
-		"settings":            {2, []string{config + ":2", "cache.chunk_size", "5 MB", "4096"}, []string{"--config", config, "--store", store, w.source}},
-		"no file of settings": {2, []string{"/no/such.toml"}, []string{"--config", "/no/such.toml", w.source}},
-		"no store":            {2, []string{"store.backend is missing", "--store"}, []string{w.source}},
-		"bad store":           {2, []string{"--store", "s3://bucket/prefix"}, []string{"--store", "bucket", w.source}},
-		"no such store":       {1, []string{"store.fs.path", "/no/such/store", "create the directory"}, []string{"--store", "fs:/no/such/store", w.source}},
+		"settings":            {2, []string{config + ":2", "cache.chunk_size", "5 MB", "4096"}, []string{"--config", config, "--store", store, w.backingDir}},
+		"no file of settings": {2, []string{"/no/such.toml"}, []string{"--config", "/no/such.toml", w.backingDir}},
+		"no store":            {2, []string{"store.backend is missing", "--store"}, []string{w.backingDir}},
+		"bad store":           {2, []string{"--store", "s3://bucket/prefix"}, []string{"--store", "bucket", w.backingDir}},
+		"no such store":       {1, []string{"store.fs.path", "/no/such/store", "create the directory"}, []string{"--store", "fs:/no/such/store", w.backingDir}},
 		"no source":           {1, []string{"/no/such/source", "no such directory"}, []string{"--store", store, "/no/such/source"}},
 		"source is a file":    {1, []string{file, "not a directory"}, []string{"--store", store, file}},
-		"cache in the source": {2, []string{"--cache-path", "inside", w.source}, []string{"--store", store, "--cache-path", w.source + "/cache", w.source}},
+		"cache in the source": {2, []string{"--cache-path", "inside", w.backingDir}, []string{"--store", store, "--cache-path", w.backingDir + "/cache", w.backingDir}},
 		"wrong endpoint": {1, []string{"bucket", "store.s3.endpoint", "127.0.0.1:1"}, []string{
-			"--store", "s3://bucket", "--store-s3-endpoint", "http://127.0.0.1:1", "--store-s3-region", "us-east-1", w.source}},
+			"--store", "s3://bucket", "--store-s3-endpoint", "http://127.0.0.1:1", "--store-s3-region", "us-east-1", w.backingDir}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w.fails(tc.code, tc.words, append([]string{"mount"}, tc.args...)...)
@@ -236,13 +236,13 @@ func TestRefusals(t *testing.T) {
 	}
 	t.Run("source in use", func(t *testing.T) {
 		pid := keepOpen(t, `exec 3<"$1"; echo ready; read x; :`, file)
-		w.fails(1, []string{w.source, "in use", fmt.Sprintf("process %d (sh)", pid), file}, "mount", "--store", store, w.source)
+		w.fails(1, []string{w.backingDir, "in use", fmt.Sprintf("process %d (sh)", pid), file}, "mount", "--store", store, w.backingDir)
 	})
-	entries, err := os.ReadDir(w.source)
+	entries, err := os.ReadDir(w.backingDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	info, err := os.Stat(w.source)
+	info, err := os.Stat(w.backingDir)
 	if err != nil || info.Mode().Perm() != 0o755 || len(entries) != 4 {
 		t.Errorf("the source was touched: %v, %v", entries, info.Mode())
 	}
@@ -262,7 +262,7 @@ func TestLock(t *testing.T) {
 			_ = unix.Unmount(one, unix.MNT_DETACH)
 		}
 	}()
-	w.fails(1, []string{w.source, "another tierfs"}, "mount", "--store", "fs:"+w.store, w.source, two)
+	w.fails(1, []string{w.backingDir, "another tierfs"}, "mount", "--store", "fs:"+w.store, w.backingDir, two)
 	w.must("unmount", one)
 	w.ended(0)
 }

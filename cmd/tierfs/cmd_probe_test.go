@@ -7,9 +7,9 @@ import (
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
-// TestProbeSays checks that probe reports the features that a store lacks and the permissions that
+// TestProbeReportsMissingFeatures checks that probe reports the features that a store lacks and the permissions that
 // the credentials lack.
-func TestProbeSays(t *testing.T) {
+func TestProbeReportsMissingFeatures(t *testing.T) {
 	store := s3test.StartMemory(t, s3test.Kind{RefusesChecksums: true, Refusal: s3test.Backblaze, IgnoresMD5: true})
 	args := []string{"probe", "s3://" + s3test.Bucket + "/p", "--store-s3-endpoint", store.URL, "--store-s3-access-key", "a"}
 	env := []string{"TIERFS_STORE_S3_SECRET_KEY=hush"}

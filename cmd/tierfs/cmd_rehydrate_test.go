@@ -21,32 +21,32 @@ import (
 func TestRehydrate(t *testing.T) {
 	w := newWorld(t, 4)
 	w.mount()
-	w.must("evict", "--all", w.source)
-	w.fails(1, []string{"no topic matches", "tierfs status --topics"}, "rehydrate", "--topic", "none", w.source)
+	w.must("evict", "--all", w.backingDir)
+	w.fails(1, []string{"no topic matches", "tierfs status --topics"}, "rehydrate", "--topic", "none", w.backingDir)
 	w.fails(2, []string{"requires MOUNTPOINT"}, "rehydrate", "--off")
-	if r := w.run("rehydrate", "--topic", "none", "--bandwidth", "100", w.source); !strings.Contains(r.stderr, "the limit is 100 B/s") {
+	if r := w.run("rehydrate", "--topic", "none", "--bandwidth", "100", w.backingDir); !strings.Contains(r.stderr, "the limit is 100 B/s") {
 		t.Errorf("got %q", r.stderr)
 	}
-	w.fails(2, []string{"--bandwidth", "unit"}, "rehydrate", "--bandwidth", "3 miles", w.source)
-	if out := w.must("rehydrate", "--bandwidth", "100 MiB/s", w.source); !strings.Contains(out, "rehydrated 3 segments") {
+	w.fails(2, []string{"--bandwidth", "unit"}, "rehydrate", "--bandwidth", "3 miles", w.backingDir)
+	if out := w.must("rehydrate", "--bandwidth", "100 MiB/s", w.backingDir); !strings.Contains(out, "rehydrated 3 segments") {
 		t.Errorf("got %s", out)
 	}
 	w.readBack()
-	w.must("evict", "--all", w.source)
-	out := w.must("rehydrate", "--off", "--topic", "ord*", w.source)
+	w.must("evict", "--all", w.backingDir)
+	out := w.must("rehydrate", "--off", "--topic", "ord*", w.backingDir)
 	if !strings.Contains(out, "rehydrated 3 segments") || !strings.Contains(out, "off for 1 partition; the objects of 3 segments") {
 		t.Errorf("got %s", out)
 	}
-	if out := w.must("evict", "--all", w.source); !strings.Contains(out, "(tiering off)") {
+	if out := w.must("evict", "--all", w.backingDir); !strings.Contains(out, "(tiering off)") {
 		t.Errorf("got %s", out)
 	}
 	if s := w.status(); s.Segments["remote"]+s.Segments["uploaded"] != 0 || s.Tombstones != 3 {
 		t.Errorf("got %+v", s)
 	}
 	w.readBack()
-	w.must("unmount", w.source)
+	w.must("unmount", w.backingDir)
 	w.daemon.await(t, "the backing directory is a plain directory", 1)
-	if _, err := os.Lstat(filepath.Join(w.source, ".tierfs")); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Lstat(filepath.Join(w.backingDir, ".tierfs")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf(".tierfs is there: %v", err)
 	}
 	err := filepath.WalkDir(w.store, func(path string, e fs.DirEntry, err error) error {
@@ -60,7 +60,7 @@ func TestRehydrate(t *testing.T) {
 	}
 	w.readBack()
 	w.mount()
-	if out := w.must("evict", "--all", w.source); !strings.Contains(out, "evicted 0 segments") || !strings.Contains(out, "(tiering off)") {
+	if out := w.must("evict", "--all", w.backingDir); !strings.Contains(out, "evicted 0 segments") || !strings.Contains(out, "(tiering off)") {
 		t.Errorf("after a remount: got %s", out)
 	}
 	w.readBack()
@@ -72,16 +72,16 @@ func TestRehydrate(t *testing.T) {
 func TestRehydrateQuarantined(t *testing.T) {
 	w := newWorld(t, 4)
 	w.mount()
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	w.stop()
 	w.write("orders-0/00000000000000000040.remote", []byte("junk"))
 	w.mount()
-	w.fails(1, []string{"1 segment could not be rehydrated", "tierfs check --deep"}, "rehydrate", "--off", w.source)
+	w.fails(1, []string{"1 segment could not be rehydrated", "tierfs check --deep"}, "rehydrate", "--off", w.backingDir)
 	w.stop()
-	w.must("check", "--repair", "--store", "fs:"+w.store, w.source)
+	w.must("check", "--repair", "--store", "fs:"+w.store, w.backingDir)
 	w.mount()
-	w.must("rehydrate", "--off", w.source)
-	w.must("unmount", w.source)
+	w.must("rehydrate", "--off", w.backingDir)
+	w.must("unmount", w.backingDir)
 	w.daemon.await(t, "the backing directory is a plain directory", 1)
 	w.readBack()
 }
@@ -91,14 +91,14 @@ func TestRehydrateQuarantined(t *testing.T) {
 func TestTieredStorageOff(t *testing.T) {
 	w := newWorld(t, 4)
 	w.mount()
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	w.stop()
 	w.mount("--retention-tiered-storage=false")
 	w.readBack()
-	if out := w.must("evict", "--all", w.source); !strings.Contains(out, "uploaded 0 segments, 0 B\nevicted 0 segments") || !strings.Contains(out, "tiered storage is off") {
+	if out := w.must("evict", "--all", w.backingDir); !strings.Contains(out, "uploaded 0 segments, 0 B\nevicted 0 segments") || !strings.Contains(out, "tiered storage is off") {
 		t.Errorf("got %s", out)
 	}
-	w.must("rehydrate", w.source)
+	w.must("rehydrate", w.backingDir)
 	if s := w.status(); s.Segments["remote"] != 0 || s.Segments["uploaded"] != 3 || s.UploadLagBytes != 0 {
 		t.Errorf("got %+v", s)
 	}
@@ -109,7 +109,7 @@ func TestTieredStorageOff(t *testing.T) {
 // addTopic creates a partition through the mount, with the same segments as orders-0.
 func (w *world) addTopic(topic string) {
 	w.t.Helper()
-	must(w.t, os.Mkdir(filepath.Join(w.source, topic+"-0"), 0o755))
+	must(w.t, os.Mkdir(filepath.Join(w.backingDir, topic+"-0"), 0o755))
 	for _, name := range slices.Sorted(maps.Keys(w.logs)) {
 		w.write(strings.Replace(name, "orders", topic, 1), w.logs[name])
 	}
@@ -125,26 +125,26 @@ func TestRehydrateOffAndLaterTopics(t *testing.T) {
 		t.Run(topic, func(t *testing.T) {
 			w := newWorld(t, 2)
 			w.mount()
-			w.must("evict", "--all", w.source)
-			args := []string{"rehydrate", "--off", w.source}
+			w.must("evict", "--all", w.backingDir)
+			args := []string{"rehydrate", "--off", w.backingDir}
 			if topic != "" {
 				args = append(args, "--topic", topic)
 			}
 			if out := w.must(args...); strings.Contains(out, "created later") == tiered {
 				t.Errorf("got %s", out)
 			}
-			must(t, os.RemoveAll(filepath.Join(w.source, "orders-0")))
-			w.must("upgrade", w.source)
+			must(t, os.RemoveAll(filepath.Join(w.backingDir, "orders-0")))
+			w.must("upgrade", w.backingDir)
 			w.addTopic("later")
-			if out := w.must("evict", "--all", w.source); (w.status().Segments["remote"] > 0) != tiered {
+			if out := w.must("evict", "--all", w.backingDir); (w.status().Segments["remote"] > 0) != tiered {
 				t.Errorf("got %s", out)
 			}
-			if r := w.run("unmount", w.source); r.code == 0 && strings.Contains(r.stderr, "stays locked") != tiered {
+			if r := w.run("unmount", w.backingDir); r.code == 0 && strings.Contains(r.stderr, "stays locked") != tiered {
 				t.Errorf("unmount says %q", r.stderr)
 			} else if r.code != 0 { // another test's mount namespace has a copy of the mount
-				w.must("unmount", w.source)
+				w.must("unmount", w.backingDir)
 			}
-			if _, err := os.Lstat(filepath.Join(w.source, ".tierfs")); (err == nil) != tiered {
+			if _, err := os.Lstat(filepath.Join(w.backingDir, ".tierfs")); (err == nil) != tiered {
 				t.Errorf(".tierfs: %v", err)
 			}
 		})

@@ -35,7 +35,7 @@ func TestReload(t *testing.T) {
 		}
 	}
 	high(98)
-	if out := w.must("reload", w.source); out != "reloaded the settings; nothing has changed\n" {
+	if out := w.must("reload", w.backingDir); out != "reloaded the settings; nothing has changed\n" {
 		t.Errorf("got %s", out)
 	}
 
@@ -50,31 +50,31 @@ changed: admin.listen = "127.0.0.1:0" (was "")
 `
 	const last = `changes with the next mount: store.volume = "other" (was "")
 `
-	if out := w.must("reload", w.source); out != changes+later+last {
+	if out := w.must("reload", w.backingDir); out != changes+later+last {
 		t.Errorf("got\n%s", out)
 	}
 	high(99)
-	lives := func() {
+	wantHealthy := func() {
 		t.Helper()
 		if code, body := w.page("/healthz"); code != http.StatusOK {
 			t.Errorf("the new listener answers with %d: %s", code, body)
 		}
 	}
-	lives()
-	if out := w.must("status", "--topics", "--json", w.source); !strings.Contains(out, `"rule": "0 B"`) {
+	wantHealthy()
+	if out := w.must("status", "--topics", "--json", w.backingDir); !strings.Contains(out, `"rule": "0 B"`) {
 		t.Errorf("the status has another rule:\n%s", out)
 	}
-	out := w.must("evict", w.source) // the daemon may have evicted some before
+	out := w.must("evict", w.backingDir) // the daemon may have evicted some before
 	if n := w.status().Segments["remote"]; n != 3 {
 		t.Errorf("the new rule does not hold: %d segments are remote; %s", n, out)
 	}
 
-	w.fails(1, []string{`no topic matches "clcks"`, "tierfs status --topics"}, "evict", "--topic", "clcks", w.source)
+	w.fails(1, []string{`no topic matches "clcks"`, "tierfs status --topics"}, "evict", "--topic", "clcks", w.backingDir)
 
-	w.must("upgrade", w.source)
+	w.must("upgrade", w.backingDir)
 	high(99)
-	lives()
-	if out := w.must("reload", w.source); out != last {
+	wantHealthy()
+	if out := w.must("reload", w.backingDir); out != last {
 		t.Errorf("after an upgrade: got\n%s", out)
 	}
 
@@ -82,14 +82,14 @@ changed: admin.listen = "127.0.0.1:0" (was "")
 	must(t, err)
 	defer taken.Close()
 	write("[retention]\ndisk_high_percent = 97\n[admin]\nlisten = \"" + taken.Addr().String() + "\"\n")
-	if r := w.run("reload", w.source); r.code != 1 || !strings.Contains(r.stdout, "not changed: admin.listen") || !strings.Contains(r.stdout, "disk_high_percent = 97") {
+	if r := w.run("reload", w.backingDir); r.code != 1 || !strings.Contains(r.stdout, "not changed: admin.listen") || !strings.Contains(r.stdout, "disk_high_percent = 97") {
 		t.Errorf("with an address that is taken: exit status %d\n%s%s", r.code, r.stdout, r.stderr)
 	}
 	high(97)
-	lives()
+	wantHealthy()
 
 	write("[retention]\ndisk_high_percent = 90\n[upload]\nbandwidth = \"fast\"\n")
-	w.fails(1, []string{"nothing was changed", file + ":4: upload.bandwidth = fast"}, "reload", w.source)
+	w.fails(1, []string{"nothing was changed", file + ":4: upload.bandwidth = fast"}, "reload", w.backingDir)
 	high(97)
 
 	write("[retention]\ndisk_high_percent = 96\n")

@@ -122,7 +122,7 @@ func parseRestoreFlags(cmd *cobra.Command, hasDir bool, o *restore.Options, topi
 		}
 	}
 	var ok bool
-	o.Gaps, ok = map[string]restore.Gaps{"": restore.RefuseGaps, "cut": restore.CutAtGaps, "keep": restore.KeepGaps}[gaps]
+	o.Gaps, ok = map[string]restore.Gaps{"": restore.RefuseGaps, "cut": restore.TruncateAtGaps, "keep": restore.KeepGaps}[gaps]
 	if !ok {
 		return exitcode.Usage(fmt.Errorf("--gaps %q: use cut or keep", gaps))
 	}
@@ -160,10 +160,10 @@ func (p *program) restore(ctx context.Context, dir string, o restore.Options, en
 			fmt.Fprintln(out, "note: "+line)
 		}
 	}
-	told := 0
+	printed := 0
 	o.Begin = func(lines []string) { // warn of possible data loss before the restore starts
 		notes(lines)
-		told = len(lines)
+		printed = len(lines)
 	}
 	bar := p.progress("restoring", progressbar.OptionShowBytes(false))
 	o.Progress = func(done, total int64) { showProgress(bar, done, total) }
@@ -172,7 +172,7 @@ func (p *program) restore(ctx context.Context, dir string, o restore.Options, en
 		for _, line := range result.Lost {
 			fmt.Fprintln(out, "not in the store: "+line)
 		}
-		notes(result.Notes[told:])
+		notes(result.Notes[printed:])
 	}
 	result, err := restore.Run(ctx, o)
 	err = errors.Join(err, bar.Exit())

@@ -17,13 +17,13 @@ import (
 func TestRestoreWithGap(t *testing.T) {
 	w := newClusterWorld(t, 1, "quiet-0")
 	w.mount()
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	w.stop()
 	lost, _ := filepath.Glob(filepath.Join(w.store, "*", "_shared", "*", "orders-0", "00000000000000000040-*", "*.log"))
 	if len(lost) != 1 {
 		t.Fatalf("the segment's objects are %q", lost)
 	}
-	dir := w.source + "-restored"
+	dir := w.backingDir + "-restored"
 	if err := os.Mkdir(dir, 0o755); err != nil || os.Remove(lost[0]) != nil {
 		t.Fatal(err)
 	}

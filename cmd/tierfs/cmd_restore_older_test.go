@@ -17,10 +17,10 @@ import (
 func TestRestoreOlder(t *testing.T) {
 	w := newClusterWorld(t, 1, "quiet-0")
 	w.mount("--store-volume", "kafka-1")
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	w.stop()
-	snapshot := w.source + "-snapshot"
-	disktest.Run(t, "cp", "-a", w.source, snapshot)
+	snapshot := w.backingDir + "-snapshot"
+	disktest.Run(t, "cp", "-a", w.backingDir, snapshot)
 
 	log, index, next := segmenttest.Kafka(160, 8, 5, 200)
 	const stem = "orders-0/00000000000000000160"
@@ -30,20 +30,20 @@ func TestRestoreOlder(t *testing.T) {
 	w.write(fmt.Sprintf("orders-0/%020d.log", next), nil)
 	w.write("replication-offset-checkpoint", []byte("0\n2\norders 0 210\nquiet 0 160\n"))
 	w.mount()
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	w.stop()
 
-	if err := errors.Join(os.Rename(w.source, w.source+"-lost"), os.Rename(snapshot, w.source)); err != nil {
+	if err := errors.Join(os.Rename(w.backingDir, w.backingDir+"-lost"), os.Rename(snapshot, w.backingDir)); err != nil {
 		t.Fatal(err)
 	}
-	restore := []string{"restore", "--from", "fs:" + w.store, "--volume", "kafka-1", "--take-ownership", w.source}
+	restore := []string{"restore", "--from", "fs:" + w.store, "--volume", "kafka-1", "--take-ownership", w.backingDir}
 	w.fails(1, []string{"not empty", "--older"}, restore...)
 	out := w.must(append(restore, "--older")...)
 	if !strings.Contains(out, "1 partition, 5 segments") || !strings.Contains(out, "not in the store: orders-0: offsets 200 to 209") || strings.Contains(out, "quiet-0") {
 		t.Errorf("got %s", out)
 	}
 	w.mount()
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	w.readBack()
 	if s := w.status(); !s.Owner || s.Segments["remote"] != 5+3 || s.Quarantined != 0 {
 		t.Errorf("got %+v", s)

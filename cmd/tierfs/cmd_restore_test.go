@@ -48,21 +48,21 @@ func TestRestoreList(t *testing.T) {
 // cannot join the cluster, and does not take ownership of the volume.
 func TestRestoreAs(t *testing.T) {
 	w := newClusterWorld(t, 1)
-	w.mountDescribed()
-	drill := &world{t: t, source: w.source + "-drill", store: w.store, logs: maps.Clone(w.logs)}
+	w.mountWithManifests()
+	drill := &world{t: t, backingDir: w.backingDir + "-drill", store: w.store, logs: maps.Clone(w.logs)}
 	delete(drill.logs, slices.Max(slices.Collect(maps.Keys(w.logs)))) // the active segment is not uploaded
-	if err := os.Mkdir(drill.source, 0o755); err != nil {
+	if err := os.Mkdir(drill.backingDir, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(drill.detach)
-	w.fails(2, []string{"--as", "letters"}, "restore", "--from", "fs:"+w.store, "--as", "a/b", drill.source)
-	w.must("restore", "--from", "fs:"+w.store, "--as", "drill", drill.source)
+	w.fails(2, []string{"--as", "letters"}, "restore", "--from", "fs:"+w.store, "--as", "a/b", drill.backingDir)
+	w.must("restore", "--from", "fs:"+w.store, "--as", "drill", drill.backingDir)
 	drill.mount()
 	drill.readBack()
-	if _, err := os.Stat(filepath.Join(drill.source, "meta.properties")); !os.IsNotExist(err) {
+	if _, err := os.Stat(filepath.Join(drill.backingDir, "meta.properties")); !os.IsNotExist(err) {
 		t.Errorf("the drill has the broker's identity: %v", err)
 	}
-	drill.must("evict", "--all", drill.source)
+	drill.must("evict", "--all", drill.backingDir)
 	if s := drill.status(); s.VolumeName != "drill" || !s.Owner {
 		t.Errorf("the drill: %+v", s)
 	}
@@ -70,7 +70,7 @@ func TestRestoreAs(t *testing.T) {
 
 	w.stop()
 	w.mount() // checks the owner in the store again
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	if s := w.status(); !s.Owner {
 		t.Errorf("the original is not the owner: %s", s.OwnerWhy)
 	}
@@ -82,8 +82,8 @@ func TestRestoreAs(t *testing.T) {
 // the directory count as used, and that a mount that fails afterwards leaves it in place.
 func TestRestoreKeepsWipeGuard(t *testing.T) {
 	w := newClusterWorld(t, 1)
-	w.mountDescribed()
-	dir := w.source + "-drill"
+	w.mountWithManifests()
+	dir := w.backingDir + "-drill"
 	must(t, os.MkdirAll(filepath.Join(dir, "runtime"), 0o755))
 	guard := filepath.Join(dir, "runtime", backing.WipeGuard)
 	must(t, os.WriteFile(guard, nil, 0o644))

@@ -35,7 +35,7 @@ func TestStatusOfLastSegments(t *testing.T) {
 func (w *world) topic(name string) admin.Topic {
 	w.t.Helper()
 	var s admin.Status
-	if err := json.Unmarshal([]byte(w.must("status", "--topics", "--json", w.source)), &s); err != nil {
+	if err := json.Unmarshal([]byte(w.must("status", "--topics", "--json", w.backingDir)), &s); err != nil {
 		w.t.Fatal(err)
 	}
 	for _, topic := range s.Topics {
@@ -56,10 +56,10 @@ func TestStatusOfTopics(t *testing.T) {
 		t.Run("share "+share, func(t *testing.T) {
 			w := newClusterWorld(t, 1, "clicks-0", long+"-0")
 			w.mount("--store-share", share)
-			w.must("evict", "--all", w.source)
-			w.must("rehydrate", "--topic", "clicks", w.source)
+			w.must("evict", "--all", w.backingDir)
+			w.must("rehydrate", "--topic", "clicks", w.backingDir)
 			for _, name := range []string{"orders", long} {
-				read, err := os.ReadFile(filepath.Join(w.source, name+first))
+				read, err := os.ReadFile(filepath.Join(w.backingDir, name+first))
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -72,7 +72,7 @@ func TestStatusOfTopics(t *testing.T) {
 			if got := w.topic("clicks"); got.CachedBytes != 0 || !got.OldestLocal.Equal(segmenttest.Epoch) {
 				t.Errorf("all is local, and nothing was read: %+v", got)
 			}
-			table := strings.Join(strings.Fields(w.must("status", "--topics", w.source)), " ")
+			table := strings.Join(strings.Fields(w.must("status", "--topics", w.backingDir)), " ")
 			if want := "0 B " + formatMinute(segmenttest.Epoch); !strings.Contains(table, want) {
 				t.Errorf("%q is not in %s", want, table)
 			}
@@ -92,14 +92,14 @@ func TestStatusWatch(t *testing.T) {
 	defer shown.Close()
 	go func() {
 		p := program{stdout: stdout, stderr: io.Discard, runDir: admin.RunDir}
-		stdout.CloseWithError(p.run(ctx, []string{"status", "--watch", "--json", w.source}))
+		stdout.CloseWithError(p.run(ctx, []string{"status", "--watch", "--json", w.backingDir}))
 	}()
 	var s admin.Status
 	statuses := json.NewDecoder(shown)
 	if err := statuses.Decode(&s); err != nil || s.Paused {
 		t.Fatalf("the first status: %+v, %v", s, err)
 	}
-	w.must("pause", w.source)
+	w.must("pause", w.backingDir)
 	for !s.Paused {
 		if err := statuses.Decode(&s); err != nil {
 			t.Fatalf("no status shows the pause: %v", err)

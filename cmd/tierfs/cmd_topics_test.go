@@ -37,7 +37,7 @@ func TestTopicsCommand(t *testing.T) {
 	empty := directoryStore(t, b)
 	r := b.Replica("a", 1, 0)
 	r.Log("orders-0").Upload(0, 5, 10)
-	r.Describe()
+	r.PutManifests()
 	final, err := storefmt.EncodeManifest(storefmt.FinalManifest{
 		Cluster: catalogtest.Cluster, Removed: time.Date(2020, 1, 2, 3, 4, 0, 0, time.UTC), Until: time.Date(2100, 1, 2, 3, 4, 0, 0, time.UTC),
 		Manifest: storefmt.Manifest{Path: "carts-0", Files: map[string][]byte{storefmt.TopicFile: []byte("topic_id: old")}},

@@ -18,14 +18,14 @@ import (
 func TestCoveredMount(t *testing.T) {
 	w := newWorld(t, 1)
 	w.mount()
-	if err := unix.Mount("cover", w.source, "tmpfs", 0, ""); err != nil {
+	if err := unix.Mount("cover", w.backingDir, "tmpfs", 0, ""); err != nil {
 		t.Fatal(err)
 	}
 	if err := w.daemon.cmd.Process.Signal(unix.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
 	w.daemon.await(t, "tmpfs is mounted over it", 1)
-	if err := unix.Unmount(w.source, 0); err != nil {
+	if err := unix.Unmount(w.backingDir, 0); err != nil {
 		t.Errorf("the cover is gone: %v", err)
 	}
 	w.readBack()
@@ -37,24 +37,24 @@ func TestInsideMount(t *testing.T) {
 	w := newWorld(t, 1)
 	w.mount()
 	for _, command := range []string{"unmount", "status", "evict", "pause", "resume"} {
-		w.fails(2, []string{"orders-0", "mount point"}, command, filepath.Join(w.source, "orders-0"))
+		w.fails(2, []string{"orders-0", "mount point"}, command, filepath.Join(w.backingDir, "orders-0"))
 	}
 	w.stop()
 }
 
-// TestWhoIsInTouchesNothing checks that the search for the users of a mount sends no request to the
+// TestFindingMountUsersSendsNoRequest checks that the search for the users of a mount sends no request to the
 // mount.
-func TestWhoIsInTouchesNothing(t *testing.T) {
+func TestFindingMountUsersSendsNoRequest(t *testing.T) {
 	w := newWorld(t, 1)
 	address := freeAddress(t)
 	w.mount("--admin-listen", address)
-	m, _, err := mountinfo.At(w.source)
+	m, _, err := mountinfo.At(w.backingDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	pid := keepOpen(t, `cd "$1"; echo ready; read x; :`, filepath.Join(w.source, "orders-0"))
+	pid := keepOpen(t, `cd "$1"; echo ready; read x; :`, filepath.Join(w.backingDir, "orders-0"))
 	before := requests(t, address)
-	w.fails(1, []string{"in use"}, "unmount", w.source)
+	w.fails(1, []string{"in use"}, "unmount", w.backingDir)
 	if u, ok, err := openfiles.OnDevice(m.Device); !ok || err != nil || u.PID != pid {
 		t.Errorf("got %v, %v, %v", u, ok, err)
 	}

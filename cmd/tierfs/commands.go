@@ -74,7 +74,7 @@ func (p *program) commands() (root *cobra.Command, started *bool) {
 	root.SetHelpCommand(helpCommand())
 	root.AddCommand(
 		p.estimateCommand(), p.mountCommand(), p.daemonCommand(), p.supervisorCommand(), p.flusherCommand(), p.releaseCommand(), p.upgradeCommand(), p.unmountCommand(), p.reloadCommand(), p.statusCommand(), p.doctorCommand(), p.lsCommand(), p.evictCommand(), p.cacheCommand(), p.rehydrateCommand(),
-		p.pauseCommand(), p.resumeCommand(), p.takeOwnershipCommand(), p.checkCommand(), p.restoreCommand(), p.attachCommand(), p.plantCommand(), p.gcCommand(), p.topicsCommand(), p.keysCommand(), p.catCommand(), p.probeCommand(), p.benchCommand(), p.configCommand(), p.versionCommand(), p.textsCommand(),
+		p.pauseCommand(), p.resumeCommand(), p.takeOwnershipCommand(), p.checkCommand(), p.restoreCommand(), p.attachCommand(), p.seedCommand(), p.gcCommand(), p.topicsCommand(), p.keysCommand(), p.catCommand(), p.probeCommand(), p.benchCommand(), p.configCommand(), p.versionCommand(), p.textsCommand(),
 	)
 	groupCommands(root)
 	return root, started

@@ -38,15 +38,15 @@ func compressibleWorld(t *testing.T) *world {
 func TestCompressionSavingsAreShown(t *testing.T) {
 	w := compressibleWorld(t)
 	var report estimate.Report
-	if err := json.Unmarshal([]byte(w.must("estimate", "--json", "--compression", "auto", w.source)), &report); err != nil {
+	if err := json.Unmarshal([]byte(w.must("estimate", "--json", "--compression", "auto", w.backingDir)), &report); err != nil {
 		t.Fatal(err)
 	}
-	out := w.must("estimate", w.source)
+	out := w.must("estimate", w.backingDir)
 	w.mount("--store-compression", "auto", "--retention-disk-high-percent", "100")
 	defer w.stop()
 	wait.Eventually(t, "the uploads", func() bool { return w.status().Segments["uploaded"] == 2 })
 	uploaded := w.status().Stored
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	stored := w.objectBytes()
 	if remote := w.status().Stored; remote != uploaded || remote.Bytes != stored || remote.SegmentBytes < 10*stored {
 		t.Errorf("the status has %+v before and %+v after the eviction, and the store %d bytes", uploaded, remote, stored)
@@ -54,7 +54,7 @@ func TestCompressionSavingsAreShown(t *testing.T) {
 	if got := report.Store.Bytes; got < stored*9/10 || got > stored*11/10 {
 		t.Errorf("estimated %d bytes, stored %d", got, stored)
 	}
-	out += w.must("status", "--topics", w.source) + w.must("ls", filepath.Join(w.source, "orders-0"))
+	out += w.must("status", "--topics", w.backingDir) + w.must("ls", filepath.Join(w.backingDir, "orders-0"))
 	t.Log(out)
 	for _, want := range []string{"try --compression auto", "20 KiB of segments stored as", "REMOTE  STORED", "SIZE    STORED"} {
 		if !strings.Contains(out, want) {
@@ -67,24 +67,24 @@ func TestCompressionSavingsAreShown(t *testing.T) {
 // uncompressed, and the status says so.
 func TestSkippedCompressionIsShown(t *testing.T) {
 	w := compressibleWorld(t)
-	source := filepath.Join(disktest.Mount(t, disktest.Ext4, 64<<20, "defaults"), "source")
-	if err := os.CopyFS(source, os.DirFS(w.source)); err != nil {
+	backingDir := filepath.Join(disktest.Mount(t, disktest.Ext4, 64<<20, "defaults"), "source")
+	if err := os.CopyFS(backingDir, os.DirFS(w.backingDir)); err != nil {
 		t.Fatal(err)
 	}
-	w.source = source
+	w.backingDir = backingDir
 	t.Cleanup(w.detach) // before the disk is unmounted
 	w.write("../filler", make([]byte, 4<<20))
-	file := filepath.Join(filepath.Dir(source), "tierfs.toml")
+	file := filepath.Join(filepath.Dir(backingDir), "tierfs.toml")
 	w.write("../tierfs.toml", []byte("retention.tiered_storage = false\n"))
 	w.mount("--config", file, "--retention-disk-high-percent", "2", "--retention-disk-low-percent", "1")
 	defer w.stop()
 	w.write("../tierfs.toml", []byte("store.compression = \"zstd\"\n"))
-	w.must("reload", w.source)
+	w.must("reload", w.backingDir)
 	wait.Eventually(t, "the uploads", func() bool { return w.status().Stored.SegmentBytes > 20<<10 })
 	if s := w.status(); s.Compression.Skipped < 2 || s.Stored.Bytes != s.Stored.SegmentBytes {
 		t.Errorf("compression: %+v, stored: %+v", s.Compression, s.Stored)
 	}
-	if out := w.must("status", w.source); !strings.Contains(out, "upload attempts since startup") || !strings.Contains(out, "too little free space") {
+	if out := w.must("status", w.backingDir); !strings.Contains(out, "upload attempts since startup") || !strings.Contains(out, "too little free space") {
 		t.Errorf("the status does not explain the uncompressed uploads:\n%s", out)
 	}
 }

@@ -32,29 +32,29 @@ func checkPanels(t *testing.T, panels []panelQuery, scrape string) {
 		t.Fatal(err)
 	}
 	// The test file expects no samples, so promtool prints every result.
-	said := promtool(t, "", "test", "rules", file)
+	output := promtool(t, "", "test", "rules", file)
 	for _, p := range panels {
-		_, answer, found := strings.Cut(said, "expr: "+strconv.Quote(p.query)+",")
-		answer, _, _ = strings.Cut(answer, "expr: ")
-		_, answer, _ = strings.Cut(answer, "got: ")
-		values := numbers(answer)
+		_, response, found := strings.Cut(output, "expr: "+strconv.Quote(p.query)+",")
+		response, _, _ = strings.Cut(response, "expr: ")
+		_, response, _ = strings.Cut(response, "got: ")
+		values := numbers(response)
 		switch {
 		case !found && p.title == emptyWhenHealthy:
 		case len(values) == 0:
-			t.Errorf("the panel %q shows nothing: %s is %q", p.title, p.query, answer)
+			t.Errorf("the panel %q shows nothing: %s is %q", p.title, p.query, response)
 		case p.unit == "percentunit" && (slices.Min(values) < 0 || slices.Max(values) > 1):
-			t.Errorf("the panel %q has a unit from 0 to 1, and shows %s", p.title, answer)
+			t.Errorf("the panel %q has a unit from 0 to 1, and shows %s", p.title, response)
 		}
 	}
 	if t.Failed() {
-		t.Logf("promtool said: %.3000s", said)
+		t.Logf("promtool said: %.3000s", output)
 	}
 }
 
 // numbers returns the values of a query result such as `{op="get"} 1.5E-02, {op="put"} NaN`, except
 // those that are not numbers.
-func numbers(answer string) (list []float64) {
-	for _, m := range valueOfSeries.FindAllStringSubmatch(answer, -1) {
+func numbers(response string) (list []float64) {
+	for _, m := range valueOfSeries.FindAllStringSubmatch(response, -1) {
 		if v, err := strconv.ParseFloat(m[1], 64); err == nil && !math.IsNaN(v) {
 			list = append(list, v)
 		}

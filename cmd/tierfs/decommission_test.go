@@ -11,7 +11,7 @@ import (
 
 // If the store refuses deletions at the last unmount, the log has the command that deletes the
 // remaining objects, and that command finds them.
-func TestWithdrawRefused(t *testing.T) {
+func TestDecommissionRefused(t *testing.T) {
 	disk := disktest.Mount(t, disktest.Ext4, disktest.Smallest, "")
 	w := newWorld(t, 2)
 	w.store = filepath.Join(disk, "store")
@@ -19,8 +19,8 @@ func TestWithdrawRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.mount("--store-volume", "kafka-1")
-	w.must("evict", "--all", w.source)
-	w.must("rehydrate", "--off", w.source)
+	w.must("evict", "--all", w.backingDir)
+	w.must("rehydrate", "--off", w.backingDir)
 	disktest.Run(t, "mount", "-o", "remount,ro", disk)
 	w.stop()
 	log, _ := w.daemon.log()
@@ -36,10 +36,10 @@ func TestWithdrawRefused(t *testing.T) {
 
 // An orphan does not keep the backing directory from becoming a plain directory. The log names the
 // orphan, and `tierfs gc` lists the volume.
-func TestWithdrawBesideOrphan(t *testing.T) {
+func TestDecommissionWithOrphan(t *testing.T) {
 	w := newWorld(t, 2)
 	w.mount("--store-volume", "kafka-1")
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	objects, err := filepath.Glob(filepath.Join(w.store, "*", "kafka-1", "orders-0", "*", "*.log"))
 	if err != nil || len(objects) == 0 {
 		t.Fatal(objects, err)
@@ -48,7 +48,7 @@ func TestWithdrawBesideOrphan(t *testing.T) {
 	if err := os.Link(objects[0], filepath.Join(filepath.Dir(objects[0]), orphan)); err != nil {
 		t.Fatal(err)
 	}
-	w.must("rehydrate", "--off", w.source)
+	w.must("rehydrate", "--off", w.backingDir)
 	w.stop()
 	log, _ := w.daemon.log()
 	for words, want := range map[string]bool{orphan: true, "tierfs gc": true, "the backing directory is a plain directory": true, "the volume was removed from the store": false} {

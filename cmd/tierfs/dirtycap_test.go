@@ -23,7 +23,7 @@ func TestStatusSaysWhyWritesGoThrough(t *testing.T) {
 	if s.Writes != through || !strings.Contains(s.WritesWhy, "LimitFSIZE") {
 		t.Errorf("writes are %q because %q", s.Writes, s.WritesWhy)
 	}
-	if out := w.run("status", w.source).stdout; !strings.Contains(out, "through: "+s.WritesWhy) {
+	if out := w.run("status", w.backingDir).stdout; !strings.Contains(out, "through: "+s.WritesWhy) {
 		t.Errorf("the reason is not in:\n%s", out)
 	}
 }

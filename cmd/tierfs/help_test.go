@@ -113,9 +113,9 @@ func TestFlagWithoutEffect(t *testing.T) {
 	}
 }
 
-func TestStoreInPlaceOfTheSource(t *testing.T) {
+func TestStoreInPlaceOfTheBackingDir(t *testing.T) {
 	h, err := parseMountArgs([]string{"s3://bucket/kafka", "/x"})
-	if err != nil || h.source != "/x" || !slices.Equal(h.settings, []string{"--store=s3://bucket/kafka"}) {
+	if err != nil || h.backingDir != "/x" || !slices.Equal(h.settings, []string{"--store=s3://bucket/kafka"}) {
 		t.Errorf("got %+v, %v", h, err)
 	}
 }

@@ -29,7 +29,7 @@ echo ---
 echo ---
 mount -o remount,bind,rw /sys # the mount is still in write-through mode
 "$0" status "$1"`
-	cmd := serial.Unshare(t.Context(), "", "sh", "-c", script, self, w.source, "fs:"+w.store, t.TempDir()+"/log")
+	cmd := serial.Unshare(t.Context(), "", "sh", "-c", script, self, w.backingDir, "fs:"+w.store, t.TempDir()+"/log")
 	cmd.Env = append(os.Environ(), asProgram+"=1")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
@@ -41,7 +41,7 @@ mount -o remount,bind,rw /sys # the mount is still in write-through mode
 			t.Errorf("want one warning with its fix:\n%s", part)
 		}
 	}
-	if out := w.must("doctor", "--store", "fs:"+w.store, w.source); strings.Contains(out, want.Problem) {
+	if out := w.must("doctor", "--store", "fs:"+w.store, w.backingDir); strings.Contains(out, want.Problem) {
 		t.Errorf("with a writable /sys:\n%s", out)
 	}
 }

@@ -16,7 +16,7 @@ import (
 func TestHousekeeping(t *testing.T) {
 	w := newWorld(t, 4)
 	w.mount()
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	w.stop()
 	objects, err := filepath.Glob(w.store + "/tierfs/*/orders-0/*/*.log")
 	if err != nil || len(objects) != 3 {
@@ -36,7 +36,7 @@ func TestHousekeeping(t *testing.T) {
 	if _, err := os.Stat(orphan); err == nil || s.Missing != 1 || !strings.HasPrefix(s.MissingFirst, "orders-0/") {
 		t.Errorf("the orphan: %v; missing %d, %s", err, s.Missing, s.MissingFirst)
 	}
-	if out := w.must("status", w.source); !strings.Contains(out, "1 segment with no object in the store") {
+	if out := w.must("status", w.backingDir); !strings.Contains(out, "1 segment with no object in the store") {
 		t.Error(out)
 	}
 	w.stop()

@@ -16,8 +16,8 @@ func (w *world) hasProblem(code string) bool {
 	return slices.ContainsFunc(w.status().Problems, func(p admin.Problem) bool { return p.Code == code })
 }
 
-// says runs a command, and checks its exit status and its output on both streams.
-func (w *world) says(code int, words string, args ...string) {
+// wantOutput runs a command, and checks its exit status and its output on both streams.
+func (w *world) wantOutput(code int, words string, args ...string) {
 	w.t.Helper()
 	r := w.run(args...)
 	for word := range strings.SplitSeq(words, "|") {
@@ -32,30 +32,30 @@ func TestIdentityLost(t *testing.T) {
 	w, identity := newWorld(t, 3), filepath.Join(t.TempDir(), "identity.key")
 	w.must("keys", "new", identity)
 	w.mount("--encryption-identity-file", identity)
-	w.must("evict", "--all", w.source)
-	w.must("rehydrate", w.source)
-	w.says(0, "OK|recovery key|none, so the data is lost|2 segments|with "+w.status().Encryption.Key, "status", w.source)
+	w.must("evict", "--all", w.backingDir)
+	w.must("rehydrate", w.backingDir)
+	w.wantOutput(0, "OK|recovery key|none, so the data is lost|2 segments|with "+w.status().Encryption.Key, "status", w.backingDir)
 
 	must(t, os.Remove(identity))
 	w.daemon.await(t, "identity-lost", 1)
-	w.says(0, "ERROR|do not unmount|tierfs keys rescue|the disk will be full|no such file", "status", w.source)
-	w.says(1, "the remote copy is at risk", "evict", "--all", w.source)
-	w.says(1, "last copy of the encryption key|no such file", "upgrade", w.source)
-	w.says(1, "do not unmount", "reload", w.source)
-	w.says(1, "last copy of the encryption key|tierfs keys rescue|--force", "unmount", w.source)
-	w.says(1, "tierfs keys new", "keys", "rescue", w.source)
+	w.wantOutput(0, "ERROR|do not unmount|tierfs keys rescue|the disk will be full|no such file", "status", w.backingDir)
+	w.wantOutput(1, "the remote copy is at risk", "evict", "--all", w.backingDir)
+	w.wantOutput(1, "last copy of the encryption key|no such file", "upgrade", w.backingDir)
+	w.wantOutput(1, "do not unmount", "reload", w.backingDir)
+	w.wantOutput(1, "last copy of the encryption key|tierfs keys rescue|--force", "unmount", w.backingDir)
+	w.wantOutput(1, "tierfs keys new", "keys", "rescue", w.backingDir)
 
 	w.must("keys", "new", identity)
-	w.says(1, "last copy of the encryption key|cannot open the store key", "upgrade", w.source)
-	w.says(1, "its object is encrypted", "check", w.source)
+	w.wantOutput(1, "last copy of the encryption key|cannot open the store key", "upgrade", w.backingDir)
+	w.wantOutput(1, "its object is encrypted", "check", w.backingDir)
 	if s := w.status(); s.Takeovers != 0 || s.Segments["remote"] != 0 || !w.hasProblem("identity-lost") {
 		t.Errorf("with another identity, the status is %+v", s)
 	}
 
-	w.says(0, "rewrote 1 key|tierfs keys remove age1", "keys", "rescue", w.source)
-	w.says(0, "OK", "status", w.source)
-	w.says(0, "evicted 2 segments", "evict", "--all", w.source)
-	w.must("upgrade", w.source)
+	w.wantOutput(0, "rewrote 1 key|tierfs keys remove age1", "keys", "rescue", w.backingDir)
+	w.wantOutput(0, "OK", "status", w.backingDir)
+	w.wantOutput(0, "evicted 2 segments", "evict", "--all", w.backingDir)
+	w.must("upgrade", w.backingDir)
 	w.readBack()
 	w.stop()
 }
@@ -69,23 +69,23 @@ func TestIdentityCommandFails(t *testing.T) {
 	must(t, os.WriteFile(file, settings, 0o600))
 	w.must("keys", "new", identity)
 	w.mount("--config", file)
-	w.must("evict", "--all", w.source)
-	w.must("rehydrate", w.source)
+	w.must("evict", "--all", w.backingDir)
+	w.must("rehydrate", w.backingDir)
 
 	must(t, os.Rename(identity, identity+".away"))
-	w.says(1, "the remote copy is at risk", "evict", "--all", w.source)
-	w.says(1, "encryption.identity_command", "upgrade", w.source)
+	w.wantOutput(1, "the remote copy is at risk", "evict", "--all", w.backingDir)
+	w.wantOutput(1, "encryption.identity_command", "upgrade", w.backingDir)
 	must(t, os.Rename(identity+".away", identity))
 	must(t, os.WriteFile(file, append(settings, `retention.accept_risks = ["identity-lost"]`...), 0o600))
-	w.must("reload", w.source)
+	w.must("reload", w.backingDir)
 	if w.hasProblem("identity-lost") || w.hasProblem("risk-accepted") {
 		t.Error("the problem outlasts its cause")
 	}
 
 	must(t, os.Remove(identity))
-	w.says(0, "evicted 2 segments", "evict", "--all", w.source)
-	w.says(0, "WARNING|retention.accept_risks", "status", w.source)
-	w.says(2, "applies to one mount", "upgrade", "--all", "--skip-key-check")
+	w.wantOutput(0, "evicted 2 segments", "evict", "--all", w.backingDir)
+	w.wantOutput(0, "WARNING|retention.accept_risks", "status", w.backingDir)
+	w.wantOutput(2, "applies to one mount", "upgrade", "--all", "--skip-key-check")
 	w.stop()
 }
 
@@ -97,39 +97,39 @@ func TestDecryptOnlyWithoutIdentity(t *testing.T) {
 		must(t, os.WriteFile(file, fmt.Appendf(nil, "[encryption]\nidentity_file = %q\ndecrypt_only = %t\n", identity, decryptOnly), 0o600))
 	}
 	const noIdentity = "name no identity"
-	offline := []string{"--config", file, "--store", "fs:" + w.store, w.source}
+	offline := []string{"--config", file, "--store", "fs:" + w.store, w.backingDir}
 	w.must("keys", "new", identity)
 	use(identity, false)
 	w.mount("--config", file)
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	key := w.status().Encryption.Key
 
 	use("", true)
 	reported := func() {
 		t.Helper()
-		w.says(1, "its object is encrypted", "check", w.source)
-		w.says(1, noIdentity+"|2 segments", "reload", w.source)
-		w.says(0, "ERROR|"+noIdentity+"|with "+key, "status", w.source)
-		w.says(1, "the encryption key is missing or wrong", append([]string{"doctor"}, offline...)...)
+		w.wantOutput(1, "its object is encrypted", "check", w.backingDir)
+		w.wantOutput(1, noIdentity+"|2 segments", "reload", w.backingDir)
+		w.wantOutput(0, "ERROR|"+noIdentity+"|with "+key, "status", w.backingDir)
+		w.wantOutput(1, "the encryption key is missing or wrong", append([]string{"doctor"}, offline...)...)
 	}
-	w.says(1, "do not unmount", "reload", w.source)
-	w.says(1, "last copy of the encryption key", "upgrade", w.source)
+	w.wantOutput(1, "do not unmount", "reload", w.backingDir)
+	w.wantOutput(1, "last copy of the encryption key", "upgrade", w.backingDir)
 	reported()
 	w.stop()
-	w.says(1, "segments are encrypted", append([]string{"doctor"}, offline...)...)
-	w.says(1, "its object is encrypted", append([]string{"check"}, offline...)...)
+	w.wantOutput(1, "segments are encrypted", append([]string{"doctor"}, offline...)...)
+	w.wantOutput(1, "its object is encrypted", append([]string{"check"}, offline...)...)
 	w.mount("--config", file)
-	w.must("evict", w.source) // waits for the startup scan
+	w.must("evict", w.backingDir) // waits for the startup scan
 	reported()
-	w.must("upgrade", w.source) // this daemon has never had the key
+	w.must("upgrade", w.backingDir) // this daemon has never had the key
 
 	use(identity, true)
-	w.must("reload", w.source)
-	w.says(0, "OK", "status", w.source)
-	w.must("rehydrate", "--off", w.source)
+	w.must("reload", w.backingDir)
+	w.wantOutput(0, "OK", "status", w.backingDir)
+	w.must("rehydrate", "--off", w.backingDir)
 	use("", true)
-	w.must("reload", w.source)
-	w.must("upgrade", w.source)
+	w.must("reload", w.backingDir)
+	w.must("upgrade", w.backingDir)
 	w.readBack()
 	w.stop()
 }
@@ -139,13 +139,13 @@ func TestUpgradeSkipsKeyCheck(t *testing.T) {
 	w, identity := newWorld(t, 3), filepath.Join(t.TempDir(), "identity.key")
 	w.must("keys", "new", identity)
 	w.mount("--encryption-identity-file", identity)
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 
 	must(t, os.Rename(identity, identity+".away"))
-	w.says(1, "--skip-key-check", "upgrade", w.source)
-	w.says(0, "took over", "upgrade", "--skip-key-check", w.source)
+	w.wantOutput(1, "--skip-key-check", "upgrade", w.backingDir)
+	w.wantOutput(0, "took over", "upgrade", "--skip-key-check", w.backingDir)
 	must(t, os.Rename(identity+".away", identity))
-	w.must("reload", w.source)
+	w.must("reload", w.backingDir)
 	w.readBack()
 	w.stop()
 }
@@ -158,14 +158,14 @@ func TestDeletedTopicNeedsIdentity(t *testing.T) {
 	w.write("orders-0/partition.metadata", []byte("version: 0\ntopic_id: ASNFZ4mrze8BI0VniavN7w\n")) // only a topic with an id is kept
 	w.must("keys", "new", identity)
 	w.mount("--config", file, "--backup-enabled")
-	w.must("evict", "--all", w.source)
-	deleted := filepath.Join(w.source, "orders-0.0123456789abcdef0123456789abcdef-delete")
-	must(t, os.Rename(filepath.Join(w.source, "orders-0"), deleted))
+	w.must("evict", "--all", w.backingDir)
+	deleted := filepath.Join(w.backingDir, "orders-0.0123456789abcdef0123456789abcdef-delete")
+	must(t, os.Rename(filepath.Join(w.backingDir, "orders-0"), deleted))
 	must(t, os.RemoveAll(deleted))
 
 	must(t, os.WriteFile(file, []byte("encryption.decrypt_only = true\n"), 0o600))
-	w.says(1, "name no identity|2 segments|do not unmount", "reload", w.source)
-	w.says(1, "last copy of the encryption key", "upgrade", w.source)
+	w.wantOutput(1, "name no identity|2 segments|do not unmount", "reload", w.backingDir)
+	w.wantOutput(1, "last copy of the encryption key", "upgrade", w.backingDir)
 	w.stop()
 }
 
@@ -174,11 +174,11 @@ func TestForcedUnmount(t *testing.T) {
 	w, identity := newWorld(t, 3), filepath.Join(t.TempDir(), "identity.key")
 	w.must("keys", "new", identity)
 	w.mount("--encryption-identity-file", identity)
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 
 	must(t, os.Remove(identity))
-	w.says(1, "do not unmount", "reload", w.source)
-	w.says(1, "--force", "unmount", w.source)
-	w.says(0, "unmounted", "unmount", "--force", w.source)
+	w.wantOutput(1, "do not unmount", "reload", w.backingDir)
+	w.wantOutput(1, "--force", "unmount", w.backingDir)
+	w.wantOutput(0, "unmounted", "unmount", "--force", w.backingDir)
 	w.ended(0)
 }

@@ -36,8 +36,8 @@ func (w *diskStore) untouched() {
 	}
 }
 
-// saysNotMounted checks that a command neither reports lost objects nor advises taking ownership.
-func (w *diskStore) saysNotMounted(args ...string) {
+// wantNotMounted checks that a command neither reports lost objects nor advises taking ownership.
+func (w *diskStore) wantNotMounted(args ...string) {
 	w.t.Helper()
 	r := w.run(args...)
 	if r.code != 1 || strings.Count(r.stderr, "\n") != 1 || !strings.Contains(r.stderr, w.store+" is not mounted yet") ||
@@ -53,36 +53,36 @@ func TestStoreMountedLater(t *testing.T) {
 	w := &diskStore{newWorld(t, 4), disktest.Mount(t, disktest.Ext4, disktest.Smallest, "")}
 	w.attach()
 	w.mount()
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	w.stop()
 	w.detachStore()
 	w.untouched()
-	w.saysNotMounted("check", "--store", "fs:"+w.store, w.source)
+	w.wantNotMounted("check", "--store", "fs:"+w.store, w.backingDir)
 
 	w.mount()
 	w.daemon.await(t, "the store is not mounted yet", 1)
-	w.saysNotMounted("check", w.source)
+	w.wantNotMounted("check", w.backingDir)
 	if s := w.status(); s.Store.Reachable || !strings.Contains(s.Store.Error, "not mounted yet") {
 		t.Errorf("%+v", s.Store)
 	}
 	if !w.hasProblem("store-away") {
 		t.Error("the store has never responded, but the status does not report store-away")
 	}
-	if r := w.run("evict", "--all", w.source); r.code == 0 && strings.Contains(r.stdout, "uploaded 1") {
+	if r := w.run("evict", "--all", w.backingDir); r.code == 0 && strings.Contains(r.stdout, "uploaded 1") {
 		t.Errorf("something was uploaded: %s", r.stdout)
 	}
 	w.untouched()
 	w.attach()
 	w.readBack()
-	if out := w.must("check", w.source); !strings.Contains(out, "0 findings") {
+	if out := w.must("check", w.backingDir); !strings.Contains(out, "0 findings") {
 		t.Error(out)
 	}
 
 	w.detachStore() // no request is in flight now
-	w.saysNotMounted("check", w.source)
+	w.wantNotMounted("check", w.backingDir)
 	w.untouched()
 	w.attach()
-	if out := w.must("check", w.source); !strings.Contains(out, "0 findings") {
+	if out := w.must("check", w.backingDir); !strings.Contains(out, "0 findings") {
 		t.Error(out)
 	}
 	if text, _ := w.daemon.log(); strings.Contains(text, "take-ownership") || strings.Contains(text, "is missing") {
@@ -99,21 +99,21 @@ func TestStoreMountedLater(t *testing.T) {
 func TestStoreOfTheFirstVersion(t *testing.T) {
 	w := newWorld(t, 3)
 	w.mount()
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	w.stop()
-	sign := filepath.Join(w.store, ".tierfs-store")
-	if err := os.Remove(sign); err != nil {
+	storeIDFile := filepath.Join(w.store, ".tierfs-store")
+	if err := os.Remove(storeIDFile); err != nil {
 		t.Fatal(err)
 	}
-	if out := w.must("check", "--store", "fs:"+w.store, w.source); !strings.Contains(out, "0 findings") {
+	if out := w.must("check", "--store", "fs:"+w.store, w.backingDir); !strings.Contains(out, "0 findings") {
 		t.Error(out)
 	}
 	w.mount()
 	w.readBack()
 	w.daemon.await(t, "msg=mounted", 1)
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	w.stop()
-	if _, err := os.Stat(sign); err != nil {
+	if _, err := os.Stat(storeIDFile); err != nil {
 		t.Errorf("it has no sign again: %v", err)
 	}
 	other := &diskStore{world: w}
@@ -122,7 +122,7 @@ func TestStoreOfTheFirstVersion(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(w.store, ".tierfs-store"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	other.saysNotMounted("check", "--store", "fs:"+w.store, w.source)
+	other.wantNotMounted("check", "--store", "fs:"+w.store, w.backingDir)
 }
 
 // TestFirstMountBeforeItsDisk checks that an empty mount point does not become a store if
@@ -133,7 +133,7 @@ func TestFirstMountBeforeItsDisk(t *testing.T) {
 	if err := os.WriteFile(fstab, []byte("/dev/none "+w.store+" ext4 noauto 0 0\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	for _, command := range []string{"mount " + w.source + " --store fs:" + w.store, "probe fs:" + w.store} {
+	for _, command := range []string{"mount " + w.backingDir + " --store fs:" + w.store, "probe fs:" + w.store} {
 		cmd := w.command()
 		script := "mount --bind " + fstab + " /etc/fstab && exec /proc/" + strconv.Itoa(os.Getpid()) + "/exe " + command
 		unshared := serial.Unshare(t.Context(), "", "sh", "-c", script)

@@ -50,17 +50,17 @@ func TestLifecycleRuleAnnounced(t *testing.T) {
 func followLifecycleRule(t *testing.T, b ruledBucket) {
 	w := newClusterWorld(t, 1, "clicks-0")
 	for _, partition := range []string{"orders-0", "clicks-0"} {
-		must(t, os.Remove(filepath.Join(w.source, partition, "partition.metadata"))) // the cluster chooses the topic ids
+		must(t, os.Remove(filepath.Join(w.backingDir, partition, "partition.metadata"))) // the cluster chooses the topic ids
 	}
-	doctor := func() string { return w.run(slices.Concat([]string{"doctor", w.source}, b.flags)...).stdout }
+	doctor := func() string { return w.run(slices.Concat([]string{"doctor", w.backingDir}, b.flags)...).stdout }
 	setRule := func(days int) {
 		b.expire(days)
-		w.must("reload", w.source)
+		w.must("reload", w.backingDir)
 	}
 	w.mount(b.flags...)
 	setRule(0)
 	w.awaitLifecycleRisks("")
-	for _, out := range []string{doctor(), w.run("status", w.source).stdout} {
+	for _, out := range []string{doctor(), w.run("status", w.backingDir).stdout} {
 		if strings.Contains(strings.ToLower(out), "lack s3:getlifecycleconfiguration") == b.readable {
 			t.Errorf("the rules are readable: %v, but the output is:\n%s", b.readable, out)
 		}
@@ -77,11 +77,11 @@ func followLifecycleRule(t *testing.T, b ruledBucket) {
 	kafka := fakekafka.Start(t, "cluster", map[string]string{"orders": "5184000000", "clicks": "86400000"}) // 60 days and 1 day
 	w.mount(slices.Concat(b.flags, []string{"--kafka-bootstrap-servers", kafka})...)
 	w.awaitLifecycleRisks("lifecycle-loss [orders]")
-	w.run("evict", "--all", w.source)
+	w.run("evict", "--all", w.backingDir)
 	if n := w.status().Segments["remote"]; n != 3 {
 		t.Errorf("%d segments are evicted, want only the 3 of clicks", n)
 	}
-	if r := w.run("status", w.source); !strings.HasPrefix(r.stdout, "ERROR") || !strings.Contains(r.stdout, rule) {
+	if r := w.run("status", w.backingDir); !strings.HasPrefix(r.stdout, "ERROR") || !strings.Contains(r.stdout, rule) {
 		t.Errorf("status: %+v", r)
 	}
 	setRule(90)
@@ -89,7 +89,7 @@ func followLifecycleRule(t *testing.T, b ruledBucket) {
 	if out := doctor(); strings.Contains(out, `"old"`) {
 		t.Errorf("doctor warns about a harmless rule:\n%s", out)
 	}
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	if n := w.status().Segments["remote"]; n != 6 {
 		t.Errorf("%d segments are evicted, want 6", n)
 	}

@@ -15,7 +15,7 @@ import (
 func (w *world) snapshot() map[string]string {
 	w.t.Helper()
 	all := map[string]string{}
-	err := filepath.WalkDir(w.source, func(path string, _ fs.DirEntry, err error) error {
+	err := filepath.WalkDir(w.backingDir, func(path string, _ fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -68,10 +68,10 @@ func (w *world) untouchedBut(before map[string]string, but string) {
 func TestLostState(t *testing.T) {
 	w := newWorld(t, 4)
 	w.mount()
-	w.must("evict", "--all", w.source)
-	w.must("unmount", w.source)
+	w.must("evict", "--all", w.backingDir)
+	w.must("unmount", w.backingDir)
 	w.ended(0)
-	volume, err := os.ReadFile(filepath.Join(w.source, ".tierfs", "volume"))
+	volume, err := os.ReadFile(filepath.Join(w.backingDir, ".tierfs", "volume"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,36 +83,36 @@ func TestLostState(t *testing.T) {
 		t.Errorf("a start that failed has replaced the copy of the state, which was %s, by %s", copied, now)
 	}
 	w.write(".tierfs/volume", volume)
-	if err := os.RemoveAll(filepath.Join(w.source, ".tierfs")); err != nil {
+	if err := os.RemoveAll(filepath.Join(w.backingDir, ".tierfs")); err != nil {
 		t.Fatal(err)
 	}
 	before := w.snapshot()
-	words := []string{w.source, ".tierfs is missing", "3 evicted segments", "orders-0/", "nothing was changed"}
-	w.fails(1, append(words, "a saved copy exists"), "mount", "--store", "fs:"+w.store, w.source)
+	words := []string{w.backingDir, ".tierfs is missing", "3 evicted segments", "orders-0/", "nothing was changed"}
+	w.fails(1, append(words, "a saved copy exists"), "mount", "--store", "fs:"+w.store, w.backingDir)
 	w.untouched(before)
 
-	guards, err := filepath.Glob(filepath.Join(w.source, "*RUN-tierfs-mount-FIRST*")) // remove the guard too
+	guards, err := filepath.Glob(filepath.Join(w.backingDir, "*RUN-tierfs-mount-FIRST*")) // remove the guard too
 	if err != nil || len(guards) != 1 || os.RemoveAll(guards[0]) != nil {
 		t.Fatal(guards, err)
 	}
 	before = w.snapshot()
-	w.fails(1, append(words, "backup", "tierfs restore --from"), "mount", "--store", "fs:"+w.store, "--mount-layout", "generic", w.source)
+	w.fails(1, append(words, "backup", "tierfs restore --from"), "mount", "--store", "fs:"+w.store, "--mount-layout", "generic", w.backingDir)
 	w.untouched(before)
 
-	w.must("restore", "--from", "fs:"+w.store, w.source) // after a clean unmount the volume is not in use
+	w.must("restore", "--from", "fs:"+w.store, w.backingDir) // after a clean unmount the volume is not in use
 	w.mount()
 	w.readBack()
 	if s := w.status(); s.Segments["remote"] != 3 || s.Quarantined != 0 {
 		t.Errorf("got %+v", s)
 	}
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	w.stop()
 }
 
 // copied returns the path of the copy of .tierfs in the guard directory.
 func (w *world) copied() string {
 	w.t.Helper()
-	found, err := filepath.Glob(filepath.Join(w.source, "*RUN-tierfs-mount-FIRST*", "state", ".tierfs"))
+	found, err := filepath.Glob(filepath.Join(w.backingDir, "*RUN-tierfs-mount-FIRST*", "state", ".tierfs"))
 	if err != nil || len(found) != 1 {
 		w.t.Fatal(found, err)
 	}

@@ -60,7 +60,7 @@ func TestMemoryLimitAfterStart(t *testing.T) {
 			w := newWorld(t, 1)
 			group := impose(w)
 			w.daemon.await(t, "the memory limit has changed", 1)
-			if out := w.run("status", w.source).stdout; !strings.Contains(out, group.limit) || !strings.Contains(out, "tierfs upgrade") {
+			if out := w.run("status", w.backingDir).stdout; !strings.Contains(out, group.limit) || !strings.Contains(out, "tierfs upgrade") {
 				t.Errorf("the status does not warn:\n%s", out)
 			}
 			group.write(w)
@@ -83,7 +83,7 @@ func TestMemoryLimitWarningEnds(t *testing.T) {
 			t.Errorf("with a limit of %d: %+v", step.limit, h)
 		}
 	}
-	w.must("upgrade", w.source)
+	w.must("upgrade", w.backingDir)
 	if h := w.status().Host; h.MemoryNeeds != "" {
 		t.Errorf("after a takeover: %+v", h)
 	}
@@ -131,7 +131,7 @@ func (g *memoryGroup) set(file string, value int) {
 
 // view returns the path of a writer's file.
 func (w *world) view(writer int) string {
-	return filepath.Join(w.source, fmt.Sprintf("writer-%d", writer))
+	return filepath.Join(w.backingDir, fmt.Sprintf("writer-%d", writer))
 }
 
 // TestLowMemoryLimit checks that a mount under too low a limit is refused, with an error that names
@@ -211,7 +211,7 @@ func (g *memoryGroup) rescue(w *world) {
 		g.t.Errorf("writers and tierfs wait for each other; the limit is removed now: %v", os.WriteFile(g.limit, []byte("-1"), 0))
 	})
 	hopeless := time.AfterFunc(2*wait.Timeout(), func() {
-		g.t.Errorf("they still wait; the mount is aborted now: %v", unix.Unmount(w.source, unix.MNT_FORCE))
+		g.t.Errorf("they still wait; the mount is aborted now: %v", unix.Unmount(w.backingDir, unix.MNT_FORCE))
 	})
 	g.t.Cleanup(func() { stuck.Stop(); hopeless.Stop() })
 }

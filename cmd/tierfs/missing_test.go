@@ -11,11 +11,11 @@ import (
 
 // The status and the metrics of a real mount report data that is not in the store: the age of an
 // active segment, and a remote segment whose object is lost.
-func TestWhatNoStoreHas(t *testing.T) {
+func TestDataNotInStoreIsReported(t *testing.T) {
 	w := newWorld(t, 3)
 	made := time.Now()
 	w.mount()
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	w.stop()
 	lost, err := filepath.Glob(filepath.Join(w.store, "*", "*", "orders-0", "*", "00000000000000000000-*.log"))
 	if err != nil || len(lost) != 1 {

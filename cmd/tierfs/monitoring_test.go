@@ -20,10 +20,10 @@ var metricName = regexp.MustCompile(`\b(tierfs|process)_[a-z_]+`)
 func TestMonitoring(t *testing.T) {
 	w := newWorld(t, 3)
 	w.mount("--admin-listen", "127.0.0.1:0", "--backup-enabled")
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	w.readBack()
-	replaceFile(t, filepath.Join(w.source, "orders-0/leader-epoch-checkpoint"), []byte("0\n0\n"))
-	w.must("pause", w.source) // a problem to show
+	replaceFile(t, filepath.Join(w.backingDir, "orders-0/leader-epoch-checkpoint"), []byte("0\n0\n"))
+	w.must("pause", w.backingDir) // a problem to show
 	_, scrape := w.page("/metrics")
 	w.stop()
 
@@ -95,15 +95,15 @@ func dashboardQueries(t *testing.T) (list []panelQuery) {
 func checkByPromtool(t *testing.T, scrape string) {
 	t.Helper()
 	for _, args := range [][]string{{"check", "rules", "alerts.yml"}, {"test", "rules", "alerts_test.yml"}} {
-		if said := promtool(t, "", args...); said != "" {
-			t.Errorf("promtool %q: %s", args, said)
+		if output := promtool(t, "", args...); output != "" {
+			t.Errorf("promtool %q: %s", args, output)
 		}
 	}
-	said := strings.Split(promtool(t, scrape, "check", "metrics"), "\n")
+	output := strings.Split(promtool(t, scrape, "check", "metrics"), "\n")
 	// The other lines are about the metrics of the Go client.
-	said = slices.DeleteFunc(said, func(line string) bool { return !strings.Contains(line, "tierfs_") })
-	if len(said) > 0 {
-		t.Errorf("promtool check metrics: %q", said)
+	output = slices.DeleteFunc(output, func(line string) bool { return !strings.Contains(line, "tierfs_") })
+	if len(output) > 0 {
+		t.Errorf("promtool check metrics: %q", output)
 	}
 }
 

@@ -60,10 +60,10 @@ func helperStatus(err error) int {
 
 // mountCall is a parsed invocation by mount(8).
 type mountCall struct {
-	source, point string
-	settings      []string // as flags of `tierfs mount`
-	flags         uintptr  // for mount(2), in addition to the flags of every mount
-	fake          bool     // only check the settings
+	backingDir, point string
+	settings          []string // as flags of `tierfs mount`
+	flags             uintptr  // for mount(2), in addition to the flags of every mount
+	fake              bool     // only check the settings
 }
 
 // helperFlags returns a flag set for the arguments that mount(8) and umount(8) pass to a helper:
@@ -93,10 +93,10 @@ func parseMountArgs(args []string) (*mountCall, error) {
 		h.flags = unix.MS_RDONLY
 	}
 	var err1, err2 error
-	h.source, err1 = filepath.Abs(flags.Arg(0))
+	h.backingDir, err1 = filepath.Abs(flags.Arg(0))
 	h.point, err2 = filepath.Abs(flags.Arg(1))
 	if storeScheme.MatchString(flags.Arg(0)) {
-		h.source, h.settings = h.point, []string{"--store=" + flags.Arg(0)}
+		h.backingDir, h.settings = h.point, []string{"--store=" + flags.Arg(0)}
 	}
 	return h, errors.Join(err1, err2, h.apply(splitOptions(strings.Join(*options, ",")), flags.Changed("flag-s")))
 }
@@ -172,12 +172,12 @@ func (h *mountCall) run(p *program) error {
 	if h.fake {
 		return p.run(ctx, append([]string{"config"}, h.settings...))
 	}
-	if mountctl.Serves(ctx, p.runDir, h.source, h.point) {
+	if mountctl.Serves(ctx, p.runDir, h.backingDir, h.point) {
 		fmt.Fprintf(p.stderr, "tierfs: %s is already mounted\n", h.point)
 		return nil
 	}
-	args := append([]string{"mount", "--" + backgroundFlag, h.source}, h.settings...)
-	if h.point != h.source {
+	args := append([]string{"mount", "--" + backgroundFlag, h.backingDir}, h.settings...)
+	if h.point != h.backingDir {
 		args = slices.Insert(args, 3, h.point)
 	}
 	if err := p.run(ctx, args); err != nil || h.flags == 0 {

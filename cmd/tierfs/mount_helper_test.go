@@ -44,7 +44,7 @@ func TestMountArgs(t *testing.T) {
 			}
 			continue
 		}
-		if !slices.Equal(h.settings, strings.Fields(tc.settings)) || h.flags != tc.flags || h.source != "/a" || h.point != "/b" {
+		if !slices.Equal(h.settings, strings.Fields(tc.settings)) || h.flags != tc.flags || h.backingDir != "/a" || h.point != "/b" {
 			t.Errorf("%s: got %+v", tc.args, h)
 		}
 	}
@@ -54,7 +54,7 @@ func TestMountArgs(t *testing.T) {
 // with options that are not for tierfs, and with mistakes.
 func TestMountProgram(t *testing.T) {
 	w := newWorld(t, 1)
-	dir := filepath.Dir(w.source)
+	dir := filepath.Dir(w.backingDir)
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -69,7 +69,7 @@ func TestMountProgram(t *testing.T) {
 		}
 	}
 	options := fmt.Sprintf("store=fs:%s,log.file=%s/log", w.store, dir)
-	fstab := fmt.Sprintf("%s %[1]s tierfs %s,cache.size=64\\040MiB,_netdev,nofail,x-systemd.mount-timeout=5min 0 0\n", w.source, options)
+	fstab := fmt.Sprintf("%s %[1]s tierfs %s,cache.size=64\\040MiB,_netdev,nofail,x-systemd.mount-timeout=5min 0 0\n", w.backingDir, options)
 	if err := os.WriteFile(filepath.Join(dir, "fstab"), []byte(fstab), 0o600); err != nil {
 		t.Fatal(err)
 	}

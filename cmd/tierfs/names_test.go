@@ -11,16 +11,16 @@ import (
 // the other commands, and taken over.
 func TestPathIsNotUTF8(t *testing.T) {
 	w := newWorld(t, 3)
-	odd := filepath.Join(filepath.Dir(w.source), "m\xfcller data")
-	must(t, os.Rename(w.source, odd))
-	w.source = odd
+	nonUTF8 := filepath.Join(filepath.Dir(w.backingDir), "m\xfcller data")
+	must(t, os.Rename(w.backingDir, nonUTF8))
+	w.backingDir = nonUTF8
 	w.mount()
-	w.must("evict", "--all", w.source)
-	w.must("upgrade", w.source)
-	if out := w.must("status", w.source); !strings.HasPrefix(out, "OK ") {
+	w.must("evict", "--all", w.backingDir)
+	w.must("upgrade", w.backingDir)
+	if out := w.must("status", w.backingDir); !strings.HasPrefix(out, "OK ") {
 		t.Errorf("the status is\n%s", out)
 	}
 	w.readBack()
-	w.must("unmount", w.source)
+	w.must("unmount", w.backingDir)
 	w.ended(0)
 }

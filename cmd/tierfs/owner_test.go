@@ -70,7 +70,7 @@ func TestOwnerOnEveryStore(t *testing.T) {
 			s := store.open(t)
 			for name, test := range map[string]func(*testing.T, *claims){
 				"two at once": twoAtOnce, "two at once, settings without conditional writes": twoUnconditional,
-				"a clone": aClone, "a lost answer": aLostAnswer, "a lost answer, retried": aLostAnswerRetried,
+				"a clone": aClone, "a lost answer": lostResponse, "a lost answer, retried": lostResponseRetried,
 			} {
 				t.Run(name, func(t *testing.T) {
 					test(t, &claims{t: t, store: s, prefix: strings.ReplaceAll(name, " ", "-"), first: !strings.Contains(store.name, "without")})
@@ -89,8 +89,8 @@ type claims struct {
 	unconditional bool // the settings disable conditional writes
 }
 
-// source creates a backing directory. If of is not empty, it copies that directory's state.
-func (c *claims) source(of string) string {
+// newBackingDir creates a backing directory. If of is not empty, it copies that directory's state.
+func (c *claims) newBackingDir(of string) string {
 	c.t.Helper()
 	dir := c.t.TempDir()
 	files := map[string]string{"volume": `{"id":"0123456789abcdef0123456789abcdef","name":"orders"}`}
@@ -157,7 +157,7 @@ func twoAtOnce(t *testing.T, c *claims) {
 	volumes, errs := make([]*tier.Volume, 2), make([]error, 2)
 	for i := range volumes {
 		once := sync.OnceFunc(func() { met.Done(); met.Wait() })
-		volumes[i] = c.open(c.source(""), &putting{Store: c.store, before: func(o objstore.PutOptions) {
+		volumes[i] = c.open(c.newBackingDir(""), &faultyPutStore{Store: c.store, before: func(o objstore.PutOptions) {
 			if o.IfAbsent && c.unconditional {
 				t.Error("it was asked for a conditional write")
 			}
@@ -187,20 +187,20 @@ func twoAtOnce(t *testing.T, c *claims) {
 }
 
 func aClone(_ *testing.T, c *claims) {
-	dir := c.source("")
+	dir := c.newBackingDir("")
 	original := c.open(dir, c.store, false)
 	c.owns(original)
-	clone := c.source(dir)
+	clone := c.newBackingDir(dir)
 	c.refused(c.open(clone, c.store, false), "the directory is a copy, or was moved to another machine or disk; if the original is permanently gone, mount with --take-ownership")
 	c.owns(original)
-	c.owns(c.open(c.source(dir), c.store, true))
+	c.owns(c.open(c.newBackingDir(dir), c.store, true))
 	c.refused(original, "was taken over by instance")
 }
 
-// aLostAnswer loses the response to a claim. The mount's next attempt must recognize that claim.
-func aLostAnswer(t *testing.T, c *claims) {
-	dir := c.source("")
-	v := c.open(dir, &putting{Store: c.store, lose: 1}, false)
+// lostResponse loses the response to a claim. The mount's next attempt must recognize that claim.
+func lostResponse(t *testing.T, c *claims) {
+	dir := c.newBackingDir("")
+	v := c.open(dir, &faultyPutStore{Store: c.store, lose: 1}, false)
 	if err := v.CheckOwner(t.Context()); !errors.Is(err, objstore.ErrTransient) {
 		t.Fatalf("an answer was lost, but: %v", err)
 	}
@@ -214,22 +214,22 @@ func aLostAnswer(t *testing.T, c *claims) {
 	c.owns(c.open(dir, c.store, false))
 }
 
-func aLostAnswerRetried(_ *testing.T, c *claims) {
-	lost := &putting{Store: c.store, lose: 1}
-	c.owns(c.open(c.source(""), objstore.WithRetry(lost, objstore.RetryOptions{}), false))
+func lostResponseRetried(_ *testing.T, c *claims) {
+	lost := &faultyPutStore{Store: c.store, lose: 1}
+	c.owns(c.open(c.newBackingDir(""), objstore.WithRetry(lost, objstore.RetryOptions{}), false))
 	if lost.lose != 0 {
 		c.t.Error("no answer was lost")
 	}
 }
 
-// putting is a store that can delay its PUTs or lose their first responses.
-type putting struct {
+// faultyPutStore is a store that can delay its PUTs or lose their first responses.
+type faultyPutStore struct {
 	objstore.Store
 	before func(objstore.PutOptions)
 	lose   int
 }
 
-func (p *putting) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (p *faultyPutStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
 	if p.before != nil {
 		p.before(opts)
 	}

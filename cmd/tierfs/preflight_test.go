@@ -16,7 +16,7 @@ import (
 func (w *world) make(names ...string) {
 	w.t.Helper()
 	for _, name := range names {
-		path := filepath.Join(w.source, name)
+		path := filepath.Join(w.backingDir, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			w.t.Fatal(err)
 		}
@@ -62,12 +62,12 @@ func TestWrongDirectory(t *testing.T) {
 			w := emptyWorld(t)
 			w.make(c.files...)
 			before := w.snapshot()
-			args := []string{"mount", "--store", "fs:" + w.store, filepath.Join(w.source, c.mount)}
+			args := []string{"mount", "--store", "fs:" + w.store, filepath.Join(w.backingDir, c.mount)}
 			if c.layout != "" {
 				args = append(args, "--mount-layout", c.layout)
 			}
 			for i, word := range c.says {
-				c.says[i] = strings.ReplaceAll(word, "SOURCE", w.source)
+				c.says[i] = strings.ReplaceAll(word, "SOURCE", w.backingDir)
 			}
 			w.fails(1, c.says, args...)
 			w.untouched(before)
@@ -80,32 +80,32 @@ func emptyWorld(t *testing.T) *world {
 	t.Helper()
 	w := newWorld(t, 0)
 	w.logs = nil
-	entries, err := os.ReadDir(w.source)
+	entries, err := os.ReadDir(w.backingDir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, e := range entries {
-		if err := os.RemoveAll(filepath.Join(w.source, e.Name())); err != nil {
+		if err := os.RemoveAll(filepath.Join(w.backingDir, e.Name())); err != nil {
 			t.Fatal(err)
 		}
 	}
 	return w
 }
 
-// TestOthersInSource covers another disk that is mounted inside the backing directory, which the
+// TestMountInsideBackingDir covers another disk that is mounted inside the backing directory, which the
 // mount would hide.
-func TestOthersInSource(t *testing.T) {
+func TestMountInsideBackingDir(t *testing.T) {
 	w := newWorld(t, 1)
 	w.make("disk2/")
-	disk := filepath.Join(w.source, "disk2")
+	disk := filepath.Join(w.backingDir, "disk2")
 	if err := unix.Mount("none", disk, "tmpfs", 0, ""); err != nil {
 		t.Fatal(err)
 	}
 	for _, layout := range []string{"auto", "generic"} {
-		w.fails(1, []string{disk, "tmpfs", "`tierfs mount " + disk + "`"}, "mount", "--store", "fs:"+w.store, "--mount-layout", layout, w.source)
+		w.fails(1, []string{disk, "tmpfs", "`tierfs mount " + disk + "`"}, "mount", "--store", "fs:"+w.store, "--mount-layout", layout, w.backingDir)
 	}
 	disktest.Unmount(t, disk)
-	w.asIs()
+	w.wantUnchanged()
 }
 
 // TestRightDirectory checks that a directory that may become a log directory, or is chosen
@@ -127,10 +127,10 @@ func TestRightDirectory(t *testing.T) {
 			w.make(c.files...)
 			before := w.snapshot()
 			w.mount(c.args...)
-			w.must("unmount", w.source)
+			w.must("unmount", w.backingDir)
 			w.ended(0)
-			w.untouchedBut(before, w.source) // its timestamps have changed
-			w.asIs()
+			w.untouchedBut(before, w.backingDir) // its timestamps have changed
+			w.wantUnchanged()
 		})
 	}
 }
@@ -142,30 +142,30 @@ func TestLogElsewhere(t *testing.T) {
 	w.make("lost+found/")
 	w.mount()
 	w.make("data/meta.properties")
-	w.daemon.await(t, "`tierfs mount "+filepath.Join(w.source, "data")+"`", 1)
-	if r := w.run("check", w.source); r.code != 1 || !strings.Contains(r.stdout, "data: is a broker log directory") {
+	w.daemon.await(t, "`tierfs mount "+filepath.Join(w.backingDir, "data")+"`", 1)
+	if r := w.run("check", w.backingDir); r.code != 1 || !strings.Contains(r.stdout, "data: is a broker log directory") {
 		t.Errorf("got %+v", r)
 	}
 	w.stop()
 }
 
-// TestCheckParked checks that `tierfs check` finds the uploads of a directory that was handed back
+// TestCheckHandedBackDirectory checks that `tierfs check` finds the uploads of a directory that was handed back
 // to its broker, and changes nothing.
-func TestCheckParked(t *testing.T) {
+func TestCheckHandedBackDirectory(t *testing.T) {
 	w := newWorld(t, 3)
 	w.mount()
 	wait.Eventually(t, "two uploads", func() bool {
-		w.must("evict", "--topic", "none*", w.source)
+		w.must("evict", "--topic", "none*", w.backingDir)
 		return w.status().Segments["uploaded"] >= 2
 	})
 	w.stop()
 	before := w.snapshot()
-	if out := w.must("check", "--deep", "--store", "fs:"+w.store, w.source); !strings.Contains(out, "1 partition, 2 uploaded segments, 4 objects: 0 findings") {
+	if out := w.must("check", "--deep", "--store", "fs:"+w.store, w.backingDir); !strings.Contains(out, "1 partition, 2 uploaded segments, 4 objects: 0 findings") {
 		t.Errorf("got %s", out)
 	}
 	w.untouched(before)
 	w.mount()
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	w.readBack()
 	w.stop()
 }

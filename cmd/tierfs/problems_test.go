@@ -30,17 +30,17 @@ func (w *world) awaitCode(code string, want bool) (problem admin.Problem) {
 func TestMountWithMistypedPrefix(t *testing.T) {
 	w := newWorld(t, 2)
 	mount := func(prefix string) result {
-		return w.run("mount", "--background", "--log-file", filepath.Join(t.TempDir(), "log"), "--store", "fs:"+w.store+"?prefix="+prefix, w.source)
+		return w.run("mount", "--background", "--log-file", filepath.Join(t.TempDir(), "log"), "--store", "fs:"+w.store+"?prefix="+prefix, w.backingDir)
 	}
 	if r := mount("kafka"); r.code != 0 || strings.Contains(r.stderr, "prefix") {
 		t.Fatalf("%+v", r)
 	}
-	w.must("evict", "--all", w.source)
-	w.must("unmount", w.source)
+	w.must("evict", "--all", w.backingDir)
+	w.must("unmount", w.backingDir)
 	if r := mount("kafak"); r.code != 0 || !strings.Contains(r.stderr, "different bucket or prefix") || !strings.Contains(r.stderr, "kafak") {
 		t.Errorf("%+v", r)
 	}
-	w.must("unmount", w.source)
+	w.must("unmount", w.backingDir)
 }
 
 func TestOneDeniedReadIsAProblem(t *testing.T) {
@@ -48,9 +48,9 @@ func TestOneDeniedReadIsAProblem(t *testing.T) {
 	reader, err := os.ReadFile("/proc/self/comm")
 	must(t, err)
 	w.mount("--fetch-deny", strings.TrimSpace(string(reader)))
-	w.must("evict", "--all", w.source)
-	w.must("cache", "drop", w.source)
-	if _, err := os.ReadFile(filepath.Join(w.source, "orders-0/00000000000000000000.log")); err == nil {
+	w.must("evict", "--all", w.backingDir)
+	w.must("cache", "drop", w.backingDir)
+	if _, err := os.ReadFile(filepath.Join(w.backingDir, "orders-0/00000000000000000000.log")); err == nil {
 		t.Fatal("the read is not denied")
 	}
 	if p := w.awaitCode("reads-failed", true); !strings.Contains(p.Problem, "fetch.deny") || !strings.Contains(p.Problem, "orders-0") {
@@ -72,7 +72,7 @@ func TestLoggedErrorIsInTheStatus(t *testing.T) {
 		t.Errorf("the alerts are %+v", alerts)
 	}
 	replaceFile(t, settings, nil)
-	w.must("reload", w.source)
+	w.must("reload", w.backingDir)
 	if alerts := w.status().Alerts; len(alerts) > 0 {
 		t.Errorf("the alerts after a successful reload are %+v", alerts)
 	}

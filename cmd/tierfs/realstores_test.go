@@ -125,17 +125,17 @@ func cycle(t *testing.T, server *realstores.Server, bucket string) {
 	w := newClusterWorld(t, 1, "txn-1", "txn-1-0")
 	w.must("probe", url)
 	w.mount("--store", url, "--store-volume", "broker")
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	w.stop() // writes the manifests
 	w.mount("--store", url, "--store-volume", "broker")
 	w.readBack()
-	w.must("check", w.source)
+	w.must("check", w.backingDir)
 	if s := w.status(); s.Segments["remote"] != 9 {
 		t.Errorf("segments: %v, problems: %+v", s.Segments, s.Problems)
 	}
 	w.stop()
 
-	restored := &world{t: t, source: w.source + "-restored", store: w.store, logs: map[string][]byte{}}
+	restored := &world{t: t, backingDir: w.backingDir + "-restored", store: w.store, logs: map[string][]byte{}}
 	active := slices.Max(slices.Collect(maps.Keys(w.logs)))
 	for name, log := range w.logs {
 		for _, partition := range []string{"orders-0", "txn-1", "txn-1-0"} {
@@ -144,9 +144,9 @@ func cycle(t *testing.T, server *realstores.Server, bucket string) {
 			}
 		}
 	}
-	must(t, os.Mkdir(restored.source, 0o755))
+	must(t, os.Mkdir(restored.backingDir, 0o755))
 	t.Cleanup(restored.detach)
-	w.must("restore", "--from", url, restored.source)
+	w.must("restore", "--from", url, restored.backingDir)
 	restored.mount("--store", url, "--store-volume", "broker")
 	restored.readBack()
 	restored.stop()

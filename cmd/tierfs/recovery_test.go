@@ -25,9 +25,9 @@ func TestRecoveryTest(t *testing.T) {
 				wait.Eventually(t, "the recovery test has "+state, func() bool { return w.status().RecoveryTest.State == state })
 			}
 			w.mount(append(args, "--housekeeping-recovery-test-interval", "1s", "--housekeeping-manifest-upload-interval", "1s")...)
-			w.must("evict", "--all", w.source)
+			w.must("evict", "--all", w.backingDir)
 			await("passed")
-			w.says(0, "OK|passed at|for 1 partition", "status", w.source)
+			w.wantOutput(0, "OK|passed at|for 1 partition", "status", w.backingDir)
 
 			objects, err := filepath.Glob(filepath.Join(w.store, "tierfs", "*", "orders-0", "*", "*40-*.log"))
 			if err != nil || len(objects) != 1 {
@@ -36,11 +36,11 @@ func TestRecoveryTest(t *testing.T) {
 			aside := filepath.Join(filepath.Dir(w.store), "aside")
 			must(t, os.Rename(objects[0], aside))
 			await("failed")
-			w.says(0, "WARNING|eviction is suspended|would not find the evicted offsets 40", "status", w.source)
+			w.wantOutput(0, "WARNING|eviction is suspended|would not find the evicted offsets 40", "status", w.backingDir)
 
 			must(t, os.Rename(aside, objects[0]))
 			await("passed")
-			if out := w.must("status", w.source); !strings.HasPrefix(out, "OK") {
+			if out := w.must("status", w.backingDir); !strings.HasPrefix(out, "OK") {
 				t.Errorf("the warning outlasts its cause:\n%s", out)
 			}
 			w.stop()
@@ -53,6 +53,6 @@ func TestRecoveryNotChecked(t *testing.T) {
 	w := newWorld(t, 1)
 	w.mount("--housekeeping-recovery-test-interval", "1s")
 	wait.Eventually(t, "a test has ended", func() bool { return strings.Contains(w.status().RecoveryTest.Why, "list no segment yet") })
-	w.says(0, "OK|not checked: the manifests", "status", w.source)
+	w.wantOutput(0, "OK|not checked: the manifests", "status", w.backingDir)
 	w.stop()
 }

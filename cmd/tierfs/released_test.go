@@ -151,13 +151,13 @@ func jsonNames() (list []string) {
 	return list
 }
 
-// quiet is a stub daemon that serves the requests without a body.
-type quiet struct{ admin.Daemon }
+// stubDaemon is a stub daemon that serves the requests without a body.
+type stubDaemon struct{ admin.Daemon }
 
-func (quiet) Status(bool) admin.Status { return admin.Status{} }
-func (quiet) Pause(bool)               {}
-func (quiet) Unmount() error           { return admin.ErrBusy }
-func (quiet) Segments(partition string) ([]admin.Segment, error) {
+func (stubDaemon) Status(bool) admin.Status { return admin.Status{} }
+func (stubDaemon) Pause(bool)               {}
+func (stubDaemon) Unmount() error           { return admin.ErrBusy }
+func (stubDaemon) Segments(partition string) ([]admin.Segment, error) {
 	if partition == "" {
 		return nil, admin.ErrNotFound
 	}
@@ -169,7 +169,7 @@ func (quiet) Segments(partition string) ([]admin.Segment, error) {
 func routeNames(t *testing.T) (list []string) {
 	dir := t.TempDir()
 	server, err := admin.Listen(admin.Options{
-		Daemon: quiet{}, RunDir: dir, Volume: "v", Listen: "127.0.0.1:0", Metrics: prometheus.NewRegistry(),
+		Daemon: stubDaemon{}, RunDir: dir, Volume: "v", Listen: "127.0.0.1:0", Metrics: prometheus.NewRegistry(),
 		Ready: func() error { return nil }, Log: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
@@ -177,7 +177,7 @@ func routeNames(t *testing.T) (list []string) {
 	}
 	server.Serve()
 	defer server.Close()
-	ask := func(network, address string, routes ...string) {
+	request := func(network, address string, routes ...string) {
 		dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, network, address)
 		}
@@ -188,24 +188,24 @@ func routeNames(t *testing.T) (list []string) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			answer, err := client.Do(r)
+			response, err := client.Do(r)
 			if err != nil {
 				t.Fatal(err)
 			}
-			body, err := io.ReadAll(answer.Body)
+			body, err := io.ReadAll(response.Body)
 			if err != nil {
 				t.Fatal(err)
 			}
-			answer.Body.Close()
-			if answer.StatusCode >= 500 || answer.StatusCode == http.StatusMethodNotAllowed || answer.StatusCode == http.StatusNotFound && !strings.HasPrefix(string(body), `{"error":`) {
-				t.Errorf("%s: %s", route, answer.Status)
+			response.Body.Close()
+			if response.StatusCode >= 500 || response.StatusCode == http.StatusMethodNotAllowed || response.StatusCode == http.StatusNotFound && !strings.HasPrefix(string(body), `{"error":`) {
+				t.Errorf("%s: %s", route, response.Status)
 			}
-			list = append(list, fmt.Sprintf("route of %s: %s answers %d, %s", network, route, answer.StatusCode, answer.Header.Get("Content-Type")))
+			list = append(list, fmt.Sprintf("route of %s: %s answers %d, %s", network, route, response.StatusCode, response.Header.Get("Content-Type")))
 		}
 	}
-	ask("unix", admin.SocketPath(dir, "v"), "GET /status", "GET /status?topics=true", "GET /segments", "GET /segments?partition=p", "POST /pause", "POST /resume",
+	request("unix", admin.SocketPath(dir, "v"), "GET /status", "GET /status?topics=true", "GET /segments", "GET /segments?partition=p", "POST /pause", "POST /resume",
 		"POST /unmount", "POST /upgrade", "POST /evict", "POST /check")
-	ask("tcp", server.Address(), "GET /metrics", "GET /healthz", "GET /readyz", "GET /api/status")
+	request("tcp", server.Address(), "GET /metrics", "GET /healthz", "GET /readyz", "GET /api/status")
 	return list
 }
 

@@ -39,17 +39,17 @@ func TestReloadVerifiesCredentials(t *testing.T) {
 	}
 	useKey("first")
 	w.mount("--config", file, "--store", "s3://"+s3test.Bucket+"/p")
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 
 	useKey("second")
-	w.fails(1, []string{"nothing was changed", "store.s3.access_key", "do not work"}, "reload", w.source)
+	w.fails(1, []string{"nothing was changed", "store.s3.access_key", "do not work"}, "reload", w.backingDir)
 	must(t, w.daemon.cmd.Process.Signal(unix.SIGHUP))
 	w.daemon.await(t, "reloading the settings failed", 1)
-	w.must("upgrade", w.source) // the next daemon must not get the refused key either
+	w.must("upgrade", w.backingDir) // the next daemon must not get the refused key either
 	w.readBack()
 
 	valid.Store("second")
-	w.must("reload", w.source)
-	w.must("rehydrate", w.source)
+	w.must("reload", w.backingDir)
+	w.must("rehydrate", w.backingDir)
 	w.stop()
 }

@@ -17,14 +17,14 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/serial"
 )
 
-// asIs checks that the backing directory is as the broker left it.
-func (w *world) asIs() {
+// wantUnchanged checks that the backing directory is as the broker left it.
+func (w *world) wantUnchanged() {
 	w.t.Helper()
-	info, err := os.Stat(w.source)
+	info, err := os.Stat(w.backingDir)
 	if err != nil || info.Mode().Perm() != 0o755 {
 		w.t.Errorf("the source is %v, %v", info.Mode(), err)
 	}
-	if _, err := os.Lstat(filepath.Join(w.source, ".tierfs")); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Lstat(filepath.Join(w.backingDir, ".tierfs")); !errors.Is(err, fs.ErrNotExist) {
 		w.t.Errorf("there is a .tierfs: %v", err)
 	}
 }
@@ -60,15 +60,15 @@ func TestStartFails(t *testing.T) {
 	t.Run("the address is taken", func(t *testing.T) {
 		w.start("--admin-listen", l.Addr().String())
 		w.failsToStart("give each its own address, for example with --admin-listen")
-		w.asIs()
+		w.wantUnchanged()
 	})
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
 	t.Run("the kernel does not mount", func(t *testing.T) {
 		w.launch(withoutFuse(w.command()))
-		w.failsToStart(w.source)
-		w.asIs()
+		w.failsToStart(w.backingDir)
+		w.wantUnchanged()
 	})
 	t.Run("no privilege", func(t *testing.T) {
 		setpriv, err := exec.LookPath("setpriv")
@@ -82,55 +82,55 @@ func TestStartFails(t *testing.T) {
 		}
 		w.launch(d)
 		w.failsToStart("--cap-add SYS_ADMIN --device /dev/fuse")
-		w.asIs()
+		w.wantUnchanged()
 	})
 	t.Run("not root", func(t *testing.T) {
 		d := w.command()
 		d.cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
 		w.launch(d)
 		w.failsToStart("root")
-		w.asIs()
+		w.wantUnchanged()
 	})
 	t.Run("a volume that is known, with nothing evicted", func(t *testing.T) {
 		w.mount()
-		w.must("evict", "--topic", "none*", w.source)
+		w.must("evict", "--topic", "none*", w.backingDir)
 		w.daemon.kill()
-		if err := unix.Unmount(w.source, unix.MNT_DETACH); err != nil {
+		if err := unix.Unmount(w.backingDir, unix.MNT_DETACH); err != nil {
 			t.Fatal(err)
 		}
 		w.launch(withoutFuse(w.command()))
-		w.failsToStart(w.source)
-		if info, err := os.Stat(w.source); err != nil || info.Mode().Perm() != 0o755 {
+		w.failsToStart(w.backingDir)
+		if info, err := os.Stat(w.backingDir); err != nil || info.Mode().Perm() != 0o755 {
 			t.Errorf("the source is %v, %v", info.Mode(), err)
 		}
 	})
 	t.Run("a volume that the first release has left", func(t *testing.T) {
 		w.mount()
 		w.daemon.kill()
-		if err := unix.Unmount(w.source, unix.MNT_DETACH); err != nil {
+		if err := unix.Unmount(w.backingDir, unix.MNT_DETACH); err != nil {
 			t.Fatal(err)
 		}
 		// that release creates no guard
-		guards, err := filepath.Glob(filepath.Join(w.source, "*RUN-tierfs-mount-FIRST*"))
+		guards, err := filepath.Glob(filepath.Join(w.backingDir, "*RUN-tierfs-mount-FIRST*"))
 		if err != nil || len(guards) != 1 || os.RemoveAll(guards[0]) != nil {
 			t.Fatal(guards, err)
 		}
 		w.launch(withoutFuse(w.command()))
-		w.failsToStart(w.source)
-		if info, err := os.Stat(filepath.Join(w.source, ".tierfs")); err != nil || !info.IsDir() {
+		w.failsToStart(w.backingDir)
+		if info, err := os.Stat(filepath.Join(w.backingDir, ".tierfs")); err != nil || !info.IsDir() {
 			t.Errorf("that release could not go on: %v", err)
 		}
-		if guards, err := filepath.Glob(filepath.Join(w.source, "*RUN-tierfs-mount-FIRST*")); err != nil || guards != nil {
+		if guards, err := filepath.Glob(filepath.Join(w.backingDir, "*RUN-tierfs-mount-FIRST*")); err != nil || guards != nil {
 			t.Errorf("%v is left, %v", guards, err)
 		}
 	})
 	t.Run("a volume with evicted segments stays closed", func(t *testing.T) {
 		w.mount()
-		w.must("evict", "--all", w.source)
+		w.must("evict", "--all", w.backingDir)
 		w.stop()
 		w.launch(withoutFuse(w.command()))
-		w.failsToStart(w.source)
-		if info, err := os.Stat(w.source); err != nil || info.Mode().Perm() != 0o700 {
+		w.failsToStart(w.backingDir)
+		if info, err := os.Stat(w.backingDir); err != nil || info.Mode().Perm() != 0o700 {
 			t.Errorf("the source is %v, %v", info.Mode(), err)
 		}
 		w.mount()
@@ -139,12 +139,12 @@ func TestStartFails(t *testing.T) {
 	})
 }
 
-// TestLinkedSource names the backing directory by a symbolic link.
-func TestLinkedSource(t *testing.T) {
+// TestLinkedBackingDir names the backing directory by a symbolic link.
+func TestLinkedBackingDir(t *testing.T) {
 	w := newWorld(t, 2)
-	real := w.source
-	w.source += "-link"
-	if err := os.Symlink(real, w.source); err != nil {
+	real := w.backingDir
+	w.backingDir += "-link"
+	if err := os.Symlink(real, w.backingDir); err != nil {
 		t.Fatal(err)
 	}
 	w.mount()
@@ -181,12 +181,12 @@ func TestLostTerminal(t *testing.T) {
 	if err := reader.Close(); err != nil {
 		t.Fatal(err)
 	}
-	keepOpen(t, `cd "$1"; echo ready; read x; :`, w.source)
+	keepOpen(t, `cd "$1"; echo ready; read x; :`, w.backingDir)
 	for _, s := range []os.Signal{unix.SIGHUP, unix.SIGTERM} { // each causes a log line
 		if err := d.cmd.Process.Signal(s); err != nil {
 			t.Fatal(err)
 		}
-		w.fails(1, []string{"in use"}, "unmount", w.source)
+		w.fails(1, []string{"in use"}, "unmount", w.backingDir)
 	}
 	w.readBack()
 }

@@ -50,7 +50,7 @@ func TestBackupOfAMount(t *testing.T) {
 	w.write("orders-0/partition.metadata", []byte("version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAQ"))
 	w.write("replication-offset-checkpoint", []byte("0\n1\norders 0 40\n"))
 	w.mount("--backup-enabled", "--backup-interval", "2s", "--admin-listen", "127.0.0.1:0")
-	f, err := os.OpenFile(filepath.Join(w.source, active), os.O_RDWR, 0)
+	f, err := os.OpenFile(filepath.Join(w.backingDir, active), os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func TestBackupOfAMount(t *testing.T) {
 		}
 		log = append(log, more...)
 		w.write("checkpoint.tmp", []byte("0\n1\norders 0 "+checkpoint+"\n"))
-		if err := os.Rename(filepath.Join(w.source, "checkpoint.tmp"), filepath.Join(w.source, "replication-offset-checkpoint")); err != nil {
+		if err := os.Rename(filepath.Join(w.backingDir, "checkpoint.tmp"), filepath.Join(w.backingDir, "replication-offset-checkpoint")); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -71,10 +71,10 @@ func TestBackupOfAMount(t *testing.T) {
 	wait.Eventually(t, "the tail is stored", func() bool { return bytes.Equal(w.storedTail(), log) })
 	wait.Eventually(t, "the status says so", func() bool { return w.status().Backup.Packs > 0 && w.status().Backup.AgeSeconds == 0 })
 	_, scrape := w.page("/metrics")
-	if text := w.must("status", w.source); gauge(t, scrape, "tierfs_backup_age_seconds") != 0 || !strings.Contains(text, "all committed records are in the store") {
+	if text := w.must("status", w.backingDir); gauge(t, scrape, "tierfs_backup_age_seconds") != 0 || !strings.Contains(text, "all committed records are in the store") {
 		t.Errorf("got %s", text)
 	}
-	if out := w.must("check", "--deep", w.source); strings.Contains(out, " 0 objects") {
+	if out := w.must("check", "--deep", w.backingDir); strings.Contains(out, " 0 objects") {
 		t.Errorf("the backup was not checked: %s", out)
 	}
 	produce(50, "60")

@@ -22,20 +22,20 @@ func runAsNobody(t *testing.T, args ...string) (string, error) {
 // takeover, and nothing else.
 func TestStatusWithoutRoot(t *testing.T) {
 	w := newWorld(t, 2)
-	if err := os.Chmod(filepath.Dir(w.source), 0o700); err != nil {
+	if err := os.Chmod(filepath.Dir(w.backingDir), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	w.mount()
-	if out, err := runAsNobody(t, "status", "--topics", w.source); err != nil || !strings.Contains(out, "orders") {
+	if out, err := runAsNobody(t, "status", "--topics", w.backingDir); err != nil || !strings.Contains(out, "orders") {
 		t.Errorf("%v: %s", err, out)
 	}
 	for _, args := range [][]string{{"pause"}, {"evict", "--all"}, {"cache", "drop"}, {"unmount"}} {
-		if out, err := runAsNobody(t, append(args, w.source)...); err == nil || !strings.Contains(out, "as root") {
+		if out, err := runAsNobody(t, append(args, w.backingDir)...); err == nil || !strings.Contains(out, "as root") {
 			t.Errorf("%v: %v: %s", args, err, out)
 		}
 	}
-	w.must("upgrade", w.source)
-	if out, err := runAsNobody(t, "status", "--json", w.source); err != nil || !strings.Contains(out, `"takeovers": 1`) {
+	w.must("upgrade", w.backingDir)
+	if out, err := runAsNobody(t, "status", "--json", w.backingDir); err != nil || !strings.Contains(out, `"takeovers": 1`) {
 		t.Errorf("after a takeover: %v: %s", err, out)
 	}
 	w.stop()

@@ -20,13 +20,13 @@ import (
 // showEverything runs every command and route that shows a mount. All have to succeed.
 func (w *world) showEverything(partitions []string) {
 	w.t.Helper()
-	w.must("status", "--topics", w.source)
-	w.must("status", "--topics", "--json", w.source)
-	w.must("check", "--deep", w.source)
+	w.must("status", "--topics", w.backingDir)
+	w.must("status", "--topics", "--json", w.backingDir)
+	w.must("check", "--deep", w.backingDir)
 	routes := []string{"/api/status?topics=true", "/metrics"}
 	for _, name := range partitions {
-		w.must("ls", filepath.Join(w.source, name))
-		w.must("ls", "--json", filepath.Join(w.source, name))
+		w.must("ls", filepath.Join(w.backingDir, name))
+		w.must("ls", "--json", filepath.Join(w.backingDir, name))
 		routes = append(routes, "/api/segments?partition="+url.QueryEscape(name))
 	}
 	for _, route := range routes {
@@ -48,7 +48,7 @@ func TestAnyTimestamp(t *testing.T) {
 	} {
 		name := topic + "-0"
 		partitions, checkpoint = append(partitions, name), checkpoint+topic+" 0 1000000\n"
-		must(t, os.Mkdir(filepath.Join(w.source, name), 0o755))
+		must(t, os.Mkdir(filepath.Join(w.backingDir, name), 0o755))
 		w.write(name+"/partition.metadata", fmt.Appendf(nil, "version: 0\ntopic_id: %cAAAAAAAAAAAAAAAAAAAAQ", 'A'+len(partitions)))
 		w.write(name+"/leader-epoch-checkpoint", []byte("0\n1\n0 0\n"))
 		batch := segmenttest.KafkaBatch(0, now, [][]byte{[]byte("value")})
@@ -58,7 +58,7 @@ func TestAnyTimestamp(t *testing.T) {
 		sealed := name + "/00000000000000000000.log"
 		w.logs[sealed] = batch
 		w.write(sealed, batch)
-		must(t, os.Chtimes(filepath.Join(w.source, sealed), now, now.Add(-48*time.Hour)))
+		must(t, os.Chtimes(filepath.Join(w.backingDir, sealed), now, now.Add(-48*time.Hour)))
 		for _, empty := range []string{"0.index", "1.index", "1.log"} {
 			w.write(name+"/0000000000000000000"+empty, nil)
 		}
@@ -69,15 +69,15 @@ func TestAnyTimestamp(t *testing.T) {
 
 	w.mount("--admin-listen", "127.0.0.1:0")
 	w.showEverything(partitions)
-	w.must("evict", w.source) // only uploads: retention is unlimited
+	w.must("evict", w.backingDir) // only uploads: retention is unlimited
 	w.showEverything(partitions)
 	w.stop()
 
 	w.mount("--admin-listen", "127.0.0.1:0", "--retention-default-local-retention-age", "1 d")
-	w.must("evict", w.source)
+	w.must("evict", w.backingDir)
 	for _, name := range partitions {
 		var list []admin.Segment
-		must(t, json.Unmarshal([]byte(w.must("ls", "--json", filepath.Join(w.source, name))), &list))
+		must(t, json.Unmarshal([]byte(w.must("ls", "--json", filepath.Join(w.backingDir, name))), &list))
 		if list[0].State != "remote" {
 			t.Errorf("%s was written two days ago, and is %+v", name, list[0])
 		}
@@ -100,15 +100,15 @@ func TestAnyName(t *testing.T) {
 	w := newWorld(t, 2)
 	names := []string{"m\xfcller", "m\xffller", "a\tb\nc\x1b[2J", "(other)", `<b>"%s%zz&?#`}
 	for _, name := range names {
-		must(t, os.CopyFS(filepath.Join(w.source, name), os.DirFS(filepath.Join(w.source, "orders-0"))))
+		must(t, os.CopyFS(filepath.Join(w.backingDir, name), os.DirFS(filepath.Join(w.backingDir, "orders-0"))))
 	}
 	for _, name := range append(names, "orders-0") { // past the layout's quiet time
-		must(t, os.Chtimes(filepath.Join(w.source, name, "00000000000000000000.log"), segmenttest.Epoch, segmenttest.Epoch))
+		must(t, os.Chtimes(filepath.Join(w.backingDir, name, "00000000000000000000.log"), segmenttest.Epoch, segmenttest.Epoch))
 	}
 	w.mount("--layout", "generic", "--admin-listen", "127.0.0.1:0")
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	w.showEverything(names)
-	if table := w.must("status", "--topics", w.source); strings.ContainsAny(table, "\x1b\t") {
+	if table := w.must("status", "--topics", w.backingDir); strings.ContainsAny(table, "\x1b\t") {
 		t.Errorf("the status is\n%s", table)
 	}
 	w.stop()

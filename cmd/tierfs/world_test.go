@@ -41,12 +41,12 @@ func TestMain(m *testing.M) {
 // world is the fixture of a test: a backing directory as Kafka left it, a store, and a tierfs
 // binary.
 type world struct {
-	t      *testing.T
-	source string
-	store  string
-	logs   map[string][]byte // by path relative to the backing directory
-	env    []string          // added to the environment of commands
-	daemon *daemonProcess
+	t          *testing.T
+	backingDir string
+	store      string
+	logs       map[string][]byte // by path relative to the backing directory
+	env        []string          // added to the environment of commands
+	daemon     *daemonProcess
 }
 
 func newWorld(t *testing.T, segments int) *world {
@@ -55,8 +55,8 @@ func newWorld(t *testing.T, segments int) *world {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &world{t: t, source: filepath.Join(dir, "source"), store: filepath.Join(dir, "store"), logs: make(map[string][]byte)}
-	for _, d := range []string{w.source, w.store, filepath.Join(w.source, "orders-0")} {
+	w := &world{t: t, backingDir: filepath.Join(dir, "source"), store: filepath.Join(dir, "store"), logs: make(map[string][]byte)}
+	for _, d := range []string{w.backingDir, w.store, filepath.Join(w.backingDir, "orders-0")} {
 		if err := os.Mkdir(d, 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -80,7 +80,7 @@ func newWorld(t *testing.T, segments int) *world {
 
 func (w *world) write(name string, b []byte) {
 	w.t.Helper()
-	if err := os.WriteFile(filepath.Join(w.source, name), b, 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(w.backingDir, name), b, 0o644); err != nil {
 		w.t.Fatal(err)
 	}
 }
@@ -92,12 +92,12 @@ func (w *world) detach() {
 		w.daemon.kill()
 	}
 	for {
-		m, ok, err := mountinfo.At(w.source)
+		m, ok, err := mountinfo.At(w.backingDir)
 		if err != nil || !ok || m.Type != mountinfo.FSType {
 			return
 		}
-		if err := unix.Unmount(w.source, unix.MNT_DETACH); err != nil {
-			w.t.Errorf("unmount %s: %v", w.source, err)
+		if err := unix.Unmount(w.backingDir, unix.MNT_DETACH); err != nil {
+			w.t.Errorf("unmount %s: %v", w.backingDir, err)
 			return
 		}
 		_ = os.Remove(admin.SocketPath(admin.RunDir, m.Source)) // a killed daemon leaves its socket
@@ -114,23 +114,23 @@ type daemonProcess struct {
 	mark  string        // in the environment of both
 	ended chan struct{} // closed when both have ended
 
-	mu    sync.Mutex
-	lines bytes.Buffer  // guarded by mu: stderr
-	said  chan struct{} // guarded by mu: closed at the next line
+	mu      sync.Mutex
+	lines   bytes.Buffer  // guarded by mu: stderr
+	newLine chan struct{} // guarded by mu: closed at the next line
 }
 
 func (d *daemonProcess) Write(b []byte) (int, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	close(d.said)
-	d.said = make(chan struct{})
+	close(d.newLine)
+	d.newLine = make(chan struct{})
 	return d.lines.Write(b)
 }
 
 func (d *daemonProcess) log() (string, <-chan struct{}) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.lines.String(), d.said
+	return d.lines.String(), d.newLine
 }
 
 func (d *daemonProcess) running() bool {
@@ -196,9 +196,9 @@ func (d *daemonProcess) await(t *testing.T, what string, times int) {
 // command returns a `tierfs mount` that has not been started.
 func (w *world) command(args ...string) *daemonProcess {
 	args = append([]string{"mount", "--store", "fs:" + w.store, "--cache-size", "64 MiB",
-		"--retention-default-local-retention-age", "unlimited", w.source}, args...)
-	d := &daemonProcess{cmd: exec.Command("/proc/self/exe", args...), ended: make(chan struct{}), said: make(chan struct{})}
-	d.mark = fmt.Sprintf("%s=%s %d", asProgram, w.source, worlds.Add(1))
+		"--retention-default-local-retention-age", "unlimited", w.backingDir}, args...)
+	d := &daemonProcess{cmd: exec.Command("/proc/self/exe", args...), ended: make(chan struct{}), newLine: make(chan struct{})}
+	d.mark = fmt.Sprintf("%s=%s %d", asProgram, w.backingDir, worlds.Add(1))
 	d.cmd.Env = append(os.Environ(), d.mark)
 	d.cmd.Stderr = d
 	return d
@@ -286,7 +286,7 @@ func (w *world) fails(code int, words []string, args ...string) {
 func (w *world) status() admin.Status {
 	w.t.Helper()
 	var s admin.Status
-	if err := json.Unmarshal([]byte(w.must("status", "--json", w.source)), &s); err != nil {
+	if err := json.Unmarshal([]byte(w.must("status", "--json", w.backingDir)), &s); err != nil {
 		w.t.Fatal(err)
 	}
 	return s
@@ -296,7 +296,7 @@ func (w *world) status() admin.Status {
 func (w *world) readBack() {
 	w.t.Helper()
 	for name, want := range w.logs {
-		got, err := os.ReadFile(filepath.Join(w.source, name))
+		got, err := os.ReadFile(filepath.Join(w.backingDir, name))
 		if err != nil || !bytes.Equal(got, want) {
 			w.t.Errorf("%s: %d bytes, want %d: %v", name, len(got), len(want), err)
 		}

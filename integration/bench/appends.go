@@ -112,8 +112,8 @@ func appendsTo(ctx context.Context, b bench, back, thru, native appendTarget) (r
 // appendMount mounts a directory with one partition. The caller must close a non-nil daemon, even
 // after an error.
 func (b bench) appendMount(ctx context.Context, root, writes string) (*daemon.Daemon, error) {
-	source := filepath.Join(root, "data")
-	if err := os.MkdirAll(filepath.Join(source, "append-0"), 0o755); err != nil {
+	backingDir := filepath.Join(root, "data")
+	if err := os.MkdirAll(filepath.Join(backingDir, "append-0"), 0o755); err != nil {
 		return nil, err
 	}
 	bucket, err := b.bucket()
@@ -121,7 +121,7 @@ func (b bench) appendMount(ctx context.Context, root, writes string) (*daemon.Da
 		return nil, err
 	}
 	d, err := daemon.New(daemon.Options{
-		Binary: b.binary, Dir: filepath.Join(root, "tierfs"), BackingDir: source, Mount: writesSetting(writes), Settings: rig.FS(bucket).Settings,
+		Binary: b.binary, Dir: filepath.Join(root, "tierfs"), BackingDir: backingDir, Mount: writesSetting(writes), Settings: rig.FS(bucket).Settings,
 	})
 	if err != nil {
 		return nil, err

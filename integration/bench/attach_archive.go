@@ -66,11 +66,11 @@ func archive(ctx context.Context, b bench, store rig.Store, partitions int) erro
 
 // uploadFirstPartition returns the manifests of a volume with one partition, and their directory.
 func uploadFirstPartition(ctx context.Context, b bench, store rig.Store) (state string, vm storefmt.VolumeManifest, m storefmt.Manifest, err error) {
-	v := &volume{source: filepath.Join(b.root, "attach-source")}
+	v := &volume{backingDir: filepath.Join(b.root, "attach-source")}
 	checkpoint := fmt.Appendf(nil, "0\n1\n%s 0 %d\n", archiveTopic, attachSegments)
 	files := archivedPartition()
 	files[storefmt.TopicFile] = []byte("version: 0\ntopic_id: dG9waWMtdG9waWMtdG9waQ")
-	err = errors.Join(writeFiles(filepath.Join(v.source, archiveDir(0)), files), writeFiles(v.source, map[string][]byte{
+	err = errors.Join(writeFiles(filepath.Join(v.backingDir, archiveDir(0)), files), writeFiles(v.backingDir, map[string][]byte{
 		storefmt.MetaFile:                  []byte("version=1\nnode.id=1\ncluster.id=YXJjaGl2ZS1hcmNoaXZlLQ\n"),
 		"recovery-point-offset-checkpoint": checkpoint, storefmt.WatermarkFile: checkpoint,
 	}))
@@ -98,13 +98,13 @@ func uploadFirstPartition(ctx context.Context, b bench, store rig.Store) (state 
 // archivedPartition returns the files of one partition, by name, except for its topic id.
 func archivedPartition() map[string][]byte {
 	files := map[string][]byte{
-		storefmt.LeaderEpochFile:                   []byte("0\n1\n0 0\n"),
-		segment.Stem(attachSegments) + ".log":      nil,
-		segment.Stem(attachSegments) + ".snapshot": kafkalog.EmptySnapshot(),
+		storefmt.LeaderEpochFile:                               []byte("0\n1\n0 0\n"),
+		segment.FormatBaseOffset(attachSegments) + ".log":      nil,
+		segment.FormatBaseOffset(attachSegments) + ".snapshot": kafkalog.EmptySnapshot(),
 	}
 	now := time.Now()
 	for offset := range uint64(attachSegments) {
-		stem := segment.Stem(offset)
+		stem := segment.FormatBaseOffset(offset)
 		files[stem+".log"] = kafkabatch.Encode(offset, now, [][]byte{make([]byte, 1024)})
 		files[stem+".index"] = nil
 		files[stem+".timeindex"] = append(binary.BigEndian.AppendUint64(nil, uint64(now.UnixMilli())), 0, 0, 0, 0)
@@ -119,7 +119,7 @@ func renamedManifest(m storefmt.Manifest, name string) storefmt.Manifest {
 	rename := strings.NewReplacer(m.Path, name, m.Incarnation, inc.String()).Replace
 	reg.Prefix, reg.Shared, reg.Path = rename(reg.Prefix), rename(reg.Shared), name
 	m.Path, m.Incarnation, m.Registry = name, inc.String(), map[string]storefmt.Registration{inc.String(): reg}
-	m.Records = append(storefmt.Records(nil), m.Records...)
+	m.Records = append(storefmt.Markers(nil), m.Records...)
 	for i := range m.Records {
 		m.Records[i].Incarnation = inc
 	}
@@ -182,16 +182,16 @@ func segmentsRead(store rig.Store) (first, others float64, err error) {
 	sidecars := 0
 	err = filepath.WalkDir(store.Root, func(path string, _ fs.DirEntry, err error) error {
 		suffix := filepath.Ext(path)
-		if err != nil || suffix != storefmt.LogSuffix && suffix != storefmt.SideSuffix {
+		if err != nil || suffix != storefmt.LogSuffix && suffix != storefmt.SidecarSuffix {
 			return err
 		}
 		var st unix.Stat_t
 		switch err := unix.Stat(path, &st); {
 		case err != nil || st.Atim.Sec == unread:
 			return err
-		case suffix == storefmt.SideSuffix:
+		case suffix == storefmt.SidecarSuffix:
 			sidecars++
-		case strings.Contains(path, "/"+segment.Stem(0)+"-"):
+		case strings.Contains(path, "/"+segment.FormatBaseOffset(0)+"-"):
 			first++
 		default:
 			others++

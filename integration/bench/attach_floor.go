@@ -24,7 +24,7 @@ import (
 func bareRequests(ctx context.Context, store rig.Store) (took float64, err error) {
 	sidecars := map[string]int64{} // sizes by key
 	err = filepath.WalkDir(store.Root, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || filepath.Ext(path) != storefmt.SideSuffix {
+		if err != nil || filepath.Ext(path) != storefmt.SidecarSuffix {
 			return err
 		}
 		info, err := d.Info()
@@ -47,7 +47,7 @@ func bareRequests(ctx context.Context, store rig.Store) (took float64, err error
 	g.SetLimit(64)
 	for key, size := range sidecars {
 		g.Go(func() error {
-			stem := strings.TrimSuffix(key, storefmt.SideSuffix)
+			stem := strings.TrimSuffix(key, storefmt.SidecarSuffix)
 			put := s.Put(ctx, stem+".0000000000000001.ref", objstore.BytesBody([]byte(`{"volume":"floor"}`)), objstore.PutOptions{})
 			_, list := s.List(ctx, stem+".", "")
 			_, head := s.Head(ctx, stem+storefmt.LogSuffix)

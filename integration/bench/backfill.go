@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	backfillRate    = 16        // MiB/s that are fetched
-	backfillRecords = 192 << 10 // of 1 KiB; reading them outlasts the concurrent measurement
-	hotRecords      = 96 << 10  // more than a segment
-	besidePace      = 2_000     // records/s
-	besideRecords   = 8_000
-	besideWarmup    = 2_000 // of those
-	hotSegmentName  = "local-hot-0/00000000000000000000.log"
+	backfillRate      = 16        // MiB/s that are fetched
+	backfillRecords   = 192 << 10 // of 1 KiB; reading them outlasts the concurrent measurement
+	hotRecords        = 96 << 10  // more than a segment
+	concurrentPace    = 2_000     // records/s
+	concurrentRecords = 8_000
+	concurrentWarmup  = 2_000 // of those
+	hotSegmentName    = "local-hot-0/00000000000000000000.log"
 )
 
 // backfillRun is a broker with one consumer that reads evicted topics at the fetch.bandwidth limit,
@@ -72,7 +72,7 @@ func (f *backfillRun) rows(ctx context.Context, rounds int) ([]row, error) {
 	var rows []row
 	for _, what := range []string{
 		"p99 of hot random reads, 4 KiB, not in the page cache", "p99 of hot random reads, 4 KiB, in the page cache",
-		fmt.Sprintf("p99 of a Kafka producer at %d records/s", besidePace),
+		fmt.Sprintf("p99 of a Kafka producer at %d records/s", concurrentPace),
 	} {
 		rows = append(rows, row{what: what, unit: "µs", goal: "at most 1.3 (aim 1.1)", left: left, right: "alone"})
 	}
@@ -80,7 +80,7 @@ func (f *backfillRun) rows(ctx context.Context, rounds int) ([]row, error) {
 	round := -1
 	err := alternate(rounds, func(counted bool) error {
 		round++
-		p99s, err := f.beside(ctx, fmt.Sprint("cold-", round))
+		p99s, err := f.duringBackfill(ctx, fmt.Sprint("cold-", round))
 		for i, v := range p99s {
 			if counted {
 				rows[i].lefts = append(rows[i].lefts, v)
@@ -99,9 +99,9 @@ func (f *backfillRun) rows(ctx context.Context, rounds int) ([]row, error) {
 	return rows, err
 }
 
-// beside measures while a topic is being read, starting after the initial burst and finishing
+// duringBackfill measures while a topic is being read, starting after the initial burst and finishing
 // before the topic's end.
-func (f *backfillRun) beside(ctx context.Context, topic string) (p99s []float64, err error) {
+func (f *backfillRun) duringBackfill(ctx context.Context, topic string) (p99s []float64, err error) {
 	fetched := func() (float64, error) { return f.r.Daemon.Metric(ctx, "tierfs_fetched_bytes_total") }
 	before, err := fetched()
 	if err != nil {
@@ -143,7 +143,7 @@ func paced99(ctx context.Context, r *rig.Rig, topic string) (float64, error) {
 	if _, err := r.Do(ctx, "create", "topic="+topic, "min=1024", "max=1024"); err != nil {
 		return 0, err
 	}
-	reply, err := r.Do(ctx, "produce", "topic="+topic, fmt.Sprint("records=", besideRecords), fmt.Sprint("rate=", besidePace), fmt.Sprint("warmup=", besideWarmup))
+	reply, err := r.Do(ctx, "produce", "topic="+topic, fmt.Sprint("records=", concurrentRecords), fmt.Sprint("rate=", concurrentPace), fmt.Sprint("warmup=", concurrentWarmup))
 	if err != nil {
 		return 0, err
 	}
@@ -154,8 +154,8 @@ func paced99(ctx context.Context, r *rig.Rig, topic string) (float64, error) {
 // own queue. The duration includes the last acknowledgement, so a short run never quite reaches the
 // rate.
 func keptPace(reply kafka.Reply) error {
-	if rate := float64(besideRecords) / reply.Duration("ms").Seconds(); reply.Int("acked") != besideRecords || rate < 0.8*besidePace {
-		return fmt.Errorf("%.0f records/s instead of %d: %v", rate, besidePace, reply)
+	if rate := float64(concurrentRecords) / reply.Duration("ms").Seconds(); reply.Int("acked") != concurrentRecords || rate < 0.8*concurrentPace {
+		return fmt.Errorf("%.0f records/s instead of %d: %v", rate, concurrentPace, reply)
 	}
 	return nil
 }

@@ -13,12 +13,12 @@ import (
 
 // cachedRun reads evicted segments that the chunk cache has.
 type cachedRun struct {
-	b      bench
-	v      *volume
-	cache  string   // the chunk cache's directory
-	cached []string // evicted segments
-	beside []string // local copies of them in the mount
-	native []string // the same files, not through the mount
+	b           bench
+	v           *volume
+	cache       string   // the chunk cache's directory
+	cached      []string // evicted segments
+	localCopies []string // local copies of them in the mount
+	native      []string // the same files, not through the mount
 }
 
 // cachedRows compares reads of data in the chunk cache, both on disk and in the page cache, with
@@ -49,10 +49,10 @@ func (c *cachedRun) prepare(ctx context.Context) error {
 	}
 	for i, name := range names {
 		local := fmt.Sprintf("segment-%d.bak", i)
-		c.cached = append(c.cached, filepath.Join(c.v.source, name))
-		c.beside = append(c.beside, filepath.Join(c.v.source, local))
+		c.cached = append(c.cached, filepath.Join(c.v.backingDir, name))
+		c.localCopies = append(c.localCopies, filepath.Join(c.v.backingDir, local))
 		c.native = append(c.native, filepath.Join(c.b.root, local))
-		if err := errors.Join(copyFile(c.beside[i], c.cached[i]), os.Link(c.beside[i], c.native[i])); err != nil {
+		if err := errors.Join(copyFile(c.localCopies[i], c.cached[i]), os.Link(c.localCopies[i], c.native[i])); err != nil {
 			return err
 		}
 	}
@@ -64,7 +64,7 @@ func (c *cachedRun) prepare(ctx context.Context) error {
 	if err := c.v.mount(ctx, c.b, rig.FS(bucket), "layout = \"kafka\"", settings); err != nil {
 		return err
 	}
-	if _, err := c.v.d.Do(ctx, "evict", "--all", c.v.source); err != nil {
+	if _, err := c.v.d.Do(ctx, "evict", "--all", c.v.backingDir); err != nil {
 		return err
 	}
 	if _, err := readAll(c.cached); err != nil {
@@ -78,7 +78,7 @@ func (c *cachedRun) onDisk(ctx context.Context) ([]row, error) {
 	reads := func(name, goal string, paths []string) side {
 		return side{name: name, goal: goal, run: func(context.Context) (float64, error) {
 			chunks, err := filepath.Glob(filepath.Join(c.cache, "chunks", "*", "*"))
-			for _, path := range slices.Concat(chunks, c.cached, c.beside, c.native) {
+			for _, path := range slices.Concat(chunks, c.cached, c.localCopies, c.native) {
 				err = errors.Join(err, rig.DropFile(path))
 			}
 			if err != nil {
@@ -89,7 +89,7 @@ func (c *cachedRun) onDisk(ctx context.Context) ([]row, error) {
 	}
 	rounds := 7 * c.b.rounds // a round is so short that its result varies by a third
 	return compareFirst(ctx, rounds, "sequential reads of what the chunk cache has on disk", "MiB/s",
-		reads("mount", "0.9 of local files in the mount", c.cached), reads("local files in the mount", "", c.beside), reads("native", "", c.native))
+		reads("mount", "0.9 of local files in the mount", c.cached), reads("local files in the mount", "", c.localCopies), reads("native", "", c.native))
 }
 
 // inMemory has fio read a segment that is in the page cache, through the mount and as a local file.

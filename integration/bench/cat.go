@@ -157,7 +157,7 @@ func writeCatStore(ctx context.Context, root string, segments int) error {
 		l.Store(start, next-1, content, nil)
 		start = next
 	}
-	replica.Describe()
+	replica.PutManifests()
 	return writeBucket(ctx, root, bucket)
 }
 

@@ -87,11 +87,11 @@ func writeSinceStore(ctx context.Context, root string, topics []sinceTopic) erro
 					indexes, _ = kafkalog.Replay(bytes.NewReader(content), start, nil) // the segment is valid
 				}
 				l.Store(start, last, content, map[string][]byte{".index": indexes.Offset, ".timeindex": indexes.Time})
-				l.Records[i].FirstTimestamp, l.Records[i].MaxTimestamp = segmenttest.Time(start).UnixMicro(), segmenttest.Time(last).UnixMicro()
+				l.Markers[i].FirstTimestamp, l.Markers[i].MaxTimestamp = segmenttest.Time(start).UnixMicro(), segmenttest.Time(last).UnixMicro()
 			}
 		}
 	}
-	replica.Describe()
+	replica.PutManifests()
 	return writeBucket(ctx, root, bucket)
 }
 

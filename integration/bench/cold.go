@@ -74,7 +74,7 @@ func (b bench) withColdRun(ctx context.Context, name string, segments int, rows 
 		return nil, err
 	}
 	for _, name := range names {
-		c.paths = append(c.paths, filepath.Join(c.v.source, name))
+		c.paths = append(c.paths, filepath.Join(c.v.backingDir, name))
 	}
 	if err := c.evicted(ctx, server); err != nil {
 		return nil, err
@@ -89,7 +89,7 @@ func (c *coldRun) evicted(ctx context.Context, server *s3Server) (err error) {
 	if err := c.v.mount(ctx, c.b, store, "layout = \"kafka\"", settings); err != nil {
 		return err
 	}
-	if _, err := c.v.d.Do(ctx, "evict", "--all", c.v.source); err != nil {
+	if _, err := c.v.d.Do(ctx, "evict", "--all", c.v.backingDir); err != nil {
 		return err
 	}
 	objects, err := store.Objects("", ".log")

@@ -76,7 +76,7 @@ func coldSeekRows(ctx context.Context, b bench) (rows []row, err error) {
 	if objects, err = store.Objects("/many-", ".log"); err != nil {
 		return nil, err
 	}
-	floor := side{name: "floor: raw GETs of the headers, then local partitions beside raw GETs", run: s.floor(b.root, objects)}
+	floor := side{name: "floor: raw GETs of the headers, then local partitions beside raw GETs", run: s.bestPossible(b.root, objects)}
 	local := side{name: "local partitions", run: s.first("local")}
 	if _, err := measure(ctx, warmUps, "warm a consumer up", []side{local}); err != nil {
 		return nil, err
@@ -135,11 +135,11 @@ func (s *seekRun) first(topic string, words ...string) func(context.Context) (fl
 	}
 }
 
-// floor measures the work that a first response needs with the mount's default kernel read-ahead.
+// bestPossible measures the work that a first response needs with the mount's default kernel read-ahead.
 // Kafka reads a batch header in every partition before it responds. It then sends the records of
 // half of the partitions, while the data that the kernel requests for them is downloaded and
 // verified. objects has the first segment of each partition.
-func (s *seekRun) floor(dir string, objects map[string]int64) func(context.Context) (float64, error) {
+func (s *seekRun) bestPossible(dir string, objects map[string]int64) func(context.Context) (float64, error) {
 	signal := filepath.Join(dir, "measuring")
 	keys := slices.Collect(maps.Keys(objects))
 	fetch := func(ctx context.Context, keys []string, n int64) error {

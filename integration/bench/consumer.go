@@ -68,7 +68,7 @@ func coldConsumerRows(ctx context.Context, b bench) (_ []row, err error) {
 				if err := makeCold(ctx, c.r); err != nil {
 					return 0, err
 				}
-				if err := readBlock(filepath.Join(c.r.View(), "cold-0", segment.Stem(0)+".log"), coldChunk); err != nil {
+				if err := readBlock(filepath.Join(c.r.View(), "cold-0", segment.FormatBaseOffset(0)+".log"), coldChunk); err != nil {
 					return 0, err
 				}
 				return cold.run(ctx)
@@ -107,14 +107,14 @@ type consumers struct {
 }
 
 // of reads a topic. beside, if it is not nil, runs at the same time.
-func (c consumers) of(topic string, beside func(context.Context) error) side {
+func (c consumers) of(topic string, background func(context.Context) error) side {
 	return side{name: topic, run: func(ctx context.Context) (float64, error) {
 		if err := makeCold(ctx, c.r); err != nil {
 			return 0, err
 		}
 		var other errgroup.Group
-		if beside != nil {
-			other.Go(func() error { return beside(ctx) })
+		if background != nil {
+			other.Go(func() error { return background(ctx) })
 		}
 		reply, err := c.r.Do(ctx, "consume", "topic="+topic, "compare=no")
 		if err == nil && reply.Int("records") != int64(c.records) {

@@ -63,19 +63,19 @@ func jsonBatches(size, batchSize int, producer kgo.Compressor) (batches [][]byte
 // empty active segment. It returns the paths of the sealed segments. The batches repeat at a distance
 // that is far beyond the window of a compressor.
 func (v *volume) fillWith(partition string, segments, times int, batches [][]byte) (paths []string, err error) {
-	dir := filepath.Join(v.source, partition)
+	dir := filepath.Join(v.backingDir, partition)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
 	next := uint64(0)
 	for range segments {
-		stem := filepath.Join(dir, segment.Stem(next))
+		stem := filepath.Join(dir, segment.FormatBaseOffset(next))
 		if next, err = writeBatches(stem, next, times, batches); err != nil {
 			return nil, err
 		}
 		paths = append(paths, stem+".log")
 	}
-	return paths, os.WriteFile(filepath.Join(dir, segment.Stem(next)+".log"), nil, 0o644)
+	return paths, os.WriteFile(filepath.Join(dir, segment.FormatBaseOffset(next)+".log"), nil, 0o644)
 }
 
 // writeBatches writes a segment and its index, and returns the next offset. It renumbers the batches.

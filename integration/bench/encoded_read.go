@@ -83,7 +83,7 @@ func (r *encodedRun) evicted(ctx context.Context, e encoding, segments int, batc
 		return nil, err
 	}
 	if err = v.mountEncoded(ctx, r.b, v.store); err == nil {
-		_, err = v.d.Do(ctx, "evict", "--all", v.source)
+		_, err = v.d.Do(ctx, "evict", "--all", v.backingDir)
 	}
 	if err == nil {
 		err = v.storedAs(ctx, e)
@@ -233,7 +233,7 @@ func (r *encodedRun) scans(ctx context.Context) ([]row, error) {
 			return ""
 		}
 		return "0.85"
-	}, side{name: "floor: plain, beside the bare cipher on as many bytes", run: r.scanBesideCipher})
+	}, side{name: "floor: plain, beside the bare cipher on as many bytes", run: r.scanDuringCipher})
 	if err != nil {
 		return nil, err
 	}
@@ -264,9 +264,9 @@ func (r *encodedRun) scan(ctx context.Context, what string, goal func(encoding) 
 	return compareAll(ctx, r.b.rounds, what, "MiB/s", sides...)
 }
 
-// scanBesideCipher scans the plain volume while this process runs age's cipher over as many bytes.
+// scanDuringCipher scans the plain volume while this process runs age's cipher over as many bytes.
 // No scan of encrypted objects can be faster on the same cores.
-func (r *encodedRun) scanBesideCipher(ctx context.Context) (float64, error) {
+func (r *encodedRun) scanDuringCipher(ctx context.Context) (float64, error) {
 	plain := r.volumes[len(r.volumes)-1]
 	if err := dropCaches(ctx, plain.d); err != nil {
 		return 0, err

@@ -115,7 +115,7 @@ func encodedUploadRows(ctx context.Context, b bench) (rows []row, err error) {
 		rows = append(rows, added,
 			row{what: what + e.name + ": peak RSS above plain", unit: "MiB", goal: "at most 64 MiB", lefts: []float64{peak[i] - peak[plain]}})
 	}
-	return rows, os.RemoveAll(v.source)
+	return rows, os.RemoveAll(v.backingDir)
 }
 
 // sealTime returns the milliseconds that age's cipher needs for size bytes that are in the CPU's cache.
@@ -141,7 +141,7 @@ func (b bench) uploadEncoded(ctx context.Context, v *volume, server *s3Server, e
 	if err != nil {
 		return 0, 0, err
 	}
-	defer func() { err = joined(joined(err, v.unmount()), joined(forget(v.source), os.RemoveAll(store.Root))) }()
+	defer func() { err = joined(joined(err, v.unmount()), joined(forget(v.backingDir), os.RemoveAll(store.Root))) }()
 	if err := v.mountEncoded(ctx, b, store); err != nil {
 		return 0, 0, err
 	}

@@ -56,7 +56,7 @@ func evictAll(ctx context.Context, b bench, segments int) (took time.Duration, p
 	if err != nil {
 		return 0, 0, err
 	}
-	defer func() { err = errors.Join(err, v.unmount(), os.RemoveAll(v.source), os.RemoveAll(bucket)) }()
+	defer func() { err = errors.Join(err, v.unmount(), os.RemoveAll(v.backingDir), os.RemoveAll(bucket)) }()
 	for n := range partitions {
 		if _, err := v.fill(fmt.Sprint("big-", n), segments/partitions, 1, 1); err != nil {
 			return 0, 0, err
@@ -67,7 +67,7 @@ func evictAll(ctx context.Context, b bench, segments int) (took time.Duration, p
 	if err := v.mount(ctx, b, rig.FS(bucket), "", ""); err != nil {
 		return 0, 0, err
 	}
-	said, err := v.d.Do(ctx, "evict", "--all", v.source)
+	output, err := v.d.Do(ctx, "evict", "--all", v.backingDir)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -77,7 +77,7 @@ func evictAll(ctx context.Context, b bench, segments int) (took time.Duration, p
 		return 0, 0, err
 	}
 	if int(evicted) != segments {
-		return 0, 0, fmt.Errorf("%v of %d segments were evicted:\n%s", evicted, segments, said)
+		return 0, 0, fmt.Errorf("%v of %d segments were evicted:\n%s", evicted, segments, output)
 	}
 	peak, err = memoryOf(v.d, daemon.Serves, "VmHWM")
 	return took, peak, err

@@ -68,8 +68,8 @@ func warmRead(path, rw, bs string) side {
 func fioRows(ctx context.Context, b bench) (rows []row, err error) {
 	root := filepath.Join(b.root, "fio")
 	native := filepath.Join(root, "native")
-	source := filepath.Join(root, "data")
-	for _, dir := range []string{native, source} {
+	backingDir := filepath.Join(root, "data")
+	for _, dir := range []string{native, backingDir} {
 		if err := os.MkdirAll(filepath.Join(dir, "read-0"), 0o755); err != nil {
 			return nil, err
 		}
@@ -84,7 +84,7 @@ func fioRows(ctx context.Context, b bench) (rows []row, err error) {
 		return nil, err
 	}
 	d, err := daemon.New(daemon.Options{
-		Binary: b.binary, Dir: filepath.Join(root, "tierfs"), BackingDir: source, Mount: "layout = \"kafka\"", Settings: rig.FS(bucket).Settings,
+		Binary: b.binary, Dir: filepath.Join(root, "tierfs"), BackingDir: backingDir, Mount: "layout = \"kafka\"", Settings: rig.FS(bucket).Settings,
 	})
 	if err != nil {
 		return nil, err

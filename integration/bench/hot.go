@@ -47,10 +47,10 @@ func hotRows(ctx context.Context, b bench) (rows []row, err error) {
 		if err := v.mount(ctx, b, server.at(slow.Endpoint), "layout = \"kafka\"", c.settings+b.coldCache()); err != nil {
 			return rows, err
 		}
-		if _, err := v.d.Do(ctx, "evict", "--all", "--topic", "cold", v.source); err != nil {
+		if _, err := v.d.Do(ctx, "evict", "--all", "--topic", "cold", v.backingDir); err != nil {
 			return rows, err
 		}
-		h := hotRun{b: b, v: v, slow: slow, cold: cold, hot: filepath.Join(v.source, hot), waiting: c.waiting}
+		h := hotRun{b: b, v: v, slow: slow, cold: cold, hot: filepath.Join(v.backingDir, hot), waiting: c.waiting}
 		more, err := h.rows(ctx, c.what)
 		rows = append(rows, more...)
 		if err = joined(err, v.unmount()); err != nil {
@@ -67,11 +67,11 @@ func (b bench) coldCache() string {
 
 // hotSegment creates an active segment, which therefore stays local.
 func (v *volume) hotSegment() (name string, err error) {
-	if err := os.Mkdir(filepath.Join(v.source, "hot-0"), 0o755); err != nil {
+	if err := os.Mkdir(filepath.Join(v.backingDir, "hot-0"), 0o755); err != nil {
 		return "", err
 	}
 	name = "hot-0/00000000000000000000"
-	_, err = writeSegment(filepath.Join(v.source, name), 0, hotFile, piece)
+	_, err = writeSegment(filepath.Join(v.backingDir, name), 0, hotFile, piece)
 	return name + ".log", err
 }
 

@@ -37,7 +37,7 @@ func latencyRows(ctx context.Context, b bench) (_ []row, err error) {
 	if err := all.start(ctx, b); err != nil {
 		return nil, err
 	}
-	if err := all.tell(ctx, "pause"); err != nil {
+	if err := all.command(ctx, "pause"); err != nil {
 		return nil, err
 	}
 	sides := []side{{name: writeback, goal: "at most 1.2 (aim 1.1)"}, {name: through}, {name: "native"}}

@@ -45,8 +45,8 @@ type load struct {
 
 // readFile is a file of known content.
 type readFile struct {
-	f    *os.File
-	sums []uint32 // of each whole page
+	f         *os.File
+	checksums []uint32 // of each whole page
 }
 
 // watch times calls. One thread makes the calls, and another collects the results.
@@ -112,7 +112,7 @@ func runLoad(args []string) error {
 	}
 	go l.reader()
 	go l.appender()
-	return l.answer(os.Stdin, os.Stdout)
+	return l.serve(os.Stdin, os.Stdout)
 }
 
 // prepare looks up everything below the mount, and opens what is to be open. Segments are open for
@@ -172,7 +172,7 @@ func (l *load) openRead(path string) error {
 	}
 	r := readFile{f: f}
 	for ; len(content) >= readSize; content = content[readSize:] {
-		r.sums = append(r.sums, crc32.ChecksumIEEE(content[:readSize]))
+		r.checksums = append(r.checksums, crc32.ChecksumIEEE(content[:readSize]))
 	}
 	l.read = append(l.read, r)
 	return unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM) // one READ for one read
@@ -183,7 +183,7 @@ func (l *load) reader() {
 	page := make([]byte, readSize)
 	for {
 		r := l.read[rand.IntN(len(l.read))]
-		n := rand.IntN(len(r.sums))
+		n := rand.IntN(len(r.checksums))
 		l.reads.call(&l.gate, func() error {
 			if err := unix.Fadvise(int(r.f.Fd()), 0, 0, unix.FADV_DONTNEED); err != nil {
 				return err
@@ -191,7 +191,7 @@ func (l *load) reader() {
 			if _, err := r.f.ReadAt(page, int64(n)*readSize); err != nil {
 				return err
 			}
-			if crc32.ChecksumIEEE(page) != r.sums[n] {
+			if crc32.ChecksumIEEE(page) != r.checksums[n] {
 				return fmt.Errorf("page %d of %s has changed", n, r.f.Name())
 			}
 			return nil

@@ -16,13 +16,13 @@ import (
 
 // Requests to a load, one a line; each gets one loadReply as a line of JSON.
 const (
-	askReady = "ready" // the first one: everything is looked up and open
-	// askPauses returns the longest calls since the previous request. The reply waits until every
+	requestReady = "ready" // the first one: everything is looked up and open
+	// requestPauses returns the longest calls since the previous request. The reply waits until every
 	// thread has completed a call that began after the request.
-	askPauses = "pauses"
-	askRest   = "rest"   // pauses both threads between calls
-	askWork   = "work"   // resumes both threads
-	askVerify = "verify" // reads back the appended data while paused
+	requestPauses = "pauses"
+	requestRest   = "rest"   // pauses both threads between calls
+	requestWork   = "work"   // resumes both threads
+	requestVerify = "verify" // reads back the appended data while paused
 )
 
 // loadReply is a reply. Times are in nanoseconds.
@@ -40,26 +40,26 @@ func (r loadReply) writer() float64 { return milliseconds(max(r.Append, r.Sync))
 
 func milliseconds(d time.Duration) float64 { return float64(d.Nanoseconds()) / 1e6 }
 
-// answer serves requests until there are no more.
-func (l *load) answer(from io.Reader, to io.Writer) error {
+// serve serves requests until there are no more.
+func (l *load) serve(from io.Reader, to io.Writer) error {
 	replies := json.NewEncoder(to)
 	lines := bufio.NewScanner(from)
 	for lines.Scan() {
 		var r loadReply
 		switch lines.Text() {
-		case askReady:
+		case requestReady:
 			r.Known, r.Open = l.known, len(l.open)
-		case askPauses:
+		case requestPauses:
 			r.Read, r.Reads = l.reads.take()
 			r.Append, _ = l.appends.take()
 			if l.syncs {
 				r.Sync, _ = l.fsyncs.take()
 			}
-		case askRest:
+		case requestRest:
 			l.gate.Lock()
-		case askWork:
+		case requestWork:
 			l.gate.Unlock()
-		case askVerify:
+		case requestVerify:
 			if err := l.verify(); err != nil {
 				return err
 			}
@@ -120,8 +120,8 @@ func startLoad(flags ...string) (*loader, error) {
 	return l, nil
 }
 
-// ask sends a request and waits for its reply. After an error nothing more can be asked.
-func (l *loader) ask(ctx context.Context, request string) (loadReply, error) {
+// request sends a request and waits for its reply. After an error nothing more can be asked.
+func (l *loader) request(ctx context.Context, request string) (loadReply, error) {
 	if _, err := fmt.Fprintln(l.requests, request); err != nil {
 		return loadReply{}, fmt.Errorf("load: %w", err)
 	}
@@ -136,9 +136,9 @@ func (l *loader) ask(ctx context.Context, request string) (loadReply, error) {
 	}
 }
 
-// loadGrace is how long a load may take to exit. A load that is blocked on an unresponsive mount
+// loadExitTimeout is how long a load may take to exit. A load that is blocked on an unresponsive mount
 // cannot even be killed.
-const loadGrace = 10 * time.Second
+const loadExitTimeout = 10 * time.Second
 
 // end stops the load, and returns an error if it does not exit.
 func (l *loader) end() error {
@@ -150,7 +150,7 @@ func (l *loader) end() error {
 		select {
 		case <-l.process.Done():
 			return errors.Join(err, l.process.Err(), l.from.Close())
-		case <-time.After(loadGrace):
+		case <-time.After(loadExitTimeout):
 		}
 	}
 	return errors.Join(err, errors.New("the load does not end: it waits for the mount"), l.from.Close())

@@ -49,29 +49,29 @@ func startedLoad(t *testing.T) (dir string, l *loader) {
 // reports.
 func TestLoad(t *testing.T) {
 	dir, l := startedLoad(t)
-	ask := func(request string) loadReply {
+	send := func(request string) loadReply {
 		t.Helper()
-		r, err := l.ask(t.Context(), request)
+		r, err := l.request(t.Context(), request)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return r
 	}
-	if r := ask(askReady); r.Known != 10 || r.Open != 6 { // with the directory itself
+	if r := send(requestReady); r.Known != 10 || r.Open != 6 { // with the directory itself
 		t.Errorf("ready: %+v", r)
 	}
 	for range 2 {
-		if r := ask(askPauses); r.Reads == 0 || r.Read == 0 || r.Append == 0 || r.Sync == 0 || r.writer() < milliseconds(r.Append) {
+		if r := send(requestPauses); r.Reads == 0 || r.Read == 0 || r.Append == 0 || r.Sync == 0 || r.writer() < milliseconds(r.Append) {
 			t.Errorf("pauses: %+v", r)
 		}
 	}
-	ask(askRest)
-	r := ask(askVerify)
+	send(requestRest)
+	r := send(requestVerify)
 	if info, err := os.Stat(filepath.Join(dir, "a.log")); err != nil || r.Appended == 0 || info.Size() != r.Appended {
 		t.Errorf("verified: %+v; %v, %v", r, info, err)
 	}
-	ask(askWork)
-	ask(askPauses)
+	send(requestWork)
+	send(requestPauses)
 	if err := l.end(); err != nil {
 		t.Error(err)
 	}
@@ -81,7 +81,7 @@ func TestLoad(t *testing.T) {
 func TestLoadThatFails(t *testing.T) {
 	t.Run("read", func(t *testing.T) {
 		dir, l := startedLoad(t)
-		if _, err := l.ask(t.Context(), askReady); err != nil {
+		if _, err := l.request(t.Context(), requestReady); err != nil {
 			t.Fatal(err)
 		}
 		for n := range 3 {
@@ -100,8 +100,8 @@ func TestLoadThatFails(t *testing.T) {
 	})
 	t.Run("verify", func(t *testing.T) {
 		dir, l := startedLoad(t)
-		for _, request := range []string{askPauses, askRest} {
-			if _, err := l.ask(t.Context(), request); err != nil {
+		for _, request := range []string{requestPauses, requestRest} {
+			if _, err := l.request(t.Context(), request); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -113,7 +113,7 @@ func TestLoadThatFails(t *testing.T) {
 			t.Fatal(err)
 		}
 		f.Close()
-		if r, err := l.ask(t.Context(), askVerify); err == nil {
+		if r, err := l.request(t.Context(), requestVerify); err == nil {
 			t.Errorf("verified: %+v", r)
 		}
 		if err := l.end(); err == nil {

@@ -51,8 +51,8 @@ func (b bench) scaled(n int) int {
 // bucket makes an empty directory for the embedded store.
 func (b bench) bucket() (string, error) { return os.MkdirTemp(b.root, "bucket-") }
 
-// asked is a slow group that is measured only if it is selected by name.
-const asked = "scale"
+// optInGroup is a slow group that is measured only if it is selected by name.
+const optInGroup = "scale"
 
 // A group is a set of rows that share their set-up.
 type group struct {
@@ -62,7 +62,7 @@ type group struct {
 
 var groups = []group{
 	{"fio", fioRows}, {"appends", appendRows}, {"append-cost", appendCostRows}, {"page-cache", pageCacheRows}, {"producer", producerRows}, {"latency", latencyRows},
-	{"producer-floor", producerFloorRows},
+	{"producer-floor", producerBestPossibleRows},
 	{"upload", uploadRows}, {"upload-cost", uploadCostRows}, {"store", stackRows}, {"consumer", consumerRows},
 	{"cold", coldRows}, {"cold-fio", coldFioRows}, {"cold-cost", coldCostRows}, {"cold-cached", cachedRows}, {"cold-mounts", rivalRows},
 	{"cold-realistic", realisticRows}, {"read-only", readOnlyRows},
@@ -73,7 +73,7 @@ var groups = []group{
 	{"backup", backupCostRows}, {"backup-producer", backupProducerRows}, {"backup-sustained", backupSustainedRows}, {"attach", attachRows},
 	{"cat", catRows}, {"cat-json", catJSONRows}, {"cat-since", catSinceRows},
 	{"encoded-read", encodedReadRows}, {"encoded-upload", encodedUploadRows},
-	{asked, largeRows},
+	{optInGroup, largeRows},
 }
 
 // helpers are the subcommands that this program runs as child processes, by first argument.
@@ -96,9 +96,9 @@ func main() {
 	for _, group := range groups {
 		names = append(names, group.name)
 	}
-	only := flag.String("only", "", "comma-separated groups of rows: "+strings.Join(names, ", ")+"; all but "+asked+" when empty")
-	flag.StringVar(&b.disk, "disk", "", "a file that keeps the segments of the group "+asked+", so that they need not be made again")
-	flag.IntVar(&b.segments, "segments", 1_000_000, "remote segments of the group "+asked)
+	only := flag.String("only", "", "comma-separated groups of rows: "+strings.Join(names, ", ")+"; all but "+optInGroup+" when empty")
+	flag.StringVar(&b.disk, "disk", "", "a file that keeps the segments of the group "+optInGroup+", so that they need not be made again")
+	flag.IntVar(&b.segments, "segments", 1_000_000, "remote segments of the group "+optInGroup)
 	charted := flag.Bool("chart", false, "draw the rows below the table, too")
 	svgFile := flag.String("svg", "", "a file into which the headline rows are drawn")
 	flag.Parse()
@@ -160,7 +160,7 @@ func run(ctx context.Context, b bench, only string, charted bool, svgFile string
 // selectGroups returns the groups of a comma-separated list, in its order.
 func selectGroups(only string) (selected []group, err error) {
 	if only == "" {
-		return slices.DeleteFunc(slices.Clone(groups), func(g group) bool { return g.name == asked }), nil
+		return slices.DeleteFunc(slices.Clone(groups), func(g group) bool { return g.name == optInGroup }), nil
 	}
 	for name := range strings.SplitSeq(only, ",") {
 		i := slices.IndexFunc(groups, func(g group) bool { return g.name == name })

@@ -24,19 +24,19 @@ func manyRows(ctx context.Context, b bench) ([]row, error) {
 	if err != nil {
 		return nil, err
 	}
-	source := filepath.Join(b.root, "many")
-	if err := os.Mkdir(source, 0o755); err != nil {
+	backingDir := filepath.Join(b.root, "many")
+	if err := os.Mkdir(backingDir, 0o755); err != nil {
 		return nil, err
 	}
 	partitions := b.scaled(manyPartitions)
-	if err := tiertest.Plant(source, tiertest.Plan{Prefix: "tierfs", Partitions: partitions, Segments: 1000}); err != nil {
+	if err := tiertest.Plant(backingDir, tiertest.Plan{Prefix: "tierfs", Partitions: partitions, Segments: 1000}); err != nil {
 		return nil, err
 	}
 	ready := row{what: "mount over 100,000 remote segments: until it is ready", unit: "s", goal: "at most 5 s"}
 	rss := row{what: "mount over 100,000 remote segments: RSS when it is ready", unit: "MiB", goal: "at most 300 MiB"}
 	known := row{what: "mount over 100,000 remote segments: peak RSS after a stat of each", unit: "MiB"}
 	for round := -1; round < b.rounds; round++ {
-		took, at, after, err := mountMany(ctx, b, source, rig.FS(bucket), partitions)
+		took, at, after, err := mountMany(ctx, b, backingDir, rig.FS(bucket), partitions)
 		if err != nil {
 			return nil, err
 		}
@@ -48,12 +48,12 @@ func manyRows(ctx context.Context, b bench) ([]row, error) {
 }
 
 // mountMany mounts once. at and after are MiB.
-func mountMany(ctx context.Context, b bench, source string, store rig.Store, partitions int) (took time.Duration, at, after float64, err error) {
+func mountMany(ctx context.Context, b bench, backingDir string, store rig.Store, partitions int) (took time.Duration, at, after float64, err error) {
 	dir, err := os.MkdirTemp(b.root, "daemon-")
 	if err != nil {
 		return 0, 0, 0, err
 	}
-	d, err := daemon.New(daemon.Options{Binary: b.binary, Dir: dir, BackingDir: source, Settings: store.Settings})
+	d, err := daemon.New(daemon.Options{Binary: b.binary, Dir: dir, BackingDir: backingDir, Settings: store.Settings})
 	if err != nil {
 		return 0, 0, 0, err
 	}
@@ -68,7 +68,7 @@ func mountMany(ctx context.Context, b bench, source string, store rig.Store, par
 	}
 	logs := 0
 	for n := range partitions {
-		names, err := os.ReadDir(filepath.Join(source, fmt.Sprint("t-", n)))
+		names, err := os.ReadDir(filepath.Join(backingDir, fmt.Sprint("t-", n)))
 		if err != nil {
 			return 0, 0, 0, err
 		}

@@ -32,16 +32,16 @@ func manyConsumersRows(ctx context.Context, b bench) ([]row, error) {
 			longest, err := o.longestSend(ctx, []string{"bootstrap=" + o.r.Bootstrap()})
 			return float64(longest.Milliseconds()), err
 		}}
-		few := o.besideConsumers(fewConsumers, defaultHandlers)
+		few := o.duringConsumers(fewConsumers, defaultHandlers)
 		few.goal = "at most idle + 500"
-		rows, err := compareAll(ctx, b.rounds, what, "ms", few, o.besideConsumers(manyConsumers, defaultHandlers), idle)
+		rows, err := compareAll(ctx, b.rounds, what, "ms", few, o.duringConsumers(manyConsumers, defaultHandlers), idle)
 		if err != nil {
 			return nil, err
 		}
 		if err := o.raiseHandlers(ctx); err != nil {
 			return nil, err
 		}
-		raised, err := compareAll(ctx, b.rounds, what, "ms", o.besideConsumers(manyConsumers, manyHandlers), idle)
+		raised, err := compareAll(ctx, b.rounds, what, "ms", o.duringConsumers(manyConsumers, manyHandlers), idle)
 		return append(rows, raised...), err
 	})
 }
@@ -67,9 +67,9 @@ func (o *outageRun) evictConsumerTopics(ctx context.Context) error {
 	return o.store.Set(ctx, proxy.Slow)
 }
 
-// besideConsumers measures the longest send from before the first consumer starts until the last
+// duringConsumers measures the longest send from before the first consumer starts until the last
 // one has all of its records.
-func (o *outageRun) besideConsumers(consumers, handlers int) side {
+func (o *outageRun) duringConsumers(consumers, handlers int) side {
 	name := fmt.Sprintf("%d cold consumers, %d request handlers", consumers, handlers)
 	return side{name: name, run: func(ctx context.Context) (float64, error) {
 		if err := makeCold(ctx, o.r); err != nil {

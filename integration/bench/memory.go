@@ -38,7 +38,7 @@ func memoryRows(ctx context.Context, b bench) (rows []row, err error) {
 	if err := v.mount(ctx, b, server.at(server.Endpoint), mount, settings); err != nil {
 		return nil, err
 	}
-	if _, err := v.d.Do(ctx, "evict", "--all", v.source); err != nil {
+	if _, err := v.d.Do(ctx, "evict", "--all", v.backingDir); err != nil {
 		return nil, err
 	}
 	if err := v.unmount(); err != nil {
@@ -120,7 +120,7 @@ func uploadCostRows(ctx context.Context, b bench) (rows []row, err error) {
 }
 
 // fillUncached gives a volume its large segments, and drops them from the page cache as a mount does.
-// It returns the [uploadFloor] of the last segment.
+// It returns the [minUploadCPU] of the last segment.
 func (b bench) fillUncached(ctx context.Context, v *volume, server *s3Server) (verify, send float64, err error) {
 	var path string
 	for n := range bigs {
@@ -128,7 +128,7 @@ func (b bench) fillUncached(ctx context.Context, v *volume, server *s3Server) (v
 		if err != nil {
 			return 0, 0, err
 		}
-		path = filepath.Join(v.source, names[0])
+		path = filepath.Join(v.backingDir, names[0])
 		if err := rig.DropFile(path); err != nil {
 			return 0, 0, err
 		}
@@ -136,7 +136,7 @@ func (b bench) fillUncached(ctx context.Context, v *volume, server *s3Server) (v
 	if err := pause(ctx, memorySettleTime); err != nil {
 		return 0, 0, err
 	}
-	verify, send, err = uploadFloor(ctx, server, path)
+	verify, send, err = minUploadCPU(ctx, server, path)
 	if err = joined(err, rig.DropFile(path)); err != nil {
 		return 0, 0, err
 	}

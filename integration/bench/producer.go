@@ -126,8 +126,8 @@ func (all *brokers) start(ctx context.Context, b bench) error {
 	})
 }
 
-// tell sends a command to each daemon.
-func (all *brokers) tell(ctx context.Context, command string) error {
+// command sends a command to each daemon.
+func (all *brokers) command(ctx context.Context, command string) error {
 	return all.each(func(r **rig.Rig, _ string, mount bool) (err error) {
 		if mount {
 			_, err = (*r).Daemon.Do(ctx, command, (*r).View())
@@ -145,7 +145,7 @@ func producerRows(ctx context.Context, b bench) (rows []row, err error) {
 		return nil, err
 	}
 	for _, mode := range []struct{ command, what, goal string }{{"pause", "uploads paused", "0.85 (aim 0.95)"}, {"resume", "with uploads", "0.85 (aim 0.95)"}} {
-		if err := all.tell(ctx, mode.command); err != nil {
+		if err := all.command(ctx, mode.command); err != nil {
 			return rows, err
 		}
 		for _, batch := range []int{16 << 10, 256 << 10} {

@@ -16,9 +16,9 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// producerFloorRows compares a producer on a mount with one under a daemon that discards writes,
+// producerBestPossibleRows compares a producer on a mount with one under a daemon that discards writes,
 // which has only the costs of FUSE. The floors add the work that no daemon can avoid.
-func producerFloorRows(ctx context.Context, b bench) (rows []row, err error) {
+func producerBestPossibleRows(ctx context.Context, b bench) (rows []row, err error) {
 	const batch = 256 << 10
 	discarding, err := b.built.Get(ctx, binaries.Discarding)
 	if err != nil {
@@ -53,7 +53,7 @@ func producerFloorRows(ctx context.Context, b bench) (rows []row, err error) {
 	beside := func(name string, store objstore.Store) side {
 		var pace time.Duration // zero in the warm-up round, which is not counted
 		return side{name: name, run: func(ctx context.Context) (float64, error) {
-			rate, err := b.besideSegments(ctx, baseline, log, pace, store)
+			rate, err := b.duringSegmentWrites(ctx, baseline, log, pace, store)
 			if err == nil {
 				pace = time.Duration(float64(len(log)) / (1 << 20) / rate * float64(time.Second))
 			}
@@ -88,11 +88,11 @@ func (b bench) warmPausedBroker(ctx context.Context, binary string) (*rig.Rig, e
 	return r, err
 }
 
-// besideSegments measures a producer while as many copies of a segment are written and fsynced as
+// duringSegmentWrites measures a producer while as many copies of a segment are written and fsynced as
 // the producer fills, one in each interval of pace. Unless store is nil, a second goroutine verifies
 // and puts each copy once its interval has ended, except for the last one of each partition. Like a
 // daemon's uploads, these may lag behind the producer.
-func (b bench) besideSegments(ctx context.Context, producer side, log []byte, pace time.Duration, store objstore.Store) (_ float64, err error) {
+func (b bench) duringSegmentWrites(ctx context.Context, producer side, log []byte, pace time.Duration, store objstore.Store) (_ float64, err error) {
 	dir, err := os.MkdirTemp(b.root, "segments-")
 	if err != nil {
 		return 0, err

@@ -54,17 +54,17 @@ func readOnlyRows(ctx context.Context, b bench) (_ []row, err error) {
 	unix.Sync() // the write-back of the uploads would slow the first rounds
 	link.Latency(scanLatency)
 	return compareAll(ctx, b.rounds, fmt.Sprintf("cold scan of %d segments, store at %v", scanned, scanLatency), "MiB/s",
-		append(sides, side{name: "broker's mount", run: scanNext(v.source, names)})...)
+		append(sides, side{name: "broker's mount", run: scanNext(v.backingDir, names)})...)
 }
 
 // publish mounts the volume with a topic id for its partition, and evicts it.
 func (v *volume) publish(ctx context.Context, b bench, store rig.Store) error {
-	err := os.WriteFile(filepath.Join(v.source, "cold-0", "partition.metadata"), []byte("version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAQ"), 0o644)
+	err := os.WriteFile(filepath.Join(v.backingDir, "cold-0", "partition.metadata"), []byte("version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAQ"), 0o644)
 	if err == nil {
 		err = v.mount(ctx, b, store, "layout = \"kafka\"", "[housekeeping]\nmanifest_upload_interval = \"1 s\"\n")
 	}
 	if err == nil {
-		_, err = v.d.Do(ctx, "evict", "--all", v.source)
+		_, err = v.d.Do(ctx, "evict", "--all", v.backingDir)
 	}
 	return err
 }

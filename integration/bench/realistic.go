@@ -77,7 +77,7 @@ func (c *coldRun) realisticScans(ctx context.Context) ([]row, error) {
 		return c.fioScan(ctx)
 	}}
 	floor := side{name: "floor: cached data beside raw GETs of as much", run: func(ctx context.Context) (float64, error) {
-		return c.cachedBeside(ctx, gets(best), mib)
+		return c.cachedDuringDownload(ctx, gets(best), mib)
 	}}
 	return compareAll(ctx, c.b.rounds, "fio, cold scan by one reader, realistic store", "MiB/s", cold, floor, gets(best))
 }
@@ -88,10 +88,10 @@ func (c *coldRun) fioScan(ctx context.Context) (float64, error) {
 		"--readonly", "--thread", "--file_service_type=sequential", "--fadvise_hint=0")
 }
 
-// cachedBeside returns the rate at which both a download and a scan of as many bytes finish, if the
+// cachedDuringDownload returns the rate at which both a download and a scan of as many bytes finish, if the
 // scan finds its chunk files in the page cache. A cold scan on the same cores does all of that work,
 // and also writes the chunk files.
-func (c *coldRun) cachedBeside(ctx context.Context, download side, mib float64) (float64, error) {
+func (c *coldRun) cachedDuringDownload(ctx context.Context, download side, mib float64) (float64, error) {
 	for range 2 { // the first pass fills the chunk cache, and the second the page cache of its files
 		if _, err := readAll(c.paths); err != nil {
 			return 0, err

@@ -11,12 +11,12 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// recalled is the number of 64 MiB segments that are rehydrated at once.
-const recalled = 8
+// rehydratedSegments is the number of 64 MiB segments that are rehydrated at once.
+const rehydratedSegments = 8
 
 // rehydrateRows compares `tierfs rehydrate` with GETs of the same objects into durable files.
 func rehydrateRows(ctx context.Context, b bench) ([]row, error) {
-	return b.withColdRun(ctx, "rehydrate", b.scaled(recalled), func(c *coldRun) ([]row, error) { return c.rehydrate(ctx) })
+	return b.withColdRun(ctx, "rehydrate", b.scaled(rehydratedSegments), func(c *coldRun) ([]row, error) { return c.rehydrate(ctx) })
 }
 
 func (c *coldRun) rehydrate(ctx context.Context) ([]row, error) {
@@ -24,11 +24,11 @@ func (c *coldRun) rehydrate(ctx context.Context) ([]row, error) {
 	size := float64(len(c.keys) * piece * (16 << 10) / (1 << 20))
 	back := side{name: "rehydrate", run: func(ctx context.Context) (float64, error) {
 		began := time.Now()
-		if _, err := c.v.d.Do(ctx, "rehydrate", c.v.source); err != nil {
+		if _, err := c.v.d.Do(ctx, "rehydrate", c.v.backingDir); err != nil {
 			return 0, err
 		}
 		rate := size / time.Since(began).Seconds()
-		_, err := c.v.d.Do(ctx, "evict", "--all", c.v.source)
+		_, err := c.v.d.Do(ctx, "evict", "--all", c.v.backingDir)
 		return rate, err
 	}}
 	get := side{name: "raw GETs", run: func(ctx context.Context) (float64, error) {

@@ -26,13 +26,13 @@ type replicaRun struct {
 // replicaRows compares how long a second broker takes to get a 2 GiB partition in sync: seeded from
 // the store, or copied by Kafka from plain directories or from evicted segments.
 func replicaRows(ctx context.Context, b bench) (rows []row, err error) {
-	planted, err := newReplicaRun(ctx, b, "seeded")
+	seeded, err := newReplicaRun(ctx, b, "seeded")
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = joined(err, planted.c.Close()) }()
+	defer func() { err = joined(err, seeded.c.Close()) }()
 	for _, name := range []string{"native", "evicted"} {
-		row, err := planted.against(ctx, b, name)
+		row, err := seeded.against(ctx, b, name)
 		rows = append(rows, row)
 		if err != nil {
 			return rows, err

@@ -57,7 +57,7 @@ func (t *takeoverRun) atRest(ctx context.Context) ([]row, error) {
 				one.lefts = append(one.lefts, sum)
 			}
 		}
-		if _, err := t.load.ask(ctx, askWork); err != nil {
+		if _, err := t.load.request(ctx, requestWork); err != nil {
 			return nil, err
 		}
 	}
@@ -69,7 +69,7 @@ func (t *takeoverRun) workAndRest(ctx context.Context) error {
 	if err := pause(ctx, restWork); err != nil {
 		return err
 	}
-	if _, err := t.load.ask(ctx, askRest); err != nil {
+	if _, err := t.load.request(ctx, requestRest); err != nil {
 		return err
 	}
 	return pause(ctx, restQuiet)

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	entered    = 8 // segments of which one read each is timed
-	rivalGrace = 20 * time.Second
+	entered      = 8 // segments of which one read each is timed
+	rivalTimeout = 20 * time.Second
 )
 
 // rivalRun is a bucket of segments, shown as files by tierfs and by other programs.
@@ -35,12 +35,12 @@ type rivalRun struct {
 // rival is one of the programs.
 type rival struct {
 	name string
-	// show mounts with empty caches. stop unmounts.
-	show func(ctx context.Context) (m shown, stop func() error, err error)
+	// mount mounts with empty caches. stop unmounts.
+	mount func(ctx context.Context) (m rivalMount, stop func() error, err error)
 }
 
-// shown is what a reader needs of a mount.
-type shown struct {
+// rivalMount is what a reader needs of a mount.
+type rivalMount struct {
 	paths []string     // of the segments
 	quiet func() error // returns when nothing is fetched any more
 }
@@ -65,11 +65,11 @@ func rivalRows(ctx context.Context, b bench) (rows []row, err error) {
 	}
 	all := []rival{
 		{"tierfs", r.tierfs},
-		{"rclone", func(ctx context.Context) (shown, func() error, error) { return r.other(ctx, r.rclone) }},
-		{"s3fs", func(ctx context.Context) (shown, func() error, error) { return r.other(ctx, r.s3fs) }},
+		{"rclone", func(ctx context.Context) (rivalMount, func() error, error) { return r.other(ctx, r.rclone) }},
+		{"s3fs", func(ctx context.Context) (rivalMount, func() error, error) { return r.other(ctx, r.s3fs) }},
 	}
 	what := fmt.Sprintf("cold scan of %d segments by mounts, store at %v", scanned, scanLatency)
-	rows, err = compareFirst(ctx, b.rounds, what, "MiB/s", sidesOf(all, "over 1 (aim 2)", func(m shown) (float64, error) {
+	rows, err = compareFirst(ctx, b.rounds, what, "MiB/s", sidesOf(all, "over 1 (aim 2)", func(m rivalMount) (float64, error) {
 		rate, err := readAll(m.paths[:scanned])
 		return rate, joined(err, m.quiet())
 	})...)
@@ -92,7 +92,7 @@ func (r *rivalRun) fill(ctx context.Context) (err error) {
 	}
 	store := r.server.at(r.slow.Endpoint)
 	if err = r.v.mount(ctx, r.b, store, "layout = \"kafka\"", ""); err == nil {
-		_, err = r.v.d.Do(ctx, "evict", "--all", r.v.source)
+		_, err = r.v.d.Do(ctx, "evict", "--all", r.v.backingDir)
 	}
 	if err = joined(err, r.v.unmount()); err != nil {
 		return err
@@ -109,10 +109,10 @@ func (r *rivalRun) fill(ctx context.Context) (err error) {
 }
 
 // sidesOf returns a side for each rival, which uses a new mount in each round.
-func sidesOf(all []rival, goal string, read func(shown) (float64, error)) (sides []side) {
+func sidesOf(all []rival, goal string, read func(rivalMount) (float64, error)) (sides []side) {
 	for _, one := range all {
 		sides = append(sides, side{name: one.name, goal: goal, run: func(ctx context.Context) (v float64, err error) {
-			m, stop, err := one.show(ctx)
+			m, stop, err := one.mount(ctx)
 			if err != nil {
 				return 0, fmt.Errorf("%s: %w", one.name, err)
 			}
@@ -130,7 +130,7 @@ func sidesOf(all []rival, goal string, read func(shown) (float64, error)) (sides
 
 // readEach times one read in each segment, all of which are open, and returns the median in
 // milliseconds.
-func readEach(m shown) (float64, error) {
+func readEach(m rivalMount) (float64, error) {
 	var files []*os.File
 	for _, path := range m.paths {
 		f, err := os.Open(path)
@@ -155,7 +155,7 @@ func readEach(m shown) (float64, error) {
 }
 
 // tierfs shows the volume.
-func (r *rivalRun) tierfs(ctx context.Context) (m shown, stop func() error, err error) {
+func (r *rivalRun) tierfs(ctx context.Context) (m rivalMount, stop func() error, err error) {
 	cache, err := os.MkdirTemp(r.b.root, "cache-")
 	if err != nil {
 		return m, nil, err
@@ -165,9 +165,9 @@ func (r *rivalRun) tierfs(ctx context.Context) (m shown, stop func() error, err 
 	if err := r.v.mount(ctx, r.b, r.server.at(r.slow.Endpoint), "layout = \"kafka\"", settings); err != nil {
 		return m, nil, joined(err, stop())
 	}
-	m.paths, err = filepath.Glob(filepath.Join(r.v.source, "cold-0", "*.log"))
+	m.paths, err = filepath.Glob(filepath.Join(r.v.backingDir, "cold-0", "*.log"))
 	if err == nil && len(m.paths) != entered+1 {
-		err = fmt.Errorf("%d segments in %s", len(m.paths), r.v.source)
+		err = fmt.Errorf("%d segments in %s", len(m.paths), r.v.backingDir)
 	}
 	if err != nil {
 		return m, nil, joined(err, stop())
@@ -179,7 +179,7 @@ func (r *rivalRun) tierfs(ctx context.Context) (m shown, stop func() error, err 
 
 // other shows the bucket by another program. command is given where to mount, and a directory for
 // all else.
-func (r *rivalRun) other(ctx context.Context, command func(dir, state string) (*exec.Cmd, error)) (m shown, stop func() error, err error) {
+func (r *rivalRun) other(ctx context.Context, command func(dir, state string) (*exec.Cmd, error)) (m rivalMount, stop func() error, err error) {
 	state, err := os.MkdirTemp(r.b.root, "rival-")
 	if err != nil {
 		return m, nil, err
@@ -229,7 +229,7 @@ func takeDown(process *child.Process, dir string) error {
 	if err != nil {
 		err = joined(err, unix.Unmount(dir, unix.MNT_DETACH))
 	}
-	return joined(err, process.Stop(rivalGrace))
+	return joined(err, process.Stop(rivalTimeout))
 }
 
 // rclone enables the cache mode that users choose for speed, and otherwise uses the defaults.

@@ -30,11 +30,11 @@ func scaleRows(ctx context.Context, b bench) (rows []row, err error) {
 		defer func() { err = joined(err, os.Remove(disk.image)) }()
 	}
 	defer func() { err = joined(err, disk.unmount()) }()
-	source := filepath.Join(disk.path, "data")
+	backingDir := filepath.Join(disk.path, "data")
 	bucket := filepath.Join(disk.path, "bucket")
 	_, statErr := os.Stat(disk.image)
 	if statErr != nil {
-		if err := disk.plant(ctx, source, bucket, partitions); err != nil {
+		if err := disk.seed(ctx, backingDir, bucket, partitions); err != nil {
 			return nil, err
 		}
 	}
@@ -42,24 +42,24 @@ func scaleRows(ctx context.Context, b bench) (rows []row, err error) {
 		return nil, err
 	}
 	d, err := daemon.New(daemon.Options{
-		Binary: b.binary, Dir: filepath.Join(b.root, "scale-daemon"), BackingDir: source, Settings: rig.FS(bucket).Settings + os.Getenv("TIERFS_BENCH_SETTINGS"),
+		Binary: b.binary, Dir: filepath.Join(b.root, "scale-daemon"), BackingDir: backingDir, Settings: rig.FS(bucket).Settings + os.Getenv("TIERFS_BENCH_SETTINGS"),
 	})
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = joined(err, d.Close()) }()
-	s := scale{d: d, source: source, segments: partitions * perPartition, moved: statErr == nil}
+	s := scale{d: d, backingDir: backingDir, segments: partitions * perPartition, moved: statErr == nil}
 	err = s.measure(ctx)
 	return s.rows, err
 }
 
 // scale is a mount over very many segments.
 type scale struct {
-	d        *daemon.Daemon
-	source   string
-	segments int
-	moved    bool // the disk is from an earlier run, whose heartbeat may still be recent
-	rows     []row
+	d          *daemon.Daemon
+	backingDir string
+	segments   int
+	moved      bool // the disk is from an earlier run, whose heartbeat may still be recent
+	rows       []row
 }
 
 // measure fills the rows.
@@ -67,7 +67,7 @@ func (s *scale) measure(ctx context.Context) error {
 	status := func() error { _, err := s.d.Status(ctx); return err }
 	scrape := func() error { _, err := s.d.Metric(ctx, "tierfs_segments"); return err }
 	command := func(args ...string) func() error {
-		return func() error { _, err := s.d.Do(ctx, append(args, s.source)...); return err }
+		return func() error { _, err := s.d.Do(ctx, append(args, s.backingDir)...); return err }
 	}
 	for _, one := range []struct {
 		what, goal string
@@ -85,7 +85,7 @@ func (s *scale) measure(ctx context.Context) error {
 		{"evict --all, all being remote", "", command("evict", "--all"), true},
 	} {
 		if s.moved && one.what == "check" { // not before, because it reads all directories
-			if _, err := s.d.Do(ctx, "take-ownership", s.source); err != nil {
+			if _, err := s.d.Do(ctx, "take-ownership", s.backingDir); err != nil {
 				return err
 			}
 		}
@@ -118,7 +118,7 @@ func (s *scale) add(what, unit, goal string, value float64) {
 
 // find runs find(1) over the mount, which has to see every segment.
 func (s *scale) find(ctx context.Context) error {
-	out, err := exec.CommandContext(ctx, "find", s.source, "-size", "+500M", "-printf", "x").Output()
+	out, err := exec.CommandContext(ctx, "find", s.backingDir, "-size", "+500M", "-printf", "x").Output()
 	if err == nil && len(out) != s.segments {
 		err = fmt.Errorf("%d remote segments can be seen, not %d", bytes.Count(out, []byte("x")), s.segments)
 	}
@@ -128,9 +128,9 @@ func (s *scale) find(ctx context.Context) error {
 // coldDisk is a file system in a file.
 type coldDisk struct{ image, path string }
 
-// plant creates the disk with the given number of partitions and their objects. None of it is
+// seed creates the disk with the given number of partitions and their objects. None of it is
 // cached afterwards.
-func (d *coldDisk) plant(ctx context.Context, source, bucket string, partitions int) error {
+func (d *coldDisk) seed(ctx context.Context, backingDir, bucket string, partitions int) error {
 	inodes := 4*partitions*perPartition + 100_000
 	if err := errors.Join(os.WriteFile(d.image, nil, 0o600), os.Truncate(d.image, int64(inodes)*8<<10)); err != nil {
 		return err
@@ -142,11 +142,11 @@ func (d *coldDisk) plant(ctx context.Context, source, bucket string, partitions 
 	if err := d.mount(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(os.Mkdir(source, 0o755), os.Mkdir(bucket, 0o755)); err != nil {
+	if err := errors.Join(os.Mkdir(backingDir, 0o755), os.Mkdir(bucket, 0o755)); err != nil {
 		return err
 	}
 	plan := tiertest.Plan{Prefix: "tierfs", Partitions: partitions, Segments: perPartition, Bucket: bucket}
-	if err := tiertest.Plant(source, plan); err != nil {
+	if err := tiertest.Plant(backingDir, plan); err != nil {
 		return err
 	}
 	return d.unmount()

@@ -15,13 +15,13 @@ import (
 // stackRun transfers a file to an S3 server and back, both through tierfs' store layers and
 // directly through the SDK.
 type stackRun struct {
-	store  objstore.Store
-	raw    *s3test.Raw
-	source *os.File
-	size   int64
-	puts   int // in a round: as many as take about a second
-	gets   int
-	buf    []byte
+	store objstore.Store
+	raw   *s3test.Raw
+	file  *os.File
+	size  int64
+	puts  int // in a round: as many as take about a second
+	gets  int
+	buf   []byte
 }
 
 // stackRows compares PUTs and GETs of three sizes. On tierfs' side the checksum is computed first,
@@ -55,32 +55,32 @@ func stackRows(ctx context.Context, b bench) (rows []row, err error) {
 
 func (r *stackRun) rows(ctx context.Context, b bench, what string) (rows []row, err error) {
 	path := filepath.Join(b.root, "object")
-	r.source, err = os.Create(path)
+	r.file, err = os.Create(path)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = joined(joined(err, r.source.Close()), os.Remove(path)) }()
+	defer func() { err = joined(joined(err, r.file.Close()), os.Remove(path)) }()
 	for off := int64(0); off < r.size; off += int64(len(r.buf)) {
 		for i := range r.buf {
 			r.buf[i] = byte(i*7>>3) ^ byte(off>>20)
 		}
-		if _, err := r.source.WriteAt(r.buf, off); err != nil {
+		if _, err := r.file.WriteAt(r.buf, off); err != nil {
 			return nil, err
 		}
 	}
-	body, err := objstore.NewBody(r.source, r.size)
+	body, err := objstore.NewBody(r.file, r.size)
 	if err != nil {
 		return nil, err
 	}
 	const goal = "0.9 (aim 0.98)"
 	puts, err := compare(ctx, b.rounds, "PUT of "+what+", S3 (versitygw)", "MiB/s", goal,
 		r.side("tierfs", r.puts, func(key string) error {
-			body, err := objstore.NewBody(r.source, r.size)
+			body, err := objstore.NewBody(r.file, r.size)
 			if err != nil {
 				return err
 			}
 			return r.store.Put(ctx, key, body, objstore.PutOptions{IfAbsent: true})
-		}), r.side("SDK", r.puts, func(key string) error { return r.raw.Put(ctx, key, r.source, r.size, body.CRC64NVME) }))
+		}), r.side("SDK", r.puts, func(key string) error { return r.raw.Put(ctx, key, r.file, r.size, body.CRC64NVME) }))
 	if err != nil {
 		return nil, err
 	}

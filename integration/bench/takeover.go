@@ -68,7 +68,7 @@ func (b bench) takeoversOf(ctx context.Context, writes string) (rows []row, err 
 	if err := t.mount(ctx); err != nil {
 		return nil, err
 	}
-	flags := []string{"-dir", v.source, "-read", "[cb]*/*.log", "-append", "hot-0/00000000000000000000.log", "-open", fmt.Sprint(b.scaled(openFiles))}
+	flags := []string{"-dir", v.backingDir, "-read", "[cb]*/*.log", "-append", "hot-0/00000000000000000000.log", "-open", fmt.Sprint(b.scaled(openFiles))}
 	if writes == writeback {
 		flags = append(flags, "-sync")
 	}
@@ -108,7 +108,7 @@ func (b bench) takeoverVolume(writes string) (*volume, error) {
 		}
 	}
 	for n := range b.scaled(knownFiles) {
-		dir := filepath.Join(v.source, fmt.Sprint("others-", n/1000))
+		dir := filepath.Join(v.backingDir, fmt.Sprint("others-", n/1000))
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return nil, err
 		}
@@ -116,10 +116,10 @@ func (b bench) takeoverVolume(writes string) (*volume, error) {
 			return nil, err
 		}
 	}
-	if err := os.Mkdir(filepath.Join(v.source, "hot-0"), 0o755); err != nil {
+	if err := os.Mkdir(filepath.Join(v.backingDir, "hot-0"), 0o755); err != nil {
 		return nil, err
 	}
-	return v, os.WriteFile(filepath.Join(v.source, "hot-0/00000000000000000000.log"), nil, 0o644)
+	return v, os.WriteFile(filepath.Join(v.backingDir, "hot-0/00000000000000000000.log"), nil, 0o644)
 }
 
 // mount mounts, and evicts what shall be evicted.
@@ -134,7 +134,7 @@ func (t *takeoverRun) mount(ctx context.Context) error {
 	if err := writesAs(ctx, t.v.d, t.writes); err != nil {
 		return err
 	}
-	if _, err := t.v.d.Do(ctx, "evict", "--all", "--topic", "cold", t.v.source); err != nil {
+	if _, err := t.v.d.Do(ctx, "evict", "--all", "--topic", "cold", t.v.backingDir); err != nil {
 		return err
 	}
 	s, err := t.v.d.Status(ctx)
@@ -147,7 +147,7 @@ func (t *takeoverRun) mount(ctx context.Context) error {
 // ready waits until the load has begun, and checks that it has enough files and that its reads
 // reach the daemon.
 func (t *takeoverRun) ready(ctx context.Context) (err error) {
-	t.size, err = t.load.ask(ctx, askReady)
+	t.size, err = t.load.request(ctx, requestReady)
 	if err != nil {
 		return err
 	}
@@ -158,11 +158,11 @@ func (t *takeoverRun) ready(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if _, err := t.load.ask(ctx, askPauses); err != nil {
+	if _, err := t.load.request(ctx, requestPauses); err != nil {
 		return err
 	}
 	time.Sleep(200 * time.Millisecond)
-	seen, err := t.load.ask(ctx, askPauses)
+	seen, err := t.load.request(ctx, requestPauses)
 	if err != nil {
 		return err
 	}
@@ -200,13 +200,13 @@ func (t *takeoverRun) once(ctx context.Context, act func(ctx context.Context) er
 	ctx, cancel := context.WithTimeoutCause(ctx, takeoverLimit, errors.New("the takeover takes too long"))
 	defer cancel()
 	time.Sleep(time.Duration(100+rand.IntN(300)) * time.Millisecond)
-	if before, err = t.load.ask(ctx, askPauses); err != nil {
+	if before, err = t.load.request(ctx, requestPauses); err != nil {
 		return before, during, err
 	}
 	if err := act(ctx); err != nil {
 		return before, during, err
 	}
-	if during, err = t.load.ask(ctx, askPauses); err != nil {
+	if during, err = t.load.request(ctx, requestPauses); err != nil {
 		return before, during, fmt.Errorf("%w; tierfs' last lines:\n%s", err, t.v.d.Log().Tail(20))
 	}
 	t.done++
@@ -247,7 +247,7 @@ func (t *takeoverRun) kill(ctx context.Context) (err error) {
 // upgrade hands the mount over to the other binary.
 func (t *takeoverRun) upgrade(ctx context.Context) error {
 	slices.Reverse(t.binaries[:])
-	_, err := t.v.d.DoWith(ctx, t.binaries[0], "upgrade", t.v.source)
+	_, err := t.v.d.DoWith(ctx, t.binaries[0], "upgrade", t.v.backingDir)
 	return err
 }
 
@@ -274,14 +274,14 @@ func (t *takeoverRun) pauses(what string, seen []loadReply, goal string) (rows [
 
 // verify has the load read back what it has appended.
 func (t *takeoverRun) verify(ctx context.Context) error {
-	if _, err := t.load.ask(ctx, askRest); err != nil {
+	if _, err := t.load.request(ctx, requestRest); err != nil {
 		return err
 	}
-	if r, err := t.load.ask(ctx, askVerify); err != nil {
+	if r, err := t.load.request(ctx, requestVerify); err != nil {
 		return fmt.Errorf("read back what was appended: %w", err)
 	} else if r.Appended == 0 {
 		return errors.New("nothing was appended")
 	}
-	_, err := t.load.ask(ctx, askWork)
+	_, err := t.load.request(ctx, requestWork)
 	return err
 }

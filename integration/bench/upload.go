@@ -32,7 +32,7 @@ type target struct {
 // uploadRows compares how fast tierfs brings a backlog of segments into a store, from the mount
 // until all are verified and marked, with bare PUTs of the same files.
 func uploadRows(ctx context.Context, b bench) (rows []row, err error) {
-	source, err := backlog(ctx, b)
+	backingDir, err := backlog(ctx, b)
 	if err != nil {
 		return nil, err
 	}
@@ -52,8 +52,8 @@ func uploadRows(ctx context.Context, b bench) (rows []row, err error) {
 		{"upload, `fs` store", func(ctx context.Context) (target, error) { return b.fsTarget(ctx) }},
 		{"upload, S3 (versitygw)", func(ctx context.Context) (target, error) { return s3Target(ctx, server, served) }},
 	} {
-		tierfs := side{name: "tierfs", run: func(ctx context.Context) (float64, error) { return uploadOnce(ctx, b, source, kind.make) }}
-		raw := side{name: "raw PUT", run: func(ctx context.Context) (float64, error) { return putOnce(ctx, source, kind.make) }}
+		tierfs := side{name: "tierfs", run: func(ctx context.Context) (float64, error) { return uploadOnce(ctx, b, backingDir, kind.make) }}
+		raw := side{name: "raw PUT", run: func(ctx context.Context) (float64, error) { return putOnce(ctx, backingDir, kind.make) }}
 		r, err := compare(ctx, b.rounds, kind.what, "MiB/s", "0.8", tierfs, raw)
 		if err != nil {
 			return rows, err
@@ -103,10 +103,10 @@ func s3Target(ctx context.Context, server *s3test.Server, root string) (target, 
 }
 
 // sealedLogs are the segments of the backlog that a round uploads.
-func sealedLogs(source string) (paths []string, size int64, err error) {
-	paths, err = filepath.Glob(filepath.Join(source, "up-0", "*.log"))
+func sealedLogs(backingDir string) (paths []string, size int64, err error) {
+	paths, err = filepath.Glob(filepath.Join(backingDir, "up-0", "*.log"))
 	if err != nil || len(paths) <= uploaded {
-		return nil, 0, fmt.Errorf("%d segments in %s (%w)", len(paths), source, err)
+		return nil, 0, fmt.Errorf("%d segments in %s (%w)", len(paths), backingDir, err)
 	}
 	paths = paths[:len(paths)-1]
 	for _, path := range paths {
@@ -120,13 +120,13 @@ func sealedLogs(source string) (paths []string, size int64, err error) {
 }
 
 // putOnce stores each segment by one PUT.
-func putOnce(ctx context.Context, source string, fresh func(context.Context) (target, error)) (rate float64, err error) {
+func putOnce(ctx context.Context, backingDir string, fresh func(context.Context) (target, error)) (rate float64, err error) {
 	t, err := fresh(ctx)
 	if err != nil {
 		return 0, err
 	}
 	defer func() { err = joined(err, os.RemoveAll(t.store.Root)) }()
-	paths, size, err := sealedLogs(source)
+	paths, size, err := sealedLogs(backingDir)
 	if err != nil {
 		return 0, err
 	}
@@ -158,13 +158,13 @@ func put(ctx context.Context, store objstore.Store, path string) error {
 
 // uploadOnce mounts over the backlog with an empty store and waits until tierfs counts all of it as
 // uploaded.
-func uploadOnce(ctx context.Context, b bench, source string, fresh func(context.Context) (target, error)) (rate float64, err error) {
+func uploadOnce(ctx context.Context, b bench, backingDir string, fresh func(context.Context) (target, error)) (rate float64, err error) {
 	t, err := fresh(ctx)
 	if err != nil {
 		return 0, err
 	}
 	defer func() { err = joined(err, os.RemoveAll(t.store.Root)) }()
-	paths, size, err := sealedLogs(source)
+	paths, size, err := sealedLogs(backingDir)
 	if err != nil {
 		return 0, err
 	}
@@ -172,11 +172,11 @@ func uploadOnce(ctx context.Context, b bench, source string, fresh func(context.
 	if err != nil {
 		return 0, err
 	}
-	d, err := daemon.New(daemon.Options{Binary: b.binary, Dir: dir, BackingDir: source, Settings: t.store.Settings, Env: t.store.Env})
+	d, err := daemon.New(daemon.Options{Binary: b.binary, Dir: dir, BackingDir: backingDir, Settings: t.store.Settings, Env: t.store.Env})
 	if err != nil {
 		return 0, err
 	}
-	defer func() { err = joined(err, errors.Join(d.Close(), forget(source))) }()
+	defer func() { err = joined(err, errors.Join(d.Close(), forget(backingDir))) }()
 	if err := d.Start(ctx); err != nil {
 		return 0, err
 	}
@@ -192,8 +192,8 @@ func uploadOnce(ctx context.Context, b bench, source string, fresh func(context.
 }
 
 // forget removes tierfs' state from an unmounted backing directory whose segments are all local.
-func forget(source string) error {
-	return filepath.Walk(source, func(path string, info os.FileInfo, err error) error {
+func forget(backingDir string) error {
+	return filepath.Walk(backingDir, func(path string, info os.FileInfo, err error) error {
 		if os.IsNotExist(err) {
 			return nil
 		} else if err != nil {

@@ -17,10 +17,10 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// uploadFloor returns the CPU milliseconds per GiB of the least that an upload of an uncached Kafka
+// minUploadCPU returns the CPU milliseconds per GiB of the least that an upload of an uncached Kafka
 // segment must do. A first pass reads it from the disk, verifies its batches, and computes the
 // marker's digest and the store's checksum. A raw PUT then sends it from the page cache.
-func uploadFloor(ctx context.Context, server *s3Server, path string) (verify, send float64, err error) {
+func minUploadCPU(ctx context.Context, server *s3Server, path string) (verify, send float64, err error) {
 	store, err := rawS3(ctx, server.Endpoint, server.bucket)
 	if err != nil {
 		return 0, 0, err

@@ -43,14 +43,14 @@ const piece = 4096
 
 // volume is a Kafka log directory without a broker, tiered by a daemon to an S3 server.
 type volume struct {
-	source string
-	d      *daemon.Daemon
+	backingDir string
+	d          *daemon.Daemon
 }
 
 // newVolume creates an empty log directory whose checkpoints permit every eviction.
 func newVolume(root string) (*volume, error) {
-	v := &volume{source: filepath.Join(root, "data")}
-	if err := os.MkdirAll(v.source, 0o755); err != nil {
+	v := &volume{backingDir: filepath.Join(root, "data")}
+	if err := os.MkdirAll(v.backingDir, 0o755); err != nil {
 		return nil, err
 	}
 	var partitions []string
@@ -63,7 +63,7 @@ func newVolume(root string) (*volume, error) {
 	for name, content := range map[string][]byte{
 		"meta.properties": []byte("version=1\nnode.id=1\n"), "recovery-point-offset-checkpoint": checkpoint, "replication-offset-checkpoint": checkpoint,
 	} {
-		if err := os.WriteFile(filepath.Join(v.source, name), content, 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(v.backingDir, name), content, 0o644); err != nil {
 			return nil, err
 		}
 	}
@@ -78,7 +78,7 @@ func (b bench) coldVolume(name string) (v *volume, cold []string, err error) {
 	}
 	names, err := v.fill("cold-0", b.scaled(coldPieces), 1, piece)
 	for _, name := range names {
-		cold = append(cold, filepath.Join(v.source, name))
+		cold = append(cold, filepath.Join(v.backingDir, name))
 	}
 	return v, cold, err
 }
@@ -86,18 +86,18 @@ func (b bench) coldVolume(name string) (v *volume, cold []string, err error) {
 // fill gives a partition sealed segments of the given size, in pieces and batches per piece, and an
 // empty active segment. It returns the names of the sealed segments.
 func (v *volume) fill(partition string, segments, pieces, batches int) (names []string, err error) {
-	if err := os.MkdirAll(filepath.Join(v.source, partition), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Join(v.backingDir, partition), 0o755); err != nil {
 		return nil, err
 	}
 	next := uint64(0)
 	for range segments {
-		name := filepath.Join(partition, segment.Stem(next))
-		if next, err = writeSegment(filepath.Join(v.source, name), next, pieces, batches); err != nil {
+		name := filepath.Join(partition, segment.FormatBaseOffset(next))
+		if next, err = writeSegment(filepath.Join(v.backingDir, name), next, pieces, batches); err != nil {
 			return nil, err
 		}
 		names = append(names, name+".log")
 	}
-	return names, os.WriteFile(filepath.Join(v.source, partition, segment.Stem(next)+".log"), nil, 0o644)
+	return names, os.WriteFile(filepath.Join(v.backingDir, partition, segment.FormatBaseOffset(next)+".log"), nil, 0o644)
 }
 
 // writeSegment writes a segment and its index, and returns what offset comes next.
@@ -132,7 +132,7 @@ func (v *volume) mount(ctx context.Context, b bench, store rig.Store, mount, set
 		return err
 	}
 	v.d, err = daemon.New(daemon.Options{
-		Binary: b.binary, Dir: dir, BackingDir: v.source, Mount: mount, Settings: store.Settings + settings, Env: store.Env,
+		Binary: b.binary, Dir: dir, BackingDir: v.backingDir, Mount: mount, Settings: store.Settings + settings, Env: store.Env,
 	})
 	if err == nil {
 		err = v.d.Start(ctx)

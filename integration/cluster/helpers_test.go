@@ -26,9 +26,9 @@ func restoreUnderLoad(c *fixture.Cluster, f *fixture.Node, load *kafka.Call) {
 	f.Wipe()
 	// Under load the volume may have uploaded a segment while it waited for another replica to
 	// upload the one before.
-	said := f.Tierfs("restore", "--config", f.Daemon.Config(), "--volume", volume, "--take-ownership", "--gaps", "cut", f.BackingDir)
-	c.T.Log(said)
-	if before, _, _ := strings.Cut(said, "restored volume"); !strings.Contains(before, "only in-sync replica") {
+	output := f.Tierfs("restore", "--config", f.Daemon.Config(), "--volume", volume, "--take-ownership", "--gaps", "cut", f.BackingDir)
+	c.T.Log(output)
+	if before, _, _ := strings.Cut(output, "restored volume"); !strings.Contains(before, "only in-sync replica") {
 		c.T.Error("it was not said before the restore what an only replica may cost")
 	}
 

@@ -25,7 +25,7 @@ func TestSharingBrokers(t *testing.T) {
 	store.Env = append(store.Env, "TIERFS_CRASHPOINTS="+orders)
 	deaf := fixture.BinaryOf(t, binaries.Release) // ignores the crash instructions, which are meant for one node
 	c := fixture.NewCluster(t, 3, rig.Options{Store: store, Settings: fixture.ClusterSettings, Broker: fixture.ClusterBroker})
-	first, dying, away := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	first, dying, down := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	for _, f := range c.Nodes { // other tests cover this with the race detector
 		f.Daemon.SetBinary(deaf)
 	}
@@ -46,11 +46,11 @@ func TestSharingBrokers(t *testing.T) {
 	for _, point := range points {
 		underLoad(c, fixture.InFlight, func(load *kafka.Call) { crashAt(c, dying, orders, point, load) })
 	}
-	deleteWhileDown(c, away, dying, orders)
+	deleteWhileDown(c, down, dying, orders)
 	readAll(c, "main")
 	first.Eventually("the volumes know each other", func() (bool, error) {
-		said := first.Tierfs("status", first.View())
-		return strings.Contains(said, "which saves about") && strings.Contains(said, dying.Status().Volume), nil
+		output := first.Tierfs("status", first.View())
+		return strings.Contains(output, "which saves about") && strings.Contains(output, dying.Status().Volume), nil
 	})
 }
 
@@ -129,7 +129,7 @@ func awaitCrash(f *fixture.Node, orders, point string) {
 // deleteWhileDown deletes a topic, and the beginning of another, while one broker is down. A second
 // broker dies during the deletion. The first broker's segments stay in the store until it has
 // deleted them too.
-func deleteWhileDown(c *fixture.Cluster, away, dying *fixture.Node, orders string) {
+func deleteWhileDown(c *fixture.Cluster, down, dying *fixture.Node, orders string) {
 	c.T.Helper()
 	f := c.Nodes[0]
 	count := func(part, suffix string) int {
@@ -139,8 +139,8 @@ func deleteWhileDown(c *fixture.Cluster, away, dying *fixture.Node, orders strin
 	}
 	const gone, first = "/gone-0/", "/main-0/00000000000000000000-"
 	had := count(gone, ".log")
-	f.Must(away.Broker.Kill())
-	f.Must(away.Daemon.Kill())
+	f.Must(down.Broker.Kill())
+	f.Must(down.Daemon.Kill())
 	f.Must(os.WriteFile(orders, []byte("hold retire:release\n"), 0o600))
 	c.MustDo("delete", "topic=gone")
 	dying.Eventually("the broker has deleted the topic", func() (bool, error) { return len(dying.Directories("gone-", "")) == 0, nil })
@@ -159,8 +159,8 @@ func deleteWhileDown(c *fixture.Cluster, away, dying *fixture.Node, orders strin
 	if n := count(gone, ".log"); n != had || had < 2 || count(first, ".log") != 1 {
 		c.T.Errorf("of the %d objects that a broker has that is away, %d are left", had, n)
 	}
-	away.Must(away.Daemon.Start(c.Ctx))
-	away.Must(away.Broker.Start(c.Ctx))
+	down.Must(down.Daemon.Start(c.Ctx))
+	down.Must(down.Broker.Start(c.Ctx))
 	c.AwaitInSync()
 	f.Eventually("the last one deletes the segment", func() (bool, error) { return count(first, ".doomed") == 1, nil })
 }

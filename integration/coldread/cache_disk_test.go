@@ -60,8 +60,8 @@ func TestFullCacheDisk(t *testing.T) {
 		p.VerifySegment(known[0])
 		p.Must(os.Remove(fill))
 	}
-	if told := strings.Count(p.Daemon.Log().Text(), "shrinking the cache"); told == 0 || told > 2 {
-		t.Errorf("it was told %d times", told)
+	if logged := strings.Count(p.Daemon.Log().Text(), "shrinking the cache"); logged == 0 || logged > 2 {
+		t.Errorf("it was told %d times", logged)
 	}
 	p.Must(tiertest.Eat(fill))
 	p.Stop()
@@ -84,11 +84,11 @@ func TestSickCacheDisk(t *testing.T) {
 	warm(p, known[0])
 	dropDiskPages(p, disk.Point)
 	logged := p.Daemon.Log().Len()
-	p.Must(errors.Join(disk.Order("sick"), disk.Expect(p.Ctx, "sick")))
+	p.Must(errors.Join(disk.Send("sick"), disk.Expect(p.Ctx, "sick")))
 	checkDegraded(p, known[0], logged)
 	p.VerifySegment(known[1])
 	p.VerifySegment(known[0])
-	p.Must(errors.Join(disk.Order("well"), disk.Expect(p.Ctx, "well")))
+	p.Must(errors.Join(disk.Send("well"), disk.Expect(p.Ctx, "well")))
 	p.Eventually("it is tried again", func() bool {
 		p.VerifyAll() // more than fits into memory
 		return !p.Status().Cache.Degraded

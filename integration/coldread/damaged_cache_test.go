@@ -135,9 +135,9 @@ func underReaders(p *fixture.Plain, names map[string]string, do func()) {
 	all.Wait()
 }
 
-// TestStrangeAnswers makes the store return invalid responses to the first read of evicted data.
+// TestInvalidResponses makes the store return invalid responses to the first read of evicted data.
 // The read waits, and returns the correct bytes once the store recovers.
-func TestStrangeAnswers(t *testing.T) {
+func TestInvalidResponses(t *testing.T) {
 	t.Parallel()
 	store, faults := fixture.FaultyStore(t)
 	p := fixture.NewPlain(t, store, "[fetch]\ntimeout = \"5 m\"\n", "cold")
@@ -149,8 +149,8 @@ func TestStrangeAnswers(t *testing.T) {
 			p.Must(faults.Set(p.Ctx, mode))
 			r := p.StartReader(p.SegmentsIn("cold")[i])
 			p.Eventually("it is asked again", func() bool {
-				asked := slices.DeleteFunc(faults.Requests(), func(r proxy.Request) bool { return r.Mode != mode || r.Method != "GET" })
-				return len(asked) > 1
+				requests := slices.DeleteFunc(faults.Requests(), func(r proxy.Request) bool { return r.Mode != mode || r.Method != "GET" })
+				return len(requests) > 1
 			})
 			if !r.Running() {
 				t.Errorf("the reader has ended with %d: %s", r.ExitCode(), r.Stderr.String())

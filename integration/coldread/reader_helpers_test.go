@@ -21,8 +21,8 @@ import (
 // method, a seed, and pairs of a file and its reference copy.
 const readerOf = "TIERFS_TEST_READER"
 
-// ways of reading a whole file. Each returns what it read.
-var ways = map[string]func(f *os.File, size int, r *rand.Rand) ([]byte, error){
+// readMethods of reading a whole file. Each returns what it read.
+var readMethods = map[string]func(f *os.File, size int, r *rand.Rand) ([]byte, error){
 	"read":            readForward,
 	"pread":           preadAnywhere,
 	"mmap":            readMapped,
@@ -35,7 +35,7 @@ var ways = map[string]func(f *os.File, size int, r *rand.Rand) ([]byte, error){
 
 func runReader(args []string) {
 	seed, err := strconv.ParseUint(args[1], 10, 64)
-	way := ways[args[0]]
+	way := readMethods[args[0]]
 	for pair := args[2:]; len(pair) >= 2 && err == nil; pair = pair[2:] {
 		err = compareFiles(pair[0], pair[1], args[0] == "direct", func(f *os.File, size int) ([]byte, error) {
 			return way(f, size, rand.New(rand.NewPCG(seed, 0)))

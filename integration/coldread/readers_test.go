@@ -13,13 +13,13 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 )
 
-// unhurried sets timeouts that are long enough for a busy machine with many waiting reads.
-const unhurried = "[fetch]\ntimeout = \"5 m\"\nbusy_timeout = \"5 m\"\n"
+// longTimeouts sets timeouts that are long enough for a busy machine with many waiting reads.
+const longTimeouts = "[fetch]\ntimeout = \"5 m\"\nbusy_timeout = \"5 m\"\n"
 
 // largePlain is an evicted partition of large segments, and for each of them its path and that of a
 // copy.
 func largePlain(t *testing.T, settings string) (p *fixture.Plain, files []string) {
-	p = fixture.NewPlain(t, fixture.FSStore(t), unhurried+settings, "large")
+	p = fixture.NewPlain(t, fixture.FSStore(t), longTimeouts+settings, "large")
 	files = referenceCopies(p, "large")
 	p.Mount()
 	p.Evict()
@@ -46,9 +46,9 @@ func TestColdReaders(t *testing.T) {
 	p.Stop()
 }
 
-// TestKilledFills kills the daemon while it fetches and writes chunks, with a cache that is smaller
+// TestKilledWhileFetching kills the daemon while it fetches and writes chunks, with a cache that is smaller
 // than the data. No reader gets an error or a wrong byte.
-func TestKilledFills(t *testing.T) {
+func TestKilledWhileFetching(t *testing.T) {
 	t.Parallel()
 	p, files := largePlain(t, "[cache]\nchunk_size = \"1 MiB\"\nsize = \"8 MiB\"\n")
 	kills := 5
@@ -88,7 +88,7 @@ func runReaders(p *fixture.Plain, random *rand.Rand, each int, files []string) {
 	p.T.Helper()
 	var all sync.WaitGroup
 	seed := random.Uint64()
-	for way := range ways {
+	for way := range readMethods {
 		for i := range each {
 			all.Go(func() {
 				cmd := exec.CommandContext(p.Ctx, os.Args[0], append([]string{way, strconv.FormatUint(seed+uint64(i), 10)}, files...)...)

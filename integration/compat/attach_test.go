@@ -46,7 +46,7 @@ func TestAttachOldBinaries(t *testing.T) {
 	}
 	target.VerifyAll()
 	target.Stop() // writes the manifests
-	objects, files := target.KeysBelow("tierfs"), stateAndSegments(target)
+	objects, files := target.KeysWithPrefix("tierfs"), stateAndSegments(target)
 	for _, release := range releases {
 		target.FailsWith(release, ".tierfs/volume", "mount", config, target.BackingDir)
 	}
@@ -55,7 +55,7 @@ func TestAttachOldBinaries(t *testing.T) {
 	for _, volume := range []string{"source", "target"} {
 		target.FailsWith(old, "does not know", "gc", config, "--yes", "--volume-is-gone", volume, volume)
 	}
-	fixture.Unchanged(t, objects, target.KeysBelow("tierfs"))
+	fixture.Unchanged(t, objects, target.KeysWithPrefix("tierfs"))
 
 	// The old binary still seeds and restores the source, with the source's bytes.
 	seeded := fixture.NamedPlain(t, store, "seeded", "c", 2, "")

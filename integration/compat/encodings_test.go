@@ -99,7 +99,7 @@ func checkRefusesDowngrade(e *fixture.Encoded, releases []string) {
 
 // ageObjects makes all objects old enough for a sweep to delete those that are orphans.
 func ageObjects(e *fixture.Encoded) {
-	for key := range e.KeysBelow("tierfs") {
+	for key := range e.KeysWithPrefix("tierfs") {
 		e.Must(os.Chtimes(filepath.Join(e.Store.Root, key), time.Time{}, time.Now().Add(-48*time.Hour)))
 	}
 }

@@ -60,7 +60,7 @@ func TestMixedCluster(t *testing.T) {
 		first.Must(first.Daemon.Start(c.Ctx))
 		first.Must(first.Broker.Start(c.Ctx))
 	}
-	if said := first.Tierfs("status", first.View()); strings.Contains(said, "group ") {
-		t.Errorf("a volume that the first release made shares by itself: %s", said)
+	if output := first.Tierfs("status", first.View()); strings.Contains(output, "group ") {
+		t.Errorf("a volume that the first release made shares by itself: %s", output)
 	}
 }

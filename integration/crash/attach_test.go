@@ -57,7 +57,7 @@ func newAttachment(t *testing.T) *attachment {
 		a.sources = append(a.sources, p)
 		a.plan.Topics = append(a.plan.Topics, attachplan.Topic{
 			Name: "new-" + p.topic, SourceName: p.topic, SourceID: p.topic,
-			Partitions: []attachplan.Partition{{Replicas: []int32{1}, End: int64(p.starts[sealed])}},
+			Partitions: []attachplan.Partition{{Replicas: []int32{1}, End: int64(p.baseOffsets[sealed])}},
 		})
 	}
 	a.plan.Source = attachplan.Source{Store: shared.store.URL(), Prefix: "tierfs", SharePrefix: "tierfs", Cluster: "old"}
@@ -77,7 +77,7 @@ func attachObjects(v *volume) (map[string]int64, error) {
 }
 
 func (a *attachment) kill(v *volume, at point) {
-	together{dies: v}.kill(at, func() error {
+	together{victim: v}.kill(at, func() error {
 		_ = a.prepareAndDiscard(v, func() {}) // the kill makes it fail
 		return nil
 	})
@@ -97,7 +97,7 @@ func (a *attachment) kill(v *volume, at point) {
 	err := v.eventually("the cleanup after a kill at "+at.name(), func() (_ bool, err error) {
 		left = nil
 		for _, pattern := range []string{"new-", ".tierfs/attaches/", ".tierfs/intents/", ".tierfs/tombstones/", ".tierfs/planting/", ".tierfs/planted/"} {
-			found, _ := filepath.Glob(v.below(pattern + "[^.]*")) // the pattern is valid
+			found, _ := filepath.Glob(v.backingPath(pattern + "[^.]*")) // the pattern is valid
 			left = append(left, found...)
 		}
 		objects, err = attachObjects(v)

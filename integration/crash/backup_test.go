@@ -28,12 +28,12 @@ func TestKilledTails(t *testing.T) {
 	v.format("c", 1)
 	v.must(v.restart())
 	p := v.newPartition("tail")
-	v.must(errors.Join(p.fillWithTopicID(), v.flushedTo(p.dir, p.starts[sealed]+recordsPerBatch)))
+	v.must(errors.Join(p.fillWithTopicID(), v.flushedTo(p.dir, p.baseOffsets[sealed]+recordsPerBatch)))
 	state := func() (flagged bool, indexes, packs int) {
 		index, errIndex := v.store.Objects("/.tierfs/tail-", "")
 		pack, errPack := v.store.Objects("/.tierfs/pack-", "")
 		v.must(errors.Join(errIndex, errPack))
-		return exists(v.below(".tierfs/tails")), len(index), len(pack)
+		return exists(v.backingPath(".tierfs/tails")), len(index), len(pack)
 	}
 	for _, at := range []point{"tails:set", "tails:clear", "tails:set:done", "tails:clear:done"} {
 		on := at.step() == "tails:set"
@@ -87,8 +87,8 @@ func (v *volume) keepDeleted(at point) *partition {
 	p, control := v.newPartition("kept"), v.newPartition("control")
 	v.must(errors.Join(p.fillWithTopicID(), control.fill()))
 	v.must(errors.Join(evictAll(v, p), evictAll(v, control)))
-	together{dies: v}.kill(at, p.deleteTopic)
-	v.look("after a kill at " + at.name())
+	together{victim: v}.kill(at, p.deleteTopic)
+	v.compareAll("after a kill at " + at.name())
 	if p.placed() {
 		v.must(p.deleteTopic())
 	}
@@ -109,7 +109,7 @@ func (v *volume) keepDeleted(at point) *partition {
 
 // emptyState removes the files in a directory of .tierfs.
 func (v *volume) emptyState(dir string) error {
-	files, err := filepath.Glob(v.below(".tierfs/" + dir + "/*"))
+	files, err := filepath.Glob(v.backingPath(".tierfs/" + dir + "/*"))
 	for _, file := range files {
 		err = errors.Join(err, os.Remove(file))
 	}

@@ -27,9 +27,9 @@ func TestKilled(t *testing.T) {
 				v.checkLeft("after all")
 			})
 		}
-		singly(t, "mint", mintSteps, count, minting)
-		singly(t, "full", fullSteps, count, withoutRoom)
-		singly(t, "damaged", formSteps, count, damaging)
+		singly(t, "mint", firstMountSteps, count, duringFirstMount)
+		singly(t, "full", fullSteps, count, withoutSpace)
+		singly(t, "damaged", formatVersionSteps, count, damaging)
 	})
 	if !t.Failed() {
 		count.report(t)
@@ -51,8 +51,8 @@ func singly(t *testing.T, name string, steps []string, count *tally, kill func(t
 	})
 }
 
-// minting kills a volume during its first mount.
-func minting(t *testing.T, p point) {
+// duringFirstMount kills a volume during its first mount.
+func duringFirstMount(t *testing.T, p point) {
 	v := newVolume(t, "", crash, through)
 	v.must(v.killStart(p))
 	v.must(v.restart())
@@ -71,7 +71,7 @@ func damaging(t *testing.T, at point) {
 	v.order(at.order(crash))
 	p := v.newPartition(uploaded.prefix())
 	p.damaged = true
-	if err := p.fill(); !v.byDeath(err) {
+	if err := p.fill(); !v.explainedByDeath(err) {
 		v.must(err)
 	}
 	v.must(v.died(process, from, at.name()))

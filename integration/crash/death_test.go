@@ -19,14 +19,14 @@ const (
 
 // death is an expected exit of the daemon at a crash point.
 type death struct {
-	came <-chan struct{} // closed when the daemon has died or the wait has timed out
-	err  error           // why the death is invalid; set before came is closed
-	end  int             // length of the log when the last daemon died
+	happened <-chan struct{} // closed when the daemon has died or the wait has timed out
+	err      error           // why the death is invalid; set before came is closed
+	end      int             // length of the log when the last daemon died
 }
 
-func (d *death) hasCome() bool {
+func (d *death) hasHappened() bool {
 	select {
-	case <-d.came:
+	case <-d.happened:
 		return true
 	default:
 		return false
@@ -35,7 +35,7 @@ func (d *death) hasCome() bool {
 
 // crashing expects the next orders to kill the mount.
 func (v *volume) crashing() *death {
-	return &death{came: v.daemon.Process().Done()}
+	return &death{happened: v.daemon.Process().Done()}
 }
 
 // dying expects one daemon after another to die at each of the points. It then disarms all points,
@@ -49,7 +49,7 @@ func (v *volume) dying(points ...point) *death {
 	}
 	v.orderMu.Unlock()
 	came := make(chan struct{})
-	d := &death{came: came}
+	d := &death{happened: came}
 	process, from := v.daemon.Process(), v.daemon.Log().Len()
 	go func() {
 		defer close(came)
@@ -86,13 +86,13 @@ func (v *volume) takeover(k kill, p *partition, round int) {
 	fail := func(err error) {
 		v.t.Helper()
 		if err != nil {
-			v.t.Fatalf("%v, round %d: %v\nbelow: %v", k, round, err, v.namesBelow(p))
+			v.t.Fatalf("%v, round %d: %v\nbelow: %v", k, round, err, v.backingNames(p))
 		}
 	}
 	if k.scenario.before != nil {
 		fail(k.scenario.before(v, p))
 	}
-	open, err := v.hold(k, p)
+	open, err := v.openSegments(k, p)
 	fail(err)
 	points := []point{k.at}
 	if k.then != "" {
@@ -109,7 +109,7 @@ func (v *volume) takeover(k kill, p *partition, round int) {
 	} else {
 		go func() { ended <- k.scenario.run(v, p, k.at, round) }()
 	}
-	<-v.death.came
+	<-v.death.happened
 	fail(v.death.err)
 	ctx, cancel := context.WithTimeout(v.ctx, wait.Timeout())
 	defer cancel()
@@ -123,17 +123,17 @@ func (v *volume) takeover(k kill, p *partition, round int) {
 	fail(v.load.continues())
 	fail(open.stillWork())
 	fail(errors.Join(v.stopLoad()...))
-	fail(v.ledger.doubtful())
-	fail(v.complaints(from, k.scenario.says))
-	v.lookAt(fmt.Sprintf("%v, round %d", k, round), p.topic+"-0", "load-")
+	fail(v.ledger.requireCertain())
+	fail(v.loggedErrors(from, k.scenario.wantLog))
+	v.compareUnder(fmt.Sprintf("%v, round %d", k, round), p.topic+"-0", "load-")
 	fail(open.close())
 	v.afterwards(k, p, fail)
 	v.check(fmt.Sprintf("%v, round %d:", k, round))
 }
 
-// complaints returns the errors that the daemons have logged, except for expected ones and the
+// loggedErrors returns the errors that the daemons have logged, except for expected ones and the
 // supervisor's reports of their deaths.
-func (v *volume) complaints(from int, right string) error {
+func (v *volume) loggedErrors(from int, right string) error {
 	for line := range strings.Lines(v.daemon.Log().Text()[from:]) {
 		if strings.Contains(line, "level=ERROR") && !strings.Contains(line, "the daemon died") && (right == "" || !strings.Contains(line, right)) {
 			return fmt.Errorf("tierfs said: %s", line)

@@ -10,9 +10,9 @@ import (
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
-// withoutRoom fills the disk just before an upload writes its intent, and kills the daemon when it
+// withoutSpace fills the disk just before an upload writes its intent, and kills the daemon when it
 // releases the reserve. Recovery then runs on a full disk.
-func withoutRoom(t *testing.T, at point) {
+func withoutSpace(t *testing.T, at point) {
 	disk := tiertest.SmallDisk(t, 0)
 	v := newVolume(t, disk, crash, through)
 	v.must(v.restart())
@@ -27,7 +27,7 @@ func withoutRoom(t *testing.T, at point) {
 	v.order(at.order(v.verb))
 	v.must(v.died(process, from, at.name()))
 	v.must(v.restart())
-	v.look("with a full disk")
+	v.compareAll("with a full disk")
 	v.check("with a full disk")
 	v.must(os.Remove(eaten))
 	v.awaitIdle("with room again")

@@ -17,24 +17,24 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// below is the content of the backing directory, read without tierfs.
-type below struct {
+// backingState is the content of the backing directory, read without tierfs.
+type backingState struct {
 	names map[string]bool // all files outside .tierfs
 	// files with several hard links, whose marker may be next to another link
-	linked   map[string]bool
-	records  map[string]marker.Record // by path
-	prefixes map[string]string        // the registry: key prefixes by incarnation
-	minted   map[string]string        // the incarnation by partition
-	never    map[string]bool          // partitions that are not tiered
-	between  []string                 // files that may exist only during a step
+	linked       map[string]bool
+	markers      map[string]marker.Marker // by path
+	prefixes     map[string]string        // the registry: key prefixes by incarnation
+	incarnations map[string]string        // the incarnation by partition
+	never        map[string]bool          // partitions that are not tiered
+	between      []string                 // files that may exist only during a step
 }
 
-func (v *volume) readBelow() (*below, error) {
-	b := &below{
-		names: map[string]bool{}, linked: map[string]bool{}, records: map[string]marker.Record{}, prefixes: map[string]string{},
-		minted: map[string]string{}, never: map[string]bool{},
+func (v *volume) readBacking() (*backingState, error) {
+	b := &backingState{
+		names: map[string]bool{}, linked: map[string]bool{}, markers: map[string]marker.Marker{}, prefixes: map[string]string{},
+		incarnations: map[string]string{}, never: map[string]bool{},
 	}
-	root := v.below(".")
+	root := v.backingPath(".")
 	err := filepath.WalkDir(root, func(name string, e fs.DirEntry, err error) error {
 		rel, _ := filepath.Rel(root, name)
 		switch {
@@ -50,7 +50,7 @@ func (v *volume) readBelow() (*below, error) {
 	return b, err
 }
 
-func (b *below) file(name, rel string) error {
+func (b *backingState) file(name, rel string) error {
 	dir, base := path.Split(rel)
 	switch {
 	case strings.Contains(base, ".tierfs-tmp-"), dir == ".tierfs/intents/", dir == ".tierfs/tombstones/":
@@ -70,10 +70,10 @@ func (b *below) file(name, rel string) error {
 		if err := readJSON(name, &state); err != nil {
 			return err
 		}
-		b.minted[dir], b.never[dir] = state.Incarnation, state.Never != ""
+		b.incarnations[dir], b.never[dir] = state.Incarnation, state.Never != ""
 	case dir == ".tierfs/", strings.Contains(dir, "RUN-tierfs-mount-FIRST"):
 	case rel == ".tierfs": // an unmount has handed the directory back to the broker
-		return b.parked(name)
+		return b.readRegistry(name)
 	default:
 		info, err := os.Lstat(name)
 		if err != nil {
@@ -90,14 +90,14 @@ func (b *below) file(name, rel string) error {
 				// it may be in the middle of a change
 				return fmt.Errorf("%s: %w: %w", rel, fs.ErrNotExist, err)
 			}
-			b.records[rel] = rec
+			b.markers[rel] = rec
 		}
 	}
 	return nil
 }
 
-// parked reads the registry in .tierfs as a file.
-func (b *below) parked(name string) error {
+// readRegistry reads the registry in .tierfs as a file.
+func (b *backingState) readRegistry(name string) error {
 	var state struct {
 		Files map[string][]byte `json:"files"`
 	}
@@ -127,28 +127,28 @@ func readJSON(name string, into any) error {
 }
 
 // visible returns the path of a marker's segment.
-func visible(record string) string {
-	base := strings.TrimSuffix(strings.TrimSuffix(record, ".remote"), ".uploaded")
-	if _, suffix, ok := segment.ParseStem(path.Base(base)); ok && suffix == "" {
+func visible(markerName string) string {
+	base := strings.TrimSuffix(strings.TrimSuffix(markerName, ".remote"), ".uploaded")
+	if _, suffix, ok := segment.ParseBaseOffset(path.Base(base)); ok && suffix == "" {
 		base += ".log"
 	}
 	return base
 }
 
 // stem returns an upload's key without the file suffix.
-func (b *below) stem(rec marker.Record) string {
+func (b *backingState) stem(rec marker.Marker) string {
 	return fmt.Sprintf("%s/%020d-%s", b.prefixes[rec.Incarnation.String()], rec.Start, rec.UploadID)
 }
 
 // pending describes the work that tierfs has left, or returns "" if there is none. Every sealed
 // segment must be uploaded, no transient file may remain, and the store must contain exactly the
 // referenced objects.
-func (v *volume) pending(b *below) string {
+func (v *volume) pending(b *backingState) string {
 	if len(b.between) > 0 {
 		return "in between: " + strings.Join(b.between, " ")
 	}
 	live := map[string]bool{}
-	for name, rec := range b.records {
+	for name, rec := range b.markers {
 		live[b.stem(rec)] = true
 		local, remote := b.names[visible(name)], strings.HasSuffix(name, ".remote")
 		if local == remote {
@@ -172,12 +172,12 @@ func (v *volume) pending(b *below) string {
 			return "leaked: " + key
 		}
 	}
-	for name, rec := range b.records {
+	for name, rec := range b.markers {
 		key := b.stem(rec)
 		if size, there := objects[key+".log"]; !there || size != rec.Size {
 			return fmt.Sprintf("missing: %s.log of %s", key, name)
 		}
-		if size, there := objects[key+".side"]; there != (rec.Flags&marker.FlagSide != 0) || size < rec.IndexSize {
+		if size, there := objects[key+".side"]; there != (rec.Flags&marker.FlagSidecar != 0) || size < rec.IndexSize {
 			return fmt.Sprintf("%s.side of %s is there: %v, with %d bytes", key, name, there, size)
 		}
 	}
@@ -185,18 +185,18 @@ func (v *volume) pending(b *below) string {
 }
 
 // waits reports whether a file is a segment that still has to be uploaded.
-func (v *volume) waits(b *below, name string) bool {
+func (v *volume) waits(b *backingState, name string) bool {
 	dir, base := path.Split(name)
-	start, suffix, ok := segment.ParseStem(base)
+	start, suffix, ok := segment.ParseBaseOffset(base)
 	if content, _ := v.ledger.of(name); !ok || suffix != ".log" || b.never[dir] || b.linked[name] || len(content) == 0 || strings.HasSuffix(dir, "-delete/") {
 		return false
 	}
-	if _, held := b.records[dir+segment.Stem(start)+".uploaded"]; held {
+	if _, uploaded := b.markers[dir+segment.FormatBaseOffset(start)+".uploaded"]; uploaded {
 		return false
 	}
 	for other := range b.names { // is there a higher one?
 		otherDir, otherBase := path.Split(other)
-		next, suffix, ok := segment.ParseStem(otherBase)
+		next, suffix, ok := segment.ParseBaseOffset(otherBase)
 		if ok && otherDir == dir && next > start && (suffix == ".log" || suffix == ".remote") {
 			return true
 		}
@@ -209,9 +209,9 @@ func (v *volume) waits(b *below, name string) bool {
 func (v *volume) awaitIdle(when string) {
 	v.t.Helper()
 	var why string
-	var b *below
+	var b *backingState
 	err := v.eventually("the end of all steps", func() (ok bool, err error) {
-		if b, err = v.readBelow(); err != nil {
+		if b, err = v.readBacking(); err != nil {
 			why = err.Error()
 			return false, err
 		}
@@ -221,9 +221,9 @@ func (v *volume) awaitIdle(when string) {
 	if err != nil {
 		v.t.Fatalf("%s: %v: %s", when, err, why)
 	}
-	v.look(when)
+	v.compareAll(when)
 	v.check(when)
-	for name, rec := range b.records {
+	for name, rec := range b.markers {
 		wanted, there := v.ledger.of(visible(name))
 		have, err := os.ReadFile(filepath.Join(v.store.Root, b.stem(rec)+".log"))
 		if err != nil || !there || !bytes.Equal(have, wanted) {
@@ -235,18 +235,18 @@ func (v *volume) awaitIdle(when string) {
 // forgotten checks that after a startup, the registry has no entry for a deleted partition.
 func (v *volume) forgotten() {
 	v.t.Helper()
-	b, err := v.readBelow()
+	b, err := v.readBacking()
 	v.must(err)
-	minted := map[string]bool{}
-	for _, inc := range b.minted {
-		minted[inc] = true
+	incarnations := map[string]bool{}
+	for _, inc := range b.incarnations {
+		incarnations[inc] = true
 	}
 	for inc := range b.prefixes {
-		if !minted[inc] {
+		if !incarnations[inc] {
 			v.t.Errorf("the registry still has incarnation %s, which no partition has", inc)
 		}
 	}
-	for dir, inc := range b.minted {
+	for dir, inc := range b.incarnations {
 		if _, there := b.prefixes[inc]; inc != "" && !there {
 			v.t.Errorf("the registry does not have incarnation %s of %s", inc, dir)
 		}

@@ -35,12 +35,12 @@ type outcome map[string]want
 // outcome of an operation that a kill interrupted. Concurrent operations must not touch the same
 // names.
 type ledger struct {
-	mu     sync.Mutex
-	files  map[string][]byte
-	doubts []*doubt
+	mu        sync.Mutex
+	files     map[string][]byte
+	uncertain []*uncertainOp
 }
 
-type doubt struct {
+type uncertainOp struct {
 	what     string
 	outcomes []outcome
 }
@@ -51,12 +51,12 @@ func newLedger() *ledger { return &ledger{files: map[string][]byte{}} }
 // previous state may apply. After a failure, further operations on those names are rejected until
 // resolve, as if the mount had died.
 func (l *ledger) do(what string, run func() error, outcomes ...outcome) error {
-	d := &doubt{what: what}
+	d := &uncertainOp{what: what}
 	l.mu.Lock()
 	before := outcome{}
 	for _, o := range outcomes {
 		for path := range o {
-			if l.inDoubt(path) {
+			if l.isUncertain(path) {
 				l.mu.Unlock()
 				return fmt.Errorf("%s, with %s in doubt: %w", what, path, unix.ENOTCONN)
 			}
@@ -65,14 +65,14 @@ func (l *ledger) do(what string, run func() error, outcomes ...outcome) error {
 		}
 	}
 	d.outcomes = append([]outcome{before}, outcomes...)
-	l.doubts = append(l.doubts, d)
+	l.uncertain = append(l.uncertain, d)
 	l.mu.Unlock()
 	if err := run(); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.doubts = slices.DeleteFunc(l.doubts, func(o *doubt) bool { return o == d })
+	l.uncertain = slices.DeleteFunc(l.uncertain, func(o *uncertainOp) bool { return o == d })
 	for path, w := range outcomes[len(outcomes)-1] {
 		if w.gone {
 			delete(l.files, path)
@@ -83,9 +83,9 @@ func (l *ledger) do(what string, run func() error, outcomes ...outcome) error {
 	return nil
 }
 
-// inDoubt says whether an operation on path has failed. l.mu is held.
-func (l *ledger) inDoubt(path string) bool {
-	return slices.ContainsFunc(l.doubts, func(d *doubt) bool {
+// isUncertain says whether an operation on path has failed. l.mu is held.
+func (l *ledger) isUncertain(path string) bool {
+	return slices.ContainsFunc(l.uncertain, func(d *uncertainOp) bool {
 		_, touched := d.outcomes[0][path]
 		return touched
 	})
@@ -99,8 +99,8 @@ func (l *ledger) of(path string) (b []byte, there bool) {
 	return b, there
 }
 
-// below lists the names that begin with prefix, sorted.
-func (l *ledger) below(prefix string) []string {
+// withPrefix lists the names that begin with prefix, sorted.
+func (l *ledger) withPrefix(prefix string) []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var out []string
@@ -113,12 +113,12 @@ func (l *ledger) below(prefix string) []string {
 	return out
 }
 
-// doubtful fails if an operation has failed.
-func (l *ledger) doubtful() error {
+// requireCertain fails if an operation has failed.
+func (l *ledger) requireCertain() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var errs []error
-	for _, d := range l.doubts {
+	for _, d := range l.uncertain {
 		errs = append(errs, fmt.Errorf("in doubt: %s", d.what))
 	}
 	return errors.Join(errs...)
@@ -129,10 +129,10 @@ func (l *ledger) doubtful() error {
 func (l *ledger) resolve(found map[string][]byte, of func(path string) bool) (wrong []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, d := range l.doubts {
+	for _, d := range l.uncertain {
 		wrong = append(wrong, l.decide(d, found)...)
 	}
-	l.doubts = nil
+	l.uncertain = nil
 	names := maps.Clone(found)
 	maps.Copy(names, l.files)
 	maps.DeleteFunc(names, func(path string, _ []byte) bool { return !of(path) })
@@ -152,8 +152,8 @@ func (l *ledger) resolve(found map[string][]byte, of func(path string) bool) (wr
 	return wrong
 }
 
-func (l *ledger) decide(d *doubt, found map[string][]byte) (wrong []string) {
-	holds := slices.ContainsFunc(d.outcomes, func(o outcome) bool {
+func (l *ledger) decide(d *uncertainOp, found map[string][]byte) (wrong []string) {
+	matches := slices.ContainsFunc(d.outcomes, func(o outcome) bool {
 		for path, w := range o {
 			if b, there := found[path]; !w.allows(b, there) {
 				return false
@@ -161,7 +161,7 @@ func (l *ledger) decide(d *doubt, found map[string][]byte) (wrong []string) {
 		}
 		return true
 	})
-	if !holds {
+	if !matches {
 		wrong = append(wrong, d.what+" is neither done nor not done")
 	}
 	for _, o := range d.outcomes {

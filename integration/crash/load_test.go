@@ -63,7 +63,7 @@ func (v *volume) stopLoad() []error {
 }
 
 func (l *load) ended(err error) {
-	if err != nil && !l.v.byDeath(err) {
+	if err != nil && !l.v.explainedByDeath(err) {
 		l.mu.Lock()
 		l.failed = append(l.failed, err)
 		l.mu.Unlock()
@@ -72,7 +72,7 @@ func (l *load) ended(err error) {
 
 // broker appends, flushes, rolls, reads back, writes into old segments and deletes the oldest.
 func (l *load) broker(ctx context.Context, p *partition, done *atomic.Int64, rolled chan<- struct{}) error {
-	if err := l.takeUp(p); err != nil {
+	if err := l.loadPartition(p); err != nil {
 		return err
 	}
 	if l.quiet {
@@ -97,30 +97,30 @@ func (l *load) broker(ctx context.Context, p *partition, done *atomic.Int64, rol
 	return nil
 }
 
-// takeUp loads the partition as a restarted broker does.
-func (l *load) takeUp(p *partition) error {
+// loadPartition loads the partition as a restarted broker does.
+func (l *load) loadPartition(p *partition) error {
 	if _, there := l.v.ledger.of(p.dir + "/"); !there {
 		if err := l.v.mkdir(p.dir); err != nil {
 			return err
 		}
 	}
-	for _, path := range l.v.ledger.below(p.dir + "/") {
-		if start, suffix, ok := segment.ParseStem(path[len(p.dir)+1:]); ok && suffix == ".log" {
-			p.starts = append(p.starts, start)
+	for _, path := range l.v.ledger.withPrefix(p.dir + "/") {
+		if start, suffix, ok := segment.ParseBaseOffset(path[len(p.dir)+1:]); ok && suffix == ".log" {
+			p.baseOffsets = append(p.baseOffsets, start)
 		}
 	}
-	slices.Sort(p.starts)
+	slices.Sort(p.baseOffsets)
 	return nil
 }
 
 // roll fills the active segment and starts the next one. After a crash, it first truncates the
 // active segment to whole batches.
 func (l *load) roll(p *partition, done *atomic.Int64) error {
-	if len(p.starts) == 0 {
-		p.starts = []uint64{0}
+	if len(p.baseOffsets) == 0 {
+		p.baseOffsets = []uint64{0}
 	}
-	i := len(p.starts) - 1
-	log, index, next, ends := content(p.starts[i], loadBatches)
+	i := len(p.baseOffsets) - 1
+	log, index, next, ends := content(p.baseOffsets[i], loadBatches)
 	f, have, err := l.active(p.log(i), ends)
 	if err != nil {
 		return err
@@ -152,7 +152,7 @@ func (l *load) roll(p *partition, done *atomic.Int64) error {
 	if err := l.v.put(p.index(i), index); err != nil {
 		return err
 	}
-	p.starts = append(p.starts, next)
+	p.baseOffsets = append(p.baseOffsets, next)
 	begun, err := l.v.create(p.log(i + 1))
 	if err != nil {
 		return err
@@ -161,9 +161,9 @@ func (l *load) roll(p *partition, done *atomic.Int64) error {
 	if err := l.v.flushedTo(p.dir, next); err != nil {
 		return err
 	}
-	if len(p.starts) > loadKept {
-		oldest := p.starts[0]
-		p.starts = p.starts[1:]
+	if len(p.baseOffsets) > loadKept {
+		oldest := p.baseOffsets[0]
+		p.baseOffsets = p.baseOffsets[1:]
 		return p.deleteSegment(oldest)
 	}
 	return nil
@@ -192,8 +192,8 @@ func (l *load) active(path string, ends []int) (f *os.File, have int, err error)
 
 // old reads a sealed segment back, and now and then writes into it.
 func (l *load) old(p *partition) error {
-	i := p.random.IntN(len(p.starts))
-	if i == len(p.starts)-1 {
+	i := p.random.IntN(len(p.baseOffsets))
+	if i == len(p.baseOffsets)-1 {
 		return nil
 	}
 	if p.random.IntN(4) == 0 {
@@ -217,7 +217,7 @@ func (l *load) idle(p *partition, f *os.File, path string) error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	for i := range max(len(p.starts)-1, 0) {
+	for i := range max(len(p.baseOffsets)-1, 0) {
 		if err := l.v.same(p.log(i)); err != nil {
 			return err
 		}
@@ -249,7 +249,7 @@ func (l *load) rest(ctx context.Context, p *partition, done *atomic.Int64) error
 // behind waits until all but the last two segments have been uploaded: a broker that outruns its
 // uploads would only fill the disk.
 func (l *load) behind(ctx context.Context, p *partition) {
-	for i := range max(len(p.starts)-2, 0) {
+	for i := range max(len(p.baseOffsets)-2, 0) {
 		// This only slows the load down, so a timeout is no failure.
 		_ = wait.Until(ctx, func() (bool, error) {
 			return !exists(l.v.at(p.log(i))) || l.v.isUploaded(p.log(i)) || l.v.isRemote(p.log(i)), nil
@@ -281,7 +281,7 @@ func (l *load) evictor(ctx context.Context, rolled <-chan struct{}) error {
 			return failed
 		}
 		select { // The command fails when the daemon dies, which is detected slightly later.
-		case <-l.v.death.came:
+		case <-l.v.death.happened:
 			if l.v.verb == crash {
 				return nil
 			}

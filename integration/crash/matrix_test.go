@@ -15,7 +15,7 @@ type group struct {
 func groups() []group {
 	return []group{
 		{"tiering", tiering()},
-		{"bringing back", bringingBack()},
+		{"bringing back", rehydrating()},
 		{"removing", removing()},
 		{"renaming", renaming()},
 		{"identity", identity()},
@@ -40,9 +40,9 @@ func tiering() []*scenario {
 	}, {
 		name: "evict what is needed", finds: uploaded, quiet: true,
 		steps: []string{"evict:back"},
-		run:   held("evict:leave:done", evicting, inRotation(touchFirst, renameFirst, unlinkFirst, emptyFirst)),
+		run:   pausedAt("evict:leave:done", evicting, inRotation(touchFirst, renameFirst, unlinkFirst, emptyFirst)),
 	}, {
-		name: "evict what the store lost", finds: uploaded, quiet: true, says: "an object is lost",
+		name: "evict what the store lost", finds: uploaded, quiet: true, wantLog: "an object is lost",
 		steps: []string{"evict:tombstone"},
 		before: func(v *volume, p *partition) error {
 			object, err := p.object(0)
@@ -60,10 +60,10 @@ func tiering() []*scenario {
 			if err := v.daemon.Kill(); err != nil {
 				return err
 			}
-			return errors.Join(v.loseBelow(p.log(0)), v.restart())
+			return errors.Join(v.removeBacking(p.log(0)), v.restart())
 		},
 		run: simple(func(v *volume, p *partition, _ int) error {
-			b, _, _, _ := content(p.starts[0], 2)
+			b, _, _, _ := content(p.baseOffsets[0], 2)
 			b[epochAt+3] = 5
 			return v.put(p.log(0), b)
 		}),
@@ -85,14 +85,14 @@ func changingUpload(v *volume, p *partition, armed point, round int) error {
 		}
 		return nil
 	}
-	for try := round; !v.death.hasCome(); try++ {
+	for try := round; !v.death.hasHappened(); try++ {
 		from := v.daemon.Log().Len()
 		v.order("hold upload:intent:done", armed.order(v.verb))
 		if err := touchAll(2 * try); err != nil {
 			return err
 		}
-		if err := v.holding("upload:intent:done", from); err != nil {
-			if v.death.hasCome() {
+		if err := v.awaitPaused("upload:intent:done", from); err != nil {
+			if v.death.hasHappened() {
 				return nil
 			}
 			return err
@@ -103,8 +103,8 @@ func changingUpload(v *volume, p *partition, armed point, round int) error {
 			return err
 		}
 		err = v.eventually("end of the upload that was held", func() (bool, error) {
-			left, err := os.ReadDir(v.below(".tierfs/intents"))
-			return len(left) == 0 || v.death.hasCome(), err
+			left, err := os.ReadDir(v.backingPath(".tierfs/intents"))
+			return len(left) == 0 || v.death.hasHappened(), err
 		})
 		if err != nil {
 			return err
@@ -113,16 +113,16 @@ func changingUpload(v *volume, p *partition, armed point, round int) error {
 	return nil
 }
 
-func bringingBack() []*scenario {
+func rehydrating() []*scenario {
 	return []*scenario{{
 		name: "change an uploaded segment", finds: uploaded, quiet: true,
 		steps: []string{"mutate:tombstone"},
-		run:   simple(inRotation(touchFirst, emptyFirst, cutFirst)),
+		run:   simple(inRotation(touchFirst, emptyFirst, truncateFirst)),
 	}, {
 		name: "change a remote segment", finds: remote, quiet: true,
 		steps: []string{"rehydrate:record", "rehydrate:fill", "rehydrate:fsync", "rehydrate:name", "mutate:tombstone"},
 		boot:  map[point][]string{"rehydrate:fill:done": {"boot:back"}},
-		run:   simple(inRotation(touchFirst, cutFirst)),
+		run:   simple(inRotation(touchFirst, truncateFirst)),
 	}, {
 		name: "change a remote segment that the store lost", finds: remote, quiet: true,
 		steps: []string{"rehydrate:empty", "rehydrate:record@2"},
@@ -147,17 +147,17 @@ func removing() []*scenario {
 	}, {
 		name: "unlink a segment that comes back", finds: remote, quiet: true,
 		steps: []string{"unlink:name", "unlink:tombstone"},
-		run:   held("rehydrate:fill:done", filling, unlinkFirst),
+		run:   pausedAt("rehydrate:fill:done", startRehydration, unlinkFirst),
 	}, {
 		name: "unlink a segment without an index that comes back", finds: remote, quiet: true,
 		boot:   map[point][]string{"unlink:name:done": {"boot:tombstone"}},
 		before: func(v *volume, p *partition) error { return v.unlink(p.index(0)) },
-		run:    held("rehydrate:fill:done", filling, unlinkFirst),
+		run:    pausedAt("rehydrate:fill:done", startRehydration, unlinkFirst),
 	}, {
 		name: "unlink one of two names of a segment that comes back", finds: remote, quiet: true,
 		steps:  []string{"unlink:record"},
 		before: func(v *volume, p *partition) error { return v.link(p.log(0), p.log(0)+".backup") },
-		run:    held("rehydrate:fill:done", filling, unlinkFirst),
+		run:    pausedAt("rehydrate:fill:done", startRehydration, unlinkFirst),
 	}, {
 		name: "delete a topic", finds: remote,
 		steps: []string{"rename:dir", "rmdir:hidden", "rmdir"},
@@ -166,14 +166,14 @@ func removing() []*scenario {
 		name: "delete a directory with a record beside nothing", finds: uploaded, quiet: true,
 		steps: []string{"leftover:tombstone"},
 		before: func(v *volume, p *partition) error {
-			for _, path := range v.ledger.below(p.dir + "/") {
+			for _, path := range v.ledger.withPrefix(p.dir + "/") {
 				if path != p.dir+"/" && path != p.log(0) {
 					if err := v.unlink(path); err != nil {
 						return err
 					}
 				}
 			}
-			return v.loseBelow(p.log(0))
+			return v.removeBacking(p.log(0))
 		},
 		run: simple(func(v *volume, p *partition, _ int) error { return v.rmdir(p.dir) }),
 	}, {
@@ -196,7 +196,7 @@ func renaming() []*scenario {
 		name: "rename a segment that comes back", finds: remote, quiet: true,
 		steps: []string{"rename:copy", "rename:name", "rename:discard"},
 		boot:  map[point][]string{"rename:name:done": {"boot:aside", "boot:intent"}},
-		run:   held("rehydrate:fill:done", filling, renameFirst),
+		run:   pausedAt("rehydrate:fill:done", startRehydration, renameFirst),
 	}, {
 		name: "replace an uploaded segment", finds: uploaded, quiet: true,
 		steps:  []string{"rename:tombstone", "rename:name"},
@@ -212,7 +212,7 @@ func renaming() []*scenario {
 		name: "replace a segment that comes back", finds: remote, quiet: true,
 		steps:  []string{"rename:tombstone", "rename:name", "rename:discard"},
 		before: putReplacement,
-		run:    held("rehydrate:fill:done", filling, replaceFirst),
+		run:    pausedAt("rehydrate:fill:done", startRehydration, replaceFirst),
 	}, {
 		name: "exchange an uploaded segment", finds: uploaded, quiet: true,
 		steps:  []string{"exchange:tombstone", "exchange:name"},
@@ -257,10 +257,10 @@ func identity() []*scenario {
 
 // These steps need a separate volume for each kill.
 var (
-	// mintSteps are reached at the first mount only.
-	mintSteps = []string{"mint:volume", "reserve:take@4"}
+	// firstMountSteps are reached at the first mount only.
+	firstMountSteps = []string{"mint:volume", "reserve:take@4"}
 	// fullSteps are reached on a full disk.
 	fullSteps = []string{"reserve:give"}
-	// formSteps are reached at the first upload that raises the volume's format version.
-	formSteps = []string{"volume:form"}
+	// formatVersionSteps are reached at the first upload that raises the volume's format version.
+	formatVersionSteps = []string{"volume:form"}
 )

@@ -13,17 +13,17 @@ import (
 type opened struct {
 	v      *volume
 	topic  string
-	sealed *heldFile // open for reading; may be nil
-	active *heldFile // for appending
+	sealed *openFile // open for reading; may be nil
+	active *openFile // for appending
 }
 
-type heldFile struct {
+type openFile struct {
 	f      *os.File
 	before []byte
 }
 
-// hold opens the first segment and the active one, if the scenario has them.
-func (v *volume) hold(k kill, p *partition) (*opened, error) {
+// openSegments opens the first segment and the active one, if the scenario has them.
+func (v *volume) openSegments(k kill, p *partition) (*opened, error) {
 	o := &opened{v: v, topic: p.topic}
 	if k.scenario.finds == none || k.scenario.closed {
 		return o, nil
@@ -41,22 +41,22 @@ func (v *volume) hold(k kill, p *partition) (*opened, error) {
 	return o, err
 }
 
-func (o *opened) open(path string, flags int) (*heldFile, error) {
+func (o *opened) open(path string, flags int) (*openFile, error) {
 	f, err := os.OpenFile(o.v.at(path), flags, 0)
 	if err != nil {
 		return nil, err
 	}
 	b, _ := o.v.ledger.of(path)
-	return &heldFile{f, b}, nil
+	return &openFile{f, b}, nil
 }
 
 // path is where an open file is now; "" if it has lost its last name.
-func (o *opened) path(h *heldFile) (string, error) {
+func (o *opened) path(h *openFile) (string, error) {
 	own, err := h.f.Stat()
 	if err != nil {
 		return "", err
 	}
-	for _, path := range o.v.ledger.below(o.topic + "-0") {
+	for _, path := range o.v.ledger.withPrefix(o.topic + "-0") {
 		if strings.HasSuffix(path, "/") {
 			continue
 		}
@@ -82,7 +82,7 @@ func (o *opened) stillWork() error {
 		if path != "" {
 			want, _ = o.v.ledger.of(path)
 		}
-		if err := o.sealed.holds(want); err != nil {
+		if err := o.sealed.checkContent(want); err != nil {
 			return fmt.Errorf("the first segment, open, now %q: %w", path, err)
 		}
 	}
@@ -101,14 +101,14 @@ func (o *opened) stillWork() error {
 	} else {
 		_, err = o.active.f.Write(more)
 	}
-	if err = errors.Join(err, o.active.f.Sync(), o.active.holds(want)); err != nil {
+	if err = errors.Join(err, o.active.f.Sync(), o.active.checkContent(want)); err != nil {
 		return fmt.Errorf("the active segment, open, now %q: %w", path, err)
 	}
 	return nil
 }
 
-// holds checks the contents of an open file.
-func (h *heldFile) holds(want []byte) error {
+// checkContent checks the contents of an open file.
+func (h *openFile) checkContent(want []byte) error {
 	have, err := io.ReadAll(io.NewSectionReader(h.f, 0, 1<<30))
 	if err == nil && !bytes.Equal(have, want) {
 		err = fmt.Errorf("it has %d bytes instead of %d; they differ at %d", len(have), len(want), differ(have, want))
@@ -118,7 +118,7 @@ func (h *heldFile) holds(want []byte) error {
 
 func (o *opened) close() error {
 	var errs []error
-	for _, h := range []*heldFile{o.sealed, o.active} {
+	for _, h := range []*openFile{o.sealed, o.active} {
 		if h != nil {
 			errs = append(errs, h.f.Close())
 		}

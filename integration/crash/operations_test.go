@@ -80,9 +80,9 @@ func (v *volume) unlink(path string) error {
 	return v.ledger.do("unlink "+path, func() error { return os.Remove(v.at(path)) }, outcome{path: {gone: true}})
 }
 
-// loseBelow removes a backing file, bypassing tierfs.
-func (v *volume) loseBelow(path string) error {
-	return v.ledger.do("remove below "+path, func() error { return os.Remove(v.below(path)) }, outcome{path: {gone: true}})
+// removeBacking removes a backing file, bypassing tierfs.
+func (v *volume) removeBacking(path string) error {
+	return v.ledger.do("remove below "+path, func() error { return os.Remove(v.backingPath(path)) }, outcome{path: {gone: true}})
 }
 
 func (v *volume) rmdir(dir string) error {
@@ -115,7 +115,7 @@ func (v *volume) exchange(one, other string) error {
 
 func (v *volume) renameDir(from, to string) error {
 	o := outcome{}
-	for _, path := range v.ledger.below(from + "/") {
+	for _, path := range v.ledger.withPrefix(from + "/") {
 		b, _ := v.ledger.of(path)
 		o[path] = want{gone: true}
 		o[to+strings.TrimPrefix(path, from)] = exactly(b)

@@ -32,12 +32,12 @@ func content(start uint64, batches int) (log, index []byte, next uint64, ends []
 
 // partition is a directory of segments.
 type partition struct {
-	v       *volume
-	topic   string
-	dir     string
-	starts  []uint64   // base offsets of the segments as created; the last one is active
-	damaged bool       // a bit of the first segment is flipped
-	random  *rand.Rand // chooses the operations of the load; nil in other partitions
+	v           *volume
+	topic       string
+	dir         string
+	baseOffsets []uint64   // base offsets of the segments as created; the last one is active
+	damaged     bool       // a bit of the first segment is flipped
+	random      *rand.Rand // chooses the operations of the load; nil in other partitions
 }
 
 // newPartition names a partition of a topic of its own; nothing is there yet.
@@ -47,7 +47,7 @@ func (v *volume) newPartition(prefix string) *partition {
 }
 
 func (p *partition) file(i int, suffix string) string {
-	return p.dir + "/" + segment.Stem(p.starts[i]) + suffix
+	return p.dir + "/" + segment.FormatBaseOffset(p.baseOffsets[i]) + suffix
 }
 
 func (p *partition) log(i int) string   { return p.file(i, ".log") }
@@ -63,7 +63,7 @@ func (p *partition) fill() error {
 	}
 	var next uint64
 	for i := range sealed + 1 {
-		p.starts = append(p.starts, next)
+		p.baseOffsets = append(p.baseOffsets, next)
 		log, index, end, _ := content(next, 2)
 		if p.damaged && i == 0 {
 			log[len(log)-1] ^= 1
@@ -73,7 +73,7 @@ func (p *partition) fill() error {
 		}
 		next = end
 	}
-	return p.v.flushedTo(p.dir, p.starts[sealed])
+	return p.v.flushedTo(p.dir, p.baseOffsets[sealed])
 }
 
 // fillWithTopicID is like fill, and makes the topic's name its id.
@@ -131,7 +131,7 @@ func (p *partition) awaitUploaded() error {
 // recover does what Kafka does when it loads a partition: it removes files that were being deleted,
 // and indexes without a segment.
 func (p *partition) recover() error {
-	for _, path := range p.v.ledger.below(p.dir + "/") {
+	for _, path := range p.v.ledger.withPrefix(p.dir + "/") {
 		base, _ := strings.CutSuffix(path, ".index")
 		_, whole := p.v.ledger.of(base + ".log")
 		orphan := base != path && !whole
@@ -146,7 +146,7 @@ func (p *partition) recover() error {
 
 // deleteSegment does what Kafka does for retention.
 func (p *partition) deleteSegment(start uint64) error {
-	stem := p.dir + "/" + segment.Stem(start)
+	stem := p.dir + "/" + segment.FormatBaseOffset(start)
 	for _, suffix := range []string{".log", ".index"} {
 		if _, there := p.v.ledger.of(stem + suffix); !there {
 			continue
@@ -172,7 +172,7 @@ func (p *partition) deleteTopic() error {
 }
 
 func (p *partition) remove() error {
-	for _, path := range p.v.ledger.below(p.dir + "/") {
+	for _, path := range p.v.ledger.withPrefix(p.dir + "/") {
 		if path == p.dir+"/" {
 			continue
 		}
@@ -185,7 +185,7 @@ func (p *partition) remove() error {
 
 // placed locates the directory after an operation with an unknown outcome.
 func (p *partition) placed() (there bool) {
-	for _, dir := range p.v.ledger.below(p.topic + "-0") {
+	for _, dir := range p.v.ledger.withPrefix(p.topic + "-0") {
 		if strings.HasSuffix(dir, "/") {
 			p.dir = strings.TrimSuffix(dir, "/")
 			return true
@@ -201,7 +201,7 @@ func (p *partition) object(i int) (string, error) {
 		return "", err
 	}
 	for key := range found {
-		if strings.Contains(key, "/"+segment.Stem(p.starts[i])+"-") {
+		if strings.Contains(key, "/"+segment.FormatBaseOffset(p.baseOffsets[i])+"-") {
 			return p.v.store.Root + "/" + key, nil
 		}
 	}

@@ -40,24 +40,24 @@ func refusedWrite(t *testing.T, order string) {
 			v.must(v.load.continues())
 			v.must(errors.Join(v.stopLoad()...))
 
-			said := v.daemon.Log().Text()[from:]
-			if deaths := strings.Count(said, "the daemon died"); deaths != 2 {
+			output := v.daemon.Log().Text()[from:]
+			if deaths := strings.Count(output, "the daemon died"); deaths != 2 {
 				t.Errorf("%d daemons died", deaths)
 			}
-			_, line, _ := strings.Cut(said, "a request crashed or hung two daemons in a row")
+			_, line, _ := strings.Cut(output, "a request crashed or hung two daemons in a row")
 			line, _, _ = strings.Cut(line, "\n")
 			for _, want := range []string{"operation=write", path, "offset=", "bytes=", "pid="} {
 				if !strings.Contains(line, want) {
 					t.Errorf("the log does not say %q: %s", want, line)
 				}
 			}
-			below, err := os.ReadFile(v.below(path))
+			backingData, err := os.ReadFile(v.backingPath(path))
 			v.must(err)
-			if acknowledged, _ := v.ledger.of(path); string(below) != string(acknowledged) {
+			if acknowledged, _ := v.ledger.of(path); string(backingData) != string(acknowledged) {
 				t.Error("the refused write has changed the file")
 			}
 			v.must(v.touch(path, 8)) // the poison request has no lasting effect
-			v.look("after the write that crashed")
+			v.compareAll("after the write that crashed")
 			v.must(v.daemon.Stop())
 		})
 	}

@@ -139,7 +139,7 @@ func (v *volume) kill(k kill, p *partition, round int) {
 	v.t.Helper()
 	fail := func(err error) {
 		if err != nil {
-			v.t.Fatalf("%v, round %d: %v\nbelow: %v", k, round, err, v.namesBelow(p))
+			v.t.Fatalf("%v, round %d: %v\nbelow: %v", k, round, err, v.backingNames(p))
 		}
 	}
 	if k.scenario.before != nil {
@@ -154,7 +154,7 @@ func (v *volume) kill(k kill, p *partition, round int) {
 		ended := make(chan error, 1)
 		go func() { ended <- k.scenario.run(v, p, k.at, round) }()
 		fail(v.died(process, from, k.at.name()))
-		if err := <-ended; err != nil && !v.byDeath(err) {
+		if err := <-ended; err != nil && !v.explainedByDeath(err) {
 			fail(err)
 		}
 	}
@@ -163,7 +163,7 @@ func (v *volume) kill(k kill, p *partition, round int) {
 		fail(v.killStart(k.then))
 	}
 	fail(v.restart())
-	v.look(fmt.Sprintf("%v, round %d", k, round))
+	v.compareAll(fmt.Sprintf("%v, round %d", k, round))
 	v.afterwards(k, p, fail)
 	v.check(fmt.Sprintf("%v, round %d:", k, round))
 }
@@ -181,8 +181,8 @@ func (v *volume) afterwards(k kill, p *partition, fail func(error)) {
 	}
 }
 
-func (v *volume) namesBelow(p *partition) []string {
-	names, _ := filepath.Glob(v.below(p.dir) + "*/*")
+func (v *volume) backingNames(p *partition) []string {
+	names, _ := filepath.Glob(v.backingPath(p.dir) + "*/*")
 	return names
 }
 

@@ -77,8 +77,8 @@ type scenario struct {
 	before func(v *volume, p *partition) error
 	// after, if set, completes the interrupted operation while no point is armed.
 	after func(v *volume, p *partition) error
-	// says is part of an error message that the daemon is expected to log.
-	says string
+	// wantLog is part of an error message that the daemon is expected to log.
+	wantLog string
 	// closed is set if the scenario requires that the broker does not have the first segment open.
 	closed bool
 	// run performs the operation and arms the crash point. round counts the kills at a point, to
@@ -115,7 +115,7 @@ func (s *scenario) kills() []kill {
 
 // allPoints are the points of the whole matrix.
 func allPoints() []point {
-	out := around(slices.Concat(mintSteps, fullSteps, formSteps, sharingSteps, keepingSteps, expiringSteps, tailSteps, attachSteps))
+	out := around(slices.Concat(firstMountSteps, fullSteps, formatVersionSteps, sharingSteps, keepingSteps, expiringSteps, tailSteps, attachSteps))
 	for _, g := range groups() {
 		out = append(out, g.points()...)
 	}
@@ -139,9 +139,9 @@ func simple(run func(v *volume, p *partition, round int) error) func(*volume, *p
 	}
 }
 
-// held pauses the daemon at a point that begin reaches, and then calls cutIn. cutIn either kills
+// pausedAt pauses the daemon at a point that begin reaches, and then calls cutIn. cutIn either kills
 // the daemon or lets it continue to its crash point.
-func held(at string, begin func(v *volume, p *partition) (done func(), err error), cutIn func(v *volume, p *partition, round int) error) func(*volume, *partition, point, int) error {
+func pausedAt(at string, begin func(v *volume, p *partition) (done func(), err error), interrupt func(v *volume, p *partition, round int) error) func(*volume, *partition, point, int) error {
 	return func(v *volume, p *partition, armed point, round int) error {
 		from := v.daemon.Log().Len()
 		v.order("hold "+at, armed.order(v.verb))
@@ -150,24 +150,24 @@ func held(at string, begin func(v *volume, p *partition) (done func(), err error
 			return err
 		}
 		defer done()
-		if err := v.holding(at, from); err != nil {
+		if err := v.awaitPaused(at, from); err != nil {
 			return err
 		}
-		err = cutIn(v, p, round)
+		err = interrupt(v, p, round)
 		v.order(armed.order(v.verb))
-		<-v.death.came
+		<-v.death.happened
 		return err
 	}
 }
 
-// holding waits until the daemon is paused at a point. It fails if the daemon dies.
-func (v *volume) holding(at string, from int) error {
+// awaitPaused waits until the daemon is paused at a point. It fails if the daemon dies.
+func (v *volume) awaitPaused(at string, from int) error {
 	ctx, cancel := context.WithTimeout(v.ctx, wait.Timeout())
 	defer cancel()
 	death := v.death
 	go func() {
 		select {
-		case <-death.came:
+		case <-death.happened:
 			cancel()
 		case <-ctx.Done():
 		}
@@ -198,8 +198,8 @@ func evicting(v *volume, p *partition) (done func(), err error) {
 	return func() { <-ended }, nil
 }
 
-// filling starts to rehydrate the first segment.
-func filling(v *volume, p *partition) (done func(), err error) { return v.dirty(p.log(0)) }
+// startRehydration starts to rehydrate the first segment.
+func startRehydration(v *volume, p *partition) (done func(), err error) { return v.dirty(p.log(0)) }
 
 // The operations on the first segment.
 
@@ -209,16 +209,16 @@ func emptyFirst(v *volume, p *partition, _ int) error { return v.truncate(p.log(
 
 func unlinkFirst(v *volume, p *partition, _ int) error { return v.unlink(p.log(0)) }
 
-// cutFirst truncates the first segment, as a follower does if its leader's log is shorter.
-func cutFirst(v *volume, p *partition, _ int) error {
-	_, _, _, ends := content(p.starts[0], 2)
+// truncateFirst truncates the first segment, as a follower does if its leader's log is shorter.
+func truncateFirst(v *volume, p *partition, _ int) error {
+	_, _, _, ends := content(p.baseOffsets[0], 2)
 	if err := v.truncate(p.index(0), 0); err != nil {
 		return err
 	}
 	return v.truncate(p.log(0), ends[0])
 }
 
-func deleteFirst(v *volume, p *partition, _ int) error { return p.deleteSegment(p.starts[0]) }
+func deleteFirst(v *volume, p *partition, _ int) error { return p.deleteSegment(p.baseOffsets[0]) }
 
 func renameFirst(v *volume, p *partition, _ int) error {
 	return v.rename(p.log(0), p.log(0)+".deleted")
@@ -229,7 +229,7 @@ func renameFirst(v *volume, p *partition, _ int) error {
 func (p *partition) replacement() string { return p.log(0) + ".new" }
 
 func putReplacement(v *volume, p *partition) error {
-	b, _, _, _ := content(p.starts[0], 2)
+	b, _, _, _ := content(p.baseOffsets[0], 2)
 	b[epochAt+3] = 7
 	return v.put(p.replacement(), b)
 }
@@ -246,7 +246,7 @@ func setAside(v *volume, p *partition) error {
 	if err := v.rename(p.log(0), p.log(0)+".deleted"); err != nil {
 		return err
 	}
-	b, _, _, _ := content(p.starts[0], 2)
+	b, _, _, _ := content(p.baseOffsets[0], 2)
 	b[epochAt+3] = 9
 	return v.put(p.log(0), b)
 }
@@ -268,7 +268,7 @@ func withoutObject(run func(*volume, *partition, int) error) func(*volume, *part
 		v.order("hold " + taken)
 		ended := make(chan error, 1)
 		go func() { ended <- run(v, p, round) }()
-		err = errors.Join(v.holding(taken, from), os.Rename(kept, object))
+		err = errors.Join(v.awaitPaused(taken, from), os.Rename(kept, object))
 		now := point(armed.name()) // the first pass since the orders were changed
 		if now == taken {
 			now += "@0" // the pass that is paused there

@@ -10,8 +10,8 @@ import (
 func newTogether(t *testing.T) together {
 	t.Helper()
 	all := together{newVolume(t, "", crash, through), newVolume(t, "", crash, through)}
-	for _, v := range []*volume{all.dies, all.lives} {
-		v.useStore(all.dies.store, "replicas")
+	for _, v := range []*volume{all.victim, all.survivor} {
+		v.useStore(all.victim.store, "replicas")
 		v.must(v.restart())
 	}
 	return all
@@ -36,59 +36,59 @@ func TestKilledSharing(t *testing.T) {
 
 // in is both volumes for a subtest.
 func (a together) in(t *testing.T) together {
-	a.dies.t, a.lives.t = t, t
+	a.victim.t, a.survivor.t = t, t
 	return a
 }
 
 // partitions creates the same new partition on both volumes.
-func (a together) partitions() (dies, lives *partition) {
-	return a.dies.newPartition("shared"), a.lives.newPartition("shared")
+func (a together) partitions() (victim, survivor *partition) {
+	return a.victim.newPartition("shared"), a.survivor.newPartition("shared")
 }
 
 func (a together) uploading(at point) {
-	dies, lives := a.partitions()
-	a.kill(at, func() error { return errors.Join(dies.fill(), evict(a.dies, dies, 0)) })
-	a.dies.must(errors.Join(dies.recover(), evictAll(a.dies, dies), lives.fill()))
-	a.dies.must(evictAll(a.lives, lives))
-	a.whole(dies)
+	victim, survivor := a.partitions()
+	a.kill(at, func() error { return errors.Join(victim.fill(), evict(a.victim, victim, 0)) })
+	a.victim.must(errors.Join(victim.recover(), evictAll(a.victim, victim), survivor.fill()))
+	a.victim.must(evictAll(a.survivor, survivor))
+	a.whole(victim)
 }
 
 func (a together) adopting(at point) {
-	dies, lives := a.partitions()
-	a.dies.must(errors.Join(lives.fill(), evictAll(a.lives, lives)))
-	a.kill(at, func() error { return errors.Join(dies.fill(), evict(a.dies, dies, 0)) })
-	a.dies.must(errors.Join(dies.recover(), evictAll(a.dies, dies)))
-	a.whole(dies)
+	victim, survivor := a.partitions()
+	a.victim.must(errors.Join(survivor.fill(), evictAll(a.survivor, survivor)))
+	a.kill(at, func() error { return errors.Join(victim.fill(), evict(a.victim, victim, 0)) })
+	a.victim.must(errors.Join(victim.recover(), evictAll(a.victim, victim)))
+	a.whole(victim)
 }
 
 func (a together) deleting(at point) {
-	dies, lives := a.partitions()
-	a.dies.must(errors.Join(dies.fill(), lives.fill()))
-	a.dies.must(errors.Join(evictAll(a.dies, dies), evictAll(a.lives, lives)))
-	a.kill(at, dies.deleteTopic)
-	a.dies.must(a.dies.eventually("the volume gives back what it had", func() (bool, error) {
-		held, err := a.dies.store.Objects("/"+dies.topic+"-0/", ".ref")
-		return len(held) == sealed, err
+	victim, survivor := a.partitions()
+	a.victim.must(errors.Join(victim.fill(), survivor.fill()))
+	a.victim.must(errors.Join(evictAll(a.victim, victim), evictAll(a.survivor, survivor)))
+	a.kill(at, victim.deleteTopic)
+	a.victim.must(a.victim.eventually("the volume gives back what it had", func() (bool, error) {
+		stored, err := a.victim.store.Objects("/"+victim.topic+"-0/", ".ref")
+		return len(stored) == sealed, err
 	}))
-	a.whole(dies)
+	a.whole(victim)
 }
 
 // whole reads all data of both volumes, mostly from the store. They must refer to one upload of
 // each segment. A second upload may be pending deletion, because a volume that died after an upload
 // and before its marker releases that upload.
 func (a together) whole(p *partition) {
-	a.dies.t.Helper()
-	a.dies.must(a.dies.eventually("one upload of each segment", func() (bool, error) {
-		refs, err := a.dies.store.Objects("/"+p.topic+"-0/", ".ref")
-		held := map[string]bool{}
+	a.victim.t.Helper()
+	a.victim.must(a.victim.eventually("one upload of each segment", func() (bool, error) {
+		refs, err := a.victim.store.Objects("/"+p.topic+"-0/", ".ref")
+		stored := map[string]bool{}
 		for key := range refs {
 			upload, _, _ := strings.Cut(path.Base(key), ".")
-			held[upload] = true
+			stored[upload] = true
 		}
-		return len(held) == sealed, err
+		return len(stored) == sealed, err
 	}))
-	for _, v := range []*volume{a.dies, a.lives} {
-		v.look("after the kill")
+	for _, v := range []*volume{a.victim, a.survivor} {
+		v.compareAll("after the kill")
 		v.check("after the kill")
 	}
 }

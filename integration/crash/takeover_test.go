@@ -36,7 +36,7 @@ func TestTakenOver(t *testing.T) {
 				count.expect(around(fullSteps))
 				for range rounds() {
 					for _, p := range around(fullSteps) {
-						t.Run(p.name(), func(t *testing.T) { takenOverWithoutRoom(t, p, writes) })
+						t.Run(p.name(), func(t *testing.T) { takenOverWithoutSpace(t, p, writes) })
 						count.add(p)
 					}
 				}
@@ -71,19 +71,19 @@ func (v *volume) counted() {
 	defer cancel()
 	s, err := v.daemon.Status(ctx)
 	v.must(err)
-	said := v.daemon.Log().Text()
-	said = said[strings.LastIndex(said, "msg=mounted"):]
-	if seen := strings.Count(said, "took the mount over"); s.Takeovers < uint64(seen) {
+	output := v.daemon.Log().Text()
+	output = output[strings.LastIndex(output, "msg=mounted"):]
+	if seen := strings.Count(output, "took the mount over"); s.Takeovers < uint64(seen) {
 		v.t.Errorf("status says %d takeovers, there were %d", s.Takeovers, seen)
 	}
-	if s.Holder.PID != v.daemon.Process().PID() || s.Writes != v.writes {
+	if s.Supervisor.PID != v.daemon.Process().PID() || s.Writes != v.writes {
 		v.t.Errorf("status says %+v", s)
 	}
 }
 
-// takenOverWithoutRoom tests a takeover on a full disk, during an upload that needs the reserve to
+// takenOverWithoutSpace tests a takeover on a full disk, during an upload that needs the reserve to
 // be released.
-func takenOverWithoutRoom(t *testing.T, at point, writes string) {
+func takenOverWithoutSpace(t *testing.T, at point, writes string) {
 	size := int64(24 << 20)
 	if writes == writeback {
 		size = 1 << 30 // large enough for the write-back reserve
@@ -96,16 +96,16 @@ func takenOverWithoutRoom(t *testing.T, at point, writes string) {
 	v.order("hold upload:intent")
 	p := v.newPartition(uploaded.prefix())
 	v.must(p.fill())
-	v.must(v.holding("upload:intent", from))
+	v.must(v.awaitPaused("upload:intent", from))
 	eaten := filepath.Join(disk, "eaten")
 	v.must(tiertest.Eat(eaten))
 	v.order(at.order(die))
-	<-v.death.came
+	<-v.death.happened
 	v.must(v.death.err)
 	ctx, cancel := context.WithTimeout(v.ctx, wait.Timeout())
 	defer cancel()
 	v.must(v.daemon.Log().Await(ctx, v.daemon.Process(), v.death.end, "took the mount over"))
-	v.look("with a full disk")
+	v.compareAll("with a full disk")
 	v.check("with a full disk")
 	v.must(os.Remove(eaten))
 	v.awaitIdle("with room again")

@@ -10,11 +10,11 @@ import (
 
 // format writes meta.properties into the backing directory.
 func (v *volume) format(cluster string, node int) {
-	v.must(os.WriteFile(v.below("meta.properties"), fmt.Appendf(nil, "cluster.id=%s\nnode.id=%d\n", cluster, node), 0o644))
+	v.must(os.WriteFile(v.backingPath("meta.properties"), fmt.Appendf(nil, "cluster.id=%s\nnode.id=%d\n", cluster, node), 0o644))
 }
 
 // together are two volumes with the same segments, on one store.
-type together struct{ dies, lives *volume }
+type together struct{ victim, survivor *volume }
 
 // useStore changes the volume's store, and sets store.share.
 func (v *volume) useStore(store rig.Store, share string) {
@@ -28,7 +28,7 @@ func (v *volume) useStore(store rig.Store, share string) {
 
 // kill runs an operation until the first volume dies, and mounts that volume again.
 func (a together) kill(at point, run func() error) {
-	v := a.dies
+	v := a.victim
 	v.t.Helper()
 	v.death = v.crashing()
 	process, from := v.daemon.Process(), v.daemon.Log().Len()
@@ -36,7 +36,7 @@ func (a together) kill(at point, run func() error) {
 	ended := make(chan error, 1)
 	go func() { ended <- run() }()
 	v.must(v.died(process, from, at.name()))
-	if err := <-ended; err != nil && !v.byDeath(err) {
+	if err := <-ended; err != nil && !v.explainedByDeath(err) {
 		v.t.Fatal(err)
 	}
 	v.must(v.restart())

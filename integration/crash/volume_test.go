@@ -26,8 +26,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// grace is how long an object outlives its segment.
-const grace = "100 ms"
+// gracePeriod is how long an object outlives its segment.
+const gracePeriod = "100 ms"
 
 // volume is a backing directory with its store, daemon, load and ledger. It is reused across many
 // kills.
@@ -60,17 +60,17 @@ func newVolume(t *testing.T, disk, verb, writes string) *volume {
 	t.Helper()
 	dir := t.TempDir()
 	v := &volume{t: t, ctx: t.Context(), ledger: newLedger(), orders: filepath.Join(dir, "orders"), offsets: map[string]uint64{}, verb: verb, writes: writes}
-	source, bucket := filepath.Join(cmp.Or(disk, dir), "data"), filepath.Join(dir, "bucket")
-	v.must(errors.Join(os.Mkdir(source, 0o755), os.Mkdir(bucket, 0o755)))
+	backingDir, bucket := filepath.Join(cmp.Or(disk, dir), "data"), filepath.Join(dir, "bucket")
+	v.must(errors.Join(os.Mkdir(backingDir, 0o755), os.Mkdir(bucket, 0o755)))
 	v.store = rig.FS(bucket)
 	v.random = seedtest.Rand(t)
 	var err error
-	v.root, err = os.Open(source)
+	v.root, err = os.Open(backingDir)
 	v.must(err)
 	v.daemon, err = daemon.New(daemon.Options{
-		Binary: tierfs, Dir: filepath.Join(dir, "tierfs"), BackingDir: source,
+		Binary: tierfs, Dir: filepath.Join(dir, "tierfs"), BackingDir: backingDir,
 		Mount:    fmt.Sprintf("layout = \"kafka\"\nwrites = %q", writes),
-		Settings: v.store.Settings + fmt.Sprintf("[retention]\ndelete_grace = %q\ndefault_local_retention_age = \"36500 d\"\n[upload]\nloop_backoff_max = \"100 ms\"\n", grace),
+		Settings: v.store.Settings + fmt.Sprintf("[retention]\ndelete_grace = %q\ndefault_local_retention_age = \"36500 d\"\n[upload]\nloop_backoff_max = \"100 ms\"\n", gracePeriod),
 		Env:      []string{"TIERFS_CRASHPOINTS=" + v.orders, "GOGC=400"}, // the daemons are short-lived
 	})
 	v.must(err)
@@ -96,8 +96,8 @@ func (v *volume) must(err error) {
 	}
 }
 
-// below returns the path of a backing file.
-func (v *volume) below(path string) string {
+// backingPath returns the path of a backing file.
+func (v *volume) backingPath(path string) string {
 	return fmt.Sprintf("/proc/self/fd/%d/%s", v.root.Fd(), path)
 }
 
@@ -127,7 +127,7 @@ func (v *volume) died(p *child.Process, from int, point string) error {
 	case <-time.After(wait.Timeout()):
 		return errors.Join(fmt.Errorf("%s was not reached; the daemon's last lines:\n%s", point, v.daemon.Log().Tail(20)), v.daemon.Kill())
 	}
-	if said := v.daemon.Log().Text()[from:]; !strings.Contains(said, "crashing at "+point+"\n") {
+	if output := v.daemon.Log().Text()[from:]; !strings.Contains(output, "crashing at "+point+"\n") {
 		return fmt.Errorf("the daemon did not end at %s but by %v; its last lines:\n%s", point, p.Err(), v.daemon.Log().Tail(20))
 	}
 	return nil
@@ -153,9 +153,11 @@ func exists(path string) bool {
 	return err == nil
 }
 
-func (v *volume) isRemote(path string) bool { return exists(v.below(markerOf(path) + ".remote")) }
+func (v *volume) isRemote(path string) bool { return exists(v.backingPath(markerOf(path) + ".remote")) }
 
-func (v *volume) isUploaded(path string) bool { return exists(v.below(markerOf(path) + ".uploaded")) }
+func (v *volume) isUploaded(path string) bool {
+	return exists(v.backingPath(markerOf(path) + ".uploaded"))
+}
 
 // markerOf is what a segment's marker is called, without its suffix.
 func markerOf(path string) string {
@@ -188,14 +190,14 @@ func (v *volume) found(of func(path string) bool) (map[string][]byte, error) {
 	return found, err
 }
 
-// look compares all files that the broker sees with the ledger.
-func (v *volume) look(when string) {
+// compareAll compares all files that the broker sees with the ledger.
+func (v *volume) compareAll(when string) {
 	v.t.Helper()
-	v.lookAt(when, "")
+	v.compareUnder(when, "")
 }
 
-// lookAt is like look, but only for paths with one of the prefixes.
-func (v *volume) lookAt(when string, prefixes ...string) {
+// compareUnder is like look, but only for paths with one of the prefixes.
+func (v *volume) compareUnder(when string, prefixes ...string) {
 	v.t.Helper()
 	of := func(path string) bool {
 		return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(path, p) })
@@ -221,14 +223,14 @@ func (v *volume) check(when string) {
 // There is none if nothing was uploaded.
 func (v *volume) checkLeft(when string) {
 	v.t.Helper()
-	if exists(v.below(".tierfs")) {
+	if exists(v.backingPath(".tierfs")) {
 		v.check(when)
 	}
 }
 
-// byDeath reports whether the mount's death explains err. A request that was in progress fails with
+// explainedByDeath reports whether the mount's death explains err. A request that was in progress fails with
 // EIO, which is accepted only if the daemon is dead. A takeover explains no error.
-func (v *volume) byDeath(err error) bool {
+func (v *volume) explainedByDeath(err error) bool {
 	switch {
 	case v.verb == die:
 		return false

@@ -61,7 +61,7 @@ func (m *mounted) serveWithoutStore() {
 	m.must(m.daemon.Stop())
 	ctx, cancel := context.WithCancelCause(m.ctx)
 	defer cancel(nil)
-	back := m.store.hold(func(r *http.Request) bool {
+	back := m.store.block(func(r *http.Request) bool {
 		if r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, ".log") {
 			cancel(errors.New("the startup needs the store: GET " + r.URL.Path + " " + r.Header.Get("Range")))
 		}

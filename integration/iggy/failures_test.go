@@ -107,7 +107,7 @@ func (f *failures) noObject() {
 	f.send(f.topic, 3500)
 	f.evict()
 	f.forget()
-	second := f.starts(f.topic)[1]
+	second := f.baseOffsets(f.topic)[1]
 	put := f.take(f.segments(f.topic)[0].Object)
 	if got := f.do(iggyserver.Request{Do: "poll", Topic: f.topic, Count: 1}); got.Count != 0 {
 		f.t.Errorf("%d messages of a segment without its object", got.Count)
@@ -123,7 +123,7 @@ func (f *failures) noObject() {
 // purged checks that the upload of a purged segment leaves nothing in the store, and does not
 // become part of the topic after the purge.
 func (f *failures) purged() {
-	begun, back := f.store.holdUpload("")
+	begun, back := f.store.blockUpload("")
 	defer back()
 	f.send(f.topic, 2500)
 	select {

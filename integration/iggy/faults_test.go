@@ -53,7 +53,7 @@ func testStartWaitsForTheStore(t *testing.T, persisted bool) {
 				m.must(os.Remove(name))
 			}
 			m.must(m.daemon.Start(m.ctx))
-			back := m.store.away()
+			back := m.store.blockAll()
 			defer back()
 			m.store.reads.Store(0)
 			m.server, err = launch(m.root, m.config)
@@ -86,12 +86,12 @@ func testBareDirectory(t *testing.T, persisted bool) {
 	if err == nil {
 		t.Fatal("the server starts on the bare directory")
 	}
-	said := strings.ReplaceAll(err.Error(), m.config.Dir, "/var/lib/iggy")
+	output := strings.ReplaceAll(err.Error(), m.config.Dir, "/var/lib/iggy")
 	iggy, err := layout.Find(layout.Iggy, 0)
 	m.must(err)
 	for _, quoted := range []string{m.documented("Error: "), iggy.UnmountedErrors("/var/lib/iggy")[0]} {
-		if !strings.Contains(said, quoted) {
-			t.Errorf("tierfs quotes %s, and the server says %s", quoted, said)
+		if !strings.Contains(output, quoted) {
+			t.Errorf("tierfs quotes %s, and the server says %s", quoted, output)
 		}
 	}
 	if after := m.names(); !maps.Equal(before, after) {
@@ -119,7 +119,7 @@ func (m *mounted) restartBare() {
 	m.t.Helper()
 	m.serve()
 	m.stop()
-	if _, err := os.Stat(filepath.Join(m.partition(1), segment.Stem(0)+".index")); err == nil {
+	if _, err := os.Stat(filepath.Join(m.partition(1), segment.FormatBaseOffset(0)+".index")); err == nil {
 		m.t.Error("it has left the index of an evicted segment")
 	}
 }
@@ -143,11 +143,11 @@ func (m *mounted) names() map[string]int64 {
 func TestDamagedIndexes(t *testing.T) {
 	m := newEvicted(t, iggyserver.Config{})
 	m.send(1, 3000)
-	starts := m.starts(1)
+	starts := m.baseOffsets(1)
 	m.stop()
 	m.must(m.daemon.Stop())
 	for suffix, start := range map[string]uint64{".remote": starts[0], ".log": starts[len(starts)-2]} {
-		stem := filepath.Join(m.partition(1), segment.Stem(start))
+		stem := filepath.Join(m.partition(1), segment.FormatBaseOffset(start))
 		_, err := os.Stat(stem + suffix)
 		m.must(err)
 		index, err := os.ReadFile(stem + ".index")

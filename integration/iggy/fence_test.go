@@ -21,7 +21,7 @@ func (w *world) fence(between func()) {
 	w.send(1, 6000)
 	between()
 	w.stop()
-	w.must(os.Rename(filepath.Join(w.partition(1), segment.Stem(2000)+".log"), filepath.Join(w.config.Dir, "away.log")))
+	w.must(os.Rename(filepath.Join(w.partition(1), segment.FormatBaseOffset(2000)+".log"), filepath.Join(w.config.Dir, "away.log")))
 	w.serve()
 	w.wantAll(1, 0, 0)
 }
@@ -51,7 +51,7 @@ func TestWayBackFromAFence(t *testing.T) {
 	if status := m.tierfs("status", m.config.Dir); !strings.Contains(status, m.partition(1)+".fenced.0") {
 		t.Errorf("the status does not name the directory: %s", status)
 	}
-	command, missing := m.documented("cd streams/"), segment.Stem(2000)+".log"
+	command, missing := m.documented("cd streams/"), segment.FormatBaseOffset(2000)+".log"
 	found := m.findings()
 	for _, want := range []string{"`" + command + "`", "offsets 2000 to 2999", "put " + missing} {
 		if !strings.Contains(found, want) {

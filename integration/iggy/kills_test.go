@@ -46,8 +46,8 @@ func TestKilledDaemon(t *testing.T) {
 				t.Errorf("the metrics count %v takeovers, %v", got, err)
 			}
 			m.send(1, 100)
-			starts, list := m.starts(1), m.segments(1)
-			seen, err := os.Stat(filepath.Join(m.partition(1), segment.Stem(starts[len(starts)-1])+".log"))
+			starts, list := m.baseOffsets(1), m.segments(1)
+			seen, err := os.Stat(filepath.Join(m.partition(1), segment.FormatBaseOffset(starts[len(starts)-1])+".log"))
 			m.must(err)
 			if last := list[len(list)-1]; last.Size != seen.Size() || last.Size == 0 {
 				t.Errorf("`tierfs ls` says that the last segment has %d bytes, not %d", last.Size, seen.Size())

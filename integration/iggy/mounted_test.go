@@ -11,16 +11,16 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// TestLivesOnTierfs checks that all of the server's topic operations work on evicted segments as on
+// TestLifecycleOnTierfs checks that all of the server's topic operations work on evicted segments as on
 // local ones.
-func TestLivesOnTierfs(t *testing.T) { bothDurabilities(t, testLivesOnTierfs) }
+func TestLifecycleOnTierfs(t *testing.T) { bothDurabilities(t, testLifecycleOnTierfs) }
 
-func testLivesOnTierfs(t *testing.T, persisted bool) {
+func testLifecycleOnTierfs(t *testing.T, persisted bool) {
 	for _, writes := range []string{"through", "writeback"} {
 		t.Run(writes, func(t *testing.T) {
 			m := newMounted(t, iggyserver.Config{Persisted: persisted}, fmt.Sprintf("writes = %q\n", writes))
 			m.serve()
-			m.lives(func() {
+			m.runLifecycle(func() {
 				if m.evict() == 0 {
 					t.Error("nothing is evicted")
 				}
@@ -30,12 +30,14 @@ func testLivesOnTierfs(t *testing.T, persisted bool) {
 	}
 }
 
-// TestSendsWhileTheStoreIsAway checks that producers continue after a restart while many consumers
+// TestSendsWhileTheStoreIsUnreachable checks that producers continue after a restart while many consumers
 // of evicted segments wait for an unresponsive store. The consumers get all messages once the store
 // recovers.
-func TestSendsWhileTheStoreIsAway(t *testing.T) { bothInSoak(t, testSendsWhileTheStoreIsAway) }
+func TestSendsWhileTheStoreIsUnreachable(t *testing.T) {
+	bothInSoak(t, testSendsWhileTheStoreIsUnreachable)
+}
 
-func testSendsWhileTheStoreIsAway(t *testing.T, persisted bool) {
+func testSendsWhileTheStoreIsUnreachable(t *testing.T, persisted bool) {
 	m := newMounted(t, iggyserver.Config{Persisted: persisted}, "")
 	m.serve()
 	m.do(iggyserver.Request{Do: "create", Topic: 1})
@@ -45,7 +47,7 @@ func testSendsWhileTheStoreIsAway(t *testing.T, persisted bool) {
 	}
 	m.remount()
 	m.serve()
-	back := m.store.away()
+	back := m.store.blockAll()
 	defer back()
 	m.store.reads.Store(0)
 	var readers sync.WaitGroup

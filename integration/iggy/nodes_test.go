@@ -40,17 +40,17 @@ func (all nodes) send(count int) {
 	}
 }
 
-// sums are the hashes of the topic's files with a suffix.
-func (m *mounted) sums(suffix string) (sums [][sha256.Size]byte) {
+// checksums are the hashes of the topic's files with a suffix.
+func (m *mounted) checksums(suffix string) (checksums [][sha256.Size]byte) {
 	m.t.Helper()
 	paths, err := filepath.Glob(filepath.Join(m.partition(1), "*"+suffix))
 	m.must(err)
 	for _, path := range paths {
 		content, err := os.ReadFile(path)
 		m.must(err)
-		sums = append(sums, sha256.Sum256(content))
+		checksums = append(checksums, sha256.Sum256(content))
 	}
-	return sums
+	return checksums
 }
 
 // want evicts all that may go of a node, and insists on so many segments.
@@ -76,10 +76,10 @@ func TestThreeNodes(t *testing.T) {
 	behind := all[2]
 	status, err := behind.daemon.Status(behind.ctx)
 	behind.must(err)
-	begun, back := store.holdUpload("/" + status.Volume + "/")
+	begun, back := store.blockUpload("/" + status.Volume + "/")
 	defer back()
 	all.send(nodeMessages)
-	if !slices.Equal(all[0].sums(".log"), all[1].sums(".log")) || slices.Equal(all[0].sums(".index"), all[1].sums(".index")) {
+	if !slices.Equal(all[0].checksums(".log"), all[1].checksums(".log")) || slices.Equal(all[0].checksums(".index"), all[1].checksums(".index")) {
 		t.Fatal("replicas have the same logs and other indexes")
 	}
 	<-begun

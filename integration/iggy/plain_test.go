@@ -17,13 +17,13 @@ func TestPlainDirectory(t *testing.T) {
 	for _, persisted := range []bool{false, true} {
 		w := newWorld(t, iggyserver.Config{Persisted: persisted})
 		w.serve()
-		w.lives(func() {})
+		w.runLifecycle(func() {})
 		w.stop()
 	}
 }
 
-// TestItsDecisions checks how the server handles missing and damaged files.
-func TestItsDecisions(t *testing.T) {
+// TestServerHandlesDamagedFiles checks how the server handles missing and damaged files.
+func TestServerHandlesDamagedFiles(t *testing.T) {
 	for what, tc := range map[string]struct {
 		damage func(log, index string) error
 		says   string // why it does not start; empty: it does
@@ -41,7 +41,7 @@ func TestItsDecisions(t *testing.T) {
 			w.send(1, 3000)
 			w.stop()
 			dir := filepath.Join(w.config.Dir, "streams/0/topics/1/partitions/0")
-			first := filepath.Join(dir, segment.Stem(0))
+			first := filepath.Join(dir, segment.FormatBaseOffset(0))
 			if err := tc.damage(first+".log", first+".index"); err != nil {
 				t.Fatal(err)
 			}

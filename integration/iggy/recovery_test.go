@@ -48,7 +48,7 @@ func TestInterruptedRestore(t *testing.T) {
 	m.loseDisk()
 	ctx, kill := context.WithCancel(m.ctx)
 	defer kill()
-	back := m.store.hold(func(r *http.Request) bool {
+	back := m.store.block(func(r *http.Request) bool {
 		seeding := r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, ".log")
 		if seeding {
 			kill()

@@ -59,6 +59,6 @@ func (m *mounted) restoreAndServe(args ...string) string {
 
 // sealed returns the offsets of a topic that are in sealed segments.
 func (m *mounted) sealed(topic int) [2]uint64 {
-	starts := m.starts(topic)
+	starts := m.baseOffsets(topic)
 	return [2]uint64{starts[0], starts[len(starts)-1]}
 }

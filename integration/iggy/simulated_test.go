@@ -54,7 +54,7 @@ func testStartWithoutStore(t *testing.T, persisted bool) {
 	}
 	m.stop()
 	m.must(m.daemon.Stop())
-	back := m.store.away()
+	back := m.store.blockAll()
 	m.store.reads.Store(0)
 	m.must(m.daemon.Start(m.ctx))
 	began := time.Now()

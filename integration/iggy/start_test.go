@@ -40,7 +40,7 @@ func TestStartWithEmptyIndex(t *testing.T) {
 	m.do(iggyserver.Request{Do: "create", Topic: 1})
 	m.send(1, 4000)
 	m.stop()
-	m.must(os.Truncate(filepath.Join(m.partition(1), segment.Stem(1000)+".index"), 0))
+	m.must(os.Truncate(filepath.Join(m.partition(1), segment.FormatBaseOffset(1000)+".index"), 0))
 	m.tierfs("resume", m.config.Dir)
 	m.serve()
 	if got := m.evict(); got != 3 {

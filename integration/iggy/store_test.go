@@ -24,9 +24,9 @@ type store struct {
 	delay   atomic.Int64 // of each request, in nanoseconds
 	refuses atomic.Bool  // connections end without an answer
 
-	mu    sync.Mutex
-	back  chan struct{}            // closed when the store responds again; nil while it responds
-	holds func(*http.Request) bool // selects the requests that wait; nil selects all
+	mu      sync.Mutex
+	resumed chan struct{}            // closed when the store responds again; nil while it responds
+	blocks  func(*http.Request) bool // selects the requests that wait; nil selects all
 }
 
 func startStore(t *testing.T) *store {
@@ -48,8 +48,8 @@ func (s *store) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		panic(http.ErrAbortHandler)
 	}
 	s.mu.Lock()
-	back := s.back
-	if s.holds != nil && !s.holds(r) {
+	back := s.resumed
+	if s.blocks != nil && !s.blocks(r) {
 		back = nil
 	}
 	s.mu.Unlock()
@@ -64,33 +64,33 @@ func (s *store) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.memory.ServeHTTP(w, r)
 }
 
-// away blocks all requests until back is called.
-func (s *store) away() (back func()) { return s.hold(nil) }
+// blockAll blocks all requests until back is called.
+func (s *store) blockAll() (back func()) { return s.block(nil) }
 
-// hold lets requests wait until back is called.
-func (s *store) hold(which func(*http.Request) bool) (back func()) {
+// block lets requests wait until back is called.
+func (s *store) block(which func(*http.Request) bool) (back func()) {
 	gone := make(chan struct{})
 	s.mu.Lock()
-	s.back, s.holds = gone, which
+	s.resumed, s.blocks = gone, which
 	s.mu.Unlock()
 	return sync.OnceFunc(func() {
 		s.mu.Lock()
-		s.back, s.holds = nil, nil
+		s.resumed, s.blocks = nil, nil
 		s.mu.Unlock()
 		close(gone)
 	})
 }
 
-// holdUpload lets PUTs of segments to a part of the store wait until back is called. The first one
+// blockUpload lets PUTs of segments to a part of the store wait until back is called. The first one
 // closes begun.
-func (s *store) holdUpload(part string) (begun <-chan struct{}, back func()) {
+func (s *store) blockUpload(part string) (begun <-chan struct{}, back func()) {
 	came := make(chan struct{})
-	tell := sync.OnceFunc(func() { close(came) })
-	return came, s.hold(func(r *http.Request) bool {
+	announce := sync.OnceFunc(func() { close(came) })
+	return came, s.block(func(r *http.Request) bool {
 		if r.Method != http.MethodPut || !strings.HasSuffix(r.URL.Path, ".log") || !strings.Contains(r.URL.Path, part) {
 			return false
 		}
-		tell()
+		announce()
 		return true
 	})
 }

@@ -2,9 +2,9 @@ package iggy
 
 import "github.com/tierfs/tierfs/integration/internal/iggyserver"
 
-// lives performs all of a server's operations on a topic, and rereads the topic repeatedly. between
+// runLifecycle performs all of a server's operations on a topic, and rereads the topic repeatedly. between
 // is called before each change.
-func (w *world) lives(between func()) {
+func (w *world) runLifecycle(between func()) {
 	w.t.Helper()
 	w.do(iggyserver.Request{Do: "create", Topic: 1})
 	w.send(1, 9000)

@@ -116,15 +116,15 @@ func (w *world) wantAll(topic int, from, next uint64) {
 }
 
 // oldest returns where the oldest segment of a topic starts.
-func (w *world) oldest(topic int) uint64 { return w.starts(topic)[0] }
+func (w *world) oldest(topic int) uint64 { return w.baseOffsets(topic)[0] }
 
-// starts returns where the segments of a topic start, as the broker sees them.
-func (w *world) starts(topic int) (starts []uint64) {
+// baseOffsets returns where the segments of a topic start, as the broker sees them.
+func (w *world) baseOffsets(topic int) (starts []uint64) {
 	w.t.Helper()
 	entries, err := os.ReadDir(w.partition(topic))
 	w.must(err)
 	for _, e := range entries {
-		if start, suffix, ok := segment.ParseStem(e.Name()); ok && strings.HasSuffix(suffix, ".log") {
+		if start, suffix, ok := segment.ParseBaseOffset(e.Name()); ok && strings.HasSuffix(suffix, ".log") {
 			starts = append(starts, start)
 		}
 	}

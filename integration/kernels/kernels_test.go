@@ -155,8 +155,8 @@ func boot(t *testing.T, root, image string) {
 	began := time.Now()
 	ended := follow(t, out, plan)
 	if err := machine.Wait(); err != nil || !ended {
-		said, _ := os.ReadFile(console)
-		t.Errorf("the machine ended with %v, its plan with %v; its console:\n%s", err, ended, said)
+		output, _ := os.ReadFile(console)
+		t.Errorf("the machine ended with %v, its plan with %v; its console:\n%s", err, ended, output)
 	}
 	t.Logf("%s, in %v", accelerator, time.Since(began).Round(time.Second))
 }
@@ -174,7 +174,7 @@ func qemu(ctx context.Context, accelerator, image string, more ...string) *exec.
 func acceleratorFor(ctx context.Context, image string) string {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
-	if said, _ := qemu(ctx, "kvm", image, "-serial", "stdio").Output(); strings.Contains(string(said), "Unable to mount root") {
+	if output, _ := qemu(ctx, "kvm", image, "-serial", "stdio").Output(); strings.Contains(string(output), "Unable to mount root") {
 		return "kvm"
 	}
 	return emulated

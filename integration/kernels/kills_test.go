@@ -26,7 +26,7 @@ func TestWriterUnderKills(t *testing.T) {
 			m := newMount(t, writes)
 			over, ended := make(chan struct{}), make(chan error, 1)
 			random := seedtest.Rand(t)
-			w := &writer{dir: m.source, random: rand.New(rand.NewPCG(random.Uint64(), 0))}
+			w := &writer{dir: m.backingDir, random: rand.New(rand.NewPCG(random.Uint64(), 0))}
 			go func() { ended <- w.run(over) }()
 			var longest time.Duration
 			for range kills(t) {

@@ -35,14 +35,14 @@ func TestManualCommands(t *testing.T) {
 	check(t, os.RemoveAll(filepath.Join(units, "kafka.service.d"))) // the broker is not on tierfs yet
 	bootSystemd(t, "/", work, units, 15*time.Minute)
 
-	said := readText(t, filepath.Join(work, "said"))
-	t.Log(said)
-	if !strings.HasSuffix(said, "passed\n") {
+	output := readText(t, filepath.Join(work, "said"))
+	t.Log(output)
+	if !strings.HasSuffix(output, "passed\n") {
 		t.Fatal("a command failed")
 	}
 	for _, sample := range blocks(readme+tutorial, "text") {
 		for line := range strings.Lines(sample) {
-			if start := lineStart(line); !regexp.MustCompile(`(?m)^ *` + start).MatchString(said) {
+			if start := lineStart(line); !regexp.MustCompile(`(?m)^ *` + start).MatchString(output) {
 				t.Errorf("no command printed a line that begins like %q", line)
 			}
 		}

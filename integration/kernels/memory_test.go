@@ -33,7 +33,7 @@ func TestMemoryLimit(t *testing.T) {
 	group := newMemoryGroup(t, 160<<20)
 	m := newMountOf(t, group.wrap(t, binary), "auto")
 	segments := slices.Sorted(maps.Keys(m.produceBatches("orders-0", readers+1, batches, 16000)))
-	t.Log(m.tierfs("evict", "--all", m.source))
+	t.Log(m.tierfs("evict", "--all", m.backingDir))
 	began := time.Now()
 	var running []*exec.Cmd
 	start := func(from, to string, more ...string) {

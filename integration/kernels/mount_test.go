@@ -16,18 +16,18 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// patience is the timeout of a test. An emulated machine is 10 to 50 times slower than its host.
-const patience = 50 * time.Minute
+// testTimeout is the timeout of a test. An emulated machine is 10 to 50 times slower than its host.
+const testTimeout = 50 * time.Minute
 
-// patientReads are settings with which no read of evicted data gives up on a slow machine.
-const patientReads = "[fetch]\ntimeout = \"30 m\"\nmax_blocked = 1000\n"
+// longReadTimeouts are settings with which no read of evicted data gives up on a slow machine.
+const longReadTimeouts = "[fetch]\ntimeout = \"30 m\"\nmax_blocked = 1000\n"
 
 // A mount is a tierfs over a directory, with a store in another directory.
 type mount struct {
-	t      *testing.T
-	ctx    context.Context
-	source string
-	daemon *daemon.Daemon
+	t          *testing.T
+	ctx        context.Context
+	backingDir string
+	daemon     *daemon.Daemon
 }
 
 func newMount(t *testing.T, writes string) *mount {
@@ -38,18 +38,18 @@ func newMount(t *testing.T, writes string) *mount {
 // newMountOf is newMount for another program than the tierfs under test.
 func newMountOf(t *testing.T, program, writes string) *mount {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	root, err := filepath.EvalSymlinks(t.TempDir())
 	check(t, err)
-	m := &mount{t: t, ctx: ctx, source: filepath.Join(root, "data")}
+	m := &mount{t: t, ctx: ctx, backingDir: filepath.Join(root, "data")}
 	store := filepath.Join(root, "store")
-	for _, dir := range []string{m.source, store} {
+	for _, dir := range []string{m.backingDir, store} {
 		check(t, os.Mkdir(dir, 0o755))
 	}
-	check(t, os.WriteFile(filepath.Join(m.source, "meta.properties"), []byte("version=1\nnode.id=1\n"), 0o644))
+	check(t, os.WriteFile(filepath.Join(m.backingDir, "meta.properties"), []byte("version=1\nnode.id=1\n"), 0o644))
 	m.daemon, err = daemon.New(daemon.Options{
-		Binary: program, Dir: filepath.Join(root, "daemon"), BackingDir: m.source, Settings: rig.FS(store).Settings + patientReads, Mount: fmt.Sprintf("writes = %q", writes),
+		Binary: program, Dir: filepath.Join(root, "daemon"), BackingDir: m.backingDir, Settings: rig.FS(store).Settings + longReadTimeouts, Mount: fmt.Sprintf("writes = %q", writes),
 	})
 	check(t, err)
 	t.Cleanup(func() {
@@ -58,7 +58,7 @@ func newMountOf(t *testing.T, program, writes string) *mount {
 		}
 		if !t.Failed() && !t.Skipped() {
 			m.daemon.SetBinary(binary)
-			if err := m.daemon.Consistent(m.source); err != nil {
+			if err := m.daemon.Consistent(m.backingDir); err != nil {
 				t.Error(err)
 			}
 		}
@@ -71,7 +71,7 @@ func newMountOf(t *testing.T, program, writes string) *mount {
 }
 
 func (m *mount) path(name ...string) string {
-	return filepath.Join(append([]string{m.source}, name...)...)
+	return filepath.Join(append([]string{m.backingDir}, name...)...)
 }
 
 func (m *mount) tierfs(args ...string) string {

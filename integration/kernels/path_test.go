@@ -18,7 +18,7 @@ func TestMainPath(t *testing.T) {
 		defer f.Close()
 		open[path] = f
 	}
-	t.Log(m.tierfs("evict", "--all", m.source))
+	t.Log(m.tierfs("evict", "--all", m.backingDir))
 	s, err := m.daemon.Status(m.ctx)
 	check(t, err)
 	t.Logf("writes: %s, segments: %v", s.Writes, s.Segments)

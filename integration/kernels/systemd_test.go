@@ -117,10 +117,10 @@ func onEachSystemd(t *testing.T, script string, prepare func(work string)) {
 				check(t, os.WriteFile(filepath.Join(work, "run.sh"), fmt.Appendf(nil, "exec bash /trial/%s %d %d 2>&1\n", script, boot, v), 0o644))
 				check(t, os.WriteFile(filepath.Join(work, "said"), nil, 0o644))
 				bootSystemd(t, root, work, units, 3*time.Minute)
-				said, err := os.ReadFile(filepath.Join(work, "said"))
+				output, err := os.ReadFile(filepath.Join(work, "said"))
 				check(t, err)
-				t.Logf("boot %d:\n%s", boot, said)
-				if !strings.HasSuffix(string(said), "passed\n") {
+				t.Logf("boot %d:\n%s", boot, output)
+				if !strings.HasSuffix(string(output), "passed\n") {
 					log, _ := os.ReadFile(filepath.Join(work, "log"))
 					t.Errorf("it did not pass; tierfs said:\n%s", log)
 				}

@@ -121,15 +121,15 @@ func TestBenchCommandCleansUp(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			var said strings.Builder
-			for lines := bufio.NewScanner(io.TeeReader(stderr, &said)); lines.Scan(); {
+			var output strings.Builder
+			for lines := bufio.NewScanner(io.TeeReader(stderr, &output)); lines.Scan(); {
 				if strings.HasPrefix(lines.Text(), "progress: "+c.at) {
 					err = c.stop(b, stderr)
 				}
 			}
 			_ = b.Wait()
-			if err != nil || b.ProcessState.ExitCode() != 1 || !strings.Contains(said.String(), c.at) {
-				t.Errorf("%v, %v:\n%s", err, b.ProcessState, &said)
+			if err != nil || b.ProcessState.ExitCode() != 1 || !strings.Contains(output.String(), c.at) {
+				t.Errorf("%v, %v:\n%s", err, b.ProcessState, &output)
 			}
 			b.checkClean()
 		})

@@ -24,7 +24,7 @@ type damage struct {
 
 	lost     bool     // reads of the first segment fail, with EIO
 	differs  bool     // the segment's name resolves to other contents, as in the backing directory
-	says     []string // words of one line of the daemon's log
+	wantLog  []string // words of one line of the daemon's log
 	finds    []string // words of one line of `tierfs check`; empty if it finds nothing
 	deep     bool     // only `tierfs check --deep` finds it
 	repaired bool     // a mount repairs it, so that a later check need not find it
@@ -38,8 +38,8 @@ const (
 	remote = first + ".remote"
 )
 
-// record modifies the marker of the first segment.
-func record(change func(p *fixture.Plain, rec *marker.Record)) func(*fixture.Plain, string) {
+// editMarker modifies the marker of the first segment.
+func editMarker(change func(p *fixture.Plain, rec *marker.Marker)) func(*fixture.Plain, string) {
 	return func(p *fixture.Plain, dir string) {
 		rec, err := marker.Parse(p.Read(dir + remote))
 		p.Must(err)
@@ -142,21 +142,21 @@ func outside(b []byte) []byte {
 	return b
 }
 
-// damagedRecords returns the kinds of marker damage.
-func damagedRecords() []damage {
+// damagedMarkers returns the kinds of marker damage.
+func damagedMarkers() []damage {
 	quarantined := []string{"quarantined", remote[1:21]}
 	invalid := []string{remote, "is not a valid marker"}
 	return []damage{
-		{topic: "short", lost: true, inject: bytesOf(short), says: quarantined, finds: invalid},
-		{topic: "long", lost: true, inject: bytesOf(func(b []byte) []byte { return append(b, 0) }), says: quarantined, finds: invalid},
-		{topic: "empty", lost: true, inject: bytesOf(func(b []byte) []byte { return []byte{} }), says: quarantined, finds: invalid},
-		{topic: "magic", lost: true, inject: bytesOf(func(b []byte) []byte { b[0] ^= 1; return b }), says: quarantined, finds: invalid},
-		{topic: "version", lost: true, inject: bytesOf(func(b []byte) []byte { b[8]++; return b }), says: quarantined, finds: []string{remote, "is a marker from a newer version"}},
-		{topic: "checksum", lost: true, inject: bytesOf(func(b []byte) []byte { b[104] ^= 1; return b }), says: quarantined, finds: invalid},
-		{topic: "unknown", lost: true, says: quarantined, finds: []string{remote, "refers to incarnation"},
-			inject: record(func(_ *fixture.Plain, rec *marker.Record) { rec.Incarnation = marker.NewIncarnation() })},
-		{topic: "other", lost: true, says: nil, finds: []string{remote, "is not in the store"},
-			inject: record(func(p *fixture.Plain, rec *marker.Record) {
+		{topic: "short", lost: true, inject: bytesOf(short), wantLog: quarantined, finds: invalid},
+		{topic: "long", lost: true, inject: bytesOf(func(b []byte) []byte { return append(b, 0) }), wantLog: quarantined, finds: invalid},
+		{topic: "empty", lost: true, inject: bytesOf(func(b []byte) []byte { return []byte{} }), wantLog: quarantined, finds: invalid},
+		{topic: "magic", lost: true, inject: bytesOf(func(b []byte) []byte { b[0] ^= 1; return b }), wantLog: quarantined, finds: invalid},
+		{topic: "version", lost: true, inject: bytesOf(func(b []byte) []byte { b[8]++; return b }), wantLog: quarantined, finds: []string{remote, "is a marker from a newer version"}},
+		{topic: "checksum", lost: true, inject: bytesOf(func(b []byte) []byte { b[104] ^= 1; return b }), wantLog: quarantined, finds: invalid},
+		{topic: "unknown", lost: true, wantLog: quarantined, finds: []string{remote, "refers to incarnation"},
+			inject: editMarker(func(_ *fixture.Plain, rec *marker.Marker) { rec.Incarnation = marker.NewIncarnation() })},
+		{topic: "other", lost: true, wantLog: nil, finds: []string{remote, "is not in the store"},
+			inject: editMarker(func(p *fixture.Plain, rec *marker.Marker) {
 				good, err := marker.Parse(p.Read("good-0" + remote))
 				p.Must(err)
 				rec.Incarnation = good.Incarnation
@@ -164,7 +164,7 @@ func damagedRecords() []damage {
 		{topic: "dirmarker", differs: true, inject: made(remote, mkdir), finds: []string{remote, "is a directory"}},
 		{topic: "linkmarker", differs: true, inject: made(remote, linkTo("elsewhere")), finds: []string{remote, "is a symbolic link"}},
 		{topic: "nomarker", differs: true, inject: file(remote, gone), finds: []string{index, "is an index file whose segment is missing"}},
-		{topic: "heldshort", repaired: true, says: []string{"a marker is unusable", first[1:]}, finds: []string{first + ".uploaded", "is not a valid marker"},
+		{topic: "heldshort", repaired: true, wantLog: []string{"a marker is unusable", first[1:]}, finds: []string{first + ".uploaded", "is not a valid marker"},
 			inject: file(first+".uploaded", short)},
 		{topic: "helddirrecord", finds: []string{first + ".uploaded", "is a directory"}, inject: made(first+".uploaded", mkdir)},
 		{topic: "heldbytes", deep: true, finds: []string{log, "does not match the checksum in its marker"}, inject: file(log, flipped)},
@@ -191,13 +191,13 @@ func damagedFiles() []damage {
 	asItIs := func(dir string) []string { return []string{"uploading it as it is", dir, first[1:]} }
 	noise := func(b []byte) []byte { return bytes.Repeat([]byte("no batch "), len(b)/9+1)[:len(b)] }
 	return []damage{
-		{topic: "noise", says: asItIs("noise-0"), deep: true, finds: []string{remote, "fails verification"}, fresh: file(log, noise)},
-		{topic: "torn", says: asItIs("torn-0"), deep: true, finds: []string{remote, "fails verification"}, fresh: file(log, short)},
-		{topic: "crc", says: asItIs("crc-0"), deep: true, finds: []string{remote, "fails verification"}, fresh: file(log, flipped)},
+		{topic: "noise", wantLog: asItIs("noise-0"), deep: true, finds: []string{remote, "fails verification"}, fresh: file(log, noise)},
+		{topic: "torn", wantLog: asItIs("torn-0"), deep: true, finds: []string{remote, "fails verification"}, fresh: file(log, short)},
+		{topic: "crc", wantLog: asItIs("crc-0"), deep: true, finds: []string{remote, "fails verification"}, fresh: file(log, flipped)},
 		{topic: "nothing", fresh: file(log, func([]byte) []byte { return []byte{} })},
-		{topic: "beyond", says: []string{"an index does not match", first[1:]}, deep: true, finds: []string{index, "does not match its segment"}, fresh: file(index, outside)},
+		{topic: "beyond", wantLog: []string{"an index does not match", first[1:]}, deep: true, finds: []string{index, "does not match its segment"}, fresh: file(index, outside)},
 		{topic: "noindex", fresh: file(index, gone)},
-		{topic: "indexnoise", says: []string{"an index does not match", first[1:]}, deep: true, finds: []string{index, "does not match its segment"}, fresh: file(index, noise)},
+		{topic: "indexnoise", wantLog: []string{"an index does not match", first[1:]}, deep: true, finds: []string{index, "does not match its segment"}, fresh: file(index, noise)},
 		{topic: "indexlost", finds: []string{remote, "has no index file"}, inject: file(index, gone)},
 		{topic: "indexbeyond", inject: file(index, outside), deep: true, finds: []string{index, "does not match its segment"}},
 		{topic: "indexcut", inject: file(index, short), deep: true, finds: []string{index, "does not match its segment"}},
@@ -210,13 +210,13 @@ func damagedFiles() []damage {
 		{topic: "lognull", differs: true, fresh: made(log, null), finds: []string{log, "is a device"}},
 		{topic: "loglink", differs: true, fresh: made(log, linkTo("/nowhere/at/all")), finds: []string{log, "is a symbolic link"}},
 		{topic: "logoutside", differs: true, fresh: made(log, linkTo("/etc/passwd")), finds: []string{log, "is a symbolic link"}},
-		{topic: "heldtwin", says: []string{"has both a local and a remote file", first[1:]}, finds: []string{"the segment has two copies"},
+		{topic: "heldtwin", wantLog: []string{"has both a local and a remote file", first[1:]}, finds: []string{"the segment has two copies"},
 			inject: func(p *fixture.Plain, dir string) { p.Write(dir+remote, p.Read(dir+first+".uploaded")) }},
 		{topic: "dirtwin", differs: true, finds: []string{log, "is a directory"}, inject: func(p *fixture.Plain, dir string) { p.Must(mkdir(p.Path(dir + log))) }},
 		{topic: "heldremotedir", finds: []string{remote, "is a directory"}, inject: made(remote, mkdir)},
 		{topic: "nines", fresh: func(p *fixture.Plain, dir string) { p.Write(dir+"/99999999999999999999.log", []byte("nine")) }},
 		{topic: "highest", fresh: func(p *fixture.Plain, dir string) { p.Write(dir+"/18446744073709551615.log", []byte("high")) }},
-		{topic: "identity", says: []string{"identity-0"}, finds: []string{"/.tierfs-partition", "cannot be read"}, inject: file("/.tierfs-partition", func(b []byte) []byte { return b[:len(b)/2] })},
-		{topic: "identitydir", says: []string{"identitydir-0"}, finds: []string{"/.tierfs-partition", "is a directory"}, inject: made("/.tierfs-partition", mkdir)},
+		{topic: "identity", wantLog: []string{"identity-0"}, finds: []string{"/.tierfs-partition", "cannot be read"}, inject: file("/.tierfs-partition", func(b []byte) []byte { return b[:len(b)/2] })},
+		{topic: "identitydir", wantLog: []string{"identitydir-0"}, finds: []string{"/.tierfs-partition", "is a directory"}, inject: made("/.tierfs-partition", mkdir)},
 	}
 }

@@ -13,9 +13,9 @@ import (
 
 // ownDamage is damage that was injected into tierfs' state directory.
 type ownDamage struct {
-	path  string
-	check bool // a check finds it
-	says  bool // the daemon logs it
+	path   string
+	check  bool // a check finds it
+	logged bool // the daemon logs it
 }
 
 // damageState injects damage into tierfs' state directory and into the cache, where any file may be
@@ -25,11 +25,11 @@ func damageState(p *fixture.Plain) []ownDamage {
 	rec, err := marker.Parse(p.Read("registry-0" + remote))
 	p.Must(err)
 	own := []ownDamage{
-		{path: ".tierfs/partitions/" + rec.Incarnation.String(), check: true, says: true},
-		{path: ".tierfs/partitions/stranger", check: true, says: true},
-		{path: ".tierfs/partitions/" + marker.NewIncarnation().String(), check: true, says: true},
-		{path: ".tierfs/intents/stranger", check: true, says: true},
-		{path: ".tierfs/tombstones/stranger", check: true, says: true},
+		{path: ".tierfs/partitions/" + rec.Incarnation.String(), check: true, logged: true},
+		{path: ".tierfs/partitions/stranger", check: true, logged: true},
+		{path: ".tierfs/partitions/" + marker.NewIncarnation().String(), check: true, logged: true},
+		{path: ".tierfs/intents/stranger", check: true, logged: true},
+		{path: ".tierfs/tombstones/stranger", check: true, logged: true},
 	}
 	for _, o := range own {
 		p.Write(o.path, []byte("{ damaged"))
@@ -62,7 +62,7 @@ func checkStateReported(t *testing.T, p *fixture.Plain, own []ownDamage, found, 
 		if o.check && !fixture.HasLine(found, []string{o.path}) {
 			t.Errorf("a check does not find %s", o.path)
 		}
-		if o.says && (!fixture.HasLine(online, []string{o.path}) || !fixture.HasLine(text, []string{o.path})) {
+		if o.logged && (!fixture.HasLine(online, []string{o.path}) || !fixture.HasLine(text, []string{o.path})) {
 			t.Errorf("tierfs does not name %s", o.path)
 		}
 	}

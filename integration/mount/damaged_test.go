@@ -21,7 +21,7 @@ import (
 // serves the remaining data, and keeps tiering the other partitions.
 func TestDamages(t *testing.T) {
 	t.Parallel()
-	damages := slices.Concat(damagedRecords(), damagedObjects(), damagedFiles())
+	damages := slices.Concat(damagedMarkers(), damagedObjects(), damagedFiles())
 	topics := []string{"good", "registry"}
 	for _, d := range damages {
 		topics = append(topics, d.topic)
@@ -48,9 +48,9 @@ func TestDamages(t *testing.T) {
 	}
 	own := damageState(p)
 
-	source, bucket := fixture.Snapshot(t, p.Path("")), snapshotBucket(p)
+	backingDir, bucket := fixture.Snapshot(t, p.Path("")), snapshotBucket(p)
 	found, deep := p.Check(), p.Check("--deep")
-	fixture.Unchanged(t, source, fixture.Snapshot(t, p.Path("")))
+	fixture.Unchanged(t, backingDir, fixture.Snapshot(t, p.Path("")))
 	fixture.Unchanged(t, bucket, snapshotBucket(p))
 	p.Mount()
 	checkTieringContinues(p)
@@ -72,7 +72,7 @@ func TestDamages(t *testing.T) {
 	p.Stop()
 	for _, d := range damages {
 		if !d.repaired {
-			fixture.Unchanged(t, d.pictured(source), d.pictured(fixture.Snapshot(t, p.Path(""))))
+			fixture.Unchanged(t, d.inSnapshot(backingDir), d.inSnapshot(fixture.Snapshot(t, p.Path(""))))
 		}
 	}
 }
@@ -100,9 +100,9 @@ func snapshotBucket(p *fixture.Plain) map[string]string {
 	return all
 }
 
-// pictured returns the files of the first segment in a snapshot, except for a marker that was set
+// inSnapshot returns the files of the first segment in a snapshot, except for a marker that was set
 // aside.
-func (d damage) pictured(all map[string]string) map[string]string {
+func (d damage) inSnapshot(all map[string]string) map[string]string {
 	kept := map[string]string{}
 	for path, say := range all {
 		if at := strings.Index(path, fixture.BaseName(0)[1:]); at >= 0 && strings.HasPrefix(path, "/"+d.topic+"-0/") {
@@ -136,19 +136,19 @@ func checkServes(t *testing.T, p *fixture.Plain, d damage) {
 	for _, start := range p.BaseOffsets[1:] {
 		p.VerifySegment(dir + fixture.BaseName(start) + ".log")
 	}
-	if len(d.says) > 0 && !fixture.HasLine(strings.Split(p.Daemon.Log().Text(), "\n"), d.says) {
-		t.Errorf("tierfs does not say %q", d.says)
+	if len(d.wantLog) > 0 && !fixture.HasLine(strings.Split(p.Daemon.Log().Text(), "\n"), d.wantLog) {
+		t.Errorf("tierfs does not say %q", d.wantLog)
 	}
 }
 
 // checkSameType compares a file's type in the mount and in the backing directory.
 func checkSameType(t *testing.T, p *fixture.Plain, name string) {
 	view, err := os.Lstat(p.View(name))
-	below, belowErr := os.Lstat(p.Path(name))
-	if errors.Is(err, os.ErrNotExist) != errors.Is(belowErr, os.ErrNotExist) {
-		t.Errorf("through the mount: %v, below: %v", err, belowErr)
-	} else if err == nil && belowErr == nil && view.Mode() != below.Mode() {
-		t.Errorf("through the mount it is %v, below %v", view.Mode(), below.Mode())
+	backingInfo, backingErr := os.Lstat(p.Path(name))
+	if errors.Is(err, os.ErrNotExist) != errors.Is(backingErr, os.ErrNotExist) {
+		t.Errorf("through the mount: %v, below: %v", err, backingErr)
+	} else if err == nil && backingErr == nil && view.Mode() != backingInfo.Mode() {
+		t.Errorf("through the mount it is %v, below %v", view.Mode(), backingInfo.Mode())
 	}
 }
 

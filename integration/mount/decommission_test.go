@@ -9,9 +9,9 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
-// TestLeave takes a broker off tierfs permanently while a producer writes. Every segment is
+// TestDecommission takes a broker off tierfs permanently while a producer writes. Every segment is
 // rehydrated, the store is empty afterwards, and Kafka runs on the plain directory.
-func TestLeave(t *testing.T) {
+func TestDecommission(t *testing.T) {
 	t.Parallel()
 	store := fixture.FSStore(t)
 	store.Env = append(store.Env, "TIERFS_STORE_SHARE=auto") // the default, which the rig turns off for a single broker

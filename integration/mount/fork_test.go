@@ -39,7 +39,7 @@ func TestForkedDisk(t *testing.T) {
 			id := p.Status().Volume
 			p.Stop()
 			p.Daemon.SetBinary(fixture.RaceBinary)
-			before, c := p.KeysBelow("tierfs"), copyBackingDir(p)
+			before, c := p.KeysWithPrefix("tierfs"), copyBackingDir(p)
 			for _, disk := range []*fixture.Plain{p, c} {
 				setPrefix(disk, "tierfs", "staging")
 				disk.Mount()
@@ -48,7 +48,7 @@ func TestForkedDisk(t *testing.T) {
 			}
 			p.Stop()
 			setPrefix(p, "staging", "tierfs")
-			fixture.Unchanged(t, map[string]int64{}, p.KeysBelow("staging"))
+			fixture.Unchanged(t, map[string]int64{}, p.KeysWithPrefix("staging"))
 
 			forkVolume(c, id)
 			deleteTopic(c, "a")
@@ -57,7 +57,7 @@ func TestForkedDisk(t *testing.T) {
 				checkRefusedBy(c, writer)
 			}
 			deleteTopic(c, "b")
-			fixture.Unchanged(t, before, p.KeysBelow("tierfs"))
+			fixture.Unchanged(t, before, p.KeysWithPrefix("tierfs"))
 			p.Mount()
 			p.AwaitOwner()
 			p.VerifyAll()

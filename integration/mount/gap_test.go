@@ -20,7 +20,7 @@ func TestGapAfterKilledBoth(t *testing.T) {
 	t.Parallel()
 	p := fixture.NewPlain(t, fixture.WithWriteMode(fixture.FSStore(t), "writeback"), "", "held")
 	p.MountAs("writeback")
-	name := func(base uint64, suffix string) string { return "held-0/" + formats.Stem(base) + suffix }
+	name := func(base uint64, suffix string) string { return "held-0/" + formats.FormatBaseOffset(base) + suffix }
 	active := name(120, ".log")
 	log, err := os.OpenFile(p.View(active), os.O_WRONLY, 0)
 	p.Must(err)
@@ -38,7 +38,7 @@ func TestGapAfterKilledBoth(t *testing.T) {
 
 	p.MountAs("writeback")
 	const aside = "held-0/tierfs-gaps/160-169"
-	moved := p.View(aside + "/" + formats.Stem(next) + ".log")
+	moved := p.View(aside + "/" + formats.FormatBaseOffset(next) + ".log")
 	if _, err := os.Stat(p.View(name(next, ".log"))); !os.IsNotExist(err) {
 		t.Errorf("the segment after the gap is still in the log: %v", err)
 	}
@@ -80,7 +80,7 @@ func closeTimeIndex(p *fixture.Plain, name string, relativeOffset uint32) {
 func TestGapBeforeUploadedSegment(t *testing.T) {
 	t.Parallel()
 	p := fixture.NewPlain(t, fixture.FSStore(t), "[retention]\n"+fixture.ShortGrace+"\n", "held")
-	short, later := "held-0/"+formats.Stem(40), formats.Stem(80)
+	short, later := "held-0/"+formats.FormatBaseOffset(40), formats.FormatBaseOffset(80)
 	stored := func() bool {
 		uploads, err := p.Store.Uploads(later)
 		p.Must(err)

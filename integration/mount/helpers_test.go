@@ -11,7 +11,7 @@ import (
 )
 
 // refuses runs a command that must fail with one line on stderr that says all of these words.
-func refuses(t *testing.T, d *daemon.Daemon, args []string, says ...string) {
+func refuses(t *testing.T, d *daemon.Daemon, args []string, wantOutput ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout())
 	defer cancel()
@@ -24,7 +24,7 @@ func refuses(t *testing.T, d *daemon.Daemon, args []string, says ...string) {
 	if (r.Code != 1 && r.Code != 2) || line == "" || strings.Contains(line, "\n") {
 		t.Errorf("exit status %d and %d lines on stderr", r.Code, strings.Count(line, "\n")+1)
 	}
-	for _, word := range says {
+	for _, word := range wantOutput {
 		if !strings.Contains(strings.ToLower(line), strings.ToLower(word)) {
 			t.Errorf("the line does not say %q", word)
 		}

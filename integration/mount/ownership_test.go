@@ -12,10 +12,10 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 )
 
-// TestCopiedSource mounts a copy of a backing directory while the original is mounted. The copy is
+// TestCopiedBackingDir mounts a copy of a backing directory while the original is mounted. The copy is
 // readable, but the original owns the objects. The copy therefore uploads and deletes nothing, and
 // reports why.
-func TestCopiedSource(t *testing.T) {
+func TestCopiedBackingDir(t *testing.T) {
 	t.Parallel()
 	p := fixture.NewPlain(t, fixture.FSStore(t), fixture.ShortGraceSettings, "a", "b")
 	p.Mount()
@@ -26,7 +26,7 @@ func TestCopiedSource(t *testing.T) {
 	p.AwaitOwner()
 	c.Mount()
 	checkNotOwner(c, "the directory is a copy")
-	if ours, theirs := p.Status(), c.Status(); ours.Volume != theirs.Volume || ours.PID == theirs.PID || ours.Holder.PID != p.Daemon.Process().PID() {
+	if ours, theirs := p.Status(), c.Status(); ours.Volume != theirs.Volume || ours.PID == theirs.PID || ours.Supervisor.PID != p.Daemon.Process().PID() {
 		t.Errorf("the original says %+v, the copy %+v", ours, theirs)
 	}
 	c.VerifyAll()
@@ -63,10 +63,10 @@ func TestCopiedSource(t *testing.T) {
 	checkUploadsNothing(c, 1)
 }
 
-// TestRolledBackSource rolls a backing directory back to an older state on the same inodes, as
+// TestRolledBackBackingDir rolls a backing directory back to an older state on the same inodes, as
 // restoring a disk snapshot does. The mount must not become the owner, because it does not know the
 // later uploads.
-func TestRolledBackSource(t *testing.T) {
+func TestRolledBackBackingDir(t *testing.T) {
 	t.Parallel()
 	p := fixture.NewPlain(t, fixture.FSStore(t), fixture.ShortGraceSettings, "a", "b")
 	p.Mount()

@@ -47,12 +47,12 @@ func TestRefusedMounts(t *testing.T) {
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			d, root := bareDaemon(t, c.store)
-			source := filepath.Join(root, "data")
+			backingDir := filepath.Join(root, "data")
 			before := everything(t, root)
 			if c.source != "" {
-				source = filepath.Join(root, c.source)
+				backingDir = filepath.Join(root, c.source)
 			}
-			refuses(t, d, []string{"mount", "--config", d.Config(), source}, c.says...)
+			refuses(t, d, []string{"mount", "--config", d.Config(), backingDir}, c.says...)
 			fixture.Unchanged(t, before, everything(t, root))
 			if left, err := good.Objects("tierfs/", ""); err != nil || len(left) > 0 {
 				t.Errorf("the bucket holds %v (%v)", left, err)
@@ -61,14 +61,14 @@ func TestRefusedMounts(t *testing.T) {
 	}
 }
 
-// TestRefusedSource checks the same for a backing directory that is in use or already mounted.
-func TestRefusedSource(t *testing.T) {
+// TestRefusedBackingDir checks the same for a backing directory that is in use or already mounted.
+func TestRefusedBackingDir(t *testing.T) {
 	d, root := bareDaemon(t, fixture.FSStore(t))
-	source := filepath.Join(root, "data")
-	mount := []string{"mount", "--config", d.Config(), source}
+	backingDir := filepath.Join(root, "data")
+	mount := []string{"mount", "--config", d.Config(), backingDir}
 	before := everything(t, root)
 	t.Run("a regular file is open", func(t *testing.T) {
-		file, err := os.Open(filepath.Join(source, "t-0", "00000000000000000000.log"))
+		file, err := os.Open(filepath.Join(backingDir, "t-0", "00000000000000000000.log"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -84,16 +84,16 @@ func TestRefusedSource(t *testing.T) {
 		}
 		r, err := d.Run(ctx, mount...)
 		if err != nil || r.Code != 1 || strings.Count(r.Stderr, "\n") != 1 ||
-			!strings.Contains(r.Stderr, "`tierfs upgrade "+source+"`") || !strings.Contains(r.Stderr, "`tierfs unmount "+source+"`") {
+			!strings.Contains(r.Stderr, "`tierfs upgrade "+backingDir+"`") || !strings.Contains(r.Stderr, "`tierfs unmount "+backingDir+"`") {
 			t.Errorf("a second mount: %+v, %v", r, err)
 		}
-		if _, err := os.Stat(filepath.Join(source, "meta.properties")); err != nil || !d.Process().Running() {
+		if _, err := os.Stat(filepath.Join(backingDir, "meta.properties")); err != nil || !d.Process().Running() {
 			t.Errorf("the first mount suffered: %v", err)
 		}
 	})
-	t.Run("somebody is in it at the unmount", func(t *testing.T) { busyUnmount(t, d, source) })
+	t.Run("somebody is in it at the unmount", func(t *testing.T) { busyUnmount(t, d, backingDir) })
 	t.Run("usage", func(t *testing.T) {
-		for _, args := range [][]string{{"mount"}, {"mount", "--no-such-flag", source}, {"nonsense"}} {
+		for _, args := range [][]string{{"mount"}, {"mount", "--no-such-flag", backingDir}, {"nonsense"}} {
 			r, err := d.Run(t.Context(), args...)
 			if err != nil || r.Code != 2 || strings.TrimSpace(r.Stderr) == "" {
 				t.Errorf("tierfs %v: %+v, %v", args, r, err)
@@ -102,15 +102,15 @@ func TestRefusedSource(t *testing.T) {
 	})
 }
 
-func busyUnmount(t *testing.T, d *daemon.Daemon, source string) {
+func busyUnmount(t *testing.T, d *daemon.Daemon, backingDir string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout())
 	defer cancel()
-	file, err := os.Open(filepath.Join(source, "meta.properties"))
+	file, err := os.Open(filepath.Join(backingDir, "meta.properties"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := d.Run(ctx, "unmount", source)
+	r, err := d.Run(ctx, "unmount", backingDir)
 	if err != nil || r.Code != 1 || !strings.Contains(r.Stderr, fmt.Sprint(os.Getpid())) {
 		t.Errorf("unmount of a busy mount: %+v, %v", r, err)
 	}
@@ -120,10 +120,10 @@ func busyUnmount(t *testing.T, d *daemon.Daemon, source string) {
 	if err := file.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := d.Do(ctx, "unmount", source); err != nil {
+	if _, err := d.Do(ctx, "unmount", backingDir); err != nil {
 		t.Error(err)
 	}
-	if mounted, err := daemon.Mounted(source); err != nil || mounted {
+	if mounted, err := daemon.Mounted(backingDir); err != nil || mounted {
 		t.Errorf("still mounted after unmount: %v", err)
 	}
 }
@@ -132,16 +132,16 @@ func busyUnmount(t *testing.T, d *daemon.Daemon, source string) {
 func bareDaemon(t *testing.T, store rig.Store) (*daemon.Daemon, string) {
 	t.Helper()
 	root := t.TempDir()
-	source := filepath.Join(root, "data")
-	if err := os.MkdirAll(filepath.Join(source, "t-0"), 0o755); err != nil {
+	backingDir := filepath.Join(root, "data")
+	if err := os.MkdirAll(filepath.Join(backingDir, "t-0"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	for name, text := range map[string]string{"meta.properties": "version=1\nnode.id=1\n", "t-0/00000000000000000000.log": "", "t-0/partition.metadata": "version: 0\n"} {
-		if err := os.WriteFile(filepath.Join(source, name), []byte(text), 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(backingDir, name), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	d, err := daemon.New(daemon.Options{Binary: fixture.RaceBinaryFor(store), Dir: t.TempDir(), BackingDir: source, Settings: store.Settings, Env: store.Env})
+	d, err := daemon.New(daemon.Options{Binary: fixture.RaceBinaryFor(store), Dir: t.TempDir(), BackingDir: backingDir, Settings: store.Settings, Env: store.Env})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -95,9 +95,9 @@ func TestRefusedState(t *testing.T) {
 	p.Stop()
 }
 
-// TestReadOnlySource checks that a read-only backing directory is refused, whether it is new or was
+// TestReadOnlyBackingDir checks that a read-only backing directory is refused, whether it is new or was
 // mounted before.
-func TestReadOnlySource(t *testing.T) {
+func TestReadOnlyBackingDir(t *testing.T) {
 	t.Parallel()
 	p := fixture.NewPlain(t, fixture.FSStore(t), "", "t")
 	config := []string{"--config", p.Daemon.Config()}
@@ -106,8 +106,8 @@ func TestReadOnlySource(t *testing.T) {
 		p.Must(unix.Mount(p.BackingDir, p.BackingDir, "", unix.MS_BIND, ""))
 		defer func() { p.Must(unix.Unmount(p.BackingDir, unix.MNT_DETACH)) }()
 		p.Must(unix.Mount("", p.BackingDir, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, ""))
-		if said := p.Refused(config, "read-only file system"); strings.Count(said, "read-only") != 1 {
-			t.Errorf("it says the same twice: %s", said)
+		if output := p.Refused(config, "read-only file system"); strings.Count(output, "read-only") != 1 {
+			t.Errorf("it says the same twice: %s", output)
 		}
 	}
 	readOnly()
@@ -120,9 +120,9 @@ func TestReadOnlySource(t *testing.T) {
 	p.Stop()
 }
 
-// TestFullSource mounts an existing volume on a full disk. Everything is readable, and tiering
+// TestFullBackingDir mounts an existing volume on a full disk. Everything is readable, and tiering
 // continues once there is free space. A new volume is refused on that disk.
-func TestFullSource(t *testing.T) {
+func TestFullBackingDir(t *testing.T) {
 	t.Parallel()
 	disk := t.TempDir()
 	if err := unix.Mount("tmpfs", disk, "tmpfs", 0, "size=8m,mode=0755"); err != nil {

@@ -52,11 +52,11 @@ func TestSecretsNeverAppear(t *testing.T) {
 	}
 }
 
-// said collects the texts that must not contain a secret, by origin.
-type said map[string]string
+// outputs collects the texts that must not contain a secret, by origin.
+type outputs map[string]string
 
 func neverAppear(t *testing.T, s secretive) {
-	all := said{}
+	all := outputs{}
 	wrong, others := s.wrong(t)
 	s.secrets = append(s.secrets, others...)
 	s.Env = append(s.Env, "AZURE_SDK_GO_LOGGING=all", "GOOGLE_SDK_GO_LOGGING_LEVEL=debug", "GOTRACEBACK=all")
@@ -122,7 +122,7 @@ func everyCommand(p *fixture.Plain, run func(*daemon.Daemon, ...string), setting
 	p.VerifySegment(fmt.Sprintf("orders-0/%020d.log", 0))
 }
 
-func everyPage(p *fixture.Plain, all said) {
+func everyPage(p *fixture.Plain, all outputs) {
 	p.T.Helper()
 	for _, path := range []string{"/", "/metrics", "/healthz", "/readyz", "/api/status", "/api/status?topics=true", "/debug/pprof/cmdline", "/debug/vars"} {
 		r, err := http.Get("http://" + p.Daemon.Admin() + path)
@@ -152,7 +152,7 @@ func dump(p *fixture.Plain, s secretive) string {
 }
 
 // onDisk adds the contents of the files on disk.
-func onDisk(p *fixture.Plain, all said) {
+func onDisk(p *fixture.Plain, all outputs) {
 	p.T.Helper()
 	p.Must(filepath.WalkDir(p.Path(".tierfs"), func(path string, e fs.DirEntry, err error) error {
 		if err != nil || !e.Type().IsRegular() || strings.Contains(path, "/reserve/") {
@@ -165,7 +165,7 @@ func onDisk(p *fixture.Plain, all said) {
 }
 
 // search looks for each secret in every form that it could have.
-func (all said) search(t *testing.T, secrets []string) {
+func (all outputs) search(t *testing.T, secrets []string) {
 	t.Helper()
 	bytes := 0
 	for where, text := range all {

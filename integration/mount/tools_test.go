@@ -69,17 +69,17 @@ func TestTools(t *testing.T) {
 func checkSizes(t *testing.T, p *fixture.Plain) {
 	for i, start := range p.BaseOffsets {
 		name := "cold-0" + fixture.BaseName(start) + ".log"
-		below := name
+		backingName := name
 		if i+1 < len(p.BaseOffsets) {
-			below = "cold-0" + fixture.BaseName(start) + ".remote"
+			backingName = "cold-0" + fixture.BaseName(start) + ".remote"
 		}
 		var seen, there syscall.Stat_t
 		p.Must(syscall.Stat(p.View(name), &seen))
-		p.Must(syscall.Stat(p.Path(below), &there))
+		p.Must(syscall.Stat(p.Path(backingName), &there))
 		if seen.Size != int64(len(p.Logs[name])) || seen.Blocks != there.Blocks || seen.Ino != there.Ino || seen.Mtim != there.Mtim {
 			t.Errorf("%s: %+v through the mount, %+v below", name, seen, there)
 		}
-		if below != name && seen.Blocks > 8 {
+		if backingName != name && seen.Blocks > 8 {
 			t.Errorf("%s is evicted and takes %d blocks", name, seen.Blocks)
 		}
 	}

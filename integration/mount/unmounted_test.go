@@ -58,7 +58,7 @@ func checkBrokerRefuses(f *fixture.Node) {
 	if err := f.Broker.Start(f.Ctx); err == nil {
 		f.T.Error("the broker started on the bare source")
 		f.Must(f.Broker.Stop())
-	} else if said := f.Broker.Log().Text()[before:]; !strings.Contains(said, guard) && !strings.Contains(said, "/.tierfs, ") {
+	} else if output := f.Broker.Log().Text()[before:]; !strings.Contains(output, guard) && !strings.Contains(output, "/.tierfs, ") {
 		f.T.Errorf("the broker's log does not say what to do")
 	}
 }

@@ -117,17 +117,17 @@ func (b *broker) flushedTo(dir string, offset uint64) error {
 // partition is one directory of segments. One goroutine works on it.
 type partition struct {
 	*broker
-	dir    string
-	random *rand.Rand
-	starts []uint64 // base offsets of the segments; the last one is active
-	active *opened
-	made   int
+	dir         string
+	random      *rand.Rand
+	baseOffsets []uint64 // base offsets of the segments; the last one is active
+	active      *opened
+	made        int
 }
 
 func (p *partition) perhaps() bool { return p.random.IntN(2) == 0 }
 
 func (p *partition) name(start uint64, suffix string) string {
-	return p.dir + "/" + segment.Stem(start) + suffix
+	return p.dir + "/" + segment.FormatBaseOffset(start) + suffix
 }
 
 // content returns a segment of five batches, its index, the next base offset, and the end position
@@ -183,7 +183,7 @@ func (p *partition) begin() (err error) {
 	err = errors.Join(p.mkdir(p.dir+"/"), p.syncDir(""))
 	p.root.Unlock()
 	if err == nil {
-		p.starts, p.made = []uint64{0}, 0
+		p.baseOffsets, p.made = []uint64{0}, 0
 		p.active, err = p.create(p.name(0, ".log"), p.mode())
 	}
 	return err
@@ -191,7 +191,7 @@ func (p *partition) begin() (err error) {
 
 // roll fills the active segment and begins the next one.
 func (p *partition) roll() error {
-	start := p.starts[len(p.starts)-1]
+	start := p.baseOffsets[len(p.baseOffsets)-1]
 	log, index, next, ends := content(start)
 	have := 0
 	for _, end := range ends {
@@ -220,7 +220,7 @@ func (p *partition) roll() error {
 	}
 	err = errors.Join(p.active.Close(), p.syncDir(p.dir))
 	p.active = fresh
-	p.starts = append(p.starts, next)
+	p.baseOffsets = append(p.baseOffsets, next)
 	p.made++
 	if err != nil {
 		return err
@@ -254,7 +254,7 @@ func (p *partition) index(name string, b []byte) error {
 
 // old modifies a sealed segment, local or remote, and limits the number of segments.
 func (p *partition) old() error {
-	start := p.starts[p.random.IntN(len(p.starts)-1)]
+	start := p.baseOffsets[p.random.IntN(len(p.baseOffsets)-1)]
 	log := p.name(start, ".log")
 	var err error
 	switch p.random.IntN(6) {
@@ -265,12 +265,12 @@ func (p *partition) old() error {
 	case 2:
 		err = p.replace(start)
 	case 3:
-		err = p.delete(p.starts[0])
+		err = p.delete(p.baseOffsets[0])
 	default:
 		err = p.same(log)
 	}
-	for err == nil && len(p.starts) > kept+1 {
-		err = p.delete(p.starts[0])
+	for err == nil && len(p.baseOffsets) > kept+1 {
+		err = p.delete(p.baseOffsets[0])
 	}
 	return err
 }
@@ -280,11 +280,11 @@ func (p *partition) epoch() []byte { return []byte{0, 0, 1, byte(p.random.IntN(2
 func (p *partition) truncate(start uint64) error {
 	sync := p.perhaps()
 	_, _, _, ends := content(start)
-	err := p.change(p.name(start, ".index"), sync, func(o *opened) error { return o.cut(0) })
+	err := p.change(p.name(start, ".index"), sync, func(o *opened) error { return o.truncate(0) })
 	if err != nil {
 		return err
 	}
-	return p.change(p.name(start, ".log"), sync, func(o *opened) error { return o.cut(min(ends[1], len(o.file.latest()))) })
+	return p.change(p.name(start, ".log"), sync, func(o *opened) error { return o.truncate(min(ends[1], len(o.file.latest()))) })
 }
 
 // remote creates the topic with some segments, and evicts the eligible ones.
@@ -321,10 +321,10 @@ func (p *partition) replaceBy(start uint64) error {
 
 // delete does what Kafka does for retention.
 func (p *partition) delete(start uint64) error {
-	if start == p.starts[len(p.starts)-1] {
+	if start == p.baseOffsets[len(p.baseOffsets)-1] {
 		return nil
 	}
-	p.starts = slices.DeleteFunc(p.starts, func(s uint64) bool { return s == start })
+	p.baseOffsets = slices.DeleteFunc(p.baseOffsets, func(s uint64) bool { return s == start })
 	suffixes := []string{".log", ".index"}
 	for _, suffix := range suffixes {
 		if err := p.rename(p.name(start, suffix), p.name(start, suffix+".deleted")); err != nil {
@@ -363,7 +363,7 @@ func (p *partition) end() error {
 	if err := errors.Join(p.rename(p.dir+"/", gone+"/"), p.syncDir("")); err != nil {
 		return err
 	}
-	for _, name := range p.ledger.below(gone) {
+	for _, name := range p.ledger.namesIn(gone) {
 		if err := p.remove(name); err != nil {
 			return err
 		}

@@ -91,11 +91,11 @@ func (w *world) after(ctx context.Context, image string, c cut) (wrong []string,
 	if _, err := os.Stat(filepath.Join(point, "data")); err != nil {
 		return []string{err.Error()}, nil
 	}
-	files := below(filepath.Join(point, "data"))
+	files := listBacking(filepath.Join(point, "data"))
 	for _, name := range files {
-		for sort, pattern := range sorts {
+		for sort, pattern := range fileKinds {
 			if pattern.MatchString(name) {
-				w.met[sort]++
+				w.kindsSeen[sort]++
 			}
 		}
 	}
@@ -121,12 +121,12 @@ func (w *world) after(ctx context.Context, image string, c cut) (wrong []string,
 	if err := d.Start(ctx); err != nil {
 		return []string{err.Error()}, nil
 	}
-	wrong, err = look(ctx, d, c.ledger)
+	wrong, err = checkMount(ctx, d, c.ledger)
 	return append(leaks, wrong...), err
 }
 
-// sorts are the kinds of backing files that the cuts should encounter.
-var sorts = map[string]*regexp.Regexp{
+// fileKinds are the kinds of backing files that the cuts should encounter.
+var fileKinds = map[string]*regexp.Regexp{
 	"local":     regexp.MustCompile(`^[^.].*/\d+\.log$`),
 	"uploaded":  regexp.MustCompile(`^[^.].*\.uploaded$`),
 	"remote":    regexp.MustCompile(`^[^.].*\.remote$`),
@@ -136,11 +136,11 @@ var sorts = map[string]*regexp.Regexp{
 	"tombstone": regexp.MustCompile(`^\.tierfs/tombstones/`),
 }
 
-// below lists the backing directory, which must not be covered by a mount.
-func below(source string) (names []string) {
-	_ = filepath.WalkDir(source, func(path string, e fs.DirEntry, err error) error {
+// listBacking lists the backing directory, which must not be covered by a mount.
+func listBacking(backingDir string) (names []string) {
+	_ = filepath.WalkDir(backingDir, func(path string, e fs.DirEntry, err error) error {
 		if err == nil && !strings.Contains(path, ".tierfs/cache/") && !e.IsDir() {
-			name, _ := filepath.Rel(source, path)
+			name, _ := filepath.Rel(backingDir, path)
 			names = append(names, name)
 		}
 		return nil
@@ -148,9 +148,9 @@ func below(source string) (names []string) {
 	return names
 }
 
-// look compares a new mount with the ledger, evicts all eligible segments, and checks that they
+// checkMount compares a new mount with the ledger, evicts all eligible segments, and checks that they
 // read back unchanged.
-func look(ctx context.Context, d *daemon.Daemon, l *ledger) ([]string, error) {
+func checkMount(ctx context.Context, d *daemon.Daemon, l *ledger) ([]string, error) {
 	found, err := read(d.Mountpoint())
 	if err != nil {
 		return []string{err.Error()}, nil
@@ -164,7 +164,7 @@ func look(ctx context.Context, d *daemon.Daemon, l *ledger) ([]string, error) {
 	if n, err := d.Metric(ctx, "tierfs_quarantined_segments"); err != nil || n != 0 {
 		wrong = append(wrong, fmt.Sprintf("%v segments are quarantined (%v)", n, err))
 	}
-	if err := owns(ctx, d); err != nil {
+	if err := awaitOwnership(ctx, d); err != nil {
 		wrong = append(wrong, err.Error())
 	}
 	if r, err := d.Run(ctx, "evict", "--all", d.Mountpoint()); err != nil || r.Code != 0 {
@@ -176,16 +176,16 @@ func look(ctx context.Context, d *daemon.Daemon, l *ledger) ([]string, error) {
 	}
 	for name, b := range found {
 		if have, there := again[name]; !there || !bytes.Equal(have, b) {
-			wrong = append(wrong, fmt.Sprintf("%s had %d bytes; after an eviction %s", name, len(b), told(have, there)))
+			wrong = append(wrong, fmt.Sprintf("%s had %d bytes; after an eviction %s", name, len(b), describeContent(have, there)))
 		}
 	}
 	findings, err = check(ctx, d, l)
 	return append(wrong, findings...), err
 }
 
-// owns waits until the mount owns its volume. The claim needs a store request, which mounting does
+// awaitOwnership waits until the mount owns its volume. The claim needs a store request, which mounting does
 // not wait for.
-func owns(ctx context.Context, d *daemon.Daemon) error {
+func awaitOwnership(ctx context.Context, d *daemon.Daemon) error {
 	// The first claim must succeed. A mount that waits for an old heartbeat takes minutes.
 	err := wait.Within(ctx, 30*time.Second, func() (bool, error) {
 		status, err := d.Status(ctx)

@@ -41,10 +41,10 @@ func newDisk(ctx context.Context, dir, point string) (*disk, error) {
 	return &disk{d, dir}, err
 }
 
-// still freezes the disk and calls f with the number of log entries. It gives up when ctx is
+// whileFrozen freezes the disk and calls f with the number of log entries. It gives up when ctx is
 // canceled.
-func (d *disk) still(ctx context.Context, order string, after int, f func(entries int) error) error {
-	if err := d.Order("%s %d", order, after); err != nil {
+func (d *disk) whileFrozen(ctx context.Context, order string, after int, f func(entries int) error) error {
+	if err := d.Send("%s %d", order, after); err != nil {
 		return err
 	}
 	var entries int
@@ -53,7 +53,7 @@ func (d *disk) still(ctx context.Context, order string, after int, f func(entrie
 		err = f(entries)
 	}
 	// also after giving up, so that the disk resumes even if it freezes later
-	return errors.Join(err, d.Order("thaw"))
+	return errors.Join(err, d.Send("thaw"))
 }
 
 // syncfs flushes a whole file system.

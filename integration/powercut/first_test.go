@@ -19,11 +19,11 @@ func TestFirstMount(t *testing.T) {
 	if n := len(w.cuts); !soak() { // the owner is claimed at the end
 		w.cuts = []cut{w.cuts[0], w.cuts[n/2], w.cuts[n-2], w.cuts[n-1]}
 	}
-	w.holds(t, 1)
+	w.checkImages(t, 1)
 }
 
 func (w *world) first(ctx context.Context, disk *disk, store string) (err error) {
-	d, err := w.onEmptySource(disk, store)
+	d, err := w.onEmptyBackingDir(disk, store)
 	if err != nil {
 		return err
 	}
@@ -34,6 +34,6 @@ func (w *world) first(ctx context.Context, disk *disk, store string) (err error)
 		if err := d.Start(ctx); err != nil {
 			return err
 		}
-		return owns(ctx, d)
+		return awaitOwnership(ctx, d)
 	})
 }

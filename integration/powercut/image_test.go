@@ -79,13 +79,13 @@ func (e entry) applySome(image *os.File, data []byte, keep func() bool) error {
 
 // history replays a disk's log into images. Cuts have to come in their order.
 type history struct {
-	dir     string
-	log     *os.File
-	from    *bufio.Reader
-	safe    *os.File // the image of everything up to the last flush
-	entries int      // how many of the log were read
-	open    []change // the changes after the last flush
-	deafAt  int      // if not 0, flushes after this many entries are ignored
+	dir                string
+	log                *os.File
+	from               *bufio.Reader
+	safe               *os.File // the image of everything up to the last flush
+	entries            int      // how many of the log were read
+	open               []change // the changes after the last flush
+	ignoreFlushesAfter int      // if not 0, flushes after this many entries are ignored
 }
 
 type change struct {
@@ -131,7 +131,7 @@ func (h *history) goTo(entries int) error {
 			h.open = append(h.open, change{e, data})
 			continue
 		}
-		if h.deafAt > 0 && h.entries >= h.deafAt {
+		if h.ignoreFlushesAfter > 0 && h.entries >= h.ignoreFlushesAfter {
 			continue
 		}
 		for _, c := range h.open {

@@ -14,8 +14,8 @@ import (
 
 // leaked returns the uploads that no marker, intent or tombstone on the disk refers to, and that
 // would therefore never be deleted. The backing directory must not be covered by a mount.
-func leaked(source string, store rig.Store) (wrong []string, err error) {
-	all, err := uploadsNamed(source)
+func leaked(backingDir string, store rig.Store) (wrong []string, err error) {
+	all, err := uploadsNamed(backingDir)
 	if err != nil {
 		return nil, err
 	}
@@ -34,9 +34,9 @@ func leaked(source string, store rig.Store) (wrong []string, err error) {
 // uploadsNamed returns the uploads that a backing directory refers to, each identified by
 // incarnation, base offset and id. It ignores an incomplete marker, because another file then
 // refers to the upload.
-func uploadsNamed(source string) (map[string]bool, error) {
+func uploadsNamed(backingDir string) (map[string]bool, error) {
 	names := map[string]bool{}
-	err := filepath.WalkDir(source, func(path string, e fs.DirEntry, err error) error {
+	err := filepath.WalkDir(backingDir, func(path string, e fs.DirEntry, err error) error {
 		dir, name := filepath.Split(path)
 		switch {
 		case err != nil || !e.Type().IsRegular():

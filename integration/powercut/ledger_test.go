@@ -231,8 +231,8 @@ func (l *ledger) forget(dir string) {
 	maps.DeleteFunc(l.names, func(name string, _ *named) bool { return strings.HasPrefix(name, dir) })
 }
 
-// below lists the names of what is in a directory now, sorted.
-func (l *ledger) below(dir string) []string {
+// namesIn lists the names of what is in a directory now, sorted.
+func (l *ledger) namesIn(dir string) []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var out []string
@@ -283,10 +283,10 @@ func (l *ledger) wrong(found map[string][]byte) (wrong []string) {
 		if n == nil {
 			wrong = append(wrong, fmt.Sprintf("%s with %d bytes came from nowhere", name, len(b)))
 		} else if !allowed(n.values(), b, there) {
-			wrong = append(wrong, fmt.Sprintf("%s: %s; %s", name, told(b, there), n.promised()))
+			wrong = append(wrong, fmt.Sprintf("%s: %s; %s", name, describeContent(b, there), n.promised()))
 		}
 	}
-	wrong = append(wrong, l.halves(found)...)
+	wrong = append(wrong, l.partialRenames(found)...)
 	slices.Sort(wrong)
 	return wrong
 }
@@ -295,8 +295,8 @@ func allowed(values []*file, b []byte, there bool) bool {
 	return slices.ContainsFunc(values, func(f *file) bool { return there == (f != nil) && (f == nil || f.allows(b)) })
 }
 
-// halves returns the renames that were not atomic.
-func (l *ledger) halves(found map[string][]byte) (wrong []string) {
+// partialRenames returns the renames that were not atomic.
+func (l *ledger) partialRenames(found map[string][]byte) (wrong []string) {
 	for from, n := range l.names {
 		if n.durable == nil || len(n.pending) != 1 || n.pending[0].file != nil {
 			continue
@@ -312,14 +312,14 @@ func (l *ledger) halves(found map[string][]byte) (wrong []string) {
 				after = []*file{m.durable}
 			}
 			if !allowed(after, b, arrived) {
-				wrong = append(wrong, fmt.Sprintf("the rename of %s to %s is half done: the old name is there: %v; under the new one: %s", from, to, left, told(b, arrived)))
+				wrong = append(wrong, fmt.Sprintf("the rename of %s to %s is half done: the old name is there: %v; under the new one: %s", from, to, left, describeContent(b, arrived)))
 			}
 		}
 	}
 	return wrong
 }
 
-func told(b []byte, there bool) string {
+func describeContent(b []byte, there bool) string {
 	if !there {
 		return "nothing is there"
 	}

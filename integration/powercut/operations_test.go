@@ -82,7 +82,7 @@ func (o *opened) mapped(b []byte) error {
 	return errors.Join(err, unix.Munmap(pages))
 }
 
-func (o *opened) cut(size int) error {
+func (o *opened) truncate(size int) error {
 	o.view.ledger.change(o.file, bytes.Clone(o.file.latest()[:size]))
 	return o.Truncate(int64(size))
 }

@@ -32,12 +32,12 @@ func TestDiskBeforeStore(t *testing.T) {
 	for i := range w.cuts {
 		w.cuts[i].bare = true
 	}
-	w.holds(t, 1)
+	w.checkImages(t, 1)
 }
 
 // objects are the paths of a segment's objects.
 func objects(store string, start uint64) (paths []string, err error) {
-	found, err := rig.FS(store).Objects("/"+segment.Stem(start)+"-", ".log")
+	found, err := rig.FS(store).Objects("/"+segment.FormatBaseOffset(start)+"-", ".log")
 	for key := range found {
 		paths = append(paths, filepath.Join(store, key))
 	}
@@ -46,8 +46,8 @@ func objects(store string, start uint64) (paths []string, err error) {
 
 // put cuts the power after the upload of a segment.
 func (w *world) put(ctx context.Context, disk *disk, p *partition, store string) error {
-	start := p.starts[len(p.starts)-1]
-	return w.behind(ctx, disk, p, store, p.roll, func() (bool, error) {
+	start := p.baseOffsets[len(p.baseOffsets)-1]
+	return w.cutAfterStoreChange(ctx, disk, p, store, p.roll, func() (bool, error) {
 		paths, err := objects(store, start)
 		return len(paths) > 0, err
 	})
@@ -60,12 +60,12 @@ func (w *world) deleted(ctx context.Context, disk *disk, p *partition, store str
 		return errors.Join(p.remove(p.name(start, ".index")), p.syncDir(p.dir), p.remove(p.name(start, ".log")))
 	}
 	for i, change := range []func(start uint64) error{remove, p.replaceBy} {
-		start := p.starts[i]
+		start := p.baseOffsets[i]
 		paths, err := objects(store, start)
 		if err != nil || len(paths) != 1 {
 			return errors.Join(err, fmt.Errorf("segment %d has the objects %v", start, paths))
 		}
-		err = w.behind(ctx, disk, p, store, func() error { return change(start) }, func() (bool, error) {
+		err = w.cutAfterStoreChange(ctx, disk, p, store, func() error { return change(start) }, func() (bool, error) {
 			_, err := os.Lstat(paths[0])
 			if errors.Is(err, fs.ErrNotExist) {
 				return true, nil
@@ -79,8 +79,8 @@ func (w *world) deleted(ctx context.Context, disk *disk, p *partition, store str
 	return nil
 }
 
-// behind makes a change, and cuts the power before the first flush after the store has changed.
-func (w *world) behind(ctx context.Context, disk *disk, p *partition, store string, change func() error, happened func() (bool, error)) error {
+// cutAfterStoreChange makes a change, and cuts the power before the first flush after the store has changed.
+func (w *world) cutAfterStoreChange(ctx context.Context, disk *disk, p *partition, store string, change func() error, happened func() (bool, error)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	ended := make(chan error, 1)
@@ -92,7 +92,7 @@ func (w *world) behind(ctx context.Context, disk *disk, p *partition, store stri
 		ended <- err
 	}()
 	for done := false; !done; {
-		err := disk.still(ctx, beforeFlush, 0, func(entries int) (err error) {
+		err := disk.whileFrozen(ctx, beforeFlush, 0, func(entries int) (err error) {
 			if done, err = happened(); done {
 				err = w.take(entries, p.ledger, store)
 			}

@@ -44,17 +44,17 @@ func TestPowerCut(t *testing.T) {
 		t.Run(writes, func(t *testing.T) {
 			t.Run("busy", func(t *testing.T) {
 				w := record(t, tierfs, writes, busy, spread(cuts, 450, withFlush, atEntry, atOnce))
-				w.holds(t, images)
-				for sort := range sorts {
+				w.checkImages(t, images)
+				for sort := range fileKinds {
 					// These kinds are too short-lived to be required.
-					if w.met[sort] == 0 && sort != "unwritten" && sort != "intent" && sort != "renamed" {
+					if w.kindsSeen[sort] == 0 && sort != "unwritten" && sort != "intent" && sort != "renamed" {
 						t.Errorf("no cut has left a file of the sort %s", sort)
 					}
 				}
 			})
 			t.Run("quiet", func(t *testing.T) {
 				w := record(t, tierfs, writes, quiet, spread(cuts, 60, beforeFlush))
-				w.holds(t, images)
+				w.checkImages(t, images)
 			})
 		})
 	}
@@ -72,9 +72,9 @@ func (w *world) found(t *testing.T, deaf bool) (first string) {
 	return first
 }
 
-// TestSeesLies tests the harness itself. It must detect a disk that loses flushed writes, and a
+// TestHarnessDetectsLostWrites tests the harness itself. It must detect a disk that loses flushed writes, and a
 // tierfs that acknowledges an fsync without performing it.
-func TestSeesLies(t *testing.T) {
+func TestHarnessDetectsLostWrites(t *testing.T) {
 	t.Run("disk", func(t *testing.T) {
 		w := record(t, tierfs, "through", busy, spread(3, 300, withFlush))
 		if first := w.found(t, true); first == "" {

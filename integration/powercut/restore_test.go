@@ -35,7 +35,7 @@ func TestRestore(t *testing.T) {
 	if n := len(w.cuts); !soak() {
 		w.cuts = []cut{w.cuts[n/4], w.cuts[n/2], w.cuts[n*5/8], w.cuts[n*3/4], w.cuts[n*7/8], w.cuts[n-1]}
 	}
-	w.holds(t, 1)
+	w.checkImages(t, 1)
 }
 
 // lostVolume leaves a volume of two partitions in the store, and returns its sealed segments by
@@ -53,11 +53,11 @@ func (w *world) lostVolume(ctx context.Context, store string) (logs map[string][
 		start := uint64(0)
 		for range kept {
 			log, index, next, _ := content(start)
-			stem := dir + segment.Stem(start)
+			stem := dir + segment.FormatBaseOffset(start)
 			logs[stem+".log"], files[stem+".log"], files[stem+".index"] = log, log, index
 			start = next
 		}
-		files[dir+segment.Stem(start)+".log"] = nil
+		files[dir+segment.FormatBaseOffset(start)+".log"] = nil
 	}
 	point := w.path("lost")
 	for name, b := range files {
@@ -85,7 +85,7 @@ func (w *world) lostVolume(ctx context.Context, store string) (logs map[string][
 // restore restores the lost volume onto the disk, and makes the cuts. Their ledger is what a mount
 // shows afterwards.
 func (w *world) restore(ctx context.Context, disk *disk, store string, logs map[string][]byte) (err error) {
-	d, err := w.onEmptySource(disk, store)
+	d, err := w.onEmptyBackingDir(disk, store)
 	if err != nil {
 		return err
 	}

@@ -88,7 +88,7 @@ func (s *served) orders(from io.Reader) {
 func (s *served) now() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.stand(); err != nil {
+	if err := s.awaitThaw(); err != nil {
 		fmt.Fprintln(os.Stderr, "disk:", err) // the parent waits in vain
 	}
 }
@@ -101,7 +101,7 @@ func (s *served) do(r loopdisk.Request, work func() error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if r.Kind == loopdisk.Flush && s.due(beforeFlush) {
-		if err := s.stand(); err != nil {
+		if err := s.awaitThaw(); err != nil {
 			return err
 		}
 	}
@@ -118,15 +118,15 @@ func (s *served) note(e entry, data []byte) error {
 	}
 	s.entries++
 	if s.due(atEntry) || e.kind == loopdisk.Flush && s.due(withFlush) {
-		return s.stand()
+		return s.awaitThaw()
 	}
 	return nil
 }
 
 func (s *served) due(order string) bool { return s.order == order && s.entries >= s.stopAt }
 
-// stand blocks until the disk is thawed. s.mu must be held.
-func (s *served) stand() error {
+// awaitThaw blocks until the disk is thawed. s.mu must be held.
+func (s *served) awaitThaw() error {
 	s.order = ""
 	if err := s.log.Flush(); err != nil {
 		return err

@@ -141,7 +141,7 @@ func TestHistory(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		h.deafAt = c.deafAt
+		h.ignoreFlushesAfter = c.deafAt
 		image := filepath.Join(dir, "image")
 		if err := errors.Join(h.goTo(c.entries), h.image(image, 1, c.kept), h.close()); err != nil {
 			t.Fatal(err)

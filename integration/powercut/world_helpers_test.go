@@ -15,9 +15,9 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 )
 
-// onEmptySource durably creates an empty backing directory on the disk, and returns a daemon for it
+// onEmptyBackingDir durably creates an empty backing directory on the disk, and returns a daemon for it
 // that is not started.
-func (w *world) onEmptySource(disk *disk, store string) (*daemon.Daemon, error) {
+func (w *world) onEmptyBackingDir(disk *disk, store string) (*daemon.Daemon, error) {
 	if err := errors.Join(os.Mkdir(filepath.Join(disk.Point, "data"), 0o755), syncfs(disk.Point)); err != nil {
 		return nil, err
 	}
@@ -44,13 +44,13 @@ func (w *world) cutAtFlushes(ctx context.Context, disk *disk, store string, work
 
 // world is one disk with its log and its cuts.
 type world struct {
-	dir    string
-	writes string     // the mode of the mount
-	volume string     // the name of the one that is restored, if any
-	random *rand.Rand // chooses the moments of the cuts
-	cuts   []cut
-	took   time.Duration
-	met    map[string]int // number of backing files of each kind found after the cuts
+	dir       string
+	writes    string     // the mode of the mount
+	volume    string     // the name of the one that is restored, if any
+	random    *rand.Rand // chooses the moments of the cuts
+	cuts      []cut
+	took      time.Duration
+	kindsSeen map[string]int // number of backing files of each kind found after the cuts
 }
 
 // cutter makes cuts while a broker works.
@@ -69,7 +69,7 @@ func record(t *testing.T, binary, writes string, pace pace, cut func(*world) cut
 }
 
 func newWorld(t *testing.T, writes string) *world {
-	return &world{dir: t.TempDir(), writes: writes, random: seedtest.Rand(t), met: map[string]int{}}
+	return &world{dir: t.TempDir(), writes: writes, random: seedtest.Rand(t), kindsSeen: map[string]int{}}
 }
 
 // onDisk calls f with the world's disk, mounted, and an empty store.
@@ -129,7 +129,7 @@ func (w *world) work(t *testing.T, disk *disk, binary, store string, pace pace, 
 }
 
 func (w *world) cut(ctx context.Context, disk *disk, l *ledger, store, order string, after int) error {
-	return disk.still(ctx, order, after, func(entries int) error { return w.take(entries, l, store) })
+	return disk.whileFrozen(ctx, order, after, func(entries int) error { return w.take(entries, l, store) })
 }
 
 // shares are the fractions of unflushed writes that survive.
@@ -145,8 +145,8 @@ func (w *world) replay(t *testing.T, images int, deaf bool, f func(name string, 
 	}
 	defer h.close()
 	for i, c := range w.cuts {
-		if deaf && h.deafAt == 0 {
-			h.deafAt = c.entries
+		if deaf && h.ignoreFlushesAfter == 0 {
+			h.ignoreFlushesAfter = c.entries
 		}
 		if err := h.goTo(c.entries); err != nil {
 			t.Fatal(err)
@@ -180,12 +180,12 @@ func (w *world) replay(t *testing.T, images int, deaf bool, f func(name string, 
 	}
 }
 
-// holds fails the test for each image with a violation.
-func (w *world) holds(t *testing.T, images int) {
+// checkImages fails the test for each image with a violation.
+func (w *world) checkImages(t *testing.T, images int) {
 	t.Helper()
-	looked, began := 0, time.Now()
+	checked, began := 0, time.Now()
 	w.replay(t, images, false, func(name string, wrong []string) bool {
-		looked++
+		checked++
 		if len(wrong) > 0 {
 			t.Errorf("%s:\n%s", name, strings.Join(wrong, "\n"))
 		}
@@ -193,5 +193,5 @@ func (w *world) holds(t *testing.T, images int) {
 	})
 	last := w.cuts[len(w.cuts)-1]
 	t.Logf("recorded in %v: %d entries and %d promises; %d images of %d cuts in %v had %v",
-		w.took, last.entries, last.ledger.acks, looked, len(w.cuts), time.Since(began), w.met)
+		w.took, last.entries, last.ledger.acks, checked, len(w.cuts), time.Since(began), w.kindsSeen)
 }

@@ -21,7 +21,7 @@ func TestReadEncodedStore(t *testing.T) {
 	identity, other := filepath.Join(a.dir, "own.key"), filepath.Join(a.dir, "other.key")
 	a.exits(a.command("keys", "new", identity), 0, "age1")
 	a.exits(a.command("keys", "new", other), 0, "age1")
-	source := a.kafkaDir()
+	backingDir := a.kafkaDir()
 	var values [][]byte
 	text := func(next uint64, batches, _, size int) (log, index []byte, end uint64) {
 		for end = next; end < next+uint64(2*batches); end += 2 {
@@ -34,9 +34,9 @@ func TestReadEncodedStore(t *testing.T) {
 		a.must(err)
 		return log, indexes.Offset, end
 	}
-	a.write(source, "orders-0", 0, 3, text) // replaces the random values, which do not compress
+	a.write(backingDir, "orders-0", 0, 3, text) // replaces the random values, which do not compress
 	a.store.Env = append(a.store.Env, "TIERFS_STORE_COMPRESSION=auto", "TIERFS_ENCRYPTION_IDENTITY_FILE="+identity)
-	broker := a.tier(source, "kafka")
+	broker := a.tier(backingDir, "kafka")
 	a.awaitTopics(300)
 	a.store.Env = slices.Clone(a.store.Env[:len(a.store.Env)-2]) // the readers get the identity by flag
 
@@ -62,9 +62,9 @@ func TestReadEncodedStore(t *testing.T) {
 	m := startReadOnly(t, a.command(a.arguments(withKey)...), a.point)
 	a.awaitFiles()
 	a.exits(a.command("keys", "rotate", "--config", broker.Config(), withKey), 0, "")
-	_, err = broker.Do(t.Context(), "reload", source)
+	_, err = broker.Do(t.Context(), "reload", backingDir)
 	a.must(err)
-	a.write(source, "orders-0", 300, 1, text)
+	a.write(backingDir, "orders-0", 300, 1, text)
 	a.awaitFiles()
 	m.ends(unix.SIGTERM, 0)
 	for _, from := range []int{0, 175} {

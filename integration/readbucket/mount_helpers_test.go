@@ -60,40 +60,40 @@ func (a *archive) must(err error) {
 }
 
 // write adds sealed segments of 50 batches to a partition, followed by an empty active segment.
-func (a *archive) write(source, partition string, next uint64, segments int, generate func(uint64, int, int, int) ([]byte, []byte, uint64)) {
-	a.must(os.MkdirAll(filepath.Join(source, partition), 0o755))
+func (a *archive) write(backingDir, partition string, next uint64, segments int, generate func(uint64, int, int, int) ([]byte, []byte, uint64)) {
+	a.must(os.MkdirAll(filepath.Join(backingDir, partition), 0o755))
 	for range segments {
 		stem := filepath.Join(partition, fmt.Sprintf("%020d", next))
 		var index []byte
 		a.files[stem+".log"], index, next = generate(next, 50, 2, 20000)
 		if index != nil {
 			a.files[stem+".index"] = index
-			a.must(os.WriteFile(filepath.Join(source, stem+".index"), index, 0o644))
+			a.must(os.WriteFile(filepath.Join(backingDir, stem+".index"), index, 0o644))
 		}
-		a.must(os.WriteFile(filepath.Join(source, stem+".log"), a.files[stem+".log"], 0o644))
+		a.must(os.WriteFile(filepath.Join(backingDir, stem+".log"), a.files[stem+".log"], 0o644))
 	}
-	a.must(os.WriteFile(filepath.Join(source, partition, fmt.Sprintf("%020d.log", next)), nil, 0o644))
+	a.must(os.WriteFile(filepath.Join(backingDir, partition, fmt.Sprintf("%020d.log", next)), nil, 0o644))
 }
 
 // kafkaDir returns a log directory with three sealed segments of orders-0.
 func (a *archive) kafkaDir() string {
-	source := a.t.TempDir()
-	a.write(source, "orders-0", 0, 3, segmenttest.Kafka)
+	backingDir := a.t.TempDir()
+	a.write(backingDir, "orders-0", 0, 3, segmenttest.Kafka)
 	a.files["orders-0/partition.metadata"] = []byte("version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAQ")
 	checkpoint := []byte("0\n1\norders 0 1000000\n")
 	for name, content := range map[string][]byte{
 		"orders-0/partition.metadata": a.files["orders-0/partition.metadata"], "meta.properties": []byte("version=1\nnode.id=1\ncluster.id=C\n"),
 		"recovery-point-offset-checkpoint": checkpoint, "replication-offset-checkpoint": checkpoint,
 	} {
-		a.must(os.WriteFile(filepath.Join(source, name), content, 0o644))
+		a.must(os.WriteFile(filepath.Join(backingDir, name), content, 0o644))
 	}
-	return source
+	return backingDir
 }
 
 // tier mounts a log directory, and uploads its sealed segments.
-func (a *archive) tier(source, layout string) *daemon.Daemon {
+func (a *archive) tier(backingDir, layout string) *daemon.Daemon {
 	d, err := daemon.New(daemon.Options{
-		Binary: fixture.Binary, Dir: a.t.TempDir(), BackingDir: source, Env: a.store.Env, Mount: fmt.Sprintf("layout = %q\ngeneric_quiet_time = \"1 s\"", layout),
+		Binary: fixture.Binary, Dir: a.t.TempDir(), BackingDir: backingDir, Env: a.store.Env, Mount: fmt.Sprintf("layout = %q\ngeneric_quiet_time = \"1 s\"", layout),
 		Settings: a.store.Settings + "[housekeeping]\nmanifest_upload_interval = \"1 s\"\n",
 	})
 	a.must(err)
@@ -114,10 +114,10 @@ func (a *archive) command(args ...string) *exec.Cmd {
 }
 
 // exits runs a command, and checks its exit status and its output.
-func (a *archive) exits(cmd *exec.Cmd, status int, says string) {
+func (a *archive) exits(cmd *exec.Cmd, status int, wantOutput string) {
 	a.t.Helper()
-	if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != status || !strings.Contains(string(out), says) {
-		a.t.Errorf("%v: %v, want exit status %d and %q:\n%s", cmd.Args, err, status, says, out)
+	if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != status || !strings.Contains(string(out), wantOutput) {
+		a.t.Errorf("%v: %v, want exit status %d and %q:\n%s", cmd.Args, err, status, wantOutput, out)
 	}
 }
 

@@ -46,7 +46,7 @@ func TestRecoveryWithBrokers(t *testing.T) {
 	c := fixture.NewCluster(t, 3, rig.Options{Store: store, Settings: settings, Broker: broker})
 	c.Nodes[0].Must(c.Up(c.Ctx))
 	// Seeding comes first, while the cluster is intact.
-	t.Run("plant beside a drill", func(t *testing.T) { seedBesideDrill(c.In(t), settings) })
+	t.Run("plant beside a drill", func(t *testing.T) { seedDuringDrill(c.In(t), settings) })
 	t.Run("plant an open transaction", func(t *testing.T) { seedOpenTransaction(c.In(t), network) })
 	t.Run("restore", func(t *testing.T) { restoreFromGroup(c.In(t)) })
 }
@@ -162,9 +162,9 @@ func restoreFromGroup(c *fixture.Cluster) {
 	l, f := loseBroker(c), c.Nodes[0]
 	r, err := f.Daemon.Run(c.Ctx, "restore", "--config", f.Daemon.Config(), "--volume", l.volume, "--take-ownership", f.BackingDir)
 	f.Must(err)
-	said := r.Stdout + r.Stderr
-	c.T.Log(said)
-	if _, err := os.Stat(filepath.Join(f.BackingDir, "gap-0")); r.Code != 1 || !strings.Contains(said, "gap-0") || !os.IsNotExist(err) {
+	output := r.Stdout + r.Stderr
+	c.T.Log(output)
+	if _, err := os.Stat(filepath.Join(f.BackingDir, "gap-0")); r.Code != 1 || !strings.Contains(output, "gap-0") || !os.IsNotExist(err) {
 		c.T.Errorf("exit status %d; the partition with a gap must be named and left out: %v", r.Code, err)
 	}
 	// This precedes the broker's start, because replication would hide a log that ends too early.
@@ -185,18 +185,18 @@ func restoreFromGroup(c *fixture.Cluster) {
 	c.MustDo("served", "topic=emptied")
 	c.MustDo("produce", "topic=emptied", "records=10")
 	wantRecords(c, f, "emptied", 10)
-	l.abortsOpenTransaction(said)
+	l.abortsOpenTransaction(output)
 }
 
 // abortCommand matches the arguments of the command that restore prints for an open transaction.
 var abortCommand = regexp.MustCompile(`kafka-transactions\.sh .*(abort --topic open --partition 0 --start-offset (\d+))`)
 
 // abortsOpenTransaction runs the printed command, after which read_committed consumers continue.
-func (l *lostBroker) abortsOpenTransaction(said string) {
+func (l *lostBroker) abortsOpenTransaction(output string) {
 	f := l.Nodes[0]
 	producer := new(big.Int).SetBytes(l.open[43:51]) // the producer id of the first batch
-	command := abortCommand.FindStringSubmatch(said)
-	named := regexp.MustCompile(fmt.Sprintf(`producer %d\b`, producer)).MatchString(said)
+	command := abortCommand.FindStringSubmatch(output)
+	named := regexp.MustCompile(fmt.Sprintf(`producer %d\b`, producer)).MatchString(output)
 	if command == nil || command[2] != fmt.Sprint(lastTransaction) || !named {
 		l.T.Fatalf("restore does not name the transaction of producer %d at offset %d", producer, lastTransaction)
 	}
@@ -213,9 +213,9 @@ func (l *lostBroker) abortsOpenTransaction(said string) {
 	wantRecords(l.Cluster, f, "open", 2*transactionRecords, "isolation=read_committed", "compare=no")
 }
 
-// seedBesideDrill seeds a replica while a drill has more of the partition than production: it
+// seedDuringDrill seeds a replica while a drill has more of the partition than production: it
 // begins earlier, and its test records reach further.
-func seedBesideDrill(c *fixture.Cluster, settings string) {
+func seedDuringDrill(c *fixture.Cluster, settings string) {
 	from, target := c.Nodes[1], c.Nodes[2]
 	createFilledTopic(c, "drilled", "2")
 	archiveTopics(from, "drilled")
@@ -228,9 +228,9 @@ func seedBesideDrill(c *fixture.Cluster, settings string) {
 	deleteRecords(from, "drilled", bases[2])
 	archiveTopics(from, "drilled")
 
-	said := target.Tierfs("plant", "--topic", "drilled", target.View())
-	c.T.Log(said)
-	if !strings.Contains(said, from.Status().Volume) {
+	output := target.Tierfs("plant", "--topic", "drilled", target.View())
+	c.T.Log(output)
+	if !strings.Contains(output, from.Status().Volume) {
 		c.T.Error("plant does not name the volume that it has used")
 	}
 	if got, want := basesOf(target, "drilled"), basesOf(from, "drilled"); !slices.Equal(got, want) {

@@ -22,7 +22,7 @@ func TestRestore(t *testing.T) {
 	f.MustUp()
 	f.Produce(fixture.FewRecords)
 	f.Evict()
-	uploaded, sums := uploadedUpTo(f, "orders"), segmentChecksums(f)
+	uploaded, checksums := uploadedUpTo(f, "orders"), segmentChecksums(f)
 	restore := []string{"restore", "--config", f.Daemon.Config(), "--volume", f.Status().Volume, "--take-ownership", "--topic-id", "orders=" + topicIDOf(f, "orders-0"), f.BackingDir}
 	f.Must(f.Broker.Kill())
 	f.Must(f.Daemon.Stop())
@@ -39,8 +39,8 @@ func TestRestore(t *testing.T) {
 	if n := f.Fetched() - before; n > 0 {
 		t.Errorf("a start after a kill read %v bytes from the store", n)
 	}
-	if now := fixture.Restrict(segmentChecksums(f), sums); !maps.Equal(now, sums) {
-		t.Errorf("segments have other bytes:\n%v\n%v", now, sums)
+	if now := fixture.Restrict(segmentChecksums(f), checksums); !maps.Equal(now, checksums) {
+		t.Errorf("segments have other bytes:\n%v\n%v", now, checksums)
 	}
 	const more = 2400 // the client requires the topic to grow beyond its old end
 	f.MustDo("produce", "topic=orders", fmt.Sprint("records=", more), "batch=65536")

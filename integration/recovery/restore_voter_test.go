@@ -44,10 +44,10 @@ func TestRecoveryOfDynamicVoter(t *testing.T) {
 	f.Must(f.Daemon.Stop())
 	f.Wipe()
 
-	said := f.Tierfs("restore", "--config", f.Daemon.Config(), "--volume", volume, "--take-ownership", "--topic-id", "orders="+id, f.BackingDir)
-	command := formatCommand.FindStringSubmatch(said)
+	output := f.Tierfs("restore", "--config", f.Daemon.Config(), "--volume", volume, "--take-ownership", "--topic-id", "orders="+id, f.BackingDir)
+	command := formatCommand.FindStringSubmatch(output)
 	if command == nil {
-		t.Fatalf("restore prints no format command:\n%s", said)
+		t.Fatalf("restore prints no format command:\n%s", output)
 	}
 	args := strings.Fields(command[1])
 	args[slices.Index(args, "--config")+1] = f.Broker.Properties()

@@ -56,7 +56,7 @@ func TestTakeover(t *testing.T) {
 	seen, err := prober.Stop(f.Ctx)
 	f.Must(err)
 	t.Logf("probe: %d rounds, longest calls %v", seen.Rounds, seen.Longest)
-	if s := f.Status(); s.Takeovers != uint64(kills+upgrades) || s.Holder.PID != f.Daemon.Process().PID() {
+	if s := f.Status(); s.Takeovers != uint64(kills+upgrades) || s.Supervisor.PID != f.Daemon.Process().PID() {
 		t.Errorf("status says %+v", s)
 	}
 	if !f.Broker.Process().Running() || f.Broker.PID() != pid {

@@ -41,7 +41,7 @@ func TestTakeoverThatFails(t *testing.T) {
 
 // failTakeover kills the daemon while its supervisor is stopped, damages something that the
 // successor needs, and checks the outcome.
-func failTakeover(p *fixture.Plain, says string, damage func(supervisor int)) {
+func failTakeover(p *fixture.Plain, wantOutput string, damage func(supervisor int)) {
 	p.T.Helper()
 	f, err := os.Create(p.View("synced"))
 	p.Must(err)
@@ -74,7 +74,7 @@ func failTakeover(p *fixture.Plain, says string, damage func(supervisor int)) {
 		p.T.Error("the supervisor ended as if nothing were wrong")
 	}
 	text := p.Daemon.Log().Text()
-	for _, want := range []string{"the daemon cannot be started", "5 times in a row", says} {
+	for _, want := range []string{"the daemon cannot be started", "5 times in a row", wantOutput} {
 		if !strings.Contains(text, want) {
 			p.T.Errorf("nobody said %q", want)
 		}

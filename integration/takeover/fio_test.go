@@ -124,8 +124,8 @@ func fioUntil(p *fixture.Plain, stop <-chan struct{}, seed uint32) (r fioResult)
 // runFio runs all jobs once.
 func runFio(p *fixture.Plain, seed uint32) (longest time.Duration, err error) {
 	cmd := exec.Command("fio", "--output-format=json", "--directory="+p.View("fio"), "-")
-	var out, said bytes.Buffer
-	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.Dir = strings.NewReader(fmt.Sprintf(fioJobs, seed)), &out, &said, p.T.TempDir()
+	var out, output bytes.Buffer
+	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.Dir = strings.NewReader(fmt.Sprintf(fioJobs, seed)), &out, &output, p.T.TempDir()
 	run, err := child.Start(cmd)
 	if err != nil {
 		return 0, err
@@ -136,7 +136,7 @@ func runFio(p *fixture.Plain, seed uint32) (longest time.Duration, err error) {
 		return 0, fmt.Errorf("fio does not end: %w", run.Kill())
 	}
 	if run.Err() != nil {
-		return 0, fmt.Errorf("fio: %w: %s %.4000s", run.Err(), said.String(), out.String())
+		return 0, fmt.Errorf("fio: %w: %s %.4000s", run.Err(), output.String(), out.String())
 	}
 	type latency struct {
 		Total struct {
@@ -154,7 +154,7 @@ func runFio(p *fixture.Plain, seed uint32) (longest time.Duration, err error) {
 	}
 	for _, job := range report.Jobs {
 		if job.Error != 0 {
-			return 0, fmt.Errorf("fio: error %d: %s", job.Error, said.String())
+			return 0, fmt.Errorf("fio: error %d: %s", job.Error, output.String())
 		}
 		for _, l := range []latency{job.Read, job.Write, job.Sync} {
 			longest = max(longest, time.Duration(l.Total.Max))

@@ -37,7 +37,7 @@ func TestTakeoverOfMany(t *testing.T) {
 		p.Evict()
 		m := &manyOpen{Plain: p}
 		defer m.close()
-		m.know()
+		m.lookUpAll()
 		m.open()
 		m.lock()
 		m.mapIndexes()
@@ -51,7 +51,7 @@ func TestTakeoverOfMany(t *testing.T) {
 		}
 		_, err := p.Daemon.KillRole(daemon.Supervisor)
 		p.Must(err)
-		p.Eventually("another supervisor", func() bool { return len(p.Daemon.Processes()) > 1 && p.Status().Holder.Kind == "process" })
+		p.Eventually("another supervisor", func() bool { return len(p.Daemon.Processes()) > 1 && p.Status().Supervisor.Kind == "process" })
 		p.T.Logf("with another supervisor taken over after %v", p.KillDaemon())
 		m.use(rounds)
 		m.close()
@@ -74,8 +74,8 @@ type manyOpen struct {
 	rounds  int
 }
 
-// know makes the kernel look up all inodes.
-func (m *manyOpen) know() {
+// lookUpAll makes the kernel look up all inodes.
+func (m *manyOpen) lookUpAll() {
 	m.T.Helper()
 	began := time.Now()
 	for i := range knownFiles {

@@ -10,9 +10,9 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 )
 
-// TestKilledHolder kills the supervisor with SIGKILL. The mount survives and gets a new, fully
+// TestKilledSupervisor kills the supervisor with SIGKILL. The mount survives and gets a new, fully
 // functional supervisor.
-func TestKilledHolder(t *testing.T) {
+func TestKilledSupervisor(t *testing.T) {
 	t.Parallel()
 	p := fixture.NewPlain(t, fixture.FSStore(t), "", "cold", "held")
 	p.Mount()
@@ -23,7 +23,7 @@ func TestKilledHolder(t *testing.T) {
 		p.Must(err)
 		p.Eventually("another supervisor", func() bool {
 			s := p.Status()
-			return s.Holder.Kind == "process" && s.Holder.PID != supervisor
+			return s.Supervisor.Kind == "process" && s.Supervisor.PID != supervisor
 		})
 		if s := p.Status(); s.Takeovers != i {
 			t.Errorf("%d takeovers, should be %d", s.Takeovers, i)

@@ -27,15 +27,15 @@ type manager struct {
 	path   string
 	read   sync.WaitGroup
 
-	mu    sync.Mutex
-	files map[string]*os.File // guarded by mu
-	heard map[string]int      // guarded by mu: lines, and how often
-	more  chan struct{}       // guarded by mu: closed at the next message
+	mu       sync.Mutex
+	files    map[string]*os.File // guarded by mu
+	received map[string]int      // guarded by mu: lines, and how often
+	more     chan struct{}       // guarded by mu: closed at the next message
 }
 
 func newManager(t *testing.T) *manager {
 	t.Helper()
-	m := &manager{t: t, path: filepath.Join(t.TempDir(), "notify"), files: map[string]*os.File{}, heard: map[string]int{}, more: make(chan struct{})}
+	m := &manager{t: t, path: filepath.Join(t.TempDir(), "notify"), files: map[string]*os.File{}, received: map[string]int{}, more: make(chan struct{})}
 	var err error
 	m.socket, err = net.ListenUnixgram("unixgram", &net.UnixAddr{Name: m.path, Net: "unixgram"})
 	if err != nil {
@@ -86,7 +86,7 @@ func (m *manager) message(text string, files []*os.File) {
 	defer m.mu.Unlock()
 	lines, name := strings.Split(strings.TrimSpace(text), "\n"), ""
 	for _, line := range lines {
-		m.heard[line]++
+		m.received[line]++
 		if n, ok := strings.CutPrefix(line, "FDNAME="); ok {
 			name = n
 		}
@@ -112,7 +112,7 @@ func (m *manager) await(line string, times int, p *child.Process) {
 	limit := time.After(wait.Timeout())
 	for {
 		m.mu.Lock()
-		n, more := m.heard[line], m.more
+		n, more := m.received[line], m.more
 		m.mu.Unlock()
 		if n >= times {
 			return

@@ -25,7 +25,7 @@ func TestSystemdClosesStore(t *testing.T) {
 	t.Cleanup(func() { p.Must(errors.Join(detach(p.BackingDir), process.Kill())) })
 	m.await("READY=1", 1, process)
 	m.mu.Lock()
-	if m.heard["WATCHDOG=1"] == 0 {
+	if m.received["WATCHDOG=1"] == 0 {
 		t.Error("no heartbeat preceded READY=1: the watchdog could fire right after an upgrade")
 	}
 	m.mu.Unlock()
@@ -39,10 +39,10 @@ func TestSystemdClosesStore(t *testing.T) {
 	m.mu.Unlock()
 	m.await("WATCHDOG_USEC=0", 1, process)
 	s := p.Status()
-	if s.Holder.Kind != "process" {
-		t.Fatalf("the supervisor is %+v", s.Holder)
+	if s.Supervisor.Kind != "process" {
+		t.Fatalf("the supervisor is %+v", s.Supervisor)
 	}
-	m.await(fmt.Sprint("MAINPID=", s.Holder.PID), 1, process)
+	m.await(fmt.Sprint("MAINPID=", s.Supervisor.PID), 1, process)
 
 	p.Must(unix.Kill(s.PID, unix.SIGKILL))
 	p.Must(p.Daemon.TakenOver(p.Ctx, 1))

@@ -56,7 +56,7 @@ func TestSystemd(t *testing.T) {
 	prober := fixture.StartProbe(t, p.View("probe"))
 	for i := range uint64(5) {
 		s := p.Status()
-		if s.Holder.Kind != "systemd" || s.PID != process.PID() || s.Takeovers != i {
+		if s.Supervisor.Kind != "systemd" || s.PID != process.PID() || s.Takeovers != i {
 			t.Errorf("status says %+v", s)
 		}
 		p.Evict()
@@ -68,7 +68,7 @@ func TestSystemd(t *testing.T) {
 	if _, err := p.Daemon.DoWith(p.Ctx, copyOf(t, fixture.RaceBinary), "upgrade", p.BackingDir); err != nil {
 		t.Error(err)
 	}
-	if s := p.Status(); s.PID != process.PID() || s.Takeovers != 6 || s.Holder.Kind != "systemd" {
+	if s := p.Status(); s.PID != process.PID() || s.Takeovers != 6 || s.Supervisor.Kind != "systemd" {
 		t.Errorf("after the upgrade status says %+v", s)
 	}
 	p.VerifyAll()

@@ -139,7 +139,7 @@ func (p *place) charged(t *testing.T) (bytes int64) {
 }
 
 // leaveOnly fills the disk until only free bytes remain. The filler files accumulate until
-// giveBack.
+// freeSpace.
 func (p *place) leaveOnly(t *testing.T, free int64) {
 	t.Helper()
 	if err := syncDisk(p.disk); err != nil {
@@ -189,7 +189,7 @@ func syncDisk(path string) error {
 	return unix.Syncfs(int(dir.Fd()))
 }
 
-func (p *place) giveBack(t *testing.T) {
+func (p *place) freeSpace(t *testing.T) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(p.disk, "fill*"))
 	for _, file := range files {

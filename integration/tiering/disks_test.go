@@ -52,7 +52,7 @@ func TestDisks(t *testing.T) {
 			fixture.ReserveBrokers(t, 2) // the second is for the comparison without tierfs
 			p := newPlace(t, c)
 			f := fixture.NewNode(t, fixture.FSStore(t), rig.Options{
-				Root: p.root, Apart: true, Mount: fmt.Sprintf("writes = %q\n", c.writes), Settings: "[retention]\ndefault_local_retention_size = \"0\"\n",
+				Root: p.root, SeparateMountpoint: true, Mount: fmt.Sprintf("writes = %q\n", c.writes), Settings: "[retention]\ndefault_local_retention_size = \"0\"\n",
 			})
 			l := &life{Rig: f.Rig, t: t, ctx: f.Ctx, combination: c, place: p}
 			l.begin()
@@ -126,7 +126,7 @@ func (l *life) end() {
 // everything.
 func (l *life) afterwards(kept bool) {
 	l.t.Helper()
-	l.place.giveBack(l.t)
+	l.place.freeSpace(l.t)
 	if !l.Broker.Process().Running() {
 		l.must(l.Broker.Start(l.ctx))
 	}
@@ -179,7 +179,7 @@ func keptNatively(t *testing.T, c combination) bool {
 	l := &life{Rig: r, t: t, ctx: ctx, combination: c, place: p}
 	l.begin()
 	kept := l.endSomething()
-	p.giveBack(t)
+	p.freeSpace(t)
 	t.Logf("%v: kept %v", c, kept)
 	return kept
 }

@@ -48,7 +48,7 @@ func TestStartOnFullDisk(t *testing.T) {
 			t.Parallel()
 			p := newPlaceOf(t, c.kind, fullStartDisk, false)
 			f := fixture.NewNode(t, fixture.FSStore(t), rig.Options{
-				Root: p.root, Apart: true, Mount: fmt.Sprintf("writes = %q\n", c.writes), Broker: map[string]string{"metadata.log.dir": filepath.Join(p.root, "view")},
+				Root: p.root, SeparateMountpoint: true, Mount: fmt.Sprintf("writes = %q\n", c.writes), Broker: map[string]string{"metadata.log.dir": filepath.Join(p.root, "view")},
 			})
 			l := &life{Rig: f.Rig, t: t, ctx: f.Ctx, place: p}
 			l.must(l.Up(l.ctx))
@@ -87,14 +87,14 @@ func (l *life) restartWith(free int64) {
 		r, err := l.Do(l.ctx, "produce", "topic="+topic, "records=2", "timeout=5000")
 		l.t.Log("records: ", r, err)
 	}
-	said := l.Broker.Log().Text()[from:]
+	output := l.Broker.Log().Text()[from:]
 	for _, cut := range []string{"Corruption found", "Deleting the corrupt segment", "as a stray log"} {
-		if strings.Contains(said, cut) {
+		if strings.Contains(output, cut) {
 			l.t.Errorf("the broker says %q", cut)
 		}
 	}
 	l.must(l.Broker.Stop())
-	l.place.giveBack(l.t)
+	l.place.freeSpace(l.t)
 	if l.t.Failed() || err != nil {
 		l.t.Log(fixture.Warnings(l.Broker.Log()))
 	}

@@ -58,10 +58,10 @@ func TestStoreOutage(t *testing.T) {
 	o := &outage{Node: f, proxy: p, hot: f.Go("produce", "topic=hot", fmt.Sprint("rate=", hotRate), "linger=100", "timeout=60000")}
 	if fixture.Soak() {
 		for i, fault := range faults {
-			t.Run("alone: "+fault.mode.String(), func(t *testing.T) { o.in(t).away(fmt.Sprint("alone", i), fault) })
+			t.Run("alone: "+fault.mode.String(), func(t *testing.T) { o.in(t).unreachable(fmt.Sprint("alone", i), fault) })
 		}
 	}
-	t.Run("away", func(t *testing.T) { o.in(t).away("away", faults...) })
+	t.Run("away", func(t *testing.T) { o.in(t).unreachable("away", faults...) })
 	t.Run("slow", func(t *testing.T) { o.in(t).slow() })
 	r, err := o.hot.Stop(f.Ctx)
 	f.Must(err)
@@ -109,8 +109,8 @@ func (o *outage) cold(topic string) {
 	}
 }
 
-// away runs one outage in which the faults occur in sequence, for long enough to count as a stall.
-func (o *outage) away(prefix string, faults ...fault) {
+// unreachable runs one outage in which the faults occur in sequence, for long enough to count as a stall.
+func (o *outage) unreachable(prefix string, faults ...fault) {
 	topic := func(f fault) string { return prefix + "-" + strings.ReplaceAll(f.mode.String(), " ", "-") }
 	compacted := prefix + "-compacted"
 	for _, fault := range faults {
@@ -125,7 +125,7 @@ func (o *outage) away(prefix string, faults ...fault) {
 	for _, fault := range faults {
 		o.set(fault.mode)
 		if base == nil {
-			o.recorded(from)
+			o.awaitMarkers(from)
 			base = countUploaded(o.Node, "hot")
 			o.MustDo("alter", "topic="+compacted, "config.cleanup.policy=compact", "config.min.cleanable.dirty.ratio=0.001")
 		}
@@ -147,14 +147,14 @@ func (o *outage) away(prefix string, faults ...fault) {
 	o.stalled(base, faults[len(faults)-1])
 	sealed := sealedOf(o.Node, "hot")
 	o.set(proxy.Pass)
-	o.back(sealed, waiting, compacted)
-	o.said(o.Daemon.Log().Text()[from:], slices.ContainsFunc(faults, func(f fault) bool { return !f.reads }))
+	o.awaitRecovery(sealed, waiting, compacted)
+	o.checkLog(o.Daemon.Log().Text()[from:], slices.ContainsFunc(faults, func(f fault) bool { return !f.reads }))
 }
 
-// recorded waits until each uploaded segment of the topic "hot" has its marker. A segment whose
+// awaitMarkers waits until each uploaded segment of the topic "hot" has its marker. A segment whose
 // response was lost gets none. In that case, recorded waits until the log reports a failed upload
 // after position from, which takes many seconds.
-func (o *outage) recorded(from int) {
+func (o *outage) awaitMarkers(from int) {
 	o.T.Helper()
 	o.Eventually("what was put is on record", func() (bool, error) {
 		stored := map[string]int{}
@@ -220,8 +220,8 @@ func (o *outage) stalled(base map[string]int, last fault) {
 	}
 }
 
-// back waits until everything has resumed automatically.
-func (o *outage) back(sealed map[string]int, waiting map[string]*kafka.Call, compacted string) {
+// awaitRecovery waits until everything has resumed automatically.
+func (o *outage) awaitRecovery(sealed map[string]int, waiting map[string]*kafka.Call, compacted string) {
 	o.T.Helper()
 	for topic, c := range waiting {
 		if r, err := c.Wait(o.Ctx); err != nil || r.Int("records") != 1000 {
@@ -239,9 +239,9 @@ func (o *outage) back(sealed map[string]int, waiting map[string]*kafka.Call, com
 	o.CheckOnline()
 }
 
-// said checks that the log reports the outage without being flooded. reads is set if cold reads
+// checkLog checks that the log reports the outage without being flooded. reads is set if cold reads
 // have also failed.
-func (o *outage) said(log string, reads bool) {
+func (o *outage) checkLog(log string, reads bool) {
 	o.T.Helper()
 	o.T.Logf("tierfs said:\n%s", log)
 	if n := strings.Count(log, "\n"); n > 25 {
@@ -278,7 +278,7 @@ func (o *outage) slow() {
 	})
 	o.CheckOnline()
 	o.set(proxy.Pass)
-	o.back(sealedOf(o.Node, "hot"), map[string]*kafka.Call{"slow": consumer}, "")
+	o.awaitRecovery(sealedOf(o.Node, "hot"), map[string]*kafka.Call{"slow": consumer}, "")
 }
 
 // start mounts and starts the broker while the store refuses connections. The broker finds all its

@@ -35,7 +35,7 @@ func countUploaded(f *fixture.Node, topic string) map[string]int {
 			records[dir+stem], newest[dir] = true, max(newest[dir], stem)
 		}
 	})
-	held := map[string]int{}
+	stored := map[string]int{}
 	for dir, stems := range all {
 		slices.Sort(stems)
 		hole := false
@@ -45,13 +45,13 @@ func countUploaded(f *fixture.Node, topic string) map[string]int {
 			case has && hole:
 				f.T.Errorf("%s%s has a record, and one below it has none", dir, stem)
 			case has:
-				held[dir]++
+				stored[dir]++
 			default:
 				hole = true
 			}
 		}
 	}
-	return held
+	return stored
 }
 
 // hasMarker reports whether a local segment has a marker.
@@ -95,15 +95,15 @@ func awaitExactStore(f *fixture.Node) {
 
 // exactly reports whether the store has exactly one upload for each marker in a backing directory,
 // and no intent or tombstone remains.
-func exactly(store rig.Store, below string) (bool, error) {
+func exactly(store rig.Store, prefix string) (bool, error) {
 	records, waiting := 0, 0
-	err := filepath.WalkDir(below, func(path string, e fs.DirEntry, err error) error {
+	err := filepath.WalkDir(prefix, func(path string, e fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		} else if err != nil || e.IsDir() {
 			return err
 		}
-		within, err := filepath.Rel(below, path)
+		within, err := filepath.Rel(prefix, path)
 		switch {
 		case err != nil:
 			return err

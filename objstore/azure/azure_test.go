@@ -29,7 +29,7 @@ func TestAzurite(t *testing.T) {
 		{"list_faults", listFaults}, {"list_from", listFrom},
 		{"delete_together", deleteTogether}, {"delete_kept", deleteKept},
 		{"connections", connections}, {"probe", probe}, {"probe_unenforced", probeUnenforced},
-		{"keys", aliasedKeys}, {"archived", archivedTier}, {"rights", rights},
+		{"keys", aliasedKeys}, {"archived", archivedTier}, {"rights", permissions},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.run(t, srv) })
 	}
@@ -59,8 +59,8 @@ func through(t testing.TB, p *proxytest.Proxy, srv *azuretest.Server, change ...
 	return open(t, cfg)
 }
 
-// says returns a handler that sends an Azure error, with the code in a header and in the body.
-func says(status int, code string) http.HandlerFunc {
+// errorHandler returns a handler that sends an Azure error, with the code in a header and in the body.
+func errorHandler(status int, code string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if code != "" {
 			w.Header().Set("x-ms-error-code", code)

@@ -78,7 +78,7 @@ func (i *identity) put(w http.ResponseWriter, r *http.Request) {
 			i.refusing()
 		}
 		w.Header().Set("WWW-Authenticate", `Bearer authorization_uri="https://x" resource_id="y"`)
-		says(401, cmp.Or(i.code, "InvalidAuthenticationInfo"))(w, r)
+		errorHandler(401, cmp.Or(i.code, "InvalidAuthenticationInfo"))(w, r)
 		return
 	}
 	w.WriteHeader(http.StatusCreated)

@@ -76,7 +76,7 @@ func (s *Store) endpoint() wire.Endpoint {
 }
 
 // errForeign reports a response that cannot have come from Azure.
-var errForeign = wire.WrongAnswer{Err: fmt.Errorf("%w: %s: the response is not from Azure Blob Storage", objstore.ErrConfig, setting)}
+var errForeign = wire.UnexpectedResponse{Err: fmt.Errorf("%w: %s: the response is not from Azure Blob Storage", objstore.ErrConfig, setting)}
 
 // classify classifies an error response by its error code, or else by its status.
 func (s *Store) classify(r *wire.Refusal) (text string, kind error) {

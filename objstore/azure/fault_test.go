@@ -24,7 +24,7 @@ func operations() []func(context.Context, objstore.Store) error {
 // faults tests the generic HTTP faults and Azure's error responses.
 func faults(t *testing.T, srv *azuretest.Server) {
 	cfg := config(srv, srv.Container(t))
-	subject := proxytest.Subject{Server: srv.Origin, Put: "PUT", Head: "HEAD", Says: says, Open: func(t testing.TB, origin string) objstore.Store {
+	subject := proxytest.Subject{Server: srv.Origin, Put: "PUT", Head: "HEAD", Says: errorHandler, Open: func(t testing.TB, origin string) objstore.Store {
 		cfg := cfg
 		cfg.Endpoint = origin + "/" + azuretest.Account
 		return open(t, cfg)
@@ -51,7 +51,7 @@ func faults(t *testing.T, srv *azuretest.Server) {
 		code(400, "ConditionHeadersNotSupported", objstore.ErrUnsupported, "unsupported", "put_if_absent"),
 		code(413, "RequestBodyTooLarge", objstore.ErrTooLarge, "fail", "put put_if_absent"),
 	)
-	subject.CheckTaken(t, says(409, "BlobAlreadyExists"))
+	subject.CheckConditionalPut(t, errorHandler(409, "BlobAlreadyExists"))
 }
 
 // authOnce checks that a call with a rejected key is not retried, and that the next call tries the
@@ -59,7 +59,7 @@ func faults(t *testing.T, srv *azuretest.Server) {
 func authOnce(t *testing.T, srv *azuretest.Server) {
 	p := proxytest.Start(t, srv.Origin)
 	s := through(t, p, srv)
-	p.SetFault(proxytest.Once("PUT", says(403, "AuthenticationFailed")))
+	p.SetFault(proxytest.Once("PUT", errorHandler(403, "AuthenticationFailed")))
 	wantErr(t, s.Put(t.Context(), "k", body(1, 10), absent), objstore.ErrAuth)
 	if n := p.Count("PUT"); n != 1 {
 		t.Errorf("%d PUTs", n)

@@ -27,7 +27,7 @@ func (s *Store) GetRange(parent context.Context, key string, off, n int64) (io.R
 		if resp.StatusCode != http.StatusPartialContent {
 			return resp.Body, fmt.Errorf("get %s: %w: a ranged GET returned %d, not 206", key, objstore.ErrUnsupported, resp.StatusCode)
 		}
-		return resp.Body, r.CheckAnswer(resp.Header.Get("Content-Range"), resp.ContentLength)
+		return resp.Body, r.CheckResponse(resp.Header.Get("Content-Range"), resp.ContentLength)
 	})
 }
 

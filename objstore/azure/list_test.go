@@ -36,7 +36,7 @@ func listing(next string, keys ...string) http.HandlerFunc {
 func listFaults(t *testing.T, srv *azuretest.Server) {
 	p := proxytest.Start(t, srv.Origin)
 	s := through(t, p, srv)
-	text := func(s string) http.HandlerFunc { return proxytest.Answer(200, "", len(s), []byte(s)) }
+	text := func(s string) http.HandlerFunc { return proxytest.Respond(200, "", len(s), []byte(s)) }
 	for _, c := range []struct {
 		name  string
 		fault http.HandlerFunc
@@ -52,7 +52,7 @@ func listFaults(t *testing.T, srv *azuretest.Server) {
 		{"no_xml", text("welcome"), "", objstore.ErrConfig},
 		{"no_blobs", text(`<EnumerationResults ServiceEndpoint="x" ContainerName="c"></EnumerationResults>`), "", objstore.ErrConfig},
 		{"error_document", text(`<?xml version="1.0"?><Error><Code>InternalError</Code></Error>`), "", objstore.ErrConfig},
-		{"cut", proxytest.Answer(200, "", 1000, []byte("<EnumerationResults>")), "", objstore.ErrTransient},
+		{"cut", proxytest.Respond(200, "", 1000, []byte("<EnumerationResults>")), "", objstore.ErrTransient},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p.SetFault(proxytest.Always("GET", c.fault))
@@ -100,15 +100,15 @@ func listFrom(t *testing.T, srv *azuretest.Server) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var keys, asked []string
+		var keys, requested []string
 		for _, o := range page.Objects {
 			keys = append(keys, o.Key)
 		}
 		for len(queries) > 0 {
-			asked = append(asked, <-queries)
+			requested = append(requested, <-queries)
 		}
-		if strings.Join(keys, " ") != c.keys || strings.Join(asked, " ") != c.asked || page.More != (c.keys != "") {
-			t.Errorf("list %q after %q: %q, more %v, asked %q", c.prefix, c.after, keys, page.More, asked)
+		if strings.Join(keys, " ") != c.keys || strings.Join(requested, " ") != c.asked || page.More != (c.keys != "") {
+			t.Errorf("list %q after %q: %q, more %v, asked %q", c.prefix, c.after, keys, page.More, requested)
 		}
 	}
 }
@@ -150,9 +150,9 @@ func deleteKept(t *testing.T, srv *azuretest.Server) {
 	for code, want := range map[string]string{
 		"BlobImmutableDueToPolicy": "immutability policy", "SnapshotsPresent": "snapshots", "ContainerNotFound": "store.azure.container",
 	} {
-		p.SetFault(proxytest.Once("DELETE", says(409, code)))
+		p.SetFault(proxytest.Once("DELETE", errorHandler(409, code)))
 		checkLine(t, s.Delete(t.Context(), "a"), want, code, "said by the test. (request 7)")
 	}
-	p.SetFault(proxytest.Always("DELETE", says(404, "BlobNotFound")))
+	p.SetFault(proxytest.Always("DELETE", errorHandler(404, "BlobNotFound")))
 	wantErr(t, s.Delete(t.Context(), "a", "b"), nil)
 }

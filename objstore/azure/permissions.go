@@ -4,8 +4,8 @@ import "github.com/tierfs/tierfs/objstore"
 
 // RightName implements objstore.RightNamer with the data actions of Azure's roles. The permission
 // to read blobs includes listing them.
-func (s *Store) RightName(r objstore.Right) string {
-	return "Microsoft.Storage/storageAccounts/blobServices/containers/blobs/" + map[objstore.Right]string{
-		objstore.RightPut: "write", objstore.RightGet: "read", objstore.RightList: "read", objstore.RightDelete: "delete",
+func (s *Store) RightName(r objstore.Permission) string {
+	return "Microsoft.Storage/storageAccounts/blobServices/containers/blobs/" + map[objstore.Permission]string{
+		objstore.PermissionPut: "write", objstore.PermissionGet: "read", objstore.PermissionList: "read", objstore.PermissionDelete: "delete",
 	}[r]
 }

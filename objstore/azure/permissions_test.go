@@ -9,9 +9,9 @@ import (
 	"github.com/tierfs/tierfs/objstore/proxytest"
 )
 
-// rights checks that the documented data actions are sufficient, and that a probe names each
+// permissions checks that the documented data actions are sufficient, and that a probe names each
 // missing one.
-func rights(t *testing.T, srv *azuretest.Server) {
+func permissions(t *testing.T, srv *azuretest.Server) {
 	p := proxytest.Start(t, srv.Endpoint[:len(srv.Endpoint)-len("/"+azuretest.Account)])
 	s := through(t, p, srv)
 	need := func(r *http.Request) string {
@@ -21,5 +21,5 @@ func rights(t *testing.T, srv *azuretest.Server) {
 		}
 		return "Microsoft.Storage/storageAccounts/blobServices/containers/blobs/" + action
 	}
-	p.CheckRights(t, s, "../../docs/stores.md", regexp.MustCompile(`Microsoft\.Storage/[A-Za-z/]+blobs/[a-z]+`), need, says(403, "AuthorizationPermissionMismatch"))
+	p.CheckPermissions(t, s, "../../docs/stores.md", regexp.MustCompile(`Microsoft\.Storage/[A-Za-z/]+blobs/[a-z]+`), need, errorHandler(403, "AuthorizationPermissionMismatch"))
 }

@@ -98,7 +98,7 @@ func TestInspect(t *testing.T) {
 		h := w.Header()
 		switch {
 		case forbidden.Load():
-			says(403, "AuthorizationPermissionMismatch")(w, r)
+			errorHandler(403, "AuthorizationPermissionMismatch")(w, r)
 		case q.Get("comp") == "properties" && q.Get("restype") == "account":
 			h.Set("x-ms-is-hns-enabled", "true")
 		case q.Get("restype") == "container":

@@ -20,8 +20,8 @@ func headFaults(t *testing.T, srv *azuretest.Server) {
 		fault http.HandlerFunc
 		want  error
 	}{
-		{"missing", says(404, "BlobNotFound"), objstore.ErrNotFound},
-		{"a_web_site", proxytest.Answer(200, "", 0, nil), objstore.ErrConfig},
+		{"missing", errorHandler(404, "BlobNotFound"), objstore.ErrNotFound},
+		{"a_web_site", proxytest.Respond(200, "", 0, nil), objstore.ErrConfig},
 	} {
 		p.SetFault(proxytest.Always("HEAD", c.fault))
 		_, err := s.Head(t.Context(), "k")
@@ -29,7 +29,7 @@ func headFaults(t *testing.T, srv *azuretest.Server) {
 	}
 	p.SetFault(func(w http.ResponseWriter, r *http.Request) bool {
 		w.Header().Set("Retry-After", "17")
-		says(503, "ServerBusy")(w, r)
+		errorHandler(503, "ServerBusy")(w, r)
 		return true
 	})
 	_, err := s.Head(t.Context(), "k")

@@ -190,7 +190,7 @@ func (t *tokens) close() {
 // defaultChain returns a constructor for the SDK's default credential chain, which sends its
 // requests through pool.
 func defaultChain(pool *http.Transport) func() (azcore.TokenCredential, error) {
-	pool.Proxy = wire.NotForNeighbours(pool.Proxy)
+	pool.Proxy = wire.BypassLocalServices(pool.Proxy)
 	return func() (azcore.TokenCredential, error) {
 		o := &azidentity.DefaultAzureCredentialOptions{}
 		o.Transport = &http.Client{Transport: pool}

@@ -18,10 +18,10 @@ import (
 
 // issuer is a configurable source of tokens that last an hour.
 type issuer struct {
-	made, asked atomic.Int64
-	fail        atomic.Pointer[error]
-	hang        atomic.Pointer[chan struct{}] // blocks requests until closed
-	claimed     atomic.Int64                  // requests that bypass all caches
+	made, requests atomic.Int64
+	fail           atomic.Pointer[error]
+	hang           atomic.Pointer[chan struct{}] // blocks requests until closed
+	claimed        atomic.Int64                  // requests that bypass all caches
 }
 
 func (i *issuer) chain() (azcore.TokenCredential, error) {
@@ -34,7 +34,7 @@ func (i *issuer) GetToken(ctx context.Context, o policy.TokenRequestOptions) (az
 		i.claimed.Add(1)
 		return azcore.AccessToken{}, errors.New("no claims")
 	}
-	n := i.asked.Add(1)
+	n := i.requests.Add(1)
 	if hang := i.hang.Load(); hang != nil {
 		select {
 		case <-*hang:
@@ -74,7 +74,7 @@ func TestTokensAhead(t *testing.T) {
 		wantToken(t, tk, "a")
 		time.Sleep(54 * time.Minute)
 		wantToken(t, tk, "a")
-		if n := i.asked.Load(); n != 1 {
+		if n := i.requests.Load(); n != 1 {
 			t.Fatalf("asked %d times after 54 min", n)
 		}
 		down := errors.New("down")
@@ -84,7 +84,7 @@ func TestTokensAhead(t *testing.T) {
 			wantToken(t, tk, "a")
 			time.Sleep(500 * time.Millisecond)
 		}
-		if n := i.asked.Load(); n != 3 {
+		if n := i.requests.Load(); n != 3 {
 			t.Fatalf("asked %d times, should be every 30 s", n)
 		}
 		i.fail.Store(nil)
@@ -112,8 +112,8 @@ func TestTokensTogether(t *testing.T) {
 			})
 		}
 		waiting.Wait()
-		if d := time.Since(start); d != time.Second || i.asked.Load() != 1 {
-			t.Fatalf("%v, asked %d times", d, i.asked.Load())
+		if d := time.Since(start); d != time.Second || i.requests.Load() != 1 {
+			t.Fatalf("%v, asked %d times", d, i.requests.Load())
 		}
 		_, err := tk.get(t.Context())
 		if d := time.Since(start); d != tokenTimeout || !errors.Is(noToken(err), objstore.ErrTransient) {

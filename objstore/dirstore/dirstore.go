@@ -24,7 +24,7 @@
 // directories that became empty. Several processes may use the same directory.
 //
 // A [Store] accesses its directory through a file descriptor, so a later mount over the path has no
-// effect. A [Place] resolves a path for each call, and uses the file system that is mounted there
+// effect. A [PathStore] resolves a path for each call, and uses the file system that is mounted there
 // at the time, provided that it has the sentinel file. Symlinks below the store's directory are not
 // followed. A key cannot be the directory of another key ("a" and "a/b"): the later Put fails with
 // ErrInvalid.

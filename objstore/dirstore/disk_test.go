@@ -49,7 +49,7 @@ func wantTree(t *testing.T, dir, want string) {
 }
 
 // The on-disk format matches the package documentation.
-func TestForm(t *testing.T) {
+func TestFormat(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir)
 	put(t, s, "a/b/x.log", "bytes of x")

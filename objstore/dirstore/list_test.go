@@ -6,7 +6,7 @@ import (
 )
 
 // A listing succeeds even if directories are removed concurrently.
-func TestListBesideDelete(t *testing.T) {
+func TestListDuringDelete(t *testing.T) {
 	s := open(t, t.TempDir())
 	put(t, s, "z", "stays")
 	stop, done := make(chan struct{}), make(chan struct{})

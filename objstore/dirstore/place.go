@@ -17,7 +17,7 @@ import (
 // objstore.ErrTransient.
 var ErrNotMounted = errors.New("not mounted yet")
 
-// Place is a store that is addressed by path. Its file system may be mounted after the Place is
+// PathStore is a store that is addressed by path. Its file system may be mounted after the Place is
 // created, unmounted, or replaced. Each call looks up the directory again and checks that it is the
 // store. If it is not, the call fails with [ErrNotMounted] without reading or writing the
 // directory. Nothing stays open between calls, so the file system can be unmounted.
@@ -28,9 +28,9 @@ var ErrNotMounted = errors.New("not mounted yet")
 // A lookup can hang in the kernel, for example on an unreachable network file system. A call waits
 // for the lookup only until its context ends. Concurrent calls share a lookup, until that lookup
 // has hung for so long that the file system may have been lazily unmounted and mounted again.
-type Place struct {
-	path string
-	is   func(Found) error
+type PathStore struct {
+	path     string
+	validate func(Candidate) error
 
 	preparing sync.Mutex // held while a directory is prepared for Puts
 	prepared  directory  // the most recently prepared directory; guarded by preparing
@@ -56,14 +56,16 @@ type lookup struct {
 	users int
 }
 
-var _ objstore.Store = (*Place)(nil)
+var _ objstore.Store = (*PathStore)(nil)
 
 // At returns the store at path. is returns nil for the intended directory, and otherwise the reason
 // why the directory is not the store.
-func At(path string, is func(Found) error) *Place { return &Place{path: path, is: is} }
+func At(path string, validate func(Candidate) error) *PathStore {
+	return &PathStore{path: path, validate: validate}
+}
 
-// Look checks that the store is present. It returns the error that any other call would return.
-func (p *Place) Look(ctx context.Context) error {
+// Check checks that the store is present. It returns the error that any other call would return.
+func (p *PathStore) Check(ctx context.Context) error {
 	v, err := p.enter(ctx)
 	if err != nil {
 		return err
@@ -81,7 +83,7 @@ const (
 )
 
 // enter opens the store. The caller must pass the result to leave.
-func (p *Place) enter(ctx context.Context) (*lookup, error) {
+func (p *PathStore) enter(ctx context.Context) (*lookup, error) {
 	p.mu.Lock()
 	if p.closed {
 		p.mu.Unlock()
@@ -112,7 +114,7 @@ func (p *Place) enter(ctx context.Context) (*lookup, error) {
 	return v, nil
 }
 
-func (p *Place) leave(v *lookup) {
+func (p *PathStore) leave(v *lookup) {
 	p.mu.Lock()
 	v.users--
 	last := v.users == 0
@@ -123,7 +125,7 @@ func (p *Place) leave(v *lookup) {
 }
 
 // resolve runs a lookup. Close waits for it.
-func (p *Place) resolve(v *lookup) {
+func (p *PathStore) resolve(v *lookup) {
 	v.store, v.err = p.find()
 	p.mu.Lock()
 	if p.next == v {
@@ -136,7 +138,7 @@ func (p *Place) resolve(v *lookup) {
 	p.leave(v)
 }
 
-func (p *Place) find() (*Store, error) {
+func (p *PathStore) find() (*Store, error) {
 	fd, err := unix.Open(p.path, unix.O_DIRECTORY|unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err == unix.ENOENT || err == unix.ENOTDIR {
 		return nil, p.notMounted(errors.New("there is no such directory"))
@@ -144,19 +146,19 @@ func (p *Place) find() (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: directory %s: %w", objstore.ErrTransient, p.path, err)
 	}
-	if err := p.is(Found{fd}); err != nil {
+	if err := p.validate(Candidate{fd}); err != nil {
 		unix.Close(fd)
 		return nil, p.notMounted(err)
 	}
 	return &Store{root: fd, tmp: -1}, nil
 }
 
-func (p *Place) notMounted(why error) error {
+func (p *PathStore) notMounted(why error) error {
 	return fmt.Errorf("%w: %s is %w: %w; mount the store's file system there", objstore.ErrTransient, p.path, ErrNotMounted, why)
 }
 
 // ready prepares the store that a lookup found for Puts.
-func (p *Place) ready(v *lookup) error {
+func (p *PathStore) ready(v *lookup) error {
 	p.preparing.Lock()
 	defer p.preparing.Unlock()
 	if v.store.tmp >= 0 {
@@ -167,7 +169,7 @@ func (p *Place) ready(v *lookup) error {
 		return err
 	}
 	now := directory{st.Dev, st.Ino}
-	if now == p.prepared && (Found{v.store.root}).Signed() {
+	if now == p.prepared && (Candidate{v.store.root}).HasSentinel() {
 		fd, err := unix.Openat(v.store.root, tmpDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 		if err == nil {
 			v.store.tmp = fd
@@ -187,7 +189,7 @@ const closeTimeout = 2 * time.Second
 
 // Close implements io.Closer. It abandons a hung lookup after closeTimeout, because only the kernel
 // can end that lookup.
-func (p *Place) Close() error {
+func (p *PathStore) Close() error {
 	p.mu.Lock()
 	p.closed = true
 	v := p.next
@@ -204,7 +206,7 @@ func (p *Place) Close() error {
 }
 
 // Put implements objstore.Store.
-func (p *Place) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (p *PathStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
 	v, err := p.enter(ctx)
 	if err != nil {
 		return err
@@ -217,7 +219,7 @@ func (p *Place) Put(ctx context.Context, key string, body objstore.Body, opts ob
 }
 
 // GetRange implements objstore.Store.
-func (p *Place) GetRange(ctx context.Context, key string, off, n int64) (io.ReadCloser, error) {
+func (p *PathStore) GetRange(ctx context.Context, key string, off, n int64) (io.ReadCloser, error) {
 	v, err := p.enter(ctx)
 	if err != nil {
 		return nil, err
@@ -227,22 +229,22 @@ func (p *Place) GetRange(ctx context.Context, key string, off, n int64) (io.Read
 		p.leave(v)
 		return nil, err
 	}
-	return &placeReader{ReadCloser: r, leave: sync.OnceFunc(func() { p.leave(v) })}, nil
+	return &pathStoreReader{ReadCloser: r, leave: sync.OnceFunc(func() { p.leave(v) })}, nil
 }
 
-// placeReader is the body of an object. Closing it releases the store that it came from.
-type placeReader struct {
+// pathStoreReader is the body of an object. Closing it releases the store that it came from.
+type pathStoreReader struct {
 	io.ReadCloser
 	leave func()
 }
 
-func (v *placeReader) Close() error {
+func (v *pathStoreReader) Close() error {
 	defer v.leave()
 	return v.ReadCloser.Close()
 }
 
 // Head implements objstore.Store.
-func (p *Place) Head(ctx context.Context, key string) (objstore.Info, error) {
+func (p *PathStore) Head(ctx context.Context, key string) (objstore.Info, error) {
 	v, err := p.enter(ctx)
 	if err != nil {
 		return objstore.Info{}, err
@@ -252,7 +254,7 @@ func (p *Place) Head(ctx context.Context, key string) (objstore.Info, error) {
 }
 
 // Delete implements objstore.Store.
-func (p *Place) Delete(ctx context.Context, keys ...string) error {
+func (p *PathStore) Delete(ctx context.Context, keys ...string) error {
 	v, err := p.enter(ctx)
 	if err != nil {
 		return err
@@ -262,7 +264,7 @@ func (p *Place) Delete(ctx context.Context, keys ...string) error {
 }
 
 // List implements objstore.Store.
-func (p *Place) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+func (p *PathStore) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
 	v, err := p.enter(ctx)
 	if err != nil {
 		return objstore.Page{}, err

@@ -20,17 +20,17 @@ import (
 	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
-// signed rejects a directory that lacks the sentinel file.
-func signed(d dirstore.Found) error {
-	if !d.Signed() {
+// requireSentinel rejects a directory that lacks the sentinel file.
+func requireSentinel(d dirstore.Candidate) error {
+	if !d.HasSentinel() {
 		return errors.New("there is no sign")
 	}
 	return nil
 }
 
-func at(t testing.TB, path string) *dirstore.Place {
+func at(t testing.TB, path string) *dirstore.PathStore {
 	t.Helper()
-	p := dirstore.At(path, signed)
+	p := dirstore.At(path, requireSentinel)
 	t.Cleanup(func() {
 		if err := p.Close(); err != nil {
 			t.Error(err)
@@ -48,19 +48,19 @@ func initialised(t testing.TB, path string) string {
 }
 
 // A store that is looked up by its path at each request passes the contract suite.
-func TestPlace(t *testing.T) {
+func TestPathStore(t *testing.T) {
 	storetest.Run(t, "fs", func(t testing.TB) objstore.Store { return at(t, initialised(t, t.TempDir())) })
 }
 
 // A store that is looked up by its path at each request passes the contract's tests of
 // deadlines.
-func TestPlaceDeadlines(t *testing.T) {
+func TestPathStoreDeadlines(t *testing.T) {
 	storetest.Deadlines(t, func(t testing.TB) objstore.Store { return at(t, initialised(t, t.TempDir())) })
 }
 
 // wantNotMounted checks that every call reports the store as not mounted, and leaves the directory
 // unchanged.
-func wantNotMounted(t *testing.T, p *dirstore.Place, dir string) {
+func wantNotMounted(t *testing.T, p *dirstore.PathStore, dir string) {
 	t.Helper()
 	before := ""
 	if _, err := os.Stat(dir); err == nil {
@@ -70,7 +70,7 @@ func wantNotMounted(t *testing.T, p *dirstore.Place, dir string) {
 	_, getErr := p.GetRange(t.Context(), "a/x", 0, 1)
 	_, listErr := p.List(t.Context(), "", "")
 	for op, err := range map[string]error{
-		"head": headErr, "get": getErr, "list": listErr, "delete": p.Delete(t.Context(), "a/x"), "look": p.Look(t.Context()),
+		"head": headErr, "get": getErr, "list": listErr, "delete": p.Delete(t.Context(), "a/x"), "look": p.Check(t.Context()),
 		"put": p.Put(t.Context(), "a/y", objstore.BytesBody(nil), objstore.PutOptions{}),
 	} {
 		if !errors.Is(err, dirstore.ErrNotMounted) || !errors.Is(err, objstore.ErrTransient) || errors.Is(err, objstore.ErrNotFound) {
@@ -147,11 +147,11 @@ func TestReadOnly(t *testing.T) {
 
 // A store gets its sentinel file with the first object. That file is not an object, and no key can
 // reach it.
-func TestSign(t *testing.T) {
+func TestSentinel(t *testing.T) {
 	dir := t.TempDir()
 	put(t, open(t, dir), "a/x", "bytes") // without the sentinel file
-	p := dirstore.At(dir, func(d dirstore.Found) error {
-		if !d.Has("a") || d.Has("b") || d.Has("a/x/y") || !d.Tried() {
+	p := dirstore.At(dir, func(d dirstore.Candidate) error {
+		if !d.Has("a") || d.Has("b") || d.Has("a/x/y") || !d.WasOpened() {
 			t.Error("it does not know what is in the store")
 		}
 		return nil
@@ -177,35 +177,35 @@ func TestSign(t *testing.T) {
 
 // A hanging file system does not block callers forever, because the store may have been remounted
 // in the meantime.
-func TestLookThatHangs(t *testing.T) {
+func TestLookupThatHangs(t *testing.T) {
 	dir := initialised(t, t.TempDir())
 	synctest.Test(t, func(t *testing.T) {
-		answer := make(chan struct{})
-		var looks atomic.Int32
-		p := dirstore.At(dir, func(dirstore.Found) error {
-			if looks.Add(1) == 1 {
-				<-answer
+		respond := make(chan struct{})
+		var lookups atomic.Int32
+		p := dirstore.At(dir, func(dirstore.Candidate) error {
+			if lookups.Add(1) == 1 {
+				<-respond
 			}
 			return nil
 		})
 		for range 5 {
 			short, end := context.WithTimeout(t.Context(), time.Second)
-			if err := p.Look(short); !errors.Is(err, context.DeadlineExceeded) || looks.Load() != 1 {
-				t.Errorf("%v after %d looks", err, looks.Load())
+			if err := p.Check(short); !errors.Is(err, context.DeadlineExceeded) || lookups.Load() != 1 {
+				t.Errorf("%v after %d looks", err, lookups.Load())
 			}
 			end()
 		}
 		time.Sleep(time.Minute)
 		for range 2 {
 			short, end := context.WithTimeout(t.Context(), time.Second)
-			if err := p.Look(short); err != nil {
+			if err := p.Check(short); err != nil {
 				t.Error(err)
 			}
 			end()
 		}
-		close(answer)
+		close(respond)
 		synctest.Wait()
-		if err := errors.Join(p.Look(t.Context()), p.Close()); err != nil {
+		if err := errors.Join(p.Check(t.Context()), p.Close()); err != nil {
 			t.Error(err)
 		}
 	})

@@ -33,13 +33,13 @@ func Initialised(path string) bool {
 		return false
 	}
 	defer unix.Close(fd)
-	return Found{fd}.Signed()
+	return Candidate{fd}.HasSentinel()
 }
 
 // writeSentinel durably creates the sentinel file if it is missing. Only the file's existence
 // matters, not its content.
 func (s *Store) writeSentinel() error {
-	if (Found{s.root}).Signed() {
+	if (Candidate{s.root}).HasSentinel() {
 		return nil
 	}
 	fd, err := unix.Openat(s.root, sentinelName, unix.O_WRONLY|unix.O_CREAT|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o644)
@@ -53,18 +53,18 @@ func (s *Store) writeSentinel() error {
 	return nil
 }
 
-// Found is a candidate directory for a store.
-type Found struct{ root int }
+// Candidate is a candidate directory for a store.
+type Candidate struct{ root int }
 
-// Signed reports whether the directory has the sentinel file.
-func (f Found) Signed() bool { return f.exists(sentinelName) }
+// HasSentinel reports whether the directory has the sentinel file.
+func (f Candidate) HasSentinel() bool { return f.exists(sentinelName) }
 
-// Tried reports whether a store was ever opened in the directory, even if only for a probe. This is
+// WasOpened reports whether a store was ever opened in the directory, even if only for a probe. This is
 // the only evidence in older stores that have no sentinel file.
-func (f Found) Tried() bool { return f.exists(tmpDir) }
+func (f Candidate) WasOpened() bool { return f.exists(tmpDir) }
 
 // Has reports whether there are objects whose keys begin with dir and a slash.
-func (f Found) Has(dir string) bool {
+func (f Candidate) Has(dir string) bool {
 	s := Store{root: f.root}
 	fd, err := s.open(dir, unix.O_DIRECTORY)
 	if err != nil {
@@ -74,7 +74,7 @@ func (f Found) Has(dir string) bool {
 	return true
 }
 
-func (f Found) exists(name string) bool {
+func (f Candidate) exists(name string) bool {
 	var st unix.Stat_t
 	return unix.Fstatat(f.root, name, &st, unix.AT_SYMLINK_NOFOLLOW) == nil
 }

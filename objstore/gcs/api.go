@@ -45,7 +45,7 @@ func roundTrip(c *http.Client, req *http.Request, parse func([]byte) error) erro
 		return err
 	}
 	if err := parse(b); err != nil {
-		return wire.WrongAnswer{Err: err}
+		return wire.UnexpectedResponse{Err: err}
 	}
 	return nil
 }

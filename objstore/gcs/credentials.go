@@ -51,7 +51,7 @@ func findCredentials(cfg Config, pool *http.Transport) (*credentials, error) {
 	if anonymous(&cfg) {
 		return &credentials{origin: originOf(cfg)}, nil
 	}
-	pool.Proxy = wire.NotForNeighbours(pool.Proxy)
+	pool.Proxy = wire.BypassLocalServices(pool.Proxy)
 	opts := &sdk.DetectOptions{
 		Scopes: []string{"https://www.googleapis.com/auth/devstorage.full_control", "https://www.googleapis.com/auth/cloud-platform"},
 		Client: &http.Client{Transport: pool, Timeout: tokenTimeout},

@@ -149,10 +149,10 @@ func TestSecretsLogged(t *testing.T) {
 // Failures to get a token have the right error class, and their messages contain no secrets.
 func TestTokenFailures(t *testing.T) {
 	c := startCloud(t)
-	echo := func(status int, form string) http.HandlerFunc {
+	echo := func(status int, format string) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			w.WriteHeader(status)
-			fmt.Fprintf(w, form, r.FormValue("assertion"))
+			fmt.Fprintf(w, format, r.FormValue("assertion"))
 		}
 	}
 	for name, f := range map[string]struct {
@@ -229,7 +229,7 @@ func TestTokenElsewhere(t *testing.T) {
 // service of its own host.
 func TestTokenNearby(t *testing.T) {
 	c := startCloud(t)
-	nearby := httptest.NewServer(answers("a token"))
+	nearby := httptest.NewServer(okHandler("a token"))
 	defer nearby.Close()
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusBadGateway)

@@ -29,7 +29,7 @@ func (s *Store) failure(ctx context.Context, op, key string, err error) error {
 
 // classify classifies an error response by its reason, or else by its status.
 func (s *Store) classify(ctx context.Context, op, key string, r *wire.Refusal) error {
-	reason, message := form.Words(string(r.Body))
+	reason, message := form.ParseError(string(r.Body))
 	text := strings.TrimSpace(fmt.Sprintf("%s returned %d %s", s.where, r.Status, reason))
 	if message != "" {
 		text += ": " + message

@@ -36,13 +36,13 @@ func read(ctx context.Context, s objstore.Store, key string, off, n int64) ([]by
 	return io.ReadAll(r)
 }
 
-// says answers with an error of the API.
-func says(status int, reason, message string) http.HandlerFunc {
+// errorHandler answers with an error of the API.
+func errorHandler(status int, reason, message string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) { gcstest.Refuse(w, status, reason, message) }
 }
 
-// answers returns a handler that responds with status 200 and a body.
-func answers(body string) http.HandlerFunc {
+// okHandler returns a handler that responds with status 200 and a body.
+func okHandler(body string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)
 		fmt.Fprint(w, body)
@@ -90,7 +90,9 @@ func TestFaults(t *testing.T) {
 	bucket := srv.Bucket(nil)
 	subject := proxytest.Subject{
 		Server: srv.Endpoint, Put: "POST", Head: "GET",
-		Says: func(status int, reason string) http.HandlerFunc { return says(status, reason, "said by the test") },
+		Says: func(status int, reason string) http.HandlerFunc {
+			return errorHandler(status, reason, "said by the test")
+		},
 		Open: func(t testing.TB, origin string) objstore.Store {
 			return open(t, gcs.Config{Bucket: bucket, Endpoint: origin})
 		},
@@ -98,7 +100,7 @@ func TestFaults(t *testing.T) {
 	reason := func(status int, reason string, want error, class string) proxytest.Row {
 		return subject.Refusal(status, reason, want, class, "put get")
 	}
-	unpacked := proxytest.Row{Name: "transcoded", Do: proxytest.Doing(transcoded), Want: objstore.ErrUnsupported, Class: "unsupported", Ops: "get"}
+	unpacked := proxytest.Row{Name: "transcoded", Do: proxytest.FromHandler(transcoded), Want: objstore.ErrUnsupported, Class: "unsupported", Ops: "get"}
 	subject.CheckFaults(t, unpacked,
 		reason(408, "uploadBrokenConnection", objstore.ErrTransient, "retry"),
 		reason(429, "rateLimitExceeded", objstore.ErrThrottled, "retry"),
@@ -113,24 +115,24 @@ func TestFaults(t *testing.T) {
 		reason(403, "objectUnderActiveHold", objstore.ErrUnsupported, "unsupported"),
 		reason(412, "orgPolicyConstraintFailed", objstore.ErrConfig, "fail"),
 	)
-	subject.CheckTaken(t, says(412, "conditionNotMet", "did not hold"))
+	subject.CheckConditionalPut(t, errorHandler(412, "conditionNotMet", "did not hold"))
 }
 
 // A success status alone does not make a response valid.
-func TestWrongAnswers(t *testing.T) {
+func TestUnexpectedResponses(t *testing.T) {
 	srv := gcstest.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
 	for name, f := range map[string]struct {
 		answer      http.HandlerFunc
 		put, others error // others: head and list
 	}{
-		"nothing":        {answers(""), objstore.ErrTransient, objstore.ErrTransient},
-		"html":           {answers("<html>welcome</html>"), objstore.ErrConfig, objstore.ErrConfig},
-		"half":           {answers(`{"kind":"storage#object","na`), objstore.ErrTransient, objstore.ErrTransient},
-		"error_document": {answers(`{"error":{"code":503,"message":"later"}}`), objstore.ErrTransient, objstore.ErrTransient},
-		"another_shape":  {answers(`[]`), objstore.ErrConfig, objstore.ErrConfig},
-		"cut":            {proxytest.Answer(200, "", 100, []byte(`{"kind":`)), objstore.ErrTransient, objstore.ErrTransient},
-		"another_key":    {answers(`{"kind":"storage#object","name":"other","size":"1000"}`), objstore.ErrTransient, objstore.ErrTransient},
+		"nothing":        {okHandler(""), objstore.ErrTransient, objstore.ErrTransient},
+		"html":           {okHandler("<html>welcome</html>"), objstore.ErrConfig, objstore.ErrConfig},
+		"half":           {okHandler(`{"kind":"storage#object","na`), objstore.ErrTransient, objstore.ErrTransient},
+		"error_document": {okHandler(`{"error":{"code":503,"message":"later"}}`), objstore.ErrTransient, objstore.ErrTransient},
+		"another_shape":  {okHandler(`[]`), objstore.ErrConfig, objstore.ErrConfig},
+		"cut":            {proxytest.Respond(200, "", 100, []byte(`{"kind":`)), objstore.ErrTransient, objstore.ErrTransient},
+		"another_key":    {okHandler(`{"kind":"storage#object","name":"other","size":"1000"}`), objstore.ErrTransient, objstore.ErrTransient},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: p.URL})
@@ -150,7 +152,7 @@ func TestWrongAnswers(t *testing.T) {
 	}
 	t.Run("another_size", func(t *testing.T) {
 		s := open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: p.URL})
-		p.SetFault(proxytest.Once("POST", answers(`{"kind":"storage#object","name":"k","size":"999"}`)))
+		p.SetFault(proxytest.Once("POST", okHandler(`{"kind":"storage#object","name":"k","size":"999"}`)))
 		wantErr(t, s.Put(t.Context(), "k", body(7, 1000), objstore.PutOptions{}), objstore.ErrTransient)
 	})
 	t.Run("too_early", func(t *testing.T) {

@@ -22,7 +22,7 @@ func (s *Store) GetRange(parent context.Context, key string, off, n int64) (io.R
 			return nil, s.failure(parent, "get", key, err)
 		}
 		if resp.StatusCode == http.StatusPartialContent {
-			return resp.Body, r.CheckAnswer(resp.Header.Get("Content-Range"), resp.ContentLength)
+			return resp.Body, r.CheckResponse(resp.Header.Get("Content-Range"), resp.ContentLength)
 		}
 		// The service ignores the range for an empty object, and returns 200.
 		if resp.ContentLength == 0 && resp.Header.Get("X-Goog-Stored-Content-Length") == "0" {

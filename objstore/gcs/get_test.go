@@ -45,7 +45,7 @@ func TestMissing(t *testing.T) {
 	if err := s.Put(t.Context(), "k", body(1, 10), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	bare, plain := says(404, "notFound", "Not Found"), proxytest.Answer(404, "", 9, []byte("not found"))
+	bare, plain := errorHandler(404, "notFound", "Not Found"), proxytest.Respond(404, "", 9, []byte("not found"))
 	listing := func(first, listed http.HandlerFunc) proxytest.Fault {
 		return func(w http.ResponseWriter, r *http.Request) bool {
 			f := listed
@@ -63,17 +63,17 @@ func TestMissing(t *testing.T) {
 		first, listed http.HandlerFunc // nil to use the server's response
 		want          error
 	}{
-		{"named", "missing", nil, says(500, "internalError", "no listing was needed"), objstore.ErrNotFound},
+		{"named", "missing", nil, errorHandler(500, "internalError", "no listing was needed"), objstore.ErrNotFound},
 		{"bare_confirmed", "missing", bare, nil, objstore.ErrNotFound},
 		{"plain_confirmed", "missing", plain, nil, objstore.ErrNotFound},
 		{"bare_but_there", "k", bare, nil, objstore.ErrTransient},
 		{"plain_but_there", "k", plain, nil, objstore.ErrTransient},
-		{"another_key_is_missing", "k", says(404, "notFound", "No such object: "+bucket+"/other"), nil, objstore.ErrTransient},
-		{"no_bucket", "k", bare, says(404, "notFound", "The specified bucket does not exist."), objstore.ErrConfig},
-		{"no_list_permission", "k", bare, says(403, "forbidden", "may not"), objstore.ErrAuth},
+		{"another_key_is_missing", "k", errorHandler(404, "notFound", "No such object: "+bucket+"/other"), nil, objstore.ErrTransient},
+		{"no_bucket", "k", bare, errorHandler(404, "notFound", "The specified bucket does not exist."), objstore.ErrConfig},
+		{"no_list_permission", "k", bare, errorHandler(403, "forbidden", "may not"), objstore.ErrAuth},
 		{"no_api", "k", plain, plain, objstore.ErrTransient},
-		{"listing_fails", "k", bare, says(503, "backendError", "later"), objstore.ErrTransient},
-		{"listing_is_none", "k", bare, answers(`{"error":{"code":503}}`), objstore.ErrTransient},
+		{"listing_fails", "k", bare, errorHandler(503, "backendError", "later"), objstore.ErrTransient},
+		{"listing_is_none", "k", bare, okHandler(`{"error":{"code":503}}`), objstore.ErrTransient},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p.SetFault(listing(c.first, c.listed))
@@ -118,7 +118,7 @@ func TestListFaults(t *testing.T) {
 		for _, k := range keys {
 			items += fmt.Sprintf(`,{"name":%q,"size":"1"}`, k)
 		}
-		return answers(fmt.Sprintf(`{"kind":"storage#objects","nextPageToken":%q,"items":[%s]}`, more, items[min(1, len(items)):]))
+		return okHandler(fmt.Sprintf(`{"kind":"storage#objects","nextPageToken":%q,"items":[%s]}`, more, items[min(1, len(items)):]))
 	}
 	p.SetFault(proxytest.Always("GET", listing("", "a/1", "a/2", "a/3", "b/1")))
 	page, err := s.List(t.Context(), "a/", "a/1")

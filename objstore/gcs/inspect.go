@@ -123,7 +123,7 @@ func prefixesOf(rule lifecycleRule) []string {
 // deletesVersions reports whether a rule deletes the noncurrent versions of all objects in the
 // directory prefix. A deleted segment has no newer versions.
 func deletesVersions(rule lifecycleRule, prefix string) bool {
-	covers := func(below string) bool { return strings.HasPrefix(prefix+"/", below) }
+	covers := func(rulePrefix string) bool { return strings.HasPrefix(prefix+"/", rulePrefix) }
 	return rule.Action.Type == "Delete" && onlyNoncurrent(rule) && rule.Condition.NumNewerVersions == 0 &&
 		!conditional(rule) && slices.ContainsFunc(prefixesOf(rule), covers)
 }

@@ -3,9 +3,9 @@ package gcs
 import "github.com/tierfs/tierfs/objstore"
 
 // RightName implements objstore.RightNamer with the permissions of Google's roles.
-func (s *Store) RightName(r objstore.Right) string {
-	return map[objstore.Right]string{
-		objstore.RightPut: "storage.objects.create", objstore.RightGet: "storage.objects.get",
-		objstore.RightList: "storage.objects.list", objstore.RightDelete: "storage.objects.delete",
+func (s *Store) RightName(r objstore.Permission) string {
+	return map[objstore.Permission]string{
+		objstore.PermissionPut: "storage.objects.create", objstore.PermissionGet: "storage.objects.get",
+		objstore.PermissionList: "storage.objects.list", objstore.PermissionDelete: "storage.objects.delete",
 	}[r]
 }

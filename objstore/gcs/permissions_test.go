@@ -12,7 +12,7 @@ import (
 )
 
 // The documented permissions are sufficient, and a probe names each missing one.
-func TestRights(t *testing.T) {
+func TestPermissions(t *testing.T) {
 	srv := gcstest.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
 	s := open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: p.URL})
@@ -29,7 +29,7 @@ func TestRights(t *testing.T) {
 		}
 		return "storage.buckets.get"
 	}
-	p.CheckRights(t, s, "../../docs/stores.md", regexp.MustCompile(`storage\.objects\.[a-z]+`), need, func(w http.ResponseWriter, _ *http.Request) {
+	p.CheckPermissions(t, s, "../../docs/stores.md", regexp.MustCompile(`storage\.objects\.[a-z]+`), need, func(w http.ResponseWriter, _ *http.Request) {
 		gcstest.Refuse(w, http.StatusForbidden, "forbidden", "the caller does not have access")
 	})
 }

@@ -32,7 +32,7 @@ func checkLine(t *testing.T, err error, want ...string) {
 func TestProbe(t *testing.T) {
 	srv := gcstest.Start(t)
 	good := gcs.Config{Bucket: srv.Bucket(nil), Endpoint: srv.Endpoint}
-	site := httptest.NewServer(answers("<html>welcome</html>"))
+	site := httptest.NewServer(okHandler("<html>welcome</html>"))
 	defer site.Close()
 	empty := httptest.NewServer(http.NotFoundHandler())
 	defer empty.Close()
@@ -142,7 +142,7 @@ func TestInspect(t *testing.T) {
 	t.Run("may_not", func(t *testing.T) {
 		p := proxytest.Start(t, srv.Endpoint)
 		s := open(t, gcs.Config{Bucket: srv.Bucket(m{"defaultEventBasedHold": true}), Endpoint: p.URL})
-		p.SetFault(proxytest.Always("GET", says(403, "forbidden", "may not")))
+		p.SetFault(proxytest.Always("GET", errorHandler(403, "forbidden", "may not")))
 		if w := s.Inspect(t.Context(), "p"); len(w) > 0 {
 			t.Errorf("%q", w)
 		}

@@ -39,12 +39,12 @@ func TestWire(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-		var said map[string]any
-		if err := json.NewDecoder(part).Decode(&said); err != nil {
+		var sent map[string]any
+		if err := json.NewDecoder(part).Decode(&sent); err != nil {
 			t.Error(err)
 		}
 		io.Copy(io.Discard, r.Body)
-		resource <- said
+		resource <- sent
 		gcstest.Refuse(w, http.StatusBadRequest, "invalid", "said by the test")
 		return true
 	})
@@ -53,7 +53,7 @@ func TestWire(t *testing.T) {
 	} {
 		b := body(7, 3<<20)
 		_ = s.Put(t.Context(), "d/k.log", b, opts) // only the request matters
-		r, said := <-seen, <-resource
+		r, sent := <-seen, <-resource
 		if r.Method != "POST" || r.URL.Path != "/upload/storage/v1/b/"+bucket+"/o" || r.URL.Query().Get("uploadType") != "multipart" || r.URL.Query().Get("name") != "d/k.log" {
 			t.Errorf("%s %s", r.Method, r.URL)
 		}
@@ -73,12 +73,12 @@ func TestWire(t *testing.T) {
 		for k, v := range opts.Metadata {
 			metadata[k] = v
 		}
-		if got, _ := said["metadata"].(map[string]any); !maps.Equal(got, metadata) {
+		if got, _ := sent["metadata"].(map[string]any); !maps.Equal(got, metadata) {
 			t.Errorf("metadata %v, want %v", got, metadata)
 		}
-		class, _ := said["storageClass"].(string)
-		if said["crc32c"] == "" || said["crc32c"] == nil || class != opts.StorageClass || said["contentType"] != "application/octet-stream" {
-			t.Errorf("%v", said)
+		class, _ := sent["storageClass"].(string)
+		if sent["crc32c"] == "" || sent["crc32c"] == nil || class != opts.StorageClass || sent["contentType"] != "application/octet-stream" {
+			t.Errorf("%v", sent)
 		}
 	}
 }

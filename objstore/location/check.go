@@ -8,21 +8,21 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// Wrong describes a store setting that cannot work, alone or in combination with other settings.
-type Wrong struct {
+// SettingError describes a store setting that cannot work, alone or in combination with other settings.
+type SettingError struct {
 	Key     string // such as store.s3.endpoint
 	Problem string // the fault; never quotes the value, which may be a secret
 	Remedy  string // how to fix the setting
 }
 
-func (w *Wrong) Error() string { return fmt.Sprintf("%s %s: %s", w.Key, w.Problem, w.Remedy) }
+func (w *SettingError) Error() string { return fmt.Sprintf("%s %s: %s", w.Key, w.Problem, w.Remedy) }
 
 // checks records the first wrong setting.
-type checks struct{ first *Wrong }
+type checks struct{ first *SettingError }
 
 func (c *checks) must(ok bool, key, problem, remedy string) {
 	if !ok && c.first == nil {
-		c.first = &Wrong{key, problem, remedy}
+		c.first = &SettingError{key, problem, remedy}
 	}
 }
 
@@ -59,7 +59,7 @@ func (c *checks) url(key, value, remedy string) {
 
 // Check returns the first setting that cannot work, or nil. It does not check that required
 // settings are present.
-func (s *S3) Check() *Wrong {
+func (s *S3) Check() *SettingError {
 	var c checks
 	c.name("store.s3.bucket", s.Bucket)
 	c.must(!strings.HasSuffix(s.Bucket, "--x-s3"), "store.s3.bucket", "is a directory bucket, which does not list keys in order", "use a general purpose bucket")
@@ -79,7 +79,7 @@ func (s *S3) Check() *Wrong {
 }
 
 // Check is like [S3.Check].
-func (g *GCS) Check() *Wrong {
+func (g *GCS) Check() *SettingError {
 	var c checks
 	c.name("store.gcs.bucket", g.Bucket)
 	c.url("store.gcs.endpoint", g.Endpoint, `use the form "https://host:443", or "" for storage.googleapis.com`)
@@ -89,7 +89,7 @@ func (g *GCS) Check() *Wrong {
 }
 
 // Check is like [S3.Check].
-func (a *Azure) Check() *Wrong {
+func (a *Azure) Check() *SettingError {
 	var c checks
 	c.name("store.azure.container", a.Container)
 	c.url("store.azure.endpoint", a.Endpoint, `use the form "https://account.blob.core.windows.net"`)

@@ -148,8 +148,8 @@ func Reset(w http.ResponseWriter) {
 	c.Close()
 }
 
-// LoseAnswer forwards the request, discards the response, and resets the connection.
-func (p *Proxy) LoseAnswer(w http.ResponseWriter, r *http.Request) {
+// LoseResponse forwards the request, discards the response, and resets the connection.
+func (p *Proxy) LoseResponse(w http.ResponseWriter, r *http.Request) {
 	p.forward.ServeHTTP(httptest.NewRecorder(), r)
 	Reset(w)
 }

@@ -45,12 +45,12 @@ type Row struct {
 
 // Refusal returns a row for an error response of the server with the given status and code.
 func (s Subject) Refusal(status int, code string, want error, class, ops string) Row {
-	return Row{Name: fmt.Sprint(status, "_", code), Do: Doing(s.Says(status, code)), Want: want, Class: class, Ops: ops}
+	return Row{Name: fmt.Sprint(status, "_", code), Do: FromHandler(s.Says(status, code)), Want: want, Class: class, Ops: ops}
 }
 
 const (
-	sound = "sound/k" // the key of an intact object with content
-	stall = 300 * time.Millisecond
+	intactKey = "sound/k" // the key of an intact object with content
+	stall     = 300 * time.Millisecond
 	// limit is the timeout of an attempt that would otherwise hang. It is increased if a busy
 	// machine does not reach the fault in time.
 	limit = 150 * time.Millisecond
@@ -75,7 +75,7 @@ var calls = []call{
 		return s.Put(ctx, key, objstore.BytesBody(content), objstore.PutOptions{IfAbsent: true})
 	}},
 	{"get", func(ctx context.Context, s objstore.Store, _ string) error {
-		r, err := s.GetRange(ctx, sound, 10, 1000)
+		r, err := s.GetRange(ctx, intactKey, 10, 1000)
 		if err != nil {
 			return err
 		}
@@ -87,7 +87,7 @@ var calls = []call{
 		return err
 	}},
 	{"head", func(ctx context.Context, s objstore.Store, _ string) error {
-		info, err := s.Head(ctx, sound)
+		info, err := s.Head(ctx, intactKey)
 		if err == nil && (info.Size != int64(len(content)) || info.CRC64NVME != objstore.BytesBody(content).CRC64NVME) {
 			return errors.New("another object")
 		}
@@ -95,7 +95,7 @@ var calls = []call{
 	}},
 	{"list", func(ctx context.Context, s objstore.Store, _ string) error {
 		page, err := s.List(ctx, "sound/", "")
-		if err == nil && (len(page.Objects) != 1 || page.Objects[0].Key != sound || page.More) {
+		if err == nil && (len(page.Objects) != 1 || page.Objects[0].Key != intactKey || page.More) {
 			return errors.New("another listing")
 		}
 		return err
@@ -126,12 +126,12 @@ func (s Subject) CheckFaults(t *testing.T, more ...Row) {
 		}
 	})
 	direct := s.Open(t, s.Server)
-	if err := direct.Put(t.Context(), sound, objstore.BytesBody(content), objstore.PutOptions{}); err != nil {
+	if err := direct.Put(t.Context(), intactKey, objstore.BytesBody(content), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	closed := s.Open(t, "http://"+ClosedPort(t))
 	for _, c := range calls {
-		t.Run("refused/"+c.name, func(t *testing.T) { checkErr(t, c.run(t.Context(), closed, sound), objstore.ErrTransient, "retry") })
+		t.Run("refused/"+c.name, func(t *testing.T) { checkErr(t, c.run(t.Context(), closed, intactKey), objstore.ErrTransient, "retry") })
 	}
 	for _, row := range append(s.rows(elsewhere.URL), more...) {
 		for _, c := range calls {
@@ -140,7 +140,7 @@ func (s Subject) CheckFaults(t *testing.T, more ...Row) {
 			}
 			t.Run(row.Name+"/"+c.name, func(t *testing.T) {
 				t.Parallel()
-				m := &meeting{Subject: s, t: t, p: Start(t, s.Server), direct: direct, row: row, call: c, limit: limit}
+				m := &faultCase{Subject: s, t: t, p: Start(t, s.Server), direct: direct, row: row, call: c, limit: limit}
 				m.once()
 				m.retried()
 			})
@@ -148,8 +148,8 @@ func (s Subject) CheckFaults(t *testing.T, more ...Row) {
 	}
 }
 
-// meeting is the test of one call with one fault.
-type meeting struct {
+// faultCase is the test of one call with one fault.
+type faultCase struct {
 	Subject
 	t      *testing.T
 	p      *Proxy
@@ -162,7 +162,7 @@ type meeting struct {
 }
 
 // begin arms the fault for a call with the given key, and returns the store to call.
-func (m *meeting) begin(key string) objstore.Store {
+func (m *faultCase) begin(key string) objstore.Store {
 	m.t.Helper()
 	if m.call.name == "delete" {
 		if err := m.direct.Put(m.t.Context(), key, objstore.BytesBody(nil), objstore.PutOptions{}); err != nil {
@@ -180,12 +180,12 @@ func (m *meeting) begin(key string) objstore.Store {
 	return s
 }
 
-func (m *meeting) key(suffix string) string {
+func (m *faultCase) key(suffix string) string {
 	return m.row.Name + "/" + m.call.name + "/" + suffix
 }
 
 // once makes the call without retries.
-func (m *meeting) once() {
+func (m *faultCase) once() {
 	m.t.Helper()
 	key := m.key("once")
 	err := m.call.run(m.t.Context(), m.begin(key), key)
@@ -216,7 +216,7 @@ func (m *meeting) once() {
 
 // retried makes the call with retries. For a slow row, it repeats the call without the fault
 // instead, to avoid waiting for another timeout.
-func (m *meeting) retried() {
+func (m *faultCase) retried() {
 	m.t.Helper()
 	key := m.key("once")
 	var s objstore.Store
@@ -249,11 +249,11 @@ func checkErr(t *testing.T, err, want error, class string) {
 }
 
 // checkWords checks that the error is a single line that contains the key and the row's Words.
-func (m *meeting) checkWords(err error, key string) {
+func (m *faultCase) checkWords(err error, key string) {
 	m.t.Helper()
 	switch m.call.name {
 	case "get", "head":
-		key = sound
+		key = intactKey
 	case "list":
 		key = "sound/"
 	}
@@ -268,7 +268,7 @@ func (m *meeting) checkWords(err error, key string) {
 }
 
 // checkEffect checks directly on the server that a change was applied completely or not at all.
-func (m *meeting) checkEffect(key string, happened bool) {
+func (m *faultCase) checkEffect(key string, happened bool) {
 	m.t.Helper()
 	info, err := m.direct.Head(m.t.Context(), key)
 	there := err == nil
@@ -290,9 +290,9 @@ func (m *meeting) checkEffect(key string, happened bool) {
 	}
 }
 
-// CheckTaken checks the conditional uploads whose outcome is not settled by one request, for
+// CheckConditionalPut checks the conditional uploads whose outcome is not settled by one request, for
 // example after a lost response. taken sends the server's error for a key that already exists.
-func (s Subject) CheckTaken(t *testing.T, taken http.HandlerFunc) {
+func (s Subject) CheckConditionalPut(t *testing.T, taken http.HandlerFunc) {
 	p := Start(t, s.Server)
 	absent := objstore.PutOptions{IfAbsent: true}
 	t.Run("lost_answer_on_a_taken_key", func(t *testing.T) {
@@ -300,13 +300,13 @@ func (s Subject) CheckTaken(t *testing.T, taken http.HandlerFunc) {
 		if err := st.Put(t.Context(), "taken", objstore.BytesBody([]byte("1")), absent); err != nil {
 			t.Fatal(err)
 		}
-		p.SetFault(Once(s.Put, p.LoseAnswer))
+		p.SetFault(Once(s.Put, p.LoseResponse))
 		if err := st.Put(t.Context(), "taken", objstore.BytesBody([]byte("2")), absent); !errors.Is(err, objstore.ErrExists) {
 			t.Errorf("%v", err)
 		}
 	})
 	t.Run("taken_by_ourselves", func(t *testing.T) {
-		lost, unknown := Once(s.Put, p.LoseAnswer), Once(s.Head, func(w http.ResponseWriter, _ *http.Request) { Reset(w) })
+		lost, unknown := Once(s.Put, p.LoseResponse), Once(s.Head, func(w http.ResponseWriter, _ *http.Request) { Reset(w) })
 		p.SetFault(func(w http.ResponseWriter, r *http.Request) bool { return lost(w, r) || unknown(w, r) })
 		retrying := objstore.WithRetry(s.Open(t, p.URL), objstore.RetryOptions{Base: time.Millisecond})
 		if err := retrying.Put(t.Context(), "own", objstore.BytesBody([]byte("1")), absent); err != nil || p.Count(s.Put) != 2 {

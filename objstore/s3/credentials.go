@@ -45,7 +45,7 @@ func awsConfig(ctx context.Context, cfg Config, pool *http.Transport) (aws.Confi
 		config.WithRegion(cfg.Region),
 		withCABundle,
 		config.WithHTTPClient(awshttp.NewBuildableClient().WithTimeout(cfg.CredentialsTimeout).WithTransportOptions(func(t *http.Transport) {
-			t.Proxy = wire.NotForNeighbours(pool.Proxy)
+			t.Proxy = wire.BypassLocalServices(pool.Proxy)
 			t.TLSClientConfig.RootCAs = pool.TLSClientConfig.RootCAs
 		})),
 		config.WithCredentialsCacheOptions(func(o *aws.CredentialsCacheOptions) {

@@ -26,7 +26,7 @@ func TestDeleteOneByOne(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	p.SetFault(proxytest.Always("POST", says(501, "NotImplemented")))
+	p.SetFault(proxytest.Always("POST", errorHandler(501, "NotImplemented")))
 	for range 2 {
 		if err := s.Delete(t.Context(), keys...); err != nil {
 			t.Fatal(err)
@@ -51,7 +51,7 @@ func TestDeleteOneByOneTogether(t *testing.T) {
 	together := make(chan struct{})
 	p.SetFault(func(w http.ResponseWriter, r *http.Request) bool {
 		if r.Method == http.MethodPost {
-			says(501, "NotImplemented")(w, r)
+			errorHandler(501, "NotImplemented")(w, r)
 			return true
 		}
 		if inside.Add(1) == 4 {
@@ -70,7 +70,7 @@ func TestDeleteOneByOneTogether(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.SetFault(func(w http.ResponseWriter, r *http.Request) bool {
-		says(403, "AccessDenied")(w, r)
+		errorHandler(403, "AccessDenied")(w, r)
 		return true
 	})
 	if err := s.Delete(t.Context(), "a", "b", "c", "d", "e"); !errors.Is(err, objstore.ErrAuth) {
@@ -97,7 +97,7 @@ func TestDeleteReports(t *testing.T) {
 	}
 	const slower = "<DeleteResult><Error><Key>a</Key><Code>ServiceUnavailable</Code><Message>Please reduce your request rate.</Message></Error></DeleteResult>"
 	for doc, want := range map[string]error{slower: objstore.ErrThrottled, "": objstore.ErrConfig, "<html></html>": objstore.ErrConfig, "<Error><Code>InternalError</Code></Error>": objstore.ErrTransient, "<DeleteResult/>": nil} {
-		p.SetFault(proxytest.Always("POST", proxytest.Answer(200, "", len(doc), []byte(doc))))
+		p.SetFault(proxytest.Always("POST", proxytest.Respond(200, "", len(doc), []byte(doc))))
 		if err := s.Delete(t.Context(), "a", "b"); !errors.Is(err, want) || (err == nil) != (want == nil) {
 			t.Errorf("%q: %v", doc, err)
 		}
@@ -105,14 +105,14 @@ func TestDeleteReports(t *testing.T) {
 }
 
 // Keys that were deleted before a failure are not requested again.
-func TestDeleteGoesOn(t *testing.T) {
+func TestDeleteResumes(t *testing.T) {
 	srv := s3test.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
 	s := objstore.Decorate(through(t, p, srv), objstore.Options{})
-	var asked atomic.Int64
+	var requests atomic.Int64
 	p.SetFault(func(w http.ResponseWriter, r *http.Request) bool {
-		if asked.Add(1) == 2 {
-			says(503, "ServiceUnavailable")(w, r)
+		if requests.Add(1) == 2 {
+			errorHandler(503, "ServiceUnavailable")(w, r)
 		} else {
 			fmt.Fprint(w, "<DeleteResult/>")
 		}
@@ -122,7 +122,7 @@ func TestDeleteGoesOn(t *testing.T) {
 	for i := range keys {
 		keys[i] = fmt.Sprint("k", i)
 	}
-	if err := s.Delete(t.Context(), keys...); err != nil || asked.Load() != 4 {
-		t.Errorf("%v after %d requests, want one for each thousand and one that failed", err, asked.Load())
+	if err := s.Delete(t.Context(), keys...); err != nil || requests.Load() != 4 {
+		t.Errorf("%v after %d requests, want one for each thousand and one that failed", err, requests.Load())
 	}
 }

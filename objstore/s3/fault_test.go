@@ -50,7 +50,7 @@ func TestFaults(t *testing.T) {
 	if err := probed.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	subject := proxytest.Subject{Server: srv.Endpoint, Put: "PUT", Head: "HEAD", Head503: objstore.ErrThrottled, Says: says, Open: func(t testing.TB, origin string) objstore.Store {
+	subject := proxytest.Subject{Server: srv.Endpoint, Put: "PUT", Head: "HEAD", Head503: objstore.ErrThrottled, Says: errorHandler, Open: func(t testing.TB, origin string) objstore.Store {
 		cfg := cfg
 		cfg.Endpoint = origin
 		s := open(t, cfg)
@@ -63,7 +63,7 @@ func TestFaults(t *testing.T) {
 	subject.CheckFaults(t, archived,
 		code(503, "SlowDown", objstore.ErrThrottled, "retry", "put get"),
 		code(503, "ServiceUnavailable", objstore.ErrTransient, "retry", "put get"),
-		proxytest.Row{Name: "503_ServiceUnavailable_Slow_Down", Do: proxytest.Doing(slowDown), Want: objstore.ErrThrottled, Class: "retry", Ops: "put get list delete"},
+		proxytest.Row{Name: "503_ServiceUnavailable_Slow_Down", Do: proxytest.FromHandler(slowDown), Want: objstore.ErrThrottled, Class: "retry", Ops: "put get list delete"},
 		code(500, "InternalError", objstore.ErrTransient, "retry", "put get"),
 		code(400, "RequestTimeout", objstore.ErrTransient, "retry", "put get"),
 		code(404, "", objstore.ErrTransient, "retry", ""),
@@ -73,9 +73,9 @@ func TestFaults(t *testing.T) {
 		code(501, "NotImplemented", objstore.ErrUnsupported, "unsupported", "put_if_absent get"),
 		code(400, "EntityTooLarge", objstore.ErrTooLarge, "fail", "put put_if_absent"),
 		code(400, "BadDigest", objstore.ErrChecksum, "fail", "put put_if_absent"),
-		proxytest.Row{Name: "no_etag", Do: proxytest.Doing(proxytest.Answer(200, "", 0, nil)), Want: objstore.ErrTransient, Class: "retry", Ops: "put put_if_absent"},
+		proxytest.Row{Name: "no_etag", Do: proxytest.FromHandler(proxytest.Respond(200, "", 0, nil)), Want: objstore.ErrTransient, Class: "retry", Ops: "put put_if_absent"},
 	)
-	subject.CheckTaken(t, says(412, "PreconditionFailed"))
+	subject.CheckConditionalPut(t, errorHandler(412, "PreconditionFailed"))
 }
 
 // Only a GET that returns NoSuchKey shows that a key is missing.
@@ -118,7 +118,7 @@ func TestHeadFaults(t *testing.T) {
 				if r.Method == http.MethodHead {
 					w.WriteHeader(404)
 				} else {
-					says(404, code)(w, r)
+					errorHandler(404, code)(w, r)
 				}
 				return true
 			})
@@ -136,7 +136,7 @@ func TestRetryAfterHeader(t *testing.T) {
 	s := through(t, p, srv)
 	p.SetFault(func(w http.ResponseWriter, r *http.Request) bool {
 		w.Header().Set("Retry-After", "17")
-		says(503, "SlowDown")(w, r)
+		errorHandler(503, "SlowDown")(w, r)
 		return true
 	})
 	_, err := s.List(t.Context(), "", "")

@@ -40,7 +40,7 @@ func (s *Store) GetRange(parent context.Context, key string, off, n int64) (io.R
 			if out.ContentLength != nil {
 				length = *out.ContentLength
 			}
-			return out.Body, r.CheckAnswer(aws.ToString(out.ContentRange), length)
+			return out.Body, r.CheckResponse(aws.ToString(out.ContentRange), length)
 		})
 	})
 }

@@ -21,7 +21,7 @@ func (s settings) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	says(403, "AccessDenied")(w, r)
+	errorHandler(403, "AccessDenied")(w, r)
 }
 
 // rules is a lifecycle configuration.
@@ -44,7 +44,7 @@ func TestInspect(t *testing.T) {
 	to := func(class string) string {
 		return "<Transition><Days>30</Days><StorageClass>" + class + "</StorageClass></Transition>"
 	}
-	below := func(prefix string) string { return on + "<Filter><Prefix>" + prefix + "</Prefix></Filter>" }
+	withPrefix := func(prefix string) string { return on + "<Filter><Prefix>" + prefix + "</Prefix></Filter>" }
 	for name, c := range map[string]struct {
 		settings settings
 		want     []string
@@ -55,20 +55,20 @@ func TestInspect(t *testing.T) {
 		"lock":            {settings{"object-lock": "<ObjectLockConfiguration><Rule><DefaultRetention><Days>1</Days></DefaultRetention></Rule></ObjectLockConfiguration>"}, []string{"object lock"}},
 		"expiry":          {rules(on + expire), []string{`rule "r" deletes`}},
 		"off":             {rules("<Status>Disabled</Status>" + expire), nil},
-		"move":            {rules(below("tierfs/v") + move), []string{"moves"}},
+		"move":            {rules(withPrefix("tierfs/v") + move), []string{"moves"}},
 		"readable":        {rules(on + to("STANDARD_IA") + to("INTELLIGENT_TIERING") + to("GLACIER_IR")), nil},
 		"then_archive":    {rules(on + to("STANDARD_IA") + to("DEEP_ARCHIVE")), []string{"archive"}},
 		"old_form":        {rules(on + "<Prefix>tierfs/</Prefix>" + move), []string{"moves"}},
 		"and":             {rules(on + "<Filter><And><Prefix>tier</Prefix><ObjectSizeGreaterThan>1</ObjectSizeGreaterThan></And></Filter>" + move), []string{"moves"}},
-		"same":            {rules(below("tierfs") + expire), []string{"deletes"}},
-		"its_slash":       {rules(below("tierfs/") + expire), []string{"deletes"}},
-		"longer_name":     {rules(below("tierfs2/")+expire, below("tierfs-old/")+expire, below("tierfs2")+move), nil},
-		"elsewhere":       {rules(below("logs/") + expire), nil},
+		"same":            {rules(withPrefix("tierfs") + expire), []string{"deletes"}},
+		"its_slash":       {rules(withPrefix("tierfs/") + expire), []string{"deletes"}},
+		"longer_name":     {rules(withPrefix("tierfs2/")+expire, withPrefix("tierfs-old/")+expire, withPrefix("tierfs2")+move), nil},
+		"elsewhere":       {rules(withPrefix("logs/") + expire), nil},
 		"noncurrent":      {rules(on + "<NoncurrentVersionExpiration><NoncurrentDays>3</NoncurrentDays></NoncurrentVersionExpiration>"), nil},
 		"tagged":          {rules(on + "<Filter><Tag><Key>k</Key><Value>v</Value></Tag></Filter>" + expire), nil},
 		"date":            {rules(on + "<Expiration><Date>2030-01-01T00:00:00Z</Date></Expiration>"), []string{"from 2030-01-01 on"}},
-		"versions_expire": {versioned(rules(below("tierfs/") + noncurrent + "</NoncurrentVersionExpiration>")), nil},
-		"others_expire":   {versioned(rules(below("tierfs/v") + noncurrent + "</NoncurrentVersionExpiration>")), []string{"versioned"}},
+		"versions_expire": {versioned(rules(withPrefix("tierfs/") + noncurrent + "</NoncurrentVersionExpiration>")), nil},
+		"others_expire":   {versioned(rules(withPrefix("tierfs/v") + noncurrent + "</NoncurrentVersionExpiration>")), []string{"versioned"}},
 		"one_is_kept":     {versioned(rules(on + noncurrent + "<NewerNoncurrentVersions>1</NewerNoncurrentVersions></NoncurrentVersionExpiration>")), []string{"versioned"}},
 		"delete_marks":    {rules(on + "<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>"), nil},
 	} {

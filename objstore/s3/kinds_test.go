@@ -105,7 +105,7 @@ func TestProbeOfKinds(t *testing.T) {
 
 // On an existing volume, a HEAD may be the first request, so it must detect the store's differences
 // too.
-func TestHeadFindsOut(t *testing.T) {
+func TestHeadDetectsDialect(t *testing.T) {
 	s, m := memory(t, kinds["backblaze"])
 	if err := s.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)

@@ -95,7 +95,7 @@ func (s *Store) Delete(ctx context.Context, keys ...string) error {
 	for len(keys) > 0 {
 		n := min(len(keys), objstore.PageSize)
 		if err := s.deleteBatch(ctx, keys[:n]); err != nil {
-			return objstore.WithLeft(err, slices.Concat(objstore.Left(err, keys[:n]), keys[n:]))
+			return objstore.WithRemainingKeys(err, slices.Concat(objstore.RemainingKeys(err, keys[:n]), keys[n:]))
 		}
 		keys = keys[n:]
 	}

@@ -58,7 +58,7 @@ func (s *seaweed) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	w.Header().Set("Server", s.server)
 	if s.failing != "" && q.Get("prefix") == s.failing {
-		says(500, "InternalError")(w, r)
+		errorHandler(500, "InternalError")(w, r)
 		return
 	}
 	limit, _ := strconv.Atoi(q.Get("max-keys"))
@@ -173,13 +173,13 @@ type overdue struct{ context.Context }
 
 func (overdue) Deadline() (time.Time, bool) { return time.Unix(1, 0), true }
 
-// hurried lists with no time left.
-type hurried struct {
+// overdueLister lists with no time left.
+type overdueLister struct {
 	objstore.Store
 	pages int
 }
 
-func (h *hurried) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+func (h *overdueLister) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
 	h.pages++
 	return h.Store.List(overdue{ctx}, prefix, after)
 }
@@ -187,7 +187,7 @@ func (h *hurried) List(ctx context.Context, prefix, after string) (objstore.Page
 // A slow store yields short pages instead of a timeout.
 func TestListSeaweedFSEndsPagesEarly(t *testing.T) {
 	s := &seaweed{server: seaweedServer, keys: numbered("v/t-%02d/i/0.log", 30)}
-	store := &hurried{Store: s.open(t)}
+	store := &overdueLister{Store: s.open(t)}
 	s.expectListing(t, store, "v/", "")
 	if store.pages < 2 {
 		t.Errorf("%d pages", store.pages)

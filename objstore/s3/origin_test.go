@@ -24,7 +24,7 @@ func TestErrorNamesTheOrigin(t *testing.T) {
 		{"IncorrectEndpoint", "AWS_ENDPOINT_URL_S3: ", false},
 	} {
 		t.Run(c.want, func(t *testing.T) {
-			srv := httptest.NewServer(says(403, c.code))
+			srv := httptest.NewServer(errorHandler(403, c.code))
 			defer srv.Close()
 			bareEnvironment(t)
 			t.Setenv("AWS_REGION", "eu-west-1")

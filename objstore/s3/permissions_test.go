@@ -28,7 +28,7 @@ func policy(t *testing.T) []string {
 
 // The documented policy is sufficient for all store operations, and a probe names each missing
 // permission. Without the permission to delete, repeated probes leave only one object.
-func TestRights(t *testing.T) {
+func TestPermissions(t *testing.T) {
 	all := policy(t)
 	s, m := memory(t, s3test.Kind{})
 	m.Allow(all...)
@@ -72,8 +72,8 @@ func TestRights(t *testing.T) {
 }
 
 // The capabilities that the docs name for a key of Backblaze B2 stand for exactly the actions that
-// TestRights tries.
-func TestRightsOfB2(t *testing.T) {
+// TestPermissions tries.
+func TestPermissionsOfB2(t *testing.T) {
 	actionOf := map[string]string{
 		"listFiles": "s3:ListBucket", "readFiles": "s3:GetObject", "writeFiles": "s3:PutObject", "deleteFiles": "s3:DeleteObject",
 	}

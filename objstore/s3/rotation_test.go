@@ -24,16 +24,16 @@ import (
 // vault simulates a credential service that issues access keys, and a store that accepts the newest
 // key.
 type vault struct {
-	refusal http.HandlerFunc                 // the response to an outdated key
-	away    atomic.Pointer[http.HandlerFunc] // replaces the credential service's handler
-	overlap int                              // number of older keys that remain valid
-	expires time.Duration                    // the advertised lifetime of a key; if set, each key is new
+	refusal  http.HandlerFunc                 // the response to an outdated key
+	override atomic.Pointer[http.HandlerFunc] // replaces the credential service's handler
+	overlap  int                              // number of older keys that remain valid
+	expires  time.Duration                    // the advertised lifetime of a key; if set, each key is new
 
-	mu      sync.Mutex // guards the fields below
-	issued  int        // keys
-	asked   int        // requests for a key
-	refused int        // requests
-	objects map[string][]byte
+	mu       sync.Mutex // guards the fields below
+	issued   int        // keys
+	requests int        // requests for a key
+	refused  int        // requests
+	objects  map[string][]byte
 }
 
 // rotate makes a new key the valid one.
@@ -46,12 +46,12 @@ func (v *vault) rotate() string {
 
 func (v *vault) key() string { return fmt.Sprintf("KEY%04d", v.issued) }
 
-// give writes a response of the credential service. form is a format string for key, secret, token
+// respond writes a response of the credential service. form is a format string for key, secret, token
 // and expiry.
-func (v *vault) give(w io.Writer, form string) {
+func (v *vault) respond(w io.Writer, format string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.asked++
+	v.requests++
 	if v.expires > 0 {
 		v.issued++
 	}
@@ -59,7 +59,7 @@ func (v *vault) give(w io.Writer, form string) {
 	if life == 0 {
 		life = time.Hour
 	}
-	fmt.Fprintf(w, form, v.key(), "very-secret", "session", time.Now().Add(life).UTC().Format("2006-01-02T15:04:05.000Z"))
+	fmt.Fprintf(w, format, v.key(), "very-secret", "session", time.Now().Add(life).UTC().Format("2006-01-02T15:04:05.000Z"))
 }
 
 // ServeHTTP is a store of objects in memory.
@@ -97,7 +97,7 @@ func (v *vault) metadata(t *testing.T) func() {
 		case r.Header.Get("X-Aws-Ec2-Metadata-Token") != "metadata-token":
 			w.WriteHeader(http.StatusUnauthorized)
 		case strings.HasSuffix(r.URL.Path, "/the-role"):
-			v.give(w, `{"Code":"Success","Type":"AWS-HMAC","AccessKeyId":%q,"SecretAccessKey":%q,"Token":%q,"Expiration":%q}`)
+			v.respond(w, `{"Code":"Success","Type":"AWS-HMAC","AccessKeyId":%q,"SecretAccessKey":%q,"Token":%q,"Expiration":%q}`)
 		default:
 			fmt.Fprint(w, "the-role")
 		}
@@ -115,8 +115,8 @@ func (v *vault) metadata(t *testing.T) func() {
 func (v *vault) webIdentity(t *testing.T) func() {
 	file := filepath.Join(t.TempDir(), "token")
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if away := v.away.Load(); away != nil {
-			(*away)(w, r)
+		if override := v.override.Load(); override != nil {
+			(*override)(w, r)
 			return
 		}
 		var n int
@@ -124,10 +124,10 @@ func (v *vault) webIdentity(t *testing.T) func() {
 		issued := v.issued
 		v.mu.Unlock()
 		if _, err := fmt.Sscanf(r.FormValue("WebIdentityToken"), "token for KEY%d", &n); err != nil || n < issued-1 || r.FormValue("Action") != "AssumeRoleWithWebIdentity" {
-			says(403, "AccessDenied")(w, r)
+			errorHandler(403, "AccessDenied")(w, r)
 			return
 		}
-		v.give(w, "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>%s</AccessKeyId><SecretAccessKey>%s</SecretAccessKey>"+
+		v.respond(w, "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>%s</AccessKeyId><SecretAccessKey>%s</SecretAccessKey>"+
 			"<SessionToken>%s</SessionToken><Expiration>%s</Expiration></Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>")
 	}))
 	t.Cleanup(srv.Close)
@@ -148,7 +148,7 @@ func (v *vault) profile(t *testing.T) func() {
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		v.issued++
-		v.asked++ // it is read once
+		v.requests++ // it is read once
 		replace(t, file, "[broker]\naws_access_key_id = "+v.key()+"\naws_secret_access_key = very-secret\n")
 	}
 	rotate()
@@ -186,9 +186,9 @@ func TestRotation(t *testing.T) {
 		from    func(*vault, *testing.T) func()
 		refusal http.HandlerFunc
 	}{
-		"metadata":     {(*vault).metadata, says(400, "ExpiredToken")},
-		"web_identity": {(*vault).webIdentity, says(403, "InvalidAccessKeyId")},
-		"profile":      {(*vault).profile, says(403, "InvalidAccessKeyId")},
+		"metadata":     {(*vault).metadata, errorHandler(400, "ExpiredToken")},
+		"web_identity": {(*vault).webIdentity, errorHandler(403, "InvalidAccessKeyId")},
+		"profile":      {(*vault).profile, errorHandler(403, "InvalidAccessKeyId")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bareEnvironment(t)
@@ -205,8 +205,8 @@ func TestRotation(t *testing.T) {
 			v.mu.Lock()
 			defer v.mu.Unlock()
 			t.Logf("%d calls, %d refused", load.calls, v.refused)
-			if v.refused < rotations || v.asked != rotations+1 {
-				t.Errorf("%d requests were refused in %d rotations, and keys asked for %d times", v.refused, rotations, v.asked)
+			if v.refused < rotations || v.requests != rotations+1 {
+				t.Errorf("%d requests were refused in %d rotations, and keys asked for %d times", v.refused, rotations, v.requests)
 			}
 		})
 	}
@@ -215,7 +215,7 @@ func TestRotation(t *testing.T) {
 // Expiring keys are renewed in time.
 func TestExpiry(t *testing.T) {
 	bareEnvironment(t)
-	v := &vault{refusal: says(400, "ExpiredToken"), overlap: 1, expires: time.Second, objects: map[string][]byte{}}
+	v := &vault{refusal: errorHandler(400, "ExpiredToken"), overlap: 1, expires: time.Second, objects: map[string][]byte{}}
 	v.metadata(t)
 	load := startLoad(t, v)
 	issued := func() int { v.mu.Lock(); defer v.mu.Unlock(); return v.issued }
@@ -233,14 +233,14 @@ func TestNoKeys(t *testing.T) {
 		away http.HandlerFunc
 		want error
 	}{
-		"says_503": {says(503, "ServiceUnavailable"), objstore.ErrTransient},
+		"says_503": {errorHandler(503, "ServiceUnavailable"), objstore.ErrTransient},
 		"reset":    {func(w http.ResponseWriter, _ *http.Request) { proxytest.Reset(w) }, objstore.ErrTransient},
-		"refuses":  {says(403, "AccessDenied"), objstore.ErrAuth},
+		"refuses":  {errorHandler(403, "AccessDenied"), objstore.ErrAuth},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bareEnvironment(t)
 			t.Setenv("AWS_MAX_ATTEMPTS", "1")
-			v := &vault{refusal: says(400, "ExpiredToken"), objects: map[string][]byte{}}
+			v := &vault{refusal: errorHandler(400, "ExpiredToken"), objects: map[string][]byte{}}
 			rotate := v.webIdentity(t)
 			srv := httptest.NewServer(v)
 			defer srv.Close()
@@ -249,11 +249,11 @@ func TestNoKeys(t *testing.T) {
 			put := func() error { return s.Put(t.Context(), "k", body(1, 10), objstore.PutOptions{}) }
 			wantErr(t, put(), nil)
 			rotate()
-			v.away.Store(&c.away)
+			v.override.Store(&c.away)
 			err := put()
 			wantErr(t, err, c.want)
 			checkLine(t, err)
-			v.away.Store(nil)
+			v.override.Store(nil)
 			wantErr(t, put(), nil)
 		})
 	}
@@ -262,15 +262,15 @@ func TestNoKeys(t *testing.T) {
 // A hanging request for credentials times out, and the next request succeeds.
 func TestKeysHang(t *testing.T) {
 	bareEnvironment(t)
-	v := &vault{refusal: says(400, "ExpiredToken"), objects: map[string][]byte{}}
+	v := &vault{refusal: errorHandler(400, "ExpiredToken"), objects: map[string][]byte{}}
 	v.webIdentity(t)
 	release := make(chan struct{})
 	defer close(release)
 	var hangs http.HandlerFunc = func(http.ResponseWriter, *http.Request) {
-		v.away.Store(nil)
+		v.override.Store(nil)
 		<-release
 	}
-	v.away.Store(&hangs)
+	v.override.Store(&hangs)
 	srv := httptest.NewServer(v)
 	defer srv.Close()
 	cfg := s3.Config{Bucket: "b", Endpoint: srv.URL, CredentialsTimeout: time.Second}

@@ -42,8 +42,8 @@ func TestStore(t *testing.T) {
 	storetest.Run(t, "s3", func(t testing.TB) objstore.Store { return open(t, config(srv, srv.Bucket(t))) })
 }
 
-// says answers with an S3 error.
-func says(status int, code string) http.HandlerFunc {
+// errorHandler answers with an S3 error.
+func errorHandler(status int, code string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/xml")
 		w.WriteHeader(status)

@@ -121,7 +121,7 @@ func TestSkew(t *testing.T) {
 		w.Header().Set("Date", theirs.Format(http.TimeFormat))
 		sent, err := time.Parse("20060102T150405Z", dates[len(dates)-1])
 		if err != nil || theirs.Sub(sent).Abs() > 15*time.Minute {
-			says(403, "RequestTimeTooSkewed")(w, r)
+			errorHandler(403, "RequestTimeTooSkewed")(w, r)
 			return
 		}
 		w.Header().Set("ETag", `"1"`)
@@ -149,7 +149,7 @@ func TestCredentials(t *testing.T) {
 		defer mu.Unlock()
 		requests++
 		if requests <= refuse {
-			says(400, "ExpiredToken")(w, r)
+			errorHandler(400, "ExpiredToken")(w, r)
 			return
 		}
 		w.Header().Set("ETag", `"1"`)

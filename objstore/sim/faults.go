@@ -13,10 +13,10 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Weather describes the faults to inject between a client and a store. Faults occur at fixed times
+// Faults describes the faults to inject between a client and a store. Faults occur at fixed times
 // or at random, and are reproducible for the same seed and order of calls. The zero value injects
 // no faults. Probabilities range from 0 to 1.
-type Weather struct {
+type Faults struct {
 	Seed           uint64
 	Latency        time.Duration // each call takes 0.5 to 1.5 times this long
 	BytesPerSecond int64         // per body, in either direction; 0 means unlimited
@@ -32,9 +32,9 @@ type Weather struct {
 // Outage is a period in which the store is unreachable, measured from the call of Behind.
 type Outage struct{ From, Until time.Duration }
 
-// Behind wraps s and injects the faults of w, starting now. Stale listings include only the changes
+// WithFaults wraps s and injects the faults of w, starting now. Stale listings include only the changes
 // that were made through the wrapper.
-func Behind(s objstore.Store, w Weather) objstore.Store {
+func WithFaults(s objstore.Store, w Faults) objstore.Store {
 	return &faulty{
 		s: s, w: w, began: time.Now(), random: rand.New(rand.NewPCG(w.Seed, 0)), changes: map[string][]change{},
 	}
@@ -42,7 +42,7 @@ func Behind(s objstore.Store, w Weather) objstore.Store {
 
 type faulty struct {
 	s     objstore.Store
-	w     Weather
+	w     Faults
 	began time.Time
 
 	mu      sync.Mutex // guards the fields below

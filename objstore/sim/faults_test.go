@@ -18,8 +18,8 @@ import (
 var content = bytes.Repeat([]byte("weather "), 32<<10)
 
 // out runs a test with a fake clock against a store with the given faults.
-func out(t *testing.T, w sim.Weather, test func(t *testing.T, s objstore.Store)) {
-	synctest.Test(t, func(t *testing.T) { test(t, sim.Behind(sim.New(sim.Options{}), w)) })
+func out(t *testing.T, w sim.Faults, test func(t *testing.T, s objstore.Store)) {
+	synctest.Test(t, func(t *testing.T) { test(t, sim.WithFaults(sim.New(sim.Options{}), w)) })
 }
 
 func put(t *testing.T, s objstore.Store, key string) error {
@@ -47,8 +47,8 @@ func names(t *testing.T, s objstore.Store) (keys []string) {
 }
 
 // The zero Weather injects no fault: what is put can be read and listed.
-func TestFineWeather(t *testing.T) {
-	out(t, sim.Weather{}, func(t *testing.T, s objstore.Store) {
+func TestNoFaults(t *testing.T) {
+	out(t, sim.Faults{}, func(t *testing.T, s objstore.Store) {
 		if err := put(t, s, "k"); err != nil {
 			t.Fatal(err)
 		}
@@ -63,7 +63,7 @@ func TestFineWeather(t *testing.T) {
 
 // Calls fail with a transient error during an outage, and neither before nor after it.
 func TestOutage(t *testing.T) {
-	out(t, sim.Weather{Outages: []sim.Outage{{From: time.Second, Until: time.Minute}}}, func(t *testing.T, s objstore.Store) {
+	out(t, sim.Faults{Outages: []sim.Outage{{From: time.Second, Until: time.Minute}}}, func(t *testing.T, s objstore.Store) {
 		for i, want := range []error{nil, objstore.ErrTransient, nil} {
 			if err := put(t, s, fmt.Sprint(i)); !errors.Is(err, want) {
 				t.Errorf("%v, want %v", err, want)
@@ -74,8 +74,8 @@ func TestOutage(t *testing.T) {
 }
 
 // A call takes its latency plus the time for its bytes, unless its context ends first.
-func TestTakesItsTime(t *testing.T) {
-	out(t, sim.Weather{Latency: 100 * time.Millisecond, BytesPerSecond: int64(len(content))}, func(t *testing.T, s objstore.Store) {
+func TestLatency(t *testing.T) {
+	out(t, sim.Faults{Latency: 100 * time.Millisecond, BytesPerSecond: int64(len(content))}, func(t *testing.T, s objstore.Store) {
 		for _, call := range []func() error{
 			func() error { return put(t, s, "k") },
 			func() error { _, err := read(t, s, "k"); return err },
@@ -95,8 +95,8 @@ func TestTakesItsTime(t *testing.T) {
 }
 
 // A PUT whose response is lost fails, although the object was stored.
-func TestLostAnswer(t *testing.T) {
-	out(t, sim.Weather{Lost: 1}, func(t *testing.T, s objstore.Store) {
+func TestLostResponse(t *testing.T) {
+	out(t, sim.Faults{Lost: 1}, func(t *testing.T, s objstore.Store) {
 		if err := put(t, s, "k"); !errors.Is(err, objstore.ErrTransient) {
 			t.Errorf("%v", err)
 		}
@@ -109,7 +109,7 @@ func TestLostAnswer(t *testing.T) {
 // A truncated body gives its first bytes and an error that retries overcome; a flipped one has one
 // wrong byte and no error.
 func TestBrokenBodies(t *testing.T) {
-	out(t, sim.Weather{Cut: 1}, func(t *testing.T, s objstore.Store) {
+	out(t, sim.Faults{Cut: 1}, func(t *testing.T, s objstore.Store) {
 		b, err := []byte(nil), put(t, s, "k")
 		if err == nil {
 			b, err = read(t, s, "k")
@@ -118,7 +118,7 @@ func TestBrokenBodies(t *testing.T) {
 			t.Errorf("%d bytes, %v", len(b), err)
 		}
 	})
-	out(t, sim.Weather{Cut: 0.7, Seed: 3}, func(t *testing.T, s objstore.Store) {
+	out(t, sim.Faults{Cut: 0.7, Seed: 3}, func(t *testing.T, s objstore.Store) {
 		s = objstore.WithRetry(s, objstore.RetryOptions{})
 		b, err := []byte(nil), put(t, s, "k")
 		if err == nil {
@@ -128,7 +128,7 @@ func TestBrokenBodies(t *testing.T) {
 			t.Errorf("read on: %d bytes, %v", len(b), err)
 		}
 	})
-	out(t, sim.Weather{Flipped: 1}, func(t *testing.T, s objstore.Store) {
+	out(t, sim.Faults{Flipped: 1}, func(t *testing.T, s objstore.Store) {
 		b, err := []byte(nil), put(t, s, "k")
 		if err == nil {
 			b, err = read(t, s, "k")
@@ -148,7 +148,7 @@ func TestBrokenBodies(t *testing.T) {
 // Listings show puts and deletes only after the set delay; HEAD sees a put at once, with
 // the skewed time.
 func TestStaleListings(t *testing.T) {
-	out(t, sim.Weather{Stale: time.Minute, Skew: time.Hour}, func(t *testing.T, s objstore.Store) {
+	out(t, sim.Faults{Stale: time.Minute, Skew: time.Hour}, func(t *testing.T, s objstore.Store) {
 		want := func(keys ...string) {
 			t.Helper()
 			if got := names(t, s); !slices.Equal(got, keys) {
@@ -176,7 +176,7 @@ func TestStaleListings(t *testing.T) {
 // With the same seed, the same calls get the same faults.
 func TestSameSeed(t *testing.T) {
 	fates := func(seed uint64) (fates []bool) {
-		out(t, sim.Weather{Seed: seed, Throttled: 0.5}, func(t *testing.T, s objstore.Store) {
+		out(t, sim.Faults{Seed: seed, Throttled: 0.5}, func(t *testing.T, s objstore.Store) {
 			for i := range 64 {
 				err := put(t, s, fmt.Sprint(i))
 				if err != nil && !errors.Is(err, objstore.ErrThrottled) {

@@ -29,8 +29,8 @@ var cancelCases = []testCase{
 	{"cancel_put_at_the_start", func(t *testing.T, s objstore.Store) { cancelPut(t, s, 0) }},
 	{"cancel_put_half_way", func(t *testing.T, s objstore.Store) { cancelPut(t, s, cancelSize/2) }},
 	{"cancel_put_near_the_end", func(t *testing.T, s objstore.Store) { cancelPut(t, s, cancelSize-64<<10) }},
-	{"cancel_put_that_goes_on", func(t *testing.T, s objstore.Store) { cancelPutGoesOn(t, s, cancelSize/2) }},
-	{"cancel_put_at_the_last_byte", func(t *testing.T, s objstore.Store) { cancelPutGoesOn(t, s, cancelSize-1) }},
+	{"cancel_put_that_goes_on", func(t *testing.T, s objstore.Store) { cancelPutSourceContinues(t, s, cancelSize/2) }},
+	{"cancel_put_at_the_last_byte", func(t *testing.T, s objstore.Store) { cancelPutSourceContinues(t, s, cancelSize-1) }},
 	{"cancel_put_keeps_old", func(t *testing.T, s objstore.Store) {
 		mustPut(t, s, "d/k", data(9, 500))
 		ctx, cancel := context.WithCancel(t.Context())
@@ -196,9 +196,9 @@ func cancelPut(t *testing.T, s objstore.Store, at int64) {
 	}
 }
 
-// cancelPutGoesOn cancels a Put when its source is read beyond offset at, but the source continues
+// cancelPutSourceContinues cancels a Put when its source is read beyond offset at, but the source continues
 // to return data. The Put must store the whole object or nothing.
-func cancelPutGoesOn(t *testing.T, s objstore.Store, at int64) {
+func cancelPutSourceContinues(t *testing.T, s objstore.Store, at int64) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	src := readerAt(func(b []byte, off int64) (int, error) {

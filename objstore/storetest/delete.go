@@ -48,7 +48,7 @@ var deleteCases = []testCase{
 			t.Fatalf("something was deleted: %q", keys)
 		}
 	}},
-	{"delete_beside_puts", deleteBesidePuts},
+	{"delete_beside_puts", deleteDuringPuts},
 	{"delete_keeps_neighbours", func(t *testing.T, s objstore.Store) {
 		keep := []string{"d/k.index", "d/kk", "d/j", "d2/k", "dd/k/x"}
 		for _, key := range append([]string{"d/k"}, keep...) {
@@ -145,9 +145,9 @@ func manyKeys(t *testing.T, s objstore.Store) {
 	})
 }
 
-// deleteBesidePuts checks that callers do not notice when a backend concurrently creates and
+// deleteDuringPuts checks that callers do not notice when a backend concurrently creates and
 // removes directories. The store may return retryable errors.
-func deleteBesidePuts(t *testing.T, s objstore.Store) {
+func deleteDuringPuts(t *testing.T, s objstore.Store) {
 	s = objstore.WithRetry(s, objstore.RetryOptions{Base: time.Millisecond})
 	var wg sync.WaitGroup
 	for w := range 8 {

@@ -29,7 +29,7 @@ func DeleteEach(keys []string, deleteKey func(key string) error) error {
 		})
 	}
 	all.Wait()
-	return objstore.WithLeft(d.err, append(d.failed, d.rest...))
+	return objstore.WithRemainingKeys(d.err, append(d.failed, d.rest...))
 }
 
 // deletion is the state of one DeleteEach.

@@ -44,7 +44,7 @@ func TestDeleteEach(t *testing.T) {
 				t.Errorf("%v, %d failures", err, failed)
 			}
 			if err != nil {
-				gone = append(gone, objstore.Left(err, nil)...)
+				gone = append(gone, objstore.RemainingKeys(err, nil)...)
 			}
 			slices.Sort(gone)
 			if !slices.Equal(gone, keys) {
@@ -57,10 +57,10 @@ func TestDeleteEach(t *testing.T) {
 // After a throttling response, the call sends no more requests and returns that error.
 func TestDeleteEachThrottled(t *testing.T) {
 	keys := make([]string, 100)
-	var asked atomic.Int64
+	var requests atomic.Int64
 	under := make(chan struct{}, deleteWorkers)
 	err := DeleteEach(keys, func(string) error {
-		if asked.Add(1) == 1 {
+		if requests.Add(1) == 1 {
 			for range deleteWorkers - 1 { // the other requests are in flight
 				under <- struct{}{}
 			}
@@ -69,7 +69,7 @@ func TestDeleteEachThrottled(t *testing.T) {
 		<-under
 		return objstore.ErrTransient
 	})
-	if n := asked.Load(); n > deleteWorkers || !errors.Is(err, objstore.ErrThrottled) || len(objstore.Left(err, nil)) != len(keys) {
-		t.Errorf("%d requests, %d keys left, %v", n, len(objstore.Left(err, nil)), err)
+	if n := requests.Load(); n > deleteWorkers || !errors.Is(err, objstore.ErrThrottled) || len(objstore.RemainingKeys(err, nil)) != len(keys) {
+		t.Errorf("%d requests, %d keys left, %v", n, len(objstore.RemainingKeys(err, nil)), err)
 	}
 }

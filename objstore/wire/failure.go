@@ -73,7 +73,7 @@ func (e Endpoint) Failed(ctx context.Context, op, key string, err error, classif
 		return nil
 	}
 	missing, noCredentials := errors.AsType[NoCredentials](err)
-	wrong, wrongAnswer := errors.AsType[WrongAnswer](err)
+	wrong, isUnexpected := errors.AsType[UnexpectedResponse](err)
 	switch {
 	case noCredentials && ctx.Err() != nil:
 		err = fmt.Errorf("no response from the credentials provider (%s): %w", missing.Source(), context.Cause(ctx))
@@ -81,7 +81,7 @@ func (e Endpoint) Failed(ctx context.Context, op, key string, err error, classif
 		err = missing.Classify()
 	case ctx.Err() != nil:
 		err = e.Ended(ctx)
-	case wrongAnswer:
+	case isUnexpected:
 		err = fmt.Errorf("%s: %w", e.Where, wrong.Err)
 	default:
 		if kind := classify(err); kind != nil {

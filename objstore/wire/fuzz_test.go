@@ -9,15 +9,15 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// FuzzAnswer checks that no response header causes a wrong range to be accepted, or a negative
+// FuzzResponse checks that no response header causes a wrong range to be accepted, or a negative
 // retry delay.
-func FuzzAnswer(f *testing.F) {
+func FuzzResponse(f *testing.F) {
 	f.Add("bytes 0-9/10", int64(10), "5")
 	f.Add("bytes 0-9/*", int64(-1), "Wed, 21 Oct 2015 07:28:00 GMT")
 	f.Add("bytes 9-0/10", int64(9), "-1")
 	f.Add("bytes 0-9/10", int64(10), "9223372036854775807")
 	f.Fuzz(func(t *testing.T, contentRange string, length int64, retryAfter string) {
-		err := Range{Key: "k", Len: 10}.CheckAnswer(contentRange, length)
+		err := Range{Key: "k", Len: 10}.CheckResponse(contentRange, length)
 		var first, last int64
 		if _, serr := fmt.Sscanf(contentRange, "bytes %d-%d/", &first, &last); err == nil && (serr != nil || first != 0 || last != 9 || length >= 0 && length != 10) {
 			t.Errorf("%q, %d bytes, was taken for the first ten bytes", contentRange, length)

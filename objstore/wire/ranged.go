@@ -21,9 +21,9 @@ type Range struct {
 	Failure  func(error) error // classifies a connection error
 }
 
-// CheckAnswer compares the response headers with the requested range. length is the Content-Length,
+// CheckResponse compares the response headers with the requested range. length is the Content-Length,
 // or negative if that header is missing.
-func (r Range) CheckAnswer(contentRange string, length int64) error {
+func (r Range) CheckResponse(contentRange string, length int64) error {
 	var first, last, total int64
 	if _, err := fmt.Sscanf(contentRange, "bytes %d-%d/%d", &first, &last, &total); err != nil {
 		return fmt.Errorf("get %s: %w: Content-Range %q", r.Key, objstore.ErrTransient, OneLine(contentRange))

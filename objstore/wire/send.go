@@ -29,16 +29,16 @@ type Refusal struct {
 
 func (r *Refusal) Error() string { return fmt.Sprintf("HTTP status %d", r.Status) }
 
-// WrongAnswer is a successful response that does not match the request. Err wraps one of objstore's
+// UnexpectedResponse is a successful response that does not match the request. Err wraps one of objstore's
 // errors.
-type WrongAnswer struct{ Err error }
+type UnexpectedResponse struct{ Err error }
 
-func (e WrongAnswer) Error() string { return e.Err.Error() }
-func (e WrongAnswer) Unwrap() error { return e.Err }
+func (e UnexpectedResponse) Error() string { return e.Err.Error() }
+func (e UnexpectedResponse) Unwrap() error { return e.Err }
 
 // Send makes a single request and returns a successful response. Any other status results in a
 // *Refusal. A server that reports success before it has received the whole body is not trusted, and
-// the error is a WrongAnswer.
+// the error is a UnexpectedResponse.
 func Send(c *http.Client, req *http.Request) (*http.Response, error) {
 	sent := watchBody(req)
 	resp, err := c.Do(req)
@@ -122,7 +122,7 @@ func (b *sentBody) wait(ctx context.Context) error {
 	}
 	<-b.ended
 	if !b.whole {
-		return WrongAnswer{fmt.Errorf("%w: the response arrived before the whole body was sent", objstore.ErrTransient)}
+		return UnexpectedResponse{fmt.Errorf("%w: the response arrived before the whole body was sent", objstore.ErrTransient)}
 	}
 	return nil
 }

@@ -103,9 +103,9 @@ func isLocalService(host string) bool {
 	return ip.IsLoopback() || ip.IsLinkLocalUnicast() || awsLocal.Contains(ip)
 }
 
-// NotForNeighbours makes requests to local identity services, such as a metadata server, bypass the
+// BypassLocalServices makes requests to local identity services, such as a metadata server, bypass the
 // proxy, which would otherwise obtain its own identity.
-func NotForNeighbours(proxy func(*http.Request) (*url.URL, error)) func(*http.Request) (*url.URL, error) {
+func BypassLocalServices(proxy func(*http.Request) (*url.URL, error)) func(*http.Request) (*url.URL, error) {
 	return func(r *http.Request) (*url.URL, error) {
 		if isLocalService(r.URL.Hostname()) {
 			return nil, nil

@@ -8,8 +8,8 @@ import (
 
 // Services on this machine or close to it are not contacted through a proxy, however their address
 // is written.
-func TestNeighbours(t *testing.T) {
-	proxy := NotForNeighbours(http.ProxyURL(&url.URL{Scheme: "http", Host: "proxy"}))
+func TestBypassLocalServices(t *testing.T) {
+	proxy := BypassLocalServices(http.ProxyURL(&url.URL{Scheme: "http", Host: "proxy"}))
 	for host, want := range map[string]bool{
 		"169.254.169.254": false, "127.0.0.1:42": false, "[::1]": false, "localhost:42": false, "a.localhost": false, "[::ffff:127.0.0.1]": false,
 		"[fd00:ec2::23]": false, "[fd00:ec2::254]": false,

@@ -94,7 +94,7 @@ func (plan Plan) partition(root, name string) error {
 			return err
 		}
 	}
-	active := filepath.Join(dir, segment.Stem(uint64(plan.Segments)*perSegment))
+	active := filepath.Join(dir, segment.FormatBaseOffset(uint64(plan.Segments)*perSegment))
 	for _, suffix := range []string{".log", ".index", ".timeindex"} {
 		if err := os.WriteFile(active+suffix, nil, 0o644); err != nil {
 			return err
@@ -104,14 +104,14 @@ func (plan Plan) partition(root, name string) error {
 }
 
 // writeEvicted writes an evicted segment and its index files into an open directory.
-func writeEvicted(dir int, inc marker.Incarnation, start uint64) (marker.Record, error) {
+func writeEvicted(dir int, inc marker.Incarnation, start uint64) (marker.Marker, error) {
 	index := []byte("\x00\x00\x00\x00\x00\x00\x00\x00")
-	rec := marker.Record{
+	rec := marker.Marker{
 		Start: start, End: start + perSegment - 1, Size: SegmentSize, IndexSize: int64(len(index)),
 		FirstTimestamp: int64(start), MaxTimestamp: int64(start) + perSegment, Incarnation: inc, UploadID: marker.NewUploadID(),
 	}
 	bytes := rec.Marshal()
-	stem := segment.Stem(start)
+	stem := segment.FormatBaseOffset(start)
 	if err := writeFile(dir, stem+backing.RemoteSuffix, bytes[:]); err != nil {
 		return rec, err
 	}
@@ -140,7 +140,7 @@ type objects struct {
 	first        map[string]string // the path of the first object with each suffix
 }
 
-func (o *objects) add(rec marker.Record) error {
+func (o *objects) add(rec marker.Marker) error {
 	for _, object := range remote.Of(o.registration, rec).Objects() {
 		path := filepath.Join(o.bucket, object.Key)
 		if first := o.first[object.Suffix]; first != "" {

@@ -15,14 +15,14 @@ import (
 // Consistent runs `tierfs check` on a backing directory and its store after the daemon has exited.
 // The error lists each finding that contains none of the announced strings. A directory that tierfs
 // has never served is not checked.
-func (d *Daemon) Consistent(source string, announced ...string) error {
-	if _, err := os.Lstat(filepath.Join(source, ".tierfs")); err != nil {
+func (d *Daemon) Consistent(backingDir string, announced ...string) error {
+	if _, err := os.Lstat(filepath.Join(backingDir, ".tierfs")); err != nil {
 		return nil
 	}
 	// The context of a test is already canceled when its cleanup functions run.
 	ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout())
 	defer cancel()
-	r, err := d.Run(ctx, "check", "--all", "--config", d.Config(), source)
+	r, err := d.Run(ctx, "check", "--all", "--config", d.Config(), backingDir)
 	if err != nil {
 		return fmt.Errorf("tierfs check at the end: %w", err)
 	}

@@ -20,9 +20,9 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// busyGrace is how long a daemon may keep retrying to unmount a busy mount. A child that another
+// busyTimeout is how long a daemon may keep retrying to unmount a busy mount. A child that another
 // test has forked keeps this process's descriptors open until it calls execve.
-const busyGrace = 10 * time.Second
+const busyTimeout = 10 * time.Second
 
 // Options describe a daemon.
 type Options struct {
@@ -145,7 +145,7 @@ func (d *Daemon) stop() error {
 	if err := d.output.Await(ctx, d.process, from, "not unmounted"); err == nil {
 		select {
 		case <-d.process.Done():
-		case <-time.After(busyGrace):
+		case <-time.After(busyTimeout):
 			return fmt.Errorf("tierfs mount does not end: %s", d.output.Tail(1))
 		}
 	} else if ctx.Err() != nil {
@@ -180,9 +180,9 @@ func (d *Daemon) Close() error {
 		err = errors.Join(err, d.Kill())
 	}
 	for range 4 { // a mount may have been made over another one
-		mounted, lookErr := Mounted(d.Mountpoint())
-		if lookErr != nil || !mounted {
-			err = errors.Join(err, lookErr)
+		mounted, checkErr := Mounted(d.Mountpoint())
+		if checkErr != nil || !mounted {
+			err = errors.Join(err, checkErr)
 			break
 		}
 		err = errors.Join(err, unix.Unmount(d.Mountpoint(), unix.MNT_DETACH))

@@ -33,7 +33,7 @@ type Status struct {
 		Chunks   int64 `json:"chunks"`
 		Degraded bool  `json:"degraded"`
 	} `json:"cache"`
-	Holder struct {
+	Supervisor struct {
 		Kind string `json:"kind"`
 		PID  int    `json:"pid"`
 	} `json:"holder"`

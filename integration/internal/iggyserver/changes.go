@@ -54,12 +54,12 @@ func (p *partition) purge(generation uint64) error {
 	if err := p.removeOffset(); err != nil {
 		return err
 	}
-	p.life = generation
+	p.generation = generation
 	f, err := os.OpenFile(filepath.Join(p.dir, "purge.gen"), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(binary.LittleEndian.AppendUint64(nil, p.life))
+	_, err = f.Write(binary.LittleEndian.AppendUint64(nil, p.generation))
 	return errors.Join(err, f.Sync(), f.Close(), replaceFile(p.dir, "superblock.b", make([]byte, 102)))
 }
 

@@ -18,8 +18,8 @@ const (
 	IndexEntrySize  = 24
 )
 
-// lifeLength is the maximum number of messages in a partition between two purges.
-const lifeLength = 1_000_000_000
+// generationLength is the maximum number of messages in a partition between two purges.
+const generationLength = 1_000_000_000
 
 // message returns the payload of message n: its number, and then a hash of that, over and over.
 func message(n uint64, size int) []byte {
@@ -49,7 +49,7 @@ func (c Config) newBatch(life, base uint64, count int, now uint64) []byte {
 		le.PutUint32(b[68:], uint32(base)) // sequence
 	}
 	for i := range count {
-		payload := message(life*lifeLength+base+uint64(i), size)
+		payload := message(life*generationLength+base+uint64(i), size)
 		at := len(b)
 		b = append(b, make([]byte, frameHeader)...)
 		le.PutUint64(b[at+8:], base+uint64(i)+1) // its id
@@ -77,7 +77,7 @@ func IndexEntryAt(index []byte, i int) (offset uint64, position int64) {
 // many bytes these have, the offset that follows them, and how many messages there are from the
 // offset from on.
 func verify(data []byte, life, from uint64, size int) (covered int64, next uint64, count int, err error) {
-	covered, err = segment.Check(data, segment.Iggy, 0, lifeLength)
+	covered, err = segment.Check(data, segment.Iggy, 0, generationLength)
 	if err != nil {
 		return 0, 0, 0, err
 	}
@@ -86,7 +86,7 @@ func verify(data []byte, life, from uint64, size int) (covered int64, next uint6
 		for offset := b.Base; offset <= b.Last; offset++ {
 			frame := data[at:]
 			end := frameHeader + int64(binary.LittleEndian.Uint32(frame[36:]))
-			if want := message(life*lifeLength+offset, size); !bytes.Equal(frame[frameHeader:end], want) {
+			if want := message(life*generationLength+offset, size); !bytes.Equal(frame[frameHeader:end], want) {
 				return fmt.Errorf("message %d is not the one that was sent", offset)
 			}
 			at += end

@@ -27,11 +27,11 @@ type partition struct {
 	topic int
 	dir   string
 
-	mu       sync.Mutex // guards what follows; not held while a poll reads
-	life     uint64     // counts purges
-	segments []*segmentFiles
-	consumed uint64          // the offset after the consumer's last message
-	readers  []*segmentFiles // those that are open for polls, the last used one last
+	mu         sync.Mutex // guards what follows; not held while a poll reads
+	generation uint64     // counts purges
+	segments   []*segmentFiles
+	consumed   uint64          // the offset after the consumer's last message
+	readers    []*segmentFiles // those that are open for polls, the last used one last
 }
 
 // segmentFiles is one segment.
@@ -46,7 +46,7 @@ type segmentFiles struct {
 }
 
 func (p *partition) path(start uint64, suffix string) string {
-	return filepath.Join(p.dir, segment.Stem(start)+suffix)
+	return filepath.Join(p.dir, segment.FormatBaseOffset(start)+suffix)
 }
 
 // begin makes a new segment the last one.
@@ -165,7 +165,7 @@ func (p *partition) flush(s *segmentFiles, counts []int, now uint64) (written in
 	var batches []byte
 	next := s.next
 	for _, n := range counts {
-		batches = append(batches, p.newBatch(p.life, next, n, now)...)
+		batches = append(batches, p.newBatch(p.generation, next, n, now)...)
 		next += uint64(n)
 		written++
 		if s.size+int64(len(batches)) >= p.SegmentSize {
@@ -214,7 +214,7 @@ func (p *partition) poll(r Request, reply *Reply) error {
 // what a client of Iggy sees. What was read and is wrong is an error.
 func (p *partition) pollOnce(from uint64, reading *time.Duration) (count int, next uint64, err error) {
 	p.mu.Lock()
-	life := p.life
+	life := p.generation
 	i := sort.Search(len(p.segments), func(i int) bool { return p.segments[i].start > from }) - 1
 	if i < 0 {
 		i = 0 // it was deleted: the oldest messages that are there

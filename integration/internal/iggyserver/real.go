@@ -197,8 +197,8 @@ func (t httpTopic) create(ctx context.Context) error {
 	return errors.Join(t.create(ctx), t.topic(number).remove(ctx))
 }
 
-// life returns the number of purges.
-func (t httpTopic) life() uint64 {
+// generation returns the number of purges.
+func (t httpTopic) generation() uint64 {
 	b, _ := os.ReadFile(filepath.Join(t.dir, "purge.gen")) // missing before the first purge
 	if len(b) < 8 {
 		return 0
@@ -219,11 +219,11 @@ func (t httpTopic) send(ctx context.Context, r Request, reply *Reply) error {
 	if p := details.Partitions[0]; p.Last+p.Count > 0 {
 		reply.Next = p.Last + 1
 	}
-	life := t.life()
+	life := t.generation()
 	for _, count := range split(r.Count, r.Batch) {
 		var messages []object
 		for i := range uint64(count) {
-			messages = append(messages, object{"id": 0, "payload": message(life*lifeLength+reply.Next+i, messageSize)})
+			messages = append(messages, object{"id": 0, "payload": message(life*generationLength+reply.Next+i, messageSize)})
 		}
 		var sent struct {
 			Confirmations [1]struct {
@@ -246,7 +246,7 @@ func (t httpTopic) send(ctx context.Context, r Request, reply *Reply) error {
 // poll reads until it has enough messages or a response has none, and compares them with those that
 // were sent.
 func (t httpTopic) poll(ctx context.Context, r Request, reply *Reply) error {
-	life := t.life()
+	life := t.generation()
 	for reply.Next = r.Offset; reply.Count < r.Count; {
 		from := fmt.Sprint("kind=offset&value=", reply.Next)
 		if r.Do == "consume" {
@@ -263,7 +263,7 @@ func (t httpTopic) poll(ctx context.Context, r Request, reply *Reply) error {
 			return err
 		}
 		for _, m := range polled.Messages {
-			if !bytes.Equal(m.Payload, message(life*lifeLength+m.Header.Offset, messageSize)) || reply.Count > 0 && m.Header.Offset != reply.Next {
+			if !bytes.Equal(m.Payload, message(life*generationLength+m.Header.Offset, messageSize)) || reply.Count > 0 && m.Header.Offset != reply.Next {
 				return fmt.Errorf("message %d is not the one that was sent, or follows a gap", m.Header.Offset)
 			}
 			reply.Count++
@@ -293,11 +293,11 @@ func (t httpTopic) retain(ctx context.Context, keep int) error {
 }
 
 func (t httpTopic) purge(ctx context.Context) error {
-	before := t.life()
+	before := t.generation()
 	if err := t.call(ctx, "DELETE", t.path+"/purge", nil, nil); err != nil {
 		return err
 	}
-	return await(ctx, func() bool { return t.life() > before })
+	return await(ctx, func() bool { return t.generation() > before })
 }
 
 func (t httpTopic) remove(ctx context.Context) error {

@@ -20,7 +20,7 @@ func (p *partition) recover() error {
 		return err
 	}
 	if gen, err := os.ReadFile(filepath.Join(p.dir, "purge.gen")); err == nil {
-		p.life = binary.LittleEndian.Uint64(gen)
+		p.generation = binary.LittleEndian.Uint64(gen)
 	}
 	for i, start := range starts {
 		s, err := p.recoverSegment(start)
@@ -47,7 +47,7 @@ func (p *partition) sweep() ([]uint64, error) {
 	}
 	var starts, indexes []uint64
 	for _, e := range entries {
-		start, suffix, ok := segment.ParseStem(e.Name())
+		start, suffix, ok := segment.ParseBaseOffset(e.Name())
 		switch {
 		case !ok:
 		case suffix == ".log":
@@ -158,7 +158,7 @@ func (p *partition) verifyAll(f *os.File, size int64) error {
 		if _, err := f.ReadAt(data, pos); err != nil {
 			return err
 		}
-		covered, _, _, err := verify(data, p.life, 0, p.MessageSize)
+		covered, _, _, err := verify(data, p.generation, 0, p.MessageSize)
 		if err != nil || covered == 0 {
 			return fmt.Errorf("%d whole bytes at %d: %w", covered, pos, err)
 		}

@@ -68,12 +68,12 @@ func serve(config Config) error {
 	}
 	out := json.NewEncoder(os.Stdout)
 	var answering sync.Mutex
-	answer := func(r Reply) {
+	respond := func(r Reply) {
 		answering.Lock()
 		defer answering.Unlock()
 		_ = out.Encode(r)
 	}
-	answer(Reply{})
+	respond(Reply{})
 	requests := make(chan Request)
 	go func() {
 		for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
@@ -87,14 +87,14 @@ func serve(config Config) error {
 	for {
 		select {
 		case r := <-requests:
-			go func() { answer(s.answer(r)) }()
+			go func() { respond(s.respond(r)) }()
 		case <-stop:
 			return nil // everything that was sent is written; the kernel closes the files
 		}
 	}
 }
 
-func (s *server) answer(r Request) Reply {
+func (s *server) respond(r Request) Reply {
 	began := time.Now()
 	reply := Reply{}
 	err := s.do(r, &reply)
@@ -130,7 +130,7 @@ func (s *server) do(r Request, reply *Reply) error {
 	case "retain":
 		return p.retain(r.Count)
 	case "purge":
-		return errors.Join(p.purge(p.life+1), s.saveTopics())
+		return errors.Join(p.purge(p.generation+1), s.saveTopics())
 	case "transfer":
 		return p.transfer()
 	case "backup":
@@ -207,7 +207,7 @@ func (s *server) load(topics map[int]uint64) error {
 				}
 				p := s.partition(topic)
 				errs[i] = p.recover()
-				if errs[i] == nil && p.life < topics[topic] {
+				if errs[i] == nil && p.generation < topics[topic] {
 					errs[i] = p.purge(topics[topic])
 				}
 				if errs[i] == nil {
@@ -267,7 +267,7 @@ func (s *server) saveTopics() error {
 	topics := map[int]uint64{}
 	for topic, p := range s.topics {
 		p.mu.Lock()
-		topics[topic] = p.life
+		topics[topic] = p.generation
 		p.mu.Unlock()
 	}
 	b, err := json.Marshal(topics)

@@ -83,7 +83,7 @@ func StartDriver(install Install, dir string, measured bool) (*Driver, error) {
 	if err != nil {
 		return nil, err
 	}
-	answers, w := io.Pipe()
+	responses, w := io.Pipe()
 	cmd.Stdout = w
 	process, err := child.Start(cmd)
 	if err != nil {
@@ -94,7 +94,7 @@ func StartDriver(install Install, dir string, measured bool) (*Driver, error) {
 		<-process.Done()
 		w.Close() // never fails
 	})
-	d.readers.Go(func() { d.read(answers) })
+	d.readers.Go(func() { d.read(responses) })
 	return d, nil
 }
 
@@ -111,8 +111,8 @@ func (d *Driver) Yield() error {
 }
 
 // read passes each response to its call, and fails the remaining calls when the client exits.
-func (d *Driver) read(answers io.Reader) {
-	for lines := bufio.NewScanner(answers); lines.Scan(); {
+func (d *Driver) read(responses io.Reader) {
+	for lines := bufio.NewScanner(responses); lines.Scan(); {
 		id, rest, _ := strings.Cut(lines.Text(), " ")
 		d.mu.Lock()
 		call := d.waiting[id]
@@ -132,8 +132,8 @@ func (d *Driver) read(answers io.Reader) {
 	clear(d.waiting)
 }
 
-func (c *Call) finish(answer string) {
-	status, rest, _ := strings.Cut(answer, " ")
+func (c *Call) finish(response string) {
+	status, rest, _ := strings.Cut(response, " ")
 	if status == "ok" {
 		c.reply = Reply{}
 		for _, word := range strings.Fields(rest) {

@@ -24,8 +24,8 @@ type Disk struct {
 
 	view   string // mount point of the FUSE file system with the image
 	server *child.Process
-	orders io.WriteCloser
-	says   *os.File // the server's stdout; supports deadlines
+	stdin  io.WriteCloser
+	stdout *os.File // the server's stdout; supports deadlines
 	lines  *bufio.Reader
 }
 
@@ -56,14 +56,14 @@ func Start(ctx context.Context, cmd *exec.Cmd, view, point, options string) (_ *
 	if err != nil {
 		return nil, err
 	}
-	d.orders = mine
+	d.stdin = mine
 	defer theirs.Close()
-	says, out, err := os.Pipe()
+	stdout, out, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
-	d.says = says
-	d.lines = bufio.NewReader(says)
+	d.stdout = stdout
+	d.lines = bufio.NewReader(stdout)
 	defer out.Close()
 	cmd.Stdin = theirs
 	cmd.Stdout = out
@@ -78,18 +78,18 @@ func Start(ctx context.Context, cmd *exec.Cmd, view, point, options string) (_ *
 	return d, Mount(filepath.Join(view, imageFile), point, options, true)
 }
 
-// Order writes a line to the process.
-func (d *Disk) Order(format string, args ...any) error {
-	_, err := fmt.Fprintf(d.orders, format+"\n", args...)
+// Send writes a line to the process.
+func (d *Disk) Send(format string, args ...any) error {
+	_, err := fmt.Fprintf(d.stdin, format+"\n", args...)
 	return err
 }
 
 // Expect reads a line from the process and parses it according to format.
 func (d *Disk) Expect(ctx context.Context, format string, into ...any) error {
-	if err := d.says.SetReadDeadline(time.Now().Add(wait.Timeout())); err != nil {
+	if err := d.stdout.SetReadDeadline(time.Now().Add(wait.Timeout())); err != nil {
 		return err
 	}
-	defer context.AfterFunc(ctx, func() { _ = d.says.SetReadDeadline(time.Now()) })()
+	defer context.AfterFunc(ctx, func() { _ = d.stdout.SetReadDeadline(time.Now()) })()
 	line, err := d.lines.ReadString('\n')
 	if err == nil {
 		_, err = fmt.Sscanf(line, format, into...)
@@ -116,11 +116,11 @@ func (d *Disk) Close() error {
 			errs = append(errs, errors.New("the disk's process did not end"), d.server.Kill())
 		}
 	}
-	if d.orders != nil {
-		errs = append(errs, d.orders.Close())
+	if d.stdin != nil {
+		errs = append(errs, d.stdin.Close())
 	}
-	if d.says != nil {
-		errs = append(errs, d.says.Close())
+	if d.stdout != nil {
+		errs = append(errs, d.stdout.Close())
 	}
 	return errors.Join(errs...)
 }

@@ -68,8 +68,8 @@ type served struct {
 	do    Hook
 }
 
-// answer handles a request.
-func (s *served) answer(r Request, work func() error) fuse.Status {
+// handle handles a request.
+func (s *served) handle(r Request, work func() error) fuse.Status {
 	err := s.do(r, work)
 	var errno unix.Errno
 	switch {
@@ -117,7 +117,7 @@ func (s *served) Open(_ <-chan struct{}, _ *fuse.OpenIn, out *fuse.OpenOut) fuse
 // Read reads the newest state.
 func (s *served) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
 	n := 0
-	status := s.answer(Request{Kind: Read, Offset: int64(in.Offset), Length: int64(len(buf))}, func() (err error) {
+	status := s.handle(Request{Kind: Read, Offset: int64(in.Offset), Length: int64(len(buf))}, func() (err error) {
 		if n, err = s.image.ReadAt(buf, int64(in.Offset)); err == io.EOF {
 			err = nil
 		}
@@ -129,7 +129,7 @@ func (s *served) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.Read
 // Write changes the state.
 func (s *served) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (uint32, fuse.Status) {
 	r := Request{Kind: Write, Offset: int64(in.Offset), Length: int64(len(data)), Data: data}
-	return uint32(len(data)), s.answer(r, func() error { return r.Apply(s.image) })
+	return uint32(len(data)), s.handle(r, func() error { return r.Apply(s.image) })
 }
 
 // Fallocate writes zeros, which is all that a loop device asks for.
@@ -138,12 +138,12 @@ func (s *served) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Status 
 		return fuse.Status(unix.EOPNOTSUPP)
 	}
 	r := Request{Kind: Zero, Offset: int64(in.Offset), Length: int64(in.Length)}
-	return s.answer(r, func() error { return r.Apply(s.image) })
+	return s.handle(r, func() error { return r.Apply(s.image) })
 }
 
 // Fsync is the disk's flush.
 func (s *served) Fsync(<-chan struct{}, *fuse.FsyncIn) fuse.Status {
-	return s.answer(Request{Kind: Flush}, func() error { return nil })
+	return s.handle(Request{Kind: Flush}, func() error { return nil })
 }
 
 // Flush is called when a descriptor is closed, and guarantees nothing.

@@ -26,18 +26,18 @@ func (b *slowBody) Read(buf []byte) (int, error) {
 	return n, err
 }
 
-// errCut is the error of a truncated body.
-var errCut = errors.New("cut")
+// errTruncated is the error of a truncated body.
+var errTruncated = errors.New("cut")
 
-// cutBody fails after a number of bytes.
-type cutBody struct {
+// truncatedBody fails after a number of bytes.
+type truncatedBody struct {
 	io.ReadCloser
 	left int64
 }
 
-func (b *cutBody) Read(buf []byte) (int, error) {
+func (b *truncatedBody) Read(buf []byte) (int, error) {
 	if b.left == 0 {
-		return 0, errCut
+		return 0, errTruncated
 	}
 	n, err := b.ReadCloser.Read(buf[:min(int64(len(buf)), b.left)])
 	b.left -= int64(n)

@@ -89,14 +89,14 @@ func (l *Link) serve(client net.Conn) {
 	}
 	defer server.Close()
 	defer context.AfterFunc(l.ctx, func() { _ = errors.Join(client.Close(), server.Close()) })()
-	var answers sync.WaitGroup
-	answers.Go(func() {
+	var responses sync.WaitGroup
+	responses.Go(func() {
 		l.passResponses(client, server)
 		_ = client.Close()
 	})
 	l.passRequests(server, client)
 	_ = server.Close()
-	answers.Wait()
+	responses.Wait()
 }
 
 // passResponses copies until an error occurs, which both sides see.

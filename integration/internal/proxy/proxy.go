@@ -128,7 +128,7 @@ func Start(upstream string) (*Proxy, error) {
 			r.Out.Host = r.In.Host // the signature covers the host
 		},
 		Transport: p.pool, FlushInterval: -1,
-		ModifyResponse: func(r *http.Response) error { return p.answer(r) },
+		ModifyResponse: func(r *http.Response) error { return p.modifyResponse(r) },
 		ErrorLog:       log.New(io.Discard, "", 0), // broken connections are expected
 		ErrorHandler:   func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) },
 	}
@@ -344,14 +344,14 @@ func (p *Proxy) handle(w *recorder, r *http.Request, m Mode) {
 	}
 }
 
-// answer modifies the response body of a forwarded request.
-func (p *Proxy) answer(r *http.Response) error {
+// modifyResponse modifies the response body of a forwarded request.
+func (p *Proxy) modifyResponse(r *http.Response) error {
 	switch r.Request.Context().Value(modeKey{}) {
 	case Slow:
 		r.Body = &slowBody{r.Body, r.Request.Context(), p}
 	case Truncate:
 		if r.ContentLength > short {
-			r.Body = &cutBody{r.Body, r.ContentLength / 2}
+			r.Body = &truncatedBody{r.Body, r.ContentLength / 2}
 		}
 	case OtherRange:
 		shiftRange(r.Header)

@@ -99,13 +99,13 @@ func (w *world) send(ctx context.Context, method, path string) (int, int64, erro
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	answer, err := w.client.Do(r)
+	response, err := w.client.Do(r)
 	if err != nil {
 		return 0, 0, err
 	}
-	defer answer.Body.Close()
-	n, err := io.Copy(io.Discard, answer.Body)
-	return answer.StatusCode, n, err
+	defer response.Body.Close()
+	n, err := io.Copy(io.Discard, response.Body)
+	return response.StatusCode, n, err
 }
 
 // TestModes sends a PUT and a GET in every mode, and each time finds the proxy working again
@@ -166,14 +166,14 @@ func TestOtherRange(t *testing.T) {
 		Pass: fmt.Sprintf("bytes 0-%d/%d", body-1, 2*body), OtherRange: fmt.Sprintf("bytes 1-%d/%d", body, 2*body),
 	} {
 		w.set(mode)
-		answer, err := w.client.Get(w.p.Endpoint + "/a")
+		response, err := w.client.Get(w.p.Endpoint + "/a")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := answer.Header.Get("Content-Range"); got != want {
+		if got := response.Header.Get("Content-Range"); got != want {
 			t.Errorf("%v: %q, want %q", mode, got, want)
 		}
-		if err := answer.Body.Close(); err != nil {
+		if err := response.Body.Close(); err != nil {
 			t.Error(err)
 		}
 	}
@@ -234,10 +234,10 @@ func (w *world) hangs(n int64) {
 func TestSetWaits(t *testing.T) {
 	w := newWorld(t)
 	w.gate = make(chan struct{})
-	answered := make(chan int, 1)
+	responded := make(chan int, 1)
 	go func() {
 		status, _, _ := w.send(context.Background(), "PUT", "/a")
-		answered <- status
+		responded <- status
 	}()
 	wait.Eventually(t, "the request", func() bool { return w.has("/a") })
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
@@ -247,7 +247,7 @@ func TestSetWaits(t *testing.T) {
 	}
 	close(w.gate)
 	w.set(SlowDown)
-	if status := <-answered; status != 200 {
+	if status := <-responded; status != 200 {
 		t.Errorf("the request that came before: %d", status)
 	}
 }

@@ -99,7 +99,7 @@ func (c *Cluster) Each(f func(*Rig) error) error {
 func (c *Cluster) Close() error {
 	var errs []error
 	if c.Client != nil {
-		errs = append(errs, giveBack(c.clients, c.Client))
+		errs = append(errs, release(c.clients, c.Client))
 	}
 	errs = append(errs, c.Each(func(r *Rig) error { return r.Close() }))
 	if c.controller != nil {

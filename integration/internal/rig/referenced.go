@@ -20,13 +20,13 @@ type Referenced struct {
 
 // ReadReferenced reads every marker in the backing directory source, which may be a symbolic link.
 // For an upload that is pending deletion, it needs only the file name.
-func ReadReferenced(source string) (Referenced, error) {
+func ReadReferenced(backingDir string) (Referenced, error) {
 	n := Referenced{map[string]string{}, map[string]bool{}}
-	prefixes, err := prefixes(source)
+	prefixes, err := prefixes(backingDir)
 	if err != nil {
 		return n, err
 	}
-	err = filepath.WalkDir(source+"/.", func(path string, e fs.DirEntry, err error) error {
+	err = filepath.WalkDir(backingDir+"/.", func(path string, e fs.DirEntry, err error) error {
 		if err != nil || !e.Type().IsRegular() || !strings.HasSuffix(path, ".remote") && !strings.HasSuffix(path, ".uploaded") {
 			return skipGone(err)
 		}
@@ -45,7 +45,7 @@ func ReadReferenced(source string) (Referenced, error) {
 		return n, err
 	}
 	for _, dir := range []string{"tombstones", "intents"} {
-		entries, err := os.ReadDir(filepath.Join(source, ".tierfs", dir))
+		entries, err := os.ReadDir(filepath.Join(backingDir, ".tierfs", dir))
 		if err != nil {
 			return n, err
 		}
@@ -64,18 +64,18 @@ func skipGone(err error) error {
 	return err
 }
 
-func readMarker(path string) (marker.Record, error) {
+func readMarker(path string) (marker.Marker, error) {
 	dir, err := os.Open(filepath.Dir(path))
 	if err != nil {
-		return marker.Record{}, err
+		return marker.Marker{}, err
 	}
 	rec, err := marker.Read(int(dir.Fd()), filepath.Base(path))
 	return rec, errors.Join(err, dir.Close())
 }
 
 // prefixes returns the key prefix of each incarnation.
-func prefixes(source string) (map[string]string, error) {
-	dir := filepath.Join(source, ".tierfs", "partitions")
+func prefixes(backingDir string) (map[string]string, error) {
+	dir := filepath.Join(backingDir, ".tierfs", "partitions")
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err

@@ -23,19 +23,19 @@ import (
 
 // Options describe a rig.
 type Options struct {
-	Install    kafka.Install
-	Clients    *kafka.Pool // provides the client and the broker's JVM; if nil, the rig starts its own
-	Root       string      // an empty directory of its own
-	Binary     string      // path of tierfs; if empty, the broker runs on the plain directory
-	Store      Store
-	Mount      string            // lines of [mount]
-	Settings   string            // further TOML tables
-	Apart      bool              // use a separate mount point instead of covering the backing directory
-	Broker     map[string]string // server properties
-	Controller map[string]string // server properties of a cluster's controller
-	TLS        bool              // the broker has a second listener, with TLS
-	Measured   bool              // use JVMs with production flags
-	Heap       string            // of the broker
+	Install            kafka.Install
+	Clients            *kafka.Pool // provides the client and the broker's JVM; if nil, the rig starts its own
+	Root               string      // an empty directory of its own
+	Binary             string      // path of tierfs; if empty, the broker runs on the plain directory
+	Store              Store
+	Mount              string            // lines of [mount]
+	Settings           string            // further TOML tables
+	SeparateMountpoint bool              // use a separate mount point instead of covering the backing directory
+	Broker             map[string]string // server properties
+	Controller         map[string]string // server properties of a cluster's controller
+	TLS                bool              // the broker has a second listener, with TLS
+	Measured           bool              // use JVMs with production flags
+	Heap               string            // of the broker
 	// Connect sets kafka.bootstrap_servers of the daemon to the rig's broker.
 	Connect bool
 	// ClusterID is the id with which the broker is formatted; see [kafka.Config].
@@ -77,7 +77,7 @@ func newRig(o Options, m member) (_ *Rig, err error) {
 		}
 	}()
 	view := r.BackingDir
-	if o.Apart {
+	if o.SeparateMountpoint {
 		view = filepath.Join(o.Root, "view")
 	}
 	for _, dir := range []string{r.BackingDir, view} {
@@ -105,7 +105,7 @@ func newRig(o Options, m member) (_ *Rig, err error) {
 		if o.Connect {
 			options.Env = append([]string{"TIERFS_KAFKA_BOOTSTRAP_SERVERS=" + r.bootstrap}, options.Env...)
 		}
-		if o.Apart {
+		if o.SeparateMountpoint {
 			options.Mountpoint = view
 		}
 		r.Daemon, err = daemon.New(options)
@@ -126,8 +126,8 @@ func (o Options) client() (*kafka.Driver, error) {
 	return kafka.StartDriver(o.Install, o.Root, o.Measured)
 }
 
-// giveBack returns a client to its pool, or closes it if there is no pool.
-func giveBack(clients *kafka.Pool, client *kafka.Driver) error {
+// release returns a client to its pool, or closes it if there is no pool.
+func release(clients *kafka.Pool, client *kafka.Driver) error {
 	if clients != nil {
 		return clients.Put(client)
 	}
@@ -154,7 +154,7 @@ func (r *Rig) addBroker(o Options, m member, view string) (err error) {
 func (r *Rig) Close() error {
 	var errs []error
 	if r.Client != nil && r.own {
-		errs = append(errs, giveBack(r.clients, r.Client))
+		errs = append(errs, release(r.clients, r.Client))
 	}
 	if r.Broker != nil {
 		errs = append(errs, r.Broker.Close())

@@ -92,10 +92,10 @@ func (v view) has(at string, want []byte) {
 func (v view) fails(at string, words ...string) {
 	v.t.Helper()
 	_, err := v.read(at)
-	says(v.t, err, words...)
+	wantErrorText(v.t, err, words...)
 }
 
-func says(t *testing.T, err error, words ...string) {
+func wantErrorText(t *testing.T, err error, words ...string) {
 	t.Helper()
 	for _, word := range words {
 		if err == nil || !strings.Contains(err.Error(), word) {
@@ -138,14 +138,14 @@ func followRandomHistory(t *testing.T, random *rand.Rand) {
 		bounds = append(bounds, end+1+random.Uint64N(3))
 		for i, r := range replicas {
 			l := r.Logs["orders-0"].Upload(end, bounds[len(bounds)-1])
-			key := l.Key(l.Records[len(l.Records)-1], storefmt.LogSuffix)
+			key := l.Key(l.Markers[len(l.Markers)-1], storefmt.LogSuffix)
 			if action == 2+i {
 				b.Corrupt(key, flipLast)
 			} else if action == 4+i {
 				must(t, b.Delete(t.Context(), key))
 			}
 			l.Start = bounds[0]
-			r.Describe()
+			r.PutManifests()
 		}
 		writes := b.Count("put") + b.Count("delete")
 		v.polled()
@@ -170,20 +170,20 @@ func TestLossesAreFilesThatFail(t *testing.T) {
 	r := b.Replica("a", 1, 0)
 	l := r.Log("orders-0").Upload(0, 5, 10, 15, 20, 25)
 	r.Log("orders-2").Upload(0, 5)
-	r.Describe()
-	must(t, b.Delete(t.Context(), l.Key(l.Records[1], storefmt.LogSuffix)))
-	b.Corrupt(l.Key(l.Records[2], storefmt.LogSuffix), flipLast)
+	r.PutManifests()
+	must(t, b.Delete(t.Context(), l.Key(l.Markers[1], storefmt.LogSuffix)))
+	b.Corrupt(l.Key(l.Markers[2], storefmt.LogSuffix), flipLast)
 	v := newView(t, b, Options{}).polled()
 	if names := v.names("orders-0", ".log"); len(names) != 5 {
 		t.Errorf("got %v, want five segments", names)
 	}
-	must(t, b.Delete(t.Context(), l.Key(l.Records[3], storefmt.LogSuffix)))
+	must(t, b.Delete(t.Context(), l.Key(l.Markers[3], storefmt.LogSuffix)))
 	v.fails(logAt(5), "orders-0", "offsets 5 to 9 are missing")
 	v.fails(logAt(10), "orders-0", "offsets 10 to 14", "bad object")
 	v.fails(logAt(15), "orders-0", "offsets 15 to 19", "deleted from the store")
 	v.has(logAt(20), l.Batches(20, 25))
 	_, err := v.entry("orders-1").list(t.Context())
-	says(t, err, "orders-1", "no offsets")
+	wantErrorText(t, err, "orders-1", "no offsets")
 }
 
 func TestKafkaRemoteStorageIsAFileThatFails(t *testing.T) {
@@ -191,7 +191,7 @@ func TestKafkaRemoteStorageIsAFileThatFails(t *testing.T) {
 	r := b.Replica("a", 1, 0)
 	l := r.Log("orders-0").Upload(10, 15)
 	l.Start, r.Files[storefmt.LogStartFile] = 10, []byte("0\n1\norders 0 0\n")
-	r.Describe()
+	r.PutManifests()
 	v := newView(t, b, Options{}).polled()
 	v.fails(logAt(0), "offsets 0 to 9 are only in Kafka's own remote storage")
 	v.has(logAt(10), l.Batches(10, 15))
@@ -200,10 +200,10 @@ func TestKafkaRemoteStorageIsAFileThatFails(t *testing.T) {
 // A read in the middle of a segment is verified even if the index could not be read just before.
 func TestNoUnverifiedBytesWithoutTheIndex(t *testing.T) {
 	b := catalogtest.New(t)
-	b.Side, b.Payload, b.About = true, 20000, map[string]string{layout.TopicIDKey: catalogtest.TopicID}
+	b.SidecarObject, b.Payload, b.Metadata = true, 20000, map[string]string{layout.TopicIDKey: catalogtest.TopicID}
 	b.Claim(0)
 	b.Segment("orders-0", [16]byte{1}, 0, catalogtest.First)
-	b.Describe(nil)
+	b.PutManifests(nil)
 	for _, key := range b.Keys() {
 		if strings.HasSuffix(key, storefmt.LogSuffix) {
 			b.Corrupt(key, flipLast)
@@ -213,14 +213,14 @@ func TestNoUnverifiedBytesWithoutTheIndex(t *testing.T) {
 	read, err := e.open(t.Context())
 	must(t, err)
 	b.SetHook(func(_ context.Context, _, key string) error {
-		if strings.HasSuffix(key, storefmt.SideSuffix) {
+		if strings.HasSuffix(key, storefmt.SidecarSuffix) {
 			return objstore.ErrTransient
 		}
 		return nil
 	})
-	says(t, read(t.Context(), make([]byte, 10), e.size-10), "store unavailable")
+	wantErrorText(t, read(t.Context(), make([]byte, 10), e.size-10), "store unavailable")
 	b.SetHook(nil)
-	says(t, read(t.Context(), make([]byte, 10), e.size-10), "bad object")
+	wantErrorText(t, read(t.Context(), make([]byte, 10), e.size-10), "bad object")
 	must(t, read(t.Context(), make([]byte, 10), e.size/2))
 }
 
@@ -229,15 +229,15 @@ func TestOpenSegmentFindsANewCopy(t *testing.T) {
 	first, second := b.Replica("a", 1, 0), b.Replica("b", 2, 0)
 	first.Private = true
 	l := first.Log("orders-0").Upload(0, 5)
-	first.Describe()
+	first.PutManifests()
 	v := newView(t, b, Options{}).polled()
 	read, err := v.entry(logAt(0)).open(t.Context())
 	must(t, err)
 	second.Log("orders-0").Upload(0, 5)
-	second.Describe()
-	must(t, b.Delete(t.Context(), l.Key(l.Records[0], storefmt.LogSuffix)))
+	second.PutManifests()
+	must(t, b.Delete(t.Context(), l.Key(l.Markers[0], storefmt.LogSuffix)))
 	v.polled()
-	got := make([]byte, l.Records[0].Size)
+	got := make([]byte, l.Markers[0].Size)
 	must(t, read(t.Context(), got, 0))
 	if !bytes.Equal(got, l.Batches(0, 5)) {
 		t.Error("the bytes differ")
@@ -252,9 +252,9 @@ func TestSidecarFiles(t *testing.T) {
 	damaged := l.Store(5, 9, l.Batches(5, 10), map[string][]byte{".txnindex": aborted})
 	r.Files[storefmt.LogStartFile] = []byte("0\n1\norders 0 3\n")
 	l.Tail(10, 12)
-	r.Describe()
+	r.PutManifests()
 	r.Backup()
-	b.Corrupt(l.Key(damaged, storefmt.SideSuffix), func(data []byte) []byte { data[0]++; return data })
+	b.Corrupt(l.Key(damaged, storefmt.SidecarSuffix), func(data []byte) []byte { data[0]++; return data })
 	v := newView(t, b, Options{}).polled()
 	if names := v.names("orders-0", ""); len(names) != 11 {
 		t.Errorf("got %v, want four files of each segment and three small files", names)
@@ -264,12 +264,12 @@ func TestSidecarFiles(t *testing.T) {
 	if b.Count("get") != gets {
 		t.Error("the second listing has read the store")
 	}
-	v.has("orders-0/"+segment.Stem(0)+".txnindex", aborted)
+	v.has("orders-0/"+segment.FormatBaseOffset(0)+".txnindex", aborted)
 	v.has(logAt(0), l.Batches(0, 5))
 	v.has("orders-0/"+storefmt.LogStartFile, r.Files[storefmt.LogStartFile])
 	v.has("orders-0/"+storefmt.TopicFile, []byte("version: 0\ntopic_id: "+catalogtest.TopicID))
 
-	rebuilt := "orders-0/" + segment.Stem(5) + ".timeindex"
+	rebuilt := "orders-0/" + segment.FormatBaseOffset(5) + ".timeindex"
 	if _, err := v.read(rebuilt); !errors.Is(err, errReplaced) {
 		t.Errorf("got %v for a file that was rebuilt after its lookup", err)
 	}
@@ -284,17 +284,17 @@ func TestLostSidecarFilesFail(t *testing.T) {
 	r := b.Replica("a", 1, 0)
 	l := r.Log("orders-0")
 	l.Store(0, 4, l.Batches(0, 5), map[string][]byte{".txnindex": []byte("x")})
-	r.Describe()
+	r.PutManifests()
 	b.SetHook(func(_ context.Context, _, key string) error {
-		if strings.HasSuffix(key, storefmt.SideSuffix) {
+		if strings.HasSuffix(key, storefmt.SidecarSuffix) {
 			return objstore.ErrAuth
 		}
 		return nil
 	})
 	v := newView(t, b, Options{}).polled()
-	v.fails("orders-0/"+segment.Stem(0)+".index", "offsets 0 to 4")
-	_, err := v.find(t.Context(), "orders-0/"+segment.Stem(0)+".txnindex")
-	says(t, err, "orders-0", "offsets 0 to 4")
+	v.fails("orders-0/"+segment.FormatBaseOffset(0)+".index", "offsets 0 to 4")
+	_, err := v.find(t.Context(), "orders-0/"+segment.FormatBaseOffset(0)+".txnindex")
+	wantErrorText(t, err, "orders-0", "offsets 0 to 4")
 }
 
 func TestCacheDirectories(t *testing.T) {

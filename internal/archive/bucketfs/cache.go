@@ -19,8 +19,8 @@ const (
 	// firstFetch covers the READ requests that the kernel has in flight for one reader. The cache
 	// cancels its queued read-ahead of a chunk for a READ that begins further than this inside it.
 	firstFetch = 2 * maxRead
-	// firstAnswer is how many of those bytes a small read waits for.
-	firstAnswer = 64 << 10
+	// firstResponse is how many of those bytes a small read waits for.
+	firstResponse = 64 << 10
 )
 
 // openCache creates a chunk cache in a new private directory below o.CacheParent. remove closes the
@@ -34,7 +34,7 @@ func openCache(o Options) (_ *chunkcache.Cache, remove func() error, err error) 
 	o.Cache.Dir = int(dir.Fd())
 	o.Cache.Store = o.Catalog.Store
 	o.Cache.Log = o.Log
-	o.Cache.FirstFetch, o.Cache.FirstAnswer = firstFetch, firstAnswer
+	o.Cache.FirstFetch, o.Cache.FirstAnswer = firstFetch, firstResponse
 	chunks, err := chunkcache.New(o.Cache)
 	if err != nil {
 		return nil, nil, errors.Join(err, removeDir())

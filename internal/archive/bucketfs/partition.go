@@ -132,7 +132,7 @@ func smallFiles(log *catalog.Log) map[string][]byte {
 	}
 	maps.Copy(files, log.Files())
 	for _, base := range log.Empty {
-		files[segment.Stem(base)+storefmt.IndexSuffix], files[segment.Stem(base)+".timeindex"] = nil, nil
+		files[segment.FormatBaseOffset(base)+storefmt.IndexSuffix], files[segment.FormatBaseOffset(base)+".timeindex"] = nil, nil
 	}
 	if len(log.Segments) > 0 && log.Start > log.Segments[0].Start {
 		topic := catalog.TopicOf(log.Name)
@@ -166,7 +166,7 @@ func (l *listing) find(ctx context.Context, name string) (*entry, error) {
 	if e := l.files.children[name]; e != nil {
 		return e, nil
 	}
-	base, _, ok := segment.ParseStem(name)
+	base, _, ok := segment.ParseBaseOffset(name)
 	e := l.files.children[backing.SegmentName(base)]
 	if !ok || e == nil || e.segment == nil {
 		return nil, nil
@@ -218,7 +218,7 @@ func (s *segmentFile) sidecarFiles(ctx context.Context) (map[string]*entry, erro
 			s.unusable.Store(&err)
 		}
 	}
-	stem := segment.Stem(s.Start)
+	stem := segment.FormatBaseOffset(s.Start)
 	if infos == nil {
 		return map[string]*entry{stem + storefmt.IndexSuffix: brokenFile(s.wrap(*s.unusable.Load()), s.modified)}, nil
 	}

@@ -33,9 +33,9 @@ type segmentFile struct {
 func newSegmentFile(l *listing, index int) *segmentFile {
 	s := &segmentFile{listing: l, Segment: l.log.Segments[index], index: index, modified: l.started}
 	stored := s.Copies[0].Stored()
-	s.id = fmt.Sprintf("%d %x %d", s.Start, stored.Record.LogHash, stored.Shift)
-	if stored.Record.MaxTimestamp > 0 {
-		s.modified = time.UnixMicro(stored.Record.MaxTimestamp)
+	s.id = fmt.Sprintf("%d %x %d", s.Start, stored.Marker.LogHash, stored.Shift)
+	if stored.Marker.MaxTimestamp > 0 {
+		s.modified = time.UnixMicro(stored.Marker.MaxTimestamp)
 	}
 	return s
 }
@@ -119,19 +119,19 @@ func (s *segmentFile) object(stored remote.Segment) chunkcache.Object {
 		next := s.segments[s.index+1]
 		o.Next = func() (chunkcache.Object, bool) { return next.object(next.Copies[0].Stored()), true }
 	}
-	switch hasSums := stored.Record.Flags&marker.FlagSums != 0; {
-	case hasSums && stored.Shift == 0: // with a shift, o applies the checksums itself
-		o.Proof = func(ctx context.Context) (chunkcache.Proof, error) {
-			sums, err := cache.Sums(ctx, stored)
+	switch hasChecksums := stored.Marker.Flags&marker.FlagBlockChecksums != 0; {
+	case hasChecksums && stored.Shift == 0: // with a shift, o applies the checksums itself
+		o.Proof = func(ctx context.Context) (chunkcache.BlockChecksums, error) {
+			checksums, err := cache.BlockChecksums(ctx, stored)
 			if err != nil {
-				return chunkcache.Proof{}, err
+				return chunkcache.BlockChecksums{}, err
 			}
-			return chunkcache.Proof{Starts: sums.Starts(), Check: sums.Check, Cost: sums.Cost()}, nil
+			return chunkcache.BlockChecksums{Starts: checksums.Starts(), Check: checksums.Check, Cost: checksums.Cost()}, nil
 		}
-	case !hasSums && s.log.Layout != layout.Generic:
+	case !hasChecksums && s.log.Layout != layout.Generic:
 		broker, err := layout.Find(s.log.Layout, 0)
 		if err != nil {
-			o.Proof = func(context.Context) (chunkcache.Proof, error) { return chunkcache.Proof{}, err }
+			o.Proof = func(context.Context) (chunkcache.BlockChecksums, error) { return chunkcache.BlockChecksums{}, err }
 			break
 		}
 		o = cache.WithBatchChecks(o, stored, broker.Format(), func(ctx context.Context) ([]int64, error) {

@@ -34,20 +34,20 @@ func manifestOf(t *testing.T, b *catalogtest.Bucket, volume string) (string, sto
 
 func TestTwoClustersWithOneTopicName(t *testing.T) {
 	b := catalogtest.New(t)
-	says(t, newView(t, b, Options{}).refresh(t.Context()), ErrNoVolumes.Error())
+	wantErrorText(t, newView(t, b, Options{}).refresh(t.Context()), ErrNoVolumes.Error())
 	r := b.Replica("a", 1, 0)
 	r.Log("orders-0").Upload(0, 5)
 	r.Log("carts-0").Upload(0, 5)
-	r.Describe()
+	r.PutManifests()
 	running := newView(t, b, Options{}).polled()
 
 	other := b.Replica("b", 1, 0)
 	other.Private, other.Topic = true, "other"
 	other.Files[storefmt.MetaFile] = bytes.Replace(other.Files[storefmt.MetaFile], []byte("cluster.id=C"), []byte("cluster.id=D"), 1)
 	l := other.Log("orders-0").Upload(0, 7)
-	other.Describe()
+	other.PutManifests()
 	_, err := running.polled().find(t.Context(), logAt(0))
-	says(t, err, `["C" "D"]`, "--cluster")
+	wantErrorText(t, err, `["C" "D"]`, "--cluster")
 	running.entry("carts-0/" + backing.SegmentName(0))
 
 	newView(t, b, Options{Cluster: "D"}).polled().has(logAt(0), l.Batches(0, 7))
@@ -60,7 +60,7 @@ func TestTwoClustersWithOneTopicName(t *testing.T) {
 		"no topic matches":          {Match: func(string) bool { return false }},
 		"no Iggy volume":            {Volume: "a"},
 	} {
-		says(t, newView(t, b, o).refresh(t.Context()), want)
+		wantErrorText(t, newView(t, b, o).refresh(t.Context()), want)
 	}
 }
 
@@ -70,7 +70,7 @@ func TestCloneIsShownOnRequest(t *testing.T) {
 	r.Private, r.Owner.CloneOf = true, "a"
 	r.Claim(0)
 	l := r.Log("orders-1").Upload(0, 5)
-	r.Describe()
+	r.PutManifests()
 	v := newView(t, b, Options{Volume: "drill"}).polled()
 	v.has("orders-1/"+backing.SegmentName(0), l.Batches(0, 5))
 	if own, all := v.names(".", ""), newView(t, b, Options{}).polled().names(".", ""); len(own) != 1 || len(all) != 0 {
@@ -82,14 +82,14 @@ func TestDeletedTopic(t *testing.T) {
 	b := catalogtest.New(t)
 	r := b.Replica("a", 1, 0)
 	old := r.Log("orders-0").Upload(0, 5)
-	r.Describe()
+	r.PutManifests()
 	_, m := manifestOf(t, b, "a")
 	final, err := storefmt.EncodeManifest(storefmt.FinalManifest{Cluster: catalogtest.Cluster, Removed: time.Now(), Until: time.Now().Add(time.Hour), Manifest: m})
 	must(t, err)
-	b.Object(storefmt.FinalManifestKey(catalogtest.Prefix, "a", old.Records[0].Incarnation), final, nil)
+	b.Object(storefmt.FinalManifestKey(catalogtest.Prefix, "a", old.Markers[0].Incarnation), final, nil)
 	r.Topic = "new"
 	current := r.Log("orders-0").Upload(0, 3)
-	r.Describe()
+	r.PutManifests()
 	v := newView(t, b, Options{}).polled()
 	v.has(logAt(0), current.Batches(0, 3))
 	v.has("deleted/"+catalogtest.TopicID+"/"+logAt(0), old.Batches(0, 5))
@@ -102,7 +102,7 @@ func TestAttachedSegmentHasItsServedBytes(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 1))
 	log, _ := shifttest.Segment(random, 0, false, shifttest.Sizes(random, 30, 20000)...)
 	r.Log("orders-0").Store(0, 9999, log, map[string][]byte{".txnindex": shifttest.Aborted(5)})
-	r.Describe()
+	r.PutManifests()
 	key, m := manifestOf(t, b, "a")
 	reg := m.Registry[m.Incarnation]
 	reg.Shift = shift
@@ -112,7 +112,7 @@ func TestAttachedSegmentHasItsServedBytes(t *testing.T) {
 	b.Object(key, attached, nil)
 	v := newView(t, b, Options{}).polled()
 	v.has(logAt(0), shifttest.Served(log, shift))
-	v.has("orders-0/"+segment.Stem(0)+".txnindex", shifttest.Aborted(shifttest.ProducerID(5, shift)))
+	v.has("orders-0/"+segment.FormatBaseOffset(0)+".txnindex", shifttest.Aborted(shifttest.ProducerID(5, shift)))
 }
 
 func TestCompressedAndEncryptedSegment(t *testing.T) {
@@ -137,16 +137,16 @@ func TestCompressedAndEncryptedSegment(t *testing.T) {
 	e, err := remote.Encode(t.Context(), store, content.Describe(plain), content)
 	must(t, err)
 	defer e.Close()
-	l.Records[0] = e.Record
-	if e.Record.Encoding != remote.Compressed|remote.Encrypted {
-		t.Fatalf("the encoding is %d", e.Record.Encoding)
+	l.Markers[0] = e.Marker
+	if e.Marker.Encoding != remote.Compressed|remote.Encrypted {
+		t.Fatalf("the encoding is %d", e.Marker.Encoding)
 	}
 	for _, body := range e.Bodies {
-		must(t, b.Put(t.Context(), l.Key(e.Record, body.Suffix), body.Body, objstore.PutOptions{Metadata: remote.Metadata(e.Record)}))
+		must(t, b.Put(t.Context(), l.Key(e.Marker, body.Suffix), body.Body, objstore.PutOptions{Metadata: remote.Metadata(e.Marker)}))
 	}
-	r.Describe()
+	r.PutManifests()
 	v := newView(t, store, Options{}).polled()
 	v.has(logAt(0), log)
-	v.has("orders-0/"+segment.Stem(0)+storefmt.IndexSuffix, index)
+	v.has("orders-0/"+segment.FormatBaseOffset(0)+storefmt.IndexSuffix, index)
 	newView(t, b, Options{}).polled().fails(logAt(0), "orders-0: offsets 0 to 79")
 }

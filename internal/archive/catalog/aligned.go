@@ -35,7 +35,7 @@ func (cb *chainBuilder) referencedSinceManifest(s *Segment) bool {
 		if one.volume == nil || one.shift != 0 || !cb.mayUse(one.volume) {
 			return false
 		}
-		described := one.volume.described
+		described := one.volume.manifestStamp
 		if i := slices.IndexFunc(cb.replicas, func(r *replica) bool { return r.volume == one.volume }); i >= 0 {
 			described = stamp{stored: one.volume.manifests[cb.replicas[i].inc].Modified}
 		}

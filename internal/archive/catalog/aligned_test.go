@@ -16,7 +16,7 @@ func TestAlignedWithReplicas(t *testing.T) {
 	segment := func(start, end uint64, named bool) *Segment {
 		s := &Segment{named: named}
 		s.Start, s.End = start, end
-		s.Copies = []*Copy{{Record: marker.Record{Flags: marker.FlagShared}, Registration: &storefmt.Registration{}, upload: &upload{root: storefmt.SharedKey("", "g", "t-0")}}}
+		s.Copies = []*Copy{{Marker: marker.Marker{Flags: marker.FlagShared}, Registration: &storefmt.Registration{}, upload: &upload{root: storefmt.SharedKey("", "g", "t-0")}}}
 		return s
 	}
 	first, second, unnamed := segment(0, 9, true), segment(10, 19, true), segment(20, 29, false)
@@ -36,13 +36,13 @@ func TestAlignedWithUploadAfterManifest(t *testing.T) {
 		b := catalogtest.New(t)
 		v, w := b.Replica("v", 1, running), b.Replica("w", 2, running)
 		w.Log("t-0").Upload(0, 10).Upload(15, 20, 30)
-		w.Describe()
+		w.PutManifests()
 		l := v.Log("t-0").Upload(0, 10)
-		v.Describe()
+		v.PutManifests()
 		l.Upload(10, 20)
 		if moved {
 			delete(v.Logs, "t-0")
-			v.Describe()
+			v.PutManifests()
 		}
 		c, err := Open(t.Context(), Options{Store: b.Store, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 		if err != nil {

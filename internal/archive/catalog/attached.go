@@ -33,7 +33,7 @@ func (inv *inventory) noteAttached(s *Segment, reg *storefmt.Registration) {
 	if s.shift == 0 {
 		s.shift = reg.Shift
 		s.epoch = 0
-		inv.witnesses = append(inv.witnesses, []Epoch{{0, s.Start}})
+		inv.historyParts = append(inv.historyParts, []Epoch{{0, s.Start}})
 	}
 }
 
@@ -85,7 +85,7 @@ func (l *Log) openAtStart(ctx context.Context, s *Segment) (open []kafkalog.Tran
 // withShift completes a registry entry that no manifest has with the shift of one of its markers.
 // The reference of a shared marker records the shift, and so does the metadata of a private copy.
 // ok is false if the store lacks that object under the entry's prefixes.
-func (c *Catalog) withShift(ctx context.Context, reg storefmt.Registration, rec marker.Record) (_ storefmt.Registration, ok bool, err error) {
+func (c *Catalog) withShift(ctx context.Context, reg storefmt.Registration, rec marker.Marker) (_ storefmt.Registration, ok bool, err error) {
 	if rec.Shared() {
 		var b []byte
 		_, b, err = objread.Small(ctx, c.opt.Store, sharekey.Stem(reg.Stem(rec)).Ref(rec.Hold), share.MaxControlSize)

@@ -87,10 +87,10 @@ func (c *Copy) Stored() remote.Segment { return c.segment() }
 // Log.Sidecars if the rest of that object is damaged, or if an index has to be rebuilt.
 func (l *Log) ListSidecars(ctx context.Context, i int) (map[string]remote.SidecarInfo, error) {
 	c := l.Segments[i].Copies[0]
-	at := slices.IndexFunc(c.sidecars, func(s sidecar) bool { return s.suffix == storefmt.SideSuffix && s.size > 0 })
+	at := slices.IndexFunc(c.sidecars, func(s sidecar) bool { return s.suffix == storefmt.SidecarSuffix && s.size > 0 })
 	if at >= 0 && c.Registration.Shift == 0 { // a shift changes the files
 		infos, err := c.segment().ListSidecar(ctx, l.c.opt.Store, c.sidecars[at].size)
-		delete(infos, storefmt.SumsSuffix)
+		delete(infos, storefmt.ChecksumsSuffix)
 		if err == nil || objstore.Retryable(err) || errors.Is(err, context.Canceled) {
 			return infos, err
 		}

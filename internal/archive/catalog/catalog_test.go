@@ -34,7 +34,7 @@ func putVolume(t testing.TB, s objstore.Store, prefix, name string, partitions, 
 		inc := marker.NewIncarnation()
 		r := storefmt.Registration{Prefix: storefmt.PartitionKey(prefix, name, fmt.Sprint("t-", i), inc)}
 		for n := range segments {
-			rec := marker.Record{Start: uint64(n), UploadID: marker.NewUploadID()}
+			rec := marker.Marker{Start: uint64(n), UploadID: marker.NewUploadID()}
 			put(t, s, r.Key(rec, ".log"), []byte("log"), nil)
 			put(t, s, r.Key(rec, ".index"), []byte("index"), nil)
 		}

@@ -68,7 +68,7 @@ func (s *Segment) overlaps(h hole) bool { return s.Start <= h.to && s.End >= h.f
 // query for no volume has no replica that Kafka could copy from.
 func (cb *chainBuilder) preferred(c *Copy) bool {
 	if cb.q.Group != "" {
-		return c.Record.Shared() && (c.Registration.Shift != 0 || c.root == storefmt.SharedKey(cb.c.opt.SharePrefix, cb.q.Group, cb.Name))
+		return c.Marker.Shared() && (c.Registration.Shift != 0 || c.root == storefmt.SharedKey(cb.c.opt.SharePrefix, cb.q.Group, cb.Name))
 	}
 	return c.Owner == nil || !c.Owner.Running || cb.q.Volume == nil
 }
@@ -81,7 +81,7 @@ func (cb *chainBuilder) readManifestsOnHistory() {
 			continue
 		}
 		// Below Next, neighbours in the manifest are neighbours in the replica's log.
-		from := beginOf(r.manifest)
+		from := firstBaseOffset(r.manifest)
 		diverged := false
 		for _, rec := range r.manifest.Records {
 			if rec.Start >= r.manifest.Next {
@@ -102,7 +102,7 @@ func (cb *chainBuilder) readManifestsOnHistory() {
 			cb.skips = append(cb.skips, skip{from, r.manifest.Next, r})
 		}
 		cb.Empty = append(cb.Empty, r.manifest.Empty...)
-		if snapshot := r.manifest.Files[segment.Stem(r.manifest.Next)+snapshotSuffix]; len(snapshot) > 0 {
+		if snapshot := r.manifest.Files[segment.FormatBaseOffset(r.manifest.Next)+snapshotSuffix]; len(snapshot) > 0 {
 			cb.snapshots[r.manifest.Next] = snapshot
 		}
 	}
@@ -187,7 +187,7 @@ func (cb *chainBuilder) onHistory() (all []*Segment) {
 }
 
 // verified reports whether the uploader found the segment valid in the broker's format.
-func (c *Copy) verified() bool { return c.Record.Flags&marker.FlagSums == 0 }
+func (c *Copy) verified() bool { return c.Marker.Flags&marker.FlagBlockChecksums == 0 }
 
 // cost orders the ways to get a segment: keep it, take a reference on it, download it.
 func (c *Copy) cost() int {

@@ -34,7 +34,7 @@ type cleaning struct {
 // cleaningOf returns what the manifests of a replica say, except for the end.
 func cleaningOf(r *replica) (c cleaning) {
 	m := r.manifest
-	next := beginOf(m)
+	next := firstBaseOffset(m)
 	for _, rec := range m.Records {
 		if start := min(rec.Start, m.Next); start > next {
 			c.below = start

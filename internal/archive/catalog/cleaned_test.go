@@ -27,7 +27,7 @@ func TestAbortAdviceDuringCleanerPass(t *testing.T) {
 			stored.Compacted = true
 			stored.Cleaner = &storefmt.CleanerProgress{InPass: tc.inPass}
 			stored.Upload(0, 10, 20)
-			v.Describe()
+			v.PutManifests()
 			l := read(t, b).Logs[0]
 			if err := l.ReportOpen(t.Context(), []kafkalog.Transaction{{ProducerID: 9, FirstOffset: tc.first}}); err != nil {
 				t.Fatal(err)

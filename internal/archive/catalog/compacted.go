@@ -37,8 +37,8 @@ func (g *generation) intact() uint64 {
 }
 
 // isCompacted reports whether a manifest or the metadata of an upload says that the log is compacted.
-func (src *sources) isCompacted() bool {
-	return src.Compacted || slices.ContainsFunc(src.replicas, func(r *replica) bool {
+func (set *replicaSet) isCompacted() bool {
+	return set.Compacted || slices.ContainsFunc(set.replicas, func(r *replica) bool {
 		return r.manifest != nil && r.manifest.Compacted || r.state != nil && r.state.compacted
 	})
 }
@@ -115,7 +115,7 @@ func (cb *chainBuilder) usable(s *Segment) bool {
 // can use.
 func (cb *chainBuilder) generationOf(r *replica) *generation {
 	manifest := r.manifest
-	g := &generation{by: r, next: max(cb.Start, beginOf(manifest)), empty: slices.Clone(manifest.Empty), cleaning: cleaningOf(r)}
+	g := &generation{by: r, next: max(cb.Start, firstBaseOffset(manifest)), empty: slices.Clone(manifest.Empty), cleaning: cleaningOf(r)}
 	if g.next > cb.Start {
 		g.holes = append(g.holes, hole{cb.Start, g.next - 1})
 	}
@@ -143,7 +143,7 @@ func (cb *chainBuilder) generationOf(r *replica) *generation {
 		return g
 	}
 	g.next = manifest.Next
-	if snapshot := manifest.Files[segment.Stem(g.next)+snapshotSuffix]; len(snapshot) > 0 {
+	if snapshot := manifest.Files[segment.FormatBaseOffset(g.next)+snapshotSuffix]; len(snapshot) > 0 {
 		cb.snapshots[g.next] = snapshot
 	}
 	return g

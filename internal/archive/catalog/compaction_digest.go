@@ -29,7 +29,7 @@ func (l *Log) CompactionDigest(ctx context.Context, end uint64) (string, error) 
 	for _, s := range segments {
 		skipTo(s.Start)
 		if !s.complete {
-			changes = fmt.Appendln(changes, s.Start, s.End, s.Copies[0].Record.LogHash)
+			changes = fmt.Appendln(changes, s.Start, s.End, s.Copies[0].Marker.LogHash)
 		}
 		next = s.End + 1
 	}

@@ -44,7 +44,7 @@ func (c *Catalog) addRemovals(ctx context.Context, v *Volume, objects []objstore
 		name, _, _ := partitionName(m.Manifest.Path)
 		r := &removal{object: o, cluster: m.Cluster, topicID: topicIn(m.Manifest.Files), at: m.Removed, until: m.Until, moved: m.Moved}
 		if name != m.Manifest.Path || name == "" || r.topicID == "" {
-			v.removalFindings = append(v.removalFindings, About(BadObject, "", "%s cannot be used: it describes no Kafka partition", o.Key))
+			v.removalFindings = append(v.removalFindings, PartitionFinding(BadObject, "", "%s cannot be used: it describes no Kafka partition", o.Key))
 			return nil
 		}
 		r.inc, _ = marker.ParseIncarnation(m.Manifest.Incarnation) // zero if nothing was uploaded
@@ -69,15 +69,15 @@ func (c *Catalog) keeps(r *removal) bool { return !r.moved && c.opt.Now.Before(r
 
 // findRemovals collects the last state of the replicas that brokers have removed. It counts for every
 // query, because it may be the store's only evidence of an election or of a DeleteRecords call.
-func (src *sources) findRemovals() {
-	for _, v := range src.c.volumes {
-		if v != src.q.Volume && (!src.mayUse(v) || src.clones[v]) {
+func (set *replicaSet) findRemovals() {
+	for _, v := range set.c.volumes {
+		if v != set.q.Volume && (!set.mayUse(v) || set.clones[v]) {
 			continue
 		}
-		for _, r := range v.removals[src.Name] {
-			if r.topicID == src.TopicID && r.inCluster(src.q.Cluster) {
-				src.removed = append(src.removed, r.state)
-				src.witnesses = append(src.witnesses, r.state.epochs)
+		for _, r := range v.removals[set.Name] {
+			if r.topicID == set.TopicID && r.inCluster(set.q.Cluster) {
+				set.removed = append(set.removed, r.state)
+				set.historyParts = append(set.historyParts, r.state.epochs)
 			}
 		}
 	}
@@ -89,31 +89,31 @@ func (r *removal) inCluster(id string) bool { return id == "" || r.cluster == ""
 // addRemovedReplicas adds the replicas that brokers have removed, for a query that names a topic id
 // and is on behalf of no volume. The log start offset of a replica that has only moved is outdated,
 // but the highest one of all replicas counts.
-func (src *sources) addRemovedReplicas(ctx context.Context) error {
-	if src.q.Volume != nil || src.q.TopicID == "" {
+func (set *replicaSet) addRemovedReplicas(ctx context.Context) error {
+	if set.q.Volume != nil || set.q.TopicID == "" {
 		return nil
 	}
 	var removed []*replica
-	for _, v := range src.c.volumes {
-		for _, r := range v.removals[src.Name] {
-			if r.topicID == src.q.TopicID && r.inCluster(src.q.Cluster) && !v.Clone() && v != src.q.Except && src.q.unusable[r.object.Key] == "" {
+	for _, v := range set.c.volumes {
+		for _, r := range v.removals[set.Name] {
+			if r.topicID == set.q.TopicID && r.inCluster(set.q.Cluster) && !v.Clone() && v != set.q.Except && set.q.unusable[r.object.Key] == "" {
 				at := stamp{r.at, r.object.Modified}
 				removed = append(removed, &replica{volume: v, topic: r.topicID, directory: &directory{inc: r.inc, topicID: r.topicID, at: at, removal: r}})
 			}
 		}
 	}
-	if len(src.replicas) == 0 && len(removed) > 0 && !slices.ContainsFunc(removed, func(r *replica) bool { return src.c.keeps(r.removal) }) {
-		src.add(UnknownStart, 0, Unbounded, "the replicas in the store have moved away, or their backup.keep_deleted is over: records may have been deleted since")
+	if len(set.replicas) == 0 && len(removed) > 0 && !slices.ContainsFunc(removed, func(r *replica) bool { return set.c.keeps(r.removal) }) {
+		set.add(UnknownStart, 0, Unbounded, "the replicas in the store have moved away, or their backup.keep_deleted is over: records may have been deleted since")
 	}
-	if err := each(ctx, removed, src.c.readRemovedReplica); err != nil {
+	if err := each(ctx, removed, set.c.readRemovedReplica); err != nil {
 		return err
 	}
 	for _, r := range removed {
 		if r.problem != nil {
-			src.add(r.problem.Kind, 0, Unbounded, "%s", r.problem.Text)
+			set.add(r.problem.Kind, 0, Unbounded, "%s", r.problem.Text)
 		}
 		if r.manifest != nil {
-			src.replicas = append(src.replicas, r)
+			set.replicas = append(set.replicas, r)
 		}
 	}
 	return nil

@@ -108,7 +108,7 @@ func (v *Volume) addListed(m *storefmt.VolumeManifest) {
 	cleaned := checkpoint(m.Files[cleanerFile])
 	dirs := map[string]*directory{}
 	for path, state := range m.Logs {
-		r := &report{at: v.described, start: state.Start, startSeen: state.StartSeen, epochs: epochsIn(state.Files), compacted: state.Compacted}
+		r := &report{at: v.manifestStamp, start: state.Start, startSeen: state.StartSeen, epochs: epochsIn(state.Files), compacted: state.Compacted}
 		dirs[path] = &directory{topicID: topicIn(state.Files), listing: listing{state: r}}
 	}
 	for id, path := range m.Partitions {
@@ -118,7 +118,7 @@ func (v *Volume) addListed(m *storefmt.VolumeManifest) {
 		dirs[path].inc, _ = marker.ParseIncarnation(id) // a damaged id names no manifest
 	}
 	for path, d := range dirs {
-		d.at = v.described
+		d.at = v.manifestStamp
 		d.current = true
 		d.listed = true
 		if name, _, stray := partitionName(path); !stray {

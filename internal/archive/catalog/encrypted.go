@@ -20,15 +20,15 @@ type extent struct {
 
 func byDigest(a, b segmentKey) int { return slices.Compare(a.digest[:], b.digest[:]) }
 
-// formsOf returns a digest, followed by its keyed form for each digest key that is loaded.
-func (c *Catalog) formsOf(digest marker.Digest) []marker.Digest {
-	forms := []marker.Digest{digest}
+// digestVariants returns a digest, followed by its keyed form for each digest key that is loaded.
+func (c *Catalog) digestVariants(digest marker.Digest) []marker.Digest {
+	variants := []marker.Digest{digest}
 	for _, key := range keyring.Of(c.opt.Store).Loaded() {
-		if keyed := key.Digest(digest); !slices.Contains(forms, keyed) {
-			forms = append(forms, keyed)
+		if keyed := key.Digest(digest); !slices.Contains(variants, keyed) {
+			variants = append(variants, keyed)
 		}
 	}
-	return forms
+	return variants
 }
 
 // joinEncryptedCopies makes the uploads of one segment copies of each other, if only encryption gives
@@ -64,18 +64,18 @@ func (inv *inventory) joinEncryptedCopies() {
 func (inv *inventory) sameContent(a, b segmentKey) bool {
 	x := inv.segments[a]
 	y := inv.segments[b]
-	forms := inv.c.formsOf(a.digest)
+	variants := inv.c.digestVariants(a.digest)
 	switch {
 	case x.shift != y.shift:
 		return false
-	case slices.Contains(forms, b.digest), slices.Contains(inv.c.formsOf(b.digest), a.digest):
+	case slices.Contains(variants, b.digest), slices.Contains(inv.c.digestVariants(b.digest), a.digest):
 		return true
 	case len(x.Copies) == 0 || len(y.Copies) == 0 || x.epoch != y.epoch || x.first != y.first || x.last != y.last:
 		return false
 	}
-	encryptedX := remote.IsEncrypted(x.Copies[0].Record)
-	encryptedY := remote.IsEncrypted(y.Copies[0].Record)
-	digestKeys := len(forms) - 1
+	encryptedX := remote.IsEncrypted(x.Copies[0].Marker)
+	encryptedY := remote.IsEncrypted(y.Copies[0].Marker)
+	digestKeys := len(variants) - 1
 	return digestKeys == 0 && (encryptedX || encryptedY) || digestKeys > 1 && encryptedX && encryptedY
 }
 

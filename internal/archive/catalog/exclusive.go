@@ -34,7 +34,7 @@ type Deletion struct {
 
 // Exclusive returns the offsets that the logs have now, and would lack after the deletion of some
 // uploads, and of the packs and final manifests with the given keys. These objects are those of the
-// volume v, which may be nil. The error wraps [remote.ErrLaterObject] if a later version of tierfs
+// volume v, which may be nil. The error wraps [remote.ErrNewerObject] if a later version of tierfs
 // has stored a part of these logs. No other method may run meanwhile.
 func (c *Catalog) Exclusive(ctx context.Context, v *Volume, deletions []Deletion, keys []string) ([]Range, error) {
 	deleted := map[string]string{}
@@ -133,7 +133,7 @@ func (c *Catalog) logsAround(ctx context.Context, q Query, deleted map[string]st
 		return nil, nil, err
 	}
 	if i := slices.IndexFunc(before.findings, func(f Finding) bool { return f.Kind == Unsupported }); i >= 0 {
-		return nil, nil, fmt.Errorf("%w: %s", remote.ErrLaterObject, before.findings[i])
+		return nil, nil, fmt.Errorf("%w: %s", remote.ErrNewerObject, before.findings[i])
 	}
 	q.unusable = deleted
 	after, err = c.Log(ctx, q)

@@ -49,7 +49,7 @@ func (l *Log) Files() map[string][]byte {
 		storefmt.LeaderEpochFile: FormatEpochs(epochs),
 	}
 	if l.HasSnapshot() {
-		files[segment.Stem(l.Next)+snapshotSuffix] = l.snapshots[l.Next]
+		files[segment.FormatBaseOffset(l.Next)+snapshotSuffix] = l.snapshots[l.Next]
 	}
 	return files
 }
@@ -135,8 +135,8 @@ func (l *Log) uploadedSidecars(ctx context.Context, s *Segment) (map[string][]by
 // readSidecars reads the index files of one copy. It fails with errSidecar if they are incomplete.
 func (l *Log) readSidecars(ctx context.Context, c *Copy) (map[string][]byte, error) {
 	bad := func(suffix string, why any) error { return fmt.Errorf("%w: %s%s: %v", errSidecar, c.stem, suffix, why) }
-	needed := []string{storefmt.SideSuffix}
-	if c.Record.Flags&marker.FlagSide == 0 { // one object for each file
+	needed := []string{storefmt.SidecarSuffix}
+	if c.Marker.Flags&marker.FlagSidecar == 0 { // one object for each file
 		needed = []string{storefmt.IndexSuffix}
 		if l.Layout == layout.Kafka {
 			needed = append(needed, timeIndexSuffix)
@@ -153,7 +153,7 @@ func (l *Log) readSidecars(ctx context.Context, c *Copy) (map[string][]byte, err
 	}
 	files := map[string][]byte{}
 	for _, s := range sidecars {
-		if (s.suffix == storefmt.SideSuffix) != (needed[0] == storefmt.SideSuffix) || !slices.Contains(sidecarSuffixes(), s.suffix) {
+		if (s.suffix == storefmt.SidecarSuffix) != (needed[0] == storefmt.SidecarSuffix) || !slices.Contains(sidecarSuffixes(), s.suffix) {
 			continue
 		}
 		if s.size > remote.MaxSidecarSize {
@@ -170,27 +170,27 @@ func (l *Log) readSidecars(ctx context.Context, c *Copy) (map[string][]byte, err
 			return nil, err
 		}
 	}
-	if needed[0] != storefmt.SideSuffix {
-		if n := int64(len(files[storefmt.IndexSuffix])); c.Record.IndexSize > 0 && n != c.Record.IndexSize {
-			return nil, bad(storefmt.IndexSuffix, fmt.Sprintf("the object has %d bytes instead of %d", n, c.Record.IndexSize))
+	if needed[0] != storefmt.SidecarSuffix {
+		if n := int64(len(files[storefmt.IndexSuffix])); c.Marker.IndexSize > 0 && n != c.Marker.IndexSize {
+			return nil, bad(storefmt.IndexSuffix, fmt.Sprintf("the object has %d bytes instead of %d", n, c.Marker.IndexSize))
 		}
 		return files, nil
 	}
-	files, err = remote.ParseSidecar(files[storefmt.SideSuffix])
+	files, err = remote.ParseSidecar(files[storefmt.SidecarSuffix])
 	if err != nil {
-		return nil, bad(storefmt.SideSuffix, err)
+		return nil, bad(storefmt.SidecarSuffix, err)
 	}
-	delete(files, storefmt.SumsSuffix)
+	delete(files, storefmt.ChecksumsSuffix)
 	return files, nil
 }
 
 // segment returns the upload that the copy refers to.
 func (c *Copy) segment() remote.Segment {
-	return remote.Segment{Stem: c.stem, Record: c.Record, Shift: c.Registration.Shift}
+	return remote.Segment{Stem: c.stem, Marker: c.Marker, Shift: c.Registration.Shift}
 }
 
 func sidecarSuffixes() []string {
-	return []string{storefmt.SideSuffix, storefmt.IndexSuffix, timeIndexSuffix, txnIndexSuffix, snapshotSuffix}
+	return []string{storefmt.SidecarSuffix, storefmt.IndexSuffix, timeIndexSuffix, txnIndexSuffix, snapshotSuffix}
 }
 
 // Read passes the served bytes of a segment to use, from the first intact copy. use may be called again for
@@ -207,7 +207,7 @@ func (l *Log) Read(ctx context.Context, s *Segment, use func(io.Reader) error) e
 }
 
 func (l *Log) readCopy(ctx context.Context, c *Copy, use func(io.Reader) error) error {
-	body, err := c.segment().Reader(l.c.opt.Store).GetRange(ctx, 0, c.Record.Size)
+	body, err := c.segment().Reader(l.c.opt.Store).GetRange(ctx, 0, c.Marker.Size)
 	if err != nil {
 		return err
 	}

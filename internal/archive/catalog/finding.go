@@ -106,7 +106,7 @@ func Losses(all []Finding) []Finding {
 	return slices.DeleteFunc(slices.Clone(all), func(f Finding) bool { return f.Kind.Severity() != Loss })
 }
 
-// About returns a finding that concerns all offsets of a partition.
-func About(kind Kind, partition, format string, args ...any) Finding {
+// PartitionFinding returns a finding that concerns all offsets of a partition.
+func PartitionFinding(kind Kind, partition, format string, args ...any) Finding {
 	return Finding{Kind: kind, Partition: partition, To: Unbounded, Text: fmt.Sprintf(format, args...)}
 }

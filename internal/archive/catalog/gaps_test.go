@@ -62,7 +62,7 @@ func TestCutSegmentsJoinNoLog(t *testing.T) {
 		b, inc := catalogtest.New(t), marker.NewIncarnation()
 		first := b.Segment("t-0", inc, 0, catalogtest.First)
 		b.Segment("t-0", inc, 40, catalogtest.First)
-		putManifest(t, b, inc, storefmt.Manifest{Next: 40, Records: storefmt.Records{first, b.Segment("t-0", inc, 80, second)}})
+		putManifest(t, b, inc, storefmt.Manifest{Next: 40, Records: storefmt.Markers{first, b.Segment("t-0", inc, 80, second)}})
 		if got := read(t, b).String(); got != "t-0 next 120: 0-39 80-119 missing [{40 79}]" {
 			t.Error(got)
 		}
@@ -79,5 +79,5 @@ func putManifest(t *testing.T, b *catalogtest.Bucket, inc marker.Incarnation, m 
 		t.Fatal(err)
 	}
 	b.Object(storefmt.ManifestKey("p", "v", inc), raw, nil)
-	b.Later(storefmt.ManifestKey("p", "v", inc))
+	b.AdvanceModTime(storefmt.ManifestKey("p", "v", inc))
 }

@@ -44,7 +44,7 @@ func summary(l *Log) string {
 func lose(t *testing.T, b *bucket, l *catalogtest.Log, records ...int) {
 	t.Helper()
 	for _, i := range records {
-		if err := b.Delete(t.Context(), l.Key(l.Records[i], storefmt.LogSuffix)); err != nil {
+		if err := b.Delete(t.Context(), l.Key(l.Markers[i], storefmt.LogSuffix)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -82,13 +82,13 @@ func TestGroup(t *testing.T) {
 		}, "start 0: 10-19 [gap 0-9] [gap 20-29]"},
 		"an object is marked as damaged": {func(g group) {
 			l := g.v.Log("t-0").Upload(0, 10, 20, 30)
-			g.b.Object(l.Key(l.Records[1], ".bad"), nil, nil)
+			g.b.Object(l.Key(l.Markers[1], ".bad"), nil, nil)
 		}, "start 0: 0-9 20-29 [gap 10-19]"},
 		"a released upload is no damage": {func(g group) {
 			g.v.Log("t-0").Upload(0, 20)
 			l := g.w.Log("t-0").Upload(0, 10)
-			stem := l.Key(l.Records[0], ".")
-			if err := g.b.Delete(g.Context(), stem+l.Records[0].Hold.String()+".ref"); err != nil {
+			stem := l.Key(l.Markers[0], ".")
+			if err := g.b.Delete(g.Context(), stem+l.Markers[0].Hold.String()+".ref"); err != nil {
 				g.Fatal(err)
 			}
 			g.b.Object(stem+"0000000000000001.doomed", []byte("{}"), nil)
@@ -97,8 +97,8 @@ func TestGroup(t *testing.T) {
 			g.v.Log("t-0").Upload(0, 10, 20)
 			l := g.w.Log("t-0", epoch{0, 0}, epoch{1, 10}).Upload(10, 15)
 			delete(g.w.Logs, "t-0")
-			stem := l.Key(l.Records[0], ".")
-			if err := g.b.Delete(g.Context(), stem+l.Records[0].Hold.String()+".ref"); err != nil {
+			stem := l.Key(l.Markers[0], ".")
+			if err := g.b.Delete(g.Context(), stem+l.Markers[0].Hold.String()+".ref"); err != nil {
 				g.Fatal(err)
 			}
 			g.b.Object(stem+"0000000000000001.doomed", []byte(`{"volume":"p/w"}`), nil)
@@ -159,7 +159,7 @@ func TestGroup(t *testing.T) {
 			g.w.Log("t-0").Upload(0, 10, 20)
 			twin := g.b.Replica("twin", 2, running)
 			twin.Log("t-0", epoch{0, 0}, epoch{1, 10}).Upload(0, 10, 20)
-			twin.Describe()
+			twin.PutManifests()
 		}, "start 0: 0-9 10-19@1 [conflict 10-]"},
 		"the same offsets and epoch have other bytes": {func(g group) {
 			g.v.Log("t-0").Upload(0, 10, 20)
@@ -184,8 +184,8 @@ func TestGroup(t *testing.T) {
 			b := catalogtest.New(t)
 			g := group{t, b, b.Replica("v", 1, dead), b.Replica("w", 2, running)}
 			tc.build(g)
-			g.v.Describe()
-			g.w.Describe()
+			g.v.PutManifests()
+			g.w.PutManifests()
 			for _, prefix := range []string{catalogtest.Prefix, "a/copy"} {
 				s := b.Store
 				if prefix != catalogtest.Prefix {
@@ -211,8 +211,8 @@ func TestUploadsAfterTheManifests(t *testing.T) {
 	v.Log("again-0").Upload(0, 10, 20)
 	v.Log("t-0").Upload(0, 10, 20, 30)
 	l := w.Log("t-0").Upload(0, 10)
-	v.Describe()
-	w.Describe()
+	v.PutManifests()
+	w.PutManifests()
 	l.Epochs = append(l.Epochs, epoch{2, 15})
 	l.Upload(10, 20)
 	v.Log("new-0").Upload(0, 10)
@@ -235,7 +235,7 @@ func TestRemovedPartitionInCopy(t *testing.T) {
 	b := catalogtest.New(t)
 	v := b.Replica("v", 1, dead)
 	v.Log("t-0").Upload(0, 10)
-	b.Replica("v", 1, dead).Describe()
+	b.Replica("v", 1, dead).PutManifests()
 	s, now := b.CopyTo("copy"), time.Now()
 	for _, key := range s.Keys() {
 		s.Touch(key, now)
@@ -253,13 +253,13 @@ func TestMovedPartition(t *testing.T) {
 		v, sibling := b.Replica("v", 1, running), b.Replica("sibling", 1, running)
 		v.Log("stays-0").Upload(0, 10)
 		v.Log("t-0").Upload(0, 10)
-		v.Describe()
+		v.PutManifests()
 		delete(v.Logs, "t-0")
 		if !stale {
-			v.Describe()
+			v.PutManifests()
 		}
 		sibling.Log("t-0").Upload(0, 10)
-		sibling.Describe()
+		sibling.PutManifests()
 		if c := read(t, b); c.String() != "stays-0 next 10: 0-9" || len(c.Findings) != 1 || c.Findings[0].Partition != "t-0" {
 			t.Errorf("stale manifest %v: %v; %v", stale, c, c.Findings)
 		}
@@ -273,7 +273,7 @@ func TestTopicID(t *testing.T) {
 	v.Log("t-0.0123456789abcdef0123456789abcdef-stray").Upload(0, 10, 20)
 	v.Topic = otherTopic
 	v.Log("t-0").Upload(0, 5)
-	v.Describe()
+	v.PutManifests()
 	c, err := Open(t.Context(), Options{Store: b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 	if err != nil {
 		t.Fatal(err)
@@ -298,22 +298,22 @@ func TestReleasable(t *testing.T) {
 	own := v.Log("t-0").Upload(0, 10, 20, 30, 40, 50)
 	other := w.Log("t-0").Upload(30, 40)
 	other.Start = 10
-	v.Describe()
-	w.Describe()
+	v.PutManifests()
+	w.PutManifests()
 	lose(t, b, own, 2)
 	l := read(t, b).Logs[0]
-	l.Cut()
-	var got []marker.HoldID
+	l.TruncateAtGap()
+	var got []marker.RefID
 	for _, r := range l.Releasable() {
-		got = append(got, r.Record.Hold)
+		got = append(got, r.Marker.Hold)
 	}
-	if want := []marker.HoldID{own.Records[0].Hold, own.Records[1].Hold, own.Records[3].Hold}; !slices.Equal(got, want) {
+	if want := []marker.RefID{own.Markers[0].Hold, own.Markers[1].Hold, own.Markers[3].Hold}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
 func TestMergeHistories(t *testing.T) {
-	for want, witnesses := range map[string][][]Epoch{
+	for want, parts := range map[string][][]Epoch{
 		"[]":                        {nil},
 		"[{1 0} {3 15}]":            {{{1, 0}, {2, 20}}, {{1, 0}, {3, 15}}},
 		"[{0 0} {1 5} {4 30}]":      {{{1, 12}, {4, 30}}, {{0, 0}, {1, 5}, {2, 25}}},
@@ -324,8 +324,8 @@ func TestMergeHistories(t *testing.T) {
 		"[{3 0}]":                   {{{3, 0}}, {{1, 0}, {2, 10}}},
 		"[{0 0} {2 1000} {3 2000}]": {{{0, 0}, {2, 1000}, {3, 2000}}, {{3, 2500}}},
 	} {
-		if got := fmt.Sprint(mergeHistories(witnesses)); got != want {
-			t.Errorf("%v: got %s, want %s", witnesses, got, want)
+		if got := fmt.Sprint(mergeHistories(parts)); got != want {
+			t.Errorf("%v: got %s, want %s", parts, got, want)
 		}
 	}
 }

@@ -74,12 +74,12 @@ func (h history) excludes(e Epoch) bool { return e.Start < h.first() && e.Epoch 
 
 // mergeHistories returns the history that ends in the highest epoch. Each witness is a part of one
 // replica's history; those of diverged replicas drop out because no later epoch builds on theirs.
-func mergeHistories(witnesses [][]Epoch) history {
+func mergeHistories(parts [][]Epoch) history {
 	// A replica raises the start of its first entry when it deletes records, so the lowest counts.
 	starts := map[int32]uint64{}
 	before := map[int32]int32{}
 	top := int32(unknownEpoch)
-	for _, w := range witnesses {
+	for _, w := range parts {
 		for i, e := range w {
 			if start, ok := starts[e.Epoch]; !ok || e.Start < start {
 				starts[e.Epoch] = e.Start
@@ -115,7 +115,7 @@ type timeline struct{ *inventory }
 func (tl *timeline) decideHistory() {
 	for i, r := range tl.replicas {
 		for _, one := range r.reports {
-			tl.witnesses = append(tl.witnesses, one.epochs)
+			tl.historyParts = append(tl.historyParts, one.epochs)
 		}
 		for _, other := range tl.replicas[:i] {
 			tl.compare(r, other)
@@ -124,7 +124,7 @@ func (tl *timeline) decideHistory() {
 			tl.Running = append(tl.Running, r.volume)
 		}
 	}
-	tl.history = mergeHistories(tl.witnesses)
+	tl.history = mergeHistories(tl.historyParts)
 }
 
 // newest returns the replica's latest report, or nil.

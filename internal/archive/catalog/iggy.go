@@ -93,8 +93,8 @@ func (ib *iggyBuilder) build(ctx context.Context) error {
 	return nil
 }
 
-func (src *sources) byReplica(held ref) bool {
-	return slices.ContainsFunc(src.replicas, func(r *replica) bool { return r.volume == held.volume })
+func (set *replicaSet) byReplica(reference ref) bool {
+	return slices.ContainsFunc(set.replicas, func(r *replica) bool { return r.volume == reference.volume })
 }
 
 // findIggyReplicas reads the own manifest, and those of the other volumes. Nothing names an Iggy
@@ -118,16 +118,16 @@ func (ib *iggyBuilder) findIggyReplicas(ctx context.Context) error {
 	ib.Incarnation = ib.own.inc
 	ib.beginIggyLog()
 	digests := map[marker.Digest]bool{}
-	for _, rec := range ib.own.records() {
-		for _, d := range ib.c.formsOf(rec.LogHash) {
+	for _, rec := range ib.own.markers() {
+		for _, d := range ib.c.digestVariants(rec.LogHash) {
 			digests[d] = true
 		}
 	}
-	common := func(rec marker.Record) bool {
-		return slices.ContainsFunc(ib.c.formsOf(rec.LogHash), func(d marker.Digest) bool { return digests[d] })
+	common := func(rec marker.Marker) bool {
+		return slices.ContainsFunc(ib.c.digestVariants(rec.LogHash), func(d marker.Digest) bool { return digests[d] })
 	}
 	for _, r := range all {
-		if r != ib.own && !slices.ContainsFunc(r.records(), common) {
+		if r != ib.own && !slices.ContainsFunc(r.markers(), common) {
 			continue
 		}
 		ib.replicas = append(ib.replicas, r)
@@ -141,7 +141,7 @@ func (ib *iggyBuilder) findIggyReplicas(ctx context.Context) error {
 	return nil
 }
 
-func (r *replica) records() storefmt.Records {
+func (r *replica) markers() storefmt.Markers {
 	if r.manifest == nil {
 		return nil
 	}
@@ -152,10 +152,10 @@ func (r *replica) records() storefmt.Records {
 // a partition manifest that is of an earlier history.
 func (ib *iggyBuilder) beginIggyLog() {
 	v := ib.own.volume
-	records := ib.own.records()
+	markers := ib.own.markers()
 	ib.Listed = ib.q.Listed
 	if ib.Listed == nil && v.Lists(ib.Name) {
-		ib.Listed = &Listed{v.logs[ib.Name], v.described.written}
+		ib.Listed = &Listed{v.logs[ib.Name], v.manifestStamp.written}
 	}
 	switch {
 	case ib.Listed != nil:
@@ -165,13 +165,13 @@ func (ib *iggyBuilder) beginIggyLog() {
 		ib.startDate = cmp.Or(ib.Listed.StartSeen, ib.Listed.Written)
 		ib.Since = cmp.Or(ib.Listed.FirstTimestamp, ib.Listed.Written.UnixMicro())
 	case v.ListsIggy():
-		ib.Since = cmp.Or(ib.q.CreatedAfter, v.described.written.UnixMicro())
-	case len(records) > 0:
-		ib.Start = beginOf(ib.own.manifest)
+		ib.Since = cmp.Or(ib.q.CreatedAfter, v.manifestStamp.written.UnixMicro())
+	case len(markers) > 0:
+		ib.Start = firstBaseOffset(ib.own.manifest)
 		ib.StartKnown = true
-		ib.Since = records[0].FirstTimestamp
+		ib.Since = markers[0].FirstTimestamp
 	}
-	if !slices.ContainsFunc(records, func(rec marker.Record) bool { return rec.MaxTimestamp == 0 || rec.MaxTimestamp >= ib.Since }) {
+	if !slices.ContainsFunc(markers, func(rec marker.Marker) bool { return rec.MaxTimestamp == 0 || rec.MaxTimestamp >= ib.Since }) {
 		ib.own.manifest = nil
 	}
 }
@@ -180,7 +180,7 @@ func (ib *iggyBuilder) beginIggyLog() {
 func (ib *iggyBuilder) decideIggyHistory() {
 	// The own manifest has one history, even if the server's clock was set back.
 	own := map[*Segment]bool{}
-	for _, rec := range ib.own.records() {
+	for _, rec := range ib.own.markers() {
 		own[ib.segment(rec)] = true
 	}
 	ib.dropSegments(func(s *Segment) bool { return !own[s] && (s.last < ib.Since || ib.rewritten(s)) })
@@ -199,12 +199,12 @@ func (ib *iggyBuilder) decideIggyHistory() {
 			ib.add(LeftOut, 0, Unbounded, "the segments from before a purge, a fence or a recreation of the topic are not restored")
 		}
 	}
-	dropped := func(rec marker.Record) bool { return ib.segments[segmentKey{rec.Start, rec.LogHash}] == nil }
+	dropped := func(rec marker.Marker) bool { return ib.segments[segmentKey{rec.Start, rec.LogHash}] == nil }
 	for _, r := range ib.replicas {
-		if records := r.records(); len(records) > 0 && !dropped(records[0]) {
-			ib.Start = max(ib.Start, beginOf(r.manifest))
+		if markers := r.markers(); len(markers) > 0 && !dropped(markers[0]) {
+			ib.Start = max(ib.Start, firstBaseOffset(r.manifest))
 		}
-		if slices.ContainsFunc(r.records(), dropped) {
+		if slices.ContainsFunc(r.markers(), dropped) {
 			r.manifest = nil // otherwise the dropped segments would count as missing
 		}
 	}
@@ -216,7 +216,7 @@ func (ib *iggyBuilder) decideIggyHistory() {
 	}
 	switch {
 	case ib.Listed == nil && ib.own.volume.ListsIggy():
-		ib.CreatedAfter = cmp.Or(ib.q.CreatedAfter, ib.own.volume.described.written.UnixMicro())
+		ib.CreatedAfter = cmp.Or(ib.q.CreatedAfter, ib.own.volume.manifestStamp.written.UnixMicro())
 		ib.addMetadataConflict("the partition was created after the last copy of the server's metadata, so the server does not know it")
 	case !ib.StartKnown:
 		ib.add(UnknownStart, 0, Unbounded, "the log begins at offset %d, and no manifest records the server's log start offset: the messages may have been deleted since", ib.Start)
@@ -240,9 +240,9 @@ func (ib *iggyBuilder) dropConsumerOffsets() {
 // rewritten reports whether the own manifest has later messages at or below a segment's offsets. A
 // restore that ends a log early leaves such segments in the store.
 func (ib *iggyBuilder) rewritten(s *Segment) bool {
-	records := ib.own.records()
-	i := sort.Search(len(records), func(i int) bool { return records[i].Start > s.End })
-	return i > 0 && s.last < records[i-1].FirstTimestamp
+	markers := ib.own.markers()
+	i := sort.Search(len(markers), func(i int) bool { return markers[i].Start > s.End })
+	return i > 0 && s.last < markers[i-1].FirstTimestamp
 }
 
 // dropReplacedLog removes the log that the server began at a fence, if the operator has since moved

@@ -48,7 +48,7 @@ func damaged(err error) bool {
 // StartFile returns the start file of a segment: the pages that the broker reads at startup, taken
 // from the preferred copy. rec is the marker that the file belongs to. The result is nil if the
 // pages cannot be kept. StartFile fails with ErrUnusable if the copy is unreadable or damaged.
-func (l *Log) StartFile(ctx context.Context, s *Segment, rec marker.Record, index []byte) ([]byte, error) {
+func (l *Log) StartFile(ctx context.Context, s *Segment, rec marker.Marker, index []byte) ([]byte, error) {
 	broker, err := layout.Find(l.Layout, 0)
 	if err != nil {
 		return nil, err

@@ -49,7 +49,7 @@ type sidecar struct {
 
 // ref is a reference on a shared upload.
 type ref struct {
-	hold   marker.HoldID
+	id     marker.RefID
 	stored time.Time
 	size   int64
 	// volume is the reference's owner, once known is set. It is nil if no volume of the catalog
@@ -60,8 +60,8 @@ type ref struct {
 	// of an attached segment's reference, once known is set.
 	named bool
 	shift kafkalog.Shift
-	// namesake is volume, or else the volume that has since taken the writer's name.
-	namesake *Volume
+	// nameOwner is volume, or else the volume that has since taken the writer's name.
+	nameOwner *Volume
 	// foreign is set for a reference in the old format that was written under another prefix, as a
 	// copied disk does.
 	foreign bool
@@ -152,10 +152,10 @@ func (u *upload) addShared(k sharekey.Key, o objstore.Info) {
 	case sharekey.Log:
 		u.size = o.Size
 		u.stored = o.Modified
-	case sharekey.Side:
-		u.sidecars = []sidecar{{storefmt.SideSuffix, o.Size}}
+	case sharekey.Sidecar:
+		u.sidecars = []sidecar{{storefmt.SidecarSuffix, o.Size}}
 	case sharekey.Ref:
-		u.refs = append(u.refs, ref{hold: k.RefID, stored: o.Modified, size: o.Size})
+		u.refs = append(u.refs, ref{id: k.RefID, stored: o.Modified, size: o.Size})
 	case sharekey.DeletionNotice:
 		u.pendingDeletion = true
 		u.notice = new(o)
@@ -182,7 +182,7 @@ func (c *Catalog) identify(ctx context.Context, u *upload, r *ref) error {
 	if r.known {
 		return nil
 	}
-	return c.readWriter(ctx, objstore.Info{Key: sharekey.Stem(u.stem).Ref(r.hold), Size: r.size}, r)
+	return c.readWriter(ctx, objstore.Info{Key: sharekey.Stem(u.stem).Ref(r.id), Size: r.size}, r)
 }
 
 // readWriter records in r which volume has written a reference or a deletion notice.
@@ -199,10 +199,10 @@ func (c *Catalog) readWriter(ctx context.Context, o objstore.Info, r *ref) error
 			r.volume = v
 		}
 		if v.dir == by.Volume {
-			r.namesake = v
+			r.nameOwner = v
 		}
 	}
-	r.namesake = cmp.Or(r.volume, r.namesake)
+	r.nameOwner = cmp.Or(r.volume, r.nameOwner)
 	r.foreign = r.known && r.volume == nil && by.ID == "" && path.Dir(by.Volume) != path.Dir(storefmt.JoinKey(c.opt.Prefix, "volume"))
 	return nil
 }
@@ -216,5 +216,5 @@ func (v *Volume) wrote(by share.Referrer) bool {
 	if by.ID != "" && v.Owner.Volume != "" {
 		return by.ID == v.Owner.Volume
 	}
-	return by.Volume == v.dir || by.Volume == v.home || v.home == ""
+	return by.Volume == v.dir || by.Volume == v.originalDir || v.originalDir == ""
 }

@@ -159,8 +159,8 @@ type Segment struct {
 
 // Copy is one upload of a segment.
 type Copy struct {
-	// Record describes the upload. Its incarnation and reference are those of any volume that has it.
-	Record marker.Record
+	// Marker describes the upload. Its incarnation and reference are those of any volume that has it.
+	Marker marker.Marker
 	// Registration says where the objects are: Shared for a shared upload, Prefix for a private one.
 	// Its Shift is that with which the queried history serves this copy. The copies of a segment may
 	// differ in shift and digest, but all have the same served bytes.
@@ -194,8 +194,8 @@ func (l *Log) add(kind Kind, from, to uint64, format string, args ...any) {
 	l.findings = append(l.findings, f)
 }
 
-// Cut truncates the log before its first gap or conflict.
-func (l *Log) Cut() {
+// TruncateAtGap truncates the log before its first gap or conflict.
+func (l *Log) TruncateAtGap() {
 	if losses := Losses(l.Findings()); len(losses) > 0 {
 		l.EndBefore(losses[0].From)
 	}

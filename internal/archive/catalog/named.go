@@ -16,15 +16,15 @@ import (
 
 // Named is an upload that a manifest names.
 type Named struct {
-	Record marker.Record
+	Marker marker.Marker
 	// Stem is the common prefix of the upload's keys under the prefixes that the caller named, and
 	// Literal is that prefix as the manifest has it. They differ in a copied bucket. A volume may
 	// read from either.
 	Stem, Literal string
 	// Prefix is the prefix of the volume that registered the upload, at that time.
 	Prefix string
-	// Apart is set if another volume stored the upload, and this volume only reads it.
-	Apart bool
+	// OtherVolume is set if another volume stored the upload, and this volume only reads it.
+	OtherVolume bool
 	// Manifest is the incarnation of the directory whose manifest this is. Current is false if the
 	// volume is known to have removed that directory.
 	Manifest marker.Incarnation
@@ -49,7 +49,7 @@ func (c *Catalog) EachNamed(ctx context.Context, v *Volume, visit func(Named)) (
 		}
 		for _, rec := range m.Records {
 			literal := m.Registry[rec.Incarnation.String()]
-			n := Named{Record: rec, Literal: literal.Stem(rec), Prefix: prefixOf(literal), Apart: literal.Apart}
+			n := Named{Marker: rec, Literal: literal.Stem(rec), Prefix: prefixOf(literal), OtherVolume: literal.Apart}
 			n.Manifest = inc
 			n.Current = !removed[inc]
 			n.Stem = n.Literal
@@ -90,13 +90,13 @@ func volumeDirOf(reg storefmt.Registration) string {
 	return dir
 }
 
-// Described returns when the volume's own manifest was stored. It is zero if there is none, or if
+// ManifestTime returns when the volume's own manifest was stored. It is zero if there is none, or if
 // the bucket is a copy, where the times of objects say nothing about their order.
-func (v *Volume) Described() time.Time {
-	if v.copied(v.described) {
+func (v *Volume) ManifestTime() time.Time {
+	if v.copied(v.manifestStamp) {
 		return time.Time{}
 	}
-	return v.described.stored
+	return v.manifestStamp.stored
 }
 
 // Outside reads the volume whose keys begin with dir, which is under another prefix of the bucket.

@@ -35,17 +35,17 @@ func (c *Catalog) Partitions(ctx context.Context, v *Volume) (names []string, fi
 	for _, name := range slices.Compact(all) {
 		dirs := v.dirs[name]
 		if len(dirs) == 0 || !dirs[0].current {
-			findings = append(findings, About(LeftOut, name, "not restored: the broker had removed the partition by the time of its last manifest"))
+			findings = append(findings, PartitionFinding(LeftOut, name, "not restored: the broker had removed the partition by the time of its last manifest"))
 		} else if !v.Clone() && slices.Contains(deleted[name], dirs[0].topicID) {
-			findings = append(findings, About(LeftOut, name, "not restored: the topic was deleted; `tierfs topics` shows whether it can still be attached"))
+			findings = append(findings, PartitionFinding(LeftOut, name, "not restored: the topic was deleted; `tierfs topics` shows whether it can still be attached"))
 		} else if other := c.movedTo(v, name); other != nil {
-			findings = append(findings, About(Moved, name, "not restored: the partition is in another log directory of this broker, volume %s", other.Name))
+			findings = append(findings, PartitionFinding(Moved, name, "not restored: the partition is in another log directory of this broker, volume %s", other.Name))
 		} else {
 			names = append(names, name)
 		}
 	}
 	for _, path := range v.fenced {
-		findings = append(findings, About(Stray, path, "not restored: the server had fenced these segments. Their objects stay in the store"))
+		findings = append(findings, PartitionFinding(Stray, path, "not restored: the server had fenced these segments. Their objects stay in the store"))
 	}
 	return names, slices.Concat(v.Findings, findings, shared), nil
 }
@@ -69,7 +69,7 @@ func (c *Catalog) movedTo(v *Volume, name string) *Volume {
 	own := v.dirs[name][0]
 	for _, other := range c.volumes {
 		// A volume that wrote manifests long after this one ended, and has ended too, only replaced it.
-		together := other.Running || other.described.stored.Sub(v.Seen) <= storefmt.HeartbeatTimeout
+		together := other.Running || other.manifestStamp.stored.Sub(v.Seen) <= storefmt.HeartbeatTimeout
 		if v.Clone() || other.Clone() || !v.sameNode(other) || v.sameLogDir(other) || !together || len(other.dirs[name]) == 0 {
 			continue
 		}
@@ -102,9 +102,9 @@ func (c *Catalog) findPrivate(ctx context.Context, v *Volume) (findings []Findin
 			names[d.inc] = name
 		}
 	}
-	v.everyLife = map[marker.Incarnation]*privateDir{}
+	v.privateByIncarnation = map[marker.Incarnation]*privateDir{}
 	for _, l := range privateDirs {
-		v.everyLife[l.inc] = l
+		v.privateByIncarnation[l.inc] = l
 	}
 	privateDirs = slices.DeleteFunc(privateDirs, func(l *privateDir) bool { return l.newest == nil })
 	slices.SortFunc(privateDirs, func(a, b *privateDir) int {
@@ -130,13 +130,13 @@ func (c *Catalog) findPrivate(ctx context.Context, v *Volume) (findings []Findin
 			name, _, _ = partitionName(dir)
 		}
 		if name == "" {
-			if v.later(l.newest.stored, v.described) || v.Files[storefmt.MetaFile] == nil {
-				findings = append(findings, About(Unsupported, l.path, "not restored: the directory is not a Kafka or Iggy partition, or its name is truncated in the keys and it has no manifest"))
+			if v.later(l.newest.stored, v.manifestStamp) || v.Files[storefmt.MetaFile] == nil {
+				findings = append(findings, PartitionFinding(Unsupported, l.path, "not restored: the directory is not a Kafka or Iggy partition, or its name is truncated in the keys and it has no manifest"))
 			}
 			continue
 		}
 		v.privateDirs[name] = append(v.privateDirs[name], l)
-		if !known && l.newest.copiedWith == 0 && v.later(l.newest.stored, v.lastDescribed(name)) {
+		if !known && l.newest.copiedWith == 0 && v.later(l.newest.stored, v.lastTopicEvidence(name)) {
 			if err := c.addUploaded(ctx, v, name, l.newest); err != nil {
 				return nil, err
 			}
@@ -145,12 +145,12 @@ func (c *Catalog) findPrivate(ctx context.Context, v *Volume) (findings []Findin
 	return findings, nil
 }
 
-// lastDescribed returns when the volume last said which topic a partition is of, or that it has none.
-func (v *Volume) lastDescribed(name string) stamp {
+// lastTopicEvidence returns when the volume last said which topic a partition is of, or that it has none.
+func (v *Volume) lastTopicEvidence(name string) stamp {
 	if dirs := v.dirs[name]; len(dirs) > 0 && dirs[0].current {
 		return dirs[0].at
 	}
-	return v.described
+	return v.manifestStamp
 }
 
 // findShared records the directories that are known only from the volume's newest references.
@@ -160,7 +160,7 @@ func (c *Catalog) findShared(ctx context.Context, v *Volume) (findings []Finding
 		if name == "" && !strings.HasSuffix(dir, unknownSuffix) {
 			return nil
 		}
-		u, err := c.newestReferenced(ctx, v, uploads, v.lastDescribed(name))
+		u, err := c.newestReferenced(ctx, v, uploads, v.lastTopicEvidence(name))
 		if u == nil {
 			return err
 		}
@@ -172,7 +172,7 @@ func (c *Catalog) findShared(ctx context.Context, v *Volume) (findings []Finding
 		if v.hasTopic(topic) { // the logs of its partitions report what they may lack
 			kind = LeftOut
 		}
-		findings = append(findings, About(kind, dir, "not restored: %s%s: %s", u.stem, storefmt.LogSuffix, whyUnattributed))
+		findings = append(findings, PartitionFinding(kind, dir, "not restored: %s%s: %s", u.stem, storefmt.LogSuffix, whyUnattributed))
 		return err
 	}
 	for _, group := range c.groupsOf(v.Cluster) {
@@ -211,25 +211,25 @@ func (c *Catalog) groupsOf(cluster string) []string {
 
 // newestReferenced returns the upload with the volume's newest reference since a manifest, or nil.
 func (c *Catalog) newestReferenced(ctx context.Context, v *Volume, uploads []*upload, since stamp) (*upload, error) {
-	type held struct {
+	type reference struct {
 		*upload
 		ref *ref
 	}
-	var recent []held
+	var recent []reference
 	for _, u := range uploads {
 		for i, r := range u.refs {
 			ended := !v.Heartbeat.IsZero() && !since.stored.IsZero() && r.stored.Sub(v.Seen) > storefmt.HeartbeatTimeout
 			if u.size > 0 && v.later(r.stored, since) && !ended {
-				recent = append(recent, held{u, &u.refs[i]})
+				recent = append(recent, reference{u, &u.refs[i]})
 			}
 		}
 	}
-	slices.SortStableFunc(recent, func(a, b held) int { return b.ref.stored.Compare(a.ref.stored) })
+	slices.SortStableFunc(recent, func(a, b reference) int { return b.ref.stored.Compare(a.ref.stored) })
 	for batch := range slices.Chunk(recent, parallel) {
-		if err := each(ctx, batch, func(ctx context.Context, h held) error { return c.identify(ctx, h.upload, h.ref) }); err != nil {
+		if err := each(ctx, batch, func(ctx context.Context, h reference) error { return c.identify(ctx, h.upload, h.ref) }); err != nil {
 			return nil, err
 		}
-		if i := slices.IndexFunc(batch, func(h held) bool { return h.ref.volume == v && h.ref.shift == 0 }); i >= 0 {
+		if i := slices.IndexFunc(batch, func(h reference) bool { return h.ref.volume == v && h.ref.shift == 0 }); i >= 0 {
 			found := *batch[i].upload
 			found.stored = batch[i].ref.stored
 			return &found, nil
@@ -276,7 +276,7 @@ func (c *Catalog) addUploaded(ctx context.Context, v *Volume, name string, u *up
 // names; dir is the marker's directory. ok is false if the store has nothing of the incarnation.
 // foreign is that marker if the incarnation is not the directory's own, and so may have a shift.
 // [Catalog.Partitions] must have run.
-func (c *Catalog) Registration(ctx context.Context, v *Volume, inc marker.Incarnation, dir string, foreign *marker.Record) (reg storefmt.Registration, ok bool, err error) {
+func (c *Catalog) Registration(ctx context.Context, v *Volume, inc marker.Incarnation, dir string, foreign *marker.Marker) (reg storefmt.Registration, ok bool, err error) {
 	name, _, _ := partitionName(dir)
 	keys := []marker.Incarnation{inc}
 	for _, d := range v.dirs[name] {
@@ -306,7 +306,7 @@ func (c *Catalog) Registration(ctx context.Context, v *Volume, inc marker.Incarn
 	reg.Path = dir
 	reg.Layout = LayoutOf(dir)
 	reg.Prefix = storefmt.PartitionKey("", v.dir, dir, inc)
-	if l := v.everyLife[inc]; l != nil {
+	if l := v.privateByIncarnation[inc]; l != nil {
 		reg.Path = l.path
 		reg.Prefix = l.prefix
 		ok = true

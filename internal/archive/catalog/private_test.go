@@ -96,7 +96,7 @@ func TestReadListing(t *testing.T) {
 		t.Errorf("epochs:\n%swant\n%s", got, want)
 	}
 	files, err := p.Sidecars(t.Context(), 3)
-	if err != nil || len(files) != 2 || string(files[".timeindex"]) != "times" || int64(len(files[".index"])) != p.Segments[3].Copies[0].Record.IndexSize {
+	if err != nil || len(files) != 2 || string(files[".timeindex"]) != "times" || int64(len(files[".index"])) != p.Segments[3].Copies[0].Marker.IndexSize {
 		t.Errorf("beside: %d files, %v", len(files), err)
 	}
 }
@@ -104,9 +104,9 @@ func TestReadListing(t *testing.T) {
 // Where the metadata says topic and epochs, no segment is read for them.
 func TestReadMetadata(t *testing.T) {
 	b, inc := catalogtest.New(t), marker.NewIncarnation()
-	b.About = map[string]string{"topicid": "T", "leaderepochs": "3:0"}
+	b.Metadata = map[string]string{"topicid": "T", "leaderepochs": "3:0"}
 	b.Segment("t-0", inc, 0, catalogtest.First)
-	b.About["leaderepochs"] = "3:0,5:60"
+	b.Metadata["leaderepochs"] = "3:0,5:60"
 	b.Segment("t-0", inc, 40, catalogtest.First)
 	p := read(t, b).Logs[0]
 	if got := string(p.Files()[storefmt.LeaderEpochFile]); got != "0\n2\n3 0\n5 60\n" || p.TopicID != "T" || b.Count("get") > 0 {
@@ -124,7 +124,7 @@ func TestReadReplaced(t *testing.T) {
 	b.Segment("t-0", inc, 80, catalogtest.First)
 	again := b.Segment("t-0", inc, 40, one) // the log was truncated to 40, so the segment at 80 is obsolete
 	c := read(t, b)
-	if got := c.String(); got != "t-0 next 80: 0-39 40-79" || c.Logs[0].Segments[1].Copies[0].Record != again {
+	if got := c.String(); got != "t-0 next 80: 0-39 40-79" || c.Logs[0].Segments[1].Copies[0].Marker != again {
 		t.Error(got)
 	}
 }
@@ -142,7 +142,7 @@ func TestReadGap(t *testing.T) {
 
 // A recreated topic never gets the records of its predecessor. A directory that only got a new
 // incarnation keeps its own.
-func TestReadLives(t *testing.T) {
+func TestReadIncarnations(t *testing.T) {
 	b := catalogtest.New(t)
 	old := marker.NewIncarnation()
 	for _, start := range []uint64{0, 40, 80} {

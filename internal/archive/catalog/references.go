@@ -11,8 +11,8 @@ import (
 
 // Reference is a reference of the query's volume on a shared upload.
 type Reference struct {
-	// Record has the base offset, the digest and the ids that make its key, but no incarnation.
-	Record marker.Record
+	// Marker has the base offset, the digest and the ids that make its key, but no incarnation.
+	Marker marker.Marker
 	// Shared and Shift are as in [storefmt.Registration].
 	Shared string
 	Shift  kafkalog.Shift
@@ -29,7 +29,7 @@ func (inv *inventory) findReferences(ctx context.Context) error {
 	// One volume may have a topic and an attached clone of it, each with its own references.
 	ofHistory := func(u *upload, r ref) bool { return r.named || r.shift == inv.of[u].shift }
 	// Partitions in one folder may share an upload, each with its own references.
-	ofPartition := func(r ref) bool { return cmp.Or(inv.namesByID[r.hold.String()], inv.Name) == inv.Name }
+	ofPartition := func(r ref) bool { return cmp.Or(inv.namesByID[r.id.String()], inv.Name) == inv.Name }
 	own := func(u *upload, r ref) bool { return r.volume == inv.q.Volume && ofHistory(u, r) && ofPartition(r) }
 	var uploads, unknown []*upload
 	for u := range inv.of {
@@ -54,8 +54,8 @@ func (inv *inventory) findReferences(ctx context.Context) error {
 			if !own(u, r) {
 				continue
 			}
-			one := reference{Reference: Reference{Shared: u.root, Shift: s.shift, Record: marker.Record{
-				Flags: marker.FlagShared, Start: s.Start, End: s.End, Size: s.Size, UploadID: u.id, LogHash: u.digest, Hold: r.hold,
+			one := reference{Reference: Reference{Shared: u.root, Shift: s.shift, Marker: marker.Marker{
+				Flags: marker.FlagShared, Start: s.Start, End: s.End, Size: s.Size, UploadID: u.id, LogHash: u.digest, Hold: r.id,
 			}}}
 			if s.End >= inv.Start && inv.history.has(s.epoch, s.End) && !slices.ContainsFunc(u.refs, func(r ref) bool { return r.volume != nil && ofHistory(u, r) && !own(u, r) }) {
 				one.last = s
@@ -74,8 +74,8 @@ func (l *Log) Releasable() (out []Reference) {
 	losses := Losses(l.Findings())
 	conflict := slices.ContainsFunc(losses, func(f Finding) bool { return f.Kind != Gap })
 	for _, r := range l.references {
-		inLog := l.covers(max(r.Record.Start, l.Start), r.Record.End) && !slices.ContainsFunc(losses, func(f Finding) bool { return f.From <= r.Record.End && f.To >= r.Record.Start })
-		if inLog && r.Record.End >= l.Start || !conflict && r.last == nil {
+		inLog := l.covers(max(r.Marker.Start, l.Start), r.Marker.End) && !slices.ContainsFunc(losses, func(f Finding) bool { return f.From <= r.Marker.End && f.To >= r.Marker.Start })
+		if inLog && r.Marker.End >= l.Start || !conflict && r.last == nil {
 			out = append(out, r.Reference)
 		}
 	}

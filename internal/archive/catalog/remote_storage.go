@@ -18,7 +18,7 @@ import "slices"
 // findRemoteStorage decides whether the log continues below Start in Kafka's own remote storage.
 func (tl *timeline) findRemoteStorage() {
 	epochsFrom := tl.Start
-	witness := func(start uint64, epochs []Epoch) {
+	addHistoryPart := func(start uint64, epochs []Epoch) {
 		if start == tl.Start && len(epochs) > 0 { // the epochs of an outdated report do not count
 			epochsFrom = min(epochsFrom, epochs[0].Start)
 		}
@@ -26,14 +26,14 @@ func (tl *timeline) findRemoteStorage() {
 	var checkpointed []uint64
 	for _, r := range tl.replicas {
 		for _, one := range r.reports {
-			witness(one.start, one.epochs)
+			addHistoryPart(one.start, one.epochs)
 		}
 		if r.checkpointed != nil && *r.checkpointed <= tl.Start { // a higher one is of another history
 			checkpointed = append(checkpointed, *r.checkpointed)
 		}
 	}
 	for _, t := range tl.tails {
-		witness(t.Start, t.epochs)
+		addHistoryPart(t.Start, t.epochs)
 	}
 	tl.startHasEntry = slices.Contains(checkpointed, tl.Start)
 	if epochsFrom == tl.Start || tl.startHasEntry {

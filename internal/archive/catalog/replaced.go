@@ -51,19 +51,19 @@ func (c *Catalog) findPredecessor(ctx context.Context, v *Volume, state map[stri
 // predecessorReplicas returns the replicas that earlier volumes had according to their tail indexes,
 // for a query that names a topic id and is on behalf of no volume. They are all that is left of a
 // lost cluster whose volume names a new cluster has taken.
-func (src *sources) predecessorReplicas() (found []*replica) {
-	if src.q.Volume != nil || src.q.TopicID == "" {
+func (set *replicaSet) predecessorReplicas() (found []*replica) {
+	if set.q.Volume != nil || set.q.TopicID == "" {
 		return nil
 	}
 	had := func(b *backup) bool {
 		view := b.view.Load()
-		return b.earlier && src.mayUseBackup(b, view) &&
-			slices.ContainsFunc(view.byName[src.Name], func(p *tail.Partition) bool { return p.TopicID == src.q.TopicID && p.Removed.IsZero() })
+		return b.earlier && set.mayUseBackup(b, view) &&
+			slices.ContainsFunc(view.byName[set.Name], func(p *tail.Partition) bool { return p.TopicID == set.q.TopicID && p.Removed.IsZero() })
 	}
-	for _, v := range src.c.volumes {
-		i := slices.IndexFunc(v.dirs[src.Name], func(d *directory) bool { return d.topicID == src.q.TopicID })
+	for _, v := range set.c.volumes {
+		i := slices.IndexFunc(v.dirs[set.Name], func(d *directory) bool { return d.topicID == set.q.TopicID })
 		if i >= 0 && slices.ContainsFunc(v.backups, had) {
-			d := *v.dirs[src.Name][i]
+			d := *v.dirs[set.Name][i]
 			d.earlier = true
 			found = append(found, &replica{volume: v, directory: &d, topic: d.topicID})
 		}
@@ -79,8 +79,8 @@ func (v *Volume) byPredecessor(stored time.Time) bool {
 // pinnedByPredecessor reports whether an earlier volume of v's name references a shared upload that no
 // running volume needs.
 func (u *upload) pinnedByPredecessor(v *Volume) bool {
-	return slices.ContainsFunc(u.refs, func(r ref) bool { return r.namesake == v && v.byPredecessor(r.stored) }) &&
+	return slices.ContainsFunc(u.refs, func(r ref) bool { return r.nameOwner == v && v.byPredecessor(r.stored) }) &&
 		!slices.ContainsFunc(u.refs, func(r ref) bool {
-			return r.namesake != nil && r.namesake.Running && !r.namesake.byPredecessor(r.stored)
+			return r.nameOwner != nil && r.nameOwner.Running && !r.nameOwner.byPredecessor(r.stored)
 		})
 }

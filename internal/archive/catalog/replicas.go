@@ -13,15 +13,15 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// sources has the replicas from which a query builds its log.
-type sources struct {
+// replicaSet has the replicas from which a query builds its log.
+type replicaSet struct {
 	*Log
-	replicas  []*replica
-	tails     []*tailReplica
-	removed   []*report        // from the final manifests
-	own       *replica         // of the query's volume; it may be nil
-	clones    map[*Volume]bool // volumes that this partition's manifests reveal as clones
-	witnesses [][]Epoch        // parts of the replicas' histories; later stages add to them
+	replicas     []*replica
+	tails        []*tailReplica
+	removed      []*report        // from the final manifests
+	own          *replica         // of the query's volume; it may be nil
+	clones       map[*Volume]bool // volumes that this partition's manifests reveal as clones
+	historyParts [][]Epoch        // parts of the replicas' histories; later stages add to them
 }
 
 // replica is one volume's directory of the partition.
@@ -49,54 +49,54 @@ type report struct {
 func (r *report) since() time.Time { return cmp.Or(r.startSeen, r.at.written) }
 
 // findReplicas reads the manifests of the volumes that have the partition, and decides its topic id.
-func (src *sources) findReplicas(ctx context.Context) error {
+func (set *replicaSet) findReplicas(ctx context.Context) error {
 	var all []*replica
-	for _, v := range src.c.volumes {
-		if i := slices.IndexFunc(v.Findings, func(f Finding) bool { return f.Kind == Unsupported }); i >= 0 && v != src.q.Volume && src.mayUse(v) {
-			src.add(Unsupported, 0, Unbounded, "volume %s may be a replica, and %s", v.Name, v.Findings[i].Text)
+	for _, v := range set.c.volumes {
+		if i := slices.IndexFunc(v.Findings, func(f Finding) bool { return f.Kind == Unsupported }); i >= 0 && v != set.q.Volume && set.mayUse(v) {
+			set.add(Unsupported, 0, Unbounded, "volume %s may be a replica, and %s", v.Name, v.Findings[i].Text)
 		}
-		for _, d := range v.dirs[src.Name] {
-			if v == src.q.Volume || d.current && src.mayUse(v) {
+		for _, d := range v.dirs[set.Name] {
+			if v == set.q.Volume || d.current && set.mayUse(v) {
 				all = append(all, &replica{volume: v, directory: d, topic: d.topicID})
 			}
 		}
 	}
-	if !slices.ContainsFunc(all, func(r *replica) bool { return r.topic == src.q.TopicID }) {
-		all = append(all, src.predecessorReplicas()...)
+	if !slices.ContainsFunc(all, func(r *replica) bool { return r.topic == set.q.TopicID }) {
+		all = append(all, set.predecessorReplicas()...)
 	}
-	if err := each(ctx, all, src.c.readReplica); err != nil {
+	if err := each(ctx, all, set.c.readReplica); err != nil {
 		return err
 	}
-	src.own = src.ownReplica(all)
-	if src.own != nil && isLegacyClone(src.own.volume, src.own.manifest) {
-		src.q.Alone = true
+	set.own = set.ownReplica(all)
+	if set.own != nil && isLegacyClone(set.own.volume, set.own.manifest) {
+		set.q.Alone = true
 	}
 	all = slices.DeleteFunc(all, func(r *replica) bool {
-		if r.volume != src.q.Volume && (src.q.Alone || isLegacyClone(r.volume, r.manifest)) {
-			src.clones[r.volume] = true
+		if r.volume != set.q.Volume && (set.q.Alone || isLegacyClone(r.volume, r.manifest)) {
+			set.clones[r.volume] = true
 			return true
 		}
-		return r.volume == src.q.Volume && r != src.own
+		return r.volume == set.q.Volume && r != set.own
 	})
-	if err := src.decideTopic(ctx, all); err != nil {
+	if err := set.decideTopic(ctx, all); err != nil {
 		return err
 	}
 	for _, r := range all {
-		if r != src.own && (r.topic != src.TopicID || r.topic == "") {
+		if r != set.own && (r.topic != set.TopicID || r.topic == "") {
 			continue
 		}
-		src.replicas = append(src.replicas, r)
+		set.replicas = append(set.replicas, r)
 		if r.problem != nil {
-			src.add(r.problem.Kind, 0, Unbounded, "%s", r.problem.Text)
+			set.add(r.problem.Kind, 0, Unbounded, "%s", r.problem.Text)
 		}
 	}
-	return src.addRemovedReplicas(ctx)
+	return set.addRemovedReplicas(ctx)
 }
 
 // mayUse reports whether another volume can be a source for the query.
-func (src *sources) mayUse(v *Volume) bool {
-	cluster := src.q.Cluster
-	return !src.q.Alone && !v.Clone() && v != src.q.Except && (cluster == "" || v.Cluster == "" || v.Cluster == cluster)
+func (set *replicaSet) mayUse(v *Volume) bool {
+	cluster := set.q.Cluster
+	return !set.q.Alone && !v.Clone() && v != set.q.Except && (cluster == "" || v.Cluster == "" || v.Cluster == cluster)
 }
 
 func (c *Catalog) readReplica(ctx context.Context, r *replica) (err error) {
@@ -110,12 +110,12 @@ func (c *Catalog) readReplica(ctx context.Context, r *replica) (err error) {
 	}
 	r.topic = cmp.Or(r.topic, topicIn(r.manifest.Files))
 	at := stamp{r.manifest.Written, info.Modified}
-	r.reports = append(r.reports, &report{at: at, start: beginOf(r.manifest), epochs: epochsIn(r.manifest.Files)})
+	r.reports = append(r.reports, &report{at: at, start: firstBaseOffset(r.manifest), epochs: epochsIn(r.manifest.Files)})
 	return nil
 }
 
-// beginOf returns the base offset of the first segment of the log that a manifest describes.
-func beginOf(m *storefmt.Manifest) uint64 {
+// firstBaseOffset returns the base offset of the first segment of the log that a manifest describes.
+func firstBaseOffset(m *storefmt.Manifest) uint64 {
 	begin := m.Next // if the first segment is not uploaded
 	if len(m.Records) > 0 {
 		begin = min(begin, m.Records[0].Start)
@@ -130,7 +130,7 @@ func beginOf(m *storefmt.Manifest) uint64 {
 // as a clone. Its manifest names segments under an incarnation that never was one of its
 // directories.
 func isLegacyClone(v *Volume, m *storefmt.Manifest) bool {
-	return m != nil && slices.ContainsFunc(m.Records, func(rec marker.Record) bool {
+	return m != nil && slices.ContainsFunc(m.Records, func(rec marker.Marker) bool {
 		if _, own := v.manifests[rec.Incarnation]; own || m.Registry[rec.Incarnation.String()].Shift != 0 {
 			return false
 		}
@@ -145,11 +145,11 @@ func isLegacyClone(v *Volume, m *storefmt.Manifest) bool {
 
 // ownReplica picks among the directories that the query's volume had under the partition's name:
 // the one with the wanted topic id, or else the newest.
-func (src *sources) ownReplica(all []*replica) (newest *replica) {
+func (set *replicaSet) ownReplica(all []*replica) (newest *replica) {
 	for _, r := range all {
 		switch {
-		case r.volume != src.q.Volume:
-		case src.q.TopicID != "" && r.topic == src.q.TopicID:
+		case r.volume != set.q.Volume:
+		case set.q.TopicID != "" && r.topic == set.q.TopicID:
 			return r
 		case newest == nil:
 			newest = r
@@ -160,60 +160,60 @@ func (src *sources) ownReplica(all []*replica) (newest *replica) {
 
 // decideTopic sets the log's topic id: the caller's, the own volume's, or the one on which the
 // running replicas agree.
-func (src *sources) decideTopic(ctx context.Context, all []*replica) error {
-	src.TopicID = src.q.TopicID
-	if src.own != nil {
-		return src.decideOwnTopic(ctx, all)
+func (set *replicaSet) decideTopic(ctx context.Context, all []*replica) error {
+	set.TopicID = set.q.TopicID
+	if set.own != nil {
+		return set.decideOwnTopic(ctx, all)
 	}
 	var first *replica
 	anyRunning := slices.ContainsFunc(all, func(r *replica) bool { return r.volume.Running && !r.stray })
 	for _, r := range all {
 		switch {
-		case src.q.TopicID != "" || r.topic == "" || anyRunning && (!r.volume.Running || r.stray):
+		case set.q.TopicID != "" || r.topic == "" || anyRunning && (!r.volume.Running || r.stray):
 		case first == nil:
 			first = r
-			src.TopicID = r.topic
+			set.TopicID = r.topic
 		case r.topic != first.topic:
-			src.add(WrongTopic, 0, Unbounded, "the topic was deleted and recreated: volume %s has the id %s, and volume %s has %s. "+
-				"Choose one with --topic-id %s=ID; `kafka-topics.sh --describe` prints the current id", first.volume.Name, first.topic, r.volume.Name, r.topic, TopicOf(src.Name))
+			set.add(WrongTopic, 0, Unbounded, "the topic was deleted and recreated: volume %s has the id %s, and volume %s has %s. "+
+				"Choose one with --topic-id %s=ID; `kafka-topics.sh --describe` prints the current id", first.volume.Name, first.topic, r.volume.Name, r.topic, TopicOf(set.Name))
 			return nil
 		}
 	}
 	return nil
 }
 
-func (src *sources) decideOwnTopic(ctx context.Context, all []*replica) error {
-	own := src.own
-	if l := own.volume.everyLife[own.inc]; own.topic == "" && own.manifest == nil && l != nil && l.newest != nil {
+func (set *replicaSet) decideOwnTopic(ctx context.Context, all []*replica) error {
+	own := set.own
+	if l := own.volume.privateByIncarnation[own.inc]; own.topic == "" && own.manifest == nil && l != nil && l.newest != nil {
 		var err error
-		own.topic, err = src.c.topicOf(ctx, l.newest)
+		own.topic, err = set.c.topicOf(ctx, l.newest)
 		if err != nil {
 			return err
 		}
 	}
-	src.TopicID = cmp.Or(own.topic, src.q.TopicID)
-	if src.q.TopicID != "" && src.TopicID != src.q.TopicID {
-		if slices.ContainsFunc(all, func(r *replica) bool { return r.topic == src.q.TopicID }) {
-			src.TopicID = src.q.TopicID
-			src.own = nil // the topic was recreated while the volume was down
-			src.KeepsObjects = true
+	set.TopicID = cmp.Or(own.topic, set.q.TopicID)
+	if set.q.TopicID != "" && set.TopicID != set.q.TopicID {
+		if slices.ContainsFunc(all, func(r *replica) bool { return r.topic == set.q.TopicID }) {
+			set.TopicID = set.q.TopicID
+			set.own = nil // the topic was recreated while the volume was down
+			set.KeepsObjects = true
 			return nil
 		}
-		src.add(WrongTopic, 0, Unbounded, "--topic-id says %s, but the store has the partition only with the id %s. The records of "+
-			"one topic cannot be restored as another; omit --topic-id to restore them with their own id", src.q.TopicID, own.topic)
+		set.add(WrongTopic, 0, Unbounded, "--topic-id says %s, but the store has the partition only with the id %s. The records of "+
+			"one topic cannot be restored as another; omit --topic-id to restore them with their own id", set.q.TopicID, own.topic)
 	}
 	if own.stray {
-		src.add(Stray, 0, Unbounded, "the broker had set the partition aside as a stray, because its cluster did not know the topic id %s. It will do so again unless the cluster's metadata has that id", own.topic)
+		set.add(Stray, 0, Unbounded, "the broker had set the partition aside as a stray, because its cluster did not know the topic id %s. It will do so again unless the cluster's metadata has that id", own.topic)
 	}
-	for _, d := range own.volume.dirs[src.Name] {
+	for _, d := range own.volume.dirs[set.Name] {
 		if d != own.directory && d.current {
-			src.KeepsObjects = true
-			src.add(LeftOut, 0, Unbounded, "a second directory of the partition (a stray, or another topic of that name) is not restored, and its objects stay in the store; --topic-id with its id selects it")
+			set.KeepsObjects = true
+			set.add(LeftOut, 0, Unbounded, "a second directory of the partition (a stray, or another topic of that name) is not restored, and its objects stay in the store; --topic-id with its id selects it")
 		}
 	}
-	if i := slices.IndexFunc(all, func(r *replica) bool { return r.volume.Running && !r.stray && r.topic != "" && r.topic != src.TopicID }); i >= 0 && src.q.TopicID == "" && src.TopicID != "" {
-		src.add(Stray, 0, Unbounded, "this volume had the topic id %s, and the running volume %s has %s. If the topic was recreated, the broker will set the restored partition aside as a stray; --topic-id selects the id",
-			src.TopicID, all[i].volume.Name, all[i].topic)
+	if i := slices.IndexFunc(all, func(r *replica) bool { return r.volume.Running && !r.stray && r.topic != "" && r.topic != set.TopicID }); i >= 0 && set.q.TopicID == "" && set.TopicID != "" {
+		set.add(Stray, 0, Unbounded, "this volume had the topic id %s, and the running volume %s has %s. If the topic was recreated, the broker will set the restored partition aside as a stray; --topic-id selects the id",
+			set.TopicID, all[i].volume.Name, all[i].topic)
 	}
 	return nil
 }

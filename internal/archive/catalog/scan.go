@@ -22,7 +22,7 @@ func (inv *inventory) scanEpochs(ctx context.Context) error {
 	var unknown []*Segment
 	for _, s := range inv.segments {
 		incomplete := s.epoch == unknownEpoch || s.trimmedEpochs != nil
-		if incomplete && len(s.Copies) > 0 && s.Copies[0].Record.Flags&marker.FlagSums == 0 && s.End >= inv.highestStart() {
+		if incomplete && len(s.Copies) > 0 && s.Copies[0].Marker.Flags&marker.FlagBlockChecksums == 0 && s.End >= inv.highestStart() {
 			unknown = append(unknown, s)
 		}
 	}
@@ -44,8 +44,8 @@ func (inv *inventory) scanEpochs(ctx context.Context) error {
 
 // highestStart is the highest base offset at which a replica with known epochs begins. Kafka drops
 // the epochs below its log start, and segments there are not needed.
-func (src *sources) highestStart() (start uint64) {
-	for _, r := range src.replicas {
+func (set *replicaSet) highestStart() (start uint64) {
+	for _, r := range set.replicas {
 		for _, one := range r.reports {
 			if len(one.epochs) > 0 {
 				start = max(start, one.start)
@@ -92,7 +92,7 @@ func (inv *inventory) scanRun(ctx context.Context, run []*Segment) error {
 		}
 		return nil
 	}
-	inv.witnesses = append(inv.witnesses, epochs)
+	inv.historyParts = append(inv.historyParts, epochs)
 	for _, s := range run {
 		s.epoch = history(epochs).at(s.End)
 	}

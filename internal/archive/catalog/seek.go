@@ -27,11 +27,11 @@ type Seek struct {
 const minUnlisted = objstore.PageSize / 3
 
 // wants reports whether a segment may have a record at or after the position.
-func (s Seek) wants(rec marker.Record) bool {
+func (s Seek) wants(rec marker.Marker) bool {
 	if s.Offset > 0 {
 		return rec.End >= s.Offset
 	}
-	return rec.MaxTimestamp >= s.Time || rec.Flags&marker.FlagSums != 0
+	return rec.MaxTimestamp >= s.Time || rec.Flags&marker.FlagBlockChecksums != 0
 }
 
 // applySeek decides which segments to leave out: those that precede the position according to the
@@ -43,7 +43,7 @@ func (inv *inventory) applySeek() (start uint64) {
 	start = Unbounded
 	for _, r := range inv.replicas {
 		var last uint64
-		for _, rec := range r.records() {
+		for _, rec := range r.markers() {
 			if rec.Start >= r.manifest.Next || inv.q.Seek.wants(rec) {
 				break
 			}
@@ -53,8 +53,8 @@ func (inv *inventory) applySeek() (start uint64) {
 	}
 	inv.listFrom = start
 	for _, r := range inv.replicas { // replicas may roll at different offsets
-		if i := slices.IndexFunc(r.records(), func(rec marker.Record) bool { return rec.End >= start }); i >= 0 {
-			inv.listFrom = min(inv.listFrom, r.records()[i].Start)
+		if i := slices.IndexFunc(r.markers(), func(rec marker.Marker) bool { return rec.End >= start }); i >= 0 {
+			inv.listFrom = min(inv.listFrom, r.markers()[i].Start)
 		}
 	}
 	if start > 0 && inv.q.Seek.TrustManifests && inv.q.Volume == nil && !inv.isCompacted() {
@@ -71,7 +71,7 @@ func (inv *inventory) trustManifests() {
 	for _, r := range inv.replicas {
 		var last, next uint64
 		n := 0
-		for _, rec := range r.records() {
+		for _, rec := range r.markers() {
 			if rec.Start < inv.listFrom {
 				continue
 			} else if n > 0 && rec.Start != next {
@@ -80,7 +80,7 @@ func (inv *inventory) trustManifests() {
 			last = rec.Start
 			next = rec.End + 1
 			n = n + 1
-			if rec.Start >= r.manifest.Next || rec.Flags&(marker.FlagSide|marker.FlagSums) != marker.FlagSide {
+			if rec.Start >= r.manifest.Next || rec.Flags&(marker.FlagSidecar|marker.FlagBlockChecksums) != marker.FlagSidecar {
 				break
 			}
 		}
@@ -95,7 +95,7 @@ func (inv *inventory) trustManifests() {
 }
 
 // addUnlistedUpload adds the upload that a record names, if the manifests replace its listing.
-func (inv *inventory) addUnlistedUpload(reg *storefmt.Registration, rec marker.Record) {
+func (inv *inventory) addUnlistedUpload(reg *storefmt.Registration, rec marker.Marker) {
 	if !inv.Unlisted || rec.Start >= inv.listFrom {
 		return
 	}
@@ -114,11 +114,11 @@ func (l *Log) sidecarsOf(ctx context.Context, u *upload) ([]sidecar, error) {
 	if !u.unlisted {
 		return u.sidecars, nil
 	}
-	info, err := l.c.opt.Store.Head(ctx, u.stem+storefmt.SideSuffix)
+	info, err := l.c.opt.Store.Head(ctx, u.stem+storefmt.SidecarSuffix)
 	if unreadable(err) {
 		return nil, nil
 	}
-	return []sidecar{{storefmt.SideSuffix, info.Size}}, err
+	return []sidecar{{storefmt.SidecarSuffix, info.Size}}, err
 }
 
 // lister returns the store with which to list the uploads of the partition. flat is set if the base
@@ -127,7 +127,7 @@ func (inv *inventory) lister(flat bool) objstore.Store {
 	if inv.listFrom == 0 {
 		return inv.c.opt.Store
 	}
-	return skippingLister{inv.c.opt.Store, segment.Stem(inv.listFrom), flat}
+	return skippingLister{inv.c.opt.Store, segment.FormatBaseOffset(inv.listFrom), flat}
 }
 
 // skippingLister leaves out the uploads below a base offset. The keys of a directory are sorted by

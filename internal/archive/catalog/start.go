@@ -107,7 +107,7 @@ func (tl *timeline) hints() (all []history) {
 // begins.
 func (tl *timeline) unlisted() *Volume {
 	for _, v := range tl.c.volumes {
-		newer := func(r *replica) bool { return r.at.compare(v.described) >= 0 }
+		newer := func(r *replica) bool { return r.at.compare(v.manifestStamp) >= 0 }
 		if v.checkpointOnly[tl.Name] && tl.mayUse(v) && !slices.ContainsFunc(tl.replicas, newer) {
 			return v
 		}
@@ -154,19 +154,19 @@ func (tl *timeline) mayEndAt(epoch int32, offset uint64) bool {
 		return i > 0 && w[i-1].Epoch != epoch
 	}
 	trimmed := func(h history) bool { return h.first() >= offset && tl.history.at(h.first()) == h[0].Epoch }
-	return !slices.ContainsFunc(tl.witnesses, omits) || slices.ContainsFunc(tl.hints(), trimmed)
+	return !slices.ContainsFunc(tl.historyParts, omits) || slices.ContainsFunc(tl.hints(), trimmed)
 }
 
 // reports returns all that the manifests and the tail indexes say about the replicas' logs.
-func (src *sources) reports() []*report {
-	all := slices.Clone(src.removed)
-	for _, r := range src.replicas {
+func (set *replicaSet) reports() []*report {
+	all := slices.Clone(set.removed)
+	for _, r := range set.replicas {
 		all = append(all, r.reports...)
 		if r.state != nil && r.logStart > r.state.start {
 			all = append(all, &report{at: r.state.at, start: r.logStart, epochs: r.state.epochs})
 		}
 	}
-	for _, t := range src.tails {
+	for _, t := range set.tails {
 		all = append(all, &report{at: t.view.at, start: t.Start, epochs: t.epochs})
 	}
 	return all

@@ -22,12 +22,12 @@ func TestStartOnlyInPartitionManifest(t *testing.T) {
 			replicas := map[string]*catalogtest.Replica{"v": b.Replica("v", 1, dead), "w": b.Replica("w", 2, dead)}
 			for _, r := range replicas {
 				r.Log("t-0").Upload(0, 10, 20)
-				r.Describe()
+				r.PutManifests()
 			}
 			key := storefmt.VolumeManifestKey(catalogtest.Prefix, tc.volume)
 			before, _ := b.Bytes(key)
 			replicas[tc.volume].Logs["t-0"].Epochs = []epoch{{0, 6}}
-			replicas[tc.volume].Describe()
+			replicas[tc.volume].PutManifests()
 			switch tc.damage {
 			case "outdated":
 				b.Object(key, before, nil)
@@ -49,9 +49,9 @@ func TestEpochsTrimmedInsideUpload(t *testing.T) {
 	b := catalogtest.New(t)
 	v, w := b.Replica("v", 1, dead), b.Replica("w", 2, dead)
 	w.Log("t-0").Upload(0, 10, 21)
-	w.Describe()
+	w.PutManifests()
 	l := v.Log("t-0").Upload(0, 10)
-	v.Describe()
+	v.PutManifests()
 	l.Epochs = []epoch{{0, 0}, {1, 17}}
 	content := l.Batches(20, 30)
 	l.Epochs = []epoch{{1, 22}}
@@ -68,8 +68,8 @@ func TestPrivateCopyOfNewPartition(t *testing.T) {
 	b := catalogtest.New(t)
 	v, w := b.Replica("v", 1, dead), b.Replica("w", 2, dead)
 	v.Private, w.Private = true, true
-	v.Describe()
-	w.Describe()
+	v.PutManifests()
+	w.PutManifests()
 	w.Log("t-0").Upload(0, 10, 20)
 	lose(t, b, v.Log("t-0").Upload(0, 10, 20), 0)
 	const want = "start 0: 0-9<w 10-19 [unknown_start 0-]"
@@ -105,9 +105,9 @@ func TestStartInEpochWithoutRecords(t *testing.T) {
 		v, w := b.Replica("v", 1, dead), b.Replica("w", 2, dead)
 		deleted := w.Log("t-0", epoch{1, 15})
 		deleted.Start = 15
-		w.Describe()
+		w.PutManifests()
 		l := v.Log("t-0").Upload(0, 10)
-		v.Describe()
+		v.PutManifests()
 		l.Epochs = []epoch{{0, 0}, {2, 15}}
 		content := l.Batches(10, 20)
 		if trimmed {

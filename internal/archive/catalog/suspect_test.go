@@ -14,8 +14,8 @@ func TestAcceptedGapOfAnotherReplica(t *testing.T) {
 		v, w := b.Replica("v", 1, dead), b.Replica("w", 2, running)
 		v.Log("t-0").Upload([]uint64{0, 10, 20, 30}[:own+1]...)
 		w.Log("t-0").Upload(0, 10).Upload(20, 30).Contiguous = true
-		v.Describe()
-		w.Describe()
+		v.PutManifests()
+		w.PutManifests()
 		if got := summary(read(t, b).Logs[0]); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
@@ -30,7 +30,7 @@ func TestConflictDoesNotDelete(t *testing.T) {
 	w.Log("t-0").Upload(0, 10, 20)
 	twin.Log("t-0", epoch{0, 10}, epoch{1, 20}).Upload(10, 20).Start = 10
 	for _, r := range []*catalogtest.Replica{v, w, twin} {
-		r.Describe()
+		r.PutManifests()
 	}
 	if got, want := summary(read(t, b).Logs[0]), "start 0: 0-9 10-19 [conflict 20-]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
@@ -44,11 +44,11 @@ func TestForkDoesNotOwnNamedReferences(t *testing.T) {
 	v.Owner.CloneOf = original.Owner.Volume
 	v.Claim(dead)
 	theirs, own := original.Log("t-0").Upload(0, 10), v.Log("t-0").Upload(0, 10)
-	if err := b.Delete(t.Context(), own.Key(own.Records[0], "."+own.Records[0].Hold.String()+".ref")); err != nil {
+	if err := b.Delete(t.Context(), own.Key(own.Markers[0], "."+own.Markers[0].Hold.String()+".ref")); err != nil {
 		t.Fatal(err)
 	}
-	own.Records[0].Hold = theirs.Records[0].Hold
-	v.Describe()
+	own.Markers[0].Hold = theirs.Markers[0].Hold
+	v.PutManifests()
 	if l := read(t, b).Logs[0]; len(l.Segments) != 1 || len(l.Releasable()) > 0 {
 		t.Errorf("%s releases %v", summary(l), l.Releasable())
 	}

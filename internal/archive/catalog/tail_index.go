@@ -59,10 +59,10 @@ func (c *Catalog) readBackups(ctx context.Context, v *Volume, listed tailKeys) e
 		case errors.Is(err, objstore.ErrNotFound):
 			continue
 		case errors.Is(err, tail.ErrNewer):
-			v.Findings = append(v.Findings, About(Unsupported, "", "%s cannot be used: %v", key, tail.ErrNewer))
+			v.Findings = append(v.Findings, PartitionFinding(Unsupported, "", "%s cannot be used: %v", key, tail.ErrNewer))
 			continue
 		case errors.Is(err, tail.ErrCorrupt), unreadable(err):
-			v.damagedIndex = About(BadObject, "", "the backup of volume %s cannot be used, so the newest records may be missing: %v", v.Name, err)
+			v.damagedIndex = PartitionFinding(BadObject, "", "the backup of volume %s cannot be used, so the newest records may be missing: %v", v.Name, err)
 			v.Findings = append(v.Findings, v.damagedIndex)
 			continue
 		case err != nil:
@@ -146,7 +146,7 @@ func (v *Volume) addIndexed(view *backupView) {
 	v.Cluster = cmp.Or(v.Cluster, view.Cluster)
 	v.Node = cmp.Or(v.Node, view.Node)
 	v.legacyClone = v.legacyClone || view.Clone && v.Owner.Volume == ""
-	if view.at.compare(v.described) < 0 {
+	if view.at.compare(v.manifestStamp) < 0 {
 		return
 	}
 	for _, p := range view.Partitions {
@@ -167,26 +167,26 @@ type tailReplica struct {
 
 // findTails collects the entries of the tail indexes for the topic's partition. Their leader epochs
 // count for every query, because an index is usually newer than the manifests.
-func (src *sources) findTails() {
-	for _, v := range src.c.volumes {
-		i := slices.IndexFunc(src.replicas, func(r *replica) bool { return r.volume == v })
-		if v.damagedIndex.Kind != "" && src.q.Tails && i >= 0 {
-			src.add(BadObject, 0, Unbounded, "%s", v.damagedIndex.Text)
+func (set *replicaSet) findTails() {
+	for _, v := range set.c.volumes {
+		i := slices.IndexFunc(set.replicas, func(r *replica) bool { return r.volume == v })
+		if v.damagedIndex.Kind != "" && set.q.Tails && i >= 0 {
+			set.add(BadObject, 0, Unbounded, "%s", v.damagedIndex.Text)
 		}
 		for _, b := range v.backups {
 			view := b.view.Load()
-			for _, p := range view.byName[src.Name] {
-				if p.TopicID != src.TopicID || p.TopicID == "" || !src.mayUseBackup(b, view) {
+			for _, p := range view.byName[set.Name] {
+				if p.TopicID != set.TopicID || p.TopicID == "" || !set.mayUseBackup(b, view) {
 					continue
 				}
 				t := &tailReplica{Partition: p, backup: b, view: view}
 				for _, e := range p.Epochs {
 					t.epochs = append(t.epochs, Epoch(e))
 				}
-				src.tails = append(src.tails, t)
-				src.witnesses = append(src.witnesses, t.epochs)
+				set.tails = append(set.tails, t)
+				set.historyParts = append(set.historyParts, t.epochs)
 				if i >= 0 && !b.earlier && p.Removed.IsZero() {
-					src.replicas[i].indexed = &report{at: view.at, start: p.Start, epochs: t.epochs}
+					set.replicas[i].indexed = &report{at: view.at, start: p.Start, epochs: t.epochs}
 				}
 			}
 		}
@@ -194,14 +194,14 @@ func (src *sources) findTails() {
 }
 
 // mayUseBackup reports whether a tail index can be a source for the query.
-func (src *sources) mayUseBackup(b *backup, view *backupView) bool {
+func (set *replicaSet) mayUseBackup(b *backup, view *backupView) bool {
 	switch v := b.volume; {
-	case v == src.q.Volume && !b.earlier:
+	case v == set.q.Volume && !b.earlier:
 		return true
-	case src.q.Alone, v == src.q.Except, view.Clone, !b.earlier && (v.Clone() || src.clones[v]):
+	case set.q.Alone, v == set.q.Except, view.Clone, !b.earlier && (v.Clone() || set.clones[v]):
 		return false
 	}
-	return cmp.Or(src.q.Cluster, view.Cluster) == view.Cluster
+	return cmp.Or(set.q.Cluster, view.Cluster) == view.Cluster
 }
 
 // raiseStartFromTails raises the log start offset and the high watermark to those in the tail

@@ -74,19 +74,19 @@ func (r *tailReader) advance(ctx context.Context) error {
 	case r.failed != nil, !errors.Is(err, ErrUnusable), p.segment != nil && r.written != before:
 		return err
 	}
-	source, err := r.log.Retry(ctx)
+	retried, err := r.log.Retry(ctx)
 	if err != nil {
 		return err
 	}
-	for _, f := range source.Findings() {
+	for _, f := range retried.Findings() {
 		if f.Kind == BadObject && f.To >= r.log.Next {
 			r.log.add(f.Kind, f.From, f.To, "%s", f.Text)
 		}
 	}
 	// The chain may have grown by the segments that have replaced the pieces.
-	r.parts = source.parts
-	for _, s := range source.Segments {
-		if s.End >= r.from && s.End < source.partsFrom && (s.complete || !source.Compacted) {
+	r.parts = retried.parts
+	for _, s := range retried.Segments {
+		if s.End >= r.from && s.End < retried.partsFrom && (s.complete || !retried.Compacted) {
 			r.parts = append(r.parts, segmentPart(s))
 		}
 	}

@@ -35,8 +35,8 @@ func (g backedUp) must(err error) {
 
 // publish stores the manifests and then the backups. It returns v's packs.
 func (g backedUp) publish() []string {
-	g.v.Describe()
-	g.w.Describe()
+	g.v.PutManifests()
+	g.w.PutManifests()
 	g.w.Backup()
 	_, packs := g.v.Backup()
 	return packs
@@ -157,7 +157,7 @@ func TestTails(t *testing.T) {
 func TestIndexAfterTheManifests(t *testing.T) {
 	g := newBackedUp(t)
 	g.v.Log("t-0").Upload(0, 10, 20, 30)
-	g.v.Describe()
+	g.v.PutManifests()
 	truth := g.w.Log("t-0", epoch{0, 12}, epoch{1, 20}).Tail(20, 24)
 	truth.Start = 12
 	g.w.Log("new-0").Tail(0, 3)
@@ -218,7 +218,7 @@ func TestDamagedPack(t *testing.T) {
 				if got := tailSummary(l); got != want {
 					t.Errorf("got %s, want %s", got, want)
 				}
-				l.Cut()
+				l.TruncateAtGap()
 				if spare == 7 && l.End() != 7 {
 					t.Errorf("after the cut: %s", tailSummary(l))
 				}
@@ -231,7 +231,7 @@ func TestDamagedPack(t *testing.T) {
 func TestDamagedIndex(t *testing.T) {
 	g := newBackedUp(t)
 	g.v.Log("t-0").Upload(0, 10).Tail(10, 12)
-	g.v.Describe()
+	g.v.PutManifests()
 	index, _ := g.v.Backup()
 	g.b.Corrupt(index, func(b []byte) []byte { b[20] ^= 1; return b })
 	if got, want := tailSummary(g.log()), "start 0: 0-9 [bad_object 0-]"; got != want {
@@ -310,7 +310,7 @@ func TestRandomPieces(t *testing.T) {
 			requests++
 		}
 		l := g.log()
-		l.Cut()
+		l.TruncateAtGap()
 		if l.End() != want {
 			t.Fatalf("seed %d: got %s, want the end %d", seed, tailSummary(l), want)
 		}

@@ -88,7 +88,7 @@ func (c *Catalog) ClusterState(ctx context.Context, cluster string) (*clustersta
 	}
 	state, err := clusterstate.Load(ctx, c.opt.Store, c.opt.Prefix, names, cluster)
 	if errors.Is(err, clusterstate.ErrCorrupt) || errors.Is(err, clusterstate.ErrNewer) || errors.Is(err, objstore.ErrArchived) {
-		return nil, []Finding{About(BadObject, "", "no saved cluster state can be used: %v", err)}, nil
+		return nil, []Finding{PartitionFinding(BadObject, "", "no saved cluster state can be used: %v", err)}, nil
 	}
 	if state == nil {
 		return nil, nil, err
@@ -96,7 +96,7 @@ func (c *Catalog) ClusterState(ctx context.Context, cluster string) (*clustersta
 	var findings []Finding
 	for _, f := range state.Failures {
 		if f.Part == clusterstate.PartObject {
-			findings = append(findings, About(BadObject, "", "%s", f))
+			findings = append(findings, PartitionFinding(BadObject, "", "%s", f))
 		}
 	}
 	return state, findings, nil
@@ -198,7 +198,7 @@ func (c *Catalog) addDirectories(ctx context.Context, s *topicSet, v *Volume) er
 			}
 			if id == "" {
 				if !d.inc.IsZero() {
-					s.findings = append(s.findings, About(LeftOut, name, "the directory on volume %s is not listed, because the store records no topic id for it", v.Name))
+					s.findings = append(s.findings, PartitionFinding(LeftOut, name, "the directory on volume %s is not listed, because the store records no topic id for it", v.Name))
 				}
 				continue
 			}

@@ -37,7 +37,7 @@ func eachCrowded(t *testing.T, test func(c crowded)) {
 // nameInMetadata adds the partition's name to its uploads, as later versions do.
 func (c crowded) nameInMetadata(name string) {
 	l := c.v.Logs[name]
-	for _, rec := range l.Records {
+	for _, rec := range l.Markers {
 		key := l.Key(rec, storefmt.LogSuffix)
 		info, err := c.b.Head(c.Context(), key)
 		c.must(err)
@@ -95,7 +95,7 @@ func (c crowded) restores(want ...string) {
 func TestTruncatedNames(t *testing.T) {
 	eachCrowded(t, func(c crowded) {
 		one, ten := c.v.Log(c.one).Upload(0, 5), c.v.Log(c.ten).Upload(0, 10, 20)
-		c.v.Describe()
+		c.v.PutManifests()
 		one.Upload(5, 10)
 		ten.Upload(20, 30)
 		c.attaches(c.one, "start 0: 0-4 5-9")
@@ -114,7 +114,7 @@ func TestTruncatedNameWithoutManifest(t *testing.T) {
 	eachCrowded(t, func(c crowded) {
 		c.v.Log(c.one)
 		ten := c.v.Log(c.ten)
-		c.v.Describe()
+		c.v.PutManifests()
 		ten.Upload(0, 10)
 		c.attaches(c.one, "start 0: [conflict 0-]")
 		c.attaches(c.ten, "start 0: [conflict 0-]")
@@ -133,7 +133,7 @@ func TestTruncatedNameWithoutManifest(t *testing.T) {
 // A topic that is newer than the volume's manifest is reported, or found by its metadata.
 func TestTruncatedNameOfUnlistedTopic(t *testing.T) {
 	eachCrowded(t, func(c crowded) {
-		c.v.Describe()
+		c.v.PutManifests()
 		c.v.Log(c.ten).Upload(0, 10)
 		c.restores("unsupported")
 		c.nameInMetadata(c.ten)
@@ -146,9 +146,9 @@ func TestTruncatedNameInExclusive(t *testing.T) {
 	eachCrowded(t, func(c crowded) {
 		c.v.Log(c.one).Upload(0, 5)
 		ten := c.v.Log(c.ten).Upload(0, 10, 20)
-		c.v.Describe()
+		c.v.PutManifests()
 		catalog := c.open()
-		lost, err := catalog.Exclusive(c.Context(), nil, []Deletion{{Stem: ten.Key(ten.Records[1], ""), Path: c.ten[:200], Start: 10}}, nil)
+		lost, err := catalog.Exclusive(c.Context(), nil, []Deletion{{Stem: ten.Key(ten.Markers[1], ""), Path: c.ten[:200], Start: 10}}, nil)
 		c.must(err)
 		if !slices.Equal(lost, []Range{{c.ten, catalogtest.TopicID, 10, 19}}) {
 			c.Errorf("lost: %v", lost)
@@ -164,8 +164,8 @@ func TestTruncatedNamesShareUpload(t *testing.T) {
 	w.Log(c.one).Upload(0, 10)
 	c.v.Log(c.one)
 	c.v.Log(c.ten).Upload(0, 10)
-	c.v.Describe()
-	w.Describe()
+	c.v.PutManifests()
+	w.PutManifests()
 	catalog := c.open()
 	l, err := catalog.Log(t.Context(), Query{Name: c.one, Volume: catalog.Volume("v")})
 	c.must(err)

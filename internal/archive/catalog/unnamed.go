@@ -21,7 +21,7 @@ import (
 type probe struct {
 	*upload
 	info objstore.Info
-	rec  marker.Record
+	rec  marker.Marker
 	err  error // the metadata is unusable
 
 	releasedBy ref // the last reference, if the upload is being deleted
@@ -52,7 +52,7 @@ func (inv *inventory) addUnnamed(ctx context.Context, owners map[*privateDir]*Vo
 		case remote.ShiftOf(p.info.Metadata) != 0: // only a manifest says which history has this copy
 		case inv.attached && inv.TopicID == "": // Kafka has not created the topic, so this is the source's
 		case topic != "" && inv.TopicID != "" && topic != inv.TopicID:
-		case p.private == nil && !inv.referencedBySource(p):
+		case p.private == nil && !inv.referencedByReplica(p):
 			if !unknown[p.upload] {
 				inv.addReleasedEpochs(p)
 			}
@@ -76,7 +76,7 @@ func (inv *inventory) addReleasedEpochs(p *probe) {
 	if v == nil || inv.clones[v] || v != inv.q.Volume && !inv.mayUse(v) || p.info.Metadata[layout.TopicIDKey] != inv.TopicID {
 		return
 	}
-	inv.witnesses = append(inv.witnesses, parseEpochList(p.info.Metadata[layout.LeaderEpochKey]))
+	inv.historyParts = append(inv.historyParts, parseEpochList(p.info.Metadata[layout.LeaderEpochKey]))
 }
 
 // probeUnnamed reads the metadata of the wanted uploads that no manifest names. It returns those
@@ -94,7 +94,7 @@ func (inv *inventory) probeUnnamed(ctx context.Context, wanted func(*upload) boo
 	for _, p := range probes {
 		switch {
 		case p.info.Size == 0: // deleted since the listing
-		case errors.Is(p.err, remote.ErrLaterObject):
+		case errors.Is(p.err, remote.ErrNewerObject):
 			inv.add(Unsupported, p.start, Unbounded, "the segment at offset %d needs a newer tierfs: %s: %v", p.start, p.stem, p.err)
 		case p.err != nil:
 			inv.KeepsObjects = true
@@ -136,7 +136,7 @@ func (inv *inventory) wantedDirs(ctx context.Context, owners map[*privateDir]*Vo
 			continue
 		}
 		wanted[l] = topic != "" && topic == inv.TopicID || topic == "" && v == inv.q.Volume
-		if !wanted[l] && v == inv.q.Volume && v.described.stored.IsZero() {
+		if !wanted[l] && v == inv.q.Volume && v.manifestStamp.stored.IsZero() {
 			inv.leaveOut(len(l.uploads))
 		}
 	}
@@ -156,10 +156,10 @@ func (inv *inventory) superseded(u *upload) bool {
 		return false
 	}
 	r := inv.own.reports[len(inv.own.reports)-1]
-	records := inv.own.manifest.Records
+	markers := inv.own.manifest.Records
 	described := inv.own.manifest.Next
-	if len(records) > 0 {
-		described = max(described, records[len(records)-1].Start)
+	if len(markers) > 0 {
+		described = max(described, markers[len(markers)-1].Start)
 	}
 	return len(r.epochs) == 0 && u.start < described && !u.stored.After(r.at.stored)
 }
@@ -172,7 +172,7 @@ func (inv *inventory) head(ctx context.Context, p *probe) (err error) {
 	} else if err != nil {
 		return err
 	}
-	p.rec, p.err = remote.RecordOf(inv.c.opt.Store, p.info.Metadata)
+	p.rec, p.err = remote.MarkerOf(inv.c.opt.Store, p.info.Metadata)
 	if p.err != nil {
 		return nil
 	}
@@ -190,10 +190,10 @@ func (inv *inventory) head(ctx context.Context, p *probe) (err error) {
 	return nil
 }
 
-// referencedBySource reports whether a shared upload may belong to this history. A legacy clone
+// referencedByReplica reports whether a shared upload may belong to this history. A legacy clone
 // (see isLegacyClone) uploads into the original's group, and only the references tell its uploads
 // apart.
-func (inv *inventory) referencedBySource(p *probe) bool {
+func (inv *inventory) referencedByReplica(p *probe) bool {
 	if inv.segments[segmentKey{p.start, p.digest}] != nil { // the same bytes as a replica has
 		return true
 	}
@@ -233,7 +233,7 @@ func (inv *inventory) addProbed(p *probe, owner *Volume) {
 	s := inv.segment(p.rec)
 	inv.noteCompaction(s, p.info.Metadata)
 	if epochs := parseEpochList(p.info.Metadata[layout.LeaderEpochKey]); len(epochs) > 0 && reg.Shift == 0 {
-		inv.witnesses = append(inv.witnesses, epochs)
+		inv.historyParts = append(inv.historyParts, epochs)
 		s.epoch = history(epochs).at(s.End)
 		if epochs[0].Start > s.Start {
 			s.trimmedEpochs = epochs

@@ -17,7 +17,7 @@ import (
 
 // inventory has the segments and the uploads that the store has of a log's sources.
 type inventory struct {
-	sources
+	replicaSet
 	uploads   map[string]*upload // by stem
 	listed    map[string]int     // how many uploads there are below a prefix of keys
 	segments  map[segmentKey]*Segment
@@ -42,8 +42,8 @@ type segmentKey struct {
 
 func newInventory(l *Log) *inventory {
 	return &inventory{
-		sources: sources{Log: l, clones: map[*Volume]bool{}},
-		uploads: map[string]*upload{}, listed: map[string]int{}, segments: map[segmentKey]*Segment{}, of: map[*upload]*Segment{},
+		replicaSet: replicaSet{Log: l, clones: map[*Volume]bool{}},
+		uploads:    map[string]*upload{}, listed: map[string]int{}, segments: map[segmentKey]*Segment{}, of: map[*upload]*Segment{},
 	}
 }
 
@@ -113,7 +113,7 @@ func (inv *inventory) listCandidates(ctx context.Context) (map[*privateDir]*Volu
 		}
 		for _, l := range privateDirs {
 			owners[l] = v
-			inv.addLife(l)
+			inv.addPrivateDir(l)
 		}
 	}
 	var roots []string
@@ -150,13 +150,13 @@ func (inv *inventory) mayHavePrivate(v *Volume) bool {
 		// Only its objects can say that it has the partition, if it has no manifest, or if the partition
 		// is newer than the manifests of the known replicas.
 		isNew := len(inv.replicas) > 0 && !slices.ContainsFunc(inv.replicas, func(r *replica) bool { return r.listed || r.manifest != nil })
-		return inv.TopicID != "" && inv.mayUse(v) && !inv.clones[v] && (v.described.stored.IsZero() || isNew) && !v.Seen.IsZero()
+		return inv.TopicID != "" && inv.mayUse(v) && !inv.clones[v] && (v.manifestStamp.stored.IsZero() || isNew) && !v.Seen.IsZero()
 	}
 	manifest := inv.replicas[i].manifest
 	return manifest == nil || len(manifest.Records) == 0 || !manifest.Records[len(manifest.Records)-1].Shared()
 }
 
-func (inv *inventory) addLife(l *privateDir) {
+func (inv *inventory) addPrivateDir(l *privateDir) {
 	inv.listed[l.prefix] = len(l.uploads)
 	for _, u := range l.uploads {
 		inv.uploads[u.stem] = u
@@ -179,7 +179,7 @@ func (inv *inventory) listRoot(ctx context.Context, root string) error {
 }
 
 // locate returns the upload that a record names, or nil.
-func (inv *inventory) locate(ctx context.Context, reg *storefmt.Registration, rec marker.Record) (*upload, error) {
+func (inv *inventory) locate(ctx context.Context, reg *storefmt.Registration, rec marker.Marker) (*upload, error) {
 	if rec.Shared() {
 		err := inv.listRoot(ctx, reg.Shared)
 		return inv.uploads[reg.Stem(rec)], err
@@ -191,7 +191,7 @@ func (inv *inventory) locate(ctx context.Context, reg *storefmt.Registration, re
 			return nil, err
 		}
 		for _, l := range privateDirs {
-			inv.addLife(l)
+			inv.addPrivateDir(l)
 		}
 	}
 	return inv.uploads[reg.Stem(rec)], nil
@@ -252,7 +252,7 @@ func (inv *inventory) addNamed(ctx context.Context, r *replica) error {
 				break
 			}
 			c := inv.addCopy(s, u, rec, reg, r.volume)
-			if i := slices.IndexFunc(u.refs, func(one ref) bool { return one.hold == rec.Hold }); i >= 0 && r.volume.OwnsReferences() {
+			if i := slices.IndexFunc(u.refs, func(one ref) bool { return one.id == rec.Hold }); i >= 0 && r.volume.OwnsReferences() {
 				u.refs[i].volume = r.volume
 				u.refs[i].known = true
 				u.refs[i].named = true
@@ -268,7 +268,7 @@ func (inv *inventory) addNamed(ctx context.Context, r *replica) error {
 	return nil
 }
 
-func (inv *inventory) segment(rec marker.Record) *Segment {
+func (inv *inventory) segment(rec marker.Marker) *Segment {
 	key := segmentKey{rec.Start, rec.LogHash}
 	if inv.segments[key] == nil {
 		inv.segments[key] = &Segment{Start: rec.Start, End: rec.End, Size: rec.Size, first: rec.FirstTimestamp, last: rec.MaxTimestamp, epoch: unknownEpoch}
@@ -277,7 +277,7 @@ func (inv *inventory) segment(rec marker.Record) *Segment {
 }
 
 // addCopy adds an upload to its segment. It returns nil if the upload is unusable.
-func (inv *inventory) addCopy(s *Segment, u *upload, rec marker.Record, reg *storefmt.Registration, by *Volume) *Copy {
+func (inv *inventory) addCopy(s *Segment, u *upload, rec marker.Marker, reg *storefmt.Registration, by *Volume) *Copy {
 	if i := slices.IndexFunc(s.Copies, func(c *Copy) bool { return c.upload == u }); i >= 0 {
 		return s.Copies[i]
 	}
@@ -285,11 +285,11 @@ func (inv *inventory) addCopy(s *Segment, u *upload, rec marker.Record, reg *sto
 	if why := cmp.Or(inv.q.unusable[u.stem], u.defect(rec)); why != "" {
 		s.lost, s.damaged = u.stem+storefmt.LogSuffix+": "+why, s.damaged || !u.released()
 		if why == markedBad {
-			inv.marked = append(inv.marked, &Copy{Record: rec, Registration: reg, upload: u})
+			inv.marked = append(inv.marked, &Copy{Marker: rec, Registration: reg, upload: u})
 		}
 		return nil
 	}
-	c := &Copy{Record: rec, Registration: reg, upload: u, own: by == inv.q.Volume && by != nil}
+	c := &Copy{Marker: rec, Registration: reg, upload: u, own: by == inv.q.Volume && by != nil}
 	if !rec.Shared() && !c.own {
 		c.Owner = by
 	}
@@ -304,7 +304,7 @@ func (u *upload) released() bool { return u.pendingDeletion && len(u.refs) == 0 
 const markedBad = "a volume has marked the upload as damaged"
 
 // defect says why a listed upload cannot be that of a record; "" if it can.
-func (u *upload) defect(rec marker.Record) string {
+func (u *upload) defect(rec marker.Marker) string {
 	switch {
 	case u.size == 0:
 		return "the object is missing"
@@ -314,7 +314,7 @@ func (u *upload) defect(rec marker.Record) string {
 		return markedBad
 	case u.released():
 		return "the object is being deleted"
-	case rec.Flags&marker.FlagSums != 0 && len(u.sidecars) == 0:
+	case rec.Flags&marker.FlagBlockChecksums != 0 && len(u.sidecars) == 0:
 		return "its block checksums are missing"
 	}
 	return ""

@@ -39,9 +39,9 @@ func (c *Catalog) Usage(ctx context.Context) (map[string]Usage, error) {
 			return err
 		}
 		for _, u := range uploads {
-			holders := u.referrers()
-			for _, v := range holders {
-				t.add(v, partition, u.id, u.size, !slices.ContainsFunc(holders, func(other *Volume) bool { return other != v && other.Running }))
+			referrers := u.referrers()
+			for _, v := range referrers {
+				t.add(v, partition, u.id, u.size, !slices.ContainsFunc(referrers, func(other *Volume) bool { return other != v && other.Running }))
 				t.addEarlier(v, u, u.pinnedByPredecessor(v))
 			}
 		}
@@ -51,7 +51,7 @@ func (c *Catalog) Usage(ctx context.Context) (map[string]Usage, error) {
 		if err == nil && v.Clone() {
 			_, err = c.EachNamed(ctx, v, func(n Named) {
 				if n.Current {
-					t.add(v, path.Base(path.Dir(path.Dir(n.Stem))), n.Record.UploadID, remote.StoredSize(n.Record), false)
+					t.add(v, path.Base(path.Dir(path.Dir(n.Stem))), n.Marker.UploadID, remote.StoredSize(n.Marker), false)
 				}
 			})
 		}
@@ -120,8 +120,8 @@ func (c *Catalog) tallyPrivate(ctx context.Context, t *tally, v *Volume) error {
 // referrers returns the volumes under whose names the upload is referenced.
 func (u *upload) referrers() (out []*Volume) {
 	for _, r := range u.refs {
-		if r.namesake != nil && !slices.Contains(out, r.namesake) {
-			out = append(out, r.namesake)
+		if r.nameOwner != nil && !slices.Contains(out, r.nameOwner) {
+			out = append(out, r.nameOwner)
 		}
 	}
 	return out
@@ -138,7 +138,7 @@ func (c *Catalog) identifyAll(ctx context.Context, partition string, uploads []*
 	if err := each(ctx, replicas, c.readReplica); err != nil {
 		return err
 	}
-	named := map[marker.HoldID]*Volume{}
+	named := map[marker.RefID]*Volume{}
 	for _, r := range replicas {
 		if r.manifest != nil && r.volume.OwnsReferences() {
 			for _, rec := range r.manifest.Records {
@@ -149,9 +149,9 @@ func (c *Catalog) identifyAll(ctx context.Context, partition string, uploads []*
 	return each(ctx, uploads, func(ctx context.Context, u *upload) error {
 		for i := range u.refs {
 			r := &u.refs[i]
-			if v := named[r.hold]; v != nil {
+			if v := named[r.id]; v != nil {
 				r.volume = v
-				r.namesake = v
+				r.nameOwner = v
 				r.known = true
 			}
 			if err := c.identify(ctx, u, r); err != nil {

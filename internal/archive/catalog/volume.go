@@ -45,10 +45,10 @@ type Volume struct {
 	// Findings concern the whole volume.
 	Findings []Finding
 
-	dir       string // key prefix, without the final slash
-	home      string // dir when the manifests were written; differs in a copied bucket
-	elsewhere bool   // it is a member of a group, under another prefix
-	logDir    string // Kafka's directory.id
+	dir         string // key prefix, without the final slash
+	originalDir string // dir when the manifests were written; differs in a copied bucket
+	elsewhere   bool   // it is a member of a group, under another prefix
+	logDir      string // Kafka's directory.id
 
 	replacedUntil time.Time // see [Volume.Predecessor]
 
@@ -57,11 +57,11 @@ type Volume struct {
 	backups      []*backup
 	damagedIndex Finding // zero unless one of its tail indexes is unusable
 
-	described stamp                                // of its own manifest; zero if there is none
-	manifests map[marker.Incarnation]objstore.Info // of partitions, including removed ones
-	dirs      map[string][]*directory              // by partition name, newest first
-	logs      map[string]storefmt.LogState         // of Iggy, from its own manifest
-	fenced    []string                             // the paths of Iggy's fenced directories
+	manifestStamp stamp                                // of its own manifest; zero if there is none
+	manifests     map[marker.Incarnation]objstore.Info // of partitions, including removed ones
+	dirs          map[string][]*directory              // by partition name, newest first
+	logs          map[string]storefmt.LogState         // of Iggy, from its own manifest
+	fenced        []string                             // the paths of Iggy's fenced directories
 	// removals summarize its final manifests, by partition name. removalFindings name the unusable
 	// ones.
 	removals        map[string][]*removal
@@ -70,8 +70,8 @@ type Volume struct {
 	// checkpoint.
 	checkpointOnly map[string]bool
 	// All of its private uploads, once [Catalog.Partitions] has run.
-	privateDirs map[string][]*privateDir // by the name of a partition
-	everyLife   map[marker.Incarnation]*privateDir
+	privateDirs          map[string][]*privateDir // by the name of a partition
+	privateByIncarnation map[marker.Incarnation]*privateDir
 }
 
 // stamp is when a manifest was written.
@@ -114,7 +114,7 @@ func (v *Volume) Differs(meta []byte) (own, other string) {
 // can name those of its original. So does a copy of a volume's objects under another name, whose
 // manifests were written below the original's name.
 func (v *Volume) OwnsReferences() bool {
-	return !v.Clone() && (v.home == "" || slices.Contains(strings.Split(v.home, "/"), path.Base(v.dir)))
+	return !v.Clone() && (v.originalDir == "" || slices.Contains(strings.Split(v.originalDir, "/"), path.Base(v.dir)))
 }
 
 // Has reports whether the volume's newest manifests list a partition, by its directory name.
@@ -125,7 +125,7 @@ func (v *Volume) Has(partition string) bool {
 // copied reports whether the store's time of a manifest is that of a copy of the bucket. Times of
 // objects then say nothing about their order.
 func (v *Volume) copied(at stamp) bool {
-	return v.home != "" && v.home != v.dir || !at.written.IsZero() && at.stored.Sub(at.written) > storefmt.HeartbeatTimeout
+	return v.originalDir != "" && v.originalDir != v.dir || !at.written.IsZero() && at.stored.Sub(at.written) > storefmt.HeartbeatTimeout
 }
 
 // later reports whether an object is known to be no older than a manifest, or there is no manifest.
@@ -149,7 +149,7 @@ func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
 		} else if !tails.add(v, o) {
 			return // a foreign object, such as manifest.bak
 		}
-		v.see(o.Modified)
+		v.noteActivity(o.Modified)
 	})
 	if err != nil {
 		return err
@@ -169,8 +169,8 @@ func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
 		v.Findings = append(v.Findings, *problem)
 	}
 	if m != nil && (v.Owner.Volume == "" || m.Volume == v.Owner.Volume) { // not an earlier volume of the name
-		v.described = stamp{m.Written, info.Modified}
-		v.home = m.Home
+		v.manifestStamp = stamp{m.Written, info.Modified}
+		v.originalDir = m.Home
 		v.addListed(m)
 	}
 	about := properties(v.Owner.Broker + " " + string(v.Files[storefmt.MetaFile]))
@@ -186,7 +186,7 @@ func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
 	return c.addRemovals(ctx, v, finals)
 }
 
-func (v *Volume) see(t time.Time) {
+func (v *Volume) noteActivity(t time.Time) {
 	if t.After(v.Seen) {
 		v.Seen = t
 	}
@@ -208,7 +208,7 @@ func (c *Catalog) readOwner(ctx context.Context, v *Volume, state map[string]obj
 			return err
 		}
 	}
-	v.see(info.Modified)
+	v.noteActivity(info.Modified)
 	beat := state[storefmt.HeartbeatKey("", v.dir, v.Owner.Epoch)]
 	v.Heartbeat = beat.Modified
 	if v.Heartbeat.IsZero() {
@@ -217,8 +217,8 @@ func (c *Catalog) readOwner(ctx context.Context, v *Volume, state map[string]obj
 	if b, err = readSmall(ctx, c.opt.Store, beat, storefmt.MaxOwnerSize); err != nil {
 		return err
 	}
-	var sign storefmt.Heartbeat
-	v.Unmounted = json.Unmarshal(b, &sign) == nil && sign.Unmounted
+	var heartbeat storefmt.Heartbeat
+	v.Unmounted = json.Unmarshal(b, &heartbeat) == nil && heartbeat.Unmounted
 	v.Running = !v.Unmounted && c.opt.Now.Sub(v.Heartbeat) <= storefmt.HeartbeatTimeout
 	return nil
 }
@@ -262,21 +262,21 @@ func (c *Catalog) addUnlisted(ctx context.Context, v *Volume) error {
 			return err
 		}
 		v.legacyClone = v.legacyClone || listed[inc] && isLegacyClone(v, m)
-		if home := homeOf(m); home != "" && v.home != v.dir {
-			v.home = home
+		if originalDir := originalDirOf(m); originalDir != "" && v.originalDir != v.dir {
+			v.originalDir = originalDir
 		}
 		if !listed[inc] {
 			at := stamp{m.Written, v.manifests[inc].Modified}
-			v.add(m.Path, &directory{inc: inc, at: at, topicID: topicIn(m.Files), current: at.compare(v.described) > 0})
+			v.add(m.Path, &directory{inc: inc, at: at, topicID: topicIn(m.Files), current: at.compare(v.manifestStamp) > 0})
 		}
 		return nil
 	})
 	return err
 }
 
-// homeOf returns the volume's key prefix at the time when a manifest was written, or "" if the
+// originalDirOf returns the volume's key prefix at the time when a manifest was written, or "" if the
 // manifest does not record it.
-func homeOf(m *storefmt.Manifest) string {
+func originalDirOf(m *storefmt.Manifest) string {
 	if reg, ok := m.Registry[m.Incarnation]; ok && !reg.Apart {
 		return volumeDirOf(reg)
 	}
@@ -303,7 +303,7 @@ func readManifest[M storefmt.Manifest | storefmt.VolumeManifest | storefmt.Final
 	case !errors.Is(err, storefmt.ErrManifest) && !unreadable(err):
 		return nil, nil, err
 	}
-	problem := About(kind, "", "%s cannot be used: %v", o.Key, err)
+	problem := PartitionFinding(kind, "", "%s cannot be used: %v", o.Key, err)
 	return nil, &problem, nil
 }
 

@@ -203,11 +203,11 @@ func describe(t catalog.Topic, state *clusterstate.State) Topic {
 		}
 	}
 	if len(t.Partitions) == 0 {
-		out.Findings = append(out.Findings, catalog.About(catalog.NotUploaded, "", "the store has nothing of the topic %s: it is new, or it is not tiered", t.Name))
+		out.Findings = append(out.Findings, catalog.PartitionFinding(catalog.NotUploaded, "", "the store has nothing of the topic %s: it is new, or it is not tiered", t.Name))
 		return out
 	}
 	for _, number := range out.Missing {
-		out.Findings = append(out.Findings, catalog.About(catalog.Gap, t.PartitionName(number), "the store has nothing of this partition"))
+		out.Findings = append(out.Findings, catalog.PartitionFinding(catalog.Gap, t.PartitionName(number), "the store has nothing of this partition"))
 	}
 	return out
 }
@@ -255,7 +255,7 @@ func readPartition(ctx context.Context, c *catalog.Catalog, t catalog.Topic, num
 	p.Offsets, p.Bytes = max(p.End, p.Start)-p.Start, l.Bytes()+p.TailBytes
 	p.Oldest, p.Newest, err = l.Times(ctx)
 	if errors.Is(err, catalog.ErrUnusable) {
-		p.Findings = append(p.Findings, catalog.About(catalog.Gap, l.Name, "the first records cannot be read: %v", err))
+		p.Findings = append(p.Findings, catalog.PartitionFinding(catalog.Gap, l.Name, "the first records cannot be read: %v", err))
 	} else if err != nil {
 		return p, fmt.Errorf("%s: %w", l.Name, err)
 	}

@@ -55,7 +55,7 @@ func TestList(t *testing.T) {
 	dead := b.Replica("a", 1, 24*time.Hour)
 	dead.Log("orders-0").Upload(0, 5, 10)
 	last := dead.Log("orders-1").Upload(0, 7)
-	dead.Describe()
+	dead.PutManifests()
 	got, r := list(t, b.Store, inventory.Options{})
 	want(t, got, r, 0, c+" orders: 2 of 2, 17 offsets")
 
@@ -83,7 +83,7 @@ func TestList(t *testing.T) {
 	want(t, got, r, 1, c+" local: 0 of 2, 0 offsets", c+" orders: 2 of 3, 17 offsets", c+" young: 1 of 1, 2 offsets")
 
 	// A lost segment and a damaged cluster state are problems too, but only those of listed topics count.
-	if err := b.Store.Delete(t.Context(), last.Key(last.Records[0], storefmt.LogSuffix)); err != nil {
+	if err := b.Store.Delete(t.Context(), last.Key(last.Markers[0], storefmt.LogSuffix)); err != nil {
 		t.Fatal(err)
 	}
 	b.Object(storefmt.ClusterStateKey(catalogtest.Prefix, "a"), []byte("damaged"), nil)
@@ -100,8 +100,8 @@ func TestCloneIsListedApart(t *testing.T) {
 	drill.Claim(0)
 	original.Log("t-0").Upload(0, 5)
 	drill.Log("t-0").Upload(0, 5, 9)
-	original.Describe()
-	drill.Describe()
+	original.PutManifests()
+	drill.PutManifests()
 	got, r := list(t, b.Store, inventory.Options{})
 	want(t, got, r, 0, catalogtest.Cluster+" t: 1 of 1, 5 offsets", catalogtest.Cluster+" tdrill: 1 of 1, 9 offsets")
 }

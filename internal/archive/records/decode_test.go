@@ -20,7 +20,7 @@ import (
 )
 
 // decodeAll returns the records of whole batches.
-func decodeAll(f *inflater, data []byte) (all []truth, err error) {
+func decodeAll(f *inflater, data []byte) (all []writtenRecord, err error) {
 	c := &chunk{data: data}
 	err = c.index(int64(len(data)), segment.Kafka)
 	for _, b := range c.batches {
@@ -28,7 +28,7 @@ func decodeAll(f *inflater, data []byte) (all []truth, err error) {
 			if text := appendJSON([]byte(`{"offset":`), r); !json.Valid(text) {
 				panic(string(text))
 			}
-			all = append(all, truth{offset: r.offset, timestamp: r.timestamp, key: slices.Clone(r.key), value: slices.Clone(r.value)})
+			all = append(all, writtenRecord{offset: r.offset, timestamp: r.timestamp, key: slices.Clone(r.key), value: slices.Clone(r.value)})
 			return nil
 		}))
 	}
@@ -47,9 +47,9 @@ func TestRealSegments(t *testing.T) {
 	f, total := must(newInflater(DefaultMaxBatchSize)), 0
 	for i, data := range realSegments() {
 		fetched, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{}, &kmsg.FetchResponseTopicPartition{RecordBatches: data}, kgo.DefaultDecompressor(), nil)
-		var want []truth
+		var want []writtenRecord
 		for _, r := range fetched.Records {
-			want = append(want, truth{offset: uint64(r.Offset), timestamp: r.Timestamp.UnixMilli(), key: r.Key, value: r.Value})
+			want = append(want, writtenRecord{offset: uint64(r.Offset), timestamp: r.Timestamp.UnixMilli(), key: r.Key, value: r.Value})
 			if r.Timestamp.IsZero() {
 				want[len(want)-1].timestamp = noTimestamp
 			}
@@ -85,7 +85,7 @@ func TestLegacyMessageSets(t *testing.T) {
 func TestUnusualBatches(t *testing.T) {
 	f := must(newInflater(DefaultMaxBatchSize))
 	const nanoseconds = 1_700_000_000_000_000_000 // a producer's mistake
-	batch := encode(0, 1, 0, -1, []truth{{timestamp: nanoseconds}, {offset: 1}})
+	batch := encode(0, 1, 0, -1, []writtenRecord{{timestamp: nanoseconds}, {offset: 1}})
 	if got, err := decodeAll(f, batch); err != nil || got[0].timestamp != nanoseconds || got[1].timestamp != 0 {
 		t.Errorf("got %+v, %v", got, err)
 	}
@@ -102,7 +102,7 @@ func FuzzDecode(f *testing.F) {
 	for _, data := range realSegments() {
 		f.Add(data[:min(len(data), 2000)])
 	}
-	f.Add(encode(0, 0, 0, -1, []truth{{headers: []kmsg.Header{header("a", nil), header("a", []byte{0xff})}}}))
+	f.Add(encode(0, 0, 0, -1, []writtenRecord{{headers: []kmsg.Header{header("a", nil), header("a", []byte{0xff})}}}))
 	f.Add([]byte("\x02\x01\x00\x00\x00a\x02\x02\x00\x00\x00hi"))
 	inflater := must(newInflater(1 << 20))
 	f.Fuzz(func(t *testing.T, data []byte) {

@@ -105,17 +105,17 @@ func expect(t *testing.T, b *catalogtest.Bucket, o Options, from, next uint64, f
 }
 
 // upload stores batches as a segment with its indexes and timestamps.
-func upload(l *catalogtest.Log, start uint64, content []byte) marker.Record {
+func upload(l *catalogtest.Log, start uint64, content []byte) marker.Marker {
 	sum := must(segment.Walk(bytes.NewReader(content), int64(len(content)), start, segment.Kafka, nil))
 	indexes := must(kafkalog.Replay(bytes.NewReader(content), start, nil))
 	rec := l.Store(start, sum.End, content, map[string][]byte{".index": indexes.Offset, ".timeindex": indexes.Time})
 	rec.FirstTimestamp, rec.MaxTimestamp = sum.FirstTimestamp, sum.MaxTimestamp
-	l.Records[len(l.Records)-1] = rec
+	l.Markers[len(l.Markers)-1] = rec
 	return rec
 }
 
-// truth is a record that a test has written.
-type truth struct {
+// writtenRecord is a record that a test has written.
+type writtenRecord struct {
 	offset     uint64
 	timestamp  int64
 	key, value []byte
@@ -133,7 +133,7 @@ func compress(codec int, data []byte) []byte {
 }
 
 // encode returns a batch with the offsets from base to last.
-func encode(base, last uint64, attributes int16, producer int64, records []truth) []byte {
+func encode(base, last uint64, attributes int16, producer int64, records []writtenRecord) []byte {
 	b := kmsg.RecordBatch{
 		FirstOffset: int64(base), Magic: 2, Attributes: attributes, LastOffsetDelta: int32(last - base),
 		FirstTimestamp: records[0].timestamp, ProducerID: producer, NumRecords: int32(len(records)),
@@ -152,7 +152,7 @@ func encode(base, last uint64, attributes int16, producer int64, records []truth
 // model writes a random log, and remembers its records.
 type model struct {
 	*rand.Rand
-	records []truth
+	records []writtenRecord
 	next    uint64
 	open    map[int64]*kafkalog.Role
 }
@@ -171,7 +171,7 @@ func (m *model) batch() []byte {
 	if outcome := m.open[producer]; outcome != nil && m.IntN(3) == 0 && (producer > 0 || m.IntN(15) == 0) {
 		kind := m.IntN(2)
 		*outcome, m.open[producer], m.next = []kafkalog.Role{kafkalog.Abort, kafkalog.Commit}[kind], nil, base+1
-		return encode(base, base, transactional|controlBatch, producer, []truth{{offset: base, timestamp: m.timestamp(), key: []byte{0, 0, 0, byte(kind)}, value: make([]byte, 6)}})
+		return encode(base, base, transactional|controlBatch, producer, []writtenRecord{{offset: base, timestamp: m.timestamp(), key: []byte{0, 0, 0, byte(kind)}, value: make([]byte, 6)}})
 	}
 	if producer >= 0 {
 		attributes = transactional
@@ -185,7 +185,7 @@ func (m *model) batch() []byte {
 	first := len(m.records)
 	for range 1 + m.IntN(8) {
 		m.next += uint64(m.IntN(10) / 9) // as after compaction
-		r := truth{offset: m.next, timestamp: m.timestamp(), key: m.bytes(), value: m.bytes(), outcome: m.open[producer]}
+		r := writtenRecord{offset: m.next, timestamp: m.timestamp(), key: m.bytes(), value: m.bytes(), outcome: m.open[producer]}
 		for range m.IntN(6) / 2 {
 			r.headers = append(r.headers, kmsg.Header{Key: "h", Value: m.bytes()})
 		}

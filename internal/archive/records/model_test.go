@@ -62,9 +62,9 @@ func (m *model) store(t *testing.T) (*catalogtest.Bucket, uint64) {
 			t.Fatal(err)
 		}
 	}
-	start := m.Uint64N(l.Records[0].End + 1)
+	start := m.Uint64N(l.Markers[0].End + 1)
 	r.Files[storefmt.LogStartFile] = fmt.Appendf(nil, "0\n1\nt 0 %d\n", start)
-	r.Describe()
+	r.PutManifests()
 	r.Backup()
 	for _, key := range b.Keys() {
 		if content, _ := b.Bytes(key); shift != 0 && strings.Contains(key, "/manifest-") {
@@ -79,7 +79,7 @@ func (m *model) store(t *testing.T) (*catalogtest.Bucket, uint64) {
 }
 
 // wanted returns the records that the options select if no transaction stops the output.
-func (m *model) wanted(o Options, from uint64) (want []truth) {
+func (m *model) wanted(o Options, from uint64) (want []writtenRecord) {
 	for _, r := range m.records {
 		switch at := time.UnixMilli(r.timestamp); {
 		case r.offset < from, !o.Uncommitted && r.outcome != nil && *r.outcome != kafkalog.Commit, len(want) == 0 && at.Before(o.Since):
@@ -98,18 +98,18 @@ func (m *model) check(t *testing.T, b *catalogtest.Bucket, o Options, from uint6
 	if p.Err != nil || p.End != m.next {
 		t.Fatalf("%+v from %d: got %+v, want the end %d", o, from, p, m.next)
 	}
-	isOpen := func(r truth) bool { return !o.Uncommitted && r.outcome != nil && *r.outcome == kafkalog.Member }
+	isOpen := func(r writtenRecord) bool { return !o.Uncommitted && r.outcome != nil && *r.outcome == kafkalog.Member }
 	if p.Open != nil { // the output may stop only in an open transaction
-		if i := slices.IndexFunc(m.records, func(r truth) bool { return r.offset >= *p.Open }); !isOpen(m.records[i]) {
+		if i := slices.IndexFunc(m.records, func(r writtenRecord) bool { return r.offset >= *p.Open }); !isOpen(m.records[i]) {
 			t.Fatalf("%+v from %d: stopped at offset %d, which is not in an open transaction", o, from, *p.Open)
 		}
-		want = slices.DeleteFunc(want, func(r truth) bool { return r.offset >= *p.Open })
+		want = slices.DeleteFunc(want, func(r writtenRecord) bool { return r.offset >= *p.Open })
 	}
 	if len(lines) != len(want) {
 		t.Fatalf("%+v from %d: got %d records, want %d", o, from, len(lines), len(want))
 	}
 	for i, l := range lines {
-		got := truth{offset: l.Offset, timestamp: l.Timestamp, key: l.key(), value: l.value(), outcome: want[i].outcome}
+		got := writtenRecord{offset: l.Offset, timestamp: l.Timestamp, key: l.key(), value: l.value(), outcome: want[i].outcome}
 		for _, h := range l.Headers {
 			got.headers = append(got.headers, header(string(h.key()), h.value()))
 		}
@@ -117,7 +117,7 @@ func (m *model) check(t *testing.T, b *catalogtest.Bucket, o Options, from uint6
 			t.Fatalf("%+v from %d: got %+v, want %+v", o, from, got, want[i])
 		}
 	}
-	if len(lines) > 0 && slices.ContainsFunc(m.records, func(r truth) bool {
+	if len(lines) > 0 && slices.ContainsFunc(m.records, func(r writtenRecord) bool {
 		return isOpen(r) && (r.offset > lines[0].Offset || o.Since.IsZero() && r.offset >= from) && r.offset < lines[len(lines)-1].Offset
 	}) {
 		t.Fatalf("%+v from %d: the output has passed an open transaction", o, from)

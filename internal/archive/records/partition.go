@@ -98,10 +98,10 @@ type partitionReader struct {
 	transactions *transactions // nil if they do not matter
 	pending      []*chunk      // the batches that are not printed yet
 	pendingBytes int
-	// scout is the second stream, whose next batch is at or after scoutAt.
-	scout     func() (*chunk, error, bool)
-	stopScout func()
-	scoutAt   uint64
+	// lookAheadStream is the second stream, whose next batch is at or after lookAheadOffset.
+	lookAheadStream func() (*chunk, error, bool)
+	stopLookAhead   func()
+	lookAheadOffset uint64
 }
 
 // readListed continues after a failure in a log whose objects were not all listed. A full listing
@@ -117,7 +117,7 @@ func (r *partitionReader) readListed(ctx context.Context, q catalog.Query, p *Pa
 	}
 	r.pending = nil
 	r.pendingBytes = 0
-	r.scout = nil
+	r.lookAheadStream = nil
 	return r.read(ctx, l, p)
 }
 
@@ -136,7 +136,7 @@ func (r *partitionReader) read(ctx context.Context, l *catalog.Log, p *Partition
 		r.remote = r.wantedRemote(ctx)
 	}
 	r.from = max(r.from, l.Start)
-	asked := r.from
+	requested := r.from
 	if r.since > 0 {
 		r.from = min(skipOlder(r.log, r.from, r.since), r.log.FirstMissing(r.from, r.since*1000))
 	}
@@ -144,8 +144,8 @@ func (r *partitionReader) read(ctx context.Context, l *catalog.Log, p *Partition
 	r.end = p.End
 	if loss != nil {
 		r.end = min(r.end, loss.From)
-	} else if asked > p.End {
-		return partitionErrorf("--offset %d is beyond the store's end offset %d", asked, p.End)
+	} else if requested > p.End {
+		return partitionErrorf("--offset %d is beyond the store's end offset %d", requested, p.End)
 	}
 	if !r.job.Uncommitted && r.log.Layout == layout.Kafka {
 		r.transactions = newTransactions()
@@ -179,8 +179,8 @@ func (r *partitionReader) wantedRemote(ctx context.Context) []catalog.Finding {
 
 // readBatches fails with errOpen if a transaction has no marker before the end.
 func (r *partitionReader) readBatches(ctx context.Context) error {
-	r.stopScout = func() {}
-	defer func() { r.stopScout() }()
+	r.stopLookAhead = func() {}
+	defer func() { r.stopLookAhead() }()
 	main := &stream{job: r.job, log: r.log, next: r.from, end: r.end, since: r.since, unusable: r.noteBadCopy}
 	for c, err := range main.chunks(ctx) {
 		if err != nil {
@@ -224,18 +224,18 @@ func (r *partitionReader) noteBadCopy(s *catalog.Segment, cause error) {
 
 // lookAhead reads the next chunk beyond the pending ones only for its markers.
 func (r *partitionReader) lookAhead(ctx context.Context, l *catalog.Log) error {
-	if scanned := r.transactions.scanned; r.scout == nil || r.scoutAt < scanned {
-		r.stopScout()
-		r.scout, r.stopScout = iter.Pull2((&stream{job: r.job, log: l, next: scanned, end: r.end}).chunks(ctx))
+	if scanned := r.transactions.scanned; r.lookAheadStream == nil || r.lookAheadOffset < scanned {
+		r.stopLookAhead()
+		r.lookAheadStream, r.stopLookAhead = iter.Pull2((&stream{job: r.job, log: l, next: scanned, end: r.end}).chunks(ctx))
 	}
-	c, err, ok := r.scout()
+	c, err, ok := r.lookAheadStream()
 	if !ok {
 		return r.commitCleaned(ctx)
 	} else if err != nil {
 		return err
 	}
 	defer c.release()
-	r.scoutAt = c.batches[len(c.batches)-1].Last + 1
+	r.lookAheadOffset = c.batches[len(c.batches)-1].Last + 1
 	return r.advance(c)
 }
 

@@ -29,7 +29,7 @@ func replica(b *catalogtest.Bucket, name string, bounds ...uint64) (keys []strin
 	for i := range len(bounds) - 1 {
 		keys = append(keys, l.Key(upload(l, bounds[i], l.Batches(bounds[i], bounds[i+1])), ".log"))
 	}
-	r.Describe()
+	r.PutManifests()
 	return keys
 }
 
@@ -106,10 +106,10 @@ func TestSinceDoesNotPassNewerRecordsInAGap(t *testing.T) {
 	l := r.Log("t-0")
 	for offset, timestamp := range []int64{1000, 3000, 1500, 4000} {
 		at := uint64(offset)
-		upload(l, at, encode(at, at, 0, -1, []truth{{offset: at, timestamp: timestamp}}))
+		upload(l, at, encode(at, at, 0, -1, []writtenRecord{{offset: at, timestamp: timestamp}}))
 	}
-	r.Describe()
-	if err := b.Delete(t.Context(), l.Key(l.Records[1], ".log")); err != nil {
+	r.PutManifests()
+	if err := b.Delete(t.Context(), l.Key(l.Markers[1], ".log")); err != nil {
 		t.Fatal(err)
 	}
 	expect(t, b, Options{Since: time.UnixMilli(2000)}, 0, 0, "offsets 1 to 1 are missing")
@@ -121,7 +121,7 @@ func TestSegmentThatIsNotUploadedYet(t *testing.T) {
 	b := catalogtest.New(t)
 	r := b.Replica("a", 1, 0)
 	r.Log("t-0").Upload(0, 10).Upload(20, 30)
-	r.Describe()
+	r.PutManifests()
 	expect(t, b, Options{}, 0, 10, "Offsets 10 to 19 cannot be used")
 }
 
@@ -132,7 +132,7 @@ func TestWrongOffsetAtEndOfBlock(t *testing.T) {
 	l := r.Log("t-0")
 	content, _, _ := segmenttest.Kafka(0, 10, 1, firstBlockSize*2/5)
 	flip(b, l.Key(upload(l, 0, content), ".log"), 1, 7, 4)
-	r.Describe()
+	r.PutManifests()
 	expect(t, b, Options{}, 0, 1, "offsets 1 to 9 cannot be read")
 }
 
@@ -140,7 +140,7 @@ func TestDamagedTail(t *testing.T) {
 	b := catalogtest.New(t)
 	r := b.Replica("a", 1, time.Hour)
 	r.Log("t-0").Upload(0, 10).Tail(10, 20, 30, 40)
-	r.Describe()
+	r.PutManifests()
 	_, packs := r.Backup()
 	flip(b, packs[1], 5, 0, 1)
 	expect(t, b, Options{}, 0, 20, "offsets 20 to 39 cannot be read")
@@ -153,7 +153,7 @@ func TestOffsetLimits(t *testing.T) {
 	r := b.Replica("a", 1, 0)
 	l := r.Log("t-0").Upload(0, 10, 20, 30)
 	l.Start = 10
-	r.Describe()
+	r.PutManifests()
 	expect(t, b, Options{}, 10, 30, "")
 	expect(t, b, Options{Offset: new(uint64(9))}, 0, 0, "below the log start offset 10")
 	expect(t, b, Options{Offset: new(uint64(30))}, 0, 0, "")
@@ -165,7 +165,7 @@ func TestCompactedOffsetsAreNoGap(t *testing.T) {
 	r := b.Replica("a", 1, 0)
 	l := r.Log("t-0").Upload(0, 10).Upload(20, 30)
 	l.Compacted, l.Contiguous = true, true
-	r.Describe()
+	r.PutManifests()
 	if lines, report := cat(t, b, Options{}); len(lines) != 20 || report.Partitions[0].Err != nil {
 		t.Errorf("got %d records and %+v", len(lines), report)
 	}
@@ -181,8 +181,8 @@ func TestPartitions(t *testing.T) {
 			r.Log(fmt.Sprint("t-", number)).Upload(0, 10, 20, 30)
 		}
 	}
-	r.Describe()
-	flip(b, r.Logs["t-3"].Key(r.Logs["t-3"].Records[1], ".log"), 0, 70, 1)
+	r.PutManifests()
+	flip(b, r.Logs["t-3"].Key(r.Logs["t-3"].Markers[1], ".log"), 0, 70, 1)
 	lines, report := cat(t, b, Options{})
 	next := map[int32]uint64{}
 	for _, l := range lines {
@@ -218,7 +218,7 @@ func TestChooseTopic(t *testing.T) {
 		r.Private, r.Topic, r.Owner.CloneOf = true, otherID, clone
 		r.Claim(time.Hour)
 		r.Log("t-0").Upload(0, uint64(len(name)))
-		r.Describe()
+		r.PutManifests()
 	}
 	expect(t, b, Options{TopicID: catalogtest.TopicID}, 0, 10, "")
 	expect(t, b, Options{TopicID: otherID, Cluster: catalogtest.Cluster}, 0, 1, "")
@@ -263,7 +263,7 @@ func TestSeekIsCheap(t *testing.T) {
 		}
 		large, _, _ := segmenttest.Kafka(1200, 100, 10, 2000)
 		upload(l, 1200, large)
-		r.Describe()
+		r.PutManifests()
 		for _, o := range []Options{{Since: segmenttest.Time(1955)}, {Offset: new(uint64(1955))}} {
 			var out bytes.Buffer
 			store := &countingStore{Store: b}
@@ -287,7 +287,7 @@ func TestWrongIndex(t *testing.T) {
 		copy(index[i+4:i+8], index[i+36:])
 	}
 	r.Log("t-0").Store(0, next-1, content, map[string][]byte{".index": index})
-	r.Describe()
+	r.PutManifests()
 	expect(t, b, Options{Offset: new(uint64(50))}, 50, 100, "")
 }
 
@@ -301,7 +301,7 @@ func TestLargeBatches(t *testing.T) {
 		content, want = append(content, segmenttest.KafkaBatch(uint64(offset), segmenttest.Epoch, [][]byte{value})...), append(append(want, value...), '\n')
 	}
 	upload(r.Log("t-0"), 0, content)
-	r.Describe()
+	r.PutManifests()
 	var out bytes.Buffer
 	if _, err := Write(t.Context(), &out, options(b, Options{Raw: true})); err != nil || !bytes.Equal(out.Bytes(), want) {
 		t.Errorf("got %d bytes, want %d: %v", out.Len(), len(want), err)
@@ -313,7 +313,7 @@ func TestBatchThatInflates(t *testing.T) {
 	const limit, inflated = 1 << 20, 64 << 20
 	zeros := make([]byte, inflated)
 	for codec := range int16(4) {
-		batch := encode(0, 0, codec+1, -1, []truth{{value: zeros}})
+		batch := encode(0, 0, codec+1, -1, []writtenRecord{{value: zeros}})
 		f := must(newInflater(max(limit, len(batch))))
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
@@ -329,10 +329,10 @@ func TestUntilBeforeDeletedRecords(t *testing.T) {
 	b := catalogtest.New(t)
 	r := b.Replica("a", 1, 0)
 	l := r.Log("t-0").Upload(0, 10, 20)
-	r.Describe()
+	r.PutManifests()
 	expect(t, b, Options{Until: segmenttest.Time(0)}, 0, 0, "")
 	for _, l.Start = range []uint64{10, 20} {
-		r.Describe()
+		r.PutManifests()
 		expect(t, b, Options{Until: segmenttest.Time(5)}, 0, 0, fmt.Sprint("offsets below ", l.Start, " were deleted"))
 	}
 	expect(t, b, Options{Until: time.Now().Add(time.Hour)}, 0, 0, "")
@@ -348,8 +348,8 @@ func TestOpenTransactionInSparseSegment(t *testing.T) {
 		l.Compacted = true
 		l.Sparse = true
 		l.Cleaner = &cleaner
-		upload(l, 0, append(encode(0, 0, 0, -1, []truth{{}}), encode(5, 5, 1<<4, 9, []truth{{offset: 5}})...))
-		r.Describe()
+		upload(l, 0, append(encode(0, 0, 0, -1, []writtenRecord{{}}), encode(5, 5, 1<<4, 9, []writtenRecord{{offset: 5}})...))
+		r.PutManifests()
 		if lines, report := cat(t, b, Options{}); len(lines) != want {
 			t.Errorf("%+v: got %d records, want %d; %+v", cleaner, len(lines), want, report)
 		}
@@ -362,9 +362,9 @@ func TestLongTransactionInCleanedLog(t *testing.T) {
 	r := b.Replica("a", 1, 0)
 	l := r.Log("t-0")
 	l.Compacted, l.Contiguous = true, true
-	upload(l, 0, encode(0, 0, 1<<4, 9, []truth{{}}))
+	upload(l, 0, encode(0, 0, 1<<4, 9, []writtenRecord{{}}))
 	l.Upload(2, 3, 4, 5, 6, 7, 8, 9, 10)
-	r.Describe()
+	r.PutManifests()
 	if lines, report := cat(t, b, Options{}); len(lines) != 9 || report.Partitions[0].Open != nil {
 		t.Errorf("got %d records, and %+v", len(lines), report)
 	}
@@ -376,12 +376,12 @@ func TestLongTransaction(t *testing.T) {
 		b := catalogtest.New(t)
 		r := b.Replica("a", 1, 0)
 		l := r.Log("t-0")
-		upload(l, 0, encode(0, 0, 1<<4, 9, []truth{{}}))
+		upload(l, 0, encode(0, 0, 1<<4, 9, []writtenRecord{{}}))
 		l.Upload(1, 2, 3, 4, 5, 6, 7, 8, 9, 10)
 		if aborted {
 			l.Pieces = append(l.Pieces, kafkalog.AbortBatch(kafkalog.Transaction{ProducerID: 9}, 10, 0))
 		}
-		r.Describe()
+		r.PutManifests()
 		r.Backup()
 		var gets atomic.Int32
 		b.SetHook(func(_ context.Context, op, key string) error {
@@ -405,10 +405,10 @@ func TestIggy(t *testing.T) {
 	for _, start := range []uint64{0, 400} {
 		content, index, next := segmenttest.Iggy(start, 100, 4, 1000)
 		l.Store(start, next-1, content, map[string][]byte{".index": index})
-		rec := &l.Records[len(l.Records)-1]
+		rec := &l.Markers[len(l.Markers)-1]
 		rec.FirstTimestamp, rec.MaxTimestamp = segmenttest.Time(start).UnixMicro(), segmenttest.Time(next-4).UnixMicro()
 	}
-	r.Describe()
+	r.PutManifests()
 	expect(t, b, Options{Topic: "1/2"}, 0, 800, "")
 	expect(t, b, Options{Topic: "1/2", Since: segmenttest.Time(701), Until: segmenttest.Time(720)}, 704, 720, "")
 	lines, _ := cat(t, b, Options{Topic: "1/2", Offset: new(uint64(301)), Count: 1})

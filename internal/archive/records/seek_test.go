@@ -23,9 +23,9 @@ func TestSeekIntoLongLog(t *testing.T) {
 			upload(l, offset, l.Batches(offset, offset+1))
 		}
 		// The manifest does not name the offsets 398, 400 and 401.
-		lost := l.Key(l.Records[3+350-20], ".log")
-		l.Records = append(l.Records[:3+398-20], l.Records[3+399-20:]...)
-		r.Describe()
+		lost := l.Key(l.Markers[3+350-20], ".log")
+		l.Markers = append(l.Markers[:3+398-20], l.Markers[3+399-20:]...)
+		r.PutManifests()
 		l.Upload(400, 401, 402)
 
 		var out bytes.Buffer
@@ -42,7 +42,7 @@ func TestSeekIntoLongLog(t *testing.T) {
 			t.Fatal(err)
 		}
 		expect(t, b, Options{Since: segmenttest.Time(18)}, 18, 350, "--offset 351` continues")
-		if err := b.Delete(t.Context(), l.Key(l.Records[3+30-20], ".log")); err != nil {
+		if err := b.Delete(t.Context(), l.Key(l.Markers[3+30-20], ".log")); err != nil {
 			t.Fatal(err)
 		}
 		expect(t, b, Options{Offset: new(uint64(18))}, 18, 30, "--offset 31` continues")

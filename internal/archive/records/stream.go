@@ -143,7 +143,7 @@ func (s *stream) report(bad *catalog.Segment, cause error) {
 // isObjectError reports whether an error concerns one copy of a segment, and not the whole store.
 func isObjectError(err error) bool {
 	return errors.As(err, new(tooLargeError)) || slices.ContainsFunc([]error{
-		errDamaged, objstore.ErrNotFound, objstore.ErrRange, objstore.ErrArchived, objstore.ErrChecksum, remote.ErrLaterObject,
+		errDamaged, objstore.ErrNotFound, objstore.ErrRange, objstore.ErrArchived, objstore.ErrChecksum, remote.ErrNewerObject,
 	}, func(target error) bool { return errors.Is(err, target) })
 }
 

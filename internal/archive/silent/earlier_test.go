@@ -19,7 +19,7 @@ func TestEarlierVolumeOfTheName(t *testing.T) {
 		shared := old.Log("t-0").Upload(0, 10, 20)
 		old.Private = true
 		private := old.Log("u-0").Upload(0, 5)
-		old.Describe()
+		old.PutManifests()
 		heartbeat, err := json.Marshal(storefmt.Heartbeat{Volume: "old"})
 		if err != nil {
 			t.Fatal(err)
@@ -28,14 +28,14 @@ func TestEarlierVolumeOfTheName(t *testing.T) {
 		time.Sleep(time.Hour)
 		current := b.Replica("self", 1, 0)
 		current.Log("t-0").Upload(10, 20, 30)
-		current.Describe()
+		current.PutManifests()
 
 		var m Monitor
 		o := Options{Store: b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix, Self: "self", Epoch: 1, HeartbeatInterval: 10 * time.Minute}
 		if err := m.Pass(t.Context(), o); err != nil {
 			t.Fatal(err)
 		}
-		want := shared.Records[0].Size + private.Records[0].Size
+		want := shared.Markers[0].Size + private.Markers[0].Size
 		if got := m.Volumes(); len(got) != 1 || !got[0].Earlier || got[0].Pinned != want || time.Since(got[0].Since) != time.Hour {
 			t.Errorf("got %+v, want an earlier volume that pins %d bytes", got, want)
 		}

@@ -100,9 +100,9 @@ func directories(groups string, mounts []mountinfo.Mount) []string {
 			if m.Type != kind {
 				continue
 			}
-			below := filepath.Clean("/" + fields[2]) // a cgroup outside the container's begins with "/.."
-			for ; below != "/"; below = filepath.Dir(below) {
-				dirs = append(dirs, filepath.Join(m.Point, below))
+			relative := filepath.Clean("/" + fields[2]) // a cgroup outside the container's begins with "/.."
+			for ; relative != "/"; relative = filepath.Dir(relative) {
+				dirs = append(dirs, filepath.Join(m.Point, relative))
 			}
 			dirs = append(dirs, m.Point)
 		}

@@ -79,7 +79,7 @@ func (w *Watcher) Run(ctx context.Context, changed func(MemoryLimit)) {
 }
 
 // follow checks the limit until ctx ends. Between two checks it pauses and then calls await.
-func (w *Watcher) follow(ctx context.Context, changed func(MemoryLimit), pause time.Duration, await func()) {
+func (w *Watcher) follow(ctx context.Context, changed func(MemoryLimit), interval time.Duration, await func()) {
 	for {
 		before := w.Limit()
 		if w.check() == nil && w.Limit() != before {
@@ -88,7 +88,7 @@ func (w *Watcher) follow(ctx context.Context, changed func(MemoryLimit), pause t
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(pause):
+		case <-time.After(interval):
 		}
 		await()
 	}

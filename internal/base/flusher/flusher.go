@@ -34,11 +34,11 @@ type Flusher struct {
 	cancel     context.CancelFunc
 	background sync.WaitGroup
 
-	mu     sync.Mutex // guards the process
-	cmd    *exec.Cmd
-	stdin  io.WriteCloser
-	stdout io.Closer
-	answer *bufio.Reader
+	mu        sync.Mutex // guards the process
+	cmd       *exec.Cmd
+	stdin     io.WriteCloser
+	stdout    io.Closer
+	responses *bufio.Reader
 }
 
 // New returns a flusher whose helper has the environment environ. The caller must close it.
@@ -144,7 +144,7 @@ func (f *Flusher) start() error {
 	f.cmd = cmd
 	f.stdin = stdin
 	f.stdout = stdout
-	f.answer = bufio.NewReader(stdout)
+	f.responses = bufio.NewReader(stdout)
 	return nil
 }
 
@@ -156,7 +156,7 @@ func (f *Flusher) exchange(r request) error {
 		_, err = f.stdin.Write(append(line, '\n'))
 	}
 	if err == nil {
-		line, err = f.answer.ReadBytes('\n')
+		line, err = f.responses.ReadBytes('\n')
 	}
 	if err == nil {
 		err = json.Unmarshal(line, &result)

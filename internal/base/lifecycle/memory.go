@@ -6,25 +6,25 @@ import (
 	"time"
 )
 
-// maxTopicBytes limits the names in a [Memory], which has to fit into a state file.
+// maxTopicBytes limits the names in a [SavedLoss], which has to fit into a state file.
 const maxTopicBytes = 32 << 10
 
-// Witness is a rule that the response for an object has shown.
-type Witness struct {
+// ObservedRule is a rule that the response for an object has shown.
+type ObservedRule struct {
 	Key  string `json:"key"`
 	Rule Rule   `json:"rule"`
 }
 
 // Evidence is what the store has told a mount about its rules.
 type Evidence struct {
-	Read      []Rule    `json:"read,omitempty"` // from the bucket's configuration
-	Witnesses []Witness `json:"witnesses,omitempty"`
-	OfKeys    []Rule    `json:"of_keys,omitempty"` // from the responses for key objects
+	Read     []Rule         `json:"read,omitempty"` // from the bucket's configuration
+	Observed []ObservedRule `json:"witnesses,omitempty"`
+	OfKeys   []Rule         `json:"of_keys,omitempty"` // from the responses for key objects
 }
 
-// Memory is what a later daemon needs to keep a known loss in force until the store or Kafka
+// SavedLoss is what a later daemon needs to keep a known loss in force until the store or Kafka
 // refutes it. The zero value means that there is no loss.
-type Memory struct {
+type SavedLoss struct {
 	Evidence
 	Problem string `json:"problem"`
 	// Retention is the longest known retention of the endangered topics, or 0. It applies to Topics,
@@ -33,8 +33,8 @@ type Memory struct {
 	Topics    []string      `json:"topics,omitempty"`
 }
 
-// Remember returns the memory of the retention of those topics that a loss names.
-func Remember(loss Finding, topics []Topic) (m Memory) {
+// SaveLoss returns the memory of the retention of those topics that a loss names.
+func SaveLoss(loss Finding, topics []Topic) (m SavedLoss) {
 	for _, t := range topics {
 		_, endangered := slices.BinarySearch(loss.Topics, t.Name)
 		if endangered && t.Known {
@@ -50,8 +50,8 @@ func Remember(loss Finding, topics []Topic) (m Memory) {
 	return m
 }
 
-// Recall gives a topic its remembered retention, unless Kafka has reported the current one.
-func (m Memory) Recall(t Topic) Topic {
+// ApplyTo gives a topic its remembered retention, unless Kafka has reported the current one.
+func (m SavedLoss) ApplyTo(t Topic) Topic {
 	_, listed := slices.BinarySearch(m.Topics, t.Name)
 	if t.Known || m.Retention == 0 || !listed && len(m.Topics) > 0 {
 		return t

@@ -168,8 +168,8 @@ func Command(pid int) string {
 // InDirectory returns a process that has a regular file below a directory open or mapped. The
 // directory may have millions of files, so it is walked only if some process has a file on the same
 // disk open.
-func InDirectory(source string) (Process, bool, error) {
-	root, _, err := statx(source, 0)
+func InDirectory(backingDir string) (Process, bool, error) {
+	root, _, err := statx(backingDir, 0)
 	if err != nil {
 		return Process{}, false, err
 	}
@@ -179,7 +179,7 @@ func InDirectory(source string) (Process, bool, error) {
 	if !some || err != nil {
 		return Process{}, false, err
 	}
-	files, err := regularFiles(source)
+	files, err := regularFiles(backingDir)
 	if err != nil {
 		return Process{}, false, fmt.Errorf("list the files of the backing directory: %w", err)
 	}

@@ -13,31 +13,31 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// usedSource creates a backing directory with one segment.
-func usedSource(t *testing.T) (source, file string) {
+// newBackingDir creates a backing directory with one segment.
+func newBackingDir(t *testing.T) (backingDir, file string) {
 	t.Helper()
-	source = t.TempDir()
-	if err := os.MkdirAll(filepath.Join(source, "orders-0"), 0o700); err != nil {
+	backingDir = t.TempDir()
+	if err := os.MkdirAll(filepath.Join(backingDir, "orders-0"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	file = filepath.Join(source, "orders-0", "00000000000000000000.log")
+	file = filepath.Join(backingDir, "orders-0", "00000000000000000000.log")
 	if err := os.WriteFile(file, []byte("x"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return source, file
+	return backingDir, file
 }
 
 // Files elsewhere, this process's own files and a working directory do not count as a use of the
 // backing directory.
-func TestNobodyUsesSource(t *testing.T) {
-	source, file := usedSource(t)
+func TestBackingDirNotInUse(t *testing.T) {
+	backingDir, file := newBackingDir(t)
 	other := filepath.Join(t.TempDir(), "other")
 	if err := os.WriteFile(other, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	t.Run("nobody", func(t *testing.T) {
 		keepOpen(t, `exec 3<"$1"; echo ready; read x; :`, other)
-		if u, ok, err := InDirectory(source); ok || err != nil {
+		if u, ok, err := InDirectory(backingDir); ok || err != nil {
 			t.Errorf("got %v, %v", u, err)
 		}
 	})
@@ -47,13 +47,13 @@ func TestNobodyUsesSource(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer f.Close()
-		if u, ok, err := InDirectory(source); ok || err != nil {
+		if u, ok, err := InDirectory(backingDir); ok || err != nil {
 			t.Errorf("got %v, %v", u, err)
 		}
 	})
 	t.Run("a directory does not count", func(t *testing.T) {
-		keepOpen(t, `cd "$1"; echo ready; read x; :`, source)
-		if u, ok, err := InDirectory(source); ok || err != nil {
+		keepOpen(t, `cd "$1"; echo ready; read x; :`, backingDir)
+		if u, ok, err := InDirectory(backingDir); ok || err != nil {
 			t.Errorf("got %v, %v", u, err)
 		}
 	})
@@ -61,11 +61,11 @@ func TestNobodyUsesSource(t *testing.T) {
 
 // The scan finds a process that has a file of the backing directory open, even through a hard link
 // from outside, or only mapped.
-func TestWhoUsesSource(t *testing.T) {
-	source, file := usedSource(t)
+func TestBackingDirInUse(t *testing.T) {
+	backingDir, file := newBackingDir(t)
 	t.Run("open", func(t *testing.T) {
 		pid := keepOpen(t, `exec 3<"$1"; echo ready; read x; :`, file)
-		u, ok, err := InDirectory(source)
+		u, ok, err := InDirectory(backingDir)
 		if !ok || err != nil || u.PID != pid || u.Command != "sh" || u.Path != file {
 			t.Errorf("got %v, %v, %v", u, ok, err)
 		}
@@ -74,21 +74,21 @@ func TestWhoUsesSource(t *testing.T) {
 		}
 	})
 	t.Run("open by a hard link from outside", func(t *testing.T) {
-		link := filepath.Join(filepath.Dir(source), "link")
+		link := filepath.Join(filepath.Dir(backingDir), "link")
 		if err := os.Link(file, link); err != nil {
 			t.Fatal(err)
 		}
 		defer os.Remove(link)
 		pid := keepOpen(t, `exec 3<"$1"; echo ready; read x; :`, link)
-		if u, ok, err := InDirectory(source); !ok || err != nil || u.PID != pid {
+		if u, ok, err := InDirectory(backingDir); !ok || err != nil || u.PID != pid {
 			t.Errorf("got %v, %v, %v", u, ok, err)
 		}
 	})
 	t.Run("mapped, and closed", func(t *testing.T) {
-		program := filepath.Join(source, "orders-0", "program")
+		program := filepath.Join(backingDir, "orders-0", "program")
 		copyFile(t, "/bin/sh", program)
 		pid := keepOpen(t, `exec "$1" -c 'echo ready; read x; :'`, program) // its text is mapped, no descriptor is left
-		u, ok, err := InDirectory(source)
+		u, ok, err := InDirectory(backingDir)
 		if !ok || err != nil || u.PID != pid {
 			t.Errorf("got %v, %v, %v", u, ok, err)
 		}
@@ -107,7 +107,7 @@ func copyFile(t *testing.T, from, to string) {
 }
 
 // A process whose working directory is on a mount is found by the mount's device.
-func TestWhoIsIn(t *testing.T) {
+func TestWorkingDirectoryOnDevice(t *testing.T) {
 	dir := t.TempDir()
 	if err := unix.Mount("tierfs-test", dir, "tmpfs", 0, ""); err != nil {
 		t.Fatal(err)
@@ -135,7 +135,7 @@ func TestWhoIsIn(t *testing.T) {
 
 // The scan never reads the links of a kernel thread, so it cannot time out on one.
 func TestScanSkipsKernelThreads(t *testing.T) {
-	_, file := usedSource(t)
+	_, file := newBackingDir(t)
 	proc, link := t.TempDir(), &fstest.MapFile{Mode: fs.ModeSymlink, Data: []byte(file)}
 	if err := os.CopyFS(proc, fstest.MapFS{ // these ids are above the kernel's limit
 		"5000001/statm": {Data: []byte("0 0 0 0 0 0 0\n")}, "5000001/fd/3": link,

@@ -9,16 +9,16 @@
 //   - Write-back. The kernel has already accepted the data from the broker, so an error would no
 //     longer reach the writer: [Reserve.Writeback].
 //   - A broker during startup. Kafka treats a write error at that time as corruption, and truncates
-//     its log: [Reserve.WithRoom].
+//     its log: [Reserve.WithSpace].
 //
 // # Checking for free space
 //
 //	for the broker's next write           [Reserve.Full], [Reserve.WhyFull]
-//	for a small file of tierfs            [Reserve.RoomForStep]
-//	for a small file of the broker        [Reserve.RoomForSmall]
-//	for a broker startup                  [Reserve.RoomForStart]
+//	for a small file of tierfs            [Reserve.CheckSpaceForStep]
+//	for a small file of the broker        [Reserve.HasSpaceForSmallWrite]
+//	for a broker startup                  [Reserve.SpaceForStartup]
 //	for a copy that the broker makes      [Reserve.UntilFull]
-//	for a rehydrated segment              [RoomFor]
+//	for a rehydrated segment              [CheckSpace]
 //	as the file system reports it         [SpaceOf]
 //	whether an error means lack of space  [NoSpace]
 //

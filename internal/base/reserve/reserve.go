@@ -111,7 +111,7 @@ func (r *Reserve) Refill() {
 // Resize adjusts the part for startups to the current number of partitions, and then refills the
 // large file as Refill does.
 func (r *Reserve) Resize() {
-	r.resize(r.partForStarts())
+	r.resize(r.partForStartups())
 	r.refillLarge()
 }
 

@@ -14,22 +14,22 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
-// world is a directory that stands for .tierfs, with its reserve.
-type world struct {
+// fixture is a directory that stands for .tierfs, with its reserve.
+type fixture struct {
 	*Reserve
 	t          *testing.T
 	path       string
 	partitions int
 }
 
-func newWorld(t *testing.T, path string) *world {
-	w := &world{t: t, path: path}
+func newFixture(t *testing.T, path string) *fixture {
+	w := &fixture{t: t, path: path}
 	w.reopen()
 	t.Cleanup(w.Close)
 	return w
 }
 
-func (w *world) reopen() {
+func (w *fixture) reopen() {
 	w.t.Helper()
 	if w.Reserve != nil {
 		w.Close()
@@ -44,19 +44,19 @@ func (w *world) reopen() {
 	})
 }
 
-func (w *world) Close() { w.Reserve.Close() }
+func (w *fixture) Close() { w.Reserve.Close() }
 
-func (w *world) do(err error) {
+func (w *fixture) do(err error) {
 	w.t.Helper()
 	if err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-func (w *world) file(name string) string { return filepath.Join(w.path, Dir, name) }
+func (w *fixture) file(name string) string { return filepath.Join(w.path, Dir, name) }
 
 // files lists the small files that are fully allocated.
-func (w *world) files() (whole []string) {
+func (w *fixture) files() (whole []string) {
 	w.t.Helper()
 	for i := range smallFiles {
 		var st unix.Stat_t
@@ -68,7 +68,7 @@ func (w *world) files() (whole []string) {
 }
 
 // largeSize returns the size of the large file, or 0 if it is missing or not fully allocated.
-func (w *world) largeSize() int64 {
+func (w *fixture) largeSize() int64 {
 	var st unix.Stat_t
 	if unix.Stat(w.file(largeName), &st) != nil || st.Blocks*512 < st.Size {
 		return 0
@@ -78,7 +78,7 @@ func (w *world) largeSize() int64 {
 
 // sync flushes only the world's disk. sync(2) would wait for the mounts of other tests, and write
 // back their dirty pages.
-func (w *world) sync() {
+func (w *fixture) sync() {
 	w.t.Helper()
 	dir, err := os.Open(w.path)
 	w.do(err)
@@ -86,13 +86,13 @@ func (w *world) sync() {
 	_ = unix.Syncfs(int(dir.Fd())) // a full disk may report failed writes
 }
 
-func (w *world) eat() {
+func (w *fixture) fillDisk() {
 	w.t.Helper()
-	w.do(disktest.Eat(filepath.Join(w.path, "fill")))
+	w.do(disktest.Fill(filepath.Join(w.path, "fill")))
 	w.sync()
 }
 
-func (w *world) makeRoom() {
+func (w *fixture) freeSpace() {
 	w.t.Helper()
 	fills, err := filepath.Glob(filepath.Join(w.path, "fill*"))
 	w.do(err)
@@ -108,7 +108,7 @@ func smallDisk(t *testing.T) string { return disktest.Mount(t, disktest.Ext4, 24
 // at most three times. Files that an operator has removed do not count, and all files are
 // recreated.
 func TestStepUsesSmallFiles(t *testing.T) {
-	w := newWorld(t, t.TempDir())
+	w := newFixture(t, t.TempDir())
 	w.Refill()
 	if got := w.files(); len(got) != smallFiles {
 		t.Fatalf("the reserve has %v", got)
@@ -139,20 +139,20 @@ func TestStepUsesSmallFiles(t *testing.T) {
 // the file system needs, and is kept while there is no space to grow it.
 func TestSmallFilesGrow(t *testing.T) {
 	disktest.Each(t, disktest.Smallest, func(t *testing.T, _ disktest.Kind, path string) {
-		w := &world{t: t, path: path}
+		w := &fixture{t: t, path: path}
 		w.do(os.Mkdir(filepath.Join(path, Dir), 0o700))
 		for i := range smallFiles {
 			w.do(os.WriteFile(w.file(smallName(i)), make([]byte, smallMinSize), 0o600))
 		}
 		w.sync()
-		w.eat()
+		w.fillDisk()
 		w.reopen()
 		defer w.Close()
 		w.Begin(0)
 		if got, err := os.ReadDir(filepath.Join(path, Dir)); len(got) != smallFiles || err != nil {
 			t.Errorf("on a full disk %v are left, %v", got, err)
 		}
-		w.makeRoom()
+		w.freeSpace()
 		w.reopen()
 		w.Begin(0)
 		if got := w.files(); len(got) != smallFiles {
@@ -164,7 +164,7 @@ func TestSmallFilesGrow(t *testing.T) {
 // TestPartForWriteback checks how much space is reserved for a given number of dirty bytes, that
 // nothing is reserved if the disk is too small, and that a sparse file does not count as a reserve.
 func TestPartForWriteback(t *testing.T) {
-	w := newWorld(t, smallDisk(t))
+	w := newFixture(t, smallDisk(t))
 	begin := func(dirty, want int64) {
 		t.Helper()
 		w.reopen()
@@ -186,7 +186,7 @@ func TestPartForWriteback(t *testing.T) {
 // TestWritebackErrors checks that errors other than a lack of space are returned immediately, and
 // mark the volume as full only if the disk accepts no writes.
 func TestWritebackErrors(t *testing.T) {
-	w := newWorld(t, t.TempDir())
+	w := newFixture(t, t.TempDir())
 	w.Begin(1 << 20)
 	for _, want := range []error{nil, unix.EFBIG, unix.EIO} {
 		n := 0
@@ -196,15 +196,15 @@ func TestWritebackErrors(t *testing.T) {
 	}
 }
 
-// TestFullUntilThereIsRoom checks that a write that runs out of space gets part of the reserve,
+// TestFullUntilSpaceIsFreed checks that a write that runs out of space gets part of the reserve,
 // that the volume is then full and reports this once, and that it recovers when there is space for
 // the reserve.
-func TestFullUntilThereIsRoom(t *testing.T) {
-	w := newWorld(t, smallDisk(t))
+func TestFullUntilSpaceIsFreed(t *testing.T) {
+	w := newFixture(t, smallDisk(t))
 	w.Begin(2 << 20)
-	var said []bool
-	w.OnFull(func(full bool) { said = append(said, full) })
-	w.eat()
+	var reported []bool
+	w.OnFull(func(full bool) { reported = append(reported, full) })
+	w.fillDisk()
 	size, tries := w.largeSize(), 0
 	w.do(w.Writeback(t.Context(), func() error {
 		tries++
@@ -216,48 +216,48 @@ func TestFullUntilThereIsRoom(t *testing.T) {
 	if got := w.largeSize(); tries != 2 || got != size-largestWrite || !w.Full() || w.WhyFull() != unix.ENOSPC {
 		t.Errorf("%d tries, %d of %d bytes are left, full: %v (%v)", tries, got, size, w.Full(), w.WhyFull())
 	}
-	w.eat()
+	w.fillDisk()
 	w.Refill()
 	if !w.Full() {
 		t.Error("room where there is none")
 	}
-	w.makeRoom()
+	w.freeSpace()
 	w.Refill()
-	if w.Full() || w.largeSize() != size || len(said) != 2 || !said[0] || said[1] {
-		t.Errorf("with room full: %v, %d of %d bytes; said %v", w.Full(), w.largeSize(), size, said)
+	if w.Full() || w.largeSize() != size || len(reported) != 2 || !reported[0] || reported[1] {
+		t.Errorf("with room full: %v, %d of %d bytes; said %v", w.Full(), w.largeSize(), size, reported)
 	}
 }
 
-// TestRoomForStarts checks that a starting broker gets space beyond the part reserved for
+// TestSpaceForStartups checks that a starting broker gets space beyond the part reserved for
 // write-back, that it waits when this space is used up, and that a lack of space for a whole
 // segment uses none of the reserve.
-func TestRoomForStarts(t *testing.T) {
-	w := newWorld(t, smallDisk(t))
+func TestSpaceForStartups(t *testing.T) {
+	w := newFixture(t, smallDisk(t))
 	w.partitions = 3
 	w.Begin(1 << 20)
 	w.Resize() // allocates the part for broker startup
 	size := w.largeSize()
-	w.eat()
-	need, has := w.RoomForStart()
+	w.fillDisk()
+	need, has := w.SpaceForStartup()
 	if has < need || size <= w.ForWriteback() {
 		t.Fatalf("a start needs %d bytes and has %d, in a reserve of %d", need, has, size)
 	}
 	starting, other := func() bool { return true }, func() bool { return false }
 	tries := 0
-	noRoom := func() error { tries++; return unix.ENOSPC }
-	if err := w.WithRoom(t.Context(), other, noRoom); !errors.Is(err, unix.ENOSPC) || tries != 1 {
+	noSpace := func() error { tries++; return unix.ENOSPC }
+	if err := w.WithSpace(t.Context(), other, noSpace); !errors.Is(err, unix.ENOSPC) || tries != 1 {
 		t.Errorf("who does not start: %v after %d tries", err, tries)
 	}
 	ended, end := context.WithCancel(t.Context())
 	end()
-	if err := w.WithRoom(ended, starting, func() error { return &Large{unix.ENOSPC} }); !errors.Is(err, context.Canceled) || w.largeSize() != size {
+	if err := w.WithSpace(ended, starting, func() error { return &SegmentSpaceError{unix.ENOSPC} }); !errors.Is(err, context.Canceled) || w.largeSize() != size {
 		t.Errorf("for a whole segment: %v, %d of %d bytes are left", err, w.largeSize(), size)
 	}
-	if err := w.WithRoom(ended, starting, noRoom); !errors.Is(err, context.Canceled) || w.largeSize() != w.ForWriteback() || w.ForWriteback() != 5<<18 {
+	if err := w.WithSpace(ended, starting, noSpace); !errors.Is(err, context.Canceled) || w.largeSize() != w.ForWriteback() || w.ForWriteback() != 5<<18 {
 		t.Errorf("without end: %v, and %d bytes are left", err, w.largeSize())
 	}
 	tries = 0
-	w.do(w.WithRoom(t.Context(), starting, func() error {
+	w.do(w.WithSpace(t.Context(), starting, func() error {
 		tries++
 		if tries == 5 {
 			return nil
@@ -273,8 +273,8 @@ func TestRoomForStarts(t *testing.T) {
 	}
 }
 
-// TestRoomFor checks that only the unallocated blocks of a file count.
-func TestRoomFor(t *testing.T) {
+// TestCheckSpace checks that only the unallocated blocks of a file count.
+func TestCheckSpace(t *testing.T) {
 	path := smallDisk(t)
 	f, err := os.Create(filepath.Join(path, "segment"))
 	if err != nil {
@@ -288,10 +288,10 @@ func TestRoomFor(t *testing.T) {
 	if err := unix.Fallocate(int(f.Fd()), 0, 0, disk.Available-(1<<20)); err != nil {
 		t.Fatal(err)
 	}
-	if err := RoomFor(int(f.Fd()), disk.Available-(1<<19)); err != nil {
+	if err := CheckSpace(int(f.Fd()), disk.Available-(1<<19)); err != nil {
 		t.Errorf("half a MiB is missing, one is free: %v", err)
 	}
-	if err := RoomFor(int(f.Fd()), disk.Size+(1<<20)); !NoSpace(err) || !isLarge(err) {
+	if err := CheckSpace(int(f.Fd()), disk.Size+(1<<20)); !NoSpace(err) || !isSegmentSpaceError(err) {
 		t.Errorf("more than the disk has: %v", err)
 	}
 }

@@ -37,21 +37,21 @@ func SpaceOf(fd int) (Space, error) {
 // NoSpace reports whether err means that a disk or a quota is exhausted.
 func NoSpace(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
 
-// Large reports a lack of space for a whole segment. The reserve is not used in this case, because
+// SegmentSpaceError reports a lack of space for a whole segment. The reserve is not used in this case, because
 // the failing attempts would only exhaust it.
-type Large struct{ Err error }
+type SegmentSpaceError struct{ Err error }
 
-func (e *Large) Error() string { return e.Err.Error() }
-func (e *Large) Unwrap() error { return e.Err }
+func (e *SegmentSpaceError) Error() string { return e.Err.Error() }
+func (e *SegmentSpaceError) Unwrap() error { return e.Err }
 
-func isLarge(err error) bool {
-	_, large := errors.AsType[*Large](err)
+func isSegmentSpaceError(err error) bool {
+	_, large := errors.AsType[*SegmentSpaceError](err)
 	return large
 }
 
-// RoomFor fails with a [*Large] if the disk lacks the blocks that an open file needs to reach size
+// CheckSpace fails with a [*SegmentSpaceError] if the disk lacks the blocks that an open file needs to reach size
 // bytes.
-func RoomFor(fd int, size int64) error {
+func CheckSpace(fd int, size int64) error {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
 		return sys.PathError("stat", "", err)
@@ -61,7 +61,7 @@ func RoomFor(fd int, size int64) error {
 		return sys.PathError("statfs", "", err)
 	}
 	if missing := size - st.Blocks*512; missing > disk.Free {
-		return &Large{fmt.Errorf("%d more bytes are needed, %d are free: %w", missing, disk.Free, unix.ENOSPC)}
+		return &SegmentSpaceError{fmt.Errorf("%d more bytes are needed, %d are free: %w", missing, disk.Free, unix.ENOSPC)}
 	}
 	return nil
 }

@@ -12,21 +12,21 @@ import (
 // never fail for lack of space. If the space is insufficient from the beginning, the broker gets an
 // error when it opens its first segment, which stops it before it has changed anything.
 const (
-	// startPerPartition is the number of bytes that a startup may need per partition on a
+	// startupPerPartition is the number of bytes that a startup may need per partition on a
 	// copy-on-write file system: a snapshot, an epoch checkpoint and its replacement, and the pages
 	// of two indexes.
-	startPerPartition = 48 << 10
-	// The part of the large file for startups is at most 1/startShare of the disk.
-	startShare = 64
-	// startGrowth is the increment in which that part grows as partitions are added.
-	startGrowth = 4 << 20
+	startupPerPartition = 48 << 10
+	// The part of the large file for startups is at most 1/startupShare of the disk.
+	startupShare = 64
+	// startupGrowth is the increment in which that part grows as partitions are added.
+	startupGrowth = 4 << 20
 )
 
-// WithRoom runs an operation that needs a little space, such as creating a file or writing a few
+// WithSpace runs an operation that needs a little space, such as creating a file or writing a few
 // bytes. For a starting broker, do is retried with space from the reserve, and then until space is
 // freed or ctx ends; do must hold no lock between attempts. For any other caller, do runs once.
 // starting is called only after do has failed for lack of space.
-func (r *Reserve) WithRoom(ctx context.Context, starting func() bool, do func() error) error {
+func (r *Reserve) WithSpace(ctx context.Context, starting func() bool, do func() error) error {
 	w := waiter{r: r, message: "the disk is full; broker startup is waiting for free space, because the broker would treat a write error as log corruption"}
 	for starts := false; ; {
 		seen := r.releases.Load()
@@ -34,7 +34,7 @@ func (r *Reserve) WithRoom(ctx context.Context, starting func() bool, do func() 
 		if starts = starts || NoSpace(err) && starting(); !starts || !NoSpace(err) {
 			return err
 		}
-		if !isLarge(err) && r.release(seen, r.partForWriteback()) {
+		if !isSegmentSpaceError(err) && r.release(seen, r.partForWriteback()) {
 			continue
 		}
 		if err := w.wait(ctx, err); err != nil {
@@ -43,11 +43,11 @@ func (r *Reserve) WithRoom(ctx context.Context, starting func() bool, do func() 
 	}
 }
 
-// RoomForStart returns how many bytes a broker startup may need, and how many are available to it.
+// SpaceForStartup returns how many bytes a broker startup may need, and how many are available to it.
 // It sees space that was freed just before the call, because an operator frees space and then
 // starts the broker at once.
-func (r *Reserve) RoomForStart() (need, has int64) {
-	need, has = r.startNeeds(), r.spare(true)
+func (r *Reserve) SpaceForStartup() (need, has int64) {
+	need, has = r.startupBytes(), r.spare(true)
 	if has < need {
 		_ = unix.Syncfs(r.disk) // btrfs reports freed space only after a commit
 		r.Resize()              // only an allocation shows that a quota has space again
@@ -56,26 +56,26 @@ func (r *Reserve) RoomForStart() (need, has int64) {
 	return need, has
 }
 
-// RoomForSmall reports whether a running broker may create a file, or write to a file without
+// HasSpaceForSmallWrite reports whether a running broker may create a file, or write to a file without
 // records, although the volume is full. A broker exits if it cannot write its cluster's metadata,
 // which arrives continuously in small amounts. Such writes are allowed while there is space beyond
 // the needs of write-back, so that all data that the kernel accepts can be stored, and then until
 // the reserve has only enough for a startup. The reserve is not used if a quota is exhausted,
 // because btrfs would release all of it at once.
-func (r *Reserve) RoomForSmall() bool {
+func (r *Reserve) HasSpaceForSmallWrite() bool {
 	return r.spare(false) >= largestWrite ||
-		r.WhyFull() != unix.EDQUOT && r.spare(true) >= r.startNeeds()+largestWrite
+		r.WhyFull() != unix.EDQUOT && r.spare(true) >= r.startupBytes()+largestWrite
 }
 
-func (r *Reserve) startNeeds() int64 {
-	return 2*r.steps.each.bytes + int64(r.partitions())*startPerPartition
+func (r *Reserve) startupBytes() int64 {
+	return 2*r.steps.each.bytes + int64(r.partitions())*startupPerPartition
 }
 
-// partForStarts returns the size of the large file's part for startups, with headroom for more
+// partForStartups returns the size of the large file's part for startups, with headroom for more
 // partitions and for the small files of a running broker.
-func (r *Reserve) partForStarts() int64 {
-	growths := 2*r.startNeeds()/startGrowth + 1
-	return min(growths*startGrowth, r.space().Size/startShare)
+func (r *Reserve) partForStartups() int64 {
+	growths := 2*r.startupBytes()/startupGrowth + 1
+	return min(growths*startupGrowth, r.space().Size/startupShare)
 }
 
 func (r *Reserve) partForWriteback() int64 {

@@ -111,8 +111,8 @@ func (r *Reserve) Step(do func() error) error {
 	}
 }
 
-// RoomForStep fails with ENOSPC if neither the disk nor the reserve has space for a small file.
-func (r *Reserve) RoomForStep() error {
+// CheckSpaceForStep fails with ENOSPC if neither the disk nor the reserve has space for a small file.
+func (r *Reserve) CheckSpaceForStep() error {
 	disk, err := SpaceOf(r.disk)
 	if err != nil {
 		return err

@@ -40,7 +40,7 @@ func (r *Reserve) Writeback(ctx context.Context, do func() error) error {
 		case !NoSpace(err):
 			r.reportLost(err)
 			return err
-		case isLarge(err):
+		case isSegmentSpaceError(err):
 			r.Wrote()
 		default:
 			r.markFull(err)
@@ -61,7 +61,7 @@ func (r *Reserve) Mapped(do func() error) error {
 	for {
 		seen := r.releases.Load()
 		err := do()
-		if !NoSpace(err) || isLarge(err) || !r.release(seen, 0) {
+		if !NoSpace(err) || isSegmentSpaceError(err) || !r.release(seen, 0) {
 			return err
 		}
 	}

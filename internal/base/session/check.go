@@ -67,7 +67,7 @@ func (t *Table) checkHeader() error {
 	if i, h := t.mem.get64(usedInodesAt), t.mem.get64(usedHandlesAt); i > t.inodes || h > t.handles {
 		return damaged("%d of %d inode slots and %d of %d handle slots in use", i, t.inodes, h, t.handles)
 	}
-	return t.checkStarts()
+	return t.checkStartups()
 }
 
 // checkInodes validates the inode slots and collects the free slots. It returns the numbers of all

@@ -26,7 +26,7 @@ type writer struct {
 
 	// The inode, the open file and the start that the current operation may change.
 	node, open uint64
-	start      Start
+	start      Startup
 }
 
 type slotOf[S, R any] struct {
@@ -63,7 +63,7 @@ func (w *writer) step() error {
 	case op < 8:
 		return w.table.SetMount(fmt.Sprint(w.rand.Uint64()), "name")
 	case op < 9:
-		w.start = Start{PID: 1 + w.rand.Uint32N(maxStarts), Born: 1 + w.rand.Uint64N(2)}
+		w.start = Startup{PID: 1 + w.rand.Uint32N(maxStartups), Born: 1 + w.rand.Uint64N(2)}
 		if w.rand.IntN(3) == 0 {
 			w.table.DropStart(w.start)
 		} else if w.rand.IntN(2) == 0 {
@@ -126,9 +126,9 @@ func (w *writer) change() {
 
 // same fails the test if anything in a table differs from before the operation, other than what the
 // operation may change.
-func (b before) same(t *testing.T, cut *Table, w *writer) {
+func (b before) same(t *testing.T, interrupted *Table, w *writer) {
 	t.Helper()
-	got := contentOf(cut)
+	got := contentOf(interrupted)
 	nodes := slices.DeleteFunc(got.nodes, func(in Inode) bool { return in.Number == w.node })
 	want := slices.DeleteFunc(slices.Clone(b.nodes), func(in Inode) bool { return in.Number == w.node })
 	if !slices.Equal(nodes, want) {
@@ -139,7 +139,7 @@ func (b before) same(t *testing.T, cut *Table, w *writer) {
 	if !slices.Equal(opens, wantOpens) {
 		t.Fatalf("handles but for %d: got %+v, want %+v", w.open, opens, wantOpens)
 	}
-	others := func(s Start) bool { return s.PID == w.start.PID && s.Born == w.start.Born }
+	others := func(s Startup) bool { return s.PID == w.start.PID && s.Born == w.start.Born }
 	starts, wantStarts := slices.DeleteFunc(got.starts, others), slices.DeleteFunc(slices.Clone(b.starts), others)
 	if !slices.Equal(starts, wantStarts) {
 		t.Fatalf("starts but for %+v: got %+v, want %+v", w.start, starts, wantStarts)
@@ -153,7 +153,7 @@ func keysOf[K ~uint64, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)
 
 // After each memory store in a random sequence of operations, the table is consistent, and each
 // change is applied completely or not at all.
-func TestTableCutAnywhere(t *testing.T) {
+func TestTableInterruptedAnywhere(t *testing.T) {
 	table := smallTable(t)
 	w := newWriter(table, 1)
 	for i := range uint64(exchanges) { // fill all slots, so that each new exchange replaces an old one
@@ -163,14 +163,14 @@ func TestTableCutAnywhere(t *testing.T) {
 	cuts := 0
 	table.mem.stored = func() {
 		cuts++
-		cut, err := parseTable(alignedCopy(table.mem.bytes))
+		interrupted, err := parseTable(alignedCopy(table.mem.bytes))
 		if err != nil {
 			t.Fatalf("cut %d: %v", cuts, err)
 		}
-		then.same(t, cut, w)
+		then.same(t, interrupted, w)
 	}
 	for range 400 {
-		w.node, w.open, w.start = 0, 0, Start{}
+		w.node, w.open, w.start = 0, 0, Startup{}
 		then = before(contentOf(table))
 		must(t, w.step())
 		got := contentOf(table)
@@ -228,12 +228,12 @@ func TestTableOfAKilledWriter(t *testing.T) {
 		cmd.ExtraFiles = []*os.File{dupFile(t, table.FD())}
 		out, err := cmd.StdoutPipe()
 		must(t, err)
-		var said bytes.Buffer
-		cmd.Stderr = &said
+		var output bytes.Buffer
+		cmd.Stderr = &output
 		must(t, cmd.Start())
 		b := make([]byte, 3)
 		if n, err := out.Read(b); string(b[:n]) != "go\n" || err != nil {
-			t.Fatalf("the writer does not start: %q, %v\n%s", b[:n], err, &said)
+			t.Fatalf("the writer does not start: %q, %v\n%s", b[:n], err, &output)
 		}
 		time.Sleep(time.Duration(rand.IntN(3000)) * time.Microsecond) // at any moment
 		must(t, cmd.Process.Kill())

@@ -23,7 +23,7 @@ func TestLayoutIsReleased(t *testing.T) {
 	must(t, table.SetMount("0:42", "name"))
 	table.SetPaused(true)
 	table.CountTakeover()
-	table.SetStart(Start{PID: 7, Born: 70, Until: time.Unix(1, 2)})
+	table.SetStart(Startup{PID: 7, Born: 70, Until: time.Unix(1, 2)})
 	for _, name := range []string{"a", "bc"} {
 		in := Inode{Number: table.NextNode(), Handle: file(name), Format: unix.S_IFREG, Lookups: 3, Kept: name == "a", SyncError: unix.EIO}
 		_, err := table.AddInode(in)

@@ -61,7 +61,7 @@ func (l slotLayout) size() int { return l.largeAt(largeSlots) }
 //   - A signal cannot interrupt the kernel while it writes a request into a slot, because the slot
 //     is locked in memory. Each daemon locks its own mapping. Memory compaction can briefly undo
 //     the lock; see packaging/sysctl.
-//   - A small request is copied before its large slot is freed. [Requests.Left] returns it only
+//   - A small request is copied before its large slot is freed. [Requests.Inherited] returns it only
 //     once.
 //   - A slot is freed after the reply. A completed request may therefore still be present, and must
 //     not be executed again.
@@ -91,8 +91,8 @@ type RequestSlot struct {
 	inherited bool // filled by the previous daemon, so not locked by this daemon
 }
 
-// Room returns the slot's whole buffer.
-func (s RequestSlot) Room() []byte { return s.buf }
+// Buffer returns the slot's whole buffer.
+func (s RequestSlot) Buffer() []byte { return s.buf }
 
 // Request returns the request. It is empty if the slot is free.
 func (s RequestSlot) Request() []byte {
@@ -143,7 +143,7 @@ func OpenRequests(fd int, lock func(mem []byte)) (*Requests, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.findLeft(); err != nil {
+	if err := r.findInherited(); err != nil {
 		return nil, errors.Join(err, r.Close())
 	}
 	return r, nil
@@ -159,8 +159,8 @@ func mapRequests(fd int, layout slotLayout, lock func(mem []byte)) (*Requests, e
 	return r, nil
 }
 
-// findLeft separates the previously used slots into slots with a request and free slots.
-func (r *Requests) findLeft() error {
+// findInherited separates the previously used slots into slots with a request and free slots.
+func (r *Requests) findInherited() error {
 	small, large := *r.used(usedSmallAt), *r.used(usedLargeAt)
 	if small > smallSlots || large > largeSlots {
 		return damaged("%d small and %d large request slots in use", small, large)
@@ -203,9 +203,9 @@ func (r *Requests) freeMemory(i uint32) {
 	r.large = append(r.large, i)
 }
 
-// Left returns the requests that the previous daemon had read and may not have replied to. The
+// Inherited returns the requests that the previous daemon had read and may not have replied to. The
 // caller must free their slots.
-func (r *Requests) Left() []RequestSlot { return r.remaining }
+func (r *Requests) Inherited() []RequestSlot { return r.remaining }
 
 // Take returns a free slot for a request of any size. It blocks until a slot is free.
 func (r *Requests) Take() RequestSlot {

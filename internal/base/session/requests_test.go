@@ -22,7 +22,7 @@ func newRequests(t *testing.T) *Requests {
 // receive puts a request into a slot, as the kernel does.
 func receive(r *Requests, unique uint64, size int) RequestSlot {
 	s := r.Take()
-	copy(s.Room(), requestOf(unique, size))
+	copy(s.Buffer(), requestOf(unique, size))
 	return s
 }
 
@@ -34,7 +34,7 @@ func requestOf(unique uint64, size int) []byte {
 }
 
 // The next daemon finds each request that was not freed, once, wherever the last one was killed.
-func TestRequestsLeft(t *testing.T) {
+func TestRequestsInherited(t *testing.T) {
 	r := newRequests(t)
 	sizes := map[uint64]int{2: 40, 4: SmallRequest, 6: SmallRequest + 1, 8: 1<<20 + 80, 10: 40}
 	for unique, size := range sizes {
@@ -48,13 +48,13 @@ func TestRequestsLeft(t *testing.T) {
 	}
 	r.Free(r.Shrink(receive(r, 12, 40)))
 	both := r.Take() // killed in Shrink, before it freed the large slot
-	copy(both.Room(), requestOf(10, 40))
+	copy(both.Buffer(), requestOf(10, 40))
 	for range 2 { // the next daemon may be killed before it has answered anything
 		next, err := OpenRequests(r.FD(), func([]byte) {})
 		must(t, err)
 		var got []uint64
-		for _, s := range next.Left() {
-			unique := binary.NativeEndian.Uint64(s.Room()[8:])
+		for _, s := range next.Inherited() {
+			unique := binary.NativeEndian.Uint64(s.Buffer()[8:])
 			got = append(got, unique)
 			if !bytes.Equal(s.Request(), requestOf(unique, sizes[unique])) {
 				t.Errorf("request %d has changed", unique)
@@ -120,10 +120,10 @@ func TestRequestsRenewed(t *testing.T) {
 	next, err := OpenRequests(r.FD(), func([]byte) { locked++ })
 	must(t, err)
 	defer func() { must(t, next.Close()) }()
-	next.Free(next.Left()[0])
+	next.Free(next.Inherited()[0])
 	for _, old := range []RequestSlot{left, free} {
 		s := next.Take()
-		if s.index != old.index || bytes.Count(s.Room(), []byte{0}) != len(s.Room()) {
+		if s.index != old.index || bytes.Count(s.Buffer(), []byte{0}) != len(s.Buffer()) {
 			t.Errorf("slot %d has old memory, or is not slot %d", s.index, old.index)
 		}
 	}

@@ -6,16 +6,16 @@ import (
 )
 
 const (
-	startsAt  = 1600
-	startSize = 32
-	// maxStarts is the number of broker startups that the table can store. A mount usually has one
+	startupsAt  = 1600
+	startupSize = 32
+	// maxStartups is the number of broker startups that the table can store. A mount usually has one
 	// broker.
-	maxStarts = 8
+	maxStartups = 8
 )
 
-// A Start describes a broker startup: one of the broker's processes, and the time until which its
+// A Startup describes a broker startup: one of the broker's processes, and the time until which its
 // reads must not fail.
-type Start struct {
+type Startup struct {
 	PID   uint32
 	Born  uint64    // the process's start time in clock ticks: field 22 of /proc/PID/stat
 	Until time.Time // zero once the startup has finished
@@ -23,14 +23,14 @@ type Start struct {
 }
 
 // Starts returns all startups in the table.
-func (t *Table) Starts() []Start {
+func (t *Table) Starts() []Startup {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var all []Start
-	for i := range maxStarts {
-		at := startsAt + i*startSize
+	var all []Startup
+	for i := range maxStartups {
+		at := startupsAt + i*startupSize
 		if pid := t.mem.get64(at); pid != 0 {
-			s := Start{PID: uint32(pid), Born: t.mem.get64(at + 8)}
+			s := Startup{PID: uint32(pid), Born: t.mem.get64(at + 8)}
 			s.Until, s.Since = t.mem.time(at+16), t.mem.time(at+24)
 			all = append(all, s)
 		}
@@ -40,12 +40,12 @@ func (t *Table) Starts() []Start {
 
 // SetStart adds a startup, or replaces the startup of the same process. It returns false if the
 // table is full.
-func (t *Table) SetStart(s Start) bool {
+func (t *Table) SetStart(s Startup) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	at, ok := t.findStart(s)
+	at, ok := t.findStartup(s)
 	if !ok {
-		if at, ok = t.findStart(Start{}); !ok {
+		if at, ok = t.findStartup(Startup{}); !ok {
 			return false
 		}
 		t.mem.set64(at+8, s.Born)
@@ -57,20 +57,20 @@ func (t *Table) SetStart(s Start) bool {
 }
 
 // DropStart removes the startup of a process.
-func (t *Table) DropStart(s Start) {
+func (t *Table) DropStart(s Startup) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if at, ok := t.findStart(s); ok {
+	if at, ok := t.findStartup(s); ok {
 		t.mem.set64(at+24, 0) // older binaries do not set this field when they reuse the slot
 		t.mem.set64(at, 0)
 	}
 }
 
-// findStart returns the offset of the entry for the same process as s. For the zero Start it
+// findStartup returns the offset of the entry for the same process as s. For the zero Start it
 // returns the offset of a free slot.
-func (t *Table) findStart(s Start) (at int, ok bool) {
-	for i := range maxStarts {
-		at := startsAt + i*startSize
+func (t *Table) findStartup(s Startup) (at int, ok bool) {
+	for i := range maxStartups {
+		at := startupsAt + i*startupSize
 		if t.mem.get64(at) == uint64(s.PID) && (s.PID == 0 || t.mem.get64(at+8) == s.Born) {
 			return at, true
 		}
@@ -78,9 +78,9 @@ func (t *Table) findStart(s Start) (at int, ok bool) {
 	return 0, false
 }
 
-func (t *Table) checkStarts() error {
-	for i := range maxStarts {
-		at := startsAt + i*startSize
+func (t *Table) checkStartups() error {
+	for i := range maxStartups {
+		at := startupsAt + i*startupSize
 		if pid, until, since := t.mem.get64(at), t.mem.get64(at+16), t.mem.get64(at+24); pid > math.MaxUint32 || until > math.MaxInt64 || since > math.MaxInt64 {
 			return damaged("broker startup %d: process %d, until %d, since %d", i, pid, until, since)
 		}

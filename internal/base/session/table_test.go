@@ -40,7 +40,7 @@ type content struct {
 	init   [2]string
 	taken  uint64
 	paused bool
-	starts []Start
+	starts []Startup
 }
 
 func contentOf(t *Table) content {
@@ -67,12 +67,12 @@ func TestTableOutlivesItsWriter(t *testing.T) {
 	must(t, first.SetMount("0:42", "tierfs"))
 	first.SetPaused(true)
 	first.CountTakeover()
-	starts := []Start{{PID: 7, Born: 70, Until: time.Unix(1, 2)}, {PID: 8, Born: 80}}
-	for _, s := range append(starts, Start{PID: 9, Born: 90}) {
+	starts := []Startup{{PID: 7, Born: 70, Until: time.Unix(1, 2)}, {PID: 8, Born: 80}}
+	for _, s := range append(starts, Startup{PID: 9, Born: 90}) {
 		first.SetStart(s)
 	}
-	first.DropStart(Start{PID: 9, Born: 91})
-	first.DropStart(Start{PID: 9, Born: 90})
+	first.DropStart(Startup{PID: 9, Born: 91})
+	first.DropStart(Startup{PID: 9, Born: 90})
 	a := Inode{Number: first.NextNode(), Handle: fileOf("a"), Format: unix.S_IFREG, Lookups: 1}
 	b := Inode{Number: first.NextNode(), Handle: fileOf(strings.Repeat("b", maxHandleBytes)), Format: unix.S_IFDIR, Lookups: 7}
 	slotA, err := first.AddInode(a)
@@ -127,14 +127,14 @@ func TestTableOutlivesItsWriter(t *testing.T) {
 }
 
 // Entries beyond the capacity are rejected, and the last 64 exchanges are kept.
-func TestTableTakesNoMore(t *testing.T) {
+func TestTableCapacity(t *testing.T) {
 	table := smallTable(t)
-	for i := range uint32(maxStarts) {
-		if !table.SetStart(Start{PID: i + 1}) {
+	for i := range uint32(maxStartups) {
+		if !table.SetStart(Startup{PID: i + 1}) {
 			t.Errorf("no room for start %d", i)
 		}
 	}
-	if table.SetStart(Start{PID: 100}) || !table.SetStart(Start{PID: 1, Until: time.Unix(5, 0)}) {
+	if table.SetStart(Startup{PID: 100}) || !table.SetStart(Startup{PID: 1, Until: time.Unix(5, 0)}) {
 		t.Error("a start too many, or none that is there can be changed")
 	}
 	if _, err := table.AddInode(Inode{Number: 2, Handle: fileOf(strings.Repeat("x", maxHandleBytes+1)), Format: unix.S_IFREG}); err == nil {
@@ -201,9 +201,9 @@ func TestTextsOfPredecessor(t *testing.T) {
 	table := smallTable(t)
 	must(t, table.SetMount("0:42", "name"))
 	table.mem.stored = func() {
-		cut, err := parseTable(alignedCopy(table.mem.bytes))
+		interrupted, err := parseTable(alignedCopy(table.mem.bytes))
 		must(t, err)
-		if device, name := cut.Mount(); device != "0:42" || name != "name" {
+		if device, name := interrupted.Mount(); device != "0:42" || name != "name" {
 			t.Errorf("%q, %q", device, name)
 		}
 	}

@@ -43,11 +43,11 @@ func IsPartitionFile(name string) bool {
 }
 
 // AnchorName returns the name of the anchor of the segment with this base offset.
-func AnchorName(start uint64) string { return segment.Stem(start) + anchorSuffix }
+func AnchorName(start uint64) string { return segment.FormatBaseOffset(start) + anchorSuffix }
 
 // AnchorOf is the inverse of [AnchorName].
 func AnchorOf(name string) (start uint64, ok bool) {
-	start, suffix, ok := segment.ParseStem(name)
+	start, suffix, ok := segment.ParseBaseOffset(name)
 	return start, ok && suffix == anchorSuffix
 }
 

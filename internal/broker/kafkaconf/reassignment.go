@@ -69,13 +69,13 @@ func ParseReassignment(text string) (Reassignment, error) {
 func (e entry) validate() (assignment, error) {
 	number, ok := wholeNumber(e.Partition)
 	if !ok {
-		return assignment{}, wrong(`"partition"`, e.Partition, "a whole number, such as 0")
+		return assignment{}, fieldError(`"partition"`, e.Partition, "a whole number, such as 0")
 	}
 	var topic string
 	err := json.Unmarshal(e.Topic, &topic)
 	a := assignment{name: topic + "-" + number, logDirs: e.LogDirs}
 	if err != nil || !legalTopic(topic) {
-		return a, wrong(`"topic"`, e.Topic, `a name of letters, digits, ".", "_" and "-", in quotes`)
+		return a, fieldError(`"topic"`, e.Topic, `a name of letters, digits, ".", "_" and "-", in quotes`)
 	}
 	if len(e.Replicas) == 0 {
 		return a, fmt.Errorf(`%s has no "replicas": write a list of broker ids, such as [1,2]`, a.name)
@@ -83,7 +83,7 @@ func (e entry) validate() (assignment, error) {
 	for _, raw := range e.Replicas {
 		id, ok := wholeNumber(raw)
 		if !ok {
-			return a, wrong("a replica of "+a.name, raw, "a broker id as a whole number, such as 1")
+			return a, fieldError("a replica of "+a.name, raw, "a broker id as a whole number, such as 1")
 		}
 		a.replicas = append(a.replicas, id)
 	}
@@ -111,7 +111,7 @@ func wholeNumber(raw json.RawMessage) (string, bool) {
 	return strconv.FormatUint(n, 10), err == nil
 }
 
-func wrong(field string, raw json.RawMessage, want string) error {
+func fieldError(field string, raw json.RawMessage, want string) error {
 	if raw == nil {
 		return fmt.Errorf("%s is missing: write %s", field, want)
 	}

@@ -156,7 +156,7 @@ func TestBrokerCertificate(t *testing.T) {
 }
 
 // A truststore may have unrelated certificates that Go does not parse by default, or at all.
-func TestOddCertificatesInTruststore(t *testing.T) {
+func TestUnusualCertificatesInTruststore(t *testing.T) {
 	address := broker(t, kfake.TLS(serverTLS(loopback(), tls.NoClientCert)))
 	var bundle string
 	for _, name := range []string{"../../base/truststore/testdata/negative.pem", "../../base/truststore/testdata/brainpool.pem", "testdata/ca.pem"} {

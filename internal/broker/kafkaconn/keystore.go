@@ -107,9 +107,9 @@ func (p *properties) readStore(location string, inline ...string) (raw []byte, k
 // readNamed reads a file that a setting names. A relative path is tried next to the properties file
 // first.
 func (p *properties) readNamed(path string) ([]byte, error) {
-	if beside := filepath.Join(filepath.Dir(p.file), path); !filepath.IsAbs(path) {
-		if _, err := os.Stat(beside); err == nil {
-			path = beside
+	if nextToFile := filepath.Join(filepath.Dir(p.file), path); !filepath.IsAbs(path) {
+		if _, err := os.Stat(nextToFile); err == nil {
+			path = nextToFile
 		}
 	}
 	raw, err := readFile(path)

@@ -22,7 +22,7 @@ import (
 // sample returns a file that Kafka wrote, or nil if it is empty or missing.
 func sample(t testing.TB, base uint64, suffix string) []byte {
 	t.Helper()
-	content, err := os.ReadFile(filepath.Join("testdata", segment.Stem(base)+suffix))
+	content, err := os.ReadFile(filepath.Join("testdata", segment.FormatBaseOffset(base)+suffix))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func sampleBases(t testing.TB) []uint64 {
 	}
 	bases := []uint64{0}
 	for _, name := range names {
-		base, _, _ := segment.ParseStem(filepath.Base(name))
+		base, _, _ := segment.ParseBaseOffset(filepath.Base(name))
 		bases = append(bases, base)
 	}
 	return bases

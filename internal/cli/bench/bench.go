@@ -78,12 +78,12 @@ func (p *Plan) Run(ctx context.Context, progress func(step string)) (report Repo
 // run is the state of [Plan.Run]. cleanUp relies on the zero values of steps that did not happen.
 type run struct {
 	*Plan
-	progress func(string)
-	made     []string       // directories that this run has created
-	store    objstore.Store // without retries or other wrappers
-	volume   *volume
-	objects  []string // keys of the evicted segments
-	results  []Result
+	progress    func(string)
+	createdDirs []string       // directories that this run has created
+	store       objstore.Store // without retries or other wrappers
+	volume      *volume
+	objects     []string // keys of the evicted segments
+	results     []Result
 }
 
 // setUp creates the scratch volume and evicts its tiered partition.
@@ -92,7 +92,7 @@ func (r *run) setUp(ctx context.Context) (err error) {
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			return err
 		}
-		r.made = append(r.made, dir)
+		r.createdDirs = append(r.createdDirs, dir)
 	}
 	r.store, _, err = backend.Open(ctx, r.settings.Store.Location(), slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -146,7 +146,7 @@ func (r *run) cleanUp(ctx context.Context) (err error) {
 	if closer, ok := r.store.(io.Closer); ok {
 		err = errors.Join(err, closer.Close())
 	}
-	for _, dir := range slices.Backward(r.made) {
+	for _, dir := range slices.Backward(r.createdDirs) {
 		if failed := os.RemoveAll(dir); failed != nil {
 			err = errors.Join(err, fmt.Errorf("%s remains; delete it: %w", dir, failed))
 		}

@@ -58,7 +58,7 @@ func TestCheck(t *testing.T) {
 	scan, random := job{size: largeRead}, job{size: smallRead, depth: 4}
 	for name, c := range map[string]struct {
 		job    job
-		source Source
+		source ReadLocation
 		daemon counters
 		want   string
 	}{
@@ -87,8 +87,8 @@ func TestCheck(t *testing.T) {
 func TestFailedCheckIsReported(t *testing.T) {
 	r := &run{Plan: &Plan{jobs: jobsFor([]int{1})}}
 	s := sample{bytes: 100 * smallRead, elapsed: time.Second, latencies: histogram{time.Millisecond: 100}}
-	r.record(r.jobs[1], Local, s)
-	r.record(r.jobs[1], Cold, s)
+	r.addResult(r.jobs[1], Local, s)
+	r.addResult(r.jobs[1], Cold, s)
 	report := Report{Results: r.results, Complete: true}
 	var out strings.Builder
 	if err := errors.Join(report.Print(&out), report.failedCheck()); !errors.Is(err, ErrCheck) {
@@ -114,7 +114,7 @@ func TestOnlyACompleteRunPasses(t *testing.T) {
 func TestOwnershipChecksAreNotShownAsGets(t *testing.T) {
 	for received, want := range map[int64]int64{200: 0, batchSize: 2} {
 		r := &run{Plan: &Plan{jobs: jobsFor([]int{1})}}
-		r.record(r.jobs[1], Cached, sample{daemon: counters{hits: 1, gets: 2, received: received}})
+		r.addResult(r.jobs[1], Cached, sample{daemon: counters{hits: 1, gets: 2, received: received}})
 		if got := r.results[0]; got.Gets != want || (got.Failed == "") != (want == 0) {
 			t.Errorf("%d bytes received: %+v", received, got)
 		}

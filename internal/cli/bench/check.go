@@ -3,10 +3,10 @@ package bench
 import "fmt"
 
 // check returns why a sample does not measure reads from the source, or "" if it does.
-func check(j job, source Source, s sample) string {
+func check(j job, location ReadLocation, s sample) string {
 	d := s.daemon
 	reads := s.latencies.count()
-	switch source {
+	switch location {
 	case Raw:
 		return ""
 	case Cold:
@@ -22,10 +22,10 @@ func check(j job, source Source, s sample) string {
 	}
 	switch {
 	case fetchedAny(s):
-		return fmt.Sprintf("not %s: the reads caused %d GETs of %s", source, d.gets, bytesText(d.received))
-	case source == Cached && d.hits == 0:
+		return fmt.Sprintf("not %s: the reads caused %d GETs of %s", location, d.gets, bytesText(d.received))
+	case location == Cached && d.hits == 0:
 		return "not cached: no read reached the chunk cache"
-	case source == Local && d.hits > 0:
+	case location == Local && d.hits > 0:
 		return "not local: the reads came from the chunk cache"
 	}
 	return ""
@@ -42,6 +42,6 @@ func fetchedAll(j job, s sample) bool {
 }
 
 // fromMemory reports whether less than half of the bytes came from a block device.
-func fromMemory(source Source, s sample) bool {
-	return (source == Cached || source == Local) && s.daemon.diskBytes < s.bytes/2
+func fromMemory(location ReadLocation, s sample) bool {
+	return (location == Cached || location == Local) && s.daemon.diskBytes < s.bytes/2
 }

@@ -59,7 +59,7 @@ func (d dataset) baseOffset(i int) uint64 { return uint64(int64(i) * d.segmentSi
 // files returns the names of a partition's sealed segments.
 func (d dataset) files() (names []string) {
 	for i := range d.segments {
-		names = append(names, segment.Stem(d.baseOffset(i))+".log")
+		names = append(names, segment.FormatBaseOffset(d.baseOffset(i))+".log")
 	}
 	return names
 }
@@ -82,7 +82,7 @@ func (d dataset) write(ctx context.Context, dir string) error {
 				return err
 			}
 		}
-		files[filepath.Join(partition, segment.Stem(end)+".log")] = "" // the active segment
+		files[filepath.Join(partition, segment.FormatBaseOffset(end)+".log")] = "" // the active segment
 	}
 	for name, content := range files {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
@@ -94,7 +94,7 @@ func (d dataset) write(ctx context.Context, dir string) error {
 
 // writeSegment writes a segment of incompressible records, and its offset index.
 func (d dataset) writeSegment(ctx context.Context, dir string, base uint64) (err error) {
-	stem := filepath.Join(dir, segment.Stem(base))
+	stem := filepath.Join(dir, segment.FormatBaseOffset(base))
 	f, err := os.Create(stem + ".log")
 	if err != nil {
 		return err

@@ -51,8 +51,8 @@ func jobsFor(depths []int) []job {
 // loads most or all of the chunks that the cached jobs need.
 func (r *run) measureAll(ctx context.Context) error {
 	done := 0
-	total := len(r.jobs) * len(sources())
-	for _, phase := range [][]Source{{Cold, Raw}, {Cached, Local}} {
+	total := len(r.jobs) * len(readLocations())
+	for _, phase := range [][]ReadLocation{{Cold, Raw}, {Cached, Local}} {
 		if phase[0] == Cached { // the cache skips chunks while its disk is slower than the store
 			r.progress("filling the chunk cache")
 			if err := r.volume.warmChunks(ctx); err != nil {
@@ -60,14 +60,14 @@ func (r *run) measureAll(ctx context.Context) error {
 			}
 		}
 		for _, j := range slices.Concat(r.jobs[1:], r.jobs[:1]) {
-			for _, source := range phase {
+			for _, location := range phase {
 				done++
-				r.progress(fmt.Sprintf("%d/%d %s: %s", done, total, j.name, source))
-				s, err := r.measure(ctx, j, source)
+				r.progress(fmt.Sprintf("%d/%d %s: %s", done, total, j.name, location))
+				s, err := r.measure(ctx, j, location)
 				if err != nil {
-					return fmt.Errorf("%s, %s: %w", j.name, source, err)
+					return fmt.Errorf("%s, %s: %w", j.name, location, err)
 				}
-				r.record(j, source, s)
+				r.addResult(j, location, s)
 			}
 		}
 	}
@@ -75,20 +75,20 @@ func (r *run) measureAll(ctx context.Context) error {
 }
 
 // measure runs passes of a job until its passes or its time are used up.
-func (r *run) measure(ctx context.Context, j job, source Source) (total sample, err error) {
+func (r *run) measure(ctx context.Context, j job, location ReadLocation) (total sample, err error) {
 	passes := j.passes
 	limit := r.options.Runtime
-	if source == Cached || source == Local {
+	if location == Cached || location == Local {
 		passes = 1
 		limit = limit / warmDivisor
 	}
 	for began, left := time.Now(), limit; passes > 0 && left > limit/10; left = limit - time.Since(began) {
 		var s sample
 		for s.bytes == 0 { // a pass that could not be measured is repeated
-			if source == Raw {
+			if location == Raw {
 				s, err = r.rawPass(ctx, j, left)
 			} else {
-				s, err = r.fioPass(ctx, j, source, left)
+				s, err = r.fioPass(ctx, j, location, left)
 			}
 			if err != nil {
 				return total, err
@@ -102,18 +102,18 @@ func (r *run) measure(ctx context.Context, j job, source Source) (total sample, 
 
 // fioPass empties the caches that the source must not use, and runs fio once. The sample is empty
 // if fio read nothing within the limit, or if the daemon's daily counters were reset meanwhile.
-func (r *run) fioPass(ctx context.Context, j job, source Source, limit time.Duration) (sample, error) {
+func (r *run) fioPass(ctx context.Context, j job, location ReadLocation, limit time.Duration) (sample, error) {
 	partition, file := tieredPartition, "random.fio"
 	switch {
 	case !j.random():
 		file = "scan.fio"
-	case source == Cold:
+	case location == Cold:
 		file = "random-cold.fio"
 	}
-	if source == Local {
+	if location == Local {
 		partition = localPartition
 	}
-	if err := r.dropCaches(ctx, source, partition); err != nil {
+	if err := r.dropCaches(ctx, location, partition); err != nil {
 		return sample{}, err
 	}
 	before, since, err := r.volume.counters(ctx)
@@ -133,17 +133,17 @@ func (r *run) fioPass(ctx context.Context, j job, source Source, limit time.Dura
 		if !sinceNow.Equal(since) {
 			s = sample{}
 		}
-		return source != Cold || fetchedAll(j, s) || time.Now().After(deadline), err
+		return location != Cold || fetchedAll(j, s) || time.Now().After(deadline), err
 	})
 	return s, err
 }
 
 // dropCaches empties the page cache of the mount, and the cache below it that would hide the source.
-func (r *run) dropCaches(ctx context.Context, source Source, partition string) error {
+func (r *run) dropCaches(ctx context.Context, location ReadLocation, partition string) error {
 	if err := dropPages(filepath.Join(r.settings.Mount.Mountpoint, partition)); err != nil {
 		return err
 	}
-	switch source {
+	switch location {
 	case Cached:
 		return dropPages(r.settings.Cache.Path)
 	case Local:

@@ -11,19 +11,19 @@ import (
 	"github.com/tierfs/tierfs/internal/base/human"
 )
 
-// Source says where the bytes of a measurement came from.
-type Source string
+// ReadLocation says where the bytes of a measurement came from.
+type ReadLocation string
 
 // The sources.
 const (
-	Raw    Source = "raw"    // GETs without tierfs
-	Cold   Source = "cold"   // the store, through the mount
-	Cached Source = "cached" // the chunk cache, through the mount
-	Local  Source = "local"  // segments that are not evicted, through the mount
+	Raw    ReadLocation = "raw"    // GETs without tierfs
+	Cold   ReadLocation = "cold"   // the store, through the mount
+	Cached ReadLocation = "cached" // the chunk cache, through the mount
+	Local  ReadLocation = "local"  // segments that are not evicted, through the mount
 )
 
-// sources returns the sources in the order of the report.
-func sources() []Source { return []Source{Raw, Cold, Cached, Local} }
+// readLocations returns the sources in the order of the report.
+func readLocations() []ReadLocation { return []ReadLocation{Raw, Cold, Cached, Local} }
 
 // Report is what `tierfs bench --json` prints.
 type Report struct {
@@ -35,14 +35,14 @@ type Report struct {
 
 // Result is the measurement of one job with one source.
 type Result struct {
-	Job       string  `json:"job"`
-	Source    Source  `json:"source"`
-	ReadBytes int64   `json:"read_size_bytes"`
-	Depth     int     `json:"depth"`
-	Reads     int64   `json:"reads"`
-	MBPerSec  float64 `json:"mb_per_second"` // 1 MB is 1,000,000 bytes
-	P50       float64 `json:"p50_ms"`
-	P99       float64 `json:"p99_ms"`
+	Job       string       `json:"job"`
+	Location  ReadLocation `json:"source"`
+	ReadBytes int64        `json:"read_size_bytes"`
+	Depth     int          `json:"depth"`
+	Reads     int64        `json:"reads"`
+	MBPerSec  float64      `json:"mb_per_second"` // 1 MB is 1,000,000 bytes
+	P50       float64      `json:"p50_ms"`
+	P99       float64      `json:"p99_ms"`
 	// Gets and ReceivedBytes count the requests to the store during the measurement. They are 0
 	// if no segment data was fetched.
 	Gets          int64 `json:"gets"`
@@ -55,26 +55,26 @@ type Result struct {
 	order int // of the job
 }
 
-// record adds a result, and keeps the results in the order of the report.
-func (r *run) record(j job, source Source, s sample) {
+// addResult adds a result, and keeps the results in the order of the report.
+func (r *run) addResult(j job, location ReadLocation, s sample) {
 	milliseconds := func(percent int64) float64 {
 		return float64(s.latencies.percentile(percent)) / float64(time.Millisecond)
 	}
 	result := Result{
-		Job: j.name, Source: source, ReadBytes: j.size, Depth: max(j.depth, 1), Reads: s.latencies.count(),
+		Job: j.name, Location: location, ReadBytes: j.size, Depth: max(j.depth, 1), Reads: s.latencies.count(),
 		MBPerSec: float64(s.bytes) / 1e6 / s.elapsed.Seconds(), P50: milliseconds(50), P99: milliseconds(99),
-		FromMemory: fromMemory(source, s), Failed: check(j, source, s), order: slices.Index(r.jobs, j),
+		FromMemory: fromMemory(location, s), Failed: check(j, location, s), order: slices.Index(r.jobs, j),
 	}
 	if fetchedAny(s) {
 		result.Gets, result.ReceivedBytes = s.daemon.gets, s.daemon.received
 	}
-	if source == Raw {
+	if location == Raw {
 		result.ReadBytes, result.Depth = r.rawShape(j)
 		result.Gets, result.ReceivedBytes = result.Reads, s.bytes
 	}
 	r.results = append(r.results, result)
 	slices.SortFunc(r.results, func(a, b Result) int {
-		return cmp.Or(a.order-b.order, slices.Index(sources(), a.Source)-slices.Index(sources(), b.Source))
+		return cmp.Or(a.order-b.order, slices.Index(readLocations(), a.Location)-slices.Index(readLocations(), b.Location))
 	})
 }
 
@@ -137,14 +137,14 @@ func (r Report) Print(w io.Writer) error {
 
 func (r Result) label() string {
 	switch {
-	case r.Source == Raw && r.order == 0:
+	case r.Location == Raw && r.order == 0:
 		return fmt.Sprintf("raw GETs, %d x %d MiB", r.Depth, r.ReadBytes>>20)
-	case r.Source == Raw:
+	case r.Location == Raw:
 		return "raw GETs"
 	case r.FromMemory:
-		return "tierfs, " + string(r.Source) + " *"
+		return "tierfs, " + string(r.Location) + " *"
 	}
-	return "tierfs, " + string(r.Source)
+	return "tierfs, " + string(r.Location)
 }
 
 // figure formats a number with about three significant digits.

@@ -86,8 +86,8 @@ func (v *volume) awaitReady(ctx context.Context) error {
 			return false, fmt.Errorf("the scratch volume cannot be mounted; %s", v.lastLogLine())
 		default:
 		}
-		client, below, err := admin.Connect(admin.RunDir, v.mountpoint)
-		if err != nil || below != "" {
+		client, subpath, err := admin.Connect(admin.RunDir, v.mountpoint)
+		if err != nil || subpath != "" {
 			return false, nil // not mounted yet
 		}
 		status, err := client.Status(ctx, false)

@@ -104,12 +104,12 @@ func diagnoseHost() (found []Diagnosis) {
 
 // diagnoseDirectory checks the directory that the settings name, whether or not it is mounted.
 func diagnoseDirectory(ctx context.Context, runDir string, c *config.Config) []Diagnosis {
-	source := c.Mount.Source
-	if source == "" {
+	backingDir := c.Mount.Source
+	if backingDir == "" {
 		return []Diagnosis{{Finding: "no directory was given, so none was checked", Fix: "name the broker's data directory: `tierfs doctor /var/lib/kafka`", Warning: true}}
 	}
 	// includes dead mounts, which preflight.Open would detach
-	for _, point := range []string{source, c.Mount.Mountpoint} {
+	for _, point := range []string{backingDir, c.Mount.Mountpoint} {
 		if m, ok, err := mountinfo.At(point); point != "" && err == nil && ok && m.Type == mountinfo.FSType {
 			return diagnoseMount(ctx, runDir, point)
 		}
@@ -117,29 +117,29 @@ func diagnoseDirectory(ctx context.Context, runDir string, c *config.Config) []D
 	if err := c.Resolve(); err != nil {
 		return []Diagnosis{{Finding: human.OneLine(err), Fix: "name the broker's data directory"}}
 	}
-	source = c.Mount.Source
+	backingDir = c.Mount.Source
 	dir, err := preflight.Open(c, slog.New(slog.DiscardHandler))
 	if used, ok := errors.AsType[*preflight.OpenFilesError](err); ok {
-		what := fmt.Sprintf("%s can be mounted when process %d (%s) has been stopped", source, used.By.PID, used.By.Command)
+		what := fmt.Sprintf("%s can be mounted when process %d (%s) has been stopped", backingDir, used.By.PID, used.By.Command)
 		return []Diagnosis{{Finding: what, Fix: "stop the process just before you mount, and start it again afterwards", Warning: true}}
 	}
 	if err != nil {
-		return []Diagnosis{{Finding: source + " cannot be mounted now", Fix: human.OneLine(err)}}
+		return []Diagnosis{{Finding: backingDir + " cannot be mounted now", Fix: human.OneLine(err)}}
 	}
 	defer unix.Close(dir.FD)
-	found := []Diagnosis{{Finding: source + " can be mounted"}, diagnoseFileSystem(dir.FD, source)}
+	found := []Diagnosis{{Finding: backingDir + " can be mounted"}, diagnoseFileSystem(dir.FD, backingDir)}
 	return slices.Concat(found, diagnoseLocation(c, dir.FD), diagnoseKeyless(ctx, c, dir.FD))
 }
 
 // diagnoseMount returns the problems of an existing mount.
-func diagnoseMount(ctx context.Context, runDir, source string) (found []Diagnosis) {
-	client, _, err := admin.Connect(runDir, source)
+func diagnoseMount(ctx context.Context, runDir, backingDir string) (found []Diagnosis) {
+	client, _, err := admin.Connect(runDir, backingDir)
 	var s admin.Status
 	if err == nil {
 		s, err = client.Status(ctx, false)
 	}
 	if err != nil {
-		return []Diagnosis{{Finding: source + " is a dead mount: its daemon does not respond", Fix: human.OneLine(err)}}
+		return []Diagnosis{{Finding: backingDir + " is a dead mount: its daemon does not respond", Fix: human.OneLine(err)}}
 	}
 	for _, problem := range s.Problems {
 		found = append(found, Diagnosis{Finding: problem.Problem, Fix: problem.Cure, Warning: problem.Severity == admin.SeverityWarning})
@@ -147,7 +147,7 @@ func diagnoseMount(ctx context.Context, runDir, source string) (found []Diagnosi
 	if s.Holder.Kind == string(holder.Systemd) {
 		found = append(found, diagnoseSystemd(ctx)...)
 	}
-	return append(found, Diagnosis{Finding: source + " is mounted"})
+	return append(found, Diagnosis{Finding: backingDir + " is mounted"})
 }
 
 // minSystemd is the first systemd that restarts a service without restarting its dependent units.

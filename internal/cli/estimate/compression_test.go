@@ -22,7 +22,7 @@ func TestCompressionIsWeightedByBytes(t *testing.T) {
 		"mixed-0": {noise, make([]byte, 3*size)}, "noise-0": {noise, noise}, "off-0": {make([]byte, size), make([]byte, size)},
 	} {
 		for i, content := range segments {
-			write(t, filepath.Join(dir, name, segment.Stem(uint64(i*10))+".log"), content)
+			write(t, filepath.Join(dir, name, segment.FormatBaseOffset(uint64(i*10))+".log"), content)
 		}
 	}
 	o := options()

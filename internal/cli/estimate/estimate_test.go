@@ -56,7 +56,7 @@ func kafkaDir(t testing.TB, cluster string, segments int, partitions ...string) 
 		checkpoint += strings.Replace(p, "-", " ", 1) + " 1000000\n"
 		for i := range uint64(segments) {
 			log, index, _ := segmenttest.Kafka(i*10, 2, 5, 10)
-			stem := filepath.Join(dir, p, segment.Stem(i*10))
+			stem := filepath.Join(dir, p, segment.FormatBaseOffset(i*10))
 			write(t, stem+".log", log)
 			write(t, stem+".index", index)
 			write(t, stem+".timeindex", timeIndex(segmenttest.Time(i*10+9)))
@@ -111,7 +111,7 @@ func TestLessThanADayOfSegmentsIsAWarning(t *testing.T) {
 
 func TestPreallocatedIndexesCountAsAllocated(t *testing.T) {
 	dir := kafkaDir(t, "c", 2, "orders-0")
-	must(t, os.Truncate(dir+"/orders-0/"+segment.Stem(10)+".index", 10<<20))
+	must(t, os.Truncate(dir+"/orders-0/"+segment.FormatBaseOffset(10)+".index", 10<<20))
 	if r := run(t, options(), dir); r.Disk.Before > 1<<20 || r.Topics[0].StayBytes[Indexes] == 0 {
 		t.Errorf("%+v, %+v", r.Disk, r.Topics)
 	}
@@ -123,7 +123,7 @@ func TestWrongDirectories(t *testing.T) {
 	must(t, os.Symlink(dir, link))
 	must(t, os.Mkdir(unmounted+"/.tierfs", 0o700))
 	streams := t.TempDir()
-	write(t, streams+"/0/topics/0/partitions/0/"+segment.Stem(0)+".log", nil)
+	write(t, streams+"/0/topics/0/partitions/0/"+segment.FormatBaseOffset(0)+".log", nil)
 	for _, c := range []struct {
 		dirs []string
 		want error
@@ -152,7 +152,7 @@ func TestVanishedFilesAreLeftOut(t *testing.T) {
 	must(t, err)
 	must(t, d.walk(t.Context(), ""))
 	must(t, os.RemoveAll(dir+"/gone-0"))
-	for _, name := range []string{segment.Stem(0) + ".log", segment.Stem(10) + ".timeindex"} {
+	for _, name := range []string{segment.FormatBaseOffset(0) + ".log", segment.FormatBaseOffset(10) + ".timeindex"} {
 		must(t, os.Remove(dir+"/orders-0/"+name))
 	}
 	must(t, measureAll(t.Context(), []*logDir{d}, options()))

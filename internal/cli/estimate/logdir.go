@@ -253,7 +253,7 @@ func (d *logDir) walk(ctx context.Context, dir string) error {
 
 // noteLink warns about a symbolic link that stands for a segment or a partition.
 func (d *logDir) noteLink(link string) {
-	_, isSegment := backing.SegmentStart(path.Base(link))
+	_, isSegment := backing.SegmentBaseOffset(path.Base(link))
 	if p, _ := d.broker.Classify(link); isSegment || p.Number != "" {
 		d.warnings = append(d.warnings, filepath.Join(d.path, link)+": not counted, because tierfs does not tier symbolic links")
 	}

@@ -60,11 +60,11 @@ func (p *partition) fullPath() string { return filepath.Join(p.root.path, p.path
 
 // addFile records a regular file of the listing.
 func (p *partition) addFile(name string) {
-	if start, ok := backing.SegmentStart(name); ok {
+	if start, ok := backing.SegmentBaseOffset(name); ok {
 		p.starts = append(p.starts, start)
 		return
 	}
-	if _, evicted := backing.VisibleOfRemote(name); evicted && backing.HasStem(name) {
+	if _, evicted := backing.VisibleOfRemote(name); evicted && backing.HasBaseOffset(name) {
 		p.err = errUnmounted
 	}
 	p.excluded = cmp.Or(p.excluded, p.root.broker.Disqualifies(name))
@@ -114,7 +114,7 @@ func (p *partition) statFiles() error {
 			return err
 		}
 		p.bytes += allocated(&st)
-		if start, suffix, ok := segment.ParseStem(name); ok && slices.Contains(p.root.broker.SideSuffixes(), suffix) {
+		if start, suffix, ok := segment.ParseBaseOffset(name); ok && slices.Contains(p.root.broker.SideSuffixes(), suffix) {
 			sidecars[start] += st.Size
 		}
 	}

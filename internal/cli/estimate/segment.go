@@ -16,7 +16,7 @@ import (
 )
 
 func (p *partition) file(s logSegment, suffix string) string {
-	return filepath.Join(p.fullPath(), segment.Stem(s.start)+suffix)
+	return filepath.Join(p.fullPath(), segment.FormatBaseOffset(s.start)+suffix)
 }
 
 // lastRecord returns the time from which the age of a sealed segment counts.

@@ -37,7 +37,7 @@ func LoadSettings(in config.Input) (c *config.Config, warnings []string, err err
 	if err != nil {
 		return nil, nil, err
 	}
-	for _, suspect := range c.Doubts() {
+	for _, suspect := range c.Warnings() {
 		warnings = append(warnings, suspect.Error())
 	}
 	return c, warnings, nil

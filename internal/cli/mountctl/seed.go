@@ -28,7 +28,7 @@ type SeedSelection struct {
 
 // Request returns the request for the daemon of the mount at point. It has neither a topic nor
 // partitions if the broker already has all partitions of the plan.
-func (s SeedSelection) Request(point string) (request admin.PlantRequest, err error) {
+func (s SeedSelection) Request(point string) (request admin.SeedRequest, err error) {
 	request.DryRun = s.DryRun
 	request.TopicIDs, _, err = kafkaconf.ReadTopics(s.TopicIDs)
 	if err != nil {

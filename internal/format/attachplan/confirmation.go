@@ -47,8 +47,8 @@ func Write(ctx context.Context, s objstore.Store, prefix, volume string, c *Conf
 	return format.Put(ctx, s, storefmt.ConfirmationKey(prefix, volume, c.Plan.ID), c)
 }
 
-// Withdraw deletes a volume's confirmation. It succeeds if there is none.
-func Withdraw(ctx context.Context, s objstore.Store, prefix, volume, planID string) error {
+// Delete deletes a volume's confirmation. It succeeds if there is none.
+func Delete(ctx context.Context, s objstore.Store, prefix, volume, planID string) error {
 	key := storefmt.ConfirmationKey(prefix, volume, planID)
 	if err := s.Delete(ctx, key); err != nil {
 		return fmt.Errorf("delete %s: %w", key, err)
@@ -73,10 +73,10 @@ func Read(ctx context.Context, s objstore.Store, prefix, volume, planID string) 
 
 // List returns the ids of the plans for which a volume has a confirmation.
 func List(ctx context.Context, s objstore.Store, prefix, volume string) (ids []string, err error) {
-	below := storefmt.ConfirmationKey(prefix, volume, "")
-	err = objstore.EachPage(ctx, s, below, func(page []objstore.Info) error {
+	keyPrefix := storefmt.ConfirmationKey(prefix, volume, "")
+	err = objstore.EachPage(ctx, s, keyPrefix, func(page []objstore.Info) error {
 		for _, o := range page {
-			if id := o.Key[len(below):]; ValidID(id) {
+			if id := o.Key[len(keyPrefix):]; ValidID(id) {
 				ids = append(ids, id)
 			}
 		}

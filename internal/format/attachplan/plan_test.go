@@ -98,7 +98,7 @@ func TestConfirmation(t *testing.T) {
 			t.Errorf("got %v, want %v", err, want)
 		}
 	}
-	must(0, Withdraw(ctx, s, "p", "v", id))
+	must(0, Delete(ctx, s, "p", "v", id))
 	if _, err := Read(ctx, s, "p", "v", id); !errors.Is(err, objstore.ErrNotFound) {
 		t.Errorf("after the withdrawal: %v", err)
 	}

@@ -31,7 +31,7 @@ const (
 
 // IsGuard reports whether name, an entry in the root of a backing directory, is the guard.
 func IsGuard(name string) bool {
-	_, suffix, ok := segment.ParseStem(name)
+	_, suffix, ok := segment.ParseBaseOffset(name)
 	return ok && suffix == guardName
 }
 
@@ -68,7 +68,7 @@ func makeGuard(root int) (name string, err error) {
 				return "", err
 			}
 		}
-		name = segment.Stem(uint64(i)) + guardName
+		name = segment.FormatBaseOffset(uint64(i)) + guardName
 		if err := sys.PathError("mkdir", name, unix.Mkdirat(root, name, 0o755)); err != nil {
 			return "", err
 		}

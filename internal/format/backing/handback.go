@@ -261,7 +261,7 @@ func (n dirFiles) makeReadable(root int) error {
 		}
 	}
 	if temporary {
-		return durable.SweepTemp(dir)
+		return durable.RemoveTemp(dir)
 	}
 	return nil
 }

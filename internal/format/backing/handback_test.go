@@ -69,7 +69,7 @@ func (w *tree) state() map[string]string {
 	return all
 }
 
-func (w *tree) park() {
+func (w *tree) pack() {
 	w.t.Helper()
 	files, err := readFiles(w.root)
 	w.do(err)
@@ -78,15 +78,15 @@ func (w *tree) park() {
 
 // After a crash between any two steps of packing or unpacking, the next mount recovers the whole
 // state, including the inode of the identity.
-func TestParkedHalfWay(t *testing.T) {
+func TestInterruptedPacking(t *testing.T) {
 	aside := func(w *tree) {
 		w.do(os.Link(filepath.Join(w.path, ".tierfs/volume"), filepath.Join(w.path, packedVolume)))
 	}
 	for what, crash := range map[string]func(*tree){
 		"before the exchange": func(w *tree) { aside(w); w.write(packingName, "{") },
-		"after the exchange":  func(w *tree) { w.park(); w.write(packingName+"/volume", "old") },
+		"after the exchange":  func(w *tree) { w.pack(); w.write(packingName+"/volume", "old") },
 		"after the way back":  func(w *tree) { aside(w); w.write(packingName, "") },
-		"none":                func(w *tree) { w.park() },
+		"none":                func(w *tree) { w.pack() },
 	} {
 		t.Run(what, func(t *testing.T) {
 			w := newTree(t)
@@ -111,8 +111,8 @@ func TestParkedHalfWay(t *testing.T) {
 }
 
 // Unpack refuses a file that is not a state of a known version, and leaves it unchanged.
-func TestReturnRefuses(t *testing.T) {
-	for content, says := range map[string]string{
+func TestUnpackRefuses(t *testing.T) {
+	for content, message := range map[string]string{
 		"":               "cannot be read",
 		`{"version":2}`:  "newer tierfs",
 		`{"version":1}`:  "not a valid tierfs state file",
@@ -123,7 +123,7 @@ func TestReturnRefuses(t *testing.T) {
 		w := newTree(t)
 		w.do(os.RemoveAll(filepath.Join(w.path, ".tierfs")))
 		w.write(".tierfs", content)
-		if err := Unpack(w.root); err == nil || !strings.Contains(err.Error(), says) {
+		if err := Unpack(w.root); err == nil || !strings.Contains(err.Error(), message) {
 			t.Errorf("%q: %v", content, err)
 		}
 		if b, err := os.ReadFile(filepath.Join(w.path, ".tierfs")); err != nil || string(b) != content {
@@ -134,11 +134,11 @@ func TestReturnRefuses(t *testing.T) {
 
 // After HandBack, Kafka can read the files that tierfs leaves in the partitions, and finds no
 // temporary file there. If a segment is evicted, HandBack changes nothing.
-func TestLeaveLetsRead(t *testing.T) {
+func TestHandBackMakesFilesReadable(t *testing.T) {
 	for _, evicted := range []bool{false, true} {
 		w := newTree(t)
-		record, temporary := "t-0/00000000000000000000.uploaded", "t-0/.tierfs-tmp-0123456789abcdef"
-		w.write(record, "x")
+		markerFile, temporary := "t-0/00000000000000000000.uploaded", "t-0/.tierfs-tmp-0123456789abcdef"
+		w.write(markerFile, "x")
 		w.write(temporary, "x")
 		if evicted {
 			w.write("u-0/00000000000000000000.remote", "x")
@@ -148,7 +148,7 @@ func TestLeaveLetsRead(t *testing.T) {
 		if left.Uploads == evicted || left.Evicted > 0 != evicted {
 			t.Errorf("got %+v", left)
 		}
-		info, err := os.Stat(filepath.Join(w.path, record))
+		info, err := os.Stat(filepath.Join(w.path, markerFile))
 		w.do(err)
 		_, err = os.Stat(filepath.Join(w.path, temporary))
 		if readable, gone := info.Mode()&0o444 == 0o444, errors.Is(err, os.ErrNotExist); readable == evicted || gone == evicted {
@@ -168,7 +168,7 @@ func TestState(t *testing.T) {
 		damaged  bool
 		stranger bool
 	}
-	look := func() (out seen) {
+	scan := func() (out seen) {
 		s, err := OpenState(w.root)
 		w.do(err)
 		defer func() { w.do(s.Close()) }()
@@ -186,14 +186,14 @@ func TestState(t *testing.T) {
 				}
 			}
 		}
-		_, err = s.Record(out.entries[1])
+		_, err = s.Marker(out.entries[1])
 		out.damaged = err != nil && !errors.Is(err, fs.ErrNotExist)
 		out.stranger = errors.Is(s.ReadJSON(PartitionsDir+"/x", &epoch), fs.ErrNotExist)
 		return out
 	}
-	before := look()
-	w.park()
-	after := look()
+	before := scan()
+	w.pack()
+	after := scan()
 	if !slices.Equal(before.entries, after.entries) || len(after.entries) != 2 || after.id != before.id || after.id.Name != "v" ||
 		after.epoch != 3 || before.epoch != 3 || !after.damaged || !before.damaged || !after.stranger || !before.stranger {
 		t.Errorf("%+v was %+v", after, before)
@@ -231,7 +231,7 @@ func TestGuardComesFirst(t *testing.T) {
 }
 
 // The unmount of a volume with very many evicted segments does not read all directories.
-func TestLeaveCountsSome(t *testing.T) {
+func TestHandBackLimitsCounting(t *testing.T) {
 	w := newTree(t)
 	w.write("t-1/00000000000000000000.remote", "x")
 	for _, dir := range []string{"t-1", "t-2"} {

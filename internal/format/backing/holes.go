@@ -29,7 +29,7 @@ func Holes(rules layout.Rules, path string, names []string) []uint64 {
 	var indexes []uint64
 	for _, backingName := range names {
 		name, visible := Visible(backingName)
-		start, rest, ok := segment.ParseStem(name)
+		start, rest, ok := segment.ParseBaseOffset(name)
 		switch {
 		case !visible || !ok:
 		case rest == storefmt.LogSuffix || strings.HasPrefix(rest, storefmt.LogSuffix+"."):

@@ -64,7 +64,7 @@ type formatFile struct {
 var digits = [...]string{"0123456789abcdef", "ghijklmnopqrstuv", "GHIJKLMNOPQRSTUV", "wxyzWXYZOPQRSTUV"}
 
 // RequiredFormat returns the lowest format version that allows the marker rec.
-func RequiredFormat(rec marker.Record) FormatVersion {
+func RequiredFormat(rec marker.Marker) FormatVersion {
 	switch {
 	case rec.Encoding != 0:
 		return EncodedFormat

@@ -11,7 +11,7 @@ import (
 
 // Each format version is refused by the versions of tierfs that do not know it, encodes the same
 // id, and is never lowered.
-func TestForms(t *testing.T) {
+func TestFormatVersions(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, VolumeFile)
 	state := openTest(t, dir)
@@ -50,9 +50,9 @@ func TestForms(t *testing.T) {
 }
 
 // Each kind of marker requires the format version that introduced it.
-func TestFormOf(t *testing.T) {
-	for flags, want := range map[uint16]FormatVersion{0: BaseFormat, marker.FlagSide: FlagsFormat, marker.FlagSide | marker.FlagShared: SharedFormat} {
-		if got := RequiredFormat(marker.Record{Flags: flags}); got != want {
+func TestRequiredFormat(t *testing.T) {
+	for flags, want := range map[uint16]FormatVersion{0: BaseFormat, marker.FlagSidecar: FlagsFormat, marker.FlagSidecar | marker.FlagShared: SharedFormat} {
+		if got := RequiredFormat(marker.Marker{Flags: flags}); got != want {
 			t.Errorf("flags %d: form %d, want %d", flags, got, want)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // An index matches its segment only if every entry points to the start of a batch.
-func TestIndexProof(t *testing.T) {
+func TestIndexVerifier(t *testing.T) {
 	log, index, _ := segmenttest.Kafka(0, 40, 2, 500)
 	moved := bytes.Clone(index)
 	last := moved[len(moved)-4:]

@@ -41,13 +41,13 @@ func ReadJournal(root int, j any) error {
 	if complete {
 		dir = restoredDir
 	}
-	return readIfThere(root, path.Join(StateDir, dir, StateDir), journalFile, j)
+	return readIfExists(root, path.Join(StateDir, dir, StateDir), journalFile, j)
 }
 
 // ReadStopped reads [StoppedFile]. It leaves into unchanged if the file does not exist.
-func ReadStopped(root int, into any) error { return readIfThere(root, StateDir, StoppedFile, into) }
+func ReadStopped(root int, into any) error { return readIfExists(root, StateDir, StoppedFile, into) }
 
-func readIfThere(root int, dir, name string, into any) error {
+func readIfExists(root int, dir, name string, into any) error {
 	state, err := openDir(root, dir)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) {
 		return nil

@@ -119,7 +119,7 @@ func isMarker(dir int, name string) bool {
 	if !ok || strings.HasPrefix(name, StateDir) {
 		return false
 	}
-	if _, suffix, ok := segment.ParseStem(base); ok && suffix == "" {
+	if _, suffix, ok := segment.ParseBaseOffset(base); ok && suffix == "" {
 		return true
 	}
 	_, err := marker.Read(dir, name)

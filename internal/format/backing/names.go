@@ -72,12 +72,12 @@ func ReservedBy(hasMarker func(dir int, name string) bool, dir int, root bool, n
 	if !ok {
 		base, ok = strings.CutSuffix(name, UploadedSuffix)
 	}
-	return ok && (HasStem(base) || hasMarker(dir, base))
+	return ok && (HasBaseOffset(base) || hasMarker(dir, base))
 }
 
-// HasStem reports whether name begins with 20 digits, as the files of a segment do.
-func HasStem(name string) bool {
-	_, _, ok := segment.ParseStem(name)
+// HasBaseOffset reports whether name begins with 20 digits, as the files of a segment do.
+func HasBaseOffset(name string) bool {
+	_, _, ok := segment.ParseBaseOffset(name)
 	return ok
 }
 
@@ -100,11 +100,11 @@ var notMarker = []error{
 }
 
 // SegmentName returns the broker's file name for the segment with the given base offset.
-func SegmentName(start uint64) string { return segment.Stem(start) + storefmt.LogSuffix }
+func SegmentName(start uint64) string { return segment.FormatBaseOffset(start) + storefmt.LogSuffix }
 
-// SegmentStart returns the base offset in a name of the form N.log, and whether name has that form.
-func SegmentStart(name string) (uint64, bool) {
-	start, suffix, ok := segment.ParseStem(name)
+// SegmentBaseOffset returns the base offset in a name of the form N.log, and whether name has that form.
+func SegmentBaseOffset(name string) (uint64, bool) {
+	start, suffix, ok := segment.ParseBaseOffset(name)
 	return start, ok && suffix == storefmt.LogSuffix
 }
 
@@ -118,10 +118,10 @@ func UploadedName(name string) string { return markerBase(name) + UploadedSuffix
 // N.log, and the whole name otherwise. A bare N would collide with the marker of N.log, so it gets
 // a suffix that no visible name can have.
 func markerBase(name string) string {
-	start, suffix, ok := segment.ParseStem(name)
+	start, suffix, ok := segment.ParseBaseOffset(name)
 	switch {
 	case ok && suffix == storefmt.LogSuffix:
-		return segment.Stem(start)
+		return segment.FormatBaseOffset(start)
 	case ok && suffix == "":
 		return name + RemoteSuffix
 	}
@@ -130,7 +130,7 @@ func markerBase(name string) string {
 
 // visibleOfBase is the inverse of markerBase.
 func visibleOfBase(base string) string {
-	if _, suffix, ok := segment.ParseStem(base); ok && suffix == "" {
+	if _, suffix, ok := segment.ParseBaseOffset(base); ok && suffix == "" {
 		return base + storefmt.LogSuffix
 	}
 	return strings.TrimSuffix(base, RemoteSuffix)
@@ -171,14 +171,14 @@ func visibleIn(dir int, root bool, backingName string) (string, bool) {
 }
 
 // UploadFile returns the file name of an upload's intent or tombstone.
-func UploadFile(rec marker.Record) string {
-	return fmt.Sprintf("%s-%020d-%s", rec.Incarnation, rec.Start, rec.Own())
+func UploadFile(rec marker.Marker) string {
+	return fmt.Sprintf("%s-%020d-%s", rec.Incarnation, rec.Start, rec.UniqueID())
 }
 
 // ParseUpload is the inverse of [UploadFile]. The returned marker has only the fields that the name
 // contains.
-func ParseUpload(name string) (marker.Record, error) {
-	var rec marker.Record
+func ParseUpload(name string) (marker.Marker, error) {
+	var rec marker.Marker
 	parts := strings.Split(name, "-")
 	if len(parts) != 3 || len(parts[1]) != 20 {
 		return rec, fmt.Errorf("%q is not the name of an upload", name)

@@ -25,7 +25,7 @@ func openTest(t *testing.T, path string) int {
 // reserved.
 func TestReserved(t *testing.T) {
 	dir := openTest(t, t.TempDir())
-	const stem = "00000000000000000042"
+	const baseOffset = "00000000000000000042"
 	for _, c := range []struct {
 		root bool
 		name string
@@ -35,13 +35,13 @@ func TestReserved(t *testing.T) {
 		{true, ".tierfs-partition", true}, // in the generic layout, the root may contain segments
 		{false, ".tierfs-partition", true},
 		{false, ".tierfs-tmp-0123456789abcdef", true},
-		{false, ".tierfs-twin-" + stem + ".remote", true},
-		{false, ".tierfs-start-" + stem, true},
-		{false, ".tierfs-start-" + stem + "-0", false},
-		{false, stem + ".remote", true},
-		{false, stem + ".uploaded", true},
-		{false, stem + ".log.deleted.remote", true},
-		{false, stem + ".remote.remote", true},
+		{false, ".tierfs-twin-" + baseOffset + ".remote", true},
+		{false, ".tierfs-start-" + baseOffset, true},
+		{false, ".tierfs-start-" + baseOffset + "-0", false},
+		{false, baseOffset + ".remote", true},
+		{false, baseOffset + ".uploaded", true},
+		{false, baseOffset + ".log.deleted.remote", true},
+		{false, baseOffset + ".remote.remote", true},
 
 		{false, ".tierfs", false},
 		{true, ".tierfs-0", false}, // Kafka topics
@@ -67,7 +67,7 @@ func TestReserved(t *testing.T) {
 func TestReservedWithMarker(t *testing.T) {
 	path := t.TempDir()
 	dir := openTest(t, path)
-	whole := marker.Record{Start: 1, End: 2, Size: 3, Incarnation: marker.NewIncarnation(), UploadID: marker.NewUploadID()}.Marshal()
+	whole := marker.Marker{Start: 1, End: 2, Size: 3, Incarnation: marker.NewIncarnation(), UploadID: marker.NewUploadID()}.Marshal()
 	damaged := whole
 	damaged[20]++
 	for name, content := range map[string][]byte{"whole": whole[:], "damaged": damaged[:], "mine": []byte("x")} {
@@ -83,10 +83,10 @@ func TestReservedWithMarker(t *testing.T) {
 }
 
 // Every visible name maps to two unique backing names, and can be recovered from either.
-func TestNamesBelow(t *testing.T) {
-	const stem = "00000000000000000042"
+func TestBackingNames(t *testing.T) {
+	const baseOffset = "00000000000000000042"
 	taken := map[string]bool{}
-	for _, name := range []string{stem + ".log", stem, stem + ".log.deleted", stem + ".index", "x", "x.log"} {
+	for _, name := range []string{baseOffset + ".log", baseOffset, baseOffset + ".log.deleted", baseOffset + ".index", "x", "x.log"} {
 		remote, uploaded := RemoteName(name), UploadedName(name)
 		if taken[remote] || taken[uploaded] {
 			t.Errorf("%s: %s or %s is another's", name, remote, uploaded)

@@ -112,11 +112,11 @@ func (s *State) Registration(incarnation string) (storefmt.Registration, error) 
 	return r, err
 }
 
-// Record reads the marker in the named file.
-func (s *State) Record(name string) (marker.Record, error) {
+// Marker reads the marker in the named file.
+func (s *State) Marker(name string) (marker.Marker, error) {
 	b, err := s.read(name)
 	if err != nil {
-		return marker.Record{}, err
+		return marker.Marker{}, err
 	}
 	rec, err := marker.Parse(b)
 	if err != nil {

@@ -87,7 +87,7 @@ func (r *Registry) Get(inc marker.Incarnation) (storefmt.Registration, bool) {
 }
 
 // Lookup returns the entry for a marker's incarnation, or fails with [ErrQuarantined].
-func (r *Registry) Lookup(rec marker.Record) (storefmt.Registration, error) {
+func (r *Registry) Lookup(rec marker.Marker) (storefmt.Registration, error) {
 	reg, ok := r.Get(rec.Incarnation)
 	if !ok {
 		return reg, fmt.Errorf("%w: incarnation %s is not in the registry", ErrQuarantined, rec.Incarnation)
@@ -97,7 +97,7 @@ func (r *Registry) Lookup(rec marker.Record) (storefmt.Registration, error) {
 
 // Key returns the key of a marker's object with the given suffix, such as [LogSuffix]. It fails
 // like [Registry.Lookup].
-func (r *Registry) Key(rec marker.Record, suffix string) (string, error) {
+func (r *Registry) Key(rec marker.Marker, suffix string) (string, error) {
 	reg, err := r.Lookup(rec)
 	if err != nil {
 		return "", err

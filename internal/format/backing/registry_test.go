@@ -56,7 +56,7 @@ func TestRegistryMatchesDisk(t *testing.T) {
 	check("put", r.Put("", b, entry(b, "")), nil, 2)
 	check("failed remove", r.Remove("fails", b), unix.EIO, 2)
 	check("remove", r.Remove("", b), nil, 1)
-	if _, err := r.Key(marker.Record{Incarnation: b}, storefmt.LogSuffix); !errors.Is(err, ErrQuarantined) {
+	if _, err := r.Key(marker.Marker{Incarnation: b}, storefmt.LogSuffix); !errors.Is(err, ErrQuarantined) {
 		t.Errorf("key of a removed incarnation: %v", err)
 	}
 	check("clear", r.Clear(""), nil, 0)

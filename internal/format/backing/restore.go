@@ -67,7 +67,7 @@ type placeholder struct {
 // tierfs 0.3.0 or an earlier version began the restore.
 func ReadOrigin(root int) (Origin, error) {
 	var p placeholder
-	err := readIfThere(root, StateDir, VolumeFile, &p)
+	err := readIfExists(root, StateDir, VolumeFile, &p)
 	return p.Origin, err
 }
 

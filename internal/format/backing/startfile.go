@@ -51,23 +51,23 @@ var ErrStartFile = errors.New("invalid startup file for the segment")
 // StartName returns the name of the start file for the segment name. It returns false if name does
 // not have the form N.log.
 func StartName(name string) (string, bool) {
-	start, ok := SegmentStart(name)
-	return StartPrefix + segment.Stem(start), ok
+	start, ok := SegmentBaseOffset(name)
+	return StartPrefix + segment.FormatBaseOffset(start), ok
 }
 
 // SegmentOfStart is the inverse of [StartName].
 func SegmentOfStart(backingName string) (name string, ok bool) {
-	stem, ok := strings.CutPrefix(backingName, StartPrefix)
+	baseOffset, ok := strings.CutPrefix(backingName, StartPrefix)
 	if !ok {
 		return "", false
 	}
-	start, suffix, ok := segment.ParseStem(stem)
+	start, suffix, ok := segment.ParseBaseOffset(baseOffset)
 	return SegmentName(start), ok && suffix == ""
 }
 
 // NewStartFile returns the content of a start file with the given ranges of the segment log, whose
 // marker is rec.
-func NewStartFile(rec marker.Record, log io.ReaderAt, ranges []layout.Range) ([]byte, error) {
+func NewStartFile(rec marker.Marker, log io.ReaderAt, ranges []layout.Range) ([]byte, error) {
 	var extents []startExtent
 	total := int64(0)
 	for _, r := range ranges {
@@ -100,7 +100,7 @@ func NewStartFile(rec marker.Record, log io.ReaderAt, ranges []layout.Range) ([]
 }
 
 // startHead returns the first 40 bytes of a start file.
-func startHead(rec marker.Record, extents int) []byte {
+func startHead(rec marker.Marker, extents int) []byte {
 	le := binary.LittleEndian
 	b := le.AppendUint16([]byte(startMagic), startVersion)
 	b = le.AppendUint16(b, 0)
@@ -128,7 +128,7 @@ type startExtent struct {
 
 // ReadStartFile reads the extent table of a start file. It fails with [ErrStartFile] if the table
 // is damaged or does not belong to the upload of rec.
-func ReadStartFile(file io.ReaderAt, rec marker.Record) (*StartFile, error) {
+func ReadStartFile(file io.ReaderAt, rec marker.Marker) (*StartFile, error) {
 	le := binary.LittleEndian
 	head := make([]byte, startHeader)
 	if n, err := file.ReadAt(head, 0); n < len(head) {

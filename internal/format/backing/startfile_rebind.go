@@ -12,7 +12,7 @@ import (
 
 // RebindStartFile rewrites the start file of the segment name in dir for next, which is another
 // upload of the same bytes as old. It does nothing if old has no valid start file.
-func RebindStartFile(dir int, name string, old, next marker.Record) error {
+func RebindStartFile(dir int, name string, old, next marker.Marker) error {
 	file, ok := StartName(name)
 	if !ok {
 		return nil

@@ -11,8 +11,8 @@ import (
 
 // StoreDirs finds a volume's objects without opening the volume, even after a change of the prefix.
 func TestStoreDirs(t *testing.T) {
-	source := t.TempDir()
-	root, err := unix.Open(source, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	backingDir := t.TempDir()
+	root, err := unix.Open(backingDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,12 +26,12 @@ func TestStoreDirs(t *testing.T) {
 	}
 	write := func(name, text string) {
 		t.Helper()
-		if err := os.WriteFile(filepath.Join(source, ".tierfs", name), []byte(text), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(backingDir, ".tierfs", name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	check(false)
-	if err := os.MkdirAll(filepath.Join(source, ".tierfs/partitions"), 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Join(backingDir, ".tierfs/partitions"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	check(false)

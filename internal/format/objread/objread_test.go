@@ -11,10 +11,10 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// cutShort is a store whose bodies end after one byte without an error.
-type cutShort struct{ objstore.Store }
+// truncatingStore is a store whose bodies end after one byte without an error.
+type truncatingStore struct{ objstore.Store }
 
-func (c cutShort) GetRange(ctx context.Context, key string, off, _ int64) (io.ReadCloser, error) {
+func (c truncatingStore) GetRange(ctx context.Context, key string, off, _ int64) (io.ReadCloser, error) {
 	return c.Store.GetRange(ctx, key, off, 1)
 }
 
@@ -35,7 +35,7 @@ func TestRange(t *testing.T) {
 		{"inside", store, "there", 2, "2345", nil},
 		{"beyond the end", store, "there", 8, "", objstore.ErrRange},
 		{"no object", store, "missing", 0, "", objstore.ErrNotFound},
-		{"short body", cutShort{store}, "there", 0, "", io.ErrUnexpectedEOF},
+		{"short body", truncatingStore{store}, "there", 0, "", io.ErrUnexpectedEOF},
 	} {
 		got, err := Range(t.Context(), c.store, c.key, c.off, 4)
 		if string(got) != c.want || !errors.Is(err, c.err) || err != nil && !strings.Contains(err.Error(), c.key) {

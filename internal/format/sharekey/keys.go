@@ -16,12 +16,12 @@ const Dir = "_shared"
 
 // These are the fixed parts of the names in a folder.
 const (
-	logSuffix    = ".log"
-	sideSuffix   = ".side"
-	refSuffix    = ".ref"
-	NoticeSuffix = ".doomed"
-	badSuffix    = ".bad"
-	ClaimPrefix  = "claim."
+	logSuffix     = ".log"
+	sidecarSuffix = ".side"
+	refSuffix     = ".ref"
+	NoticeSuffix  = ".doomed"
+	badSuffix     = ".bad"
+	ClaimPrefix   = "claim."
 )
 
 // GroupDir returns the key directory of a sharing group, without a trailing slash. prefix is the
@@ -50,9 +50,9 @@ type Folder string
 // FolderOf returns the folder of a segment. partition consists of [GroupDir], a slash, and the path
 // of the partition's directory. That path must be the same for all volumes, so it omits the
 // `-future` or `-delete` suffix of a Kafka log that is being moved or deleted. digest is the
-// XXH3-128 of the segment, as in [marker.Record].
+// XXH3-128 of the segment, as in [marker.Marker].
 func FolderOf(partition string, start uint64, digest [16]byte) Folder {
-	return Folder(fmt.Sprintf("%s/%s-%x", partition, segment.Stem(start), digest))
+	return Folder(fmt.Sprintf("%s/%s-%x", partition, segment.FormatBaseOffset(start), digest))
 }
 
 // Upload returns the stem of an upload in the folder.
@@ -66,11 +66,11 @@ type Stem string
 // Log returns the key of the segment's object.
 func (s Stem) Log() string { return string(s) + logSuffix }
 
-// Side returns the key of the sidecar object, which not every upload has.
-func (s Stem) Side() string { return string(s) + sideSuffix }
+// Sidecar returns the key of the sidecar object, which not every upload has.
+func (s Stem) Sidecar() string { return string(s) + sidecarSuffix }
 
 // Ref returns the key of the reference with the given id.
-func (s Stem) Ref(refID marker.HoldID) string { return string(s) + "." + refID.String() + refSuffix }
+func (s Stem) Ref(refID marker.RefID) string { return string(s) + "." + refID.String() + refSuffix }
 
 // Bad returns the key of the object that marks the upload as damaged.
 func (s Stem) Bad() string { return string(s) + badSuffix }
@@ -79,7 +79,7 @@ func (s Stem) Bad() string { return string(s) + badSuffix }
 func (s Stem) Name() string { return string(s)[strings.LastIndexByte(string(s), '/')+1:] }
 
 func (s Stem) Notice(attempt uint64) string {
-	return string(s) + "." + marker.HoldID(attempt).String() + NoticeSuffix
+	return string(s) + "." + marker.RefID(attempt).String() + NoticeSuffix
 }
 
 // Scope returns the key prefix that a deletion lists. For a shared upload this is the whole folder,
@@ -99,7 +99,7 @@ type Kind int
 // These are the kinds of objects in a folder. All except Claim can also belong to a private upload.
 const (
 	Log Kind = iota + 1
-	Side
+	Sidecar
 	Ref
 	DeletionNotice
 	Claim
@@ -114,7 +114,7 @@ type Key struct {
 	Folder    Folder
 	Kind      Kind
 	Upload    marker.UploadID // zero for a claim
-	RefID     marker.HoldID   // set only for a reference
+	RefID     marker.RefID    // set only for a reference
 	Number    uint64          // set only for a claim
 }
 
@@ -150,12 +150,12 @@ func ParseKey(dir, key string) (k Key, ok bool) {
 // ParseSuffix parses the part of a key that follows the stem of a shared or private upload. ok is
 // false unless the suffix belongs to a segment, a sidecar object, or an object that this package
 // writes. refID is set only for a reference.
-func ParseSuffix(suffix string) (kind Kind, refID marker.HoldID, ok bool) {
+func ParseSuffix(suffix string) (kind Kind, refID marker.RefID, ok bool) {
 	switch suffix {
 	case logSuffix:
 		return Log, 0, true
-	case sideSuffix:
-		return Side, 0, true
+	case sidecarSuffix:
+		return Sidecar, 0, true
 	case badSuffix:
 		return Bad, 0, true
 	}
@@ -163,7 +163,7 @@ func ParseSuffix(suffix string) (kind Kind, refID marker.HoldID, ok bool) {
 	if dot < 1 || suffix[0] != '.' {
 		return 0, 0, false
 	}
-	id, err := marker.ParseHoldID(suffix[1:dot])
+	id, err := marker.ParseRefID(suffix[1:dot])
 	switch {
 	case err != nil:
 		return 0, 0, false
@@ -178,13 +178,13 @@ func ParseSuffix(suffix string) (kind Kind, refID marker.HoldID, ok bool) {
 // parseFolder is the inverse of FolderOf.
 func parseFolder(folder string) (partition string, start uint64, digest [16]byte, ok bool) {
 	slash := strings.LastIndexByte(folder, '/')
-	stem, sum, dashed := strings.Cut(folder[slash+1:], "-")
+	baseOffset, sum, dashed := strings.Cut(folder[slash+1:], "-")
 	if slash < 0 || !dashed || len(sum) != hex.EncodedLen(len(digest)) || strings.ToLower(sum) != sum {
 		return "", 0, digest, false
 	}
 	if _, err := hex.Decode(digest[:], []byte(sum)); err != nil {
 		return "", 0, digest, false
 	}
-	start, suffix, ok := segment.ParseStem(stem)
+	start, suffix, ok := segment.ParseBaseOffset(baseOffset)
 	return folder[:slash], start, digest, ok && suffix == ""
 }

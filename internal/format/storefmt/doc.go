@@ -7,7 +7,7 @@
 //
 // Here {volume} is the volume's name, and {path} is the partition's path at the time its
 // incarnation was created. The suffix is ".log" for the segment and ".side" for the sidecar object.
-// An upload without [marker.FlagSide] instead has one object for each sidecar file, with that
+// An upload without [marker.FlagSidecar] instead has one object for each sidecar file, with that
 // file's suffix.
 //
 // Package sharekey defines the keys of objects that several volumes share. Package remote defines

@@ -12,10 +12,10 @@ import (
 
 // These are the suffixes of a segment's files and objects.
 const (
-	LogSuffix   = ".log"
-	IndexSuffix = ".index"
-	SumsSuffix  = ".sums" // only in the store; block checksums of a segment
-	SideSuffix  = ".side" // only in the store; the sidecar object
+	LogSuffix       = ".log"
+	IndexSuffix     = ".index"
+	ChecksumsSuffix = ".sums" // only in the store; block checksums of a segment
+	SidecarSuffix   = ".side" // only in the store; the sidecar object
 )
 
 // stateDir is the key directory of a volume's heartbeats, manifests and tails.
@@ -43,19 +43,19 @@ func PartitionKey(prefix, volume, path string, inc marker.Incarnation) string {
 }
 
 // Key returns the key of a marker's object with the given suffix, such as [LogSuffix] or
-// [SideSuffix].
-func (r Registration) Key(rec marker.Record, suffix string) string { return r.Stem(rec) + suffix }
+// [SidecarSuffix].
+func (r Registration) Key(rec marker.Marker, suffix string) string { return r.Stem(rec) + suffix }
 
 // Stem returns the key of a marker's objects without the suffix.
-func (r Registration) Stem(rec marker.Record) string {
+func (r Registration) Stem(rec marker.Marker) string {
 	if rec.Shared() {
 		return string(r.Folder(rec).Upload(rec.UploadID))
 	}
-	return r.Prefix + "/" + segment.Stem(rec.Start) + "-" + rec.UploadID.String()
+	return r.Prefix + "/" + segment.FormatBaseOffset(rec.Start) + "-" + rec.UploadID.String()
 }
 
 // Folder returns the folder that contains all shared uploads of the marker's segment.
-func (r Registration) Folder(rec marker.Record) sharekey.Folder {
+func (r Registration) Folder(rec marker.Marker) sharekey.Folder {
 	return sharekey.FolderOf(r.Shared, rec.Start, rec.LogHash)
 }
 
@@ -72,14 +72,14 @@ func SharedIn(group, name string) string { return group + "/" + keyPath(name) }
 // suffix comes last, so that a listing never shows a sidecar file without its segment while they
 // are deleted in this order. files are the suffixes of the broker's sidecar files. A marker with
 // size 0 was parsed from a file name, so its upload may have any format.
-func Suffixes(rec marker.Record, files []string) []string {
+func Suffixes(rec marker.Marker, files []string) []string {
 	switch {
 	case rec.Size == 0:
-		return append(slices.Clone(files), SumsSuffix, SideSuffix, LogSuffix)
-	case rec.Flags&marker.FlagSide != 0:
-		return []string{SideSuffix, LogSuffix}
-	case rec.Flags&marker.FlagSums != 0:
-		return append(slices.Clone(files), SumsSuffix, LogSuffix)
+		return append(slices.Clone(files), ChecksumsSuffix, SidecarSuffix, LogSuffix)
+	case rec.Flags&marker.FlagSidecar != 0:
+		return []string{SidecarSuffix, LogSuffix}
+	case rec.Flags&marker.FlagBlockChecksums != 0:
+		return append(slices.Clone(files), ChecksumsSuffix, LogSuffix)
 	}
 	return append(slices.Clone(files), LogSuffix)
 }

@@ -36,14 +36,14 @@ func TestVolumeKeys(t *testing.T) {
 func TestSuffixes(t *testing.T) {
 	files := []string{".index", ".timeindex"}
 	for _, tc := range []struct {
-		rec  marker.Record
+		rec  marker.Marker
 		want string
 	}{
-		{marker.Record{}, ".index .timeindex .sums .side .log"},
-		{marker.Record{Size: 1}, ".index .timeindex .log"},
-		{marker.Record{Size: 1, Flags: marker.FlagSums}, ".index .timeindex .sums .log"},
-		{marker.Record{Size: 1, Flags: marker.FlagSide}, ".side .log"},
-		{marker.Record{Size: 1, Flags: marker.FlagSide | marker.FlagSums}, ".side .log"},
+		{marker.Marker{}, ".index .timeindex .sums .side .log"},
+		{marker.Marker{Size: 1}, ".index .timeindex .log"},
+		{marker.Marker{Size: 1, Flags: marker.FlagBlockChecksums}, ".index .timeindex .sums .log"},
+		{marker.Marker{Size: 1, Flags: marker.FlagSidecar}, ".side .log"},
+		{marker.Marker{Size: 1, Flags: marker.FlagSidecar | marker.FlagBlockChecksums}, ".side .log"},
 	} {
 		if got := strings.Join(Suffixes(tc.rec, files), " "); got != tc.want {
 			t.Errorf("size %d, flags %d: %s, want %s", tc.rec.Size, tc.rec.Flags, got, tc.want)

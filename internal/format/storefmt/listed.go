@@ -10,7 +10,7 @@ import (
 type Upload struct {
 	Prefix   string // key prefix of the partition, as in [Registration]
 	Name     string // rest of the key, without the suffix
-	Record   marker.Record
+	Record   marker.Marker
 	Suffixes []string // of its objects
 	Sizes    []int64  // of its objects, in bytes
 	Newest   time.Time
@@ -28,14 +28,15 @@ func (u Upload) Bytes() (n int64) {
 	return n
 }
 
-// Named is a marker from a volume's in-memory state, for a comparison with the store.
-type Named struct {
+// KnownMarker is a marker from a volume's in-memory state, for a comparison with the store.
+type KnownMarker struct {
+	//lint:ignore SA1019 programs reach this field by its released name, through tier.Stored
 	marker.Record
 	Local bool // the segment also has a local copy
 }
 
-// Buried summarizes what was done with listed uploads that no marker refers to.
-type Buried struct {
+// OrphanResult summarizes what was done with listed uploads that no marker refers to.
+type OrphanResult struct {
 	Uploads int   // number that will be deleted after the grace period
 	Bytes   int64 // total size of those uploads
 	// Held is the number of uploads that are left to a later sweep, because a segment of their

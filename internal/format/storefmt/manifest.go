@@ -25,7 +25,7 @@ type Manifest struct {
 	// objects.
 	Registry map[string]Registration `json:"registry"`
 	// Records are the markers of all uploaded segments, in ascending order of base offset.
-	Records Records `json:"records"`
+	Records Markers `json:"records"`
 	// Empty lists the base offsets of the empty sealed segments in ascending order. These segments
 	// have no object.
 	Empty []uint64 `json:"empty,omitempty"`
@@ -106,11 +106,11 @@ const (
 	LeaderEpochFile = "leader-epoch-checkpoint"
 )
 
-// Records is a list of markers. Its JSON encoding is the concatenation of their binary encodings,
+// Markers is a list of markers. Its JSON encoding is the concatenation of their binary encodings,
 // in base64.
-type Records []marker.Record
+type Markers []marker.Marker
 
-func (r Records) MarshalJSON() ([]byte, error) {
+func (r Markers) MarshalJSON() ([]byte, error) {
 	b := make([]byte, 0, len(r)*marker.Size)
 	for _, rec := range r {
 		one := rec.Marshal()
@@ -119,12 +119,12 @@ func (r Records) MarshalJSON() ([]byte, error) {
 	return json.Marshal(b)
 }
 
-func (r *Records) UnmarshalJSON(raw []byte) error {
+func (r *Markers) UnmarshalJSON(raw []byte) error {
 	var b []byte
 	if err := json.Unmarshal(raw, &b); err != nil {
 		return err
 	}
-	*r = make(Records, 0, len(b)/marker.Size)
+	*r = make(Markers, 0, len(b)/marker.Size)
 	for len(b) > 0 {
 		rec, err := marker.Parse(b[:min(len(b), marker.Size)])
 		if err != nil {

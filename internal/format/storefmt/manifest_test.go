@@ -15,13 +15,13 @@ import (
 
 func sampleManifest() Manifest {
 	inc := marker.Incarnation{1}
-	rec := func(start uint64) marker.Record {
-		return marker.Record{Start: start, End: start + 9, Size: 100, IndexSize: 8, Incarnation: inc, UploadID: 7}
+	rec := func(start uint64) marker.Marker {
+		return marker.Marker{Start: start, End: start + 9, Size: 100, IndexSize: 8, Incarnation: inc, UploadID: 7}
 	}
 	return Manifest{
 		Written: time.Unix(1, 0).UTC(), Path: "orders-0", Layout: layout.Kafka, Incarnation: inc.String(),
 		Registry: map[string]Registration{inc.String(): {Prefix: "p/v/orders-0/" + inc.String(), Path: "orders-0", Layout: layout.Kafka}},
-		Records:  Records{rec(0), rec(10)}, Empty: []uint64{20}, Next: 20,
+		Records:  Markers{rec(0), rec(10)}, Empty: []uint64{20}, Next: 20,
 		Files: map[string][]byte{"partition.metadata": []byte("version: 0\n")},
 	}
 }

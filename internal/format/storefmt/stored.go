@@ -35,8 +35,8 @@ func ParseKey(dir, key string) (s Stored, ok bool) {
 		return s, false
 	}
 	s.Path = where[:slash]
-	stem, name, _ := strings.Cut(name, "-")
-	start, suffix, ok := segment.ParseStem(stem)
+	baseOffset, name, _ := strings.Cut(name, "-")
+	start, suffix, ok := segment.ParseBaseOffset(baseOffset)
 	dot := strings.IndexByte(name, '.')
 	if !ok || suffix != "" || dot < 0 {
 		return s, false

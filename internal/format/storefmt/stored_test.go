@@ -9,7 +9,7 @@ import (
 // ParseKey is the inverse of Key, and rejects all other objects of a volume.
 func TestParseKey(t *testing.T) {
 	inc := marker.NewIncarnation()
-	rec := marker.Record{Start: 42, UploadID: 7, Incarnation: inc}
+	rec := marker.Marker{Start: 42, UploadID: 7, Incarnation: inc}
 	for _, path := range []string{"t-0", "streams/1/topics/2/partitions/3", "a.b-7.0123-future"} {
 		r := Registration{Prefix: PartitionKey("a/b", "vol", path, inc)}
 		for _, suffix := range []string{".log", ".index", ".sums"} {

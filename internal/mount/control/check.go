@@ -27,7 +27,7 @@ func withCallbacks(o check.Options, report func(admin.Finding), progress func(ad
 }
 
 func checkResult(result check.Result, err error) (admin.CheckResult, error) {
-	out := admin.CheckResult{Partitions: result.Partitions, Records: result.Records, Objects: result.Objects, Findings: result.Findings}
+	out := admin.CheckResult{Partitions: result.Partitions, Records: result.Markers, Objects: result.Objects, Findings: result.Findings}
 	groups := []admin.FindingGroup{}
 	for _, g := range result.Groups {
 		groups = append(groups, admin.FindingGroup{

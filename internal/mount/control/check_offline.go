@@ -34,12 +34,12 @@ func repairer(c *config.Config, repaired func(admin.Repair)) checkRun {
 			Options: withCallbacks(o, report, progress), Prefix: c.Store.Prefix, SharedDir: sharedDir(c, o.Rules, o.Root),
 			Repaired: func(path, done string) { repaired(admin.Repair{Path: path, Done: done}) },
 		}
-		switch parked, err := backing.IsPacked(o.Root); {
+		switch handedBack, err := backing.IsPacked(o.Root); {
 		case err != nil:
 			return admin.CheckResult{}, err
-		case parked && o.Deep: // the next mount would not notice damaged objects
+		case handedBack && o.Deep: // the next mount would not notice damaged objects
 			return checkResult(check.MarkDamaged(ctx, options))
-		case parked: // the broker may be running on it
+		case handedBack: // the broker may be running on it
 			return admin.CheckResult{}, errNothingRemote
 		}
 		lock, err := backing.Lock(o.Root)
@@ -59,15 +59,15 @@ func repairer(c *config.Config, repaired func(admin.Repair)) checkRun {
 // CheckOffline checks an unmounted directory. If repaired is not nil, Offline first makes the repairs
 // that lose no data, and calls repaired for each.
 func CheckOffline(
-	ctx context.Context, c *config.Config, source string, what admin.CheckRequest,
+	ctx context.Context, c *config.Config, backingDir string, what admin.CheckRequest,
 	repaired func(admin.Repair), report func(admin.Finding), progress func(admin.Progress),
 ) (result admin.CheckResult, err error) {
-	if err := preflight.CheckDirectory(source); err != nil {
+	if err := preflight.CheckDirectory(backingDir); err != nil {
 		return result, err
 	}
-	root, err := unix.Open(source, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	root, err := unix.Open(backingDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return result, fmt.Errorf("%s: %w", source, err)
+		return result, fmt.Errorf("%s: %w", backingDir, err)
 	}
 	defer unix.Close(root)
 	store, _, err := storeconn.Open(ctx, c, root, slog.New(slog.DiscardHandler))
@@ -80,7 +80,7 @@ func CheckOffline(
 	}
 	rules, err := tier.LayoutOf(root, settings.Layout(c), c.Mount.GenericQuietTime.Std())
 	if err != nil {
-		return result, fmt.Errorf("%s: %w", source, err)
+		return result, fmt.Errorf("%s: %w", backingDir, err)
 	}
 	decorated, keys, err := storeconn.ForCommand(ctx, c, store, root)
 	if err != nil {
@@ -95,7 +95,7 @@ func CheckOffline(
 	o.MissingKey = keys.Keyless(ctx)
 	result, err = run(ctx, o, report, progress)
 	if err != nil {
-		return result, fmt.Errorf("%s: %w", source, err)
+		return result, fmt.Errorf("%s: %w", backingDir, err)
 	}
 	return result, nil
 }

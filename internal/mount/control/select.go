@@ -22,7 +22,7 @@ type CacheTarget struct {
 func CacheTargets(runDir string, paths []string) ([]CacheTarget, error) {
 	var targets []CacheTarget
 	for _, p := range paths {
-		m, below, err := mountinfo.Find(p)
+		m, subpath, err := mountinfo.Find(p)
 		if err != nil {
 			return nil, err
 		}
@@ -34,7 +34,7 @@ func CacheTargets(runDir string, paths []string) ([]CacheTarget, error) {
 			i = len(targets)
 			targets = append(targets, CacheTarget{Client: admin.NewClient(runDir, m.Source), Mountpoint: m.Point})
 		}
-		targets[i].Paths = append(targets[i].Paths, below)
+		targets[i].Paths = append(targets[i].Paths, subpath)
 	}
 	return targets, nil
 }

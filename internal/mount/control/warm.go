@@ -27,7 +27,7 @@ func WarmCache(
 		return result, err
 	}
 	slices.SortStableFunc(list, func(a, b selected) int { return cmp.Compare(a.Record.FirstTimestamp, b.Record.FirstTimestamp) })
-	var places []chunkcache.Place
+	var places []chunkcache.PrefetchTarget
 	var unreadable error // error of the first unreadable segment; the others are still loaded
 	for _, s := range list {
 		if endsBefore(s.Segment, what.Since) {

@@ -17,7 +17,7 @@ import (
 
 // A known backing directory without a guard can be mounted even if a quota leaves no space for the
 // guard.
-func TestTakeUpUnderQuota(t *testing.T) {
+func TestMountUnderQuotaWithoutGuard(t *testing.T) {
 	disk := disktest.Mount(t, disktest.Btrfs, disktest.Smallest, "")
 	path := filepath.Join(disk, "source")
 	disktest.Run(t, "btrfs", "quota", "enable", disk)

@@ -39,11 +39,11 @@ func (c *volumeCommands) Segments(partition string) ([]admin.Segment, error) {
 		return nil, fmt.Errorf("%s: %w: no partition with that name has segments", partition, admin.ErrNotFound)
 	}
 	segments := c.background.Segments(p)
-	stays := c.background.Stays(p, segments)
+	stays := c.background.LocalRetentions(p, segments)
 	list := make([]admin.Segment, 0, len(segments))
 	for i, s := range segments {
 		line := admin.Segment{
-			Stem: segment.Stem(s.Start), Size: s.Usage.Size, Allocated: s.Usage.Allocated, State: stateName(s.Segment), Why: string(s.Why), Odd: string(s.Anomaly()),
+			Stem: segment.FormatBaseOffset(s.Start), Size: s.Usage.Size, Allocated: s.Usage.Allocated, State: stateName(s.Segment), Why: string(s.Why), Odd: string(s.Anomaly()),
 			WhyLabel: health.ReasonLabel(string(s.Why)),
 		}
 		if s.CountsAsUploaded() && !s.Empty {
@@ -107,7 +107,7 @@ func stateName(s tier.Segment) string {
 
 // keptBy returns the rule that keeps a segment local. The values are released, and [health.ReasonLabel]
 // has the text for display.
-func keptBy(s *upload.Stay) string {
+func keptBy(s *upload.LocalRetention) string {
 	switch {
 	case s.Recalled:
 		return health.ReasonRehydrated

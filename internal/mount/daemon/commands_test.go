@@ -8,7 +8,7 @@ import (
 )
 
 func TestKeptValuesAndLabels(t *testing.T) {
-	for stay, want := range map[upload.Stay][2]string{
+	for stay, want := range map[upload.LocalRetention][2]string{
 		{Recalled: true}: {"brought back by tierfs rehydrate", "rehydrated on request"},
 		{Size: 1}:        {"retention: until its partition has 1 B", "retention: until the partition exceeds 1 B"},
 	} {

@@ -29,7 +29,7 @@ var _ interface {
 	admin.Rehydrater
 	admin.Reloader
 	admin.KeyRescuer
-	admin.Planter
+	admin.Seeder
 	PartitionList() admin.PartitionList
 	PlanEviction(context.Context, admin.EvictRequest) (admin.EvictResult, error)
 	DropCache(context.Context, admin.CacheRequest) (admin.DropResult, error)

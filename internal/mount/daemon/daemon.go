@@ -279,7 +279,7 @@ func (d *daemon) mount(ctx context.Context) error {
 		SetRootAttr: func(a fs.RootAttr) error { return d.volume.SetRootAttr(tier.RootAttr(a)) },
 		Table:       d.table,
 		Keeper:      d.keeper,
-		Alive:       d.alive,
+		Alive:       d.checkLiveness,
 		MaxDirty:    d.maxDirty, // ignored by a kernel without such a limit
 		Opened:      func(fuse int) error { return d.keeper.Put(keptFuse, fuse) },
 		Log:         d.log,

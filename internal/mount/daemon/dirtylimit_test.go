@@ -6,9 +6,9 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// TestRoomForGathered checks that the cap on dirty bytes is lower only for a broker that waits for
+// TestDirtyLimitByBroker checks that the cap on dirty bytes is lower only for a broker that waits for
 // write-back at the end of each segment.
-func TestRoomForGathered(t *testing.T) {
+func TestDirtyLimitByBroker(t *testing.T) {
 	for kind, less := range map[layout.Kind]bool{layout.Iggy: true, layout.Kafka: false, layout.Generic: false} {
 		broker, err := layout.Find(kind, 0)
 		if err != nil {

@@ -15,7 +15,7 @@ func (d *daemon) housekeeping() upload.Housekeeping {
 		VerifyInterval: c.VerifyInterval.Std(),
 		IdleTimeout:    c.IdleTimeout.Std(),
 		IdleRate:       c.IdleThresholdRPS,
-		Answered:       d.metrics.Fuse.Answered,
+		Answered:       d.metrics.Fuse.Completed,
 		Metrics:        d.metrics.Housekeeping,
 	}
 }

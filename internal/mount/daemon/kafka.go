@@ -39,7 +39,7 @@ func (d *daemon) newKafkaWatcher() *clusterwatch.Watcher {
 	o := clusterwatch.Options{
 		Bootstrap: c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig, Interval: c.Backup.Interval.Std(), Log: d.log,
 		Identity: func() (cluster, directory string) {
-			about := layout.About(func(name string) ([]byte, error) { return durable.ReadFile(d.dir.FD, name, 4<<10) })
+			about := layout.DescribeBroker(func(name string) ([]byte, error) { return durable.ReadFile(d.dir.FD, name, 4<<10) })
 			meta := kafkaconf.Properties(about)
 			return meta["cluster.id"], d.volume.Identity().ID + "/" + meta["directory.id"]
 		},

@@ -44,10 +44,10 @@ type lifecycleMonitor struct {
 
 	status atomic.Pointer[admin.Lifecycle] // nil for a directory store
 
-	mu        sync.Mutex       // serializes the comparisons, and guards the fields below
-	memory    lifecycle.Memory // of the current loss
-	restoring bool             // memory is from an earlier daemon, and the startup scan has not ended
-	saved     []byte           // the content of backing.LifecycleFile
+	mu        sync.Mutex          // serializes the comparisons, and guards the fields below
+	memory    lifecycle.SavedLoss // of the current loss
+	restoring bool                // memory is from an earlier daemon, and the startup scan has not ended
+	saved     []byte              // the content of backing.LifecycleFile
 	saveFails bool
 }
 
@@ -154,8 +154,8 @@ func (l *lifecycleMonitor) compare() {
 	if l.restoring {
 		in.unscanned = &lifecycle.Topic{Retention: l.memory.Retention, Known: l.memory.Retention > 0}
 	}
-	loss, doubt, memory := in.judge(time.Now())
-	for _, risk := range []admin.Risk{loss, doubt} {
+	loss, suspect, memory := in.evaluate(time.Now())
+	for _, risk := range []admin.Risk{loss, suspect} {
 		if risk.Problem == "" {
 			l.risks.clear(risk.Code)
 		} else {
@@ -181,9 +181,9 @@ func (l *lifecycleMonitor) uploadedTopics() []lifecycle.Topic {
 	for _, p := range l.volume.Partitions() {
 		name := p.Name().Topic
 		retention, known := l.rules.TotalRetention(name, p.TopicID())
-		topic := l.memory.Recall(lifecycle.Topic{Name: name, Retention: retention, Known: known})
-		recalled := topic.Known && !known
-		if !recalled && (p.Reason() != "" || !l.settings.retention(name).Tiered) {
+		topic := l.memory.ApplyTo(lifecycle.Topic{Name: name, Retention: retention, Known: known})
+		remembered := topic.Known && !known
+		if !remembered && (p.Reason() != "" || !l.settings.retention(name).Tiered) {
 			remote, _ := p.Survey()
 			if remote.Segments == 0 {
 				continue

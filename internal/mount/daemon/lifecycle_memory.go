@@ -22,7 +22,7 @@ func (l *lifecycleMonitor) restore() {
 	if l.settings.initial.Store.Backend == "fs" {
 		return
 	}
-	var m lifecycle.Memory
+	var m lifecycle.SavedLoss
 	state, err := backing.OpenState(l.root)
 	if err == nil {
 		defer state.Close()
@@ -44,7 +44,7 @@ func (l *lifecycleMonitor) restore() {
 
 // save stores m if it has changed. After a failure, such as a full disk, the loss stays in
 // force in this daemon, and the next comparison retries. The caller holds l.mu.
-func (l *lifecycleMonitor) save(m lifecycle.Memory) {
+func (l *lifecycleMonitor) save(m lifecycle.SavedLoss) {
 	l.memory = m
 	var data []byte
 	var err error
@@ -68,7 +68,7 @@ func (l *lifecycleMonitor) save(m lifecycle.Memory) {
 // current lifecycle risks. Otherwise a risk could never end once a permission is withdrawn for good.
 func (l *lifecycleMonitor) forgetAccepted() {
 	risks := slices.DeleteFunc(l.risks.list(), func(r admin.Risk) bool {
-		return r.Code != lifecycleLoss && r.Code != lifecycleDoubt
+		return r.Code != lifecycleLoss && r.Code != lifecycleSuspect
 	})
 	if len(risks) == 0 || slices.ContainsFunc(risks, func(r admin.Risk) bool { return !r.Accepted }) {
 		return
@@ -76,5 +76,5 @@ func (l *lifecycleMonitor) forgetAccepted() {
 	l.conn.Lifecycle.ForgetUnreadable()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.memory = lifecycle.Memory{}
+	l.memory = lifecycle.SavedLoss{}
 }

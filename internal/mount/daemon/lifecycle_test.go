@@ -36,7 +36,7 @@ func TestLifecycleLossSurvivesRestart(t *testing.T) {
 	rules := []lifecycle.Rule{{After: 30 * lifecycle.Day}}
 	orders := lifecycle.Topic{Name: "orders", Retention: 60 * lifecycle.Day, Known: true}
 	clicks := lifecycle.Topic{Name: "clicks", Retention: lifecycle.Day, Known: true}
-	_, _, memory := lifecycleFacts{rules: rules, topics: []lifecycle.Topic{orders, clicks}}.judge(time.Now())
+	_, _, memory := lifecycleFacts{rules: rules, topics: []lifecycle.Topic{orders, clicks}}.evaluate(time.Now())
 	memory.Read = rules
 	l := restartedMonitor(t, dir)
 	l.save(memory) // fails, and is retried
@@ -49,19 +49,19 @@ func TestLifecycleLossSurvivesRestart(t *testing.T) {
 	if loss, _ := l.risks.active.Of("orders", nil); !loss {
 		t.Fatal("eviction is allowed before the first check")
 	}
-	recall := l.memory.Recall
+	recall := l.memory.ApplyTo
 	f := lifecycleFacts{unscanned: &lifecycle.Topic{Retention: l.memory.Retention, Known: true}}
 	f.rules, _ = l.conn.Lifecycle.Rules([]string{"volume"})
-	if loss, _, _ := f.judge(time.Now()); loss.Problem == "" || loss.Topics != nil {
+	if loss, _, _ := f.evaluate(time.Now()); loss.Problem == "" || loss.Topics != nil {
 		t.Errorf("during the scan: %+v", loss)
 	}
 	f.unscanned, f.topics = nil, []lifecycle.Topic{recall(lifecycle.Topic{Name: "orders"}), recall(lifecycle.Topic{Name: "clicks"})}
-	if loss, _, _ := f.judge(time.Now()); !slices.Equal(loss.Topics, []string{"orders"}) {
+	if loss, _, _ := f.evaluate(time.Now()); !slices.Equal(loss.Topics, []string{"orders"}) {
 		t.Errorf("without Kafka: %+v", loss)
 	}
 	orders.Retention = lifecycle.Day
 	f.topics = []lifecycle.Topic{recall(orders)}
-	_, _, memory = f.judge(time.Now())
+	_, _, memory = f.evaluate(time.Now())
 	l.save(memory)
 	if restartedMonitor(t, dir).risks.has(lifecycleLoss) {
 		t.Error("a shorter retention has not ended the loss")
@@ -74,8 +74,8 @@ func TestLifecycleLossOfManyTopics(t *testing.T) {
 	for i := range 1000 {
 		f.topics = append(f.topics, lifecycle.Topic{Name: fmt.Sprintf("%0100d", i), Retention: 2 * lifecycle.Day, Known: true})
 	}
-	_, _, memory := f.judge(time.Now())
-	if got := memory.Recall(lifecycle.Topic{Name: f.topics[999].Name}); memory.Topics != nil || got != f.topics[999] {
+	_, _, memory := f.evaluate(time.Now())
+	if got := memory.ApplyTo(lifecycle.Topic{Name: f.topics[999].Name}); memory.Topics != nil || got != f.topics[999] {
 		t.Errorf("%d names, recalled %+v", len(memory.Topics), got)
 	}
 }
@@ -85,12 +85,12 @@ func TestLifecycleRuleOnKeys(t *testing.T) {
 	rules := []lifecycle.Rule{{After: 90 * lifecycle.Day, Archive: true}}
 	f := lifecycleFacts{rules: rules, keyRules: rules, keyDir: "p/_keys"}
 	f.topics = []lifecycle.Topic{{Name: "orders", Retention: 7 * lifecycle.Day, Known: true}}
-	loss, doubt, _ := f.judge(time.Now())
-	if loss.Problem != "" || doubt.Topics != nil || !strings.Contains(doubt.Fix, "p/_keys/") {
-		t.Errorf("got %+v and %+v", loss, doubt)
+	loss, suspect, _ := f.evaluate(time.Now())
+	if loss.Problem != "" || suspect.Topics != nil || !strings.Contains(suspect.Fix, "p/_keys/") {
+		t.Errorf("got %+v and %+v", loss, suspect)
 	}
 	f.keyRules = []lifecycle.Rule{{Archive: true, Done: true}}
-	if loss, _, _ := f.judge(time.Now()); !strings.Contains(loss.Problem, "encryption keys") {
+	if loss, _, _ := f.evaluate(time.Now()); !strings.Contains(loss.Problem, "encryption keys") {
 		t.Errorf("with an archived key: %+v", loss)
 	}
 }

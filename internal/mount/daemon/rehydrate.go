@@ -17,14 +17,14 @@ import (
 
 // Rehydrate implements admin.Rehydrater.
 func (c *volumeCommands) Rehydrate(ctx context.Context, what admin.RehydrateRequest, progress func(admin.Progress)) (admin.RehydrateResult, error) {
-	o := upload.BringBackOptions{
+	o := upload.RehydrateOptions{
 		Off: what.Off, Bandwidth: what.Bandwidth,
 		Progress: func(done, total int64) { progress(admin.Progress{Done: done, Total: total}) },
 	}
 	if what.Topic != "" && !(what.Off && what.Topic == "*") {
 		o.Topics = func(topic string) bool { return config.Match(what.Topic, topic) }
 	}
-	r, err := c.background.BringBack(ctx, o)
+	r, err := c.background.Rehydrate(ctx, o)
 	result := admin.RehydrateResult{
 		Segments: r.Back.Segments, Bytes: r.Back.Bytes, Partitions: r.Partitions, Deleted: r.GivenUp.Segments, Stayed: []admin.Stayed{},
 		AllTopics: what.Off && o.Topics == nil,
@@ -32,7 +32,7 @@ func (c *volumeCommands) Rehydrate(ctx context.Context, what admin.RehydrateRequ
 	for _, why := range slices.SortedFunc(maps.Keys(r.Stayed), cmp.Compare) {
 		result.Stayed = append(result.Stayed, admin.Stayed{Reason: string(why), Segments: r.Stayed[why].Segments, Bytes: r.Stayed[why].Bytes})
 	}
-	var noSpace *upload.NoRoomError
+	var noSpace *upload.NoSpaceError
 	switch {
 	case errors.Is(err, upload.ErrNoTopic):
 		err = settings.NoTopicError(c.settings.initial.Mount.Mountpoint, what.Topic, topicNames(c.volume))

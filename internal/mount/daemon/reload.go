@@ -81,7 +81,7 @@ func (r *reloader) Reload(ctx context.Context) (result admin.Reloaded, err error
 // logSuspectSettings logs the settings that are valid but look like mistakes, and returns a line
 // for each.
 func logSuspectSettings(log *slog.Logger, c *config.Config) (lines []string) {
-	for _, suspect := range c.Doubts() {
+	for _, suspect := range c.Warnings() {
 		log.Warn("a setting looks like a mistake", "setting", suspect)
 		lines = append(lines, suspect.Error())
 	}

@@ -43,12 +43,12 @@ func (t *riskTracker) list() []admin.Risk {
 
 // reason implements upload.Retention.Risk.
 func (t *riskTracker) reason(topic string) layout.Reason {
-	switch loss, doubt := t.active.Of(topic, t.settings.current().Retention.AcceptRisks); {
+	switch loss, suspect := t.active.Of(topic, t.settings.current().Retention.AcceptRisks); {
 	case loss && t.keys.Status().Problem != nil: // the more specific reason, which scripts know
 		return tier.ReasonKey
 	case loss:
 		return upload.ReasonAtRisk
-	case doubt:
+	case suspect:
 		return upload.ReasonInDoubt
 	}
 	return ""

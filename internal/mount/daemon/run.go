@@ -72,7 +72,7 @@ func Supervise(ctx context.Context, o Options) error {
 	}
 	h.Args = []string{os.Args[0], "daemon"}
 	h.Env = o.Environ
-	h.Hang = hangLimit
+	h.Hang = heartbeatTimeout
 	h.Log = log
 	return supervise(ctx, h)
 }
@@ -159,7 +159,7 @@ func missingStoreHint(c *config.Config) string {
 	if c.Store.Backend != "" {
 		return ""
 	}
-	if _, below, err := mountinfo.Find(c.Mount.Mountpoint); err == nil && below == "" {
+	if _, subpath, err := mountinfo.Find(c.Mount.Mountpoint); err == nil && subpath == "" {
 		return "; note that " + c.Mount.Mountpoint + " is already mounted"
 	}
 	if c.Mount.Source == c.Mount.Mountpoint {

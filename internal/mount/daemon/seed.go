@@ -19,8 +19,8 @@ import (
 const MaxSeeded = 1000
 
 // Plant implements admin.Planter.
-func (c *volumeCommands) Plant(ctx context.Context, what admin.PlantRequest, progress func(admin.Progress)) (admin.PlantResult, error) {
-	result := admin.PlantResult{Partitions: []admin.Planted{}}
+func (c *volumeCommands) Plant(ctx context.Context, what admin.SeedRequest, progress func(admin.Progress)) (admin.SeedResult, error) {
+	result := admin.SeedResult{Partitions: []admin.SeededPartition{}}
 	if err := c.volume.Parts().Seeder.Check(ctx); err != nil {
 		return result, fmt.Errorf("%s: %w", c.settings.initial.Mount.Mountpoint, err)
 	}
@@ -47,7 +47,7 @@ func (c *volumeCommands) Plant(ctx context.Context, what admin.PlantRequest, pro
 			}
 			progress(admin.Progress{Done: done.Load(), Total: total})
 		}
-		one := admin.Planted{Partition: f.Name, Volume: f.Volume, Segments: int64(f.Segments), Bytes: f.Bytes, Next: f.Next, Refused: f.Refused}
+		one := admin.SeededPartition{Partition: f.Name, Volume: f.Volume, Segments: int64(f.Segments), Bytes: f.Bytes, Next: f.Next, Refused: f.Refused}
 		for _, finding := range f.Findings {
 			if finding.Text != f.Refused {
 				one.Notes += finding.Text + "\n"
@@ -60,7 +60,7 @@ func (c *volumeCommands) Plant(ctx context.Context, what admin.PlantRequest, pro
 
 // findReplicas searches the store for the partitions of a request. present lists the partitions
 // that match the request's pattern but already exist on the broker.
-func (c *volumeCommands) findReplicas(ctx context.Context, what admin.PlantRequest) (found []replica.Found, present []string, err error) {
+func (c *volumeCommands) findReplicas(ctx context.Context, what admin.SeedRequest) (found []replica.Found, present []string, err error) {
 	o := replica.Options{Volume: c.volume.Parts(), Store: c.store, Prefix: c.settings.initial.Store.Prefix, SharePrefix: settings.Sharing(c.settings.initial).Prefix, TopicIDs: what.TopicIDs}
 	if what.Topic == "" {
 		found, err = replica.Find(ctx, o, what.Partitions)

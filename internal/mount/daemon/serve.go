@@ -173,8 +173,8 @@ func (d *daemon) ready() error {
 	return nil
 }
 
-// alive acquires and releases the volume's locks, so it blocks if they are deadlocked.
-func (d *daemon) alive() {
+// checkLiveness acquires and releases the volume's locks, so it blocks if they are deadlocked.
+func (d *daemon) checkLiveness() {
 	d.volume.Ping()
 	if d.step != nil {
 		d.step("alive")

@@ -85,7 +85,7 @@ func (r *statusReporter) statusOf(b *upload.Status, topics bool) admin.Status {
 	s := admin.Status{
 		PID:                 os.Getpid(),
 		Binary:              executable(),
-		Holder:              admin.Holder{Kind: string(r.keeper.Kind()), PID: r.keeper.PID()},
+		Holder:              admin.Supervisor{Kind: string(r.keeper.Kind()), PID: r.keeper.PID()},
 		Writes:              r.writes.mode,
 		WritesWhy:           r.writes.why,
 		Takeovers:           r.table.Takeovers(),
@@ -132,7 +132,7 @@ func (r *statusReporter) statusOf(b *upload.Status, topics bool) admin.Status {
 	}
 	s.IdleRules, s.IdleRuleWarnings = r.topics.idle()
 	s.ReloadError, s.PendingSettings = r.reloader.unappliedSettings()
-	s.BrokerStarts = startList(r.volume.Parts().Cold.Startups())
+	s.BrokerStarts = startupList(r.volume.Parts().Cold.Startups())
 	if topics {
 		s.Topics = r.topicList(b.Topics)
 	}
@@ -166,7 +166,7 @@ func (r *statusReporter) addDurability(s *admin.Status, b *upload.Status) {
 	if rules := r.volume.Broker(); rules != nil && oldest.Active {
 		s.UnstoredOldestCure = cmp.Or(rules.SealSetting(), rules.SizeSetting())
 	}
-	kept := r.background.Housekept()
+	kept := r.background.HousekeepingResult()
 	s.Missing = kept.Missing
 	s.MissingFirst = kept.First
 	s.Verified = kept.Verified
@@ -176,13 +176,13 @@ func (r *statusReporter) addDurability(s *admin.Status, b *upload.Status) {
 // hostAndBroker returns the host name and the broker's ID. Either is empty if it is unknown.
 func (r *statusReporter) hostAndBroker() (host, broker string) {
 	host, _ = os.Hostname() // empty after an error
-	about := kafkaconf.Properties(layout.About(func(name string) ([]byte, error) { return durable.ReadFile(r.root, name, 4<<10) }))
+	about := kafkaconf.Properties(layout.DescribeBroker(func(name string) ([]byte, error) { return durable.ReadFile(r.root, name, 4<<10) }))
 	return host, cmp.Or(about["node.id"], about["broker.id"])
 }
 
-// startList converts the broker startups in progress for the status. It returns nil if there are
+// startupList converts the broker startups in progress for the status. It returns nil if there are
 // none.
-func startList(starts []coldread.Startup) (list []admin.BrokerStart) {
+func startupList(starts []coldread.Startup) (list []admin.BrokerStart) {
 	for _, b := range starts {
 		list = append(list, admin.BrokerStart{
 			PID: int(b.PID), Since: b.Since, SegmentsOpened: b.Segments, EvictedBytesRead: b.Bytes,
@@ -231,7 +231,7 @@ func costOf(p config.Prices, topics []upload.Topic, saved int64, today admin.Req
 // savedBytes estimates how many additional bytes the store would need if the volume shared nothing.
 // It uses the ratio that the last housekeeping run found, unless this daemon has uploaded and
 // adopted more bytes than that run saw.
-func savedBytes(shared int64, kept upload.Housekept, moved metrics.Moved) int64 {
+func savedBytes(shared int64, kept upload.HousekeepingResult, moved metrics.Moved) int64 {
 	all, own := kept.SharedBytes, kept.SharedPart
 	if n := moved.UploadedBytes + moved.AdoptedBytes; n > all {
 		all, own = n, moved.UploadedBytes

@@ -16,17 +16,17 @@ import (
 // The savings of a volume are derived from the last housekeeping run, or from the daemon's own
 // uploads if those are larger.
 func TestSavedBytes(t *testing.T) {
-	kept := upload.Housekept{SharedBytes: 300, SharedPart: 100}
+	kept := upload.HousekeepingResult{SharedBytes: 300, SharedPart: 100}
 	for _, c := range []struct {
-		kept  upload.Housekept
+		kept  upload.HousekeepingResult
 		moved metrics.Moved
 		want  int64
 	}{
-		{upload.Housekept{}, metrics.Moved{}, 0},
+		{upload.HousekeepingResult{}, metrics.Moved{}, 0},
 		{kept, metrics.Moved{}, 600},
 		{kept, metrics.Moved{UploadedBytes: 10}, 600},
 		{kept, metrics.Moved{UploadedBytes: 500, AdoptedBytes: 500}, 450},
-		{upload.Housekept{}, metrics.Moved{AdoptedBytes: 1}, 900},
+		{upload.HousekeepingResult{}, metrics.Moved{AdoptedBytes: 1}, 900},
 	} {
 		if got := savedBytes(900, c.kept, c.moved); got != c.want {
 			t.Errorf("%+v, %+v: %d, want %d", c.kept, c.moved, got, c.want)

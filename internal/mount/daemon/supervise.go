@@ -32,8 +32,8 @@ const (
 	keptStarts     = "starts" // see countStart
 )
 
-// hangLimit is the time without a heartbeat after which the supervisor replaces a daemon.
-const hangLimit = 30 * time.Second
+// heartbeatTimeout is the time without a heartbeat after which the supervisor replaces a daemon.
+const heartbeatTimeout = 30 * time.Second
 
 // runSupervisor starts a daemon and restarts it whenever it dies, until the mount is gone. outer is
 // the notification socket of a service manager, or "".
@@ -60,7 +60,7 @@ func (p *process) runSupervisor(ctx context.Context, c *config.Config, from sett
 		Env:    p.Environ,
 		Files:  files,
 		Notify: outer,
-		Hang:   hangLimit,
+		Hang:   heartbeatTimeout,
 		Log:    log,
 	})
 }

@@ -26,7 +26,7 @@ func (l *supervisorLink) notify(what string, send func() error) {
 // sendHeartbeats sends heartbeats to the supervisor until quit is closed. It calls alive before
 // each heartbeat. alive takes the locks of the in-memory tables, so a deadlock stops the heartbeats
 // but a hung store or disk does not.
-func (l *supervisorLink) sendHeartbeats(quit <-chan struct{}, alive func()) {
+func (l *supervisorLink) sendHeartbeats(quit <-chan struct{}, checkLiveness func()) {
 	for {
 		every := l.keeper.BeatEvery() // a new supervisor may use another interval
 		if every <= 0 {
@@ -37,7 +37,7 @@ func (l *supervisorLink) sendHeartbeats(quit <-chan struct{}, alive func()) {
 			return
 		case <-time.After(every):
 		}
-		alive()
+		checkLiveness()
 		l.notify("a heartbeat", l.keeper.Beat)
 	}
 }

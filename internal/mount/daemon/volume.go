@@ -87,7 +87,7 @@ func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 		defer unix.Close(lock) // the volume uses a duplicate
 		o.Lock = lock
 	}
-	setColdWaits(&o, c)
+	setColdReadLimits(&o, c)
 	v, err := tier.Open(ctx, o)
 	if errors.Is(err, tier.ErrLocked) {
 		return nil, preflight.LockedError(c.Mount.Source)
@@ -106,9 +106,9 @@ func keepDeleted(c *config.Config) time.Duration {
 	return cmp.Or(c.Backup.KeepDeleted.Std(), -1)
 }
 
-// setColdWaits sets the timeout of cold reads and how many of them may block. For settings that are
+// setColdReadLimits sets the timeout of cold reads and how many of them may block. For settings that are
 // "auto", the volume chooses a value by its layout.
-func setColdWaits(o *tier.Options, c *config.Config) {
+func setColdReadLimits(o *tier.Options, c *config.Config) {
 	switch c.Fetch.Timeout {
 	case config.Auto:
 	case config.Block:

@@ -28,7 +28,7 @@ func (d *daemon) writebackAllowed() (allowed bool, why string) {
 	switch {
 	case d.takeover:
 		_, reply := d.table.Init()
-		return fs.GathersWrites(reply), ""
+		return fs.UsesWritebackCache(reply), ""
 	case d.cfg.Mount.Writes == through:
 		return false, ""
 	case d.keeper.Kind() == holder.None:

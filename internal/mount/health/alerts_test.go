@@ -26,7 +26,7 @@ func oneFailedRead(ago time.Duration, err error) func(*admin.Status) {
 
 // report returns the codes and texts of the problems after some changes to a healthy mount.
 func report(changes ...func(*admin.Status)) (text string) {
-	s := well()
+	s := healthyStatus()
 	for _, change := range changes {
 		change(s)
 	}
@@ -43,7 +43,7 @@ func TestAlerts(t *testing.T) {
 	if got := report(logged("", 0)); !strings.HasPrefix(got, "needs-attention") {
 		t.Errorf("an event: %q", got)
 	}
-	if got := report(sick["store-away"].change, logged("manifests", time.Hour), logged("housekeeping", time.Hour)); got != report(sick["store-away"].change) {
+	if got := report(problemCases["store-away"].change, logged("manifests", time.Hour), logged("housekeeping", time.Hour)); got != report(problemCases["store-away"].change) {
 		t.Errorf("the effects of an outage: %s", got)
 	}
 }

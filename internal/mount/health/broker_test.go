@@ -9,8 +9,8 @@ import (
 func TestFailedReadsUnderEachBroker(t *testing.T) {
 	for _, code := range []string{"store-away", "reads-fail", "reads-slow"} {
 		for layout, want := range map[string]string{"kafka": "get errors", "iggy": "get empty polls"} {
-			s := well()
-			sick[code].change(s)
+			s := healthyStatus()
+			problemCases[code].change(s)
 			s.Layout, s.FailedReads.Reads, s.FailedReads.Last = layout, 1, now
 			found := Problems(s, now)
 			if len(found) != 1 || !strings.Contains(found[0].Problem+found[0].Cure, want) {

@@ -16,8 +16,8 @@ import (
 // namedItems is how many partitions or volumes a problem names. The JSON status lists all of them.
 const namedItems = 5
 
-// some joins the first names and counts the rest.
-func some(names []string) string {
+// abbreviateNames joins the first names and counts the rest.
+func abbreviateNames(names []string) string {
 	if len(names) <= namedItems {
 		return strings.Join(names, ", ")
 	}
@@ -40,7 +40,7 @@ func strayPartitions(m mount) finding {
 	}
 	return finding{
 		problem: fmt.Sprintf("Kafka does not serve %s in %s (%s); %s of that data are only in the store",
-			count(int64(len(dirs)), "stray partition directory", "stray partition directories"), m.Mountpoint, some(dirs), size(remote)),
+			count(int64(len(dirs)), "stray partition directory", "stray partition directories"), m.Mountpoint, abbreviateNames(dirs), size(remote)),
 		fix: "keep a directory if its records may be needed, for example after the cluster's metadata was lost; " +
 			"removing it deletes its objects from the store, except those that another volume references",
 	}
@@ -65,11 +65,11 @@ func replicasDiverged(m mount) finding {
 	}
 	var causes []string
 	for _, cause := range slices.Sorted(maps.Keys(byCause)) {
-		causes = append(causes, some(byCause[cause])+": "+cause)
+		causes = append(causes, abbreviateNames(byCause[cause])+": "+cause)
 	}
 	f := finding{
 		problem: fmt.Sprintf("the replicas of %s (%s) have different segment boundaries, so the store keeps up to %.1f copies of their new segments",
-			count(int64(len(names)), "partition", "partitions"), some(names), worst),
+			count(int64(len(names)), "partition", "partitions"), abbreviateNames(names), worst),
 		detail: strings.Join(causes, "; "),
 		fix: "set segment.jitter.ms (log.roll.jitter.ms) to 0, then realign each replica that differs: reassign the partition away from its broker, " +
 			"run `tierfs plant` there, and assign it back (docs/sharing.md)",
@@ -131,7 +131,7 @@ func silentVolumes(m mount) finding {
 	if len(names) == 0 {
 		return finding{}
 	}
-	f.problem = fmt.Sprintf("the store has %s without a heartbeat for more than a day: %s", count(int64(len(names)), "volume", "volumes"), some(names))
+	f.problem = fmt.Sprintf("the store has %s without a heartbeat for more than a day: %s", count(int64(len(names)), "volume", "volumes"), abbreviateNames(names))
 	f.fix = "if the broker or restore drill is permanently gone, `tierfs gc --from " + text.ShellQuote(m.Store.Location) + " VOLUME` shows what can be deleted; otherwise mount or restore the volume"
 	return f
 }

@@ -14,20 +14,20 @@ import (
 
 var now = time.Date(2026, 12, 20, 3, 0, 0, 0, time.UTC)
 
-// well returns the status of a healthy mount that has run for a day.
-func well() *admin.Status {
+// healthyStatus returns the status of a healthy mount that has run for a day.
+func healthyStatus() *admin.Status {
 	return &admin.Status{
 		Source: "/var/lib/kafka", Mountpoint: "/var/lib/kafka", Layout: "kafka", Started: now.Add(-24 * time.Hour), Owner: true,
-		Holder: admin.Holder{Kind: "process"}, Store: admin.Store{Location: "s3://logs/kafka-1", Reachable: true},
+		Holder: admin.Supervisor{Kind: "process"}, Store: admin.Store{Location: "s3://logs/kafka-1", Reachable: true},
 		Disk:  admin.Disk{Size: 1000 << 30, Used: 500 << 30, Available: 500 << 30, HighPercent: 90, LowPercent: 80},
 		Bytes: map[string]int64{"local": 400 << 30}, NotEvictableBytes: map[string]int64{}, WaitingSince: map[string]time.Time{},
 		Cache: admin.Cache{Budget: 4 << 30},
 	}
 }
 
-// sick maps each problem code to a change that causes only that problem, and to text that the
+// problemCases maps each problem code to a change that causes only that problem, and to text that the
 // problem and its remedy must contain.
-var sick = map[string]struct {
+var problemCases = map[string]struct {
 	change func(s *admin.Status)
 	words  string
 }{
@@ -126,9 +126,9 @@ var sick = map[string]struct {
 // TestLastSegmentsOfIggy checks that the explanation of a full disk refers to Iggy's settings if
 // the broker is Iggy.
 func TestLastSegmentsOfIggy(t *testing.T) {
-	s := well()
+	s := healthyStatus()
 	s.Layout = "iggy"
-	sick["disk-high"].change(s)
+	problemCases["disk-high"].change(s)
 	if found := Problems(s, now); len(found) != 1 || !strings.Contains(found[0].Cure, "segment_size") {
 		t.Errorf("got %+v", found)
 	}
@@ -141,7 +141,7 @@ func TestFencedPartitionsAreNamed(t *testing.T) {
 		"fenced 1 partition (/var/lib/kafka/0.fenced.0)": {"0.fenced.0"},
 		"/var/lib/kafka/2.fenced.0 and 2 more)":          {"0.fenced.0", "1.fenced.0", "2.fenced.0", "3.fenced.0", "4.fenced.0"},
 	} {
-		s := well()
+		s := healthyStatus()
 		s.Fenced = dirs
 		if found := Problems(s, now); len(found) != 1 || !strings.Contains(found[0].Problem, want) {
 			t.Errorf("got %+v, want %q", found, want)
@@ -157,13 +157,13 @@ func waiting(why string) func(s *admin.Status) {
 
 // Each cause is reported as exactly one problem, with its remedy.
 func TestProblems(t *testing.T) {
-	if found := Problems(well(), now); found == nil || len(found) > 0 {
+	if found := Problems(healthyStatus(), now); found == nil || len(found) > 0 {
 		t.Errorf("a healthy mount: %#v", found)
 	}
 	for _, kind := range Kinds() {
 		code := kind.Code
 		t.Run(code, func(t *testing.T) {
-			s, is := well(), sick[code]
+			s, is := healthyStatus(), problemCases[code]
 			if is.change == nil {
 				t.Fatal("no test makes a mount sick in that way")
 			}
@@ -193,8 +193,8 @@ func TestOnlyCauses(t *testing.T) {
 		want   []string
 	}{
 		"a store that is away makes uploads fail": {func(s *admin.Status) {
-			sick["store-away"].change(s)
-			sick["uploads-fail"].change(s)
+			problemCases["store-away"].change(s)
+			problemCases["uploads-fail"].change(s)
 			waiting("not uploaded yet")(s)
 		}, []string{"store-away"}},
 		"one failed request": {func(s *admin.Status) { s.Store = admin.Store{Error: "reset", Since: now.Add(-time.Second)} }, nil},
@@ -219,8 +219,8 @@ func TestOnlyCauses(t *testing.T) {
 		"timeouts that have ended": {timeouts(time.Hour, 5*time.Minute, "timeout"), nil},
 		"reads that are denied":    {timeouts(time.Minute, 0, "get k: access denied"), []string{"reads-fail"}},
 		"timeouts of an outage": {func(s *admin.Status) {
-			sick["store-away"].change(s)
-			sick["reads-slow"].change(s)
+			problemCases["store-away"].change(s)
+			problemCases["reads-slow"].change(s)
 		}, []string{"store-away"}},
 		"a broker that is down for hours": {func(s *admin.Status) {
 			s.SilentVolumes = []admin.SilentVolume{{Name: "kafka-3", Since: now.Add(-5 * time.Hour), Unmounted: true, PinnedBytes: 1 << 30}}
@@ -233,7 +233,7 @@ func TestOnlyCauses(t *testing.T) {
 		}, []string{"segments-lost", "paused"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := well()
+			s := healthyStatus()
 			c.change(s)
 			var codes []string
 			for _, p := range Problems(s, now) {

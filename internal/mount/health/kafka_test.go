@@ -23,7 +23,7 @@ func TestKafkaConnection(t *testing.T) {
 		{admin.KafkaConnection{Captured: recent, Cause: "incomplete", Since: old}, "a part"},
 		{admin.KafkaConnection{Captured: recent, Cause: "store", Since: old}, "cannot save"},
 	} {
-		s := well()
+		s := healthyStatus()
 		s.Kafka = &c.status
 		if got := kafkaConnection(mount{s, now}).problem; (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%+v: got %q, want %q", c.status, got, c.want)

@@ -14,8 +14,8 @@ func TestWrongLocation(t *testing.T) {
 	m := mount{Status: &admin.Status{}}
 	m.Owner, m.Disowned, m.OwnerWhy = false, true, fmt.Sprint("not the owner: ", backing.ErrLocation, ": it is at s3://logs/kafka")
 	f := notOwner(m)
-	said := f.problem + f.detail + f.fix
-	if !strings.Contains(said, "s3://logs/kafka") || strings.Contains(said, "restore") || strings.Contains(said, "another mount") {
+	text := f.problem + f.detail + f.fix
+	if !strings.Contains(text, "s3://logs/kafka") || strings.Contains(text, "restore") || strings.Contains(text, "another mount") {
 		t.Errorf("%+v", f)
 	}
 }

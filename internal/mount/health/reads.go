@@ -19,9 +19,9 @@ func (m mount) readCause(message string) (cause, fix string) {
 	}{
 		{coldread.ErrDenied, "fetch.deny forbids the reading process", "keep that program away from evicted segments, or remove it from fetch.deny"},
 		{keyring.ErrKey, "the encryption key is missing or wrong", "configure the identity that the data was encrypted for, and run " + m.command("reload")},
-		{objstore.ErrAuth, "the store " + storeTrouble["auth"].does, storeTrouble["auth"].fix},
-		{objstore.ErrConfig, "the store " + storeTrouble["settings"].does, storeTrouble["settings"].fix},
-		{objstore.ErrThrottled, "the store " + storeTrouble["throttled"].does, storeTrouble["throttled"].fix},
+		{objstore.ErrAuth, "the store " + storeCauses["auth"].does, storeCauses["auth"].fix},
+		{objstore.ErrConfig, "the store " + storeCauses["settings"].does, storeCauses["settings"].fix},
+		{objstore.ErrThrottled, "the store " + storeCauses["throttled"].does, storeCauses["throttled"].fix},
 		{objstore.ErrArchived, "an object is in an archive storage class", "restore the objects to a storage class with immediate access"},
 		{objstore.ErrNotFound, "an object is missing", check},
 		{chunkcache.ErrBadObject, "an object is damaged", check},

@@ -19,7 +19,7 @@ func ReasonLabel(reason string) string {
 	return cmp.Or(map[layout.Reason]string{
 		ReasonRehydrated:           "rehydrated on request",
 		upload.ReasonBehind:        "an earlier segment stays local",
-		upload.ReasonTurn:          "waiting for another replica's upload",
+		upload.ReasonStaggered:     "waiting for another replica's upload",
 		upload.ReasonElsewhere:     "another replica is uploading it",
 		upload.ReasonUnreadable:    "rehydration failed, see the log",
 		tier.ReasonFloor:           "an earlier segment is not uploaded",
@@ -78,7 +78,7 @@ func ExplainReason(reason string) string {
 		tier.ReasonTooLarge:         "The segment exceeds the store's maximum object size. Lower the topic's segment size.",
 		tier.ReasonRenewing:         "After a change of ownership, tierfs must renew its references to shared objects first." + retry,
 		upload.ReasonElsewhere:      sharing,
-		upload.ReasonTurn:           sharing,
+		upload.ReasonStaggered:      sharing,
 		upload.ReasonBehind:         earlier,
 		tier.ReasonFloor:            earlier,
 

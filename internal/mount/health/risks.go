@@ -71,16 +71,16 @@ func (r *Risks) List(accepted []string) (list []admin.Risk) {
 
 // Of reports whether a topic is affected by a known loss, and by a doubt. It ignores the risks whose
 // codes are accepted.
-func (r *Risks) Of(topic string, accepted []string) (loss, doubt bool) {
+func (r *Risks) Of(topic string, accepted []string) (loss, suspect bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for code, risk := range r.byCode {
 		_, listed := slices.BinarySearch(risk.Topics, topic)
 		if (listed || len(risk.Topics) == 0) && !slices.Contains(accepted, code) {
-			loss, doubt = loss || risk.Loss, doubt || !risk.Loss
+			loss, suspect = loss || risk.Loss, suspect || !risk.Loss
 		}
 	}
-	return loss, doubt
+	return loss, suspect
 }
 
 // riskRule returns the rule that reports the risk with a code. An error is a known loss, and a
@@ -103,7 +103,7 @@ func riskRule(code string, severity admin.Severity) rule {
 func (m mount) effectOf(r admin.Risk) string {
 	eviction := "eviction"
 	if len(r.Topics) > 0 {
-		eviction += " of " + some(r.Topics)
+		eviction += " of " + abbreviateNames(r.Topics)
 	}
 	if r.Loss {
 		return eviction + " has stopped, and " + m.whenFull()

@@ -10,10 +10,10 @@ import (
 // report.
 func TestRisks(t *testing.T) {
 	var risks Risks
-	want := func(topic string, accepted []string, wantLoss, wantDoubt bool) {
+	want := func(topic string, accepted []string, wantLoss, wantSuspect bool) {
 		t.Helper()
-		if loss, doubt := risks.Of(topic, accepted); loss != wantLoss || doubt != wantDoubt {
-			t.Errorf("%s, accepting %q: loss %t, doubt %t", topic, accepted, loss, doubt)
+		if loss, suspect := risks.Of(topic, accepted); loss != wantLoss || suspect != wantSuspect {
+			t.Errorf("%s, accepting %q: loss %t, doubt %t", topic, accepted, loss, suspect)
 		}
 	}
 	want("a", nil, false, false)

@@ -21,8 +21,8 @@ const (
 	behindAfter = time.Hour
 )
 
-// storeTrouble maps each admin.Store cause to a description and a fix.
-var storeTrouble = map[string]struct{ does, fix string }{
+// storeCauses maps each admin.Store cause to a description and a fix.
+var storeCauses = map[string]struct{ does, fix string }{
 	"auth": {"rejects the credentials", "check the credentials, their expiry and their permissions (see docs/stores.md); " +
 		"`tierfs probe` with the settings of this mount tests each operation"},
 	"settings":  {"does not match the settings", "correct the bucket, region or endpoint in the settings; `tierfs probe` with those settings tests each operation"},
@@ -43,9 +43,9 @@ func storeUnreachable(m mount) finding {
 	if !m.unreachable() {
 		return finding{}
 	}
-	is, ok := storeTrouble[m.Store.Cause]
+	is, ok := storeCauses[m.Store.Cause]
 	if !ok {
-		is = storeTrouble["away"]
+		is = storeCauses["away"]
 	}
 	f := finding{since: m.Store.Since, fix: is.fix, detail: m.Store.Error}
 	f.problem = fmt.Sprintf("the store %s %s: local data is still served, evicted data is served only from the cache, and the disk fills up", m.Store.Location, is.does)
@@ -128,7 +128,7 @@ func readsFail(m mount) finding {
 		}
 	}
 	if r := m.unavailableReads(); r != nil && denied(r) {
-		return finding{problem: "the store denies reads of evicted data, most recently for " + r.File, detail: r.Error, since: r.Since, fix: storeTrouble["auth"].fix}
+		return finding{problem: "the store denies reads of evicted data, most recently for " + r.File, detail: r.Error, since: r.Since, fix: storeCauses["auth"].fix}
 	}
 	return finding{}
 }

@@ -101,11 +101,11 @@ func (s *BackingDir) lock(path string) (err error) {
 	if err := unix.Flock(s.FD, unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return LockedError(path)
 	}
-	parked, err := backing.IsPacked(s.FD)
+	handedBack, err := backing.IsPacked(s.FD)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	if parked { // no daemon serves a parked directory
+	if handedBack { // no daemon serves a parked directory
 		s.Known = true
 		return nil
 	}

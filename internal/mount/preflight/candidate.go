@@ -177,12 +177,12 @@ func (s *BackingDir) WatchNestedLogs(ctx context.Context, c *config.Config, log 
 	if settings.Layout(c) == layout.Generic {
 		return
 	}
-	source := candidate{path: c.Mount.Source, fd: s.FD}
+	backingDir := candidate{path: c.Mount.Source, fd: s.FD}
 	const condition = "nested log directory"
 	defer alert.Clear(log, condition)
 	reported := false
-	for tick := time.Tick(nestedLogsInterval); !source.hasPartitions(source.names(".")); {
-		switch logs := source.logsBelow(); {
+	for tick := time.Tick(nestedLogsInterval); !backingDir.hasPartitions(backingDir.names(".")); {
+		switch logs := backingDir.logsBelow(); {
 		case len(logs) == 0:
 			reported = false
 			alert.Clear(log, condition)
@@ -190,7 +190,7 @@ func (s *BackingDir) WatchNestedLogs(ctx context.Context, c *config.Config, log 
 			reported = true
 			log.Error("nothing is tiered, because the broker's log directory is a subdirectory "+
 				"of the mount; stop the broker, unmount, and mount that subdirectory",
-				"source", source.path, "instead", mountCommands(logs), alert.Ongoing(condition))
+				"source", backingDir.path, "instead", mountCommands(logs), alert.Ongoing(condition))
 		}
 		select {
 		case <-ctx.Done():
@@ -239,7 +239,7 @@ func (d candidate) hasPartitions(names []string) bool {
 }
 
 func isSegment(name string) bool {
-	_, suffix, ok := segment.ParseStem(name)
+	_, suffix, ok := segment.ParseBaseOffset(name)
 	return ok && suffix == storefmt.LogSuffix
 }
 

@@ -36,7 +36,7 @@ type Conn struct {
 	prefix            string
 	log               *slog.Logger
 	breaker           objstore.Breaker
-	limiter           objstore.Gate
+	limiter           objstore.Limiter
 
 	mu        sync.Mutex // guards the fields below
 	features  objstore.Features
@@ -95,7 +95,7 @@ func Connect(ctx context.Context, c *config.Config, v Volume, m *metrics.Metrics
 
 // newConn wraps a store in the decorators that each kind of request needs.
 func newConn(bare objstore.Store, c *config.Config, m *metrics.Metrics, log *slog.Logger) *Conn {
-	if _, directory := bare.(*dirstore.Place); !directory {
+	if _, directory := bare.(*dirstore.PathStore); !directory {
 		bare = newReplaceable(bare)
 	}
 	a := &Conn{Lifecycle: newLifecycle(bare), bare: bare, prefix: c.Store.Prefix, log: log}
@@ -107,7 +107,7 @@ func newConn(bare objstore.Store, c *config.Config, m *metrics.Metrics, log *slo
 			Breaker:  &a.breaker,
 			Gate:     &a.limiter,
 			Deadline: uploadDeadline(c),
-			Retry:    objstore.RetryOptions{Patience: upload.Patience},
+			Retry:    objstore.RetryOptions{Patience: upload.StoreRetryTimeout},
 		})
 	}
 	uploads := newReplaceable(forUploads(c))
@@ -133,7 +133,7 @@ func (a *Conn) forReads(s objstore.Store, c *config.Config, m *metrics.Store) ob
 			return limit > 0
 		})
 	}
-	s = objstore.WithGate(objstore.WithBreaker(s, &a.breaker), &a.limiter, objstore.Ordinary)
+	s = objstore.WithLimiter(objstore.WithBreaker(s, &a.breaker), &a.limiter, objstore.Ordinary)
 	return objstore.WithRetry(s, objstore.RetryOptions{Max: maxReadBackoff, Metrics: m})
 }
 

@@ -103,8 +103,8 @@ func TestConnect(t *testing.T) {
 	})
 	t.Run("takeover, a directory that may hang", func(t *testing.T) {
 		path := t.TempDir()
-		sign := filepath.Join(path, ".tierfs-store") // as an operator would create it
-		if err := os.WriteFile(sign, nil, 0o600); err != nil {
+		storeIDFile := filepath.Join(path, ".tierfs-store") // as an operator would create it
+		if err := os.WriteFile(storeIDFile, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		a, err := Connect(t.Context(), fsStore(path), volumeOf(t, true, true), metrics.New(nil), log)

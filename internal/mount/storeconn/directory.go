@@ -18,7 +18,7 @@ import (
 // storeVerifier checks that a directory is the store that has a volume's objects. The usual wrong
 // directory is an empty mount point whose file system is not mounted.
 type storeVerifier struct {
-	source        int    // descriptor of the backing directory, or NoVolume
+	backingFD     int    // descriptor of the backing directory, or NoVolume
 	prefix        string // key prefix
 	takeOwnership bool   // store.take_ownership is set
 
@@ -29,16 +29,16 @@ type storeVerifier struct {
 
 // directoryStore returns the directory store that the settings name. source is the descriptor of
 // the volume's backing directory, or NoVolume.
-func directoryStore(c *config.Config, source int) *dirstore.Place {
-	o := &storeVerifier{source: source, prefix: c.Store.Prefix, takeOwnership: c.Store.TakeOwnership}
+func directoryStore(c *config.Config, backingFD int) *dirstore.PathStore {
+	o := &storeVerifier{backingFD: backingFD, prefix: c.Store.Prefix, takeOwnership: c.Store.TakeOwnership}
 	return dirstore.At(c.Store.FS.Path, o.check)
 }
 
 // check returns an error if a directory is not the volume's store. Once a volume has claimed its
 // store, a directory without the volume's objects is the wrong one, even if it is signed as a
 // tierfs store. Before the claim, only the signature can be checked.
-func (o *storeVerifier) check(d dirstore.Found) error {
-	if o.source < 0 {
+func (o *storeVerifier) check(d dirstore.Candidate) error {
+	if o.backingFD < 0 {
 		return nil
 	}
 	claimed, dirs, err := o.load()
@@ -47,9 +47,9 @@ func (o *storeVerifier) check(d dirstore.Found) error {
 		return err
 	case slices.ContainsFunc(dirs, d.Has):
 		return nil
-	case claimed && !(o.takeOwnership && d.Signed()):
+	case claimed && !(o.takeOwnership && d.HasSentinel()):
 		return errors.New("the directory has no objects of this volume")
-	case !d.Signed() && !d.Tried():
+	case !d.HasSentinel() && !d.WasOpened():
 		return errors.New("the directory is not a tierfs store")
 	}
 	return nil
@@ -60,7 +60,7 @@ func (o *storeVerifier) load() (claimed bool, dirs []string, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if !o.claimed {
-		o.dirs, o.claimed, err = backing.StoreDirs(o.source, o.prefix)
+		o.dirs, o.claimed, err = backing.StoreDirs(o.backingFD, o.prefix)
 	}
 	return o.claimed, o.dirs, err
 }
@@ -99,8 +99,8 @@ func (p *mountedStore) List(ctx context.Context, prefix, after string) (objstore
 
 // CheckMounted returns an error if the store is a directory whose file system is not mounted.
 func CheckMounted(ctx context.Context, s objstore.Store) error {
-	if place, ok := s.(*dirstore.Place); ok {
-		return place.Look(ctx)
+	if place, ok := s.(*dirstore.PathStore); ok {
+		return place.Check(ctx)
 	}
 	return nil
 }

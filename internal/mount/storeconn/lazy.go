@@ -15,9 +15,9 @@ import (
 // on an unavailable network file system. Each call tries to open the store, until an attempt
 // succeeds. Opening may hang in the kernel, so a call waits only until its context ends.
 type lazyStore struct {
-	open func(ctx context.Context) (objstore.Store, error)
-	life context.Context // canceled by Close
-	end  context.CancelFunc
+	open   func(ctx context.Context) (objstore.Store, error)
+	ctx    context.Context // canceled by Close
+	cancel context.CancelFunc
 
 	mu      sync.Mutex     // guards the fields below; not held while opening
 	store   objstore.Store // nil until it has been opened
@@ -34,7 +34,7 @@ type opening struct {
 
 func newLazyStore(open func(ctx context.Context) (objstore.Store, error)) *lazyStore {
 	l := &lazyStore{open: open}
-	l.life, l.end = context.WithCancel(context.Background())
+	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
 }
 
@@ -81,7 +81,7 @@ func opened(s objstore.Store) objstore.Store {
 
 // try opens the store. Close waits for it.
 func (l *lazyStore) try(o *opening) {
-	o.store, o.err = l.open(l.life)
+	o.store, o.err = l.open(l.ctx)
 	l.mu.Lock()
 	late := l.closed && o.err == nil
 	if o.err == nil && !late {
@@ -106,7 +106,7 @@ func (l *lazyStore) Close() error {
 	l.closed = true
 	o := l.opening
 	l.mu.Unlock()
-	l.end()
+	l.cancel()
 	if o != nil {
 		wait := time.NewTimer(closeTimeout)
 		defer wait.Stop()

@@ -22,29 +22,29 @@ func TestLateStoreThatHangs(t *testing.T) {
 			<-comes // ignores the context, like a hang in the kernel
 			return sim.New(sim.Options{}), nil
 		})
-		ask := func(limit time.Duration) error {
+		request := func(limit time.Duration) error {
 			ctx, cancel := context.WithTimeout(t.Context(), limit)
 			defer cancel()
 			_, err := l.List(ctx, "", "")
 			return err
 		}
 		began := time.Now()
-		answers := make(chan error)
+		responses := make(chan error)
 		for range 2 {
-			go func() { answers <- ask(time.Second) }()
+			go func() { responses <- request(time.Second) }()
 		}
 		for range 2 {
-			if err := <-answers; !errors.Is(err, context.DeadlineExceeded) {
+			if err := <-responses; !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("got %v", err)
 			}
 		}
 		if took := time.Since(began); took != time.Second {
 			t.Errorf("it took %v", took)
 		}
-		go func() { answers <- ask(time.Minute) }()
+		go func() { responses <- request(time.Minute) }()
 		synctest.Wait()
 		close(comes)
-		if err := <-answers; err != nil || tries.Load() != 1 {
+		if err := <-responses; err != nil || tries.Load() != 1 {
 			t.Errorf("%v after %d tries", err, tries.Load())
 		}
 		if err := l.Close(); err != nil {
@@ -62,24 +62,24 @@ func TestLateStoreIsClosed(t *testing.T) {
 			ended.Store(true)
 			return nil, ctx.Err()
 		})
-		answer := make(chan error)
+		response := make(chan error)
 		go func() {
 			_, err := l.Head(t.Context(), "k")
-			answer <- err
+			response <- err
 		}()
 		synctest.Wait()
 		if err := l.Close(); err != nil || !ended.Load() {
 			t.Errorf("%v, the try has ended: %v", err, ended.Load())
 		}
 		for range 2 {
-			if err := <-answer; !errors.Is(err, objstore.ErrTransient) {
+			if err := <-response; !errors.Is(err, objstore.ErrTransient) {
 				t.Errorf("got %v", err)
 			}
 			go func() {
 				_, err := l.Head(t.Context(), "k")
-				answer <- err
+				response <- err
 			}()
 		}
-		<-answer
+		<-response
 	})
 }

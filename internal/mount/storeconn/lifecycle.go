@@ -26,26 +26,26 @@ type Lifecycle struct {
 	bare    objstore.Store
 	noticed chan struct{}
 
-	mu        sync.Mutex // guards the fields below
-	read      []lifecycle.Rule
-	unread    error // why the bucket's rules could not be read, or nil
-	witnesses map[witnessKind]witness
-	ofKeys    []lifecycle.Rule // what the responses for key objects have shown
+	mu          sync.Mutex // guards the fields below
+	read        []lifecycle.Rule
+	unread      error // why the bucket's rules could not be read, or nil
+	ruleSamples map[ruleID]ruleSample
+	ofKeys      []lifecycle.Rule // what the responses for key objects have shown
 }
 
-// witnessKind identifies an announced rule.
-type witnessKind struct {
+// ruleID identifies an announced rule.
+type ruleID struct {
 	name     string
 	archived bool
 }
 
-type witness struct {
+type ruleSample struct {
 	key  string
 	rule lifecycle.Rule
 }
 
 func newLifecycle(bare objstore.Store) *Lifecycle {
-	return &Lifecycle{bare: bare, noticed: make(chan struct{}, 1), unread: ErrNoResponseYet, witnesses: map[witnessKind]witness{}}
+	return &Lifecycle{bare: bare, noticed: make(chan struct{}, 1), unread: ErrNoResponseYet, ruleSamples: map[ruleID]ruleSample{}}
 }
 
 // Noticed receives a value when a response to any request has announced a new or shorter rule.
@@ -59,11 +59,11 @@ func (l *Lifecycle) observe(ctx context.Context, key string) context.Context {
 func (l *Lifecycle) notice(key string, r lifecycle.Rule) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	kind := witnessKind{r.Name, r.Done}
-	if w, known := l.witnesses[kind]; known && w.rule.After <= r.After {
+	kind := ruleID{r.Name, r.Done}
+	if w, known := l.ruleSamples[kind]; known && w.rule.After <= r.After {
 		return
 	}
-	l.witnesses[kind] = witness{key, r}
+	l.ruleSamples[kind] = ruleSample{key, r}
 	select {
 	case l.noticed <- struct{}{}:
 	default:
@@ -75,29 +75,29 @@ func (l *Lifecycle) notice(key string, r lifecycle.Rule) {
 func (l *Lifecycle) Refresh(ctx context.Context, sample []string) {
 	l.readRules(ctx)
 	l.mu.Lock()
-	before := maps.Clone(l.witnesses)
+	before := maps.Clone(l.ruleSamples)
 	l.mu.Unlock()
 	keys := slices.Clone(sample)
 	for _, w := range before {
 		keys = append(keys, w.key)
 	}
-	found := map[witnessKind]witness{}
+	found := map[ruleID]ruleSample{}
 	failed := map[string]bool{}
 	for _, key := range slices.Compact(slices.Sorted(slices.Values(keys))) {
 		rules, err := l.head(ctx, key)
 		failed[key] = err != nil && !errors.Is(err, objstore.ErrNotFound)
 		for _, r := range rules {
-			kind := witnessKind{r.Name, r.Done}
+			kind := ruleID{r.Name, r.Done}
 			if w, known := found[kind]; !known || r.After < w.rule.After {
-				found[kind] = witness{key, r}
+				found[kind] = ruleSample{key, r}
 			}
 		}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	maps.DeleteFunc(l.witnesses, func(kind witnessKind, w witness) bool { return before[kind] == w && !failed[w.key] })
-	maps.Copy(found, l.witnesses) // those that were noticed meanwhile, or could not be checked
-	l.witnesses = found
+	maps.DeleteFunc(l.ruleSamples, func(kind ruleID, w ruleSample) bool { return before[kind] == w && !failed[w.key] })
+	maps.Copy(found, l.ruleSamples) // those that were noticed meanwhile, or could not be checked
+	l.ruleSamples = found
 }
 
 // head returns the rules that the response for an object shows.
@@ -140,16 +140,16 @@ func (l *Lifecycle) Evidence(dirs []string) lifecycle.Evidence {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	e := lifecycle.Evidence{Read: l.readFor(dirs), OfKeys: l.ofKeys}
-	for _, w := range l.witnesses {
-		e.Witnesses = append(e.Witnesses, lifecycle.Witness{Key: w.key, Rule: w.rule})
+	for _, w := range l.ruleSamples {
+		e.Observed = append(e.Observed, lifecycle.ObservedRule{Key: w.key, Rule: w.rule})
 	}
-	slices.SortFunc(e.Witnesses, func(a, b lifecycle.Witness) int { return strings.Compare(a.Rule.String(), b.Rule.String()) })
+	slices.SortFunc(e.Observed, func(a, b lifecycle.ObservedRule) int { return strings.Compare(a.Rule.String(), b.Rule.String()) })
 	return e
 }
 
 // Restore adopts the evidence of an earlier daemon. It must precede the first Refresh.
 func (l *Lifecycle) Restore(e lifecycle.Evidence) {
-	for _, w := range e.Witnesses {
+	for _, w := range e.Observed {
 		l.notice(w.Key, w.Rule)
 	}
 	l.mu.Lock()
@@ -168,7 +168,7 @@ func (l *Lifecycle) Rules(dirs []string) (rules []lifecycle.Rule, unread error) 
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	rules = l.readFor(dirs)
-	for _, w := range l.witnesses {
+	for _, w := range l.ruleSamples {
 		// For a rule with a date, an announcement only has the age of one object at that date.
 		isDated := func(r lifecycle.Rule) bool { return r.Name == w.rule.Name && !r.Archive && !r.Date.IsZero() }
 		if w.rule.Done || !slices.ContainsFunc(rules, isDated) {

@@ -29,17 +29,17 @@ const ReadOnly = -2
 // Open opens the store of the settings, and returns it with its [URL]. source is the descriptor of
 // the volume's backing directory, or [NoVolume]. Open sends no request, and the directory of a
 // directory store need not exist yet.
-func Open(ctx context.Context, c *config.Config, source int, log *slog.Logger) (store objstore.Store, location string, err error) {
+func Open(ctx context.Context, c *config.Config, backingFD int, log *slog.Logger) (store objstore.Store, location string, err error) {
 	if err := c.CheckStore(); err != nil {
 		return nil, "", exitcode.Usage(err)
 	}
-	if c.Store.Backend == "fs" && source == ReadOnly {
+	if c.Store.Backend == "fs" && backingFD == ReadOnly {
 		if _, err := os.Stat(c.Store.FS.Path); err != nil {
 			return nil, "", withRemedy(fmt.Errorf("store.fs.path: %w", err))
 		}
 	}
-	if c.Store.Backend == "fs" && source != NoVolume {
-		return directoryStore(c, source), URL(c), nil
+	if c.Store.Backend == "fs" && backingFD != NoVolume {
+		return directoryStore(c, backingFD), URL(c), nil
 	}
 	store, _, err = backend.Open(ctx, c.Store.Location(), log)
 	return store, URL(c), withRemedy(err)
@@ -81,8 +81,8 @@ func Close(s objstore.Store) error {
 
 // FailFast decorates a store so that calls fail soon during an outage. The calls have the lowest
 // priority at the concurrency limiter g. m and g may be nil.
-func FailFast(s objstore.Store, m *metrics.Store, g *objstore.Gate) objstore.Store {
+func FailFast(s objstore.Store, m *metrics.Store, g *objstore.Limiter) objstore.Store {
 	return objstore.Decorate(s, objstore.Options{
-		Metrics: m, Gate: g, Priority: objstore.Housekeeping, Retry: objstore.RetryOptions{Patience: upload.Patience},
+		Metrics: m, Gate: g, Priority: objstore.Housekeeping, Retry: objstore.RetryOptions{Patience: upload.StoreRetryTimeout},
 	})
 }

@@ -19,32 +19,32 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// narrow is a store that accepts a limited number of concurrent calls, and throttles the rest. A
+// throttlingStore is a store that accepts a limited number of concurrent calls, and throttles the rest. A
 // PUT takes two seconds, and every other call takes 50 ms.
-type narrow struct {
+type throttlingStore struct {
 	*sim.Store
-	room int
+	capacity int
 
-	mu             sync.Mutex
-	under, refused int
+	mu                sync.Mutex
+	inFlight, refused int
 }
 
-func (n *narrow) hook(ctx context.Context, op, _ string) error {
+func (n *throttlingStore) hook(ctx context.Context, op, _ string) error {
 	if op == "read" {
 		return nil
 	}
 	n.mu.Lock()
-	if n.under == n.room {
+	if n.inFlight == n.capacity {
 		n.refused++
 		n.mu.Unlock()
 		return objstore.ErrThrottled
 	}
-	n.under++
+	n.inFlight++
 	n.mu.Unlock()
 	defer func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		n.under--
+		n.inFlight--
 	}()
 	takes := 50 * time.Millisecond
 	if op == "put" {
@@ -82,7 +82,7 @@ func TestReadsGoFirst(t *testing.T) {
 	}
 	defer unix.Close(dir)
 	synctest.Test(t, func(t *testing.T) {
-		store := &narrow{Store: sim.New(sim.Options{}), room: 3}
+		store := &throttlingStore{Store: sim.New(sim.Options{}), capacity: 3}
 		data := bytes.Repeat([]byte("0123456789abcdef"), 1<<20)
 		if err := store.Put(t.Context(), "cold", objstore.BytesBody(data), objstore.PutOptions{}); err != nil {
 			t.Fatal(err)

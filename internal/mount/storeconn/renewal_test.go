@@ -40,8 +40,8 @@ func TestRenewedCertificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	said := make(logLines, 1)
-	a := newConn(bare, c, metrics.New(nil), slog.New(slog.NewTextHandler(said, nil)))
+	logged := make(logLines, 1)
+	a := newConn(bare, c, metrics.New(nil), slog.New(slog.NewTextHandler(logged, nil)))
 	a.files = fileVersions(c)
 	t.Cleanup(func() { must(t, a.Close()) })
 	reached := func(want bool) {
@@ -66,7 +66,7 @@ func TestRenewedCertificate(t *testing.T) {
 		{otherAuthority(t), "cannot be used", true},
 	} {
 		replaceFile(t, file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: step.cert}))
-		if line := <-said; !strings.Contains(line, step.says) {
+		if line := <-logged; !strings.Contains(line, step.says) {
 			t.Errorf("got %s", line)
 		}
 		reached(step.reached)

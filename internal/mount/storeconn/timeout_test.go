@@ -23,11 +23,11 @@ import (
 
 // unreachableFor returns a store that responds only after an outage, and calls asked for each
 // request.
-func unreachableFor(outage time.Duration, asked func()) *sim.Store {
+func unreachableFor(outage time.Duration, onRequest func()) *sim.Store {
 	s := sim.New(sim.Options{})
 	began := time.Now()
 	s.SetHook(func(context.Context, string, string) error {
-		asked()
+		onRequest()
 		if time.Since(began) < outage {
 			return objstore.ErrTransient
 		}
@@ -37,7 +37,7 @@ func unreachableFor(outage time.Duration, asked func()) *sim.Store {
 }
 
 // A read that has been failing for a while retries soon after the outage ends.
-func TestReadsAreTriedOften(t *testing.T) {
+func TestReadRetriesSoonAfterOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		last := time.Now()
 		s := newConn(unreachableFor(time.Minute, func() {
@@ -56,16 +56,16 @@ func TestReadsAreTriedOften(t *testing.T) {
 }
 
 // A check fails quickly if the store is unreachable.
-func TestCheckIsToldSoon(t *testing.T) {
+func TestCheckFailsFast(t *testing.T) {
 	path := t.TempDir()
 	const incarnation = "101112131415161718191a1b1c1d1e1f"
-	record := marker.Record{Start: 0, End: 9, Size: 100, UploadID: marker.NewUploadID()}
+	rec := marker.Marker{Start: 0, End: 9, Size: 100, UploadID: marker.NewUploadID()}
 	var err error
-	record.Incarnation, err = marker.ParseIncarnation(incarnation)
+	rec.Incarnation, err = marker.ParseIncarnation(incarnation)
 	if err != nil {
 		t.Fatal(err)
 	}
-	content := record.Marshal()
+	content := rec.Marshal()
 	for name, b := range map[string][]byte{
 		".tierfs/volume":                    []byte(`{"id":"0123456789abcdef0123456789abcdef","name":"v"}`),
 		".tierfs/partitions/" + incarnation: []byte(`{"prefix":"p/v/t-0/` + incarnation + `"}`),
@@ -82,12 +82,12 @@ func TestCheckIsToldSoon(t *testing.T) {
 	}
 	defer unix.Close(root)
 	synctest.Test(t, func(t *testing.T) {
-		away := unreachableFor(time.Hour, func() {})
-		a := newConn(away, config.Default(), metrics.New(nil), slog.New(slog.DiscardHandler))
-		for what, store := range map[string]objstore.Store{"mounted": a.Checks, "unmounted": FailFast(away, nil, nil)} {
+		unreachable := unreachableFor(time.Hour, func() {})
+		a := newConn(unreachable, config.Default(), metrics.New(nil), slog.New(slog.DiscardHandler))
+		for what, store := range map[string]objstore.Store{"mounted": a.Checks, "unmounted": FailFast(unreachable, nil, nil)} {
 			began := time.Now()
 			_, err := check.Run(t.Context(), check.Options{Root: root, Store: store, Report: func(check.Finding) {}, Progress: func(check.Progress) {}})
-			if took := time.Since(began); !errors.Is(err, objstore.ErrTransient) || took > upload.Patience {
+			if took := time.Since(began); !errors.Is(err, objstore.ErrTransient) || took > upload.StoreRetryTimeout {
 				t.Errorf("%s: %v after %v", what, err, took)
 			}
 		}

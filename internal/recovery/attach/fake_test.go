@@ -314,7 +314,7 @@ func (m *fakeMount) confirm(ctx context.Context, plan *attachplan.Plan) error {
 	}
 	ctx = context.WithoutCancel(ctx)
 	if len(c.Partitions) == 0 {
-		return attachplan.Withdraw(ctx, m.c.bucket, catalogtest.Prefix, m.info.Volume, plan.ID)
+		return attachplan.Delete(ctx, m.c.bucket, catalogtest.Prefix, m.info.Volume, plan.ID)
 	}
 	return attachplan.Write(ctx, m.c.bucket, catalogtest.Prefix, m.info.Volume, c)
 }

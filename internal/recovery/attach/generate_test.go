@@ -50,7 +50,7 @@ func describe(proposal *Proposal, err error) string {
 
 func loseSegment(s *lostCluster, _ *fakeCluster) {
 	l := s.brokers[0].Logs["orders-0"]
-	must(0, s.Delete(context.Background(), l.Key(l.Records[1], storefmt.LogSuffix)))
+	must(0, s.Delete(context.Background(), l.Key(l.Markers[1], storefmt.LogSuffix)))
 }
 
 // recreateUsers makes the stored topic users a deleted one, and adds another of that name.
@@ -71,7 +71,7 @@ func compactUsers(value string) func(*lostCluster, *fakeCluster) {
 			r.Files[storefmt.LogStartFile] = []byte("0\n1\nusers 0 12\n")
 			r.Logs["users-0"].Compacted = true
 			l := r.Logs["users-0"].Upload(10, 20)
-			key := l.Key(l.Records[1], storefmt.LogSuffix)
+			key := l.Key(l.Markers[1], storefmt.LogSuffix)
 			content, _ := s.Bytes(key)
 			s.Object(key, content, map[string]string{storefmt.CompactedKey: value})
 		}
@@ -348,7 +348,7 @@ func TestNewClusterWithTheSameID(t *testing.T) {
 			r := s.Replica(name, node, 0)
 			r.Owner.Volume = strings.Repeat(name, 32)
 			r.Claim(0)
-			r.Describe()
+			r.PutManifests()
 			state := &clusterstate.State{Cluster: catalogtest.Cluster, Directory: name, Captured: time.Now()}
 			if name == "a" {
 				state.Earlier = []*clusterstate.State{s.state}

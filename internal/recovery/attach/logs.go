@@ -126,7 +126,7 @@ func (g *generator) readLog(ctx context.Context, c *candidate, number int32) (re
 // resolve returns the range of a log that ends before its first gap or conflict.
 func (g *generator) resolve(ctx context.Context, l *catalog.Log) (r resolved, err error) {
 	r = resolved{knownEnd: max(l.Watermark, l.End()), compacted: l.Compacted, remote: l.RemoteStart != nil, running: len(l.Running) > 0}
-	l.Cut()
+	l.TruncateAtGap()
 	r.Range, err = attachdir.Resolve(ctx, l, g.Until)
 	if err != nil {
 		return r, err

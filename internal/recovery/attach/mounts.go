@@ -38,11 +38,11 @@ type Mount struct {
 // OpenMounts connects to the daemons of mount points. The result is sorted by path.
 func OpenMounts(ctx context.Context, runDir string, points []string) (mounts []Mount, err error) {
 	for _, point := range points {
-		client, below, err := admin.Connect(runDir, point)
+		client, subpath, err := admin.Connect(runDir, point)
 		if err != nil {
 			return nil, err
 		}
-		if below != "" {
+		if subpath != "" {
 			return nil, exitcode.Usage(fmt.Errorf("%s is inside a mount; name the mount point itself", point))
 		}
 		status, err := client.Status(ctx, false)

@@ -303,7 +303,7 @@ func TestEarlierPlanDoesNotChooseTheCluster(t *testing.T) {
 		r.Files[storefmt.MetaFile] = []byte(strings.ReplaceAll(r.Owner.Broker, " ", "\n"))
 		r.Claim(0)
 		r.Log("orders-0").Upload(0, 40).Snapshot = catalogtest.EmptySnapshot()
-		r.Describe()
+		r.PutManifests()
 		preview := must(Preview(t.Context(), c.target(), c.allMounts(), o))
 		if report := must(c.run(t.Context(), o)); !report.Complete || len(preview.Attached) != 2 || len(preview.LeftOut) > 0 {
 			t.Fatalf("a repeat: %+v, its preview: %+v", report, preview)

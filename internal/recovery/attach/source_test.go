@@ -75,7 +75,7 @@ func allow(resourceType, pattern, name string) clusterstate.ACL {
 // options stores the manifests and the state, and returns the options that attach everything.
 func (s *lostCluster) options(t *testing.T) Options {
 	for _, r := range s.brokers {
-		r.Describe()
+		r.PutManifests()
 	}
 	if s.state != nil {
 		must(0, clusterstate.Write(t.Context(), s.Bucket, catalogtest.Prefix, "a", s.state))

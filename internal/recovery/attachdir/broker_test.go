@@ -214,7 +214,7 @@ func (b *broker) writeLog(name string, h history, sealed int, start uint64) {
 		if from > 0 {
 			base = h[:from].next()
 		}
-		stem, log := name+"/"+segment.Stem(base), h[from:to].encode(sourceEpoch)
+		stem, log := name+"/"+segment.FormatBaseOffset(base), h[from:to].encode(sourceEpoch)
 		indexes, err := kafkalog.Replay(bytes.NewReader(log), base, nil)
 		must(b.t, err)
 		for suffix, content := range map[string][]byte{
@@ -264,17 +264,17 @@ func (b *broker) publish() {
 
 func (b *broker) upload(p *tier.Partition, s tier.Segment) error {
 	ctx := b.t.Context()
-	proof, err := b.v.Parts().Transfers.Verify(ctx, p, s)
+	verification, err := b.v.Parts().Transfers.Verify(ctx, p, s)
 	if refused, ok := errors.AsType[*tier.Refused](err); ok && refused.Reason == tier.ReasonEmpty {
 		return nil
 	} else if err != nil {
 		return err
 	}
-	defer proof.Close()
-	if err := proof.FindOrClaim(ctx); err != nil {
+	defer verification.Close()
+	if err := verification.FindOrClaim(ctx); err != nil {
 		return err
 	}
-	u, err := proof.Begin()
+	u, err := verification.Begin()
 	if err != nil {
 		return err
 	}

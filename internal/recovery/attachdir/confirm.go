@@ -26,8 +26,8 @@ const (
 	// checkInterval is how often the confirmed directories are looked for, without a request. The
 	// broker may delete or rename one.
 	checkInterval = time.Minute
-	// withdrawBackoff is the delay after the store has failed.
-	withdrawBackoff = 5 * time.Second
+	// confirmationBackoff is the delay after the store has failed.
+	confirmationBackoff = 5 * time.Second
 )
 
 // confirmations keeps the volume's confirmations in the store true. Before a plan's confirmation is
@@ -64,7 +64,7 @@ func (c *confirmations) run(ctx context.Context) {
 			if !failing && ctx.Err() == nil {
 				c.Log.Warn("cannot update the confirmation of an attach plan; retrying", "err", err)
 			}
-			due = time.After(withdrawBackoff)
+			due = time.After(confirmationBackoff)
 		case remain:
 			due = time.After(checkInterval)
 		}
@@ -98,7 +98,7 @@ func (c *confirmations) begin(ctx context.Context, empty attachplan.Confirmation
 	}
 	for _, other := range stored {
 		if _, ok := noted[other]; !ok { // it is from a disk that this one has replaced
-			if err := attachplan.Withdraw(ctx, c.Store, c.Prefix, c.volumeName(), other); err != nil {
+			if err := attachplan.Delete(ctx, c.Store, c.Prefix, c.volumeName(), other); err != nil {
 				return err
 			}
 		}
@@ -209,7 +209,7 @@ func (c *confirmations) delete(ctx context.Context, id string) error {
 	if err := c.Volume.CheckOwner(ctx); err != nil {
 		return err
 	}
-	if err := attachplan.Withdraw(ctx, c.Store, c.Prefix, c.volumeName(), id); err != nil {
+	if err := attachplan.Delete(ctx, c.Store, c.Prefix, c.volumeName(), id); err != nil {
 		return err
 	}
 	delete(c.checked, id)

@@ -29,20 +29,20 @@ var errDamaged = errors.New("the object is missing or damaged")
 // marker's digest. A damaged sidecar object is not copied.
 func (d *directory) copySegment(ctx context.Context, p piece, to remote.Segment) error {
 	c := p.segment.Copies[0]
-	from := remote.Of(*c.Registration, c.Record)
+	from := remote.Of(*c.Registration, c.Marker)
 	failed := func(suffix string, err error) error {
 		if err == nil {
 			return nil
 		}
 		if err = fmt.Errorf("copy %s: %w", from.Stem+suffix, err); errors.Is(err, errDamaged) {
-			return share.NotAdoptableError{c.Record.UploadID: err} // the catalog then looks for another copy
+			return share.NotAdoptableError{c.Marker.UploadID: err} // the catalog then looks for another copy
 		}
 		return err
 	}
-	if remote.IsEncrypted(to.Record) && !remote.IsEncrypted(from.Record) {
+	if remote.IsEncrypted(to.Marker) && !remote.IsEncrypted(from.Marker) {
 		return failed(storefmt.LogSuffix, d.encryptSegment(ctx, p, from, to))
 	}
-	for _, suffix := range storefmt.Suffixes(c.Record, d.Volume.Broker().SideSuffixes()) {
+	for _, suffix := range storefmt.Suffixes(c.Marker, d.Volume.Broker().SideSuffixes()) {
 		if err := d.copyObject(ctx, from, to, suffix); err != nil {
 			return failed(suffix, err)
 		}
@@ -51,7 +51,7 @@ func (d *directory) copySegment(ctx context.Context, p piece, to remote.Segment)
 }
 
 func (d *directory) copyObject(ctx context.Context, from, to remote.Segment, suffix string) error {
-	if suffix == storefmt.SideSuffix {
+	if suffix == storefmt.SidecarSuffix {
 		switch intact, err := from.VerifyIndex(ctx, d.source.Store); {
 		case err != nil:
 			return asDamage(err)
@@ -67,7 +67,7 @@ func (d *directory) copyObject(ctx context.Context, from, to remote.Segment, suf
 		return nil
 	case err != nil:
 		return asDamage(err)
-	case isLog && info.Size != remote.StoredSize(from.Record):
+	case isLog && info.Size != remote.StoredSize(from.Marker):
 		return fmt.Errorf("%w: it has %d bytes", errDamaged, info.Size)
 	}
 	r := &objectReader{ctx: ctx, store: d.source.Store, key: from.Stem + suffix, size: info.Size, hash: xxh3.New()}
@@ -134,8 +134,8 @@ type objectReader struct {
 
 // expect makes sure that only an intact object of the segment is read to its end.
 func (r *objectReader) expect(s remote.Segment) error {
-	if s.Record.Encoding == remote.Plain {
-		r.digest = &s.Record.LogHash
+	if s.Marker.Encoding == remote.Plain {
+		r.digest = &s.Marker.LogHash
 		return nil
 	}
 	intact, err := s.Verify(r.ctx, r.store) // the digest is that of the decoded content

@@ -94,7 +94,7 @@ func (d *directory) use(ctx context.Context, l *catalog.Log) error {
 func (d *directory) space() int64 {
 	n := int64(perDirectory)
 	for _, p := range d.whole {
-		n += perSegment + 3*p.segment.Copies[0].Record.IndexSize // with the time index
+		n += perSegment + 3*p.segment.Copies[0].Marker.IndexSize // with the time index
 	}
 	for _, p := range d.local {
 		n += perSegment + p.size + p.size/100
@@ -110,7 +110,7 @@ func (d *directory) build(ctx context.Context) error {
 		}
 		err := d.prepareKeys(ctx)
 		if err == nil {
-			err = d.Volume.Parts().Seeder.Seed(ctx, d.planting(ctx))
+			err = d.Volume.Parts().Seeder.Seed(ctx, d.seedSpec(ctx))
 		}
 		if err == nil || d.log == nil || !d.log.CanRetry(err) {
 			return err
@@ -127,22 +127,22 @@ func (d *directory) build(ctx context.Context) error {
 
 func (d *directory) shift() kafkalog.Shift { return kafkalog.Shift(d.plan.Shift) }
 
-// planting describes the directory to the volume.
-func (d *directory) planting(ctx context.Context) seed.Request {
+// seedSpec describes the directory to the volume.
+func (d *directory) seedSpec(ctx context.Context) seed.Request {
 	end := uint64(d.Partition.AttachedEnd())
 	m := &storefmt.Manifest{Layout: layout.Kafka, Next: end, Files: map[string][]byte{
-		storefmt.LeaderEpochFile:           catalog.FormatEpochs([]catalog.Epoch{{Epoch: 0, Start: d.start}}),
-		segment.Stem(end) + snapshotSuffix: kafkalog.EmptySnapshot(),
+		storefmt.LeaderEpochFile:                       catalog.FormatEpochs([]catalog.Epoch{{Epoch: 0, Start: d.start}}),
+		segment.FormatBaseOffset(end) + snapshotSuffix: kafkalog.EmptySnapshot(),
 	}}
 	origins := make([]storefmt.Registration, len(d.whole))
 	for i, p := range d.whole {
 		c := p.segment.Copies[0]
-		m.Records = append(m.Records, c.Record)
+		m.Records = append(m.Records, c.Marker)
 		origins[i].Shift = c.Registration.Shift.Then(d.shift())
 		if d.source.Own && referenceable(c) {
 			origins[i].Shared = c.Registration.Shared
-		} else if d.key != nil && !remote.IsEncrypted(c.Record) {
-			m.Records[i] = remote.EncryptedRecord(c.Record, d.key)
+		} else if d.key != nil && !remote.IsEncrypted(c.Marker) {
+			m.Records[i] = remote.EncryptedMarker(c.Marker, d.key)
 		}
 	}
 	if d.log != nil {

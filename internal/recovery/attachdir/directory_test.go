@@ -64,7 +64,7 @@ func (b *broker) verify(plan *attachplan.Plan, want history) {
 	seen := want.readCommitted(func(offset uint64) (entries []byte) {
 		for _, s := range segments {
 			if s.Next > offset {
-				entries = append(entries, b.read(name+"/"+segment.Stem(s.Start)+".txnindex")...)
+				entries = append(entries, b.read(name+"/"+segment.FormatBaseOffset(s.Start)+".txnindex")...)
 			}
 		}
 		return entries
@@ -73,7 +73,7 @@ func (b *broker) verify(plan *attachplan.Plan, want history) {
 		t.Errorf("a consumer sees the batches %v, not %v", seen, want.committed())
 	}
 	snapshots, _ := filepath.Glob(filepath.Join(b.dir, name, "*.snapshot"))
-	if len(snapshots) != 1 || !bytes.Equal(b.read(name+"/"+segment.Stem(uint64(p.AttachedEnd()))+".snapshot"), history{}.snapshot()) {
+	if len(snapshots) != 1 || !bytes.Equal(b.read(name+"/"+segment.FormatBaseOffset(uint64(p.AttachedEnd()))+".snapshot"), history{}.snapshot()) {
 		t.Errorf("producer snapshots: %v", snapshots)
 	}
 	for _, suffix := range []string{"*.index", "*.timeindex"} {
@@ -138,7 +138,7 @@ func TestRequests(t *testing.T) {
 	src := newSource(t, false, h, 3*perFile, 0)
 	target := (&broker{store: src.store, name: "a", cluster: "fresh", node: 1}).format(t).start()
 	src.store.SetHook(func(_ context.Context, op, key string) error {
-		fetched := op == "get" && strings.HasSuffix(key, ".log") && !strings.Contains(key, segment.Stem(0))
+		fetched := op == "get" && strings.HasSuffix(key, ".log") && !strings.Contains(key, segment.FormatBaseOffset(0))
 		changed := (op == "put" || op == "delete") && !strings.HasPrefix(key, "p/a/") && !strings.HasSuffix(key, ".ref") && key != "p/_shared/old/members/p/a"
 		if fetched || changed {
 			t.Errorf("%s %s", op, key)
@@ -178,7 +178,7 @@ func TestSourceMovesOn(t *testing.T) {
 
 	start := h[:perFile].next()
 	for _, suffix := range []string{".log", ".index", ".timeindex", ".txnindex", ".snapshot"} {
-		must(t, src.v.Unlink(src.openDir("old-0"), segment.Stem(0)+suffix))
+		must(t, src.v.Unlink(src.openDir("old-0"), segment.FormatBaseOffset(0)+suffix))
 	}
 	src.unmount()
 	src.writeLog("old-0", h, 4*perFile, start)
@@ -230,7 +230,7 @@ func TestDamagedSource(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			src := newSource(t, true, fixedHistory(), 3*perFile, start)
 			plan, _ := src.plan("old", oldTopicID, "fresh", time.Time{})
-			src.store.Corrupt(keys(src.store, segment.Stem(0), ".log")[0], func(b []byte) []byte {
+			src.store.Corrupt(keys(src.store, segment.FormatBaseOffset(0), ".log")[0], func(b []byte) []byte {
 				b[15] ^= 1 // in the leader epoch, which no CRC covers
 				return b
 			})
@@ -238,7 +238,7 @@ func TestDamagedSource(t *testing.T) {
 			if why := target.refusal(plan); !strings.Contains(why, "offsets") || target.has("new-0") {
 				t.Errorf("refused: %s", why)
 			}
-			if copied := keys(src.store, "_shared/fresh", segment.Stem(0), ".log"); len(copied) > 0 {
+			if copied := keys(src.store, "_shared/fresh", segment.FormatBaseOffset(0), ".log"); len(copied) > 0 {
 				t.Errorf("copied: %v", copied)
 			}
 			target.collect()

@@ -28,7 +28,7 @@ func (d *directory) prepareKeys(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(d.whole, func(p piece) bool { return remote.IsEncrypted(p.segment.Copies[0].Record) })
+	i := slices.IndexFunc(d.whole, func(p piece) bool { return remote.IsEncrypted(p.segment.Copies[0].Marker) })
 	if i < 0 {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (d *directory) encryptSegment(ctx context.Context, p piece, from, to remote
 	if err != nil {
 		return asDamage(err)
 	}
-	r := &objectReader{ctx: ctx, decoded: from.Reader(d.source.Store), size: from.Record.Size, digest: &from.Record.LogHash, hash: xxh3.New()}
+	r := &objectReader{ctx: ctx, decoded: from.Reader(d.source.Store), size: from.Marker.Size, digest: &from.Marker.LogHash, hash: xxh3.New()}
 	defer func() {
 		if err != nil {
 			err = cmp.Or(r.damage, err) // a store's client may hide the body's error
@@ -68,12 +68,12 @@ func (d *directory) encryptSegment(ctx context.Context, p piece, from, to remote
 	if err := d.addSidecars(ctx, p, from, &content); err != nil {
 		return err
 	}
-	if hasSums := from.Record.Flags&marker.FlagSums != 0; hasSums || !info.HasCRC || from.Record.Encoding != remote.Plain {
+	if hasChecksums := from.Marker.Flags&marker.FlagBlockChecksums != 0; hasChecksums || !info.HasCRC || from.Marker.Encoding != remote.Plain {
 		hasher := remote.NewHasher()
 		var w io.Writer = hasher
-		if hasSums { // the uploaded block checksums are bound to the plain digest
-			content.Sums = &segment.SumsWriter{}
-			w = io.MultiWriter(hasher, content.Sums)
+		if hasChecksums { // the uploaded block checksums are bound to the plain digest
+			content.BlockChecksums = &segment.BlockChecksumsWriter{}
+			w = io.MultiWriter(hasher, content.BlockChecksums)
 		}
 		if _, err := io.Copy(w, io.NewSectionReader(r, 0, r.size)); err != nil {
 			return err
@@ -81,7 +81,7 @@ func (d *directory) encryptSegment(ctx context.Context, p piece, from, to remote
 		content.Log = hasher.Body(r, r.size)
 	}
 	// The marker has fixed the stored size already, so this store has no compression settings.
-	encoded, err := remote.Encode(ctx, keyring.With(nil, keyring.Static{d.key}), to.Record, content)
+	encoded, err := remote.Encode(ctx, keyring.With(nil, keyring.Static{d.key}), to.Marker, content)
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (d *directory) addSidecars(ctx context.Context, p piece, from remote.Segmen
 	if err != nil {
 		return err
 	}
-	indexSize := from.Record.IndexSize
+	indexSize := from.Marker.IndexSize
 	if n := int64(len(files[storefmt.IndexSuffix])); indexSize > 0 && n != indexSize {
 		return fmt.Errorf("%w: its index has %d bytes instead of %d", errDamaged, n, indexSize)
 	}
@@ -115,7 +115,7 @@ func (d *directory) addSidecars(ctx context.Context, p piece, from remote.Segmen
 		f := remote.SidecarFile{Suffix: suffix, Size: int64(len(files[suffix])), R: bytes.NewReader(files[suffix])}
 		if suffix == storefmt.IndexSuffix && indexSize > 0 {
 			content.Index = &f
-		} else if suffix != storefmt.SumsSuffix {
+		} else if suffix != storefmt.ChecksumsSuffix {
 			content.Others = append(content.Others, f)
 		}
 	}
@@ -125,12 +125,12 @@ func (d *directory) addSidecars(ctx context.Context, p piece, from remote.Segmen
 // uploadedSidecars returns the sidecar files of an upload as they are stored, by suffix.
 func (d *directory) uploadedSidecars(ctx context.Context, from remote.Segment) (map[string][]byte, error) {
 	files := map[string][]byte{}
-	for _, suffix := range storefmt.Suffixes(from.Record, d.Volume.Broker().SideSuffixes()) {
+	for _, suffix := range storefmt.Suffixes(from.Marker, d.Volume.Broker().SideSuffixes()) {
 		if suffix == storefmt.LogSuffix {
 			continue
 		}
 		info, err := d.source.Store.Head(ctx, from.Stem+suffix)
-		required := suffix == storefmt.SideSuffix || suffix == storefmt.IndexSuffix && from.Record.IndexSize > 0
+		required := suffix == storefmt.SidecarSuffix || suffix == storefmt.IndexSuffix && from.Marker.IndexSize > 0
 		switch {
 		case errors.Is(err, objstore.ErrNotFound) && !required:
 		case err != nil:
@@ -146,7 +146,7 @@ func (d *directory) uploadedSidecars(ctx context.Context, from remote.Segment) (
 			}
 		}
 	}
-	object, combined := files[storefmt.SideSuffix]
+	object, combined := files[storefmt.SidecarSuffix]
 	if !combined {
 		return files, nil
 	}

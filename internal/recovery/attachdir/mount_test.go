@@ -109,7 +109,7 @@ func TestSeveralLogDirs(t *testing.T) {
 	b.wantConfirmed(plan, "other-0")
 }
 
-func TestWithdrawal(t *testing.T) {
+func TestConfirmationIsDeleted(t *testing.T) {
 	t.Run("a broker's restart does not wait for the store", func(t *testing.T) {
 		b, plan := twoTopics(t, "")
 		defer b.run()()

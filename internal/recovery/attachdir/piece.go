@@ -55,7 +55,7 @@ func (p piece) whole(b bounds) bool {
 }
 
 // maxTimestamp returns the highest timestamp of a segment, in milliseconds.
-func (p piece) maxTimestamp() int64 { return p.segment.Copies[0].Record.MaxTimestamp / 1000 }
+func (p piece) maxTimestamp() int64 { return p.segment.Copies[0].Marker.MaxTimestamp / 1000 }
 
 // openBefore returns the transactions that are open before the piece's selected batches. Those that
 // began before the log start are left out: a later batch of theirs opens them again, and without

@@ -141,7 +141,7 @@ func (r *Range) addWhole(p piece) {
 	r.Segments++
 	if referenceable(p.segment.Copies[0]) {
 		r.Shared += p.size
-		if !remote.IsEncrypted(p.segment.Copies[0].Record) {
+		if !remote.IsEncrypted(p.segment.Copies[0].Marker) {
 			r.Unencrypted += p.size
 		}
 	} else {
@@ -192,4 +192,4 @@ func (r *Range) addTimestamp(ms int64) {
 }
 
 // referenceable reports whether a reference can protect a copy from deletion.
-func referenceable(c *catalog.Copy) bool { return c.Record.Shared() && !c.NeedsDownload() }
+func referenceable(c *catalog.Copy) bool { return c.Marker.Shared() && !c.NeedsDownload() }

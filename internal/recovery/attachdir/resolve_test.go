@@ -43,7 +43,7 @@ func TestSourceCompacts(t *testing.T) {
 					metadata[storefmt.CompactedKey] = storefmt.CompactedValue(s.removed > 0)
 					bucket.Object(l.Key(rec, storefmt.LogSuffix), content, metadata)
 				}
-				r.Describe()
+				r.PutManifests()
 				if tail != nil {
 					l.Pieces = [][]byte{l.Batches(tail[0], tail[1])}
 					r.Backup()
@@ -73,7 +73,7 @@ func TestSourceCompactsAfterPlannedAbort(t *testing.T) {
 	stored.Compacted = true
 	stored.Sparse = true
 	stored.Upload(0, 10, 20)
-	r.Describe()
+	r.PutManifests()
 	c, err := catalog.Open(t.Context(), catalog.Options{Store: bucket.Store, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 	if err != nil {
 		t.Fatal(err)

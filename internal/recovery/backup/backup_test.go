@@ -151,7 +151,7 @@ func TestObsoletePacksAreDeletedAfterTheGracePeriod(t *testing.T) {
 	w.rounds(1)
 	w.wantStored(1, 4)
 	p.Uploaded = 6
-	w.rounds(int(backup.Grace/interval) - 1)
+	w.rounds(int(backup.GracePeriod/interval) - 1)
 	w.wantStored(3, 4)
 	if len(w.packs()) != 4 {
 		t.Fatalf("within the grace period: %v", w.packs())
@@ -179,7 +179,7 @@ func TestOrphanedAndLostPacks(t *testing.T) {
 	}
 	w.store.SetHook(nil)
 	w.restart(n, nil)
-	w.rounds(int(backup.Grace/interval) + 1)
+	w.rounds(int(backup.GracePeriod/interval) + 1)
 	w.wantStored(0, 3)
 	if len(w.packs()) != len(w.index(n).Packs) {
 		t.Errorf("got the packs %v", w.packs())
@@ -290,7 +290,7 @@ func TestEarlierTailsStay(t *testing.T) {
 	w.run(2)
 	before := w.store.Keys()
 	n.ID.Cluster, n.Partitions = "c2", nil
-	w.rounds(2 * int(backup.Grace/interval))
+	w.rounds(2 * int(backup.GracePeriod/interval))
 	for _, key := range before {
 		if !slices.Contains(w.store.Keys(), key) {
 			t.Errorf("%s was deleted", key)

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// Grace is how long a pack stays after the index has dropped it, for the readers of an earlier
+	// GracePeriod is how long a pack stays after the index has dropped it, for the readers of an earlier
 	// index.
-	Grace = time.Hour
+	GracePeriod = time.Hour
 	// listInterval is the time between two listings of the volume's packs.
 	listInterval = 6 * time.Hour
 )
@@ -90,7 +90,7 @@ func (r *round) deleteUnused(ctx context.Context) error {
 		case used:
 		case p.unused.IsZero():
 			p.unused = now
-		case now.Sub(p.unused) >= Grace:
+		case now.Sub(p.unused) >= GracePeriod:
 			due = append(due, id)
 		}
 	}
@@ -117,9 +117,9 @@ func (r *round) deletePacks(ctx context.Context, ids []tail.PackID) error {
 	return nil
 }
 
-// retire is the round of a disabled backup. For a few rounds it keeps the index in step with the
+// runDisabled is the round of a disabled backup. For a few rounds it keeps the index in step with the
 // logs, and announces that the pieces will go. Then it deletes the index and all packs.
-func (r *round) retire(ctx context.Context) error {
+func (r *round) runDisabled(ctx context.Context) error {
 	s := r.state
 	if s.stored != nil && s.disabledRounds < handoverRounds {
 		if s.disabledRounds == 0 {

@@ -89,7 +89,7 @@ func TestMissingKeyChangesNothing(t *testing.T) {
 		w.restart(n, change)
 		before := w.store.Count("put") + w.store.Count("delete")
 		for range 10 {
-			w.now = w.now.Add(backup.Grace)
+			w.now = w.now.Add(backup.GracePeriod)
 			if err := n.Round(t.Context()); !errors.Is(err, keyring.ErrKey) {
 				t.Fatalf("got %v", err)
 			}

@@ -15,7 +15,7 @@ func scale(small, full int) int {
 	return small
 }
 
-func simulate(t *testing.T, load backuptest.Load) backuptest.Figures {
+func simulate(t *testing.T, load backuptest.Load) backuptest.Costs {
 	t.Helper()
 	f, err := backuptest.Simulate(t.Context(), load)
 	if err != nil {

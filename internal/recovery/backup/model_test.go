@@ -14,11 +14,11 @@ import (
 // model drives a cluster with random events. The truth is w.log, whose batches are all committed.
 type model struct {
 	*world
-	random    *rand.Rand
-	start     int             // the first batch that DeleteRecords has left
-	committed map[string]bool // every batch that was ever committed
-	calm      int             // intervals since the last event that the bound does not cover
-	lengths   []int           // of w.log, in each of those intervals
+	random         *rand.Rand
+	start          int             // the first batch that DeleteRecords has left
+	committed      map[string]bool // every batch that was ever committed
+	quietIntervals int             // intervals since the last event that the bound does not cover
+	lengths        []int           // of w.log, in each of those intervals
 }
 
 // TestModel checks after every round that all stored batches were committed and have their packs, and
@@ -46,7 +46,7 @@ func (m *model) interval() {
 		m.disturb(n)
 	}
 	if m.chance(40) && len(m.log) > m.start { // an unclean election
-		m.log, m.epoch, m.calm = m.log[:m.start+m.random.IntN(len(m.log)-m.start)], m.epoch+1, 0
+		m.log, m.epoch, m.quietIntervals = m.log[:m.start+m.random.IntN(len(m.log)-m.start)], m.epoch+1, 0
 		m.fetch(m.nodes[0])
 		m.produce()
 	}
@@ -62,7 +62,7 @@ func (m *model) interval() {
 		}
 	}
 	m.lengths = append(m.lengths, len(m.log))
-	m.calm++
+	m.quietIntervals++
 	m.now = m.now.Add(interval)
 	for _, n := range m.nodes {
 		if !n.down {
@@ -91,7 +91,7 @@ func (m *model) disturb(n *node) {
 		n.Create(name, "t1", uint64(2*m.start))
 	case n.part() != nil && m.chance(80):
 		delete(n.Partitions, name)
-		m.calm = 0 // its uploaded segments go with it
+		m.quietIntervals = 0 // its uploaded segments go with it
 	}
 }
 
@@ -128,7 +128,7 @@ func (m *model) round(n *node) {
 			}
 			return nil
 		}
-		m.calm = 0
+		m.quietIntervals = 0
 		if m.chance(2) {
 			m.store.SetHook(hook)
 		} else {
@@ -150,7 +150,7 @@ func (m *model) round(n *node) {
 }
 
 func (m *model) checkBound() {
-	if m.calm < 4 {
+	if m.quietIntervals < 4 {
 		return
 	}
 	stored := make([]bool, len(m.log))

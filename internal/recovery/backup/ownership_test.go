@@ -8,19 +8,19 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 )
 
-// heldVolume is a volume that must not write to the store while err is set.
-type heldVolume struct {
+// blockedVolume is a volume that must not write to the store while err is set.
+type blockedVolume struct {
 	backup.Volume
 	err error
 }
 
-func (v *heldVolume) Prepare(context.Context) error { return v.err }
+func (v *blockedVolume) Prepare(context.Context) error { return v.err }
 
 // A mount that gets its volume back does not rely on what it had stored before.
 func TestAnotherOwnerHasDeletedTheTails(t *testing.T) {
 	w := newWorld(t, 1)
 	n := w.nodes[0]
-	volume := &heldVolume{Volume: n.Volume}
+	volume := &blockedVolume{Volume: n.Volume}
 	w.restart(n, func(o *backup.Options) { o.Volume = volume })
 	w.run(2)
 	volume.err = errors.New("not the owner")

@@ -19,10 +19,10 @@ type replica struct {
 	tail.Partition
 	log *Log // this round's snapshot; nil if the directory is gone or cannot be read
 
-	last     cursor // the last batch of the last piece
-	verified uint64 // the high watermark at which that batch was last compared with the log
-	refill   bool   // pieces were dropped, on which the other replicas may rely
-	void     span   // missing offsets for which the log has no batch
+	last       cursor // the last batch of the last piece
+	verified   uint64 // the high watermark at which that batch was last compared with the log
+	refill     bool   // pieces were dropped, on which the other replicas may rely
+	emptyRange span   // missing offsets for which the log has no batch
 	// removedRounds counts the rounds that have ended with an index in which the replica is removed.
 	removedRounds int
 }

@@ -42,7 +42,7 @@ func (r *round) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	held := r.opt.Volume.Prepare(ctx)
+	notReady := r.opt.Volume.Prepare(ctx)
 	logs, err := r.opt.Volume.Logs()
 	if err != nil {
 		return err
@@ -52,9 +52,9 @@ func (r *round) run(ctx context.Context) error {
 	if !r.opt.Disabled {
 		r.progress.track(logs, r.now)
 	}
-	if held != nil {
+	if notReady != nil {
 		r.state = nil // a copy of this disk may own the volume meanwhile, and replace its index and packs
-		return fmt.Errorf("%w: %w", ErrWaiting, held)
+		return fmt.Errorf("%w: %w", ErrWaiting, notReady)
 	}
 	if r.state == nil || r.state.id != id {
 		r.state, err = r.load(ctx, id)
@@ -64,7 +64,7 @@ func (r *round) run(ctx context.Context) error {
 	}
 	added := r.state.follow(logs, r.now)
 	if r.opt.Disabled {
-		return r.retire(ctx)
+		return r.runDisabled(ctx)
 	}
 	if !r.flagged { // a full disk must not stop the backup; the next round tries again
 		r.flagged = r.opt.Volume.SetHasTails(true) == nil
@@ -145,7 +145,7 @@ func (r *round) expireRemoved() {
 func (r *round) missing(rep *replica) spans {
 	l := rep.log
 	stored := slices.Concat(l.uploaded(), spansOf(rep.Pieces), r.state.peers.coverage(rep)).joined()
-	gaps := slices.DeleteFunc(stored.gaps(span{0, l.Watermark}), func(s span) bool { return s == rep.void })
+	gaps := slices.DeleteFunc(stored.gaps(span{0, l.Watermark}), func(s span) bool { return s == rep.emptyRange })
 	first := stored.gaps(span{l.Watermark, math.MaxUint64})[0].from
 	if len(gaps) > 0 {
 		first = gaps[0].from
@@ -217,7 +217,7 @@ func (r *round) upload(ctx context.Context) error {
 			case err != nil:
 				r.fail(t.rep.Name, err)
 			case len(one.pieces) == 0:
-				t.rep.void = gap
+				t.rep.emptyRange = gap
 			}
 		}
 	}

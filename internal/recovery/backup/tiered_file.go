@@ -65,7 +65,7 @@ func (f *tieredFile) Near(offset uint64) int64 {
 	if offset <= f.s.Start {
 		return 0
 	}
-	fd, err := sys.Open(f.t.Root, f.p.Path()+"/"+segment.Stem(f.s.Start)+".index", unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	fd, err := sys.Open(f.t.Root, f.p.Path()+"/"+segment.FormatBaseOffset(f.s.Start)+".index", unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return 0
 	}

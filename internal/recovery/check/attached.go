@@ -22,7 +22,7 @@ import (
 // producer ids.
 
 // shiftOf returns the shift of a marker's segment, or zero if its registry entry is unreadable.
-func (c *checker) shiftOf(rec marker.Record) kafkalog.Shift {
+func (c *checker) shiftOf(rec marker.Marker) kafkalog.Shift {
 	reg, _ := c.registration(rec.Incarnation) // a finding of its own
 	return reg.Shift
 }
@@ -30,13 +30,13 @@ func (c *checker) shiftOf(rec marker.Record) kafkalog.Shift {
 // differs reports whether a local segment, of which w is the walk, lacks the served bytes of its
 // marker. An attached segment is compared with its object. If that is unusable, which has a finding
 // of its own, only the segment's checksums count.
-func (c *checker) differs(ctx context.Context, rec marker.Record, w walkResult) (bool, error) {
+func (c *checker) differs(ctx context.Context, rec marker.Marker, w walkResult) (bool, error) {
 	reg, _ := c.registration(rec.Incarnation) // a finding of its own
 	original, ok, err := remote.Of(reg, rec).Original(ctx, c.Store)
 	if ok || err != nil {
 		return !original.Matches(w.hash), err
 	}
-	return w.err != nil && rec.Flags&marker.FlagSums == 0, nil
+	return w.err != nil && rec.Flags&marker.FlagBlockChecksums == 0, nil
 }
 
 // hasAttached reports whether the volume may have attached segments.
@@ -103,7 +103,7 @@ func (r *repairer) searchManifests(dir string, inc marker.Incarnation) (reg stor
 // withoutOtherTopics removes the candidates for a marker in dir that have no shift, although their
 // object belongs to another topic. The volume may still reference the objects of a deleted topic
 // that was attached again under its old name.
-func (r *repairer) withoutOtherTopics(dir int, candidates []marker.Record) (kept []marker.Record, err error) {
+func (r *repairer) withoutOtherTopics(dir int, candidates []marker.Marker) (kept []marker.Marker, err error) {
 	if !r.hasAttached() {
 		return candidates, nil
 	}

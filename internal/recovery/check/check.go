@@ -69,7 +69,7 @@ type Progress struct {
 // Result summarizes a check.
 type Result struct {
 	Partitions int64
-	Records    int64 // markers that were read
+	Markers    int64 // markers that were read
 	Objects    int64 // objects that were looked up in the store
 	Findings   int64
 	Groups     []Group // the findings by kind, in order of first occurrence
@@ -166,10 +166,10 @@ func (c *checker) report(d *directory) {
 	}
 	c.groups.oldest = c.groups.oldest || d.lost == oldestLost
 	c.groups.mixed = c.groups.mixed || d.lost == someLost
-	for _, r := range d.records {
+	for _, r := range d.markerFiles {
 		c.partitions[r.Incarnation] = true
 	}
-	c.result.Records += d.markers
+	c.result.Markers += d.markersRead
 	c.result.Objects += d.objects
 }
 
@@ -188,14 +188,14 @@ func (c *checker) advance(n int) {
 
 // directory is the state of the check of one directory.
 type directory struct {
-	path     string // relative to the backing directory
-	findings []Finding
-	records  []markerFile // the valid markers whose object keys are known
-	markers  int64        // number of markers read
-	objects  int64        // number of objects looked up
-	lost     lossPattern
-	history  *historyQuery // nil if the catalog has no log for the directory
-	done     chan struct{}
+	path        string // relative to the backing directory
+	findings    []Finding
+	markerFiles []markerFile // the valid markers whose object keys are known
+	markersRead int64        // number of markers read
+	objects     int64        // number of objects looked up
+	lost        lossPattern
+	history     *historyQuery // nil if the catalog has no log for the directory
+	done        chan struct{}
 }
 
 // lossPattern describes which objects of a directory are missing from the store.
@@ -210,7 +210,7 @@ const (
 // markerFile is the marker of an uploaded or evicted segment, with its file name and registry
 // entry.
 type markerFile struct {
-	marker.Record
+	marker.Marker
 	name      string                // the file name
 	partition storefmt.Registration // the registry entry of the marker's incarnation
 }

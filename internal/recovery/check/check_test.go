@@ -28,7 +28,7 @@ type checked struct {
 	partition string
 	store     *sim.Store
 	inc       marker.Incarnation
-	remote    marker.Record
+	remote    marker.Marker
 }
 
 func newChecked(t *testing.T) *checked {
@@ -63,10 +63,10 @@ func (c *checked) write(name, content string) {
 }
 
 // segment writes the marker of a segment of 100 bytes, and its objects.
-func (c *checked) segment(start uint64, suffix string) marker.Record {
+func (c *checked) segment(start uint64, suffix string) marker.Marker {
 	c.t.Helper()
-	rec := marker.Record{Start: start, End: start + 9, Size: 100, IndexSize: 8, Incarnation: c.inc, UploadID: marker.NewUploadID()}
-	c.record(fmt.Sprintf("%020d%s", start, suffix), rec)
+	rec := marker.Marker{Start: start, End: start + 9, Size: 100, IndexSize: 8, Incarnation: c.inc, UploadID: marker.NewUploadID()}
+	c.writeMarker(fmt.Sprintf("%020d%s", start, suffix), rec)
 	c.put(c.key(rec)+".log", 100)
 	c.put(c.key(rec)+".index", 8)
 	return rec
@@ -84,7 +84,7 @@ func (c *checked) mkdir(name string) {
 	c.do(os.Mkdir(filepath.Join(c.path, name), 0o700))
 }
 
-func (c *checked) record(name string, rec marker.Record) {
+func (c *checked) writeMarker(name string, rec marker.Marker) {
 	c.t.Helper()
 	fd, err := unix.Open(c.partition, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -96,7 +96,7 @@ func (c *checked) record(name string, rec marker.Record) {
 	}
 }
 
-func (c *checked) key(rec marker.Record) string {
+func (c *checked) key(rec marker.Marker) string {
 	return fmt.Sprintf("%s/%020d-%s", c.prefix(), rec.Start, rec.UploadID)
 }
 
@@ -153,7 +153,7 @@ func (c *checked) run(change func(*Options)) (Result, []string, error) {
 func TestCheckFindsNothing(t *testing.T) {
 	c := newChecked(t)
 	// States between two steps of an eviction are not findings.
-	c.record("00000000000000000010.uploaded", c.segment(10, ".uploaded"))
+	c.writeMarker("00000000000000000010.uploaded", c.segment(10, ".uploaded"))
 	c.write("orders-0/00000000000000000030.remote", "not yet a record")
 	c.segment(30, ".uploaded")
 	c.write("orders-0/00000000000000000030.index", "")
@@ -161,7 +161,7 @@ func TestCheckFindsNothing(t *testing.T) {
 	if err != nil || len(found) > 0 {
 		t.Errorf("found %q, %v", found, err)
 	}
-	if result.Partitions != 1 || result.Records != 4 || result.Objects != 6 {
+	if result.Partitions != 1 || result.Markers != 4 || result.Objects != 6 {
 		t.Errorf("got %+v", result)
 	}
 }
@@ -184,14 +184,14 @@ func damages() map[string]damage {
 			"orders-0/00000000000000000010.uploaded: is not a valid marker: ",
 		},
 		"a marker of another segment": {
-			func(c *checked) { c.record("00000000000000000000.remote", c.segment(5, ".tmp.uploaded")) },
+			func(c *checked) { c.writeMarker("00000000000000000000.remote", c.segment(5, ".tmp.uploaded")) },
 			remote + ": is the marker of segment 5",
 		},
 		"an unknown incarnation": {
 			func(c *checked) {
 				rec := c.remote
 				rec.Incarnation = marker.NewIncarnation()
-				c.record("00000000000000000000.remote", rec)
+				c.writeMarker("00000000000000000000.remote", rec)
 			},
 			remote + ": refers to incarnation ",
 		},
@@ -317,7 +317,7 @@ func TestCheckWhileTheStoreFails(t *testing.T) {
 }
 
 // A segment is deleted after its marker was read.
-func TestCheckOfWhatGoes(t *testing.T) {
+func TestCheckDuringDeletion(t *testing.T) {
 	c := newChecked(t)
 	c.delete(c.key(c.remote) + ".log")
 	c.store.SetHook(func(_ context.Context, op, _ string) error {
@@ -332,7 +332,7 @@ func TestCheckOfWhatGoes(t *testing.T) {
 }
 
 // A partition gets its first upload after the check has read the registry.
-func TestCheckOfWhatIsNew(t *testing.T) {
+func TestCheckDuringFirstUpload(t *testing.T) {
 	c := newChecked(t)
 	entry := filepath.Join(c.path, ".tierfs", "partitions", c.inc.String())
 	later := filepath.Join(c.path, "entry")
@@ -351,7 +351,7 @@ func TestCheckOfWhatIsNew(t *testing.T) {
 }
 
 // The files that Kafka leaves between two steps of a deletion are not a hole.
-func TestCheckKnowsWhatBrokersLeave(t *testing.T) {
+func TestCheckAcceptsPartialDeletion(t *testing.T) {
 	c := newChecked(t)
 	c.write("meta.properties", "")
 	c.write("orders-0/00000000000000000007.index", "")
@@ -373,8 +373,8 @@ func TestCheckShared(t *testing.T) {
 	reg := storefmt.Registration{Prefix: c.prefix(), Shared: storefmt.SharedKey("p", "c", "orders-0")}
 	c.write(".tierfs/partitions/"+c.inc.String(), fmt.Sprintf(`{"prefix":%q,"shared":%q}`, reg.Prefix, reg.Shared))
 	rec := c.remote
-	rec.Flags, rec.Hold = marker.FlagSide|marker.FlagShared, marker.NewHoldID()
-	c.record("00000000000000000000.remote", rec)
+	rec.Flags, rec.Hold = marker.FlagSidecar|marker.FlagShared, marker.NewRefID()
+	c.writeMarker("00000000000000000000.remote", rec)
 	ref := sharekey.Stem(reg.Stem(rec)).Ref(rec.Hold)
 	c.put(reg.Key(rec, ".log"), 100)
 	c.put(reg.Key(rec, ".side"), 100)

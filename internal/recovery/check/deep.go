@@ -48,7 +48,7 @@ func (c *checker) deepPartition(ctx context.Context, fd int, d *directory, files
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if stem := segment.Stem(start); files[stem+storefmt.LogSuffix] {
+		if stem := segment.FormatBaseOffset(start); files[stem+storefmt.LogSuffix] {
 			if err := c.deepLocal(ctx, fd, d, start); err != nil {
 				return fmt.Errorf("%s/%s: %w", d.path, stem+storefmt.LogSuffix, err)
 			}
@@ -59,7 +59,7 @@ func (c *checker) deepPartition(ctx context.Context, fd int, d *directory, files
 }
 
 func (c *checker) deepLocal(ctx context.Context, dir int, d *directory, start uint64) error {
-	stem := segment.Stem(start)
+	stem := segment.FormatBaseOffset(start)
 	at := path.Join(d.path, stem)
 	fd, err := unix.Openat(dir, stem+storefmt.LogSuffix, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if errors.Is(err, unix.ENOENT) {
@@ -158,15 +158,15 @@ func (c *checker) format() segment.Format {
 // verifies the local index against the downloaded data.
 func (c *checker) deepObject(ctx context.Context, d *directory, o object) error {
 	switch o.Suffix {
-	case storefmt.SideSuffix, storefmt.SumsSuffix:
+	case storefmt.SidecarSuffix, storefmt.ChecksumsSuffix:
 		return c.deepSidecar(ctx, d, o)
 	case storefmt.IndexSuffix:
 		return nil // verified together with its segment
 	}
-	stored := o.record.segment()
+	stored := o.markerFile.segment()
 	// an index that the broker has rebuilt may list other batches
 	localIndex, uploaded := c.localIndexOf(d, o), []byte(nil)
-	if o.record.IndexSize > 0 {
+	if o.markerFile.IndexSize > 0 {
 		var err error
 		uploaded, err = stored.ReadIndex(ctx, c.Store)
 		if objstore.Retryable(err) || ctx.Err() != nil {
@@ -175,7 +175,7 @@ func (c *checker) deepObject(ctx context.Context, d *directory, o object) error 
 	}
 	reading, cancel := context.WithTimeout(ctx, objectTimeout)
 	defer cancel()
-	body, err := stored.StrictReader(c.Store).GetRange(reading, 0, o.record.Size)
+	body, err := stored.StrictReader(c.Store).GetRange(reading, 0, o.markerFile.Size)
 	switch {
 	case c.unavailable(d, o, err):
 		return nil
@@ -186,7 +186,7 @@ func (c *checker) deepObject(ctx context.Context, d *directory, o object) error 
 		return fmt.Errorf("read %s: %w", o.Key, err)
 	}
 	defer body.Close()
-	seen := c.walk(ctx, body, o.record.Size, o.record.Start, uploaded, localIndex)
+	seen := c.walk(ctx, body, o.markerFile.Size, o.markerFile.Start, uploaded, localIndex)
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
@@ -211,7 +211,7 @@ func (c *checker) deepObject(ctx context.Context, d *directory, o object) error 
 // deepSidecar verifies a sidecar object, or a separate object with block checksums. The index in a
 // sidecar object is compared with the segment when the segment is read.
 func (c *checker) deepSidecar(ctx context.Context, d *directory, o object) error {
-	stored := o.record.segment()
+	stored := o.markerFile.segment()
 	content, err := stored.ReadSidecar(ctx, c.Store, o.Suffix, o.Size)
 	switch {
 	case c.unavailable(d, o, err):
@@ -221,9 +221,9 @@ func (c *checker) deepSidecar(ctx context.Context, d *directory, o object) error
 	case !errors.Is(err, remote.ErrCorrupt):
 		return err
 	}
-	kind := o.record.either(RemoteObjectBytes, LocalObjectBytes)
-	remedy := o.record.remedy()
-	if o.Suffix == storefmt.SumsSuffix {
+	kind := o.markerFile.either(RemoteObjectBytes, LocalObjectBytes)
+	remedy := o.markerFile.remedy()
+	if o.Suffix == storefmt.ChecksumsSuffix {
 		kind = RemoteObjectBytes
 		remedy = "restore the object: without it, a mount downloads the whole segment before the first read"
 	}
@@ -248,7 +248,7 @@ func (c *checker) unavailable(d *directory, o object, err error) bool {
 }
 
 func (d *directory) wrongBytes(o object) {
-	d.found(o.record.either(RemoteObjectBytes, LocalObjectBytes), d.at(o), "its object "+o.Key+" does not match the checksum in its marker", o.record.remedy())
+	d.found(o.markerFile.either(RemoteObjectBytes, LocalObjectBytes), d.at(o), "its object "+o.Key+" does not match the checksum in its marker", o.markerFile.remedy())
 }
 
 func (d *directory) archived(o object) {
@@ -258,7 +258,7 @@ func (d *directory) archived(o object) {
 
 // localIndexOf returns the local index of a remote segment, or nil if there is none.
 func (c *checker) localIndexOf(d *directory, o object) (index []byte) {
-	stem, evicted := strings.CutSuffix(o.record.name, backing.RemoteSuffix)
+	stem, evicted := strings.CutSuffix(o.markerFile.name, backing.RemoteSuffix)
 	if !evicted {
 		return nil
 	}

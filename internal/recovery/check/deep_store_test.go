@@ -29,13 +29,13 @@ func TestDeepCheckWhileTheStoreFails(t *testing.T) {
 	}
 }
 
-// breaking is a store whose bodies break in the middle.
-type breaking struct {
+// brokenBodyStore is a store whose bodies break in the middle.
+type brokenBodyStore struct {
 	objstore.Store
 	err error
 }
 
-func (b breaking) GetRange(ctx context.Context, key string, off, n int64) (io.ReadCloser, error) {
+func (b brokenBodyStore) GetRange(ctx context.Context, key string, off, n int64) (io.ReadCloser, error) {
 	if !strings.HasSuffix(key, ".log") {
 		return b.Store.GetRange(ctx, key, off, n)
 	}
@@ -54,15 +54,15 @@ func (b breaking) GetRange(ctx context.Context, key string, off, n int64) (io.Re
 func TestDeepCheckWhileBodiesBreak(t *testing.T) {
 	for _, failure := range []error{objstore.ErrTransient, objstore.ErrAuth} {
 		d := newDeepChecked(t)
-		_, found, err := d.run(func(o *Options) { o.Deep, o.Store = true, breaking{d.store, failure} })
+		_, found, err := d.run(func(o *Options) { o.Deep, o.Store = true, brokenBodyStore{d.store, failure} })
 		if !errors.Is(err, failure) || len(found) > 0 {
 			t.Errorf("%v: found %q, %v", failure, found, err)
 		}
 	}
 }
 
-// slowly is a store whose first response body fails after several minutes.
-type slowly struct {
+// slowFailingStore is a store whose first response body fails after several minutes.
+type slowFailingStore struct {
 	objstore.Store
 	broken bool
 }
@@ -72,7 +72,7 @@ type lateBody struct {
 	io.Closer
 }
 
-func (s *slowly) GetRange(ctx context.Context, key string, off, n int64) (io.ReadCloser, error) {
+func (s *slowFailingStore) GetRange(ctx context.Context, key string, off, n int64) (io.ReadCloser, error) {
 	body, err := s.Store.GetRange(ctx, key, off, n)
 	if err != nil || s.broken || !strings.HasSuffix(key, ".log") {
 		return body, err
@@ -92,7 +92,7 @@ func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 func TestDeepCheckOfLargeObjects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDeepChecked(t)
-		s := &slowly{Store: d.store}
+		s := &slowFailingStore{Store: d.store}
 		_, found, err := d.run(func(o *Options) {
 			o.Deep, o.Store = true, objstore.Decorate(s, objstore.Options{Retry: objstore.RetryOptions{Patience: time.Minute}})
 		})

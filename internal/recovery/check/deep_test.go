@@ -30,7 +30,7 @@ type deepChecked struct {
 	starts  []uint64
 	logs    [][]byte
 	indexes [][]byte
-	records []marker.Record // of the first two
+	markers []marker.Marker // of the first two
 	done    []Progress
 	sharing string // RepairOptions.SharedDir
 }
@@ -50,12 +50,12 @@ func newDeepChecked(t *testing.T) *deepChecked {
 		start = next
 	}
 	for i, suffix := range []string{".remote", ".uploaded"} {
-		rec := marker.Record{
+		rec := marker.Marker{
 			Start: d.starts[i], End: d.starts[i+1] - 1, Size: int64(len(d.logs[i])), IndexSize: int64(len(d.indexes[i])),
 			Incarnation: d.inc, UploadID: marker.NewUploadID(), LogHash: xxh3.Hash128(d.logs[i]).Bytes(),
 		}
-		d.records = append(d.records, rec)
-		d.record(segment.Stem(rec.Start)+suffix, rec)
+		d.markers = append(d.markers, rec)
+		d.writeMarker(segment.FormatBaseOffset(rec.Start)+suffix, rec)
 		d.putBytes(d.key(rec)+".log", d.logs[i])
 		d.putBytes(d.key(rec)+".index", d.indexes[i])
 	}
@@ -65,7 +65,7 @@ func newDeepChecked(t *testing.T) *deepChecked {
 
 // name returns the path of a file of segment i, relative to the backing directory.
 func (d *deepChecked) name(i int, suffix string) string {
-	return "orders-0/" + segment.Stem(d.starts[i]) + suffix
+	return "orders-0/" + segment.FormatBaseOffset(d.starts[i]) + suffix
 }
 
 func (d *deepChecked) open(dir string) int {
@@ -97,17 +97,17 @@ func (d *deepChecked) check() ([]string, error) {
 	return found, err
 }
 
-// odd turns the remote segment into one that is verified by block checksums instead of its own, and
+// useBlockChecksums turns the remote segment into one that is verified by block checksums instead of its own, and
 // returns the key of its objects.
-func (d *deepChecked) odd(log []byte) string {
+func (d *deepChecked) useBlockChecksums(log []byte) string {
 	d.t.Helper()
-	rec := d.records[0]
-	rec.Flags, rec.IndexSize, rec.LogHash = marker.FlagSums, 0, xxh3.Hash128(log).Bytes()
-	d.record(segment.Stem(rec.Start)+".remote", rec)
-	var sums segment.SumsWriter
-	_, _ = sums.Write(log) // never fails
+	rec := d.markers[0]
+	rec.Flags, rec.IndexSize, rec.LogHash = marker.FlagBlockChecksums, 0, xxh3.Hash128(log).Bytes()
+	d.writeMarker(segment.FormatBaseOffset(rec.Start)+".remote", rec)
+	var checksums segment.BlockChecksumsWriter
+	_, _ = checksums.Write(log) // never fails
 	d.putBytes(d.key(rec)+".log", log)
-	d.putBytes(d.key(rec)+".sums", sums.Marshal(rec.LogHash))
+	d.putBytes(d.key(rec)+".sums", checksums.Marshal(rec.LogHash))
 	return d.key(rec)
 }
 
@@ -143,17 +143,17 @@ func deepDamages() map[string]deepDamage {
 			}, nil,
 		},
 		"one that is kept as it is": {
-			func(d *deepChecked) { d.odd(flip(d.logs[0])) },
+			func(d *deepChecked) { d.useBlockChecksums(flip(d.logs[0])) },
 			func(d *deepChecked) string { return d.name(0, ".remote") + ": fails verification" },
 		},
 		"the sums of one that is kept as it is": {
 			func(d *deepChecked) {
-				d.putBytes(d.odd(d.logs[0])+".sums", make([]byte, segment.SumsSize(int64(len(d.logs[0])))))
+				d.putBytes(d.useBlockChecksums(d.logs[0])+".sums", make([]byte, segment.BlockChecksumsSize(int64(len(d.logs[0])))))
 			},
 			func(d *deepChecked) string { return d.name(0, ".remote") + ": its object " },
 		},
 		"missing sums": {
-			func(d *deepChecked) { d.do(d.store.Delete(d.t.Context(), d.odd(d.logs[0])+".sums")) },
+			func(d *deepChecked) { d.do(d.store.Delete(d.t.Context(), d.useBlockChecksums(d.logs[0])+".sums")) },
 			func(d *deepChecked) string { return ".sums is not in the store" },
 		},
 		"an uploaded one": {
@@ -172,11 +172,11 @@ func deepDamages() map[string]deepDamage {
 			func(d *deepChecked) { d.write(d.name(0, ".index"), string(d.indexes[0][8:])) }, nil,
 		},
 		"an object": {
-			func(d *deepChecked) { d.putBytes(d.key(d.records[0])+".log", flip(d.logs[0])) },
+			func(d *deepChecked) { d.putBytes(d.key(d.markers[0])+".log", flip(d.logs[0])) },
 			func(d *deepChecked) string { return d.name(0, ".remote") + ": its object " },
 		},
 		"an index's object": {
-			func(d *deepChecked) { d.putBytes(d.key(d.records[0])+".index", moved(d.indexes[0])) },
+			func(d *deepChecked) { d.putBytes(d.key(d.markers[0])+".index", moved(d.indexes[0])) },
 			func(d *deepChecked) string { return "does not match the segment" },
 		},
 	}
@@ -202,12 +202,12 @@ func TestDeepCheckFinds(t *testing.T) {
 
 // A segment's objects are deleted between the listing and the read. That is a loss only if the
 // segment still exists.
-func TestDeepCheckOfWhatGoes(t *testing.T) {
+func TestDeepCheckDuringDeletion(t *testing.T) {
 	for name, deleted := range map[string]bool{"deleted": true, "lost": false} {
 		t.Run(name, func(t *testing.T) {
 			d := newDeepChecked(t)
 			d.store.SetHook(func(_ context.Context, op, key string) error {
-				if op != "get" || !strings.HasPrefix(key, d.key(d.records[0])) {
+				if op != "get" || !strings.HasPrefix(key, d.key(d.markers[0])) {
 					return nil
 				}
 				if deleted {
@@ -228,7 +228,7 @@ func TestDeepCheckOfWhatGoes(t *testing.T) {
 }
 
 // An archived object does not prevent the check of other objects.
-func TestDeepCheckOfTheArchived(t *testing.T) {
+func TestDeepCheckOfArchivedObject(t *testing.T) {
 	d := newDeepChecked(t)
 	d.store.SetHook(func(_ context.Context, op, key string) error {
 		if op == "get" && strings.HasSuffix(key, ".log") {
@@ -237,7 +237,7 @@ func TestDeepCheckOfTheArchived(t *testing.T) {
 		return nil
 	})
 	found, err := d.check()
-	if err != nil || len(found) != 2 || !strings.Contains(found[0], d.key(d.records[0])+".log is in an archive storage class") {
+	if err != nil || len(found) != 2 || !strings.Contains(found[0], d.key(d.markers[0])+".log is in an archive storage class") {
 		t.Errorf("found %q, %v", found, err)
 	}
 }
@@ -256,7 +256,7 @@ func TestDeepCheckShowsProgress(t *testing.T) {
 
 // A segment that changes while it is read is skipped, even if its size and mtime are the same
 // afterwards, as after eviction and rehydration.
-func TestDeepCheckOfWhatChanges(t *testing.T) {
+func TestDeepCheckSkipsChangedSegment(t *testing.T) {
 	d := newDeepChecked(t)
 	path := filepath.Join(d.path, d.name(1, ".log"))
 	info, err := os.Stat(path)
@@ -289,7 +289,7 @@ func (c *beforeErr) Err() error { c.do(); return c.Context.Err() }
 func TestDeepCheckLeavesNoPages(t *testing.T) {
 	d := newDeepChecked(t)
 	disk := tiertest.SmallDisk(t, 0)
-	path := filepath.Join(disk, segment.Stem(d.starts[2])+".log")
+	path := filepath.Join(disk, segment.FormatBaseOffset(d.starts[2])+".log")
 	d.do(os.WriteFile(path, d.logs[2], 0o600))
 	f, err := os.Open(path)
 	d.do(err)

@@ -112,7 +112,7 @@ func (c *checker) scan(fd int, at string) (*dirScan, error) {
 	c.checkFenced(l)
 	c.checkRequiredIndexes(l, fd)
 	for _, start := range backing.Holes(c.Rules, at, backing.FileNames(entries)) {
-		l.found(Hole, path.Join(at, segment.Stem(start)+storefmt.IndexSuffix), "is an index file whose segment is missing",
+		l.found(Hole, path.Join(at, segment.FormatBaseOffset(start)+storefmt.IndexSuffix), "is an index file whose segment is missing",
 			"restore the .log or .remote file from a backup; until then, or until the "+
 				"index is deleted too, no object of the partition is deleted from the store")
 	}
@@ -136,7 +136,7 @@ func (c *checker) entries(fd int) (entries []os.DirEntry, err error) {
 
 // checkMarker checks one marker, and adds it to the scan's records if its object keys are known.
 func (c *checker) checkMarker(l *dirScan, fd int, name string) {
-	l.markers++
+	l.markersRead++
 	at := path.Join(l.path, name)
 	base, remote := strings.CutSuffix(name, backing.RemoteSuffix)
 	if !remote {
@@ -147,7 +147,7 @@ func (c *checker) checkMarker(l *dirScan, fd int, name string) {
 		l.unreadable(at, err, remote, l.files[base+backing.UploadedSuffix])
 		return
 	}
-	if start, suffix, ok := segment.ParseStem(base); ok && suffix == "" && start != rec.Start {
+	if start, suffix, ok := segment.ParseBaseOffset(base); ok && suffix == "" && start != rec.Start {
 		l.foundf(WrongMarker, at, "restore the marker from a backup", "is the marker of segment %d", rec.Start)
 		return
 	}
@@ -162,14 +162,14 @@ func (c *checker) checkMarker(l *dirScan, fd int, name string) {
 	if remote {
 		c.checkIndex(l, fd, base, at, rec)
 	}
-	l.records = append(l.records, markerFile{rec, name, partition})
+	l.markerFiles = append(l.markerFiles, markerFile{rec, name, partition})
 }
 
 // checkIndex reports a remote segment that was uploaded with an index but has no local index. A
 // segment that the broker is deleting needs no index. For a broker that does not start without an
 // index, checkRequiredIndexes does this check instead.
-func (c *checker) checkIndex(l *dirScan, fd int, stem, at string, rec marker.Record) {
-	if _, rest, ok := segment.ParseStem(stem); !ok || rest != "" {
+func (c *checker) checkIndex(l *dirScan, fd int, stem, at string, rec marker.Marker) {
+	if _, rest, ok := segment.ParseBaseOffset(stem); !ok || rest != "" {
 		return
 	}
 	if c.Rules == nil || needsIndex(c.Rules) || c.Rules.IndexSuffix() == "" || rec.IndexSize == 0 || l.files[stem+c.Rules.IndexSuffix()] {
@@ -199,7 +199,7 @@ func (l *dirScan) unreadable(at string, err error, remote, uploaded bool) {
 }
 
 // checkSize compares the size of a local segment with its marker.
-func (l *dirScan) checkSize(fd int, name, at string, rec marker.Record) {
+func (l *dirScan) checkSize(fd int, name, at string, rec marker.Marker) {
 	var st unix.Stat_t
 	err := sys.Stat(fd, name, &st)
 	if err == nil && st.Size != rec.Size {

@@ -45,7 +45,7 @@ func (c *checker) checkFenced(l *dirScan) {
 // segment of the directory.
 func (l *dirScan) gap() (from, to uint64, ok bool) {
 	starts := segmentStarts(l.files)
-	for _, rec := range slices.Backward(l.records) {
+	for _, rec := range slices.Backward(l.markerFiles) {
 		if i, found := slices.BinarySearch(starts, rec.Start); found && i+1 < len(starts) && starts[i+1] > rec.End+1 {
 			return rec.End + 1, starts[i+1] - 1, true
 		}
@@ -56,7 +56,7 @@ func (l *dirScan) gap() (from, to uint64, ok bool) {
 // segmentStarts returns the base offsets of the local and remote segments, ascending.
 func segmentStarts(files map[string]bool) (starts []uint64) {
 	for name := range files {
-		if start, suffix, ok := segment.ParseStem(name); ok && (suffix == storefmt.LogSuffix || suffix == backing.RemoteSuffix) {
+		if start, suffix, ok := segment.ParseBaseOffset(name); ok && (suffix == storefmt.LogSuffix || suffix == backing.RemoteSuffix) {
 			starts = append(starts, start)
 		}
 	}

@@ -81,7 +81,7 @@ func (c *checker) historyOf(fd int, at string) *historyQuery {
 	if name, why := broker.Classify(at); why != "" || at != name.Topic+"-"+name.Number {
 		return nil
 	}
-	about := broker.AboutSegment(func(name string) ([]byte, error) { return durable.ReadFile(fd, name, maxMetadata) }, 0, 0)
+	about := broker.SegmentMetadata(func(name string) ([]byte, error) { return durable.ReadFile(fd, name, maxMetadata) }, 0, 0)
 	state, err := backing.ReadPartition(fd)
 	if err != nil || state.ID().IsZero() || about[layout.TopicIDKey] == "" {
 		return nil
@@ -166,25 +166,25 @@ func (c *checker) reportDenied(d *directory, remedy string, err error) {
 // nameCopies extends each finding about the upload of an evicted segment, to say whether the store
 // has another copy.
 func (d *directory) nameCopies(log *catalog.Log, findings []catalog.Finding) {
-	records := map[string]markerFile{}
+	markers := map[string]markerFile{}
 	for i, f := range d.findings {
 		if !slices.Contains([]Kind{RemoteObjectMissing, RemoteObjectSize, RemoteObjectBytes, Archived}, f.Kind) {
 			continue
 		}
-		if len(records) == 0 {
-			for _, r := range d.records {
-				records[path.Join(d.path, r.name)] = r
+		if len(markers) == 0 {
+			for _, r := range d.markerFiles {
+				markers[path.Join(d.path, r.name)] = r
 			}
 		}
-		r := records[f.Path]
+		r := markers[f.Path]
 		if !strings.HasSuffix(r.name, backing.RemoteSuffix) {
 			continue
 		}
 		inGap := func(f catalog.Finding) bool { return f.Kind == catalog.Gap && f.From <= r.End && f.To >= r.Start }
-		switch other := otherCopy(log, r.Record); {
+		switch other := otherCopy(log, r.Marker); {
 		case other != nil:
-			d.findings[i].Problem += ", and " + other.Registration.Key(other.Record, storefmt.LogSuffix) + " is another copy"
-			if r.Shared() && other.Record.Shared() {
+			d.findings[i].Problem += ", and " + other.Registration.Key(other.Marker, storefmt.LogSuffix) + " is another copy"
+			if r.Shared() && other.Marker.Shared() {
 				d.findings[i].Remedy = "a mount switches to that copy at the next failed read or within a day; `tierfs check --repair` switches immediately"
 			}
 		case slices.ContainsFunc(findings, inGap):
@@ -194,13 +194,13 @@ func (d *directory) nameCopies(log *catalog.Log, findings []catalog.Finding) {
 }
 
 // otherCopy returns another upload with the same content as rec that the log can use, or nil.
-func otherCopy(log *catalog.Log, rec marker.Record) *catalog.Copy {
+func otherCopy(log *catalog.Log, rec marker.Marker) *catalog.Copy {
 	i := sort.Search(len(log.Segments), func(i int) bool { return log.Segments[i].Start >= rec.Start })
 	if i == len(log.Segments) {
 		return nil
 	}
 	for _, c := range log.Segments[i].Copies {
-		if c.Record.Start == rec.Start && c.Record.LogHash == rec.LogHash && c.Record.UploadID != rec.UploadID {
+		if c.Marker.Start == rec.Start && c.Marker.LogHash == rec.LogHash && c.Marker.UploadID != rec.UploadID {
 			return c
 		}
 	}
@@ -239,7 +239,7 @@ func unaccounted(dir int, entries []os.DirEntry, withActive bool) (out []offsets
 	set := map[uint64]bool{}
 	ends := map[uint64]uint64{}
 	for _, e := range entries {
-		start, suffix, ok := segment.ParseStem(e.Name())
+		start, suffix, ok := segment.ParseBaseOffset(e.Name())
 		if ok && (suffix == storefmt.LogSuffix || suffix == backing.RemoteSuffix) {
 			set[start] = true
 		}

@@ -46,7 +46,7 @@ func (c *checker) checkRequiredIndexes(l *dirScan, fd int) {
 			name = backing.RemoteName(name)
 		}
 		var index, log unix.Stat_t
-		err := sys.Stat(fd, segment.Stem(start)+c.Rules.IndexSuffix(), &index)
+		err := sys.Stat(fd, segment.FormatBaseOffset(start)+c.Rules.IndexSuffix(), &index)
 		switch {
 		case err == nil && (index.Size >= iggylog.IndexEntry || i == len(starts)-1):
 		case sys.Stat(fd, name, &log) != nil: // the broker has just deleted the segment
@@ -77,13 +77,13 @@ func (r *repairer) restoreIndex(dir int, name string, replace bool) (string, err
 		return "", err
 	}
 	defer log.Close()
-	start, _, _ := segment.ParseStem(name)
+	start, _, _ := segment.ParseBaseOffset(name)
 	reader := &trackingReader{ctx: ctx, r: log}
 	index, _ := iggylog.BuildIndex(reader, size, start) // empty if the segment does not verify
 	if reader.failed != nil {
 		return "", fmt.Errorf("read %s: %w", name, reader.failed)
 	}
-	file := segment.Stem(start) + r.Rules.IndexSuffix()
+	file := segment.FormatBaseOffset(start) + r.Rules.IndexSuffix()
 	done := "has a new index, rebuilt from the segment"
 	if len(index) == 0 {
 		if sys.Stat(dir, file, &old) == nil && old.Size < iggylog.IndexEntry {

@@ -16,11 +16,11 @@ import (
 
 // checkKey reports the first encrypted segment of a directory, if the key is missing.
 func (c *checker) checkKey(d *directory) {
-	i := slices.IndexFunc(d.records, func(r markerFile) bool { return remote.IsEncrypted(r.Record) })
+	i := slices.IndexFunc(d.markerFiles, func(r markerFile) bool { return remote.IsEncrypted(r.Marker) })
 	if c.MissingKey == nil || i < 0 {
 		return
 	}
-	d.foundf(NoKey, d.at(object{record: d.records[i]}), "set encryption.identity_file or encryption.identity_command to an identity that opens the store's keys; "+
+	d.foundf(NoKey, d.at(object{markerFile: d.markerFiles[i]}), "set encryption.identity_file or encryption.identity_command to an identity that opens the store's keys; "+
 		"if the directory is mounted, do not unmount it, and see `tierfs status`", "its object is encrypted: %v", c.MissingKey)
 }
 
@@ -47,7 +47,7 @@ func FirstEncrypted(ctx context.Context, root int) (first string, err error) {
 
 // isEncrypted reports whether a file is a valid marker of an encrypted upload.
 func isEncrypted(root int, at string) bool {
-	var rec marker.Record
+	var rec marker.Marker
 	err := inDir(root, path.Dir(at), func(dir int) (err error) {
 		rec, err = marker.Read(dir, path.Base(at))
 		return err

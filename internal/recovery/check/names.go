@@ -39,7 +39,7 @@ func (l *dirScan) checkNames(fd int, at string, entries []os.DirEntry) {
 
 // isRegularFileName reports whether tierfs and the broker use name only for regular files.
 func isRegularFileName(name string) bool {
-	_, suffix, ok := segment.ParseStem(name)
+	_, suffix, ok := segment.ParseBaseOffset(name)
 	files := []string{storefmt.LogSuffix, storefmt.IndexSuffix, backing.RemoteSuffix, backing.UploadedSuffix}
 	return ok && slices.Contains(files, suffix) || name == backing.PartitionFile
 }

@@ -25,26 +25,26 @@ const confirmations = 3
 // object is an object that a marker refers to.
 type object struct {
 	remote.Object
-	record markerFile
+	markerFile markerFile
 }
 
 // checkObjects looks up every object that the markers of a directory refer to. It merges the
 // store's listing with the markers in key order, which costs one request per 1000 objects.
 func (c *checker) checkObjects(ctx context.Context, d *directory) error {
-	slices.SortFunc(d.records, func(a, b markerFile) int {
+	slices.SortFunc(d.markerFiles, func(a, b markerFile) int {
 		return cmp.Or(strings.Compare(a.keyPrefix(), b.keyPrefix()), cmp.Compare(a.Start, b.Start), compareShared(a, b),
 			cmp.Compare(a.UploadID, b.UploadID), cmp.Compare(a.Hold, b.Hold), strings.Compare(a.name, b.name))
 	})
 	// A segment that is being evicted may have two markers for the same upload.
-	d.records = slices.CompactFunc(d.records, func(a, b markerFile) bool {
-		return a.Incarnation == b.Incarnation && a.Start == b.Start && a.Own() == b.Own()
+	d.markerFiles = slices.CompactFunc(d.markerFiles, func(a, b markerFile) bool {
+		return a.Incarnation == b.Incarnation && a.Start == b.Start && a.UniqueID() == b.UniqueID()
 	})
-	c.advance(int(d.markers) - len(d.records)) // the other markers have no objects to look up
+	c.advance(int(d.markersRead) - len(d.markerFiles)) // the other markers have no objects to look up
 	c.checkKey(d)
 	var in *listing
 	var missing []object
-	for i, r := range d.records {
-		if i == 0 || r.keyPrefix() != d.records[i-1].keyPrefix() {
+	for i, r := range d.markerFiles {
+		if i == 0 || r.keyPrefix() != d.markerFiles[i-1].keyPrefix() {
 			in = &listing{store: c.Store, prefix: r.keyPrefix() + "/"}
 		}
 		lacking, err := c.checkUpload(ctx, d, in, r)
@@ -62,7 +62,7 @@ func (c *checker) checkObjects(ctx context.Context, d *directory) error {
 func (c *checker) checkUpload(ctx context.Context, d *directory, in *listing, r markerFile) (missing []object, err error) {
 	objects := r.segment().Objects()
 	if r.Shared() {
-		stem := sharekey.Stem(r.partition.Stem(r.Record))
+		stem := sharekey.Stem(r.partition.Stem(r.Marker))
 		objects = append(objects,
 			remote.Object{Key: stem.Ref(r.Hold), Suffix: refSuffix, AtLeast: true}, remote.Object{Key: stem.Bad(), Suffix: badSuffix})
 		d.objects-- // the .bad object is not expected to exist
@@ -92,8 +92,8 @@ func (c *checker) checkUpload(ctx context.Context, d *directory, in *listing, r 
 // reportMarked reports an upload that a mount or a repair has marked as damaged.
 func (c *checker) reportMarked(d *directory, o object) {
 	if c.stillReferenced(d, o) {
-		d.foundf(o.record.either(RemoteObjectBytes, LocalObjectBytes), d.at(o), o.record.markedRemedy(),
-			"its object %s is marked as damaged by %s", o.record.partition.Key(o.record.Record, storefmt.LogSuffix), path.Base(o.Key))
+		d.foundf(o.markerFile.either(RemoteObjectBytes, LocalObjectBytes), d.at(o), o.markerFile.markedRemedy(),
+			"its object %s is marked as damaged by %s", o.markerFile.partition.Key(o.markerFile.Marker, storefmt.LogSuffix), path.Base(o.Key))
 	}
 }
 
@@ -112,7 +112,7 @@ func (r markerFile) markedRemedy() string {
 	if !strings.HasSuffix(r.name, backing.RemoteSuffix) {
 		return "mount the volume if it is not mounted: a mount uploads the local segment again before it evicts it"
 	}
-	return r.remedy() + ", and then delete " + sharekey.Stem(r.partition.Stem(r.Record)).Bad()
+	return r.remedy() + ", and then delete " + sharekey.Stem(r.partition.Stem(r.Marker)).Bad()
 }
 
 // These suffixes stand for the auxiliary keys of a shared upload.
@@ -122,7 +122,7 @@ const (
 )
 
 // segment returns the upload that the marker refers to.
-func (r markerFile) segment() remote.Segment { return remote.Of(r.partition, r.Record) }
+func (r markerFile) segment() remote.Segment { return remote.Of(r.partition, r.Marker) }
 
 // keyPrefix returns the prefix that the marker's objects have in common with other objects of its
 // partition.
@@ -149,10 +149,10 @@ func (c *checker) checkObject(ctx context.Context, d *directory, o object, size 
 	}
 	switch {
 	case o.AtLeast && size > remote.MaxSidecarSize:
-		d.foundf(o.record.either(RemoteObjectSize, LocalObjectSize), d.at(o), o.record.remedy(),
+		d.foundf(o.markerFile.either(RemoteObjectSize, LocalObjectSize), d.at(o), o.markerFile.remedy(),
 			"its object %s has %d bytes and was not read; the maximum is %d", o.Key, size, remote.MaxSidecarSize)
 	case !o.Fits(size):
-		d.foundf(o.record.either(RemoteObjectSize, LocalObjectSize), d.at(o), "restore the object",
+		d.foundf(o.markerFile.either(RemoteObjectSize, LocalObjectSize), d.at(o), "restore the object",
 			"its object %s has %d bytes; it should have %s%d", o.Key, size, least, o.Size)
 	case c.Deep && o.Suffix != refSuffix:
 		o.Size = size
@@ -181,23 +181,23 @@ func (c *checker) checkMissing(ctx context.Context, d *directory, objects []obje
 	for _, o := range objects {
 		c.reportMissing(d, o)
 	}
-	d.lost = lossPatternOf(d.records, slices.DeleteFunc(objects, func(o object) bool { return o.Suffix == refSuffix }))
+	d.lost = lossPatternOf(d.markerFiles, slices.DeleteFunc(objects, func(o object) bool { return o.Suffix == refSuffix }))
 	return nil
 }
 
 // lossPatternOf classifies which of a directory's segments have missing objects. Both slices must
 // be sorted by key.
-func lossPatternOf(records []markerFile, missing []object) lossPattern {
+func lossPatternOf(markers []markerFile, missing []object) lossPattern {
 	segments := 0 // segments with at least one missing object
 	for i, o := range missing {
-		if i == 0 || o.record != missing[i-1].record {
+		if i == 0 || o.markerFile != missing[i-1].markerFile {
 			segments++
 		}
 	}
 	switch {
-	case segments == 0, segments == len(records):
+	case segments == 0, segments == len(markers):
 		return nothingLost
-	case missing[len(missing)-1].record == records[segments-1]: // a contiguous run of the oldest segments
+	case missing[len(missing)-1].markerFile == markers[segments-1]: // a contiguous run of the oldest segments
 		return oldestLost
 	}
 	return someLost
@@ -213,11 +213,11 @@ func (c *checker) reportMissing(d *directory, o object) {
 			"a mount recreates this reference within a day; `tierfs check --repair` does so immediately")
 		return
 	}
-	d.found(o.record.either(RemoteObjectMissing, LocalObjectMissing), d.at(o), "its object "+o.Key+" is not in the store", o.record.remedy())
+	d.found(o.markerFile.either(RemoteObjectMissing, LocalObjectMissing), d.at(o), "its object "+o.Key+" is not in the store", o.markerFile.remedy())
 }
 
 // at returns the path of the marker that refers to o.
-func (d *directory) at(o object) string { return path.Join(d.path, o.record.name) }
+func (d *directory) at(o object) string { return path.Join(d.path, o.markerFile.name) }
 
 // either returns evicted if the segment is evicted, and local otherwise.
 func (r markerFile) either(evicted, local Kind) Kind {
@@ -232,8 +232,8 @@ func (r markerFile) either(evicted, local Kind) Kind {
 func (c *checker) stillReferenced(d *directory, o object) bool {
 	found := false
 	err := inDir(c.Root, path.Join(".", d.path), func(dir int) error {
-		rec, err := marker.Read(dir, o.record.name)
-		found = err == nil && rec.UploadID == o.record.UploadID
+		rec, err := marker.Read(dir, o.markerFile.name)
+		found = err == nil && rec.UploadID == o.markerFile.UploadID
 		return nil
 	})
 	return err == nil && found

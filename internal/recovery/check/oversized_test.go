@@ -18,7 +18,7 @@ type inflated struct{ objstore.Store }
 func (s inflated) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
 	page, err := s.Store.List(ctx, prefix, after)
 	for i, o := range page.Objects {
-		if strings.HasSuffix(o.Key, storefmt.SideSuffix) {
+		if strings.HasSuffix(o.Key, storefmt.SidecarSuffix) {
 			page.Objects[i].Size = remote.MaxSidecarSize + 1
 		}
 	}
@@ -27,12 +27,12 @@ func (s inflated) List(ctx context.Context, prefix, after string) (objstore.Page
 
 func TestOversizedSidecarIsNotRead(t *testing.T) {
 	d := newDeepChecked(t)
-	rec := d.records[0]
-	rec.Flags, rec.IndexSize = marker.FlagSide, 0
-	d.record(segment.Stem(rec.Start)+".remote", rec)
-	d.putBytes(d.key(rec)+storefmt.SideSuffix, []byte("small"))
+	rec := d.markers[0]
+	rec.Flags, rec.IndexSize = marker.FlagSidecar, 0
+	d.writeMarker(segment.FormatBaseOffset(rec.Start)+".remote", rec)
+	d.putBytes(d.key(rec)+storefmt.SidecarSuffix, []byte("small"))
 	d.store.SetHook(func(_ context.Context, op, key string) error {
-		if op == "get" && strings.HasSuffix(key, storefmt.SideSuffix) {
+		if op == "get" && strings.HasSuffix(key, storefmt.SidecarSuffix) {
 			t.Errorf("%s is read", key)
 		}
 		return nil

@@ -115,7 +115,7 @@ func (r Recovery) logOf(ctx context.Context, c *catalog.Catalog, sample Sample) 
 // decodeBatch reads and verifies the first batch of an upload.
 func (r Recovery) decodeBatch(ctx context.Context, log *catalog.Log, stored *catalog.Copy) error {
 	content := log.Content(stored)
-	rec := stored.Record
+	rec := stored.Marker
 	for n := int64(firstRead); n <= maxRead; n *= 4 {
 		data, err := content.ReadRange(ctx, 0, min(n, rec.Size))
 		if err != nil {

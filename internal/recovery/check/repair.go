@@ -113,7 +113,7 @@ type repairer struct {
 type leftover struct {
 	dir  string // relative to the backing directory
 	name string
-	rec  marker.Record
+	rec  marker.Marker
 }
 
 func (r *repairer) open() (err error) {
@@ -296,7 +296,7 @@ func (r *repairer) repairFile(fd int, l *dirScan, f Finding) (done string, err e
 func (r *repairer) removeTempFiles(fd int, l *dirScan) error {
 	for name := range l.files {
 		if durable.IsTemp(name) {
-			if err := r.step("temporary", func() error { return durable.SweepTemp(fd) }); err != nil {
+			if err := r.step("temporary", func() error { return durable.RemoveTemp(fd) }); err != nil {
 				return err
 			}
 			r.Repaired(path.Join(l.path, name), "removed this temporary file of tierfs")

@@ -63,7 +63,7 @@ func (r *repairer) verifyAdoptableIn(dir int, at string) error {
 			if !ok || k.Kind != sharekey.Log || !local[backing.SegmentName(k.Start)] {
 				continue
 			}
-			own, _ := marker.Read(dir, segment.Stem(k.Start)+backing.UploadedSuffix) // there may be none
+			own, _ := marker.Read(dir, segment.FormatBaseOffset(k.Start)+backing.UploadedSuffix) // there may be none
 			if own.UploadID == k.Upload {
 				continue
 			}
@@ -82,7 +82,7 @@ func (r *repairer) verifyListed(at string, partition storefmt.Registration, key 
 	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 		return err
 	}
-	rec, err := remote.RecordOf(r.Store, info.Metadata)
+	rec, err := remote.MarkerOf(r.Store, info.Metadata)
 	rec.Flags |= marker.FlagShared
 	if err != nil || partition.Key(rec, storefmt.LogSuffix) != key {
 		return nil

@@ -53,7 +53,7 @@ func (r *repairer) repairSharedUpload(dir int, f Finding) (done string, repaired
 	copies := r.copies(partition)
 	inspect := copies.Condition
 	if content {
-		inspect = func(context.Context, marker.Record) (remote.Condition, error) { return r.verify(f.Path, copies, rec) }
+		inspect = func(context.Context, marker.Marker) (remote.Condition, error) { return r.verify(f.Path, copies, rec) }
 	}
 	condition, err := inspect(r.ctx, rec)
 	switch _, evicted := backing.VisibleOfRemote(name); {
@@ -77,7 +77,7 @@ func (r *repairer) repairSharedUpload(dir int, f Finding) (done string, repaired
 
 // verify calls [remote.Copies.Verify], and reports a repair if that marks the upload as damaged. at
 // is the marker's path.
-func (r *repairer) verify(at string, copies remote.Copies, rec marker.Record) (remote.Condition, error) {
+func (r *repairer) verify(at string, copies remote.Copies, rec marker.Marker) (remote.Condition, error) {
 	if condition, err := copies.Condition(r.ctx, rec); condition > remote.BadSidecar || err != nil {
 		return condition, err // Verify would not read or mark it
 	}
@@ -89,8 +89,8 @@ func (r *repairer) verify(at string, copies remote.Copies, rec marker.Record) (r
 }
 
 // reportMarked reports that the repair has written the .bad object of an upload.
-func (r *repairer) reportMarked(at string, copies remote.Copies, rec marker.Record) {
-	r.remedies[at] = markerFile{Record: rec, name: path.Base(at), partition: copies.Partition}.markedRemedy()
+func (r *repairer) reportMarked(at string, copies remote.Copies, rec marker.Marker) {
+	r.remedies[at] = markerFile{Marker: rec, name: path.Base(at), partition: copies.Partition}.markedRemedy()
 	r.Repaired(at, "wrote "+sharekey.Stem(copies.Partition.Stem(rec)).Bad()+", which marks its object as damaged for all replicas")
 }
 
@@ -142,7 +142,7 @@ func (r *repairer) mark(dir int, at string) error {
 }
 
 // markBad marks an upload whose sidecar object is damaged.
-func (r *repairer) markBad(at string, copies remote.Copies, rec marker.Record) error {
+func (r *repairer) markBad(at string, copies remote.Copies, rec marker.Marker) error {
 	err := r.step("mark", func() error { return copies.MarkBad(r.ctx, rec) })
 	if err == nil {
 		r.reportMarked(at, copies, rec)
@@ -152,7 +152,7 @@ func (r *repairer) markBad(at string, copies remote.Copies, rec marker.Record) e
 
 // tombstoneShared writes the tombstone of a local segment's unusable upload. content is set if the
 // damage shows only when the upload is read.
-func (r *repairer) tombstoneShared(dir int, at string, copies remote.Copies, rec marker.Record, condition remote.Condition, content bool) (string, error) {
+func (r *repairer) tombstoneShared(dir int, at string, copies remote.Copies, rec marker.Marker, condition remote.Condition, content bool) (string, error) {
 	name := path.Base(at)
 	if condition == remote.Archived { // the lifecycle rule would archive the next upload, too
 		return "", nil
@@ -173,7 +173,7 @@ func (r *repairer) tombstoneShared(dir int, at string, copies remote.Copies, rec
 // switchCopy points the marker of an evicted segment to another copy, if there is one. It takes the
 // same steps as a mount. After a crash, the next mount releases the reference that the marker does
 // not use.
-func (r *repairer) switchCopy(dir int, name string, copies remote.Copies, rec marker.Record, condition remote.Condition) (string, error) {
+func (r *repairer) switchCopy(dir int, name string, copies remote.Copies, rec marker.Marker, condition remote.Condition) (string, error) {
 	if copies.Partition.Apart { // its tombstones release nothing; a mount switches under an incarnation of its own
 		return "", nil
 	}

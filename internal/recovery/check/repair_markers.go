@@ -29,7 +29,7 @@ const (
 
 // tombstone turns the marker of a local segment into the tombstone of its upload, as a mount does
 // before the first change to an uploaded segment.
-func (r *repairer) tombstone(dir int, name string, rec marker.Record) error {
+func (r *repairer) tombstone(dir int, name string, rec marker.Marker) error {
 	return r.step("bury", func() error {
 		if err := sys.Rename(dir, name, r.tombstones, backing.UploadFile(rec), 0); err != nil {
 			return err
@@ -66,7 +66,7 @@ func (r *repairer) repairGrown(dir int, name string) (string, error) {
 
 // hasBytes reports whether the local segment of a marker begins with the data that the marker
 // describes.
-func (r *repairer) hasBytes(dir int, name string, rec marker.Record) (bool, error) {
+func (r *repairer) hasBytes(dir int, name string, rec marker.Marker) (bool, error) {
 	visible, ok := backing.VisibleOfUploaded(name)
 	if !ok {
 		return false, nil
@@ -80,7 +80,7 @@ func (r *repairer) hasBytes(dir int, name string, rec marker.Record) (bool, erro
 	}
 	defer unix.Close(fd)
 	defer sys.FindCold(fd, rec.Size).Drop()
-	stored := remote.Segment{Record: rec, Shift: r.c.shiftOf(rec)}
+	stored := remote.Segment{Marker: rec, Shift: r.c.shiftOf(rec)}
 	// a read error counts as a mismatch
 	same, _ := stored.IsLocalCopy(r.Store, sys.WithContext(r.ctx, io.NewSectionReader(sys.Reader(fd), 0, rec.Size)))
 	return same, r.ctx.Err()
@@ -174,7 +174,7 @@ func (r *repairer) closeHole(dir int, l *dirScan, index string) (string, error) 
 	}
 	partition, ok := r.c.registry[rec.Incarnation]
 	var st unix.Stat_t
-	if !ok || segment.Stem(rec.Start) != stem || l.files[stem+backing.RemoteSuffix] || sys.Stat(r.tombstones, backing.UploadFile(rec), &st) == nil {
+	if !ok || segment.FormatBaseOffset(rec.Start) != stem || l.files[stem+backing.RemoteSuffix] || sys.Stat(r.tombstones, backing.UploadFile(rec), &st) == nil {
 		return "", nil
 	}
 	if exists, err := r.objectExists(r.ctx, remote.Of(partition, rec).Log()); !exists || err != nil {

@@ -25,7 +25,7 @@ func (r *repairer) volumeKey() string { return storefmt.JoinKey(r.Prefix, r.id.N
 
 // lacksShared reports whether rec is shared but the registry entry lacks the location of shared
 // objects.
-func lacksShared(partition storefmt.Registration, rec marker.Record) bool {
+func lacksShared(partition storefmt.Registration, rec marker.Marker) bool {
 	return rec.Shared() && partition.Shared == ""
 }
 
@@ -71,11 +71,11 @@ func (r *repairer) replicaPath(at string) string {
 
 // referencedUploads returns markers for the shared uploads of a segment that the volume references
 // and that have no tombstone.
-func (r *repairer) referencedUploads(partition storefmt.Registration, inc marker.Incarnation, start uint64) (found []marker.Record, err error) {
+func (r *repairer) referencedUploads(partition storefmt.Registration, inc marker.Incarnation, start uint64) (found []marker.Marker, err error) {
 	if partition.Shared == "" {
 		return nil, nil
 	}
-	err = objstore.EachPage(r.ctx, r.Store, partition.Shared+"/"+segment.Stem(start)+"-", func(page []objstore.Info) error {
+	err = objstore.EachPage(r.ctx, r.Store, partition.Shared+"/"+segment.FormatBaseOffset(start)+"-", func(page []objstore.Info) error {
 		for _, o := range page {
 			k, ok := sharekey.ParseKey(sharekey.DirOf(partition.Shared), o.Key)
 			if !ok || k.Kind != sharekey.Ref || o.Size <= 0 || o.Size > share.MaxControlSize {
@@ -94,7 +94,7 @@ func (r *repairer) referencedUploads(partition storefmt.Registration, inc marker
 			}
 			// After a restore, the volume may still have a reference of its lost disk. Both
 			// references protect the same object.
-			if ok && !slices.ContainsFunc(found, func(have marker.Record) bool { return have.UploadID == rec.UploadID }) {
+			if ok && !slices.ContainsFunc(found, func(have marker.Marker) bool { return have.UploadID == rec.UploadID }) {
 				found = append(found, rec)
 			}
 		}
@@ -109,7 +109,7 @@ func (r *repairer) referencedUploads(partition storefmt.Registration, inc marker
 // withoutOtherPartitions filters the candidates for a marker from a folder that has the uploads of
 // several partitions. It keeps those that the directory's manifest names, and those whose metadata
 // names the directory. at and own are the directory's path and incarnation.
-func (r *repairer) withoutOtherPartitions(at string, own marker.Incarnation, candidates []marker.Record) (kept []marker.Record, err error) {
+func (r *repairer) withoutOtherPartitions(at string, own marker.Incarnation, candidates []marker.Marker) (kept []marker.Marker, err error) {
 	var m storefmt.Manifest
 	info, err := r.Store.Head(r.ctx, storefmt.ManifestKey(r.Prefix, r.id.Name, own))
 	if err == nil {
@@ -124,7 +124,7 @@ func (r *repairer) withoutOtherPartitions(at string, own marker.Incarnation, can
 		if err != nil {
 			return nil, fmt.Errorf("look for %s: %w", reg.Key(rec, storefmt.LogSuffix), err)
 		}
-		named := slices.ContainsFunc(m.Records, func(one marker.Record) bool { return one.UploadID == rec.UploadID })
+		named := slices.ContainsFunc(m.Records, func(one marker.Marker) bool { return one.UploadID == rec.UploadID })
 		if named || info.Metadata[remote.IncarnationKey] == own.String() || info.Metadata[storefmt.PartitionNameKey] == r.replicaPath(at) {
 			kept = append(kept, rec)
 		}
@@ -134,7 +134,7 @@ func (r *repairer) withoutOtherPartitions(at string, own marker.Incarnation, can
 
 // markerFromRef builds the marker of the upload that one of the volume's references belongs to. ok
 // is false if the upload is incomplete or has a tombstone.
-func (r *repairer) markerFromRef(partition storefmt.Registration, inc marker.Incarnation, ref sharekey.Key) (rec marker.Record, ok bool, err error) {
+func (r *repairer) markerFromRef(partition storefmt.Registration, inc marker.Incarnation, ref sharekey.Key) (rec marker.Marker, ok bool, err error) {
 	key := ref.Folder.Upload(ref.Upload).Log()
 	info, err := r.Store.Head(r.ctx, key)
 	if errors.Is(err, objstore.ErrNotFound) {
@@ -143,7 +143,7 @@ func (r *repairer) markerFromRef(partition storefmt.Registration, inc marker.Inc
 	if err != nil {
 		return rec, false, fmt.Errorf("look for %s: %w", key, err)
 	}
-	if rec, err = remote.RecordOf(r.Store, info.Metadata); err != nil {
+	if rec, err = remote.MarkerOf(r.Store, info.Metadata); err != nil {
 		return rec, false, nil
 	}
 	rec.Flags |= marker.FlagShared

@@ -30,12 +30,12 @@ func newSharedIn(t *testing.T, name string) (d *deepChecked, reg storefmt.Regist
 	d.write(".tierfs/partitions/"+d.inc.String(), fmt.Sprintf(`{"prefix":%q,"shared":%q}`, reg.Prefix, reg.Shared))
 	for i, suffix := range []string{".remote", ".uploaded"} {
 		for _, localIndex := range []string{".log", ".index"} {
-			d.delete(d.key(d.records[i]) + localIndex)
+			d.delete(d.key(d.markers[i]) + localIndex)
 		}
-		rec := d.records[i]
-		rec.Flags, rec.Hold = marker.FlagShared, marker.NewHoldID()
-		d.records[i] = rec
-		d.record(segment.Stem(rec.Start)+suffix, rec)
+		rec := d.markers[i]
+		rec.Flags, rec.Hold = marker.FlagShared, marker.NewRefID()
+		d.markers[i] = rec
+		d.writeMarker(segment.FormatBaseOffset(rec.Start)+suffix, rec)
 		d.putBytes(reg.Key(rec, ".index"), d.indexes[i])
 		d.do(d.store.Put(t.Context(), reg.Key(rec, ".log"), objstore.BytesBody(d.logs[i]), objstore.PutOptions{Metadata: map[string]string{
 			"formatversion": "1", "startoffset": fmt.Sprint(rec.Start), "endoffset": fmt.Sprint(rec.End), "starttimestamp": "0", "maxtimestamp": "0",
@@ -44,7 +44,7 @@ func newSharedIn(t *testing.T, name string) (d *deepChecked, reg storefmt.Regist
 		}}))
 		stem := sharekey.Stem(reg.Stem(rec))
 		d.putBytes(stem.Ref(rec.Hold), []byte(`{"volume":"p/v"}`))
-		d.putBytes(stem.Ref(marker.NewHoldID()), []byte(`{"volume":"p/other"}`))
+		d.putBytes(stem.Ref(marker.NewRefID()), []byte(`{"volume":"p/other"}`))
 	}
 	return d, reg
 }
@@ -59,10 +59,10 @@ func TestRepairShared(t *testing.T) {
 			d.do(os.Remove(filepath.Join(d.path, ".tierfs/partitions", d.inc.String())))
 		},
 		"a hold of a remote segment": func(d *deepChecked, reg storefmt.Registration) {
-			d.delete(sharekey.Stem(reg.Stem(d.records[0])).Ref(d.records[0].Hold))
+			d.delete(sharekey.Stem(reg.Stem(d.markers[0])).Ref(d.markers[0].Hold))
 		},
 		"a hold of a local segment": func(d *deepChecked, reg storefmt.Registration) {
-			d.delete(sharekey.Stem(reg.Stem(d.records[1])).Ref(d.records[1].Hold))
+			d.delete(sharekey.Stem(reg.Stem(d.markers[1])).Ref(d.markers[1].Hold))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -73,8 +73,8 @@ func TestRepairShared(t *testing.T) {
 				t.Fatalf("found %q, repaired %q, %v", found, repaired, err)
 			}
 			for i, suffix := range []string{".remote", ".uploaded"} {
-				if now, err := marker.Read(d.open(d.partition), segment.Stem(d.starts[i])+suffix); err != nil || now != d.records[i] {
-					t.Errorf("the marker is %+v, not %+v, %v", now, d.records[i], err)
+				if now, err := marker.Read(d.open(d.partition), segment.FormatBaseOffset(d.starts[i])+suffix); err != nil || now != d.markers[i] {
+					t.Errorf("the marker is %+v, not %+v, %v", now, d.markers[i], err)
 				}
 			}
 			if found, err := d.check(); err != nil || len(found) > 0 {
@@ -86,9 +86,9 @@ func TestRepairShared(t *testing.T) {
 
 // Two references of the volume to one object, as after a restore, do not make the object of a
 // damaged marker ambiguous.
-func TestRepairWithTwoHolds(t *testing.T) {
+func TestRepairWithTwoReferences(t *testing.T) {
 	d, reg := newShared(t)
-	d.putBytes(sharekey.Stem(reg.Stem(d.records[0])).Ref(marker.NewHoldID()), []byte(`{"volume":"p/v"}`))
+	d.putBytes(sharekey.Stem(reg.Stem(d.markers[0])).Ref(marker.NewRefID()), []byte(`{"volume":"p/v"}`))
 	d.write(d.name(0, ".remote"), "junk")
 	if result, found, repaired, err := d.repair(nil); err != nil || result.Findings > 0 || len(repaired) != 1 {
 		t.Errorf("found %q, repaired %q, %v", found, repaired, err)
@@ -100,7 +100,7 @@ func TestRepairWithTwoHolds(t *testing.T) {
 func TestRemedyOfMarkedUpload(t *testing.T) {
 	for i, repair := range []func(context.Context, RepairOptions) (Result, error){Repair, MarkDamaged} {
 		d, reg := newShared(t)
-		stem := sharekey.Stem(reg.Stem(d.records[i])) // the first is evicted, the second is local
+		stem := sharekey.Stem(reg.Stem(d.markers[i])) // the first is evicted, the second is local
 		d.store.Corrupt(stem.Log(), func(b []byte) []byte { b[len(b)-1] ^= 1; return b })
 		var repaired, remedies []string
 		o := RepairOptions{Prefix: "p", SharedDir: d.sharing, Repaired: func(_, done string) { repaired = append(repaired, done) }}
@@ -125,7 +125,7 @@ func TestRepairMarksUploadThatIsNotAdoptedYet(t *testing.T) {
 	for _, repair := range []func(context.Context, RepairOptions) (Result, error){Repair, MarkDamaged} {
 		d, reg := newShared(t)
 		d.do(os.Remove(filepath.Join(d.path, d.name(1, ".uploaded"))))
-		stem := sharekey.Stem(reg.Stem(d.records[1]))
+		stem := sharekey.Stem(reg.Stem(d.markers[1]))
 		o := RepairOptions{Prefix: "p", SharedDir: d.sharing, Repaired: func(_, _ string) {}}
 		o.Root, o.Store, o.Rules, o.Deep = d.open(d.path), d.store, d.rules(), true
 		o.Progress, o.Report = func(Progress) {}, func(f Finding) { t.Error(f) }
@@ -148,13 +148,13 @@ func TestRepairWithTruncatedName(t *testing.T) {
 	for _, evidence := range []string{"none", "other partition", "metadata", "manifest"} {
 		t.Run(evidence, func(t *testing.T) {
 			d, reg := newSharedIn(t, strings.Repeat("t", 249)+"-0")
-			key := reg.Key(d.records[0], ".log")
+			key := reg.Key(d.markers[0], ".log")
 			info, err := d.store.Head(t.Context(), key)
 			d.do(err)
 			info.Metadata[storefmt.PartitionNameKey] = map[string]string{"other partition": "orders-1", "metadata": "orders-0"}[evidence]
 			d.do(d.store.Put(t.Context(), key, objstore.BytesBody(d.logs[0]), objstore.PutOptions{Metadata: info.Metadata}))
 			if evidence == "manifest" {
-				manifest, err := storefmt.EncodeManifest(storefmt.Manifest{Path: "orders-0", Records: d.records})
+				manifest, err := storefmt.EncodeManifest(storefmt.Manifest{Path: "orders-0", Records: d.markers})
 				d.do(err)
 				d.putBytes(storefmt.ManifestKey("p", "v", d.inc), manifest)
 			}

@@ -80,7 +80,7 @@ func without(list []string, one string) (out []string) {
 }
 
 // uploadedSidecars returns the sidecar files that were uploaded with a segment, by suffix.
-func (r *repairer) uploadedSidecars(partition storefmt.Registration, rec marker.Record) (map[string][]byte, error) {
+func (r *repairer) uploadedSidecars(partition storefmt.Registration, rec marker.Marker) (map[string][]byte, error) {
 	stem := partition.Key(rec, "")
 	page, err := r.Store.List(r.ctx, stem+".", "")
 	if err != nil {
@@ -102,7 +102,7 @@ func (r *repairer) uploadedSidecars(partition storefmt.Registration, rec marker.
 		if err != nil {
 			return nil, err
 		}
-		if suffix == storefmt.SideSuffix {
+		if suffix == storefmt.SidecarSuffix {
 			if files, err = remote.ParseSidecar(content); errors.Is(err, remote.ErrSidecar) {
 				return nil, nil // the finding stays, and the other repairs continue
 			}
@@ -156,15 +156,15 @@ func (r *repairer) repairIndex(dir int, index string) (string, error) {
 // a marker between two existing segments, because that segment may have been lost in another way.
 func (r *repairer) findLeftovers(l *dirScan) {
 	starts := segmentStarts(l.files)
-	for _, rec := range l.records {
+	for _, rec := range l.markerFiles {
 		visible, ok := backing.VisibleOfUploaded(rec.name)
 		if !ok || l.files[visible] || l.files[backing.RemoteName(visible)] || len(starts) == 0 || rec.Start >= starts[0] && rec.Start <= starts[len(starts)-1] {
 			continue
 		}
-		if l.files[segment.Stem(rec.Start)+storefmt.IndexSuffix] { // a hole
+		if l.files[segment.FormatBaseOffset(rec.Start)+storefmt.IndexSuffix] { // a hole
 			continue
 		}
-		r.leftovers = append(r.leftovers, leftover{l.path, rec.name, rec.Record})
+		r.leftovers = append(r.leftovers, leftover{l.path, rec.name, rec.Marker})
 	}
 }
 
@@ -181,9 +181,9 @@ func (r *repairer) tombstoneLeftovers(dirs []string) error {
 			if err != nil {
 				return err
 			}
-			for _, rec := range l.records {
+			for _, rec := range l.markerFiles {
 				if !r.isLeftover(at, rec.name) {
-					named[backing.UploadFile(rec.Record)] = true
+					named[backing.UploadFile(rec.Marker)] = true
 				}
 			}
 			return r.ctx.Err()

@@ -101,11 +101,11 @@ func (r *repairer) keysOf(dir string, inc marker.Incarnation, at string) (reg st
 // rebuildPartitionFile recreates .tierfs-partition if all markers in the directory have the same
 // incarnation.
 func (r *repairer) rebuildPartitionFile(dir int, l *dirScan) (string, error) {
-	if len(l.records) == 0 || slices.ContainsFunc(l.records, func(rec markerFile) bool { return rec.Incarnation != l.records[0].Incarnation }) {
+	if len(l.markerFiles) == 0 || slices.ContainsFunc(l.markerFiles, func(rec markerFile) bool { return rec.Incarnation != l.markerFiles[0].Incarnation }) {
 		return "", nil
 	}
-	state := backing.PartitionState{Incarnation: l.records[0].Incarnation.String()}
-	if reg, err := r.c.registration(l.records[0].Incarnation); reg.Shift != 0 || err != nil && r.hasAttached() {
+	state := backing.PartitionState{Incarnation: l.markerFiles[0].Incarnation.String()}
+	if reg, err := r.c.registration(l.markerFiles[0].Incarnation); reg.Shift != 0 || err != nil && r.hasAttached() {
 		state.Incarnation = "" // new uploads need an incarnation without a shift, which a mount generates
 	}
 	return "rebuilt this damaged file from the partition's markers",
@@ -115,7 +115,7 @@ func (r *repairer) rebuildPartitionFile(dir int, l *dirScan) (string, error) {
 // rebuildMarker recreates the damaged marker of a remote segment from the metadata of its object,
 // provided that exactly one upload matches.
 func (r *repairer) rebuildMarker(dir int, l *dirScan, name string) (string, error) {
-	start, suffix, ok := segment.ParseStem(name)
+	start, suffix, ok := segment.ParseBaseOffset(name)
 	var st unix.Stat_t
 	// a larger file may contain segment data
 	if err := sys.Stat(dir, name, &st); err != nil || !ok || suffix != backing.RemoteSuffix || st.Size > marker.Size {
@@ -127,7 +127,7 @@ func (r *repairer) rebuildMarker(dir int, l *dirScan, name string) (string, erro
 		own = state.ID()
 		incarnations[own] = true
 	}
-	for _, rec := range l.records {
+	for _, rec := range l.markerFiles {
 		incarnations[rec.Incarnation] = true
 	}
 	for inc, reg := range r.c.registry {
@@ -135,9 +135,9 @@ func (r *repairer) rebuildMarker(dir int, l *dirScan, name string) (string, erro
 			incarnations[inc] = true
 		}
 	}
-	var found []marker.Record
+	var found []marker.Marker
 	for inc := range incarnations {
-		records, err := r.uploadsOf(inc, start)
+		markers, err := r.uploadsOf(inc, start)
 		if err != nil {
 			return "", err
 		}
@@ -148,7 +148,7 @@ func (r *repairer) rebuildMarker(dir int, l *dirScan, name string) (string, erro
 		if err != nil {
 			return "", err
 		}
-		found = append(append(found, records...), shared...)
+		found = append(append(found, markers...), shared...)
 	}
 	found, err := r.withoutOtherTopics(dir, found)
 	if err != nil {
@@ -166,7 +166,7 @@ func (r *repairer) rebuildMarker(dir int, l *dirScan, name string) (string, erro
 
 // requireFormat must precede the writing of a marker whose encoding comes from the store. It makes
 // the versions of tierfs that cannot read an encoded object refuse the volume.
-func (r *repairer) requireFormat(rec marker.Record) error {
+func (r *repairer) requireFormat(rec marker.Marker) error {
 	if rec.Encoding == remote.Plain {
 		return nil
 	}
@@ -174,9 +174,9 @@ func (r *repairer) requireFormat(rec marker.Record) error {
 }
 
 // fits reports whether a segment ends before the next one in the directory begins.
-func fits(l *dirScan, rec marker.Record) bool {
+func fits(l *dirScan, rec marker.Marker) bool {
 	for name := range l.files {
-		start, suffix, ok := segment.ParseStem(name)
+		start, suffix, ok := segment.ParseBaseOffset(name)
 		if ok && (suffix == storefmt.LogSuffix || suffix == backing.RemoteSuffix) && start > rec.Start && start <= rec.End {
 			return false
 		}
@@ -186,12 +186,12 @@ func fits(l *dirScan, rec marker.Record) bool {
 
 // uploadsOf returns markers for the complete uploads of a segment that are in the store and have no
 // tombstone.
-func (r *repairer) uploadsOf(inc marker.Incarnation, start uint64) (found []marker.Record, err error) {
+func (r *repairer) uploadsOf(inc marker.Incarnation, start uint64) (found []marker.Marker, err error) {
 	partition, ok := r.c.registry[inc]
 	if !ok {
 		return nil, nil
 	}
-	prefix := partition.Prefix + "/" + segment.Stem(start) + "-"
+	prefix := partition.Prefix + "/" + segment.FormatBaseOffset(start) + "-"
 	for after, more := "", true; more; {
 		page, err := r.Store.List(r.ctx, prefix, after)
 		if err != nil {
@@ -210,7 +210,7 @@ func (r *repairer) uploadsOf(inc marker.Incarnation, start uint64) (found []mark
 			if err != nil {
 				return nil, fmt.Errorf("look for %s: %w", o.Key, err)
 			}
-			rec, err := remote.RecordOf(r.Store, info.Metadata)
+			rec, err := remote.MarkerOf(r.Store, info.Metadata)
 			var st unix.Stat_t
 			if err == nil && partition.Key(rec, storefmt.LogSuffix) == o.Key && rec.Incarnation == inc && remote.StoredSize(rec) == info.Size &&
 				sys.Stat(r.tombstones, backing.UploadFile(rec), &st) != nil {
@@ -222,7 +222,7 @@ func (r *repairer) uploadsOf(inc marker.Incarnation, start uint64) (found []mark
 }
 
 // overwrite writes rec into an existing file, which keeps its inode, owner, mode and times.
-func overwrite(dir int, name string, rec marker.Record, was *unix.Stat_t) error {
+func overwrite(dir int, name string, rec marker.Marker, was *unix.Stat_t) error {
 	fd, err := sys.Open(dir, name, unix.O_WRONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err

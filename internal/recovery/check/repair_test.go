@@ -22,7 +22,7 @@ import (
 func newRepaired(t *testing.T) *deepChecked {
 	t.Helper()
 	d := newDeepChecked(t)
-	for i, rec := range d.records {
+	for i, rec := range d.markers {
 		d.upload(rec, d.logs[i])
 	}
 	d.putBytes("p/v/owner", []byte(`{"volume":"0123456789abcdef0123456789abcdef"}`))
@@ -32,7 +32,7 @@ func newRepaired(t *testing.T) *deepChecked {
 }
 
 // upload puts a segment with the metadata that tierfs gives it.
-func (d *deepChecked) upload(rec marker.Record, log []byte) {
+func (d *deepChecked) upload(rec marker.Marker, log []byte) {
 	d.t.Helper()
 	d.do(d.store.Put(d.t.Context(), d.key(rec)+".log", objstore.BytesBody(log), objstore.PutOptions{Metadata: map[string]string{
 		"formatversion": "1", "startoffset": fmt.Sprint(rec.Start), "endoffset": fmt.Sprint(rec.End), "starttimestamp": "0", "maxtimestamp": "0",
@@ -52,9 +52,9 @@ func (d *deepChecked) repair(step func(string) error) (result Result, found, rep
 
 // broken is a fault in a backing directory, with the expected state after its repair.
 type broken struct {
-	damage func(d *deepChecked)
-	there  func(d *deepChecked) []string // files
-	gone   func(d *deepChecked) []string
+	damage  func(d *deepChecked)
+	present func(d *deepChecked) []string // files
+	absent  func(d *deepChecked) []string
 }
 
 func files(i int, suffixes ...string) func(d *deepChecked) []string {
@@ -72,7 +72,7 @@ func repairs() map[string]broken {
 	}
 	registry := func(d *deepChecked) []string { return []string{".tierfs/partitions/" + d.inc.String()} }
 	tombstone := func(d *deepChecked) []string {
-		return []string{".tierfs/tombstones/" + backing.UploadFile(d.records[1])}
+		return []string{".tierfs/tombstones/" + backing.UploadFile(d.markers[1])}
 	}
 	return map[string]broken{
 		"nothing":                   {func(*deepChecked) {}, files(0, ".remote"), nil},
@@ -86,18 +86,18 @@ func repairs() map[string]broken {
 		"an index that does not fit": {func(d *deepChecked) {
 			d.write(d.name(0, ".index"), string(d.indexes[0][:8])+"\x00\x00\x00\x01\x00\x00\x00\x01")
 		}, files(0, ".index"), nil},
-		"a lost object":            {func(d *deepChecked) { d.delete(d.key(d.records[1]) + ".log") }, tombstone, files(1, ".uploaded")},
-		"an object cut short":      {func(d *deepChecked) { d.putBytes(d.key(d.records[1])+".log", d.logs[1][:9]) }, tombstone, files(1, ".uploaded")},
+		"a lost object":            {func(d *deepChecked) { d.delete(d.key(d.markers[1]) + ".log") }, tombstone, files(1, ".uploaded")},
+		"an object cut short":      {func(d *deepChecked) { d.putBytes(d.key(d.markers[1])+".log", d.logs[1][:9]) }, tombstone, files(1, ".uploaded")},
 		"a segment that has grown": {func(d *deepChecked) { d.write(d.name(1, ".log"), string(d.logs[1])+string(d.logs[2])) }, tombstone, files(1, ".uploaded")},
 		"a marker of what is deleted": {
 			func(d *deepChecked) {
 				for _, suffix := range []string{".remote", ".index"} {
 					remove(0, suffix)(d)
 				}
-				d.record(segment.Stem(d.records[0].Start)+".uploaded", d.records[0])
+				d.writeMarker(segment.FormatBaseOffset(d.markers[0].Start)+".uploaded", d.markers[0])
 			},
 			func(d *deepChecked) []string {
-				return []string{".tierfs/tombstones/" + backing.UploadFile(d.records[0])}
+				return []string{".tierfs/tombstones/" + backing.UploadFile(d.markers[0])}
 			}, files(0, ".uploaded"),
 		},
 		"a temporary file": {
@@ -107,19 +107,19 @@ func repairs() map[string]broken {
 	}
 }
 
-func (d *deepChecked) holds(b broken) {
+func (d *deepChecked) wantFiles(b broken) {
 	d.t.Helper()
 	exists := func(name string) bool {
 		_, err := os.Lstat(filepath.Join(d.path, name))
 		return err == nil
 	}
-	for _, name := range b.there(d) {
+	for _, name := range b.present(d) {
 		if !exists(name) {
 			d.t.Errorf("%s is not there", name)
 		}
 	}
-	if b.gone != nil {
-		for _, name := range b.gone(d) {
+	if b.absent != nil {
+		for _, name := range b.absent(d) {
 			if exists(name) {
 				d.t.Errorf("%s is there", name)
 			}
@@ -145,7 +145,7 @@ func TestRepair(t *testing.T) {
 			if (len(repaired) == 0) != (name == "nothing") || (len(steps) == 0) != (name == "nothing") {
 				t.Errorf("repaired %q by %q", repaired, steps)
 			}
-			d.holds(b)
+			d.wantFiles(b)
 			for kill := range steps {
 				d := newRepaired(t)
 				b.damage(d)
@@ -163,7 +163,7 @@ func TestRepair(t *testing.T) {
 				if result, found, _, err := d.repair(nil); err != nil || result.Findings > 0 && name != "a segment that has grown" {
 					t.Errorf("after a kill at %s: found %q, %v", steps[kill], found, err)
 				}
-				d.holds(b)
+				d.wantFiles(b)
 			}
 		})
 	}
@@ -177,34 +177,34 @@ func TestRepairLeavesAlone(t *testing.T) {
 				d.delete(key)
 			}
 		},
-		"a lost object of a remote segment": func(d *deepChecked) { d.delete(d.key(d.records[0]) + ".log") },
+		"a lost object of a remote segment": func(d *deepChecked) { d.delete(d.key(d.markers[0]) + ".log") },
 		"a remote segment that has bytes":   func(d *deepChecked) { d.write(d.name(0, ".remote"), string(d.logs[0])) },
 		"a damaged marker with two uploads": func(d *deepChecked) {
 			d.write(d.name(0, ".remote"), strings.Repeat("x", marker.Size))
-			again := d.records[0]
+			again := d.markers[0]
 			again.UploadID = marker.NewUploadID()
 			d.upload(again, d.logs[0])
 		},
 		"a local segment cut short": func(d *deepChecked) { d.write(d.name(1, ".log"), string(d.logs[1][:100])) },
 		"a lost segment without its object": func(d *deepChecked) {
 			d.do(os.Remove(filepath.Join(d.path, d.name(1, ".log"))))
-			d.delete(d.key(d.records[1]) + ".log")
+			d.delete(d.key(d.markers[1]) + ".log")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := newRepaired(t)
 			damage(d)
-			before := d.picture()
+			before := d.listFiles()
 			result, _, repaired, err := d.repair(nil)
-			if err != nil || result.Findings == 0 || len(repaired) > 0 || !slices.Equal(before, d.picture()) {
+			if err != nil || result.Findings == 0 || len(repaired) > 0 || !slices.Equal(before, d.listFiles()) {
 				t.Errorf("%d findings, repaired %q, %v", result.Findings, repaired, err)
 			}
 		})
 	}
 }
 
-// picture lists the files of the partition with their modes and sizes.
-func (d *deepChecked) picture() (list []string) {
+// listFiles lists the files of the partition with their modes and sizes.
+func (d *deepChecked) listFiles() (list []string) {
 	d.t.Helper()
 	entries, err := os.ReadDir(d.partition)
 	d.do(err)
@@ -217,7 +217,7 @@ func (d *deepChecked) picture() (list []string) {
 }
 
 // A rebuilt marker has its former content, inode, mode and times.
-func TestRepairedMarkersKeep(t *testing.T) {
+func TestRepairedMarkersKeepAttributes(t *testing.T) {
 	d := newRepaired(t)
 	path := filepath.Join(d.path, d.name(0, ".remote"))
 	was, err := os.ReadFile(path)

@@ -137,7 +137,7 @@ func (l *directory) checkUploads(s *backing.State, dir string) error {
 		case !backing.IsUpload(e.Name):
 			l.found(ForeignFile, at, "was not written by tierfs", "move it elsewhere")
 		case dir == backing.IntentsDir:
-			if _, err := s.Record(dir + "/" + e.Name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			if _, err := s.Marker(dir + "/" + e.Name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				l.foundf(BadIntent, at, "no action is needed: the file name contains all that tierfs needs", "is not a valid upload intent: %v", err)
 			}
 		}

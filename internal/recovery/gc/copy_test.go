@@ -41,6 +41,6 @@ func TestForeignLookalikes(t *testing.T) {
 		w.same("volumes", []int{len(c.Volumes()), len(w.list())}, "[1 1]")
 		w.same("silent for an hour", time.Since(c.Volume("a").Seen) >= time.Hour, true)
 		_, err = gc.Prepare(w.t.Context(), w.opt, gc.Target{Volume: "backup"})
-		w.same("nothing to remove", errors.Is(err, gc.ErrNothing), true)
+		w.same("nothing to remove", errors.Is(err, gc.ErrNothingToRemove), true)
 	})
 }

@@ -16,7 +16,7 @@ import (
 // describes it under the given name. The objects of an attached topic have another name, too.
 func (w *world) deleteTopic(r *catalogtest.Replica, name string) {
 	w.t.Helper()
-	r.Describe()
+	r.PutManifests()
 	key := w.keys(r.Name + "/.tierfs/manifest-")[0]
 	b, _ := w.Bytes(key)
 	m, err := storefmt.DecodeManifest[storefmt.Manifest](b)
@@ -50,7 +50,7 @@ func TestLostRecordsOfDeletedTopics(t *testing.T) {
 			w.deleteTopic(v, "u-0")
 			v.Topic = third
 			v.Log("t-0").Upload(0, 5)
-			v.Describe()
+			v.PutManifests()
 			time.Sleep(time.Hour)
 
 			var lost []string

@@ -36,17 +36,17 @@ func findEarlier(ctx context.Context, s objstore.Store, v *catalog.Volume, own *
 		if v.Owner.Volume == "" || o.key == storefmt.HeartbeatKey("", own.dir, v.Owner.Epoch) {
 			continue
 		}
-		_, sign, err := readHeartbeat(ctx, s, o.key)
+		_, heartbeat, err := readHeartbeat(ctx, s, o.key)
 		if err != nil {
 			return nil, err
 		}
-		until, ok := v.Predecessor(sign, o.stored)
+		until, ok := v.Predecessor(heartbeat, o.stored)
 		if !ok {
 			continue
 		}
 		e.heartbeats = append(e.heartbeats, o)
 		if o.stored.After(e.seen) {
-			e.id = sign.Volume
+			e.id = heartbeat.Volume
 			e.seen = o.stored
 			e.until = until
 		}
@@ -60,11 +60,11 @@ func findEarlier(ctx context.Context, s objstore.Store, v *catalog.Volume, own *
 // readHeartbeat returns zero values for a heartbeat that is missing, and no content for a damaged one.
 func readHeartbeat(ctx context.Context, s objstore.Store, key string) (objstore.Info, storefmt.Heartbeat, error) {
 	info, b, err := objread.Small(ctx, s, key, storefmt.MaxOwnerSize)
-	var sign storefmt.Heartbeat
-	if json.Unmarshal(b, &sign) != nil {
-		sign = storefmt.Heartbeat{}
+	var heartbeat storefmt.Heartbeat
+	if json.Unmarshal(b, &heartbeat) != nil {
+		heartbeat = storefmt.Heartbeat{}
 	}
-	return info, sign, unlessUnreadable(err)
+	return info, heartbeat, unlessUnreadable(err)
 }
 
 // wrote reports whether a reference under the volume's name is an earlier volume's. current is the
@@ -85,7 +85,7 @@ func (e *earlier) narrow(ctx context.Context, s *survey) error {
 	if unlessUnreadable(err) != nil && !errors.Is(err, storefmt.ErrManifest) && !errors.Is(err, storefmt.ErrNewerManifest) {
 		return err
 	}
-	if err != nil || !s.volume.Described().After(e.until) {
+	if err != nil || !s.volume.ManifestTime().After(e.until) {
 		s.refuse(fmt.Errorf("%w: the current volume %s has written no manifest under this prefix yet; mount it, "+
 			"and run the command again after housekeeping.manifest_upload_interval", ErrUndecided, s.volume.Name))
 	}

@@ -47,7 +47,7 @@ func TestEarlier(t *testing.T) {
 				old.Segment(80)
 				old.Segment(120)
 				old.Open()
-				old.Describe()
+				old.WriteManifests()
 				old.Upload() // no manifest names these two
 				w.put(privateStem("p/a")+".index", "x")
 				old.Close()
@@ -57,7 +57,7 @@ func TestEarlier(t *testing.T) {
 				b := w.replace()
 				b.UploadFrom(160)
 				w.refuses(earlierA, gc.ErrUndecided)
-				b.Describe()
+				b.WriteManifests()
 				b.Upload()
 				w.put(strings.Replace(privateStem("p/a"), "t-0", "u-0", 1)+".index", "x")
 				change(w)
@@ -74,7 +74,7 @@ func TestEarlier(t *testing.T) {
 				w.same("keys", w.Keys(), want)
 				w.same("plan", []any{p.State, p.References, p.SharedSegments}, "[replaced 3 2]")
 				w.same("listed", w.list()["a"].Earlier, false)
-				if _, err := gc.Prepare(w.t.Context(), w.opt, earlierA); !errors.Is(err, gc.ErrNothing) {
+				if _, err := gc.Prepare(w.t.Context(), w.opt, earlierA); !errors.Is(err, gc.ErrNothingToRemove) {
 					t.Errorf("got %v", err)
 				}
 			})
@@ -127,7 +127,7 @@ func TestEarlierInCopy(t *testing.T) {
 		w.lost("a", 2)
 		b := w.replace()
 		b.Upload()
-		b.Describe()
+		b.WriteManifests()
 		w.copyTo("copy")
 		time.Sleep(time.Hour)
 		w.Touch("copy/a/.tierfs/manifest", time.Now()) // the copy took long

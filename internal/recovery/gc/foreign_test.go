@@ -22,7 +22,7 @@ import (
 
 // privateStem returns the stem of a private upload of the volume at dir.
 func privateStem(dir string) string {
-	return storefmt.Registration{Prefix: storefmt.PartitionKey("", dir, "t-0", marker.Incarnation{1})}.Stem(marker.Record{UploadID: 7})
+	return storefmt.Registration{Prefix: storefmt.PartitionKey("", dir, "t-0", marker.Incarnation{1})}.Stem(marker.Marker{UploadID: 7})
 }
 
 // Objects that tierfs did not write are named and left alone, and are no sign of a running volume.
@@ -99,7 +99,7 @@ func TestUnreadableReferences(t *testing.T) {
 	}
 }
 
-func TestLaterVersion(t *testing.T) {
+func TestNewerVersion(t *testing.T) {
 	for name, write := range map[string]func(w *world){
 		"state object":   func(w *world) { w.put("p/a/.tierfs/refs-7", "x") },
 		"private object": func(w *world) { w.put(privateStem("p/a")+".pack", "x") },
@@ -122,7 +122,7 @@ func TestLaterVersion(t *testing.T) {
 				w.lost("a", 1)
 				write(w)
 				time.Sleep(time.Hour)
-				w.refuses(gc.Target{Volume: "a"}, gc.ErrLater)
+				w.refuses(gc.Target{Volume: "a"}, gc.ErrNewerVersion)
 			})
 		})
 	}

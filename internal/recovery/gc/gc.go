@@ -12,12 +12,12 @@ import (
 )
 
 var (
-	// ErrNothing is returned if the store has nothing to remove.
-	ErrNothing = errors.New("nothing to remove")
+	// ErrNothingToRemove is returned if the store has nothing to remove.
+	ErrNothingToRemove = errors.New("nothing to remove")
 	// ErrInUse is returned if a mount uses the volume.
 	ErrInUse = errors.New("the volume is in use")
-	// ErrLater is returned if a later version of tierfs has written objects of the volume.
-	ErrLater = errors.New("a newer version of tierfs has written objects of the volume")
+	// ErrNewerVersion is returned if a later version of tierfs has written objects of the volume.
+	ErrNewerVersion = errors.New("a newer version of tierfs has written objects of the volume")
 	// ErrUndecided is returned if the store does not show what another volume needs.
 	ErrUndecided = errors.New("the store does not show which objects are still needed")
 	// ErrNeeded is returned by a run that has deleted everything except what other volumes need.

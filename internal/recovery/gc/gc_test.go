@@ -29,7 +29,7 @@ func (w *world) private(segments int) *catalogtest.Bucket {
 	for range segments - 1 {
 		b.Next("t-0")
 	}
-	b.Describe(nil)
+	b.PutManifests(nil)
 	time.Sleep(time.Hour)
 	return b
 }
@@ -125,7 +125,7 @@ func TestRemoveSecondCopy(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.lost("a", 2)
 		for _, key := range w.keys(".log") { // keeps the next volume from adopting the upload
-			w.put(strings.TrimSuffix(key, "log")+marker.HoldID(1).String()+".doomed", "x")
+			w.put(strings.TrimSuffix(key, "log")+marker.RefID(1).String()+".doomed", "x")
 		}
 		w.lost("b", 2)
 		w.do(w.Delete(w.t.Context(), w.keys(".doomed")...))
@@ -193,7 +193,7 @@ func TestRemoveOnlyReferences(t *testing.T) {
 		w.do(w.Delete(w.t.Context(), w.keys("p/a/")...))
 		w.do(w.run(w.plan("a")))
 		w.same("keys", w.Keys(), none)
-		if _, err := gc.Prepare(w.t.Context(), w.opt, gc.Target{Volume: "a"}); !errors.Is(err, gc.ErrNothing) {
+		if _, err := gc.Prepare(w.t.Context(), w.opt, gc.Target{Volume: "a"}); !errors.Is(err, gc.ErrNothingToRemove) {
 			t.Errorf("got %v", err)
 		}
 	})

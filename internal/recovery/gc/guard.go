@@ -41,9 +41,9 @@ func newGuard(ctx context.Context, s objstore.Store, dir string, v *catalog.Volu
 		return g, false, nil
 	}
 	g.heartbeatKey = storefmt.HeartbeatKey("", dir, v.Owner.Epoch)
-	var sign storefmt.Heartbeat
-	g.heartbeat, sign, err = readHeartbeat(ctx, s, g.heartbeatKey)
-	return g, v.Unmounted && !sign.Unmounted || g.heartbeat.Modified.Sub(v.Heartbeat) > inFlight, err
+	var heartbeat storefmt.Heartbeat
+	g.heartbeat, heartbeat, err = readHeartbeat(ctx, s, g.heartbeatKey)
+	return g, v.Unmounted && !heartbeat.Unmounted || g.heartbeat.Modified.Sub(v.Heartbeat) > inFlight, err
 }
 
 func (g *guard) Delete(ctx context.Context, keys ...string) error {

@@ -80,7 +80,7 @@ func (s *survey) addNeeds(ctx context.Context, v *catalog.Volume, outside bool) 
 // the volume relies on a reference that is removed, or its own is missing and no other one remains.
 func (s *survey) endangers(u *upload, n catalog.Named) bool {
 	_, others := u.count()
-	return others == 0 || slices.ContainsFunc(u.refs, func(r *reference) bool { return r.ours && r.hold == n.Record.Hold })
+	return others == 0 || slices.ContainsFunc(u.refs, func(r *reference) bool { return r.ours && r.id == n.Marker.Hold })
 }
 
 // outsideVolumes returns the volumes under other prefixes of the bucket that may need objects under

@@ -28,9 +28,9 @@ type ownObjects struct {
 	private, manifests, heartbeats, owner []object
 	indexes, packs                        []object // of the backup
 
-	foreign []string  // keys that this volume did not write
-	later   string    // one key that a later version has written; empty if there is none
-	seen    time.Time // when the newest object that is not foreign was stored
+	foreign         []string  // keys that this volume did not write
+	newerVersionKey string    // one key that a later version has written; empty if there is none
+	seen            time.Time // when the newest object that is not foreign was stored
 }
 
 var (
@@ -38,8 +38,8 @@ var (
 	manifestName  = regexp.MustCompile(`^(manifest|(manifest|deleted)-[0-9a-f]{32}|attach-[0-9a-f]{16})$`)
 	// A later version would name its objects as this one does. Tools and people add dots, capitals or
 	// spaces, or append something to a suffix, as in ".log.bak".
-	laterName   = regexp.MustCompile(`^[a-z][a-z0-9-]*(/[^/. $]+)*$`)
-	laterSuffix = regexp.MustCompile(`^(\.[0-9a-f]{8,})?\.[a-z]+$`)
+	newerVersionName   = regexp.MustCompile(`^[a-z][a-z0-9-]*(/[^/. $]+)*$`)
+	newerVersionSuffix = regexp.MustCompile(`^(\.[0-9a-f]{8,})?\.[a-z]+$`)
 )
 
 // listOwn lists the objects below a volume's name.
@@ -102,8 +102,8 @@ func (own *ownObjects) add(o object) bool {
 	case inState && own.addTail(o):
 	case isUpload && knownSuffix(k.Suffix):
 		own.private = append(own.private, o)
-	case inState && laterName.MatchString(name), isUpload && laterSuffix.MatchString(k.Suffix):
-		own.later = cmp.Or(own.later, o.key)
+	case inState && newerVersionName.MatchString(name), isUpload && newerVersionSuffix.MatchString(k.Suffix):
+		own.newerVersionKey = cmp.Or(own.newerVersionKey, o.key)
 	default:
 		return false
 	}
@@ -113,7 +113,7 @@ func (own *ownObjects) add(o object) bool {
 // knownSuffix reports whether this version gives an object of a private upload such a suffix.
 func knownSuffix(suffix string) bool {
 	switch suffix {
-	case storefmt.LogSuffix, storefmt.SumsSuffix, storefmt.SideSuffix, sharekey.Stem("").Bad():
+	case storefmt.LogSuffix, storefmt.ChecksumsSuffix, storefmt.SidecarSuffix, sharekey.Stem("").Bad():
 		return true
 	}
 	// a volume that shares deletes all uploads in steps

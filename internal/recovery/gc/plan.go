@@ -29,7 +29,7 @@ type Plan struct {
 	Clone  bool      // the volume is a drill or a forked disk
 	Seen   time.Time // when tierfs last wrote an object of it, by the store's clock
 	State  State
-	// Refusal says why nothing may be deleted. It wraps [ErrInUse], [ErrLater] or [ErrUndecided].
+	// Refusal says why nothing may be deleted. It wraps [ErrInUse], [ErrNewerVersion] or [ErrUndecided].
 	Refusal error
 
 	// Objects and Bytes count what is deleted below the volume's name.
@@ -57,7 +57,7 @@ type Plan struct {
 	batches  [][]object      // its own objects, in the order of their deletion
 }
 
-// Prepare finds what the store has of a volume. It fails with [ErrNothing] if there is nothing.
+// Prepare finds what the store has of a volume. It fails with [ErrNothingToRemove] if there is nothing.
 func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 	c, now, err := o.open(ctx)
 	if err != nil {
@@ -65,7 +65,7 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 	}
 	s := &survey{
 		Options: o, catalog: c, volume: c.Volume(t.Volume), shared: sharedObjects{members: map[string][]string{}},
-		private: map[string]bool{}, uploads: map[string]*upload{}, named: map[string]marker.HoldID{},
+		private: map[string]bool{}, uploads: map[string]*upload{}, named: map[string]marker.RefID{},
 		origins: map[string]bool{}, needed: map[string]*catalog.Volume{}, clones: map[string]bool{},
 	}
 	if s.volume == nil {
@@ -87,7 +87,7 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 	deletions := slices.Concat(p.addShared(s), p.addOwn(s))
 	if s.own.seen.IsZero() {
 		if p.References == 0 && len(p.Kept) == 0 {
-			return nil, fmt.Errorf("%w: the store has no tierfs objects of volume %s", ErrNothing, t.Volume)
+			return nil, fmt.Errorf("%w: the store has no tierfs objects of volume %s", ErrNothingToRemove, t.Volume)
 		}
 		p.State = stateOf(s.volume, p.Seen, now)
 		s.refuseIfInUse(p.State)
@@ -101,8 +101,8 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 		keys = append(keys, o.key)
 	}
 	p.Lost, err = c.Exclusive(ctx, c.Volume(t.Volume), deletions, keys)
-	if errors.Is(err, remote.ErrLaterObject) {
-		p.Refusal = fmt.Errorf("%w: %w; use that version", ErrLater, err)
+	if errors.Is(err, remote.ErrNewerObject) {
+		p.Refusal = fmt.Errorf("%w: %w; use that version", ErrNewerVersion, err)
 		p.Lost = nil
 		err = nil
 	}
@@ -116,7 +116,7 @@ func (p *Plan) evaluate(ctx context.Context, s *survey, now time.Time) (err erro
 	if err != nil {
 		return err
 	}
-	if own := s.own; v.Seen.IsZero() && len(own.owner) > 0 && len(own.private) == 0 && own.later == "" {
+	if own := s.own; v.Seen.IsZero() && len(own.owner) > 0 && len(own.private) == 0 && own.newerVersionKey == "" {
 		// The catalog found nothing of a volume here, so the file only has an owner object's name.
 		own.foreign = append(own.foreign, own.owner[0].key)
 		own.owner = nil
@@ -131,12 +131,12 @@ func (p *Plan) evaluate(ctx context.Context, s *survey, now time.Time) (err erro
 	if err != nil {
 		return err
 	}
-	if s.own.later != "" {
-		s.refuseLater(s.own.later)
+	if s.own.newerVersionKey != "" {
+		s.refuseNewerVersion(s.own.newerVersionKey)
 	}
 	switch {
 	case p.Earlier && e == nil:
-		return fmt.Errorf("%w: the store has no heartbeat of an earlier volume named %s", ErrNothing, v.Name)
+		return fmt.Errorf("%w: the store has no heartbeat of an earlier volume named %s", ErrNothingToRemove, v.Name)
 	case p.Earlier:
 		s.earlier = e
 		p.id = e.id
@@ -162,9 +162,9 @@ func (p *Plan) evaluate(ctx context.Context, s *survey, now time.Time) (err erro
 	return nil
 }
 
-func (s *survey) refuseLater(key string) {
+func (s *survey) refuseNewerVersion(key string) {
 	s.refuse(fmt.Errorf("%w: this version does not recognize %s; use the version that wrote "+
-		"the object, or delete the object manually if tierfs did not write it", ErrLater, key))
+		"the object, or delete the object manually if tierfs did not write it", ErrNewerVersion, key))
 }
 
 func (s *survey) refuseIfInUse(state State) {
@@ -201,8 +201,8 @@ func (p *Plan) addShared(s *survey) (deletions []catalog.Deletion) {
 		if ours == 0 && !orphan || p.keeps(s, stem, ours > 0) {
 			continue
 		}
-		if u.later != "" {
-			s.refuseLater(u.later)
+		if u.newerVersionKey != "" {
+			s.refuseNewerVersion(u.newerVersionKey)
 		}
 		if mayDelete {
 			p.releases = append(p.releases, u.releases()...)
@@ -222,7 +222,7 @@ func (p *Plan) addShared(s *survey) (deletions []catalog.Deletion) {
 			p.members = append(p.members, keys...)
 		}
 	}
-	for _, key := range s.shared.guests {
+	for _, key := range s.shared.outsideMembers {
 		if s.earlier == nil && key == share.MemberKey(sharekey.DirOf(key), s.own.dir) {
 			p.members = append(p.members, key)
 		}
@@ -247,7 +247,7 @@ func (p *Plan) noteReferences(s *survey, u *upload) {
 func (u *upload) releases() (out []share.Release) {
 	for _, r := range u.refs {
 		if r.ours {
-			out = append(out, share.Release{Upload: u.stem, RefID: r.hold, Shift: r.by.Shift})
+			out = append(out, share.Release{Upload: u.stem, RefID: r.id, Shift: r.by.Shift})
 		}
 	}
 	if len(u.refs) == 0 {

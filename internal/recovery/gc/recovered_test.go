@@ -31,11 +31,11 @@ func (w *world) drill(of string) *replicatest.Broker {
 func TestEndDrill(t *testing.T) {
 	for _, mounted := range []bool{true, false} {
 		inWorld(t, func(w *world) {
-			w.broker("a", 3).Describe()
+			w.broker("a", 3).WriteManifests()
 			before := w.Keys()
 			if b := w.drill("a"); mounted {
 				b.Open()
-				b.Describe()
+				b.WriteManifests()
 				w.do(b.Parts().Owner.FinalHeartbeat(w.t.Context()))
 			} else {
 				time.Sleep(time.Hour)
@@ -70,7 +70,7 @@ func TestEndFork(t *testing.T) {
 		for _, s := range p.Segments()[:2] {
 			w.do(original.Evict(w.t.Context(), p, s))
 		}
-		original.Describe()
+		original.WriteManifests()
 		original.Close()
 		before := w.Keys()
 
@@ -83,7 +83,7 @@ func TestEndFork(t *testing.T) {
 		w.do(err)
 		w.do(fork.TakeOwnership(w.t.Context(), false))
 		w.do(fork.Parts().Renewer.Renew(w.t.Context()))
-		fork.Describe()
+		fork.WriteManifests()
 		w.do(fork.Parts().Owner.FinalHeartbeat(w.t.Context()))
 
 		w.opt.Prefix, w.opt.SharePrefix = "staging", "staging"

@@ -26,24 +26,24 @@ type upload struct {
 	size            int64 // of the segment in bytes; 0 if that object is missing
 	refs            []*reference
 	pendingDeletion bool   // a deletion of it has begun
-	later           string // one of its keys that a later version has written
+	newerVersionKey string // one of its keys that a later version has written
 	outside         bool   // it is not under the share prefix that the caller named
 }
 
 // reference is a reference on a shared upload.
 type reference struct {
 	object
-	hold marker.HoldID
+	id   marker.RefID
 	by   share.Referrer // zero if the content is not that of a reference
 	ours bool           // it belongs to the volume that is removed
 }
 
 // sharedObjects are the objects of groups.
 type sharedObjects struct {
-	uploads []*upload
-	members map[string][]string // keys of member objects, by the volume that they name
-	guests  []string            // keys of the member objects outside the share prefix
-	foreign []string
+	uploads        []*upload
+	members        map[string][]string // keys of member objects, by the volume that they name
+	outsideMembers []string            // keys of the member objects outside the share prefix
+	foreign        []string
 }
 
 // list adds the objects whose keys begin with below, and reads all references among them.
@@ -69,7 +69,7 @@ func (s *sharedObjects) add(info objstore.Info, outside bool) *reference {
 	group := sharekey.DirOf(info.Key)
 	if volume, ok := strings.CutPrefix(info.Key, share.MemberKey(group, "")+"/"); ok && info.Size > 0 && path.Base(volume)[0] != '.' {
 		if outside {
-			s.guests = append(s.guests, info.Key)
+			s.outsideMembers = append(s.outsideMembers, info.Key)
 		} else {
 			s.members[volume] = append(s.members[volume], info.Key)
 		}
@@ -80,7 +80,7 @@ func (s *sharedObjects) add(info objstore.Info, outside bool) *reference {
 		return nil
 	}
 	stem := k.Folder.Upload(k.Upload)
-	if suffix, ofUpload := strings.CutPrefix(info.Key, string(stem)); !known && !(ofUpload && laterSuffix.MatchString(suffix)) {
+	if suffix, ofUpload := strings.CutPrefix(info.Key, string(stem)); !known && !(ofUpload && newerVersionSuffix.MatchString(suffix)) {
 		if !outside {
 			s.foreign = append(s.foreign, info.Key)
 		}
@@ -92,13 +92,13 @@ func (s *sharedObjects) add(info objstore.Info, outside bool) *reference {
 	u := s.uploads[len(s.uploads)-1]
 	switch {
 	case !known:
-		u.later = info.Key
+		u.newerVersionKey = info.Key
 	case k.Kind == sharekey.Log:
 		u.size = info.Size
 	case k.Kind == sharekey.DeletionNotice:
 		u.pendingDeletion = true
 	case k.Kind == sharekey.Ref:
-		u.refs = append(u.refs, &reference{object: object{info.Key, info.Size, info.Modified}, hold: k.RefID})
+		u.refs = append(u.refs, &reference{object: object{info.Key, info.Size, info.Modified}, id: k.RefID})
 		return u.refs[len(u.refs)-1]
 	}
 	return nil

@@ -29,7 +29,7 @@ type survey struct {
 	private map[string]bool    // stems of the private uploads that are to be removed
 	uploads map[string]*upload // all shared uploads, by stem
 	// named are the references that the volume's manifests name, by the stem of their upload.
-	named map[string]marker.HoldID
+	named map[string]marker.RefID
 	// origins are the prefixes from which the volumes and the shared objects were copied. The
 	// references in the copy still name those.
 	origins map[string]bool
@@ -72,14 +72,14 @@ func (s *survey) findReferences(ctx context.Context) error {
 func (s *survey) readManifests(ctx context.Context) ([]string, error) {
 	outside := map[string]bool{}
 	findings, err := s.catalog.EachNamed(ctx, s.volume, func(n catalog.Named) {
-		if !n.Record.Shared() {
+		if !n.Marker.Shared() {
 			return
 		}
 		if n.Stem != n.Literal || !strings.HasPrefix(n.Literal, storefmt.JoinKey(s.SharePrefix, sharekey.Dir)+"/") {
 			outside[sharekey.DirOf(n.Literal)] = true
 		}
-		if !n.Apart && s.volume.OwnsReferences() {
-			s.named[n.Stem] = n.Record.Hold
+		if !n.OtherVolume && s.volume.OwnsReferences() {
+			s.named[n.Stem] = n.Marker.Hold
 		}
 		if n.Stem != n.Literal && n.Prefix != s.Prefix {
 			s.origins[n.Prefix] = true
@@ -87,7 +87,7 @@ func (s *survey) readManifests(ctx context.Context) ([]string, error) {
 	})
 	for _, f := range slices.Concat(s.volume.Findings, slices.Collect(maps.Values(findings))) {
 		if f.Kind == catalog.Unsupported {
-			s.refuse(fmt.Errorf("%w: %s; use that version", ErrLater, f))
+			s.refuse(fmt.Errorf("%w: %s; use that version", ErrNewerVersion, f))
 		}
 	}
 	delete(outside, "")
@@ -118,7 +118,7 @@ func (s *survey) guessOrigin() {
 func (s *survey) wrote(u *upload, r *reference) bool {
 	switch {
 	case r.by.Volume == "": // empty or oversized: only a manifest can say that tierfs wrote it
-		return !u.outside && s.named[string(u.stem)] == r.hold
+		return !u.outside && s.named[string(u.stem)] == r.id
 	case u.outside:
 		return r.by.Volume == s.own.dir && (r.by.ID == "" || r.by.ID == s.volume.Owner.Volume)
 	}

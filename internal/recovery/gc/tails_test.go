@@ -20,7 +20,7 @@ func withBackups(t *testing.T, test func(w *world, v, other *catalogtest.Replica
 		v.Log("t-0").Tail(5, 20)
 		other.Log("t-0").Upload(0, 10).Tail(14, 17)
 		for _, r := range []*catalogtest.Replica{v, other} {
-			r.Describe()
+			r.PutManifests()
 			r.Backup()
 		}
 		time.Sleep(time.Hour)
@@ -36,7 +36,7 @@ func TestPacksStayUntilAReplicaHasTheirRecords(t *testing.T) {
 			t.Errorf("%v; lost: %v; the store has %v", err, p.Lost, w.keys("p/v/"))
 		}
 		other.Logs["t-0"].Upload(10, 20)
-		other.Describe()
+		other.PutManifests()
 		w.remove("v")
 		w.same("keys", w.keys("p/v/"), none)
 	})
@@ -68,7 +68,7 @@ func TestPacksOfAnEarlierVolume(t *testing.T) {
 		time.Sleep(time.Hour)
 		v.Owner.Volume = strings.Repeat("e", 32)
 		v.Claim(0)
-		v.Describe()
+		v.PutManifests()
 		index, packs := v.Backup()
 		w.do(w.run(w.prepare(gc.Target{Volume: "v", Earlier: true})))
 		w.same("the backup", append(w.keys("p/v/.tierfs/tail-"), w.keys("p/v/.tierfs/pack-")...), append([]string{index}, packs...))

@@ -52,7 +52,7 @@ func (w *world) broker(name string, segments int) *replicatest.Broker {
 func (w *world) lost(name string, segments int) *replicatest.Broker {
 	w.t.Helper()
 	b := w.broker(name, segments)
-	b.Describe()
+	b.WriteManifests()
 	b.Close()
 	time.Sleep(time.Hour)
 	return b
@@ -129,7 +129,7 @@ func (w *world) derive(dir, from string, owner storefmt.Owner, references bool) 
 		}
 		for i, rec := range m.Records {
 			if references && rec.Shared() {
-				m.Records[i].Hold = marker.HoldID(marker.NewUploadID())
+				m.Records[i].Hold = marker.RefID(marker.NewUploadID())
 				w.do(group.PutRef(w.t.Context(), sharekey.Stem(m.Registry[rec.Incarnation.String()].Stem(rec)), m.Records[i].Hold))
 			}
 		}

@@ -52,7 +52,7 @@ func (f indexFormat) last(index []byte) []byte {
 
 // readLast returns the last entry of a segment's index, or nil if there is none.
 func (f indexFormat) readLast(dir int, base uint64) ([]byte, error) {
-	index, err := durable.ReadFile(dir, segment.Stem(base)+f.suffix, math.MaxInt32)
+	index, err := durable.ReadFile(dir, segment.FormatBaseOffset(base)+f.suffix, math.MaxInt32)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

@@ -46,7 +46,7 @@ func openPartition(root int, name string) (*partition, error) {
 	slices.Sort(names)
 	p := &partition{name: name, dir: dir}
 	for _, n := range names {
-		if base, suffix, ok := segment.ParseStem(n); ok {
+		if base, suffix, ok := segment.ParseBaseOffset(n); ok {
 			p.files = append(p.files, file{base, n, suffix})
 		}
 	}

@@ -62,7 +62,7 @@ func (d *logDir) write(name string, data []byte) {
 }
 
 func (d *logDir) name(base uint64, suffix string) string {
-	return d.partition + "/" + segment.Stem(base) + suffix
+	return d.partition + "/" + segment.FormatBaseOffset(base) + suffix
 }
 
 func (d *logDir) remove(base uint64, suffixes ...string) {
@@ -127,7 +127,7 @@ func (d *logDir) repairs(before map[string]string, missing string, next uint64) 
 	aside, want := filepath.Join(d.partition, asideDir, missing), map[string]string{}
 	for name, content := range before {
 		dir, file := filepath.Split(name)
-		if base, _, ok := segment.ParseStem(file); ok && missing != "" && base >= next && dir == d.partition+"/" && !backing.Hidden(file) {
+		if base, _, ok := segment.ParseBaseOffset(file); ok && missing != "" && base >= next && dir == d.partition+"/" && !backing.Hidden(file) {
 			name = filepath.Join(aside, file)
 		}
 		want[name] = content

@@ -39,7 +39,7 @@ func shared(t testing.TB, volumes, partitions, each int) *catalogtest.Bucket {
 		for n := range partitions {
 			r.Log(fmt.Sprint("a-", n)).Upload(bounds...).Snapshot = catalogtest.EmptySnapshot()
 		}
-		r.Describe()
+		r.PutManifests()
 	}
 	return b
 }
@@ -48,7 +48,7 @@ func benchRestore(b *testing.B, store *catalogtest.Bucket) {
 	for b.Loop() {
 		before := requests(store.Store)
 		o := options(open(b, b.TempDir()), store)
-		o.Store, o.SharePrefix, o.Explicit, o.TakeOver = sim.Behind(store, sim.Weather{Latency: 10 * time.Millisecond}), catalogtest.Prefix, true, true
+		o.Store, o.SharePrefix, o.Explicit, o.TakeOver = sim.WithFaults(store, sim.Faults{Latency: 10 * time.Millisecond}), catalogtest.Prefix, true, true
 		if _, err := Run(b.Context(), o); err != nil {
 			b.Fatal(err)
 		}

@@ -19,7 +19,7 @@ import (
 // uploaded returns a bucket with the given number of private segments in each partition.
 func uploaded(t testing.TB, partitions, each int, manifests bool) *catalogtest.Bucket {
 	b := catalogtest.New(t)
-	b.Payload, b.Side, b.About = 10, true, map[string]string{layout.TopicIDKey: topicID, layout.LeaderEpochKey: "0:0"}
+	b.Payload, b.SidecarObject, b.Metadata = 10, true, map[string]string{layout.TopicIDKey: topicID, layout.LeaderEpochKey: "0:0"}
 	b.Claim(time.Hour)
 	for n := range partitions {
 		inc := marker.NewIncarnation()
@@ -28,7 +28,7 @@ func uploaded(t testing.TB, partitions, each int, manifests bool) *catalogtest.B
 		}
 	}
 	if manifests {
-		b.Describe(nil)
+		b.PutManifests(nil)
 	}
 	return b
 }
@@ -47,7 +47,7 @@ func TestCost(t *testing.T) {
 				defer mu.Unlock()
 				switch suffix := path.Ext(key); {
 				case op == "read": // of a response body
-				case suffix == storefmt.LogSuffix, suffix == storefmt.SideSuffix:
+				case suffix == storefmt.LogSuffix, suffix == storefmt.SidecarSuffix:
 					got[op+" "+suffix]++
 				default:
 					rest++

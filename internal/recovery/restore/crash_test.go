@@ -18,10 +18,10 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// scene returns a function that sets up the same store and directory at each call: an empty
+// scenario returns a function that sets up the same store and directory at each call: an empty
 // directory, or an older state that lacks a segment of a-0. The restore has losses to report, and
 // notes on individual partitions.
-func scene(t *testing.T, older bool) func(*testing.T) (Options, *catalogtest.Bucket, string) {
+func scenario(t *testing.T, older bool) func(*testing.T) (Options, *catalogtest.Bucket, string) {
 	b, state := catalogtest.New(t), t.TempDir()
 	b.Payload = 10
 	b.Claim(time.Hour)
@@ -39,8 +39,8 @@ func scene(t *testing.T, older bool) func(*testing.T) (Options, *catalogtest.Buc
 		}
 	}
 	b.Next("a-0")
-	b.Describe(map[string][]byte{metaFile: []byte("node.id=7\n"), watermarkFile: checkpointOf("a 0 95"), logStartFile: checkpointOf("a 0 5")})
-	b.Later(storefmt.VolumeManifestKey(catalogtest.Prefix, catalogtest.Volume))
+	b.PutManifests(map[string][]byte{metaFile: []byte("node.id=7\n"), watermarkFile: checkpointOf("a 0 95"), logStartFile: checkpointOf("a 0 5")})
+	b.AdvanceModTime(storefmt.VolumeManifestKey(catalogtest.Prefix, catalogtest.Volume))
 	return func(t *testing.T) (Options, *catalogtest.Bucket, string) {
 		own, dir := catalogtest.New(t), t.TempDir()
 		own.Store = b.Clone()
@@ -112,7 +112,7 @@ func TestCrashes(t *testing.T) {
 }
 
 func crashEverywhere(t *testing.T, older bool, steps []string) {
-	lay := scene(t, older)
+	lay := scenario(t, older)
 	o, _, dir := lay(t)
 	var points []string
 	o.Step = func(name string) { points = append(points, name) }
@@ -131,7 +131,7 @@ func crashEverywhere(t *testing.T, older bool, steps []string) {
 		t.Run(point, func(t *testing.T) {
 			o, b, dir := lay(t)
 			var got Result
-			o.Prepared = func(said Result) { got = said }
+			o.Prepared = func(reported Result) { got = reported }
 			crashAt(t, o, point)
 			if err := backing.CheckState(t.Context(), o.Root); errors.Is(err, backing.ErrUnfinished) != (begun <= i && i < ended) {
 				t.Errorf("a mount finds: %v", err)

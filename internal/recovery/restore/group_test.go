@@ -79,8 +79,8 @@ func TestSidecarIsRebuilt(t *testing.T) {
 			l.Store(0, 1, slices.Concat(transactional(0, 7, false), transactional(1, 7, false)), nil)
 			second := l.Store(2, 3, slices.Concat(transactional(2, 7, false), transactional(3, 7, true)), map[string][]byte{".txnindex": aborted})
 			l.Snapshot = catalogtest.EmptySnapshot()
-			v.Describe()
-			damage(b, &o, l.Key(second, storefmt.SideSuffix))
+			v.PutManifests()
+			damage(b, &o, l.Key(second, storefmt.SidecarSuffix))
 			rebuilt := findings(mustRun(t, o), catalog.SidecarRebuilt)
 			if len(rebuilt) != 1 || rebuilt[0].Partition != "t-0" || rebuilt[0].From != 2 || rebuilt[0].To != 3 {
 				t.Errorf("findings: %+v", rebuilt)
@@ -121,17 +121,17 @@ func (s oversized) GetRange(ctx context.Context, key string, off, n int64) (io.R
 func TestArchivedObjects(t *testing.T) {
 	b, v, o, _ := group(t)
 	copied, lost := v.Log("copied-0").Upload(0, 10, 20), v.Log("lost-0").Upload(0, 10, 20)
-	v.Describe()
-	key := copied.Key(copied.Records[0], storefmt.LogSuffix)
+	v.PutManifests()
+	key := copied.Key(copied.Markers[0], storefmt.LogSuffix)
 	info, _ := b.Head(t.Context(), key)
 	data, _ := b.Bytes(key)
 	remove(t, b.Store, key)
 	w := b.Replica("w", 2, time.Minute)
-	again := w.Log("copied-0").Upload(0, 10).Records[0]
-	w.Describe()
+	again := w.Log("copied-0").Upload(0, 10).Markers[0]
+	w.PutManifests()
 	b.Object(key, data, info.Metadata)
 	b.Archive(key, true)
-	b.Archive(lost.Key(lost.Records[0], storefmt.LogSuffix), true)
+	b.Archive(lost.Key(lost.Markers[0], storefmt.LogSuffix), true)
 
 	result, err := Run(t.Context(), o)
 	gaps := findings(result, catalog.Gap)
@@ -142,9 +142,9 @@ func TestArchivedObjects(t *testing.T) {
 	if p, ok := mount.PartitionOf("copied-0"); !ok || result.Segments != 2 || p.Segments()[0].Record.UploadID != again.UploadID {
 		t.Errorf("copied-0 does not use the other copy: %+v", result)
 	}
-	for _, stone := range mount.Tombstones() {
-		if hold := stone.Record.Hold; hold == lost.Records[0].Hold || hold == lost.Records[1].Hold {
-			t.Errorf("a reference of the stopped partition is released: %+v", stone)
+	for _, tombstone := range mount.Tombstones() {
+		if reference := tombstone.Record.Hold; reference == lost.Markers[0].Hold || reference == lost.Markers[1].Hold {
+			t.Errorf("a reference of the stopped partition is released: %+v", tombstone)
 		}
 	}
 }
@@ -156,11 +156,11 @@ func TestPrivateObjectIsDownloaded(t *testing.T) {
 	w := b.Replica("w", 2, time.Minute)
 	v.Private, w.Private = true, true
 	own, other := v.Log("t-0").Upload(0, 10, 20, 30), w.Log("t-0").Upload(0, 10, 20, 30)
-	v.Describe()
-	w.Describe()
-	remove(t, b.Store, own.Key(own.Records[1], storefmt.LogSuffix))
+	v.PutManifests()
+	w.PutManifests()
+	remove(t, b.Store, own.Key(own.Markers[1], storefmt.LogSuffix))
 	mustRun(t, o)
-	want, _ := b.Bytes(other.Key(other.Records[1], storefmt.LogSuffix))
+	want, _ := b.Bytes(other.Key(other.Markers[1], storefmt.LogSuffix))
 	if got := content(t, dir, "t-0", backing.SegmentName(10)); !bytes.Equal([]byte(got), want) {
 		t.Errorf("the local segment has %d bytes, the object %d", len(got), len(want))
 	}
@@ -175,7 +175,7 @@ func TestLogStart(t *testing.T) {
 	v.Log("beyond-0").Upload(0, 10, 20)
 	v.Log("inside-0").Upload(0, 10, 20)
 	v.Files[storefmt.LogStartFile] = checkpointOf("beyond 0 25", "inside 0 15")
-	v.Describe()
+	v.PutManifests()
 	mustRun(t, o)
 	mount := mounted(t, o.Root, b)
 	if beyond, inside := starts(t, mount, "beyond-0"), starts(t, mount, "inside-0"); !slices.Equal(beyond, []uint64{25}) || !slices.Equal(inside, []uint64{10, 20}) {
@@ -190,11 +190,11 @@ func TestLogStart(t *testing.T) {
 func TestOpenTransaction(t *testing.T) {
 	b, v, o, _ := group(t)
 	v.Log("my-topic-3").Store(0, 2, slices.Concat(transactional(0, 8, false), transactional(1, 7, false), transactional(2, 8, true)), nil)
-	v.Describe()
+	v.PutManifests()
 	open := findings(mustRun(t, o), catalog.OpenTransaction)
 	w := b.Replica("w", 2, time.Minute)
 	w.Log("my-topic-3")
-	w.Describe()
+	w.PutManifests()
 	_, _, drill, _ := group(t)
 	drill.Store, drill.As = b, "drill"
 	if got := findings(mustRun(t, drill), catalog.OpenTransaction); !slices.Equal(got, open) {
@@ -211,8 +211,8 @@ func TestOpenTransactionWithoutSidecar(t *testing.T) {
 	l := v.Log("t-0")
 	l.Store(0, 0, transactional(0, 7, false), nil)
 	last := l.Store(1, 2, slices.Concat(transactional(1, 8, false), transactional(2, 8, true)), nil)
-	v.Describe()
-	remove(t, b.Store, l.Key(last, storefmt.SideSuffix))
+	v.PutManifests()
+	remove(t, b.Store, l.Key(last, storefmt.SidecarSuffix))
 	if open := findings(mustRun(t, o), catalog.OpenTransaction); len(open) != 1 || open[0].From != 0 {
 		t.Errorf("findings: %+v", open)
 	}
@@ -224,7 +224,7 @@ func TestCopiedBucket(t *testing.T) {
 	v.Log("shared-0").Upload(0, 10, 20)
 	v.Private = true
 	v.Log("private-0").Upload(0, 10, 20)
-	v.Describe()
+	v.PutManifests()
 	s := b.CopyTo("backup")
 	o.Store, o.Prefix, o.SharePrefix = s, "backup", "backup"
 	if result := mustRun(t, o); result.Segments != 4 {
@@ -248,7 +248,7 @@ func TestBrokersOneAfterAnother(t *testing.T) {
 	w := b.Replica("w", 2, time.Hour)
 	for _, r := range []*catalogtest.Replica{v, w} {
 		r.Log("t-0").Upload(0, 10).Upload(20, 30)
-		r.Describe()
+		r.PutManifests()
 	}
 	o.Gaps = KeepGaps
 	for _, o.Volume = range []string{v.Name, w.Name} {
@@ -266,14 +266,14 @@ func TestCompletingAfterAMount(t *testing.T) {
 	v.Log("whole-0").Upload(0, 10)
 	l := v.Log("t-0").Upload(0, 10, 20, 30, 40)
 	v.Files[storefmt.LogStartFile], v.Files[quorumFile] = checkpointOf("t 0 15"), []byte(`{"currentVoters":[{"voterId":1}]}`)
-	v.Describe()
-	remove(t, b.Store, l.Key(l.Records[2], storefmt.LogSuffix))
+	v.PutManifests()
+	remove(t, b.Store, l.Key(l.Markers[2], storefmt.LogSuffix))
 	if result, err := Run(t.Context(), o); !errors.Is(err, ErrIncomplete) || len(result.Stopped) != 1 {
 		t.Fatalf("%+v, %v", result, err)
 	}
 	delete(v.Logs, "t-0")
 	delete(v.Files, storefmt.LogStartFile)
-	v.Describe()
+	v.PutManifests()
 	o.Gaps = KeepGaps
 	if result, err := Run(t.Context(), o); !errors.Is(err, ErrIncomplete) || len(result.Stopped) > 0 || !result.NoMetadata {
 		t.Fatalf("%+v, %v", result, err)
@@ -289,9 +289,9 @@ func TestOnlyUploadIsMarked(t *testing.T) {
 	for _, flipped := range []bool{false, true} {
 		b, v, o, dir := group(t)
 		l := v.Log("t-0").Upload(0, 10, 20)
-		v.Describe()
-		key := l.Key(l.Records[0], storefmt.LogSuffix)
-		b.Object(l.Key(l.Records[0], ".bad"), nil, nil)
+		v.PutManifests()
+		key := l.Key(l.Markers[0], storefmt.LogSuffix)
+		b.Object(l.Key(l.Markers[0], ".bad"), nil, nil)
 		if flipped {
 			b.Corrupt(key, func(data []byte) []byte { data[len(data)-1] ^= 1; return data })
 		}

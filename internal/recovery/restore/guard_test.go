@@ -86,9 +86,9 @@ func wantRefused(t *testing.T, o Options, dir string) {
 	}
 }
 
-// iggyScene returns an Iggy volume, and a directory of the server's user that is empty or has an
+// iggyScenario returns an Iggy volume, and a directory of the server's user that is empty or has an
 // older state. The server has since deleted a topic, and no object of that topic remains.
-func iggyScene(t *testing.T, older bool) (*node, Options, string) {
+func iggyScenario(t *testing.T, older bool) (*node, Options, string) {
 	n, dir := newNode(t), t.TempDir()
 	check(t, os.Chown(dir, brokerUID, brokerGID))
 	n.create(iggyOther)
@@ -117,7 +117,7 @@ func iggyScene(t *testing.T, older bool) (*node, Options, string) {
 // without CAP_LINUX_IMMUTABLE, the next run refuses.
 func TestIggyStartedDuringRestore(t *testing.T) {
 	for name, older := range map[string]bool{"empty": false, "older": true} {
-		_, o, _ := iggyScene(t, older)
+		_, o, _ := iggyScenario(t, older)
 		var points []string
 		o.Step = func(name string) {
 			if strings.HasSuffix(name, ":done") {
@@ -128,7 +128,7 @@ func TestIggyStartedDuringRestore(t *testing.T) {
 		points = points[:slices.Index(points, "finish:identity:done")]
 		for i, point := range points {
 			t.Run(name+"/"+point, func(t *testing.T) {
-				n, o, dir := iggyScene(t, older)
+				n, o, dir := iggyScenario(t, older)
 				crashAt(t, o, point)
 				if _, err := os.Stat(filepath.Join(dir, "runtime")); err != nil || os.RemoveAll(filepath.Join(dir, "runtime")) == nil {
 					t.Error("the server would start")
@@ -141,7 +141,7 @@ func TestIggyStartedDuringRestore(t *testing.T) {
 				continue
 			}
 			t.Run(name+"/"+point+"/started", func(t *testing.T) {
-				_, o, dir := iggyScene(t, older)
+				_, o, dir := iggyScenario(t, older)
 				crashAt(t, o, point)
 				check(t, inDir(o.Root, "runtime", backing.RemoveWipeGuard))
 				wantRefused(t, o, dir)
@@ -164,7 +164,7 @@ func TestPartitionCreatedDuringRestore(t *testing.T) {
 		}
 	}
 	t.Run("begun by 0.3.0", func(t *testing.T) {
-		n, o, dir := iggyScene(t, false)
+		n, o, dir := iggyScenario(t, false)
 		crashAt(t, o, "plant:done")
 		placeholder := []byte(`{"id":"the restore is not finished","name":""}`)
 		check(t, os.WriteFile(filepath.Join(dir, backing.StateDir, backing.VolumeFile), placeholder, 0o600))
@@ -208,7 +208,7 @@ func TestOlderOwner(t *testing.T) {
 // With Kubernetes' fsGroup, the directory belongs to root, and the broker writes as a member of
 // its group.
 func TestRestoreWithFSGroup(t *testing.T) {
-	_, o, dir := iggyScene(t, false)
+	_, o, dir := iggyScenario(t, false)
 	check(t, os.Chown(dir, 0, brokerGID), os.Chmod(dir, 0o775|fs.ModeSetgid))
 	mustRun(t, o)
 	eachVisible(t, dir, []string{"streams", "metadata", "runtime"}, func(path string, st *syscall.Stat_t) {

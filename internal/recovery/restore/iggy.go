@@ -173,7 +173,7 @@ func writeStartFiles(ctx context.Context, dir int, l *catalog.Log, p *partition)
 			continue
 		}
 		g.Go(func() error {
-			index, err := durable.ReadFile(dir, segment.Stem(s.Start)+storefmt.IndexSuffix, remote.MaxSidecarSize)
+			index, err := durable.ReadFile(dir, segment.FormatBaseOffset(s.Start)+storefmt.IndexSuffix, remote.MaxSidecarSize)
 			if err != nil {
 				return err
 			}

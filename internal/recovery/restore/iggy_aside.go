@@ -44,7 +44,7 @@ func setAside(staging int) map[string]string {
 
 func (b *iggy) reportAside() {
 	for partition, at := range setAside(b.staging) {
-		b.journal.Findings = append(b.journal.Findings, catalog.About(catalog.Stray, partition,
+		b.journal.Findings = append(b.journal.Findings, catalog.PartitionFinding(catalog.Stray, partition,
 			"the segments are in %s, because a new topic with this number would overwrite them. To serve them, "+
 				"create the topic or partition again with the same number, and follow the instructions of `tierfs check`", at))
 	}

@@ -21,13 +21,13 @@ func (n *node) encrypt(store objstore.Store, key *keyring.Key, at string) {
 		if err != nil {
 			n.t.Fatal(err)
 		}
-		n.logs[at].records[i] = encoded.Record
+		n.logs[at].records[i] = encoded.Marker
 		for _, body := range encoded.Bodies {
 			stored, err := io.ReadAll(body.Reader())
 			if err != nil {
 				n.t.Fatal(err)
 			}
-			n.Object(n.key(at, i, body.Suffix), stored, remote.Metadata(encoded.Record))
+			n.Object(n.key(at, i, body.Suffix), stored, remote.Metadata(encoded.Marker))
 		}
 	}
 }

@@ -59,10 +59,10 @@ func (b *iggy) spanOf(name string, active uint64) (s span, err error) {
 		s.first = active
 		for _, file := range files {
 			visible, remote := backing.VisibleOfRemote(file)
-			if start, ok := backing.SegmentStart(file); ok {
+			if start, ok := backing.SegmentBaseOffset(file); ok {
 				starts = append(starts, start)
 				s.first = min(s.first, start)
-			} else if start, ok := backing.SegmentStart(visible); ok && remote {
+			} else if start, ok := backing.SegmentBaseOffset(visible); ok && remote {
 				starts = append(starts, start)
 			}
 		}
@@ -137,13 +137,13 @@ func removeBelow(dir int, offset uint64) error {
 	slices.Sort(files)
 	var start uint64
 	for _, file := range files {
-		base, suffix, ok := segment.ParseStem(file)
+		base, suffix, ok := segment.ParseBaseOffset(file)
 		if ok && base <= offset && (suffix == storefmt.LogSuffix || suffix == backing.RemoteSuffix) {
 			start = base
 		}
 	}
 	for _, file := range files {
-		if base, _, ok := segment.ParseStem(strings.TrimPrefix(file, backing.StartPrefix)); ok && base < start {
+		if base, _, ok := segment.ParseBaseOffset(strings.TrimPrefix(file, backing.StartPrefix)); ok && base < start {
 			if err := sys.Unlink(dir, file, 0); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}

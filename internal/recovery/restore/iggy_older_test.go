@@ -61,7 +61,7 @@ func TestIggyLowersConsumerOffsets(t *testing.T) {
 	n.describe(false)
 	n.remove(n.key(iggyPartition, 2, ".log"))
 	o := n.options(t, dir)
-	o.Gaps = CutAtGaps
+	o.Gaps = TruncateAtGaps
 	for _, o.Older = range []bool{false, true} {
 		mustRun(t, o)
 		got := filesOf(t, dir)

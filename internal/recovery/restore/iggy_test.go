@@ -98,7 +98,7 @@ func TestIggyChangedAfterManifest(t *testing.T) {
 			return "streams/0/topics/3/partitions/0"
 		},
 	} {
-		for _, gaps := range []Gaps{CutAtGaps, KeepGaps} {
+		for _, gaps := range []Gaps{TruncateAtGaps, KeepGaps} {
 			t.Run(name, func(t *testing.T) {
 				n, dir := newNode(t), t.TempDir()
 				n.create(iggyOther)
@@ -144,12 +144,12 @@ func TestIggyGap(t *testing.T) {
 			n.describe(false)
 		},
 	} {
-		for _, gaps := range []Gaps{RefuseGaps, CutAtGaps, KeepGaps} {
+		for _, gaps := range []Gaps{RefuseGaps, TruncateAtGaps, KeepGaps} {
 			t.Run(name, func(t *testing.T) {
 				n, dir := newNode(t), t.TempDir()
 				n.upload(iggyPartition, 4)
 				n.describe(false)
-				records := n.logs[iggyPartition].records
+				markers := n.logs[iggyPartition].records
 				damage(n)
 				o := n.options(t, dir)
 				o.Gaps = gaps
@@ -157,10 +157,10 @@ func TestIggyGap(t *testing.T) {
 				if (err != nil) != (gaps == RefuseGaps) || !strings.Contains(kinds(got), "gap") {
 					t.Fatalf("%+v, %v", got, err)
 				}
-				if gaps == CutAtGaps {
-					n.want(t, dir, iggyPartition, records[:1], perSegment)
+				if gaps == TruncateAtGaps {
+					n.want(t, dir, iggyPartition, markers[:1], perSegment)
 				} else if gaps == KeepGaps {
-					n.want(t, dir, iggyPartition, records[2:], 4*perSegment)
+					n.want(t, dir, iggyPartition, markers[2:], 4*perSegment)
 				}
 			})
 		}

@@ -42,7 +42,7 @@ type node struct {
 
 type nodeLog struct {
 	inc     marker.Incarnation
-	records storefmt.Records
+	records storefmt.Markers
 	next    uint64
 	files   map[string][]byte
 }
@@ -96,7 +96,7 @@ func (n *node) upload(at string, segments int, replicas ...*node) {
 		index, _ := binary.Append(nil, binary.LittleEndian, []uint64{start, uint64(now.UnixMicro()), 0})
 		for _, one := range append(replicas, n) {
 			l := one.logs[at]
-			rec := marker.Record{
+			rec := marker.Marker{
 				Start: start, End: start + perSegment - 1, Size: int64(len(log)), IndexSize: int64(len(index)), FirstTimestamp: now.UnixMicro(),
 				MaxTimestamp: now.UnixMicro(), Incarnation: l.inc, UploadID: marker.NewUploadID(), LogHash: xxh3.Hash128(log).Bytes(),
 			}
@@ -158,12 +158,12 @@ func (n *node) options(t *testing.T, dir string) Options {
 
 // want checks that a partition in dir has exactly these segments, each with its index and, if it is
 // evicted, its start file, and then an empty one at next.
-func (n *node) want(t *testing.T, dir, at string, records storefmt.Records, next uint64) {
+func (n *node) want(t *testing.T, dir, at string, markers storefmt.Markers, next uint64) {
 	t.Helper()
 	got, err := fs.Glob(os.DirFS(filepath.Join(dir, at)), "*0000*")
-	want := []string{segment.Stem(next) + ".index", segment.Stem(next) + ".log"}
-	for _, rec := range records {
-		stem := segment.Stem(rec.Start)
+	want := []string{segment.FormatBaseOffset(next) + ".index", segment.FormatBaseOffset(next) + ".log"}
+	for _, rec := range markers {
+		stem := segment.FormatBaseOffset(rec.Start)
 		if log, err := os.ReadFile(filepath.Join(dir, at, stem+".log")); err == nil && xxh3.Hash128(log).Bytes() == rec.LogHash {
 			want = append(want, stem+".index", stem+".log")
 			continue

@@ -140,7 +140,7 @@ func TestOlderStateBeforeGap(t *testing.T) {
 	}
 	b.Segment("a-0", state.ID(), 120, catalogtest.First)
 	o := options(root, b)
-	o.Explicit, o.TakeOver, o.Older, o.Gaps = true, true, true, CutAtGaps
+	o.Explicit, o.TakeOver, o.Older, o.Gaps = true, true, true, TruncateAtGaps
 	if _, err := Run(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}

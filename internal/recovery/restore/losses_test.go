@@ -19,7 +19,7 @@ func checkpointOf(lines ...string) []byte {
 // or was empty is not reported.
 func TestNotUploaded(t *testing.T) {
 	b := lost(t, 2, time.Hour)
-	b.Describe(map[string][]byte{watermarkFile: checkpointOf("a 0 95", "b 3 80", "c 1 7", "d 0 0")})
+	b.PutManifests(map[string][]byte{watermarkFile: checkpointOf("a 0 95", "b 3 80", "c 1 7", "d 0 0")})
 	want := []string{"a-0: offsets 80 to 94 at least were not uploaded", "c-1: no segment was uploaded, and the partition had offsets up to at least 6"}
 	if got := mustRun(t, options(open(t, t.TempDir()), b)).Lost; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
@@ -36,11 +36,11 @@ func TestNothingToRestore(t *testing.T) {
 		b, v, o, _ := group(t)
 		v.Log("other-0").Upload(0, 10)
 		v.Log("t-0")
-		v.Describe()
+		v.PutManifests()
 		w := b.Replica("w", 2, time.Minute)
 		w.Private, w.Files[watermarkFile] = true, checkpointOf(watermark)
 		w.Log("t-0").Upload(0, 10, 20)
-		w.Describe()
+		w.PutManifests()
 		if got := mustRun(t, o).Findings; len(got) != 2 || got[1].String() != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
@@ -73,7 +73,7 @@ func TestOlderStateKeeps(t *testing.T) {
 			if tc.replaced {
 				b.Next("a-0")
 			}
-			b.Describe(map[string][]byte{watermarkFile: checkpointOf("a 0 80", tc.mark), logStartFile: checkpointOf("a 0 50", "b 3 10")})
+			b.PutManifests(map[string][]byte{watermarkFile: checkpointOf("a 0 80", tc.mark), logStartFile: checkpointOf("a 0 50", "b 3 10")})
 			o := options(root, b)
 			o.Explicit, o.TakeOver, o.Older = true, true, true
 			if got := mustRun(t, o).Lost; !slices.Equal(got, tc.lost) {

@@ -133,7 +133,7 @@ func (local *localLog) keep(j *journal, l *catalog.Log) {
 		return f.Partition == l.Name && (f.Kind == catalog.UnknownStart || f.Kind == catalog.WrongTopic)
 	})
 	leftOut := func(from uint64, format string, args ...any) {
-		f := catalog.About(catalog.LeftOut, l.Name, "the partition directory is left unchanged: "+format, args...)
+		f := catalog.PartitionFinding(catalog.LeftOut, l.Name, "the partition directory is left unchanged: "+format, args...)
 		f.From = from
 		j.Partial = true
 		j.Findings = append(j.Findings, f)

@@ -45,26 +45,26 @@ func TestOlderStateAgainstTheStore(t *testing.T) {
 			s.l.Epochs = append(s.l.Epochs, [2]uint64{3, 15})
 		}, starts: kept, finding: catalog.LeftOut},
 		"a newer object is lost": {then: func(s since) {
-			remove(t, s.b.Store, s.l.Key(s.l.Upload(10, 30).Records[1], storefmt.LogSuffix))
+			remove(t, s.b.Store, s.l.Key(s.l.Upload(10, 30).Markers[1], storefmt.LogSuffix))
 		}, starts: kept, finding: catalog.Gap, stops: true},
 		"only the directory has the gap's records": {then: func(s since) {
-			remove(t, s.b.Store, s.l.Key(s.l.Upload(10, 20, 30).Records[1], storefmt.LogSuffix))
+			remove(t, s.b.Store, s.l.Key(s.l.Upload(10, 20, 30).Markers[1], storefmt.LogSuffix))
 			s.o.Gaps = KeepGaps
 		}, starts: kept, finding: catalog.LeftOut},
 		"the topic id is wrong": {then: func(s since) {
 			s.o.TopicIDs = map[string]string{"t": "BBBBBBBBBBBBBBBBBBBBBQ"}
 		}, starts: kept, finding: catalog.WrongTopic, stops: true},
 		"the partition has moved to another log directory": {then: func(s since) {
-			s.v.Describe()
+			s.v.PutManifests()
 			sibling := s.b.Replica("sibling", 1, time.Minute)
 			sibling.Log("t-0").Upload(0, 10)
-			sibling.Describe()
+			sibling.PutManifests()
 		}, starts: kept, finding: catalog.Duplicate, stops: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b, v, o, dir := group(t)
 			l := v.Log("t-0").Upload(0, 10)
-			v.Describe()
+			v.PutManifests()
 			mustRun(t, o)
 			active, _, _ := segmenttest.Kafka(10, 16, 1, 10)
 			if err := os.WriteFile(filepath.Join(dir, "t-0", backing.SegmentName(10)), active, 0o644); err != nil {
@@ -73,7 +73,7 @@ func TestOlderStateAgainstTheStore(t *testing.T) {
 			o.Older = true
 			tc.then(since{b, v, l, &o})
 			if tc.finding != catalog.Duplicate {
-				v.Describe()
+				v.PutManifests()
 			}
 			result, err := Run(t.Context(), o)
 			if errors.Is(err, ErrIncomplete) != tc.stops || err != nil && !tc.stops || tc.finding != "" && len(findings(result, tc.finding)) != 1 {
@@ -96,7 +96,7 @@ func TestDirectoryOfAnotherVolume(t *testing.T) {
 	w := b.Replica("w", 2, time.Hour)
 	for _, r := range []*catalogtest.Replica{v, w} {
 		r.Log("t-0").Upload(0, 10)
-		r.Describe()
+		r.PutManifests()
 	}
 	mustRun(t, o)
 	o.Volume, o.Older = w.Name, true

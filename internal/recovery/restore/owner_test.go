@@ -9,14 +9,14 @@ import (
 
 // After a restore that seeds no segment, a volume with shared segments continues to share, and
 // versions without sharing refuse it.
-func TestGoesOnSharing(t *testing.T) {
+func TestContinuesSharing(t *testing.T) {
 	o := sharedRestored(t)
 	o.Older = true
 	mustRun(t, o)
 	if id, _, err := backing.IdentityOf(o.Root); err != nil || !id.Shares {
 		t.Errorf("%+v, %v", id, err)
 	}
-	if form, err := backing.ReadFormat(open(t, fmt.Sprintf("/proc/self/fd/%d/%s", o.Root, backing.StateDir))); form != backing.SharedFormat {
-		t.Errorf("form %d, %v", form, err)
+	if version, err := backing.ReadFormat(open(t, fmt.Sprintf("/proc/self/fd/%d/%s", o.Root, backing.StateDir))); version != backing.SharedFormat {
+		t.Errorf("form %d, %v", version, err)
 	}
 }

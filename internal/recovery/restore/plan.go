@@ -106,7 +106,7 @@ func (r *run) resume(names []string, findings []catalog.Finding) []string {
 	for _, f := range findings {
 		_, local := r.local[f.Partition]
 		if local && f.Kind == catalog.Moved {
-			f = catalog.About(catalog.Duplicate, f.Partition, "%s, and also in this older state. Remove this copy through the mount: Kafka does not start with both",
+			f = catalog.PartitionFinding(catalog.Duplicate, f.Partition, "%s, and also in this older state. Remove this copy through the mount: Kafka does not start with both",
 				strings.TrimPrefix(f.Text, "not restored: "))
 		} else if local || !unseeded(f.Partition) {
 			continue
@@ -129,15 +129,15 @@ func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) 
 	}
 	losses := slices.DeleteFunc(catalog.Losses(l.Findings()), local.covers)
 	if slices.ContainsFunc(losses, func(f catalog.Finding) bool { return !r.rules.accepts(f.Kind) }) {
-		r.record(l, func(j *journal) { j.stop(l) })
+		r.updateJournal(l, func(j *journal) { j.stop(l) })
 		return nil, nil
 	}
 	stored := l.End()
-	if r.Gaps == CutAtGaps || local.hasMissing(l) {
-		l.Cut()
+	if r.Gaps == TruncateAtGaps || local.hasMissing(l) {
+		l.TruncateAtGap()
 	}
 	if local.stays(l) {
-		r.record(l, func(j *journal) { local.keep(j, l) })
+		r.updateJournal(l, func(j *journal) { local.keep(j, l) })
 		return nil, nil
 	}
 	switch wanted, err := r.rules.finalize(ctx, l); {
@@ -146,9 +146,9 @@ func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) 
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", l.Name, err)
 	case !wanted:
-		r.record(l, func(j *journal) {
+		r.updateJournal(l, func(j *journal) {
 			if slices.Contains(r.completing, l.Name) {
-				j.Findings = append(j.Findings, catalog.About(catalog.Gap, l.Name, "the store no longer has any of its segments"))
+				j.Findings = append(j.Findings, catalog.PartitionFinding(catalog.Gap, l.Name, "the store no longer has any of its segments"))
 				j.stop(l)
 			} else {
 				r.empty[l.Name] = l.Watermark
@@ -156,7 +156,7 @@ func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) 
 		})
 		return nil, nil
 	}
-	r.record(l, func(j *journal) {
+	r.updateJournal(l, func(j *journal) {
 		j.Planned[l.Name] = planned{Segments: int64(len(l.Segments)), Bytes: l.Bytes(), Watermark: l.Watermark, Stored: stored, Tail: tailOf(l)}
 		if end := l.End(); end < stored {
 			j.Findings = append(j.Findings, catalog.Finding{Kind: catalog.Cut, Partition: l.Name, From: end, To: stored - 1, Text: fmt.Sprintf(
@@ -182,11 +182,11 @@ func (r *run) retry(ctx context.Context, l *catalog.Log) (*catalog.Log, error) {
 }
 
 func (g Gaps) accepts(kind catalog.Kind) bool {
-	return kind == catalog.Gap && g != RefuseGaps || kind == catalog.Conflict && g == CutAtGaps
+	return kind == catalog.Gap && g != RefuseGaps || kind == catalog.Conflict && g == TruncateAtGaps
 }
 
-// record replaces a partition's entries in the journal.
-func (r *run) record(l *catalog.Log, outcome func(*journal)) {
+// updateJournal replaces a partition's entries in the journal.
+func (r *run) updateJournal(l *catalog.Log, outcome func(*journal)) {
 	findings := l.Findings()
 	r.mu.Lock()
 	defer r.mu.Unlock()

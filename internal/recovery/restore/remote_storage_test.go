@@ -49,7 +49,7 @@ func TestKafkaRemoteStorage(t *testing.T) {
 		if entry != "" {
 			r.Files[logStartFile] = checkpointOf(entry)
 		}
-		r.Describe()
+		r.PutManifests()
 	}
 	for _, tc := range []struct {
 		name          string
@@ -63,8 +63,8 @@ func TestKafkaRemoteStorage(t *testing.T) {
 		}, "0\n2\n1 10\n2 25\n", "t 0 10", [2]uint64{10, 19}},
 		{"remote, only an empty segment is local", func(w world) { w.log.Start = 40 }, wholeEpochs, "t 0 0", [2]uint64{0, 39}},
 		{"remote, the backup is newer", func(w world) {
-			w.log.Start, w.log.Records = 0, nil
-			w.own.Describe()
+			w.log.Start, w.log.Markers = 0, nil
+			w.own.PutManifests()
 			w.log.Start = 40
 			w.log.Tail(40, 45)
 			w.own.Backup()
@@ -87,7 +87,7 @@ func TestKafkaRemoteStorage(t *testing.T) {
 			l := remoteLog(v)
 			tc.change(world{b, v, l})
 			if len(l.Pieces) == 0 {
-				v.Describe()
+				v.PutManifests()
 			}
 			crashAt(t, o, "plant:done")
 			var remote [2]uint64
@@ -106,10 +106,10 @@ func TestKafkaRemoteStorage(t *testing.T) {
 func TestKafkaRemoteStorageOlder(t *testing.T) {
 	_, v, o, dir := group(t)
 	l := remoteLog(v)
-	v.Describe()
+	v.PutManifests()
 	mustRun(t, o)
 	l.Start, v.Files[logStartFile] = 30, checkpointOf("t 0 3")
-	v.Describe()
+	v.PutManifests()
 	o.Older, o.Explicit, o.TakeOver = true, true, true
 	if got := mustRun(t, o); got.Partitions != 0 {
 		t.Fatalf("%+v", got)
@@ -117,7 +117,7 @@ func TestKafkaRemoteStorageOlder(t *testing.T) {
 	wantLogStart(t, dir, wholeEpochs, "t 0 3")
 
 	delete(v.Files, logStartFile) // the directory's own entry is all that is known now
-	v.Describe()
+	v.PutManifests()
 	mustRun(t, o)
 	wantLogStart(t, dir, wholeEpochs, "t 0 3")
 }
@@ -127,15 +127,15 @@ func TestKafkaRemoteStorageCompleting(t *testing.T) {
 	b, v, o, dir := group(t)
 	v.Log("whole-0").Upload(0, 10)
 	l := remoteLog(v)
-	v.Describe()
-	remove(t, b.Store, l.Key(l.Records[0], storefmt.LogSuffix))
+	v.PutManifests()
+	remove(t, b.Store, l.Key(l.Markers[0], storefmt.LogSuffix))
 	if result, err := Run(t.Context(), o); !errors.Is(err, ErrIncomplete) {
 		t.Fatalf("%+v, %v", result, err)
 	}
 	delete(v.Logs, "t-0")
 	delete(v.Files, logStartFile)
-	v.Describe()
-	o.Gaps = CutAtGaps
+	v.PutManifests()
+	o.Gaps = TruncateAtGaps
 	mustRun(t, o)
 	wantLogStart(t, dir, "0\n2\n0 0\n1 5\n", "")
 }

@@ -16,7 +16,7 @@ func sharedRestored(t *testing.T) Options {
 	s := sim.New(sim.Options{})
 	lost := replicatest.New(t, s, "lost", 2)
 	lost.Upload()
-	lost.Describe()
+	lost.WriteManifests()
 	lost.Close()
 	o := Options{Root: open(t, t.TempDir()), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "lost", Explicit: true, TakeOver: true}
 	mustRun(t, o)
@@ -32,17 +32,17 @@ func renews(t *testing.T, o Options) bool {
 	}
 	defer v.Close()
 	p, _ := v.PartitionOf(replicatest.Partition)
-	hold := func() marker.HoldID { return p.Segments()[0].Record.Hold }
-	before := hold()
+	reference := func() marker.RefID { return p.Segments()[0].Record.Hold }
+	before := reference()
 	if err := v.Parts().Renewer.Renew(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	return hold() != before
+	return reference() != before
 }
 
 // Shared segments that a restore leaves unchanged get new references at the next mount, because the
 // previous owner may release the old references. Seeded segments already have new references.
-func TestHoldsOfWhatStays(t *testing.T) {
+func TestKeptSegmentsGetNewReferences(t *testing.T) {
 	for _, older := range []bool{false, true} {
 		o := sharedRestored(t)
 		if renews(t, o) {

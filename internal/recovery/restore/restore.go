@@ -72,9 +72,9 @@ type Gaps int
 
 // The policies for gaps.
 const (
-	RefuseGaps Gaps = iota // the partition is left out
-	CutAtGaps              // the log ends before its first gap; other replicas supply the rest
-	KeepGaps               // consumers skip the missing offsets
+	RefuseGaps     Gaps = iota // the partition is left out
+	TruncateAtGaps             // the log ends before its first gap; other replicas supply the rest
+	KeepGaps                   // consumers skip the missing offsets
 )
 
 // ErrIncomplete is returned together with a result: the directory can be mounted, but the broker

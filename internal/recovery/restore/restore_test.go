@@ -27,9 +27,9 @@ const topicID = "AAAAAAAAAAAAAAAAAAAAAQ"
 
 // lost is a bucket whose volume had two topics, with a given number of segments each and a given
 // age of the last heartbeat.
-func lost(t *testing.T, segments int, sign time.Duration) *catalogtest.Bucket {
+func lost(t *testing.T, segments int, heartbeatAge time.Duration) *catalogtest.Bucket {
 	b := catalogtest.New(t)
-	b.Claim(sign)
+	b.Claim(heartbeatAge)
 	for _, path := range []string{"a-0", "b-3"} {
 		inc := marker.NewIncarnation()
 		for i := range segments {
@@ -158,9 +158,9 @@ func TestRestoreInterrupted(t *testing.T) {
 				b.SetHook(nil)
 				cancel()
 				if err != nil {
-					begun, _, looked := backing.Restoring(root)
-					if looked != nil || begun != errors.Is(backing.CheckState(t.Context(), root), backing.ErrUnfinished) {
-						t.Errorf("begun: %v, %v", begun, looked)
+					begun, _, checkErr := backing.Restoring(root)
+					if checkErr != nil || begun != errors.Is(backing.CheckState(t.Context(), root), backing.ErrUnfinished) {
+						t.Errorf("begun: %v, %v", begun, checkErr)
 					}
 					if begun {
 						if v, err := tier.Open(t.Context(), tier.Options{Root: root}); err == nil {
@@ -180,7 +180,7 @@ func TestRestoreInterrupted(t *testing.T) {
 
 // A volume whose mount is or may be running is claimed only at the operator's request. The old
 // mount then learns that it is no longer the owner.
-func TestRestoreWhoLives(t *testing.T) {
+func TestRestoreOfRunningVolume(t *testing.T) {
 	for _, tc := range []struct {
 		name            string
 		sign            time.Duration
@@ -217,14 +217,14 @@ func TestRestoreWhoLives(t *testing.T) {
 
 // The age of a heartbeat is measured on the store's clock, even if the local clock is a day behind
 // or ahead.
-func TestWhoLivesWithWrongClock(t *testing.T) {
+func TestHeartbeatAgeWithWrongClock(t *testing.T) {
 	for _, skew := range []time.Duration{-24 * time.Hour, 24 * time.Hour} {
-		for sign, lives := range map[time.Duration]bool{time.Minute: true, time.Hour: false} {
-			b := lost(t, 1, sign)
+		for heartbeatAge, running := range map[time.Duration]bool{time.Minute: true, time.Hour: false} {
+			b := lost(t, 1, heartbeatAge)
 			o := options(open(t, t.TempDir()), b)
-			o.Store = sim.Behind(o.Store, sim.Weather{Skew: skew})
-			if _, err := Run(t.Context(), o); lives && (err == nil || !strings.Contains(err.Error(), "in use")) || !lives && err != nil {
-				t.Errorf("the store's clock is %v ahead, the sign %v old: %v", skew, sign, err)
+			o.Store = sim.WithFaults(o.Store, sim.Faults{Skew: skew})
+			if _, err := Run(t.Context(), o); running && (err == nil || !strings.Contains(err.Error(), "in use")) || !running && err != nil {
+				t.Errorf("the store's clock is %v ahead, the sign %v old: %v", skew, heartbeatAge, err)
 			}
 		}
 	}
@@ -256,7 +256,7 @@ func TestRestoreTwice(t *testing.T) {
 }
 
 // Nothing is changed if no partition can be restored.
-func TestRestoreAsks(t *testing.T) {
+func TestRestoreWithoutRestorablePartition(t *testing.T) {
 	b, dir := lost(t, 3, time.Hour), t.TempDir()
 	o := options(open(t, dir), b)
 	o.TopicIDs = nil
@@ -280,7 +280,7 @@ func TestGapStopsOnePartition(t *testing.T) {
 		gaps     Gaps
 		starts   []uint64
 	}{
-		{"cut", "", CutAtGaps, []uint64{0, 40}},
+		{"cut", "", TruncateAtGaps, []uint64{0, 40}},
 		{"keep", "", KeepGaps, []uint64{0, 80, 120}},
 		{"drill", "drill", KeepGaps, []uint64{0, 80, 120}},
 	} {
@@ -301,7 +301,7 @@ func TestGapStopsOnePartition(t *testing.T) {
 				t.Fatal(err)
 			}
 			o.Gaps = tc.gaps
-			if left := findings(mustRun(t, o), catalog.Cut); (tc.gaps == CutAtGaps) != (len(left) == 1 && left[0].From == 40 && left[0].To == 119) {
+			if left := findings(mustRun(t, o), catalog.Cut); (tc.gaps == TruncateAtGaps) != (len(left) == 1 && left[0].From == 40 && left[0].To == 119) {
 				t.Errorf("left out: %v", left)
 			}
 			v = mounted(t, o.Root, b)

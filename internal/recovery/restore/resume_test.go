@@ -39,12 +39,12 @@ func mustRun(t *testing.T, o Options) Result {
 
 // Objects that an interrupted run has left out after a gap are protected from the sweep, although
 // the next run does not plan that partition again.
-func TestResumedCut(t *testing.T) {
+func TestResumedTruncation(t *testing.T) {
 	b, dir, inc := lost(t, 1, time.Hour), t.TempDir(), marker.NewIncarnation()
 	b.Segment("a-1", inc, 0, catalogtest.First)
 	b.Segment("a-1", inc, 2*catalogtest.PerSegment, catalogtest.First)
 	o := options(open(t, dir), b)
-	o.Gaps = CutAtGaps
+	o.Gaps = TruncateAtGaps
 	crashAt(t, o, "plant:done")
 	mustRun(t, o)
 	if !unswept(t, dir) {
@@ -59,7 +59,7 @@ func TestBrokerAfterClaim(t *testing.T) {
 	for _, tc := range []struct{ voter, elsewhere bool }{{true, false}, {true, true}, {false, false}} {
 		b, dir := lost(t, 1, time.Hour), t.TempDir()
 		if tc.voter {
-			b.Describe(map[string][]byte{metaFile: []byte("node.id=7\n"), quorumFile: []byte(`{"currentVoters":[{"voterId":7},{"voterId":8}]}`)})
+			b.PutManifests(map[string][]byte{metaFile: []byte("node.id=7\n"), quorumFile: []byte(`{"currentVoters":[{"voterId":7},{"voterId":8}]}`)})
 		}
 		o := options(open(t, dir), b)
 		o.BrokerOnly = !tc.voter

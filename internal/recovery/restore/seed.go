@@ -116,7 +116,7 @@ type partition struct {
 	// local has a download function for each segment whose object the volume cannot reference. The
 	// mount uploads these segments again.
 	local    map[int]func(context.Context, *os.File) error
-	released []marker.Record // the lost volume's references
+	released []marker.Marker // the lost volume's references
 
 	own    marker.Incarnation
 	prefix func(marker.Incarnation) string
@@ -137,7 +137,7 @@ func (r *run) newPartition(l *catalog.Log) *partition {
 	p.Compacted = l.Compacted
 	for i, s := range l.Segments {
 		c := s.Copies[0]
-		p.Records = append(p.Records, c.Record)
+		p.Records = append(p.Records, c.Marker)
 		if c.NeedsDownload() {
 			p.Records[i].Flags &^= marker.FlagShared // it gets no reference
 			p.local[i] = func(ctx context.Context, to *os.File) error {
@@ -146,11 +146,11 @@ func (r *run) newPartition(l *catalog.Log) *partition {
 					return err
 				})
 			}
-		} else if !c.Record.Shared() {
+		} else if !c.Marker.Shared() {
 			reg := *c.Registration
 			reg.Shared = ""
 			reg.Apart = reg.Apart || r.As != ""
-			p.registry[c.Record.Incarnation] = reg
+			p.registry[c.Marker.Incarnation] = reg
 		}
 	}
 	if p.own.IsZero() || r.As != "" || p.registry[p.own].Apart || p.registry[p.own].Shift != 0 {
@@ -168,8 +168,8 @@ func (r *run) newPartition(l *catalog.Log) *partition {
 	}
 	if r.As == "" {
 		for _, ref := range l.Releasable() {
-			ref.Record.Incarnation = p.incarnationFor(ref.Shared, ref.Shift)
-			p.released = append(p.released, ref.Record)
+			ref.Marker.Incarnation = p.incarnationFor(ref.Shared, ref.Shift)
+			p.released = append(p.released, ref.Marker)
 		}
 	}
 	return p

@@ -36,7 +36,7 @@ func TestRestoreShared(t *testing.T) {
 			other.Upload()
 			lost.Upload()
 			if tc.when >= 0 {
-				lost.Describe()
+				lost.WriteManifests()
 			}
 			lost.Close()
 			for i := range 5 {
@@ -101,14 +101,14 @@ func TestRestoreWithoutFirstSegment(t *testing.T) {
 	s := sim.New(sim.Options{})
 	lost := replicatest.New(t, s, "lost", 3)
 	lost.UploadFrom(replicatest.PerSegment)
-	lost.Describe()
+	lost.WriteManifests()
 	lost.Close()
 	dir := t.TempDir()
 	o := Options{Root: open(t, dir), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "lost", Explicit: true, TakeOver: true}
 	if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "t-0: offsets 0 to") {
 		t.Fatalf("the gap is not named: %v", err)
 	}
-	o.Gaps = CutAtGaps
+	o.Gaps = TruncateAtGaps
 	if result, err := Run(t.Context(), o); err != nil || result.Segments != 0 {
 		t.Fatalf("%+v, %v", result, err)
 	}

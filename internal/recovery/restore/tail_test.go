@@ -25,7 +25,7 @@ func wantLocal(t *testing.T, dir, name string, want map[uint64][]byte) {
 		t.Errorf("%s has the local segments %v, want %d", name, files, len(want))
 	}
 	for base, data := range want {
-		if got := content(t, dir, name, segment.Stem(base)+".log"); got != string(data) {
+		if got := content(t, dir, name, segment.FormatBaseOffset(base)+".log"); got != string(data) {
 			t.Errorf("the segment %d of %s has %d bytes that differ from the %d written", base, name, len(got), len(data))
 		}
 	}
@@ -56,7 +56,7 @@ func TestTail(t *testing.T) {
 	b, v, o, dir := group(t)
 	l := v.Log("t-0", [2]uint64{0, 0}, [2]uint64{3, 12}).Upload(0, 10).Tail(8, 13, 15)
 	l.Snapshot = catalogtest.EmptySnapshot()
-	v.Describe()
+	v.PutManifests()
 	fresh, batch := v.Log("u-0"), segmenttest.KafkaBatch(4, segmenttest.Time(4), [][]byte{{1}, {2}, {3}})
 	fresh.Start, fresh.Pieces = 5, [][]byte{slices.Concat(fresh.Batches(0, 4), batch)}
 	v.Backup()
@@ -68,7 +68,7 @@ func TestTail(t *testing.T) {
 	}
 	wantLocal(t, dir, "t-0", map[uint64][]byte{10: l.Batches(10, 15)})
 	wantLocal(t, dir, "u-0", map[uint64][]byte{4: batch})
-	wantFile(t, dir, "t-0/"+segment.Stem(10)+".snapshot", l.Snapshot)
+	wantFile(t, dir, "t-0/"+segment.FormatBaseOffset(10)+".snapshot", l.Snapshot)
 	wantFile(t, dir, "t-0/leader-epoch-checkpoint", []byte("0\n2\n0 0\n3 12\n"))
 	wantFile(t, dir, recoveryFile, checkpointOf("t 0 10", "u 0 4"))
 	wantFile(t, dir, watermarkFile, checkpointOf("t 0 15", "u 0 7"))
@@ -86,7 +86,7 @@ func TestTransactionsInTheTail(t *testing.T) {
 	l := v.Log("t-0")
 	l.Store(0, 1, slices.Concat(transactional(0, 7, false), transactional(1, 7, false)), nil)
 	l.Pieces = [][]byte{slices.Concat(transactional(2, 7, true), transactional(3, 8, false))}
-	v.Describe()
+	v.PutManifests()
 	v.Backup()
 	crashAt(t, o, "plant:done")
 	open := findings(mustRun(t, o), catalog.OpenTransaction)
@@ -96,7 +96,7 @@ func TestTransactionsInTheTail(t *testing.T) {
 	wantLocal(t, dir, "t-0", map[uint64][]byte{2: l.Pieces[0]})
 	aborted := make([]byte, 34) // version, producer, first offset, last offset, last stable offset
 	aborted[9], aborted[25], aborted[33] = 7, 2, 3
-	wantFile(t, dir, "t-0/"+segment.Stem(2)+".txnindex", aborted)
+	wantFile(t, dir, "t-0/"+segment.FormatBaseOffset(2)+".txnindex", aborted)
 	wantFile(t, dir, watermarkFile, checkpointOf("t 0 4"))
 }
 
@@ -104,7 +104,7 @@ func TestTransactionsInTheTail(t *testing.T) {
 func TestTailBeforeUploadedSegments(t *testing.T) {
 	_, v, o, dir := group(t)
 	l := v.Log("t-0").Upload(10, 20).Tail(0, 10)
-	v.Describe()
+	v.PutManifests()
 	v.Backup()
 	mustRun(t, o)
 	wantLocal(t, dir, "t-0", map[uint64][]byte{0: l.Batches(0, 10), 10: l.Batches(10, 20), 20: nil})
@@ -113,12 +113,12 @@ func TestTailBeforeUploadedSegments(t *testing.T) {
 
 // A damaged pack is found only during the download. It stops the partition like any gap.
 func TestGapInTheTail(t *testing.T) {
-	for name, gaps := range map[string]Gaps{"cut": CutAtGaps, "keep": KeepGaps} {
+	for name, gaps := range map[string]Gaps{"cut": TruncateAtGaps, "keep": KeepGaps} {
 		t.Run(name, func(t *testing.T) {
 			b, v, o, dir := group(t)
 			l := v.Log("t-0").Tail(0, 4, 8, 12)
 			v.Log("u-0").Upload(0, 10)
-			v.Describe()
+			v.PutManifests()
 			_, packs := v.Backup()
 			b.Corrupt(packs[1], func(data []byte) []byte { data[40] ^= 1; return data })
 			result, err := Run(t.Context(), o)
@@ -144,7 +144,7 @@ func TestGapInTheTail(t *testing.T) {
 func TestOlderStateAndTail(t *testing.T) {
 	_, v, o, dir := group(t)
 	l := v.Log("t-0").Upload(0, 10).Tail(10, 14)
-	v.Describe()
+	v.PutManifests()
 	v.Backup()
 	mustRun(t, o)
 	o.Older, o.Explicit, o.TakeOver = true, true, true

@@ -36,9 +36,9 @@ type Ring struct {
 
 	verifying chan struct{} // has an element while Verify reads the identity
 
-	// turn is a semaphore that serializes refreshes and edits. It guards the fields below it.
-	turn   chan struct{}
-	bucket bucket
+	// semaphore is a semaphore that serializes refreshes and edits. It guards the fields below it.
+	semaphore chan struct{}
+	bucket    bucket
 	loader
 
 	mu       sync.Mutex // guards the fields below; never held during I/O
@@ -78,7 +78,7 @@ type miss struct {
 // New returns a ring without sending a request. The caller must close it.
 func New(o Options) *Ring {
 	r := &Ring{
-		log: cmp.Or(o.Log, slog.New(slog.DiscardHandler)), turn: make(chan struct{}, 1), changed: make(chan struct{}),
+		log: cmp.Or(o.Log, slog.New(slog.DiscardHandler)), semaphore: make(chan struct{}, 1), changed: make(chan struct{}),
 		settings: o.Settings, epoch: 1, keys: map[string]*keyring.Key{}, missed: map[string]miss{},
 		verifying: make(chan struct{}, 1), opened: map[string][]byte{}, openers: identities{},
 		bucket: bucket{store: o.Store, cache: map[string]cachedObject{}},
@@ -385,7 +385,7 @@ func (r *Ring) schedule() *refresh {
 			r.next = nil
 			r.mu.Unlock()
 			timeout := fmt.Errorf("%w: reading the encryption keys timed out", objstore.ErrTransient)
-			ctx, cancel := context.WithTimeoutCause(objstore.WithPriority(r.life, objstore.Pressed), refreshTimeout, timeout)
+			ctx, cancel := context.WithTimeoutCause(objstore.WithPriority(r.life, objstore.DiskPressure), refreshTimeout, timeout)
 			defer cancel()
 			_, err := r.load(ctx)
 			return err
@@ -397,11 +397,11 @@ func (r *Ring) schedule() *refresh {
 // exclusively runs do while no other refresh or edit runs.
 func (r *Ring) exclusively(ctx context.Context, do func() error) error {
 	select {
-	case r.turn <- struct{}{}:
+	case r.semaphore <- struct{}{}:
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	defer func() { <-r.turn }()
+	defer func() { <-r.semaphore }()
 	return do()
 }
 

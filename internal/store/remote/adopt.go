@@ -16,8 +16,8 @@ import (
 // Adopt takes the reference that a shared marker names, on the upload that the marker describes.
 // The marker must be durable first: see [share.Group.Adopt].
 func (s Segment) Adopt(ctx context.Context, group *share.Group) error {
-	_, err := group.AdoptShifted(ctx, sharekey.Stem(s.Stem), s.Record.Hold, s.Shift, func(info objstore.Info) string {
-		return s.mismatch(info, StoredSize(s.Record), nil)
+	_, err := group.AdoptShifted(ctx, sharekey.Stem(s.Stem), s.Marker.Hold, s.Shift, func(info objstore.Info) string {
+		return s.mismatch(info, StoredSize(s.Marker), nil)
 	})
 	return err
 }
@@ -31,38 +31,38 @@ func (s Segment) Adopt(ctx context.Context, group *share.Group) error {
 // is read and verified: a plain object by compare, and an encoded object by the digest of its content,
 // because two encoders need not produce the same bytes. Damage is both share.ErrNotAdoptable and
 // objstore.ErrChecksum, and the marker is then valid.
-func (s Segment) AdoptFound(ctx context.Context, group *share.Group, partition string, local objstore.Body, compare func() error) (marker.Record, error) {
-	held, err := group.Adopt(ctx, sharekey.Stem(s.Stem), s.Record.Hold, func(info objstore.Info) string {
+func (s Segment) AdoptFound(ctx context.Context, group *share.Group, partition string, local objstore.Body, compare func() error) (marker.Marker, error) {
+	adopted, err := group.Adopt(ctx, sharekey.Stem(s.Stem), s.Marker.Hold, func(info objstore.Info) string {
 		if theirs := info.Metadata[storefmt.PartitionNameKey]; theirs != "" && theirs != partition {
 			return "belongs to the partition " + theirs
 		}
-		if theirs, err := RecordOf(group.Store, info.Metadata); err == nil && theirs.Encoding != Plain {
+		if theirs, err := MarkerOf(group.Store, info.Metadata); err == nil && theirs.Encoding != Plain {
 			return s.mismatch(info, theirs.StoredSize, nil)
 		}
 		return s.mismatch(info, local.Size, &local.CRC64NVME)
 	})
 	if err != nil {
-		return s.Record, err
+		return s.Marker, err
 	}
-	s.Record, err = withUpload(group.Store, s.Record, s.Record.UploadID, held.Log.Metadata)
+	s.Marker, err = withUpload(group.Store, s.Marker, s.Marker.UploadID, adopted.Log.Metadata)
 	if err != nil {
-		return s.Record, fmt.Errorf("%w: %s: %w", share.ErrNotAdoptable, s.Key(), err)
+		return s.Marker, fmt.Errorf("%w: %s: %w", share.ErrNotAdoptable, s.Key(), err)
 	}
 	switch {
 	case compare == nil:
 		err = s.CheckDecodable(ctx, group.Store, nil)
-	case s.Record.Encoding == Plain:
+	case s.Marker.Encoding == Plain:
 		err = compare()
 	default:
 		err = s.compareDigest(ctx, group.Store)
 	}
 	if errors.Is(err, objstore.ErrChecksum) || errors.Is(err, keyring.ErrKey) {
-		return s.Record, fmt.Errorf("%w: %w", share.ErrNotAdoptable, err)
+		return s.Marker, fmt.Errorf("%w: %w", share.ErrNotAdoptable, err)
 	}
-	if objects := s.Objects(); err == nil && len(objects) > 1 && !objects[1].Fits(held.Side) {
-		err = fmt.Errorf("%w: %s has %d bytes", share.ErrNotAdoptable, objects[1].Key, held.Side)
+	if objects := s.Objects(); err == nil && len(objects) > 1 && !objects[1].Fits(adopted.Sidecar) {
+		err = fmt.Errorf("%w: %s has %d bytes", share.ErrNotAdoptable, objects[1].Key, adopted.Sidecar)
 	}
-	return s.Record, err
+	return s.Marker, err
 }
 
 // compareDigest fails with objstore.ErrChecksum if the stored segment is damaged.
@@ -81,7 +81,7 @@ func (s Segment) mismatch(info objstore.Info, size int64, crc *uint64) string {
 	switch {
 	case info.Size != size:
 		return fmt.Sprintf("has %d bytes, not %d", info.Size, size)
-	case digest != "" && digest != fmt.Sprintf("%x", s.Record.LogHash):
+	case digest != "" && digest != fmt.Sprintf("%x", s.Marker.LogHash):
 		return "belongs to another segment, according to its metadata"
 	case info.HasCRC && crc != nil && info.CRC64NVME != *crc:
 		return "has a different checksum"

@@ -26,7 +26,7 @@ type IndexLoader func(ctx context.Context) ([]int64, error)
 // WithBatchChecks makes the chunk cache verify all bytes of o, which describes s, with the checksums
 // of the segment's batches. index is nil if no index may be used.
 func (c Cache) WithBatchChecks(o chunkcache.Object, s Segment, format segment.Format, index IndexLoader) chunkcache.Object {
-	first, last := s.Record.Start, s.Record.End
+	first, last := s.Marker.Start, s.Marker.End
 	o.Check = func(data []byte) (int64, error) { return segment.Check(data, format, first, last) }
 	o.Index = func(ctx context.Context) (starts []int64, err error) {
 		if index != nil {
@@ -52,7 +52,7 @@ func (c Cache) completeIndex(ctx context.Context, s Segment, format segment.Form
 		reader: &Reader{segment: s, store: c.Store, tables: c.Tables},
 	}
 	var complete []int64
-	for i, end := range append(slices.Clone(starts[1:]), s.Record.Size) {
+	for i, end := range append(slices.Clone(starts[1:]), s.Marker.Size) {
 		complete = append(complete, starts[i])
 		if end-starts[i] <= maxGap {
 			continue
@@ -87,7 +87,7 @@ func (w *windowReader) ReadAt(p []byte, off int64) (int, error) {
 	if off < w.at || off+int64(len(p)) > w.at+int64(len(w.window)) {
 		w.at = off
 		w.err = w.chunks.Monitor(func(store objstore.Store) (err error) {
-			w.window, err = w.reader.readFrom(w.ctx, store, off, min(headerWindow, w.reader.segment.Record.Size-off))
+			w.window, err = w.reader.readFrom(w.ctx, store, off, min(headerWindow, w.reader.segment.Marker.Size-off))
 			return err
 		})
 	}

@@ -19,7 +19,7 @@ import (
 func TestCompleteIndex(t *testing.T) {
 	const maxGap = 2 * startSpacing
 	log, _, next := segmenttest.Kafka(0, 100, 10, 10_000)
-	s := Segment{Stem: "s", Record: marker.Record{End: next - 1, Size: int64(len(log))}}
+	s := Segment{Stem: "s", Marker: marker.Marker{End: next - 1, Size: int64(len(log))}}
 	store := sim.New(sim.Options{})
 	if err := store.Put(t.Context(), s.Key(), objstore.BytesBody(bytes.Clone(log)), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
@@ -34,7 +34,7 @@ func TestCompleteIndex(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer chunks.Close()
-	batch := s.Record.Size / 100
+	batch := s.Marker.Size / 100
 	complete := func(starts ...int64) ([]int64, error) {
 		return Cache{Chunks: chunks, Store: store}.completeIndex(t.Context(), s, segment.Kafka, starts, maxGap)
 	}
@@ -42,7 +42,7 @@ func TestCompleteIndex(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, end := range append(slices.Clone(starts[1:]), s.Record.Size) {
+	for i, end := range append(slices.Clone(starts[1:]), s.Marker.Size) {
 		covered, err := segment.Check(log[starts[i]:end], segment.Kafka, 0, next)
 		if size := end - starts[i]; err != nil || covered != size || size == 0 || size > maxGap {
 			t.Errorf("[%d, %d) is not a short run of whole batches: %v", starts[i], end, err)

@@ -25,15 +25,15 @@ type Cache struct {
 // Object describes a segment for the chunk cache. The caller adds how its bytes are verified,
 // except for the block checksums of an attached segment, which the result applies itself.
 func (c Cache) Object(s Segment) chunkcache.Object {
-	o := chunkcache.Object{Key: s.cacheKey(), Size: s.Record.Size, Label: c.Label}
+	o := chunkcache.Object{Key: s.cacheKey(), Size: s.Marker.Size, Label: c.Label}
 	reader := &Reader{segment: s, store: c.Store, tables: c.Tables}
 	switch {
-	case s.Shift != 0 && s.hasSums():
+	case s.Shift != 0 && s.hasBlockChecksums():
 		blocks := &verifiedBlocks{Segment: s, store: c.Store, reader: reader}
 		o.GetFrom = (&servedRanges{Segment: s, content: blocks.get}).get
 	case s.Shift != 0:
 		o.GetFrom = (&servedRanges{Segment: s, content: reader.getFrom}).get
-	case s.Record.Encoding != Plain:
+	case s.Marker.Encoding != Plain:
 		o.Get = reader.getFrom
 	}
 	return o
@@ -41,23 +41,25 @@ func (c Cache) Object(s Segment) chunkcache.Object {
 
 // CacheKeys returns the keys under which a chunk cache may have the segment, its index and its
 // block checksums, in this order.
-func (s Segment) CacheKeys() []string { return []string{s.cacheKey(), s.index().key, s.sums().key} }
+func (s Segment) CacheKeys() []string {
+	return []string{s.cacheKey(), s.index().key, s.blockChecksums().key}
+}
 
 // Index returns the uploaded index of a segment whose marker counts an index.
 func (c Cache) Index(ctx context.Context, s Segment) ([]byte, error) {
 	return c.readPart(ctx, s, s.index())
 }
 
-// Sums returns the uploaded block checksums of a segment with marker.FlagSums. It fails with
+// BlockChecksums returns the uploaded block checksums of a segment with marker.FlagSums. It fails with
 // chunkcache.ErrBadObject if they are invalid twice.
-func (c Cache) Sums(ctx context.Context, s Segment) (*segment.Sums, error) {
-	part := s.sums()
+func (c Cache) BlockChecksums(ctx context.Context, s Segment) (*segment.BlockChecksums, error) {
+	part := s.blockChecksums()
 	for try := 0; ; try++ {
 		raw, err := c.readPart(ctx, s, part)
 		if err != nil {
 			return nil, err
 		}
-		sums, err := segment.ParseSums(raw, s.Record.Size, s.Record.LogHash)
+		sums, err := segment.ParseBlockChecksums(raw, s.Marker.Size, s.Marker.LogHash)
 		if err == nil {
 			return sums, nil
 		}
@@ -73,7 +75,7 @@ func (c Cache) Sums(ctx context.Context, s Segment) (*segment.Sums, error) {
 // for the file.
 func (c Cache) readPart(ctx context.Context, s Segment, p part) ([]byte, error) {
 	o := chunkcache.Object{Key: p.key, Size: p.offset + p.size, Label: c.Label}
-	if s.Record.Encoding != Plain {
+	if s.Marker.Encoding != Plain {
 		o.Get = (&encodedSidecar{segment: s, store: c.Store}).get
 	}
 	raw := make([]byte, p.size)
@@ -96,7 +98,7 @@ func (e *encodedSidecar) get(ctx context.Context, via objstore.Store, off, n int
 		}
 		e.content.Store(&content)
 	}
-	b, err := part{e.segment.Stem + storefmt.SideSuffix, off, n}.in(*e.content.Load())
+	b, err := part{e.segment.Stem + storefmt.SidecarSuffix, off, n}.in(*e.content.Load())
 	if err != nil {
 		return nil, err
 	}

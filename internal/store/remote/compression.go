@@ -83,7 +83,7 @@ func (c *Compression) wants(ctx context.Context, content Content) (bool, error) 
 	switch {
 	case mode == CompressOff:
 		return false, nil
-	case !c.hasRoom(0):
+	case !c.hasSpace(0):
 		return false, spoolError{ErrPressure}
 	case mode == CompressAlways:
 		return true, nil
@@ -92,9 +92,9 @@ func (c *Compression) wants(ctx context.Context, content Content) (bool, error) 
 	return ratio <= WorthwhileRatio, err
 }
 
-// hasRoom reports whether the spool files may have total bytes. They take at most half of the space
+// hasSpace reports whether the spool files may have total bytes. They take at most half of the space
 // that the broker could otherwise fill before the disk comes under pressure.
-func (c *Compression) hasRoom(total int64) bool {
+func (c *Compression) hasSpace(total int64) bool {
 	return total <= maxSpooled && (c.opt.Headroom == nil || total < c.opt.Headroom())
 }
 
@@ -137,7 +137,7 @@ type fileSpool struct {
 
 func (s *fileSpool) Write(p []byte) (int, error) {
 	s.size += int64(len(p))
-	if !s.of.hasRoom(s.of.spooled.Add(int64(len(p)))) {
+	if !s.of.hasSpace(s.of.spooled.Add(int64(len(p)))) {
 		return 0, spoolError{ErrPressure}
 	}
 	n, err := s.File.Write(p)

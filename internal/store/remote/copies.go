@@ -37,10 +37,10 @@ var conditionNames = [...]string{"usable", "without a usable sidecar object", "a
 
 func (c Condition) String() string { return conditionNames[c] }
 
-func (c Copies) stem(rec marker.Record) sharekey.Stem { return sharekey.Stem(c.Partition.Stem(rec)) }
+func (c Copies) stem(rec marker.Marker) sharekey.Stem { return sharekey.Stem(c.Partition.Stem(rec)) }
 
 // Condition inspects the upload of a shared marker without reading it, with up to three requests.
-func (c Copies) Condition(ctx context.Context, rec marker.Record) (Condition, error) {
+func (c Copies) Condition(ctx context.Context, rec marker.Marker) (Condition, error) {
 	objects := Of(c.Partition, rec).Objects()
 	worst, err := c.objectCondition(ctx, objects[0])
 	if worst >= Damaged || err != nil {
@@ -77,7 +77,7 @@ func (c Copies) objectCondition(ctx context.Context, o Object) (Condition, error
 // Listed returns the condition of a shared marker's upload according to a listing, which does not
 // show whether an object is archived. replaceable reports that the upload is not usable, and that
 // the listing has a candidate for Replacement.
-func (c Copies) Listed(listing share.Listing, rec marker.Record) (own Condition, replaceable bool) {
+func (c Copies) Listed(listing share.Listing, rec marker.Marker) (own Condition, replaceable bool) {
 	own = Missing
 	for _, l := range listing.Copies(c.Partition.Folder(rec)) {
 		if l.ID != rec.UploadID {
@@ -89,11 +89,11 @@ func (c Copies) Listed(listing share.Listing, rec marker.Record) (own Condition,
 	return own, replaceable && own != Usable
 }
 
-func (c Copies) listedCondition(l share.Copy, rec marker.Record) Condition {
+func (c Copies) listedCondition(l share.Copy, rec marker.Marker) Condition {
 	if l.Bad {
 		return Damaged
 	}
-	if objects := Of(c.Partition, rec).Objects(); len(objects) > 1 && objects[1].Suffix == storefmt.SideSuffix && !objects[1].Fits(l.Side) {
+	if objects := Of(c.Partition, rec).Objects(); len(objects) > 1 && objects[1].Suffix == storefmt.SidecarSuffix && !objects[1].Fits(l.Sidecar) {
 		return BadSidecar
 	}
 	return Usable
@@ -101,7 +101,7 @@ func (c Copies) listedCondition(l share.Copy, rec marker.Record) Condition {
 
 // Verify is Condition that also reads the upload, and marks it in the store if its segment has
 // the wrong digest.
-func (c Copies) Verify(ctx context.Context, rec marker.Record) (Condition, error) {
+func (c Copies) Verify(ctx context.Context, rec marker.Marker) (Condition, error) {
 	condition, err := c.Condition(ctx, rec)
 	if condition > BadSidecar || err != nil {
 		return condition, err
@@ -120,7 +120,7 @@ func (c Copies) Verify(ctx context.Context, rec marker.Record) (Condition, error
 }
 
 // MarkBad marks the upload of a shared marker as damaged.
-func (c Copies) MarkBad(ctx context.Context, rec marker.Record) error {
+func (c Copies) MarkBad(ctx context.Context, rec marker.Marker) error {
 	if err := c.Group.MarkBad(ctx, c.stem(rec)); err != nil {
 		return fmt.Errorf("write %s: %w", c.stem(rec).Bad(), err)
 	}
@@ -129,14 +129,14 @@ func (c Copies) MarkBad(ctx context.Context, rec marker.Record) error {
 
 // Copy is an upload from which a segment can be read.
 type Copy struct {
-	marker.Record           // the segment's record, changed to name this upload
+	marker.Marker           // the segment's record, changed to name this upload
 	Condition     Condition // Usable, BadSidecar or Damaged, according to the listing
 	deleting      bool
 }
 
 // Others returns the uploads of a shared marker's segment that are not in except, the best first.
 // It leaves out those that are archived or that this version cannot read.
-func (c Copies) Others(ctx context.Context, rec marker.Record, except ...marker.UploadID) ([]Copy, error) {
+func (c Copies) Others(ctx context.Context, rec marker.Marker, except ...marker.UploadID) ([]Copy, error) {
 	folder := c.Partition.Folder(rec)
 	listed, err := c.Group.Copies(ctx, folder)
 	if err != nil {
@@ -168,7 +168,7 @@ func (c Copies) Others(ctx context.Context, rec marker.Record, except ...marker.
 //
 // Releasing an upload may delete it. Unless it is missing already, the replacement is therefore
 // read and verified first: an archived or slightly damaged copy may be the best one that is left.
-func (c Copies) Replacement(ctx context.Context, rec marker.Record, own Condition) (next marker.Record, ok bool, err error) {
+func (c Copies) Replacement(ctx context.Context, rec marker.Marker, own Condition) (next marker.Marker, ok bool, err error) {
 	if own == Usable {
 		return next, false, nil
 	}
@@ -182,14 +182,14 @@ func (c Copies) Replacement(ctx context.Context, rec marker.Record, own Conditio
 			continue
 		}
 		if other.Condition <= worst && own != Missing {
-			other.Condition, err = c.Verify(ctx, other.Record)
+			other.Condition, err = c.Verify(ctx, other.Marker)
 			if err != nil {
 				return next, false, err
 			}
 		}
 		if other.Condition <= worst {
-			other.Hold = marker.NewHoldID()
-			return other.Record, true, nil
+			other.Hold = marker.NewRefID()
+			return other.Marker, true, nil
 		}
 	}
 	return next, false, nil
@@ -197,6 +197,6 @@ func (c Copies) Replacement(ctx context.Context, rec marker.Record, own Conditio
 
 // Adopt takes the reference that a marker from Replacement names. The marker must be a durable
 // intent first: see [share.Group.Adopt].
-func (c Copies) Adopt(ctx context.Context, rec marker.Record) error {
+func (c Copies) Adopt(ctx context.Context, rec marker.Marker) error {
 	return Of(c.Partition, rec).Adopt(ctx, c.Group)
 }

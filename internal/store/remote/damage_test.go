@@ -48,7 +48,7 @@ func TestFlippedBits(t *testing.T) {
 				} else if intact {
 					ignored++
 				}
-				got, err := s.Reader(store).ReadRange(ctx, 0, s.Record.Size)
+				got, err := s.Reader(store).ReadRange(ctx, 0, s.Marker.Size)
 				if err == nil && !bytes.Equal(got, log) || err != nil && (!errors.Is(err, remote.ErrCorrupt) || o != s.Log() || intact) {
 					t.Fatalf("%s, byte %d: a read of the segment returned %d bytes, %v", o.Key, i, len(got), err)
 				}
@@ -155,7 +155,7 @@ func TestLocalTables(t *testing.T) {
 		if gets := firstRead(s, log); gets != 1 {
 			t.Errorf("the first read after the eviction took %d GETs", gets)
 		}
-		tables.Remove(s.Record)
+		tables.Remove(s.Marker)
 		if without, again := firstRead(s, log), firstRead(s, log); without == 1 || again != 1 {
 			t.Errorf("a read without the table took %d GETs, and the next one %d", without, again)
 		}
@@ -183,7 +183,7 @@ func TestWrongKey(t *testing.T) {
 	}
 	h := remote.NewHasher()
 	_, _ = h.Write(log)
-	if s.Record.LogHash == h.Digest() || !s.HasDigest(store, h.Digest()) || s.HasDigest(store, s.Record.LogHash) {
+	if s.Marker.LogHash == h.Digest() || !s.HasDigest(store, h.Digest()) || s.HasDigest(store, s.Marker.LogHash) {
 		t.Error("the marker's digest is not keyed")
 	}
 }

@@ -13,7 +13,7 @@
 //   - [Segment.Served], [Segment.Original] and [Segment.IsLocalCopy] relate an object to the
 //     bytes that the broker sees, which differ for an attached segment.
 //   - [Segment.HasDigest] compares content with the marker, whose digest may be keyed.
-//   - [RecordOf] rebuilds a marker from an object's metadata.
+//   - [MarkerOf] rebuilds a marker from an object's metadata.
 //   - [Copies] compares the uploads of a shared segment, whose encodings may differ.
 //
 // The keys and the compression settings are attached to the store; see package storevalue.

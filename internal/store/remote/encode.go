@@ -26,9 +26,9 @@ type Content struct {
 	Log   objstore.Body // the segment's own bytes
 	// Index is the index by which reads find batch boundaries; nil if none matches the segment.
 	Index *SidecarFile
-	// Sums has seen the whole segment; nil if the segment's own checksums verify its bytes.
-	Sums   *segment.SumsWriter
-	Others []SidecarFile // the remaining sidecar files
+	// BlockChecksums has seen the whole segment; nil if the segment's own checksums verify its bytes.
+	BlockChecksums *segment.BlockChecksumsWriter
+	Others         []SidecarFile // the remaining sidecar files
 
 	Key      *keyring.Key // the store's active key; nil if the upload is not encrypted
 	SpoolDir int          // a descriptor of a directory on the volume's disk; see [Compression]
@@ -36,27 +36,27 @@ type Content struct {
 
 // Describe returns the marker of an uncompressed upload of c, given one with the segment's offsets,
 // size and XXH3-128. It reads nothing. The result is enough to find and adopt a shared upload.
-func (c Content) Describe(rec marker.Record) marker.Record {
+func (c Content) Describe(rec marker.Marker) marker.Marker {
 	if c.Index != nil {
 		rec.IndexSize = c.Index.Size
 	}
-	if c.Sums != nil {
-		rec.Flags |= marker.FlagSums
+	if c.BlockChecksums != nil {
+		rec.Flags |= marker.FlagBlockChecksums
 	}
-	if c.Index != nil || c.Sums != nil || len(c.Others) > 0 {
-		rec.Flags |= marker.FlagSide
+	if c.Index != nil || c.BlockChecksums != nil || len(c.Others) > 0 {
+		rec.Flags |= marker.FlagSidecar
 	}
 	if c.Key != nil {
-		rec = EncryptedRecord(rec, c.Key)
+		rec = EncryptedMarker(rec, c.Key)
 	}
 	return rec
 }
 
-// EncryptedRecord returns the marker for an upload that is encrypted with key and not compressed,
+// EncryptedMarker returns the marker for an upload that is encrypted with key and not compressed,
 // given the segment's marker with its XXH3-128. The keyed digest also gives a shared segment another
 // folder, so a volume that encrypts never finds a plain upload.
-func EncryptedRecord(rec marker.Record, key *keyring.Key) marker.Record {
-	rec.Flags |= marker.FlagSide
+func EncryptedMarker(rec marker.Marker, key *keyring.Key) marker.Marker {
+	rec.Flags |= marker.FlagSidecar
 	rec.Encoding, rec.StoredSize, rec.LogHash = Encrypted, codec.EncryptedSize(rec.Size), key.Digest(rec.LogHash)
 	return rec
 }
@@ -69,7 +69,7 @@ type Body struct {
 
 // Encoded is an upload that is ready to be put. The caller must close it.
 type Encoded struct {
-	Record marker.Record
+	Marker marker.Marker
 	Bodies []Body // in the order in which they must be put: the segment's object comes last
 
 	free []func()
@@ -85,7 +85,7 @@ func (e *Encoded) Close() {
 // Encode returns the objects of an upload. rec is the result of [Content.Describe]. The returned
 // marker has another encoding and stored size if the objects are compressed. Encode may fail with
 // ErrChanged.
-func Encode(ctx context.Context, store objstore.Store, rec marker.Record, c Content) (*Encoded, error) {
+func Encode(ctx context.Context, store objstore.Store, rec marker.Marker, c Content) (*Encoded, error) {
 	if test, ok := storevalue.Get[TestEncoding](store); ok && c.Key == nil && test.Use() {
 		rec.Encoding = test.Number()
 		return encoder{store: store, content: c, test: test}.encode(ctx, rec)
@@ -117,8 +117,8 @@ type encoder struct {
 	test        TestEncoding
 }
 
-func (e encoder) encode(ctx context.Context, rec marker.Record) (_ *Encoded, err error) {
-	out := &Encoded{Record: rec}
+func (e encoder) encode(ctx context.Context, rec marker.Marker) (_ *Encoded, err error) {
+	out := &Encoded{Marker: rec}
 	defer func() {
 		if err != nil {
 			out.Close()
@@ -130,9 +130,9 @@ func (e encoder) encode(ctx context.Context, rec marker.Record) (_ *Encoded, err
 	}
 	files := e.content.sidecarFiles(rec)
 	if rec.Encoding != Plain {
-		out.Record.Flags |= marker.FlagSide
-		out.Record.StoredSize = log.Size
-		table, err := Segment{Record: out.Record}.tableOf(ctx, e.store, log.R)
+		out.Marker.Flags |= marker.FlagSidecar
+		out.Marker.StoredSize = log.Size
+		table, err := Segment{Marker: out.Marker}.tableOf(ctx, e.store, log.R)
 		if err != nil {
 			return nil, fmt.Errorf("open the encoded segment: %w", err)
 		}
@@ -143,7 +143,7 @@ func (e encoder) encode(ctx context.Context, rec marker.Record) (_ *Encoded, err
 		if err != nil {
 			return nil, err
 		}
-		sidecar, err := e.wrap(ctx, out, storefmt.SideSuffix, content)
+		sidecar, err := e.wrap(ctx, out, storefmt.SidecarSuffix, content)
 		if err != nil {
 			return nil, err
 		}
@@ -155,7 +155,7 @@ func (e encoder) encode(ctx context.Context, rec marker.Record) (_ *Encoded, err
 
 // wrap applies the layers to the content of one of out's objects.
 func (e encoder) wrap(ctx context.Context, out *Encoded, suffix string, body objstore.Body) (_ Body, err error) {
-	label := labelOf(out.Record, suffix)
+	label := labelOf(out.Marker, suffix)
 	if e.test != nil {
 		body, err = e.test.Encode(body)
 	}
@@ -175,13 +175,13 @@ func (e encoder) wrap(ctx context.Context, out *Encoded, suffix string, body obj
 }
 
 // sidecarFiles returns the files of the sidecar object in their order.
-func (c Content) sidecarFiles(rec marker.Record) (files []SidecarFile) {
+func (c Content) sidecarFiles(rec marker.Marker) (files []SidecarFile) {
 	if c.Index != nil {
 		files = append(files, *c.Index)
 	}
-	if c.Sums != nil {
-		raw := c.Sums.Marshal(rec.LogHash)
-		files = append(files, SidecarFile{Suffix: storefmt.SumsSuffix, Size: int64(len(raw)), R: bytes.NewReader(raw)})
+	if c.BlockChecksums != nil {
+		raw := c.BlockChecksums.Marshal(rec.LogHash)
+		files = append(files, SidecarFile{Suffix: storefmt.ChecksumsSuffix, Size: int64(len(raw)), R: bytes.NewReader(raw)})
 	}
 	return append(files, c.Others...)
 }

@@ -55,8 +55,8 @@ func TestCompressionYields(t *testing.T) {
 			e, err := encode(t.Context(), store, dir, tc.log, tc.log[:16], bytes.NewReader(tc.log))
 			must(t, err)
 			defer e.Close()
-			if compressed := e.Record.Encoding&remote.Compressed != 0; compressed != tc.compressed || skipped != tc.skipped || !remote.IsEncrypted(e.Record) {
-				t.Errorf("the encoding is %d; skipped is %v", e.Record.Encoding, skipped)
+			if compressed := e.Marker.Encoding&remote.Compressed != 0; compressed != tc.compressed || skipped != tc.skipped || !remote.IsEncrypted(e.Marker) {
+				t.Errorf("the encoding is %d; skipped is %v", e.Marker.Encoding, skipped)
 			}
 		})
 	}
@@ -72,8 +72,8 @@ func TestSpoolsShareTheHeadroom(t *testing.T) {
 		e, err := encode(t.Context(), store, tempDir(t), log, log[:16], bytes.NewReader(log))
 		must(t, err)
 		t.Cleanup(e.Close)
-		if e.Record.Encoding != want {
-			t.Fatalf("the encoding is %d instead of %d", e.Record.Encoding, want)
+		if e.Marker.Encoding != want {
+			t.Fatalf("the encoding is %d instead of %d", e.Marker.Encoding, want)
 		}
 		return e
 	}

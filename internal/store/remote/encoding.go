@@ -30,12 +30,12 @@ var (
 	// objstore.ErrChecksum.
 	ErrCorrupt = codec.ErrCorrupt
 
-	// ErrLaterObject means that an object has an unknown format version or encoding.
-	ErrLaterObject = errors.New("the object was written by a later version of tierfs, in a format that this version cannot read")
+	// ErrNewerObject means that an object has an unknown format version or encoding.
+	ErrNewerObject = errors.New("the object was written by a later version of tierfs, in a format that this version cannot read")
 )
 
 // IsEncrypted reports whether the objects of an upload are encrypted, and its digest is keyed.
-func IsEncrypted(rec marker.Record) bool {
+func IsEncrypted(rec marker.Marker) bool {
 	return rec.Encoding == Encrypted || rec.Encoding == Compressed|Encrypted
 }
 
@@ -43,11 +43,11 @@ func IsEncrypted(rec marker.Record) bool {
 // encrypted upload has a keyed digest, so the result is false as long as its key is not loaded. A
 // read of the object loads the key.
 func (s Segment) HasDigest(store objstore.Store, plain marker.Digest) bool {
-	if !IsEncrypted(s.Record) {
-		return plain == s.Record.LogHash
+	if !IsEncrypted(s.Marker) {
+		return plain == s.Marker.LogHash
 	}
 	for _, key := range keyring.Of(store).Loaded() {
-		if key.Digest(plain) == s.Record.LogHash {
+		if key.Digest(plain) == s.Marker.LogHash {
 			return true
 		}
 	}
@@ -56,7 +56,7 @@ func (s Segment) HasDigest(store objstore.Store, plain marker.Digest) bool {
 
 // labelOf returns the label of an upload's object. It depends only on the segment, so that an
 // object can be copied to another key.
-func labelOf(rec marker.Record, suffix string) codec.Label {
+func labelOf(rec marker.Marker, suffix string) codec.Label {
 	le := binary.LittleEndian
 	b := append(le.AppendUint64(le.AppendUint64(nil, rec.Start), uint64(rec.Size)), rec.LogHash[:]...)
 	return xxh3.Hash128(append(b, suffix...)).Bytes()
@@ -107,7 +107,7 @@ func layersOf(store objstore.Store, encoding uint32) ([]layer, error) {
 			return e.Open(read, storedSize)
 		}}, nil
 	}
-	return nil, fmt.Errorf("%w: encoding %d", ErrLaterObject, encoding)
+	return nil, fmt.Errorf("%w: encoding %d", ErrNewerObject, encoding)
 }
 
 // encodedObject is an object whose layers can be opened.

@@ -27,9 +27,9 @@ const (
 	IncarnationKey = "incarnation"
 )
 
-// Metadata returns the metadata of the segment's object, from which [RecordOf] rebuilds the marker.
+// Metadata returns the metadata of the segment's object, from which [MarkerOf] rebuilds the marker.
 // The keys consist of letters and digits, because stores change all other characters.
-func Metadata(rec marker.Record) map[string]string {
+func Metadata(rec marker.Marker) map[string]string {
 	m := map[string]string{
 		"formatversion":  strconv.Itoa(firstVersion),
 		"startoffset":    strconv.FormatUint(rec.Start, 10),
@@ -56,7 +56,7 @@ func Metadata(rec marker.Record) map[string]string {
 
 // Metadata is [Metadata] for the upload of a segment that may be attached.
 func (s Segment) Metadata() map[string]string {
-	m := Metadata(s.Record)
+	m := Metadata(s.Marker)
 	if s.Shift != 0 {
 		m["formatversion"], m[shiftKey] = strconv.Itoa(latestVersion), strconv.Itoa(int(s.Shift))
 	}
@@ -70,14 +70,14 @@ func ShiftOf(metadata map[string]string) kafkalog.Shift {
 	return kafkalog.Shift(shift)
 }
 
-// RecordOf returns the marker of a segment from the metadata of its object in store. It makes no
-// request, and fails with ErrLaterObject or ErrMetadata.
-func RecordOf(store objstore.Store, metadata map[string]string) (marker.Record, error) {
+// MarkerOf returns the marker of a segment from the metadata of its object in store. It makes no
+// request, and fails with ErrNewerObject or ErrMetadata.
+func MarkerOf(store objstore.Store, metadata map[string]string) (marker.Marker, error) {
 	if v, err := strconv.Atoi(metadata["formatversion"]); err == nil && v > latestVersion {
-		return marker.Record{}, fmt.Errorf("%w: version %d", ErrLaterObject, v)
+		return marker.Marker{}, fmt.Errorf("%w: version %d", ErrNewerObject, v)
 	}
 	m := metadataReader{from: metadata}
-	rec := marker.Record{
+	rec := marker.Marker{
 		Start: m.unsigned("startoffset"), End: m.unsigned("endoffset"),
 		Size: m.signed("size"), IndexSize: m.signed("indexsize"),
 		FirstTimestamp: m.signed("starttimestamp"), MaxTimestamp: m.signed("maxtimestamp"),
@@ -88,7 +88,7 @@ func RecordOf(store objstore.Store, metadata map[string]string) (marker.Record, 
 			_, err = layersOf(store, uint32(number))
 		}
 		if err != nil {
-			return marker.Record{}, fmt.Errorf("%w: encoding %s", ErrLaterObject, e)
+			return marker.Marker{}, fmt.Errorf("%w: encoding %s", ErrNewerObject, e)
 		}
 		rec.Encoding, rec.StoredSize = uint32(number), m.signed("storedsize")
 	}
@@ -108,15 +108,15 @@ func RecordOf(store objstore.Store, metadata map[string]string) (marker.Record, 
 		err = rec.Validate()
 	}
 	if err != nil {
-		return marker.Record{}, fmt.Errorf("%w: %w", ErrMetadata, err)
+		return marker.Marker{}, fmt.Errorf("%w: %w", ErrMetadata, err)
 	}
 	return rec, nil
 }
 
 // withUpload returns rec for another upload of the same segment, given that upload's metadata. The
 // encoding and the sidecar object, and so the size of the index, are those of the uploader.
-func withUpload(store objstore.Store, rec marker.Record, id marker.UploadID, metadata map[string]string) (marker.Record, error) {
-	theirs, err := RecordOf(store, metadata)
+func withUpload(store objstore.Store, rec marker.Marker, id marker.UploadID, metadata map[string]string) (marker.Marker, error) {
+	theirs, err := MarkerOf(store, metadata)
 	if err != nil {
 		return rec, err
 	}

@@ -33,7 +33,7 @@ func (s Segment) StrictReader(store objstore.Store) *Reader {
 }
 
 // GetRange is [objstore.Store.GetRange] in the offsets of the segment. The call and the body may
-// also fail with ErrCorrupt, and the call with ErrLaterObject or keyring.ErrKey. For a plain object,
+// also fail with ErrCorrupt, and the call with ErrNewerObject or keyring.ErrKey. For a plain object,
 // the result is the store's own response body.
 func (r *Reader) GetRange(ctx context.Context, off, n int64) (io.ReadCloser, error) {
 	return r.getFrom(ctx, r.store, off, n)
@@ -41,10 +41,10 @@ func (r *Reader) GetRange(ctx context.Context, off, n int64) (io.ReadCloser, err
 
 // getFrom is GetRange with the requests sent to store, which is r.store or has the same objects.
 func (r *Reader) getFrom(ctx context.Context, store objstore.Store, off, n int64) (io.ReadCloser, error) {
-	if r.segment.Record.Encoding == Plain {
+	if r.segment.Marker.Encoding == Plain {
 		return store.GetRange(ctx, r.segment.Key(), off, n)
 	}
-	if size := r.segment.Record.Size; off < 0 || n <= 0 || n > size-off {
+	if size := r.segment.Marker.Size; off < 0 || n <= 0 || n > size-off {
 		return nil, fmt.Errorf("%w: %d bytes at %d of %d decoded bytes", objstore.ErrRange, n, off, size)
 	}
 	decoder, err := r.open(ctx, store)
@@ -71,7 +71,7 @@ func (r *Reader) open(ctx context.Context, store objstore.Store) (codec.Decoder,
 	if err != nil {
 		return nil, err
 	}
-	decoder, err := o.openTable(ctx, r.tables.load(s.Record))
+	decoder, err := o.openTable(ctx, r.tables.load(s.Marker))
 	if errors.Is(err, ErrCorrupt) {
 		var table []byte
 		decoder, table, err = o.open(ctx, readFunc(ctx, store, s.Key()))
@@ -84,7 +84,7 @@ func (r *Reader) open(ctx context.Context, store objstore.Store) (codec.Decoder,
 			}
 		}
 		if err == nil {
-			r.tables.save(s.Record, table)
+			r.tables.save(s.Marker, table)
 		}
 	}
 	if err != nil {
@@ -98,7 +98,7 @@ func (r *Reader) open(ctx context.Context, store objstore.Store) (codec.Decoder,
 // before a chunk is opened, so the damage that a read has found may be in the table.
 func (r *Reader) forgetTable() {
 	r.suspect.Store(true)
-	r.tables.Remove(r.segment.Record)
+	r.tables.Remove(r.segment.Marker)
 	r.decoder.Store(nil)
 }
 

@@ -46,7 +46,7 @@ func text(n int) []byte {
 func encode(ctx context.Context, store objstore.Store, spoolDir int, log, index []byte, from io.ReaderAt) (*remote.Encoded, error) {
 	h := remote.NewHasher()
 	_, _ = h.Write(log)
-	rec := marker.Record{Size: int64(len(log)), LogHash: h.Digest(), Incarnation: marker.NewIncarnation(), UploadID: 1}
+	rec := marker.Marker{Size: int64(len(log)), LogHash: h.Digest(), Incarnation: marker.NewIncarnation(), UploadID: 1}
 	key, err := keyring.Of(store).Active(ctx)
 	if err != nil {
 		return nil, err
@@ -93,8 +93,8 @@ func upload(t *testing.T, encoding uint32, log, index []byte) (*sim.Store, objst
 	bare := sim.New(sim.Options{})
 	store := withEncoding(t, bare, encoding)
 	s := put(t, store, "p/s", log, index)
-	if s.Record.Encoding != encoding {
-		t.Fatalf("the upload has encoding %d instead of %d", s.Record.Encoding, encoding)
+	if s.Marker.Encoding != encoding {
+		t.Fatalf("the upload has encoding %d instead of %d", s.Marker.Encoding, encoding)
 	}
 	return bare, store, s
 }
@@ -105,9 +105,9 @@ func put(t *testing.T, store objstore.Store, stem string, log, index []byte) rem
 	must(t, err)
 	defer e.Close()
 	for _, b := range e.Bodies {
-		must(t, store.Put(t.Context(), stem+b.Suffix, b.Body, objstore.PutOptions{Metadata: remote.Metadata(e.Record)}))
+		must(t, store.Put(t.Context(), stem+b.Suffix, b.Body, objstore.PutOptions{Metadata: remote.Metadata(e.Marker)}))
 	}
-	return remote.Segment{Stem: stem, Record: e.Record}
+	return remote.Segment{Stem: stem, Marker: e.Marker}
 }
 
 // The marker describes the stored objects, whether they are larger or smaller than their content,
@@ -130,13 +130,13 @@ func TestUploadAndRead(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			ctx, log := t.Context(), tc.content
 			bare, store, s := upload(t, tc.encoding, log, log[:4000])
-			if stored := remote.StoredSize(s.Record); cmp.Compare(stored, size) != tc.grows {
+			if stored := remote.StoredSize(s.Marker); cmp.Compare(stored, size) != tc.grows {
 				t.Errorf("%d bytes are stored as %d", size, stored)
 			}
 			for _, o := range s.Objects() {
 				info, err := store.Head(ctx, o.Key)
 				must(t, err)
-				if rec, err := remote.RecordOf(store, info.Metadata); !o.Fits(info.Size) || rec != s.Record || err != nil {
+				if rec, err := remote.MarkerOf(store, info.Metadata); !o.Fits(info.Size) || rec != s.Marker || err != nil {
 					t.Errorf("%+v has %d bytes and the marker %+v, %v", o, info.Size, rec, err)
 				}
 			}
@@ -176,7 +176,7 @@ func (s fixedBody) GetRange(context.Context, string, int64, int64) (io.ReadClose
 // Nothing stands between a plain object's response body and its reader, so no byte is copied.
 func TestPlainReadsAreDirect(t *testing.T) {
 	store := fixedBody{body: io.NopCloser(new(bytes.Reader))}
-	s := remote.Segment{Stem: "p/s", Record: marker.Record{Size: 10}}
+	s := remote.Segment{Stem: "p/s", Marker: marker.Marker{Size: 10}}
 	if body, err := s.Reader(store).GetRange(t.Context(), 0, 10); body != store.body || err != nil {
 		t.Errorf("the body is a %T, %v", body, err)
 	}
@@ -190,9 +190,9 @@ func TestUnknownEncoding(t *testing.T) {
 	bare, _, s := upload(t, remotetest.Number, randomBytes(100), randomBytes(16))
 	_, read := s.Reader(bare).GetRange(t.Context(), 0, 10)
 	_, sidecar := s.ReadIndex(t.Context(), bare)
-	_, metadata := remote.RecordOf(bare, remote.Metadata(s.Record))
+	_, metadata := remote.MarkerOf(bare, remote.Metadata(s.Marker))
 	for i, err := range []error{read, sidecar, s.CheckDecodable(t.Context(), bare, nil), metadata} {
-		if !errors.Is(err, remote.ErrLaterObject) {
+		if !errors.Is(err, remote.ErrNewerObject) {
 			t.Errorf("call %d: %v", i, err)
 		}
 	}

@@ -10,17 +10,17 @@ import (
 // Segment is one upload of a segment.
 type Segment struct {
 	Stem   string // the keys of the upload's objects without their suffixes
-	Record marker.Record
+	Marker marker.Marker
 	Shift  kafkalog.Shift // not zero for an attached segment; see [Segment.Served]
 }
 
 // Of returns the upload that a marker of a partition names.
-func Of(partition storefmt.Registration, rec marker.Record) Segment {
+func Of(partition storefmt.Registration, rec marker.Marker) Segment {
 	return Segment{partition.Stem(rec), rec, partition.Shift}
 }
 
 // StoredSize returns the size in bytes of the object that contains a marker's segment.
-func StoredSize(rec marker.Record) int64 {
+func StoredSize(rec marker.Marker) int64 {
 	if rec.Encoding == Plain {
 		return rec.Size
 	}
@@ -45,24 +45,24 @@ func (o Object) Fits(size int64) bool {
 func (s Segment) Key() string { return s.Stem + storefmt.LogSuffix }
 
 // Log returns the object that contains the segment.
-func (s Segment) Log() Object { return s.object(storefmt.LogSuffix, StoredSize(s.Record)) }
+func (s Segment) Log() Object { return s.object(storefmt.LogSuffix, StoredSize(s.Marker)) }
 
 // Objects returns the segment's object, followed by its sidecar object. An upload in the old format
 // has one object per sidecar file, and only those that reads use are returned.
 func (s Segment) Objects() []Object {
 	objects := []Object{s.Log()}
 	var sums int64
-	if s.hasSums() {
-		sums = segment.SumsSize(s.Record.Size)
+	if s.hasBlockChecksums() {
+		sums = segment.BlockChecksumsSize(s.Marker.Size)
 	}
 	if s.hasSidecar() {
-		return append(objects, s.sidecarObject(s.Record.IndexSize+sums+sidecarTrailer))
+		return append(objects, s.sidecarObject(s.Marker.IndexSize+sums+sidecarTrailer))
 	}
-	if s.Record.IndexSize > 0 {
-		objects = append(objects, s.object(storefmt.IndexSuffix, s.Record.IndexSize))
+	if s.Marker.IndexSize > 0 {
+		objects = append(objects, s.object(storefmt.IndexSuffix, s.Marker.IndexSize))
 	}
 	if sums > 0 {
-		objects = append(objects, s.object(storefmt.SumsSuffix, sums))
+		objects = append(objects, s.object(storefmt.ChecksumsSuffix, sums))
 	}
 	return objects
 }
@@ -70,21 +70,21 @@ func (s Segment) Objects() []Object {
 // Required returns the objects that the store must have before the segment is evicted: the
 // segment's object, and the object with the block checksums if reads need those.
 func (s Segment) Required() []Object {
-	if !s.hasSums() {
+	if !s.hasBlockChecksums() {
 		return []Object{s.Log()}
 	}
-	sums := s.sums()
+	sums := s.blockChecksums()
 	if s.hasSidecar() {
 		return []Object{s.Log(), s.sidecarObject(sums.offset + sums.size)}
 	}
-	return []Object{s.Log(), s.object(storefmt.SumsSuffix, sums.size)}
+	return []Object{s.Log(), s.object(storefmt.ChecksumsSuffix, sums.size)}
 }
 
 // IndexKey returns the key of the object that contains the index.
 func (s Segment) IndexKey() string { return s.index().key }
 
-func (s Segment) hasSums() bool    { return s.Record.Flags&marker.FlagSums != 0 }
-func (s Segment) hasSidecar() bool { return s.Record.Flags&marker.FlagSide != 0 }
+func (s Segment) hasBlockChecksums() bool { return s.Marker.Flags&marker.FlagBlockChecksums != 0 }
+func (s Segment) hasSidecar() bool        { return s.Marker.Flags&marker.FlagSidecar != 0 }
 
 func (s Segment) object(suffix string, size int64) Object {
 	return Object{Key: s.Stem + suffix, Suffix: suffix, Size: size}
@@ -92,10 +92,10 @@ func (s Segment) object(suffix string, size int64) Object {
 
 // sidecarObject returns the sidecar object, whose content has at least minSize bytes.
 func (s Segment) sidecarObject(minSize int64) Object {
-	if s.Record.Encoding != Plain {
+	if s.Marker.Encoding != Plain {
 		minSize = 1 // an encoding may shrink the content
 	}
-	o := s.object(storefmt.SideSuffix, minSize)
+	o := s.object(storefmt.SidecarSuffix, minSize)
 	o.AtLeast = true
 	return o
 }
@@ -109,16 +109,16 @@ type part struct {
 // index locates the index that the marker counts.
 func (s Segment) index() part {
 	if s.hasSidecar() {
-		return part{s.Stem + storefmt.SideSuffix, 0, s.Record.IndexSize}
+		return part{s.Stem + storefmt.SidecarSuffix, 0, s.Marker.IndexSize}
 	}
-	return part{s.Stem + storefmt.IndexSuffix, 0, s.Record.IndexSize}
+	return part{s.Stem + storefmt.IndexSuffix, 0, s.Marker.IndexSize}
 }
 
-// sums locates the block checksums of a marker with marker.FlagSums.
-func (s Segment) sums() part {
-	size := segment.SumsSize(s.Record.Size)
+// blockChecksums locates the block checksums of a marker with marker.FlagSums.
+func (s Segment) blockChecksums() part {
+	size := segment.BlockChecksumsSize(s.Marker.Size)
 	if s.hasSidecar() {
-		return part{s.Stem + storefmt.SideSuffix, s.Record.IndexSize, size}
+		return part{s.Stem + storefmt.SidecarSuffix, s.Marker.IndexSize, size}
 	}
-	return part{s.Stem + storefmt.SumsSuffix, 0, size}
+	return part{s.Stem + storefmt.ChecksumsSuffix, 0, size}
 }

@@ -23,22 +23,22 @@ func TestObjects(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := storefmt.Registration{Prefix: storefmt.PartitionKey("p", "v", "t-0", inc)}
-	rec := marker.Record{Start: 42, Size: 100, IndexSize: 8, Incarnation: inc, UploadID: id, Flags: marker.FlagSums}
+	rec := marker.Marker{Start: 42, Size: 100, IndexSize: 8, Incarnation: inc, UploadID: id, Flags: marker.FlagBlockChecksums}
 	base := "p/v/t-0/" + incarnation + "/00000000000000000042-0123456789abcdef"
-	sums := segment.SumsSize(100)
+	sums := segment.BlockChecksumsSize(100)
 	want := []Object{{base + ".log", ".log", 100, false}, {base + ".index", ".index", 8, false}, {base + ".sums", ".sums", sums, false}}
 	if got := Of(r, rec).Objects(); !slices.Equal(got, want) {
 		t.Errorf("got %v", got)
 	}
-	if i, s := Of(r, rec).index(), Of(r, rec).sums(); i != (part{base + ".index", 0, 8}) || s != (part{base + ".sums", 0, sums}) {
+	if i, s := Of(r, rec).index(), Of(r, rec).blockChecksums(); i != (part{base + ".index", 0, 8}) || s != (part{base + ".sums", 0, sums}) {
 		t.Errorf("the index is at %v, the sums at %v", i, s)
 	}
-	rec.Flags |= marker.FlagSide
-	side := Object{base + ".side", ".side", 8 + sums + sidecarTrailer, true}
-	if got := Of(r, rec).Objects(); !slices.Equal(got, []Object{want[0], side}) || side.Fits(side.Size-1) || !side.Fits(side.Size+1) {
+	rec.Flags |= marker.FlagSidecar
+	sidecar := Object{base + ".side", ".side", 8 + sums + sidecarTrailer, true}
+	if got := Of(r, rec).Objects(); !slices.Equal(got, []Object{want[0], sidecar}) || sidecar.Fits(sidecar.Size-1) || !sidecar.Fits(sidecar.Size+1) {
 		t.Errorf("with all side files in one: %v", got)
 	}
-	if i, s := Of(r, rec).index(), Of(r, rec).sums(); i != (part{base + ".side", 0, 8}) || s != (part{base + ".side", 8, sums}) {
+	if i, s := Of(r, rec).index(), Of(r, rec).blockChecksums(); i != (part{base + ".side", 0, 8}) || s != (part{base + ".side", 8, sums}) {
 		t.Errorf("the index is at %v, the sums at %v", i, s)
 	}
 	rec.IndexSize, rec.Flags = 0, 0
@@ -55,9 +55,9 @@ func TestSharedObjects(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := storefmt.Registration{Prefix: storefmt.PartitionKey("p", "v", "t-0", inc), Shared: storefmt.SharedKey("q", "c", "t-0")}
-	rec := marker.Record{
+	rec := marker.Marker{
 		Start: 42, Size: 100, IndexSize: 8, Incarnation: inc, UploadID: 0xab, LogHash: marker.Digest{0: 0x12, 15: 0x34},
-		Flags: marker.FlagSide | marker.FlagShared, Hold: 0xcd,
+		Flags: marker.FlagSidecar | marker.FlagShared, Hold: 0xcd,
 	}
 	base := "q/_shared/c/t-0/00000000000000000042-12000000000000000000000000000034/00000000000000ab"
 	want := []Object{{base + ".log", ".log", 100, false}, {base + ".side", ".side", 8 + sidecarTrailer, true}}

@@ -73,7 +73,7 @@ type Original struct {
 func (s Segment) Original(ctx context.Context, store objstore.Store) (o Original, ok bool, err error) {
 	o = Original{segment: s, store: store}
 	if s.Shift == 0 {
-		if IsEncrypted(s.Record) {
+		if IsEncrypted(s.Marker) {
 			_, err = s.Reader(store).open(ctx, store)
 		}
 		if isObjectFault(err) { // the keys that are loaded may still match
@@ -106,7 +106,7 @@ func (o Original) Matches(digest marker.Digest) bool {
 // IsCopy reports whether r begins with a copy of the served bytes. An error is that of r.
 func (o Original) IsCopy(r io.Reader) (bool, error) {
 	hash := xxh3.New()
-	size := o.segment.Record.Size
+	size := o.segment.Marker.Size
 	n, err := io.CopyBuffer(hash, io.LimitReader(r, size), make([]byte, min(max(size, 1), 1<<20)))
 	return err == nil && n == size && o.Matches(hash.Sum128().Bytes()), err
 }
@@ -117,14 +117,14 @@ func (o Original) IsCopy(r io.Reader) (bool, error) {
 // and timestamp, which an unverified segment never has. Any other error is that of r.
 func (s Segment) IsLocalCopy(store objstore.Store, r io.Reader) (bool, error) {
 	if s.Shift == 0 {
-		if IsEncrypted(s.Record) && len(keyring.Of(store).Loaded()) == 0 {
+		if IsEncrypted(s.Marker) && len(keyring.Of(store).Loaded()) == 0 {
 			return false, fmt.Errorf("%w: the local copy of an encrypted segment cannot be verified", keyring.ErrKey)
 		}
 		return Original{segment: s, store: store}.IsCopy(r)
 	}
-	in := &watchedReader{r: io.LimitReader(r, s.Record.Size)}
-	found, err := segment.Walk(in, s.Record.Size, s.Record.Start, segment.Kafka, nil)
-	return err == nil && !s.hasSums() && found.End == s.Record.End && found.MaxTimestamp == s.Record.MaxTimestamp, in.err
+	in := &watchedReader{r: io.LimitReader(r, s.Marker.Size)}
+	found, err := segment.Walk(in, s.Marker.Size, s.Marker.Start, segment.Kafka, nil)
+	return err == nil && !s.hasBlockChecksums() && found.End == s.Marker.End && found.MaxTimestamp == s.Marker.MaxTimestamp, in.err
 }
 
 // watchedReader records the error of a reader, to tell it from an error about the data.

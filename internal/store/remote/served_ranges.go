@@ -52,7 +52,7 @@ func (r *servedRanges) get(ctx context.Context, store objstore.Store, batch, off
 		from, skip = off, start+size-off
 	}
 	// The range may end inside a header, which is rewritten only as a whole.
-	body, err := r.content(ctx, store, from, min(off+n+kafkalog.HeaderSize, r.Record.Size)-from)
+	body, err := r.content(ctx, store, from, min(off+n+kafkalog.HeaderSize, r.Marker.Size)-from)
 	if err != nil {
 		return nil, err
 	}
@@ -70,17 +70,17 @@ func (r *servedRanges) find(ctx context.Context, store objstore.Store, batch, of
 	start = max(batch, r.knownStart(off))
 	var window []byte // the content from start on
 	for next := int64(minWindow); ; {
-		if int64(len(window)) < min(kafkalog.HeaderSize, r.Record.Size-start) {
-			if window, err = r.read(ctx, store, start, min(next, off+kafkalog.HeaderSize-start, r.Record.Size-start)); err != nil {
+		if int64(len(window)) < min(kafkalog.HeaderSize, r.Marker.Size-start) {
+			if window, err = r.read(ctx, store, start, min(next, off+kafkalog.HeaderSize-start, r.Marker.Size-start)); err != nil {
 				return 0, 0, err
 			}
 			next = min(2*next, maxWindow)
 		}
 		size, ok := kafkalog.BatchSize(window)
 		switch {
-		case r.hasSums() && !ok:
+		case r.hasBlockChecksums() && !ok:
 			return start, 0, nil
-		case !r.hasSums() && !(ok && r.isPlausible(window, start+size)):
+		case !r.hasBlockChecksums() && !(ok && r.isPlausible(window, start+size)):
 			return 0, 0, r.noBatch()
 		}
 		r.remember(start)
@@ -98,7 +98,7 @@ func (r *servedRanges) find(ctx context.Context, store objstore.Store, batch, of
 // isPlausible reports whether a batch with this header and end can be in the verified segment.
 func (r *servedRanges) isPlausible(header []byte, end int64) bool {
 	offset := binary.BigEndian.Uint64(header)
-	return offset >= r.Record.Start && offset <= r.Record.End && end <= r.Record.Size
+	return offset >= r.Marker.Start && offset <= r.Marker.End && end <= r.Marker.Size
 }
 
 func (r *servedRanges) read(ctx context.Context, store objstore.Store, off, n int64) ([]byte, error) {
@@ -151,7 +151,7 @@ func (b *servedBody) Read(p []byte) (int, error) {
 	switch {
 	case b.left == 0:
 		return 0, io.EOF
-	case b.shifted.Lost() && !b.ranges.hasSums():
+	case b.shifted.Lost() && !b.ranges.hasBlockChecksums():
 		return 0, b.ranges.noBatch()
 	}
 	n, err := b.shifted.Read(p[:min(int64(len(p)), b.left)])

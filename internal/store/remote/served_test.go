@@ -27,19 +27,19 @@ type attachedObject struct {
 	t     *testing.T
 	store *sim.Store
 	cache remote.Cache
-	rec   marker.Record
+	rec   marker.Marker
 	index []byte // nil if reads have no index
 }
 
 func newAttachedObject(t *testing.T, log, index []byte, withSums bool) *attachedObject {
 	t.Helper()
 	a := &attachedObject{t: t, store: sim.New(sim.Options{}), index: index}
-	a.rec = marker.Record{End: 1 << 20, Size: int64(len(log)), LogHash: xxh3.Hash128(log).Bytes()}
+	a.rec = marker.Marker{End: 1 << 20, Size: int64(len(log)), LogHash: xxh3.Hash128(log).Bytes()}
 	err := a.store.Put(t.Context(), "s.log", objstore.BytesBody(log), objstore.PutOptions{})
 	if withSums {
-		var sums segment.SumsWriter
+		var sums segment.BlockChecksumsWriter
 		_, _ = sums.Write(log)
-		a.rec.Flags = marker.FlagSums
+		a.rec.Flags = marker.FlagBlockChecksums
 		err = errors.Join(err, a.store.Put(t.Context(), "s.sums", objstore.BytesBody(sums.Marshal(a.rec.LogHash)), objstore.PutOptions{}))
 	}
 	dir, errDir := os.Open(t.TempDir())
@@ -57,8 +57,8 @@ func newAttachedObject(t *testing.T, log, index []byte, withSums bool) *attached
 
 // object describes the segment as package tier does.
 func (a *attachedObject) object(shift kafkalog.Shift) chunkcache.Object {
-	o := a.cache.Object(remote.Segment{Stem: "s", Record: a.rec, Shift: shift})
-	if a.rec.Flags&marker.FlagSums == 0 {
+	o := a.cache.Object(remote.Segment{Stem: "s", Marker: a.rec, Shift: shift})
+	if a.rec.Flags&marker.FlagBlockChecksums == 0 {
 		o.Check = func(data []byte) (int64, error) { return segment.Check(data, segment.Kafka, 0, a.rec.End) }
 	}
 	if a.index != nil {

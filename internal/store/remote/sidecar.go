@@ -43,8 +43,8 @@ const MaxSidecarSize = 4*64<<20 + 4<<20
 // ErrSidecar means that bytes are not an intact sidecar object.
 var ErrSidecar = errors.New("corrupt or truncated sidecar object")
 
-// ErrLaterSidecar means that a sidecar object has an unknown format version.
-var ErrLaterSidecar = errors.New("the sidecar object was written by a later version of tierfs")
+// ErrNewerSidecar means that a sidecar object has an unknown format version.
+var ErrNewerSidecar = errors.New("the sidecar object was written by a later version of tierfs")
 
 // sidecarSuffix matches the suffixes that are safe in the name of a recreated file.
 var sidecarSuffix = regexp.MustCompile(`^\.[A-Za-z0-9._-]{1,100}$`)
@@ -94,7 +94,7 @@ func appendSidecarTrailer(directory []byte) []byte {
 }
 
 // ParseSidecar returns the files of a whole sidecar object by their suffixes. The files share the
-// object's memory. It fails with ErrSidecar or ErrLaterSidecar.
+// object's memory. It fails with ErrSidecar or ErrNewerSidecar.
 func ParseSidecar(object []byte) (map[string][]byte, error) {
 	files, err := parseSidecar(object)
 	if err != nil {
@@ -155,7 +155,7 @@ func sidecarDirectory(b []byte) ([]byte, error) {
 	}
 	trailer := b[len(b)-sidecarTrailer:]
 	if version := le.Uint16(trailer[12:]); version > sidecarVersion {
-		return nil, fmt.Errorf("%w: version %d", ErrLaterSidecar, version)
+		return nil, fmt.Errorf("%w: version %d", ErrNewerSidecar, version)
 	}
 	size := int64(le.Uint32(trailer[8:]))
 	if size > int64(len(b)-sidecarTrailer) {

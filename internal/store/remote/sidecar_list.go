@@ -40,7 +40,7 @@ func DescribeSidecars(files map[string][]byte) map[string]SidecarInfo {
 // only the end of the object, and so does not verify the files. storedSize is as for
 // [Segment.ReadSidecar]. ListSidecar fails like [ParseSidecar] for an invalid directory.
 func (s Segment) ListSidecar(ctx context.Context, store objstore.Store, storedSize int64) (map[string]SidecarInfo, error) {
-	end, size, err := s.sidecarEnd(ctx, store, s.object(storefmt.SideSuffix, storedSize))
+	end, size, err := s.sidecarEnd(ctx, store, s.object(storefmt.SidecarSuffix, storedSize))
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func (s Segment) ListSidecar(ctx context.Context, store objstore.Store, storedSi
 // sidecarEnd returns at least the last maxListedEnd bytes of an object's content, and the size of the
 // content.
 func (s Segment) sidecarEnd(ctx context.Context, store objstore.Store, object Object) (end []byte, size int64, err error) {
-	if s.Record.Encoding == Plain {
+	if s.Marker.Encoding == Plain {
 		n := min(object.Size, maxListedEnd)
 		end, err = objread.Range(ctx, store, object.Key, object.Size-n, n)
 		return end, object.Size, err

@@ -12,7 +12,7 @@ func TestListSidecar(t *testing.T) {
 	for _, encoding := range append(encodings(), remote.Plain) {
 		for _, index := range [][]byte{randomBytes(16), randomBytes(600 << 10)} {
 			bare, store, s := upload(t, encoding, text(3000), index)
-			object, _ := bare.Bytes(s.Stem + storefmt.SideSuffix)
+			object, _ := bare.Bytes(s.Stem + storefmt.SidecarSuffix)
 			got, err := s.ListSidecar(t.Context(), store, int64(len(object)))
 			if want := remote.DescribeSidecars(map[string][]byte{".index": index}); err != nil || !maps.Equal(got, want) {
 				t.Errorf("encoding %d: got %v, %v, want %v", encoding, got, err, want)

@@ -21,7 +21,7 @@ func (s Segment) ReadSidecar(ctx context.Context, store objstore.Store, suffix s
 
 func (s Segment) readSidecar(ctx context.Context, store, via objstore.Store, object Object) ([]byte, error) {
 	stored, err := objread.All(ctx, via, object.Key, object.Size)
-	if err != nil || s.Record.Encoding == Plain {
+	if err != nil || s.Marker.Encoding == Plain {
 		return stored, err
 	}
 	o, err := s.encoded(store, object)
@@ -50,7 +50,7 @@ func (s Segment) readEncodedSidecar(ctx context.Context, store, via objstore.Sto
 	if !object.Fits(info.Size) {
 		return nil, fmt.Errorf("read %s: %w: it has %d bytes", object.Key, ErrCorrupt, info.Size)
 	}
-	return s.readSidecar(ctx, store, via, s.object(storefmt.SideSuffix, info.Size))
+	return s.readSidecar(ctx, store, via, s.object(storefmt.SidecarSuffix, info.Size))
 }
 
 // ReadIndex returns the uploaded index of a segment whose marker counts an index.
@@ -59,7 +59,7 @@ func (s Segment) ReadIndex(ctx context.Context, store objstore.Store) ([]byte, e
 }
 
 func (s Segment) readPart(ctx context.Context, store objstore.Store, p part) ([]byte, error) {
-	if s.Record.Encoding == Plain {
+	if s.Marker.Encoding == Plain {
 		return objread.Range(ctx, store, p.key, p.offset, p.size)
 	}
 	content, err := s.readEncodedSidecar(ctx, store, store)

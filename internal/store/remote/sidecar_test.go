@@ -76,7 +76,7 @@ func TestDamagedSidecar(t *testing.T) {
 		for bit := range 8 {
 			changed := bytes.Clone(b)
 			changed[i] ^= 1 << bit
-			if _, err := ParseSidecar(changed); !errors.Is(err, ErrSidecar) && !errors.Is(err, ErrLaterSidecar) {
+			if _, err := ParseSidecar(changed); !errors.Is(err, ErrSidecar) && !errors.Is(err, ErrNewerSidecar) {
 				t.Errorf("bit %d of byte %d changed: %v", bit, i, err)
 			}
 		}
@@ -84,10 +84,10 @@ func TestDamagedSidecar(t *testing.T) {
 }
 
 // A later form is refused by name, and is not taken for damage.
-func TestLaterSidecar(t *testing.T) {
+func TestNewerSidecar(t *testing.T) {
 	b := sampleSidecar(t)
 	binary.LittleEndian.PutUint16(b[len(b)-12:], 2)
-	if _, err := ParseSidecar(b); !errors.Is(err, ErrLaterSidecar) {
+	if _, err := ParseSidecar(b); !errors.Is(err, ErrNewerSidecar) {
 		t.Error(err)
 	}
 }

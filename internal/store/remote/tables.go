@@ -36,10 +36,10 @@ type Tables struct {
 	MayWrite func() bool
 }
 
-func tableFile(rec marker.Record) string { return tablesDir + "/" + rec.UploadID.String() }
+func tableFile(rec marker.Marker) string { return tablesDir + "/" + rec.UploadID.String() }
 
 // load returns the table of an upload, or nil.
-func (t *Tables) load(rec marker.Record) []byte {
+func (t *Tables) load(rec marker.Marker) []byte {
 	if t == nil {
 		return nil
 	}
@@ -57,7 +57,7 @@ func (t *Tables) load(rec marker.Record) []byte {
 }
 
 // save ignores errors, because they cost only further GETs.
-func (t *Tables) save(rec marker.Record, table []byte) {
+func (t *Tables) save(rec marker.Marker, table []byte) {
 	if t == nil || !t.MayWrite() {
 		return
 	}
@@ -71,7 +71,7 @@ func (t *Tables) save(rec marker.Record, table []byte) {
 }
 
 // Remove deletes the table of an upload, if there is one.
-func (t *Tables) Remove(rec marker.Record) {
+func (t *Tables) Remove(rec marker.Marker) {
 	if t != nil && rec.Encoding != Plain {
 		_ = unix.Unlinkat(t.StateDir, tableFile(rec), 0)
 	}
@@ -81,24 +81,24 @@ func (t *Tables) Remove(rec marker.Record) {
 // volume calls it before it evicts the segment. It makes no request for a plain upload or a known
 // table, and fails like [Reader.GetRange].
 func (s Segment) CheckDecodable(ctx context.Context, store objstore.Store, tables *Tables) error {
-	if s.Record.Encoding == Plain {
+	if s.Marker.Encoding == Plain {
 		return nil
 	}
 	r := &Reader{segment: s, store: store, tables: tables, strict: true}
-	if s.Record.Encoding != Encrypted || tables.load(s.Record) != nil {
+	if s.Marker.Encoding != Encrypted || tables.load(s.Marker) != nil {
 		_, err := r.open(ctx, store)
 		return err
 	}
-	_, err := r.ReadRange(ctx, s.Record.Size-1, 1) // only a chunk verifies the header's nonce
+	_, err := r.ReadRange(ctx, s.Marker.Size-1, 1) // only a chunk verifies the header's nonce
 	return err
 }
 
 // encoded describes an encoded object of the upload, whose Size must be exact.
 func (s Segment) encoded(store objstore.Store, object Object) (encodedObject, error) {
-	layers, err := layersOf(store, s.Record.Encoding)
-	o := encodedObject{layers: layers, label: labelOf(s.Record, object.Suffix), storedSize: object.Size}
+	layers, err := layersOf(store, s.Marker.Encoding)
+	o := encodedObject{layers: layers, label: labelOf(s.Marker, object.Suffix), storedSize: object.Size}
 	if object.Suffix == storefmt.LogSuffix {
-		o.size = s.Record.Size
+		o.size = s.Marker.Size
 	}
 	return o, err
 }

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// sumsBlock is the number of bytes that one block checksum covers; see [segment.Sums].
-	sumsBlock = 64 << 10
+	// checksumBlockSize is the number of bytes that one block checksum covers; see [segment.BlockChecksums].
+	checksumBlockSize = 64 << 10
 	// rebuildBackoff is the time after a failed rebuild of block checksums until the next one.
 	rebuildBackoff = time.Hour
 )
@@ -27,40 +27,40 @@ type verifiedBlocks struct {
 	store  objstore.Store // for the checksums
 	reader *Reader
 
-	sums   atomic.Pointer[segment.Sums]
-	failed atomic.Pointer[time.Time] // when a rebuild last found the object damaged
+	checksums atomic.Pointer[segment.BlockChecksums]
+	failed    atomic.Pointer[time.Time] // when a rebuild last found the object damaged
 }
 
 // get has the contract of [Reader.getFrom]. A block that fails verification gives an error that
 // matches objstore.ErrChecksum.
 func (v *verifiedBlocks) get(ctx context.Context, store objstore.Store, off, n int64) (io.ReadCloser, error) {
-	sums, err := v.loadSums(ctx)
+	sums, err := v.loadChecksums(ctx)
 	if err != nil {
 		return nil, err
 	}
-	from := off - off%sumsBlock
-	to := min((off+n+sumsBlock-1)/sumsBlock*sumsBlock, v.Record.Size)
+	from := off - off%checksumBlockSize
+	to := min((off+n+checksumBlockSize-1)/checksumBlockSize*checksumBlockSize, v.Marker.Size)
 	body, err := v.reader.getFrom(ctx, store, from, to-from)
 	if err != nil {
 		return nil, err
 	}
-	blocks := &blockReader{body: body, sums: sums, at: from, from: off, to: to, buf: make([]byte, sumsBlock)}
+	blocks := &blockReader{body: body, checksums: sums, at: from, from: off, to: to, buf: make([]byte, checksumBlockSize)}
 	return &decodedBody{Closer: body, content: blocks, left: n}, nil
 }
 
-// loadSums returns the uploaded block checksums, or rebuilds them from the whole object. It does
+// loadChecksums returns the uploaded block checksums, or rebuilds them from the whole object. It does
 // not use the chunk cache, whose fetch is waiting for the result.
-func (v *verifiedBlocks) loadSums(ctx context.Context) (*segment.Sums, error) {
-	if sums := v.sums.Load(); sums != nil {
+func (v *verifiedBlocks) loadChecksums(ctx context.Context) (*segment.BlockChecksums, error) {
+	if sums := v.checksums.Load(); sums != nil {
 		return sums, nil
 	}
-	raw, err := v.readPart(ctx, v.store, v.Segment.sums())
+	raw, err := v.readPart(ctx, v.store, v.Segment.blockChecksums())
 	if err != nil && !isObjectFault(err) {
 		return nil, err
 	}
-	sums, err := segment.ParseSums(raw, v.Record.Size, v.Record.LogHash)
+	sums, err := segment.ParseBlockChecksums(raw, v.Marker.Size, v.Marker.LogHash)
 	if at := v.failed.Load(); err != nil && (at == nil || time.Since(*at) >= rebuildBackoff) {
-		if sums, err = v.RebuildSums(ctx, v.store); err != nil {
+		if sums, err = v.RebuildBlockChecksums(ctx, v.store); err != nil {
 			return nil, err
 		} else if sums == nil {
 			v.failed.Store(new(time.Now()))
@@ -69,7 +69,7 @@ func (v *verifiedBlocks) loadSums(ctx context.Context) (*segment.Sums, error) {
 	if sums == nil {
 		return nil, fmt.Errorf("%w: the segment and its block checksums are both damaged", objstore.ErrChecksum)
 	}
-	v.sums.Store(sums)
+	v.checksums.Store(sums)
 	return sums, nil
 }
 
@@ -82,7 +82,7 @@ func isObjectFault(err error) bool {
 // blockReader verifies the whole blocks in body, and returns their bytes from the position from on.
 type blockReader struct {
 	body         io.Reader
-	sums         *segment.Sums
+	checksums    *segment.BlockChecksums
 	at, from, to int64 // at is the position of the next block, and to is the end of body
 	buf, ready   []byte
 }
@@ -92,11 +92,11 @@ func (b *blockReader) Read(p []byte) (int, error) {
 		if b.at == b.to {
 			return 0, io.EOF
 		}
-		block := b.buf[:min(sumsBlock, b.to-b.at)]
+		block := b.buf[:min(checksumBlockSize, b.to-b.at)]
 		if _, err := io.ReadFull(b.body, block); err != nil {
 			return 0, fmt.Errorf("block at %d: %w", b.at, err)
 		}
-		if _, err := b.sums.Check(b.at, block); err != nil {
+		if _, err := b.checksums.Check(b.at, block); err != nil {
 			return 0, fmt.Errorf("%w: %v", objstore.ErrChecksum, err)
 		}
 		b.ready = block[max(0, b.from-b.at):]

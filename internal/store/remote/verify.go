@@ -57,10 +57,10 @@ func (s Segment) Verify(ctx context.Context, store objstore.Store) (bool, error)
 	})
 }
 
-// RebuildSums computes the block checksums from the whole stored segment. It returns nil if the
+// RebuildBlockChecksums computes the block checksums from the whole stored segment. It returns nil if the
 // segment does not have the marker's digest.
-func (s Segment) RebuildSums(ctx context.Context, store objstore.Store) (*segment.Sums, error) {
-	var sums segment.SumsWriter
+func (s Segment) RebuildBlockChecksums(ctx context.Context, store objstore.Store) (*segment.BlockChecksums, error) {
+	var sums segment.BlockChecksumsWriter
 	digest, err := s.Reader(store).copyTo(ctx, &sums)
 	switch {
 	case errors.Is(err, ErrCorrupt), err == nil && !s.HasDigest(store, digest):
@@ -68,15 +68,15 @@ func (s Segment) RebuildSums(ctx context.Context, store objstore.Store) (*segmen
 	case err != nil:
 		return nil, err
 	}
-	return segment.ParseSums(sums.Marshal(s.Record.LogHash), s.Record.Size, s.Record.LogHash)
+	return segment.ParseBlockChecksums(sums.Marshal(s.Marker.LogHash), s.Marker.Size, s.Marker.LogHash)
 }
 
 // copyTo writes the segment to w, and returns the digest of the bytes written, also with an error.
 func (r *Reader) copyTo(ctx context.Context, w io.Writer) (marker.Digest, error) {
 	s := r.segment
 	hash := xxh3.New()
-	for off := int64(0); off < s.Record.Size; off += verifyRange {
-		if err := copyRange(ctx, r, off, min(verifyRange, s.Record.Size-off), io.MultiWriter(w, hash)); err != nil {
+	for off := int64(0); off < s.Marker.Size; off += verifyRange {
+		if err := copyRange(ctx, r, off, min(verifyRange, s.Marker.Size-off), io.MultiWriter(w, hash)); err != nil {
 			return hash.Sum128().Bytes(), fmt.Errorf("read %s: %w", s.Key(), err)
 		}
 	}
@@ -110,7 +110,7 @@ func (s Segment) VerifyIndex(ctx context.Context, store objstore.Store) (bool, e
 		return false, fmt.Errorf("inspect %s: %w", o.Key, err)
 	case info.Archived || !o.Fits(info.Size):
 		return false, nil
-	case o.Suffix != storefmt.SideSuffix:
+	case o.Suffix != storefmt.SidecarSuffix:
 		return true, nil
 	}
 	return confirm(o.Key, func() (marker.Digest, bool, error) {
@@ -126,18 +126,18 @@ func (s Segment) VerifyIndex(ctx context.Context, store objstore.Store) (bool, e
 // CheckSidecar returns what is wrong with content, which ReadSidecar has returned for the sidecar
 // object or for the object of the block checksums.
 func (s Segment) CheckSidecar(suffix string, content []byte) error {
-	if suffix == storefmt.SumsSuffix {
-		_, err := segment.ParseSums(content, s.Record.Size, s.Record.LogHash)
+	if suffix == storefmt.ChecksumsSuffix {
+		_, err := segment.ParseBlockChecksums(content, s.Marker.Size, s.Marker.LogHash)
 		return err
 	}
 	files, err := ParseSidecar(content)
-	if err != nil || !s.hasSums() {
+	if err != nil || !s.hasBlockChecksums() {
 		return err
 	}
-	if _, err := segment.ParseSums(files[storefmt.SumsSuffix], s.Record.Size, s.Record.LogHash); err != nil {
+	if _, err := segment.ParseBlockChecksums(files[storefmt.ChecksumsSuffix], s.Marker.Size, s.Marker.LogHash); err != nil {
 		return err
 	}
-	if at := s.sums().offset; at > int64(len(content)) || !bytes.HasPrefix(content[at:], files[storefmt.SumsSuffix]) {
+	if at := s.blockChecksums().offset; at > int64(len(content)) || !bytes.HasPrefix(content[at:], files[storefmt.ChecksumsSuffix]) {
 		return errors.New("the block checksums are not at the offset that the marker records")
 	}
 	return nil

@@ -20,17 +20,17 @@ var ErrNotAdoptable = errors.New("the upload in the store cannot be shared")
 
 // Adopted describes an upload that the volume has adopted.
 type Adopted struct {
-	Log  objstore.Info // the segment's object, with its metadata
-	Side int64         // size of the sidecar object in bytes; -1 if there is none
+	Log     objstore.Info // the segment's object, with its metadata
+	Sidecar int64         // size of the sidecar object in bytes; -1 if there is none
 }
 
 // PutRef writes the reference for an upload that this volume is about to make. The caller calls it
 // after writing the intent that contains refID, and before uploading the objects.
-func (g *Group) PutRef(ctx context.Context, s sharekey.Stem, refID marker.HoldID) error {
+func (g *Group) PutRef(ctx context.Context, s sharekey.Stem, refID marker.RefID) error {
 	return g.putRef(ctx, s, refID, 0)
 }
 
-func (g *Group) putRef(ctx context.Context, s sharekey.Stem, refID marker.HoldID, shift kafkalog.Shift) error {
+func (g *Group) putRef(ctx context.Context, s sharekey.Stem, refID marker.RefID, shift kafkalog.Shift) error {
 	if shift == 0 {
 		return g.put(ctx, s.Ref(refID))
 	}
@@ -45,13 +45,13 @@ func (g *Group) putRef(ctx context.Context, s sharekey.Stem, refID marker.HoldID
 //
 // mismatch receives the response to a HEAD of the segment's object. It returns the reason why that
 // is not the expected object, or "".
-func (g *Group) Adopt(ctx context.Context, s sharekey.Stem, refID marker.HoldID, mismatch func(objstore.Info) string) (Adopted, error) {
+func (g *Group) Adopt(ctx context.Context, s sharekey.Stem, refID marker.RefID, mismatch func(objstore.Info) string) (Adopted, error) {
 	return g.AdoptShifted(ctx, s, refID, 0, mismatch)
 }
 
 // AdoptShifted is like [Group.Adopt], and records in the reference the shift with which the volume
 // serves the segment.
-func (g *Group) AdoptShifted(ctx context.Context, s sharekey.Stem, refID marker.HoldID, shift kafkalog.Shift, mismatch func(objstore.Info) string) (Adopted, error) {
+func (g *Group) AdoptShifted(ctx context.Context, s sharekey.Stem, refID marker.RefID, shift kafkalog.Shift, mismatch func(objstore.Info) string) (Adopted, error) {
 	if err := g.putRef(ctx, s, refID, shift); err != nil {
 		return Adopted{}, err
 	}
@@ -78,7 +78,7 @@ func (g *Group) AdoptShifted(ctx context.Context, s sharekey.Stem, refID marker.
 	if info.Archived {
 		return Adopted{}, fmt.Errorf("%w: %s is in an archive storage class", ErrNotAdoptable, s.Log())
 	}
-	return Adopted{Log: info, Side: u.side}, nil
+	return Adopted{Log: info, Sidecar: u.sidecar}, nil
 }
 
 // listWith lists an upload's objects, and retries until the listing includes ref, which the caller

@@ -16,7 +16,7 @@ import (
 type Copy struct {
 	ID       marker.UploadID
 	Log      int64 // size of the segment's object in bytes
-	Side     int64 // size of the sidecar object in bytes; -1 if there is none
+	Sidecar  int64 // size of the sidecar object in bytes; -1 if there is none
 	Bad      bool  // it is marked as damaged
 	Deleting bool  // a volume is about to delete it
 }
@@ -61,7 +61,7 @@ func (c contents) copies() (found []Copy) {
 	slices.SortStableFunc(uploads, func(a, b *upload) int { return cmp.Compare(len(b.refs), len(a.refs)) })
 	for _, u := range uploads {
 		if id, err := marker.ParseUploadID(u.stem.Name()); err == nil && u.log > 0 {
-			found = append(found, Copy{ID: id, Log: u.log, Side: u.side, Bad: u.bad, Deleting: len(u.notices) > 0})
+			found = append(found, Copy{ID: id, Log: u.log, Sidecar: u.sidecar, Bad: u.bad, Deleting: len(u.notices) > 0})
 		}
 	}
 	return found

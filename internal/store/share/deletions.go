@@ -24,7 +24,7 @@ type Deletions struct {
 
 type deletionKey struct {
 	upload sharekey.Stem
-	refID  marker.HoldID
+	refID  marker.RefID
 }
 
 type pending struct {

@@ -63,8 +63,8 @@ func (e *explorer) fail(what string) {
 	e.failed = errors.New(what + " after" + b.String())
 }
 
-// answer is the result of a store call.
-type answer struct {
+// response is the result of a store call.
+type response struct {
 	page objstore.Page
 	info objstore.Info
 	err  error
@@ -77,52 +77,52 @@ var errParked = errors.New("parked")
 // turn is a store that executes one new call. It replays the responses to the calls from earlier
 // turns, so that a function that is run again reaches the point where it stopped.
 type turn struct {
-	store   *sim.Store
-	answers []answer
-	next    int
-	taken   string // the call that was executed
-	key     string // the key of that call
-	parked  string // the next call, with the suffix of its key; "" if the function has returned
+	store     *sim.Store
+	responses []response
+	next      int
+	taken     string // the call that was executed
+	key       string // the key of that call
+	parked    string // the next call, with the suffix of its key; "" if the function has returned
 }
 
-func (t *turn) call(name, key string, do func() answer) answer {
-	if t.next < len(t.answers) {
+func (t *turn) call(name, key string, do func() response) response {
+	if t.next < len(t.responses) {
 		t.next++
-		return t.answers[t.next-1]
+		return t.responses[t.next-1]
 	}
 	if t.taken != "" {
 		if t.parked == "" {
 			t.parked = name + path.Ext(key)
 		}
-		return answer{err: errParked}
+		return response{err: errParked}
 	}
 	t.taken, t.key = name, key
 	a := do()
-	t.answers = append(slices.Clip(t.answers), a)
+	t.responses = append(slices.Clip(t.responses), a)
 	t.next++
 	return a
 }
 
 func (t *turn) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
-	return t.call("put", key, func() answer { return answer{err: t.store.Put(ctx, key, body, opts)} }).err
+	return t.call("put", key, func() response { return response{err: t.store.Put(ctx, key, body, opts)} }).err
 }
 
 func (t *turn) Delete(ctx context.Context, keys ...string) error {
-	return t.call("delete", keys[0], func() answer { return answer{err: t.store.Delete(ctx, keys...)} }).err
+	return t.call("delete", keys[0], func() response { return response{err: t.store.Delete(ctx, keys...)} }).err
 }
 
 func (t *turn) Head(ctx context.Context, key string) (objstore.Info, error) {
-	a := t.call("head", key, func() answer {
+	a := t.call("head", key, func() response {
 		info, err := t.store.Head(ctx, key)
-		return answer{info: info, err: err}
+		return response{info: info, err: err}
 	})
 	return a.info, a.err
 }
 
 func (t *turn) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
-	a := t.call("list", prefix, func() answer {
+	a := t.call("list", prefix, func() response {
 		page, err := t.store.List(ctx, prefix, after)
-		return answer{page: page, err: err}
+		return response{page: page, err: err}
 	})
 	return a.page, a.err
 }

@@ -29,7 +29,7 @@ func TestLeave(t *testing.T) {
 // If two members leave at the same time, one finds that it is the last, even with stale listings.
 func TestLeaveTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, dir := sim.Behind(sim.New(sim.Options{}), sim.Weather{Stale: 10 * time.Second}), sharekey.GroupDir("p", "c")
+		s, dir := sim.WithFaults(sim.New(sim.Options{}), sim.Faults{Stale: 10 * time.Second}), sharekey.GroupDir("p", "c")
 		groups := []*Group{{Store: s, Volume: "a"}, {Store: s, Volume: "b"}}
 		for _, g := range groups {
 			if err := g.Announce(t.Context(), dir); err != nil {

@@ -23,7 +23,7 @@ type contents struct {
 type upload struct {
 	stem    sharekey.Stem
 	log     int64 // size in bytes; -1 if absent
-	side    int64
+	sidecar int64
 	bad     bool      // it is marked as damaged
 	stored  time.Time // when the segment was written
 	objects []string  // all keys except references and deletion notices
@@ -64,7 +64,7 @@ func (c *contents) add(dir string, o objstore.Info) {
 	}
 	stem := sharekey.Stem(dir + name)
 	if len(c.uploads) == 0 || c.uploads[len(c.uploads)-1].stem != stem {
-		c.uploads = append(c.uploads, &upload{stem: stem, log: -1, side: -1})
+		c.uploads = append(c.uploads, &upload{stem: stem, log: -1, sidecar: -1})
 	}
 	u := c.uploads[len(c.uploads)-1]
 	switch kind, _, _ := sharekey.ParseSuffix("." + suffix); kind {
@@ -79,8 +79,8 @@ func (c *contents) add(dir string, o objstore.Info) {
 		u.stored = o.Modified
 	case sharekey.Bad:
 		u.bad = true
-	case sharekey.Side:
-		u.side = o.Size
+	case sharekey.Sidecar:
+		u.sidecar = o.Size
 	}
 	u.objects = append(u.objects, o.Key)
 }
@@ -92,7 +92,7 @@ func (c contents) of(stem sharekey.Stem) *upload {
 			return u
 		}
 	}
-	return &upload{stem: stem, log: -1, side: -1}
+	return &upload{stem: stem, log: -1, sidecar: -1}
 }
 
 // best returns the adoptable upload with the most references, or 0 if there is none.

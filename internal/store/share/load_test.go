@@ -101,7 +101,7 @@ func TestSteadyLoad(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := sim.New(sim.Options{})
 				// the segment takes 9 s
-				slow := sim.Behind(s, sim.Weather{Latency: 50 * time.Millisecond, BytesPerSecond: 1})
+				slow := sim.WithFaults(s, sim.Faults{Latency: 50 * time.Millisecond, BytesPerSecond: 1})
 				var all sync.WaitGroup
 				var volumes []*volume
 				for _, name := range []string{"a", "b", "c"} {
@@ -122,7 +122,7 @@ func TestSteadyLoad(t *testing.T) {
 							time.Sleep(time.Duration(i) * 30 * time.Second)
 							w := &volume{Group: v.Group, folder: sharekey.FolderOf(sharekey.GroupDir("p", "cluster")+"/t-0", uint64(i), digest)}
 							time.Sleep(new(Roster).StaggerDelay(v.Group, "t-0", string(w.folder)))
-							if err := w.storeInTime(t.Context()); err != nil {
+							if err := w.storeWithBackoff(t.Context()); err != nil {
 								t.Error(err)
 							}
 						})
@@ -142,15 +142,15 @@ func TestSteadyLoad(t *testing.T) {
 	}
 }
 
-// storeInTime calls store, and retries with backoff while another volume is uploading.
-func (v *volume) storeInTime(ctx context.Context) error {
-	for pause := 15 * time.Second; ; pause *= 2 {
+// storeWithBackoff calls store, and retries with backoff while another volume is uploading.
+func (v *volume) storeWithBackoff(ctx context.Context) error {
+	for backoff := 15 * time.Second; ; backoff *= 2 {
 		err := v.store(ctx)
 		var claimed *ClaimedError
 		if !errors.As(err, &claimed) {
 			return err
 		}
-		time.Sleep(min(pause, time.Until(claimed.Until)))
+		time.Sleep(min(backoff, time.Until(claimed.Until)))
 	}
 }
 
@@ -163,7 +163,7 @@ func TestDeadClaim(t *testing.T) {
 			t.Fatal(err)
 		}
 		began := time.Now()
-		if err := newVolume(s, "pressed").storeInTime(t.Context()); err != nil || time.Since(began) > DefaultClaimTTL {
+		if err := newVolume(s, "pressed").storeWithBackoff(t.Context()); err != nil || time.Since(began) > DefaultClaimTTL {
 			t.Errorf("%v after %v", err, time.Since(began))
 		}
 	})

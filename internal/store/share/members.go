@@ -50,7 +50,7 @@ func (g *Group) Announce(ctx context.Context, dir string, partitions ...string) 
 	if err := g.Store.Put(ctx, own, objstore.BytesBody(body), objstore.PutOptions{}); err != nil {
 		return err
 	}
-	below := dir + "/" + membersDir + "/"
+	keyPrefix := dir + "/" + membersDir + "/"
 	all, err := g.members(ctx, dir)
 	if err != nil {
 		return err
@@ -64,7 +64,7 @@ func (g *Group) Announce(ctx context.Context, dir string, partitions ...string) 
 		switch age := now.Sub(o.Modified); {
 		case o.Key == own:
 		case age <= memberTimeout:
-			others = append(others, strings.TrimPrefix(o.Key, below))
+			others = append(others, strings.TrimPrefix(o.Key, keyPrefix))
 		case age > memberExpiry:
 			old = append(old, o.Key)
 		}

@@ -16,7 +16,7 @@ import (
 // including after a restart.
 type Release struct {
 	Upload sharekey.Stem
-	RefID  marker.HoldID // 0 if the upload is an orphan
+	RefID  marker.RefID // 0 if the upload is an orphan
 	// Shift is that of the reference. Only [Deletions.Undo] needs it.
 	Shift kafkalog.Shift
 

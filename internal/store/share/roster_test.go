@@ -43,7 +43,7 @@ func introduce(t *testing.T, brokers ...*broker) {
 
 // In a large group, the three replicas of a partition divide the period among themselves. Each is
 // the first for a share of the segments, and a sole replica never waits.
-func TestTurnsAmongReplicas(t *testing.T) {
+func TestStaggerAmongReplicas(t *testing.T) {
 	s := sim.New(sim.Options{})
 	all := []*broker{newBroker(s, "a", "t-0", "solo-0"), newBroker(s, "b", "t-0"), newBroker(s, "c", "t-0"), newBroker(s, "empty")}
 	for i := range 20 {
@@ -52,20 +52,20 @@ func TestTurnsAmongReplicas(t *testing.T) {
 	introduce(t, all...)
 	first := make([]int, 3)
 	for i := range 300 {
-		var turns []time.Duration
+		var delays []time.Duration
 		for j, b := range all[:3] {
-			turn := b.roster.StaggerDelay(b.Group, "t-0", fmt.Sprint(i))
-			turns = append(turns, turn)
-			if turn == 0 {
+			delay := b.roster.StaggerDelay(b.Group, "t-0", fmt.Sprint(i))
+			delays = append(delays, delay)
+			if delay == 0 {
 				first[j]++
 			}
 		}
-		slices.Sort(turns)
-		if !slices.Equal(turns, []time.Duration{0, StaggerWindow / 3, 2 * StaggerWindow / 3}) {
-			t.Fatalf("segment %d has the delays %v", i, turns)
+		slices.Sort(delays)
+		if !slices.Equal(delays, []time.Duration{0, StaggerWindow / 3, 2 * StaggerWindow / 3}) {
+			t.Fatalf("segment %d has the delays %v", i, delays)
 		}
-		if turn := all[0].roster.StaggerDelay(all[0].Group, "solo-0", fmt.Sprint(i)); turn != 0 {
-			t.Fatalf("the only replica waits for %v", turn)
+		if delay := all[0].roster.StaggerDelay(all[0].Group, "solo-0", fmt.Sprint(i)); delay != 0 {
+			t.Fatalf("the only replica waits for %v", delay)
 		}
 	}
 	if slices.Min(first) < 70 {

@@ -37,7 +37,7 @@ func mismatch(info objstore.Info) string {
 type volume struct {
 	*Group
 	upload marker.UploadID // 0 if there is no marker
-	hold   marker.HoldID
+	refID  marker.RefID
 	unfit  []marker.UploadID
 	folder sharekey.Folder
 }
@@ -52,7 +52,7 @@ func (v *volume) store(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	refID := marker.NewHoldID()
+	refID := marker.NewRefID()
 	if id != 0 {
 		_, err = v.Adopt(ctx, v.folder.Upload(id), refID, mismatch)
 	} else {
@@ -60,19 +60,19 @@ func (v *volume) store(ctx context.Context) error {
 		err = v.uploadAs(ctx, v.folder.Upload(id), refID, true)
 	}
 	if err == nil {
-		v.upload, v.hold = id, refID
+		v.upload, v.refID = id, refID
 	} else {
 		v.unfit = append(v.unfit, id)
 	}
 	return err
 }
 
-func (v *volume) uploadAs(ctx context.Context, s sharekey.Stem, refID marker.HoldID, side bool) error {
+func (v *volume) uploadAs(ctx context.Context, s sharekey.Stem, refID marker.RefID, sidecar bool) error {
 	if err := v.PutRef(ctx, s, refID); err != nil {
 		return err
 	}
-	if side {
-		if err := v.Store.Put(ctx, s.Side(), objstore.BytesBody([]byte("side")), objstore.PutOptions{}); err != nil {
+	if sidecar {
+		if err := v.Store.Put(ctx, s.Sidecar(), objstore.BytesBody([]byte("side")), objstore.PutOptions{}); err != nil {
 			return err
 		}
 	}
@@ -81,8 +81,8 @@ func (v *volume) uploadAs(ctx context.Context, s sharekey.Stem, refID marker.Hol
 
 // release drops the marker, and waits until the release has finished.
 func (v *volume) release(ctx context.Context) error {
-	r := Release{Upload: v.folder.Upload(v.upload), RefID: v.hold}
-	v.upload, v.hold = 0, 0
+	r := Release{Upload: v.folder.Upload(v.upload), RefID: v.refID}
+	v.upload, v.refID = 0, 0
 	for {
 		again, err := v.Release(ctx, &r)
 		if err != nil || again.IsZero() {
@@ -98,7 +98,7 @@ func TestParseKey(t *testing.T) {
 	dir := sharekey.GroupDir("p", "cluster")
 	for key, want := range map[string]sharekey.Key{
 		s.Log():                     {Kind: sharekey.Log, Upload: 0xaa},
-		s.Side():                    {Kind: sharekey.Side, Upload: 0xaa},
+		s.Sidecar():                 {Kind: sharekey.Sidecar, Upload: 0xaa},
 		s.Ref(0xbb):                 {Kind: sharekey.Ref, Upload: 0xaa, RefID: 0xbb},
 		s.Notice(0xcc):              {Kind: sharekey.DeletionNotice, Upload: 0xaa},
 		string(folder) + "/claim.7": {Kind: sharekey.Claim, Number: 7},
@@ -153,7 +153,7 @@ func TestShare(t *testing.T) {
 
 // The concurrent deletion of two copies of a segment leaves no claim, although each deletion sees
 // the other copy.
-func TestTwoCopiesGoTogether(t *testing.T) {
+func TestConcurrentDeletionOfTwoCopies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
 		a, b := newVolume(s, "a"), newVolume(s, "b")
@@ -162,7 +162,7 @@ func TestTwoCopiesGoTogether(t *testing.T) {
 			if err := v.store(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			deletions.Add(Release{Upload: folder.Upload(v.upload), RefID: v.hold})
+			deletions.Add(Release{Upload: folder.Upload(v.upload), RefID: v.refID})
 			b.unfit = append(b.unfit, v.upload)
 			time.Sleep(time.Hour)
 		}

@@ -23,7 +23,7 @@ func (w *world) key() xxh3.Uint128 {
 	slices.SortStableFunc(order, func(a, b *replica) int { return bytes.Compare(a.shape, b.shape) })
 	for _, r := range order {
 		b = append(b, r.shape...)
-		b = append(b, n.of(uint64(r.use.upload)), n.of(uint64(r.use.hold)))
+		b = append(b, n.of(uint64(r.use.upload)), n.of(uint64(r.use.refID)))
 		for _, x := range r.except {
 			b = append(b, n.of(uint64(x)))
 		}
@@ -45,7 +45,7 @@ func (w *world) key() xxh3.Uint128 {
 // changed recomputes the id-independent shape of a volume, and sorts its deletions by their shapes.
 func (r *replica) changed() {
 	slices.SortStableFunc(r.deletions, func(a, b deletion) int { return bytes.Compare(a.shape(), b.shape()) })
-	b := append(make([]byte, 0, 64), '|', byte(r.phase), byte(r.left), byte(len(r.except)), byte(len(r.deletions)), byte(len(r.answers)))
+	b := append(make([]byte, 0, 64), '|', byte(r.phase), byte(r.left), byte(len(r.except)), byte(len(r.deletions)), byte(len(r.responses)))
 	b = append(b, r.next...)
 	for i := range r.deletions {
 		b = append(b, r.deletions[i].shape()...)
@@ -57,7 +57,7 @@ func (r *replica) changed() {
 }
 
 func (d *deletion) shape() []byte {
-	return append(append(make([]byte, 0, 16), '/', byte(d.r.at), byte(len(d.r.garbage)), byte(len(d.answers))), d.next...)
+	return append(append(make([]byte, 0, 16), '/', byte(d.r.at), byte(len(d.r.garbage)), byte(len(d.responses))), d.next...)
 }
 
 // forgotten counts the deletion notices that a deletion will remove, or has listed for removal, and
@@ -73,8 +73,8 @@ func (n *names) forgotten(b []byte, d *deletion, listed []string) []byte {
 	for _, key := range d.r.garbage {
 		see(key)
 	}
-	if d.r.at == confirm && len(d.answers) > 0 {
-		for _, o := range d.answers[0].page.Objects {
+	if d.r.at == confirm && len(d.responses) > 0 {
+		for _, o := range d.responses[0].page.Objects {
 			see(o.Key)
 		}
 	}
@@ -106,11 +106,11 @@ func (n *names) known(id uint64) byte { return byte(slices.Index(n.ids[:n.n], id
 // upload is adopted.
 func (n *names) keys(b []byte, keys []string) []byte {
 	b = append(b, '#')
-	var beside [32]uint16 // references and deletion notices of one upload
+	var related [32]uint16 // references and deletion notices of one upload
 	count := 0
 	end := func() {
-		slices.Sort(beside[:count])
-		for _, s := range beside[:count] {
+		slices.Sort(related[:count])
+		for _, s := range related[:count] {
 			b = append(b, byte(s>>8), byte(s))
 		}
 		count = 0
@@ -132,7 +132,7 @@ func (n *names) keys(b []byte, keys []string) []byte {
 			continue
 		}
 		// ids that no volume knows any more are interchangeable
-		beside[count] = uint16(name[34])<<8 | uint16(n.known(fromHex(name[17:33])))
+		related[count] = uint16(name[34])<<8 | uint16(n.known(fromHex(name[17:33])))
 		count++
 	}
 	end()

@@ -20,7 +20,7 @@ func TestStaleListings(t *testing.T) {
 	for begin := time.Duration(0); begin < 50*time.Minute; begin += 100 * time.Second {
 		synctest.Test(t, func(t *testing.T) {
 			s := sim.New(sim.Options{NoConditional: true})
-			stale := sim.Behind(s, sim.Weather{Stale: DefaultWait})
+			stale := sim.WithFaults(s, sim.Faults{Stale: DefaultWait})
 			a, b := newVolume(stale, "a"), newVolume(stale, "b")
 			if err := a.store(t.Context()); err != nil {
 				t.Fatal(err)
@@ -29,7 +29,7 @@ func TestStaleListings(t *testing.T) {
 			released := make(chan error)
 			go func() { released <- a.release(t.Context()) }()
 			time.Sleep(begin)
-			if err := b.storeAnyhow(t.Context()); err != nil {
+			if err := b.storeWithRetries(t.Context()); err != nil {
 				t.Fatalf("%v later: %v", begin, err)
 			}
 			if err := <-released; err != nil {
@@ -43,8 +43,8 @@ func TestStaleListings(t *testing.T) {
 	}
 }
 
-// storeAnyhow retries store until it succeeds.
-func (v *volume) storeAnyhow(ctx context.Context) error {
+// storeWithRetries retries store until it succeeds.
+func (v *volume) storeWithRetries(ctx context.Context) error {
 	for {
 		err := v.store(ctx)
 		if !errors.Is(err, ErrNotAdoptable) {
@@ -57,7 +57,7 @@ func (v *volume) storeAnyhow(ctx context.Context) error {
 func TestClockOfStore(t *testing.T) {
 	for _, skew := range []time.Duration{-3 * time.Hour, 3 * time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
-			s := sim.Behind(sim.New(sim.Options{}), sim.Weather{Skew: skew})
+			s := sim.WithFaults(sim.New(sim.Options{}), sim.Faults{Skew: skew})
 			if _, err := newVolume(s, "a").FindOrClaim(t.Context(), folder); err != nil {
 				t.Fatal(err)
 			}
@@ -83,8 +83,8 @@ func TestNoConditionalWrites(t *testing.T) {
 			}
 		}
 		for _, v := range all {
-			v.upload, v.hold = marker.NewUploadID(), marker.NewHoldID()
-			if err := v.uploadAs(t.Context(), folder.Upload(v.upload), v.hold, true); err != nil {
+			v.upload, v.refID = marker.NewUploadID(), marker.NewRefID()
+			if err := v.uploadAs(t.Context(), folder.Upload(v.upload), v.refID, true); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -144,7 +144,7 @@ func failOnce(t *testing.T, n int, effect, needed bool) (failed bool) {
 	} else {
 		s.SetHook(fail)
 	}
-	r := Release{Upload: folder.Upload(a.upload), RefID: a.hold}
+	r := Release{Upload: folder.Upload(a.upload), RefID: a.refID}
 	for again := time.Now(); !again.IsZero(); {
 		time.Sleep(time.Until(again))
 		var err error
@@ -184,7 +184,7 @@ func TestRefusedDeletions(t *testing.T) {
 }
 
 // An object with the right key is adopted only if it is the same segment, complete and readable.
-func TestUnfit(t *testing.T) {
+func TestNotAdoptable(t *testing.T) {
 	for name, spoil := range map[string]func(s *sim.Store, key string){
 		"other bytes":   func(s *sim.Store, key string) { s.Corrupt(key, func(b []byte) []byte { return b[1:] }) },
 		"archived":      func(s *sim.Store, key string) { s.Archive(key, true) },

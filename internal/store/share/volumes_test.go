@@ -35,7 +35,7 @@ func (r rules) wrong() bool { return r.headFirst || r.oneMark || r.markPerVolume
 // use is an upload together with a volume's reference to it.
 type use struct {
 	upload marker.UploadID
-	hold   marker.HoldID
+	refID  marker.RefID
 }
 
 // phase is the state of a volume's uploader.
@@ -71,8 +71,8 @@ type deletion struct {
 
 // calls records the store calls of a function that has not returned yet.
 type calls struct {
-	answers []answer
-	next    string
+	responses []response
+	next      string
 }
 
 // world is a store and all volumes.
@@ -132,11 +132,11 @@ type event struct {
 }
 
 func (e event) String() string {
-	who := "uploader"
+	role := "uploader"
 	if e.deletion >= 0 {
-		who = fmt.Sprint("deletion ", e.deletion)
+		role = fmt.Sprint("deletion ", e.deletion)
 	}
-	return fmt.Sprintf("volume %d, %s: %s %s", e.volume, who, e.call, strings.TrimPrefix(e.key, string(folder)))
+	return fmt.Sprintf("volume %d, %s: %s %s", e.volume, role, e.call, strings.TrimPrefix(e.key, string(folder)))
 }
 
 // left returns the keys that no volume needs. It ignores claims, which may be too recent to be
@@ -147,7 +147,7 @@ func (w *world) left() []string {
 
 // next applies each possible next event to its own copy of the world.
 func (w *world) next(happened func(event, *world)) {
-	only := w.apart()
+	only := w.independentUpload()
 	for i := range w.all {
 		r := &w.all[i]
 		if r.phase != rests && (only == "" || folder.Upload(r.use.upload) == only) {
@@ -165,7 +165,7 @@ func (w *world) next(happened func(event, *world)) {
 			after.all[i].changed()
 			happened(event{i, n, t.taken, t.key}, after)
 		}
-		if w.crashes > 0 && (len(r.answers) > 0 || r.phase == adopts || r.phase == uploads || len(r.deletions) > 0) {
+		if w.crashes > 0 && (len(r.responses) > 0 || r.phase == adopts || r.phase == uploads || len(r.deletions) > 0) {
 			after := w.clone()
 			after.crash(i)
 			after.all[i].changed()
@@ -174,10 +174,10 @@ func (w *world) next(happened func(event, *world)) {
 	}
 }
 
-// apart returns an upload whose users can run to completion before all other volumes continue,
+// independentUpload returns an upload whose users can run to completion before all other volumes continue,
 // because no other volume will ever access it. This skips no relevant interleaving, because events
 // of one upload then do not affect another upload. It returns "" if there is no such upload.
-func (w *world) apart() (one sharekey.Stem) {
+func (w *world) independentUpload() (one sharekey.Stem) {
 	if w.crashes > 0 {
 		return ""
 	}
@@ -203,10 +203,10 @@ func (w *world) id(i int) uint64 {
 	return uint64(i+1)<<8 | w.all[i].ids
 }
 
-// bury turns an intent or a marker into a tombstone.
-func (w *world) bury(i int) {
+// writeTombstone turns an intent or a marker into a tombstone.
+func (w *world) writeTombstone(i int) {
 	r := &w.all[i]
-	r.deletions = append(r.deletions, w.deletion(i, Release{Upload: folder.Upload(r.use.upload), RefID: r.use.hold}))
+	r.deletions = append(r.deletions, w.deletion(i, Release{Upload: folder.Upload(r.use.upload), RefID: r.use.refID}))
 	r.use = use{}
 }
 
@@ -227,7 +227,7 @@ func (w *world) crash(i int) {
 	r := &w.all[i]
 	r.calls, r.except = calls{}, nil
 	if r.phase == adopts || r.phase == uploads {
-		w.bury(i)
+		w.writeTombstone(i)
 		r.phase = looks
 	}
 	for n, d := range r.deletions {
@@ -236,8 +236,8 @@ func (w *world) crash(i int) {
 }
 
 // group returns a volume's Group, with a store that executes one more call.
-func (w *world) group(i int, answers []answer, attempt uint64) (*Group, *turn) {
-	t := &turn{store: w.store, answers: answers}
+func (w *world) group(i int, responses []response, attempt uint64) (*Group, *turn) {
+	t := &turn{store: w.store, responses: responses}
 	g := &Group{Store: t, NoClaims: !w.rules.claims, newID: func() uint64 { return attempt }, now: func() time.Time { return time.Unix(1, 0) }}
 	g.clock = clock{store: time.Now().Add(24 * time.Hour), own: g.now()}
 	if w.all[i].alone {
@@ -250,7 +250,7 @@ func (w *world) group(i int, answers []answer, attempt uint64) (*Group, *turn) {
 func (w *world) advance(i int) *turn {
 	r := &w.all[i]
 	if r.phase == has { // the broker deletes the segment
-		w.bury(i)
+		w.writeTombstone(i)
 		r.left--
 		if r.left == 0 {
 			r.phase = rests
@@ -258,7 +258,7 @@ func (w *world) advance(i int) *turn {
 		}
 		r.phase = looks
 	}
-	g, t := w.group(i, r.answers, 0)
+	g, t := w.group(i, r.responses, 0)
 	now := time.Unix(0, 0)
 	// do not wait for a listing that will not change
 	g.now = func() time.Time { now = now.Add(DefaultWait); return now }
@@ -270,15 +270,15 @@ func (w *world) advance(i int) *turn {
 		found, err = g.FindOrClaim(context.Background(), folder, r.except...)
 	case adopts:
 		if w.rules.headFirst {
-			err = adoptLookingFirst(g, s, r.use.hold)
+			err = adoptListingFirst(g, s, r.use.refID)
 		} else {
-			_, err = g.Adopt(context.Background(), s, r.use.hold, mismatch)
+			_, err = g.Adopt(context.Background(), s, r.use.refID, mismatch)
 		}
 	case uploads:
 		v := volume{Group: g}
-		err = v.uploadAs(context.Background(), s, r.use.hold, false)
+		err = v.uploadAs(context.Background(), s, r.use.refID, false)
 	}
-	r.calls = (calls{t.answers, t.parked})
+	r.calls = (calls{t.responses, t.parked})
 	if t.parked != "" {
 		return t
 	}
@@ -295,9 +295,9 @@ func (w *world) decide(i int, found marker.UploadID, err error) {
 	case r.phase == looks && found == 0 && w.rules.adopt:
 		r.phase = rests
 	case r.phase == looks:
-		refID := marker.HoldID(w.id(i))
+		refID := marker.RefID(w.id(i))
 		if w.rules.refPerVolume {
-			refID = marker.HoldID(i + 1)
+			refID = marker.RefID(i + 1)
 		}
 		r.phase, r.use = adopts, use{found, refID}
 		if found == 0 {
@@ -305,7 +305,7 @@ func (w *world) decide(i int, found marker.UploadID, err error) {
 		}
 	case err != nil:
 		r.except = append(slices.Clip(r.except), r.use.upload)
-		w.bury(i)
+		w.writeTombstone(i)
 		r.phase = looks
 	default:
 		r.phase, r.except = has, nil
@@ -315,10 +315,10 @@ func (w *world) decide(i int, found marker.UploadID, err error) {
 // delete takes the next step of a deletion.
 func (w *world) delete(i, n int) *turn {
 	d := &w.all[i].deletions[n]
-	g, t := w.group(i, d.answers, d.attempt)
+	g, t := w.group(i, d.responses, d.attempt)
 	r := d.r
 	again, err := g.Release(context.Background(), &r)
-	d.calls = (calls{t.answers, t.parked})
+	d.calls = (calls{t.responses, t.parked})
 	switch {
 	case t.parked != "":
 	case err != nil:
@@ -332,8 +332,8 @@ func (w *world) delete(i, n int) *turn {
 	return t
 }
 
-// adoptLookingFirst is Group.Adopt in the wrong order.
-func adoptLookingFirst(g *Group, s sharekey.Stem, refID marker.HoldID) error {
+// adoptListingFirst is Group.Adopt in the wrong order.
+func adoptListingFirst(g *Group, s sharekey.Stem, refID marker.RefID) error {
 	ctx := context.Background()
 	if err := g.put(ctx, s.Ref(refID)); err != nil {
 		return err

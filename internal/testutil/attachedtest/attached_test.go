@@ -29,7 +29,7 @@ func eachTarget(t *testing.T, test func(w *world, b *broker, name string)) {
 			w := newWorld(t)
 			b := w.broker("new", cluster)
 			b.attach(name)
-			b.describe()
+			b.writeManifests()
 			test(w, b, name)
 		})
 	}
@@ -94,7 +94,7 @@ func TestUploadAgainAfterLoss(t *testing.T) {
 		b.wantNoFindings(true)
 		b.open()
 		b.upload(name)
-		b.describe()
+		b.writeManifests()
 		p, all := b.segments(name)
 		w.must(b.Evict(w.Context(), p, all[0]))
 		b.serves(name, shift)
@@ -130,7 +130,7 @@ func TestHistoriesStaySeparate(t *testing.T) {
 		if epochs := string(l.Files()[storefmt.LeaderEpochFile]); epochs != "0\n1\n0 0\n" || len(l.Segments[0].Copies) != 2 || len(l.Findings()) > 0 {
 			w.Errorf("epochs %q, %d copies, %v", epochs, len(l.Segments[0].Copies), l.Findings())
 		}
-		w.delete(l.Segments[0].Copies[0].Registration.Stem(l.Segments[0].Copies[0].Record))
+		w.delete(l.Segments[0].Copies[0].Registration.Stem(l.Segments[0].Copies[0].Marker))
 		w.log(catalog.Query{Name: name, TopicID: newID}, shift)
 	})
 }
@@ -155,7 +155,7 @@ func TestRestoreKeepsTheShift(t *testing.T) {
 		}
 		b.open()
 		b.serves(name, shift)
-		b.describe()
+		b.writeManifests()
 		w.log(catalog.Query{Name: name, TopicID: newID}, shift)
 	})
 }
@@ -167,7 +167,7 @@ func TestVolumeWithOriginalAndClone(t *testing.T) {
 		w.must(w.old.Evict(t.Context(), p, s))
 	}
 	w.old.attach("u-0")
-	w.old.describe()
+	w.old.writeManifests()
 	w.old.serves("t-0", 0)
 	w.old.serves("u-0", shift)
 	w.old.serves("t-0", 0)
@@ -215,7 +215,7 @@ func TestRepairKeepsTheShift(t *testing.T) {
 	})
 }
 
-func TestPlantKeepsTheShift(t *testing.T) {
+func TestSeedKeepsTheShift(t *testing.T) {
 	eachTarget(t, func(w *world, first *broker, name string) {
 		b := w.broker("planted", first.cluster)
 		b.start()
@@ -225,7 +225,7 @@ func TestPlantKeepsTheShift(t *testing.T) {
 		w.must(err)
 		w.must(found[0].Seed(w.Context(), b.Parts(), nil))
 		b.serves(name, shift)
-		b.describe()
+		b.writeManifests()
 		first.close()
 		w.delete("/new/")
 		w.log(catalog.Query{Name: name, TopicID: newID}, shift)
@@ -254,13 +254,13 @@ func TestPrivateCopiesKeepTheShift(t *testing.T) {
 	reg := storefmt.Registration{Prefix: storefmt.PartitionKey(prefix, b.name, "t-0", inc), Path: "t-0", Shift: shift}
 	m := &storefmt.Manifest{Path: "t-0", Layout: layout.Kafka, Incarnation: marker.NewIncarnation().String(), Next: l.Next, Files: topicFiles(newID, 0)}
 	for _, s := range l.Segments {
-		from := remote.Of(*s.Copies[0].Registration, s.Copies[0].Record)
-		rec := from.Record
-		rec.Flags, rec.Hold, rec.Incarnation = marker.FlagSide, 0, inc
+		from := remote.Of(*s.Copies[0].Registration, s.Copies[0].Marker)
+		rec := from.Marker
+		rec.Flags, rec.Hold, rec.Incarnation = marker.FlagSidecar, 0, inc
 		to := remote.Of(reg, rec)
 		metadata := to.Metadata()
 		metadata[layout.TopicIDKey], m.Records = oldID, append(m.Records, rec)
-		for _, suffix := range []string{storefmt.SideSuffix, storefmt.LogSuffix} {
+		for _, suffix := range []string{storefmt.SidecarSuffix, storefmt.LogSuffix} {
 			content, _ := w.store.Bytes(from.Stem + suffix)
 			w.must(w.store.Put(t.Context(), to.Stem+suffix, objstore.BytesBody(content), objstore.PutOptions{Metadata: metadata}))
 		}
@@ -274,7 +274,7 @@ func TestPrivateCopiesKeepTheShift(t *testing.T) {
 	w.must(b.restore())
 	b.open()
 	b.serves("t-0", shift)
-	b.describe()
+	b.writeManifests()
 	w.log(catalog.Query{Name: "t-0", TopicID: newID}, shift)
 	if m, _, err := b.VolumeManifest(); err != nil || !m.AttachedCopies {
 		t.Errorf("tierfs 0.2.0 would accept the volume manifest: %v", err)

@@ -15,7 +15,7 @@ import (
 )
 
 // referrer returns the author of a marker's reference, or the zero value if there is no reference.
-func (b *broker) referrer(rec marker.Record) share.Referrer {
+func (b *broker) referrer(rec marker.Marker) share.Referrer {
 	ref, _ := b.w.store.Bytes(sharekey.Stem(b.Parts().Sweeper.View().Registry()[rec.Incarnation].Stem(rec)).Ref(rec.Hold))
 	return share.ReferrerOf(ref)
 }

@@ -198,7 +198,7 @@ func (b *broker) replicate(name, id string, s kafkalog.Shift) {
 	b.write(name+"/"+backing.SegmentName(segments*perSegment), nil)
 	b.open()
 	b.upload(name)
-	b.describe()
+	b.writeManifests()
 }
 
 // attach gives the volume the source's t-0 under a name, without writing manifests.
@@ -212,15 +212,15 @@ func (b *broker) attach(name string) {
 	b.w.must(b.Register(attached, reg))
 	m := &storefmt.Manifest{Path: name, Layout: layout.Kafka, Incarnation: own.String(), Next: l.Next, Files: topicFiles(newID, 0)}
 	for i, s := range l.Segments {
-		m.Records = append(m.Records, s.Copies[0].Record)
+		m.Records = append(m.Records, s.Copies[0].Marker)
 		m.Records[i].Incarnation = attached
 	}
-	held, err := b.Parts().Seeder.Reference(ctx, m.Records)
+	referenced, err := b.Parts().Seeder.Reference(ctx, m.Records)
 	b.w.must(err)
-	m.Records = held.Records
+	m.Records = referenced.Records
 	b.w.must(os.RemoveAll(filepath.Join(b.dir, name)))
 	b.w.must(seed.Partition(ctx, m, seed.Options{Parent: b.root, UID: os.Getuid(), GID: os.Getgid(), Sidecars: b.w.servedSidecars}))
-	b.w.must(held.Commit())
+	b.w.must(referenced.Commit())
 	b.open()
 }
 
@@ -240,10 +240,10 @@ func (b *broker) upload(name string) {
 		if s.CountsAsUploaded() {
 			continue
 		}
-		proof, err := b.Parts().Transfers.Verify(ctx, p, s)
+		verification, err := b.Parts().Transfers.Verify(ctx, p, s)
 		b.w.must(err)
-		b.w.must(proof.FindOrClaim(ctx))
-		u, err := proof.Begin()
+		b.w.must(verification.FindOrClaim(ctx))
+		u, err := verification.Begin()
 		b.w.must(err)
 		b.w.must(u.Reference(ctx, nil))
 		for _, o := range u.Objects {
@@ -251,12 +251,12 @@ func (b *broker) upload(name string) {
 		}
 		b.w.must(u.Commit())
 		u.Close()
-		proof.Close()
+		verification.Close()
 	}
 }
 
-// describe writes all manifests.
-func (b *broker) describe() {
+// writeManifests writes all manifests.
+func (b *broker) writeManifests() {
 	put := func(key string, content []byte, err error) {
 		b.w.must(cmp.Or(err, b.w.store.Put(b.w.Context(), key, objstore.BytesBody(content), objstore.PutOptions{})))
 	}

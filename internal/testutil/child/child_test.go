@@ -90,12 +90,12 @@ func TestProcess(t *testing.T) {
 	t.Run("does not outlive its parent", func(t *testing.T) {
 		cmd := exec.Command(os.Args[0])
 		cmd.Env = append(os.Environ(), "CHILD_TEST_PARENT=1")
-		said, err := cmd.Output()
+		output, err := cmd.Output()
 		var exit *exec.ExitError
 		if !errors.As(err, &exit) {
 			t.Fatalf("the parent was not killed: %v", err)
 		}
-		pid, err := strconv.Atoi(strings.TrimSpace(string(said)))
+		pid, err := strconv.Atoi(strings.TrimSpace(string(output)))
 		if err != nil {
 			t.Fatal(err)
 		}

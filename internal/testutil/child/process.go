@@ -85,11 +85,11 @@ func (p *Process) Signal(sig os.Signal) error {
 
 // Stop sends SIGTERM and waits. After the grace period, it kills the process and returns
 // ErrStillRunning.
-func (p *Process) Stop(grace time.Duration) error {
+func (p *Process) Stop(gracePeriod time.Duration) error {
 	if err := p.Signal(syscall.SIGTERM); err != nil {
 		return err
 	}
-	timer := time.NewTimer(grace)
+	timer := time.NewTimer(gracePeriod)
 	defer timer.Stop()
 	select {
 	case <-p.done:

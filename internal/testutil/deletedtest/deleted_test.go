@@ -49,7 +49,7 @@ func TestKeptForThePeriod(t *testing.T) {
 			t.Errorf("deleted at %v and kept until %v, want %v and %v later", topics[0].Deleted, topics[0].KeptUntil, deleted, period)
 		}
 		w.after(settle)
-		if left := w.keys("/" + segment.Stem(0)); len(left) > 0 {
+		if left := w.keys("/" + segment.FormatBaseOffset(0)); len(left) > 0 {
 			t.Errorf("the segment that retention deleted is kept: %q", left)
 		}
 		if pending := a.loops.Status().Tombstones; pending != 0 {
@@ -107,7 +107,7 @@ func TestExactlyAsOfTheDeletion(t *testing.T) {
 		w.store.SetHook(nil)
 		w.after(2 * settle)
 		w.want("old deleted 25-40")
-		if left := w.keys("/" + segment.Stem(10)); len(left) > 0 {
+		if left := w.keys("/" + segment.FormatBaseOffset(10)); len(left) > 0 {
 			t.Errorf("a segment below the log start is kept: %q", left)
 		}
 	})
@@ -199,7 +199,7 @@ func TestMovedReplica(t *testing.T) {
 				w.want("old exists 10-30")
 
 				w.after(storefmt.HeartbeatTimeout)
-				if left := slices.Concat(w.keys("/"+segment.Stem(0)), w.keys("/a/"+partition)); len(left) > 0 {
+				if left := slices.Concat(w.keys("/"+segment.FormatBaseOffset(0)), w.keys("/a/"+partition)); len(left) > 0 {
 					t.Errorf("the moved replica still keeps %q", left)
 				}
 				w.want("old exists 10-30")
@@ -269,7 +269,7 @@ func (b *broker) restore() (restored bool, err error) {
 // The volume that deleted the topic does not get it back, even before its next manifest. A volume
 // that died before the deletion does, unless the cluster state rules out that the topic has moved
 // to c. plant refuses it in any case.
-func TestRestoreAndPlantLeaveItDeleted(t *testing.T) {
+func TestRestoreAndSeedLeaveItDeleted(t *testing.T) {
 	eachMode(t, func(t *testing.T, w *world) {
 		all := w.replicas("a", "b")
 		all[1].kill()

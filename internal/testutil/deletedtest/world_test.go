@@ -38,8 +38,8 @@ const (
 	partition    = "t-0"
 	perSegment   = 10 // records
 
-	period = time.Hour
-	grace  = time.Minute
+	period      = time.Hour
+	gracePeriod = time.Minute
 	// settle is enough for uploads, manifests, the grace period and the deletion of shared objects.
 	settle = 4 * time.Minute
 )
@@ -195,8 +195,8 @@ func (b *broker) fill(topicID string, from, next uint64, epochs ...string) {
 	for start := from; start < next; start += perSegment {
 		log, index := content(topicID, start)
 		b.write(partition+"/"+backing.SegmentName(start), string(log))
-		b.write(partition+"/"+segment.Stem(start)+".index", string(index))
-		b.write(partition+"/"+segment.Stem(start)+".timeindex", "")
+		b.write(partition+"/"+segment.FormatBaseOffset(start)+".index", string(index))
+		b.write(partition+"/"+segment.FormatBaseOffset(start)+".timeindex", "")
 	}
 	b.write(partition+"/"+backing.SegmentName(next), "")
 	b.checkpoint("recovery-point-offset-checkpoint", next)
@@ -217,7 +217,7 @@ func (b *broker) mount() {
 	if b.mountKeys != nil {
 		store = keyring.With(store, b.mountKeys)
 	}
-	o := tier.Options{Root: b.root, Store: store, Prefix: prefix, Name: b.name, DeleteGrace: grace, KeepDeleted: b.keep, Step: b.step}
+	o := tier.Options{Root: b.root, Store: store, Prefix: prefix, Name: b.name, DeleteGrace: gracePeriod, KeepDeleted: b.keep, Step: b.step}
 	if b.shares {
 		o.Share = tier.Sharing{Group: cluster, Prefix: prefix, Wait: time.Second}
 	}
@@ -286,7 +286,7 @@ func (b *broker) deleteSegment(start uint64) {
 	b.t.Helper()
 	b.in(partition, func(d tier.Dir) {
 		for _, suffix := range []string{".log", ".index", ".timeindex"} {
-			name := segment.Stem(start) + suffix
+			name := segment.FormatBaseOffset(start) + suffix
 			b.must(b.volume.Rename(d, name, d, name+".deleted", 0))
 			b.must(b.volume.Unlink(d, name+".deleted"))
 		}

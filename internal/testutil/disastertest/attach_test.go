@@ -203,7 +203,7 @@ func (j *judge) inheritsHoles(p *partition, log *recoveredLog) (inherits bool) {
 			continue
 		}
 		accepted := func(l *recoveredLog) bool { return l.start <= offset && offset < l.end() && !l.has(offset) }
-		if !slices.ContainsFunc(p.incomplete, accepted) || !j.says(skippedRecords, p.name, offset) {
+		if !slices.ContainsFunc(p.incomplete, accepted) || !j.mentions(skippedRecords, p.name, offset) {
 			return false
 		}
 		inherits = true

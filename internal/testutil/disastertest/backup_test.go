@@ -162,5 +162,5 @@ func (w *world) damageBackup() {
 		how = stale
 	}
 	w.note("damage: %s %s", key, how)
-	w.must(w.bucket.harm(w.t.Context(), key, how, position))
+	w.must(w.bucket.damageObject(w.t.Context(), key, how, position))
 }

@@ -226,8 +226,8 @@ func (l ledger) all(keep func(*object) bool) (objects []*object) {
 	return objects
 }
 
-// doomed reports whether a volume has announced the deletion of a shared upload.
-func (l ledger) doomed(upload *object) bool { return len(l.siblings(upload, ".doomed")) > 0 }
+// pendingDeletion reports whether a volume has announced the deletion of a shared upload.
+func (l ledger) pendingDeletion(upload *object) bool { return len(l.siblings(upload, ".doomed")) > 0 }
 
 // siblings returns the existing objects with an extension that belong to a shared upload.
 func (l ledger) siblings(upload *object, extension string) (objects []*object) {
@@ -244,7 +244,7 @@ func (l ledger) siblings(upload *object, extension string) (objects []*object) {
 // or from another upload in the same folder of shared objects.
 func (l ledger) readable(key string) bool {
 	for _, o := range l {
-		same := o.key == key || isShared(key) && o.batches != nil && path.Dir(o.key) == path.Dir(key) && !l.doomed(o)
+		same := o.key == key || isShared(key) && o.batches != nil && path.Dir(o.key) == path.Dir(key) && !l.pendingDeletion(o)
 		if same && o.exists() && o.damage == intact {
 			return true
 		}
@@ -252,8 +252,8 @@ func (l ledger) readable(key string) bool {
 	return false
 }
 
-// harm damages an object. position selects the bit to flip.
-func (k *bucket) harm(ctx context.Context, key string, how damage, position int) error {
+// damageObject damages an object. position selects the bit to flip.
+func (k *bucket) damageObject(ctx context.Context, key string, how damage, position int) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	o := k.objects[key]

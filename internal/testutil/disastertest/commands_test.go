@@ -49,7 +49,7 @@ func (w *world) restore(from, into *broker, policy gapPolicy) outcome {
 	options := restore.Options{
 		Root: root, Store: into.store(), Prefix: w.prefix, SharePrefix: w.prefix, Location: location(w.prefix),
 		Volume: from.name, Explicit: true, BrokerOnly: true, TakeOver: from.name == into.name, Log: w.logger("restore"),
-		Gaps: map[gapPolicy]restore.Gaps{refuseGaps: restore.RefuseGaps, cutAtGaps: restore.CutAtGaps, keepGaps: restore.KeepGaps}[policy],
+		Gaps: map[gapPolicy]restore.Gaps{refuseGaps: restore.RefuseGaps, truncateAtGaps: restore.TruncateAtGaps, keepGaps: restore.KeepGaps}[policy],
 	}
 	if from.name != into.name {
 		options.As = into.name
@@ -58,7 +58,7 @@ func (w *world) restore(from, into *broker, policy gapPolicy) outcome {
 	return outcome{failed: err != nil && !errors.Is(err, restore.ErrIncomplete), err: err, reports: reportsOf(result.Findings)}
 }
 
-func (w *world) plant(b *broker, name string, topicIDs map[string]string) outcome {
+func (w *world) runSeedCommand(b *broker, name string, topicIDs map[string]string) outcome {
 	ctx := w.t.Context()
 	w.must(b.volume.Parts().Seeder.Check(ctx))
 	options := replicas.Options{Volume: b.volume.Parts(), Store: b.store(), Prefix: w.prefix, SharePrefix: w.prefix, TopicIDs: topicIDs}

@@ -22,7 +22,7 @@ func (j *judge) judgeRecords(e *evidence, log *recoveredLog) bool {
 		}
 		// A seeded replica learns the exact log start offset from its leader.
 		first, start := max(s.base, log.start), e.start
-		if !j.seeding && !j.says(uncertainStart, log.name, first) {
+		if !j.seeding && !j.mentions(uncertainStart, log.name, first) {
 			start = e.hintedStart
 		}
 		if first < min(start, s.end()) && !e.misled && (!j.seeding || s.end() <= start) {

@@ -27,7 +27,7 @@ func (w *world) damageAny() {
 		w.note("damage: manifests of %s (%s) %s", b.name, which, how)
 		for _, o := range l.all(func(o *object) bool { return o.writer == b }) {
 			if o.volume != nil && (which == "all" || which == "volume") || o.manifest != nil && (which == "all" || which == o.manifest.Path) {
-				w.must(w.bucket.harm(w.t.Context(), o.key, how, 0))
+				w.must(w.bucket.damageObject(w.t.Context(), o.key, how, 0))
 			}
 		}
 		return
@@ -50,7 +50,7 @@ func (w *world) damageAny() {
 			key = sidecarKey(key)
 		}
 		w.note("damage: %s %s (byte %d)", key, how, position/8%len(l[key].data))
-		w.must(w.bucket.harm(w.t.Context(), key, how, position))
+		w.must(w.bucket.damageObject(w.t.Context(), key, how, position))
 	}
 }
 
@@ -128,13 +128,13 @@ func (w *world) drill() {
 // restoreAndJudge restores the volume of from into a new disk of into, and mounts it if that has
 // succeeded.
 func (w *world) restoreAndJudge(from, into *broker) (logs []*recoveredLog) {
-	j := w.newJudge(from, pick(w, []gapPolicy{refuseGaps, refuseGaps, cutAtGaps, keepGaps}))
+	j := w.newJudge(from, pick(w, []gapPolicy{refuseGaps, refuseGaps, truncateAtGaps, keepGaps}))
 	j.takesOver = from == into
 	into.newDisk()
 	into.state.Store(nil)
 	j.outcome = w.restore(from, into, j.policy)
 	w.note("restore %s as %s, gaps: %s%s", from.name, into.name, j.policy, j.outcome)
-	if policy := pick(w, []gapPolicy{refuseGaps, cutAtGaps, keepGaps}); j.err != nil && j.policy == refuseGaps && policy != refuseGaps {
+	if policy := pick(w, []gapPolicy{refuseGaps, truncateAtGaps, keepGaps}); j.err != nil && j.policy == refuseGaps && policy != refuseGaps {
 		// The operator follows the advice of the error, and accepts the loss.
 		first := j.outcome
 		j.policy, j.outcome = policy, w.restore(from, into, policy)
@@ -250,7 +250,7 @@ func (w *world) seedReplica() {
 	if p == nil {
 		return
 	}
-	b := w.newHome(p)
+	b := w.newAssignee(p)
 	if b == nil || !b.shares {
 		return
 	}
@@ -262,7 +262,7 @@ func (w *world) seedReplica() {
 	if j.topicIDGiven {
 		topicIDs[p.name[:strings.LastIndexByte(p.name, '-')]] = p.topicID
 	}
-	j.outcome = w.plant(b, p.name, topicIDs)
+	j.outcome = w.runSeedCommand(b, p.name, topicIDs)
 	w.note("plant %s on %s (topic id given: %t)%s", p.name, b.name, j.topicIDGiven, j.outcome)
 	if j.failed {
 		j.judgeSeed(p, nil)

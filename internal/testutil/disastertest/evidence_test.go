@@ -174,7 +174,7 @@ func (j *judge) addSegment(e *evidence, o *object) {
 	}
 	e.stored = append(e.stored, o)
 	// An object that every volume has released is about to be deleted.
-	if o.damage == intact && j.needed[o.key] && !j.ledger.doomed(o) && (isShared(o.key) || !j.seeding) {
+	if o.damage == intact && j.needed[o.key] && !j.ledger.pendingDeletion(o) && (isShared(o.key) || !j.seeding) {
 		e.usable = append(e.usable, o)
 	}
 }

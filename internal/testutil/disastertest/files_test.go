@@ -142,14 +142,14 @@ func (b *broker) read(dir, name string) (data []byte, err error) {
 			return err
 		}
 		defer e.File.Release()
-		source := e.File.ReadLocation()
-		defer source.Release()
-		if source.Local() {
+		location := e.File.ReadLocation()
+		defer location.Release()
+		if location.Local() {
 			data, err = os.ReadFile(filepath.Join(b.dir, dir, name))
 			return err
 		}
-		data = make([]byte, source.Size())
-		if _, err = source.ReadAt(b.w.t.Context(), data, 0); errors.Is(err, io.EOF) {
+		data = make([]byte, location.Size())
+		if _, err = location.ReadAt(b.w.t.Context(), data, 0); errors.Is(err, io.EOF) {
 			return nil
 		}
 		return err

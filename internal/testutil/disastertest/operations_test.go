@@ -27,8 +27,8 @@ func (w *world) stopOrStart() {
 	}
 }
 
-// newHome returns a running broker that does not have a partition. It may add one.
-func (w *world) newHome(p *partition) *broker {
+// newAssignee returns a running broker that does not have a partition. It may add one.
+func (w *world) newAssignee(p *partition) *broker {
 	b := pick(w, filter(w.runningBrokers(), func(b *broker) bool { return b.replicas[p.name] == nil }))
 	if b == nil && len(w.members()) < 4 {
 		b = w.addBroker(p.leader.shares)
@@ -38,7 +38,7 @@ func (w *world) newHome(p *partition) *broker {
 
 func (w *world) reassign() {
 	if p := w.onlinePartition(); p != nil {
-		if b := w.newHome(p); b != nil {
+		if b := w.newAssignee(p); b != nil {
 			w.moveReplica(p, b)
 		}
 	}

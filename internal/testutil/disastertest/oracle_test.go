@@ -10,9 +10,9 @@ import (
 type gapPolicy string
 
 const (
-	refuseGaps gapPolicy = "refuse"
-	cutAtGaps  gapPolicy = "cut"
-	keepGaps   gapPolicy = "keep"
+	refuseGaps     gapPolicy = "refuse"
+	truncateAtGaps gapPolicy = "cut"
+	keepGaps       gapPolicy = "keep"
 )
 
 // report is something that a command said about the offsets from..to of a partition.
@@ -44,10 +44,10 @@ type outcome struct {
 }
 
 func (o outcome) covers(partition string, offset uint64) bool {
-	return o.says(missingRecords, partition, offset)
+	return o.mentions(missingRecords, partition, offset)
 }
 
-func (o outcome) says(s subject, partition string, offset uint64) bool {
+func (o outcome) mentions(s subject, partition string, offset uint64) bool {
 	return slices.ContainsFunc(o.reports, func(r report) bool {
 		return r.partition == partition && r.subject == s && r.from <= offset && offset <= r.to
 	})
@@ -199,7 +199,7 @@ func (j *judge) judgeCompleteness(e *evidence, log *recoveredLog) {
 			j.fault(unacceptedLoss, e, log, "offset %d is missing", offset)
 			return
 		}
-		late := log != nil && offset < log.first() && !j.says(uncertainStart, name, offset)
+		late := log != nil && offset < log.first() && !j.mentions(uncertainStart, name, offset)
 		if (inside || late || j.knownToExist(e, offset)) && !j.covers(name, offset) && !j.failed {
 			j.fault(silentLoss, e, log, "offset %d is missing", offset)
 			return

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// bite is the number of bytes that allocate leaves free for Eat to fill with writes.
-const bite = 32 << 20
+// fillMargin is the number of bytes that allocate leaves free for Eat to fill with writes.
+const fillMargin = 32 << 20
 
 // allocate fills most of a large disk with fallocate(2), which avoids writing.
 func allocate(f *os.File) error {
@@ -17,16 +17,16 @@ func allocate(f *os.File) error {
 	if err := unix.Fstatfs(int(f.Fd()), &st); err != nil {
 		return err
 	}
-	size := int64(st.Bavail)*st.Bsize - bite
+	size := int64(st.Bavail)*st.Bsize - fillMargin
 	if size <= 0 {
 		return nil
 	}
 	return unix.Fallocate(int(f.Fd()), 0, 0, size)
 }
 
-// Eat uses up all free space of a disk, including the blocks reserved for root. It creates one
+// Fill uses up all free space of a disk, including the blocks reserved for root. It creates one
 // large file at path, and 4 KiB files whose names start with path.
-func Eat(path string) error {
+func Fill(path string) error {
 	f, err := os.Create(path)
 	if err != nil {
 		return err
@@ -36,19 +36,19 @@ func Eat(path string) error {
 		return err
 	}
 	for {
-		got, err := nibble(path)
+		got, err := appendUntilFull(path)
 		if err != nil {
 			return err
 		}
 		if got == 0 {
-			return crumbs(path)
+			return fillWithSmallFiles(path)
 		}
 	}
 }
 
-// crumbs creates small files next to path. They use up the space that is still available to a new
+// fillWithSmallFiles creates small files next to path. They use up the space that is still available to a new
 // file but not to the large file.
-func crumbs(path string) error {
+func fillWithSmallFiles(path string) error {
 	for i := 0; ; i++ {
 		crumb := fmt.Sprint(path, "-", i)
 		err := os.WriteFile(crumb, make([]byte, 4096), 0o600)
@@ -64,10 +64,10 @@ func crumbs(path string) error {
 	}
 }
 
-// nibble appends to a file until the disk is full, and returns the number of bytes written. Space
+// appendUntilFull appends to a file until the disk is full, and returns the number of bytes written. Space
 // may be free again afterwards, because closing the file releases preallocated blocks, and a flush
 // may use or free space.
-func nibble(path string) (got int, err error) {
+func appendUntilFull(path string) (got int, err error) {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		return 0, err

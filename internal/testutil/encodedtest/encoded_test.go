@@ -93,7 +93,7 @@ func (b *broker) segment(i int) (*tier.Partition, tier.Segment) {
 	return p, p.Segments()[i]
 }
 
-func (b *broker) record(i int) marker.Record {
+func (b *broker) marker(i int) marker.Marker {
 	_, s := b.segment(i)
 	return s.Record
 }
@@ -162,8 +162,8 @@ func (b *broker) deepCheck() (findings []check.Finding) {
 		Report: func(f check.Finding) { findings = append(findings, f) }, Progress: func(check.Progress) {},
 	})
 	b.do(err)
-	if result.Records != sealed {
-		b.t.Errorf("the check saw %d markers", result.Records)
+	if result.Markers != sealed {
+		b.t.Errorf("the check saw %d markers", result.Markers)
 	}
 	return findings
 }
@@ -171,7 +171,7 @@ func (b *broker) deepCheck() (findings []check.Finding) {
 // key returns the key of an object of a broker's segment.
 func (b *broker) key(bucket *sim.Store, i int, suffix string) string {
 	keys := bucket.Keys()
-	return keys[slices.IndexFunc(keys, func(key string) bool { return strings.HasSuffix(key, b.record(i).UploadID.String()+suffix) })]
+	return keys[slices.IndexFunc(keys, func(key string) bool { return strings.HasSuffix(key, b.marker(i).UploadID.String()+suffix) })]
 }
 
 // One partition has plain and encoded segments, with and without block checksums. All of them
@@ -183,8 +183,8 @@ func TestMixedPartition(t *testing.T) {
 		b.logs[2][100] ^= 1 // so the segment is uploaded with block checksums
 		b.do(os.WriteFile(b.path(2), b.logs[2], 0o644))
 		b.tierOut()
-		if plain, encoded := count(t, bucket); plain != 1 || encoded != 3 || b.record(2).Flags&marker.FlagSums == 0 {
-			t.Fatalf("%d plain and %d encoded segments; %+v", plain, encoded, b.record(2))
+		if plain, encoded := count(t, bucket); plain != 1 || encoded != 3 || b.marker(2).Flags&marker.FlagBlockChecksums == 0 {
+			t.Fatalf("%d plain and %d encoded segments; %+v", plain, encoded, b.marker(2))
 		}
 		b.open()
 		if found := b.deepCheck(); len(found) != 1 || found[0].Kind != check.Unverified {
@@ -212,7 +212,7 @@ func TestDamagedObject(t *testing.T) {
 		"frame":          {storefmt.LogSuffix, middle, check.RemoteObjectBytes, chunkcache.ErrBadObject},
 		"footer":         {storefmt.LogSuffix, last, check.RemoteObjectBytes, nil}, // reads use a copy of the table
 		"truncated":      {storefmt.LogSuffix, func(b []byte) []byte { return b[:len(b)/2] }, check.RemoteObjectSize, objstore.ErrRange},
-		"sidecar object": {storefmt.SideSuffix, middle, check.RemoteObjectBytes, nil},
+		"sidecar object": {storefmt.SidecarSuffix, middle, check.RemoteObjectBytes, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -249,17 +249,17 @@ func TestReplicaAdoptsTheUploadersEncoding(t *testing.T) {
 		a.Upload()
 		for i := range sealed {
 			p, s := b.segment(i)
-			proof, err := b.Parts().Transfers.Verify(t.Context(), p, s)
+			verification, err := b.Parts().Transfers.Verify(t.Context(), p, s)
 			b.do(err)
-			b.do(proof.FindOrClaim(t.Context()))
-			u, err := proof.Begin()
+			b.do(verification.FindOrClaim(t.Context()))
+			u, err := verification.Begin()
 			b.do(err)
 			b.do(u.Reference(t.Context(), func(ctx context.Context, o tier.UploadObject) error {
 				return objstore.Verify(ctx, bucket, o.Key, o.Body, objstore.Features{}, true)
 			}))
 			b.do(u.Commit())
 			u.Close()
-			if own, theirs := b.record(i), a.record(i); own.UploadID != theirs.UploadID || own.Encoding != theirs.Encoding {
+			if own, theirs := b.marker(i), a.marker(i); own.UploadID != theirs.UploadID || own.Encoding != theirs.Encoding {
 				t.Errorf("segment %d has the marker %+v; the uploader has %+v", i, own, theirs)
 			}
 		}
@@ -288,7 +288,7 @@ func TestFallbackToAnotherEncoding(t *testing.T) {
 		time.Sleep(time.Hour)
 		a.do(a.read(0))
 		a.RepairCopies(t.Context(), time.Now())
-		if rec := a.record(0); rec.UploadID != b.record(0).UploadID || rec.Encoding != remote.Plain {
+		if rec := a.marker(0); rec.UploadID != b.marker(0).UploadID || rec.Encoding != remote.Plain {
 			t.Errorf("the marker is %+v", rec)
 		}
 	})

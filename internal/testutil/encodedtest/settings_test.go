@@ -64,7 +64,7 @@ func TestReplicasWithDifferentSettings(t *testing.T) {
 					}
 					b.open()
 					for i := range sealed {
-						if own, theirs := b.record(i), a.record(i); own.Encoding != want || (own.UploadID == theirs.UploadID) != share {
+						if own, theirs := b.marker(i), a.marker(i); own.Encoding != want || (own.UploadID == theirs.UploadID) != share {
 							t.Errorf("segment %d has the marker %+v; the first replica has %+v", i, own, theirs)
 						}
 						b.do(b.read(i))
@@ -95,7 +95,7 @@ func TestReplicaThatCannotDecrypt(t *testing.T) {
 		b.open()
 		for i := range sealed {
 			c.do(c.read(i))
-			if c.record(i).UploadID == a.record(i).UploadID {
+			if c.marker(i).UploadID == a.marker(i).UploadID {
 				t.Errorf("segment %d was adopted without its key", i)
 			}
 			p, s := b.segment(i)
@@ -120,7 +120,7 @@ func TestReplicaThatCannotDecrypt(t *testing.T) {
 		b.tierOut()
 		for i := range sealed {
 			b.do(b.read(i))
-			if b.record(i).UploadID != a.record(i).UploadID {
+			if b.marker(i).UploadID != a.marker(i).UploadID {
 				t.Errorf("segment %d was uploaded again", i)
 			}
 		}

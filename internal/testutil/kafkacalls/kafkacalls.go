@@ -42,8 +42,8 @@ func Run(phase Phase, logDir string, partitions int) error {
 // stem is the name of the first segment's files, without their suffixes.
 const stem = "00000000000000000000"
 
-// indexRoom is the size of an active segment's index, in bytes.
-const indexRoom = 10 << 20
+// indexSize is the size of an active segment's index, in bytes.
+const indexSize = 10 << 20
 
 // phases maps each phase to its calls for one partition.
 var phases = map[Phase]func(dir string) []error{
@@ -77,7 +77,7 @@ func load(dir string, fresh bool) []error {
 		if fresh {
 			errs = append(errs, createdOnce(dir, name))
 		}
-		errs = append(errs, resized(dir, name, indexRoom, true))
+		errs = append(errs, resized(dir, name, indexSize, true))
 	}
 	return append(errs, listedOnce(dir))
 }
@@ -91,11 +91,11 @@ func recovered(dir string) []error {
 		if err != nil {
 			return append(errs, err)
 		}
-		mem, err := unix.Mmap(int(f.Fd()), 0, indexRoom, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+		mem, err := unix.Mmap(int(f.Fd()), 0, indexSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 		if err != nil {
 			return append(errs, err, f.Close())
 		}
-		if mem[indexRoom-8] != 0 { // the last entry
+		if mem[indexSize-8] != 0 { // the last entry
 			err = errors.New("an index that nothing was written to has an entry")
 		}
 		errs = append(errs, err, f.Close(), resized(dir, stem+suffix, 0, false), unix.Munmap(mem))

@@ -148,15 +148,15 @@ func (b *Broker) Delete(start uint64) {
 
 func (b *Broker) upload(p *tier.Partition, s tier.Segment) error {
 	ctx := b.t.Context()
-	proof, err := b.Parts().Transfers.Verify(ctx, p, s)
+	verification, err := b.Parts().Transfers.Verify(ctx, p, s)
 	if err != nil {
 		return err
 	}
-	defer proof.Close()
-	if err := proof.FindOrClaim(ctx); err != nil {
+	defer verification.Close()
+	if err := verification.FindOrClaim(ctx); err != nil {
 		return err
 	}
-	u, err := proof.Begin()
+	u, err := verification.Begin()
 	if err != nil {
 		return err
 	}
@@ -172,8 +172,8 @@ func (b *Broker) upload(p *tier.Partition, s tier.Segment) error {
 	return u.Commit()
 }
 
-// Describe writes the manifests, as the daemon does periodically.
-func (b *Broker) Describe() {
+// WriteManifests writes the manifests, as the daemon does periodically.
+func (b *Broker) WriteManifests() {
 	b.t.Helper()
 	p, _ := b.PartitionOf(Partition)
 	m, err := p.Manifest()

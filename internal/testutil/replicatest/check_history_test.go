@@ -45,12 +45,12 @@ func TestUndamagedHistoryHasNoFindings(t *testing.T) {
 	store := sim.New(sim.Options{})
 	a, b := newChecked(t, store, "a"), newChecked(t, store, "b")
 	for i, step := range []func(){
-		a.Upload, a.Describe,
-		func() { a.grow(5) }, func() { a.UploadFrom(160) }, a.Describe, // offsets 80 to 159 are left to b
-		func() { b.grow(4) }, func() { b.UploadFrom(120) }, b.Describe,
-		a.Upload, b.Upload, a.evict, a.Describe, b.Describe,
-		func() { a.Delete(0) }, func() { b.Delete(0) }, a.retire, b.retire, // the manifests name a deleted object
-		func() { a.Delete(40) }, a.retire, a.Describe, b.Describe,
+		a.Upload, a.WriteManifests,
+		func() { a.grow(5) }, func() { a.UploadFrom(160) }, a.WriteManifests, // offsets 80 to 159 are left to b
+		func() { b.grow(4) }, func() { b.UploadFrom(120) }, b.WriteManifests,
+		a.Upload, b.Upload, a.evict, a.WriteManifests, b.WriteManifests,
+		func() { a.Delete(0) }, func() { b.Delete(0) }, a.collectGarbage, b.collectGarbage, // the manifests name a deleted object
+		func() { a.Delete(40) }, a.collectGarbage, a.WriteManifests, b.WriteManifests,
 	} {
 		step()
 		if found := append(a.check(), b.check()...); len(found) > 0 {
@@ -64,7 +64,7 @@ func TestCheckNamesOtherCopiesAndLostOffsets(t *testing.T) {
 	a, b := newChecked(t, store, "a"), newChecked(t, store, "b")
 	for _, c := range []*checked{a, b} {
 		c.Upload()
-		c.Describe()
+		c.WriteManifests()
 	}
 	a.evict()
 	a.lose("000")
@@ -81,7 +81,7 @@ func TestCheckFindsGaps(t *testing.T) {
 		b.grow(5)
 		for _, c := range []*checked{a, b} {
 			c.Upload()
-			c.Describe()
+			c.WriteManifests()
 		}
 		b.lose("120")
 		a.finds(check.Gap, "offsets 120 to 159")
@@ -89,7 +89,7 @@ func TestCheckFindsGaps(t *testing.T) {
 	t.Run("of which no file is left", func(t *testing.T) {
 		c := newChecked(t, sim.New(sim.Options{}), "a")
 		c.Upload()
-		c.Describe()
+		c.WriteManifests()
 		c.lose("040")
 		files, err := filepath.Glob(filepath.Join(c.Dir, replicatest.Partition, "*040.*"))
 		c.must(err)
@@ -106,12 +106,12 @@ func TestCheckFindsConflict(t *testing.T) {
 	a, twin := newChecked(t, store, "a"), newChecked(t, store, "a2")
 	for _, c := range []*checked{a, twin} {
 		c.Upload()
-		c.Describe()
+		c.WriteManifests()
 	}
 	a.finds(check.Conflict, "both are running as node")
 }
 
-func TestCheckSaysWhatItMayNotRead(t *testing.T) {
+func TestCheckReportsWhatItMayNotRead(t *testing.T) {
 	store := sim.New(sim.Options{})
 	a, b := newChecked(t, store, "a"), newChecked(t, store, "b")
 	a.Upload()

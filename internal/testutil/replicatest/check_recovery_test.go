@@ -31,7 +31,7 @@ func TestRecovery(t *testing.T) {
 		"a denied listing":        {fault: failLists(objstore.ErrAuth), wantErr: "not checked"},
 		"a lost object":           {fault: func(c *checked) { c.lose("40") }, wantErr: "would not find the evicted offsets 40 to 79"},
 		"a lost object, if local": {fault: func(c *checked) { c.lose("40") }, local: true, wantErr: "not checked"},
-		"retention":               {fault: func(c *checked) { c.grow(3); c.Upload(); c.Delete(0); c.Delete(40); c.Describe() }, wantErr: "not checked"},
+		"retention":               {fault: func(c *checked) { c.grow(3); c.Upload(); c.Delete(0); c.Delete(40); c.WriteManifests() }, wantErr: "not checked"},
 		"a damaged batch": {wantErr: "checksum mismatch", fault: func(c *checked) {
 			for _, key := range c.store.Keys() {
 				if strings.HasSuffix(key, ".log") {
@@ -43,7 +43,7 @@ func TestRecovery(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			a := newChecked(t, sim.New(sim.Options{}), "a")
 			a.Upload()
-			a.Describe()
+			a.WriteManifests()
 			c.fault(a)
 			read, err := recoveryOf(a, c.local).Run(t.Context())
 			if (err == nil) != (c.wantErr == "") || !strings.Contains(fmt.Sprint(err), c.wantErr) || (read == 1) != (err == nil) ||
@@ -69,7 +69,7 @@ func TestRecoveryCost(t *testing.T) {
 	var costs []int
 	for _, c := range []*checked{a, newChecked(t, store, "b"), newChecked(t, store, "c")} {
 		c.Upload()
-		c.Describe()
+		c.WriteManifests()
 		before := requests()
 		_, err := recoveryOf(a, false).Run(t.Context())
 		a.must(err)

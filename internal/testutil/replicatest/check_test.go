@@ -67,7 +67,7 @@ func (c *checked) evict() {
 	c.must(c.Evict(c.t.Context(), p, s))
 }
 
-func (c *checked) retire() {
+func (c *checked) collectGarbage() {
 	c.t.Helper()
 	due, _ := c.Due(time.Now().Add(time.Hour), 100)
 	_, err := c.Parts().Collector.Collect(c.t.Context(), due)
@@ -113,12 +113,12 @@ func flipBit(b []byte) []byte { b[len(b)/2] ^= 1; return b }
 
 var faults = map[string]func(c *checked){
 	"flipped":         func(c *checked) { c.store.Corrupt(c.stem().Log(), flipBit) },
-	"flipped sidecar": func(c *checked) { c.store.Corrupt(c.stem().Side(), func(b []byte) []byte { b[5] ^= 1; return b }) },
+	"flipped sidecar": func(c *checked) { c.store.Corrupt(c.stem().Sidecar(), func(b []byte) []byte { b[5] ^= 1; return b }) },
 	"truncated":       func(c *checked) { c.store.Corrupt(c.stem().Log(), func(b []byte) []byte { return b[:9] }) },
-	"no sidecar":      func(c *checked) { c.must(c.store.Delete(c.t.Context(), c.stem().Side())) },
+	"no sidecar":      func(c *checked) { c.must(c.store.Delete(c.t.Context(), c.stem().Sidecar())) },
 	"missing": func(c *checked) {
 		_, s := c.first()
-		c.must(c.store.Delete(c.t.Context(), c.stem().Log(), c.stem().Side(), c.stem().Ref(s.Record.Hold)))
+		c.must(c.store.Delete(c.t.Context(), c.stem().Log(), c.stem().Sidecar(), c.stem().Ref(s.Record.Hold)))
 	},
 }
 
@@ -145,7 +145,7 @@ func TestRepairReplacesSharedUpload(t *testing.T) {
 			local.Upload()
 			evicted.repairsAll()
 			for _, c := range []*checked{local, evicted} {
-				c.retire()
+				c.collectGarbage()
 				if found := c.check(); len(found) > 0 || c.stem() == old || c.stem() != local.stem() {
 					t.Errorf("the marker names %s; findings: %v", c.stem(), found)
 				}
@@ -166,11 +166,11 @@ func withOtherCopy(t *testing.T) (*checked, sharekey.Stem) {
 	c.Upload()
 	c.evict()
 	store.Archive(c.stem().Log(), true)
-	store.Archive(c.stem().Side(), true)
+	store.Archive(c.stem().Sidecar(), true)
 	_, s := other.first()
 	c.must(other.Parts().Transfers.DiscardUpload(s.File))
 	other.Upload()
-	other.retire()
+	other.collectGarbage()
 	return c, other.stem()
 }
 
@@ -190,7 +190,7 @@ func TestRepairEndsDuringSwitch(t *testing.T) {
 		if finished = err == nil; !finished && !errors.Is(err, killed) {
 			t.Fatal(err)
 		}
-		c.retire()
+		c.collectGarbage()
 		if _, s := c.first(); !slices.Contains(c.keys(".ref"), c.stem().Ref(s.Record.Hold)) || len(c.keys(".ref")) != 4 {
 			t.Errorf("after %d steps the store has %v", last, c.store.Keys())
 		}

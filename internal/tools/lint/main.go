@@ -70,8 +70,8 @@ func registerFacts(a *analysis.Analyzer) {
 	for _, fact := range a.FactTypes {
 		gob.Register(fact)
 	}
-	for _, below := range a.Requires {
-		registerFacts(below)
+	for _, required := range a.Requires {
+		registerFacts(required)
 	}
 }
 

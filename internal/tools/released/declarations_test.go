@@ -14,9 +14,9 @@ import (
 var moved = map[string]string{
 	"internal/format/backing.Attachment":      "internal/source.Attachment",
 	"internal/format/backing.Housekeeping":    "internal/source.Housekeeping",
-	"internal/format/storefmt.Buried":         "internal/source.Buried",
+	"internal/format/storefmt.OrphanResult":   "internal/source.Buried",
 	"internal/format/storefmt.Manifest":       "internal/source.Manifest",
-	"internal/format/storefmt.Named":          "internal/source.Named",
+	"internal/format/storefmt.KnownMarker":    "internal/source.Named",
 	"internal/format/storefmt.Registration":   "internal/source.Registration",
 	"internal/format/storefmt.Upload":         "internal/source.Upload",
 	"internal/format/storefmt.VolumeManifest": "internal/source.VolumeManifest",

@@ -21,9 +21,9 @@ var startupPending = time.Unix(0, 1)
 // StartupTable preserves the startup state of brokers for the next daemon. *session.Table
 // implements it. Its methods are called with a lock held and must not block.
 type StartupTable interface {
-	Starts() []session.Start
-	SetStart(session.Start) bool
-	DropStart(session.Start)
+	Starts() []session.Startup
+	SetStart(session.Startup) bool
+	DropStart(session.Startup)
 }
 
 // startups tracks the broker processes and which of them are starting.
@@ -349,7 +349,7 @@ func (s *startups) save(p process, b *broker) {
 	if s.table == nil {
 		return
 	}
-	k := session.Start{PID: p.pid, Born: p.started}
+	k := session.Startup{PID: p.pid, Born: p.started}
 	switch b.phase {
 	case pending:
 		k.Until = startupPending
@@ -370,7 +370,7 @@ func (s *startups) forgetExited() {
 		}
 		delete(s.brokers, p)
 		if s.table != nil {
-			s.table.DropStart(session.Start{PID: p.pid, Born: p.started})
+			s.table.DropStart(session.Startup{PID: p.pid, Born: p.started})
 		}
 	}
 }

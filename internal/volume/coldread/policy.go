@@ -76,8 +76,8 @@ type Options struct {
 	Deny []string
 
 	// PrefetchTargets downloads the targets that find returns in the background, as
-	// [chunkcache.Cache.Foresee] does. It must not block, and may be nil.
-	PrefetchTargets func(find func() []chunkcache.Place)
+	// [chunkcache.Cache.PrefetchHeaders] does. It must not block, and may be nil.
+	PrefetchTargets func(find func() []chunkcache.PrefetchTarget)
 	// Recover is called after a read of a broker's descriptor has failed. It restores the
 	// descriptor's read-ahead, which the kernel divides by four at each error, and drops length
 	// bytes at off from the page cache. It must not block, and may be nil.
@@ -135,7 +135,7 @@ type Request struct {
 	// Predict returns the positions in other partitions of the topic that a reader at off is likely
 	// to read, the most likely first. It may read small local files. It is nil if no prediction is
 	// possible.
-	Predict func(off int64) []chunkcache.Place
+	Predict func(off int64) []chunkcache.PrefetchTarget
 	// IsOldest reports whether off is the start of the partition's oldest segment. The targets of
 	// Predict are then exact. It must be set if Predict is.
 	IsOldest func(off int64) bool

@@ -41,7 +41,7 @@ type fetchRound struct {
 	seen    map[*Segment]struct{}
 	at      time.Time
 	found   sync.Once // sets targets
-	targets []chunkcache.Place
+	targets []chunkcache.PrefetchTarget
 	taken   int // the number of targets that have been requested
 }
 
@@ -101,14 +101,14 @@ func (p *Policy) prefetchRound(tid uint32, r Request, isLookup bool) {
 		// These targets do not become the round's, because the thread's next read may be for a
 		// consumer at another position.
 		if isLookup && r.IsOldest(r.Off) {
-			p.opt.PrefetchTargets(func() []chunkcache.Place {
+			p.opt.PrefetchTargets(func() []chunkcache.PrefetchTarget {
 				targets := r.Predict(r.Off)
 				return targets[:min(len(targets), maxTargets)]
 			})
 		}
 		return
 	}
-	p.opt.PrefetchTargets(func() []chunkcache.Place {
+	p.opt.PrefetchTargets(func() []chunkcache.PrefetchTarget {
 		round.found.Do(func() {
 			targets := r.Predict(r.Off)
 			p.rounds.mu.Lock()
@@ -139,7 +139,7 @@ func (w *fetchRound) left() int {
 }
 
 // take returns as many of a round's next targets as the round may request.
-func (s *fetchRounds) take(round *fetchRound) []chunkcache.Place {
+func (s *fetchRounds) take(round *fetchRound) []chunkcache.PrefetchTarget {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n := max(0, min(round.left(), len(round.targets)-round.taken))

@@ -67,17 +67,17 @@ func TestSweepIsFast(t *testing.T) {
 	}{{partitions, 450 * time.Millisecond, 5 * partitions / 2}, {3, 100 * time.Millisecond, partitions + 6}} {
 		synctest.Test(t, func(t *testing.T) {
 			cache, store := newFarCache(t, chunkcache.Options{FirstFetch: 160 << 10, FirstAnswer: 64 << 10, ChunkSize: 256 << 10})
-			var targets []chunkcache.Place
+			var targets []chunkcache.PrefetchTarget
 			for n := range partitions {
-				targets = append(targets, chunkcache.Place{Object: chunkcache.Object{Key: fmt.Sprint(n), Size: 256 << 10, Label: "topic"}})
+				targets = append(targets, chunkcache.PrefetchTarget{Object: chunkcache.Object{Key: fmt.Sprint(n), Size: 256 << 10, Label: "topic"}})
 			}
-			p := newPolicy(t, layout.Kafka, func(o *Options) { o.Cache, o.PrefetchTargets = cache, cache.Foresee })
+			p := newPolicy(t, layout.Kafka, func(o *Options) { o.Cache, o.PrefetchTargets = cache, cache.PrefetchHeaders })
 			ctx := nameThread(t, "request-handler")
 			p.Opened(Caller(ctx), Opening{Segment: new(Segment), Created: true})
 			began := time.Now()
 			for _, n := range rand.Perm(partitions)[:c.read] {
 				r := Request{Segment: new(Segment), Object: targets[n].Object, Buf: make([]byte, 4096)}
-				r.Predict = func(int64) []chunkcache.Place { return slices.Clone(targets) }
+				r.Predict = func(int64) []chunkcache.PrefetchTarget { return slices.Clone(targets) }
 				if err := p.Read(ctx, r); err != nil {
 					t.Fatal(err)
 				}

@@ -19,18 +19,18 @@ func TestSweep(t *testing.T) {
 		exact := false
 		p := newPolicy(t, layout.Kafka, func(o *Options) {
 			o.Cache = &fakeCache{fetch: func(context.Context, chunkcache.Object) error { return nil }}
-			o.PrefetchTargets = func(find func() []chunkcache.Place) { got += len(find()) }
+			o.PrefetchTargets = func(find func() []chunkcache.PrefetchTarget) { got += len(find()) }
 		})
 		ctx := nameThread(t, "request-handler")
 		read := func(ctx context.Context, topic string, size int) int {
 			t.Helper()
 			before := got
 			r := Request{Segment: new(Segment), Object: chunkcache.Object{Label: topic}, Buf: make([]byte, size)}
-			r.Predict = func(int64) []chunkcache.Place {
+			r.Predict = func(int64) []chunkcache.PrefetchTarget {
 				looks++
-				targets := make([]chunkcache.Place, 3*targetsPerPartition+1)
+				targets := make([]chunkcache.PrefetchTarget, 3*targetsPerPartition+1)
 				if exact {
-					targets = make([]chunkcache.Place, 2*maxTargets)
+					targets = make([]chunkcache.PrefetchTarget, 2*maxTargets)
 					targets[0].Exact = true
 				}
 				return targets
@@ -83,19 +83,19 @@ func TestPrefetchAtFirstPartition(t *testing.T) {
 				k, got := newFakeKafka(t), 0
 				ctx := nameThread(t, c.thread)
 				k.cache.fetch = after(time.Millisecond)
-				k.opt.PrefetchTargets = func(find func() []chunkcache.Place) { got += len(find()) }
+				k.opt.PrefetchTargets = func(find func() []chunkcache.PrefetchTarget) { got += len(find()) }
 				k.set(Caller(ctx), headerAt(0))
 				r := Request{Segment: &k.segment, Object: chunkcache.Object{Size: 1 << 30}, Buf: make([]byte, page)}
 				r.IsOldest = func(int64) bool { return c.oldest }
 				r.Inode = func() uint64 { return segmentFD }
-				r.Predict = func(int64) []chunkcache.Place {
-					return slices.Repeat([]chunkcache.Place{{Exact: true}}, 2*maxTargets)
+				r.Predict = func(int64) []chunkcache.PrefetchTarget {
+					return slices.Repeat([]chunkcache.PrefetchTarget{{Exact: true}}, 2*maxTargets)
 				}
 				if err := k.Read(ctx, r); err != nil || got != c.want {
 					t.Errorf("%d targets, %v; want %d", got, err, c.want)
 				}
 				r.Segment, r.IsOldest, got = new(Segment), func(int64) bool { return false }, 0
-				r.Predict = func(int64) []chunkcache.Place { return make([]chunkcache.Place, 1) }
+				r.Predict = func(int64) []chunkcache.PrefetchTarget { return make([]chunkcache.PrefetchTarget, 1) }
 				if err := k.Read(ctx, r); err != nil || got != 1 {
 					t.Errorf("the next partition: %d targets, %v; want its own", got, err)
 				}

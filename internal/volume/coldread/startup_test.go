@@ -251,7 +251,7 @@ func TestStartsOutliveATakeover(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	table.SetStart(session.Start{PID: p.pid, Born: p.started, Until: began}) // as older binaries left it
+	table.SetStart(session.Startup{PID: p.pid, Born: p.started, Until: began}) // as older binaries left it
 	if first := newStarts(table).list(now); len(first) != 1 || !first[0].Since.Equal(began.Add(-stallTimeout)) {
 		t.Errorf("after the first version: %+v", first)
 	}

@@ -33,11 +33,11 @@ const (
 type Table struct {
 	// Usage scans the segment table for references to the candidates. It must take every file's
 	// lock.
-	Usage func(candidates []marker.Record) *Usage
+	Usage func(candidates []marker.Marker) *Usage
 	// Registration returns the registry entry that locates an upload's objects.
-	Registration func(marker.Record) (storefmt.Registration, error)
+	Registration func(marker.Marker) (storefmt.Registration, error)
 	// Uncache drops a deleted upload from the chunk cache.
-	Uncache func(marker.Record)
+	Uncache func(marker.Marker)
 	// ForgetInode receives the inode of a removed tombstone, which is zero for most tombstones.
 	ForgetInode func(handle.Handle)
 	// ForgetIncarnations removes the registry entries and manifests of the given incarnations that
@@ -152,7 +152,7 @@ func (c *Collector) candidates(due []Tombstone) (ready []candidate) {
 
 // keys returns the keys of all objects that an upload may have written, or nil if the objects
 // belong to another volume.
-func (c *Collector) keys(rec marker.Record) ([]string, error) {
+func (c *Collector) keys(rec marker.Marker) ([]string, error) {
 	reg, err := c.opt.Table.Registration(rec)
 	if err != nil || c.opt.Ownership.Inherited(reg) {
 		return nil, err
@@ -211,7 +211,7 @@ func isRefusal(err error) bool {
 
 // postponeRefused counts, logs and postpones an upload that the store refuses to delete.
 func (c *Collector) postponeRefused(d candidate, err error) {
-	c.opt.Metrics.RetireRefused()
+	c.opt.Metrics.DeletionRefused()
 	c.opt.Log.Warn("the store refuses to delete the objects of an upload", "object", d.keys[len(d.keys)-1], "err", err, alert.Event())
 	c.opt.Queue.postpone(d.Tombstone, RefusedBackoff, false)
 }

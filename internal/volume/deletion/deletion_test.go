@@ -29,7 +29,7 @@ type fixture struct {
 	queue     *Queue
 	collector *Collector
 	store     *sim.Store
-	rec       marker.Record
+	rec       marker.Marker
 	reg       storefmt.Registration
 
 	scan     func(*Usage)            // runs during the segment table scan
@@ -45,7 +45,7 @@ func run(t *testing.T, name string, test func(*fixture)) {
 func newFixture(t *testing.T) *fixture {
 	f := &fixture{
 		T: t, store: sim.New(sim.Options{}), scan: func(*Usage) {}, hook: func(string) error { return nil },
-		rec: marker.Record{Incarnation: marker.NewIncarnation(), UploadID: marker.NewUploadID()},
+		rec: marker.Marker{Incarnation: marker.NewIncarnation(), UploadID: marker.NewUploadID()},
 	}
 	f.reg = storefmt.Registration{Prefix: storefmt.PartitionKey("p", "v", "t-0", f.rec.Incarnation), Layout: layout.Kafka}
 	dir, err := os.Open(t.TempDir())
@@ -56,13 +56,13 @@ func newFixture(t *testing.T) *fixture {
 	f.collector = NewCollector(Options{
 		Queue: f.queue, Store: f.store, Group: &share.Group{Store: f.store, Volume: "p/v"}, Point: f.step, Log: log,
 		Table: Table{
-			Usage: func(candidates []marker.Record) *Usage {
+			Usage: func(candidates []marker.Marker) *Usage {
 				u := NewUsage(candidates)
 				f.scan(u)
 				return u
 			},
-			Registration:       func(marker.Record) (storefmt.Registration, error) { return f.reg, nil },
-			Uncache:            func(marker.Record) {},
+			Registration:       func(marker.Marker) (storefmt.Registration, error) { return f.reg, nil },
+			Uncache:            func(marker.Marker) {},
 			ForgetInode:        func(handle.Handle) {},
 			ForgetIncarnations: func(context.Context, []marker.Incarnation) {},
 		},

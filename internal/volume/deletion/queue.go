@@ -16,7 +16,7 @@ import (
 type Tombstone struct {
 	name string
 	// Record is the upload's marker. Its size is 0 if only the tombstone's file name is known.
-	Record marker.Record
+	Record marker.Marker
 	// Due is the end of the grace period, or the time of the next attempt.
 	Due time.Time
 
@@ -76,7 +76,7 @@ func (q *Queue) Wake() {
 }
 
 // Add queues a tombstone that the caller has made durable, and starts its grace period.
-func (q *Queue) Add(rec marker.Record) {
+func (q *Queue) Add(rec marker.Marker) {
 	q.put(Tombstone{name: backing.UploadFile(rec), Record: rec, Due: time.Now().Add(q.opt.Grace)})
 	q.Wake()
 }
@@ -144,7 +144,7 @@ func (q *Queue) Due(now time.Time, limit int) (due []Tombstone, next time.Time) 
 
 // RestartGrace starts the grace period of an upload's tombstone again at from. A collection that
 // listed the tombstone before the call skips it, unless that collection has checked it already.
-func (q *Queue) RestartGrace(rec marker.Record, from time.Time) {
+func (q *Queue) RestartGrace(rec marker.Marker, from time.Time) {
 	q.update(backing.UploadFile(rec), func(t *Tombstone) { t.Due = from.Add(q.opt.Grace) })
 }
 

@@ -18,7 +18,7 @@ import (
 //
 // A tombstone that contains a marker may be the inode of a remote segment that the broker unlinked
 // and still has open. Load calls found for each such inode.
-func (q *Queue) Load(found func(inode handle.Handle, rec marker.Record)) error {
+func (q *Queue) Load(found func(inode handle.Handle, rec marker.Marker)) error {
 	dir := q.opt.Dir
 	grace := q.opt.Grace
 	names, err := sys.Names(dir)
@@ -52,7 +52,7 @@ func (q *Queue) Load(found func(inode handle.Handle, rec marker.Record)) error {
 
 // MoveMarker durably turns the marker file name in dir into the tombstone of its upload. It takes
 // a single rename, and so works on a full disk. step is the name of the crash point.
-func (q *Queue) MoveMarker(step string, dir int, name string, rec marker.Record) error {
+func (q *Queue) MoveMarker(step string, dir int, name string, rec marker.Marker) error {
 	return q.addAfter(step, rec, func(tombstone string) error {
 		err := sys.Rename(dir, name, q.opt.Dir, tombstone, 0)
 		if errors.Is(err, unix.ENOENT) { // an earlier attempt may have failed after the rename
@@ -72,19 +72,19 @@ func (q *Queue) MoveMarker(step string, dir int, name string, rec marker.Record)
 }
 
 // CopyMarker durably writes a tombstone for an upload whose marker file stays in place for now.
-func (q *Queue) CopyMarker(step string, rec marker.Record) error {
+func (q *Queue) CopyMarker(step string, rec marker.Marker) error {
 	return q.addAfter(step, rec, func(name string) error { return marker.Write(q.opt.Dir, name, rec) })
 }
 
 // AddOrphan durably writes an empty tombstone, for an upload that is known only by its keys.
-func (q *Queue) AddOrphan(rec marker.Record) error {
+func (q *Queue) AddOrphan(rec marker.Marker) error {
 	return q.addAfter("sweep:tombstone", rec, func(name string) error {
 		return durable.WriteFile(q.opt.Dir, name, nil, 0o600)
 	})
 }
 
 // addAfter runs write as a durable step, and queues the tombstone if the step succeeds.
-func (q *Queue) addAfter(step string, rec marker.Record, write func(name string) error) error {
+func (q *Queue) addAfter(step string, rec marker.Marker, write func(name string) error) error {
 	err := q.opt.Step(step, func() error { return write(backing.UploadFile(rec)) })
 	if err == nil {
 		q.Add(rec)
@@ -93,13 +93,13 @@ func (q *Queue) addAfter(step string, rec marker.Record, write func(name string)
 }
 
 // Inode returns the inode of an upload's tombstone. It fails with ENOENT if there is no tombstone.
-func (q *Queue) Inode(rec marker.Record) (handle.Handle, error) {
+func (q *Queue) Inode(rec marker.Marker) (handle.Handle, error) {
 	return handle.At(q.opt.Dir, backing.UploadFile(rec))
 }
 
 // Rewrite durably replaces an upload's tombstone with a new inode, and keeps its due time. If the
 // collector has removed the tombstone in the meantime, Rewrite queues it again.
-func (q *Queue) Rewrite(step string, rec marker.Record) error {
+func (q *Queue) Rewrite(step string, rec marker.Marker) error {
 	name := backing.UploadFile(rec)
 	err := q.opt.Step(step, func() error { return marker.Write(q.opt.Dir, name, rec) })
 	if err == nil && !q.update(name, func(*Tombstone) {}) {

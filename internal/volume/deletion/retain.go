@@ -13,7 +13,7 @@ import (
 // A retainer is called with no lock held, possibly in parallel, and must not use the store. It must
 // retain an upload from before the broker can delete the segment. Once it no longer retains an
 // upload, its owner calls [Queue.Reconsider].
-type Retainer func(marker.Record) bool
+type Retainer func(marker.Marker) bool
 
 // Retain adds a retainer for the lifetime of the queue. The caller adds it before the first
 // collection. Retainers are called in the order in which they were added, so a later one can take
@@ -25,7 +25,7 @@ func (q *Queue) Retain(r Retainer) {
 }
 
 // retained reports whether any retainer keeps an upload.
-func (q *Queue) retained(rec marker.Record) bool {
+func (q *Queue) retained(rec marker.Marker) bool {
 	q.mu.Lock()
 	retainers := q.retainers
 	q.mu.Unlock()

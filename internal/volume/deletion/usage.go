@@ -5,11 +5,11 @@ import "github.com/tierfs/tierfs/marker"
 // UploadKey identifies an upload, or a volume's reference to a shared upload, in any of its markers.
 type UploadKey struct {
 	incarnation marker.Incarnation
-	id          marker.UploadID // see [marker.Record.Own]
+	id          marker.UploadID // see [marker.Marker.UniqueID]
 }
 
 // KeyOf returns the key of a marker's upload.
-func KeyOf(rec marker.Record) UploadKey { return UploadKey{rec.Incarnation, rec.Own()} }
+func KeyOf(rec marker.Marker) UploadKey { return UploadKey{rec.Incarnation, rec.UniqueID()} }
 
 // Usage is the result of a scan of the segment table for the objects that a volume still needs. It
 // is not safe for concurrent use.
@@ -22,7 +22,7 @@ type Usage struct {
 
 // NewUsage returns an empty result. It tracks individual uploads only among the candidates, so
 // that its size does not grow with the number of segments.
-func NewUsage(candidates []marker.Record) *Usage {
+func NewUsage(candidates []marker.Marker) *Usage {
 	u := &Usage{
 		uploads:      make(map[UploadKey]bool, len(candidates)),
 		incarnations: map[marker.Incarnation]bool{},
@@ -35,7 +35,7 @@ func NewUsage(candidates []marker.Record) *Usage {
 }
 
 // Reference records that a marker or an open file references an upload.
-func (u *Usage) Reference(rec marker.Record) {
+func (u *Usage) Reference(rec marker.Marker) {
 	u.incarnations[rec.Incarnation] = true
 	if _, candidate := u.uploads[KeyOf(rec)]; candidate {
 		u.uploads[KeyOf(rec)] = true
@@ -56,13 +56,13 @@ func (u *Usage) Block(inc marker.Incarnation) {
 func (u *Usage) BlockAll() { u.allBlocked = true }
 
 // Referenced reports whether a marker or an open file references a candidate.
-func (u *Usage) Referenced(rec marker.Record) bool { return u.uploads[KeyOf(rec)] }
+func (u *Usage) Referenced(rec marker.Marker) bool { return u.uploads[KeyOf(rec)] }
 
 // IncarnationReferenced reports whether any upload of an incarnation is referenced.
 func (u *Usage) IncarnationReferenced(inc marker.Incarnation) bool { return u.incarnations[inc] }
 
 // Blocked reports whether an upload may be the only copy of a missing or quarantined segment.
-func (u *Usage) Blocked(rec marker.Record) bool { return u.allBlocked || u.blocked[rec.Incarnation] }
+func (u *Usage) Blocked(rec marker.Marker) bool { return u.allBlocked || u.blocked[rec.Incarnation] }
 
 // AnyBlocked reports whether the deletions of any partition are blocked.
 func (u *Usage) AnyBlocked() bool { return u.allBlocked || len(u.blocked) > 0 }
@@ -71,8 +71,8 @@ func (u *Usage) AnyBlocked() bool { return u.allBlocked || len(u.blocked) > 0 }
 func (u *Usage) Empty() bool { return !u.AnyBlocked() && len(u.incarnations) == 0 }
 
 // Records returns the markers of tombstones.
-func Records(tombstones []Tombstone) []marker.Record {
-	records := make([]marker.Record, len(tombstones))
+func Records(tombstones []Tombstone) []marker.Marker {
+	records := make([]marker.Marker, len(tombstones))
 	for i, t := range tombstones {
 		records[i] = t.Record
 	}

@@ -95,7 +95,7 @@ func (d *Disk) openState(inheritedLock int) (err error) {
 		}
 	}
 	for _, fd := range []int{d.State, d.Partitions, d.Intents, d.Tombstones} {
-		if err = durable.SweepTemp(fd); err != nil {
+		if err = durable.RemoveTemp(fd); err != nil {
 			return err
 		}
 	}

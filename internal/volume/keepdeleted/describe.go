@@ -37,7 +37,7 @@ func Describe(r Replica) *storefmt.FinalManifest {
 	if start, ok := r.checkpoint(storefmt.LogStartFile)[r.Name]; ok {
 		m.Checkpointed = &start
 	}
-	m.Manifest.Records = slices.DeleteFunc(slices.Clone(m.Manifest.Records), func(rec marker.Record) bool { return rec.End < m.LogStart })
+	m.Manifest.Records = slices.DeleteFunc(slices.Clone(m.Manifest.Records), func(rec marker.Marker) bool { return rec.End < m.LogStart })
 	return m
 }
 

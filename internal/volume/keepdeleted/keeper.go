@@ -111,7 +111,7 @@ func (k *Keeper) load() error {
 		return err
 	}
 	defer unix.Close(dir)
-	if err := durable.SweepTemp(dir); err != nil {
+	if err := durable.RemoveTemp(dir); err != nil {
 		return err
 	}
 	names, err := sys.Names(dir)
@@ -210,7 +210,7 @@ func (k *Keeper) Encrypted() (segments, bytes int64) {
 }
 
 // retains is the keeper's [deletion.Retainer].
-func (k *Keeper) retains(rec marker.Record) bool {
+func (k *Keeper) retains(rec marker.Marker) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return len(k.damaged) > 0 || k.keyMissing || k.describing > 0 || k.uploads[deletion.KeyOf(rec)] > 0

@@ -43,7 +43,7 @@ func (s *Stored) Supersede() { s.current = false }
 
 // Retains reports whether the stored manifest may name an upload, or may be continued by it. own is
 // the partition's incarnation.
-func (s *Stored) Retains(rec marker.Record, own marker.Incarnation) bool {
+func (s *Stored) Retains(rec marker.Marker, own marker.Incarnation) bool {
 	_, named := s.uploads[deletion.KeyOf(rec)]
 	return named || !s.current || rec.Start >= s.next && rec.Incarnation == own
 }

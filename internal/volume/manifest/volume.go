@@ -51,7 +51,7 @@ func (b *Builder) addPartition(m *storefmt.VolumeManifest, snapshot func() Snaps
 		return b.addIggyPartition(m, p, snapshot, broker)
 	}
 	names := slices.DeleteFunc(broker.PartitionFiles(0), func(name string) bool {
-		_, _, perSegment := segment.ParseStem(name)
+		_, _, perSegment := segment.ParseBaseOffset(name)
 		return perSegment
 	})
 	if !p.Tiered || p.Count == 0 || len(names) == 0 {

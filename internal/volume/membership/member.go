@@ -119,7 +119,7 @@ func (m *Member) JoinedGroups() []string { return m.guest.Groups() }
 // other volumes that have the partition. partition is the path that the partition has on every
 // replica.
 func (m *Member) StaggerDelay(partition string, baseOffset uint64) time.Duration {
-	return m.roster.StaggerDelay(m.Group, partition, segment.Stem(baseOffset))
+	return m.roster.StaggerDelay(m.Group, partition, segment.FormatBaseOffset(baseOffset))
 }
 
 // Ping acquires and releases the locks of the in-memory state, for the liveness probe.

@@ -106,7 +106,7 @@ func (m *Manager) readOwner(ctx context.Context, key string) (owner storefmt.Own
 
 // brokerName describes the broker for people who read the owner object. No decision depends on it.
 func (m *Manager) brokerName() string {
-	return layout.About(func(name string) ([]byte, error) { return durable.ReadFile(m.opt.Root, name, 4<<10) })
+	return layout.DescribeBroker(func(name string) ([]byte, error) { return durable.ReadFile(m.opt.Root, name, 4<<10) })
 }
 
 // including returns list if it contains elem, and otherwise a copy with elem appended.

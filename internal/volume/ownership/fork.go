@@ -30,7 +30,7 @@ func (m *Manager) Inherited(reg storefmt.Registration) bool {
 // OwnIncarnation returns an incarnation of this volume for a shared marker. That is the marker's
 // incarnation unless it is inherited. The replacement is derived from the inherited incarnation, so
 // that an interrupted renewal continues with the same one.
-func (m *Manager) OwnIncarnation(rec marker.Record) (marker.Incarnation, error) {
+func (m *Manager) OwnIncarnation(rec marker.Marker) (marker.Incarnation, error) {
 	registry := m.opt.Registry
 	reg, err := registry.Lookup(rec)
 	if err != nil || !m.Inherited(reg) {

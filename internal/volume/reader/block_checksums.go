@@ -15,12 +15,12 @@ const rebuildBackoff = time.Hour
 // blockChecksums returns the block checksums of an unverified segment, whose marker has
 // marker.FlagSums. If the uploaded checksums are missing or damaged, it rebuilds them from the
 // whole object.
-func (r *Reader) blockChecksums(ctx context.Context, rec marker.Record, label string) (*segment.Sums, error) {
+func (r *Reader) blockChecksums(ctx context.Context, rec marker.Marker, label string) (*segment.BlockChecksums, error) {
 	stored, err := r.UploadOf(rec)
 	if err != nil {
 		return nil, err
 	}
-	sums, err := r.remoteCache(label).Sums(ctx, stored)
+	sums, err := r.remoteCache(label).BlockChecksums(ctx, stored)
 	if !IsUploadFault(err) {
 		return sums, err
 	}
@@ -29,7 +29,7 @@ func (r *Reader) blockChecksums(ctx context.Context, rec marker.Record, label st
 		return nil, err
 	}
 	r.opt.Log.Warn("the block checksums of a segment are missing or damaged; rebuilding them from the whole object", "object", key, "err", err)
-	rebuilt, readErr := stored.RebuildSums(ctx, r.opt.Store)
+	rebuilt, readErr := stored.RebuildBlockChecksums(ctx, r.opt.Store)
 	if rebuilt == nil && readErr == nil {
 		r.rebuildFailed.Store(key, time.Now())
 		return nil, err
@@ -39,13 +39,13 @@ func (r *Reader) blockChecksums(ctx context.Context, rec marker.Record, label st
 
 // withBlockChecksums makes the chunk cache verify the object of an unverified segment with its
 // block checksums.
-func (r *Reader) withBlockChecksums(o chunkcache.Object, rec marker.Record) chunkcache.Object {
-	o.Proof = func(ctx context.Context) (chunkcache.Proof, error) {
+func (r *Reader) withBlockChecksums(o chunkcache.Object, rec marker.Marker) chunkcache.Object {
+	o.Proof = func(ctx context.Context) (chunkcache.BlockChecksums, error) {
 		sums, err := r.blockChecksums(ctx, rec, o.Label)
 		if err != nil {
-			return chunkcache.Proof{}, err
+			return chunkcache.BlockChecksums{}, err
 		}
-		return chunkcache.Proof{Starts: sums.Starts(), Check: sums.Check, Cost: sums.Cost()}, nil
+		return chunkcache.BlockChecksums{Starts: sums.Starts(), Check: sums.Check, Cost: sums.Cost()}, nil
 	}
 	return o
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // UploadOf returns the upload that a marker refers to.
-func (r *Reader) UploadOf(rec marker.Record) (remote.Segment, error) {
+func (r *Reader) UploadOf(rec marker.Marker) (remote.Segment, error) {
 	partition, err := r.opt.Registry.Lookup(rec)
 	if err != nil {
 		return remote.Segment{}, err
@@ -35,7 +35,7 @@ func (r *Reader) Object(s Segment) (chunkcache.Object, error) {
 
 // describe describes an upload of a segment for the chunk cache. Its batches are located with an
 // index, unless [Reader.DropIndexes] was called for the upload.
-func (r *Reader) describe(s Segment, from marker.Record) (chunkcache.Object, error) {
+func (r *Reader) describe(s Segment, from marker.Marker) (chunkcache.Object, error) {
 	return r.cacheObject(from, s.Sidecars, s.File.State().unindexed.Load() != uint64(from.UploadID))
 }
 
@@ -43,14 +43,14 @@ func (r *Reader) describe(s Segment, from marker.Record) (chunkcache.Object, err
 var errNoLayout = errors.New("cannot verify a remote segment, because the directory's broker is unknown; set mount.layout")
 
 // cacheObject describes a marker's object for the chunk cache, including how to verify its data.
-func (r *Reader) cacheObject(rec marker.Record, b Sidecars, useIndex bool) (chunkcache.Object, error) {
+func (r *Reader) cacheObject(rec marker.Marker, b Sidecars, useIndex bool) (chunkcache.Object, error) {
 	stored, err := r.UploadOf(rec)
 	if err != nil {
 		return chunkcache.Object{}, err
 	}
 	cache := r.remoteCache(r.opt.TopicOf(b.Dir))
 	o := cache.Object(stored)
-	if rec.Flags&marker.FlagSums != 0 {
+	if rec.Flags&marker.FlagBlockChecksums != 0 {
 		if stored.Shift != 0 {
 			return o, nil
 		}
@@ -73,9 +73,9 @@ func (r *Reader) cacheObject(rec marker.Record, b Sidecars, useIndex bool) (chun
 
 // CacheKeys returns the keys under which the chunk cache may have the data, index and block
 // checksums of the segment with the marker rec. state is nil if the file has none yet.
-func (r *Reader) CacheKeys(state *State, rec marker.Record) ([]string, error) {
+func (r *Reader) CacheKeys(state *State, rec marker.Marker) ([]string, error) {
 	var keys []string
-	for _, from := range slices.Compact([]marker.Record{rec, state.currentCopy(rec).from}) {
+	for _, from := range slices.Compact([]marker.Marker{rec, state.currentCopy(rec).from}) {
 		stored, err := r.UploadOf(from)
 		if err != nil {
 			return nil, err
@@ -87,14 +87,14 @@ func (r *Reader) CacheKeys(state *State, rec marker.Record) ([]string, error) {
 
 // Place returns the object that reads of a segment use, and the position of the first record that
 // may be as new as since. The position is 0 if Kafka's time index cannot tell.
-func (r *Reader) Place(s Segment, since time.Time) (chunkcache.Place, error) {
+func (r *Reader) Place(s Segment, since time.Time) (chunkcache.PrefetchTarget, error) {
 	from := s.File.State().currentCopy(s.Record).from
 	s = s.trustedFor(from)
 	o, err := r.objectOf(s, from)
 	if err != nil {
-		return chunkcache.Place{}, err
+		return chunkcache.PrefetchTarget{}, err
 	}
-	place := chunkcache.Place{Object: o.Object}
+	place := chunkcache.PrefetchTarget{Object: o.Object}
 	if since.IsZero() || !s.Sidecars.OK || r.opt.Broker() == nil {
 		return place, nil
 	}
@@ -109,7 +109,7 @@ func (r *Reader) Place(s Segment, since time.Time) (chunkcache.Place, error) {
 }
 
 // Uncache drops an upload's table, and its objects from the chunk cache.
-func (r *Reader) Uncache(rec marker.Record) {
+func (r *Reader) Uncache(rec marker.Marker) {
 	r.opt.Tables.Remove(rec)
 	if r.opt.Cache == nil {
 		return
@@ -119,7 +119,7 @@ func (r *Reader) Uncache(rec marker.Record) {
 		return
 	}
 	r.opt.Cache.Drop(remote.Of(partition, rec).CacheKeys()[0])
-	for _, suffix := range []string{storefmt.SideSuffix, storefmt.IndexSuffix, storefmt.SumsSuffix} {
+	for _, suffix := range []string{storefmt.SidecarSuffix, storefmt.IndexSuffix, storefmt.ChecksumsSuffix} {
 		r.opt.Cache.Drop(partition.Key(rec, suffix))
 	}
 }

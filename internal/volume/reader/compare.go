@@ -12,7 +12,7 @@ import (
 
 // IsLocalCopy reports whether the backing file, which is open as fd, is a complete and intact copy
 // of a marker's segment. It does not use the store; see remote.Segment.IsLocalCopy.
-func (r *Reader) IsLocalCopy(ctx context.Context, fd int, rec marker.Record) (bool, error) {
+func (r *Reader) IsLocalCopy(ctx context.Context, fd int, rec marker.Marker) (bool, error) {
 	stored, err := r.UploadOf(rec)
 	if err != nil {
 		return false, err
@@ -23,7 +23,7 @@ func (r *Reader) IsLocalCopy(ctx context.Context, fd int, rec marker.Record) (bo
 // EqualsObject is like IsLocalCopy, but guarantees that reads from the store would return exactly
 // the file's bytes. For an attached segment that takes a download, unless the object is known to be
 // lost, which available says.
-func (r *Reader) EqualsObject(ctx context.Context, fd int, rec marker.Record, available bool) (bool, error) {
+func (r *Reader) EqualsObject(ctx context.Context, fd int, rec marker.Marker, available bool) (bool, error) {
 	stored, err := r.UploadOf(rec)
 	if err != nil {
 		return false, err

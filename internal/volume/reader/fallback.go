@@ -19,8 +19,8 @@ import (
 
 // fallback is the upload that reads of a segment use. It is immutable.
 type fallback struct {
-	of    marker.Record // the file's marker; the fallback applies only while that is unchanged
-	from  marker.Record
+	of    marker.Marker // the file's marker; the fallback applies only while that is unchanged
+	from  marker.Marker
 	cause error // the last failure for which no other copy was found
 }
 
@@ -52,7 +52,7 @@ func (r *Reader) runRequest(ctx context.Context, waiting waitingRead, request fu
 }
 
 // currentCopy returns the upload that reads of rec's segment try first. s may be nil.
-func (s *State) currentCopy(rec marker.Record) fallback {
+func (s *State) currentCopy(rec marker.Marker) fallback {
 	if s != nil {
 		if last := s.fallback.Load(); last != nil && last.of == rec {
 			return *last
@@ -63,12 +63,12 @@ func (s *State) currentCopy(rec marker.Record) fallback {
 
 // WithAnyCopy calls read with one upload of rec's segment after the other, until it succeeds or
 // fails for a reason that another copy cannot fix. It returns the last error of read.
-func (r *Reader) WithAnyCopy(ctx context.Context, f File, rec marker.Record, read func(from marker.Record) error) error {
+func (r *Reader) WithAnyCopy(ctx context.Context, f File, rec marker.Marker, read func(from marker.Marker) error) error {
 	return r.withAnyCopy(ctx, f, rec, waitingRead{}, read)
 }
 
 // withAnyCopy is WithAnyCopy for a read for which a broker's thread may wait.
-func (r *Reader) withAnyCopy(ctx context.Context, f File, rec marker.Record, waiting waitingRead, read func(from marker.Record) error) error {
+func (r *Reader) withAnyCopy(ctx context.Context, f File, rec marker.Marker, waiting waitingRead, read func(from marker.Marker) error) error {
 	now := f.State().currentCopy(rec)
 	var tried []marker.UploadID
 	for {
@@ -107,7 +107,7 @@ func IsUploadFault(err error) bool {
 // nextCopy returns the best upload of a segment that is not in tried. An upload that is marked as
 // damaged is the last resort. It can still be useful, because each batch is verified and the damage
 // may be in other batches.
-func (r *Reader) nextCopy(ctx context.Context, waiting waitingRead, rec marker.Record, tried []marker.UploadID) (next marker.Record, ok bool) {
+func (r *Reader) nextCopy(ctx context.Context, waiting waitingRead, rec marker.Marker, tried []marker.UploadID) (next marker.Marker, ok bool) {
 	copies, err := r.CopiesOf(rec)
 	if err != nil || !rec.Shared() {
 		return next, false
@@ -122,11 +122,11 @@ func (r *Reader) nextCopy(ctx context.Context, waiting waitingRead, rec marker.R
 	if len(others) == 0 {
 		return next, false
 	}
-	return others[0].Record, true
+	return others[0].Marker, true
 }
 
 // CopiesOf returns the set of uploads that may have the same bytes as a marker's.
-func (r *Reader) CopiesOf(rec marker.Record) (remote.Copies, error) {
+func (r *Reader) CopiesOf(rec marker.Marker) (remote.Copies, error) {
 	partition, err := r.opt.Registry.Lookup(rec)
 	return remote.Copies{Group: r.opt.Group, Partition: partition}, err
 }

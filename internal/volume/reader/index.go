@@ -19,7 +19,7 @@ const maxIndex = 64 << 20
 // uploaded index if the local one is missing, damaged or different. The chunk cache stores the
 // uploaded index like any other object, so a restart needs no request to the store. Boundaries
 // returns no positions if neither index is usable.
-func (r *Reader) Boundaries(ctx context.Context, rec marker.Record, b Sidecars, format segment.Format) ([]int64, error) {
+func (r *Reader) Boundaries(ctx context.Context, rec marker.Marker, b Sidecars, format segment.Format) ([]int64, error) {
 	if rec.IndexSize == 0 || rec.IndexSize > maxIndex {
 		return nil, nil // the segment had no valid index when it was uploaded
 	}
@@ -46,7 +46,7 @@ func (r *Reader) Boundaries(ctx context.Context, rec marker.Record, b Sidecars, 
 }
 
 // localBoundaries returns the batch positions in the local index, or nil if that is not usable.
-func (r *Reader) localBoundaries(rec marker.Record, b Sidecars, format segment.Format) []int64 {
+func (r *Reader) localBoundaries(rec marker.Marker, b Sidecars, format segment.Format) []int64 {
 	if !b.matches(rec) {
 		return nil
 	}
@@ -55,7 +55,7 @@ func (r *Reader) localBoundaries(rec marker.Record, b Sidecars, format segment.F
 		return nil
 	}
 	defer unix.Close(dir)
-	raw, err := durable.ReadFile(dir, segment.Stem(rec.Start)+r.opt.Broker().IndexSuffix(), maxIndex)
+	raw, err := durable.ReadFile(dir, segment.FormatBaseOffset(rec.Start)+r.opt.Broker().IndexSuffix(), maxIndex)
 	if err != nil || int64(len(raw)) != rec.IndexSize && !rec.Shared() {
 		return nil
 	}
@@ -65,7 +65,7 @@ func (r *Reader) localBoundaries(rec marker.Record, b Sidecars, format segment.F
 
 // useUploadedIndex falls back from the local index to the uploaded one, if that is intact. A
 // corrupt index gives wrong batch boundaries, and intact data then fails its checksums.
-func (r *Reader) useUploadedIndex(ctx context.Context, s Segment, from marker.Record, waiting waitingRead, why error) bool {
+func (r *Reader) useUploadedIndex(ctx context.Context, s Segment, from marker.Marker, waiting waitingRead, why error) bool {
 	stored, err := r.UploadOf(from)
 	if err != nil || from.IndexSize == 0 {
 		return false
@@ -86,7 +86,7 @@ func (r *Reader) useUploadedIndex(ctx context.Context, s Segment, from marker.Re
 
 // DropIndexes makes reads of an upload work without an index. The segment has the right digest, so
 // the index that the failed read used is wrong, and the uploaded index is not usable either.
-func (r *Reader) DropIndexes(state *State, from marker.Record) {
+func (r *Reader) DropIndexes(state *State, from marker.Marker) {
 	state.unindexed.Store(uint64(from.UploadID))
 	state.Invalidate()
 	r.Uncache(from)
@@ -106,7 +106,7 @@ func (r *Reader) WithTimeIndex(partition handle.Handle, baseOffset uint64, use f
 	var files [2]sys.Reader
 	var sizes [2]int64
 	for i, suffix := range []string{r.opt.Broker().IndexSuffix(), timeIndexSuffix} {
-		name := segment.Stem(baseOffset) + suffix
+		name := segment.FormatBaseOffset(baseOffset) + suffix
 		fd, err := unix.Openat(dir, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 		if err != nil {
 			return sys.PathError("open", name, err)

@@ -26,7 +26,7 @@ func (r *Reader) ReadAt(ctx context.Context, s Segment, p []byte, off int64) (in
 	if r.opt.Cache == nil {
 		return 0, fmt.Errorf("%w: no store is configured", coldread.ErrUnavailable)
 	}
-	err := r.withAnyCopy(ctx, s.File, s.Record, waitingRead{s.File, p, off}, func(from marker.Record) error { return r.readUpload(ctx, s, from, p, off) })
+	err := r.withAnyCopy(ctx, s.File, s.Record, waitingRead{s.File, p, off}, func(from marker.Marker) error { return r.readUpload(ctx, s, from, p, off) })
 	if err != nil {
 		return 0, err
 	}
@@ -35,7 +35,7 @@ func (r *Reader) ReadAt(ctx context.Context, s Segment, p []byte, off int64) (in
 
 // readUpload reads from one upload. It uses the local index, and retries with the uploaded index if
 // the data fails verification.
-func (r *Reader) readUpload(ctx context.Context, s Segment, from marker.Record, p []byte, off int64) error {
+func (r *Reader) readUpload(ctx context.Context, s Segment, from marker.Marker, p []byte, off int64) error {
 	s = s.trustedFor(from)
 	err := r.read(ctx, s, from, p, off)
 	if s.Sidecars.OK && errors.Is(err, chunkcache.ErrBadObject) && r.useUploadedIndex(ctx, s, from, waitingRead{s.File, p, off}, err) {
@@ -45,7 +45,7 @@ func (r *Reader) readUpload(ctx context.Context, s Segment, from marker.Record, 
 	return err
 }
 
-func (r *Reader) read(ctx context.Context, s Segment, from marker.Record, p []byte, off int64) error {
+func (r *Reader) read(ctx context.Context, s Segment, from marker.Marker, p []byte, off int64) error {
 	o, err := r.objectOf(s, from)
 	if err != nil {
 		return err
@@ -63,7 +63,7 @@ func (r *Reader) read(ctx context.Context, s Segment, from marker.Record, p []by
 // once and reused by all reads, so that they do not allocate.
 type object struct {
 	chunkcache.Object
-	rec      marker.Record
+	rec      marker.Marker
 	sidecars Sidecars
 
 	prefetch Prefetch
@@ -74,7 +74,7 @@ type object struct {
 }
 
 // objectOf returns the object of the upload from, and builds it if the cached one is out of date.
-func (r *Reader) objectOf(s Segment, from marker.Record) (*object, error) {
+func (r *Reader) objectOf(s Segment, from marker.Marker) (*object, error) {
 	state := s.File.State()
 	if o := state.object.Load(); o != nil && o.rec == from && o.sidecars == s.Sidecars {
 		return o, nil

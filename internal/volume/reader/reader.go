@@ -59,9 +59,9 @@ type File interface {
 	Inode() uint64
 	// Suspect reports that a read of the segment with the marker rec has failed because of the
 	// upload from. badBytes is set if the data failed verification.
-	Suspect(rec, from marker.Record, badBytes bool)
+	Suspect(rec, from marker.Marker, badBytes bool)
 	// Prefetch relates the upload rec to the segments around it.
-	Prefetch(rec marker.Record, at Sidecars) Prefetch
+	Prefetch(rec marker.Marker, at Sidecars) Prefetch
 }
 
 // Prefetch has the functions that predict further reads from a read of one segment.
@@ -70,7 +70,7 @@ type Prefetch struct {
 	Backfill func() bool                      // reports whether a reader of the segment is far behind
 
 	// These are nil if nothing is prefetched in other partitions.
-	Predict  func(off int64) []chunkcache.Place
+	Predict  func(off int64) []chunkcache.PrefetchTarget
 	IsOldest func(off int64) bool
 	OnRead   func()
 }
@@ -97,7 +97,7 @@ func (s *State) Invalidate() { s.object.Store(nil) }
 // A Segment is a remote segment at the time of one read.
 type Segment struct {
 	File     File
-	Record   marker.Record
+	Record   marker.Marker
 	Sidecars Sidecars
 }
 
@@ -111,14 +111,14 @@ type Sidecars struct {
 // matches reports whether the sidecar files at this location belong to the marker's upload. A
 // segment that was renamed to another base offset has no index next to it, or that of another
 // segment.
-func (b Sidecars) matches(rec marker.Record) bool {
-	start, _, ok := segment.ParseStem(b.Name)
+func (b Sidecars) matches(rec marker.Marker) bool {
+	start, _, ok := segment.ParseBaseOffset(b.Name)
 	return b.OK && ok && start == rec.Start
 }
 
 // trustedFor returns the segment with Sidecars.OK cleared, unless reads of the upload from may use
 // the local sidecar files.
-func (s Segment) trustedFor(from marker.Record) Segment {
+func (s Segment) trustedFor(from marker.Marker) Segment {
 	s.Sidecars.OK = s.Sidecars.matches(from) && s.File.State().SuspectIndex.Load() != uint64(from.UploadID)
 	return s
 }

@@ -16,7 +16,7 @@ const startFileTimeout = 30 * time.Second
 func (r *Reader) FetchStartFile(ctx context.Context, dir int, s Segment, offsets []uint64) (content []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, startFileTimeout)
 	defer cancel()
-	err = r.WithAnyCopy(ctx, s.File, s.Record, func(from marker.Record) error {
+	err = r.WithAnyCopy(ctx, s.File, s.Record, func(from marker.Marker) error {
 		object, err := r.describe(s.trustedFor(from), from)
 		if err != nil {
 			return err
@@ -30,7 +30,7 @@ func (r *Reader) FetchStartFile(ctx context.Context, dir int, s Segment, offsets
 
 // FetchSeededStartFile is like FetchStartFile for a segment that is being seeded, and therefore has
 // no File yet. It leaves no chunks in the cache.
-func (r *Reader) FetchSeededStartFile(ctx context.Context, dir int, rec marker.Record, offsets []uint64) ([]byte, error) {
+func (r *Reader) FetchSeededStartFile(ctx context.Context, dir int, rec marker.Marker, offsets []uint64) ([]byte, error) {
 	object, err := r.cacheObject(rec, Sidecars{}, true)
 	if err != nil {
 		return nil, err

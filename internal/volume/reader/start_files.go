@@ -40,9 +40,9 @@ func (s *StartFiles) Ping() { sys.PingLocks(&s.mu) }
 
 // Build returns the content of a segment's start file. offsets are those that Kafka looks up
 // in the segment.
-func (s *StartFiles) Build(dir int, rec marker.Record, log io.ReaderAt, offsets []uint64) ([]byte, error) {
+func (s *StartFiles) Build(dir int, rec marker.Marker, log io.ReaderAt, offsets []uint64) ([]byte, error) {
 	broker := s.broker()
-	index, err := durable.ReadFile(dir, segment.Stem(rec.Start)+broker.IndexSuffix(), maxIndex)
+	index, err := durable.ReadFile(dir, segment.FormatBaseOffset(rec.Start)+broker.IndexSuffix(), maxIndex)
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func (s *StartFiles) Build(dir int, rec marker.Record, log io.ReaderAt, offsets 
 }
 
 // HasStartFile reports whether the file with this backing name is a valid start file of an upload.
-func HasStartFile(dir int, name string, rec marker.Record) bool {
+func HasStartFile(dir int, name string, rec marker.Marker) bool {
 	f, err := openStartFile(dir, name, rec)
 	if err != nil {
 		return false

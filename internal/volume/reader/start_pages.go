@@ -28,7 +28,7 @@ const smallStartFile = 64 << 10
 
 func (f openedStartFile) close() { _ = unix.Close(f.fd) }
 
-func openStartFile(dir int, name string, rec marker.Record) (openedStartFile, error) {
+func openStartFile(dir int, name string, rec marker.Marker) (openedStartFile, error) {
 	fd, err := sys.Open(dir, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return openedStartFile{}, err
@@ -62,7 +62,7 @@ type startPages struct {
 }
 
 // pagesOf returns the ranges of a remote segment that its start file has, or nil.
-func (s *StartFiles) pagesOf(rec marker.Record, b Sidecars) *startPages {
+func (s *StartFiles) pagesOf(rec marker.Marker, b Sidecars) *startPages {
 	name, ok := backing.StartName(b.Name)
 	if !ok {
 		return nil

@@ -28,7 +28,7 @@ type Transactions struct {
 }
 
 // LookupsIn returns the offsets that Kafka may look up in a segment, in ascending order.
-func (t Transactions) LookupsIn(rec marker.Record) (offsets []uint64) {
+func (t Transactions) LookupsIn(rec marker.Marker) (offsets []uint64) {
 	for _, open := range t.open {
 		offset := max(open.FirstOffset, t.logStart, rec.Start)
 		if offset <= rec.End {
@@ -40,7 +40,7 @@ func (t Transactions) LookupsIn(rec marker.Record) (offsets []uint64) {
 
 // ReadSnapshot returns the transactions that are open at the base offset of a segment.
 func ReadSnapshot(dir int, start uint64) ([]kafkalog.Transaction, error) {
-	snapshot, err := durable.ReadFile(dir, segment.Stem(start)+".snapshot", maxIndex)
+	snapshot, err := durable.ReadFile(dir, segment.FormatBaseOffset(start)+".snapshot", maxIndex)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +71,7 @@ func (s *StartFiles) OpenTransactions(dir int, partition layout.Partition, start
 
 // lookupRanges returns the ranges that Kafka reads to find offsets in a segment, as far as they fit
 // into a start file. The earliest transaction comes first, and matters most.
-func lookupRanges(index []byte, log io.ReaderAt, rec marker.Record, offsets []uint64) (ranges []layout.Range, err error) {
+func lookupRanges(index []byte, log io.ReaderAt, rec marker.Marker, offsets []uint64) (ranges []layout.Range, err error) {
 	found, err := kafkalog.Segment{Log: log, Size: rec.Size, Base: rec.Start, Index: index}.LookupRanges(offsets)
 	budget := int64(backing.MaxStart)
 	for _, r := range found {

@@ -26,7 +26,7 @@ const (
 
 // ownSegment is a segment of this volume, with the key of its shared object.
 type ownSegment struct {
-	marker.Record
+	marker.Marker
 	key string
 }
 
@@ -37,7 +37,7 @@ type window []ownSegment
 // bytes returns the size of the window's objects, which is comparable with listed sizes.
 func (w window) bytes() (n int64) {
 	for _, s := range w {
-		n += remote.StoredSize(s.Record)
+		n += remote.StoredSize(s.Marker)
 	}
 	return n
 }
@@ -152,8 +152,8 @@ func withoutTwins(ctx context.Context, heads *lastHead, uploads []upload) (rest 
 	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 		return nil, 0, err
 	}
-	ours := newest.within.Record
-	rec, err := remote.RecordOf(heads.store, info.Metadata)
+	ours := newest.within.Marker
+	rec, err := remote.MarkerOf(heads.store, info.Metadata)
 	if err != nil || !remote.IsEncrypted(rec) && !remote.IsEncrypted(ours) || rec.End != ours.End || rec.MaxTimestamp != ours.MaxTimestamp {
 		return uploads, 0, nil
 	}
@@ -180,8 +180,8 @@ func (h *lastHead) head(ctx context.Context, key string) (objstore.Info, error) 
 func listUploads(ctx context.Context, store objstore.Store, own window) ([]upload, error) {
 	group := sharekey.DirOf(own[0].key)
 	dir := partitionPrefix(own[0].key)
-	after := dir + segment.Stem(own[0].Start)
-	last := dir + segment.Stem(own[len(own)-1].End)
+	after := dir + segment.FormatBaseOffset(own[0].Start)
+	last := dir + segment.FormatBaseOffset(own[len(own)-1].End)
 	prefix := after // as long as possible, because some stores cannot start a listing at a key
 	for !strings.HasPrefix(last, prefix) {
 		prefix = prefix[:len(prefix)-1]
@@ -229,7 +229,7 @@ func sameLog(ctx context.Context, heads *lastHead, other, ours upload) (bool, er
 	if err != nil {
 		return false, err
 	}
-	rec, err := remote.RecordOf(heads.store, info.Metadata)
+	rec, err := remote.MarkerOf(heads.store, info.Metadata)
 	if err != nil { // a later version wrote the object, so its timestamps are unknown
 		return true, nil
 	}

@@ -128,7 +128,7 @@ func noReplica() string {
 func evaluate(ctx context.Context, l *catalog.Log, id string) (Found, error) {
 	f := Found{Name: l.Name, Findings: l.Findings(), log: l}
 	fatal := slices.IndexFunc(f.Findings, func(f catalog.Finding) bool { return f.Kind.Severity() == catalog.Loss && f.Kind != catalog.Gap })
-	l.Cut()
+	l.TruncateAtGap()
 	switch {
 	case fatal >= 0:
 		f.Refused = f.Findings[fatal].Text

@@ -42,7 +42,7 @@ func TestPlant(t *testing.T) {
 	s := sim.New(sim.Options{})
 	a := replicatest.New(t, s, "a", 3)
 	a.Upload()
-	a.Describe()
+	a.WriteManifests()
 	b, f := find(t, s, nil)
 	if f.Refused != "" || f.Volume != "a" || f.Segments != 3 || f.Next != 3*replicatest.PerSegment {
 		t.Fatalf("%+v", f)
@@ -72,10 +72,10 @@ func TestPlantListsOnePartition(t *testing.T) {
 	s := sim.New(sim.Options{})
 	a := replicatest.New(t, s, "a", 3)
 	a.Upload()
-	a.Describe()
+	a.WriteManifests()
 	for i := range 5000 {
 		inc := marker.Incarnation{1, byte(i % 7)}
-		key := storefmt.Registration{Prefix: storefmt.PartitionKey(replicatest.Prefix, "a", "other-0", inc)}.Key(marker.Record{Start: uint64(i), UploadID: 1}, ".log")
+		key := storefmt.Registration{Prefix: storefmt.PartitionKey(replicatest.Prefix, "a", "other-0", inc)}.Key(marker.Marker{Start: uint64(i), UploadID: 1}, ".log")
 		if err := s.Put(t.Context(), key, objstore.BytesBody(nil), objstore.PutOptions{}); err != nil {
 			t.Fatal(err)
 		}
@@ -97,7 +97,7 @@ func TestFindMatching(t *testing.T) {
 	s := sim.New(sim.Options{})
 	a := replicatest.New(t, s, "a", 3)
 	a.Upload()
-	a.Describe()
+	a.WriteManifests()
 	gone := storefmt.SharedKey(replicatest.Prefix, replicatest.Group, "gone-0")
 	for i := range 5000 {
 		if err := s.Put(t.Context(), fmt.Sprintf("%s/%020d-%032x/%016x.log", gone, i, 1, 1), objstore.BytesBody(nil), objstore.PutOptions{}); err != nil {
@@ -137,7 +137,7 @@ func TestRefused(t *testing.T) {
 				b := replicatest.New(t, s, name, 2)
 				b.Topic(id)
 				b.Upload()
-				b.Describe()
+				b.WriteManifests()
 			}
 		}, nil, "deleted and recreated"},
 		{"the one that lives", func(t *testing.T, s *sim.Store) {
@@ -145,26 +145,26 @@ func TestRefused(t *testing.T) {
 				b := replicatest.New(t, s, name, 2)
 				b.Topic(id)
 				b.Upload()
-				b.Describe()
+				b.WriteManifests()
 			}
 		}, map[string]string{"t": otherID}, ""},
 		{"the first segment is in no store", func(t *testing.T, s *sim.Store) {
 			a := replicatest.New(t, s, "a", 3)
 			a.UploadFrom(replicatest.PerSegment)
-			a.Describe()
+			a.WriteManifests()
 		}, nil, "later start offset"},
 		{"another replica has deleted the first segment", func(t *testing.T, s *sim.Store) {
 			a, b := replicatest.New(t, s, "a", 3), replicatest.New(t, s, "b", 3)
 			a.Delete(0)
 			a.Upload()
-			a.Describe()
+			a.WriteManifests()
 			b.UploadFrom(2 * replicatest.PerSegment)
-			b.Describe()
+			b.WriteManifests()
 		}, nil, ""},
 		{"an id that no replica has", func(t *testing.T, s *sim.Store) {
 			a := replicatest.New(t, s, "a", 3)
 			a.Upload()
-			a.Describe()
+			a.WriteManifests()
 		}, map[string]string{"t": otherID}, "with the topic id"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

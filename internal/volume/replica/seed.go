@@ -21,7 +21,7 @@ func (f *Found) Seed(ctx context.Context, v *segments.Volume, onSegment func()) 
 		p := seed.Request{Name: f.Name, Manifest: m, Sidecars: l.Sidecars, OnSegment: onSegment}
 		for _, s := range l.Segments {
 			c := s.Copies[0]
-			m.Records, p.Origins = append(m.Records, c.Record), append(p.Origins, *c.Registration)
+			m.Records, p.Origins = append(m.Records, c.Marker), append(p.Origins, *c.Registration)
 			if c.Registration.Shift == 0 { // attached segments may be in another group
 				p.Shared = c.Registration.Shared
 			}

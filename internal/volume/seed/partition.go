@@ -190,7 +190,7 @@ func (o Options) writeSegments(ctx context.Context, dir int, m *storefmt.Manifes
 func (o Options) writeSegment(ctx context.Context, dir int, m *storefmt.Manifest, i int) error {
 	rec := m.Records[i]
 	modified := modifiedAt(rec.MaxTimestamp)
-	stem := segment.Stem(rec.Start)
+	stem := segment.FormatBaseOffset(rec.Start)
 	files, err := o.Sidecars(ctx, i)
 	if err != nil {
 		return err
@@ -238,7 +238,7 @@ func (o Options) WriteEmpty(dir int, start uint64) error {
 // writeEmpty writes an empty segment and its indexes.
 func (o Options) writeEmpty(dir int, start uint64, kind layout.Kind) error {
 	for _, suffix := range append(indexSuffixes(kind), storefmt.LogSuffix) {
-		if err := o.writeFile(dir, segment.Stem(start)+suffix, nil, time.Now()); err != nil {
+		if err := o.writeFile(dir, segment.FormatBaseOffset(start)+suffix, nil, time.Now()); err != nil {
 			return err
 		}
 	}

@@ -20,7 +20,7 @@ func described() *storefmt.Manifest {
 	inc := marker.NewIncarnation()
 	m := &storefmt.Manifest{Path: "t-0", Incarnation: inc.String(), Next: 30, Empty: []uint64{20}, Files: map[string][]byte{"partition.metadata": []byte("id")}}
 	for _, start := range []uint64{0, 10} {
-		m.Records = append(m.Records, marker.Record{Start: start, End: start + 9, Size: 100, MaxTimestamp: 1_600_000_000_000_000, Incarnation: inc, UploadID: marker.NewUploadID()})
+		m.Records = append(m.Records, marker.Marker{Start: start, End: start + 9, Size: 100, MaxTimestamp: 1_600_000_000_000_000, Incarnation: inc, UploadID: marker.NewUploadID()})
 	}
 	return m
 }

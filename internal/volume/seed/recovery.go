@@ -94,7 +94,7 @@ func LocalStarts(root int, name string) (starts []uint64, err error) {
 		return nil, err
 	}
 	for _, file := range files {
-		if start, ok := backing.SegmentStart(file); ok {
+		if start, ok := backing.SegmentBaseOffset(file); ok {
 			starts = append(starts, start)
 		}
 	}

@@ -24,12 +24,12 @@ import (
 // Abort.
 type References struct {
 	// Records are the given markers, with this volume's references.
-	Records []marker.Record
+	Records []marker.Marker
 
 	seeder *Seeder
 
 	mu     sync.Mutex      // guards copies
-	copies []marker.Record // the intents of the segments that are copied into the store
+	copies []marker.Marker // the intents of the segments that are copied into the store
 }
 
 // maxAdoptions is the number of objects that are adopted in parallel.
@@ -38,11 +38,11 @@ const maxAdoptions = 32
 // Reference takes a reference on each shared object of the given markers. The registry must have
 // their incarnations, with the location of the shared objects. Markers of private objects stay
 // unchanged. After an error, no reference is kept.
-func (s *Seeder) Reference(ctx context.Context, records []marker.Record) (*References, error) {
+func (s *Seeder) Reference(ctx context.Context, records []marker.Marker) (*References, error) {
 	r := &References{Records: slices.Clone(records), seeder: s}
 	for i, rec := range r.Records {
 		if rec.Shared() {
-			r.Records[i].Hold = marker.NewHoldID()
+			r.Records[i].Hold = marker.NewRefID()
 		}
 		if rec.Encoding != remote.Plain {
 			if err := s.opt.Disk.Format.Require(backing.EncodedFormat); err != nil {
@@ -65,8 +65,8 @@ func (s *Seeder) Reference(ctx context.Context, records []marker.Record) (*Refer
 	return r, nil
 }
 
-func (r *References) shared() []marker.Record {
-	return slices.DeleteFunc(slices.Clone(r.Records), func(rec marker.Record) bool { return !rec.Shared() })
+func (r *References) shared() []marker.Marker {
+	return slices.DeleteFunc(slices.Clone(r.Records), func(rec marker.Marker) bool { return !rec.Shared() })
 }
 
 // adopt writes the references to the store, in parallel. If some objects cannot be adopted, it fails
@@ -96,7 +96,7 @@ func (r *References) adopt(ctx context.Context) error {
 	})
 }
 
-func (r *References) adoptOne(ctx context.Context, rec marker.Record) error {
+func (r *References) adoptOne(ctx context.Context, rec marker.Marker) error {
 	reg, err := r.seeder.opt.Registry.Lookup(rec)
 	if err != nil {
 		return err
@@ -130,12 +130,12 @@ func (r *References) Abort() error {
 }
 
 // abandon turns an intent into a tombstone, if the intent exists.
-func (r *References) abandon(rec marker.Record) error {
+func (r *References) abandon(rec marker.Marker) error {
 	return disk.IgnoreENOENT(r.seeder.opt.Deletions.MoveMarker("hold:abort", r.seeder.opt.Disk.Intents, backing.UploadFile(rec), rec))
 }
 
 // intend durably writes the intent of one more marker. It may be called in parallel.
-func (r *References) intend(rec marker.Record) error {
+func (r *References) intend(rec marker.Marker) error {
 	if err := r.seeder.opt.Disk.Format.Require(backing.RequiredFormat(rec)); err != nil {
 		return err
 	}
@@ -146,8 +146,8 @@ func (r *References) intend(rec marker.Record) error {
 }
 
 // Release releases, after the grace period, references that the volume took before it was restored.
-func (s *Seeder) Release(records []marker.Record) error {
-	shared := slices.DeleteFunc(slices.Clone(records), func(rec marker.Record) bool { return !rec.Shared() })
+func (s *Seeder) Release(records []marker.Marker) error {
+	shared := slices.DeleteFunc(slices.Clone(records), func(rec marker.Marker) bool { return !rec.Shared() })
 	if len(shared) == 0 {
 		return nil
 	}
@@ -161,7 +161,7 @@ func (s *Seeder) Release(records []marker.Record) error {
 }
 
 // writeMarkers writes a file for each marker into a directory of .tierfs, and syncs only once.
-func writeMarkers(syncs *groupSync, dir int, records []marker.Record) error {
+func writeMarkers(syncs *groupSync, dir int, records []marker.Marker) error {
 	flush := syncs.begin()
 	for _, rec := range records {
 		if err := writeMarkerUnsynced(dir, backing.UploadFile(rec), rec); err != nil {
@@ -171,7 +171,7 @@ func writeMarkers(syncs *groupSync, dir int, records []marker.Record) error {
 	return flush()
 }
 
-func writeMarkerUnsynced(dir int, name string, rec marker.Record) error {
+func writeMarkerUnsynced(dir int, name string, rec marker.Marker) error {
 	fd, err := sys.Open(dir, name, unix.O_WRONLY|unix.O_CREAT|unix.O_TRUNC|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
 	if err != nil {
 		return err

@@ -51,7 +51,7 @@ func (s *seeding) build(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	records := make([]marker.Record, len(referenced))
+	records := make([]marker.Marker, len(referenced))
 	for n, i := range referenced {
 		records[n] = s.manifest.Records[i]
 	}

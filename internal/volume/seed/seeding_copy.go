@@ -48,14 +48,14 @@ type copying struct {
 	refs  *References
 	index int // in the manifest's Records
 	reg   storefmt.Registration
-	rec   marker.Record
+	rec   marker.Marker
 }
 
 func (c *copying) run(ctx context.Context) error {
 	c.rec.Flags = c.rec.Flags &^ marker.FlagShared
 	c.rec.Hold = 0
 	// As for other uploads, only verified segments with at most one sidecar object are shared.
-	if c.reg.Shared == "" || c.rec.Flags&marker.FlagSums != 0 || c.rec.Flags&marker.FlagSide == 0 {
+	if c.reg.Shared == "" || c.rec.Flags&marker.FlagBlockChecksums != 0 || c.rec.Flags&marker.FlagSidecar == 0 {
 		return c.withSlot(ctx, func() error { return c.upload(ctx) })
 	}
 	c.rec.Flags |= marker.FlagShared
@@ -112,8 +112,8 @@ func (c *copying) adopt(ctx context.Context, id marker.UploadID) error {
 	if i < 0 {
 		return share.ErrNotAdoptable
 	}
-	rec := found[i].Record
-	rec.Hold = marker.NewHoldID()
+	rec := found[i].Marker
+	rec.Hold = marker.NewRefID()
 	if err := c.refs.intend(rec); err != nil {
 		return err
 	}
@@ -127,7 +127,7 @@ func (c *copying) adopt(ctx context.Context, id marker.UploadID) error {
 func (c *copying) upload(ctx context.Context) error {
 	c.rec.UploadID = marker.NewUploadID()
 	if c.rec.Shared() {
-		c.rec.Hold = marker.NewHoldID()
+		c.rec.Hold = marker.NewRefID()
 	}
 	if err := c.refs.intend(c.rec); err != nil {
 		return err

@@ -32,7 +32,7 @@ func (s *seeding) saveOpenTransactions(ctx context.Context) error {
 	offsets := map[int][]uint64{} // by the index of the segment
 	for _, t := range open {
 		// Kafka reads at the log start if retention has deleted the transaction's first records.
-		if i := slices.IndexFunc(m.Records, func(r marker.Record) bool { return r.End >= t.FirstOffset }); i >= 0 {
+		if i := slices.IndexFunc(m.Records, func(r marker.Marker) bool { return r.End >= t.FirstOffset }); i >= 0 {
 			offsets[i] = append(offsets[i], max(t.FirstOffset, m.Records[i].Start))
 		}
 	}
@@ -53,7 +53,7 @@ func (s *seeding) saveLogStart(ctx context.Context) error {
 	}
 	first := s.manifest.Records[0]
 	local, err := LocalStarts(s.dir.FD, ".")
-	if err != nil || first.Flags&marker.FlagSums != 0 || slices.ContainsFunc(local, func(start uint64) bool { return start < first.Start }) {
+	if err != nil || first.Flags&marker.FlagBlockChecksums != 0 || slices.ContainsFunc(local, func(start uint64) bool { return start < first.Start }) {
 		return err
 	}
 	if err := s.saveLookupRanges(ctx, first, []uint64{first.Start}); err != nil {
@@ -64,7 +64,7 @@ func (s *seeding) saveLogStart(ctx context.Context) error {
 
 // saveLookupRanges writes a start file with the ranges that Kafka reads to find these offsets in a
 // remote segment.
-func (s *seeding) saveLookupRanges(ctx context.Context, rec marker.Record, offsets []uint64) error {
+func (s *seeding) saveLookupRanges(ctx context.Context, rec marker.Marker, offsets []uint64) error {
 	dir := s.dir.FD
 	content, err := s.opt.Reader.FetchSeededStartFile(ctx, dir, rec, offsets)
 	if err != nil {

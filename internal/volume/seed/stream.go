@@ -171,7 +171,7 @@ func (w *streamWriter) writeIndexes(base uint64) error {
 		files[txnIndexSuffix] = indexes.Aborted
 	}
 	for suffix, content := range files {
-		if err := w.writeFile(w.dir, segment.Stem(base)+suffix, content, time.Now()); err != nil {
+		if err := w.writeFile(w.dir, segment.FormatBaseOffset(base)+suffix, content, time.Now()); err != nil {
 			return err
 		}
 	}

@@ -61,8 +61,8 @@ func TestStreamRolls(t *testing.T) {
 			}
 			var got []byte
 			for _, base := range written.Starts {
-				data, err := os.ReadFile(filepath.Join(dir, segment.Stem(base)+".log"))
-				if files, _ := filepath.Glob(filepath.Join(dir, segment.Stem(base)+".*index")); err != nil || len(files) != 2 {
+				data, err := os.ReadFile(filepath.Join(dir, segment.FormatBaseOffset(base)+".log"))
+				if files, _ := filepath.Glob(filepath.Join(dir, segment.FormatBaseOffset(base)+".*index")); err != nil || len(files) != 2 {
 					t.Errorf("the segment %d has the indexes %v: %v", base, files, err)
 				}
 				got = append(got, data...)

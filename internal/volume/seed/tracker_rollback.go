@@ -176,7 +176,7 @@ func (t *Tracker) Load(takeover bool) error {
 		return err
 	}
 	t.notes = notes
-	if err := durable.SweepTemp(notes); err != nil {
+	if err := durable.RemoveTemp(notes); err != nil {
 		return err
 	}
 	names, err := sys.Names(notes)

@@ -27,10 +27,10 @@ func TestGapWithAnchor(t *testing.T) {
 			becomeIggy(w)
 			w.close()
 			for _, suffix := range []string{".log", ".index"} {
-				w.do(os.Remove(filepath.Join(w.path, iggyPartition, segment.Stem(w.starts[1])+suffix)))
+				w.do(os.Remove(filepath.Join(w.path, iggyPartition, segment.FormatBaseOffset(w.starts[1])+suffix)))
 			}
 			for _, i := range c.anchored {
-				w.write(iggyPartition+"/"+segment.Stem(w.starts[i])+".anchor", []byte("anchor"))
+				w.write(iggyPartition+"/"+segment.FormatBaseOffset(w.starts[i])+".anchor", []byte("anchor"))
 			}
 			w.open()
 			u, err := w.prepare(w.partition(iggyPartition), w.segment(iggyPartition, 0))
@@ -45,7 +45,7 @@ func TestGapWithAnchor(t *testing.T) {
 			w.do(evictIggy(w))
 			w.wantContent(w.dir(iggyPartition), name(0), w.logs[0])
 			for _, i := range c.anchored {
-				w.wantContent(w.dir(iggyPartition), segment.Stem(w.starts[i])+".anchor", []byte("anchor"))
+				w.wantContent(w.dir(iggyPartition), segment.FormatBaseOffset(w.starts[i])+".anchor", []byte("anchor"))
 			}
 		})
 	}

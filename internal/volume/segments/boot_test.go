@@ -59,7 +59,7 @@ func testBadMarkers(t *testing.T) {
 	start := w.starts[0]
 	w.remote(start)
 	w.close()
-	path := filepath.Join(w.path, "t-0", segment.Stem(start)+".remote")
+	path := filepath.Join(w.path, "t-0", segment.FormatBaseOffset(start)+".remote")
 	good, err := os.ReadFile(path)
 	w.do(err)
 	rec, err := marker.Parse(good)

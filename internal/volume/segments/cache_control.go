@@ -26,7 +26,7 @@ func (s Segment) CacheKeys() ([]string, error) {
 // CachePlace returns the object that reads of an evicted segment use, and the position of the first
 // record that may be as new as since. The position is 0 if Kafka's time index cannot tell. ok is
 // false if the segment is local or empty.
-func (s Segment) CachePlace(since time.Time) (place chunkcache.Place, ok bool, err error) {
+func (s Segment) CachePlace(since time.Time) (place chunkcache.PrefetchTarget, ok bool, err error) {
 	src := s.File.ReadLocation()
 	defer src.Release()
 	if src.local || src.err != nil || src.rec.Size == 0 {

@@ -161,7 +161,7 @@ func (p *Partition) TopicID() string {
 		return ""
 	}
 	defer unix.Close(dir)
-	id = broker.AboutSegment(func(name string) ([]byte, error) { return disk.ReadSmallFile(dir, name) }, 0, 0)[layout.TopicIDKey]
+	id = broker.SegmentMetadata(func(name string) ([]byte, error) { return disk.ReadSmallFile(dir, name) }, 0, 0)[layout.TopicIDKey]
 	p.table.mu.Lock()
 	defer p.table.mu.Unlock()
 	p.cleaner.topicID = cmp.Or(p.cleaner.topicID, id)

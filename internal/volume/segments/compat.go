@@ -61,11 +61,11 @@ func (u *Upload) Hold(ctx context.Context, verify func(context.Context, UploadOb
 // BuryOrphans is the released name of TombstoneOrphans.
 //
 // Deprecated: Use [SweepView.TombstoneOrphans].
-func (s *SweepView) BuryOrphans(ctx context.Context, all []storefmt.Upload, before time.Time) (storefmt.Buried, error) {
+func (s *SweepView) BuryOrphans(ctx context.Context, all []storefmt.Upload, before time.Time) (storefmt.OrphanResult, error) {
 	return s.TombstoneOrphans(ctx, all, before)
 }
 
 // GiveUpObject is the released name of DiscardUpload.
 //
 // Deprecated: Use [SweepView.DiscardUpload].
-func (s *SweepView) GiveUpObject(rec marker.Record) (bool, error) { return s.DiscardUpload(rec) }
+func (s *SweepView) GiveUpObject(rec marker.Marker) (bool, error) { return s.DiscardUpload(rec) }

@@ -29,7 +29,7 @@ func newVolume(opt Options) *Volume {
 		Timeout: opt.FetchTimeout, ShortTimeout: opt.BusyTimeout, MaxBlocked: opt.MaxBlocked, Deny: opt.Deny, Recover: opt.RecoverReads,
 	}
 	if opt.Cache != nil {
-		cold.PrefetchTargets = opt.Cache.Foresee
+		cold.PrefetchTargets = opt.Cache.PrefetchHeaders
 	}
 	v.Cold = coldread.New(cold)
 	if v.log == nil {
@@ -121,7 +121,7 @@ func (v *Volume) connect() {
 	*v.Renewer = Renewer{
 		table: v.Table, scanner: v.Scanner, transfers: v.Transfers, markers: v.markers, disk: v.Disk,
 		group: v.Member.Group, owner: v.Owner, registry: v.registry, deletions: v.Deletions, log: v.log,
-		renewed: map[marker.HoldID]bool{},
+		renewed: map[marker.RefID]bool{},
 	}
 	*v.Sweeper = Sweeper{
 		table: v.Table, scanner: v.Scanner, transfers: v.Transfers, repairer: v.Repairer,

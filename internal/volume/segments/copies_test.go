@@ -66,7 +66,7 @@ func twoCopies(t *testing.T) (w, other *world) {
 }
 
 var uploadFaults = map[string]func(w *world){
-	"missing":   func(w *world) { w.do(w.store.Delete(w.t.Context(), w.stem().Log(), w.stem().Side())) },
+	"missing":   func(w *world) { w.do(w.store.Delete(w.t.Context(), w.stem().Log(), w.stem().Sidecar())) },
 	"archived":  func(w *world) { w.store.Archive(w.stem().Log(), true) },
 	"flipped":   func(w *world) { w.store.Corrupt(w.stem().Log(), flipBit) },
 	"truncated": func(w *world) { w.store.Corrupt(w.stem().Log(), func(b []byte) []byte { return b[:len(b)/2] }) },

@@ -14,7 +14,7 @@ const deletedSuffix = ".deleted"
 // logBrokerDeletion counts and logs the broker's deletion of a segment of the given size. It
 // ignores other files.
 func (ns *Namespace) logBrokerDeletion(d Dir, name string, bytes int64, was State) {
-	_, suffix, ok := segment.ParseStem(name)
+	_, suffix, ok := segment.ParseBaseOffset(name)
 	if !ok || suffix != storefmt.LogSuffix && suffix != storefmt.LogSuffix+deletedSuffix {
 		return
 	}

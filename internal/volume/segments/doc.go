@@ -8,7 +8,7 @@
 // are:
 //
 //   - [Table] has a [Partition] for each directory with segments, and a [File] for each inode that
-//     the kernel or a partition uses. A marker ([marker.Record]) identifies the object that has a
+//     the kernel or a partition uses. A marker ([marker.Marker]) identifies the object that has a
 //     segment's data.
 //   - [Namespace] runs the broker's lookups, renames and unlinks.
 //   - [Scanner] builds the table from the disk, and recovers from a crash.

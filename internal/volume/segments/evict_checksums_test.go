@@ -13,7 +13,7 @@ func TestOddSegmentWithoutItsSums(t *testing.T) { bubble(t, testOddSegmentWithou
 func testOddSegmentWithoutItsSums(t *testing.T) {
 	w := oddWorld(t, damages["torn"])
 	w.do(w.upload("t-0", 0))
-	key, err := w.v.registry.Key(w.segment("t-0", 0).Record, storefmt.SideSuffix)
+	key, err := w.v.registry.Key(w.segment("t-0", 0).Record, storefmt.SidecarSuffix)
 	w.do(err)
 	w.do(w.store.Delete(t.Context(), key))
 	w.do(w.v.Owner.Check(t.Context()))

@@ -99,7 +99,7 @@ func (sc *StoreCheck) EndBackoff() {
 // damaged, and the volume can decode it. It applies storeCheckTimeout and the backoff. If the store
 // is unreachable, the error wraps a [*Refused] and the store's error. An archived object and a
 // missing key are refused too. Any other failure that concerns only this upload is a plain error.
-func (sc *StoreCheck) checkStored(ctx context.Context, rec marker.Record) (bool, error) {
+func (sc *StoreCheck) checkStored(ctx context.Context, rec marker.Marker) (bool, error) {
 	stored, err := sc.reader.UploadOf(rec)
 	if err != nil {
 		return false, err
@@ -178,7 +178,7 @@ func (sc *StoreCheck) headObject(ctx context.Context, o remote.Object) (bool, er
 }
 
 // isUndamaged reports whether a shared upload is not marked as damaged.
-func (sc *StoreCheck) isUndamaged(ctx context.Context, rec marker.Record) (bool, error) {
+func (sc *StoreCheck) isUndamaged(ctx context.Context, rec marker.Marker) (bool, error) {
 	partition, err := sc.registry.Lookup(rec)
 	if err != nil {
 		return false, err
@@ -201,7 +201,7 @@ const archivedBackoff = time.Hour
 
 // archivedObject records that an eviction found an object in an archive storage class.
 type archivedObject struct {
-	rec        marker.Record // the object's marker
+	rec        marker.Marker // the object's marker
 	generation int64         // StoreCheck.generation at that time
 	until      time.Time
 }
@@ -221,7 +221,7 @@ func (f *File) Archived() bool {
 	return ok && rec == a.rec
 }
 
-func (sc *StoreCheck) noteArchived(f *File, rec marker.Record) {
+func (sc *StoreCheck) noteArchived(f *File, rec marker.Marker) {
 	now := time.Now()
 	f.ensureUse().archived.Store(&archivedObject{rec, sc.generation.Load(), now.Add(archivedBackoff)})
 	sc.mu.Lock()

@@ -171,8 +171,8 @@ func TestEvictionAsksBesideUploads(t *testing.T) { bubble(t, testEvictionAsksBes
 
 func testEvictionAsksBesideUploads(t *testing.T) {
 	w := newWorld(t, 3)
-	gate := new(objstore.Gate)
-	w.tune = func(o *Options) { o.Store = objstore.WithGate(w.store, gate, objstore.Ordinary) }
+	gate := new(objstore.Limiter)
+	w.tune = func(o *Options) { o.Store = objstore.WithLimiter(w.store, gate, objstore.Ordinary) }
 	w.reopen()
 	w.do(w.v.Owner.Check(t.Context()))
 	w.do(w.upload("t-0", 0))

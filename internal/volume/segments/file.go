@@ -52,7 +52,7 @@ type File struct {
 	// mu is held shared by each mutation and each local READ. It is held exclusively by the steps
 	// that change where the data is, and by changes of the file's names.
 	mu            sync.RWMutex
-	rec           marker.Record // the marker; valid unless state is Local or Quarantined
+	rec           marker.Marker // the marker; valid unless state is Local or Quarantined
 	links         []link        // the known names, in no order
 	transferState *fileTransfer // may be nil; see transferInfo and ensureTransfer
 }
@@ -168,7 +168,7 @@ func (f *File) State() State {
 }
 
 // Record returns the file's marker. It returns false if no object has the file's data.
-func (f *File) Record() (marker.Record, bool) {
+func (f *File) Record() (marker.Marker, bool) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.rec, f.hasMarker()
@@ -177,7 +177,7 @@ func (f *File) Record() (marker.Record, bool) {
 // A fileSnapshot is one consistent view of a file.
 type fileSnapshot struct {
 	state State
-	rec   marker.Record
+	rec   marker.Marker
 	links int // the number of known names
 }
 
@@ -300,7 +300,7 @@ func (f *File) open(flags int) (int, error) {
 // mu.
 func (f *File) primaryLink() (link, bool) {
 	for _, l := range f.links {
-		if start, _, ok := segment.ParseStem(l.name); ok && start == f.rec.Start {
+		if start, _, ok := segment.ParseBaseOffset(l.name); ok && start == f.rec.Start {
 			return l, true
 		}
 	}

@@ -24,7 +24,7 @@ func (f *File) OnlySentBy(tid uint32) bool {
 	sole := f.state == Remote && len(f.links) == 1 && f.writers.Load() == 1
 	name, _ := f.primaryLink()
 	f.mu.RUnlock()
-	start, isSegment := backing.SegmentStart(name.name)
+	start, isSegment := backing.SegmentBaseOffset(name.name)
 	return sole && isSegment && len(f.table.partitionByDir(name.dir).filesAfter(start, 1)) > 0 && f.table.cold.ServesClients(tid)
 }
 
@@ -37,7 +37,7 @@ func (f *File) Moving() bool {
 	defer f.table.mu.RUnlock()
 	for _, l := range f.links {
 		if p := f.table.partitions[l.dir]; p != nil && p.isMovingLocked() {
-			if _, ok := backing.SegmentStart(l.name); ok {
+			if _, ok := backing.SegmentBaseOffset(l.name); ok {
 				return true
 			}
 		}
@@ -62,7 +62,7 @@ func (t *Table) fileChangedLocked(f *File) {
 		if p == nil {
 			continue
 		}
-		if start, ok := backing.SegmentStart(l.name); ok {
+		if start, ok := backing.SegmentBaseOffset(l.name); ok {
 			if i, ok := p.segments.find(start); ok {
 				if p.segments.entries[i].file == f {
 					p.segments.updateTally(i)
@@ -125,7 +125,7 @@ func (f *File) startupRole() startupRole {
 func (f *File) startupRoleLocked() startupRole {
 	role := noStartupRole
 	for _, l := range f.links {
-		_, segment := backing.SegmentStart(l.name)
+		_, segment := backing.SegmentBaseOffset(l.name)
 		switch first := f.table.usedFirst(l.dir); {
 		case segment && first:
 			role = max(role, firstSegment)

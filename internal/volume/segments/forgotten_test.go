@@ -82,7 +82,7 @@ func TestHoleOutlivesOtherFiles(t *testing.T) { bubble(t, testHoleOutlivesOtherF
 
 func testHoleOutlivesOtherFiles(t *testing.T) {
 	w := newWorld(t, 3)
-	other := segment.Stem(w.starts[0]) + ".timeindex"
+	other := segment.FormatBaseOffset(w.starts[0]) + ".timeindex"
 	w.write("t-0/"+other, []byte("x"))
 	w.do(w.upload("t-0", w.starts[0]))
 	w.close()

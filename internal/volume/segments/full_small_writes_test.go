@@ -28,7 +28,7 @@ func TestSmallWritesOnFullDisk(t *testing.T) {
 	if !w.v.Disk.Reserve.Full() || written < 1<<20 {
 		t.Errorf("full: %v, and it took %d bytes", w.v.Disk.Reserve.Full(), written)
 	}
-	if need, has := w.v.Disk.Reserve.RoomForStart(); has < need {
+	if need, has := w.v.Disk.Reserve.SpaceForStartup(); has < need {
 		t.Errorf("%d bytes are left for a start, which needs %d", has, need)
 	}
 	w.wantAll()

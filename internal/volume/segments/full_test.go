@@ -53,7 +53,7 @@ func newFullWorldOn(t *testing.T, path string, batches, remote, uploaded, local 
 		log, index, end := segmenttest.Kafka(next, batches, 5, 500)
 		w.starts, w.logs[next] = append(w.starts, next), log
 		w.write("t-0/"+name(next), log)
-		w.write("t-0/"+segment.Stem(next)+".index", index)
+		w.write("t-0/"+segment.FormatBaseOffset(next)+".index", index)
 		next = end
 	}
 	w.open()

@@ -138,7 +138,7 @@ func (p *Partition) forgetHole(start uint64) {
 // recheckHole calls forgetHole if a removed name is that of an index. The caller holds Table.mu.
 func (t *Table) recheckHole(l link) {
 	if p := t.partitions[l.dir]; p != nil && len(p.holes) > 0 {
-		if start, suffix, ok := segment.ParseStem(l.name); ok && suffix == backing.IndexSuffixOf(t.broker) {
+		if start, suffix, ok := segment.ParseBaseOffset(l.name); ok && suffix == backing.IndexSuffixOf(t.broker) {
 			p.forgetHole(start)
 		}
 	}
@@ -147,7 +147,7 @@ func (t *Table) recheckHole(l link) {
 // takeHoleMarker reports whether a removed name is the index of a former hole whose marker was
 // kept. If so, it forgets the marker.
 func (t *Table) takeHoleMarker(dir handle.Handle, name string) (start uint64, ok bool) {
-	start, suffix, ok := segment.ParseStem(name)
+	start, suffix, ok := segment.ParseBaseOffset(name)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.partitions[dir]

@@ -23,7 +23,7 @@ func holeWorld(t *testing.T) (w *world, logged *bytes.Buffer) {
 	w.remote(w.starts[0])
 	w.do(w.upload("t-0", w.starts[1]))
 	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(w.starts[1])))
-	w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.Stem(w.starts[1])+".index"))
+	w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.FormatBaseOffset(w.starts[1])+".index"))
 	w.close()
 	w.do(os.Remove(filepath.Join(w.path, "t-0", backing.RemoteName(name(w.starts[0])))))
 	w.open()
@@ -68,7 +68,7 @@ func (w *world) wantGoesOn() {
 // the broker removes its index.
 func TestHoleFoundAtBoot(t *testing.T) {
 	back := func(w *world) { w.write("t-0/"+name(w.starts[0]), w.logs[w.starts[0]]) }
-	index := func(w *world) string { return segment.Stem(w.starts[0]) + ".index" }
+	index := func(w *world) string { return segment.FormatBaseOffset(w.starts[0]) + ".index" }
 	for what, mend := range map[string]func(w *world){
 		"the broker deletes the index": func(w *world) { w.do(w.v.Namespace.Unlink(w.dir("t-0"), index(w))) },
 		"the broker renames the index": func(w *world) {
@@ -115,14 +115,14 @@ func (w *world) brokerStarts() {
 	w.t.Helper()
 	for _, p := range w.v.Table.Partitions() {
 		for _, start := range p.Holes() {
-			w.do(w.v.Namespace.Unlink(w.dir(p.Path()), segment.Stem(start)+".index"))
+			w.do(w.v.Namespace.Unlink(w.dir(p.Path()), segment.FormatBaseOffset(start)+".index"))
 		}
 	}
 }
 
 // indexGone removes the index, as a broker does when it deletes a segment.
 func indexGone(w *world) {
-	w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.Stem(w.starts[0])+".index"))
+	w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.FormatBaseOffset(w.starts[0])+".index"))
 }
 
 // create makes an empty file as the broker does.
@@ -176,7 +176,7 @@ func testHoleAtRunTime(t *testing.T) {
 	w.do(w.upload("t-0", w.starts[1]))
 	logged.Reset()
 	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(w.starts[1])))
-	w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.Stem(w.starts[1])+".index"))
+	w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.FormatBaseOffset(w.starts[1])+".index"))
 	w.do(os.Remove(filepath.Join(w.path, "t-0", backing.RemoteName(name(w.starts[0])))))
 	w.wantHeldBack()
 	if got := w.partition("t-0").Holes(); len(got) != 0 || logged.Len() > 0 {
@@ -225,7 +225,7 @@ func testBrokerLeavesAnIndex(t *testing.T) {
 			if got := w.partition("t-0").Holes(); len(got) > 0 {
 				t.Errorf("restart %v: holes %v", restart, got)
 			}
-			w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.Stem(start)+".index"))
+			w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.FormatBaseOffset(start)+".index"))
 		}
 		if got := w.logObjects(); len(got) != 0 {
 			t.Errorf("restart %v: the store has %v", restart, got)
@@ -278,7 +278,7 @@ func TestRecordOfALostSegment(t *testing.T) {
 	})
 	runInBubble(t, "the index goes too", func(t *testing.T) {
 		w := lost(t)
-		w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.Stem(w.starts[0])+".index"))
+		w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.FormatBaseOffset(w.starts[0])+".index"))
 		w.retireAll()
 		if got := w.logObjects(); len(got) != 0 {
 			t.Errorf("the store has %v", got)

@@ -42,7 +42,7 @@ func newIndexed(t *testing.T) *indexed {
 	return x
 }
 
-func (x *indexed) beside(index []byte) { x.write("t-1/"+segment.Stem(0)+".index", index) }
+func (x *indexed) beside(index []byte) { x.write("t-1/"+segment.FormatBaseOffset(0)+".index", index) }
 
 // read reads in the middle, and returns how many GETs that took.
 func (x *indexed) read() (int, error) {
@@ -74,7 +74,7 @@ func TestIndexBesideASegment(t *testing.T) {
 	runInBubble(t, "is used", func(t *testing.T) {
 		x := newIndexed(t)
 		x.store.SetHook(func(_ context.Context, op, key string) error {
-			if op == "get" && strings.HasSuffix(key, storefmt.SideSuffix) {
+			if op == "get" && strings.HasSuffix(key, storefmt.SidecarSuffix) {
 				t.Error("the index object is asked for")
 			}
 			return nil
@@ -107,13 +107,13 @@ func TestIndexBesideASegment(t *testing.T) {
 	})
 	runInBubble(t, "that is gone", func(t *testing.T) {
 		x := newIndexed(t)
-		x.do(os.Remove(filepath.Join(x.path, "t-1", segment.Stem(0)+".index")))
+		x.do(os.Remove(filepath.Join(x.path, "t-1", segment.FormatBaseOffset(0)+".index")))
 		dir := t.TempDir()
 		cached(x.world, dir, nil)
 		x.file = x.segment("t-1", 0).File
 		indexes := 0
 		x.store.SetHook(func(_ context.Context, op, key string) error {
-			if op == "get" && strings.HasSuffix(key, storefmt.SideSuffix) {
+			if op == "get" && strings.HasSuffix(key, storefmt.SidecarSuffix) {
 				indexes++
 			}
 			return nil

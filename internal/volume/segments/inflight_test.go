@@ -268,7 +268,7 @@ func testRehydrateAShortSegment(t *testing.T) {
 	if len(log) >= marker.Size {
 		t.Fatalf("%d bytes are not short", len(log))
 	}
-	w.do(os.Remove(filepath.Join(w.path, "t-0", segment.Stem(0)+".index")))
+	w.do(os.Remove(filepath.Join(w.path, "t-0", segment.FormatBaseOffset(0)+".index")))
 	w.write("t-0/"+name(0), log)
 	w.remote(0)
 	w.do(w.v.Transfers.Rehydrate(t.Context(), w.segment("t-0", 0).File))

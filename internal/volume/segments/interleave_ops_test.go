@@ -138,7 +138,7 @@ func replacements() []cutIn {
 	other := func(w *world) outcome { return outcome{first(w): otherLog(w)} }
 	return []cutIn{
 		{"unlink", func(w *world) error { // with its sidecar files, as brokers do
-			err := errors.Join(unlink(w), w.v.Namespace.Unlink(w.dir("t-0"), segment.Stem(w.starts[0])+".index"))
+			err := errors.Join(unlink(w), w.v.Namespace.Unlink(w.dir("t-0"), segment.FormatBaseOffset(w.starts[0])+".index"))
 			return err
 		}, func(w *world) outcome { return outcome{first(w): nil} }, nil},
 		{"unlink and create", recreate, other, nil},

@@ -89,7 +89,7 @@ func (dt *deletedTopics) finalManifest(p *Partition, broker *layout.Broker) (*st
 // tombstoneUntracked writes a tombstone for each upload of a manifest that has neither a marker nor
 // a tombstone, because the disk that had them was lost or rolled back.
 func (dt *deletedTopics) tombstoneUntracked(m *storefmt.Manifest) error {
-	tombstoned := func(rec marker.Record) bool {
+	tombstoned := func(rec marker.Marker) bool {
 		_, err := dt.deletions.Inode(rec)
 		return err == nil
 	}
@@ -115,7 +115,7 @@ func (dt *deletedTopics) tombstoneUntracked(m *storefmt.Manifest) error {
 }
 
 // tombstoneRegistered writes a tombstone, and before it the registry entry that locates its objects.
-func (dt *deletedTopics) tombstoneRegistered(rec marker.Record, reg storefmt.Registration) error {
+func (dt *deletedTopics) tombstoneRegistered(rec marker.Marker, reg storefmt.Registration) error {
 	dt.registry.Lock() // the entry has no other user until the tombstone exists
 	defer dt.registry.Unlock()
 	have, exists := dt.registry.Get(rec.Incarnation)

@@ -13,7 +13,7 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-func name(start uint64) string { return segment.Stem(start) + ".log" }
+func name(start uint64) string { return segment.FormatBaseOffset(start) + ".log" }
 
 // Upload and eviction free a segment's blocks and keep its bytes and attributes, also
 // over a restart; steps out of order are refused.
@@ -43,8 +43,8 @@ func testUploadAndEvict(t *testing.T) {
 	if e.Stat.Blocks*512 > 4096 {
 		t.Errorf("an evicted segment takes %d bytes of disk", e.Stat.Blocks*512)
 	}
-	if got := w.below("t-0"); slices.Contains(got, name(start)) || !slices.Contains(got, segment.Stem(start)+".remote") ||
-		slices.Contains(got, segment.Stem(start)+".uploaded") {
+	if got := w.below("t-0"); slices.Contains(got, name(start)) || !slices.Contains(got, segment.FormatBaseOffset(start)+".remote") ||
+		slices.Contains(got, segment.FormatBaseOffset(start)+".uploaded") {
 		t.Errorf("below: %v", got)
 	}
 	w.wantRefused(w.evict("t-0", w.starts[2]), ReasonFloor)
@@ -173,7 +173,7 @@ func TestDirtySideFileWaits(t *testing.T) { bubble(t, testDirtySideFileWaits) }
 func testDirtySideFileWaits(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
-	index := segment.Stem(w.starts[0]) + ".index"
+	index := segment.FormatBaseOffset(w.starts[0]) + ".index"
 	e, err := w.v.Namespace.Lookup(d, index)
 	w.do(err)
 	defer e.File.Release()

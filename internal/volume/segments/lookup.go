@@ -50,7 +50,7 @@ func (ns *Namespace) resolve(d Dir, name string) (backingEntry, handle.Handle, e
 func (ns *Namespace) statBacking(d Dir, name string) (e backingEntry, err error) {
 	for _, e.backingName = range [...]string{name, backing.RemoteName(name), name} {
 		err = sys.Stat(d.FD, e.backingName, &e.stat)
-		if e.backingName != name && err == nil && (!e.regular() || !backing.HasStem(name) && !ns.hasMarker(d.FD, name)) {
+		if e.backingName != name && err == nil && (!e.regular() || !backing.HasBaseOffset(name) && !ns.hasMarker(d.FD, name)) {
 			err = unix.ENOENT // not a marker
 		}
 		if e.backingName != name && errors.Is(err, unix.ENAMETOOLONG) {
@@ -126,7 +126,7 @@ func (ns *Namespace) refreshStat(d Dir, name string, e backingEntry, out *Entry)
 // learnName records a name of the file if it is the name of a segment or a sidecar file, so that
 // changes of the file are reported to its partition.
 func (ns *Namespace) learnName(f *File, d Dir, name string) {
-	if _, _, ok := segment.ParseStem(name); !ok {
+	if _, _, ok := segment.ParseBaseOffset(name); !ok {
 		return
 	}
 	l := link{d.Handle, name}

@@ -149,7 +149,7 @@ func (p *Partition) SegmentsInSwap() (segments []Segment, incomplete uint64) {
 	p.table.mu.RLock()
 	entries := slices.Clone(p.segments.entries)
 	for name := range p.cleaner.swaps {
-		start, _, _ := segment.ParseStem(name)
+		start, _, _ := segment.ParseBaseOffset(name)
 		if i, _ := p.segments.find(start + 1); i < len(entries) {
 			incomplete = max(incomplete, entries[i].start)
 		}
@@ -173,7 +173,7 @@ func (p *Partition) firstOffset() uint64 {
 	}
 	first := p.segments.entries[0].start
 	for name := range p.cleaner.swaps {
-		start, _, _ := segment.ParseStem(name)
+		start, _, _ := segment.ParseBaseOffset(name)
 		first = min(first, start)
 	}
 	return first
@@ -181,7 +181,7 @@ func (p *Partition) firstOffset() uint64 {
 
 // retainsForManifest reports whether the stored manifest of a compacted partition may name an
 // upload, or may be continued by it.
-func (ct *compactionTracker) retainsForManifest(rec marker.Record) bool {
+func (ct *compactionTracker) retainsForManifest(rec marker.Marker) bool {
 	ct.table.mu.RLock()
 	defer ct.table.mu.RUnlock()
 	if len(ct.retaining) == 0 {

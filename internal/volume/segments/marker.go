@@ -34,7 +34,7 @@ type markerSteps struct {
 
 // writeUploadedMarker writes N.uploaded for the segment with the given visible name, and gives it
 // the segment's timestamps t.
-func writeUploadedMarker(dir int, name string, rec marker.Record, t fileTimes) error {
+func writeUploadedMarker(dir int, name string, rec marker.Marker, t fileTimes) error {
 	if err := marker.Write(dir, backing.UploadedName(name), rec); err != nil {
 		return err
 	}
@@ -139,7 +139,7 @@ func (ms *markerSteps) checkRemoteNames(f *File) error {
 // writeInodeMarker replaces the content of a segment's inode with the marker, and sets the inode's
 // timestamps to t. emptied reports whether the data is gone, and is valid even after an error. The
 // caller holds the file's lock exclusively.
-func (ms *markerSteps) writeInodeMarker(step string, fd int, rec marker.Record, t fileTimes) (emptied bool, err error) {
+func (ms *markerSteps) writeInodeMarker(step string, fd int, rec marker.Marker, t fileTimes) (emptied bool, err error) {
 	err = ms.disk.Step(step, func() error {
 		if err := unix.Ftruncate(fd, 0); err != nil {
 			return sys.PathError("truncate", "", err)

@@ -11,7 +11,7 @@ import (
 // replaceMarker replaces the marker rec of a remote segment with next. N.uploaded has the new
 // marker until the segment's inode has it. The tombstone for rec is written first, which is safe
 // because the scan removes that tombstone if the inode still contains rec.
-func (ms *markerSteps) replaceMarker(f *File, rec, next marker.Record) error {
+func (ms *markerSteps) replaceMarker(f *File, rec, next marker.Marker) error {
 	fd, err := f.open(unix.O_RDWR)
 	if err != nil {
 		return err
@@ -55,7 +55,7 @@ func (ms *markerSteps) replaceMarker(f *File, rec, next marker.Record) error {
 }
 
 // rebindStartFile keeps the start file of a segment valid after a switch to another copy.
-func (ms *markerSteps) rebindStartFile(f *File, rec, next marker.Record) error {
+func (ms *markerSteps) rebindStartFile(f *File, rec, next marker.Marker) error {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	at, ok := f.primaryLink()

@@ -25,7 +25,7 @@ func (ms *markerSteps) tombstoneUpload(step string, f *File) error {
 		return err
 	}
 	f.setState(Local, byOperation)
-	f.rec = marker.Record{}
+	f.rec = marker.Marker{}
 	f.endTransfer()
 	ms.table.fileChangedLocked(f)
 	return nil

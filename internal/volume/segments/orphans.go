@@ -49,13 +49,13 @@ type Sweeper struct {
 // TombstoneOrphans writes tombstones for the given uploads that are orphans and whose objects are
 // all older than before, by the store's clock. It fails unless the store confirms that this mount
 // owns the volume, which takes two requests.
-func (sw *Sweeper) TombstoneOrphans(ctx context.Context, all []storefmt.Upload, before time.Time) (storefmt.Buried, error) {
+func (sw *Sweeper) TombstoneOrphans(ctx context.Context, all []storefmt.Upload, before time.Time) (storefmt.OrphanResult, error) {
 	if err := sw.owner.Check(objstore.WithPriority(ctx, objstore.Housekeeping)); err != nil {
-		return storefmt.Buried{}, err
+		return storefmt.OrphanResult{}, err
 	}
 	pass, err := sw.newOrphanPass(all)
 	if err != nil {
-		return storefmt.Buried{}, err
+		return storefmt.OrphanResult{}, err
 	}
 	for _, u := range all {
 		if err := ctx.Err(); err != nil {
@@ -80,7 +80,7 @@ type orphanPass struct {
 	tracked   map[uploadKey]bool         // has an intent or a tombstone
 	pending   map[marker.Incarnation]int // the number of tombstones
 	markers   map[marker.Incarnation]dirMarkers
-	result    storefmt.Buried
+	result    storefmt.OrphanResult
 }
 
 // dirMarkers describes the marker files in a partition's directory.
@@ -106,7 +106,7 @@ func (sw *Sweeper) newOrphanPass(all []storefmt.Upload) (*orphanPass, error) {
 			p.tracked[keyOf(rec)] = true
 		}
 	}
-	candidates := make([]marker.Record, len(all))
+	candidates := make([]marker.Marker, len(all))
 	for i, u := range all {
 		candidates[i] = u.Record
 	}
@@ -121,7 +121,7 @@ func (sw *Sweeper) newOrphanPass(all []storefmt.Upload) (*orphanPass, error) {
 	return p, nil
 }
 
-func (p *orphanPass) referenced(rec marker.Record) bool {
+func (p *orphanPass) referenced(rec marker.Marker) bool {
 	return p.tracked[keyOf(rec)] || p.usage.Referenced(rec)
 }
 
@@ -190,7 +190,7 @@ func (p *orphanPass) classify(u storefmt.Upload) (verdict, error) {
 
 // knownSuffixes reports whether this version writes objects with all of the given suffixes.
 func knownSuffixes(kind layout.Kind, suffixes []string) bool {
-	ours := []string{storefmt.LogSuffix, storefmt.SideSuffix, storefmt.SumsSuffix}
+	ours := []string{storefmt.LogSuffix, storefmt.SidecarSuffix, storefmt.ChecksumsSuffix}
 	if rules, err := layout.New(kind, 0); err == nil {
 		ours = append(ours, rules.SideSuffixes()...)
 	}

@@ -18,7 +18,7 @@ import (
 // orphan puts an unreferenced upload into the store, and returns its entry in a listing.
 func (w *world) orphan(prefix string, inc marker.Incarnation, suffixes ...string) storefmt.Upload {
 	w.t.Helper()
-	rec := marker.Record{Incarnation: inc, Start: 77, UploadID: marker.NewUploadID()}
+	rec := marker.Marker{Incarnation: inc, Start: 77, UploadID: marker.NewUploadID()}
 	u := storefmt.Upload{Prefix: prefix, Record: rec, Newest: time.Now(), Suffixes: suffixes, Sizes: make([]int64, len(suffixes))}
 	for _, suffix := range suffixes {
 		w.do(w.store.Put(w.t.Context(), storefmt.Registration{Prefix: prefix}.Key(rec, suffix), objstore.BytesBody([]byte("x")), objstore.PutOptions{}))
@@ -35,7 +35,7 @@ func (w *world) ownOrphan(suffixes ...string) storefmt.Upload {
 // later returns a time that is after the creation of all objects.
 func later() time.Time { return time.Now().Add(time.Hour) }
 
-func (w *world) sweep(all ...storefmt.Upload) storefmt.Buried {
+func (w *world) sweep(all ...storefmt.Upload) storefmt.OrphanResult {
 	w.t.Helper()
 	b, err := w.v.Sweeper.TombstoneOrphans(w.t.Context(), all, later())
 	w.do(err)
@@ -52,7 +52,7 @@ func sweepAll(w *world) error {
 	var all []storefmt.Upload
 	for _, key := range w.store.Keys() {
 		if k, ok := storefmt.ParseKey(dir, key); ok && k.Suffix == storefmt.LogSuffix {
-			rec := marker.Record{Incarnation: k.Incarnation, Start: k.Start, UploadID: k.Upload}
+			rec := marker.Marker{Incarnation: k.Incarnation, Start: k.Start, UploadID: k.Upload}
 			all = append(all, storefmt.Upload{Prefix: k.RegistrationPrefix(dir), Record: rec, Newest: time.Now(), Suffixes: []string{k.Suffix}, Sizes: []int64{1}})
 		}
 	}
@@ -81,7 +81,7 @@ func testSweep(t *testing.T) {
 	if b := w.sweep(one, lost); b.Uploads != 2 || b.Held+b.Foreign != 0 {
 		t.Fatalf("%+v", b)
 	}
-	if b := w.sweep(one); b != (storefmt.Buried{}) {
+	if b := w.sweep(one); b != (storefmt.OrphanResult{}) {
 		t.Errorf("what has a tombstone is swept again: %+v", b)
 	}
 	w.retireAll()
@@ -96,7 +96,7 @@ func testSweep(t *testing.T) {
 }
 
 // listed returns the entry in a listing for a marker's upload.
-func (w *world) listed(rec marker.Record) storefmt.Upload {
+func (w *world) listed(rec marker.Marker) storefmt.Upload {
 	return storefmt.Upload{Prefix: w.v.registry.All()[rec.Incarnation].Prefix, Record: rec, Suffixes: []string{".log"}, Sizes: []int64{rec.Size}}
 }
 
@@ -113,15 +113,15 @@ func testSweepKeeps(t *testing.T) {
 	w.do(err)
 	defer u.Close()
 	strange := w.ownOrphan(".log", ".frames")
-	if b := w.sweep(w.listed(remoteRec), w.listed(uploadedRec), w.listed(u.Record), strange); b != (storefmt.Buried{Foreign: 1}) {
+	if b := w.sweep(w.listed(remoteRec), w.listed(uploadedRec), w.listed(u.Record), strange); b != (storefmt.OrphanResult{Foreign: 1}) {
 		t.Errorf("%+v", b)
 	}
 	w.do(w.v.Namespace.Rename(w.dir("t-0"), name(w.starts[0]), w.dir("t-0"), name(w.starts[0])+".deleted", 0))
-	if b := w.sweep(w.listed(remoteRec)); b != (storefmt.Buried{}) {
+	if b := w.sweep(w.listed(remoteRec)); b != (storefmt.OrphanResult{}) {
 		t.Errorf("a renamed segment: %+v", b)
 	}
 	b, err := w.v.Sweeper.TombstoneOrphans(t.Context(), []storefmt.Upload{w.ownOrphan(".log")}, time.Now().Add(-time.Hour))
-	if err != nil || b != (storefmt.Buried{}) {
+	if err != nil || b != (storefmt.OrphanResult{}) {
 		t.Errorf("a young one: %+v, %v", b, err)
 	}
 	if len(w.v.Deletions.Pending()) != 0 {
@@ -148,10 +148,10 @@ func TestSweepHeld(t *testing.T) {
 			w.remote(w.starts[0])
 			breakIt(w)
 			w.reopen()
-			if b := w.sweep(w.ownOrphan(".log")); b != (storefmt.Buried{Held: 1}) {
+			if b := w.sweep(w.ownOrphan(".log")); b != (storefmt.OrphanResult{Held: 1}) {
 				t.Errorf("%+v", b)
 			}
-			if b := w.sweep(w.lostOrphan()); b != (storefmt.Buried{Held: 1}) && !strings.HasPrefix(name, "a marker") {
+			if b := w.sweep(w.lostOrphan()); b != (storefmt.OrphanResult{Held: 1}) && !strings.HasPrefix(name, "a marker") {
 				t.Errorf("of a lost partition: %+v", b)
 			}
 		})
@@ -188,7 +188,7 @@ func testSweepAfterTakeover(t *testing.T) {
 	w.do(w.v.Owner.Take(t.Context(), false))
 	w.reopen()
 	time.Sleep(time.Second) // the next orphan is newer than the takeover
-	if b := w.sweep(unknown, w.ownOrphan(".log")); b != (storefmt.Buried{Foreign: 1, Uploads: 1, Bytes: b.Bytes}) {
+	if b := w.sweep(unknown, w.ownOrphan(".log")); b != (storefmt.OrphanResult{Foreign: 1, Uploads: 1, Bytes: b.Bytes}) {
 		t.Errorf("%+v", b)
 	}
 }
@@ -209,7 +209,7 @@ func TestSweepAfterCrashedTakeover(t *testing.T) {
 				if errors.Is(w.v.Owner.Check(t.Context()), ownership.ErrNotOwner) {
 					w.do(w.v.Owner.Take(t.Context(), false))
 				}
-				if b := w.sweep(unknown); b != (storefmt.Buried{Foreign: 1}) {
+				if b := w.sweep(unknown); b != (storefmt.OrphanResult{Foreign: 1}) {
 					t.Errorf("%+v", b)
 				}
 			})

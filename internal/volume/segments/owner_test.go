@@ -140,7 +140,7 @@ func TestSnapshotOfLivingMount(t *testing.T) {
 			}
 			w.do(w.v.Owner.Take(t.Context(), false))
 			w.reopen()
-			if b := w.sweep(since); b != (storefmt.Buried{Foreign: 1}) {
+			if b := w.sweep(since); b != (storefmt.OrphanResult{Foreign: 1}) {
 				t.Errorf("after it was taken over: %+v", b)
 			}
 		})

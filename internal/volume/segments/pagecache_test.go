@@ -22,7 +22,7 @@ func residentWorld(t *testing.T) (w *fullWorld, path string, want []uint64) {
 	path = filepath.Join(w.path, "t-0", name(100_000))
 	w.logs[100_000] = log
 	w.write("t-0/"+name(100_000), log)
-	w.write("t-0/"+segment.Stem(100_000)+".index", index)
+	w.write("t-0/"+segment.FormatBaseOffset(100_000)+".index", index)
 	w.write("t-0/"+name(next), nil)
 	f, err := os.Open(path)
 	w.do(err)

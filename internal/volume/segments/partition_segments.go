@@ -155,7 +155,7 @@ func (p *Partition) uploadBlocker(f *File, name string) layout.Reason {
 	if p.cleaner.uploaded && len(p.cleaner.swaps) > 0 {
 		return ReasonSidecar // during a swap, the sidecar files may belong to another segment
 	}
-	start, _ := backing.SegmentStart(name)
+	start, _ := backing.SegmentBaseOffset(name)
 	if i, ok := p.segments.find(start); !ok || p.segments.entries[i].file != f {
 		return ReasonGone
 	}

@@ -41,18 +41,18 @@ func testHiddenFileCannotBeRead(t *testing.T) {
 	w.wantRefused(w.evict("t-0", w.starts[1]), ReasonHiddenFile)
 	w.wantRefused(w.upload("t-0", w.starts[2]), ReasonHiddenFile)
 
-	w.do(w.create("t-0", segment.Stem(1<<40)+".log.cleaned")) // would be recorded in the state file
+	w.do(w.create("t-0", segment.FormatBaseOffset(1<<40)+".log.cleaned")) // would be recorded in the state file
 	if now, err := os.ReadFile(hidden); err != nil || !bytes.Equal(now, kept[:len(kept)/2]) {
 		t.Errorf("the file was written: %q, %v", now, err)
 	}
 	if p.Reason() == "" {
 		t.Error("tiered")
 	}
-	w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.Stem(1<<40)+".log.cleaned"))
+	w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.FormatBaseOffset(1<<40)+".log.cleaned"))
 
 	w.reopen()
 	w.write("t-0/"+backing.PartitionFile, kept)
-	w.do(w.create("t-0", segment.Stem(1<<40)+".log"))
+	w.do(w.create("t-0", segment.FormatBaseOffset(1<<40)+".log"))
 	if p = w.partition("t-0"); p.Reason() != "" {
 		t.Fatalf("put back, and still %q", p.Reason())
 	}
@@ -85,7 +85,7 @@ func TestHiddenFileOfADamagedPartition(t *testing.T) {
 			w.remote(w.starts[0])
 			w.do(w.upload("t-0", w.starts[1]))
 			w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(w.starts[1])))
-			w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.Stem(w.starts[1])+".index"))
+			w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.FormatBaseOffset(w.starts[1])+".index"))
 			w.close()
 			w.write("t-0/"+backing.PartitionFile, []byte("{"))
 			damage(w)

@@ -13,7 +13,7 @@ import (
 type remoteObject struct {
 	chunkcache.Object // set only by tryRemoteObject
 	f                 *File
-	rec               marker.Record
+	rec               marker.Marker
 	link              link
 	partition         *Partition // nil if nothing is prefetched in other partitions
 }
@@ -65,7 +65,7 @@ func (p *Partition) noteRemoteRead() {
 // other partitions. The partitions with the closest numbers come first. If the consumer reads the
 // oldest records of this partition, the targets are the oldest records of the others. Otherwise
 // they are the records with the same timestamp.
-func (r *remoteObject) prefetchTargets(off int64) []chunkcache.Place {
+func (r *remoteObject) prefetchTargets(off int64) []chunkcache.PrefetchTarget {
 	oldest := r.isOldestRecord(off)
 	at := int64(0)
 	if !oldest {
@@ -74,7 +74,7 @@ func (r *remoteObject) prefetchTargets(off int64) []chunkcache.Place {
 			return nil
 		}
 	}
-	var targets []chunkcache.Place
+	var targets []chunkcache.PrefetchTarget
 	for _, p := range r.f.table.siblingPartitions(r.partition) {
 		backoff := &p.timeBackoff
 		length := unusedPrefetchBackoff
@@ -100,23 +100,23 @@ func (r *remoteObject) isOldestRecord(off int64) bool {
 
 // prefetchTargetAt returns the position of the records with the timestamp at, in ms, or of the
 // oldest records. It returns false if these records are local.
-func prefetchTargetAt(segments []Segment, at int64, oldest bool) (chunkcache.Place, bool) {
+func prefetchTargetAt(segments []Segment, at int64, oldest bool) (chunkcache.PrefetchTarget, bool) {
 	for _, s := range segments {
 		if !oldest && hasObject(s.State) && s.Record.MaxTimestamp/1000 < at {
 			continue
 		}
 		r, ok := s.File.tryRemoteObject()
 		if !ok || oldest {
-			return chunkcache.Place{Object: r.Object, Exact: true}, ok
+			return chunkcache.PrefetchTarget{Object: r.Object, Exact: true}, ok
 		}
 		off := int64(0)
 		err := s.File.table.reader.WithTimeIndex(r.link.dir, r.rec.Start, func(k segment.KafkaTimes) (err error) {
 			off, err = k.PositionAt(at)
 			return err
 		})
-		return chunkcache.Place{Object: r.Object, Off: max(0, off-prefetchMargin)}, err == nil
+		return chunkcache.PrefetchTarget{Object: r.Object, Off: max(0, off-prefetchMargin)}, err == nil
 	}
-	return chunkcache.Place{}, false
+	return chunkcache.PrefetchTarget{}, false
 }
 
 // timeAt returns the timestamp, in ms, of the records at a byte position.

@@ -57,11 +57,11 @@ func exhaustQuota(t *testing.T, w *lateWorld) (ballast string) {
 func TestStartupAfterQuotaIsRaised(t *testing.T) {
 	w := quotaWorld(t)
 	exhaustQuota(t, w)
-	if need, has := w.v.Disk.Reserve.RoomForStart(); has >= need || !w.v.Disk.Reserve.Full() {
+	if need, has := w.v.Disk.Reserve.SpaceForStartup(); has >= need || !w.v.Disk.Reserve.Full() {
 		t.Fatalf("with an exhausted quota, a startup needs %d bytes and has %d; full: %v", need, has, w.v.Disk.Reserve.Full())
 	}
 	disktest.Run(t, "btrfs", "qgroup", "limit", "200m", w.path)
-	if need, has := w.v.Disk.Reserve.RoomForStart(); has < need || w.v.Disk.Reserve.Full() {
+	if need, has := w.v.Disk.Reserve.SpaceForStartup(); has < need || w.v.Disk.Reserve.Full() {
 		t.Errorf("with a raised quota, a startup needs %d bytes and has %d; full: %v", need, has, w.v.Disk.Reserve.Full())
 	}
 }

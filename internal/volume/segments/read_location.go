@@ -17,7 +17,7 @@ import (
 type ReadLocation struct {
 	f     *File
 	local bool
-	rec   marker.Record
+	rec   marker.Marker
 	link  link // the name next to which the sidecar files are
 	named bool // set if link is valid
 	err   error
@@ -71,7 +71,7 @@ func (s ReadLocation) segment() reader.Segment {
 type readerFile struct{ f *File }
 
 // segment describes the file for one read. named is set if the file has the name at.
-func (r readerFile) segment(rec marker.Record, at link, named bool) reader.Segment {
+func (r readerFile) segment(rec marker.Marker, at link, named bool) reader.Segment {
 	return reader.Segment{File: r, Record: rec, Sidecars: reader.Sidecars{Dir: at.dir, Name: at.name, OK: named}}
 }
 
@@ -88,11 +88,11 @@ func (r readerFile) Inode() uint64 {
 	return st.Ino
 }
 
-func (r readerFile) Suspect(rec, from marker.Record, badBytes bool) {
+func (r readerFile) Suspect(rec, from marker.Marker, badBytes bool) {
 	r.f.table.repairer.suspect(r.f, rec, from, badBytes)
 }
 
-func (r readerFile) Prefetch(rec marker.Record, at reader.Sidecars) reader.Prefetch {
+func (r readerFile) Prefetch(rec marker.Marker, at reader.Sidecars) reader.Prefetch {
 	o := &remoteObject{f: r.f, rec: rec, link: link{at.Dir, at.Name}}
 	prefetch := reader.Prefetch{Next: o.nextObject, Backfill: o.isBackfill}
 	if rules := r.f.table.Broker(); rules != nil && rules.ReadsOneByOne() {

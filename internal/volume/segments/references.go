@@ -28,11 +28,11 @@ type referenceFinder struct {
 
 type uploadKey = deletion.UploadKey
 
-func keyOf(rec marker.Record) uploadKey { return deletion.KeyOf(rec) }
+func keyOf(rec marker.Marker) uploadKey { return deletion.KeyOf(rec) }
 
 // inUse scans the whole segment table for references to the candidates, and the directories of the
 // candidates' partitions for missing segments.
-func (rf *referenceFinder) inUse(candidates []marker.Record) *deletion.Usage {
+func (rf *referenceFinder) inUse(candidates []marker.Marker) *deletion.Usage {
 	u := deletion.NewUsage(candidates)
 	for _, f := range rf.table.allFiles() {
 		f.addUsage(u)
@@ -45,7 +45,7 @@ func (rf *referenceFinder) inUse(candidates []marker.Record) *deletion.Usage {
 	}
 	rf.blockDeletionsForHoles(u, slices.Collect(maps.Values(dirs)))
 	for inc, dir := range dirs {
-		if inc != dir && u.Blocked(marker.Record{Incarnation: dir}) {
+		if inc != dir && u.Blocked(marker.Marker{Incarnation: dir}) {
 			u.Block(inc)
 		}
 	}

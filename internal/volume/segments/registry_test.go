@@ -91,10 +91,10 @@ func testScanReadsRegistryConcurrently(t *testing.T) {
 	inc := marker.NewIncarnation()
 	scan := &dirScan{Scanner: w.v.Scanner}
 	var lookup sync.WaitGroup
-	lookup.Go(func() { scan.isRegistered(marker.Record{Incarnation: inc}) })
+	lookup.Go(func() { scan.isRegistered(marker.Marker{Incarnation: inc}) })
 	err := w.v.Seeder.Register(inc, storefmt.Registration{Prefix: "p/" + inc.String()})
 	lookup.Wait()
-	if err != nil || !scan.isRegistered(marker.Record{Incarnation: inc}) {
+	if err != nil || !scan.isRegistered(marker.Marker{Incarnation: inc}) {
 		t.Errorf("the scan does not find a registered incarnation: %v", err)
 	}
 }

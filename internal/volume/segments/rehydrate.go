@@ -43,7 +43,7 @@ func (s storeReader) Read(p []byte) (int, error) {
 type rehydration struct {
 	f      *File
 	fd     int
-	rec    marker.Record
+	rec    marker.Marker
 	off    int64              // bytes written to the inode
 	read   int64              // bytes read from the store; a rewrite may not have passed on the last ones yet
 	cancel context.CancelFunc // cancels the download
@@ -120,7 +120,7 @@ func (tr *Transfers) rehydrate(ctx context.Context, f *File, pace Pace) error {
 	w.pace = pace
 	err = tr.download(ctx, w)
 	if _, ofStore := errors.AsType[*storeError](err); errors.Is(err, unix.ENOSPC) && !ofStore {
-		err = &reserve.Large{Err: err} // another writer has taken the free space
+		err = &reserve.SegmentSpaceError{Err: err} // another writer has taken the free space
 	}
 	if err == nil {
 		err = tr.disk.Point("rehydrate:fsync", func() error { return sys.PathError("fsync", "", unix.Fsync(fd)) })
@@ -142,7 +142,7 @@ func (tr *Transfers) beginRehydration(f *File, fd int, cancel context.CancelFunc
 		return nil, quarantined(f.transferInfo().quarantineReason)
 	case Rehydrating: // a step has failed and could not be undone, or a previous daemon was interrupted
 	case Remote:
-		if err := reserve.RoomFor(fd, f.rec.Size); err != nil { // check before anything is downloaded
+		if err := reserve.CheckSpace(fd, f.rec.Size); err != nil { // check before anything is downloaded
 			return nil, fmt.Errorf("rehydrate a segment: %w", err)
 		}
 		if err := tr.markers.copyMarkerOut("rehydrate:record", f, fd); err != nil {
@@ -167,12 +167,12 @@ func (tr *Transfers) download(ctx context.Context, w *rehydration) error {
 		return fmt.Errorf("%w: no store is configured", coldread.ErrUnavailable)
 	}
 	return tr.disk.Point("rehydrate:fill", func() error {
-		return tr.reader.WithAnyCopy(ctx, readerFile{w.f}, w.rec, func(from marker.Record) error { return tr.downloadUpload(ctx, w, from) })
+		return tr.reader.WithAnyCopy(ctx, readerFile{w.f}, w.rec, func(from marker.Marker) error { return tr.downloadUpload(ctx, w, from) })
 	})
 }
 
 // downloadUpload downloads and verifies the segment from one specific upload.
-func (tr *Transfers) downloadUpload(ctx context.Context, w *rehydration, from marker.Record) error {
+func (tr *Transfers) downloadUpload(ctx context.Context, w *rehydration, from marker.Marker) error {
 	stored, err := tr.reader.UploadOf(from)
 	if err != nil {
 		return err

@@ -100,7 +100,7 @@ func TestReleasedVolumeOpens(t *testing.T) {
 			key, err := w.v.registry.Key(f.ReadLocation().rec, ".log")
 			w.do(err)
 			cache.Drop(key)
-			_ = os.Remove(filepath.Join(w.path, "t-0", segment.Stem(start)+".index"))
+			_ = os.Remove(filepath.Join(w.path, "t-0", segment.FormatBaseOffset(start)+".index"))
 		}
 	}
 	if n := len(w.v.Deletions.Pending()); n != 1 {

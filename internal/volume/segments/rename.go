@@ -270,12 +270,12 @@ func (ns *Namespace) moveUploadedMarker(src *lockedName, to nameIn) {
 		ns.log.Error("cannot write a tombstone for the old object of a renamed segment; the orphan sweep will delete it", "segment", to.name, "err", err)
 	}
 	f.setState(Local, byOperation)
-	f.rec = marker.Record{}
+	f.rec = marker.Marker{}
 	f.endTransfer()
 }
 
 // copyUploadedMarker writes N.uploaded for the name that a file is about to get.
-func (ns *Namespace) copyUploadedMarker(to nameIn, rec marker.Record, t fileTimes) error {
+func (ns *Namespace) copyUploadedMarker(to nameIn, rec marker.Marker, t fileTimes) error {
 	fd, err := sys.Open(to.dir.FD, ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err

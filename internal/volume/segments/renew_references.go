@@ -50,8 +50,8 @@ type Renewer struct {
 
 	pending atomic.Bool // the markers' references are unreliable
 
-	mu      sync.Mutex             // guards renewed; a leaf lock
-	renewed map[marker.HoldID]bool // the references that Renew has created
+	mu      sync.Mutex            // guards renewed; a leaf lock
+	renewed map[marker.RefID]bool // the references that Renew has created
 }
 
 // Renew creates a new reference for every shared object of the volume, if this mount has taken
@@ -67,7 +67,7 @@ func (rn *Renewer) Renew(ctx context.Context) error {
 	}
 	began := rn.disk.Housekeeping.Read().Taken
 	var renewed, lost atomic.Int64
-	g, renewing := errgroup.WithContext(objstore.WithPriority(ctx, objstore.Pressed))
+	g, renewing := errgroup.WithContext(objstore.WithPriority(ctx, objstore.DiskPressure))
 	g.SetLimit(parallelRenewals)
 	for _, f := range rn.table.allFiles() {
 		if rec, ok := f.Record(); !ok || !rec.Shared() || rn.isRenewed(rec) {
@@ -98,7 +98,7 @@ func (rn *Renewer) Renew(ctx context.Context) error {
 
 // isRenewed reports whether this process has created the marker's reference after it took
 // ownership.
-func (rn *Renewer) isRenewed(rec marker.Record) bool {
+func (rn *Renewer) isRenewed(rec marker.Marker) bool {
 	rn.mu.Lock()
 	defer rn.mu.Unlock()
 	return rn.renewed[rec.Hold]
@@ -119,7 +119,7 @@ func (rn *Renewer) renewReference(ctx context.Context, f *File) error {
 		return err
 	}
 	next := rec
-	next.Hold = marker.NewHoldID()
+	next.Hold = marker.NewRefID()
 	next.Incarnation, err = rn.owner.OwnIncarnation(rec)
 	if err != nil {
 		return err

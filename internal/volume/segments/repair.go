@@ -49,14 +49,14 @@ type Repairer struct {
 
 // A suspicion collects the failures that readers have reported for one segment.
 type suspicion struct {
-	rec     marker.Record
-	corrupt []marker.Record // uploads whose bytes failed verification in a read
+	rec     marker.Marker
+	corrupt []marker.Marker // uploads whose bytes failed verification in a read
 	pending bool            // false if the entry was examined and remains only for its backoff
 	due     time.Time
 }
 
 // suspect queues a segment for Repair after a read from the upload from has failed.
-func (r *Repairer) suspect(f *File, rec, from marker.Record, badBytes bool) {
+func (r *Repairer) suspect(f *File, rec, from marker.Marker, badBytes bool) {
 	if !rec.Shared() && !badBytes {
 		return
 	}
@@ -177,9 +177,9 @@ func (r *Repairer) examine(ctx context.Context, f *File, s suspicion) (intact bo
 
 // examinePrivate handles corrupt data from an upload that is not shared. Such an upload has no
 // other copies, so only a bad index can be worked around.
-func (r *Repairer) examinePrivate(ctx context.Context, f *File, rec marker.Record) (downloaded bool, err error) {
+func (r *Repairer) examinePrivate(ctx context.Context, f *File, rec marker.Marker) (downloaded bool, err error) {
 	partition, err := r.registry.Lookup(rec)
-	if err != nil || rec.Flags&marker.FlagSums != 0 {
+	if err != nil || rec.Flags&marker.FlagBlockChecksums != 0 {
 		return false, err
 	}
 	if intact, err := remote.Of(partition, rec).VerifyIndex(ctx, r.store); intact || err != nil {

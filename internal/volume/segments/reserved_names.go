@@ -48,7 +48,7 @@ func (ns *Namespace) checkMarkerName(dir int, name string) error {
 	if backing.Hidden(name) {
 		return unix.EXDEV
 	}
-	if backing.HasStem(name) || ns.hasMarker(dir, name) {
+	if backing.HasBaseOffset(name) || ns.hasMarker(dir, name) {
 		return nil
 	}
 	for _, backingName := range []string{backing.RemoteName(name), backing.UploadedName(name)} {

@@ -22,7 +22,7 @@ func testHidden(t *testing.T) {
 	d := w.dir("t-0")
 	w.remote(w.starts[0])
 	w.do(w.upload("t-0", w.starts[1]))
-	for _, n := range []string{segment.Stem(w.starts[0]) + ".remote", segment.Stem(w.starts[1]) + ".uploaded", ".tierfs-partition"} {
+	for _, n := range []string{segment.FormatBaseOffset(w.starts[0]) + ".remote", segment.FormatBaseOffset(w.starts[1]) + ".uploaded", ".tierfs-partition"} {
 		if _, err := w.v.Namespace.Lookup(d, n); err != unix.ENOENT {
 			t.Errorf("lookup of %s: %v", n, err)
 		}
@@ -45,7 +45,7 @@ func testHidden(t *testing.T) {
 	slices.Sort(names)
 	var want []string
 	for _, s := range w.starts {
-		want = append(want, segment.Stem(s)+".index", name(s))
+		want = append(want, segment.FormatBaseOffset(s)+".index", name(s))
 	}
 	if !slices.Equal(names, want) {
 		t.Errorf("listing %v, want %v", names, want)

@@ -64,7 +64,7 @@ type Scanner struct {
 	inUse           map[marker.Incarnation]bool // incarnations of the partitions found
 	holeUploads     map[uploadKey]bool          // uploads whose marker remains at a hole
 	intents         []string                    // uploads that a previous daemon began, and leftover markers
-	leftoverMarkers map[string]marker.Record    // markers without a segment file, by upload name
+	leftoverMarkers map[string]marker.Marker    // markers without a segment file, by upload name
 	// missedMarkers is set if a file or directory that may contain a marker was not read.
 	missedMarkers bool
 }
@@ -180,7 +180,7 @@ func (s *Scanner) init(ctx context.Context) {
 	s.dirs = map[handle.Handle]*dirScan{}
 	s.inUse = map[marker.Incarnation]bool{}
 	s.holeUploads = map[uploadKey]bool{}
-	s.leftoverMarkers = map[string]marker.Record{}
+	s.leftoverMarkers = map[string]marker.Marker{}
 	s.ctx, s.stop = context.WithCancel(ctx)
 	s.changed = sync.NewCond(&s.mu)
 }

@@ -124,7 +124,7 @@ func TestUseWhileDirectoriesAreRead(t *testing.T) {
 				if hand > 0 {
 					continue
 				}
-				fd, e, err := v.Namespace.Create(dirs[i], segment.Stem(1<<40)+".log", unix.O_RDWR, 0o644)
+				fd, e, err := v.Namespace.Create(dirs[i], segment.FormatBaseOffset(1<<40)+".log", unix.O_RDWR, 0o644)
 				if err != nil {
 					t.Error(err)
 					continue

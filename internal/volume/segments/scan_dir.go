@@ -42,7 +42,7 @@ type dirScan struct {
 type leftover struct {
 	dir  handle.Handle
 	name string
-	rec  marker.Record
+	rec  marker.Marker
 }
 
 type unmarked struct {
@@ -64,7 +64,7 @@ type linkedFile struct {
 
 // A foundMarker is the marker in an N.remote, with the handle and link count of the inode.
 type foundMarker struct {
-	rec    marker.Record
+	rec    marker.Marker
 	handle handle.Handle
 	links  uint64
 }
@@ -83,7 +83,7 @@ func (s *dirScan) scanEntries(d Dir, path string) error {
 	// no later step that depends on them can survive a crash without them.
 	switch {
 	case l.hidden && l.temporary:
-		err = durable.SweepTemp(d.FD)
+		err = durable.RemoveTemp(d.FD)
 	case l.hidden:
 		err = durable.SyncDir(d.FD)
 	}
@@ -150,7 +150,7 @@ func (s *dirScan) classify(d Dir, path string, entries []fs.DirEntry) dirListing
 		case strings.HasSuffix(name, backing.RemoteSuffix):
 			l.others = append(l.others, name)
 		default:
-			if _, _, ok := segment.ParseStem(name); ok || s.disqualifies(name) {
+			if _, _, ok := segment.ParseBaseOffset(name); ok || s.disqualifies(name) {
 				of(name).local = true
 			}
 		}
@@ -238,7 +238,7 @@ func (s *dirScan) isSidecar(name string, n backingNames) bool {
 	if rules == nil || !n.local || n.remote || n.uploaded {
 		return false
 	}
-	_, suffix, ok := segment.ParseStem(name)
+	_, suffix, ok := segment.ParseBaseOffset(name)
 	return ok && slices.Contains(rules.SideSuffixes(), suffix)
 }
 

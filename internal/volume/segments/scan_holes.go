@@ -36,7 +36,7 @@ func (s *dirScan) addHoles(p *Partition, d Dir, loneIndexes []uint64) {
 	}
 	p.updateHoles(loneIndexes, s.holesSince, p.segments.version)
 	s.leftovers = slices.DeleteFunc(s.leftovers, func(l leftover) bool {
-		start, _, ok := segment.ParseStem(l.name)
+		start, _, ok := segment.ParseBaseOffset(l.name)
 		_, holed := p.holes[start]
 		if !ok || !holed || !l.belongsTo(d, start) {
 			return false

@@ -81,7 +81,7 @@ func (s *dirScan) recoverUploaded(d Dir, name string, f *File) error {
 }
 
 // addReference records that a marker in the directory refers to an upload.
-func (s *dirScan) addReference(rec marker.Record) {
+func (s *dirScan) addReference(rec marker.Marker) {
 	s.referenced[keyOf(rec)] = true
 	if !slices.Contains(s.incarnations, rec.Incarnation) {
 		s.incarnations = append(s.incarnations, rec.Incarnation)
@@ -92,7 +92,7 @@ func (s *dirScan) addReference(rec marker.Record) {
 
 // isRegistered reports whether the registry can locate a marker's object. It does not check the
 // file's name, because the broker may have renamed the segment, even to another base offset.
-func (s *dirScan) isRegistered(rec marker.Record) bool {
+func (s *dirScan) isRegistered(rec marker.Marker) bool {
 	reg, err := s.registry.Lookup(rec)
 	return err == nil && (reg.Shared != "" || !rec.Shared())
 }
@@ -136,13 +136,13 @@ func (s *dirScan) recoverRemote(d Dir, path, name string, n backingNames) error 
 }
 
 // readMarker returns the marker in N.remote and the file's link count.
-func (n backingNames) readMarker(d Dir, backing string) (marker.Record, uint64, error) {
+func (n backingNames) readMarker(d Dir, backing string) (marker.Marker, uint64, error) {
 	if n.found != nil {
 		return n.found.rec, n.found.links, nil
 	}
 	var st unix.Stat_t
 	if err := sys.Stat(d.FD, backing, &st); err != nil {
-		return marker.Record{}, 0, err
+		return marker.Marker{}, 0, err
 	}
 	rec, err := marker.Read(d.FD, backing)
 	return rec, uint64(st.Nlink), err
@@ -151,7 +151,7 @@ func (n backingNames) readMarker(d Dir, backing string) (marker.Record, uint64, 
 // removeTombstone removes the tombstone of an upload that a valid N.remote refers to. Such a
 // tombstone was written for a truncation or rename that a crash interrupted before it changed the
 // segment, and the object is the only copy.
-func (s *dirScan) removeTombstone(rec marker.Record) error {
+func (s *dirScan) removeTombstone(rec marker.Marker) error {
 	if !s.tombstoned[keyOf(rec)] {
 		return nil
 	}
@@ -162,7 +162,7 @@ func (s *dirScan) removeTombstone(rec marker.Record) error {
 
 // removeRedundantMarker removes the N.uploaded next to a valid N.remote. If N.uploaded refers to a
 // different upload, it becomes a tombstone.
-func (s *dirScan) removeRedundantMarker(d Dir, name string, rec marker.Record) error {
+func (s *dirScan) removeRedundantMarker(d Dir, name string, rec marker.Marker) error {
 	uploaded, err := marker.Read(d.FD, backing.UploadedName(name))
 	if err == nil && keyOf(uploaded) != keyOf(rec) {
 		return s.deletions.MoveMarker("boot:tombstone", d.FD, backing.UploadedName(name), uploaded)

@@ -45,7 +45,7 @@ func (s *dirScan) recoverUnmarkedFile(d Dir, u unmarked) error {
 	}
 	defer unlock()
 	f.addLink(link{d.Handle, u.name})
-	ofSegment := slices.ContainsFunc(f.links, func(l link) bool { return backing.HasStem(l.name) })
+	ofSegment := slices.ContainsFunc(f.links, func(l link) bool { return backing.HasBaseOffset(l.name) })
 	switch {
 	case f.state == Remote, f.state == Rehydrating:
 	case ofSegment && (f.state == Uploaded || f.state == Local && len(f.links) > 1):

@@ -29,7 +29,7 @@ func snapshotOf(first uint64) []byte {
 // plantingInTransaction describes a partition that ends in a transaction which began at first.
 func (p *planter) plantingInTransaction(first uint64) seed.Request {
 	planting := p.planting("u-1")
-	planting.Manifest.Files = map[string][]byte{segment.Stem(p.starts[2]) + ".snapshot": snapshotOf(first)}
+	planting.Manifest.Files = map[string][]byte{segment.FormatBaseOffset(p.starts[2]) + ".snapshot": snapshotOf(first)}
 	return planting
 }
 

@@ -22,7 +22,7 @@ type Segment struct {
 	Next   uint64
 	Active bool
 	State  State
-	Record marker.Record // the marker; valid unless State is Local or Quarantined
+	Record marker.Marker // the marker; valid unless State is Local or Quarantined
 	// Empty is set if the segment is sealed and has no data, so that there is nothing to upload or
 	// evict.
 	Empty bool
@@ -43,7 +43,7 @@ func hasObject(s State) bool { return s != Local && s != Quarantined }
 func (s Segment) Anomaly() layout.Reason {
 	switch {
 	case !hasObject(s.State):
-	case s.Record.Flags&marker.FlagSums != 0:
+	case s.Record.Flags&marker.FlagBlockChecksums != 0:
 		return ReasonUnverified
 	case !s.Active && s.Record.End >= s.Next:
 		return layout.Overlap

@@ -68,7 +68,7 @@ type sharedUpload struct {
 // a private upload.
 func (p *Verified) FindOrClaim(ctx context.Context) error {
 	u := p.u
-	if u.Record.Flags&marker.FlagSums != 0 { // an unverified segment may differ between replicas
+	if u.Record.Flags&marker.FlagBlockChecksums != 0 { // an unverified segment may differ between replicas
 		return nil
 	}
 	u.share.key = u.transfers.sharedKeyPrefix(u.p)
@@ -99,7 +99,7 @@ func (u *Upload) assignSharedIDs() error {
 		return err
 	}
 	u.Record.Flags |= marker.FlagShared
-	u.Record.Hold = marker.NewHoldID()
+	u.Record.Hold = marker.NewRefID()
 	u.Record.UploadID = cmp.Or(u.share.found, marker.NewUploadID())
 	u.share.aborted = false
 	return nil

@@ -302,7 +302,7 @@ func testOddSegmentIsNotShared(t *testing.T) {
 	w.group = "c"
 	w.reopen()
 	w.do(w.upload("t-0", 0))
-	if rec, _ := w.segment("t-0", 0).File.Record(); rec.Flags&(marker.FlagSums|marker.FlagShared) != marker.FlagSums {
+	if rec, _ := w.segment("t-0", 0).File.Record(); rec.Flags&(marker.FlagBlockChecksums|marker.FlagShared) != marker.FlagBlockChecksums {
 		t.Errorf("%+v", rec)
 	}
 	if b, err := w.content(w.dir("t-0"), name(0)); err != nil || !bytes.Equal(b, w.logs[0]) {

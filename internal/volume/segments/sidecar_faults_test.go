@@ -26,7 +26,7 @@ func TestLocalIndexOutlivesSidecar(t *testing.T) {
 			x := newIndexed(t)
 			stem, err := x.v.registry.Key(x.segment("t-1", 0).Record, "")
 			x.do(err)
-			apply(x, stem+storefmt.SideSuffix)
+			apply(x, stem+storefmt.SidecarSuffix)
 			x.store.Corrupt(stem+storefmt.LogSuffix, flipBit)
 			for range 2 {
 				if _, err := x.read(); !errors.Is(err, chunkcache.ErrBadObject) {
@@ -47,7 +47,7 @@ func TestNoUsableIndex(t *testing.T) {
 	for fault, apply := range sidecarFaults {
 		runInBubble(t, fault, func(t *testing.T) {
 			x := newIndexed(t)
-			key, err := x.v.registry.Key(x.segment("t-1", 0).Record, storefmt.SideSuffix)
+			key, err := x.v.registry.Key(x.segment("t-1", 0).Record, storefmt.SidecarSuffix)
 			x.do(err)
 			apply(x, key)
 			x.beside(shifted(x.index))
@@ -67,7 +67,7 @@ func TestSumsAreRebuilt(t *testing.T) { bubble(t, testSumsAreRebuilt) }
 func testSumsAreRebuilt(t *testing.T) {
 	w := oddWorld(t, damages["several blocks"])
 	w.remote(0)
-	w.do(w.store.Delete(t.Context(), w.stem().Side()))
+	w.do(w.store.Delete(t.Context(), w.stem().Sidecar()))
 	w.do(w.readsFirst())
 	w.store.Corrupt(w.stem().Log(), flipBit)
 	w.v.reader.Uncache(w.segment("t-0", 0).Record)

@@ -22,7 +22,7 @@ func TestStrangersBesideASegment(t *testing.T) {
 		runInBubble(t, what, func(t *testing.T) {
 			w := newWorld(t, 3)
 			start := w.starts[0]
-			index := filepath.Join(w.path, "t-0", segment.Stem(start)+".index")
+			index := filepath.Join(w.path, "t-0", segment.FormatBaseOffset(start)+".index")
 			w.do(os.Remove(index))
 			w.do(put(index))
 			w.remote(start)

@@ -19,7 +19,7 @@ const noTransaction = 1<<64 - 1
 
 // setSnapshot writes the snapshot at the start of segment i, with a transaction that began at first.
 func (w *world) setSnapshot(i int, first uint64) {
-	w.write("t-0/"+segment.Stem(w.starts[i])+".snapshot", snapshotOf(first))
+	w.write("t-0/"+segment.FormatBaseOffset(w.starts[i])+".snapshot", snapshotOf(first))
 }
 
 func (w *world) evictFirst(segments int) {
@@ -53,7 +53,7 @@ func (w *world) wantStartFiles(segments ...int) {
 	defer w.store.SetHook(nil)
 	var got []int
 	for i, start := range w.starts {
-		if slices.Contains(w.below("t-0"), backing.StartPrefix+segment.Stem(start)) {
+		if slices.Contains(w.below("t-0"), backing.StartPrefix+segment.FormatBaseOffset(start)) {
 			got = append(got, i)
 			w.do(w.readAt(start, 0, 61))
 		}

@@ -39,7 +39,7 @@ func becomeIggy(w *world) {
 		log, index, end := segmenttest.Iggy(next, 12, 5, 9000)
 		w.starts, w.logs[next] = append(w.starts, next), log
 		w.write(iggyPartition+"/"+name(next), log)
-		w.write(iggyPartition+"/"+segment.Stem(next)+".index", index)
+		w.write(iggyPartition+"/"+segment.FormatBaseOffset(next)+".index", index)
 		next = end
 	}
 	w.open()
@@ -69,7 +69,7 @@ func (w *world) readsAtStart() error {
 	e, err := w.v.Namespace.Lookup(w.dir(iggyPartition), name(0))
 	w.do(err)
 	defer e.File.Release()
-	index, err := os.ReadFile(filepath.Join(w.path, iggyPartition, segment.Stem(0)+".index"))
+	index, err := os.ReadFile(filepath.Join(w.path, iggyPartition, segment.FormatBaseOffset(0)+".index"))
 	w.do(err)
 	log := w.logs[0]
 	ranges, err := w.v.Table.Broker().BootRanges(index, bytes.NewReader(log), int64(len(log)))
@@ -190,7 +190,7 @@ func TestWithoutAnIndexNothingIsEvicted(t *testing.T) { bubble(t, testWithoutAnI
 func testWithoutAnIndexNothingIsEvicted(t *testing.T) {
 	w := newWorld(t, 0)
 	iggyUploaded(w)
-	index := filepath.Join(w.path, iggyPartition, segment.Stem(0)+".index")
+	index := filepath.Join(w.path, iggyPartition, segment.FormatBaseOffset(0)+".index")
 	whole, err := os.ReadFile(index)
 	w.do(err)
 	w.do(os.Remove(index))

@@ -60,7 +60,7 @@ func (su *Startups) admit(f *File, tid uint32) error {
 		return nil
 	}
 	admitted := su.cold.Admit(tid, func(pid uint32, inherited bool) bool {
-		need, has := su.disk.Reserve.RoomForStart()
+		need, has := su.disk.Reserve.SpaceForStartup()
 		if has >= need || inherited {
 			return true
 		}
@@ -89,12 +89,12 @@ func (su *Startups) noteWriter(f *File, tid uint32) {
 // bytes. If the caller in ctx is a starting broker, it waits for free space: see Reserve.WithRoom
 // of package reserve.
 func (su *Startups) WithFreeSpace(ctx context.Context, do func() error) error {
-	return su.disk.Reserve.WithRoom(ctx, func() bool { return su.cold.Starting(coldread.Caller(ctx)) }, do)
+	return su.disk.Reserve.WithSpace(ctx, func() bool { return su.cold.Starting(coldread.Caller(ctx)) }, do)
 }
 
 // AllowsSmallWrite reports whether a thread may create a file, or write to a file without records,
 // although the volume is full. A starting broker always may. For other threads, see
 // Reserve.RoomForSmall of package reserve.
 func (su *Startups) AllowsSmallWrite(tid uint32) bool {
-	return su.disk.Reserve.RoomForSmall() || su.cold.Starting(tid)
+	return su.disk.Reserve.HasSpaceForSmallWrite() || su.cold.Starting(tid)
 }

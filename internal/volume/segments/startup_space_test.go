@@ -113,7 +113,7 @@ func TestRehydrationGetsNoReserve(t *testing.T) {
 		if tries == 3 {
 			end()
 		}
-		return &reserve.Large{Err: unix.ENOSPC}
+		return &reserve.SegmentSpaceError{Err: unix.ENOSPC}
 	}
 	if err := w.v.Startups.WithFreeSpace(caller, big); !errors.Is(err, unix.ENOSPC) || w.startReserve() != had {
 		t.Errorf("a start: %v, %d of %d bytes are left", err, w.startReserve(), had)

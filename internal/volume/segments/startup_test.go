@@ -28,7 +28,7 @@ func newStarter(t *testing.T, tune func(*Options)) *starter {
 		s.reopen()
 	}
 	s.ctx = coldread.WithCaller(t.Context(), s.tid)
-	for name, f := range map[string]**File{name(0): &s.log, name(s.starts[1]): &s.other, segment.Stem(0) + ".index": &s.index} {
+	for name, f := range map[string]**File{name(0): &s.log, name(s.starts[1]): &s.other, segment.FormatBaseOffset(0) + ".index": &s.index} {
 		*f = s.file("t-0", name)
 	}
 	return s

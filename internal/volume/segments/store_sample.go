@@ -75,14 +75,14 @@ func (o *ownedVolume) FirstMissing(ctx context.Context) (string, error) {
 
 // sortedMarkers returns the markers of the segments whose objects should exist, oldest first. If
 // evicted is set, it omits the segments that are still local.
-func (o *ownedVolume) sortedMarkers(evicted bool) []marker.Record {
-	var all []marker.Record
+func (o *ownedVolume) sortedMarkers(evicted bool) []marker.Marker {
+	var all []marker.Marker
 	for _, f := range o.table.allFiles() {
 		if now := f.snapshot(); now.hasNamedMarker() && (now.state.readRemotely() || !evicted) {
 			all = append(all, now.rec)
 		}
 	}
-	slices.SortFunc(all, func(a, b marker.Record) int {
+	slices.SortFunc(all, func(a, b marker.Marker) int {
 		return cmp.Or(cmp.Compare(a.MaxTimestamp, b.MaxTimestamp), cmp.Compare(a.Start, b.Start), cmp.Compare(a.UploadID, b.UploadID))
 	})
 	return all
@@ -90,9 +90,9 @@ func (o *ownedVolume) sortedMarkers(evicted bool) []marker.Record {
 
 // sampleEvenly picks up to limit evenly spaced markers. It begins with the newest, whose object a
 // cleanup would delete last.
-func sampleEvenly(all []marker.Record, limit int) []marker.Record {
+func sampleEvenly(all []marker.Marker, limit int) []marker.Marker {
 	n := min(len(all), limit)
-	out := make([]marker.Record, n)
+	out := make([]marker.Marker, n)
 	for i := range n {
 		out[i] = all[len(all)-1-i*len(all)/n]
 	}

@@ -224,7 +224,7 @@ func (s *stress) unlink(m *model) error {
 		return err
 	}
 	m.name = ""
-	if err := s.w.v.Namespace.Unlink(s.d, segment.Stem(m.start)+".index"); !isNotExist(err) {
+	if err := s.w.v.Namespace.Unlink(s.d, segment.FormatBaseOffset(m.start)+".index"); !isNotExist(err) {
 		return err
 	}
 	return nil

@@ -20,7 +20,7 @@ type SweepView struct {
 	partitions map[marker.Incarnation]*Partition
 	// moved has the markers of segments that are no longer in the partition of their incarnation.
 	// It is nil until findMoved has run.
-	moved map[marker.Incarnation][]storefmt.Named
+	moved map[marker.Incarnation][]storefmt.KnownMarker
 }
 
 // View returns a view for one sweep. The caller must have waited for [Scanner.Wait].
@@ -48,20 +48,20 @@ func (s *SweepView) Dirs() []string {
 }
 
 // Named returns the markers of an incarnation, sorted by base offset and upload id.
-func (s *SweepView) Named(inc marker.Incarnation) []storefmt.Named {
+func (s *SweepView) Named(inc marker.Incarnation) []storefmt.KnownMarker {
 	p := s.partitions[inc]
 	if p == nil {
 		s.findMoved()
 		return s.moved[inc]
 	}
 	out := namedUploads(p)
-	return slices.DeleteFunc(out, func(n storefmt.Named) bool { return n.Incarnation != inc })
+	return slices.DeleteFunc(out, func(n storefmt.KnownMarker) bool { return n.Incarnation != inc })
 }
 
-func namedUploads(p *Partition) (out []storefmt.Named) {
+func namedUploads(p *Partition) (out []storefmt.KnownMarker) {
 	for _, seg := range p.Segments() {
 		if hasObject(seg.State) {
-			out = append(out, storefmt.Named{Record: seg.Record, Local: seg.State == Uploaded})
+			out = append(out, storefmt.KnownMarker{Record: seg.Record, Local: seg.State == Uploaded})
 		}
 	}
 	return out
@@ -73,7 +73,7 @@ func (s *SweepView) findMoved() {
 	if s.moved != nil {
 		return
 	}
-	s.moved = map[marker.Incarnation][]storefmt.Named{}
+	s.moved = map[marker.Incarnation][]storefmt.KnownMarker{}
 	for _, p := range s.sweeper.table.Partitions() {
 		for _, n := range namedUploads(p) {
 			if s.partitions[n.Incarnation] == nil {
@@ -82,23 +82,23 @@ func (s *SweepView) findMoved() {
 		}
 	}
 	for _, all := range s.moved {
-		slices.SortFunc(all, func(a, b storefmt.Named) int {
+		slices.SortFunc(all, func(a, b storefmt.KnownMarker) int {
 			return cmp.Or(cmp.Compare(a.Start, b.Start), cmp.Compare(a.UploadID, b.UploadID))
 		})
 	}
 }
 
 // TombstoneOrphans waits for the scan, and then calls [Sweeper.TombstoneOrphans].
-func (s *SweepView) TombstoneOrphans(ctx context.Context, all []storefmt.Upload, before time.Time) (storefmt.Buried, error) {
+func (s *SweepView) TombstoneOrphans(ctx context.Context, all []storefmt.Upload, before time.Time) (storefmt.OrphanResult, error) {
 	if err := s.sweeper.scanner.Wait(ctx); err != nil { // a directory that is not scanned yet may refer to the uploads
-		return storefmt.Buried{}, err
+		return storefmt.OrphanResult{}, err
 	}
 	return s.sweeper.TombstoneOrphans(ctx, all, before)
 }
 
 // DiscardUpload makes a segment whose object is lost local, so that it is uploaded again. It
 // returns false if the segment's data is not local, or if rec is no longer the segment's marker.
-func (s *SweepView) DiscardUpload(rec marker.Record) (bool, error) {
+func (s *SweepView) DiscardUpload(rec marker.Marker) (bool, error) {
 	p := s.partitions[s.sweeper.references.directoryIncarnation(rec.Incarnation)]
 	if p == nil {
 		return false, nil

@@ -17,7 +17,7 @@ import (
 // replaceUpload makes a segment independent of its shared upload, whose condition is own, and
 // reports whether it did. A local segment is uploaded again, which adopts a good copy if there is
 // one. An evicted segment switches to another copy.
-func (r *Repairer) replaceUpload(ctx context.Context, f *File, rec marker.Record, own remote.Condition) (bool, error) {
+func (r *Repairer) replaceUpload(ctx context.Context, f *File, rec marker.Marker, own remote.Condition) (bool, error) {
 	now := f.snapshot()
 	state := now.state
 	same := now.rec == rec && now.links > 0
@@ -53,7 +53,7 @@ func (r *Repairer) replaceUpload(ctx context.Context, f *File, rec marker.Record
 
 // switchCopy takes a reference on the upload in next, and then makes next the marker of an evicted
 // segment. After a crash, the reference that is not in the marker is released.
-func (r *Repairer) switchCopy(ctx context.Context, copies remote.Copies, f *File, rec, next marker.Record) error {
+func (r *Repairer) switchCopy(ctx context.Context, copies remote.Copies, f *File, rec, next marker.Marker) error {
 	if err := r.disk.Format.Require(backing.RequiredFormat(next)); err != nil { // its encoding may differ
 		return err
 	}
@@ -77,7 +77,7 @@ func (r *Repairer) switchCopy(ctx context.Context, copies remote.Copies, f *File
 // as damaged, without waiting for a read to fail. key is the key prefix of the partition's shared
 // objects. It returns the number of repaired segments, and the markers of the evicted segments
 // whose upload is marked as damaged and has no replacement.
-func (s *SweepView) ReplaceUploads(ctx context.Context, key string) (repaired int, damaged []marker.Record, err error) {
+func (s *SweepView) ReplaceUploads(ctx context.Context, key string) (repaired int, damaged []marker.Marker, err error) {
 	listing, err := s.sweeper.group.ListPartition(ctx, key)
 	if err != nil {
 		return 0, nil, fmt.Errorf("list %s: %w", key, err)

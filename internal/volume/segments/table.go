@@ -154,7 +154,7 @@ func (t *Table) decideLayout() error {
 		return err
 	}
 	if t.cache != nil {
-		t.cache.SetFirstFetch(broker.FirstFetch(), broker.FirstAnswer())
+		t.cache.SetFirstFetch(broker.FirstFetch(), broker.FirstResponse())
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -169,7 +169,7 @@ func (t *Table) decideLayout() error {
 // detectLayout tries to detect the layout if that is still unknown and the new name is a segment's.
 // It reads directories, so the caller must hold no lock.
 func (t *Table) detectLayout(name string) {
-	if _, ok := backing.SegmentStart(name); !ok || t.Broker() != nil {
+	if _, ok := backing.SegmentBaseOffset(name); !ok || t.Broker() != nil {
 		return
 	}
 	if err := t.decideLayout(); err != nil {

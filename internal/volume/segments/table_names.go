@@ -12,7 +12,7 @@ import (
 // addName adds a new name of a file to the segment table. The caller holds the file's lock.
 func (t *Table) addName(f *File, d Dir, name string) {
 	l := link{d.Handle, name}
-	start, suffix, ok := segment.ParseStem(name)
+	start, suffix, ok := segment.ParseBaseOffset(name)
 	if !ok && f.state.remoteNamed() {
 		f.ensureUse().hasNonSegmentName.Store(true)
 	}
@@ -74,7 +74,7 @@ func (t *Table) removeName(f *File, l link) {
 	f.removeLink(l)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if start, ok := backing.SegmentStart(l.name); ok {
+	if start, ok := backing.SegmentBaseOffset(l.name); ok {
 		if p := t.partitions[l.dir]; p != nil {
 			p.removeSegment(start, f)
 		}
@@ -90,7 +90,7 @@ func (t *Table) removeName(f *File, l link) {
 // lock.
 func (t *Table) renameInTable(f *File, old link, to nameIn) {
 	t.mu.Lock()
-	if start, ok := backing.SegmentStart(old.name); ok {
+	if start, ok := backing.SegmentBaseOffset(old.name); ok {
 		if p := t.partitions[old.dir]; p != nil {
 			p.removeSegment(start, f)
 		}
@@ -112,7 +112,7 @@ func (t *Table) updateInTable(f *File) {
 func (t *Table) updateInTableLocked(f *File) {
 	f.inTable = f.state != Local && len(f.links) > 0
 	for _, l := range f.links {
-		if _, ok := backing.SegmentStart(l.name); ok {
+		if _, ok := backing.SegmentBaseOffset(l.name); ok {
 			f.inTable = true
 		}
 	}

@@ -354,7 +354,7 @@ func testTakeoverDuringADeletion(t *testing.T) {
 	if got := p.Holes(); len(got) != 0 {
 		t.Errorf("holes at once: %v", got)
 	}
-	w.do(w.v.Namespace.Unlink(d, segment.Stem(w.starts[0])+".index"))
+	w.do(w.v.Namespace.Unlink(d, segment.FormatBaseOffset(w.starts[0])+".index"))
 	if p.scanForHoles() {
 		t.Error("a hole")
 	}

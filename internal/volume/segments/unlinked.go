@@ -48,7 +48,7 @@ type unlinkedFiles struct {
 // unlinkedInode describes an inode that a previous daemon may have left open.
 type unlinkedInode struct {
 	state State // Remote, Rehydrating or Quarantined
-	rec   marker.Record
+	rec   marker.Marker
 	times fileTimes // for Rehydrating
 	why   string    // for Quarantined
 	link  string    // the name in .tierfs/unlinked, if there is one
@@ -74,7 +74,7 @@ func (u *unlinkedFiles) add(h handle.Handle, n unlinkedInode) {
 }
 
 // addTombstone adds the inode of a tombstone, which may be that of an unlinked remote segment.
-func (u *unlinkedFiles) addTombstone(h handle.Handle, rec marker.Record) {
+func (u *unlinkedFiles) addTombstone(h handle.Handle, rec marker.Marker) {
 	u.add(h, unlinkedInode{state: Remote, rec: rec})
 }
 
@@ -113,7 +113,7 @@ func (u *unlinkedFiles) restore(f *File) {
 func (u *unlinkedFiles) makeLocal(f *File) {
 	rec := f.rec
 	f.setState(Local, byOperation)
-	f.rec = marker.Record{}
+	f.rec = marker.Marker{}
 	u.unretain(f)
 	u.take(f.handle)
 	u.deletions.RestartGrace(rec, time.Now())
@@ -217,7 +217,7 @@ func (u *unlinkedFiles) removeLink(name string) {
 // load reads the links that a previous daemon has left. It adds the inodes for which mayBeOpen is
 // true, and removes the other links. leftovers are the markers that the scan found without a
 // segment file, by upload name.
-func (u *unlinkedFiles) load(mayBeOpen func(handle.Handle) bool, leftovers map[string]marker.Record) error {
+func (u *unlinkedFiles) load(mayBeOpen func(handle.Handle) bool, leftovers map[string]marker.Marker) error {
 	dir, err := u.openDir(false)
 	if errors.Is(err, unix.ENOENT) {
 		return nil
@@ -247,7 +247,7 @@ func (u *unlinkedFiles) load(mayBeOpen func(handle.Handle) bool, leftovers map[s
 }
 
 // describe derives the state of a retained inode from its content and its tombstone.
-func (u *unlinkedFiles) describe(dir int, name string, leftovers map[string]marker.Record) unlinkedInode {
+func (u *unlinkedFiles) describe(dir int, name string, leftovers map[string]marker.Marker) unlinkedInode {
 	n := unlinkedInode{state: Rehydrating, link: name}
 	rec, err := marker.Read(u.tombstoneDir, name)
 	if err != nil {

@@ -98,7 +98,7 @@ func testOddSegmentDamagedInTheStore(t *testing.T) {
 	w.remote(0)
 	f := w.segment("t-0", 0).File
 	for _, key := range w.store.Keys() {
-		if !strings.Contains(key, segment.Stem(0)) {
+		if !strings.Contains(key, segment.FormatBaseOffset(0)) {
 			continue
 		}
 		flip := func(b []byte) []byte { b = bytes.Clone(b); b[len(b)/2] ^= 1; return b }
@@ -254,7 +254,7 @@ func testRefuseOlder(t *testing.T) {
 func (w *world) withoutIndexes() {
 	w.t.Helper()
 	for _, start := range w.starts {
-		w.do(os.Remove(filepath.Join(w.path, "t-0", segment.Stem(start)+storefmt.IndexSuffix)))
+		w.do(os.Remove(filepath.Join(w.path, "t-0", segment.FormatBaseOffset(start)+storefmt.IndexSuffix)))
 	}
 }
 
@@ -269,7 +269,7 @@ func testPlainRecords(t *testing.T) {
 	if keys := w.store.Keys(); len(keys) != 1 {
 		t.Errorf("the store has %v", keys)
 	}
-	b, err := os.ReadFile(filepath.Join(w.path, "t-0", segment.Stem(0)+backing.RemoteSuffix))
+	b, err := os.ReadFile(filepath.Join(w.path, "t-0", segment.FormatBaseOffset(0)+backing.RemoteSuffix))
 	w.do(err)
 	if len(b) != marker.Size || b[8] != 1 {
 		t.Errorf("%x", b)

@@ -48,7 +48,7 @@ type UploadObject struct {
 // Upload is an upload in flight. Its intent is durable, and the caller has yet to PUT its objects.
 // The caller must call Commit or Abort, and then Close.
 type Upload struct {
-	Record  marker.Record
+	Record  marker.Marker
 	Objects []UploadObject // the segment is last; empty if an existing upload was adopted
 	// Odd says why the segment failed verification, in which case it is uploaded unchanged. It is
 	// nil for a valid segment.
@@ -182,7 +182,7 @@ func (u *Upload) assignKeys() (err error) {
 		o := &u.Objects[i]
 		if o.Log {
 			o.Metadata = remote.Metadata(u.Record)
-			maps.Copy(o.Metadata, u.broker.AboutSegment(read, u.Record.Start, u.Record.End))
+			maps.Copy(o.Metadata, u.broker.SegmentMetadata(read, u.Record.Start, u.Record.End))
 			if u.p.Compacted() {
 				o.Metadata[storefmt.CompactedKey] = storefmt.CompactedValue(u.sparse)
 			}
@@ -277,7 +277,7 @@ func (u *Upload) Close() {
 
 // formatForUpload returns the format version that a volume needs before it may have the marker. old
 // is set if the segment has a message format that tierfs 0.1.0 cannot read.
-func formatForUpload(rec marker.Record, old bool) backing.FormatVersion {
+func formatForUpload(rec marker.Marker, old bool) backing.FormatVersion {
 	if old {
 		return max(backing.RequiredFormat(rec), backing.FlagsFormat)
 	}

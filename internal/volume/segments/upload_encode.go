@@ -79,7 +79,7 @@ func (u *Upload) encode(ctx context.Context) error {
 		return err
 	}
 	u.encoded = encoded
-	u.Record = encoded.Record
+	u.Record = encoded.Marker
 	for _, b := range encoded.Bodies {
 		u.Objects = append(u.Objects, UploadObject{Body: b.Body, Log: b.Suffix == storefmt.LogSuffix, suffix: b.Suffix})
 	}

@@ -22,7 +22,7 @@ type sidecarStat struct {
 // one of the files is being written.
 func (u *Upload) statSidecars(dir int, start uint64) (found []sidecarStat, err error) {
 	for _, suffix := range u.broker.SideSuffixes() {
-		f, exists, err := u.transfers.statSidecar(dir, segment.Stem(start), suffix)
+		f, exists, err := u.transfers.statSidecar(dir, segment.FormatBaseOffset(start), suffix)
 		if err != nil {
 			return nil, err
 		}
@@ -56,13 +56,13 @@ func (tr *Transfers) statSidecar(dir int, stem, suffix string) (f sidecarStat, e
 // file.
 func (u *Upload) openSidecars(dir int, s Segment) error {
 	for _, suffix := range u.broker.SideSuffixes() {
-		if err := u.openSidecar(dir, segment.Stem(s.Start), suffix); err != nil {
+		if err := u.openSidecar(dir, segment.FormatBaseOffset(s.Start), suffix); err != nil {
 			return err
 		}
 	}
 	if anchor := u.broker.AnchorSuffix(); anchor != "" {
 		var st unix.Stat_t
-		err := sys.Stat(dir, segment.Stem(s.Next)+anchor, &st)
+		err := sys.Stat(dir, segment.FormatBaseOffset(s.Next)+anchor, &st)
 		u.anchored = err == nil
 		if err != nil && !errors.Is(err, unix.ENOENT) {
 			return err

@@ -30,7 +30,7 @@ func (u *Upload) prepareUnverified(ctx context.Context, fd int, size int64, s Se
 		return err
 	}
 	hasher := remote.NewHasher()
-	blocks := new(segment.SumsWriter)
+	blocks := new(segment.BlockChecksumsWriter)
 	r := sys.WithContext(ctx, io.NewSectionReader(sys.Reader(fd), 0, size))
 	n, err := io.CopyBuffer(io.MultiWriter(hasher, blocks), r, make([]byte, 1<<20))
 	switch {
@@ -41,8 +41,8 @@ func (u *Upload) prepareUnverified(ctx context.Context, fd int, size int64, s Se
 	}
 	u.Odd = &VerificationError{why}
 	u.sparse = true
-	u.Record = marker.Record{Start: s.Start, End: s.Next - 1, Size: size, LogHash: hasher.Digest()}
-	u.content.Sums = blocks
+	u.Record = marker.Marker{Start: s.Start, End: s.Next - 1, Size: size, LogHash: hasher.Digest()}
+	u.content.BlockChecksums = blocks
 	u.describe(fd, hasher)
 	return nil
 }

@@ -50,7 +50,7 @@ func (tr *Transfers) Verify(ctx context.Context, p *Partition, s Segment) (_ *Ve
 	if err != nil {
 		return nil, err
 	}
-	if err := tr.disk.Reserve.RoomForStep(); err != nil {
+	if err := tr.disk.Reserve.CheckSpaceForStep(); err != nil {
 		return nil, sys.PathError("write", backing.StateDir+"/intents", err)
 	}
 	if err := u.flushDirtyPages(ctx, s); err != nil {
@@ -127,7 +127,7 @@ func (u *Upload) flushDirtyPages(ctx context.Context, s Segment) error {
 	}
 	defer unix.Close(dir)
 	for _, suffix := range u.broker.SideSuffixes() {
-		if err := u.transfers.writeback.flushSidecar(ctx, u.p, s, dir, segment.Stem(s.Start)+suffix); err != nil {
+		if err := u.transfers.writeback.flushSidecar(ctx, u.p, s, dir, segment.FormatBaseOffset(s.Start)+suffix); err != nil {
 			return err
 		}
 	}
@@ -207,7 +207,7 @@ func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 		u.Odd = &VerificationError{fault}
 	}
 	u.oldMessageFormat = sum.Old
-	u.Record = marker.Record{
+	u.Record = marker.Marker{
 		Start: s.Start, End: sum.End, Size: st.Size,
 		FirstTimestamp: sum.FirstTimestamp, MaxTimestamp: sum.MaxTimestamp,
 		LogHash: hasher.Digest(),

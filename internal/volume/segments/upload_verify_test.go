@@ -57,8 +57,8 @@ func testDeletedSegmentIsNotUploaded(t *testing.T) {
 
 // TestProofIsChecked checks that a Proof is valid only while the verified files are unchanged.
 func TestProofIsChecked(t *testing.T) {
-	log := func(w *world) string { return segment.Stem(w.starts[0]) + ".log" }
-	index := func(w *world) string { return segment.Stem(w.starts[0]) + ".index" }
+	log := func(w *world) string { return segment.FormatBaseOffset(w.starts[0]) + ".log" }
+	index := func(w *world) string { return segment.FormatBaseOffset(w.starts[0]) + ".index" }
 	for _, c := range []struct {
 		name   string
 		change func(w *world)
@@ -80,7 +80,7 @@ func TestProofIsChecked(t *testing.T) {
 		}, ReasonChanged},
 		{"the index goes", func(w *world) { w.do(os.Remove(filepath.Join(w.path, "t-0", index(w)))) }, ReasonChanged},
 		{"another file comes", func(w *world) {
-			w.write("t-0/"+segment.Stem(w.starts[0])+".timeindex", make([]byte, 12))
+			w.write("t-0/"+segment.FormatBaseOffset(w.starts[0])+".timeindex", make([]byte, 12))
 		}, ReasonChanged},
 	} {
 		runInBubble(t, c.name, func(t *testing.T) {

@@ -39,7 +39,7 @@ func TestDamageIsNotServedWithoutIndex(t *testing.T) {
 	} {
 		runInBubble(t, what, func(t *testing.T) {
 			w := newWorld(t, 3)
-			index := filepath.Join(w.path, "t-0", segment.Stem(0)+".index")
+			index := filepath.Join(w.path, "t-0", segment.FormatBaseOffset(0)+".index")
 			if sidecarErr == nil {
 				w.do(os.Remove(index))
 			}
@@ -47,7 +47,7 @@ func TestDamageIsNotServedWithoutIndex(t *testing.T) {
 			w.do(os.RemoveAll(index))
 			cached(w, t.TempDir(), nil)
 			w.store.SetHook(func(_ context.Context, _, key string) error {
-				if strings.HasSuffix(key, storefmt.SideSuffix) {
+				if strings.HasSuffix(key, storefmt.SidecarSuffix) {
 					return sidecarErr
 				}
 				return nil

@@ -44,8 +44,8 @@ func newBackWorld(t *testing.T, back bool) *backWorld {
 		log, index, end := segmenttest.Kafka(next, 8, 5, 200)
 		b.starts, b.logs[next] = append(b.starts, next), log
 		b.do(b.create("t-0", name(next)))
-		b.do(b.create("t-0", segment.Stem(next)+".index"))
-		b.write("t-0/"+segment.Stem(next)+".index", index)
+		b.do(b.create("t-0", segment.FormatBaseOffset(next)+".index"))
+		b.write("t-0/"+segment.FormatBaseOffset(next)+".index", index)
 		b.write("t-0/"+name(next), log)
 		next = end
 	}
@@ -55,7 +55,7 @@ func newBackWorld(t *testing.T, back bool) *backWorld {
 		b.unit = at
 	}
 	b.do(os.Truncate(filepath.Join(b.path, "t-0", first(b.world)), int64(b.unit)))
-	b.do(os.Remove(filepath.Join(b.path, "t-0", segment.Stem(0)+".index")))
+	b.do(os.Remove(filepath.Join(b.path, "t-0", segment.FormatBaseOffset(0)+".index")))
 	return b
 }
 
@@ -241,7 +241,7 @@ func TestSentBeside(t *testing.T) { bubble(t, testSentBeside) }
 func testSentBeside(t *testing.T) {
 	for _, back := range []bool{true, false} {
 		w := newWorld(t, 3)
-		index := segment.Stem(w.starts[0]) + ".index"
+		index := segment.FormatBaseOffset(w.starts[0]) + ".index"
 		var asked []string
 		var o *opened
 		w.tune = func(opt *Options) {
@@ -263,7 +263,7 @@ func testSentBeside(t *testing.T) {
 		}
 	}
 	w := newWorld(t, 3)
-	o := w.openHandle(segment.Stem(w.starts[0]) + ".index")
+	o := w.openHandle(segment.FormatBaseOffset(w.starts[0]) + ".index")
 	w.takeOver(nil)
 	o.f = w.v.Table.FileOf(o.h)
 	o.f.Reopened(true)

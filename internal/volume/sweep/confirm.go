@@ -63,7 +63,7 @@ func (p *pass) confirm(ctx context.Context) error {
 
 // handleMissing schedules another upload of a segment whose object is missing, or else counts the
 // segment as missing. checked is true if a HEAD has confirmed that the object is missing.
-func (p *pass) handleMissing(ctx context.Context, of part, n storefmt.Named, checked bool) error {
+func (p *pass) handleMissing(ctx context.Context, of part, n storefmt.KnownMarker, checked bool) error {
 	if n.Local && (checked || !p.exhausted()) {
 		if !checked {
 			if exists, err := p.headObjects(ctx, of, n.Record); exists || err != nil {
@@ -94,12 +94,12 @@ func (p *pass) handleMissing(ctx context.Context, of part, n storefmt.Named, che
 // relist lists the range of lost again, and returns lost without the uploads that appear this time.
 // These were uploaded after the first listing, so there can only be a few. If there are more, the
 // first listing was incomplete, and relist fails.
-func (p *pass) relist(ctx context.Context, of part, lost []storefmt.Named) ([]storefmt.Named, error) {
+func (p *pass) relist(ctx context.Context, of part, lost []storefmt.KnownMarker) ([]storefmt.KnownMarker, error) {
 	first := of.reg.Stem(lost[0].Record)
 	last := of.reg.Stem(lost[len(lost)-1].Record)
 	dir := p.dirOf(of)
 	list := &listing{store: p.Store, dir: dir, after: first}
-	want := make(map[marker.UploadID]marker.Record, len(lost))
+	want := make(map[marker.UploadID]marker.Marker, len(lost))
 	for _, n := range lost {
 		want[n.UploadID] = n.Record
 	}
@@ -119,7 +119,7 @@ func (p *pass) relist(ctx context.Context, of part, lost []storefmt.Named) ([]st
 	if found := uploads - len(want); found > maxHeads {
 		return nil, fmt.Errorf("%w: a second listing has more uploads (%d), starting at %s", objstore.ErrListing, found, first)
 	}
-	return slices.DeleteFunc(lost, func(n storefmt.Named) bool { _, missing := want[n.UploadID]; return !missing }), nil
+	return slices.DeleteFunc(lost, func(n storefmt.KnownMarker) bool { _, missing := want[n.UploadID]; return !missing }), nil
 }
 
 // dirOf returns the directory that contains the keys of a part.
@@ -129,17 +129,17 @@ func (p *pass) dirOf(of part) directory {
 }
 
 // stillReferenced returns the markers of lost whose uploads are still in now.
-func stillReferenced(now, lost []storefmt.Named) []storefmt.Named {
+func stillReferenced(now, lost []storefmt.KnownMarker) []storefmt.KnownMarker {
 	named := make(map[marker.UploadID]bool, len(now))
 	for _, n := range now {
 		named[n.UploadID] = true
 	}
-	return slices.DeleteFunc(lost, func(n storefmt.Named) bool { return !named[n.UploadID] })
+	return slices.DeleteFunc(lost, func(n storefmt.KnownMarker) bool { return !named[n.UploadID] })
 }
 
 // headObjects sends a HEAD for each object of a marker, and reports whether all exist with the
 // right size.
-func (p *pass) headObjects(ctx context.Context, of part, rec marker.Record) (bool, error) {
+func (p *pass) headObjects(ctx context.Context, of part, rec marker.Marker) (bool, error) {
 	for _, o := range remote.Of(of.reg, rec).Objects() {
 		info, err := p.Store.Head(ctx, o.Key)
 		if errors.Is(err, objstore.ErrNotFound) {

@@ -75,7 +75,7 @@ func (l *listing) parse(key string) (u storefmt.Upload, suffix string, ok bool) 
 		k, ok := sharekey.ParseKey(l.dir.name, key)
 		id, _, _ := strings.Cut(name, ".")
 		return storefmt.Upload{
-			Prefix: string(k.Folder), Name: id, Record: marker.Record{Start: k.Start, LogHash: k.Digest, UploadID: k.Upload},
+			Prefix: string(k.Folder), Name: id, Record: marker.Marker{Start: k.Start, LogHash: k.Digest, UploadID: k.Upload},
 		}, name[len(id):], ok
 	}
 	k, ok := storefmt.ParseKey(l.dir.name, key)
@@ -87,7 +87,7 @@ func (l *listing) parse(key string) (u storefmt.Upload, suffix string, ok bool) 
 	}
 	return storefmt.Upload{
 		Prefix: k.RegistrationPrefix(l.dir.name), Name: strings.TrimSuffix(name, k.Suffix),
-		Record: marker.Record{Incarnation: k.Incarnation, Start: k.Start, UploadID: k.Upload},
+		Record: marker.Marker{Incarnation: k.Incarnation, Start: k.Start, UploadID: k.Upload},
 	}, k.Suffix, true
 }
 

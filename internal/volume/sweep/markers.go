@@ -15,8 +15,8 @@ type markerIter struct {
 	v       Volume
 	parts   []part // not started yet, in key order
 	current part
-	named   []storefmt.Named // remaining markers of current
-	first   string           // cached stem of named[0]; "" if not computed yet
+	named   []storefmt.KnownMarker // remaining markers of current
+	first   string                 // cached stem of named[0]; "" if not computed yet
 }
 
 // part is the set of markers under one key prefix. It is either the private uploads of one
@@ -30,20 +30,20 @@ type part struct {
 
 // named returns the part's markers in key order. Several incarnations can have a marker for one
 // shared upload, each with a reference of its own.
-func (p part) named(v Volume) []storefmt.Named {
+func (p part) named(v Volume) []storefmt.KnownMarker {
 	if !p.shared {
-		return slices.DeleteFunc(v.Named(p.incs[0]), func(n storefmt.Named) bool { return n.Shared() })
+		return slices.DeleteFunc(v.Named(p.incs[0]), func(n storefmt.KnownMarker) bool { return n.Shared() })
 	}
-	var all []storefmt.Named
+	var all []storefmt.KnownMarker
 	for _, inc := range p.incs {
-		all = append(all, slices.DeleteFunc(v.Named(inc), func(n storefmt.Named) bool { return !n.Shared() })...)
+		all = append(all, slices.DeleteFunc(v.Named(inc), func(n storefmt.KnownMarker) bool { return !n.Shared() })...)
 	}
 	slices.SortFunc(all, compareUploads)
 	return all
 }
 
 // compareUploads orders the markers of a shared part by their keys.
-func compareUploads(a, b storefmt.Named) int {
+func compareUploads(a, b storefmt.KnownMarker) int {
 	return cmp.Or(cmp.Compare(a.Start, b.Start), bytes.Compare(a.LogHash[:], b.LogHash[:]), cmp.Compare(a.UploadID, b.UploadID))
 }
 
@@ -80,7 +80,7 @@ func markersAfter(v Volume, registry map[marker.Incarnation]storefmt.Registratio
 }
 
 // next returns all markers of the next upload. The last call of stem must have found one.
-func (r *markerIter) next() []storefmt.Named {
+func (r *markerIter) next() []storefmt.KnownMarker {
 	n := 1
 	for n < len(r.named) && compareUploads(r.named[0], r.named[n]) == 0 {
 		n++

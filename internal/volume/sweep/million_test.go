@@ -39,7 +39,7 @@ type measured struct {
 	took        time.Duration
 }
 
-func (m *measured) Named(inc marker.Incarnation) []storefmt.Named {
+func (m *measured) Named(inc marker.Incarnation) []storefmt.KnownMarker {
 	m.calls++
 	if m.calls%200 == 100 {
 		began := time.Now()

@@ -21,13 +21,13 @@ type Volume interface {
 	// Registry returns the location of each incarnation's objects.
 	Registry() map[marker.Incarnation]storefmt.Registration
 	// Named returns the markers of an incarnation, sorted by base offset and upload id.
-	Named(inc marker.Incarnation) []storefmt.Named
+	Named(inc marker.Incarnation) []storefmt.KnownMarker
 	// TombstoneOrphans writes tombstones for the uploads that nothing refers to and that are older
 	// than before, by the store's clock.
-	TombstoneOrphans(ctx context.Context, all []storefmt.Upload, before time.Time) (storefmt.Buried, error)
+	TombstoneOrphans(ctx context.Context, all []storefmt.Upload, before time.Time) (storefmt.OrphanResult, error)
 	// DiscardUpload schedules another upload of a segment whose object is lost. It returns false if
 	// the segment has no intact local copy.
-	DiscardUpload(rec marker.Record) (bool, error)
+	DiscardUpload(rec marker.Marker) (bool, error)
 }
 
 // Options configures a pass.
@@ -54,7 +54,7 @@ type Result struct {
 	Requests int    // to the store
 	Objects  int    // listed
 
-	Orphans   storefmt.Buried
+	Orphans   storefmt.OrphanResult
 	Missing   int64  // segments that are neither in the store nor local
 	First     string // path of one missing segment
 	Reuploads int    // segments that are uploaded again because their object is lost
@@ -75,10 +75,10 @@ type pass struct {
 	orphans      []storefmt.Upload
 	unreferenced []storefmt.Upload // orphans that are shared or have a deletion notice
 	missingRefs  []missingRef
-	refIDs       map[marker.HoldID]bool
-	lost         []storefmt.Named // markers of the current part whose objects the listing lacks
-	lostPart     part             // the part that lost belongs to
-	rechecked    bool             // confirm has processed at least one part
+	refIDs       map[marker.RefID]bool
+	lost         []storefmt.KnownMarker // markers of the current part whose objects the listing lacks
+	lostPart     part                   // the part that lost belongs to
+	rechecked    bool                   // confirm has processed at least one part
 }
 
 // Run runs one pass, which compares the store with the markers, starting after the key at. After an

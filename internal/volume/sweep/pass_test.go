@@ -19,17 +19,17 @@ import (
 // fakeVolume is a fake [Volume]. It accepts every orphan that is old enough for deletion.
 type fakeVolume struct {
 	registry map[marker.Incarnation]storefmt.Registration
-	named    map[marker.Incarnation][]storefmt.Named
+	named    map[marker.Incarnation][]storefmt.KnownMarker
 	buried   []storefmt.Upload
-	again    []marker.Record
+	again    []marker.Marker
 }
 
 func (c *fakeVolume) Registry() map[marker.Incarnation]storefmt.Registration { return c.registry }
-func (c *fakeVolume) Named(inc marker.Incarnation) []storefmt.Named {
+func (c *fakeVolume) Named(inc marker.Incarnation) []storefmt.KnownMarker {
 	return slices.Clone(c.named[inc])
 }
 
-func (c *fakeVolume) TombstoneOrphans(_ context.Context, all []storefmt.Upload, before time.Time) (b storefmt.Buried, err error) {
+func (c *fakeVolume) TombstoneOrphans(_ context.Context, all []storefmt.Upload, before time.Time) (b storefmt.OrphanResult, err error) {
 	for _, u := range all {
 		if u.Newest.Before(before) {
 			c.buried = append(c.buried, u)
@@ -40,7 +40,7 @@ func (c *fakeVolume) TombstoneOrphans(_ context.Context, all []storefmt.Upload, 
 	return b, nil
 }
 
-func (c *fakeVolume) DiscardUpload(rec marker.Record) (bool, error) {
+func (c *fakeVolume) DiscardUpload(rec marker.Marker) (bool, error) {
 	c.again = append(c.again, rec)
 	return true, nil
 }
@@ -59,7 +59,7 @@ const old = 48 * time.Hour
 // newWorld creates the given number of partitions, each with the given number of uploaded segments.
 func newWorld(t testing.TB, partitions, segments int) *world {
 	w := &world{t: t, store: sim.New(sim.Options{}), fakeVolume: &fakeVolume{
-		registry: map[marker.Incarnation]storefmt.Registration{}, named: map[marker.Incarnation][]storefmt.Named{},
+		registry: map[marker.Incarnation]storefmt.Registration{}, named: map[marker.Incarnation][]storefmt.KnownMarker{},
 	}}
 	w.put("p/v/owner", nil)
 	w.put("p/v/.tierfs/alive-1", nil)
@@ -69,8 +69,8 @@ func newWorld(t testing.TB, partitions, segments int) *world {
 		w.registry[inc] = storefmt.Registration{Prefix: storefmt.PartitionKey("p", "v", path, inc), Path: path, Layout: "kafka"}
 		w.incs = append(w.incs, inc)
 		for i := range segments {
-			rec := marker.Record{Incarnation: inc, Start: uint64(i) * 100, End: uint64(i)*100 + 99, Size: 3, UploadID: marker.NewUploadID()}
-			w.named[inc] = append(w.named[inc], storefmt.Named{Record: rec})
+			rec := marker.Marker{Incarnation: inc, Start: uint64(i) * 100, End: uint64(i)*100 + 99, Size: 3, UploadID: marker.NewUploadID()}
+			w.named[inc] = append(w.named[inc], storefmt.KnownMarker{Record: rec})
 			w.put(w.key(rec), []byte("log"))
 		}
 	}
@@ -81,7 +81,7 @@ func newWorld(t testing.TB, partitions, segments int) *world {
 	return w
 }
 
-func (w *world) key(rec marker.Record) string { return w.registry[rec.Incarnation].Key(rec, ".log") }
+func (w *world) key(rec marker.Marker) string { return w.registry[rec.Incarnation].Key(rec, ".log") }
 
 func (w *world) put(key string, b []byte) {
 	w.t.Helper()
@@ -91,8 +91,8 @@ func (w *world) put(key string, b []byte) {
 }
 
 // orphan stores an upload that no marker refers to.
-func (w *world) orphan(inc marker.Incarnation, start uint64, age time.Duration, suffixes ...string) marker.Record {
-	rec := marker.Record{Incarnation: inc, Start: start, UploadID: marker.NewUploadID()}
+func (w *world) orphan(inc marker.Incarnation, start uint64, age time.Duration, suffixes ...string) marker.Marker {
+	rec := marker.Marker{Incarnation: inc, Start: start, UploadID: marker.NewUploadID()}
 	for _, suffix := range suffixes {
 		key := w.registry[inc].Key(rec, suffix)
 		w.put(key, []byte("orphan"))
@@ -114,7 +114,7 @@ func (w *world) run(at string) Result {
 // and keys of other forms are not orphans.
 func TestOrphans(t *testing.T) {
 	w := newWorld(t, 3, 5)
-	want := []marker.Record{
+	want := []marker.Marker{
 		w.orphan(w.incs[0], 0, old, ".log", ".index"), w.orphan(w.incs[1], 250, old, ".index"), w.orphan(w.incs[2], 9999, old, ".log"),
 	}
 	w.orphan(w.incs[1], 300, time.Hour, ".log")
@@ -126,7 +126,7 @@ func TestOrphans(t *testing.T) {
 		w.store.Touch(key, time.Now().Add(-old))
 	}
 	r := w.run("")
-	var got []marker.Record
+	var got []marker.Marker
 	for _, u := range w.buried {
 		got = append(got, u.Record)
 	}
@@ -140,7 +140,7 @@ func TestOrphans(t *testing.T) {
 func TestOrphansWithWrongClock(t *testing.T) {
 	for _, skew := range []time.Duration{-24 * time.Hour, 24 * time.Hour} {
 		w := newWorld(t, 1, 1)
-		w.opt.Store = sim.Behind(w.store, sim.Weather{Skew: skew})
+		w.opt.Store = sim.WithFaults(w.store, sim.Faults{Skew: skew})
 		want := w.orphan(w.incs[0], 200, w.opt.MinAge+time.Hour, ".log")
 		w.orphan(w.incs[0], 300, w.opt.MinAge-time.Hour, ".log")
 		w.run("")
@@ -154,7 +154,7 @@ func TestOrphansWithWrongClock(t *testing.T) {
 // has a local copy.
 func TestMissing(t *testing.T) {
 	w := newWorld(t, 3, 5)
-	gone := func(n, i int) marker.Record {
+	gone := func(n, i int) marker.Marker {
 		rec := w.named[w.incs[n]][i].Record
 		if err := w.store.Delete(t.Context(), w.key(rec)); err != nil {
 			t.Fatal(err)
@@ -166,7 +166,7 @@ func TestMissing(t *testing.T) {
 	again := gone(1, 2)
 	w.put(w.key(w.named[w.incs[2]][0].Record), []byte("longer"))
 	r := w.run("")
-	if r.Missing != 2 || r.First != "t-00000/00000000000000000400.log" || r.Reuploads != 1 || !slices.Equal(w.again, []marker.Record{again}) {
+	if r.Missing != 2 || r.First != "t-00000/00000000000000000400.log" || r.Reuploads != 1 || !slices.Equal(w.again, []marker.Marker{again}) {
 		t.Errorf("%+v, again %v", r, w.again)
 	}
 }

@@ -28,7 +28,7 @@ type Shared struct {
 // missingRef is a marker of a shared object whose reference is not in the listing.
 type missingRef struct {
 	part part
-	rec  marker.Record
+	rec  marker.Marker
 }
 
 // noteOrphan decides what to do with an upload that no marker of the volume refers to.
@@ -57,7 +57,7 @@ func (p *pass) noteOrphan(u storefmt.Upload, shared bool) {
 // are missing. That happens if the volume was presumed lost and came back. Without its own
 // reference, a marker loses the object once all other references are released.
 func (p *pass) checkRefs(recs *markerIter, u storefmt.Upload) {
-	var refs []marker.HoldID
+	var refs []marker.RefID
 	for _, suffix := range u.Suffixes {
 		if kind, refID, _ := sharekey.ParseSuffix(suffix); kind == sharekey.Ref {
 			refs = append(refs, refID)
@@ -78,7 +78,7 @@ func (p *pass) checkRefs(recs *markerIter, u storefmt.Upload) {
 func (p *pass) restoreRefs(ctx context.Context) error {
 	for i, u := range p.missingRefs {
 		if i == 0 || u.part.key != p.missingRefs[i-1].part.key {
-			p.refIDs = map[marker.HoldID]bool{}
+			p.refIDs = map[marker.RefID]bool{}
 			for _, inc := range u.part.incs {
 				for _, n := range p.Volume.Named(inc) {
 					p.refIDs[n.Hold] = true

@@ -32,9 +32,9 @@ func sharing(w *world) (released *[]sharekey.Stem) {
 
 // shared stores a shared upload. If it has an incarnation, the volume has a marker and a reference
 // for it.
-func (w *world) shared(start uint64, age time.Duration, suffixes ...string) (sharekey.Stem, marker.Record) {
-	rec := marker.Record{
-		Start: start, End: start, Size: 3, UploadID: marker.NewUploadID(), Hold: marker.NewHoldID(), Flags: marker.FlagShared, LogHash: [16]byte{byte(start)},
+func (w *world) shared(start uint64, age time.Duration, suffixes ...string) (sharekey.Stem, marker.Marker) {
+	rec := marker.Marker{
+		Start: start, End: start, Size: 3, UploadID: marker.NewUploadID(), Hold: marker.NewRefID(), Flags: marker.FlagShared, LogHash: [16]byte{byte(start)},
 	}
 	stem := sharekey.FolderOf(sharedKey, start, rec.LogHash).Upload(rec.UploadID)
 	for _, suffix := range suffixes {
@@ -44,9 +44,9 @@ func (w *world) shared(start uint64, age time.Duration, suffixes ...string) (sha
 	return stem, rec
 }
 
-func (w *world) hold(inc marker.Incarnation, rec marker.Record) marker.Record {
+func (w *world) hold(inc marker.Incarnation, rec marker.Marker) marker.Marker {
 	rec.Incarnation = inc
-	w.named[inc] = append(w.named[inc], storefmt.Named{Record: rec})
+	w.named[inc] = append(w.named[inc], storefmt.KnownMarker{Record: rec})
 	return rec
 }
 

@@ -56,9 +56,9 @@ var statuses = map[int]struct {
 	http.StatusNotImplemented:               {objstore.ErrUnsupported, "store.gcs.endpoint: is this Cloud Storage?"},
 }
 
-// Words returns the reason ("" if absent) and the message of an error response, each as a single
+// ParseError returns the reason ("" if absent) and the message of an error response, each as a single
 // line. The error response to a download may be plain text.
-func Words(body string) (reason, message string) {
+func ParseError(body string) (reason, message string) {
 	var doc struct {
 		Error *struct {
 			Message string
@@ -98,15 +98,15 @@ func Classify(status int, reason, message string) (hint string, kind error) {
 // CheckKind verifies that a JSON response describes a Cloud Storage resource. Without this check,
 // an error document with status 200 would decode as an empty listing.
 func CheckKind(b []byte) error {
-	var answer struct{ Kind string }
+	var response struct{ Kind string }
 	var syntax *json.SyntaxError
-	switch err := json.Unmarshal(b, &answer); {
+	switch err := json.Unmarshal(b, &response); {
 	case len(b) == 0, errors.As(err, &syntax) && syntax.Offset == int64(len(b)):
 		return fmt.Errorf("%w: the response is truncated: %w", objstore.ErrTransient, io.ErrUnexpectedEOF)
 	case err != nil:
 		return fmt.Errorf("%w: store.gcs.endpoint: the response is not from Cloud Storage: %s", objstore.ErrConfig, wire.OneLine(err.Error()))
-	case !strings.HasPrefix(answer.Kind, "storage#"):
-		return fmt.Errorf("%w: store.gcs.endpoint: the response is not from Cloud Storage: kind %q", objstore.ErrTransient, wire.OneLine(answer.Kind))
+	case !strings.HasPrefix(response.Kind, "storage#"):
+		return fmt.Errorf("%w: store.gcs.endpoint: the response is not from Cloud Storage: kind %q", objstore.ErrTransient, wire.OneLine(response.Kind))
 	}
 	return nil
 }
@@ -114,11 +114,11 @@ func CheckKind(b []byte) error {
 // CheckNothing verifies a response that should have no body. It fails if the body is an error
 // document or does not come from Cloud Storage.
 func CheckNothing(b []byte) error {
-	var answer struct{ Error json.RawMessage }
+	var response struct{ Error json.RawMessage }
 	switch {
 	case strings.HasPrefix(strings.TrimSpace(string(b)), "<"):
 		return fmt.Errorf("%w: store.gcs.endpoint: the response is not from Cloud Storage", objstore.ErrConfig)
-	case json.Unmarshal(b, &answer) == nil && answer.Error != nil:
+	case json.Unmarshal(b, &response) == nil && response.Error != nil:
 		return fmt.Errorf("%w: the response has a success status but contains an error", objstore.ErrTransient)
 	}
 	return nil

@@ -27,20 +27,20 @@ func FuzzSums(f *testing.F) {
 	})
 }
 
-// FuzzAnswer checks that no foreign success response is mistaken for the store's, and that no error
+// FuzzResponse checks that no foreign success response is mistaken for the store's, and that no error
 // response is mistaken for a missing object or becomes more than one line.
-func FuzzAnswer(f *testing.F) {
+func FuzzResponse(f *testing.F) {
 	f.Add(404, `{"error":{"code":404,"message":"No such object: b/k","errors":[{"reason":"notFound"}]}}`)
 	f.Add(200, `{"kind":"storage#objects","items":[]}`)
 	f.Add(403, "<html>\r\n</html>")
 	f.Add(412, `{"error":{"errors":[{"reason":"conditionNotMet"}]}}`)
 	f.Fuzz(func(t *testing.T, status int, body string) {
 		err := form.CheckKind([]byte(body))
-		var answer struct{ Kind string }
-		if err == nil && (json.Unmarshal([]byte(body), &answer) != nil || !strings.HasPrefix(answer.Kind, "storage#")) {
+		var response struct{ Kind string }
+		if err == nil && (json.Unmarshal([]byte(body), &response) != nil || !strings.HasPrefix(response.Kind, "storage#")) {
 			t.Errorf("%q was taken for an answer", body)
 		}
-		reason, message := form.Words(body)
+		reason, message := form.ParseError(body)
 		if strings.ContainsAny(reason+message, "\r\n") {
 			t.Errorf("%q and %q are not one line", reason, message)
 		}

@@ -76,22 +76,22 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	for i := range parts {
 		parts[i], _ = url.PathUnescape(parts[i]) // the escaped path of a URL is well formed
 	}
-	var answer any
+	var response any
 	var no *refusal
 	switch {
 	case accept != nil && !accept(r.Header.Get("Authorization")):
 		no = &refusal{http.StatusUnauthorized, "authError", "Invalid Credentials"}
 	case upload && r.Method == http.MethodPost && len(parts) == 2:
-		answer, no = s.insert(parts[0], r)
+		response, no = s.insert(parts[0], r)
 	case r.Method == http.MethodGet && len(parts) == 1:
-		answer, no = s.settings(parts[0])
+		response, no = s.settings(parts[0])
 	case r.Method == http.MethodGet && len(parts) == 2:
-		answer, no = s.list(parts[0], r.URL.Query())
+		response, no = s.list(parts[0], r.URL.Query())
 	case r.Method == http.MethodGet && r.URL.Query().Get("alt") == "media":
 		s.download(w, r, parts[0], parts[2])
 		return
 	case r.Method == http.MethodGet:
-		answer, no = s.find(parts[0], parts[2])
+		response, no = s.find(parts[0], parts[2])
 	case r.Method == http.MethodDelete:
 		if no = s.remove(parts[0], parts[2]); no == nil {
 			w.WriteHeader(http.StatusNoContent)
@@ -104,7 +104,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		Refuse(w, no.status, no.reason, no.message)
 		return
 	}
-	writeJSON(w, http.StatusOK, answer)
+	writeJSON(w, http.StatusOK, response)
 }
 
 // Refuse sends an error response in the API's format.
@@ -128,9 +128,9 @@ func (s *Server) settings(name string) (any, *refusal) {
 	if !ok {
 		return nil, noBucket()
 	}
-	answer := map[string]any{"kind": "storage#bucket", "name": name}
-	maps.Copy(answer, b.settings)
-	return answer, nil
+	response := map[string]any{"kind": "storage#bucket", "name": name}
+	maps.Copy(response, b.settings)
+	return response, nil
 }
 
 // find returns the stored object, which is immutable.
@@ -184,25 +184,25 @@ func (s *Server) list(bucketName string, q url.Values) (any, *refusal) {
 	if err != nil || size > 1000 {
 		size = 1000
 	}
-	answer := struct {
+	response := struct {
 		Kind  string     `json:"kind,omitempty"`
 		Items []resource `json:"items,omitempty"`
 		Next  string     `json:"nextPageToken,omitempty"`
 	}{Kind: "storage#objects"}
 	if fields := q.Get("fields"); fields != "" && !slices.Contains(strings.Split(fields, ","), "kind") {
-		answer.Kind = "" // the client did not request this field
+		response.Kind = "" // the client did not request this field
 	}
 	for _, key := range slices.Sorted(maps.Keys(b.objects)) {
 		if !strings.HasPrefix(key, q.Get("prefix")) || key < q.Get("startOffset") || key <= q.Get("pageToken") {
 			continue
 		}
-		if len(answer.Items) == size {
-			answer.Next = answer.Items[size-1].Name
+		if len(response.Items) == size {
+			response.Next = response.Items[size-1].Name
 			break
 		}
-		answer.Items = append(answer.Items, b.objects[key].resource)
+		response.Items = append(response.Items, b.objects[key].resource)
 	}
-	return answer, nil
+	return response, nil
 }
 
 // insert handles an upload of type multipart, which consists of the resource and then the data.

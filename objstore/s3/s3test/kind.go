@@ -80,12 +80,12 @@ var (
 )
 
 var (
-	accessDenied = Refusal{403, "AccessDenied", "Access Denied"}
-	noSuchKey    = Refusal{404, "NoSuchKey", "The specified key does not exist."}
-	badDigest    = Refusal{400, "BadDigest", "The checksum you specified did not match what we received."}
-	badRange     = Refusal{416, "InvalidRange", "The requested range is not satisfiable"}
-	taken        = Refusal{412, "PreconditionFailed", "At least one of the pre-conditions you specified did not hold"}
-	otherRegion  = Refusal{400, "AuthorizationHeaderMalformed", "The authorization header is malformed; the region is wrong; expecting 'REGION'"}
+	accessDenied       = Refusal{403, "AccessDenied", "Access Denied"}
+	noSuchKey          = Refusal{404, "NoSuchKey", "The specified key does not exist."}
+	badDigest          = Refusal{400, "BadDigest", "The checksum you specified did not match what we received."}
+	badRange           = Refusal{416, "InvalidRange", "The requested range is not satisfiable"}
+	preconditionFailed = Refusal{412, "PreconditionFailed", "At least one of the pre-conditions you specified did not hold"}
+	otherRegion        = Refusal{400, "AuthorizationHeaderMalformed", "The authorization header is malformed; the region is wrong; expecting 'REGION'"}
 )
 
 // page sends an error page like that of nginx.

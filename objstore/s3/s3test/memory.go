@@ -191,7 +191,7 @@ func (m *Memory) put(w http.ResponseWriter, r *http.Request, key string, body []
 		o.header.Set(crcHeader, sum)
 	}
 	if r.Header.Get("If-None-Match") == "*" && m.objects[key] != nil {
-		taken.send(w)
+		preconditionFailed.send(w)
 		return
 	}
 	o.header.Set("ETag", fmt.Sprintf("%q", hex.EncodeToString(binary.BigEndian.AppendUint64(nil, crc64nvme.Checksum(body)))))
@@ -223,7 +223,7 @@ func (m *Memory) delete(w http.ResponseWriter, key string) {
 }
 
 func (m *Memory) deleteMany(w http.ResponseWriter, r *http.Request, body []byte) {
-	var asked struct {
+	var request struct {
 		Object []struct{ Key string }
 	}
 	hash := md5.Sum(body)
@@ -231,11 +231,11 @@ func (m *Memory) deleteMany(w http.ResponseWriter, r *http.Request, body []byte)
 	case r.Header.Get("Content-Md5") != base64.StdEncoding.EncodeToString(hash[:]):
 		Refusal{400, "InvalidRequest", "Missing required header for this request: Content-MD5"}.send(w)
 		return
-	case xml.Unmarshal(body, &asked) != nil:
+	case xml.Unmarshal(body, &request) != nil:
 		Refusal{400, "MalformedXML", "The XML you provided was not well-formed"}.send(w)
 		return
 	}
-	for _, o := range asked.Object {
+	for _, o := range request.Object {
 		delete(m.objects, o.Key)
 	}
 	_, _ = io.WriteString(w, "<DeleteResult/>") // the client may be gone
@@ -253,7 +253,7 @@ func (m *Memory) list(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		most = 1000
 	}
-	answer := struct {
+	response := struct {
 		XMLName               struct{} `xml:"ListBucketResult"`
 		IsTruncated           bool
 		NextContinuationToken string `xml:",omitempty"`
@@ -263,15 +263,15 @@ func (m *Memory) list(w http.ResponseWriter, r *http.Request) {
 		if key <= after || !strings.HasPrefix(key, q.Get("prefix")) {
 			continue
 		}
-		if len(answer.Contents) == most {
-			answer.IsTruncated = true
-			answer.NextContinuationToken = answer.Contents[most-1].Key
+		if len(response.Contents) == most {
+			response.IsTruncated = true
+			response.NextContinuationToken = response.Contents[most-1].Key
 			break
 		}
 		o := m.objects[key]
-		answer.Contents = append(answer.Contents, listed{key, o.modified.UTC().Format(time.RFC3339), len(o.body)})
+		response.Contents = append(response.Contents, listed{key, o.modified.UTC().Format(time.RFC3339), len(o.body)})
 	}
-	_ = write(w, answer) // the client may be gone
+	_ = write(w, response) // the client may be gone
 }
 
 func write(w io.Writer, document any) error {

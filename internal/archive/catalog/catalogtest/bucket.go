@@ -42,19 +42,19 @@ const (
 // [Bucket.Replica].
 type Bucket struct {
 	*sim.Store
-	Payload int               // size of each record, in bytes
-	About   map[string]string // additional metadata of each segment
-	// Side stores all sidecar files of a segment in one object. Otherwise each file is an object.
-	Side    bool
-	records map[string]storefmt.Records         // of each partition's last incarnation, by path
-	uploads map[sharekey.Folder]marker.UploadID // the last upload in each folder
-	t       testing.TB
-	clock   int64 // in seconds; advances by one per segment
+	Payload  int               // size of each record, in bytes
+	Metadata map[string]string // additional metadata of each segment
+	// SidecarObject stores all sidecar files of a segment in one object. Otherwise each file is an object.
+	SidecarObject bool
+	markers       map[string]storefmt.Markers         // of each partition's last incarnation, by path
+	uploads       map[sharekey.Folder]marker.UploadID // the last upload in each folder
+	t             testing.TB
+	clock         int64 // in seconds; advances by one per segment
 }
 
 // New returns an empty bucket.
 func New(t testing.TB) *Bucket {
-	return &Bucket{Store: sim.New(sim.Options{}), Payload: 2000, records: map[string]storefmt.Records{}, uploads: map[sharekey.Folder]marker.UploadID{}, t: t, clock: 1000}
+	return &Bucket{Store: sim.New(sim.Options{}), Payload: 2000, markers: map[string]storefmt.Markers{}, uploads: map[sharekey.Folder]marker.UploadID{}, t: t, clock: 1000}
 }
 
 // Object stores an object.
@@ -65,60 +65,60 @@ func (b *Bucket) Object(key string, content []byte, metadata map[string]string) 
 	}
 }
 
-// Later sets the modification time of an object to one second after that of the previous object.
-func (b *Bucket) Later(key string) {
+// AdvanceModTime sets the modification time of an object to one second after that of the previous object.
+func (b *Bucket) AdvanceModTime(key string) {
 	b.clock++
 	b.Touch(key, time.Unix(b.clock, 0))
 }
 
 // Claim stores the owner object and a heartbeat whose age is sign. If sign is negative, the owner
 // writes no heartbeats.
-func (b *Bucket) Claim(sign time.Duration) {
-	owner, err := json.Marshal(storefmt.Owner{Volume: ID, Epoch: 3, Nonce: "n", Instance: "m/f/h", WritesHeartbeats: sign >= 0, Broker: "cluster.id=C version=1 directory.id=D node.id=7"})
+func (b *Bucket) Claim(heartbeatAge time.Duration) {
+	owner, err := json.Marshal(storefmt.Owner{Volume: ID, Epoch: 3, Nonce: "n", Instance: "m/f/h", WritesHeartbeats: heartbeatAge >= 0, Broker: "cluster.id=C version=1 directory.id=D node.id=7"})
 	if err != nil {
 		b.t.Fatal(err)
 	}
 	b.Object(storefmt.OwnerKey(Prefix, Volume), owner, nil)
-	if sign >= 0 {
+	if heartbeatAge >= 0 {
 		b.Object(storefmt.HeartbeatKey(Prefix, Volume, 3), []byte("{}"), nil)
-		b.Touch(storefmt.HeartbeatKey(Prefix, Volume, 3), time.Now().Add(-sign))
+		b.Touch(storefmt.HeartbeatKey(Prefix, Volume, 3), time.Now().Add(-heartbeatAge))
 	}
 }
 
 // Segment stores a segment of PerSegment records, each batch under the epoch that epochOf gives for
 // its first offset.
-func (b *Bucket) Segment(path string, inc marker.Incarnation, start uint64, epochOf func(uint64) int32) marker.Record {
+func (b *Bucket) Segment(path string, inc marker.Incarnation, start uint64, epochOf func(uint64) int32) marker.Marker {
 	b.t.Helper()
 	log, index, next := segmenttest.Kafka(start, 10, PerSegment/10, b.Payload)
 	for at := 0; at < len(log); at += 12 + int(binary.BigEndian.Uint32(log[at+8:])) { // no checksum covers the epoch
 		binary.BigEndian.PutUint32(log[at+12:], uint32(epochOf(binary.BigEndian.Uint64(log[at:]))))
 	}
-	rec := marker.Record{
+	rec := marker.Marker{
 		Start: start, End: next - 1, Size: int64(len(log)), IndexSize: int64(len(index)), MaxTimestamp: int64(next),
 		Incarnation: inc, UploadID: marker.NewUploadID(), LogHash: xxh3.Hash128(log).Bytes(),
 	}
 	r := storefmt.Registration{Prefix: storefmt.PartitionKey(Prefix, Volume, path, inc)}
 	metadata := MetadataOf(rec)
-	maps.Copy(metadata, b.About)
-	if b.Side {
-		rec.Flags = marker.FlagSide
+	maps.Copy(metadata, b.Metadata)
+	if b.SidecarObject {
+		rec.Flags = marker.FlagSidecar
 		metadata["formatversion"], metadata["flags"] = "2", fmt.Sprint(rec.Flags)
-		b.Object(r.Key(rec, storefmt.SideSuffix), b.side(index, []byte("times")), nil)
+		b.Object(r.Key(rec, storefmt.SidecarSuffix), b.sidecarObject(index, []byte("times")), nil)
 	} else {
 		b.Object(r.Key(rec, ".index"), index, nil)
 		b.Object(r.Key(rec, ".timeindex"), []byte("times"), nil)
 	}
-	if before := b.records[path]; len(before) > 0 && before[0].Incarnation != inc {
-		delete(b.records, path)
+	if before := b.markers[path]; len(before) > 0 && before[0].Incarnation != inc {
+		delete(b.markers, path)
 	}
-	b.records[path] = append(b.records[path], rec)
+	b.markers[path] = append(b.markers[path], rec)
 	b.Object(r.Key(rec, ".log"), log, metadata)
-	b.Later(r.Key(rec, ".log"))
+	b.AdvanceModTime(r.Key(rec, ".log"))
 	return rec
 }
 
 // MetadataOf returns the object metadata of an upload.
-func MetadataOf(rec marker.Record) map[string]string {
+func MetadataOf(rec marker.Marker) map[string]string {
 	metadata := map[string]string{
 		"formatversion": "1", "startoffset": strconv.FormatUint(rec.Start, 10), "endoffset": strconv.FormatUint(rec.End, 10), "starttimestamp": strconv.FormatInt(rec.FirstTimestamp, 10),
 		"maxtimestamp": strconv.FormatInt(rec.MaxTimestamp, 10), "size": strconv.FormatInt(rec.Size, 10), "indexsize": strconv.FormatInt(rec.IndexSize, 10),
@@ -130,8 +130,8 @@ func MetadataOf(rec marker.Record) map[string]string {
 	return metadata
 }
 
-// side returns a sidecar object that contains both indexes of a segment.
-func (b *Bucket) side(index, times []byte) []byte {
+// sidecarObject returns a sidecar object that contains both indexes of a segment.
+func (b *Bucket) sidecarObject(index, times []byte) []byte {
 	r, size, err := remote.NewSidecar([]remote.SidecarFile{
 		{Suffix: ".index", Size: int64(len(index)), R: bytes.NewReader(index)},
 		{Suffix: ".timeindex", Size: int64(len(times)), R: bytes.NewReader(times)},
@@ -150,21 +150,21 @@ func (b *Bucket) must(content []byte, err error) []byte {
 	return content
 }
 
-// Describe stores the manifests of the last incarnations. files are the broker's files in the root
+// PutManifests stores the manifests of the last incarnations. files are the broker's files in the root
 // directory. Each partition has one epoch and no gap.
-func (b *Bucket) Describe(files map[string][]byte) {
+func (b *Bucket) PutManifests(files map[string][]byte) {
 	b.t.Helper()
 	volume := storefmt.VolumeManifest{Volume: ID, Partitions: map[string]string{}, Files: files}
-	for path, records := range b.records {
-		last := records[len(records)-1]
+	for path, markers := range b.markers {
+		last := markers[len(markers)-1]
 		inc := last.Incarnation
 		volume.Partitions[inc.String()] = path
 		small := map[string][]byte{storefmt.LeaderEpochFile: []byte("0\n1\n0 0\n"), fmt.Sprintf("%020d.snapshot", last.End+1): EmptySnapshot()}
-		if id := b.About[layout.TopicIDKey]; id != "" {
+		if id := b.Metadata[layout.TopicIDKey]; id != "" {
 			small[storefmt.TopicFile] = []byte("version: 0\ntopic_id: " + id)
 		}
 		b.Object(storefmt.ManifestKey(Prefix, Volume, inc), b.must(storefmt.EncodeManifest(storefmt.Manifest{
-			Path: path, Incarnation: inc.String(), Records: records, Next: last.End + 1,
+			Path: path, Incarnation: inc.String(), Records: markers, Next: last.End + 1,
 			Registry: map[string]storefmt.Registration{inc.String(): {Path: path, Prefix: storefmt.PartitionKey(Prefix, Volume, path, inc)}},
 			Files:    small,
 		})), nil)
@@ -181,7 +181,7 @@ func EmptySnapshot() []byte {
 // Next stores the segment that follows the last one of a partition.
 func (b *Bucket) Next(path string) {
 	b.t.Helper()
-	last := b.records[path][len(b.records[path])-1]
+	last := b.markers[path][len(b.markers[path])-1]
 	b.Segment(path, last.Incarnation, last.End+1, First)
 }
 

@@ -49,7 +49,7 @@ type Log struct {
 	Start uint64
 	// Epochs are pairs of a leader epoch and its first offset.
 	Epochs  [][2]uint64
-	Records storefmt.Records
+	Markers storefmt.Markers
 	// Contiguous is set if the replica has no other segments between the uploaded ones.
 	Contiguous bool
 	// Compacted is set if the log cleaner works on the log.
@@ -128,14 +128,14 @@ func (l *Log) Batches(from, next uint64) (content []byte) {
 
 // Store uploads a segment with the given sidecar files; the indexes are empty by default. If the
 // same bytes were uploaded before and that object still exists, Store adopts it instead.
-func (l *Log) Store(start, end uint64, content []byte, files map[string][]byte) marker.Record {
+func (l *Log) Store(start, end uint64, content []byte, files map[string][]byte) marker.Marker {
 	b := l.r.b
-	rec := marker.Record{
-		Flags: marker.FlagSide, Start: start, End: end, Size: int64(len(content)), Incarnation: l.inc, UploadID: marker.NewUploadID(), LogHash: xxh3.Hash128(content).Bytes(),
+	rec := marker.Marker{
+		Flags: marker.FlagSidecar, Start: start, End: end, Size: int64(len(content)), Incarnation: l.inc, UploadID: marker.NewUploadID(), LogHash: xxh3.Hash128(content).Bytes(),
 	}
 	if !l.r.Private {
 		rec.Flags = rec.Flags | marker.FlagShared
-		rec.Hold = marker.NewHoldID()
+		rec.Hold = marker.NewRefID()
 		folder := l.reg.Folder(rec)
 		if _, there := b.Bytes(folder.Upload(b.uploads[folder]).Log()); there {
 			rec.UploadID = b.uploads[folder]
@@ -143,22 +143,22 @@ func (l *Log) Store(start, end uint64, content []byte, files map[string][]byte) 
 		b.uploads[folder] = rec.UploadID
 		b.Object(sharekey.Stem(l.reg.Stem(rec)).Ref(rec.Hold), fmt.Appendf(nil, `{"volume":"%s/%s"}`, Prefix, l.r.Name), nil)
 	}
-	l.Records = append(l.Records, rec)
+	l.Markers = append(l.Markers, rec)
 	if _, there := b.Bytes(l.Key(rec, storefmt.LogSuffix)); there {
 		return rec
 	}
-	var side []remote.SidecarFile
+	var sidecars []remote.SidecarFile
 	for _, suffix := range append([]string{".index", ".timeindex"}, slices.Sorted(maps.Keys(files))...) {
-		if !slices.ContainsFunc(side, func(f remote.SidecarFile) bool { return f.Suffix == suffix }) {
-			side = append(side, remote.SidecarFile{Suffix: suffix, Size: int64(len(files[suffix])), R: bytes.NewReader(files[suffix])})
+		if !slices.ContainsFunc(sidecars, func(f remote.SidecarFile) bool { return f.Suffix == suffix }) {
+			sidecars = append(sidecars, remote.SidecarFile{Suffix: suffix, Size: int64(len(files[suffix])), R: bytes.NewReader(files[suffix])})
 		}
 	}
-	object, size, err := remote.NewSidecar(side)
-	b.Object(l.Key(rec, storefmt.SideSuffix), b.must(io.ReadAll(io.NewSectionReader(object, 0, size))), nil)
+	object, size, err := remote.NewSidecar(sidecars)
+	b.Object(l.Key(rec, storefmt.SidecarSuffix), b.must(io.ReadAll(io.NewSectionReader(object, 0, size))), nil)
 	b.must(nil, err)
 	metadata := MetadataOf(rec)
 	kafka, _ := layout.Find(layout.Kafka, 0)
-	maps.Copy(metadata, kafka.AboutSegment(func(name string) ([]byte, error) { return l.files()[name], nil }, start, end))
+	maps.Copy(metadata, kafka.SegmentMetadata(func(name string) ([]byte, error) { return l.files()[name], nil }, start, end))
 	if l.Sparse {
 		metadata[storefmt.CompactedKey] = storefmt.CompactedSparse
 	}
@@ -167,7 +167,7 @@ func (l *Log) Store(start, end uint64, content []byte, files map[string][]byte) 
 }
 
 // Key returns the key of rec's object with the given suffix.
-func (l *Log) Key(rec marker.Record, suffix string) string { return l.reg.Key(rec, suffix) }
+func (l *Log) Key(rec marker.Marker, suffix string) string { return l.reg.Key(rec, suffix) }
 
 func (l *Log) files() map[string][]byte {
 	epochs := fmt.Appendf(nil, "0\n%d\n", len(l.Epochs))
@@ -177,15 +177,15 @@ func (l *Log) files() map[string][]byte {
 	return map[string][]byte{"partition.metadata": []byte("version: 0\ntopic_id: " + l.topic), "leader-epoch-checkpoint": epochs}
 }
 
-// Describe stores the volume's manifests. They leave out the segments below each log's Start.
-func (r *Replica) Describe() {
+// PutManifests stores the volume's manifests. They leave out the segments below each log's Start.
+func (r *Replica) PutManifests() {
 	volume := storefmt.VolumeManifest{Written: time.Now(), Volume: r.Owner.Volume, Partitions: map[string]string{}, Logs: map[string]storefmt.LogState{}, Files: r.Files}
 	volume.Home = storefmt.JoinKey(Prefix, r.Name)
 	for path, l := range r.Logs {
 		volume.Logs[path] = storefmt.LogState{Start: l.Start, Files: l.files()}
 		m := storefmt.Manifest{
 			Written: volume.Written, Path: path, Incarnation: l.inc.String(), Registry: map[string]storefmt.Registration{l.inc.String(): l.reg}, Next: l.Start, Files: l.files(),
-			Records: slices.DeleteFunc(slices.Clone(l.Records), func(rec marker.Record) bool { return rec.Start < l.Start }),
+			Records: slices.DeleteFunc(slices.Clone(l.Markers), func(rec marker.Marker) bool { return rec.Start < l.Start }),
 		}
 		m.Compacted = l.Compacted
 		m.Cleaner = l.Cleaner

@@ -34,8 +34,8 @@ type Load struct {
 	RecordSize int // the mean size of a record in bytes; the sizes vary by half of that
 }
 
-// Figures are the costs of the backup for a [Load].
-type Figures struct {
+// Costs are the costs of the backup for a [Load].
+type Costs struct {
 	// Puts is the highest number of PUTs of one broker in one interval. It includes one each for the
 	// volume's manifest and the cluster state, which the simulation does not write.
 	Puts int
@@ -55,8 +55,8 @@ type Figures struct {
 const foreignPuts = 2 // the volume's manifest and the cluster state
 
 // Simulate runs the backup under a load, and then checks that the store has all records.
-func Simulate(ctx context.Context, load Load) (Figures, error) {
-	var f Figures
+func Simulate(ctx context.Context, load Load) (Costs, error) {
+	var f Costs
 	brokers := cmp.Or(load.Brokers, 3)
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	store := &meter{Store: sim.New(sim.Options{}), indexes: map[string]*tail.Index{}}

@@ -61,7 +61,7 @@ func IsEncoded(t testing.TB, store *sim.Store, key string) bool {
 		t.Error(err)
 		return false
 	}
-	rec, err := remote.RecordOf(remote.WithTestEncoding(store, new(Frames)), info.Metadata)
+	rec, err := remote.MarkerOf(remote.WithTestEncoding(store, new(Frames)), info.Metadata)
 	if err != nil {
 		t.Errorf("%s: %v", key, err)
 	}

@@ -36,3 +36,10 @@ func (d disk) mkdirAll(dir int, path string, perm uint32) (int, error) {
 	}
 	return fd, nil
 }
+
+// SweepTemp is a released name.
+//
+// Deprecated: Use [RemoveTemp].
+func SweepTemp(dir int) error {
+	return RemoveTemp(dir)
+}

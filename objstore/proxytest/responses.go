@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// Answer returns a handler that responds to a GET. If send is shorter than length, the handler
+// Respond returns a handler that responds to a GET. If send is shorter than length, the handler
 // resets the connection after sending it.
-func Answer(status int, contentRange string, length int, send []byte) http.HandlerFunc {
+func Respond(status int, contentRange string, length int, send []byte) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		if contentRange != "" {
 			w.Header().Set("Content-Range", contentRange)

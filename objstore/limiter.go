@@ -26,7 +26,7 @@ const (
 	maxRetryAfter = time.Minute
 )
 
-// A Gate is a concurrency limiter that orders calls by priority while a store throttles.
+// A Limiter is a concurrency limiter that orders calls by priority while a store throttles.
 //
 // Every call passes immediately until the store returns [ErrThrottled]. The gate then halves the
 // number of concurrent calls, and raises the limit by one after each round of responses until all
@@ -40,7 +40,7 @@ const (
 //
 // A store has a single Gate, which all its decorators share. All methods are safe for concurrent
 // use. A Gate runs no goroutine.
-type Gate struct {
+type Limiter struct {
 	mu          sync.Mutex  // guards the fields below
 	active      int         // calls in flight
 	readers     int         // calls of class Waiting in flight
@@ -64,16 +64,16 @@ type caller struct {
 }
 
 // Limit returns how many calls may be in flight (0 for no limit) and how many calls are queued.
-func (g *Gate) Limit() (limit, queued int) {
+func (g *Limiter) Limit() (limit, queued int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.limit, g.queue.Len()
 }
 
 // enter waits until a call may begin. The caller must pass the result to leave when the call ends.
-func (g *Gate) enter(ctx context.Context, u *Urgency) (*caller, error) {
+func (g *Limiter) enter(ctx context.Context, u *Urgency) (*caller, error) {
 	c := &caller{u: u, since: time.Now(), admitted: make(chan struct{})}
-	u.gate.Store(g) // before dispatch reads the priority, so that no Raise is missed
+	u.limiter.Store(g) // before dispatch reads the priority, so that no Raise is missed
 	g.mu.Lock()
 	e := g.queue.PushBack(c)
 	g.peak = max(g.peak, g.active+g.queue.Len())
@@ -101,7 +101,7 @@ func (g *Gate) enter(ctx context.Context, u *Urgency) (*caller, error) {
 }
 
 // dispatch admits all calls that may proceed. g.mu must be held.
-func (g *Gate) dispatch() {
+func (g *Limiter) dispatch() {
 	if g.queue.Len() == 0 {
 		return
 	}
@@ -129,11 +129,11 @@ func (g *Gate) dispatch() {
 }
 
 // hasSlot reports whether one more call fits within the limit.
-func (g *Gate) hasSlot() bool { return g.limit == 0 || g.active < g.limit }
+func (g *Limiter) hasSlot() bool { return g.limit == 0 || g.active < g.limit }
 
 // next returns the call to admit next, and its class. byAge is set if the call was chosen for its
 // age, which happens only while a slot is free.
-func (g *Gate) next() (next *list.Element, class Priority, byAge bool) {
+func (g *Limiter) next() (next *list.Element, class Priority, byAge bool) {
 	if first := g.queue.Front(); g.hasSlot() && !g.byAge {
 		if c := first.Value.(*caller); time.Since(c.since) >= starvationAge {
 			return first, c.u.priority(), true
@@ -148,7 +148,7 @@ func (g *Gate) next() (next *list.Element, class Priority, byAge bool) {
 	return next, class, false
 }
 
-func (g *Gate) timerFired() {
+func (g *Limiter) timerFired() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.timer = nil
@@ -156,7 +156,7 @@ func (g *Gate) timerFired() {
 }
 
 // recheck admits calls whose priority has risen.
-func (g *Gate) recheck() {
+func (g *Limiter) recheck() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.dispatch()
@@ -164,7 +164,7 @@ func (g *Gate) recheck() {
 
 // wait returns how long c, of class p, must still wait. A negative result means until another call
 // ends.
-func (g *Gate) wait(c *caller, p Priority) time.Duration {
+func (g *Limiter) wait(c *caller, p Priority) time.Duration {
 	switch {
 	case g.hasSlot() || p == Resumed:
 		return 0
@@ -175,14 +175,14 @@ func (g *Gate) wait(c *caller, p Priority) time.Duration {
 }
 
 // leave ends a call.
-func (g *Gate) leave(c *caller) {
+func (g *Limiter) leave(c *caller) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.release(c)
 }
 
 // release frees the slot of c. g.mu must be held.
-func (g *Gate) release(c *caller) {
+func (g *Limiter) release(c *caller) {
 	g.active--
 	if c.p == Waiting {
 		g.readers--
@@ -191,7 +191,7 @@ func (g *Gate) release(c *caller) {
 }
 
 // record adjusts the limit according to the result of a call.
-func (g *Gate) record(err error) {
+func (g *Limiter) record(err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
@@ -204,7 +204,7 @@ func (g *Gate) record(err error) {
 
 // lower halves the limit, and closes the gate for the delay that the store requested. g.mu must be
 // held.
-func (g *Gate) lower(after time.Duration) {
+func (g *Limiter) lower(after time.Duration) {
 	now := time.Now()
 	if until := now.Add(min(after, maxRetryAfter)); until.After(g.closedUntil) {
 		g.closedUntil = until
@@ -224,7 +224,7 @@ func (g *Gate) lower(after time.Duration) {
 }
 
 // raise counts a response, and raises the limit after a round of responses. g.mu must be held.
-func (g *Gate) raise() {
+func (g *Limiter) raise() {
 	quiet := time.Since(g.throttled)
 	if quiet < reduceInterval {
 		return
@@ -242,24 +242,24 @@ func (g *Gate) raise() {
 	g.dispatch()
 }
 
-// WithGate passes calls to s through g; see [Gate]. Calls have class p unless their context sets a
+// WithLimiter passes calls to s through g; see [Limiter]. Calls have class p unless their context sets a
 // priority. A GetRange is in flight until its reader is closed.
-func WithGate(s Store, g *Gate, p Priority) Store {
+func WithLimiter(s Store, g *Limiter, p Priority) Store {
 	if g == nil {
 		return s
 	}
-	c := &gated{g: g, u: NewUrgency(p)}
+	c := &limitedStore{g: g, u: NewUrgency(p)}
 	c.around = around{s, c.pass}
 	return c
 }
 
-type gated struct {
+type limitedStore struct {
 	around
-	g *Gate
+	g *Limiter
 	u *Urgency
 }
 
-func (c *gated) pass(ctx context.Context, f func() error) error {
+func (c *limitedStore) pass(ctx context.Context, f func() error) error {
 	call, err := c.g.enter(ctx, urgencyOf(ctx, c.u))
 	if err != nil {
 		return err
@@ -270,7 +270,7 @@ func (c *gated) pass(ctx context.Context, f func() error) error {
 	return err
 }
 
-func (c *gated) GetRange(ctx context.Context, key string, off, n int64) (io.ReadCloser, error) {
+func (c *limitedStore) GetRange(ctx context.Context, key string, off, n int64) (io.ReadCloser, error) {
 	call, err := c.g.enter(ctx, urgencyOf(ctx, c.u))
 	if err != nil {
 		return nil, err
@@ -281,15 +281,15 @@ func (c *gated) GetRange(ctx context.Context, key string, off, n int64) (io.Read
 		c.g.leave(call)
 		return nil, err
 	}
-	return &gatedReader{ReadCloser: r, leave: sync.OnceFunc(func() { c.g.leave(call) })}, nil
+	return &limitedReader{ReadCloser: r, leave: sync.OnceFunc(func() { c.g.leave(call) })}, nil
 }
 
-type gatedReader struct {
+type limitedReader struct {
 	io.ReadCloser
 	leave func() // idempotent
 }
 
-func (r *gatedReader) Close() error {
+func (r *limitedReader) Close() error {
 	defer r.leave()
 	return r.ReadCloser.Close()
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestJudge(t *testing.T) {
+func TestEvaluate(t *testing.T) {
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	keeps := func(d time.Duration) Topic { return Topic{Name: "t", Retention: d, Known: true} }
 	month, unknown := Rule{After: 30 * Day}, Topic{Name: "t"}
@@ -28,12 +28,12 @@ func TestJudge(t *testing.T) {
 		"after the history":                  {month, keeps(22 * Day), ""},
 		"a distant date":                     {Rule{Date: now.Add(30 * Day)}, keeps(2 * Day), ""},
 	} {
-		loss, doubt := Judge([]Rule{c.rule}, []Topic{c.topic}, 7*Day, now)
+		loss, suspect := Evaluate([]Rule{c.rule}, []Topic{c.topic}, 7*Day, now)
 		got := ""
 		if len(loss.Topics) > 0 {
 			got += "loss"
 		}
-		if len(doubt.Topics) > 0 {
+		if len(suspect.Topics) > 0 {
 			got += "doubt"
 		}
 		if got != c.want {

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	lifecycleLoss  = "lifecycle-loss"
-	lifecycleDoubt = "lifecycle-doubt"
+	lifecycleLoss    = "lifecycle-loss"
+	lifecycleSuspect = "lifecycle-doubt"
 
 	topicRuleFix = "remove the rule, or make it act later than retention.ms plus retention.delete_grace and backup.keep_deleted"
 	archiveFix   = ", and restore the archived objects to a storage class with immediate access"
@@ -28,14 +28,14 @@ type lifecycleFacts struct {
 	keyDir    string
 }
 
-// judge returns the two risks, each with an empty Problem if it does not apply, and the memory of
+// evaluate returns the two risks, each with an empty Problem if it does not apply, and the memory of
 // the loss without its evidence.
-func (f lifecycleFacts) judge(now time.Time) (loss, doubt admin.Risk, memory lifecycle.Memory) {
+func (f lifecycleFacts) evaluate(now time.Time) (loss, suspect admin.Risk, memory lifecycle.SavedLoss) {
 	topics := f.topics
 	if f.unscanned != nil {
 		topics = append(slices.Clip(topics), *f.unscanned)
 	}
-	lost, doubted := lifecycle.Judge(f.rules, topics, f.history, now)
+	lost, suspected := lifecycle.Evaluate(f.rules, topics, f.history, now)
 	fix := topicRuleFix
 	if slices.ContainsFunc(f.rules, func(r lifecycle.Rule) bool { return r.Done }) {
 		fix += archiveFix
@@ -44,15 +44,15 @@ func (f lifecycleFacts) judge(now time.Time) (loss, doubt admin.Risk, memory lif
 	if !f.connected {
 		fix = "set kafka.bootstrap_servers, so that tierfs knows the retention of Kafka's topics; or " + fix
 	}
-	doubt = topicRisk(lifecycleDoubt, doubted, ", when they may still be needed", fix)
+	suspect = topicRisk(lifecycleSuspect, suspected, ", when they may still be needed", fix)
 
-	lostKeys, doubtedKeys := lifecycle.JudgeKeys(f.keyRules)
+	lostKeys, suspectedKeys := lifecycle.EvaluateKeys(f.keyRules)
 	fix = "remove the rule, or limit it to prefixes that do not include " + f.keyDir + "/"
 	loss = withKeyRules(loss, lostKeys, fix+archiveFix)
-	doubt = withKeyRules(doubt, doubtedKeys, fix)
-	memory = lifecycle.Remember(lost, f.topics)
+	suspect = withKeyRules(suspect, suspectedKeys, fix)
+	memory = lifecycle.SaveLoss(lost, f.topics)
 	memory.Problem = loss.Problem
-	return loss, doubt, memory
+	return loss, suspect, memory
 }
 
 func topicRisk(code string, f lifecycle.Finding, when, fix string) admin.Risk {

@@ -15,36 +15,36 @@ import (
 )
 
 // byUrgency are the classes that queue.
-var byUrgency = []objstore.Priority{objstore.Waiting, objstore.Pressed, objstore.Ordinary, objstore.Housekeeping}
+var byUrgency = []objstore.Priority{objstore.Waiting, objstore.DiskPressure, objstore.Ordinary, objstore.Housekeeping}
 
-// gated is a store behind a concurrency limiter. The test controls the store's hook.
-type gated struct {
+// limitedStore is a store behind a concurrency limiter. The test controls the store's hook.
+type limitedStore struct {
 	objstore.Store
-	t    *testing.T
-	bare *sim.Store
-	gate objstore.Gate
+	t       *testing.T
+	bare    *sim.Store
+	limiter objstore.Limiter
 }
 
-// behindGate runs a test with a fake clock.
-func behindGate(t *testing.T, test func(t *testing.T, g *gated)) {
+// behindLimiter runs a test with a fake clock.
+func behindLimiter(t *testing.T, test func(t *testing.T, g *limitedStore)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		g := &gated{t: t, bare: sim.New(sim.Options{})}
+		g := &limitedStore{t: t, bare: sim.New(sim.Options{})}
 		put(t, g.bare, "k", []byte("0123456789"))
-		g.Store = objstore.WithGate(g.bare, &g.gate, objstore.Ordinary)
+		g.Store = objstore.WithLimiter(g.bare, &g.limiter, objstore.Ordinary)
 		test(t, g)
 		g.bare.SetHook(nil)
 		if err := call(t.Context(), g, "head"); err != nil { // all finished callers have released their slots
 			t.Error(err)
 		}
-		if _, queued := g.gate.Limit(); queued != 0 {
+		if _, queued := g.limiter.Limit(); queued != 0 {
 			t.Errorf("%d calls are queued", queued)
 		}
 	})
 }
 
 // throttle makes the store return a throttling error while the given number of calls are in flight.
-func (g *gated) throttle(under int, after time.Duration) {
+func (g *limitedStore) throttle(under int, after time.Duration) {
 	g.t.Helper()
 	var all sync.WaitGroup
 	arrived := make(chan struct{})
@@ -61,15 +61,15 @@ func (g *gated) throttle(under int, after time.Duration) {
 	g.bare.SetHook(nil)
 }
 
-func (g *gated) wantLimit(want int) {
+func (g *limitedStore) wantLimit(want int) {
 	g.t.Helper()
-	if limit, _ := g.gate.Limit(); limit != want {
+	if limit, _ := g.limiter.Limit(); limit != want {
 		g.t.Errorf("the limit is %d, want %d", limit, want)
 	}
 }
 
 // reader opens an object.
-func (g *gated) reader(p objstore.Priority) (close func()) {
+func (g *limitedStore) reader(p objstore.Priority) (close func()) {
 	g.t.Helper()
 	r, err := g.GetRange(objstore.WithPriority(g.t.Context(), p), "k", 0, 10)
 	if err != nil {
@@ -80,8 +80,8 @@ func (g *gated) reader(p objstore.Priority) (close func()) {
 
 // Waiting calls are admitted strictly by priority, and in arrival order within a priority,
 // regardless of the operation.
-func TestGateOrder(t *testing.T) {
-	behindGate(t, func(t *testing.T, g *gated) {
+func TestLimiterOrder(t *testing.T) {
+	behindLimiter(t, func(t *testing.T, g *limitedStore) {
 		holds := g.reader(objstore.Waiting)
 		g.throttle(1, 0)
 		g.wantLimit(1)
@@ -110,7 +110,7 @@ func TestGateOrder(t *testing.T) {
 				synctest.Wait()
 			}
 		}
-		if _, queued := g.gate.Limit(); queued != len(ops)*len(byUrgency) || len(order) != 0 {
+		if _, queued := g.limiter.Limit(); queued != len(ops)*len(byUrgency) || len(order) != 0 {
 			t.Fatalf("%d calls wait, %v were let in", queued, order)
 		}
 		holds()
@@ -131,8 +131,8 @@ type (
 
 // Throttling sets the limit to half of the calls in flight, at most once a second. The limit grows
 // by one per round, and is removed when the store can handle the load.
-func TestGateLimit(t *testing.T) {
-	behindGate(t, func(t *testing.T, g *gated) {
+func TestLimiterLimit(t *testing.T) {
+	behindLimiter(t, func(t *testing.T, g *limitedStore) {
 		g.wantLimit(0)
 		g.throttle(32, 0) // all refused at once
 		g.wantLimit(16)
@@ -171,10 +171,10 @@ func TestGateLimit(t *testing.T) {
 }
 
 // No call starts before the store's Retry-After has passed, unless that value is unreasonable.
-func TestGateRetryAfter(t *testing.T) {
-	for said, want := range map[time.Duration]time.Duration{7 * time.Second: 7 * time.Second, 24 * time.Hour: time.Minute} {
-		behindGate(t, func(t *testing.T, g *gated) {
-			g.throttle(1, said)
+func TestLimiterRetryAfter(t *testing.T) {
+	for retryAfter, want := range map[time.Duration]time.Duration{7 * time.Second: 7 * time.Second, 24 * time.Hour: time.Minute} {
+		behindLimiter(t, func(t *testing.T, g *limitedStore) {
+			g.throttle(1, retryAfter)
 			began := time.Now()
 			for _, p := range []objstore.Priority{objstore.Resumed, objstore.Waiting, objstore.Housekeeping} {
 				if err := call(objstore.WithPriority(t.Context(), p), g, "get"); err != nil {
@@ -189,9 +189,9 @@ func TestGateRetryAfter(t *testing.T) {
 }
 
 // A canceled call leaves the queue immediately, without affecting the others.
-func TestGateIsLeftAtOnce(t *testing.T) {
+func TestLimiterCanceledCall(t *testing.T) {
 	for _, after := range []time.Duration{0, 30 * time.Second} {
-		behindGate(t, func(t *testing.T, g *gated) {
+		behindLimiter(t, func(t *testing.T, g *limitedStore) {
 			if after == 0 {
 				defer g.reader(objstore.Waiting)()
 			}
@@ -216,8 +216,8 @@ func TestGateIsLeftAtOnce(t *testing.T) {
 }
 
 // A call whose priority is raised while it waits overtakes the calls that were ahead of it.
-func TestGateRaise(t *testing.T) {
-	behindGate(t, func(t *testing.T, g *gated) {
+func TestLimiterRaise(t *testing.T) {
+	behindLimiter(t, func(t *testing.T, g *limitedStore) {
 		first, long := g.reader(objstore.Waiting), g.reader(objstore.Resumed)
 		g.throttle(1, 0)
 		var mu sync.Mutex
@@ -239,9 +239,9 @@ func TestGateRaise(t *testing.T) {
 		}
 		filling := queue("filled", objstore.Ordinary)
 		upload := queue("uploaded", objstore.Ordinary)
-		queue("pressed", objstore.Pressed)
+		queue("pressed", objstore.DiskPressure)
 		last := queue("deleted", objstore.Housekeeping)
-		upload.Raise(objstore.Pressed)
+		upload.Raise(objstore.DiskPressure)
 		upload.Raise(objstore.Ordinary) // has no effect
 		last.Raise(objstore.Ordinary)
 		first() // a reader may go before all others again, but there is none
@@ -265,8 +265,8 @@ func TestGateRaise(t *testing.T) {
 
 // A broken download resumes even though other calls are queued, because they may be waiting for a
 // resource that its reader has.
-func TestGateGoesOn(t *testing.T) {
-	behindGate(t, func(t *testing.T, g *gated) {
+func TestLimiterResumesDownload(t *testing.T) {
+	behindLimiter(t, func(t *testing.T, g *limitedStore) {
 		s := objstore.WithRetry(g, objstore.RetryOptions{})
 		body, err := s.GetRange(objstore.WithPriority(t.Context(), objstore.Housekeeping), "k", 0, 10)
 		if err != nil {
@@ -306,13 +306,13 @@ func TestGateGoesOn(t *testing.T) {
 
 // Forty callers use a store that accepts four concurrent calls. No call fails, few are throttled,
 // and afterwards the limit is removed.
-func TestGateBehindRetries(t *testing.T) {
+func TestLimiterBehindRetries(t *testing.T) {
 	refusals := map[bool]int{}
 	for _, with := range []bool{false, true} {
-		behindGate(t, func(t *testing.T, g *gated) {
+		behindLimiter(t, func(t *testing.T, g *limitedStore) {
 			o := objstore.Options{Retry: objstore.RetryOptions{Total: time.Hour}}
 			if with {
-				o.Gate = &g.gate
+				o.Gate = &g.limiter
 			}
 			s := objstore.Decorate(g.bare, o)
 			var mu sync.Mutex

@@ -17,7 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/daemon"
 )
 
-func (p *program) plantCommand() *cobra.Command {
+func (p *program) seedCommand() *cobra.Command {
 	var what mountctl.SeedSelection
 	var number uint32
 	cmd := &cobra.Command{
@@ -62,7 +62,7 @@ seeded partition, tierfs removes that partition again. See docs/replicas.md.`,
 			if err != nil {
 				return err
 			}
-			return interruptible(cmd.Context(), func(ctx context.Context) error { return p.plant(ctx, point, what) })
+			return interruptible(cmd.Context(), func(ctx context.Context) error { return p.seed(ctx, point, what) })
 		},
 	}
 	cmd.Flags().StringVar(&what.Plan, "reassignment", "", "seed all partitions that the kafka-reassign-partitions.sh plan in `FILE` assigns to this broker")
@@ -87,12 +87,12 @@ func checkSelection(what mountctl.SeedSelection) error {
 	return nil
 }
 
-func (p *program) plant(ctx context.Context, point string, what mountctl.SeedSelection) error {
-	client, below, err := admin.Connect(p.runDir, point)
+func (p *program) seed(ctx context.Context, point string, what mountctl.SeedSelection) error {
+	client, subpath, err := admin.Connect(p.runDir, point)
 	if err != nil {
 		return err
 	}
-	if below != "" {
+	if subpath != "" {
 		return exitcode.Usage(fmt.Errorf("%s is inside a mount; name the mount point itself", point))
 	}
 	request, err := what.Request(point)
@@ -104,7 +104,7 @@ func (p *program) plant(ctx context.Context, point string, what mountctl.SeedSel
 		return nil
 	}
 	bar := p.progress("seeding", progressbar.OptionShowBytes(false))
-	result, err := client.Plant(ctx, request, func(s admin.Progress) { showProgress(bar, s.Done, s.Total) })
+	result, err := client.Seed(ctx, request, func(s admin.Progress) { showProgress(bar, s.Done, s.Total) })
 	if err = errors.Join(err, bar.Exit()); err != nil {
 		return err
 	}
@@ -117,7 +117,7 @@ func (p *program) plant(ctx context.Context, point string, what mountctl.SeedSel
 
 // printSeeded prints the outcome for each partition. It returns an error if any partition was
 // refused.
-func (p *program) printSeeded(result admin.PlantResult, what mountctl.SeedSelection) error {
+func (p *program) printSeeded(result admin.SeedResult, what mountctl.SeedSelection) error {
 	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "PARTITION\tSEGMENTS\tSIZE\tTHE BROKER COPIES FROM OFFSET\tSOURCE VOLUMES")
 	refused := 0

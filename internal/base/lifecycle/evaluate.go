@@ -15,12 +15,12 @@ type Topic struct {
 // Finding names the topics that rules endanger, and the rules. Both lists are sorted.
 type Finding struct{ Topics, Rules []string }
 
-// Judge compares rules with the retention of topics. history is how long objects stay in the store
+// Evaluate compares rules with the retention of topics. history is how long objects stay in the store
 // after Kafka has deleted their records.
 //
 // A rule that acts before a topic's retention ends is a loss. It is a doubt if the retention is
 // unknown, if the rule may not apply, or if the rule only shortens the history.
-func Judge(rules []Rule, topics []Topic, history time.Duration, now time.Time) (loss, doubt Finding) {
+func Evaluate(rules []Rule, topics []Topic, history time.Duration, now time.Time) (loss, suspect Finding) {
 	for _, r := range rules {
 		after := r.After
 		text := r.String()
@@ -32,11 +32,11 @@ func Judge(rules []Rule, topics []Topic, history time.Duration, now time.Time) (
 			case r.Done, t.Known && after < t.Retention && !r.Conditional:
 				loss.add(t.Name, text)
 			case !t.Known, after-history <= t.Retention:
-				doubt.add(t.Name, text)
+				suspect.add(t.Name, text)
 			}
 		}
 	}
-	return loss.sorted(), doubt.sorted()
+	return loss.sorted(), suspect.sorted()
 }
 
 func (f *Finding) add(topic, rule string) {
@@ -49,19 +49,19 @@ func (f Finding) sorted() Finding {
 	return Finding{slices.Compact(f.Topics), slices.Compact(f.Rules)}
 }
 
-// JudgeKeys judges the rules that match key objects, which are needed for ever. It returns sorted
+// EvaluateKeys judges the rules that match key objects, which are needed for ever. It returns sorted
 // descriptions of the rules.
 //
 // A key object that is archived already is a loss. Any other rule is a doubt: a running mount
 // restores a deleted key object, and a transition often spares objects that are so small.
-func JudgeKeys(rules []Rule) (loss, doubt []string) {
+func EvaluateKeys(rules []Rule) (loss, suspect []string) {
 	for _, r := range rules {
 		if r.Done {
 			loss = append(loss, r.String())
 		} else {
-			doubt = append(doubt, r.String())
+			suspect = append(suspect, r.String())
 		}
 	}
-	slices.Sort(doubt)
-	return slices.Compact(loss), slices.Compact(doubt)
+	slices.Sort(suspect)
+	return slices.Compact(loss), slices.Compact(suspect)
 }

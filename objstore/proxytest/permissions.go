@@ -12,11 +12,11 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// CheckRights checks that the permissions listed in a document are sufficient for a store, and that
+// CheckPermissions checks that the permissions listed in a document are sufficient for a store, and that
 // a probe names each missing permission. The proxy denies every request whose permission is not
 // listed. need returns the permission that a request requires, and deny responds as the server
 // would.
-func (p *Proxy) CheckRights(t *testing.T, s objstore.Store, document string, name *regexp.Regexp, need func(*http.Request) string, deny http.HandlerFunc) {
+func (p *Proxy) CheckPermissions(t *testing.T, s objstore.Store, document string, name *regexp.Regexp, need func(*http.Request) string, deny http.HandlerFunc) {
 	t.Helper()
 	text, err := os.ReadFile(document)
 	if err != nil {
@@ -25,7 +25,7 @@ func (p *Proxy) CheckRights(t *testing.T, s objstore.Store, document string, nam
 	all := name.FindAllString(string(text), -1)
 	probe := func(without string) error {
 		p.SetFault(func(w http.ResponseWriter, r *http.Request) bool {
-			if right := need(r); right == without || !slices.Contains(all, right) {
+			if permission := need(r); permission == without || !slices.Contains(all, permission) {
 				deny(w, r)
 				return true
 			}
@@ -43,8 +43,8 @@ func (p *Proxy) CheckRights(t *testing.T, s objstore.Store, document string, nam
 			if !errors.Is(err, objstore.ErrAuth) {
 				t.Fatalf("without %s: %v", without, err)
 			}
-			for _, right := range all {
-				if strings.Contains(err.Error(), right) != (right == without) {
+			for _, permission := range all {
+				if strings.Contains(err.Error(), permission) != (permission == without) {
 					t.Errorf("without %s: %v", without, err)
 				}
 			}

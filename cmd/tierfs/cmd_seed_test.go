@@ -20,7 +20,7 @@ func newClusterWorld(t *testing.T, node int, further ...string) *world {
 	w.write("orders-0/leader-epoch-checkpoint", []byte("0\n1\n0 0\n"))
 	checkpoint := fmt.Sprintf("0\n%d\norders 0 1000000\n", 1+len(further))
 	for _, name := range further {
-		if err := os.CopyFS(filepath.Join(w.source, name), os.DirFS(filepath.Join(w.source, "orders-0"))); err != nil {
+		if err := os.CopyFS(filepath.Join(w.backingDir, name), os.DirFS(filepath.Join(w.backingDir, "orders-0"))); err != nil {
 			t.Fatal(err)
 		}
 		dash := strings.LastIndexByte(name, '-')
@@ -31,25 +31,25 @@ func newClusterWorld(t *testing.T, node int, further ...string) *world {
 	return w
 }
 
-// mountDescribed leaves a running mount whose sealed segments and manifests are all in the store.
-func (w *world) mountDescribed() {
+// mountWithManifests leaves a running mount whose sealed segments and manifests are all in the store.
+func (w *world) mountWithManifests() {
 	w.t.Helper()
 	w.mount()
-	w.must("evict", "--all", w.source)
+	w.must("evict", "--all", w.backingDir)
 	w.stop() // writes the manifests
 	w.mount()
-	w.must("evict", "--all", w.source) // waits until the volume is claimed
+	w.must("evict", "--all", w.backingDir) // waits until the volume is claimed
 }
 
-// TestPlant checks that a pattern, a partition number, a plan and names each seed exactly the
+// TestSeed checks that a pattern, a partition number, a plan and names each seed exactly the
 // partitions that they select, and which selections fail.
-func TestPlant(t *testing.T) {
+func TestSeed(t *testing.T) {
 	others := []string{"clicks-0", "clicks-1", "orders-1", "orders-10", "orders-eu-0", "orders-eu-1", "views-0", "views-1"}
 	from, w := newClusterWorld(t, 1, others...), newClusterWorld(t, 2)
-	from.mountDescribed()
+	from.mountWithManifests()
 	w.store = from.store
 	w.mount()
-	lock, err := os.Create(filepath.Join(w.source, ".lock")) // a running broker keeps it open
+	lock, err := os.Create(filepath.Join(w.backingDir, ".lock")) // a running broker keeps it open
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +62,7 @@ func TestPlant(t *testing.T) {
 	}
 
 	const first = "/00000000000000000000.log"
-	var planted []string
+	var seeded []string
 	for _, step := range []struct {
 		args   []string
 		code   int
@@ -83,23 +83,23 @@ func TestPlant(t *testing.T) {
 		{[]string{"clicks-0", "orders-eu-0"}, 0, "seeded 2 partitions\nnext:", []string{"clicks-0", "orders-eu-0"}},
 		{[]string{"clicks-0", "clicks-1", "none-0"}, 1, "2 of 3 partitions", []string{"clicks-1"}},
 	} {
-		r := w.run(append([]string{"plant", w.source}, step.args...)...)
+		r := w.run(append([]string{"plant", w.backingDir}, step.args...)...)
 		if r.code != step.code || !strings.Contains(r.stdout+r.stderr, step.says) {
 			t.Fatalf("%q: got %+v, want status %d and %q", step.args, r, step.code, step.says)
 		}
-		planted = append(planted, step.plants...)
+		seeded = append(seeded, step.plants...)
 		for _, name := range others {
-			got, err := os.ReadFile(filepath.Join(w.source, name+first))
-			if want := slices.Contains(planted, name); want != (err == nil) || want && !bytes.Equal(got, from.logs["orders-0"+first]) {
-				t.Fatalf("%q: %s has %d bytes, %v; planted should be %q", step.args, name, len(got), err, planted)
+			got, err := os.ReadFile(filepath.Join(w.backingDir, name+first))
+			if want := slices.Contains(seeded, name); want != (err == nil) || want && !bytes.Equal(got, from.logs["orders-0"+first]) {
+				t.Fatalf("%q: %s has %d bytes, %v; planted should be %q", step.args, name, len(got), err, seeded)
 			}
 		}
 	}
 }
 
-// TestPlantUsage checks that a command line that selects no partitions, or selects them in two
+// TestSeedUsage checks that a command line that selects no partitions, or selects them in two
 // ways, is refused before tierfs looks for a mount.
-func TestPlantUsage(t *testing.T) {
+func TestSeedUsage(t *testing.T) {
 	for args, want := range map[string]string{
 		"":                              "select the partitions",
 		"--limit 5 orders-0":            "--limit",
