@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/deletion"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
@@ -30,15 +31,7 @@ const (
 // tombstone turns the marker of a local segment into the tombstone of its upload, as a mount does
 // before the first change to an uploaded segment.
 func (r *repairer) tombstone(dir int, name string, rec marker.Marker) error {
-	return r.step("bury", func() error {
-		if err := sys.Rename(dir, name, r.tombstones, backing.UploadFile(rec), 0); err != nil {
-			return err
-		}
-		if err := durable.SyncDir(r.tombstones); err != nil {
-			return err
-		}
-		return durable.SyncDir(dir)
-	})
+	return r.step("bury", func() error { return deletion.MoveMarker(dir, name, r.tombstones, backing.UploadFile(rec)) })
 }
 
 // dropDamaged removes the unreadable marker of a local segment.

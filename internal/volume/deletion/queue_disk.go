@@ -50,25 +50,28 @@ func (q *Queue) Load(found func(inode handle.Handle, rec marker.Marker)) error {
 	return nil
 }
 
-// MoveMarker durably turns the marker file name in dir into the tombstone of its upload. It takes
-// a single rename, and so works on a full disk. step is the name of the crash point.
+// MoveMarker runs [MoveMarker] as the durable step with this name, and queues the tombstone.
 func (q *Queue) MoveMarker(step string, dir int, name string, rec marker.Marker) error {
-	return q.addAfter(step, rec, func(tombstone string) error {
-		err := sys.Rename(dir, name, q.opt.Dir, tombstone, 0)
-		if errors.Is(err, unix.ENOENT) { // an earlier attempt may have failed after the rename
-			var st unix.Stat_t
-			if sys.Stat(q.opt.Dir, tombstone, &st) == nil {
-				err = nil
-			}
+	return q.addAfter(step, rec, func(tombstone string) error { return MoveMarker(dir, name, q.opt.Dir, tombstone) })
+}
+
+// MoveMarker durably turns the marker file name in dir into the file tombstone in the directory
+// tombstones. It takes a single rename, and so works on a full disk.
+func MoveMarker(dir int, name string, tombstones int, tombstone string) error {
+	err := sys.Rename(dir, name, tombstones, tombstone, 0)
+	if errors.Is(err, unix.ENOENT) { // an earlier attempt may have failed after the rename
+		var st unix.Stat_t
+		if sys.Stat(tombstones, tombstone, &st) == nil {
+			err = nil
 		}
-		if err != nil {
-			return err
-		}
-		if err := durable.SyncDir(q.opt.Dir); err != nil {
-			return err
-		}
-		return durable.SyncDir(dir)
-	})
+	}
+	if err != nil {
+		return err
+	}
+	if err := durable.SyncDir(tombstones); err != nil {
+		return err
+	}
+	return durable.SyncDir(dir)
 }
 
 // CopyMarker durably writes a tombstone for an upload whose marker file stays in place for now.
