@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/store/share"
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -63,6 +64,8 @@ func (r *repairer) repairSharedUpload(dir int, f Finding) (done string, repaired
 		return "the object is intact: a second read shows that the first read was damaged in transit", true, nil
 	case condition == remote.Usable:
 		return "", false, nil
+	case evicted && r.isBeingDeleted(path.Dir(f.Path)): // a restore would take a new reference for a new replica
+		return "", false, nil
 	case evicted:
 		done, err = r.switchCopy(dir, name, copies, rec, condition)
 	default:
@@ -73,6 +76,15 @@ func (r *repairer) repairSharedUpload(dir int, f Finding) (done string, repaired
 	}
 	r.replaced[f.Path] = true
 	return done, true, nil
+}
+
+// isBeingDeleted reports whether the broker has renamed the directory at in order to delete it.
+func (r *repairer) isBeingDeleted(at string) bool {
+	if r.Rules == nil {
+		return false
+	}
+	_, reason := r.Rules.Classify(at)
+	return reason == layout.Deleted
 }
 
 // verify calls [remote.Copies.Verify], and reports a repair if that marks the upload as damaged. at

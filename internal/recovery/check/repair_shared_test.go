@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -92,6 +93,40 @@ func TestRepairWithTwoReferences(t *testing.T) {
 	d.write(d.name(0, ".remote"), "junk")
 	if result, found, repaired, err := d.repair(nil); err != nil || result.Findings > 0 || len(repaired) != 1 {
 		t.Errorf("found %q, repaired %q, %v", found, repaired, err)
+	}
+}
+
+// A directory that the broker is deleting does not switch to another copy. A restore would conclude
+// from the new reference that the volume has the partition again.
+func TestRepairSwitchesCopyUnlessDeleted(t *testing.T) {
+	for dir, want := range map[string]bool{"orders-0": true, "orders-0.0123456789abcdef0123456789abcdef-delete": false} {
+		t.Run(dir, func(t *testing.T) {
+			d, reg := newShared(t)
+			lost := reg.Key(d.markers[0], ".log")
+			info, err := d.store.Head(t.Context(), lost)
+			d.do(err)
+			other := d.markers[0]
+			other.UploadID = marker.NewUploadID()
+			info.Metadata["uploadid"] = other.UploadID.String()
+			d.do(d.store.Put(t.Context(), reg.Key(other, ".log"), objstore.BytesBody(d.logs[0]), objstore.PutOptions{Metadata: info.Metadata}))
+			d.putBytes(reg.Key(other, ".index"), d.indexes[0])
+			d.putBytes(sharekey.Stem(reg.Stem(other)).Ref(marker.NewRefID()), []byte(`{"volume":"p/other"}`))
+			d.delete(lost)
+			if dir != "orders-0" {
+				d.do(os.Rename(d.partition, filepath.Join(d.path, dir)))
+			}
+			before := d.store.Keys()
+
+			_, found, repaired, err := d.repair(nil)
+			d.do(err)
+			now, err := marker.Read(d.open(filepath.Join(d.path, dir)), segment.FormatBaseOffset(other.Start)+".remote")
+			d.do(err)
+			switched := now.UploadID == other.UploadID
+			referenced := !slices.Equal(before, d.store.Keys())
+			if switched != want || referenced != want || (len(found) == 0) != want {
+				t.Errorf("switched is %t, and referenced is %t; found %q, repaired %q", switched, referenced, found, repaired)
+			}
+		})
 	}
 }
 
