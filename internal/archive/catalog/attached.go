@@ -98,7 +98,7 @@ func (c *Catalog) withShift(ctx context.Context, reg storefmt.Registration, rec 
 		reg.Shift = remote.ShiftOf(info.Metadata)
 		ok = err == nil
 	}
-	if unreadable(err) {
+	if objread.IsObjectFault(err) {
 		err = nil
 	}
 	return reg, ok, err

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -169,7 +170,7 @@ func (l *Log) compactedValue(ctx context.Context, s *Segment) (string, error) {
 		return *value, nil
 	}
 	info, err := l.c.opt.Store.Head(ctx, s.Copies[0].stem+storefmt.LogSuffix)
-	if err != nil && !unreadable(err) {
+	if err != nil && !objread.IsObjectFault(err) {
 		return "", err
 	}
 	value := info.Metadata[storefmt.CompactedKey]

@@ -11,6 +11,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
@@ -164,7 +165,7 @@ func (l *Log) readSidecars(ctx context.Context, c *Copy) (map[string][]byte, err
 			continue
 		}
 		files[s.suffix], err = c.segment().ReadSidecar(ctx, l.c.opt.Store, s.suffix, s.size)
-		if unreadable(err) {
+		if objread.IsObjectFault(err) {
 			return nil, bad(s.suffix, err)
 		} else if err != nil {
 			return nil, err
@@ -198,7 +199,7 @@ func sidecarSuffixes() []string {
 func (l *Log) Read(ctx context.Context, s *Segment, use func(io.Reader) error) error {
 	for _, c := range s.Copies {
 		err := l.readCopy(ctx, c, use)
-		if !unreadable(err) && !errors.Is(err, errDigest) && !errors.Is(err, kafkalog.ErrCorrupt) {
+		if !objread.IsObjectFault(err) && !errors.Is(err, errDigest) && !errors.Is(err, kafkalog.ErrCorrupt) {
 			return err
 		}
 		l.reject(c, err)

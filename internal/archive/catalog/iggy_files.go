@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/iggylog"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -63,7 +64,7 @@ func (l *Log) StartFile(ctx context.Context, s *Segment, rec marker.Marker, inde
 	switch {
 	case err == nil:
 		return content, nil
-	case unreadable(log.failed) || log.failed == nil && damaged(err) && c.verified():
+	case objread.IsObjectFault(log.failed) || log.failed == nil && damaged(err) && c.verified():
 		l.reject(c, err)
 		return nil, fmt.Errorf("offsets %d to %d: %w", s.Start, s.End, ErrUnusable)
 	case log.failed != nil:

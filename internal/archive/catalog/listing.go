@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
@@ -168,7 +169,7 @@ func (u *upload) addShared(k sharekey.Key, o objstore.Info) {
 func (c *Catalog) topicOf(ctx context.Context, u *upload) (string, error) {
 	if u.topic == nil {
 		info, err := c.opt.Store.Head(ctx, u.stem+storefmt.LogSuffix)
-		if err != nil && !unreadable(err) {
+		if err != nil && !objread.IsObjectFault(err) {
 			return "", err
 		}
 		u.topic = new(info.Metadata[layout.TopicIDKey])

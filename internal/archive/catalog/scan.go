@@ -9,6 +9,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/marker"
@@ -78,7 +79,7 @@ func (inv *inventory) scanRun(ctx context.Context, run []*Segment) error {
 	epochs, err := epochsOf(objects)
 	switch {
 	case err == nil:
-	case !unreadable(err) && !errors.Is(err, segment.ErrTorn) && !errors.Is(err, segment.ErrNotBatch) && !errors.Is(err, io.ErrUnexpectedEOF):
+	case !objread.IsObjectFault(err) && !errors.Is(err, segment.ErrTorn) && !errors.Is(err, segment.ErrNotBatch) && !errors.Is(err, io.ErrUnexpectedEOF):
 		return fmt.Errorf("read the leader epochs: %w", err)
 	case len(run) > 1: // find the unreadable segments
 		return cmp.Or(inv.scanRun(ctx, run[:len(run)/2]), inv.scanRun(ctx, run[len(run)/2:]))

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/marker"
@@ -115,7 +116,7 @@ func (l *Log) sidecarsOf(ctx context.Context, u *upload) ([]sidecar, error) {
 		return u.sidecars, nil
 	}
 	info, err := l.c.opt.Store.Head(ctx, u.stem+storefmt.SidecarSuffix)
-	if unreadable(err) {
+	if objread.IsObjectFault(err) {
 		return nil, nil
 	}
 	return []sidecar{{storefmt.SidecarSuffix, info.Size}}, err

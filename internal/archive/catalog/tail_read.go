@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
@@ -112,7 +113,7 @@ func (r *tailReader) readPiece(ctx context.Context, p *part) error {
 		fallthrough
 	case errors.Is(err, objstore.ErrArchived):
 		r.log.rejectKey(p.pack(), fmt.Errorf("%s: %w", p.pack(), err))
-	case unreadable(err), errors.Is(err, tail.ErrCorrupt), errors.Is(err, kafkalog.ErrCorrupt):
+	case objread.IsObjectFault(err), errors.Is(err, tail.ErrCorrupt), errors.Is(err, kafkalog.ErrCorrupt):
 		r.log.rejectKey(p.name(), fmt.Errorf("%s: %w", p.pack(), err))
 	default:
 		return err

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 )
@@ -98,7 +99,7 @@ func (c *Catalog) fullPath(ctx context.Context, dir, stem string) (string, error
 		return cmp.Or(name.(string), dir+unknownSuffix), nil
 	}
 	info, err := c.opt.Store.Head(ctx, stem+storefmt.LogSuffix)
-	if err != nil && !unreadable(err) {
+	if err != nil && !objread.IsObjectFault(err) {
 		return "", err
 	}
 	name, _, _ := partitionName(info.Metadata[storefmt.PartitionNameKey])

@@ -9,6 +9,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/marker"
@@ -88,7 +89,7 @@ func (inv *inventory) rescueMarked(ctx context.Context) error {
 		})
 		if err == nil {
 			s.Copies = append(s.Copies, c)
-		} else if !unreadable(err) && !errors.Is(err, errDigest) {
+		} else if !objread.IsObjectFault(err) && !errors.Is(err, errDigest) {
 			return err
 		}
 	}

@@ -195,7 +195,7 @@ func (v *Volume) noteActivity(t time.Time) {
 // readOwner reads the owner object and the heartbeat that belongs to it.
 func (c *Catalog) readOwner(ctx context.Context, v *Volume, state map[string]objstore.Info) error {
 	info, b, err := objread.Small(ctx, c.opt.Store, storefmt.OwnerKey("", v.dir), storefmt.MaxOwnerSize)
-	if err != nil && !unreadable(err) {
+	if err != nil && !objread.IsObjectFault(err) {
 		return err
 	}
 	v.Owner, err = storefmt.ParseOwner(b)
@@ -300,7 +300,7 @@ func readManifest[M storefmt.Manifest | storefmt.VolumeManifest | storefmt.Final
 		return nil, nil, nil
 	case errors.Is(err, storefmt.ErrNewerManifest):
 		kind = Unsupported
-	case !errors.Is(err, storefmt.ErrManifest) && !unreadable(err):
+	case !errors.Is(err, storefmt.ErrManifest) && !objread.IsObjectFault(err):
 		return nil, nil, err
 	}
 	problem := PartitionFinding(kind, "", "%s cannot be used: %v", o.Key, err)
@@ -313,16 +313,10 @@ func readSmall(ctx context.Context, s objstore.Store, o objstore.Info, limit int
 		return nil, nil
 	}
 	b, err := objread.All(ctx, s, o.Key, o.Size)
-	if unreadable(err) {
+	if objread.IsObjectFault(err) {
 		return nil, nil
 	}
 	return b, err
-}
-
-// unreadable reports whether an error concerns one object, and would persist after a retry.
-func unreadable(err error) bool {
-	return errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrRange) || errors.Is(err, objstore.ErrArchived) ||
-		errors.Is(err, objstore.ErrChecksum)
 }
 
 // properties parses words of the form key=value. A later word overrides an earlier one.

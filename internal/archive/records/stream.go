@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
@@ -142,9 +143,8 @@ func (s *stream) report(bad *catalog.Segment, cause error) {
 
 // isObjectError reports whether an error concerns one copy of a segment, and not the whole store.
 func isObjectError(err error) bool {
-	return errors.As(err, new(tooLargeError)) || slices.ContainsFunc([]error{
-		errDamaged, objstore.ErrNotFound, objstore.ErrRange, objstore.ErrArchived, objstore.ErrChecksum, remote.ErrNewerObject,
-	}, func(target error) bool { return errors.Is(err, target) })
+	return objread.IsObjectFault(err) || errors.Is(err, errDamaged) || errors.Is(err, remote.ErrNewerObject) ||
+		errors.As(err, new(tooLargeError))
 }
 
 func explain(err error) error {

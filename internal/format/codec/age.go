@@ -15,6 +15,7 @@ import (
 	"golang.org/x/crypto/chacha20poly1305"
 
 	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -159,10 +160,8 @@ func OpenEncrypted(ctx context.Context, keys keyring.Keys, read ReadFunc, stored
 // lookupError keeps a fault of a key's object from being taken for one of the encrypted object, which
 // a caller might then skip, replace or mark as damaged.
 func lookupError(err error) error {
-	for _, fault := range []error{objstore.ErrNotFound, objstore.ErrRange, objstore.ErrShort, objstore.ErrChecksum, objstore.ErrArchived} {
-		if errors.Is(err, fault) {
-			return fmt.Errorf("%w: the store's key objects cannot be read: %v", keyring.ErrKey, err)
-		}
+	if objread.IsObjectFault(err) || errors.Is(err, objstore.ErrShort) {
+		return fmt.Errorf("%w: the store's key objects cannot be read: %v", keyring.ErrKey, err)
 	}
 	return err
 }

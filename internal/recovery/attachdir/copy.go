@@ -105,10 +105,8 @@ func (d *directory) metadataOf(original objstore.Info, to remote.Segment) map[st
 
 // asDamage marks an error that concerns one object, and would persist after a retry.
 func asDamage(err error) error {
-	for _, target := range []error{objstore.ErrNotFound, objstore.ErrRange, objstore.ErrArchived, objstore.ErrChecksum} {
-		if errors.Is(err, target) {
-			return fmt.Errorf("%w: %v", errDamaged, err)
-		}
+	if objread.IsObjectFault(err) {
+		return fmt.Errorf("%w: %v", errDamaged, err)
 	}
 	return err
 }

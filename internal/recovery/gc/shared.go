@@ -117,10 +117,8 @@ func (r *reference) read(ctx context.Context, s objstore.Store) error {
 // unlessUnreadable returns nil for an error that concerns one object and would persist after a
 // retry.
 func unlessUnreadable(err error) error {
-	for _, target := range []error{objstore.ErrNotFound, objstore.ErrRange, objstore.ErrArchived, objstore.ErrChecksum} {
-		if errors.Is(err, target) {
-			return nil
-		}
+	if objread.IsObjectFault(err) {
+		return nil
 	}
 	return err
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
@@ -76,7 +77,7 @@ func (s Segment) Original(ctx context.Context, store objstore.Store) (o Original
 		if IsEncrypted(s.Marker) {
 			_, err = s.Reader(store).open(ctx, store)
 		}
-		if isObjectFault(err) { // the keys that are loaded may still match
+		if objread.IsObjectFault(err) { // the keys that are loaded may still match
 			return o, len(keyring.Of(store).Loaded()) > 0, nil
 		}
 		return o, err == nil, err
@@ -85,7 +86,7 @@ func (s Segment) Original(ctx context.Context, store objstore.Store) (o Original
 	served := s.Shift.Writer(hash)
 	stored, err := s.Reader(store).copyTo(ctx, served)
 	switch {
-	case isObjectFault(err):
+	case objread.IsObjectFault(err):
 		return o, false, nil
 	case err != nil:
 		return o, false, err

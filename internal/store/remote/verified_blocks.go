@@ -2,12 +2,12 @@ package remote
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"sync/atomic"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -55,7 +55,7 @@ func (v *verifiedBlocks) loadChecksums(ctx context.Context) (*segment.BlockCheck
 		return sums, nil
 	}
 	raw, err := v.readPart(ctx, v.store, v.Segment.blockChecksums())
-	if err != nil && !isObjectFault(err) {
+	if err != nil && !objread.IsObjectFault(err) {
 		return nil, err
 	}
 	sums, err := segment.ParseBlockChecksums(raw, v.Marker.Size, v.Marker.LogHash)
@@ -71,12 +71,6 @@ func (v *verifiedBlocks) loadChecksums(ctx context.Context) (*segment.BlockCheck
 	}
 	v.checksums.Store(sums)
 	return sums, nil
-}
-
-// isObjectFault reports whether a read failed because of its object, while the store is reachable.
-func isObjectFault(err error) bool {
-	return errors.Is(err, objstore.ErrChecksum) || errors.Is(err, objstore.ErrNotFound) ||
-		errors.Is(err, objstore.ErrArchived) || errors.Is(err, objstore.ErrRange)
 }
 
 // blockReader verifies the whole blocks in body, and returns their bytes from the position from on.

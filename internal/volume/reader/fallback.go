@@ -100,6 +100,8 @@ func HasBadBytes(err error) bool {
 }
 
 // IsUploadFault reports whether a read failed because of its upload, while the store is reachable.
+// Unlike objread.IsObjectFault, it ignores a checksum error that the store itself reports, because
+// the read policy retries after that error.
 func IsUploadFault(err error) bool {
 	return HasBadBytes(err) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrArchived) || errors.Is(err, objstore.ErrRange)
 }

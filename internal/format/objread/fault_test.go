@@ -1,0 +1,33 @@
+package objread_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"testing"
+
+	"github.com/tierfs/tierfs/internal/format/codec"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+func TestIsObjectFault(t *testing.T) {
+	for want, errs := range map[bool][]error{
+		true: {objstore.ErrNotFound, objstore.ErrArchived, objstore.ErrRange, objstore.ErrChecksum, codec.ErrCorrupt},
+		false: {
+			nil, context.Canceled, context.DeadlineExceeded, io.EOF, io.ErrUnexpectedEOF,
+			objstore.ErrTransient, objstore.ErrThrottled, objstore.ErrShort,
+			objstore.ErrAuth, objstore.ErrConfig, keyring.ErrKey,
+			objstore.ErrUnsupported, objstore.ErrInvalid, objstore.ErrExists, objstore.ErrTooLarge,
+		},
+	} {
+		for _, bare := range errs {
+			for _, err := range []error{bare, fmt.Errorf("read k: %w", bare)} {
+				if got := objread.IsObjectFault(err); got != want {
+					t.Errorf("IsObjectFault(%v) = %v, want %v", err, got, want)
+				}
+			}
+		}
+	}
+}
