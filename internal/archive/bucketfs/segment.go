@@ -14,8 +14,6 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -113,30 +111,13 @@ func (c *copies) read(ctx context.Context, p []byte, off int64) (failure error) 
 // object describes an upload of the segment for the chunk cache, including how to verify it.
 func (s *segmentFile) object(stored remote.Segment) chunkcache.Object {
 	cache := remote.Cache{Chunks: s.chunks, Store: s.Catalog.Store}
-	o := cache.Object(stored)
+	format := s.log.Format()
+	index := func(ctx context.Context) ([]int64, error) { return s.boundaries(ctx, format) }
+	o := cache.VerifiedObject(stored, format, index, cache.BlockChecksums)
 	o.RandomAccess = true
 	if s.index+1 < len(s.segments) {
 		next := s.segments[s.index+1]
 		o.Next = func() (chunkcache.Object, bool) { return next.object(next.Copies[0].Stored()), true }
-	}
-	switch hasChecksums := stored.Marker.Flags&marker.FlagBlockChecksums != 0; {
-	case hasChecksums && stored.Shift == 0: // with a shift, o applies the checksums itself
-		o.Proof = func(ctx context.Context) (chunkcache.BlockChecksums, error) {
-			checksums, err := cache.BlockChecksums(ctx, stored)
-			if err != nil {
-				return chunkcache.BlockChecksums{}, err
-			}
-			return chunkcache.BlockChecksums{Starts: checksums.Starts(), Check: checksums.Check, Cost: checksums.Cost()}, nil
-		}
-	case !hasChecksums && s.log.Layout != layout.Generic:
-		broker, err := layout.Find(s.log.Layout, 0)
-		if err != nil {
-			o.Proof = func(context.Context) (chunkcache.BlockChecksums, error) { return chunkcache.BlockChecksums{}, err }
-			break
-		}
-		o = cache.WithBatchChecks(o, stored, broker.Format(), func(ctx context.Context) ([]int64, error) {
-			return s.boundaries(ctx, broker.Format())
-		})
 	}
 	return o
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/segment"
 )
 
 // Query asks for the log of a partition.
@@ -221,6 +222,17 @@ func (l *Log) Until() (last int64) {
 		last = max(last, s.last)
 	}
 	return last
+}
+
+// Format returns the format of the log's segments.
+func (l *Log) Format() segment.Format {
+	switch l.Layout {
+	case layout.Generic:
+		return segment.Generic
+	case layout.Iggy:
+		return segment.Iggy
+	}
+	return segment.Kafka
 }
 
 // Bytes returns the total size of the segments.

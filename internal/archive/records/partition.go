@@ -129,7 +129,7 @@ func (r *partitionReader) read(ctx context.Context, l *catalog.Log, p *Partition
 		r.from = *r.job.Offset
 	}
 	r.from = max(r.from, r.printed)
-	if start := *cmp.Or(l.RemoteStart, &l.Start); r.from < start {
+	if start, _ := l.KafkaStart(); r.from < start {
 		return partitionErrorf("--offset %d is below the log start offset %d; the records before that were deleted", r.from, start)
 	}
 	if r.printed == 0 {

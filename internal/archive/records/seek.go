@@ -61,7 +61,7 @@ func (s *stream) seek(ctx context.Context) (cursor, error) {
 		return cursor{}, err
 	}
 	var position uint64
-	if s.format() == segment.Iggy {
+	if s.log.Format() == segment.Iggy {
 		position = iggyPosition(files[storefmt.IndexSuffix], s.next, s.since)
 	} else {
 		position = kafkaPosition(files[storefmt.IndexSuffix], files[timeIndexSuffix], max(s.next, first.Start)-first.Start, s.since)

@@ -13,7 +13,6 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -75,13 +74,6 @@ func (s *stream) chunks(ctx context.Context) iter.Seq2[*chunk, error] {
 			yield(nil, err)
 		}
 	}
-}
-
-func (s *stream) format() segment.Format {
-	if s.log.Layout == layout.Iggy {
-		return segment.Iggy
-	}
-	return segment.Kafka
 }
 
 // deliver yields the wanted batches of a chunk, and takes ownership of the chunk.
@@ -239,8 +231,8 @@ func (s *stream) readFrom(ctx context.Context, at *cursor) error {
 func (s *stream) verify(c *chunk, at *cursor) (used int64, err error) {
 	current := at.segments[0]
 	left := current.Size - at.position
-	used, err = segment.Check(c.data, s.format(), current.Start, current.End)
-	_ = c.index(used, s.format()) // the batches are verified
+	used, err = segment.Check(c.data, s.log.Format(), current.Start, current.End)
+	_ = c.index(used, s.log.Format()) // the batches are verified
 	switch rest, n := c.data[used:], len(c.batches); {
 	case err != nil:
 		err = fmt.Errorf("%w near byte %d: %v", errDamaged, at.position+used, err)
@@ -271,7 +263,7 @@ func (c *chunk) index(size int64, format segment.Format) error {
 // declaredSize returns the size of the Kafka batch with which data begins, or 0 if it is unknown.
 // Iggy's format limits the size of its batches.
 func (s *stream) declaredSize(data []byte) int64 {
-	if s.format() != segment.Kafka || len(data) < 12 {
+	if s.log.Format() != segment.Kafka || len(data) < 12 {
 		return 0
 	}
 	return 12 + int64(binary.BigEndian.Uint32(data[8:]))

@@ -23,9 +23,9 @@ const (
 // returns none if the segment has no usable index, and fails only if a later call may succeed.
 type IndexLoader func(ctx context.Context) ([]int64, error)
 
-// WithBatchChecks makes the chunk cache verify all bytes of o, which describes s, with the checksums
+// withBatchChecks makes the chunk cache verify all bytes of o, which describes s, with the checksums
 // of the segment's batches. index is nil if no index may be used.
-func (c Cache) WithBatchChecks(o chunkcache.Object, s Segment, format segment.Format, index IndexLoader) chunkcache.Object {
+func (c Cache) withBatchChecks(o chunkcache.Object, s Segment, format segment.Format, index IndexLoader) chunkcache.Object {
 	first, last := s.Marker.Start, s.Marker.End
 	o.Check = func(data []byte) (int64, error) { return segment.Check(data, format, first, last) }
 	o.Index = func(ctx context.Context) (starts []int64, err error) {

@@ -22,8 +22,31 @@ type Cache struct {
 	Label  string         // see chunkcache.Object.Label
 }
 
-// Object describes a segment for the chunk cache. The caller adds how its bytes are verified,
-// except for the block checksums of an attached segment, which the result applies itself.
+// A ChecksumLoader returns the block checksums of a segment, like [Cache.BlockChecksums].
+type ChecksumLoader func(context.Context, Segment) (*segment.BlockChecksums, error)
+
+// VerifiedObject is [Cache.Object] with verification: by block checksums if the segment has them,
+// and else by the checksums of its batches. Only a segment in the generic format may have neither.
+// index is nil if no index may be used.
+func (c Cache) VerifiedObject(s Segment, format segment.Format, index IndexLoader, checksums ChecksumLoader) chunkcache.Object {
+	o := c.Object(s)
+	switch {
+	case s.hasBlockChecksums() && s.Shift == 0: // with a shift, o applies the checksums itself
+		o.Proof = func(ctx context.Context) (chunkcache.BlockChecksums, error) {
+			sums, err := checksums(ctx, s)
+			if err != nil {
+				return chunkcache.BlockChecksums{}, err
+			}
+			return chunkcache.BlockChecksums{Starts: sums.Starts(), Check: sums.Check, Cost: sums.Cost()}, nil
+		}
+	case !s.hasBlockChecksums() && format != segment.Generic:
+		o = c.withBatchChecks(o, s, format, index)
+	}
+	return o
+}
+
+// Object describes a segment for the chunk cache. The result verifies nothing but the block
+// checksums of an attached segment.
 func (c Cache) Object(s Segment) chunkcache.Object {
 	o := chunkcache.Object{Key: s.cacheKey(), Size: s.Marker.Size, Label: c.Label}
 	reader := &Reader{segment: s, store: c.Store, tables: c.Tables}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -35,17 +34,4 @@ func (r *Reader) blockChecksums(ctx context.Context, rec marker.Marker, label st
 		return nil, err
 	}
 	return rebuilt, readErr
-}
-
-// withBlockChecksums makes the chunk cache verify the object of an unverified segment with its
-// block checksums.
-func (r *Reader) withBlockChecksums(o chunkcache.Object, rec marker.Marker) chunkcache.Object {
-	o.Proof = func(ctx context.Context) (chunkcache.BlockChecksums, error) {
-		sums, err := r.blockChecksums(ctx, rec, o.Label)
-		if err != nil {
-			return chunkcache.BlockChecksums{}, err
-		}
-		return chunkcache.BlockChecksums{Starts: sums.Starts(), Check: sums.Check, Cost: sums.Cost()}, nil
-	}
-	return o
 }

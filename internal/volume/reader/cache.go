@@ -48,27 +48,21 @@ func (r *Reader) cacheObject(rec marker.Marker, b Sidecars, useIndex bool) (chun
 	if err != nil {
 		return chunkcache.Object{}, err
 	}
-	cache := r.remoteCache(r.opt.TopicOf(b.Dir))
-	o := cache.Object(stored)
-	if rec.Flags&marker.FlagBlockChecksums != 0 {
-		if stored.Shift != 0 {
-			return o, nil
-		}
-		return r.withBlockChecksums(o, rec), nil
-	}
-	rules := r.opt.Broker()
-	if rules == nil {
+	format := segment.Generic
+	if rules := r.opt.Broker(); rules != nil {
+		format = rules.Format()
+	} else if rec.Flags&marker.FlagBlockChecksums == 0 {
 		return chunkcache.Object{}, errNoLayout
-	}
-	format := rules.Format()
-	if format == segment.Generic {
-		return o, nil
 	}
 	var index remote.IndexLoader
 	if useIndex {
 		index = func(ctx context.Context) ([]int64, error) { return r.Boundaries(ctx, rec, b, format) }
 	}
-	return cache.WithBatchChecks(o, stored, format, index), nil
+	label := r.opt.TopicOf(b.Dir)
+	checksums := func(ctx context.Context, _ remote.Segment) (*segment.BlockChecksums, error) {
+		return r.blockChecksums(ctx, rec, label)
+	}
+	return r.remoteCache(label).VerifiedObject(stored, format, index, checksums), nil
 }
 
 // CacheKeys returns the keys under which the chunk cache may have the data, index and block
