@@ -149,9 +149,11 @@ func (inv *inventory) mayHavePrivate(v *Volume) bool {
 	i := slices.IndexFunc(inv.replicas, func(r *replica) bool { return r.volume == v })
 	if i < 0 {
 		// Only its objects can say that it has the partition, if it has no manifest, or if the partition
-		// is newer than the manifests of the known replicas.
+		// is newer than the manifests of the known replicas, or if its manifest has an earlier topic of
+		// the name.
 		isNew := len(inv.replicas) > 0 && !slices.ContainsFunc(inv.replicas, func(r *replica) bool { return r.listed || r.manifest != nil })
-		return inv.TopicID != "" && inv.mayUse(v) && !inv.clones[v] && (v.manifestStamp.stored.IsZero() || isNew) && !v.Seen.IsZero()
+		recreated := slices.ContainsFunc(v.dirs[inv.Name], func(d *directory) bool { return d.listed && d.topicID != "" && d.topicID != inv.TopicID })
+		return inv.TopicID != "" && inv.mayUse(v) && !inv.clones[v] && (v.manifestStamp.stored.IsZero() || isNew || recreated) && !v.Seen.IsZero()
 	}
 	manifest := inv.replicas[i].manifest
 	return manifest == nil || len(manifest.Records) == 0 || !manifest.Records[len(manifest.Records)-1].Shared()

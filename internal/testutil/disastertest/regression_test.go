@@ -25,6 +25,7 @@ func TestRegressions(t *testing.T) {
 		{8000741, useLongNames, "only a replica whose leader epoch has no records shows the log start"},
 		{8000605, useLongNames, "retention has removed the only evidence of where an epoch began"},
 		{8000686, backup, "a drill adopts an upload that only an attached topic keeps"},
+		{8001229, backup, "a volume is lost after its first upload of a recreated topic"},
 		{7000556, backup, "an attach reads a log that was restored with a gap"},
 		{7000798, backup, "the only described replica has moved away before a seed"},
 	} {
