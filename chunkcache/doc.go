@@ -73,12 +73,12 @@
 // its file is written with O_DIRECT. If a reader's next extent is already on disk, it is preloaded
 // into the page cache, also if it belongs to the next object.
 //
-// Cache.Foresee prefetches data in other objects that a reader is predicted to need, but only as
-// much as a read of a batch header waits for. Unless Place.WithSend includes it, the data that a
-// broker sends after the header is fetched when that read arrives, 48 MiB at a time. It lingers until
-// 15 ms after the broker begins to read it, so the downloads advance with the broker's sends, or after
-// 250 ms. The 50th such fetch waits until less than 16 MiB are left, because it would otherwise delay
-// Kafka's first response.
+// Cache.PrefetchHeaders prefetches data in other objects that a reader is predicted to need, but
+// only as much as a read of a batch header waits for. Unless PrefetchTarget.WithSend includes it,
+// the data that a broker sends after the header is fetched when that read arrives, 48 MiB at a
+// time. It lingers until 15 ms after the broker begins to read it, so the downloads advance with
+// the broker's sends, or after 250 ms. The 50th such fetch waits until less than 16 MiB are left,
+// because it would otherwise delay Kafka's first response.
 //
 // Lookups have the highest priority, and Options.Bandwidth does not apply to them. They are followed
 // by fetches for waiting readers, the remainders of lookups and the fetches that readers have given up

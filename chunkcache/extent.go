@@ -42,7 +42,7 @@ type extent struct {
 	size      int64 // bytes of the budget that are reserved or used
 	accessed  int64 // in Unix nanoseconds
 	ahead     bool  // read ahead and not yet read
-	predicted bool  // prefetched by Foresee and not yet read
+	predicted bool  // prefetched by PrefetchHeaders and not yet read
 	cold      bool  // read only by cold readers
 	readToEnd bool  // a reader has reached the end
 

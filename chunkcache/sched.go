@@ -15,7 +15,7 @@ const (
 	lookup    class = iota // the few pages for which a broker's request handler waits; see Cache.Lookup
 	waiting                // a reader waits for the data
 	imminent               // the data that follows a lookup, or that a reader has given up on and will retry
-	predicted              // a read that is expected; see Cache.Foresee
+	predicted              // a read that is expected; see Cache.PrefetchHeaders
 	sending                // the data that a broker sends after a predicted header
 	filling                // the rest of a chunk, after a read
 	ahead                  // read-ahead

@@ -31,7 +31,7 @@ type WarmResult struct {
 	Capacity int64 // the size of the cache after a trim
 }
 
-// Warm loads objects into the cache, each from Place.Off to its end, in order. Its fetches have the
+// Warm loads objects into the cache, each from its Off to its end, in order. Its fetches have the
 // lowest priority. The chunks count as just read, so they stay until the cache needs their space.
 // Warm skips a lost, archived or corrupt object, and returns the first such error at the end. It
 // stops at any other error, and before it would displace its own chunks. The result is always

@@ -39,7 +39,7 @@ type Config struct {
 	// The maps are keyed by path. A setting without an entry has its default value.
 	origins  map[string]Origin
 	written  map[string]string // the values as the user wrote them
-	warnings map[string]*Error // see Doubts
+	warnings map[string]*Error // see Warnings
 }
 
 // Mount contains the settings of the mount itself.

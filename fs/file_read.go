@@ -15,7 +15,7 @@ import (
 )
 
 // Read fills buf completely unless the file ends first, because the kernel treats a short read as
-// the end of the file. Each READ asks package tier where the data is, and the data stays there
+// the end of the file. Each READ asks package segments where the data is, and the data stays there
 // until the READ has finished.
 func (f *fileSystem) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
 	defer f.recordRequest(metrics.OpRead, time.Now())
@@ -32,7 +32,7 @@ func (f *fileSystem) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (
 // read executes a READ of an open file.
 func (f *fileSystem) read(cancel <-chan struct{}, in *fuse.ReadIn, o *openFile, buf []byte) (fuse.ReadResult, fuse.Status) {
 	readLocal := readFull
-	// TakesRecords needs the lock that Source keeps, so it comes first
+	// TakesRecords needs the lock that ReadLocation keeps, so it comes first
 	if f.holes && len(buf) >= minSparseRead && !o.file.TakesRecords() {
 		readLocal = readSparse
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // Lock order: node.pinMu comes first. inodeTable.mu, node.mu and handleTable.mu are leaf locks.
-// None of them is held while another lock is acquired, or during a call into package tier or the
+// None of them is held while another lock is acquired, or during a call into package segments or the
 // kernel.
 
 // A node is an inode that the kernel knows, or that has an open handle.

@@ -153,7 +153,7 @@ func fillChild(args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := tiertest.Eat(ballast); err != nil {
+	if err := tiertest.Fill(ballast); err != nil {
 		return err
 	}
 	var want []byte

@@ -32,7 +32,7 @@ const (
 // under the partition's own name, and renames the directory when the move completes.
 //
 // Kafka needs no bootRanges. Below the recovery point, where the evicted segments are, its startup
-// reads only the beginning of an open transaction, which package tier finds in the producer snapshots.
+// reads only the beginning of an open transaction, which package segments finds in the producer snapshots.
 var kafka = Broker{
 	kind:     Kafka,
 	name:     "Kafka",

@@ -183,7 +183,7 @@ func TestParseRejects(t *testing.T) {
 	})
 }
 
-// wantRejected checks that Parse returns exactly one of the sentinel errors, and a zero Record.
+// wantRejected checks that Parse returns exactly one of the sentinel errors, and a zero Marker.
 func wantRejected(t *testing.T, b []byte, want error, field string) {
 	t.Helper()
 	r, err := Parse(b)

@@ -13,8 +13,8 @@ func States() []string { return []string{"active", "sealed", "uploaded", "remote
 // Places returns the values of the label "where" of tierfs_bytes.
 func Places() []string { return []string{"local", "remote", "cache"} }
 
-// Snapshot contains the values that a scrape reads from the catalog. A state or location that is
-// missing from a map counts as 0.
+// Snapshot contains the values that a scrape reads from the segment table. A state or location
+// that is missing from a map counts as 0.
 type Snapshot struct {
 	Segments     map[string]int64 // number by state
 	Bytes        map[string]int64 // bytes by location
@@ -65,7 +65,7 @@ type TopicBytes struct {
 	Local, Remote, Lag int64
 }
 
-// Tier contains the segment gauges, which each scrape reads, and the counters of package tier.
+// Tier contains the segment gauges, which each scrape reads, and the counters of package segments.
 type Tier struct {
 	takeSnapshot atomic.Pointer[func() Snapshot]
 	rehydrations prometheus.Counter

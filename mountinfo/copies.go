@@ -29,8 +29,8 @@ func RemainingCopy(m Mount) (Copy, bool, error) {
 	return c, found, nil
 }
 
-// remainingCopy implements Left for the given namespaces, of which the first contains m. Mount ids are
-// unique across all namespaces.
+// remainingCopy implements RemainingCopy for the given namespaces, of which the first contains m.
+// Mount ids are unique across all namespaces.
 func remainingCopy(namespaces []namespace, m Mount) (Copy, bool) {
 	parent, ok := namespaces[0].find(m.parent)
 	groups := receivers(namespaces, parent.shared)

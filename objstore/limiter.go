@@ -15,31 +15,31 @@ const (
 	// calls tend to be throttled together. The limit also does not rise for this long after a
 	// throttled call.
 	reduceInterval = time.Second
-	// recoveryTime is how long the store must not have throttled before the gate stops limiting.
+	// recoveryTime is how long the store must not have throttled before the limiter stops limiting.
 	// Throttled calls have been retried by then.
 	recoveryTime = 10 * time.Second
 	// readerQueueTimeout is how long a call of class Waiting queues before it may exceed the limit.
 	readerQueueTimeout = time.Second
 	// starvationAge is how long a call queues before its age takes precedence over its class.
 	starvationAge = 5 * time.Second
-	// maxRetryAfter is the longest Retry-After that the gate honors.
+	// maxRetryAfter is the longest Retry-After that the limiter honors.
 	maxRetryAfter = time.Minute
 )
 
 // A Limiter is a concurrency limiter that orders calls by priority while a store throttles.
 //
-// Every call passes immediately until the store returns [ErrThrottled]. The gate then halves the
+// Every call passes immediately until the store returns [ErrThrottled]. The limiter then halves the
 // number of concurrent calls, and raises the limit by one after each round of responses until all
 // calls fit. Calls beyond the limit queue by [Priority], which can rise while a call waits, and
-// then by age. A call leaves the queue when its context ends. After a Retry-After the gate admits
-// no call until that time, or for one minute at most.
+// then by age. A call leaves the queue when its context ends. After a Retry-After the limiter
+// admits no call until that time, or for one minute at most.
 //
 // Two rules prevent starvation. Every second slot goes to the oldest call, if that call has waited
 // for five seconds. And one call of class Waiting that has waited for a second may exceed the
 // limit, so that large uploads do not block a reader.
 //
-// A store has a single Gate, which all its decorators share. All methods are safe for concurrent
-// use. A Gate runs no goroutine.
+// A store has a single Limiter, which all its decorators share. All methods are safe for concurrent
+// use. A Limiter runs no goroutine.
 type Limiter struct {
 	mu          sync.Mutex  // guards the fields below
 	active      int         // calls in flight
@@ -202,7 +202,7 @@ func (g *Limiter) record(err error) {
 	}
 }
 
-// lower halves the limit, and closes the gate for the delay that the store requested. g.mu must be
+// lower halves the limit, and admits no call for the delay that the store requested. g.mu must be
 // held.
 func (g *Limiter) lower(after time.Duration) {
 	now := time.Now()

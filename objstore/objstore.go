@@ -20,8 +20,8 @@
 //	WithLimiter      admits urgent attempts first while the store throttles
 //	WithRetry     retries until the call's deadline
 //
-// [Decorate] applies all five. Callers decide how many calls are in flight, and the gate limits
-// that number while the store throttles. An attempt queues at the gate before its own deadline
+// [Decorate] applies all five. Callers decide how many calls are in flight, and the limiter bounds
+// that number while the store throttles. An attempt queues at the limiter before its own deadline
 // starts, and a call occupies no slot during its backoff. A call's priority is carried by its
 // context; see [WithPriority]. Errors of this package and its subpackages never contain secrets.
 package objstore

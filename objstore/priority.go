@@ -28,7 +28,7 @@ const (
 // use, and Raise may be called on nil.
 type Urgency struct {
 	p       atomic.Int32
-	limiter atomic.Pointer[Limiter] // the gate that one of the calls entered last
+	limiter atomic.Pointer[Limiter] // the limiter that one of the calls entered last
 }
 
 // NewUrgency returns an Urgency with the initial priority p.

@@ -43,7 +43,8 @@ func BlockChecksumsSize(size int64) int64 {
 
 func checksumBlocks(size int64) int64 { return (size + checksumBlockSize - 1) / checksumBlockSize }
 
-// A BlockChecksumsWriter computes the Sums of the bytes written to it. The zero value is ready to use. Write
+// A BlockChecksumsWriter computes the block checksums of the bytes written to it. The zero value
+// is ready to use. Write
 // never fails.
 type BlockChecksumsWriter struct {
 	sums BlockChecksums

@@ -7,8 +7,8 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// A name splits into offset and suffix, up to the highest 64-bit offset, and Stem puts it
-// together again.
+// A name splits into offset and suffix, up to the highest 64-bit offset, and FormatBaseOffset
+// puts it together again.
 func TestParseBaseOffset(t *testing.T) {
 	for _, c := range []struct {
 		name   string

@@ -154,8 +154,8 @@ func (u *uploader) prepare(ctx context.Context, a *attempt) (*tier.Upload, error
 }
 
 // begin begins the upload of a verified segment, unless the store shows that another volume is
-// uploading it. The attempt keeps proof until the store allows the upload. err is the error of the
-// verification.
+// uploading it. The attempt keeps verified until the store allows the upload. err is the error of
+// the verification.
 func (u *uploader) begin(ctx context.Context, a *attempt, verified *segments.Verified, err error) (*tier.Upload, error) {
 	if err != nil {
 		return nil, err

@@ -250,7 +250,7 @@ func (b *Background) evict(ctx context.Context, p *tier.Partition, s tier.Segmen
 	}
 	defer unlock()
 	// The segment may have been evicted and rehydrated since the caller selected it, so the checks
-	// use its current state. The transitions Leaving and Filling may have been interrupted.
+	// use its current state. An eviction or a rehydration may have been interrupted.
 	if state := s.File.State(); state != segments.Evicting && state != segments.Rehydrating {
 		switch reason := cmp.Or(pass.reasonLocal(p, s), b.riskReason(p)); reason {
 		case "":

@@ -23,7 +23,7 @@ func TestFullVolumeIsChecked(t *testing.T) {
 		w.open()
 		w.b.Pause()
 		eaten := filepath.Join(disk, "eaten")
-		w.do(tiertest.Eat(eaten))
+		w.do(tiertest.Fill(eaten))
 		failed := false
 		w.do(w.v.Parts().Disk.Reserve.Writeback(t.Context(), func() error {
 			if !failed {

@@ -206,7 +206,7 @@ func (k *housekeeper) compare(ctx context.Context, comparison backing.Comparison
 	watch := &damageWatch{Store: k.opt.Store, partitions: map[string]bool{}}
 	r, err := sweep.Run(ctx, sweep.Options{
 		Store: watch, Volume: stored, Prefix: k.opt.Prefix, Dirs: stored.Dirs(), Owner: storefmt.OwnerKey(k.opt.Prefix, v.Owner.Identity().Name),
-		Shared: shared, Sweep: comparison.Sweep, MinAge: k.opt.MinAge, Verify: comparison.Verify, RequestBudget: k.opt.Requests, Log: k.b.opt.Log,
+		Shared: shared, DeleteOrphans: comparison.Sweep, MinAge: k.opt.MinAge, Verify: comparison.Verify, RequestBudget: k.opt.Requests, Log: k.b.opt.Log,
 	}, comparison.At)
 	r.Requests += ownerRequests
 	if err == nil && comparison.Verify {

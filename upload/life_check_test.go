@@ -336,7 +336,7 @@ func (m *life) complete() error {
 	for _, p := range m.v.Partitions() {
 		d := m.tree[p.Path()]
 		if d == nil {
-			return fmt.Errorf("the catalog has a partition %s", p.Path())
+			return fmt.Errorf("the segment table has a partition %s", p.Path())
 		}
 		if !isServed(p.Path()) || d.never {
 			continue
@@ -344,7 +344,7 @@ func (m *life) complete() error {
 		for _, s := range p.Segments() {
 			f := d.segment(s.Start)
 			if f == nil {
-				return fmt.Errorf("the catalog has a segment %s/%d", p.Path(), s.Start)
+				return fmt.Errorf("the segment table has a segment %s/%d", p.Path(), s.Start)
 			}
 			if f.garbage || len(f.data) == 0 {
 				break // later segments wait too

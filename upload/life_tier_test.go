@@ -58,7 +58,7 @@ func (m *life) claim() {
 	m.background("claim", func() error { return m.v.CheckOwner(context.Background()) })
 }
 
-// knownPartition draws one of the partitions that the catalog knows.
+// knownPartition draws one of the partitions in the segment table.
 func (m *life) knownPartition(t *rapid.T) *tier.Partition {
 	var paths []string
 	for _, p := range m.v.Partitions() {
@@ -68,7 +68,7 @@ func (m *life) knownPartition(t *rapid.T) *tier.Partition {
 	return p
 }
 
-// segment draws one of all segments that the catalog knows.
+// segment draws one of all segments in the segment table.
 func (m *life) segment(t *rapid.T, ok func(tier.Segment) bool) (*tier.Partition, tier.Segment) {
 	p := m.knownPartition(t)
 	var segs []tier.Segment
@@ -308,7 +308,7 @@ func (m *life) compare() (sweep.Result, error) {
 	stored := m.v.Parts().Sweeper.View()
 	return sweep.Run(context.Background(), sweep.Options{
 		Store: m.store, Volume: stored, Prefix: "p", Dirs: stored.Dirs(), Owner: "p/" + m.v.Identity().Name + "/owner",
-		Sweep: true, Verify: true, RequestBudget: 1000, Log: m.b.opt.Log,
+		DeleteOrphans: true, Verify: true, RequestBudget: 1000, Log: m.b.opt.Log,
 	}, "")
 }
 

@@ -193,8 +193,8 @@ func TestOutageOfTenMinutes(t *testing.T) {
 		// Until the circuit breaker opens after five seconds, four uploads retry. The backoff
 		// before the n-th try is at most 100 ms x 2^(n-1), and half of that on average, so each
 		// makes hardly more than ten tries. Then one upload at a time sends a request every two
-		// seconds for Patience, which makes six requests including both ends, and backs off for ten
-		// seconds.
+		// seconds for StoreRetryTimeout, which makes six requests including both ends, and backs
+		// off for ten seconds.
 		if n, most := requests.Load(), int64(4*10+10*60/20*6); n > most || n < 60 {
 			t.Errorf("%d requests during the outage, want at most %d, and one in ten seconds", n, most)
 		}

@@ -33,7 +33,7 @@ func seeded(tb testing.TB, partitions, segments int) *passes {
 	tb.Helper()
 	path := tb.TempDir()
 	w := &passes{tb: tb, store: sim.New(sim.Options{})}
-	w.do(tiertest.Plant(path, tiertest.Plan{Prefix: "p", Partitions: partitions, Segments: segments}))
+	w.do(tiertest.Generate(path, tiertest.Plan{Prefix: "p", Partitions: partitions, Segments: segments}))
 	var err error
 	w.root, err = unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	w.do(err)

@@ -345,8 +345,8 @@ func archived(s tier.Segment) layout.Reason {
 	return ""
 }
 
-// unreachableReason returns ReasonAway while the store is unreachable, and "" otherwise. An
-// eviction needs the store to confirm that it still has the object.
+// unreachableReason returns ReasonUnreachable while the store is unreachable, and "" otherwise.
+// An eviction needs the store to confirm that it still has the object.
 func (b *Background) unreachableReason() layout.Reason {
 	if _, unreachable := b.opt.Away(); unreachable || b.volume.StoreCheck.Err() != nil {
 		return segments.ReasonUnreachable

@@ -29,7 +29,7 @@ func manyRows(ctx context.Context, b bench) ([]row, error) {
 		return nil, err
 	}
 	partitions := b.scaled(manyPartitions)
-	if err := tiertest.Plant(backingDir, tiertest.Plan{Prefix: "tierfs", Partitions: partitions, Segments: 1000}); err != nil {
+	if err := tiertest.Generate(backingDir, tiertest.Plan{Prefix: "tierfs", Partitions: partitions, Segments: 1000}); err != nil {
 		return nil, err
 	}
 	ready := row{what: "mount over 100,000 remote segments: until it is ready", unit: "s", goal: "at most 5 s"}

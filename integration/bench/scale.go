@@ -146,7 +146,7 @@ func (d *coldDisk) seed(ctx context.Context, backingDir, bucket string, partitio
 		return err
 	}
 	plan := tiertest.Plan{Prefix: "tierfs", Partitions: partitions, Segments: perPartition, Bucket: bucket}
-	if err := tiertest.Plant(backingDir, plan); err != nil {
+	if err := tiertest.Generate(backingDir, plan); err != nil {
 		return err
 	}
 	return d.unmount()

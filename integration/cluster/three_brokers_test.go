@@ -212,7 +212,7 @@ func awaitBetweenRolls(f *fixture.Node, topic string) {
 	})
 }
 
-// DeleteTopic deletes a topic. Every volume deletes its own objects of the topic, and nothing else.
+// deleteTopic deletes a topic. Every volume deletes its own objects of the topic, and nothing else.
 // A stray replica is not part of the topic, and its objects are deleted when its directory is
 // removed.
 func deleteTopic(c *fixture.Cluster, strays []stray) {

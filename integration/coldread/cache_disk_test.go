@@ -51,7 +51,7 @@ func TestFullCacheDisk(t *testing.T) {
 	fill := filepath.Join(disk, "fill")
 	for range 2 {
 		warm(p, known[0])
-		p.Must(tiertest.Eat(fill))
+		p.Must(tiertest.Fill(fill))
 		p.Eventually("the cache gives way", func() bool {
 			var st unix.Statfs_t
 			p.Must(unix.Statfs(disk, &st))
@@ -63,7 +63,7 @@ func TestFullCacheDisk(t *testing.T) {
 	if logged := strings.Count(p.Daemon.Log().Text(), "shrinking the cache"); logged == 0 || logged > 2 {
 		t.Errorf("it was told %d times", logged)
 	}
-	p.Must(tiertest.Eat(fill))
+	p.Must(tiertest.Fill(fill))
 	p.Stop()
 	p.Mount()
 	p.VerifySegment(known[1])

@@ -23,7 +23,7 @@ func withoutSpace(t *testing.T, at point) {
 	defer cancel()
 	v.must(v.daemon.Log().Await(ctx, process, from, "holding at upload:intent\n"))
 	eaten := filepath.Join(disk, "eaten")
-	v.must(tiertest.Eat(eaten))
+	v.must(tiertest.Fill(eaten))
 	v.order(at.order(v.verb))
 	v.must(v.died(process, from, at.name()))
 	v.must(v.restart())

@@ -98,7 +98,7 @@ func takenOverWithoutSpace(t *testing.T, at point, writes string) {
 	v.must(p.fill())
 	v.must(v.awaitPaused("upload:intent", from))
 	eaten := filepath.Join(disk, "eaten")
-	v.must(tiertest.Eat(eaten))
+	v.must(tiertest.Fill(eaten))
 	v.order(at.order(die))
 	<-v.death.happened
 	v.must(v.death.err)

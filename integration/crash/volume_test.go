@@ -196,7 +196,7 @@ func (v *volume) compareAll(when string) {
 	v.compareUnder(when, "")
 }
 
-// compareUnder is like look, but only for paths with one of the prefixes.
+// compareUnder is like compareAll, but only for paths with one of the prefixes.
 func (v *volume) compareUnder(when string, prefixes ...string) {
 	v.t.Helper()
 	of := func(path string) bool {

@@ -41,7 +41,7 @@ func TestFailures(t *testing.T) {
 		t.Run(fmt.Sprint("persisted ", persisted), func(t *testing.T) {
 			t.Parallel()
 			disk := tiertest.Disk(t, 64<<20, 5)
-			// The timeout lets reads succeed on a busy machine, and twice that is less than pollLimit.
+			// The timeout lets reads succeed on a busy machine, and twice that is less than PollLimit.
 			m := newMounted(t, iggyserver.Config{Persisted: persisted}, "", "[fetch]\ntimeout = \"4 s\"\n[retention]\ndelete_grace = \"0 s\"\n"+
 				fmt.Sprintf("[cache]\npath = %q\nsize_percent = 100\n", filepath.Join(disk, "cache")))
 			m.serve()
@@ -145,7 +145,7 @@ func (f *failures) purged() {
 // fullCache checks that reads bypass a cache whose disk is full.
 func (f *failures) fullCache() {
 	fill := filepath.Join(f.disk, "fill")
-	f.must(tiertest.Eat(fill))
+	f.must(tiertest.Fill(fill))
 	f.send(f.topic, 3500)
 	f.allEvicted(3500)
 	f.must(os.Remove(fill))

@@ -87,7 +87,7 @@ func forkVolume(p *fixture.Plain, id string) {
 	}
 }
 
-// DeleteTopic removes a topic, and waits until the store has been told.
+// deleteTopic removes a topic, and waits until the store has been told.
 func deleteTopic(p *fixture.Plain, topic string) {
 	p.T.Helper()
 	p.Must(os.RemoveAll(p.View(topic + "-0")))

@@ -31,7 +31,7 @@ func TestTakeoverOnFullDisk(t *testing.T) {
 		defer open.Close()
 		for round := range 3 {
 			// also takes the space that tierfs has freed since
-			p.Must(tiertest.Eat(p.Path(fmt.Sprint("fill-", round))))
+			p.Must(tiertest.Fill(p.Path(fmt.Sprint("fill-", round))))
 			t.Logf("taken over after %v", p.KillDaemon())
 			p.VerifyAll()
 			p.Must(fixture.CheckContent(open, p.Logs[p.SegmentsIn("cold")[0]]))

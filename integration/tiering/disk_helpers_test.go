@@ -107,7 +107,7 @@ func (p *place) take(t *testing.T, space string) {
 			t.Fatal(err)
 		}
 		// XFS may already be too full for another file.
-		if err := tiertest.Eat(fill + "-rest"); err != nil && !errors.Is(err, unix.ENOSPC) {
+		if err := tiertest.Fill(fill + "-rest"); err != nil && !errors.Is(err, unix.ENOSPC) {
 			t.Fatal(err)
 		}
 	case underQuota:
@@ -152,7 +152,7 @@ func (p *place) leaveOnly(t *testing.T, free int64) {
 	switch has := int64(st.Bavail) * st.Bsize; {
 	case err != nil:
 	case free == 0:
-		err = tiertest.Eat(fill)
+		err = tiertest.Fill(fill)
 	case has > free:
 		err = leave(fill, free)
 	}

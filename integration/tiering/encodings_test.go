@@ -50,7 +50,7 @@ func TestEncodingOnFullDisk(t *testing.T) {
 	e.TierOut()
 	e.Stop()
 	sealed := []string{e.Seal(), e.Seal()}
-	e.Must(tiertest.Eat(e.Path("fill")))
+	e.Must(tiertest.Fill(e.Path("fill")))
 	if err := os.WriteFile(e.Path("one"), make([]byte, 4096), 0o600); !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("the disk takes a file: %v", err)
 	}

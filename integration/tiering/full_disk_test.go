@@ -20,7 +20,7 @@ func TestFullDisk(t *testing.T) {
 	p.Evict()
 	p.Roll("orders-0")
 	p.Stop()
-	p.Must(tiertest.Eat(p.Path("fill")))
+	p.Must(tiertest.Fill(p.Path("fill")))
 	if err := os.WriteFile(p.Path("one"), make([]byte, 4096), 0o600); !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("the disk takes a file: %v", err)
 	}

@@ -2,8 +2,8 @@ package azure
 
 import "github.com/tierfs/tierfs/objstore"
 
-// RightName implements objstore.RightNamer with the data actions of Azure's roles. The permission
-// to read blobs includes listing them.
+// RightName implements objstore.PermissionNamer with the data actions of Azure's roles. The
+// permission to read blobs includes listing them.
 func (s *Store) RightName(r objstore.Permission) string {
 	return "Microsoft.Storage/storageAccounts/blobServices/containers/blobs/" + map[objstore.Permission]string{
 		objstore.PermissionPut: "write", objstore.PermissionGet: "read", objstore.PermissionList: "read", objstore.PermissionDelete: "delete",

@@ -17,7 +17,7 @@ import (
 // objstore.ErrTransient.
 var ErrNotMounted = errors.New("not mounted yet")
 
-// PathStore is a store that is addressed by path. Its file system may be mounted after the Place is
+// PathStore is a store that is addressed by path. Its file system may be mounted after the value is
 // created, unmounted, or replaced. Each call looks up the directory again and checks that it is the
 // store. If it is not, the call fails with [ErrNotMounted] without reading or writing the
 // directory. Nothing stays open between calls, so the file system can be unmounted.
@@ -52,7 +52,7 @@ type lookup struct {
 	store *Store // store and err are set before done is closed
 	err   error
 	// users counts the calls that use or wait for the store, plus the lookup's own goroutine. It is
-	// guarded by Place.mu.
+	// guarded by PathStore.mu.
 	users int
 }
 

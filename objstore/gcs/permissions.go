@@ -2,7 +2,7 @@ package gcs
 
 import "github.com/tierfs/tierfs/objstore"
 
-// RightName implements objstore.RightNamer with the permissions of Google's roles.
+// RightName implements objstore.PermissionNamer with the permissions of Google's roles.
 func (s *Store) RightName(r objstore.Permission) string {
 	return map[objstore.Permission]string{
 		objstore.PermissionPut: "storage.objects.create", objstore.PermissionGet: "storage.objects.get",

@@ -2,8 +2,8 @@ package s3
 
 import "github.com/tierfs/tierfs/objstore"
 
-// RightName implements objstore.RightNamer with the IAM action names, which most other stores use
-// in their policies too.
+// RightName implements objstore.PermissionNamer with the IAM action names, which most other stores
+// use in their policies too.
 func (s *Store) RightName(r objstore.Permission) string {
 	return map[objstore.Permission]string{
 		objstore.PermissionPut: "s3:PutObject", objstore.PermissionGet: "s3:GetObject",

@@ -29,7 +29,7 @@ type Faults struct {
 	Outages        []Outage      // periods in which every call fails with ErrTransient
 }
 
-// Outage is a period in which the store is unreachable, measured from the call of Behind.
+// Outage is a period in which the store is unreachable, measured from the call of WithFaults.
 type Outage struct{ From, Until time.Duration }
 
 // WithFaults wraps s and injects the faults of w, starting now. Stale listings include only the changes

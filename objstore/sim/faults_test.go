@@ -46,7 +46,7 @@ func names(t *testing.T, s objstore.Store) (keys []string) {
 	return keys
 }
 
-// The zero Weather injects no fault: what is put can be read and listed.
+// The zero Faults injects no fault: what is put can be read and listed.
 func TestNoFaults(t *testing.T) {
 	out(t, sim.Faults{}, func(t *testing.T, s objstore.Store) {
 		if err := put(t, s, "k"); err != nil {

@@ -14,7 +14,7 @@ const deleteWorkers = 16
 // to 16 workers. Each failure stops one worker, so a store that rejects everything receives 16
 // requests rather than one per key. After ErrThrottled no further request starts. The returned
 // error is ErrThrottled or else the first error, and carries the keys that are not deleted yet; see
-// objstore.WithLeft.
+// objstore.WithRemainingKeys.
 func DeleteEach(keys []string, deleteKey func(key string) error) error {
 	d := deletion{rest: keys}
 	var all sync.WaitGroup

@@ -33,5 +33,5 @@ func Disk(t testing.TB, size int64, percentRoot int) string {
 	return path
 }
 
-// Eat uses up all free space of a disk. See [disktest.Fill].
-func Eat(path string) error { return disktest.Fill(path) }
+// Fill uses up all free space of a disk. See [disktest.Fill].
+func Fill(path string) error { return disktest.Fill(path) }

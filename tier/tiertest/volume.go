@@ -34,7 +34,7 @@ const (
 	id = "00112233445566778899aabbccddeeff"
 )
 
-// Plan describes the volume that Plant writes.
+// Plan describes the volume that Generate writes.
 type Plan struct {
 	Prefix     string // the prefix of the store's keys
 	Partitions int    // the number of partitions of the only topic, "t"
@@ -44,9 +44,9 @@ type Plan struct {
 	Bucket string
 }
 
-// Plant turns the empty directory root into a Kafka log directory that has been tiered for a long
+// Generate turns the empty directory root into a Kafka log directory that has been tiered for a long
 // time. Each partition has remote segments with their index files, and an active segment.
-func Plant(root string, plan Plan) error {
+func Generate(root string, plan Plan) error {
 	for _, dir := range []string{".tierfs", ".tierfs/partitions"} {
 		if err := os.Mkdir(filepath.Join(root, dir), 0o700); err != nil {
 			return err
@@ -111,14 +111,14 @@ func writeEvicted(dir int, inc marker.Incarnation, start uint64) (marker.Marker,
 		FirstTimestamp: int64(start), MaxTimestamp: int64(start) + perSegment, Incarnation: inc, UploadID: marker.NewUploadID(),
 	}
 	bytes := rec.Marshal()
-	stem := segment.FormatBaseOffset(start)
-	if err := writeFile(dir, stem+backing.RemoteSuffix, bytes[:]); err != nil {
+	baseName := segment.FormatBaseOffset(start)
+	if err := writeFile(dir, baseName+backing.RemoteSuffix, bytes[:]); err != nil {
 		return rec, err
 	}
-	if err := writeFile(dir, stem+".index", index); err != nil {
+	if err := writeFile(dir, baseName+".index", index); err != nil {
 		return rec, err
 	}
-	return rec, writeFile(dir, stem+".timeindex", index)
+	return rec, writeFile(dir, baseName+".timeindex", index)
 }
 
 // writeFile is os.WriteFile for a new file in an open directory. It needs only three system calls,

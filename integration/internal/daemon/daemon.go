@@ -29,7 +29,7 @@ type Options struct {
 	Binary     string
 	Dir        string   // its own directory: settings and log
 	BackingDir string   // the backing directory
-	Mountpoint string   // if empty, the mount covers Source
+	Mountpoint string   // if empty, the mount covers BackingDir
 	Settings   string   // TOML besides [admin] and [mount]
 	Mount      string   // further lines of [mount]
 	Env        []string // on top of the parent's

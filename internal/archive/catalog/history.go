@@ -72,7 +72,7 @@ func (h history) divergesAt(other history) (offset uint64, ok bool) {
 // records there.
 func (h history) excludes(e Epoch) bool { return e.Start < h.first() && e.Epoch > h[0].Epoch }
 
-// mergeHistories returns the history that ends in the highest epoch. Each witness is a part of one
+// mergeHistories returns the history that ends in the highest epoch. Each part comes from one
 // replica's history; those of diverged replicas drop out because no later epoch builds on theirs.
 func mergeHistories(parts [][]Epoch) history {
 	// A replica raises the start of its first entry when it deletes records, so the lowest counts.

@@ -142,8 +142,9 @@ func (tl *timeline) startsOnHistory(start uint64, epochs history) bool {
 
 // mayEndAt reports whether an epoch that the history lacks may have ended at an offset. A replica
 // that has deleted all records of its last epoch no longer shows where that epoch began, so the
-// history omits it, unless a witness says which epoch came before the next one. Such a witness also
-// omits an epoch without records, so it does not count if the history's own epochs are trimmed there.
+// history omits it, unless a part of a history says which epoch came before the next one.
+// Such a part also omits an epoch without records, so it does not count if the history's own epochs
+// are trimmed there.
 func (tl *timeline) mayEndAt(epoch int32, offset uint64) bool {
 	following := tl.history.at(offset)
 	if !tl.history.omitsAt(epoch, offset) {

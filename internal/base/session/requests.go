@@ -80,7 +80,7 @@ type Requests struct {
 	large     []uint32      // guarded by mu: free large slots that were in use and are not locked
 	ready     []uint32      // guarded by mu: free large slots that are locked
 	trimming  trimming      // guarded by mu
-	remaining []RequestSlot // the result of Left
+	remaining []RequestSlot // the result of Inherited
 }
 
 // A RequestSlot is the buffer for one request.

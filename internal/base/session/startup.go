@@ -66,7 +66,7 @@ func (t *Table) DropStart(s Startup) {
 	}
 }
 
-// findStartup returns the offset of the entry for the same process as s. For the zero Start it
+// findStartup returns the offset of the entry for the same process as s. For the zero Startup it
 // returns the offset of a free slot.
 func (t *Table) findStartup(s Startup) (at int, ok bool) {
 	for i := range maxStartups {

@@ -14,7 +14,7 @@ import (
 // ReadLocation says where the bytes of a measurement came from.
 type ReadLocation string
 
-// The sources.
+// The read locations.
 const (
 	Raw    ReadLocation = "raw"    // GETs without tierfs
 	Cold   ReadLocation = "cold"   // the store, through the mount
@@ -49,7 +49,7 @@ type Result struct {
 	ReceivedBytes int64 `json:"received_bytes"`
 	// FromMemory is set if the kernel did not report that the bytes were read from a disk.
 	FromMemory bool `json:"from_memory"`
-	// Failed says why the reads did not come from Source. It is empty if the check passed.
+	// Failed says why the reads did not come from Location. It is empty if the check passed.
 	Failed string `json:"failed,omitempty"`
 
 	order int // of the job

@@ -18,7 +18,7 @@ import (
 // partition that Kafka never assigns references its objects until the broker restarts.
 const MaxSeeded = 1000
 
-// Plant implements admin.Planter.
+// Plant implements admin.Seeder.
 func (c *volumeCommands) Plant(ctx context.Context, what admin.SeedRequest, progress func(admin.Progress)) (admin.SeedResult, error) {
 	result := admin.SeedResult{Partitions: []admin.SeededPartition{}}
 	if err := c.volume.Parts().Seeder.Check(ctx); err != nil {

@@ -20,7 +20,7 @@ const lifecycleTimeout = 10 * time.Second
 // concurrent use.
 //
 // An announcement does not say which other keys its rule matches, so the rule counts for all of
-// them. Lifecycle keeps one key as a witness of each such rule, and drops the rule when the store no
+// them. Lifecycle keeps one key as a sample of each such rule, and drops the rule when the store no
 // longer announces it for that key.
 type Lifecycle struct {
 	bare    objstore.Store
@@ -70,8 +70,8 @@ func (l *Lifecycle) notice(key string, r lifecycle.Rule) {
 	}
 }
 
-// Refresh reads the bucket's rules, and sends a HEAD for each witness and for each key of sample,
-// which must be objects that are still needed. A failed request ends no rule.
+// Refresh reads the bucket's rules, and sends a HEAD for each rule's key and for each key of
+// sample, which must be objects that are still needed. A failed request ends no rule.
 func (l *Lifecycle) Refresh(ctx context.Context, sample []string) {
 	l.readRules(ctx)
 	l.mu.Lock()

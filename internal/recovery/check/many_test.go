@@ -76,7 +76,7 @@ type many struct {
 func newMany(tb testing.TB, partitions, segments int) many {
 	tb.Helper()
 	path := tb.TempDir()
-	if err := tiertest.Plant(path, tiertest.Plan{Prefix: "p", Partitions: partitions, Segments: segments}); err != nil {
+	if err := tiertest.Generate(path, tiertest.Plan{Prefix: "p", Partitions: partitions, Segments: segments}); err != nil {
 		tb.Fatal(err)
 	}
 	root, err := unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)

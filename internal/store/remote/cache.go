@@ -73,8 +73,8 @@ func (c Cache) Index(ctx context.Context, s Segment) ([]byte, error) {
 	return c.readPart(ctx, s, s.index())
 }
 
-// BlockChecksums returns the uploaded block checksums of a segment with marker.FlagSums. It fails with
-// chunkcache.ErrBadObject if they are invalid twice.
+// BlockChecksums returns the uploaded block checksums of a segment with
+// marker.FlagBlockChecksums. It fails with chunkcache.ErrBadObject if they are invalid twice.
 func (c Cache) BlockChecksums(ctx context.Context, s Segment) (*segment.BlockChecksums, error) {
 	part := s.blockChecksums()
 	for try := 0; ; try++ {

@@ -16,7 +16,7 @@ func TestMarkerOf(t *testing.T) {
 	}
 	rec, err := MarkerOf(nil, whole)
 	if err != nil || rec.Start != 10 || rec.End != 19 || rec.FirstTimestamp != -1 || rec.MaxTimestamp != 5 || rec.Size != 100 || rec.IndexSize != 8 || rec.LogHash[15] != 15 {
-		t.Errorf("RecordOf = %+v, %v", rec, err)
+		t.Errorf("MarkerOf = %+v, %v", rec, err)
 	}
 	for _, tc := range []struct {
 		key, value string

@@ -114,7 +114,7 @@ func (s Segment) index() part {
 	return part{s.Stem + storefmt.IndexSuffix, 0, s.Marker.IndexSize}
 }
 
-// blockChecksums locates the block checksums of a marker with marker.FlagSums.
+// blockChecksums locates the block checksums of a marker with marker.FlagBlockChecksums.
 func (s Segment) blockChecksums() part {
 	size := segment.BlockChecksumsSize(s.Marker.Size)
 	if s.hasSidecar() {

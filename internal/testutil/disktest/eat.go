@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fillMargin is the number of bytes that allocate leaves free for Eat to fill with writes.
+// fillMargin is the number of bytes that allocate leaves free for the writes of Fill.
 const fillMargin = 32 << 20
 
 // allocate fills most of a large disk with fallocate(2), which avoids writing.

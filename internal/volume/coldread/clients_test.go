@@ -148,7 +148,7 @@ func TestSendsEarnTime(t *testing.T) {
 }
 
 // Another program's read also yields, but the read of a thread that must not get an error does not.
-func TestOtherReadersGiveWay(t *testing.T) {
+func TestOtherReadersYield(t *testing.T) {
 	for name, fails := range map[string]bool{"tar": true, "kafka-log-clean": false} {
 		synctest.Test(t, func(t *testing.T) {
 			k := newFakeKafka(t)

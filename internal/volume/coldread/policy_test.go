@@ -118,20 +118,20 @@ func nameThread(t *testing.T, name string) context.Context {
 // log cleaner is the exception, because the error would take the log directory offline.
 func TestRememberedError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		asked := 0
+		calls := 0
 		p := newPolicy(t, layout.Kafka, func(o *Options) {
-			o.Cache = &fakeCache{fetch: func(context.Context, chunkcache.Object) error { asked++; return nil }}
+			o.Cache = &fakeCache{fetch: func(context.Context, chunkcache.Object) error { calls++; return nil }}
 		})
 		var s Segment
 		s.recordFailure(0, 4096, fmt.Errorf("%w: a consumer's", ErrUnavailable))
-		if err := p.Read(otherProgram(t), request(&s)); !errors.Is(err, ErrUnavailable) || asked != 0 {
+		if err := p.Read(otherProgram(t), request(&s)); !errors.Is(err, ErrUnavailable) || calls != 0 {
 			t.Errorf("a reader waits again: %v", err)
 		}
-		if err := p.Read(nameThread(t, "kafka-log-cleaner-thread-0"), request(&s)); err != nil || asked != 1 {
+		if err := p.Read(nameThread(t, "kafka-log-cleaner-thread-0"), request(&s)); err != nil || calls != 1 {
 			t.Errorf("the cleaner is told another reader's error: %v", err)
 		}
 		s.Forget()
-		if err := p.Read(otherProgram(t), request(&s)); err != nil || asked != 2 {
+		if err := p.Read(otherProgram(t), request(&s)); err != nil || calls != 2 {
 			t.Errorf("an error that was forgotten is told: %v", err)
 		}
 	})
@@ -159,17 +159,17 @@ func TestDenied(t *testing.T) {
 	}
 }
 
-// TestOnlyReadsThatWaitTakeAPlace checks that a read that is not served quickly needs a slot, and
+// TestOnlyReadsThatWaitTakeASlot checks that a read that is not served quickly needs a slot, and
 // fails after the short timeout if there is none.
-func TestOnlyReadsThatWaitTakeAPlace(t *testing.T) {
+func TestOnlyReadsThatWaitTakeASlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const short = 100 * time.Millisecond
-		answer := make(chan struct{})
+		respond := make(chan struct{})
 		p := newPolicy(t, layout.Generic, func(o *Options) {
 			o.MaxBlocked, o.ShortTimeout, o.Timeout = 1, short, time.Minute
 			o.Cache = &fakeCache{fetch: func(ctx context.Context, _ chunkcache.Object) error {
 				select {
-				case <-answer:
+				case <-respond:
 					return nil
 				case <-ctx.Done():
 					return ctx.Err()
@@ -186,7 +186,7 @@ func TestOnlyReadsThatWaitTakeAPlace(t *testing.T) {
 		if err := p.Read(t.Context(), request(new(Segment))); !errors.Is(err, ErrUnavailable) || time.Since(began) != short {
 			t.Errorf("without a place: %v after %v", err, time.Since(began))
 		}
-		close(answer)
+		close(respond)
 		if err := <-first; err != nil {
 			t.Error(err)
 		}
@@ -210,12 +210,12 @@ func TestReadsThatWaitWithoutLimit(t *testing.T) {
 		"for ever":                    func(o *Options) { o.MaxBlocked, o.Timeout = 2, -1 },
 	} {
 		t.Run(what, func(t *testing.T) {
-			var asked atomic.Int64
+			var calls atomic.Int64
 			p := newPolicy(t, layout.Kafka, func(o *Options) {
 				o.ShortTimeout = 10 * time.Millisecond
 				tune(o)
 				o.Cache = &fakeCache{fetch: func(context.Context, chunkcache.Object) error {
-					if asked.Add(1) <= 5 {
+					if calls.Add(1) <= 5 {
 						return objstore.ErrTransient
 					}
 					return nil
@@ -268,12 +268,12 @@ func TestWhoReadsOnce(t *testing.T) {
 // error for the end of the data, are served as long as the store responds, and that their reads
 // fail quickly if it does not.
 func TestReadersOfASlowStoreAreServed(t *testing.T) {
-	for _, away := range []bool{false, true} {
+	for _, unreachable := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			p := newPolicy(t, layout.Iggy, func(o *Options) {
 				o.MaxBlocked, o.Cache = 2, &fakeCache{fetch: hang, silent: time.Now()}
-				if !away {
-					o.Cache = &slowStore{room: make(chan struct{}, 4), fetches: map[*byte]chan struct{}{}}
+				if !unreachable {
+					o.Cache = &slowStore{slots: make(chan struct{}, 4), fetches: map[*byte]chan struct{}{}}
 				}
 			})
 			const readers = 24
@@ -294,10 +294,10 @@ func TestReadersOfASlowStoreAreServed(t *testing.T) {
 					soon++
 				}
 			}
-			if away && (failed.Load() != readers || soon != readers-2) {
+			if unreachable && (failed.Load() != readers || soon != readers-2) {
 				t.Errorf("the store is away: %d of %d fail, %d soon", failed.Load(), readers, soon)
 			}
-			if !away && failed.Load() > 0 {
+			if !unreachable && failed.Load() > 0 {
 				t.Errorf("%d of %d readers fail though the store answers", failed.Load(), readers)
 			}
 		})
@@ -308,7 +308,7 @@ func TestReadersOfASlowStoreAreServed(t *testing.T) {
 // fetch continues after its reader has timed out.
 type slowStore struct {
 	fakeCache
-	room    chan struct{}
+	slots   chan struct{}
 	mu      sync.Mutex
 	fetches map[*byte]chan struct{} // by destination buffer; closed when the data has arrived
 }
@@ -320,9 +320,9 @@ func (c *slowStore) ReadAt(ctx context.Context, _ chunkcache.Object, b []byte, _
 		done = make(chan struct{})
 		c.fetches[&b[0]] = done
 		go func() {
-			c.room <- struct{}{}
+			c.slots <- struct{}{}
 			time.Sleep(400 * time.Millisecond)
-			<-c.room
+			<-c.slots
 			close(done)
 		}()
 	}

@@ -13,15 +13,15 @@ import (
 )
 
 // The queued reads of one thread all wait for a slow store, and together take one slot.
-func TestQueuedReadsShareAPlace(t *testing.T) {
+func TestQueuedReadsShareASlot(t *testing.T) {
 	for _, kind := range []layout.Kind{layout.Kafka, layout.Iggy} {
 		synctest.Test(t, func(t *testing.T) {
-			answer := make(chan struct{})
+			respond := make(chan struct{})
 			p := newPolicy(t, kind, func(o *Options) {
 				o.MaxBlocked = 2
 				o.Cache = &fakeCache{fetch: func(ctx context.Context, _ chunkcache.Object) error {
 					select {
-					case <-answer:
+					case <-respond:
 						return nil
 					case <-ctx.Done():
 						return ctx.Err()
@@ -39,7 +39,7 @@ func TestQueuedReadsShareAPlace(t *testing.T) {
 			}
 			time.Sleep(5 * time.Second)
 			during := p.blocked.Load()
-			close(answer)
+			close(respond)
 			reads.Wait()
 			if after := p.blocked.Load(); during != 1 || after != 0 {
 				t.Errorf("%v: %d places were taken, %d still are", kind, during, after)

@@ -19,29 +19,29 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// farStore responds to each GET after 30 ms with zeros.
-type farStore struct {
+// highLatencyStore responds to each GET after 30 ms with zeros.
+type highLatencyStore struct {
 	objstore.Store
 	gets  atomic.Int64
 	bytes atomic.Int64
 }
 
-func (s *farStore) GetRange(_ context.Context, _ string, _, n int64) (io.ReadCloser, error) {
+func (s *highLatencyStore) GetRange(_ context.Context, _ string, _, n int64) (io.ReadCloser, error) {
 	s.gets.Add(1)
 	s.bytes.Add(n)
 	time.Sleep(30 * time.Millisecond)
 	return io.NopCloser(bytes.NewReader(make([]byte, n))), nil
 }
 
-// newFarCache returns an empty cache of a farStore. The cache is closed when the test ends.
-func newFarCache(t *testing.T, opt chunkcache.Options) (*chunkcache.Cache, *farStore) {
+// newHighLatencyCache returns an empty cache of a highLatencyStore. The cache is closed when the test ends.
+func newHighLatencyCache(t *testing.T, opt chunkcache.Options) (*chunkcache.Cache, *highLatencyStore) {
 	t.Helper()
 	dir, err := unix.Open(t.TempDir(), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = unix.Close(dir) })
-	store := new(farStore)
+	store := new(highLatencyStore)
 	opt.Dir, opt.Store = dir, store
 	cache, err := chunkcache.New(opt)
 	if err != nil {
@@ -55,10 +55,10 @@ func newFarCache(t *testing.T, opt chunkcache.Options) (*chunkcache.Cache, *farS
 	return cache, store
 }
 
-// TestSweepIsFast checks that a broker that reads 100 partitions in any order waits for only a
+// TestFetchRoundIsFast checks that a broker that reads 100 partitions in any order waits for only a
 // tenth as many store responses, and that a consumer of few partitions causes few fetches. The
 // bubble's clock counts only the store's latency.
-func TestSweepIsFast(t *testing.T) {
+func TestFetchRoundIsFast(t *testing.T) {
 	const partitions = 100
 	for _, c := range []struct {
 		read     int           // partitions that the consumer has
@@ -66,7 +66,7 @@ func TestSweepIsFast(t *testing.T) {
 		mostGets int64
 	}{{partitions, 450 * time.Millisecond, 5 * partitions / 2}, {3, 100 * time.Millisecond, partitions + 6}} {
 		synctest.Test(t, func(t *testing.T) {
-			cache, store := newFarCache(t, chunkcache.Options{FirstFetch: 160 << 10, FirstAnswer: 64 << 10, ChunkSize: 256 << 10})
+			cache, store := newHighLatencyCache(t, chunkcache.Options{FirstFetch: 160 << 10, FirstAnswer: 64 << 10, ChunkSize: 256 << 10})
 			var targets []chunkcache.PrefetchTarget
 			for n := range partitions {
 				targets = append(targets, chunkcache.PrefetchTarget{Object: chunkcache.Object{Key: fmt.Sprint(n), Size: 256 << 10, Label: "topic"}})

@@ -11,11 +11,11 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// TestSweep checks that targets in other partitions are prefetched only for a broker's thread that
+// TestFetchRound checks that targets in other partitions are prefetched only for a broker's thread that
 // has reached a second partition of the topic, a few for each partition, and each target once.
-func TestSweep(t *testing.T) {
+func TestFetchRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var got, looks int
+		var got, lookups int
 		exact := false
 		p := newPolicy(t, layout.Kafka, func(o *Options) {
 			o.Cache = &fakeCache{fetch: func(context.Context, chunkcache.Object) error { return nil }}
@@ -27,7 +27,7 @@ func TestSweep(t *testing.T) {
 			before := got
 			r := Request{Segment: new(Segment), Object: chunkcache.Object{Label: topic}, Buf: make([]byte, size)}
 			r.Predict = func(int64) []chunkcache.PrefetchTarget {
-				looks++
+				lookups++
 				targets := make([]chunkcache.PrefetchTarget, 3*targetsPerPartition+1)
 				if exact {
 					targets = make([]chunkcache.PrefetchTarget, 2*maxTargets)
@@ -55,8 +55,8 @@ func TestSweep(t *testing.T) {
 		want("the third", read(ctx, "b", 4096), targetsPerPartition)
 		want("the fourth", read(ctx, "b", 4096), 1)
 		want("the fifth", read(ctx, "b", 4096), 0)
-		if looks != 1 {
-			t.Errorf("the places were looked for %d times", looks)
+		if lookups != 1 {
+			t.Errorf("the places were looked for %d times", lookups)
 		}
 		exact = true
 		want("the first of exact ones", read(ctx, "c", 4096), 0)

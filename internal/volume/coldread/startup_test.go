@@ -20,7 +20,7 @@ func (s *startups) open(o Opening, now time.Time) {
 	s.opened(self(), o, fileStamp{}, now)
 }
 
-func newStarts(k StartupTable) *startups {
+func newStartups(k StartupTable) *startups {
 	s := new(startups)
 	s.inherit(k)
 	return s
@@ -36,10 +36,10 @@ func newTable(t *testing.T) *session.Table {
 	return table
 }
 
-// TestStartGoesOnWithProgress checks that a startup lasts as long as it makes progress, ends
+// TestStartupContinuesWithProgress checks that a startup lasts as long as it makes progress, ends
 // without progress, and resumes when the next segment is opened.
-func TestStartGoesOnWithProgress(t *testing.T) {
-	s, now := newStarts(nil), time.Now()
+func TestStartupContinuesWithProgress(t *testing.T) {
+	s, now := newStartups(nil), time.Now()
 	progress := map[string]func(){
 		"a segment": func() { s.open(Opening{}, now) },
 		"an index":  func() { s.read(self(), 0, now) },
@@ -72,10 +72,10 @@ func TestStartGoesOnWithProgress(t *testing.T) {
 	}
 }
 
-// TestReadThatOutlivesAStart checks that a read is counted once if it waits while a startup ends
+// TestReadThatOutlivesAStartup checks that a read is counted once if it waits while a startup ends
 // and begins again.
-func TestReadThatOutlivesAStart(t *testing.T) {
-	s, now := newStarts(nil), time.Now()
+func TestReadThatOutlivesAStartup(t *testing.T) {
+	s, now := newStartups(nil), time.Now()
 	s.open(Opening{UsedFirst: true}, now)
 	served := s.trackWait(self(), now)
 	s.wrote(self(), now)
@@ -86,10 +86,10 @@ func TestReadThatOutlivesAStart(t *testing.T) {
 	}
 }
 
-// TestStartAfterHoursWithTheMetadata checks that hours without the cluster's controller, during
+// TestStartupAfterHoursWithTheMetadata checks that hours without the cluster's controller, during
 // which a broker has only its metadata, do not end the startup of its other partitions.
-func TestStartAfterHoursWithTheMetadata(t *testing.T) {
-	s, now := newStarts(nil), time.Now()
+func TestStartupAfterHoursWithTheMetadata(t *testing.T) {
+	s, now := newStartups(nil), time.Now()
 	s.open(Opening{UsedFirst: true}, now)
 	if now = now.Add(time.Hour); s.isStarting(self(), now) {
 		t.Error("the start does not end without progress")
@@ -105,11 +105,11 @@ func TestStartAfterHoursWithTheMetadata(t *testing.T) {
 	}
 }
 
-// TestReadsOfAStartMustNotFail checks which reads keep waiting after their timeout. If the broker
+// TestStartupReadsMustNotFail checks which reads keep waiting after their timeout. If the broker
 // has no serving file, a read may be a consumer's, and continues only with a slot. Iggy reads each
 // segment, including the first, before it opens the segment for writing, so such reads belong to
 // the startup.
-func TestReadsOfAStartMustNotFail(t *testing.T) {
+func TestStartupReadsMustNotFail(t *testing.T) {
 	var opened, other Segment
 	for _, tc := range []struct {
 		kind   layout.Kind
@@ -150,9 +150,9 @@ func TestReadsOfAStartMustNotFail(t *testing.T) {
 	}
 }
 
-// TestStartEndsWhenItsBrokerServes checks that the replacement of Kafka's serving file ends a
+// TestStartupEndsWhenItsBrokerServes checks that the replacement of Kafka's serving file ends a
 // startup, but not a startup that began afterwards.
-func TestStartEndsWhenItsBrokerServes(t *testing.T) {
+func TestStartupEndsWhenItsBrokerServes(t *testing.T) {
 	root := t.TempDir()
 	p := newPolicy(t, layout.Kafka, nil)
 	fd, err := os.Open(root)
@@ -182,11 +182,11 @@ func TestStartEndsWhenItsBrokerServes(t *testing.T) {
 	}
 }
 
-// TestStartEndsWithAConsumersRead covers an idle Iggy that has only its streams directory on the
+// TestStartupEndsWithAConsumersRead covers an idle Iggy that has only its streams directory on the
 // mount, and therefore no serving file. Its startup ends when it reads a segment that it opened
 // long ago. Reads while it is still opening segments do not count.
-func TestStartEndsWithAConsumersRead(t *testing.T) {
-	s, now := newStarts(nil), time.Now()
+func TestStartupEndsWithAConsumersRead(t *testing.T) {
+	s, now := newStartups(nil), time.Now()
 	var opened, other Segment
 	s.open(Opening{Segment: &opened}, now)
 	for _, read := range []struct {
@@ -226,23 +226,23 @@ func TestNewBrokerIsKnownByItsName(t *testing.T) {
 	}
 }
 
-// TestStartsOutliveATakeover checks that the next daemon knows which brokers are starting and since
+// TestStartupsOutliveATakeover checks that the next daemon knows which brokers are starting and since
 // when, even if the previous daemon was an older binary that ended startups after a fixed time.
-func TestStartsOutliveATakeover(t *testing.T) {
+func TestStartupsOutliveATakeover(t *testing.T) {
 	table, now := newTable(t), time.Now()
-	newStarts(table).open(Opening{Created: true}, now)
-	if second := newStarts(table); second.readsOnce(self(), now) || second.active.Load() != 0 {
+	newStartups(table).open(Opening{Created: true}, now)
+	if second := newStartups(table); second.readsOnce(self(), now) || second.active.Load() != 0 {
 		t.Error("who has made a segment is no broker, or starts")
 	}
 	began := now.Add(-time.Hour)
-	newStarts(table).open(Opening{}, began)
-	third := newStarts(table)
+	newStartups(table).open(Opening{}, began)
+	third := newStartups(table)
 	if all := third.list(now); len(all) != 1 || !all[0].Since.Equal(began) {
 		t.Errorf("known is %+v, want a start since %v", all, began)
 	}
 	third.open(Opening{}, now)
 	third.wrote(self(), now)
-	last := newStarts(table)
+	last := newStartups(table)
 	last.open(Opening{}, now)
 	if last.active.Load() != 0 {
 		t.Error("it starts once more")
@@ -252,7 +252,7 @@ func TestStartsOutliveATakeover(t *testing.T) {
 		t.Fatal(err)
 	}
 	table.SetStart(session.Startup{PID: p.pid, Born: p.started, Until: began}) // as older binaries left it
-	if first := newStarts(table).list(now); len(first) != 1 || !first[0].Since.Equal(began.Add(-stallTimeout)) {
+	if first := newStartups(table).list(now); len(first) != 1 || !first[0].Since.Equal(began.Add(-stallTimeout)) {
 		t.Errorf("after the first version: %+v", first)
 	}
 	if kept := table.Starts(); len(kept) != 1 {
@@ -260,11 +260,11 @@ func TestStartsOutliveATakeover(t *testing.T) {
 	}
 }
 
-// TestStartsForAnOlderVersion checks that an older binary, which ends a startup at a fixed time,
+// TestStartupsForAnOlderVersion checks that an older binary, which ends a startup at a fixed time,
 // finds that time in the future at a takeover for as long as there is progress.
-func TestStartsForAnOlderVersion(t *testing.T) {
+func TestStartupsForAnOlderVersion(t *testing.T) {
 	table, now := newTable(t), time.Now()
-	s := newStarts(table)
+	s := newStartups(table)
 	s.open(Opening{}, now)
 	for range 100 {
 		now = now.Add(time.Minute)
@@ -281,9 +281,9 @@ func TestAdmitDecidesOnce(t *testing.T) {
 	table := newTable(t)
 	for _, inherited := range []bool{false, true} {
 		p := newPolicy(t, layout.Kafka, func(o *Options) { o.Startups = table })
-		asked := 0
+		calls := 0
 		decide := func(pid uint32, was bool) bool {
-			asked++
+			calls++
 			if pid != self() || was != inherited {
 				t.Errorf("asked for process %d, inherited: %v, want %v", pid, was, inherited)
 			}
@@ -291,8 +291,8 @@ func TestAdmitDecidesOnce(t *testing.T) {
 		}
 		p.Opened(self(), Opening{Segment: new(Segment)})
 		for range 2 {
-			if got := p.Admit(self(), decide); got != inherited || asked != 1 {
-				t.Errorf("admitted: %v, asked %d times", got, asked)
+			if got := p.Admit(self(), decide); got != inherited || calls != 1 {
+				t.Errorf("admitted: %v, asked %d times", got, calls)
 			}
 		}
 		if !p.Admit(1<<30, decide) {

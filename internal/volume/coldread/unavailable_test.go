@@ -17,9 +17,9 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// TestUnavailableSaysWhy checks that the error of a timed-out read includes the store's last error,
+// TestUnavailableReportsCause checks that the error of a timed-out read includes the store's last error,
 // for the log.
-func TestUnavailableSaysWhy(t *testing.T) {
+func TestUnavailableReportsCause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := sim.New(sim.Options{})
 		store.SetHook(func(context.Context, string, string) error {

@@ -127,7 +127,7 @@ func (c *Collector) Collect(ctx context.Context, due []Tombstone) (int, error) {
 // others. The segment table must be read before the queue; see the package documentation.
 func (c *Collector) candidates(due []Tombstone) (ready []candidate) {
 	q := c.opt.Queue
-	usage := c.opt.Table.Usage(Records(due))
+	usage := c.opt.Table.Usage(Markers(due))
 	for _, t := range due {
 		if !q.unchanged(t) {
 			continue

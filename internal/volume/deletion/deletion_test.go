@@ -21,7 +21,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-const grace = time.Hour
+const gracePeriod = time.Hour
 
 // fixture is a collector with a fake segment table, and one upload whose tombstone is due.
 type fixture struct {
@@ -52,7 +52,7 @@ func newFixture(t *testing.T) *fixture {
 	f.must(err)
 	t.Cleanup(func() { _ = dir.Close() })
 	log := slog.New(slog.DiscardHandler)
-	f.queue = NewQueue(QueueOptions{Dir: int(dir.Fd()), Grace: grace, Step: f.step, Log: log})
+	f.queue = NewQueue(QueueOptions{Dir: int(dir.Fd()), Grace: gracePeriod, Step: f.step, Log: log})
 	f.collector = NewCollector(Options{
 		Queue: f.queue, Store: f.store, Group: &share.Group{Store: f.store, Volume: "p/v"}, Point: f.step, Log: log,
 		Table: Table{
@@ -75,7 +75,7 @@ func newFixture(t *testing.T) *fixture {
 	})
 	f.must(f.store.Put(t.Context(), f.key(), objstore.BytesBody([]byte("segment")), objstore.PutOptions{}))
 	f.must(f.queue.AddOrphan(f.rec))
-	time.Sleep(grace)
+	time.Sleep(gracePeriod)
 	return f
 }
 
@@ -132,7 +132,7 @@ func TestCollectKeepsNeededObjects(t *testing.T) {
 			f.want(true, true)
 
 			f.scan = func(u *Usage) { u.Block(marker.NewIncarnation()) } // another partition
-			time.Sleep(grace)
+			time.Sleep(gracePeriod)
 			f.must(f.collect())
 			f.want(false, false)
 		})
@@ -214,7 +214,7 @@ func TestNoLockHeldAcrossCalls(t *testing.T) {
 				f.queue.mu.Unlock()
 				return nil
 			}
-			f.hook, f.scan = check, func(*Usage) { _ = check("the catalog scan") }
+			f.hook, f.scan = check, func(*Usage) { _ = check("the table scan") }
 			f.store.SetHook(func(_ context.Context, op, _ string) error { return check(op) })
 			f.collector.opt.Ownership.Sharing = func() bool { return sharing }
 			_, err := f.collector.Drain(f.Context(), nil)

@@ -20,7 +20,7 @@ import (
 // and still has open. Load calls found for each such inode.
 func (q *Queue) Load(found func(inode handle.Handle, rec marker.Marker)) error {
 	dir := q.opt.Dir
-	grace := q.opt.Grace
+	gracePeriod := q.opt.Grace
 	names, err := sys.Names(dir)
 	if err != nil {
 		return err
@@ -37,7 +37,7 @@ func (q *Queue) Load(found func(inode handle.Handle, rec marker.Marker)) error {
 			return err
 		}
 		age := now.Sub(time.Unix(st.Ctim.Unix()))
-		t := Tombstone{name: name, Record: rec, Due: now.Add(grace - min(max(age, 0), grace))}
+		t := Tombstone{name: name, Record: rec, Due: now.Add(gracePeriod - min(max(age, 0), gracePeriod))}
 		if rec, err := marker.Read(dir, name); err == nil {
 			if inode, err := handle.At(dir, name); err == nil {
 				t.Record = rec

@@ -70,11 +70,11 @@ func (u *Usage) AnyBlocked() bool { return u.allBlocked || len(u.blocked) > 0 }
 // Empty reports whether the volume needs no object at all.
 func (u *Usage) Empty() bool { return !u.AnyBlocked() && len(u.incarnations) == 0 }
 
-// Records returns the markers of tombstones.
-func Records(tombstones []Tombstone) []marker.Marker {
-	records := make([]marker.Marker, len(tombstones))
+// Markers returns the markers of tombstones.
+func Markers(tombstones []Tombstone) []marker.Marker {
+	markers := make([]marker.Marker, len(tombstones))
 	for i, t := range tombstones {
-		records[i] = t.Record
+		markers[i] = t.Record
 	}
-	return records
+	return markers
 }

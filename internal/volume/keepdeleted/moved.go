@@ -82,8 +82,8 @@ func (p *pass) findMoved(ctx context.Context) (next time.Time, err error) {
 // boundaries may differ, and a part of the chain would then connect to nothing.
 func (p *pass) markMoved(ctx context.Context, e *entry, uploaded uint64) error {
 	m := *e.manifest
-	records := m.Manifest.Records
-	covered := len(records) == 0 || records[len(records)-1].End < uploaded
+	markers := m.Manifest.Records
+	covered := len(markers) == 0 || markers[len(markers)-1].End < uploaded
 	if m.Moved && !covered {
 		return nil
 	}

@@ -39,7 +39,7 @@ func (b *Builder) addIggyPartition(m *storefmt.VolumeManifest, p Snapshot, snaps
 	// better than 0, for which a restore ignores all uploads.
 	for s := range now.Segments {
 		if s.Uploaded {
-			state.FirstTimestamp = s.Record.FirstTimestamp
+			state.FirstTimestamp = s.Marker.FirstTimestamp
 		} else {
 			state.FirstTimestamp, err = backing.IggyFirstTimestamp(dir, s.Start)
 			if err != nil {

@@ -52,9 +52,9 @@ func addSegments(m *storefmt.Manifest, p Snapshot, registry *backing.Registry) e
 	for s := range p.Segments {
 		switch {
 		case s.Uploaded:
-			m.Records = append(m.Records, s.Record)
-			if inc := s.Record.Incarnation.String(); m.Registry[inc].Prefix == "" {
-				r, err := registry.Lookup(s.Record)
+			m.Records = append(m.Records, s.Marker)
+			if inc := s.Marker.Incarnation.String(); m.Registry[inc].Prefix == "" {
+				r, err := registry.Lookup(s.Marker)
 				if err != nil {
 					return err
 				}
@@ -68,7 +68,7 @@ func addSegments(m *storefmt.Manifest, p Snapshot, registry *backing.Registry) e
 		switch {
 		case !contiguous:
 		case s.Active:
-			m.Next = s.Record.End + 1
+			m.Next = s.Marker.End + 1
 		default:
 			m.Next = s.Next
 		}

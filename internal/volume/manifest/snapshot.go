@@ -41,7 +41,7 @@ type Segment struct {
 	Active   bool
 	Empty    bool          // sealed, and without data
 	Uploaded bool          // an object has the data
-	Record   marker.Marker // valid if Uploaded is set
+	Marker   marker.Marker // valid if Uploaded is set
 }
 
 func (s Snapshot) hasUploads() bool {

@@ -12,16 +12,16 @@ import (
 const rebuildBackoff = time.Hour
 
 // blockChecksums returns the block checksums of an unverified segment, whose marker has
-// marker.FlagSums. If the uploaded checksums are missing or damaged, it rebuilds them from the
-// whole object.
+// marker.FlagBlockChecksums. If the uploaded checksums are missing or damaged, it rebuilds them
+// from the whole object.
 func (r *Reader) blockChecksums(ctx context.Context, rec marker.Marker, label string) (*segment.BlockChecksums, error) {
 	stored, err := r.UploadOf(rec)
 	if err != nil {
 		return nil, err
 	}
-	sums, err := r.remoteCache(label).BlockChecksums(ctx, stored)
+	checksums, err := r.remoteCache(label).BlockChecksums(ctx, stored)
 	if !IsUploadFault(err) {
-		return sums, err
+		return checksums, err
 	}
 	key := stored.Key()
 	if at, failed := r.rebuildFailed.Load(key); failed && time.Since(at.(time.Time)) < rebuildBackoff {

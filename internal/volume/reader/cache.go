@@ -30,7 +30,7 @@ func (r *Reader) remoteCache(label string) remote.Cache {
 // Object describes the upload in a segment's marker for the chunk cache, so that it can be
 // prefetched.
 func (r *Reader) Object(s Segment) (chunkcache.Object, error) {
-	return r.describe(s.trustedFor(s.Record), s.Record)
+	return r.describe(s.trustedFor(s.Marker), s.Marker)
 }
 
 // describe describes an upload of a segment for the chunk cache. Its batches are located with an
@@ -79,27 +79,27 @@ func (r *Reader) CacheKeys(state *State, rec marker.Marker) ([]string, error) {
 	return keys, nil
 }
 
-// Place returns the object that reads of a segment use, and the position of the first record that
+// PrefetchTarget returns the object that reads of a segment use, and the position of the first record that
 // may be as new as since. The position is 0 if Kafka's time index cannot tell.
-func (r *Reader) Place(s Segment, since time.Time) (chunkcache.PrefetchTarget, error) {
-	from := s.File.State().currentCopy(s.Record).from
+func (r *Reader) PrefetchTarget(s Segment, since time.Time) (chunkcache.PrefetchTarget, error) {
+	from := s.File.State().currentCopy(s.Marker).from
 	s = s.trustedFor(from)
 	o, err := r.objectOf(s, from)
 	if err != nil {
 		return chunkcache.PrefetchTarget{}, err
 	}
-	place := chunkcache.PrefetchTarget{Object: o.Object}
+	target := chunkcache.PrefetchTarget{Object: o.Object}
 	if since.IsZero() || !s.Sidecars.OK || r.opt.Broker() == nil {
-		return place, nil
+		return target, nil
 	}
 	// Without usable indexes, the position stays 0.
 	_ = r.WithTimeIndex(s.Sidecars.Dir, from.Start, func(k segment.KafkaTimes) error {
 		if off, err := k.PositionAt(since.UnixMilli()); err == nil && off < o.Size {
-			place.Off = off
+			target.Off = off
 		}
 		return nil
 	})
-	return place, nil
+	return target, nil
 }
 
 // Uncache drops an upload's table, and its objects from the chunk cache.

@@ -15,18 +15,18 @@ import (
 // io.EOF at the end of the segment. After any other error it returns no data. The error is
 // [coldread.ErrUnavailable] if the store did not deliver the data in time.
 func (r *Reader) ReadAt(ctx context.Context, s Segment, p []byte, off int64) (int, error) {
-	if off >= s.Record.Size {
+	if off >= s.Marker.Size {
 		return 0, io.EOF
 	}
 	var eof error
-	if rest := s.Record.Size - off; int64(len(p)) > rest {
+	if rest := s.Marker.Size - off; int64(len(p)) > rest {
 		p = p[:rest]
 		eof = io.EOF
 	}
 	if r.opt.Cache == nil {
 		return 0, fmt.Errorf("%w: no store is configured", coldread.ErrUnavailable)
 	}
-	err := r.withAnyCopy(ctx, s.File, s.Record, waitingRead{s.File, p, off}, func(from marker.Marker) error { return r.readUpload(ctx, s, from, p, off) })
+	err := r.withAnyCopy(ctx, s.File, s.Marker, waitingRead{s.File, p, off}, func(from marker.Marker) error { return r.readUpload(ctx, s, from, p, off) })
 	if err != nil {
 		return 0, err
 	}
@@ -84,7 +84,7 @@ func (r *Reader) objectOf(s Segment, from marker.Marker) (*object, error) {
 		return nil, err
 	}
 	o := &object{Object: described, rec: from, sidecars: s.Sidecars, inode: s.File.Inode}
-	if start := r.StartFiles.pagesOf(s.Record, s.Sidecars); start != nil {
+	if start := r.StartFiles.pagesOf(s.Marker, s.Sidecars); start != nil {
 		o.readLocal = start.readAt
 	}
 	o.prefetch = s.File.Prefetch(from, s.Sidecars)

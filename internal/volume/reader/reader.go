@@ -97,7 +97,7 @@ func (s *State) Invalidate() { s.object.Store(nil) }
 // A Segment is a remote segment at the time of one read.
 type Segment struct {
 	File     File
-	Record   marker.Marker
+	Marker   marker.Marker
 	Sidecars Sidecars
 }
 

@@ -16,13 +16,13 @@ const startFileTimeout = 30 * time.Second
 func (r *Reader) FetchStartFile(ctx context.Context, dir int, s Segment, offsets []uint64) (content []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, startFileTimeout)
 	defer cancel()
-	err = r.WithAnyCopy(ctx, s.File, s.Record, func(from marker.Marker) error {
+	err = r.WithAnyCopy(ctx, s.File, s.Marker, func(from marker.Marker) error {
 		object, err := r.describe(s.trustedFor(from), from)
 		if err != nil {
 			return err
 		}
-		saved := r.StartFiles.pagesOf(s.Record, s.Sidecars)
-		content, err = r.StartFiles.Build(dir, s.Record, r.remoteLog(ctx, object, saved), offsets)
+		saved := r.StartFiles.pagesOf(s.Marker, s.Sidecars)
+		content, err = r.StartFiles.Build(dir, s.Marker, r.remoteLog(ctx, object, saved), offsets)
 		return err
 	})
 	return content, err

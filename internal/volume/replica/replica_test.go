@@ -38,7 +38,7 @@ func find(t *testing.T, s *sim.Store, ids map[string]string) (*replicatest.Broke
 
 // A new replica has everything that is in the store, including uploads since the last manifest, and
 // the files that Kafka expects. No segment data is downloaded.
-func TestPlant(t *testing.T) {
+func TestSeed(t *testing.T) {
 	s := sim.New(sim.Options{})
 	a := replicatest.New(t, s, "a", 3)
 	a.Upload()
@@ -68,7 +68,7 @@ func TestPlant(t *testing.T) {
 
 // Looking up a partition makes no requests for the brokers' other partitions, which may have a
 // million segments.
-func TestPlantListsOnePartition(t *testing.T) {
+func TestSeedListsOnePartition(t *testing.T) {
 	s := sim.New(sim.Options{})
 	a := replicatest.New(t, s, "a", 3)
 	a.Upload()

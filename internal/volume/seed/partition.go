@@ -33,7 +33,7 @@ type Options struct {
 	RootMode uint32
 	// Sidecars returns the sidecar files, by suffix, of the segment with the given index in the
 	// manifest's Records.
-	Sidecars func(ctx context.Context, record int) (map[string][]byte, error)
+	Sidecars func(ctx context.Context, index int) (map[string][]byte, error)
 	// Local has the segments that become local files instead of markers, keyed by their index in
 	// the manifest's Records. Each function writes its segment's data.
 	Local map[int]func(ctx context.Context, to *os.File) error
@@ -190,20 +190,20 @@ func (o Options) writeSegments(ctx context.Context, dir int, m *storefmt.Manifes
 func (o Options) writeSegment(ctx context.Context, dir int, m *storefmt.Manifest, i int) error {
 	rec := m.Records[i]
 	modified := modifiedAt(rec.MaxTimestamp)
-	stem := segment.FormatBaseOffset(rec.Start)
+	baseName := segment.FormatBaseOffset(rec.Start)
 	files, err := o.Sidecars(ctx, i)
 	if err != nil {
 		return err
 	}
 	for _, suffix := range indexSuffixes(m.Layout) { // if one is missing, Kafka reads the whole segment
 		if _, ok := files[suffix]; !ok {
-			if err := o.writeFile(dir, stem+suffix, nil, modified); err != nil {
+			if err := o.writeFile(dir, baseName+suffix, nil, modified); err != nil {
 				return err
 			}
 		}
 	}
 	for suffix, content := range files {
-		if err := o.writeFile(dir, stem+suffix, content, modified); err != nil {
+		if err := o.writeFile(dir, baseName+suffix, content, modified); err != nil {
 			return err
 		}
 	}

@@ -38,8 +38,8 @@ const maxAdoptions = 32
 // Reference takes a reference on each shared object of the given markers. The registry must have
 // their incarnations, with the location of the shared objects. Markers of private objects stay
 // unchanged. After an error, no reference is kept.
-func (s *Seeder) Reference(ctx context.Context, records []marker.Marker) (*References, error) {
-	r := &References{Records: slices.Clone(records), seeder: s}
+func (s *Seeder) Reference(ctx context.Context, markers []marker.Marker) (*References, error) {
+	r := &References{Records: slices.Clone(markers), seeder: s}
 	for i, rec := range r.Records {
 		if rec.Shared() {
 			r.Records[i].Hold = marker.NewRefID()
@@ -146,8 +146,8 @@ func (r *References) intend(rec marker.Marker) error {
 }
 
 // Release releases, after the grace period, references that the volume took before it was restored.
-func (s *Seeder) Release(records []marker.Marker) error {
-	shared := slices.DeleteFunc(slices.Clone(records), func(rec marker.Marker) bool { return !rec.Shared() })
+func (s *Seeder) Release(markers []marker.Marker) error {
+	shared := slices.DeleteFunc(slices.Clone(markers), func(rec marker.Marker) bool { return !rec.Shared() })
 	if len(shared) == 0 {
 		return nil
 	}
@@ -161,9 +161,9 @@ func (s *Seeder) Release(records []marker.Marker) error {
 }
 
 // writeMarkers writes a file for each marker into a directory of .tierfs, and syncs only once.
-func writeMarkers(syncs *groupSync, dir int, records []marker.Marker) error {
+func writeMarkers(syncs *groupSync, dir int, markers []marker.Marker) error {
 	flush := syncs.begin()
-	for _, rec := range records {
+	for _, rec := range markers {
 		if err := writeMarkerUnsynced(dir, backing.UploadFile(rec), rec); err != nil {
 			return err
 		}

@@ -15,7 +15,7 @@ type Request struct {
 	Manifest *storefmt.Manifest // the manifest that another volume wrote
 	// Sidecars returns the sidecar files of the segment with this index in Manifest.Records, by
 	// suffix.
-	Sidecars func(ctx context.Context, record int) (map[string][]byte, error)
+	Sidecars func(ctx context.Context, index int) (map[string][]byte, error)
 	// OnSegment is called for each finished segment, possibly in parallel. It may be nil.
 	OnSegment func()
 
@@ -24,7 +24,7 @@ type Request struct {
 	Origins []storefmt.Registration
 	// Copy is called for each record whose origin has no Shared. It puts the segment's objects under
 	// the keys of to, and verifies them. It is not called if another replica has made the copy.
-	Copy func(ctx context.Context, record int, to remote.Segment) error
+	Copy func(ctx context.Context, index int, to remote.Segment) error
 	// Local writes local segments into the directory before it is synced. It may be nil.
 	Local func(o Options, dir int) error
 	// Attach is set for the directory of an attach plan, whose Manifest has no topic id. Such a

@@ -51,11 +51,11 @@ func (s *seeding) build(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	records := make([]marker.Marker, len(referenced))
+	markers := make([]marker.Marker, len(referenced))
 	for n, i := range referenced {
-		records[n] = s.manifest.Records[i]
+		markers[n] = s.manifest.Records[i]
 	}
-	refs, err := s.Reference(ctx, records)
+	refs, err := s.Reference(ctx, markers)
 	if err != nil {
 		return err
 	}

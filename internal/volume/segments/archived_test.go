@@ -49,7 +49,7 @@ func TestArchivedObjectOfAnEviction(t *testing.T) { bubble(t, testArchivedObject
 
 func testArchivedObjectOfAnEviction(t *testing.T) {
 	w := newWorld(t, 3)
-	leaving(w)
+	evicting(w)
 	w.store.Archive(w.logObjects()[0], true)
 	w.segment("t-0", w.starts[0]).File.ensureTransfer().evicting = false
 	w.wantRefused(w.evict("t-0", w.starts[0]), ReasonArchived)

@@ -7,9 +7,9 @@ import (
 )
 
 // Only remote segments count towards a backfill.
-func TestBehind(t *testing.T) { bubble(t, testBehind) }
+func TestBackfill(t *testing.T) { bubble(t, testBackfill) }
 
-func testBehind(t *testing.T) {
+func testBackfill(t *testing.T) {
 	w := newWorld(t, 5)
 	dir := w.dir("t-0").Handle
 	for _, start := range w.starts[:3] {

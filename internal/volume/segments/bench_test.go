@@ -13,7 +13,7 @@ import (
 // BenchmarkOpen opens a volume with 100,000 remote segments.
 func BenchmarkOpen(b *testing.B) {
 	root := b.TempDir()
-	if err := tiertest.Plant(root, tiertest.Plan{Prefix: "p", Partitions: 100, Segments: 1000}); err != nil {
+	if err := tiertest.Generate(root, tiertest.Plan{Prefix: "p", Partitions: 100, Segments: 1000}); err != nil {
 		b.Fatal(err)
 	}
 	fd, err := unix.Open(root, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)

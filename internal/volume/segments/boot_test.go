@@ -83,7 +83,7 @@ func testBadMarkers(t *testing.T) {
 		} else {
 			e.File.Release()
 		}
-		w.retireAll()
+		w.collectAll()
 		if len(w.logObjects()) != 1 {
 			t.Error("its object is gone")
 		}
@@ -159,9 +159,9 @@ func testOpenOnAFullDisk(t *testing.T) {
 }
 
 // A segment that the broker renames to another base offset is listed under that offset.
-func TestRenameToAnotherStart(t *testing.T) { bubble(t, testRenameToAnotherStart) }
+func TestRenameToAnotherBaseOffset(t *testing.T) { bubble(t, testRenameToAnotherBaseOffset) }
 
-func testRenameToAnotherStart(t *testing.T) {
+func testRenameToAnotherBaseOffset(t *testing.T) {
 	for _, evicted := range []bool{false, true} {
 		w := newWorld(t, 3)
 		start := w.starts[0]
@@ -177,7 +177,7 @@ func testRenameToAnotherStart(t *testing.T) {
 		if s := w.segment("t-0", 7); !s.CountsAsUploaded() {
 			t.Errorf("it is %v", s.State)
 		}
-		w.retireAll()
+		w.collectAll()
 		if len(w.logObjects()) != 1 {
 			t.Error("its object is gone")
 		}
@@ -202,7 +202,7 @@ func TestLostObjectIsUploadedAgain(t *testing.T) {
 			w.wantRefused(w.evict("t-0", start), ReasonLost)
 			w.wantState("t-0", start, Local)
 			w.remote(start)
-			w.retireAll()
+			w.collectAll()
 			w.wantContent(w.dir("t-0"), name(start), w.logs[start])
 		})
 	}

@@ -26,14 +26,14 @@ func (s Segment) CacheKeys() ([]string, error) {
 // CachePlace returns the object that reads of an evicted segment use, and the position of the first
 // record that may be as new as since. The position is 0 if Kafka's time index cannot tell. ok is
 // false if the segment is local or empty.
-func (s Segment) CachePlace(since time.Time) (place chunkcache.PrefetchTarget, ok bool, err error) {
+func (s Segment) CachePlace(since time.Time) (target chunkcache.PrefetchTarget, ok bool, err error) {
 	src := s.File.ReadLocation()
 	defer src.Release()
 	if src.local || src.err != nil || src.rec.Size == 0 {
-		return place, false, src.err
+		return target, false, src.err
 	}
-	place, err = s.File.table.reader.Place(src.segment(), since)
-	return place, err == nil, err
+	target, err = s.File.table.reader.PrefetchTarget(src.segment(), since)
+	return target, err == nil, err
 }
 
 // DropBackingPages removes the clean pages of the segment's backing file from the page cache.

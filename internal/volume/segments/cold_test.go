@@ -71,13 +71,13 @@ func (w *world) failFirst(n int64, err error) *atomic.Int64 {
 }
 
 var (
-	passing = map[string]error{
+	transientErrors = map[string]error{
 		"no such bucket":    objstore.ErrConfig,
 		"an unknown answer": errors.New("418 I'm a teapot"),
 		"credentials":       objstore.ErrAuth,
 		"an outage":         objstore.ErrTransient,
 	}
-	lasting = map[string]error{
+	permanentErrors = map[string]error{
 		"missing":     objstore.ErrNotFound,
 		"archived":    objstore.ErrArchived,
 		"unsupported": objstore.ErrUnsupported,
@@ -86,8 +86,8 @@ var (
 )
 
 // A cold read retries transient errors, and returns only permanent ones.
-func TestColdReadWaitsForWhatMayPass(t *testing.T) {
-	for what, failure := range passing {
+func TestColdReadWaitsOutTransientErrors(t *testing.T) {
+	for what, failure := range transientErrors {
 		runInBubble(t, what, func(t *testing.T) {
 			w, f := newColdWorld(t, nil)
 			w.failFirst(3, failure)
@@ -97,7 +97,7 @@ func TestColdReadWaitsForWhatMayPass(t *testing.T) {
 			}
 		})
 	}
-	for what, failure := range lasting {
+	for what, failure := range permanentErrors {
 		runInBubble(t, what, func(t *testing.T) {
 			w, f := newColdWorld(t, nil)
 			gets, began := w.failFirst(1<<30, failure), time.Now()
@@ -113,9 +113,9 @@ func TestColdReadWaitsForWhatMayPass(t *testing.T) {
 
 // A write into a remote segment outlasts a transient store failure. A permanent failure fails the
 // write and leaves the segment remote.
-func TestWriteWaitsForWhatMayPass(t *testing.T) {
+func TestWriteWaitsOutTransientErrors(t *testing.T) {
 	patch := overwrite(0, []byte("written"))
-	for what, failure := range passing {
+	for what, failure := range transientErrors {
 		runInBubble(t, what, func(t *testing.T) {
 			w, _ := newColdWorld(t, nil)
 			w.failFirst(1, failure)
@@ -123,7 +123,7 @@ func TestWriteWaitsForWhatMayPass(t *testing.T) {
 			w.wantContent(w.dir("t-0"), name(0), append([]byte("written"), w.logs[0][7:]...))
 		})
 	}
-	for what, failure := range lasting {
+	for what, failure := range permanentErrors {
 		runInBubble(t, what, func(t *testing.T) {
 			w, _ := newColdWorld(t, nil)
 			w.failFirst(1<<30, failure)

@@ -25,17 +25,17 @@ func TestCompactedBeforeTheMount(t *testing.T) {
 		}
 	}
 	runInBubble(t, "there at the start", func(t *testing.T) {
-		var said bytes.Buffer
+		var logged bytes.Buffer
 		w := newWorld(t, 4)
 		w.remote(w.starts[0])
 		w.write(file, []byte(names))
-		w.tune = func(o *Options) { o.Log = slog.New(slog.NewTextHandler(&said, nil)) }
+		w.tune = func(o *Options) { o.Log = slog.New(slog.NewTextHandler(&logged, nil)) }
 		w.reopen()
 		w.v.Table.Watch().Close()
 		wantNever(t, w)
 		w.wantContent(w.dir("t-0"), name(w.starts[0]), w.logs[w.starts[0]])
-		if !strings.Contains(said.String(), "partition=t-0 segments=1") {
-			t.Errorf("the evicted segment is not named: %s", said.String())
+		if !strings.Contains(logged.String(), "partition=t-0 segments=1") {
+			t.Errorf("the evicted segment is not named: %s", logged.String())
 		}
 		w.do(os.Remove(filepath.Join(w.path, file))) // as operators do to force a full compaction
 		w.reopen()

@@ -41,7 +41,7 @@ func (s Segment) Odd() layout.Reason { return s.Anomaly() }
 // Deprecated: Use [Partition.NotUploaded].
 func (p *Partition) NotHeld() []Segment { return p.NotUploaded() }
 
-// FindOrClaim is the released name of FindOrClaim.
+// Look is the released name of FindOrClaim.
 //
 // Deprecated: Use [Verified.FindOrClaim].
 func (p *Verified) Look(ctx context.Context) error { return p.FindOrClaim(ctx) }
@@ -51,7 +51,7 @@ func (p *Verified) Look(ctx context.Context) error { return p.FindOrClaim(ctx) }
 // Deprecated: Use [Verified.CloseFiles].
 func (p *Verified) Rest() { p.CloseFiles() }
 
-// Reference is the released name of Reference.
+// Hold is the released name of Reference.
 //
 // Deprecated: Use [Upload.Reference].
 func (u *Upload) Hold(ctx context.Context, verify func(context.Context, UploadObject) error) error {

@@ -57,7 +57,7 @@ func twoCopies(t *testing.T) (w, other *world) {
 	w.store.Archive(w.stem().Log(), true) // so that it is not adopted
 	other.remote(0)
 	w.store.Archive(w.stem().Log(), false)
-	other.retireAll()
+	other.collectAll()
 	if w.stem() == other.stem() || refs(w.store) != 2 {
 		t.Fatalf("the store has %v", w.store.Keys())
 	}
@@ -90,9 +90,9 @@ func TestReaderSwitchesCopy(t *testing.T) {
 				t.Errorf("marked: %v", marked)
 			}
 			other.do(unlink(other))
-			other.retireAll()
+			other.collectAll()
 			cached(w, t.TempDir(), nil)
-			w.retireAll()
+			w.collectAll()
 			if w.stem() != good {
 				t.Errorf("the marker names %s, not %s", w.stem(), good)
 			}
@@ -146,11 +146,11 @@ func testMarkedUploadIsReplaced(t *testing.T) {
 	for _, local := range all[1:] {
 		local.wantRefused(local.evict("t-0", 0), ReasonLost)
 		local.remote(0) // the claim of the damaged upload has not expired yet
-		local.retireAll()
+		local.collectAll()
 	}
 	w.do(w.readsFirst())
 	w.repairCopies(2 * suspectBackoff)
-	w.retireAll()
+	w.collectAll()
 	if logs := w.logObjects(); len(logs) != 1 || logs[0] == old.Log() || w.hasKey(old.Bad()) || refs(w.store) != 3 {
 		t.Errorf("the store has %v", w.store.Keys())
 	}
@@ -244,7 +244,7 @@ func testSwitchIsRetried(t *testing.T) {
 	next := w.v.Repairer.Repair(t.Context(), time.Now())
 	w.store.SetHook(nil)
 	w.v.Repairer.Repair(t.Context(), next)
-	w.retireAll()
+	w.collectAll()
 	if w.stem() != other.stem() || refs(w.store) != 2 {
 		t.Errorf("the marker names %s, and the store has %v", w.stem(), w.store.Keys())
 	}
@@ -268,7 +268,7 @@ func testCrashSwitchCopy(t *testing.T) {
 		}
 		w.crashAt(i, func() { w.repairCopies(0) })
 		cached(w, t.TempDir(), nil)
-		w.retireAll()
+		w.collectAll()
 		if !w.hasKey(w.stem().Ref(w.segment("t-0", 0).Record.Hold)) || refs(w.store) != 2 {
 			t.Errorf("after %s the store has %v", steps[i], w.store.Keys())
 		}
@@ -285,7 +285,7 @@ func TestSwitchKeepsStartFile(t *testing.T) { bubble(t, testSwitchKeepsStartFile
 func testSwitchKeepsStartFile(t *testing.T) {
 	all := replicas(t, 2, 1)
 	for _, w := range all {
-		w.brief = true
+		w.claimsExpire = true
 		iggyRemote(w)
 		w.store.Archive(w.logObjects()[0], true)
 	}
@@ -299,7 +299,7 @@ func testSwitchKeepsStartFile(t *testing.T) {
 	}
 	cached(w, t.TempDir(), nil)
 	w.do(w.store.Delete(t.Context(), w.logObjects()...))
-	w.do(w.readsAtStart())
+	w.do(w.readsAtStartup())
 }
 
 // tracedSwitches switch an evicted segment to a second copy, which is usable or has been deleted.

@@ -107,28 +107,28 @@ func operations() []operation {
 		{"write remote", remoteOnly, write, changed},
 		{"rehydrate", remoteOnly, rehydrate, whole},
 		{"end tiering", uploaded, endTiering, whole},
-		{"leave", remoteOnly, leaveTiering, whole},
-		{"withdraw", left, withdraw, whole},
+		{"leave", remoteOnly, turnTieringOff, whole},
+		{"withdraw", tieringEnded, decommission, whole},
 		{"truncate uploaded", uploaded, empty(first), emptied},
 		{"truncate remote", remoteOnly, empty(first), emptied},
-		{"truncate filling", remoteOnly, whileFilling(empty(first)), emptied},
+		{"truncate filling", remoteOnly, whileRehydrating(empty(first)), emptied},
 		{"truncate deleted", both(remoteOnly, moved), empty(deleted), func(w *world) []outcome {
 			return []outcome{{deleted(w): firstLog(w)}, {deleted(w): {}}}
 		}},
 		{"unlink uploaded", uploaded, unlink, gone},
 		{"unlink remote", remoteOnly, unlink, gone},
-		{"unlink filling", remoteOnly, whileFilling(unlink), gone},
+		{"unlink filling", remoteOnly, whileRehydrating(unlink), gone},
 		{"rename uploaded", uploaded, rename(first, deleted), renamed},
 		{"rename remote", remoteOnly, rename(first, deleted), renamed},
-		{"rename filling", remoteOnly, whileFilling(rename(first, deleted)), renamed},
+		{"rename filling", remoteOnly, whileRehydrating(rename(first, deleted)), renamed},
 		{"rename over uploaded", withSwap(uploaded), replace, replaced},
 		{"rename over remote", withSwap(remoteOnly), replace, replaced},
-		{"rename over filling", withSwap(remoteOnly), whileFilling(replace), replaced},
+		{"rename over filling", withSwap(remoteOnly), whileRehydrating(replace), replaced},
 		{"rename remote over local", remoteOnly, rename(first, second), over},
 		{"rename remote over uploaded", both(remoteOnly, func(w *world) { w.do(w.upload("t-0", w.starts[1])) }), rename(first, second), over},
 		{"sweep", both(both(uploaded, claimed), withOrphan), sweepAll, sweptAgain},
 		{"sweep a lost partition", both(both(uploaded, claimed), withLostOrphan), sweepAll, sweptAgain},
-		{"sign", claimed, lastSign, whole},
+		{"sign", claimed, finalHeartbeat, whole},
 		{"epoch", local, func(w *world) error {
 			if err := w.v.Owner.Check(w.t.Context()); err != nil {
 				return err
@@ -142,7 +142,7 @@ func operations() []operation {
 // mutations returns changes of the data in each state. A changed segment never keeps its old
 // object.
 func mutations() []operation {
-	cut := or(func(w *world) outcome { return outcome{first(w): firstLog(w)[:100]} })
+	truncated := or(func(w *world) outcome { return outcome{first(w): firstLog(w)[:100]} })
 	holed := or(func(w *world) outcome { return outcome{first(w): zeroed(firstLog(w), batchEpoch)} })
 	changed := or(func(w *world) outcome { return outcome{first(w): changedLog(w)} })
 	// A recreated file exists as soon as it is created, and is written afterwards.
@@ -156,14 +156,14 @@ func mutations() []operation {
 	for _, at := range []struct {
 		name    string
 		prepare func(*world)
-	}{{"uploaded", uploaded}, {"leaving", leaving}, {"remote", remoteOnly}} {
+	}{{"uploaded", uploaded}, {"leaving", evicting}, {"remote", remoteOnly}} {
 		marked := both(func(w *world) {
 			setEpochs(firstLog(w), 7)
 			w.write("t-0/"+first(w), firstLog(w))
 		}, at.prepare)
 		all = append(all,
 			operation{"write into " + at.name, marked, write, changed},
-			operation{"cut " + at.name, marked, mutation(Truncate, 100, truncate(100)), cut},
+			operation{"cut " + at.name, marked, mutation(Truncate, 100, truncate(100)), truncated},
 			operation{"punch " + at.name, marked, mutation(Allocate, 0, punch(batchEpoch, 4)), holed},
 			operation{"zero " + at.name, marked, mutation(Allocate, 0, zeroRange(batchEpoch, 4)), holed},
 			operation{"make anew " + at.name, withOther(marked), recreate, anew},
@@ -171,15 +171,15 @@ func mutations() []operation {
 	}
 	moved := or(func(w *world) outcome { return outcome{first(w): nil, deleted(w): firstLog(w)} })
 	return append(all,
-		operation{"unlink leaving", leaving, unlink, or(func(w *world) outcome { return outcome{first(w): nil} })},
-		operation{"rename leaving", leaving, rename(first, deleted), moved},
-		operation{"retire", outlived, (*world).retireDue, whole},
+		operation{"unlink leaving", evicting, unlink, or(func(w *world) outcome { return outcome{first(w): nil} })},
+		operation{"rename leaving", evicting, rename(first, deleted), moved},
+		operation{"retire", withOldObjectPending, (*world).collectDue, whole},
 	)
 }
 
 // whileRehydrating runs an operation after a rehydration of the segment has written all data, but
 // before it has finished. From then on, the steps of both are crash points.
-func whileFilling(run func(w *world) error) func(w *world) error {
+func whileRehydrating(run func(w *world) error) func(w *world) error {
 	return func(w *world) error {
 		step := w.step
 		var err error
@@ -290,22 +290,22 @@ func check(t *testing.T, w *world, op operation) {
 			}
 		}
 	}
-	w.retireAll()
+	w.collectAll()
 	if got, want := w.logObjects(), w.liveObjects(); !slices.Equal(got, want) {
 		t.Errorf("the store has %v, named are %v", got, want)
 	}
-	if left := w.below(".tierfs/intents"); len(left) != 0 {
+	if left := w.listBacking(".tierfs/intents"); len(left) != 0 {
 		t.Errorf("intents are left: %v", left)
 	}
-	if left := w.below(".tierfs/tombstones"); len(left) != 0 {
+	if left := w.listBacking(".tierfs/tombstones"); len(left) != 0 {
 		t.Errorf("tombstones are left: %v", left)
 	}
-	below := w.below("t-0")
-	for _, n := range below {
-		if vis, ok := backing.VisibleOfUploaded(n); ok && !slices.Contains(below, vis) {
+	backingNames := w.listBacking("t-0")
+	for _, n := range backingNames {
+		if vis, ok := backing.VisibleOfUploaded(n); ok && !slices.Contains(backingNames, vis) {
 			t.Errorf("a record is left beside nothing: %s", n)
 		}
-		if vis, ok := backing.VisibleOfRemote(n); ok && slices.Contains(below, vis) {
+		if vis, ok := backing.VisibleOfRemote(n); ok && slices.Contains(backingNames, vis) {
 			t.Errorf("a segment is left twice: %s", n)
 		}
 	}
@@ -325,16 +325,16 @@ func wantOneOf(t *testing.T, w *world, d Dir, outcomes []outcome) {
 	t.Helper()
 	var why error
 	for _, o := range outcomes {
-		err := o.holds(w, d)
+		err := o.check(w, d)
 		if err == nil {
 			return
 		}
 		why = errors.Join(why, err)
 	}
-	t.Fatalf("none of the outcomes that may be: %v; below %v", why, w.below("t-0"))
+	t.Fatalf("none of the outcomes that may be: %v; below %v", why, w.listBacking("t-0"))
 }
 
-func (o outcome) holds(w *world, d Dir) error {
+func (o outcome) check(w *world, d Dir) error {
 	all := outcome{}
 	for start, log := range w.logs {
 		all[name(start)] = log

@@ -71,7 +71,7 @@ func (v *Volume) tieringEnded() bool {
 	if intents, err := sys.Names(v.Disk.Intents); err != nil || len(intents) > 0 {
 		return false
 	}
-	if !v.references.inUse(deletion.Records(v.Deletions.List())).Empty() {
+	if !v.references.inUse(deletion.Markers(v.Deletions.List())).Empty() {
 		return false
 	}
 	return v.Table.isUntiered(backing.TieringOff(v.Disk.State))

@@ -12,11 +12,11 @@ import (
 )
 
 // Decommissioning deletes the volume's backup, but not that of an earlier volume of the name.
-func TestWithdrawWithBackup(t *testing.T) { bubble(t, testWithdrawWithBackup) }
+func TestDecommissionWithBackup(t *testing.T) { bubble(t, testDecommissionWithBackup) }
 
-func testWithdrawWithBackup(t *testing.T) {
+func testDecommissionWithBackup(t *testing.T) {
 	w := newWorld(t, 3)
-	left(w)
+	tieringEnded(w)
 	id := w.v.Owner.Identity()
 	dir := storefmt.JoinKey(w.v.opt.Prefix, id.Name)
 	data, _, _ := segmenttest.Kafka(0, 2, 2, 10)

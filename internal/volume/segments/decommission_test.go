@@ -17,7 +17,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-func withdraw(w *world) error {
+func decommission(w *world) error {
 	done, err := w.v.Decommission(w.t.Context())
 	if err == nil && !done {
 		err = errors.New("the volume did not withdraw")
@@ -25,31 +25,31 @@ func withdraw(w *world) error {
 	return err
 }
 
-func left(w *world) {
+func tieringEnded(w *world) {
 	remoteOnly(w)
 	claimed(w)
-	w.do(leaveTiering(w))
+	w.do(turnTieringOff(w))
 }
 
 // After tiering is turned off for all topics, an unmount leaves a plain directory and no object.
 // The next mount creates a new volume, and still knows that tiering is off for the topic.
-func TestWithdraw(t *testing.T) { bubble(t, testWithdraw) }
+func TestDecommission(t *testing.T) { bubble(t, testDecommission) }
 
-func testWithdraw(t *testing.T) {
+func testDecommission(t *testing.T) {
 	w := newWorld(t, 3)
 	w.tune = func(o *Options) { o.Name = "readable" }
 	w.close()
 	w.do(os.RemoveAll(filepath.Join(w.path, backing.StateDir)))
 	w.open()
 	w.do(os.Chmod(w.path, 0o750))
-	left(w)
+	tieringEnded(w)
 	w.do(w.store.Put(t.Context(), storefmt.ClusterStateKey(w.v.opt.Prefix, "readable"), objstore.BytesBody([]byte("x")), objstore.PutOptions{}))
-	w.do(withdraw(w))
+	w.do(decommission(w))
 	if keys := w.store.Keys(); len(keys) != 0 {
 		t.Errorf("objects stay: %v", keys)
 	}
 	w.closed()
-	if got := w.leave(); got != (backing.HandBackResult{}) {
+	if got := w.handBack(); got != (backing.HandBackResult{}) {
 		t.Errorf("got %+v", got)
 	}
 	w.native(0o750)
@@ -64,9 +64,9 @@ func testWithdraw(t *testing.T) {
 }
 
 // Nothing is removed if tiering is still on for any data, or if the store refuses deletions.
-func TestWithdrawNot(t *testing.T) { bubble(t, testWithdrawNot) }
+func TestDecommissionRefused(t *testing.T) { bubble(t, testDecommissionRefused) }
 
-func testWithdrawNot(t *testing.T) {
+func testDecommissionRefused(t *testing.T) {
 	w := newWorld(t, 3)
 	remoteOnly(w)
 	claimed(w)
@@ -74,7 +74,7 @@ func testWithdrawNot(t *testing.T) {
 	if done, err := w.v.Decommission(t.Context()); done || err != nil || len(w.store.Keys()) != n {
 		t.Errorf("%v, %v, %d of %d objects", done, err, len(w.store.Keys()), n)
 	}
-	w.do(leaveTiering(w))
+	w.do(turnTieringOff(w))
 	w.store.SetHook(func(_ context.Context, op, _ string) error {
 		if op == "delete" {
 			return objstore.ErrAuth
@@ -87,17 +87,19 @@ func testWithdrawNot(t *testing.T) {
 	w.store.SetHook(nil)
 	w.reopen()
 	claimed(w)
-	w.do(withdraw(w))
+	w.do(decommission(w))
 }
 
 // Decommissioning a restored volume also deletes the heartbeat of the lost disk.
-func TestWithdrawTakesAllSigns(t *testing.T) { bubble(t, testWithdrawTakesAllSigns) }
+func TestDecommissionDeletesAllHeartbeats(t *testing.T) {
+	bubble(t, testDecommissionDeletesAllHeartbeats)
+}
 
-func testWithdrawTakesAllSigns(t *testing.T) {
+func testDecommissionDeletesAllHeartbeats(t *testing.T) {
 	w := newWorld(t, 3)
-	left(w)
+	tieringEnded(w)
 	w.do(w.store.Put(t.Context(), w.v.Owner.HeartbeatKey(77), objstore.BytesBody([]byte("{}")), objstore.PutOptions{}))
-	w.do(withdraw(w))
+	w.do(decommission(w))
 	if keys := w.store.Keys(); len(keys) != 0 {
 		t.Errorf("objects stay: %v", keys)
 	}
@@ -105,11 +107,11 @@ func testWithdrawTakesAllSigns(t *testing.T) {
 
 // Objects that the volume does not know stay in the store, are reported, and can still be found by
 // `tierfs gc`. A failed listing does not count as an empty one.
-func TestWithdrawLeavesUnknown(t *testing.T) { bubble(t, testWithdrawLeavesUnknown) }
+func TestDecommissionLeavesUnknown(t *testing.T) { bubble(t, testDecommissionLeavesUnknown) }
 
-func testWithdrawLeavesUnknown(t *testing.T) {
+func testDecommissionLeavesUnknown(t *testing.T) {
 	w := newWorld(t, 3)
-	left(w)
+	tieringEnded(w)
 	orphan := w.lostOrphan()
 	key := storefmt.Registration{Prefix: orphan.Prefix}.Key(orphan.Record, ".log")
 	w.store.SetHook(func(_ context.Context, op, _ string) error {
@@ -133,9 +135,9 @@ func testWithdrawLeavesUnknown(t *testing.T) {
 
 // A sharing volume whose ownership was taken may have references that it does not know. It stays
 // visible to `tierfs gc`.
-func TestWithdrawAfterTakeover(t *testing.T) { bubble(t, testWithdrawAfterTakeover) }
+func TestDecommissionAfterTakeover(t *testing.T) { bubble(t, testDecommissionAfterTakeover) }
 
-func testWithdrawAfterTakeover(t *testing.T) {
+func testDecommissionAfterTakeover(t *testing.T) {
 	w := newWorld(t, 3)
 	sharing(w)
 	claimed(w)
@@ -166,17 +168,17 @@ func members(t *testing.T, count int) []*world {
 
 // The last volume of a group to be decommissioned deletes the shared objects. Until then, they
 // remain for the other volumes.
-func TestGroupWithdraws(t *testing.T) { bubble(t, testGroupWithdraws) }
+func TestGroupDecommissions(t *testing.T) { bubble(t, testGroupDecommissions) }
 
-func testGroupWithdraws(t *testing.T) {
+func testGroupDecommissions(t *testing.T) {
 	for _, count := range []int{1, 3} {
 		all := members(t, count)
 		for _, w := range all {
 			remoteOnly(w)
 		}
 		for _, w := range all {
-			w.do(leaveTiering(w))
-			w.do(withdraw(w))
+			w.do(turnTieringOff(w))
+			w.do(decommission(w))
 		}
 		if keys := all[0].store.Keys(); len(keys) != 0 {
 			t.Errorf("of %d volumes objects stay: %v", count, keys)
@@ -191,8 +193,8 @@ func TestLastMemberNamesOrphans(t *testing.T) { bubble(t, testLastMemberNamesOrp
 func testLastMemberNamesOrphans(t *testing.T) {
 	all := members(t, 2)
 	first, last := all[0], all[1]
-	left(first)
-	first.do(withdraw(first))
+	tieringEnded(first)
+	first.do(decommission(first))
 	last.do(endTiering(last))
 	done, err := last.v.Decommission(t.Context())
 	if !done || err == nil || !strings.Contains(err.Error(), sharekey.Dir) || !slices.Contains(last.store.Keys(), last.v.Owner.HeartbeatKey(last.v.Owner.Identity().Epoch)) {
@@ -201,13 +203,13 @@ func testLastMemberNamesOrphans(t *testing.T) {
 }
 
 // The last member does not delete an object that a volume outside of the group references.
-func TestLastMemberSparesHeld(t *testing.T) { bubble(t, testLastMemberSparesHeld) }
+func TestLastMemberSparesReferenced(t *testing.T) { bubble(t, testLastMemberSparesReferenced) }
 
-func testLastMemberSparesHeld(t *testing.T) {
+func testLastMemberSparesReferenced(t *testing.T) {
 	all := replicas(t, 2, 3)
 	last, silent := all[0], all[1]
 	remoteOnly(silent)
-	left(last)
+	tieringEnded(last)
 	if done, err := last.v.Decommission(t.Context()); !done || err == nil {
 		t.Errorf("%v, %v", done, err)
 	}

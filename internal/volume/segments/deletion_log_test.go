@@ -34,7 +34,7 @@ func testDeletionsAreLogged(t *testing.T) {
 	if log.Len() > 0 {
 		t.Errorf("an index is no segment: %s", log.String())
 	}
-	w.retireAll()
+	w.collectAll()
 	if got := log.String(); strings.Count(got, "deleted from the store") != 1 || !strings.Contains(got, "/t-0/") {
 		t.Errorf("got %q", got)
 	}

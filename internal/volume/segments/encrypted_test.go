@@ -48,9 +48,11 @@ func testMissingKeyKeepsInterruptedSegment(t *testing.T) {
 }
 
 // A segment that was verified before encryption was turned on is not uploaded in the clear.
-func TestEncryptionOvertakesProof(t *testing.T) { bubble(t, testEncryptionOvertakesProof) }
+func TestEncryptionOvertakesVerification(t *testing.T) {
+	bubble(t, testEncryptionOvertakesVerification)
+}
 
-func testEncryptionOvertakesProof(t *testing.T) {
+func testEncryptionOvertakesVerification(t *testing.T) {
 	w, keys := newWorld(t, 3), new(keyring.Static)
 	w.useKeys(keys)
 	verified, err := w.v.Transfers.Verify(t.Context(), w.partition("t-0"), w.segment("t-0", 0))

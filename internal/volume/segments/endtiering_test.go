@@ -11,17 +11,19 @@ import (
 
 func endTiering(w *world) error { return w.partition("t-0").EndTiering() }
 
-func giveUp(w *world) error { return w.v.Transfers.DiscardUpload(w.segment("t-0", w.starts[0]).File) }
+func discardUpload(w *world) error {
+	return w.v.Transfers.DiscardUpload(w.segment("t-0", w.starts[0]).File)
+}
 
-// leaveTiering takes a segment through the steps of turning tiering off for its topic.
-func leaveTiering(w *world) error {
+// turnTieringOff takes a segment through the steps of turning tiering off for its topic.
+func turnTieringOff(w *world) error {
 	if err := endTiering(w); err != nil {
 		return err
 	}
 	if err := w.v.Transfers.RehydrateOnRequest(w.t.Context(), w.segment("t-0", w.starts[0]).File, nil); err != nil {
 		return err
 	}
-	return giveUp(w)
+	return discardUpload(w)
 }
 
 // An upload that is in flight when tiering is turned off must not leak an object.
@@ -29,7 +31,7 @@ func TestEndTieringDuringUpload(t *testing.T) { bubble(t, testEndTieringDuringUp
 
 func testEndTieringDuringUpload(t *testing.T) {
 	w := newWorld(t, 3)
-	err := proveUpload(0, endTiering)(w)
+	err := verifiedUpload(0, endTiering)(w)
 	if r := (*Refused)(nil); !errors.As(err, &r) || r.Reason != ReasonTieringOff {
 		t.Errorf("the upload ended with %v", err)
 	}
@@ -76,12 +78,12 @@ func testEndTieringLater(t *testing.T) {
 	}
 }
 
-// BringBack cancels an eviction that is waiting for its last reader.
-func TestBringBackLeaving(t *testing.T) { bubble(t, testBringBackLeaving) }
+// A rehydration cancels an eviction that is waiting for its last reader.
+func TestRehydrateEvicting(t *testing.T) { bubble(t, testRehydrateEvicting) }
 
-func testBringBackLeaving(t *testing.T) {
+func testRehydrateEvicting(t *testing.T) {
 	w := newWorld(t, 3)
-	leaving(w)
+	evicting(w)
 	f := w.segment("t-0", w.starts[0]).File
 	w.do(w.v.Transfers.RehydrateOnRequest(t.Context(), f, nil))
 	w.wantState("t-0", w.starts[0], Uploaded)
@@ -98,7 +100,7 @@ func TestTieringAgain(t *testing.T) { bubble(t, testTieringAgain) }
 func testTieringAgain(t *testing.T) {
 	w := newWorld(t, 3)
 	remoteOnly(w)
-	w.do(leaveTiering(w))
+	w.do(turnTieringOff(w))
 	w.close()
 	w.do(os.Remove(filepath.Join(w.path, "t-0", backing.PartitionFile)))
 	w.open()

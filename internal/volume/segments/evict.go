@@ -240,7 +240,7 @@ func (e *eviction) renameToRemote() error {
 }
 
 // evictionBlocker returns why the file itself cannot be evicted, or "". The caller holds f.mu.
-func (f *File) evictionBlocker(home link, fd int, mtime unix.Timespec) layout.Reason {
+func (f *File) evictionBlocker(logLink link, fd int, mtime unix.Timespec) layout.Reason {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
 		return ReasonGone
@@ -250,7 +250,7 @@ func (f *File) evictionBlocker(home link, fd int, mtime unix.Timespec) layout.Re
 		return ReasonChanged
 	case f.state != Uploaded:
 		return ReasonRemote
-	case f.transferInfo().markerLink != home || st.Nlink == 0:
+	case f.transferInfo().markerLink != logLink || st.Nlink == 0:
 		return ReasonGone
 	case st.Nlink > 1:
 		return ReasonLinked

@@ -8,10 +8,12 @@ import (
 
 // An unverified segment is not evicted if the store lacks its block checksums, because it could not
 // be read.
-func TestOddSegmentWithoutItsSums(t *testing.T) { bubble(t, testOddSegmentWithoutItsSums) }
+func TestUnverifiedSegmentWithoutChecksums(t *testing.T) {
+	bubble(t, testUnverifiedSegmentWithoutChecksums)
+}
 
-func testOddSegmentWithoutItsSums(t *testing.T) {
-	w := oddWorld(t, damages["torn"])
+func testUnverifiedSegmentWithoutChecksums(t *testing.T) {
+	w := unverifiedWorld(t, damages["torn"])
 	w.do(w.upload("t-0", 0))
 	key, err := w.v.registry.Key(w.segment("t-0", 0).Record, storefmt.SidecarSuffix)
 	w.do(err)

@@ -13,9 +13,9 @@ import (
 
 // An eviction checks the store before it compares a file that the scan found with its marker. It
 // waits a few seconds at most, and later evictions back off while the store is unreachable.
-func TestEvictionAsksTheStoreFirst(t *testing.T) { bubble(t, testEvictionAsksTheStoreFirst) }
+func TestEvictionChecksTheStoreFirst(t *testing.T) { bubble(t, testEvictionChecksTheStoreFirst) }
 
-func testEvictionAsksTheStoreFirst(t *testing.T) {
+func testEvictionChecksTheStoreFirst(t *testing.T) {
 	w := newWorld(t, 4)
 	for _, start := range w.starts[:2] {
 		w.do(w.upload("t-0", start))
@@ -68,9 +68,9 @@ func testFoundPairIsReadOnce(t *testing.T) {
 }
 
 // An eviction costs one request, or none if it is refused for another reason.
-func TestEvictionAsksOnce(t *testing.T) { bubble(t, testEvictionAsksOnce) }
+func TestEvictionChecksOnce(t *testing.T) { bubble(t, testEvictionChecksOnce) }
 
-func testEvictionAsksOnce(t *testing.T) {
+func testEvictionChecksOnce(t *testing.T) {
 	w := newWorld(t, 3)
 	w.do(w.upload("t-0", 0))
 	w.do(w.link(first(w), "backup"))
@@ -99,9 +99,9 @@ var lost = map[string]func(w *world, key string){
 func TestEvictionKeepsTheLastCopy(t *testing.T) {
 	for what, prepare := range map[string]func(*world){
 		"uploaded": uploaded,
-		"leaving":  leaving,
+		"leaving":  evicting,
 		"filling": func(w *world) {
-			leaving(w)
+			evicting(w)
 			w.takeOver(func(o *Options) { o.takeoverCompareLimit = 1 })
 			if s := w.segment("t-0", 0).State; s != Rehydrating {
 				t.Fatalf("it is %v", s)
@@ -123,7 +123,7 @@ func TestEvictionKeepsTheLastCopy(t *testing.T) {
 				}
 				w.wantState("t-0", 0, Local)
 				w.remote(0)
-				w.retireAll()
+				w.collectAll()
 				w.wantContent(w.dir("t-0"), name(0), w.logs[0])
 			})
 		}
@@ -167,12 +167,12 @@ func testEvictionOfOneObjectFails(t *testing.T) {
 
 // An eviction's request gets through although the store is throttling and long uploads occupy all
 // slots.
-func TestEvictionAsksBesideUploads(t *testing.T) { bubble(t, testEvictionAsksBesideUploads) }
+func TestEvictionChecksDuringUploads(t *testing.T) { bubble(t, testEvictionChecksDuringUploads) }
 
-func testEvictionAsksBesideUploads(t *testing.T) {
+func testEvictionChecksDuringUploads(t *testing.T) {
 	w := newWorld(t, 3)
-	gate := new(objstore.Limiter)
-	w.tune = func(o *Options) { o.Store = objstore.WithLimiter(w.store, gate, objstore.Ordinary) }
+	limiter := new(objstore.Limiter)
+	w.tune = func(o *Options) { o.Store = objstore.WithLimiter(w.store, limiter, objstore.Ordinary) }
 	w.reopen()
 	w.do(w.v.Owner.Check(t.Context()))
 	w.do(w.upload("t-0", 0))

@@ -12,12 +12,12 @@ func TestEvictionAtWork(t *testing.T) { bubble(t, testEvictionAtWork) }
 func testEvictionAtWork(t *testing.T) {
 	w := newWorld(t, 3)
 	w.do(w.upload("t-0", 0))
-	held := 0
+	evictions := 0
 	w.step = func(point string) {
 		if point != "evict:leave:done" {
 			return
 		}
-		held++
+		evictions++
 		var refused *Refused
 		if err := w.evict("t-0", 0); !errors.As(err, &refused) || refused.Reason != ReasonRemote {
 			t.Errorf("the second eviction: %v", err)
@@ -27,7 +27,7 @@ func testEvictionAtWork(t *testing.T) {
 		}
 	}
 	w.do(w.evict("t-0", 0))
-	if state := w.segment("t-0", 0).State; state != Remote || held != 1 {
-		t.Errorf("the segment is %v, after %d evictions at work", state, held)
+	if state := w.segment("t-0", 0).State; state != Remote || evictions != 1 {
+		t.Errorf("the segment is %v, after %d evictions at work", state, evictions)
 	}
 }

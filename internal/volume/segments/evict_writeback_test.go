@@ -12,9 +12,9 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 )
 
-// heldOpen enables the write-back cache, and opens the first segment for writing. flush sends the
+// openForWriteback enables the write-back cache, and opens the first segment for writing. flush sends the
 // segment's dirty pages, and may be nil.
-func heldOpen(w *world, flush func(o *opened) error) *opened {
+func openForWriteback(w *world, flush func(o *opened) error) *opened {
 	var o *opened
 	before := w.tune
 	w.tune = func(opt *Options) {
@@ -39,7 +39,7 @@ func heldOpen(w *world, flush func(o *opened) error) *opened {
 }
 
 func uploadedAndOpen(w *world) {
-	heldOpen(w, nil)
+	openForWriteback(w, nil)
 	o := w.segment("t-0", w.starts[0]).File
 	o.Syncing().Done(true)
 	uploaded(w)
@@ -51,10 +51,10 @@ func TestWriteJustBeforeEviction(t *testing.T) { bubble(t, testWriteJustBeforeEv
 
 func testWriteJustBeforeEviction(t *testing.T) {
 	w := newWorld(t, 3)
-	var told []handle.Handle
-	o := heldOpen(w, func(o *opened) error {
-		if len(told) != 1 || o.f.State() != Evicting {
-			t.Errorf("the kernel is asked for writes of a file that is %v, and was told to forget %d", o.f.State(), len(told))
+	var notified []handle.Handle
+	o := openForWriteback(w, func(o *opened) error {
+		if len(notified) != 1 || o.f.State() != Evicting {
+			t.Errorf("the kernel is asked for writes of a file that is %v, and was told to forget %d", o.f.State(), len(notified))
 		}
 		done, err := o.f.Mutate(t.Context(), Mutation{Kind: Write})
 		if err != nil {
@@ -63,13 +63,13 @@ func testWriteJustBeforeEviction(t *testing.T) {
 		defer done()
 		return overwrite(20, []byte("changed"))(o.fd)
 	})
-	w.v.Transfers.OnEvicting(func(h handle.Handle) bool { told = append(told, h); return true })
+	w.v.Transfers.OnEvicting(func(h handle.Handle) bool { notified = append(notified, h); return true })
 	o.f.Syncing().Done(true)
 	w.do(w.upload("t-0", w.starts[0]))
 	w.wantRefused(w.evict("t-0", w.starts[0]), ReasonChanged)
 	w.wantState("t-0", w.starts[0], Local)
-	if w.store.Count("get") != 0 || !slices.Equal(told, []handle.Handle{o.h}) {
-		t.Errorf("%d GETs, told of %d files", w.store.Count("get"), len(told))
+	if w.store.Count("get") != 0 || !slices.Equal(notified, []handle.Handle{o.h}) {
+		t.Errorf("%d GETs, told of %d files", w.store.Count("get"), len(notified))
 	}
 	w.wantContent(w.dir("t-0"), first(w), changedLog(w))
 }
@@ -80,16 +80,16 @@ func TestEvictionWithoutFlush(t *testing.T) { bubble(t, testEvictionWithoutFlush
 func testEvictionWithoutFlush(t *testing.T) {
 	w := newWorld(t, 3)
 	fail := errors.New("no answer")
-	asked := 0
-	o := heldOpen(w, func(*opened) error { asked++; return fail })
+	flushes := 0
+	o := openForWriteback(w, func(*opened) error { flushes++; return fail })
 	o.f.Syncing().Done(true)
 	w.do(w.upload("t-0", w.starts[0]))
 	for range 2 {
 		w.wantRefused(w.evict("t-0", w.starts[0]), ReasonDirtyPages)
 		w.wantState("t-0", w.starts[0], Uploaded)
 	}
-	if below := w.below("t-0"); asked != 1 || !slices.Contains(below, first(w)) || slices.Contains(below, backing.RemoteName(first(w))) {
-		t.Errorf("asked %d times; below: %v", asked, below)
+	if backingNames := w.listBacking("t-0"); flushes != 1 || !slices.Contains(backingNames, first(w)) || slices.Contains(backingNames, backing.RemoteName(first(w))) {
+		t.Errorf("asked %d times; below: %v", flushes, backingNames)
 	}
 	o.f.ensureUse().flush.reset()
 	w.v.Transfers.OnEvicting(func(handle.Handle) bool { return false })

@@ -51,7 +51,7 @@ func TestExchange(t *testing.T) {
 					w.reopen()
 					d = w.dir("t-0")
 				}
-				w.retireAll()
+				w.collectAll()
 				if got, want := w.logObjects(), w.liveObjects(); !slices.Equal(got, want) {
 					t.Errorf("the store has %v, named are %v", got, want)
 				}
@@ -128,7 +128,7 @@ func symlinkOver(t *testing.T, w *world, d Dir, _ string) {
 		w.reopen()
 		d = w.dir("t-0")
 	}
-	w.retireAll()
+	w.collectAll()
 	if got := w.logObjects(); len(got) != 0 {
 		t.Errorf("the store has %v", got)
 	}

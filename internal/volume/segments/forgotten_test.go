@@ -16,9 +16,9 @@ import (
 
 // A segment whose rehydration was interrupted is listed for the evictor, although it was in the
 // remote prefix at the last scan.
-func TestStoppedHalfWayBackIsListed(t *testing.T) { bubble(t, testStoppedHalfWayBackIsListed) }
+func TestInterruptedRehydrationIsListed(t *testing.T) { bubble(t, testInterruptedRehydrationIsListed) }
 
-func testStoppedHalfWayBackIsListed(t *testing.T) {
+func testInterruptedRehydrationIsListed(t *testing.T) {
 	w := newWorld(t, 4)
 	for _, start := range w.starts[:3] {
 		w.remote(start)
@@ -48,9 +48,11 @@ func testStoppedHalfWayBackIsListed(t *testing.T) {
 }
 
 // The registry keeps the entry for a marker that is written while objects are being deleted.
-func TestUploadEndsDuringARetirement(t *testing.T) { bubble(t, testUploadEndsDuringARetirement) }
+func TestUploadEndsDuringGarbageCollection(t *testing.T) {
+	bubble(t, testUploadEndsDuringGarbageCollection)
+}
 
-func testUploadEndsDuringARetirement(t *testing.T) {
+func testUploadEndsDuringGarbageCollection(t *testing.T) {
 	w := newWorld(t, 4)
 	root, d := w.dir("."), w.dir("t-0")
 	w.do(w.upload("t-0", w.starts[0]))
@@ -72,7 +74,7 @@ func testUploadEndsDuringARetirement(t *testing.T) {
 			w.do(w.v.Namespace.Rmdir(root, "t-0"))
 		}
 	}
-	w.retireAll()
+	w.collectAll()
 	w.reopen()
 	w.wantState("u-0", w.starts[1], Uploaded)
 }
@@ -92,7 +94,7 @@ func testHoleOutlivesOtherFiles(t *testing.T) {
 	if got := w.partition("t-0").Holes(); !slices.Equal(got, w.starts[:1]) {
 		t.Errorf("holes %v", got)
 	}
-	if !slices.Contains(w.below("t-0"), backing.UploadedName(name(w.starts[0]))) {
+	if !slices.Contains(w.listBacking("t-0"), backing.UploadedName(name(w.starts[0]))) {
 		t.Error("the record of the lost segment went with another file")
 	}
 }
@@ -116,9 +118,9 @@ func testLinkedSegmentIsNoHole(t *testing.T) {
 }
 
 // A segment that is deleted during a scan of its directory is not a hole at the next scan.
-func TestSegmentGoesDuringALook(t *testing.T) { bubble(t, testSegmentGoesDuringALook) }
+func TestSegmentRemovedDuringAScan(t *testing.T) { bubble(t, testSegmentRemovedDuringAScan) }
 
-func testSegmentGoesDuringALook(t *testing.T) {
+func testSegmentRemovedDuringAScan(t *testing.T) {
 	w := newWorld(t, 4)
 	p := w.partition("t-0")
 	before, err := p.fileNames()
@@ -147,7 +149,7 @@ func testHoleAfterAnUploadThatFailed(t *testing.T) {
 	if got := w.partition("t-0").Holes(); !slices.Equal(got, w.starts[:1]) {
 		t.Errorf("holes %v", got)
 	}
-	w.retireAll()
+	w.collectAll()
 	if got := w.logObjects(); len(got) != 1 {
 		t.Errorf("the store has %v", got)
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// keysBelow lists the store's keys under a prefix.
-func (w *world) keysBelow(prefix string) []string {
+// keysWithPrefix lists the store's keys under a prefix.
+func (w *world) keysWithPrefix(prefix string) []string {
 	return slices.DeleteFunc(w.store.Keys(), func(key string) bool { return !strings.HasPrefix(key, prefix+"/") })
 }
 
@@ -52,11 +52,11 @@ func checkFork(original, fork *world, before []string) {
 		t.Errorf("the fork is %+v, its owner object %+v", id, owner)
 	}
 	fork.remote(fork.starts[2])
-	fork.retireAll()
+	fork.collectAll()
 	for _, start := range []uint64{0, fork.starts[2]} {
 		fork.wantContent(fork.dir("t-0"), name(start), fork.logs[start])
 	}
-	added := slices.DeleteFunc(fork.keysBelow("p"), func(key string) bool { return slices.Contains(before, key) })
+	added := slices.DeleteFunc(fork.keysWithPrefix("p"), func(key string) bool { return slices.Contains(before, key) })
 	if original.group == "" && len(added) > 0 {
 		t.Errorf("the fork has written %v", added)
 	} else if original.group != "" {
@@ -68,11 +68,11 @@ func checkFork(original, fork *world, before []string) {
 		}
 	}
 	fork.empty("t-0")
-	fork.retireAll()
-	if after := fork.keysBelow("p"); !slices.Equal(before, after) {
+	fork.collectAll()
+	if after := fork.keysWithPrefix("p"); !slices.Equal(before, after) {
 		t.Errorf("the original's keys were %v, and are %v", before, after)
 	}
-	if left := fork.keysBelow("staging"); len(left) != 2 || len(fork.v.Deletions.Pending()) > 0 {
+	if left := fork.keysWithPrefix("staging"); len(left) != 2 || len(fork.v.Deletions.Pending()) > 0 {
 		t.Errorf("the fork has %d tombstones and %v, want its owner object and heartbeat", len(fork.v.Deletions.Pending()), left)
 	}
 	claimed(original)
@@ -86,10 +86,10 @@ func TestFork(t *testing.T) {
 		for i := -1; i < len(steps); i++ {
 			runInBubble(t, fmt.Sprint(group, i), func(t *testing.T) {
 				original, fork := staging(t, group)
-				before := original.keysBelow("p")
+				before := original.keysWithPrefix("p")
 				take := func() {
 					fork.do(fork.v.Owner.Take(t.Context(), false))
-					if group != "" { // RenewHolds would take the same steps in a goroutine that the crash does not end
+					if group != "" { // Renew would take the same steps in a goroutine that the crash does not end
 						fork.do(renew(fork))
 					}
 				}
@@ -102,8 +102,8 @@ func TestFork(t *testing.T) {
 					fork.reopen()
 				}
 				decided := i < 0 || i >= slices.Index(steps, "fork:decide:done")
-				if form, err := backing.ReadFormat(fork.v.Disk.State); decided && form != backing.CloneFormat {
-					t.Errorf("form %d, %v", form, err)
+				if version, err := backing.ReadFormat(fork.v.Disk.State); decided && version != backing.CloneFormat {
+					t.Errorf("form %d, %v", version, err)
 				}
 				if err := fork.v.Owner.Check(t.Context()); (err == nil) != decided {
 					t.Fatalf("decided is %v, but the mount gets %v", decided, err)
@@ -123,11 +123,11 @@ func testForkKeepsSharedObject(t *testing.T) {
 	original, fork := staging(t, "c")
 	fork.do(forkAndRenew(fork))
 	original.empty("t-0")
-	original.retireAll()
+	original.collectAll()
 	fork.reopen()
 	fork.wantContent(fork.dir("t-0"), name(0), fork.logs[0])
 	fork.empty("t-0")
-	fork.retireAll()
+	fork.collectAll()
 	if objects := fork.logObjects(); len(objects) != 1 || refs(fork.store) != 0 {
 		t.Errorf("the store has %v", fork.store.Keys())
 	}
@@ -144,15 +144,15 @@ func testForkUploadsLocalSegmentsAgain(t *testing.T) {
 }
 
 // A fork that is decommissioned leaves nothing of its own, and all of the original.
-func TestForkWithdraws(t *testing.T) { bubble(t, testForkWithdraws) }
+func TestForkDecommissions(t *testing.T) { bubble(t, testForkDecommissions) }
 
-func testForkWithdraws(t *testing.T) {
+func testForkDecommissions(t *testing.T) {
 	original, fork := staging(t, "c")
 	_, err := original.v.Member.Announce(t.Context())
 	original.do(err)
 	before := original.store.Keys()
 	fork.do(forkAndRenew(fork))
-	fork.do(leaveTiering(fork))
+	fork.do(turnTieringOff(fork))
 	if gone, err := fork.v.Decommission(t.Context()); !gone || err != nil || !slices.Equal(before, fork.store.Keys()) {
 		t.Errorf("%v, %v; the store had %v, and has %v", gone, err, before, fork.store.Keys())
 	}
@@ -163,7 +163,7 @@ func TestForkWithoutApart(t *testing.T) { bubble(t, testForkWithoutApart) }
 
 func testForkWithoutApart(t *testing.T) {
 	original, fork := staging(t, "")
-	before := original.keysBelow("p")
+	before := original.keysWithPrefix("p")
 	fork.do(forkAndRenew(fork))
 	for inc, reg := range original.v.Sweeper.View().Registry() {
 		fork.do(fork.v.Seeder.Register(inc, reg))
@@ -176,7 +176,7 @@ func TestForkKeepsStartFile(t *testing.T) { bubble(t, testForkKeepsStartFile) }
 
 func testForkKeepsStartFile(t *testing.T) {
 	w := replicas(t, 1, 1)[0]
-	w.brief = true
+	w.claimsExpire = true
 	iggyRemote(w)
 	before := w.segment(iggyPartition, 0).Record
 	w.mountAt("", "staging")
@@ -186,7 +186,7 @@ func testForkKeepsStartFile(t *testing.T) {
 	}
 	cached(w, t.TempDir(), nil)
 	w.do(w.store.Delete(t.Context(), w.logObjects()...))
-	w.do(w.readsAtStart())
+	w.do(w.readsAtStartup())
 }
 
 // A forgotten store.take_ownership and a mistyped bucket do not fork a volume, although it has no
@@ -200,7 +200,7 @@ func testSettingDoesNotForkInAnotherBucket(t *testing.T) {
 	w.mountAt("s3://b", "p")
 	claimed(w)
 	w.do(w.upload("t-0", w.starts[0]))
-	w.store, w.take = sim.New(sim.Options{}), true
+	w.store, w.takeOwnership = sim.New(sim.Options{}), true
 	w.mountAt("s3://mistyped", "p")
 	w.wantElsewhere("s3://b/p", "store.take_ownership")
 	w.do(w.v.Owner.Take(t.Context(), false))

@@ -7,10 +7,10 @@ import (
 
 // If the identity is recreated from the store, the markers raise its format version again. Deleting
 // their segments deletes all their objects.
-func TestFormComesBack(t *testing.T) { bubble(t, testFormComesBack) }
+func TestFormatVersionIsRestored(t *testing.T) { bubble(t, testFormatVersionIsRestored) }
 
-func testFormComesBack(t *testing.T) {
-	w := oddWorld(t, damages["torn"])
+func testFormatVersionIsRestored(t *testing.T) {
+	w := unverifiedWorld(t, damages["torn"])
 	w.remote(0)
 	id := w.v.Owner.Identity()
 	w.close()
@@ -18,7 +18,7 @@ func testFormComesBack(t *testing.T) {
 	w.open()
 	w.wantRefusedByReleased()
 	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(0)))
-	w.retireAll()
+	w.collectAll()
 	if keys := w.store.Keys(); len(keys) != 2 { // the owner object and the heartbeat
 		t.Errorf("the store has %v", keys)
 	}

@@ -29,10 +29,10 @@ func TestFailedFsyncIsNotTriedAgain(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), "strace", "-f", "-o", out, "-e", "signal=none", "-P", filepath.Join(dir, "t-0", name(0)),
 		"-e", "trace=fsync", "-e", "inject=fsync:error=ENOSPC:when=1", exe, "-test.run", "^TestFailedFsyncIsNotTriedAgain$")
 	cmd.Env = append(os.Environ(), fsyncEnv+"="+dir)
-	said, err := cmd.CombinedOutput()
+	output, err := cmd.CombinedOutput()
 	trace, _ := os.ReadFile(out)
 	if err != nil || strings.Count(string(trace), "fsync(") != 1 {
-		t.Fatalf("%v\n%s\n%s", err, said, trace)
+		t.Fatalf("%v\n%s\n%s", err, output, trace)
 	}
 }
 

@@ -13,9 +13,9 @@ import (
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
-// eatMetadata uses up a disk's space for names and inodes, which btrfs keeps separate from the
+// fillMetadata uses up a disk's space for names and inodes, which btrfs keeps separate from the
 // space for data.
-func eatMetadata(t *testing.T, path string) {
+func fillMetadata(t *testing.T, path string) {
 	t.Helper()
 	for i := 0; ; i++ {
 		name := fmt.Sprintf("%s-%d", path, i)
@@ -37,9 +37,9 @@ func eatMetadata(t *testing.T, path string) {
 func TestFullDisksTakeDeletions(t *testing.T) {
 	disktest.Each(t, disktest.Smallest, func(t *testing.T, kind disktest.Kind, path string) {
 		w := newFullWorldOn(t, path, 8, 80, 10, 2)
-		w.do(tiertest.Eat(filepath.Join(path, "fill")))
+		w.do(tiertest.Fill(filepath.Join(path, "fill")))
 		if kind == disktest.Btrfs {
-			eatMetadata(t, filepath.Join(path, "names"))
+			fillMetadata(t, filepath.Join(path, "names"))
 		}
 		d := w.dir("t-0")
 		for i, start := range w.starts {

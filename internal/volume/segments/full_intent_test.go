@@ -31,7 +31,7 @@ func tmpfs(t *testing.T) (string, int) {
 
 // On a full disk without a reserve, an upload does not read the segment, because it could not write
 // the intent.
-func TestNoRoomForAnIntent(t *testing.T) {
+func TestNoSpaceForAnIntent(t *testing.T) {
 	w := newRealTimeWorld(t, 3, needsUnmount)
 	bad := append([]byte(nil), w.logs[0]...)
 	bad[len(bad)-1] ^= 1 // any verification would report this

@@ -11,11 +11,11 @@ import (
 // free block. Such writes fail before they use the space that is reserved for a startup or for
 // dirty pages.
 func TestSmallWritesOnFullDisk(t *testing.T) {
-	w := &lateWorld{fullWorld: newFullWorldOn(t, tiertest.Disk(t, 256<<20, 0), 8, 0, 0, 2), said: make(chan bool, 100)}
+	w := &dirtyPagesWorld{fullWorld: newFullWorldOn(t, tiertest.Disk(t, 256<<20, 0), 8, 0, 0, 2), fullEvents: make(chan bool, 100)}
 	w.tune = func(o *Options) { o.Writeback, o.DirtyCap = true, testCap }
 	w.start()
 	w.v.Disk.Reserve.Resize() // allocates the startup reserve
-	w.do(tiertest.Eat(filepath.Join(w.path, "fill")))
+	w.do(tiertest.Fill(filepath.Join(w.path, "fill")))
 	written := 0
 	for w.v.Startups.AllowsSmallWrite(0) {
 		b, off := w.accept(64 << 10)

@@ -67,8 +67,8 @@ func newFullWorldOn(t *testing.T, path string, batches, remote, uploaded, local 
 	return w
 }
 
-// eat writes files until no user can allocate another block.
-func (w *fullWorld) eat() {
+// fillDisk writes files until no user can allocate another block.
+func (w *fullWorld) fillDisk() {
 	w.t.Helper()
 	for size := 1 << 20; size >= 4096; size /= 2 {
 		for i := 0; ; i++ {
@@ -100,7 +100,7 @@ func (w *fullWorld) freed() int { return int(w.free()) - int(w.left) }
 // An upload and an eviction free space on a completely full disk.
 func TestFullDiskIsFreed(t *testing.T) {
 	w := newFullWorld(t, 1, 0, 20)
-	w.eat()
+	w.fillDisk()
 	if err := os.WriteFile(filepath.Join(w.path, "one"), []byte("x"), 0o600); !errors.Is(err, unix.ENOSPC) {
 		t.Fatalf("the disk takes a file: %v", err)
 	}
@@ -127,7 +127,7 @@ const reserveFiles = 8
 func (w *fullWorld) remakeReserve() {
 	w.t.Helper()
 	w.v.Disk.Reserve.Refill()
-	if got := w.below(".tierfs/reserve"); len(got) != reserveFiles {
+	if got := w.listBacking(".tierfs/reserve"); len(got) != reserveFiles {
 		w.t.Errorf("the reserve has %v", got)
 	}
 }
@@ -136,7 +136,7 @@ func (w *fullWorld) remakeReserve() {
 func TestFullDiskTakesDeletions(t *testing.T) {
 	w := newFullWorld(t, 60, 60, 60)
 	remote, uploaded, local := w.starts[:60], w.starts[60:120], w.starts[120:180]
-	w.eat()
+	w.fillDisk()
 	d := w.dir("t-0")
 	w.do(empty(first)(w.world)) // truncation of a remote segment
 	if got, err := w.content(d, name(remote[0])); err != nil || len(got) != 0 {
@@ -153,7 +153,7 @@ func TestFullDiskTakesDeletions(t *testing.T) {
 			w.do(w.v.Namespace.Rename(d, name(start), d, name(start)+".deleted", 0))
 		}
 	}
-	w.eat()
+	w.fillDisk()
 	for _, all := range [][]uint64{remote[1:], uploaded[1:], local} {
 		for _, start := range all {
 			w.do(w.v.Namespace.Unlink(d, name(start)+".deleted"))
@@ -163,7 +163,7 @@ func TestFullDiskTakesDeletions(t *testing.T) {
 		t.Errorf("%d blocks are free afterwards", free)
 	}
 	w.empty("t-0")
-	w.retireAll()
+	w.collectAll()
 	if got := w.logObjects(); len(got) != 0 {
 		t.Errorf("the store has %v", got)
 	}
@@ -172,7 +172,7 @@ func TestFullDiskTakesDeletions(t *testing.T) {
 // A segment can replace another on a full disk, whatever their states.
 func TestFullDiskTakesReplacements(t *testing.T) {
 	w := newFullWorld(t, 3, 3, 3)
-	w.eat()
+	w.fillDisk()
 	d := w.dir("t-0")
 	s := w.starts
 	for _, pair := range [][2]uint64{{s[0], s[3]}, {s[4], s[1]}, {s[6], s[2]}, {s[7], s[5]}} {
@@ -185,10 +185,10 @@ func TestFullDiskTakesReplacements(t *testing.T) {
 func TestFullDiskStarts(t *testing.T) {
 	w := newFullWorld(t, 1, 1, 5)
 	w.do(w.v.Disk.RestrictAccess())
-	leaving, uploading := w.starts[1], w.starts[2]
-	w.crashIn("evict:empty", func() { _ = w.evict("t-0", leaving) })
+	evicting, uploading := w.starts[1], w.starts[2]
+	w.crashIn("evict:empty", func() { _ = w.evict("t-0", evicting) })
 	w.crashIn("upload:record", func() { _ = w.upload("t-0", uploading) })
-	w.eat()
+	w.fillDisk()
 	w.close()
 	w.open()
 	w.do(w.v.Disk.RestrictAccess())
@@ -222,12 +222,12 @@ func TestNoInodesLeft(t *testing.T) {
 // needs space fails with a clear error, and succeeds once there is space.
 func TestReserveIsStolen(t *testing.T) {
 	w := newFullWorld(t, 2, 1, 3)
-	w.eat()
+	w.fillDisk()
 	given := 0
 	w.step = func(s string) {
 		if s == "reserve:give:done" {
 			given++
-			w.eat()
+			w.fillDisk()
 		}
 	}
 	d := w.dir("t-0")
@@ -255,7 +255,7 @@ func TestReserveIsStolen(t *testing.T) {
 	w.remote(w.starts[3])
 	w.remakeReserve()
 	w.do(w.v.Owner.Check(t.Context()))
-	w.retireAll()
+	w.collectAll()
 	if got, want := w.logObjects(), w.liveObjects(); !slices.Equal(got, want) {
 		t.Errorf("the store has %v, named are %v", got, want)
 	}
@@ -270,7 +270,7 @@ func TestFullDiskLeavesEviction(t *testing.T) {
 	w.do(os.Rename(filepath.Join(w.path, "t-0", first), filepath.Join(w.path, "t-0", backing.RemoteName(first))))
 	w.do(os.Truncate(filepath.Join(w.path, "t-0", backing.RemoteName(first)), 0))
 	w.do(os.RemoveAll(filepath.Join(w.path, ".tierfs/reserve")))
-	w.eat()
+	w.fillDisk()
 	for range 2 {
 		w.reopen()
 		if state := w.segment("t-0", w.starts[0]).State; state != Rehydrating {
@@ -289,11 +289,11 @@ func TestFullDiskLeavesEviction(t *testing.T) {
 // Another process may take the blocks that an eviction frees before the marker is written.
 func TestEvictionLosesItsBlock(t *testing.T) {
 	w := newFullWorld(t, 0, 3, 1)
-	w.eat()
-	for _, name := range w.below(".tierfs/reserve") { // remove the reserve too
+	w.fillDisk()
+	for _, name := range w.listBacking(".tierfs/reserve") { // remove the reserve too
 		w.do(os.Remove(filepath.Join(w.path, ".tierfs/reserve", name)))
 	}
-	w.eat()
+	w.fillDisk()
 	eater, err := os.OpenFile(filepath.Join(w.path, "eater"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	w.do(err)
 	stop, ended := make(chan struct{}), make(chan struct{})
@@ -317,7 +317,7 @@ func TestEvictionLosesItsBlock(t *testing.T) {
 	close(stop)
 	<-ended
 	w.do(eater.Close())
-	w.eat()
+	w.fillDisk()
 	for range 2 {
 		d := w.dir("t-0")
 		for start, log := range w.logs {

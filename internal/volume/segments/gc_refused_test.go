@@ -17,7 +17,7 @@ import (
 // unlinkedUploads returns a world with n uploads that are pending deletion.
 func unlinkedUploads(t *testing.T, n int) *world {
 	w := newWorld(t, n+1)
-	w.grace = time.Hour
+	w.gracePeriod = time.Hour
 	w.reopen()
 	for _, start := range w.starts[:n] {
 		w.do(w.upload("t-0", start))
@@ -38,12 +38,12 @@ func testRefusedDeletion(t *testing.T) {
 		}
 		return nil
 	})
-	w.retireAll()
+	w.collectAll()
 	if got := w.logObjects(); !slices.Equal(got, []string{locked}) {
 		t.Errorf("left are %v", got)
 	}
 	left := w.v.Deletions.Pending()
-	if len(left) != 1 || len(w.below(".tierfs/tombstones")) != 1 {
+	if len(left) != 1 || len(w.listBacking(".tierfs/tombstones")) != 1 {
 		t.Fatalf("tombstones %v", left)
 	}
 	if key, err := w.v.registry.Key(left[0].Record, storefmt.LogSuffix); err != nil || key != locked {
@@ -53,7 +53,7 @@ func testRefusedDeletion(t *testing.T) {
 		t.Errorf("it is tried again in %v", in)
 	}
 	w.store.SetHook(nil)
-	w.retireAll()
+	w.collectAll()
 	if len(w.logObjects()) != 0 || len(w.v.Deletions.Pending()) != 0 {
 		t.Error("it is never deleted")
 	}
@@ -75,7 +75,7 @@ func TestRefusingStore(t *testing.T) {
 				return nil
 			})
 			before := w.store.Count("delete")
-			if err := w.retireDue(); !errors.Is(err, failure) {
+			if err := w.collectDue(); !errors.Is(err, failure) {
 				t.Errorf("got %v", err)
 			}
 			if n := w.store.Count("delete") - before; n != requests {

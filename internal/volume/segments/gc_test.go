@@ -27,15 +27,15 @@ func testUnlinkWhileOpen(t *testing.T) {
 	if _, err := w.content(d, name(start)); err == nil {
 		t.Fatal("the name is still there")
 	}
-	w.retireAll()
+	w.collectAll()
 	b, err := w.bytesOf(e.File)
 	if err != nil || !bytes.Equal(b, w.logs[start]) {
 		t.Fatalf("an open handle lost the bytes: %v", err)
 	}
 	e.File.Closed(true)
 	e.File.Release()
-	w.retireAll()
-	if got := w.logObjects(); len(got) != 0 || len(w.v.Deletions.Pending()) != 0 || len(w.below(".tierfs/tombstones")) != 0 {
+	w.collectAll()
+	if got := w.logObjects(); len(got) != 0 || len(w.v.Deletions.Pending()) != 0 || len(w.listBacking(".tierfs/tombstones")) != 0 {
 		t.Fatalf("objects %v, tombstones %v", got, w.v.Deletions.Pending())
 	}
 }
@@ -69,21 +69,23 @@ func testKafkaDeletes(t *testing.T) {
 	}
 	w.empty(gone)
 	w.do(w.v.Namespace.Rmdir(root, gone))
-	w.retireAll()
+	w.collectAll()
 	if got := w.logObjects(); len(got) != 0 {
 		t.Fatalf("objects %v, want none", got)
 	}
-	if got := w.below(".tierfs/partitions"); len(got) != 0 {
+	if got := w.listBacking(".tierfs/partitions"); len(got) != 0 {
 		t.Errorf("registry %v, want it empty", got)
 	}
 }
 
 // A restart does not make a tombstone due before its grace period is over.
-func TestGraceGoesOnAfterARestart(t *testing.T) { bubble(t, testGraceGoesOnAfterARestart) }
+func TestGracePeriodContinuesAfterARestart(t *testing.T) {
+	bubble(t, testGracePeriodContinuesAfterARestart)
+}
 
-func testGraceGoesOnAfterARestart(t *testing.T) {
+func testGracePeriodContinuesAfterARestart(t *testing.T) {
 	w := newWorld(t, 3)
-	w.grace = time.Hour
+	w.gracePeriod = time.Hour
 	w.reopen()
 	w.remote(w.starts[0])
 	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(w.starts[0])))
@@ -106,12 +108,12 @@ func testTopicDeletedDuringAnUpload(t *testing.T) {
 	defer u.Close()
 	w.empty("t-0")
 	w.do(w.v.Namespace.Rmdir(w.dir("."), "t-0"))
-	w.retireAll()
+	w.collectAll()
 	for _, o := range u.Objects {
 		w.do(w.store.Put(t.Context(), o.Key, o.Body, objstore.PutOptions{IfAbsent: true}))
 	}
 	w.wantRefused(u.Commit(), ReasonGone)
-	w.retireAll()
+	w.collectAll()
 	if got := w.logObjects(); len(got) != 0 {
 		t.Errorf("objects leak: %v, tombstones %v", got, w.v.Deletions.Pending())
 	}
@@ -146,7 +148,7 @@ func testUnlinkedAndOpenOverARestart(t *testing.T) {
 	if st.Nlink != 0 || st.Size != int64(len(w.logs[start])) {
 		t.Errorf("stat gives %d links and %d bytes", st.Nlink, st.Size)
 	}
-	w.retireAll()
+	w.collectAll()
 	if len(w.logObjects()) == 0 {
 		t.Fatal("the object of an open file was deleted")
 	}
@@ -155,7 +157,7 @@ func testUnlinkedAndOpenOverARestart(t *testing.T) {
 	w.do(overwrite(0, []byte("written"))(fd))
 	done()
 	wantBytes(append([]byte("written"), w.logs[start][7:]...))
-	w.retireAll()
+	w.collectAll()
 	if got := w.logObjects(); len(got) != 0 {
 		t.Errorf("objects leak: %v", got)
 	}
@@ -178,11 +180,11 @@ func TestRegistrySweep(t *testing.T) {
 		w.do(w.upload("t-1", 0))
 		return w
 	}
-	entries := func(w *world) int { return len(w.below(".tierfs/partitions")) }
+	entries := func(w *world) int { return len(w.listBacking(".tierfs/partitions")) }
 	runInBubble(t, "without segments", func(t *testing.T) {
 		w := prepare(t)
 		w.empty("t-1")
-		w.retireAll()
+		w.collectAll()
 		w.reopen()
 		if got := entries(w); got != 2 {
 			t.Errorf("%d entries, want 2", got)
@@ -191,7 +193,7 @@ func TestRegistrySweep(t *testing.T) {
 	runInBubble(t, "gone", func(t *testing.T) {
 		w := prepare(t)
 		w.empty("t-1")
-		w.retireAll() // the last tombstone is removed before the directory
+		w.collectAll() // the last tombstone is removed before the directory
 		w.do(w.v.Namespace.Rmdir(w.dir("."), "t-1"))
 		w.reopen()
 		if got := entries(w); got != 1 {
@@ -204,7 +206,7 @@ func TestRegistrySweep(t *testing.T) {
 		w.do(w.v.Namespace.Rename(w.dir("t-1"), name(0), w.dir("."), "kept", 0))
 		w.empty("t-1")
 		w.do(w.v.Namespace.Rmdir(w.dir("."), "t-1"))
-		w.retireAll()
+		w.collectAll()
 		w.reopen()
 		if got := entries(w); got != 2 {
 			t.Errorf("%d entries, want 2", got)
@@ -213,7 +215,7 @@ func TestRegistrySweep(t *testing.T) {
 	runInBubble(t, "quarantine", func(t *testing.T) {
 		w := prepare(t)
 		w.empty("t-1")
-		w.retireAll()
+		w.collectAll()
 		w.do(w.v.Namespace.Rmdir(w.dir("."), "t-1"))
 		w.write("t-0/"+backing.RemoteName(name(7)), []byte("nonsense"))
 		w.reopen()
@@ -232,12 +234,12 @@ func testQuarantineOutsideAPartition(t *testing.T) {
 	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(0)))
 	w.write(backing.RemoteName(name(7)), []byte("nonsense"))
 	w.reopen()
-	w.retireAll()
+	w.collectAll()
 	if len(w.logObjects()) != 1 {
 		t.Error("an object was deleted that a quarantined segment may name")
 	}
 	w.do(w.v.Namespace.Unlink(w.dir("."), name(7)))
-	w.retireAll()
+	w.collectAll()
 	if len(w.logObjects()) != 0 {
 		t.Error("its object is left")
 	}
@@ -259,15 +261,15 @@ func testVacantIncarnation(t *testing.T) {
 		w.do(w.upload(dir, 0))
 	}
 	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(0)))
-	w.retireAll()
+	w.collectAll()
 	w.empty("t-0")
 	w.do(w.v.Namespace.Rmdir(w.dir("."), "t-0"))
-	if n := len(w.below(".tierfs/partitions")); n != 2 {
+	if n := len(w.listBacking(".tierfs/partitions")); n != 2 {
 		t.Fatalf("%d incarnations before the retirement", n)
 	}
 	w.do(w.v.Namespace.Unlink(w.dir("u-0"), name(0)))
-	w.retireAll()
-	if n := len(w.below(".tierfs/partitions")); n != 1 { // the entry of u-0, which still exists
+	w.collectAll()
+	if n := len(w.listBacking(".tierfs/partitions")); n != 1 { // the entry of u-0, which still exists
 		t.Errorf("%d incarnations after it", n)
 	}
 }

@@ -25,9 +25,9 @@ func testHeartbeatAfterUnmount(t *testing.T) {
 		}
 	}
 	check("the claim", w.v.Owner.Heartbeat(t.Context()), false)
-	check("the last heartbeat", lastSign(w), true)
+	check("the last heartbeat", finalHeartbeat(w), true)
 	check("a further heartbeat", w.v.Owner.Heartbeat(t.Context()), false)
-	w.do(lastSign(w))
+	w.do(finalHeartbeat(w))
 	w.reopen()
 	check("the next mount", w.v.Owner.Heartbeat(t.Context()), false)
 }

@@ -30,11 +30,11 @@ func holeWorld(t *testing.T) (w *world, logged *bytes.Buffer) {
 	return w, logged
 }
 
-// wantHeldBack checks that both objects remain despite the tombstone.
-func (w *world) wantHeldBack() {
+// wantDeletionBlocked checks that both objects remain despite the tombstone.
+func (w *world) wantDeletionBlocked() {
 	w.t.Helper()
 	before := time.Now() // the tombstone is postponed by only a second
-	w.retireAll()
+	w.collectAll()
 	if got := w.logObjects(); len(got) != 2 {
 		w.t.Fatalf("beside a hole the store has %v", got)
 	}
@@ -47,8 +47,8 @@ func (w *world) wantHeldBack() {
 	}
 }
 
-// wantGoesOn checks that the tombstone is due immediately, and is collected.
-func (w *world) wantGoesOn() {
+// wantDeletionResumed checks that the tombstone is due immediately, and is collected.
+func (w *world) wantDeletionResumed() {
 	w.t.Helper()
 	select {
 	case <-w.v.Deletions.C():
@@ -87,23 +87,23 @@ func TestHoleFoundAtBoot(t *testing.T) {
 			if want := "t-0/" + name(w.starts[0]); strings.Count(logged.String(), want) != 1 {
 				t.Errorf("the log does not name %s once: %s", want, logged)
 			}
-			w.wantHeldBack()
+			w.wantDeletionBlocked()
 			mend(w)
 			for _, p := range w.v.Table.Partitions() {
 				if got := p.Holes(); len(got) != 0 {
 					t.Errorf("mended, and still %v", got)
 				}
 			}
-			w.wantGoesOn()
+			w.wantDeletionResumed()
 		})
 	}
 	runInBubble(t, "the segment is put back before the next start", func(t *testing.T) {
 		w, _ := holeWorld(t)
-		w.wantHeldBack()
+		w.wantDeletionBlocked()
 		w.close()
 		back(w)
 		w.open()
-		w.retireAll()
+		w.collectAll()
 		if got := w.logObjects(); len(got) != 1 {
 			t.Errorf("the store has %v", got)
 		}
@@ -151,13 +151,13 @@ func testHolesOnly(t *testing.T) {
 	if got := w.partition("t-0").Holes(); !slices.Equal(got, w.starts[1:]) {
 		t.Errorf("holes %v", got)
 	}
-	w.retireAll()
+	w.collectAll()
 	if got := w.logObjects(); len(got) != 1 {
 		t.Errorf("the store has %v", got)
 	}
 	w.empty("t-0")
 	w.do(w.v.Namespace.Rmdir(w.dir("."), "t-0"))
-	w.retireAll()
+	w.collectAll()
 	if got := w.logObjects(); len(got) != 0 {
 		t.Errorf("the directory is gone, the store has %v", got)
 	}
@@ -178,7 +178,7 @@ func testHoleAtRunTime(t *testing.T) {
 	w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(w.starts[1])))
 	w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.FormatBaseOffset(w.starts[1])+".index"))
 	w.do(os.Remove(filepath.Join(w.path, "t-0", backing.RemoteName(name(w.starts[0])))))
-	w.wantHeldBack()
+	w.wantDeletionBlocked()
 	if got := w.partition("t-0").Holes(); len(got) != 0 || logged.Len() > 0 {
 		t.Errorf("a moment later there are holes %v, log %s", got, logged)
 	}
@@ -201,7 +201,7 @@ func testHoleOfAnUnknownPartition(t *testing.T) {
 	w.close()
 	w.write("t-0/"+backing.PartitionFile, []byte("{"))
 	w.open()
-	w.retireAll()
+	w.collectAll()
 	if got := w.logObjects(); len(got) != 2 {
 		t.Errorf("the store has %v", got)
 	}
@@ -221,7 +221,7 @@ func testBrokerLeavesAnIndex(t *testing.T) {
 			if restart {
 				w.reopen()
 			}
-			w.retireAll()
+			w.collectAll()
 			if got := w.partition("t-0").Holes(); len(got) > 0 {
 				t.Errorf("restart %v: holes %v", restart, got)
 			}
@@ -235,16 +235,16 @@ func testBrokerLeavesAnIndex(t *testing.T) {
 
 // The marker of a segment that disappeared while the volume was unmounted is kept, because nothing
 // else locates the data.
-func TestRecordOfALostSegment(t *testing.T) {
+func TestMarkerOfALostSegment(t *testing.T) {
 	lost := func(t *testing.T) *world {
 		w := newWorld(t, 3)
 		w.do(w.upload("t-0", w.starts[0]))
 		w.close()
 		w.do(os.Remove(filepath.Join(w.path, "t-0", name(w.starts[0]))))
 		w.open()
-		w.retireAll()
-		if got := w.logObjects(); len(got) != 1 || !slices.Contains(w.below("t-0"), backing.UploadedName(name(w.starts[0]))) {
-			t.Fatalf("the store has %v, below are %v", got, w.below("t-0"))
+		w.collectAll()
+		if got := w.logObjects(); len(got) != 1 || !slices.Contains(w.listBacking("t-0"), backing.UploadedName(name(w.starts[0]))) {
+			t.Fatalf("the store has %v, below are %v", got, w.listBacking("t-0"))
 		}
 		return w
 	}
@@ -271,7 +271,7 @@ func TestRecordOfALostSegment(t *testing.T) {
 		w.do(w.mutate(w.dir("t-0"), name(w.starts[0]), Mutation{Kind: Write}, overwrite(0, w.logs[w.starts[0]])))
 		w.segment("t-0", w.starts[0]).File.Synced()
 		w.do(w.upload("t-0", w.starts[0]))
-		w.retireAll()
+		w.collectAll()
 		if got, want := w.logObjects(), w.liveObjects(); !slices.Equal(got, want) {
 			t.Errorf("the store has %v, named are %v", got, want)
 		}
@@ -279,7 +279,7 @@ func TestRecordOfALostSegment(t *testing.T) {
 	runInBubble(t, "the index goes too", func(t *testing.T) {
 		w := lost(t)
 		w.do(w.v.Namespace.Unlink(w.dir("t-0"), segment.FormatBaseOffset(w.starts[0])+".index"))
-		w.retireAll()
+		w.collectAll()
 		if got := w.logObjects(); len(got) != 0 {
 			t.Errorf("the store has %v", got)
 		}

@@ -33,7 +33,7 @@ func newIndexed(t *testing.T) *indexed {
 	next := uint64(0)
 	x.log, x.index, next = segmenttest.Kafka(0, 300, 5, 200)
 	w.write("t-1/"+name(0), x.log)
-	x.beside(x.index)
+	x.writeLocalIndex(x.index)
 	w.addSegment("t-1", &next)
 	w.reopen()
 	w.do(w.upload("t-1", 0))
@@ -42,7 +42,9 @@ func newIndexed(t *testing.T) *indexed {
 	return x
 }
 
-func (x *indexed) beside(index []byte) { x.write("t-1/"+segment.FormatBaseOffset(0)+".index", index) }
+func (x *indexed) writeLocalIndex(index []byte) {
+	x.write("t-1/"+segment.FormatBaseOffset(0)+".index", index)
+}
 
 // read reads in the middle, and returns how many GETs that took.
 func (x *indexed) read() (int, error) {
@@ -70,7 +72,7 @@ func shifted(index []byte) []byte {
 
 // Cold reads use the local index, and also succeed if it is wrong or missing. A damaged object is
 // not retried forever.
-func TestIndexBesideASegment(t *testing.T) {
+func TestLocalIndexOfASegment(t *testing.T) {
 	runInBubble(t, "is used", func(t *testing.T) {
 		x := newIndexed(t)
 		x.store.SetHook(func(_ context.Context, op, key string) error {
@@ -85,7 +87,7 @@ func TestIndexBesideASegment(t *testing.T) {
 	})
 	runInBubble(t, "of another size", func(t *testing.T) {
 		x := newIndexed(t)
-		x.beside(shifted(x.index)[:len(x.index)-8])
+		x.writeLocalIndex(shifted(x.index)[:len(x.index)-8])
 		if _, err := x.read(); err != nil {
 			t.Error(err)
 		}
@@ -95,7 +97,7 @@ func TestIndexBesideASegment(t *testing.T) {
 	})
 	runInBubble(t, "with wrong positions", func(t *testing.T) {
 		x := newIndexed(t)
-		x.beside(shifted(x.index))
+		x.writeLocalIndex(shifted(x.index))
 		for range 2 {
 			if _, err := x.read(); err != nil {
 				t.Fatal(err)

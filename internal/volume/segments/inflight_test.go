@@ -17,9 +17,9 @@ import (
 )
 
 // An eviction that failed after its rename is finished by the next one.
-func TestEvictGoesOnAfterAFailure(t *testing.T) { bubble(t, testEvictGoesOnAfterAFailure) }
+func TestEvictionResumesAfterAFailure(t *testing.T) { bubble(t, testEvictionResumesAfterAFailure) }
 
-func testEvictGoesOnAfterAFailure(t *testing.T) {
+func testEvictionResumesAfterAFailure(t *testing.T) {
 	w := newWorld(t, 2)
 	w.do(w.upload("t-0", 0))
 	w.crashIn("evict:dirsync", func() { _ = w.evict("t-0", 0) })
@@ -31,9 +31,9 @@ func testEvictGoesOnAfterAFailure(t *testing.T) {
 
 // A mutation in flight may change the data before or after a read of it, so that read cannot be
 // trusted.
-func TestNoLookDuringAMutation(t *testing.T) { bubble(t, testNoLookDuringAMutation) }
+func TestNoTrustedReadDuringAMutation(t *testing.T) { bubble(t, testNoTrustedReadDuringAMutation) }
 
-func testNoLookDuringAMutation(t *testing.T) {
+func testNoTrustedReadDuringAMutation(t *testing.T) {
 	w := newWorld(t, 2)
 	s := w.segment("t-0", 0)
 	before, err := s.File.Usage()
@@ -58,9 +58,9 @@ func testNoLookDuringAMutation(t *testing.T) {
 
 // An eviction was undone, but the fsync after the rename failed. Resuming the eviction must not
 // truncate a file that is named N.log again.
-func TestEvictionTakenBackHalfWay(t *testing.T) { bubble(t, testEvictionTakenBackHalfWay) }
+func TestEvictionUndoneHalfWay(t *testing.T) { bubble(t, testEvictionUndoneHalfWay) }
 
-func testEvictionTakenBackHalfWay(t *testing.T) {
+func testEvictionUndoneHalfWay(t *testing.T) {
 	w := newWorld(t, 3)
 	start := w.starts[0]
 	d := w.dir("t-0")
@@ -117,11 +117,11 @@ func testTombstoneThatIsThereAlready(t *testing.T) {
 
 // A segment that is renamed over an uploaded one during its rehydration keeps its own
 // bytes and can be written.
-func TestRenameOfAFillingSegmentOverAnUploadedOne(t *testing.T) {
-	bubble(t, testRenameOfAFillingSegmentOverAnUploadedOne)
+func TestRenameOfARehydratingSegmentOverAnUploadedOne(t *testing.T) {
+	bubble(t, testRenameOfARehydratingSegmentOverAnUploadedOne)
 }
 
-func testRenameOfAFillingSegmentOverAnUploadedOne(t *testing.T) {
+func testRenameOfARehydratingSegmentOverAnUploadedOne(t *testing.T) {
 	w := newWorld(t, 4)
 	d := w.dir("t-0")
 	a, b := w.starts[0], w.starts[1]
@@ -159,7 +159,7 @@ func testRenameFailsBehindItsTarget(t *testing.T) {
 	_, err := w.v.Namespace.Lookup(d, name(b))
 	for _, s := range w.partition("t-0").Segments() {
 		if s.Start == b && err != nil {
-			t.Errorf("the catalog has segment %d, a lookup gives %v", b, err)
+			t.Errorf("the segment table has segment %d, a lookup gives %v", b, err)
 		}
 	}
 }
@@ -223,7 +223,7 @@ func testTruncationEndsARehydration(t *testing.T) {
 	w.wantState("t-0", start, Local)
 	w.wantContent(d, name(start), nil)
 	w.store.SetHook(nil)
-	w.retireAll()
+	w.collectAll()
 	if got := w.logObjects(); len(got) != 0 {
 		t.Errorf("objects leak: %v", got)
 	}
@@ -332,11 +332,11 @@ func testCommitFails(t *testing.T) {
 	}
 	w.step = nil
 	w.wantState("t-0", 0, Local)
-	if len(w.v.Deletions.Pending()) != 1 || len(w.below(".tierfs/intents")) != 0 {
-		t.Errorf("tombstones %v, intents %v", w.v.Deletions.Pending(), w.below(".tierfs/intents"))
+	if len(w.v.Deletions.Pending()) != 1 || len(w.listBacking(".tierfs/intents")) != 0 {
+		t.Errorf("tombstones %v, intents %v", w.v.Deletions.Pending(), w.listBacking(".tierfs/intents"))
 	}
 	w.do(os.Remove(filepath.Join(w.path, "t-0", backing.UploadedName(name(0)))))
 	w.remote(0)
-	w.retireAll()
+	w.collectAll()
 	w.wantContent(w.dir("t-0"), name(0), w.logs[0])
 }

@@ -14,13 +14,13 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// A cutIn is an action of the broker on the segment at w.starts[0] during background work, together
+// A interruption is an action of the broker on the segment at w.starts[0] during background work, together
 // with the expected result.
-type cutIn struct {
-	name string
-	run  func(w *world) error
-	want func(w *world) outcome
-	held func(w *world) []byte // the content through a previously opened handle; nil if unchanged
+type interruption struct {
+	name          string
+	run           func(w *world) error
+	want          func(w *world) outcome
+	viaOpenHandle func(w *world) []byte // the content through a previously opened handle; nil if unchanged
 }
 
 // raceWorld returns a world with three segments, and two more files that can replace the first
@@ -80,21 +80,21 @@ func secondBatch(w *world) int {
 	return 12 + int(log[10])<<8 + int(log[11])
 }
 
-// change returns a cutIn that changes the inode's data.
-func change(name string, m Mutation, do func(w *world) func(fd int) error, want func(w *world) []byte) cutIn {
-	return cutIn{name, func(w *world) error { return w.mutate(w.dir("t-0"), first(w), m, do(w)) },
+// change returns a interruption that changes the inode's data.
+func change(name string, m Mutation, do func(w *world) func(fd int) error, want func(w *world) []byte) interruption {
+	return interruption{name, func(w *world) error { return w.mutate(w.dir("t-0"), first(w), m, do(w)) },
 		func(w *world) outcome { return outcome{first(w): want(w)} }, want}
 }
 
-func cutIns() []cutIn {
+func interruptions() []interruption {
 	return append(changes(), append(moves(), replacements()...)...)
 }
 
-func changes() []cutIn {
+func changes() []interruption {
 	changed := func(w *world) outcome { return outcome{first(w): changedLog(w)} }
-	return []cutIn{
+	return []interruption{
 		{"write", write, changed, changedLog},
-		{"write and retire", func(w *world) error { return errors.Join(write(w), w.retireDue()) }, changed, changedLog},
+		{"write and retire", func(w *world) error { return errors.Join(write(w), w.collectDue()) }, changed, changedLog},
 		change("rewrite", Mutation{Kind: Write}, func(w *world) func(int) error { return overwrite(0, otherLog(w)) }, otherLog),
 		change("append", Mutation{Kind: Write}, func(w *world) func(int) error { return overwrite(int64(len(firstLog(w))), []byte("more")) },
 			func(w *world) []byte { return append(bytes.Clone(firstLog(w)), "more"...) }),
@@ -115,9 +115,9 @@ func changes() []cutIn {
 	}
 }
 
-func moves() []cutIn {
+func moves() []interruption {
 	same := func(w *world) outcome { return outcome{first(w): firstLog(w)} }
-	return []cutIn{
+	return []interruption{
 		{"rename", rename(first, deleted), func(w *world) outcome { return outcome{first(w): nil, deleted(w): firstLog(w)} }, nil},
 		{"rename and back", func(w *world) error { return errors.Join(rename(first, deleted)(w), rename(deleted, first)(w)) }, same, nil},
 		{"rename onto another", rename(first, second), func(w *world) outcome { return outcome{first(w): nil, second(w): firstLog(w)} }, nil},
@@ -134,9 +134,9 @@ func moves() []cutIn {
 	}
 }
 
-func replacements() []cutIn {
+func replacements() []interruption {
 	other := func(w *world) outcome { return outcome{first(w): otherLog(w)} }
-	return []cutIn{
+	return []interruption{
 		{"unlink", func(w *world) error { // with its sidecar files, as brokers do
 			err := errors.Join(unlink(w), w.v.Namespace.Unlink(w.dir("t-0"), segment.FormatBaseOffset(w.starts[0])+".index"))
 			return err

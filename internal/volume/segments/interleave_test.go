@@ -44,20 +44,20 @@ func rehydrator(prepare func(w *world)) actor {
 		[]string{"rehydrate:", "store:get", "store:read"}}
 }
 
-func retirer(prepare func(w *world)) actor {
-	return actor{"retire", prepare, func(w *world, _ *Partition, _ Segment) error { return w.retireDue() }, []string{"retire:", "store:delete"}}
+func garbageCollector(prepare func(w *world)) actor {
+	return actor{"retire", prepare, func(w *world, _ *Partition, _ Segment) error { return w.collectDue() }, []string{"retire:", "store:delete"}}
 }
 
-// outlived sets up a remote segment whose previous object is pending deletion.
-func outlived(w *world) {
+// withOldObjectPending sets up a remote segment whose previous object is pending deletion.
+func withOldObjectPending(w *world) {
 	uploaded(w)
 	w.do(w.mutate(w.dir("t-0"), first(w), Mutation{Kind: Write}, overwrite(0, w.logs[w.starts[0]][:4])))
 	w.remote(w.starts[0])
 	claimed(w)
 }
 
-// reborn sets up a local segment under the name of one that was uploaded and unlinked.
-func reborn(w *world) {
+// withRecreatedSegment sets up a local segment under the name of one that was uploaded and unlinked.
+func withRecreatedSegment(w *world) {
 	uploaded(w)
 	w.do(recreate(w))
 	w.logs[w.starts[0]] = otherLog(w)
@@ -71,10 +71,10 @@ func reborn(w *world) {
 // earlier and reads it throughout. By default, the test runs a third of all combinations.
 func TestInterleavings(t *testing.T) {
 	random := rand.New(rand.NewPCG(randomSeed(t), 0))
-	for _, a := range []actor{uploader(local), evictor(uploaded), rehydrator(remoteOnly), retirer(outlived)} {
+	for _, a := range []actor{uploader(local), evictor(uploaded), rehydrator(remoteOnly), garbageCollector(withOldObjectPending)} {
 		a.points = []string{""} // there is no other actor
 		for i, p := range pointsOf(t, a) {
-			for _, in := range cutIns() {
+			for _, in := range interruptions() {
 				for _, open := range []bool{false, true} {
 					if !soak() && random.IntN(3) > 0 {
 						continue
@@ -97,14 +97,14 @@ func TestInterleavingsOfTwo(t *testing.T) {
 	for _, pair := range [][2]actor{
 		{uploader(local), evictor(uploaded)}, {evictor(uploaded), rehydrator(remoteOnly)}, {rehydrator(remoteOnly), evictor(uploaded)},
 		{evictor(uploaded), evictor(uploaded)}, {uploader(local), uploader(local)},
-		{retirer(reborn), uploader(reborn)}, {uploader(reborn), retirer(reborn)},
-		{retirer(outlived), rehydrator(remoteOnly)}, {rehydrator(outlived), retirer(outlived)},
+		{garbageCollector(withRecreatedSegment), uploader(withRecreatedSegment)}, {uploader(withRecreatedSegment), garbageCollector(withRecreatedSegment)},
+		{garbageCollector(withOldObjectPending), rehydrator(remoteOnly)}, {rehydrator(withOldObjectPending), garbageCollector(withOldObjectPending)},
 	} {
 		var all []func()
 		second := len(pointsOf(t, pair[1]))
 		for i, p := range pointsOf(t, pair[0]) {
 			for j := range second {
-				for k, in := range cutIns() {
+				for k, in := range interruptions() {
 					all = append(all, func() {
 						name := fmt.Sprintf("%s/%d %s/%s/%d/%s", pair[0].name, i, p, pair[1].name, j, in.name)
 						t.Run(name, func(t *testing.T) {
@@ -140,8 +140,8 @@ func pointsOf(t *testing.T, a actor) (points []string) {
 	return points
 }
 
-// overtaken reports whether an error was caused by a concurrent change of the file.
-func overtaken(err error) bool {
+// isConcurrentChange reports whether an error was caused by a concurrent change of the file.
+func isConcurrentChange(err error) bool {
 	var refused *Refused
 	var torn *VerificationError
 	return errors.As(err, &refused) || errors.As(err, &torn) || // the backing file changed during the PUT
@@ -206,7 +206,7 @@ func (c *chain) run(k int) {
 	if s.Start != c.w.starts[0] {
 		return // the broker was first
 	}
-	if err := c.actors[k].act(c.w, p, s); err != nil && !overtaken(err) {
+	if err := c.actors[k].act(c.w, p, s); err != nil && !isConcurrentChange(err) {
 		if fd, gone := s.File.open(unix.O_PATH); gone == nil {
 			_ = unix.Close(fd)
 			c.w.t.Errorf("%s: %v", c.actors[k].name, err)
@@ -214,10 +214,10 @@ func (c *chain) run(k int) {
 	}
 }
 
-func interleave(t *testing.T, actors []actor, at []int, in cutIn, open bool) {
+func interleave(t *testing.T, actors []actor, at []int, in interruption, open bool) {
 	w := raceWorld(t)
 	actors[0].prepare(w)
-	l := look(w, in, open)
+	l := newWatcher(w, in, open)
 	c := &chain{w: w, actors: actors, at: at, seen: make([]atomic.Int64, len(actors)), last: func() error { return l.change(w) }}
 	w.points(c.see)
 	c.run(0)
@@ -227,20 +227,20 @@ func interleave(t *testing.T, actors []actor, at []int, in cutIn, open bool) {
 	l.end()
 	agree := func(when string) {
 		t.Helper()
-		if err := errors.Join(l.after.holds(w, w.dir("t-0")), l.heldAgrees()); err != nil {
-			t.Errorf("%s: %v; below %v", when, err, w.below("t-0"))
+		if err := errors.Join(l.after.check(w, w.dir("t-0")), l.checkOpenFile()); err != nil {
+			t.Errorf("%s: %v; below %v", when, err, w.listBacking("t-0"))
 		}
 	}
 	agree("then")
-	w.retireAll()
+	w.collectAll()
 	agree("after the grace")
 	w.tierAll()
 	agree("tiered at once")
 	w.do(w.v.Owner.Check(t.Context()))
-	w.retireAll()
+	w.collectAll()
 	agree("after another grace")
 	l.close()
-	w.retireAll()
+	w.collectAll()
 	if got, want := w.logObjects(), w.liveObjects(); !slices.Equal(got, want) {
 		t.Errorf("the store has %v, named are %v", got, want)
 	}
@@ -248,7 +248,7 @@ func interleave(t *testing.T, actors []actor, at []int, in cutIn, open bool) {
 	agree("after a restart")
 	w.tierAll()
 	agree("tiered after a restart")
-	if left := w.below(".tierfs/intents"); len(left) > 0 {
+	if left := w.listBacking(".tierfs/intents"); len(left) > 0 {
 		t.Errorf("intents are left: %v", left)
 	}
 }
@@ -264,30 +264,30 @@ func (w *world) tierAll() {
 // A watcher reads the segment during a race, both by name and through a previously opened handle.
 type watcher struct {
 	w             *world
-	in            cutIn
+	in            interruption
 	before, after outcome
-	heldAfter     []byte
+	contentAfter  []byte
 
 	phase atomic.Int32 // 0: before the broker's change, 1: during it, 2: after it
-	held  *File        // nil if the segment is not open
+	file  *File        // nil if the segment is not open
 	fd    int
 	stop  chan struct{}
 	ended sync.WaitGroup
 }
 
-func look(w *world, in cutIn, open bool) *watcher {
-	l := &watcher{w: w, in: in, before: outcome{first(w): firstLog(w)}, after: in.want(w), heldAfter: firstLog(w), stop: make(chan struct{})}
-	if in.held != nil {
-		l.heldAfter = in.held(w)
+func newWatcher(w *world, in interruption, open bool) *watcher {
+	l := &watcher{w: w, in: in, before: outcome{first(w): firstLog(w)}, after: in.want(w), contentAfter: firstLog(w), stop: make(chan struct{})}
+	if in.viaOpenHandle != nil {
+		l.contentAfter = in.viaOpenHandle(w)
 	}
 	if !open {
 		return l
 	}
 	e, err := w.v.Namespace.Lookup(w.dir("t-0"), first(w))
 	w.do(err)
-	l.held = e.File
-	l.held.Opened(false)
-	l.fd, err = l.held.open(unix.O_RDONLY)
+	l.file = e.File
+	l.file.Opened(false)
+	l.fd, err = l.file.open(unix.O_RDONLY)
 	w.do(err)
 	w.t.Cleanup(l.close)
 	d := w.dir("t-0")
@@ -298,7 +298,7 @@ func look(w *world, in cutIn, open bool) *watcher {
 				return
 			default:
 			}
-			l.read(func() ([]byte, error) { return w.bytesOf(l.held) }, firstLog(w), l.heldAfter)
+			l.read(func() ([]byte, error) { return w.bytesOf(l.file) }, firstLog(w), l.contentAfter)
 			l.read(func() ([]byte, error) { return w.content(d, first(w)) }, firstLog(w), l.after[first(w)])
 		}
 	})
@@ -335,23 +335,23 @@ func (l *watcher) end() {
 	l.ended.Wait()
 }
 
-func (l *watcher) heldAgrees() error {
-	if l.held == nil {
+func (l *watcher) checkOpenFile() error {
+	if l.file == nil {
 		return nil
 	}
-	b, err := l.w.bytesOf(l.held)
-	if err != nil || !bytes.Equal(b, l.heldAfter) {
-		return fmt.Errorf("through the handle from before: %d bytes, %v, want %d", len(b), err, len(l.heldAfter))
+	b, err := l.w.bytesOf(l.file)
+	if err != nil || !bytes.Equal(b, l.contentAfter) {
+		return fmt.Errorf("through the handle from before: %d bytes, %v, want %d", len(b), err, len(l.contentAfter))
 	}
 	return nil
 }
 
 func (l *watcher) close() {
-	if l.held == nil {
+	if l.file == nil {
 		return
 	}
-	l.held.Closed(false)
-	l.held.Release()
+	l.file.Closed(false)
+	l.file.Release()
 	_ = unix.Close(l.fd)
-	l.held = nil
+	l.file = nil
 }

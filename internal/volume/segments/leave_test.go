@@ -25,7 +25,7 @@ func (w *world) closed() {
 	w.v = nil
 }
 
-func (w *world) leave() backing.HandBackResult {
+func (w *world) handBack() backing.HandBackResult {
 	w.t.Helper()
 	left, err := backing.HandBack(w.t.Context(), w.root)
 	w.do(err)
@@ -60,9 +60,9 @@ func (w *world) native(mode os.FileMode) {
 
 // A backing directory without evicted segments is handed back to the broker at unmount. The next
 // mount knows its uploads, even if the broker has changed a segment in the meantime.
-func TestLeaveUploads(t *testing.T) { bubble(t, testLeaveUploads) }
+func TestHandBackWithUploads(t *testing.T) { bubble(t, testHandBackWithUploads) }
 
-func testLeaveUploads(t *testing.T) {
+func testHandBackWithUploads(t *testing.T) {
 	w := newWorld(t, 4)
 	w.do(os.Chmod(w.path, 0o750))
 	w.do(w.upload("t-0", w.starts[0]))
@@ -70,11 +70,11 @@ func testLeaveUploads(t *testing.T) {
 	w.do(w.v.Owner.Check(t.Context()))
 	id, objects := w.v.Owner.Identity(), w.logObjects()
 	w.closed()
-	if left := w.leave(); !left.Uploads || left.Evicted != 0 {
+	if left := w.handBack(); !left.Uploads || left.Evicted != 0 {
 		t.Errorf("got %+v", left)
 	}
 	w.native(0o750)
-	if again := w.leave(); !again.Uploads {
+	if again := w.handBack(); !again.Uploads {
 		t.Errorf("again: %+v", again)
 	}
 	if err := backing.CheckState(t.Context(), w.root); err != nil {
@@ -102,33 +102,33 @@ func testLeaveUploads(t *testing.T) {
 	}
 
 	w.closed()
-	before := w.below(".tierfs")
-	if left := w.leave(); left.Evicted != 1 || !strings.HasPrefix(left.First, "t-0/") {
+	before := w.listBacking(".tierfs")
+	if left := w.handBack(); left.Evicted != 1 || !strings.HasPrefix(left.First, "t-0/") {
 		t.Errorf("with an evicted segment: %+v", left)
 	}
-	if info, err := os.Stat(w.path); err != nil || info.Mode().Perm() != 0o700 || !slices.Equal(before, w.below(".tierfs")) {
+	if info, err := os.Stat(w.path); err != nil || info.Mode().Perm() != 0o700 || !slices.Equal(before, w.listBacking(".tierfs")) {
 		t.Errorf("the source is open although a segment is evicted: %v, %v", info.Mode(), err)
 	}
 }
 
 // If nothing was uploaded, an unmount leaves no state files.
-func TestLeaveNothing(t *testing.T) { bubble(t, testLeaveNothing) }
+func TestHandBackWithoutUploads(t *testing.T) { bubble(t, testHandBackWithoutUploads) }
 
-func testLeaveNothing(t *testing.T) {
+func testHandBackWithoutUploads(t *testing.T) {
 	w := newWorld(t, 2)
 	w.do(os.Chown(w.path, 1234, 1234))
 	w.do(w.v.Close())
 	w.do(os.RemoveAll(filepath.Join(w.path, ".tierfs")))
-	before := w.below(".")
+	before := w.listBacking(".")
 	w.open()
 	w.closed()
-	if left := w.leave(); left != (backing.HandBackResult{}) {
+	if left := w.handBack(); left != (backing.HandBackResult{}) {
 		t.Errorf("got %+v", left)
 	}
 	w.native(0o755)
 	var st unix.Stat_t
 	w.do(unix.Fstat(w.root, &st))
-	if after := w.below("."); !slices.Equal(after, before) || st.Uid != 1234 || st.Gid != 1234 {
+	if after := w.listBacking("."); !slices.Equal(after, before) || st.Uid != 1234 || st.Gid != 1234 {
 		t.Errorf("%v was %v, owner %d", after, before, st.Uid)
 	}
 }
@@ -142,7 +142,7 @@ func testSavedState(t *testing.T) {
 	w.remote(w.starts[0])
 	instance := w.v.Owner.Identity().Instance
 	w.closed()
-	w.leave()
+	w.handBack()
 	w.do(backing.SaveState(w.root))
 	w.do(backing.SaveState(w.root))
 	w.do(os.RemoveAll(filepath.Join(w.path, ".tierfs")))
@@ -174,14 +174,14 @@ func (w *world) shell(command string) {
 
 // Changes of the backing directory's attributes while the broker runs without tierfs still apply at
 // the next mount.
-func TestOwnerChangedWhileParked(t *testing.T) { bubble(t, testOwnerChangedWhileParked) }
+func TestOwnerChangedWhileHandedBack(t *testing.T) { bubble(t, testOwnerChangedWhileHandedBack) }
 
-func testOwnerChangedWhileParked(t *testing.T) {
+func testOwnerChangedWhileHandedBack(t *testing.T) {
 	w := newWorld(t, 3)
 	w.do(os.Chown(w.path, 1234, 1234))
 	w.do(w.upload("t-0", w.starts[0]))
 	w.closed()
-	w.leave()
+	w.handBack()
 	w.do(os.Chown(w.path, 777, 777))
 	w.do(backing.Unpack(w.root))
 	w.open()
@@ -193,7 +193,7 @@ func testOwnerChangedWhileParked(t *testing.T) {
 
 // An unmount that is interrupted while it removes .tierfs leaves the owner's attributes on the
 // backing directory.
-func TestLeaveNothingHalfWay(t *testing.T) {
+func TestHandBackHalfWay(t *testing.T) {
 	w := newRealTimeWorld(t, 1, needsUnmount)
 	w.do(os.Chown(w.path, 1234, 1234))
 	w.closed()
@@ -214,9 +214,9 @@ func TestLeaveNothingHalfWay(t *testing.T) {
 
 // The copy in the guard predates a raise of the format version, and restoring it still restores
 // that version.
-func TestSavedStateOfEarlierForm(t *testing.T) { bubble(t, testSavedStateOfEarlierForm) }
+func TestSavedStateOfEarlierFormat(t *testing.T) { bubble(t, testSavedStateOfEarlierFormat) }
 
-func testSavedStateOfEarlierForm(t *testing.T) {
+func testSavedStateOfEarlierFormat(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(w.starts[0])
 	instance := w.v.Owner.Identity().Instance
@@ -236,14 +236,14 @@ func testSavedStateOfEarlierForm(t *testing.T) {
 }
 
 // On a full disk, packing .tierfs into a file uses the space of the reserve, which is removed.
-func TestLeaveFullDisk(t *testing.T) {
+func TestHandBackOnFullDisk(t *testing.T) {
 	w := newFullWorld(t, 0, 2, 1)
 	w.do(backing.Guard(w.root, "read me"))
 	w.do(w.v.Disk.RestrictAccess())
-	w.eat()
+	w.fillDisk()
 	w.do(w.v.Close())
 	w.v = nil
-	if left := w.leave(); !left.Uploads {
+	if left := w.handBack(); !left.Uploads {
 		t.Errorf("got %+v", left)
 	}
 	w.do(backing.Unpack(w.root))

@@ -43,7 +43,7 @@ func testUploadAndEvict(t *testing.T) {
 	if e.Stat.Blocks*512 > 4096 {
 		t.Errorf("an evicted segment takes %d bytes of disk", e.Stat.Blocks*512)
 	}
-	if got := w.below("t-0"); slices.Contains(got, name(start)) || !slices.Contains(got, segment.FormatBaseOffset(start)+".remote") ||
+	if got := w.listBacking("t-0"); slices.Contains(got, name(start)) || !slices.Contains(got, segment.FormatBaseOffset(start)+".remote") ||
 		slices.Contains(got, segment.FormatBaseOffset(start)+".uploaded") {
 		t.Errorf("below: %v", got)
 	}
@@ -96,7 +96,7 @@ func testWriteForgetsTheObject(t *testing.T) {
 	if got := w.logObjects(); len(got) != 2 || slices.Equal(got, old) {
 		t.Fatalf("objects %v, want a second one beside %v", got, old)
 	}
-	w.retireAll()
+	w.collectAll()
 	if got, want := w.logObjects(), w.liveObjects(); !slices.Equal(got, want) {
 		t.Fatalf("objects %v, want %v", got, want)
 	}
@@ -116,8 +116,8 @@ func testChangeDuringUpload(t *testing.T) {
 	w.do(w.mutate(d, name(start), Mutation{Kind: Write}, overwrite(0, []byte("X"))))
 	w.wantRefused(u.Commit(), ReasonChanged)
 	w.wantState("t-0", start, Local)
-	if len(w.v.Deletions.Pending()) != 1 || len(w.below(".tierfs/intents")) != 0 {
-		t.Fatalf("tombstones %v, intents %v", w.v.Deletions.Pending(), w.below(".tierfs/intents"))
+	if len(w.v.Deletions.Pending()) != 1 || len(w.listBacking(".tierfs/intents")) != 0 {
+		t.Fatalf("tombstones %v, intents %v", w.v.Deletions.Pending(), w.listBacking(".tierfs/intents"))
 	}
 }
 
@@ -134,7 +134,7 @@ func testWriteIntoRemote(t *testing.T) {
 	copy(want[10:], "YZ")
 	w.wantState("t-0", start, Local)
 	w.wantContent(d, name(start), want)
-	w.retireAll()
+	w.collectAll()
 	if got := w.logObjects(); len(got) != 0 {
 		t.Fatalf("objects %v, want none", got)
 	}
@@ -159,7 +159,7 @@ func testTruncateRemote(t *testing.T) {
 		if size == 0 && w.store.Count("get") != gets {
 			t.Error("a truncation to 0 asked the store")
 		}
-		w.retireAll()
+		w.collectAll()
 		if got := w.logObjects(); len(got) != 0 {
 			t.Errorf("objects %v, want none", got)
 		}
@@ -168,9 +168,9 @@ func testTruncateRemote(t *testing.T) {
 
 // A segment is not uploaded while its index has unsynced writes, and the sync wakes the
 // watchers.
-func TestDirtySideFileWaits(t *testing.T) { bubble(t, testDirtySideFileWaits) }
+func TestDirtySidecarWaits(t *testing.T) { bubble(t, testDirtySidecarWaits) }
 
-func testDirtySideFileWaits(t *testing.T) {
+func testDirtySidecarWaits(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
 	index := segment.FormatBaseOffset(w.starts[0]) + ".index"

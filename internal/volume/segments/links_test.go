@@ -41,7 +41,7 @@ func testLinkOfRemote(t *testing.T) {
 	w.wantContent(d, "backup", w.logs[start])
 	w.do(w.v.Namespace.Unlink(d, name(start)))
 	w.wantContent(d, "backup", w.logs[start])
-	w.retireAll()
+	w.collectAll()
 	w.reopen()
 	w.brokerStarts()
 	d = w.dir("t-0")
@@ -49,7 +49,7 @@ func testLinkOfRemote(t *testing.T) {
 	w.do(w.mutate(d, "backup", Mutation{Kind: Write}, overwrite(0, w.logs[start][:4])))
 	w.wantContent(d, "backup", w.logs[start])
 	w.do(w.v.Namespace.Unlink(d, "backup"))
-	w.retireAll()
+	w.collectAll()
 	if got := w.logObjects(); len(got) != 0 {
 		t.Fatalf("objects %v, want none", got)
 	}
@@ -65,7 +65,7 @@ func linkedRemote(w *world) (Dir, *File) {
 
 // After a crash at any step of a rehydration, both names of a linked segment give its
 // bytes.
-func TestCrashWhileALinkedSegmentIsFilled(t *testing.T) {
+func TestCrashWhileALinkedSegmentIsRehydrated(t *testing.T) {
 	var steps []string
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, 3)
@@ -90,7 +90,7 @@ func TestCrashWhileALinkedSegmentIsFilled(t *testing.T) {
 
 // The name that has the marker next to it is unlinked during a rehydration. The marker must move to
 // the other name, or a crash would lose the data.
-func TestUnlinkOfTheHomeWhileFilling(t *testing.T) {
+func TestUnlinkOfTheMarkerLinkWhileRehydrating(t *testing.T) {
 	runInBubble(t, "crash", func(t *testing.T) {
 		w := newWorld(t, 3)
 		d, f := linkedRemote(w)
@@ -108,7 +108,7 @@ func TestUnlinkOfTheHomeWhileFilling(t *testing.T) {
 		}
 		runToCrash(func() { _ = w.v.Transfers.Rehydrate(t.Context(), f) })
 		w.reopen()
-		w.retireAll()
+		w.collectAll()
 		w.wantContent(w.dir("t-0"), "backup", w.logs[w.starts[0]])
 		if len(w.logObjects()) == 0 {
 			t.Error("the only whole copy was deleted from the store")
@@ -129,11 +129,11 @@ func TestUnlinkOfTheHomeWhileFilling(t *testing.T) {
 
 // A backup with hard links (cp -al) shares the inode, but not the marker. After a restart, the
 // marker still belongs to the segment's name.
-func TestRecordStaysBesideItsNameOverARestart(t *testing.T) {
-	bubble(t, testRecordStaysBesideItsNameOverARestart)
+func TestMarkerStaysWithItsNameOverARestart(t *testing.T) {
+	bubble(t, testMarkerStaysWithItsNameOverARestart)
 }
 
-func testRecordStaysBesideItsNameOverARestart(t *testing.T) {
+func testMarkerStaysWithItsNameOverARestart(t *testing.T) {
 	w := newWorld(t, 3)
 	start := w.starts[0]
 	w.do(w.upload("t-0", start))
@@ -146,7 +146,7 @@ func testRecordStaysBesideItsNameOverARestart(t *testing.T) {
 	d := w.dir("t-0")
 	w.do(w.mutate(d, name(start), Mutation{Kind: Write}, overwrite(0, w.logs[start][:4])))
 	w.do(w.v.Namespace.Unlink(d, name(start)))
-	w.retireAll()
+	w.collectAll()
 	if got := w.logObjects(); len(got) != 0 {
 		t.Errorf("objects leak: %v", got)
 	}
@@ -154,7 +154,7 @@ func testRecordStaysBesideItsNameOverARestart(t *testing.T) {
 
 // The names of segments are replaced and moved during their rehydration. The marker stays with its
 // file whichever name it is next to, even across a crash.
-func TestRecordsOfFillingSegments(t *testing.T) {
+func TestMarkersOfRehydratingSegments(t *testing.T) {
 	// while runs do once the rehydrations of both segments have written all data, and then closes
 	// the volume.
 	while := func(t *testing.T, w *world, do func(d Dir)) {
@@ -180,7 +180,7 @@ func TestRecordsOfFillingSegments(t *testing.T) {
 		w.do(os.Truncate(filepath.Join(w.path, "t-0", backing.RemoteName(second(w))), 100))
 		w.reopen()
 		w.brokerStarts()
-		w.retireAll()
+		w.collectAll()
 		if got, want := w.logObjects(), w.liveObjects(); !slices.Equal(got, want) {
 			t.Errorf("the store has %v, named are %v", got, want)
 		}
@@ -217,11 +217,11 @@ func TestRecordsOfFillingSegments(t *testing.T) {
 }
 
 // Renaming a segment's second name during its rehydration leaves no stray .uploaded file.
-func TestRenameOfTheOtherNameWhileFilling(t *testing.T) {
-	bubble(t, testRenameOfTheOtherNameWhileFilling)
+func TestRenameOfTheOtherNameWhileRehydrating(t *testing.T) {
+	bubble(t, testRenameOfTheOtherNameWhileRehydrating)
 }
 
-func testRenameOfTheOtherNameWhileFilling(t *testing.T) {
+func testRenameOfTheOtherNameWhileRehydrating(t *testing.T) {
 	w := newWorld(t, 3)
 	d, f := linkedRemote(w)
 	w.step = func(s string) {
@@ -230,7 +230,7 @@ func testRenameOfTheOtherNameWhileFilling(t *testing.T) {
 		}
 	}
 	w.do(w.v.Transfers.Rehydrate(t.Context(), f))
-	for _, n := range w.below("t-0") {
+	for _, n := range w.listBacking("t-0") {
 		if vis, ok := backing.VisibleOfUploaded(n); ok && vis != first(w) {
 			t.Errorf("a second record: %s", n)
 		}
@@ -269,7 +269,7 @@ func TestCrashWhileALinkedSegmentIsEmptied(t *testing.T) {
 					}
 					w.wantContent(d, "backup", log)
 				}
-				w.retireAll()
+				w.collectAll()
 				if got, want := w.logObjects(), w.liveObjects(); !slices.Equal(got, want) {
 					t.Errorf("the store has %v, named are %v", got, want)
 				}

@@ -25,7 +25,7 @@ func (ns *Namespace) List(d Dir) ([]ListEntry, error) {
 	remote := map[string]int{}
 	err := ns.disk.WithoutSwaps(d.Handle, func() error {
 		raw, err := rawList(d.FD)
-		out = toVisible(raw, remote, func(below string) (string, bool) { return ns.visibleName(d, below) })
+		out = toVisible(raw, remote, func(backingName string) (string, bool) { return ns.visibleName(d, backingName) })
 		return err
 	})
 	if err != nil {

@@ -34,7 +34,7 @@ func (w *world) mountAt(base, prefix string) {
 // production is a claimed volume at s3://b/p with an evicted, an uploaded and two local segments.
 func production(t *testing.T, group string) *world {
 	w := newWorld(t, 4)
-	w.group, w.brief = group, true
+	w.group, w.claimsExpire = group, true
 	w.mountAt("s3://b", "p")
 	claimed(w)
 	w.remote(0)
@@ -45,7 +45,7 @@ func production(t *testing.T, group string) *world {
 // copyDisk returns a copy of the backing directory that uses the same store. It is not open.
 func (w *world) copyDisk() *world {
 	w.t.Helper()
-	c := &world{t: w.t, path: w.t.TempDir(), store: w.store, root: -1, group: w.group, brief: w.brief, starts: w.starts, logs: w.logs}
+	c := &world{t: w.t, path: w.t.TempDir(), store: w.store, root: -1, group: w.group, claimsExpire: w.claimsExpire, starts: w.starts, logs: w.logs}
 	w.do(exec.Command("cp", "-a", w.path+"/.", c.path).Run())
 	w.t.Cleanup(c.close)
 	return c
@@ -279,7 +279,7 @@ func testSplitByReleasedVersion(t *testing.T) {
 		t.Errorf("recorded %+v, the store has %v", w.recorded(), w.store.Keys())
 	}
 	w.do(unlink(w))
-	w.retireAll()
+	w.collectAll()
 	if n := len(w.logObjects()); n != 1 {
 		t.Errorf("%d objects after one of two was deleted", n)
 	}
@@ -293,7 +293,7 @@ func testCopyClaimedByReleasedVersion(t *testing.T) {
 	copied := w.copyDisk()
 	copied.claimAsReleased("staging")
 	copied.wantElsewhere(`the prefix "p"`)
-	copied.take = true
+	copied.takeOwnership = true
 	copied.reopen()
 	claimed(copied)
 	if copied.cloneOf() != w.v.Owner.Identity().ID {
@@ -308,7 +308,7 @@ func testForkIsRefused(t *testing.T) {
 	w := production(t, "c")
 	id := w.v.Owner.Identity().ID
 	one, other := w.copyDisk(), w.copyDisk()
-	w.take = true
+	w.takeOwnership = true
 	w.mountAt("s3://b", "mistyped")
 	w.wantElsewhere("this disk is the original")
 
@@ -341,7 +341,7 @@ func TestMoveBeforeFirstUpload(t *testing.T) { bubble(t, testMoveBeforeFirstUplo
 
 func testMoveBeforeFirstUpload(t *testing.T) {
 	w := newWorld(t, 2)
-	w.group, w.brief = "c", true
+	w.group, w.claimsExpire = "c", true
 	w.mountAt("s3://b", "typo")
 	claimed(w)
 	id := w.v.Owner.Identity().ID

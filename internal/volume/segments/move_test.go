@@ -33,7 +33,7 @@ func testMovingPartitionIsTiered(t *testing.T) {
 			w.wantState("t-0", start, Remote)
 			w.wantContent(w.dir("t-0"), name(start), w.logs[start])
 		}
-		w.retireAll()
+		w.collectAll()
 		if got := w.logObjects(); len(got) != len(objects) {
 			t.Errorf("the store has %v, had %v", got, objects)
 		}

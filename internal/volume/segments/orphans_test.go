@@ -84,9 +84,9 @@ func testSweep(t *testing.T) {
 	if b := w.sweep(one); b != (storefmt.OrphanResult{}) {
 		t.Errorf("what has a tombstone is swept again: %+v", b)
 	}
-	w.retireAll()
-	if got, want := w.logObjects(), w.liveObjects(); strings.Join(got, " ") != strings.Join(want, " ") || len(w.below(".tierfs/partitions")) != 1 {
-		t.Errorf("the store has %v, named are %v; registry %v", got, want, w.below(".tierfs/partitions"))
+	w.collectAll()
+	if got, want := w.logObjects(), w.liveObjects(); strings.Join(got, " ") != strings.Join(want, " ") || len(w.listBacking(".tierfs/partitions")) != 1 {
+		t.Errorf("the store has %v, named are %v; registry %v", got, want, w.listBacking(".tierfs/partitions"))
 	}
 	for _, key := range w.store.Keys() {
 		if strings.Contains(key, one.Record.UploadID.String()) {
@@ -131,7 +131,7 @@ func testSweepKeeps(t *testing.T) {
 
 // A hole or a quarantined segment protects the uploads of its partition, and those of unknown
 // partitions.
-func TestSweepHeld(t *testing.T) {
+func TestSweepReferenced(t *testing.T) {
 	for name, breakIt := range map[string]func(w *world){
 		"hole": func(w *world) {
 			w.do(os.Remove(filepath.Join(w.path, "t-0", backing.RemoteName(name(w.starts[0])))))

@@ -42,7 +42,7 @@ func testOwner(t *testing.T) {
 		t.Fatal("a copy owns the volume")
 	}
 	w.do(w.v.Owner.Check(t.Context()))
-	copied.take = true
+	copied.takeOwnership = true
 	copied.reopen()
 	w.do(copied.v.Owner.Check(t.Context()))
 	if err := w.v.Owner.Check(t.Context()); err == nil {
@@ -84,16 +84,18 @@ func testAnotherStoreIsNotClaimed(t *testing.T) {
 	w.store = right
 	w.reopen()
 	w.do(w.v.Owner.Check(t.Context()))
-	w.store, w.take = sim.New(sim.Options{}), true
+	w.store, w.takeOwnership = sim.New(sim.Options{}), true
 	w.reopen()
 	w.do(w.v.Owner.Check(t.Context()))
 }
 
 // A disk that was rolled back does not know the last claim in the store. It is refused at every
 // mount, not only at the first.
-func TestRolledBackSourceStaysRefused(t *testing.T) { bubble(t, testRolledBackSourceStaysRefused) }
+func TestRolledBackDirectoryStaysRefused(t *testing.T) {
+	bubble(t, testRolledBackDirectoryStaysRefused)
+}
 
-func testRolledBackSourceStaysRefused(t *testing.T) {
+func testRolledBackDirectoryStaysRefused(t *testing.T) {
 	w := newWorld(t, 0)
 	w.do(w.v.Owner.Check(t.Context()))
 	epoch, err := os.ReadFile(filepath.Join(w.path, ".tierfs/epoch"))
@@ -113,13 +115,13 @@ func testRolledBackSourceStaysRefused(t *testing.T) {
 
 // A snapshot that was taken during the last mount knows that mount's claim. It still counts as
 // rolled back once the mount has written another heartbeat.
-func TestSnapshotOfLivingMount(t *testing.T) {
+func TestSnapshotOfRunningMount(t *testing.T) {
 	for name, goOn := range map[string]func(*world) error{
 		"the next sign": func(w *world) error {
 			time.Sleep(ownership.HeartbeatInterval)
 			return w.v.Owner.Heartbeat(w.t.Context())
 		},
-		"an unmount": lastSign,
+		"an unmount": finalHeartbeat,
 	} {
 		runInBubble(t, name, func(t *testing.T) {
 			w := newWorld(t, 3)
@@ -154,7 +156,7 @@ func TestSerialDroppedByEarlierVersion(t *testing.T) { bubble(t, testSerialDropp
 func testSerialDroppedByEarlierVersion(t *testing.T) {
 	w := newWorld(t, 0)
 	claimed(w)
-	w.do(lastSign(w))
+	w.do(finalHeartbeat(w))
 	id := w.v.Owner.Identity()
 	w.close()
 	epoch, err := json.Marshal(backing.Epoch{Epoch: id.Epoch + 1, Nonce: "failed", Claimed: true, Ours: []string{id.Nonce, "failed"}})
@@ -164,7 +166,7 @@ func testSerialDroppedByEarlierVersion(t *testing.T) {
 	w.do(w.v.Owner.Check(t.Context()))
 }
 
-func lastSign(w *world) error { return w.v.Owner.FinalHeartbeat(w.t.Context()) }
+func finalHeartbeat(w *world) error { return w.v.Owner.FinalHeartbeat(w.t.Context()) }
 
 // movedWorld returns a remounted volume whose last claim was made on another machine.
 func movedWorld(t *testing.T) *world {
@@ -185,15 +187,15 @@ func TestAnotherMachine(t *testing.T) {
 		want error
 	}{
 		{"a fresh sign", func(*world) {}, ownership.ErrNotOwner},
-		{"an old sign", func(w *world) { w.ageSign(1, storefmt.HeartbeatTimeout+time.Minute) }, nil},
+		{"an old sign", func(w *world) { w.ageHeartbeat(1, storefmt.HeartbeatTimeout+time.Minute) }, nil},
 		{"no sign", func(w *world) { w.do(w.store.Delete(t.Context(), w.v.Owner.HeartbeatKey(1))) }, nil},
 		{"a version without signs", func(w *world) {
 			w.editOwner(func(rec *storefmt.Owner) { rec.WritesHeartbeats, rec.Fingerprint = false, storefmt.Fingerprint{} })
-			w.ageSign(1, storefmt.HeartbeatTimeout+time.Minute)
+			w.ageHeartbeat(1, storefmt.HeartbeatTimeout+time.Minute)
 		}, ownership.ErrNotOwner},
 		{"the original has claimed it since", func(w *world) {
 			w.editOwner(func(rec *storefmt.Owner) { rec.Nonce = "since" })
-			w.ageSign(1, storefmt.HeartbeatTimeout+time.Minute)
+			w.ageHeartbeat(1, storefmt.HeartbeatTimeout+time.Minute)
 		}, ownership.ErrNotOwner},
 	} {
 		runInBubble(t, c.name, func(t *testing.T) {
@@ -213,8 +215,8 @@ func TestAnotherMachine(t *testing.T) {
 	}
 }
 
-// ageSign makes a heartbeat older, by the store's clock.
-func (w *world) ageSign(epoch uint64, age time.Duration) {
+// ageHeartbeat makes a heartbeat older, by the store's clock.
+func (w *world) ageHeartbeat(epoch uint64, age time.Duration) {
 	w.t.Helper()
 	w.store.Touch(w.v.Owner.HeartbeatKey(epoch), time.Now().Add(-age))
 }
@@ -231,9 +233,9 @@ func (w *world) editOwner(edit func(*storefmt.Owner)) {
 }
 
 // Each mount leaves one heartbeat, and removes that of the previous mount.
-func TestOneSignOfLife(t *testing.T) { bubble(t, testOneSignOfLife) }
+func TestOneHeartbeat(t *testing.T) { bubble(t, testOneHeartbeat) }
 
-func testOneSignOfLife(t *testing.T) {
+func testOneHeartbeat(t *testing.T) {
 	w := newWorld(t, 0)
 	for range 3 {
 		w.do(w.v.Owner.Heartbeat(t.Context()))
@@ -291,7 +293,7 @@ func testWrongStoreIsNotTakenOver(t *testing.T) {
 	claimed(w)
 	w.remote(0)
 	right := w.store
-	w.store, w.take = sim.New(sim.Options{}), true
+	w.store, w.takeOwnership = sim.New(sim.Options{}), true
 	w.reopen()
 	heads := w.store.Count("head")
 	for _, err := range []error{w.v.Owner.Check(t.Context()), w.v.Owner.Take(t.Context(), false)} {
@@ -306,7 +308,7 @@ func testWrongStoreIsNotTakenOver(t *testing.T) {
 	w.store = right
 	w.reopen()
 	w.do(w.v.Owner.Check(t.Context()))
-	w.store, w.take = wrong, false
+	w.store, w.takeOwnership = wrong, false
 	w.reopen()
 	w.do(w.v.Owner.Take(t.Context(), true))
 }
@@ -335,11 +337,11 @@ func testNameOfAnotherVolume(t *testing.T) {
 			t.Errorf("the other one lives, but: %v", err)
 		}
 	}
-	old.ageSign(1, storefmt.HeartbeatTimeout+time.Minute)
+	old.ageHeartbeat(1, storefmt.HeartbeatTimeout+time.Minute)
 	if err := w.v.Owner.Check(t.Context()); !errors.Is(err, ownership.ErrNotOwner) || !strings.Contains(err.Error(), "take-ownership") || !strings.Contains(err.Error(), "4 objects") {
 		t.Errorf("it does not say what is there and what to do: %v", err)
 	}
-	w.take = true
+	w.takeOwnership = true
 	w.reopen()
 	w.do(w.v.Owner.Check(t.Context()))
 	w.remote(0)
@@ -357,7 +359,7 @@ func TestTakingIsForTheFirstClaim(t *testing.T) { bubble(t, testTakingIsForTheFi
 
 func testTakingIsForTheFirstClaim(t *testing.T) {
 	w := newWorld(t, 0)
-	w.take = true
+	w.takeOwnership = true
 	w.reopen()
 	claimed(w)
 	w.editOwner(func(rec *storefmt.Owner) { rec.Nonce, rec.Epoch, rec.Instance = "other", 9, "m/f/h" })

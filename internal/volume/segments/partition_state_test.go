@@ -92,7 +92,7 @@ func TestHiddenFileOfADamagedPartition(t *testing.T) {
 			if w.v == nil {
 				w.open()
 			}
-			w.retireAll()
+			w.collectAll()
 			want := 2
 			if what == "nothing" {
 				want = 1

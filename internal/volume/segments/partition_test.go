@@ -91,8 +91,8 @@ func testRenameOverAnEmptyPartition(t *testing.T) {
 	if n != 1 {
 		t.Errorf("%d partitions have the path t-0", n)
 	}
-	w.retireAll()
-	if left := w.below(".tierfs/partitions"); len(left) != 0 {
+	w.collectAll()
+	if left := w.listBacking(".tierfs/partitions"); len(left) != 0 {
 		t.Errorf("registry entries are left: %v", left)
 	}
 }
@@ -161,7 +161,7 @@ func TestMarks(t *testing.T) { bubble(t, testMarks) }
 func testMarks(t *testing.T) {
 	w := newWorld(t, 6)
 	p, d := w.partition("t-0"), w.dir("t-0")
-	want := func(what string, held, remote int) {
+	want := func(what string, uploaded, remote int) {
 		t.Helper()
 		for range 2 { // the second search uses the prefix from the first
 			for _, c := range []struct {
@@ -169,7 +169,7 @@ func testMarks(t *testing.T) {
 				mark int
 				segs []Segment
 				want int
-			}{{"held", uploadedPrefix, p.NotUploaded(), held}, {"remote", remotePrefix, p.NotRemote(), remote}} {
+			}{{"held", uploadedPrefix, p.NotUploaded(), uploaded}, {"remote", remotePrefix, p.NotRemote(), remote}} {
 				if p.segments.prefixes[c.mark] != c.want || len(c.segs) != 6-c.want {
 					t.Fatalf("%s: the mark of %s segments is at %d, and %d are listed; want %d", what, c.name, p.segments.prefixes[c.mark], len(c.segs), c.want)
 				}

@@ -11,9 +11,9 @@ import (
 
 // A read of one partition prefetches the oldest records, or those with the same timestamp, in the
 // other partitions if they are remote. A partition whose prefetch was not used is skipped.
-func TestAlike(t *testing.T) { bubble(t, testAlike) }
+func TestPrefetchTargets(t *testing.T) { bubble(t, testPrefetchTargets) }
 
-func testAlike(t *testing.T) {
+func testPrefetchTargets(t *testing.T) {
 	w := newWorld(t, 3)
 	w.mkdir("t-1")
 	next := uint64(0)
@@ -49,14 +49,14 @@ func testAlike(t *testing.T) {
 		if got, want := r.isOldestRecord(tc.off), tc.segment == 0; got != want {
 			t.Errorf("segment %d at %d is the oldest record: %v", tc.segment, tc.off, got)
 		}
-		places := r.prefetchTargets(tc.off)
-		if !ok || len(places) != 1 || places[0].Object.Key != want.Key {
-			t.Fatalf("segment %d at %d: %+v, want %s", tc.segment, tc.off, places, want.Key)
+		targets := r.prefetchTargets(tc.off)
+		if !ok || len(targets) != 1 || targets[0].Object.Key != want.Key {
+			t.Fatalf("segment %d at %d: %+v, want %s", tc.segment, tc.off, targets, want.Key)
 		}
 		if again := r.prefetchTargets(tc.off); len(again) != 1 {
 			t.Errorf("nothing was fetched, and the partition is left out")
 		}
-		if !places[0].Claim() || places[0].Claim() {
+		if !targets[0].Claim() || targets[0].Claim() {
 			t.Error("a place must be fetched once")
 		}
 		if again := r.prefetchTargets(tc.off); len(again) > 0 {

@@ -15,13 +15,13 @@ import (
 
 // quotaWorld returns a volume under a 100 MB quota that statfs does not report, with a limit of 8
 // MiB on dirty pages.
-func quotaWorld(t *testing.T) *lateWorld {
+func quotaWorld(t *testing.T) *dirtyPagesWorld {
 	disk := disktest.Mount(t, disktest.Btrfs, 2*disktest.Smallest, "")
-	source := filepath.Join(disk, "source")
+	backingDir := filepath.Join(disk, "source")
 	disktest.Run(t, "btrfs", "quota", "enable", disk)
-	disktest.Run(t, "btrfs", "subvolume", "create", source)
-	disktest.Run(t, "btrfs", "qgroup", "limit", "100m", source)
-	w := &lateWorld{fullWorld: newFullWorldOn(t, source, 8, 1, 1, 2), said: make(chan bool, 100)}
+	disktest.Run(t, "btrfs", "subvolume", "create", backingDir)
+	disktest.Run(t, "btrfs", "qgroup", "limit", "100m", backingDir)
+	w := &dirtyPagesWorld{fullWorld: newFullWorldOn(t, backingDir, 8, 1, 1, 2), fullEvents: make(chan bool, 100)}
 	w.tune = func(o *Options) { o.Writeback, o.DirtyCap = true, 8<<20 }
 	w.start()
 	return w
@@ -29,7 +29,7 @@ func quotaWorld(t *testing.T) *lateWorld {
 
 // exhaustQuota uses up the quota with a file, whose path it returns, and then writes back as many
 // dirty pages as the kernel may have.
-func exhaustQuota(t *testing.T, w *lateWorld) (ballast string) {
+func exhaustQuota(t *testing.T, w *dirtyPagesWorld) (ballast string) {
 	ballast = filepath.Join(w.path, "ballast")
 	f, err := os.Create(ballast)
 	w.do(err)
@@ -66,10 +66,10 @@ func TestStartupAfterQuotaIsRaised(t *testing.T) {
 	}
 }
 
-// TestLateWritesUnderQuota checks that dirty pages can still be written back when a quota is used
+// TestWritebackUnderQuota checks that dirty pages can still be written back when a quota is used
 // up, that the volume is then full, and that it stops being full when the quota has free space
 // again.
-func TestLateWritesUnderQuota(t *testing.T) {
+func TestWritebackUnderQuota(t *testing.T) {
 	w := quotaWorld(t)
 	if got := w.v.Disk.Reserve.ForWriteback(); got != 10<<20 {
 		t.Fatalf("a reserve of %d bytes", got)

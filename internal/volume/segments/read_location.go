@@ -72,7 +72,7 @@ type readerFile struct{ f *File }
 
 // segment describes the file for one read. named is set if the file has the name at.
 func (r readerFile) segment(rec marker.Marker, at link, named bool) reader.Segment {
-	return reader.Segment{File: r, Record: rec, Sidecars: reader.Sidecars{Dir: at.dir, Name: at.name, OK: named}}
+	return reader.Segment{File: r, Marker: rec, Sidecars: reader.Sidecars{Dir: at.dir, Name: at.name, OK: named}}
 }
 
 func (r readerFile) State() *reader.State { return &r.f.ensureUse().read }

@@ -43,7 +43,7 @@ func testDamagedRegistry(t *testing.T) {
 		w.wantState("t-0", start, Quarantined)
 		w.wantContent(w.dir("t-0"), name(w.starts[1]), w.logs[w.starts[1]])
 		w.wantContent(w.dir("u-0"), name(start), w.logs[start])
-		w.retireAll()
+		w.collectAll()
 		if n := len(w.logObjects()); n != objects {
 			t.Errorf("%d objects of %d are left", n, objects)
 		}

@@ -37,7 +37,7 @@ type brokenPipe struct{}
 func (brokenPipe) Read([]byte) (int, error) { return 0, objstore.ErrTransient }
 
 // An interrupted download resumes where it stopped, unless it transferred no data.
-func TestRehydrationGoesOn(t *testing.T) {
+func TestRehydrationResumes(t *testing.T) {
 	rehydrate := func(t *testing.T, after int64) (*world, []int64, error) {
 		w := newWorld(t, 3)
 		w.remote(0)
@@ -82,7 +82,7 @@ func testRehydrationOfTheUnlinked(t *testing.T) {
 		if step == "rehydrate:fill" {
 			w.step = nil
 			w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(0)))
-			w.retireAll()
+			w.collectAll()
 		}
 	}
 	w.wantRefused(w.v.Transfers.Rehydrate(t.Context(), f), ReasonGone)

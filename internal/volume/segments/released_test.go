@@ -71,7 +71,7 @@ func TestReleasedVolumeOpens(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer store.Close()
-	w := &world{t: t, path: filepath.Join(dir, "source"), root: -1, take: true}
+	w := &world{t: t, path: filepath.Join(dir, "source"), root: -1, takeOwnership: true}
 	cacheDir, err := unix.Open(filepath.Join(w.path, ".tierfs/cache"), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	w.do(err)
 	defer unix.Close(cacheDir)
@@ -106,7 +106,7 @@ func TestReleasedVolumeOpens(t *testing.T) {
 	if n := len(w.v.Deletions.Pending()); n != 1 {
 		t.Errorf("%d tombstones", n)
 	}
-	w.retireAll()
+	w.collectAll()
 	if after, _, _ := w.identity(); after != before || len(w.v.Deletions.Pending()) != 0 {
 		t.Errorf("id %s, was %s; tombstones %v", after, before, w.v.Deletions.Pending())
 	}

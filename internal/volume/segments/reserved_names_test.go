@@ -60,13 +60,13 @@ func TestLookupOvertakenByARename(t *testing.T) {
 		d = w.dir("t-0")
 		old := name(w.starts[0])
 		w.remote(w.starts[0])
-		looked := make(chan struct{})
+		done := make(chan struct{})
 		w.step = func(s string) {
 			if s != "rename:name" {
 				return
 			}
 			go func() {
-				defer close(looked)
+				defer close(done)
 				if e, err := w.v.Namespace.Lookup(d, old); err == nil {
 					e.File.Release()
 				}
@@ -74,14 +74,14 @@ func TestLookupOvertakenByARename(t *testing.T) {
 			time.Sleep(20 * time.Millisecond) // let it reach the file's lock, which cannot be observed
 		}
 		w.do(w.v.Namespace.Rename(d, old, d, old+".deleted", 0))
-		<-looked
+		<-done
 		w.step = nil
 		return w, d, old + ".deleted"
 	}
 	t.Run("the object goes", func(t *testing.T) {
 		w, d, gone := overtaken(t)
 		w.do(w.v.Namespace.Unlink(d, gone))
-		w.retireAll()
+		w.collectAll()
 		if got := w.logObjects(); len(got) != 0 {
 			t.Errorf("objects leak: %v", got)
 		}

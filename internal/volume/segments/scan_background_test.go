@@ -17,26 +17,26 @@ import (
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
-// held reopens the volume with the background scan paused until the returned function is called.
-func (w *world) held() (resumeScan func()) {
+// pauseScan reopens the volume with the background scan paused until the returned function is called.
+func (w *world) pauseScan() (resumeScan func()) {
 	w.t.Helper()
-	hold := make(chan struct{})
+	unblock := make(chan struct{})
 	w.close()
 	before := w.tune
-	w.tune = func(o *Options) { o.Behind, o.scanGate = true, hold }
+	w.tune = func(o *Options) { o.Behind, o.scanGate = true, unblock }
 	w.open()
 	w.tune = before
 	return func() {
-		close(hold)
+		close(unblock)
 		w.do(w.v.Scanner.Wait(w.t.Context()))
 	}
 }
 
-// planted opens a volume with many remote segments.
-func planted(t *testing.T, plan tiertest.Plan, opt Options) (root int, v *Volume) {
+// openGenerated opens a volume with many remote segments.
+func openGenerated(t *testing.T, plan tiertest.Plan, opt Options) (root int, v *Volume) {
 	t.Helper()
 	path := t.TempDir()
-	if err := tiertest.Plant(path, plan); err != nil {
+	if err := tiertest.Generate(path, plan); err != nil {
 		t.Fatal(err)
 	}
 	root, err := unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -67,9 +67,9 @@ func dirOf(t *testing.T, root int, name string) Dir {
 }
 
 // A mount becomes ready without reading any marker, and a lookup scans only its own partition.
-func TestOpenBehindReadsNoSegment(t *testing.T) {
-	hold := make(chan struct{})
-	root, v := planted(t, tiertest.Plan{Prefix: "p", Partitions: 5, Segments: 20}, Options{Behind: true, scanGate: hold})
+func TestOpenWithBackgroundScanReadsNoSegment(t *testing.T) {
+	unblock := make(chan struct{})
+	root, v := openGenerated(t, tiertest.Plan{Prefix: "p", Partitions: 5, Segments: 20}, Options{Behind: true, scanGate: unblock})
 	if n, m := len(v.Table.files), len(v.Table.Partitions()); n != 0 || m != 0 || v.Scanner.Remaining() != 5 {
 		t.Errorf("when it is ready, %d files and %d partitions are known, and %d directories are not read", n, m, v.Scanner.Remaining())
 	}
@@ -87,7 +87,7 @@ func TestOpenBehindReadsNoSegment(t *testing.T) {
 	if _, ok := v.Table.PartitionOf("t-4"); !ok {
 		t.Error("a partition that is asked for by its path is not there")
 	}
-	close(hold)
+	close(unblock)
 	if err := v.Scanner.Wait(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +100,7 @@ func TestOpenBehindReadsNoSegment(t *testing.T) {
 // partitions.
 func TestUseWhileDirectoriesAreRead(t *testing.T) {
 	const partitions, segments = 30, 20
-	root, v := planted(t, tiertest.Plan{Prefix: "p", Partitions: partitions, Segments: segments}, Options{Behind: true})
+	root, v := openGenerated(t, tiertest.Plan{Prefix: "p", Partitions: partitions, Segments: segments}, Options{Behind: true})
 	watch := v.Table.Watch()
 	defer watch.Close()
 	var dirs []Dir
@@ -165,14 +165,14 @@ func testNothingIsDeletedBeforeAllIsRead(t *testing.T) {
 	w.write("t-0/swap", swapped)
 	w.remote(w.starts[0])
 	w.crashIn("rename:name", func() { _ = replace(w) }) // the tombstone exists, but nothing was replaced
-	resumeScan := w.held()
+	resumeScan := w.pauseScan()
 	w.do(w.v.Owner.Check(t.Context()))
-	w.retireAll()
+	w.collectAll()
 	if len(w.logObjects()) != 1 {
 		t.Fatal("the only copy was deleted")
 	}
 	resumeScan()
-	w.retireAll()
+	w.collectAll()
 	w.wantContent(w.dir("t-0"), first(w), firstLog(w))
 	if got, want := w.logObjects(), w.liveObjects(); len(got) != 1 || got[0] != want[0] {
 		t.Errorf("the store has %v, named are %v", got, want)
@@ -195,18 +195,18 @@ func testLinkedDirectoriesAreReadTogether(t *testing.T) {
 	w.do(err)
 	other.File.Release()
 	e.File.Release()
-	resumeScan := w.held()
+	resumeScan := w.pauseScan()
 	d := w.dir("t-0")
-	looked := make(chan error)
-	go func() { looked <- write(w) }()
+	done := make(chan error)
+	go func() { done <- write(w) }()
 	synctest.Wait()
 	select {
-	case err := <-looked:
+	case err := <-done:
 		t.Fatalf("it was used before its other name was known: %v", err)
 	default:
 	}
 	resumeScan()
-	w.do(<-looked)
+	w.do(<-done)
 	w.wantContent(d, first(w), changedLog(w))
 	w.wantContent(w.dir("u-0"), first(w), changedLog(w))
 }
@@ -217,7 +217,7 @@ func TestMovedBeforeItIsRead(t *testing.T) { bubble(t, testMovedBeforeItIsRead) 
 func testMovedBeforeItIsRead(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(w.starts[0])
-	resumeScan := w.held()
+	resumeScan := w.pauseScan()
 	root := w.dir(".")
 	gone := "t-0.0123456789abcdef0123456789abcdef-delete"
 	w.do(w.v.Namespace.Rename(root, "t-0", root, gone, 0))
@@ -231,7 +231,7 @@ func testMovedBeforeItIsRead(t *testing.T) {
 		t.Errorf("%d partitions are left", n)
 	}
 	w.do(w.v.Owner.Check(t.Context()))
-	w.retireAll()
+	w.collectAll()
 	if got := w.logObjects(); len(got) != 0 {
 		t.Errorf("objects are left: %v", got)
 	}

@@ -14,7 +14,7 @@ import (
 // sidecar files.
 func TestOpenOverManyRemoteSegments(t *testing.T) {
 	root := t.TempDir()
-	if err := tiertest.Plant(root, tiertest.Plan{Prefix: "p", Partitions: 3, Segments: 50}); err != nil {
+	if err := tiertest.Generate(root, tiertest.Plan{Prefix: "p", Partitions: 3, Segments: 50}); err != nil {
 		t.Fatal(err)
 	}
 	fd, err := unix.Open(root, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -47,7 +47,7 @@ func TestOpenOverManyRemoteSegments(t *testing.T) {
 		}
 	}
 	if n := len(v.Table.files); n != 3*51 {
-		t.Errorf("the catalog has %d files", n)
+		t.Errorf("the segment table has %d files", n)
 	}
 	for _, op := range []string{"get", "head", "list", "put", "delete"} {
 		if n := store.Count(op); n != 0 {
@@ -66,7 +66,7 @@ func TestRemoteSegmentsTakeLittleMemory(t *testing.T) {
 		return m.HeapAlloc
 	}
 	before := heap()
-	_, v := planted(t, tiertest.Plan{Prefix: "p", Partitions: 1, Segments: segments}, Options{})
+	_, v := openGenerated(t, tiertest.Plan{Prefix: "p", Partitions: 1, Segments: segments}, Options{})
 	if each := (int64(heap()) - int64(before)) / segments; each > 550 {
 		t.Errorf("each takes %d bytes", each)
 	} else {

@@ -13,26 +13,26 @@ import (
 
 // Only the seeded directory itself is rolled back, never one that the broker has created under the
 // same name.
-func TestTakeBackSparesBrokersOwn(t *testing.T) {
-	histories := map[string]func(*planter){
-		"the daemon died before the rename": func(p *planter) {
-			p.crashIn("plant:rename", func() { _ = p.v.Seeder.Seed(p.t.Context(), p.planting("u-1")) })
+func TestRollbackSparesBrokersOwn(t *testing.T) {
+	histories := map[string]func(*seedWorld){
+		"the daemon died before the rename": func(p *seedWorld) {
+			p.crashIn("plant:rename", func() { _ = p.v.Seeder.Seed(p.t.Context(), p.request("u-1")) })
 			p.takeOver(nil)
 		},
-		"the daemon died while it took it back": func(p *planter) {
-			p.do(p.v.Seeder.Seed(p.t.Context(), p.planting("u-1")))
+		"the daemon died while it took it back": func(p *seedWorld) {
+			p.do(p.v.Seeder.Seed(p.t.Context(), p.request("u-1")))
 			p.crashIn("plant:uproot:done", p.startBroker)
 			p.takeOver(nil)
 		},
-		"an operator removed it": func(p *planter) {
-			p.do(p.v.Seeder.Seed(p.t.Context(), p.planting("u-1")))
+		"an operator removed it": func(p *seedWorld) {
+			p.do(p.v.Seeder.Seed(p.t.Context(), p.request("u-1")))
 			p.do(p.v.Tracker.Remove(p.root, "u-1"))
 		},
 	}
 	for history, leaveNote := range histories {
-		for event, start := range map[string]func(*planter){"start": (*planter).startBroker, "mount": (*planter).reopen} {
+		for event, start := range map[string]func(*seedWorld){"start": (*seedWorld).startBroker, "mount": (*seedWorld).reopen} {
 			runInBubble(t, history+", "+event, func(t *testing.T) {
-				p := newPlanter(t)
+				p := newSeedWorld(t)
 				leaveNote(p)
 				p.mkdir("u-1")
 				p.write("u-1/"+name(0), p.logs[0])
@@ -49,16 +49,16 @@ func TestTakeBackSparesBrokersOwn(t *testing.T) {
 }
 
 // A directory whose rollback has failed belongs to the broker once the broker has opened it.
-func TestTakeBackFails(t *testing.T) { bubble(t, testTakeBackFails) }
+func TestRollbackFails(t *testing.T) { bubble(t, testRollbackFails) }
 
-func testTakeBackFails(t *testing.T) {
-	p := newPlanter(t)
-	p.do(p.v.Seeder.Seed(t.Context(), p.planting("u-1")))
+func testRollbackFails(t *testing.T) {
+	p := newSeedWorld(t)
+	p.do(p.v.Seeder.Seed(t.Context(), p.request("u-1")))
 	obstacle := filepath.Join(p.path, ".tierfs", seed.StagingDir)
 	p.do(os.Remove(obstacle))
 	p.do(os.WriteFile(obstacle, nil, 0o600))
 	p.startBroker()
-	p.takeUp("u-1")
+	p.openAsBroker("u-1")
 	p.do(os.Remove(obstacle))
 	p.reopen()
 	p.wantContent(p.dir("u-1"), name(0), p.from.logs[0])
@@ -66,11 +66,11 @@ func testTakeBackFails(t *testing.T) {
 
 // After a takeover, a seeded directory stays for the running broker, and is rolled back when a
 // broker starts.
-func TestTakeBackAfterTakeover(t *testing.T) { bubble(t, testTakeBackAfterTakeover) }
+func TestRollbackAfterTakeover(t *testing.T) { bubble(t, testRollbackAfterTakeover) }
 
-func testTakeBackAfterTakeover(t *testing.T) {
-	p := newPlanter(t)
-	p.do(p.v.Seeder.Seed(t.Context(), p.planting("u-1")))
+func testRollbackAfterTakeover(t *testing.T) {
+	p := newSeedWorld(t)
+	p.do(p.v.Seeder.Seed(t.Context(), p.request("u-1")))
 	p.takeOver(nil)
 	p.wantContent(p.dir("u-1"), name(0), p.from.logs[0])
 	p.startBroker()
@@ -83,7 +83,7 @@ func testTakeBackAfterTakeover(t *testing.T) {
 func TestHalfWrittenNotes(t *testing.T) { bubble(t, testHalfWrittenNotes) }
 
 func testHalfWrittenNotes(t *testing.T) {
-	p := newTakenUp(t, "0\n0\n")
+	p := newOpenedSeedWorld(t, "0\n0\n")
 	for _, dir := range []string{seed.UnopenedDir, seed.FreshDir} {
 		p.write(filepath.Join(".tierfs", dir, durable.TempPrefix+"0123456789abcdef"), nil)
 	}
@@ -98,8 +98,8 @@ func testHalfWrittenNotes(t *testing.T) {
 // A rollback waits until the kernel has forgotten the directory's name.
 func TestRollbackOutlastsCachedName(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		p := newPlanter(t)
-		p.do(p.v.Seeder.Seed(t.Context(), p.planting("u-1")))
+		p := newSeedWorld(t)
+		p.do(p.v.Seeder.Seed(t.Context(), p.request("u-1")))
 		cached, began := p.v.Tracker.Unopened(p.dir("u-1").Handle), time.Now()
 		opened, err := p.v.Seeder.Attached().Discard("u-1")
 		if took := time.Since(began); !cached || opened || err != nil || took <= backing.UnopenedTimeout {

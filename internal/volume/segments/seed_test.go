@@ -14,17 +14,17 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// planter is a volume with a running broker, into which a partition of another volume can be
+// seedWorld is a volume with a running broker, into which a partition of another volume can be
 // seeded.
-type planter struct {
+type seedWorld struct {
 	*world
 	from *world
 	lock *File
 }
 
-func newPlanter(t *testing.T) *planter {
+func newSeedWorld(t *testing.T) *seedWorld {
 	all := replicas(t, 2, 3)
-	p := &planter{world: all[1], from: all[0]}
+	p := &seedWorld{world: all[1], from: all[0]}
 	p.from.do(p.from.upload("t-0", 0))
 	p.from.do(p.from.upload("t-0", p.from.starts[1]))
 	p.write(seed.BrokerLock, nil)
@@ -33,7 +33,7 @@ func newPlanter(t *testing.T) *planter {
 }
 
 // startBroker opens the lock file as Kafka does.
-func (p *planter) startBroker() {
+func (p *seedWorld) startBroker() {
 	p.t.Helper()
 	e, err := p.v.Namespace.Lookup(p.dir("."), seed.BrokerLock)
 	p.do(err)
@@ -42,8 +42,8 @@ func (p *planter) startBroker() {
 	p.lock.Opened(true)
 }
 
-// takeUp opens the active segment of a seeded partition as Kafka does.
-func (p *planter) takeUp(dir string) {
+// openAsBroker opens the active segment of a seeded partition as Kafka does.
+func (p *seedWorld) openAsBroker(dir string) {
 	p.t.Helper()
 	e, err := p.v.Namespace.Lookup(p.dir(dir), name(p.starts[2]))
 	p.do(err)
@@ -51,8 +51,8 @@ func (p *planter) takeUp(dir string) {
 	e.File.Release()
 }
 
-// planting describes the other volume's partition under another name.
-func (p *planter) planting(name string) seed.Request {
+// request describes the other volume's partition under another name.
+func (p *seedWorld) request(name string) seed.Request {
 	p.t.Helper()
 	m, err := p.from.partition("t-0").Manifest()
 	p.do(err)
@@ -64,7 +64,7 @@ func (p *planter) planting(name string) seed.Request {
 }
 
 // left returns the names in the given directories of .tierfs, which need not exist.
-func (p *planter) left(dirs ...string) (names []string) {
+func (p *seedWorld) left(dirs ...string) (names []string) {
 	for _, dir := range dirs {
 		found, err := filepath.Glob(filepath.Join(p.path, ".tierfs", dir, "*"))
 		p.do(err)
@@ -75,12 +75,12 @@ func (p *planter) left(dirs ...string) (names []string) {
 
 // A broker can use a seeded partition at once. All segments are remote, read correctly, and have a
 // reference. The kernel may cache the directory's name only briefly until a broker has opened it.
-func TestPlant(t *testing.T) { bubble(t, testPlant) }
+func TestSeed(t *testing.T) { bubble(t, testSeed) }
 
-func testPlant(t *testing.T) {
-	p := newPlanter(t)
+func testSeed(t *testing.T) {
+	p := newSeedWorld(t)
 	p.do(p.v.Seeder.Check(t.Context()))
-	p.do(p.v.Seeder.Seed(t.Context(), p.planting("u-1")))
+	p.do(p.v.Seeder.Seed(t.Context(), p.request("u-1")))
 	for i, start := range p.starts[:2] {
 		if s := p.segment("u-1", start); s.State != Remote || s.Record.Incarnation != p.partition("u-1").state.ID() {
 			t.Errorf("segment %d: %v %+v", start, s.State, s.Record)
@@ -96,7 +96,7 @@ func testPlant(t *testing.T) {
 	if left := p.left("intents", "planting"); len(left) > 0 {
 		t.Errorf("left: %v", left)
 	}
-	if err := p.v.Seeder.Seed(t.Context(), p.planting("u-1")); !errors.Is(err, seed.ErrExists) {
+	if err := p.v.Seeder.Seed(t.Context(), p.request("u-1")); !errors.Is(err, seed.ErrExists) {
 		t.Errorf("again: %v", err)
 	}
 	dir := p.dir("u-1")
@@ -120,31 +120,31 @@ func testPlant(t *testing.T) {
 
 // A seeded partition that is still unopened when a broker starts is removed before the broker can
 // see it, and its references are released. The same happens at a new mount.
-func TestPlantTakenBack(t *testing.T) {
-	for name, start := range map[string]func(*planter){
-		"a start of the broker": func(p *planter) { p.startBroker() },
-		"a start after a clean stop": func(p *planter) {
+func TestSeedRolledBack(t *testing.T) {
+	for name, start := range map[string]func(*seedWorld){
+		"a start of the broker": func(p *seedWorld) { p.startBroker() },
+		"a start after a clean stop": func(p *seedWorld) {
 			p.do(p.v.Namespace.Unlink(p.dir("."), seed.BrokerLock))
 			fd, e, err := p.v.Namespace.Create(p.dir("."), seed.BrokerLock, unix.O_RDWR, 0o644)
 			p.do(err)
 			e.File.Release()
 			p.do(unix.Close(fd))
 		},
-		"a mount": func(p *planter) { p.reopen() },
+		"a mount": func(p *seedWorld) { p.reopen() },
 	} {
 		runInBubble(t, name, func(t *testing.T) {
-			p := newPlanter(t)
-			p.do(p.v.Seeder.Seed(t.Context(), p.planting("u-1")))
+			p := newSeedWorld(t)
+			p.do(p.v.Seeder.Seed(t.Context(), p.request("u-1")))
 			start(p)
 			if _, err := p.v.Namespace.Lookup(p.dir("."), "u-1"); !errors.Is(err, unix.ENOENT) {
 				t.Errorf("the broker sees it: %v", err)
 			}
 			if _, ok := p.v.Table.PartitionOf("u-1"); ok {
-				t.Error("it is in the catalog")
+				t.Error("it is in the segment table")
 			}
 			p.v.Tracker.Wait()
 			for range 4 {
-				p.retireAll()
+				p.collectAll()
 			}
 			if n := refs(p.store); n != 2 {
 				t.Errorf("%d refs", n)
@@ -159,23 +159,23 @@ func TestPlantTakenBack(t *testing.T) {
 
 // A crash at any step leaves either the complete partition or nothing. The next mount rolls it back
 // in any case, and releases its references.
-func TestPlantCrash(t *testing.T) {
+func TestSeedCrash(t *testing.T) {
 	var steps []string
 	bubble(t, func(t *testing.T) {
-		p := newPlanter(t)
+		p := newSeedWorld(t)
 		p.step = func(s string) { steps = append(steps, s) }
-		p.do(p.v.Seeder.Seed(t.Context(), p.planting("u-1")))
+		p.do(p.v.Seeder.Seed(t.Context(), p.request("u-1")))
 	})
 	for i, step := range steps {
 		runInBubble(t, fmt.Sprintf("%d %s", i, step), func(t *testing.T) {
-			p := newPlanter(t)
-			p.crashAt(i, func() { _ = p.v.Seeder.Seed(t.Context(), p.planting("u-1")) })
+			p := newSeedWorld(t)
+			p.crashAt(i, func() { _ = p.v.Seeder.Seed(t.Context(), p.request("u-1")) })
 			p.reopen()
 			if _, ok := p.v.Table.PartitionOf("u-1"); ok {
-				t.Error("it is in the catalog")
+				t.Error("it is in the segment table")
 			}
 			for range 4 {
-				p.retireAll()
+				p.collectAll()
 			}
 			if n := refs(p.store); n != 2 {
 				t.Errorf("%d refs", n)
@@ -188,10 +188,10 @@ func TestPlantCrash(t *testing.T) {
 }
 
 // Seeding requires a running Kafka and a sharing group.
-func TestCanPlant(t *testing.T) { bubble(t, testCanPlant) }
+func TestCanSeed(t *testing.T) { bubble(t, testCanSeed) }
 
-func testCanPlant(t *testing.T) {
-	p := newPlanter(t)
+func testCanSeed(t *testing.T) {
+	p := newSeedWorld(t)
 	p.lock.Closed(true)
 	if err := p.v.Seeder.Check(t.Context()); err == nil {
 		t.Error("no broker runs")
@@ -210,7 +210,7 @@ func testCanPlant(t *testing.T) {
 }
 
 // The steps of seeding make many files durable with one syncfs, which traces do not show.
-// TestPlantCrash crashes at each of these steps.
+// TestSeedCrash crashes at each of these steps.
 func init() {
 	notTraced = append(notTraced,
 		"boot:planting", "hold:abort", "hold:adopt", "hold:intents", "hold:intents-gone", "hold:registry", "hold:tombstones",

@@ -26,15 +26,15 @@ func snapshotOf(first uint64) []byte {
 	return append(head, body...)
 }
 
-// plantingInTransaction describes a partition that ends in a transaction which began at first.
-func (p *planter) plantingInTransaction(first uint64) seed.Request {
-	planting := p.planting("u-1")
-	planting.Manifest.Files = map[string][]byte{segment.FormatBaseOffset(p.starts[2]) + ".snapshot": snapshotOf(first)}
-	return planting
+// requestInTransaction describes a partition that ends in a transaction which began at first.
+func (p *seedWorld) requestInTransaction(first uint64) seed.Request {
+	request := p.request("u-1")
+	request.Manifest.Files = map[string][]byte{segment.FormatBaseOffset(p.starts[2]) + ".snapshot": snapshotOf(first)}
+	return request
 }
 
-func newCachingPlanter(t *testing.T) *planter {
-	p := newPlanter(t)
+func newCachingSeedWorld(t *testing.T) *seedWorld {
+	p := newSeedWorld(t)
 	withCache(p.world)
 	p.reopen()
 	p.startBroker()
@@ -42,7 +42,7 @@ func newCachingPlanter(t *testing.T) *planter {
 }
 
 // firstPage reads the beginning of a seeded segment.
-func (p *planter) firstPage(start uint64) error {
+func (p *seedWorld) firstPage(start uint64) error {
 	e, err := p.v.Namespace.Lookup(p.dir("u-1"), name(start))
 	p.do(err)
 	defer e.File.Release()
@@ -59,12 +59,12 @@ func (p *planter) firstPage(start uint64) error {
 	return nil
 }
 
-func TestPlantKeepsOpenTransactions(t *testing.T) { bubble(t, testPlantKeepsOpenTransactions) }
+func TestSeedKeepsOpenTransactions(t *testing.T) { bubble(t, testSeedKeepsOpenTransactions) }
 
-func testPlantKeepsOpenTransactions(t *testing.T) {
-	p := newCachingPlanter(t)
-	p.do(p.v.Seeder.Seed(t.Context(), p.plantingInTransaction(p.starts[1]+1)))
-	p.takeUp("u-1")
+func testSeedKeepsOpenTransactions(t *testing.T) {
+	p := newCachingSeedWorld(t)
+	p.do(p.v.Seeder.Seed(t.Context(), p.requestInTransaction(p.starts[1]+1)))
+	p.openAsBroker("u-1")
 	p.store.SetHook(func(_ context.Context, op, _ string) error {
 		if op == "get" {
 			return objstore.ErrTransient
@@ -77,28 +77,28 @@ func testPlantKeepsOpenTransactions(t *testing.T) {
 	}
 	p.store.SetHook(nil)
 	p.do(p.v.Namespace.Unlink(p.dir("u-1"), name(p.starts[1])))
-	if left := p.below("u-1"); slices.ContainsFunc(left, func(n string) bool { return strings.HasPrefix(n, backing.StartPrefix) }) {
+	if left := p.listBacking("u-1"); slices.ContainsFunc(left, func(n string) bool { return strings.HasPrefix(n, backing.StartPrefix) }) {
 		t.Errorf("the start file outlives its segment: %v", left)
 	}
 }
 
-func TestPlantFailsWithoutOpenTransaction(t *testing.T) {
-	bubble(t, testPlantFailsWithoutOpenTransaction)
+func TestSeedFailsWithoutOpenTransaction(t *testing.T) {
+	bubble(t, testSeedFailsWithoutOpenTransaction)
 }
 
-func testPlantFailsWithoutOpenTransaction(t *testing.T) {
-	p := newCachingPlanter(t)
-	planting := p.plantingInTransaction(0)
+func testSeedFailsWithoutOpenTransaction(t *testing.T) {
+	p := newCachingSeedWorld(t)
+	request := p.requestInTransaction(0)
 	p.store.SetHook(func(_ context.Context, op, key string) error {
 		if op == "get" && strings.HasSuffix(key, storefmt.LogSuffix) {
 			return objstore.ErrArchived
 		}
 		return nil
 	})
-	if err := p.v.Seeder.Seed(t.Context(), planting); !errors.Is(err, objstore.ErrArchived) {
+	if err := p.v.Seeder.Seed(t.Context(), request); !errors.Is(err, objstore.ErrArchived) {
 		t.Errorf("got %v", err)
 	}
-	if left := p.left(seed.StagingDir, seed.UnopenedDir); len(left) > 0 || slices.Contains(p.below("."), "u-1") {
+	if left := p.left(seed.StagingDir, seed.UnopenedDir); len(left) > 0 || slices.Contains(p.listBacking("."), "u-1") {
 		t.Errorf("the partition is still there: %v", left)
 	}
 }

@@ -95,7 +95,7 @@ type tallyEntry struct {
 	size         int64  // in bytes; 0 if the segment is not remote, and so not in the tally
 	stored       int64  // the size of its object
 	end          uint64 // the segment's last offset
-	hasChecksums bool   // the marker has marker.FlagSums
+	hasChecksums bool   // the marker has marker.FlagBlockChecksums
 	// shared is set if the marker has marker.FlagShared.
 	shared    bool
 	encrypted bool

@@ -125,7 +125,7 @@ func (u *Upload) Reference(ctx context.Context, verify func(context.Context, Upl
 		if !errors.Is(err, share.ErrNotAdoptable) {
 			return err
 		}
-		u.transfers.log.Info("cannot share a segment that another volume uploaded; uploading it again", "segment", u.home.name, "err", err)
+		u.transfers.log.Info("cannot share a segment that another volume uploaded; uploading it again", "segment", u.logLink.name, "err", err)
 		if err := u.restart(ctx); err != nil {
 			return fmt.Errorf("%w: %w", refuse(ReasonChanged), err)
 		}

@@ -18,17 +18,17 @@ func TestCrashShared(t *testing.T) {
 		{"upload", local, uploadFirst, whole},
 		{"unlink remote", remoteOnly, unlink, gone},
 		{"renew", remoteOnly, renew, whole},
-		{"withdraw", left, withdraw, whole},
-		{"retire", func(w *world) { uploaded(w); w.do(write(w)) }, (*world).retireDue, changed},
+		{"withdraw", tieringEnded, decommission, whole},
+		{"retire", func(w *world) { uploaded(w); w.do(write(w)) }, (*world).collectDue, changed},
 	} {
 		t.Run(op.name, func(t *testing.T) {
 			crashEverywhere(t, op, func(t *testing.T) *world {
 				w := replicas(t, 1, 3)[0]
-				w.brief = true
+				w.claimsExpire = true
 				w.reopen()
 				t.Cleanup(func() {
-					if objects, held := len(w.logObjects()), refs(w.store); objects != held {
-						t.Errorf("%d objects, %d refs", objects, held)
+					if objects, references := len(w.logObjects()), refs(w.store); objects != references {
+						t.Errorf("%d objects, %d refs", objects, references)
 					}
 				})
 				return w
@@ -53,7 +53,7 @@ func testCrashAdoption(t *testing.T) {
 		}
 		w.crashAt(i, func() { _ = w.upload("t-0", 0) })
 		w.reopen()
-		w.retireAll()
+		w.collectAll()
 		if w.segment("t-0", 0).State == Uploaded {
 			want++
 		}
@@ -61,7 +61,7 @@ func testCrashAdoption(t *testing.T) {
 			t.Errorf("after %s: %d refs, want %d: %v", steps[i], n, want, w.store.Keys())
 		}
 		for _, w := range all {
-			w.retireAll()
+			w.collectAll()
 			if w.segment("t-0", 0).State == Local {
 				w.do(w.upload("t-0", 0))
 			}
@@ -71,8 +71,8 @@ func testCrashAdoption(t *testing.T) {
 	}
 }
 
-// passes advances the time, and lets the volume delete the objects that become due.
-func (w *world) passes(d time.Duration) {
+// advanceTime advances the time, and lets the volume delete the objects that become due.
+func (w *world) advanceTime(d time.Duration) {
 	w.t.Helper()
 	for end := time.Now().Add(d); ; {
 		due, next := w.v.Deletions.Due(time.Now(), 100)
@@ -94,10 +94,10 @@ func (w *world) passes(d time.Duration) {
 // objects for a while. The volume deletes the first one share.DefaultWait after the grace period, a
 // wait that restarts at each mount, and deletes the deletion notices after the same wait again.
 func TestKilledBehindUpload(t *testing.T) {
-	for when, grace := range map[string]time.Duration{"within the grace": time.Hour, "after the grace": time.Second} {
+	for when, gracePeriod := range map[string]time.Duration{"within the grace": time.Hour, "after the grace": time.Second} {
 		runInBubble(t, when, func(t *testing.T) {
 			w := replicas(t, 1, 2)[0]
-			w.grace, w.tune = grace, func(o *Options) { o.Share.Wait = share.DefaultWait }
+			w.gracePeriod, w.tune = gracePeriod, func(o *Options) { o.Share.Wait = share.DefaultWait }
 			w.reopen()
 			want := func(objects, tombstones int, marked bool) {
 				t.Helper()
@@ -108,19 +108,19 @@ func TestKilledBehindUpload(t *testing.T) {
 			}
 			w.crashIn("upload:record", func() { _ = w.upload("t-0", 0) })
 			w.reopen()
-			w.passes(time.Minute)
+			w.advanceTime(time.Minute)
 			w.do(w.upload("t-0", 0))
-			if grace > time.Minute {
+			if gracePeriod > time.Minute {
 				want(1, 1, false)
-				w.passes(grace)
+				w.advanceTime(gracePeriod)
 			} else {
 				want(2, 1, true)
 				w.reopen()
-				w.passes(share.DefaultWait)
+				w.advanceTime(share.DefaultWait)
 				want(2, 1, true)
-				w.passes(time.Minute)
+				w.advanceTime(time.Minute)
 				want(1, 1, true)
-				w.passes(share.DefaultWait)
+				w.advanceTime(share.DefaultWait)
 			}
 			want(1, 0, false)
 			if n := refs(w.store); n != 1 {

@@ -10,9 +10,9 @@ import (
 
 // A mount that takes ownership of its volume renews every reference before it evicts anything,
 // because the previous owner may still release the old references.
-func TestHoldsAreRenewed(t *testing.T) { bubble(t, testHoldsAreRenewed) }
+func TestReferencesAreRenewed(t *testing.T) { bubble(t, testReferencesAreRenewed) }
 
-func testHoldsAreRenewed(t *testing.T) {
+func testReferencesAreRenewed(t *testing.T) {
 	all := replicas(t, 2, 3)
 	w := all[0]
 	w.remote(0)
@@ -32,8 +32,8 @@ func testHoldsAreRenewed(t *testing.T) {
 	w.do(err)
 	w.do(w.store.Delete(t.Context(), sharekey.Stem(reg.Stem(old)).Ref(old.Hold))) // as the previous owner would
 	all[1].do(all[1].v.Namespace.Unlink(all[1].dir("t-0"), name(0)))
-	all[1].retireAll()
-	w.retireAll()
+	all[1].collectAll()
+	w.collectAll()
 	w.do(w.upload("t-0", w.starts[1]))
 	w.do(w.evict("t-0", w.starts[1]))
 	w.reopen()
@@ -41,16 +41,16 @@ func testHoldsAreRenewed(t *testing.T) {
 		w.wantContent(w.dir("t-0"), name(start), w.logs[start])
 	}
 	w.do(w.v.Renewer.Renew(t.Context()))
-	if again, _ := w.segment("t-0", 0).File.Record(); again != now || len(w.below(".tierfs/intents"))+len(w.below(".tierfs/tombstones")) > 0 {
-		t.Errorf("it is done twice: %+v, intents %v, tombstones %v", again, w.below(".tierfs/intents"), w.below(".tierfs/tombstones"))
+	if again, _ := w.segment("t-0", 0).File.Record(); again != now || len(w.listBacking(".tierfs/intents"))+len(w.listBacking(".tierfs/tombstones")) > 0 {
+		t.Errorf("it is done twice: %+v, intents %v, tombstones %v", again, w.listBacking(".tierfs/intents"), w.listBacking(".tierfs/tombstones"))
 	}
 }
 
 // A deletion notice of the previous owner does not block the renewal, and with it all evictions.
 // The object gets a new reference.
-func TestMarkedObjectIsHeldAgain(t *testing.T) { bubble(t, testMarkedObjectIsHeldAgain) }
+func TestMarkedObjectIsReferencedAgain(t *testing.T) { bubble(t, testMarkedObjectIsReferencedAgain) }
 
-func testMarkedObjectIsHeldAgain(t *testing.T) {
+func testMarkedObjectIsReferencedAgain(t *testing.T) {
 	w := replicas(t, 2, 3)[0]
 	w.remote(0)
 	w.do(w.v.Owner.Check(t.Context()))
@@ -63,7 +63,7 @@ func testMarkedObjectIsHeldAgain(t *testing.T) {
 	w.do(w.v.owned.NoteTakeover(time.Now()))
 	w.reopen()
 	w.do(w.v.Renewer.Renew(t.Context()))
-	w.retireAll()
+	w.collectAll()
 	w.remote(w.starts[1])
 	w.wantContent(w.dir("t-0"), name(0), w.logs[0])
 }

@@ -40,7 +40,7 @@ func replicas(t *testing.T, count, segments int) []*world {
 }
 
 func sharing(w *world) {
-	w.group, w.brief = "c", true
+	w.group, w.claimsExpire = "c", true
 	w.reopen()
 }
 
@@ -102,8 +102,8 @@ func testReplicasShareObjects(t *testing.T) {
 			other.wantContent(other.dir("t-0"), name(0), other.logs[0])
 		}
 		w.do(w.v.Namespace.Unlink(w.dir("t-0"), name(0)))
-		w.retireAll()
-		if n := len(w.below(".tierfs/tombstones")); n > 0 {
+		w.collectAll()
+		if n := len(w.listBacking(".tierfs/tombstones")); n > 0 {
 			t.Errorf("volume %d has %d tombstones", i, n)
 		}
 	}
@@ -157,9 +157,9 @@ func testReplicaThatDiffers(t *testing.T) {
 
 // A volume that uses an object a second time takes a new reference, so the end of the first use
 // does not end the second.
-func TestHeldAgain(t *testing.T) { bubble(t, testHeldAgain) }
+func TestReferencedAgain(t *testing.T) { bubble(t, testReferencedAgain) }
 
-func testHeldAgain(t *testing.T) {
+func testReferencedAgain(t *testing.T) {
 	w := replicas(t, 1, 2)[0]
 	w.do(w.upload("t-0", 0))
 	first, _ := w.segment("t-0", 0).File.Record()
@@ -169,7 +169,7 @@ func testHeldAgain(t *testing.T) {
 	if first.UploadID != second.UploadID || first.Hold == second.Hold {
 		t.Fatalf("first %+v, then %+v", first, second)
 	}
-	w.retireAll()
+	w.collectAll()
 	w.do(w.evict("t-0", 0))
 	w.reopen()
 	w.wantContent(w.dir("t-0"), name(0), w.logs[0])
@@ -178,8 +178,8 @@ func testHeldAgain(t *testing.T) {
 	}
 }
 
-// While another volume uploads the same data, a Proof keeps no descriptors open. It can still adopt
-// the object, but cannot start another upload.
+// While another volume uploads the same data, a Verified keeps no descriptors open. It can still
+// adopt the object, but cannot start another upload.
 func TestClaimedUpload(t *testing.T) { bubble(t, testClaimedUpload) }
 
 func testClaimedUpload(t *testing.T) {
@@ -196,7 +196,7 @@ func testClaimedUpload(t *testing.T) {
 	if err := proofs[1].FindOrClaim(t.Context()); !errors.As(err, &claimed) || time.Until(claimed.Until) <= 0 {
 		t.Fatalf("%v", err)
 	}
-	if names := all[1].below(".tierfs/intents"); len(names) > 0 {
+	if names := all[1].listBacking(".tierfs/intents"); len(names) > 0 {
 		t.Errorf("there are intents: %v", names)
 	}
 	proofs[1].CloseFiles()
@@ -227,7 +227,7 @@ func testUnfitObject(t *testing.T) {
 	all := replicas(t, 2, 2)
 	all[0].do(all[0].upload("t-0", 0))
 	w := all[1]
-	w.brief = true
+	w.claimsExpire = true
 	w.reopen()
 	verified, err := w.v.Transfers.Verify(t.Context(), w.partition("t-0"), w.segment("t-0", 0))
 	w.do(err)
@@ -246,7 +246,7 @@ func testUnfitObject(t *testing.T) {
 	if n := len(w.v.Deletions.Pending()); n != 1 {
 		t.Errorf("%d tombstones", n)
 	}
-	w.retireAll()
+	w.collectAll()
 	if len(w.logObjects()) != 2 || refs(w.store) != 2 {
 		t.Errorf("the store has %v", w.store.Keys())
 	}
@@ -254,21 +254,21 @@ func testUnfitObject(t *testing.T) {
 
 // Before the first shared marker is written, the format version is raised and the registry records
 // where the shared objects are.
-func TestFirstSharedRecord(t *testing.T) { bubble(t, testFirstSharedRecord) }
+func TestFirstSharedMarker(t *testing.T) { bubble(t, testFirstSharedMarker) }
 
-func testFirstSharedRecord(t *testing.T) {
+func testFirstSharedMarker(t *testing.T) {
 	w := replicas(t, 1, 3)[0]
-	told := 0
-	w.tune = func(o *Options) { o.RefuseUnshared = func() { told++ } }
+	notified := 0
+	w.tune = func(o *Options) { o.RefuseUnshared = func() { notified++ } }
 	w.reopen()
 	w.do(w.uploadPrivately(w.starts[1]))
-	if form, err := backing.ReadFormat(w.v.Disk.State); err != nil || form != backing.FlagsFormat || told != 0 {
-		t.Fatalf("form %d, told %d times, %v", form, told, err)
+	if version, err := backing.ReadFormat(w.v.Disk.State); err != nil || version != backing.FlagsFormat || notified != 0 {
+		t.Fatalf("form %d, told %d times, %v", version, notified, err)
 	}
 	w.step = func(s string) {
 		if s == "upload:intent" {
-			if form, err := backing.ReadFormat(w.v.Disk.State); err != nil || form != backing.SharedFormat || told != 1 {
-				t.Errorf("form %d, told %d times, %v", form, told, err)
+			if version, err := backing.ReadFormat(w.v.Disk.State); err != nil || version != backing.SharedFormat || notified != 1 {
+				t.Errorf("form %d, told %d times, %v", version, notified, err)
 			}
 			var reg storefmt.Registration
 			inc := w.partition("t-0").state.Incarnation
@@ -281,8 +281,8 @@ func testFirstSharedRecord(t *testing.T) {
 	w.group = ""
 	w.reopen() // shared objects stay readable when sharing is off
 	w.wantContent(w.dir("t-0"), name(0), w.logs[0])
-	if told != 2 {
-		t.Errorf("told %d times", told)
+	if notified != 2 {
+		t.Errorf("told %d times", notified)
 	}
 }
 
@@ -295,10 +295,10 @@ func (w *world) uploadPrivately(start uint64) error {
 }
 
 // A segment that fails verification is not shared.
-func TestOddSegmentIsNotShared(t *testing.T) { bubble(t, testOddSegmentIsNotShared) }
+func TestUnverifiedSegmentIsNotShared(t *testing.T) { bubble(t, testUnverifiedSegmentIsNotShared) }
 
-func testOddSegmentIsNotShared(t *testing.T) {
-	w := oddWorld(t, damages["torn"])
+func testUnverifiedSegmentIsNotShared(t *testing.T) {
+	w := unverifiedWorld(t, damages["torn"])
 	w.group = "c"
 	w.reopen()
 	w.do(w.upload("t-0", 0))
@@ -324,7 +324,7 @@ func testSharingVolumeLeaves(t *testing.T) {
 	w.do(w.uploadPrivately(w.starts[1]))
 	w.remote(0)
 	all[1].remote(0)
-	w.do(leaveTiering(w))
+	w.do(turnTieringOff(w))
 	w.do(w.v.Transfers.DiscardUpload(w.segment("t-0", w.starts[1]).File))
 	_, err := all[1].v.Member.Announce(t.Context())
 	w.do(err)

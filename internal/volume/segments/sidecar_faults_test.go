@@ -50,7 +50,7 @@ func TestNoUsableIndex(t *testing.T) {
 			key, err := x.v.registry.Key(x.segment("t-1", 0).Record, storefmt.SidecarSuffix)
 			x.do(err)
 			apply(x, key)
-			x.beside(shifted(x.index))
+			x.writeLocalIndex(shifted(x.index))
 			if _, err := x.read(); !errors.Is(err, chunkcache.ErrBadObject) {
 				t.Fatal(err)
 			}
@@ -62,10 +62,10 @@ func TestNoUsableIndex(t *testing.T) {
 }
 
 // Block checksums are rebuilt from the segment. A damaged segment is not downloaded for each read.
-func TestSumsAreRebuilt(t *testing.T) { bubble(t, testSumsAreRebuilt) }
+func TestBlockChecksumsAreRebuilt(t *testing.T) { bubble(t, testBlockChecksumsAreRebuilt) }
 
-func testSumsAreRebuilt(t *testing.T) {
-	w := oddWorld(t, damages["several blocks"])
+func testBlockChecksumsAreRebuilt(t *testing.T) {
+	w := unverifiedWorld(t, damages["several blocks"])
 	w.remote(0)
 	w.do(w.store.Delete(t.Context(), w.stem().Sidecar()))
 	w.do(w.readsFirst())

@@ -12,7 +12,7 @@ import (
 )
 
 // An upload skips a sidecar file that is not a regular file, and neither fails nor blocks on it.
-func TestStrangersBesideASegment(t *testing.T) {
+func TestForeignFilesNextToASegment(t *testing.T) {
 	for what, put := range map[string]func(path string) error{
 		"pipe":      func(path string) error { return unix.Mkfifo(path, 0o644) },
 		"directory": func(path string) error { return os.Mkdir(path, 0o755) },
@@ -35,17 +35,17 @@ func TestStrangersBesideASegment(t *testing.T) {
 
 // A segment whose marker cannot be created is not uploaded, because the upload would repeat
 // forever.
-func TestNoPlaceForARecord(t *testing.T) { bubble(t, testNoPlaceForARecord) }
+func TestMarkerPathIsTaken(t *testing.T) { bubble(t, testMarkerPathIsTaken) }
 
-func testNoPlaceForARecord(t *testing.T) {
+func testMarkerPathIsTaken(t *testing.T) {
 	w := newWorld(t, 3)
 	start := w.starts[0]
-	place := filepath.Join(w.path, "t-0", backing.UploadedName(name(start)))
-	w.do(os.Mkdir(place, 0o755))
+	markerPath := filepath.Join(w.path, "t-0", backing.UploadedName(name(start)))
+	w.do(os.Mkdir(markerPath, 0o755))
 	w.wantRefused(w.upload("t-0", start), ReasonMarkerPath)
 	if n := w.store.Count("put"); n != 0 || len(w.v.Deletions.Pending()) != 0 {
 		t.Errorf("%d PUTs, tombstones %v", n, w.v.Deletions.Pending())
 	}
-	w.do(os.Remove(place))
+	w.do(os.Remove(markerPath))
 	w.remote(start)
 }

@@ -149,26 +149,26 @@ func (tr *Transfers) updateStartFiles(ctx context.Context, p *Partition, bounds 
 // removes it if there are none.
 func (tr *Transfers) updateStartFile(ctx context.Context, p *Partition, dir int, s Segment, offsets []uint64) error {
 	f := s.File
-	home := link{p.dir, s.Name()}
+	logLink := link{p.dir, s.Name()}
 	var content []byte
 	if len(offsets) > 0 {
 		var err error
-		content, err = tr.reader.FetchStartFile(ctx, dir, readerFile{f}.segment(s.Record, home, true), offsets)
+		content, err = tr.reader.FetchStartFile(ctx, dir, readerFile{f}.segment(s.Record, logLink, true), offsets)
 		if err != nil {
 			return err
 		}
 	}
 	f.mu.RLock() // keeps the broker from renaming or deleting the segment
 	defer f.mu.RUnlock()
-	if f.state != Remote || f.rec != s.Record || !slices.Contains(f.links, home) {
+	if f.state != Remote || f.rec != s.Record || !slices.Contains(f.links, logLink) {
 		return nil
 	}
-	name, _ := backing.StartName(home.name)
+	name, _ := backing.StartName(logLink.name)
 	old, _ := durable.ReadFile(dir, name, int64(len(content))) // an unreadable file is replaced
 	var err error
 	switch {
 	case content == nil:
-		tr.startFiles.Remove(dir, home.name)
+		tr.startFiles.Remove(dir, logLink.name)
 	case !bytes.Equal(old, content):
 		err = durable.WriteFile(dir, name, content, 0o644)
 	}

@@ -53,7 +53,7 @@ func (w *world) wantStartFiles(segments ...int) {
 	defer w.store.SetHook(nil)
 	var got []int
 	for i, start := range w.starts {
-		if slices.Contains(w.below("t-0"), backing.StartPrefix+segment.FormatBaseOffset(start)) {
+		if slices.Contains(w.listBacking("t-0"), backing.StartPrefix+segment.FormatBaseOffset(start)) {
 			got = append(got, i)
 			w.do(w.readAt(start, 0, 61))
 		}

@@ -28,7 +28,7 @@ const iggyPartition = "streams/0/topics/0/partitions/0"
 // becomeIggy turns the world into that of an Iggy server, with one partition of three segments.
 func becomeIggy(w *world) {
 	w.close()
-	for _, name := range w.below(".") {
+	for _, name := range w.listBacking(".") {
 		w.do(os.RemoveAll(filepath.Join(w.path, name)))
 	}
 	w.do(os.MkdirAll(filepath.Join(w.path, iggyPartition, "offsets"), 0o755))
@@ -59,12 +59,12 @@ func evictIggy(w *world) error { return w.evict(iggyPartition, 0) }
 
 // startFiles lists the start files of the partition.
 func (w *world) startFiles() []string {
-	return slices.DeleteFunc(w.below(iggyPartition), func(name string) bool { return !strings.HasPrefix(name, backing.StartPrefix) })
+	return slices.DeleteFunc(w.listBacking(iggyPartition), func(name string) bool { return !strings.HasPrefix(name, backing.StartPrefix) })
 }
 
-// readsAtStart reads the ranges of the evicted segment that Iggy reads at startup, and returns the
+// readsAtStartup reads the ranges of the evicted segment that Iggy reads at startup, and returns the
 // first error.
-func (w *world) readsAtStart() error {
+func (w *world) readsAtStartup() error {
 	w.t.Helper()
 	e, err := w.v.Namespace.Lookup(w.dir(iggyPartition), name(0))
 	w.do(err)
@@ -101,18 +101,18 @@ func withCache(w *world) {
 	}
 }
 
-// TestAStartNeedsNoStore checks that the ranges of an evicted segment that Iggy reads at startup
+// TestStartupNeedsNoStore checks that the ranges of an evicted segment that Iggy reads at startup
 // are served from the disk, also after a restart. A start file that is damaged or belongs to
 // another upload is not used.
-func TestAStartNeedsNoStore(t *testing.T) { bubble(t, testAStartNeedsNoStore) }
+func TestStartupNeedsNoStore(t *testing.T) { bubble(t, testStartupNeedsNoStore) }
 
-func testAStartNeedsNoStore(t *testing.T) {
+func testStartupNeedsNoStore(t *testing.T) {
 	w := newWorld(t, 0)
 	withCache(w)
 	iggyRemote(w)
 	w.store.SetHook(func(context.Context, string, string) error { return objstore.ErrTransient })
 	for _, when := range []string{"after the eviction", "after a restart"} {
-		if err := w.readsAtStart(); err != nil {
+		if err := w.readsAtStartup(); err != nil {
 			t.Errorf("%s: %v", when, err)
 		}
 		w.reopen()
@@ -125,7 +125,7 @@ func testAStartNeedsNoStore(t *testing.T) {
 		wrong := bytes.Clone(whole)
 		wrong[at]++
 		w.do(os.WriteFile(file, wrong, 0o644))
-		if err := w.readsAtStart(); !errors.Is(err, coldread.ErrUnavailable) {
+		if err := w.readsAtStartup(); !errors.Is(err, coldread.ErrUnavailable) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
@@ -207,7 +207,7 @@ func TestStartFileOnAFullDisk(t *testing.T) {
 	w.path = tiertest.SmallDisk(t, 5)
 	t.Cleanup(w.close) // before the disk is unmounted
 	iggyUploaded(w.world)
-	w.eat()
+	w.fillDisk()
 	tries := 0
 	w.step = func(step string) {
 		switch step {
@@ -215,7 +215,7 @@ func TestStartFileOnAFullDisk(t *testing.T) {
 			tries++
 		case "reserve:give:done":
 			if tries == 1 {
-				w.eat() // another process takes the free space first
+				w.fillDisk() // another process takes the free space first
 			}
 		}
 	}
@@ -257,7 +257,7 @@ func TestStartFileFollowsARename(t *testing.T) {
 				w.do(err)
 			}
 			w.store.SetHook(func(context.Context, string, string) error { return objstore.ErrTransient })
-			w.do(w.readsAtStart())
+			w.do(w.readsAtStartup())
 		})
 	}
 }

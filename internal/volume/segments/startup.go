@@ -86,7 +86,7 @@ func (su *Startups) noteWriter(f *File, tid uint32) {
 }
 
 // WithFreeSpace runs a request that may need a little disk space, such as a new file or a few
-// bytes. If the caller in ctx is a starting broker, it waits for free space: see Reserve.WithRoom
+// bytes. If the caller in ctx is a starting broker, it waits for free space: see Reserve.WithSpace
 // of package reserve.
 func (su *Startups) WithFreeSpace(ctx context.Context, do func() error) error {
 	return su.disk.Reserve.WithSpace(ctx, func() bool { return su.cold.Starting(coldread.Caller(ctx)) }, do)
@@ -94,7 +94,7 @@ func (su *Startups) WithFreeSpace(ctx context.Context, do func() error) error {
 
 // AllowsSmallWrite reports whether a thread may create a file, or write to a file without records,
 // although the volume is full. A starting broker always may. For other threads, see
-// Reserve.RoomForSmall of package reserve.
+// Reserve.HasSpaceForSmallWrite of package reserve.
 func (su *Startups) AllowsSmallWrite(tid uint32) bool {
 	return su.disk.Reserve.HasSpaceForSmallWrite() || su.cold.Starting(tid)
 }

@@ -19,7 +19,7 @@ import (
 func startingWorld(t *testing.T) (w *fullWorld, tid uint32, create func(name string) error) {
 	w = newFullWorld(t, 0, 0, 3)
 	w.v.Disk.Reserve.Resize() // allocates the startup reserve
-	w.eat()
+	w.fillDisk()
 	tid = uint32(os.Getpid())
 	create = func(name string) error {
 		return os.WriteFile(filepath.Join(w.path, "t-0", name), []byte("snapshot"), 0o600)
@@ -27,10 +27,10 @@ func startingWorld(t *testing.T) (w *fullWorld, tid uint32, create func(name str
 	return w, tid, create
 }
 
-// TestStartHasRoom checks that a starting broker, and no other process, can create small files on a
+// TestStartupHasSpace checks that a starting broker, and no other process, can create small files on a
 // disk without a free block. When the reserve is used up, the broker waits, because Kafka would
 // treat an error as a corrupt log.
-func TestStartHasRoom(t *testing.T) {
+func TestStartupHasSpace(t *testing.T) {
 	w, tid, create := startingWorld(t)
 	caller := coldread.WithCaller(t.Context(), tid)
 	if err := w.v.Startups.WithFreeSpace(caller, func() error { return create("others") }); !errors.Is(err, unix.ENOSPC) {
@@ -42,7 +42,7 @@ func TestStartHasRoom(t *testing.T) {
 		t.Fatal("there is no room for a start")
 	}
 	w.do(w.v.Startups.WithFreeSpace(caller, func() error { return create("snapshot") }))
-	w.eat()
+	w.fillDisk()
 	tries, made := results(), results()
 	go func() {
 		made <- w.v.Startups.WithFreeSpace(caller, func() error {
@@ -67,11 +67,11 @@ func TestStartHasRoom(t *testing.T) {
 
 func results() chan error { return make(chan error, 100) }
 
-// TestStartWithoutRoomIsRefused checks that a broker cannot open its first segment if the disk has
+// TestStartupWithoutSpaceIsRefused checks that a broker cannot open its first segment if the disk has
 // no space for a startup. That startup stays refused, and no other process is affected.
-func TestStartWithoutRoomIsRefused(t *testing.T) {
+func TestStartupWithoutSpaceIsRefused(t *testing.T) {
 	w, tid := newFullWorld(t, 0, 0, 3), uint32(os.Getpid())
-	w.eat() // before the reserve exists
+	w.fillDisk() // before the reserve exists
 	f := w.segment("t-0", w.starts[3]).File
 	if err := f.AdmitStartup(tid); err != nil {
 		t.Fatalf("who does not start: %v", err)
@@ -91,8 +91,8 @@ func TestStartWithoutRoomIsRefused(t *testing.T) {
 	w.do(f.AdmitStartup(uint32(next.Process.Pid)))
 }
 
-// startReserve returns the size of the reserve's large file.
-func (w *fullWorld) startReserve() int64 {
+// startupReserve returns the size of the reserve's large file.
+func (w *fullWorld) startupReserve() int64 {
 	w.t.Helper()
 	info, err := os.Stat(filepath.Join(w.path, ".tierfs/reserve/late"))
 	w.do(err)
@@ -106,7 +106,7 @@ func TestRehydrationGetsNoReserve(t *testing.T) {
 	caller, end := context.WithCancel(coldread.WithCaller(t.Context(), tid))
 	defer end()
 	w.segment("t-0", w.starts[3]).File.OpenedBy(tid, false)
-	had := w.startReserve()
+	had := w.startupReserve()
 	tries := 0
 	big := func() error {
 		tries++
@@ -115,18 +115,18 @@ func TestRehydrationGetsNoReserve(t *testing.T) {
 		}
 		return &reserve.SegmentSpaceError{Err: unix.ENOSPC}
 	}
-	if err := w.v.Startups.WithFreeSpace(caller, big); !errors.Is(err, unix.ENOSPC) || w.startReserve() != had {
-		t.Errorf("a start: %v, %d of %d bytes are left", err, w.startReserve(), had)
+	if err := w.v.Startups.WithFreeSpace(caller, big); !errors.Is(err, unix.ENOSPC) || w.startupReserve() != had {
+		t.Errorf("a start: %v, %d of %d bytes are left", err, w.startupReserve(), had)
 	}
-	if err := w.v.Disk.Reserve.Mapped(big); !errors.Is(err, unix.ENOSPC) || w.startReserve() != had {
-		t.Errorf("a mapped page: %v, %d of %d bytes are left", err, w.startReserve(), had)
+	if err := w.v.Disk.Reserve.Mapped(big); !errors.Is(err, unix.ENOSPC) || w.startupReserve() != had {
+		t.Errorf("a mapped page: %v, %d of %d bytes are left", err, w.startupReserve(), had)
 	}
 	w.do(w.v.Startups.WithFreeSpace(coldread.WithCaller(t.Context(), tid), func() error { return create("snapshot") }))
 }
 
-// TestAdmittedStartGoesOn checks that a startup that has used up its space continues after a
+// TestAdmittedStartupContinues checks that a startup that has used up its space continues after a
 // takeover. A broker that is refused halfway would truncate its log.
-func TestAdmittedStartGoesOn(t *testing.T) {
+func TestAdmittedStartupContinues(t *testing.T) {
 	table, err := session.NewTable()
 	if err != nil {
 		t.Fatal(err)
@@ -144,8 +144,8 @@ func TestAdmittedStartGoesOn(t *testing.T) {
 	}
 	w.do(open())
 	w.do(w.v.Startups.WithFreeSpace(coldread.WithCaller(t.Context(), tid), func() error { // uses up the reserve
-		w.eat()
-		if w.startReserve() > 0 {
+		w.fillDisk()
+		if w.startupReserve() > 0 {
 			return unix.ENOSPC
 		}
 		return nil

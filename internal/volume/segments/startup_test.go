@@ -102,9 +102,9 @@ func TestReadsOfABrokerThatStarts(t *testing.T) {
 
 // An idle Kafka writes to no segment. Its startup ends when it writes its high watermarks, because
 // a failed startup writes all the other files too.
-func TestStartOfAnIdleBroker(t *testing.T) { bubble(t, testStartOfAnIdleBroker) }
+func TestStartupOfAnIdleBroker(t *testing.T) { bubble(t, testStartupOfAnIdleBroker) }
 
-func testStartOfAnIdleBroker(t *testing.T) {
+func testStartupOfAnIdleBroker(t *testing.T) {
 	s := newStarter(t, nil)
 	s.log.OpenedBy(s.tid, false)
 	for _, name := range []string{"recovery-point-offset-checkpoint", "log-start-offset-checkpoint", ".kafka_cleanshutdown"} {
@@ -120,9 +120,9 @@ func testStartOfAnIdleBroker(t *testing.T) {
 }
 
 // A broker that loads an empty partition first creates a segment before it opens an existing one.
-func TestStartWithAnEmptyPartition(t *testing.T) { bubble(t, testStartWithAnEmptyPartition) }
+func TestStartupWithAnEmptyPartition(t *testing.T) { bubble(t, testStartupWithAnEmptyPartition) }
 
-func testStartWithAnEmptyPartition(t *testing.T) {
+func testStartupWithAnEmptyPartition(t *testing.T) {
 	s := newStarter(t, nil)
 	s.log.OpenedBy(s.tid, true)
 	s.mustWrite(s.ctx, s.log)
@@ -138,9 +138,9 @@ func testStartWithAnEmptyPartition(t *testing.T) {
 
 // A broker opens, recovers and writes the cluster's metadata before it loads its partitions. Its
 // startup begins with the metadata, and no write of the metadata ends it.
-func TestMetadataBeforeAStart(t *testing.T) { bubble(t, testMetadataBeforeAStart) }
+func TestMetadataBeforeAStartup(t *testing.T) { bubble(t, testMetadataBeforeAStartup) }
 
-func testMetadataBeforeAStart(t *testing.T) {
+func testMetadataBeforeAStartup(t *testing.T) {
 	s := newStarter(t, nil)
 	metadata := s.metadata()
 	metadata.OpenedBy(s.tid, false)
@@ -159,9 +159,9 @@ func testMetadataBeforeAStart(t *testing.T) {
 
 // A write-back of an earlier process's data does not end the startup if it arrives before the
 // broker loads its partitions.
-func TestLateWriteBeforeAStart(t *testing.T) { bubble(t, testLateWriteBeforeAStart) }
+func TestWritebackBeforeAStartup(t *testing.T) { bubble(t, testWritebackBeforeAStartup) }
 
-func testLateWriteBeforeAStart(t *testing.T) {
+func testWritebackBeforeAStartup(t *testing.T) {
 	s := newStarter(t, nil)
 	s.metadata().OpenedBy(s.tid, false)
 	s.mustWrite(coldread.WithCaller(t.Context(), 0), s.log)

@@ -34,8 +34,8 @@ func (o *ownedVolume) sampleObjects(ctx context.Context, evicted bool) (found bo
 
 // sampleScannedObjects is sampleObjects for the segments that are in the segment table now.
 func (o *ownedVolume) sampleScannedObjects(ctx context.Context, evicted bool) (found bool, total, checked int, err error) {
-	records := o.sortedMarkers(evicted)
-	for _, rec := range sampleEvenly(records, objectSampleSize) {
+	markers := o.sortedMarkers(evicted)
+	for _, rec := range sampleEvenly(markers, objectSampleSize) {
 		key, err := o.registry.Key(rec, storefmt.LogSuffix)
 		if err != nil {
 			continue // the incarnation is unknown, so the segment is quarantined
@@ -44,12 +44,12 @@ func (o *ownedVolume) sampleScannedObjects(ctx context.Context, evicted bool) (f
 		info, err := o.store.Head(ctx, key)
 		switch {
 		case err == nil && info.Size == remote.StoredSize(rec):
-			return true, len(records), checked, nil
+			return true, len(markers), checked, nil
 		case err != nil && !errors.Is(err, objstore.ErrNotFound):
-			return false, len(records), checked, err
+			return false, len(markers), checked, err
 		}
 	}
-	return false, len(records), checked, nil
+	return false, len(markers), checked, nil
 }
 
 // FirstMissing returns the key of an evicted segment that the store lacks, or "". It checks a

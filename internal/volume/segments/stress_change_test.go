@@ -27,13 +27,13 @@ func (s *stress) change(r *rand.Rand) error {
 		return s.count("change", s.create(m))
 	}
 	changes := []func(*model) error{
-		s.rewrite, s.overwrite, s.patch, s.cut, s.clear, s.punch, s.zero, s.grow,
+		s.rewrite, s.overwrite, s.patch, s.truncateHalf, s.clear, s.punch, s.zero, s.grow,
 		s.rename, s.replace, s.link, s.linkAndWrite, s.touch, s.unlink, s.recreate,
 	}
 	if err := changes[r.IntN(len(changes))](m); err != nil {
 		return fmt.Errorf("%s: %w", name(m.start), err)
 	}
-	if err := s.agrees(m); err != nil {
+	if err := s.matchesModel(m); err != nil {
 		return fmt.Errorf("behind a change: %w", err)
 	}
 	return s.count("change", nil)
@@ -101,8 +101,8 @@ func (s *stress) patch(m *model) error {
 	return s.put(m, 60, []byte{byte(m.turn)})
 }
 
-func (s *stress) cut(m *model) error   { return s.truncate(m, len(m.bytes)/2) }
-func (s *stress) clear(m *model) error { return s.truncate(m, 0) }
+func (s *stress) truncateHalf(m *model) error { return s.truncate(m, len(m.bytes)/2) }
+func (s *stress) clear(m *model) error        { return s.truncate(m, 0) }
 
 // punch and zero clear the leader epoch of the first batch, so the segment stays valid.
 func (s *stress) punch(m *model) error {
@@ -238,30 +238,30 @@ func (s *stress) recreate(m *model) error {
 	return s.create(m)
 }
 
-// heldFile is an open descriptor of the broker. It reads the same inode whatever happens to the
+// openFile is an open descriptor of the broker. It reads the same inode whatever happens to the
 // name.
-type heldFile struct {
+type openFile struct {
 	m    *model // its lock stands in for the inode lock
 	file *File
 	fd   int
 	*inode
 }
 
-// hold opens a file, reads through an open descriptor, or closes one.
-func (s *stress) hold(r *rand.Rand) error {
-	s.holding.Lock()
-	defer s.holding.Unlock()
+// useOpenFile opens a file, reads through an open descriptor, or closes one.
+func (s *stress) useOpenFile(r *rand.Rand) error {
+	s.openFilesMu.Lock()
+	defer s.openFilesMu.Unlock()
 	switch n := r.IntN(20); {
-	case n == 0 || len(s.held) == 0:
+	case n == 0 || len(s.openFiles) == 0:
 		return s.open(s.pick(r))
-	case n == 1 || len(s.held) > 8:
-		i := r.IntN(len(s.held))
-		s.held[i].close()
-		s.held[i] = s.held[len(s.held)-1]
-		s.held = s.held[:len(s.held)-1]
+	case n == 1 || len(s.openFiles) > 8:
+		i := r.IntN(len(s.openFiles))
+		s.openFiles[i].close()
+		s.openFiles[i] = s.openFiles[len(s.openFiles)-1]
+		s.openFiles = s.openFiles[:len(s.openFiles)-1]
 		return nil
 	}
-	h := s.held[r.IntN(len(s.held))]
+	h := s.openFiles[r.IntN(len(s.openFiles))]
 	h.m.RLock()
 	defer h.m.RUnlock()
 	b, err := s.w.bytesOf(h.file)
@@ -284,20 +284,20 @@ func (s *stress) open(m *model) error {
 	e.File.Opened(false)
 	fd, err := e.File.open(unix.O_RDONLY)
 	if err == nil {
-		s.held = append(s.held, heldFile{m, e.File, fd, m.inode})
+		s.openFiles = append(s.openFiles, openFile{m, e.File, fd, m.inode})
 	}
 	return err
 }
 
-func (h heldFile) close() {
+func (h openFile) close() {
 	h.file.Closed(false)
 	h.file.Release()
 	_ = unix.Close(h.fd)
 }
 
-func (s *stress) closeHeld() {
-	for _, h := range s.held {
+func (s *stress) closeOpenFiles() {
+	for _, h := range s.openFiles {
 		h.close()
 	}
-	s.held = nil
+	s.openFiles = nil
 }

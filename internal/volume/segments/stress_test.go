@@ -53,7 +53,7 @@ func TestStress(t *testing.T) {
 	}
 	var all sync.WaitGroup
 	for i, hand := range []func(*rand.Rand) error{
-		s.change, s.change, s.read, s.read, s.hold, s.upload, s.upload, s.evict, s.rehydrate, s.retire, s.list,
+		s.change, s.change, s.read, s.read, s.useOpenFile, s.upload, s.upload, s.evict, s.rehydrate, s.collectGarbage, s.list,
 	} {
 		all.Go(func() {
 			random := rand.New(rand.NewPCG(seed, uint64(i)))
@@ -69,7 +69,7 @@ func TestStress(t *testing.T) {
 		t.Logf("%s: %d", what, n.(*atomic.Int64).Load())
 		return true
 	})
-	s.closeHeld()
+	s.closeOpenFiles()
 	s.checkModels()
 	s.w.reopen()
 	s.d = s.w.dir("t-0")
@@ -108,8 +108,8 @@ type stress struct {
 	files []*model
 	done  sync.Map // of *atomic.Int64
 
-	holding sync.Mutex // guards held
-	held    []heldFile
+	openFilesMu sync.Mutex // guards openFiles
+	openFiles   []openFile
 }
 
 func newStress(t *testing.T) *stress {
@@ -124,7 +124,7 @@ func newStress(t *testing.T) *stress {
 // count counts a successful operation, and ignores errors that only refuse the operation for now.
 func (s *stress) count(what string, err error) error {
 	if err != nil {
-		if overtaken(err) {
+		if isConcurrentChange(err) {
 			return nil
 		}
 		return fmt.Errorf("%s: %w", what, err)
@@ -198,7 +198,7 @@ func (s *stress) gone(f *File, err error) error {
 	return nil
 }
 
-func (s *stress) retire(*rand.Rand) error {
+func (s *stress) collectGarbage(*rand.Rand) error {
 	time.Sleep(time.Millisecond)
 	due, _ := s.w.v.Deletions.Due(time.Now().Add(time.Hour), 100)
 	_, err := s.w.v.Collector.Collect(context.Background(), due)
@@ -232,11 +232,11 @@ func (s *stress) read(r *rand.Rand) error {
 	m := s.pick(r)
 	m.RLock()
 	defer m.RUnlock()
-	return s.count("read", s.agrees(m))
+	return s.count("read", s.matchesModel(m))
 }
 
-// agrees compares a file with its model. The caller holds the model's lock.
-func (s *stress) agrees(m *model) error {
+// matchesModel compares a file with its model. The caller holds the model's lock.
+func (s *stress) matchesModel(m *model) error {
 	if m.name == "" {
 		if _, err := s.w.v.Namespace.Lookup(s.d, name(m.start)); !isNotExist(err) {
 			return fmt.Errorf("%s is unlinked: %v", name(m.start), err)
@@ -279,12 +279,12 @@ func (s *stress) checkModels() {
 	t := s.w.t
 	t.Helper()
 	for _, m := range s.files {
-		if err := s.agrees(m); err != nil {
+		if err := s.matchesModel(m); err != nil {
 			t.Error(err)
 		}
 	}
 	s.w.do(s.w.v.Owner.Check(t.Context()))
-	s.w.retireAll()
+	s.w.collectAll()
 	if got, want := s.w.logObjects(), s.w.liveObjects(); !slices.Equal(got, want) {
 		t.Errorf("the store has %v, named are %v", got, want)
 	}

@@ -32,7 +32,7 @@ func namesDuringSwaps(t *testing.T) {
 	ctx, stop := context.WithTimeout(t.Context(), 500*time.Millisecond)
 	defer stop()
 	var all sync.WaitGroup
-	swaps, looks, lists, holes := 0, 0, 0, 0
+	swaps, lookups, lists, holes := 0, 0, 0, 0
 	p := w.partition("t-0")
 	all.Go(func() {
 		for ; ctx.Err() == nil || swaps%2 == 1; swaps++ {
@@ -47,7 +47,7 @@ func namesDuringSwaps(t *testing.T) {
 		}
 	})
 	all.Go(func() {
-		for ; ctx.Err() == nil; looks++ {
+		for ; ctx.Err() == nil; lookups++ {
 			if _, _, err := w.v.Namespace.resolve(d, name(0)); err != nil {
 				t.Error(err)
 				return
@@ -79,7 +79,7 @@ func namesDuringSwaps(t *testing.T) {
 		}
 	})
 	all.Wait()
-	t.Logf("%d swaps, %d lookups, %d listings, %d looks for holes", swaps, looks, lists, holes)
+	t.Logf("%d swaps, %d lookups, %d listings, %d looks for holes", swaps, lookups, lists, holes)
 	if _, _, err := w.v.Namespace.resolve(d, name(5)); err != unix.ENOENT && !isNotExist(err) {
 		t.Errorf("a missing name: %v", err)
 	}

@@ -111,37 +111,37 @@ func testInheritedLock(t *testing.T) {
 	w.v = nil
 }
 
-// resent is an operation whose request is replayed after a takeover.
-type resent struct {
+// replayCase is an operation whose request is replayed after a takeover.
+type replayCase struct {
 	operation
-	again func(w *world) error // the replay; nil to use run
-	want  func(w *world) outcome
-	held  func(w *world) []byte // the descriptor's content afterwards; nil if unchanged
+	replay        func(w *world) error // the replay; nil to use run
+	want          func(w *world) outcome
+	viaOpenHandle func(w *world) []byte // the descriptor's content afterwards; nil if unchanged
 }
 
-func resents() []resent {
+func replayCases() []replayCase {
 	moved := func(w *world) { w.do(rename(first, deleted)(w)) }
 	changed := func(w *world) outcome { return outcome{first(w): changedLog(w)} }
 	gone := func(w *world) outcome { return outcome{first(w): nil} }
 	renamed := func(w *world) outcome { return outcome{first(w): nil, deleted(w): firstLog(w)} }
 	emptied := func(w *world) outcome { return outcome{first(w): {}} }
 	replaced := func(w *world) outcome { return outcome{first(w): swapped} }
-	cut := func(w *world) outcome { return outcome{first(w): firstLog(w)[:100]} }
+	truncated := func(w *world) outcome { return outcome{first(w): firstLog(w)[:100]} }
 	nothing := func(*world) []byte { return []byte{} }
 	cutLog := func(w *world) []byte { return firstLog(w)[:100] }
 	cutIt := mutation(Truncate, 100, truncate(100))
-	var all []resent
+	var all []replayCase
 	for _, at := range []struct {
 		name    string
 		prepare func(*world)
 		around  func(func(*world) error) func(*world) error
 	}{
-		{"local", local, nil}, {"uploaded", uploaded, nil}, {"leaving", leaving, nil}, {"remote", remoteOnly, nil}, {"filling", remoteOnly, whileFilling},
+		{"local", local, nil}, {"uploaded", uploaded, nil}, {"leaving", evicting, nil}, {"remote", remoteOnly, nil}, {"filling", remoteOnly, whileRehydrating},
 	} {
-		add := func(name string, prepare func(*world), run func(*world) error, want func(*world) outcome, held func(*world) []byte) {
-			op := resent{operation{name: name + " " + at.name, prepare: prepare, run: run}, nil, want, held}
+		add := func(name string, prepare func(*world), run func(*world) error, want func(*world) outcome, viaOpenHandle func(*world) []byte) {
+			op := replayCase{operation{name: name + " " + at.name, prepare: prepare, run: run}, nil, want, viaOpenHandle}
 			if at.around != nil {
-				op.run, op.again = at.around(run), run
+				op.run, op.replay = at.around(run), run
 			}
 			all = append(all, op)
 		}
@@ -150,28 +150,28 @@ func resents() []resent {
 		add("replace", withSwap(at.prepare), replace, replaced, nil)
 		add("empty", at.prepare, empty(first), emptied, nothing)
 		if at.around == nil { // they would wait for the rehydration in which they run
-			add("cut", at.prepare, cutIt, cut, cutLog)
+			add("cut", at.prepare, cutIt, truncated, cutLog)
 			add("write", at.prepare, write, changed, changedLog)
 		}
 	}
 	return append(all,
-		resent{operation{name: "evict", prepare: uploaded, run: func(w *world) error { return w.evict("t-0", w.starts[0]) }},
+		replayCase{operation{name: "evict", prepare: uploaded, run: func(w *world) error { return w.evict("t-0", w.starts[0]) }},
 			func(*world) error { return nil }, func(w *world) outcome { return outcome{first(w): firstLog(w)} }, nil},
-		resent{operation{name: "upload", prepare: local, run: func(w *world) error { return w.upload("t-0", w.starts[0]) }},
+		replayCase{operation{name: "upload", prepare: local, run: func(w *world) error { return w.upload("t-0", w.starts[0]) }},
 			func(*world) error { return nil }, func(w *world) outcome { return outcome{first(w): firstLog(w)} }, nil},
-		resent{operation{name: "rename remote over local", prepare: remoteOnly, run: rename(first, second)}, nil,
+		replayCase{operation{name: "rename remote over local", prepare: remoteOnly, run: rename(first, second)}, nil,
 			func(w *world) outcome { return outcome{first(w): nil, second(w): firstLog(w)} }, nil},
-		resent{operation{name: "empty deleted", prepare: both(remoteOnly, moved), run: empty(deleted)}, nil,
+		replayCase{operation{name: "empty deleted", prepare: both(remoteOnly, moved), run: empty(deleted)}, nil,
 			func(w *world) outcome { return outcome{first(w): nil, deleted(w): {}} }, nothing},
 	)
 }
 
 // repeat replays the operation, and accepts the errors that fs treats as work already done.
-func (op resent) repeat(w *world) {
+func (op replayCase) repeat(w *world) {
 	w.t.Helper()
 	run := op.run
-	if op.again != nil {
-		run = op.again
+	if op.replay != nil {
+		run = op.replay
 	}
 	if err := run(w); err != nil && !isNotExist(err) {
 		w.t.Fatalf("the request that came again: %v", err)
@@ -183,7 +183,7 @@ func (op resent) repeat(w *world) {
 // replayed request.
 func TestTakeover(t *testing.T) {
 	for _, quick := range []int64{0, 1} { // with and without reading an interrupted segment
-		for _, op := range resents() {
+		for _, op := range replayCases() {
 			if quick != 0 && (strings.HasSuffix(op.name, " local") || strings.HasSuffix(op.name, " uploaded")) {
 				continue // this case leaves no interrupted segment
 			}
@@ -203,7 +203,7 @@ func TestTakeover(t *testing.T) {
 	}
 }
 
-func (op resent) takenOver(t *testing.T, step int, quick int64) {
+func (op replayCase) takenOver(t *testing.T, step int, quick int64) {
 	w := newWorld(t, 3)
 	op.prepare(w)
 	was := firstLog(w)
@@ -213,8 +213,8 @@ func (op resent) takenOver(t *testing.T, step int, quick int64) {
 	}
 	o := w.openHandle(at)
 	now := was
-	if op.held != nil {
-		now = op.held(w)
+	if op.viaOpenHandle != nil {
+		now = op.viaOpenHandle(w)
 	}
 	w.crashAt(step, func() { _ = op.run(w) })
 	w.takeOver(func(o *Options) { o.takeoverCompareLimit = quick })
@@ -224,7 +224,7 @@ func (op resent) takenOver(t *testing.T, step int, quick int64) {
 	o.want(now)
 	wantOneOf(t, w, w.dir("t-0"), []outcome{op.want(w)})
 	w.do(w.v.Owner.Check(t.Context()))
-	w.retireAll()
+	w.collectAll()
 	o.want(now)
 	w.takeOver(nil) // a second takeover
 	o.rebuilt()
@@ -242,19 +242,19 @@ func (op resent) takenOver(t *testing.T, step int, quick int64) {
 			w.do(w.v.Transfers.Evict(t.Context(), w.partition("t-0"), s))
 		}
 	}
-	w.retireAll()
+	w.collectAll()
 	if got, want := w.logObjects(), w.liveObjects(); !slices.Equal(got, want) {
 		t.Errorf("the store has %v, named are %v", got, want)
 	}
-	if _, err := os.Stat(filepath.Join(w.path, ".tierfs/unlinked")); err == nil && len(w.below(".tierfs/unlinked")) > 0 {
-		t.Errorf("closed files are retained: %v", w.below(".tierfs/unlinked"))
+	if _, err := os.Stat(filepath.Join(w.path, ".tierfs/unlinked")); err == nil && len(w.listBacking(".tierfs/unlinked")) > 0 {
+		t.Errorf("closed files are retained: %v", w.listBacking(".tierfs/unlinked"))
 	}
 	wantOneOf(t, w, w.dir("t-0"), []outcome{op.want(w)})
 }
 
 // A write to an open but unlinked segment starts a slow rehydration, during which the daemon dies
 // twice.
-func TestTakeoverOfANamelessFill(t *testing.T) {
+func TestTakeoverOfAnUnlinkedRehydration(t *testing.T) {
 	for what, unname := range map[string]func(w *world) error{"unlink": unlink, "replace": replace} {
 		for _, before := range []bool{false, true} { // unlink before or during the write
 			runInBubble(t, fmt.Sprintf("%s/%v", what, before), func(t *testing.T) {
@@ -287,7 +287,7 @@ func TestTakeoverOfANamelessFill(t *testing.T) {
 				w.do(overwrite(20, []byte("changed"))(o.fd))
 				done()
 				o.want(changedLog(w))
-				if left := w.below(".tierfs/unlinked"); len(left) > 0 {
+				if left := w.listBacking(".tierfs/unlinked"); len(left) > 0 {
 					t.Errorf("a file with bytes of its own is retained: %v", left)
 				}
 				w.takeOver(nil)
@@ -308,16 +308,16 @@ func testRetainedGo(t *testing.T) {
 	w.remote(w.starts[0])
 	o := w.openHandle(first(w))
 	w.do(replace(w))
-	if left := w.below(".tierfs/unlinked"); len(left) != 1 {
+	if left := w.listBacking(".tierfs/unlinked"); len(left) != 1 {
 		t.Fatalf("retained: %v", left)
 	}
 	o.close()
-	if left := w.below(".tierfs/unlinked"); len(left) != 0 {
+	if left := w.listBacking(".tierfs/unlinked"); len(left) != 0 {
 		t.Errorf("retained: %v", left)
 	}
 	w.do(os.WriteFile(filepath.Join(w.path, ".tierfs/unlinked/x"), []byte("x"), 0o600))
 	w.reopen()
-	if left := w.below(".tierfs/unlinked"); len(left) != 0 {
+	if left := w.listBacking(".tierfs/unlinked"); len(left) != 0 {
 		t.Errorf("after a start: %v", left)
 	}
 }
@@ -374,16 +374,16 @@ func testTakeoverOfAnUpload(t *testing.T) {
 	w.takeOver(nil)
 	w.do(w.v.Owner.Check(t.Context()))
 	w.do(w.upload("t-0", 0))
-	w.retireAll()
+	w.collectAll()
 	if got, want := w.logObjects(), w.liveObjects(); !slices.Equal(got, want) {
 		t.Errorf("the store has %v, named are %v", got, want)
 	}
 }
 
 // A segment with two hard links keeps both after an interrupted rehydration.
-func TestTakeoverOfALinkedFill(t *testing.T) { bubble(t, testTakeoverOfALinkedFill) }
+func TestTakeoverOfALinkedRehydration(t *testing.T) { bubble(t, testTakeoverOfALinkedRehydration) }
 
-func testTakeoverOfALinkedFill(t *testing.T) {
+func testTakeoverOfALinkedRehydration(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(w.starts[0])
 	w.do(w.link(first(w), "backup"))

@@ -109,9 +109,9 @@ func testTimesOfAHalfEmptiedSegment(t *testing.T) {
 
 // Wherever a stat can be answered during a rehydration, it shows the segment's old
 // modification time.
-func TestTimesWhileFilling(t *testing.T) { bubble(t, testTimesWhileFilling) }
+func TestTimesWhileRehydrating(t *testing.T) { bubble(t, testTimesWhileRehydrating) }
 
-func testTimesWhileFilling(t *testing.T) {
+func testTimesWhileRehydrating(t *testing.T) {
 	w, f := aged(t)
 	var seen []string
 	w.step = func(s string) {
@@ -186,9 +186,9 @@ func TestTimesSetOnTheWay(t *testing.T) {
 
 // The daemon is killed after it has written the marker into the inode, but before it has restored
 // the timestamps.
-func TestTimesOverAKillBehindTheRecord(t *testing.T) { bubble(t, testTimesOverAKillBehindTheRecord) }
+func TestTimesOverAKillAfterTheMarker(t *testing.T) { bubble(t, testTimesOverAKillAfterTheMarker) }
 
-func testTimesOverAKillBehindTheRecord(t *testing.T) {
+func testTimesOverAKillAfterTheMarker(t *testing.T) {
 	{
 		w, f := aged(t)
 		rec, _ := f.Record()

@@ -11,15 +11,15 @@ import (
 
 func evictFirst(w *world) error { return w.evict("t-0", w.starts[0]) }
 
-// leaving sets up an eviction that waits for its last reader.
-func leaving(w *world) {
+// evicting sets up an eviction that waits for its last reader.
+func evicting(w *world) {
 	uploaded(w)
 	w.crashIn("evict:empty", func() { _ = evictFirst(w) })
 }
 
 func tracedOperations() []tracedOperation {
 	var all []tracedOperation
-	for _, ops := range [][]tracedOperation{tracedUploads(), tracedMutations(), tracedMoves(), tracedReturns(), tracedSwitches(), tracedForks(), tracedBoots()} {
+	for _, ops := range [][]tracedOperation{tracedUploads(), tracedMutations(), tracedMoves(), tracedRehydrations(), tracedSwitches(), tracedForks(), tracedBoots()} {
 		all = append(all, ops...)
 	}
 	return all
@@ -33,11 +33,11 @@ func tracedUploads() []tracedOperation {
 		}, run: (*world).tryOpen},
 		{name: "claim", prepare: local, run: claim},
 		{name: "claim again", prepare: both(claimed, (*world).reopen), run: claim},
-		{name: "sign of life", prepare: claimed, run: lastSign},
-		{name: "upload", prepare: local, run: proveUpload(0)},
-		{name: "upload of another", prepare: uploaded, run: proveUpload(1)},
+		{name: "sign of life", prepare: claimed, run: finalHeartbeat},
+		{name: "upload", prepare: local, run: verifiedUpload(0)},
+		{name: "upload of another", prepare: uploaded, run: verifiedUpload(1)},
 		{name: "upload overtaken", prepare: local, run: func(w *world) error {
-			err := proveUpload(0, write)(w)
+			err := verifiedUpload(0, write)(w)
 			if r := (*Refused)(nil); !errors.As(err, &r) {
 				return errors.Join(err, errors.New("the upload was not refused"))
 			}
@@ -51,8 +51,8 @@ func tracedUploads() []tracedOperation {
 			uploaded(w)
 			w.do(write(w))
 			claimed(w)
-		}, run: (*world).retireDue},
-		{name: "upload shared", prepare: sharing, run: proveUpload(0)},
+		}, run: (*world).collectDue},
+		{name: "upload shared", prepare: sharing, run: verifiedUpload(0)},
 		{name: "adopt", prepare: both(sharing, uploadedElsewhere), run: uploadFirst},
 		{name: "renew a hold", prepare: both(sharing, remoteOnly), run: renew},
 		{name: "renew a hold of a lost object", prepare: func(w *world) {
@@ -70,7 +70,7 @@ func tracedUploads() []tracedOperation {
 			uploaded(w)
 			w.do(write(w))
 			claimed(w)
-		}, run: (*world).retireDue},
+		}, run: (*world).collectDue},
 		{name: "sweep", prepare: both(both(uploaded, claimed), withOrphan), run: sweepAll},
 		{name: "sweep of a forgotten partition", prepare: func(w *world) {
 			w.close()
@@ -93,11 +93,11 @@ func tracedMutations() []tracedOperation {
 		{name: "truncate uploaded", prepare: uploaded, run: mutation(Truncate, 100, truncate(100))},
 		{name: "empty uploaded", prepare: uploaded, run: empty(first)},
 		{name: "punch uploaded", prepare: uploaded, run: mutation(Allocate, 0, punch(0, 100))},
-		{name: "write leaving", prepare: leaving, run: write},
+		{name: "write leaving", prepare: evicting, run: write},
 		{name: "write remote", prepare: remoteOnly, run: write},
 		{name: "truncate remote", prepare: remoteOnly, run: mutation(Truncate, 100, truncate(100))},
 		{name: "empty remote", prepare: remoteOnly, run: empty(first)},
-		{name: "empty filling", prepare: remoteOnly, run: filling(empty(first))},
+		{name: "empty filling", prepare: remoteOnly, run: tracedWhileRehydrating(empty(first))},
 		{name: "punch remote", prepare: remoteOnly, run: mutation(Allocate, 0, punch(0, 100))},
 	}
 }
@@ -106,16 +106,16 @@ func tracedMoves() []tracedOperation {
 	overUploaded := both(remoteOnly, func(w *world) { w.do(w.upload("t-0", w.starts[1])) })
 	return []tracedOperation{
 		{name: "unlink uploaded", prepare: uploaded, run: unlink},
-		{name: "unlink leaving", prepare: leaving, run: unlink},
+		{name: "unlink leaving", prepare: evicting, run: unlink},
 		{name: "unlink remote", prepare: remoteOnly, run: unlink},
-		{name: "unlink filling", prepare: remoteOnly, run: filling(unlink)},
+		{name: "unlink filling", prepare: remoteOnly, run: tracedWhileRehydrating(unlink)},
 		{name: "rename uploaded", prepare: uploaded, run: rename(first, deleted)},
-		{name: "rename leaving", prepare: leaving, run: rename(first, deleted)},
+		{name: "rename leaving", prepare: evicting, run: rename(first, deleted)},
 		{name: "rename remote", prepare: remoteOnly, run: rename(first, deleted)},
-		{name: "rename filling", prepare: remoteOnly, run: filling(rename(first, deleted))},
+		{name: "rename filling", prepare: remoteOnly, run: tracedWhileRehydrating(rename(first, deleted))},
 		{name: "rename over uploaded", prepare: withSwap(uploaded), run: replace},
 		{name: "rename over remote", prepare: withSwap(remoteOnly), run: replace},
-		{name: "rename over filling", prepare: withSwap(remoteOnly), run: filling(replace)},
+		{name: "rename over filling", prepare: withSwap(remoteOnly), run: tracedWhileRehydrating(replace)},
 		{name: "rename remote over local", prepare: remoteOnly, run: rename(first, second)},
 		{name: "rename remote over uploaded", prepare: overUploaded, run: rename(first, second)},
 		{name: "rename uploaded over remote", prepare: overUploaded, run: rename(second, first)},
@@ -123,19 +123,19 @@ func tracedMoves() []tracedOperation {
 			uploaded(w)
 			w.empty("t-0")
 			w.do(os.Remove(filepath.Join(w.path, "t-0", backing.PartitionFile)))
-			w.do(os.Rename(filepath.Join(w.path, ".tierfs/tombstones", w.below(".tierfs/tombstones")[0]),
+			w.do(os.Rename(filepath.Join(w.path, ".tierfs/tombstones", w.listBacking(".tierfs/tombstones")[0]),
 				filepath.Join(w.path, "t-0", backing.UploadedName(first(w)))))
 		}, run: func(w *world) error { return w.v.Namespace.Rmdir(w.dir("."), "t-0") }},
 	}
 }
 
-func tracedReturns() []tracedOperation {
+func tracedRehydrations() []tracedOperation {
 	return []tracedOperation{
 		{name: "rehydrate", prepare: remoteOnly, run: rehydrate},
 		{name: "end tiering", prepare: uploaded, run: endTiering},
-		{name: "give up object", prepare: uploaded, run: giveUp},
-		{name: "withdraw", prepare: left, run: withdraw},
-		{name: "withdraw as the last member", prepare: both(sharing, left), run: withdraw},
+		{name: "give up object", prepare: uploaded, run: discardUpload},
+		{name: "withdraw", prepare: tieringEnded, run: decommission},
+		{name: "withdraw as the last member", prepare: both(sharing, tieringEnded), run: decommission},
 		{name: "rehydrate from a bad object", prepare: func(w *world) {
 			remoteOnly(w)
 			w.store.Corrupt(w.logObjects()[0], func(b []byte) []byte { b[0]++; return b })
@@ -167,17 +167,17 @@ func tracedForks() []tracedOperation {
 // tracedBoots returns the mounts that recover from a kill.
 func tracedBoots() []tracedOperation {
 	upload := func(w *world) error { return w.upload("t-0", w.starts[0]) }
-	cut := func(w *world) { w.do(os.Truncate(filepath.Join(w.path, "t-0", backing.RemoteName(first(w))), 100)) }
+	truncateRemote := func(w *world) { w.do(os.Truncate(filepath.Join(w.path, "t-0", backing.RemoteName(first(w))), 100)) }
 	all := []tracedOperation{
 		{name: "boot of an intent", prepare: crashed(local, "upload:record", upload)},
 		{name: "boot of an intent that ended", prepare: crashed(local, "upload:intent-gone", upload)},
 		{name: "boot of an eviction", prepare: crashed(uploaded, "evict:empty", evictFirst)},
-		{name: "boot of an emptied eviction", prepare: both(crashed(uploaded, "evict:empty", evictFirst), cut)},
+		{name: "boot of an emptied eviction", prepare: both(crashed(uploaded, "evict:empty", evictFirst), truncateRemote)},
 		{name: "boot of an eviction that ended", prepare: crashed(uploaded, "evict:record", evictFirst)},
-		{name: "boot of a fill", prepare: both(crashed(remoteOnly, "rehydrate:fill:done", rehydrate), cut)},
+		{name: "boot of a fill", prepare: both(crashed(remoteOnly, "rehydrate:fill:done", rehydrate), truncateRemote)},
 		{name: "boot of a whole fill", prepare: crashed(remoteOnly, "rehydrate:fsync", rehydrate)},
 		{name: "boot of a truncation", prepare: crashed(remoteOnly, "truncate:empty", empty(first))},
-		{name: "boot of an unlink", prepare: crashed(both(remoteOnly, indexGone), "unlink:tombstone", whileFilling(unlink))},
+		{name: "boot of an unlink", prepare: crashed(both(remoteOnly, indexGone), "unlink:tombstone", whileRehydrating(unlink))},
 		{name: "boot of a replacement", prepare: crashed(withSwap(remoteOnly), "rename:discard", replace)},
 		{name: "boot of a replacement to come", prepare: crashed(withSwap(remoteOnly), "rename:name", replace)},
 	}

@@ -31,7 +31,7 @@ var namesOfBroker = []string{
 //     precedes the removal of the intent.
 //   - Nothing is deleted before the store has confirmed who owns the volume.
 func checkTrace(t *trace, found bool) []string {
-	c := &traceChecker{dirty: map[string]bool{}, filled: map[string]bool{}, loose: map[string]string{}, unsynced: map[string]string{}, synced: map[string]bool{}, found: found}
+	c := &traceChecker{dirty: map[string]bool{}, rehydrating: map[string]bool{}, unsyncedByBroker: map[string]string{}, unsynced: map[string]string{}, synced: map[string]bool{}, found: found}
 	for _, e := range t.events {
 		c.event(e)
 	}
@@ -40,15 +40,15 @@ func checkTrace(t *trace, found bool) []string {
 }
 
 type traceChecker struct {
-	problems []string
-	found    bool
-	step     string
-	dirty    map[string]bool   // files written and not synced
-	filled   map[string]bool   // files being rehydrated, whose content is not trusted yet
-	unsynced map[string]string // directories with unsynced name changes, and the event of each
-	loose    map[string]string // the same for name changes that the broker must sync
-	synced   map[string]bool   // files that were synced in this trace
-	said     []string          // requests to the store, and files that were renamed into place
+	problems         []string
+	found            bool
+	step             string
+	dirty            map[string]bool   // files written and not synced
+	rehydrating      map[string]bool   // files being rehydrated, whose content is not trusted yet
+	unsynced         map[string]string // directories with unsynced name changes, and the event of each
+	unsyncedByBroker map[string]string // the same for name changes that the broker must sync
+	synced           map[string]bool   // files that were synced in this trace
+	history          []string          // requests to the store, and files that were renamed into place
 }
 
 func (c *traceChecker) problem(format string, args ...any) {
@@ -64,14 +64,14 @@ func (c *traceChecker) event(e event) {
 		c.store(e)
 	case "fsync":
 		delete(c.dirty, file)
-		delete(c.filled, file)
+		delete(c.rehydrating, file)
 		delete(c.unsynced, file)
-		delete(c.loose, file)
+		delete(c.unsyncedByBroker, file)
 		c.synced[file] = true
 	case "write", "truncate", "allocate", "times", "chmod":
 		c.requireSyncedDirs(e.String())
 		if c.step == "rehydrate:fill" {
-			c.filled[file] = true
+			c.rehydrating[file] = true
 		} else if ofTierfs(file) {
 			c.dirty[file] = true
 		}
@@ -86,7 +86,7 @@ func (c *traceChecker) event(e event) {
 	case "unlink":
 		c.requireSyncedDirs(e.String())
 		c.clean(e)
-		c.firm(e)
+		c.requireDurableNames(e)
 		if base, ok := strings.CutSuffix(file, backing.UploadedSuffix); ok && c.found && !c.synced[base+backing.RemoteSuffix] {
 			c.problem("%s before the fsync of %s", e, base+backing.RemoteSuffix)
 		}
@@ -117,13 +117,13 @@ func (c *traceChecker) clean(e event) {
 	}
 }
 
-// firm checks that the broker's name changes are durable before the related markers are removed.
-func (c *traceChecker) firm(e event) {
+// requireDurableNames checks that the broker's name changes are durable before the related markers are removed.
+func (c *traceChecker) requireDurableNames(e event) {
 	if !strings.HasSuffix(e.paths[0], backing.RemoteSuffix) && !strings.HasSuffix(e.paths[0], backing.UploadedSuffix) {
 		return
 	}
-	for _, dir := range slices.Sorted(maps.Keys(c.loose)) {
-		c.problem("%s before the fsync of %s after %s", e, dir, c.loose[dir])
+	for _, dir := range slices.Sorted(maps.Keys(c.unsyncedByBroker)) {
+		c.problem("%s before the fsync of %s after %s", e, dir, c.unsyncedByBroker[dir])
 	}
 }
 
@@ -133,7 +133,7 @@ func (c *traceChecker) named(dir string, e event) {
 	case !slices.Contains(namesOfBroker, c.step):
 		c.unsynced[dir] = e.String()
 	case c.step == "rename:name" || c.step == "unlink:name":
-		c.loose[dir] = e.String()
+		c.unsyncedByBroker[dir] = e.String()
 	}
 }
 
@@ -142,10 +142,10 @@ func (c *traceChecker) rename(e event) {
 	c.requireSyncedDirs(e.String())
 	c.clean(e)
 	if strings.HasPrefix(to, backing.StateDir+"/tombstones/") {
-		c.firm(e)
+		c.requireDurableNames(e)
 	}
 	back := strings.HasSuffix(from, backing.RemoteSuffix) && !strings.HasSuffix(to, backing.RemoteSuffix)
-	if back && path.Dir(from) == path.Dir(to) && (c.filled[from] || c.found && !c.synced[from]) {
+	if back && path.Dir(from) == path.Dir(to) && (c.rehydrating[from] || c.found && !c.synced[from]) {
 		c.problem("%s before the fsync of %s", e, from)
 	}
 	c.named(path.Dir(to), e)
@@ -154,16 +154,16 @@ func (c *traceChecker) rename(e event) {
 	}
 	switch {
 	case path.Base(path.Dir(to)) == "intents":
-		c.said = append(c.said, "intent "+to)
+		c.history = append(c.history, "intent "+to)
 	case strings.HasSuffix(to, backing.UploadedSuffix) && (strings.HasPrefix(c.step, "upload:") || strings.HasPrefix(c.step, "renew:")):
 		if !c.after("head ", ".log") {
 			c.problem("%s: nobody has looked at what the store has", e)
 		}
-		c.said = append(c.said, "record "+to)
+		c.history = append(c.history, "record "+to)
 	}
-	if c.filled[from] {
-		delete(c.filled, from)
-		c.filled[to] = true
+	if c.rehydrating[from] {
+		delete(c.rehydrating, from)
+		c.rehydrating[to] = true
 	}
 }
 
@@ -182,7 +182,7 @@ func (c *traceChecker) store(e event) {
 			c.problem("%s: nobody has asked who owns the volume", e)
 		}
 	}
-	c.said = append(c.said, op+" "+key)
+	c.history = append(c.history, op+" "+key)
 }
 
 // announced reports whether an object may be PUT. A private object needs an intent. A shared object
@@ -216,7 +216,7 @@ func uploadIn(path string) string {
 // after reports whether an earlier event starts with begin and contains within. A marker's file
 // name does not identify its upload.
 func (c *traceChecker) after(begin, within string) bool {
-	return slices.ContainsFunc(c.said, func(s string) bool {
+	return slices.ContainsFunc(c.history, func(s string) bool {
 		return strings.HasPrefix(s, begin) && (begin == "record " || strings.Contains(s, within))
 	})
 }

@@ -123,7 +123,7 @@ func (s *straceReader) line(line string) error {
 	paths := s.paths(m[2], call.byFD)
 	if len(paths) > 0 {
 		if what, ok := strings.CutPrefix(paths[0], traceRoot+"/"); ok {
-			s.said(what)
+			s.handleMessage(what)
 			return nil
 		}
 	}
@@ -182,8 +182,8 @@ func (s *straceReader) paths(args string, byFD bool) (out []string) {
 	return out
 }
 
-// said handles a message from the child.
-func (s *straceReader) said(what string) {
+// handleMessage handles a message from the child.
+func (s *straceReader) handleMessage(what string) {
 	word, rest, _ := strings.Cut(what, "/")
 	switch {
 	case word == "begin":

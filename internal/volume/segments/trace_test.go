@@ -97,8 +97,8 @@ func strace(t *testing.T) map[string]*trace {
 	return traces
 }
 
-// say writes a message into the trace, through a system call that fails.
-func say(what string) {
+// writeTraceMessage writes a message into the trace, through a system call that fails.
+func writeTraceMessage(what string) {
 	var st int
 	st, err := unix.Open(traceRoot+"/"+what, unix.O_RDONLY, 0)
 	if err == nil {
@@ -117,19 +117,22 @@ func traceChild(t *testing.T) {
 			op.prepare(w)
 			w.step = func(s string) {
 				if !strings.HasSuffix(s, ":done") {
-					say("step/" + s)
+					writeTraceMessage("step/" + s)
 				}
 			}
 			w.store.SetHook(func(_ context.Context, op, key string) error {
 				if op != "read" {
-					say("store/" + op + "/" + key)
+					writeTraceMessage("store/" + op + "/" + key)
 				}
 				return nil
 			})
-			w.store.SetAfter(func(_ context.Context, op, key string) error { say("store/" + op + "-done/" + key); return nil })
-			say("begin" + w.path)
+			w.store.SetAfter(func(_ context.Context, op, key string) error {
+				writeTraceMessage("store/" + op + "-done/" + key)
+				return nil
+			})
+			writeTraceMessage("begin" + w.path)
 			err := op.run(w)
-			say("end/" + op.name)
+			writeTraceMessage("end/" + op.name)
 			w.do(err)
 		})
 	}
@@ -156,9 +159,9 @@ func claimed(w *world) { w.do(w.v.Owner.Check(w.t.Context())) }
 
 func claim(w *world) error { return w.v.Owner.Check(w.t.Context()) }
 
-// proveUpload uploads a segment as the uploader does, including the verification of the stored
+// verifiedUpload uploads a segment as the uploader does, including the verification of the stored
 // object.
-func proveUpload(start int, between ...func(*world) error) func(*world) error {
+func verifiedUpload(start int, between ...func(*world) error) func(*world) error {
 	return func(w *world) error {
 		u, err := w.prepare(w.partition("t-0"), w.segment("t-0", w.starts[start]))
 		if err != nil {
@@ -180,8 +183,8 @@ func proveUpload(start int, between ...func(*world) error) func(*world) error {
 	}
 }
 
-// filling is whileRehydrating with all steps in the trace.
-func filling(run func(w *world) error) func(w *world) error {
+// tracedWhileRehydrating is whileRehydrating with all steps in the trace.
+func tracedWhileRehydrating(run func(w *world) error) func(w *world) error {
 	return func(w *world) error {
 		said, ran := w.step, false
 		var err error

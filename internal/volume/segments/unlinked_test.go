@@ -25,19 +25,19 @@ func (w *world) unlinkRemote() (*File, int) {
 
 func (w *world) wantNoTombstone() {
 	w.t.Helper()
-	if left := w.below(".tierfs/tombstones"); len(left) > 0 {
+	if left := w.listBacking(".tierfs/tombstones"); len(left) > 0 {
 		w.t.Errorf("tombstones are left: %v", left)
 	}
 }
 
 // After a write into an unlinked segment, its object remains for the reads in flight.
-func TestGraceOfReadsUnderWay(t *testing.T) { bubble(t, testGraceOfReadsUnderWay) }
+func TestGracePeriodOfReadsInFlight(t *testing.T) { bubble(t, testGracePeriodOfReadsInFlight) }
 
-func testGraceOfReadsUnderWay(t *testing.T) {
+func testGracePeriodOfReadsInFlight(t *testing.T) {
 	w := newWorld(t, 3)
 	f, fd := w.unlinkRemote()
 	for _, stone := range w.v.Deletions.Pending() { // it was unlinked long ago
-		w.v.Deletions.RestartGrace(stone.Record, time.Now().Add(-w.grace-time.Hour))
+		w.v.Deletions.RestartGrace(stone.Record, time.Now().Add(-w.gracePeriod-time.Hour))
 	}
 	before := time.Now().Add(-time.Minute)
 	if due, _ := w.v.Deletions.Due(before, 10); len(due) != 1 {
@@ -55,7 +55,7 @@ func testGraceOfReadsUnderWay(t *testing.T) {
 	if n, err := w.v.Collector.Collect(t.Context(), listed); n != 0 || err != nil {
 		t.Errorf("a pass that had begun before deleted %d, %v", n, err)
 	}
-	w.retireAll()
+	w.collectAll()
 	w.wantNoTombstone()
 }
 
@@ -77,7 +77,7 @@ func TestTombstoneWrittenWhileItGoes(t *testing.T) {
 			if w.step != nil {
 				t.Fatal("nothing was retired meanwhile")
 			}
-			w.retireAll()
+			w.collectAll()
 			w.wantNoTombstone()
 		})
 	}

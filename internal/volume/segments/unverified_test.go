@@ -29,8 +29,8 @@ var damages = map[string]func(log []byte) []byte{
 	"several blocks":   func([]byte) []byte { return segmenttest.Payload(1, 300_000) },
 }
 
-// oddWorld returns a world with a chunk cache, whose first segment fails verification.
-func oddWorld(t *testing.T, change func([]byte) []byte) *world {
+// unverifiedWorld returns a world with a chunk cache, whose first segment fails verification.
+func unverifiedWorld(t *testing.T, change func([]byte) []byte) *world {
 	t.Helper()
 	w := newWorld(t, 4)
 	w.logs[0] = change(bytes.Clone(w.logs[0]))
@@ -58,10 +58,10 @@ func coldBytes(t *testing.T, f *File) ([]byte, error) {
 
 // A segment that fails verification is uploaded unchanged, and does not block later segments. It is
 // read back exactly, is rehydrated for a write, and leaves nothing in the store after its deletion.
-func TestOddSegments(t *testing.T) {
+func TestUnverifiedSegments(t *testing.T) {
 	for what, change := range damages {
 		runInBubble(t, what, func(t *testing.T) {
-			w := oddWorld(t, change)
+			w := unverifiedWorld(t, change)
 			for _, start := range w.starts[:3] {
 				w.remote(start)
 			}
@@ -78,7 +78,7 @@ func TestOddSegments(t *testing.T) {
 			}
 			w.do(w.mutate(w.dir("t-0"), name(0), Mutation{Kind: Write}, overwrite(0, w.logs[0][:1])))
 			w.wantContent(w.dir("t-0"), name(0), w.logs[0])
-			w.retireAll()
+			w.collectAll()
 			if left := w.logObjects(); len(left) != 2 {
 				t.Errorf("%v", left)
 			}
@@ -91,10 +91,12 @@ func TestOddSegments(t *testing.T) {
 }
 
 // An unverified segment never serves a wrong byte, and is not served without its block checksums.
-func TestOddSegmentDamagedInTheStore(t *testing.T) { bubble(t, testOddSegmentDamagedInTheStore) }
+func TestUnverifiedSegmentDamagedInTheStore(t *testing.T) {
+	bubble(t, testUnverifiedSegmentDamagedInTheStore)
+}
 
-func testOddSegmentDamagedInTheStore(t *testing.T) {
-	w := oddWorld(t, damages["several blocks"])
+func testUnverifiedSegmentDamagedInTheStore(t *testing.T) {
+	w := unverifiedWorld(t, damages["several blocks"])
 	w.remote(0)
 	f := w.segment("t-0", 0).File
 	for _, key := range w.store.Keys() {
@@ -118,12 +120,12 @@ func testOddSegmentDamagedInTheStore(t *testing.T) {
 
 // A segment that fails verification is not uploaded while log recovery may still truncate it, and
 // is not read again during that time.
-func TestOddSegmentWaitsForTheCheckpoints(t *testing.T) {
-	bubble(t, testOddSegmentWaitsForTheCheckpoints)
+func TestUnverifiedSegmentWaitsForTheCheckpoints(t *testing.T) {
+	bubble(t, testUnverifiedSegmentWaitsForTheCheckpoints)
 }
 
-func testOddSegmentWaitsForTheCheckpoints(t *testing.T) {
-	w := oddWorld(t, damages["torn"])
+func testUnverifiedSegmentWaitsForTheCheckpoints(t *testing.T) {
+	w := unverifiedWorld(t, damages["torn"])
 	w.write("recovery-point-offset-checkpoint", []byte("0\n1\nt 0 0\n"))
 	w.wantRefused(w.upload("t-0", 0), layout.RecoveryPoint)
 	fsyncs := 0
@@ -173,7 +175,7 @@ func testEmptySegment(t *testing.T) {
 func TestOldFormatSegment(t *testing.T) { bubble(t, testOldFormatSegment) }
 
 func testOldFormatSegment(t *testing.T) {
-	w := oddWorld(t, func([]byte) []byte { log, _, _ := segmenttest.KafkaOld(0, 8, 5, 200); return log })
+	w := unverifiedWorld(t, func([]byte) []byte { log, _, _ := segmenttest.KafkaOld(0, 8, 5, 200); return log })
 	w.remote(0)
 	s := w.segment("t-0", 0)
 	if s.Anomaly() != "" || s.Record.Flags != 0 || s.Record.End != w.starts[1]-1 || s.Record.MaxTimestamp == 0 {
@@ -212,15 +214,15 @@ func (w *world) wantRefusedByReleased() {
 func TestRefuseOlder(t *testing.T) { bubble(t, testRefuseOlder) }
 
 func testRefuseOlder(t *testing.T) {
-	w := oddWorld(t, damages["torn"])
+	w := unverifiedWorld(t, damages["torn"])
 	w.withoutIndexes()
-	told := 0
+	notified := 0
 	tune := w.tune
-	w.tune = func(o *Options) { tune(o); o.RefuseOlder = func() { told++ } }
+	w.tune = func(o *Options) { tune(o); o.RefuseOlder = func() { notified++ } }
 	w.reopen()
 	before, name, inode := w.identity()
 	w.do(w.upload("t-0", w.starts[1]))
-	if now, _, _ := w.identity(); now != before || told != 0 {
+	if now, _, _ := w.identity(); now != before || notified != 0 {
 		t.Fatalf("a volume that needs nothing new has the id %s, was %s", now, before)
 	}
 	w.step = func(s string) {
@@ -230,8 +232,8 @@ func testRefuseOlder(t *testing.T) {
 	}
 	w.do(w.upload("t-0", 0))
 	after, sameName, sameInode := w.identity()
-	if sameName != name || sameInode != inode || told != 1 || after == before {
-		t.Fatalf("id %s, name %s, inode %d; was %s, %s, %d; told %d times", after, sameName, sameInode, before, name, inode, told)
+	if sameName != name || sameInode != inode || notified != 1 || after == before {
+		t.Fatalf("id %s, name %s, inode %d; was %s, %s, %d; told %d times", after, sameName, sameInode, before, name, inode, notified)
 	}
 	path := filepath.Join(w.path, backing.StateDir, backing.VolumeFile)
 	whole, err := os.ReadFile(path)
@@ -245,8 +247,8 @@ func testRefuseOlder(t *testing.T) {
 		}
 		w.wantRefusedByReleased()
 	}
-	if told != 4 {
-		t.Errorf("told %d times", told)
+	if notified != 4 {
+		t.Errorf("told %d times", notified)
 	}
 }
 
@@ -260,9 +262,9 @@ func (w *world) withoutIndexes() {
 
 // A segment that tierfs 0.1.0 can serve gets the marker that 0.1.0 itself would write, and no
 // sidecar object.
-func TestPlainRecords(t *testing.T) { bubble(t, testPlainRecords) }
+func TestPlainMarkers(t *testing.T) { bubble(t, testPlainMarkers) }
 
-func testPlainRecords(t *testing.T) {
+func testPlainMarkers(t *testing.T) {
 	w := newWorld(t, 3)
 	w.withoutIndexes()
 	w.remote(0)

@@ -58,7 +58,7 @@ type Upload struct {
 	p                *Partition
 	broker           *layout.Broker
 	file             *File
-	home             link
+	logLink          link
 	changes          int64
 	anchored         bool // set if the next segment has an anchor file
 	oldMessageFormat bool // set if tierfs 0.1.0 cannot read the segment's message format
@@ -209,7 +209,7 @@ func (u *Upload) Commit() error {
 
 func (u *Upload) commit() error {
 	f := u.file
-	dir, err := u.transfers.disk.OpenDir(u.home.dir)
+	dir, err := u.transfers.disk.OpenDir(u.logLink.dir)
 	if errors.Is(err, unix.ESTALE) {
 		return refuse(ReasonGone)
 	}
@@ -225,10 +225,10 @@ func (u *Upload) commit() error {
 	if u.p.isTieringOff() {
 		return refuse(ReasonTieringOff)
 	}
-	if !slices.Contains(f.links, u.home) {
+	if !slices.Contains(f.links, u.logLink) {
 		return refuse(ReasonGone)
 	}
-	name := backing.UploadedName(u.home.name)
+	name := backing.UploadedName(u.logLink.name)
 	// the marker of an earlier segment with this name; see addHoles
 	if old, err := marker.Read(dir, name); err == nil {
 		if err := u.transfers.deletions.MoveMarker("upload:tombstone", dir, name, old); err != nil {
@@ -244,7 +244,7 @@ func (u *Upload) commit() error {
 	}
 	f.setState(Uploaded, byOperation)
 	f.rec = u.Record
-	*f.ensureTransfer() = fileTransfer{markerLink: u.home}
+	*f.ensureTransfer() = fileTransfer{markerLink: u.logLink}
 	u.transfers.table.fileChangedLocked(f)
 	return nil
 }

@@ -33,7 +33,7 @@ type Verified struct {
 // Verify fails with a [*Refused] if the segment must not be uploaded now. If the disk has no space
 // for an intent, it fails with ENOSPC before it reads anything.
 func (tr *Transfers) Verify(ctx context.Context, p *Partition, s Segment) (_ *Verified, err error) {
-	u := &Upload{transfers: tr, p: p, file: s.File, home: link{p.dir, s.Name()}}
+	u := &Upload{transfers: tr, p: p, file: s.File, logLink: link{p.dir, s.Name()}}
 	defer func() {
 		if err != nil {
 			u.Close()
@@ -104,7 +104,7 @@ func (u *Upload) refusalReason() layout.Reason {
 	}
 	// Check the segment table after the state, because Unlink returns an uploaded file to the state
 	// Local.
-	return u.p.uploadBlocker(u.file, u.home.name)
+	return u.p.uploadBlocker(u.file, u.logLink.name)
 }
 
 // flushDirtyPages ensures that the kernel has no dirty pages of the segment or its sidecar files,
@@ -138,7 +138,7 @@ func (u *Upload) flushDirtyPages(ctx context.Context, s Segment) error {
 // could not be written then, and the segment would be uploaded again and again.
 func (u *Upload) checkMarkerPath(dir int) error {
 	var st unix.Stat_t
-	err := sys.Stat(dir, backing.UploadedName(u.home.name), &st)
+	err := sys.Stat(dir, backing.UploadedName(u.logLink.name), &st)
 	switch {
 	case errors.Is(err, unix.ENOENT):
 		return nil
@@ -155,14 +155,14 @@ func (u *Upload) openLog() (int, error) {
 		return -1, err
 	}
 	u.fds = append(u.fds, fd)
-	return fd, u.transfers.disk.Point("upload:fsync", func() error { return sys.PathError("fsync", u.home.name, unix.Fsync(fd)) })
+	return fd, u.transfers.disk.Point("upload:fsync", func() error { return sys.PathError("fsync", u.logLink.name, unix.Fsync(fd)) })
 }
 
 // verify reads the segment once, checks its batches and its index, and computes the marker.
 func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
-		return sys.PathError("stat", u.home.name, err)
+		return sys.PathError("stat", u.logLink.name, err)
 	}
 	if st.Size > maxObject {
 		return refuse(ReasonTooLarge)
@@ -248,7 +248,7 @@ func (u *Upload) useIndex(p *backing.IndexVerifier) {
 	index := u.content.Others[i]
 	u.content.Others = slices.Delete(u.content.Others, i, i+1)
 	if p.Err() != nil {
-		u.transfers.log.Warn("an index does not match its segment and is not used", "segment", u.home.name)
+		u.transfers.log.Warn("an index does not match its segment and is not used", "segment", u.logLink.name)
 		return
 	}
 	u.content.Index = &index

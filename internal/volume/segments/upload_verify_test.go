@@ -9,8 +9,8 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// soil writes to a file through the volume and does not close it.
-func (w *world) soil(name string) {
+// makeDirty writes to a file through the volume and does not close it.
+func (w *world) makeDirty(name string) {
 	w.t.Helper()
 	e, err := w.v.Namespace.Lookup(w.dir("t-0"), name)
 	w.do(err)
@@ -21,10 +21,10 @@ func (w *world) soil(name string) {
 	done()
 }
 
-// A Proof that is closed without an upload leaves no descriptor, intent or tombstone.
-func TestProofLeavesNothing(t *testing.T) { bubble(t, testProofLeavesNothing) }
+// A Verified that is closed without an upload leaves no descriptor, intent or tombstone.
+func TestVerificationLeavesNothing(t *testing.T) { bubble(t, testVerificationLeavesNothing) }
 
-func testProofLeavesNothing(t *testing.T) {
+func testVerificationLeavesNothing(t *testing.T) {
 	w := newWorld(t, 3)
 	verified, err := w.v.Transfers.Verify(t.Context(), w.partition("t-0"), w.segment("t-0", w.starts[0]))
 	w.do(err)
@@ -32,8 +32,8 @@ func testProofLeavesNothing(t *testing.T) {
 		t.Error("a proof holds no descriptor")
 	}
 	verified.Close()
-	if n := len(verified.u.fds); n != 0 || len(w.below(".tierfs/intents")) != 0 || len(w.v.Deletions.Pending()) != 0 {
-		t.Errorf("%d descriptors, intents %v, tombstones %v", n, w.below(".tierfs/intents"), w.v.Deletions.Pending())
+	if n := len(verified.u.fds); n != 0 || len(w.listBacking(".tierfs/intents")) != 0 || len(w.v.Deletions.Pending()) != 0 {
+		t.Errorf("%d descriptors, intents %v, tombstones %v", n, w.listBacking(".tierfs/intents"), w.v.Deletions.Pending())
 	}
 }
 
@@ -55,14 +55,14 @@ func testDeletedSegmentIsNotUploaded(t *testing.T) {
 	}
 }
 
-// TestProofIsChecked checks that a Proof is valid only while the verified files are unchanged.
-func TestProofIsChecked(t *testing.T) {
+// TestVerificationIsChecked checks that a Verified is valid only while the verified files are unchanged.
+func TestVerificationIsChecked(t *testing.T) {
 	log := func(w *world) string { return segment.FormatBaseOffset(w.starts[0]) + ".log" }
 	index := func(w *world) string { return segment.FormatBaseOffset(w.starts[0]) + ".index" }
 	for _, c := range []struct {
 		name   string
 		change func(w *world)
-		why    layout.Reason // empty if the Proof is still valid
+		why    layout.Reason // empty if the Verified is still valid
 	}{
 		{"nothing happens", func(*world) {}, ""},
 		{"the one behind is uploaded", func(w *world) { w.do(w.upload("t-0", w.starts[1])) }, ""},
@@ -70,7 +70,7 @@ func TestProofIsChecked(t *testing.T) {
 			w.do(w.mutate(w.dir("t-0"), log(w), Mutation{Kind: Write}, overwrite(0, nil)))
 		}, ReasonChanged},
 		{"it is uploaded", func(w *world) { w.do(w.upload("t-0", w.starts[0])) }, ReasonUploaded},
-		{"the index is being written", func(w *world) { w.soil(index(w)) }, ReasonSidecar},
+		{"the index is being written", func(w *world) { w.makeDirty(index(w)) }, ReasonSidecar},
 		{"the index is replaced", func(w *world) {
 			path := filepath.Join(w.path, "t-0", index(w))
 			b, err := os.ReadFile(path)
@@ -88,7 +88,7 @@ func TestProofIsChecked(t *testing.T) {
 			verified, err := w.v.Transfers.Verify(t.Context(), w.partition("t-0"), w.segment("t-0", w.starts[0]))
 			w.do(err)
 			c.change(w)
-			before := len(w.below(".tierfs/intents"))
+			before := len(w.listBacking(".tierfs/intents"))
 			u, err := verified.Begin()
 			if c.why == "" {
 				w.do(err)
@@ -97,7 +97,7 @@ func TestProofIsChecked(t *testing.T) {
 				return
 			}
 			w.wantRefused(err, c.why)
-			if n := len(verified.u.fds); n != 0 || len(w.below(".tierfs/intents")) != before {
+			if n := len(verified.u.fds); n != 0 || len(w.listBacking(".tierfs/intents")) != before {
 				t.Errorf("%d descriptors or an intent are left", n)
 			}
 		})

@@ -32,12 +32,12 @@ type world struct {
 	store *sim.Store
 	v     *Volume
 	// step is also called by the volume's background work, which must end before step is changed.
-	step  func(string)
-	grace time.Duration
-	take  bool
-	tune  func(*Options) // adjusts the options with which the volume is opened
-	group string         // the sharing group; "" if the volume does not share
-	brief bool           // upload claims expire immediately
+	step          func(string)
+	gracePeriod   time.Duration
+	takeOwnership bool
+	tune          func(*Options) // adjusts the options with which the volume is opened
+	group         string         // the sharing group; "" if the volume does not share
+	claimsExpire  bool           // upload claims expire immediately
 
 	starts []uint64
 	logs   map[uint64][]byte
@@ -99,7 +99,7 @@ func (w *world) tryOpen() (err error) {
 		w.do(err)
 	}
 	opt := Options{
-		Root: w.root, Store: w.store, Prefix: "p", DeleteGrace: w.grace, TakeOwnership: w.take,
+		Root: w.root, Store: w.store, Prefix: "p", DeleteGrace: w.gracePeriod, TakeOwnership: w.takeOwnership,
 		Step: func(name string) {
 			if w.step != nil {
 				w.step(name)
@@ -108,7 +108,7 @@ func (w *world) tryOpen() (err error) {
 	}
 	if w.group != "" {
 		opt.Share = membership.Sharing{Group: w.group, Prefix: "p", Wait: elapsed}
-		if w.brief {
+		if w.claimsExpire {
 			opt.Share.ClaimFor = elapsed
 		}
 	}
@@ -274,8 +274,8 @@ func (w *world) wantRefused(err error, want layout.Reason) {
 	}
 }
 
-// below lists a backing directory, including hidden names.
-func (w *world) below(path string) []string {
+// listBacking lists a backing directory, including hidden names.
+func (w *world) listBacking(path string) []string {
 	w.t.Helper()
 	entries, err := os.ReadDir(filepath.Join(w.path, path))
 	w.do(err)
@@ -290,20 +290,20 @@ func (w *world) below(path string) []string {
 func (w *world) empty(path string) {
 	w.t.Helper()
 	d := w.dir(path)
-	for _, n := range w.below(path) {
+	for _, n := range w.listBacking(path) {
 		if vis, ok := backing.Visible(n); ok {
 			w.do(w.v.Namespace.Unlink(d, vis))
 		}
 	}
 }
 
-// retireAll ends every grace period and garbage-collects all that it can.
-func (w *world) retireAll() {
+// collectAll ends every grace period and garbage-collects all that it can.
+func (w *world) collectAll() {
 	w.t.Helper()
-	w.do(w.retireDue())
+	w.do(w.collectDue())
 }
 
-func (w *world) retireDue() error {
+func (w *world) collectDue() error {
 	due, _ := w.v.Deletions.Due(time.Now().Add(24*time.Hour), 1000)
 	_, err := w.v.Collector.Collect(w.t.Context(), due)
 	return err

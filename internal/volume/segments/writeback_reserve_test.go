@@ -18,34 +18,36 @@ import (
 
 const testCap = 2 << 20 // bytes
 
-// lateWorld simulates a kernel that has dirty pages for a small, full disk.
-type lateWorld struct {
+// dirtyPagesWorld simulates a kernel that has dirty pages for a small, full disk.
+type dirtyPagesWorld struct {
 	*fullWorld
-	f    *File
-	fd   int
-	want []byte // all data that the kernel has accepted for the active segment
-	said chan bool
+	f          *File
+	fd         int
+	want       []byte // all data that the kernel has accepted for the active segment
+	fullEvents chan bool
 }
 
-func newLateWorld(t *testing.T) *lateWorld { return newLateWorldOf(newFullWorld(t, 1, 1, 3)) }
+func newDirtyPagesWorld(t *testing.T) *dirtyPagesWorld {
+	return newDirtyPagesWorldOf(newFullWorld(t, 1, 1, 3))
+}
 
-func newLateWorldOf(full *fullWorld) *lateWorld {
+func newDirtyPagesWorldOf(full *fullWorld) *dirtyPagesWorld {
 	t := full.t
-	w := &lateWorld{fullWorld: full, said: make(chan bool, 100)}
+	w := &dirtyPagesWorld{fullWorld: full, fullEvents: make(chan bool, 100)}
 	w.tune = func(o *Options) { o.Writeback, o.DirtyCap = true, testCap }
 	w.start()
 	if got := w.v.Disk.Reserve.ForWriteback(); got != testCap/4*5 || w.v.Disk.Reserve.Full() {
 		t.Fatalf("a reserve of %d bytes, full: %v", got, w.v.Disk.Reserve.Full())
 	}
-	w.eat()
+	w.fillDisk()
 	return w
 }
 
-func (w *lateWorld) start() {
+func (w *dirtyPagesWorld) start() {
 	w.t.Helper()
 	w.reopen()
 	w.do(w.v.Owner.Check(w.t.Context()))
-	w.v.Disk.Reserve.OnFull(func(full bool) { w.said <- full })
+	w.v.Disk.Reserve.OnFull(func(full bool) { w.fullEvents <- full })
 	active := w.starts[len(w.starts)-1]
 	w.f = w.segment("t-0", active).File
 	if w.fd != 0 {
@@ -59,7 +61,7 @@ func (w *lateWorld) start() {
 }
 
 // write simulates a write-back. tried is called before each attempt.
-func (w *lateWorld) write(ctx context.Context, b []byte, off int64, tried func()) error {
+func (w *dirtyPagesWorld) write(ctx context.Context, b []byte, off int64, tried func()) error {
 	return w.v.Disk.Reserve.Writeback(ctx, func() error {
 		tried()
 		done, err := w.f.Mutate(ctx, Mutation{Kind: Write})
@@ -73,7 +75,7 @@ func (w *lateWorld) write(ctx context.Context, b []byte, off int64, tried func()
 }
 
 // accept simulates the kernel accepting an append of n bytes.
-func (w *lateWorld) accept(n int) (b []byte, off int64) {
+func (w *dirtyPagesWorld) accept(n int) (b []byte, off int64) {
 	off = int64(len(w.want))
 	b = make([]byte, n)
 	for i := range b {
@@ -84,7 +86,7 @@ func (w *lateWorld) accept(n int) (b []byte, off int64) {
 	return b, off
 }
 
-func (w *lateWorld) wantAll() {
+func (w *dirtyPagesWorld) wantAll() {
 	w.t.Helper()
 	d := w.dir("t-0")
 	for start, log := range w.logs {
@@ -92,17 +94,17 @@ func (w *lateWorld) wantAll() {
 	}
 }
 
-func (w *lateWorld) makeRoom() {
+func (w *dirtyPagesWorld) freeSpace() {
 	w.t.Helper()
 	w.do(os.Remove(filepath.Join(w.path, fmt.Sprintf("fill-%d", 1<<20))))
 }
 
 // All dirty pages that the kernel may have fit on a full disk, whatever the sizes and the order of
 // the writes.
-func TestLateWritesFindRoom(t *testing.T) {
+func TestWritebackFindsSpace(t *testing.T) {
 	for _, size := range []int{4096, 100_000, 1 << 20} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
-			w := newLateWorld(t)
+			w := newDirtyPagesWorld(t)
 			var all sync.WaitGroup
 			failed := make(chan error, testCap/size+1)
 			slots := make(chan struct{}, 8)
@@ -120,7 +122,7 @@ func TestLateWritesFindRoom(t *testing.T) {
 				w.do(err)
 			}
 			w.wantAll()
-			if !w.v.Disk.Reserve.Full() || len(w.said) != 1 || !<-w.said {
+			if !w.v.Disk.Reserve.Full() || len(w.fullEvents) != 1 || !<-w.fullEvents {
 				t.Errorf("full: %v", w.v.Disk.Reserve.Full())
 			}
 			left := w.v.Disk.Reserve.ForWriteback()
@@ -133,7 +135,7 @@ func TestLateWritesFindRoom(t *testing.T) {
 				t.Error("room where there is none")
 			}
 			w.remote(w.starts[2]) // eviction, which frees space, still works
-			w.makeRoom()
+			w.freeSpace()
 			w.v.Disk.Reserve.Resize()
 			if w.v.Disk.Reserve.Full() || w.v.Disk.Reserve.ForWriteback() != testCap/4*5 {
 				t.Errorf("with room full: %v, reserve %d", w.v.Disk.Reserve.Full(), w.v.Disk.Reserve.ForWriteback())
@@ -144,10 +146,10 @@ func TestLateWritesFindRoom(t *testing.T) {
 }
 
 // When the reserve is used up, a write-back waits for free space.
-func TestLateWritesWait(t *testing.T) {
-	w := newLateWorld(t)
+func TestWritebackWaits(t *testing.T) {
+	w := newDirtyPagesWorld(t)
 	w.do(w.v.Disk.Reserve.Writeback(t.Context(), func() error { // use up the reserve for another file
-		w.eat()
+		w.fillDisk()
 		if w.v.Disk.Reserve.ForWriteback() > 0 {
 			return unix.ENOSPC
 		}
@@ -166,7 +168,7 @@ func TestLateWritesWait(t *testing.T) {
 	w.do(w.v.Namespace.Rename(d, name(w.starts[4]), d, "x", 0))
 	w.do(w.v.Namespace.Unlink(d, name(w.starts[2])))
 	delete(w.logs, w.starts[2])
-	w.makeRoom()
+	w.freeSpace()
 	w.do(<-written)
 	w.do(w.v.Namespace.Rename(d, "x", d, name(w.starts[4]), 0))
 	w.v.Disk.Reserve.Resize()
@@ -174,19 +176,19 @@ func TestLateWritesWait(t *testing.T) {
 		t.Errorf("with room full: %v, reserve %d", w.v.Disk.Reserve.Full(), w.v.Disk.Reserve.ForWriteback())
 	}
 	w.wantAll()
-	var said []bool
-	for len(w.said) > 0 {
-		said = append(said, <-w.said)
+	var events []bool
+	for len(w.fullEvents) > 0 {
+		events = append(events, <-w.fullEvents)
 	}
-	if len(said) != 2 || !said[0] || said[1] {
-		t.Errorf("said %v", said)
+	if len(events) != 2 || !events[0] || events[1] {
+		t.Errorf("said %v", events)
 	}
 }
 
 // A write into a remote segment waits until the whole segment fits, and uses neither the reserve
 // nor the store before that.
-func TestLateWriteIntoRemote(t *testing.T) {
-	w := newLateWorldOf(newFullWorldOf(t, 1600, 1, 0, 0)) // larger than the reserve
+func TestWritebackIntoRemote(t *testing.T) {
+	w := newDirtyPagesWorldOf(newFullWorldOf(t, 1600, 1, 0, 0)) // larger than the reserve
 	start := w.starts[0]
 	f := w.segment("t-0", start).File
 	reserve := w.v.Disk.Reserve.ForWriteback()
@@ -217,7 +219,7 @@ func TestLateWriteIntoRemote(t *testing.T) {
 	if left := w.v.Disk.Reserve.ForWriteback(); left != reserve || w.store.Count("get") != gets || !w.v.Disk.Reserve.Full() {
 		t.Errorf("a reserve of %d bytes, it was %d; %d GETs; full: %v", left, reserve, w.store.Count("get")-gets, w.v.Disk.Reserve.Full())
 	}
-	w.makeRoom()
+	w.freeSpace()
 	w.do(<-written)
 	copy(w.logs[start], "late")
 	w.wantAll()
@@ -229,10 +231,10 @@ func TestLateWriteIntoRemote(t *testing.T) {
 
 // After a takeover without a reserve, the volume is full only as long as the disk is.
 func TestFullWithoutReserve(t *testing.T) {
-	w := newLateWorld(t)
+	w := newDirtyPagesWorld(t)
 	w.close()
 	w.do(os.Remove(filepath.Join(w.path, ".tierfs/reserve/late")))
-	w.eat()
+	w.fillDisk()
 	w.start()
 	if w.v.Disk.Reserve.ForWriteback() != 0 {
 		t.Fatal("there is a reserve")
@@ -246,7 +248,7 @@ func TestFullWithoutReserve(t *testing.T) {
 	if !w.v.Disk.Reserve.Full() {
 		t.Error("room where there is none")
 	}
-	w.makeRoom()
+	w.freeSpace()
 	w.do(<-written)
 	w.v.Disk.Reserve.Resize()
 	if w.v.Disk.Reserve.Full() {
@@ -256,11 +258,11 @@ func TestFullWithoutReserve(t *testing.T) {
 }
 
 // An eviction refills the reserve by itself.
-func TestEvictionRefillsTheLateReserve(t *testing.T) {
-	w := newLateWorld(t)
+func TestEvictionRefillsTheWritebackReserve(t *testing.T) {
+	w := newDirtyPagesWorld(t)
 	b, off := w.accept(1 << 20)
 	w.do(w.write(t.Context(), b, off, func() {}))
-	w.makeRoom()
+	w.freeSpace()
 	w.do(w.evict("t-0", w.starts[1]))
 	if w.v.Disk.Reserve.Full() {
 		t.Error("full")

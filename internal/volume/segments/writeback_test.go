@@ -16,22 +16,22 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// backWorld is a world with the write-back cache enabled. Its broker has a segment open, and has
+// writebackWorld is a world with the write-back cache enabled. Its broker has a segment open, and has
 // created two more segments, of which the second is active.
-type backWorld struct {
+type writebackWorld struct {
 	*world
-	o     *opened
-	unit  int // bytes of the segment that were written back, a whole number of batches
-	asked []string
-	flush func(ctx context.Context, path string, ino uint64) error
+	o       *opened
+	unit    int // bytes of the segment that were written back, a whole number of batches
+	flushes []string
+	flush   func(ctx context.Context, path string, ino uint64) error
 }
 
-func newBackWorld(t *testing.T, back bool) *backWorld {
-	b := &backWorld{world: newWorld(t, 0)}
+func newWritebackWorld(t *testing.T, back bool) *writebackWorld {
+	b := &writebackWorld{world: newWorld(t, 0)}
 	b.tune = func(o *Options) {
 		o.Writeback = back
 		o.Flush = func(ctx context.Context, path string, ino uint64) error {
-			b.asked = append(b.asked, path)
+			b.flushes = append(b.flushes, path)
 			if b.flush == nil {
 				return errors.New("no")
 			}
@@ -60,7 +60,7 @@ func newBackWorld(t *testing.T, back bool) *backWorld {
 }
 
 // send writes back the dirty pages as the kernel does, and then sends the fsync if sync is set.
-func (b *backWorld) send(sync bool) error {
+func (b *writebackWorld) send(sync bool) error {
 	done, err := b.o.f.Mutate(b.t.Context(), Mutation{Kind: Write})
 	if err != nil {
 		return err
@@ -73,7 +73,7 @@ func (b *backWorld) send(sync bool) error {
 	return err
 }
 
-func (b *backWorld) wantWhole() {
+func (b *writebackWorld) wantWhole() {
 	b.t.Helper()
 	if got := b.logObjects(); len(got) != 1 {
 		b.t.Fatalf("the store has %v", got)
@@ -85,21 +85,21 @@ func (b *backWorld) wantWhole() {
 }
 
 // A backing file that lacks its last batches passes verification, so an upload must flush it first.
-func TestTailThatTheKernelHolds(t *testing.T) { bubble(t, testTailThatTheKernelHolds) }
+func TestTailInDirtyPages(t *testing.T) { bubble(t, testTailInDirtyPages) }
 
-func testTailThatTheKernelHolds(t *testing.T) {
-	b := newBackWorld(t, false)
+func testTailInDirtyPages(t *testing.T) {
+	b := newWritebackWorld(t, false)
 	b.do(b.upload("t-0", 0))
 	object, _ := b.store.Bytes(b.logObjects()[0])
 	if len(object) != b.unit {
 		t.Fatalf("a walk found %d bytes of %d", len(object), b.unit)
 	}
 
-	b = newBackWorld(t, true)
+	b = newWritebackWorld(t, true)
 	b.wantRefused(b.upload("t-0", 0), ReasonDirtyPages)
 	b.wantRefused(b.upload("t-0", 0), ReasonDirtyPages)
-	if len(b.asked) != 1 {
-		t.Errorf("the kernel was asked for %v at once", b.asked)
+	if len(b.flushes) != 1 {
+		t.Errorf("the kernel was asked for %v at once", b.flushes)
 	}
 	var ino unix.Stat_t
 	b.do(unix.Fstat(b.o.fd, &ino))
@@ -122,7 +122,7 @@ func testTailThatTheKernelHolds(t *testing.T) {
 func TestFlushThatComesToNothing(t *testing.T) { bubble(t, testFlushThatComesToNothing) }
 
 func testFlushThatComesToNothing(t *testing.T) {
-	b := newBackWorld(t, true)
+	b := newWritebackWorld(t, true)
 	b.flush = func(context.Context, string, uint64) error { return b.send(false) }
 	b.wantRefused(b.upload("t-0", 0), ReasonDirtyPages)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -143,7 +143,7 @@ func testFlushThatComesToNothing(t *testing.T) {
 }
 
 // The backoff after a failed flush doubles from its minimum to its maximum.
-func TestFlushPauses(t *testing.T) {
+func TestFlushBackoff(t *testing.T) {
 	var p flushBackoff
 	now := time.Now()
 	var got []time.Duration
@@ -166,34 +166,34 @@ func TestFlushPauses(t *testing.T) {
 // TestSent checks which events show that the kernel has no dirty pages of a segment.
 func TestSent(t *testing.T) {
 	for what, c := range map[string]struct {
-		do   func(b *backWorld)
+		do   func(b *writebackWorld)
 		sent bool
 	}{
-		"nothing":         {func(*backWorld) {}, false},
-		"fsync":           {func(b *backWorld) { b.o.f.Syncing().Done(true) }, true},
-		"fsync that fail": {func(b *backWorld) { b.o.f.Syncing().Done(false) }, false},
-		"flush":           {func(b *backWorld) { b.o.f.Synced() }, false},
-		"close":           {func(b *backWorld) { b.o.f.Closed(true) }, true},
-		"another's close": {func(b *backWorld) { b.o.f.Opened(true); b.o.f.Closed(true) }, false},
-		"fsync from before the sealing": {func(b *backWorld) {
+		"nothing":         {func(*writebackWorld) {}, false},
+		"fsync":           {func(b *writebackWorld) { b.o.f.Syncing().Done(true) }, true},
+		"fsync that fail": {func(b *writebackWorld) { b.o.f.Syncing().Done(false) }, false},
+		"flush":           {func(b *writebackWorld) { b.o.f.Synced() }, false},
+		"close":           {func(b *writebackWorld) { b.o.f.Closed(true) }, true},
+		"another's close": {func(b *writebackWorld) { b.o.f.Opened(true); b.o.f.Closed(true) }, false},
+		"fsync from before the sealing": {func(b *writebackWorld) {
 			s := b.o.f.Syncing()
 			b.do(b.v.Namespace.Unlink(b.dir("t-0"), second(b.world)))
 			b.do(b.create("t-0", second(b.world)))
 			s.Done(true)
 		}, false},
-		"older fsync ends last": {func(b *backWorld) {
+		"older fsync ends last": {func(b *writebackWorld) {
 			s := b.o.f.Syncing()
 			b.o.f.Syncing().Done(true)
 			s.Done(true)
 		}, true},
-		"fsync, and a start in between": {func(b *backWorld) {
+		"fsync, and a start in between": {func(b *writebackWorld) {
 			b.o.f.Syncing().Done(true)
 			next := b.starts[1] - 1
 			b.do(b.create("t-0", name(next)))
 		}, false},
 	} {
 		runInBubble(t, what, func(t *testing.T) {
-			b := newBackWorld(t, true)
+			b := newWritebackWorld(t, true)
 			c.do(b)
 			b.write("t-0/"+first(b.world), firstLog(b.world))
 			if err := b.upload("t-0", 0); !c.sent {
@@ -207,9 +207,9 @@ func TestSent(t *testing.T) {
 
 // Segments that a fresh mount finds have no dirty pages, even if the broker opens them later. After
 // a takeover, that is unknown.
-func TestSentBeforeAStart(t *testing.T) { bubble(t, testSentBeforeAStart) }
+func TestSentBeforeAStartup(t *testing.T) { bubble(t, testSentBeforeAStartup) }
 
-func testSentBeforeAStart(t *testing.T) {
+func testSentBeforeAStartup(t *testing.T) {
 	w := newWorld(t, 3)
 	var o *opened
 	w.tune = func(opt *Options) {
@@ -236,9 +236,9 @@ func testSentBeforeAStart(t *testing.T) {
 
 // The same rules apply to sidecar files. After a takeover, an index that stays mapped is flushed in
 // either write mode.
-func TestSentBeside(t *testing.T) { bubble(t, testSentBeside) }
+func TestSentSidecar(t *testing.T) { bubble(t, testSentSidecar) }
 
-func testSentBeside(t *testing.T) {
+func testSentSidecar(t *testing.T) {
 	for _, back := range []bool{true, false} {
 		w := newWorld(t, 3)
 		index := segment.FormatBaseOffset(w.starts[0]) + ".index"
@@ -274,12 +274,12 @@ func testSentBeside(t *testing.T) {
 
 // The kernel may write back timestamps in any state of the segment. They become the segment's
 // timestamps, and do not count as a change of its data.
-func TestLateTimes(t *testing.T) {
+func TestWritebackTimes(t *testing.T) {
 	want := time.Unix(1500000000, 0)
 	for _, at := range []struct {
 		name    string
 		prepare func(*world)
-	}{{"local", local}, {"uploaded", uploaded}, {"leaving", leaving}, {"remote", remoteOnly}, {"filling", func(w *world) {
+	}{{"local", local}, {"uploaded", uploaded}, {"leaving", evicting}, {"remote", remoteOnly}, {"filling", func(w *world) {
 		w.remote(w.starts[0])
 		w.crashIn("rehydrate:fsync", func() { w.do(w.v.Transfers.Rehydrate(w.t.Context(), w.segment("t-0", w.starts[0]).File)) })
 	}}} {

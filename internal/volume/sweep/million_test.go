@@ -31,7 +31,7 @@ func TestMillion(t *testing.T) {
 	}
 }
 
-// measured periodically samples the memory in use while a pass calls the catalog.
+// measured periodically samples the memory in use while a pass calls the volume.
 type measured struct {
 	*fakeVolume
 	calls       int

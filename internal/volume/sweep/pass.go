@@ -39,7 +39,7 @@ type Options struct {
 	Owner  string   // a key that is known to exist, so the listing must include it
 	Shared *Shared  // nil if the volume shares nothing
 
-	Sweep         bool          // delete orphans
+	DeleteOrphans bool          // delete orphans
 	MinAge        time.Duration // of an orphan, by the store's clock
 	Verify        bool          // count missing objects
 	RequestBudget int           // approximate limit on the requests of one pass

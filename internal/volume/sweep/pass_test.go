@@ -18,10 +18,10 @@ import (
 
 // fakeVolume is a fake [Volume]. It accepts every orphan that is old enough for deletion.
 type fakeVolume struct {
-	registry map[marker.Incarnation]storefmt.Registration
-	named    map[marker.Incarnation][]storefmt.KnownMarker
-	buried   []storefmt.Upload
-	again    []marker.Marker
+	registry   map[marker.Incarnation]storefmt.Registration
+	named      map[marker.Incarnation][]storefmt.KnownMarker
+	tombstoned []storefmt.Upload
+	reuploaded []marker.Marker
 }
 
 func (c *fakeVolume) Registry() map[marker.Incarnation]storefmt.Registration { return c.registry }
@@ -32,7 +32,7 @@ func (c *fakeVolume) Named(inc marker.Incarnation) []storefmt.KnownMarker {
 func (c *fakeVolume) TombstoneOrphans(_ context.Context, all []storefmt.Upload, before time.Time) (b storefmt.OrphanResult, err error) {
 	for _, u := range all {
 		if u.Newest.Before(before) {
-			c.buried = append(c.buried, u)
+			c.tombstoned = append(c.tombstoned, u)
 			b.Uploads++
 			b.Bytes += u.Bytes()
 		}
@@ -41,11 +41,11 @@ func (c *fakeVolume) TombstoneOrphans(_ context.Context, all []storefmt.Upload, 
 }
 
 func (c *fakeVolume) DiscardUpload(rec marker.Marker) (bool, error) {
-	c.again = append(c.again, rec)
+	c.reuploaded = append(c.reuploaded, rec)
 	return true, nil
 }
 
-// world is a store that contains the volume "p/v", together with that volume's catalog.
+// world is a store that contains the volume "p/v", together with that volume's markers.
 type world struct {
 	*fakeVolume
 	t     testing.TB
@@ -76,7 +76,7 @@ func newWorld(t testing.TB, partitions, segments int) *world {
 	}
 	w.opt = Options{
 		Store: w.store, Volume: w.fakeVolume, Prefix: "p", Dirs: []string{"p/v"}, Owner: "p/v/owner",
-		Sweep: true, MinAge: 24 * time.Hour, Verify: true, RequestBudget: 1000, Log: slog.New(slog.DiscardHandler),
+		DeleteOrphans: true, MinAge: 24 * time.Hour, Verify: true, RequestBudget: 1000, Log: slog.New(slog.DiscardHandler),
 	}
 	return w
 }
@@ -127,7 +127,7 @@ func TestOrphans(t *testing.T) {
 	}
 	r := w.run("")
 	var got []marker.Marker
-	for _, u := range w.buried {
+	for _, u := range w.tombstoned {
 		got = append(got, u.Record)
 	}
 	if !slices.Equal(got, want) || r.Orphans.Uploads != 3 || r.Orphans.Bytes != 4*6 || !r.Complete || r.Missing != 0 {
@@ -144,8 +144,8 @@ func TestOrphansWithWrongClock(t *testing.T) {
 		want := w.orphan(w.incs[0], 200, w.opt.MinAge+time.Hour, ".log")
 		w.orphan(w.incs[0], 300, w.opt.MinAge-time.Hour, ".log")
 		w.run("")
-		if len(w.buried) != 1 || w.buried[0].Record != want {
-			t.Errorf("the store's clock is %v ahead: buried %v", skew, w.buried)
+		if len(w.tombstoned) != 1 || w.tombstoned[0].Record != want {
+			t.Errorf("the store's clock is %v ahead: buried %v", skew, w.tombstoned)
 		}
 	}
 }
@@ -166,8 +166,8 @@ func TestMissing(t *testing.T) {
 	again := gone(1, 2)
 	w.put(w.key(w.named[w.incs[2]][0].Record), []byte("longer"))
 	r := w.run("")
-	if r.Missing != 2 || r.First != "t-00000/00000000000000000400.log" || r.Reuploads != 1 || !slices.Equal(w.again, []marker.Marker{again}) {
-		t.Errorf("%+v, again %v", r, w.again)
+	if r.Missing != 2 || r.First != "t-00000/00000000000000000400.log" || r.Reuploads != 1 || !slices.Equal(w.reuploaded, []marker.Marker{again}) {
+		t.Errorf("%+v, again %v", r, w.reuploaded)
 	}
 }
 
@@ -232,8 +232,8 @@ func TestBrokenListings(t *testing.T) {
 			w.orphan(w.incs[0], 0, old, ".log")
 			w.opt.Store = &broken{Store: w.store, page: page}
 			r, err := Run(t.Context(), w.opt, "")
-			if err == nil || len(w.buried)+len(w.again) > 0 || r.Missing != 0 || r.At != "" || r.Complete {
-				t.Errorf("%+v, %v, buried %v", r, err, w.buried)
+			if err == nil || len(w.tombstoned)+len(w.reuploaded) > 0 || r.Missing != 0 || r.At != "" || r.Complete {
+				t.Errorf("%+v, %v, buried %v", r, err, w.tombstoned)
 			}
 		})
 	}
@@ -255,7 +255,7 @@ func TestUploadedMeanwhile(t *testing.T) {
 }
 
 // A comparison with a small request budget resumes where it stopped, and has the same result.
-func TestQuota(t *testing.T) {
+func TestRequestBudget(t *testing.T) {
 	for quota := 1; quota < 9; quota++ {
 		w := newWorld(t, 7, 700)
 		for i := range 7 {
@@ -273,14 +273,14 @@ func TestQuota(t *testing.T) {
 			at, whole = r.At, r.Complete
 			missing += r.Missing
 		}
-		if missing != 7 || len(w.buried) != 7 || passes < 2 && quota < 5 {
-			t.Errorf("quota %d: %d missing, %d orphans in %d passes", quota, missing, len(w.buried), passes)
+		if missing != 7 || len(w.tombstoned) != 7 || passes < 2 && quota < 5 {
+			t.Errorf("quota %d: %d missing, %d orphans in %d passes", quota, missing, len(w.tombstoned), passes)
 		}
 	}
 }
 
 // A failure while the orphans are rechecked leaves all of them to the next pass.
-func TestBuryFails(t *testing.T) {
+func TestTombstoneFails(t *testing.T) {
 	w := newWorld(t, 1, 1)
 	w.orphan(w.incs[0], 0, old, ".log")
 	w.store.SetHook(func(_ context.Context, op, _ string) error {
@@ -289,7 +289,7 @@ func TestBuryFails(t *testing.T) {
 		}
 		return nil
 	})
-	if r, err := Run(t.Context(), w.opt, ""); !errors.Is(err, objstore.ErrAuth) || r.At != "" || len(w.buried) > 0 {
+	if r, err := Run(t.Context(), w.opt, ""); !errors.Is(err, objstore.ErrAuth) || r.At != "" || len(w.tombstoned) > 0 {
 		t.Errorf("%+v, %v", r, err)
 	}
 }

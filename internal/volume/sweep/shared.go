@@ -34,7 +34,7 @@ type missingRef struct {
 // noteOrphan decides what to do with an upload that no marker of the volume refers to.
 func (p *pass) noteOrphan(u storefmt.Upload, shared bool) {
 	member := p.Shared != nil && !p.Shared.Clone
-	if !p.Sweep || shared && !member {
+	if !p.DeleteOrphans || shared && !member {
 		return
 	}
 	marked := false

@@ -44,7 +44,7 @@ func (w *world) shared(start uint64, age time.Duration, suffixes ...string) (sha
 	return stem, rec
 }
 
-func (w *world) hold(inc marker.Incarnation, rec marker.Marker) marker.Marker {
+func (w *world) addMarker(inc marker.Incarnation, rec marker.Marker) marker.Marker {
 	rec.Incarnation = inc
 	w.named[inc] = append(w.named[inc], storefmt.KnownMarker{Record: rec})
 	return rec
@@ -67,8 +67,8 @@ func TestSharedOrphans(t *testing.T) {
 		w.store.Touch(key, time.Now().Add(-age))
 	}
 	r := w.run("")
-	if !slices.Equal(*released, []sharekey.Stem{want, doomed}) || r.Orphans.Uploads != 2 || len(w.buried) > 0 || r.Missing != 0 || !r.Complete {
-		t.Errorf("released %v, buried %v, %+v", *released, w.buried, r)
+	if !slices.Equal(*released, []sharekey.Stem{want, doomed}) || r.Orphans.Uploads != 2 || len(w.tombstoned) > 0 || r.Missing != 0 || !r.Complete {
+		t.Errorf("released %v, buried %v, %+v", *released, w.tombstoned, r)
 	}
 	if keys := strings.Join(w.store.Keys(), " "); strings.Contains(keys, "claim.1") || !strings.Contains(keys, "claim.2") {
 		t.Errorf("claims are not as they should be: %s", keys)
@@ -77,19 +77,19 @@ func TestSharedOrphans(t *testing.T) {
 
 // Markers of shared objects are compared with the group's objects, for all incarnations of a
 // partition together.
-func TestSharedRecords(t *testing.T) {
+func TestSharedMarkers(t *testing.T) {
 	w := newWorld(t, 3, 3)
 	released := sharing(w)
 	stem, rec := w.shared(5, old, ".log")
 	w.put(stem.Ref(rec.Hold), nil)
-	w.hold(w.incs[0], rec)
-	again := w.hold(w.incs[1], rec)
+	w.addMarker(w.incs[0], rec)
+	again := w.addMarker(w.incs[1], rec)
 	again.Hold++ // a second reference to the same upload
 	w.named[w.incs[1]][3].Record = again
 	w.put(stem.Ref(again.Hold), nil)
 	_, gone := w.shared(4, old)
-	w.hold(w.incs[2], gone)
-	if r := w.run(""); r.Missing != 1 || !strings.HasSuffix(r.First, "00000000000000000004.log") || len(*released) > 0 || len(w.buried) > 0 || !r.Complete {
+	w.addMarker(w.incs[2], gone)
+	if r := w.run(""); r.Missing != 1 || !strings.HasSuffix(r.First, "00000000000000000004.log") || len(*released) > 0 || len(w.tombstoned) > 0 || !r.Complete {
 		t.Errorf("%+v, released %v", r, *released)
 	}
 	w.opt.Shared = nil
@@ -99,13 +99,13 @@ func TestSharedRecords(t *testing.T) {
 }
 
 // A volume that was presumed lost has no references any more, and recreates them.
-func TestHoldAgain(t *testing.T) {
+func TestMissingReferenceIsRestored(t *testing.T) {
 	w := newWorld(t, 1, 1)
 	sharing(w)
 	stem, rec := w.shared(5, old, ".log", other)
-	w.hold(w.incs[0], rec)
+	w.addMarker(w.incs[0], rec)
 	r := w.run("")
-	if _, held := w.store.Bytes(stem.Ref(rec.Hold)); !held || r.Missing != 0 {
+	if _, referenced := w.store.Bytes(stem.Ref(rec.Hold)); !referenced || r.Missing != 0 {
 		t.Errorf("%+v, %v", r, w.store.Keys())
 	}
 }
@@ -119,7 +119,7 @@ func TestTwoMarkersOfOneUpload(t *testing.T) {
 	var refs []string
 	for _, inc := range w.incs {
 		rec.Hold++
-		w.hold(inc, rec)
+		w.addMarker(inc, rec)
 		refs = append(refs, stem.Ref(rec.Hold))
 	}
 	for _, lost := range [][]string{refs, refs[:1], refs[1:]} {
