@@ -2,7 +2,9 @@ package catalog
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -214,5 +216,20 @@ func TestReadFails(t *testing.T) {
 		if c, err := readVolume(t.Context(), b, "p", "v"); err == nil {
 			t.Errorf("%s fails: %v", op, c)
 		}
+	}
+}
+
+// A connection that breaks during the scan for leader epochs says nothing about the object.
+func TestScanIsInterrupted(t *testing.T) {
+	b := catalogtest.New(t)
+	b.Segment("t-0", marker.NewIncarnation(), 0, catalogtest.First)
+	b.SetHook(func(_ context.Context, op, key string) error {
+		if op == "get" && strings.HasSuffix(key, storefmt.LogSuffix) {
+			return fmt.Errorf("%w: %w", objstore.ErrShort, io.ErrUnexpectedEOF)
+		}
+		return nil
+	})
+	if c, err := readVolume(t.Context(), b, "p", "v"); !errors.Is(err, objstore.ErrShort) {
+		t.Errorf("got %v, %v; want the error of the request", c, err)
 	}
 }

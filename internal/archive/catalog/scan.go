@@ -79,7 +79,7 @@ func (inv *inventory) scanRun(ctx context.Context, run []*Segment) error {
 	epochs, err := epochsOf(objects)
 	switch {
 	case err == nil:
-	case !objread.IsObjectFault(err) && !errors.Is(err, segment.ErrTorn) && !errors.Is(err, segment.ErrNotBatch) && !errors.Is(err, io.ErrUnexpectedEOF):
+	case !objread.IsObjectFault(err) && !errors.Is(err, segment.ErrTorn) && !errors.Is(err, segment.ErrNotBatch):
 		return fmt.Errorf("read the leader epochs: %w", err)
 	case len(run) > 1: // find the unreadable segments
 		return cmp.Or(inv.scanRun(ctx, run[:len(run)/2]), inv.scanRun(ctx, run[len(run)/2:]))
@@ -270,7 +270,7 @@ type objectReader struct {
 
 func (r *objectReader) ReadAt(p []byte, off int64) (int, error) {
 	if off < 0 || off+int64(len(p)) > r.size {
-		return 0, io.ErrUnexpectedEOF
+		return 0, segment.ErrTorn
 	}
 	if off < r.at || off+int64(len(p)) > r.at+int64(len(r.kept)) {
 		b, err := r.from.ReadRange(r.ctx, off, min(max(block, int64(len(p))), r.size-off))
