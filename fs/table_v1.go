@@ -1,7 +1,6 @@
 package fs
 
 import (
-	"context"
 	"errors"
 	"fmt"
 
@@ -29,7 +28,7 @@ func (s *Server) inheritV1(opt Options) error {
 		return fmt.Errorf("/dev/fuse: %w", err)
 	}
 	switch {
-	case s.Resend():
+	case s.canResend():
 		if status := s.device.notify(notification(notifyResend, 0)); !status.Ok() {
 			return fmt.Errorf("ask the kernel to resend unanswered requests: %w", errors.Join(ErrCannotTakeOver, unix.Errno(status)))
 		}
@@ -43,17 +42,4 @@ func (s *Server) inheritV1(opt Options) error {
 // requests, with replayedBit set in their ids.
 const notifyResend = 7
 
-// Resend reports whether the kernel can resend unanswered requests.
-//
-// Deprecated: A mount with a [Keeper] can be taken over without that feature.
-func (s *Server) Resend() bool { return s.features&fuse.CAP_HAS_RESEND != 0 }
-
-// Drain returns immediately.
-//
-// Deprecated: Draining is unnecessary, because the next daemon replays unanswered requests.
-func (s *Server) Drain(context.Context) error { return nil }
-
-// Continue does nothing.
-//
-// Deprecated: Drain has no effect that needs to be undone.
-func (s *Server) Continue() {}
+func (s *Server) canResend() bool { return s.features&fuse.CAP_HAS_RESEND != 0 }
