@@ -30,12 +30,14 @@ data_path=(./fs ./tier ./upload ./chunkcache ./holder ./internal/volume/... ./in
 # minutes to compile with the race detector. `make soak` covers them.
 not_raced='/(cmd|integration|internal/(cli/(bench|doctor)|mount/(control|daemon|storeconn)|recovery/(attach|clusterwatch)|broker/kafkaconn|store/backend|tools)|objstore/(azure|backend|gcs|s3))(/|$)'
 
-# test_files TAGS prints a line with the package and the path of each test file.
+# test_files TAGS prints a line with the package and the path of each file that has tests.
 test_files() {
   # shellcheck disable=SC2016 # a Go template
   go list -tags "$1" -f '{{range $f := .TestGoFiles}}{{$.ImportPath}} {{$.Dir}}/{{$f}}
 {{end}}{{range $f := .XTestGoFiles}}{{$.ImportPath}} {{$.Dir}}/{{$f}}
-{{end}}' ./... | sort
+{{end}}' ./... | sort | while read -r package file; do
+    if grep -qP '^func (Test(?!Main\()|Fuzz|Example)' "$file"; then echo "$package $file"; fi
+  done
 }
 
 # tagged TAG prints those lines for the files that a tag adds.

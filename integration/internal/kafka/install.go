@@ -57,7 +57,7 @@ func Locate() (Install, error) {
 	}, nil
 }
 
-// Previous returns the installation of Kafka 3.9, which `make faults` sets up. It can run brokers and
+// Previous returns the installation of Kafka 3.9, which `make test-all` sets up. It can run brokers and
 // tools, but no [Driver].
 func (i Install) Previous() (Install, error) {
 	root, err := testserver.ModuleRoot()

@@ -38,7 +38,7 @@ type table struct {
 func TestCompactedTransactions(t *testing.T) {
 	ids := prepareSeeds(t)
 	for i := range max(*seedCount/4, min(*seedCount, 20)) {
-		seed := *firstSeed + i
+		seed := firstSeed(t) + i
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {

@@ -15,7 +15,7 @@ var repeatCount = flag.Uint64("repeats", 10, "the most seeds that are run twice 
 func TestSeedRepeats(t *testing.T) {
 	ids := prepareSeeds(t)
 	for i := range min(*seedCount, *repeatCount) {
-		seed := *firstSeed + i
+		seed := firstSeed(t) + i
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			configure := func(w *world) {

@@ -19,14 +19,17 @@ import (
 
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/store/remote/remotetest"
+	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
 var (
-	firstSeed = flag.Uint64("first", 0, "the first seed")
+	firstFlag = flag.Uint64("first", 0, "the first seed; TIERFS_TEST_SEED is added to it")
 	seedCount = flag.Uint64("seeds", defaultSeeds(), "the number of seeds")
 	verbose   = flag.Bool("logs", false, "print the volumes' logs, and the bucket after a failure")
 )
+
+func firstSeed(t *testing.T) uint64 { return *firstFlag + seedtest.Base(t) }
 
 func defaultSeeds() uint64 {
 	if os.Getenv("TIERFS_SOAK") != "" {
@@ -57,7 +60,7 @@ func TestDisastersWithEncodedObjects(t *testing.T) {
 func runSeeds(t *testing.T, count uint64, configure func(*world)) {
 	ids := prepareSeeds(t)
 	for i := range count {
-		seed := *firstSeed + i
+		seed := firstSeed(t) + i
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			runSeed(t, ids, seed, configure)

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -70,7 +71,7 @@ func withRecreatedSegment(w *world) {
 // broker waits and acts right afterwards. In half of the cases, a reader has opened the segment
 // earlier and reads it throughout. By default, the test runs a third of all combinations.
 func TestInterleavings(t *testing.T) {
-	random := rand.New(rand.NewPCG(randomSeed(t), 0))
+	random := rand.New(rand.NewPCG(seedtest.Seed(t), 0))
 	for _, a := range []actor{uploader(local), evictor(uploaded), rehydrator(remoteOnly), garbageCollector(withOldObjectPending)} {
 		a.points = []string{""} // there is no other actor
 		for i, p := range pointsOf(t, a) {
@@ -93,7 +94,7 @@ func TestInterleavings(t *testing.T) {
 // operation on the same segment up to one of its points, and lets the broker act there. By default,
 // the test runs a sample of the combinations.
 func TestInterleavingsOfTwo(t *testing.T) {
-	random := rand.New(rand.NewPCG(randomSeed(t), 0))
+	random := rand.New(rand.NewPCG(seedtest.Seed(t), 0))
 	for _, pair := range [][2]actor{
 		{uploader(local), evictor(uploaded)}, {evictor(uploaded), rehydrator(remoteOnly)}, {rehydrator(remoteOnly), evictor(uploaded)},
 		{evictor(uploaded), evictor(uploaded)}, {uploader(local), uploader(local)},

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/tier/tiertest"
@@ -107,7 +108,7 @@ func TestUseWhileDirectoriesAreRead(t *testing.T) {
 	for i := range partitions {
 		dirs = append(dirs, dirOf(t, root, fmt.Sprint("t-", i)))
 	}
-	number := randomSeed(t)
+	number := seedtest.Seed(t)
 	var all sync.WaitGroup
 	for hand := range 4 {
 		all.Go(func() {

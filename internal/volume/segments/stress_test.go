@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"runtime"
@@ -17,23 +16,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/objstore"
 )
 
 const stressFiles = 4 // segments that change, in addition to the active one
-
-var seedFlag = flag.Uint64("seed", 0, "of the random tests; 0: another one each time")
-
-// randomSeed returns the seed of a randomized test, and prints it for use with -seed.
-func randomSeed(t *testing.T) uint64 {
-	n := *seedFlag
-	if n == 0 {
-		n = rand.Uint64()
-	}
-	t.Logf("-seed %d", n)
-	return n
-}
 
 // TestStress runs many concurrent workers on a few segments. There are readers, uploads, evictions,
 // rehydrations, garbage collections and listings. A broker writes, truncates, punches, renames,
@@ -41,7 +29,7 @@ func randomSeed(t *testing.T) uint64 {
 // compared with a model of each segment and inode, and the objects with the data that they should
 // have.
 func TestStress(t *testing.T) {
-	s, seed := newStress(t), randomSeed(t)
+	s, seed := newStress(t), seedtest.Seed(t)
 	length := 2 * time.Second
 	if soak() {
 		length = time.Minute

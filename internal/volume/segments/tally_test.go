@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 )
 
 // wrongTally describes how the tallies differ from a full count, or returns "".
@@ -39,7 +40,7 @@ func TestTally(t *testing.T) { bubble(t, testTally) }
 func testTally(t *testing.T) {
 	w := newWorld(t, 7)
 	d := w.dir("t-0")
-	random := rand.New(rand.NewPCG(randomSeed(t), 0))
+	random := rand.New(rand.NewPCG(seedtest.Seed(t), 0))
 	uploadAll := func() { // a local segment blocks the eviction of all later ones
 		for _, s := range w.partition("t-0").Segments() {
 			if s.State == Local && !s.Active {
