@@ -1,3 +1,5 @@
+//go:build nightly || raced
+
 package tiering
 
 import (
