@@ -19,7 +19,9 @@ type removal struct {
 	inc              marker.Incarnation
 	at, until        time.Time // by the writer's clock
 	moved            bool
-	state            *report // its start is the log start offset
+	// state has the start from Kafka's checkpoint. The manifest's own log start must not cut off other
+	// replicas: it may be only the local one, or derived from the leader epochs.
+	state *report
 }
 
 // manifestLag bounds the time from reading a volume's directories to stamping its manifest.
@@ -48,7 +50,10 @@ func (c *Catalog) addRemovals(ctx context.Context, v *Volume, objects []objstore
 			return nil
 		}
 		r.inc, _ = marker.ParseIncarnation(m.Manifest.Incarnation) // zero if nothing was uploaded
-		r.state = &report{at: stamp{m.Removed, o.Modified}, start: m.LogStart, epochs: epochsIn(m.Manifest.Files)}
+		r.state = &report{at: stamp{m.Removed, o.Modified}, epochs: epochsIn(m.Manifest.Files)}
+		if m.Checkpointed != nil {
+			r.state.start = *m.Checkpointed
+		}
 		v.removals[name] = append(v.removals[name], r)
 		for _, d := range v.dirs[name] {
 			d.current = d.current && !r.ended(d.topicID, d.inc, d.at.written)

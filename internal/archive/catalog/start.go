@@ -52,7 +52,7 @@ func (tl *timeline) decideStart() {
 	hinted := tl.hintedStart()
 	doubtful := tl.doubtfulStart()
 	switch {
-	case len(tl.segments) == 0:
+	case len(tl.segments) == 0 && (len(tl.tails) == 0 || doubtful <= tl.Start):
 	case !known:
 		tl.add(UnknownStart, 0, Unbounded, "the log begins at offset %d, and no manifest records the broker's log start offset. "+
 			"Compare with `kafka-get-offsets.sh --time earliest`: if that offset is lower, remove "+

@@ -1,10 +1,13 @@
 package catalog
 
 import (
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/marker"
 )
 
 // If the volume manifest that has a DeleteRecords call is lost or outdated, the leader epochs in the
@@ -117,5 +120,44 @@ func TestStartInEpochWithoutRecords(t *testing.T) {
 		if got := summary(read(t, b).Logs[0]); got != want {
 			t.Errorf("trimmed is %t: got %s, want %s", trimmed, got, want)
 		}
+	}
+}
+
+// The log start in a final manifest may be derived from the leader epochs, or be only the local one.
+// Only the entry from Kafka's checkpoint applies to other replicas.
+func TestStartOfRemovedReplica(t *testing.T) {
+	for checkpointed, want := range map[*uint64]uint64{nil: 0, new(uint64(10)): 10} {
+		g := newBackedUp(t)
+		g.v.Log("t-0").Upload(0, 10, 20, 30)
+		g.publish()
+		files := map[string][]byte{
+			storefmt.TopicFile:       []byte("version: 0\ntopic_id: " + g.w.Topic),
+			storefmt.LeaderEpochFile: []byte("0\n1\n0 20\n"),
+		}
+		final, err := storefmt.EncodeManifest(storefmt.FinalManifest{
+			Removed: time.Now(), Moved: true, LogStart: 20, Checkpointed: checkpointed, Manifest: storefmt.Manifest{Path: "t-0", Files: files},
+		})
+		g.must(err)
+		g.b.Object(storefmt.FinalManifestKey(catalogtest.Prefix, "w", marker.NewIncarnation()), final, nil)
+		if l := g.log(); l.Start != want {
+			t.Errorf("got %s, want the start %d", summary(l), want)
+		}
+	}
+}
+
+// An empty replica is ahead of a stale one, which has only a tail and wrote its manifests later.
+func TestDoubtfulStartOfTail(t *testing.T) {
+	g := newBackedUp(t)
+	emptied := g.w.Log("t-0")
+	emptied.Start = 20
+	emptied.Epochs = nil
+	g.w.PutManifests()
+	g.v.Log("t-0").Tail(0, 10, 20)
+	g.v.PutManifests()
+	g.v.Backup()
+	l := g.log()
+	warned := slices.ContainsFunc(l.Findings(), func(f Finding) bool { return f.Kind == UnknownStart })
+	if l.Start != 20 && !warned {
+		t.Errorf("deleted records come back without a finding: %s", summary(l))
 	}
 }
