@@ -250,13 +250,35 @@ func (ct *compactionTracker) noteCleanerFile(p *Partition, name string) {
 func (ct *compactionTracker) recordPass(p *Partition) error {
 	ct.table.mu.RLock()
 	progress := ct.cleanerProgress(p)
-	needed := p.cleaner.uploaded && !progress.InPass
+	uploaded := p.cleaner.uploaded
+	name := p.name
+	loaded := ct.checkpoint != nil
 	ct.table.mu.RUnlock()
-	if !needed {
+	if !uploaded || loaded && progress.InPass {
 		return nil
+	}
+	if !loaded { // the scan at a mount comes before loadCompacted
+		offsets, err := ct.readOffsets(ct.table.Broker().CompactedFile())
+		if err != nil {
+			return err
+		}
+		progress.Offset = offsets[name]
 	}
 	progress.InPass = true
 	return p.saveState("partition:never", func(s *backing.PartitionState) { s.LastPass = progress })
+}
+
+// forgetPass removes the record of a finished pass, which would count again if a truncation lowered
+// the checkpoint.
+func (ct *compactionTracker) forgetPass(p *Partition) {
+	err := p.saveState("partition:never", func(s *backing.PartitionState) {
+		if !ct.cleanerProgress(p).InPass { // the next pass may have begun
+			s.LastPass = storefmt.CleanerProgress{}
+		}
+	})
+	if err != nil {
+		ct.log.Debug("cannot persist the end of a cleaner pass", "partition", p.Path(), "err", err)
+	}
 }
 
 // cleanerProgress returns how far the cleaner has come. Kafka cleans only a log with new records, so
@@ -300,13 +322,20 @@ func (ct *compactionTracker) loadCompacted() {
 	}
 	alert.Clear(ct.log, "compacted partitions")
 	ct.table.mu.Lock()
+	var finished []*Partition
 	for p := range ct.retaining {
 		if compacted[p.name] != ct.checkpoint[p.name] {
 			p.markDirty()
 		}
+		if pass := p.state.LastPass; pass.InPass && compacted[p.name] > pass.Offset {
+			finished = append(finished, p)
+		}
 	}
 	ct.checkpoint = compacted
 	ct.table.mu.Unlock()
+	for _, p := range finished {
+		ct.forgetPass(p)
+	}
 	for _, p := range ct.notYetExcluded(compacted) {
 		ct.recordCompaction(p)
 	}
