@@ -27,7 +27,12 @@ func Open(ctx context.Context, opt Options) (*Volume, error) {
 
 // Parts returns the parts to which the volume's other methods forward. The packages of this module
 // use them directly. Their types are internal, and may change in any release.
-func (v *Volume) Parts() *segments.Volume { return v.parts }
+func (v *Volume) Parts() *segments.Volume {
+	if v == nil {
+		return nil
+	}
+	return v.parts
+}
 
 // Ping acquires and releases every lock of the volume that guards only memory. If Ping does not
 // return, the volume is deadlocked.

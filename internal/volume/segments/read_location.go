@@ -3,6 +3,7 @@ package segments
 import (
 	"context"
 	"fmt"
+	"io"
 
 	"golang.org/x/sys/unix"
 
@@ -59,6 +60,9 @@ func (s ReadLocation) Release() {
 func (s ReadLocation) ReadAt(ctx context.Context, p []byte, off int64) (int, error) {
 	if s.err != nil {
 		return 0, s.err
+	}
+	if s.f == nil {
+		return 0, io.EOF
 	}
 	return s.f.table.reader.ReadAt(ctx, s.segment(), p, off)
 }
