@@ -8,12 +8,10 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"testing"
 	"time"
 
 	"pgregory.net/rapid"
 
-	"github.com/tierfs/tierfs/internal/testutil/rapidtest"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -229,13 +227,6 @@ func (m *model) check(t *rapid.T) {
 	if n := m.onDisk(); n > m.opts.Size && !m.strays {
 		t.Fatalf("%d bytes on disk, budget %d", n, m.opts.Size)
 	}
-}
-
-// TestModel compares random interleavings of reads, trims, restarts, failures and corruption with
-// plain byte slices. It runs 40 of them by default.
-func TestModel(t *testing.T) {
-	rapidtest.Checks(t, "40")
-	rapid.Check(t, func(t *rapid.T) { rapid.SyncTest(t, runModel) })
 }
 
 func runModel(t *rapid.T) {

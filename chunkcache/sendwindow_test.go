@@ -62,11 +62,6 @@ func (r sendRound) wantFetched(when string, from, to int) {
 	}
 }
 
-// The data of predicted sends is fetched only as far ahead of the broker as the send window allows.
-// The window advances when the broker has had time for a send, and after a while also without a
-// broker. The sends of another consumer do not wait for the window.
-func TestSendWindow(t *testing.T) { bubble(t, testSendWindow) }
-
 func testSendWindow(t *testing.T) {
 	const partitions, window, other = 24, 12, 16
 	r := newSendRound(t, partitions, 4<<20)

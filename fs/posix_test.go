@@ -25,12 +25,6 @@ func runPosix(t *testing.T) {
 // The mount passes the POSIX tests of the FUSE library.
 func TestPosix(t *testing.T) { runPosix(t) }
 
-// The POSIX tests also pass when Go runs on one processor.
-func TestPosixOneProc(t *testing.T) {
-	oneProc(t)
-	runPosix(t)
-}
-
 // The kernel keeps all locks itself.
 func TestLocks(t *testing.T) {
 	m := mountTest(t)

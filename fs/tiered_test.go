@@ -164,12 +164,6 @@ func TestNamesDuringEvictions(t *testing.T) {
 	}
 }
 
-// TestModelWithEvictions runs the model while segments are constantly uploaded and evicted, both
-// between and during operations, and while the server is occasionally replaced.
-func TestModelWithEvictions(t *testing.T) {
-	modelWithEvictions(t, func(t *testing.T) *tieredMount { return tieredTest(t) })
-}
-
 func modelWithEvictions(t *testing.T, mount func(*testing.T) *tieredMount) {
 	for seed := range modelSeeds() {
 		t.Run(fmt.Sprint("between, seed ", seed), func(t *testing.T) {

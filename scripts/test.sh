@@ -70,7 +70,7 @@ run_all() {
   local packages
   packages=$(cat)
   sed -nE "\\#$brokers#p" <<<"$packages" | run -p 1 -parallel 4 "$@" &
-  sed -nE "\\#$on_disk#p" <<<"$packages" | run -p 2 -parallel 4 "$@" &
+  sed -nE "\\#$on_disk#p" <<<"$packages" | run -p 2 "$@" &
   sed -E "\\#$brokers|$on_disk#d" <<<"$packages" | run_in_memory -p 2 "$@"
   wait
 }

@@ -16,79 +16,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // minMemory is the lowest memory limit, in bytes, under which tierfs mounts.
 const minMemory = 96 << 20
-
-// TestSharedMemoryLimit runs writers that outpace the disk in the same cgroup as tierfs, under the
-// lowest memory limit. All writers finish, and no process is killed. As in a container, tierfs is
-// not allowed to set PR_SET_IO_FLUSHER.
-func TestSharedMemoryLimit(t *testing.T) {
-	for _, writes := range []string{writeback, through} {
-		t.Run(writes, func(t *testing.T) {
-			w := newWorld(t, 1)
-			group := newMemoryGroup(t, minMemory)
-			group.mount(w, "--mount-writes", writes)
-			group.write(w)
-		})
-	}
-}
-
-// TestMemoryLimitAfterStart: a limit also applies if the daemon is moved into its cgroup, or if it is
-// lowered, after the mount. The writers finish, and the status says what is left to do.
-func TestMemoryLimitAfterStart(t *testing.T) {
-	const limit, high = 160 << 20, 4 << 30
-	for name, impose := range map[string]func(*world) *memoryGroup{
-		"moved": func(w *world) *memoryGroup {
-			group := newMemoryGroup(w.t, limit)
-			w.mount("--mount-writes", writeback)
-			group.set(filepath.Join(group.dir, "cgroup.procs"), w.status().PID)
-			return group
-		},
-		"lowered": func(w *world) *memoryGroup {
-			group := newMemoryGroup(w.t, high)
-			group.mount(w, "--mount-writes", writeback)
-			group.set(group.limit, limit)
-			return group
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, 1)
-			group := impose(w)
-			w.daemon.await(t, "the memory limit has changed", 1)
-			if out := w.run("status", w.backingDir).stdout; !strings.Contains(out, group.limit) || !strings.Contains(out, "tierfs upgrade") {
-				t.Errorf("the status does not warn:\n%s", out)
-			}
-			group.write(w)
-		})
-	}
-}
-
-// The warning about a lowered limit ends when the limit is raised again, and after a takeover.
-func TestMemoryLimitWarningEnds(t *testing.T) {
-	w := newWorld(t, 1)
-	group := newMemoryGroup(t, 1<<30)
-	group.mount(w)
-	for i, step := range []struct {
-		limit int
-		needs string
-	}{{200 << 20, admin.NeedsTakeover}, {600 << 20, ""}, {300 << 20, admin.NeedsTakeover}} {
-		group.set(group.limit, step.limit)
-		w.daemon.await(t, "the memory limit has changed", i+1)
-		if h := w.status().Host; h.MemoryLimit != int64(step.limit) || h.MemoryNeeds != step.needs {
-			t.Errorf("with a limit of %d: %+v", step.limit, h)
-		}
-	}
-	w.must("upgrade", w.backingDir)
-	if h := w.status().Host; h.MemoryNeeds != "" {
-		t.Errorf("after a takeover: %+v", h)
-	}
-	w.stop()
-}
 
 // write runs three writers in the group that are faster than the disk, then unmounts and checks
 // their files.

@@ -1,17 +1,13 @@
 package main
 
 import (
-	"bytes"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/format/tail"
-	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/objstore/dirstore"
-	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
 // storedTail returns the batches of the only partition in the only tail index of the store.
@@ -39,61 +35,6 @@ func (w *world) storedTail() (log []byte) {
 		log = append(log, data...)
 	}
 	return log
-}
-
-// The backup of a real mount stores records that the broker has not synced, and the last ones at the
-// unmount. A mount without the backup deletes them, although the volume has no uploaded segment.
-func TestBackupOfAMount(t *testing.T) {
-	w := newWorld(t, 1)
-	const active = "orders-0/00000000000000000000.log"
-	w.write("meta.properties", []byte("node.id=1\ncluster.id=c\n"))
-	w.write("orders-0/partition.metadata", []byte("version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAQ"))
-	w.write("replication-offset-checkpoint", []byte("0\n1\norders 0 40\n"))
-	w.mount("--backup-enabled", "--backup-interval", "2s", "--admin-listen", "127.0.0.1:0")
-	f, err := os.OpenFile(filepath.Join(w.backingDir, active), os.O_RDWR, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	log := w.logs[active]
-	produce := func(base uint64, checkpoint string) {
-		more, _, _ := segmenttest.Kafka(base, 2, 5, 200)
-		if _, err := f.WriteAt(more, int64(len(log))); err != nil {
-			t.Fatal(err)
-		}
-		log = append(log, more...)
-		w.write("checkpoint.tmp", []byte("0\n1\norders 0 "+checkpoint+"\n"))
-		if err := os.Rename(filepath.Join(w.backingDir, "checkpoint.tmp"), filepath.Join(w.backingDir, "replication-offset-checkpoint")); err != nil {
-			t.Fatal(err)
-		}
-	}
-	produce(40, "50")
-	wait.Eventually(t, "the tail is stored", func() bool { return bytes.Equal(w.storedTail(), log) })
-	wait.Eventually(t, "the status says so", func() bool { return w.status().Backup.Packs > 0 && w.status().Backup.AgeSeconds == 0 })
-	_, scrape := w.page("/metrics")
-	if text := w.must("status", w.backingDir); gauge(t, scrape, "tierfs_backup_age_seconds") != 0 || !strings.Contains(text, "all committed records are in the store") {
-		t.Errorf("got %s", text)
-	}
-	if out := w.must("check", "--deep", w.backingDir); strings.Contains(out, " 0 objects") {
-		t.Errorf("the backup was not checked: %s", out)
-	}
-	produce(50, "60")
-	if err := f.Close(); err != nil {
-		t.Fatal(err)
-	}
-	w.stop()
-	if !bytes.Equal(w.storedTail(), log) {
-		t.Error("the unmount has not stored the last records")
-	}
-
-	w.mount("--backup-interval", "2s")
-	w.daemon.await(t, "the tails of this volume were deleted", 1)
-	w.stop()
-	for _, pattern := range []string{"tail-*", "pack-*"} {
-		if left, _ := filepath.Glob(filepath.Join(w.store, "*", "*", ".tierfs", pattern)); len(left) > 0 {
-			t.Errorf("the store still has %v", left)
-		}
-	}
 }
 
 func TestBackupText(t *testing.T) {

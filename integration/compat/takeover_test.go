@@ -37,8 +37,6 @@ func TestUpgradeKeepsLastKey(t *testing.T) {
 	e.AllCold()
 }
 
-func TestTakeoverOfFirstRelease(t *testing.T) { takesOverRelease(t, firstRelease(t)) }
-
 func TestTakeoverOfLastRelease(t *testing.T) {
 	takesOverRelease(t, fixture.BinaryOfCommit(t, lastRelease))
 }

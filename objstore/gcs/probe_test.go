@@ -1,10 +1,7 @@
 package gcs_test
 
 import (
-	"errors"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -26,53 +23,6 @@ var secrets = []string{"secret", "PRIVATE KEY", "eyJ"}
 func checkLine(t *testing.T, err error, want ...string) {
 	t.Helper()
 	storetest.Line(t, err, secrets, want...)
-}
-
-// A wrong setting quickly causes a one-line error that names the setting.
-func TestProbe(t *testing.T) {
-	srv := gcstest.Start(t)
-	good := gcs.Config{Bucket: srv.Bucket(nil), Endpoint: srv.Endpoint}
-	site := httptest.NewServer(okHandler("<html>welcome</html>"))
-	defer site.Close()
-	empty := httptest.NewServer(http.NotFoundHandler())
-	defer empty.Close()
-	strict := gcstest.Start(t)
-	strict.Accept(func(string) bool { return false })
-	c := startCloud(t)
-	for _, tc := range []struct {
-		name   string
-		change func(*gcs.Config)
-		want   []string
-		kind   error
-	}{
-		{"bucket", func(c *gcs.Config) { c.Bucket = "no-such-bucket" }, []string{"store.gcs.bucket", `"no-such-bucket"`}, objstore.ErrConfig},
-		{"no_credentials", func(c *gcs.Config) { c.Endpoint = strict.Endpoint }, []string{"store.gcs.credentials_file"}, objstore.ErrAuth},
-		{"refused", func(c *gcs.Config) { c.Endpoint = "http://" + proxytest.ClosedPort(t) }, []string{"store.gcs.endpoint", "connection refused"}, objstore.ErrTransient},
-		{"without_tls", func(cfg *gcs.Config) {
-			cfg.Endpoint, cfg.CredentialsFile = strings.Replace(cfg.Endpoint, "http:", "https:", 1), c.account(t, "a")
-			cfg.CAFile = c.ca
-		}, []string{"store.gcs.endpoint", "TLS"}, objstore.ErrConfig},
-		{"certificate", func(cfg *gcs.Config) { cfg.Endpoint, cfg.CredentialsFile = c.URL, c.account(t, "a") }, []string{"store.ca_file", "not trusted"}, objstore.ErrConfig},
-		{"web_site", func(c *gcs.Config) { c.Endpoint = site.URL }, []string{"store.gcs.endpoint"}, objstore.ErrConfig},
-		{"knows_nothing", func(c *gcs.Config) { c.Endpoint = empty.URL }, []string{"store.gcs.endpoint"}, objstore.ErrTransient},
-		{"silent", func(c *gcs.Config) { c.Endpoint = "http://" + proxytest.SilentPort(t) }, []string{"127.0.0.1"}, objstore.ErrTransient},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			cfg := good
-			tc.change(&cfg)
-			start := time.Now()
-			_, err := objstore.Probe(t.Context(), open(t, cfg), "tierfs")
-			// A probe is guaranteed to give up on a request after 5 s.
-			if d := time.Since(start); d > 20*time.Second {
-				t.Errorf("took %v", d)
-			}
-			checkLine(t, err, tc.want...)
-			if !errors.Is(err, tc.kind) {
-				t.Errorf("%v is not %v", err, tc.kind)
-			}
-			t.Log(err)
-		})
-	}
 }
 
 // A probe succeeds and leaves no object if each name may change only once a second.

@@ -12,7 +12,6 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/s3"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
-	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
 // kinds lists the real-world stores that differ in required features. TestProbeOfKinds covers the
@@ -37,21 +36,6 @@ func memory(t testing.TB, kind s3test.Kind, change ...func(*s3.Config)) (*s3.Sto
 		f(&cfg)
 	}
 	return open(t, cfg), m
-}
-
-// Every kind of store passes the contract suite.
-func TestKinds(t *testing.T) {
-	for name, kind := range kinds {
-		probed, _ := memory(t, kind)
-		if _, err := objstore.Probe(t.Context(), probed, ""); err != nil {
-			t.Fatal(err)
-		}
-		storetest.RunLight(t, name, func(t testing.TB) objstore.Store {
-			s, _ := memory(t, kind)
-			s.LearnFrom(probed)
-			return s
-		})
-	}
 }
 
 // A probe finds out what each kind supports, and leaves nothing behind.

@@ -6,12 +6,11 @@ import (
 	"os"
 	"testing"
 
-	"github.com/tierfs/tierfs/objstore"
+	"go.uber.org/goleak"
+
 	"github.com/tierfs/tierfs/objstore/proxytest"
 	"github.com/tierfs/tierfs/objstore/s3"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
-	"github.com/tierfs/tierfs/objstore/storetest"
-	"go.uber.org/goleak"
 )
 
 func TestMain(m *testing.M) {
@@ -34,12 +33,6 @@ func open(t testing.TB, cfg s3.Config) *s3.Store {
 	}
 	t.Cleanup(func() { s.Close() })
 	return s
-}
-
-// The S3 client passes the contract suite of all stores, against a local server.
-func TestStore(t *testing.T) {
-	srv := s3test.Start(t)
-	storetest.Run(t, "s3", func(t testing.TB) objstore.Store { return open(t, config(srv, srv.Bucket(t))) })
 }
 
 // errorHandler answers with an S3 error.

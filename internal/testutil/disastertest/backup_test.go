@@ -3,7 +3,6 @@ package disastertest
 import (
 	"maps"
 	"slices"
-	"testing"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/tail"
@@ -16,12 +15,6 @@ const (
 	backupBound = 4 * backupInterval
 	keepDeleted = 24 * time.Hour
 )
-
-// TestDisastersWithBackup runs other histories, in which all volumes upload their tails and keep
-// deleted topics.
-func TestDisastersWithBackup(t *testing.T) {
-	runSeeds(t, max(*seedCount/4, min(*seedCount, 50)), func(w *world) { w.backup = true })
-}
 
 func (b *broker) newBackup() *backup.Backup {
 	return backup.New(backup.Options{

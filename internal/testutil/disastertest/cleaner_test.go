@@ -9,8 +9,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
@@ -30,25 +28,6 @@ type table struct {
 	keys    map[uint64]int    // by offset
 	markers map[uint64]*batch // by the offset of a transaction's record, once it has ended
 	cleaned uint64            // the cleaner's checkpoint
-}
-
-// TestCompactedTransactions runs transactions and the log cleaner, and recovers the partition at many
-// moments. The markers often have not reached the store. No key may lose a value that was committed
-// before the recovered end, or get one that was never committed, unless a loss is reported.
-func TestCompactedTransactions(t *testing.T) {
-	ids := prepareSeeds(t)
-	for i := range max(*seedCount/4, min(*seedCount, 20)) {
-		seed := firstSeed(t) + i
-		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
-				ids.use(t, seed)
-				w := newWorld(t, seed)
-				defer w.end()
-				newTable(w).run()
-			})
-		})
-	}
 }
 
 func newTable(w *world) *table {

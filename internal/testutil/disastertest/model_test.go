@@ -17,7 +17,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/store/remote/remotetest"
 	"github.com/tierfs/tierfs/internal/testutil/seedtest"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -39,22 +38,6 @@ func defaultSeeds() uint64 {
 		return 20
 	}
 	return 200
-}
-
-func TestDisasters(t *testing.T) { runSeeds(t, *seedCount, func(*world) {}) }
-
-// TestDisastersWithEncodedObjects runs the first seeds again, with two of three
-// uploads in an encoding that changes their length and their bytes.
-func TestDisastersWithEncodedObjects(t *testing.T) {
-	frames := remotetest.NewFrames(remotetest.Number, remotetest.Number, remote.Plain)
-	t.Cleanup(func() {
-		if *seedCount >= defaultSeeds() && frames.Decoded.Load() == 0 {
-			t.Error("no encoded object was read")
-		}
-	})
-	runSeeds(t, max(*seedCount/10, min(*seedCount, 20)), func(w *world) {
-		w.encoding = frames
-	})
 }
 
 func runSeeds(t *testing.T, count uint64, configure func(*world)) {

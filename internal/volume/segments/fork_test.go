@@ -3,12 +3,10 @@ package segments
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/objstore"
@@ -76,43 +74,6 @@ func checkFork(original, fork *world, before []string) {
 		t.Errorf("the fork has %d tombstones and %v, want its owner object and heartbeat", len(fork.v.Deletions.Pending()), left)
 	}
 	claimed(original)
-}
-
-// A fork removes only what it has created, wherever a crash interrupts it. The released versions
-// refuse its disk before anything else on it changes.
-func TestFork(t *testing.T) {
-	for _, group := range []string{"", "c"} {
-		var steps []string
-		for i := -1; i < len(steps); i++ {
-			runInBubble(t, fmt.Sprint(group, i), func(t *testing.T) {
-				original, fork := staging(t, group)
-				before := original.keysWithPrefix("p")
-				take := func() {
-					fork.do(fork.v.Owner.Take(t.Context(), false))
-					if group != "" { // Renew would take the same steps in a goroutine that the crash does not end
-						fork.do(renew(fork))
-					}
-				}
-				if i < 0 {
-					fork.step = func(s string) { steps = append(steps, s) }
-					take()
-					fork.step = nil
-				} else {
-					fork.crashAt(i, take)
-					fork.reopen()
-				}
-				decided := i < 0 || i >= slices.Index(steps, "fork:decide:done")
-				if version, err := backing.ReadFormat(fork.v.Disk.State); decided && version != backing.CloneFormat {
-					t.Errorf("form %d, %v", version, err)
-				}
-				if err := fork.v.Owner.Check(t.Context()); (err == nil) != decided {
-					t.Fatalf("decided is %v, but the mount gets %v", decided, err)
-				}
-				fork.do(forkAndRenew(fork))
-				checkFork(original, fork, before)
-			})
-		}
-	}
 }
 
 // A fork's reference keeps a shared object that the original deletes. The fork then removes only

@@ -1,0 +1,38 @@
+//go:build nightly
+
+package fs
+
+import (
+	"io"
+	"os"
+	"testing"
+)
+
+// However a daemon crashes, the next daemon learns whether a replayed request caused it. A kill
+// does not count as a crash.
+func TestPoisonRequest(t *testing.T) {
+	for how, c := range crashes {
+		t.Run(how, func(t *testing.T) {
+			t.Parallel()
+			out, err := os.CreateTemp(t.TempDir(), "")
+			check(t, err)
+			defer out.Close()
+			cmd := child(crashing, how)
+			cmd.Env = append(cmd.Env, "GODEBUG=tracebacklabels=1")
+			passFiles(cmd, out)
+			if err := cmd.Run(); err == nil {
+				t.Fatal("it did not crash")
+			}
+			text, err := io.ReadAll(io.NewSectionReader(out, 0, 1<<16))
+			check(t, err)
+			r := crashReport(text)
+			want := uint64(0)
+			if c.named {
+				want = poisonID
+			}
+			if killed := how == "killed" || how == "watchdog"; r.crashed() == killed || r.poisonRequest() != want {
+				t.Errorf("crashed %v, by request %d; printed was:\n%s", r.crashed(), r.poisonRequest(), text)
+			}
+		})
+	}
+}
