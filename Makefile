@@ -192,13 +192,15 @@ bench-cold: setup build/bench-packages.stamp
 # Every fuzz target for a minute; all interleavings of the race tests; the integration tests with
 # longer outages, more rounds and every kind of disk; the store contract under the race detector and
 # against one more emulator; a sweep over a million objects; and 20,000 seeds of the disaster model.
+soak: export TIERFS_TEST_SEED := $(SEED)
 soak: setup build/kafka-3.9.stamp fuzz
+	@echo "== make soak SEED=$(SEED)"
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./tier ./internal/volume/... ./upload ./fs ./holder ./internal/base/session
 	scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./chunkcache -run TestModel -rapid.checks=1000
 	TIERFS_SOAK=1 TIERFS_FS_TEST_WRITES=writeback scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./fs
 	TIERFS_SOAK=1 TIERFS_RACE=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -timeout 120m -v ./integration/{mount,tiering,coldread,takeover,cluster,recovery,compat,readbucket}
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -timeout 120m -v -run 'TestTakeover$$' ./integration/takeover
-	scripts/sandbox.sh go test -race -count=1 -timeout 20m -tags $(SUITES),soak ./objstore/... ./internal/recovery/attach ./internal/cli/bench ./internal/recovery/clusterwatch ./internal/mount/daemon ./internal/broker/kafkaconn ./internal/mount/storeconn ./cmd/tierfs
+	scripts/sandbox.sh go test -race -count=1 -timeout 20m -tags $(SUITES),soak ./objstore/... ./internal/recovery/attach ./internal/cli/bench ./internal/recovery/clusterwatch ./internal/mount/control ./internal/mount/daemon ./internal/broker/kafkaconn ./internal/mount/storeconn ./cmd/tierfs
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -timeout 60m -v ./integration/crash ./integration/powercut
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -timeout 60m -v ./integration/iggy
 	TIERFS_SOAK=1 go test -tags $(SUITES) -count=1 -timeout 20m -v -run TestMillion ./internal/volume/sweep

@@ -5,8 +5,9 @@
 #   default   the files without a tag
 #   ci        the files with the tag ci, and the race detector on the data path
 #   all       the files without a tag, with ci and with nightly; the file system's second write mode
-#   race      the race detector on all of those, and on the daemon in the files with the tag raced
+#   race      the race detector on most of those, and on the daemon in the files with the tag raced
 set -euo pipefail
+shopt -s inherit_errexit
 cd "$(dirname "$0")/.."
 
 suite=$1
@@ -27,7 +28,7 @@ on_disk='/(cmd/tierfs|fs|internal/base/sys|objstore/(azure|gcs|s3))(/|$)'
 in_lint='/internal/tools/(imports|lint|released)$'
 data_path=(./fs ./tier ./upload ./chunkcache ./holder ./internal/volume/... ./internal/store/remote ./internal/base/session)
 # These packages start real programs, or link the providers' SDKs or the Kafka client, which take
-# minutes to compile with the race detector. `make soak` covers them.
+# minutes to compile with the race detector. `make soak` covers the product code.
 not_raced='/(cmd|integration|internal/(cli/(bench|doctor)|mount/(control|daemon|storeconn)|recovery/(attach|clusterwatch)|broker/kafkaconn|store/backend|tools)|objstore/(azure|backend|gcs|s3))(/|$)'
 
 # test_files TAGS prints a line with the package and the path of each file that has tests.
@@ -41,7 +42,12 @@ test_files() {
 }
 
 # tagged TAG prints those lines for the files that a tag adds.
-tagged() { comm -13 <(test_files "") <(test_files "$1"); }
+tagged() {
+  local without with
+  without=$(test_files "")
+  with=$(test_files "$1")
+  comm -13 <(echo "$without") <(echo "$with") | grep .
+}
 
 packages_of() { cut -d ' ' -f 1 | uniq | grep -vE "$in_lint"; }
 
@@ -67,12 +73,15 @@ run_in_memory() {
 # run_all OPTION... tests the packages on its standard input. The tests with brokers mostly wait, so
 # the others run at the same time.
 run_all() {
-  local packages
+  local packages first second
   packages=$(cat)
   sed -nE "\\#$brokers#p" <<<"$packages" | run -p 1 -parallel 4 "$@" &
+  first=$!
   sed -nE "\\#$on_disk#p" <<<"$packages" | run -p 2 "$@" &
+  second=$!
   sed -E "\\#$brokers|$on_disk#d" <<<"$packages" | run_in_memory -p 2 "$@"
-  wait
+  wait "$first"
+  wait "$second"
 }
 
 case $suite in

@@ -13,6 +13,6 @@
 // sets the number of kills, and TIERFS_KERNELS_ONLY="model,kills" runs only the named parts of the
 // plan.
 //
-// `make test` runs the tests that need no downloads. `make test-systemd` adds the tests under
+// `make test-all` runs the tests that need no downloads. `make test-systemd` adds the tests under
 // systemd 254 and 257, and `make test-kernels` runs everything.
 package kernels

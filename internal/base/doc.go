@@ -1,2 +1,3 @@
-// Package base has small utilities for Linux and for text. They know nothing of volumes or brokers.
+// Package base has small utilities, mostly for Linux and for text. Every other area may import
+// them.
 package base

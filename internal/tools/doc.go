@@ -1,2 +1,3 @@
-// Package tools has the checks that `make lint` runs on the repository itself, and the test runner.
+// Package tools has the checks of the repository itself, which `make lint` and `make test` run, and
+// the reporter of test results.
 package tools

@@ -27,7 +27,6 @@ var kinds = map[string]open{
 	"s3":    openS3,
 	"gcs":   openGCS,
 	"azure": openAzure,
-	// for tests: the settings refuse it
 }
 
 // Open returns the bare store (see objstore.Decorate) and a one-line description without secrets.

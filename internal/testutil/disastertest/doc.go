@@ -18,7 +18,7 @@
 //
 // A failing seed prints its history. To run seed 1234 alone:
 //
-//	go test ./internal/testutil/disastertest -first 1234 -seeds 1
+//	go test -tags ci,nightly ./internal/testutil/disastertest -first 1234 -seeds 1
 //
 // A seed fixes the history, the random ids (ids_test.go) and the order of concurrent store requests
 // (scheduler_test.go). Time is simulated. New code must wait with the scheduler, not with

@@ -136,7 +136,7 @@ func (w *world) end() {
 	if !w.t.Failed() {
 		return
 	}
-	w.t.Logf("rerun with -first %d -seeds 1; the history:\n%s", w.seed, strings.Join(w.history, "\n"))
+	w.t.Logf("rerun with -tags ci,nightly -first %d -seeds 1; the history:\n%s", w.seed, strings.Join(w.history, "\n"))
 }
 
 // note adds a line to the history.
