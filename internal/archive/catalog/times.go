@@ -19,28 +19,24 @@ const (
 // the first piece, or uses that piece's highest timestamp if the piece is large. It fails with
 // [ErrUnusable] if the piece has no intact copy, and then still returns newest.
 func (l *Log) Times(ctx context.Context) (oldest, newest time.Time, err error) {
-	first, last := int64(0), l.Until() // in microseconds
+	newest = timeOf(l.Until())
 	if l.Tail != nil {
-		last = max(last, l.Tail.MaxTimestamp*1000)
+		newest = timeOf(max(l.Until(), l.Tail.MaxTimestamp*1000))
 	}
-	switch {
-	case len(l.Segments) > 0:
-		first = l.Segments[0].first
-	case l.Tail != nil:
-		first, err = l.firstInTail(ctx)
+	if len(l.Segments) > 0 {
+		return timeOf(l.Segments[0].first), newest, nil
 	}
-	return timeOf(first), timeOf(last), err
-}
-
-func (l *Log) firstInTail(ctx context.Context) (micros int64, err error) {
+	if l.Tail == nil {
+		return time.Time{}, newest, nil
+	}
 	if p := best(l.parts, l.Tail.From); p != nil && p.size > maxPeeked {
-		return p.maxTimestamp, nil
+		return timeOf(p.maxTimestamp), newest, nil
 	}
 	var first firstBatch
 	if err := l.ReadTail(ctx, &first); !errors.Is(err, errEnough) {
-		return 0, err
+		return time.Time{}, newest, err
 	}
-	return first.millis * 1000, nil
+	return timeOf(first.millis * 1000), newest, nil
 }
 
 // DeletedSince reports whether retention or DeleteRecords may have removed records after a time. The
