@@ -194,7 +194,7 @@ func (b *bucket) write(ctx context.Context, f *keyFile) (object []byte, err erro
 		return nil, err
 	}
 	for _, dir := range b.dirs {
-		stored, err := b.put(ctx, dir, f.key.Name(), object, true) // nobody else can have chosen the name
+		stored, err := b.put(ctx, dir, f.key.Name(), object, true) // no other volume can have chosen the name
 		if err != nil {
 			return nil, err
 		}
