@@ -79,7 +79,6 @@ func (r *statusReporter) snapshot() metrics.Snapshot {
 
 // statusOf combines the status of the background loops with that of the other components.
 func (r *statusReporter) statusOf(b *upload.Status, topics bool) admin.Status {
-	c := r.cache.Stats()
 	id := r.volume.Identity()
 	unreachable := r.conn.Reachable()
 	s := admin.Status{
@@ -108,15 +107,10 @@ func (r *statusReporter) statusOf(b *upload.Status, topics bool) admin.Status {
 		UploadOldestSeconds: b.Oldest.Seconds(),
 		UploadsQueued:       int64(b.Queued),
 		UploadsRunning:      int64(b.Running),
-		ColdReadsWaiting:    int64(c.Waiting),
 		Tombstones:          b.Tombstones,
 		Shared:              sharedStatus(b),
 		Odd:                 b.Odd,
 		Quarantined:         b.Quarantined,
-		Cache: admin.Cache{
-			Bytes: c.Bytes, Budget: c.Budget, Chunks: int64(c.Chunks), Hits: c.Hits, Misses: c.Misses, Degraded: c.Degraded,
-			RefetchedBytes: c.Refetched, WantedBytes: c.Wanted,
-		},
 	}
 	s.Encryption = r.keys.status(b.Encrypted)
 	s.Backup = r.backupStatus()
@@ -124,7 +118,7 @@ func (r *statusReporter) statusOf(b *upload.Status, topics bool) admin.Status {
 	s.Stored = admin.Stored{SegmentBytes: b.Stored.SegmentBytes, Bytes: b.Stored.Bytes}
 	s.Compression = r.compressor.status()
 	s.Hostname, s.BrokerID = r.hostAndBroker()
-	s.Bytes["cache"] = c.Bytes
+	r.addCache(&s)
 	addAmounts(&s, b)
 	r.addDurability(&s, b)
 	if rules := r.volume.Broker(); rules != nil {
@@ -140,6 +134,17 @@ func (r *statusReporter) statusOf(b *upload.Status, topics bool) admin.Status {
 	s.Cost = costOf(r.settings.current().Prices, b.Topics, s.Shared.SavedBytes, s.Today)
 	r.health.addTo(&s, b)
 	return s
+}
+
+// addCache adds the cache's statistics, and the reads that wait for it.
+func (r *statusReporter) addCache(s *admin.Status) {
+	c := r.cache.Stats()
+	s.Cache = admin.Cache{
+		Bytes: c.Bytes, Budget: c.Budget, Chunks: int64(c.Chunks), Hits: c.Hits, Misses: c.Misses, Degraded: c.Degraded,
+		RefetchedBytes: c.Refetched, WantedBytes: c.Wanted,
+	}
+	s.Bytes["cache"] = c.Bytes
+	s.ColdReadsWaiting = int64(c.Waiting)
 }
 
 // addAmounts adds the bytes that cannot be evicted, by reason. It also adds a zero for each segment

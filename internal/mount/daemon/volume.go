@@ -38,6 +38,39 @@ func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 		settings: d.settings, cores: d.cores, root: d.dir.FD, metrics: d.metrics.Upload, log: d.log,
 		diskFull: func() bool { return d.volume.Full() }, // the volume is not open yet
 	}
+	o := d.volumeOptions()
+	var allowed bool
+	allowed, d.writes.why = d.writebackAllowed()
+	if allowed {
+		var err error
+		d.maxDirty, d.writes.why, err = dirtyCap(d.dir.FD, d.takeover, d.memory.atStart)
+		if err != nil {
+			return nil, err
+		}
+		o.Writeback = d.maxDirty > 0
+		o.DirtyCap = d.maxDirty
+	}
+	if d.takeover {
+		lock, err := inherit(d.keeper, keptLock)
+		if err != nil {
+			return nil, err
+		}
+		defer unix.Close(lock) // the volume uses a duplicate
+		o.Lock = lock
+	}
+	v, err := tier.Open(ctx, o)
+	if errors.Is(err, tier.ErrLocked) {
+		return nil, preflight.LockedError(c.Mount.Source)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", c.Mount.Source, err)
+	}
+	return v, nil
+}
+
+// volumeOptions returns the volume's options, except for the write mode and an inherited lock.
+func (d *daemon) volumeOptions() tier.Options {
+	c := d.cfg
 	o := tier.Options{
 		Root:             d.dir.FD,
 		Takeover:         d.takeover,
@@ -68,34 +101,8 @@ func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 		Metrics:          d.metrics.Tier,
 		Step:             d.step,
 	}
-	var allowed bool
-	allowed, d.writes.why = d.writebackAllowed()
-	if allowed {
-		var err error
-		d.maxDirty, d.writes.why, err = dirtyCap(d.dir.FD, d.takeover, d.memory.atStart)
-		if err != nil {
-			return nil, err
-		}
-		o.Writeback = d.maxDirty > 0
-		o.DirtyCap = d.maxDirty
-	}
-	if d.takeover {
-		lock, err := inherit(d.keeper, keptLock)
-		if err != nil {
-			return nil, err
-		}
-		defer unix.Close(lock) // the volume uses a duplicate
-		o.Lock = lock
-	}
 	setColdReadLimits(&o, c)
-	v, err := tier.Open(ctx, o)
-	if errors.Is(err, tier.ErrLocked) {
-		return nil, preflight.LockedError(c.Mount.Source)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", c.Mount.Source, err)
-	}
-	return v, nil
+	return o
 }
 
 // keepDeleted returns [tier.Options.KeepDeleted] for the settings.
