@@ -65,7 +65,6 @@ func (r *coldRead) serveClient(ctx context.Context, isLookup bool) error {
 	r.isClient = true
 	err := r.lookup(ctx)
 	if errors.Is(err, errNoLookup) {
-		r.isUrgent = false
 		return r.send(ctx)
 	}
 	if err != nil {

@@ -55,6 +55,7 @@ func (r *coldRead) awaitBytes(ctx context.Context, a *admission) error {
 		return err
 	}
 	r.isUrgent = true
+	defer func() { r.isUrgent = false }()
 	p.prefetchRound(r.tid, r.Request, r.isClient)
 	if !p.storeResponds() && !a.hasSlot() {
 		return r.try(ctx, minWait)
@@ -127,7 +128,9 @@ func (r *coldRead) awaitSend(ctx context.Context, a *admission) error {
 
 // sendMayBeLate reports whether a READ of cached bytes may be a lookup that has to wait for its send.
 func (p *Policy) sendMayBeLate(tid uint32, r Request) bool {
-	late := p.mayBeHeader(r) && p.opt.Cache.Throttled() || r.Segment.failedSendAfter(r.Off, time.Now()) != nil
+	// Every cached read comes here, so read the clock only if a send has failed.
+	isRetry := r.Segment.failedSend.Load() != nil && r.Segment.failedSendAfter(r.Off, time.Now()) != nil
+	late := isRetry || p.mayBeHeader(r) && p.opt.Cache.Throttled()
 	return late && p.threads.roleOf(tid) != networkThread
 }
 

@@ -112,10 +112,19 @@ func (r *coldRead) sendBudget(repeated bool, now time.Time) time.Duration {
 	return p.sendTimeout()
 }
 
+// recentFailedSend returns the failed send that a client may still retry, or nil.
+func (s *Segment) recentFailedSend(now time.Time) *failure {
+	f := s.failedSend.Load()
+	if f == nil || now.Sub(f.at) > retryWithin {
+		return nil
+	}
+	return f
+}
+
 // failedSendAfter returns the send that a lookup at off may be retrying, or nil.
 func (s *Segment) failedSendAfter(off int64, now time.Time) *failure {
-	f := s.failedSend.Load()
-	if f == nil || now.Sub(f.at) > retryWithin || f.off+f.size <= off || f.off-off > largestSend {
+	f := s.recentFailedSend(now)
+	if f == nil || f.off+f.size <= off || f.off-off > largestSend {
 		return nil
 	}
 	return f
@@ -123,8 +132,8 @@ func (s *Segment) failedSendAfter(off int64, now time.Time) *failure {
 
 // earlierSend returns the recently failed send for whose remainder the READ is, or nil.
 func (r *coldRead) earlierSend(now time.Time) *failure {
-	f := r.Segment.failedSend.Load()
-	if f == nil || now.Sub(f.at) > retryWithin || r.Off >= f.off+usualSend || r.Off+int64(len(r.Buf)) <= f.off {
+	f := r.Segment.recentFailedSend(now)
+	if f == nil || r.Off >= f.off+usualSend || r.Off+int64(len(r.Buf)) <= f.off {
 		return nil
 	}
 	return f
