@@ -30,7 +30,7 @@ const (
 	probeInterval    = time.Millisecond // time between two probes
 )
 
-// probeInexact probes the inexact nodes every lookupSettleTime until quit is closed. ask
+// probeInexact probes the inexact nodes every lookupSettleTime until quit is closed. query
 // invalidates a node's attributes in the kernel. It is called with no lock held, and never from a
 // request handler.
 func (f *fileSystem) probeInexact(quit <-chan struct{}, query func(node uint64) fuse.Status) {

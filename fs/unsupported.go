@@ -12,7 +12,7 @@ import (
 // Unsupported requests fail with a specific error number. They never fail with ENOSYS, after which
 // the kernel would stop sending the operation.
 
-// Ioctl refuses all calls with ENOTTY, the usual answer for a file. Programs call it to find out
+// Ioctl refuses all calls with ENOTTY, the usual error for a file. Programs call it to find out
 // whether a file is a terminal.
 func (f *fileSystem) Ioctl(_ <-chan struct{}, _ *fuse.IoctlIn, _ []byte, _ *fuse.IoctlOut, _ []byte) fuse.Status {
 	defer f.recordRequest(metrics.OpIoctl, time.Now())

@@ -122,7 +122,7 @@ func (s Subject) CheckFaults(t *testing.T, more ...Row) {
 	elsewhere := Start(t, s.Server)
 	t.Cleanup(func() { // runs after the parallel subtests
 		if n := elsewhere.Connections(); n > 0 {
-			t.Errorf("%d connections to where an answer pointed", n)
+			t.Errorf("%d connections to the target of a redirect", n)
 		}
 	})
 	direct := s.Open(t, s.Server)
@@ -295,7 +295,7 @@ func (m *faultCase) checkEffect(key string, happened bool) {
 func (s Subject) CheckConditionalPut(t *testing.T, taken http.HandlerFunc) {
 	p := Start(t, s.Server)
 	absent := objstore.PutOptions{IfAbsent: true}
-	t.Run("lost_answer_on_a_taken_key", func(t *testing.T) {
+	t.Run("lost_response_on_an_existing_key", func(t *testing.T) {
 		st := s.Open(t, p.URL)
 		if err := st.Put(t.Context(), "taken", objstore.BytesBody([]byte("1")), absent); err != nil {
 			t.Fatal(err)

@@ -108,7 +108,7 @@ func (e *faulty) transfer(ctx context.Context, n int64) error {
 
 func (e *faulty) respond(call string) error {
 	if e.chance(e.w.Lost) {
-		return fmt.Errorf("%s: %w: the answer was lost", call, objstore.ErrTransient)
+		return fmt.Errorf("%s: %w: the response was lost", call, objstore.ErrTransient)
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ var cancelCases = []testCase{
 	{"cancel_put_at_the_start", func(t *testing.T, s objstore.Store) { cancelPut(t, s, 0) }},
 	{"cancel_put_half_way", func(t *testing.T, s objstore.Store) { cancelPut(t, s, cancelSize/2) }},
 	{"cancel_put_near_the_end", func(t *testing.T, s objstore.Store) { cancelPut(t, s, cancelSize-64<<10) }},
-	{"cancel_put_that_goes_on", func(t *testing.T, s objstore.Store) { cancelPutSourceContinues(t, s, cancelSize/2) }},
+	{"cancel_put_whose_source_continues", func(t *testing.T, s objstore.Store) { cancelPutSourceContinues(t, s, cancelSize/2) }},
 	{"cancel_put_at_the_last_byte", func(t *testing.T, s objstore.Store) { cancelPutSourceContinues(t, s, cancelSize-1) }},
 	{"cancel_put_keeps_old", func(t *testing.T, s objstore.Store) {
 		mustPut(t, s, "d/k", data(9, 500))

@@ -48,7 +48,7 @@ var deleteCases = []testCase{
 			t.Fatalf("something was deleted: %q", keys)
 		}
 	}},
-	{"delete_beside_puts", deleteDuringPuts},
+	{"delete_during_puts", deleteDuringPuts},
 	{"delete_keeps_neighbours", func(t *testing.T, s objstore.Store) {
 		keep := []string{"d/k.index", "d/kk", "d/j", "d2/k", "dd/k/x"}
 		for _, key := range append([]string{"d/k"}, keep...) {

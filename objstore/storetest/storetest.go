@@ -32,7 +32,7 @@ func Run(t *testing.T, name string, open Open) { run(t, name, open, nil) }
 
 // heavy lists the cases that take most of the suite's time, because of large bodies or many
 // requests.
-var heavy = []string{"put_17_mib_streamed", "1010_keys", "delete_beside_puts", "if_absent_other_large", "if_absent_same", "delete_the_same_at_once"}
+var heavy = []string{"put_17_mib_streamed", "1010_keys", "delete_during_puts", "if_absent_other_large", "if_absent_same", "delete_the_same_at_once"}
 
 // RunLight is like Run, but skips the slowest cases. Use it for additional server variants of a
 // backend that Run has tested.

@@ -50,7 +50,7 @@ func TestLimit(t *testing.T) {
 		}
 		synctest.Wait()
 		if len(started) > 0 {
-			t.Error("a test that exceeds the limit runs beside another")
+			t.Error("a test that exceeds the limit runs together with another")
 		}
 		parent.end()
 		<-started

@@ -32,7 +32,7 @@ type Config struct {
 	Idempotent bool
 }
 
-// Request is one that a server answers. Those that change a topic must not run in parallel with
+// Request is a request to a server. Those that change a topic must not run in parallel with
 // others that do.
 type Request struct {
 	ID int
@@ -41,7 +41,7 @@ type Request struct {
 	//	create    make the topic
 	//	add       make the topic with the lowest unused number, and return that as Reply.Topic
 	//	send      append Count messages in batches of Batch, flushed together
-	//	poll      read from Offset until Count messages are there or one poll answers with none
+	//	poll      read from Offset until Count messages are there or one poll returns none
 	//	consume   read Count messages after the consumer's stored offset, and store the last one's
 	//	retain    delete the oldest segments, all but Count
 	//	purge     delete all messages
@@ -65,7 +65,7 @@ type Request struct {
 	Batches []int
 }
 
-// Reply is the answer to a request.
+// Reply is the response to a request.
 type Reply struct {
 	ID    int
 	Topic int

@@ -102,7 +102,7 @@ func verify(data []byte, life, from uint64, size int) (covered int64, next uint6
 
 // headerAt reads the header of the batch at pos.
 func headerAt(r io.ReaderAt, pos, size int64) (b segment.Batch, err error) {
-	stop := fmt.Errorf("one is enough")
+	stop := fmt.Errorf("stop after the first batch")
 	err = segment.Headers(r, pos, size, segment.Iggy, func(found segment.Batch) error {
 		b = found
 		return stop

@@ -82,7 +82,7 @@ type completions struct {
 	results    []byte
 }
 
-// newRing makes a ring, which lives as long as the process.
+// newRing creates a ring, which is never closed.
 func newRing() (*ring, error) {
 	var p ringParams
 	fd, _, errno := unix.Syscall(unix.SYS_IO_URING_SETUP, ringEntries, uintptr(unsafe.Pointer(&p)), 0)

@@ -143,7 +143,7 @@ func (s *server) do(r Request, reply *Reply) error {
 		s.mu.Unlock()
 		return errors.Join(p.remove(), s.saveTopics())
 	}
-	return fmt.Errorf("nobody knows how to %q", r.Do)
+	return fmt.Errorf("unknown request %q", r.Do)
 }
 
 // start makes the directories, loads the topics and says in a file that the server serves.
@@ -277,7 +277,7 @@ func (s *server) saveTopics() error {
 	return replaceFile(filepath.Join(s.Dir, "metadata"), "snapshot.bin", b)
 }
 
-// replaceFile writes a file beside another one, syncs it, and renames it over that.
+// replaceFile writes a temporary file, syncs it, and renames it over the original.
 func replaceFile(dir, name string, content []byte) error {
 	temp := filepath.Join(dir, name+".tmp")
 	f, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)

@@ -95,7 +95,7 @@ func (d *Disk) Expect(ctx context.Context, format string, into ...any) error {
 		_, err = fmt.Sscanf(line, format, into...)
 	}
 	if err != nil {
-		return fmt.Errorf("the disk should say %q, it says %q: %w", format, line, err)
+		return fmt.Errorf("want the response %q from the disk, got %q: %w", format, line, err)
 	}
 	return nil
 }
@@ -188,7 +188,7 @@ func configureFree(config *unix.LoopConfig) (*os.File, error) {
 func passes(n int, direct bool, device *os.File) error {
 	is, err := os.ReadFile(fmt.Sprintf("/sys/block/loop%d/loop/dio", n))
 	if err == nil && direct && string(is) != "1\n" {
-		err = errors.New("the kernel does no direct I/O on it")
+		err = errors.New("the loop device does not use direct I/O")
 	}
 	if err != nil {
 		return errors.Join(err, device.Close())

@@ -27,7 +27,7 @@ func (b *slowBody) Read(buf []byte) (int, error) {
 }
 
 // errTruncated is the error of a truncated body.
-var errTruncated = errors.New("cut")
+var errTruncated = errors.New("the body was truncated")
 
 // truncatedBody fails after a number of bytes.
 type truncatedBody struct {

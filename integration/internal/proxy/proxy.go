@@ -55,8 +55,8 @@ const (
 )
 
 var names = map[Mode]string{
-	Pass: "pass", Refuse: "refuse", Hang: "hang", SlowDown: "503", Slow: "slow", Truncate: "cut", LostResponse: "lost answer",
-	OtherRange: "other range", ShortResponse: "short answer",
+	Pass: "pass", Refuse: "refuse", Hang: "hang", SlowDown: "503", Slow: "slow", Truncate: "truncate", LostResponse: "lost response",
+	OtherRange: "other range", ShortResponse: "short response",
 }
 
 // String is a short name.
@@ -227,7 +227,7 @@ func (p *Proxy) Set(ctx context.Context, m Mode) error {
 		select {
 		case <-e.idle:
 		case <-ctx.Done():
-			return fmt.Errorf("requests are still under way: %w", context.Cause(ctx))
+			return fmt.Errorf("requests are still in flight: %w", context.Cause(ctx))
 		}
 	}
 	return nil

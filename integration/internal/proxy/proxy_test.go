@@ -212,12 +212,12 @@ func TestHang(t *testing.T) {
 	}
 	select {
 	case err := <-hung:
-		t.Errorf("what hung was answered: %v", err)
+		t.Errorf("the hung request got a response: %v", err)
 	default:
 	}
 	w.set(Refuse) // ends the connection
 	if err := <-hung; err == nil {
-		t.Error("what hung was answered")
+		t.Error("the hung request got a response")
 	}
 	if len(w.in(Hang, 0)) == 0 || w.has("/a") {
 		t.Errorf("requests: %v", w.p.Requests())
@@ -243,7 +243,7 @@ func TestSetWaits(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	if err := w.p.Set(ctx, SlowDown); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("Set while a request is under way: %v", err)
+		t.Errorf("Set while a request is in flight: %v", err)
 	}
 	close(w.gate)
 	w.set(SlowDown)

@@ -36,7 +36,7 @@ func ReadReferenced(backingDir string) (Referenced, error) {
 		}
 		prefix, ok := prefixes[rec.Incarnation.String()]
 		if !ok {
-			return fmt.Errorf("%s names incarnation %s, which nothing explains", path, rec.Incarnation)
+			return fmt.Errorf("%s refers to the unknown incarnation %s", path, rec.Incarnation)
 		}
 		n.Live[fmt.Sprintf("%s/%020d-%s", prefix, rec.Start, rec.UploadID)] = path
 		return nil

@@ -21,7 +21,7 @@ type Plan struct {
 	// Shift is the constant, from 1 to [MaxShift], that this attach adds to bits 48 to 62 of the
 	// producer ids. It applies on top of the shift under which the source serves a segment.
 	Shift uint16 `json:"shift"`
-	// Until is the time at which the logs were cut, or zero. [Partition.End] already reflects it.
+	// Until is the time at which the logs were truncated, or zero. [Partition.End] reflects it.
 	Until time.Time `json:"until,omitzero"`
 	// Selection contains the flags that selected and named the topics, in a canonical form. A
 	// repeated one-step attach finds its earlier plan by it.

@@ -91,7 +91,7 @@ func (t *recoveryTester) record(read int, err error) (done bool) {
 	case err == nil, errors.Is(err, errNoSamples):
 		t.failed, done = false, err == nil
 		t.risks.clear(recoveryFails)
-	case errors.Is(err, check.ErrNotChecked): // a reported failure stands
+	case errors.Is(err, check.ErrNotChecked): // a reported failure remains
 		t.failed = t.risks.has(recoveryFails)
 		done = true
 		result.Why = strings.Replace(result.Why, check.ErrNotChecked.Error()+": ", "", 1)

@@ -84,26 +84,26 @@ func replicasDiverged(m mount) finding {
 func (m mount) divergenceCause(d admin.Diverged) string {
 	const copied = "segment.bytes differs between brokers or changed while one was down, " +
 		"or Kafka copied a replica after DeleteRecords or a change of segment.bytes"
-	who := "the replicas differ"
+	subject := "the replicas differ"
 	why := "segment.jitter.ms is set, " + copied
 	switch cause := redundancy.Cause(d.Cause); {
 	case cause == redundancy.Jitter:
-		who = "every replica differs"
+		subject = "every replica differs"
 		why = "segment.jitter.ms is set"
 	case cause == redundancy.Replica && d.Volume == m.VolumeName:
-		who = "this broker's replica differs"
+		subject = "this broker's replica differs"
 		why = copied
 	case cause == redundancy.Replica && d.Volume != "":
-		who = "the replica on volume " + d.Volume + " differs"
+		subject = "the replica on volume " + d.Volume + " differs"
 		why = copied
 	case cause == redundancy.Replica:
-		who = "another broker's replica differs"
+		subject = "another broker's replica differs"
 		why = copied
 	}
 	if m.Layout != string(layout.Kafka) {
-		return who
+		return subject
 	}
-	return who + ", probably because " + why
+	return subject + ", probably because " + why
 }
 
 // silentAfter is how long a volume must be silent before it is a problem. Restarts, upgrades and

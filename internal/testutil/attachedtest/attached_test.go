@@ -217,7 +217,7 @@ func TestRepairKeepsTheShift(t *testing.T) {
 
 func TestSeedKeepsTheShift(t *testing.T) {
 	eachTarget(t, func(w *world, first *broker, name string) {
-		b := w.broker("planted", first.cluster)
+		b := w.broker("seeded", first.cluster)
 		b.start()
 		found, err := replica.Find(w.Context(), replica.Options{
 			Volume: b.Parts(), Store: w.store, Prefix: prefix, SharePrefix: prefix, TopicIDs: map[string]string{name[:1]: newID},

@@ -268,7 +268,7 @@ func (b *broker) restore() (restored bool, err error) {
 
 // The volume that deleted the topic does not get it back, even before its next manifest. A volume
 // that died before the deletion does, unless the cluster state rules out that the topic has moved
-// to c. plant refuses it in any case.
+// to c. Seeding refuses it in any case.
 func TestRestoreAndSeedLeaveItDeleted(t *testing.T) {
 	eachMode(t, func(t *testing.T, w *world) {
 		all := w.replicas("a", "b")
@@ -282,7 +282,7 @@ func TestRestoreAndSeedLeaveItDeleted(t *testing.T) {
 			found, err := replica.Find(t.Context(), replica.Options{Volume: c.volume.Parts(), Store: w.store, Prefix: prefix, SharePrefix: prefix, TopicIDs: ids}, []string{partition})
 			w.must(err)
 			if found[0].Refused == "" {
-				t.Errorf("plant with the ids %v accepts the deleted topic", ids)
+				t.Errorf("seeding with the ids %v accepts the deleted topic", ids)
 			}
 		}
 		all[0].kill()

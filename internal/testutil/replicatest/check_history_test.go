@@ -100,7 +100,7 @@ func TestCheckFindsGaps(t *testing.T) {
 	})
 }
 
-// A copied disk runs beside its original, with the same node id and directory id.
+// A copied disk runs at the same time as its original, with the same node id and directory id.
 func TestCheckFindsConflict(t *testing.T) {
 	store := sim.New(sim.Options{})
 	a, twin := newChecked(t, store, "a"), newChecked(t, store, "a2")

@@ -110,7 +110,7 @@ func action(r *http.Request, key string) (name string, setting bool) {
 	return "s3:GetObject", false
 }
 
-// ServeHTTP answers one request.
+// ServeHTTP serves one request.
 func (m *Memory) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if m.kind.refusesBody(w, r) {
 		return
@@ -202,7 +202,7 @@ func (m *Memory) put(w http.ResponseWriter, r *http.Request, key string, body []
 	}
 }
 
-// send answers a GET or a HEAD.
+// send responds to a GET or a HEAD.
 func (o *object) send(w http.ResponseWriter, r *http.Request) {
 	if len(o.body) == 0 && r.Header.Get("Range") != "" {
 		badRange.send(w)

@@ -57,7 +57,7 @@ func Run(dir string) (*Server, error) {
 	return s, s.Restart()
 }
 
-// Restart starts a stopped server again on its port, and returns when it answers.
+// Restart starts a stopped server again on its port, and returns when it responds.
 func (s *Server) Restart() error {
 	if s.process != nil {
 		return errors.New("the S3 server is running")
