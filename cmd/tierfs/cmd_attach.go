@@ -13,9 +13,9 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
+	"github.com/tierfs/tierfs/internal/cli/storectl"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/mount/control"
-	"github.com/tierfs/tierfs/internal/recovery/attach"
 )
 
 const attachHelp = `Attach makes topics in a store topics of a running Kafka cluster, with their offsets, timestamps,
@@ -45,13 +45,12 @@ const attachExample = `  # Show what would be attached
 
 // attachRequest has the arguments and flags of `tierfs attach`.
 type attachRequest struct {
-	attach.Options
+	storectl.Attach
+	p        *program
 	settings *settingFlags
-	mounts   []string
 
 	planFile                                   string
 	generate, execute, discard, dryRun, asJSON bool
-	targetStores                               []string
 	topicIDs, renames, topicConfigs            []string
 }
 
@@ -60,7 +59,7 @@ var planningFlags = strings.Fields("from store cluster topic topic-id rename unt
 	"accept-loss accept-retention skip-groups skip-acls")
 
 func (p *program) attachCommand() *cobra.Command {
-	var r attachRequest
+	r := attachRequest{p: p}
 	cmd := &cobra.Command{
 		Use:               "attach {--from STORE --bootstrap-server HOST:PORT | --plan FILE} [MOUNTPOINT...]",
 		Short:             "Make topics in a store topics of a running Kafka cluster",
@@ -73,12 +72,14 @@ func (p *program) attachCommand() *cobra.Command {
 	hideUnusedFlags(cmd, "store")
 	r.addFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		r.mounts = args
+		r.Mountpoints = args
+		r.RunDir = p.runDir
+		r.SettingsOf = r.settingsOf
 		if err := r.parse(cmd.Flags()); err != nil {
 			return exitcode.Usage(err)
 		}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
-			err := p.attach(ctx, &r)
+			err := r.attach(ctx)
 			if errors.Is(err, context.Canceled) && ctx.Err() != nil {
 				return errors.New("interrupted; run the command again to continue")
 			}
@@ -108,7 +109,7 @@ func (r *attachRequest) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&r.planFile, "plan", "", "the `FILE` with a plan; without --generate, --execute and --discard, prepare its directories in each MOUNTPOINT")
 	f.BoolVar(&r.execute, "execute", false, "create the topics of a plan that is prepared on all its brokers")
 	f.BoolVar(&r.discard, "discard", false, "remove the directories of a plan that no broker has opened from each MOUNTPOINT")
-	f.StringArrayVar(&r.targetStores, "target-store", nil, "without MOUNTPOINT: the `STORE` of the target's mounts, if it is not that of --from; can be repeated")
+	f.StringArrayVar(&r.TargetStores, "target-store", nil, "without MOUNTPOINT: the `STORE` of the target's mounts, if it is not that of --from; can be repeated")
 	f.BoolVar(&r.asJSON, "json", false, "print the result as JSON; the plan's summary goes to standard error")
 }
 
@@ -121,11 +122,7 @@ func (r *attachRequest) parse(f *pflag.FlagSet) (err error) {
 	if err != nil {
 		return err
 	}
-	for _, value := range r.topicIDs {
-		if topic, _, _ := strings.Cut(value, "="); !strings.HasPrefix(value, "@") {
-			r.NamedIDs = append(r.NamedIDs, topic)
-		}
-	}
+	r.NamedIDs = kafkaconf.NamedTopics(r.topicIDs)
 	r.Rename, err = pairs("--rename", "OLD=NEW", r.renames)
 	if err != nil {
 		return err
@@ -163,7 +160,7 @@ func (r *attachRequest) checkUsage(f *pflag.FlagSet) error {
 		})
 		return others
 	}
-	switch hasMounts := len(r.mounts) > 0; {
+	switch hasMounts := len(r.Mountpoints) > 0; {
 	case r.planFile == "" && (r.execute || r.discard):
 		return errors.New("--execute and --discard need --plan FILE")
 	case hasMounts && (r.generate || r.execute):

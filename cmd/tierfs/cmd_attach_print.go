@@ -18,11 +18,11 @@ import (
 )
 
 // textOutput returns where text goes: to standard error if standard output has JSON.
-func (r *attachRequest) textOutput(p *program) io.Writer {
+func (r *attachRequest) textOutput() io.Writer {
 	if r.asJSON || r.generate && r.planFile == "" {
-		return p.stderr
+		return r.p.stderr
 	}
-	return p.stdout
+	return r.p.stdout
 }
 
 func quantity(n int, noun string) string { return human.Quantity(int64(n), noun) }
@@ -117,8 +117,8 @@ func printFailed(w io.Writer, lacking []string, problems []attach.Problem) error
 }
 
 // printAttached prints the outcome, and returns an error unless it is complete.
-func (p *program) printAttached(r *attachRequest, report *attach.Report) error {
-	w := r.textOutput(p)
+func (r *attachRequest) printAttached(report *attach.Report) error {
+	w := r.textOutput()
 	for _, t := range report.Topics {
 		printDifferences(w, t.Name, t.Partitions)
 	}
@@ -146,7 +146,7 @@ func (p *program) printAttached(r *attachRequest, report *attach.Report) error {
 		fmt.Fprintf(w, "to give up the topics that do not exist, run on each broker: tierfs attach --plan %s --discard MOUNTPOINT\n", text.ShellQuote(r.planFile))
 	}
 	if r.asJSON {
-		err = errors.Join(err, printJSON(p.stdout, report))
+		err = errors.Join(err, printJSON(r.p.stdout, report))
 	}
 	return err
 }
@@ -188,8 +188,8 @@ func brokerList(nodes []int32) string {
 }
 
 // printPrepared prints what the mounts have prepared, and the command that creates the topics.
-func (p *program) printPrepared(r *attachRequest, plan *attachplan.Plan, mounts []attach.Mount, results []attach.MountResult) error {
-	w := r.textOutput(p)
+func (r *attachRequest) printPrepared(plan *attachplan.Plan, mounts []attach.Mount, results []attach.MountResult) error {
+	w := r.textOutput()
 	others := plan.Nodes()
 	for _, m := range results {
 		fmt.Fprintf(w, "%s: prepared %s for broker %d\n", m.Mountpoint, quantity(len(m.Partitions), "partition"), m.Node)
@@ -211,7 +211,7 @@ func (p *program) printPrepared(r *attachRequest, plan *attachplan.Plan, mounts 
 	fmt.Fprintln(w, "if a broker restarts before the plan is executed, its directories are removed, and must be prepared again")
 	fmt.Fprintf(w, "next%s: %s\n", when(len(others) > 0, ", once the plan is also prepared on "+brokerList(others)), next)
 	if r.asJSON {
-		return printJSON(p.stdout, attachedMounts{results, next})
+		return printJSON(r.p.stdout, attachedMounts{results, next})
 	}
 	return nil
 }
@@ -222,7 +222,7 @@ type attachedMounts struct {
 	Next   string               `json:"next,omitempty"` // the command that executes the plan
 }
 
-func (p *program) printDiscarded(r *attachRequest, results []attach.MountResult) error {
+func (r *attachRequest) printDiscarded(results []attach.MountResult) error {
 	for _, m := range results {
 		removed, opened := 0, 0
 		for _, one := range m.Partitions {
@@ -232,11 +232,11 @@ func (p *program) printDiscarded(r *attachRequest, results []attach.MountResult)
 				removed++
 			}
 		}
-		fmt.Fprintf(r.textOutput(p), "%s: removed %s%s\n", m.Mountpoint, quantity(removed, "unused partition"),
+		fmt.Fprintf(r.textOutput(), "%s: removed %s%s\n", m.Mountpoint, quantity(removed, "unused partition"),
 			when(opened > 0, fmt.Sprintf(", and kept %d that the broker has opened", opened)))
 	}
 	if r.asJSON {
-		return printJSON(p.stdout, attachedMounts{Mounts: results})
+		return printJSON(r.p.stdout, attachedMounts{Mounts: results})
 	}
 	return nil
 }

@@ -32,13 +32,14 @@ import (
 // gcRequest holds the arguments of `tierfs gc`.
 type gcRequest struct {
 	gc.Target
+	p    *program
 	yes  bool
 	gone string    // the volume's name again, as the operator's confirmation
 	in   io.Reader // supplies the confirmation if gone is empty
 }
 
 func (p *program) gcCommand() *cobra.Command {
-	what := gcRequest{in: os.Stdin}
+	what := gcRequest{p: p, in: os.Stdin}
 	cmd := &cobra.Command{
 		Use:   "gc --from STORE [VOLUME]",
 		Short: "Delete the objects of a decommissioned broker or a restore drill from a store",
@@ -79,9 +80,9 @@ old, you must confirm its name at the prompt or with --volume-is-gone. See docs/
 			return storeconn.With(ctx, c, storeconn.NoVolume, func(s objstore.Store, location string) error {
 				o := gc.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}
 				if what.Volume == "" {
-					return p.gcList(ctx, o, location)
+					return what.list(ctx, o, location)
 				}
-				return p.gc(ctx, o, location, what)
+				return what.remove(ctx, o, location)
 			})
 		})
 	}
@@ -106,9 +107,9 @@ func (r *gcRequest) setVolume(args []string) error {
 	return nil
 }
 
-// gcProgress makes the options show a progress bar, and returns it.
-func (p *program) gcProgress(o *gc.Options) *progressbar.ProgressBar {
-	bar := p.progress("reading", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
+// showSteps makes the options show a progress bar, and returns it.
+func (r *gcRequest) showSteps(o *gc.Options) *progressbar.ProgressBar {
+	bar := r.p.progress("reading", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
 	o.Progress = func(step string, done, total int64) {
 		bar.Describe(step)
 		showProgress(bar, done, max(total, done+1))
@@ -116,8 +117,8 @@ func (p *program) gcProgress(o *gc.Options) *progressbar.ProgressBar {
 	return bar
 }
 
-func (p *program) gcList(ctx context.Context, o gc.Options, location string) error {
-	bar := p.gcProgress(&o)
+func (r *gcRequest) list(ctx context.Context, o gc.Options, location string) error {
+	bar := r.showSteps(&o)
 	volumes, err := gc.List(ctx, o)
 	if err = errors.Join(err, bar.Clear()); err != nil {
 		return err
@@ -125,8 +126,8 @@ func (p *program) gcList(ctx context.Context, o gc.Options, location string) err
 	if len(volumes) == 0 {
 		return catalog.NoVolumesError(location, o.Prefix)
 	}
-	fmt.Fprintf(p.stdout, "store: %s\n", location)
-	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
+	fmt.Fprintf(r.p.stdout, "store: %s\n", location)
+	table := tabwriter.NewWriter(r.p.stdout, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "VOLUME\tNODE\tLAST SEEN\tSEGMENTS\tSIZE\tSTATE\tPINS\tCLONE")
 	for _, v := range volumes {
 		pins, clone := human.Size(v.Pinned), "no"
@@ -141,78 +142,47 @@ func (p *program) gcList(ctx context.Context, o gc.Options, location string) err
 	err = table.Flush()
 	for _, v := range volumes {
 		if v.Earlier {
-			fmt.Fprintf(p.stdout, "An earlier disk has left objects under the name %s, and pins %s: `tierfs gc --from STORE --earlier %[1]s` shows them.\n", v.Name, human.Size(v.PinnedEarlier))
+			fmt.Fprintf(r.p.stdout, "An earlier disk has left objects under the name %s, and pins %s: `tierfs gc --from STORE --earlier %[1]s` shows them.\n", v.Name, human.Size(v.PinnedEarlier))
 		}
 	}
 	return err
 }
 
-// gc shows the objects of a volume, and deletes them if the request has --yes.
-func (p *program) gc(ctx context.Context, o gc.Options, location string, what gcRequest) error {
-	o.Waiting = p.gcWaiting
-	bar := p.gcProgress(&o)
-	plan, err := gc.Prepare(ctx, o, what.Target)
-	err = errors.Join(err, bar.Clear())
-	switch {
-	case errors.Is(err, gc.ErrNothingToRemove):
-		return fmt.Errorf("%s: %w; `tierfs gc --from STORE` lists the volumes", location, err)
-	case err != nil:
-		return err
-	case plan.Refusal != nil:
-		return fmt.Errorf("%s: %s; nothing is deleted: %w", location, gcSummary(plan), plan.Refusal)
+// remove shows the objects of the volume, and deletes them if the request has --yes.
+func (r *gcRequest) remove(ctx context.Context, o gc.Options, location string) error {
+	o.Waiting = r.printWaiting
+	bar := r.showSteps(&o)
+	show := func(plan *gc.Plan) {
+		_ = bar.Clear() // an error means that the terminal is gone
+		fmt.Fprintf(r.p.stdout, "store: %s\n", location)
+		printGCPlan(r.p.stdout, plan)
 	}
-	fmt.Fprintf(p.stdout, "store: %s\n", location)
-	printGCPlan(p.stdout, plan)
-	if !what.yes {
-		fmt.Fprintln(p.stdout, "nothing was deleted: add --yes to delete these objects")
+	plan, shared, err := gc.Remove(ctx, o, gc.Request{Target: r.Target, Location: location, Delete: r.yes, Show: show, ConfirmGone: r.confirmGone})
+	if err = errors.Join(err, bar.Clear()); err != nil {
+		return err
+	}
+	if !r.yes {
+		fmt.Fprintln(r.p.stdout, "nothing was deleted: add --yes to delete these objects")
 		return nil
 	}
-	if plan.State != gc.Gone && what.gone == "" {
-		if err := p.confirmGone(what); err != nil {
-			return err
-		}
-	}
-	shared, err := plan.Run(ctx)
-	if err = errors.Join(err, bar.Clear()); err != nil {
-		return fmt.Errorf("%s is not completely deleted: %w", gcSubject(plan), err)
-	}
-	fmt.Fprintf(p.stdout, "%s is deleted: %s, %s, and %s\n",
-		gcSubject(plan), human.Quantity(plan.Objects, "object"), human.Size(plan.Bytes), human.Quantity(int64(shared), "shared segment"))
+	fmt.Fprintf(r.p.stdout, "%s is deleted: %s, %s, and %s\n",
+		plan.Subject(), human.Quantity(plan.Objects, "object"), human.Size(plan.Bytes), human.Quantity(int64(shared), "shared segment"))
 	return nil
 }
 
-// gcWaiting explains a wait before the deletion of shared uploads.
-func (p *program) gcWaiting(uploads int, until time.Time) {
-	fmt.Fprintf(p.stderr, "No other volume references %s. Another volume may be about to add a reference, so "+
+// printWaiting explains a wait before the deletion of shared uploads.
+func (r *gcRequest) printWaiting(uploads int, until time.Time) {
+	fmt.Fprintf(r.p.stderr, "No other volume references %s. Another volume may be about to add a reference, so "+
 		"gc waits twice for %.0f minutes; this wait ends at %s.\nInterrupting gc does not "+
 		"undo the deletion: the segments stay pending deletion, and the same command finishes it.\n",
 		human.Quantity(int64(uploads), "shared segment"), share.DefaultWait.Minutes(), until.Format(time.TimeOnly))
-}
-
-func gcSubject(plan *gc.Plan) string {
-	switch {
-	case plan.Earlier:
-		return "the earlier volume " + plan.Volume
-	case plan.Clone:
-		return "the clone " + plan.Volume
-	}
-	return "volume " + plan.Volume
-}
-
-func gcSummary(plan *gc.Plan) string {
-	text := fmt.Sprintf("%s (%s): %s, %s, last written %s", gcSubject(plan), cmp.Or(plan.Broker, "unknown broker"),
-		human.Quantity(plan.Objects, "object"), human.Size(plan.Bytes), ago(plan.Seen))
-	if plan.References > 0 {
-		text += fmt.Sprintf(", and references to %s", human.Quantity(plan.References, "shared object"))
-	}
-	return text
 }
 
 // maxForeignKeys is how many keys of foreign objects a plan shows.
 const maxForeignKeys = 5
 
 func printGCPlan(w io.Writer, plan *gc.Plan) {
-	fmt.Fprintf(w, "%s; %s\n", gcSummary(plan), plan.State)
+	fmt.Fprintf(w, "%s; %s\n", plan.Summary(), plan.State)
 	if plan.SharedSegments > 0 {
 		fmt.Fprintf(w, "no other volume references %s of the shared segments, %s\n", humanize.Comma(plan.SharedSegments), human.Size(plan.SharedBytes))
 	}
@@ -250,16 +220,19 @@ func topicIDSuffix(id string) string {
 }
 
 // confirmGone asks the operator to confirm that the volume's disk is permanently gone, which the
-// store cannot tell.
-func (p *program) confirmGone(what gcRequest) error {
-	fmt.Fprintf(p.stderr, "The store cannot tell whether the volume's disk is permanently gone.\nTo delete the volume's objects, type its name (%s): ", what.Volume)
-	line, err := bufio.NewReader(what.in).ReadString('\n')
+// store cannot tell. It does not ask after --volume-is-gone.
+func (r *gcRequest) confirmGone() error {
+	if r.gone != "" {
+		return nil
+	}
+	fmt.Fprintf(r.p.stderr, "The store cannot tell whether the volume's disk is permanently gone.\nTo delete the volume's objects, type its name (%s): ", r.Volume)
+	line, err := bufio.NewReader(r.in).ReadString('\n')
 	if err != nil && err != io.EOF {
 		return err
 	}
-	if strings.TrimSpace(line) != what.Volume {
+	if strings.TrimSpace(line) != r.Volume {
 		return exitcode.Usage(fmt.Errorf("the volume's name was not typed, so nothing was deleted; if "+
-			"its disk and machine are permanently gone, add --volume-is-gone %s", what.Volume))
+			"its disk and machine are permanently gone, add --volume-is-gone %s", r.Volume))
 	}
 	return nil
 }

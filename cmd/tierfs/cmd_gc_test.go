@@ -202,7 +202,7 @@ func TestFromDisagrees(t *testing.T) {
 // The message of a wait says how long the deletion takes, and that an interruption does not undo it.
 func TestGCWaiting(t *testing.T) {
 	var out strings.Builder
-	(&program{stderr: &out}).gcWaiting(1, time.Time{})
+	(&gcRequest{p: &program{stderr: &out}}).printWaiting(1, time.Time{})
 	for _, words := range []string{"1 shared segment.", "twice for 10 minutes", "does not undo"} {
 		if !strings.Contains(out.String(), words) {
 			t.Errorf("%q is not in %s", words, &out)

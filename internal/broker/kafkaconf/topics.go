@@ -31,6 +31,17 @@ func ReadTopics(values []string) (ids, onlyInSync map[string]string, err error) 
 	return t.ids, t.onlyInSync, nil
 }
 
+// NamedTopics returns the topics that the values of --topic-id name themselves, and not in a file.
+func NamedTopics(values []string) (topics []string) {
+	for _, value := range values {
+		if !strings.HasPrefix(value, "@") {
+			topic, _, _ := strings.Cut(value, "=")
+			topics = append(topics, topic)
+		}
+	}
+	return topics
+}
+
 type topicList struct{ ids, onlyInSync map[string]string }
 
 func (t topicList) addID(topic, id string) error {

@@ -1,0 +1,78 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"path/filepath"
+	"text/tabwriter"
+
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/base/text"
+	"github.com/tierfs/tierfs/internal/cli/storectl"
+	"github.com/tierfs/tierfs/internal/recovery/restore"
+	"github.com/tierfs/tierfs/internal/store/keystore"
+)
+
+func printNotes(w io.Writer, notes ...string) {
+	for _, note := range notes {
+		fmt.Fprintln(w, "note: "+note)
+	}
+}
+
+// mountIdentity returns the encryption flags for the mount that follows a restore, each with a
+// leading space, and a note if the restore's identity is not enough for that mount.
+func mountIdentity(e config.Encryption, keys keystore.Status) (flags string, notes []string) {
+	switch {
+	case keys.Problem != nil:
+		return " --encryption-identity-file IDENTITY", []string{"a mount with this identity cannot upload, which is normal for a recovery key; " +
+			`mount with the brokers' identity, or see "A lost identity" in docs/encryption.md`}
+	case e.IdentityCommand != "":
+		flags = " --encryption-identity-command COMMAND" // the command may contain a token
+	case e.IdentityFile != "":
+		file, _ := filepath.Abs(e.IdentityFile)
+		flags = " --encryption-identity-file " + text.ShellQuote(cmp.Or(file, e.IdentityFile))
+	}
+	return flags + when(e.DecryptOnly, " --encryption-decrypt-only"), nil
+}
+
+// printRestored prints the summary of a restore, and the next steps if it is complete.
+func (r *restoreRequest) printRestored(out io.Writer, result storectl.Restored, encryption config.Encryption, complete bool) {
+	keyFlags, keyNotes := mountIdentity(encryption, result.Keys)
+	printNotes(out, keyNotes...)
+	fmt.Fprintf(out, "restored volume %s into %s; this run restored %s, %s\n", result.Volume, r.Dir,
+		human.Quantity(int64(result.Partitions), "partition"), human.Segments(result.Segments, result.Bytes))
+	if len(result.Tails) > 0 {
+		var offsets int64
+		for _, tail := range result.Tails {
+			offsets += int64(tail.To - tail.From + 1)
+		}
+		fmt.Fprintf(out, "the backup added the last %s of %s, which were in no uploaded segment\n",
+			human.Quantity(offsets, "offset"), human.Quantity(int64(len(result.Tails)), "partition"))
+	}
+	if result.Partitions == 0 {
+		fmt.Fprintln(out, ".tierfs was recreated; the partitions in the directory and their evicted segments are unchanged")
+	}
+	mount := fmt.Sprintf("`tierfs mount --store %s%s %s`", text.ShellQuote(result.Location), keyFlags, text.ShellQuote(r.Dir))
+	switch {
+	case !complete:
+	case result.Drill:
+		fmt.Fprintf(out, "next: %s. The drill's broker needs its own cluster. After the drill, unmount the directory and run `tierfs gc --from %s %s`\n", mount, text.ShellQuote(result.Location), result.Volume)
+	default:
+		fmt.Fprintf(out, "next: %s, follow the notes above, and then start the broker\n", mount)
+	}
+}
+
+func printVolumes(w io.Writer, volumes []restore.ListedVolume) error {
+	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(table, "VOLUME\tNODE\tCLUSTER\tLAST SEEN\tPARTITIONS\tSEGMENTS\tSIZE")
+	for _, v := range volumes {
+		clone := ""
+		if v.Clone {
+			clone = "\t(a clone)"
+		}
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%d\t%s%s\n", v.Volume, cmp.Or(v.Node, "-"), cmp.Or(v.Cluster, "-"), ago(v.LastSeen), v.Partitions, v.Segments, human.Size(v.Bytes), clone)
+	}
+	return table.Flush()
+}
