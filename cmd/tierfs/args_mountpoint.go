@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -15,7 +16,7 @@ import (
 // mountArgument returns args[0], or the mount point of the only tierfs mount if args is empty. In
 // that case it names the mount on stderr. No mount, or several, is a usage error that lists them.
 //
-// Every command that takes a running mount uses it, directly or through onMount: write
+// Every command that takes a running mount uses it, directly or through onMountPath: write
 // [MOUNTPOINT] in Use, accept no arguments, and call it in RunE. That includes check and plant.
 func (p *program) mountArgument(args []string) (string, error) {
 	if len(args) > 0 {
@@ -50,9 +51,8 @@ func completeMounts(_ *cobra.Command, args []string, _ string) ([]cobra.Completi
 	return mountctl.Points(table), cobra.ShellCompDirectiveDefault
 }
 
-// onMount returns a command that talks to the daemon of a mount. Its optional argument is a path
-// in that mount; see mountArgument.
-func (p *program) onMount(use, short string, f func(ctx context.Context, c *admin.Client, path, subpath string) error) *cobra.Command {
+// onMountPath returns a command whose optional argument is a path in a mount; see mountArgument.
+func (p *program) onMountPath(use, short string, f func(ctx context.Context, path string) error) *cobra.Command {
 	return &cobra.Command{
 		Use:               use,
 		Short:             short,
@@ -63,27 +63,24 @@ func (p *program) onMount(use, short string, f func(ctx context.Context, c *admi
 			if err != nil {
 				return err
 			}
-			return interruptible(cmd.Context(), func(ctx context.Context) error {
-				client, subpath, err := admin.Connect(p.runDir, path)
-				if err != nil {
-					return err
-				}
-				return f(ctx, client, path, subpath)
-			})
+			return interruptible(cmd.Context(), func(ctx context.Context) error { return f(ctx, path) })
 		},
 	}
 }
 
-// onMountPoint is like onMount, but for a command that applies to a whole mount. It refuses a path
-// below the mount point.
+// onMountPoint returns a command that talks to the daemon of a whole mount. It refuses a path below
+// the mount point.
 func (p *program) onMountPoint(use, short string, f func(ctx context.Context, c *admin.Client) error) *cobra.Command {
 	var cmd *cobra.Command
-	cmd = p.onMount(use, short, func(ctx context.Context, c *admin.Client, path, subpath string) error {
-		if subpath != "" {
-			return exitcode.Usage(fmt.Errorf("%s is inside a mount; name the mount point itself%s", path,
-				when(cmd.Flags().Lookup("topic") != nil, ", and select a topic with --topic")))
+	cmd = p.onMountPath(use, short, func(ctx context.Context, point string) error {
+		client, err := mountctl.Connect(p.runDir, point)
+		switch {
+		case errors.Is(err, mountctl.ErrInsideMount) && cmd.Flags().Lookup("topic") != nil:
+			return fmt.Errorf("%w, and select a topic with --topic", err)
+		case err != nil:
+			return err
 		}
-		return f(ctx, c)
+		return f(ctx, client)
 	})
 	return cmd
 }

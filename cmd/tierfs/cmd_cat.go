@@ -169,11 +169,11 @@ func (p *program) cat(ctx context.Context, o records.Options, location string) e
 	if err == nil {
 		p.printCatEnds(o.Topic, report)
 	}
-	complete := p.printCatProblems(report)
+	p.printCatProblems(report)
 	switch {
 	case err != nil && !errors.Is(err, unix.EPIPE):
 		return fmt.Errorf("%s: %w", location, err)
-	case !complete:
+	case !report.Complete():
 		return errFound
 	}
 	return nil
@@ -195,16 +195,11 @@ func (p *program) printCatEnds(topic string, r *records.Report) {
 	}
 }
 
-// printCatProblems prints the findings and the errors of the partitions. It returns false if the
-// output may lack records.
-func (p *program) printCatProblems(r *records.Report) (complete bool) {
-	complete = true
+// printCatProblems prints the findings and the errors of the partitions.
+func (p *program) printCatProblems(r *records.Report) {
 	printed := map[string]bool{}
 	report := func(findings []catalog.Finding) {
 		for _, f := range findings {
-			// An unusable manifest or tail index may hide any offsets.
-			complete = complete && (f.Kind.Severity() == catalog.Notice || f.To != catalog.Unbounded)
-			complete = complete && f.Kind != catalog.RemoteStorage
 			if !printed[f.Text] {
 				p.warn(f.String())
 			}
@@ -216,8 +211,6 @@ func (p *program) printCatProblems(r *records.Report) (complete bool) {
 		report(one.Findings)
 		if one.Err != nil {
 			fmt.Fprintf(p.stderr, "tierfs: %s: %s\n", one.Name, human.OneLine(one.Err))
-			complete = false
 		}
 	}
-	return complete
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 
 	"github.com/dustin/go-humanize/english"
@@ -18,7 +19,6 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/control"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/recovery/check"
-	"github.com/tierfs/tierfs/mountinfo"
 )
 
 // findingsPerKind is how many findings of each kind are printed without --all.
@@ -75,63 +75,42 @@ status is 1 if there are findings.`,
 	return cmd
 }
 
-// check sends the request to the daemon if the path is mounted, and runs the check in this process
-// otherwise.
-func (p *program) check(ctx context.Context, flags *settingFlags, backingDir string, what admin.CheckRequest, show checkOptions) error {
-	m, mounted, err := mountinfo.At(backingDir)
-	if err != nil {
-		return err
-	}
+// check prints the findings and repairs as they are made, and then the result.
+func (p *program) check(ctx context.Context, flags *settingFlags, dir string, what admin.CheckRequest, show checkOptions) error {
 	if !show.all && !show.json {
 		what.Each = findingsPerKind
 	}
 	bar := p.progress("checking", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
-	report := func(f admin.Finding) {
+	printEither := func(line admin.Line, text string) {
 		_ = bar.Clear() // an error means that the terminal is gone
 		if show.json {
-			p.printLine(admin.Line{Finding: &f})
+			printLine(p.stdout, line)
 			return
 		}
-		fmt.Fprintf(p.stdout, "%s: %s; %s\n", f.Path, f.Problem, f.Remedy)
+		fmt.Fprintln(p.stdout, text)
 	}
-	progress := func(done admin.Progress) {
-		showProgress(bar, done.Done, done.Total)
+	run := control.DirectoryCheck{
+		CheckRequest: what, RunDir: p.runDir,
+		Settings: func() (*config.Config, error) {
+			return flags.load(p, config.Setting{Path: "mount.source", Value: dir, Where: "DIR"})
+		},
+		Mounted: func(client *admin.Client) error { return p.checkMountedFlags(ctx, flags, client) },
+		Report: func(f admin.Finding) {
+			printEither(admin.Line{Finding: &f}, fmt.Sprintf("%s: %s; %s", f.Path, f.Problem, f.Remedy))
+		},
+		Progress: func(at admin.Progress) { showProgress(bar, at.Done, at.Total) },
 	}
-	served := mounted && m.Type == mountinfo.FSType
-	var repaired func(admin.Repair) // nil without --repair
 	if show.repair {
-		if served {
-			return fmt.Errorf("%s is mounted, and a repair changes the backing files: stop "+
-				"the broker, run `tierfs unmount %[1]s`, and run this command again", backingDir)
-		}
-		repaired = func(r admin.Repair) {
-			_ = bar.Clear()
-			if show.json {
-				p.printLine(admin.Line{Repaired: &r})
-				return
-			}
-			fmt.Fprintf(p.stdout, "%s: repaired: %s\n", r.Path, r.Done)
-		}
+		run.Repaired = func(r admin.Repair) { printEither(admin.Line{Repaired: &r}, r.Path+": repaired: "+r.Done) }
 	}
-	var result admin.CheckResult
-	if served {
-		client := admin.NewClient(p.runDir, m.Source)
-		if err = p.checkMountedFlags(ctx, flags, client); err == nil {
-			result, err = client.Check(ctx, what, report, progress)
-		}
-	} else {
-		var c *config.Config
-		if c, err = flags.load(p, config.Setting{Path: "mount.source", Value: backingDir, Where: "DIR"}); err == nil {
-			result, err = control.CheckOffline(ctx, c, backingDir, what, repaired, report, progress)
-		}
-	}
+	result, err := run.Run(ctx, dir)
 	if err = errors.Join(err, bar.Exit()); err != nil {
 		return err
 	}
 	if show.json {
-		p.printLine(admin.Line{Checked: &result})
+		printLine(p.stdout, admin.Line{Checked: &result})
 	} else {
-		p.printChecked(result, show)
+		printChecked(p.stdout, result, show)
 	}
 	if result.Findings > 0 {
 		return errFound
@@ -140,24 +119,24 @@ func (p *program) check(ctx context.Context, flags *settingFlags, backingDir str
 }
 
 // printLine prints one JSON value on a line.
-func (p *program) printLine(l admin.Line) {
-	_ = json.NewEncoder(p.stdout).Encode(l) // an error means that stdout is closed
+func printLine(w io.Writer, l admin.Line) {
+	_ = json.NewEncoder(w).Encode(l) // an error means that stdout is closed
 }
 
 // printChecked prints a summary for each kind of finding, advice on repairs, and the totals, which
 // are always the last line. With --all, it prints only the totals.
-func (p *program) printChecked(r admin.CheckResult, show checkOptions) {
+func printChecked(w io.Writer, r admin.CheckResult, show checkOptions) {
 	repairable := false
 	for _, g := range r.ByKind() {
 		if !show.all && g.Findings > findingsPerKind {
-			fmt.Fprintf(p.stdout, "%s (--all lists them)\n", groupSummary(g))
+			fmt.Fprintf(w, "%s (--all lists them)\n", groupSummary(g))
 		}
 		repairable = repairable || check.Repairable(check.Kind(g.Kind))
 	}
 	if repairable && !show.all && !show.repair {
-		fmt.Fprintln(p.stdout, "some findings may be repairable without data loss: unmount, and run `tierfs check --repair`")
+		fmt.Fprintln(w, "some findings may be repairable without data loss: unmount, and run `tierfs check --repair`")
 	}
-	fmt.Fprintf(p.stdout, "checked %s, %s, %s: %s\n", english.Plural(int(r.Partitions), "partition", ""),
+	fmt.Fprintf(w, "checked %s, %s, %s: %s\n", english.Plural(int(r.Partitions), "partition", ""),
 		english.Plural(int(r.Records), "uploaded segment", ""),
 		english.Plural(int(r.Objects), "object", ""), english.Plural(int(r.Findings), "finding", ""))
 }

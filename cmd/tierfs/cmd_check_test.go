@@ -24,7 +24,7 @@ func TestPrintChecked(t *testing.T) {
 	const hint = "some findings may be repairable without data loss: unmount, and run `tierfs check --repair`\n"
 	for show, want := range map[checkOptions]string{{}: group + hint + sum, {repair: true}: group + sum, {all: true}: sum} {
 		var out bytes.Buffer
-		(&program{stdout: &out}).printChecked(r, show)
+		printChecked(&out, r, show)
 		if out.String() != want {
 			t.Errorf("%+v: got %s", show, out.String())
 		}

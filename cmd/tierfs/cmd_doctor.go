@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -59,7 +58,7 @@ func (p *program) doctor(ctx context.Context, c *config.Config, settingsErr erro
 		}
 		fmt.Fprintf(p.stdout, "wrote %s: it contains names of topics, hosts and paths, but no credentials; review it before you share it\n", bundle)
 	}
-	if slices.ContainsFunc(found, func(d doctor.Diagnosis) bool { return d.Fix != "" && !d.Warning }) {
+	if doctor.MountWouldFail(found) {
 		return errFound
 	}
 	return nil

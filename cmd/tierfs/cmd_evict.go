@@ -45,16 +45,17 @@ including damage. With --dry-run, predicted failures do not change the exit stat
 	return cmd
 }
 
-func (p *program) evict(ctx context.Context, c *admin.Client, o evictOptions) (err error) {
-	var result admin.EvictResult
-	if o.dryRun {
-		result, err = c.PlanEviction(ctx, o.EvictRequest)
-	} else {
-		result, err = p.evictNow(ctx, c, o.EvictRequest)
+func (p *program) evict(ctx context.Context, c *admin.Client, o evictOptions) error {
+	bar := p.progress("evicting")
+	step := func(s admin.EvictStep) {
+		if s.Why != "" {
+			_ = bar.Clear() // an error means that the terminal is gone
+			fmt.Fprintf(p.stderr, "waiting for %s: %s\n", s.Segment, health.ReasonLabel(s.Why))
+		}
+		showProgress(bar, s.Done, s.Total)
 	}
-	if err == nil {
-		err = mountctl.CheckTopic(ctx, c, o.Topic, p.warn) // only now has the daemon read all directories
-	}
+	result, err := mountctl.Eviction{EvictRequest: o.EvictRequest, DryRun: o.dryRun, Step: step, Warn: p.warn}.Run(ctx, c)
+	err = errors.Join(err, bar.Exit())
 	if err != nil && len(result.Stayed) == 0 && result.Uploaded+result.Evicted == 0 {
 		return err
 	}
@@ -67,22 +68,6 @@ func (p *program) evict(ctx context.Context, c *admin.Client, o evictOptions) (e
 	}
 	p.printEvicted(report)
 	return err
-}
-
-// evictNow evicts with a progress bar. It fails if an error has kept a segment local.
-func (p *program) evictNow(ctx context.Context, c *admin.Client, what admin.EvictRequest) (admin.EvictResult, error) {
-	bar := p.progress("evicting")
-	result, err := c.Evict(ctx, what, func(s admin.EvictStep) {
-		if s.Why != "" {
-			_ = bar.Clear() // an error means that the terminal is gone
-			fmt.Fprintf(p.stderr, "waiting for %s: %s\n", s.Segment, health.ReasonLabel(s.Why))
-		}
-		showProgress(bar, s.Done, s.Total)
-	})
-	if err = errors.Join(err, bar.Exit()); err != nil {
-		return result, err
-	}
-	return result, mountctl.EvictionError(result)
 }
 
 // evictReport is what `tierfs evict --json` prints.

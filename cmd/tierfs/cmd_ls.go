@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -20,10 +19,8 @@ import (
 
 func (p *program) lsCommand() *cobra.Command {
 	var asJSON bool
-	cmd := p.onMount("ls [MOUNTPOINT[/TOPIC | /PARTITION]]", "List the partitions of a mount or a topic, or the segments of a partition",
-		func(ctx context.Context, c *admin.Client, path, subpath string) error {
-			return p.ls(ctx, c, path, subpath, asJSON)
-		})
+	cmd := p.onMountPath("ls [MOUNTPOINT[/TOPIC | /PARTITION]]", "List the partitions of a mount or a topic, or the segments of a partition",
+		func(ctx context.Context, path string) error { return p.ls(ctx, path, asJSON) })
 	cmd.Long = `For a mount or a topic, list the partitions with their local and remote sizes. For a partition,
 list the segments: their offsets, their state, and why and until when each stays local.
 
@@ -51,36 +48,22 @@ If the machine has exactly one mount, the name of a topic or a partition is enou
 	return cmd
 }
 
-// ls lists the segments of the partition at below. If there is none, it lists the partitions of the
-// topic with that name, or those in that directory.
-func (p *program) ls(ctx context.Context, c *admin.Client, path, subpath string, asJSON bool) error {
-	if subpath != "" {
-		switch list, err := c.Segments(ctx, subpath); {
-		case err == nil:
-			mountctl.UpdateSizes(path, list)
-			if asJSON {
-				return printJSON(p.stdout, list)
-			}
-			return printSegments(p.stdout, list)
-		case !errors.Is(err, admin.ErrNotFound):
-			return err
-		}
+func (p *program) ls(ctx context.Context, path string, asJSON bool) error {
+	list, err := mountctl.List(ctx, p.runDir, path)
+	if list.Unread > 0 {
+		p.warn(fmt.Sprintf("the list is incomplete: the mount has %s still to be read", human.Quantity(list.Unread, "directory")))
 	}
-	all, err := c.Partitions(ctx)
-	if err != nil {
-		return fmt.Errorf("%s: list the partitions: %w", path, err)
-	}
-	if all.Unread > 0 {
-		p.warn(fmt.Sprintf("the list is incomplete: the mount has %s still to be read", human.Quantity(all.Unread, "directory")))
-	}
-	list, err := mountctl.SelectPartitions(all.Partitions, subpath)
 	switch {
 	case err != nil:
-		return fmt.Errorf("%s: %w", path, err)
+		return err
+	case list.IsPartition && asJSON:
+		return printJSON(p.stdout, list.Segments)
+	case list.IsPartition:
+		return printSegments(p.stdout, list.Segments)
 	case asJSON:
-		return printJSON(p.stdout, list)
+		return printJSON(p.stdout, list.Partitions)
 	}
-	return printPartitions(p.stdout, list)
+	return printPartitions(p.stdout, list.Partitions)
 }
 
 func printPartitions(w io.Writer, list []admin.TopicPartition) error {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -14,7 +13,6 @@ import (
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/mount/background"
 	"github.com/tierfs/tierfs/internal/mount/daemon"
-	"github.com/tierfs/tierfs/internal/mount/logging"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 )
@@ -65,7 +63,7 @@ store. Its exit status is 1 if a read has failed. See docs/read-only-mount.md.`,
 			return exitcode.Usage(err)
 		}
 		if detach {
-			return p.mountInBackground(cmd.Context(), flags.input(p), withoutFlag(p.args, backgroundFlag))
+			return p.mountInBackground(cmd.Context(), flags.input(p))
 		}
 		return daemon.Mount(cmd.Context(), flags.input(p), p.daemonOptions())
 	}
@@ -106,48 +104,21 @@ func withoutFlag(args []string, name string) []string {
 	return append(flags, args[end:]...)
 }
 
-// mountInBackground runs `tierfs mount` with args, which must not contain --background. It returns
-// when the mount serves reads, or with the reason and the exit status of a failure. SIGTERM and
-// Ctrl-C abort the startup.
-func (p *program) mountInBackground(ctx context.Context, in config.Input, args []string) error {
+// inBackground returns this command line without --background.
+func (p *program) inBackground() background.Command {
+	return background.Command{Args: withoutFlag(p.args, backgroundFlag), Environ: p.environ, Stderr: p.stderr}
+}
+
+// mountInBackground returns when the mount serves reads, or with the reason and the exit status of
+// a failure. SIGTERM and Ctrl-C abort the startup.
+func (p *program) mountInBackground(ctx context.Context, in config.Input) error {
 	c, err := settings.Load(in)
 	if err != nil {
 		return err
 	}
-	if err := background.CheckPaths(c); err != nil {
-		return exitcode.Usage(err)
+	m := background.Mount{
+		Command: p.inBackground(), RunDir: p.runDir, ForMount8: p.forMount8, Warn: p.warn,
+		Mounted: func(point string) { fmt.Fprintf(p.stdout, "mounted %s with the store %s\n", point, storeconn.URL(c)) },
 	}
-	log, err := logging.Open(c.Log.File, p.environ)
-	if err != nil {
-		return err
-	}
-	defer log.Close()
-	return interruptible(ctx, func(ctx context.Context) error {
-		if err := background.Start(ctx, args, p.environ, log, p.stderr); err != nil {
-			return err
-		}
-		fmt.Fprintf(p.stdout, "mounted %s with the store %s\n", orElse(c.Mount.Mountpoint, c.Mount.Source), storeconn.URL(c))
-		background.WarnOfProblems(ctx, p.runDir, orElse(c.Mount.Mountpoint, c.Mount.Source), c.Store.TakeOwnership, p.warn)
-		return p.confirmOwnership(ctx, c)
-	})
-}
-
-// confirmOwnership waits until a new mount with store.take_ownership owns its volume. A failure is
-// an error if a flag asked for ownership. If a file, a variable or fstab did, it is a warning: that
-// setting applies to every later mount too.
-func (p *program) confirmOwnership(ctx context.Context, c *config.Config) error {
-	if !c.Store.TakeOwnership {
-		return nil
-	}
-	point := cmp.Or(c.Mount.Mountpoint, c.Mount.Source)
-	err := background.AwaitOwnership(ctx, p.runDir, point)
-	if err == nil {
-		return nil
-	}
-	err = fmt.Errorf("%s is mounted and serves reads, but did not take ownership, so nothing is uploaded or evicted: %w", point, err)
-	if c.Origin("store.take_ownership").Source == config.FromFlag && !p.forMount8 {
-		return err
-	}
-	fmt.Fprintf(p.stderr, "warning: %v\n", err)
-	return nil
+	return interruptible(ctx, func(ctx context.Context) error { return m.Run(ctx, c) })
 }

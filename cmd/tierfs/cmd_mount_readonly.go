@@ -14,11 +14,8 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/archive/bucketfs"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
-	"github.com/tierfs/tierfs/internal/mount/background"
-	"github.com/tierfs/tierfs/internal/mount/logging"
 	"github.com/tierfs/tierfs/internal/mount/readonly"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
-	"github.com/tierfs/tierfs/mountinfo"
 )
 
 // readOnlyFlags are the flags of `tierfs mount` that a broker's mount refuses.
@@ -115,34 +112,11 @@ func (what *readOnlyRequest) options(c *config.Config) (bucketfs.Options, error)
 
 // startReadOnly runs the same command line without --background, and returns when the mount is ready.
 func (p *program) startReadOnly(ctx context.Context, c *config.Config, point string) error {
-	log, err := logging.Open(c.Log.File, p.environ)
-	if err != nil {
-		return err
-	}
-	defer log.Close()
 	return interruptible(ctx, func(ctx context.Context) error {
-		if err := background.Start(ctx, withoutFlag(p.args, backgroundFlag), p.environ, log, p.stderr); err != nil {
+		if err := p.inBackground().Start(ctx, c); err != nil {
 			return err
 		}
 		fmt.Fprintf(p.stdout, "mounted the store %s read-only on %s\n", storeconn.URL(c), point)
 		return nil
 	})
-}
-
-// orUnmountReadOnly makes `tierfs unmount` work on a read-only mount, which has no control socket.
-func (p *program) orUnmountReadOnly(run func(*cobra.Command, []string) error) func(*cobra.Command, []string) error {
-	return func(cmd *cobra.Command, args []string) error {
-		if len(args) == 0 {
-			return run(cmd, args)
-		}
-		m, ok, _ := mountinfo.At(args[0]) // run reports an error
-		if !ok || m.Type != bucketfs.FSType {
-			return run(cmd, args)
-		}
-		if err := bucketfs.Unmount(m.Point); err != nil {
-			return fmt.Errorf("%w; `fuser -vm %s` lists the processes that use the mount", err, m.Point)
-		}
-		fmt.Fprintf(p.stdout, "unmounted %s\n", m.Point)
-		return nil
-	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"text/tabwriter"
 
@@ -88,37 +89,22 @@ func checkSelection(what mountctl.SeedSelection) error {
 }
 
 func (p *program) seed(ctx context.Context, point string, what mountctl.SeedSelection) error {
-	client, subpath, err := admin.Connect(p.runDir, point)
-	if err != nil {
-		return err
-	}
-	if subpath != "" {
-		return exitcode.Usage(fmt.Errorf("%s is inside a mount; name the mount point itself", point))
-	}
-	request, err := what.Request(point)
-	if err != nil {
-		return err
-	}
-	if request.Topic == "" && len(request.Partitions) == 0 {
-		fmt.Fprintln(p.stdout, "nothing to seed: the broker already has all partitions that this plan assigns to it")
-		return nil
-	}
 	bar := p.progress("seeding", progressbar.OptionShowBytes(false))
-	result, err := client.Seed(ctx, request, func(s admin.Progress) { showProgress(bar, s.Done, s.Total) })
+	result, err := what.Seed(ctx, p.runDir, point, func(s admin.Progress) { showProgress(bar, s.Done, s.Total) })
 	if err = errors.Join(err, bar.Exit()); err != nil {
 		return err
 	}
 	if len(result.Partitions)+len(result.Present) == 0 {
-		return fmt.Errorf("%s: no partition that a running broker shares in the store matches "+
-			"%s; `tierfs status --topics` on the other brokers lists their topics", point, what.Filter())
+		fmt.Fprintln(p.stdout, "nothing to seed: the broker already has all partitions that this plan assigns to it")
+		return nil
 	}
-	return p.printSeeded(result, what)
+	return printSeeded(p.stdout, result, what.DryRun)
 }
 
 // printSeeded prints the outcome for each partition. It returns an error if any partition was
 // refused.
-func (p *program) printSeeded(result admin.SeedResult, what mountctl.SeedSelection) error {
-	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
+func printSeeded(w io.Writer, result admin.SeedResult, dryRun bool) error {
+	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "PARTITION\tSEGMENTS\tSIZE\tTHE BROKER COPIES FROM OFFSET\tSOURCE VOLUMES")
 	refused := 0
 	for _, one := range result.Partitions {
@@ -135,22 +121,22 @@ func (p *program) printSeeded(result admin.SeedResult, what mountctl.SeedSelecti
 	}
 	for _, one := range result.Partitions {
 		for note := range strings.Lines(one.Notes) {
-			fmt.Fprintf(p.stdout, "note: %s: %s", one.Partition, note)
+			fmt.Fprintf(w, "note: %s: %s", one.Partition, note)
 		}
 		if one.Refused != "" {
-			fmt.Fprintf(p.stdout, "not seeded: %s: %s\n", one.Partition, one.Refused)
+			fmt.Fprintf(w, "not seeded: %s: %s\n", one.Partition, one.Refused)
 		}
 	}
 	if len(result.Present) > 0 {
-		fmt.Fprintln(p.stdout, "already on the broker: "+strings.Join(result.Present, ", "))
+		fmt.Fprintln(w, "already on the broker: "+strings.Join(result.Present, ", "))
 	}
 	switch seeded := int64(len(result.Partitions) - refused); {
 	case seeded == 0:
-	case what.DryRun:
-		fmt.Fprintf(p.stdout, "dry run: would seed %s\n", human.Quantity(seeded, "partition"))
+	case dryRun:
+		fmt.Fprintf(w, "dry run: would seed %s\n", human.Quantity(seeded, "partition"))
 	default:
-		fmt.Fprintf(p.stdout, "seeded %s\n", human.Quantity(seeded, "partition"))
-		fmt.Fprintln(p.stdout, "next: run `kafka-reassign-partitions.sh --execute` with the plan; "+
+		fmt.Fprintf(w, "seeded %s\n", human.Quantity(seeded, "partition"))
+		fmt.Fprintln(w, "next: run `kafka-reassign-partitions.sh --execute` with the plan; "+
 			"if the broker restarts before that, the seeded partitions are removed")
 	}
 	if refused > 0 {

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/mount/health"
+	"github.com/tierfs/tierfs/internal/cli/mountctl"
 )
 
 // watchInterval is the refresh interval of --watch.
@@ -52,12 +52,9 @@ type statusOptions struct{ json, watch, topics, check bool }
 // showStatus prints the status once. It returns errFound only with --check. Without that flag, the
 // exit status only shows whether the daemon responded.
 func (p *program) showStatus(ctx context.Context, c *admin.Client, o statusOptions) error {
-	s, err := c.Status(ctx, o.topics)
+	s, err := mountctl.Status(ctx, c, o.topics)
 	if err != nil {
 		return err
-	}
-	if s.Problems == nil { // the daemon is older than this binary
-		s.Problems = health.Problems(&s, time.Now())
 	}
 	switch {
 	case o.json && o.check:

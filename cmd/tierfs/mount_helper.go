@@ -183,8 +183,8 @@ func (h *mountCall) run(p *program) error {
 	if err := p.run(ctx, args); err != nil || h.flags == 0 {
 		return err
 	}
-	if err := unix.Mount("", h.point, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_NOSUID|unix.MS_NODEV|h.flags, ""); err != nil {
-		return errors.Join(fmt.Errorf("%s: the options ro and noexec cannot be set: %w", h.point, err), p.run(ctx, []string{"unmount", h.point}))
+	if err := mountctl.AddMountFlags(h.point, h.flags); err != nil {
+		return errors.Join(err, p.run(ctx, []string{"unmount", h.point}))
 	}
 	return nil
 }

@@ -211,3 +211,8 @@ func diagnoseStore(ctx context.Context, c *config.Config, runDir string) []Diagn
 	found = append(found, diagnoseBucket(ctx, c, runDir, report)...)
 	return append(found, diagnoseEncryption(ctx, c, store)...)
 }
+
+// MountWouldFail reports whether one of the diagnoses is an error.
+func MountWouldFail(found []Diagnosis) bool {
+	return slices.ContainsFunc(found, func(d Diagnosis) bool { return d.Fix != "" && !d.Warning })
+}

@@ -16,8 +16,31 @@ import (
 	"github.com/tierfs/tierfs/upload"
 )
 
-// EvictionError returns an error if a failure or a problem of the mount has kept a segment local.
-func EvictionError(result admin.EvictResult) error {
+// Eviction is one run of `tierfs evict`.
+type Eviction struct {
+	admin.EvictRequest
+	DryRun bool
+	Step   func(admin.EvictStep)
+	Warn   func(string)
+}
+
+// Run evicts, or predicts the eviction. It fails if an error has kept a segment local. The result
+// then describes the completed work.
+func (e Eviction) Run(ctx context.Context, c *admin.Client) (result admin.EvictResult, err error) {
+	if e.DryRun {
+		result, err = c.PlanEviction(ctx, e.EvictRequest)
+	} else {
+		result, err = c.Evict(ctx, e.EvictRequest, e.Step)
+		err = cmp.Or(err, evictionError(result))
+	}
+	if err != nil {
+		return result, err
+	}
+	return result, checkTopic(ctx, c, e.Topic, e.Warn) // only now has the daemon read all directories
+}
+
+// evictionError returns an error if a failure or a problem of the mount has kept a segment local.
+func evictionError(result admin.EvictResult) error {
 	failures := []layout.Reason{upload.ReasonFailing, upload.ReasonEvictionFailed, segments.ReasonUnreachable}
 	for _, s := range result.Stayed {
 		if slices.Contains(failures, layout.Reason(s.Reason)) {
@@ -33,9 +56,9 @@ func EvictionError(result admin.EvictResult) error {
 	return nil
 }
 
-// CheckTopic fails if the mount has no topic of that name. It only warns if a pattern with
+// checkTopic fails if the mount has no topic of that name. It only warns if a pattern with
 // wildcards matches nothing, because a script can run before its topics are created.
-func CheckTopic(ctx context.Context, c *admin.Client, pattern string, warn func(string)) error {
+func checkTopic(ctx context.Context, c *admin.Client, pattern string, warn func(string)) error {
 	if pattern == "" {
 		return nil
 	}

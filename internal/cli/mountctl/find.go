@@ -9,6 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/archive/bucketfs"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/cli/bench"
 	"github.com/tierfs/tierfs/mountinfo"
 )
@@ -40,6 +41,18 @@ func Points(table []mountinfo.Mount) (points []string) {
 		}
 	}
 	return points
+}
+
+// ErrInsideMount is the usage error for a path below a mount point where a whole mount is meant.
+var ErrInsideMount = errors.New("is inside a mount; name the mount point itself")
+
+// Connect returns a client of the daemon that serves a mount point.
+func Connect(runDir, point string) (*admin.Client, error) {
+	client, subpath, err := admin.Connect(runDir, point)
+	if err == nil && subpath != "" {
+		return nil, exitcode.Usage(fmt.Errorf("%s %w", point, ErrInsideMount))
+	}
+	return client, err
 }
 
 // Serves reports whether a running daemon serves the backing directory dir at the mount point.

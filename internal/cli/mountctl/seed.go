@@ -1,6 +1,7 @@
 package mountctl
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"os"
@@ -26,9 +27,28 @@ type SeedSelection struct {
 	Limit    uint32 // most partitions that Topic may match; 0 without --limit
 }
 
-// Request returns the request for the daemon of the mount at point. It has neither a topic nor
+// Seed seeds the selected partitions in the mount at point. The result is empty if the broker
+// already has all partitions of the plan.
+func (s SeedSelection) Seed(ctx context.Context, runDir, point string, progress func(admin.Progress)) (admin.SeedResult, error) {
+	client, err := Connect(runDir, point)
+	if err != nil {
+		return admin.SeedResult{}, err
+	}
+	request, err := s.request(point)
+	if err != nil || request.Topic == "" && len(request.Partitions) == 0 {
+		return admin.SeedResult{}, err
+	}
+	result, err := client.Seed(ctx, request, progress)
+	if err == nil && len(result.Partitions)+len(result.Present) == 0 {
+		err = fmt.Errorf("%s: no partition that a running broker shares in the store matches "+
+			"%s; `tierfs status --topics` on the other brokers lists their topics", point, s.filter())
+	}
+	return result, err
+}
+
+// request returns the request for the daemon of the mount at point. It has neither a topic nor
 // partitions if the broker already has all partitions of the plan.
-func (s SeedSelection) Request(point string) (request admin.SeedRequest, err error) {
+func (s SeedSelection) request(point string) (request admin.SeedRequest, err error) {
 	request.DryRun = s.DryRun
 	request.TopicIDs, _, err = kafkaconf.ReadTopics(s.TopicIDs)
 	if err != nil {
@@ -45,8 +65,8 @@ func (s SeedSelection) Request(point string) (request admin.SeedRequest, err err
 	return request, err
 }
 
-// Filter returns --topic and --partition as they were given, for messages.
-func (s SeedSelection) Filter() string {
+// filter returns --topic and --partition as they were given, for messages.
+func (s SeedSelection) filter() string {
 	var flags []string
 	if s.Topic != "" {
 		flags = append(flags, fmt.Sprintf("--topic %q", s.Topic))
@@ -81,7 +101,7 @@ func (s SeedSelection) partitions(point string) ([]string, error) {
 			return !settings.PartitionMatches(layout.Partition{Topic: name[:dash], Number: name[dash+1:]}, s.Topic, s.Number)
 		})
 		if len(wanted) == 0 {
-			return nil, fmt.Errorf("%s: no partition that the plan assigns to broker %s matches %s", s.Plan, node, s.Filter())
+			return nil, fmt.Errorf("%s: no partition that the plan assigns to broker %s matches %s", s.Plan, node, s.filter())
 		}
 		for name := range wanted { // skip the replicas that the broker keeps
 			if _, err := os.Lstat(filepath.Join(point, name)); err == nil {

@@ -9,15 +9,53 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/archive/bucketfs"
+	"github.com/tierfs/tierfs/internal/base/deadmount"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
-// ErrLastKey is the refusal to stop a daemon whose encryption key cannot be loaded again.
-var ErrLastKey = errors.New("the daemon may have the last copy of the encryption key")
+// errLastKey is the refusal to stop a daemon whose encryption key cannot be loaded again.
+var errLastKey = errors.New("the daemon may have the last copy of the encryption key")
 
-// Unmount asks a daemon to unmount, and returns its last status. Without force, it refuses to
+// Unmounted is the result of [Unmount].
+type Unmounted struct {
+	Point string
+	Dead  bool // the mount's processes had been killed
+	// Evicted counts the evicted segments, which keep the broker from using BackingDir. Both are
+	// known only if a daemon has served the mount.
+	Evicted    int64
+	BackingDir string
+}
+
+// Unmount removes a broker's mount, a dead mount or a read-only mount. Without force, it refuses to
 // discard an encryption key.
-func Unmount(ctx context.Context, c *admin.Client, force bool) (admin.Status, error) {
+func Unmount(ctx context.Context, runDir, point string, force bool) (Unmounted, error) {
+	m, ok, _ := mountinfo.At(point)      // stopDaemon reports an error
+	if ok && m.Type == bucketfs.FSType { // a read-only mount has no control socket
+		if err := bucketfs.Unmount(m.Point); err != nil {
+			return Unmounted{}, fmt.Errorf("%w; `fuser -vm %s` lists the processes that use the mount", err, m.Point)
+		}
+		return Unmounted{Point: m.Point}, nil
+	}
+	s, failed := stopDaemon(ctx, runDir, point, force)
+	switch {
+	case failed == nil:
+		return Unmounted{Point: s.Mountpoint, Evicted: s.Segments["remote"], BackingDir: s.Source}, nil
+	case errors.Is(failed, admin.ErrBusy), errors.Is(failed, errLastKey):
+		return Unmounted{}, failed
+	}
+	if removed, err := deadmount.Remove(point); !removed {
+		return Unmounted{}, errors.Join(failed, err)
+	}
+	return Unmounted{Point: point, Dead: true}, nil
+}
+
+// stopDaemon asks a daemon to unmount, and returns its last status.
+func stopDaemon(ctx context.Context, runDir, point string, force bool) (admin.Status, error) {
+	c, err := Connect(runDir, point)
+	if err != nil {
+		return admin.Status{}, err
+	}
 	s, err := c.Status(ctx, false)
 	if err != nil {
 		return s, err
@@ -25,7 +63,7 @@ func Unmount(ctx context.Context, c *admin.Client, force bool) (admin.Status, er
 	identityLost := slices.ContainsFunc(s.Problems, func(p admin.Problem) bool { return p.Code == "identity-lost" })
 	if identityLost && !force {
 		return s, fmt.Errorf("%s: %w; put the identity back and run `tierfs reload`, or run `tierfs keys rescue`; "+
-			"--force unmounts and discards the key; see docs/trouble.md#identity-lost", s.Mountpoint, ErrLastKey)
+			"--force unmounts and discards the key; see docs/trouble.md#identity-lost", s.Mountpoint, errLastKey)
 	}
 	if err := c.Unmount(ctx); err != nil {
 		if m, _, findErr := mountinfo.Find("."); errors.Is(err, admin.ErrBusy) && findErr == nil && m.Point == s.Mountpoint {

@@ -22,9 +22,9 @@ const (
 // statusFunc is [admin.Client.Status].
 type statusFunc func(ctx context.Context, topics bool) (admin.Status, error)
 
-// WarnOfProblems calls warn for each problem of a new mount. A failed status request is not
+// warnOfProblems calls warn for each problem of a new mount. A failed status request is not
 // reported.
-func WarnOfProblems(ctx context.Context, runDir, point string, takesOwnership bool, warn func(string)) {
+func warnOfProblems(ctx context.Context, runDir, point string, takesOwnership bool, warn func(string)) {
 	client, _, err := admin.Connect(runDir, point)
 	if err != nil {
 		return
@@ -97,9 +97,9 @@ func awaitProblems(ctx context.Context, status statusFunc, takesOwnership bool) 
 	return list
 }
 
-// AwaitOwnership waits until a new mount with store.take_ownership owns its volume. The daemon
+// awaitOwnership waits until a new mount with store.take_ownership owns its volume. The daemon
 // claims it only after reads work.
-func AwaitOwnership(ctx context.Context, runDir, point string) error {
+func awaitOwnership(ctx context.Context, runDir, point string) error {
 	client, _, err := admin.Connect(runDir, point)
 	if err != nil {
 		return err

@@ -19,9 +19,9 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/logging"
 )
 
-// CheckPaths returns an error if the settings name a file by a relative path, because a
+// checkPaths returns an error if the settings name a file by a relative path, because a
 // background mount changes its working directory.
-func CheckPaths(c *config.Config) error {
+func checkPaths(c *config.Config) error {
 	for path, value := range map[string]string{"store.ca_file": c.Store.CAFile, "store.gcs.credentials_file": c.Store.GCS.CredentialsFile} {
 		if value != "" && !strings.HasPrefix(value, "/") {
 			return &config.Error{Where: c.Origin(path).Where, Key: path, Value: value, Problem: "is not an absolute path", Remedy: "use a path that starts with /"}

@@ -56,9 +56,9 @@ func repairer(c *config.Config, repaired func(admin.Repair)) checkRun {
 	}
 }
 
-// CheckOffline checks an unmounted directory. If repaired is not nil, Offline first makes the repairs
+// checkOffline checks an unmounted directory. If repaired is not nil, it first makes the repairs
 // that lose no data, and calls repaired for each.
-func CheckOffline(
+func checkOffline(
 	ctx context.Context, c *config.Config, backingDir string, what admin.CheckRequest,
 	repaired func(admin.Repair), report func(admin.Finding), progress func(admin.Progress),
 ) (result admin.CheckResult, err error) {
