@@ -58,7 +58,7 @@ type attachRequest struct {
 var planningFlags = strings.Fields("from store cluster topic topic-id rename until replication-factor topic-config " +
 	"accept-loss accept-retention skip-groups skip-acls")
 
-func (p *program) attachCommand() *cobra.Command {
+func attachCommand(p *program) *cobra.Command {
 	r := attachRequest{p: p}
 	cmd := &cobra.Command{
 		Use:               "attach {--from STORE --bootstrap-server HOST:PORT | --plan FILE} [MOUNTPOINT...]",

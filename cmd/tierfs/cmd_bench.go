@@ -40,7 +40,7 @@ const benchExample = `  # Measure cold reads from a bucket
   # Try other tuning, and keep the figures
   tierfs bench --fetch-concurrency 128 --iodepth 16,128 --json s3://my-bucket/kafka > bench.json`
 
-func (p *program) benchCommand() *cobra.Command {
+func benchCommand(p *program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "bench [STORE]", Short: "Measure cold reads from a store with fio, beside raw GETs",
 		Long: benchLong, Example: benchExample, Args: between(0, 1),

@@ -16,7 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/control"
 )
 
-func (p *program) cacheCommand() *cobra.Command {
+func cacheCommand(p *program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cache",
 		Short: "Empty or fill the cache of evicted data",
@@ -32,11 +32,11 @@ func (p *program) cacheCommand() *cobra.Command {
 			return exitcode.Usage(errors.New("no command given; use `tierfs cache drop` or `tierfs cache warm`"))
 		},
 	}
-	cmd.AddCommand(p.cacheDropCommand(), p.cacheWarmCommand())
+	cmd.AddCommand(cacheDropCommand(p), cacheWarmCommand(p))
 	return cmd
 }
 
-func (p *program) cacheDropCommand() *cobra.Command {
+func cacheDropCommand(p *program) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "drop [PATH...]",
@@ -98,7 +98,7 @@ func (p *program) dropCache(ctx context.Context, paths []string, asJSON bool) er
 	return nil
 }
 
-func (p *program) cacheWarmCommand() *cobra.Command {
+func cacheWarmCommand(p *program) *cobra.Command {
 	var asJSON bool
 	var since string
 	cmd := &cobra.Command{

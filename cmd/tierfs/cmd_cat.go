@@ -55,7 +55,7 @@ type catRequest struct {
 	topicIDs                                  []string
 }
 
-func (p *program) catCommand() *cobra.Command {
+func catCommand(p *program) *cobra.Command {
 	var r catRequest
 	cmd := &cobra.Command{
 		Use: "cat --from STORE TOPIC", Short: "Print the records of a topic from a store",

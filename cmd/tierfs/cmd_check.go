@@ -32,7 +32,7 @@ type checkOptions struct {
 	repair bool
 }
 
-func (p *program) checkCommand() *cobra.Command {
+func checkCommand(p *program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check [DIR]",
 		Short: "Find damaged or missing segments, markers and objects",

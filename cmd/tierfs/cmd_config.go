@@ -10,7 +10,7 @@ import (
 )
 
 // configCommand returns the command that shows the effective settings.
-func (p *program) configCommand() *cobra.Command {
+func configCommand(p *program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
 		Short: "Show the effective settings and the origin of each",

@@ -11,7 +11,7 @@ import (
 )
 
 // daemonCommand returns the hidden command that a supervisor starts.
-func (p *program) daemonCommand() *cobra.Command {
+func daemonCommand(p *program) *cobra.Command {
 	var check, handedOver bool
 	cmd := &cobra.Command{
 		Use: "daemon", Hidden: true, Args: between(0, 0),
@@ -28,7 +28,7 @@ func (p *program) daemonCommand() *cobra.Command {
 }
 
 // supervisorCommand returns the hidden command that a daemon starts when its supervisor has died.
-func (p *program) supervisorCommand() *cobra.Command {
+func supervisorCommand(p *program) *cobra.Command {
 	return &cobra.Command{
 		Use: "holder", Hidden: true, Args: between(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error { return daemon.Supervise(cmd.Context(), p.daemonOptions()) },
@@ -36,7 +36,7 @@ func (p *program) supervisorCommand() *cobra.Command {
 }
 
 // flusherCommand returns the hidden command that runs the helper process of package flusher.
-func (p *program) flusherCommand() *cobra.Command {
+func flusherCommand(p *program) *cobra.Command {
 	return &cobra.Command{
 		Use: flusher.Command, Hidden: true, Args: between(0, 0),
 		RunE: func(*cobra.Command, []string) error { return flusher.Serve(os.Stdin, p.stdout) },

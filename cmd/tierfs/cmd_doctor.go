@@ -13,7 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/cli/doctor"
 )
 
-func (p *program) doctorCommand() *cobra.Command {
+func doctorCommand(p *program) *cobra.Command {
 	var bundle string
 	cmd := &cobra.Command{
 		Use:   "doctor [DIR]",

@@ -34,7 +34,7 @@ var estimateFlags = []struct{ name, path, help string }{
 	{"layout", "mount.layout", "`LAYOUT` of the directories: auto, kafka, iggy or generic (default auto)"},
 }
 
-func (p *program) estimateCommand() *cobra.Command {
+func estimateCommand(p *program) *cobra.Command {
 	var asJSON bool
 	flags := &settingFlags{}
 	cmd := &cobra.Command{

@@ -19,7 +19,7 @@ type evictOptions struct {
 	dryRun, json bool
 }
 
-func (p *program) evictCommand() *cobra.Command {
+func evictCommand(p *program) *cobra.Command {
 	var o evictOptions
 	cmd := p.onMountPoint("evict [MOUNTPOINT]", "Upload and evict segments now, and explain why others stay local",
 		func(ctx context.Context, c *admin.Client) error { return p.evict(ctx, c, o) })

@@ -38,7 +38,7 @@ type gcRequest struct {
 	in   io.Reader // supplies the confirmation if gone is empty
 }
 
-func (p *program) gcCommand() *cobra.Command {
+func gcCommand(p *program) *cobra.Command {
 	what := gcRequest{p: p, in: os.Stdin}
 	cmd := &cobra.Command{
 		Use:   "gc --from STORE [VOLUME]",

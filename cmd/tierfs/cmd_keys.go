@@ -19,7 +19,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-func (p *program) keysCommand() *cobra.Command {
+func keysCommand(p *program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "keys",
 		Short: "Manage the encryption keys of a store",
@@ -38,11 +38,11 @@ If all identities are lost, the data is lost. See docs/encryption.md.`,
 			return exitcode.Usage(errors.New("no command given; use `tierfs keys` with new, list, add, remove, rotate or rescue"))
 		},
 	}
-	cmd.AddCommand(p.keysNewCommand(), p.keysListCommand(), p.keysAddCommand(), p.keysRemoveCommand(), p.keysRotateCommand(), p.keysRescueCommand())
+	cmd.AddCommand(keysNewCommand(p), keysListCommand(p), keysAddCommand(p), keysRemoveCommand(p), keysRotateCommand(p), keysRescueCommand(p))
 	return cmd
 }
 
-func (p *program) keysNewCommand() *cobra.Command {
+func keysNewCommand(p *program) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "new FILE",
@@ -71,7 +71,7 @@ public key. The command never overwrites a file, and does not use the store.`,
 	return cmd
 }
 
-func (p *program) keysListCommand() *cobra.Command {
+func keysListCommand(p *program) *cobra.Command {
 	return p.onKeys(&cobra.Command{
 		Use:   "list",
 		Short: "List the store keys and their recipients",
@@ -85,7 +85,7 @@ The exit status is 1 if the store has no key, or if the identity cannot open one
 	}, nil)
 }
 
-func (p *program) keysAddCommand() *cobra.Command {
+func keysAddCommand(p *program) *cobra.Command {
 	return p.onKeys(&cobra.Command{
 		Use:   "add RECIPIENT...",
 		Short: "Let further identities open the store keys",
@@ -101,7 +101,7 @@ file while this command runs.`,
 	})
 }
 
-func (p *program) keysRemoveCommand() *cobra.Command {
+func keysRemoveCommand(p *program) *cobra.Command {
 	return p.onKeys(&cobra.Command{
 		Use:   "remove RECIPIENT...",
 		Short: "Stop identities from opening the store keys",
@@ -120,7 +120,7 @@ it cannot read new data.`,
 	})
 }
 
-func (p *program) keysRotateCommand() *cobra.Command {
+func keysRotateCommand(p *program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rotate",
 		Short: "Create a new store key for new objects",

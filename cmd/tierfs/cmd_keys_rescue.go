@@ -11,7 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/human"
 )
 
-func (p *program) keysRescueCommand() *cobra.Command {
+func keysRescueCommand(p *program) *cobra.Command {
 	var asJSON bool
 	cmd := p.onMountPoint("rescue [MOUNTPOINT]", "Save the store keys of a running mount whose identity is lost",
 		func(ctx context.Context, c *admin.Client) error {

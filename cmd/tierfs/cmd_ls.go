@@ -17,7 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/health"
 )
 
-func (p *program) lsCommand() *cobra.Command {
+func lsCommand(p *program) *cobra.Command {
 	var asJSON bool
 	cmd := p.onMountPath("ls [MOUNTPOINT[/TOPIC | /PARTITION]]", "List the partitions of a mount or a topic, or the segments of a partition",
 		func(ctx context.Context, path string) error { return p.ls(ctx, path, asJSON) })

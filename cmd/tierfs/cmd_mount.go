@@ -17,7 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 )
 
-func (p *program) mountCommand() *cobra.Command {
+func mountCommand(p *program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "mount [STORE] [DIR [MOUNTPOINT]]",
 		Short: "Mount tierfs over a broker's log directory",

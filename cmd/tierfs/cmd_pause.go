@@ -9,7 +9,7 @@ import (
 	"github.com/tierfs/tierfs/admin"
 )
 
-func (p *program) pauseCommand() *cobra.Command {
+func pauseCommand(p *program) *cobra.Command {
 	cmd := p.onMountPoint("pause [MOUNTPOINT]", "Pause uploads, evictions and deletions",
 		func(ctx context.Context, c *admin.Client) error { return p.setPaused(ctx, c, true) })
 	cmd.Long = `Pause uploads, evictions and deletions in the store until "tierfs resume". The broker continues to

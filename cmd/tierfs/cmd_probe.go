@@ -14,7 +14,7 @@ import (
 )
 
 // probeCommand returns the command that tests each operation of a store.
-func (p *program) probeCommand() *cobra.Command {
+func probeCommand(p *program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "probe [STORE]",
 		Short: "Test each operation that tierfs needs on a store",

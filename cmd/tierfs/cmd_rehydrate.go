@@ -18,7 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/health"
 )
 
-func (p *program) rehydrateCommand() *cobra.Command {
+func rehydrateCommand(p *program) *cobra.Command {
 	var what admin.RehydrateRequest
 	var bandwidth string
 	var asJSON bool

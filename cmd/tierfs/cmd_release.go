@@ -13,7 +13,7 @@ import (
 
 // releaseCommand returns the hidden command of the container that starts first in a pod and stops
 // last. It waits for SIGTERM, and then releases the log directories. See docs/kubernetes.md.
-func (p *program) releaseCommand() *cobra.Command {
+func releaseCommand(p *program) *cobra.Command {
 	return &cobra.Command{
 		Use: "release DIR...", Hidden: true, Args: cobra.MinimumNArgs(1),
 		Short: "Wait for the end of a pod, then remove the dead mounts on its log directories",

@@ -10,7 +10,7 @@ import (
 	"github.com/tierfs/tierfs/admin"
 )
 
-func (p *program) reloadCommand() *cobra.Command {
+func reloadCommand(p *program) *cobra.Command {
 	var asJSON bool
 	cmd := p.onMountPoint("reload [MOUNTPOINT]", "Reload the settings of a running mount",
 		func(ctx context.Context, c *admin.Client) error {

@@ -53,7 +53,7 @@ type restoreRequest struct {
 	asJSON   bool
 }
 
-func (p *program) restoreCommand() *cobra.Command {
+func restoreCommand(p *program) *cobra.Command {
 	r := restoreRequest{p: p}
 	cmd := &cobra.Command{
 		Use:     "restore --from STORE [DIR]",

@@ -8,7 +8,7 @@ import (
 	"github.com/tierfs/tierfs/admin"
 )
 
-func (p *program) resumeCommand() *cobra.Command {
+func resumeCommand(p *program) *cobra.Command {
 	cmd := p.onMountPoint("resume [MOUNTPOINT]", "Resume uploads, evictions and deletions",
 		func(ctx context.Context, c *admin.Client) error { return p.setPaused(ctx, c, false) })
 	cmd.Long = `Resume the uploads, evictions and deletions that "tierfs pause" has paused.`

@@ -18,7 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/daemon"
 )
 
-func (p *program) seedCommand() *cobra.Command {
+func seedCommand(p *program) *cobra.Command {
 	var what mountctl.SeedSelection
 	var number uint32
 	cmd := &cobra.Command{

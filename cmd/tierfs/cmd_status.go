@@ -14,7 +14,7 @@ import (
 // watchInterval is the refresh interval of --watch.
 const watchInterval = 2 * time.Second
 
-func (p *program) statusCommand() *cobra.Command {
+func statusCommand(p *program) *cobra.Command {
 	var o statusOptions
 	cmd := p.onMountPoint("status [MOUNTPOINT]", "Show the health of a mount, its local and remote data, and its uploads",
 		func(ctx context.Context, c *admin.Client) error {

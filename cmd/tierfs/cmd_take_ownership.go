@@ -15,7 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/cli/mountctl"
 )
 
-func (p *program) takeOwnershipCommand() *cobra.Command {
+func takeOwnershipCommand(p *program) *cobra.Command {
 	var what admin.OwnRequest
 	cmd := p.onMountPoint("take-ownership [MOUNTPOINT]", "Make a mount the owner of its volume after an ownership conflict",
 		func(ctx context.Context, c *admin.Client) error { return p.takeOwnership(ctx, c, what) })

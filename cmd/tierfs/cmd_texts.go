@@ -14,7 +14,7 @@ import (
 
 // textsCommand returns the hidden command that generates the man pages, shell completions and
 // sample settings file for a package.
-func (p *program) textsCommand() *cobra.Command {
+func textsCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:    "texts DIRECTORY",
 		Short:  "Write man pages, shell completions and a sample settings file to a directory such as /usr/local/share",

@@ -32,7 +32,7 @@ type topicsRequest struct {
 	json             bool
 }
 
-func (p *program) topicsCommand() *cobra.Command {
+func topicsCommand(p *program) *cobra.Command {
 	var what topicsRequest
 	cmd := &cobra.Command{
 		Use:   "topics --from STORE",

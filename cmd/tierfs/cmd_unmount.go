@@ -10,7 +10,7 @@ import (
 	"github.com/tierfs/tierfs/internal/cli/mountctl"
 )
 
-func (p *program) unmountCommand() *cobra.Command {
+func unmountCommand(p *program) *cobra.Command {
 	var force bool
 	cmd := p.onMountPath("unmount [MOUNTPOINT]", "Unmount, and wait for the daemon to exit",
 		func(ctx context.Context, point string) error { return p.unmount(ctx, point, force) })

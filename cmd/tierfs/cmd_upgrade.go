@@ -14,7 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/cli/mountctl"
 )
 
-func (p *program) upgradeCommand() *cobra.Command {
+func upgradeCommand(p *program) *cobra.Command {
 	var all, skipKeyCheck bool
 	cmd := p.onMountPoint("upgrade [MOUNTPOINT]", "Switch a running mount to this binary, without restarting the broker",
 		func(ctx context.Context, c *admin.Client) error {

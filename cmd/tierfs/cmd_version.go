@@ -21,7 +21,7 @@ import (
 var sourceVersion string
 
 // versionCommand returns the command that shows the versions of this binary and its platform.
-func (p *program) versionCommand() *cobra.Command {
+func versionCommand(p *program) *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
 		Short: "Show the versions of tierfs, Go, the kernel and FUSE",

@@ -73,8 +73,12 @@ func (p *program) commands() (root *cobra.Command, started *bool) {
 	root.SetUsageFunc(printUsage)
 	root.SetHelpCommand(helpCommand())
 	root.AddCommand(
-		p.estimateCommand(), p.mountCommand(), p.daemonCommand(), p.supervisorCommand(), p.flusherCommand(), p.releaseCommand(), p.upgradeCommand(), p.unmountCommand(), p.reloadCommand(), p.statusCommand(), p.doctorCommand(), p.lsCommand(), p.evictCommand(), p.cacheCommand(), p.rehydrateCommand(),
-		p.pauseCommand(), p.resumeCommand(), p.takeOwnershipCommand(), p.checkCommand(), p.restoreCommand(), p.attachCommand(), p.seedCommand(), p.gcCommand(), p.topicsCommand(), p.keysCommand(), p.catCommand(), p.probeCommand(), p.benchCommand(), p.configCommand(), p.versionCommand(), p.textsCommand(),
+		estimateCommand(p), benchCommand(p), probeCommand(p), doctorCommand(p),
+		mountCommand(p), unmountCommand(p), reloadCommand(p), upgradeCommand(p), keysCommand(p),
+		statusCommand(p), lsCommand(p), topicsCommand(p), catCommand(p), checkCommand(p), configCommand(p), versionCommand(p),
+		evictCommand(p), rehydrateCommand(p), cacheCommand(p), pauseCommand(p), resumeCommand(p),
+		restoreCommand(p), attachCommand(p), seedCommand(p), takeOwnershipCommand(p), gcCommand(p),
+		daemonCommand(p), supervisorCommand(p), flusherCommand(p), releaseCommand(p), textsCommand(), // hidden
 	)
 	groupCommands(root)
 	return root, started

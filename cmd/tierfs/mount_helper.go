@@ -132,7 +132,7 @@ var ignoredOptions = []string{
 // apply turns mount options into flags for mount(2) and into tierfs settings. An unknown option is
 // an error unless sloppy is set.
 func (h *mountCall) apply(options []string, sloppy bool) error {
-	known := new(program).mountCommand().Flags()
+	known := mountCommand(new(program)).Flags()
 	for _, option := range options {
 		name, value, valued := strings.Cut(option, "=")
 		flag := strings.NewReplacer(".", "-", "_", "-").Replace(name)
