@@ -144,3 +144,16 @@ func (r *contextReader) Read(p []byte) (int, error) {
 	}
 	return r.r.Read(p)
 }
+
+// Times is a file's access time and modification time.
+type Times [2]unix.Timespec
+
+// TimesOf returns the timestamps in st.
+func TimesOf(st *unix.Stat_t) Times { return Times{st.Atim, st.Mtim} }
+
+// SetTimes sets the timestamps of an open file.
+func SetTimes(fd int, t Times) error {
+	return PathError("utimes", "", Retry(func() error {
+		return unix.UtimesNanoAt(unix.AT_FDCWD, fmt.Sprintf("/proc/self/fd/%d", fd), t[:], 0)
+	}))
+}

@@ -32,8 +32,8 @@ const (
 // ErrUnfinished reports that a restore into the directory was interrupted.
 var ErrUnfinished = errors.New("a restore into this directory is not finished: run `tierfs restore` again, and do not start a broker here until it completes")
 
-// Steps is a hook with which tests interrupt a restore. It is called with the name of each durable
-// step before the step, and with name+":done" after it. It may be nil.
+// Steps is a hook with which tests interrupt a mount or a restore. It is called with the name of
+// each durable step before the step, and with name+":done" after it. It may be nil.
 type Steps func(name string)
 
 // Do runs do as the named step.

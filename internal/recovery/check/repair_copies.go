@@ -9,7 +9,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
@@ -182,9 +181,7 @@ func (r *repairer) tombstoneShared(dir int, at string, copies remote.Copies, rec
 	return fmt.Sprintf("removed this marker, whose shared upload is %s%s", condition, uploadedAgain), r.tombstone(dir, name, rec)
 }
 
-// switchCopy points the marker of an evicted segment to another copy, if there is one. It takes the
-// same steps as a mount. After a crash, the next mount releases the reference that the marker does
-// not use.
+// switchCopy points the marker of an evicted segment to another copy, if there is one.
 func (r *repairer) switchCopy(dir int, name string, copies remote.Copies, rec marker.Marker, condition remote.Condition) (string, error) {
 	if copies.Partition.Apart { // its tombstones release nothing; a mount switches under an incarnation of its own
 		return "", nil
@@ -200,24 +197,30 @@ func (r *repairer) switchCopy(dir int, name string, copies remote.Copies, rec ma
 	if err := r.requireFormat(next); err != nil {
 		return "", err
 	}
-	intent := backing.UploadFile(next)
-	visible, _ := backing.VisibleOfRemote(name)
-	for _, s := range []struct {
-		name string
-		do   func() error
-	}{
-		{"switch:intent", func() error { return marker.Write(r.intents, intent, next) }},
-		{"switch:adopt", func() error { return copies.Adopt(r.ctx, next) }},
-		{"switch:tombstone", func() error { return marker.Write(r.tombstones, backing.UploadFile(rec), rec) }},
-		{"switch:marker", func() error { return overwrite(dir, name, next, &st) }},
-		{"switch:start", func() error { return backing.RebindStartFile(dir, visible, rec, next) }},
-		{"switch:intent-gone", func() error { return durable.Unlink(r.intents, intent) }},
-	} {
-		if err := r.step(s.name, s.do); errors.Is(err, share.ErrNotAdoptable) {
-			return "", r.tombstone(r.intents, intent, next)
-		} else if err != nil {
-			return "", err
-		}
+	switched := false
+	err = backing.Switch{
+		Intents: r.intents, Step: r.step, IntentStep: "switch:intent", RemoveStep: "switch:intent-gone",
+		Adopt: func() error { return r.step("switch:adopt", func() error { return copies.Adopt(r.ctx, next) }) },
+		Replace: func() (bool, error) {
+			if err := r.step("switch:tombstone", func() error { return marker.Write(r.tombstones, backing.UploadFile(rec), rec) }); err != nil {
+				return false, err
+			}
+			if err := r.step("switch:marker", func() error { return overwrite(dir, name, next, &st) }); err != nil {
+				return false, err
+			}
+			switched = true
+			visible, _ := backing.VisibleOfRemote(name)
+			return true, r.step("switch:start", func() error { return backing.RebindStartFile(dir, visible, rec, next) })
+		},
+		Abort: func(intent string, cause error) error {
+			if errors.Is(cause, share.ErrNotAdoptable) {
+				return r.tombstone(r.intents, intent, next)
+			}
+			return cause // the file may have either marker, so the next mount resolves the intent
+		},
+	}.Run(next)
+	if !switched || err != nil {
+		return "", err
 	}
 	return fmt.Sprintf("the shared upload is %s, so the marker now refers to the copy %s", condition, copies.Partition.Key(next, storefmt.LogSuffix)), nil
 }

@@ -228,11 +228,5 @@ func overwrite(dir int, name string, rec marker.Marker, was *unix.Stat_t) error 
 		return err
 	}
 	defer unix.Close(fd)
-	b := rec.Marshal()
-	if _, err := sys.Writer(fd).WriteAt(b[:], 0); err != nil {
-		return sys.PathError("write", name, err)
-	}
-	return errors.Join(
-		sys.PathError("utimes", name, unix.UtimesNanoAt(unix.AT_FDCWD, fmt.Sprintf("/proc/self/fd/%d", fd), []unix.Timespec{was.Atim, was.Mtim}, 0)),
-		sys.PathError("fsync", name, unix.Fsync(fd)))
+	return backing.OverwriteMarker(fd, rec, sys.TimesOf(was))
 }

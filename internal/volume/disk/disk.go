@@ -43,7 +43,7 @@ type Disk struct {
 	Housekeeping *Housekeeping
 
 	lock  int
-	hook  func(name string)
+	hook  backing.Steps
 	swaps swaps
 }
 

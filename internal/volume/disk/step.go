@@ -15,14 +15,7 @@ func (d *Disk) Step(name string, do func() error) error {
 
 // Point runs do between the crash-test hooks name and name+":done". Unlike Step, it does not retry
 // on ENOSPC.
-func (d *Disk) Point(name string, do func() error) error {
-	d.Notify(name)
-	if err := do(); err != nil {
-		return err
-	}
-	d.Notify(name + ":done")
-	return nil
-}
+func (d *Disk) Point(name string, do func() error) error { return d.hook.Do(name, do) }
 
 // Notify calls the crash-test hook, if there is one.
 func (d *Disk) Notify(name string) {

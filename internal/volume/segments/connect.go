@@ -115,13 +115,12 @@ func (v *Volume) connect() {
 	}
 	*v.Startups = Startups{disk: v.Disk, tracker: v.Tracker, cold: v.Cold, log: v.log}
 	*v.Repairer = Repairer{
-		table: v.Table, transfers: v.Transfers, markers: v.markers, disk: v.Disk, reader: v.reader,
+		transfers: v.Transfers, markers: v.markers, disk: v.Disk, reader: v.reader,
 		owner: v.Owner, registry: v.registry, deletions: v.Deletions, store: v.opt.Store, log: v.log,
 	}
 	*v.Renewer = Renewer{
 		table: v.Table, scanner: v.Scanner, transfers: v.Transfers, markers: v.markers, disk: v.Disk,
-		group: v.Member.Group, owner: v.Owner, registry: v.registry, deletions: v.Deletions, log: v.log,
-		renewed: map[marker.RefID]bool{},
+		group: v.Member.Group, owner: v.Owner, registry: v.registry, log: v.log, renewed: map[marker.RefID]bool{},
 	}
 	*v.Sweeper = Sweeper{
 		table: v.Table, scanner: v.Scanner, transfers: v.Transfers, repairer: v.Repairer,

@@ -207,7 +207,7 @@ func (e *eviction) renameToRemote() error {
 	if err := unix.Fstat(e.fd, &st); err != nil {
 		return sys.PathError("stat", e.name, err)
 	}
-	err = e.disk.Step("evict:times", func() error { return setMarkerTimes(dir, e.name, timesOf(&st)) })
+	err = e.disk.Step("evict:times", func() error { return setMarkerTimes(dir, e.name, sys.TimesOf(&st)) })
 	if errors.Is(err, unix.ENOENT) {
 		return refuse(ReasonChanged) // a mutation has removed the marker
 	}

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
@@ -106,7 +107,7 @@ type fileTransfer struct {
 	// with its marker. It is 0 if they were never compared.
 	compared         int64
 	quarantineReason string       // for Quarantined
-	times            fileTimes    // for Rehydrating: the original timestamps, which the download changes
+	times            sys.Times    // for Rehydrating: the original timestamps, which the download changes
 	rehydration      *rehydration // the only rehydration that may write into the inode, or nil
 	evicting         bool         // for Evicting: an eviction is about to truncate the file
 }

@@ -34,7 +34,7 @@ type markerSteps struct {
 
 // writeUploadedMarker writes N.uploaded for the segment with the given visible name, and gives it
 // the segment's timestamps t.
-func writeUploadedMarker(dir int, name string, rec marker.Marker, t fileTimes) error {
+func writeUploadedMarker(dir int, name string, rec marker.Marker, t sys.Times) error {
 	if err := marker.Write(dir, backing.UploadedName(name), rec); err != nil {
 		return err
 	}
@@ -43,23 +43,23 @@ func writeUploadedMarker(dir int, name string, rec marker.Marker, t fileTimes) e
 
 // setMarkerTimes durably sets the timestamps of a segment's N.uploaded. name is the segment's
 // visible name.
-func setMarkerTimes(dir int, name string, t fileTimes) error {
+func setMarkerTimes(dir int, name string, t sys.Times) error {
 	fd, err := sys.Open(dir, backing.UploadedName(name), unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(fd)
-	if err := restoreTimes(fd, t); err != nil {
+	if err := sys.SetTimes(fd, t); err != nil {
 		return err
 	}
 	return durable.SyncFile(fd)
 }
 
 // markerTimes returns the segment's timestamps as saved in its N.uploaded.
-func markerTimes(dir int, name string) (fileTimes, error) {
+func markerTimes(dir int, name string) (sys.Times, error) {
 	var st unix.Stat_t
 	err := sys.Stat(dir, backing.UploadedName(name), &st)
-	return timesOf(&st), err
+	return sys.TimesOf(&st), err
 }
 
 // finishInodeMarker completes the work of a daemon that was killed after it had written the marker
@@ -81,8 +81,8 @@ func finishInodeMarker(d Dir, name string) error {
 	}
 	// The crash may have come before N.uploaded got the timestamps. Its own are then the newer
 	// ones.
-	if own := timesOf(&st); saved[1].Nano() < own[1].Nano() {
-		if err := restoreTimes(fd, saved); err != nil {
+	if own := sys.TimesOf(&st); saved[1].Nano() < own[1].Nano() {
+		if err := sys.SetTimes(fd, saved); err != nil {
 			return err
 		}
 	}
@@ -103,7 +103,7 @@ func (ms *markerSteps) convertToMarker(op string, f *File, fd int) error {
 		if err := unix.Fstat(fd, &st); err != nil {
 			return sys.PathError("stat", f.transferInfo().markerLink.name, err)
 		}
-		f.ensureTransfer().times = timesOf(&st)
+		f.ensureTransfer().times = sys.TimesOf(&st)
 	}
 	emptied, err := ms.writeInodeMarker(op+":empty", fd, f.rec, f.transferInfo().times)
 	switch {
@@ -139,20 +139,13 @@ func (ms *markerSteps) checkRemoteNames(f *File) error {
 // writeInodeMarker replaces the content of a segment's inode with the marker, and sets the inode's
 // timestamps to t. emptied reports whether the data is gone, and is valid even after an error. The
 // caller holds the file's lock exclusively.
-func (ms *markerSteps) writeInodeMarker(step string, fd int, rec marker.Marker, t fileTimes) (emptied bool, err error) {
+func (ms *markerSteps) writeInodeMarker(step string, fd int, rec marker.Marker, t sys.Times) (emptied bool, err error) {
 	err = ms.disk.Step(step, func() error {
 		if err := unix.Ftruncate(fd, 0); err != nil {
 			return sys.PathError("truncate", "", err)
 		}
 		emptied = true
-		b := rec.Marshal()
-		if n, err := unix.Pwrite(fd, b[:], 0); err != nil || n != len(b) {
-			return sys.PathError("write", "", cmp.Or(err, error(unix.EIO)))
-		}
-		if err := restoreTimes(fd, t); err != nil {
-			return err
-		}
-		return sys.PathError("fsync", "", unix.Fsync(fd))
+		return backing.OverwriteMarker(fd, rec, t)
 	})
 	return emptied, err
 }
@@ -170,18 +163,6 @@ func (ms *markerSteps) removeUploadedMarker(step string, f *File) error {
 	return ms.disk.Step(step, func() error { return durable.Unlink(dir, backing.UploadedName(f.transferInfo().markerLink.name)) })
 }
 
-// fileTimes is a file's access time and modification time.
-type fileTimes [2]unix.Timespec
-
-func timesOf(st *unix.Stat_t) fileTimes { return fileTimes{st.Atim, st.Mtim} }
-
-// restoreTimes sets the timestamps of an open file.
-func restoreTimes(fd int, t fileTimes) error {
-	return sys.PathError("utimes", "", sys.Retry(func() error {
-		return unix.UtimesNanoAt(unix.AT_FDCWD, fmt.Sprintf("/proc/self/fd/%d", fd), t[:], 0)
-	}))
-}
-
 // copyMarkerOut saves the marker of a remote file outside of the file's inode, which is about to be
 // overwritten, and sets the state Rehydrating. The copy is N.uploaded, or the tombstone if the file
 // is unlinked. The caller holds the file's lock exclusively.
@@ -196,7 +177,7 @@ func (ms *markerSteps) copyMarkerOut(step string, f *File, fd int) error {
 			return err
 		}
 		defer unix.Close(dir)
-		if err := ms.disk.Step(step, func() error { return writeUploadedMarker(dir, l.name, f.rec, timesOf(&st)) }); err != nil {
+		if err := ms.disk.Step(step, func() error { return writeUploadedMarker(dir, l.name, f.rec, sys.TimesOf(&st)) }); err != nil {
 			return err
 		}
 		f.ensureTransfer().markerLink = l
@@ -204,7 +185,7 @@ func (ms *markerSteps) copyMarkerOut(step string, f *File, fd int) error {
 		return err
 	}
 	f.setState(Rehydrating, byOperation)
-	f.ensureTransfer().times = timesOf(&st)
+	f.ensureTransfer().times = sys.TimesOf(&st)
 	ms.table.fileChangedLocked(f)
 	return nil
 }

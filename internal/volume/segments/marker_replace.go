@@ -1,6 +1,8 @@
 package segments
 
 import (
+	"errors"
+
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/sys"
@@ -8,58 +10,86 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
+// switchSteps are the names of the steps of a [backing.Switch].
+type switchSteps struct{ intent, adopt, abort, intentGone string }
+
+// switchMarker calls adopt to take the reference in next, and then replaces the marker rec of a
+// remote segment with next.
+func (ms *markerSteps) switchMarker(steps switchSteps, f *File, rec, next marker.Marker, adopt func() error) error {
+	return backing.Switch{
+		Intents: ms.disk.Intents, Step: ms.disk.Step, IntentStep: steps.intent, RemoveStep: steps.intentGone,
+		Adopt: func() error { return ms.disk.Point(steps.adopt, adopt) },
+		Replace: func() (bool, error) {
+			replaced, err := ms.replaceMarker(f, rec, next)
+			if !replaced {
+				return false, err
+			}
+			ms.table.fileChanged(f) // the manifest must list the new marker
+			if err := ms.rebindStartFile(f, rec, next); err != nil {
+				ms.log.Warn("a startup of the broker will read this segment from the store", "upload", backing.UploadFile(next), "err", err)
+			}
+			return true, err
+		},
+		Abort: func(intent string, cause error) error {
+			return errors.Join(cause, ms.deletions.MoveMarker(steps.abort, ms.disk.Intents, intent, next))
+		},
+	}.Run(next)
+}
+
 // replaceMarker replaces the marker rec of a remote segment with next. N.uploaded has the new
 // marker until the segment's inode has it. The tombstone for rec is written first, which is safe
 // because the scan removes that tombstone if the inode still contains rec.
-func (ms *markerSteps) replaceMarker(f *File, rec, next marker.Marker) error {
+func (ms *markerSteps) replaceMarker(f *File, rec, next marker.Marker) (replaced bool, err error) {
 	fd, err := f.open(unix.O_RDWR)
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer unix.Close(fd)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	at, ok := f.primaryLink()
 	if f.state != Remote || f.rec != rec || !ok {
-		return refuse(ReasonChanged)
+		return false, refuse(ReasonChanged)
 	}
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
-		return sys.PathError("stat", at.name, err)
+		return false, sys.PathError("stat", at.name, err)
 	}
 	if err := ms.deletions.CopyMarker("renew:tombstone", rec); err != nil {
-		return err
+		return false, err
 	}
 	dir, err := ms.disk.OpenDir(at.dir)
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer unix.Close(dir)
-	if err := ms.disk.Step("renew:record", func() error { return writeUploadedMarker(dir, at.name, next, timesOf(&st)) }); err != nil {
-		return err
+	if err := ms.disk.Step("renew:record", func() error { return writeUploadedMarker(dir, at.name, next, sys.TimesOf(&st)) }); err != nil {
+		return false, err
 	}
-	emptied, err := ms.writeInodeMarker("renew:mark", fd, next, timesOf(&st))
+	emptied, err := ms.writeInodeMarker("renew:mark", fd, next, sys.TimesOf(&st))
 	if err != nil && !emptied {
-		return err
+		return false, err
 	}
-	f.rec, f.ensureTransfer().markerLink = next, at
+	f.rec = next
+	f.ensureTransfer().markerLink = at
 	if err != nil { // the same state as after a disk error during an eviction
 		f.setState(Rehydrating, byOperation)
-		f.ensureTransfer().times = timesOf(&st)
+		f.ensureTransfer().times = sys.TimesOf(&st)
 		ms.log.Error("cannot write a segment's marker; using the marker in its .uploaded file", "segment", at.name, "err", err)
-		return nil
+		return true, nil
 	}
 	err = ms.removeUploadedMarker("renew:beside", f)
 	f.endTransfer()
-	return err
+	return true, err
 }
 
-// rebindStartFile keeps the start file of a segment valid after a switch to another copy.
+// rebindStartFile keeps the start file of a segment valid after its marker was replaced. A start
+// file records the incarnation and the upload.
 func (ms *markerSteps) rebindStartFile(f *File, rec, next marker.Marker) error {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	at, ok := f.primaryLink()
-	if !ok || f.rec != next {
+	if !ok || f.rec != next || next.Incarnation == rec.Incarnation && next.UploadID == rec.UploadID {
 		return nil
 	}
 	dir, err := ms.disk.OpenDir(at.dir)

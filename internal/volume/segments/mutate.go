@@ -100,7 +100,7 @@ func (f *File) beginAttrMutation() (done func(), err error) {
 	f.mu.Lock()
 	fd, err := f.open(unix.O_RDONLY)
 	if err == nil && f.state == Rehydrating {
-		if err = restoreTimes(fd, f.transferInfo().times); err != nil {
+		if err = sys.SetTimes(fd, f.transferInfo().times); err != nil {
 			_ = unix.Close(fd)
 		}
 	}
@@ -128,7 +128,7 @@ func (f *File) saveTimes(fd int) error {
 	if err := unix.Fstat(fd, &st); err != nil {
 		return err
 	}
-	f.ensureTransfer().times = timesOf(&st)
+	f.ensureTransfer().times = sys.TimesOf(&st)
 	if len(f.links) == 0 {
 		return nil
 	}

@@ -254,7 +254,7 @@ func (w *rehydration) trimAndRestoreTimes() error {
 	if err := unix.Ftruncate(w.fd, w.rec.Size); err != nil {
 		return sys.PathError("truncate", "", err)
 	}
-	return restoreTimes(w.fd, w.f.transferInfo().times)
+	return sys.SetTimes(w.fd, w.f.transferInfo().times)
 }
 
 // endRehydration renames the rehydrated inode back to N.log. If failed is not nil, it turns the

@@ -275,7 +275,7 @@ func (ns *Namespace) moveUploadedMarker(src *lockedName, to nameIn) {
 }
 
 // copyUploadedMarker writes N.uploaded for the name that a file is about to get.
-func (ns *Namespace) copyUploadedMarker(to nameIn, rec marker.Marker, t fileTimes) error {
+func (ns *Namespace) copyUploadedMarker(to nameIn, rec marker.Marker, t sys.Times) error {
 	fd, err := sys.Open(to.dir.FD, ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err

@@ -10,13 +10,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/format/backing"
-	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/store/share"
-	"github.com/tierfs/tierfs/internal/volume/deletion"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/layout"
@@ -45,7 +42,6 @@ type Renewer struct {
 	group     *share.Group
 	owner     *ownership.Manager
 	registry  *backing.Registry
-	deletions *deletion.Queue
 	log       *slog.Logger
 
 	pending atomic.Bool // the markers' references are unreliable
@@ -124,11 +120,8 @@ func (rn *Renewer) renewReference(ctx context.Context, f *File) error {
 	if err != nil {
 		return err
 	}
-	intent := backing.UploadFile(next)
-	if err := rn.disk.Step("renew:intent", func() error { return marker.Write(rn.disk.Intents, intent, next) }); err != nil {
-		return err
-	}
-	err = rn.disk.Point("renew:hold", func() error {
+	steps := switchSteps{intent: "renew:intent", adopt: "renew:hold", abort: "renew:abort", intentGone: "renew:intent-gone"}
+	err = rn.markers.switchMarker(steps, f, rec, next, func() error {
 		err := remote.Of(reg, next).Adopt(ctx, rn.group)
 		if errors.Is(err, share.ErrNotAdoptable) && !errors.Is(err, objstore.ErrNotFound) {
 			// Keep the new reference anyway. The segment has no other copy, and the deletion notice
@@ -139,19 +132,11 @@ func (rn *Renewer) renewReference(ctx context.Context, f *File) error {
 		}
 		return err
 	})
-	if err == nil {
-		err = rn.markers.replaceMarker(f, rec, next)
-	}
 	if err != nil {
-		return errors.Join(err, rn.deletions.MoveMarker("renew:abort", rn.disk.Intents, intent, next))
+		return err
 	}
 	rn.mu.Lock()
+	defer rn.mu.Unlock()
 	rn.renewed[next.Hold] = true
-	rn.mu.Unlock()
-	if next.Incarnation != rec.Incarnation { // a start file records the incarnation
-		if err := rn.markers.rebindStartFile(f, rec, next); err != nil {
-			rn.log.Warn("a startup of the broker will read this segment from the store", "object", reg.Key(next, storefmt.LogSuffix), "err", err)
-		}
-	}
-	return rn.disk.Step("renew:intent-gone", func() error { return durable.Unlink(rn.disk.Intents, intent) })
+	return nil
 }

@@ -32,7 +32,6 @@ const (
 // A Repairer queues the segments whose upload has made a read fail, and examines and repairs them
 // in the background.
 type Repairer struct {
-	table     *Table
 	transfers *Transfers
 	markers   *markerSteps
 	disk      *disk.Disk

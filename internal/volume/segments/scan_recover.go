@@ -215,7 +215,7 @@ func (s *dirScan) recoverInterrupted(d Dir, path, name string, f *File) error {
 	}
 	if err == nil && whole {
 		// The previous daemon may have been killed before its fsync.
-		if err = restoreTimes(fd, saved); err == nil {
+		if err = sys.SetTimes(fd, saved); err == nil {
 			err = durable.SyncFile(fd)
 		}
 	}

@@ -1,9 +1,14 @@
 package segments
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/store/share"
 )
@@ -43,6 +48,29 @@ func testReferencesAreRenewed(t *testing.T) {
 	w.do(w.v.Renewer.Renew(t.Context()))
 	if again, _ := w.segment("t-0", 0).File.Record(); again != now || len(w.listBacking(".tierfs/intents"))+len(w.listBacking(".tierfs/tombstones")) > 0 {
 		t.Errorf("it is done twice: %+v, intents %v, tombstones %v", again, w.listBacking(".tierfs/intents"), w.listBacking(".tierfs/tombstones"))
+	}
+}
+
+// An error after the marker was replaced does not give up the reference that the marker has now.
+func TestLateErrorKeepsRenewedReference(t *testing.T) { bubble(t, testLateErrorKeepsRenewedReference) }
+
+func testLateErrorKeepsRenewedReference(t *testing.T) {
+	w := replicas(t, 1, 3)[0]
+	w.remote(0)
+	w.do(w.v.Owner.Check(t.Context()))
+	old, _ := w.segment("t-0", 0).File.Record()
+	w.do(w.v.owned.NoteTakeover(time.Now()))
+	w.reopen()
+	w.step = func(step string) {
+		if step == "renew:beside" { // the step then fails to remove the file
+			w.do(os.Remove(filepath.Join(w.path, "t-0", backing.UploadedName(name(0)))))
+		}
+	}
+	if err := w.v.Renewer.Renew(t.Context()); !errors.Is(err, os.ErrNotExist) {
+		t.Fatalf("the renewal returns %v", err)
+	}
+	if got := w.listBacking(".tierfs/tombstones"); !slices.Equal(got, []string{backing.UploadFile(old)}) {
+		t.Errorf("the tombstones are %v, and the old marker is %s", got, backing.UploadFile(old))
 	}
 }
 

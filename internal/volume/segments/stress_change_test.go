@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
@@ -196,7 +197,7 @@ func (s *stress) linkAndWrite(m *model) error {
 
 func (s *stress) touch(m *model) error {
 	want := unix.Timespec{Sec: int64(1e9 + m.turn)}
-	err := s.w.mutate(s.d, m.name, Mutation{Kind: Attr}, func(fd int) error { return restoreTimes(fd, fileTimes{want, want}) })
+	err := s.w.mutate(s.d, m.name, Mutation{Kind: Attr}, func(fd int) error { return sys.SetTimes(fd, sys.Times{want, want}) })
 	if err != nil {
 		return err
 	}

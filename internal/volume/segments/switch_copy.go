@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -52,25 +51,13 @@ func (r *Repairer) replaceUpload(ctx context.Context, f *File, rec marker.Marker
 }
 
 // switchCopy takes a reference on the upload in next, and then makes next the marker of an evicted
-// segment. After a crash, the reference that is not in the marker is released.
+// segment.
 func (r *Repairer) switchCopy(ctx context.Context, copies remote.Copies, f *File, rec, next marker.Marker) error {
 	if err := r.disk.Format.Require(backing.RequiredFormat(next)); err != nil { // its encoding may differ
 		return err
 	}
-	intent := backing.UploadFile(next)
-	if err := r.disk.Step("switch:intent", func() error { return marker.Write(r.disk.Intents, intent, next) }); err != nil {
-		return err
-	}
-	err := r.disk.Point("switch:adopt", func() error { return copies.Adopt(ctx, next) })
-	if err == nil {
-		err = r.markers.replaceMarker(f, rec, next)
-	}
-	if now, _ := f.Record(); now != next {
-		return errors.Join(err, r.deletions.MoveMarker("switch:abort", r.disk.Intents, intent, next))
-	}
-	r.table.fileChanged(f) // the manifest must list the new upload
-	return errors.Join(err, r.markers.rebindStartFile(f, rec, next),
-		r.disk.Step("switch:intent-gone", func() error { return durable.Unlink(r.disk.Intents, intent) }))
+	steps := switchSteps{intent: "switch:intent", adopt: "switch:adopt", abort: "switch:abort", intentGone: "switch:intent-gone"}
+	return r.markers.switchMarker(steps, f, rec, next, func() error { return copies.Adopt(ctx, next) })
 }
 
 // ReplaceUploads repairs the segments of one shared partition whose upload is incomplete or marked

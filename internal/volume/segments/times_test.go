@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -132,7 +133,7 @@ func TestTimesSetOnTheWay(t *testing.T) {
 	want := time.Unix(1500000000, 0)
 	set := func(w *world) {
 		w.do(w.mutate(w.dir("t-0"), name(w.starts[0]), Mutation{Kind: Attr}, func(fd int) error {
-			return restoreTimes(fd, fileTimes{{Sec: want.Unix()}, {Sec: want.Unix()}})
+			return sys.SetTimes(fd, sys.Times{{Sec: want.Unix()}, {Sec: want.Unix()}})
 		}))
 	}
 	chmod := func(w *world) { // changes no timestamps
@@ -193,7 +194,7 @@ func testTimesOverAKillAfterTheMarker(t *testing.T) {
 		w, f := aged(t)
 		rec, _ := f.Record()
 		d := w.dir("t-0")
-		w.do(writeUploadedMarker(d.FD, first(w), rec, fileTimes{unix.NsecToTimespec(longAgo.UnixNano()), unix.NsecToTimespec(longAgo.UnixNano())}))
+		w.do(writeUploadedMarker(d.FD, first(w), rec, sys.Times{unix.NsecToTimespec(longAgo.UnixNano()), unix.NsecToTimespec(longAgo.UnixNano())}))
 		w.do(os.Chtimes(filepath.Join(w.path, "t-0", backing.RemoteName(first(w))), longAgo.Add(time.Hour), longAgo.Add(time.Hour)))
 		w.reopen()
 		w.wantModified(longAgo)

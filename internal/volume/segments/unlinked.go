@@ -49,7 +49,7 @@ type unlinkedFiles struct {
 type unlinkedInode struct {
 	state State // Remote, Rehydrating or Quarantined
 	rec   marker.Marker
-	times fileTimes // for Rehydrating
+	times sys.Times // for Rehydrating
 	why   string    // for Quarantined
 	link  string    // the name in .tierfs/unlinked, if there is one
 }
@@ -269,7 +269,7 @@ func (u *unlinkedFiles) describe(dir int, name string, leftovers map[string]mark
 	if sys.Stat(u.tombstoneDir, name, &st) != nil {
 		_ = sys.Stat(dir, name, &st) // the inode's own times are better than none
 	}
-	n.times = timesOf(&st)
+	n.times = sys.TimesOf(&st)
 	return n
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
@@ -288,7 +289,7 @@ func TestWritebackTimes(t *testing.T) {
 			at.prepare(w)
 			s := w.segment("t-0", w.starts[0])
 			w.do(w.mutate(w.dir("t-0"), first(w), Mutation{Kind: Attr}, func(fd int) error {
-				return restoreTimes(fd, fileTimes{{Sec: want.Unix()}, {Sec: want.Unix()}})
+				return sys.SetTimes(fd, sys.Times{{Sec: want.Unix()}, {Sec: want.Unix()}})
 			}))
 			w.wantModified(want)
 			now := w.segment("t-0", w.starts[0])
