@@ -39,13 +39,14 @@ type directory struct {
 	attachplan.Entry
 	bounds
 
-	log          *catalog.Log // nil if the plan takes nothing from the store
+	log          *catalog.Log // empty if the plan takes nothing from the store
 	whole, local []piece
 	key          *keyring.Key // the active key of the mount's store, or nil
 }
 
 func newDirectory(r *request, e attachplan.Entry) *directory {
-	return &directory{request: r, Entry: e, bounds: bounds{uint64(e.Partition.Start), uint64(e.Partition.End), noTimeLimit}}
+	b := bounds{uint64(e.Partition.Start), uint64(e.Partition.End), noTimeLimit}
+	return &directory{request: r, Entry: e, bounds: b, log: &catalog.Log{Layout: layout.Kafka}}
 }
 
 // load finds the partition's log. clone is the only volume that has the topic, or nil.
@@ -104,67 +105,58 @@ func (d *directory) space() int64 {
 
 // build creates the directory. It uses other copies of the segments that turn out to be unusable.
 func (d *directory) build(ctx context.Context) error {
-	for {
-		if err := checkSpace(d.Volume, d.space()); err != nil {
-			return err
-		}
-		err := d.prepareKeys(ctx)
-		if err == nil {
-			err = d.Volume.Parts().Seeder.Seed(ctx, d.seedSpec(ctx))
-		}
-		if err == nil || d.log == nil || !d.log.CanRetry(err) {
-			return err
-		}
-		l, err := d.log.Retry(ctx)
-		if err == nil {
-			err = d.use(ctx, l)
-		}
-		if err != nil {
-			return err
-		}
-	}
+	review := func(l *catalog.Log) (*catalog.Log, error) { return l, d.use(ctx, l) }
+	_, err := d.Volume.Parts().Seeder.Build(ctx, d.log, seed.BuildOptions{Adjust: d.adjust, Review: review})
+	return err
 }
 
 func (d *directory) shift() kafkalog.Shift { return kafkalog.Shift(d.plan.Shift) }
 
-// seedSpec describes the directory to the volume.
-func (d *directory) seedSpec(ctx context.Context) seed.Request {
-	end := uint64(d.Partition.AttachedEnd())
-	m := &storefmt.Manifest{Layout: layout.Kafka, Next: end, Files: map[string][]byte{
-		storefmt.LeaderEpochFile:                       catalog.FormatEpochs([]catalog.Epoch{{Epoch: 0, Start: d.start}}),
-		segment.FormatBaseOffset(end) + snapshotSuffix: kafkalog.EmptySnapshot(),
-	}}
+// adjust turns the request for the source's log into that for the new partition.
+func (d *directory) adjust(ctx context.Context, _ *catalog.Log, r *seed.Request) error {
+	if err := checkSpace(d.Volume, d.space()); err != nil {
+		return err
+	}
+	if err := d.prepareKeys(ctx); err != nil {
+		return err
+	}
+	m := r.Manifest
+	m.Next = uint64(d.Partition.AttachedEnd())
+	m.Empty = slices.DeleteFunc(slices.Clone(m.Empty), func(start uint64) bool { return start <= d.start || start >= d.end })
+	m.Files = map[string][]byte{
+		storefmt.LeaderEpochFile:                          catalog.FormatEpochs([]catalog.Epoch{{Epoch: 0, Start: d.start}}),
+		segment.FormatBaseOffset(m.Next) + snapshotSuffix: kafkalog.EmptySnapshot(),
+	}
+	records := make(storefmt.Markers, len(d.whole))
 	origins := make([]storefmt.Registration, len(d.whole))
 	for i, p := range d.whole {
-		c := p.segment.Copies[0]
-		m.Records = append(m.Records, c.Marker)
-		origins[i].Shift = c.Registration.Shift.Then(d.shift())
-		if d.source.Own && referenceable(c) {
-			origins[i].Shared = c.Registration.Shared
-		} else if d.key != nil && !remote.IsEncrypted(c.Marker) {
-			m.Records[i] = remote.EncryptedMarker(c.Marker, d.key)
+		records[i] = m.Records[p.index]
+		origins[i].Shift = r.Origins[p.index].Shift.Then(d.shift())
+		if d.source.Own {
+			origins[i].Shared = r.Origins[p.index].Shared
+		}
+		if origins[i].Shared == "" && d.key != nil && !remote.IsEncrypted(records[i]) {
+			records[i] = remote.EncryptedMarker(records[i], d.key)
 		}
 	}
-	if d.log != nil {
-		m.Compacted = d.log.Compacted
-		m.Empty = slices.DeleteFunc(slices.Clone(d.log.Empty), func(start uint64) bool { return start <= d.start || start >= d.end })
-	}
-	return seed.Request{
+	m.Records = records
+	*r = seed.Request{
 		Name: d.Dir(), Manifest: m, Origins: origins, Sidecars: d.sidecars, OnSegment: d.progress.step,
-		Attach: backing.Attachment{Plan: d.plan.ID, Digest: d.digest, End: end},
+		Attach: backing.Attachment{Plan: d.plan.ID, Digest: d.digest, End: m.Next},
 		Copy: func(ctx context.Context, i int, to remote.Segment) error {
 			d.progress.step()
 			return d.copySegment(ctx, d.whole[i], to)
 		},
 		Local: func(o seed.Options, dir int) error { return d.writeLocal(ctx, o, dir) },
 	}
+	return nil
 }
 
 // steps returns how often the directory advances the progress, at most.
 func (d *directory) steps() int64 {
 	n := int64(1 + len(d.whole))
 	for _, p := range d.whole {
-		if !d.source.Own || !referenceable(p.segment.Copies[0]) {
+		if !d.source.Own || !seed.Referenceable(p.segment.Copies[0]) {
 			n++
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/seed"
 )
 
 // Range is the part of a partition's log that is attached.
@@ -139,7 +140,7 @@ func checkCompaction(ctx context.Context, l *catalog.Log, p *attachplan.Partitio
 
 func (r *Range) addWhole(p piece) {
 	r.Segments++
-	if referenceable(p.segment.Copies[0]) {
+	if seed.Referenceable(p.segment.Copies[0]) {
 		r.Shared += p.size
 		if !remote.IsEncrypted(p.segment.Copies[0].Marker) {
 			r.Unencrypted += p.size
@@ -190,6 +191,3 @@ func (r *Range) addTimestamp(ms int64) {
 		r.Newest = t
 	}
 }
-
-// referenceable reports whether a reference can protect a copy from deletion.
-func referenceable(c *catalog.Copy) bool { return c.Marker.Shared() && !c.NeedsDownload() }

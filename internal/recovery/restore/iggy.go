@@ -105,7 +105,7 @@ func (b *iggy) advise() {
 	}
 }
 
-func (b *iggy) seed(ctx context.Context, l *catalog.Log, p *partition, o seed.Options) (err error) {
+func (b *iggy) seed(ctx context.Context, l *catalog.Log, m *storefmt.Manifest, o seed.Options) (err error) {
 	files, err := b.partitionFiles(l)
 	if err != nil {
 		return err
@@ -117,7 +117,7 @@ func (b *iggy) seed(ctx context.Context, l *catalog.Log, p *partition, o seed.Op
 	defer unix.Close(o.Parent)
 	dirs := iggylog.OffsetDirs()
 	if b.unknown(l) && len(l.Segments) > 0 {
-		p.Path = b.asideName(l.Name)
+		m.Path = b.asideName(l.Name)
 		dirs = nil
 		files = nil // a fenced directory has only segments
 	}
@@ -125,9 +125,9 @@ func (b *iggy) seed(ctx context.Context, l *catalog.Log, p *partition, o seed.Op
 		if err := b.writeFiles(dir, dirs, files); err != nil {
 			return err
 		}
-		return writeStartFiles(ctx, dir, l, p)
+		return writeStartFiles(ctx, dir, l, m, o)
 	}
-	return seed.Partition(ctx, &p.Manifest, o)
+	return seed.Partition(ctx, m, o)
 }
 
 // lowerOffsets returns the new contents of the consumer offsets that are beyond a log's end.
@@ -165,11 +165,11 @@ func (b *iggy) partitionFiles(l *catalog.Log) (files map[string][]byte, err erro
 
 // writeStartFiles saves the pages that the server reads at startup, so that the server can start
 // while the store is unreachable.
-func writeStartFiles(ctx context.Context, dir int, l *catalog.Log, p *partition) error {
+func writeStartFiles(ctx context.Context, dir int, l *catalog.Log, m *storefmt.Manifest, o seed.Options) error {
 	var g errgroup.Group // no cancellation: the caller learns of all unusable copies in one pass
 	g.SetLimit(startFetchers)
 	for i, s := range l.Segments {
-		if p.local[i] != nil {
+		if o.Local[i] != nil {
 			continue
 		}
 		g.Go(func() error {
@@ -177,7 +177,7 @@ func writeStartFiles(ctx context.Context, dir int, l *catalog.Log, p *partition)
 			if err != nil {
 				return err
 			}
-			content, err := l.StartFile(ctx, s, p.Records[i], index)
+			content, err := l.StartFile(ctx, s, m.Records[i], index)
 			if content == nil {
 				return err
 			}

@@ -47,15 +47,19 @@ func (r *run) plan(ctx context.Context) error {
 	for _, name := range names {
 		g.Go(func() error {
 			l, err := r.catalog.Log(planning, r.query(name))
-			if err == nil {
-				l, err = r.decide(planning, l)
+			if err != nil {
+				return err
+			}
+			l, err = r.decide(planning, l)
+			if err != nil {
+				return fmt.Errorf("%s: %w", name, err)
 			}
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			if l != nil {
 				r.logs = append(r.logs, l)
 			}
-			return err
+			return nil
 		})
 	}
 	if err := g.Wait(); err != nil {
@@ -125,7 +129,7 @@ func (r *run) resume(names []string, findings []catalog.Finding) []string {
 func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) {
 	local, err := r.rules.compareLocal(l)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", l.Name, err)
+		return nil, err
 	}
 	losses := slices.DeleteFunc(catalog.Losses(l.Findings()), local.covers)
 	if slices.ContainsFunc(losses, func(f catalog.Finding) bool { return !r.rules.accepts(f.Kind) }) {
@@ -142,9 +146,13 @@ func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) 
 	}
 	switch wanted, err := r.rules.finalize(ctx, l); {
 	case l.CanRetry(err):
-		return r.retry(ctx, l)
+		l, err = l.Retry(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return r.decide(ctx, l)
 	case err != nil:
-		return nil, fmt.Errorf("%s: %w", l.Name, err)
+		return nil, err
 	case !wanted:
 		r.updateJournal(l, func(j *journal) {
 			if slices.Contains(r.completing, l.Name) {
@@ -170,15 +178,6 @@ func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) 
 		j.setStart(l, first)
 	})
 	return l, nil
-}
-
-// retry plans a log again after some of its copies have turned out to be unusable.
-func (r *run) retry(ctx context.Context, l *catalog.Log) (*catalog.Log, error) {
-	l, err := l.Retry(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return r.decide(ctx, l)
 }
 
 func (g Gaps) accepts(kind catalog.Kind) bool {

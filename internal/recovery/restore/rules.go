@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/layout"
 )
@@ -22,7 +23,7 @@ type rules interface {
 	// advise adds notes for the operator. It runs after planning, before anything is changed.
 	advise()
 	// seed creates a partition in the staging directory.
-	seed(ctx context.Context, l *catalog.Log, p *partition, o seed.Options) error
+	seed(ctx context.Context, l *catalog.Log, m *storefmt.Manifest, o seed.Options) error
 	// writeRoot writes the broker's files outside the seeded partitions.
 	writeRoot() error
 }
@@ -76,11 +77,10 @@ func (k kafka) advise() {
 	}
 }
 
-func (k kafka) seed(ctx context.Context, l *catalog.Log, p *partition, o seed.Options) error {
-	p.Files = l.Files()
+func (k kafka) seed(ctx context.Context, l *catalog.Log, m *storefmt.Manifest, o seed.Options) error {
 	o.Parent = k.staging
 	if l.Tail != nil {
 		o.Active = func(dir int) error { return k.writeTail(ctx, l, o, dir) }
 	}
-	return seed.Partition(ctx, &p.Manifest, o)
+	return seed.Partition(ctx, m, o)
 }

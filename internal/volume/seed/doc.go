@@ -25,6 +25,9 @@
 // to the segment table. The [Tracker] then moves the directory into the root, and rolls it back if
 // a broker starts before it was opened.
 //
+// [Seeder.Build] derives the description from a log of the catalog, and replaces unusable copies.
+// Replicas, attached topics and restored volumes all get their directories from it.
+//
 // # Lock order
 //
 // The Tracker's lock comes after the locks of files, and before the segment table's. It is held

@@ -3,9 +3,11 @@ package seed
 import (
 	"context"
 
+	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/marker"
 )
 
 // A Request describes a partition of other volumes that is to be seeded into this volume.
@@ -30,4 +32,20 @@ type Request struct {
 	// Attach is set for the directory of an attach plan, whose Manifest has no topic id. Such a
 	// partition is not tiered until the broker has written one.
 	Attach backing.Attachment
+	// Restore is set if the volume is being restored, and so has no broker.
+	Restore *Restoration
+}
+
+// A Restoration describes how a directory continues that of a lost disk. Only its shared markers get
+// new incarnations. They also get new references, because a mount of the lost disk may still be
+// running somewhere, and may release the old ones at any time.
+type Restoration struct {
+	// Incarnation is that of the lost directory, or zero.
+	Incarnation marker.Incarnation
+	// Private has the registry entries of the markers of private objects. It must not be nil.
+	Private map[marker.Incarnation]storefmt.Registration
+	// Released are the references of the lost directory that the new one makes unnecessary.
+	Released []catalog.Reference
+	// Write calls [Partition]. The Seeder does not add the directory to the segment table.
+	Write func(m *storefmt.Manifest) error
 }

@@ -1,9 +1,11 @@
 package seed
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"golang.org/x/sys/unix"
@@ -16,8 +18,8 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// seeding is one run of [Seeder.Seed]. It builds the complete directory in staging, and hands it
-// to the Tracker.
+// seeding is one run of [Seeder.Seed]. It assigns incarnations, takes references, and writes the
+// directory.
 type seeding struct {
 	Request
 	*Seeder
@@ -26,11 +28,12 @@ type seeding struct {
 	dir      disk.Dir          // the partition's directory, once it is built
 	// incarnations are the registered incarnations, by the Shared and Shift of their entries.
 	incarnations map[storefmt.Registration]marker.Incarnation
+	released     []marker.Marker // Restoration.Released, with their incarnations
 }
 
 // run takes the partition through all steps.
 func (s *seeding) run(ctx context.Context) error {
-	if s.Attached().Exists(s.Name) {
+	if s.Restore == nil && s.Attached().Exists(s.Name) {
 		return fmt.Errorf("%s: %w", s.Name, ErrExists)
 	}
 	s.manifest = *s.Manifest
@@ -38,7 +41,7 @@ func (s *seeding) run(ctx context.Context) error {
 	s.manifest.Path = s.Name
 	s.manifest.Records = slices.Clone(s.Manifest.Records)
 	err := s.build(ctx)
-	if err != nil && s.Origins != nil {
+	if err != nil && s.Origins != nil && s.Restore == nil {
 		for _, inc := range s.incarnations { // an unused entry would keep the volume in another group
 			s.opt.Deletions.AddVacant(inc)
 		}
@@ -47,43 +50,44 @@ func (s *seeding) run(ctx context.Context) error {
 }
 
 func (s *seeding) build(ctx context.Context) error {
-	referenced, copied, err := s.assignIncarnations(ctx)
+	copied, err := s.assignIncarnations(ctx)
 	if err != nil {
 		return err
 	}
-	markers := make([]marker.Marker, len(referenced))
-	for n, i := range referenced {
-		markers[n] = s.manifest.Records[i]
-	}
-	refs, err := s.Reference(ctx, markers)
+	refs, err := s.Reference(ctx, s.manifest.Records)
 	if err != nil {
 		return err
 	}
-	for n, i := range referenced {
-		s.manifest.Records[i] = refs.Records[n]
-	}
+	copy(s.manifest.Records, refs.Records)
 	if err = s.copyAll(ctx, copied, refs); err == nil {
 		err = s.install(ctx)
 	}
 	if err != nil {
 		return errors.Join(err, refs.Abort())
 	}
-	return refs.Commit()
+	// Release the old references last, because a partition that is left out must keep them. A crash
+	// before this point leaves them in the store until the volume is removed.
+	return cmp.Or(s.Release(s.released), refs.Commit())
 }
 
 // assignIncarnations gives the directory and each record an incarnation of this volume. It returns
-// the indexes of the records whose objects are referenced, and of those whose objects are copied.
-func (s *seeding) assignIncarnations(ctx context.Context) (referenced, copied []int, err error) {
+// the indexes of the records whose objects are copied, and marks those as private until then.
+func (s *seeding) assignIncarnations(ctx context.Context) (copied []int, err error) {
+	if s.Restore != nil {
+		if err := s.restoreIncarnations(ctx); err != nil {
+			return nil, err
+		}
+	}
 	own, err := s.incarnation(ctx, storefmt.Registration{Shared: s.Shared})
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	s.manifest.Incarnation = own.String()
 	copies := ""
 	if group := s.opt.Member.GroupName(); group != "" {
 		copies = storefmt.SharedKey(s.opt.Member.Sharing.Prefix, group, s.Name)
 	}
-	for i := range s.manifest.Records {
+	for i, rec := range s.manifest.Records {
 		origin := storefmt.Registration{Shared: s.Shared}
 		if s.Origins != nil {
 			origin = storefmt.Registration{Shared: s.Origins[i].Shared, Shift: s.Origins[i].Shift}
@@ -91,15 +95,52 @@ func (s *seeding) assignIncarnations(ctx context.Context) (referenced, copied []
 		if origin.Shared == "" && s.Copy != nil {
 			origin.Shared = copies
 			copied = append(copied, i)
-		} else {
-			referenced = append(referenced, i)
+			s.manifest.Records[i].Flags &^= marker.FlagShared
+		}
+		if s.Restore != nil && !rec.Shared() {
+			continue
 		}
 		s.manifest.Records[i].Incarnation, err = s.incarnation(ctx, origin)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	}
-	return referenced, copied, nil
+	return copied, nil
+}
+
+// restoreIncarnations registers the incarnations that a restored directory keeps, and those of the
+// references that it releases.
+func (s *seeding) restoreIncarnations(ctx context.Context) (err error) {
+	entries := maps.Clone(s.Restore.Private)
+	own := s.Restore.Incarnation
+	if own.IsZero() || entries[own].Apart || entries[own].Shift != 0 {
+		own = marker.NewIncarnation()
+	}
+	reg := cmp.Or(entries[own], s.registration(own, storefmt.Registration{}))
+	reg.Shared = s.Shared
+	entries[own] = reg
+	s.incarnations[storefmt.Registration{Shared: s.Shared}] = own
+	for inc, reg := range entries {
+		if err := s.Register(inc, reg); err != nil {
+			return err
+		}
+	}
+	for _, ref := range s.Restore.Released {
+		ref.Marker.Incarnation, err = s.incarnation(ctx, storefmt.Registration{Shared: ref.Shared, Shift: ref.Shift})
+		if err != nil {
+			return err
+		}
+		s.released = append(s.released, ref.Marker)
+	}
+	return nil
+}
+
+// registration returns the registry entry of an incarnation of the directory.
+func (s *seeding) registration(inc marker.Incarnation, origin storefmt.Registration) storefmt.Registration {
+	return storefmt.Registration{
+		Prefix: storefmt.PartitionKey(s.opt.Prefix, s.opt.Owner.Name(), s.Name, inc), Path: s.Name,
+		Layout: cmp.Or(s.manifest.Layout, layout.Kafka), Shared: origin.Shared, Shift: origin.Shift,
+	}
 }
 
 // incarnation returns the incarnation for an origin, and registers it if it is new.
@@ -108,11 +149,8 @@ func (s *seeding) incarnation(ctx context.Context, origin storefmt.Registration)
 	if ok {
 		return inc, nil
 	}
-	reg := origin
 	inc = marker.NewIncarnation()
-	reg.Prefix = storefmt.PartitionKey(s.opt.Prefix, s.opt.Owner.Name(), s.Name, inc)
-	reg.Path = s.Name
-	reg.Layout = layout.Kafka
+	reg := s.registration(inc, origin)
 	if err := s.opt.Disk.Format.Require(backing.RegistrationFormat(reg)); err != nil {
 		return inc, err
 	}
@@ -121,11 +159,17 @@ func (s *seeding) incarnation(ctx context.Context, origin storefmt.Registration)
 		return inc, err
 	}
 	s.incarnations[origin] = inc
+	if s.Restore != nil { // the first mount joins the groups, because only it knows the volume's own
+		return inc, nil
+	}
 	return inc, s.opt.Member.Join(ctx, reg)
 }
 
 // install builds the directory, adds it to the segment table, and moves it into the root.
 func (s *seeding) install(ctx context.Context) error {
+	if s.Restore != nil {
+		return s.Restore.Write(&s.manifest)
+	}
 	staging, err := s.opt.Tracker.openStaging()
 	if err != nil {
 		return err

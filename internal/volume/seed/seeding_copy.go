@@ -52,7 +52,6 @@ type copying struct {
 }
 
 func (c *copying) run(ctx context.Context) error {
-	c.rec.Flags = c.rec.Flags &^ marker.FlagShared
 	c.rec.Hold = 0
 	// As for other uploads, only verified segments with at most one sidecar object are shared.
 	if c.reg.Shared == "" || c.rec.Flags&marker.FlagBlockChecksums != 0 || c.rec.Flags&marker.FlagSidecar == 0 {
