@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/store/share"
 )
 
 // TestAttachMigration moves a topic from a cluster with Kafka 3.9 to one with another bucket, and
@@ -26,15 +28,13 @@ func TestAttachMigration(t *testing.T) {
 	old.Evict()
 	offsets := old.SavedRead("audit", "payments", payments, 20)
 	old.BackedUp("payments", payments)
-	before := old.Objects("/_shared/")
+	before := sharedObjects(old)
 
 	s := fixture.StartSite(t, fixture.BackupOptions(newStore, "new"), "new")
 	t.Log(s.Tierfs(s.AttachArgs(oldStore, "old", s.View())...))
 	moved := s.Attached("payments", payments, 0)
 	s.Resumes("audit", "payments", moved, offsets)
-	if after := old.Objects("/_shared/"); len(after) != len(before) {
-		t.Errorf("the source's bucket had %d shared objects, and has %d", len(before), len(after))
-	}
+	fixture.Unchanged(t, before, sharedObjects(old))
 	s.Write("payments", moved, true, 1800)
 	s.Evict()
 	s.BackedUp("payments", moved)
@@ -44,4 +44,13 @@ func TestAttachMigration(t *testing.T) {
 	returned := old.Attached("returned", moved, 0)
 	old.Write("returned", returned, true, 60)
 	old.Matches("returned", returned)
+}
+
+// sharedObjects returns the shared objects in a site's bucket, except for the member object of the
+// site's own volume. The running mount writes that one on a timer, first a minute after its start.
+func sharedObjects(s *fixture.Site) map[string]int64 {
+	s.T.Helper()
+	objects := s.Objects("/_shared/")
+	delete(objects, share.MemberKey(sharekey.GroupDir("tierfs", s.ID), "tierfs/"+s.Status().Volume))
+	return objects
 }
