@@ -119,11 +119,13 @@ test-ci: setup
 	scripts/sandbox.sh --no-flush scripts/test.sh ci
 
 # Every test that needs only `make setup`, with fresh seeds. SEED=N repeats an earlier run.
+# The second suite runs even if the first one has failed.
 SEED := $(shell echo $$SRANDOM)
 test-all: setup build/kafka-3.9.stamp lint build demo
 	@echo "== make test-all SEED=$(SEED)"
-	TIERFS_TEST_SEED=$(SEED) scripts/sandbox.sh --no-flush scripts/test.sh all
-	TIERFS_TEST_SEED=$(SEED) scripts/sandbox.sh --no-flush scripts/test.sh race
+	status=0; for suite in all race; do \
+		TIERFS_TEST_SEED=$(SEED) scripts/sandbox.sh --no-flush scripts/test.sh $$suite || status=1; \
+	done; exit $$status
 
 # The checks that must pass before a change is merged.
 ci:
@@ -198,12 +200,13 @@ soak: setup build/kafka-3.9.stamp fuzz
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./tier ./internal/volume/... ./upload ./fs ./holder ./internal/base/session
 	scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./chunkcache -run TestModel -rapid.checks=1000
 	TIERFS_SOAK=1 TIERFS_FS_TEST_WRITES=writeback scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./fs
-	TIERFS_SOAK=1 TIERFS_RACE=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -timeout 120m -v ./integration/{mount,tiering,coldread,takeover,cluster,recovery,compat,readbucket}
+	TIERFS_SOAK=1 TIERFS_RACE=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -p 1 -timeout 120m -v ./integration/{mount,tiering,coldread,takeover,cluster,recovery,compat,readbucket}
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -timeout 120m -v -run 'TestTakeover$$' ./integration/takeover
-	scripts/sandbox.sh go test -race -count=1 -timeout 20m -tags $(SUITES),soak ./objstore/... ./internal/recovery/attach ./internal/cli/bench ./internal/recovery/clusterwatch ./internal/mount/control ./internal/mount/daemon ./internal/broker/kafkaconn ./internal/mount/storeconn ./cmd/tierfs
+	scripts/sandbox.sh go test -race -count=1 -timeout 60m -tags $(SUITES),soak ./objstore/... ./internal/recovery/attach ./internal/cli/bench ./internal/cli/estimate ./internal/recovery/clusterwatch ./internal/mount/background ./internal/mount/control ./internal/mount/daemon ./internal/broker/kafkaconn ./internal/mount/storeconn ./cmd/tierfs
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -timeout 60m -v ./integration/crash ./integration/powercut
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -count=1 -timeout 60m -v ./integration/iggy
 	TIERFS_SOAK=1 go test -tags $(SUITES) -count=1 -timeout 20m -v -run TestMillion ./internal/volume/sweep
+	TIERFS_SOAK=1 go test -tags $(SUITES) -count=1 -timeout 60m ./internal/store/share
 	TIERFS_SOAK=1 scripts/sandbox.sh --memory go test -tags $(SUITES) -count=1 -timeout 20m -v ./internal/recovery/backup
 	TIERFS_SOAK=1 scripts/sandbox.sh --memory go test -tags $(SUITES) -count=1 -timeout 180m ./internal/testutil/disastertest
 

@@ -20,6 +20,7 @@ export GOFLAGS="${GOFLAGS-} -vet=off" # `make lint` runs vet
 export TIERFS_TEST_BINARIES=$work
 export RAPID_SEED=$((${TIERFS_TEST_SEED:-0} + 1))
 go build -o "$work/testreport" ./internal/tools/testreport
+only_tagged="'$PWD/scripts/only-tagged.sh'"
 
 # These packages start brokers. Each limits its own JVMs, so they run one after another.
 brokers='/integration/'
@@ -29,7 +30,7 @@ in_lint='/internal/tools/(imports|lint|released)$'
 data_path=(./fs ./tier ./upload ./chunkcache ./holder ./internal/volume/... ./internal/store/remote ./internal/base/session)
 # These packages start real programs, or link the providers' SDKs or the Kafka client, which take
 # minutes to compile with the race detector. `make soak` covers the product code.
-not_raced='/(cmd|integration|internal/(cli/(bench|doctor)|mount/(control|daemon|storeconn)|recovery/(attach|clusterwatch)|broker/kafkaconn|store/backend|tools)|objstore/(azure|backend|gcs|s3))(/|$)'
+not_raced='/(cmd|integration|internal/(cli/(bench|doctor|estimate)|mount/(background|control|daemon|storeconn)|recovery/(attach|clusterwatch)|broker/kafkaconn|store/backend|tools)|objstore/(azure|backend|gcs|s3))(/|$)'
 
 # test_files TAGS prints a line with the package and the path of each file that has tests.
 test_files() {
@@ -50,11 +51,6 @@ tagged() {
 }
 
 packages_of() { cut -d ' ' -f 1 | uniq | grep -vE "$in_lint"; }
-
-# pattern_of prints the argument of -run for the tests in some files.
-pattern_of() {
-  echo "^($(cut -d ' ' -f 2- | xargs -d '\n' sed -nE 's/^func ((Test|Fuzz|Example)\w*).*/\1/p' | paste -sd '|'))\$"
-}
 
 # run OPTION... tests the packages on its standard input. It returns 0 also if a test fails.
 run() {
@@ -89,8 +85,7 @@ default)
   test_files "" | packages_of | run_all
   ;;
 ci)
-  files=$(tagged ci)
-  packages_of <<<"$files" | run_all -tags ci -run "$(pattern_of <<<"$files")"
+  tagged ci | packages_of | run_all -tags ci -exec "$only_tagged ci"
   echo "== the race detector on the data path"
   go list "${data_path[@]}" | run -race -p 3
   ;;
@@ -100,10 +95,9 @@ all)
   go list ./fs | TIERFS_FS_TEST_WRITES=writeback run -tags ci,nightly
   ;;
 race)
-  test_files ci,nightly | packages_of | grep -vE "$not_raced" | run -race -p 4 -tags ci,nightly
+  test_files ci,nightly | packages_of | grep -vE "$not_raced" | run -race -p 4 -timeout 80m -tags ci,nightly
   echo "== the race detector in the daemon, under a real Kafka"
-  files=$(tagged raced)
-  packages_of <<<"$files" | TIERFS_RACE=1 run -p 1 -parallel 4 -tags raced -run "$(pattern_of <<<"$files")"
+  tagged raced | packages_of | TIERFS_RACE=1 run -p 1 -parallel 4 -tags raced -exec "$only_tagged raced"
   ;;
 *)
   echo "unknown suite '$suite'; use default, ci, all or race" >&2
