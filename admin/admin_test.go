@@ -217,9 +217,9 @@ func TestEvict(t *testing.T) {
 	t.Run("error after steps", func(t *testing.T) {
 		f.evict = func(_ context.Context, progress func(EvictStep)) (EvictResult, error) {
 			progress(EvictStep{Action: "upload"})
-			return EvictResult{}, errors.New("the store is away")
+			return EvictResult{}, errors.New("the store is unreachable")
 		}
-		if _, err := c.Evict(t.Context(), EvictRequest{}, func(EvictStep) {}); err == nil || err.Error() != "the store is away" {
+		if _, err := c.Evict(t.Context(), EvictRequest{}, func(EvictStep) {}); err == nil || err.Error() != "the store is unreachable" {
 			t.Errorf("got %v", err)
 		}
 	})
@@ -310,7 +310,7 @@ func TestWaitExit(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := waitExit(ctx, pidfd); !errors.Is(err, context.Canceled) {
-		t.Errorf("while the process lives: %v", err)
+		t.Errorf("while the process is running: %v", err)
 	}
 	done := make(chan error)
 	go func() { done <- waitExit(t.Context(), pidfd) }()

@@ -102,7 +102,7 @@ func (b *browser) call(method string, params map[string]any, result any) {
 	for {
 		line, err := b.out.ReadBytes(0)
 		if err != nil {
-			b.t.Fatalf("%s: no answer of the browser: %v", method, err)
+			b.t.Fatalf("%s: no response from the browser: %v", method, err)
 		}
 		var response struct {
 			ID             int

@@ -85,7 +85,7 @@ func TestPageIsWhole(t *testing.T) {
 		}
 	}
 	if code, _ := get(t, s, "/index.html"); code != 404 {
-		t.Errorf("another path answers %d", code)
+		t.Errorf("another path returns %d", code)
 	}
 }
 

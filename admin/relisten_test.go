@@ -26,7 +26,7 @@ func TestRelisten(t *testing.T) {
 	}
 	first := s.Address()
 	if !responds(first) {
-		t.Errorf("nothing answers at %s", first)
+		t.Errorf("no response at %s", first)
 	}
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -43,9 +43,9 @@ func TestRelisten(t *testing.T) {
 	if kept < 1 {
 		t.Error("a successor does not get the listener")
 	}
-	broken := func(int) error { return errors.New("the holder is away") }
+	broken := func(int) error { return errors.New("the supervisor is unreachable") }
 	if err := s.Relisten("127.0.0.1:"+port, broken, func() error { return broken(0) }); err != nil || !responds("127.0.0.1:"+port) {
-		t.Errorf("while the holder is away: %v", err)
+		t.Errorf("while the supervisor is unreachable: %v", err)
 	}
 	last := s.Address()
 	if err := move(""); err != nil || s.Address() != "" || responds(last) {

@@ -29,7 +29,7 @@ func TestSocket(t *testing.T) {
 			}
 		}
 	})
-	t.Run("a living one stays, and another source of the volume has one of its own", func(t *testing.T) {
+	t.Run("a socket in use stays, and another backing directory of the volume gets its own", func(t *testing.T) {
 		var dir string
 		s, c := start(t, &fake{status: Status{PID: 1}}, func(o *Options) { dir = o.RunDir })
 		copied, _ := start(t, &fake{status: Status{PID: 2}}, func(o *Options) { o.RunDir = dir })
@@ -147,7 +147,7 @@ func TestSocketEnds(t *testing.T) {
 			}
 			if c, err := net.Dial("tcp", s.Address()); err == nil {
 				c.Close()
-				t.Error("somebody still listens")
+				t.Error("the socket still accepts connections")
 			}
 		})
 	}

@@ -10,7 +10,7 @@ import (
 // Abandoned fetches continue for a reader that retries, but only a few stay queued, and waiting
 // readers go first.
 func TestAbandoned(t *testing.T) {
-	runInBubble(t, "fetches that nobody waits for are not hoarded", func(t *testing.T) {
+	runInBubble(t, "abandoned fetches do not accumulate", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Concurrency = 2 })
 		over := outage(f)
 		for i := range 200 {
@@ -18,7 +18,7 @@ func TestAbandoned(t *testing.T) {
 			f.abandonRead(o, 50<<10, 1000)
 		}
 		if n := f.queued(); n > backgroundQueue*2 {
-			t.Errorf("%d fetches are queued for nobody", n)
+			t.Errorf("%d abandoned fetches are queued", n)
 		}
 		over()
 		f.consistent()
@@ -34,12 +34,12 @@ func TestAbandoned(t *testing.T) {
 			f.abandonRead(o, 0, 400<<10)
 		}
 		if n := f.queued(); n > backgroundQueue {
-			t.Errorf("%d fetches are queued for nobody", n)
+			t.Errorf("%d abandoned fetches are queued", n)
 		}
 		over()
 		f.consistent()
 	})
-	runInBubble(t, "the fetch goes on for a reader who comes back", func(t *testing.T) {
+	runInBubble(t, "the fetch continues for a reader that returns", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Concurrency = 2 })
 		over := outage(f)
 		for i := range 4 {

@@ -28,7 +28,7 @@ func TestBackfill(t *testing.T) {
 		}
 		f.consistent()
 	})
-	runInBubble(t, "has the cache when nobody else wants it", func(t *testing.T) {
+	runInBubble(t, "has the cache when no other reader needs it", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Size, o.ChunkSize = 8<<20, 64<<10 })
 		o, data := f.store.object("old", 6<<20, 3000)
 		o.Cold = always
@@ -40,7 +40,7 @@ func TestBackfill(t *testing.T) {
 		}
 		f.consistent()
 	})
-	runInBubble(t, "gives way to those who come later", func(t *testing.T) {
+	runInBubble(t, "yields to later readers", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Size, o.ChunkSize = 8<<20, 64<<10 })
 		old, oldData := f.store.object("old", 12<<20, 3000)
 		old.Cold = always
@@ -100,12 +100,12 @@ func TestBackfill(t *testing.T) {
 			t.Errorf("%d GETs for what was there", len(gets))
 		}
 	})
-	runInBubble(t, "is asked for only where it matters", func(t *testing.T) {
+	runInBubble(t, "is called only where it matters", func(t *testing.T) {
 		f := newFixture(t, nil)
 		o, data := f.store.object("k", 100<<10, 3000)
 		f.read(o, data, 0, o.Size)
 		f.waitForBackground()
-		o.Cold = func() bool { t.Error("asked"); return true }
+		o.Cold = func() bool { t.Error("Cold was called"); return true }
 		f.read(o, data, 0, o.Size)
 	})
 }

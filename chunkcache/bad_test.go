@@ -59,7 +59,7 @@ func TestBadObject(t *testing.T) {
 		f.read(o, data, 15_000, 20_000)
 		f.consistent()
 	})
-	runInBubble(t, "wrong behind the bytes that were asked for", func(t *testing.T) {
+	runInBubble(t, "wrong after the requested bytes", func(t *testing.T) {
 		f := newFixture(t, nil)
 		o, data := f.store.object("k", 1<<20, 3000)
 		f.store.mangle = flip(-1, 20_000)

@@ -18,7 +18,7 @@ func withBlockChecksums(f *fixture, key string, size int64) (Object, []byte) {
 	_, _ = s.Write(data)
 	hash := xxh3.Hash128(data).Bytes()
 	raw := s.Marshal(hash)
-	o.Check = func([]byte) (int64, error) { return 0, errors.New("not asked") }
+	o.Check = func([]byte) (int64, error) { return 0, errors.New("must not be called") }
 	o.Proof = func(context.Context) (BlockChecksums, error) {
 		sums, err := segment.ParseBlockChecksums(raw, o.Size, hash)
 		if err != nil {
@@ -61,7 +61,7 @@ func TestBlockChecksumsFailToLoad(t *testing.T) { bubble(t, testBlockChecksumsFa
 func testBlockChecksumsFailToLoad(t *testing.T) {
 	f := newFixture(t, nil)
 	o, data := withBlockChecksums(f, "k", 1<<20)
-	unreachable := errors.New("away")
+	unreachable := errors.New("unreachable")
 	whole := o.Proof
 	o.Proof = func(context.Context) (BlockChecksums, error) { return BlockChecksums{}, unreachable }
 	if err := f.tryRead(o, data, 100, 1000); !errors.Is(err, unreachable) {
@@ -69,7 +69,7 @@ func testBlockChecksumsFailToLoad(t *testing.T) {
 	}
 	o.Proof = func(context.Context) (BlockChecksums, error) { return BlockChecksums{}, nil }
 	if err := f.tryRead(o, data, 100, 1000); err == nil {
-		t.Fatal("read without any proof")
+		t.Fatal("read without verification")
 	}
 	if gets := f.store.reset(); len(gets) > 0 {
 		t.Fatalf("%v", gets)

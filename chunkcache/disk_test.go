@@ -374,7 +374,7 @@ func testDegradedReads(t *testing.T) {
 	f.read(big, bigData, 0, big.Size)
 	f.consistent()
 	if f.inMemoryBytes > f.Cache.opts.Buffers/2 {
-		t.Errorf("%d bytes held", f.inMemoryBytes)
+		t.Errorf("%d bytes in memory", f.inMemoryBytes)
 	}
 	f.Drop("big")
 	f.consistent()

@@ -35,7 +35,7 @@ func (f *fixture) wantHeadroom() {
 // A prefetched extent that waited in memory is not written if its data fits but its file does not, or
 // if it fits only without another write that is in flight.
 func TestPrefetchLeavesHeadroom(t *testing.T) {
-	for name, inFlight := range map[string]int64{"alone": 0, "beside another write": 1 << 20} {
+	for name, inFlight := range map[string]int64{"alone": 0, "during another write": 1 << 20} {
 		runInBubble(t, name, func(t *testing.T) {
 			f := newFixtureAt(t, tmpfs(t, "16m"), func(o *Options) { o.ChunkSize = 4 << 20 })
 			synctest.Wait() // the startup scan has finished

@@ -278,7 +278,7 @@ func (f *fixture) consistent() {
 		}
 	}
 	if s := f.space; used != s.used || files != s.files || memoryBytes != f.inMemoryBytes || aheadBytes != f.aheadBytes || coldAheadBytes != f.coldAheadBytes || coldBytes != f.coldBytes || open != len(f.open) {
-		f.t.Fatalf("used %d %d, files %d %d, held %d %d, ahead %d %d, %d %d, cold %d %d, open %d %d", used, s.used, files, s.files, memoryBytes, f.inMemoryBytes,
+		f.t.Fatalf("used %d %d, files %d %d, in memory %d %d, ahead %d %d, %d %d, cold %d %d, open %d %d", used, s.used, files, s.files, memoryBytes, f.inMemoryBytes,
 			aheadBytes, f.aheadBytes, coldAheadBytes, f.coldAheadBytes, coldBytes, f.coldBytes, open, len(f.open))
 	}
 }

@@ -29,7 +29,7 @@ func TestIndex(t *testing.T) {
 		defer f.mu.Unlock()
 		for _, e := range f.byKey["k"].extents {
 			if !starts[e.start] || !starts[e.end] {
-				t.Errorf("[%d, %d) cuts a batch", e.start, e.end)
+				t.Errorf("[%d, %d) splits a batch", e.start, e.end)
 			}
 		}
 	})
@@ -38,7 +38,7 @@ func TestIndex(t *testing.T) {
 // Concurrent readers share one read of an object's index, which a reader that stops waiting does
 // not cancel.
 func TestIndexWait(t *testing.T) {
-	runInBubble(t, "is read once for all who ask at once", func(t *testing.T) {
+	runInBubble(t, "is read once for concurrent readers", func(t *testing.T) {
 		f := newFixture(t, nil)
 		o, data := f.store.object("k", 1<<20, 3000)
 		calls, begun, resume := 0, make(chan struct{}), make(chan struct{})

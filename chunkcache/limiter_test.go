@@ -47,7 +47,7 @@ func testMemoryLimiter(t *testing.T) {
 		bytes += (<-requested).n
 	}
 	if bytes <= f.Cache.opts.Buffers {
-		t.Fatalf("only %d bytes were asked for", bytes)
+		t.Fatalf("only %d bytes were requested", bytes)
 	}
 	<-begun
 	other, otherData := f.store.object("other", 1<<20, 3000)
@@ -62,7 +62,7 @@ func testMemoryLimiter(t *testing.T) {
 	f.waitForBackground()
 	f.Cache.mu.Lock()
 	if r := &f.Cache.limiter; r.used != 0 || r.background != 0 || r.queues[0].Len()+r.queues[1].Len() != 0 {
-		t.Errorf("left: %d and %d bytes, %d and %d who wait", r.used, r.background, r.queues[0].Len(), r.queues[1].Len())
+		t.Errorf("left: %d and %d bytes, %d and %d waiters", r.used, r.background, r.queues[0].Len(), r.queues[1].Len())
 	}
 	f.Cache.mu.Unlock()
 	f.consistent()
@@ -99,11 +99,11 @@ func TestMemoryLimiterRules(t *testing.T) {
 	}
 	r.release(fill)
 	if !granted(reader) || granted(late) || granted(behind) {
-		t.Errorf("granted: reader %v, hurried %v, fill %v", granted(reader), granted(late), granted(behind))
+		t.Errorf("granted: reader %v, urgent %v, fill %v", granted(reader), granted(late), granted(behind))
 	}
 	r.release(reader)
 	if !granted(late) || !granted(behind) {
-		t.Errorf("granted: hurried %v, fill %v", granted(late), granted(behind))
+		t.Errorf("granted: urgent %v, fill %v", granted(late), granted(behind))
 	}
 
 	large := loadOf(64*mib, true) // a whole chunk of that size

@@ -109,7 +109,7 @@ func (f *fixture) wantWholeBatches(o Object, index []int64) {
 	isBoundary := func(pos int64) bool { return pos == o.Size || slices.Contains(index, pos) }
 	for _, g := range gets {
 		if !isBoundary(g.off) || !isBoundary(g.off+g.n) {
-			f.t.Errorf("the GET of [%d, %d) cuts a batch", g.off, g.off+g.n)
+			f.t.Errorf("the GET of [%d, %d) splits a batch", g.off, g.off+g.n)
 		}
 	}
 }

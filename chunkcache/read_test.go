@@ -52,7 +52,7 @@ func TestRequests(t *testing.T) {
 		o, data := f.store.object("k", 2<<20, 3000)
 		f.read(o, data, 256<<10-5000, 10000)
 		if g := f.store.reset()[0]; g.off > 256<<10-5000 || g.off+g.n < 256<<10+5000 {
-			t.Errorf("%v does not hold the read", g)
+			t.Errorf("%v does not cover the read", g)
 		}
 	})
 }
@@ -205,7 +205,7 @@ func TestFirstFetch(t *testing.T) {
 			<-responded
 		})
 	}
-	runInBubble(t, "answered before all is there", func(t *testing.T) {
+	runInBubble(t, "returns before the fetch is complete", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.ChunkSize, o.FirstFetch, o.FirstAnswer = 4<<20, 2<<20, 1<<20 })
 		o, data := f.store.object("k", 4<<20, 3000)
 		responded := make(chan struct{})
@@ -257,7 +257,7 @@ func testFillOrder(t *testing.T) {
 		f.waitForBackground()
 		gets := f.store.reset()
 		if len(gets) > 3 || files > 3 && (len(gets) < 3 || gets[1].off < gets[0].off || gets[2].off > 0) {
-			t.Errorf("room for %d files: %v; want the read, the part after it, and the part before it", files, gets)
+			t.Errorf("space for %d files: %v; want the read, the part after it, and the part before it", files, gets)
 		}
 	}
 }

@@ -13,7 +13,7 @@ func TestScatteredReads(t *testing.T) {
 	}{
 		"often in one chunk": {[]int64{7 << 20, 5 << 20, 3 << 20}, func(int64) int64 { return 1 << 20 }},
 		"at the start":       {[]int64{7 << 20}, func(int64) int64 { return 0 }},
-		"going on":           {[]int64{3 << 20}, func(end int64) int64 { return end }},
+		"sequential":         {[]int64{3 << 20}, func(end int64) int64 { return end }},
 	} {
 		runInBubble(t, name, func(t *testing.T) {
 			f := newFixture(t, func(o *Options) { o.ChunkSize, o.FirstFetch, o.ReadaheadMax = chunk, 1<<20, 0 })

@@ -67,7 +67,7 @@ func TestConcurrency(t *testing.T) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		if f.busyBackground != 1 || f.queues[filling].Len() > backgroundQueue*2 || f.queues[filling].Len() == 0 {
-			t.Errorf("%d fills under way, %d queued", f.busyBackground, f.queues[filling].Len())
+			t.Errorf("%d fills in flight, %d queued", f.busyBackground, f.queues[filling].Len())
 		}
 	})
 }

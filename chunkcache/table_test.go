@@ -79,7 +79,7 @@ func TestTableProperties(t *testing.T) {
 		off := rapid.Int64Range(0, size-1).Draw(t, "off")
 		lo, hi := tb.floor(off), tb.ceil(off)
 		if lo > off || hi < off || hi > size || !tb.canBorder(lo) || !tb.canBorder(hi) || !tb.plain && !(tb.isBatchStart(lo) && tb.isBatchStart(hi)) {
-			t.Fatalf("%d lies in [%d, %d]", off, lo, hi)
+			t.Fatalf("%d is in [%d, %d]", off, lo, hi)
 		}
 	})
 }

@@ -61,7 +61,7 @@ func TestResolve(t *testing.T) {
 	})
 	for name, change := range map[string]func(*Config){
 		"cache elsewhere":          func(c *Config) { c.Cache.Path = elsewhere },
-		"cache beside":             func(c *Config) { c.Cache.Path = backingDir + "-cache" },
+		"cache as a sibling":       func(c *Config) { c.Cache.Path = backingDir + "-cache" },
 		"cache in the state":       func(c *Config) { c.Cache.Path = backingDir + "/.tierfs/chunks" },
 		"store elsewhere":          func(c *Config) { c.Store.FS.Path = elsewhere + "/store" },
 		"mount point is elsewhere": func(c *Config) { c.Mount.Mountpoint = elsewhere },

@@ -189,7 +189,7 @@ func TestWarnings(t *testing.T) {
 	}
 	c := load(t, "[retention]\ndefault_local_retention_size = 50\n", nil, Setting{"retention.default_local_retention_size", "50 GiB", "--x"})
 	if d := c.Warnings(); len(d) > 0 {
-		t.Errorf("a value that does not count is doubted: %v", d)
+		t.Errorf("an overridden value causes a warning: %v", d)
 	}
 }
 

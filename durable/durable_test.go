@@ -282,7 +282,7 @@ func TestReadFile(t *testing.T) {
 		data, err := ReadFile(proc, "maps", 10)
 		tr.wantErr(err, unix.EFBIG)
 		if data != nil {
-			t.Errorf("%q beside the error", data)
+			t.Errorf("%q together with the error", data)
 		}
 	})
 }
@@ -346,7 +346,7 @@ func TestRemoveTemp(t *testing.T) {
 		tr.want("drwx------ " + dir + " \"\"\ndrwx------ " + dir + "/sub \"\"\n")
 	})
 	// A Kafka topic named .tierfs-tmp has such directories. Even an empty one is a partition.
-	t.Run("a directory of somebody else", func(t *testing.T) {
+	t.Run("a directory of another user", func(t *testing.T) {
 		tr := newTree(t)
 		tr.do(os.Mkdir(filepath.Join(tr.path, TempPrefix+"2147483647"), 0o700))
 		tr.do(RemoveTemp(tr.fd))

@@ -60,7 +60,7 @@ func TestKill(t *testing.T) {
 		got, err := ReadFile(tr.fd, "f", 1<<20)
 		tr.do(err)
 		if !bytes.Equal(got, content(last)) && !bytes.Equal(got, content(last+1)) {
-			t.Errorf("after version %d the file holds %d bytes, %.20q…", last, len(got), got)
+			t.Errorf("after version %d the file contains %d bytes, %.20q…", last, len(got), got)
 		}
 		tr.do(RemoveTemp(tr.fd))
 		if entries, err := os.ReadDir(tr.path); err != nil || len(entries) != 1 {

@@ -31,7 +31,7 @@ func TestOwnership(t *testing.T) {
 		t.Errorf("%v\n%s", err, out)
 	}
 	if st := stat(t, m.backing("file")); st.Uid != nobody || st.Mode&0o777 != 0o640 {
-		t.Errorf("below: %d %o", st.Uid, st.Mode)
+		t.Errorf("backing file: %d %o", st.Uid, st.Mode)
 	}
 	if out, err := m.as(1000, 1000, "cat file"); err == nil {
 		t.Errorf("another user reads it: %q", out)
@@ -49,7 +49,7 @@ func TestOwnership(t *testing.T) {
 		t.Errorf("kept %+v", got)
 	}
 	if st := stat(t, m.backingDir); st.Uid != 0 || st.Mode&0o777 != 0o700 {
-		t.Errorf("the root below: %d %o", st.Uid, st.Mode)
+		t.Errorf("the backing directory: %d %o", st.Uid, st.Mode)
 	}
 }
 
@@ -148,7 +148,7 @@ func TestStatx(t *testing.T) {
 	check(t, unix.Statx(unix.AT_FDCWD, m.path("file"), 0, unix.STATX_BASIC_STATS|unix.STATX_BTIME, &got))
 	check(t, unix.Statx(unix.AT_FDCWD, m.backing("file"), 0, unix.STATX_BASIC_STATS|unix.STATX_BTIME, &backing))
 	if m.count(metrics.OpStatx) == 0 {
-		t.Skip("this kernel does not ask for the time of birth; Linux 6.6 does")
+		t.Skip("this kernel does not request the birth time; Linux 6.6 does")
 	}
 	if got.Mask&unix.STATX_BTIME == 0 || got.Btime != backing.Btime || got.Size != 5 || got.Mode != backing.Mode ||
 		got.Ino != backing.Ino || got.Mtime != backing.Mtime && !m.cfg.writeback || got.Blocks != backing.Blocks {

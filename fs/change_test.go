@@ -54,7 +54,7 @@ func TestChangeEvictedFile(t *testing.T) {
 				t.Errorf("read %d bytes, %v", len(got), err)
 			}
 			if got, err := os.ReadFile(m.backing(segmentPath(0))); !bytes.Equal(got, c.want) || err != nil {
-				t.Errorf("below: %d bytes, %v", len(got), err)
+				t.Errorf("backing file: %d bytes, %v", len(got), err)
 			}
 			if st := stat(t, path); st.Ino != ino || st.Size != int64(len(c.want)) {
 				t.Errorf("inode %d, size %d", st.Ino, st.Size)
@@ -82,7 +82,7 @@ func TestEvictedFileWithoutStore(t *testing.T) {
 	m := tieredTest(t)
 	m.fill(2, size)
 	m.tierOut()
-	m.store.SetHook(func(context.Context, string, string) error { return errors.New("the store is away") })
+	m.store.SetHook(func(context.Context, string, string) error { return errors.New("the store is unreachable") })
 	path := m.path(segmentPath(0))
 	opened, err := os.OpenFile(path, os.O_RDWR, 0)
 	check(t, err)

@@ -149,7 +149,7 @@ func TestUnmountDuringColdRead(t *testing.T) {
 			wait.Eventually(t, "a fetch", func() bool { return waiting.Load() > 0 })
 			check(t, reader.Process.Kill())
 			_ = reader.Wait()
-			wait.Eventually(t, "nobody is in it", func() bool { return unmount(m) == nil })
+			wait.Eventually(t, "the mount is not busy", func() bool { return unmount(m) == nil })
 			select {
 			case <-m.server.Done():
 			case <-time.After(wait.Timeout()):

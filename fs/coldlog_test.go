@@ -24,11 +24,11 @@ func TestColdLog(t *testing.T) {
 	}
 	now := time.Now()
 	a, b := &node{}, &node{}
-	unavailable := func(key string) error { return fmt.Errorf("%w: no answer for %s", tier.ErrUnavailable, key) }
+	unavailable := func(key string) error { return fmt.Errorf("%w: no response for %s", tier.ErrUnavailable, key) }
 	fail := func(n *node, off int64, key string) {
 		t.Helper()
 		if !l.failed("read", coldRead{n, off, 4096}, unavailable(key), now) {
-			t.Error("a store that is away is somebody else's to log")
+			t.Error("the error of an unreachable store is left to the caller to log")
 		}
 	}
 

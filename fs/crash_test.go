@@ -70,7 +70,7 @@ func hang(slow bool) {
 		os.Exit(0) // no crash: the test fails
 	}
 	pprof.SetGoroutineLabels(context.Background())
-	panic("nobody is to blame")
+	panic("no request caused this")
 }
 
 // deep needs more stack than a goroutine may have.

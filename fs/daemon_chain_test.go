@@ -159,7 +159,7 @@ func (l *daemonChain) backing() []string {
 func (l *daemonChain) want(names ...string) {
 	l.t.Helper()
 	if got := l.backing(); !slices.Equal(got, names) {
-		l.t.Errorf("below: %q, want %q", got, names)
+		l.t.Errorf("backing directory: %q, want %q", got, names)
 	}
 }
 

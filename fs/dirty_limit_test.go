@@ -31,7 +31,7 @@ func TestOwnDirtyLimit(t *testing.T) {
 func TestDirtyHeadroom(t *testing.T) {
 	for headroom, want := range map[int64]int64{64 << 20: 32 << 20, 8 << 20: 8 << 20, -1: minDirtyLimit} {
 		if got := (dirtyLimit{maxBytes: 32 << 20, headroom: func() int64 { return headroom }}).bytes(); got != want {
-			t.Errorf("with room for %d: %d, want %d", headroom, got, want)
+			t.Errorf("with a headroom of %d: %d, want %d", headroom, got, want)
 		}
 	}
 }

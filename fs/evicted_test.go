@@ -54,7 +54,7 @@ func (e *evictedFile) attributes(t *testing.T) {
 	after := stat(t, e.path)
 	backing := stat(t, e.m.backing("t-0", "00000000000000000000.remote"))
 	if after.Blocks != backing.Blocks || backing.Ino != e.before.Ino {
-		t.Errorf("%d blocks, %d below", after.Blocks, backing.Blocks)
+		t.Errorf("%d blocks, %d in the backing file", after.Blocks, backing.Blocks)
 	}
 	after.Blocks, after.Ctim, after.Atim = e.before.Blocks, e.before.Ctim, e.before.Atim
 	if after != e.before {

@@ -28,7 +28,7 @@ func TestFailedRequestInvalidatesCache(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := mountTest(t)
 			if m.server.device.EpochNotify() == fuse.EINVAL {
-				t.Skip("this kernel goes on using names that it knows; Linux 6.16 can be told to ask again")
+				t.Skip("this kernel keeps using its cached names; Linux 6.16 can be told to look them up again")
 			}
 			path := m.path("file")
 			check(t, os.WriteFile(path, []byte("old"), 0o644))
@@ -40,7 +40,7 @@ func TestFailedRequestInvalidatesCache(t *testing.T) {
 			check(t, os.RemoveAll(m.backing(tc.swapped)))
 			check(t, os.Mkdir(m.backing(tc.swapped), 0o755))
 			wantErrno(t, name, tc.fail(path), unix.EISDIR)
-			wait.Eventually(t, "the kernel asks again", func() bool {
+			wait.Eventually(t, "the kernel repeats the lookup", func() bool {
 				info, err := os.Lstat(m.path(tc.swapped))
 				return err == nil && info.IsDir()
 			})
@@ -51,7 +51,7 @@ func TestFailedRequestInvalidatesCache(t *testing.T) {
 		stat(t, m.mnt)
 		wantErrno(t, "chmod", os.Chmod(m.mnt, 0o700), unix.ENOSPC)
 		before := m.count(metrics.OpGetAttr)
-		wait.Eventually(t, "the kernel asks again", func() bool {
+		wait.Eventually(t, "the kernel repeats the lookup", func() bool {
 			stat(t, m.mnt)
 			return m.count(metrics.OpGetAttr) > before
 		})

@@ -59,6 +59,6 @@ func TestEmptyIndexIsNotRead(t *testing.T) {
 	cached := make([]byte, len(mapped)/os.Getpagesize())
 	_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&mapped[0])), uintptr(len(mapped)), uintptr(unsafe.Pointer(&cached[0])))
 	if pages := bytes.Count(cached, []byte{1}); pages > 0 || errno != 0 {
-		t.Errorf("%d pages are cached below: %v", pages, errno)
+		t.Errorf("%d pages of the backing file are cached: %v", pages, errno)
 	}
 }

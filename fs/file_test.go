@@ -74,7 +74,7 @@ func TestAppendOpen(t *testing.T) {
 		check(t, f.Close())
 	}
 	if got, err := os.ReadFile(m.backing("file")); !bytes.Equal(got, all) || err != nil {
-		t.Errorf("below: %q, %v", got, err)
+		t.Errorf("backing file: %q, %v", got, err)
 	}
 }
 
@@ -87,7 +87,7 @@ func TestTruncatingOpen(t *testing.T) {
 	check(t, err)
 	defer f.Close()
 	if st := stat(t, m.backing("file")); st.Size != 0 {
-		t.Errorf("size below: %d", st.Size)
+		t.Errorf("size of the backing file: %d", st.Size)
 	}
 	_, err = f.WriteAt([]byte("x"), 5000)
 	check(t, err)

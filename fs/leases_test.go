@@ -77,7 +77,7 @@ func TestAttrLeases(t *testing.T) {
 			}
 			allowWrites(t, opened.Name(), active)
 			if n := m.statsAs(networkThread, opened); n < 100 {
-				t.Errorf("the lease goes on: %d requests", n)
+				t.Errorf("the lease is still in effect: %d requests", n)
 			}
 			_, err := opened.WriteAt(make([]byte, pageBytes), 0)
 			check(t, err)

@@ -74,8 +74,8 @@ func TestStaleListingIsDropped(t *testing.T) {
 func TestRootIsNotCached(t *testing.T) {
 	m := mountTest(t)
 	m.listAlone(".")
-	check(t, os.Mkdir(m.backing("planted-0"), 0o755))
-	if names, _ := m.listAlone("."); !slices.Contains(names, "planted-0") {
+	check(t, os.Mkdir(m.backing("seeded-0"), 0o755))
+	if names, _ := m.listAlone("."); !slices.Contains(names, "seeded-0") {
 		t.Errorf("names: %v", names)
 	}
 }

@@ -22,7 +22,7 @@ func TestModel(t *testing.T) {
 				backing, err := os.ReadFile(m.backing(e))
 				check(t, err)
 				if !bytes.Equal(through, backing) {
-					t.Errorf("%s differs from the file below", e)
+					t.Errorf("%s differs from the backing file", e)
 				}
 			}
 		})

@@ -167,7 +167,7 @@ func (m *testMount) start(cfg mountConfig) {
 	m.server, err = Mount(context.Background(), cfg.fs)
 	check(t, err)
 	if m.server.Writeback() != cfg.writeback {
-		t.Fatalf("the kernel gathers writes: %v", m.server.Writeback())
+		t.Fatalf("the write-back cache is on: %v", m.server.Writeback())
 	}
 	m.noPoll()
 }

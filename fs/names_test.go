@@ -80,7 +80,7 @@ func TestRmdirWithHiddenFiles(t *testing.T) {
 	check(t, os.Remove(m.path("topic-0", "visible")))
 	check(t, unix.Rmdir(m.path("topic-0")))
 	if _, err := os.Lstat(m.backing("topic-0")); !os.IsNotExist(err) {
-		t.Errorf("below: %v", err)
+		t.Errorf("backing directory: %v", err)
 	}
 }
 

@@ -71,7 +71,7 @@ func TestRaces(t *testing.T) {
 		step func(context.Context, *rand.Rand) error
 	}{
 		{"change", c.change}, {"change", c.change}, {"change", c.change}, {"read", c.read}, {"read of a handle", c.useHandle}, {"read of a handle", c.useHandle},
-		{"evict", c.tierOut}, {"rehydrate", c.rehydrate}, {"retire", c.collectGarbage},
+		{"evict", c.tierOut}, {"rehydrate", c.rehydrate}, {"collect", c.collectGarbage},
 	} {
 		hands.Go(func() {
 			random := rand.New(rand.NewPCG(seed, uint64(i)))
@@ -117,7 +117,7 @@ func (c *race) checkEnd(t *testing.T) {
 		got, err := os.ReadFile(strings.Replace(r.path, c.m.mnt, c.m.backingDir, 1))
 		check(t, err)
 		if !bytes.Equal(got, r.data) {
-			t.Errorf("%s: below are other bytes", r.path)
+			t.Errorf("%s: the backing file differs", r.path)
 		}
 	}
 	if !c.enough() {
@@ -131,7 +131,7 @@ func (c *race) checkEnd(t *testing.T) {
 
 // enough reports whether every operation was done a few times.
 func (c *race) enough() bool {
-	for _, what := range []string{"change", "read", "read of a handle", "evict", "rehydrate", "retire"} {
+	for _, what := range []string{"change", "read", "read of a handle", "evict", "rehydrate", "collect"} {
 		if !c.enoughOf(what) {
 			return false
 		}
@@ -175,7 +175,7 @@ func (c *race) collectGarbage(ctx context.Context, _ *rand.Rand) error {
 	due, _ := c.m.volume.Due(time.Now().Add(time.Hour), 100)
 	n, err := c.m.volume.Parts().Collector.Collect(ctx, due)
 	if n > 0 {
-		c.count("retire", n)
+		c.count("collect", n)
 	}
 	return err
 }

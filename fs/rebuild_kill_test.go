@@ -51,9 +51,9 @@ func TestLife(t *testing.T) {
 }
 
 // churn creates, opens, closes, removes and forgets one of a few files.
-func churn(f *fileSystem, who, i int) {
+func churn(f *fileSystem, worker, i int) {
 	in := fuse.InHeader{NodeId: fuse.FUSE_ROOT_ID, Unique: rand.Uint64() >> 1}
-	name := fmt.Sprintf("%d-%d", who, i)
+	name := fmt.Sprintf("%d-%d", worker, i)
 	var out fuse.CreateOut
 	if !f.Create(nil, &fuse.CreateIn{InHeader: in, Flags: unix.O_RDWR, Mode: 0o600}, name, &out).Ok() {
 		return

@@ -78,12 +78,12 @@ func TestRebuild(t *testing.T) {
 // changes it.
 func TestTimeOutlivesTakeover(t *testing.T) {
 	sent := unix.Timespec{Sec: 1000, Nsec: 7}
-	for name, tc := range map[string]struct{ gathered, late bool }{
-		"gathered": {true, false}, "through": {false, false}, "opened late": {true, true},
+	for name, tc := range map[string]struct{ writeback, late bool }{
+		"writeback": {true, false}, "through": {false, false}, "opened late": {true, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newDaemonChain(t, tier.Options{})
-			l.f.writeback = tc.gathered
+			l.f.writeback = tc.writeback
 			l.write("a", "")
 			node, fh := l.open("a", unix.O_RDWR)
 			set := fuse.SetAttrIn{SetAttrInCommon: fuse.SetAttrInCommon{
@@ -96,13 +96,13 @@ func TestTimeOutlivesTakeover(t *testing.T) {
 			}
 			l.takeOver()
 			restore()
-			l.f.writeback = tc.gathered
+			l.f.writeback = tc.writeback
 			in := fuse.WriteIn{InHeader: l.request(node), Fh: fh, WriteFlags: fuse.WRITE_CACHE}
 			in.Unique |= replayedBit
 			_, code := l.f.Write(nil, &in, []byte("data"))
 			l.ok("write", code)
-			if got := stat(t, l.at("a")).Mtim; (got == sent) != tc.gathered {
-				t.Errorf("below it is %v, the kernel has sent %v", got, sent)
+			if got := stat(t, l.at("a")).Mtim; (got == sent) != tc.writeback {
+				t.Errorf("the backing file has %v, the kernel has sent %v", got, sent)
 			}
 		})
 	}
@@ -260,13 +260,13 @@ func TestInexactLookups(t *testing.T) {
 	l.ok("unlink", l.f.Unlink(nil, &root, "open"))
 	now := time.Now()
 	if probed := l.probeRound(now.Add(lookupSettleTime)); len(probed) > 0 {
-		t.Errorf("asked %v before any takeover", probed)
+		t.Errorf("probed %v before any takeover", probed)
 	}
 	l.takeOver()
 	l.lookup("again")
 	probed := l.probeRound(now, ids["known"])
 	if want := []uint64{ids["known"], ids["forgotten"], ids["open"]}; !slices.Equal(probed, want) {
-		t.Errorf("asked %v, want %v", probed, want)
+		t.Errorf("probed %v, want %v", probed, want)
 	}
 	for name, want := range map[string]bool{"known": true, "forgotten": false, "again": true, "open": true} {
 		if got := l.f.inodes.get(ids[name]) != nil; got != want {
@@ -276,14 +276,14 @@ func TestInexactLookups(t *testing.T) {
 	now = time.Now().Add(2 * lookupSettleTime)
 	l.release(fh)
 	if probed := l.probeRound(now, ids["again"]); !slices.Equal(probed, []uint64{ids["again"], ids["open"]}) {
-		t.Errorf("asked %v", probed)
+		t.Errorf("probed %v", probed)
 	}
 	if len(l.kept.fds) > 0 {
 		t.Errorf("kept %v", l.kept.names())
 	}
 	l.f.Forget(ids["again"], 1) // one of two lookups: the other one was not answered
 	if probed := l.probeRound(now); !slices.Equal(probed, []uint64{ids["again"]}) {
-		t.Errorf("asked %v", probed)
+		t.Errorf("probed %v", probed)
 	}
 	if n := l.f.inodes.size(); n != 2 {
 		t.Errorf("%d inodes", n)
@@ -310,7 +310,7 @@ func TestInexactRace(t *testing.T) {
 	}
 	l.f.inodes.probe(n, time.Now().Add(2*lookupSettleTime), func(uint64) fuse.Status { return fuse.ENODEV })
 	if l.f.inodes.get(id) != n || len(l.f.inodes.toProbe) != 1 {
-		t.Error("dropped, or not asked again, after an answer that is none")
+		t.Error("dropped, or not probed again, after an inconclusive response")
 	}
 }
 

@@ -174,7 +174,7 @@ func TestReadRehydratesNothing(t *testing.T) {
 			t.Errorf("%s: %d, %v", what, n, err)
 		}
 		if m.count(metrics.OpGetAttr) == asked {
-			t.Errorf("%s: the kernel did not ask", what)
+			t.Errorf("%s: the kernel sent no request", what)
 		}
 	}
 	t.Logf("%d GETATTRs", m.count(metrics.OpGetAttr)-before)

@@ -35,7 +35,7 @@ func replayOps() map[string]replayOp {
 			var out fuse.CreateOut
 			code := l.f.Create(nil, &fuse.CreateIn{InHeader: in, Flags: flags | unix.O_CREAT | unix.O_RDWR, Mode: unix.S_IFREG | 0o640}, "new", &out)
 			if code.Ok() && (out.Uid != 7 || out.Mode != unix.S_IFREG|0o640 || l.f.inodes.get(out.NodeId) == nil || l.f.handles.get(out.Fh) == nil) {
-				l.t.Errorf("answered %+v", out)
+				l.t.Errorf("the reply is %+v", out)
 			}
 			return code
 		}
@@ -46,7 +46,7 @@ func replayOps() map[string]replayOp {
 			var out fuse.EntryOut
 			code := do(l, in, &out)
 			if code.Ok() && l.f.inodes.get(out.NodeId) == nil {
-				l.t.Errorf("answered %+v", out)
+				l.t.Errorf("the reply is %+v", out)
 			}
 			return code
 		}
@@ -135,7 +135,7 @@ func TestReplayed(t *testing.T) {
 				return
 			}
 			if code := op.do(l, l.request(fuse.FUSE_ROOT_ID)); code.Ok() && name != "replace" {
-				t.Error("a new request that finds it done is answered as a repeated one")
+				t.Error("a new request that finds its work done is treated as a replayed request")
 			}
 		})
 		for _, half := range op.halves {

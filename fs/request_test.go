@@ -82,7 +82,7 @@ func TestRequestEndsWithItsHandler(t *testing.T) {
 func TestRequestCostsNothingUnlessWaitedFor(t *testing.T) {
 	r := working(t).request(nil, 1)
 	if r.Err() != nil || r.waitCtx != nil {
-		t.Error("somebody watches")
+		t.Error("a new request has an error or a wait context")
 	}
 	r.stop()
 }
@@ -98,7 +98,7 @@ func TestReplayedRequestEndsWithItsCaller(t *testing.T) {
 	defer first.stop()
 	select {
 	case <-first.Done():
-		t.Error("nobody has interrupted it")
+		t.Error("the request ended without an interrupt")
 	case <-time.After(2 * killPoll):
 	}
 	in.Unique |= replayedBit

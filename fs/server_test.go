@@ -155,7 +155,7 @@ func TestNoLeaks(t *testing.T) {
 func (m *testMount) waitReleased() {
 	m.t.Helper()
 	wait.Eventually(m.t, "all handles are released", func() bool { return m.server.fs.handles.size() == 0 })
-	wait.Eventually(m.t, "no request is under way", func() bool {
+	wait.Eventually(m.t, "no request is in flight", func() bool {
 		d := m.server.device
 		d.mu.Lock()
 		defer d.mu.Unlock()

@@ -33,7 +33,7 @@ func TestTakeOverReleased(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if !m.cfg.fs.Table.KeepsRequests() {
-			t.Error("the next server will not find what is not answered")
+			t.Error("the next server will not find the unanswered requests")
 		}
 	}
 }

@@ -149,7 +149,7 @@ func (m *testMount) unanswered(op uint32, call func() error) (answer chan error)
 	select {
 	case <-m.replySuppressed:
 	case err := <-answer:
-		m.t.Fatalf("nothing was cut: %v", err)
+		m.t.Fatalf("the request was not interrupted: %v", err)
 	case <-time.After(wait.Timeout()):
 		m.t.Fatal("the kernel does not send the request")
 	}

@@ -99,9 +99,9 @@ func TestHandlesOutliveServers(t *testing.T) {
 	m := mountTest(t, withTakeover)
 	f, err := os.Create(m.path("file"))
 	check(t, err)
-	unlinked, err := os.Create(m.path("nameless"))
+	unlinked, err := os.Create(m.path("unlinked"))
 	check(t, err)
-	check(t, os.Remove(m.path("nameless")))
+	check(t, os.Remove(m.path("unlinked")))
 	check(t, unix.Flock(int(f.Fd()), unix.LOCK_EX))
 	for i := range 20 {
 		check(t, os.WriteFile(m.path(fmt.Sprint("entry", i)), nil, 0o644))
@@ -285,7 +285,7 @@ func TestUnreadableDevice(t *testing.T) {
 		}
 	}
 	if !m.server.device.silent.Load() {
-		t.Error("who waited in it is answered")
+		t.Error("the old server still replies to its waiting requests")
 	}
 	if err := m.server.Err(); !errors.Is(err, unix.EISDIR) {
 		t.Errorf("why it ended: %v", err)

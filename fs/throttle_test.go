@@ -36,14 +36,14 @@ func TestGetAttrBeforeWritesOfMovingReplica(t *testing.T) {
 		return int64(m.count(metrics.OpGetAttr) - before)
 	}
 	if n := getAttrs(moving); n != 3 {
-		t.Errorf("the kernel asked %d times before 3 writes into a copy", n)
+		t.Errorf("the kernel sent %d requests before 3 writes into a copy", n)
 	}
 	if n := getAttrs(other); n != 0 {
-		t.Errorf("the kernel asked %d times before 3 writes into another partition", n)
+		t.Errorf("the kernel sent %d requests before 3 writes into another partition", n)
 	}
 	check(t, os.Rename(m.path(copied), m.path("m-0")))
 	moving()
 	if n := getAttrs(moving); n != 0 {
-		t.Errorf("the kernel asked %d times before 3 writes after the move", n)
+		t.Errorf("the kernel sent %d requests before 3 writes after the move", n)
 	}
 }

@@ -39,7 +39,7 @@ func TestWritebackCoalescesAppends(t *testing.T) {
 	backing, err := os.ReadFile(m.backing("log"))
 	check(t, err)
 	if !bytes.Equal(backing, want) {
-		t.Error("below are other bytes")
+		t.Error("the backing file differs")
 	}
 	if n := m.count(metrics.OpRead); n > 0 {
 		t.Errorf("%d READs by a file that is only written", n)
@@ -56,7 +56,7 @@ func TestMtimeAfterWriteback(t *testing.T) {
 	check(t, errors.Join(err, f.Sync())) // sends the mtime too
 	sent := stat(t, m.backing("log")).Mtim
 	if now := stat(t, m.path("log")).Mtim; now != sent {
-		t.Fatalf("below it is %v, the kernel's is %v", sent, now)
+		t.Fatalf("the backing file has %v, the kernel's is %v", sent, now)
 	}
 	writes := m.count(metrics.OpWrite)
 	time.Sleep(20 * time.Millisecond) // file times have the resolution of a clock tick
@@ -68,11 +68,11 @@ func TestMtimeAfterWriteback(t *testing.T) {
 		t.Fatal("the kernel has sent nothing")
 	}
 	if got := stat(t, m.backing("log")).Mtim; got != sent {
-		t.Errorf("below it is %v, the kernel has sent %v", got, sent)
+		t.Errorf("the backing file has %v, the kernel has sent %v", got, sent)
 	}
 	check(t, f.Sync())
 	if got, want := stat(t, m.backing("log")).Mtim, stat(t, m.path("log")).Mtim; got != want || got == sent {
-		t.Errorf("below it is %v, the kernel's is %v", got, want)
+		t.Errorf("the backing file has %v, the kernel's is %v", got, want)
 	}
 }
 
@@ -94,7 +94,7 @@ func TestTimeOfNewFile(t *testing.T) {
 		time.Sleep(10 * time.Millisecond) // file times have the resolution of a clock tick
 		check(t, f.Sync())
 		if got, want := stat(t, m.backing(name)).Mtim, stat(t, m.path(name)).Mtim; got != want {
-			t.Errorf("below it is %v, the kernel's is %v", got, want)
+			t.Errorf("the backing file has %v, the kernel's is %v", got, want)
 		}
 		check(t, f.Close())
 	}
@@ -137,7 +137,7 @@ func TestFullDiskWithWriteback(t *testing.T) {
 	check(t, os.Remove(filepath.Join(disk, "ballast")))
 	m.volume.Parts().Disk.Reserve.Resize()
 	if m.volume.Full() || m.volume.Parts().Disk.Reserve.ForWriteback() < maxAccepted {
-		t.Errorf("there is room, but full %v, reserve %d", m.volume.Full(), m.volume.Parts().Disk.Reserve.ForWriteback())
+		t.Errorf("there is free space, but full %v, reserve %d", m.volume.Full(), m.volume.Parts().Disk.Reserve.ForWriteback())
 	}
 	out, err = child("append", log).CombinedOutput()
 	if err != nil {

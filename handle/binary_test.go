@@ -56,7 +56,7 @@ func TestEncodingRejects(t *testing.T) {
 		"empty":          "",
 		"no length":      "\x01\x00\x00\x00",
 		"no bytes":       "\x01\x00\x00\x00\x00",
-		"cut":            "\x01\x00\x00\x00\x02a",
+		"truncated":      "\x01\x00\x00\x00\x02a",
 		"bytes behind":   "\x01\x00\x00\x00\x01ab",
 		"over the limit": "\x01\x00\x00\x00\x81" + strings.Repeat("x", maxBytes+1),
 	} {

@@ -40,7 +40,7 @@ func daemonChild(arg string) int {
 	defer lock.Close()
 	hello := fmt.Sprintf("alone %d", os.Getpid())
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		hello = "another daemon lives"
+		hello = "another daemon is running"
 	}
 	d.conn, err = net.DialUnix("unixpacket", nil, &net.UnixAddr{Name: filepath.Join(d.plan.Dir, "ctl"), Net: "unixpacket"})
 	if err != nil {

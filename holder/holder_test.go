@@ -304,7 +304,7 @@ func (d *tester) read() string {
 	buf := make([]byte, 4096)
 	n, err := d.conn.Read(buf)
 	if err != nil {
-		d.t.Fatalf("the daemon does not answer: %v", err)
+		d.t.Fatalf("the daemon does not respond: %v", err)
 	}
 	return string(buf[:n])
 }

@@ -152,7 +152,7 @@ func TestSystemd(t *testing.T) {
 				systemd.waitForMessage(t, text)
 			}
 			if err := k.Adopt([]string{"x"}, nil); err == nil {
-				t.Error("adopted beside systemd")
+				t.Error("adopted in addition to systemd")
 			}
 		})
 	}
@@ -219,7 +219,7 @@ func TestNoSupervisor(t *testing.T) {
 	}
 	select {
 	case <-k.Lost():
-		t.Error("nobody was lost")
+		t.Error("the loss was not reported")
 	default:
 	}
 }

@@ -31,7 +31,7 @@ func TestEveryBroker(t *testing.T) {
 				t.Errorf("name %q, format %s", b.Name(), b.Format())
 			}
 			if index := b.IndexSuffix(); index != "" && !slices.Contains(b.SideSuffixes(), index) {
-				t.Errorf("the index %s is not among the files beside a segment: %q", index, b.SideSuffixes())
+				t.Errorf("the index %s is not among the sidecar files of a segment: %q", index, b.SideSuffixes())
 			}
 			if index := b.IndexSuffix(); index != "" && index != ".index" {
 				t.Errorf("`tierfs check` looks for .index files (source.IndexSuffix in internal/recovery/check), not for %s", index)
@@ -53,7 +53,7 @@ func TestEveryBroker(t *testing.T) {
 				t.Errorf("%s is taken for a part of %q, %v", sample.partition, root, ok)
 			}
 			if len(b.Contents()) == 0 || b.RootSetting() == "" {
-				t.Errorf("people are not told what its data directory holds (%q), or which setting names it (%q)", b.Contents(), b.RootSetting())
+				t.Errorf("operators are not told what its data directory contains (%q), or which setting names it (%q)", b.Contents(), b.RootSetting())
 			}
 		})
 	}

@@ -46,7 +46,7 @@ func TestParseCheckpointRefuses(t *testing.T) {
 		"version 1":            "1\n0\n",
 		"version as text":      "v\n0\n",
 		"no count":             "0\n",
-		"count cut":            "0\n1",
+		"truncated count":      "0\n1",
 		"count negative":       "0\n-1\n",
 		"count as text":        "0\nmany\n",
 		"count too large":      "0\n99999999999\n",

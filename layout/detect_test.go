@@ -54,7 +54,7 @@ func TestDetect(t *testing.T) {
 		{"files of other names", tree{"": {"a.log", "notes"}, "notes": {"b.log"}}, ""},
 		{"a stem without .log", tree{"": {"00000000000000000042.index"}}, ""},
 		{"topic-N without Kafka's files", tree{"": {"t-0"}, "t-0": {aLog}}, ""},
-		{"topic-N beside others", tree{"": {"shard", "t-0"}, "shard": {aLog}, "t-0": {aLog}}, ""},
+		{"topic-N among others", tree{"": {"shard", "t-0"}, "shard": {aLog}, "t-0": {aLog}}, ""},
 		{"streams alone", tree{"": {"streams"}, "streams": {}}, ""},
 		{"streams of something else", tree{"": {"state", "streams"}, "streams": {"0", "video"}}, ""},
 		{"a number without topics", tree{"": {"0"}, "0": {"data"}}, ""},
@@ -121,7 +121,7 @@ func TestGenericConstants(t *testing.T) {
 		t.Error("names")
 	}
 	if len(r.SideSuffixes()) != 0 || r.Disqualifies("00000000000000000042.log.swap") != "" {
-		t.Error("side files")
+		t.Error("wrong sidecar files")
 	}
 	if r.FetchTimeout() != 30*time.Second || r.MaxBlocked(1) != 64 || r.ReadsOneByOne() || r.UsedFirst(layout.Partition{}) || r.FirstFetch() != 64<<10 || r.QuietTime() != time.Minute {
 		t.Error("limits")

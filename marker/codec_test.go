@@ -149,8 +149,8 @@ func TestParseRejects(t *testing.T) {
 		})
 	}
 	for name, spoil := range map[string]func([]byte){
-		"a hold without its flag": put64(120, 1),
-		"shared without a hold":   put16(10, 4),
+		"a reference without its flag": put64(120, 1),
+		"shared without a reference":   put16(10, 4),
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := goldenFile(t, "v2.txt")
@@ -197,7 +197,7 @@ func wantRejected(t *testing.T, b []byte, want error, field string) {
 		t.Errorf("Parse: %v, want the field %q named", err, field)
 	}
 	if r != (Marker{}) {
-		t.Errorf("Parse returned %+v beside its error", r)
+		t.Errorf("Parse returned %+v together with its error", r)
 	}
 }
 

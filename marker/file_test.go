@@ -42,7 +42,7 @@ func TestWriteRead(t *testing.T) {
 		t.Errorf("the file is %v, %v", st, err)
 	}
 	if entries, err := os.ReadDir(path); err != nil || len(entries) != 1 {
-		t.Errorf("the directory holds %v, %v", entries, err)
+		t.Errorf("the directory contains %v, %v", entries, err)
 	}
 }
 
@@ -55,7 +55,7 @@ func TestWriteRefusesInvalid(t *testing.T) {
 		t.Errorf("Write: %v", err)
 	}
 	if entries, err := os.ReadDir(path); err != nil || len(entries) != 0 {
-		t.Errorf("the directory holds %v, %v", entries, err)
+		t.Errorf("the directory contains %v, %v", entries, err)
 	}
 }
 

@@ -28,13 +28,13 @@ func TestRemainingCopy(t *testing.T) {
 		others []string
 		want   string
 	}{
-		"alone":                   {nil, ""},
-		"other mounts":            {[]string{"61 0 8:1 / / rw - ext4 a rw\n"}, ""},
-		"passed on":               {[]string{shared, slave, second, narrow}, ""},
-		"private":                 {[]string{shared, strings.ReplaceAll(slave, " master:5", "")}, "/srv/data"},
-		"a slave of nobody known": {[]string{second}, "/srv/data"},
-		"bound elsewhere":         {[]string{shared + "70 21 0:7 / /copy rw - fuse.tierfs v rw\n"}, "/copy"},
-		"above is not to be seen": {[]string{"80 79 0:7 / / rw - fuse.tierfs v rw\n"}, "/"},
+		"alone":                       {nil, ""},
+		"other mounts":                {[]string{"61 0 8:1 / / rw - ext4 a rw\n"}, ""},
+		"passed on":                   {[]string{shared, slave, second, narrow}, ""},
+		"private":                     {[]string{shared, strings.ReplaceAll(slave, " master:5", "")}, "/srv/data"},
+		"a slave of an unknown mount": {[]string{second}, "/srv/data"},
+		"bound elsewhere":             {[]string{shared + "70 21 0:7 / /copy rw - fuse.tierfs v rw\n"}, "/copy"},
+		"above is not to be seen":     {[]string{"80 79 0:7 / / rw - fuse.tierfs v rw\n"}, "/"},
 	} {
 		var all []namespace
 		for i, text := range append([]string{own}, tc.others...) {

@@ -112,7 +112,7 @@ func TestBreaker(t *testing.T) {
 			t.Error("it is still open")
 		}
 	})
-	run("does not open for answers", func(t *testing.T, o *outage) {
+	run("does not open for responses", func(t *testing.T, o *outage) {
 		for _, err := range []error{objstore.ErrNotFound, objstore.ErrAuth, objstore.ErrThrottled, objstore.ErrConfig, objstore.ErrArchived} {
 			o.fail(err)
 			for range 20 {
@@ -133,7 +133,7 @@ func TestBreaker(t *testing.T) {
 			t.Error("open after no time")
 		}
 	})
-	run("does not open for who leaves", func(t *testing.T, o *outage) {
+	run("does not open for canceled calls", func(t *testing.T, o *outage) {
 		o.bare.SetHook(func(ctx context.Context, _, _ string) error {
 			<-ctx.Done()
 			return ctx.Err()
@@ -147,7 +147,7 @@ func TestBreaker(t *testing.T) {
 			t.Error("open")
 		}
 	})
-	run("is not held by a probe that hangs", func(t *testing.T, o *outage) {
+	run("is not blocked by a probe that hangs", func(t *testing.T, o *outage) {
 		o.open(t)
 		time.Sleep(5 * time.Second)
 		o.bare.SetHook(func(ctx context.Context, _, _ string) error {
@@ -180,7 +180,7 @@ func TestBreaker(t *testing.T) {
 			t.Errorf("%v after %v", err, time.Since(began))
 		}
 	})
-	run("is not held by objects that alone fail", func(t *testing.T, o *outage) {
+	run("is not blocked by objects that alone fail", func(t *testing.T, o *outage) {
 		o.bare.SetHook(func(_ context.Context, _, key string) error {
 			if key == "k" {
 				return nil

@@ -18,7 +18,7 @@ func TestEachPage(t *testing.T) {
 		}
 		return p
 	}
-	unreachable := errors.New("away")
+	unreachable := errors.New("unreachable")
 	for name, c := range map[string]struct {
 		pages pages
 		want  []string
@@ -28,7 +28,7 @@ func TestEachPage(t *testing.T) {
 		"several":            {pages{page(true, "a/1", "a/2"), page(false, "a/3")}, []string{"a/1", "a/2", "a/3"}, nil},
 		"an empty last one":  {pages{page(true, "a/1"), page(false)}, []string{"a/1"}, nil},
 		"an empty first one": {pages{page(true), page(false, "a/1")}, nil, objstore.ErrListing},
-		"begins anew":        {pages{page(true, "a/1", "a/2"), page(false, "a/1", "a/2")}, []string{"a/1", "a/2"}, objstore.ErrListing},
+		"restarts":           {pages{page(true, "a/1", "a/2"), page(false, "a/1", "a/2")}, []string{"a/1", "a/2"}, objstore.ErrListing},
 		"other keys":         {pages{page(false, "a/1", "b/1")}, nil, objstore.ErrListing},
 		"fails":              {pages{page(true, "a/1")}, []string{"a/1"}, unreachable},
 	} {

@@ -287,7 +287,7 @@ func TestProgressTimeout(t *testing.T) {
 			}
 		})
 	})
-	t.Run("begins anew with each progress", func(t *testing.T) {
+	t.Run("restarts after any progress", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			bare := sim.New(sim.Options{})
 			content := bytes.Repeat([]byte("0123456789"), 100)

@@ -160,10 +160,10 @@ func TestBaseOffsetOrder(t *testing.T) {
 	}{
 		{"kafka above the stem", segment.Kafka, 99, nil},
 		{"kafka at the stem", segment.Kafka, 100, nil},
-		{"kafka below the stem", segment.Kafka, 101, segment.ErrOrder},
+		{"kafka below the base offset", segment.Kafka, 101, segment.ErrOrder},
 		{"iggy above the stem", segment.Iggy, 99, segment.ErrOrder},
 		{"iggy at the stem", segment.Iggy, 100, nil},
-		{"iggy below the stem", segment.Iggy, 101, segment.ErrOrder},
+		{"iggy below the base offset", segment.Iggy, 101, segment.ErrOrder},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			log, _, _ := made(c.f, 100)

@@ -174,10 +174,10 @@ func TestTornAnywhere(t *testing.T) {
 				}
 				_, _, err := walk(log[:n], 0, f)
 				if atEdge := int64(n) == whole; atEdge != (err == nil) || (!atEdge && !errors.Is(err, segment.ErrTorn)) {
-					t.Fatalf("cut at %d: %v", n, err)
+					t.Fatalf("truncated at %d: %v", n, err)
 				}
 				if covered, err := segment.Check(log[:n], f, 0, math.MaxUint64); covered != whole || err != nil {
-					t.Fatalf("cut at %d: Check covers %d: %v", n, covered, err)
+					t.Fatalf("truncated at %d: Check covers %d: %v", n, covered, err)
 				}
 			}
 		})

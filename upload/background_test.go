@@ -135,7 +135,7 @@ func TestNothingToDoCostsNothing(t *testing.T) {
 		w.after(time.Hour)
 		synctest.Wait()
 		if heartbeats := int(time.Hour / ownership.HeartbeatInterval); calls.Load() != before || w.requests()-requests > 3*heartbeats {
-			t.Errorf("%d looks at a partition and %d requests while nothing changed", calls.Load()-before, w.requests()-requests)
+			t.Errorf("%d checks of a partition and %d requests while nothing changed", calls.Load()-before, w.requests()-requests)
 		}
 	})
 }

@@ -261,7 +261,7 @@ func TestEvictNowAtStartup(t *testing.T) {
 			time.Sleep(time.Second)
 			return nil
 		}, nil},
-		{"does not wait for a store that is away", func(context.Context, string, string) error {
+		{"does not wait for an unreachable store", func(context.Context, string, string) error {
 			return objstore.ErrTransient
 		}, objstore.ErrTransient},
 	} {
@@ -316,11 +316,11 @@ func TestEvictNowIsLinear(t *testing.T) {
 			r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
 			w.do(err)
 			if r.Evicted.Segments != int64(segments) || r.scanned > 4*segments {
-				t.Errorf("%d of %d segments went after %d looks", r.Evicted.Segments, segments, r.scanned)
+				t.Errorf("%d of %d segments were evicted after %d checks", r.Evicted.Segments, segments, r.scanned)
 			}
 			w.halt()
 			if checks := w.b.uploader.scanned; checks > 30*segments {
-				t.Errorf("%d segments were uploaded after %d looks", segments, checks)
+				t.Errorf("%d segments were uploaded after %d checks", segments, checks)
 			}
 		})
 	}

@@ -175,7 +175,7 @@ func TestUnverifiedSegment(t *testing.T) {
 		w.after(time.Hour)
 		w.want("a-0", "ulul") // its broker may still repair it
 		if checks.Load() != 3 {
-			t.Errorf("%d looks at 3 segments", checks.Load())
+			t.Errorf("%d checks of 3 segments", checks.Load())
 		}
 		w.checkpoint(everything)
 		w.after(10 * time.Second)
@@ -277,7 +277,7 @@ func TestSidecarBeingWritten(t *testing.T) {
 		w.after(watchMinInterval + time.Millisecond)
 		w.want("a-0", "ul")
 		if files := w.storedSidecars("a-0"); files[".timeindex"] == nil || files[".index"] == nil {
-			t.Errorf("beside the segment the store has %v", files)
+			t.Errorf("in addition to the segment the store has %v", files)
 		}
 	})
 }

@@ -39,7 +39,7 @@ func TestFullVolumeIsChecked(t *testing.T) {
 		w.do(os.Remove(eaten))
 		w.after(2 * evictTick)
 		if w.v.Full() || w.v.Parts().Disk.Reserve.ForWriteback() < w.tier.DirtyCap {
-			t.Errorf("with room full: %v, reserve %d", w.v.Full(), w.v.Parts().Disk.Reserve.ForWriteback())
+			t.Errorf("with free space: full: %v, reserve %d", w.v.Full(), w.v.Parts().Disk.Reserve.ForWriteback())
 		}
 	})
 }

@@ -348,7 +348,7 @@ func (m *life) compact(t *rapid.T) {
 	}
 	log := lifeName(start, ".log")
 	if m.tree[dir].files[log+".cleaned"] != nil || m.tree[dir].files[log+".swap"] != nil || m.tree[dir].files[log+".deleted"] != nil {
-		t.Skip("one is under way")
+		t.Skip("one is in flight")
 	}
 	m.create(dir, log+".cleaned", kept)
 	m.rename(dir, log+".cleaned", log+".swap")

@@ -111,7 +111,7 @@ func (l *sharedLife) act(p *world) {
 	switch what {
 	case 0, 1:
 		p.close()
-		l.note(p, "goes away")
+		l.note(p, "moves away")
 	case 2, 3:
 		if segments := p.partition("a-0").Segments(); len(segments) > 2 {
 			l.delete(p, segments[0])

@@ -156,7 +156,7 @@ func (m *life) uploadStep(t *rapid.T) {
 	i := rapid.IntRange(0, 2).Draw(t, "which")
 	if i >= len(m.inFlight) {
 		p, s := m.segment(t, nil)
-		m.background("prove", func() error {
+		m.background("verify", func() error {
 			verified, err := m.v.Parts().Transfers.Verify(ctx, p, s)
 			if err == nil {
 				m.inFlight = append(m.inFlight, &lifeUpload{verification: verified})
@@ -279,7 +279,7 @@ func (m *life) delayedPut(t *rapid.T) {
 	if len(there) == 0 {
 		t.Skip("nothing uploaded yet")
 	}
-	key := pick(t, "beside", there)
+	key := pick(t, "sidecar", there)
 	key = key[:strings.LastIndexByte(key, '-')]
 	fault := m.storeFault
 	m.storeFault = storeHealthy // the request was already in flight

@@ -123,7 +123,7 @@ func (m *life) must(what string, err error) {
 
 func (m *life) fail(format string, args ...any) {
 	m.t.Helper()
-	m.t.Logf("below:\n%s", m.listBacking())
+	m.t.Logf("backing files:\n%s", m.listBacking())
 	m.t.Logf("log:\n%s", m.logs.String())
 	m.t.Fatalf(format, args...)
 }

@@ -13,7 +13,7 @@ func TestPacerRests(t *testing.T) {
 			p := pacer{every: watchMinInterval}
 			p.handled(scanned)
 			if events, until := p.events(make(chan struct{})); events != nil || time.Until(until) != want {
-				t.Errorf("after %d looks it rests for %v, want %v", scanned, time.Until(until), want)
+				t.Errorf("after %d checks it waits for %v, want %v", scanned, time.Until(until), want)
 			}
 		}
 	})

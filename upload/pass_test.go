@@ -123,7 +123,7 @@ func TestPassCost(t *testing.T) {
 		}
 		for _, p := range w.v.Partitions() {
 			if n, m := len(p.NotUploaded()), len(p.NotRemote()); n != 1 || m != 1 {
-				t.Errorf("a pass looks at %d and %d of %d segments", n, m, segments)
+				t.Errorf("a pass checks %d and %d of %d segments", n, m, segments)
 			}
 		}
 		return bytes

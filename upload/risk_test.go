@@ -8,7 +8,8 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// A known loss stops every eviction of its topic. A doubt does so only while the disk has room.
+// A known loss stops every eviction of its topic. A suspected loss does so only while the disk
+// has free space.
 func TestRiskRestrictsEviction(t *testing.T) {
 	bubble(t, func(w *world) {
 		for _, p := range []string{"a-0", "b-0", "c-0"} {

@@ -159,7 +159,7 @@ func (w *world) wantShared(when, dir string, objects, references int) {
 		return len(slices.DeleteFunc(w.shared(suffix), func(key string) bool { return !strings.Contains(key, "/"+dir+"/") }))
 	}
 	if n, gotReferences := of(".log"), of(".ref"); n != objects || gotReferences != references {
-		w.t.Errorf("%s: %s has %d objects and %d holds, not %d and %d", when, dir, n, gotReferences, objects, references)
+		w.t.Errorf("%s: %s has %d objects and %d references, not %d and %d", when, dir, n, gotReferences, objects, references)
 	}
 }
 
@@ -187,8 +187,8 @@ func TestDeletedWhileOneReplicaIsDown(t *testing.T) {
 			p.deleteFirst("b-0", 3)
 		}
 		w.after(2 * day)
-		w.wantShared("while one is away", "a-0", 4, 6)
-		w.wantShared("while one is away", "b-0", 2, 2)
+		w.wantShared("while one is down", "a-0", 4, 6)
+		w.wantShared("while one is down", "b-0", 2, 2)
 		offline.open()
 		w.after(time.Minute)
 		offline.want("a-0", "uuuul")

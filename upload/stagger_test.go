@@ -124,7 +124,7 @@ func TestStaggerOverLongBacklog(t *testing.T) {
 			uploaded += p.opt.Metrics.Moved().UploadedBytes
 			p.halt()
 			if u := p.b.uploader; u.backlog != 0 || u.scanned > 100*segments {
-				t.Errorf("%d segments are left after %d looks", u.backlog, u.scanned)
+				t.Errorf("%d segments are left after %d checks", u.backlog, u.scanned)
 			}
 		}
 		if uploaded != segments*segmentSize {

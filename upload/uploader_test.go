@@ -92,7 +92,7 @@ func TestUploadOrder(t *testing.T) {
 		for i, k := range keys {
 			base, isLog := strings.CutSuffix(k, ".log")
 			if isLog && !slices.Contains(keys[:i], base+".side") {
-				t.Errorf("no side files were put before %s", short(k))
+				t.Errorf("no sidecar object was uploaded before %s", short(k))
 			}
 		}
 	})
@@ -137,7 +137,7 @@ func TestOneUploadPerPartition(t *testing.T) {
 // More uploads run at once as the backlog grows or waits, up to the limit.
 func TestConcurrencyGrows(t *testing.T) {
 	for _, c := range []struct {
-		partitions, each, now, patient int
+		partitions, each, now, later int
 	}{
 		{1, 1, 1, 1},
 		{2, 1, 1, 2},
@@ -158,8 +158,8 @@ func TestConcurrencyGrows(t *testing.T) {
 					t.Errorf("%d uploads run at first, want %d", n, c.now)
 				}
 				w.after(rampUpAfter)
-				if n := g.total(); n != c.patient {
-					t.Errorf("%d uploads run after a while, want %d", n, c.patient)
+				if n := g.total(); n != c.later {
+					t.Errorf("%d uploads run after a while, want %d", n, c.later)
 				}
 				close(g.release)
 			})
@@ -314,7 +314,7 @@ func TestQuietTime(t *testing.T) {
 		w.after(59 * time.Second)
 		w.want("a", "ll")
 		if checks.Load() != 0 {
-			t.Errorf("looked at a file %d times that was just written", checks.Load())
+			t.Errorf("checked a file %d times that was just written", checks.Load())
 		}
 		w.after(2 * time.Second)
 		w.want("a", "ul")

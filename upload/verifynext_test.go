@@ -262,7 +262,7 @@ func TestVerifyNextYields(t *testing.T) {
 // in flight gets a tombstone.
 func TestVerifyNextAtTheEnd(t *testing.T) {
 	for _, slow := range []time.Duration{0, time.Minute} {
-		t.Run(fmt.Sprintf("a look of %v", slow), func(t *testing.T) {
+		t.Run(fmt.Sprintf("a check of %v", slow), func(t *testing.T) {
 			bubble(t, func(w *world) {
 				w.fill("a-0", 3)
 				var checks atomic.Int64
@@ -279,7 +279,7 @@ func TestVerifyNextAtTheEnd(t *testing.T) {
 				w.wantReading()
 				w.want("a-0", "llll")
 				if n, checks := len(w.v.Tombstones()), checks.Load(); n != 1 || checks != 2 {
-					t.Errorf("%d tombstones, %d looks", n, checks)
+					t.Errorf("%d tombstones, %d checks", n, checks)
 				}
 			})
 		})

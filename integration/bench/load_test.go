@@ -92,7 +92,7 @@ func TestLoadThatFails(t *testing.T) {
 		select {
 		case <-l.process.Done():
 		case <-time.After(wait.Timeout()):
-			t.Error("the load goes on")
+			t.Error("the load does not stop")
 		}
 		if err := l.end(); err == nil {
 			t.Error("no error at the end")

@@ -159,7 +159,7 @@ func deleteWhileDown(c *fixture.Cluster, down, dying *fixture.Node, orders strin
 		return count(gone, ".ref") == had && count(first, ".ref") == 1, nil
 	})
 	if n := count(gone, ".log"); n != had || had < 2 || count(first, ".log") != 1 {
-		c.T.Errorf("of the %d objects that a broker has that is away, %d are left", had, n)
+		c.T.Errorf("of the %d objects of a broker that is down, %d are left", had, n)
 	}
 	down.Must(down.Daemon.Start(c.Ctx))
 	down.Must(down.Broker.Start(c.Ctx))

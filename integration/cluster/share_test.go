@@ -35,7 +35,7 @@ func TestReplicasShareSegments(t *testing.T) {
 		first.Must(os.Remove(first.View(name)))
 		first.Must(os.Remove(first.View(strings.TrimSuffix(name, ".log") + ".index")))
 	}
-	first.Eventually("its holds are given back", func() bool {
+	first.Eventually("its references are released", func() bool {
 		refs, err := store.Objects("/gone-0/", ".ref")
 		first.Must(err)
 		return len(refs) == 2*(fixture.SegmentsPerPartition-1)

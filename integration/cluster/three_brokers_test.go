@@ -53,7 +53,7 @@ func TestThreeBrokers(t *testing.T) {
 		}
 		run("a disk is lost", victim, 0, func(c *fixture.Cluster, f *fixture.Node, _ *kafka.Call) { replaceDisk(c, f) })
 		var old map[string]bool
-		run("replicas go away and come back", victim, 0, func(c *fixture.Cluster, f *fixture.Node, _ *kafka.Call) { old = moveAwayAndBack(c, f) })
+		run("replicas move away and back", victim, 0, func(c *fixture.Cluster, f *fixture.Node, _ *kafka.Call) { old = moveAwayAndBack(c, f) })
 		run("a tierfs is killed", victim, fixture.InFlight, func(c *fixture.Cluster, f *fixture.Node, load *kafka.Call) {
 			strays = append(strays, killMount(c, f, load, old))
 		})

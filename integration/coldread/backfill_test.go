@@ -138,7 +138,7 @@ func (b *backfills) end(load *kafka.Call) {
 	b.leader.Must(err)
 	b.T.Logf("produced %v", r)
 	if r.Int("failed") != 0 || r.Duration("longest_ms") >= coldLimit {
-		b.T.Errorf("the producer was held up: %v", r)
+		b.T.Errorf("the producer was delayed: %v", r)
 	}
 	if r := b.MustDo("replicas"); r.Int("under") != 0 {
 		b.T.Errorf("a follower fell behind: %v", r)

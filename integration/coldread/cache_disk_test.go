@@ -97,7 +97,7 @@ func TestSickCacheDisk(t *testing.T) {
 	})
 	warm(p, known[0])
 	if !strings.Contains(p.Daemon.Log().Text(), "the cache disk has recovered") {
-		t.Error("nobody said that it works again")
+		t.Error("the recovery of the cache disk was not logged")
 	}
 	dropDiskPages(p, disk.Point) // some of the writes during the failure were lost
 	p.VerifyAll()

@@ -63,11 +63,11 @@ func TestLeftovers(t *testing.T) {
 	if misses() == 0 { // in another partition, so it is not prefetched
 		t.Error("no read of what is not there did")
 	}
-	if _, strangers := left(t, chunks); strangers != count/2 {
-		t.Fatalf("%d of %d strangers are left: this shows nothing", strangers, count/2)
+	if _, foreign := left(t, chunks); foreign != count/2 {
+		t.Fatalf("%d of %d foreign files are left, so the test is inconclusive", foreign, count/2)
 	}
 	thaw()
-	p.Eventually("the strangers go", func() bool { _, n := left(t, chunks); return n == 0 })
+	p.Eventually("the foreign files are removed", func() bool { _, n := left(t, chunks); return n == 0 })
 	p.Eventually("the cache is within its budget", func() bool {
 		s := p.Status()
 		files, _ := left(t, chunks)
@@ -93,9 +93,9 @@ func leaveBehind(chunks string, count int) error {
 		case 1, 5:
 			name += ".part"
 		case 3:
-			name = fmt.Sprint("stranger-", i)
+			name = fmt.Sprint("foreign-", i)
 		case 7:
-			dir, name = chunks, fmt.Sprint("stranger-", i)
+			dir, name = chunks, fmt.Sprint("foreign-", i)
 		}
 		f, err := os.OpenFile(filepath.Join(dir, name), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 		if err != nil {
@@ -109,7 +109,7 @@ func leaveBehind(chunks string, count int) error {
 }
 
 // left counts the files below a directory that are named like chunks, and the others.
-func left(t *testing.T, chunks string) (named, strangers int) {
+func left(t *testing.T, chunks string) (named, foreign int) {
 	t.Helper()
 	err := filepath.WalkDir(chunks, func(path string, e fs.DirEntry, err error) error {
 		switch {
@@ -117,8 +117,8 @@ func left(t *testing.T, chunks string) (named, strangers int) {
 			return nil
 		case err != nil || e.IsDir():
 			return err
-		case strings.HasSuffix(path, ".part") || strings.HasPrefix(e.Name(), "stranger"):
-			strangers++
+		case strings.HasSuffix(path, ".part") || strings.HasPrefix(e.Name(), "foreign"):
+			foreign++
 		default:
 			named++
 		}
@@ -127,5 +127,5 @@ func left(t *testing.T, chunks string) (named, strangers int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return named, strangers
+	return named, foreign
 }

@@ -150,7 +150,7 @@ func TestInvalidResponses(t *testing.T) {
 			p := p.In(t)
 			p.Must(faults.Set(p.Ctx, mode))
 			r := p.StartReader(p.SegmentsIn("cold")[i])
-			p.Eventually("it is asked again", func() bool {
+			p.Eventually("it is requested again", func() bool {
 				requests := slices.DeleteFunc(faults.Requests(), func(r proxy.Request) bool { return r.Mode != mode || r.Method != "GET" })
 				return len(requests) > 1
 			})

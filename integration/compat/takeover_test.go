@@ -89,7 +89,7 @@ func takesOverRelease(t *testing.T, old string) {
 		p.Must(err)
 		t.Logf("%d rounds, longest calls %v", seen.Rounds, seen.Longest)
 		if seen.Rounds < 10 {
-			t.Error("nobody has worked in the mount")
+			t.Error("the probe completed fewer than 10 rounds")
 		}
 		p.Stop()
 	})

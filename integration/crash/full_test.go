@@ -30,6 +30,6 @@ func withoutSpace(t *testing.T, at point) {
 	v.compareAll("with a full disk")
 	v.check("with a full disk")
 	v.must(os.Remove(eaten))
-	v.awaitIdle("with room again")
+	v.awaitIdle("with free space again")
 	v.must(v.daemon.Stop())
 }

@@ -58,7 +58,7 @@ func (l *ledger) do(what string, run func() error, outcomes ...outcome) error {
 		for path := range o {
 			if l.isUncertain(path) {
 				l.mu.Unlock()
-				return fmt.Errorf("%s, with %s in doubt: %w", what, path, unix.ENOTCONN)
+				return fmt.Errorf("%s, with an unknown outcome for %s: %w", what, path, unix.ENOTCONN)
 			}
 			b, there := l.files[path]
 			before[path] = want{gone: !there, least: b, most: b}
@@ -119,7 +119,7 @@ func (l *ledger) requireCertain() error {
 	defer l.mu.Unlock()
 	var errs []error
 	for _, d := range l.uncertain {
-		errs = append(errs, fmt.Errorf("in doubt: %s", d.what))
+		errs = append(errs, fmt.Errorf("unknown outcome: %s", d.what))
 	}
 	return errors.Join(errs...)
 }

@@ -102,7 +102,7 @@ func changingUpload(v *volume, p *partition, armed point, round int) error {
 		if err != nil {
 			return err
 		}
-		err = v.eventually("end of the upload that was held", func() (bool, error) {
+		err = v.eventually("end of the paused upload", func() (bool, error) {
 			left, err := os.ReadDir(v.backingPath(".tierfs/intents"))
 			return len(left) == 0 || v.death.hasHappened(), err
 		})
@@ -163,7 +163,7 @@ func removing() []*scenario {
 		steps: []string{"rename:dir", "rmdir:hidden", "rmdir"},
 		run:   simple(func(_ *volume, p *partition, _ int) error { return p.deleteTopic() }),
 	}, {
-		name: "delete a directory with a record beside nothing", finds: uploaded, quiet: true,
+		name: "delete a directory with a marker without its segment", finds: uploaded, quiet: true,
 		steps: []string{"leftover:tombstone"},
 		before: func(v *volume, p *partition) error {
 			for _, path := range v.ledger.withPrefix(p.dir + "/") {

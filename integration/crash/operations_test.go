@@ -82,7 +82,7 @@ func (v *volume) unlink(path string) error {
 
 // removeBacking removes a backing file, bypassing tierfs.
 func (v *volume) removeBacking(path string) error {
-	return v.ledger.do("remove below "+path, func() error { return os.Remove(v.backingPath(path)) }, outcome{path: {gone: true}})
+	return v.ledger.do("remove the backing file "+path, func() error { return os.Remove(v.backingPath(path)) }, outcome{path: {gone: true}})
 }
 
 func (v *volume) rmdir(dir string) error {

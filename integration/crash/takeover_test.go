@@ -110,6 +110,6 @@ func takenOverWithoutSpace(t *testing.T, at point, writes string) {
 	v.compareAll("with a full disk")
 	v.check("with a full disk")
 	v.must(os.Remove(eaten))
-	v.awaitIdle("with room again")
+	v.awaitIdle("with free space again")
 	v.must(v.daemon.Stop())
 }

@@ -51,7 +51,7 @@ func TestWriterUnderKills(t *testing.T) {
 			t.Logf("%d rounds of the writer, longest takeover %v, longest call %v", w.rounds, longest, w.longest)
 			check(t, m.daemon.Stop())
 			if got, err := os.ReadFile(m.path("written")); err != nil || !bytes.Equal(got, w.want) {
-				t.Errorf("below the mount are %d bytes of %d, %v", len(got), len(w.want), err)
+				t.Errorf("the backing file has %d bytes of %d, %v", len(got), len(w.want), err)
 			}
 		})
 	}

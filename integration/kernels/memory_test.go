@@ -108,7 +108,7 @@ func newMemoryGroup(t *testing.T, limit int) memoryGroup {
 			return memoryGroup{dir}
 		}
 	}
-	t.Skip("no control group with a memory limit can be made")
+	t.Skip("cannot create a cgroup with a memory limit")
 	return memoryGroup{}
 }
 

@@ -148,9 +148,9 @@ func checkSameType(t *testing.T, p *fixture.Plain, name string) {
 	view, err := os.Lstat(p.View(name))
 	backingInfo, backingErr := os.Lstat(p.Path(name))
 	if errors.Is(err, os.ErrNotExist) != errors.Is(backingErr, os.ErrNotExist) {
-		t.Errorf("through the mount: %v, below: %v", err, backingErr)
+		t.Errorf("through the mount: %v, in the backing directory: %v", err, backingErr)
 	} else if err == nil && backingErr == nil && view.Mode() != backingInfo.Mode() {
-		t.Errorf("through the mount it is %v, below %v", view.Mode(), backingInfo.Mode())
+		t.Errorf("through the mount it is %v, in the backing directory %v", view.Mode(), backingInfo.Mode())
 	}
 }
 

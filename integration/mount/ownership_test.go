@@ -53,7 +53,7 @@ func TestCopiedBackingDir(t *testing.T) {
 	c.Mount()
 	checkNotOwner(c, "the directory is a copy")
 	if r, err := p.Daemon.Run(p.Ctx, "status", p.BackingDir); err != nil || r.Code != 1 || !strings.Contains(r.Stderr, "no daemon answers") {
-		t.Errorf("who asks for the dead original is answered %+v, %v", r, err)
+		t.Errorf("the status of the dead original is %+v, %v", r, err)
 	}
 	c.VerifyAll()
 	p.Mount()

@@ -42,7 +42,7 @@ func TestRefusedMounts(t *testing.T) {
 		{name: "wrong access key", store: s3(s3test.AccessKey, "nobody"), says: []string{"key"}},
 		{name: "wrong secret", store: rig.Store{Settings: good.Settings, Env: []string{"TIERFS_STORE_S3_SECRET_KEY=wrong"}}, says: []string{"secret"}},
 		{name: "wrong region", store: s3(s3test.Region, "eu-north-7"), says: []string{"region"}},
-		{name: "nobody at the endpoint", store: s3(endpoint, unused), says: []string{"127.0.0.1:1"}},
+		{name: "no server at the endpoint", store: s3(endpoint, unused), says: []string{"127.0.0.1:1"}},
 		{name: "missing source", store: s3(), source: "nowhere", says: []string{"nowhere"}},
 		{name: "source that is a file", store: s3(), source: "data/meta.properties", says: []string{"meta.properties"}},
 	}
@@ -57,7 +57,7 @@ func TestRefusedMounts(t *testing.T) {
 			refuses(t, d, []string{"mount", "--config", d.Config(), backingDir}, c.says...)
 			fixture.Unchanged(t, before, everything(t, root))
 			if left, err := good.Objects("tierfs/", ""); err != nil || len(left) > 0 {
-				t.Errorf("the bucket holds %v (%v)", left, err)
+				t.Errorf("the bucket contains %v (%v)", left, err)
 			}
 		})
 	}
@@ -93,7 +93,7 @@ func TestRefusedBackingDir(t *testing.T) {
 			t.Errorf("the first mount suffered: %v", err)
 		}
 	})
-	t.Run("somebody is in it at the unmount", func(t *testing.T) { busyUnmount(t, d, backingDir) })
+	t.Run("busy at the unmount", func(t *testing.T) { busyUnmount(t, d, backingDir) })
 	t.Run("usage", func(t *testing.T) {
 		for _, args := range [][]string{{"mount"}, {"mount", "--no-such-flag", backingDir}, {"nonsense"}} {
 			r, err := d.Run(t.Context(), args...)
@@ -117,7 +117,7 @@ func busyUnmount(t *testing.T, d *daemon.Daemon, backingDir string) {
 		t.Errorf("unmount of a busy mount: %+v, %v", r, err)
 	}
 	if _, err := file.Stat(); err != nil || !d.Process().Running() {
-		t.Errorf("the mount went away: %v", err)
+		t.Errorf("the mount disappeared: %v", err)
 	}
 	if err := file.Close(); err != nil {
 		t.Fatal(err)

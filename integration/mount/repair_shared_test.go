@@ -35,7 +35,7 @@ func uploadedReplicas(t *testing.T, topics ...string) (all []*fixture.Plain) {
 // upload. No replica evicts against it, and all read the segment from a new copy after its
 // eviction.
 func TestFlippedBitInSharedObject(t *testing.T) {
-	t.Run("beside evicted segments", func(t *testing.T) { repairsFlippedBit(t, uploadedReplicas(t, "orders", "cold"), 0) })
+	t.Run("with evicted segments", func(t *testing.T) { repairsFlippedBit(t, uploadedReplicas(t, "orders", "cold"), 0) })
 	// The repair then leaves the disk to the broker, so the finding remains until the next mount.
 	t.Run("nothing evicted", func(t *testing.T) { repairsFlippedBit(t, uploadedReplicas(t, "orders"), 1) })
 }

@@ -79,7 +79,7 @@ func checkSizes(t *testing.T, p *fixture.Plain) {
 		p.Must(syscall.Stat(p.View(name), &seen))
 		p.Must(syscall.Stat(p.Path(backingName), &there))
 		if seen.Size != int64(len(p.Logs[name])) || seen.Blocks != there.Blocks || seen.Ino != there.Ino || seen.Mtim != there.Mtim {
-			t.Errorf("%s: %+v through the mount, %+v below", name, seen, there)
+			t.Errorf("%s: %+v through the mount, %+v in the backing directory", name, seen, there)
 		}
 		if backingName != name && seen.Blocks > 8 {
 			t.Errorf("%s is evicted and takes %d blocks", name, seen.Blocks)
@@ -99,6 +99,6 @@ func checkFreeSpace(t *testing.T, p *fixture.Plain) {
 		return seen == before && seen == after, err
 	})
 	if err != nil {
-		t.Errorf("through the mount %+v, below %+v and then %+v: %v", seen, before, after, err)
+		t.Errorf("through the mount %+v, in the backing directory %+v and then %+v: %v", seen, before, after, err)
 	}
 }

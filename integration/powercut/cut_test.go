@@ -105,7 +105,7 @@ func (w *world) after(ctx context.Context, image string, c cut) (wrong []string,
 	}
 	defer func() {
 		if len(wrong) > 0 {
-			wrong = append(wrong, "below: "+strings.Join(files, " "), "tierfs: "+d.Log().Tail(30))
+			wrong = append(wrong, "backing files: "+strings.Join(files, " "), "tierfs: "+d.Log().Tail(30))
 		}
 	}()
 	defer func() { err = errors.Join(err, d.Close()) }()

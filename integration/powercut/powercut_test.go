@@ -80,7 +80,7 @@ func TestHarnessDetectsLostWrites(t *testing.T) {
 	t.Run("disk", func(t *testing.T) {
 		w := record(t, tierfs, "through", busy, spread(3, 300, withFlush))
 		if first := w.found(t, true); first == "" {
-			t.Error("nobody has noticed")
+			t.Error("the checks did not detect the fault")
 		} else {
 			t.Log(first)
 		}
@@ -97,7 +97,7 @@ func TestHarnessDetectsLostWrites(t *testing.T) {
 			}
 		})
 		if first := w.found(t, false); first == "" {
-			t.Error("nobody has noticed")
+			t.Error("the checks did not detect the fault")
 		} else {
 			t.Log(first)
 		}

@@ -139,14 +139,14 @@ func TestReadOnlyMountWithoutRoot(t *testing.T) {
 		cmd := serial.Unshare(t.Context(), "", append([]string{"sh", "-c", asNobody, t.TempDir(), program}, a.arguments()...)...)
 		cmd.Env = a.command().Env
 		m := startReadOnly(t, cmd, a.point)
-		beside := func(args ...string) *exec.Cmd {
+		inNamespace := func(args ...string) *exec.Cmd {
 			return exec.CommandContext(t.Context(), "nsenter", append([]string{"-t", fmt.Sprint(m.PID()), "-m", "-S", "65534", "-G", "65534"}, args...)...)
 		}
-		if got, err := beside("cat", filepath.Join(a.point, name)).Output(); err != nil || !bytes.Equal(got, a.files[name]) {
+		if got, err := inNamespace("cat", filepath.Join(a.point, name)).Output(); err != nil || !bytes.Equal(got, a.files[name]) {
 			t.Errorf("got %d bytes: %v", len(got), err)
 		}
 		if signal == 0 {
-			a.must(serial.Do(serial.Unmount, beside(program, "unmount", a.point).Run))
+			a.must(serial.Do(serial.Unmount, inNamespace(program, "unmount", a.point).Run))
 		}
 		m.ends(signal, 0)
 	}

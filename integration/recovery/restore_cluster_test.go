@@ -48,8 +48,8 @@ func TestRecoveryWithBrokers(t *testing.T) {
 	c := fixture.NewCluster(t, 3, rig.Options{Store: store, Settings: settings, Broker: broker})
 	c.Nodes[0].Must(c.Up(c.Ctx))
 	// Seeding comes first, while the cluster is intact.
-	t.Run("plant beside a drill", func(t *testing.T) { seedDuringDrill(c.In(t), settings) })
-	t.Run("plant an open transaction", func(t *testing.T) { seedOpenTransaction(c.In(t), network) })
+	t.Run("seed during a drill", func(t *testing.T) { seedDuringDrill(c.In(t), settings) })
+	t.Run("seed an open transaction", func(t *testing.T) { seedOpenTransaction(c.In(t), network) })
 	t.Run("restore", func(t *testing.T) { restoreFromGroup(c.In(t)) })
 }
 
@@ -233,7 +233,7 @@ func seedDuringDrill(c *fixture.Cluster, settings string) {
 	output := target.Tierfs("plant", "--topic", "drilled", target.View())
 	c.T.Log(output)
 	if !strings.Contains(output, from.Status().Volume) {
-		c.T.Error("plant does not name the volume that it has used")
+		c.T.Error("seeding does not name the volume that it has used")
 	}
 	if got, want := basesOf(target, "drilled"), basesOf(from, "drilled"); !slices.Equal(got, want) {
 		c.T.Fatalf("seeded the segments %v, production has %v", got, want)

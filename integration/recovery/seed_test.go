@@ -19,11 +19,11 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
-// TestPlantedReplicas moves partitions to a broker that was seeded from the store. The broker gets
+// TestSeededReplicas moves partitions to a broker that was seeded from the store. The broker gets
 // in sync without any cold read and has every record, even if it is killed immediately afterwards.
 // The same applies when the partitions move away and back during the grace period of the earlier
 // deletion.
-func TestPlantedReplicas(t *testing.T) {
+func TestSeededReplicas(t *testing.T) {
 	t.Parallel()
 	settings := strings.ReplaceAll(fixture.ClusterSettings, fixture.ShortGrace, fixture.LongGrace) + fixture.PromptManifests
 	c := fixture.NewCluster(t, 3, rig.Options{Store: fixture.FSStore(t), Settings: settings, Broker: fixture.ClusterBroker})
@@ -127,10 +127,10 @@ func seedTopic(c *fixture.Cluster, f *fixture.Node, topic string, partitions int
 	return seeded
 }
 
-// TestPlantedReplicaTruncates checks that a seeded replica has the leader epochs of its records.
+// TestSeededReplicaTruncates checks that a seeded replica has the leader epochs of its records.
 // When a broker with a shorter log becomes leader, the replica finds the divergence point and
 // truncates there, in the middle of a seeded segment.
-func TestPlantedReplicaTruncates(t *testing.T) {
+func TestSeededReplicaTruncates(t *testing.T) {
 	t.Parallel()
 	c := fixture.NewCluster(t, 3, rig.Options{Store: fixture.FSStore(t), Settings: fixture.ClusterSettings + fixture.PromptManifests, Broker: fixture.ClusterBroker})
 	first, behind, target := c.Nodes[0], c.Nodes[1], c.Nodes[2]

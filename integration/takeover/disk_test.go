@@ -42,7 +42,7 @@ func TestTakeoverOnFullDisk(t *testing.T) {
 			p.Must(os.Remove(p.View(fmt.Sprint("fill-", round))))
 		}
 		// The space is freed once the kernel has forgotten the inodes.
-		p.Eventually("there is room", func() bool { return os.WriteFile(p.View("two"), make([]byte, 4096), 0o600) == nil })
+		p.Eventually("there is free space", func() bool { return os.WriteFile(p.View("two"), make([]byte, 4096), 0o600) == nil })
 		p.Must(open.Close())
 		p.Stop()
 	})
@@ -81,7 +81,7 @@ func TestHungDisk(t *testing.T) {
 			}
 		}
 		if !written.Running() {
-			t.Fatalf("a disk that stands still has taken bytes: %v", written.Err())
+			t.Fatalf("a frozen disk has accepted bytes: %v", written.Err())
 		}
 		thaw()
 		p.Must(p.Daemon.TakenOver(p.Ctx, 1))
@@ -89,12 +89,12 @@ func TestHungDisk(t *testing.T) {
 		case <-written.Done():
 			p.Must(written.Err())
 		case <-time.After(wait.Timeout()):
-			t.Fatal("what was under way does not end")
+			t.Fatal("the write in flight does not end")
 		}
 		p.VerifyAll()
 		p.Stop()
 		if got := p.Read("written"); string(got) != want+more {
-			t.Errorf("below are %d bytes instead of %d", len(got), len(want)+len(more))
+			t.Errorf("the backing file has %d bytes instead of %d", len(got), len(want)+len(more))
 		}
 	})
 }

@@ -78,12 +78,12 @@ func failTakeover(p *fixture.Plain, wantOutput string, damage func(supervisor in
 	text := p.Daemon.Log().Text()
 	for _, want := range []string{"the daemon cannot be started", "5 times in a row", wantOutput} {
 		if !strings.Contains(text, want) {
-			p.T.Errorf("nobody said %q", want)
+			p.T.Errorf("the log lacks %q", want)
 		}
 	}
-	mustReturn(p, "who waited", func() error {
+	mustReturn(p, "the waiting call", func() error {
 		if err := <-waiting; !dead(err) {
-			p.T.Errorf("who waited for the mount got %v", err)
+			p.T.Errorf("the call that waited for the mount got %v", err)
 		}
 		return nil
 	})
@@ -131,7 +131,7 @@ func breakBinary(p *fixture.Plain) {
 	_, rest, _ := strings.Cut(text[strings.LastIndex(text, "handing the mount over"):], "binary=")
 	path, _, _ := strings.Cut(rest, "\n")
 	// A process that inspects an exited process briefly keeps its memory mapped.
-	p.Eventually("nobody runs the binary", func() bool {
+	p.Eventually("no process runs the binary", func() bool {
 		err := os.Truncate(path, 0)
 		if !errors.Is(err, unix.ETXTBSY) {
 			p.Must(err)

@@ -57,7 +57,7 @@ func TestHungDaemon(t *testing.T) {
 			t.Errorf("replaced after %v", took)
 		}
 		if !strings.Contains(p.Daemon.Log().Text(), "the daemon is unresponsive; killing it") {
-			t.Error("nobody said that it hung")
+			t.Error("the hang was not logged")
 		}
 		p.VerifyAll()
 		p.Stop()

@@ -26,7 +26,7 @@ func TestTakeoverWithoutStore(t *testing.T) {
 		p := fixture.NewPlain(t, fixture.WithWriteMode(store, mode), "[fetch]\ntimeout = \"5 s\"\n", "away", "hang", "back", "held")
 		p.MountAs(mode)
 		p.Evict()
-		t.Run("away", func(t *testing.T) { withoutStore(p.In(t), proxy) })
+		t.Run("unreachable", func(t *testing.T) { withoutStore(p.In(t), proxy) })
 		t.Run("hangs", func(t *testing.T) { blockedReads(p.In(t), proxy) })
 		p.VerifyAll()
 		p.Stop()
@@ -71,7 +71,7 @@ func blockedReads(p *fixture.Plain, store *proxy.Proxy) {
 	p.Must(killed.Wait(10 * time.Second))
 	p.Must(expires.Wait(30 * time.Second))
 	if expires.ExitCode() != 1 || !strings.Contains(expires.Stderr.String(), "Input/output error") {
-		p.T.Errorf("who waits for a store that hangs reads %d bytes and says %q (status %d)", expires.Stdout.Len(), expires.Stderr.String(), expires.ExitCode())
+		p.T.Errorf("a reader of a hanging store read %d bytes and printed %q (status %d)", expires.Stdout.Len(), expires.Stderr.String(), expires.ExitCode())
 	}
 
 	names = p.SegmentsIn("back")

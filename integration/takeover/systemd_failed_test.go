@@ -46,14 +46,14 @@ func TestSystemdGivesUp(t *testing.T) {
 		waiting <- unix.Statfs(p.BackingDir, &st)
 	}()
 	start(2)
-	mustReturn(p, "who waited", func() error {
+	mustReturn(p, "the waiting call", func() error {
 		if err := <-waiting; !dead(err) {
-			t.Errorf("who waited for the mount got %v", err)
+			t.Errorf("the call that waited for the mount got %v", err)
 		}
 		return nil
 	})
 	if _, err := open.Readdirnames(1); !dead(err) {
-		t.Errorf("who had something open got %v", err)
+		t.Errorf("an open directory returned %v", err)
 	}
 	if text := p.Daemon.Log().Text(); !strings.Contains(text, "the takeover failed, so tierfs recreates the mount") {
 		t.Error("the log does not say why")

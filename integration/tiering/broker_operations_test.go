@@ -195,7 +195,7 @@ func testOpenWhileDeleted(f *fixture.Node) {
 		objects, err := f.Store.Objects("/open-", ".log")
 		return len(objects) == 1, err
 	})
-	f.Eventually("tierfs holds none of the deleted segments but the one that is open", func() (bool, error) {
+	f.Eventually("tierfs keeps only the deleted segment that is open", func() (bool, error) {
 		return len(f.Unlinked()) == 1, nil
 	})
 	for topic, file := range open {

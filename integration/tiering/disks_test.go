@@ -146,7 +146,7 @@ func (l *life) afterwards(kept bool) {
 		}
 	}
 	if dirs, err := l.Do(l.ctx, "logdirs"); err != nil || dirs.Int("offline") > 0 {
-		l.t.Errorf("log directories with room again: %v, %v", dirs, err)
+		l.t.Errorf("log directories with free space again: %v, %v", dirs, err)
 	}
 }
 

@@ -36,7 +36,7 @@ func TestNeverTiered(t *testing.T) {
 		},
 	})
 	f.MustUp()
-	for _, topic := range []string{ordinary, "doomed"} {
+	for _, topic := range []string{ordinary, "removed"} {
 		f.MustDo("create", "topic="+topic, "min=1000", "max=5000", "config.segment.bytes=1048576")
 	}
 	f.MustDo("create", "topic=kv", "min=1000", "max=5000", "config.segment.bytes=1048576",
@@ -143,14 +143,14 @@ func testCompactedTopic(f *fixture.Node) {
 // testDeletedDirectory deletes a topic before any of its segments can be uploaded.
 func testDeletedDirectory(f *fixture.Node) {
 	f.Tierfs("pause", f.View())
-	f.MustDo("produce", "topic=doomed", "records=1200")
-	f.MustDo("delete", "topic=doomed")
+	f.MustDo("produce", "topic=removed", "records=1200")
+	f.MustDo("delete", "topic=removed")
 	f.Eventually("its directory is renamed", func() (bool, error) {
-		dirs, err := filepath.Glob(filepath.Join(f.View(), "doomed-0.*-delete"))
+		dirs, err := filepath.Glob(filepath.Join(f.View(), "removed-0.*-delete"))
 		return len(dirs) == 1, err
 	})
 	f.Tierfs("resume", f.View())
-	checkNeverTiered(f, `^doomed-0`)
+	checkNeverTiered(f, `^removed-0`)
 }
 
 // testStrayDirectory gives the broker, when it starts, a replica of a topic that the cluster does

@@ -136,7 +136,7 @@ func (o *outage) unreachable(prefix string, faults ...fault) {
 		o.more(each)
 		o.unmoved(base, fault)
 		if o.Gets() == gets {
-			o.T.Errorf("%v: nobody asked the store for evicted data", fault.mode)
+			o.T.Errorf("%v: the store got no request for evicted data", fault.mode)
 		}
 		if !fault.reads {
 			o.waits(waiting[topic(fault)])
@@ -294,7 +294,7 @@ func (o *outage) start() {
 	o.Must(o.Daemon.Start(o.Ctx))
 	o.Must(o.Broker.Start(o.Ctx))
 	if misses := o.Metric("tierfs_cache_misses_total"); misses != 0 || len(evicted) < 50 {
-		o.T.Errorf("the broker asked the store %v times for bytes of %d evicted segments", misses, len(evicted))
+		o.T.Errorf("the broker caused %v requests for bytes of %d evicted segments", misses, len(evicted))
 	}
 	fixture.Unchanged(o.T, evicted, fixture.Restrict(o.Remote(), evicted))
 	fixture.Unchanged(o.T, fixture.Restrict(logs, evicted), fixture.Restrict(o.Segments(), evicted))

@@ -11,9 +11,9 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
-// TestTopicMadeAnew repeatedly deletes and recreates a topic while its segments are being uploaded.
+// TestRecreatedTopic repeatedly deletes and recreates a topic while its segments are being uploaded.
 // Consumers get the latest records, and no object of an earlier incarnation remains.
-func TestTopicMadeAnew(t *testing.T) {
+func TestRecreatedTopic(t *testing.T) {
 	t.Parallel()
 	// The bandwidth is low, so that uploads are in flight.
 	const settings = "[retention]\ndelete_grace = \"1 s\"\n[upload]\nbandwidth = \"2 MiB/s\"\n"
@@ -25,10 +25,10 @@ func TestTopicMadeAnew(t *testing.T) {
 			intents, err := os.ReadDir(filepath.Join(f.BackingPath(), ".tierfs", "intents"))
 			f.Must(err)
 			during += min(len(intents), 1)
-			f.MustDo("delete", "topic=anew")
+			f.MustDo("delete", "topic=recreated")
 		}
-		f.MustDo("create", "topic=anew", "config.segment.bytes=1048576")
-		f.MustDo("produce", "topic=anew", "records=2300", "batch=262144")
+		f.MustDo("create", "topic=recreated", "config.segment.bytes=1048576")
+		f.MustDo("produce", "topic=recreated", "records=2300", "batch=262144")
 	}
 	t.Logf("%d deletions met an upload", during)
 	if during == 0 {
@@ -36,11 +36,11 @@ func TestTopicMadeAnew(t *testing.T) {
 	}
 	f.Evict()
 	f.Must(f.DropPages())
-	if r := f.MustDo("consume", "topic=anew"); r.Int("records") != 2300 {
+	if r := f.MustDo("consume", "topic=recreated"); r.Int("records") != 2300 {
 		t.Errorf("consumed %v", r)
 	}
 	f.Eventually("the objects of what was before go", func() (bool, error) {
-		objects, err := f.Store.Objects("anew-", ".log")
-		return len(objects) == len(f.Evicted("anew")), err
+		objects, err := f.Store.Objects("recreated-", ".log")
+		return len(objects) == len(f.Evicted("recreated")), err
 	})
 }

@@ -43,7 +43,7 @@ func countUploaded(f *fixture.Node, topic string) map[string]int {
 			// A listing may miss files that are created concurrently.
 			switch has := records[dir+stem] || stem < newest[dir] && hasMarker(f, dir+stem); {
 			case has && hole:
-				f.T.Errorf("%s%s has a record, and one below it has none", dir, stem)
+				f.T.Errorf("%s%s has a marker, but an earlier segment has none", dir, stem)
 			case has:
 				stored[dir]++
 			default:
@@ -89,7 +89,7 @@ var uploadKey = regexp.MustCompile(`^(.*/([^/]+)/[0-9a-f]+/(\d{20})-[0-9a-f]+)(\
 // no intent or tombstone remains. `tierfs check` must then find nothing missing.
 func awaitExactStore(f *fixture.Node) {
 	f.T.Helper()
-	f.Eventually("the store holds exactly what is live", func() (bool, error) { return exactly(f.Store, f.BackingPath()) })
+	f.Eventually("the store contains exactly what is live", func() (bool, error) { return exactly(f.Store, f.BackingPath()) })
 	f.T.Logf("check: %s", strings.TrimSpace(f.Tierfs("check", f.BackingDir)))
 }
 

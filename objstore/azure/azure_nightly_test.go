@@ -22,7 +22,7 @@ func TestAzurite(t *testing.T) {
 		{"list_faults", listFaults}, {"list_from", listFrom},
 		{"delete_together", deleteTogether}, {"delete_kept", deleteKept},
 		{"connections", connections}, {"probe", probe}, {"probe_unenforced", probeUnenforced},
-		{"keys", aliasedKeys}, {"archived", archivedTier}, {"rights", permissions},
+		{"keys", aliasedKeys}, {"archived", archivedTier}, {"permissions", permissions},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.run(t, srv) })
 	}

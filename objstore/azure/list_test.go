@@ -52,7 +52,7 @@ func listFaults(t *testing.T, srv *azuretest.Server) {
 		{"no_xml", text("welcome"), "", objstore.ErrConfig},
 		{"no_blobs", text(`<EnumerationResults ServiceEndpoint="x" ContainerName="c"></EnumerationResults>`), "", objstore.ErrConfig},
 		{"error_document", text(`<?xml version="1.0"?><Error><Code>InternalError</Code></Error>`), "", objstore.ErrConfig},
-		{"cut", proxytest.Respond(200, "", 1000, []byte("<EnumerationResults>")), "", objstore.ErrTransient},
+		{"truncated", proxytest.Respond(200, "", 1000, []byte("<EnumerationResults>")), "", objstore.ErrTransient},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p.SetFault(proxytest.Always("GET", c.fault))
@@ -108,7 +108,7 @@ func listFrom(t *testing.T, srv *azuretest.Server) {
 			requested = append(requested, <-queries)
 		}
 		if strings.Join(keys, " ") != c.keys || strings.Join(requested, " ") != c.asked || page.More != (c.keys != "") {
-			t.Errorf("list %q after %q: %q, more %v, asked %q", c.prefix, c.after, keys, page.More, requested)
+			t.Errorf("list %q after %q: %q, more %v, requested %q", c.prefix, c.after, keys, page.More, requested)
 		}
 	}
 }

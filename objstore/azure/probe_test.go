@@ -129,7 +129,7 @@ func TestInspect(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if got := s.Inspect(ctx, ""); len(got) != 1 {
-		t.Errorf("without an answer: %q", got)
+		t.Errorf("without a response: %q", got)
 	}
 }
 

@@ -75,7 +75,7 @@ func TestTokensAhead(t *testing.T) {
 		time.Sleep(54 * time.Minute)
 		wantToken(t, tk, "a")
 		if n := i.requests.Load(); n != 1 {
-			t.Fatalf("asked %d times after 54 min", n)
+			t.Fatalf("%d requests after 54 min", n)
 		}
 		down := errors.New("down")
 		i.fail.Store(&down)
@@ -85,7 +85,7 @@ func TestTokensAhead(t *testing.T) {
 			time.Sleep(500 * time.Millisecond)
 		}
 		if n := i.requests.Load(); n != 3 {
-			t.Fatalf("asked %d times, should be every 30 s", n)
+			t.Fatalf("%d requests, should be every 30 s", n)
 		}
 		i.fail.Store(nil)
 		time.Sleep(30 * time.Second)
@@ -113,7 +113,7 @@ func TestTokensTogether(t *testing.T) {
 		}
 		waiting.Wait()
 		if d := time.Since(start); d != time.Second || i.requests.Load() != 1 {
-			t.Fatalf("%v, asked %d times", d, i.requests.Load())
+			t.Fatalf("%v, %d requests", d, i.requests.Load())
 		}
 		_, err := tk.get(t.Context())
 		if d := time.Since(start); d != tokenTimeout || !errors.Is(noToken(err), objstore.ErrTransient) {

@@ -147,6 +147,6 @@ func TestProxy(t *testing.T) {
 	s := open(t, azure.Config{Account: "account", Container: "container", Endpoint: "http://store.invalid", AccountKey: wrongKey, Proxy: proxy.URL})
 	mustPut(t, s, "k", body(1, 1))
 	if host := <-hosts; host != "store.invalid" {
-		t.Errorf("asked for %s", host)
+		t.Errorf("a request for %s", host)
 	}
 }

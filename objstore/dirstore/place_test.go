@@ -191,7 +191,7 @@ func TestLookupThatHangs(t *testing.T) {
 		for range 5 {
 			short, end := context.WithTimeout(t.Context(), time.Second)
 			if err := p.Check(short); !errors.Is(err, context.DeadlineExceeded) || lookups.Load() != 1 {
-				t.Errorf("%v after %d looks", err, lookups.Load())
+				t.Errorf("%v after %d lookups", err, lookups.Load())
 			}
 			end()
 		}

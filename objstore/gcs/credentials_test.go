@@ -199,11 +199,11 @@ func TestTokenElsewhere(t *testing.T) {
 		want   error
 		says   []string
 	}{
-		"printed":      {program("cat " + printed), nil, objstore.ErrAuth, []string{"external_account", "gcloud"}},
-		"fails":        {program("false"), nil, objstore.ErrAuth, []string{"external_account", "exit status 1"}},
-		"url_refuses":  {map[string]any{"url": c.URL + "/token"}, refuses(403), objstore.ErrAuth, []string{"external_account", "returned 403"}},
-		"url_is_away":  {map[string]any{"url": c.URL + "/token"}, refuses(503), objstore.ErrTransient, []string{"external_account", "returned 503"}},
-		"file_is_gone": {map[string]any{"file": "/none/such"}, nil, objstore.ErrAuth, []string{"external_account", "/none/such"}},
+		"printed":            {program("cat " + printed), nil, objstore.ErrAuth, []string{"external_account", "gcloud"}},
+		"fails":              {program("false"), nil, objstore.ErrAuth, []string{"external_account", "exit status 1"}},
+		"url_refuses":        {map[string]any{"url": c.URL + "/token"}, refuses(403), objstore.ErrAuth, []string{"external_account", "returned 403"}},
+		"url_is_unavailable": {map[string]any{"url": c.URL + "/token"}, refuses(503), objstore.ErrTransient, []string{"external_account", "returned 503"}},
+		"file_is_gone":       {map[string]any{"file": "/none/such"}, nil, objstore.ErrAuth, []string{"external_account", "/none/such"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.set(func() { c.sts = f.sts })

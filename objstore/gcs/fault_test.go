@@ -131,7 +131,7 @@ func TestUnexpectedResponses(t *testing.T) {
 		"half":           {okHandler(`{"kind":"storage#object","na`), objstore.ErrTransient, objstore.ErrTransient},
 		"error_document": {okHandler(`{"error":{"code":503,"message":"later"}}`), objstore.ErrTransient, objstore.ErrTransient},
 		"another_shape":  {okHandler(`[]`), objstore.ErrConfig, objstore.ErrConfig},
-		"cut":            {proxytest.Respond(200, "", 100, []byte(`{"kind":`)), objstore.ErrTransient, objstore.ErrTransient},
+		"truncated":      {proxytest.Respond(200, "", 100, []byte(`{"kind":`)), objstore.ErrTransient, objstore.ErrTransient},
 		"another_key":    {okHandler(`{"kind":"storage#object","name":"other","size":"1000"}`), objstore.ErrTransient, objstore.ErrTransient},
 	} {
 		t.Run(name, func(t *testing.T) {

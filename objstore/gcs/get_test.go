@@ -153,7 +153,7 @@ func TestDeleteTogether(t *testing.T) {
 		select {
 		case <-inside:
 		case <-time.After(wait.Timeout()):
-			t.Error("not all are under way")
+			t.Error("not all requests are in flight")
 		}
 	}
 	close(together)

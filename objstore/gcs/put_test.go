@@ -141,7 +141,7 @@ func putStream(t *testing.T, srv *gcstest.Server, enforced bool) {
 			}
 			page, err := s.List(t.Context(), "", "")
 			if err != nil || len(page.Objects) != 1 || page.Objects[0].Size != 10 {
-				t.Errorf("the store holds %+v, %v", page.Objects, err)
+				t.Errorf("the store contains %+v, %v", page.Objects, err)
 			}
 		})
 	}
@@ -214,7 +214,7 @@ func TestPutCanceledWhileBlocked(t *testing.T) {
 	case err := <-done:
 		wantErr(t, err, context.Canceled)
 	case <-time.After(20 * time.Second): // cancellation must end the upload, not a timeout
-		t.Fatal("it goes on")
+		t.Fatal("the upload continues")
 	}
 }
 

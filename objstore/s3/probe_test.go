@@ -32,7 +32,7 @@ func TestProbeLosesConnections(t *testing.T) {
 		t.Error(err)
 	}
 	if !seen["PUT"] || !seen["GET"] || !seen["HEAD"] || !seen["POST"] {
-		t.Errorf("cut were only %v", seen)
+		t.Errorf("the only requests that were reset are %v", seen)
 	}
 }
 

@@ -206,7 +206,7 @@ func TestRotation(t *testing.T) {
 			defer v.mu.Unlock()
 			t.Logf("%d calls, %d refused", load.calls, v.refused)
 			if v.refused < rotations || v.requests != rotations+1 {
-				t.Errorf("%d requests were refused in %d rotations, and keys asked for %d times", v.refused, rotations, v.requests)
+				t.Errorf("%d requests were refused in %d rotations, and keys requested %d times", v.refused, rotations, v.requests)
 			}
 		})
 	}
@@ -230,8 +230,8 @@ func TestExpiry(t *testing.T) {
 // permanent.
 func TestNoKeys(t *testing.T) {
 	for name, c := range map[string]struct {
-		away http.HandlerFunc
-		want error
+		unavailable http.HandlerFunc
+		want        error
 	}{
 		"says_503": {errorHandler(503, "ServiceUnavailable"), objstore.ErrTransient},
 		"reset":    {func(w http.ResponseWriter, _ *http.Request) { proxytest.Reset(w) }, objstore.ErrTransient},
@@ -249,7 +249,7 @@ func TestNoKeys(t *testing.T) {
 			put := func() error { return s.Put(t.Context(), "k", body(1, 10), objstore.PutOptions{}) }
 			wantErr(t, put(), nil)
 			rotate()
-			v.override.Store(&c.away)
+			v.override.Store(&c.unavailable)
 			err := put()
 			wantErr(t, err, c.want)
 			checkLine(t, err)

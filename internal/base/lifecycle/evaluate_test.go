@@ -21,10 +21,10 @@ func TestEvaluate(t *testing.T) {
 		"a date within the retention":        {Rule{Date: now.Add(Day)}, keeps(2 * Day), "loss"},
 		"a past date":                        {Rule{Date: now.Add(-Day)}, keeps(time.Hour), "loss"},
 		"archived already":                   {Rule{Archive: true, Done: true}, unknown, "loss"},
-		"unknown retention":                  {month, unknown, "doubt"},
-		"equal to the retention":             {month, keeps(30 * Day), "doubt"},
-		"within the history":                 {month, keeps(23 * Day), "doubt"},
-		"further conditions":                 {Rule{After: Day, Conditional: true}, keeps(31 * Day), "doubt"},
+		"unknown retention":                  {month, unknown, "suspect"},
+		"equal to the retention":             {month, keeps(30 * Day), "suspect"},
+		"within the history":                 {month, keeps(23 * Day), "suspect"},
+		"further conditions":                 {Rule{After: Day, Conditional: true}, keeps(31 * Day), "suspect"},
 		"after the history":                  {month, keeps(22 * Day), ""},
 		"a distant date":                     {Rule{Date: now.Add(30 * Day)}, keeps(2 * Day), ""},
 	} {
@@ -34,7 +34,7 @@ func TestEvaluate(t *testing.T) {
 			got += "loss"
 		}
 		if len(suspect.Topics) > 0 {
-			got += "doubt"
+			got += "suspect"
 		}
 		if got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)

@@ -116,7 +116,7 @@ func TestStepUsesSmallFiles(t *testing.T) {
 	try := func() (tries int) {
 		t.Helper()
 		if err := w.Step(func() error { tries++; return unix.ENOSPC }); !errors.Is(err, unix.ENOSPC) {
-			t.Errorf("a step without room: %v", err)
+			t.Errorf("a step without free space: %v", err)
 		}
 		return tries
 	}
@@ -131,7 +131,7 @@ func TestStepUsesSmallFiles(t *testing.T) {
 	}
 	w.Refill()
 	if got := w.files(); len(got) != smallFiles {
-		t.Errorf("with room again the reserve has %v", got)
+		t.Errorf("with free space again the reserve has %v", got)
 	}
 }
 
@@ -156,7 +156,7 @@ func TestSmallFilesGrow(t *testing.T) {
 		w.reopen()
 		w.Begin(0)
 		if got := w.files(); len(got) != smallFiles {
-			t.Errorf("with room only %v have all that they should", got)
+			t.Errorf("with free space only %v have all that they should", got)
 		}
 	})
 }
@@ -219,12 +219,12 @@ func TestFullUntilSpaceIsFreed(t *testing.T) {
 	w.fillDisk()
 	w.Refill()
 	if !w.Full() {
-		t.Error("room where there is none")
+		t.Error("the disk does not count as full")
 	}
 	w.freeSpace()
 	w.Refill()
 	if w.Full() || w.largeSize() != size || len(reported) != 2 || !reported[0] || reported[1] {
-		t.Errorf("with room full: %v, %d of %d bytes; said %v", w.Full(), w.largeSize(), size, reported)
+		t.Errorf("with free space: full: %v, %d of %d bytes; said %v", w.Full(), w.largeSize(), size, reported)
 	}
 }
 
@@ -246,7 +246,7 @@ func TestSpaceForStartups(t *testing.T) {
 	tries := 0
 	noSpace := func() error { tries++; return unix.ENOSPC }
 	if err := w.WithSpace(t.Context(), other, noSpace); !errors.Is(err, unix.ENOSPC) || tries != 1 {
-		t.Errorf("who does not start: %v after %d tries", err, tries)
+		t.Errorf("a process that is not starting: %v after %d tries", err, tries)
 	}
 	ended, end := context.WithCancel(t.Context())
 	end()

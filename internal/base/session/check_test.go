@@ -60,9 +60,9 @@ func TestDamagedTable(t *testing.T) {
 			mem[headerSize+16]++
 			binary.NativeEndian.PutUint64(mem[headerSize+8:], xxh3.Hash(mem[headerSize+16:headerSize+exchangeSize]))
 		}},
-		"nothing":              {nil, func([]byte) {}},
-		"what never was used":  {nil, func(mem []byte) { mem[slotsAt+2*inodeSize] = 7 }},
-		"what nobody looks at": {nil, func(mem []byte) { mem[200] = 7 }},
+		"nothing":             {nil, func([]byte) {}},
+		"what never was used": {nil, func(mem []byte) { mem[slotsAt+2*inodeSize] = 7 }},
+		"an unused byte":      {nil, func(mem []byte) { mem[200] = 7 }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			mem := alignedCopy(exampleTable(t).mem.bytes)

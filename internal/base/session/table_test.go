@@ -110,7 +110,7 @@ func TestTableOutlivesItsWriter(t *testing.T) {
 		t.Errorf("exchange %+v, %v", e, ok)
 	}
 	if _, ok := second.ExchangeOf(98); ok {
-		t.Error("an exchange that nobody noted")
+		t.Error("an exchange was found that was never recorded")
 	}
 	if n, h := second.NextNode(), second.NextHandle(); n != b.Number+1 || h != 3 {
 		t.Errorf("numbers %d and %d", n, h)
@@ -131,7 +131,7 @@ func TestTableCapacity(t *testing.T) {
 	table := smallTable(t)
 	for i := range uint32(maxStartups) {
 		if !table.SetStart(Startup{PID: i + 1}) {
-			t.Errorf("no room for start %d", i)
+			t.Errorf("no slot for startup %d", i)
 		}
 	}
 	if table.SetStart(Startup{PID: 100}) || !table.SetStart(Startup{PID: 1, Until: time.Unix(5, 0)}) {

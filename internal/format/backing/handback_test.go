@@ -162,11 +162,11 @@ func TestState(t *testing.T) {
 	w := newTree(t)
 	w.write("volume", "not this one")
 	type seen struct {
-		id       Identity
-		epoch    uint64
-		entries  []string
-		damaged  bool
-		stranger bool
+		id               Identity
+		epoch            uint64
+		entries          []string
+		damaged          bool
+		unknownIsMissing bool
 	}
 	scan := func() (out seen) {
 		s, err := OpenState(w.root)
@@ -188,14 +188,14 @@ func TestState(t *testing.T) {
 		}
 		_, err = s.Marker(out.entries[1])
 		out.damaged = err != nil && !errors.Is(err, fs.ErrNotExist)
-		out.stranger = errors.Is(s.ReadJSON(PartitionsDir+"/x", &epoch), fs.ErrNotExist)
+		out.unknownIsMissing = errors.Is(s.ReadJSON(PartitionsDir+"/x", &epoch), fs.ErrNotExist)
 		return out
 	}
 	before := scan()
 	w.pack()
 	after := scan()
 	if !slices.Equal(before.entries, after.entries) || len(after.entries) != 2 || after.id != before.id || after.id.Name != "v" ||
-		after.epoch != 3 || before.epoch != 3 || !after.damaged || !before.damaged || !after.stranger || !before.stranger {
+		after.epoch != 3 || before.epoch != 3 || !after.damaged || !before.damaged || !after.unknownIsMissing || !before.unknownIsMissing {
 		t.Errorf("%+v was %+v", after, before)
 	}
 }

@@ -17,7 +17,7 @@ func TestHoles(t *testing.T) {
 		unknown    bool // a hole while the layout is unknown
 	}{
 		{"the index alone", "t-0", []string{n + ".index"}, true, true},
-		{"beside other files", "t-0", []string{n + ".index", n + ".timeindex", n + ".snapshot", n + ".uploaded"}, true, true},
+		{"among other files", "t-0", []string{n + ".index", n + ".timeindex", n + ".snapshot", n + ".uploaded"}, true, true},
 		{"a neighbour", "t-0", []string{n + ".index", "00000000000000000043.log"}, true, true},
 		{"no index", "t-0", []string{n + ".snapshot", n + ".timeindex", n + ".txnindex"}, false, false},
 		{"local", "t-0", []string{n + ".index", n + ".log"}, false, false},

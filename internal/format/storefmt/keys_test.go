@@ -27,7 +27,7 @@ func TestVolumeKeys(t *testing.T) {
 		t.Errorf("the owner object is %s", got)
 	}
 	if got := HeartbeatKey("p", "v", 7); got != "p/v/.tierfs/alive-7" {
-		t.Errorf("the sign of life is %s", got)
+		t.Errorf("the heartbeat's key is %s", got)
 	}
 }
 

@@ -39,7 +39,7 @@ func TestManifest(t *testing.T) {
 	}
 	for i := range b {
 		if _, err := DecodeManifest[Manifest](b[:i]); !errors.Is(err, ErrManifest) {
-			t.Fatalf("cut to %d of %d bytes: %v", i, len(b), err)
+			t.Fatalf("truncated to %d of %d bytes: %v", i, len(b), err)
 		}
 		if i >= 10 { // the first 10 bytes are the gzip header, which does not affect the content
 			changed := bytes.Clone(b)

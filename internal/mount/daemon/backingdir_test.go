@@ -33,7 +33,7 @@ func TestMountUnderQuotaWithoutGuard(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := os.Mkdir(filepath.Join(path, "guard"), 0o700); !errors.Is(err, unix.EDQUOT) {
-		t.Skipf("the quota still has room for a directory: %v", err)
+		t.Skipf("the quota still has space for a directory: %v", err)
 	}
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {

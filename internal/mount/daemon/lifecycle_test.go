@@ -49,18 +49,18 @@ func TestLifecycleLossSurvivesRestart(t *testing.T) {
 	if loss, _ := l.risks.active.Of("orders", nil); !loss {
 		t.Fatal("eviction is allowed before the first check")
 	}
-	recall := l.memory.ApplyTo
+	withMemory := l.memory.ApplyTo
 	f := lifecycleFacts{unscanned: &lifecycle.Topic{Retention: l.memory.Retention, Known: true}}
 	f.rules, _ = l.conn.Lifecycle.Rules([]string{"volume"})
 	if loss, _, _ := f.evaluate(time.Now()); loss.Problem == "" || loss.Topics != nil {
 		t.Errorf("during the scan: %+v", loss)
 	}
-	f.unscanned, f.topics = nil, []lifecycle.Topic{recall(lifecycle.Topic{Name: "orders"}), recall(lifecycle.Topic{Name: "clicks"})}
+	f.unscanned, f.topics = nil, []lifecycle.Topic{withMemory(lifecycle.Topic{Name: "orders"}), withMemory(lifecycle.Topic{Name: "clicks"})}
 	if loss, _, _ := f.evaluate(time.Now()); !slices.Equal(loss.Topics, []string{"orders"}) {
 		t.Errorf("without Kafka: %+v", loss)
 	}
 	orders.Retention = lifecycle.Day
-	f.topics = []lifecycle.Topic{recall(orders)}
+	f.topics = []lifecycle.Topic{withMemory(orders)}
 	_, _, memory = f.evaluate(time.Now())
 	l.save(memory)
 	if restartedMonitor(t, dir).risks.has(lifecycleLoss) {
@@ -76,7 +76,7 @@ func TestLifecycleLossOfManyTopics(t *testing.T) {
 	}
 	_, _, memory := f.evaluate(time.Now())
 	if got := memory.ApplyTo(lifecycle.Topic{Name: f.topics[999].Name}); memory.Topics != nil || got != f.topics[999] {
-		t.Errorf("%d names, recalled %+v", len(memory.Topics), got)
+		t.Errorf("%d names, remembered %+v", len(memory.Topics), got)
 	}
 }
 

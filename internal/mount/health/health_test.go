@@ -192,7 +192,7 @@ func TestOnlyCauses(t *testing.T) {
 		change func(s *admin.Status)
 		want   []string
 	}{
-		"a store that is away makes uploads fail": {func(s *admin.Status) {
+		"an unreachable store makes uploads fail": {func(s *admin.Status) {
 			problemCases["store-away"].change(s)
 			problemCases["uploads-fail"].change(s)
 			waiting("not uploaded yet")(s)

@@ -13,7 +13,7 @@ func TestRisks(t *testing.T) {
 	want := func(topic string, accepted []string, wantLoss, wantSuspect bool) {
 		t.Helper()
 		if loss, suspect := risks.Of(topic, accepted); loss != wantLoss || suspect != wantSuspect {
-			t.Errorf("%s, accepting %q: loss %t, doubt %t", topic, accepted, loss, suspect)
+			t.Errorf("%s, accepting %q: loss %t, suspect %t", topic, accepted, loss, suspect)
 		}
 	}
 	want("a", nil, false, false)

@@ -22,7 +22,7 @@ import (
 func TestObserve(t *testing.T) {
 	a := &Conn{}
 	if a.Reachable() == nil {
-		t.Error("reachable before it was asked")
+		t.Error("reachable before the first request")
 	}
 	for _, step := range []struct {
 		err  error

@@ -99,7 +99,7 @@ func TestACLsGrantWhatTheSourceGranted(t *testing.T) {
 }
 
 // A topic that the new cluster has made for itself changes only the ACLs that would apply to it.
-func TestRecoveryBesideATopicOfTheTarget(t *testing.T) {
+func TestRecoveryWithATopicOfTheTarget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, c := newLostCluster(t), newCluster(t, 1)
 		restored := []clusterstate.ACL{

@@ -34,14 +34,14 @@ func TestCompressionYields(t *testing.T) {
 		compressed bool
 		skipped    bool
 	}{
-		"off":                   {mode: remote.CompressOff, log: text(size), headroom: math.MaxInt64},
-		"auto":                  {mode: remote.CompressAuto, log: text(size), headroom: math.MaxInt64, compressed: true},
-		"auto, incompressible":  {mode: remote.CompressAuto, log: randomBytes(size), headroom: math.MaxInt64},
-		"auto, a part shrinks":  {mode: remote.CompressAuto, log: append(randomBytes(size), text(size)...), headroom: math.MaxInt64, compressed: true},
-		"always":                {mode: remote.CompressAlways, log: randomBytes(size), headroom: math.MaxInt64, compressed: true},
-		"pressure":              {mode: remote.CompressAlways, log: text(100), skipped: true},
-		"the spool has no room": {mode: remote.CompressAlways, log: text(size), headroom: size / 10, skipped: true},
-		"no spool file":         {mode: remote.CompressAlways, log: text(size), headroom: math.MaxInt64, noSpoolDir: true, skipped: true},
+		"off":                    {mode: remote.CompressOff, log: text(size), headroom: math.MaxInt64},
+		"auto":                   {mode: remote.CompressAuto, log: text(size), headroom: math.MaxInt64, compressed: true},
+		"auto, incompressible":   {mode: remote.CompressAuto, log: randomBytes(size), headroom: math.MaxInt64},
+		"auto, a part shrinks":   {mode: remote.CompressAuto, log: append(randomBytes(size), text(size)...), headroom: math.MaxInt64, compressed: true},
+		"always":                 {mode: remote.CompressAlways, log: randomBytes(size), headroom: math.MaxInt64, compressed: true},
+		"pressure":               {mode: remote.CompressAlways, log: text(100), skipped: true},
+		"the spool has no space": {mode: remote.CompressAlways, log: text(size), headroom: size / 10, skipped: true},
+		"no spool file":          {mode: remote.CompressAlways, log: text(size), headroom: math.MaxInt64, noSpoolDir: true, skipped: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			skipped, dir := false, tempDir(t)

@@ -31,15 +31,15 @@ func TestObjects(t *testing.T) {
 		t.Errorf("got %v", got)
 	}
 	if i, s := Of(r, rec).index(), Of(r, rec).blockChecksums(); i != (part{base + ".index", 0, 8}) || s != (part{base + ".sums", 0, sums}) {
-		t.Errorf("the index is at %v, the sums at %v", i, s)
+		t.Errorf("the index is at %v, the block checksums at %v", i, s)
 	}
 	rec.Flags |= marker.FlagSidecar
 	sidecar := Object{base + ".side", ".side", 8 + sums + sidecarTrailer, true}
 	if got := Of(r, rec).Objects(); !slices.Equal(got, []Object{want[0], sidecar}) || sidecar.Fits(sidecar.Size-1) || !sidecar.Fits(sidecar.Size+1) {
-		t.Errorf("with all side files in one: %v", got)
+		t.Errorf("with one sidecar object: %v", got)
 	}
 	if i, s := Of(r, rec).index(), Of(r, rec).blockChecksums(); i != (part{base + ".side", 0, 8}) || s != (part{base + ".side", 8, sums}) {
-		t.Errorf("the index is at %v, the sums at %v", i, s)
+		t.Errorf("the index is at %v, the block checksums at %v", i, s)
 	}
 	rec.IndexSize, rec.Flags = 0, 0
 	if got := Of(r, rec).Objects(); !slices.Equal(got, want[:1]) {

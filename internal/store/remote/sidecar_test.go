@@ -71,7 +71,7 @@ func TestDamagedSidecar(t *testing.T) {
 	b := sampleSidecar(t)
 	for i := range b {
 		if _, err := ParseSidecar(b[:i]); !errors.Is(err, ErrSidecar) {
-			t.Errorf("cut to %d of %d bytes: %v", i, len(b), err)
+			t.Errorf("truncated to %d of %d bytes: %v", i, len(b), err)
 		}
 		for bit := range 8 {
 			changed := bytes.Clone(b)
@@ -92,7 +92,7 @@ func TestNewerSidecar(t *testing.T) {
 	}
 }
 
-// A file that is shorter than it was, or cannot be made anew under its name, gives no object.
+// A file that is shorter than it was, or cannot be recreated under its name, gives no object.
 func TestNewSidecarRefuses(t *testing.T) {
 	short := sidecarFile(".index", "positions")
 	short.Size++

@@ -51,7 +51,7 @@ func (e *explorer) explore(w *world) {
 		e.path = e.path[:len(e.path)-1]
 	})
 	if left := w.left(); ended && !e.losses && len(left) > 0 {
-		e.fail("everybody has released, and left " + short(left...))
+		e.fail("all volumes have released it, but left " + short(left...))
 	}
 }
 

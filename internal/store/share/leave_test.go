@@ -20,7 +20,7 @@ func TestLeave(t *testing.T) {
 			time.Sleep(silent)
 			put(s, MemberKey(dir, "own"))
 			if last, err := (&Group{Store: s, Volume: "own"}).Leave(t.Context(), dir); last != want || err != nil {
-				t.Errorf("beside one that was silent for %v: last %v, %v", silent, last, err)
+				t.Errorf("with a member that was silent for %v: last %v, %v", silent, last, err)
 			}
 		})
 	}

@@ -82,7 +82,7 @@ func TestRequestsAlone(t *testing.T) {
 		want("an adoption", requests{put: 1, list: 2, head: 1}, b.store)
 		want("a release that another volume outlives", requests{put: 1, list: 1}, a.release)
 		announce(a)
-		want("an adoption by who was alone", requests{put: 1, list: 2, head: 1}, a.store)
+		want("an adoption by a volume that was alone", requests{put: 1, list: 2, head: 1}, a.store)
 		if n := count(s, ".log"); n != 1 {
 			t.Errorf("%d objects", n)
 		}

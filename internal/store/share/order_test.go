@@ -39,7 +39,7 @@ func TestEveryOrder(t *testing.T) {
 // Plausible variants of the protocol lose data, and the exploration detects that.
 func TestWrongOrders(t *testing.T) {
 	for name, r := range map[string]rules{
-		"the object is looked at before the marks": {rounds: []int{1, 1}, headFirst: true},
+		"the object is checked before the notices": {rounds: []int{1, 1}, headFirst: true},
 		"one mark for all":                         {rounds: []int{1, 1, 1, 1}, begun: []int{0, 1}, adopt: true, oneMark: true},
 		"one mark for a volume":                    {rounds: []int{2, 1, 1}, begun: []int{0, 0}, adopt: true, markPerVolume: true},
 		"one ref for a volume":                     {rounds: []int{2, 1}, refPerVolume: true},

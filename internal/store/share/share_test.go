@@ -190,7 +190,7 @@ func TestClaim(t *testing.T) {
 			t.Fatalf("%v", err)
 		}
 		if id, err := a.FindOrClaim(t.Context(), folder); id != 0 || err != nil {
-			t.Errorf("the claim does not count for who has it: %v, %v", id, err)
+			t.Errorf("the claim blocks its own volume: %v, %v", id, err)
 		}
 		time.Sleep(4 * time.Minute)
 		if id, err := b.FindOrClaim(t.Context(), folder); id != 0 || err != nil {

@@ -202,7 +202,7 @@ func TestWaitForASendOnlyBorrowsItsSlot(t *testing.T) {
 		k.cache.fetch = after(time.Second)
 		k.sendWaits.Store(4)
 		if _, err := k.read(headerAt(0), 0, page); err != nil {
-			t.Errorf("a lookup beside four waits for sends: %v", err)
+			t.Errorf("a lookup during four waits for sends: %v", err)
 		}
 		k.sendWaits.Store(3)
 		k.cache.warm = true

@@ -149,7 +149,7 @@ func TestDenied(t *testing.T) {
 		"its thread":   {other, []string{"x", "a-long-name-for-a-process"}, true},
 		"its process":  {other, []string{nameOf(uint32(os.Getpid()))}, true},
 		"another name": {other, []string{"a-long-name", "updatedb"}, false},
-		"nobody":       {other, nil, false},
+		"no names":     {other, nil, false},
 		"the kernel":   {t.Context(), []string{"a-long-name-for"}, false},
 	} {
 		p := newPolicy(t, layout.Kafka, func(o *Options) { o.Cache, o.Deny = &fakeCache{warm: true}, tc.deny })
@@ -233,16 +233,16 @@ func TestReadsThatWaitWithoutLimit(t *testing.T) {
 	}
 }
 
-// TestWhoReadsOnce checks which readers the cache treats as cold: a starting broker, another
+// TestColdReaders checks which readers the cache treats as cold: a starting broker, another
 // program and a backfill, but not a running broker.
-func TestWhoReadsOnce(t *testing.T) {
+func TestColdReaders(t *testing.T) {
 	ctx := nameThread(t, "reader")
 	for what, tc := range map[string]struct {
 		prepare  func(p *Policy, tid uint32)
 		backfill bool
 		want     bool
 	}{
-		"a stranger":            {func(*Policy, uint32) {}, false, true},
+		"another program":       {func(*Policy, uint32) {}, false, true},
 		"a broker":              {func(p *Policy, tid uint32) { p.Opened(tid, Opening{Segment: new(Segment), Created: true}) }, false, false},
 		"a broker far behind":   {func(p *Policy, tid uint32) { p.Opened(tid, Opening{Segment: new(Segment), Created: true}) }, true, true},
 		"a broker that starts":  {func(p *Policy, tid uint32) { p.Opened(tid, Opening{Segment: new(Segment)}) }, false, true},
@@ -260,7 +260,7 @@ func TestWhoReadsOnce(t *testing.T) {
 		}
 	}
 	if p := newPolicy(t, layout.Kafka, nil); p.startups.readsOnce(1<<30, time.Now()) {
-		t.Error("nobody is a stranger")
+		t.Error("a thread that does not exist counts as another program")
 	}
 }
 
@@ -295,10 +295,10 @@ func TestReadersOfASlowStoreAreServed(t *testing.T) {
 				}
 			}
 			if unreachable && (failed.Load() != readers || soon != readers-2) {
-				t.Errorf("the store is away: %d of %d fail, %d soon", failed.Load(), readers, soon)
+				t.Errorf("the store is unreachable: %d of %d fail, %d soon", failed.Load(), readers, soon)
 			}
 			if !unreachable && failed.Load() > 0 {
-				t.Errorf("%d of %d readers fail though the store answers", failed.Load(), readers)
+				t.Errorf("%d of %d readers fail though the store responds", failed.Load(), readers)
 			}
 		})
 	}
@@ -336,7 +336,7 @@ func (c *slowStore) ReadAt(ctx context.Context, _ chunkcache.Object, b []byte, _
 }
 
 // A read is marked as random access only if the reader is known not to be a broker.
-func TestWhoReadsAtRandom(t *testing.T) {
+func TestRandomAccessReaders(t *testing.T) {
 	var random bool
 	p := newPolicy(t, layout.Kafka, func(o *Options) {
 		o.Cache = &fakeCache{fetch: func(_ context.Context, o chunkcache.Object) error {
@@ -344,9 +344,9 @@ func TestWhoReadsAtRandom(t *testing.T) {
 			return nil
 		}}
 	})
-	want := func(ctx context.Context, who string, want bool) {
+	want := func(ctx context.Context, reader string, want bool) {
 		if err := p.Read(ctx, request(new(Segment))); err != nil || random != want {
-			t.Errorf("%s reads at random: %v, %v", who, random, err)
+			t.Errorf("%s reads at random: %v, %v", reader, random, err)
 		}
 	}
 	ctx := nameThread(t, "reader")

@@ -56,7 +56,7 @@ func TestFetchRound(t *testing.T) {
 		want("the fourth", read(ctx, "b", 4096), 1)
 		want("the fifth", read(ctx, "b", 4096), 0)
 		if lookups != 1 {
-			t.Errorf("the places were looked for %d times", lookups)
+			t.Errorf("the targets were searched %d times", lookups)
 		}
 		exact = true
 		want("the first of exact ones", read(ctx, "c", 4096), 0)

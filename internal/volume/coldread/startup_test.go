@@ -68,7 +68,7 @@ func TestStartupContinuesWithProgress(t *testing.T) {
 	}
 	s.open(Opening{}, now)
 	if !s.isStarting(self(), now) {
-		t.Error("it does not go on")
+		t.Error("the startup does not continue")
 	}
 }
 
@@ -178,7 +178,7 @@ func TestStartupEndsWhenItsBrokerServes(t *testing.T) {
 	}
 	serve()
 	if p.Starting(self()) || len(p.Startups()) != 0 {
-		t.Error("it goes on although the broker serves")
+		t.Error("the startup continues although the broker serves")
 	}
 }
 
@@ -207,7 +207,7 @@ func TestNewBrokerIsKnownByItsName(t *testing.T) {
 	p := newPolicy(t, layout.Iggy, nil)
 	var s Segment
 	if p.mustNotFail(&s, self(), false) {
-		t.Error("a stranger's read waits without a place")
+		t.Error("another program's read waits without a slot")
 	}
 	comm, err := os.ReadFile("/proc/self/comm")
 	if err == nil {
@@ -232,7 +232,7 @@ func TestStartupsOutliveATakeover(t *testing.T) {
 	table, now := newTable(t), time.Now()
 	newStartups(table).open(Opening{Created: true}, now)
 	if second := newStartups(table); second.readsOnce(self(), now) || second.active.Load() != 0 {
-		t.Error("who has made a segment is no broker, or starts")
+		t.Error("a process that has created a segment is no broker, or is starting")
 	}
 	began := now.Add(-time.Hour)
 	newStartups(table).open(Opening{}, began)
@@ -285,14 +285,14 @@ func TestAdmitDecidesOnce(t *testing.T) {
 		decide := func(pid uint32, was bool) bool {
 			calls++
 			if pid != self() || was != inherited {
-				t.Errorf("asked for process %d, inherited: %v, want %v", pid, was, inherited)
+				t.Errorf("called for process %d, inherited: %v, want %v", pid, was, inherited)
 			}
 			return inherited
 		}
 		p.Opened(self(), Opening{Segment: new(Segment)})
 		for range 2 {
 			if got := p.Admit(self(), decide); got != inherited || calls != 1 {
-				t.Errorf("admitted: %v, asked %d times", got, calls)
+				t.Errorf("admitted: %v, called %d times", got, calls)
 			}
 		}
 		if !p.Admit(1<<30, decide) {

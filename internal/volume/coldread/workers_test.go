@@ -32,7 +32,7 @@ func TestWorkers(t *testing.T) {
 	want(thread, &segments[0], 0, 0) // the kernel's read-ahead, or another reader of the same bytes
 	want(worker, &segments[maxWaiting], slowResponse/2, slowResponse)
 	if w.mustYield(thread, maxWaiting, begun.Add(slowResponse)) {
-		t.Error("a read must end although nobody has such workers")
+		t.Error("a read must end although no thread has such workers")
 	}
 	want(thread, &segments[maxWaiting+1], 2*slowResponse, minWait)
 	want(other, &segments[maxWaiting+1], time.Second, 0)
@@ -41,7 +41,7 @@ func TestWorkers(t *testing.T) {
 	}
 	w.forgetIdle(begun.Add(slowResponse + slowFor + time.Second))
 	if len(w.rings) != 0 {
-		t.Errorf("nobody waits any more, but %v is known", w.rings)
+		t.Errorf("no worker waits any more, but %v is known", w.rings)
 	}
 	if got := ringOf(uint32(os.Getpid())); got != uint32(os.Getpid()) && got != thread {
 		t.Errorf("a thread reads for %d", got)

@@ -131,7 +131,7 @@ func TestRefused(t *testing.T) {
 		ids     map[string]string
 		want    string // empty if it can be seeded
 	}{
-		{"nobody has it", func(*testing.T, *sim.Store) {}, nil, "check the name"},
+		{"no volume has it", func(*testing.T, *sim.Store) {}, nil, "check the name"},
 		{"a topic made again", func(t *testing.T, s *sim.Store) {
 			for name, id := range map[string]string{"a": replicatest.TopicID, "b": otherID} {
 				b := replicatest.New(t, s, name, 2)
@@ -140,7 +140,7 @@ func TestRefused(t *testing.T) {
 				b.WriteManifests()
 			}
 		}, nil, "deleted and recreated"},
-		{"the one that lives", func(t *testing.T, s *sim.Store) {
+		{"the one that is running", func(t *testing.T, s *sim.Store) {
 			for name, id := range map[string]string{"a": replicatest.TopicID, "b": otherID} {
 				b := replicatest.New(t, s, name, 2)
 				b.Topic(id)

@@ -14,9 +14,9 @@ import (
 // eviction does not touch the anchor.
 func TestGapWithAnchor(t *testing.T) {
 	for _, c := range []struct {
-		name     string
-		anchored []int // which of three segments have an anchor; the second one is missing
-		odd      bool
+		name       string
+		anchored   []int // which of three segments have an anchor; the second one is missing
+		unverified bool
 	}{
 		{"no anchor", nil, true},
 		{"an anchor before the gap", []int{0}, true},
@@ -35,7 +35,7 @@ func TestGapWithAnchor(t *testing.T) {
 			w.open()
 			u, err := w.prepare(w.partition(iggyPartition), w.segment(iggyPartition, 0))
 			w.do(err)
-			if (u.Odd != nil) != c.odd || c.odd && !strings.Contains(u.Odd.Error(), string(layout.Gap)) {
+			if (u.Odd != nil) != c.unverified || c.unverified && !strings.Contains(u.Odd.Error(), string(layout.Gap)) {
 				t.Errorf("the upload finds: %v", u.Odd)
 			}
 			w.do(u.Abort())

@@ -38,7 +38,7 @@ func testBackfill(t *testing.T) {
 	f := w.segment("t-0", w.starts[2]).File
 	f.mu.Lock()
 	if w.v.Table.partitionByDir(dir).hasRemoteAfter(w.starts[0], second) {
-		t.Error("a segment that somebody changes was waited for, or counts")
+		t.Error("a segment that is being changed was waited for, or counts")
 	}
 	f.mu.Unlock()
 	if w.v.Table.partitionByDir(w.dir(".").Handle).hasRemoteAfter(0, 0) {

@@ -72,10 +72,10 @@ func (w *world) failFirst(n int64, err error) *atomic.Int64 {
 
 var (
 	transientErrors = map[string]error{
-		"no such bucket":    objstore.ErrConfig,
-		"an unknown answer": errors.New("418 I'm a teapot"),
-		"credentials":       objstore.ErrAuth,
-		"an outage":         objstore.ErrTransient,
+		"no such bucket":      objstore.ErrConfig,
+		"an unknown response": errors.New("418 I'm a teapot"),
+		"credentials":         objstore.ErrAuth,
+		"an outage":           objstore.ErrTransient,
 	}
 	permanentErrors = map[string]error{
 		"missing":     objstore.ErrNotFound,

@@ -51,7 +51,7 @@ func TestCompactedBeforeTheMount(t *testing.T) {
 		w.do(w.v.Namespace.Rename(root, file+".tmp", root, file, 0))
 		wantNever(t, w)
 	})
-	runInBubble(t, "written before anybody looks", func(t *testing.T) {
+	runInBubble(t, "written before the first scan", func(t *testing.T) {
 		w := newWorld(t, 3)
 		w.do(w.upload("t-0", w.starts[0]))
 		w.write(file, []byte(names))

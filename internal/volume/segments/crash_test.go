@@ -146,7 +146,7 @@ func mutations() []operation {
 	holed := or(func(w *world) outcome { return outcome{first(w): zeroed(firstLog(w), batchEpoch)} })
 	changed := or(func(w *world) outcome { return outcome{first(w): changedLog(w)} })
 	// A recreated file exists as soon as it is created, and is written afterwards.
-	anew := func(w *world) []outcome {
+	recreated := func(w *world) []outcome {
 		return append(whole(w), outcome{first(w): nil}, outcome{first(w): {}}, outcome{first(w): otherLog(w)})
 	}
 	withOther := func(prepare func(*world)) func(*world) {
@@ -166,7 +166,7 @@ func mutations() []operation {
 			operation{"cut " + at.name, marked, mutation(Truncate, 100, truncate(100)), truncated},
 			operation{"punch " + at.name, marked, mutation(Allocate, 0, punch(batchEpoch, 4)), holed},
 			operation{"zero " + at.name, marked, mutation(Allocate, 0, zeroRange(batchEpoch, 4)), holed},
-			operation{"make anew " + at.name, withOther(marked), recreate, anew},
+			operation{"recreate " + at.name, withOther(marked), recreate, recreated},
 		)
 	}
 	moved := or(func(w *world) outcome { return outcome{first(w): nil, deleted(w): firstLog(w)} })
@@ -294,7 +294,7 @@ func check(t *testing.T, w *world, op operation) {
 	backingNames := w.listBacking("t-0")
 	for _, n := range backingNames {
 		if vis, ok := backing.VisibleOfUploaded(n); ok && !slices.Contains(backingNames, vis) {
-			t.Errorf("a record is left beside nothing: %s", n)
+			t.Errorf("a marker is left without its segment: %s", n)
 		}
 		if vis, ok := backing.VisibleOfRemote(n); ok && slices.Contains(backingNames, vis) {
 			t.Errorf("a segment is left twice: %s", n)
@@ -322,7 +322,7 @@ func wantOneOf(t *testing.T, w *world, d Dir, outcomes []outcome) {
 		}
 		why = errors.Join(why, err)
 	}
-	t.Fatalf("none of the outcomes that may be: %v; below %v", why, w.listBacking("t-0"))
+	t.Fatalf("none of the outcomes is allowed: %v; backing files %v", why, w.listBacking("t-0"))
 }
 
 func (o outcome) check(w *world, d Dir) error {

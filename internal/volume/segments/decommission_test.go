@@ -20,7 +20,7 @@ import (
 func decommission(w *world) error {
 	done, err := w.v.Decommission(w.t.Context())
 	if err == nil && !done {
-		err = errors.New("the volume did not withdraw")
+		err = errors.New("the volume was not decommissioned")
 	}
 	return err
 }

@@ -43,14 +43,14 @@ func testEvictionChecksTheStoreFirst(t *testing.T) {
 		t.Errorf("%d requests, want 2", n)
 	}
 	if w.v.StoreCheck.Err() == nil {
-		t.Error("nobody is told that the store does not answer")
+		t.Error("the unreachable store is not reported")
 	}
 	w.store.SetHook(nil)
 	w.v.StoreCheck.EndBackoff()
 	w.wantRefused(w.evict("t-0", 0), ReasonChanged)
 	w.wantContent(w.dir("t-0"), name(0), differs)
 	if err := w.v.StoreCheck.Err(); err != nil {
-		t.Errorf("the store has answered: %v", err)
+		t.Errorf("the store has responded: %v", err)
 	}
 }
 
@@ -159,7 +159,7 @@ func testEvictionOfOneObjectFails(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 		if w.v.StoreCheck.Err() != nil {
-			t.Error("the store counts as away")
+			t.Error("the store counts as unreachable")
 		}
 	}
 	w.do(w.evict("t-1", 0))

@@ -79,7 +79,7 @@ func TestEvictionWithoutFlush(t *testing.T) { bubble(t, testEvictionWithoutFlush
 
 func testEvictionWithoutFlush(t *testing.T) {
 	w := newWorld(t, 3)
-	fail := errors.New("no answer")
+	fail := errors.New("no response")
 	flushes := 0
 	o := openForWriteback(w, func(*opened) error { flushes++; return fail })
 	o.f.Syncing().Done(true)
@@ -89,7 +89,7 @@ func testEvictionWithoutFlush(t *testing.T) {
 		w.wantState("t-0", w.starts[0], Uploaded)
 	}
 	if backingNames := w.listBacking("t-0"); flushes != 1 || !slices.Contains(backingNames, first(w)) || slices.Contains(backingNames, backing.RemoteName(first(w))) {
-		t.Errorf("asked %d times; below: %v", flushes, backingNames)
+		t.Errorf("%d flushes; backing files: %v", flushes, backingNames)
 	}
 	o.f.ensureUse().flush.reset()
 	w.v.Transfers.OnEvicting(func(handle.Handle) bool { return false })

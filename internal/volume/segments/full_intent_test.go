@@ -52,6 +52,6 @@ func TestNoSpaceForAnIntent(t *testing.T) {
 	w.do(err)
 	defer u.Close()
 	if u.Odd == nil {
-		t.Error("with room it was not read either")
+		t.Error("with free space it was not read either")
 	}
 }

@@ -244,7 +244,7 @@ func TestFullDiskLeavesEviction(t *testing.T) {
 	w.do(os.Remove(filepath.Join(w.path, fmt.Sprintf("fill-%d", 1<<20))))
 	w.do(w.evict("t-0", w.starts[0]))
 	if state := w.segment("t-0", w.starts[0]).State; state != Remote {
-		t.Errorf("the segment is %v once there is room", state)
+		t.Errorf("the segment is %v once there is free space", state)
 	}
 	w.wantContent(w.dir("t-0"), first, w.logs[w.starts[0]])
 }

@@ -265,7 +265,7 @@ func testVacantIncarnation(t *testing.T) {
 	w.empty("t-0")
 	w.do(w.v.Namespace.Rmdir(w.dir("."), "t-0"))
 	if n := len(w.listBacking(".tierfs/partitions")); n != 2 {
-		t.Fatalf("%d incarnations before the retirement", n)
+		t.Fatalf("%d incarnations before the garbage collection", n)
 	}
 	w.do(w.v.Namespace.Unlink(w.dir("u-0"), name(0)))
 	w.collectAll()

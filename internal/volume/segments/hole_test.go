@@ -36,7 +36,7 @@ func (w *world) wantDeletionBlocked() {
 	before := time.Now() // the tombstone is postponed by only a second
 	w.collectAll()
 	if got := w.logObjects(); len(got) != 2 {
-		w.t.Fatalf("beside a hole the store has %v", got)
+		w.t.Fatalf("with a hole the store has %v", got)
 	}
 	if due, next := w.v.Deletions.Due(before, 10); len(due) != 0 || next.IsZero() {
 		w.t.Fatalf("the tombstone is %v, next %v", due, next)
@@ -53,7 +53,7 @@ func (w *world) wantDeletionResumed() {
 	select {
 	case <-w.v.Deletions.C():
 	default:
-		w.t.Error("nobody is told that tombstones go on")
+		w.t.Error("the collector is not notified that deletions can resume")
 	}
 	due, _ := w.v.Deletions.Due(time.Now(), 10)
 	if _, err := w.v.Collector.Collect(w.t.Context(), due); err != nil {
@@ -69,7 +69,7 @@ func (w *world) wantDeletionResumed() {
 func TestHoleFoundAtBoot(t *testing.T) {
 	back := func(w *world) { w.write("t-0/"+name(w.starts[0]), w.logs[w.starts[0]]) }
 	index := func(w *world) string { return segment.FormatBaseOffset(w.starts[0]) + ".index" }
-	for what, mend := range map[string]func(w *world){
+	for what, repair := range map[string]func(w *world){
 		"the broker deletes the index": func(w *world) { w.do(w.v.Namespace.Unlink(w.dir("t-0"), index(w))) },
 		"the broker renames the index": func(w *world) {
 			d := w.dir("t-0")
@@ -88,10 +88,10 @@ func TestHoleFoundAtBoot(t *testing.T) {
 				t.Errorf("the log does not name %s once: %s", want, logged)
 			}
 			w.wantDeletionBlocked()
-			mend(w)
+			repair(w)
 			for _, p := range w.v.Table.Partitions() {
 				if got := p.Holes(); len(got) != 0 {
-					t.Errorf("mended, and still %v", got)
+					t.Errorf("repaired, but still %v", got)
 				}
 			}
 			w.wantDeletionResumed()
@@ -244,7 +244,7 @@ func TestMarkerOfALostSegment(t *testing.T) {
 		w.open()
 		w.collectAll()
 		if got := w.logObjects(); len(got) != 1 || !slices.Contains(w.listBacking("t-0"), backing.UploadedName(name(w.starts[0]))) {
-			t.Fatalf("the store has %v, below are %v", got, w.listBacking("t-0"))
+			t.Fatalf("the store has %v, the backing files are %v", got, w.listBacking("t-0"))
 		}
 		return w
 	}

@@ -77,7 +77,7 @@ func TestLocalIndexOfASegment(t *testing.T) {
 		x := newIndexed(t)
 		x.store.SetHook(func(_ context.Context, op, key string) error {
 			if op == "get" && strings.HasSuffix(key, storefmt.SidecarSuffix) {
-				t.Error("the index object is asked for")
+				t.Error("the index object is requested")
 			}
 			return nil
 		})

@@ -218,7 +218,7 @@ func testTruncationEndsARehydration(t *testing.T) {
 	w.do(<-filled)
 	fill.fd = fd // a download that notices the cancellation late must not write either
 	if _, err := fill.Write([]byte("late")); err != errSuperseded {
-		t.Errorf("a late write: %v", err)
+		t.Errorf("a write-back: %v", err)
 	}
 	w.wantState("t-0", start, Local)
 	w.wantContent(d, name(start), nil)

@@ -94,7 +94,7 @@ func changes() []interruption {
 	changed := func(w *world) outcome { return outcome{first(w): changedLog(w)} }
 	return []interruption{
 		{"write", write, changed, changedLog},
-		{"write and retire", func(w *world) error { return errors.Join(write(w), w.collectDue()) }, changed, changedLog},
+		{"write and collect", func(w *world) error { return errors.Join(write(w), w.collectDue()) }, changed, changedLog},
 		change("rewrite", Mutation{Kind: Write}, func(w *world) func(int) error { return overwrite(0, otherLog(w)) }, otherLog),
 		change("append", Mutation{Kind: Write}, func(w *world) func(int) error { return overwrite(int64(len(firstLog(w))), []byte("more")) },
 			func(w *world) []byte { return append(bytes.Clone(firstLog(w)), "more"...) }),

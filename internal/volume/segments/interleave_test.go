@@ -167,7 +167,7 @@ func interleave(t *testing.T, actors []actor, at []int, in interruption, open bo
 	agree := func(when string) {
 		t.Helper()
 		if err := errors.Join(l.after.check(w, w.dir("t-0")), l.checkOpenFile()); err != nil {
-			t.Errorf("%s: %v; below %v", when, err, w.listBacking("t-0"))
+			t.Errorf("%s: %v; backing files %v", when, err, w.listBacking("t-0"))
 		}
 	}
 	agree("then")

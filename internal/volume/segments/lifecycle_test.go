@@ -45,7 +45,7 @@ func testUploadAndEvict(t *testing.T) {
 	}
 	if got := w.listBacking("t-0"); slices.Contains(got, name(start)) || !slices.Contains(got, segment.FormatBaseOffset(start)+".remote") ||
 		slices.Contains(got, segment.FormatBaseOffset(start)+".uploaded") {
-		t.Errorf("below: %v", got)
+		t.Errorf("backing files: %v", got)
 	}
 	w.wantRefused(w.evict("t-0", w.starts[2]), ReasonFloor)
 	w.wantRefused(w.evict("t-0", w.starts[3]), ReasonActive)
@@ -94,7 +94,7 @@ func testWriteForgetsTheObject(t *testing.T) {
 	w.do(w.mutate(d, name(start), Mutation{Kind: Write}, overwrite(0, w.logs[start][:1])))
 	w.do(w.upload("t-0", start))
 	if got := w.logObjects(); len(got) != 2 || slices.Equal(got, old) {
-		t.Fatalf("objects %v, want a second one beside %v", got, old)
+		t.Fatalf("objects %v, want a second one in addition to %v", got, old)
 	}
 	w.collectAll()
 	if got, want := w.logObjects(), w.liveObjects(); !slices.Equal(got, want) {
@@ -157,7 +157,7 @@ func testTruncateRemote(t *testing.T) {
 		w.wantContent(d, name(start), w.logs[start][:size])
 		w.wantState("t-0", start, Local)
 		if size == 0 && w.store.Count("get") != gets {
-			t.Error("a truncation to 0 asked the store")
+			t.Error("a truncation to 0 sent a request to the store")
 		}
 		w.collectAll()
 		if got := w.logObjects(); len(got) != 0 {

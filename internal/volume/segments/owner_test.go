@@ -116,7 +116,7 @@ func testRolledBackDirectoryStaysRefused(t *testing.T) {
 // A snapshot that was taken during the last mount knows that mount's claim. It still counts as
 // rolled back once the mount has written another heartbeat.
 func TestSnapshotOfRunningMount(t *testing.T) {
-	for name, goOn := range map[string]func(*world) error{
+	for name, proceed := range map[string]func(*world) error{
 		"the next sign": func(w *world) error {
 			time.Sleep(ownership.HeartbeatInterval)
 			return w.v.Owner.Heartbeat(w.t.Context())
@@ -127,13 +127,13 @@ func TestSnapshotOfRunningMount(t *testing.T) {
 			w := newWorld(t, 3)
 			claimed(w)
 			w.remote(0)
-			w.do(goOn(w))
+			w.do(proceed(w))
 			w.reopen()
 			claimed(w) // the original backing directory knows its last heartbeat
 			epoch, err := os.ReadFile(filepath.Join(w.path, ".tierfs/epoch"))
 			w.do(err)
 			since := w.ownOrphan(".log")
-			w.do(goOn(w))
+			w.do(proceed(w))
 			w.close()
 			w.write(".tierfs/epoch", epoch)
 			w.open()
@@ -247,7 +247,7 @@ func testOneHeartbeat(t *testing.T) {
 			}
 		}
 		if !slices.Equal(signs, []string{w.v.Owner.HeartbeatKey(w.v.Owner.Identity().Epoch)}) {
-			t.Errorf("signs of life: %v", signs)
+			t.Errorf("heartbeats: %v", signs)
 		}
 		w.reopen()
 	}
@@ -334,7 +334,7 @@ func testNameOfAnotherVolume(t *testing.T) {
 	w.open()
 	for _, err := range []error{w.v.Owner.Check(t.Context()), w.v.Owner.Take(t.Context(), false)} {
 		if !errors.Is(err, ownership.ErrNotOwner) || !strings.Contains(err.Error(), old.v.Owner.Identity().ID) || strings.Contains(err.Error(), "take-ownership") {
-			t.Errorf("the other one lives, but: %v", err)
+			t.Errorf("the other volume is running, but: %v", err)
 		}
 	}
 	old.ageHeartbeat(1, storefmt.HeartbeatTimeout+time.Minute)

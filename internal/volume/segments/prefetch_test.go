@@ -60,7 +60,7 @@ func testPrefetchTargets(t *testing.T) {
 			t.Error("a place must be fetched once")
 		}
 		if again := r.prefetchTargets(tc.off); len(again) > 0 {
-			t.Errorf("a place was foreseen again: %+v", again)
+			t.Errorf("a target was prefetched again: %+v", again)
 		}
 		time.Sleep(unusedOldestBackoff)
 		if again := r.prefetchTargets(tc.off); (len(again) > 0) != (tc.segment == 0) {

@@ -81,7 +81,7 @@ func TestWritebackUnderQuota(t *testing.T) {
 	}
 	w.v.Disk.Reserve.Resize()
 	if !w.v.Disk.Reserve.Full() {
-		t.Error("room where there is none")
+		t.Error("the disk does not count as full")
 	}
 	w.do(w.evict("t-0", w.starts[1])) // an eviction, which frees space, still works
 	w.do(os.Remove(ballast))
@@ -89,7 +89,7 @@ func TestWritebackUnderQuota(t *testing.T) {
 	disktest.Run(t, "sync", "-f", filepath.Dir(ballast))
 	w.v.Disk.Reserve.Resize()
 	if w.v.Disk.Reserve.Full() || w.v.Disk.Reserve.ForWriteback() != 10<<20 {
-		t.Errorf("with room full: %v, reserve %d", w.v.Disk.Reserve.Full(), w.v.Disk.Reserve.ForWriteback())
+		t.Errorf("with free space: full: %v, reserve %d", w.v.Disk.Reserve.Full(), w.v.Disk.Reserve.ForWriteback())
 	}
 	w.wantAll()
 }

@@ -19,7 +19,7 @@ type breaking struct {
 
 func (s breaking) GetRange(ctx context.Context, key string, off, n int64) (io.ReadCloser, error) {
 	if _, ok := ctx.Deadline(); ok {
-		s.t.Error("the store may go on failing for as long as the whole transfer takes")
+		s.t.Error("the store may keep failing for as long as the whole transfer takes")
 	}
 	*s.offs = append(*s.offs, off)
 	r, err := s.Store.GetRange(ctx, key, off, n)

@@ -111,7 +111,7 @@ func testSeed(t *testing.T) {
 		t.Error("the broker counts as one that starts")
 	}
 	if p.v.Tracker.Unopened(dir.Handle) || len(p.left("planted")) > 0 {
-		t.Error("a broker uses it, and nobody knows")
+		t.Error("a broker uses the partition, but it counts as unopened")
 	}
 	e.File.Release()
 	p.reopen()

@@ -184,31 +184,31 @@ func TestClaimedUpload(t *testing.T) { bubble(t, testClaimedUpload) }
 
 func testClaimedUpload(t *testing.T) {
 	all := replicas(t, 2, 2)
-	proofs := make([]*Verified, 2)
+	verified := make([]*Verified, 2)
 	for i, w := range all {
 		var err error
-		proofs[i], err = w.v.Transfers.Verify(t.Context(), w.partition("t-0"), w.segment("t-0", 0))
+		verified[i], err = w.v.Transfers.Verify(t.Context(), w.partition("t-0"), w.segment("t-0", 0))
 		w.do(err)
-		defer proofs[i].Close()
+		defer verified[i].Close()
 	}
-	all[0].do(proofs[0].FindOrClaim(t.Context()))
+	all[0].do(verified[0].FindOrClaim(t.Context()))
 	var claimed *share.ClaimedError
-	if err := proofs[1].FindOrClaim(t.Context()); !errors.As(err, &claimed) || time.Until(claimed.Until) <= 0 {
+	if err := verified[1].FindOrClaim(t.Context()); !errors.As(err, &claimed) || time.Until(claimed.Until) <= 0 {
 		t.Fatalf("%v", err)
 	}
 	if names := all[1].listBacking(".tierfs/intents"); len(names) > 0 {
 		t.Errorf("there are intents: %v", names)
 	}
-	proofs[1].CloseFiles()
-	if len(proofs[1].u.fds) > 0 {
-		t.Error("the proof has descriptors")
+	verified[1].CloseFiles()
+	if len(verified[1].u.fds) > 0 {
+		t.Error("the verified segment has open descriptors")
 	}
-	if _, err := proofs[1].Begin(); err == nil {
+	if _, err := verified[1].Begin(); err == nil {
 		t.Error("an upload without descriptors begins")
 	}
 	all[0].do(all[0].upload("t-0", 0))
-	all[1].do(proofs[1].FindOrClaim(t.Context()))
-	u, err := proofs[1].Begin()
+	all[1].do(verified[1].FindOrClaim(t.Context()))
+	u, err := verified[1].Begin()
 	all[1].do(err)
 	all[1].do(u.Reference(t.Context(), nil))
 	if len(u.Objects) > 0 {

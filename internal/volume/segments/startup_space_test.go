@@ -39,7 +39,7 @@ func TestStartupHasSpace(t *testing.T) {
 	f := w.segment("t-0", w.starts[3]).File
 	f.OpenedBy(tid, false)
 	if !w.v.Cold.Starting(tid) || f.AdmitStartup(tid) != nil {
-		t.Fatal("there is no room for a start")
+		t.Fatal("there is no space for a startup")
 	}
 	w.do(w.v.Startups.WithFreeSpace(caller, func() error { return create("snapshot") }))
 	w.fillDisk()
@@ -74,11 +74,11 @@ func TestStartupWithoutSpaceIsRefused(t *testing.T) {
 	w.fillDisk() // before the reserve exists
 	f := w.segment("t-0", w.starts[3]).File
 	if err := f.AdmitStartup(tid); err != nil {
-		t.Fatalf("who does not start: %v", err)
+		t.Fatalf("a process that is not starting: %v", err)
 	}
 	f.OpenedBy(tid, false)
 	if err := f.AdmitStartup(tid); !errors.Is(err, unix.ENOSPC) {
-		t.Fatalf("a start without room: %v", err)
+		t.Fatalf("a startup without free space: %v", err)
 	}
 	w.do(os.Remove(filepath.Join(w.path, "fill-1048576")))
 	if err := f.AdmitStartup(tid); !errors.Is(err, unix.ENOSPC) {

@@ -95,7 +95,7 @@ func TestReadsOfABrokerThatStarts(t *testing.T) {
 		s.log.OpenedBy(uint32(unix.Getppid()), false)
 		s.mustWrite(s.ctx, s.log)
 		if s.v.Cold.Starting(s.tid) || len(s.v.Cold.Startups()) != 1 {
-			t.Error("somebody else's write ended it, or it is ours")
+			t.Error("another process's write ended the startup, or this thread is starting")
 		}
 	})
 }
@@ -165,7 +165,7 @@ func testWritebackBeforeAStartup(t *testing.T) {
 	s := newStarter(t, nil)
 	s.metadata().OpenedBy(s.tid, false)
 	s.mustWrite(coldread.WithCaller(t.Context(), 0), s.log)
-	s.want(false, "a late write came")
+	s.want(false, "a write-back arrived")
 	s.log.OpenedBy(s.tid, false)
 	s.want(true, "a segment was opened")
 	s.mustWrite(s.ctx, s.log)

@@ -69,7 +69,7 @@ func TestStress(t *testing.T) {
 
 // rare returns an operation that has not run often enough for the test to be meaningful, or "".
 func (s *stress) rare() string {
-	for _, key := range []string{"change", "upload", "evict", "rehydrate", "retire", "read of a handle"} {
+	for _, key := range []string{"change", "upload", "evict", "rehydrate", "collect", "read of a handle"} {
 		if n, ok := s.done.Load(key); !ok || n.(*atomic.Int64).Load() < 5 {
 			return key
 		}
@@ -190,7 +190,7 @@ func (s *stress) collectGarbage(*rand.Rand) error {
 	time.Sleep(time.Millisecond)
 	due, _ := s.w.v.Deletions.Due(time.Now().Add(time.Hour), 100)
 	_, err := s.w.v.Collector.Collect(context.Background(), due)
-	return s.count("retire", err)
+	return s.count("collect", err)
 }
 
 // list checks that a listing shows each file exactly once, under its current name.

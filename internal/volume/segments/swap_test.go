@@ -81,7 +81,7 @@ func namesDuringSwaps(t *testing.T) {
 		}
 	})
 	all.Wait()
-	t.Logf("%d swaps, %d lookups, %d listings, %d looks for holes", swaps, lookups, lists, holes)
+	t.Logf("%d swaps, %d lookups, %d listings, %d checks for holes", swaps, lookups, lists, holes)
 	if _, _, err := w.v.Namespace.resolve(d, name(5)); err != unix.ENOENT && !isNotExist(err) {
 		t.Errorf("a missing name: %v", err)
 	}

@@ -95,7 +95,7 @@ func testInheritedLock(t *testing.T) {
 	defer unix.Close(kept)
 	w.do(w.v.Close())
 	if err := w.tryOpen(); !errors.Is(err, backing.ErrServed) {
-		t.Fatalf("a stranger opens the volume: %v", err)
+		t.Fatalf("another process opens the volume: %v", err)
 	}
 	w.tune = func(o *Options) { o.Lock = w.root }
 	if err := w.tryOpen(); err == nil || errors.Is(err, backing.ErrServed) {

@@ -157,7 +157,7 @@ func (c *traceChecker) rename(e event) {
 		c.history = append(c.history, "intent "+to)
 	case strings.HasSuffix(to, backing.UploadedSuffix) && (strings.HasPrefix(c.step, "upload:") || strings.HasPrefix(c.step, "renew:")):
 		if !c.after("head ", ".log") {
-			c.problem("%s: nobody has looked at what the store has", e)
+			c.problem("%s: the object was not checked in the store", e)
 		}
 		c.history = append(c.history, "record "+to)
 	}
@@ -179,7 +179,7 @@ func (c *traceChecker) store(e event) {
 	case "delete":
 		c.requireSyncedDirs(e.String())
 		if !c.after("get ", storefmt.OwnerFile) {
-			c.problem("%s: nobody has asked who owns the volume", e)
+			c.problem("%s: the volume's owner was not checked", e)
 		}
 	}
 	c.history = append(c.history, op+" "+key)

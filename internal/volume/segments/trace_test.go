@@ -17,7 +17,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-var updateTraces = flag.Bool("update", false, "write the golden traces anew")
+var updateTraces = flag.Bool("update", false, "rewrite the golden traces")
 
 const (
 	traceEnv = "TIERFS_TRACE_CHILD"

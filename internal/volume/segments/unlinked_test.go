@@ -49,7 +49,7 @@ func testGracePeriodOfReadsInFlight(t *testing.T) {
 	w.do(overwrite(0, []byte("x"))(fd))
 	done()
 	if due, next := w.v.Deletions.Due(before, 10); len(due) != 0 || next.IsZero() {
-		t.Errorf("its grace did not begin anew: due %v, next %v", due, next)
+		t.Errorf("its grace period did not restart: due %v, next %v", due, next)
 	}
 	f.Closed(true)
 	if n, err := w.v.Collector.Collect(t.Context(), listed); n != 0 || err != nil {
@@ -75,7 +75,7 @@ func TestTombstoneWrittenWhileItGoes(t *testing.T) {
 			}
 			w.do(w.v.Transfers.Rehydrate(t.Context(), f))
 			if w.step != nil {
-				t.Fatal("nothing was retired meanwhile")
+				t.Fatal("nothing was garbage-collected meanwhile")
 			}
 			w.collectAll()
 			w.wantNoTombstone()

@@ -136,7 +136,7 @@ func testUnverifiedSegmentWaitsForTheCheckpoints(t *testing.T) {
 	}
 	w.wantRefused(w.upload("t-0", 0), layout.RecoveryPoint)
 	if fsyncs != 0 || len(w.store.Keys()) != 0 || w.v.Disk.Format.Version() > backing.BaseFormat {
-		t.Errorf("%d looks at it, objects %v", fsyncs, w.store.Keys())
+		t.Errorf("%d checks of it, objects %v", fsyncs, w.store.Keys())
 	}
 	w.write("recovery-point-offset-checkpoint", []byte("0\n1\nt 0 1000000\n"))
 	w.do(w.upload("t-0", 0))
@@ -155,18 +155,18 @@ func testEmptySegment(t *testing.T) {
 	w.remote(w.starts[2])
 	p := w.partition("t-0")
 	if s := w.segment("t-0", w.starts[1]); !s.Empty || !s.CountsAsUploaded() || len(p.NotUploaded()) != 1 || len(p.NotRemote()) != 1 {
-		t.Errorf("%+v, %d not held, %d not remote", s, len(p.NotUploaded()), len(p.NotRemote()))
+		t.Errorf("%+v, %d not uploaded, %d not remote", s, len(p.NotUploaded()), len(p.NotRemote()))
 	}
 	if w.v.Disk.Format.Version() > backing.BaseFormat {
 		t.Error("the released version could not serve the volume any more")
 	}
 	w.do(w.mutate(w.dir("t-0"), name(w.starts[1]), Mutation{Kind: Write}, overwrite(0, w.logs[w.starts[1]])))
 	if s := w.segment("t-0", w.starts[1]); s.Empty || s.CountsAsUploaded() || len(p.NotUploaded()) != 3 || len(p.NotRemote()) != 3 {
-		t.Errorf("with bytes: %+v, %d not held, %d not remote", s, len(p.NotUploaded()), len(p.NotRemote()))
+		t.Errorf("with bytes: %+v, %d not uploaded, %d not remote", s, len(p.NotUploaded()), len(p.NotRemote()))
 	}
 	w.remote(w.starts[1])
 	if len(p.NotUploaded()) != 1 || len(p.NotRemote()) != 1 {
-		t.Errorf("%d not held, %d not remote", len(p.NotUploaded()), len(p.NotRemote()))
+		t.Errorf("%d not uploaded, %d not remote", len(p.NotUploaded()), len(p.NotRemote()))
 	}
 }
 

@@ -29,7 +29,7 @@ func testVerificationLeavesNothing(t *testing.T) {
 	verified, err := w.v.Transfers.Verify(t.Context(), w.partition("t-0"), w.segment("t-0", w.starts[0]))
 	w.do(err)
 	if len(verified.u.fds) == 0 {
-		t.Error("a proof holds no descriptor")
+		t.Error("a verified segment has no open descriptor")
 	}
 	verified.Close()
 	if n := len(verified.u.fds); n != 0 || len(w.listBacking(".tierfs/intents")) != 0 || len(w.v.Deletions.Pending()) != 0 {

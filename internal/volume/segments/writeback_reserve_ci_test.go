@@ -45,13 +45,13 @@ func TestWritebackFindsSpace(t *testing.T) {
 			}
 			w.v.Disk.Reserve.Resize()
 			if !w.v.Disk.Reserve.Full() {
-				t.Error("room where there is none")
+				t.Error("the disk does not count as full")
 			}
 			w.remote(w.starts[2]) // eviction, which frees space, still works
 			w.freeSpace()
 			w.v.Disk.Reserve.Resize()
 			if w.v.Disk.Reserve.Full() || w.v.Disk.Reserve.ForWriteback() != testCap/4*5 {
-				t.Errorf("with room full: %v, reserve %d", w.v.Disk.Reserve.Full(), w.v.Disk.Reserve.ForWriteback())
+				t.Errorf("with free space: full: %v, reserve %d", w.v.Disk.Reserve.Full(), w.v.Disk.Reserve.ForWriteback())
 			}
 			w.wantAll()
 		})

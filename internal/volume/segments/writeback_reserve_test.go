@@ -111,7 +111,7 @@ func TestWritebackWaits(t *testing.T) {
 	b, off := w.accept(1 << 20)
 	ctx, cancel := context.WithCancel(t.Context())
 	if err := w.write(ctx, b, off, cancel); !errors.Is(err, context.Canceled) || !errors.Is(err, unix.ENOSPC) {
-		t.Fatalf("a write that nobody waits for: %v", err)
+		t.Fatalf("a canceled write: %v", err)
 	}
 	tries, written := make(chan struct{}, 100), make(chan error, 1)
 	go func() { written <- w.write(t.Context(), b, off, func() { tries <- struct{}{} }) }()
@@ -126,7 +126,7 @@ func TestWritebackWaits(t *testing.T) {
 	w.do(w.v.Namespace.Rename(d, "x", d, name(w.starts[4]), 0))
 	w.v.Disk.Reserve.Resize()
 	if w.v.Disk.Reserve.Full() || w.v.Disk.Reserve.ForWriteback() != testCap/4*5 {
-		t.Errorf("with room full: %v, reserve %d", w.v.Disk.Reserve.Full(), w.v.Disk.Reserve.ForWriteback())
+		t.Errorf("with free space: full: %v, reserve %d", w.v.Disk.Reserve.Full(), w.v.Disk.Reserve.ForWriteback())
 	}
 	w.wantAll()
 	var events []bool
@@ -155,7 +155,7 @@ func TestFullWithoutReserve(t *testing.T) {
 	<-tries
 	w.v.Disk.Reserve.Resize()
 	if !w.v.Disk.Reserve.Full() {
-		t.Error("room where there is none")
+		t.Error("the disk does not count as full")
 	}
 	w.freeSpace()
 	w.do(<-written)

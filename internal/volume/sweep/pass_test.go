@@ -145,7 +145,7 @@ func TestOrphansWithWrongClock(t *testing.T) {
 		w.orphan(w.incs[0], 300, w.opt.MinAge-time.Hour, ".log")
 		w.run("")
 		if len(w.tombstoned) != 1 || w.tombstoned[0].Record != want {
-			t.Errorf("the store's clock is %v ahead: buried %v", skew, w.tombstoned)
+			t.Errorf("the store's clock is %v ahead: tombstones for %v", skew, w.tombstoned)
 		}
 	}
 }
@@ -220,7 +220,7 @@ func TestBrokenListings(t *testing.T) {
 			}
 			return p, nil
 		},
-		"begins anew": func(n int, p objstore.Page) (objstore.Page, error) {
+		"restarts": func(n int, p objstore.Page) (objstore.Page, error) {
 			if n == 1 {
 				first = p
 			}
@@ -233,7 +233,7 @@ func TestBrokenListings(t *testing.T) {
 			w.opt.Store = &broken{Store: w.store, page: page}
 			r, err := Run(t.Context(), w.opt, "")
 			if err == nil || len(w.tombstoned)+len(w.reuploaded) > 0 || r.Missing != 0 || r.At != "" || r.Complete {
-				t.Errorf("%+v, %v, buried %v", r, err, w.tombstoned)
+				t.Errorf("%+v, %v, tombstones for %v", r, err, w.tombstoned)
 			}
 		})
 	}

@@ -58,7 +58,7 @@ func TestSharedOrphans(t *testing.T) {
 	w := newWorld(t, 2, 3)
 	released := sharing(w)
 	want, _ := w.shared(5, old, ".log", ".side")
-	doomed, _ := w.shared(6, old, ".00000000000000bb.doomed")
+	noticed, _ := w.shared(6, old, ".00000000000000bb.doomed")
 	w.shared(7, time.Hour, ".log")
 	w.shared(8, old, ".log", other)
 	for name, age := range map[string]time.Duration{"a1/claim.1": old, "a2/claim.2": time.Minute} {
@@ -67,8 +67,8 @@ func TestSharedOrphans(t *testing.T) {
 		w.store.Touch(key, time.Now().Add(-age))
 	}
 	r := w.run("")
-	if !slices.Equal(*released, []sharekey.Stem{want, doomed}) || r.Orphans.Uploads != 2 || len(w.tombstoned) > 0 || r.Missing != 0 || !r.Complete {
-		t.Errorf("released %v, buried %v, %+v", *released, w.tombstoned, r)
+	if !slices.Equal(*released, []sharekey.Stem{want, noticed}) || r.Orphans.Uploads != 2 || len(w.tombstoned) > 0 || r.Missing != 0 || !r.Complete {
+		t.Errorf("released %v, tombstones for %v, %+v", *released, w.tombstoned, r)
 	}
 	if keys := strings.Join(w.store.Keys(), " "); strings.Contains(keys, "claim.1") || !strings.Contains(keys, "claim.2") {
 		t.Errorf("claims are not as they should be: %s", keys)

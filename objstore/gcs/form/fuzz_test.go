@@ -38,7 +38,7 @@ func FuzzResponse(f *testing.F) {
 		err := form.CheckKind([]byte(body))
 		var response struct{ Kind string }
 		if err == nil && (json.Unmarshal([]byte(body), &response) != nil || !strings.HasPrefix(response.Kind, "storage#")) {
-			t.Errorf("%q was taken for an answer", body)
+			t.Errorf("%q was taken for a response", body)
 		}
 		reason, message := form.ParseError(body)
 		if strings.ContainsAny(reason+message, "\r\n") {
