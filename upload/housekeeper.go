@@ -199,18 +199,19 @@ func (k *housekeeper) compare(ctx context.Context, comparison backing.Comparison
 	}
 	stored := v.Sweeper.View()
 	shared := stored.Shared()
+	suspect := map[string]bool{}
 	if shared != nil {
 		orphans.Group = shared.Group
 		shared.Release = func(s sharekey.Stem) { orphans.Add(share.Release{Upload: s}) }
+		shared.Suspect = func(partition string) { suspect[partition] = true }
 	}
-	watch := &damageWatch{Store: k.opt.Store, partitions: map[string]bool{}}
 	r, err := sweep.Run(ctx, sweep.Options{
-		Store: watch, Volume: stored, Prefix: k.opt.Prefix, Dirs: stored.Dirs(), Owner: storefmt.OwnerKey(k.opt.Prefix, v.Owner.Identity().Name),
+		Store: k.opt.Store, Volume: stored, Prefix: k.opt.Prefix, Dirs: stored.Dirs(), Owner: storefmt.OwnerKey(k.opt.Prefix, v.Owner.Identity().Name),
 		Shared: shared, DeleteOrphans: comparison.Sweep, MinAge: k.opt.MinAge, Verify: comparison.Verify, RequestBudget: k.opt.Requests, Log: k.b.opt.Log,
 	}, comparison.At)
 	r.Requests += ownerRequests
 	if err == nil && comparison.Verify {
-		r = k.replaceUploads(ctx, stored, watch.partitions, comparison.At, r)
+		r = k.replaceUploads(ctx, stored, suspect, comparison.At, r)
 	}
 	return r, err
 }

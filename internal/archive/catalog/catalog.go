@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -48,10 +49,10 @@ func Open(ctx context.Context, o Options) (*Catalog, error) {
 	c := &Catalog{opt: o, long: longNames{loading: make(chan struct{}, 1)}}
 	var groups errgroup.Group
 	groups.Go(func() (err error) {
-		c.groups, err = directories(ctx, o.Store, storefmt.JoinKey(o.SharePrefix, sharekey.Dir))
+		c.groups, err = listing.Below(o.Store, storefmt.JoinKey(o.SharePrefix, sharekey.Dir)).Directories(ctx)
 		return err
 	})
-	names, err := directories(ctx, o.Store, o.Prefix)
+	names, err := listing.Below(o.Store, o.Prefix).Directories(ctx)
 	if err = cmp.Or(err, groups.Wait()); err != nil {
 		return nil, err
 	}
@@ -83,7 +84,7 @@ func (c *Catalog) addMembers(ctx context.Context) error {
 	}
 	for _, group := range c.groups {
 		below := share.MemberKey(sharekey.GroupDir(c.opt.SharePrefix, group), "") + "/"
-		err := list(ctx, c.opt.Store, below, func(o objstore.Info) {
+		err := listing.Of(c.opt.Store, below).Each(ctx, func(o objstore.Info) {
 			dir := strings.TrimPrefix(o.Key, below)
 			if !slices.ContainsFunc(c.volumes, func(v *Volume) bool { return v.dir == dir }) {
 				c.volumes = append(c.volumes, &Volume{Name: dir, dir: dir, elsewhere: true})
@@ -110,44 +111,6 @@ func (c *Catalog) Volume(name string) *Volume {
 		}
 	}
 	return nil
-}
-
-// directories returns the sorted names that keys have between a prefix and the next slash. It skips
-// the keys below each name instead of paging through them.
-func directories(ctx context.Context, s objstore.Store, prefix string) (names []string, err error) {
-	below, after := "", ""
-	if prefix != "" {
-		below = prefix + "/"
-	}
-	for {
-		page, err := s.List(ctx, below, after)
-		if err != nil {
-			return nil, err
-		}
-		for _, o := range page.Objects {
-			after = o.Key
-			if name, _, nested := strings.Cut(strings.TrimPrefix(o.Key, below), "/"); nested {
-				after = below + name + "0" // '0' follows '/'
-				if len(names) == 0 || names[len(names)-1] != name {
-					names = append(names, name)
-				}
-			}
-		}
-		if !page.More {
-			slices.Sort(names)
-			return slices.Compact(names), nil
-		}
-	}
-}
-
-// list calls visit for each object whose key begins with prefix.
-func list(ctx context.Context, s objstore.Store, prefix string, visit func(objstore.Info)) error {
-	return objstore.EachPage(ctx, s, prefix, func(page []objstore.Info) error {
-		for _, o := range page {
-			visit(o)
-		}
-		return nil
-	})
 }
 
 // each calls do for all items in parallel, and returns the first error.

@@ -132,7 +132,7 @@ func (c *Catalog) readRemovedReplica(ctx context.Context, r *replica) error {
 	}
 	r.manifest = &final.Manifest
 	state := &report{at: r.at, start: final.LogStart, epochs: epochsIn(final.Manifest.Files)}
-	r.listing = listing{listed: true, state: state, logStart: final.LogStart, checkpointed: final.Checkpointed, watermark: final.Watermark}
+	r.manifestEntry = manifestEntry{listed: true, state: state, logStart: final.LogStart, checkpointed: final.Checkpointed, watermark: final.Watermark}
 	r.reports = []*report{state}
 	return nil
 }

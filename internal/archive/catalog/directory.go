@@ -28,11 +28,11 @@ type directory struct {
 	// manifest.
 	shared string
 
-	listing
+	manifestEntry
 }
 
-// listing is what a volume's own manifest says about a directory.
-type listing struct {
+// manifestEntry is what a volume's own manifest says about a directory.
+type manifestEntry struct {
 	listed   bool
 	state    *report // nil in manifests of the old format
 	logStart uint64  // 0 if it is not known to be above the first segment's base offset
@@ -78,7 +78,7 @@ func (v *Volume) add(path string, d *directory) {
 		newer, older := dirs[0], dirs[1]
 		older.current = false
 		if older.listed && older.topicID == newer.topicID && older.topicID != "" {
-			newer.listing = older.listing
+			newer.manifestEntry = older.manifestEntry
 		}
 		slices.SortFunc(dirs, order)
 	}
@@ -109,7 +109,7 @@ func (v *Volume) addListed(m *storefmt.VolumeManifest) {
 	dirs := map[string]*directory{}
 	for path, state := range m.Logs {
 		r := &report{at: v.manifestStamp, start: state.Start, startSeen: state.StartSeen, epochs: epochsIn(state.Files), compacted: state.Compacted}
-		dirs[path] = &directory{topicID: topicIn(state.Files), listing: listing{state: r}}
+		dirs[path] = &directory{topicID: topicIn(state.Files), manifestEntry: manifestEntry{state: r}}
 	}
 	for id, path := range m.Partitions {
 		if dirs[path] == nil {

@@ -4,13 +4,15 @@ import (
 	"cmp"
 	"context"
 	"path"
-	"strings"
+	"slices"
 	"time"
+	"unique"
 
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/layout"
@@ -77,91 +79,88 @@ type privateDir struct {
 	newest  *upload // by the store's clock; nil if no upload has its segment
 }
 
-// listPrivate lists the private uploads whose keys begin with below. dir is the key prefix of their
-// volume. Keys that tierfs did not write are ignored.
-func listPrivate(ctx context.Context, s objstore.Store, dir, below string) (privateDirs []*privateDir, err error) {
+// listPrivate reads the private uploads in a listing. dir is the key prefix of their volume. Keys
+// that tierfs did not write are ignored.
+func listPrivate(ctx context.Context, list *listing.Pager, dir string) (privateDirs []*privateDir, err error) {
 	byPrefix := map[string]*privateDir{}
-	suffixes := map[string]string{}
-	var u *upload
-	err = list(ctx, s, below, func(o objstore.Info) {
-		k, ok := storefmt.ParseKey(dir, o.Key)
+	for listed, err := range list.Uploads(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		k, ok := listed.Private(dir)
 		if !ok {
-			return
+			continue
 		}
-		if stem := strings.TrimSuffix(o.Key, k.Suffix); u == nil || u.stem != stem {
-			l := byPrefix[path.Dir(stem)]
-			if l == nil {
-				l = &privateDir{inc: k.Incarnation, path: k.Path, prefix: path.Dir(stem)}
-				byPrefix[l.prefix] = l
-				privateDirs = append(privateDirs, l)
+		u := newUpload(listed, k.Start, k.Upload)
+		l := byPrefix[path.Dir(u.stem)]
+		if l == nil {
+			l = &privateDir{inc: k.Incarnation, path: k.Path, prefix: path.Dir(u.stem)}
+			byPrefix[l.prefix] = l
+			privateDirs = append(privateDirs, l)
+		}
+		u.private = l
+		l.uploads = append(l.uploads, u)
+		for _, o := range listed.Objects {
+			if o.Kind != sharekey.Log { // with a copy of the suffix, which does not keep its key in memory
+				u.sidecars = append(u.sidecars, sidecar{unique.Make(o.Suffix).Value(), o.Size})
 			}
-			u = &upload{stem: stem, start: k.Start, id: k.Upload, private: l}
-			l.uploads = append(l.uploads, u)
 		}
-		if k.Suffix != storefmt.LogSuffix {
-			if suffixes[k.Suffix] == "" { // one copy, so that no suffix keeps its whole key in memory
-				suffixes[k.Suffix] = strings.Clone(k.Suffix)
-			}
-			u.sidecars = append(u.sidecars, sidecar{suffixes[k.Suffix], o.Size})
-			return
+		if listed.Has(sharekey.Log) && (l.newest == nil || !u.stored.Before(l.newest.stored)) {
+			l.newest = u
 		}
-		u.size = o.Size
-		u.stored = o.Modified
-		if u.private.newest == nil || !u.stored.Before(u.private.newest.stored) {
-			u.private.newest = u
-		}
-	})
-	return privateDirs, err
+	}
+	return privateDirs, nil
 }
 
-// eachSharedPartition lists the shared uploads whose keys begin with below, and passes them to
-// visit one partition at a time.
-func eachSharedPartition(ctx context.Context, s objstore.Store, below string, visit func(uploads []*upload) error) error {
+func newUpload(listed listing.Upload, start uint64, id marker.UploadID) *upload {
+	log := listed.Find(sharekey.Log)
+	return &upload{stem: string(listed.Stem), start: start, id: id, size: log.Size, stored: log.Modified}
+}
+
+// eachSharedPartition reads the shared uploads in a listing, and passes them to visit one partition
+// at a time.
+func eachSharedPartition(ctx context.Context, list *listing.Pager, visit func(uploads []*upload) error) error {
 	var uploads []*upload
-	err := objstore.EachPage(ctx, s, below, func(page []objstore.Info) error {
-		for _, o := range page {
-			k, ok := sharekey.ParseKey(sharekey.DirOf(o.Key), o.Key)
-			if !ok || k.Kind == sharekey.Claim {
-				continue
-			}
-			root := path.Dir(string(k.Folder))
-			stem := string(k.Folder.Upload(k.Upload))
-			if len(uploads) > 0 && uploads[0].root != root {
-				if err := visit(uploads); err != nil {
-					return err
-				}
-				uploads = nil
-			}
-			if len(uploads) > 0 {
-				root = uploads[0].root
-			}
-			if len(uploads) == 0 || uploads[len(uploads)-1].stem != stem {
-				uploads = append(uploads, &upload{stem: stem, root: root, start: k.Start, id: k.Upload, digest: k.Digest})
-			}
-			uploads[len(uploads)-1].addShared(k, o)
+	for listed, err := range list.Uploads(ctx) {
+		if err != nil {
+			return err
 		}
+		k, ok := listed.Shared()
+		known := slices.ContainsFunc(listed.Objects, func(o listing.Object) bool { return o.Kind != 0 })
+		if !ok || !known || k.Kind == sharekey.Claim {
+			continue
+		}
+		u := newUpload(listed, k.Start, k.Upload)
+		u.addShared(k, listed)
+		if len(uploads) > 0 && uploads[0].root != u.root {
+			if err := visit(uploads); err != nil {
+				return err
+			}
+			uploads = nil
+		}
+		uploads = append(uploads, u)
+	}
+	if len(uploads) == 0 {
 		return nil
-	})
-	if err != nil || len(uploads) == 0 {
-		return err
 	}
 	return visit(uploads)
 }
 
-func (u *upload) addShared(k sharekey.Key, o objstore.Info) {
-	switch k.Kind {
-	case sharekey.Log:
-		u.size = o.Size
-		u.stored = o.Modified
-	case sharekey.Sidecar:
-		u.sidecars = []sidecar{{storefmt.SidecarSuffix, o.Size}}
-	case sharekey.Ref:
-		u.refs = append(u.refs, ref{id: k.RefID, stored: o.Modified, size: o.Size})
-	case sharekey.DeletionNotice:
-		u.pendingDeletion = true
-		u.notice = new(o)
-	case sharekey.Bad:
-		u.bad = true
+func (u *upload) addShared(k sharekey.Key, listed listing.Upload) {
+	u.root = path.Dir(u.stem[:len(k.Folder)])
+	u.digest = k.Digest
+	for _, o := range listed.Objects {
+		switch o.Kind {
+		case sharekey.Sidecar:
+			u.sidecars = []sidecar{{storefmt.SidecarSuffix, o.Size}}
+		case sharekey.Ref:
+			u.refs = append(u.refs, ref{id: o.RefID, stored: o.Modified, size: o.Size})
+		case sharekey.DeletionNotice:
+			u.pendingDeletion = true
+			u.notice = new(o.Info)
+		case sharekey.Bad:
+			u.bad = true
+		}
 	}
 }
 

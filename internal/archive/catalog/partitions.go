@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -92,7 +93,7 @@ func (v *Volume) sameLogDir(other *Volume) bool { return v.logDir != "" && v.log
 // findPrivate lists the volume's private uploads, and records the directories that are known only
 // from those uploads.
 func (c *Catalog) findPrivate(ctx context.Context, v *Volume) (findings []Finding, err error) {
-	privateDirs, err := listPrivate(ctx, c.opt.Store, v.dir, v.dir+"/")
+	privateDirs, err := listPrivate(ctx, listing.Below(c.opt.Store, v.dir), v.dir)
 	if err != nil {
 		return nil, err
 	}

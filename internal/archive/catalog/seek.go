@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -122,54 +123,29 @@ func (l *Log) sidecarsOf(ctx context.Context, u *upload) ([]sidecar, error) {
 	return []sidecar{{storefmt.SidecarSuffix, info.Size}}, err
 }
 
-// lister returns the store with which to list the uploads of the partition. flat is set if the base
-// offsets directly follow the listed prefix.
-func (inv *inventory) lister(flat bool) objstore.Store {
+// pager returns the listing of a key directory with uploads of the partition. It leaves out those
+// below listFrom: the keys are sorted by base offset, so it continues after them instead of paging
+// through them. flat is set if the base offsets directly follow the directory.
+func (inv *inventory) pager(dir string, flat bool) *listing.Pager {
+	list := listing.Below(inv.c.opt.Store, dir)
 	if inv.listFrom == 0 {
-		return inv.c.opt.Store
+		return list
 	}
-	return skippingLister{inv.c.opt.Store, segment.FormatBaseOffset(inv.listFrom), flat}
-}
-
-// skippingLister leaves out the uploads below a base offset. The keys of a directory are sorted by
-// base offset, so it continues a listing after those uploads instead of paging through them.
-type skippingLister struct {
-	objstore.Store
-	stem string // of the lowest base offset to list
-	flat bool
-}
-
-// Unwrap implements storevalue.Wrapper.
-func (s skippingLister) Unwrap() objstore.Store { return s.Store }
-
-func (s skippingLister) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
-	if after == "" && s.flat {
-		after = prefix + s.stem
+	from := segment.FormatBaseOffset(inv.listFrom)
+	if flat {
+		list.After = list.Prefix + from
 	}
-	for {
-		page, err := s.Store.List(ctx, prefix, after)
-		if err != nil || len(page.Objects) == 0 {
-			return page, err
+	list.Skip = func(key string) string {
+		at := len(list.Prefix)
+		for name := range strings.SplitSeq(key[at:], "/") {
+			if offset, _, _ := strings.Cut(name, "-"); len(offset) == len(from) && offset < from && strings.Trim(offset, "0123456789") == "" {
+				return key[:at] + from
+			}
+			at += len(name) + 1
 		}
-		after = s.skipTo(prefix, page.Objects[len(page.Objects)-1].Key)
-		page.Objects = slices.DeleteFunc(page.Objects, func(o objstore.Info) bool { return s.skipTo(prefix, o.Key) != "" })
-		if len(page.Objects) > 0 || !page.More {
-			return page, nil
-		}
+		return ""
 	}
-}
-
-// skipTo returns the key after which the wanted uploads of a key's directory follow. It returns "" if
-// the key is not that of an unwanted upload.
-func (s skippingLister) skipTo(prefix, key string) string {
-	at := len(prefix)
-	for name := range strings.SplitSeq(key[at:], "/") {
-		if stem, _, _ := strings.Cut(name, "-"); len(stem) == len(s.stem) && stem < s.stem && strings.Trim(stem, "0123456789") == "" {
-			return key[:at] + s.stem
-		}
-		at += len(name) + 1
-	}
-	return ""
+	return list
 }
 
 // Timestamps returns the first and the highest timestamp in the segment, in microseconds. Each is 0

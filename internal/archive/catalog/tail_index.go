@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -103,7 +104,7 @@ func (b *backup) read(ctx context.Context, s objstore.Store, listed tailKeys) (v
 		view.missing = b.absent(x, listed)
 		if len(view.missing) > 0 {
 			listed = tailKeys{}
-			if err := list(ctx, s, b.PackPrefix(), func(o objstore.Info) { listed[o.Key] = o }); err != nil {
+			if err := listing.Of(s, b.PackPrefix()).Each(ctx, func(o objstore.Info) { listed[o.Key] = o }); err != nil {
 				return nil, err
 			}
 			view.missing = b.absent(x, listed)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/internal/store/remote"
 )
 
@@ -128,7 +129,7 @@ func (c *Catalog) byFullPath(ctx context.Context, dir string, uploads []*upload)
 
 // eachSharedDirectory is [eachSharedPartition] that separates the partitions in one folder.
 func (c *Catalog) eachSharedDirectory(ctx context.Context, below string, visit func(dir string, uploads []*upload) error) error {
-	return eachSharedPartition(ctx, c.opt.Store, below, func(uploads []*upload) error {
+	return eachSharedPartition(ctx, listing.Of(c.opt.Store, below), func(uploads []*upload) error {
 		groups, err := c.byFullPath(ctx, sharedPath(uploads[0].root), uploads)
 		for dir, group := range groups {
 			if err == nil {

@@ -108,7 +108,8 @@ func (inv *inventory) listCandidates(ctx context.Context) (map[*privateDir]*Volu
 		// Since the first listing, an upload may have replaced the pack that a retry has not found.
 		if v.privateDirs == nil || len(inv.tails) > 0 && len(inv.q.unusable) > 0 {
 			var err error
-			if privateDirs, err = listPrivate(ctx, inv.lister(false), v.dir, path.Dir(storefmt.PartitionKey("", v.dir, inv.Name, marker.Incarnation{}))+"/"); err != nil {
+			dir := path.Dir(storefmt.PartitionKey("", v.dir, inv.Name, marker.Incarnation{}))
+			if privateDirs, err = listPrivate(ctx, inv.pager(dir, false), v.dir); err != nil {
 				return nil, err
 			}
 		}
@@ -172,7 +173,7 @@ func (inv *inventory) listRoot(ctx context.Context, root string) error {
 		return nil
 	}
 	inv.listed[root] = 0
-	return eachSharedPartition(ctx, inv.lister(true), root+"/", func(uploads []*upload) error {
+	return eachSharedPartition(ctx, inv.pager(root, true), func(uploads []*upload) error {
 		inv.listed[root] += len(uploads)
 		for _, u := range uploads {
 			inv.uploads[u.stem] = u
@@ -189,7 +190,7 @@ func (inv *inventory) locate(ctx context.Context, reg *storefmt.Registration, re
 	}
 	if _, done := inv.listed[reg.Prefix]; !done {
 		inv.listed[reg.Prefix] = 0
-		privateDirs, err := listPrivate(ctx, inv.lister(true), volumeDirOf(*reg), reg.Prefix+"/")
+		privateDirs, err := listPrivate(ctx, inv.pager(reg.Prefix, true), volumeDirOf(*reg))
 		if err != nil {
 			return nil, err
 		}

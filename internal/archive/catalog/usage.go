@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -100,7 +101,7 @@ func (t *tally) addEarlier(v *Volume, u *upload, pinned bool) {
 }
 
 func (c *Catalog) tallyPrivate(ctx context.Context, t *tally, v *Volume) error {
-	privateDirs, err := listPrivate(ctx, c.opt.Store, v.dir, v.dir+"/")
+	privateDirs, err := listPrivate(ctx, listing.Below(c.opt.Store, v.dir), v.dir)
 	for _, l := range privateDirs {
 		if v.Node != "" && strings.Contains(l.path, "/") { // another installation's: Kafka does not nest partitions
 			continue

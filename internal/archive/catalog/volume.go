@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -138,7 +139,7 @@ func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
 	tails := tailKeys{}
 	var finals []objstore.Info
 	v.manifests, v.dirs = map[marker.Incarnation]objstore.Info{}, map[string][]*directory{}
-	err := list(ctx, c.opt.Store, v.dir+"/"+backing.StateDir+"/", func(o objstore.Info) {
+	err := listing.Below(c.opt.Store, v.dir+"/"+backing.StateDir).Each(ctx, func(o objstore.Info) {
 		_, notHeartbeat := strconv.ParseUint(strings.TrimPrefix(o.Key, storefmt.HeartbeatPrefix("", v.dir)), 10, 64)
 		if inc, err := marker.ParseIncarnation(strings.TrimPrefix(path.Base(o.Key), "manifest-")); err == nil {
 			v.manifests[inc] = o

@@ -63,6 +63,39 @@ func (f Folder) Upload(id marker.UploadID) Stem { return Stem(string(f) + "/" + 
 // storefmt.Registration.Stem.
 type Stem string
 
+// StemOf returns the stem of a key that belongs to a shared or private upload, whatever its suffix
+// is. The claims of a folder have a common stem too. The result is empty for any other key.
+func StemOf(key string) Stem {
+	slash := strings.LastIndexByte(key, '/') + 1
+	name, _, dotted := strings.Cut(key[slash:], ".")
+	_, err := marker.ParseUploadID(name[strings.LastIndexByte(name, '-')+1:])
+	if !dotted || err != nil && name+"." != ClaimPrefix {
+		return ""
+	}
+	return Stem(key[:slash+len(name)])
+}
+
+// KindOf returns the kind of a key that begins with the stem, or 0. refID is set only for a
+// reference.
+func (s Stem) KindOf(key string) (kind Kind, refID marker.RefID) {
+	if s.Name()+"." != ClaimPrefix {
+		kind, refID, _ = ParseSuffix(key[len(s):])
+	} else if ClaimNumber(key) > 0 {
+		kind = Claim
+	}
+	return kind, refID
+}
+
+// ClaimNumber returns the number of the claim with this key, or 0 if the key is not that of a claim.
+func ClaimNumber(key string) uint64 {
+	number, isClaim := strings.CutPrefix(key[strings.LastIndexByte(key, '/')+1:], ClaimPrefix)
+	n, err := strconv.ParseUint(number, 10, 64)
+	if !isClaim || err != nil {
+		return 0
+	}
+	return n
+}
+
 // Log returns the key of the segment's object.
 func (s Stem) Log() string { return string(s) + logSuffix }
 
@@ -131,11 +164,10 @@ func ParseKey(dir, key string) (k Key, ok bool) {
 	}
 	k = Key{Partition: partition[len(dir)+1:], Start: start, Digest: digest, Folder: Folder(key[:slash])}
 	name := key[slash+1:]
-	if number, isClaim := strings.CutPrefix(name, ClaimPrefix); isClaim {
-		n, err := strconv.ParseUint(number, 10, 64)
+	if strings.HasPrefix(name, ClaimPrefix) {
 		k.Kind = Claim
-		k.Number = n
-		return k, err == nil && n > 0
+		k.Number = ClaimNumber(name)
+		return k, k.Number > 0
 	}
 	id, suffix, _ := strings.Cut(name, ".")
 	upload, err := marker.ParseUploadID(id)

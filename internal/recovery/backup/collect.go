@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -65,13 +66,10 @@ func (r *round) listPacks(ctx context.Context) error {
 // storedPacks lists the volume's packs, and returns their sizes.
 func (r *round) storedPacks(ctx context.Context) (map[tail.PackID]int64, error) {
 	found := map[tail.PackID]int64{}
-	err := objstore.EachPage(ctx, r.opt.Store, r.state.at.PackPrefix(), func(page []objstore.Info) error {
-		for _, o := range page {
-			if _, id, ok := tail.ParsePackKey(o.Key); ok {
-				found[id] = o.Size
-			}
+	err := listing.Of(r.opt.Store, r.state.at.PackPrefix()).Each(ctx, func(o objstore.Info) {
+		if _, id, ok := tail.ParsePackKey(o.Key); ok {
+			found[id] = o.Size
 		}
-		return nil
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list the packs: %w", err)

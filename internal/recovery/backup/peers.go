@@ -3,9 +3,6 @@ package backup
 import (
 	"context"
 	"errors"
-	"maps"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/zeebo/xxh3"
@@ -15,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -103,13 +101,14 @@ func (r *round) refreshPeers(ctx context.Context, added bool) {
 // discover finds the indexes of the other volumes.
 func (r *round) discover(ctx context.Context) error {
 	s := r.state
-	dirs, err := volumeDirs(ctx, r.opt.Store, s.id.Prefix)
+	names, err := listing.Below(r.opt.Store, s.id.Prefix).Directories(ctx)
 	if err != nil {
 		return err
 	}
 	found := map[tail.Location]*peer{}
-	for _, dir := range dirs {
-		if dir == s.at.Dir {
+	for _, name := range names {
+		dir := storefmt.JoinKey(s.id.Prefix, name)
+		if dir == s.at.Dir || !backing.ValidName(name) {
 			continue
 		}
 		page, err := objstore.NextPage(ctx, r.opt.Store, tail.IndexPrefix(dir), "")
@@ -127,33 +126,6 @@ func (r *round) discover(ctx context.Context) error {
 	}
 	s.peers.all = found
 	return nil
-}
-
-// volumeDirs returns the key directories of the volumes under a prefix. It skips the keys in each
-// directory instead of paging through them.
-func volumeDirs(ctx context.Context, s objstore.Store, prefix string) ([]string, error) {
-	if prefix != "" {
-		prefix += "/"
-	}
-	dirs := map[string]bool{}
-	for after := ""; ; {
-		page, err := objstore.NextPage(ctx, s, prefix, after)
-		if err != nil {
-			return nil, err
-		}
-		for _, o := range page.Objects {
-			after = o.Key
-			if name, _, nested := strings.Cut(strings.TrimPrefix(o.Key, prefix), "/"); nested {
-				after = prefix + name + "0" // '0' follows '/'
-				if backing.ValidName(name) {
-					dirs[prefix+name] = true
-				}
-			}
-		}
-		if !page.More {
-			return slices.Sorted(maps.Keys(dirs)), nil
-		}
-	}
 }
 
 // readPeer updates a peer if its index has changed, or if again is set.

@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -82,22 +83,22 @@ func (r *repairer) registerFromManifest(dirs []string, inc marker.Incarnation) (
 
 // searchManifests returns the entry for inc in the partition manifests under dir, or the zero value.
 func (r *repairer) searchManifests(dir string, inc marker.Incarnation) (reg storefmt.Registration, err error) {
-	err = objstore.EachPage(r.ctx, r.Store, storefmt.VolumeManifestKey("", dir)+"-", func(page []objstore.Info) error {
-		for _, o := range page {
-			if reg.Prefix != "" {
-				break
-			}
-			switch m, err := storefmt.ReadManifest[storefmt.Manifest](r.ctx, r.Store, o); {
-			case err == nil:
-				reg = m.Registry[inc.String()]
-			case errors.Is(err, objstore.ErrNotFound), errors.Is(err, objstore.ErrRange):
-			case !errors.Is(err, storefmt.ErrManifest) && !errors.Is(err, storefmt.ErrNewerManifest):
-				return err
-			}
+	for o, err := range listing.Of(r.Store, storefmt.VolumeManifestKey("", dir)+"-").Objects(r.ctx) {
+		if err != nil {
+			return reg, err
 		}
-		return nil
-	})
-	return reg, err
+		switch m, err := storefmt.ReadManifest[storefmt.Manifest](r.ctx, r.Store, o); {
+		case err == nil:
+			reg = m.Registry[inc.String()]
+		case errors.Is(err, objstore.ErrNotFound), errors.Is(err, objstore.ErrRange):
+		case !errors.Is(err, storefmt.ErrManifest) && !errors.Is(err, storefmt.ErrNewerManifest):
+			return reg, err
+		}
+		if reg.Prefix != "" {
+			break
+		}
+	}
+	return reg, nil
 }
 
 // withoutOtherTopics removes the candidates for a marker in dir that have no shift, although their

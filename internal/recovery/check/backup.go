@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -129,15 +130,15 @@ func (p packContent) describe() string {
 func (c *checker) checkPacks(ctx context.Context, at tail.Location, x *tail.Index) (map[tail.PackID]string, error) {
 	packs := packsOf(x)
 	problems := map[tail.PackID]string{}
-	listed := &listing{store: c.Store, prefix: at.PackPrefix()}
+	listed := listing.Of(c.Store, at.PackPrefix())
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(concurrentPacks)
 	for _, id := range slices.Sorted(maps.Keys(packs)) {
-		size, ok, err := listed.find(ctx, at.PackKey(id))
+		o, ok, err := listed.Find(ctx, at.PackKey(id))
 		if err != nil {
-			return nil, cmp.Or(g.Wait(), fmt.Errorf("list %s: %w", listed.prefix, err))
+			return nil, cmp.Or(g.Wait(), fmt.Errorf("list %s: %w", listed.Prefix, err))
 		}
-		if ok && size == x.Packs[id] && !c.Deep {
+		if ok && o.Size == x.Packs[id] && !c.Deep {
 			continue
 		}
 		g.Go(func() error {

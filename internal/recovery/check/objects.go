@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -41,11 +42,11 @@ func (c *checker) checkObjects(ctx context.Context, d *directory) error {
 	})
 	c.advance(int(d.markersRead) - len(d.markerFiles)) // the other markers have no objects to look up
 	c.checkKey(d)
-	var in *listing
+	var in *listing.Pager
 	var missing []object
 	for i, r := range d.markerFiles {
 		if i == 0 || r.keyPrefix() != d.markerFiles[i-1].keyPrefix() {
-			in = &listing{store: c.Store, prefix: r.keyPrefix() + "/"}
+			in = listing.Of(c.Store, r.keyPrefix()+"/")
 		}
 		lacking, err := c.checkUpload(ctx, d, in, r)
 		if err != nil {
@@ -59,7 +60,7 @@ func (c *checker) checkObjects(ctx context.Context, d *directory) error {
 
 // checkUpload checks those objects of a marker that are in the listing, and returns the missing
 // objects.
-func (c *checker) checkUpload(ctx context.Context, d *directory, in *listing, r markerFile) (missing []object, err error) {
+func (c *checker) checkUpload(ctx context.Context, d *directory, in *listing.Pager, r markerFile) (missing []object, err error) {
 	objects := r.segment().Objects()
 	if r.Shared() {
 		stem := sharekey.Stem(r.partition.Stem(r.Marker))
@@ -70,10 +71,10 @@ func (c *checker) checkUpload(ctx context.Context, d *directory, in *listing, r 
 	d.objects += int64(len(objects))
 	slices.SortFunc(objects, func(a, b remote.Object) int { return strings.Compare(a.Key, b.Key) })
 	for _, o := range objects {
-		size, ok, err := in.find(ctx, o.Key)
+		listed, ok, err := in.Find(ctx, o.Key)
 		switch {
 		case err != nil:
-			return nil, fmt.Errorf("list %s: %w", in.prefix, err)
+			return nil, fmt.Errorf("list %s: %w", in.Prefix, err)
 		case o.Suffix == badSuffix && ok:
 			c.reportMarked(d, object{o, r})
 			return missing, nil // .bad sorts before the upload's objects, which need not be read again
@@ -81,7 +82,7 @@ func (c *checker) checkUpload(ctx context.Context, d *directory, in *listing, r 
 		case !ok:
 			missing = append(missing, object{o, r})
 		default:
-			if err := c.checkObject(ctx, d, object{o, r}, size); err != nil {
+			if err := c.checkObject(ctx, d, object{o, r}, listed.Size); err != nil {
 				return nil, err
 			}
 		}
@@ -237,39 +238,4 @@ func (c *checker) stillReferenced(d *directory, o object) bool {
 		return nil
 	})
 	return err == nil && found
-}
-
-// listing looks up keys in the listing of a prefix. It keeps one page in memory.
-type listing struct {
-	store  objstore.Store
-	prefix string
-	page   []objstore.Info // the entries from the last requested key on
-	last   string          // the last key of the page
-	ended  bool            // there are no more pages
-}
-
-// find returns the size of an object, and whether the listing has the object. Keys must be
-// requested in ascending order.
-func (l *listing) find(ctx context.Context, key string) (size int64, ok bool, err error) {
-	for {
-		for len(l.page) > 0 && l.page[0].Key < key {
-			l.page = l.page[1:]
-		}
-		if len(l.page) > 0 {
-			return l.page[0].Size, l.page[0].Key == key, nil
-		}
-		if l.ended {
-			return 0, false, nil
-		}
-		// Skip the keys between the previous page and key.
-		page, err := l.store.List(ctx, l.prefix, max(l.last, key[:len(key)-1]))
-		if err != nil {
-			return 0, false, err
-		}
-		l.page = page.Objects
-		l.ended = !page.More
-		if len(l.page) > 0 {
-			l.last = l.page[len(l.page)-1].Key
-		}
-	}
 }

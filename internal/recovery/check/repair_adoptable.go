@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -57,22 +58,23 @@ func (r *repairer) verifyAdoptableIn(dir int, at string) error {
 	for _, e := range entries {
 		local[e.Name()] = true
 	}
-	return objstore.EachPage(r.ctx, r.Store, partition.Shared+"/", func(page []objstore.Info) error {
-		for _, o := range page {
-			k, ok := sharekey.ParseKey(sharekey.DirOf(partition.Shared), o.Key)
-			if !ok || k.Kind != sharekey.Log || !local[backing.SegmentName(k.Start)] {
-				continue
-			}
-			own, _ := marker.Read(dir, segment.FormatBaseOffset(k.Start)+backing.UploadedSuffix) // there may be none
-			if own.UploadID == k.Upload {
-				continue
-			}
-			if err := r.verifyListed(path.Join(at, backing.SegmentName(k.Start)), partition, o.Key); err != nil {
-				return err
-			}
+	for u, err := range listing.Below(r.Store, partition.Shared).Uploads(r.ctx) {
+		if err != nil {
+			return err
 		}
-		return nil
-	})
+		k, ok := u.Shared()
+		if !ok || !u.Has(sharekey.Log) || !local[backing.SegmentName(k.Start)] {
+			continue
+		}
+		own, _ := marker.Read(dir, segment.FormatBaseOffset(k.Start)+backing.UploadedSuffix) // there may be none
+		if own.UploadID == k.Upload {
+			continue
+		}
+		if err := r.verifyListed(path.Join(at, backing.SegmentName(k.Start)), partition, u.Stem.Log()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // verifyListed verifies a shared upload by its own metadata. It skips an upload that this volume

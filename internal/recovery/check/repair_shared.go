@@ -9,10 +9,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/marker"
@@ -44,11 +46,11 @@ func (r *repairer) sharedKey(at string) (string, error) {
 			continue
 		}
 		key := storefmt.SharedIn(group, r.replicaPath(at))
-		page, err := r.Store.List(r.ctx, key+"/", "")
+		_, exists, err := listing.Below(r.Store, key).Peek(r.ctx)
 		if err != nil {
 			return "", fmt.Errorf("list %s: %w", key, err)
 		}
-		if len(page.Objects) > 0 {
+		if exists {
 			return key, nil
 		}
 	}
@@ -75,35 +77,44 @@ func (r *repairer) referencedUploads(partition storefmt.Registration, inc marker
 	if partition.Shared == "" {
 		return nil, nil
 	}
-	err = objstore.EachPage(r.ctx, r.Store, partition.Shared+"/"+segment.FormatBaseOffset(start)+"-", func(page []objstore.Info) error {
-		for _, o := range page {
-			k, ok := sharekey.ParseKey(sharekey.DirOf(partition.Shared), o.Key)
-			if !ok || k.Kind != sharekey.Ref || o.Size <= 0 || o.Size > share.MaxControlSize {
-				continue
-			}
-			by, err := objread.All(r.ctx, r.c.Store, o.Key, o.Size)
-			if err != nil {
-				return err
-			}
-			if ref := share.ReferrerOf(by); ref.Volume != r.volumeKey() || ref.Shift != partition.Shift {
-				continue
-			}
-			rec, ok, err := r.markerFromRef(partition, inc, k)
-			if err != nil {
-				return err
-			}
-			// After a restore, the volume may still have a reference of its lost disk. Both
-			// references protect the same object.
-			if ok && !slices.ContainsFunc(found, func(have marker.Marker) bool { return have.UploadID == rec.UploadID }) {
-				found = append(found, rec)
-			}
+	for u, err := range listing.Of(r.Store, partition.Shared+"/"+segment.FormatBaseOffset(start)+"-").Uploads(r.ctx) {
+		var refID marker.RefID
+		if err == nil {
+			refID, err = r.ownReference(u, partition.Shift)
 		}
-		return nil
-	})
-	if err != nil {
-		return nil, fmt.Errorf("look for shared objects in %s: %w", partition.Shared, err)
+		if err != nil {
+			return nil, fmt.Errorf("look for shared objects in %s: %w", partition.Shared, err)
+		}
+		if refID == 0 {
+			continue
+		}
+		rec, ok, err := r.markerFromRef(partition, inc, u.Stem.Log(), refID)
+		if err != nil {
+			return nil, err
+		}
+		if ok {
+			found = append(found, rec)
+		}
 	}
 	return found, nil
+}
+
+// ownReference returns the id of one of the volume's references on an upload, or 0. After a restore,
+// the volume may also have a reference of its lost disk. Both protect the same object.
+func (r *repairer) ownReference(u listing.Upload, shift kafkalog.Shift) (marker.RefID, error) {
+	for _, o := range u.All(sharekey.Ref) {
+		if o.Size <= 0 || o.Size > share.MaxControlSize {
+			continue
+		}
+		by, err := objread.All(r.ctx, r.c.Store, o.Key, o.Size)
+		if err != nil {
+			return 0, err
+		}
+		if ref := share.ReferrerOf(by); ref.Volume == r.volumeKey() && ref.Shift == shift {
+			return o.RefID, nil
+		}
+	}
+	return 0, nil
 }
 
 // withoutOtherPartitions filters the candidates for a marker from a folder that has the uploads of
@@ -132,10 +143,9 @@ func (r *repairer) withoutOtherPartitions(at string, own marker.Incarnation, can
 	return kept, nil
 }
 
-// markerFromRef builds the marker of the upload that one of the volume's references belongs to. ok
-// is false if the upload is incomplete or has a tombstone.
-func (r *repairer) markerFromRef(partition storefmt.Registration, inc marker.Incarnation, ref sharekey.Key) (rec marker.Marker, ok bool, err error) {
-	key := ref.Folder.Upload(ref.Upload).Log()
+// markerFromRef builds the marker of the upload that one of the volume's references belongs to. key
+// is that of the segment's object. ok is false if the upload is incomplete or has a tombstone.
+func (r *repairer) markerFromRef(partition storefmt.Registration, inc marker.Incarnation, key string, refID marker.RefID) (rec marker.Marker, ok bool, err error) {
 	info, err := r.Store.Head(r.ctx, key)
 	if errors.Is(err, objstore.ErrNotFound) {
 		return rec, false, nil
@@ -148,7 +158,7 @@ func (r *repairer) markerFromRef(partition storefmt.Registration, inc marker.Inc
 	}
 	rec.Flags |= marker.FlagShared
 	rec.Incarnation = inc
-	rec.Hold = ref.RefID
+	rec.Hold = refID
 	var st unix.Stat_t
 	return rec, partition.Key(rec, storefmt.LogSuffix) == key && remote.StoredSize(rec) == info.Size && sys.Stat(r.tombstones, backing.UploadFile(rec), &st) != nil, nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -82,12 +83,11 @@ func without(list []string, one string) (out []string) {
 // uploadedSidecars returns the sidecar files that were uploaded with a segment, by suffix.
 func (r *repairer) uploadedSidecars(partition storefmt.Registration, rec marker.Marker) (map[string][]byte, error) {
 	stem := partition.Key(rec, "")
-	page, err := r.Store.List(r.ctx, stem+".", "")
-	if err != nil {
-		return nil, fmt.Errorf("list %s: %w", stem, err)
-	}
 	files := map[string][]byte{}
-	for _, o := range page.Objects {
+	for o, err := range listing.Of(r.Store, stem+".").Objects(r.ctx) {
+		if err != nil {
+			return nil, fmt.Errorf("list %s: %w", stem, err)
+		}
 		suffix := strings.TrimPrefix(o.Key, stem)
 		if kind, _, _ := sharekey.ParseSuffix(suffix); kind == sharekey.Ref || kind == sharekey.DeletionNotice || kind == sharekey.Bad {
 			continue

@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -67,35 +68,29 @@ func (r *repairer) register(inc marker.Incarnation, at string, shared bool) (boo
 func (r *repairer) keysOf(dir string, inc marker.Incarnation, at string) (reg storefmt.Registration, err error) {
 	if at != "" { // most directories have not been renamed
 		prefix := storefmt.PartitionKey("", dir, at, inc)
-		page, err := r.Store.List(r.ctx, prefix+"/", "")
+		_, exists, err := listing.Below(r.Store, prefix).Peek(r.ctx)
 		if err != nil {
 			return reg, fmt.Errorf("list %s: %w", prefix, err)
 		}
-		if len(page.Objects) > 0 {
+		if exists {
 			return storefmt.Registration{Prefix: prefix, Path: at}, nil
 		}
 	}
-	for after := ""; ; {
-		page, err := r.Store.List(r.ctx, dir+"/", after)
+	list := listing.Below(r.Store, dir)
+	for o, err := range list.Objects(r.ctx) {
 		if err != nil {
 			return reg, fmt.Errorf("list %s: %w", dir, err)
 		}
-		for _, o := range page.Objects {
-			after = o.Key
-			s, ok := storefmt.ParseKey(dir, o.Key)
-			if !ok {
-				continue
-			}
-			if s.Incarnation == inc {
-				return storefmt.Registration{Prefix: s.RegistrationPrefix(dir), Path: s.Path}, nil
-			}
-			// skips the incarnation's other keys, because '0' follows '/'
-			after = s.RegistrationPrefix(dir) + "0"
+		s, ok := storefmt.ParseKey(dir, o.Key)
+		if !ok {
+			continue
 		}
-		if !page.More {
-			return reg, nil
+		if s.Incarnation == inc {
+			return storefmt.Registration{Prefix: s.RegistrationPrefix(dir), Path: s.Path}, nil
 		}
+		list.SkipDirectory(s.RegistrationPrefix(dir))
 	}
+	return reg, nil
 }
 
 // rebuildPartitionFile recreates .tierfs-partition if all markers in the directory have the same
@@ -192,30 +187,26 @@ func (r *repairer) uploadsOf(inc marker.Incarnation, start uint64) (found []mark
 		return nil, nil
 	}
 	prefix := partition.Prefix + "/" + segment.FormatBaseOffset(start) + "-"
-	for after, more := "", true; more; {
-		page, err := r.Store.List(r.ctx, prefix, after)
+	for u, err := range listing.Of(r.Store, prefix).Uploads(r.ctx) {
 		if err != nil {
 			return nil, fmt.Errorf("list %s: %w", prefix, err)
 		}
-		more = page.More
-		for _, o := range page.Objects {
-			after = o.Key
-			if !strings.HasSuffix(o.Key, storefmt.LogSuffix) {
-				continue
-			}
-			info, err := r.Store.Head(r.ctx, o.Key)
-			if errors.Is(err, objstore.ErrNotFound) {
-				continue
-			}
-			if err != nil {
-				return nil, fmt.Errorf("look for %s: %w", o.Key, err)
-			}
-			rec, err := remote.MarkerOf(r.Store, info.Metadata)
-			var st unix.Stat_t
-			if err == nil && partition.Key(rec, storefmt.LogSuffix) == o.Key && rec.Incarnation == inc && remote.StoredSize(rec) == info.Size &&
-				sys.Stat(r.tombstones, backing.UploadFile(rec), &st) != nil {
-				found = append(found, rec)
-			}
+		if !u.Has(sharekey.Log) {
+			continue
+		}
+		key := u.Stem.Log()
+		info, err := r.Store.Head(r.ctx, key)
+		if errors.Is(err, objstore.ErrNotFound) {
+			continue
+		}
+		if err != nil {
+			return nil, fmt.Errorf("look for %s: %w", key, err)
+		}
+		rec, err := remote.MarkerOf(r.Store, info.Metadata)
+		var st unix.Stat_t
+		if err == nil && partition.Key(rec, storefmt.LogSuffix) == key && rec.Incarnation == inc && remote.StoredSize(rec) == info.Size &&
+			sys.Stat(r.tombstones, backing.UploadFile(rec), &st) != nil {
+			found = append(found, rec)
 		}
 	}
 	return found, nil

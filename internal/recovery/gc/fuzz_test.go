@@ -1,11 +1,22 @@
 package gc
 
 import (
+	"context"
 	"strings"
 	"testing"
 
 	"github.com/tierfs/tierfs/objstore"
 )
+
+// oneObject is a store that lists one object, whose key may be invalid.
+type oneObject struct {
+	objstore.Store
+	info objstore.Info
+}
+
+func (s oneObject) List(context.Context, string, string) (objstore.Page, error) {
+	return objstore.Page{Objects: []objstore.Info{s.info}}, nil
+}
 
 // Any key is classified, and a key with a tool's usual ending is never taken for one of tierfs.
 func FuzzKeys(f *testing.F) {
@@ -20,7 +31,10 @@ func FuzzKeys(f *testing.F) {
 		for _, ending := range []string{"", "/", "/.DS_Store"} {
 			own, s := ownObjects{dir: "p/a"}, sharedObjects{members: map[string][]string{}}
 			taken := own.add(object{key: "p/a/" + key + ending})
-			s.add(objstore.Info{Key: "p/_shared/" + key + ending, Size: int64(len(strings.Trim(ending, "/")))}, false)
+			store := oneObject{info: objstore.Info{Key: "p/_shared/" + key + ending, Size: int64(len(strings.Trim(ending, "/")))}}
+			if err := s.list(t.Context(), Options{Store: store}, "p/_shared/", false); err != nil {
+				t.Fatal(err)
+			}
 			if ending != "" && (taken || len(s.foreign) != 1) {
 				t.Errorf("%q is taken for an object of tierfs", key+ending)
 			}

@@ -7,10 +7,10 @@ import (
 	"maps"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -99,12 +99,12 @@ func (s *survey) outsideVolumes(ctx context.Context) (volumes []*catalog.Volume,
 	parent := prefixOf(s.Prefix)
 	dirs[storefmt.JoinKey(parent, s.volume.Name)] = true
 	for _, below := range slices.Compact([]string{parent, s.Prefix}) {
-		prefixes, err := subPrefixes(ctx, s.Store, below)
+		names, err := subDirectories(ctx, s.Store, below)
 		if err != nil && !errors.Is(err, objstore.ErrAuth) { // the credentials may be for our prefix only
 			return nil, err
 		}
-		for _, prefix := range prefixes {
-			dirs[storefmt.JoinKey(prefix, s.volume.Name)] = true
+		for _, name := range names {
+			dirs[storefmt.JoinKey(below, name, s.volume.Name)] = true
 		}
 	}
 	for _, dir := range slices.Sorted(maps.Keys(dirs)) {
@@ -129,29 +129,24 @@ func (s *survey) isBucketCopy(v *catalog.Volume) bool {
 	return ours != nil && v.Owner.Volume == ours.Owner.Volume && v.Owner.Instance == ours.Owner.Instance && v.Owner.Epoch <= ours.Owner.Epoch
 }
 
-// maxPrefixRequests bounds [subPrefixes], because a bucket may also contain unrelated data.
+// maxPrefixRequests bounds [subDirectories], because a bucket may also contain unrelated data.
 const maxPrefixRequests = 100
 
-// subPrefixes returns the prefixes that are one level below another one.
-func subPrefixes(ctx context.Context, s objstore.Store, prefix string) (prefixes []string, err error) {
-	below := strings.TrimPrefix(prefix+"/", "/")
-	after := ""
-	for range maxPrefixRequests {
-		page, err := s.List(ctx, below, after)
-		if err != nil {
-			return prefixes, err
+// subDirectories returns the names that are one level below a prefix.
+func subDirectories(ctx context.Context, s objstore.Store, prefix string) ([]string, error) {
+	errEnough := errors.New("enough requests")
+	requests := 0
+	list := listing.Below(s, prefix)
+	list.BeforeRequest = func() error {
+		requests++
+		if requests > maxPrefixRequests {
+			return errEnough
 		}
-		for _, o := range page.Objects {
-			after = o.Key
-			if name, _, nested := strings.Cut(o.Key[len(below):], "/"); nested {
-				prefixes = append(prefixes, below+name)
-				after = below + name + "0" // '0' follows '/'
-			}
-		}
-		prefixes = slices.Compact(prefixes)
-		if !page.More {
-			break
-		}
+		return nil
 	}
-	return prefixes, nil
+	names, err := list.Directories(ctx)
+	if errors.Is(err, errEnough) {
+		return names, nil
+	}
+	return names, err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -47,15 +48,11 @@ func listOwn(ctx context.Context, o Options, name string) (*ownObjects, error) {
 	own := &ownObjects{dir: storefmt.JoinKey(o.Prefix, name)}
 	var all []object
 	nested := map[string]bool{} // volumes of other installations, whose prefix begins with dir
-	err := objstore.EachPage(ctx, o.Store, own.dir+"/", func(page []objstore.Info) error {
-		for _, info := range page {
-			all = append(all, object{info.Key, info.Size, info.Modified})
-			if dir := volumeDirOf(info.Key); len(dir) > len(own.dir) {
-				nested[dir] = true
-			}
+	err := o.pager("listing", own.dir+"/", func() int { return len(all) }).Each(ctx, func(info objstore.Info) {
+		all = append(all, object{info.Key, info.Size, info.Modified})
+		if dir := volumeDirOf(info.Key); len(dir) > len(own.dir) {
+			nested[dir] = true
 		}
-		o.progress("listing", int64(len(all)), 0)
-		return nil
 	})
 	for _, one := range all {
 		if inNested(nested, one.key) || !own.add(one) {
@@ -65,6 +62,14 @@ func listOwn(ctx context.Context, o Options, name string) (*ownObjects, error) {
 		}
 	}
 	return own, err
+}
+
+// pager returns a listing that reports the progress of a step before each request.
+func (o Options) pager(step, prefix string, done func() int) *listing.Pager {
+	return &listing.Pager{Store: o.Store, Prefix: prefix, BeforeRequest: func() error {
+		o.progress(step, int64(done()), 0)
+		return nil
+	}}
 }
 
 // volumeDirOf returns a volume's key prefix if key is its owner object or in its state directory,

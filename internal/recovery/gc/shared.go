@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -50,58 +51,59 @@ type sharedObjects struct {
 func (s *sharedObjects) list(ctx context.Context, o Options, below string, outside bool) error {
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(readers)
-	var listed int64
-	err := objstore.EachPage(ctx, o.Store, below, func(page []objstore.Info) error {
-		for _, info := range page {
-			if r := s.add(info, outside); r != nil {
-				reads.Go(func() error { return r.read(ctx, o.Store) })
-			}
+	done := 0
+	for listed, err := range o.pager("reading references", below, func() int { return done }).Uploads(ctx) {
+		if err != nil {
+			return errors.Join(reads.Wait(), err)
 		}
-		listed += int64(len(page))
-		o.progress("reading references", listed, 0)
-		return nil
-	})
-	return errors.Join(reads.Wait(), err)
+		for _, r := range s.add(listed, outside) {
+			reads.Go(func() error { return r.read(ctx, o.Store) })
+		}
+		done += len(listed.Objects)
+	}
+	return reads.Wait()
 }
 
-// add records an object, and returns it if it is a reference.
-func (s *sharedObjects) add(info objstore.Info, outside bool) *reference {
-	group := sharekey.DirOf(info.Key)
-	if volume, ok := strings.CutPrefix(info.Key, share.MemberKey(group, "")+"/"); ok && info.Size > 0 && path.Base(volume)[0] != '.' {
-		if outside {
-			s.outsideMembers = append(s.outsideMembers, info.Key)
-		} else {
-			s.members[volume] = append(s.members[volume], info.Key)
+// add records the objects of a listed upload, and returns its references.
+func (s *sharedObjects) add(listed listing.Upload, outside bool) []*reference {
+	k, isShared := listed.Shared()
+	u := &upload{
+		stem: listed.Stem, partition: k.Partition, start: k.Start, outside: outside,
+		size: listed.Find(sharekey.Log).Size, pendingDeletion: listed.Has(sharekey.DeletionNotice),
+	}
+	exists := false
+	for _, o := range listed.Objects {
+		switch {
+		case !isShared, o.Kind == 0 && (k.Kind == sharekey.Claim || !newerVersionSuffix.MatchString(o.Suffix)):
+			s.addOther(o.Info, outside)
+			continue
+		case o.Kind == sharekey.Claim:
+			continue
+		case o.Kind == 0:
+			u.newerVersionKey = o.Key
+		case o.Kind == sharekey.Ref:
+			u.refs = append(u.refs, &reference{object: object{o.Key, o.Size, o.Modified}, id: o.RefID})
 		}
-		return nil
+		exists = true
 	}
-	k, known := sharekey.ParseKey(group, info.Key)
-	if known && k.Kind == sharekey.Claim {
-		return nil
+	if exists {
+		s.uploads = append(s.uploads, u)
 	}
-	stem := k.Folder.Upload(k.Upload)
-	if suffix, ofUpload := strings.CutPrefix(info.Key, string(stem)); !known && !(ofUpload && newerVersionSuffix.MatchString(suffix)) {
-		if !outside {
-			s.foreign = append(s.foreign, info.Key)
-		}
-		return nil
-	}
-	if n := len(s.uploads); n == 0 || s.uploads[n-1].stem != stem {
-		s.uploads = append(s.uploads, &upload{stem: stem, partition: k.Partition, start: k.Start, outside: outside})
-	}
-	u := s.uploads[len(s.uploads)-1]
+	return u.refs
+}
+
+// addOther records a member object or a foreign object.
+func (s *sharedObjects) addOther(o objstore.Info, outside bool) {
+	volume, isMember := strings.CutPrefix(o.Key, share.MemberKey(sharekey.DirOf(o.Key), "")+"/")
+	isMember = isMember && o.Size > 0 && path.Base(volume)[0] != '.'
 	switch {
-	case !known:
-		u.newerVersionKey = info.Key
-	case k.Kind == sharekey.Log:
-		u.size = info.Size
-	case k.Kind == sharekey.DeletionNotice:
-		u.pendingDeletion = true
-	case k.Kind == sharekey.Ref:
-		u.refs = append(u.refs, &reference{object: object{info.Key, info.Size, info.Modified}, id: k.RefID})
-		return u.refs[len(u.refs)-1]
+	case isMember && outside:
+		s.outsideMembers = append(s.outsideMembers, o.Key)
+	case isMember:
+		s.members[volume] = append(s.members[volume], o.Key)
+	case !outside:
+		s.foreign = append(s.foreign, o.Key)
 	}
-	return nil
 }
 
 // read finds out which volume has written the reference.

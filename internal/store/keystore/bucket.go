@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -98,14 +99,11 @@ func (list entries) lacksOwnKey() bool {
 func (b *bucket) list(ctx context.Context) (objects map[string]objstore.Info, names []string, err error) {
 	objects = map[string]objstore.Info{}
 	for _, dir := range b.dirs {
-		err := objstore.EachPage(ctx, b.store, dir, func(page []objstore.Info) error {
-			for _, o := range page {
-				if name := strings.TrimPrefix(o.Key, dir); IsRecipient(name) {
-					objects[o.Key] = o
-					names = append(names, name)
-				}
+		err := listing.Of(b.store, dir).Each(ctx, func(o objstore.Info) {
+			if name := strings.TrimPrefix(o.Key, dir); IsRecipient(name) {
+				objects[o.Key] = o
+				names = append(names, name)
 			}
-			return nil
 		})
 		if err != nil {
 			return nil, nil, fmt.Errorf("list %s: %w", dir, err)

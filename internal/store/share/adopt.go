@@ -5,11 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -59,10 +59,10 @@ func (g *Group) AdoptShifted(ctx context.Context, s sharekey.Stem, refID marker.
 	if err != nil {
 		return Adopted{}, err
 	}
-	if len(u.notices) > 0 {
+	if u.Has(sharekey.DeletionNotice) {
 		return Adopted{}, fmt.Errorf("%w: %s is being deleted", ErrNotAdoptable, s.Log())
 	}
-	if u.bad {
+	if u.Has(sharekey.Bad) {
 		return Adopted{}, fmt.Errorf("%w: %s is marked as damaged", ErrNotAdoptable, s.Log())
 	}
 	info, err := g.Store.Head(ctx, s.Log()) // must follow the listing; see the package comment
@@ -78,29 +78,29 @@ func (g *Group) AdoptShifted(ctx context.Context, s sharekey.Stem, refID marker.
 	if info.Archived {
 		return Adopted{}, fmt.Errorf("%w: %s is in an archive storage class", ErrNotAdoptable, s.Log())
 	}
-	return Adopted{Log: info, Sidecar: u.sidecar}, nil
+	return Adopted{Log: info, Sidecar: sidecarSize(u)}, nil
 }
 
 // listWith lists an upload's objects, and retries until the listing includes ref, which the caller
 // has written.
-func (g *Group) listWith(ctx context.Context, s sharekey.Stem, ref string) (*upload, error) {
+func (g *Group) listWith(ctx context.Context, s sharekey.Stem, ref string) (listing.Upload, error) {
 	begun := g.time()
 	for backoff := time.Second; ; backoff = min(2*backoff, 30*time.Second) {
 		c, err := g.list(ctx, string(s)+".")
 		if err != nil {
-			return nil, err
+			return listing.Upload{}, err
 		}
-		if u := c.of(s); slices.Contains(u.refs, ref) {
+		if u := c.of(s); hasKey(u, ref) {
 			return u, nil
 		}
 		if g.time().Sub(begun) >= g.wait() {
-			return nil, fmt.Errorf("%w: it does not include %s, which was written %v ago", objstore.ErrListing, ref, g.time().Sub(begun).Round(time.Second))
+			return listing.Upload{}, fmt.Errorf("%w: it does not include %s, which was written %v ago", objstore.ErrListing, ref, g.time().Sub(begun).Round(time.Second))
 		}
 		timer := time.NewTimer(backoff)
 		select {
 		case <-ctx.Done():
 			timer.Stop()
-			return nil, context.Cause(ctx)
+			return listing.Upload{}, context.Cause(ctx)
 		case <-timer.C:
 		}
 	}

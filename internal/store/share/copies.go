@@ -4,10 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"path"
 	"slices"
-	"strings"
 
 	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -19,6 +20,7 @@ type Copy struct {
 	Sidecar  int64 // size of the sidecar object in bytes; -1 if there is none
 	Bad      bool  // it is marked as damaged
 	Deleting bool  // a volume is about to delete it
+	refs     int
 }
 
 // Copies lists, with one request, the uploads in a folder that have the segment's object. The upload
@@ -29,41 +31,44 @@ func (g *Group) Copies(ctx context.Context, f sharekey.Folder) ([]Copy, error) {
 }
 
 // Listing is the content of a partition's folders.
-type Listing struct{ folders map[sharekey.Folder]*contents }
+type Listing struct{ folders map[sharekey.Folder][]Copy }
 
 // ListPartition lists all folders of a partition. key is their key prefix, without a trailing
 // slash.
 func (g *Group) ListPartition(ctx context.Context, key string) (Listing, error) {
-	l := Listing{map[sharekey.Folder]*contents{}}
-	return l, objstore.EachPage(ctx, g.Store, key+"/", func(page []objstore.Info) error {
-		for _, o := range page {
-			slash := strings.LastIndexByte(o.Key, '/')
-			f := sharekey.Folder(o.Key[:slash])
-			if l.folders[f] == nil {
-				l.folders[f] = &contents{}
-			}
-			l.folders[f].add(o.Key[:slash+1], o)
+	l := Listing{map[sharekey.Folder][]Copy{}}
+	for u, err := range listing.Below(g.Store, key).Uploads(ctx) {
+		if err != nil {
+			return l, err
 		}
-		return nil
-	})
+		f := sharekey.Folder(path.Dir(string(u.Stem)))
+		l.folders[f] = addCopy(l.folders[f], u)
+	}
+	return l, nil
 }
 
 // Copies is [Group.Copies] without a request.
-func (l Listing) Copies(f sharekey.Folder) []Copy {
-	if c := l.folders[f]; c != nil {
-		return c.copies()
-	}
-	return nil
-}
+func (l Listing) Copies(f sharekey.Folder) []Copy { return l.folders[f] }
 
 func (c contents) copies() (found []Copy) {
-	uploads := slices.Clone(c.uploads)
-	slices.SortStableFunc(uploads, func(a, b *upload) int { return cmp.Compare(len(b.refs), len(a.refs)) })
-	for _, u := range uploads {
-		if id, err := marker.ParseUploadID(u.stem.Name()); err == nil && u.log > 0 {
-			found = append(found, Copy{ID: id, Log: u.log, Sidecar: u.sidecar, Bad: u.bad, Deleting: len(u.notices) > 0})
-		}
+	for _, u := range c {
+		found = addCopy(found, u)
 	}
+	return found
+}
+
+// addCopy adds an upload to the sorted copies of its folder, if it has the segment's object.
+func addCopy(found []Copy, u listing.Upload) []Copy {
+	id, err := marker.ParseUploadID(u.Stem.Name())
+	size := u.Find(sharekey.Log).Size
+	if err != nil || size <= 0 {
+		return found
+	}
+	found = append(found, Copy{
+		ID: id, Log: size, Sidecar: sidecarSize(u),
+		Bad: u.Has(sharekey.Bad), Deleting: u.Has(sharekey.DeletionNotice), refs: len(u.All(sharekey.Ref)),
+	})
+	slices.SortStableFunc(found, func(a, b Copy) int { return cmp.Compare(b.refs, a.refs) })
 	return found
 }
 

@@ -2,11 +2,11 @@ package share
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -43,22 +43,14 @@ func (g *Group) Leave(ctx context.Context, dir string) (last bool, err error) {
 // it.
 func (g *Group) CleanUp(ctx context.Context, dir string) (left string, err error) {
 	var claims []string
-	errLeft := errors.New("something is left")
-	err = objstore.EachPage(ctx, g.Store, dir+"/", func(page []objstore.Info) error {
-		for _, o := range page {
-			if k, ok := sharekey.ParseKey(dir, o.Key); !ok || k.Kind != sharekey.Claim {
-				left = o.Key
-				return errLeft
-			}
-			claims = append(claims, o.Key)
+	for o, err := range listing.Below(g.Store, dir).Objects(ctx) {
+		if err != nil {
+			return "", err
 		}
-		return nil
-	})
-	switch {
-	case errors.Is(err, errLeft):
-		return left, nil
-	case err != nil:
-		return "", err
+		if k, ok := sharekey.ParseKey(dir, o.Key); !ok || k.Kind != sharekey.Claim {
+			return o.Key, nil
+		}
+		claims = append(claims, o.Key)
 	}
 	return "", g.delete(ctx, claims)
 }

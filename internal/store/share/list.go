@@ -4,32 +4,15 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
-// contents is the parsed listing of a folder or of a private upload.
-type contents struct {
-	uploads []*upload
-	claims  []claim
-}
-
-// upload describes the listed objects of one upload.
-type upload struct {
-	stem    sharekey.Stem
-	log     int64 // size in bytes; -1 if absent
-	sidecar int64
-	bad     bool      // it is marked as damaged
-	stored  time.Time // when the segment was written
-	objects []string  // all keys except references and deletion notices
-	refs    []string
-	notices []objstore.Info
-}
+// contents is the listing of a folder or of a private upload.
+type contents []listing.Upload
 
 type claim struct {
 	key      string
@@ -41,58 +24,55 @@ type claim struct {
 
 // list lists all keys under prefix, which is a folder and a slash, or a stem and a dot.
 func (g *Group) list(ctx context.Context, prefix string) (c contents, err error) {
-	dir := prefix[:strings.LastIndexByte(prefix, '/')+1]
-	err = objstore.EachPage(ctx, g.Store, prefix, func(page []objstore.Info) error {
-		for _, o := range page {
-			c.add(dir, o)
+	for u, err := range listing.Of(g.Store, prefix).Uploads(ctx) {
+		if err != nil {
+			return nil, err
 		}
-		return nil
-	})
-	if err != nil {
-		return contents{}, err
+		c = append(c, u)
 	}
 	return c, nil
 }
 
-func (c *contents) add(dir string, o objstore.Info) {
-	name, suffix, _ := strings.Cut(o.Key[len(dir):], ".")
-	if name+"." == sharekey.ClaimPrefix {
-		if n, err := strconv.ParseUint(suffix, 10, 64); err == nil {
-			c.claims = append(c.claims, claim{key: o.Key, number: n, modified: o.Modified, size: o.Size})
-		}
-		return
-	}
-	stem := sharekey.Stem(dir + name)
-	if len(c.uploads) == 0 || c.uploads[len(c.uploads)-1].stem != stem {
-		c.uploads = append(c.uploads, &upload{stem: stem, log: -1, sidecar: -1})
-	}
-	u := c.uploads[len(c.uploads)-1]
-	switch kind, _, _ := sharekey.ParseSuffix("." + suffix); kind {
-	case sharekey.Ref:
-		u.refs = append(u.refs, o.Key)
-		return
-	case sharekey.DeletionNotice:
-		u.notices = append(u.notices, o)
-		return
-	case sharekey.Log:
-		u.log = o.Size
-		u.stored = o.Modified
-	case sharekey.Bad:
-		u.bad = true
-	case sharekey.Sidecar:
-		u.sidecar = o.Size
-	}
-	u.objects = append(u.objects, o.Key)
-}
-
-// of returns the listed objects of an upload. The result is never nil.
-func (c contents) of(stem sharekey.Stem) *upload {
-	for _, u := range c.uploads {
-		if u.stem == stem {
+// of returns the listed objects of an upload, which may be none.
+func (c contents) of(stem sharekey.Stem) listing.Upload {
+	for _, u := range c {
+		if u.Stem == stem {
 			return u
 		}
 	}
-	return &upload{stem: stem, log: -1, sidecar: -1}
+	return listing.Upload{Stem: stem}
+}
+
+func (c contents) claims() (all []claim) {
+	for _, u := range c {
+		for _, o := range u.All(sharekey.Claim) {
+			all = append(all, claim{key: o.Key, number: sharekey.ClaimNumber(o.Key), modified: o.Modified, size: o.Size})
+		}
+	}
+	return all
+}
+
+// hasKey reports whether an upload was listed with the given key.
+func hasKey(u listing.Upload, key string) bool {
+	return slices.ContainsFunc(u.Objects, func(o listing.Object) bool { return o.Key == key })
+}
+
+// objectsOf returns the keys of an upload, except those of references and deletion notices.
+func objectsOf(u listing.Upload) (keys []string) {
+	for _, o := range u.Objects {
+		if o.Kind != sharekey.Ref && o.Kind != sharekey.DeletionNotice {
+			keys = append(keys, o.Key)
+		}
+	}
+	return keys
+}
+
+// sidecarSize returns the size of an upload's sidecar object, or -1 if there is none.
+func sidecarSize(u listing.Upload) int64 {
+	if !u.Has(sharekey.Sidecar) {
+		return -1
+	}
+	return u.Find(sharekey.Sidecar).Size
 }
 
 // best returns the adoptable upload with the most references, or 0 if there is none.
@@ -107,9 +87,11 @@ func (c contents) best(except []marker.UploadID) marker.UploadID {
 
 // lastClaim returns the claim with the highest number. Its key is empty if there is no claim.
 func (c contents) lastClaim() (last claim) {
-	if len(c.claims) > 0 {
-		last = slices.MaxFunc(c.claims, func(a, b claim) int { return cmp.Compare(a.number, b.number) })
+	if claims := c.claims(); len(claims) > 0 {
+		last = slices.MaxFunc(claims, func(a, b claim) int { return cmp.Compare(a.number, b.number) })
 	}
-	last.spent = slices.ContainsFunc(c.uploads, func(u *upload) bool { return u.bad && !u.stored.Before(last.modified) })
+	last.spent = slices.ContainsFunc(c, func(u listing.Upload) bool {
+		return u.Has(sharekey.Bad) && !u.Find(sharekey.Log).Modified.Before(last.modified)
+	})
 	return last
 }

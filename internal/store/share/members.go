@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -75,10 +76,7 @@ func (g *Group) Announce(ctx context.Context, dir string, partitions ...string) 
 
 // members lists the group's member objects, regardless of their age.
 func (g *Group) members(ctx context.Context, dir string) (all []objstore.Info, err error) {
-	err = objstore.EachPage(ctx, g.Store, path.Join(dir, membersDir)+"/", func(page []objstore.Info) error {
-		all = append(all, page...)
-		return nil
-	})
+	err = listing.Below(g.Store, path.Join(dir, membersDir)).Each(ctx, func(o objstore.Info) { all = append(all, o) })
 	return all, err
 }
 

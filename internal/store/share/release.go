@@ -8,7 +8,6 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // Release is the state of one attempt to remove a reference, and to delete the upload if no other
@@ -89,15 +88,15 @@ func (g *Group) dropRef(ctx context.Context, r *Release) error {
 	}
 	u := listed.of(r.Upload)
 	switch {
-	case slices.Contains(u.refs, r.Upload.Ref(r.RefID)): // the listing is stale, because it has our reference
+	case hasKey(u, r.Upload.Ref(r.RefID)): // the listing is stale, because it has our reference
 		r.next(nil, dropRef, g.wait(), g)
 		return nil
-	case len(u.refs) > 0:
+	case u.Has(sharekey.Ref):
 		return g.abort(ctx, r)
-	case len(u.objects) == 0 && len(u.notices) == 0:
+	case len(u.Objects) == 0:
 		r.at = done
 		return nil
-	case len(u.objects) == 0: // an earlier attempt deleted the objects at an unknown time
+	case len(objectsOf(u)) == 0: // an earlier attempt deleted the objects at an unknown time
 		r.collect(listed)
 		r.next(nil, cleanUp, g.wait(), g)
 		return nil
@@ -121,11 +120,11 @@ func (g *Group) confirm(ctx context.Context, r *Release) error {
 		return err
 	}
 	u := listed.of(r.Upload)
-	marked := slices.ContainsFunc(u.notices, func(o objstore.Info) bool { return o.Key == r.Upload.Notice(r.attempt) })
+	marked := hasKey(u, r.Upload.Notice(r.attempt))
 	switch {
-	case len(u.refs) > 0:
+	case u.Has(sharekey.Ref):
 		return g.abort(ctx, r)
-	case !marked && len(u.objects) > 0: // the listing is stale, because it lacks our notice
+	case !marked && len(objectsOf(u)) > 0: // the listing is stale, because it lacks our notice
 		r.due = g.time().Add(g.wait())
 		return nil
 	}
@@ -164,16 +163,16 @@ func (g *Group) delete(ctx context.Context, keys []string) error {
 func (r *Release) collect(listed contents) {
 	u := listed.of(r.Upload)
 	log := r.Upload.Log()
-	r.objects = append(slices.DeleteFunc(slices.Clone(u.objects), func(key string) bool { return key == log }), log)
+	r.objects = append(slices.DeleteFunc(objectsOf(u), func(key string) bool { return key == log }), log)
 	r.garbage = nil
 	var marked time.Time
-	for _, o := range u.notices {
+	for _, o := range u.All(sharekey.DeletionNotice) {
 		r.garbage = append(r.garbage, o.Key)
 		if o.Key == r.Upload.Notice(r.attempt) {
 			marked = o.Modified
 		}
 	}
-	for _, c := range listed.claims {
+	for _, c := range listed.claims() {
 		if c.modified.Before(marked) {
 			r.garbage = append(r.garbage, c.key)
 		}

@@ -342,7 +342,7 @@ func adoptListingFirst(g *Group, s sharekey.Stem, refID marker.RefID) error {
 		return errors.Join(ErrNotAdoptable, err)
 	}
 	c, err := g.list(ctx, string(s)+".")
-	if err == nil && len(c.of(s).notices) > 0 {
+	if err == nil && c.of(s).Has(sharekey.DeletionNotice) {
 		err = ErrNotAdoptable
 	}
 	return err

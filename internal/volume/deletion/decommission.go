@@ -12,6 +12,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -116,28 +117,28 @@ func (c *Collector) FinalKeys(ctx context.Context, v Drained) (keys []string, un
 	owner := storefmt.OwnerKey(v.Prefix, v.Name)
 	heartbeat := storefmt.HeartbeatKey(v.Prefix, v.Name, v.Epoch)
 	var backup []objstore.Info
-	errStop := errors.New("stop the listing")
-	err = objstore.EachPage(ctx, c.opt.Store, storefmt.JoinKey(v.Prefix, v.Name)+"/", func(page []objstore.Info) error {
-		for _, o := range page {
-			switch _, isManifest := slices.BinarySearch(manifests, o.Key); {
-			case isManifest, o.Key == owner, o.Key == heartbeat:
-			case strings.HasPrefix(o.Key, storefmt.HeartbeatPrefix(v.Prefix, v.Name)): // of an earlier mount or a lost disk
-				keys = append(keys, o.Key)
-			case v.isBackup(o.Key):
-				backup = append(backup, o)
-			case o.Key == storefmt.ClusterStateKey(v.Prefix, v.Name), strings.HasPrefix(o.Key, storefmt.ConfirmationKey(v.Prefix, v.Name, "")):
-				keys = append(keys, o.Key)
-			default:
-				unknown = o.Key
-				return errStop
-			}
+	for o, err := range listing.Below(c.opt.Store, storefmt.JoinKey(v.Prefix, v.Name)).Objects(ctx) {
+		switch _, isManifest := slices.BinarySearch(manifests, o.Key); {
+		case err != nil:
+			return nil, "", err
+		case isManifest, o.Key == owner, o.Key == heartbeat:
+		case strings.HasPrefix(o.Key, storefmt.HeartbeatPrefix(v.Prefix, v.Name)): // of an earlier mount or a lost disk
+			keys = append(keys, o.Key)
+		case v.isBackup(o.Key):
+			backup = append(backup, o)
+		case o.Key == storefmt.ClusterStateKey(v.Prefix, v.Name), strings.HasPrefix(o.Key, storefmt.ConfirmationKey(v.Prefix, v.Name, "")):
+			keys = append(keys, o.Key)
+		default:
+			unknown = o.Key
 		}
-		return nil
-	})
-	if err == nil {
+		if unknown != "" {
+			break
+		}
+	}
+	if unknown == "" {
 		unknown, err = c.leftInGroups(ctx, v)
 	}
-	if err != nil && !errors.Is(err, errStop) {
+	if err != nil {
 		return nil, "", err
 	}
 	own, other, err := c.backupKeys(ctx, v, backup)

@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/envelope"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -168,13 +169,10 @@ func (p *pass) adopt(ctx context.Context) error {
 	var missing []objstore.Info
 	prefix := p.opt.Prefix
 	name := p.opt.Volume.Identity().Name
-	err := objstore.EachPage(ctx, p.opt.Store, storefmt.FinalManifestPrefix(prefix, name), func(page []objstore.Info) error {
-		for _, o := range page {
-			if id, ok := storefmt.ParseFinalManifestKey(prefix, name, o.Key); ok && !known[id] {
-				missing = append(missing, o)
-			}
+	err := listing.Of(p.opt.Store, storefmt.FinalManifestPrefix(prefix, name)).Each(ctx, func(o objstore.Info) {
+		if id, ok := storefmt.ParseFinalManifestKey(prefix, name, o.Key); ok && !known[id] {
+			missing = append(missing, o)
 		}
-		return nil
 	})
 	if err == nil {
 		err = each(missing, func(o objstore.Info) error { return p.fetch(ctx, o) })

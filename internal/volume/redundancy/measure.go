@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/marker"
@@ -74,7 +75,7 @@ type upload struct {
 	start   uint64
 	aligned bool          // it has the same bytes as that segment
 	log     objstore.Info // zero while the upload is in flight
-	refs    []objstore.Info
+	refs    []listing.Object
 }
 
 // measure compares a window, which is not empty, with the store. volume is this volume's name. It
@@ -120,7 +121,7 @@ func measure(ctx context.Context, store objstore.Store, volume string, own windo
 	m.cause, other = diagnose(ours, misaligned)
 	switch {
 	case other:
-		m.outlier, err = referrer(ctx, store, newest.refs[0])
+		m.outlier, err = referrer(ctx, store, newest.refs[0].Info)
 	case m.cause == Replica:
 		m.outlier = volume
 	}
@@ -178,7 +179,6 @@ func (h *lastHead) head(ctx context.Context, key string) (objstore.Info, error) 
 
 // listUploads lists the uploads that begin within a segment of the window, in ascending order.
 func listUploads(ctx context.Context, store objstore.Store, own window) ([]upload, error) {
-	group := sharekey.DirOf(own[0].key)
 	dir := partitionPrefix(own[0].key)
 	after := dir + segment.FormatBaseOffset(own[0].Start)
 	last := dir + segment.FormatBaseOffset(own[len(own)-1].End)
@@ -186,36 +186,19 @@ func listUploads(ctx context.Context, store objstore.Store, own window) ([]uploa
 	for !strings.HasPrefix(last, prefix) {
 		prefix = prefix[:len(prefix)-1]
 	}
-	var (
-		uploads []upload
-		current sharekey.Stem
-	)
-	for {
-		page, err := objstore.NextPage(ctx, store, prefix, after)
+	var uploads []upload
+	list := listing.Pager{Store: store, Prefix: prefix, After: after, Before: last + "."} // '.' follows '-'
+	for u, err := range list.Uploads(ctx) {
 		if err != nil {
 			return nil, err
 		}
-		for _, o := range page.Objects {
-			after = o.Key
-			k, ok := sharekey.ParseKey(group, o.Key)
-			within, overlaps := own.at(k.Start)
-			if !ok || !overlaps || k.Kind != sharekey.Log && k.Kind != sharekey.Ref {
-				continue
-			}
-			if stem := k.Folder.Upload(k.Upload); stem != current {
-				current = stem
-				uploads = append(uploads, upload{within: within, start: k.Start, aligned: k.Start == within.Start && k.Digest == within.LogHash})
-			}
-			if u := &uploads[len(uploads)-1]; k.Kind == sharekey.Log {
-				u.log = o
-			} else {
-				u.refs = append(u.refs, o)
-			}
-		}
-		if !page.More || after[:min(len(after), len(last))] > last {
-			return uploads, nil
+		k, ok := u.Shared()
+		if within, overlaps := own.at(k.Start); ok && overlaps {
+			aligned := k.Start == within.Start && k.Digest == within.LogHash
+			uploads = append(uploads, upload{within, k.Start, aligned, u.Find(sharekey.Log).Info, u.All(sharekey.Ref)})
 		}
 	}
+	return uploads, nil
 }
 
 // sameLog reports whether an upload belongs to the same log as our upload that it overlaps.

@@ -9,6 +9,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -98,21 +99,18 @@ func (p *pass) relist(ctx context.Context, of part, lost []storefmt.KnownMarker)
 	first := of.reg.Stem(lost[0].Record)
 	last := of.reg.Stem(lost[len(lost)-1].Record)
 	dir := p.dirOf(of)
-	list := &listing{store: p.Store, dir: dir, after: first}
+	list := listing.Pager{Store: p.Store, Prefix: dir.name + "/", After: first, Before: last + prefixEnd}
 	want := make(map[marker.UploadID]marker.Marker, len(lost))
 	for _, n := range lost {
 		want[n.UploadID] = n.Record
 	}
 	uploads := len(want)
-	for {
-		u, ok, err := list.read(ctx)
+	for listed, err := range list.Uploads(ctx) {
 		if err != nil {
 			return nil, err
 		}
-		if !ok || u.Stem() > last {
-			break
-		}
-		if rec, ok := want[u.Record.UploadID]; ok && hasObjects(u, remote.Of(of.reg, rec).Objects()) {
+		u, ok := dir.parse(listed)
+		if rec, wanted := want[u.Record.UploadID]; ok && wanted && hasObjects(u, remote.Of(of.reg, rec).Objects()) {
 			delete(want, u.Record.UploadID)
 		}
 	}
@@ -140,6 +138,9 @@ func stillReferenced(now, lost []storefmt.KnownMarker) []storefmt.KnownMarker {
 // headObjects sends a HEAD for each object of a marker, and reports whether all exist with the
 // right size.
 func (p *pass) headObjects(ctx context.Context, of part, rec marker.Marker) (bool, error) {
+	if of.shared {
+		p.Shared.suspect(of.key)
+	}
 	for _, o := range remote.Of(of.reg, rec).Objects() {
 		info, err := p.Store.Head(ctx, o.Key)
 		if errors.Is(err, objstore.ErrNotFound) {

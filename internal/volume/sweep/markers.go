@@ -72,7 +72,7 @@ func markersAfter(v Volume, registry map[marker.Incarnation]storefmt.Registratio
 	slices.SortFunc(r.parts, func(a, b part) int { return cmp.Compare(a.key+"/", b.key+"/") })
 	for {
 		stem, ok := r.stem()
-		if !ok || stem > after {
+		if !ok || stem+prefixEnd > after {
 			return r
 		}
 		r.advance()

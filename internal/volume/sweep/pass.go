@@ -6,10 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path"
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -142,48 +145,54 @@ func (p *pass) exhausted() bool {
 	return p.Requests >= p.RequestBudget || len(p.orphans)+len(p.unreferenced) >= maxOrphans
 }
 
+// errBudget reports that work remains but the request budget is used up.
+var errBudget = errors.New("the request budget is used up")
+
 // directory compares one key directory.
 func (p *pass) directory(ctx context.Context, dir directory) error {
 	p.At = max(p.At, dir.name+"/")
-	list := &listing{store: p.Store, dir: dir, after: p.At, exhausted: p.exhausted, seen: p.countKey}
-	recs := markersAfter(p.Volume, p.registry, dir, p.At)
-	for {
-		u, ok, err := list.read(ctx)
-		if errors.Is(err, errBudget) && list.next.Name == "" && list.after > p.At {
-			p.At = list.after // there are no uploads up to here
+	list := listing.Below(p.Store, dir.name)
+	list.After = p.At
+	list.BeforeRequest = func() error {
+		if p.exhausted() {
+			return errBudget
 		}
+		return nil
+	}
+	recs := markersAfter(p.Volume, p.registry, dir, p.At)
+	for listed, err := range list.Uploads(ctx) {
 		if err != nil {
 			return err
 		}
-		stem := dir.name + prefixEnd
-		if ok {
-			stem = u.Stem()
-		}
-		if err := p.markersBefore(ctx, recs, stem); err != nil {
+		p.Objects += len(listed.Objects)
+		first := listed.Objects[0].Key
+		p.sawOwner = p.sawOwner || first == p.Owner
+		if err := p.markersBefore(ctx, recs, first); err != nil {
 			return err
 		}
+		u, ok := dir.parse(listed)
 		if !ok {
-			p.At = dir.name + prefixEnd
-			return nil
+			p.At = listed.Objects[len(listed.Objects)-1].Key
+			continue
 		}
-		if err := p.upload(ctx, recs, u, dir.shared); err != nil {
+		if err := p.upload(ctx, recs, u, listed, dir.shared); err != nil {
 			return err
 		}
-		p.At = stem + prefixEnd
+		p.At = u.Stem() + prefixEnd
 	}
+	if err := p.markersBefore(ctx, recs, dir.name+prefixEnd); err != nil {
+		return err
+	}
+	p.At = dir.name + prefixEnd
+	return nil
 }
 
-func (p *pass) countKey(key string) {
-	p.Objects++
-	p.sawOwner = p.sawOwner || key == p.Owner
-}
-
-// markersBefore consumes the markers that sort before stem, and notes that the listing lacks their
-// objects.
-func (p *pass) markersBefore(ctx context.Context, recs *markerIter, stem string) error {
+// markersBefore consumes the markers whose objects all sort before key, and notes that the listing
+// lacks those objects.
+func (p *pass) markersBefore(ctx context.Context, recs *markerIter, key string) error {
 	for {
 		next, ok := recs.stem()
-		if !ok || next >= stem {
+		if !ok || next+prefixEnd > key {
 			return nil
 		}
 		if err := p.noteAbsent(ctx, recs); err != nil {
@@ -195,13 +204,16 @@ func (p *pass) markersBefore(ctx context.Context, recs *markerIter, stem string)
 }
 
 // upload compares a listed upload with the markers that refer to it, if there are any.
-func (p *pass) upload(ctx context.Context, recs *markerIter, u storefmt.Upload, shared bool) error {
+func (p *pass) upload(ctx context.Context, recs *markerIter, u storefmt.Upload, listed listing.Upload, shared bool) error {
+	if shared && listed.Has(sharekey.Bad) {
+		p.Shared.suspect(path.Dir(u.Prefix))
+	}
 	if next, ok := recs.stem(); !ok || next != u.Stem() {
-		p.noteOrphan(u, shared)
+		p.noteOrphan(u, listed, shared)
 		return nil
 	}
 	if shared {
-		p.checkRefs(recs, u)
+		p.checkRefs(recs, listed.All(sharekey.Ref))
 	}
 	if !hasObjects(u, remote.Of(recs.current.reg, recs.named[0].Record).Objects()) {
 		if err := p.noteAbsent(ctx, recs); err != nil {

@@ -293,3 +293,24 @@ func TestTombstoneFails(t *testing.T) {
 		t.Errorf("%+v, %v", r, err)
 	}
 }
+
+// Other objects count as progress, but the markers that sort before them are still compared.
+func TestMissingObjectBeforeOtherObjects(t *testing.T) {
+	w := newWorld(t, 1, 1)
+	if err := w.store.Delete(t.Context(), w.key(w.named[w.incs[0]][0].Record)); err != nil {
+		t.Fatal(err)
+	}
+	for i := range 2 * objstore.PageSize {
+		w.put(fmt.Sprint("p/v/z/notes.", i), nil)
+	}
+	w.opt.RequestBudget = 1
+	var r Result
+	var missing int64
+	for !r.Complete {
+		r = w.run(r.At)
+		missing += r.Missing
+	}
+	if missing != 1 {
+		t.Errorf("%d segments are missing", missing)
+	}
+}

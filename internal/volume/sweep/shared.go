@@ -9,6 +9,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/marker"
@@ -23,6 +24,15 @@ type Shared struct {
 	Release func(sharekey.Stem)
 	// Clone is set for a volume that only has references in these groups. It deletes nothing there.
 	Clone bool
+	// Suspect, if set, receives the key prefix of a partition in which an upload is marked as damaged
+	// or an object may be missing. It can be called several times for one partition.
+	Suspect func(partition string)
+}
+
+func (s *Shared) suspect(partition string) {
+	if s.Suspect != nil {
+		s.Suspect(partition)
+	}
 }
 
 // missingRef is a marker of a shared object whose reference is not in the listing.
@@ -32,21 +42,12 @@ type missingRef struct {
 }
 
 // noteOrphan decides what to do with an upload that no marker of the volume refers to.
-func (p *pass) noteOrphan(u storefmt.Upload, shared bool) {
+func (p *pass) noteOrphan(u storefmt.Upload, listed listing.Upload, shared bool) {
 	member := p.Shared != nil && !p.Shared.Clone
-	if !p.DeleteOrphans || shared && !member {
+	if !p.DeleteOrphans || shared && !member || listed.Has(sharekey.Ref) {
 		return
 	}
-	marked := false
-	for _, suffix := range u.Suffixes {
-		switch kind, _, _ := sharekey.ParseSuffix(suffix); kind {
-		case sharekey.Ref:
-			return // the upload is still referenced
-		case sharekey.DeletionNotice:
-			marked = true
-		}
-	}
-	if shared || marked && member {
+	if shared || member && listed.Has(sharekey.DeletionNotice) {
 		p.unreferenced = append(p.unreferenced, u)
 	} else {
 		p.orphans = append(p.orphans, u)
@@ -56,18 +57,13 @@ func (p *pass) noteOrphan(u storefmt.Upload, shared bool) {
 // checkRefs adds a shared upload to the statistics, and notes those of its markers whose references
 // are missing. That happens if the volume was presumed lost and came back. Without its own
 // reference, a marker loses the object once all other references are released.
-func (p *pass) checkRefs(recs *markerIter, u storefmt.Upload) {
-	var refs []marker.RefID
-	for _, suffix := range u.Suffixes {
-		if kind, refID, _ := sharekey.ParseSuffix(suffix); kind == sharekey.Ref {
-			refs = append(refs, refID)
-		}
-	}
+func (p *pass) checkRefs(recs *markerIter, refs []listing.Object) {
 	for _, n := range recs.next() {
 		p.SharedBytes += n.Size
 		p.SharedPart += n.Size / int64(max(len(refs), 1))
 		inherited := p.registry[n.Incarnation].Apart // the reference belongs to the original volume
-		if !slices.Contains(refs, n.Hold) && !inherited && len(p.missingRefs) < maxOrphans {
+		listed := slices.ContainsFunc(refs, func(o listing.Object) bool { return o.RefID == n.Hold })
+		if !listed && !inherited && len(p.missingRefs) < maxOrphans {
 			p.missingRefs = append(p.missingRefs, missingRef{recs.current, n.Record})
 		}
 	}
