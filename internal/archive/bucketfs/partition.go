@@ -18,6 +18,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
@@ -212,7 +213,7 @@ func (s *segmentFile) sidecarFiles(ctx context.Context) (map[string]*entry, erro
 		switch {
 		case err == nil:
 			infos, _ = s.sidecars.LoadOrStore(s.id, listed)
-		case isOutage(err):
+		case objread.IsOutage(err):
 			return nil, s.wrap(err)
 		default:
 			s.unusable.Store(&err)

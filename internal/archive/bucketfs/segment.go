@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/objstore"
@@ -46,11 +47,6 @@ func (s *segmentFile) wrap(err error) error {
 	return fmt.Errorf("%s: offsets %d to %d: %w", s.path, s.Start, s.End, err)
 }
 
-// isOutage reports whether an error concerns the store rather than one object.
-func isOutage(err error) bool {
-	return objstore.Retryable(err) || errors.Is(err, context.Canceled)
-}
-
 // open returns the reader of an open segment. If all of the segment's copies fail, the reader tries
 // those that the current tree has for the same bytes.
 func (s *segmentFile) open(context.Context) (readFunc, error) {
@@ -59,7 +55,7 @@ func (s *segmentFile) open(context.Context) (readFunc, error) {
 	return func(ctx context.Context, p []byte, off int64) error {
 		c := current.Load()
 		err := c.read(ctx, p, off)
-		if err != nil && !isOutage(err) {
+		if err != nil && !objread.IsOutage(err) {
 			// If the lookup fails, the error of the read is the one to report.
 			if e, _ := s.bucket.find(ctx, path.Join(s.path, backing.SegmentName(s.Start))); e != nil && e.id == s.id && e.segment != c.of {
 				c = e.segment.copies()
@@ -95,7 +91,7 @@ func (c *copies) read(ctx context.Context, p []byte, off int64) (failure error) 
 	for try := range c.objects {
 		i := (first + try) % len(c.objects)
 		switch err := c.of.chunks.ReadAt(ctx, c.objects[i], p, off); {
-		case err != nil && isOutage(err):
+		case err != nil && objread.IsOutage(err):
 			return err
 		case err != nil:
 			failure = cmp.Or(failure, err)

@@ -2,15 +2,14 @@ package catalog
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // PathLog names a log that has no topic id, and is therefore identified by its volume and its path:
@@ -91,7 +90,7 @@ func (l *Log) ListSidecars(ctx context.Context, i int) (map[string]remote.Sideca
 	if at >= 0 && c.Registration.Shift == 0 { // a shift changes the files
 		infos, err := c.segment().ListSidecar(ctx, l.c.opt.Store, c.sidecars[at].size)
 		delete(infos, storefmt.ChecksumsSuffix)
-		if err == nil || objstore.Retryable(err) || errors.Is(err, context.Canceled) {
+		if err == nil || objread.IsOutage(err) {
 			return infos, err
 		}
 	}

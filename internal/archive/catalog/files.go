@@ -31,8 +31,8 @@ var (
 	// or reports a gap.
 	ErrUnusable = errors.New("no copy of the segment can be read")
 
-	errSidecar = errors.New("its index files cannot be read")
-	errDigest  = errors.New("the object does not match the checksum of its upload")
+	errSidecar = objread.Fault(errors.New("its index files cannot be read"))
+	errDigest  = objread.Fault(errors.New("the object does not match the checksum of its upload"))
 )
 
 // Files returns the small files of the partition's directory, by name: the topic id, the leader
@@ -199,7 +199,7 @@ func sidecarSuffixes() []string {
 func (l *Log) Read(ctx context.Context, s *Segment, use func(io.Reader) error) error {
 	for _, c := range s.Copies {
 		err := l.readCopy(ctx, c, use)
-		if !objread.IsObjectFault(err) && !errors.Is(err, errDigest) && !errors.Is(err, kafkalog.ErrCorrupt) {
+		if !objread.IsObjectFault(err) && !errors.Is(err, kafkalog.ErrCorrupt) {
 			return err
 		}
 		l.reject(c, err)

@@ -63,7 +63,7 @@ func (c *Catalog) readBackups(ctx context.Context, v *Volume, listed tailKeys) e
 		case errors.Is(err, tail.ErrNewer):
 			v.Findings = append(v.Findings, PartitionFinding(Unsupported, "", "%s cannot be used: %v", key, tail.ErrNewer))
 			continue
-		case errors.Is(err, tail.ErrCorrupt), objread.IsObjectFault(err):
+		case objread.IsObjectFault(err):
 			v.damagedIndex = PartitionFinding(BadObject, "", "the backup of volume %s cannot be used, so the newest records may be missing: %v", v.Name, err)
 			v.Findings = append(v.Findings, v.damagedIndex)
 			continue
@@ -134,7 +134,7 @@ func (b *backup) reload(ctx context.Context, s objstore.Store, stale *backupView
 		return nil
 	}
 	view, err := b.read(ctx, s, nil)
-	if objread.IsObjectFault(err) || errors.Is(err, tail.ErrCorrupt) || errors.Is(err, tail.ErrNewer) {
+	if objread.IsObjectFault(err) || errors.Is(err, tail.ErrNewer) {
 		return nil
 	}
 	if err == nil {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/objread"
-	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -113,7 +112,7 @@ func (r *tailReader) readPiece(ctx context.Context, p *part) error {
 		fallthrough
 	case errors.Is(err, objstore.ErrArchived):
 		r.log.rejectKey(p.pack(), fmt.Errorf("%s: %w", p.pack(), err))
-	case objread.IsObjectFault(err), errors.Is(err, tail.ErrCorrupt), errors.Is(err, kafkalog.ErrCorrupt):
+	case objread.IsObjectFault(err), errors.Is(err, kafkalog.ErrCorrupt):
 		r.log.rejectKey(p.name(), fmt.Errorf("%s: %w", p.pack(), err))
 	default:
 		return err

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // Topic is a topic of which the store has at least one partition. A topic that was deleted
@@ -87,7 +87,7 @@ func (c *Catalog) ClusterState(ctx context.Context, cluster string) (*clustersta
 		}
 	}
 	state, err := clusterstate.Load(ctx, c.opt.Store, c.opt.Prefix, names, cluster)
-	if errors.Is(err, clusterstate.ErrCorrupt) || errors.Is(err, clusterstate.ErrNewer) || errors.Is(err, objstore.ErrArchived) {
+	if objread.IsObjectFault(err) || errors.Is(err, clusterstate.ErrNewer) {
 		return nil, []Finding{PartitionFinding(BadObject, "", "no saved cluster state can be used: %v", err)}, nil
 	}
 	if state == nil {

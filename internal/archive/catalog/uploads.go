@@ -89,7 +89,7 @@ func (inv *inventory) rescueMarked(ctx context.Context) error {
 		})
 		if err == nil {
 			s.Copies = append(s.Copies, c)
-		} else if !objread.IsObjectFault(err) && !errors.Is(err, errDigest) {
+		} else if !objread.IsObjectFault(err) {
 			return err
 		}
 	}

@@ -301,7 +301,7 @@ func readManifest[M storefmt.Manifest | storefmt.VolumeManifest | storefmt.Final
 		return nil, nil, nil
 	case errors.Is(err, storefmt.ErrNewerManifest):
 		kind = Unsupported
-	case !errors.Is(err, storefmt.ErrManifest) && !objread.IsObjectFault(err):
+	case !objread.IsObjectFault(err):
 		return nil, nil, err
 	}
 	problem := PartitionFinding(kind, "", "%s cannot be used: %v", o.Key, err)

@@ -7,7 +7,9 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -55,7 +57,7 @@ func (s *stream) seek(ctx context.Context) (cursor, error) {
 		return at, nil
 	}
 	files, err := s.log.Sidecars(ctx, i)
-	if errors.Is(err, catalog.ErrUnusable) || isObjectError(err) {
+	if errors.Is(err, catalog.ErrUnusable) || objread.IsObjectFault(err) || errors.Is(err, remote.ErrNewerObject) {
 		return at, nil // reading the segment finds out which offsets are affected
 	} else if err != nil {
 		return cursor{}, err

@@ -20,7 +20,7 @@ import (
 var (
 	// errStopped ends a stream that has reached its end, or whose reader wants no more.
 	errStopped = errors.New("the stream has stopped")
-	errDamaged = errors.New("a batch is damaged")
+	errDamaged = objread.Fault(errors.New("a batch is damaged"))
 )
 
 // chunk is a run of whole, verified batches.
@@ -106,7 +106,7 @@ func (s *stream) deliver(c *chunk) error {
 func (s *stream) readSegments(ctx context.Context) error {
 	for {
 		bad, cause := s.readChain(ctx)
-		if !isObjectError(cause) {
+		if !objread.IsObjectFault(cause) {
 			return cause
 		}
 		failure := partitionErrorf("offsets %d to %d cannot be read: %w", max(s.next, bad.Start), bad.End, explain(cause))
@@ -133,12 +133,6 @@ func (s *stream) report(bad *catalog.Segment, cause error) {
 	}
 }
 
-// isObjectError reports whether an error concerns one copy of a segment, and not the whole store.
-func isObjectError(err error) bool {
-	return objread.IsObjectFault(err) || errors.Is(err, errDamaged) || errors.Is(err, remote.ErrNewerObject) ||
-		errors.As(err, new(tooLargeError))
-}
-
 func explain(err error) error {
 	if errors.Is(err, objstore.ErrNotFound) {
 		return fmt.Errorf("the segment was deleted during the read, as retention and compaction do: %w", err)
@@ -162,7 +156,7 @@ func (s *stream) readChain(ctx context.Context) (*catalog.Segment, error) {
 	failures := 0 // at the cursor's position
 	for err == nil && len(at.segments) > 0 {
 		before := at
-		if err = s.readFrom(ctx, &at); !isObjectError(err) {
+		if err = s.readFrom(ctx, &at); !objread.IsObjectFault(err) {
 			break
 		}
 		if len(at.segments) != len(before.segments) || at.position != before.position {
@@ -197,6 +191,9 @@ func (s *stream) readFrom(ctx context.Context, at *cursor) error {
 	for len(at.segments) > 0 {
 		b := ahead.next()
 		current := at.segments[0]
+		if errors.Is(b.err, remote.ErrNewerObject) { // another copy may have a known encoding
+			return objread.Fault(b.err)
+		}
 		if b.err != nil {
 			return b.err
 		}
@@ -243,7 +240,7 @@ func (s *stream) verify(c *chunk, at *cursor) (used int64, err error) {
 	case int64(len(c.data)) == left || s.declaredSize(rest) > left-used:
 		err = fmt.Errorf("%w: the segment ends inside the batch at byte %d", errDamaged, at.position+used)
 	case s.declaredSize(rest) > int64(s.job.MaxBatchSize):
-		err = tooLargeError{s.job.MaxBatchSize}
+		err = objread.Fault(tooLargeError{s.job.MaxBatchSize}) // its size field may be damaged
 	case n == 1 || n > 1 && c.batches[n-1].Base != c.batches[n-2].Last+1:
 		// No CRC covers a base offset. The last batch waits until the next one confirms their order.
 		used = c.batches[n-1].Position

@@ -9,13 +9,14 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/format/envelope"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 )
 
 var (
 	// ErrCorrupt reports a stored state that is damaged.
-	ErrCorrupt = errors.New("corrupt or truncated cluster state")
+	ErrCorrupt = objread.Fault(errors.New("corrupt or truncated cluster state"))
 	// ErrNewer reports a stored state in a format version that this version does not know.
 	ErrNewer = errors.New("the cluster state was written by a later version of tierfs; upgrade tierfs to read it")
 )
@@ -75,7 +76,7 @@ func Load(ctx context.Context, store objstore.Store, prefix string, volumes []st
 	_ = g.Wait() // the errors are in errs
 	for i, s := range read {
 		switch err := errs[i]; {
-		case errors.Is(err, ErrCorrupt), errors.Is(err, ErrNewer), errors.Is(err, objstore.ErrArchived):
+		case objread.IsObjectFault(err), errors.Is(err, ErrNewer):
 			unusable = append(unusable, err)
 		case err != nil:
 			return nil, err

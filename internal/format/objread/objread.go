@@ -1,5 +1,5 @@
 // Package objread reads objects of a store, or parts of them, into memory. The caller limits their
-// size.
+// size. The package also classifies the errors of all reads from a store.
 package objread
 
 import (

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/envelope"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -146,7 +147,7 @@ func VolumeManifestKey(prefix, volume string) string {
 }
 
 // ErrManifest reports a corrupt or truncated manifest.
-var ErrManifest = errors.New("corrupt or truncated manifest")
+var ErrManifest = objread.Fault(errors.New("corrupt or truncated manifest"))
 
 // ErrNewerManifest reports a manifest in a format version that this version of tierfs does not
 // know.

@@ -14,11 +14,12 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/codec"
+	"github.com/tierfs/tierfs/internal/format/objread"
 )
 
 var (
 	// ErrCorrupt reports an index or a piece that is damaged or truncated.
-	ErrCorrupt = errors.New("corrupt or truncated tail")
+	ErrCorrupt = objread.Fault(errors.New("corrupt or truncated tail"))
 	// ErrNewer reports an index in a format version that this version of tierfs does not know.
 	ErrNewer = errors.New("the tail index was written by a later version of tierfs")
 )

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/store/listing"
@@ -143,7 +144,7 @@ func (r *round) readPeer(ctx context.Context, at tail.Location, p *peer, again b
 		*p = peer{}
 		return err
 	}
-	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, tail.ErrCorrupt) || errors.Is(err, tail.ErrNewer) {
+	if objread.IsObjectFault(err) || errors.Is(err, tail.ErrNewer) {
 		*p = peer{info: info}
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/objstore"
@@ -50,7 +51,7 @@ func (b *Backup) load(ctx context.Context, id Identity) (*state, error) {
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
 		return s, nil
-	case errors.Is(err, tail.ErrCorrupt), errors.Is(err, objstore.ErrArchived):
+	case objread.IsObjectFault(err):
 		b.opt.Log.Warn("the stored tail index is unusable; all tails are uploaded again", "err", err)
 		return s, nil
 	case errors.Is(err, tail.ErrNewer):

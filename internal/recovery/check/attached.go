@@ -10,12 +10,12 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // Neither the key nor the metadata of an object says that a volume has it attached. A marker or a
@@ -90,8 +90,7 @@ func (r *repairer) searchManifests(dir string, inc marker.Incarnation) (reg stor
 		switch m, err := storefmt.ReadManifest[storefmt.Manifest](r.ctx, r.Store, o); {
 		case err == nil:
 			reg = m.Registry[inc.String()]
-		case errors.Is(err, objstore.ErrNotFound), errors.Is(err, objstore.ErrRange):
-		case !errors.Is(err, storefmt.ErrManifest) && !errors.Is(err, storefmt.ErrNewerManifest):
+		case !objread.IsObjectFault(err) && !errors.Is(err, storefmt.ErrNewerManifest):
 			return reg, err
 		}
 		if reg.Prefix != "" {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/internal/store/listing"
@@ -60,7 +61,7 @@ func (c *checker) checkBackup(ctx context.Context, at tail.Location) error {
 	case errors.Is(err, tail.ErrNewer):
 		d.foundf(BadBackup, backupPath, "use that version of tierfs", "the backup cannot be checked: %v", err)
 		return nil
-	case errors.Is(err, tail.ErrCorrupt), errors.Is(err, objstore.ErrArchived):
+	case objread.IsObjectFault(err):
 		d.foundf(BadBackup, backupPath, backupRemedy, "the backup's index is unusable: %v", err)
 		return nil
 	case err != nil:
@@ -172,7 +173,7 @@ func (c *checker) checkPack(ctx context.Context, at tail.Location, x *tail.Index
 		return "is not in the store", nil
 	case errors.Is(err, objstore.ErrArchived):
 		return "is in an archive storage class and cannot be read", nil
-	case errors.Is(err, tail.ErrCorrupt), errors.Is(err, objstore.ErrChecksum):
+	case objread.IsObjectFault(err):
 		return "does not match its checksums", nil
 	}
 	return "", fmt.Errorf("check %s: %w", key, err)

@@ -14,10 +14,10 @@ import (
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/broker/iggylog"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -112,7 +112,7 @@ func (r *repairer) openSegment(ctx context.Context, dir int, name string, localS
 	stored := remote.Of(partition, rec)
 	body, err := stored.Reader(r.Store).GetRange(ctx, 0, rec.Size)
 	switch {
-	case errors.Is(err, objstore.ErrNotFound), errors.Is(err, objstore.ErrArchived), errors.Is(err, remote.ErrCorrupt):
+	case objread.IsObjectFault(err):
 		return nil, 0, nil
 	case err != nil:
 		return nil, 0, fmt.Errorf("read %s: %w", stored.Key(), err)

@@ -14,12 +14,12 @@ import (
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/broker/iggylog"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -96,7 +96,7 @@ func (r *repairer) uploadedSidecars(partition storefmt.Registration, rec marker.
 			continue
 		}
 		content, err := remote.Of(partition, rec).ReadSidecar(r.ctx, r.c.Store, suffix, o.Size)
-		if errors.Is(err, objstore.ErrArchived) || errors.Is(err, remote.ErrCorrupt) {
+		if objread.IsObjectFault(err) {
 			continue
 		}
 		if err != nil {

@@ -82,7 +82,7 @@ func (e *earlier) wrote(r *reference, current string) bool {
 func (e *earlier) narrow(ctx context.Context, s *survey) error {
 	own := s.own
 	current, err := storefmt.ReadManifest[storefmt.VolumeManifest](ctx, s.Store, objstore.Info{Key: storefmt.VolumeManifestKey("", own.dir)})
-	if unlessUnreadable(err) != nil && !errors.Is(err, storefmt.ErrManifest) && !errors.Is(err, storefmt.ErrNewerManifest) {
+	if unlessUnreadable(err) != nil && !errors.Is(err, storefmt.ErrNewerManifest) {
 		return err
 	}
 	if err != nil || !s.volume.ManifestTime().After(e.until) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -185,17 +186,10 @@ func (p *Policy) Wait(ctx context.Context, r Request, do func(context.Context) e
 
 // IsFinal reports whether an error in reading an object is permanent, so that waiting cannot help.
 // All other errors may be transient: an outage, invalid credentials, a bucket or endpoint that does
-// not match the settings, or an unrecognized response.
+// not match the settings, an unrecognized response, or damaged bytes that were fetched only once.
 func IsFinal(err error) bool {
-	for _, e := range []error{
-		objstore.ErrNotFound, objstore.ErrArchived, objstore.ErrRange, objstore.ErrUnsupported,
-		chunkcache.ErrBadObject, chunkcache.ErrRange, chunkcache.ErrClosed,
-	} {
-		if errors.Is(err, e) {
-			return true
-		}
-	}
-	return false
+	return objread.IsUnreadable(err) || errors.Is(err, objstore.ErrUnsupported) ||
+		errors.Is(err, chunkcache.ErrBadObject) || errors.Is(err, chunkcache.ErrRange) || errors.Is(err, chunkcache.ErrClosed)
 }
 
 // timeout returns how long a read may wait if no shorter limit applies.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/objstore"
@@ -21,7 +22,7 @@ func (c *Collector) backupKeys(ctx context.Context, v Drained, listed []objstore
 		switch x, err := at.ReadIndex(ctx, c.opt.Store, o.Size); {
 		case err == nil && x.Volume == v.ID, errors.Is(err, objstore.ErrNotFound):
 			keys = append(keys, o.Key)
-		case err == nil, errors.Is(err, tail.ErrCorrupt), errors.Is(err, tail.ErrNewer), errors.Is(err, objstore.ErrArchived):
+		case err == nil, objread.IsObjectFault(err), errors.Is(err, tail.ErrNewer):
 			foreign[at] = true
 			other = o.Key
 		default:

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/layout"
@@ -36,7 +37,7 @@ func (m *Manager) protectBackup(ctx context.Context, owner storefmt.Owner) error
 		}
 		switch x, err := at.ReadIndex(ctx, m.opt.Store, o.Size); {
 		case errors.Is(err, objstore.ErrNotFound):
-		case errors.Is(err, tail.ErrCorrupt), errors.Is(err, tail.ErrNewer), errors.Is(err, objstore.ErrArchived):
+		case objread.IsObjectFault(err), errors.Is(err, tail.ErrNewer):
 			other = "an unknown cluster"
 		case err != nil:
 			return err

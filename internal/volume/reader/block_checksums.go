@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -20,7 +21,7 @@ func (r *Reader) blockChecksums(ctx context.Context, rec marker.Marker, label st
 		return nil, err
 	}
 	checksums, err := r.remoteCache(label).BlockChecksums(ctx, stored)
-	if !IsUploadFault(err) {
+	if !objread.IsObjectFault(err) {
 		return checksums, err
 	}
 	key := stored.Key()

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
@@ -75,10 +75,10 @@ func (r *Reader) withAnyCopy(ctx context.Context, f File, rec marker.Marker, wai
 		err := read(now.from)
 		// The read policy repeats a recent failure without a request, so the same error is not a
 		// new fault.
-		if err == nil || !IsUploadFault(err) || now.cause != nil && errors.Is(err, now.cause) {
+		if err == nil || !objread.IsObjectFault(err) || now.cause != nil && errors.Is(err, now.cause) {
 			return err
 		}
-		f.Suspect(rec, now.from, HasBadBytes(err))
+		f.Suspect(rec, now.from, objread.IsDamaged(err))
 		tried = append(tried, now.from.UploadID)
 		next, ok := r.nextCopy(ctx, waiting, rec, tried)
 		if !ok {
@@ -89,21 +89,6 @@ func (r *Reader) withAnyCopy(ctx context.Context, f File, rec marker.Marker, wai
 		f.State().fallback.Store(&fallback{of: rec, from: next})
 		f.State().Cold.Forget()
 	}
-}
-
-// ErrDigest means that a downloaded object does not have the digest that its marker records.
-var ErrDigest = errors.New("does not match the digest in its marker")
-
-// HasBadBytes reports whether a read failed because the bytes from the store failed verification.
-func HasBadBytes(err error) bool {
-	return errors.Is(err, chunkcache.ErrBadObject) || errors.Is(err, ErrDigest) || errors.Is(err, remote.ErrCorrupt)
-}
-
-// IsUploadFault reports whether a read failed because of its upload, while the store is reachable.
-// Unlike objread.IsObjectFault, it ignores a checksum error that the store itself reports, because
-// the read policy retries after that error.
-func IsUploadFault(err error) bool {
-	return HasBadBytes(err) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrArchived) || errors.Is(err, objstore.ErrRange)
 }
 
 // nextCopy returns the best upload of a segment that is not in tried. An upload that is marked as

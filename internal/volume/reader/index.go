@@ -8,6 +8,7 @@ import (
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -31,7 +32,7 @@ func (r *Reader) Boundaries(ctx context.Context, rec marker.Marker, b Sidecars, 
 		return nil, err
 	}
 	raw, err := r.remoteCache(r.opt.TopicOf(b.Dir)).Index(ctx, stored)
-	if err != nil && !IsUploadFault(err) {
+	if err != nil && !objread.IsObjectFault(err) {
 		return nil, err
 	}
 	var starts []int64

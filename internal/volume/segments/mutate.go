@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
-	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -212,7 +212,7 @@ func (tr *Transfers) rehydrateForWrite(ctx context.Context, f *File) error {
 		if err == nil {
 			tr.metrics.Rehydrated()
 		}
-		if _, isStoreErr := errors.AsType[*storeError](err); !isStoreErr || coldread.IsFinal(err) || reader.HasBadBytes(err) {
+		if _, isStoreErr := errors.AsType[*storeError](err); !isStoreErr || coldread.IsFinal(err) || objread.IsDamaged(err) {
 			return err
 		}
 		tr.log.Warn("a write to a remote segment is waiting for the store", "segment", name, "err", err)

@@ -13,9 +13,9 @@ import (
 	"github.com/tierfs/tierfs/internal/base/reserve"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
-	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -186,7 +186,7 @@ func (tr *Transfers) downloadUpload(ctx context.Context, w *rehydration, from ma
 		return err
 	}
 	if !stored.HasDigest(tr.store, hash.Sum128().Bytes()) {
-		return fmt.Errorf("object %s %w", stored.Key(), reader.ErrDigest)
+		return fmt.Errorf("object %s %w", stored.Key(), objread.ErrDigest)
 	}
 	if err := served.Flush(); err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/volume/deletion"
@@ -185,7 +186,7 @@ func (r *Repairer) examinePrivate(ctx context.Context, f *File, rec marker.Marke
 		return false, err
 	}
 	intact, err := remote.Of(partition, rec).Verify(ctx, r.store)
-	if reader.IsUploadFault(err) {
+	if objread.IsObjectFault(err) {
 		return false, nil
 	}
 	if intact {
