@@ -1,11 +1,11 @@
 package bucketfs
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -55,7 +55,7 @@ func (s *segmentFile) open(context.Context) (readFunc, error) {
 	return func(ctx context.Context, p []byte, off int64) error {
 		c := current.Load()
 		err := c.read(ctx, p, off)
-		if err != nil && !objread.IsOutage(err) {
+		if objread.IsObjectFault(err) {
 			// If the lookup fails, the error of the read is the one to report.
 			if e, _ := s.bucket.find(ctx, path.Join(s.path, backing.SegmentName(s.Start))); e != nil && e.id == s.id && e.segment != c.of {
 				c = e.segment.copies()
@@ -72,36 +72,38 @@ func (s *segmentFile) open(context.Context) (readFunc, error) {
 
 // copies are the uploads from which an open segment is read.
 type copies struct {
-	of        *segmentFile
-	objects   []chunkcache.Object
-	preferred atomic.Int64 // the index of the object that was last read successfully
+	of    *segmentFile
+	order atomic.Pointer[[]chunkcache.Object] // begins with the one that was last read successfully
 }
 
 func (s *segmentFile) copies() *copies {
-	c := &copies{of: s}
+	var objects []chunkcache.Object
 	for _, one := range s.Copies {
-		c.objects = append(c.objects, s.object(one.Stored()))
+		objects = append(objects, s.object(one.Stored()))
 	}
+	c := &copies{of: s}
+	c.order.Store(&objects)
 	return c
 }
 
 // read tries each copy once, and returns the first error if all fail.
-func (c *copies) read(ctx context.Context, p []byte, off int64) (failure error) {
-	first := int(c.preferred.Load())
-	for try := range c.objects {
-		i := (first + try) % len(c.objects)
-		switch err := c.of.chunks.ReadAt(ctx, c.objects[i], p, off); {
-		case err != nil && objread.IsOutage(err):
-			return err
-		case err != nil:
-			failure = cmp.Or(failure, err)
-			continue
-		case failure != nil && c.preferred.Swap(int64(i)) != int64(i):
-			c.of.Log.Warn("reading another copy of a segment", "err", c.of.wrap(failure))
+func (c *copies) read(ctx context.Context, p []byte, off int64) error {
+	order := *c.order.Load()
+	var faults []error
+	err := remote.TryEach(order, func(o chunkcache.Object) error {
+		err := c.of.chunks.ReadAt(ctx, o, p, off)
+		if err != nil && !objread.IsOutage(err) { // another copy may need another key or permission
+			return objread.Fault(err)
 		}
-		return nil
+		return err
+	}, func(_ chunkcache.Object, fault error) { faults = append(faults, fault) })
+	if n := len(faults); err == nil && n > 0 {
+		rotated := slices.Concat(order[n:], order[:n])
+		if previous := *c.order.Swap(&rotated); previous[0].Key != rotated[0].Key {
+			c.of.Log.Warn("reading another copy of a segment", "err", c.of.wrap(faults[0]))
+		}
 	}
-	return failure
+	return err
 }
 
 // object describes an upload of the segment for the chunk cache, including how to verify it.

@@ -111,7 +111,7 @@ func (l *Log) Sidecars(ctx context.Context, i int) (map[string][]byte, error) {
 // storedSidecars returns the served index files of the first copy that has them.
 func (l *Log) storedSidecars(ctx context.Context, s *Segment) (map[string][]byte, error) {
 	files, c, err := l.uploadedSidecars(ctx, s)
-	if c == nil || err != nil {
+	if err != nil {
 		return nil, err
 	}
 	if files, err = c.segment().ServedSidecars(files); err != nil {
@@ -121,16 +121,13 @@ func (l *Log) storedSidecars(ctx context.Context, s *Segment) (map[string][]byte
 }
 
 // uploadedSidecars returns the first copy that has index files, and the files as they are stored.
-func (l *Log) uploadedSidecars(ctx context.Context, s *Segment) (map[string][]byte, *Copy, error) {
-	var first error
-	for _, c := range s.Copies {
-		files, err := l.readSidecars(ctx, c)
-		if !errors.Is(err, errSidecar) {
-			return files, c, err
-		}
-		first = cmp.Or(first, err)
-	}
-	return nil, nil, first
+func (l *Log) uploadedSidecars(ctx context.Context, s *Segment) (files map[string][]byte, from *Copy, err error) {
+	err = remote.TryEach(s.Copies, func(c *Copy) (err error) {
+		from = c
+		files, err = l.readSidecars(ctx, c)
+		return err
+	}, nil)
+	return files, from, err
 }
 
 // readSidecars reads the index files of one copy. It fails with errSidecar if they are incomplete.
@@ -197,14 +194,11 @@ func sidecarSuffixes() []string {
 // Read passes the served bytes of a segment to use, from the first intact copy. use may be called again for
 // the next copy. Read fails with ErrUnusable if no copy is intact.
 func (l *Log) Read(ctx context.Context, s *Segment, use func(io.Reader) error) error {
-	for _, c := range s.Copies {
-		err := l.readCopy(ctx, c, use)
-		if !objread.IsObjectFault(err) && !errors.Is(err, kafkalog.ErrCorrupt) {
-			return err
-		}
-		l.reject(c, err)
+	err := remote.TryEach(s.Copies, func(c *Copy) error { return l.readCopy(ctx, c, use) }, l.reject)
+	if objread.IsObjectFault(err) {
+		return fmt.Errorf("offsets %d to %d: %w", s.Start, s.End, ErrUnusable)
 	}
-	return fmt.Errorf("offsets %d to %d: %w", s.Start, s.End, ErrUnusable)
+	return err
 }
 
 func (l *Log) readCopy(ctx context.Context, c *Copy, use func(io.Reader) error) error {
@@ -214,7 +208,11 @@ func (l *Log) readCopy(ctx context.Context, c *Copy, use func(io.Reader) error) 
 	}
 	defer body.Close() // the digest says whether all was read
 	sum := xxh3.New()
-	if err := use(c.segment().Served(io.TeeReader(body, sum))); err != nil {
+	err = use(c.segment().Served(io.TeeReader(body, sum)))
+	if errors.Is(err, kafkalog.ErrCorrupt) {
+		return objread.Fault(err)
+	}
+	if err != nil {
 		return err
 	}
 	if !c.segment().HasDigest(l.c.opt.Store, sum.Sum128().Bytes()) {

@@ -153,34 +153,38 @@ type cursor struct {
 // unreadable. It returns the segment at which it failed.
 func (s *stream) readChain(ctx context.Context) (*catalog.Segment, error) {
 	at, err := s.seek(ctx)
+	if err != nil || len(at.segments) == 0 {
+		return nil, err
+	}
+	var bad *catalog.Segment
 	failures := 0 // at the cursor's position
-	for err == nil && len(at.segments) > 0 {
+	err = remote.TryCopies(func() error {
 		before := at
-		if err = s.readFrom(ctx, &at); !objread.IsObjectFault(err) {
-			break
-		}
+		err := s.readFrom(ctx, &at)
 		if len(at.segments) != len(before.segments) || at.position != before.position {
 			failures = 0
 		}
-		current := at.segments[0]
-		err = fmt.Errorf("%s: %w", current.Copies[at.copy].Key(), err)
-		if at.indexed && errors.Is(err, errDamaged) {
+		if objread.IsObjectFault(err) {
+			return fmt.Errorf("%s: %w", at.segments[0].Copies[at.copy].Key(), err)
+		}
+		return err
+	}, func(fault error) bool {
+		if at.indexed && errors.Is(fault, errDamaged) { // the index may be wrong instead
 			at.position = 0
 			at.indexed = false
 			failures = 0
-			err = nil
-		} else {
-			failures++
-			if failures < len(current.Copies) {
-				s.report(current, err)
-				at.copy = (at.copy + 1) % len(current.Copies)
-				err = nil
-			} else {
-				return current, err
-			}
+			return true
 		}
-	}
-	return nil, err
+		bad = at.segments[0]
+		failures++
+		if failures == len(bad.Copies) {
+			return false
+		}
+		s.report(bad, fault)
+		at.copy = (at.copy + 1) % len(bad.Copies)
+		return true
+	})
+	return bad, err
 }
 
 // readFrom delivers the batches from a cursor on, and advances the cursor.

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -87,12 +89,11 @@ func (r Recovery) read(ctx context.Context, c *catalog.Catalog, sample Sample) (
 	default:
 		return false, fmt.Errorf("%s: a recovery would not find the evicted offsets %d to %d: %v", sample.Path, sample.Start, sample.End, losses)
 	}
-	for _, stored := range log.Segments[i].Copies {
-		if err = r.decodeBatch(ctx, log, stored); err == nil {
-			return true, nil
-		}
+	err = remote.TryEach(log.Segments[i].Copies, func(stored *catalog.Copy) error { return r.decodeBatch(ctx, log, stored) }, nil)
+	if err != nil {
+		return false, fmt.Errorf("%s: the segment with the base offset %d: %w", sample.Path, log.Segments[i].Start, err)
 	}
-	return false, fmt.Errorf("%s: the segment with the base offset %d: %w", sample.Path, log.Segments[i].Start, err)
+	return true, nil
 }
 
 // logOf returns a log that has the sample, and possibly none of the earlier segments.
@@ -124,14 +125,14 @@ func (r Recovery) decodeBatch(ctx context.Context, log *catalog.Log, stored *cat
 		covered, err := segment.Check(data, r.Format, rec.Start, rec.End)
 		switch {
 		case err != nil:
-			return fmt.Errorf("%s: %w", stored.Key(), err)
+			return fmt.Errorf("%s: %w", stored.Key(), objread.Fault(err))
 		case covered > 0:
 			return nil
 		case n >= rec.Size:
-			return fmt.Errorf("%s: %w", stored.Key(), segment.ErrTorn)
+			return fmt.Errorf("%s: %w", stored.Key(), objread.Fault(segment.ErrTorn))
 		}
 	}
-	return fmt.Errorf("%w: the first batch of %s is too large", ErrNotChecked, stored.Key())
+	return fmt.Errorf("%w: the first batch of %s is too large", objread.Fault(ErrNotChecked), stored.Key())
 }
 
 // limitedStore fails the reads beyond maxRecoveryRequests.

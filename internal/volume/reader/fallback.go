@@ -71,24 +71,24 @@ func (r *Reader) WithAnyCopy(ctx context.Context, f File, rec marker.Marker, rea
 func (r *Reader) withAnyCopy(ctx context.Context, f File, rec marker.Marker, waiting waitingRead, read func(from marker.Marker) error) error {
 	now := f.State().currentCopy(rec)
 	var tried []marker.UploadID
-	for {
-		err := read(now.from)
+	return remote.TryCopies(func() error { return read(now.from) }, func(fault error) bool {
 		// The read policy repeats a recent failure without a request, so the same error is not a
 		// new fault.
-		if err == nil || !objread.IsObjectFault(err) || now.cause != nil && errors.Is(err, now.cause) {
-			return err
+		if now.cause != nil && errors.Is(fault, now.cause) {
+			return false
 		}
-		f.Suspect(rec, now.from, objread.IsDamaged(err))
+		f.Suspect(rec, now.from, objread.IsDamaged(fault))
 		tried = append(tried, now.from.UploadID)
 		next, ok := r.nextCopy(ctx, waiting, rec, tried)
 		if !ok {
-			f.State().fallback.Store(&fallback{of: rec, from: now.from, cause: err})
-			return err
+			f.State().fallback.Store(&fallback{of: rec, from: now.from, cause: fault})
+			return false
 		}
 		now = fallback{of: rec, from: next}
 		f.State().fallback.Store(&fallback{of: rec, from: next})
 		f.State().Cold.Forget()
-	}
+		return true
+	})
 }
 
 // nextCopy returns the best upload of a segment that is not in tried. An upload that is marked as
