@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -62,11 +63,15 @@ func (m *storeMonitor) end(err error, now time.Time) {
 	m.running--
 	m.ended = now
 	m.mu.Unlock()
-	for _, response := range []error{nil, ErrBadObject, objstore.ErrNotFound, objstore.ErrArchived, objstore.ErrRange} {
-		if errors.Is(err, response) {
-			m.received(now)
-		}
+	if err == nil || isObjectFault(err) {
+		m.received(now)
 	}
+}
+
+// isObjectFault reports whether an error concerns only one object.
+func isObjectFault(err error) bool {
+	faults := []error{ErrBadObject, ErrRange, objstore.ErrNotFound, objstore.ErrArchived, objstore.ErrRange}
+	return slices.ContainsFunc(faults, func(target error) bool { return errors.Is(err, target) })
 }
 
 // received records that the store has delivered data.

@@ -5,13 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
-
-	"github.com/tierfs/tierfs/objstore"
 )
 
 const (
@@ -70,8 +67,7 @@ type warmer struct {
 
 // skips reports whether err concerns only one object, and if so records it.
 func (w *warmer) skips(o Object, err error) bool {
-	ofObject := []error{ErrBadObject, ErrRange, objstore.ErrNotFound, objstore.ErrArchived, objstore.ErrRange}
-	if !slices.ContainsFunc(ofObject, func(target error) bool { return errors.Is(err, target) }) {
+	if !isObjectFault(err) {
 		return false
 	}
 	w.mu.Lock()
