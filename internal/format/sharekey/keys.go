@@ -86,7 +86,7 @@ func (s Stem) KindOf(key string) (kind Kind, refID marker.RefID) {
 	return kind, refID
 }
 
-// ClaimNumber returns the number of the claim with this key, or 0 if the key is not that of a claim.
+// ClaimNumber returns the number of the claim with this key, or 0 for any other key.
 func ClaimNumber(key string) uint64 {
 	number, isClaim := strings.CutPrefix(key[strings.LastIndexByte(key, '/')+1:], ClaimPrefix)
 	n, err := strconv.ParseUint(number, 10, 64)

@@ -99,8 +99,8 @@ func (r *repairer) referencedUploads(partition storefmt.Registration, inc marker
 	return found, nil
 }
 
-// ownReference returns the id of one of the volume's references on an upload, or 0. After a restore,
-// the volume may also have a reference of its lost disk. Both protect the same object.
+// ownReference returns the id of one of the volume's references on an upload, or 0. After a
+// restore, the volume may also have a reference of its lost disk. Both protect the same object.
 func (r *repairer) ownReference(u listing.Upload, shift kafkalog.Shift) (marker.RefID, error) {
 	for _, o := range u.All(sharekey.Ref) {
 		if o.Size <= 0 || o.Size > share.MaxControlSize {

@@ -7,10 +7,10 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// TryCopies calls read for one copy of a segment after the other, until it succeeds or fails with an
-// error that is no fault of that copy; see [objread.IsObjectFault]. After each fault, next selects
-// the copy for the following call, or returns false if there is none. The result is that of the
-// last call of read.
+// TryCopies calls read for one copy of a segment after the other, until it succeeds or fails with
+// an error that is no fault of that copy; see [objread.IsObjectFault]. After each fault, next
+// selects the copy for the following call, or returns false if there is none. The result is that of
+// the last call of read.
 func TryCopies(read func() error, next func(fault error) bool) error {
 	for {
 		err := read()
