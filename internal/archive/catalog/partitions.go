@@ -156,12 +156,16 @@ func (v *Volume) lastTopicEvidence(name string) stamp {
 
 // findShared records the directories that are known only from the volume's newest references.
 func (c *Catalog) findShared(ctx context.Context, v *Volume) (findings []Finding, err error) {
+	removed, err := c.removedReferences(ctx, v)
+	if err != nil {
+		return nil, err
+	}
 	visit := func(dir string, uploads []*upload) error {
 		name, _, _ := partitionName(dir)
 		if name == "" && !strings.HasSuffix(dir, unknownSuffix) {
 			return nil
 		}
-		u, err := c.newestReferenced(ctx, v, uploads, v.lastTopicEvidence(name))
+		u, err := c.newestReferenced(ctx, v, uploads, v.lastTopicEvidence(name), removed)
 		if u == nil {
 			return err
 		}
@@ -210,8 +214,9 @@ func (c *Catalog) groupsOf(cluster string) []string {
 	return c.groups
 }
 
-// newestReferenced returns the upload with the volume's newest reference since a manifest, or nil.
-func (c *Catalog) newestReferenced(ctx context.Context, v *Volume, uploads []*upload, since stamp) (*upload, error) {
+// newestReferenced returns the upload with the volume's newest reference since a manifest, or nil. It
+// ignores the references in removed.
+func (c *Catalog) newestReferenced(ctx context.Context, v *Volume, uploads []*upload, since stamp, removed map[marker.RefID]bool) (*upload, error) {
 	type reference struct {
 		*upload
 		ref *ref
@@ -220,7 +225,7 @@ func (c *Catalog) newestReferenced(ctx context.Context, v *Volume, uploads []*up
 	for _, u := range uploads {
 		for i, r := range u.refs {
 			ended := !v.Heartbeat.IsZero() && !since.stored.IsZero() && r.stored.Sub(v.Seen) > storefmt.HeartbeatTimeout
-			if u.size > 0 && v.later(r.stored, since) && !ended {
+			if u.size > 0 && v.later(r.stored, since) && !ended && !removed[r.id] {
 				recent = append(recent, reference{u, &u.refs[i]})
 			}
 		}

@@ -110,6 +110,9 @@ func (rn *Renewer) renewReference(ctx context.Context, f *File) error {
 	if f.State() == Uploaded {
 		return rn.transfers.DiscardUpload(f)
 	}
+	if !rn.markers.mayTakeReference(f) {
+		return nil
+	}
 	reg, err := rn.registry.Lookup(rec)
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/share"
 )
 
@@ -94,4 +95,37 @@ func testMarkedObjectIsReferencedAgain(t *testing.T) {
 	w.collectAll()
 	w.remote(w.starts[1])
 	w.wantContent(w.dir("t-0"), name(0), w.logs[0])
+}
+
+// A directory that the broker is deleting takes no new reference. No manifest names one yet, so a
+// restore would conclude from it that the volume has the partition again.
+func TestRemovedPartitionTakesNoReference(t *testing.T) {
+	const removed = "t-0.0123456789abcdef0123456789abcdef-delete"
+	for name, trigger := range map[string]func(w *world){
+		"renewal": func(w *world) {
+			w.do(w.v.owned.NoteTakeover(time.Now()))
+			w.reopen()
+			w.do(w.v.Renewer.Renew(w.t.Context()))
+		},
+		"repair": func(w *world) {
+			s := w.segment(removed, 0)
+			key, err := w.v.registry.Key(s.Record, storefmt.LogSuffix)
+			w.do(err)
+			w.do(w.store.Delete(w.t.Context(), key))
+			w.v.Repairer.suspect(s.File, s.Record, s.Record, false)
+			w.repairCopies(0)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				w, _ := twoCopies(t)
+				before := w.segment("t-0", 0).Record
+				w.do(w.v.Namespace.Rename(w.dir("."), "t-0", w.dir("."), removed, 0))
+				trigger(w)
+				if now := w.segment(removed, 0).Record; now != before {
+					t.Errorf("the marker has changed from %+v to %+v", before, now)
+				}
+			})
+		})
+	}
 }

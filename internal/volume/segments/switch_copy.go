@@ -29,6 +29,8 @@ func (r *Repairer) replaceUpload(ctx context.Context, f *File, rec marker.Marker
 		return false, nil
 	case state != Remote: // it is being evicted or rehydrated
 		return false, refuse(ReasonChanged)
+	case !r.markers.mayTakeReference(f):
+		return false, nil
 	}
 	copies, err := r.reader.CopiesOf(rec)
 	if err != nil {
@@ -48,6 +50,22 @@ func (r *Repairer) replaceUpload(ctx context.Context, f *File, rec marker.Marker
 	r.log.Warn("an evicted segment has switched to another copy", "object", copies.Partition.Key(rec, storefmt.LogSuffix),
 		"condition", own.String(), "copy", copies.Partition.Key(next, storefmt.LogSuffix), alert.Event())
 	return true, nil
+}
+
+// mayTakeReference reports whether an evicted segment may get a new reference, which it may not if
+// the broker is deleting its directory. Until a manifest names a reference, a restore cannot tell it
+// from that of a new replica.
+func (ms *markerSteps) mayTakeReference(f *File) bool {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	ms.table.mu.RLock()
+	defer ms.table.mu.RUnlock()
+	for _, l := range f.links {
+		if p := ms.table.partitions[l.dir]; p == nil || p.reason != layout.Deleted {
+			return true
+		}
+	}
+	return false
 }
 
 // switchCopy takes a reference on the upload in next, and then makes next the marker of an evicted
@@ -108,7 +126,7 @@ func (s *SweepView) sharedUnder(key string) (found []Segment) {
 		}
 	}
 	for p := range partitions {
-		if p.Reason() == layout.Deleted { // a restore would take a new reference for a new replica
+		if p.Reason() == layout.Deleted { // its segments are neither repaired nor reported
 			continue
 		}
 		for _, seg := range p.Segments() {
