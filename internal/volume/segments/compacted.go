@@ -218,10 +218,11 @@ func (ct *compactionTracker) recordCompaction(p *Partition) {
 }
 
 // recordCompactedUpload durably records that the partition is uploaded as a compacted log, if it
-// is. Its manifests then say so for the rest of its lifetime, whatever the settings are.
+// is. Its manifests then say so for the rest of its lifetime, whatever the settings are. It also
+// repeats a failed write of the state, so that a pass is recorded before its results are uploaded.
 func (ct *compactionTracker) recordCompactedUpload(p *Partition) error {
 	ct.table.mu.RLock()
-	needed := p.cleaner.uploaded && !p.state.Compacted
+	needed := p.cleaner.uploaded && (!p.state.Compacted || p.stateUnsaved)
 	ct.table.mu.RUnlock()
 	if !needed {
 		return nil
@@ -246,26 +247,13 @@ func (ct *compactionTracker) noteCleanerFile(p *Partition, name string) {
 }
 
 // recordPass durably records that the cleaner is in a pass, so that the manifests also say so after
-// a restart of the daemon.
+// a restart of the daemon. It does so for any partition, because uploads may begin during the pass.
 func (ct *compactionTracker) recordPass(p *Partition) error {
-	ct.table.mu.RLock()
-	progress := ct.cleanerProgress(p)
-	uploaded := p.cleaner.uploaded
-	name := p.name
-	loaded := ct.checkpoint != nil
-	ct.table.mu.RUnlock()
-	if !uploaded || loaded && progress.InPass {
-		return nil
-	}
-	if !loaded { // the scan at a mount comes before loadCompacted
-		offsets, err := ct.readOffsets(ct.table.Broker().CompactedFile())
-		if err != nil {
-			return err
+	return p.saveState("partition:never", func(s *backing.PartitionState) {
+		if progress := ct.cleanerProgress(p); !progress.InPass {
+			s.LastPass = storefmt.CleanerProgress{Offset: progress.Offset, InPass: true}
 		}
-		progress.Offset = offsets[name]
-	}
-	progress.InPass = true
-	return p.saveState("partition:never", func(s *backing.PartitionState) { s.LastPass = progress })
+	})
 }
 
 // forgetPass removes the record of a finished pass, which would count again if a truncation lowered
@@ -322,11 +310,13 @@ func (ct *compactionTracker) loadCompacted() {
 	}
 	alert.Clear(ct.log, "compacted partitions")
 	ct.table.mu.Lock()
-	var finished []*Partition
 	for p := range ct.retaining {
 		if compacted[p.name] != ct.checkpoint[p.name] {
 			p.markDirty()
 		}
+	}
+	var finished []*Partition
+	for _, p := range ct.table.partitions {
 		if pass := p.state.LastPass; pass.InPass && compacted[p.name] > pass.Offset {
 			finished = append(finished, p)
 		}

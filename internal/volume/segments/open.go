@@ -71,6 +71,7 @@ func (v *Volume) boot(ctx context.Context) (err error) {
 	if err := v.Table.decideLayout(); err != nil {
 		return err
 	}
+	v.compaction.loadCompacted() // the scan needs the offset at which an unfinished pass began
 	if err := v.Tracker.Load(v.opt.Takeover); err != nil {
 		return fmt.Errorf("seeded partitions: %w", err)
 	}

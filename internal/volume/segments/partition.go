@@ -31,6 +31,7 @@ type Partition struct {
 	reason          layout.Reason // why the partition is not tiered, or "" if it is
 	state           backing.PartitionState
 	stateUnreadable bool // the state file cannot be read, so state is unknown
+	stateUnsaved    bool // the state file may differ from state
 	awaitsTopicID   bool // see reasonNoTopicID
 	scanning        bool // the directory is being scanned, and is not published yet
 	segments        segmentList

@@ -61,6 +61,8 @@ func (p *Partition) savedState() (state backing.PartitionState, path string, bro
 	return p.state, p.path, p.table.broker
 }
 
+// saveState applies change under Table.mu, and writes the state file if the state has changed or an
+// earlier write has failed.
 func (p *Partition) saveState(step string, change func(*backing.PartitionState)) error {
 	p.saving.Lock()
 	defer p.saving.Unlock()
@@ -68,11 +70,13 @@ func (p *Partition) saveState(step string, change func(*backing.PartitionState))
 	before := p.state
 	change(&p.state) // the change applies in memory even if the write fails
 	state := p.state
-	unread := p.stateUnreadable
+	// An unreadable state file is never overwritten.
+	p.stateUnsaved = (p.stateUnsaved || state != before) && !p.stateUnreadable
+	unsaved := p.stateUnsaved
 	p.classify()
 	p.markDirty()
 	p.table.mu.Unlock()
-	if state == before || unread { // never overwrite an unreadable state file
+	if !unsaved {
 		return nil
 	}
 	fd, err := p.dir.Open(p.table.disk.Root, unix.O_DIRECTORY|unix.O_RDONLY|unix.O_CLOEXEC)
@@ -80,12 +84,12 @@ func (p *Partition) saveState(step string, change func(*backing.PartitionState))
 		defer unix.Close(fd)
 		err = p.table.disk.Step(step, func() error { return backing.WriteJSON(fd, backing.PartitionFile, state) })
 	}
-	if err != nil {
-		p.table.mu.Lock()
-		// these fields count only once they are durable
+	p.table.mu.Lock()
+	defer p.table.mu.Unlock()
+	p.stateUnsaved = err != nil
+	if err != nil { // these fields count only once they are durable
 		p.state.Incarnation = before.Incarnation
 		p.state.Compacted = before.Compacted
-		p.table.mu.Unlock()
 	}
 	return err
 }

@@ -7,9 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/sys"
-	"github.com/tierfs/tierfs/layout"
 )
 
 // ensureDir returns when a directory is scanned and published, and scans it if necessary. It must
@@ -172,9 +170,7 @@ func (r *dirScan) run() error {
 func (r *dirScan) publish() {
 	p, compacted := r.compaction.listedAsCompacted(r.dir)
 	if compacted {
-		if err := p.disqualify(layout.Compaction); err != nil {
-			r.log.Error("cannot persist that a partition is excluded from tiering", "partition", p.Path(), "reason", layout.Compaction, "err", err, alert.Event())
-		}
+		r.compaction.recordCompaction(p)
 	}
 	r.disk.Format.Restore(r.format)
 	r.table.publish(p, func() {

@@ -32,7 +32,7 @@ func (p *Partition) EndTiering() error {
 		return fmt.Errorf("%s/%s cannot be read; restore it from a backup, or remove it while tierfs is not mounted", path, backing.PartitionFile)
 	}
 	err := p.saveState("partition:never", func(s *backing.PartitionState) { s.Never = ReasonTieringOff })
-	if err != nil { // Undo the change in memory, so that the caller's retry writes the state file.
+	if err != nil { // Tiering continues until the change is durable.
 		p.table.mu.Lock()
 		defer p.table.mu.Unlock()
 		p.state.Never = before
