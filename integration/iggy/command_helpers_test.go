@@ -35,7 +35,7 @@ func (w *world) shell(line string) {
 // findings runs a check that must find something, and returns its output.
 func (m *mounted) findings(flags ...string) string {
 	m.t.Helper()
-	found, err := m.daemon.Run(m.ctx, append(append([]string{"check"}, flags...), "--config", m.daemon.Config(), m.config.Dir)...)
+	found, err := m.daemon.Run(m.ctx, append(append([]string{"check"}, flags...), "--config", m.daemon.Config(), m.point)...)
 	m.must(err)
 	if found.Code != 1 {
 		m.t.Fatalf("the check ends with status %d: %s%s", found.Code, found.Stdout, found.Stderr)

@@ -14,11 +14,12 @@ import (
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
-// mounted is a world with tierfs over the data directory.
+// mounted is a world with tierfs over the data directory, or over its streams directory.
 type mounted struct {
 	*world
 	daemon *daemon.Daemon
 	store  *store
+	point  string // the mount point
 }
 
 // newMounted mounts with further lines of [mount], and with other tables of settings.
@@ -31,13 +32,21 @@ func newMounted(t *testing.T, config iggyserver.Config, mount string, settings .
 // that must find nothing.
 func newNode(t *testing.T, store *store, config iggyserver.Config, mount string, settings ...string) *mounted {
 	t.Helper()
+	w := newWorld(t, config)
+	return w.mountAt(w.config.Dir, store, mount, settings...)
+}
+
+// mountAt is newNode for any mount point.
+func (w *world) mountAt(point string, store *store, mount string, settings ...string) *mounted {
+	t := w.t
+	t.Helper()
 	program, err := built.Get(t.Context(), binaries.CrashPoints)
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := &mounted{world: newWorld(t, config), store: store}
+	m := &mounted{world: w, store: store, point: point}
 	m.daemon, err = daemon.New(daemon.Options{
-		Binary: program, Dir: filepath.Join(m.root, "tierfs"), BackingDir: m.config.Dir, Env: []string{"TIERFS_STORE_S3_SECRET_KEY=secret"},
+		Binary: program, Dir: filepath.Join(m.root, "tierfs"), BackingDir: point, Env: []string{"TIERFS_STORE_S3_SECRET_KEY=secret"},
 		Mount: mount,
 		Settings: fmt.Sprintf("[store]\nbackend = \"s3\"\nshare = %q\n[store.s3]\nbucket = %q\nregion = \"here\"\nendpoint = %q\naccess_key = \"key\"\n", store.share, s3test.Bucket, store.server.URL) +
 			strings.Join(settings, "\n"),
@@ -52,7 +61,7 @@ func newNode(t *testing.T, store *store, config iggyserver.Config, mount string,
 			t.Error(err)
 		}
 		if !t.Failed() && !t.Skipped() {
-			if err := m.daemon.Consistent(m.config.Dir); err != nil {
+			if err := m.daemon.Consistent(point); err != nil {
 				t.Error(err)
 			}
 		}
@@ -82,7 +91,7 @@ func (m *mounted) tierfs(args ...string) string {
 // evict uploads and evicts all eligible segments, and returns the total number of evicted segments.
 func (m *mounted) evict() int64 {
 	m.t.Helper()
-	m.tierfs("evict", "--all", m.config.Dir)
+	m.tierfs("evict", "--all", m.point)
 	return m.evicted()
 }
 

@@ -22,13 +22,13 @@ import (
 const rarelyDescribed = "[housekeeping]\nmanifest_upload_interval = \"1 h\"\n"
 
 // loseMachine kills the server and the mount, so that no further manifest is written, and empties
-// the data directory. It returns the flags that a restore then needs.
+// the mounted directory. It returns the flags that a restore then needs.
 func (m *mounted) loseMachine() []string {
 	m.t.Helper()
 	status, err := m.daemon.Status(m.ctx)
 	m.must(errors.Join(err, m.server.Kill(), m.daemon.Kill()))
 	m.server = nil
-	m.tierfs("unmount", m.config.Dir)
+	m.tierfs("unmount", m.point)
 	m.loseDisk()
 	return []string{"--take-ownership", "--volume", status.Volume}
 }
@@ -182,6 +182,50 @@ func TestTopicThatTheMetadataLacks(t *testing.T) {
 	m.loseDisk()
 	m.restoreAndServe()
 	m.wantAll(1, 0, 4000)
+}
+
+// TestNewTopicWithOnlyStreamsMounted restores a topic that was created after the last manifest. The
+// metadata is outside the mount, and has either survived or comes from a backup that lacks the topic.
+func TestNewTopicWithOnlyStreamsMounted(t *testing.T) {
+	t.Parallel()
+	for _, metadata := range []string{"survived", "backup"} {
+		t.Run(metadata, func(t *testing.T) {
+			w := newWorld(t, iggyserver.Config{})
+			w.shell("mkdir streams")
+			m := w.mountAt(filepath.Join(w.config.Dir, "streams"), startStore(t), "", rarelyDescribed)
+			m.serve()
+			m.do(iggyserver.Request{Do: "create", Topic: 0})
+			m.send(0, 1500)
+			m.evict()
+			m.remount()
+			m.shell("cp -a metadata ../backup")
+			m.serve()
+			m.do(iggyserver.Request{Do: "create", Topic: 1})
+			m.send(1, 3500)
+			m.evict()
+			flags := m.loseMachine()
+			if metadata == "backup" {
+				m.shell("rm -r metadata && cp -a ../backup metadata")
+			}
+			m.restoreAndServe(append(flags, "--gaps", "keep")...)
+			if metadata == "backup" {
+				m.do(iggyserver.Request{Do: "create", Topic: 1})
+			}
+			m.send(1, 500)
+			m.restart()
+			m.wantAll(1, 0, 500)
+			m.stop()
+
+			command := strings.Replace(m.documented("cd streams/"), "cd streams/", "cd ", 1)
+			if found := m.findings(); !strings.Contains(found, command) {
+				t.Errorf("the check does not show the way back: %s", found)
+			}
+			m.shell("cd streams && " + command)
+			m.serve()
+			m.wantAll(0, 0, 1000)
+			m.wantAll(1, 0, 3000)
+		})
+	}
 }
 
 // wantListed checks the exit status of `tierfs topics`, and the number of offsets of each topic.

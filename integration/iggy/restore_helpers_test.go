@@ -20,9 +20,9 @@ func newTopic(t *testing.T, count int, settings ...string) *mounted {
 	return m
 }
 
-// restoreArgs returns the arguments of a restore of the data directory.
+// restoreArgs returns the arguments of a restore of the mounted directory.
 func (m *mounted) restoreArgs(flags ...string) []string {
-	return append([]string{"restore", "--config", m.daemon.Config(), m.config.Dir}, flags...)
+	return append([]string{"restore", "--config", m.daemon.Config(), m.point}, flags...)
 }
 
 // unmount stops the server and the mount, which writes the last manifests.
@@ -32,15 +32,15 @@ func (m *mounted) unmount() {
 	m.must(m.daemon.Stop())
 }
 
-// loseDisk empties the data directory.
+// loseDisk empties the mounted directory.
 func (m *mounted) loseDisk() {
 	m.t.Helper()
-	if dir, err := os.Open(filepath.Join(m.config.Dir, "runtime")); err == nil {
+	if dir, err := os.Open(filepath.Join(m.point, "runtime")); err == nil {
 		defer dir.Close()
 		m.must(backing.RemoveWipeGuard(int(dir.Fd())))
 	}
-	m.must(os.RemoveAll(m.config.Dir))
-	m.must(os.Mkdir(m.config.Dir, 0o755))
+	m.must(os.RemoveAll(m.point))
+	m.must(os.Mkdir(m.point, 0o755))
 }
 
 // restoreAndServe restores the data directory, and checks that the server starts without reading

@@ -49,6 +49,12 @@ func (p *partition) path(start uint64, suffix string) string {
 	return filepath.Join(p.dir, segment.FormatBaseOffset(start)+suffix)
 }
 
+// makeDirs creates the directories that the partition lacks.
+func (p *partition) makeDirs() error {
+	offsets := filepath.Join(p.dir, "offsets")
+	return errors.Join(os.MkdirAll(filepath.Join(offsets, "consumers"), 0o755), os.MkdirAll(filepath.Join(offsets, "groups"), 0o755))
+}
+
 // begin makes a new segment the last one.
 func (p *partition) begin(start uint64) error {
 	s := &segmentFiles{start: start, next: start}

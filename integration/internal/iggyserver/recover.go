@@ -34,7 +34,7 @@ func (p *partition) recover() error {
 		}
 	}
 	if len(starts) == 0 {
-		return p.begin(0)
+		return errors.Join(p.makeDirs(), p.begin(0))
 	}
 	return errors.Join(p.removeUnknownGroups(), p.loadOffset())
 }

@@ -247,10 +247,7 @@ func (s *server) unusedNumber() (topic int) {
 // create starts an empty log without regard to the segments that the directory may already have.
 func (s *server) create(topic int) error {
 	p := s.partition(topic)
-	err := os.MkdirAll(filepath.Join(p.dir, "offsets", "consumers"), 0o755)
-	if err == nil {
-		err = os.MkdirAll(filepath.Join(p.dir, "offsets", "groups"), 0o755)
-	}
+	err := p.makeDirs()
 	if err == nil {
 		err = errors.Join(p.begin(0), p.loadOffset())
 	}

@@ -217,7 +217,7 @@ func (ib *iggyBuilder) decideIggyHistory() {
 	switch {
 	case ib.Listed == nil && ib.own.volume.ListsIggy():
 		ib.CreatedAfter = cmp.Or(ib.q.CreatedAfter, ib.own.volume.manifestStamp.written.UnixMicro())
-		ib.addMetadataConflict("the partition was created after the last copy of the server's metadata, so the server does not know it")
+		ib.addMetadataConflict("the partition was created after the volume's last manifest, so the server's metadata may lack it")
 	case !ib.StartKnown:
 		ib.add(UnknownStart, 0, Unbounded, "the log begins at offset %d, and no manifest records the server's log start offset: the messages may have been deleted since", ib.Start)
 	}

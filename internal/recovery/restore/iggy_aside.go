@@ -17,9 +17,14 @@ import (
 
 const fencedInfix = ".fenced."
 
-// unknown reports whether the metadata that the directory will have lacks a partition.
+// unknown reports whether the metadata with which the server will start may lack a partition. If that
+// metadata is outside the volume, only a directory of the partition shows that it has the number.
 func (b *iggy) unknown(l *catalog.Log) bool {
-	return l.CreatedAfter != 0 && len(b.metadata) > 0 && !b.keepsNewerMetadata()
+	if len(b.metadata) == 0 {
+		_, local := b.local[l.Name]
+		return l.CreatedAfter != 0 && !local
+	}
+	return l.CreatedAfter != 0 && !b.keepsNewerMetadata()
 }
 
 // asideName returns the first name of a fenced directory that is unused for a partition.
@@ -46,6 +51,6 @@ func (b *iggy) reportAside() {
 	for partition, at := range setAside(b.staging) {
 		b.journal.Findings = append(b.journal.Findings, catalog.PartitionFinding(catalog.Stray, partition,
 			"the segments are in %s, because a new topic with this number would overwrite them. To serve them, "+
-				"create the topic or partition again with the same number, and follow the instructions of `tierfs check`", at))
+				"create the topic or partition again with the same number if the server lacks it, and follow the instructions of `tierfs check`", at))
 	}
 }

@@ -128,3 +128,36 @@ func TestIggyCompletedAfterMount(t *testing.T) {
 	n.want(t, dir, iggyPartition, lost[iggyPartition].records, 2*perSegment)
 	n.want(t, dir, created+".fenced.0", lost[created].records, 2*perSegment)
 }
+
+// If only the streams directory is mounted, the metadata outside it may lack a partition that is newer
+// than the manifest. Only a directory of that partition shows that the server knows its number.
+func TestIggyStreamsOnly(t *testing.T) {
+	const listed, created = "0/topics/1/partitions/0", "0/topics/3/partitions/0"
+	for name, want := range map[string]string{"lost disk": created + ".fenced.0", "older directory": created} {
+		t.Run(name, func(t *testing.T) {
+			n, dir := newNode(t), t.TempDir()
+			n.streamsOnly = true
+			clear(n.logs)
+			n.create(listed)
+			n.upload(listed, 1)
+			o := n.options(t, dir)
+			if name == "older directory" {
+				n.create(created)
+				n.describe(false)
+				mustRun(t, o)
+				delete(n.logs, created)
+				o.Older = true
+			}
+			n.describe(false)
+			n.create(created)
+			n.upload(created, 2)
+			o.Gaps = KeepGaps
+			got := mustRun(t, o)
+			n.want(t, dir, listed, n.logs[listed].records, perSegment)
+			n.want(t, dir, want, n.logs[created].records, 2*perSegment)
+			if dirs := iggyDirs(o.Root, "*"); !slices.Equal(dirs, []string{listed, want}) || strings.Contains(kinds(got), "stray") != (want != created) {
+				t.Errorf("the directories are %q after %+v", dirs, got)
+			}
+		})
+	}
+}

@@ -38,6 +38,8 @@ type node struct {
 	logs  map[string]*nodeLog
 	// revision counts the changes of the server's metadata.
 	revision int
+	// streamsOnly is set if the volume is the streams directory, and so lacks the metadata.
+	streamsOnly bool
 }
 
 type nodeLog struct {
@@ -114,6 +116,9 @@ func (n *node) describe(released bool) {
 	volume := storefmt.VolumeManifest{Written: n.tick(), Volume: catalogtest.ID, Layout: layout.Iggy, Partitions: map[string]string{}}
 	if !released {
 		volume.Logs, volume.Files = map[string]storefmt.LogState{}, map[string][]byte{"metadata/journal.wal": n.journal()}
+	}
+	if n.streamsOnly {
+		volume.Files = nil
 	}
 	for at, l := range n.logs {
 		state := storefmt.LogState{Start: l.next, Active: l.next, Files: l.files}
