@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/rig"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
 
 // remoteStorageBroker returns the server properties that turn on Kafka's own tiered storage, with
@@ -123,5 +124,64 @@ func TestRecoveryWithRemoteStorage(t *testing.T) {
 	}
 	if !slices.ContainsFunc(stored, func(e os.DirEntry) bool { return strings.HasPrefix(e.Name(), "0-") }) {
 		t.Errorf("the remote storage had %v", stored)
+	}
+}
+
+// releaseWithoutRemoteStorage is the commit of 0.3.0, which knew nothing of Kafka's remote storage.
+const releaseWithoutRemoteStorage = "4cca2ff"
+
+// TestRemoteStorageInReleasedBucket reads and restores a bucket that only 0.3.0 has written, without a
+// connection to Kafka. One topic with Kafka's own remote storage exists, and another was deleted.
+func TestRemoteStorageInReleasedBucket(t *testing.T) {
+	old := fixture.BinaryOfCommit(t, releaseWithoutRemoteStorage)
+	t.Parallel()
+	const records, localSegments = 10_000, 4
+	remote := t.TempDir()
+	o := fixture.BackupOptions(fixture.FSStore(t), "old")
+	o.Binary = old
+	o.Connect = false
+	maps.Copy(o.Broker, remoteStorageBroker(t, remote))
+	o.Broker["rlmm.config.remote.log.metadata.topic.replication.factor"] = "1"
+	f := fixture.NewNode(t, o.Store, o)
+	f.MustUp()
+	fill := func(topic string) {
+		f.MustDo("create", "topic="+topic, "config.file.delete.delay.ms=0", "config.remote.storage.enable=true", "config.local.retention.bytes=2500000")
+		f.MustDo("produce", "topic="+topic, fmt.Sprint("records=", records), "batch=65536")
+		f.Eventually("retention has deleted the first segments", func() (bool, error) {
+			return len(basesOf(f, topic)) <= localSegments, nil
+		})
+		f.Evict()
+	}
+	fill("tiered")
+	stored, err := os.ReadDir(remote)
+	f.Must(err)
+	fill("deleted")
+	f.MustDo("delete", "topic=deleted")
+	volume := f.Status().Volume
+	f.Eventually("the store has the final manifest", func() (bool, error) {
+		keys, err := f.Store.Objects(storefmt.FinalManifestPrefix("tierfs", volume), "")
+		return len(keys) > 0, err
+	})
+	f.Must(f.Broker.Stop())
+	f.Must(f.Daemon.Stop())
+	f.Wipe()
+
+	f.Daemon.SetBinary(fixture.Binary)
+	for _, topic := range []string{"tiered", "deleted"} {
+		r, err := f.Daemon.Run(f.Ctx, "cat", "--config", f.Daemon.Config(), topic)
+		f.Must(err)
+		if r.Code != 1 || r.Stdout == "" || !strings.Contains(r.Stderr, topic+"-0: offsets 0 to") || !strings.Contains(r.Stderr, "Kafka's own remote storage") {
+			t.Errorf("cat %s printed %d bytes and exited with %d: %s", topic, len(r.Stdout), r.Code, r.Stderr)
+		}
+	}
+	t.Log(f.Tierfs("restore", "--config", f.Daemon.Config(), "--volume", volume, f.BackingDir))
+	f.MustUp()
+	if got := f.MustDo("consume", "topic=tiered").Int("records"); got != records {
+		t.Errorf("the broker serves %d records", got)
+	}
+	for _, e := range stored {
+		if _, err := os.Stat(filepath.Join(remote, e.Name())); err != nil {
+			t.Errorf("Kafka has deleted a remote segment: %v", err)
+		}
 	}
 }

@@ -15,6 +15,10 @@ import "slices"
 // checkpoint, and cannot find those below the first epoch. Keeping the epochs does an ordinary log
 // no harm, so the first sign is enough for that. Only both signs together make a finding.
 
+// RemoteLogMetadata is the topic of Kafka's own tiered storage. Unlike Kafka's other internal
+// topics, it is uploaded. Its records describe the cluster that wrote them.
+const RemoteLogMetadata = "__remote_log_metadata"
+
 // findRemoteStorage decides whether the log continues below Start in Kafka's own remote storage.
 func (tl *timeline) findRemoteStorage() {
 	epochsFrom := tl.Start
@@ -40,12 +44,31 @@ func (tl *timeline) findRemoteStorage() {
 		return
 	}
 	tl.epochsFrom = &epochsFrom
+	if len(checkpointed) == 0 && tl.deletedWithRemoteStorage() {
+		checkpointed = []uint64{epochsFrom}
+	}
 	if len(checkpointed) == 0 {
 		return
 	}
 	start := slices.Max(checkpointed)
 	tl.RemoteStart, tl.epochsFrom = &start, &start
 	tl.add(RemoteStorage, start, tl.Start-1, "offsets %d to %d are only in Kafka's own remote storage (remote.storage.enable), which tierfs does not read", start, tl.Start-1)
+}
+
+// deletedWithRemoteStorage reports whether only final manifests describe the log, and its cluster uses
+// Kafka's remote storage. That replaces the second sign, which the final manifests of 0.3.0 lack.
+func (tl *timeline) deletedWithRemoteStorage() bool {
+	if len(tl.replicas) == 0 || slices.ContainsFunc(tl.replicas, func(r *replica) bool { return r.removal == nil }) {
+		return false
+	}
+	for _, v := range tl.c.volumes {
+		for name := range v.dirs {
+			if TopicOf(name) == RemoteLogMetadata && tl.replicas[0].removal.inCluster(v.Cluster) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // CheckpointEntry returns the entry that a directory with this log needs in Kafka's checkpoint of

@@ -223,7 +223,7 @@ func (g *generator) selectTopics(ctx context.Context, done map[string]string) er
 	}
 	var selected, deleted []string
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		if !g.matches(name) || name == remoteLogMetadata {
+		if !g.matches(name) || name == catalog.RemoteLogMetadata {
 			continue
 		}
 		c, err := g.choose(name, byName[name])
@@ -330,7 +330,3 @@ func (g *generator) chooseState(context.Context) error {
 // maxStaleness is how much older than the saved state one of its parts may be. The last captures
 // before a disaster often fail in part, because the brokers stop one after another.
 const maxStaleness = 15 * time.Minute
-
-// remoteLogMetadata is the topic of Kafka's own tiered storage. Unlike Kafka's other internal
-// topics, it is uploaded. Its records describe the source cluster.
-const remoteLogMetadata = "__remote_log_metadata"

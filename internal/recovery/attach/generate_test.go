@@ -161,6 +161,9 @@ func TestGenerate(t *testing.T) {
 			s.state = nil
 			s.brokers[0].Logs["orders-0"].Start = 10
 		}, want: []string{"orders-0 10-30", "incomplete: orders: " + remoteNotAttached, "!left out"}},
+		{name: "Kafka's remote storage, known only from the saved state", change: func(s *lostCluster, _ *fakeCluster) {
+			s.state.Topics[1].Effective[remoteStorage] = "true"
+		}, want: []string{"users-0 0-10", "incomplete: users: " + remoteNotAttached, "!remote.storage.enable:"}},
 		{name: "gap", change: loseSegment, want: []string{"left out orders: orders-0: ", "--accept-loss", "topic users"}},
 		{name: "accepted gap", change: loseSegment, options: Options{AcceptLoss: true}, want: []string{"orders-0 5-10 of 30", "!left out"}},
 		{name: "partition not in the store", change: func(s *lostCluster, _ *fakeCluster) { s.state.Topics[1].Partitions = 2 },

@@ -161,24 +161,44 @@ func TestOldEpochsDoNotRaiseTheLogStart(t *testing.T) {
 	})
 }
 
-// Kafka deletes its own remote storage with the topic, and the store never had those records.
+// Kafka deletes its own remote storage with the topic, and the store never had those records. A final
+// manifest of 0.3.0 lacks the checkpoint's entry, as does that of a topic without one.
 func TestDeletedTopicWithRemoteStorage(t *testing.T) {
-	bubble(t, true, func(t *testing.T, w *world) {
-		a := w.replicas("a")[0]
-		a.checkpoint(storefmt.LogStartFile, 0)
-		a.deleteSegment(0)
-		a.remove()
-		a.write(storefmt.LogStartFile, "0\n0\n")
-		w.after(2 * settle)
-		c := w.catalog()
-		topics, _, err := c.Topics(t.Context())
-		w.must(err)
-		l, err := c.Log(t.Context(), topics[0].Query(0))
-		w.must(err)
-		if f := l.Findings(); len(f) != 1 || f[0].Kind != catalog.RemoteStorage || f[0].To != 9 {
-			t.Errorf("the findings are %v", f)
-		}
-	})
+	for name, tc := range map[string]struct{ entry, metadataTopic, truncated, want bool }{
+		"checkpoint entry":               {entry: true, want: true},
+		"cluster with remote storage":    {metadataTopic: true, want: true},
+		"ordinary topic in that cluster": {metadataTopic: true, truncated: true},
+		"outdated epochs":                {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, true, func(t *testing.T, w *world) {
+				if tc.metadataTopic {
+					other := w.broker("b", 2)
+					other.fill(newID, 0, 0, "0 0")
+					w.must(os.Rename(filepath.Join(other.dir, partition), filepath.Join(other.dir, "__remote_log_metadata-7")))
+					other.mount()
+				}
+				a := w.replicas("a")[0]
+				if tc.entry {
+					a.checkpoint(storefmt.LogStartFile, 0)
+				}
+				a.deleteSegment(0)
+				if tc.truncated {
+					a.epochs("0 10")
+				}
+				a.remove()
+				a.write(storefmt.LogStartFile, "0\n0\n")
+				w.after(2 * settle)
+				l, err := w.catalog().Log(t.Context(), catalog.Query{Name: partition, TopicID: oldID, Cluster: cluster})
+				w.must(err)
+				f := l.Findings()
+				reported := len(f) == 1 && f[0].Kind == catalog.RemoteStorage && f[0].From == 0 && f[0].To == 9
+				if l.Start != 10 || l.Next != 30 || tc.want && !reported || !tc.want && len(f) > 0 {
+					t.Errorf("the log has the offsets %d to %d, and the findings %v", l.Start, l.Next-1, f)
+				}
+			})
+		})
+	}
 }
 
 func TestMovedReplica(t *testing.T) {
