@@ -85,8 +85,8 @@ func TestMountDuringCleanerPass(t *testing.T) {
 	})
 }
 
-// If the beginning of a pass cannot be written, the cleaner's next file repeats the write, or else the
-// upload of its result.
+// If the beginning of a pass cannot be written, the cleaner's next file repeats the write, or else
+// the upload of its result.
 func TestCleanerPassIsWrittenAgain(t *testing.T) {
 	for name, failing := range map[string]int{"next file": 1, "upload": stepsPerSwap} {
 		t.Run(name, func(t *testing.T) {

@@ -185,7 +185,8 @@ func TestTopicThatTheMetadataLacks(t *testing.T) {
 }
 
 // TestNewTopicWithOnlyStreamsMounted restores a topic that was created after the last manifest. The
-// metadata is outside the mount, and has either survived or comes from a backup that lacks the topic.
+// metadata is outside the mount, and has either survived or comes from a backup that lacks the
+// topic.
 func TestNewTopicWithOnlyStreamsMounted(t *testing.T) {
 	t.Parallel()
 	for _, metadata := range []string{"survived", "backup"} {

@@ -130,8 +130,9 @@ func TestRecoveryWithRemoteStorage(t *testing.T) {
 // releaseWithoutRemoteStorage is the commit of 0.3.0, which knew nothing of Kafka's remote storage.
 const releaseWithoutRemoteStorage = "4cca2ff"
 
-// TestRemoteStorageInReleasedBucket reads and restores a bucket that only 0.3.0 has written, without a
-// connection to Kafka. One topic with Kafka's own remote storage exists, and another was deleted.
+// TestRemoteStorageInReleasedBucket reads and restores a bucket that only 0.3.0 has written,
+// without a connection to Kafka. One topic with Kafka's own remote storage exists, and another was
+// deleted.
 func TestRemoteStorageInReleasedBucket(t *testing.T) {
 	old := fixture.BinaryOfCommit(t, releaseWithoutRemoteStorage)
 	t.Parallel()

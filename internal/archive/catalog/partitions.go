@@ -214,8 +214,8 @@ func (c *Catalog) groupsOf(cluster string) []string {
 	return c.groups
 }
 
-// newestReferenced returns the upload with the volume's newest reference since a manifest, or nil. It
-// ignores the references in removed.
+// newestReferenced returns the upload with the volume's newest reference since a manifest, or nil.
+// It ignores the references in removed.
 func (c *Catalog) newestReferenced(ctx context.Context, v *Volume, uploads []*upload, since stamp, removed map[marker.RefID]bool) (*upload, error) {
 	type reference struct {
 		*upload

@@ -55,8 +55,9 @@ func (tl *timeline) findRemoteStorage() {
 	tl.add(RemoteStorage, start, tl.Start-1, "offsets %d to %d are only in Kafka's own remote storage (remote.storage.enable), which tierfs does not read", start, tl.Start-1)
 }
 
-// deletedWithRemoteStorage reports whether only final manifests describe the log, and its cluster uses
-// Kafka's remote storage. That replaces the second sign, which the final manifests of 0.3.0 lack.
+// deletedWithRemoteStorage reports whether only final manifests describe the log, and its cluster
+// uses Kafka's remote storage. That replaces the second sign, which the final manifests of 0.3.0
+// lack.
 func (tl *timeline) deletedWithRemoteStorage() bool {
 	if len(tl.replicas) == 0 || slices.ContainsFunc(tl.replicas, func(r *replica) bool { return r.removal == nil }) {
 		return false

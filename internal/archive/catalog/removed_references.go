@@ -11,9 +11,10 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// removedReferences returns the references that the manifests of a volume's removed Kafka directories
-// name. Such a directory has markers until the broker deletes its files, and a repair recreates their
-// missing references. However new they are, these references are no evidence of a new directory.
+// removedReferences returns the references that the manifests of a volume's removed Kafka
+// directories name. Such a directory has markers until the broker deletes its files, and a repair
+// recreates their missing references. However new they are, these references are no evidence of a
+// new directory.
 func (c *Catalog) removedReferences(ctx context.Context, v *Volume) (map[marker.RefID]bool, error) {
 	removed := maps.Clone(v.manifests)
 	for _, dirs := range v.dirs {

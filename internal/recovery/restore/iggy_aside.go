@@ -17,8 +17,9 @@ import (
 
 const fencedInfix = ".fenced."
 
-// unknown reports whether the metadata with which the server will start may lack a partition. If that
-// metadata is outside the volume, only a directory of the partition shows that it has the number.
+// unknown reports whether the metadata with which the server will start may lack a partition. If
+// that metadata is outside the volume, only a directory of the partition shows that it has the
+// number.
 func (b *iggy) unknown(l *catalog.Log) bool {
 	if len(b.metadata) == 0 {
 		_, local := b.local[l.Name]

@@ -129,8 +129,9 @@ func TestIggyCompletedAfterMount(t *testing.T) {
 	n.want(t, dir, created+".fenced.0", lost[created].records, 2*perSegment)
 }
 
-// If only the streams directory is mounted, the metadata outside it may lack a partition that is newer
-// than the manifest. Only a directory of that partition shows that the server knows its number.
+// If only the streams directory is mounted, the metadata outside it may lack a partition that is
+// newer than the manifest. Only a directory of that partition shows that the server knows its
+// number.
 func TestIggyStreamsOnly(t *testing.T) {
 	const listed, created = "0/topics/1/partitions/0", "0/topics/3/partitions/0"
 	for name, want := range map[string]string{"lost disk": created + ".fenced.0", "older directory": created} {

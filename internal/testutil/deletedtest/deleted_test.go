@@ -161,8 +161,8 @@ func TestOldEpochsDoNotRaiseTheLogStart(t *testing.T) {
 	})
 }
 
-// Kafka deletes its own remote storage with the topic, and the store never had those records. A final
-// manifest of 0.3.0 lacks the checkpoint's entry, as does that of a topic without one.
+// Kafka deletes its own remote storage with the topic, and the store never had those records. A
+// final manifest of 0.3.0 lacks the checkpoint's entry, as does that of a topic without one.
 func TestDeletedTopicWithRemoteStorage(t *testing.T) {
 	for name, tc := range map[string]struct{ entry, metadataTopic, truncated, want bool }{
 		"checkpoint entry":               {entry: true, want: true},

@@ -32,7 +32,8 @@ func (b *broker) restorable() (ids []string) {
 }
 
 // The sweep recreates the missing references of a directory that the broker is deleting. They are
-// newer than the manifests, but neither bring the partition back nor hide the next topic of its name.
+// newer than the manifests, but neither bring the partition back nor hide the next topic of its
+// name.
 func TestRecreatedReferencesOfRemovedPartition(t *testing.T) {
 	for name, want := range map[string][]string{"removed": nil, "recreated": {newID}} {
 		t.Run(name, func(t *testing.T) {
@@ -59,8 +60,8 @@ func TestRecreatedReferencesOfRemovedPartition(t *testing.T) {
 	}
 }
 
-// A replica that has moved back adopts the same objects as its predecessor, which the manifests still
-// list as being deleted. Its references are the only evidence of it.
+// A replica that has moved back adopts the same objects as its predecessor, which the manifests
+// still list as being deleted. Its references are the only evidence of it.
 func TestReplicaReturnsBeforeTheNextManifest(t *testing.T) {
 	bubble(t, true, func(t *testing.T, w *world) {
 		a := w.replicas("a", "b")[0]

@@ -53,8 +53,8 @@ func (r *Repairer) replaceUpload(ctx context.Context, f *File, rec marker.Marker
 }
 
 // mayTakeReference reports whether an evicted segment may get a new reference, which it may not if
-// the broker is deleting its directory. Until a manifest names a reference, a restore cannot tell it
-// from that of a new replica.
+// the broker is deleting its directory. Until a manifest names a reference, a restore cannot tell
+// it from that of a new replica.
 func (ms *markerSteps) mayTakeReference(f *File) bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
