@@ -102,7 +102,7 @@ func TestGroup(t *testing.T) {
 				g.Fatal(err)
 			}
 			g.b.Object(stem+"0000000000000001.doomed", []byte(`{"volume":"p/w"}`), nil)
-		}, "start 0: 0-9"},
+		}, "start 0: 0-9 [unknown_start 0-9]"},
 		"retention has moved on another replica": {func(g group) {
 			g.v.Log("t-0").Upload(0, 10, 20, 30)
 			g.w.Log("t-0").Upload(0, 10, 20, 30).Start = 20

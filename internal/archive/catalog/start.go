@@ -51,6 +51,7 @@ func (tl *timeline) decideStart() {
 	unlisted := tl.unlisted()
 	hinted := tl.hintedStart()
 	doubtful := tl.doubtfulStart()
+	unlinked := tl.unlinkedEpoch()
 	switch {
 	case len(tl.segments) == 0 && (len(tl.tails) == 0 || doubtful <= tl.Start):
 	case !known:
@@ -67,7 +68,23 @@ func (tl *timeline) decideStart() {
 	case hinted > tl.Start:
 		tl.add(UnknownStart, tl.Start, hinted-1, "offsets %d to %d may have been deleted: a broker's leader epochs "+
 			"begin after them, but no volume manifest has such a log start offset", tl.Start, hinted-1)
+	case unlinked.Start > tl.Start:
+		tl.add(UnknownStart, tl.Start, unlinked.Start-1, "offsets %d to %d may have been deleted, and after an unclean election some may be truncated records: "+
+			"the store does not show whether leader epoch %d began at offset %d or earlier", tl.Start, unlinked.Start-1, unlinked.Epoch, unlinked.Start)
 	}
+}
+
+// unlinkedEpoch returns the history's last epoch that follows another one although no replica has
+// recorded the two in a row, or zero. Such an epoch may have begun earlier, because Kafka trims the
+// epochs at the log start offset.
+func (tl *timeline) unlinkedEpoch() Epoch {
+	for i, e := range slices.Backward(tl.history) {
+		links := func(part []Epoch) bool { return slices.Index(part, e) > 0 }
+		if i > 0 && !slices.ContainsFunc(tl.historyParts, links) {
+			return e
+		}
+	}
+	return Epoch{}
 }
 
 // hintedStart returns the highest offset at which the epochs of an upload or of a partition manifest

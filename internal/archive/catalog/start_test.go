@@ -65,6 +65,27 @@ func TestEpochsTrimmedInsideUpload(t *testing.T) {
 	}
 }
 
+// Retention has deleted the new leader's first records, so its upload has its epoch only from its own
+// base offset on. The old leader's truncated records end exactly there.
+func TestEpochsTrimmedBeforeUpload(t *testing.T) {
+	for described, want := range map[bool]string{false: "start 0: 0-9 10-19 20-29@1 [unknown_start 0-19]", true: "start 0: 0-9 10-19 20-29@1"} {
+		b := catalogtest.New(t)
+		v, w := b.Replica("v", 1, dead), b.Replica("w", 2, dead)
+		w.Log("t-0").Upload(0, 10, 20)
+		w.PutManifests()
+		l := v.Log("t-0").Upload(0, 10)
+		if described { // a clean election at the same offset
+			l.Epochs = []epoch{{0, 0}, {1, 20}}
+		}
+		v.PutManifests()
+		l.Epochs = []epoch{{1, 20}}
+		l.Upload(20, 30)
+		if got := summary(read(t, b).Logs[0]); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
 // A partition that is newer than all manifests gets its lost first segment from the private objects
 // of another volume.
 func TestPrivateCopyOfNewPartition(t *testing.T) {
