@@ -135,9 +135,36 @@ func (c *Catalog) logsAround(ctx context.Context, q Query, deleted map[string]st
 	if i := slices.IndexFunc(before.findings, func(f Finding) bool { return f.Kind == Unsupported }); i >= 0 {
 		return nil, nil, fmt.Errorf("%w: %s", remote.ErrNewerObject, before.findings[i])
 	}
+	if c.listedOnlyBy(q, deleted) { // no command finds what remains of it
+		return before, &Log{}, nil
+	}
 	q.unusable = deleted
 	after, err = c.Log(ctx, q)
 	return before, after, err
+}
+
+// listedOnlyBy reports whether [Catalog.Topics] has the query's partition only because of final
+// manifests that are about to be deleted.
+func (c *Catalog) listedOnlyBy(q Query, deleted map[string]string) (only bool) {
+	has := func(d *directory) bool { return d.current && cmp.Or(d.topicID, q.TopicID) == q.TopicID }
+	for _, v := range c.volumes {
+		if v.Clone() || q.Volume != nil {
+			continue
+		}
+		if slices.ContainsFunc(v.dirs[q.Name], has) {
+			return false
+		}
+		for _, r := range v.removals[q.Name] {
+			if r.topicID != q.TopicID || !c.keeps(r) {
+				continue
+			}
+			if deleted[r.object.Key] == "" {
+				return false
+			}
+			only = true
+		}
+	}
+	return only
 }
 
 // topics returns the ids of the topics in which the query's volume had a partition of that name. An
