@@ -62,10 +62,28 @@ func (w *world) planAttach(j *judge, p *partition) *attachplan.Plan {
 	w.must(err)
 	topics, _, err := c.Topics(ctx)
 	w.must(err)
+	l, r := w.resolve(j, p, c, topics)
+	if l == nil {
+		return nil
+	}
+	part := attachplan.Partition{Replicas: []int32{1}, Start: int64(r.Start), End: int64(r.End), Aborts: r.Aborts, Commits: r.Commits}
+	w.judgeUntil(p, l)
+	name := strings.TrimSuffix(p.name, "-0")
+	return &attachplan.Plan{
+		Version: attachplan.Version, ID: attachplan.NewID(), Created: time.Now(), Shift: attachShift,
+		Source: attachplan.Source{Store: location(w.prefix), Prefix: w.prefix, SharePrefix: w.prefix, Cluster: clusterID},
+		Target: attachplan.Target{Cluster: otherClusterID},
+		Topics: []attachplan.Topic{{Name: name, SourceName: name, SourceID: p.topicID, Partitions: []attachplan.Partition{part}}},
+	}
+}
+
+// resolve returns the log that an attach would read and its range, or nil if the attach would refuse.
+func (w *world) resolve(j *judge, p *partition, c *catalog.Catalog, topics []catalog.Topic) (*catalog.Log, attachdir.Range) {
+	ctx := w.t.Context()
 	i := slices.IndexFunc(topics, func(t catalog.Topic) bool { return t.ID == p.topicID && t.Clone == nil })
 	if i < 0 {
 		j.err = fmt.Errorf("the store lists no topic with the id %s", p.topicID)
-		return nil
+		return nil, attachdir.Range{}
 	}
 	q := topics[i].Query(0)
 	q.Tails, q.Download = true, true
@@ -80,17 +98,9 @@ func (w *world) planAttach(j *judge, p *partition) *attachplan.Plan {
 	}
 	j.reports = reportsOf(l.Findings())
 	if len(catalog.Losses(l.Findings())) > 0 {
-		return nil
+		return nil, attachdir.Range{}
 	}
-	part := attachplan.Partition{Replicas: []int32{1}, Start: int64(r.Start), End: int64(r.End), Aborts: r.Aborts, Commits: r.Commits}
-	w.judgeUntil(p, l)
-	name := strings.TrimSuffix(p.name, "-0")
-	return &attachplan.Plan{
-		Version: attachplan.Version, ID: attachplan.NewID(), Created: time.Now(), Shift: attachShift,
-		Source: attachplan.Source{Store: location(w.prefix), Prefix: w.prefix, SharePrefix: w.prefix, Cluster: clusterID},
-		Target: attachplan.Target{Cluster: otherClusterID},
-		Topics: []attachplan.Topic{{Name: name, SourceName: name, SourceID: p.topicID, Partitions: []attachplan.Partition{part}}},
-	}
+	return l, r
 }
 
 // prepareAttach builds the plan's directory. That may fail only in a damaged store.
@@ -214,12 +224,27 @@ func (j *judge) inheritsHoles(p *partition, log *recoveredLog) (inherits bool) {
 // judgeAttach checks an attached log. log is nil if the attach has refused or failed.
 func (j *judge) judgeAttach(p *partition, log *recoveredLog) {
 	e := j.gather(p)
+	if j.judgeAttachedRecords(e, log) {
+		j.judgeTransactions(e, log)
+	}
+	if log == nil {
+		return
+	}
+	if epochs := parseEpochs(log.files[epochFile]); !slices.Equal(epochs, []epochEntry{{0, log.start}}) {
+		j.fault(wrongMetadata, e, log, "the leader epochs are %v", epochs)
+	}
+}
+
+// judgeAttachedRecords checks the findings and the records of an attach, and reports whether it has
+// records of the true log.
+func (j *judge) judgeAttachedRecords(e *evidence, log *recoveredLog) bool {
+	p := e.p
 	j.judgeBound(e, log)
 	if findings := j.findings(p.name); len(findings) > 0 && !j.w.bucket.damaged && !e.misled && !j.stranded(e) {
 		j.fault(falseFinding, e, log, "%s", findings[0].text)
 	}
 	if log == nil {
-		return
+		return false
 	}
 	if start := min(p.securedStart, p.start); log.start < start && !j.w.bucket.damaged && !e.misled {
 		j.fault(resurrected, e, log, "the log has started at %d for longer than the bound", start)
@@ -227,10 +252,5 @@ func (j *judge) judgeAttach(p *partition, log *recoveredLog) {
 	if len(log.batches()) > 0 && !log.contiguous() && !e.misled && !j.inheritsHoles(p, log) {
 		j.fault(unacceptedLoss, e, log, "it has a hole")
 	}
-	if j.judgeRecords(e, log) {
-		j.judgeTransactions(e, log)
-	}
-	if epochs := parseEpochs(log.files[epochFile]); !slices.Equal(epochs, []epochEntry{{0, log.start}}) {
-		j.fault(wrongMetadata, e, log, "the leader epochs are %v", epochs)
-	}
+	return j.judgeRecords(e, log)
 }

@@ -20,6 +20,8 @@
 //
 //	go test -tags ci,nightly ./internal/testutil/disastertest -first 1234 -seeds 1
 //
+// With -inspect, the seeds with the backup also judge every log in the store after each event.
+//
 // A seed fixes the history, the random ids (ids_test.go) and the order of concurrent store requests
 // (scheduler_test.go). Time is simulated. New code must wait with the scheduler, not with
 // synctest.Wait.

@@ -82,6 +82,7 @@ func (w *world) apply(events []event) {
 		time.Sleep(2 * time.Second)
 		w.scheduler.drain()
 	}
+	w.inspect()
 }
 
 func (w *world) createCluster() {

@@ -64,6 +64,7 @@ func runSeed(t *testing.T, ids *seededIDs, seed uint64, configure func(*world)) 
 		w = newWorld(t, seed)
 		defer w.end()
 		configure(w)
+		w.inspects = w.inspects || *inspectFlag && w.backup
 		w.run()
 	})
 	return w
@@ -105,6 +106,7 @@ type world struct {
 	encoding *remotetest.Frames
 	settings *settings // nil if no volume compresses or encrypts
 	backup   bool      // all volumes have backup.enabled
+	inspects bool      // see inspect; it needs the backup
 	names    []string  // of the partitions; nil for one or two short names
 	oneTopic bool      // the partitions belong to one topic, which is never deleted
 

@@ -12,6 +12,10 @@ import (
 func TestRegressions(t *testing.T) {
 	plain := func(*world) {}
 	backup := func(w *world) { w.backup = true }
+	inspected := func(w *world) {
+		w.backup = true
+		w.inspects = true
+	}
 	ids := prepareSeeds(t)
 	for _, tc := range []struct {
 		seed      uint64
@@ -30,6 +34,7 @@ func TestRegressions(t *testing.T) {
 		{8001229, backup, "a volume is lost after its first upload of a recreated topic"},
 		{7000556, backup, "an attach reads a log that was restored with a gap"},
 		{7000798, backup, "the only described replica has moved away before a seed"},
+		{21000375, inspected, "gc keeps a backup, but deletes the final manifest of a deleted topic in it"},
 	} {
 		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
 			t.Parallel()
