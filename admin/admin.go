@@ -245,9 +245,14 @@ type Cache struct {
 	Bytes    int64  `json:"bytes"`
 	Budget   int64  `json:"budget_bytes"`
 	Chunks   int64  `json:"chunks"`
-	Hits     uint64 `json:"hits"`
-	Misses   uint64 `json:"misses"`
+	Hits     uint64 `json:"hits"`   // reads that did not wait for the store
+	Misses   uint64 `json:"misses"` // reads that waited for the store
 	Degraded bool   `json:"degraded"`
+
+	// ReadBytes counts the bytes of evicted data that were read, and HitBytes those that needed no
+	// download. Their ratio is the hit rate. Hits also include data that was just read ahead.
+	ReadBytes int64 `json:"read_bytes"`
+	HitBytes  int64 `json:"hit_bytes"`
 
 	// RefetchedBytes counts the bytes that were fetched in the last hour although they had been
 	// cached within the hour before. WantedBytes is the budget that would have kept them. Both are

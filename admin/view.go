@@ -42,7 +42,7 @@ type Sample struct {
 	At          time.Time `json:"at"`
 	Sent        int64     `json:"sent_bytes"`
 	Received    int64     `json:"received_bytes"`
-	Hits        int64     `json:"cache_hits"`   // reads of evicted data served from the cache
+	Hits        int64     `json:"cache_hits"`   // reads of evicted data that did not wait
 	Misses      int64     `json:"cache_misses"` // reads that waited for the store
 	FailedReads int64     `json:"failed_reads"`
 	DiskUsed    int64     `json:"disk_used_bytes"` // the current usage, not a total

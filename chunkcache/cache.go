@@ -65,6 +65,8 @@ type Cache struct {
 	scanned  map[hash]string  // scans begun so far; nil after startup
 	access   map[uint64]int64 // from the previous run; nil after startup
 
+	readBytes, hitBytes int64 // see Stats
+
 	queues                         [classes]list.List // of *extent
 	busy, busyBackground           int                // running fetches: all, and background only
 	busyBytes, busyBackgroundBytes int64
@@ -179,7 +181,7 @@ func (c *Cache) Stats() Stats {
 		wanted = c.space.budget + again.missing
 	}
 	return Stats{
-		Refetched: again.refetched, Wanted: wanted,
+		Refetched: again.refetched, Wanted: wanted, ReadBytes: c.readBytes, HitBytes: c.hitBytes,
 		Bytes: c.space.used, Budget: c.space.budget, Chunks: c.space.files,
 		Hits: c.hits.Load(), Misses: c.misses.Load(), Waiting: int(c.waiting.Load()), Degraded: c.failing,
 	}

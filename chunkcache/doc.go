@@ -110,7 +110,7 @@
 //
 // Up to 32 MiB of idle buffers are kept for a minute, provided that the total stays within 64 MiB or
 // only one buffer is idle.
-// Decoded indexes and the checksums of closed files share Options.Memory. An extent takes about 150
+// Decoded indexes and the checksums of closed files share Options.Memory. An extent takes about 200
 // bytes. An object with extents takes about 500 bytes, and 300 more once it has been read. Dropped
 // extents are remembered for an hour, in up to 2 MB. Up to 512 files are kept open.
 //

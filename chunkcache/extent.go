@@ -46,6 +46,8 @@ type extent struct {
 	cold      bool  // read only by cold readers
 	readToEnd bool  // a reader has reached the end
 
+	unread spans // downloaded for readers and not read since; see Cache.countBytes
+
 	file         *chunkFile // nil unless open
 	slot         int        // 1 + the index in Cache.open, or 0
 	referenced   bool       // read since evictFile last checked

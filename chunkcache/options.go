@@ -121,6 +121,11 @@ type Stats struct {
 	Waiting  int    // reads that are waiting for the store
 	Degraded bool   // the disk is failing, so new data is not cached
 
+	// ReadBytes counts the bytes that reads have returned. HitBytes is the part that needed no
+	// download: data that was read before, loaded by Warm, or found on disk at startup. The first
+	// read of data that was read ahead is among the Hits, but not among the HitBytes.
+	ReadBytes, HitBytes int64
+
 	// Refetched is the number of bytes in the last hour that were fetched again within an hour of
 	// being dropped from the full cache. Wanted is the budget that would have retained them, or 0
 	// if there were none.

@@ -56,6 +56,7 @@ func (c *Cache) read(ctx context.Context, o Object, p []byte, off int64) (sendEn
 			return 0, c.readDone(true, err)
 		}
 	}
+	c.countBytes(o.Key, off, int64(len(p)), cold)
 	return sendEnd, c.readDone(cold, nil)
 }
 
@@ -84,6 +85,7 @@ func (c *Cache) TryReadAt(o Object, p []byte, off int64) bool {
 		}
 		at += n
 	}
+	c.countBytes(o.Key, off, int64(len(p)), false)
 	_ = c.readDone(false, nil)
 	return true
 }
@@ -126,7 +128,7 @@ func (c *Cache) endRead() {
 	}
 }
 
-// readDone counts one read as a hit or a miss, and returns err.
+// readDone counts one read by whether it has waited for the store, and returns err.
 func (c *Cache) readDone(cold bool, err error) error {
 	if cold {
 		c.misses.Add(1)

@@ -45,6 +45,7 @@ var errCanceled = errors.New("fetch canceled before it started")
 func (c *Cache) add(obj *object, l *load) *extent {
 	e := &extent{obj: obj, start: l.start, end: l.end, load: l, ahead: l.class.isSpeculative(), cold: obj.cold, accessed: time.Now().UnixNano()}
 	e.nonce = c.nextNonce(l.object)
+	e.unread = spans{{e.start, e.end}}
 	if !obj.insert(e) {
 		panic(fmt.Sprintf("chunkcache: %s: [%d, %d) is taken", obj.dir, l.start, l.end))
 	}

@@ -195,6 +195,7 @@ func (c *Cache) warmStep(ctx context.Context, o Object, t *table, lo, hi int64, 
 			c.unmarkCold(e)
 		}
 		c.touch(e)
+		e.unread = nil
 		if e.state != stored {
 			loads = append(loads, e.load)
 			complete = false

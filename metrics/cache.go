@@ -5,6 +5,7 @@ import "github.com/prometheus/client_golang/prometheus"
 // Cache contains the metrics of the chunk cache and of cold reads.
 type Cache struct {
 	hits, misses             prometheus.Counter
+	readBytes, hitBytes      prometheus.Counter
 	trimmed, bad, bypassed   prometheus.Counter
 	refetched                prometheus.Counter
 	prefetches, prefetchHits prometheus.Counter
@@ -19,6 +20,8 @@ func newCache(r registry) *Cache {
 	return &Cache{
 		hits:          r.counter(descCacheHits),
 		misses:        r.counter(descCacheMisses),
+		readBytes:     r.counter(descCacheReadBytes),
+		hitBytes:      r.counter(descCacheHitBytes),
 		trimmed:       r.counter(descCacheTrimmed),
 		bad:           r.counter(descCacheBad),
 		bypassed:      r.counter(descCacheBypassed),
@@ -32,17 +35,25 @@ func newCache(r registry) *Cache {
 	}
 }
 
-// Hit counts a chunk read that the cache served.
+// Hit counts a read that did not wait for the store.
 func (c *Cache) Hit() {
 	if c != nil {
 		c.hits.Inc()
 	}
 }
 
-// Miss counts a chunk read that had to go to the store.
+// Miss counts a read that waited for the store.
 func (c *Cache) Miss() {
 	if c != nil {
 		c.misses.Inc()
+	}
+}
+
+// Read counts the bytes of a read, and those among them that needed no download.
+func (c *Cache) Read(bytes, hit int64) {
+	if c != nil {
+		add(c.readBytes, bytes)
+		add(c.hitBytes, hit)
 	}
 }
 

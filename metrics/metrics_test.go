@@ -44,6 +44,8 @@ var own = map[string]string{
 	"tierfs_lost_objects_uploaded_again_total": "",
 	"tierfs_missing_segments":                  "",
 	"tierfs_store_retries_total":               "op",
+	"tierfs_cache_read_bytes_total":            "",
+	"tierfs_cache_hit_bytes_total":             "",
 	"tierfs_cache_trimmed_chunks_total":        "",
 	"tierfs_cache_bad_chunks_total":            "",
 	"tierfs_cache_bypassed_reads_total":        "",
@@ -91,6 +93,7 @@ func useAll(m *Metrics) {
 	m.Cache.PrefetchHit()
 	m.Cache.Hit()
 	m.Cache.Miss()
+	m.Cache.Read(10, 4)
 	m.Cache.Trimmed(2)
 	m.Cache.BadChunk()
 	m.Cache.Bypass()

@@ -17,11 +17,13 @@ var (
 
 // The chunk cache and cold reads.
 var (
-	descCacheHits         = desc{"tierfs_cache_hits_total", "Chunk reads served from the chunk cache.", nil}
-	descCacheMisses       = desc{"tierfs_cache_misses_total", "Chunk reads that missed the chunk cache and went to the store.", nil}
+	descCacheHits         = desc{"tierfs_cache_hits_total", "Reads of evicted data that did not wait for the store, because the data was cached or had been read ahead.", nil}
+	descCacheMisses       = desc{"tierfs_cache_misses_total", "Reads of evicted data that waited for the store.", nil}
+	descCacheReadBytes    = desc{"tierfs_cache_read_bytes_total", "Bytes of evicted data that were read through the chunk cache.", nil}
+	descCacheHitBytes     = desc{"tierfs_cache_hit_bytes_total", "Bytes of evicted data that were read without a download. The first read of data that was read ahead does not count. Divide by tierfs_cache_read_bytes_total for the hit rate.", nil}
 	descCacheTrimmed      = desc{"tierfs_cache_trimmed_chunks_total", "Chunks dropped to keep the chunk cache within its size limit.", nil}
 	descCacheBad          = desc{"tierfs_cache_bad_chunks_total", "Cached chunks that failed their checksum and were fetched again.", nil}
-	descCacheBypassed     = desc{"tierfs_cache_bypassed_reads_total", "Reads that bypassed the chunk cache because its disk failed or was full.", nil}
+	descCacheBypassed     = desc{"tierfs_cache_bypassed_reads_total", "Downloads that were not written to the chunk cache because its disk failed or was full.", nil}
 	descCacheRefetched    = desc{"tierfs_cache_refetched_bytes_total", "Bytes fetched again within an hour of being dropped from the full chunk cache.", nil}
 	descCachePrefetches   = desc{"tierfs_cache_foreseen_total", "Prefetches of data that a consumer is expected to read.", nil}
 	descCachePrefetchHits = desc{"tierfs_cache_foreseen_read_total", "Prefetches whose data was later read.", nil}
@@ -35,7 +37,7 @@ var (
 var (
 	descUploads        = desc{"tierfs_uploads_total", "Segment uploads by result.", []string{"result"}}
 	descUploadSeconds  = desc{"tierfs_upload_seconds", "Duration of successful segment uploads.", nil}
-	descUploadBytes    = desc{"tierfs_upload_bytes_total", "Bytes of segments uploaded and verified.", nil}
+	descUploadBytes    = desc{"tierfs_upload_bytes_total", "Bytes of segments that this mount uploaded and verified, before compression. Excludes segments that another replica had uploaded.", nil}
 	descAdopted        = desc{"tierfs_shared_segments_total", "Segments that needed no upload because another replica had uploaded an identical segment.", nil}
 	descAdoptedBytes   = desc{"tierfs_shared_bytes_total", "Bytes that needed no upload because another replica had uploaded an identical segment.", nil}
 	descUploadRunning  = desc{"tierfs_upload_running", "Uploads in flight.", nil}

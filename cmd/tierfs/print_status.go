@@ -79,7 +79,7 @@ func (t statusTable) traffic(s *admin.Status) {
 	}
 	t.backup(s)
 	t.recoveryTest(s.RecoveryTest)
-	t.row("cold reads", "%d waiting for the store", s.ColdReadsWaiting)
+	t.row("cold reads", "%s", coldReads(s))
 	t.row("chunk cache", "%s", cacheUse(s.Cache))
 	if s.Cache.RefetchedBytes > 0 {
 		t.row("cache too small", "%s downloaded again in the last hour; a cache of %s would have avoided that",
@@ -126,14 +126,23 @@ func logSize(local, remote int64) string {
 	if local+remote == 0 {
 		return human.Size(0)
 	}
-	return fmt.Sprintf("%s: %s local, %s remote (%.0f %% saved)",
-		human.Size(local+remote), human.Size(local), human.Size(remote), 100*float64(remote)/float64(local+remote))
+	return fmt.Sprintf("%s: %s local, %s remote (%s evicted)",
+		human.Size(local+remote), human.Size(local), human.Size(remote), human.Percent(float64(remote), float64(local+remote)))
+}
+
+// coldReads describes how many reads of evicted data are waiting, and how many have waited.
+func coldReads(s *admin.Status) string {
+	text := fmt.Sprintf("%d waiting for the store", s.ColdReadsWaiting)
+	if reads := s.Cache.Hits + s.Cache.Misses; reads > 0 {
+		text += fmt.Sprintf("; %s of %s had to wait", humanize.Comma(int64(s.Cache.Misses)), human.Quantity(int64(reads), "read"))
+	}
+	return text
 }
 
 func cacheUse(c admin.Cache) string {
 	text := fmt.Sprintf("%s of %s used", human.Size(c.Bytes), human.Size(c.Budget))
-	if reads := c.Hits + c.Misses; reads > 0 {
-		text += fmt.Sprintf(", hit rate %.0f %% of %s", 100*float64(c.Hits)/float64(reads), human.Quantity(int64(reads), "read"))
+	if c.ReadBytes > 0 {
+		text += fmt.Sprintf(", hit rate %s of %s read", human.Percent(float64(c.HitBytes), float64(c.ReadBytes)), human.Size(c.ReadBytes))
 	}
 	return text + when(c.Degraded, ", its disk is failing")
 }

@@ -66,3 +66,20 @@ func TestDescribeUnstored(t *testing.T) {
 		}
 	}
 }
+
+// A cold scan that the read-ahead has kept from waiting has no hits, and only all is 100 %.
+func TestStatusRates(t *testing.T) {
+	s := admin.Status{
+		Bytes: map[string]int64{"local": 1 << 10, "remote": 96 << 20},
+		Cache: admin.Cache{Hits: 1499, Misses: 1, ReadBytes: 96 << 20},
+	}
+	var out strings.Builder
+	if err := printStatus(&out, &s); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"hit rate 0 % of 96 MiB read", "1 of 1,500 reads had to wait", "(99 % evicted)"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("the status lacks %q:\n%s", want, out.String())
+		}
+	}
+}

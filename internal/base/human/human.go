@@ -1,6 +1,8 @@
 package human
 
 import (
+	"fmt"
+	"math"
 	"strings"
 
 	"github.com/dustin/go-humanize"
@@ -15,6 +17,15 @@ func Size(n int64) string { return humanize.IBytes(uint64(max(n, 0))) }
 // Quantity formats a count with thousands separators, and the noun in the matching number.
 func Quantity(n int64, noun string) string {
 	return humanize.Comma(n) + " " + english.PluralWord(int(n), noun, "")
+}
+
+// Percent formats a part of a positive whole in whole percent. Only the whole is shown as 100 %.
+func Percent(part, whole float64) string {
+	percent := math.Round(100 * part / whole)
+	if part < whole {
+		percent = min(percent, 99)
+	}
+	return fmt.Sprintf("%.0f %%", percent)
 }
 
 // Segments formats a number of segments and their total size.

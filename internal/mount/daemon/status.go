@@ -141,7 +141,7 @@ func (r *statusReporter) addCache(s *admin.Status) {
 	c := r.cache.Stats()
 	s.Cache = admin.Cache{
 		Bytes: c.Bytes, Budget: c.Budget, Chunks: int64(c.Chunks), Hits: c.Hits, Misses: c.Misses, Degraded: c.Degraded,
-		RefetchedBytes: c.Refetched, WantedBytes: c.Wanted,
+		RefetchedBytes: c.Refetched, WantedBytes: c.Wanted, ReadBytes: c.ReadBytes, HitBytes: c.HitBytes,
 	}
 	s.Bytes["cache"] = c.Bytes
 	s.ColdReadsWaiting = int64(c.Waiting)
