@@ -20,10 +20,13 @@ type EvictStep struct {
 
 // EvictResult is the result of an eviction. Segments that were already uploaded or evicted when the
 // request began are counted separately, because the daemon also uploads and evicts continuously.
+// Bytes are those of the segments, before compression.
 type EvictResult struct {
-	Uploaded            int64    `json:"uploaded"` // segments
+	Uploaded            int64    `json:"uploaded"` // segments that this mount has sent to the store
 	UploadedBytes       int64    `json:"uploaded_bytes"`
-	UploadedBefore      int64    `json:"uploaded_before"` // among the segments to evict
+	Shared              int64    `json:"shared"` // segments that another replica had uploaded
+	SharedBytes         int64    `json:"shared_bytes"`
+	UploadedBefore      int64    `json:"uploaded_before"` // among the segments to evict, by any replica
 	UploadedBeforeBytes int64    `json:"uploaded_before_bytes"`
 	Evicted             int64    `json:"evicted"`
 	EvictedBytes        int64    `json:"evicted_bytes"`
@@ -32,4 +35,7 @@ type EvictResult struct {
 	Stayed              []Stayed `json:"stayed"`
 	// Cause is the first error of an upload or an eviction that kept a segment local.
 	Cause string `json:"cause,omitempty"`
+	// ManifestsPending is set if the manifests could not be written after the eviction. Until the
+	// daemon's retry succeeds, the commands that read the store may not find a new partition.
+	ManifestsPending bool `json:"manifests_pending,omitempty"`
 }

@@ -39,6 +39,7 @@ type Step struct {
 // the work that was already done when the call began.
 type Result struct {
 	Uploaded, Evicted             Amount
+	Shared                        Amount // uploaded by another volume, and not included in Uploaded
 	UploadedBefore, EvictedBefore Amount // among the segments to evict, and among the selected topics
 	Stayed                        map[layout.Reason]Amount
 	// NotDue counts the local segments that were not due for eviction. It is empty if all is set.
@@ -206,6 +207,15 @@ func (r *request) add(t *target, s tier.Segment, untiered layout.Reason) {
 	}
 }
 
+// countUploaded counts a segment that has reached the store, from this volume or from another.
+func (r *request) countUploaded(bytes int64, byAnother bool) {
+	if byAnother {
+		r.result.Shared.add(bytes)
+	} else {
+		r.result.Uploaded.add(bytes)
+	}
+}
+
 func (r *request) countStayed(why layout.Reason, bytes int64) { count(r.result.Stayed, why, bytes) }
 
 // count adds one segment to the amount of a reason.
@@ -249,7 +259,7 @@ func (r *request) advance(ctx context.Context, t *target, pass *pass) bool {
 		w := &t.rest[i]
 		if s, ok := w.find(segs); ok && s.CountsAsUploaded() && !s.Empty && !w.uploaded {
 			w.uploaded = true
-			r.result.Uploaded.add(w.bytes)
+			r.countUploaded(w.bytes, r.b.volume.Transfers.Adopted(w.file))
 			r.step("upload", t, s, w.bytes)
 		}
 	}

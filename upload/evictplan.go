@@ -40,7 +40,8 @@ func (r *request) due(p *tier.Partition, segs []tier.Segment, partitions int, un
 }
 
 // PlanEviction predicts the result of [Background.EvictNow] from the broker's checkpoints and the
-// last upload attempts. It changes nothing and sends no request to the store.
+// last upload attempts. It changes nothing and sends no request to the store, so Uploaded may
+// include segments that turn out to be shared.
 func (b *Background) PlanEviction(ctx context.Context, topics func(string) bool, all bool) (Result, error) {
 	r, err := b.newRequest(ctx, topics, all)
 	pass := &pass{v: b.volume}
@@ -73,8 +74,8 @@ func (r *request) predict(t *target, pass *pass) {
 				floor = segments.ReasonFloor
 				failing = failing || why == ReasonFailing
 			case !failing && r.b.unreachableReason() == "":
+				r.countUploaded(w.bytes, why == ReasonElsewhere)
 				why = ""
-				r.result.Uploaded.add(w.bytes)
 			}
 		}
 		if why = cmp.Or(why, floor, pass.blockedByCheckpoint(t.p, s), r.b.riskReason(t.p), archived(s), r.b.unreachableReason(), behind); why == "" {

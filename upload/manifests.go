@@ -102,6 +102,15 @@ func (m *Manifests) Sync(ctx context.Context) (ok bool) {
 	return ok
 }
 
+// Flush writes the manifests that have changed now, and reports whether that has succeeded. Unlike
+// Sync, it does not replace the next regular round. It does not wait for an unreachable store.
+func (m *Manifests) Flush(ctx context.Context) (ok bool) {
+	if _, unreachable := m.b.opt.Away(); !unreachable {
+		m.exclusively(ctx, func() { ok = m.round(ctx, false) })
+	}
+	return ok
+}
+
 // Listed returns the offset up to which the stored manifest of a partition lists all segments. known
 // is false if this process has not stored one, and there may be one from an earlier process.
 func (m *Manifests) Listed(p *tier.Partition) (next uint64, known bool) {

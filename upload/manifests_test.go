@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -123,6 +124,35 @@ func TestManifests(t *testing.T) {
 		}
 		if f := parts["b-0"].Files; string(f["leader-epoch-checkpoint"]) != "0\n1\n1 0\n" {
 			t.Errorf("files of b-0: %q", f)
+		}
+	})
+}
+
+// Flush writes the manifests at once, and does not delay those of the next change.
+func TestFlushManifests(t *testing.T) {
+	bubble(t, func(w *world) {
+		w.fill("a-0", 3)
+		w.open()
+		m := w.b.Manifests(manifestPace)
+		ctx, cancel := context.WithCancel(w.t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { m.Run(ctx) })
+		defer m.Finish(w.t.Context())
+		defer running.Wait()
+		defer cancel()
+		w.after(manifestPace / 2)
+		flushed := m.Flush(ctx)
+		if parts, root := w.stored(); !flushed || len(parts["a-0"].Records) != 3 || len(root.Partitions) != 1 {
+			t.Errorf("flushed: %v; the store has %+v and %+v", flushed, parts, root)
+		}
+		w.do(w.v.Unlink(w.dir("a-0"), "00000000000000000000.log"))
+		w.after(manifestPace)
+		if parts, _ := w.stored(); len(parts["a-0"].Records) != 2 {
+			t.Errorf("an interval after a deletion the store has %+v", parts)
+		}
+		w.b.Pause()
+		if m.Flush(ctx) {
+			t.Error("a paused volume reports that it has written its manifests")
 		}
 	})
 }

@@ -107,6 +107,31 @@ func TestNoStaggerWhenUrgent(t *testing.T) {
 	})
 }
 
+// EvictNow does not count the segments that another volume has uploaded as its own uploads.
+func TestEvictNowCountsSharedSegments(t *testing.T) {
+	bubble(t, func(w *world) {
+		all := finishTogether(w, newPartitions, 1)
+		for _, p := range all {
+			defer p.close()
+		}
+		var uploaded, shared int64
+		for _, p := range all {
+			p.b.Resume()
+			r, err := p.b.EvictNow(w.t.Context(), nil, true, nil)
+			moved := p.opt.Metrics.Moved()
+			if err != nil || r.Uploaded.Bytes > moved.UploadedBytes || r.Shared.Bytes > moved.AdoptedBytes ||
+				r.Uploaded.Segments+r.Shared.Segments+r.UploadedBefore.Segments != newPartitions {
+				t.Errorf("%+v after %+v, %v", r, moved, err)
+			}
+			uploaded += r.Uploaded.Segments
+			shared += r.Shared.Segments
+		}
+		if uploaded == 0 || shared == 0 {
+			t.Errorf("%d segments were uploaded and %d shared", uploaded, shared)
+		}
+	})
+}
+
 // A long backlog of staggered uploads is stored once, at a cost that is linear in its length, not
 // quadratic.
 func TestStaggerOverLongBacklog(t *testing.T) {

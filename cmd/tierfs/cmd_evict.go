@@ -56,8 +56,11 @@ func (p *program) evict(ctx context.Context, c *admin.Client, o evictOptions) er
 	}
 	result, err := mountctl.Eviction{EvictRequest: o.EvictRequest, DryRun: o.dryRun, Step: step, Warn: p.warn}.Run(ctx, c)
 	err = errors.Join(err, bar.Exit())
-	if err != nil && len(result.Stayed) == 0 && result.Uploaded+result.Evicted == 0 {
+	if err != nil && len(result.Stayed) == 0 && result.Uploaded+result.Shared+result.Evicted == 0 {
 		return err
+	}
+	if err == nil && result.ManifestsPending {
+		p.warn("the manifests could not be written, so cat, topics, attach and restore may not find new partitions yet; the daemon keeps retrying")
 	}
 	report := evictReport{DryRun: o.dryRun, EvictResult: result, Stayed: []explained{}}
 	for _, s := range result.Stayed {
@@ -84,16 +87,23 @@ type explained struct {
 
 func (p *program) printEvicted(r evictReport) {
 	uploaded := "uploaded"
+	shared := "shared"
 	evicted := "evicted"
 	stayed := "stayed"
 	if r.DryRun {
 		uploaded = "would upload"
+		shared = "would share"
 		evicted = "would evict"
 		stayed = "would stay"
 	}
-	fmt.Fprintf(p.stdout, "%s %s%s\n%s %s%s\n",
-		uploaded, human.Segments(r.Uploaded, r.UploadedBytes), already("uploaded", r.UploadedBefore, r.UploadedBeforeBytes),
-		evicted, human.Segments(r.Evicted, r.EvictedBytes), already("evicted", r.EvictedBefore, r.EvictedBeforeBytes))
+	if r.DryRun && r.Uploaded > 0 {
+		uploaded += " at most" // another replica may have uploaded them
+	}
+	fmt.Fprintf(p.stdout, "%s %s%s\n", uploaded, human.Segments(r.Uploaded, r.UploadedBytes), already("in the store", r.UploadedBefore, r.UploadedBeforeBytes))
+	if r.Shared > 0 {
+		fmt.Fprintf(p.stdout, "%s %s (uploaded by other replicas)\n", shared, human.Segments(r.Shared, r.SharedBytes))
+	}
+	fmt.Fprintf(p.stdout, "%s %s%s\n", evicted, human.Segments(r.Evicted, r.EvictedBytes), already("evicted", r.EvictedBefore, r.EvictedBeforeBytes))
 	for _, s := range r.Stayed {
 		fmt.Fprintf(p.stdout, "\n%s local: %s (%s)\n  %s\n", stayed, human.Segments(s.Segments, s.Bytes), health.ReasonLabel(s.Reason), s.Explanation)
 	}

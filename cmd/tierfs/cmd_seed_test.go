@@ -38,9 +38,6 @@ func (w *world) mountWithManifests() {
 	w.t.Helper()
 	w.mount()
 	w.must("evict", "--all", w.backingDir)
-	w.stop() // writes the manifests
-	w.mount()
-	w.must("evict", "--all", w.backingDir) // waits until the volume is claimed
 }
 
 // TestSeed checks that a pattern, a partition number, a plan and names each seed exactly the

@@ -18,8 +18,18 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// rarelyDescribed makes a mount write its manifests only after the first upload and when it ends.
+// rarelyDescribed makes a mount write its manifests only after the first upload, after an
+// eviction by the command, and when it ends.
 const rarelyDescribed = "[housekeeping]\nmanifest_upload_interval = \"1 h\"\n"
+
+// awaitUploads waits until that many segments are in the store. Unlike evict, it writes no manifest.
+func (m *mounted) awaitUploads(segments int64) {
+	m.t.Helper()
+	wait.Eventually(m.t, "the uploads", func() bool {
+		s, err := m.daemon.Status(m.ctx)
+		return err == nil && s.Segments["sealed"] == 0 && s.Segments["uploaded"]+s.Segments["remote"] == segments
+	})
+}
 
 // loseMachine kills the server and the mount, so that no further manifest is written, and empties
 // the mounted directory. It returns the flags that a restore then needs.
@@ -105,7 +115,7 @@ func TestConsumerAfterPurge(t *testing.T) {
 	m.do(iggyserver.Request{Do: "purge", Topic: 0})
 	m.send(0, 2500)
 	m.wantConsumed(0, 0, 100)
-	m.evict()
+	m.awaitUploads(2)
 	purged, err := os.ReadFile(filepath.Join(m.partition(0), "purge.gen"))
 	m.must(err)
 	m.restoreAndServe(append(m.loseMachine(), "--gaps", "keep")...)
@@ -155,7 +165,7 @@ func TestTopicThatTheMetadataLacks(t *testing.T) {
 	m.serve()
 	m.do(iggyserver.Request{Do: "create", Topic: 1})
 	m.send(1, 3500)
-	m.evict()
+	m.awaitUploads(1 + 3)
 	flags := m.loseMachine()
 	if first, err := m.daemon.Run(m.ctx, m.restoreArgs(flags...)...); err != nil || first.Code != 1 {
 		t.Fatalf("the restore without --gaps: %+v, %v", first, err)
@@ -265,7 +275,7 @@ func TestListTopics(t *testing.T) {
 	m.send(0, 2500)
 	m.do(iggyserver.Request{Do: "create", Topic: 2})
 	m.send(2, 3500)
-	m.evict()
+	m.awaitUploads(2 + 3)
 	want := map[string]uint64{"0/0": 2000, "0/1": 0, "0/2": 3000}
 	m.wantListed(0, want)
 	for topic, offsets := range want {

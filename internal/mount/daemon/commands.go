@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/chunkcache"
@@ -29,6 +30,7 @@ type volumeCommands struct {
 	volume     *tier.Volume
 	cache      *chunkcache.Cache
 	background *upload.Background
+	manifests  *upload.Manifests
 	keys       *keyMonitor
 }
 
@@ -124,11 +126,22 @@ func keptBy(s *upload.LocalRetention) string {
 	}
 }
 
-// Evict implements admin.Daemon.
+// evictManifestTimeout is how long an eviction waits for the manifests to be written.
+const evictManifestTimeout = time.Minute
+
+// Evict implements admin.Daemon. It also writes the manifests, without which the commands that read
+// the store do not find a new partition.
 func (c *volumeCommands) Evict(ctx context.Context, what admin.EvictRequest, progress func(admin.EvictStep)) (admin.EvictResult, error) {
 	_ = c.keys.checkIdentity(ctx) // an error becomes the reason why segments stay local
 	r, err := c.background.EvictNow(ctx, topicFilter(what.Topic), what.All, func(s upload.Step) { progress(admin.EvictStep(s)) })
-	return evictResult(r), err
+	result := evictResult(r)
+	// A command that has achieved nothing but a failure does not wait for the store again.
+	if err == nil && (r.Evicted.Segments > 0 || r.EvictedBefore.Segments > 0 && r.Cause == nil) {
+		ctx, cancel := context.WithTimeout(ctx, evictManifestTimeout)
+		defer cancel()
+		result.ManifestsPending = !c.manifests.Flush(ctx)
+	}
+	return result, err
 }
 
 // PlanEviction serves `tierfs evict --dry-run`.
@@ -148,6 +161,7 @@ func topicFilter(pattern string) func(string) bool {
 func evictResult(r upload.Result) admin.EvictResult {
 	result := admin.EvictResult{
 		Uploaded: r.Uploaded.Segments, UploadedBytes: r.Uploaded.Bytes,
+		Shared: r.Shared.Segments, SharedBytes: r.Shared.Bytes,
 		Evicted: r.Evicted.Segments, EvictedBytes: r.Evicted.Bytes,
 		UploadedBefore: r.UploadedBefore.Segments, UploadedBeforeBytes: r.UploadedBefore.Bytes,
 		EvictedBefore: r.EvictedBefore.Segments, EvictedBeforeBytes: r.EvictedBefore.Bytes,

@@ -53,7 +53,7 @@ func (d *daemon) connectAPI(started time.Time, attach *attachCommands) {
 	}
 	api.volumeCommands = &volumeCommands{
 		settings: d.settings, root: d.dir.FD, store: d.conn.Checks, volume: d.volume, cache: d.cache, background: d.background,
-		keys: api.keyMonitor,
+		manifests: d.manifests, keys: api.keyMonitor,
 	}
 	api.upgrader = &upgrader{
 		keeper: d.keeper, environ: d.options.Environ, keys: api.keyMonitor, flusher: d.flusher, unmounted: d.server.Done(),

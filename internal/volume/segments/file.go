@@ -48,8 +48,9 @@ type File struct {
 	// It is guarded by Table.mu.
 	inTable bool
 
-	// state is changed only by setState. mu guards it and the fields after mu.
-	state State
+	// state is changed only by setState. mu guards it, adopted and the fields after mu.
+	state   State
+	adopted bool // see Transfers.Adopted
 	// mu is held shared by each mutation and each local READ. It is held exclusively by the steps
 	// that change where the data is, and by changes of the file's names.
 	mu            sync.RWMutex

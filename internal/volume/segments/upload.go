@@ -244,9 +244,18 @@ func (u *Upload) commit() error {
 	}
 	f.setState(Uploaded, byOperation)
 	f.rec = u.Record
+	f.adopted = len(u.Objects) == 0
 	*f.ensureTransfer() = fileTransfer{markerLink: u.logLink}
 	u.transfers.table.fileChangedLocked(f)
 	return nil
+}
+
+// Adopted reports whether the last upload of a file by this process sent no object, because another
+// volume had uploaded the same bytes.
+func (*Transfers) Adopted(f *File) bool {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.adopted
 }
 
 // Abort turns the intent into a tombstone, so that any uploaded objects are deleted later.
