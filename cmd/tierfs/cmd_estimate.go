@@ -110,6 +110,7 @@ func printEstimate(out io.Writer, r estimate.Result, c *config.Config) error {
 	for _, problem := range r.Unreadable {
 		fmt.Fprintf(w, "Not counted: %s\n", problem)
 	}
+	printEstimateVerdict(w, r)
 	return w.Flush()
 }
 
@@ -146,7 +147,7 @@ func printEstimatedTopics(w io.Writer, topics []estimate.Topic, c *config.Config
 
 // moneyText formats an amount in the currency of a cost.
 func moneyText(c *estimate.Cost, amount float64) string {
-	return strings.TrimSpace(humanize.FormatFloat("#,###.##", amount) + " " + c.Currency)
+	return strings.TrimSpace(humanize.FormatFloat("#,###.##", wholeCents(amount)) + " " + c.Currency)
 }
 
 func printEstimatedTotals(w io.Writer, r estimate.Result) {
@@ -170,11 +171,7 @@ func printEstimatedTotals(w io.Writer, r estimate.Result) {
 	}
 	if c := r.Cost; c != nil {
 		money := func(amount float64) string { return moneyText(c, amount) }
-		difference := change(c.Before, c.After, money(max(c.Before-c.After, c.After-c.Before)))
-		if money(c.Before) == money(c.After) {
-			difference = "about the same"
-		}
-		fmt.Fprintf(w, "Cost:   %s a month now, %s with tierfs: %s\n", money(c.Before), money(c.After), difference)
+		fmt.Fprintf(w, "Cost:   %s a month now, %s with tierfs: %s\n", money(c.Before), money(c.After), costChange(c, c.Before, c.After))
 		parts := slices.DeleteFunc(
 			[]string{"disk " + money(c.AfterDisk), "storage " + money(c.AfterStorage), "write requests " + money(c.AfterRequests)},
 			func(part string) bool { return strings.HasSuffix(part, " "+money(0)) })
@@ -201,5 +198,5 @@ func change(before, after float64, difference string) string {
 	case after > before:
 		return difference + " more"
 	}
-	return fmt.Sprintf("saves %s (%.0f %%)", difference, 100*(before-after)/before)
+	return fmt.Sprintf("saves %s (%s)", difference, human.Percent(before-after, before))
 }

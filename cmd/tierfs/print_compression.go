@@ -55,10 +55,10 @@ func printEstimatedCompression(w io.Writer, r estimate.Result, c *config.Config)
 			human.Size(before), human.Size(after), sizeChange(before, after))
 	}
 	_ = table.Flush() // the caller's Flush reports the error
-	fmt.Fprintf(w, "\nCompression: %s in the store instead of %s, according to samples of %s\n",
-		human.Size(all.CompressedBytes), human.Size(all.UncompressedBytes), samples)
+	fmt.Fprintf(w, "\nCompression: %s of %s in the store, according to samples of %s\n",
+		sizeChange(all.UncompressedBytes, all.CompressedBytes), human.Size(all.UncompressedBytes), samples)
 	if cost := r.Cost; cost != nil {
-		fmt.Fprintf(w, "             %s a month in total instead of %s\n", moneyText(cost, cost.AfterCompressed), moneyText(cost, cost.AfterUncompressed))
+		fmt.Fprintf(w, "             monthly cost: %s\n", costChange(cost, cost.AfterUncompressed, cost.AfterCompressed))
 	}
 	if r.Store.Bytes > all.CompressedBytes {
 		fmt.Fprintln(w, `             "Store" and "Cost" leave out the savings of topics with compression off; try --compression auto`)

@@ -9,6 +9,7 @@ import (
 )
 
 const (
+	scanJob              = "sequential scan"
 	smallRead, largeRead = 4 << 10, 1 << 20
 	// warmDivisor is how much shorter cached and local random jobs run: they need less time for
 	// as many reads.
@@ -38,7 +39,7 @@ func (j job) download(d dataset) int64 {
 
 // jobsFor returns the jobs in the order of the report. The scan is first.
 func jobsFor(depths []int) []job {
-	jobs := []job{{name: "sequential scan", size: largeRead, passes: 1}}
+	jobs := []job{{name: scanJob, size: largeRead, passes: 1}}
 	for _, kind := range []job{{name: "4 KiB", size: smallRead, passes: 8}, {name: "1 MiB", size: largeRead, passes: 2}} {
 		for _, depth := range slices.Compact(slices.Sorted(slices.Values(depths))) {
 			jobs = append(jobs, job{fmt.Sprintf("random %s, depth %d", kind.name, depth), kind.size, depth, kind.passes})

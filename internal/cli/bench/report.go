@@ -104,7 +104,7 @@ func (p *Plan) Print(w io.Writer) error {
 	return err
 }
 
-// Print writes the results as a table with a bar chart. Each job has its own scale.
+// Print writes the results as a table with a bar chart, and a verdict. Each job has its own scale.
 func (r Report) Print(w io.Writer) error {
 	const line = "%-24s %8s %8s %8s %7s %5s  %s"
 	fastest := map[string]float64{}
@@ -131,6 +131,7 @@ func (r Report) Print(w io.Writer) error {
 	} else if r.failedCheck() == nil {
 		out.WriteString("Checks passed: all cold reads came from the store, and no cached or local read did.\n")
 	}
+	out.WriteString("\n" + r.verdict() + "\n")
 	_, err := io.WriteString(w, out.String())
 	return err
 }

@@ -1,0 +1,64 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"math"
+
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/cli/estimate"
+)
+
+// wholeCents rounds an amount as it is printed, so that a difference agrees with its two amounts.
+func wholeCents(amount float64) float64 { return math.Round(amount*100) / 100 }
+
+// costChange describes the difference between two amounts of money.
+func costChange(c *estimate.Cost, before, after float64) string {
+	before = wholeCents(before)
+	after = wholeCents(after)
+	if before == after {
+		return "about the same"
+	}
+	return change(before, after, moneyText(c, math.Abs(before-after)))
+}
+
+// printEstimateVerdict sums up an estimate in a sentence about the disk and one about the cost.
+func printEstimateVerdict(w io.Writer, r estimate.Result) {
+	fmt.Fprint(w, "\nVerdict: ")
+	if n := len(r.Unreadable); n > 0 {
+		fmt.Fprintf(w, "This is incomplete, because %s could not be read.\n         ", human.Quantity(int64(n), "directory"))
+	}
+	if len(r.Topics) == 0 {
+		fmt.Fprintln(w, "There are no segments to base an estimate on.")
+		return
+	}
+	fmt.Fprintln(w, diskVerdict(r.Disk))
+	if r.Cost != nil {
+		fmt.Fprintln(w, "         "+costVerdict(r.Cost))
+	}
+}
+
+func diskVerdict(d estimate.Disk) string {
+	switch {
+	case d.Moved == 0:
+		return "tierfs would save no disk space now, because it would evict nothing."
+	case d.Saved <= 0:
+		return fmt.Sprintf("tierfs would save no disk space, because it would evict %s and need up to %s itself.",
+			human.Size(d.Moved), human.Size(d.Cache+d.Overhead))
+	}
+	return fmt.Sprintf("tierfs would free %s of disk space (%s).", human.Size(d.Saved), human.Percent(float64(d.Saved), float64(d.Before)))
+}
+
+func costVerdict(c *estimate.Cost) string {
+	before := wholeCents(c.Before)
+	after := wholeCents(c.After)
+	switch {
+	case after == before:
+		return fmt.Sprintf("The monthly cost would change by less than %s, not counting reads.", moneyText(c, 0.01))
+	case after < before:
+		return fmt.Sprintf("The monthly cost would fall by %s (%s), not counting reads.", moneyText(c, before-after), human.Percent(before-after, before))
+	case c.After-c.AfterRequests < c.Before:
+		return fmt.Sprintf("The monthly cost would rise by %s, because the write requests cost more than the rest saves.", moneyText(c, after-before))
+	}
+	return fmt.Sprintf("The monthly cost would rise by %s, not counting reads.", moneyText(c, after-before))
+}

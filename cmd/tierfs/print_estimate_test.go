@@ -1,0 +1,65 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/cli/estimate"
+)
+
+// estimateOf returns an estimate for one topic of 100 GiB. tierfs itself needs 5 GiB.
+func estimateOf(moved int64, cost *estimate.Cost) estimate.Result {
+	d := estimate.Disk{Before: 100 << 30, Moved: moved, Cache: 4 << 30, Overhead: 1 << 30}
+	d.Saved = d.Moved - d.Cache - d.Overhead
+	d.After = d.Before - d.Saved
+	return estimate.Result{Report: &estimate.Report{Topics: []estimate.Topic{{Name: "orders", Bytes: d.Before}}, Disk: d}, Cost: cost}
+}
+
+func printedEstimate(t *testing.T, r estimate.Result) string {
+	t.Helper()
+	var out strings.Builder
+	must(t, printEstimate(&out, r, &config.Config{}))
+	return out.String()
+}
+
+func TestEstimateVerdict(t *testing.T) {
+	cost := func(before, after, requests float64) *estimate.Cost {
+		return &estimate.Cost{Currency: "USD", Before: before, After: after, AfterRequests: requests}
+	}
+	const frees = "tierfs would free 80 GiB of disk space (80 %)."
+	for _, c := range []struct {
+		result estimate.Result
+		want   []string
+	}{
+		{estimateOf(85<<30, cost(8, 4, 0)), []string{frees, "The monthly cost would fall by 4.00 USD (50 %), not counting reads."}},
+		{estimateOf(85<<30, cost(0.031, 0.029, 0)), []string{frees, "The monthly cost would change by less than 0.01 USD, not counting reads."}},
+		{estimateOf(85<<30, cost(0, 0, 0)), []string{frees, "The monthly cost would change by less than 0.01 USD, not counting reads."}},
+		{estimateOf(85<<30, cost(0.124, 0.126, 0)), []string{frees, "The monthly cost would rise by 0.01 USD, not counting reads."}},
+		{estimateOf(85<<30, cost(8, 9, 5)), []string{frees, "The monthly cost would rise by 1.00 USD, because the write requests cost more than the rest saves."}},
+		{estimateOf(5<<30+1024, nil), []string{"tierfs would free 1.0 KiB of disk space (0 %)."}},
+		{estimateOf(5<<30, nil), []string{"tierfs would save no disk space, because it would evict 5.0 GiB and need up to 5.0 GiB itself."}},
+		{estimateOf(1<<30, nil), []string{"tierfs would save no disk space, because it would evict 1.0 GiB and need up to 5.0 GiB itself."}},
+		{estimateOf(0, nil), []string{"tierfs would save no disk space now, because it would evict nothing."}},
+		{
+			estimate.Result{Report: &estimate.Report{Unreadable: []string{"a", "b"}}},
+			[]string{"This is incomplete, because 2 directories could not be read.", "There are no segments to base an estimate on."},
+		},
+	} {
+		want := "\nVerdict: " + strings.Join(c.want, "\n         ") + "\n"
+		if out := printedEstimate(t, c.result); !strings.HasSuffix(out, want) {
+			t.Errorf("the estimate does not end with%s%s", want, out)
+		}
+	}
+}
+
+// The estimate does not present two amounts that are printed alike as a saving.
+func TestEstimateOfATinyCompressionSaving(t *testing.T) {
+	r := estimateOf(0, &estimate.Cost{Currency: "USD", AfterUncompressed: 0.031, AfterCompressed: 0.029})
+	r.Store.Compression = estimate.Compression{Samples: 1, UncompressedBytes: 100 << 20, CompressedBytes: 10 << 20}
+	r.Topics[0].Compression = r.Store.Compression
+	const want = "Compression: saves 90 MiB (90 %) of 100 MiB in the store, according to samples of 1 segment\n             monthly cost: about the same\n"
+	if out := printedEstimate(t, r); !strings.Contains(out, want) {
+		t.Errorf("the estimate lacks\n%s%s", want, out)
+	}
+}
