@@ -47,6 +47,11 @@ func TestMonitoring(t *testing.T) {
 			}
 		}
 	}
+	for _, name := range []string{"tierfs_backup_age_seconds", "tierfs_cache_hit_bytes_total"} {
+		if !slices.ContainsFunc(panels, func(p panelQuery) bool { return strings.Contains(p.query, name) }) {
+			t.Errorf("the dashboard has no panel for %s", name)
+		}
+	}
 	page, err := os.ReadFile("../../docs/metrics.md")
 	if err != nil {
 		t.Fatal(err)
