@@ -16,7 +16,7 @@ KAFKA_LIBS := build/kafka/libs
 DRIVER_SRC := $(wildcard integration/internal/kafka/driver/*.java)
 VERSITYGW := objstore/s3/s3test/versitygw
 
-.PHONY: build compiled setup lint lint-clients test test-ci test-all ci test-kernels test-systemd test-kubernetes test-stores test-iggy demo bench bench-cold soak fuzz clean packages test-packages
+.PHONY: build compiled setup lint lint-clients test test-ci test-all ci test-kernels test-systemd test-kubernetes test-stores test-iggy demo status-page bench bench-cold soak fuzz clean packages test-packages
 
 # The binary is built without cgo, so it needs no libc.
 build:
@@ -182,6 +182,11 @@ build/kernels.stamp: scripts/kernels.sh scripts/packages.sh
 # needs Java and Kafka's jars, and leaves nothing else behind.
 demo: build/kafka/classes.stamp
 	@scripts/sandbox.sh go run ./integration/demo
+
+# The README's picture: the status page of a real mount under a real broker.
+status-page: build/kafka/classes.stamp build/versitygw
+	scripts/packages.sh browser
+	scripts/sandbox.sh go run ./integration/statuspage docs/status-page.png
 
 # All benchmarks, as a Markdown table on stdout. docs/benchmarks.md shows one run.
 bench: setup build/bench-packages.stamp

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# packages.sh [java|bench|kernels|kubernetes|packaging]: installs the missing Debian packages that the build and
+# packages.sh [java|bench|browser|kernels|kubernetes|packaging]: installs the missing Debian packages that the build and
 # the tests need. With java it installs only enough to run Kafka. The other groups add the packages
-# for `make bench`, `make test-kernels`, `make test-kubernetes` and `make test-packages`.
+# for `make bench`, `make status-page`, `make test-kernels`, `make test-kubernetes` and `make test-packages`.
 set -euo pipefail
 group=${1:-tests}
 
@@ -37,6 +37,9 @@ fi
 if [ "$group" = bench ]; then
   need rclone rclone
   need s3fs s3fs
+fi
+if [ "$group" = browser ]; then
+  need chromium chromium fonts-dejavu-core
 fi
 if [ "$group" = kernels ]; then
   need qemu-system-x86_64 qemu-system-x86
