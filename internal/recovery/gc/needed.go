@@ -66,7 +66,7 @@ func (s *survey) addNeeds(ctx context.Context, v *catalog.Volume, outside bool) 
 		}
 	case id == "" || s.earlier != nil:
 	case outside && v.Owner.Volume == id && (namesOurs || names == 0 && v.Running && v.Owner.Epoch > s.volume.Owner.Epoch && len(s.origins) == 0):
-		s.refuse(fmt.Errorf("%w: its disk, or a copy of the disk, was mounted with the prefix %q and still uses the "+
+		s.refuse(fmt.Errorf("%w: its disk, or a copy of the disk, was mounted with the prefix %q and may still use the "+
 			"objects under this prefix; if that volume is gone too, remove it under that prefix first", ErrInUse, prefixOf(v.Name)))
 	case v.Owner.CloneOf == id && (len(damaged) > 0 || v.Files == nil && names == 0):
 		for stem := range s.private { // the clone may read any of them

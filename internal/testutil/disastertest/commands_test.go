@@ -111,5 +111,8 @@ func (w *world) gc(b *broker) error {
 // keptForOthers reports whether gc has said that other volumes need some objects of the volume.
 func keptForOthers(err error) bool { return errors.Is(err, gc.ErrNeeded) }
 
+// inUse reports whether gc has refused because a mount may use the volume.
+func inUse(err error) bool { return errors.Is(err, gc.ErrInUse) }
+
 // undecided reports whether gc has refused because a manifest that it needs is missing.
 func undecided(err error) bool { return errors.Is(err, gc.ErrUndecided) }

@@ -345,9 +345,26 @@ func (w *world) collect() {
 		own := !isShared(o.key) && strings.HasPrefix(o.key, w.prefix+"/"+b.name+"/") || path.Ext(o.key) == ".ref"
 		return own && o.writer == b && o.exists() && !b.inherited
 	})
-	if len(left) > 0 && !keptForOthers(err) && !(undecided(err) && (b.replaced || w.bucket.damaged)) {
+	switch {
+	case len(left) == 0, keptForOthers(err):
+	case undecided(err) && (b.replaced || w.bucket.damaged):
+	case inUse(err) && w.hasEmptySuccessor(b):
+	default:
 		w.fault(leaked, "%d objects of %s, such as %s", len(left), b.name, left[0].key)
 	}
+}
+
+// hasEmptySuccessor reports whether a copy of b's disk runs under another prefix, and has no
+// uploaded segment. The store cannot tell it from a volume that has changed its prefix and has yet
+// to write its manifests, so gc must refuse.
+func (w *world) hasEmptySuccessor(b *broker) bool {
+	return slices.ContainsFunc(w.brokers, func(other *broker) bool {
+		if !other.running() || other.name != b.name || other.prefix == w.prefix {
+			return false
+		}
+		other.noteNeeds()
+		return len(other.needs) == 0
+	})
 }
 
 // checkNeeds verifies that tierfs has deleted no object that a marker names. A clone has no claim

@@ -35,6 +35,7 @@ func TestRegressions(t *testing.T) {
 		{7000556, backup, "an attach reads a log that was restored with a gap"},
 		{7000798, backup, "the only described replica has moved away before a seed"},
 		{21000375, inspected, "gc keeps a backup, but deletes the final manifest of a deleted topic in it"},
+		{22002369, plain, "an empty copy of a lost disk has taken ownership under another prefix"},
 	} {
 		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
 			t.Parallel()
