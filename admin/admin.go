@@ -29,6 +29,10 @@
 //   - POST /upgrade, which responds before the daemon's binary is replaced, or with an error if the
 //     binary cannot be replaced.
 //
+// The field "topic" of a request to /evict, /evict/dry-run, /rehydrate or /plant can have several
+// patterns, separated by the character NUL. Append /topics to the path of such a request, so that an
+// older daemon refuses it. [Client] does that.
+//
 // An error response has a 4xx or 5xx status and the body {"error": "one line"}.
 package admin
 

@@ -2,7 +2,7 @@ package admin
 
 // EvictRequest selects the segments to evict.
 type EvictRequest struct {
-	Topic string `json:"topic"` // pattern; "" = every topic
+	Topic string `json:"topic"` // patterns, separated by NUL; "" = every topic
 	All   bool   `json:"all"`   // ignore local retention
 }
 

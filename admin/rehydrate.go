@@ -14,7 +14,7 @@ type Rehydrater interface {
 
 // RehydrateRequest selects the segments to rehydrate.
 type RehydrateRequest struct {
-	Topic     string `json:"topic"`     // pattern; "" = every topic
+	Topic     string `json:"topic"`     // patterns, separated by NUL; "" = every topic
 	Off       bool   `json:"off"`       // turn off tiering for these topics, and delete their objects
 	Bandwidth int64  `json:"bandwidth"` // bytes per second; 0 = no limit
 }
@@ -47,7 +47,7 @@ func (s *Server) rehydrate(w http.ResponseWriter, r *http.Request) {
 // Rehydrate asks the daemon to turn remote segments into local files, and calls progress with the
 // number of downloaded bytes.
 func (c *Client) Rehydrate(ctx context.Context, request RehydrateRequest, progress func(Progress)) (RehydrateResult, error) {
-	last, err := c.stream(ctx, "/rehydrate", request, onProgress(progress))
+	last, err := c.stream(ctx, routeFor("/rehydrate", request.Topic), request, onProgress(progress))
 	if err != nil {
 		return RehydrateResult{}, err
 	}

@@ -15,8 +15,8 @@ type Seeder interface {
 // SeedRequest selects the partitions that a broker is about to receive.
 type SeedRequest struct {
 	Partitions []string `json:"partitions"` // directory names
-	// Topic is an alternative to Partitions: a pattern for the topics of the shared partitions in
-	// the store.
+	// Topic is an alternative to Partitions: patterns, separated by NUL, for the topics of the
+	// shared partitions in the store.
 	Topic string `json:"topic,omitempty"`
 	// Number restricts Topic to one partition of each topic; nil selects all partitions.
 	Number *uint32 `json:"number,omitempty"`
@@ -60,7 +60,7 @@ func (s *Server) seed(w http.ResponseWriter, r *http.Request) {
 
 // Seed asks the daemon to seed replicas, and calls progress with the number of seeded segments.
 func (c *Client) Seed(ctx context.Context, request SeedRequest, progress func(Progress)) (SeedResult, error) {
-	last, err := c.stream(ctx, "/plant", request, onProgress(progress))
+	last, err := c.stream(ctx, routeFor("/plant", request.Topic), request, onProgress(progress))
 	if err != nil {
 		return SeedResult{}, err
 	}

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/base/choices"
 	"github.com/tierfs/tierfs/objstore/location"
 )
 
@@ -150,28 +150,7 @@ func setStrings(p *[]string, items []any) error {
 }
 
 // words lists the allowed values of an enumerated setting, or nil for other settings.
-func (k key) words() []string {
-	if strings.HasSuffix(k.path, ".compression") { // of the store, or in a topic rule
-		return []string{"off", "auto", "zstd"}
-	}
-	switch k.path {
-	case "mount.layout":
-		names := []string{"auto"}
-		for _, b := range layout.Brokers() {
-			names = append(names, string(b.Kind()))
-		}
-		return names
-	case "mount.writes":
-		return []string{"auto", "through", "writeback"}
-	case "store.backend":
-		return location.Kinds()
-	case "store.verify_uploads":
-		return []string{"auto", "always"}
-	case "log.level":
-		return []string{"debug", "info", "warn", "error"}
-	}
-	return location.Words(k.path)
-}
+func (k key) words() []string { return choices.Of(k.path) }
 
 // word returns the allowed value that equals s except for case, or else s.
 func (k key) word(s string) string {

@@ -17,7 +17,7 @@ import (
 // that case it names the mount on stderr. No mount, or several, is a usage error that lists them.
 //
 // Every command that takes a running mount uses it, directly or through onMountPath: write
-// [MOUNTPOINT] in Use, accept no arguments, and call it in RunE. That includes check and plant.
+// [MOUNTPOINT] in Use, accept no arguments, and call it in RunE. That includes check and seed.
 func (p *program) mountArgument(args []string) (string, error) {
 	if len(args) > 0 {
 		return args[0], nil

@@ -18,10 +18,10 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/control"
 )
 
-const attachHelp = `Attach makes topics in a store topics of a running Kafka cluster, with their offsets, timestamps,
-settings, consumer group offsets and ACLs. It recovers a lost cluster, brings back a deleted topic,
-clones topics for staging, or moves them to another cluster. The brokers of the target cluster must
-run on tierfs. Shared objects in the same bucket are not copied.
+const attachHelp = `Attach creates topics in a running Kafka cluster from the data in a store, with their offsets,
+timestamps, settings, consumer group offsets and ACLs. Use it to recover a lost cluster or a deleted
+topic, to clone topics for staging, or to move them to another cluster. The brokers of the target
+cluster must run on tierfs. Shared objects in the same bucket are referenced, not copied.
 
 If the mounts of all brokers are on this machine, name them, and attach runs in one step. Otherwise
 write a plan with --generate, prepare it on each broker with --plan FILE MOUNTPOINT, and create the
@@ -29,13 +29,13 @@ topics with --plan FILE --execute. Keep the topics' clients stopped until attach
 
 Attach never deletes a topic, and refuses a name that exists. It can be interrupted and repeated. The
 exit status is 1 if a topic, a setting, a group's offsets or an ACL cannot be restored. Records that
-never reached the store are reported, but do not change it. Neither do the quotas and ACLs that
-attach leaves to you, and prints as commands. See docs/attach.md.`
+never reached the store are reported, but do not affect the exit status. The same applies to the
+quotas and ACLs that attach does not create; it prints the commands that create them. See docs/attach.md.`
 
 const attachExample = `  # Show what would be attached
   tierfs attach --from s3://my-bucket/kafka --bootstrap-server localhost:9092 --dry-run
 
-  # Bring back a deleted topic on a cluster with one broker
+  # Recover a deleted topic on a cluster with one broker
   tierfs attach --from s3://my-bucket/kafka --bootstrap-server localhost:9092 --topic orders /var/lib/kafka
 
   # Attach all topics in three steps; run the second one on each broker
@@ -62,14 +62,14 @@ func attachCommand(p *program) *cobra.Command {
 	r := attachRequest{p: p}
 	cmd := &cobra.Command{
 		Use:               "attach {--from STORE --bootstrap-server HOST:PORT | --plan FILE} [MOUNTPOINT...]",
-		Short:             "Make topics in a store topics of a running Kafka cluster",
+		Short:             "Recover or copy topics from a store into a running Kafka cluster",
 		Long:              attachHelp,
 		Example:           attachExample,
 		Args:              cobra.ArbitraryArgs,
 		ValidArgsFunction: completeMounts,
 	}
 	r.settings = addSettingFlags(cmd)
-	hideUnusedFlags(cmd, "store")
+	showFromFlag(cmd, "the store that has the topics")
 	r.addFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		r.Mountpoints = args
@@ -90,26 +90,25 @@ func attachCommand(p *program) *cobra.Command {
 }
 
 func (r *attachRequest) addFlags(f *pflag.FlagSet) {
-	f.Var(&storeFlag{&r.settings.settings}, "from", "the store that has the topics: fs:/dir, s3://bucket/prefix, gs://bucket/prefix or az://account/container/prefix")
 	f.StringVar(&r.BootstrapServers, "bootstrap-server", "", "`HOST:PORT` of brokers of the target cluster, separated by commas; with --execute, the default is the plan's")
 	f.StringVar(&r.CommandConfig, "command-config", "", "a client.properties `FILE` with the TLS and SASL settings for the target cluster")
 	f.StringVar(&r.Cluster, "cluster", "", "the `ID` of the source cluster, if the store has the topics of several")
-	f.Var(topicFlag{&r.Topic}, "topic", "attach only the topics that match `GLOB`; a deleted topic needs its exact name")
-	f.StringArrayVar(&r.topicIDs, "topic-id", nil, "`TOPIC=ID` chooses among topics of the same name; or @FILE with the output of kafka-topics.sh --describe")
+	addTopicFlag(f, &r.Topics, "attach only the topics that match `GLOB`; a deleted topic needs its exact name")
+	f.StringArrayVar(&r.topicIDs, "topic-id", nil, "choose among topics of the same name with `TOPIC=ID`, or with @FILE for the saved output of kafka-topics.sh --describe; can be repeated")
 	f.StringArrayVar(&r.renames, "rename", nil, "`OLD=NEW` gives a topic another name in the target cluster; can be repeated")
 	f.StringVar(&r.UntilText, "until", "", "end each log before its first batch with a timestamp after `TIME`: RFC 3339, a date (00:00 UTC), or a duration such as 6h")
 	f.IntVar(&r.ReplicationFactor, "replication-factor", 0, "create `N` replicas of each partition instead of as many as the source had")
 	f.StringArrayVar(&r.topicConfigs, "topic-config", nil, "`KEY=VALUE` overrides a setting of all attached topics, such as retention.ms=-1; can be repeated")
 	f.BoolVar(&r.AcceptLoss, "accept-loss", false, "attach what the store has, even if records, settings, group offsets or ACLs are lost; each log ends before its first gap or conflict")
-	f.BoolVar(&r.AcceptRetention, "accept-retention", false, "attach topics whose retention will delete attached records at once")
+	f.BoolVar(&r.AcceptRetention, "accept-retention", false, "also attach topics whose retention would delete attached records immediately")
 	f.BoolVar(&r.SkipGroups, "skip-groups", false, "do not commit the saved consumer group offsets")
 	f.BoolVar(&r.SkipACLs, "skip-acls", false, "do not create the saved ACLs")
 	f.BoolVar(&r.dryRun, "dry-run", false, "show what would be attached, and change nothing")
-	f.BoolVar(&r.generate, "generate", false, "write a plan to standard output or to the file of --plan, and change nothing")
+	f.BoolVar(&r.generate, "generate", false, "write a plan to standard output, or to the file that --plan names, and change nothing")
 	f.StringVar(&r.planFile, "plan", "", "the `FILE` with a plan; without --generate, --execute and --discard, prepare its directories in each MOUNTPOINT")
 	f.BoolVar(&r.execute, "execute", false, "create the topics of a plan that is prepared on all its brokers")
-	f.BoolVar(&r.discard, "discard", false, "remove the directories of a plan that no broker has opened from each MOUNTPOINT")
-	f.StringArrayVar(&r.TargetStores, "target-store", nil, "without MOUNTPOINT: the `STORE` of the target's mounts, if it is not that of --from; can be repeated")
+	f.BoolVar(&r.discard, "discard", false, "remove the plan's prepared directories from each MOUNTPOINT, except those that a broker has opened")
+	f.StringArrayVar(&r.TargetStores, "target-store", nil, "without MOUNTPOINT: the `STORE` that the target's brokers use, if it differs from --from; can be repeated")
 	f.BoolVar(&r.asJSON, "json", false, "print the result as JSON; the plan's summary goes to standard error")
 }
 
@@ -176,7 +175,7 @@ func (r *attachRequest) checkUsage(f *pflag.FlagSet) error {
 	case r.planFile != "":
 		syntax, unused = "--plan without --execute", except("plan", "discard", "json")
 	case hasMounts:
-		syntax = "a MOUNTPOINT, which tells its own store"
+		syntax = "a MOUNTPOINT, whose store is known"
 		unused = []string{"target-store"}
 	case !r.dryRun && r.BootstrapServers != "":
 		return errors.New("name the MOUNTPOINT of each broker; if the brokers are on other machines, begin with --generate")

@@ -107,7 +107,7 @@ func (r *attachRequest) settingsOf(url string) (*config.Config, error) {
 	}
 	in := r.settings.input(r.p)
 	in.Flags = append(slices.DeleteFunc(slices.Clone(in.Flags), func(s config.Setting) bool {
-		return s.Where == fromFlag || s.Path == "store.share_prefix"
+		return s.Where == fromFlag || s.Where == storeFlag || s.Path == "store.share_prefix"
 	}), store...)
 	return settings.Load(in)
 }

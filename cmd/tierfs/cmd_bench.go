@@ -21,7 +21,7 @@ import (
 const benchLong = `Bench measures how fast tierfs reads evicted data from a store. It uploads Kafka segments of a
 scratch volume to a scratch prefix below STORE, and runs fio on them: a sequential scan, and random
 reads of 4 KiB and 1 MiB at several queue depths. Each job runs cold, from the chunk cache and on
-local segments, beside raw GETs of the same objects. A run takes about two minutes, and downloads up
+local segments, next to raw GETs of the same objects. A run takes about two minutes, and downloads up
 to about five times --size. It requires root and fio.
 
 Bench takes the endpoint, the credentials and the upload, fetch and cache tuning from the settings,
@@ -42,7 +42,7 @@ const benchExample = `  # Measure cold reads from a bucket
 
 func benchCommand(p *program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "bench [STORE]", Short: "Measure cold reads from a store with fio, beside raw GETs",
+		Use: "bench [STORE]", Short: "Measure cold reads from a store with fio, and compare them with raw GETs",
 		Long: benchLong, Example: benchExample, Args: between(0, 1),
 	}
 	flags := addSettingFlags(cmd)
@@ -51,11 +51,11 @@ func benchCommand(p *program) *cobra.Command {
 	amount := cmd.Flags().String("size", human.Size(bench.DefaultSize), "`SIZE` of the data to upload")
 	cmd.Flags().StringVar(&o.Dir, "dir", "", "`DIR` for the scratch directory; its disk decides the cached and local figures (default $TMPDIR or /var/tmp)")
 	cmd.Flags().IntSliceVar(&o.Depths, "iodepth", bench.DefaultDepths(), "queue `DEPTHS` of the random jobs")
-	cmd.Flags().DurationVar(&o.Runtime, "runtime", bench.DefaultRuntime, "time limit of each cold random job")
+	cmd.Flags().DurationVar(&o.Runtime, "runtime", bench.DefaultRuntime, "maximum `DURATION` of each cold random job")
 	asJSON := cmd.Flags().Bool("json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		if len(args) > 0 && cmd.Flags().Changed("store") {
-			return exitcode.Usage(errors.New("both STORE and --store name a store; remove one of them"))
+		if len(args) > 0 && (cmd.Flags().Changed("store") || cmd.Flags().Changed("from")) {
+			return exitcode.Usage(errors.New("both STORE and a flag (--store or --from) name a store; remove one of them"))
 		}
 		bytes, err := config.ParseBytes(*amount)
 		if err == nil && lacksUnit(*amount) {

@@ -19,9 +19,9 @@ import (
 func cacheCommand(p *program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cache",
-		Short: "Empty or fill the cache of evicted data",
+		Short: "Empty or preload the cache of evicted data",
 		Long: `tierfs keeps evicted data that was read recently in the chunk cache on the local disk.
-"drop" empties that cache for a repeatable benchmark, and "warm" fills it before a planned replay.`,
+"drop" empties that cache for a repeatable benchmark, and "warm" preloads it before a planned replay.`,
 		Example: `  # Make the next read of any evicted segment go to the store
   tierfs cache drop /var/lib/kafka
 
@@ -113,7 +113,7 @@ command again to continue.`,
 		Example: `  # The last six hours of a topic
   tierfs cache warm --since 6h /var/lib/kafka/orders-[0-9]*
 
-  # One partition, from a date on
+  # One partition, starting at a date
   tierfs cache warm --since 2026-03-01 /var/lib/kafka/orders-0`,
 		RunE: func(cmd *cobra.Command, paths []string) (err error) {
 			if len(paths) == 0 {
@@ -128,7 +128,7 @@ command again to continue.`,
 			return interruptible(cmd.Context(), func(ctx context.Context) error { return p.warmCache(ctx, paths, from, asJSON) })
 		},
 	}
-	cmd.Flags().StringVar(&since, "since", "", "only records from this `TIME` on: RFC 3339, a date, or a duration such as 6h")
+	cmd.Flags().StringVar(&since, "since", "", "load only the records at or after `TIME`: RFC 3339, a date, or a duration such as 6h")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }

@@ -26,9 +26,9 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-const catHelp = `cat prints the records of a topic as JSON lines, with the fields topic, partition, offset,
-timestamp (in milliseconds), key, value and headers. Bytes that are not UTF-8 come as key_base64 or
-value_base64. It needs no broker and no mount, and only reads the store. An Iggy topic is named
+const catHelp = `Cat prints the records of a topic as JSON lines, with the fields topic, partition, offset,
+timestamp (in milliseconds), key, value and headers. Bytes that are not UTF-8 appear as key_base64 or
+value_base64. Cat needs no broker and no mount, and only reads the store. An Iggy topic is named
 STREAM/TOPIC, with the numeric ids.
 
 Each partition is in order, but the partitions are interleaved. Standard error says at which
@@ -62,8 +62,7 @@ func catCommand(p *program) *cobra.Command {
 		Long: catHelp, Example: catExample, Args: between(1, 1), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	flags := addSettingFlags(cmd)
-	hideUnusedFlags(cmd, "store")
-	cmd.Flags().Var(&storeFlag{&flags.settings}, "from", "the store: fs:/dir, s3://bucket/prefix, gs://bucket/prefix or az://account/container/prefix")
+	showFromFlag(cmd, "the store")
 	r.addFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		r.Topic = args[0]
@@ -90,11 +89,13 @@ func (r *catRequest) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&r.until, "until", "", "end each partition before its first record at or after `TIME`")
 	f.Int64Var(&r.Count, "count", 0, "stop after `N` records in total")
 	f.StringVar(&r.format, "format", "json", "the output `FORMAT`: json, or raw for each value followed by a newline")
-	f.StringVar(&r.isolation, "isolation", "read_committed", "the isolation `LEVEL`; read_uncommitted includes aborted and open transactions")
+	f.StringVar(&r.isolation, "isolation", "read_committed", "the isolation `LEVEL`: read_committed, or read_uncommitted to include aborted and open transactions")
 	f.StringVar(&r.Cluster, "cluster", "", "the `ID` of the cluster, if several have the topic")
-	f.StringArrayVar(&r.topicIDs, "topic-id", nil, "`TOPIC=ID` chooses among topics of the same name; or @FILE with the output of kafka-topics.sh --describe")
-	f.StringVar(&r.Volume, "volume", "", "read the topic of the Iggy server or the clone whose volume has this `NAME`")
-	f.StringVar(&r.maxBatch, "max-batch-size", human.Size(records.DefaultMaxBatchSize), "refuse a Kafka batch that has more than `SIZE`, as stored or decompressed")
+	f.StringArrayVar(&r.topicIDs, "topic-id", nil, "choose among topics of the same name with `TOPIC=ID`, or with @FILE for the saved output of kafka-topics.sh --describe")
+	f.StringVar(&r.Volume, "volume", "", "read the topic from the volume with this `NAME`: an Iggy server, or a restore drill")
+	f.StringVar(&r.maxBatch, "max-batch-size", human.Size(records.DefaultMaxBatchSize), "refuse a Kafka batch that is larger than `SIZE`, compressed or decompressed")
+	setChoices(f, "format", "json", "raw")
+	setChoices(f, "isolation", "read_committed", "read_uncommitted")
 	refuseRepeats(f, "partition", "offset", "since", "until", "count", "format", "isolation", "cluster", "volume", "max-batch-size")
 }
 
@@ -190,7 +191,7 @@ func (p *program) printCatEnds(topic string, r *records.Report) {
 				when(one.Watermark > one.End, fmt.Sprintf("; the broker had reached offset %d", one.Watermark)))
 		}
 		if one.Open != nil {
-			fmt.Fprintf(p.stderr, "%s: stopped at offset %d, in a transaction that is open where the store ends; --isolation read_uncommitted reads on\n", one.Name, *one.Open)
+			fmt.Fprintf(p.stderr, "%s: stopped at offset %d, in a transaction that is open where the store ends; --isolation read_uncommitted reads the rest\n", one.Name, *one.Open)
 		}
 	}
 }

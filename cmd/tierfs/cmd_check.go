@@ -66,6 +66,9 @@ status is 1 if there are findings.`,
 	cmd.Flags().BoolVar(&show.json, "json", false, "print JSON: one line for each finding, and one for the result")
 	cmd.Flags().BoolVar(&show.repair, "repair", false, "make the repairs that lose no data, and list them; the directory must be unmounted")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 && cmd.Flags().Changed("from") { // it would seem to check the whole store
+			return exitcode.Usage(errors.New("check compares a directory with the store, so --from needs DIR; `tierfs topics --from STORE` shows what a store has"))
+		}
 		dir, err := p.mountArgument(args)
 		if err != nil {
 			return err

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/cli/mountctl"
 	"github.com/tierfs/tierfs/internal/mount/health"
@@ -16,6 +17,7 @@ import (
 // evictOptions are the flags of `tierfs evict`.
 type evictOptions struct {
 	admin.EvictRequest
+	topics       topicfilter.Filter
 	dryRun, json bool
 }
 
@@ -38,7 +40,7 @@ including damage. With --dry-run, predicted failures do not change the exit stat
 
   # Evict as much as possible of some topics
   tierfs evict --all --topic 'orders-*' /var/lib/kafka`
-	cmd.Flags().Var(topicFlag{&o.Topic}, "topic", "only the topics that match this `GLOB`, such as \"orders-*\"")
+	addTopicFlag(cmd.Flags(), &o.topics, "evict only the topics that match `GLOB`, such as 'orders-*'")
 	cmd.Flags().BoolVar(&o.All, "all", false, "also evict segments that are still within local retention")
 	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would be uploaded and evicted")
 	cmd.Flags().BoolVar(&o.json, "json", false, "print JSON")
@@ -46,6 +48,7 @@ including damage. With --dry-run, predicted failures do not change the exit stat
 }
 
 func (p *program) evict(ctx context.Context, c *admin.Client, o evictOptions) error {
+	o.Topic = o.topics.Encode()
 	bar := p.progress("evicting")
 	step := func(s admin.EvictStep) {
 		if s.Why != "" {

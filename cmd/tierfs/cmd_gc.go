@@ -44,7 +44,7 @@ func gcCommand(p *program) *cobra.Command {
 		Use:   "gc --from STORE [VOLUME]",
 		Short: "Delete the objects of a decommissioned broker or a restore drill from a store",
 		Long: `A volume is one log directory as the store knows it. Without VOLUME, gc lists the volumes in the
-store, their state, and how many bytes each inactive volume pins (keeps from being deleted).
+store, their state, and how many bytes each inactive volume keeps from being deleted (PINS).
 
 With VOLUME, gc shows the volume's objects and the records that exist nowhere else. With --yes it
 deletes them, so run "tierfs restore" first if you need those records. Segments that another volume
@@ -63,8 +63,7 @@ old, you must confirm its name at the prompt or with --volume-is-gone. See docs/
 		Args: between(0, 1),
 	}
 	flags := addSettingFlags(cmd)
-	hideUnusedFlags(cmd, "store")
-	cmd.Flags().Var(&storeFlag{&flags.settings}, "from", "the store: fs:/dir, s3://bucket/prefix, gs://bucket/prefix or az://account/container/prefix")
+	showFromFlag(cmd, "the store")
 	cmd.Flags().BoolVar(&what.yes, "yes", false, "delete the volume's objects; without this flag, gc only shows them")
 	cmd.Flags().StringVar(&what.gone, "volume-is-gone", "", "confirm, by repeating the volume's `NAME`, that its disk and machine are permanently gone")
 	cmd.Flags().BoolVar(&what.Earlier, "earlier", false, "delete only the objects of an earlier disk with the same volume name; the current volume may be in use")

@@ -31,7 +31,7 @@ If all identities are lost, the data is lost. See docs/encryption.md.`,
 		Example: `  # Create an identity for encryption.identity_file
   tierfs keys new /etc/tierfs/identity.key
 
-  # Show the store keys and who can open them
+  # Show the store keys and the recipients that can decrypt them
   tierfs keys list --from s3://my-bucket/kafka`,
 		Args: rejectUnknownCommand,
 		RunE: func(*cobra.Command, []string) error {
@@ -49,7 +49,7 @@ func keysNewCommand(p *program) *cobra.Command {
 		Short: "Write a new identity to a file, and print its recipient",
 		Long: `Generate an age identity, write it to FILE with the mode 0600, and print its recipient, which is the
 public key. The command never overwrites a file, and does not use the store.`,
-		Example: `  # The identity of the brokers
+		Example: `  # Create the identity of the brokers
   tierfs keys new /etc/tierfs/identity.key`,
 		Args: between(1, 1),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -79,7 +79,7 @@ func keysListCommand(p *program) *cobra.Command {
 only decrypt. A recipient that is marked as a writer has an identity with which a mount can encrypt.
 
 The exit status is 1 if the store has no key, or if the identity cannot open one of them.`,
-		Example: `  # With an identity that is not in the settings
+		Example: `  # List the keys with an identity that is not in the settings
   tierfs keys list --from s3://my-bucket/kafka --encryption-identity-file recovery.key`,
 		Args: between(0, 0),
 	}, nil)
@@ -88,7 +88,7 @@ The exit status is 1 if the store has no key, or if the identity cannot open one
 func keysAddCommand(p *program) *cobra.Command {
 	return p.onKeys(&cobra.Command{
 		Use:   "add RECIPIENT...",
-		Short: "Let further identities open the store keys",
+		Short: "Give additional identities access to the store keys",
 		Long: `Rewrite the store keys so that each RECIPIENT, an age public key, can open them. No data is
 rewritten. A recipient can read and restore. It can encrypt only if its identity is in the identity
 file while this command runs.`,
@@ -104,7 +104,7 @@ file while this command runs.`,
 func keysRemoveCommand(p *program) *cobra.Command {
 	return p.onKeys(&cobra.Command{
 		Use:   "remove RECIPIENT...",
-		Short: "Stop identities from opening the store keys",
+		Short: "Revoke the access of identities to the store keys",
 		Long: `Rewrite the store keys so that no RECIPIENT can open them. The identity that the command uses cannot
 be removed. A mount that has only a removed identity stops uploading.
 
@@ -151,8 +151,7 @@ type keysEdit func(ctx context.Context, ring *keystore.Ring, args []string) (str
 func (p *program) onKeys(cmd *cobra.Command, edit keysEdit) *cobra.Command {
 	var asJSON bool
 	flags := addSettingFlagsOf(cmd, "keys "+cmd.Name())
-	hideUnusedFlags(cmd, "store")
-	cmd.Flags().Var(&storeFlag{&flags.settings}, "from", "the store: fs:/dir, s3://bucket/prefix, gs://bucket/prefix or az://account/container/prefix")
+	showFromFlag(cmd, "the store")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if i := slices.IndexFunc(args, func(r string) bool { return !keystore.IsRecipient(r) }); i >= 0 { // it may be a secret key

@@ -13,7 +13,7 @@ import (
 
 func keysRescueCommand(p *program) *cobra.Command {
 	var asJSON bool
-	cmd := p.onMountPoint("rescue [MOUNTPOINT]", "Save the store keys of a running mount whose identity is lost",
+	cmd := p.onMountPoint("rescue [MOUNTPOINT]", "Recover the store keys from a running mount whose identity is lost",
 		func(ctx context.Context, c *admin.Client) error {
 			result, err := c.RescueKeys(ctx)
 			switch {
@@ -25,13 +25,13 @@ func keysRescueCommand(p *program) *cobra.Command {
 			_, err = fmt.Fprint(p.stdout, rescueAdvice(result))
 			return err
 		})
-	cmd.Long = `A running daemon keeps its identity in memory. With that, this command rewrites the store keys so
-that the identity which the mount's settings yield now can open them and encrypt. No data is
-rewritten, and the earlier recipients stay. "tierfs keys add" and "tierfs keys rotate" refuse to run
-until you have removed the lost one. A writer whose identity the daemon has never read can only
-decrypt afterwards, and the command names it.
+	cmd.Long = `Use this command if a mount's identity file is lost while its daemon is still running. First create
+a new identity where the mount's settings expect it. The daemon then uses the old identity, which it
+has in memory, to rewrite the store keys so that the new identity can decrypt and encrypt.
 
-It works only as long as the daemon that has read the lost identity is running.`
+No data is rewritten, and the earlier recipients stay. "tierfs keys add" and "tierfs keys rotate"
+refuse to run until you have removed the lost recipient. Any other writer whose identity the daemon
+has never read can only decrypt afterwards; the output lists those writers.`
 	cmd.Example = `  # Replace a deleted identity file
   tierfs keys new /etc/tierfs/identity.key
   tierfs keys rescue /var/lib/kafka`

@@ -51,7 +51,7 @@ store. Its exit status is 1 if a read has failed. See docs/read-only-mount.md.`,
 	flags := addSettingFlags(cmd)
 	var detach bool
 	cmd.Flags().BoolVar(&detach, backgroundFlag, false, "return when the mount is ready, and keep it running; it logs to the journal or to log.file")
-	readOnly := addReadOnlyFlags(cmd, flags)
+	readOnly := addReadOnlyFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := readOnly.checkFlags(cmd); err != nil {
 			return exitcode.Usage(err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/archive/bucketfs"
+	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/mount/readonly"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
@@ -26,19 +27,22 @@ const minPollInterval = 100 * time.Millisecond
 
 // readOnlyRequest holds the arguments of `tierfs mount --read-only`.
 type readOnlyRequest struct {
-	enabled                            bool
-	cluster, pattern, volume, interval string
+	enabled                   bool
+	topics                    topicfilter.Filter
+	cluster, volume, interval string
 }
 
 // addReadOnlyFlags adds --read-only and readOnlyFlags to `tierfs mount`.
-func addReadOnlyFlags(cmd *cobra.Command, flags *settingFlags) *readOnlyRequest {
+func addReadOnlyFlags(cmd *cobra.Command) *readOnlyRequest {
 	what := &readOnlyRequest{}
 	cmd.Flags().BoolVar(&what.enabled, "read-only", false, "show the partitions in a store instead of serving a broker")
-	cmd.Flags().Var(&storeFlag{&flags.settings}, "from", "with --read-only: the store to show")
+	from := cmd.Flags().Lookup("from") // a forgotten --read-only must not create a volume in this store
+	from.Hidden = false
+	from.Usage = "with --read-only: the store to show"
 	cmd.Flags().StringVar(&what.cluster, "cluster", "", "with --read-only: show only the topics of the cluster with this `ID`")
-	cmd.Flags().Var(topicFlag{&what.pattern}, "topic", "with --read-only: show only the topics that match this `GLOB`")
+	addTopicFlag(cmd.Flags(), &what.topics, "with --read-only: show only the topics that match this `GLOB`")
 	cmd.Flags().StringVar(&what.volume, "volume", "", "with --read-only: show only the Iggy volume, generic volume or clone with this `NAME`")
-	cmd.Flags().StringVar(&what.interval, "poll-interval", "1m", "with --read-only: look for new uploads and deletions once in this `DURATION`")
+	cmd.Flags().StringVar(&what.interval, "poll-interval", "1m", "with --read-only: the `DURATION` between two checks for new uploads and deletions")
 	refuseRepeats(cmd.Flags(), "cluster", "volume", "poll-interval")
 	return what
 }
@@ -104,9 +108,7 @@ func (what *readOnlyRequest) options(c *config.Config) (bucketfs.Options, error)
 	o.Cluster = what.cluster
 	o.Volume = what.volume
 	o.Interval = interval.Std()
-	if what.pattern != "" {
-		o.Match = func(topic string) bool { return config.Match(what.pattern, topic) }
-	}
+	o.Match = what.topics.Func()
 	return o, nil
 }
 

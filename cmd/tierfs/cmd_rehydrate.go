@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/mount/health"
@@ -20,6 +21,7 @@ import (
 
 func rehydrateCommand(p *program) *cobra.Command {
 	var what admin.RehydrateRequest
+	var topics topicfilter.Filter
 	var bandwidth string
 	var asJSON bool
 	cmd := p.onMountPoint("rehydrate [MOUNTPOINT]", "Download evicted segments, or turn tiering off",
@@ -32,6 +34,7 @@ func rehydrateCommand(p *program) *cobra.Command {
 				p.warn(fmt.Sprintf("--bandwidth %q has no unit, so the limit is %s/s; write it like 100MiB/s", bandwidth, human.Size(int64(rate))))
 			}
 			what.Bandwidth = int64(rate)
+			what.Topic = topics.Encode()
 			return p.rehydrate(ctx, c, what, asJSON)
 		})
 	cmd.PreRunE = func(_ *cobra.Command, args []string) error {
@@ -55,7 +58,7 @@ this includes topics that are created later. --off requires MOUNTPOINT.`
 
   # Stop using tierfs: download everything, and delete the objects
   tierfs rehydrate --off /var/lib/kafka`
-	cmd.Flags().Var(topicFlag{&what.Topic}, "topic", "only the topics that match this `GLOB`, such as \"orders-*\"")
+	addTopicFlag(cmd.Flags(), &topics, "rehydrate only the topics that match `GLOB`, such as 'orders-*'")
 	cmd.Flags().BoolVar(&what.Off, "off", false, "turn tiering off for these topics, and delete their objects")
 	cmd.Flags().StringVar(&bandwidth, "bandwidth", "unlimited", "maximum download `RATE`, such as 100MiB/s; fetch.bandwidth also applies")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")

@@ -63,8 +63,7 @@ func restoreCommand(p *program) *cobra.Command {
 		Args:    between(0, 1),
 	}
 	flags := addSettingFlags(cmd)
-	hideUnusedFlags(cmd, "store")
-	cmd.Flags().Var(&storeFlag{&flags.settings}, "from", "the store: fs:/dir, s3://bucket/prefix, gs://bucket/prefix or az://account/container/prefix")
+	showFromFlag(cmd, "the store")
 	r.addFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		c, err := flags.load(p)
@@ -85,11 +84,12 @@ func restoreCommand(p *program) *cobra.Command {
 }
 
 func (r *restoreRequest) addFlags(f *pflag.FlagSet) {
-	f.StringVar(&r.Volume, "volume", "", "the `NAME` of the volume to restore, as listed without DIR")
+	f.StringVar(&r.Volume, "volume", "", "the `NAME` of the volume to restore; run the command without DIR to list the volumes")
 	f.StringVar(&r.As, "as", "", "run a drill: restore into a new volume `NAME`, and leave the original untouched")
-	f.StringArrayVar(&r.topicIDs, "topic-id", nil, "`TOPIC=ID` for a topic with no id or several ids in the store; or @FILE with the output "+
-		"of kafka-topics.sh --describe, which also shows where this broker was the only in-sync replica")
-	f.StringVar(&r.gaps, "gaps", "", "`MODE` for partitions with missing segments: cut ends the log before the gap, keep also restores the later segments")
+	f.StringArrayVar(&r.topicIDs, "topic-id", nil, "give `TOPIC=ID` for a topic with no id or several ids in the store, or @FILE for the saved output "+
+		"of kafka-topics.sh --describe, which also shows where this broker was the only in-sync replica; can be repeated")
+	f.StringVar(&r.gaps, "gaps", "", "the `MODE` for partitions with missing segments: cut truncates the log before the gap, and keep also restores the later segments")
+	setChoices(f, "gaps", "cut", "keep")
 	f.BoolVar(&r.Older, "older", false, "DIR is an older state of the volume, from a snapshot or a backup: add the segments uploaded since")
 	f.BoolVar(&r.BrokerOnly, "broker-only", false, "confirm that the lost directory had no controller metadata log")
 	f.BoolVar(&r.Alone, "alone", false, "use only this volume's own objects, not those of other replicas")

@@ -22,9 +22,10 @@ func seedCommand(p *program) *cobra.Command {
 	var what mountctl.SeedSelection
 	var number uint32
 	cmd := &cobra.Command{
-		Use:   "plant [--topic GLOB] [--partition N] [--reassignment FILE] [MOUNTPOINT [TOPIC-PARTITION...]]",
-		Short: "Seed new Kafka replicas from the store before a partition reassignment",
-		Long: `Plant creates partitions on this broker from the segments that other brokers have uploaded, without
+		Use:     "seed [--topic GLOB] [--partition N] [--reassignment FILE] [MOUNTPOINT [TOPIC-PARTITION...]]",
+		Aliases: []string{"plant"},
+		Short:   "Seed new Kafka replicas from the store before a partition reassignment",
+		Long: `Seed creates partitions on this broker from the segments that other brokers have uploaded, without
 downloading them. When Kafka then assigns the partitions to this broker, the broker copies only the
 records that are not in the store yet.
 
@@ -36,16 +37,18 @@ mount and no partition is named.
 plan. Partitions that the broker already has are left unchanged.
 
 Execute the reassignment right after this command. If the broker restarts before it has opened a
-seeded partition, tierfs removes that partition again. See docs/replicas.md.`,
+seeded partition, tierfs removes that partition again. See docs/replicas.md.
+
+"tierfs plant" is an older name of this command.`,
 		Example: `  # Seed the partitions that a plan assigns to this broker, then execute the plan
-  tierfs plant --reassignment plan.json /var/lib/kafka
+  tierfs seed --reassignment plan.json /var/lib/kafka
   kafka-reassign-partitions.sh --bootstrap-server localhost:9092 --execute --reassignment-json-file plan.json
 
   # Show what would be seeded for some topics
-  tierfs plant --dry-run --topic 'orders-*' /var/lib/kafka
+  tierfs seed --dry-run --topic 'orders-*' /var/lib/kafka
 
   # Seed two partitions
-  tierfs plant /var/lib/kafka orders-0 orders-1`,
+  tierfs seed /var/lib/kafka orders-0 orders-1`,
 		Args:              between(0, 1+daemon.MaxSeeded),
 		ValidArgsFunction: completeMounts,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -53,7 +56,7 @@ seeded partition, tierfs removes that partition again. See docs/replicas.md.`,
 			if cmd.Flags().Changed("partition") {
 				what.Number = &number
 			}
-			if cmd.Flags().Changed("limit") && (what.Limit == 0 || what.Topic == "" || what.Plan != "") {
+			if cmd.Flags().Changed("limit") && (what.Limit == 0 || len(what.Topics) == 0 || what.Plan != "") {
 				return exitcode.Usage(errors.New("--limit must be above 0, and applies only to --topic without --reassignment"))
 			}
 			if err := checkSelection(what); err != nil {
@@ -67,11 +70,11 @@ seeded partition, tierfs removes that partition again. See docs/replicas.md.`,
 		},
 	}
 	cmd.Flags().StringVar(&what.Plan, "reassignment", "", "seed all partitions that the kafka-reassign-partitions.sh plan in `FILE` assigns to this broker")
-	cmd.Flags().Var(topicFlag{&what.Topic}, "topic", "seed the partitions of the topics that match `GLOB`, such as 'orders-*'")
+	addTopicFlag(cmd.Flags(), &what.Topics, "seed the partitions of the topics that match `GLOB`, such as 'orders-*'")
 	cmd.Flags().Uint32Var(&number, "partition", 0, "with --topic or --reassignment: seed only partition `N` of each topic")
 	cmd.Flags().Uint32Var(&what.Limit, "limit", 0, fmt.Sprintf("with --topic and no --reassignment: seed nothing if more than `N` partitions match (default %d)", daemon.MaxSeeded))
 	cmd.Flags().BoolVar(&what.DryRun, "dry-run", false, "show what would be seeded, and change nothing")
-	cmd.Flags().StringArrayVar(&what.TopicIDs, "topic-id", nil, "`TOPIC=ID` for a topic that was deleted and recreated; or @FILE with the output of kafka-topics.sh --describe")
+	cmd.Flags().StringArrayVar(&what.TopicIDs, "topic-id", nil, "give `TOPIC=ID` for a topic that was deleted and recreated, or @FILE for the saved output of kafka-topics.sh --describe; can be repeated")
 	return cmd
 }
 
@@ -80,9 +83,9 @@ func checkSelection(what mountctl.SeedSelection) error {
 	switch named := len(what.Names) > 0; {
 	case named && what.Plan != "":
 		return errors.New("give either --reassignment or partition names, not both")
-	case named && (what.Topic != "" || what.Number != nil):
+	case named && (len(what.Topics) > 0 || what.Number != nil):
 		return errors.New("give either --topic and --partition, or partition names, not both")
-	case !named && what.Plan == "" && what.Topic == "":
+	case !named && what.Plan == "" && len(what.Topics) == 0:
 		return errors.New("select the partitions with --reassignment FILE, with --topic GLOB and optionally --partition N, or by names such as orders-0")
 	}
 	return nil
@@ -91,14 +94,14 @@ func checkSelection(what mountctl.SeedSelection) error {
 func (p *program) seed(ctx context.Context, point string, what mountctl.SeedSelection) error {
 	bar := p.progress("seeding", progressbar.OptionShowBytes(false))
 	result, err := what.Seed(ctx, p.runDir, point, func(s admin.Progress) { showProgress(bar, s.Done, s.Total) })
-	if err = errors.Join(err, bar.Exit()); err != nil {
-		return err
+	err = errors.Join(err, bar.Exit())
+	if len(result.Partitions)+len(result.Present) > 0 {
+		return errors.Join(printSeeded(p.stdout, result, what.DryRun), err)
 	}
-	if len(result.Partitions)+len(result.Present) == 0 {
+	if err == nil {
 		fmt.Fprintln(p.stdout, "nothing to seed: the broker already has all partitions that this plan assigns to it")
-		return nil
 	}
-	return printSeeded(p.stdout, result, what.DryRun)
+	return err
 }
 
 // printSeeded prints the outcome for each partition. It returns an error if any partition was

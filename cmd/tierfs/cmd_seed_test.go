@@ -70,6 +70,10 @@ func TestSeed(t *testing.T) {
 	}{
 		{[]string{"--topic", "*", "--dry-run"}, 0, "views-1", nil},
 		{[]string{"--topic", "views", "--partition", "1", "--dry-run"}, 0, "would seed 1 partition\n", nil},
+		{[]string{"--topic", "views", "--topic", "c*", "--dry-run"}, 0, "would seed 4 partitions\n", nil},
+		{[]string{"--topic", "views", "--topic", "clikcs", "--dry-run"}, 1, `matches --topic "clikcs"`, nil},
+		{[]string{"--reassignment", plan, "--topic", "views", "--topic", "clicks", "--dry-run"}, 0, "would seed 3 partitions\n", nil},
+		{[]string{"--reassignment", plan, "--topic", "views", "--topic", "orders"}, 1, `matches --topic "orders"`, nil},
 		{[]string{"--topic", "*", "--limit", "7"}, 1, "matches 8 partitions", nil},
 		{[]string{"--topic", "*", "--limit", "8", "--dry-run"}, 0, "views-1", nil},
 		{[]string{"--topic", "ordrs*"}, 1, `matches --topic "ordrs*"`, nil},
@@ -82,7 +86,7 @@ func TestSeed(t *testing.T) {
 		{[]string{"clicks-0", "orders-eu-0"}, 0, "seeded 2 partitions\nnext:", []string{"clicks-0", "orders-eu-0"}},
 		{[]string{"clicks-0", "clicks-1", "none-0"}, 1, "2 of 3 partitions", []string{"clicks-1"}},
 	} {
-		r := w.run(append([]string{"plant", w.backingDir}, step.args...)...)
+		r := w.run(append([]string{"seed", w.backingDir}, step.args...)...)
 		if r.code != step.code || !strings.Contains(r.stdout+r.stderr, step.says) {
 			t.Fatalf("%q: got %+v, want status %d and %q", step.args, r, step.code, step.says)
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/inventory"
+	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/mount/settings"
@@ -28,8 +29,9 @@ import (
 
 // topicsRequest holds the arguments of `tierfs topics`.
 type topicsRequest struct {
-	cluster, pattern string
-	json             bool
+	cluster string
+	topics  topicfilter.Filter
+	json    bool
 }
 
 func topicsCommand(p *program) *cobra.Command {
@@ -37,7 +39,7 @@ func topicsCommand(p *program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "topics --from STORE",
 		Short: "List the topics in a store",
-		Long: `topics lists what "tierfs attach" can use: the topics of running and of lost clusters, and deleted
+		Long: `Topics lists what "tierfs attach" can use: the topics of running and of lost clusters, and deleted
 topics that the backup still keeps. It needs no broker and no mount, and only reads the store.
 An Iggy topic is listed as STREAM/TOPIC, once for each volume, and "tierfs cat" can read it.
 
@@ -55,10 +57,9 @@ docs/backup.md.`,
 		Args: between(0, 0),
 	}
 	flags := addSettingFlags(cmd)
-	hideUnusedFlags(cmd, "store")
-	cmd.Flags().Var(&storeFlag{&flags.settings}, "from", "the store: fs:/dir, s3://bucket/prefix, gs://bucket/prefix or az://account/container/prefix")
+	showFromFlag(cmd, "the store")
 	cmd.Flags().StringVar(&what.cluster, "cluster", "", "list only the topics of the cluster with this `ID`")
-	cmd.Flags().Var(topicFlag{&what.pattern}, "topic", "list only the topics that match this `GLOB`")
+	addTopicFlag(cmd.Flags(), &what.topics, "list only the topics that match this `GLOB`")
 	cmd.Flags().BoolVar(&what.json, "json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if cmd.Flags().Changed("cluster") && what.cluster == "" {
@@ -79,10 +80,7 @@ docs/backup.md.`,
 
 func (p *program) listTopics(ctx context.Context, in catalog.Options, location string, what topicsRequest) error {
 	bar := p.progress("reading partitions", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
-	o := inventory.Options{Options: in, Cluster: what.cluster, Progress: func(done, total int64) { showProgress(bar, done, total) }}
-	if what.pattern != "" {
-		o.Match = func(topic string) bool { return config.Match(what.pattern, topic) }
-	}
+	o := inventory.Options{Options: in, Cluster: what.cluster, Match: what.topics.Func(), Progress: func(done, total int64) { showProgress(bar, done, total) }}
 	report, err := inventory.List(ctx, o)
 	err = errors.Join(err, bar.Clear())
 	switch {
@@ -100,7 +98,7 @@ func (p *program) listTopics(ctx context.Context, in catalog.Options, location s
 	switch n := report.Problems(); {
 	case err != nil:
 		return err
-	case len(report.Topics) == 0:
+	case len(report.Topics) == 0 || len(what.topics.Unmatched(report.Names)) > 0:
 		return fmt.Errorf("%s: %s", location, what.whyNoTopics(report))
 	case n > 0:
 		return fmt.Errorf("%s: %s with unreadable objects or missing records; see docs/recovery.md", location, human.Quantity(n, "problem"))
@@ -109,11 +107,11 @@ func (p *program) listTopics(ctx context.Context, in catalog.Options, location s
 }
 
 func (what topicsRequest) whyNoTopics(r *inventory.Report) string {
-	switch {
+	switch unmatched := what.topics.Unmatched(r.Names); {
 	case what.cluster != "" && !slices.Contains(r.Clusters, what.cluster):
 		return fmt.Sprintf("no cluster has the id %q; the store has %s", what.cluster, orElse(strings.Join(r.Clusters, ", "), "no cluster id"))
-	case len(r.Names) > 0:
-		return human.WithAdvice(fmt.Sprintf("no topic matches %q", what.pattern), config.SuggestPattern(what.pattern, r.Names)) + "; omit --topic to list all topics"
+	case len(r.Names) > 0 && len(unmatched) > 0:
+		return human.WithAdvice(fmt.Sprintf("no topic matches %q", unmatched[0]), config.SuggestPattern(unmatched[0], r.Names)) + "; omit --topic to list all topics"
 	}
 	return "the volumes have no topics; a new topic appears after backup.interval, or without the backup after housekeeping.manifest_upload_interval"
 }

@@ -22,7 +22,7 @@ If segments are evicted, the broker cannot use the directory until the next moun
 broker without tierfs, run "tierfs rehydrate --off" before unmounting.
 
 While "tierfs status" reports the error identity-lost, the command refuses to unmount, because the
-daemon may have the last copy of the encryption key. Put the identity back, or run
+daemon may have the last copy of the encryption key. Restore the identity file, or run
 "tierfs keys rescue". With --force, the command unmounts and discards the key.
 
 The command also removes a dead mount, whose tierfs processes were killed.

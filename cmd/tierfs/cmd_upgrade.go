@@ -27,8 +27,8 @@ func upgradeCommand(p *program) *cobra.Command {
 		})
 	cmd.Long = `Replace the daemon of a running mount with the binary that runs this command. The broker keeps its
 open files, and its requests wait during the takeover. If the new binary cannot take over, the
-running version continues to serve the mount. That includes an encryption key that only the running
-daemon still has. The packages run "tierfs upgrade --all" for you.`
+running version continues to serve the mount. The upgrade is also refused if it would discard the
+last copy of an encryption key. The deb and rpm packages run "tierfs upgrade --all" for you.`
 	cmd.Example = `  # Upgrade one mount after installing a new binary
   tierfs upgrade /var/lib/kafka
 

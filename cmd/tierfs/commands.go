@@ -39,7 +39,7 @@ var commandGroups = []struct{ title, commands string }{
 	{"Mount", "mount unmount reload upgrade keys"},
 	{"Inspect", "status ls topics cat check config version"},
 	{"Control tiering", "evict rehydrate cache pause resume"},
-	{"Recover and move data", "restore attach plant take-ownership gc"},
+	{"Recover and move data", "restore attach seed take-ownership gc"},
 }
 
 // commands returns the command tree. *started becomes true when a command starts to run. Any error
@@ -81,6 +81,10 @@ func (p *program) commands() (root *cobra.Command, started *bool) {
 		daemonCommand(p), supervisorCommand(p), flusherCommand(p), releaseCommand(p), textsCommand(), // hidden
 	)
 	groupCommands(root)
+	describeAlternatives(root)
+	if len(p.args) > 0 && strings.HasPrefix(p.args[0], cobra.ShellCompRequestCmd) {
+		registerCompletions(p, root)
+	}
 	return root, started
 }
 

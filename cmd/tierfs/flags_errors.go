@@ -35,6 +35,9 @@ func flagAdvice(cmd *cobra.Command, name string) string {
 	if k, ok := secretKey(name); ok {
 		return fmt.Sprintf("other users can read a command line, so set %s, or %s in the settings file", k.Env, k.Path)
 	}
+	if advice := alternativesWithFlag(cmd, name); advice != "" {
+		return advice + "; `" + helpLine(cmd) + "` lists the flags of this command"
+	}
 	if near := nearestFlag(cmd.Flags(), name); near != "" {
 		return "did you mean --" + near + "?"
 	}

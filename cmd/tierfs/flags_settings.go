@@ -50,20 +50,26 @@ func (f *urlFlag) Set(value string) error {
 	return err
 }
 
-// fromFlag and storeArgument are the origins of a store that no other flag may contradict.
+// The origins of a store. No other flag may contradict fromFlag and storeArgument.
 const (
+	storeFlag     = "--store"
 	fromFlag      = "--from"
 	storeArgument = "STORE"
 )
 
-// storeFlag is --from, which names the store of a command that has no mount.
-type storeFlag struct{ into *[]config.Setting }
+// storeUsage returns the description of --store or --from.
+func storeUsage(what string) string {
+	return what + ": fs:/dir, s3://bucket/prefix, gs://bucket/prefix or az://account/container/prefix"
+}
 
-func (f *storeFlag) String() string { return "" }
-func (f *storeFlag) Type() string   { return "URL" }
-
-// Set implements pflag.Value.
-func (f *storeFlag) Set(value string) error { return (&urlFlag{f.into, fromFlag}).Set(value) }
+// showFromFlag makes the help of a command without a mount show --from instead of --store. Every
+// command that reads settings accepts both.
+func showFromFlag(cmd *cobra.Command, what string) {
+	hideUnusedFlags(cmd, "store")
+	from := cmd.Flags().Lookup("from")
+	from.Hidden = false
+	from.Usage = storeUsage(what) + "; --store is the same"
+}
 
 // checkOneStore fails if another flag contradicts --from or STORE. The later flag would otherwise
 // win, and the command would act on a store that the user did not mean.
@@ -86,7 +92,7 @@ var shortFlags = map[string]string{
 	"mount.sidecar":        "sidecar",
 }
 
-// addSettingFlags gives a command --config, --store and a flag for each setting. Flags that
+// addSettingFlags gives a command --config, --store, --from and a flag for each setting. Flags that
 // have no effect on the command are hidden; see commandSettings.
 func addSettingFlags(cmd *cobra.Command) *settingFlags { return addSettingFlagsOf(cmd, cmd.Name()) }
 
@@ -95,7 +101,11 @@ func addSettingFlagsOf(cmd *cobra.Command, command string) *settingFlags {
 	f := &settingFlags{}
 	flags := cmd.Flags()
 	flags.StringVar(&f.file, "config", "", "read the settings from this `FILE` (default "+config.DefaultFile+", if it exists)")
-	flags.Var(&urlFlag{&f.settings, "--store"}, "store", "the object store: fs:/dir, s3://bucket/prefix, gs://bucket/prefix or az://account/container/prefix")
+	for _, name := range []string{"store", "from"} {
+		flag := flags.VarPF(&urlFlag{&f.settings, "--" + name}, name, "", storeUsage("the object store"))
+		flag.Hidden = name == "from"
+		annotate(flag, placeholderKey, "STORE")
+	}
 	for _, k := range config.Keys() {
 		if k.Secret { // every user can see the command line of a process
 			continue
@@ -104,15 +114,15 @@ func addSettingFlagsOf(cmd *cobra.Command, command string) *settingFlags {
 		if short := shortFlags[k.Path]; short != "" {
 			names = append(names, short)
 		}
-		// pflag would take text in back quotes for the placeholder of the value.
 		usage := strings.ReplaceAll(k.Help, "`", `"`) + " Sets " + k.Path + "."
 		for i, name := range names {
 			flag := flags.VarPF(&settingFlag{&f.settings, k, name}, name, "", usage)
 			flag.Hidden = i == 0 && k.Path != "encryption.identity_file" || k.Path == "mount.sidecar" && command != "mount"
 			if !affects(k, command) {
 				flag.Hidden = true
-				flag.Annotations = map[string][]string{noEffect: {}}
+				annotate(flag, noEffect, "")
 			}
+			annotate(flag, placeholderKey, settingPlaceholder(k.Path))
 			if k.Bool {
 				flag.NoOptDefVal = "true"
 			}

@@ -1,21 +1,36 @@
 package main
 
-import "errors"
+import (
+	"errors"
+	"slices"
+
+	"github.com/spf13/pflag"
+
+	"github.com/tierfs/tierfs/internal/archive/topicfilter"
+)
+
+// addTopicFlag adds --topic. usage must contain the placeholder `GLOB`.
+func addTopicFlag(flags *pflag.FlagSet, filter *topicfilter.Filter, usage string) {
+	flags.Var(topicFlag{filter}, "topic", usage+"; can be repeated")
+}
 
 // topicFlag is the value of every --topic flag. It refuses an empty value, which would select all
-// topics, and a second value, which would replace the first.
-type topicFlag struct{ pattern *string }
+// topics.
+type topicFlag struct{ filter *topicfilter.Filter }
 
-func (f topicFlag) String() string { return *f.pattern }
+func (f topicFlag) String() string { return f.filter.String() }
 func (f topicFlag) Type() string   { return "string" }
 
+// GetSlice tells cobra to offer the flag again in a completion.
+func (f topicFlag) GetSlice() []string { return *f.filter }
+
+// Set implements pflag.Value.
 func (f topicFlag) Set(value string) error {
-	switch {
-	case value == "":
+	if value == "" {
 		return errors.New("the value is empty; give a topic or a pattern")
-	case *f.pattern != "":
-		return errors.New("the flag is repeated; run the command once for each topic or pattern")
 	}
-	*f.pattern = value
+	if !slices.Contains(*f.filter, value) {
+		*f.filter = append(*f.filter, value)
+	}
 	return nil
 }

@@ -82,19 +82,6 @@ func visibleFlags(cmd *cobra.Command) (flags []*pflag.Flag) {
 	return flags
 }
 
-// describeFlag returns a flag as it is typed, and its description.
-func describeFlag(f *pflag.Flag) (term, text string) {
-	term = when(f.Shorthand != "", "-"+f.Shorthand+", ") + "--" + f.Name
-	if f.NoOptDefVal != "" { // a switch, which needs no value
-		return term, f.Usage
-	}
-	kind, text := pflag.UnquoteUsage(f)
-	if !slices.Contains([]string{"", "0", "0s", "[]"}, f.DefValue) {
-		text += " (default " + f.DefValue + ")"
-	}
-	return term + " " + strings.TrimSuffix(kind, "Array"), text
-}
-
 // helpLine returns the command line that shows a command's help.
 func helpLine(cmd *cobra.Command) string {
 	return strings.Replace(cmd.CommandPath(), "tierfs", "tierfs help", 1)

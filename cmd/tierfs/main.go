@@ -72,7 +72,8 @@ func (p *program) run(ctx context.Context, args []string) error {
 	root.SetArgs(args)
 	root.SetOut(p.stdout)
 	root.SetErr(p.stderr)
-	err := root.ExecuteContext(ctx)
+	cmd, err := root.ExecuteContextC(ctx)
+	err = withAlternatives(cmd, err)
 	if err != nil && !*started { // the command line is wrong
 		return exitcode.Usage(err)
 	}

@@ -29,14 +29,13 @@ func TestReleasedNames(t *testing.T) {
 	released.Compare(t, "testdata/released", func([]string) []string {
 		root, _ := new(program).commands()
 		root.InitDefaultHelpCmd()
-		return slices.Concat(commandNames(root), exitStatuses(t), settingNames(), storeURLs(t), jsonNames(), routeNames(t), metricNames(t))
+		return slices.Concat(commandNames(root, root.Name()), exitStatuses(t), settingNames(), storeURLs(t), jsonNames(), routeNames(t), metricNames(t))
 	}, `default cache.readahead_max = "4"`, `default fetch.concurrency = "16"`, `default mount.read_ahead = "1 MiB"`)
 }
 
 // commandNames lists the commands. It includes the hidden commands, because a released daemon runs
 // those of the binary that it is upgraded to.
-func commandNames(cmd *cobra.Command) (list []string) {
-	path := cmd.CommandPath()
+func commandNames(cmd *cobra.Command, path string) (list []string) {
 	for n := range 4 {
 		if cmd.Args == nil || cmd.Args(cmd, make([]string, n)) == nil {
 			list = append(list, fmt.Sprintf("command %s: %d arguments", path, n))
@@ -53,7 +52,9 @@ func commandNames(cmd *cobra.Command) (list []string) {
 		}
 	})
 	for _, c := range cmd.Commands() {
-		list = append(list, commandNames(c)...)
+		for _, name := range append([]string{c.Name()}, c.Aliases...) {
+			list = append(list, commandNames(c, path+" "+name)...)
+		}
 	}
 	return list
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/volume/segments"
@@ -36,7 +37,7 @@ func (e Eviction) Run(ctx context.Context, c *admin.Client) (result admin.EvictR
 	if err != nil {
 		return result, err
 	}
-	return result, checkTopic(ctx, c, e.Topic, e.Warn) // only now has the daemon read all directories
+	return result, checkTopics(ctx, c, topicfilter.Decode(e.Topic), e.Warn) // only now has the daemon read all directories
 }
 
 // evictionError returns an error if a failure or a problem of the mount has kept a segment local.
@@ -56,10 +57,10 @@ func evictionError(result admin.EvictResult) error {
 	return nil
 }
 
-// checkTopic fails if the mount has no topic of that name. It only warns if a pattern with
+// checkTopics fails if the mount has no topic of a given name. It only warns if a pattern with
 // wildcards matches nothing, because a script can run before its topics are created.
-func checkTopic(ctx context.Context, c *admin.Client, pattern string, warn func(string)) error {
-	if pattern == "" {
+func checkTopics(ctx context.Context, c *admin.Client, filter topicfilter.Filter, warn func(string)) error {
+	if len(filter) == 0 {
 		return nil
 	}
 	s, err := c.Status(ctx, true)
@@ -70,13 +71,12 @@ func checkTopic(ctx context.Context, c *admin.Client, pattern string, warn func(
 	for _, t := range s.Topics {
 		topics = append(topics, t.Name)
 	}
-	if settings.AnyMatches(pattern, topics) {
-		return nil
+	for _, pattern := range filter.Unmatched(topics) {
+		err := settings.NoTopicError(s.Mountpoint, pattern, topics)
+		if !strings.ContainsAny(pattern, "*?") {
+			return err
+		}
+		warn(err.Error())
 	}
-	err = settings.NoTopicError(s.Mountpoint, pattern, topics)
-	if !strings.ContainsAny(pattern, "*?") {
-		return err
-	}
-	warn(err.Error())
 	return nil
 }

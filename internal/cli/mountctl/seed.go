@@ -10,25 +10,27 @@ import (
 	"strings"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/layout"
 )
 
-// SeedSelection selects the partitions that `tierfs plant` seeds.
+// SeedSelection selects the partitions that `tierfs seed` seeds.
 type SeedSelection struct {
 	Plan     string // path of a reassignment plan
 	Names    []string
-	Topic    string  // a pattern, or "" without --topic
+	Topics   topicfilter.Filter
 	Number   *uint32 // the partition number, or nil for all
 	TopicIDs []string
 	DryRun   bool
-	Limit    uint32 // most partitions that Topic may match; 0 without --limit
+	Limit    uint32 // most partitions that Topics may match; 0 without --limit
 }
 
 // Seed seeds the selected partitions in the mount at point. The result is empty if the broker
-// already has all partitions of the plan.
+// already has all partitions of the plan. A pattern that matches nothing in the store is an error,
+// which comes with the result of the other patterns.
 func (s SeedSelection) Seed(ctx context.Context, runDir, point string, progress func(admin.Progress)) (admin.SeedResult, error) {
 	client, err := Connect(runDir, point)
 	if err != nil {
@@ -39,11 +41,33 @@ func (s SeedSelection) Seed(ctx context.Context, runDir, point string, progress 
 		return admin.SeedResult{}, err
 	}
 	result, err := client.Seed(ctx, request, progress)
-	if err == nil && len(result.Partitions)+len(result.Present) == 0 {
+	if err != nil || request.Topic == "" {
+		return result, err
+	}
+	names := slices.Clone(result.Present)
+	for _, p := range result.Partitions {
+		names = append(names, p.Partition)
+	}
+	if unmatched := s.unmatched(names); len(unmatched) > 0 {
 		err = fmt.Errorf("%s: no partition that a running broker shares in the store matches "+
-			"%s; `tierfs status --topics` on the other brokers lists their topics", point, s.filter())
+			"%s; `tierfs status --topics` on the other brokers lists their topics", point, s.flags(unmatched))
 	}
 	return result, err
+}
+
+// unmatched returns the patterns that match the topic of none of the partitions.
+func (s SeedSelection) unmatched(partitions []string) topicfilter.Filter {
+	var topics []string
+	for _, name := range partitions {
+		topics = append(topics, partitionOf(name).Topic)
+	}
+	return s.Topics.Unmatched(topics)
+}
+
+// partitionOf splits a name such as orders-0.
+func partitionOf(name string) layout.Partition {
+	dash := strings.LastIndexByte(name, '-')
+	return layout.Partition{Topic: name[:max(dash, 0)], Number: name[dash+1:]}
 }
 
 // request returns the request for the daemon of the mount at point. It has neither a topic nor
@@ -54,22 +78,22 @@ func (s SeedSelection) request(point string) (request admin.SeedRequest, err err
 	if err != nil {
 		return request, exitcode.Usage(err)
 	}
-	if s.Topic != "" && s.Plan == "" { // only the daemon can query the store
-		request.Topic = s.Topic
+	if len(s.Topics) > 0 && s.Plan == "" { // only the daemon can query the store
+		request.Topic = s.Topics.Encode()
 		request.Number = s.Number
 		request.Limit = s.Limit
-		err = kafkaconf.CheckLogDir(point, map[string]string{s.Topic: ""})
+		err = kafkaconf.CheckLogDir(point, map[string]string{s.Topics[0]: ""})
 	} else {
 		request.Partitions, err = s.partitions(point)
 	}
 	return request, err
 }
 
-// filter returns --topic and --partition as they were given, for messages.
-func (s SeedSelection) filter() string {
+// flags returns some of the patterns and --partition as flags, for messages.
+func (s SeedSelection) flags(topics topicfilter.Filter) string {
 	var flags []string
-	if s.Topic != "" {
-		flags = append(flags, fmt.Sprintf("--topic %q", s.Topic))
+	if len(topics) > 0 {
+		flags = append(flags, topics.String())
 	}
 	if s.Number != nil {
 		flags = append(flags, fmt.Sprintf("--partition %d", *s.Number))
@@ -97,11 +121,10 @@ func (s SeedSelection) partitions(point string) ([]string, error) {
 			return nil, fmt.Errorf("%s: the plan assigns no partition to broker %s, which owns the log directory %s", s.Plan, node, point)
 		}
 		maps.DeleteFunc(wanted, func(name, _ string) bool {
-			dash := strings.LastIndexByte(name, '-')
-			return !settings.PartitionMatches(layout.Partition{Topic: name[:dash], Number: name[dash+1:]}, s.Topic, s.Number)
+			return !settings.PartitionMatches(partitionOf(name), s.Topics, s.Number)
 		})
-		if len(wanted) == 0 {
-			return nil, fmt.Errorf("%s: no partition that the plan assigns to broker %s matches %s", s.Plan, node, s.filter())
+		if unmatched := s.unmatched(slices.Collect(maps.Keys(wanted))); len(wanted) == 0 || len(unmatched) > 0 {
+			return nil, fmt.Errorf("%s: no partition that the plan assigns to broker %s matches %s", s.Plan, node, s.flags(unmatched))
 		}
 		for name := range wanted { // skip the replicas that the broker keeps
 			if _, err := os.Lstat(filepath.Join(point, name)); err == nil {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/mount/control"
 	"github.com/tierfs/tierfs/internal/mount/health"
@@ -133,7 +133,7 @@ const evictManifestTimeout = time.Minute
 // the store do not find a new partition.
 func (c *volumeCommands) Evict(ctx context.Context, what admin.EvictRequest, progress func(admin.EvictStep)) (admin.EvictResult, error) {
 	_ = c.keys.checkIdentity(ctx) // an error becomes the reason why segments stay local
-	r, err := c.background.EvictNow(ctx, topicFilter(what.Topic), what.All, func(s upload.Step) { progress(admin.EvictStep(s)) })
+	r, err := c.background.EvictNow(ctx, topicfilter.Decode(what.Topic).Func(), what.All, func(s upload.Step) { progress(admin.EvictStep(s)) })
 	result := evictResult(r)
 	// A command that has achieved nothing but a failure does not wait for the store again.
 	if err == nil && (r.Evicted.Segments > 0 || r.EvictedBefore.Segments > 0 && r.Cause == nil) {
@@ -146,16 +146,8 @@ func (c *volumeCommands) Evict(ctx context.Context, what admin.EvictRequest, pro
 
 // PlanEviction serves `tierfs evict --dry-run`.
 func (c *volumeCommands) PlanEviction(ctx context.Context, what admin.EvictRequest) (admin.EvictResult, error) {
-	r, err := c.background.PlanEviction(ctx, topicFilter(what.Topic), what.All)
+	r, err := c.background.PlanEviction(ctx, topicfilter.Decode(what.Topic).Func(), what.All)
 	return evictResult(r), err
-}
-
-// topicFilter returns a function that matches topics against a pattern, or nil for all topics.
-func topicFilter(pattern string) func(string) bool {
-	if pattern == "" {
-		return nil
-	}
-	return func(topic string) bool { return config.Match(pattern, topic) }
 }
 
 func evictResult(r upload.Result) admin.EvictResult {

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/upload"
@@ -21,8 +21,9 @@ func (c *volumeCommands) Rehydrate(ctx context.Context, what admin.RehydrateRequ
 		Off: what.Off, Bandwidth: what.Bandwidth,
 		Progress: func(done, total int64) { progress(admin.Progress{Done: done, Total: total}) },
 	}
-	if what.Topic != "" && !(what.Off && what.Topic == "*") {
-		o.Topics = func(topic string) bool { return config.Match(what.Topic, topic) }
+	filter := topicfilter.Decode(what.Topic)
+	if !what.Off || !slices.Contains(filter, "*") {
+		o.Topics = filter.Func()
 	}
 	r, err := c.background.Rehydrate(ctx, o)
 	result := admin.RehydrateResult{
@@ -35,7 +36,13 @@ func (c *volumeCommands) Rehydrate(ctx context.Context, what admin.RehydrateRequ
 	var noSpace *upload.NoSpaceError
 	switch {
 	case errors.Is(err, upload.ErrNoTopic):
-		err = settings.NoTopicError(c.settings.initial.Mount.Mountpoint, what.Topic, topicNames(c.volume))
+		err = settings.NoTopicError(c.settings.initial.Mount.Mountpoint, filter[0], topicNames(c.volume))
+	case err == nil && len(filter) > 1: // only now have all directories been read
+		topics := topicNames(c.volume)
+		if unmatched := filter.Unmatched(topics); len(unmatched) > 0 {
+			err = fmt.Errorf("%w; the command has finished for the other patterns, and rehydrated %s",
+				settings.NoTopicError(c.settings.initial.Mount.Mountpoint, unmatched[0], topics), human.Segments(r.Back.Segments, r.Back.Bytes))
+		}
 	case errors.As(err, &noSpace) && r.Back.Segments == 0:
 		err = fmt.Errorf("%s: not enough free space: rehydrating %s needs %s, but only %s is free until the disk is %d %% full; nothing was changed. Free some space, or choose fewer topics with --topic",
 			c.settings.initial.Mount.Source, human.Quantity(int64(noSpace.Segments), "segment"), human.Size(noSpace.Need), human.Size(noSpace.Room), noSpace.Percent)

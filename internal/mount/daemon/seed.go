@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/volume/replica"
 	"github.com/tierfs/tierfs/internal/volume/seed"
@@ -66,10 +67,11 @@ func (c *volumeCommands) findReplicas(ctx context.Context, what admin.SeedReques
 		found, err = replica.Find(ctx, o, what.Partitions)
 		return found, nil, err
 	}
-	found, present, err = replica.FindMatching(ctx, o, func(p layout.Partition) bool { return settings.PartitionMatches(p, what.Topic, what.Number) })
+	filter := topicfilter.Decode(what.Topic)
+	found, present, err = replica.FindMatching(ctx, o, func(p layout.Partition) bool { return settings.PartitionMatches(p, filter, what.Number) })
 	if limit := int(cmp.Or(what.Limit, MaxSeeded)); err == nil && len(found) > limit {
-		err = fmt.Errorf("--topic %q matches %d partitions that the broker does not have, and the limit is %d; "+
-			"nothing was seeded. Narrow the pattern, give the plan with --reassignment, or raise --limit", what.Topic, len(found), limit)
+		err = fmt.Errorf("%s matches %d partitions that the broker does not have, and the limit is %d; "+
+			"nothing was seeded. Narrow the pattern, give the plan with --reassignment, or raise --limit", filter, len(found), limit)
 	}
 	return found, present, err
 }

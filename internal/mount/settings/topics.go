@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/layout"
 )
@@ -40,8 +41,8 @@ func NoTopicError(mountpoint, pattern string, topics []string) error {
 	return fmt.Errorf("%s: %s; `tierfs status --topics` lists them", mountpoint, problem)
 }
 
-// PartitionMatches reports whether a partition matches a topic pattern and a partition number. An
-// empty pattern and a nil number match every partition.
-func PartitionMatches(p layout.Partition, topic string, number *uint32) bool {
-	return (topic == "" || config.Match(topic, p.Topic)) && (number == nil || p.Number == fmt.Sprint(*number))
+// PartitionMatches reports whether a partition matches a topic filter and a partition number. An
+// empty filter and a nil number match every partition.
+func PartitionMatches(p layout.Partition, topics topicfilter.Filter, number *uint32) bool {
+	return topics.Match(p.Topic) && (number == nil || p.Number == fmt.Sprint(*number))
 }

@@ -86,7 +86,7 @@ func (s *aclSet) addFor(acl clusterstate.ACL, name string) {
 // canKeep reports whether a saved ACL is created unchanged. It must belong to what is attached, and
 // must not reach a topic to which it did not apply in the source.
 func (s *aclSet) canKeep(acl clusterstate.ACL) bool {
-	everything := s.Topic == "" || s.Topic == wildcard
+	everything := len(s.Topics) == 0 || slices.Contains(s.Topics, wildcard)
 	unused := len(s.cluster.Topics) == 0
 	switch {
 	case !everything && !unused, !canSend(acl):

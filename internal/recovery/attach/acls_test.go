@@ -54,7 +54,7 @@ func TestACLsGrantWhatTheSourceGranted(t *testing.T) {
 			s.state.ACLs = append(s.state.ACLs, acl)
 		}
 		newName, own := pick("orders", "orders", "orders2", "copy"), pick("", "_schemas", "ordinary", "users")
-		o := Options{Selection: Selection{Topic: pick("", "", "orders"), Rename: map[string]string{"orders": newName}}}
+		o := Options{Selection: Selection{Topics: strings.Fields(pick("", "", "orders")), Rename: map[string]string{"orders": newName}}}
 		plan := &attachplan.Plan{}
 		g := &generator{Options: o, target: Target{Kafka: &fakeCluster{}}, cluster: &Cluster{}, state: s.state, plan: plan}
 		if own != "" {

@@ -249,6 +249,9 @@ func (g *generator) selectTopics(ctx context.Context, done map[string]string) er
 	}
 	switch {
 	case len(selected)+len(done) > 0:
+		if err := g.checkPatterns(selected, slices.Collect(maps.Keys(byName))); err != nil {
+			return fmt.Errorf("%s: %w", g.Source.URL, err)
+		}
 		return g.checkNames(selected)
 	case len(deleted) > 0:
 		return fmt.Errorf("%s: all matching topics are deleted (%s), and a pattern never selects a deleted topic; name one with --topic %s",

@@ -228,7 +228,7 @@ func TestRunAddsWhatWasLeftOut(t *testing.T) {
 		if report := must(c.run(t.Context(), o)); !report.Complete || len(report.Topics) != 2 || report.Topics[1].Partitions[0].Missing != 20 {
 			t.Errorf("got %+v", report)
 		}
-		o.Topic = "users" // another selection is another attach
+		o.Topics = []string{"users"} // another selection is another attach
 		if report := must(c.run(t.Context(), o)); report.Complete || !strings.Contains(report.Failed[0].Text, "has a topic of this name") {
 			t.Errorf("got %+v", report)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
@@ -19,7 +20,7 @@ import (
 // Selection chooses topics in the source store, and names them in the target cluster.
 type Selection struct {
 	Cluster string // the source cluster; it may be empty if only one has matching topics
-	Topic   string // a pattern; empty for all topics
+	Topics  topicfilter.Filter
 	// TopicIDs chooses among the topics of one name. NamedIDs are those of its keys that must
 	// match a selected topic.
 	TopicIDs map[string]string
@@ -35,10 +36,11 @@ type Selection struct {
 // because a repeated command may need a --cluster that the first one did not.
 func (s Selection) String() string {
 	var flags []string
-	for _, one := range [][2]string{{"--topic", s.Topic}, {"--until", s.UntilText}} {
-		if one[1] != "" {
-			flags = append(flags, one[0], one[1])
-		}
+	for _, pattern := range distinct(s.Topics) {
+		flags = append(flags, "--topic", pattern)
+	}
+	if s.UntilText != "" {
+		flags = append(flags, "--until", s.UntilText)
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.TopicIDs)) {
 		flags = append(flags, "--topic-id", name+"="+s.TopicIDs[name])
@@ -49,7 +51,7 @@ func (s Selection) String() string {
 	return strings.Join(flags, " ")
 }
 
-func (s Selection) matches(topic string) bool { return s.Topic == "" || config.Match(s.Topic, topic) }
+func (s Selection) matches(topic string) bool { return s.Topics.Match(topic) }
 
 // candidate is a topic that the catalog or the saved state knows.
 type candidate struct {
@@ -97,12 +99,21 @@ func (s Selection) chooseCluster(topics []catalog.Topic, done map[string]string,
 }
 
 func (s Selection) noMatch(names []string) error {
-	if s.Topic == "" {
+	if len(s.Topics) == 0 {
 		return errors.New("the store has no topic to attach; select a deleted topic with --topic NAME; `tierfs topics` lists them")
 	}
 	names = slices.DeleteFunc(names, s.matches) // these would suggest the pattern itself
-	problem := human.WithAdvice(fmt.Sprintf("no topic to attach matches %q", s.Topic), config.SuggestPattern(s.Topic, names))
+	problem := human.WithAdvice(fmt.Sprintf("no topic to attach matches %q", s.Topics[0]), config.SuggestPattern(s.Topics[0], names))
 	return fmt.Errorf("%s; a deleted topic needs its exact name; `tierfs topics` lists the topics", problem)
+}
+
+// checkPatterns fails if one of several patterns matches none of the selected topics. all has the
+// names of all topics in the source.
+func (s Selection) checkPatterns(selected, all []string) error {
+	if unmatched := s.Topics.Unmatched(selected); len(s.Topics) > 1 && len(unmatched) > 0 {
+		return Selection{Topics: unmatched}.noMatch(all)
+	}
+	return nil
 }
 
 // candidates returns the topics of a cluster by name. state may be nil.
@@ -139,7 +150,7 @@ func (s Selection) choose(name string, all []*candidate) (*candidate, error) {
 		if id != "" {
 			return c.ID != id
 		}
-		return s.Topic != name && !c.Deleted.IsZero()
+		return !slices.Contains(s.Topics, name) && !c.Deleted.IsZero()
 	})
 	switch {
 	case len(choices) == 1:

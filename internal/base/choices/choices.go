@@ -1,0 +1,34 @@
+// Package choices lists the values of the enumerated settings, for their validation and for the
+// shell completion.
+package choices
+
+import (
+	"strings"
+
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/objstore/location"
+)
+
+// Of lists the allowed values of an enumerated setting, or nil for other settings.
+func Of(path string) []string {
+	if strings.HasSuffix(path, ".compression") { // of the store, or in a topic rule
+		return []string{"off", "auto", "zstd"}
+	}
+	switch path {
+	case "mount.layout":
+		names := []string{"auto"}
+		for _, b := range layout.Brokers() {
+			names = append(names, string(b.Kind()))
+		}
+		return names
+	case "mount.writes":
+		return []string{"auto", "through", "writeback"}
+	case "store.backend":
+		return location.Kinds()
+	case "store.verify_uploads":
+		return []string{"auto", "always"}
+	case "log.level":
+		return []string{"debug", "info", "warn", "error"}
+	}
+	return location.Words(path)
+}
