@@ -30,12 +30,18 @@ A partition that would lose records is left out, and the exit status is 1. Run t
 with --gaps to add it. If DIR has its partitions but .tierfs is lost or damaged, restore recreates
 only .tierfs.
 
+With --dry-run, restore reads the same data from the store, but writes nothing. It therefore does
+not test the permission to write.
+
 Restore takes ownership of the volume if the volume's previous mount is known to have stopped. With
 --as, restore runs a drill instead: it creates a new volume and never changes the original, whose
 broker can keep running. See docs/restore.md.`
 
 const restoreExample = `  # List the volumes in the store
   tierfs restore --from s3://my-bucket/kafka
+
+  # Show what a restore would recover, and what is lost
+  tierfs restore --from s3://my-bucket/kafka --volume kafka-1 --dry-run /var/lib/kafka
 
   # Rebuild the directory of a broker whose disk is lost
   tierfs restore --from s3://my-bucket/kafka --volume kafka-1 /var/lib/kafka
@@ -94,6 +100,7 @@ func (r *restoreRequest) addFlags(f *pflag.FlagSet) {
 	f.BoolVar(&r.BrokerOnly, "broker-only", false, "confirm that the lost directory had no controller metadata log")
 	f.BoolVar(&r.Alone, "alone", false, "use only this volume's own objects, not those of other replicas")
 	f.BoolVar(&r.Create, "create", false, "create DIR if it is missing, with the owner and mode of its parent")
+	f.BoolVar(&r.DryRun, "dry-run", false, "report what the restore would do, with the same findings and exit status, and change nothing")
 	f.BoolVar(&r.asJSON, "json", false, "print the result and its findings as JSON; notes go to standard error")
 }
 
@@ -112,7 +119,7 @@ func (r *restoreRequest) parse(f *pflag.FlagSet, args []string) (err error) {
 	if !ok {
 		return fmt.Errorf("--gaps %q: use cut or keep", r.gaps)
 	}
-	for _, name := range []string{"as", "topic-id", "gaps", "older", "broker-only", "alone", "create"} {
+	for _, name := range []string{"as", "topic-id", "gaps", "older", "broker-only", "alone", "create", "dry-run"} {
 		if len(args) == 0 && f.Changed(name) {
 			return fmt.Errorf("--%s needs the directory to restore into", name)
 		}
@@ -134,7 +141,7 @@ func (r *restoreRequest) restore(ctx context.Context, c *config.Config) error {
 		printNotes(out, notes...)
 		printed = len(notes)
 	}
-	bar := r.p.progress("restoring", progressbar.OptionShowBytes(false))
+	bar := r.p.progress(orElse(when(r.DryRun, "reading"), "restoring"), progressbar.OptionShowBytes(false))
 	r.Progress = func(done, total int64) { showProgress(bar, done, total) }
 	r.Prepared = func(result restore.Result) {
 		_ = bar.Clear() // an error means that the terminal is gone
@@ -145,7 +152,7 @@ func (r *restoreRequest) restore(ctx context.Context, c *config.Config) error {
 	}
 	restored, err := r.Run(ctx, c)
 	err = errors.Join(err, bar.Exit())
-	if restored.Mountable {
+	if restored.Finished {
 		r.printRestored(out, restored, c.Encryption, err == nil)
 	} else {
 		for _, f := range catalog.Losses(restored.Findings) {
@@ -155,10 +162,16 @@ func (r *restoreRequest) restore(ctx context.Context, c *config.Config) error {
 	if restored.KeyCopyErr != nil {
 		r.p.warn("cannot save a local copy of the encryption keys; the next mount with the identity saves it: " + restored.KeyCopyErr.Error())
 	}
-	if r.asJSON && (restored.Mountable || len(restored.Findings) > 0) {
-		err = errors.Join(err, json.NewEncoder(r.p.stdout).Encode(restored.Result))
+	if r.asJSON && (restored.Finished || len(restored.Findings) > 0) {
+		err = errors.Join(err, json.NewEncoder(r.p.stdout).Encode(restoreReport{restored.Result, r.DryRun}))
 	}
 	return err
+}
+
+// restoreReport is what `tierfs restore --json` prints.
+type restoreReport struct {
+	restore.Result
+	DryRun bool `json:"dry_run,omitempty"`
 }
 
 // list prints the volumes in the store, or the one that --volume names.

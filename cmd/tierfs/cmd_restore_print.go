@@ -41,21 +41,31 @@ func mountIdentity(e config.Encryption, keys keystore.Status) (flags string, not
 func (r *restoreRequest) printRestored(out io.Writer, result storectl.Restored, encryption config.Encryption, complete bool) {
 	keyFlags, keyNotes := mountIdentity(encryption, result.Keys)
 	printNotes(out, keyNotes...)
-	fmt.Fprintf(out, "restored volume %s into %s; this run restored %s, %s\n", result.Volume, r.Dir,
+	restored := "restored volume %s into %s; this run restored %s, %s\n"
+	added := "added"
+	recreated := "was recreated"
+	if r.DryRun {
+		restored = "would restore volume %s into %s: %s, %s\n"
+		added = "would add"
+		recreated = "would be recreated"
+	}
+	fmt.Fprintf(out, restored, result.Volume, r.Dir,
 		human.Quantity(int64(result.Partitions), "partition"), human.Segments(result.Segments, result.Bytes))
 	if len(result.Tails) > 0 {
 		var offsets int64
 		for _, tail := range result.Tails {
 			offsets += int64(tail.To - tail.From + 1)
 		}
-		fmt.Fprintf(out, "the backup added the last %s of %s, which were in no uploaded segment\n",
+		fmt.Fprintf(out, "the backup %s the last %s of %s, which were in no uploaded segment\n", added,
 			human.Quantity(offsets, "offset"), human.Quantity(int64(len(result.Tails)), "partition"))
 	}
 	if result.Partitions == 0 {
-		fmt.Fprintln(out, ".tierfs was recreated; the partitions in the directory and their evicted segments are unchanged")
+		fmt.Fprintln(out, ".tierfs "+recreated+"; the partitions in the directory and their evicted segments are unchanged")
 	}
 	mount := fmt.Sprintf("`tierfs mount --store %s%s %s`", text.ShellQuote(result.Location), keyFlags, text.ShellQuote(r.Dir))
 	switch {
+	case r.DryRun:
+		fmt.Fprintln(out, "dry run: nothing was changed")
 	case !complete:
 	case result.Drill:
 		fmt.Fprintf(out, "next: %s. The drill's broker needs its own cluster. After the drill, unmount the directory and run `tierfs gc --from %s %s`\n", mount, text.ShellQuote(result.Location), result.Volume)

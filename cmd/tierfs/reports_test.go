@@ -16,7 +16,7 @@ func TestReportsShowTheirFlags(t *testing.T) {
 	for command, want := range map[string]string{
 		"doctor":  "bundle config encryption-identity-file layout store",
 		"check":   "all config deep encryption-identity-file json layout repair store",
-		"restore": "alone as broker-only config create encryption-identity-file from gaps json older take-ownership topic-id volume",
+		"restore": "alone as broker-only config create dry-run encryption-identity-file from gaps json older take-ownership topic-id volume",
 		"gc":      "config earlier encryption-identity-file from volume-is-gone yes",
 		"topics":  "cluster config encryption-identity-file from json topic",
 		"probe":   "config",
@@ -29,7 +29,7 @@ func TestReportsShowTheirFlags(t *testing.T) {
 		if err != nil || strings.Join(got, " ") != want {
 			t.Errorf("%s: got %q, %v; want %q", command, got, err, want)
 		}
-		if strings.Contains(want, "identity-file") && !strings.Contains(help, "--encryption-identity-file value") {
+		if strings.Contains(want, "identity-file") && !strings.Contains(help, "--encryption-identity-file FILE") {
 			t.Errorf("%s: --encryption-identity-file has the wrong placeholder:\n%s", command, help)
 		}
 	}

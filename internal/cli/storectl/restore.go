@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/container"
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
 	"github.com/tierfs/tierfs/internal/mount/settings"
@@ -30,12 +34,12 @@ type Restore struct {
 // Restored is the outcome of [Restore.Run].
 type Restored struct {
 	restore.Result
-	// Mountable is set if the restore has finished, although it may be incomplete. Otherwise only
-	// the findings are valid.
-	Mountable bool
-	Location  string // the URL of the store
-	Drill     bool
-	Keys      keystore.Status // of the identity that the restore has used
+	// Finished is set if the restore has run to its end, although it may be incomplete. Otherwise
+	// only the findings are valid.
+	Finished bool
+	Location string // the URL of the store
+	Drill    bool
+	Keys     keystore.Status // of the identity that the restore has used
 	// KeyCopyErr is why the directory has no local copy of the encryption keys.
 	KeyCopyErr error
 }
@@ -52,15 +56,45 @@ func (r Restore) ListVolumes(ctx context.Context, c *config.Config) (volumes []r
 // Run restores a volume from the store of the settings.
 func (r Restore) Run(ctx context.Context, c *config.Config) (restored Restored, err error) {
 	err = r.withStore(ctx, c, func(o restore.Options) error {
-		if r.Create {
-			if err := container.MakeDir(r.Dir); err != nil {
-				return err
-			}
+		root, err := r.openDir(ctx, &o)
+		if err != nil {
+			return err
 		}
+		defer unix.Close(root)
+		o.Root = root
 		restored, err = restoreInto(ctx, r.Dir, o)
 		return err
 	})
 	return restored, err
+}
+
+// openDir opens and locks the directory. A dry run does not create it, but opens its nearest
+// existing ancestor instead.
+func (r Restore) openDir(ctx context.Context, o *restore.Options) (int, error) {
+	switch {
+	case r.Create && r.DryRun && isMissing(r.Dir):
+		o.Absent = true
+		return openAncestor(r.Dir)
+	case r.Create && !r.DryRun:
+		if err := container.MakeDir(r.Dir); err != nil {
+			return -1, err
+		}
+	}
+	return preflight.OpenRestoreTarget(ctx, r.Dir, o)
+}
+
+func isMissing(path string) bool {
+	_, err := os.Lstat(path)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+func openAncestor(dir string) (int, error) {
+	parent := filepath.Dir(filepath.Clean(dir))
+	if isMissing(parent) && parent != dir {
+		return openAncestor(parent)
+	}
+	fd, err := unix.Open(parent, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	return fd, sys.PathError("open", parent, err)
 }
 
 // withStore opens the store, and calls f with the options that name it.
@@ -70,21 +104,19 @@ func (r Restore) withStore(ctx context.Context, c *config.Config, f func(restore
 	o.TakeOver = c.Store.TakeOwnership
 	o.Prefix = c.Store.Prefix
 	o.SharePrefix = settings.SharePrefix(c)
-	return storeconn.With(ctx, c, storeconn.NoVolume, func(s objstore.Store, location string) error {
+	access := storeconn.NoVolume
+	if o.DryRun {
+		access = storeconn.ReadOnly
+	}
+	return storeconn.With(ctx, c, access, func(s objstore.Store, location string) error {
 		o.Store = s
 		o.Location = location
 		return f(o)
 	})
 }
 
-// restoreInto locks a directory, restores the volume, and saves a copy of its encryption keys.
-func restoreInto(ctx context.Context, dir string, o restore.Options) (Restored, error) {
-	root, err := preflight.OpenRestoreTarget(ctx, dir, &o)
-	if err != nil {
-		return Restored{}, err
-	}
-	defer unix.Close(root)
-	o.Root = root
+// restoreInto restores the volume into o.Root, and saves a copy of its encryption keys there.
+func restoreInto(ctx context.Context, dir string, o restore.Options) (_ Restored, err error) {
 	if o.Volume == "" {
 		o.Volume, err = restore.OnlyVolume(ctx, o)
 		if err != nil {
@@ -97,9 +129,11 @@ func restoreInto(ctx context.Context, dir string, o restore.Options) (Restored, 
 	}
 	restored := Restored{Result: result, Location: o.Location, Drill: o.As != ""}
 	if err == nil || errors.Is(err, restore.ErrIncomplete) {
-		restored.Mountable = true
+		restored.Finished = true
 		restored.Keys = keyring.Of(o.Store).(*keystore.Ring).Status()
-		restored.KeyCopyErr = keystore.WriteCopy(ctx, o.Store, root)
+	}
+	if restored.Finished && !o.DryRun {
+		restored.KeyCopyErr = keystore.WriteCopy(ctx, o.Store, o.Root)
 	}
 	if err != nil {
 		return restored, fmt.Errorf("%s: %w", dir, err)

@@ -54,7 +54,7 @@ func TestCost(t *testing.T) {
 				}
 				return nil
 			})
-			mustRun(t, options(open(t, t.TempDir()), b))
+			mustRunAlone(t, options(open(t, t.TempDir()), b))
 			want := map[string]int{"get .side": 2 * each}
 			if !manifests {
 				// Each partition's topic id takes a HEAD, and its open transactions take up to four
@@ -84,7 +84,7 @@ func TestCostOfAGroup(t *testing.T) {
 		o.SharePrefix = catalogtest.Prefix
 		before := liveHeap()
 		o.Begin = func([]string) { bytes, gets = liveHeap()-before, b.Count("get") }
-		mustRun(t, o)
+		mustRunAlone(t, o)
 		return bytes, gets
 	}
 	few, _ := measure(2)

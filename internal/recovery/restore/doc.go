@@ -12,6 +12,8 @@
 // Until the last step, every mount refuses the directory. An interrupted restore continues when it
 // is run again.
 //
+// A dry run stops after the first step, and then only reads what the others would read (dryrun.go).
+//
 // Broker-specific steps are behind the interface in rules.go, which iggy.go implements for Iggy.
 //
 // A finding that would lose records stops only its own partition, unless [Options.Gaps] accepts the

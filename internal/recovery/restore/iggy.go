@@ -39,7 +39,11 @@ func newIggy(r *run) (rules, error) {
 	}
 	b := &iggy{run: r, metadata: maps.Clone(r.volume.Files)}
 	maps.DeleteFunc(b.metadata, func(name string, _ []byte) bool { return !iggylog.IsMetadataFile(name) })
-	local, err := iggylog.Metadata(r.Root)
+	var local map[string][]byte
+	var err error
+	if !r.Absent {
+		local, err = iggylog.Metadata(r.Root)
+	}
 	b.hasMetadata = len(local) > 0
 	b.order = iggylog.CompareMetadata(local, b.metadata)
 	return b, err
@@ -198,7 +202,7 @@ func (b *iggy) writeRoot() error {
 		}
 	}
 	b.reportNotUploaded()
-	b.reportAside()
+	b.reportAside(setAside(b.staging))
 	if b.writesMetadata() {
 		if err := b.Step.Do("root:metadata", func() error { return b.writeFiles(b.staging, []string{iggylog.MetadataDir}, b.metadata) }); err != nil {
 			return err

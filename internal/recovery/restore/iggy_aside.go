@@ -48,8 +48,8 @@ func setAside(staging int) map[string]string {
 	return dirs
 }
 
-func (b *iggy) reportAside() {
-	for partition, at := range setAside(b.staging) {
+func (b *iggy) reportAside(aside map[string]string) {
+	for partition, at := range aside {
 		b.journal.Findings = append(b.journal.Findings, catalog.PartitionFinding(catalog.Stray, partition,
 			"the segments are in %s, because a new topic with this number would overwrite them. To serve them, "+
 				"create the topic or partition again with the same number if the server lacks it, and follow the instructions of `tierfs check`", at))

@@ -97,10 +97,10 @@ func (b *iggy) updateLocal() error {
 	aside := setAside(b.staging)
 	for name, active := range b.local {
 		var err error
-		switch _, replaced := b.journal.Planned[name]; {
+		switch {
 		case b.deleted(name) || aside[name] != "":
 			err = backing.Discard(b.Root, b.staging, name)
-		case b.Older && !replaced && !slices.Contains(b.journal.Stopped, name):
+		case b.keeps(name):
 			err = inDir(b.Root, name, func(dir int) error { return b.updateKept(name, dir, b.journal.Starts[name], active) })
 		}
 		if err != nil {
@@ -113,18 +113,33 @@ func (b *iggy) updateLocal() error {
 // updateKept removes the segments below the log start offset, and lowers the consumer offsets. The
 // snapshot of a running server has the offsets of messages that were only in its memory.
 func (b *iggy) updateKept(name string, dir int, start, active uint64) error {
-	end, _, err := endOf(dir, active, segment.Iggy)
+	lowered, err := b.keptOffsets(name, dir, active)
 	if err != nil {
 		return err
 	}
-	files, err := iggylog.PartitionFiles(dir)
-	if err != nil {
-		return err
-	}
-	if err := b.writeFiles(dir, nil, b.lowerOffsets(name, files, end)); err != nil || start == 0 {
+	if err := b.writeFiles(dir, nil, lowered); err != nil || start == 0 {
 		return err
 	}
 	return removeBelow(dir, min(start, active))
+}
+
+// keeps reports whether a local partition stays in an older state that the restore updates.
+func (b *iggy) keeps(name string) bool {
+	_, replaced := b.journal.Planned[name]
+	return b.Older && !replaced && !b.deleted(name) && !slices.Contains(b.journal.Stopped, name)
+}
+
+// keptOffsets is [iggy.lowerOffsets] for a local partition.
+func (b *iggy) keptOffsets(name string, dir int, active uint64) (map[string][]byte, error) {
+	end, _, err := endOf(dir, active, segment.Iggy)
+	if err != nil {
+		return nil, err
+	}
+	files, err := iggylog.PartitionFiles(dir)
+	if err != nil {
+		return nil, err
+	}
+	return b.lowerOffsets(name, files, end), nil
 }
 
 // removeBelow removes the files of the segments before the one that contains an offset, the oldest

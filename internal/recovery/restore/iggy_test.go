@@ -289,7 +289,7 @@ func TestIggyWithoutImmutableAttribute(t *testing.T) {
 	if err := errors.Join(err, unix.Capset(&header, &caps[0])); err != nil {
 		t.Fatal(err)
 	}
-	if got := mustRun(t, o); !strings.Contains(strings.Join(got.Notes, "\n"), "CAP_LINUX_IMMUTABLE") {
+	if got := mustRunAlone(t, o); !strings.Contains(strings.Join(got.Notes, "\n"), "CAP_LINUX_IMMUTABLE") {
 		t.Errorf("the notes do not warn: %q", got.Notes)
 	}
 	n.wantAll(t, dir)

@@ -163,6 +163,12 @@ func (r *run) savePlan() error {
 
 // saveResult adds the result to the journal, after all planned partitions have been seeded.
 func (r *run) saveResult() error {
+	r.completeResult()
+	return r.writeJournal()
+}
+
+// completeResult sums up the planned partitions, and stores the result in r.journal.
+func (r *run) completeResult() {
 	for _, p := range r.journal.Planned {
 		r.result.Partitions++
 		r.result.Segments += p.Segments
@@ -178,5 +184,4 @@ func (r *run) saveResult() error {
 		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.From, b.From), cmp.Compare(a.Text, b.Text))
 	}))
 	r.journal.Result = r.result
-	return r.writeJournal()
 }

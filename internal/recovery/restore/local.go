@@ -44,7 +44,8 @@ func (r *run) scanLocal(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	for partition := range setAside(staging) {
+	r.aside = setAside(staging)
+	for partition := range r.aside {
 		r.seeded[partition] = 0
 	}
 	return nil

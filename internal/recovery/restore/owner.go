@@ -123,7 +123,7 @@ func (r *run) writeIdentity() error {
 	var have backing.Identity
 	switch err := backing.ReadJSON(state, backing.VolumeFile, &have); {
 	case err == nil && have.Name != id.Name:
-		return fmt.Errorf("a restore of volume %s into this directory is not finished; run that restore again, or restore into a new directory", have.Name)
+		return otherRestoreError(have.Name)
 	case err == nil:
 		return r.requireFormat(state, id)
 	case !errors.Is(err, fs.ErrNotExist):
@@ -133,6 +133,10 @@ func (r *run) writeIdentity() error {
 		return err
 	}
 	return r.requireFormat(state, id)
+}
+
+func otherRestoreError(volume string) error {
+	return fmt.Errorf("a restore of volume %s into this directory is not finished; run that restore again, or restore into a new directory", volume)
 }
 
 // identity returns the identity of the restored volume, which is either the lost volume or a new

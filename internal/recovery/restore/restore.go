@@ -54,6 +54,12 @@ type Options struct {
 	// OnlyInSync maps the name of a replicated partition to the node that was its only in-sync
 	// replica. Partitions for which that is unknown are omitted.
 	OnlyInSync map[string]string
+	// DryRun returns the result and the error of a restore, but writes nothing to the directory or
+	// the store; see dryrun.go.
+	DryRun bool
+	// Absent is set for a dry run into a directory that does not exist yet. Root is then its nearest
+	// existing ancestor, whose owner, mode and disk it would have.
+	Absent bool
 	// Begin is called after all checks have passed and before anything is changed. notes are what
 	// the operator must know or do before the broker starts. Begin may be nil.
 	Begin func(notes []string)
@@ -94,6 +100,7 @@ type run struct {
 	// marker.
 	seeded, local map[string]uint64
 	named         map[marker.Incarnation]string
+	aside         map[string]string     // the partitions that are set aside; see [setAside]
 	formatVersion backing.FormatVersion // the format version that the directory's markers require
 	owner         backing.RootAttr      // of the directory, as the broker sees it
 	origin        backing.Origin
@@ -117,23 +124,16 @@ type run struct {
 
 // Run restores a volume, or continues a restore that was interrupted or that left partitions out.
 func Run(ctx context.Context, o Options) (result Result, err error) {
-	r := &run{Options: o, empty: map[string]uint64{}, result: Result{Volume: cmp.Or(o.As, o.Volume)}}
+	r := &run{Options: o, empty: map[string]uint64{}, aside: map[string]string{}, result: Result{Volume: cmp.Or(o.As, o.Volume)}}
 	if r.Log == nil {
 		r.Log = slog.New(slog.DiscardHandler)
 	}
-	if err := readJournal(o.Root, &r.journal); err != nil {
-		return r.result, err
-	}
-	complete, err := r.readOrigin()
+	complete, err := r.readDirectory(ctx)
 	if err != nil {
 		return r.result, err
 	}
-	r.Older = r.Older || r.origin.Older || r.journal.Older
 	if complete {
 		return r.finish()
-	}
-	if err := r.scanLocal(ctx); err != nil {
-		return r.result, err
 	}
 	if err := cmp.Or(r.checkNoNewPartitions(), r.findOwner()); err != nil {
 		return r.result, err
@@ -150,10 +150,35 @@ func Run(ctx context.Context, o Options) (result Result, err error) {
 	if o.Begin != nil {
 		o.Begin(slices.Clone(r.result.Notes))
 	}
-	if err := r.prepare(ctx); err != nil {
+	if o.DryRun {
+		err = r.predict(ctx)
+	} else {
+		err = r.prepare(ctx)
+	}
+	if err != nil {
 		return r.result, err
 	}
 	return r.finish()
+}
+
+// readDirectory reads what the directory has, and reports whether an interrupted run has completed
+// the staging directory.
+func (r *run) readDirectory(ctx context.Context) (complete bool, err error) {
+	if r.Absent {
+		return false, nil
+	}
+	if err := readJournal(r.Root, &r.journal); err != nil {
+		return false, err
+	}
+	complete, err = r.readOrigin()
+	if err != nil {
+		return false, err
+	}
+	r.Older = r.Older || r.origin.Older || r.journal.Older
+	if complete {
+		return true, nil
+	}
+	return false, r.scanLocal(ctx)
 }
 
 // finish moves the contents of the staging directory into place.
@@ -162,8 +187,10 @@ func (r *run) finish() (Result, error) {
 	if r.Prepared != nil {
 		r.Prepared(result)
 	}
-	if err := backing.FinishRestore(r.Root, r.Step); err != nil {
-		return result, err
+	if !r.DryRun {
+		if err := backing.FinishRestore(r.Root, r.Step); err != nil {
+			return result, err
+		}
 	}
 	switch {
 	case len(result.Stopped) > 0:
@@ -177,7 +204,7 @@ func (r *run) finish() (Result, error) {
 
 // check reads the store, plans the restore and checks all its preconditions. It changes nothing.
 func (r *run) check(ctx context.Context) error {
-	now, err := objstore.Clock(ctx, r.Store, r.Prefix)
+	now, err := r.now(ctx)
 	if err != nil {
 		return err
 	}

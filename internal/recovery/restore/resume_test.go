@@ -28,9 +28,21 @@ func crashAt(t *testing.T, o Options, step string) {
 	t.Fatalf("the restore has ended without step %s: %v", step, err)
 }
 
-func mustRun(t *testing.T, o Options) Result {
+// mustRunAlone runs a restore without a dry run, for a test that counts requests or makes a write
+// fail.
+func mustRunAlone(t *testing.T, o Options) Result {
 	t.Helper()
 	result, err := Run(t.Context(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return result
+}
+
+// mustRun runs a restore, and compares it with a dry run.
+func mustRun(t *testing.T, o Options) Result {
+	t.Helper()
+	result, err := runAsPredicted(t, o)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -34,16 +34,7 @@ func (r kafka) writeRoot() error {
 	if err != nil {
 		return err
 	}
-	// Kafka recovers the active segment, and so rebuilds the producer state from a tail's records.
-	ends := map[layout.Partition]uint64{}
-	recoveryPoints := map[layout.Partition]uint64{}
-	for at, offset := range next {
-		p := partitionOf(at)
-		ends[p], recoveryPoints[p] = offset, offset
-		if tail := r.journal.Planned[at].Tail; tail != nil {
-			ends[p] = tail.To + 1
-		}
-	}
+	ends, recoveryPoints := r.logEnds(next)
 	if r.Older || len(r.completing) > 0 {
 		if err := r.Step.Do("unclean", func() error { return durable.Unlink(r.Root, cleanFile) }); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -69,6 +60,22 @@ func (r kafka) writeRoot() error {
 		}
 	}
 	return nil
+}
+
+// logEnds returns the log end offsets and the recovery points of the seeded partitions, given the
+// base offsets of their active segments.
+func (r kafka) logEnds(active map[string]uint64) (ends, recoveryPoints map[layout.Partition]uint64) {
+	// Kafka recovers the active segment, and so rebuilds the producer state from a tail's records.
+	ends = map[layout.Partition]uint64{}
+	recoveryPoints = map[layout.Partition]uint64{}
+	for at, offset := range active {
+		p := partitionOf(at)
+		ends[p], recoveryPoints[p] = offset, offset
+		if tail := r.journal.Planned[at].Tail; tail != nil {
+			ends[p] = tail.To + 1
+		}
+	}
+	return ends, recoveryPoints
 }
 
 // merged returns one of the directory's checkpoints, updated with the offsets of the seeded

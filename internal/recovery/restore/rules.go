@@ -26,6 +26,12 @@ type rules interface {
 	seed(ctx context.Context, l *catalog.Log, m *storefmt.Manifest, o seed.Options) error
 	// writeRoot writes the broker's files outside the seeded partitions.
 	writeRoot() error
+
+	// predictSeed and predictRoot replace seed and writeRoot in a dry run. They read the same data
+	// and add the same findings, but write nothing. seeded maps each partition that would be seeded
+	// to the offset after its uploaded segments.
+	predictSeed(ctx context.Context, l *catalog.Log) error
+	predictRoot(seeded map[string]uint64) error
 }
 
 // chooseRules selects the rules by the volume's manifest, or by the names of its partitions if it

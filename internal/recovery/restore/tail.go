@@ -59,23 +59,31 @@ func (r *run) writeTail(ctx context.Context, l *catalog.Log, o seed.Options, dir
 }
 
 // inheritBackup records that the volume has tails in the store, so that a mount with the backup off
-// deletes them. If a broker on this directory may not get all of their records, it tells the
-// operator that they stay instead. state is the staged .tierfs.
+// deletes them. state is the staged .tierfs.
 func (r *run) inheritBackup(state int) error {
-	if r.As != "" || !r.volume.HasBackup() {
+	if !r.decideOnBackup() {
 		return nil
+	}
+	return backing.SetHasTails(state, true)
+}
+
+// decideOnBackup reports whether the restored volume takes over the tails in the store. If a broker
+// on this directory may not get all of their records, it tells the operator that they stay instead.
+func (r *run) decideOnBackup() (inherit bool) {
+	if r.As != "" || !r.volume.HasBackup() {
+		return false
 	}
 	compared := !r.inUse() || r.Older || len(r.completing) > 0
 	if compared && !r.journal.Partial && len(r.journal.Stopped) == 0 && !r.result.NoMetadata {
-		return backing.SetHasTails(state, true)
+		return true
 	}
 	if existing, err := backing.OpenState(r.Root); err == nil {
 		defer existing.Close() // read-only
 		if existing.HasTails() {
-			return nil
+			return false
 		}
 	}
 	r.note("the backup of volume %s may have records that were not restored, so a mount with backup.enabled = false "+
 		"leaves it in the store; to delete it later, turn the backup on for one interval, and then off", r.Volume)
-	return nil
+	return false
 }
