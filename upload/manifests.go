@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/zeebo/xxh3"
@@ -28,6 +29,8 @@ type Manifests struct {
 	b     *Background
 	every time.Duration
 	watch *tier.Watch
+
+	finished atomic.Bool // Finish has been called
 
 	// busy has an element while a round runs, and guards the fields below up to mu.
 	busy        chan struct{}
@@ -103,11 +106,17 @@ func (m *Manifests) Sync(ctx context.Context) (ok bool) {
 }
 
 // Flush writes the manifests that have changed now, and reports whether that has succeeded. Unlike
-// Sync, it does not replace the next regular round. It does not wait for an unreachable store.
+// Sync, it does not replace the next regular round. It does not wait for an unreachable store, and
+// writes nothing after Finish.
 func (m *Manifests) Flush(ctx context.Context) (ok bool) {
-	if _, unreachable := m.b.opt.Away(); !unreachable {
-		m.exclusively(ctx, func() { ok = m.round(ctx, false) })
+	if _, unreachable := m.b.opt.Away(); unreachable {
+		return false
 	}
+	m.exclusively(ctx, func() {
+		if !m.finished.Load() {
+			ok = m.round(ctx, false)
+		}
+	})
 	return ok
 }
 
@@ -135,9 +144,10 @@ func (m *Manifests) exclusively(ctx context.Context, do func()) {
 // work is paused, it also writes the pending manifests, so that they match the backing directory.
 // It writes nothing if the store is unreachable.
 func (m *Manifests) Finish(ctx context.Context) {
+	m.finished.Store(true)
 	if _, unreachable := m.b.opt.Away(); !unreachable {
 		m.writeFinalHeartbeat(ctx)
-		m.round(ctx, true)
+		m.exclusively(ctx, func() { m.round(ctx, true) }) // a Flush may be running
 	}
 	m.watch.Close()
 }

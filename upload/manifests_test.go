@@ -157,6 +157,20 @@ func TestFlushManifests(t *testing.T) {
 	})
 }
 
+// An eviction that overlaps an unmount does not overwrite the final manifests.
+func TestFlushAfterFinish(t *testing.T) {
+	bubble(t, func(w *world) {
+		w.fill("a-0", 3)
+		w.open()
+		m := w.b.Manifests(manifestPace)
+		w.after(manifestPace / 2)
+		m.Finish(w.t.Context())
+		if m.Flush(w.t.Context()) {
+			t.Error("Flush has run a round after Finish")
+		}
+	})
+}
+
 // A volume that is lost soon after its first upload has manifests with the broker's files, however
 // rarely they are written later.
 func TestFirstManifests(t *testing.T) {

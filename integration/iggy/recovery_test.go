@@ -213,7 +213,7 @@ func TestNewTopicWithOnlyStreamsMounted(t *testing.T) {
 			m.serve()
 			m.do(iggyserver.Request{Do: "create", Topic: 1})
 			m.send(1, 3500)
-			m.evict()
+			m.awaitUploads(1 + 3)
 			flags := m.loseMachine()
 			if metadata == "backup" {
 				m.shell("rm -r metadata && cp -a ../backup metadata")
