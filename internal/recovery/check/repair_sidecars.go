@@ -97,7 +97,7 @@ func (r *repairer) uploadedSidecars(partition storefmt.Registration, rec marker.
 		}
 		content, err := remote.Of(partition, rec).ReadSidecar(r.ctx, r.c.Store, suffix, o.Size)
 		if objread.IsObjectFault(err) {
-			continue
+			return nil, nil // an index without its transaction index would hide the finding
 		}
 		if err != nil {
 			return nil, err

@@ -185,6 +185,12 @@ func TestRepairLeavesAlone(t *testing.T) {
 			again.UploadID = marker.NewUploadID()
 			d.upload(again, d.logs[0])
 		},
+		"a lost index whose transaction index is archived": func(d *deepChecked) {
+			d.do(os.Remove(filepath.Join(d.path, d.name(0, ".index"))))
+			key := d.key(d.markers[0]) + ".txnindex"
+			d.putBytes(key, make([]byte, 34))
+			d.store.Archive(key, true)
+		},
 		"a local segment cut short": func(d *deepChecked) { d.write(d.name(1, ".log"), string(d.logs[1][:100])) },
 		"a lost segment without its object": func(d *deepChecked) {
 			d.do(os.Remove(filepath.Join(d.path, d.name(1, ".log"))))
