@@ -16,11 +16,15 @@ KAFKA_LIBS := build/kafka/libs
 DRIVER_SRC := $(wildcard integration/internal/kafka/driver/*.java)
 VERSITYGW := objstore/s3/s3test/versitygw
 
-.PHONY: build compiled setup lint lint-clients test test-ci test-all ci test-kernels test-systemd test-kubernetes test-stores test-iggy demo status-page bench bench-cold soak fuzz clean packages test-packages
+.PHONY: build compiled reference setup lint lint-clients test test-ci test-all ci test-kernels test-systemd test-kubernetes test-stores test-iggy demo status-page bench bench-cold soak fuzz clean packages test-packages
 
 # The binary is built without cgo, so it needs no libc.
 build:
 	CGO_ENABLED=0 go build $(GOFLAGS_BUILD) -o bin/tierfs ./cmd/tierfs
+
+# Regenerates the parts of docs/reference that come from the code.
+reference:
+	go test -count=1 -run '^TestReference$$' ./cmd/tierfs -write-reference
 
 compiled:
 	go build ./...
@@ -188,7 +192,7 @@ status-page: build/kafka/classes.stamp build/versitygw
 	scripts/packages.sh browser
 	scripts/sandbox.sh go run ./integration/statuspage docs/status-page.png
 
-# All benchmarks, as a Markdown table on stdout. docs/benchmarks.md shows one run.
+# All benchmarks, as a Markdown table on stdout. docs/reference/benchmarks.md shows one run.
 bench: setup build/bench-packages.stamp
 	@scripts/sandbox.sh go run ./integration/bench -svg build/benchmarks.svg
 

@@ -4,7 +4,7 @@ import "time"
 
 // Problem describes a problem of a mount and its fix.
 type Problem struct {
-	// Code names the kind of problem. Codes are stable: docs/trouble.md has a section for each
+	// Code names the kind of problem. Codes are stable: docs/reference/problems.md has a section for each
 	// code, and the metric tierfs_problem uses it as a label.
 	Code     string    `json:"code"`
 	Severity Severity  `json:"severity"`

@@ -1,7 +1,7 @@
 package config
 
 // help describes each setting, with its special values and units. The command line, the sample file
-// and docs/settings.md show it. Package location describes the settings of each kind of store.
+// and docs/reference/settings.md show it. Package location describes the settings of each kind of store.
 var help = map[string]string{
 	"mount.source":             "The broker's log directory, which becomes the backing directory of the mount.",
 	"mount.mountpoint":         "The path at which the broker sees the directory. If empty: tierfs is mounted over mount.source.",
@@ -15,12 +15,12 @@ var help = map[string]string{
 	"store.backend":                 "The kind of store: fs, s3, gcs or azure.",
 	"store.volume":                  "A readable name for this log directory in the store. It cannot be changed later. If empty: an ID that the first mount generates.",
 	"store.take_ownership":          "Take ownership of the volume although another disk or machine owns it. Use this only if that owner is permanently gone.",
-	"store.share":                   "Deduplicates identical segments across replicas. auto: among the volumes of one Kafka cluster. off: no deduplication. Any other value names a group of volumes that share objects. Volumes from older versions share only if this is set explicitly; see docs/upgrade.md.",
+	"store.share":                   "Deduplicates identical segments across replicas. auto: among the volumes of one Kafka cluster. off: no deduplication. Any other value names a group of volumes that share objects. Volumes from older versions share only if this is set explicitly; see docs/reference/versions.md.",
 	"store.share_prefix":            "The key prefix of shared objects. It must be the same for all volumes of the group. If empty: store.prefix.",
 	"store.prefix":                  "The prefix of all object keys. Many volumes can use the same bucket and prefix.",
 	"store.conditional_writes":      "Use conditional writes, so that an existing object is never replaced. Set this to false only if the store lacks them and tierfs does not detect that from its responses.",
 	"store.verify_uploads":          "How uploads are verified. auto: by the store's checksum, or by reading the object back if the store verifies no checksum. always: by reading the object back.",
-	"store.compression":             "Compresses segments before their upload. off: none. auto: those of which a sample shrinks by at least a tenth. zstd: all. A topic rule can override this. Older versions refuse the volume afterwards; see docs/compression.md.",
+	"store.compression":             "Compresses segments before their upload. off: none. auto: those of which a sample shrinks by at least a tenth. zstd: all. A topic rule can override this. Older versions refuse the volume afterwards; see docs/configure.md#compress-objects.",
 	"store.connection_idle_timeout": "How long an idle connection stays open. Keep this below the server's idle timeout.",
 	"store.part_size":               "Has no effect, because tierfs does not use multipart uploads.",
 	"store.ca_file":                 "A file with additional CA certificates for verifying the store's TLS certificate: PEM, DER, JKS, or PKCS12 with no password or the password changeit.",
@@ -53,7 +53,7 @@ var help = map[string]string{
 	"retention.default_local_retention_size": "The maximum size that each partition keeps on the local disk. 0: every evictable segment is evicted.",
 	"retention.disk_high_percent":            "When disk usage exceeds this percentage, the oldest segments are evicted regardless of their age.",
 	"retention.disk_low_percent":             "Eviction for lack of disk space stops when disk usage has fallen to this percentage.",
-	"retention.accept_risks":                 "The codes of the problems despite which eviction continues, at the risk of losing evicted data. See docs/trouble.md#risk-accepted.",
+	"retention.accept_risks":                 "The codes of the problems despite which eviction continues, at the risk of losing evicted data. See docs/reference/problems.md#risk-accepted.",
 	"retention.delete_grace":                 "The grace period between the broker's deletion of a segment and the deletion of its object.",
 	"retention.delete_batch_per_pass":        "The maximum number of objects that are deleted in one batch.",
 	"retention.delete_pending_per_partition": "Housekeeping queues no further deletions for a partition that has this many pending.",
@@ -66,7 +66,7 @@ var help = map[string]string{
 	"kafka.command_config":    "A client.properties file with the TLS and SASL settings of the connection, as for Kafka's own tools.",
 	"kafka.topic_configs":     "Obey local.retention.ms and local.retention.bytes of Kafka's topics. This needs kafka.bootstrap_servers.",
 
-	"encryption.identity_file":    "A file with one or more age identities, such as `tierfs keys new` writes. Setting this or identity_command turns encryption on; see docs/encryption.md.",
+	"encryption.identity_file":    "A file with one or more age identities, such as `tierfs keys new` writes. Setting this or identity_command turns encryption on; see docs/configure.md#encrypt-objects.",
 	"encryption.identity_command": "A shell command that prints the identity, for example from a KMS or Vault. It must finish within 30 s.",
 	"encryption.recipients":       "Further age recipients of the store's first key, such as a recovery key that is kept offline. Afterwards only `tierfs keys add` and `tierfs keys remove` change the recipients, and a mount warns if one of these is missing.",
 	"encryption.decrypt_only":     "Read encrypted objects, but do not encrypt new ones. This is the only way to turn encryption off for a volume that has used it.",
@@ -79,7 +79,7 @@ var help = map[string]string{
 	"housekeeping.orphan_min_age":           "The minimum age of an orphan before it is deleted, by the store's clock.",
 	"housekeeping.manifest_upload_interval": "The minimum time between two uploads of a partition's manifest, which tells a restore what is in the store.",
 	"housekeeping.verify_interval":          "The time between two scans for missing objects.",
-	"housekeeping.recovery_test_interval":   "The time between two tests that read a few partitions from the store as a recovery would. See docs/monitor.md#the-recovery-test.",
+	"housekeeping.recovery_test_interval":   "The time between two tests that read a few partitions from the store as a recovery would. See docs/reference/backup.md#the-recovery-test.",
 
 	"admin.listen": "The HTTP address for the web page, /metrics, /healthz, /readyz and /api/status, such as 127.0.0.1:9464. If empty: no listener.",
 

@@ -12,7 +12,7 @@ import (
 // Each kind of store that package location declares has its section in the settings, can be chosen,
 // and is in the pages for users.
 func TestEveryStore(t *testing.T) {
-	adopt, err := os.ReadFile("../docs/adopt.md")
+	adopt, err := os.ReadFile("../docs/install.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,7 +26,7 @@ func TestEveryStore(t *testing.T) {
 			t.Errorf("the help of store.backend does not say %q", name)
 		}
 		if !strings.Contains(strings.ToLower(string(adopt)), name) {
-			t.Errorf("docs/adopt.md does not say how a volume is put into %s", name)
+			t.Errorf("docs/install.md does not say how a volume is put into %s", name)
 		}
 		mark, found := "mark", false
 		for _, k := range c.keys() {

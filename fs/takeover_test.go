@@ -248,7 +248,7 @@ func TestModelTakeOver(t *testing.T) {
 // OpenSymlinkRace is left out because it can fail with ESTALE. It opens a name that it keeps
 // replacing. Only the daemon's descriptor keeps a replaced inode alive, so a takeover between LOOKUP
 // and OPEN (or READLINK) frees the inode, and the next daemon answers ESTALE. The kernel repeats the
-// lookup once, and returns the error if a second takeover hits the repetition. docs/operate.md lists
+// lookup once, and returns the error if a second takeover hits the repetition. docs/reference/limits.md lists
 // that limit. TestOpenOfReplacedAtTakeOver runs the same race with one takeover per call.
 func TestPosixTakeOver(t *testing.T) {
 	for _, name := range slices.DeleteFunc(posixTests(), func(name string) bool { return name == "OpenSymlinkRace" }) {

@@ -76,13 +76,13 @@ func TestEveryBrokerIsListed(t *testing.T) {
 	if n := len(layout.Brokers()); declared != n {
 		t.Errorf("%d brokers are declared, %d are in the list brokers", declared, n)
 	}
-	guide, err := os.ReadFile("../docs/adopt.md")
+	guide, err := os.ReadFile("../docs/install.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, b := range layout.Brokers() {
 		if want := "`" + b.RootSetting() + "` of " + b.Name(); b.Kind() != layout.Generic && !strings.Contains(string(guide), want) {
-			t.Errorf("docs/adopt.md does not name the source: %s", want)
+			t.Errorf("docs/install.md does not name the source: %s", want)
 		}
 	}
 }

@@ -1,7 +1,7 @@
 // Package layout contains the rules of each supported broker: how its directories and files are
 // named, which of them are tiered, which sidecar files a segment has, when a sealed segment may be
 // evicted, which bytes the broker reads at startup, and how long its reads may block.
-// docs/extend.md explains how to add a broker.
+// docs/internals/extend.md explains how to add a broker.
 //
 // The package does no I/O. It obtains directory entries and checkpoint files through functions that
 // the caller supplies. All values are immutable and safe for concurrent use.

@@ -82,7 +82,7 @@ var (
 // The health of the mount. Each scrape reads these values.
 var (
 	descBuild         = desc{"tierfs_build_info", "Always 1. The label has the version of the daemon.", []string{"version"}}
-	descProblem       = desc{"tierfs_problem", "1 while the mount has this problem, as listed by `tierfs status`. docs/trouble.md has a section for each code.", []string{"code", "severity"}}
+	descProblem       = desc{"tierfs_problem", "1 while the mount has this problem, as listed by `tierfs status`. docs/reference/problems.md has a section for each code.", []string{"code", "severity"}}
 	descPaused        = desc{"tierfs_paused", "1 while uploads, evictions and deletions are paused.", nil}
 	descReachable     = desc{"tierfs_store_reachable", "1 if the store responded to the last request.", nil}
 	descDiskSize      = desc{"tierfs_disk_size_bytes", "Size of the backing file system, excluding blocks reserved for root.", nil}

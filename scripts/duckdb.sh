@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# duckdb.sh FILE: extracts DuckDB's command-line program, which runs the example in docs/cat.md, from
+# duckdb.sh FILE: extracts DuckDB's command-line program, which runs the example in docs/read-bucket.md, from
 # its makers' Python package into FILE, without installing the package.
 set -euo pipefail
 version=1.5.6

@@ -1,7 +1,7 @@
 // Package segment decodes and verifies the byte formats of log segments: Kafka's record batches and
 // offset index, Iggy's batches, message frames and index, and opaque generic files. The package
 // opens no files and starts no goroutines, and all functions are safe for concurrent use.
-// docs/extend.md explains how to add a format.
+// docs/internals/extend.md explains how to add a format.
 //
 // Walk accepts a segment only if every batch (and in Iggy every frame) matches its checksum, the
 // offsets ascend from the base offset in the file name, and the last batch ends exactly at the

@@ -30,7 +30,7 @@ topics with --plan FILE --execute. Keep the topics' clients stopped until attach
 Attach never deletes a topic, and refuses a name that exists. It can be interrupted and repeated. The
 exit status is 1 if a topic, a setting, a group's offsets or an ACL cannot be restored. Records that
 never reached the store are reported, but do not affect the exit status. The same applies to the
-quotas and ACLs that attach does not create; it prints the commands that create them. See docs/attach.md.`
+quotas and ACLs that attach does not create; it prints the commands that create them. See docs/recover.md.`
 
 const attachExample = `  # Show what would be attached
   tierfs attach --from s3://my-bucket/kafka --bootstrap-server localhost:9092 --dry-run

@@ -29,7 +29,7 @@ and ignores all other settings. Without STORE, it uses the store in the settings
 scratch prefix and the scratch directory at the end, also after Ctrl-C.
 
 The exit status is 1 if the request counts show that a cold read was not cold, or that a cached or
-local read reached the store. docs/cold-reads.md explains the figures and the fio job files.`
+local read reached the store. docs/reference/measuring.md explains the figures and the fio job files.`
 
 const benchExample = `  # Measure cold reads from a bucket
   tierfs bench s3://my-bucket/kafka

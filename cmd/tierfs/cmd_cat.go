@@ -35,7 +35,7 @@ Each partition is in order, but the partitions are interleaved. Standard error s
 offset each partition ends in the store.
 
 A partition stops before a gap or a damaged batch. The error names the offsets, the other partitions
-continue, and the exit status is 1. See docs/cat.md.`
+continue, and the exit status is 1. See docs/read-bucket.md.`
 
 const catExample = `  # The last six hours of a topic
   tierfs cat --from s3://my-bucket/kafka --since 6h orders

@@ -53,7 +53,7 @@ func TestDoctorFindsWrongPrefix(t *testing.T) {
 	w.mount()
 	w.must("evict", "--all", w.backingDir)
 	w.stop()
-	const advice = "docs/relocate.md"
+	const advice = "docs/reference/volumes.md"
 	if out := w.must("doctor", "--store", "fs:"+w.store, w.backingDir); strings.Contains(out, advice) {
 		t.Errorf("with the recorded prefix:\n%s", out)
 	}

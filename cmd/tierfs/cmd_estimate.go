@@ -45,7 +45,7 @@ would stay local and what would move to the store, then the disk space saved and
 before and after. It also compresses samples of the segments to show what compression would save.
 
 The broker can keep running. The command changes nothing, needs neither root nor a store, and uses
-the same retention rules and settings file as a mount. See docs/estimate.md for its assumptions.`,
+the same retention rules and settings file as a mount. See docs/reference/measuring.md for its assumptions.`,
 		Example: `  # What would tierfs save with the default local retention of one day?
   tierfs estimate /var/lib/kafka
 

@@ -51,7 +51,7 @@ deletes them, so run "tierfs restore" first if you need those records. Segments 
 references are kept. An interrupted gc continues when you run it again.
 
 gc refuses to delete a volume that is in use. Unless the volume's last heartbeat is more than a week
-old, you must confirm its name at the prompt or with --volume-is-gone. See docs/housekeeping.md.`,
+old, you must confirm its name at the prompt or with --volume-is-gone. See docs/operate.md#remove-a-broker.`,
 		Example: `  # List the volumes in the store
   tierfs gc --from s3://my-bucket/kafka
 

@@ -27,7 +27,7 @@ func keysCommand(p *program) *cobra.Command {
 identities, so you can change who has access without rewriting any data. The first mount with
 encryption.identity_file creates the first store key.
 
-If all identities are lost, the data is lost. See docs/encryption.md.`,
+If all identities are lost, the data is lost. See docs/reference/encryption.md.`,
 		Example: `  # Create an identity for encryption.identity_file
   tierfs keys new /etc/tierfs/identity.key
 

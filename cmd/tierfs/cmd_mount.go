@@ -32,7 +32,7 @@ rebuild a directory from a store, use "tierfs restore".
 
 "tierfs mount --read-only --from STORE MOUNTPOINT" is another kind of mount. It shows the uploaded
 segments of all partitions in a store, needs neither a broker nor root, and never writes to the
-store. Its exit status is 1 if a read has failed. See docs/read-only-mount.md.`,
+store. Its exit status is 1 if a read has failed. See docs/read-bucket.md.`,
 		Example: `  # Mount in the foreground, as a service does
   tierfs mount --store s3://my-bucket/kafka /var/lib/kafka
 

@@ -22,7 +22,7 @@ func probeCommand(p *program) *cobra.Command {
 also reports which optional features the store has, and warns about bucket settings that interfere
 with tierfs. Without STORE, probe tests the store in the settings.
 
-The exit status is 1 if an operation fails. docs/stores.md lists the required permissions.`,
+The exit status is 1 if an operation fails. docs/reference/stores.md lists the required permissions.`,
 		Example: `  # Test a bucket
   tierfs probe s3://my-bucket/kafka
 

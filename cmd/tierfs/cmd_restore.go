@@ -35,7 +35,7 @@ not test the permission to write.
 
 Restore takes ownership of the volume if the volume's previous mount is known to have stopped. With
 --as, restore runs a drill instead: it creates a new volume and never changes the original, whose
-broker can keep running. See docs/restore.md.`
+broker can keep running. See docs/recover.md.`
 
 const restoreExample = `  # List the volumes in the store
   tierfs restore --from s3://my-bucket/kafka

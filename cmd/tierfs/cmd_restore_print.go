@@ -27,7 +27,7 @@ func mountIdentity(e config.Encryption, keys keystore.Status) (flags string, not
 	switch {
 	case keys.Problem != nil:
 		return " --encryption-identity-file IDENTITY", []string{"a mount with this identity cannot upload, which is normal for a recovery key; " +
-			`mount with the brokers' identity, or see "A lost identity" in docs/encryption.md`}
+			`mount with the brokers' identity, or see docs/reference/encryption.md#a-lost-identity`}
 	case e.IdentityCommand != "":
 		flags = " --encryption-identity-command COMMAND" // the command may contain a token
 	case e.IdentityFile != "":

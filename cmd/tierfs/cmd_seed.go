@@ -37,7 +37,7 @@ mount and no partition is named.
 plan. Partitions that the broker already has are left unchanged.
 
 Execute the reassignment right after this command. If the broker restarts before it has opened a
-seeded partition, tierfs removes that partition again. See docs/replicas.md.
+seeded partition, tierfs removes that partition again. See docs/operate.md#move-partitions.
 
 "tierfs plant" is an older name of this command.`,
 		Example: `  # Seed the partitions that a plan assigns to this broker, then execute the plan

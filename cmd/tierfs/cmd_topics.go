@@ -101,7 +101,7 @@ func (p *program) listTopics(ctx context.Context, in catalog.Options, location s
 	case len(report.Topics) == 0 || len(what.topics.Unmatched(report.Names)) > 0:
 		return fmt.Errorf("%s: %s", location, what.whyNoTopics(report))
 	case n > 0:
-		return fmt.Errorf("%s: %s with unreadable objects or missing records; see docs/recovery.md", location, human.Quantity(n, "problem"))
+		return fmt.Errorf("%s: %s with unreadable objects or missing records; see docs/reference/restore.md#findings", location, human.Quantity(n, "problem"))
 	}
 	return nil
 }

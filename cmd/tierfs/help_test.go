@@ -3,6 +3,7 @@
 package main
 
 import (
+	"errors"
 	"regexp"
 	"slices"
 	"strings"
@@ -51,7 +52,6 @@ func TestEveryCommandHasHelp(t *testing.T) {
 // The tierfs command lines of all examples are valid.
 func TestExamplesParse(t *testing.T) {
 	commandLine := regexp.MustCompile(`(?m)(?:^ +|&& |\| )(?:sudo (?:-\S+ )?)?tierfs ([^|&><#\n]*)`)
-	word := regexp.MustCompile(`'[^']*'|"[^"]*"|\S+`)
 	root, _ := new(program).commands()
 	for _, c := range visibleCommands(root) {
 		lines := commandLine.FindAllStringSubmatch(strings.ReplaceAll(c.Example, "\\\n", ""), -1)
@@ -59,21 +59,30 @@ func TestExamplesParse(t *testing.T) {
 			t.Errorf("%s: no example runs tierfs", c.CommandPath())
 		}
 		for _, line := range lines {
-			var args []string
-			for _, w := range word.FindAllString(line[1], -1) {
-				args = append(args, strings.Trim(w, `'"`))
-			}
-			var stderr strings.Builder
-			fresh, _ := (&program{stderr: &stderr}).commands()
-			for _, c := range visibleCommands(fresh) {
-				c.RunE = func(*cobra.Command, []string) error { return nil }
-			}
-			fresh.SetArgs(args)
-			if err := fresh.Execute(); err != nil || stderr.Len() > 0 {
-				t.Errorf("tierfs %s: %v %s", line[1], err, &stderr)
+			if err := parseCommandLine(line[1]); err != nil {
+				t.Errorf("tierfs %s: %v", line[1], err)
 			}
 		}
 	}
+}
+
+// parseCommandLine parses the arguments of tierfs without running the command. A warning counts as
+// an error.
+func parseCommandLine(line string) error {
+	var args []string
+	for _, word := range regexp.MustCompile(`'[^']*'|"[^"]*"|\S+`).FindAllString(line, -1) {
+		args = append(args, strings.Trim(word, `'"`))
+	}
+	var stderr strings.Builder
+	root, _ := (&program{stderr: &stderr}).commands()
+	for _, c := range visibleCommands(root) {
+		c.RunE = func(*cobra.Command, []string) error { return nil }
+	}
+	root.SetArgs(args)
+	if err := root.Execute(); err != nil || stderr.Len() == 0 {
+		return err
+	}
+	return errors.New(stderr.String())
 }
 
 func TestDidYouMean(t *testing.T) {

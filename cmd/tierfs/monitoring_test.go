@@ -52,13 +52,13 @@ func TestMonitoring(t *testing.T) {
 			t.Errorf("the dashboard has no panel for %s", name)
 		}
 	}
-	page, err := os.ReadFile("../../docs/metrics.md")
+	page, err := os.ReadFile("../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, family := range regexp.MustCompile(`(?m)^# TYPE (tierfs_[a-z_]+)`).FindAllStringSubmatch(scrape, -1) {
-		if !strings.Contains(string(page), "`"+strings.TrimPrefix(family[1], "tierfs_")) {
-			t.Errorf("docs/metrics.md does not have %s", family[1])
+		if !strings.Contains(string(page), "`"+family[1]) {
+			t.Errorf("docs/reference/metrics.md does not have %s", family[1])
 		}
 	}
 	checkByPromtool(t, scrape)

@@ -20,7 +20,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
-// These are the cases of the contract that a server is known to fail. docs/stores.md has the same list.
+// These are the cases of the contract that a server is known to fail. docs/reference/stores.md has the same list.
 var (
 	minioDeviates   = map[string]string{"put_metadata_at_the_limit": "the limit for metadata is slightly below 2 KiB"}
 	seaweedDeviates = map[string]string{
@@ -168,7 +168,7 @@ func collect(t *testing.T, store objstore.Store) {
 	}
 }
 
-// minimumPolicy is the policy of docs/stores.md, for all buckets.
+// minimumPolicy is the policy of docs/reference/stores.md, for all buckets.
 const minimumPolicy = `{"Version": "2012-10-17", "Statement": [
 	{"Effect": "Allow", "Action": ["s3:ListBucket", "s3:PutObject", "s3:GetObject", "s3:DeleteObject"], "Resource": "arn:aws:s3:::*"}]}`
 

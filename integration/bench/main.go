@@ -1,4 +1,4 @@
-// Bench takes the measurements in docs/benchmarks.md: the overhead of the mount for a broker,
+// Bench takes the measurements in docs/reference/benchmarks.md: the overhead of the mount for a broker,
 // compared with the same disk without tierfs, and how well tierfs uses its store. It prints a
 // Markdown table of absolute figures and ratios. Each is the median of alternating rounds in one
 // run.

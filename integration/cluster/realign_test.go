@@ -16,7 +16,7 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
-// TestRealignReplica follows docs/sharing.md. One broker has rolled a partition with another
+// TestRealignReplica follows docs/reference/sharing.md. One broker has rolled a partition with another
 // segment size, and every broker reports that replica. After it has been seeded again, it has the
 // others' segments and rolls new ones at the same offsets, and the store keeps one copy.
 func TestRealignReplica(t *testing.T) {

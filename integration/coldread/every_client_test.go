@@ -19,7 +19,7 @@ import (
 
 // TestEveryClient has 50 consumers of five libraries each read eight evicted partitions, with the
 // default settings of tierfs, the broker and the libraries. While the store responds, no application
-// gets an error. In an outage each library behaves as docs/guarantees.md says. In every case all
+// gets an error. In an outage each library behaves as docs/reference/limits.md says. In every case all
 // records arrive as they were produced.
 //
 // The test is not parallel, because its consumers would starve the brokers of other tests.
@@ -118,7 +118,7 @@ func (e *everyClient) pinFirstPages(topic string) {
 }
 
 // outage lets the store hang until a fetch of each library has failed. The expected errors are those
-// of the table in docs/guarantees.md.
+// of the table in docs/reference/limits.md.
 func (e *everyClient) outage() {
 	const javaWarning = "Unknown server error while fetching"
 	expected := map[consumers.Library]string{

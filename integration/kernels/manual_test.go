@@ -14,34 +14,15 @@ import (
 )
 
 // TestManualCommands runs the shell blocks of the README and of the tutorial as they are written.
-// The machine is a container with a real systemd, its own network, Kafka's tools and an S3 server.
 func TestManualCommands(t *testing.T) {
-	readme, tutorial := readText(t, "../../README.md"), readText(t, "../../docs/getting-started.md")
+	readme, tutorial := readText(t, "../../README.md"), readText(t, "../../docs/tutorial.md")
 	commands := blocks(readme, "sh")
 	checkRunByCI(t, commands[0])
-
-	work := t.TempDir()
-	for _, dir := range []string{"top", "data", "etc", "scratch", "s3/my-bucket"} {
-		check(t, os.MkdirAll(filepath.Join(work, dir), 0o755))
-	}
-	check(t, os.CopyFS(filepath.Join(work, "libs"), os.DirFS("../../build/kafka/libs")))
-	copyFile(t, "../../build/versitygw", filepath.Join(work, "versitygw"))
-	for name, text := range map[string]string{
+	output := runManual(t, map[string]string{
 		"run.sh":      readText(t, "testdata/manual.sh"),
 		"readme.sh":   strings.Join(commands[1:], ""),
 		"tutorial.sh": strings.Join(blocks(tutorial, "sh"), ""),
-	} {
-		check(t, os.WriteFile(filepath.Join(work, name), []byte(text), 0o644))
-	}
-	units := copyUnits(t, version(t, "/"))
-	check(t, os.RemoveAll(filepath.Join(units, "kafka.service.d"))) // the broker is not on tierfs yet
-	bootSystemd(t, "/", work, units, 15*time.Minute)
-
-	output := readText(t, filepath.Join(work, "said"))
-	t.Log(output)
-	if !strings.HasSuffix(output, "passed\n") {
-		t.Fatal("a command failed")
-	}
+	})
 	for _, sample := range blocks(readme+tutorial, "text") {
 		for line := range strings.Lines(sample) {
 			if start := lineStart(line); !regexp.MustCompile(`(?m)^ *` + start).MatchString(output) {
@@ -49,6 +30,56 @@ func TestManualCommands(t *testing.T) {
 			}
 		}
 	}
+}
+
+// TestRecoveryCommands adopts a real broker as the guide says, and then runs every shell block of the
+// recovery page as it is written, each after the accident that it is for.
+func TestRecoveryCommands(t *testing.T) {
+	const adopt = "adopt-a-broker"
+	recoveries := sections(readText(t, "../../docs/recover.md"))
+	files := map[string]string{
+		"run.sh":      readText(t, "testdata/recover.sh"),
+		adopt + ".sh": sections(readText(t, "../../docs/install.md"))[adopt],
+	}
+	for name, script := range recoveries {
+		files[name+".sh"] = script
+	}
+	output := runManual(t, files, "kafka.service")
+	for name := range recoveries {
+		if !strings.Contains(output, "\nfollowed "+name+"\n") {
+			t.Errorf("testdata/recover.sh has no scenario for the section %s", name)
+		}
+	}
+}
+
+// runManual runs the file run.sh, and returns its output. The machine is a container with a real
+// systemd, its own network, Kafka's jars and an S3 server. It has the files in /trial, and lacks the
+// given units.
+func runManual(t *testing.T, files map[string]string, withoutUnits ...string) string {
+	t.Helper()
+	work := t.TempDir()
+	for _, dir := range []string{"top", "data", "etc", "scratch", "s3/my-bucket"} {
+		check(t, os.MkdirAll(filepath.Join(work, dir), 0o755))
+	}
+	check(t, os.CopyFS(filepath.Join(work, "libs"), os.DirFS("../../build/kafka/libs")))
+	check(t, os.CopyFS(filepath.Join(work, "systemd"), os.DirFS(unitsDir)))
+	copyFile(t, "../../build/versitygw", filepath.Join(work, "versitygw"))
+	copyFile(t, "testdata/machine.sh", filepath.Join(work, "machine.sh"))
+	for name, text := range files {
+		check(t, os.WriteFile(filepath.Join(work, name), []byte(text), 0o644))
+	}
+	units := copyUnits(t, version(t, "/"))
+	for _, name := range append(withoutUnits, "kafka.service.d") { // the broker is not on tierfs yet
+		check(t, os.RemoveAll(filepath.Join(units, name)))
+	}
+	bootSystemd(t, "/", work, units, 15*time.Minute)
+
+	output := readText(t, filepath.Join(work, "said"))
+	t.Log(output)
+	if !strings.HasSuffix(output, "passed\n") {
+		t.Fatal("a command failed")
+	}
+	return output
 }
 
 // checkRunByCI checks the make commands of the README. They run this test themselves, so .ci/run
@@ -64,10 +95,23 @@ func checkRunByCI(t *testing.T, block string) {
 	}
 }
 
-// blocks returns the fenced blocks of a Markdown page that are in the given language.
+// sections returns the shell commands in each section of a page that has any, by its anchor.
+func sections(page string) map[string]string {
+	scripts := map[string]string{}
+	for section := range strings.SplitSeq(page, "\n## ") {
+		title, _, _ := strings.Cut(section, "\n")
+		if script := strings.Join(blocks(section, "sh"), ""); script != "" {
+			scripts[strings.ReplaceAll(strings.ToLower(title), " ", "-")] = script
+		}
+	}
+	return scripts
+}
+
+// blocks returns the fenced blocks of a Markdown page that are in the given language, without the
+// indentation that they have in a list.
 func blocks(page, language string) (found []string) {
-	for _, m := range regexp.MustCompile(fmt.Sprintf("(?s)\n```%s\n(.*?)```", language)).FindAllStringSubmatch(page, -1) {
-		found = append(found, m[1])
+	for _, m := range regexp.MustCompile(fmt.Sprintf("(?s)\n( *)```%s(\n.*?)```", language)).FindAllStringSubmatch(page, -1) {
+		found = append(found, strings.ReplaceAll(m[2], "\n"+m[1], "\n")[1:])
 	}
 	return found
 }

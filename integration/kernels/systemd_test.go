@@ -21,17 +21,17 @@ const rootVar = "TIERFS_SYSTEMD_ROOT"
 
 // TestUnitsInDocs checks that the documentation quotes the units accurately.
 func TestUnitsInDocs(t *testing.T) {
-	text, err := os.ReadFile("../../docs/adopt.md")
+	text, err := os.ReadFile("../../docs/install.md")
 	check(t, err)
 	quotes := regexp.MustCompile("(?s)```ini\n# /etc/systemd/system/([^\n]+)\n(.*?)```").FindAllSubmatch(text, -1)
 	if len(quotes) == 0 {
-		t.Error("docs/adopt.md has no units")
+		t.Error("docs/install.md has no units")
 	}
 	for _, q := range quotes {
 		want, err := os.ReadFile(filepath.Join(unitsDir, string(q[1])))
 		check(t, err)
 		if !bytes.Equal(q[2], want) {
-			t.Errorf("%s differs in docs/adopt.md", q[1])
+			t.Errorf("%s differs in docs/install.md", q[1])
 		}
 	}
 }

@@ -19,7 +19,7 @@ import (
 // TestContainers runs tierfs and a broker in separate containers, with the mount propagation of
 // Docker and Kubernetes. It covers a killed daemon, a restart of either container, the termination
 // of a pod, and a mount that the host provides to a container. It verifies the guarantees of
-// docs/containers.md.
+// docs/kubernetes.md#docker.
 func TestContainers(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*wait.Timeout())

@@ -142,10 +142,10 @@ func (b *readBucket) shell(t *testing.T, script string) string {
 
 // testCatWithDuckDB runs the manual's example.
 func testCatWithDuckDB(t *testing.T, b *readBucket) {
-	page, err := os.ReadFile("../../docs/cat.md")
+	page, err := os.ReadFile("../../docs/read-bucket.md")
 	example := regexp.MustCompile("(?s)## Query a topic with DuckDB.*?```sh\n(.*?)```").FindSubmatch(page)
 	if example == nil {
-		t.Fatalf("docs/cat.md lacks the example: %v", err)
+		t.Fatalf("docs/read-bucket.md lacks the example: %v", err)
 	}
 	out := b.shell(t, strings.ReplaceAll(string(example[1]), " orders ", " plain "))
 	for customer := range 3 {

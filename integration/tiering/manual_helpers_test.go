@@ -14,18 +14,20 @@ import (
 // They must write the segment's bytes to segment.log.
 func decodeByManual(e *fixture.Encoded, name string, c fixture.Encoding) {
 	e.T.Helper()
-	page := "encryption.md"
+	const page = "read-bucket.md"
+	encrypted := true
 	if c.Identity == "" || c.DecryptOnly {
 		if !c.Compress { // StoredAs compares a plain object
 			return
 		}
-		page = "compression.md"
+		encrypted = false
 	}
 	text, err := os.ReadFile(filepath.Join("../../docs", page))
 	e.Must(err)
 	var script string
 	for _, block := range strings.Split(string(text), "```sh\n")[1:] {
-		if block, _, _ = strings.Cut(block, "```"); strings.Contains(block, "segment.log") {
+		block, _, _ = strings.Cut(block, "```")
+		if strings.Contains(block, "segment.log") && strings.Contains(block, "age -d") == encrypted {
 			script = block
 		}
 	}

@@ -21,5 +21,5 @@ func permissions(t *testing.T, srv *azuretest.Server) {
 		}
 		return "Microsoft.Storage/storageAccounts/blobServices/containers/blobs/" + action
 	}
-	p.CheckPermissions(t, s, "../../docs/stores.md", regexp.MustCompile(`Microsoft\.Storage/[A-Za-z/]+blobs/[a-z]+`), need, errorHandler(403, "AuthorizationPermissionMismatch"))
+	p.CheckPermissions(t, s, "../../docs/reference/stores.md", regexp.MustCompile(`Microsoft\.Storage/[A-Za-z/]+blobs/[a-z]+`), need, errorHandler(403, "AuthorizationPermissionMismatch"))
 }

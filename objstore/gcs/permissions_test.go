@@ -29,7 +29,7 @@ func TestPermissions(t *testing.T) {
 		}
 		return "storage.buckets.get"
 	}
-	p.CheckPermissions(t, s, "../../docs/stores.md", regexp.MustCompile(`storage\.objects\.[a-z]+`), need, func(w http.ResponseWriter, _ *http.Request) {
+	p.CheckPermissions(t, s, "../../docs/reference/stores.md", regexp.MustCompile(`storage\.objects\.[a-z]+`), need, func(w http.ResponseWriter, _ *http.Request) {
 		gcstest.Refuse(w, http.StatusForbidden, "forbidden", "the caller does not have access")
 	})
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
-// policy returns the actions of the smallest policy that docs/stores.md has.
+// policy returns the actions of the smallest policy that docs/reference/stores.md has.
 func policy(t *testing.T) []string {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/stores.md")
+	text, err := os.ReadFile("../../docs/reference/stores.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +77,7 @@ func TestPermissionsOfB2(t *testing.T) {
 	actionOf := map[string]string{
 		"listFiles": "s3:ListBucket", "readFiles": "s3:GetObject", "writeFiles": "s3:PutObject", "deleteFiles": "s3:DeleteObject",
 	}
-	text, err := os.ReadFile("../../docs/stores.md")
+	text, err := os.ReadFile("../../docs/reference/stores.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-# Kafka on tierfs with an S3 server, for a Linux host; see docs/containers.md. All three listen on
+# Kafka on tierfs with an S3 server, for a Linux host; see docs/kubernetes.md#docker. All three listen on
 # the host's loopback address. KAFKA_DATA is a host directory that belongs to Kafka's user, 1000.
 services:
   s3:

@@ -1,5 +1,5 @@
 # Alert rules for tierfs. List this file under rule_files in prometheus.yml, and name the scrape job "tierfs".
-# docs/trouble.md has a section for each problem code.
+# docs/reference/problems.md has a section for each problem code.
 groups:
   - name: tierfs
     rules:
@@ -17,7 +17,7 @@ groups:
         annotations:
           summary: "tierfs on {{ $labels.instance }}: {{ $labels.code }}"
           description: "Run `tierfs status MOUNTPOINT` on the host to see the error and how to fix it."
-          runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/trouble.md#{{ $labels.code }}"
+          runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/reference/problems.md#{{ $labels.code }}"
       - alert: TierfsWarning
         # rule-idle is normal on a broker that has no partition of a rule's topic.
         # risk-accepted is the operator's own decision.
@@ -27,7 +27,7 @@ groups:
         annotations:
           summary: "tierfs on {{ $labels.instance }}: {{ $labels.code }}"
           description: "Nothing is failing yet. Run `tierfs status MOUNTPOINT` on the host to see the warning and how to fix it."
-          runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/trouble.md#{{ $labels.code }}"
+          runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/reference/problems.md#{{ $labels.code }}"
       - alert: TierfsDiskFillsUp
         expr: |
           predict_linear(tierfs_disk_used_bytes[1h], 6 * 3600) > tierfs_disk_size_bytes
@@ -37,7 +37,7 @@ groups:
         annotations:
           summary: "the broker's disk on {{ $labels.instance }} will be full within 6 hours"
           description: "Uploads or evictions are not keeping up. `tierfs status MOUNTPOINT` shows why. `tierfs evict --all MOUNTPOINT` evicts segments regardless of local retention."
-          runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/trouble.md#disk-high"
+          runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/reference/problems.md#disk-high"
       - alert: TierfsBackupBehind
         # The backup guarantees three intervals even after the loss of a replica.
         expr: tierfs_backup_age_seconds > 4 * tierfs_backup_interval_seconds + 60
@@ -46,7 +46,7 @@ groups:
         annotations:
           summary: "the backup on {{ $labels.instance }} is {{ $value | humanizeDuration }} behind"
           description: "The loss of the cluster would lose committed records of that age. `tierfs status MOUNTPOINT` shows the partition and the error."
-          runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/trouble.md#backup-behind"
+          runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/reference/problems.md#backup-behind"
       - alert: TierfsColdReadsSlow
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(tierfs_cold_read_seconds_bucket[10m]))) > 10
         for: 15m

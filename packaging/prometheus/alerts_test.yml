@@ -26,7 +26,7 @@ tests:
             exp_annotations:
               summary: "tierfs on b: store-away"
               description: "Run `tierfs status MOUNTPOINT` on the host to see the error and how to fix it."
-              runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/trouble.md#store-away"
+              runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/reference/problems.md#store-away"
       - eval_time: 31m
         alertname: TierfsWarning
         exp_alerts:
@@ -34,7 +34,7 @@ tests:
             exp_annotations:
               summary: "tierfs on b: paused"
               description: "Nothing is failing yet. Run `tierfs status MOUNTPOINT` on the host to see the warning and how to fix it."
-              runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/trouble.md#paused"
+              runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/reference/problems.md#paused"
       - eval_time: 6m
         alertname: TierfsRestarts
         exp_alerts:
@@ -57,7 +57,7 @@ tests:
             exp_annotations:
               summary: "the broker's disk on d will be full within 6 hours"
               description: "Uploads or evictions are not keeping up. `tierfs status MOUNTPOINT` shows why. `tierfs evict --all MOUNTPOINT` evicts segments regardless of local retention."
-              runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/trouble.md#disk-high"
+              runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/reference/problems.md#disk-high"
   # The backup of f stops. That of g is as old, but has a long interval, and h has just lost a replica.
   - interval: 1m
     input_series:
@@ -76,4 +76,4 @@ tests:
             exp_annotations:
               summary: "the backup on f is 12m 0s behind"
               description: "The loss of the cluster would lose committed records of that age. `tierfs status MOUNTPOINT` shows the partition and the error."
-              runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/trouble.md#backup-behind"
+              runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/reference/problems.md#backup-behind"

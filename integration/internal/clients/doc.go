@@ -1,7 +1,7 @@
 // Package clients runs consumers of five Kafka client libraries, and compares what their
 // applications receive with a ledger. The consumers have their library's default settings, except
 // that they begin at the start of the log and check no CRC under TLS, and that KafkaJS has more time
-// to connect. They handle errors as docs/guarantees.md recommends.
+// to connect. They handle errors as docs/reference/limits.md recommends.
 //
 // The franz-go consumers run in the calling process. The others run in one process per library, with
 // these arguments:

@@ -1,39 +1,14 @@
 # shellcheck shell=bash
-# manual.sh provides what the README and the tutorial assume, and runs their commands. The last
-# line of its output says "passed".
-set -eu
-trap 'systemctl --force poweroff' EXIT
-mount -o remount,rw /sys
-mount --bind /trial/scratch /var/tmp
-mount --bind /trial/scratch /tmp
-printf '127.0.0.1 localhost %s\n' "$(cat /proc/sys/kernel/hostname)" >/etc/hosts
-
-# Kafka's scripts only start a class of its jars.
-while read -r name class; do
-  printf '#!/bin/sh\nexec java -Xmx512m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp "/trial/libs/*" %s "$@"\n' "$class" >"/usr/local/bin/kafka-$name.sh"
-  chmod +x "/usr/local/bin/kafka-$name.sh"
-done <<END
-storage kafka.tools.StorageTool
-server-start kafka.Kafka
-topics org.apache.kafka.tools.TopicCommand
-get-offsets org.apache.kafka.tools.GetOffsetShell
-console-producer org.apache.kafka.tools.ConsoleProducer
-console-consumer org.apache.kafka.tools.consumer.ConsoleConsumer
-END
+# manual.sh runs the commands of the tutorial and the README. The last line of its output says
+# "passed".
+# shellcheck source=integration/kernels/testdata/machine.sh
+. /trial/machine.sh
 
 # The README's broker gets the log directory that the tutorial has produced.
 bash -e -c 'rm() { cp -a /var/tmp/trial/kafka/. /var/lib/kafka && command rm "$@"; }; . /trial/tutorial.sh'
 find /var/lib/kafka -name '.tierfs*' -delete
 
-exec 3< <(/trial/versitygw /trial/s3 127.0.0.1:9000 us-east-1 access secret)
-grep -q '^listening' <&3
-mkdir -p /etc/tierfs
-cat >/etc/tierfs/tierfs.toml <<END
-store.s3.endpoint = "http://127.0.0.1:9000"
-store.s3.region = "us-east-1"
-store.s3.access_key = "access"
-store.s3.secret_key = "secret"
-END
+start_store
 bash -e /trial/readme.sh
 tierfs evict --all
 [ -n "$(find /trial/s3/my-bucket/kafka -name '*.log')" ]

@@ -128,7 +128,7 @@ func (p *properties) checkKeys(useTLS, useSASL bool) error {
 		if name != key {
 			name += "..."
 		}
-		return fmt.Errorf("%s:%d: %s is not supported; remove it, or see docs/kafka-connection.md for the supported settings",
+		return fmt.Errorf("%s:%d: %s is not supported; remove it, or see docs/reference/kafka-connection.md for the supported settings",
 			p.file, p.entries[key].line, name)
 	}
 	return nil

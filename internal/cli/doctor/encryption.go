@@ -15,7 +15,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-const identityFix = "set encryption.identity_file or encryption.identity_command to an identity that opens the store's keys; see docs/encryption.md"
+const identityFix = "set encryption.identity_file or encryption.identity_command to an identity that opens the store's keys; see docs/reference/encryption.md"
 
 // diagnoseKeyless looks for encrypted segments in an unmounted directory, if the settings name no
 // identity.
@@ -58,12 +58,12 @@ func diagnoseEncryption(ctx context.Context, c *config.Config, bare objstore.Sto
 		found = append(found, Diagnosis{Finding: "the identity is valid; with encryption.decrypt_only, new objects are not encrypted"})
 	}
 	if s.Warning != "" {
-		found = append(found, Diagnosis{Finding: s.Warning, Fix: "see docs/encryption.md", Warning: true})
+		found = append(found, Diagnosis{Finding: s.Warning, Fix: "see docs/reference/encryption.md", Warning: true})
 	}
 	if s.Key != "" {
 		keys, _ := ring.List(ctx) // the keys have just been read, and the note is only advice
 		if note := keystore.RecoveryNote(keys); note != "" {
-			found = append(found, Diagnosis{Finding: note, Fix: "see docs/encryption.md", Warning: true})
+			found = append(found, Diagnosis{Finding: note, Fix: "see docs/reference/encryption.md", Warning: true})
 		}
 	}
 	return found

@@ -18,7 +18,7 @@ func diagnoseBucket(ctx context.Context, c *config.Config, runDir string, report
 	for _, warning := range report.Warnings {
 		rule, isRule := lifecycle.RuleOf(warning)
 		if !isRule || !slices.Contains(judged, rule) {
-			found = append(found, Diagnosis{Finding: "store: " + warning, Fix: "see docs/stores.md", Warning: true})
+			found = append(found, Diagnosis{Finding: "store: " + warning, Fix: "see docs/reference/stores.md", Warning: true})
 		}
 	}
 	for _, what := range report.NotChecked {

@@ -27,7 +27,7 @@ func diagnoseLocation(c *config.Config, root int) []Diagnosis {
 	}
 	return []Diagnosis{{
 		Finding: fmt.Sprintf("the volume is at %s, not at %s: with these settings, a mount uploads and evicts nothing", epoch.Location, configured),
-		Fix:     "correct the settings; if you are moving the volume, see docs/relocate.md",
+		Fix:     "correct the settings; if you are moving the volume, see docs/reference/volumes.md",
 		Warning: true,
 	}}
 }

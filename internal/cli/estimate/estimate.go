@@ -194,7 +194,7 @@ func measureAll(ctx context.Context, dirs []*logDir, o Options) error {
 	return group.Wait()
 }
 
-// Write and list requests per segment, including its deletion. docs/replicas.md breaks them down.
+// Write and list requests per segment, including its deletion. docs/reference/measuring.md breaks them down.
 const (
 	writesUnshared = 4
 	writesFirst    = 11 // the replica that uploads a shared segment

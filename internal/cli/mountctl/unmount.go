@@ -63,7 +63,7 @@ func stopDaemon(ctx context.Context, runDir, point string, force bool) (admin.St
 	identityLost := slices.ContainsFunc(s.Problems, func(p admin.Problem) bool { return p.Code == "identity-lost" })
 	if identityLost && !force {
 		return s, fmt.Errorf("%s: %w; put the identity back and run `tierfs reload`, or run `tierfs keys rescue`; "+
-			"--force unmounts and discards the key; see docs/trouble.md#identity-lost", s.Mountpoint, errLastKey)
+			"--force unmounts and discards the key; see docs/reference/problems.md#identity-lost", s.Mountpoint, errLastKey)
 	}
 	if err := c.Unmount(ctx); err != nil {
 		if m, _, findErr := mountinfo.Find("."); errors.Is(err, admin.ErrBusy) && findErr == nil && m.Point == s.Mountpoint {

@@ -1,6 +1,6 @@
 // Package codec implements the two formats of encoded objects: a seekable zstd stream, and an age
 // v1 file. The programs zstd and age decode them. Both formats consist of independent blocks, so any
-// range of the content can be decoded from one range of the object. docs/formats.md specifies them.
+// range of the content can be decoded from one range of the object. docs/reference/formats.md specifies them.
 package codec
 
 import (

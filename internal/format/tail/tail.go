@@ -2,7 +2,7 @@
 //
 // The tail of a Kafka partition consists of the committed record batches that are in no uploaded
 // segment yet. A volume stores them as pieces in packs, which are immutable objects with the pieces
-// of many partitions. Its index, which it overwrites, says where the pieces are. docs/formats.md
+// of many partitions. Its index, which it overwrites, says where the pieces are. docs/reference/formats.md
 // specifies both formats. Every request for their contents goes through [Location].
 package tail
 

@@ -45,7 +45,7 @@ var errKeysTimeout = fmt.Errorf("the check of the encryption key did not finish 
 
 // keysRefusal adds advice to the error of a key check. It returns nil for nil.
 func keysRefusal(err error) error {
-	const override = "run `tierfs upgrade --skip-key-check`; see docs/trouble.md#identity-lost"
+	const override = "run `tierfs upgrade --skip-key-check`; see docs/reference/problems.md#identity-lost"
 	switch {
 	case err == nil:
 		return nil

@@ -72,10 +72,10 @@ func replicasDiverged(m mount) finding {
 			count(int64(len(names)), "partition", "partitions"), abbreviateNames(names), worst),
 		detail: strings.Join(causes, "; "),
 		fix: "set segment.jitter.ms (log.roll.jitter.ms) to 0, then realign each replica that differs: reassign the partition away from its broker, " +
-			"run `tierfs seed` there, and assign it back (docs/sharing.md)",
+			"run `tierfs seed` there, and assign it back (docs/reference/sharing.md#realign-a-replica)",
 	}
 	if m.Layout != string(layout.Kafka) {
-		f.fix = "give all replicas the same segment size; docs/sharing.md explains how replicas share objects"
+		f.fix = "give all replicas the same segment size; docs/reference/sharing.md explains how replicas share objects"
 	}
 	return f
 }

@@ -9,7 +9,7 @@ func encryptionKey(m mount) finding {
 	f := finding{
 		problem: "the encryption key is missing or wrong, so tierfs cannot read encrypted objects",
 		fix: "set encryption.identity_file or encryption.identity_command to an identity that opens the store's keys, and run " +
-			m.command("reload") + "; see docs/encryption.md",
+			m.command("reload") + "; see docs/reference/encryption.md",
 		detail: e.Error, since: e.Since,
 	}
 	if e.State == "on" {
@@ -26,7 +26,7 @@ func encryptionSettings(m mount) finding {
 	}
 	f := finding{
 		problem: "the encryption settings do not agree with the keys in the store",
-		fix:     "follow the advice in the details, and run " + m.command("reload") + "; see docs/encryption.md",
+		fix:     "follow the advice in the details, and run " + m.command("reload") + "; see docs/reference/encryption.md",
 		detail:  e.Warning,
 	}
 	if e.State == "off" {

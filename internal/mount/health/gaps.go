@@ -11,6 +11,6 @@ func segmentsSetAside(m mount) finding {
 		problem: fmt.Sprintf("a crash left %s, and tierfs moved the later segments out of the log: %s",
 			count(int64(len(m.SetAside)), "offset gap", "offset gaps"), abbreviateNames(m.SetAside)),
 		fix: "a follower fetches the records again: remove the directory once the replica is in sync; " +
-			"if no other replica had the records, the directory has their only copy: see docs/operate.md",
+			"if no other replica had the records, the directory has their only copy: see docs/troubleshoot.md#offset-gaps-after-a-crash",
 	}
 }

@@ -5,7 +5,7 @@
 //     commands that can be copied.
 //   - A problem is reported exactly as long as its cause exists. A condition that clears by itself
 //     within seconds is not a problem.
-//   - A problem's code never changes, and docs/trouble.md has a section with that name.
+//   - A problem's code never changes, and docs/reference/problems.md has a section with that name.
 //
 // The package also has the texts that say why a segment stays local, and the [History] of a mount's
 // activity, which is only in memory and restarts with each daemon.

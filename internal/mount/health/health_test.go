@@ -2,6 +2,7 @@ package health
 
 import (
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -89,7 +90,7 @@ var problemCases = map[string]struct {
 			{Partition: "c-0", Ratio: 2, Cause: "replica", Volume: "kafka-3"},
 		}
 	}, "3 partitions (a-0, b-0, c-0)|3.0 copies|a-0: every replica differs, probably because segment.jitter.ms|" +
-		"b-0: this broker's replica|c-0: the replica on volume kafka-3|DeleteRecords|tierfs seed|docs/sharing.md"},
+		"b-0: this broker's replica|c-0: the replica on volume kafka-3|DeleteRecords|tierfs seed|docs/reference/sharing.md"},
 	"silent-volumes": {func(s *admin.Status) {
 		s.SilentVolumes = []admin.SilentVolume{{Name: "kafka-3", Since: now.Add(-25 * time.Hour), PinnedBytes: 1 << 30}}
 	}, "1 volume |kafka-3 pins 1.0 GiB|tierfs gc --from s3://logs/kafka-1 VOLUME"},
@@ -256,14 +257,19 @@ func timeouts(first, last time.Duration, why string) func(*admin.Status) {
 
 // An operator who sees a code in an alert finds its section.
 func TestEachProblemIsInTheDocs(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/trouble.md")
+	page, err := os.ReadFile("../../../docs/reference/problems.md")
 	if err != nil {
 		t.Fatal(err)
 	}
+	var sections, codes []string
+	for _, m := range regexp.MustCompile(`(?m)^### (.*)$`).FindAllSubmatch(page, -1) {
+		sections = append(sections, string(m[1]))
+	}
 	for _, kind := range Kinds() {
-		if !strings.Contains(string(page), "\n### "+kind.Code+"\n") {
-			t.Errorf("docs/trouble.md has no section %q", kind.Code)
-		}
+		codes = append(codes, kind.Code)
+	}
+	if !slices.Equal(sections, codes) {
+		t.Errorf("docs/reference/problems.md has the sections\n%s\nwant\n%s", sections, codes)
 	}
 }
 

@@ -31,7 +31,7 @@ func kafkaConnection(m mount) finding {
 		f.fix = "start the broker, or check kafka.bootstrap_servers and the credentials in kafka.command_config"
 	case k.Cause == "incomplete":
 		f.problem = "tierfs cannot read a part of the cluster state from Kafka, and keeps the previous values of that part"
-		f.fix = "grant the ACLs in docs/kafka-connection.md, or start the broker that is down"
+		f.fix = "grant the ACLs in docs/backup.md#connect-to-a-secured-cluster, or start the broker that is down"
 	case k.Cause == "store":
 		f.problem = "tierfs cannot save the cluster state in the store"
 		f.fix = "fix the error in the details; tierfs retries in every backup.interval"

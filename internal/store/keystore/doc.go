@@ -1,5 +1,5 @@
 // Package keystore keeps the store keys of a prefix in the bucket, encrypted to the operator's age
-// recipients. [Ring] implements keyring.Keys with them. docs/formats.md specifies the key objects.
+// recipients. [Ring] implements keyring.Keys with them. docs/reference/formats.md specifies the key objects.
 //
 // The package guarantees:
 //   - New objects are encrypted only with a key that has the MAC of one of the operator's

@@ -9,7 +9,7 @@ import (
 
 func errorOf(_ int, err error) error { return err }
 
-// The steps of docs/encryption.md replace an identity while a mount keeps its active key.
+// The steps of docs/reference/encryption.md replace an identity while a mount keeps its active key.
 func TestReplaceIdentity(t *testing.T) {
 	inBubble(t, func(t *testing.T, f fixture) {
 		ctx, old, next := t.Context(), newIdentity(t), newIdentity(t)
@@ -38,7 +38,7 @@ func TestReplaceIdentity(t *testing.T) {
 	})
 }
 
-// The steps of docs/encryption.md lead from a recovery key to a new identity that can encrypt.
+// The steps of docs/reference/encryption.md lead from a recovery key to a new identity that can encrypt.
 func TestLostIdentity(t *testing.T) {
 	inBubble(t, func(t *testing.T, f fixture) {
 		ctx, lost, recovery, next := t.Context(), newIdentity(t), newIdentity(t), newIdentity(t)

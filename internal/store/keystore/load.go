@@ -199,7 +199,7 @@ func choose(list entries, ids identities, decryptOnly bool) (*entry, error) {
 }
 
 var errUntrusted = fmt.Errorf("%w: the identity can decrypt, but it cannot encrypt, because it is not a writer of any store key; "+
-	"use the identity that created the keys, or see \"A lost identity\" in docs/encryption.md", keyring.ErrKey)
+	"use the identity that created the keys, or see docs/reference/encryption.md#a-lost-identity", keyring.ErrKey)
 
 func cannotOpen(name string, reason error, ids identities) error {
 	return fmt.Errorf("%w: the identity of %s cannot open the store key %s: %v",

@@ -10,6 +10,15 @@ import (
 	"testing"
 )
 
+func read(t *testing.T, project fs.FS, name string) string {
+	t.Helper()
+	text, err := fs.ReadFile(project, name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
 // pages returns the text of each Markdown page by its path, without fenced code blocks.
 func pages(t *testing.T, project fs.FS) map[string]string {
 	t.Helper()
@@ -20,11 +29,7 @@ func pages(t *testing.T, project fs.FS) map[string]string {
 			t.Fatalf("%s: no pages: %v", pattern, err)
 		}
 		for _, name := range names {
-			text, err := fs.ReadFile(project, name)
-			if err != nil {
-				t.Fatal(err)
-			}
-			texts[name] = regexp.MustCompile("(?s)```.*?```").ReplaceAllString(string(text), "")
+			texts[name] = regexp.MustCompile("(?s)```.*?```").ReplaceAllString(read(t, project, name), "")
 		}
 	}
 	return texts
@@ -61,5 +66,34 @@ func TestLinks(t *testing.T) {
 		if !linked[name] {
 			t.Errorf("no page links to %s", name)
 		}
+	}
+}
+
+// TestLinksFromCode checks the pages and headings that messages, comments, alerts, the dashboard and
+// the packaging name.
+func TestLinksFromCode(t *testing.T) {
+	project := os.DirFS("../../..")
+	texts, links := pages(t, project), 0
+	link := regexp.MustCompile(`(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
+	err := fs.WalkDir(project, ".", func(name string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && slices.Contains([]string{".git", "bin", "build"}, name):
+			return fs.SkipDir
+		case !entry.Type().IsRegular():
+			return nil
+		}
+		for _, m := range link.FindAllStringSubmatch(read(t, project, name), -1) {
+			links++
+			page, found := texts[m[1]]
+			if !found || m[2] != "" && !slices.Contains(anchors(page), m[2]) {
+				t.Errorf("%s: %s does not exist", name, m[0])
+			}
+		}
+		return nil
+	})
+	if err != nil || links == 0 {
+		t.Fatalf("found %d links: %v", links, err)
 	}
 }

@@ -12,7 +12,7 @@ credentialsSecret: ""
 # A Secret in this namespace whose keys appear in /etc/tierfs-files, for settings that name a file.
 filesSecret: ""
 
-# The tables of tierfs.toml; see docs/settings.md. The chart rejects the settings that other values
+# The tables of tierfs.toml; see docs/reference/settings.md. The chart rejects the settings that other values
 # determine (the bucket, the prefix, secrets, paths and admin.listen), and those for a single volume
 # (store.volume, store.take_ownership). Quote "off", which YAML would otherwise read as false.
 settings: {}
