@@ -31,7 +31,8 @@ with --gaps to add it. If DIR has its partitions but .tierfs is lost or damaged,
 only .tierfs.
 
 With --dry-run, restore reads the same data from the store, but writes nothing. It therefore does
-not test the permission to write.
+not test the permission to write, and it uses this machine's clock to decide whether a volume is in
+use.
 
 Restore takes ownership of the volume if the volume's previous mount is known to have stopped. With
 --as, restore runs a drill instead: it creates a new volume and never changes the original, whose

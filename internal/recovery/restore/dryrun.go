@@ -95,7 +95,7 @@ func (r *run) predictPartition(ctx context.Context, l *catalog.Log) (*catalog.Lo
 		if err == nil {
 			err = r.rules.predictSeed(ctx, l)
 		}
-		if !l.CanRetry(err) {
+		if err == nil || !l.CanRetry(err) {
 			return l, err
 		}
 		l, err = l.Retry(ctx)
