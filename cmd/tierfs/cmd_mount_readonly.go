@@ -108,7 +108,7 @@ func (what *readOnlyRequest) options(c *config.Config) (bucketfs.Options, error)
 	o.Cluster = what.cluster
 	o.Volume = what.volume
 	o.Interval = interval.Std()
-	o.Match = what.topics.Func()
+	o.Topics = what.topics
 	return o, nil
 }
 

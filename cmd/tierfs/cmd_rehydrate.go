@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/cli/mountctl"
 	"github.com/tierfs/tierfs/internal/mount/health"
 )
 
@@ -81,6 +82,9 @@ func (p *program) rehydrate(ctx context.Context, c *admin.Client, what admin.Reh
 		err = printJSON(p.stdout, result)
 	} else {
 		err = p.printRehydrated(result, what.Off)
+	}
+	if filter := topicfilter.Decode(what.Topic); len(filter) > 1 { // the daemon fails only if none matches
+		err = errors.Join(err, mountctl.CheckTopics(ctx, c, filter, p.warn))
 	}
 	if len(result.Stayed) == 0 {
 		return err

@@ -5,6 +5,7 @@ package main
 import (
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -34,7 +35,10 @@ func TestRepeatedTopic(t *testing.T) {
 	w.fails(1, []string{`no topic matches "veiws"`}, "evict", "--all", "--topic", "orders", "--topic", "veiws", w.backingDir)
 	w.must("rehydrate", "--topic", "orders", "--topic", "views", w.backingDir)
 	wantEvicted("clicks-0")
-	w.fails(1, []string{`no topic matches "veiws"`, "3 segments"}, "rehydrate", "--topic", "clicks", "--topic", "veiws", w.backingDir)
+	typo := w.run("rehydrate", "--topic", "clicks", "--topic", "veiws", w.backingDir)
+	if typo.code != 1 || !strings.Contains(typo.stdout, "3 segments") || !strings.Contains(typo.stderr, `no topic matches "veiws"`) {
+		t.Errorf("a rehydration with one wrong topic: %+v", typo)
+	}
 	wantEvicted()
 	if got := complete(t, "evict", w.backingDir, "--topic", "c"); !slices.Equal(got.values, []string{"clicks"}) {
 		t.Errorf("the completion offers %+v", got)

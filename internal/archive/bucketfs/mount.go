@@ -17,6 +17,7 @@ import (
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/mountinfo"
 )
@@ -42,10 +43,10 @@ const (
 type Options struct {
 	Catalog  catalog.Options
 	Location string // names the store in messages and in the mount table
-	// Cluster and Match select Kafka topics, and hide all other layouts. Volume selects an Iggy volume,
+	// Cluster and Topics select Kafka topics, and hide all other layouts. Volume selects an Iggy volume,
 	// a generic volume or a clone, and hides everything else. Each may be zero.
 	Cluster string
-	Match   func(topic string) bool
+	Topics  topicfilter.Filter
 	Volume  string
 	// Interval is the time between two polls of the store.
 	Interval time.Duration

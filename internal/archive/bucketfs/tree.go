@@ -131,7 +131,7 @@ func (b *bucket) refresh(ctx context.Context) error {
 	}
 	t := &tree{root: newDirectory(), partitions: map[string]*partition{}}
 	err = b.addTopics(ctx, t, c, topics)
-	if err == nil && b.Cluster == "" && b.Match == nil {
+	if err == nil && b.Cluster == "" && len(b.Topics) == 0 {
 		err = b.addPathLogs(ctx, t, c)
 	}
 	if err == nil && b.tree.Load() == nil {
@@ -153,19 +153,23 @@ func (b *bucket) refresh(ctx context.Context) error {
 
 // checkSelection fails if the options name something that the store does not have.
 func (b *bucket) checkSelection(t *tree, c *catalog.Catalog, topics []catalog.Topic) error {
-	var clusters []string
+	var clusters, names []string
 	for _, v := range c.Volumes() {
 		clusters = append(clusters, v.Cluster)
 	}
 	for _, topic := range topics {
 		clusters = append(clusters, topic.Cluster)
+		names = append(names, topic.Name)
 	}
 	clusters = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(clusters))), func(id string) bool { return id == "" })
 	switch {
 	case b.Cluster != "" && !slices.Contains(clusters, b.Cluster):
 		return fmt.Errorf("no cluster has the id %q; the store has %s", b.Cluster, cmp.Or(strings.Join(clusters, ", "), "no cluster id"))
 	case len(t.partitions) > 0:
-	case b.Match != nil:
+		for _, pattern := range b.Topics.Unmatched(names) {
+			b.Log.Warn("no topic matches --topic yet", "pattern", pattern)
+		}
+	case len(b.Topics) > 0:
 		return errors.New("no topic matches --topic; `tierfs topics --from STORE` lists the topics")
 	case b.Volume != "":
 		return fmt.Errorf("the store has no Iggy volume, generic volume or clone %q with uploads; `tierfs restore --from STORE` lists the volumes", b.Volume)
@@ -179,7 +183,7 @@ func (b *bucket) checkSelection(t *tree, c *catalog.Catalog, topics []catalog.To
 // newer topic of its cluster has replaced, goes below deletedDir.
 func (b *bucket) addTopics(ctx context.Context, t *tree, c *catalog.Catalog, all []catalog.Topic) error {
 	topics := slices.DeleteFunc(slices.Clone(all), func(topic catalog.Topic) bool {
-		return cmp.Or(topic.Clone, &catalog.Volume{}).Name != b.Volume || b.Cluster != "" && topic.Cluster != b.Cluster || b.Match != nil && !b.Match(topic.Name)
+		return cmp.Or(topic.Clone, &catalog.Volume{}).Name != b.Volume || b.Cluster != "" && topic.Cluster != b.Cluster || !b.Topics.Match(topic.Name)
 	})
 	slices.SortStableFunc(topics, func(x, y catalog.Topic) int { return lastSeen(y).Compare(lastSeen(x)) })
 	clusters := map[string][]string{}

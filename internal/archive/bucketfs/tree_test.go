@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -51,13 +52,13 @@ func TestTwoClustersWithOneTopicName(t *testing.T) {
 	running.entry("carts-0/" + backing.SegmentName(0))
 
 	newView(t, b, Options{Cluster: "D"}).polled().has(logAt(0), l.Batches(0, 7))
-	if names := newView(t, b, Options{Match: func(topic string) bool { return topic == "carts" }}).polled().names(".", ""); !slices.Equal(names, []string{"carts-0"}) {
+	if names := newView(t, b, Options{Topics: topicfilter.Filter{"carts"}}).polled().names(".", ""); !slices.Equal(names, []string{"carts-0"}) {
 		t.Errorf("got %v", names)
 	}
 	for want, o := range map[string]Options{
 		"choose one with --cluster": {},
 		"the store has C, D":        {Cluster: "E"},
-		"no topic matches":          {Match: func(string) bool { return false }},
+		"no topic matches":          {Topics: topicfilter.Filter{"none"}},
 		"no Iggy volume":            {Volume: "a"},
 	} {
 		wantErrorText(t, newView(t, b, o).refresh(t.Context()), want)

@@ -37,7 +37,7 @@ func (e Eviction) Run(ctx context.Context, c *admin.Client) (result admin.EvictR
 	if err != nil {
 		return result, err
 	}
-	return result, checkTopics(ctx, c, topicfilter.Decode(e.Topic), e.Warn) // only now has the daemon read all directories
+	return result, CheckTopics(ctx, c, topicfilter.Decode(e.Topic), e.Warn) // only now has the daemon read all directories
 }
 
 // evictionError returns an error if a failure or a problem of the mount has kept a segment local.
@@ -57,9 +57,9 @@ func evictionError(result admin.EvictResult) error {
 	return nil
 }
 
-// checkTopics fails if the mount has no topic of a given name. It only warns if a pattern with
+// CheckTopics fails if the mount has no topic of a given name. It only warns if a pattern with
 // wildcards matches nothing, because a script can run before its topics are created.
-func checkTopics(ctx context.Context, c *admin.Client, filter topicfilter.Filter, warn func(string)) error {
+func CheckTopics(ctx context.Context, c *admin.Client, filter topicfilter.Filter, warn func(string)) error {
 	if len(filter) == 0 {
 		return nil
 	}

@@ -37,12 +37,6 @@ func (c *volumeCommands) Rehydrate(ctx context.Context, what admin.RehydrateRequ
 	switch {
 	case errors.Is(err, upload.ErrNoTopic):
 		err = settings.NoTopicError(c.settings.initial.Mount.Mountpoint, filter[0], topicNames(c.volume))
-	case err == nil && len(filter) > 1: // only now have all directories been read
-		topics := topicNames(c.volume)
-		if unmatched := filter.Unmatched(topics); len(unmatched) > 0 {
-			err = fmt.Errorf("%w; the command has finished for the other patterns, and rehydrated %s",
-				settings.NoTopicError(c.settings.initial.Mount.Mountpoint, unmatched[0], topics), human.Segments(r.Back.Segments, r.Back.Bytes))
-		}
 	case errors.As(err, &noSpace) && r.Back.Segments == 0:
 		err = fmt.Errorf("%s: not enough free space: rehydrating %s needs %s, but only %s is free until the disk is %d %% full; nothing was changed. Free some space, or choose fewer topics with --topic",
 			c.settings.initial.Mount.Source, human.Quantity(int64(noSpace.Segments), "segment"), human.Size(noSpace.Need), human.Size(noSpace.Room), noSpace.Percent)
