@@ -50,6 +50,8 @@ type Cache struct {
 	closing          atomic.Bool
 	throttled        atomic.Bool  // the next fetch waits for the bucket
 	toDisk           atomic.Int64 // bytes in files being written, after lingering or not
+	// retryAt is the time of the next write to a failing disk. It is nil while the disk works.
+	retryAt atomic.Pointer[time.Time]
 
 	mu sync.Mutex // guards all following fields
 	// freed is signaled when a file has been removed or a directory has been scanned, and when the
@@ -91,8 +93,6 @@ type Cache struct {
 	inMemoryBytes                  int64
 	open                           []*extent // extents with an open file, for evictFile
 	hand                           int
-	failing                        bool // the disk is failing
-	retryAt                        time.Time
 }
 
 // New returns a cache in the directory o.Dir. It scans the directory in the background, and uses
@@ -183,7 +183,7 @@ func (c *Cache) Stats() Stats {
 	return Stats{
 		Refetched: again.refetched, Wanted: wanted, ReadBytes: c.readBytes, HitBytes: c.hitBytes,
 		Bytes: c.space.used, Budget: c.space.budget, Chunks: c.space.files,
-		Hits: c.hits.Load(), Misses: c.misses.Load(), Waiting: int(c.waiting.Load()), Degraded: c.failing,
+		Hits: c.hits.Load(), Misses: c.misses.Load(), Waiting: int(c.waiting.Load()), Degraded: c.diskFailing(),
 	}
 }
 

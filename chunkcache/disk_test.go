@@ -342,9 +342,7 @@ func testUnreadableDisk(t *testing.T) {
 	if st := f.Stats(); !st.Degraded {
 		t.Errorf("%+v", st)
 	}
-	f.mu.Lock()
-	f.retryAt = time.Time{}
-	f.mu.Unlock()
+	f.retryNow()
 	f.read(o, data, 500_000, 100_000)
 	f.waitForBackground()
 	if st := f.Stats(); st.Degraded {
@@ -380,5 +378,12 @@ func testDegradedReads(t *testing.T) {
 	f.consistent()
 	if len(f.files()) > 0 {
 		t.Error("written to a disk that fails")
+	}
+}
+
+// retryNow ends the backoff after a disk failure.
+func (c *Cache) retryNow() {
+	if retryAt := c.retryAt.Load(); retryAt != nil {
+		c.retryAt.CompareAndSwap(retryAt, &time.Time{})
 	}
 }

@@ -196,9 +196,7 @@ func (m *model) breakDisk(t *rapid.T) {
 		if err := errors.Join(os.Remove(dir), os.Rename(dir+".away", dir)); err != nil {
 			t.Fatal(err)
 		}
-		m.Cache.mu.Lock()
-		m.retryAt = time.Time{}
-		m.Cache.mu.Unlock()
+		m.retryNow()
 	} else {
 		if err := os.Rename(dir, dir+".away"); err != nil {
 			return // nothing there yet

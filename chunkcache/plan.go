@@ -98,7 +98,7 @@ func (c *Cache) missing(obj *object, t *table, lo, hi int64) [][2]int64 {
 // so the part before the read is fetched only after the part that follows it has arrived. The
 // caller holds c.mu.
 func (c *Cache) fillChunk(obj *object, l *load) {
-	if c.failing {
+	if c.diskFailing() {
 		return
 	}
 	t := l.table

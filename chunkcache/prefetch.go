@@ -63,7 +63,7 @@ type PrefetchTarget struct {
 func (c *Cache) PrefetchHeaders(find func() []PrefetchTarget) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.closed || c.failing {
+	if c.closed || c.diskFailing() {
 		return
 	}
 	c.wg.Go(func() {
@@ -131,7 +131,7 @@ func (c *Cache) predictionHit(e *extent, o Object, off int64) {
 	e.predicted = false
 	c.opts.Metrics.PrefetchHit()
 	t := c.cachedTable(e.obj, o.Size)
-	if t == nil || c.failing {
+	if t == nil || c.diskFailing() {
 		return
 	}
 	for _, g := range c.missing(e.obj, t, e.end, t.ceil(off+c.opts.FirstFetch)) {

@@ -84,12 +84,12 @@ func (c *Cache) advance(obj *object, o Object, off, n int64, planned bool) {
 	}
 	c.preloadAfter(obj, s, off)
 	goal := (s.next/size + 1 + s.window) * size
-	if beyond := wholeChunks(goal-o.Size, size); beyond > s.aheadNext && o.Next != nil && !obj.readingNext && !c.failing {
+	if beyond := wholeChunks(goal-o.Size, size); beyond > s.aheadNext && o.Next != nil && !obj.readingNext && !c.diskFailing() {
 		s.aheadNext = beyond
 		c.readNextAhead(obj, o.Next, beyond, s.window)
 	}
 	until := min(o.Size, goal)
-	if until <= s.ahead || s.next >= o.Size || c.failing {
+	if until <= s.ahead || s.next >= o.Size || c.diskFailing() {
 		return
 	}
 	from := max(s.next, s.ahead)

@@ -26,11 +26,11 @@ const predictReaders = 16
 
 // now returns the time on the store's clock. A dry run uses this machine's, because reading the
 // store's clock writes an object.
-func (r *run) now(ctx context.Context) (time.Time, error) {
-	if r.DryRun {
+func (o *Options) now(ctx context.Context) (time.Time, error) {
+	if o.DryRun {
 		return time.Now(), nil
 	}
-	return objstore.Clock(ctx, r.Store, r.Prefix)
+	return objstore.Clock(ctx, o.Store, o.Prefix)
 }
 
 // predict is [run.prepare] for a dry run.
@@ -79,9 +79,9 @@ func (r *run) predict(ctx context.Context) error {
 }
 
 // stagedVolume returns the name of the volume that an interrupted run was restoring, or "".
-func (r *run) stagedVolume() string {
+func (o *Options) stagedVolume() string {
 	var id backing.Identity
-	_ = inDir(r.Root, path.Join(backing.StateDir, "restore", backing.StateDir), func(state int) error {
+	_ = inDir(o.Root, path.Join(backing.StateDir, "restore", backing.StateDir), func(state int) error {
 		return backing.ReadJSON(state, backing.VolumeFile, &id)
 	})
 	return id.Name

@@ -124,8 +124,8 @@ func (r *run) recoverRegistry(ctx context.Context) error {
 }
 
 // foreignMarker returns the marker in the file at, or nil if it has its directory's own incarnation.
-func (r *run) foreignMarker(at string) (foreign *marker.Marker, err error) {
-	err = inDir(r.Root, path.Dir(at), func(dir int) error {
+func (o *Options) foreignMarker(at string) (foreign *marker.Marker, err error) {
+	err = inDir(o.Root, path.Dir(at), func(dir int) error {
 		rec, err := marker.Read(dir, path.Base(at))
 		if state, _ := backing.ReadPartition(dir); state.ID() != rec.Incarnation {
 			foreign = &rec

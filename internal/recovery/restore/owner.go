@@ -154,7 +154,7 @@ func (r *run) identity() backing.Identity {
 	if r.volume.Clone() && id.CloneOf == "" {
 		id.CloneOf = "unknown" // a drill that did not record its original
 	}
-	id.Shares = id.CloneOf == "" && (r.formatVersion >= backing.SharedFormat || r.hasMarker(marker.Marker.Shared))
+	id.Shares = id.CloneOf == "" && (r.formatVersion >= backing.SharedFormat || hasMarker(r.logs, marker.Marker.Shared))
 	if !id.Valid() {
 		var b [16]byte
 		_, _ = rand.Read(b[:]) // never fails
@@ -170,10 +170,10 @@ func (r *run) requireFormat(state int, id backing.Identity) error {
 	version := r.formatVersion
 	if id.CloneOf != "" {
 		version = max(version, backing.CloneFormat)
-	} else if r.origin.Guarded || r.hasMarker(func(rec marker.Marker) bool { return rec.Flags != 0 }) {
+	} else if r.origin.Guarded || hasMarker(r.logs, func(rec marker.Marker) bool { return rec.Flags != 0 }) {
 		version = max(version, backing.FlagsFormat)
 	}
-	if r.hasMarker(func(rec marker.Marker) bool { return rec.Encoding != 0 }) {
+	if hasMarker(r.logs, func(rec marker.Marker) bool { return rec.Encoding != 0 }) {
 		version = max(version, backing.EncodedFormat)
 	}
 	if version == backing.BaseFormat {
@@ -182,8 +182,8 @@ func (r *run) requireFormat(state int, id backing.Identity) error {
 	return backing.RaiseFormat(state, version)
 }
 
-func (r *run) hasMarker(of func(marker.Marker) bool) bool {
-	return slices.ContainsFunc(r.logs, func(l *catalog.Log) bool {
+func hasMarker(logs []*catalog.Log, of func(marker.Marker) bool) bool {
+	return slices.ContainsFunc(logs, func(l *catalog.Log) bool {
 		return slices.ContainsFunc(l.Segments, func(s *catalog.Segment) bool { return of(s.Copies[0].Marker) })
 	})
 }

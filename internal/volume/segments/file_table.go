@@ -3,6 +3,7 @@ package segments
 import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/volume/deletion"
+	"github.com/tierfs/tierfs/layout"
 )
 
 // These methods relate a file to the segment table. Most take the file's lock and then the table's.
@@ -146,4 +147,20 @@ func (su *Startups) isFresh(f *File) bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return su.tracker.IsFresh(dirsOf(f.links))
+}
+
+// mayTakeReference reports whether an evicted segment may get a new reference, which it may not if
+// the broker is deleting its directory. Until a manifest names a reference, a restore cannot tell
+// it from that of a new replica.
+func (ms *markerSteps) mayTakeReference(f *File) bool {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	ms.table.mu.RLock()
+	defer ms.table.mu.RUnlock()
+	for _, l := range f.links {
+		if p := ms.table.partitions[l.dir]; p == nil || p.reason != layout.Deleted {
+			return true
+		}
+	}
+	return false
 }

@@ -52,22 +52,6 @@ func (r *Repairer) replaceUpload(ctx context.Context, f *File, rec marker.Marker
 	return true, nil
 }
 
-// mayTakeReference reports whether an evicted segment may get a new reference, which it may not if
-// the broker is deleting its directory. Until a manifest names a reference, a restore cannot tell
-// it from that of a new replica.
-func (ms *markerSteps) mayTakeReference(f *File) bool {
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	ms.table.mu.RLock()
-	defer ms.table.mu.RUnlock()
-	for _, l := range f.links {
-		if p := ms.table.partitions[l.dir]; p == nil || p.reason != layout.Deleted {
-			return true
-		}
-	}
-	return false
-}
-
 // switchCopy takes a reference on the upload in next, and then makes next the marker of an evicted
 // segment.
 func (r *Repairer) switchCopy(ctx context.Context, copies remote.Copies, f *File, rec, next marker.Marker) error {
