@@ -56,16 +56,24 @@ func (c *Catalog) addRemovals(ctx context.Context, v *Volume, objects []objstore
 		}
 		v.removals[name] = append(v.removals[name], r)
 		for _, d := range v.dirs[name] {
-			d.current = d.current && !r.ended(d.topicID, d.inc, d.at.written)
+			d.current = d.current && !r.ended(d)
 		}
 		slices.SortStableFunc(v.dirs[name], func(a, b *directory) int { return rank(a.current, b.current) })
 		return nil
 	})
 }
 
-// ended reports whether the removal ended a directory that its volume described at the given time.
-func (r *removal) ended(topicID string, inc marker.Incarnation, described time.Time) bool {
-	return topicID == r.topicID && (!described.After(r.at) || inc == r.inc && described.Sub(r.at) <= manifestLag)
+// ended reports whether the removal ended a directory of its volume.
+func (r *removal) ended(d *directory) bool {
+	switch {
+	case d.topicID != r.topicID:
+		return false
+	case !d.at.written.After(r.at):
+		return true
+	case d.inc.IsZero() && d.indexed.After(r.at): // only the index shows that it was created again
+		return false
+	}
+	return d.inc == r.inc && d.at.written.Sub(r.at) <= manifestLag
 }
 
 // keeps reports whether the removal stands for a deleted topic that can still be attached, as far as

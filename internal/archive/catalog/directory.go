@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
@@ -21,6 +22,9 @@ type directory struct {
 	future  bool // the partition is moving here from another log directory
 	stray   bool // the broker has set it aside
 	earlier bool // it belonged to an earlier volume of the name
+	// indexed is when the volume's tail index last saw a directory of this name and topic, by the
+	// writer's clock.
+	indexed time.Time
 	// removal is set if a final manifest describes the directory; see addRemovedReplicas.
 	removal *removal
 

@@ -148,13 +148,16 @@ func (v *Volume) addIndexed(view *backupView) {
 	v.Cluster = cmp.Or(v.Cluster, view.Cluster)
 	v.Node = cmp.Or(v.Node, view.Node)
 	v.legacyClone = v.legacyClone || view.Clone && v.Owner.Volume == ""
-	if view.at.compare(v.manifestStamp) < 0 {
-		return
-	}
+	newer := view.at.compare(v.manifestStamp) >= 0
 	for _, p := range view.Partitions {
+		if !p.Removed.IsZero() || LayoutOf(p.Name) != layout.Kafka {
+			continue
+		}
 		known := func(d *directory) bool { return d.current && cmp.Or(d.topicID, p.TopicID) == p.TopicID }
-		if p.Removed.IsZero() && LayoutOf(p.Name) == layout.Kafka && !slices.ContainsFunc(v.dirs[p.Name], known) {
-			v.add(p.Name, &directory{topicID: p.TopicID, at: view.at, current: true})
+		if i := slices.IndexFunc(v.dirs[p.Name], known); i >= 0 {
+			v.dirs[p.Name][i].indexed = view.Written
+		} else if newer {
+			v.add(p.Name, &directory{topicID: p.TopicID, at: view.at, indexed: view.Written, current: true})
 		}
 	}
 }

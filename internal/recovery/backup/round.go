@@ -43,11 +43,11 @@ func (r *round) run(ctx context.Context) error {
 		return err
 	}
 	notReady := r.opt.Volume.Prepare(ctx)
+	r.now = r.opt.Now() // first, so that the index never lists a replica that was removed before its time
 	logs, err := r.opt.Volume.Logs()
 	if err != nil {
 		return err
 	}
-	r.now = r.opt.Now()
 	r.old = r.now.Add(-r.opt.Interval * 3 / 2)
 	if !r.opt.Disabled {
 		r.progress.track(logs, r.now)

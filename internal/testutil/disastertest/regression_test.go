@@ -36,6 +36,7 @@ func TestRegressions(t *testing.T) {
 		{7000798, backup, "the only described replica has moved away before a seed"},
 		{21000375, inspected, "gc keeps a backup, but deletes the final manifest of a deleted topic in it"},
 		{22002369, plain, "an empty copy of a lost disk has taken ownership under another prefix"},
+		{23000344, backup, "a broker removes a replica without uploads, and creates it again at once"},
 	} {
 		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
 			t.Parallel()
