@@ -3,25 +3,13 @@
 package main
 
 import (
-	"errors"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/spf13/cobra"
-
 	"github.com/tierfs/tierfs/internal/cli/manpage"
 )
-
-// visibleCommands returns cmd and all visible commands below it.
-func visibleCommands(cmd *cobra.Command) []*cobra.Command {
-	list := []*cobra.Command{cmd}
-	for _, c := range subcommands(cmd) {
-		list = append(list, visibleCommands(c)...)
-	}
-	return list
-}
 
 // Every visible command has a group, a description and examples, in its help and its man page.
 func TestEveryCommandHasHelp(t *testing.T) {
@@ -64,25 +52,6 @@ func TestExamplesParse(t *testing.T) {
 			}
 		}
 	}
-}
-
-// parseCommandLine parses the arguments of tierfs without running the command. A warning counts as
-// an error.
-func parseCommandLine(line string) error {
-	var args []string
-	for _, word := range regexp.MustCompile(`'[^']*'|"[^"]*"|\S+`).FindAllString(line, -1) {
-		args = append(args, strings.Trim(word, `'"`))
-	}
-	var stderr strings.Builder
-	root, _ := (&program{stderr: &stderr}).commands()
-	for _, c := range visibleCommands(root) {
-		c.RunE = func(*cobra.Command, []string) error { return nil }
-	}
-	root.SetArgs(args)
-	if err := root.Execute(); err != nil || stderr.Len() == 0 {
-		return err
-	}
-	return errors.New(stderr.String())
 }
 
 func TestDidYouMean(t *testing.T) {
