@@ -2,6 +2,7 @@ package attachdir
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -74,13 +75,18 @@ func (p piece) read(ctx context.Context, b bounds, use func(*selection) error) e
 		return &selection{bounds: b, in: bufio.NewReaderSize(r, readBuffer), next: p.base}
 	}
 	if p.segment != nil {
-		return p.log.Read(ctx, p.segment, func(r io.Reader) error {
-			if err := use(selected(r)); err != nil {
-				return err
+		// Only the digest of the whole object verifies the offsets, so offsets that do not fit the
+		// plan are an error only if the copy is intact.
+		var used error
+		err := p.log.Read(ctx, p.segment, func(r io.Reader) error {
+			used = use(selected(r))
+			if used != nil && !errors.Is(used, errInsideBatch) {
+				return used
 			}
-			_, err := io.Copy(io.Discard, r) // only the digest of the whole object verifies the offsets
+			_, err := io.Copy(io.Discard, r)
 			return err
 		})
+		return cmp.Or(err, used)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	r, w := io.Pipe()
