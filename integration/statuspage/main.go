@@ -62,7 +62,7 @@ func isolate(ctx context.Context, picture string) (err error) {
 		return err
 	}
 	const prepare = `hostname kafka-1 && mount -t tmpfs -o size=2g disk /srv && exec "$@"`
-	cmd := serial.Unshare(ctx, "", "unshare", "--uts", "sh", "-c", prepare, "sh", self, picture)
+	cmd := serial.Unshare(ctx, "", "unshare", "--uts", "sh", "-c", prepare, "sh", self, picture) // testrules: it unshares only the host name
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.Env = append(os.Environ(), binaryVariable+"="+binary)
 	cmd.Stdout = os.Stdout
