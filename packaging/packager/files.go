@@ -77,6 +77,11 @@ func (r release) files(to places) ([]file, error) {
 		return nil, err
 	}
 	list = append(list, file{path: share + "doc/tierfs/copyright", data: licence, mode: 0o644})
+	changelog, err := os.ReadFile(filepath.Join(r.project, "CHANGELOG.md"))
+	if err != nil {
+		return nil, err
+	}
+	list = append(list, file{path: share + "doc/tierfs/CHANGELOG.md", data: changelog, mode: 0o644})
 	for i := range list { // units and examples name the program by its path
 		if strings.Contains(list[i].path, "/systemd/") {
 			text := strings.ReplaceAll(string(list[i].data), "/usr/local/bin/tierfs", "/usr/bin/tierfs")

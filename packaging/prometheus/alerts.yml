@@ -10,6 +10,7 @@ groups:
         annotations:
           summary: "tierfs on {{ $labels.instance }} is unreachable"
           description: "The broker may have lost access to its log directory. Check the tierfs unit (systemctl status, journalctl -u), then the broker."
+          runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/troubleshoot.md#the-mount-is-dead"
       - alert: TierfsError
         expr: tierfs_problem{severity="error"} == 1
         for: 2m
@@ -54,9 +55,11 @@ groups:
         annotations:
           summary: "p99 cold read latency on {{ $labels.instance }} is above 10 seconds"
           description: "The store or the network is slow. Reads fail after fetch.timeout (20 seconds for Kafka by default), and consumers retry."
+          runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/reference/limits.md#a-slow-or-unreachable-store"
       - alert: TierfsRestarts
         expr: changes(process_start_time_seconds{job="tierfs"}[1h]) > 2
         labels: {severity: warning}
         annotations:
           summary: "the tierfs daemon on {{ $labels.instance }} restarted more than twice within an hour"
           description: "The broker sees only a pause at each restart. The unit's journal shows why the daemon exited."
+          runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/reference/limits.md#crashes"

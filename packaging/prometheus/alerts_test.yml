@@ -19,6 +19,7 @@ tests:
             exp_annotations:
               summary: "tierfs on a is unreachable"
               description: "The broker may have lost access to its log directory. Check the tierfs unit (systemctl status, journalctl -u), then the broker."
+              runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/troubleshoot.md#the-mount-is-dead"
       - eval_time: 14m
         alertname: TierfsError
         exp_alerts:
@@ -42,6 +43,7 @@ tests:
             exp_annotations:
               summary: "the tierfs daemon on c restarted more than twice within an hour"
               description: "The broker sees only a pause at each restart. The unit's journal shows why the daemon exited."
+              runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/reference/limits.md#crashes"
   # A disk of 100 bytes that fills by a byte in five minutes, from 75 on: full within two hours.
   - interval: 1m
     input_series:
