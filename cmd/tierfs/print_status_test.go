@@ -51,6 +51,16 @@ func TestStatusPrintsSilentVolumes(t *testing.T) {
 	}
 }
 
+func TestStatusOfABackupWithoutConnection(t *testing.T) {
+	for _, kafka := range []*admin.KafkaConnection{nil, {}} {
+		var out strings.Builder
+		must(t, printStatus(&out, &admin.Status{Backup: &admin.Backup{}, Kafka: kafka}))
+		if strings.Contains(out.String(), "set kafka.bootstrap_servers") != (kafka == nil) {
+			t.Errorf("with the connection %v:\n%s", kafka, out.String())
+		}
+	}
+}
+
 // TestDescribeUnstored checks that the status names the broker's setting if changing it would help.
 func TestDescribeUnstored(t *testing.T) {
 	const day = 24 * 60 * 60

@@ -46,6 +46,7 @@ func Diagnose(ctx context.Context, c *config.Config, settingsErr error, runDir s
 		found = append(found, diagnoseDirectory(ctx, runDir, c)...)
 		found = append(found, diagnoseIdentityFile(c.Encryption.IdentityFile)...)
 		found = append(found, diagnoseStore(ctx, c, runDir)...)
+		found = append(found, diagnoseBackup(ctx, c)...)
 	}
 	sys := health.ReadOnlySys()
 	// a mount may have reported it already

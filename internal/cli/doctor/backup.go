@@ -1,0 +1,44 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
+)
+
+// kafkaTimeout is how long `tierfs doctor` waits for a broker.
+const kafkaTimeout = 10 * time.Second
+
+// diagnoseBackup checks the connection to Kafka, without which a backup has only records.
+func diagnoseBackup(ctx context.Context, c *config.Config) []Diagnosis {
+	switch {
+	case c.Kafka.BootstrapServers != "":
+		return []Diagnosis{diagnoseKafka(ctx, c.Kafka.BootstrapServers, c.Kafka.CommandConfig)}
+	case c.Backup.Enabled:
+		return []Diagnosis{{Finding: "the backup will have no topic settings, group offsets or ACLs", Fix: "set kafka.bootstrap_servers", Warning: true}}
+	}
+	return nil
+}
+
+// diagnoseKafka connects to a broker. A mount needs none, so only unusable settings are an error.
+func diagnoseKafka(ctx context.Context, bootstrap, commandConfig string) Diagnosis {
+	client, err := kafkaconn.New(bootstrap, commandConfig)
+	if err != nil {
+		return Diagnosis{Finding: "the connection to Kafka cannot be set up: " + human.OneLine(err), Fix: "correct kafka.command_config"}
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, kafkaTimeout)
+	defer cancel()
+	if err := client.Ping(ctx); err != nil {
+		return Diagnosis{
+			Finding: fmt.Sprintf("Kafka at %s does not respond: %s", bootstrap, human.OneLine(err)),
+			Fix:     "if a broker is running, correct kafka.bootstrap_servers or kafka.command_config",
+			Warning: true,
+		}
+	}
+	return Diagnosis{Finding: "Kafka at " + bootstrap + " responds"}
+}
