@@ -39,7 +39,7 @@ const attachExample = `  # Show what would be attached
   tierfs attach --from s3://my-bucket/kafka --bootstrap-server localhost:9092 --topic orders /var/lib/kafka
 
   # Attach all topics in three steps; run the second one on each broker
-  tierfs attach --from s3://my-bucket/kafka --bootstrap-server kafka-1:9092 --generate > plan.json
+  tierfs attach --from s3://my-bucket/kafka --bootstrap-server kafka-1:9092 --generate --plan plan.json
   tierfs attach --plan plan.json /var/lib/kafka
   tierfs attach --plan plan.json --execute`
 

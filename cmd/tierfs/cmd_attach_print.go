@@ -11,6 +11,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
@@ -191,7 +192,9 @@ func brokerList(nodes []int32) string {
 func (r *attachRequest) printPrepared(plan *attachplan.Plan, mounts []attach.Mount, results []attach.MountResult) error {
 	w := r.textOutput()
 	others := plan.Nodes()
+	unopened := false
 	for _, m := range results {
+		unopened = unopened || slices.ContainsFunc(m.Partitions, func(p admin.AttachedPartition) bool { return !p.Opened })
 		fmt.Fprintf(w, "%s: prepared %s for broker %d\n", m.Mountpoint, quantity(len(m.Partitions), "partition"), m.Node)
 		others = slices.DeleteFunc(others, func(node int32) bool { return node == m.Node })
 	}
@@ -208,7 +211,9 @@ func (r *attachRequest) printPrepared(plan *attachplan.Plan, mounts []attach.Mou
 			next += " --target-store " + text.ShellQuote(url)
 		}
 	}
-	fmt.Fprintln(w, "if a broker restarts before the plan is executed, its directories are removed, and must be prepared again")
+	if unopened {
+		fmt.Fprintln(w, "if a broker restarts before the plan is executed, its directories are removed, and must be prepared again")
+	}
 	fmt.Fprintf(w, "next%s: %s\n", when(len(others) > 0, ", once the plan is also prepared on "+brokerList(others)), next)
 	if r.asJSON {
 		return printJSON(r.p.stdout, attachedMounts{results, next})

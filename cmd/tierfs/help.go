@@ -119,7 +119,9 @@ func commandNamesOf(parent *cobra.Command) (names []string) {
 }
 
 // commandSynonyms maps the names that other tools use to the commands of tierfs.
-var commandSynonyms = map[string]string{"umount": "unmount", "list": "ls", "own": "take-ownership", "benchmark": "bench"}
+var commandSynonyms = map[string]string{
+	"umount": "unmount", "list": "ls", "own": "take-ownership", "benchmark": "bench", "recover": "attach", "undelete": "attach",
+}
 
 // rejectUnknownCommand is the Args function of a command with subcommands. Cobra calls it with
 // arguments only if the first one names no subcommand.

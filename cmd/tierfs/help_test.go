@@ -59,6 +59,7 @@ func TestDidYouMean(t *testing.T) {
 		"stauts":                             "did you mean `tierfs status`?",
 		"stauts --json":                      "did you mean `tierfs status`?",
 		"help stauts":                        "did you mean `tierfs status`?",
+		"undelete orders":                    "did you mean `tierfs attach`?",
 		"umount /x":                          "did you mean `tierfs unmount`?",
 		"cache dorp":                         "did you mean `tierfs cache drop`?",
 		"frobnicate":                         "`tierfs help` lists the commands",

@@ -15,6 +15,7 @@ ln -s /trial/systemd /usr/share/tierfs/systemd
 ln -s /etc/systemd/system/kafka.service.d /run/units/
 
 follow() { # follow SECTION runs the commands of a section of the manual
+  rm -f plan.json
   bash -ex "/trial/$1.sh"
   echo "followed $1"
 }

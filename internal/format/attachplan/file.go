@@ -56,6 +56,9 @@ func (p *Plan) Marshal() ([]byte, error) {
 // Parse is the inverse of [Plan.Marshal]. It fails with [ErrInvalid] or [ErrNewer]. Operators may
 // edit a plan, so an unknown field is an error.
 func Parse(b []byte) (*Plan, error) {
+	if len(bytes.TrimSpace(b)) == 0 { // a shell's redirection leaves such a file if --generate fails
+		return nil, fmt.Errorf("%w: the file is empty; generate the plan again", ErrInvalid)
+	}
 	var head struct{ Version int }
 	if err := json.Unmarshal(b, &head); err != nil {
 		return nil, decodeError(b, err)

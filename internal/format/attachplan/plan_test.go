@@ -39,6 +39,9 @@ func TestPlanFile(t *testing.T) {
 	if got, err := Parse(content); err != nil || !reflect.DeepEqual(got, sample()) {
 		t.Fatalf("got %+v, %v", got, err)
 	}
+	if _, err := Parse([]byte("\n")); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "generate the plan again") {
+		t.Errorf("an empty file: %v", err)
+	}
 	for _, edit := range []struct {
 		from, to string
 		want     error

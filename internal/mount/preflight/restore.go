@@ -25,7 +25,7 @@ func OpenRestoreTarget(ctx context.Context, dir string, o *restore.Options) (int
 		return -1, err
 	}
 	if m, ok, err := mountinfo.At(dir); err != nil || ok && m.Type == mountinfo.FSType {
-		return -1, cmp.Or(err, fmt.Errorf("%s is mounted by tierfs; unmount it, or name another directory", dir))
+		return -1, cmp.Or(err, fmt.Errorf("%s is mounted by tierfs, and restore works only on a directory that is out of service", dir))
 	}
 	root, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {

@@ -76,14 +76,15 @@ func (r *request) run(ctx context.Context, entries []attachplan.Entry, chosen bo
 
 // existsError explains why a name is taken. dir is zero unless an attach has built the directory.
 func existsError(dir tier.AttachedDir, planID string) error {
-	const fix = "restart the broker, which removes it, or attach under another name"
+	const restart = "a restart of the broker also removes the directory"
 	switch {
 	case dir.Plan == "" || dir.Opened:
 		return fmt.Errorf("%w; delete that topic, or attach under another name", seed.ErrExists)
 	case dir.Plan == planID:
-		return fmt.Errorf("%w: it was built before the plan was edited; %s", seed.ErrExists, fix)
+		return fmt.Errorf("%w: it was built before the plan was edited; run this command with --discard first; %s", seed.ErrExists, restart)
 	}
-	return fmt.Errorf("%w: it was built for plan %s; finish that plan, %s", seed.ErrExists, dir.Plan, fix)
+	return fmt.Errorf("%w: it was built for plan %s; execute that plan, or run this command with that plan's file and --discard; %s",
+		seed.ErrExists, dir.Plan, restart)
 }
 
 // inOtherLogDirs returns the plan's directories that the broker's other mounts have confirmed, with

@@ -214,7 +214,7 @@ func (r *run) check(ctx context.Context) error {
 	}
 	r.volume = r.catalog.Volume(r.Volume)
 	if r.volume == nil {
-		return fmt.Errorf("%s has no volume %s; check the volume name, the store and the prefix; nothing was changed", cmp.Or(r.Location, "the store"), r.Volume)
+		return fmt.Errorf("%s has no volume %s; `tierfs restore --from STORE` lists the volumes; nothing was changed", cmp.Or(r.Location, "the store"), r.Volume)
 	}
 	r.journal.Broker = r.broker()
 	if err := cmp.Or(r.checkSameVolume(), r.checkClaim(now)); err != nil {
