@@ -17,4 +17,13 @@ type KafkaConnection struct {
 	Error string    `json:"error,omitempty"`
 	Cause string    `json:"cause,omitempty"`
 	Since time.Time `json:"since,omitzero"`
+	// Writer is the name of the volume whose mount reads the whole state and writes the recovery
+	// points. It is empty if this mount reads the state itself.
+	Writer string `json:"writer,omitempty"`
+	// RecoveryPoint is when the group offsets of the newest recovery point were read, or the zero
+	// time. PointDelay says why the next point waits or the newest lacks a partition, if that is the
+	// case, and PointDelayed is when that began.
+	RecoveryPoint time.Time `json:"recovery_point,omitzero"`
+	PointDelay    string    `json:"point_delay,omitempty"`
+	PointDelayed  time.Time `json:"point_delayed,omitzero"`
 }

@@ -45,7 +45,10 @@ func printPlan(w io.Writer, plan *attachplan.Plan) {
 			len(t.Partitions[0].Replicas), offsets, human.Size(referenced), human.Size(copied), orElse(t.Configs["cleanup.policy"], "-"), orElse(t.Configs["retention.ms"], "-"))
 	}
 	_ = table.Flush() // an error means that the output is closed
-	if saved := plan.Source.StateCaptured; !saved.IsZero() {
+	if saved, point := plan.Source.StateCaptured, plan.Source.RecoveryPoint.Captured; !point.IsZero() {
+		fmt.Fprintf(w, "from the cluster state saved %s: settings, %s\n", savedAt(saved), quantity(len(plan.ACLs), "ACL"))
+		fmt.Fprintf(w, "from the recovery point of %s: offsets of %s\n", savedAt(point), quantity(len(plan.Groups), "group"))
+	} else if !saved.IsZero() {
 		fmt.Fprintf(w, "from the cluster state saved %s: settings, offsets of %s, %s\n", savedAt(saved), quantity(len(plan.Groups), "group"), quantity(len(plan.ACLs), "ACL"))
 	}
 	for i := range plan.Topics {
@@ -55,8 +58,11 @@ func printPlan(w io.Writer, plan *attachplan.Plan) {
 			fmt.Fprintf(w, "note: %s: offsets known to be missing at the ends: %d; open transactions to abort: %d; findings: %d\n", t.Name, missing, aborted, findings)
 		}
 	}
-	for _, note := range slices.Concat(plan.Incomplete, plan.Notes) {
+	for _, note := range slices.Concat(plan.Incomplete, plan.Notes, attach.PointNotes(plan)) {
 		fmt.Fprintln(w, "note: "+note)
+	}
+	if skips := attach.Skips(plan); len(skips) > 0 {
+		fmt.Fprintf(w, "note: group offsets that are before the start of their logs, and skip records: %d\n", len(skips))
 	}
 }
 
@@ -123,6 +129,10 @@ func (r *attachRequest) printAttached(report *attach.Report) error {
 	for _, t := range report.Topics {
 		printDifferences(w, t.Name, t.Partitions)
 	}
+	for _, s := range report.Skipped {
+		fmt.Fprintf(w, "skipped: group %q had not consumed offsets %d to %d of %s, which the attached log does not have\n",
+			s.Group, s.From, s.To-1, attach.Partition{Topic: s.Topic, Number: s.Partition})
+	}
 	for _, note := range report.Notes {
 		fmt.Fprintln(w, "note: "+note)
 	}
@@ -165,7 +175,10 @@ func printAttachedSummary(w io.Writer, report *attach.Report, groups int) {
 	if created := len(report.Topics) - existed; created > 0 {
 		fmt.Fprintf(w, "attached %s with %s, and verified all replicas\n", quantity(created, "topic"), quantity(partitions, "partition"))
 	}
-	if !report.StateCaptured.IsZero() {
+	if point := report.RecoveryPoint.Captured; !point.IsZero() {
+		fmt.Fprintf(w, "restored %s, as saved %s\n", quantity(report.ACLs, "ACL"), savedAt(report.StateCaptured))
+		fmt.Fprintf(w, "restored the offsets of %s from the recovery point of %s; consumers repeat what they processed after it\n", quantity(groups, "group"), savedAt(point))
+	} else if !report.StateCaptured.IsZero() {
 		fmt.Fprintf(w, "restored the offsets of %s and %s, as saved %s\n", quantity(groups, "group"), quantity(report.ACLs, "ACL"), savedAt(report.StateCaptured))
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/human"
 )
 
-// kafka prints the row about the connection to Kafka, if the mount has one.
+// kafka prints the rows about the connection to Kafka, if the mount has one.
 func (t statusTable) kafka(k *admin.KafkaConnection) {
 	if k == nil {
 		return
@@ -20,4 +20,12 @@ func (t statusTable) kafka(k *admin.KafkaConnection) {
 	}
 	text += when(!k.Saved.IsZero(), ", saved as of "+k.Saved.Local().Format(time.DateTime))
 	t.row("cluster state", "%s%s", text, when(k.Error != "", "; "+printable(k.Error)))
+	if k.RecoveryPoint.IsZero() && k.PointDelay == "" {
+		return
+	}
+	text = "none yet"
+	if !k.RecoveryPoint.IsZero() {
+		text = "as of " + k.RecoveryPoint.Local().Format(time.DateTime) + when(k.Writer != "", ", by volume "+k.Writer)
+	}
+	t.row("recovery point", "%s%s", text, when(k.PointDelay != "", "; delayed: "+k.PointDelay))
 }

@@ -24,6 +24,10 @@ type Status struct {
 		State string `json:"state"`
 		Why   string `json:"why"`
 	} `json:"recovery_test"`
+	Kafka struct {
+		Writer        string `json:"writer"`
+		RecoveryPoint string `json:"recovery_point"`
+	} `json:"kafka"`
 	Store struct {
 		Backend   string `json:"backend"`
 		Reachable bool   `json:"reachable"`

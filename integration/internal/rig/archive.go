@@ -76,13 +76,54 @@ func (s Store) AwaitState(ctx context.Context, cluster, what string, has func(*c
 	})
 }
 
-// AwaitGroup waits until the saved state of a cluster has the given offsets of a consumer group.
+// AwaitGroup waits until an attach of all topics of a cluster would give a consumer group the given
+// offsets.
 func (s Store) AwaitGroup(ctx context.Context, cluster, group, topic string, offsets map[int32]int64) error {
-	return s.AwaitState(ctx, cluster, "the offsets of group "+group, func(state *clusterstate.State) bool {
-		t := state.TopicNamed(topic)
-		return t != nil && slices.ContainsFunc(state.TopicGroups(t.ID), func(g clusterstate.Group) bool {
+	return s.AwaitPoint(ctx, cluster, "the offsets of group "+group, func(p *clusterstate.Point) bool {
+		t := p.State.TopicNamed(topic)
+		return t != nil && slices.ContainsFunc(p.State.TopicGroups(t.ID), func(g clusterstate.Group) bool {
 			stale := slices.ContainsFunc(g.Offsets, func(o clusterstate.Offset) bool { return o.Offset != offsets[o.Partition] })
 			return g.Name == group && len(g.Offsets) == len(offsets) && !stale
 		})
 	})
+}
+
+// AwaitPoint waits until the newest recovery point that is complete for all existing topics of a
+// cluster satisfies has. what describes the condition.
+func (s Store) AwaitPoint(ctx context.Context, cluster, what string, has func(*clusterstate.Point) bool) error {
+	return s.await(ctx, func(_ objstore.Store, c *catalog.Catalog) (string, error) {
+		logs, err := extents(ctx, c, cluster)
+		if err != nil {
+			return what, err
+		}
+		choice, err := c.NewestCompletePoint(ctx, cluster, logs)
+		if choice.Point == nil || !has(choice.Point) {
+			return fmt.Sprintf("a complete recovery point with %s (%s: %s)", what, choice.HeldBackBy, choice.Reason), err
+		}
+		return "", nil
+	})
+}
+
+// extents returns how far the store has each partition of the existing topics of a cluster.
+func extents(ctx context.Context, c *catalog.Catalog, cluster string) (logs []catalog.Extent, err error) {
+	state, _, err := c.ClusterState(ctx, cluster)
+	if state == nil {
+		return nil, err
+	}
+	for _, saved := range state.Topics {
+		if !saved.Deleted.IsZero() {
+			continue
+		}
+		t := catalog.Topic{Cluster: cluster, ID: saved.ID, Name: saved.Name}
+		for number := range saved.Partitions {
+			q := t.Query(number)
+			q.Tails = true
+			log, err := c.Log(ctx, q)
+			if err != nil {
+				return nil, err
+			}
+			logs = append(logs, t.Extent(number, log))
+		}
+	}
+	return logs, nil
 }

@@ -51,6 +51,19 @@ type Source struct {
 	// StateCaptured is when the cluster's settings, group offsets and ACLs were saved. It is zero
 	// if the store has no saved state.
 	StateCaptured time.Time `json:"state_captured,omitzero"`
+	// RecoveryPoint says where the group offsets come from. It has no effect.
+	RecoveryPoint RecoveryPoint `json:"recovery_point,omitzero"`
+}
+
+// RecoveryPoint describes the newest recovery point that is complete for a plan's topics.
+type RecoveryPoint struct {
+	// Captured is when its group offsets were read. It is zero if no point is complete, and the
+	// groups have the offsets of [Source.StateCaptured].
+	Captured time.Time `json:"captured,omitzero"`
+	// HeldBackBy names a partition for which the next newer point is not complete, if there is such
+	// a point. Reason says why.
+	HeldBackBy string `json:"held_back_by,omitempty"`
+	Reason     string `json:"reason,omitempty"`
 }
 
 // Target is the cluster that gets the topics.
@@ -124,7 +137,7 @@ type GroupOffset struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	Offset    int64  `json:"offset"` // within the attached range
-	Saved     int64  `json:"saved"`  // the offset in the source cluster
+	Saved     int64  `json:"saved"`  // the offset in the source cluster, at the recovery point
 	Metadata  string `json:"metadata,omitempty"`
 }
 

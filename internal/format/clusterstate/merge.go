@@ -144,9 +144,14 @@ func (s *State) mergeGroups(newer, older *State, fromOlder map[string]bool) {
 	}
 }
 
+// CompareTopics defines the order of [State.Topics].
+func CompareTopics(a, b Topic) int {
+	return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.ID, b.ID))
+}
+
 // Sort sorts the topics, the groups and their offsets in place.
 func (s *State) Sort() {
-	slices.SortFunc(s.Topics, func(a, b Topic) int { return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.ID, b.ID)) })
+	slices.SortFunc(s.Topics, CompareTopics)
 	slices.SortFunc(s.Groups, func(a, b Group) int { return strings.Compare(a.Name, b.Name) })
 	for _, g := range s.Groups {
 		slices.SortFunc(g.Offsets, func(a, b Offset) int {

@@ -1,6 +1,7 @@
 // Package clusterstate defines what a backup saves of a Kafka cluster besides its records: topics
-// with their settings, consumer group offsets, ACLs and quotas. It also reads and writes the object
-// that contains them. The package does not link a Kafka client.
+// with their settings, consumer group offsets, ACLs and quotas. A recovery [Point] adds the range of
+// each log to such a state. The package also reads and writes the objects that contain them, and
+// does not link a Kafka client.
 package clusterstate
 
 import (

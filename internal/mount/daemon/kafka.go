@@ -52,6 +52,8 @@ func (d *daemon) newKafkaWatcher() *clusterwatch.Watcher {
 			Store: d.conn.Uploads, Prefix: c.Store.Prefix, KeepDeleted: c.Backup.KeepDeleted.Std(),
 			Volume:     func() string { return d.volume.Identity().Name },
 			CheckOwner: func(ctx context.Context) error { return d.volume.CheckOwner(ctx) },
+			Clone:      func() bool { return d.volume.IsClone() },
+			Excluded:   func(topic string) bool { return !d.settings.current().Retention.For(topic).TieredStorage },
 			Suspended: func() bool {
 				_, unreachable := d.conn.BreakerOpen()
 				return unreachable || d.background.Paused() || errors.Is(d.volume.Owner(), tier.ErrNotOwner)
@@ -71,5 +73,6 @@ func (r *statusReporter) kafkaStatus() *admin.KafkaConnection {
 		BootstrapServers: r.settings.initial.Kafka.BootstrapServers, IntervalSeconds: r.settings.initial.Backup.Interval.Std().Seconds(),
 		Captured: s.Captured, Saved: s.Saved, Topics: int64(s.Topics), Groups: int64(s.Groups),
 		Error: message(s.Err), Cause: string(s.Cause), Since: s.Since,
+		Writer: s.Writer, RecoveryPoint: s.Point, PointDelay: s.Delay, PointDelayed: s.Delayed,
 	}
 }

@@ -78,6 +78,7 @@ var rules = []rule{
 	{"replicas-diverged", admin.SeverityWarning, replicasDiverged},
 	{"silent-volumes", admin.SeverityWarning, silentVolumes},
 	{"kafka-connection", admin.SeverityWarning, kafkaConnection},
+	{"point-delayed", admin.SeverityWarning, pointDelayed},
 	{"encryption-settings", admin.SeverityWarning, encryptionSettings},
 	{"settings-not-applied", admin.SeverityWarning, settingsNotApplied},
 	{"rule-idle", admin.SeverityWarning, ruleIdle},

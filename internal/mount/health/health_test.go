@@ -79,6 +79,9 @@ var problemCases = map[string]struct {
 	"kafka-connection": {func(s *admin.Status) {
 		s.Kafka = &admin.KafkaConnection{BootstrapServers: "kafka-1:9092", Cause: "connection", Error: "refused", Since: now.Add(-time.Hour)}
 	}, "kafka-1:9092|refused|kafka.command_config"},
+	"point-delayed": {func(s *admin.Status) {
+		s.Kafka = &admin.KafkaConnection{Captured: now, PointDelay: "the transaction at offset 7 of out-0 is open", PointDelayed: now.Add(-time.Hour)}
+	}, "out-0|find-hanging"},
 	"stray-partitions": {func(s *admin.Status) {
 		s.Strays = []admin.Stray{{Path: "a-0.1-stray", RemoteBytes: 1 << 30}, {Path: "a-1.2-stray", RemoteBytes: 2 << 30}}
 	}, "2 stray partition directories|a-0.1-stray, a-1.2-stray|3.0 GiB of that data are only in the store|removing it deletes its objects"},

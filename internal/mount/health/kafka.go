@@ -38,3 +38,21 @@ func kafkaConnection(m mount) finding {
 	}
 	return f
 }
+
+// pointGrace is how long a recovery point may be delayed without being a problem. It exceeds the
+// default of transaction.max.timeout.ms.
+const pointGrace = 20 * time.Minute
+
+// pointDelayed finds recovery points that wait for a transaction, or that lack a partition.
+func pointDelayed(m mount) finding {
+	k := m.Kafka
+	if k == nil || !m.lasts(k.PointDelayed, pointGrace+time.Duration(k.IntervalSeconds*float64(time.Second))) {
+		return finding{}
+	}
+	return finding{
+		problem: "the recovery points are delayed, so after an attach the consumer groups would repeat everything since the delay began",
+		fix:     "end the transaction, which `kafka-transactions.sh find-hanging` finds if its producer is gone, or start the partition's broker",
+		detail:  k.PointDelay,
+		since:   k.PointDelayed,
+	}
+}

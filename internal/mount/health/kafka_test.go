@@ -30,3 +30,14 @@ func TestKafkaConnection(t *testing.T) {
 		}
 	}
 }
+
+// A transaction may stay open for Kafka's longest timeout.
+func TestPointDelayed(t *testing.T) {
+	for delay, want := range map[time.Duration]bool{15 * time.Minute: false, 30 * time.Minute: true} {
+		s := healthyStatus()
+		s.Kafka = &admin.KafkaConnection{IntervalSeconds: 60, PointDelay: "a transaction is open", PointDelayed: now.Add(-delay)}
+		if got := pointDelayed(mount{s, now}); (got.detail == s.Kafka.PointDelay) != want {
+			t.Errorf("after %s: %+v", delay, got)
+		}
+	}
+}

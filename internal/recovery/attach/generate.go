@@ -65,6 +65,10 @@ type Options struct {
 	// AcceptRetention attaches a topic although its retention will delete attached records at once.
 	AcceptRetention      bool
 	SkipGroups, SkipACLs bool
+
+	// attached has the topics that an interrupted run has created. The recovery point must be
+	// complete for them too.
+	attached []*attachplan.Topic
 }
 
 // Proposal is the result of [Generate].
@@ -154,7 +158,9 @@ func generate(ctx context.Context, target Target, o Options, done map[string]str
 	for _, d := range g.drafts {
 		g.plan.Topics = append(g.plan.Topics, d.Topic)
 	}
-	g.planGroups()
+	if err := g.planGroups(ctx); err != nil {
+		return nil, err
+	}
 	if err := g.planACLs(ctx); err != nil {
 		return nil, err
 	}

@@ -13,11 +13,16 @@ import (
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 )
 
-// planGroups adds the saved offsets of the planned topics, moved into the attached ranges. An offset
+// planGroups adds the groups that have saved offsets in the planned topics. They get the offsets of
+// the newest complete recovery point if there is one, moved into the attached ranges. A saved offset
 // beyond the end also shows that the source had more records than the store.
-func (g *generator) planGroups() {
+func (g *generator) planGroups(ctx context.Context) error {
 	if g.state == nil {
-		return
+		return nil
+	}
+	point, err := g.choosePoint(ctx)
+	if err != nil {
+		return err
 	}
 	byID := map[string]*draft{}
 	for _, d := range g.drafts {
@@ -34,6 +39,9 @@ func (g *generator) planGroups() {
 			if !d.logs[o.Partition].cut {
 				p.KnownEnd = max(p.KnownEnd, o.Offset)
 			}
+			if point != nil {
+				o = g.offsetAtPoint(point, saved.Name, o, d)
+			}
 			group.Offsets = append(group.Offsets, attachplan.GroupOffset{
 				Topic: d.Name, Partition: o.Partition, Offset: min(max(o.Offset, p.Start), p.End), Saved: o.Offset, Metadata: o.Metadata,
 			})
@@ -42,6 +50,7 @@ func (g *generator) planGroups() {
 			g.plan.Groups = append(g.plan.Groups, group)
 		}
 	}
+	return nil
 }
 
 // commitGroups commits the plan's offsets in the attached topics.
@@ -57,6 +66,11 @@ func (e *execution) commitGroups(ctx context.Context) error {
 	}
 	err := group.Wait()
 	e.report.Groups = slices.DeleteFunc(results, func(r GroupResult) bool { return r.Committed+r.Kept == 0 && r.Problem == "" })
+	if len(e.report.Groups) > 0 {
+		e.report.RecoveryPoint = e.plan.Source.RecoveryPoint
+		e.report.Notes = append(e.report.Notes, PointNotes(e.plan)...)
+		e.report.Skipped = slices.DeleteFunc(Skips(e.plan), func(s Skip) bool { return !e.attached(s.Topic) })
+	}
 	return err
 }
 

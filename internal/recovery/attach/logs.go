@@ -28,6 +28,7 @@ const remoteNotAttached = "records that are only in Kafka's own remote storage a
 // resolved is what the store has of one partition.
 type resolved struct {
 	attachdir.Range
+	extent    catalog.Extent
 	absent    bool     // the store has no log of the partition
 	cut       bool     // the store has later records, which --until excludes
 	knownEnd  uint64   // the highest offset that the store shows the source to have reached
@@ -108,7 +109,7 @@ func (c *candidate) partitionCount() (n int32) {
 func (g *generator) readLog(ctx context.Context, c *candidate, number int32) (resolved, error) {
 	if _, stored := slices.BinarySearch(c.Partitions, number); !stored {
 		loss := "the store has no log of this partition; it was never uploaded, or tiering is off for the topic"
-		return resolved{absent: true, Range: attachdir.Range{Losses: []string{loss}}}, nil
+		return resolved{absent: true, extent: c.Extent(number, nil), Range: attachdir.Range{Losses: []string{loss}}}, nil
 	}
 	q := c.Query(number)
 	q.Tails, q.Download = true, true // as in a mount's query, which must find the same segments
@@ -116,6 +117,8 @@ func (g *generator) readLog(ctx context.Context, c *candidate, number int32) (re
 	for try := 0; err == nil; try++ {
 		var r resolved
 		if r, err = g.resolve(ctx, l); try == maxRetries || !l.CanRetry(err) {
+			r.extent = c.Extent(number, l)
+			r.extent.End = r.End
 			return r, err
 		}
 		l, err = l.Retry(ctx)

@@ -19,6 +19,10 @@ type Report struct {
 	Failed        []Problem     `json:"failed,omitempty"` // topics that are not attached
 	Groups        []GroupResult `json:"groups,omitempty"`
 	ACLs          int           `json:"acls"`
+	// RecoveryPoint is the source of the group offsets, or the oldest one if the topics come from
+	// several plans.
+	RecoveryPoint attachplan.RecoveryPoint `json:"recovery_point,omitzero"`
+	Skipped       []Skip                   `json:"skipped,omitempty"`
 	// Problems say what the attached topics lack, other than records and a group's offsets.
 	Problems []string `json:"problems,omitempty"`
 	Notes    []string `json:"notes,omitempty"`
@@ -81,6 +85,10 @@ func (r *Report) add(other *Report) {
 	if r.StateCaptured.IsZero() {
 		r.StateCaptured = other.StateCaptured
 	}
+	if len(other.Groups) > 0 && (len(r.Groups) == 0 || other.RecoveryPoint.Captured.Before(r.RecoveryPoint.Captured)) {
+		r.RecoveryPoint = other.RecoveryPoint
+	}
+	r.Skipped = append(r.Skipped, other.Skipped...)
 	r.Topics = append(r.Topics, other.Topics...)
 	r.Failed = append(r.Failed, other.Failed...)
 	for _, g := range other.Groups { // a group can have offsets in the topics of several plans

@@ -91,6 +91,7 @@ func decide(ctx context.Context, target Target, mounts []Mount, o Options) (*Pro
 		for name := range e.unsettled {
 			done[name] = plan.Source.Cluster
 		}
+		o.attached = append(o.attached, e.activeTopics()...)
 		resumed = append(resumed, e)
 	}
 	proposal, err := generate(ctx, target, o, done)

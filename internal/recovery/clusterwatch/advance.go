@@ -33,10 +33,9 @@ type transition struct {
 
 // advance returns the state that follows previous, which is nil before the first capture.
 func advance(previous *clusterstate.State, r *reading, keepDeleted time.Duration) *clusterstate.State {
-	next := &clusterstate.State{
-		Cluster: r.cluster, OffsetsTopic: r.before.offsetsTopic, Directory: r.directory, Captured: r.at, ACLs: r.acls, Quotas: r.quotas,
-		Topics: slices.Collect(maps.Values(r.before.topics)),
-	}
+	next := r.outline()
+	next.ACLs = r.acls
+	next.Quotas = r.quotas
 	previous = predecessor(previous, next)
 	next.Topics = nil
 	next.Earlier = previous.Earlier
@@ -57,6 +56,14 @@ func advance(previous *clusterstate.State, r *reading, keepDeleted time.Duration
 	}
 	t.next.Sort()
 	return t.next
+}
+
+// outline returns a state with only what the first listing shows.
+func (r *reading) outline() *clusterstate.State {
+	return &clusterstate.State{
+		Cluster: r.cluster, OffsetsTopic: r.before.offsetsTopic, Directory: r.directory, Captured: r.at,
+		Topics: slices.Collect(maps.Values(r.before.topics)),
+	}
 }
 
 // predecessor returns the state that next continues. s is the volume's last state, or nil. If the

@@ -59,23 +59,25 @@ type listing struct {
 
 type topicConfigs struct{ explicit, effective map[string]string }
 
-// capture names what to read from a cluster.
+// capture is what one round reads from a cluster.
 type capture struct {
 	client             *kgo.Client
 	cluster, directory string
+	began              time.Time
 	all                bool // also read groups, ACLs and quotas
 	// Kafka silently omits from its lists what the client may not describe, and the groups whose
 	// coordinator is down. These topics and groups are therefore requested by name.
 	topics, groups []string
+
+	cooperates bool                    // the mount may follow another one, or write recovery points
+	follows    bool                    // another mount reads the whole state
+	excluded   func(topic string) bool // see [Backup.Excluded]
+	draft      *draft                  // the point that this round has begun, if any
 }
 
-// read fails only if the topics cannot be listed. Other errors are part of the result.
-func (c capture) read(ctx context.Context) (r *reading, err error) {
-	r = &reading{cluster: c.cluster, directory: c.directory, at: time.Now().UTC()}
-	r.before, err = c.listTopics(ctx, nil)
-	if err != nil {
-		return nil, err
-	}
+// read completes a reading that has its first listing. It fails only if the topics cannot be listed.
+// Other errors are part of the result.
+func (c *capture) read(ctx context.Context, r *reading) (err error) {
 	names := slices.Sorted(maps.Keys(r.before.topics))
 	c.readConfigs(ctx, r, names)
 	if c.all {
@@ -86,10 +88,10 @@ func (c capture) read(ctx context.Context) (r *reading, err error) {
 	if names = distinct(slices.Concat(names, slices.Collect(maps.Keys(r.before.errors)), c.topics)); len(names) > 0 {
 		r.after, err = c.listTopics(ctx, names)
 		if err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return r, ctx.Err()
+	return ctx.Err()
 }
 
 func distinct(names []string) []string {
@@ -98,7 +100,7 @@ func distinct(names []string) []string {
 }
 
 // listTopics describes the named topics, or all topics if names is nil. It never creates a topic.
-func (c capture) listTopics(ctx context.Context, names []string) (listing, error) {
+func (c *capture) listTopics(ctx context.Context, names []string) (listing, error) {
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
 	l := listing{topics: map[string]clusterstate.Topic{}, names: map[string]string{}, errors: map[string]error{}}
@@ -154,7 +156,7 @@ func text(s *string) string {
 	return *s
 }
 
-func (c capture) readConfigs(ctx context.Context, r *reading, names []string) {
+func (c *capture) readConfigs(ctx context.Context, r *reading, names []string) {
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
 	r.configs = map[string]topicConfigs{}
@@ -207,7 +209,7 @@ func configsOf(list []kmsg.DescribeConfigsResponseResourceConfig) topicConfigs {
 	return c
 }
 
-func (c capture) readGroups(ctx context.Context, r *reading) {
+func (c *capture) readGroups(ctx context.Context, r *reading) {
 	r.groups = map[string][]clusterstate.Offset{}
 	r.groupErrors = map[string]error{}
 	var listed []string
@@ -228,7 +230,7 @@ func (c capture) readGroups(ctx context.Context, r *reading) {
 
 // listGroups returns the sorted groups of the brokers that respond, and the error of one that does
 // not.
-func (c capture) listGroups(ctx context.Context) (names []string, failed error) {
+func (c *capture) listGroups(ctx context.Context) (names []string, failed error) {
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
 	for _, shard := range c.client.RequestSharded(ctx, kmsg.NewPtrListGroupsRequest()) {
@@ -248,7 +250,7 @@ func (c capture) listGroups(ctx context.Context) (names []string, failed error) 
 	return distinct(names), failed
 }
 
-func (c capture) fetchOffsets(ctx context.Context, r *reading, names []string) {
+func (c *capture) fetchOffsets(ctx context.Context, r *reading, names []string) {
 	req := kmsg.NewPtrOffsetFetchRequest()
 	for _, name := range names {
 		group := kmsg.NewOffsetFetchRequestGroup()
@@ -297,7 +299,7 @@ func offsetsOf(g kmsg.OffsetFetchResponseGroup, l listing) (offsets []clustersta
 	return offsets, nil
 }
 
-func (c capture) readACLs(ctx context.Context) (acls []clusterstate.ACL, err error) {
+func (c *capture) readACLs(ctx context.Context) (acls []clusterstate.ACL, err error) {
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
 	req := kmsg.NewPtrDescribeACLsRequest()
@@ -336,7 +338,7 @@ func operationName(operation kmsg.ACLOperation) string {
 	return operation.String()
 }
 
-func (c capture) readQuotas(ctx context.Context) (quotas []clusterstate.Quota, err error) {
+func (c *capture) readQuotas(ctx context.Context) (quotas []clusterstate.Quota, err error) {
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
 	// A request without a filter returns the quotas of all entities.

@@ -22,13 +22,22 @@ type Backup struct {
 	Suspended func() bool
 	// CheckOwner verifies in the store that the mount owns the volume.
 	CheckOwner func(context.Context) error
+	// Clone reports whether the volume is a drill or a forked disk. Its cluster has the id of the
+	// original, so it reads its own state, and writes no recovery points.
+	Clone func() bool
+	// Excluded reports whether a topic is outside the backup. It does not delay a recovery point.
+	Excluded func(topic string) bool
 }
 
 // errSuspended means that nothing was attempted.
 var errSuspended = errors.New("saving is suspended")
 
-// storeTimeout limits reading or writing the saved state.
+// storeTimeout limits each step of a round that uses the store.
 const storeTimeout = 30 * time.Second
+
+func storeContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(objstore.WithPriority(ctx, objstore.Housekeeping), storeTimeout)
+}
 
 // saver keeps the volume's object up to date.
 type saver struct {
@@ -52,7 +61,7 @@ func (s *saver) restore(ctx context.Context, current *clusterstate.State) (*clus
 	if s.restored {
 		return current, nil
 	}
-	ctx, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Housekeeping), storeTimeout)
+	ctx, cancel := storeContext(ctx)
 	defer cancel()
 	stored, err := clusterstate.Read(ctx, s.Store, s.Prefix, s.Volume())
 	if err != nil && !errors.Is(err, clusterstate.ErrCorrupt) {
@@ -74,7 +83,7 @@ func (s *saver) restore(ctx context.Context, current *clusterstate.State) (*clus
 
 // save writes the state if it or the active key has changed, or if it is due for a refresh.
 func (s *saver) save(ctx context.Context, state *clusterstate.State) error {
-	ctx, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Housekeeping), storeTimeout)
+	ctx, cancel := storeContext(ctx)
 	defer cancel()
 	key, err := keyring.ActiveName(ctx, s.Store)
 	if err != nil {

@@ -21,6 +21,10 @@ type Status struct {
 	Saved    time.Time // when the state in the store was captured; zero if unknown
 	Topics   int       // the number of existing topics
 	Groups   int       // the number of groups with offsets in them
+	// Writer is the name of the other volume whose mount reads the whole state, or empty. Saved,
+	// Topics, Groups and Progress are then what that mount has reported.
+	Writer string
+	clusterstate.Progress
 	// Cause names the first step that fails, and is empty if none does.
 	Cause Cause
 	Err   error
@@ -35,7 +39,7 @@ const (
 	CauseSettings   Cause = "settings"   // client.properties is invalid, or the cluster is another one
 	CauseConnection Cause = "connection" // the topics cannot be listed
 	CauseIncomplete Cause = "incomplete" // a part of the state cannot be read
-	CauseStore      Cause = "store"      // the state cannot be saved
+	CauseStore      Cause = "store"      // the state or a recovery point cannot be saved
 )
 
 // settingsError marks an error that persists until the operator corrects a setting.
@@ -54,6 +58,14 @@ func (w *Watcher) Status() (s Status) {
 	if stored := w.saver.stored.Load(); stored != nil {
 		s.Saved = stored.Captured
 	}
+	s.Progress = *w.progress.Load()
+	if l := w.followed.Load(); l != nil {
+		s.Writer = l.Volume
+		s.Saved = l.Saved
+		s.Topics = l.Topics
+		s.Groups = l.Groups
+		s.Progress = l.Progress
+	}
 	causes := []Cause{CauseConnection, CauseStore, CauseIncomplete}
 	for i, c := range []*condition{w.connection, w.saving, w.parts} {
 		s.Since, s.Err = c.get()
@@ -62,7 +74,7 @@ func (w *Watcher) Status() (s Status) {
 			break
 		}
 	}
-	if errors.As(s.Err, &settingsError{}) {
+	if errors.As(s.Err, &settingsError{}) || errors.Is(s.Err, errOtherCluster) {
 		s.Cause = CauseSettings
 	}
 	return s

@@ -1,10 +1,15 @@
 // Package clusterwatch periodically reads a cluster's state through Kafka's Admin API, and saves it
-// in the store.
+// in the store together with a recovery point.
+//
+// One mount of the cluster, the writer, does that in each interval, and renews a lease in the store.
+// The other mounts follow it: they read only the settings of their own topics, and copy the
+// writer's state now and then. A follower steps in when the lease has expired.
 //
 // The package guarantees:
 //   - No method but Run waits for Kafka or the store.
 //   - What cannot be read keeps its previous value, and the state records the failure.
 //   - The saved state is replaced only after it has been read, and at most once per interval.
+//   - A point is written only after all transactions that were open at its commits have ended.
 package clusterwatch
 
 import (
@@ -46,8 +51,14 @@ type Watcher struct {
 	latest atomic.Pointer[clusterstate.State]
 
 	// Only Run uses these fields.
-	state *clusterstate.State // the latest state, or the saved one before the first capture
-	saver saver
+	state        *clusterstate.State // the whole state, as last read, restored or copied
+	saver        saver
+	draft        *draft    // the point that waits for a transaction, if any
+	leaseWritten time.Time // of the lease that the last round has read
+	copied       time.Time // [clusterstate.Lease.Saved] at the last copy
+
+	followed atomic.Pointer[clusterstate.Lease]    // nil unless another mount is the writer
+	progress atomic.Pointer[clusterstate.Progress] // never nil
 
 	connection, parts, saving *condition
 
@@ -57,17 +68,20 @@ type Watcher struct {
 
 // New returns a watcher, without reading a file or sending a request.
 func New(o Options) *Watcher {
-	return &Watcher{
+	w := &Watcher{
 		opt: o, saver: saver{Backup: o.Backup, interval: o.Interval},
 		client:     []kgo.Opt{kgo.RequestRetries(4), kgo.RetryTimeout(partTimeout / 2)},
 		connection: newCondition(o.Log, "cannot read the cluster state from Kafka; retrying", "the connection to Kafka works"),
 		parts:      newCondition(o.Log, "cannot read a part of the cluster state from Kafka; keeping its previous values", "the cluster state is complete again"),
 		saving:     newCondition(o.Log, "cannot save the cluster state; retrying", "the cluster state is saved again"),
 	}
+	w.progress.Store(&clusterstate.Progress{})
+	return w
 }
 
 // Latest returns the last state that this process has read from Kafka, or nil if there is none. It
-// never waits. Without backups, the state has only topics and their settings.
+// never waits. Without backups, the state has only topics and their settings. While another mount
+// is the writer, it has only those of the volume's own topics.
 func (w *Watcher) Latest() *clusterstate.State {
 	if w == nil {
 		return nil
@@ -113,17 +127,28 @@ func (w *Watcher) Run(ctx context.Context) {
 
 // round captures and saves the state, and reports whether the capture succeeded.
 func (w *Watcher) round(ctx context.Context) bool {
+	b := w.opt.Backup
+	c := &capture{began: time.Now(), all: b != nil}
 	var saveErr error
-	if w.opt.Backup != nil {
+	if b != nil {
 		w.state, saveErr = w.saver.restore(ctx, w.state)
+		c.cooperates = saveErr == nil && !b.Clone()
+		c.excluded = b.Excluded
 	}
-	err := w.capture(ctx)
+	err := w.connect(c)
+	if err == nil {
+		defer c.client.Close()
+		err = w.capture(ctx, c)
+	}
 	if ctx.Err() != nil {
 		return false
 	}
 	w.connection.set(err)
-	if w.opt.Backup != nil && saveErr == nil && w.Latest() != nil {
+	if b != nil && saveErr == nil && w.Latest() != nil && w.state != nil {
 		saveErr = w.saver.save(ctx, w.state)
+	}
+	if err == nil && saveErr == nil && c.cooperates && !c.follows {
+		saveErr = w.writePoint(ctx, c)
 	}
 	if ctx.Err() == nil {
 		w.saving.set(saveErr)
@@ -133,10 +158,8 @@ func (w *Watcher) round(ctx context.Context) bool {
 
 var errNoCluster = errors.New("the directory has no meta.properties with a cluster id")
 
-// capture reads the state and publishes it. Each capture has its own client, so that it uses
-// renewed certificates and passwords.
-func (w *Watcher) capture(ctx context.Context) (err error) {
-	c := capture{all: w.opt.Backup != nil}
+// connect gives a capture its own client, so that it uses renewed certificates and passwords.
+func (w *Watcher) connect(c *capture) (err error) {
 	c.cluster, c.directory = w.opt.Identity()
 	if c.cluster == "" {
 		return errNoCluster
@@ -145,15 +168,52 @@ func (w *Watcher) capture(ctx context.Context) (err error) {
 	if err != nil {
 		return settingsError{err}
 	}
-	defer c.client.Close()
-	if w.state != nil && w.state.Cluster == c.cluster {
-		c.topics, c.groups = knownNames(w.state)
+	return nil
+}
+
+// capture reads as much of the state as the mount's role needs, and publishes it.
+func (w *Watcher) capture(ctx context.Context, c *capture) (err error) {
+	r := &reading{cluster: c.cluster, directory: c.directory, at: time.Now().UTC()}
+	r.before, err = c.listTopics(ctx, nil)
+	if err != nil {
+		return err
 	}
-	c.topics = append(c.topics, w.opt.LocalTopics()...)
-	r, err := c.read(ctx)
-	if errors.Is(err, errOtherCluster) {
-		return settingsError{err}
-	} else if err != nil {
+	var lease *clusterstate.Lease
+	if c.cooperates {
+		lease = w.chooseRole(ctx, r.outline())
+	}
+	w.followed.Store(lease)
+	c.topics = w.opt.LocalTopics()
+	if lease != nil {
+		return w.captureLocal(ctx, c, r)
+	}
+	return w.captureAll(ctx, c, r)
+}
+
+// captureLocal is the capture of a follower.
+func (w *Watcher) captureLocal(ctx context.Context, c *capture, r *reading) error {
+	w.draft = nil
+	c.follows = true
+	c.all = false
+	r.before.narrow(c.topics)
+	if err := c.read(ctx, r); err != nil {
+		return err
+	}
+	w.publish(advance(w.Latest(), r, 0))
+	return nil
+}
+
+// captureAll reads the whole cluster, and begins a recovery point unless one is waiting.
+func (w *Watcher) captureAll(ctx context.Context, c *capture, r *reading) error {
+	if w.state != nil && w.state.Cluster == c.cluster {
+		topics, groups := knownNames(w.state)
+		c.topics = append(c.topics, topics...)
+		c.groups = groups
+	}
+	if c.cooperates && w.draft == nil {
+		c.draft = &draft{before: r.before, starts: c.listOffsets(ctx, logStart, c.backedUp(r.before))}
+	}
+	if err := c.read(ctx, r); err != nil {
 		return err
 	}
 	var keepDeleted time.Duration
@@ -161,13 +221,20 @@ func (w *Watcher) capture(ctx context.Context) (err error) {
 		keepDeleted = w.opt.Backup.KeepDeleted
 	}
 	w.state = advance(w.state, r, keepDeleted)
-	w.latest.Store(w.state)
-	w.parts.set(incomplete(w.state))
+	if c.draft != nil {
+		c.draft.state = w.state
+	}
+	w.publish(w.state)
+	return nil
+}
+
+func (w *Watcher) publish(s *clusterstate.State) {
+	w.latest.Store(s)
+	w.parts.set(incomplete(s))
 	w.mu.Lock()
 	subscribers := slices.Clone(w.subscribers)
 	w.mu.Unlock()
 	for _, f := range subscribers {
-		f(w.state)
+		f(s)
 	}
-	return nil
 }

@@ -35,12 +35,12 @@ func TestSavesChangesAndRefreshes(t *testing.T) {
 		for range clusterstate.RefreshIntervals - 1 {
 			w.next()
 		}
-		if puts := w.store.Count("put"); puts != 1 || !w.next().Captured.After(first.Captured) {
+		if puts := w.statePuts; puts != 1 || !w.next().Captured.After(first.Captured) {
 			w.t.Errorf("%d PUTs of an unchanged state, or no refresh", puts)
 		}
 		w.commit("billing", "orders", 8)
 		w.round(w.t.Context())
-		if w.store.Count("put") != 2 {
+		if w.statePuts != 2 {
 			w.t.Error("two PUTs in one interval")
 		}
 		if s := w.next(); s.Groups[0].Offsets[0].Offset != 8 || w.kafka.TopicInfo("stray") != nil {
@@ -57,7 +57,7 @@ func TestEncryptedState(t *testing.T) {
 				time.Sleep(interval)
 				w.round(w.t.Context())
 			}
-			if puts := w.store.Count("put"); puts != wantPuts {
+			if puts := w.statePuts; puts != wantPuts {
 				w.t.Errorf("%d PUTs, want %d", puts, wantPuts)
 			}
 		}
@@ -169,8 +169,8 @@ func TestPartialFailures(t *testing.T) {
 						w.t.Errorf("failures: %+v", s.Failures)
 					}
 				}
-				if s := w.Status(); (s.Cause == CauseIncomplete) == (c.err == kerr.SecurityDisabled) || w.store.Count("put") != 2 {
-					w.t.Errorf("status %+v after %d PUTs", s, w.store.Count("put"))
+				if s := w.Status(); (s.Cause == CauseIncomplete) == (c.err == kerr.SecurityDisabled) || w.statePuts != 2 {
+					w.t.Errorf("status %+v after %d PUTs", s, w.statePuts)
 				}
 				fault.Remove()
 				if w.next().Failures != nil || w.Status().Err != nil {
@@ -283,8 +283,8 @@ func TestStoreUnusable(t *testing.T) {
 				w.restart()
 				set(w, true)
 				w.next()
-				if w.store.Count("put") != 1 || w.Latest().TopicNamed("new") == nil {
-					w.t.Errorf("%d PUTs, latest %+v", w.store.Count("put"), w.Latest())
+				if w.statePuts != 1 || w.Latest().TopicNamed("new") == nil {
+					w.t.Errorf("%d PUTs, latest %+v", w.statePuts, w.Latest())
 				}
 				set(w, false)
 				w.checkOrders(w.next(), id, true)
@@ -325,8 +325,8 @@ func TestBrokerDown(t *testing.T) {
 		time.Sleep(interval)
 		cancel()
 		<-done
-		if lines := strings.Count(w.log.String(), "\n"); lines > 10 || w.Status().Err != nil || w.store.Count("put") != 2 {
-			w.t.Errorf("status %+v, %d PUTs, log:\n%s", w.Status(), w.store.Count("put"), &w.log)
+		if lines := strings.Count(w.log.String(), "\n"); lines > 10 || w.Status().Err != nil || w.statePuts != 2 {
+			w.t.Errorf("status %+v, %d PUTs, log:\n%s", w.Status(), w.statePuts, &w.log)
 		}
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
@@ -32,6 +33,9 @@ type world struct {
 	store   *sim.Store
 	log     bytes.Buffer
 
+	producer  *kgo.Client
+	statePuts int // of the volume v
+
 	cluster   string // in meta.properties
 	directory string
 	suspended bool
@@ -46,10 +50,17 @@ func inWorld(t *testing.T, test func(w *world)) {
 		w.kafka, err = kfake.NewCluster(kfake.NumBrokers(2), kfake.Ports(1, 2), kfake.ClusterID("c"), kfake.ListenFn(w.network.Listen), kfake.AllowAutoTopicCreation())
 		w.do(err)
 		defer w.kafka.Close()
-		client, err := kgo.NewClient(kgo.SeedBrokers(w.kafka.ListenAddrs()...), kgo.Dialer(w.network.DialContext))
+		client, err := kgo.NewClient(kgo.SeedBrokers(w.kafka.ListenAddrs()...), kgo.Dialer(w.network.DialContext), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 		w.do(err)
 		defer client.Close()
 		w.admin = kadm.NewClient(client)
+		w.producer = client
+		w.store.SetAfter(func(_ context.Context, op, key string) error {
+			if op == "put" && key == storefmt.ClusterStateKey("", "v") {
+				w.statePuts++
+			}
+			return nil
+		})
 		w.create("orders", "1000")
 		w.commit("billing", "orders", 7)
 		_, err = w.admin.CreateACLs(t.Context(), ordersACL())
@@ -75,16 +86,21 @@ func (w *world) do(err error) {
 }
 
 // restart replaces the watcher, as a new daemon would.
-func (w *world) restart() {
-	w.Watcher = New(Options{
+func (w *world) restart() { w.Watcher = w.mount("v") }
+
+// mount returns the watcher of a volume.
+func (w *world) mount(volume string) *Watcher {
+	m := New(Options{
 		Bootstrap: strings.Join(w.kafka.ListenAddrs(), ","), Interval: interval, Log: slog.New(slog.NewTextHandler(&w.log, nil)),
 		Identity: func() (string, string) { return w.cluster, w.directory }, LocalTopics: func() []string { return []string{"orders", "stray"} },
 		Backup: &Backup{
-			Store: w.store, Volume: func() string { return "v" }, KeepDeleted: keepDeleted,
+			Store: w.store, Volume: func() string { return volume }, KeepDeleted: keepDeleted,
 			Suspended: func() bool { return w.suspended }, CheckOwner: func(context.Context) error { return w.notOwner },
+			Clone: func() bool { return volume == "drill" }, Excluded: func(topic string) bool { return topic == "untiered" },
 		},
 	})
-	w.client = append(w.client, kgo.Dialer(w.network.DialContext))
+	m.client = append(m.client, kgo.Dialer(w.network.DialContext))
+	return m
 }
 
 func (w *world) create(topic, retention string) {

@@ -1,10 +1,14 @@
 package gc_test
 
 import (
+	"errors"
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/recovery/gc"
 )
 
 func TestRemovesClusterState(t *testing.T) {
@@ -14,5 +18,29 @@ func TestRemovesClusterState(t *testing.T) {
 		time.Sleep(time.Hour)
 		w.remove("a", "t-0: offsets 0 to 79")
 		w.same("keys", w.Keys(), none)
+	})
+}
+
+// The points stay while the cluster has a volume, whichever volume has written them.
+func TestRemovesPointsWithTheLastVolume(t *testing.T) {
+	withBackups(t, func(w *world, _, _ *catalogtest.Replica) {
+		for _, cluster := range []string{catalogtest.Cluster, "another"} {
+			point := &clusterstate.Point{State: &clusterstate.State{Cluster: cluster}, Ended: time.Now()}
+			w.do(clusterstate.WritePoint(t.Context(), w, "p", "other", point))
+			w.do(clusterstate.WriteLease(t.Context(), w, "p", cluster, &clusterstate.Lease{Volume: "other"}))
+		}
+		dir := storefmt.PointDir("p", catalogtest.Cluster)
+		w.put(dir+"/notes.txt", "x")
+		before := w.keys(storefmt.PointsDir)
+		if err := w.run(w.plan("v")); !errors.Is(err, gc.ErrNeeded) {
+			t.Fatal(err)
+		}
+		w.do(w.run(w.plan("other")))
+		w.same("points", w.keys(storefmt.PointsDir), before)
+		w.do(w.run(w.plan("v")))
+		w.same("the cluster's points", w.keys(dir), []string{dir + "/notes.txt"})
+		if others := w.keys(storefmt.PointDir("p", "another")); len(others) != 2 {
+			t.Errorf("another cluster has %v", others)
+		}
 	})
 }

@@ -10,6 +10,7 @@
 //   - A volume that is in use is refused, and a run stops as soon as a mount claims the volume.
 //   - An upload that another volume's manifest names is kept. So is a backup that has the only copy
 //     of records of another volume's partition.
+//   - The recovery points of a cluster are deleted with its last volume.
 //   - Objects that tierfs did not write are left alone, and are no evidence that a volume is in use.
 //     An object of a later version of tierfs stops the removal.
 //   - Outside the prefixes that the caller names, only the volume's own references and member

@@ -32,7 +32,7 @@ type Plan struct {
 	// Refusal says why nothing may be deleted. It wraps [ErrInUse], [ErrNewerVersion] or [ErrUndecided].
 	Refusal error
 
-	// Objects and Bytes count what is deleted below the volume's name.
+	// Objects and Bytes count what is deleted below the volume's name, and the recovery points.
 	Objects, Bytes int64
 	// References counts the references on shared uploads that are deleted. SharedSegments and
 	// SharedBytes count the uploads that have no other reference.
@@ -82,6 +82,9 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 		return nil, err
 	}
 	if err := p.planTails(ctx, s); err != nil {
+		return nil, err
+	}
+	if err := s.findPoints(ctx); err != nil {
 		return nil, err
 	}
 	deletions := slices.Concat(p.addShared(s), p.addOwn(s))
@@ -270,7 +273,8 @@ func (p *Plan) addOwn(s *survey) (deletions []catalog.Deletion) {
 		return false
 	})
 	// The indexes go before their packs, or an interrupted run would leave the appearance of a loss.
-	p.batches = [][]object{private, s.own.indexes, s.own.packs, s.own.manifests}
+	// The recovery points go before the objects that name their cluster.
+	p.batches = [][]object{private, s.points, s.own.indexes, s.own.packs, s.own.manifests}
 	if len(p.Kept)+len(p.KeptTails) == 0 { // otherwise the volume stays in the list, for a later run
 		p.batches = append(p.batches, s.own.heartbeats, s.own.owner)
 	}

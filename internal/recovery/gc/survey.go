@@ -25,6 +25,7 @@ type survey struct {
 	earlier *earlier        // nil if the whole volume is removed
 	own     *ownObjects
 	shared  sharedObjects
+	points  []object // the recovery points that no remaining volume needs
 
 	private map[string]bool    // stems of the private uploads that are to be removed
 	uploads map[string]*upload // all shared uploads, by stem
@@ -64,6 +65,15 @@ func (s *survey) findReferences(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// findPoints sets s.points.
+func (s *survey) findPoints(ctx context.Context) error {
+	unused, err := s.catalog.UnusedPoints(ctx, s.volume, s.earlier != nil)
+	for _, o := range unused {
+		s.points = append(s.points, object{o.Key, o.Size, o.Modified})
+	}
+	return err
 }
 
 // readManifests fills in named and origins. It returns the groups under other share prefixes in

@@ -101,8 +101,9 @@ type Drained struct {
 	TakenOver bool
 }
 
-// FinalKeys lists the store, and returns the keys that remain to be deleted: the manifests, the
-// heartbeats, the backup, and last the owner object.
+// FinalKeys lists the store, and returns the keys that remain to be deleted: the recovery points if
+// the volume is the cluster's last, the manifests, the heartbeats, the backup, and last the owner
+// object.
 //
 // unknown describes an object that would remain even then, such as an orphan or a leftover of an
 // earlier disk. If unknown is not empty, the keys omit this mount's heartbeat, because `tierfs gc`
@@ -116,6 +117,7 @@ func (c *Collector) FinalKeys(ctx context.Context, v Drained) (keys []string, un
 	keys = slices.Clone(manifests)
 	owner := storefmt.OwnerKey(v.Prefix, v.Name)
 	heartbeat := storefmt.HeartbeatKey(v.Prefix, v.Name, v.Epoch)
+	state := storefmt.ClusterStateKey(v.Prefix, v.Name)
 	var backup []objstore.Info
 	for o, err := range listing.Below(c.opt.Store, storefmt.JoinKey(v.Prefix, v.Name)).Objects(ctx) {
 		switch _, isManifest := slices.BinarySearch(manifests, o.Key); {
@@ -126,7 +128,7 @@ func (c *Collector) FinalKeys(ctx context.Context, v Drained) (keys []string, un
 			keys = append(keys, o.Key)
 		case v.isBackup(o.Key):
 			backup = append(backup, o)
-		case o.Key == storefmt.ClusterStateKey(v.Prefix, v.Name), strings.HasPrefix(o.Key, storefmt.ConfirmationKey(v.Prefix, v.Name, "")):
+		case o.Key == state, strings.HasPrefix(o.Key, storefmt.ConfirmationKey(v.Prefix, v.Name, "")):
 			keys = append(keys, o.Key)
 		default:
 			unknown = o.Key
@@ -147,10 +149,17 @@ func (c *Collector) FinalKeys(ctx context.Context, v Drained) (keys []string, un
 	}
 	keys = append(keys, own...)
 	unknown = cmp.Or(unknown, other)
-	if unknown == "" {
-		keys = append(keys, heartbeat)
+	if unknown != "" {
+		return append(keys, owner), unknown, nil
 	}
-	return append(keys, owner), unknown, nil
+	if slices.Contains(keys, state) {
+		points, err := c.pointKeys(ctx, v)
+		if err != nil {
+			return nil, "", err
+		}
+		keys = append(points, keys...)
+	}
+	return append(keys, heartbeat, owner), "", nil
 }
 
 // leftInGroups describes a shared object or reference that no sweep will delete, or returns "".

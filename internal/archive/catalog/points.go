@@ -1,0 +1,169 @@
+package catalog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Extent says how far a recovery has the log of one partition.
+type Extent struct {
+	TopicID   string
+	Partition int32
+	Name      string    // of the partition, such as "orders-0"
+	End       uint64    // the offset after the last recovered record
+	Deleted   time.Time // see [Topic.Deleted]
+
+	history history
+}
+
+// Extent returns the extent of one of the topic's partitions. l is its log from a query with Tails
+// set, or nil if the store has none. A caller that recovers less than the whole log lowers End.
+func (t Topic) Extent(number int32, l *Log) Extent {
+	e := Extent{TopicID: t.ID, Partition: number, Name: t.PartitionName(number), Deleted: t.Deleted}
+	if l != nil {
+		e.End = max(l.Start, l.End())
+		e.history = l.history
+	}
+	return e
+}
+
+// PointChoice is the result of [Catalog.NewestCompletePoint].
+type PointChoice struct {
+	Point *clusterstate.Point // nil if no point is complete
+	// HeldBackBy names a partition for which the next newer point is not complete, or the oldest
+	// point if none is. Reason says why. Both are empty if no point was rejected.
+	HeldBackBy, Reason string
+	// Unusable has the errors of the newer points that are damaged or in a later format.
+	Unusable []error
+}
+
+// clockSkew is how much the times of two machines are assumed to differ at most.
+const clockSkew = time.Minute
+
+// NewestCompletePoint returns the newest recovery point of a cluster up to whose ends the logs
+// reach. With its group offsets, an application that writes only to these logs skips no record.
+// logs must have every partition of their topics, including those that the store lacks.
+//
+// It lists the points, and reads them from the newest to the result.
+func (c *Catalog) NewestCompletePoint(ctx context.Context, cluster string, logs []Extent) (PointChoice, error) {
+	var choice PointChoice
+	listed, _, err := clusterstate.ListPoints(ctx, c.opt.Store, c.opt.Prefix, cluster)
+	if err != nil {
+		return choice, err
+	}
+	for _, stored := range slices.Backward(listed) {
+		deletedBefore := func(e Extent) bool { return !e.Deleted.IsZero() && stored.Ended.Sub(e.Deleted) > clockSkew }
+		if i := slices.IndexFunc(logs, deletedBefore); i >= 0 {
+			choice.HeldBackBy = logs[i].Name
+			choice.Reason = topicDeleted
+			continue
+		}
+		p, err := clusterstate.ReadPoint(ctx, c.opt.Store, stored)
+		switch {
+		case errors.Is(err, objstore.ErrNotFound):
+		case objread.IsObjectFault(err), errors.Is(err, clusterstate.ErrNewer):
+			choice.Unusable = append(choice.Unusable, err)
+		case err != nil:
+			return choice, err
+		case p.State.Cluster == cluster && choice.consider(p, logs):
+			return choice, nil
+		}
+	}
+	return choice, nil
+}
+
+// consider chooses a point if it is complete, and reports whether it is.
+func (choice *PointChoice) consider(p *clusterstate.Point, logs []Extent) bool {
+	existed := map[string]bool{}
+	for _, t := range p.State.Topics {
+		existed[t.ID] = true
+	}
+	// A point without any of the topics may be of another cluster with the same id.
+	if !slices.ContainsFunc(logs, func(e Extent) bool { return existed[e.TopicID] }) {
+		return false
+	}
+	for _, e := range logs {
+		if reason := e.lacks(p, existed[e.TopicID]); reason != "" {
+			choice.HeldBackBy = e.Name
+			choice.Reason = reason
+			return false
+		}
+	}
+	choice.Point = p
+	return true
+}
+
+const topicDeleted = "its topic was deleted"
+
+// lacks says why a point is not complete for the log, or returns "". existed is set if the point's
+// state has the topic.
+func (e Extent) lacks(p *clusterstate.Point, existed bool) string {
+	const unknownEnd = "its end offset could not be read from Kafka"
+	logs, read := p.Logs[e.TopicID]
+	switch {
+	case !existed && !e.Deleted.IsZero():
+		return topicDeleted
+	case existed && !read:
+		return unknownEnd
+	case int(e.Partition) >= len(logs): // it was created later, or is outside the backup
+		return ""
+	}
+	switch l := logs[e.Partition]; {
+	case l.End == clusterstate.UnknownEnd:
+		return unknownEnd
+	case l.End == l.Start: // it had no records
+	case e.End < uint64(l.End):
+		return fmt.Sprintf("its log ends at offset %d, and the next point needs %d", e.End, l.End)
+	case l.Epoch != unknownEpoch && e.history.at(uint64(l.End)-1) > l.Epoch:
+		return fmt.Sprintf("an unclean leader election has replaced records before offset %d", l.End)
+	}
+	return ""
+}
+
+// UnusedPoints lists the recovery points and the leases of the clusters that only one volume has.
+// They are of no use once it is removed. With earlier, only the earlier volumes of its name are
+// removed.
+func (c *Catalog) UnusedPoints(ctx context.Context, removed *Volume, earlier bool) (unused []objstore.Info, err error) {
+	var ending []string
+	remains := map[string]bool{"": true}
+	add := func(cluster string, goes bool) {
+		if goes {
+			ending = append(ending, cluster)
+		} else {
+			remains[cluster] = true
+		}
+	}
+	for _, v := range c.Volumes() {
+		if v.Clone() {
+			continue
+		}
+		add(v.Cluster, v == removed && !earlier)
+		for _, b := range v.backups {
+			add(b.view.Load().Cluster, v == removed && (b.earlier || !earlier))
+		}
+	}
+	for _, cluster := range ending {
+		if remains[cluster] {
+			continue
+		}
+		remains[cluster] = true // so that it is listed once
+		points, lease, err := clusterstate.ListPoints(ctx, c.opt.Store, c.opt.Prefix, cluster)
+		if err != nil {
+			return nil, err
+		}
+		for _, p := range points {
+			unused = append(unused, p.Info)
+		}
+		if lease.Key != "" {
+			unused = append(unused, lease)
+		}
+	}
+	return unused, nil
+}

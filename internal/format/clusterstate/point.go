@@ -1,0 +1,224 @@
+package clusterstate
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Point is a recovery point: a state, and how far each log had to reach to contain everything that
+// the state's consumer groups had produced when they committed their offsets.
+type Point struct {
+	// State has neither deleted topics nor earlier states. A topic that was created during the
+	// capture has no settings.
+	State *State
+	// Ended is when the ends were read, by the writer's clock. Nothing in the point is later.
+	Ended time.Time
+	// Logs has the partitions of the state's topics, by topic id and partition number. A topic
+	// outside the backup has an empty entry. A topic that could not be read has no entry.
+	Logs map[string][]Log
+}
+
+// Log is the range of offsets that a partition had at a recovery point.
+type Log struct {
+	// Start is the log start offset before the group offsets were read, or 0 if it is unknown.
+	Start int64
+	// End is the high watermark, or [UnknownEnd].
+	End int64
+	// Epoch is the leader epoch in which End was read, or -1. No record before End has a higher one.
+	Epoch int32
+}
+
+// UnknownEnd is the [Log.End] of a partition whose leader did not respond.
+const UnknownEnd = -1
+
+// pointDocument is the stored form of a point. A point is written in every interval, so it has each
+// topic id and each set of settings once, and its numbers in columns, which compress well.
+type pointDocument struct {
+	State    *State     `json:"state"` // without groups, and without the settings of topics
+	Ended    time.Time  `json:"ended"`
+	Settings []settings `json:"settings"`
+
+	// These have one value for each topic of the state.
+	TopicSettings []int `json:"topic_settings"` // an index into Settings
+	TopicLogs     []int `json:"topic_logs"`     // the number of logs, or -1 for no entry
+
+	// These have one value for each log.
+	Starts  []int64 `json:"starts"`
+	Lengths []int64 `json:"lengths"` // the end minus the start
+	Epochs  []int32 `json:"epochs"`
+
+	Groups []groupColumns `json:"groups"`
+}
+
+type settings struct {
+	Configs   map[string]string `json:"configs,omitempty"`
+	Effective map[string]string `json:"effective,omitempty"`
+}
+
+// groupColumns has one value in each column for each offset of a group.
+type groupColumns struct {
+	Name       string    `json:"name"`
+	Read       time.Time `json:"read,omitzero"`
+	Topics     []int     `json:"topics"`     // the topic's index minus the previous offset's
+	Partitions []int32   `json:"partitions"` // the partition number minus the previous offset's
+	Lags       []int64   `json:"lags"`       // the log's end minus the offset
+	Metadata   []string  `json:"metadata"`
+}
+
+// end returns the end of a partition, or 0 if the point has no such log.
+func (p *Point) end(topicID string, partition int32) int64 {
+	if logs := p.Logs[topicID]; partition >= 0 && int(partition) < len(logs) {
+		return logs[partition].End
+	}
+	return 0
+}
+
+// document omits the offsets and logs of topics that the state does not have.
+func (p *Point) document() *pointDocument {
+	state := *p.State
+	state.Topics = slices.Clone(state.Topics)
+	state.Groups = nil
+	state.Earlier = nil
+	d := &pointDocument{State: &state, Ended: p.Ended}
+	topicIndex := map[string]int{}
+	settingsIndex := map[string]int{}
+	for i := range state.Topics {
+		t := &state.Topics[i]
+		topicIndex[t.ID] = i
+		key := fmt.Sprintf("%q %q", t.Configs, t.Effective)
+		if _, known := settingsIndex[key]; !known {
+			settingsIndex[key] = len(d.Settings)
+			d.Settings = append(d.Settings, settings{t.Configs, t.Effective})
+		}
+		d.TopicSettings = append(d.TopicSettings, settingsIndex[key])
+		t.Configs = nil
+		t.Effective = nil
+		logs, read := p.Logs[t.ID]
+		d.addLogs(logs, read)
+	}
+	for _, g := range p.State.Groups {
+		if columns := p.columns(g, topicIndex); len(columns.Lags) > 0 {
+			d.Groups = append(d.Groups, columns)
+		}
+	}
+	return d
+}
+
+func (d *pointDocument) addLogs(logs []Log, read bool) {
+	if !read {
+		d.TopicLogs = append(d.TopicLogs, -1)
+		return
+	}
+	d.TopicLogs = append(d.TopicLogs, len(logs))
+	for _, l := range logs {
+		d.Starts = append(d.Starts, l.Start)
+		d.Lengths = append(d.Lengths, l.End-l.Start)
+		d.Epochs = append(d.Epochs, l.Epoch)
+	}
+}
+
+func (p *Point) columns(g Group, topicIndex map[string]int) groupColumns {
+	c := groupColumns{Name: g.Name, Read: g.Read}
+	var topic int
+	var partition int32
+	for _, o := range g.Offsets {
+		i, known := topicIndex[o.TopicID]
+		if !known {
+			continue
+		}
+		c.Topics = append(c.Topics, i-topic)
+		c.Partitions = append(c.Partitions, o.Partition-partition)
+		c.Lags = append(c.Lags, p.end(o.TopicID, o.Partition)-o.Offset)
+		c.Metadata = append(c.Metadata, o.Metadata)
+		topic = i
+		partition = o.Partition
+	}
+	return c
+}
+
+// decodePoint fails with [ErrCorrupt] or [ErrNewer].
+func decodePoint(b []byte) (*Point, error) {
+	var d pointDocument
+	if err := pointFormat.Decode(b, &d); err != nil {
+		return nil, err
+	}
+	p, err := d.point()
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
+	return p, nil
+}
+
+var errColumns = errors.New("the columns of the recovery point do not match")
+
+func (d *pointDocument) point() (*Point, error) {
+	if d.State == nil || d.State.Cluster == "" {
+		return nil, errors.New("no cluster id")
+	}
+	p := &Point{State: d.State, Ended: d.Ended, Logs: map[string][]Log{}}
+	p.State.Groups = nil
+	p.State.Earlier = nil
+	if err := d.readTopics(p); err != nil {
+		return nil, err
+	}
+	for _, columns := range d.Groups {
+		g, err := columns.group(p)
+		if err != nil {
+			return nil, err
+		}
+		p.State.Groups = append(p.State.Groups, g)
+	}
+	return p, nil
+}
+
+// readTopics sets the settings and the logs of the point's topics.
+func (d *pointDocument) readTopics(p *Point) error {
+	topics := p.State.Topics
+	if len(d.TopicSettings) != len(topics) || len(d.TopicLogs) != len(topics) || len(d.Lengths) != len(d.Starts) || len(d.Epochs) != len(d.Starts) {
+		return errColumns
+	}
+	logs := make([]Log, len(d.Starts))
+	for i, start := range d.Starts {
+		logs[i] = Log{Start: start, End: start + d.Lengths[i], Epoch: d.Epochs[i]}
+		if start < 0 || logs[i].End < start && logs[i].End != UnknownEnd {
+			return fmt.Errorf("%d to %d is not a range of offsets", start, logs[i].End)
+		}
+	}
+	for i := range topics {
+		index, n := d.TopicSettings[i], d.TopicLogs[i]
+		if index < 0 || index >= len(d.Settings) || n < -1 || n > len(logs) {
+			return errColumns
+		}
+		topics[i].Configs = d.Settings[index].Configs
+		topics[i].Effective = d.Settings[index].Effective
+		if n >= 0 {
+			p.Logs[topics[i].ID] = logs[:n:n]
+			logs = logs[n:]
+		}
+	}
+	if len(logs) > 0 {
+		return errColumns
+	}
+	return nil
+}
+
+func (c groupColumns) group(p *Point) (Group, error) {
+	g := Group{Name: c.Name, Read: c.Read}
+	if n := len(c.Lags); n == 0 || len(c.Topics) != n || len(c.Partitions) != n || len(c.Metadata) != n {
+		return g, errColumns
+	}
+	var topic int
+	var partition int32
+	for i, lag := range c.Lags {
+		topic += c.Topics[i]
+		partition += c.Partitions[i]
+		if topic < 0 || topic >= len(p.State.Topics) {
+			return g, errColumns
+		}
+		id := p.State.Topics[topic].ID
+		g.Offsets = append(g.Offsets, Offset{TopicID: id, Partition: partition, Offset: p.end(id, partition) - lag, Metadata: c.Metadata[i]})
+	}
+	return g, nil
+}

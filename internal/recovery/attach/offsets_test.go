@@ -1,0 +1,130 @@
+package attach
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/segment/segmenttest"
+)
+
+// point returns a recovery point of some minutes ago. The group billing has the given offset in
+// orders-1, and has written its results to users-0 up to the given end.
+func (s *lostCluster) point(minutes int, offset, results int64) *clusterstate.Point {
+	at := time.Now().Add(-time.Duration(minutes) * time.Minute)
+	return &clusterstate.Point{
+		State: &clusterstate.State{
+			Cluster: catalogtest.Cluster, Captured: at, Topics: slices.Clone(s.state.Topics),
+			Groups: []clusterstate.Group{
+				{Name: "billing", Offsets: []clusterstate.Offset{{TopicID: ordersID, Offset: 2}, {TopicID: ordersID, Partition: 1, Offset: offset}}},
+				{Name: "deleted", Offsets: []clusterstate.Offset{{TopicID: ordersID, Offset: 6}}},
+				{Name: "mail", Offsets: []clusterstate.Offset{{TopicID: usersID, Offset: 3}}},
+			},
+		},
+		Ended: at,
+		Logs:  map[string][]clusterstate.Log{ordersID: {{End: 7}, {End: offset}, {}}, usersID: {{End: results}}},
+	}
+}
+
+func (s *lostCluster) putPoints(points ...*clusterstate.Point) {
+	for _, p := range points {
+		must(0, clusterstate.WritePoint(context.Background(), s.Bucket, catalogtest.Prefix, "a", p))
+	}
+}
+
+// The store has users-0 up to offset 10. The three points need it up to 5, 10 and 11.
+func TestChoiceOfThePoint(t *testing.T) {
+	const noPoint = "no recovery point is complete"
+	for _, test := range []struct {
+		name    string
+		change  func(s *lostCluster, points []*clusterstate.Point)
+		options Options
+		want    []string // a leading ! negates
+	}{
+		{name: "the newest complete one", want: []string{
+			"billing orders-1 at 12\n", "mail users-0 at 3\n", "!group deleted", "orders-1 0-20 of 26", "!" + noPoint,
+			"users-0 holds the recovery point back: its log ends at offset 10, and the next point needs 11",
+		}},
+		{name: "other topics do not count", options: Options{Selection: Selection{Topics: []string{"orders"}}}, want: []string{"orders-1 at 18\n", "!holds"}},
+		{name: "topic of an interrupted run", want: []string{"orders-1 at 12\n"}, options: Options{
+			Selection: Selection{Topics: []string{"orders"}},
+			attached:  []*attachplan.Topic{{SourceName: "users", SourceID: usersID, Partitions: []attachplan.Partition{{End: 10}}}},
+		}},
+		{name: "topic outside the backup", change: func(_ *lostCluster, p []*clusterstate.Point) { p[2].Logs[usersID] = nil }, want: []string{"orders-1 at 18\n"}},
+		{name: "empty log", change: func(_ *lostCluster, p []*clusterstate.Point) { p[2].Logs[usersID][0].Start = 11 }, want: []string{"orders-1 at 18\n"}},
+		{name: "unknown end", change: func(_ *lostCluster, p []*clusterstate.Point) { p[1].Logs[ordersID][2].End = clusterstate.UnknownEnd },
+			want: []string{"orders-1 at 6\n", "orders-2 holds the recovery point back: its end offset could not be read"}},
+		{name: "unread topic", change: func(_ *lostCluster, p []*clusterstate.Point) { delete(p[1].Logs, usersID) }, want: []string{"orders-1 at 6\n"}},
+		{name: "topic created later", change: func(_ *lostCluster, p []*clusterstate.Point) { p[2].State.Topics = p[2].State.Topics[:1] },
+			want: []string{"orders-1 at 18\n", "mail users-0 at 0\n", `group "mail" had no offset`}},
+		{name: "group moved back", change: func(s *lostCluster, _ []*clusterstate.Point) { s.state.Groups[0].Offsets[1].Offset = 1 }, want: []string{"orders-1 at 1\n"}},
+		{name: "unclean election", change: func(s *lostCluster, _ []*clusterstate.Point) {
+			for _, r := range s.brokers {
+				r.Logs["users-0"].Epochs = [][2]uint64{{0, 0}, {1, 8}}
+			}
+		}, want: []string{"orders-1 at 6\n", "an unclean leader election"}},
+		{name: "deleted topic", options: Options{Selection: Selection{Topics: []string{"orders", "users"}}}, change: func(s *lostCluster, p []*clusterstate.Point) {
+			s.state.Topics[1].Deleted = p[1].Ended
+			p[1].State.Topics = p[1].State.Topics[:1]
+			p[2].State.Topics = p[2].State.Topics[:1]
+		}, want: []string{"orders-1 at 6\n", "users-0 holds the recovery point back: its topic was deleted"}},
+		{name: "another cluster with the same id", change: func(_ *lostCluster, p []*clusterstate.Point) { p[2].State.Topics = []clusterstate.Topic{{ID: otherID}} },
+			want: []string{"orders-1 at 12\n", "!holds"}},
+		{name: "until", options: Options{Selection: Selection{Topics: []string{"orders"}, Until: segmenttest.Time(7)}}, change: func(_ *lostCluster, p []*clusterstate.Point) {
+			p[2].Logs[ordersID][0].End = 9
+		}, want: []string{"orders-0 holds the recovery point back: its log ends at offset 8"}},
+		{name: "damaged point", change: func(s *lostCluster, _ []*clusterstate.Point) {
+			s.Object(storefmt.PointDir(catalogtest.Prefix, catalogtest.Cluster)+"/29990101T000000.000Z-0000000000000000-0000000000000000", []byte("x"), nil)
+		}, want: []string{"orders-1 at 12\n", "a recovery point cannot be used", "!incomplete"}},
+		{name: "none is complete", change: func(_ *lostCluster, p []*clusterstate.Point) {
+			p[0].Logs[usersID][0].End = 11
+			p[1].Logs[usersID][0].End = 11
+		}, want: []string{"orders-1 at 20\n", "mail users-0 at 4\n", noPoint, "users-0 holds", "!incomplete"}},
+		{name: "no groups", options: Options{SkipGroups: true}, want: []string{"!recovery point"}},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			s := newLostCluster(t)
+			points := []*clusterstate.Point{s.point(30, 6, 5), s.point(20, 12, 10), s.point(10, 18, 11)}
+			if test.change != nil {
+				test.change(s, points)
+			}
+			s.putPoints(points...)
+			test.options.Source = s.options(t).Source
+			proposal := must(Generate(t.Context(), Target{Kafka: newCluster(t, 1, 1)}, test.options))
+			got := describe(proposal, nil) + strings.Join(PointNotes(proposal.Plan), "\n")
+			for _, want := range test.want {
+				if text, negated := strings.CutPrefix(want, "!"); strings.Contains(got, text) == negated {
+					t.Errorf("want %q in:\n%s", want, got)
+				}
+			}
+		})
+	}
+}
+
+func TestReportOfTheOffsets(t *testing.T) {
+	for _, hasPoint := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newLostCluster(t)
+			var captured time.Time
+			note := "may skip records"
+			if hasPoint {
+				p := s.point(20, 12, 10)
+				s.putPoints(p, s.point(10, 18, 11))
+				captured = p.State.Captured
+				note = "users-0 holds"
+			}
+			r := must(newCluster(t, 1, 1).run(t.Context(), s.options(t)))
+			skipped := []Skip{{Group: "billing", Topic: "orders", From: 2, To: 5}}
+			if !r.Complete || !r.RecoveryPoint.Captured.Equal(captured) || !slices.Equal(r.Skipped, skipped) || !strings.Contains(strings.Join(r.Notes, ""), note) {
+				t.Errorf("got %+v", r)
+			}
+		})
+	}
+}

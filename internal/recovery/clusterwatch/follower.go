@@ -1,0 +1,104 @@
+package clusterwatch
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// chooseRole decides whether this round follows another mount, which reads the whole state and
+// writes the points. It returns that mount's lease, or nil. current is the cluster's list of topics.
+//
+// The mount that has written the lease last keeps it. If several step in at once, all but one of
+// them follow again in their next round.
+func (w *Watcher) chooseRole(ctx context.Context, current *clusterstate.State) *clusterstate.Lease {
+	b := w.opt.Backup
+	ctx, cancel := storeContext(ctx)
+	defer cancel()
+	l, err := clusterstate.ReadLease(ctx, b.Store, b.Prefix, current.Cluster)
+	if err != nil {
+		if !errors.Is(err, objstore.ErrNotFound) {
+			w.opt.Log.Debug("cannot read which mount writes the recovery points", "err", err)
+		}
+		return nil
+	}
+	// A lease that has changed since the last round is valid, whatever the two clocks say.
+	changed := !w.leaseWritten.IsZero() && !l.Written.Equal(w.leaseWritten)
+	w.leaseWritten = l.Written
+	if l.Series != 0 && l.Series != current.Series() {
+		return nil
+	}
+	if l.Point.After(w.progress.Load().Point) {
+		w.progress.Store(&l.Progress)
+	}
+	if l.Volume == b.Volume() {
+		return nil
+	}
+	valid := changed || time.Since(l.Written).Abs() < l.Timeout
+	if !l.Saved.Equal(w.copied) && (!valid || w.copyIsDue(l)) {
+		if err := w.copyState(ctx, l, current, valid); err != nil {
+			w.opt.Log.Debug("cannot read the cluster state of another volume", "volume", l.Volume, "err", err)
+		}
+	}
+	if !valid {
+		return nil
+	}
+	return l
+}
+
+// copyIsDue reports whether a follower's state is too old. Each volume keeps a copy of the state, so
+// that the state outlasts the removal of the writer's volume.
+func (w *Watcher) copyIsDue(l *clusterstate.Lease) bool {
+	if w.state == nil {
+		return true
+	}
+	topics, _ := knownNames(w.state)
+	return len(topics) != l.Topics || l.Saved.Sub(w.state.Captured) >= clusterstate.RefreshIntervals*w.opt.Interval
+}
+
+// copyState continues the state that the lease's volume has saved. Unless the lease is valid, that
+// may be the state of a lost cluster with the same id, which is left alone.
+func (w *Watcher) copyState(ctx context.Context, l *clusterstate.Lease, current *clusterstate.State, valid bool) error {
+	b := w.opt.Backup
+	other, err := clusterstate.Read(ctx, b.Store, b.Prefix, l.Volume)
+	if err != nil {
+		return err
+	}
+	w.copied = l.Saved
+	if other == nil || other.Cluster != current.Cluster || !valid && current.Replaces(other) {
+		return nil
+	}
+	other.Directory = current.Directory
+	own := predecessor(w.state, other)
+	newer, older := other, own
+	if own.Captured.After(other.Captured) {
+		newer, older = own, other
+	}
+	// The older state contributes only deleted topics. Any other topic would return after it has
+	// expired from the newer state.
+	deleted := *older
+	deleted.Topics = slices.DeleteFunc(slices.Clone(older.Topics), func(t clusterstate.Topic) bool {
+		return t.Deleted.IsZero() || time.Since(t.Deleted) >= b.KeepDeleted
+	})
+	w.state = clusterstate.Merge(newer, &deleted)
+	w.state.Earlier = own.Earlier
+	return nil
+}
+
+// narrow removes the topics whose settings a follower does not need. It keeps the names that begin
+// with two underscores, which [Options.LocalTopics] may omit.
+func (l listing) narrow(local []string) {
+	slices.Sort(local)
+	remote := func(name string) bool {
+		_, found := slices.BinarySearch(local, name)
+		return !found && !strings.HasPrefix(name, "__")
+	}
+	maps.DeleteFunc(l.topics, func(name string, _ clusterstate.Topic) bool { return remote(name) })
+	maps.DeleteFunc(l.errors, func(name string, _ error) bool { return remote(name) })
+}

@@ -1,0 +1,242 @@
+package clusterwatch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
+)
+
+// A recovery point is read in this order:
+//
+//  1. The log start offsets. Whatever a consumer has purged before them, it has committed before
+//     step 2.
+//  2. The group offsets, with the rest of the state.
+//  3. The topics again, and their high watermarks. All that a consumer had produced with acks=all
+//     before its commit is below them, but the markers of its transaction may not be.
+//  4. The last stable offsets, until each has reached its watermark. Those markers are then written.
+//  5. The high watermarks again, which are the point's ends.
+
+// partition names a partition in requests.
+type partition struct {
+	topic  string
+	number int32
+}
+
+func (p partition) String() string { return fmt.Sprint(p.topic, "-", p.number) }
+
+// position is an offset that a partition's leader has reported.
+type position struct {
+	offset int64
+	epoch  int32
+	err    error
+}
+
+// offsetKind is the timestamp and the isolation level with which ListOffsets returns an offset.
+type offsetKind struct {
+	timestamp int64
+	isolation int8
+}
+
+var (
+	logStart      = offsetKind{timestamp: -2}
+	highWatermark = offsetKind{timestamp: -1}
+	lastStable    = offsetKind{timestamp: -1, isolation: 1}
+)
+
+// listOffsets returns a position for each of the partitions, which must be sorted by topic.
+func (c *capture) listOffsets(ctx context.Context, kind offsetKind, partitions []partition) map[partition]position {
+	if len(partitions) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	defer cancel()
+	positions := make(map[partition]position, len(partitions))
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.IsolationLevel = kind.isolation
+	for i, p := range partitions {
+		if i == 0 || p.topic != partitions[i-1].topic {
+			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: p.topic})
+		}
+		one := kmsg.NewListOffsetsRequestTopicPartition()
+		one.Partition = p.number
+		one.Timestamp = kind.timestamp
+		topic := &req.Topics[len(req.Topics)-1]
+		topic.Partitions = append(topic.Partitions, one)
+		positions[p] = position{err: errNoResponse}
+	}
+	for _, shard := range c.client.RequestSharded(ctx, req) {
+		if resp, ok := shard.Resp.(*kmsg.ListOffsetsResponse); ok && shard.Err == nil {
+			addPositions(positions, resp)
+		} else if failed, ok := shard.Req.(*kmsg.ListOffsetsRequest); ok {
+			for _, t := range failed.Topics {
+				for _, p := range t.Partitions {
+					positions[partition{t.Topic, p.Partition}] = position{err: cmp.Or(shard.Err, errNoResponse)}
+				}
+			}
+		}
+	}
+	return positions
+}
+
+func addPositions(positions map[partition]position, resp *kmsg.ListOffsetsResponse) {
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if err := kerr.ErrorForCode(p.ErrorCode); err != nil || p.Offset >= 0 {
+				positions[partition{t.Topic, p.Partition}] = position{p.Offset, p.LeaderEpoch, err}
+			}
+		}
+	}
+}
+
+// backedUp returns the partitions of the listed topics that are in the backup, sorted by topic.
+func (c *capture) backedUp(l listing) (partitions []partition) {
+	for _, name := range slices.Sorted(maps.Keys(l.topics)) {
+		if c.excluded(name) {
+			continue
+		}
+		for number := range l.topics[name].Partitions {
+			partitions = append(partitions, partition{name, number})
+		}
+	}
+	return partitions
+}
+
+// draft is a recovery point whose ends are not read yet. It is kept from round to round while a
+// transaction is open: a new one would wait for later transactions, and might never finish.
+type draft struct {
+	state  *clusterstate.State
+	before listing // the topics of starts
+	starts map[partition]position
+
+	topics     listing
+	partitions []partition
+	watermarks map[partition]position // with an error if step 3 or 4 has failed
+	open       []partition            // whose last stable offset has not reached the watermark
+}
+
+// readWatermarks is step 3.
+func (d *draft) readWatermarks(ctx context.Context, c *capture) (err error) {
+	d.topics, err = c.listTopics(ctx, nil)
+	if err != nil {
+		return err
+	}
+	d.partitions = c.backedUp(d.topics)
+	d.watermarks = c.listOffsets(ctx, highWatermark, d.partitions)
+	d.open = d.readable()
+	return nil
+}
+
+// readable returns the partitions for which no step has failed.
+func (d *draft) readable() []partition {
+	return slices.DeleteFunc(slices.Clone(d.partitions), func(p partition) bool { return d.watermarks[p].err != nil })
+}
+
+// stablePoll is the time between two requests for the last stable offsets.
+const stablePoll = 250 * time.Millisecond
+
+// awaitTransactions is step 4. If a transaction is still open after the timeout, it describes that.
+func (d *draft) awaitTransactions(ctx context.Context, c *capture, timeout time.Duration) (delay string) {
+	for deadline := time.Now().Add(timeout); ; {
+		stable := c.listOffsets(ctx, lastStable, d.open)
+		d.open = slices.DeleteFunc(d.open, func(p partition) bool {
+			if stable[p].err != nil {
+				d.watermarks[p] = stable[p]
+			}
+			return stable[p].offset >= d.watermarks[p].offset
+		})
+		if len(d.open) == 0 {
+			return ""
+		}
+		delay = fmt.Sprintf("the transaction at offset %d of %s is open", stable[d.open[0]].offset, d.open[0])
+		if time.Until(deadline) < stablePoll {
+			return delay
+		}
+		select {
+		case <-ctx.Done():
+			return delay
+		case <-time.After(stablePoll):
+		}
+	}
+}
+
+// finished is a point, and why it lacks the ends of partitions.
+type finished struct {
+	*clusterstate.Point
+	unread      map[string]error // by partition name
+	unreachable bool             // some of those errors are not responses from Kafka
+}
+
+// finish is step 5. It lists the topics once more, because ListOffsets identifies a topic by name.
+func (d *draft) finish(ctx context.Context, c *capture) (*finished, error) {
+	ends := c.listOffsets(ctx, highWatermark, d.readable())
+	after, err := c.listTopics(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	f := &finished{
+		Point:  &clusterstate.Point{State: d.pointState(), Ended: time.Now().UTC(), Logs: map[string][]clusterstate.Log{}},
+		unread: map[string]error{},
+	}
+	for name, t := range d.topics.topics {
+		if after.topics[name].ID == t.ID {
+			f.Logs[t.ID] = nil
+		}
+	}
+	for _, p := range d.partitions {
+		id := d.topics.topics[p.topic].ID
+		if _, exists := f.Logs[id]; !exists {
+			continue
+		}
+		log, err := d.log(p, ends[p])
+		f.Logs[id] = append(f.Logs[id], log)
+		if err != nil {
+			_, responded := errors.AsType[*kerr.Error](err)
+			f.unread[p.String()] = err
+			f.unreachable = f.unreachable || !responded
+		}
+	}
+	return f, nil
+}
+
+// log returns the range of a partition, and why its end is unknown.
+func (d *draft) log(p partition, end position) (clusterstate.Log, error) {
+	log := clusterstate.Log{End: clusterstate.UnknownEnd, Epoch: -1}
+	if err := cmp.Or(d.watermarks[p].err, end.err); err != nil {
+		return log, err
+	}
+	if end.offset < d.watermarks[p].offset {
+		return log, fmt.Errorf("the high watermark has fallen: %w", kerr.OffsetNotAvailable)
+	}
+	log.End = end.offset
+	log.Epoch = end.epoch
+	if start := d.starts[p]; start.err == nil && start.offset <= end.offset && d.before.topics[p.topic].ID == d.topics.topics[p.topic].ID {
+		log.Start = start.offset
+	}
+	return log, nil
+}
+
+// pointState returns the state without its deleted topics, and with those that step 3 has found.
+func (d *draft) pointState() *clusterstate.State {
+	s := *d.state
+	s.Topics = slices.DeleteFunc(slices.Clone(s.Topics), func(t clusterstate.Topic) bool { return !t.Deleted.IsZero() })
+	known := map[string]bool{}
+	for _, t := range s.Topics {
+		known[t.ID] = true
+	}
+	for _, name := range slices.Sorted(maps.Keys(d.topics.topics)) {
+		if t := d.topics.topics[name]; !known[t.ID] {
+			s.Topics = append(s.Topics, t)
+		}
+	}
+	slices.SortFunc(s.Topics, clusterstate.CompareTopics)
+	return &s
+}

@@ -1,0 +1,105 @@
+package clusterwatch
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
+)
+
+// maxTransactionWait limits the wait for transactions in one round, which delays the next capture.
+const maxTransactionWait = 30 * time.Second
+
+// writePoint continues the round's draft, or that of an earlier round, and stores the point once its
+// transactions have ended. It renews the lease unless another mount may be able to read more. The
+// error is the store's.
+func (w *Watcher) writePoint(ctx context.Context, c *capture) error {
+	point, delay, fit := w.readPoint(ctx, c)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	progress := clusterstate.Progress{Point: w.progress.Load().Point, Delay: delay}
+	if delay != "" {
+		progress.Delayed = cmp.Or(w.progress.Load().Delayed, time.Now().UTC())
+	}
+	defer func() { w.progress.Store(&progress) }()
+
+	b := w.opt.Backup
+	ctx, cancel := storeContext(ctx)
+	defer cancel()
+	if err := b.CheckOwner(ctx); err != nil {
+		return err
+	}
+	if b.Suspended() { // since the round began
+		return errSuspended
+	}
+	if point != nil {
+		if err := clusterstate.WritePoint(ctx, b.Store, b.Prefix, b.Volume(), point); err != nil {
+			return err
+		}
+		progress.Point = point.State.Captured
+	}
+	if fit && incomplete(w.state) == nil {
+		if err := w.renewLease(ctx, c, progress); err != nil {
+			return err
+		}
+	}
+	if point == nil {
+		return nil
+	}
+	return w.expirePoints(ctx)
+}
+
+// readPoint returns the next point if it is finished, and the value of [clusterstate.Progress.Delay].
+// fit is false if this mount could not reach a broker.
+func (w *Watcher) readPoint(ctx context.Context, c *capture) (_ *clusterstate.Point, delay string, fit bool) {
+	if w.draft == nil {
+		if err := c.draft.readWatermarks(ctx, c); err != nil {
+			return nil, "the topics cannot be listed: " + err.Error(), false
+		}
+		w.draft = c.draft
+	}
+	if delay := w.draft.awaitTransactions(ctx, c, min(w.opt.Interval/4, maxTransactionWait)); delay != "" {
+		return nil, delay, true
+	}
+	f, err := w.draft.finish(ctx, c)
+	w.draft = nil
+	if err != nil {
+		return nil, "the topics cannot be listed: " + err.Error(), false
+	}
+	if err := firstError("partition", f.unread); err != nil {
+		delay = "no end offset of " + err.Error()
+	}
+	return f.Point, delay, !f.unreachable
+}
+
+func (w *Watcher) renewLease(ctx context.Context, c *capture, progress clusterstate.Progress) error {
+	b := w.opt.Backup
+	topics, groups := knownNames(w.state)
+	l := &clusterstate.Lease{
+		Volume: b.Volume(), Series: w.state.Series(), Written: time.Now().UTC(), Timeout: 2 * (w.opt.Interval + time.Since(c.began)),
+		Topics: len(topics), Groups: len(groups), Progress: progress,
+	}
+	if stored := w.saver.stored.Load(); stored != nil {
+		l.Saved = stored.Captured
+	}
+	return clusterstate.WriteLease(ctx, b.Store, b.Prefix, c.cluster, l)
+}
+
+func (w *Watcher) expirePoints(ctx context.Context) error {
+	b := w.opt.Backup
+	points, _, err := clusterstate.ListPoints(ctx, b.Store, b.Prefix, w.state.Cluster)
+	if err != nil {
+		return err
+	}
+	keys := expired(points, w.state, time.Now(), max(minMaxAge, b.KeepDeleted))
+	if len(keys) == 0 {
+		return nil
+	}
+	if err := b.Store.Delete(ctx, keys...); err != nil {
+		return fmt.Errorf("delete the expired recovery points: %w", err)
+	}
+	return nil
+}
