@@ -14,11 +14,13 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/mount/control"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/recovery/check"
+	"github.com/tierfs/tierfs/internal/recovery/drill"
 )
 
 // findingsPerKind is how many findings of each kind are printed without --all.
@@ -34,8 +36,8 @@ type checkOptions struct {
 
 func checkCommand(p *program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "check [DIR]",
-		Short: "Find damaged or missing segments, markers and objects",
+		Use:   "check [DIR | --from STORE]",
+		Short: "Find damaged or missing data, or test whether a store could be attached",
 		Long: `Check compares a broker's data directory with the store. It verifies the marker file of each
 uploaded segment, and that each object exists and has the right size. With --deep it also reads all
 sealed segments and downloads all objects to verify their checksums.
@@ -45,7 +47,12 @@ directory is checked by its daemon, with the mount's settings, while the broker 
 an unmounted directory, name the store with --store or --config.
 
 Each finding names the file, the problem and the fix. Only --repair changes anything. The exit
-status is 1 if there are findings.`,
+status is 1 if there are findings.
+
+With --from and without DIR, check is a drill: it says whether "tierfs attach" could recover every
+topic in the store with these credentials and this identity, and up to which time. It needs no
+cluster, and only reads the store. It opens each object, and with --deep verifies every byte. The
+exit status is 1 unless all selected topics could be attached completely. See docs/backup.md.`,
 		Example: `  # Check a running mount
   tierfs check /var/lib/kafka
 
@@ -53,7 +60,10 @@ status is 1 if there are findings.`,
   tierfs check --deep --all /var/lib/kafka
 
   # Repair an unmounted directory
-  tierfs check --repair --store s3://my-bucket/kafka /var/lib/kafka`,
+  tierfs check --repair --store s3://my-bucket/kafka /var/lib/kafka
+
+  # Test the backup from any machine
+  tierfs check --from s3://my-bucket/kafka`,
 		Args:              between(0, 1),
 		ValidArgsFunction: completeMounts,
 	}
@@ -61,13 +71,25 @@ status is 1 if there are findings.`,
 	hideUnusedFlags(cmd, "take-ownership")
 	var what admin.CheckRequest
 	var show checkOptions
+	var topics topicfilter.Filter
+	from := cmd.Flags().Lookup("from")
+	from.Hidden = false
+	from.Usage = "without DIR, test whether the topics in this store could be attached; with DIR, the same as --store"
+	addTopicFlag(cmd.Flags(), &topics, "with --from and without DIR, check only the topics that match `GLOB`")
 	cmd.Flags().BoolVar(&what.Deep, "deep", false, "also read and verify every byte of the sealed segments and the objects")
 	cmd.Flags().BoolVar(&show.all, "all", false, fmt.Sprintf("print every finding, not only the first %d of each kind", findingsPerKind))
-	cmd.Flags().BoolVar(&show.json, "json", false, "print JSON: one line for each finding, and one for the result")
+	cmd.Flags().BoolVar(&show.json, "json", false, "print JSON: one line for each finding, and one for the result; for a drill, one object")
 	cmd.Flags().BoolVar(&show.repair, "repair", false, "make the repairs that lose no data, and list them; the directory must be unmounted")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) == 0 && cmd.Flags().Changed("from") { // it would seem to check the whole store
-			return exitcode.Usage(errors.New("check compares a directory with the store, so --from needs DIR; `tierfs topics --from STORE` shows what a store has"))
+		if len(args) == 0 && from.Changed {
+			if err := refuseDirectoryFlags(cmd.Flags()); err != nil {
+				return err
+			}
+			o := drill.Options{Topics: topics, Deep: what.Deep}
+			return interruptible(cmd.Context(), func(ctx context.Context) error { return p.checkStore(ctx, flags, o, show.json) })
+		}
+		if len(topics) > 0 {
+			return exitcode.Usage(errors.New("--topic needs --from STORE without DIR; a directory is always checked as a whole"))
 		}
 		dir, err := p.mountArgument(args)
 		if err != nil {

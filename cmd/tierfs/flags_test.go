@@ -125,7 +125,7 @@ func TestStoreAndFrom(t *testing.T) {
 	}
 	for args, want := range map[string]string{
 		"topics --from fs:/a --store fs:/b": "name the store only once",
-		"check --from fs:/a":                "--from needs DIR",
+		"check --from fs:/a --store fs:/b":  "name the store only once",
 	} {
 		if _, err := runHere(t, nil, strings.Fields(args)...); exitStatus(err) != 2 || !strings.Contains(err.Error(), want) {
 			t.Errorf("tierfs %s: got %v, want a usage error with %q", args, err, want)

@@ -1,4 +1,4 @@
 // Package recovery has backup, restore and repair. backup, clusterwatch, attachdir and loggap run
-// in a mount. restore, attach, check and gc each implement one command. A new recovery command gets
-// a package here, and reads the bucket through internal/archive/catalog.
+// in a mount. restore, attach, check, drill and gc each implement one command. A new recovery command
+// gets a package here, and reads the bucket through internal/archive/catalog.
 package recovery

@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/recovery/attachdir"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -42,6 +43,8 @@ type Target struct {
 	Stores []Store
 	// Progress reports how far a step is. It is called from one goroutine at a time, and may be nil.
 	Progress func(step string, done, total int64)
+	// Resolve replaces [attachdir.Resolve] in a drill. It is called in parallel, and may be nil.
+	Resolve func(context.Context, *catalog.Log, time.Time) (attachdir.Range, error)
 }
 
 func (t Target) progress(step string, done, total int64) {

@@ -130,7 +130,7 @@ func (g *generator) readLog(ctx context.Context, c *candidate, number int32) (re
 func (g *generator) resolve(ctx context.Context, l *catalog.Log) (r resolved, err error) {
 	r = resolved{knownEnd: max(l.Watermark, l.End()), compacted: l.Compacted, remote: l.RemoteStart != nil, running: len(l.Running) > 0}
 	l.TruncateAtGap()
-	r.Range, err = attachdir.Resolve(ctx, l, g.Until)
+	r.Range, err = g.target.resolve(ctx, l, g.Until)
 	if err != nil {
 		return r, err
 	}

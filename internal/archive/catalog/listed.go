@@ -1,0 +1,27 @@
+package catalog
+
+// HasSidecars reports whether the listing has shown an object with index files of the copy.
+func (c *Copy) HasSidecars() bool { return len(c.sidecars) > 0 }
+
+// TailPacks returns the keys of the packs that [Log.ReadTail] reads. ok is false if their existence
+// does not show that the tail is readable: it is partly in sealed segments, or a pack needs an
+// encryption key that its index lacks.
+func TailPacks(l *Log) (keys []string, ok bool) {
+	if l.Tail == nil {
+		return nil, true
+	}
+	for _, s := range l.Tail.spans {
+		for at := s.from; at < s.next; {
+			p := best(l.parts, at)
+			if p.segment != nil {
+				return nil, false
+			}
+			if pack := p.of.view.Pack(p.piece.Pack); pack.Encrypted && pack.Key == nil {
+				return nil, false
+			}
+			keys = append(keys, p.pack())
+			at = p.next
+		}
+	}
+	return keys, true
+}

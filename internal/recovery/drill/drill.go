@@ -1,0 +1,113 @@
+// Package drill finds out whether the topics in a store could be attached, for `tierfs check --from`.
+// It needs no cluster, and only reads the store.
+//
+// The verdict is that of [attach.Generate] for an empty target cluster. While attach plans a
+// partition, the drill also reads the objects that the target's mounts would need.
+package drill
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/archive/topicfilter"
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/recovery/attach"
+	"github.com/tierfs/tierfs/layout"
+)
+
+// Options say what to check.
+type Options struct {
+	Source attach.Store
+	Topics topicfilter.Filter
+	// Deep verifies every byte, instead of only that each object can be read and decrypted.
+	Deep bool
+	// Progress is called, one call at a time, with the partitions of the current cluster and the bytes
+	// of the segments that were checked. It may be nil.
+	Progress func(done, total, bytes int64)
+}
+
+// Run checks the selected topics of all clusters in the store. The report also has any error.
+func Run(ctx context.Context, o Options) *Report {
+	r := NewReport(o.Source.URL, o.Deep)
+	c, err := catalog.Open(ctx, catalog.Options{Store: o.Source.Store, Prefix: o.Source.Prefix, SharePrefix: o.Source.SharePrefix})
+	if err != nil {
+		return r.Fail(fmt.Errorf("%s: %w", o.Source.URL, err))
+	}
+	if len(c.Volumes()) == 0 {
+		return r.Fail(catalog.NoVolumesError(o.Source.URL, o.Source.Prefix))
+	}
+	for _, v := range c.Volumes() {
+		if v.Layout == layout.Iggy || v.Layout == layout.Generic {
+			r.NotChecked = append(r.NotChecked, fmt.Sprintf("the volume %s, which is not Kafka's", v.Name))
+		}
+	}
+	selected, err := attach.Selection{Topics: o.Topics}.ByCluster(ctx, c)
+	if err != nil {
+		r.Fail(fmt.Errorf("%s: %w", o.Source.URL, err))
+	}
+	for _, id := range slices.Sorted(maps.Keys(selected)) {
+		r.Clusters = append(r.Clusters, checkCluster(ctx, o, id, selected[id]))
+	}
+	r.conclude()
+	return r
+}
+
+// maxRounds limits how often a failing topic is planned.
+const maxRounds = 4
+
+// checkCluster plans the attach of a cluster's topics, whose names are given.
+//
+// A running cluster deletes segments and replaces tails, so an old view of the store can show losses
+// that never existed. The topics that fail are therefore planned again, each time from a new view,
+// until two rounds agree.
+func checkCluster(ctx context.Context, o Options, id string, names []string) Cluster {
+	unmatched := o.Topics.Unmatched(names) // attach refuses a pattern for another cluster's topics
+	patterns := slices.DeleteFunc(slices.Clone(o.Topics), func(pattern string) bool { return slices.Contains(unmatched, pattern) })
+	// The first segment of a running topic is often past its retention, without any loss.
+	options := attach.Options{Source: o.Source, Selection: attach.Selection{Cluster: id, Topics: patterns}, AcceptRetention: true}
+	v := newVerifier(o)
+	target := attach.Target{Kafka: emptyCluster{}, Resolve: v.resolve, Progress: v.showPartitions}
+
+	c := Cluster{ID: id}
+	for _, name := range names {
+		c.Topics = append(c.Topics, Topic{Name: name, Result: NotChecked})
+	}
+	passed := map[string]string{}
+	var failed []attach.Problem
+	for range maxRounds {
+		proposal, err := attach.GenerateRest(ctx, target, options, passed)
+		if err != nil {
+			c.Error = human.OneLine(err)
+			break
+		}
+		c.add(proposal, v.newest)
+		for _, t := range proposal.Plan.Topics {
+			passed[t.Name] = id
+		}
+		if len(proposal.LeftOut) == 0 || slices.Equal(proposal.LeftOut, failed) {
+			break
+		}
+		failed = proposal.LeftOut
+	}
+	return c
+}
+
+// emptyCluster is a target that has no topics and accepts every plan. It has only the methods that
+// planning uses.
+type emptyCluster struct{ attach.Kafka }
+
+func (emptyCluster) Describe(context.Context, []string) (*attach.Cluster, error) {
+	return &attach.Cluster{ID: "drill", Brokers: []attach.Broker{{Node: 1}}}, nil
+}
+
+func (emptyCluster) BrokerConfigs(context.Context, int32) (map[string]string, error) { return nil, nil }
+
+func (emptyCluster) CreateTopics(context.Context, []*attachplan.Topic, bool) (map[string]error, error) {
+	return nil, nil
+}
+
+func (emptyCluster) ACLs(context.Context) ([]attachplan.ACL, error) { return nil, nil }
