@@ -109,7 +109,7 @@ lint: build/packages.stamp lint-clients
 lint-clients: build/clients.stamp
 	build/clients/python/bin/ruff check --no-cache integration/internal/clients
 	build/clients/python/bin/ruff format --no-cache --check integration/internal/clients
-	PYTHONPATH=build/clients/python python3 -m mypy --strict --cache-dir=/dev/null integration/internal/clients/consumers.py
+	PYTHONPATH=build/clients/python python3 -m mypy --strict --cache-dir=/dev/null integration/internal/clients/consumers.py integration/internal/clients/serdes.py
 	node build/clients/node_modules/typescript/bin/tsc --project integration/internal/clients
 
 # The tests without a build tag, including a real mount under a real Kafka. On a new machine the

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"time"
 
@@ -26,13 +28,17 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-const catHelp = `Cat prints the records of a topic as JSON lines, with the fields topic, partition, offset,
-timestamp (in milliseconds), key, value and headers. Bytes that are not UTF-8 appear as key_base64 or
-value_base64. Cat needs no broker and no mount, and only reads the store. An Iggy topic is named
-STREAM/TOPIC, with the numeric ids.
+const catHelp = `Cat prints the records of topics as JSON lines, with the fields topic, partition, offset,
+timestamp (in milliseconds), key, value and headers. By default, bytes that are not UTF-8 appear as
+key_base64 or value_base64. Cat needs no broker and no mount, and only reads the store. An Iggy topic
+is named STREAM/TOPIC, with the numeric ids.
 
-Each partition is in order, but the partitions are interleaved. Standard error says at which
-offset each partition ends in the store.
+With --value-format or --key-format, all records have the same shape. The format schema decodes Avro,
+Protobuf and JSON Schema, with the schemas from the store's copy of the topic _schemas. A key or a
+value that cannot be decoded is printed in base64 with the reason, and the exit status is 1.
+
+The topics are printed one after the other. Each partition is in order, but the partitions are
+interleaved. Standard error says at which offset each partition ends in the store.
 
 A partition stops before a gap or a damaged batch. The error names the offsets, the other partitions
 continue, and the exit status is 1. See docs/read-bucket.md.`
@@ -44,30 +50,43 @@ const catExample = `  # The last six hours of a topic
   tierfs cat --from s3://my-bucket/kafka --partition 3 --offset 1500 --count 10 orders
 
   # Only the values of one day
-  tierfs cat --from s3://my-bucket/kafka --since 2026-03-01 --until 2026-03-02 --format raw orders`
+  tierfs cat --from s3://my-bucket/kafka --since 2026-03-01 --until 2026-03-02 --format raw orders
+
+  # Two topics of Avro, Protobuf or JSON Schema, without a running registry
+  tierfs cat --from s3://my-bucket/kafka --value-format schema orders payments`
 
 // catRequest holds the arguments of `tierfs cat`.
 type catRequest struct {
 	records.Options
 	partition                                 int32
-	offset                                    int64
+	offset, endOffset                         int64
 	since, until, format, isolation, maxBatch string
-	topicIDs                                  []string
+	topics, topicIDs                          []string
+	ids                                       map[string]string // by topic, from topicIDs
+	formats                                   catFormats
 }
 
 func catCommand(p *program) *cobra.Command {
 	var r catRequest
 	cmd := &cobra.Command{
-		Use: "cat --from STORE TOPIC", Short: "Print the records of a topic from a store",
-		Long: catHelp, Example: catExample, Args: between(1, 1), ValidArgsFunction: cobra.NoFileCompletions,
+		Use: "cat --from STORE TOPIC...", Short: "Print the records of topics from a store",
+		Long: catHelp, Example: catExample, Args: between(1, math.MaxInt), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	flags := addSettingFlags(cmd)
 	showFromFlag(cmd, "the store")
 	r.addFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		r.Topic = args[0]
-		if err := r.parse(cmd.Flags()); err != nil {
+		r.topics = args
+		if err := r.parse(cmd.Flags(), p.environ); err != nil {
 			return exitcode.Usage(err)
+		}
+		if r.formats.registry != nil {
+			defer r.formats.registry.Close()
+		}
+		for _, name := range kafkaconf.NamedTopics(r.topicIDs) {
+			if !r.reads(name) {
+				p.warn(fmt.Sprintf("--topic-id has no effect for %s, which is not among the topics", name))
+			}
 		}
 		c, err := flags.load(p)
 		if err != nil {
@@ -76,7 +95,7 @@ func catCommand(p *program) *cobra.Command {
 		// There is nothing to clean up, so Ctrl-C ends the process, even while a write is blocked.
 		return storeconn.With(cmd.Context(), c, storeconn.ReadOnly, func(s objstore.Store, location string) error {
 			r.Options.Options = catalog.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}
-			return p.cat(cmd.Context(), r.Options, location)
+			return p.cat(cmd.Context(), &r, location)
 		})
 	}
 	return cmd
@@ -85,6 +104,7 @@ func catCommand(p *program) *cobra.Command {
 func (r *catRequest) addFlags(f *pflag.FlagSet) {
 	f.Int32Var(&r.partition, "partition", 0, "read only the partition `N`")
 	f.Int64Var(&r.offset, "offset", 0, "begin each partition at the offset `N` instead of its log start offset")
+	f.Int64Var(&r.endOffset, "end-offset", 0, "end each partition before the offset `N`")
 	f.StringVar(&r.since, "since", "", "begin each partition with its first record at or after `TIME`: RFC 3339, a date (00:00 UTC), or a duration such as 6h")
 	f.StringVar(&r.until, "until", "", "end each partition before its first record at or after `TIME`")
 	f.Int64Var(&r.Count, "count", 0, "stop after `N` records in total")
@@ -94,13 +114,14 @@ func (r *catRequest) addFlags(f *pflag.FlagSet) {
 	f.StringArrayVar(&r.topicIDs, "topic-id", nil, "choose among topics of the same name with `TOPIC=ID`, or with @FILE for the saved output of kafka-topics.sh --describe")
 	f.StringVar(&r.Volume, "volume", "", "read the topic from the volume with this `NAME`: an Iggy server, or a restore drill")
 	f.StringVar(&r.maxBatch, "max-batch-size", human.Size(records.DefaultMaxBatchSize), "refuse a Kafka batch that is larger than `SIZE`, compressed or decompressed")
+	r.formats.addFlags(f)
 	setChoices(f, "format", "json", "raw")
 	setChoices(f, "isolation", "read_committed", "read_uncommitted")
-	refuseRepeats(f, "partition", "offset", "since", "until", "count", "format", "isolation", "cluster", "volume", "max-batch-size")
+	refuseRepeats(f, "partition", "offset", "end-offset", "since", "until", "count", "format", "isolation", "cluster", "volume", "max-batch-size")
 }
 
 // parse checks the flags, and completes the options.
-func (r *catRequest) parse(f *pflag.FlagSet) error {
+func (r *catRequest) parse(f *pflag.FlagSet, environ []string) error {
 	for _, name := range []string{"cluster", "volume"} {
 		if f.Changed(name) && f.Lookup(name).Value.String() == "" {
 			return fmt.Errorf("--%s is empty; give a value, or omit the flag", name)
@@ -113,6 +134,8 @@ func (r *catRequest) parse(f *pflag.FlagSet) error {
 	switch {
 	case r.partition < 0 || r.offset < 0:
 		return errors.New("--partition and --offset must not be negative")
+	case f.Changed("end-offset") && r.endOffset <= r.offset:
+		return fmt.Errorf("--end-offset %d is not above offset %d, so no record would be printed", r.endOffset, r.offset)
 	case f.Changed("count") && r.Count < 1:
 		return errors.New("--count must be at least 1")
 	case !r.Raw && r.format != "json":
@@ -128,15 +151,35 @@ func (r *catRequest) parse(f *pflag.FlagSet) error {
 	if f.Changed("offset") {
 		r.Offset = new(uint64(r.offset))
 	}
-	ids, _, err := kafkaconf.ReadTopics(r.topicIDs)
+	r.EndOffset = uint64(r.endOffset)
+	if err := r.formats.parse(f, environ, &r.Options); err != nil {
+		return err
+	}
+	if err := r.parseTopics(); err != nil {
+		return err
+	}
+	return r.parseTimes(f)
+}
+
+func (r *catRequest) parseTopics() (err error) {
+	for i, name := range r.topics {
+		if slices.Contains(r.topics[:i], name) {
+			return fmt.Errorf("the topic %s is named twice", name)
+		}
+	}
+	r.ids, _, err = kafkaconf.ReadTopics(r.topicIDs)
 	if err != nil {
 		return err
 	}
-	r.TopicID = ids[r.Topic]
-	if r.TopicID == "" && len(r.topicIDs) > 0 {
-		return fmt.Errorf("--topic-id %s has no id for the topic %s", strings.Join(r.topicIDs, " "), r.Topic)
+	if len(r.topicIDs) > 0 && !slices.ContainsFunc(slices.Collect(maps.Keys(r.ids)), r.reads) {
+		return fmt.Errorf("--topic-id %s has no id for the topic %s", strings.Join(r.topicIDs, " "), strings.Join(r.topics, " or "))
 	}
-	return r.parseTimes(f)
+	return nil
+}
+
+// reads reports whether a topic is printed, or is the source of the schemas.
+func (r *catRequest) reads(topic string) bool {
+	return slices.Contains(r.topics, topic) || needsSchemas(r.Options) && r.formats.registry == nil && topic == r.formats.topic
 }
 
 func (r *catRequest) parseTimes(f *pflag.FlagSet) (err error) {
@@ -159,25 +202,64 @@ func (r *catRequest) parseTimes(f *pflag.FlagSet) (err error) {
 	return nil
 }
 
-func (p *program) cat(ctx context.Context, o records.Options, location string) error {
+func (p *program) cat(ctx context.Context, r *catRequest, location string) error {
 	brokenPipes := make(chan os.Signal, 1) // while it is registered, a write fails instead of ending the process
 	signal.Notify(brokenPipes, unix.SIGPIPE)
 	defer signal.Stop(brokenPipes)
-	report, err := records.Write(ctx, p.stdout, o)
-	if errors.Is(err, records.ErrNoVolumes) {
-		return catalog.NoVolumesError(location, o.Prefix)
-	}
-	if err == nil {
-		p.printCatEnds(o.Topic, report)
-	}
-	p.printCatProblems(report)
+	complete, err := p.catTopics(ctx, r)
 	switch {
+	case errors.Is(err, records.ErrNoVolumes):
+		return catalog.NoVolumesError(location, r.Prefix)
+	case errors.Is(err, records.ErrSchemasUnavailable):
+		return err
 	case err != nil && !errors.Is(err, unix.EPIPE):
 		return fmt.Errorf("%s: %w", location, err)
-	case !report.Complete():
+	case !complete:
 		return errFound
 	}
 	return nil
+}
+
+// catTopics finds all topics and their schemas before it prints a record.
+func (p *program) catTopics(ctx context.Context, r *catRequest) (complete bool, err error) {
+	c, err := catalog.Open(ctx, r.Options.Options)
+	if err != nil {
+		return false, err
+	}
+	var topics []*records.Selection
+	for _, name := range r.topics {
+		o := r.Options
+		o.Topic = name
+		o.TopicID = r.ids[name]
+		s, report, err := records.Select(ctx, c, o)
+		if err != nil {
+			p.printCatProblems(report)
+			return false, err
+		}
+		topics = append(topics, s)
+	}
+	complete = true
+	if needsSchemas(r.Options) {
+		complete, err = p.addDecoders(ctx, c, r, topics)
+		if err != nil {
+			return false, err
+		}
+	}
+	left := r.Count
+	for _, s := range topics {
+		s.Options.Count = left
+		report, err := s.Write(ctx, p.stdout)
+		if err == nil {
+			p.printCatEnds(s.Options.Topic, report)
+		}
+		p.printCatProblems(report)
+		complete = complete && report.Complete()
+		left -= report.Counted
+		if err != nil || r.Count > 0 && left == 0 {
+			return complete, err
+		}
+	}
+	return complete, nil
 }
 
 // printCatEnds says where the store's records end.
@@ -212,6 +294,10 @@ func (p *program) printCatProblems(r *records.Report) {
 		report(one.Findings)
 		if one.Err != nil {
 			fmt.Fprintf(p.stderr, "tierfs: %s: %s\n", one.Name, human.OneLine(one.Err))
+		}
+		if u := one.Undecoded; u.Records > 0 {
+			fmt.Fprintf(p.stderr, "tierfs: %s: %s could not be decoded, so the output has base64 instead; the first is at offset %d: %s\n",
+				one.Name, human.Quantity(u.Records, "record"), u.Offset, human.OneLine(u.Reason))
 		}
 	}
 }

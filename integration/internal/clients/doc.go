@@ -17,4 +17,6 @@
 //	fatal TOPIC TEXT                                  a consumer has ended
 //
 // All other lines are the library's log. `make setup` installs the libraries into build/clients.
+//
+// [Serdes] is a separate program, which writes and reads topics in Confluent's wire format.
 package clients

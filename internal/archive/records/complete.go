@@ -6,9 +6,12 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 )
 
-// Complete reports false if the output may lack records that were asked for.
+// Complete reports false if the output may lack records that were asked for, or has records that
+// could not be decoded.
 func (r *Report) Complete() bool {
-	incomplete := func(p Partition) bool { return p.Err != nil || slices.ContainsFunc(p.Findings, mayHideRecords) }
+	incomplete := func(p Partition) bool {
+		return p.Err != nil || p.Undecoded.Records > 0 || slices.ContainsFunc(p.Findings, mayHideRecords)
+	}
 	return !slices.ContainsFunc(r.Findings, mayHideRecords) && !slices.ContainsFunc(r.Partitions, incomplete)
 }
 

@@ -38,6 +38,9 @@ func TestModel(t *testing.T) {
 				if round > 0 && m.IntN(2) == 0 {
 					o.Count = 1 + m.Int64N(200)
 				}
+				if round > 0 && from < m.next && m.IntN(2) == 0 {
+					o.EndOffset = from + 1 + m.Uint64N(m.next-from)
+				}
 				m.check(t, b, o, from)
 			}
 		})
@@ -85,7 +88,7 @@ func (m *model) wanted(o Options, from uint64) (want []writtenRecord) {
 	for _, r := range m.records {
 		switch at := time.UnixMilli(r.timestamp); {
 		case r.offset < from, !o.Uncommitted && r.outcome != nil && *r.outcome != kafkalog.Commit, len(want) == 0 && at.Before(o.Since):
-		case !o.Until.IsZero() && !at.Before(o.Until), o.Count > 0 && int64(len(want)) == o.Count:
+		case !o.Until.IsZero() && !at.Before(o.Until), o.Count > 0 && int64(len(want)) == o.Count, o.EndOffset > 0 && r.offset >= o.EndOffset:
 			return want
 		default:
 			want = append(want, r)

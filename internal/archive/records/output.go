@@ -1,6 +1,7 @@
 package records
 
 import (
+	"context"
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/hex"
@@ -31,21 +32,72 @@ type output struct {
 	err  error
 }
 
-// lines collects the encoded records of one partition.
+// write writes whole lines, which end at the given positions, and returns how many it has written.
+// It fails with errCountReached once no more are wanted.
+func (o *output) write(data []byte, ends []int) (int, error) {
+	if len(data) == 0 {
+		return 0, nil
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.err != nil {
+		return 0, o.err
+	}
+	if o.limited {
+		ends = ends[:min(int64(len(ends)), o.left)]
+		data = data[:ends[len(ends)-1]]
+		o.left -= int64(len(ends))
+	}
+	_, o.err = o.w.Write(data)
+	if o.err == nil && o.limited && o.left == 0 {
+		o.err = errCountReached
+	}
+	return len(ends), o.err
+}
+
+// printer takes the records of one partition.
+type printer interface {
+	add(*record) error
+	// flush is called before the partition waits for the store. It may write what was added.
+	flush() error
+	// finish writes everything. It must be called at the end, also after an error.
+	finish() error
+}
+
+// newPrinter returns a printer that counts in undecoded what it cannot decode.
+func (j *job) newPrinter(ctx context.Context, partition int32, undecoded *Undecoded) printer {
+	if j.visit != nil {
+		return j.visit
+	}
+	var prefix []byte
+	if !j.Raw {
+		prefix = append(appendField([]byte("{"), "topic", []byte(j.Topic)), `,"partition":`...)
+		prefix = append(strconv.AppendInt(prefix, int64(partition), 10), `,"offset":`...)
+	}
+	if j.ValueFormat == Auto && (j.Raw || j.KeyFormat == Auto) {
+		return &lines{out: j.out, prefix: prefix}
+	}
+	return &pipeline{ctx: ctx, job: j, prefix: prefix, undecoded: undecoded}
+}
+
+// Visitor receives the records of [Selection.Visit]. The timestamp is in milliseconds. The slices are
+// valid only until it returns.
+type Visitor func(timestamp int64, key, value []byte)
+
+func (v Visitor) add(rec *record) error {
+	v(rec.timestamp, rec.key, rec.value)
+	return nil
+}
+
+func (Visitor) flush() error  { return nil }
+func (Visitor) finish() error { return nil }
+
+// lines is the printer for the format Auto.
 type lines struct {
 	out    *output
 	prefix []byte // of each JSON line; nil for the raw format
 	data   []byte
 	ends   []int // of each record in data, if the output is limited
-}
-
-func (j *job) newLines(partition int32) *lines {
-	l := &lines{out: j.out}
-	if !j.Raw {
-		l.prefix = append(appendField([]byte("{"), "topic", []byte(j.Topic)), `,"partition":`...)
-		l.prefix = append(strconv.AppendInt(l.prefix, int64(partition), 10), `,"offset":`...)
-	}
-	return l
 }
 
 func (l *lines) add(rec *record) error {
@@ -63,38 +115,29 @@ func (l *lines) add(rec *record) error {
 	return l.flush()
 }
 
-// flush writes the collected records. It fails with errCountReached once no more are wanted.
 func (l *lines) flush() error {
-	data := l.data
-	ends := l.ends
-	o := l.out
-	l.data = data[:0]
-	l.ends = ends[:0]
-	if len(data) == 0 {
-		return nil
-	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.err != nil {
-		return o.err
-	}
-	if o.limited {
-		n := min(int64(len(ends)), o.left)
-		data = data[:ends[n-1]]
-		o.left = o.left - n
-	}
-	_, o.err = o.w.Write(data)
-	if o.err == nil && o.limited && o.left == 0 {
-		o.err = errCountReached
-	}
-	return o.err
+	_, err := l.out.write(l.data, l.ends)
+	l.data = l.data[:0]
+	l.ends = l.ends[:0]
+	return err
 }
+
+func (l *lines) finish() error { return l.flush() }
 
 // appendJSON appends a record's line from the value of its offset on.
 func appendJSON(dst []byte, rec *record) []byte {
+	return appendHeaders(appendKeyValue(appendPosition(dst, rec), rec.key, rec.value), rec)
+}
+
+// appendPosition appends the part of a line from the value of its offset to before its key.
+func appendPosition(dst []byte, rec *record) []byte {
 	dst = append(strconv.AppendUint(dst, rec.offset, 10), `,"timestamp":`...)
-	dst = append(strconv.AppendInt(dst, rec.timestamp, 10), ',')
-	dst = append(appendKeyValue(dst, rec.key, rec.value), `,"headers":[`...)
+	return append(strconv.AppendInt(dst, rec.timestamp, 10), ',')
+}
+
+// appendHeaders appends the part of a line after its value.
+func appendHeaders(dst []byte, rec *record) []byte {
+	dst = append(dst, `,"headers":[`...)
 	if rec.id != nil {
 		id := [16]byte(rec.id)
 		slices.Reverse(id[:]) // a little-endian number

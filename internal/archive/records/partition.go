@@ -21,8 +21,8 @@ import (
 const maxPending = 2 * blockSize
 
 var (
-	errUntilReached = errors.New("the partition has reached its end time")
-	errOpen         = errors.New("a transaction has no marker")
+	errEndReached = errors.New("the partition has reached its end time or end offset")
+	errOpen       = errors.New("a transaction has no marker")
 )
 
 // readPartition prints one partition. It closes found once it has the partition's log, or has failed.
@@ -32,7 +32,8 @@ func (j *job) readPartition(ctx context.Context, q catalog.Query, number int32, 
 		close(found)
 		return Partition{}, ctx.Err()
 	}
-	r := &partitionReader{job: j, lines: j.newLines(number), since: max(ceilMillis(j.Since), 0), until: ceilMillis(j.Until)}
+	var undecoded Undecoded
+	r := &partitionReader{job: j, printer: j.newPrinter(ctx, number, &undecoded), since: max(ceilMillis(j.Since), 0), until: ceilMillis(j.Until)}
 	q.Tails = true
 	q.Seek.Time = r.since * 1000
 	if j.Offset != nil {
@@ -50,19 +51,23 @@ func (j *job) readPartition(ctx context.Context, q catalog.Query, number int32, 
 	}
 	l = r.log
 	// An error of the output comes first: the lines before a failure are then incomplete as well.
-	err = cmp.Or(r.lines.flush(), err)
-	p.Findings = slices.DeleteFunc(l.Findings(), func(f catalog.Finding) bool { return f.To < r.from || stops(f) })
+	err = cmp.Or(r.printer.finish(), err)
+	p.Undecoded = undecoded
+	p.Findings = slices.DeleteFunc(l.Findings(), func(f catalog.Finding) bool { return f.To < r.from || j.beyondEnd(f.From) || stops(f) })
 	p.Findings = slices.Concat(r.remote, p.Findings, slices.Compact(r.badCopies))
 	switch {
 	case errors.As(err, new(partitionError)):
 		p.Err = err
-	case err != nil && !errors.Is(err, errUntilReached):
+	case err != nil && !errors.Is(err, errEndReached):
 		return p, fmt.Errorf("%s: %w", l.Name, err)
 	case r.printed == 0 && p.Open == nil && j.Offset == nil && j.Since.IsZero() && !j.Until.IsZero() && l.DeletedSince(j.Until):
 		p.Err = partitionErrorf("no record is older than --until, but the offsets below %d were deleted, and may have been older; choose a later time", l.Start)
 	}
 	return p, nil
 }
+
+// beyondEnd reports whether [Options.EndOffset] excludes an offset.
+func (j *job) beyondEnd(offset uint64) bool { return j.EndOffset > 0 && offset >= j.EndOffset }
 
 // ceilMillis rounds a time up to milliseconds.
 func ceilMillis(t time.Time) int64 { return t.Add(time.Millisecond - 1).UnixMilli() }
@@ -85,9 +90,9 @@ func firstLoss(l *catalog.Log, from uint64) *catalog.Finding {
 
 // partitionReader is the state of one partition.
 type partitionReader struct {
-	job   *job
-	log   *catalog.Log
-	lines *lines
+	job     *job
+	log     *catalog.Log
+	printer printer
 
 	from, end    uint64 // the wanted offsets; end is exclusive
 	since, until int64  // in milliseconds; since is 0 after the first record
@@ -131,6 +136,8 @@ func (r *partitionReader) read(ctx context.Context, l *catalog.Log, p *Partition
 	r.from = max(r.from, r.printed)
 	if start, _ := l.KafkaStart(); r.from < start {
 		return partitionErrorf("--offset %d is below the log start offset %d; the records before that were deleted", r.from, start)
+	} else if r.job.beyondEnd(start) {
+		return partitionErrorf("--end-offset %d is not above the log start offset %d; the records before that were deleted", r.job.EndOffset, start)
 	}
 	if r.printed == 0 {
 		r.remote = r.wantedRemote(ctx)
@@ -154,12 +161,15 @@ func (r *partitionReader) read(ctx context.Context, l *catalog.Log, p *Partition
 	switch open := errors.Is(err, errOpen); {
 	case err != nil && !open:
 		return err
+	case loss != nil && !open && r.job.beyondEnd(loss.From):
 	case loss != nil && loss.Kind == catalog.Gap && loss.To+1 < p.End:
 		return partitionErrorf("%s; `--partition %d --offset %d` continues after the gap", loss.Text, p.Number, loss.To+1)
 	case loss != nil:
 		return partitionErrorf("%s", loss.Text)
 	case open:
 		p.Open = new(max(r.transactions.firstOpen(), r.from))
+	case r.job.EndOffset > p.End:
+		return partitionErrorf("--end-offset %d is beyond the store's end offset %d", r.job.EndOffset, p.End)
 	}
 	return nil
 }
@@ -252,6 +262,12 @@ func (r *partitionReader) advance(latest *chunk) (err error) {
 			if err := r.print(c, c.batches[0]); err != nil {
 				return err
 			}
+			if r.job.beyondEnd(c.batches[0].Last + 1) {
+				return errEndReached
+			}
+		}
+		if len(c.batches) > 0 && r.job.beyondEnd(c.batches[0].Base) {
+			return errEndReached
 		}
 		if len(c.batches) > 0 {
 			break
@@ -260,11 +276,14 @@ func (r *partitionReader) advance(latest *chunk) (err error) {
 		r.pending, r.pendingBytes = r.pending[1:], r.pendingBytes-c.footprint()
 		c.release()
 	}
-	return cmp.Or(r.lines.flush(), err)
+	return cmp.Or(r.printer.flush(), err)
 }
 
 // print prints the wanted records of a batch.
 func (r *partitionReader) print(c *chunk, b segment.Batch) error {
+	if r.job.beyondEnd(b.Base) {
+		return errEndReached
+	}
 	if r.log.Layout == layout.Iggy {
 		return decodeIggy(c.bytes(b), b, r.take)
 	}
@@ -282,10 +301,10 @@ func (r *partitionReader) take(rec *record) error {
 	switch {
 	case rec.offset < r.from, r.since > 0 && rec.timestamp < r.since:
 		return nil
-	case !r.job.Until.IsZero() && rec.timestamp >= r.until:
-		return errUntilReached
+	case !r.job.Until.IsZero() && rec.timestamp >= r.until, r.job.beyondEnd(rec.offset):
+		return errEndReached
 	}
 	r.since = 0
 	r.printed = rec.offset + 1
-	return r.lines.add(rec)
+	return r.printer.add(rec)
 }

@@ -8,6 +8,7 @@
 //	partition.go     delays batches until their transactions have ended, and applies the limits
 //	kafka.go         decodes Kafka's batches; iggy.go decodes Iggy's
 //	output.go        encodes the records, and writes whole lines
+//	pipeline.go      does that on all cores, for the formats of format.go
 //
 // Records are never skipped: a partition ends before the first offset that cannot be read, and its
 // [Partition.Err] says why. Memory does not depend on the size of a topic, a segment or a transaction.
@@ -36,8 +37,13 @@ const (
 	parallelPartitions = 8
 )
 
-// ErrNoVolumes means that the store has no volume under the prefix.
-var ErrNoVolumes = errors.New("the store has no volume")
+var (
+	// ErrNoVolumes means that the store has no volume under the prefix.
+	ErrNoVolumes = errors.New("the store has no volume")
+	// ErrNoTopic matches the error of [Select] if the store has no Kafka topic of that name, or none
+	// in [Options.Cluster].
+	ErrNoTopic = errors.New("the store has no such topic")
+)
 
 // Options select the records and their format.
 type Options struct {
@@ -50,6 +56,8 @@ type Options struct {
 	// Partition is nil for all partitions, and Offset is nil for the log start offset.
 	Partition *int32
 	Offset    *uint64
+	// EndOffset is the offset before which each partition ends; 0 is no limit.
+	EndOffset uint64
 	// A partition begins with its first record whose timestamp is at or after Since, and ends before
 	// the first one at or after Until. A zero time is no limit.
 	Since, Until time.Time
@@ -59,6 +67,9 @@ type Options struct {
 	Uncommitted bool
 	// Raw prints only the values, instead of JSON.
 	Raw bool
+	// KeyFormat and ValueFormat apply to all records. The format [Schema] needs a Decoder.
+	KeyFormat, ValueFormat Format
+	Decoder                Decoder
 	// MaxBatchSize limits the bytes of a Kafka batch, both as stored and decompressed. 0 selects the
 	// default.
 	MaxBatchSize int
@@ -72,6 +83,8 @@ type Report struct {
 	Findings []catalog.Finding
 	// Partitions are ascending. Those that [Options.Count] has made unnecessary are missing.
 	Partitions []Partition
+	// Counted is the number of written records, if [Options.Count] is set.
+	Counted int64
 }
 
 // Partition is the result of reading one partition.
@@ -89,6 +102,23 @@ type Partition struct {
 	Findings []catalog.Finding
 	// Err is why the output lacks records that were asked for.
 	Err error
+	// Undecoded are the records that were printed in base64 instead of the requested format.
+	Undecoded Undecoded
+}
+
+// Undecoded counts records that could not be decoded. Offset and Reason are those of the first one.
+type Undecoded struct {
+	Records int64
+	Offset  uint64
+	Reason  error
+}
+
+func (u *Undecoded) add(offset uint64, reason error) {
+	if u.Records == 0 {
+		u.Offset = offset
+		u.Reason = reason
+	}
+	u.Records++
 }
 
 // partitionError is a failure that leaves the other partitions readable.
@@ -105,6 +135,7 @@ type job struct {
 	Options
 	catalog  *catalog.Catalog
 	out      *output
+	visit    Visitor // replaces the output; may be nil
 	inflater *inflater
 	reading  atomic.Int32 // the number of running read-aheads
 }
@@ -113,38 +144,79 @@ type job struct {
 // An error, such as one of w or an unreachable store, ends all partitions. The report is never nil,
 // and then has the partitions that were begun.
 func Write(ctx context.Context, w io.Writer, o Options) (*Report, error) {
-	o.MaxBatchSize = cmp.Or(o.MaxBatchSize, DefaultMaxBatchSize)
+	c, err := catalog.Open(ctx, o.Options)
+	if err != nil {
+		return &Report{}, err
+	}
+	s, r, err := Select(ctx, c, o)
+	if err != nil {
+		return r, err
+	}
+	return s.Write(ctx, w)
+}
+
+// Selection is a topic that exists in the store. It can be read once.
+type Selection struct {
+	// Options may be changed before the read, except for those that choose the topic.
+	Options Options
+
+	catalog *catalog.Catalog
+	topic   topic
+	report  *Report
+}
+
+// Select finds the topic that the options choose, so that a caller can check several topics before
+// it prints one. The report is never nil, and may explain an error.
+func Select(ctx context.Context, c *catalog.Catalog, o Options) (*Selection, *Report, error) {
 	r := &Report{}
-	j := &job{Options: o, out: &output{w: w, left: o.Count, limited: o.Count > 0}}
-	var err error
-	j.inflater, err = newInflater(o.MaxBatchSize)
+	t, err := (&job{Options: o, catalog: c}).findTopic(ctx, r)
 	if err != nil {
-		return r, err
+		return nil, r, err
 	}
-	j.catalog, err = catalog.Open(ctx, o.Options)
+	if o.Partition != nil {
+		if !slices.Contains(t.numbers, *o.Partition) {
+			return nil, r, fmt.Errorf("the store has no partition %d of the topic %s, only %s", *o.Partition, o.Topic, numberRanges(t.numbers))
+		}
+		t.numbers = []int32{*o.Partition}
+	}
+	return &Selection{Options: o, catalog: c, topic: t, report: r}, r, nil
+}
+
+// Cluster returns the id of the topic's Kafka cluster, or "" if the store does not record one.
+func (s *Selection) Cluster() string { return s.topic.cluster }
+
+// Write is like the function [Write].
+func (s *Selection) Write(ctx context.Context, w io.Writer) (*Report, error) {
+	count := s.Options.Count
+	out := &output{w: w, left: count, limited: count > 0}
+	err := s.read(ctx, &job{out: out})
+	s.report.Counted = count - out.left
+	return s.report, err
+}
+
+// Visit passes the records to a function instead of printing them, one partition after the other.
+// The count and the formats do not apply.
+func (s *Selection) Visit(ctx context.Context, visit Visitor) (*Report, error) {
+	return s.report, s.read(ctx, &job{visit: visit})
+}
+
+func (s *Selection) read(ctx context.Context, j *job) (err error) {
+	j.Options = s.Options
+	j.MaxBatchSize = cmp.Or(j.MaxBatchSize, DefaultMaxBatchSize)
+	j.catalog = s.catalog
+	j.inflater, err = newInflater(j.MaxBatchSize)
 	if err != nil {
-		return r, err
+		return err
 	}
-	t, err := j.findTopic(ctx, r)
-	if err != nil {
-		return r, err
-	}
-	err = j.readTopic(ctx, t, r)
-	slices.SortFunc(r.Partitions, func(a, b Partition) int { return cmp.Compare(a.Number, b.Number) })
+	err = j.readTopic(ctx, s.topic, s.report)
+	slices.SortFunc(s.report.Partitions, func(a, b Partition) int { return cmp.Compare(a.Number, b.Number) })
 	if errors.Is(err, errCountReached) {
-		err = nil
+		return nil
 	}
-	return r, err
+	return err
 }
 
 func (j *job) readTopic(ctx context.Context, t topic, r *Report) error {
-	numbers := t.numbers
-	if j.Partition != nil {
-		if !slices.Contains(numbers, *j.Partition) {
-			return fmt.Errorf("the store has no partition %d of the topic %s, only %s", *j.Partition, j.Topic, numberRanges(numbers))
-		}
-		numbers = []int32{*j.Partition}
-	}
 	var mu sync.Mutex // guards r.Partitions
 	add := func(p Partition) {
 		mu.Lock()
@@ -153,7 +225,10 @@ func (j *job) readTopic(ctx context.Context, t topic, r *Report) error {
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(parallelPartitions)
-	for i, number := range numbers {
+	if j.visit != nil {
+		g.SetLimit(1)
+	}
+	for i, number := range t.numbers {
 		found := make(chan struct{})
 		g.Go(func() error {
 			p, err := j.readPartition(ctx, t.query(number), number, found)

@@ -19,11 +19,17 @@ const maxPartitions = 1 << 20
 
 // topic is the chosen topic.
 type topic struct {
+	cluster string
 	numbers []int32 // of the partitions that the store has, ascending
 	query   func(number int32) catalog.Query
 	// missing returns the partitions of which the store has nothing. It may be nil.
 	missing func(context.Context) ([]int32, error)
 }
+
+// noTopicError matches [ErrNoTopic], and has the text of the error that it wraps.
+type noTopicError struct{ error }
+
+func (e noTopicError) Unwrap() []error { return []error{e.error, ErrNoTopic} }
 
 func (j *job) findTopic(ctx context.Context, r *Report) (topic, error) {
 	if len(j.catalog.Volumes()) == 0 {
@@ -41,11 +47,14 @@ func (j *job) findTopic(ctx context.Context, r *Report) (topic, error) {
 	}
 	r.Findings = slices.DeleteFunc(findings, func(f catalog.Finding) bool { return f.Partition != "" && catalog.TopicOf(f.Partition) != j.Topic })
 	t, err := j.choose(all)
+	if !slices.ContainsFunc(all, func(t catalog.Topic) bool { return t.Name == j.Topic && cmp.Or(j.Cluster, t.Cluster) == t.Cluster }) {
+		return topic{}, noTopicError{err}
+	}
 	if err != nil {
 		return topic{}, err
 	}
 	r.Deleted = t.Deleted
-	found := topic{numbers: t.Partitions, query: t.Query}
+	found := topic{cluster: t.Cluster, numbers: t.Partitions, query: t.Query}
 	if t.Clone == nil { // a clone has only the partitions of one broker
 		found.missing = func(ctx context.Context) ([]int32, error) { return j.missingPartitions(ctx, t) }
 	}

@@ -1,0 +1,112 @@
+package main
+
+import (
+	"encoding/binary"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
+)
+
+// putTopic adds a topic with one partition, whose records have these pairs of a key and a value.
+func putTopic(r *catalogtest.Replica, name string, pairs ...string) {
+	count := int32(len(pairs) / 2)
+	b := kmsg.RecordBatch{Magic: 2, LastOffsetDelta: count - 1, ProducerID: -1, NumRecords: count}
+	for i := range count {
+		one := kmsg.Record{OffsetDelta: i, Key: []byte(pairs[2*i]), Value: []byte(pairs[2*i+1])}
+		body := one.AppendTo(nil)[1:] // without its length of zero
+		b.Records = append(binary.AppendVarint(b.Records, int64(len(body))), body...)
+	}
+	batch := b.AppendTo(nil)
+	kafkabatch.Seal(batch)
+	r.Topic = strings.Repeat(name, 21)[:21] + "A"
+	r.Log(name+"-0").Store(0, uint64(count-1), batch, nil)
+	r.PutManifests()
+}
+
+func TestCatSchemas(t *testing.T) {
+	const (
+		key      = `{"keytype":"SCHEMA","subject":"a-value","version":1,"magic":1}`
+		asInt    = `{"subject":"a-value","version":1,"id":1,"schema":"\"int\""}`
+		asString = `{"subject":"a-value","version":1,"id":1,"schema":"\"string\""}`
+		five     = "\x00\x00\x00\x00\x01\x0a"
+	)
+	b := catalogtest.New(t)
+	r := b.Replica("a", 1, time.Hour)
+	putTopic(r, "a", five, five, five, five)
+	putTopic(r, "b", "k", five, "k", "plain", "k", five)
+	// Another cluster has the only topic _schemas.
+	other := b.Replica("other", 1, time.Hour)
+	other.Private = true
+	other.Owner.Broker = strings.Replace(other.Owner.Broker, catalogtest.Cluster, "other", 1)
+	other.Files["meta.properties"] = []byte(strings.ReplaceAll(other.Owner.Broker, " ", "\n"))
+	other.Claim(time.Hour)
+	putTopic(other, "_schemas", key, asString)
+	without := directoryStore(t, b)
+	putTopic(r, "_schemas", key, asInt)
+	putTopic(r, "renamed", key, asString)
+	with := directoryStore(t, b)
+	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		user, _, _ := r.BasicAuth()
+		switch {
+		case user != "me":
+			w.WriteHeader(http.StatusUnauthorized)
+		case r.URL.Path == "/schemas/ids/1":
+			fmt.Fprint(w, asInt)
+		case r.URL.Path == "/broken/schemas/ids/1":
+			w.WriteHeader(http.StatusBadGateway)
+		default:
+			http.NotFound(w, r)
+		}
+	}))
+	defer registry.Close()
+	const schema = "--value-format schema "
+	for _, tc := range []struct {
+		store         []string
+		args          string
+		status, lines int
+		says          string
+	}{
+		{with, schema + "--key-format schema a", 0, 2, `"key":5,"key_schema_id":1,"value":5,"value_schema_id":1,"headers":[]}`},
+		{with, schema + "--format raw a", 0, 2, "5\n5\n"},
+		{with, schema + "a b", 1, 5, `"key":"k","value_base64":"cGxhaW4=","value_error":"the data does not begin`},
+		{with, schema + "b a", 1, 5, "tierfs: b-0: 1 record could not be decoded, so the output has base64 instead; the first is at offset 1: value: "},
+		{with, schema + "--count 3 a b", 0, 3, `"topic":"b"`},
+		{with, schema + "--count 2 a b", 0, 2, ""},
+		{with, schema + "--end-offset 1 a b", 0, 2, ""},
+		{with, schema + "--schema-topic renamed a", 1, 2, "schema 1: the data ends too early"},
+		{with, schema + "--schema-context x a", 1, 2, "has it in these contexts: .;"},
+		{with, schema + "--schema-context . a", 0, 2, ""},
+		{with, "--end-offset 3 a b", 1, 5, "tierfs: a-0: --end-offset 3 is beyond"},
+		{with, "a missing", 1, 0, `no topic "missing"`},
+		{with, "--topic-id a=aaaaaaaaaaaaaaaaaaaaaA --topic-id c=cccccccccccccccccccccA a b", 0, 5, "--topic-id has no effect for c"},
+		{without, schema + "a", 1, 0, "no topic _schemas of this cluster"},
+		{without, schema + "--schema-registry " + registry.URL + " a", 0, 2, `"value":5,`},
+		{without, schema + "--schema-registry " + registry.URL + "/broken a", 1, 0, "HTTP status 502"},
+		{without, schema + "--schema-registry " + strings.Replace(registry.URL, "//", "//you:x@", 1) + " a", 1, 0, "check the credentials"},
+		{with, "a a", 2, 0, "named twice"},
+		{with, "--offset 1 --end-offset 1 a", 2, 0, "no record would be printed"},
+		{with, "--value-format avro a", 2, 0, "use auto, string, base64, json or schema"},
+		{with, "--format raw --key-format json a", 2, 0, "prints no keys"},
+		{with, "--schema-registry " + registry.URL + " a", 2, 0, "needs --value-format schema"},
+		{with, schema + "--schema-registry= a", 2, 0, "is empty"},
+		{with, schema + "--schema-registry-ca-file x a", 2, 0, "needs --schema-registry"},
+		{with, schema + "--schema-topic x --schema-registry " + registry.URL + " a", 2, 0, "omit one"},
+	} {
+		var stdout, stderr strings.Builder
+		p := program{stdout: &stdout, stderr: &stderr, environ: []string{"TIERFS_SCHEMA_REGISTRY_USER_INFO=me:x"}}
+		err := p.run(t.Context(), slices.Concat([]string{"cat"}, tc.store, strings.Fields(tc.args)))
+		out := fmt.Sprint(&stdout, &stderr, err)
+		if exitStatus(err) != tc.status || strings.Count(stdout.String(), "\n") != tc.lines || !strings.Contains(out, tc.says) || strings.Contains(out, "not a setting") {
+			t.Errorf("cat %s: exit status %d, want %d, %d records and %q in:\n%s", tc.args, exitStatus(err), tc.status, tc.lines, tc.says, out)
+		}
+	}
+}

@@ -1,0 +1,266 @@
+// Package schemas decodes keys and values in Confluent's wire format to JSON, for `tierfs cat`.
+//
+// Such a field begins with a zero byte and a big-endian schema id of four bytes, or with the byte 1
+// and a GUID of sixteen. Protobuf then has the message indexes. That prefix can be in a record header
+// instead. The rest is Avro, Protobuf or JSON, as the schema says.
+//
+//	decoder.go       reads the prefix, and compiles each schema once
+//	source.go        resolves references; topic.go and registry.go are the two sources of schemas
+//	avro_schema.go   compiles an Avro schema; avro.go decodes with it
+//	proto_schema.go  compiles a Protobuf schema; proto.go and proto_known.go decode with it
+//	scalar.go        writes JSON for both
+//
+// Libraries parse the schemas. The values are converted to JSON directly, without building Go values,
+// so that memory is bounded by the size of the output.
+package schemas
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/tierfs/tierfs/internal/archive/records"
+)
+
+// These limits are in docs/reference/reading.md.
+const (
+	maxValueSize   = 16 << 20 // of an encoded key or value
+	maxJSONSize    = 64 << 20 // of a decoded one
+	maxSchemaSize  = 4 << 20  // of a schema with everything that it references
+	maxReferences  = 1000     // of a schema, including the indirect ones
+	maxDecimalSize = 1000     // in bytes of the unscaled value, and in digits of the scale
+	// maxFailures is the number of unusable ids that are remembered. Bytes that only look like the
+	// wire format can have another id in each record.
+	maxFailures = 1000
+)
+
+var (
+	errNotFramed = errors.New("the data does not begin with a schema id in Confluent's wire format")
+	errTruncated = errors.New("the data ends too early, or has an invalid number")
+	errTooLarge  = fmt.Errorf("the data has more than %d MiB, or more than %d MiB as JSON", maxValueSize>>20, maxJSONSize>>20)
+)
+
+// schemaID is a numeric id, or a GUID.
+type schemaID struct {
+	number uint32
+	guid   [16]byte
+	isGUID bool
+}
+
+// String returns the number, or the GUID in its usual form.
+func (id schemaID) String() string {
+	if id.isGUID {
+		return string(appendUUID(nil, id.guid[:]))
+	}
+	return fmt.Sprint(id.number)
+}
+
+// splitID returns the schema id at the beginning of data, and the bytes after it.
+func splitID(data []byte) (schemaID, []byte, error) {
+	switch {
+	case len(data) >= 5 && data[0] == 0:
+		return schemaID{number: binary.BigEndian.Uint32(data[1:])}, data[5:], nil
+	case len(data) >= 17 && data[0] == 1:
+		return schemaID{guid: [16]byte(data[1:]), isGUID: true}, data[17:], nil
+	}
+	return schemaID{}, nil, errNotFramed
+}
+
+// payload is what follows a schema id.
+type payload struct {
+	data []byte
+	// If the id is in a header, header is the rest of that, which has Protobuf's message indexes.
+	inHeader bool
+	header   []byte
+}
+
+// codec appends a payload as JSON. It also returns the name of a Protobuf message.
+type codec func(dst []byte, p payload) (_ []byte, message string, _ error)
+
+// candidate is a compiled schema of an id.
+type candidate struct {
+	decode    codec
+	removedAt int64 // as in definition
+}
+
+// compiled is the result of looking up an id. It has several candidates only if the id was reused.
+type compiled struct {
+	origin     records.Origin
+	candidates []candidate
+	err        error
+}
+
+// cacheKey includes the field, because its subject can decide which context has the id.
+type cacheKey struct {
+	id    schemaID
+	isKey bool
+}
+
+// Decoder implements [records.Decoder] for one topic.
+type Decoder struct {
+	topic string
+	cache sync.Map // of *compiled by cacheKey
+
+	mu          sync.Mutex // guards what follows, and is held during a lookup
+	source      Source
+	failures    int
+	unavailable error
+}
+
+// NewDecoder returns the decoder of a topic. Decoders that share a source must not run at the same
+// time.
+func NewDecoder(source Source, topic string) *Decoder { return &Decoder{source: source, topic: topic} }
+
+// Decode implements [records.Decoder].
+func (d *Decoder) Decode(ctx context.Context, dst []byte, f records.Field) ([]byte, records.Origin, error) {
+	if len(f.Data) > maxValueSize {
+		return dst, records.Origin{}, errTooLarge
+	}
+	id, p, err := unframe(f)
+	if err != nil {
+		return dst, records.Origin{}, err
+	}
+	c := d.lookup(ctx, cacheKey{id, f.IsKey})
+	if c.err != nil {
+		return dst, records.Origin{}, c.err
+	}
+	origin := c.origin
+	dst, origin.Message, err = c.decode(dst, p, f.Timestamp)
+	if err != nil {
+		return dst, records.Origin{}, fmt.Errorf("schema %s: %w", id, err)
+	}
+	return dst, origin, nil
+}
+
+func unframe(f records.Field) (schemaID, payload, error) {
+	if f.SchemaHeader == nil {
+		id, rest, err := splitID(f.Data)
+		return id, payload{data: rest}, err
+	}
+	id, rest, err := splitID(f.SchemaHeader)
+	if err != nil {
+		return id, payload{}, errors.New("the record's header for the schema id is invalid")
+	}
+	return id, payload{data: f.Data, inHeader: true, header: rest}, nil
+}
+
+// decode tries each schema that had the id at or after the record's time. If none had, it tries the
+// last ones. The schema that the producer used accepts the data, so a unanimous result is right.
+func (c *compiled) decode(dst []byte, p payload, timestamp int64) (_ []byte, message string, err error) {
+	if len(c.candidates) == 1 {
+		return c.candidates[0].decode(dst, p)
+	}
+	var lastRemoval int64
+	for _, one := range c.candidates {
+		lastRemoval = max(lastRemoval, one.removedAt)
+	}
+	var result []byte
+	for _, one := range c.candidates {
+		if one.removedAt < min(timestamp, lastRemoval) {
+			continue
+		}
+		text, name, failure := one.decode(nil, p)
+		switch {
+		case failure != nil:
+			err = failure
+		case result != nil && (!bytes.Equal(text, result) || name != message):
+			return dst, "", errors.New("the id was given to different schemas, and the data fits more than one")
+		default:
+			result = text
+			message = name
+		}
+	}
+	if result == nil {
+		return dst, "", err
+	}
+	return append(dst, result...), message, nil
+}
+
+func (d *Decoder) lookup(ctx context.Context, key cacheKey) *compiled {
+	if c, ok := d.cache.Load(key); ok {
+		return c.(*compiled)
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if c, ok := d.cache.Load(key); ok {
+		return c.(*compiled)
+	}
+	if d.unavailable != nil {
+		return &compiled{err: d.unavailable}
+	}
+	c := &compiled{origin: records.Origin{ID: key.id.number}}
+	if key.id.isGUID {
+		c.origin.GUID = key.id.String()
+	}
+	c.candidates, c.err = d.compileAll(ctx, key)
+	switch {
+	case errors.Is(c.err, records.ErrSchemasUnavailable):
+		d.unavailable = c.err
+		return c
+	case c.err != nil:
+		c.err = fmt.Errorf("schema %s: %w", key.id, c.err)
+	}
+	if errors.As(c.err, new(notFoundError)) {
+		d.failures++
+		if d.failures > maxFailures {
+			return c
+		}
+	}
+	d.cache.Store(key, c)
+	return c
+}
+
+func (d *Decoder) compileAll(ctx context.Context, key cacheKey) (all []candidate, err error) {
+	subject := d.topic + "-value"
+	if key.isKey {
+		subject = d.topic + "-key"
+	}
+	definitions, err := d.source.byID(ctx, key.id, subject)
+	if err != nil {
+		return nil, err
+	}
+	for _, def := range definitions {
+		decode, err := compile(ctx, d.source, def)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, candidate{decode, def.removedAt})
+	}
+	return all, nil
+}
+
+func compile(ctx context.Context, source Source, def *definition) (codec, error) {
+	if len(def.RuleSet.EncodingRules) > 0 {
+		return nil, errors.New("it has encoding rules, such as payload encryption, which tierfs does not apply")
+	}
+	var build func(text string, imports []imported) (codec, error)
+	switch def.SchemaType {
+	case "", "AVRO":
+		build = compileAvro
+	case "PROTOBUF":
+		build = compileProto
+	case "JSON":
+		return decodeJSON, nil
+	default:
+		return nil, fmt.Errorf("it has the unknown type %.40q", def.SchemaType)
+	}
+	imports, err := resolve(ctx, source, def)
+	if err != nil {
+		return nil, err
+	}
+	decode, err := build(def.Schema, imports)
+	if err != nil {
+		return nil, fmt.Errorf("it is invalid: %.300w", err)
+	}
+	return decode, nil
+}
+
+// decodeJSON needs no schema, because the data describes itself. Like Confluent's Java deserializer
+// by default, it does not validate the data against the schema.
+func decodeJSON(dst []byte, p payload) ([]byte, string, error) {
+	dst, err := records.AppendJSON(dst, p.data)
+	return dst, "", err
+}
