@@ -78,43 +78,43 @@ func (r *repairer) referencedUploads(partition storefmt.Registration, inc marker
 		return nil, nil
 	}
 	for u, err := range listing.Of(r.Store, partition.Shared+"/"+segment.FormatBaseOffset(start)+"-").Uploads(r.ctx) {
-		var refID marker.RefID
+		var refIDs []marker.RefID
 		if err == nil {
-			refID, err = r.ownReference(u, partition.Shift)
+			refIDs, err = r.ownReferences(u, partition.Shift)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("look for shared objects in %s: %w", partition.Shared, err)
 		}
-		if refID == 0 {
-			continue
-		}
-		rec, ok, err := r.markerFromRef(partition, inc, u.Stem.Log(), refID)
-		if err != nil {
-			return nil, err
-		}
-		if ok {
-			found = append(found, rec)
+		for _, refID := range refIDs {
+			rec, ok, err := r.markerFromRef(partition, inc, u.Stem.Log(), refID)
+			if err != nil {
+				return nil, err
+			}
+			if ok { // any reference without a tombstone protects the object
+				found = append(found, rec)
+				break
+			}
 		}
 	}
 	return found, nil
 }
 
-// ownReference returns the id of one of the volume's references on an upload, or 0. After a
-// restore, the volume may also have a reference of its lost disk. Both protect the same object.
-func (r *repairer) ownReference(u listing.Upload, shift kafkalog.Shift) (marker.RefID, error) {
+// ownReferences returns the ids of the volume's references on an upload. After a restore, they can
+// include that of the lost disk, which has a tombstone.
+func (r *repairer) ownReferences(u listing.Upload, shift kafkalog.Shift) (ids []marker.RefID, err error) {
 	for _, o := range u.All(sharekey.Ref) {
 		if o.Size <= 0 || o.Size > share.MaxControlSize {
 			continue
 		}
 		by, err := objread.All(r.ctx, r.c.Store, o.Key, o.Size)
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
 		if ref := share.ReferrerOf(by); ref.Volume == r.volumeKey() && ref.Shift == shift {
-			return o.RefID, nil
+			ids = append(ids, o.RefID)
 		}
 	}
-	return 0, nil
+	return ids, nil
 }
 
 // withoutOtherPartitions filters the candidates for a marker from a folder that has the uploads of
