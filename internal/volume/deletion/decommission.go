@@ -149,15 +149,15 @@ func (c *Collector) FinalKeys(ctx context.Context, v Drained) (keys []string, un
 	}
 	keys = append(keys, own...)
 	unknown = cmp.Or(unknown, other)
-	if unknown != "" {
-		return append(keys, owner), unknown, nil
-	}
-	if slices.Contains(keys, state) {
+	if slices.Contains(keys, state) { // an attach uses no point without a saved state
 		points, err := c.pointKeys(ctx, v)
 		if err != nil {
 			return nil, "", err
 		}
 		keys = append(points, keys...)
+	}
+	if unknown != "" {
+		return append(keys, owner), unknown, nil
 	}
 	return append(keys, heartbeat, owner), "", nil
 }

@@ -26,10 +26,15 @@ func TestLastVolumeDeletesThePoints(t *testing.T) {
 			t.Fatal(err)
 		}
 		c := NewCollector(Options{Store: b})
-		keys, unknown, err := c.FinalKeys(t.Context(), Drained{Prefix: catalogtest.Prefix, Name: "a", Epoch: 1})
-		isPoint := func(key string) bool { return strings.Contains(key, storefmt.PointsDir) }
-		if err != nil || unknown != "" || slices.ContainsFunc(keys, isPoint) != (len(volumes) == 1) {
-			t.Errorf("volumes %v: %v, %q, %v", volumes, keys, unknown, err)
+		for _, left := range []string{"", storefmt.JoinKey(catalogtest.Prefix, "a") + "/unknown"} {
+			if left != "" {
+				b.Object(left, []byte("x"), nil)
+			}
+			keys, unknown, err := c.FinalKeys(t.Context(), Drained{Prefix: catalogtest.Prefix, Name: "a", Epoch: 1})
+			isPoint := func(key string) bool { return strings.Contains(key, storefmt.PointsDir) }
+			if err != nil || unknown != left || slices.ContainsFunc(keys, isPoint) != (len(volumes) == 1) {
+				t.Errorf("volumes %v: %v, %q, %v", volumes, keys, unknown, err)
+			}
 		}
 	}
 }
