@@ -45,7 +45,7 @@ func printPlan(w io.Writer, plan *attachplan.Plan) {
 			len(t.Partitions[0].Replicas), offsets, human.Size(referenced), human.Size(copied), orElse(t.Configs["cleanup.policy"], "-"), orElse(t.Configs["retention.ms"], "-"))
 	}
 	_ = table.Flush() // an error means that the output is closed
-	if saved, point := plan.Source.StateCaptured, plan.Source.RecoveryPoint.Captured; !point.IsZero() {
+	if saved, point := plan.Source.StateCaptured, plan.RecoveryPoint().Captured; !point.IsZero() {
 		fmt.Fprintf(w, "from the cluster state saved %s: settings, %s\n", savedAt(saved), quantity(len(plan.ACLs), "ACL"))
 		fmt.Fprintf(w, "from the recovery point of %s: offsets of %s\n", savedAt(point), quantity(len(plan.Groups), "group"))
 	} else if !saved.IsZero() {
@@ -58,7 +58,8 @@ func printPlan(w io.Writer, plan *attachplan.Plan) {
 			fmt.Fprintf(w, "note: %s: offsets known to be missing at the ends: %d; open transactions to abort: %d; findings: %d\n", t.Name, missing, aborted, findings)
 		}
 	}
-	for _, note := range slices.Concat(plan.Incomplete, plan.Notes, attach.PointNotes(plan)) {
+	_, notes := plan.SplitNotes()
+	for _, note := range slices.Concat(plan.Incomplete, notes, attach.PointNotes(plan)) {
 		fmt.Fprintln(w, "note: "+note)
 	}
 	if skips := attach.Skips(plan); len(skips) > 0 {
@@ -130,8 +131,8 @@ func (r *attachRequest) printAttached(report *attach.Report) error {
 		printDifferences(w, t.Name, t.Partitions)
 	}
 	for _, s := range report.Skipped {
-		fmt.Fprintf(w, "skipped: group %q had not consumed offsets %d to %d of %s, which the attached log does not have\n",
-			s.Group, s.From, s.To-1, attach.Partition{Topic: s.Topic, Number: s.Partition})
+		fmt.Fprintf(w, "skipped: group %q resumes in %s after offsets %d to %d, which the attached log does not have; their results may be missing\n",
+			s.Group, attach.Partition{Topic: s.Topic, Number: s.Partition}, s.From, s.To-1)
 	}
 	for _, note := range report.Notes {
 		fmt.Fprintln(w, "note: "+note)

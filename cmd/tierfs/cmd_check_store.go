@@ -86,6 +86,14 @@ func printDrilledCluster(w io.Writer, c drill.Cluster) {
 		state = "settings, group offsets and ACLs were saved " + savedAt(c.StateCaptured)
 	}
 	fmt.Fprintf(w, "cluster %s: %s\n", printable(orElse(c.ID, "without an id")), state)
+	if p := c.RecoveryPoint; p != nil {
+		if !p.Captured.IsZero() {
+			fmt.Fprintln(w, "the groups would get their offsets from the recovery point of "+savedAt(p.Captured))
+		}
+		for _, note := range p.Notes {
+			fmt.Fprintln(w, "note: "+note)
+		}
+	}
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "TOPIC\tRESULT\tPARTITIONS\tSIZE\tUP TO\tAGE")
 	for _, t := range c.Topics {

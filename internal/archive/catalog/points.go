@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -38,10 +40,12 @@ func (t Topic) Extent(number int32, l *Log) Extent {
 type PointChoice struct {
 	Point *clusterstate.Point // nil if no point is complete
 	// HeldBackBy names a partition for which the next newer point is not complete, or the oldest
-	// point if none is. Reason says why. Both are empty if no point was rejected.
+	// point if none is. Reason says why. Both are empty if no point was rejected, or if all topics
+	// are deleted and Point is the last one before that.
 	HeldBackBy, Reason string
-	// Unusable has the errors of the newer points that are damaged or in a later format.
-	Unusable []error
+	// Unusable is the error of the newest point that is damaged, in a later format, or encrypted with
+	// a missing key. It is nil if no such point is newer than Point.
+	Unusable error
 }
 
 // clockSkew is how much the times of two machines are assumed to differ at most.
@@ -68,8 +72,8 @@ func (c *Catalog) NewestCompletePoint(ctx context.Context, cluster string, logs 
 		p, err := clusterstate.ReadPoint(ctx, c.opt.Store, stored)
 		switch {
 		case errors.Is(err, objstore.ErrNotFound):
-		case objread.IsObjectFault(err), errors.Is(err, clusterstate.ErrNewer):
-			choice.Unusable = append(choice.Unusable, err)
+		case objread.IsObjectFault(err), errors.Is(err, clusterstate.ErrNewer), errors.Is(err, keyring.ErrKey):
+			choice.Unusable = cmp.Or(choice.Unusable, err)
 		case err != nil:
 			return choice, err
 		case p.State.Cluster == cluster && choice.consider(p, logs):
@@ -96,6 +100,10 @@ func (choice *PointChoice) consider(p *clusterstate.Point, logs []Extent) bool {
 			return false
 		}
 	}
+	if choice.Reason == topicDeleted && !slices.ContainsFunc(logs, func(e Extent) bool { return e.Deleted.IsZero() }) {
+		choice.HeldBackBy = ""
+		choice.Reason = ""
+	}
 	choice.Point = p
 	return true
 }
@@ -110,9 +118,9 @@ func (e Extent) lacks(p *clusterstate.Point, existed bool) string {
 	switch {
 	case !existed && !e.Deleted.IsZero():
 		return topicDeleted
-	case existed && !read:
+	case existed && !read, !existed && p.State.Failure(clusterstate.PartTopics) != nil:
 		return unknownEnd
-	case int(e.Partition) >= len(logs): // it was created later, or is outside the backup
+	case int(e.Partition) >= len(logs): // it was created later
 		return ""
 	}
 	switch l := logs[e.Partition]; {
@@ -121,10 +129,24 @@ func (e Extent) lacks(p *clusterstate.Point, existed bool) string {
 	case l.End == l.Start: // it had no records
 	case e.End < uint64(l.End):
 		return fmt.Sprintf("its log ends at offset %d, and the next point needs %d", e.End, l.End)
-	case l.Epoch != unknownEpoch && e.history.at(uint64(l.End)-1) > l.Epoch:
+	case e.diverges(l):
 		return fmt.Sprintf("an unclean leader election has replaced records before offset %d", l.End)
 	}
 	return ""
+}
+
+// diverges reports whether the log and the point's are on different sides of an unclean election.
+//
+// The records before the point's end have at most its epoch. A leader reports no high watermark
+// below the start of its epoch, so the record at the end has at least that epoch. Without such a
+// record, a lower epoch proves nothing: the partition may have been idle since a clean election.
+func (e Extent) diverges(l clusterstate.Log) bool {
+	if l.Epoch == unknownEpoch {
+		return false
+	}
+	end := uint64(l.End)
+	next := e.history.at(end)
+	return e.history.at(end-1) > l.Epoch || e.End > end && next != unknownEpoch && next < l.Epoch
 }
 
 // UnusedPoints lists the recovery points and the leases of the clusters that only one volume has.

@@ -34,7 +34,8 @@ type Plan struct {
 	// Incomplete says what the source had and the plan cannot restore, unless --accept-loss has
 	// accepted that. The plan can be executed, but the exit status is then 1.
 	Incomplete []string `json:"incomplete,omitempty"`
-	// Notes tell the operator what the plan changes or omits. They have no effect.
+	// Notes tell the operator what the plan changes or omits, and name its [RecoveryPoint]. They have
+	// no effect.
 	Notes []string `json:"notes,omitempty"`
 	// NotApplied has the saved ACLs and quotas that the plan does not restore, each with the command
 	// of Kafka's tools that would. They have no effect.
@@ -51,19 +52,6 @@ type Source struct {
 	// StateCaptured is when the cluster's settings, group offsets and ACLs were saved. It is zero
 	// if the store has no saved state.
 	StateCaptured time.Time `json:"state_captured,omitzero"`
-	// RecoveryPoint says where the group offsets come from. It has no effect.
-	RecoveryPoint RecoveryPoint `json:"recovery_point,omitzero"`
-}
-
-// RecoveryPoint describes the newest recovery point that is complete for a plan's topics.
-type RecoveryPoint struct {
-	// Captured is when its group offsets were read. It is zero if no point is complete, and the
-	// groups have the offsets of [Source.StateCaptured].
-	Captured time.Time `json:"captured,omitzero"`
-	// HeldBackBy names a partition for which the next newer point is not complete, if there is such
-	// a point. Reason says why.
-	HeldBackBy string `json:"held_back_by,omitempty"`
-	Reason     string `json:"reason,omitempty"`
 }
 
 // Target is the cluster that gets the topics.

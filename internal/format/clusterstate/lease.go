@@ -24,6 +24,8 @@ type Lease struct {
 	Saved  time.Time `json:"saved"`
 	Topics int       `json:"topics"`
 	Groups int       `json:"groups"`
+	// KeepDeleted is the writer's backup.keep_deleted. A mount with a longer one steps in.
+	KeepDeleted time.Duration `json:"keep_deleted_ns"`
 	Progress
 }
 

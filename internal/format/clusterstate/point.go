@@ -15,8 +15,8 @@ type Point struct {
 	State *State
 	// Ended is when the ends were read, by the writer's clock. Nothing in the point is later.
 	Ended time.Time
-	// Logs has the partitions of the state's topics, by topic id and partition number. A topic
-	// outside the backup has an empty entry. A topic that could not be read has no entry.
+	// Logs has the partitions of the state's topics, by topic id and partition number. A topic that
+	// could not be read has no entry.
 	Logs map[string][]Log
 }
 
@@ -30,7 +30,8 @@ type Log struct {
 	Epoch int32
 }
 
-// UnknownEnd is the [Log.End] of a partition whose leader did not respond.
+// UnknownEnd is the [Log.End] of a partition whose leader did not respond, or whose open
+// transaction was not awaited.
 const UnknownEnd = -1
 
 // pointDocument is the stored form of a point. A point is written in every interval, so it has each

@@ -104,6 +104,7 @@ type generator struct {
 	plan    *attachplan.Plan
 	drafts  []*draft
 	leftOut []Problem
+	refused []*draft            // those among leftOut whose logs were read
 	remarks map[remark][]string // the topics to which each applies
 }
 
@@ -118,6 +119,7 @@ type draft struct {
 	attachplan.Topic
 	source   *candidate
 	logs     []resolved // by partition number
+	damaged  bool       // a log could not be read
 	problems []string   // why the topic is left out
 }
 
@@ -219,6 +221,9 @@ func (g *generator) dropProblems() {
 	g.drafts = slices.DeleteFunc(g.drafts, func(d *draft) bool {
 		for _, text := range d.problems {
 			g.leftOut = append(g.leftOut, Problem{d.Name, text})
+		}
+		if len(d.problems) > 0 && d.logs != nil && !d.damaged {
+			g.refused = append(g.refused, d)
 		}
 		return len(d.problems) > 0
 	})

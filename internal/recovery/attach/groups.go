@@ -20,10 +20,11 @@ func (g *generator) planGroups(ctx context.Context) error {
 	if g.state == nil {
 		return nil
 	}
-	point, err := g.choosePoint(ctx)
+	chosen, err := g.choosePoint(ctx)
 	if err != nil {
 		return err
 	}
+	point := g.offsetsOf(chosen)
 	byID := map[string]*draft{}
 	for _, d := range g.drafts {
 		byID[d.SourceID] = d
@@ -40,7 +41,7 @@ func (g *generator) planGroups(ctx context.Context) error {
 				p.KnownEnd = max(p.KnownEnd, o.Offset)
 			}
 			if point != nil {
-				o = g.offsetAtPoint(point, saved.Name, o, d)
+				o = point.resume(saved.Name, o, d)
 			}
 			group.Offsets = append(group.Offsets, attachplan.GroupOffset{
 				Topic: d.Name, Partition: o.Partition, Offset: min(max(o.Offset, p.Start), p.End), Saved: o.Offset, Metadata: o.Metadata,
@@ -49,6 +50,9 @@ func (g *generator) planGroups(ctx context.Context) error {
 		if group.Offsets != nil && !g.SkipGroups {
 			g.plan.Groups = append(g.plan.Groups, group)
 		}
+	}
+	if point != nil {
+		point.noteMovedBack()
 	}
 	return nil
 }
@@ -67,7 +71,7 @@ func (e *execution) commitGroups(ctx context.Context) error {
 	err := group.Wait()
 	e.report.Groups = slices.DeleteFunc(results, func(r GroupResult) bool { return r.Committed+r.Kept == 0 && r.Problem == "" })
 	if len(e.report.Groups) > 0 {
-		e.report.RecoveryPoint = e.plan.Source.RecoveryPoint
+		e.report.RecoveryPoint = e.plan.RecoveryPoint()
 		e.report.Notes = append(e.report.Notes, PointNotes(e.plan)...)
 		e.report.Skipped = slices.DeleteFunc(Skips(e.plan), func(s Skip) bool { return !e.attached(s.Topic) })
 	}

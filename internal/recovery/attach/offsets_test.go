@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
@@ -39,9 +40,30 @@ func (s *lostCluster) putPoints(points ...*clusterstate.Point) {
 	}
 }
 
+// addUntiered adds a topic that has records at each point, and none in the store.
+func addUntiered(s *lostCluster, points []*clusterstate.Point) {
+	topic := clusterstate.Topic{Name: "untiered", ID: otherID, Partitions: 1, Replicas: 1, Effective: s.state.Topics[0].Effective}
+	s.state.Topics = append(s.state.Topics, topic)
+	for _, p := range points {
+		p.State.Topics = append(p.State.Topics, topic)
+		p.Logs[otherID] = []clusterstate.Log{{End: 5}}
+	}
+}
+
+// deleteUsersAfterFirst deletes the topic users between the first two points.
+func deleteUsersAfterFirst(s *lostCluster, p []*clusterstate.Point) {
+	s.state.Topics[1].Deleted = p[1].Ended
+	p[1].State.Topics = p[1].State.Topics[:1]
+	p[2].State.Topics = p[2].State.Topics[:1]
+}
+
 // The store has users-0 up to offset 10. The three points need it up to 5, 10 and 11.
 func TestChoiceOfThePoint(t *testing.T) {
 	const noPoint = "no recovery point is complete"
+	interrupted := Options{
+		Selection: Selection{Topics: []string{"orders"}},
+		attached:  []*attachplan.Topic{{Name: "users", SourceName: "users", SourceID: usersID, Partitions: []attachplan.Partition{{End: 10}}}},
+	}
 	for _, test := range []struct {
 		name    string
 		change  func(s *lostCluster, points []*clusterstate.Point)
@@ -52,29 +74,56 @@ func TestChoiceOfThePoint(t *testing.T) {
 			"billing orders-1 at 12\n", "mail users-0 at 3\n", "!group deleted", "orders-1 0-20 of 26", "!" + noPoint,
 			"users-0 holds the recovery point back: its log ends at offset 10, and the next point needs 11",
 		}},
-		{name: "other topics do not count", options: Options{Selection: Selection{Topics: []string{"orders"}}}, want: []string{"orders-1 at 18\n", "!holds"}},
-		{name: "topic of an interrupted run", want: []string{"orders-1 at 12\n"}, options: Options{
-			Selection: Selection{Topics: []string{"orders"}},
-			attached:  []*attachplan.Topic{{SourceName: "users", SourceID: usersID, Partitions: []attachplan.Partition{{End: 10}}}},
-		}},
-		{name: "topic outside the backup", change: func(_ *lostCluster, p []*clusterstate.Point) { p[2].Logs[usersID] = nil }, want: []string{"orders-1 at 18\n"}},
+		{name: "other topics do not count", options: Options{Selection: Selection{Topics: []string{"orders"}}}, want: []string{"orders-1 at 18\n", "!holds", "!older than", "!may skip"}},
+		{name: "topic of an interrupted run", want: []string{"orders-1 at 12\n"}, options: interrupted},
+		{name: "partition created later", change: func(_ *lostCluster, p []*clusterstate.Point) { p[2].Logs[usersID] = nil }, want: []string{"orders-1 at 18\n"}},
 		{name: "empty log", change: func(_ *lostCluster, p []*clusterstate.Point) { p[2].Logs[usersID][0].Start = 11 }, want: []string{"orders-1 at 18\n"}},
 		{name: "unknown end", change: func(_ *lostCluster, p []*clusterstate.Point) { p[1].Logs[ordersID][2].End = clusterstate.UnknownEnd },
 			want: []string{"orders-1 at 6\n", "orders-2 holds the recovery point back: its end offset could not be read"}},
 		{name: "unread topic", change: func(_ *lostCluster, p []*clusterstate.Point) { delete(p[1].Logs, usersID) }, want: []string{"orders-1 at 6\n"}},
 		{name: "topic created later", change: func(_ *lostCluster, p []*clusterstate.Point) { p[2].State.Topics = p[2].State.Topics[:1] },
-			want: []string{"orders-1 at 18\n", "mail users-0 at 0\n", `group "mail" had no offset`}},
-		{name: "group moved back", change: func(s *lostCluster, _ []*clusterstate.Point) { s.state.Groups[0].Offsets[1].Offset = 1 }, want: []string{"orders-1 at 1\n"}},
+			want: []string{"orders-1 at 18\n", "mail users-0 at 0\n", `group "mail" had no offset`, "the recovery point does not have users"}},
+		{name: "topic that the writer could not describe", change: func(_ *lostCluster, p []*clusterstate.Point) {
+			p[2].State.Topics = p[2].State.Topics[:1]
+			p[2].State.Failures = []clusterstate.Failure{{Part: clusterstate.PartTopics}}
+		}, want: []string{"orders-1 at 12\n", "users-0 holds the recovery point back: its end offset could not be read"}},
+		{name: "topic outside the backup", options: Options{AcceptLoss: true}, change: addUntiered,
+			want: []string{"topic untiered", "orders-1 at 12\n", "chosen without regard to untiered,"}},
+		{name: "left out and outside the backup", change: addUntiered, want: []string{"left out untiered", "orders-1 at 12\n", "chosen without regard to untiered,"}},
+		{name: "left out", change: func(s *lostCluster, _ []*clusterstate.Point) { s.state.Topics[1].Partitions = 2 },
+			want: []string{"left out users", "orders-1 at 12\n", "users-0 holds", "!may skip"}},
+		{name: "left out and never complete", change: func(s *lostCluster, p []*clusterstate.Point) {
+			s.state.Topics[1].Partitions = 2
+			p[0].Logs[usersID][0].End = 11
+			p[1].Logs[usersID][0].End = 11
+		}, want: []string{"left out users", "orders-1 at 18\n", "chosen without regard to users,"}},
+		{name: "stale point", options: Options{Selection: Selection{Topics: []string{"orders"}}}, change: func(s *lostCluster, _ []*clusterstate.Point) {
+			s.state.Captured = s.state.Captured.Add(time.Hour)
+		}, want: []string{"the recovery point is 1h10m0s older than the saved state", "!holds"}},
+		{name: "point with a missing key", change: func(s *lostCluster, _ []*clusterstate.Point) {
+			encrypted := keyring.With(s.Bucket, keyring.Static{must(keyring.NewKey())})
+			must(0, clusterstate.WritePoint(context.Background(), encrypted, catalogtest.Prefix, "a", s.point(5, 19, 10)))
+		}, want: []string{"orders-1 at 12\n", "a recovery point cannot be used", "encryption key"}},
+		{name: "unclean election that the store has missed", change: func(_ *lostCluster, p []*clusterstate.Point) {
+			p[1].Logs[usersID][0] = clusterstate.Log{End: 8, Epoch: 1}
+		}, want: []string{"orders-1 at 6\n", "an unclean leader election"}},
+		{name: "idle since a clean election", change: func(_ *lostCluster, p []*clusterstate.Point) { p[1].Logs[usersID][0].Epoch = 1 },
+			want: []string{"orders-1 at 12\n", "!unclean"}},
+		{name: "unclean election in a topic of an interrupted run", options: interrupted, change: func(_ *lostCluster, p []*clusterstate.Point) {
+			p[1].Logs[usersID][0] = clusterstate.Log{End: 8, Epoch: 1}
+		}, want: []string{"orders-1 at 6\n", "an unclean leader election"}},
+		{name: "deleted topic of an interrupted run", options: interrupted, change: deleteUsersAfterFirst, want: []string{"orders-1 at 6\n", "its topic was deleted"}},
+		{name: "only deleted topics", options: Options{Selection: Selection{Topics: []string{"users"}}}, change: deleteUsersAfterFirst,
+			want: []string{"mail users-0 at 3\n", "!holds", "!older than"}},
+		{name: "group moved back", change: func(s *lostCluster, _ []*clusterstate.Point) { s.state.Groups[0].Offsets[1].Offset = 1 },
+			want: []string{"orders-1 at 1\n", `may skip records unless they are moved back again: "billing"`}},
 		{name: "unclean election", change: func(s *lostCluster, _ []*clusterstate.Point) {
 			for _, r := range s.brokers {
 				r.Logs["users-0"].Epochs = [][2]uint64{{0, 0}, {1, 8}}
 			}
 		}, want: []string{"orders-1 at 6\n", "an unclean leader election"}},
-		{name: "deleted topic", options: Options{Selection: Selection{Topics: []string{"orders", "users"}}}, change: func(s *lostCluster, p []*clusterstate.Point) {
-			s.state.Topics[1].Deleted = p[1].Ended
-			p[1].State.Topics = p[1].State.Topics[:1]
-			p[2].State.Topics = p[2].State.Topics[:1]
-		}, want: []string{"orders-1 at 6\n", "users-0 holds the recovery point back: its topic was deleted"}},
+		{name: "deleted topic", options: Options{Selection: Selection{Topics: []string{"orders", "users"}}}, change: deleteUsersAfterFirst,
+			want: []string{"orders-1 at 6\n", "users-0 holds the recovery point back: its topic was deleted"}},
 		{name: "another cluster with the same id", change: func(_ *lostCluster, p []*clusterstate.Point) { p[2].State.Topics = []clusterstate.Topic{{ID: otherID}} },
 			want: []string{"orders-1 at 12\n", "!holds"}},
 		{name: "until", options: Options{Selection: Selection{Topics: []string{"orders"}, Until: segmenttest.Time(7)}}, change: func(_ *lostCluster, p []*clusterstate.Point) {

@@ -30,10 +30,10 @@ const (
 // expired returns the keys of the points to delete. points are sorted by time, and state is the
 // current state. Points of another cluster with the same id never expire, because that cluster may
 // be lost and not yet attached.
-func expired(points []clusterstate.StoredPoint, state *clusterstate.State, now time.Time, maxAge time.Duration) (keys []string) {
+func expired(points []clusterstate.StoredPoint, state *clusterstate.State, now time.Time, interval, maxAge time.Duration) (keys []string) {
 	series := state.Series()
 	points = slices.DeleteFunc(slices.Clone(points), func(p clusterstate.StoredPoint) bool { return p.Series != 0 && p.Series != series })
-	pinned := beforeDeletions(points, state)
+	pinned := beforeDeletions(points, state, interval)
 	var previous time.Time
 	for i, p := range points[:max(0, len(points)-recentPoints)] {
 		age := now.Sub(p.Ended)
@@ -54,8 +54,9 @@ func thinningStep(age time.Duration) int64 {
 	return 1 << (bits.Len64(uint64(max(1, age.Milliseconds()/pointsPerDoubling))) - 1)
 }
 
-// beforeDeletions returns the indexes of the points that the state's deleted topics need.
-func beforeDeletions(points []clusterstate.StoredPoint, state *clusterstate.State) map[int]bool {
+// beforeDeletions returns the indexes of the points that the state's deleted topics need. They are
+// at least an interval apart, however many mounts write points.
+func beforeDeletions(points []clusterstate.StoredPoint, state *clusterstate.State, interval time.Duration) map[int]bool {
 	var deletions []time.Time
 	for _, t := range state.Topics {
 		if !t.Deleted.IsZero() {
@@ -67,8 +68,13 @@ func beforeDeletions(points []clusterstate.StoredPoint, state *clusterstate.Stat
 	pinned := map[int]bool{}
 	for _, deleted := range deletions[max(0, len(deletions)-keptDeletions):] {
 		next := sort.Search(len(points), func(i int) bool { return !points[i].Ended.Before(deleted) })
-		for i := max(0, next-pointsPerDeletion); i < next; i++ {
-			pinned[i] = true
+		until := deleted
+		for i, n := next-1, 0; i >= 0 && n < pointsPerDeletion; i-- {
+			if !points[i].Ended.After(until) {
+				pinned[i] = true
+				until = points[i].Ended.Add(-interval)
+				n++
+			}
 		}
 	}
 	return pinned

@@ -41,12 +41,14 @@ func (w *Watcher) chooseRole(ctx context.Context, current *clusterstate.State) *
 		return nil
 	}
 	valid := changed || time.Since(l.Written).Abs() < l.Timeout
-	if !l.Saved.Equal(w.copied) && (!valid || w.copyIsDue(l)) {
+	// The writer decides how long the state and the points keep a deleted topic.
+	follows := valid && l.KeepDeleted >= b.KeepDeleted
+	if !l.Saved.Equal(w.copied) && (!follows || w.copyIsDue(l)) {
 		if err := w.copyState(ctx, l, current, valid); err != nil {
 			w.opt.Log.Debug("cannot read the cluster state of another volume", "volume", l.Volume, "err", err)
 		}
 	}
-	if !valid {
+	if !follows {
 		return nil
 	}
 	return l

@@ -70,7 +70,6 @@ type capture struct {
 	topics, groups []string
 
 	cooperates bool                    // the mount may follow another one, or write recovery points
-	follows    bool                    // another mount reads the whole state
 	excluded   func(topic string) bool // see [Backup.Excluded]
 	draft      *draft                  // the point that this round has begun, if any
 }

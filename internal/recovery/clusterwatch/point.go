@@ -97,12 +97,10 @@ func addPositions(positions map[partition]position, resp *kmsg.ListOffsetsRespon
 	}
 }
 
-// backedUp returns the partitions of the listed topics that are in the backup, sorted by topic.
-func (c *capture) backedUp(l listing) (partitions []partition) {
+// partitions returns the partitions of the listed topics, sorted by topic. It includes the topics
+// that this mount excludes, because other mounts may back them up.
+func (l listing) partitions() (partitions []partition) {
 	for _, name := range slices.Sorted(maps.Keys(l.topics)) {
-		if c.excluded(name) {
-			continue
-		}
 		for number := range l.topics[name].Partitions {
 			partitions = append(partitions, partition{name, number})
 		}
@@ -129,7 +127,7 @@ func (d *draft) readWatermarks(ctx context.Context, c *capture) (err error) {
 	if err != nil {
 		return err
 	}
-	d.partitions = c.backedUp(d.topics)
+	d.partitions = d.topics.partitions()
 	d.watermarks = c.listOffsets(ctx, highWatermark, d.partitions)
 	d.open = d.readable()
 	return nil
@@ -143,7 +141,10 @@ func (d *draft) readable() []partition {
 // stablePoll is the time between two requests for the last stable offsets.
 const stablePoll = 250 * time.Millisecond
 
+var errNotAwaited = errors.New("a transaction is open")
+
 // awaitTransactions is step 4. If a transaction is still open after the timeout, it describes that.
+// It does not wait for an excluded topic, whose end then stays unknown.
 func (d *draft) awaitTransactions(ctx context.Context, c *capture, timeout time.Duration) (delay string) {
 	for deadline := time.Now().Add(timeout); ; {
 		stable := c.listOffsets(ctx, lastStable, d.open)
@@ -153,10 +154,14 @@ func (d *draft) awaitTransactions(ctx context.Context, c *capture, timeout time.
 			}
 			return stable[p].offset >= d.watermarks[p].offset
 		})
-		if len(d.open) == 0 {
+		i := slices.IndexFunc(d.open, func(p partition) bool { return !c.excluded(p.topic) })
+		if i < 0 {
+			for _, p := range d.open {
+				d.watermarks[p] = position{err: errNotAwaited}
+			}
 			return ""
 		}
-		delay = fmt.Sprintf("the transaction at offset %d of %s is open", stable[d.open[0]].offset, d.open[0])
+		delay = fmt.Sprintf("the transaction at offset %d of %s is open", stable[d.open[i]].offset, d.open[i])
 		if time.Until(deadline) < stablePoll {
 			return delay
 		}
@@ -198,7 +203,7 @@ func (d *draft) finish(ctx context.Context, c *capture) (*finished, error) {
 		}
 		log, err := d.log(p, ends[p])
 		f.Logs[id] = append(f.Logs[id], log)
-		if err != nil {
+		if err != nil && !c.excluded(p.topic) {
 			_, responded := errors.AsType[*kerr.Error](err)
 			f.unread[p.String()] = err
 			f.unreachable = f.unreachable || !responded
@@ -238,5 +243,8 @@ func (d *draft) pointState() *clusterstate.State {
 		}
 	}
 	slices.SortFunc(s.Topics, clusterstate.CompareTopics)
+	if err := firstError("topic", d.topics.errors); err != nil && s.Failure(clusterstate.PartTopics) == nil {
+		s.Failures = append(slices.Clone(s.Failures), clusterstate.Failure{Part: clusterstate.PartTopics, Error: err.Error(), Complete: s.Captured})
+	}
 	return &s
 }

@@ -157,11 +157,74 @@ func TestOpenTransactionDelaysThePoint(t *testing.T) {
 		w.rounds(w.Watcher)
 		p := w.newestPoint()
 		w.checkOrders(p.State, p.State.TopicNamed("orders").ID, false)
-		outside, listed := p.Logs[p.State.TopicNamed("untiered").ID]
-		if s := w.Status(); logsOf(p, "out")[1].End != 3 || !listed || len(outside) > 0 || s.Delay != "" || !s.Point.Equal(began) {
+		outside := logsOf(p, "untiered")[1]
+		if s := w.Status(); logsOf(p, "out")[1].End != 3 || outside.End != clusterstate.UnknownEnd || s.Delay != "" || !s.Point.Equal(began) {
 			w.t.Errorf("logs %v, status %+v", p.Logs, s)
 		}
 	})
+}
+
+// Other mounts may back up a topic that the writer excludes.
+func TestPointHasTheEndsOfExcludedTopics(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.create("untiered", "-1")
+		w.produce(w.producer, "untiered")
+		w.rounds(w.Watcher)
+		if logs := logsOf(w.newestPoint(), "untiered"); len(logs) != 2 || logs[1].End != 1 {
+			w.t.Errorf("logs %v", logs)
+		}
+	})
+}
+
+// A topic that step 3 cannot describe must not look as if it was created later.
+func TestPointRecordsUndescribedTopics(t *testing.T) {
+	d := &draft{state: &clusterstate.State{}, topics: listing{errors: map[string]error{"out": kerr.LeaderNotAvailable}}}
+	if s := d.pointState(); s.Failure(clusterstate.PartTopics) == nil || d.state.Failures != nil {
+		t.Errorf("the point has %+v, and the state %+v", s, d.state)
+	}
+}
+
+func TestSuspendedWriterReportsNoDelay(t *testing.T) {
+	inWorld(t, func(w *world) {
+		defer w.begin("open", "orders")()
+		w.rounds(w.Watcher)
+		before := w.Status()
+		w.suspended = true
+		w.rounds(w.Watcher)
+		if s := w.Status(); before.Delay == "" || s.Delay != "" || !s.Delayed.IsZero() {
+			w.t.Errorf("status %+v, then %+v", before, s)
+		}
+	})
+}
+
+func TestLongestKeepDeletedApplies(t *testing.T) {
+	inWorld(t, func(w *world) {
+		id := w.next().Topics[0].ID
+		w.opt.Backup.KeepDeleted = 0
+		other := w.mount("f")
+		w.rounds(w.Watcher, other)
+		w.do(w.kafka.DeleteTopic("orders"))
+		w.rounds(w.Watcher, other)
+		s, err := clusterstate.Load(w.t.Context(), w.store, "", []string{"v", "f"}, "c")
+		w.do(err)
+		w.checkOrders(s, id, true)
+		if s := w.Status(); s.Writer != "f" {
+			w.t.Errorf("status %+v", s)
+		}
+	})
+}
+
+// Ten mounts write points. Those that stay for a deleted topic still span several intervals.
+func TestPointsBeforeADeletion(t *testing.T) {
+	deleted := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
+	var points []clusterstate.StoredPoint
+	for i := range 100 {
+		points = append(points, clusterstate.StoredPoint{Ended: deleted.Add(time.Duration(i-100) * interval / 10)})
+	}
+	pinned := beforeDeletions(points, &clusterstate.State{Topics: []clusterstate.Topic{{Deleted: deleted}}}, interval)
+	if len(pinned) != pointsPerDeletion || !pinned[99] || !pinned[49] {
+		t.Errorf("got %v", pinned)
+	}
 }
 
 func TestPartitionWithoutLeader(t *testing.T) {
@@ -304,7 +367,7 @@ func TestExpiry(t *testing.T) {
 		if random.IntN(500) == 0 {
 			state.Topics = append(state.Topics, clusterstate.Topic{Deleted: now.Add(time.Second)})
 		}
-		keys := expired(kept, state, now, minMaxAge)
+		keys := expired(kept, state, now, interval, minMaxAge)
 		kept = slices.DeleteFunc(kept, func(p clusterstate.StoredPoint) bool { return slices.Contains(keys, p.Key) })
 		if limit := 110 + pointsPerDeletion*min(keptDeletions, len(state.Topics)); len(kept) > limit {
 			t.Fatalf("%d points at step %d", len(kept), i)
@@ -324,7 +387,7 @@ func TestExpiry(t *testing.T) {
 		}
 	}
 	state.Topics = nil
-	if n := len(expired(kept, state, now.Add(2*minMaxAge), minMaxAge)); kept[0].Key != lost.Key || n != len(kept)-1-recentPoints {
+	if n := len(expired(kept, state, now.Add(2*minMaxAge), interval, minMaxAge)); kept[0].Key != lost.Key || n != len(kept)-1-recentPoints {
 		t.Errorf("%d of %d points expire in the end; the oldest is %+v", n, len(kept), kept[0])
 	}
 }

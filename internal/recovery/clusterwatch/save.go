@@ -25,7 +25,7 @@ type Backup struct {
 	// Clone reports whether the volume is a drill or a forked disk. Its cluster has the id of the
 	// original, so it reads its own state, and writes no recovery points.
 	Clone func() bool
-	// Excluded reports whether a topic is outside the backup. It does not delay a recovery point.
+	// Excluded reports whether a topic is outside this mount's backup. It does not delay a point.
 	Excluded func(topic string) bool
 }
 

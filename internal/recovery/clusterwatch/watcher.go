@@ -135,6 +135,9 @@ func (w *Watcher) round(ctx context.Context) bool {
 		c.cooperates = saveErr == nil && !b.Clone()
 		c.excluded = b.Excluded
 	}
+	if !c.cooperates { // this mount can no longer tell whether a point is delayed
+		w.progress.Store(&clusterstate.Progress{Point: w.progress.Load().Point})
+	}
 	err := w.connect(c)
 	if err == nil {
 		defer c.client.Close()
@@ -147,7 +150,7 @@ func (w *Watcher) round(ctx context.Context) bool {
 	if b != nil && saveErr == nil && w.Latest() != nil && w.state != nil {
 		saveErr = w.saver.save(ctx, w.state)
 	}
-	if err == nil && saveErr == nil && c.cooperates && !c.follows {
+	if err == nil && saveErr == nil && c.cooperates && w.followed.Load() == nil {
 		saveErr = w.writePoint(ctx, c)
 	}
 	if ctx.Err() == nil {
@@ -193,7 +196,6 @@ func (w *Watcher) capture(ctx context.Context, c *capture) (err error) {
 // captureLocal is the capture of a follower.
 func (w *Watcher) captureLocal(ctx context.Context, c *capture, r *reading) error {
 	w.draft = nil
-	c.follows = true
 	c.all = false
 	r.before.narrow(c.topics)
 	if err := c.read(ctx, r); err != nil {
@@ -211,7 +213,7 @@ func (w *Watcher) captureAll(ctx context.Context, c *capture, r *reading) error 
 		c.groups = groups
 	}
 	if c.cooperates && w.draft == nil {
-		c.draft = &draft{before: r.before, starts: c.listOffsets(ctx, logStart, c.backedUp(r.before))}
+		c.draft = &draft{before: r.before, starts: c.listOffsets(ctx, logStart, r.before.partitions())}
 	}
 	if err := c.read(ctx, r); err != nil {
 		return err

@@ -80,7 +80,7 @@ func (w *Watcher) renewLease(ctx context.Context, c *capture, progress clusterst
 	topics, groups := knownNames(w.state)
 	l := &clusterstate.Lease{
 		Volume: b.Volume(), Series: w.state.Series(), Written: time.Now().UTC(), Timeout: 2 * (w.opt.Interval + time.Since(c.began)),
-		Topics: len(topics), Groups: len(groups), Progress: progress,
+		Topics: len(topics), Groups: len(groups), Progress: progress, KeepDeleted: b.KeepDeleted,
 	}
 	if stored := w.saver.stored.Load(); stored != nil {
 		l.Saved = stored.Captured
@@ -94,7 +94,7 @@ func (w *Watcher) expirePoints(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	keys := expired(points, w.state, time.Now(), max(minMaxAge, b.KeepDeleted))
+	keys := expired(points, w.state, time.Now(), w.opt.Interval, max(minMaxAge, b.KeepDeleted))
 	if len(keys) == 0 {
 		return nil
 	}

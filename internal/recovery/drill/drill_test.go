@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -277,6 +278,40 @@ func TestReportAndProgress(t *testing.T) {
 		if saysSo := strings.Contains(fmt.Sprint(r.NotChecked), "checksums"); saysSo == deep {
 			t.Errorf("deep %t: not checked: %q", deep, r.NotChecked)
 		}
+	}
+}
+
+func TestRecoveryPoint(t *testing.T) {
+	s := newSource(t)
+	check := func(captured time.Time, note string) {
+		t.Helper()
+		r := s.run(Options{})
+		if p := r.Clusters[0].RecoveryPoint; !r.OK || p == nil || !p.Captured.Equal(captured) || !strings.Contains(fmt.Sprint(p.Notes), note) {
+			t.Errorf("the point is %+v in %+v", p, r)
+		}
+	}
+	check(time.Time{}, "no recovery point is complete")
+	for i, end := range []int64{40, 41} {
+		state := *s.state
+		state.Captured = state.Captured.Add(time.Duration(i-1) * time.Minute)
+		p := &clusterstate.Point{State: &state, Ended: state.Captured, Logs: map[string][]clusterstate.Log{catalogtest.TopicID: {{End: end}}, usersID: {{End: 10}}}}
+		if err := clusterstate.WritePoint(t.Context(), s.Bucket, catalogtest.Prefix, "a", p); err != nil {
+			t.Fatal(err)
+		}
+	}
+	check(s.state.Captured.Add(-time.Minute), "orders-0 holds the recovery point back")
+}
+
+func TestOldestPointOfAllRounds(t *testing.T) {
+	var c Cluster
+	for _, seconds := range []int64{2, 1, 3} {
+		plan := &attachplan.Plan{Groups: []attachplan.Group{{}}}
+		plan.NoteRecoveryPoint(attachplan.RecoveryPoint{Captured: time.Unix(seconds, 0)})
+		c.add(&attach.Proposal{Plan: plan}, nil)
+	}
+	c.add(&attach.Proposal{Plan: &attachplan.Plan{}}, nil) // a plan without groups needs no point
+	if got, err := json.Marshal(c); err != nil || !strings.Contains(string(got), `"recovery_point":{"captured":"1970-01-01T00:00:01Z"}`) {
+		t.Errorf("got %s, %v", got, err)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
 )
 
@@ -32,9 +33,18 @@ type Cluster struct {
 	// nil, if no saved state was read.
 	StateCaptured   time.Time `json:"state_captured,omitzero"`
 	StateAgeSeconds *int64    `json:"state_age_seconds,omitempty"`
+	// RecoveryPoint is the oldest one of the drill's plans. It is nil if no group has offsets in the
+	// attachable topics.
+	RecoveryPoint *RecoveryPoint `json:"recovery_point,omitempty"`
 	// Incomplete says what an attach could not restore, other than the topics that have failed.
 	Incomplete []string `json:"incomplete,omitempty"`
 	Topics     []Topic  `json:"topics"` // by name
+}
+
+// RecoveryPoint says where an attach would take the group offsets from. It never fails a drill.
+type RecoveryPoint struct {
+	attachplan.RecoveryPoint
+	Notes []string `json:"notes,omitempty"` // see [attach.PointNotes]
 }
 
 // Result is the verdict on a topic.
@@ -100,6 +110,9 @@ func (c *Cluster) add(proposal *attach.Proposal, newest map[string]time.Time) {
 	if captured := plan.Source.StateCaptured; c.StateCaptured.IsZero() && !captured.IsZero() {
 		c.StateCaptured = captured.UTC()
 		c.StateAgeSeconds = new(int64(time.Since(captured).Seconds()))
+	}
+	if point := plan.RecoveryPoint(); len(plan.Groups) > 0 && (c.RecoveryPoint == nil || point.Captured.Before(c.RecoveryPoint.Captured)) {
+		c.RecoveryPoint = &RecoveryPoint{point, attach.PointNotes(plan)}
 	}
 	c.Incomplete = slices.Compact(slices.Sorted(slices.Values(append(c.Incomplete, plan.Incomplete...))))
 	c.Topics = slices.DeleteFunc(c.Topics, func(t Topic) bool { return t.Result != Attachable })

@@ -1,0 +1,169 @@
+package attach
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
+)
+
+// pointScope has the topics for which a recovery point must be complete.
+type pointScope struct {
+	logs []catalog.Extent
+	// names has the name in the target of each topic in logs, by its id.
+	names map[string]string
+	// ignored has the names of the selected topics that do not count.
+	ignored []string
+}
+
+// add adds a topic. One of which the store has no partition is outside the backup, and does not count.
+func (s *pointScope) add(t *attachplan.Topic, logs []catalog.Extent) {
+	if !slices.ContainsFunc(t.Partitions, func(p attachplan.Partition) bool { return !p.Absent }) {
+		s.ignored = append(s.ignored, t.Name)
+		return
+	}
+	s.names[t.SourceID] = t.Name
+	s.logs = append(s.logs, logs...)
+}
+
+func (s *pointScope) addDraft(d *draft) {
+	var logs []catalog.Extent
+	for _, r := range d.logs {
+		logs = append(logs, r.extent)
+	}
+	s.add(&d.Topic, logs)
+}
+
+// choosePoint returns the newest recovery point that is complete for the selected topics, and notes
+// it in the plan. It returns nil if there is none, or if the plan needs none.
+func (g *generator) choosePoint(ctx context.Context) (*clusterstate.Point, error) {
+	planned := map[string]bool{}
+	for _, d := range g.drafts {
+		planned[d.SourceID] = true
+	}
+	hasOffsets := func(group clusterstate.Group) bool {
+		return slices.ContainsFunc(group.Offsets, func(o clusterstate.Offset) bool { return planned[o.TopicID] })
+	}
+	if g.SkipGroups || !slices.ContainsFunc(g.state.Groups, hasOffsets) {
+		return nil, nil
+	}
+	// A later run may attach the topics that are left out, but it moves no offset. If no point is
+	// complete for them, one for the other topics is still better than the saved offsets.
+	scope, choice, err := g.findPoint(ctx, g.refused)
+	if err == nil && choice.Point == nil && len(g.refused) > 0 {
+		scope, choice, err = g.findPoint(ctx, nil)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", g.Source.URL, err)
+	}
+	if choice.Unusable != nil {
+		g.noteOffsets("a recovery point cannot be used: %v", choice.Unusable)
+	}
+	noted := attachplan.RecoveryPoint{HeldBackBy: choice.HeldBackBy, Reason: choice.Reason}
+	if choice.Point == nil {
+		g.plan.NoteRecoveryPoint(noted)
+		return nil, nil
+	}
+	noted.Captured = choice.Point.State.Captured
+	g.plan.NoteRecoveryPoint(noted)
+	g.noteAge(scope, noted.Captured)
+	g.noteUncovered(scope, choice.Point)
+	return choice.Point, nil
+}
+
+// findPoint looks for a point for the planned topics, those of an interrupted run, and refused.
+func (g *generator) findPoint(ctx context.Context, refused []*draft) (*pointScope, catalog.PointChoice, error) {
+	scope := &pointScope{names: map[string]string{}}
+	for _, d := range slices.Concat(g.drafts, refused) {
+		scope.addDraft(d)
+	}
+	for _, t := range g.attached {
+		logs, err := g.attachedExtents(ctx, t)
+		if err != nil {
+			return nil, catalog.PointChoice{}, err
+		}
+		scope.add(t, logs)
+	}
+	for _, p := range g.leftOut {
+		if !slices.ContainsFunc(refused, func(d *draft) bool { return d.Name == p.Topic }) {
+			scope.ignored = append(scope.ignored, p.Topic)
+		}
+	}
+	choice, err := g.catalog.NewestCompletePoint(ctx, g.plan.Source.Cluster, scope.logs)
+	return scope, choice, err
+}
+
+// attachedExtents returns the extents of a topic that an interrupted run has created. Its plan has
+// no leader epochs, so they come from the store.
+func (g *generator) attachedExtents(ctx context.Context, t *attachplan.Topic) ([]catalog.Extent, error) {
+	topic := catalog.Topic{Cluster: g.plan.Source.Cluster, ID: t.SourceID, Name: t.SourceName}
+	if saved := g.state.Topic(t.SourceID); saved != nil {
+		topic.Deleted = saved.Deleted
+	}
+	logs := make([]catalog.Extent, len(t.Partitions))
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(parallel)
+	for i, p := range t.Partitions {
+		group.Go(func() error {
+			q := topic.Query(p.Number)
+			q.Tails = true
+			l, err := g.catalog.Log(ctx, q)
+			if err != nil {
+				return err
+			}
+			logs[i] = topic.Extent(p.Number, l)
+			logs[i].End = uint64(p.End)
+			return nil
+		})
+	}
+	return logs, group.Wait()
+}
+
+func (g *generator) noteOffsets(format string, args ...any) {
+	g.plan.NoteOffsets(fmt.Sprintf(format, args...))
+}
+
+// noteAge notes a point that is much older than the time to which the topics are recovered.
+func (g *generator) noteAge(scope *pointScope, captured time.Time) {
+	var end time.Time
+	for _, e := range scope.logs {
+		until := e.Deleted
+		if until.IsZero() {
+			until = g.state.Captured
+		}
+		if until.After(end) {
+			end = until
+		}
+	}
+	if !g.Until.IsZero() && g.Until.Before(end) {
+		end = g.Until
+	}
+	if age := end.Sub(captured); age > maxStaleness {
+		g.noteOffsets("the recovery point is %s older than the saved state of the topics, so consumers repeat that much work", age.Round(time.Minute))
+	}
+}
+
+// noteUncovered notes the selected topics about which the point guarantees nothing.
+func (g *generator) noteUncovered(scope *pointScope, p *clusterstate.Point) {
+	if len(scope.ignored) > 0 {
+		g.noteOffsets("the recovery point was chosen without regard to %s, so a pipeline that writes there may skip records",
+			listSome(distinct(scope.ignored), ", "))
+	}
+	var unknown []string
+	for _, e := range scope.logs {
+		if _, known := p.Logs[e.TopicID]; !known {
+			unknown = append(unknown, scope.names[e.TopicID])
+		}
+	}
+	// Kafka silently omits the topics that a client may not describe.
+	if len(unknown) > 0 {
+		g.noteOffsets("the recovery point does not have %s; unless such a topic was created later, a pipeline that writes there may skip records",
+			listSome(distinct(unknown), ", "))
+	}
+}
