@@ -83,7 +83,7 @@ func TestDrillOfTheReleasedSample(t *testing.T) {
 	wantDrill(t, from, 1, "the settings name no identity")
 	wantDrill(t, from+" --encryption-identity-file "+other, 1, "identity")
 	wantDrill(t, from+" --encryption-identity-file "+other+".typo", 1, ".typo")
-	wantDrill(t, from+" --store-prefix other", 1, "check the store and the prefix")
+	wantDrill(t, from+" --store-prefix other", 1, "check the bucket and the prefix")
 	if diff := cmp.Diff(before, fileStates(t, bucket)); diff != "" {
 		t.Errorf("the drill has changed the store:\n%s", diff)
 	}
