@@ -43,7 +43,7 @@ func (x witness) epoch() int { return x.epochs[len(x.epochs)-1].epoch }
 func (x witness) truthful(p *partition) bool {
 	last := x.epochs[len(x.epochs)-1]
 	rest := p.tip.since(last.first)
-	if len(rest) == 0 || last.first == x.tip.end() && rest[0].epochFirst == last.first {
+	if len(rest) == 0 || last.first == x.tip.end() && rest[0].epochFirst == last.first && rest[0].epoch >= last.epoch {
 		return p.tip.contains(x.tip) // an epoch that has no records, or none yet
 	}
 	return rest[0].epoch == last.epoch && p.tip.contains(x.tip)

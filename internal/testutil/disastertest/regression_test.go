@@ -38,6 +38,7 @@ func TestRegressions(t *testing.T) {
 		{22002369, plain, "an empty copy of a lost disk has taken ownership under another prefix"},
 		{23000344, backup, "a broker removes a replica without uploads, and creates it again at once"},
 		{3532343662, backup, "a flipped byte makes a batch seem to cross the end of an attached log"},
+		{24000170, useLongNames, "the store shows an unclean election, but not the one that has undone it"},
 	} {
 		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
 			t.Parallel()
