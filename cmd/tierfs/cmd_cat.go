@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"os"
 	"os/signal"
@@ -171,8 +170,13 @@ func (r *catRequest) parseTopics() (err error) {
 	if err != nil {
 		return err
 	}
-	if len(r.topicIDs) > 0 && !slices.ContainsFunc(slices.Collect(maps.Keys(r.ids)), r.reads) {
-		return fmt.Errorf("--topic-id %s has no id for the topic %s", strings.Join(r.topicIDs, " "), strings.Join(r.topics, " or "))
+	// A file must have every topic. Otherwise one id that has an effect is enough.
+	named := kafkaconf.NamedTopics(r.topicIDs)
+	needsAll := len(named) < len(r.topicIDs) || len(named) > 0 && !slices.ContainsFunc(named, r.reads)
+	for _, name := range r.topics {
+		if needsAll && r.ids[name] == "" {
+			return fmt.Errorf("--topic-id %s has no id for the topic %s", strings.Join(r.topicIDs, " "), name)
+		}
 	}
 	return nil
 }
@@ -240,7 +244,7 @@ func (p *program) catTopics(ctx context.Context, r *catRequest) (complete bool, 
 	}
 	complete = true
 	if needsSchemas(r.Options) {
-		complete, err = p.addDecoders(ctx, c, r, topics)
+		complete, err = p.addDecoders(ctx, r, topics)
 		if err != nil {
 			return false, err
 		}

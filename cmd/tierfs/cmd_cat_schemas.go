@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/records"
 	"github.com/tierfs/tierfs/internal/archive/schemas"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
@@ -83,7 +82,7 @@ func (c *catFormats) parse(f *pflag.FlagSet, environ []string, o *records.Option
 
 // addDecoders gives each topic its decoder. The schemas in the store are those of the topic's own
 // cluster. The result is false if some of them may be missing.
-func (p *program) addDecoders(ctx context.Context, c *catalog.Catalog, r *catRequest, topics []*records.Selection) (complete bool, err error) {
+func (p *program) addDecoders(ctx context.Context, r *catRequest, topics []*records.Selection) (complete bool, err error) {
 	if r.formats.registry != nil {
 		for _, s := range topics {
 			s.Options.Decoder = schemas.NewDecoder(r.formats.registry, s.Options.Topic)
@@ -97,7 +96,7 @@ func (p *program) addDecoders(ctx context.Context, c *catalog.Catalog, r *catReq
 			return false, exitcode.Usage(errors.New("an Iggy server has no topic with schemas; name a registry with --schema-registry"))
 		}
 		if byCluster[s.Cluster()] == nil {
-			source, report, err := readSchemaTopic(ctx, c, r, s.Cluster())
+			source, report, err := readSchemaTopic(ctx, r, s)
 			p.printCatProblems(report)
 			if err != nil {
 				return false, err
@@ -110,13 +109,13 @@ func (p *program) addDecoders(ctx context.Context, c *catalog.Catalog, r *catReq
 	return complete, nil
 }
 
-func readSchemaTopic(ctx context.Context, c *catalog.Catalog, r *catRequest, cluster string) (*schemas.Topic, *records.Report, error) {
+func readSchemaTopic(ctx context.Context, r *catRequest, of *records.Selection) (*schemas.Topic, *records.Report, error) {
 	name := r.formats.topic
-	o := records.Options{Topic: name, Cluster: cluster, TopicID: r.ids[name], Volume: r.Volume, MaxBatchSize: r.MaxBatchSize}
-	s, report, err := records.Select(ctx, c, o)
+	o := records.Options{Topic: name, TopicID: r.ids[name], Volume: r.Volume, MaxBatchSize: r.MaxBatchSize}
+	s, report, err := of.Sibling(ctx, o)
 	if err != nil && o.Volume != "" { // a clone has only the partitions of one broker
 		o.Volume = ""
-		s, report, err = records.Select(ctx, c, o)
+		s, report, err = of.Sibling(ctx, o)
 	}
 	switch {
 	case errors.Is(err, records.ErrNoTopic):

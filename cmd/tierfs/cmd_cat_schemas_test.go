@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -18,6 +20,10 @@ import (
 
 // putTopic adds a topic with one partition, whose records have these pairs of a key and a value.
 func putTopic(r *catalogtest.Replica, name string, pairs ...string) {
+	putPartition(r, name, name+"-0", pairs)
+}
+
+func putPartition(r *catalogtest.Replica, topic, directory string, pairs []string) {
 	count := int32(len(pairs) / 2)
 	b := kmsg.RecordBatch{Magic: 2, LastOffsetDelta: count - 1, ProducerID: -1, NumRecords: count}
 	for i := range count {
@@ -27,8 +33,8 @@ func putTopic(r *catalogtest.Replica, name string, pairs ...string) {
 	}
 	batch := b.AppendTo(nil)
 	kafkabatch.Seal(batch)
-	r.Topic = strings.Repeat(name, 21)[:21] + "A"
-	r.Log(name+"-0").Store(0, uint64(count-1), batch, nil)
+	r.Topic = strings.Repeat(topic, 21)[:21] + "A"
+	r.Log(directory).Store(0, uint64(count-1), batch, nil)
 	r.PutManifests()
 }
 
@@ -53,7 +59,18 @@ func TestCatSchemas(t *testing.T) {
 	without := directoryStore(t, b)
 	putTopic(r, "_schemas", key, asInt)
 	putTopic(r, "renamed", key, asString)
+	putPartition(r, "d", "deleted-0.0123456789abcdef0123456789abcdef-stray", []string{key, asInt})
+	unnamed := b.Replica("unnamed", 2, time.Hour) // of no known cluster
+	unnamed.Private = true
+	unnamed.Owner.Broker = ""
+	delete(unnamed.Files, "meta.properties")
+	unnamed.Claim(time.Hour)
+	putTopic(unnamed, "u", "k", five)
 	with := directoryStore(t, b)
+	described := filepath.Join(t.TempDir(), "topics")
+	if err := os.WriteFile(described, []byte("Topic: a\tTopicId: aaaaaaaaaaaaaaaaaaaaaA\nTopic: _schemas\tTopicId: _schemas_schemas_scheA\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
 	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		user, _, _ := r.BasicAuth()
 		switch {
@@ -92,6 +109,14 @@ func TestCatSchemas(t *testing.T) {
 		{without, schema + "--schema-registry " + registry.URL + " a", 0, 2, `"value":5,`},
 		{without, schema + "--schema-registry " + registry.URL + "/broken a", 1, 0, "HTTP status 502"},
 		{without, schema + "--schema-registry " + strings.Replace(registry.URL, "//", "//you:x@", 1) + " a", 1, 0, "check the credentials"},
+		{without, schema + "--schema-registry " + registry.URL + "/wrong a", 1, 0, "check the URL"},
+		{with, schema + "--schema-topic renamed u", 1, 0, "no topic renamed of this cluster"},
+		{with, schema + "--schema-topic deleted a", 2, 0, "--topic-id deleted=dddddddddddddddddddddA reads it anyway"},
+		{with, schema + "--topic-id _schemas=_schemas_schemas_scheA a", 0, 2, ""},
+		{with, schema + "--topic-id @" + described + " a", 0, 2, ""},
+		{with, schema + "--topic-id @" + described + " b", 2, 0, "no id for the topic b"},
+		{with, "--topic-id @" + described + " a b", 2, 0, "no id for the topic b"},
+		{with, schema + "--schema-registry " + registry.URL + " --schema-registry http://me:hidden@127.0.0.1 a", 2, 0, "--schema-registry is repeated"},
 		{with, "a a", 2, 0, "named twice"},
 		{with, "--offset 1 --end-offset 1 a", 2, 0, "no record would be printed"},
 		{with, "--value-format avro a", 2, 0, "use auto, string, base64, json or schema"},
@@ -105,7 +130,7 @@ func TestCatSchemas(t *testing.T) {
 		p := program{stdout: &stdout, stderr: &stderr, environ: []string{"TIERFS_SCHEMA_REGISTRY_USER_INFO=me:x"}}
 		err := p.run(t.Context(), slices.Concat([]string{"cat"}, tc.store, strings.Fields(tc.args)))
 		out := fmt.Sprint(&stdout, &stderr, err)
-		if exitStatus(err) != tc.status || strings.Count(stdout.String(), "\n") != tc.lines || !strings.Contains(out, tc.says) || strings.Contains(out, "not a setting") {
+		if exitStatus(err) != tc.status || strings.Count(stdout.String(), "\n") != tc.lines || !strings.Contains(out, tc.says) || strings.Contains(out, "not a setting") || strings.Contains(out, "hidden") {
 			t.Errorf("cat %s: exit status %d, want %d, %d records and %q in:\n%s", tc.args, exitStatus(err), tc.status, tc.lines, tc.says, out)
 		}
 	}

@@ -20,6 +20,9 @@ func flagError(cmd *cobra.Command, err error) error {
 	if cmd.HasSubCommands() && cmd.Flags().NArg() > 0 { // the flag belongs to a mistyped command
 		return rejectUnknownCommand(cmd, cmd.Flags().Args())
 	}
+	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok && errors.Is(err, errRepeated) {
+		return fmt.Errorf("--%s %w", invalid.GetFlag().Name, errRepeated) // the value may have a password
+	}
 	unknown, isUnknown := errors.AsType[*pflag.NotExistError](err)
 	if before, _, ok := strings.Cut(err.Error(), "="); ok { // as in "unknown shorthand flag: 'p' in -password=..."
 		err = errors.New(before + "=***")

@@ -6,6 +6,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
+var errRepeated = errors.New("is repeated, but takes only one value")
+
 // onceFlag is a flag that refuses a second value, which would silently replace the first.
 type onceFlag struct {
 	pflag.Value
@@ -15,7 +17,7 @@ type onceFlag struct {
 // Set implements pflag.Value.
 func (f *onceFlag) Set(value string) error {
 	if f.set {
-		return errors.New("the flag is repeated, but takes only one value")
+		return errRepeated
 	}
 	f.set = true
 	return f.Value.Set(value)

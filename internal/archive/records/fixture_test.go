@@ -2,9 +2,11 @@ package records
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -67,12 +69,25 @@ func options(b *catalogtest.Bucket, o Options) Options {
 	return o
 }
 
-// cat runs Write, which must succeed and change nothing in the store.
+// writeTopic opens the store, and selects and writes a topic.
+func writeTopic(ctx context.Context, w io.Writer, o Options) (*Report, error) {
+	c, err := catalog.Open(ctx, o.Options)
+	if err != nil {
+		return &Report{}, err
+	}
+	s, r, err := Select(ctx, c, o)
+	if err != nil {
+		return r, err
+	}
+	return s.Write(ctx, w)
+}
+
+// cat runs writeTopic, which must succeed and change nothing in the store.
 func cat(t *testing.T, b *catalogtest.Bucket, o Options) (lines []line, r *Report) {
 	t.Helper()
 	var out bytes.Buffer
 	writes := b.Count("put") + b.Count("delete")
-	r, err := Write(t.Context(), &out, options(b, o))
+	r, err := writeTopic(t.Context(), &out, options(b, o))
 	if err != nil || b.Count("put")+b.Count("delete") != writes {
 		t.Fatalf("failed, or wrote to the store: %v", err)
 	}

@@ -28,7 +28,7 @@ const (
 // FormatNames returns the name of each format, indexed by the format.
 func FormatNames() []string { return []string{"auto", "string", "base64", "json", "schema"} }
 
-// MaxDepth limits the nesting of a decoded key or value.
+// MaxDepth limits the nesting of Avro and Protobuf. JSON has the limit of encoding/json.
 const MaxDepth = 100
 
 var (
@@ -50,9 +50,8 @@ type Decoder interface {
 
 // Field is a key or a value that is not null.
 type Field struct {
-	IsKey     bool
-	Data      []byte
-	Timestamp int64 // of the record, in milliseconds
+	IsKey bool
+	Data  []byte
 	// SchemaHeader is the value of the record's header that names the field's schema, or nil.
 	SchemaHeader []byte
 }
@@ -110,7 +109,7 @@ func (j *job) appendRaw(ctx context.Context, dst []byte, rec *record) (_ []byte,
 
 // field returns the key or the value. As in Confluent's Java client, the last header of a name counts.
 func (rec *record) field(isKey bool) Field {
-	f := Field{IsKey: isKey, Data: rec.value, Timestamp: rec.timestamp}
+	f := Field{IsKey: isKey, Data: rec.value}
 	header := "__value_schema_id"
 	if isKey {
 		f.Data = rec.key
@@ -210,31 +209,5 @@ func AppendJSON(dst, text []byte) ([]byte, error) {
 	if err := json.Compact(out, text); err != nil {
 		return dst, fmt.Errorf("invalid JSON: %w", err)
 	}
-	if tooDeep(text) {
-		return dst, ErrTooDeep
-	}
 	return out.Bytes(), nil
-}
-
-// tooDeep reports whether valid JSON exceeds MaxDepth.
-func tooDeep(text []byte) bool {
-	if bytes.Count(text, []byte("{"))+bytes.Count(text, []byte("[")) <= MaxDepth {
-		return false
-	}
-	depth := 0
-	inString := false
-	for i := 0; i < len(text) && depth <= MaxDepth; i++ {
-		switch c := text[i]; {
-		case c == '\\':
-			i++
-		case c == '"':
-			inString = !inString
-		case inString:
-		case c == '{', c == '[':
-			depth++
-		case c == '}', c == ']':
-			depth--
-		}
-	}
-	return depth > MaxDepth
 }

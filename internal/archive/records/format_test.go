@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strconv"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
@@ -67,7 +69,7 @@ func TestFormats(t *testing.T) {
 	} {
 		var out strings.Builder
 		tc.options.Decoder = decoder
-		r := must(Write(t.Context(), &out, options(b, tc.options)))
+		r := must(writeTopic(t.Context(), &out, options(b, tc.options)))
 		got := strings.Split(strings.TrimSuffix(out.String(), "\n"), "\n")
 		for i := range got {
 			if !tc.options.Raw {
@@ -81,14 +83,34 @@ func TestFormats(t *testing.T) {
 }
 
 func TestJSONDepth(t *testing.T) {
-	for text, want := range map[string]error{
-		strings.Repeat("[", MaxDepth) + `"\"[{"` + strings.Repeat("]", MaxDepth): nil,
-		strings.Repeat("[", MaxDepth) + `{}` + strings.Repeat("]", MaxDepth):     ErrTooDeep,
-		"[" + strings.Repeat("{},", 2*MaxDepth) + "1]":                           nil,
-	} {
-		if _, err := AppendJSON(nil, []byte(text)); !errors.Is(err, want) {
-			t.Errorf("%s: %v", text, err)
+	for depth, valid := range map[int]bool{10_000: true, 10_001: false} {
+		if _, err := AppendJSON(nil, []byte(strings.Repeat("[", depth)+strings.Repeat("]", depth))); (err == nil) != valid {
+			t.Errorf("depth %d: %v", depth, err)
 		}
+	}
+}
+
+func TestPipelineDropsLargeBuffers(t *testing.T) {
+	for size, idle := range map[int]int{1: 1, 2 * maxTaskOutput: 0} {
+		j := &job{Options: Options{ValueFormat: Base64}, out: &output{w: io.Discard}}
+		p := &pipeline{ctx: t.Context(), job: j}
+		if err := errors.Join(p.add(&record{value: make([]byte, size)}), p.finish()); err != nil || len(p.idle) != idle {
+			t.Errorf("%d bytes: %d idle tasks, %v", size, len(p.idle), err)
+		}
+	}
+}
+
+// The flags that continue after a gap apply only to the printed topics.
+func TestVisitGap(t *testing.T) {
+	b := catalogtest.New(t)
+	if err := b.Delete(t.Context(), replica(b, "a", 0, 10, 20, 30)[1]); err != nil {
+		t.Fatal(err)
+	}
+	o := options(b, Options{})
+	s, _, err := Select(t.Context(), must(catalog.Open(t.Context(), o.Options)), o)
+	r := must(must(s, err).Visit(t.Context(), func(_, _ []byte) {}))
+	if text := fmt.Sprint(r.Partitions[0].Err); !strings.Contains(text, "are missing") || strings.Contains(text, "--offset") {
+		t.Error(text)
 	}
 }
 
@@ -102,7 +124,7 @@ func TestPipeline(t *testing.T) {
 	b := bucketWith(t, encode(0, total-1, 0, -1, all))
 	overtaken := make(chan struct{})
 	var out strings.Builder
-	r, err := Write(t.Context(), &out, options(b, Options{Raw: true, ValueFormat: Schema, Decoder: decoderFunc(func(dst []byte, f Field) ([]byte, error) {
+	r, err := writeTopic(t.Context(), &out, options(b, Options{Raw: true, ValueFormat: Schema, Decoder: decoderFunc(func(dst []byte, f Field) ([]byte, error) {
 		switch n := must(strconv.Atoi(string(f.Data))); {
 		case n == 0:
 			select {

@@ -80,12 +80,11 @@ func (j *job) newPrinter(ctx context.Context, partition int32, undecoded *Undeco
 	return &pipeline{ctx: ctx, job: j, prefix: prefix, undecoded: undecoded}
 }
 
-// Visitor receives the records of [Selection.Visit]. The timestamp is in milliseconds. The slices are
-// valid only until it returns.
-type Visitor func(timestamp int64, key, value []byte)
+// Visitor receives the records of [Selection.Visit]. The slices are valid only until it returns.
+type Visitor func(key, value []byte)
 
 func (v Visitor) add(rec *record) error {
-	v(rec.timestamp, rec.key, rec.value)
+	v(rec.key, rec.value)
 	return nil
 }
 

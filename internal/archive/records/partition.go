@@ -162,7 +162,7 @@ func (r *partitionReader) read(ctx context.Context, l *catalog.Log, p *Partition
 	case err != nil && !open:
 		return err
 	case loss != nil && !open && r.job.beyondEnd(loss.From):
-	case loss != nil && loss.Kind == catalog.Gap && loss.To+1 < p.End:
+	case loss != nil && loss.Kind == catalog.Gap && loss.To+1 < p.End && r.job.visit == nil:
 		return partitionErrorf("%s; `--partition %d --offset %d` continues after the gap", loss.Text, p.Number, loss.To+1)
 	case loss != nil:
 		return partitionErrorf("%s", loss.Text)

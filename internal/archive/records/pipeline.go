@@ -142,6 +142,8 @@ func (p *pipeline) write(t *task) error {
 			return err
 		case t.err != nil:
 			return t.err
+		case len(t.records) == 0 && cap(t.content)+cap(t.data) > 2*maxTaskOutput:
+			return nil // the buffers of a large record are not kept
 		case len(t.records) == 0:
 			t.content = t.content[:0]
 			p.idle = append(p.idle, t)

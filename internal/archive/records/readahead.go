@@ -24,8 +24,8 @@ const (
 
 type buffer [headroom + blockSize]byte
 
-// buffers is shared by all calls of [Write]. A pool per call would keep its buffers reachable for two
-// more garbage collections, so that the heap of a process with many calls would grow with each.
+// buffers is shared by all selections. A pool for each would keep its buffers reachable for two
+// more garbage collections, so that the heap of a process with many of them would grow with each.
 var buffers = sync.Pool{New: func() any { return new(buffer) }}
 
 // block is the response to one ranged GET.

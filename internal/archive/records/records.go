@@ -28,6 +28,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
 )
 
 const (
@@ -130,7 +131,7 @@ func partitionErrorf(format string, args ...any) error {
 	return partitionError{fmt.Errorf(format, args...)}
 }
 
-// job is the state that the partitions of one call of [Write] share.
+// job is the state that the partitions of one [Selection] share.
 type job struct {
 	Options
 	catalog  *catalog.Catalog
@@ -138,21 +139,6 @@ type job struct {
 	visit    Visitor // replaces the output; may be nil
 	inflater *inflater
 	reading  atomic.Int32 // the number of running read-aheads
-}
-
-// Write writes the selected records to w, one per line. The records of each partition are in order.
-// An error, such as one of w or an unreachable store, ends all partitions. The report is never nil,
-// and then has the partitions that were begun.
-func Write(ctx context.Context, w io.Writer, o Options) (*Report, error) {
-	c, err := catalog.Open(ctx, o.Options)
-	if err != nil {
-		return &Report{}, err
-	}
-	s, r, err := Select(ctx, c, o)
-	if err != nil {
-		return r, err
-	}
-	return s.Write(ctx, w)
 }
 
 // Selection is a topic that exists in the store. It can be read once.
@@ -168,8 +154,23 @@ type Selection struct {
 // Select finds the topic that the options choose, so that a caller can check several topics before
 // it prints one. The report is never nil, and may explain an error.
 func Select(ctx context.Context, c *catalog.Catalog, o Options) (*Selection, *Report, error) {
+	return selectAmong(ctx, c, o, nil)
+}
+
+// Sibling is like [Select] for another topic of the same Kafka cluster, but sends no request. A
+// deleted topic must be chosen by its id.
+func (s *Selection) Sibling(ctx context.Context, o Options) (*Selection, *Report, error) {
+	other, r, err := selectAmong(ctx, s.catalog, o, s.topic.siblings)
+	if err == nil && !r.Deleted.IsZero() && o.TopicID == "" {
+		return nil, r, exitcode.Usage(fmt.Errorf("the topic %s was deleted, and may be outdated; --topic-id %[1]s=%s reads it anyway", o.Topic, other.topic.query(0).TopicID))
+	}
+	return other, r, err
+}
+
+// selectAmong lists the topics itself if known is nil.
+func selectAmong(ctx context.Context, c *catalog.Catalog, o Options, known *topicList) (*Selection, *Report, error) {
 	r := &Report{}
-	t, err := (&job{Options: o, catalog: c}).findTopic(ctx, r)
+	t, err := (&job{Options: o, catalog: c}).findTopic(ctx, r, known)
 	if err != nil {
 		return nil, r, err
 	}
@@ -185,7 +186,9 @@ func Select(ctx context.Context, c *catalog.Catalog, o Options) (*Selection, *Re
 // Cluster returns the id of the topic's Kafka cluster, or "" if the store does not record one.
 func (s *Selection) Cluster() string { return s.topic.cluster }
 
-// Write is like the function [Write].
+// Write writes the selected records to w, one per line. The records of each partition are in order.
+// An error, such as one of w or an unreachable store, ends all partitions. The report is never nil,
+// and then has the partitions that were begun.
 func (s *Selection) Write(ctx context.Context, w io.Writer) (*Report, error) {
 	count := s.Options.Count
 	out := &output{w: w, left: count, limited: count > 0}

@@ -197,12 +197,12 @@ func TestPartitions(t *testing.T) {
 	if lines, _ := cat(t, b, Options{Count: 47}); len(lines) != 47 {
 		t.Errorf("got %d records, want 47", len(lines))
 	}
-	if _, err := Write(t.Context(), io.Discard, options(b, Options{Partition: new(int32(7))})); !strings.Contains(fmt.Sprint(err), "only 0 to 6, 8 to 19") {
+	if _, err := writeTopic(t.Context(), io.Discard, options(b, Options{Partition: new(int32(7))})); !strings.Contains(fmt.Sprint(err), "only 0 to 6, 8 to 19") {
 		t.Errorf("an unknown partition: %v", err)
 	}
 	closed, w := io.Pipe()
 	closed.Close()
-	if _, err := Write(t.Context(), w, options(b, Options{})); !errors.Is(err, io.ErrClosedPipe) {
+	if _, err := writeTopic(t.Context(), w, options(b, Options{})); !errors.Is(err, io.ErrClosedPipe) {
 		t.Errorf("a closed output: %v", err)
 	}
 }
@@ -222,7 +222,7 @@ func TestChooseTopic(t *testing.T) {
 	expect(t, b, Options{TopicID: otherID, Cluster: catalogtest.Cluster}, 0, 1, "")
 	expect(t, b, Options{Volume: "drill"}, 0, 5, "")
 	for want, o := range map[string]Options{"2 topics named t": {}, "--volume drill": {Cluster: "x"}, "did you mean t?": {Topic: "tt"}, "no topic": {Topic: "1/2"}} {
-		if _, err := Write(t.Context(), io.Discard, options(b, o)); !strings.Contains(fmt.Sprint(err), want) {
+		if _, err := writeTopic(t.Context(), io.Discard, options(b, o)); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
@@ -267,7 +267,7 @@ func TestSeekIsCheap(t *testing.T) {
 			store := &countingStore{Store: b}
 			o = options(b, o)
 			o.Store, o.Count = store, 1
-			if _, err := Write(t.Context(), &out, o); err != nil || !strings.Contains(out.String(), `"offset":1955,`) {
+			if _, err := writeTopic(t.Context(), &out, o); err != nil || !strings.Contains(out.String(), `"offset":1955,`) {
 				t.Errorf("got %.80s, %v", &out, err)
 			}
 			if listed := store.listed.Load(); listed > objstore.PageSize+10 || !private && listed > 10 || store.fetched.Load() > firstBlockSize {
@@ -301,7 +301,7 @@ func TestLargeBatches(t *testing.T) {
 	upload(r.Log("t-0"), 0, content)
 	r.PutManifests()
 	var out bytes.Buffer
-	if _, err := Write(t.Context(), &out, options(b, Options{Raw: true})); err != nil || !bytes.Equal(out.Bytes(), want) {
+	if _, err := writeTopic(t.Context(), &out, options(b, Options{Raw: true})); err != nil || !bytes.Equal(out.Bytes(), want) {
 		t.Errorf("got %d bytes, want %d: %v", out.Len(), len(want), err)
 	}
 	expect(t, b, Options{MaxBatchSize: 4 << 20}, 0, 3, "--max-batch-size")
@@ -355,7 +355,7 @@ func TestIggy(t *testing.T) {
 		!slices.Equal(l.value(), segmenttest.Payload(301, 1000)) || l.ID != fmt.Sprintf("%032x", 302) || string(l.Headers[0].value()) != "hdr" {
 		t.Errorf("got %+v", l)
 	}
-	if _, err := Write(t.Context(), io.Discard, options(b, Options{Topic: "orders"})); !strings.Contains(fmt.Sprint(err), "as STREAM/TOPIC") {
+	if _, err := writeTopic(t.Context(), io.Discard, options(b, Options{Topic: "orders"})); !strings.Contains(fmt.Sprint(err), "as STREAM/TOPIC") {
 		t.Errorf("an unknown topic: %v", err)
 	}
 	headers := "\x02\x01\x00\x00\x00a\x02\x02\x00\x00\x00hi" + "\x02\x01\x00\x00\x00n\x0a\x02\x00\x00\x00\xff\x00"

@@ -31,7 +31,7 @@ func TestSeekIntoLongLog(t *testing.T) {
 		var out bytes.Buffer
 		store, o := &countingStore{Store: b}, options(b, Options{Since: segmenttest.Time(18), Count: 1})
 		o.Store = store
-		if _, err := Write(t.Context(), &out, o); err != nil || !strings.Contains(out.String(), `"offset":18,`) {
+		if _, err := writeTopic(t.Context(), &out, o); err != nil || !strings.Contains(out.String(), `"offset":18,`) {
 			t.Errorf("got %.80s, %v", &out, err)
 		}
 		if listed, fetched := store.listed.Load(), store.fetched.Load(); !private && listed > 20 || fetched >= int64(len(large)) {

@@ -23,7 +23,14 @@ type topic struct {
 	numbers []int32 // of the partitions that the store has, ascending
 	query   func(number int32) catalog.Query
 	// missing returns the partitions of which the store has nothing. It may be nil.
-	missing func(context.Context) ([]int32, error)
+	missing  func(context.Context) ([]int32, error)
+	siblings *topicList // of the same Kafka cluster
+}
+
+// topicList is a result of [catalog.Catalog.Topics].
+type topicList struct {
+	topics   []catalog.Topic
+	findings []catalog.Finding
 }
 
 // noTopicError matches [ErrNoTopic], and has the text of the error that it wraps.
@@ -31,7 +38,7 @@ type noTopicError struct{ error }
 
 func (e noTopicError) Unwrap() []error { return []error{e.error, ErrNoTopic} }
 
-func (j *job) findTopic(ctx context.Context, r *Report) (topic, error) {
+func (j *job) findTopic(ctx context.Context, r *Report, known *topicList) (topic, error) {
 	if len(j.catalog.Volumes()) == 0 {
 		return topic{}, ErrNoVolumes
 	}
@@ -41,11 +48,15 @@ func (j *job) findTopic(ctx context.Context, r *Report) (topic, error) {
 		}
 		return j.findIggyTopic(ctx, r)
 	}
-	all, findings, err := j.catalog.Topics(ctx)
-	if err != nil {
-		return topic{}, err
+	if known == nil {
+		topics, findings, err := j.catalog.Topics(ctx)
+		if err != nil {
+			return topic{}, err
+		}
+		known = &topicList{topics, findings}
 	}
-	r.Findings = slices.DeleteFunc(findings, func(f catalog.Finding) bool { return f.Partition != "" && catalog.TopicOf(f.Partition) != j.Topic })
+	all := known.topics
+	r.Findings = slices.DeleteFunc(slices.Clone(known.findings), func(f catalog.Finding) bool { return f.Partition != "" && catalog.TopicOf(f.Partition) != j.Topic })
 	t, err := j.choose(all)
 	if !slices.ContainsFunc(all, func(t catalog.Topic) bool { return t.Name == j.Topic && cmp.Or(j.Cluster, t.Cluster) == t.Cluster }) {
 		return topic{}, noTopicError{err}
@@ -55,6 +66,7 @@ func (j *job) findTopic(ctx context.Context, r *Report) (topic, error) {
 	}
 	r.Deleted = t.Deleted
 	found := topic{cluster: t.Cluster, numbers: t.Partitions, query: t.Query}
+	found.siblings = &topicList{slices.DeleteFunc(slices.Clone(all), func(other catalog.Topic) bool { return other.Cluster != t.Cluster }), known.findings}
 	if t.Clone == nil { // a clone has only the partitions of one broker
 		found.missing = func(ctx context.Context) ([]int32, error) { return j.missingPartitions(ctx, t) }
 	}

@@ -216,8 +216,8 @@ func (r *avroReader) timeOfDay(n int64, unit time.Duration, digits int) {
 func (r *avroReader) bytes(t *avroType, b []byte) {
 	switch le := binary.LittleEndian; {
 	case r.err != nil:
-	case t.logical == "decimal":
-		r.decimal(b, int64(t.scale))
+	case t.logical == avroDecimal:
+		r.decimal(b, t.scale)
 	case t.logical == "big-decimal" && t.kind == "bytes": // the unscaled value as bytes, and the scale
 		rest := r.src
 		r.src = b

@@ -8,9 +8,10 @@ import (
 	"strings"
 
 	"github.com/twmb/avro"
-
-	"github.com/tierfs/tierfs/internal/archive/records"
 )
+
+// avroDecimal replaces the logical type "decimal".
+const avroDecimal = "tierfs-decimal"
 
 // avroType is a compiled Avro type. A recursive type refers to itself.
 type avroType struct {
@@ -18,7 +19,7 @@ type avroType struct {
 	logical string // empty if there is none
 	label   string // the full name, or else the kind, as a JSON string
 	size    int    // of a fixed
-	scale   int    // of a decimal
+	scale   int64  // of a decimal
 	// children are the fields of a record, the branches of a union, or the element of an array or a
 	// map. names are the JSON strings of a record's fields, or of an enum's symbols.
 	children []*avroType
@@ -30,24 +31,15 @@ type avroType struct {
 // compileAvro parses a schema and its imports as the fields of one record, so that they share their
 // named types.
 func compileAvro(text string, imports []imported) (codec, error) {
-	var texts []string
-	for _, one := range imports {
-		if !slices.Contains(texts, one.text) {
-			texts = append(texts, one.text)
-		}
-	}
 	var fields []any
-	for i, one := range append(texts, text) {
-		compact, err := records.AppendJSON(nil, []byte(one))
+	defined := map[string]string{}
+	for i, one := range append(imports, imported{text: text}) {
 		var tree any
-		if err == nil {
-			err = json.Unmarshal(compact, &tree)
-		}
-		if err != nil {
+		if err := json.Unmarshal([]byte(one.text), &tree); err != nil {
 			return nil, err
 		}
-		dropReaderAttributes(tree)
-		fields = append(fields, map[string]any{"name": fmt.Sprint("schema", i), "type": tree})
+		relax(tree)
+		fields = append(fields, map[string]any{"name": fmt.Sprint("schema", i), "type": replaceRepeats(tree, "", defined)})
 	}
 	combined, err := json.Marshal(map[string]any{"type": "record", "name": "tierfs-schemas", "fields": fields})
 	if err != nil {
@@ -66,22 +58,57 @@ func compileAvro(text string, imports []imported) (codec, error) {
 	return all.children[len(fields)-1].decode, nil
 }
 
-// dropReaderAttributes removes what does not affect the encoding. Registries have many schemas in
-// which those attributes are invalid, above all the defaults of unions.
-func dropReaderAttributes(tree any) {
+// relax removes the attributes that do not affect the encoding, and hides decimals from the parser.
+// Registries have many schemas that it would refuse, above all for the defaults of unions, and for the
+// scales that Kafka Connect writes.
+func relax(tree any) {
 	switch node := tree.(type) {
 	case []any:
 		for _, child := range node {
-			dropReaderAttributes(child)
+			relax(child)
 		}
 	case map[string]any:
 		for _, name := range []string{"default", "aliases", "order", "doc"} {
 			delete(node, name)
 		}
+		if node["logicalType"] == "decimal" {
+			node["logicalType"] = avroDecimal
+		}
 		for _, child := range node {
-			dropReaderAttributes(child)
+			relax(child)
 		}
 	}
+}
+
+// replaceRepeats replaces each repetition of a named type's definition with the name. defined has
+// the JSON of the definitions so far, by full name.
+func replaceRepeats(tree any, namespace string, defined map[string]string) any {
+	switch node := tree.(type) {
+	case []any:
+		for i := range node {
+			node[i] = replaceRepeats(node[i], namespace, defined)
+		}
+	case map[string]any:
+		if name, ok := node["name"].(string); ok && slices.Contains([]any{"record", "error", "enum", "fixed"}, node["type"]) {
+			own, explicit := node["namespace"].(string)
+			if !explicit {
+				own = namespace
+			}
+			name = fullName(name, own)
+			text, _ := json.Marshal([]any{node["type"], node["fields"], node["symbols"], node["size"], node["logicalType"], node["scale"]})
+			if defined[name] == string(text) && fullName(name, namespace) == name {
+				return name
+			}
+			defined[name] = string(text)
+			namespace = namespaceOf(name)
+		}
+		for _, key := range []string{"type", "fields", "items", "values"} {
+			if node[key] != nil {
+				node[key] = replaceRepeats(node[key], namespace, defined)
+			}
+		}
+	}
+	return tree
 }
 
 // avroCompiler converts a parsed schema.
@@ -97,14 +124,20 @@ type avroUse struct {
 }
 
 func (c *avroCompiler) compile(node *avro.SchemaNode, namespace string) *avroType {
-	t := &avroType{kind: node.Type, logical: node.LogicalType, label: quote(node.Type), size: node.Size, scale: node.Scale}
-	switch node.Type {
-	case "null", "boolean", "int", "long", "float", "double", "bytes", "string":
-	case "array":
+	t := &avroType{kind: node.Type, logical: node.LogicalType, label: quote(node.Type), size: node.Size}
+	scale, isInteger := node.Props["scale"].(int64)
+	t.scale = scale
+	if t.logical == avroDecimal && !isInteger && node.Props["scale"] != nil {
+		t.logical = ""
+	}
+	// A named type can be called "map" or "record", so the attributes tell a definition from a use.
+	switch kind, named := node.Type, node.Name != ""; {
+	case slices.Contains([]string{"null", "boolean", "int", "long", "float", "double", "bytes", "string"}, kind):
+	case kind == "array" && node.Items != nil:
 		t.children = []*avroType{c.compile(node.Items, namespace)}
-	case "map":
+	case kind == "map" && node.Values != nil:
 		t.children = []*avroType{c.compile(node.Values, namespace)}
-	case "union":
+	case kind == "union" && node.Branches != nil:
 		others := 0
 		for i := range node.Branches {
 			t.children = append(t.children, c.compile(&node.Branches[i], namespace))
@@ -113,19 +146,19 @@ func (c *avroCompiler) compile(node *avro.SchemaNode, namespace string) *avroTyp
 			}
 		}
 		t.tagged = others > 1
-	case "record", "error":
+	case kind == "record" && named, kind == "error" && named:
 		t.kind = "record"
 		namespace = c.define(t, node)
 		for i := range node.Fields {
 			t.names = append(t.names, quote(node.Fields[i].Name))
 			t.children = append(t.children, c.compile(&node.Fields[i].Type, namespace))
 		}
-	case "enum":
+	case kind == "enum" && named:
 		c.define(t, node)
 		for _, symbol := range node.Symbols {
 			t.names = append(t.names, quote(symbol))
 		}
-	case "fixed":
+	case kind == "fixed" && named:
 		c.define(t, node)
 	default:
 		c.uses = append(c.uses, avroUse{t, node.Type, namespace})
@@ -138,8 +171,10 @@ func (c *avroCompiler) define(t *avroType, node *avro.SchemaNode) (namespace str
 	name := fullName(node.Name, node.Namespace)
 	c.named[name] = t
 	t.label = quote(name)
-	return name[:max(0, strings.LastIndexByte(name, '.'))]
+	return namespaceOf(name)
 }
+
+func namespaceOf(name string) string { return name[:max(0, strings.LastIndexByte(name, '.'))] }
 
 func fullName(name, namespace string) string {
 	if namespace == "" || strings.Contains(name, ".") {

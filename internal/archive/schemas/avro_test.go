@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"math/big"
 	"reflect"
 	"strings"
 	"testing"
@@ -73,10 +74,39 @@ func TestAvro(t *testing.T) {
 		{fixed(2, `"logicalType":"decimal","precision":4`), "\xff\x85", `"-123"`},
 		{`[` + logical("bytes", "big-decimal") + `]`, long(0) + sized(sized("\x07")+long(-2)), `"700"`},
 		{`[` + logical("bytes", "big-decimal") + `]`, long(0) + sized(sized("\x07")+long(1<<40)), `!a scale beyond`},
+		{fixed(1, `"logicalType":"decimal","scale":-2`), "\x07", `"700"`},
+		{fixed(1, `"logicalType":"decimal","precision":1,"scale":3`), "\x07", `"0.007"`},
+		{fixed(1, `"logicalType":"decimal","precision":1,"scale":"3"`), "\x07", `"Bw=="`},
 		{fixed(16, `"logicalType":"uuid"`), "0123456789abcdef", `"30313233-3435-3637-3839-616263646566"`},
 		{fixed(12, `"logicalType":"duration"`), "\x01\x00\x00\x00\x02\x00\x00\x00\x03\x00\x00\x00", `{"months":1,"days":2,"milliseconds":3}`},
 	} {
 		expect(t, single("", tc[0]), frame(1, tc[1]), tc[2])
+	}
+}
+
+func TestAvroTypeNamedLikeAKind(t *testing.T) {
+	for _, name := range []string{"map", "array", "record", "error", "enum", "fixed", "union"} {
+		schema := fmt.Sprintf(`{"type":"record","name":"R","fields":[{"name":"x","type":%s},{"name":"y","type":%q}]}`, recordWith(name, "a"), name)
+		expect(t, single("", schema), frame(1, long(1, 2)), `{"x":{"a":1},"y":{"a":2}}`)
+	}
+}
+
+func TestTwosComplement(t *testing.T) {
+	for _, base := range []int64{2, 10} {
+		for exponent := range int64(136) {
+			for _, offset := range []int64{-1, 0, 1} {
+				n := new(big.Int).Exp(big.NewInt(base), big.NewInt(exponent), nil)
+				n.Add(n, big.NewInt(offset))
+				size := n.BitLen()/8 + 1
+				modulus := new(big.Int).Lsh(big.NewInt(1), uint(8*size))
+				for _, want := range []*big.Int{n, new(big.Int).Neg(n)} {
+					encoded := new(big.Int).Mod(want, modulus).FillBytes(make([]byte, size))
+					if got := string(appendTwosComplement(nil, encoded)); got != want.String() {
+						t.Errorf("got %s, want %s", got, want)
+					}
+				}
+			}
+		}
 	}
 }
 

@@ -40,6 +40,7 @@ const (
 var (
 	errNotFramed = errors.New("the data does not begin with a schema id in Confluent's wire format")
 	errTruncated = errors.New("the data ends too early, or has an invalid number")
+	errAmbiguous = errors.New("the data fits more than one schema or message that the record can mean; if contexts differ, choose one with --schema-context")
 	errTooLarge  = fmt.Errorf("the data has more than %d MiB, or more than %d MiB as JSON", maxValueSize>>20, maxJSONSize>>20)
 )
 
@@ -80,16 +81,10 @@ type payload struct {
 // codec appends a payload as JSON. It also returns the name of a Protobuf message.
 type codec func(dst []byte, p payload) (_ []byte, message string, _ error)
 
-// candidate is a compiled schema of an id.
-type candidate struct {
-	decode    codec
-	removedAt int64 // as in definition
-}
-
-// compiled is the result of looking up an id. It has several candidates only if the id was reused.
+// compiled is the result of looking up an id.
 type compiled struct {
 	origin     records.Origin
-	candidates []candidate
+	candidates []codec // several if the id was reused, or if several contexts have it
 	err        error
 }
 
@@ -128,7 +123,7 @@ func (d *Decoder) Decode(ctx context.Context, dst []byte, f records.Field) ([]by
 		return dst, records.Origin{}, c.err
 	}
 	origin := c.origin
-	dst, origin.Message, err = c.decode(dst, p, f.Timestamp)
+	dst, origin.Message, err = unanimous(c.candidates, dst, p)
 	if err != nil {
 		return dst, records.Origin{}, fmt.Errorf("schema %s: %w", id, err)
 	}
@@ -147,27 +142,20 @@ func unframe(f records.Field) (schemaID, payload, error) {
 	return id, payload{data: f.Data, inHeader: true, header: rest}, nil
 }
 
-// decode tries each schema that had the id at or after the record's time. If none had, it tries the
-// last ones. The schema that the producer used accepts the data, so a unanimous result is right.
-func (c *compiled) decode(dst []byte, p payload, timestamp int64) (_ []byte, message string, err error) {
-	if len(c.candidates) == 1 {
-		return c.candidates[0].decode(dst, p)
-	}
-	var lastRemoval int64
-	for _, one := range c.candidates {
-		lastRemoval = max(lastRemoval, one.removedAt)
+// unanimous tries each of at least one candidate. The one that the producer used accepts the data,
+// so a unanimous result is right.
+func unanimous(candidates []codec, dst []byte, p payload) (_ []byte, message string, err error) {
+	if len(candidates) == 1 {
+		return candidates[0](dst, p)
 	}
 	var result []byte
-	for _, one := range c.candidates {
-		if one.removedAt < min(timestamp, lastRemoval) {
-			continue
-		}
-		text, name, failure := one.decode(nil, p)
+	for _, decode := range candidates {
+		text, name, failure := decode(nil, p)
 		switch {
+		case errors.Is(failure, errAmbiguous), failure == nil && result != nil && (!bytes.Equal(text, result) || name != message):
+			return dst, "", errAmbiguous
 		case failure != nil:
 			err = failure
-		case result != nil && (!bytes.Equal(text, result) || name != message):
-			return dst, "", errors.New("the id was given to different schemas, and the data fits more than one")
 		default:
 			result = text
 			message = name
@@ -213,7 +201,7 @@ func (d *Decoder) lookup(ctx context.Context, key cacheKey) *compiled {
 	return c
 }
 
-func (d *Decoder) compileAll(ctx context.Context, key cacheKey) (all []candidate, err error) {
+func (d *Decoder) compileAll(ctx context.Context, key cacheKey) (all []codec, err error) {
 	subject := d.topic + "-value"
 	if key.isKey {
 		subject = d.topic + "-key"
@@ -222,40 +210,46 @@ func (d *Decoder) compileAll(ctx context.Context, key cacheKey) (all []candidate
 	if err != nil {
 		return nil, err
 	}
+	seen := map[string]bool{}
 	for _, def := range definitions {
-		decode, err := compile(ctx, d.source, def)
+		build, imports, err := prepare(ctx, d.source, def)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, candidate{decode, def.removedAt})
+		content := fmt.Sprintf("%q %q %q", def.SchemaType, def.Schema, imports)
+		if seen[content] {
+			continue
+		}
+		seen[content] = true
+		decode, err := build(def.Schema, imports)
+		if err != nil {
+			return nil, fmt.Errorf("it is invalid: %.300w", err)
+		}
+		all = append(all, decode)
 	}
 	return all, nil
 }
 
-func compile(ctx context.Context, source Source, def *definition) (codec, error) {
+// compiler compiles the text of a schema of one type.
+type compiler func(text string, imports []imported) (codec, error)
+
+// prepare returns the compiler of a schema, and the schemas that the compiler needs.
+func prepare(ctx context.Context, source Source, def *definition) (build compiler, imports []imported, err error) {
 	if len(def.RuleSet.EncodingRules) > 0 {
-		return nil, errors.New("it has encoding rules, such as payload encryption, which tierfs does not apply")
+		return nil, nil, errors.New("it has encoding rules, such as payload encryption, which tierfs does not apply")
 	}
-	var build func(text string, imports []imported) (codec, error)
 	switch def.SchemaType {
 	case "", "AVRO":
 		build = compileAvro
 	case "PROTOBUF":
 		build = compileProto
 	case "JSON":
-		return decodeJSON, nil
+		return func(string, []imported) (codec, error) { return decodeJSON, nil }, nil, nil
 	default:
-		return nil, fmt.Errorf("it has the unknown type %.40q", def.SchemaType)
+		return nil, nil, fmt.Errorf("it has the unknown type %.40q", def.SchemaType)
 	}
-	imports, err := resolve(ctx, source, def)
-	if err != nil {
-		return nil, err
-	}
-	decode, err := build(def.Schema, imports)
-	if err != nil {
-		return nil, fmt.Errorf("it is invalid: %.300w", err)
-	}
-	return decode, nil
+	imports, err = resolve(ctx, source, def)
+	return build, imports, err
 }
 
 // decodeJSON needs no schema, because the data describes itself. Like Confluent's Java deserializer

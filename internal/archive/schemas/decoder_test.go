@@ -20,8 +20,8 @@ func TestFraming(t *testing.T) {
 		entry{Subject: "e", Version: 1, ID: 5, Schema: `"R"`, References: []reference{{"R", "a", 1}}},
 	)
 	const stored = "0123456789abcdef"
-	topic.Add(0, entry{Subject: "f"}.key(), fmt.Appendf(nil, `{"id":6,"schema":"\"int\"","md5":%q}`, base64.StdEncoding.EncodeToString([]byte(stored))))
-	topic.Add(0, entry{Subject: "g"}.key(), []byte(`{"id":7,"schema":"\"int\"","ruleSet":{"encodingRules":[{"type":"ENCRYPT_PAYLOAD"}]}}`))
+	topic.Add(entry{Subject: "f"}.key(), fmt.Appendf(nil, `{"id":6,"schema":"\"int\"","md5":%q}`, base64.StdEncoding.EncodeToString([]byte(stored))))
+	topic.Add(entry{Subject: "g"}.key(), []byte(`{"id":7,"schema":"\"int\"","ruleSet":{"encodingRules":[{"type":"ENCRYPT_PAYLOAD"}]}}`))
 	d := NewDecoder(topic, "t")
 	guid := func(hashed string) string {
 		sum := md5.Sum([]byte(hashed))
@@ -84,35 +84,32 @@ func FuzzSchema(f *testing.F) {
 func TestDeletions(t *testing.T) {
 	old := entry{Subject: "t-value", Version: 1, ID: 1, Schema: recordWith("R", "old")}
 	topic := topicWith(old)
-	check := func(id uint32, timestamp int64, data, want string) {
+	check := func(id uint32, data, want string) {
 		t.Helper()
-		f := frame(id, data)
-		f.Timestamp = timestamp
-		expect(t, NewDecoder(topic, "t"), f, want)
+		expect(t, NewDecoder(topic, "t"), frame(id, data), want)
 	}
-	topic.Add(0, []byte(`{"keytype":"NOOP","magic":0}`), nil)
-	topic.Add(0, []byte(`{"keytype":"CONFIG","subject":null,"magic":0}`), []byte(`{"compatibilityLevel":"FULL"}`))
-	topic.Add(0, []byte(`{"keytype":"DELETE_SUBJECT","subject":"t-value","magic":0}`), []byte(`{"subject":"t-value","version":1}`))
-	check(1, 0, long(5), `{"old":5}`)
+	topic.Add([]byte(`{"keytype":"NOOP","magic":0}`), nil)
+	topic.Add([]byte(`{"keytype":"CONFIG","subject":null,"magic":0}`), []byte(`{"compatibilityLevel":"FULL"}`))
+	topic.Add([]byte(`{"keytype":"DELETE_SUBJECT","subject":"t-value","magic":0}`), []byte(`{"subject":"t-value","version":1}`))
+	check(1, long(5), `{"old":5}`)
 
 	// Karapace formats a schema again when it deletes it softly.
 	old.Deleted = true
 	old.Schema = strings.ReplaceAll(old.Schema, ",", ", ")
 	old.addTo(topic)
-	check(1, 0, long(5), `{"old":5}`)
-	topic.Add(100, old.key(), nil)
-	check(1, 200, long(5), `{"old":5}`)
+	check(1, long(5), `{"old":5}`)
+	topic.Add(old.key(), nil)
+	check(1, long(5), `{"old":5}`)
 
 	// An import gives the id to another schema.
 	entry{Subject: "t-value", Version: 1, ID: 1, Schema: `["null",` + recordWith("R", "new") + `]`}.addTo(topic)
-	check(1, 200, long(0), `null`)
-	check(1, 50, long(0), `!fits more than one`)
-	check(1, 50, long(5), `{"old":5}`)
-	check(1, 50, long(1, 5), `{"new":5}`)
+	check(1, long(0), `!fits more than one`)
+	check(1, long(5), `{"old":5}`)
+	check(1, long(1, 5), `{"new":5}`)
 
-	topic.Add(0, []byte("junk"), nil)
-	topic.Add(0, old.key(), []byte("junk"))
-	check(2, 0, "", "!but has 2 malformed records")
+	topic.Add([]byte("junk"), nil)
+	topic.Add(old.key(), []byte("junk"))
+	check(2, "", "!but has 2 malformed records")
 }
 
 func TestReferences(t *testing.T) {
@@ -122,7 +119,7 @@ func TestReferences(t *testing.T) {
 	part := entry{Subject: "part", Version: 1, ID: 1, Schema: recordWith("n.Part", "first")}
 	// Compaction has left the referenced version after its referrer. The subject then begins again.
 	topic := topicWith(user("a", 2), part, user("b", 3))
-	topic.Add(1, part.key(), nil)
+	topic.Add(part.key(), nil)
 	entry{Subject: "part", Version: 1, ID: 4, Schema: recordWith("n.Part", "second")}.addTo(topic)
 	user("c", 5).addTo(topic)
 	user(":.x:t-value", 6).addTo(topic)
@@ -131,8 +128,24 @@ func TestReferences(t *testing.T) {
 		expect(t, d, frame(id, long(1, 5)), want)
 	}
 
+	// Compaction has removed the referenced version, and the subject has begun again.
+	part.ID = 4
+	for _, part.Deleted = range []bool{false, true} {
+		expect(t, NewDecoder(topicWith(user("a", 2), part), "t"), frame(2, long(1, 5)), "!does not have it")
+	}
+
+	// Two references define the same types, once with an inherited namespace.
+	const inner = `"fields":[{"name":"e","type":{"type":"enum","name":"E","symbols":["X"]}}]}`
+	for second, want := range map[string]string{inner: `{"n.B":{"m":{"e":"X"}}}`, strings.Replace(inner, "X", "Y", 1): "!duplicate named type"} {
+		expect(t, NewDecoder(topicWith(
+			entry{Subject: "a", ID: 1, Schema: `{"type":"record","name":"n.A","fields":[{"name":"m","type":{"type":"record","name":"n.M","doc":"x",` + inner + `}]}`},
+			entry{Subject: "b", ID: 2, Schema: `{"type":"record","name":"n.B","fields":[{"name":"m","type":{"type":"record","name":"M",` + second + `}]}`},
+			entry{Subject: "c", ID: 3, Schema: `["n.A","n.B"]`, References: []reference{{"n.A", "a", 0}, {"n.B", "b", 0}}},
+		), "t"), frame(3, long(1, 0)), want)
+	}
+
 	topic = topicWith()
-	for i := range maxReferences + 2 {
+	for i := maxReferences + 1; i >= 0; i-- {
 		name := fmt.Sprint(i + 1)
 		entry{Subject: fmt.Sprint(i), Version: 1, ID: i, Schema: `"int"`, References: []reference{{name, name, 1}}}.addTo(topic)
 	}
@@ -146,13 +159,13 @@ func TestContexts(t *testing.T) {
 		want           string
 	}{
 		{"", "local", 1, `{"default":5}`},
-		{"", "other", 1, `{"default":5}`},
+		{"", "other", 1, "!fits more than one"},
 		{"", "linked", 1, `{"x":5}`},
-		{"", "both", 1, "!these contexts: ., .x, .y; choose one with --schema-context"},
-		{"", "other", 2, "!these contexts: .y;"},
+		{"", "both", 1, "!choose one with --schema-context"},
+		{"", "other", 2, `5`},
 		{".y", "both", 1, `{"y":5}`},
 		{".", "linked", 1, `{"default":5}`},
-		{".z", "local", 1, "!these contexts"},
+		{".z", "local", 1, "!these contexts: ., .x, .y;"},
 	} {
 		topic := NewTopic(DefaultTopic, tc.context)
 		for subject, field := range map[string]string{"local-value": "default", ":.x:linked-value": "x", ":.x:both-value": "x", ":.y:both-value": "y"} {

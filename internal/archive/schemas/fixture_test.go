@@ -38,7 +38,7 @@ func (e entry) key() []byte {
 	return fmt.Appendf(nil, `{"keytype":"SCHEMA","subject":%q,"version":%d,"magic":1}`, e.Subject, e.Version)
 }
 
-func (e entry) addTo(topic *Topic) { topic.Add(0, e.key(), must(json.Marshal(e))) }
+func (e entry) addTo(topic *Topic) { topic.Add(e.key(), must(json.Marshal(e))) }
 
 func topicWith(entries ...entry) *Topic {
 	topic := NewTopic(DefaultTopic, "")

@@ -1,8 +1,8 @@
 package schemas
 
 import (
+	"bytes"
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/sr"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -45,49 +46,45 @@ type protoReader struct {
 // stacks has the memory for protoReader.stack.
 var stacks = sync.Pool{New: func() any { return new([]wireValue) }}
 
-// decode is a codec.
+// decode is a codec. It reads the message indexes, which are the position of a message at each level
+// of nesting.
 func (s *protoSchema) decode(dst []byte, p payload) (_ []byte, message string, err error) {
-	var m *protoMessage
+	prefix := &p.data
 	if p.inHeader {
-		m, _, err = s.choose(p.header)
-	} else {
-		m, p.data, err = s.choose(p.data)
+		prefix = &p.header
 	}
-	if err != nil {
-		return dst, "", err
+	indexes, rest, err := new(sr.ConfluentHeader).DecodeIndex(*prefix, records.MaxDepth)
+	*prefix = rest
+	candidates := s.root.find(make([]codec, 0, 1), indexes)
+	if err != nil || len(candidates) == 0 {
+		return dst, "", errMessageIndexes
 	}
-	stack := stacks.Get().(*[]wireValue)
-	defer stacks.Put(stack)
-	r := protoReader{output: newOutput(dst), schema: s, stack: (*stack)[:0]}
-	r.message(m, wireValue{bytes: p.data})
-	r.ok()
-	*stack = r.stack
-	return r.dst, string(m.name), r.err
+	return unanimous(candidates, dst, p)
 }
 
-// choose reads the message indexes: their number, and the position of a message at each level of
-// nesting, all as zigzag varints. A single zero stands for the first message.
-func (s *protoSchema) choose(data []byte) (_ *protoMessage, rest []byte, err error) {
-	count, size := binary.Varint(data)
-	if size <= 0 || count < 0 {
-		return nil, nil, errMessageIndexes
+// find appends the codec of each message that indexes can mean. Confluent's Python client counts the
+// entry types of maps among the nested messages, and its Java client does not. A registry may reorder
+// a schema's text, so any number of the entry types may have preceded the message.
+func (m *protoMessage) find(found []codec, indexes []int) []codec {
+	if len(indexes) == 0 {
+		return append(found, m.decode)
 	}
-	data = data[size:]
-	var chosen protoreflect.MessageDescriptor
-	list := s.file.Messages()
-	for range max(count, 1) {
-		var index int64
-		if count > 0 {
-			index, size = binary.Varint(data)
-			data = data[max(size, 0):]
-		}
-		if size <= 0 || index < 0 || index >= int64(list.Len()) || list.Get(int(index)).IsMapEntry() {
-			return nil, nil, errMessageIndexes
-		}
-		chosen = list.Get(int(index))
-		list = chosen.Messages()
+	for i := max(0, indexes[0]-m.entries); i <= indexes[0] && i < len(m.nested); i++ {
+		found = m.nested[i].find(found, indexes[1:])
 	}
-	return s.messages[chosen.FullName()], data, nil
+	return found
+}
+
+func (s *protoSchema) codec(m *protoMessage) codec {
+	return func(dst []byte, p payload) ([]byte, string, error) {
+		stack := stacks.Get().(*[]wireValue)
+		defer stacks.Put(stack)
+		r := protoReader{output: newOutput(dst), schema: s, stack: (*stack)[:0]}
+		r.message(m, wireValue{bytes: p.data})
+		r.ok()
+		*stack = r.stack
+		return r.dst, string(m.name), r.err
+	}
 }
 
 // wireType returns how one value of a kind is encoded.
@@ -133,7 +130,11 @@ func (r *protoReader) scan(m *protoMessage, data []byte) {
 			r.fail(errTruncated)
 			return
 		}
-		index, known := m.index[number]
+		index := int(number) - 1 // as in most messages
+		known := index < len(m.fields) && m.fields[index].number == number
+		if !known {
+			index, known = m.index[number]
+		}
 		v.field = index
 		switch {
 		case !known:
@@ -281,39 +282,38 @@ func (r *protoReader) elements(f *protoField, v wireValue) {
 	}
 }
 
+// member has the positions of a map's entry in the JSON of the map.
+type member struct{ start, colon, end int }
+
 // mapField appends a map. Of several entries with the same key, the last one counts.
 func (r *protoReader) mapField(entry *protoMessage, entries []wireValue) {
 	r.open('{')
-	if len(entries) > 1 {
-		entries = r.lastOfEachKey(entry, entries)
-	}
+	begin := len(r.dst)
+	members := make([]member, 0, 16)
 	for i := 0; i < len(entries) && r.ok(); i++ {
 		mark := len(r.stack)
 		r.separate()
+		start := len(r.dst) - begin
 		value := r.mapKey(entry, entries[i])
+		colon := len(r.dst) - begin
 		r.raw(":")
 		r.field(&entry.fields[1], value)
 		r.stack = r.stack[:mark]
+		members = append(members, member{start, colon, len(r.dst) - begin})
+	}
+	text := r.dst[begin:]
+	byKey := func(a, b member) int { return bytes.Compare(text[a.start:a.colon], text[b.start:b.colon]) }
+	slices.SortFunc(members, func(a, b member) int { return cmp.Or(byKey(a, b), b.start-a.start) })
+	kept := slices.CompactFunc(members, func(a, b member) bool { return byKey(a, b) == 0 })
+	if len(kept) < len(members) {
+		r.dst = r.dst[:begin]
+		written := slices.Clone(text)
+		for _, one := range kept {
+			r.separate()
+			r.dst = append(r.dst, written[one.start:one.end]...)
+		}
 	}
 	r.close('}')
-}
-
-func (r *protoReader) lastOfEachKey(entry *protoMessage, entries []wireValue) []wireValue {
-	mark := len(r.stack)
-	end := len(r.dst)
-	seen := map[string]bool{}
-	kept := len(entries)
-	for _, v := range slices.Backward(entries) {
-		r.mapKey(entry, v)
-		if !seen[string(r.dst[end:])] {
-			seen[string(r.dst[end:])] = true
-			kept--
-			entries[kept] = v
-		}
-		r.dst = r.dst[:end]
-		r.stack = r.stack[:mark]
-	}
-	return entries[kept:]
 }
 
 // mapKey appends the key of an entry as a string, and leaves its value on the stack.

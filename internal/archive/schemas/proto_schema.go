@@ -1,10 +1,8 @@
 package schemas
 
 import (
-	"cmp"
 	"encoding/base64"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/bufbuild/protocompile/options"
@@ -21,7 +19,7 @@ import (
 
 // protoSchema is a compiled Protobuf file with its imports.
 type protoSchema struct {
-	file     protoreflect.FileDescriptor
+	root     *protoMessage // stands for the file
 	messages map[protoreflect.FullName]*protoMessage
 	enums    map[protoreflect.FullName]map[int32]string
 }
@@ -34,11 +32,16 @@ type protoMessage struct {
 	oneofs int
 	style  protoStyle
 	isMap  bool // set for the entry of a map
+	decode codec
+
+	nested  []*protoMessage // without the entry types of maps
+	entries int             // the number of those
 }
 
 // protoField is a compiled field.
 type protoField struct {
 	name     string // as a JSON string
+	number   protoreflect.FieldNumber
 	kind     protoreflect.Kind
 	repeated bool
 	nullable bool // it is null, not zero, if it is not set
@@ -49,16 +52,16 @@ type protoField struct {
 
 // protoLinker builds the descriptors of a file and its imports.
 type protoLinker struct {
-	texts   map[string]string // by import path
-	files   protoregistry.Files
-	visited map[string]bool
-	schema  *protoSchema
+	texts  map[string]string // by import path
+	files  protoregistry.Files
+	roots  map[string]*protoMessage // of the visited files
+	schema *protoSchema
 }
 
 func compileProto(text string, imports []imported) (codec, error) {
 	const path = "(schema)"
 	s := &protoSchema{messages: map[protoreflect.FullName]*protoMessage{}, enums: map[protoreflect.FullName]map[int32]string{}}
-	l := protoLinker{texts: confluentFiles(), visited: map[string]bool{}, schema: s}
+	l := protoLinker{texts: confluentFiles(), roots: map[string]*protoMessage{}, schema: s}
 	for _, one := range imports {
 		l.texts[one.name] = one.text
 	}
@@ -74,17 +77,17 @@ func compileProto(text string, imports []imported) (codec, error) {
 	if list := file.Imports(); file.Messages().Len() == 0 && list.Len() == 1 && list.Get(0).IsPublic {
 		file = list.Get(0).FileDescriptor
 	}
-	s.file = file
+	s.root = l.roots[file.Path()]
 	return s.decode, nil
 }
 
 // load registers a file after its imports, and compiles its messages. It skips an import that it does
 // not have, which is harmless if that only defines options.
 func (l *protoLinker) load(path string) error {
-	if l.visited[path] {
+	if l.roots[path] != nil {
 		return nil
 	}
-	l.visited[path] = true
+	l.roots[path] = &protoMessage{}
 	file, err := l.find(path)
 	if file == nil || err != nil {
 		return err
@@ -101,7 +104,7 @@ func (l *protoLinker) load(path string) error {
 	if err := l.files.RegisterFile(linked); err != nil {
 		return err
 	}
-	return l.schema.addAll(linked.Messages())
+	return l.schema.addAll(l.roots[path], linked.Messages())
 }
 
 // find returns nil for an unknown file. The well-known types of Protobuf cannot be replaced, because
@@ -126,9 +129,6 @@ func parseProto(path, text string) (*descriptorpb.FileDescriptorProto, error) {
 		file.Name = &path
 		return file, err
 	}
-	if nestedTooDeep(text) {
-		return nil, fmt.Errorf("it is nested more than %d levels deep", records.MaxDepth)
-	}
 	handler := reporter.NewHandler(nil)
 	tree, err := parser.Parse(path, strings.NewReader(text), handler)
 	if err != nil {
@@ -140,65 +140,42 @@ func parseProto(path, text string) (*descriptorpb.FileDescriptorProto, error) {
 	if err != nil {
 		return nil, err
 	}
-	moveImplicitEntries(parsed.FileDescriptorProto().MessageType)
 	_, err = options.InterpretUnlinkedOptions(parsed)
 	return parsed.FileDescriptorProto(), err
-}
-
-// nestedTooDeep also counts the braces in comments and strings, which are rarely unbalanced.
-func nestedTooDeep(text string) bool {
-	depth := 0
-	for i := 0; i < len(text) && depth <= records.MaxDepth; i++ {
-		switch text[i] {
-		case '{':
-			depth++
-		case '}':
-			depth = max(0, depth-1)
-		}
-	}
-	return depth > records.MaxDepth
-}
-
-// moveImplicitEntries moves the types that the parser adds for maps behind the declared ones, because
-// Confluent's message indexes count only those. It must run before the options are interpreted.
-func moveImplicitEntries(messages []*descriptorpb.DescriptorProto) {
-	rank := func(m *descriptorpb.DescriptorProto) int {
-		if m.GetOptions().GetMapEntry() {
-			return 1
-		}
-		return 0
-	}
-	slices.SortStableFunc(messages, func(a, b *descriptorpb.DescriptorProto) int { return cmp.Compare(rank(a), rank(b)) })
-	for _, m := range messages {
-		moveImplicitEntries(m.NestedType)
-	}
 }
 
 // message returns the message of a name, which may not be compiled yet.
 func (s *protoSchema) message(name protoreflect.FullName) *protoMessage {
 	if s.messages[name] == nil {
 		s.messages[name] = &protoMessage{name: name, index: map[protoreflect.FieldNumber]int{}}
+		s.messages[name].decode = s.codec(s.messages[name])
 	}
 	return s.messages[name]
 }
 
-func (s *protoSchema) addAll(list protoreflect.MessageDescriptors) error {
+func (s *protoSchema) addAll(parent *protoMessage, list protoreflect.MessageDescriptors) error {
 	for i := range list.Len() {
-		if err := s.add(list.Get(i)); err != nil {
+		if err := s.add(parent, list.Get(i)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *protoSchema) add(d protoreflect.MessageDescriptor) error {
+func (s *protoSchema) add(parent *protoMessage, d protoreflect.MessageDescriptor) error {
 	m := s.message(d.FullName())
 	m.oneofs = d.Oneofs().Len()
 	m.isMap = d.IsMapEntry()
 	m.style = styleOf(d)
+	if m.isMap {
+		parent.entries++
+	} else {
+		parent.nested = append(parent.nested, m)
+	}
 	for i := range d.Fields().Len() {
 		field := d.Fields().Get(i)
 		f := protoField{name: quote(string(field.Name())), kind: field.Kind(), repeated: field.Cardinality() == protoreflect.Repeated, oneof: -1}
+		f.number = field.Number()
 		f.nullable = field.HasPresence() && !m.isMap
 		if oneof := field.ContainingOneof(); oneof != nil {
 			f.oneof = oneof.Index()
@@ -212,13 +189,10 @@ func (s *protoSchema) add(d protoreflect.MessageDescriptor) error {
 		case enum != nil:
 			f.enum = s.enum(enum)
 		}
-		m.index[field.Number()] = i
+		m.index[f.number] = i
 		m.fields = append(m.fields, f)
 	}
-	if m.isMap && (len(m.fields) != 2 || m.fields[0].message != nil || m.fields[0].repeated) {
-		return fmt.Errorf("%s is not the entry of a map", m.name)
-	}
-	return s.addAll(d.Messages())
+	return s.addAll(m, d.Messages())
 }
 
 func (s *protoSchema) enum(d protoreflect.EnumDescriptor) map[int32]string {

@@ -119,6 +119,7 @@ func TestProto(t *testing.T) {
 			message MEntry { option map_entry = true; string key = 1; int32 value = 2; } message C { int32 c = 1; } }`
 		anyField = proto3 + `import "google/protobuf/any.proto"; import "google/protobuf/duration.proto";
 			message M { google.protobuf.Any a = 1; } message N { int32 n = 1; }`
+		twoNested = proto3 + `message B { map<string, int32> m = 1; message C { int32 c = 1; } message D { int32 d = 1; int32 e = 2; } }`
 		recursive = proto3 + `message M { M m = 1; }`
 	)
 	descriptor := must(proto.Marshal(protodesc.ToFileDescriptorProto(referenceType(t, indexes).ParentFile())))
@@ -131,7 +132,15 @@ func TestProto(t *testing.T) {
 		{indexes, long(1, 0) + "\x08\x05", `{"a":5}`},
 		{indexes, long(1, 1), `{"m":{}}`},
 		{indexes, long(2, 1, 0) + "\x08\x05", `{"c":5}`},
-		{indexes, long(2, 1, 1), `!message indexes`},
+		{indexes, long(2, 1, 1) + "\x08\x05", `{"c":5}`},
+		{indexes, long(2, 1, 2), `!message indexes`},
+		{indexes, long(1, -1), `!message indexes`},
+		{twoNested, long(2, 0, 0) + "\x08\x05", `{"c":5}`},
+		{twoNested, long(2, 0, 1) + "\x08\x05", `!fits more than one`},
+		{twoNested, long(2, 0, 1) + nested(2, ""), `{"c":0,"@unknown":"EgA="}`},
+		{twoNested, long(2, 0, 2) + "\x08\x05", `{"d":5,"e":0}`},
+		{indexes, long(1, 1) + nested(1, nested(1, "b")+"\x10\x01") + nested(1, nested(1, "a")) + nested(1, nested(1, "b")+"\x10\x02"), `{"m":{"a":0,"b":2}}`},
+		{strings.Replace(explicit, "int32 value = 2;", "", 1), long(0), `!it is invalid`},
 		{indexes, long(1, 2), `!message indexes`},
 		{indexes, long(1 << 60), `!message indexes`},
 		{indexes, "", `!message indexes`},
@@ -159,6 +168,10 @@ func TestProto(t *testing.T) {
 		{proto3 + `import "other.proto"; message M { Other a = 1; }`, "\x00", `!defines the type of p.M.a`},
 		{proto3 + `message M {`, "\x00", `!it is invalid`},
 		{proto3 + strings.Repeat("message M {", 101) + strings.Repeat("}", 101), "\x00", `!nested more than 100`},
+		{proto3 + "option (o) = {" + strings.Repeat("a < ", 100) + strings.Repeat(">", 100) + "};", "\x00", `!nested more than 100`},
+		{one + strings.Repeat("// a < b\n", 101), "\x00", `{"a":0}`},
+		{proto3 + strings.Repeat("message M {", 31) + strings.Repeat("}", 31), "\x00", `{}`},
+		{proto3 + strings.Repeat("message M {", 32) + strings.Repeat("}", 32), "\x00", `!less than 32`},
 	} {
 		expect(t, single("PROTOBUF", tc[0]), frame(1, tc[1]), tc[2])
 	}
@@ -174,14 +187,16 @@ func TestProtoImports(t *testing.T) {
 		}
 		return e
 	}
+	cyclic := file(5, "message X { Y y = 1; }", 6)
+	cyclic.ID = 7
 	d := NewDecoder(topicWith(
 		file(1, "message Base { int32 n = 1; }"), file(2, "message L { Base b = 1; }", 1), file(3, "message R { Base b = 1; }", 1),
-		file(4, "message Top { L l = 1; R r = 2; }", 2, 3), file(5, "message X { Y y = 1; }", 6), file(6, "message Y { X x = 1; }", 5),
+		file(4, "message Top { L l = 1; R r = 2; }", 2, 3), cyclic, file(6, "message Y { X x = 1; }", 5),
 	), "t")
 	value := frame(4, "\x00"+nested(2, nested(1, "\x08\x05")))
 	expect(t, d, value, `{"l":null,"r":{"b":{"n":5}}}`)
 	if _, origin, _ := d.Decode(t.Context(), nil, value); origin != (records.Origin{ID: 4, Message: "p.Top"}) {
 		t.Errorf("the origin is %+v", origin)
 	}
-	expect(t, d, frame(5, "\x00"), "!it is invalid")
+	expect(t, d, frame(7, "\x00"), "!it is invalid")
 }

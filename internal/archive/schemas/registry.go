@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"net/url"
 	"strings"
@@ -53,6 +54,8 @@ type Registry struct {
 type request struct {
 	path    string
 	subject string // a query parameter; may be empty
+	// mayLackRoute is set if a registry at the right URL can respond with a plain 404.
+	mayLackRoute bool
 }
 
 type response struct {
@@ -140,7 +143,7 @@ func (r *Registry) Connect(ctx context.Context) error {
 		r.hasContexts = true
 	}
 	if err != nil && !r.hasContexts && r.contextName != "" && r.contextName != DefaultContext {
-		return fmt.Errorf("the registry at %s has no contexts; omit --schema-context", r.location)
+		return fmt.Errorf("the registry at %s has no contexts; check the URL, or omit --schema-context", r.location)
 	}
 	return nil
 }
@@ -162,6 +165,8 @@ func (r *Registry) unavailable(err error) error {
 	switch {
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
 		advice = "; check the credentials in " + CredentialsVariable + " or in the URL"
+	case status == http.StatusNotFound:
+		advice = "; check the URL"
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		advice = "; name its CA with --schema-registry-ca-file"
 	}
@@ -172,7 +177,7 @@ func (r *Registry) unavailable(err error) error {
 }
 
 func (r *Registry) byID(ctx context.Context, id schemaID, subject string) ([]*definition, error) {
-	req := request{path: "/schemas/ids/" + id.String()}
+	req := request{path: "/schemas/ids/" + id.String(), mayLackRoute: id.isGUID || id.number > math.MaxInt32}
 	switch {
 	case id.isGUID:
 		req.path = "/schemas/guids/" + id.String()
@@ -226,10 +231,13 @@ func (r *Registry) get(ctx context.Context, req request) (*definition, error) {
 	}
 	def := &definition{}
 	err := r.client.Do(sr.WithParams(ctx, sr.ShowDeleted, sr.Subject(req.subject)), http.MethodGet, req.path, nil, def)
+	refusal, _ := errors.AsType[*sr.ResponseError](err)
 	switch status := statusOf(err); {
 	case err == nil && def.Schema == "":
 		return nil, r.unavailable(errors.New("the response has no schema"))
 	case err == nil:
+	case status == http.StatusNotFound && refusal.ErrorCode/100 != status && !req.mayLackRoute: // a registry's codes are 404xx
+		return nil, r.unavailable(err)
 	case status == http.StatusNotFound, status == http.StatusBadRequest, status == http.StatusUnprocessableEntity:
 		r.missing++
 		err = notFoundError{fmt.Errorf("the registry at %s does not have it: %.200w", r.location, err)}

@@ -73,6 +73,8 @@ func TestRegistry(t *testing.T) {
 		"/subjects/dir%2Fpart/versions/2?deleted=true":                     entry{Schema: recordWith("R", "a"), Deleted: true},
 		"/schemas/ids/3?deleted=true":                                      entry{Schema: strings.Repeat(" ", maxResponseSize)},
 		"/schemas/ids/4?deleted=true":                                      http.StatusServiceUnavailable,
+		"/schemas/ids/6?deleted=true":                                      http.StatusNotFound,
+		"/schemas/ids/2147483648?deleted=true":                             http.StatusNotFound,
 	})
 	r := must(connect(t, f.options))
 	for _, topic := range []string{"a", "b"} {
@@ -94,6 +96,8 @@ func TestRegistry(t *testing.T) {
 			t.Errorf("a failing registry: %v", err)
 		}
 	}
+	expect(t, NewDecoder(r, "c"), frame(6, ""), "!unavailable")
+	expect(t, NewDecoder(r, "c"), frame(1<<31, ""), "!does not have it")
 	r.missing = maxFailures
 	expect(t, NewDecoder(r, "d"), frame(5, ""), "!it was not requested")
 	f.Close()

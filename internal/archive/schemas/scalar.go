@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"math/big"
+	"math/bits"
 	"strconv"
 	"strings"
 	"time"
@@ -72,7 +73,7 @@ func (o *output) integer(n int64) { o.dst = strconv.AppendInt(o.dst, n, 10) }
 
 // float appends the shortest number that identifies a value of 32 or 64 bits. JSON has no number for
 // the special values, so they are strings, as in Protobuf's JSON mapping.
-func (o *output) float(f float64, bits int) {
+func (o *output) float(f float64, size int) {
 	switch abs := math.Abs(f); {
 	case math.IsNaN(f):
 		o.raw(`"NaN"`)
@@ -81,9 +82,9 @@ func (o *output) float(f float64, bits int) {
 	case math.IsInf(f, -1):
 		o.raw(`"-Infinity"`)
 	case abs != 0 && (abs < 1e-6 || abs >= 1e15):
-		o.dst = strconv.AppendFloat(o.dst, f, 'e', -1, bits)
+		o.dst = strconv.AppendFloat(o.dst, f, 'e', -1, size)
 	default:
-		o.dst = strconv.AppendFloat(o.dst, f, 'f', -1, bits)
+		o.dst = strconv.AppendFloat(o.dst, f, 'f', -1, size)
 	}
 }
 
@@ -94,7 +95,7 @@ func (o *output) decimal(unscaled []byte, scale int64) {
 		o.fail(fmt.Errorf("a decimal has more than %d bytes, or a scale beyond %[1]d", maxDecimalSize))
 		return
 	}
-	var buffer [24]byte
+	var buffer [40]byte
 	digits := appendTwosComplement(buffer[:0], unscaled)
 	o.raw(`"`)
 	if digits[0] == '-' {
@@ -120,21 +121,30 @@ func (o *output) decimal(unscaled []byte, scale int64) {
 
 func appendTwosComplement(dst, b []byte) []byte {
 	negative := len(b) > 0 && b[0] >= 0x80
-	if len(b) > 8 {
+	if len(b) > 16 {
 		n := new(big.Int).SetBytes(b)
 		if negative {
 			n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(8*len(b))))
 		}
 		return n.Append(dst, 10)
 	}
-	var n int64
-	if negative {
-		n = -1
+	var high, low, sign uint64
+	if negative { // the magnitude is the complement plus one
+		dst = append(dst, '-')
+		sign = 1
 	}
 	for _, c := range b {
-		n = n<<8 | int64(c)
+		high = high<<8 | low>>56
+		low = low<<8 | uint64(c^byte(-sign))
 	}
-	return strconv.AppendInt(dst, n, 10)
+	low, carry := bits.Add64(low, sign, 0)
+	high, low = bits.Div64(high+carry, low, 1e19)
+	if high == 0 {
+		return strconv.AppendUint(dst, low, 10)
+	}
+	digits := strconv.AppendUint(make([]byte, 0, 19), low, 10)
+	dst = append(strconv.AppendUint(dst, high, 10), "0000000000000000000"[len(digits):]...)
+	return append(dst, digits...)
 }
 
 // timestamp appends a time in UTC as RFC 3339 has it, with a number of fractional digits. zone is "Z",

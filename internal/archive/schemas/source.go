@@ -4,6 +4,9 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"text/scanner"
+
+	"github.com/tierfs/tierfs/internal/archive/records"
 )
 
 // DefaultContext is the name of the context that a subject without a prefix is in.
@@ -34,8 +37,7 @@ type definition struct {
 		EncodingRules []struct{} `json:"encodingRules"`
 	} `json:"ruleSet"`
 
-	position  int   // among the definitions in the topic
-	removedAt int64 // when it was deleted permanently, in milliseconds; math.MaxInt64 if it was not
+	position int // among the definitions in the topic
 }
 
 // reference names a schema that another one needs.
@@ -76,6 +78,9 @@ func resolve(ctx context.Context, source Source, root *definition) (all []import
 		if size > maxSchemaSize || len(seen) > maxReferences {
 			return fmt.Errorf("it has more than %d references, or more than %d MiB with them", maxReferences, maxSchemaSize>>20)
 		}
+		if nestedTooDeep(def.Schema) {
+			return fmt.Errorf("it is nested more than %d levels deep", records.MaxDepth)
+		}
 		for _, ref := range def.References {
 			if seen[ref.Name] {
 				continue
@@ -99,4 +104,20 @@ func resolve(ctx context.Context, source Source, root *definition) (all []import
 	}
 	err = visit(root)
 	return all, err
+}
+
+// nestedTooDeep counts the brackets of JSON or Protobuf, whose strings and comments are like Go's.
+func nestedTooDeep(text string) bool {
+	s := new(scanner.Scanner).Init(strings.NewReader(text))
+	s.Error = func(*scanner.Scanner, string) {} // the parser reports what is invalid
+	depth := 0
+	for token := s.Scan(); token != scanner.EOF && depth <= records.MaxDepth; token = s.Scan() {
+		switch token {
+		case '{', '[', '<':
+			depth++
+		case '}', ']', '>':
+			depth = max(0, depth-1)
+		}
+	}
+	return depth > records.MaxDepth
 }

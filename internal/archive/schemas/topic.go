@@ -7,7 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
+	"maps"
 	"slices"
 	"strings"
 
@@ -45,7 +45,7 @@ func NewTopic(name, contextName string) *Topic {
 }
 
 // Add applies the next record of the topic. Like the registries, it skips a malformed record.
-func (t *Topic) Add(timestamp int64, key, value []byte) {
+func (t *Topic) Add(key, value []byte) {
 	var k struct {
 		KeyType string `json:"keytype"`
 		Subject string `json:"subject"`
@@ -55,37 +55,21 @@ func (t *Topic) Add(timestamp int64, key, value []byte) {
 		t.malformed++
 		return
 	}
-	if k.KeyType != "SCHEMA" {
+	if k.KeyType != "SCHEMA" || len(value) == 0 {
 		return
 	}
 	at := subjectVersion{joinSubject(splitSubject(k.Subject)), k.Version}
-	history := t.versions[at]
-	if len(value) == 0 {
-		for _, def := range history {
-			def.removedAt = min(def.removedAt, timestamp)
-		}
-		return
-	}
-	def := &definition{position: t.count, removedAt: math.MaxInt64}
+	def := &definition{position: t.count}
 	if json.Unmarshal(value, def) != nil || def.Schema == "" {
 		t.malformed++
 		return
 	}
 	def.Subject = at.subject
-	if slices.ContainsFunc(history, func(old *definition) bool {
-		return old.removedAt == math.MaxInt64 && old.ID == def.ID && old.equal(def)
-	}) {
-		return
-	}
 	t.count++
-	t.versions[at] = append(history, def)
+	t.versions[at] = append(t.versions[at], def)
 	for _, id := range []schemaID{{number: def.ID}, {guid: def.guid(), isGUID: true}} {
 		t.ids[id] = append(t.ids[id], def)
 	}
-}
-
-func (d *definition) equal(other *definition) bool {
-	return d.SchemaType == other.SchemaType && d.Schema == other.Schema && slices.Equal(d.References, other.References)
 }
 
 // guid returns the hash by which Confluent's registry identifies a schema. Without a stored hash, the
@@ -102,76 +86,46 @@ func (d *definition) guid() [md5.Size]byte {
 	return md5.Sum(hashed)
 }
 
+// byID returns the definitions in the chosen context, or in the only one that has the id under the
+// subject. Without such a context it returns those of all contexts.
 func (t *Topic) byID(_ context.Context, id schemaID, subject string) ([]*definition, error) {
 	all := t.ids[id]
 	if len(all) == 0 {
 		return nil, t.notFound()
 	}
-	chosen, err := t.chooseContext(all, id, subject)
-	if err != nil {
-		return nil, err
-	}
-	var distinct []*definition
-	for _, def := range all {
-		if contextName, _ := splitSubject(def.Subject); contextName != chosen {
-			continue
-		}
-		i := slices.IndexFunc(distinct, def.equal)
-		if i < 0 {
-			distinct = append(distinct, def)
-		} else if def.removedAt > distinct[i].removedAt {
-			distinct[i] = def
-		}
-	}
-	return distinct, nil
-}
-
-// chooseContext follows Confluent's registry, which prefers a context that has the id under the
-// subject, and otherwise takes the default one. Where the registry takes the first of several
-// contexts, chooseContext fails, unless that is the default one or they agree.
-func (t *Topic) chooseContext(all []*definition, id schemaID, subject string) (string, error) {
-	var contexts, withSubject []string
-	var matching []*definition
+	byContext := map[string][]*definition{}
+	var withSubject []string
 	for _, def := range all {
 		contextName, name := splitSubject(def.Subject)
-		contexts = append(contexts, contextName)
-		if name == subject {
+		byContext[contextName] = append(byContext[contextName], def)
+		if name == subject && !slices.Contains(withSubject, contextName) {
 			withSubject = append(withSubject, contextName)
-			matching = append(matching, def)
 		}
 	}
-	agree := !slices.ContainsFunc(matching, func(def *definition) bool { return !def.equal(matching[0]) })
-	withSubject = slices.Compact(slices.Sorted(slices.Values(withSubject)))
 	switch {
-	case slices.Contains(contexts, t.contextName):
-		return t.contextName, nil
+	case byContext[t.contextName] != nil:
+		return byContext[t.contextName], nil
 	case t.contextName != "" && !id.isGUID:
-	case slices.Contains(withSubject, DefaultContext):
-		return DefaultContext, nil
-	case len(withSubject) == 1, len(withSubject) > 1 && agree:
-		return withSubject[0], nil
-	case len(withSubject) == 0 && slices.Contains(contexts, DefaultContext):
-		return DefaultContext, nil
-	case id.isGUID:
-		return contexts[0], nil
+		contexts := strings.Join(slices.Sorted(maps.Keys(byContext)), ", ")
+		return nil, fmt.Errorf("the topic %s has it in these contexts: %s; choose one with --schema-context", t.name, contexts)
+	case len(withSubject) == 1:
+		return byContext[withSubject[0]], nil
 	}
-	contexts = slices.Compact(slices.Sorted(slices.Values(contexts)))
-	return "", fmt.Errorf("the topic %s has it in these contexts: %s; choose one with --schema-context", t.name, strings.Join(contexts, ", "))
+	return all, nil
 }
 
 // byVersion takes the last definition before the referrer, because the versions of a subject begin
 // at 1 again after its permanent deletion. A soft deletion and compaction can move it after the
-// referrer.
+// referrer. Its lower id then shows that it is not such a new version.
 func (t *Topic) byVersion(_ context.Context, subject string, version int, referrer *definition) (*definition, error) {
-	history := t.versions[subjectVersion{subject, version}]
-	if len(history) == 0 {
-		return nil, t.notFound()
-	}
-	found := history[0]
-	for _, def := range history {
-		if def.position < referrer.position {
+	var found *definition
+	for _, def := range t.versions[subjectVersion{subject, version}] {
+		if def.position < referrer.position || found == nil && def.ID < referrer.ID {
 			found = def
 		}
+	}
+	if found == nil {
+		return nil, t.notFound()
 	}
 	return found, nil
 }

@@ -274,7 +274,11 @@ func (t *table) attached(stored []*batch, r attachdir.Range) (offsets []uint64) 
 
 func (t *table) judgeCat(options catalog.Options, r attachdir.Range) {
 	var out bytes.Buffer
-	report, err := records.Write(t.t.Context(), &out, records.Options{Options: options, Topic: "a"})
+	c, err := catalog.Open(t.t.Context(), options)
+	t.must(err)
+	selection, _, err := records.Select(t.t.Context(), c, records.Options{Options: options, Topic: "a"})
+	t.must(err)
+	report, err := selection.Write(t.t.Context(), &out)
 	t.must(err)
 	t.must(report.Partitions[0].Err)
 	if report.Partitions[0].Open != nil {
