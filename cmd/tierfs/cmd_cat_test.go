@@ -64,7 +64,7 @@ func TestCatCommand(t *testing.T) {
 		{remote, "--offset 10 orders", 0, 5, ""},
 		{remote, "--since 2023-11-14T22:13:20.010Z orders", 1, 5, onlyRemote},
 		{remote, "--since 2023-11-14T22:13:20.011Z orders", 0, 4, ""},
-		{empty, "orders", 1, 0, "check the store and the prefix"},
+		{empty, "orders", 1, 0, "check the bucket and the prefix"},
 		{[]string{"--from", "fs:" + scratch}, "orders", 1, 0, "correct the path"},
 	} {
 		var stdout, stderr strings.Builder

@@ -65,7 +65,7 @@ func TestTopicsCommand(t *testing.T) {
 		{intact, "--cluster other", 1, "the store has " + catalogtest.Cluster},
 		{intact, "--cluster=", 2, "--cluster is empty"},
 		{damaged, "", 1, key + " cannot be used"},
-		{empty, "", 1, "check the store and the prefix"},
+		{empty, "", 1, "check the bucket and the prefix"},
 	} {
 		out, err := runHere(t, nil, append(append([]string{"topics"}, tc.store...), strings.Fields(tc.args)...)...)
 		if err != nil {

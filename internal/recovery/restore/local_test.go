@@ -48,7 +48,7 @@ func TestLostState(t *testing.T) {
 		if err := backing.CheckState(t.Context(), root); err == nil {
 			t.Fatal("a mount would begin a new volume")
 		}
-		if _, err := Run(t.Context(), options(root, catalogtest.New(t))); err == nil || !strings.Contains(err.Error(), "check the volume name") {
+		if _, err := Run(t.Context(), options(root, catalogtest.New(t))); err == nil || !strings.Contains(err.Error(), "lists the volumes") {
 			t.Errorf("from an empty store: %v", err)
 		}
 		o := options(root, b)
