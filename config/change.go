@@ -26,7 +26,7 @@ var atOnce = []string{
 	"cache.size", "cache.size_percent", "cache.max_objects",
 	"store.ca_file", "store.proxy", "store.connection_idle_timeout", "store.s3.access_key", "store.s3.secret_key", "store.s3.credentials_source",
 	"store.gcs.credentials_file", "store.azure.account_key",
-	"store.compression", "log.level", "admin.listen",
+	"store.compression", "backup.history", "log.level", "admin.listen",
 }
 
 // EffectOf returns the effect of a key.
@@ -103,6 +103,9 @@ func (c *Config) inLine(k key) string {
 		}
 		if t.TieredStorage && t.Compression != "" {
 			entry += ", compression " + t.Compression
+		}
+		if t.TieredStorage && t.History != c.Backup.History {
+			entry += ", history " + t.History.String()
 		}
 		entries = append(entries, entry)
 	}

@@ -137,6 +137,7 @@ type Topic struct {
 	LocalRetentionSize Bytes    `toml:"local_retention_size"` // per topic
 	EvictCompacted     bool     `toml:"evict_compacted"`
 	Compression        string   `toml:"compression"` // "" = store.compression
+	History            Duration `toml:"history"`     // see [Config.HistoryOf]
 }
 
 // Backup contains the settings of the continuous backup.
@@ -144,6 +145,7 @@ type Backup struct {
 	Enabled     bool     `toml:"enabled"`
 	Interval    Duration `toml:"interval"`
 	KeepDeleted Duration `toml:"keep_deleted"`
+	History     Duration `toml:"history"`
 }
 
 // Kafka contains the settings of the connection to Kafka's Admin API.
@@ -221,7 +223,7 @@ func Default() *Config {
 			Memory:              64 * MiB,
 		},
 		Retention:    defaultRetention(),
-		Backup:       Backup{Interval: Duration(time.Minute), KeepDeleted: Duration(7 * 24 * time.Hour)},
+		Backup:       Backup{Interval: Duration(time.Minute), KeepDeleted: Duration(7 * 24 * time.Hour), History: Duration(24 * time.Hour)},
 		Housekeeping: defaultHousekeeping(),
 		Log:          Log{Level: "info"},
 		Prices:       Prices{Currency: "USD"},

@@ -51,7 +51,7 @@ func (c *Config) Encode() []byte {
 // value can have another meaning than the same value in the rule, and an older version may not know
 // its key.
 func (c *Config) entryKeys(i int) (keys []key) {
-	defaults := c.Retention.defaultTopic()
+	defaults := c.defaultRule()
 	defaults.Name = ""
 	inherited := fields("", reflect.ValueOf(&defaults).Elem())
 	for n, k := range fields("", reflect.ValueOf(&c.Retention.Topic[i]).Elem()) {

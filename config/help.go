@@ -61,6 +61,7 @@ var help = map[string]string{
 	"backup.enabled":      "Continuously upload the committed records that are in no uploaded segment yet, and compacted topics. Kafka only; see docs/backup.md.",
 	"backup.interval":     "The time between two uploads of new records, and between two snapshots of the cluster state. At least 2 s.",
 	"backup.keep_deleted": "With backup.enabled, how long a deleted topic stays in the store, so that `tierfs attach` can bring it back.",
+	"backup.history":      "With backup.enabled, how long records stay in the store after retention, DeleteRecords or compaction has removed them, so that `tierfs attach --at` can bring them back. A topic rule can override this.",
 
 	"kafka.bootstrap_servers": "Comma-separated HOST:PORT addresses of Kafka brokers, from which tierfs reads topic settings, consumer group offsets, ACLs and quotas. If empty: no connection.",
 	"kafka.command_config":    "A client.properties file with the TLS and SASL settings of the connection, as for Kafka's own tools.",

@@ -253,12 +253,12 @@ local_retention_size = "0"
 `, nil, Setting{"retention.default_local_retention_size", "9 GiB", "--x"})
 	day, hour := Duration(24*time.Hour), Duration(time.Hour)
 	for topic, want := range map[string]Topic{
-		"orders-eu":   {"orders-eu", false, 2 * day, 9 * GiB, false, ""},
-		"orders-us":   {"orders-*", true, 6 * hour, 50 * GiB, false, ""},
-		"web/clicks":  {"*", true, 2 * day, 9 * GiB, false, ""},
-		"web/click":   {"*", true, 2 * day, 9 * GiB, false, ""},
-		"a/b/clicks1": {"*/clicks?", true, 2 * day, 0, false, ""},
-		"other":       {"*", true, 2 * day, 9 * GiB, false, ""},
+		"orders-eu":   {"orders-eu", false, 2 * day, 9 * GiB, false, "", day},
+		"orders-us":   {"orders-*", true, 6 * hour, 50 * GiB, false, "", day},
+		"web/clicks":  {"*", true, 2 * day, 9 * GiB, false, "", 0},
+		"web/click":   {"*", true, 2 * day, 9 * GiB, false, "", 0},
+		"a/b/clicks1": {"*/clicks?", true, 2 * day, 0, false, "", day},
+		"other":       {"*", true, 2 * day, 9 * GiB, false, "", 0},
 	} {
 		if diff := cmp.Diff(want, c.Retention.For(topic)); diff != "" {
 			t.Errorf("%s:\n%s", topic, diff)

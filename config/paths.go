@@ -21,6 +21,7 @@ func (v *validator) topics() {
 		v.must(t.Name != "", prefix+"name", "is missing", `name the topics, such as name = "orders-*"`)
 		v.must(!strings.ContainsAny(t.Name, `[]{}\`), prefix+"name", "is not a valid pattern", "use * for any characters and ? for one")
 		v.duration(prefix+"local_retention_age", t.LocalRetentionAge, 0, 100*year, Unlimited)
+		v.duration(prefix+"history", t.History, 0, year)
 		if t.Compression != "" {
 			v.word(prefix+"compression", t.Compression)
 		}

@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 )
 
 // topicPath is the key of the list of topics.
@@ -17,6 +18,19 @@ func (r *Retention) For(topic string) Topic {
 		return r.Topic[i]
 	}
 	return r.defaultTopic()
+}
+
+// HistoryOf returns how long the backup keeps the records that Kafka removes from a topic. It is 0
+// without the backup, and if tiering is off for the topic.
+func (c *Config) HistoryOf(topic string) time.Duration {
+	rule := c.defaultRule()
+	if i := c.Retention.entryOf(topic); i >= 0 {
+		rule = c.Retention.Topic[i]
+	}
+	if !c.Backup.Enabled || !rule.TieredStorage {
+		return 0
+	}
+	return rule.History.Std()
 }
 
 // entryOf returns the index of the first entry that matches a topic, or -1.
@@ -40,6 +54,13 @@ func (c *Config) inheritsSize(i int) bool {
 	size := c.Retention.Topic[i].LocalRetentionSize
 	return size != UnlimitedBytes && size == c.Retention.DefaultLocalRetentionSize &&
 		c.Origin(fmt.Sprintf("%s.%d.%s", topicPath, i, topicSizeKey)).Source == FromDefault
+}
+
+// defaultRule returns the values that an entry inherits.
+func (c *Config) defaultRule() Topic {
+	rule := c.Retention.defaultTopic()
+	rule.History = c.Backup.History
+	return rule
 }
 
 func (r *Retention) defaultTopic() Topic {
@@ -117,7 +138,7 @@ func topicList(v any) ([]map[string]any, bool) {
 // topics builds the entries of retention.topic.
 func (l *loader) topics() error {
 	for i, table := range l.topicTables {
-		topic := l.cfg.Retention.defaultTopic()
+		topic := l.cfg.defaultRule()
 		topic.Name = ""
 		prefix := fmt.Sprintf("%s.%d.", topicPath, i)
 		entry := loader{cfg: l.cfg, keys: make(map[string]key)}

@@ -184,6 +184,7 @@ func (v *validator) backup() {
 	b := &v.cfg.Backup
 	v.duration("backup.interval", b.Interval, Duration(2*time.Second), Duration(24*time.Hour))
 	v.duration("backup.keep_deleted", b.KeepDeleted, 0, year)
+	v.duration("backup.history", b.History, 0, year)
 }
 
 func (v *validator) kafka() {

@@ -20,6 +20,7 @@
 //	.tierfs/intents/{upload}          marker of an upload that has begun
 //	.tierfs/tombstones/{upload}       marker of an upload that is pending deletion
 //	.tierfs/deleted/{id}              a [storefmt.FinalManifest], encoded as in the store
+//	.tierfs/history/{id}              the same, for one with a [storefmt.History]
 //
 // where {upload} is {incarnation}-{base offset:020}-{upload id}; see [UploadFile]. Further
 // directories contain the disk reserve, cached chunks, and file names that a takeover needs.

@@ -43,13 +43,20 @@ type packedState struct {
 	// Deleted has the files of [DeletedDir] in the same way. They are apart from Files, because a
 	// version that does not know the directory refuses such paths there.
 	Deleted map[string][]byte `json:"deleted,omitempty"`
+	History map[string][]byte `json:"history,omitempty"` // likewise, for [storefmt.HistoryDir]
 }
 
 func newPackedState(about string, files map[string][]byte) packedState {
-	p := packedState{about, packedVersion, maps.Clone(files), maps.Clone(files)}
-	maps.DeleteFunc(p.Files, func(name string, _ []byte) bool { return path.Dir(name) == storefmt.DeletedDir })
-	maps.DeleteFunc(p.Deleted, func(name string, _ []byte) bool { return path.Dir(name) != storefmt.DeletedDir })
+	p := packedState{about, packedVersion, maps.Clone(files), filesIn(files, storefmt.DeletedDir), filesIn(files, storefmt.HistoryDir)}
+	maps.DeleteFunc(p.Files, func(name string, _ []byte) bool { return slices.Contains(manifestDirs(), path.Dir(name)) })
 	return p
+}
+
+// filesIn returns those files that are in a subdirectory of .tierfs.
+func filesIn(files map[string][]byte, dir string) map[string][]byte {
+	files = maps.Clone(files)
+	maps.DeleteFunc(files, func(name string, _ []byte) bool { return path.Dir(name) != dir })
+	return files
 }
 
 const (
@@ -58,9 +65,12 @@ const (
 		"The next `tierfs mount` continues from this file. Without this file and .tierfs-volume, all segments are uploaded again, and the old objects stay in the store."
 )
 
-// packedDirs lists the subdirectories of .tierfs that packing preserves, besides [DeletedDir]. The
+// packedDirs lists the subdirectories of .tierfs that packing preserves, besides manifestDirs. The
 // others contain the disk reserve, cached chunks, and file names that a takeover needs.
 var packedDirs = []string{PartitionsDir, IntentsDir, TombstonesDir}
+
+// manifestDirs returns the subdirectories of .tierfs that have final manifests. They may be missing.
+func manifestDirs() []string { return []string{storefmt.DeletedDir, storefmt.HistoryDir} }
 
 // IsPacked reports whether .tierfs is packed into a file. If so, the caller must call [Unpack]
 // before it opens the volume.
@@ -135,7 +145,7 @@ func readFiles(root int) (map[string][]byte, error) {
 	if err := collectFrom(base, "", files); err != nil {
 		return nil, err
 	}
-	for _, name := range append(slices.Clone(packedDirs), storefmt.DeletedDir) {
+	for _, name := range slices.Concat(packedDirs, manifestDirs()) {
 		fd, err := openDir(base, name)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
@@ -157,7 +167,7 @@ func collectFrom(dir int, where string, files map[string][]byte) error {
 		return fmt.Errorf("%s/%s: %w", StateDir, where, err)
 	}
 	limit := int64(maxFile)
-	if where == storefmt.DeletedDir {
+	if slices.Contains(manifestDirs(), where) {
 		limit = storefmt.MaxFinalManifest
 	}
 	for _, e := range entries {
@@ -225,6 +235,7 @@ func packedFiles(root int) (map[string][]byte, error) {
 		return nil, fmt.Errorf("%s is not a valid tierfs state file; %s", StateDir, remedy)
 	}
 	maps.Copy(p.Files, p.Deleted)
+	maps.Copy(p.Files, p.History)
 	return p.Files, nil
 }
 
@@ -237,8 +248,10 @@ func extractFiles(root int, files map[string][]byte) error {
 	defer unix.Close(base)
 	dirs := map[string]int{".": base}
 	wanted := slices.Clone(packedDirs)
-	if slices.ContainsFunc(slices.Collect(maps.Keys(files)), func(name string) bool { return path.Dir(name) == storefmt.DeletedDir }) {
-		wanted = append(wanted, storefmt.DeletedDir)
+	for _, dir := range manifestDirs() {
+		if len(filesIn(files, dir)) > 0 {
+			wanted = append(wanted, dir)
+		}
 	}
 	for _, name := range wanted {
 		fd, err := durable.Mkdir(base, name, 0o700)

@@ -37,6 +37,8 @@ type FinalManifest struct {
 	// Manifest has the directory's path before the removal, and the uploads with records at or above
 	// LogStart. It may have no uploads, and then no incarnation either.
 	Manifest Manifest `json:"manifest"`
+	// History is nil unless the replica has continued, and has lost only the manifest's segments.
+	History *History `json:"history,omitempty"`
 }
 
 // FinalManifestID is the random id of a [FinalManifest]. It has the form of an incarnation.

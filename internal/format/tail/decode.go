@@ -70,7 +70,7 @@ func decodeColumns(plain []byte, version uint16) (*Index, error) {
 		d.packs = append(d.packs, id)
 	}
 	for ; partitions > 0 && d.err == nil; partitions-- {
-		x.Partitions = append(x.Partitions, d.partition(x.Written.UnixMilli()))
+		x.addEntry(d.partition(x.Written.UnixMilli()))
 	}
 	if d.err != nil {
 		return nil, d.err

@@ -78,8 +78,8 @@ func Encode(x *Index) ([]byte, error) {
 	}
 	e := &encoder{number: map[PackID]int{}, end: map[PackID]int64{}}
 	e.head(x)
-	for i := range x.Partitions {
-		e.partition(&x.Partitions[i], x.Written.UnixMilli())
+	for _, p := range x.entries() {
+		e.partition(&p, x.Written.UnixMilli())
 	}
 	out := bytes.NewBufferString(indexMagic)
 	version := byte(plainVersion)
@@ -126,7 +126,7 @@ func (e *encoder) head(x *Index) {
 	e.uint(colHead, uint64(x.State))
 	e.time(colHead, x.Written)
 	e.uint(colHead, uint64(len(x.Packs)))
-	e.uint(colHead, uint64(len(x.Partitions)))
+	e.uint(colHead, uint64(len(x.Partitions)+len(x.History)))
 	previous := PackID(0)
 	for i, id := range slices.Sorted(maps.Keys(x.Packs)) {
 		e.uint(colPacks, uint64(id-previous))
@@ -188,7 +188,7 @@ func (x *Index) validate() error {
 	if x.State > Disabled {
 		return fmt.Errorf("unknown state %d", x.State)
 	}
-	for _, p := range x.Partitions {
+	for _, p := range x.entries() {
 		for i, e := range p.Epochs {
 			if e.Epoch < 0 || i > 0 && (e.Epoch <= p.Epochs[i-1].Epoch || e.Start < p.Epochs[i-1].Start) {
 				return fmt.Errorf("%s: the leader epochs do not ascend", p.Name)

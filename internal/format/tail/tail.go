@@ -37,6 +37,8 @@ type Index struct {
 	// Partitions has every partition that the backup covers, also those without pieces here. A name
 	// occurs more than once only with different topic ids.
 	Partitions []Partition
+	// History has the pieces whose records Kafka has removed, and that no uploaded segment has replaced.
+	History []Removal
 	// Packs has the stored size in bytes of each pack that a piece is in.
 	Packs map[PackID]int64
 	// Encrypted has an entry for each of these packs that is encrypted. The key saves the GET of the

@@ -20,8 +20,9 @@ func (d *daemon) newBackup() *backup.Backup {
 	volume := &backup.Tiered{
 		Volume: d.volume, Root: d.dir.FD, Prefix: c.Store.Prefix,
 		Manifests: d.manifests, ManifestTimeout: max(c.Backup.Interval.Std()/4, 5*time.Second),
-		Paused: d.background.Paused,
-		Off:    func(topic string) bool { return !d.settings.current().Retention.For(topic).TieredStorage },
+		Paused:       d.background.Paused,
+		Off:          func(topic string) bool { return !d.settings.current().Retention.For(topic).TieredStorage },
+		KeepsHistory: func(topic string) bool { return d.history(topic) > 0 },
 	}
 	if d.writes.mode == writeback {
 		volume.Flush = func(ctx context.Context, path string, inode uint64, wait bool) error {
@@ -34,8 +35,12 @@ func (d *daemon) newBackup() *backup.Backup {
 	return backup.New(backup.Options{
 		Volume: volume, Store: d.uploadStore(),
 		Interval: c.Backup.Interval.Std(), KeepDeleted: c.Backup.KeepDeleted.Std(), Disabled: !c.Backup.Enabled, Log: d.log,
+		History: d.history, Unsaved: d.volume.Parts().Removals.Unsaved(),
 	})
 }
+
+// history returns how long the records that Kafka removes from a topic are kept.
+func (d *daemon) history(topic string) time.Duration { return d.settings.current().HistoryOf(topic) }
 
 // uploadStore returns the store for packs and for the copies of an attach. Its PUTs are verified, and
 // share upload.bandwidth with the uploads of segments.

@@ -101,6 +101,9 @@ func (d *daemon) volumeOptions() tier.Options {
 		Metrics:          d.metrics.Tier,
 		Step:             d.step,
 	}
+	if c.Backup.Enabled {
+		o.History = d.history
+	}
 	setColdReadLimits(&o, c)
 	return o
 }

@@ -29,6 +29,11 @@ type Options struct {
 	Store       objstore.Store
 	Interval    time.Duration
 	KeepDeleted time.Duration
+	// History returns how long the pieces stay whose records Kafka has removed from a topic. It may be nil.
+	History func(topic string) time.Duration
+	// Unsaved receives when Kafka has removed records that may be in no store. The next round then
+	// begins early, because the broker soon deletes their files. It may be nil.
+	Unsaved <-chan struct{}
 	// Disabled makes the backup delete the tails that an earlier mount has stored. It first gives the
 	// other replicas the time to upload those records.
 	Disabled bool
@@ -58,11 +63,12 @@ type Status struct {
 	Age    time.Duration
 	Oldest string
 	// Err is why the last round failed or left out a partition, or nil.
-	Err       error
-	LastRound time.Time // when the last round stored all that it had read; zero if none has
-	Packs     int       // in the volume's index
-	Bytes     int64     // their total size
-	Deleted   bool      // the backup is disabled, and has deleted all tails
+	Err          error
+	LastRound    time.Time // when the last round stored all that it had read; zero if none has
+	Packs        int       // in the volume's index
+	Bytes        int64     // their total size
+	HistoryBytes int64     // the size of the pieces that only the history keeps
+	Deleted      bool      // the backup is disabled, and has deleted all tails
 }
 
 // New returns a backup. Nothing happens until Run or Round is called.
@@ -119,14 +125,12 @@ func (b *Backup) Run(ctx context.Context) {
 	defer watching.Wait()
 	defer cancel()
 	watching.Go(func() { b.watch(ctx) })
-	var merged time.Time
+	var merged, began time.Time
 	for delay := min(time.Second, b.opt.Interval); ; { // the mount claims the volume meanwhile
-		select {
-		case <-ctx.Done():
+		if !b.await(ctx, delay, began) {
 			return
-		case <-time.After(delay):
 		}
-		began := time.Now()
+		began = time.Now()
 		r := &round{merge: began.Sub(merged) >= b.opt.Interval/2, due: began.Add(b.opt.Interval)}
 		if r.merge {
 			merged = began
@@ -140,6 +144,28 @@ func (b *Backup) Run(ctx context.Context) {
 			delay = min(retryDelay, b.opt.Interval)
 		case r.stored && r.backlog:
 			delay = 0
+		}
+	}
+}
+
+// await waits for the next round, and returns false if ctx has ended. After a removal of unsaved
+// records, it waits only for the broker's other removals, and until the previous round is a quarter of
+// an interval ago.
+func (b *Backup) await(ctx context.Context, delay time.Duration, previous time.Time) bool {
+	regular := time.After(delay)
+	unsaved := b.opt.Unsaved
+	var early <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-regular:
+			return true
+		case <-early:
+			return true
+		case <-unsaved:
+			unsaved = nil
+			early = time.After(max(time.Second, min(b.opt.Interval/4, 15*time.Second)-time.Since(previous)))
 		}
 	}
 }
@@ -178,6 +204,7 @@ func (b *Backup) run(ctx context.Context, r *round) error {
 	if r.stored {
 		b.status.LastRound = r.now
 		b.status.Packs, b.status.Bytes = usage(b.state.stored)
+		b.status.HistoryBytes = b.state.historyBytes()
 	}
 	b.mu.Unlock()
 	switch {

@@ -59,6 +59,9 @@ func (r *round) listPacks(ctx context.Context) error {
 			rep.drop(func(p tail.Piece) bool { return lost[p.Pack] })
 			rep.refill = rep.refill || len(rep.Pieces) < before
 		}
+		for _, removed := range s.history {
+			removed.drop(func(p tail.Piece) bool { return lost[p.Pack] })
+		}
 	}
 	return nil
 }

@@ -23,6 +23,7 @@ type replica struct {
 	verified   uint64 // the high watermark at which that batch was last compared with the log
 	refill     bool   // pieces were dropped, on which the other replicas may rely
 	emptyRange span   // missing offsets for which the log has no batch
+	unreadable spans  // offsets of removed segments that cannot be uploaded any more
 	// removedRounds counts the rounds that have ended with an index in which the replica is removed.
 	removedRounds int
 }
@@ -37,8 +38,8 @@ type cursor struct {
 func (r *replica) key() replicaKey { return replicaKey{r.Name, r.TopicID} }
 
 // follow adopts a snapshot of the log. It drops the pieces that are no longer on the log's history,
-// and those that are deleted or in uploaded segments.
-func (r *replica) follow(l *Log) {
+// and those that are deleted or in uploaded segments. It returns the latter.
+func (r *replica) follow(l *Log) (obsolete []tail.Piece) {
 	at := r.Epochs.DivergesAt(l.Epochs)
 	if n := len(l.Segments); l.Unlisted && r.Removed.IsZero() && n > 0 && r.Uploaded <= min(at, l.Segments[n-1].Base) {
 		l.Uploaded = max(l.Uploaded, r.Uploaded) // the manifest from before the restart is still there
@@ -65,7 +66,14 @@ func (r *replica) follow(l *Log) {
 		r.drop(beyond)
 	}
 	uploaded := l.uploaded()
-	r.drop(func(p tail.Piece) bool { return uploaded.covers(span{p.From, p.Next}) })
+	isObsolete := func(p tail.Piece) bool { return uploaded.covers(span{p.From, p.Next}) }
+	for _, p := range r.Pieces {
+		if isObsolete(p) {
+			obsolete = append(obsolete, p)
+		}
+	}
+	r.drop(isObsolete)
+	return obsolete
 }
 
 // drop removes the pieces for which obsolete is true.

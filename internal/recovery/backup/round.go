@@ -63,6 +63,7 @@ func (r *round) run(ctx context.Context) error {
 		}
 	}
 	added := r.state.follow(logs, r.now)
+	r.expireHistory()
 	if r.opt.Disabled {
 		return r.runDisabled(ctx)
 	}
@@ -197,7 +198,8 @@ func (r *round) plan() (tasks []task) {
 // upload stores the new records as one pack, and then the index.
 func (r *round) upload(ctx context.Context) error {
 	tasks := r.plan()
-	if len(tasks) > 0 { // first, so that an outage does not cost a pass over the backlog in each round
+	rescues := r.planRescues()
+	if len(tasks)+len(rescues) > 0 { // first, so that an outage does not cost a pass over the backlog in each round
 		if err := r.confirmOwner(ctx); err != nil {
 			return err
 		}
@@ -220,6 +222,9 @@ func (r *round) upload(ctx context.Context) error {
 				t.rep.emptyRange = gap
 			}
 		}
+	}
+	if err := r.rescue(ctx, p, rescues); err != nil {
+		return err
 	}
 	r.backlog = p.full() && len(p.stretches) > 0
 	if err := r.storePack(ctx, p); err != nil {

@@ -22,6 +22,7 @@ type state struct {
 	id       Identity
 	at       tail.Location
 	replicas map[replicaKey]*replica
+	history  []*removal
 	peers    peers
 
 	stored    *tail.Index // the index that was last read or written; nil if there is none
@@ -64,6 +65,9 @@ func (b *Backup) load(ctx context.Context, id Identity) (*state, error) {
 		r := &replica{Partition: p}
 		s.replicas[r.key()] = r
 	}
+	for _, stored := range x.History {
+		s.history = append(s.history, newRemoval(stored))
+	}
 	for id := range x.Packs {
 		s.packs[id] = &pack{StoredPack: x.Pack(id)}
 	}
@@ -90,7 +94,7 @@ func (s *state) follow(logs []Log, now time.Time) (added bool) {
 				delete(s.replicas, key)
 			}
 		case l != nil && l.TopicID == r.TopicID:
-			r.follow(l)
+			s.keepUnreplaced(r, r.follow(l), now)
 		case r.Removed.IsZero():
 			r.Removed = now
 		}
@@ -117,11 +121,19 @@ func (s *state) index(writer tail.State, now time.Time) *tail.Index {
 			x.AddPack(p.Pack, s.packs[p.Pack].StoredPack)
 		}
 	}
+	for _, r := range s.history {
+		if len(r.Pieces) > 0 {
+			x.History = append(x.History, r.stored())
+		}
+		for _, p := range r.Pieces {
+			x.AddPack(p.Pack, s.packs[p.Pack].StoredPack)
+		}
+	}
 	return x
 }
 
 // isStored reports whether the store is known to have an index with the content of x.
 func (s *state) isStored(x *tail.Index) bool {
 	return s.stored != nil && !s.uncertain && s.stored.State == x.State && s.stored.Node == x.Node &&
-		reflect.DeepEqual(s.stored.Partitions, x.Partitions)
+		reflect.DeepEqual(s.stored.Partitions, x.Partitions) && reflect.DeepEqual(s.stored.History, x.History)
 }

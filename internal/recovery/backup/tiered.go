@@ -38,6 +38,8 @@ type Tiered struct {
 	Paused func() bool
 	// Off reports whether the settings turn tiering off for a topic.
 	Off func(topic string) bool
+	// KeepsHistory reports whether a topic has a history.
+	KeepsHistory func(topic string) bool
 	// Flush implements [File.Flush] for the file at a path below the mount point. It is nil without
 	// the write-back cache.
 	Flush func(ctx context.Context, path string, inode uint64, wait bool) error
@@ -215,7 +217,13 @@ func (t *Tiered) addSegments(l *Log, p *tier.Partition) error {
 		return nil
 	}
 	active := segments[len(segments)-1].Start
-	l.Start = max(l.Start, p.FirstOffset())
+	l.First = p.FirstOffset()
+	l.Start = max(l.Start, l.First)
+	lowest := l.Start
+	if t.KeepsHistory != nil && t.KeepsHistory(p.Name().Topic) && !t.Volume.IsClone() {
+		lowest = l.First
+		t.addRemoved(l, p)
+	}
 	l.Cleaned = min(max(l.Cleaned, incomplete), active)
 	if t.Manifests != nil {
 		var known bool
@@ -224,7 +232,7 @@ func (t *Tiered) addSegments(l *Log, p *tier.Partition) error {
 	} else if rest := p.NotUploaded(); len(rest) > 0 {
 		l.Uploaded = rest[0].Start
 	}
-	l.Uploaded = max(min(l.Uploaded, active), l.Start)
+	l.Uploaded = max(min(l.Uploaded, active), lowest)
 	// Only a manifest says which uploads belong to a compacted log.
 	findable := !t.unlisted && !l.Compacted
 	first := sort.Search(len(segments), func(i int) bool { return segments[i].Start > l.Uploaded }) - 1
@@ -236,6 +244,17 @@ func (t *Tiered) addSegments(l *Log, p *tier.Partition) error {
 		})
 	}
 	return nil
+}
+
+// addRemoved sets l.Removed.
+func (t *Tiered) addRemoved(l *Log, p *tier.Partition) {
+	for _, s := range t.Volume.Parts().Removals.Recent(p) {
+		one := RemovedSegment{Segment: Segment{Base: s.Start, Uploaded: s.Uploaded}, Next: s.Next, Cleaned: s.Cleaned}
+		if s.Original {
+			one.Open = func(ctx context.Context) (File, error) { return t.openRemoved(ctx, p, s) }
+		}
+		l.Removed = append(l.Removed, one)
+	}
 }
 
 // History implements [Volume].

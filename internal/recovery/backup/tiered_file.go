@@ -3,8 +3,11 @@ package backup
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"io"
+	"io/fs"
 	"sort"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -12,6 +15,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/pagedrop"
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/tier"
@@ -19,12 +23,14 @@ import (
 
 // tieredFile is a segment of a [Tiered] volume.
 type tieredFile struct {
-	ctx context.Context // bounds the reads after an eviction
-	t   *Tiered
-	p   *tier.Partition
-	s   tier.Segment
-	fd  int
-	end atomic.Int64 // of the furthest local read
+	ctx     context.Context // bounds the reads after an eviction
+	t       *Tiered
+	p       *tier.Partition
+	s       tier.Segment
+	fd      int
+	suffix  string       // follows the names of the segment's files
+	release func()       // may be nil
+	end     atomic.Int64 // of the furthest local read
 }
 
 func (t *Tiered) open(ctx context.Context, p *tier.Partition, s tier.Segment) (File, error) {
@@ -35,9 +41,25 @@ func (t *Tiered) open(ctx context.Context, p *tier.Partition, s tier.Segment) (F
 	return &tieredFile{ctx: ctx, t: t, p: p, s: s, fd: fd}, nil
 }
 
+// openRemoved opens a segment that the broker has renamed in order to delete it.
+func (t *Tiered) openRemoved(ctx context.Context, p *tier.Partition, s segments.RemovedSegment) (File, error) {
+	fd, err := s.Inode.Open(t.Root, unix.O_RDONLY|unix.O_NOATIME|unix.O_CLOEXEC|unix.O_NOFOLLOW)
+	if errors.Is(err, unix.ESTALE) {
+		return nil, fs.ErrNotExist
+	} else if err != nil {
+		return nil, err
+	}
+	f := t.Volume.Parts().Table.FileOf(s.Inode)
+	segment := tier.Segment{File: f, Start: s.Start}
+	return &tieredFile{ctx: ctx, t: t, p: p, s: segment, fd: fd, suffix: strings.TrimPrefix(s.Name(), segment.Name()), release: f.Release}, nil
+}
+
 // Close drops what the backup has read from the page cache, because the mount caches the same data.
 func (f *tieredFile) Close() error {
 	pagedrop.Drop(f.fd, 0, f.end.Load())
+	if f.release != nil {
+		f.release()
+	}
 	return unix.Close(f.fd)
 }
 
@@ -65,7 +87,7 @@ func (f *tieredFile) Near(offset uint64) int64 {
 	if offset <= f.s.Start {
 		return 0
 	}
-	fd, err := sys.Open(f.t.Root, f.p.Path()+"/"+segment.FormatBaseOffset(f.s.Start)+".index", unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	fd, err := sys.Open(f.t.Root, f.p.Path()+"/"+segment.FormatBaseOffset(f.s.Start)+".index"+f.suffix, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return 0
 	}
@@ -106,7 +128,7 @@ func (f *tieredFile) Flush(ctx context.Context, wait bool) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
 	defer cancel()
-	return f.t.Flush(ctx, f.p.Path()+"/"+f.s.Name(), st.Ino, wait)
+	return f.t.Flush(ctx, f.p.Path()+"/"+f.s.Name()+f.suffix, st.Ino, wait)
 }
 
 // UploadStore is a store for [Options.Store]. It treats each PUT like that of a segment.

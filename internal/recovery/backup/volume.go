@@ -59,7 +59,8 @@ type Log struct {
 
 	Start     uint64 // the log start offset
 	Watermark uint64 // the high watermark; 0 if it is unknown
-	// Uploaded is the offset up to which a stored manifest lists all segments. It is at least Start.
+	// Uploaded is the offset up to which a stored manifest lists all segments. It is at least Start,
+	// or at least First if the topic has a history.
 	Uploaded uint64
 	// Unlisted is set if the stored manifest is unknown, so that Uploaded may be too low.
 	Unlisted bool
@@ -71,6 +72,18 @@ type Log struct {
 	Cleaned uint64
 	// Segments are ascending, from the one that has the offset Uploaded to the active one.
 	Segments []Segment
+
+	First   uint64           // the base offset of the first segment
+	Removed []RemovedSegment // the recently removed segments, if the topic has a history
+}
+
+// RemovedSegment is a segment that retention has removed, or that the log cleaner has replaced.
+type RemovedSegment struct {
+	// Segment has no Open if the log cleaner has written it. Open fails with [fs.ErrNotExist] once the
+	// broker has deleted the file.
+	Segment
+	Next    uint64 // the base offset of the following segment
+	Cleaned bool   // the log cleaner has replaced it
 }
 
 // Segment is one segment of a [Log].

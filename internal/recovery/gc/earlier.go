@@ -99,7 +99,8 @@ func (e *earlier) narrow(ctx context.Context, s *survey) error {
 	e.directories = map[marker.Incarnation]bool{}
 	own.manifests = slices.DeleteFunc(own.manifests, func(o object) bool {
 		// The current volume never adopts the final manifest of another volume id.
-		if _, final := storefmt.ParseFinalManifestKey("", own.dir, o.key); final {
+		_, final := storefmt.ParseFinalManifestKey("", own.dir, o.key)
+		if _, history := storefmt.ParseHistoryKey("", own.dir, o.key); final || history {
 			return o.stored.After(e.until)
 		}
 		inc, err := marker.ParseIncarnation(strings.TrimPrefix(path.Base(o.key), "manifest-"))

@@ -36,7 +36,7 @@ type ownObjects struct {
 
 var (
 	heartbeatName = regexp.MustCompile(`^alive-[0-9]+$`)
-	manifestName  = regexp.MustCompile(`^(manifest|(manifest|deleted)-[0-9a-f]{32}|attach-[0-9a-f]{16})$`)
+	manifestName  = regexp.MustCompile(`^(manifest|(manifest|deleted|history)-[0-9a-f]{32}|attach-[0-9a-f]{16})$`)
 	// A later version would name its objects as this one does. Tools and people add dots, capitals or
 	// spaces, or append something to a suffix, as in ".log.bak".
 	newerVersionName   = regexp.MustCompile(`^[a-z][a-z0-9-]*(/[^/. $]+)*$`)

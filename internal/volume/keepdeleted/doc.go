@@ -1,4 +1,5 @@
-// Package keepdeleted keeps the uploads of a deleted Kafka topic for backup.keep_deleted.
+// Package keepdeleted keeps the uploads of a deleted Kafka topic for backup.keep_deleted, and those
+// of the segments that Kafka removes from an existing one for backup.history.
 //
 // Kafka removes a replica by renaming its directory to TOPIC-N.UUID-delete, and unlinks the files a
 // minute later. Just before that rename, the volume describes the replica in a
@@ -11,16 +12,21 @@
 // therefore looks into the catalog later, and releases the uploads of a replica that has moved once
 // the remaining replicas have uploaded the same offsets.
 //
+// The history consists of final manifests too; see [storefmt.History]. A partition has one for the
+// segments that retention has removed, and one for each kept version of its compacted log.
+//
 // # Guarantees
 //
 //   - A final manifest is on the local disk before the rename, so no crash loses it. A manifest
 //     whose rename never happened is harmless: the volume still lists the partition, so the catalog
 //     does not take it for deleted.
+//   - A history manifest is on the local disk before the broker unlinks a segment that it names.
 //   - An upload is released only after the store's copy of the manifest has stopped naming it.
 //   - Every released upload has a marker or a tombstone, also if the manifest comes from a disk
 //     that was lost. The collector thus deletes it by the ordinary protocol.
 //
 // # Locks
 //
-// Keeper.mu is a leaf, and is never held across I/O.
+// Keeper.mu is a leaf, and is never held across I/O. Keeper.flushing is held across a write to the
+// local disk, and the caller may hold the lock of a file.
 package keepdeleted

@@ -3,6 +3,7 @@ package keepdeleted
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"maps"
@@ -41,6 +42,9 @@ type Options struct {
 	// earlier. A negative period keeps nothing. Zero means that the backup is off: the keeper takes no
 	// new manifests, and each existing one keeps its end.
 	Period time.Duration
+	// History returns the same for the segments that Kafka removes from a replica of a topic, except
+	// that 0 keeps nothing. It is nil if the backup is off. It must not block.
+	History func(topic string) time.Duration
 	// StateDir is a descriptor of .tierfs. The caller keeps it open and closes it.
 	StateDir            int
 	Store               objstore.Store
@@ -63,14 +67,17 @@ type Keeper struct {
 	listed  bool      // the final manifests in the store have been adopted, or need not be
 	checked time.Time // when the catalog was last searched for replicas that have moved
 
+	flushing sync.Mutex // held while pending removals are saved; taken before mu
+
 	mu      sync.Mutex // guards the fields below
-	entries map[storefmt.FinalManifestID]*entry
-	uploads map[deletion.UploadKey]int // how many entries name each upload
+	entries map[name]*entry
+	pending map[historyKey]*storefmt.FinalManifest // removals that are in no entry yet
+	uploads map[deletion.UploadKey]int             // how many entries and pending manifests name each upload
 	// encrypted and encryptedBytes are the number and the size of the encrypted ones among uploads.
 	encrypted, encryptedBytes int64
 	// damaged has the manifests whose files are unreadable. All uploads are retained until Sync has
 	// looked for their copies in the store.
-	damaged []storefmt.FinalManifestID
+	damaged []name
 	// keyMissing is set if the store has a manifest that cannot be decrypted. All uploads are retained
 	// until it is adopted.
 	keyMissing bool
@@ -78,13 +85,20 @@ type Keeper struct {
 	describing int
 }
 
+// name identifies a final manifest.
+type name struct {
+	dir string // [storefmt.DeletedDir] or [storefmt.HistoryDir]
+	id  storefmt.FinalManifestID
+}
+
 // entry is one final manifest. Once the keeper lists it, only Sync uses its fields.
 type entry struct {
-	id       storefmt.FinalManifestID
+	id       name
 	manifest *storefmt.FinalManifest // replaced, but never modified
 	// saved and stored are set if this process knows that the disk and the store have the manifest.
 	saved, stored bool
 	storedKey     string // the name of the key with which this process has stored it, or ""
+	fresh         bool   // this process has created it, and has not sent it to the store
 }
 
 // Open reads the final manifests on the local disk, and makes the queue retain their uploads. It
@@ -92,18 +106,20 @@ type entry struct {
 func Open(opt Options) (*Keeper, error) {
 	k := &Keeper{
 		opt: opt, wake: make(chan struct{}, 1),
-		entries: map[storefmt.FinalManifestID]*entry{}, uploads: map[deletion.UploadKey]int{},
+		entries: map[name]*entry{}, pending: map[historyKey]*storefmt.FinalManifest{}, uploads: map[deletion.UploadKey]int{},
 	}
-	if err := k.load(); err != nil {
-		return nil, err
+	for _, dir := range []string{storefmt.DeletedDir, storefmt.HistoryDir} {
+		if err := k.load(dir); err != nil {
+			return nil, fmt.Errorf("%s/%s: %w", backing.StateDir, dir, err)
+		}
 	}
-	k.listed = opt.Period == 0 && len(k.damaged) == 0
+	k.listed = opt.Period == 0 && opt.History == nil && len(k.damaged) == 0
 	opt.Queue.Retain(k.retains)
 	return k, nil
 }
 
-func (k *Keeper) load() error {
-	dir, err := k.openDir()
+func (k *Keeper) load(dirName string) error {
+	dir, err := k.openDir(dirName)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -118,20 +134,24 @@ func (k *Keeper) load() error {
 	if err != nil {
 		return err
 	}
-	for _, name := range names {
-		file := backing.StateDir + "/" + storefmt.DeletedDir + "/" + name
-		id, err := marker.ParseIncarnation(name)
+	for _, base := range names {
+		file := backing.StateDir + "/" + dirName + "/" + base
+		id := name{dir: dirName}
+		id.id, err = marker.ParseIncarnation(base)
 		if err != nil {
 			k.opt.Log.Warn("unexpected file among the manifests of deleted partitions", "file", file)
 			continue
 		}
 		var m storefmt.FinalManifest
-		b, err := durable.ReadFile(dir, name, storefmt.MaxFinalManifest)
+		b, err := durable.ReadFile(dir, base, storefmt.MaxFinalManifest)
 		if err == nil {
 			m, err = storefmt.DecodeManifest[storefmt.FinalManifest](b)
 		}
+		if err == nil {
+			err = validate(id, &m)
+		}
 		if err != nil {
-			k.opt.Log.Error("cannot read the manifest of a deleted partition; its copy in the store is used instead", "file", file, "err", err)
+			k.opt.Log.Error("cannot read the manifest of a deleted partition or of removed segments; its copy in the store is used instead", "file", file, "err", err)
 			k.damaged = append(k.damaged, id)
 			continue
 		}
@@ -163,13 +183,8 @@ func (k *Keeper) RetainAll() (release func()) {
 // never waits for the store. If the manifest cannot be persisted, the rename proceeds, because the
 // broker would take the log directory offline otherwise. Sync then tries again.
 func (k *Keeper) Keep(m *storefmt.FinalManifest, rename func() error) error {
-	id := k.opt.Volume.Identity()
-	m.Volume = id.ID
-	m.Home = storefmt.JoinKey(k.opt.Prefix, id.Name)
-	m.Removed = time.Now().Round(0) // without the monotonic reading, as after a restart
-	m.Until = m.Removed.Add(k.opt.Period)
-	m.Manifest.Written = m.Removed
-	e := &entry{id: marker.NewIncarnation(), manifest: m}
+	k.stamp(m, k.opt.Period)
+	e := &entry{id: name{storefmt.DeletedDir, marker.NewIncarnation()}, manifest: m}
 	saveErr := k.save(e.id, m)
 	if err := rename(); err != nil {
 		if saveErr == nil {
@@ -186,6 +201,16 @@ func (k *Keeper) Keep(m *storefmt.FinalManifest, rename func() error) error {
 	k.add(e)
 	k.Wake()
 	return nil
+}
+
+// stamp completes the manifest of a removal that happens now.
+func (k *Keeper) stamp(m *storefmt.FinalManifest, period time.Duration) {
+	id := k.opt.Volume.Identity()
+	m.Volume = id.ID
+	m.Home = storefmt.JoinKey(k.opt.Prefix, id.Name)
+	m.Removed = time.Now().Round(0) // without the monotonic reading, as after a restart
+	m.Until = m.Removed.Add(period)
+	m.Manifest.Written = m.Removed
 }
 
 // C receives when Sync has a new manifest to upload, and after [Keeper.Wake].
@@ -259,33 +284,33 @@ func (k *Keeper) count(m *storefmt.FinalManifest, by int) {
 	}
 }
 
-func (k *Keeper) openDir() (int, error) {
-	return sys.Open(k.opt.StateDir, storefmt.DeletedDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+func (k *Keeper) openDir(dir string) (int, error) {
+	return sys.Open(k.opt.StateDir, dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 }
 
 // save durably writes a manifest to the local disk.
-func (k *Keeper) save(id storefmt.FinalManifestID, m *storefmt.FinalManifest) error {
+func (k *Keeper) save(id name, m *storefmt.FinalManifest) error {
 	b, err := storefmt.EncodeManifest(*m)
 	if err != nil {
 		return err
 	}
 	return k.opt.Step("keep:save", func() error {
-		dir, err := durable.Mkdir(k.opt.StateDir, storefmt.DeletedDir, 0o700)
+		dir, err := durable.Mkdir(k.opt.StateDir, id.dir, 0o700)
 		if err != nil {
 			return err
 		}
 		defer unix.Close(dir)
-		return durable.WriteFile(dir, id.String(), b, 0o600)
+		return durable.WriteFile(dir, id.id.String(), b, 0o600)
 	})
 }
 
 // unlink durably removes a manifest from the local disk, if it is there.
-func (k *Keeper) unlink(id storefmt.FinalManifestID) error {
+func (k *Keeper) unlink(id name) error {
 	return k.opt.Step("keep:unlink", func() error {
-		dir, err := k.openDir()
+		dir, err := k.openDir(id.dir)
 		if err == nil {
 			defer unix.Close(dir)
-			err = durable.Unlink(dir, id.String())
+			err = durable.Unlink(dir, id.id.String())
 		}
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil

@@ -23,10 +23,13 @@ const firstCheck = storefmt.HeartbeatTimeout
 // tail as outdated.
 func settled(m *storefmt.FinalManifest) bool { return m.Moved && len(m.Manifest.Records) == 0 }
 
+// mayHaveMoved reports whether a search of the catalog can change a manifest.
+func mayHaveMoved(m *storefmt.FinalManifest) bool { return m.History == nil && !settled(m) }
+
 // nextCheck returns when the catalog has to be searched again, or zero if no manifest needs that.
 func (k *Keeper) nextCheck() (next time.Time) {
 	for _, e := range k.list() {
-		if settled(e.manifest) {
+		if !mayHaveMoved(e.manifest) {
 			continue
 		}
 		at := e.manifest.Removed.Add(firstCheck)
@@ -61,7 +64,7 @@ func (p *pass) findMoved(ctx context.Context) (next time.Time, err error) {
 	}
 	own := c.Volume(p.opt.Volume.Identity().Name)
 	due := slices.DeleteFunc(p.list(), func(e *entry) bool {
-		return own == nil || settled(e.manifest) || began.Sub(e.manifest.Removed) < firstCheck
+		return own == nil || !mayHaveMoved(e.manifest) || began.Sub(e.manifest.Removed) < firstCheck
 	})
 	err = each(due, func(e *entry) error {
 		moved, uploaded, err := c.Continued(ctx, own, e.manifest)
@@ -97,15 +100,9 @@ func (p *pass) markMoved(ctx context.Context, e *entry, uploaded uint64) error {
 		m.Manifest.Empty = nil
 		m.Manifest.Next = m.LogStart
 	}
-	e.stored = false // unknown if the PUT fails
-	if err := p.put(ctx, e.id, &m); err != nil {
+	if err := p.rewrite(ctx, e, &m); err != nil {
 		return err
 	}
-	if err := p.save(e.id, &m); err != nil {
-		return err
-	}
-	e.saved, e.stored = true, true
-	p.replace(e, &m)
 	if covered {
 		p.opt.Log.Info("a removed partition has only moved, and the other replicas have uploaded it; its objects are no longer kept", "partition", m.Manifest.Path)
 	}

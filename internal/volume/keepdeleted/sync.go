@@ -4,17 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/format/envelope"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/listing"
+	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -32,29 +36,30 @@ func (k *Keeper) Sync(ctx context.Context) (next time.Time, err error) {
 	p := &pass{Keeper: k, checkOwner: sync.OnceValue(func() error { return k.opt.Volume.CheckOwner(ctx) })}
 	// A failed listing must not keep a new manifest from the store.
 	adoptErr := p.adopt(ctx)
-	if err := errors.Join(adoptErr, each(k.list(), func(e *entry) error { return p.sync(ctx, e) })); err != nil {
+	k.flushAll()
+	if err := errors.Join(adoptErr, each(k.groups(), func(group []*entry) error { return p.syncGroup(ctx, group) })); err != nil {
 		return time.Time{}, err
 	}
 	if next, err = p.findMoved(ctx); err != nil {
 		return time.Time{}, err
 	}
 	for _, e := range k.list() {
-		if next.IsZero() || e.manifest.Until.Before(next) {
-			next = e.manifest.Until
+		if due := nextExpiry(e.manifest); next.IsZero() || due.Before(next) {
+			next = due
 		}
 	}
 	return next, nil
 }
 
-// Drain prepares the decommissioning of the volume, and deletes the manifests that keep nothing. It
-// fails with [ErrKept] while any other manifest exists.
+// Drain prepares the decommissioning of the volume, and deletes the history and the manifests that
+// keep nothing. It fails with [ErrKept] while any other manifest exists.
 func (k *Keeper) Drain(ctx context.Context) error {
 	if _, err := k.Sync(ctx); err != nil {
 		return err
 	}
 	all := k.list()
 	slices.SortFunc(all, func(a, b *entry) int { return b.manifest.Until.Compare(a.manifest.Until) })
-	if i := slices.IndexFunc(all, func(e *entry) bool { return !settled(e.manifest) }); i >= 0 {
+	if i := slices.IndexFunc(all, func(e *entry) bool { return mayHaveMoved(e.manifest) }); i >= 0 {
 		m := all[i].manifest
 		return fmt.Errorf("%w, %s, until %s; to release them earlier, mount with backup.enabled and a backup.keep_deleted of 0",
 			ErrKept, m.Manifest.Path, m.Until.UTC().Format(time.RFC3339))
@@ -86,20 +91,36 @@ func (k *Keeper) owns(m *storefmt.FinalManifest) bool {
 	return m.Volume == id.ID && m.Home == storefmt.JoinKey(k.opt.Prefix, id.Name)
 }
 
-func (k *Keeper) key(id storefmt.FinalManifestID) string {
-	return storefmt.FinalManifestKey(k.opt.Prefix, k.opt.Volume.Identity().Name, id)
+func (k *Keeper) key(id name) string { return k.keyPrefix(id.dir) + id.id.String() }
+
+// keyPrefix returns the prefix of the keys of the manifests in a directory.
+func (k *Keeper) keyPrefix(dir string) string {
+	if dir == storefmt.HistoryDir {
+		return storefmt.HistoryPrefix(k.opt.Prefix, k.opt.Volume.Identity().Name)
+	}
+	return storefmt.FinalManifestPrefix(k.opt.Prefix, k.opt.Volume.Identity().Name)
+}
+
+// period returns how long after its last removal a manifest is kept with the current settings.
+func (k *Keeper) period(m *storefmt.FinalManifest) time.Duration {
+	switch {
+	case m.History != nil && k.opt.History != nil:
+		return k.opt.History(catalog.TopicOf(m.Manifest.Path))
+	case m.History == nil && k.opt.Period != 0:
+		return max(k.opt.Period, 0)
+	}
+	return m.Until.Sub(m.Removed)
 }
 
 // sync brings the disk and the store up to date with one entry and with the configured period.
 func (p *pass) sync(ctx context.Context, e *entry) error {
 	m := *e.manifest
-	if p.opt.Period != 0 {
-		m.Until = m.Removed.Add(max(p.opt.Period, 0))
-	}
+	period := p.period(&m)
+	m.Until = m.Removed.Add(period)
 	switch {
 	case !p.owns(&m):
 		return p.forget(e)
-	case p.opt.Period < 0 || !time.Now().Before(m.Until):
+	case period == 0 || !time.Now().Before(m.Until):
 		return p.expire(ctx, e)
 	case !m.Until.Equal(e.manifest.Until):
 		e.saved, e.stored = false, false
@@ -112,14 +133,31 @@ func (p *pass) sync(ctx context.Context, e *entry) error {
 	}
 	key, putErr := keyring.ActiveName(ctx, p.opt.Store)
 	if putErr == nil && (!e.stored || key != e.storedKey) {
-		putErr = p.put(ctx, e.id, &m)
+		putErr = p.put(ctx, e, &m)
 		e.stored = putErr == nil
 		e.storedKey = key
 	}
-	return errors.Join(saveErr, putErr)
+	if err := errors.Join(saveErr, putErr); err != nil {
+		return err
+	}
+	return p.expireSegments(ctx, e)
 }
 
-func (p *pass) put(ctx context.Context, id storefmt.FinalManifestID, m *storefmt.FinalManifest) error {
+// rewrite gives an entry a manifest that names fewer uploads. It releases the others last.
+func (p *pass) rewrite(ctx context.Context, e *entry, m *storefmt.FinalManifest) error {
+	e.stored = false // unknown if the PUT fails
+	if err := p.put(ctx, e, m); err != nil {
+		return err
+	}
+	if err := p.save(e.id, m); err != nil {
+		return err
+	}
+	e.saved, e.stored = true, true
+	p.replace(e, m)
+	return nil
+}
+
+func (p *pass) put(ctx context.Context, e *entry, m *storefmt.FinalManifest) error {
 	b, err := storefmt.EncodeManifest(*m)
 	if err != nil {
 		return err
@@ -127,11 +165,15 @@ func (p *pass) put(ctx context.Context, id storefmt.FinalManifestID, m *storefmt
 	if err := p.checkOwner(); err != nil {
 		return err
 	}
-	return p.opt.Point("keep:put", func() error { return envelope.Put(ctx, p.opt.Store, p.key(id), b) })
+	e.fresh = false
+	return p.opt.Point("keep:put", func() error { return envelope.Put(ctx, p.opt.Store, p.key(e.id), b) })
 }
 
 // expire deletes a manifest, and releases its uploads.
 func (p *pass) expire(ctx context.Context, e *entry) error {
+	if e.fresh {
+		return p.forget(e)
+	}
 	if err := p.checkOwner(); err != nil {
 		return err
 	}
@@ -142,7 +184,7 @@ func (p *pass) expire(ctx context.Context, e *entry) error {
 	if err := p.opt.Point("keep:delete", func() error { return p.opt.Store.Delete(ctx, p.key(e.id)) }); err != nil {
 		return err
 	}
-	if !settled(e.manifest) {
+	if mayHaveMoved(e.manifest) {
 		p.opt.Log.Info("the period of a removed partition is over; its objects are now deleted", "partition", e.manifest.Manifest.Path)
 	}
 	return p.forget(e)
@@ -162,20 +204,10 @@ func (p *pass) adopt(ctx context.Context) error {
 	if p.listed {
 		return nil
 	}
-	known := map[storefmt.FinalManifestID]bool{}
-	for _, e := range p.list() {
-		known[e.id] = true
-	}
-	var missing []objstore.Info
-	prefix := p.opt.Prefix
-	name := p.opt.Volume.Identity().Name
-	err := listing.Of(p.opt.Store, storefmt.FinalManifestPrefix(prefix, name)).Each(ctx, func(o objstore.Info) {
-		if id, ok := storefmt.ParseFinalManifestKey(prefix, name, o.Key); ok && !known[id] {
-			missing = append(missing, o)
-		}
-	})
-	if err == nil {
-		err = each(missing, func(o objstore.Info) error { return p.fetch(ctx, o) })
+	err := p.fetchMissing(ctx, storefmt.DeletedDir)
+	damagedHistory := slices.ContainsFunc(p.damaged, func(id name) bool { return id.dir == storefmt.HistoryDir })
+	if err == nil && (p.opt.History != nil || damagedHistory) {
+		err = p.fetchMissing(ctx, storefmt.HistoryDir)
 	}
 	if err != nil {
 		p.mu.Lock()
@@ -201,18 +233,39 @@ func (p *pass) adopt(ctx context.Context) error {
 	return nil
 }
 
+// fetchMissing adopts the listed manifests of one kind that the keeper does not have.
+func (p *pass) fetchMissing(ctx context.Context, dir string) error {
+	known := map[name]bool{}
+	for _, e := range p.list() {
+		known[e.id] = true
+	}
+	missing := map[name]objstore.Info{}
+	prefix := p.keyPrefix(dir)
+	err := listing.Of(p.opt.Store, prefix).Each(ctx, func(o objstore.Info) {
+		if id, err := marker.ParseIncarnation(strings.TrimPrefix(o.Key, prefix)); err == nil && !known[name{dir, id}] {
+			missing[name{dir, id}] = o
+		}
+	})
+	if err != nil {
+		return err
+	}
+	return each(slices.Collect(maps.Keys(missing)), func(id name) error { return p.fetch(ctx, id, missing[id]) })
+}
+
 // fetch adopts one listed manifest. It leaves an unusable object, and that of another volume with
 // this name, to `tierfs gc`.
-func (p *pass) fetch(ctx context.Context, o objstore.Info) error {
+func (p *pass) fetch(ctx context.Context, id name, o objstore.Info) error {
 	m, err := storefmt.ReadManifest[storefmt.FinalManifest](ctx, p.opt.Store, o)
+	if err == nil {
+		err = validate(id, &m)
+	}
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
 	case errors.Is(err, storefmt.ErrManifest), errors.Is(err, storefmt.ErrNewerManifest), errors.Is(err, objstore.ErrArchived):
-		p.opt.Log.Error("the manifest of a deleted partition is unusable; this volume does not keep the partition", "object", o.Key, "err", err, alert.Event())
+		p.opt.Log.Error("the manifest of a deleted partition or of removed segments is unusable; this volume does not keep them", "object", o.Key, "err", err, alert.Event())
 	case err != nil:
 		return err
 	case p.owns(&m):
-		id, _ := storefmt.ParseFinalManifestKey(p.opt.Prefix, p.opt.Volume.Identity().Name, o.Key)
 		p.add(&entry{id: id, manifest: &m, stored: true})
 	}
 	return nil

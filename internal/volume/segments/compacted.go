@@ -56,6 +56,9 @@ type cleanerState struct {
 	// below is an offset from which on the cleaner has neither removed a record nor used one to
 	// supersede another. It is 0 if that is not known yet.
 	below uint64
+	// unswapped is set from the beginning of a pass until its first segment is replaced. It is not set
+	// for a pass that an earlier process has seen begin.
+	unswapped bool
 	// uploaded is set if the partition is, or was, compacted and is uploaded all the same.
 	uploaded bool
 	stored   manifest.Stored
@@ -252,6 +255,7 @@ func (ct *compactionTracker) recordPass(p *Partition) error {
 	return p.saveState("partition:never", func(s *backing.PartitionState) {
 		if progress := ct.cleanerProgress(p); !progress.InPass {
 			s.LastPass = storefmt.CleanerProgress{Offset: progress.Offset, InPass: true}
+			p.cleaner.unswapped = true
 		}
 	})
 }
@@ -290,6 +294,7 @@ func (ct *compactionTracker) forgetSwap(d Dir, name string) {
 		return
 	}
 	delete(p.cleaner.swaps, name)
+	p.cleaner.unswapped = false
 	if len(p.cleaner.swaps) == 0 {
 		p.cleaner.swaps, p.cleaner.below = nil, p.segments.activeStart()
 		p.markDirty()

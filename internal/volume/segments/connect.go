@@ -21,7 +21,7 @@ func newVolume(opt Options) *Volume {
 		Table: new(Table), Namespace: new(Namespace), Scanner: new(Scanner), Transfers: new(Transfers),
 		StoreCheck: new(StoreCheck), Startups: new(Startups), Repairer: new(Repairer), Renewer: new(Renewer), Sweeper: new(Sweeper),
 		markers: new(markerSteps), references: new(referenceFinder), compaction: new(compactionTracker),
-		owned: new(ownedVolume), seeded: new(seededVolume), deletedTopics: new(deletedTopics),
+		owned: new(ownedVolume), seeded: new(seededVolume), deletedTopics: new(deletedTopics), Removals: newRemovals(),
 		opt: opt, log: opt.Log,
 	}
 	cold := coldread.Options{
@@ -95,7 +95,7 @@ func (v *Volume) connect() {
 	}
 	*v.Namespace = Namespace{
 		table: v.Table, scanner: v.Scanner, markers: v.markers, compaction: v.compaction,
-		deletedTopics: v.deletedTopics, disk: v.Disk, startFiles: v.reader.StartFiles, tracker: v.Tracker,
+		deletedTopics: v.deletedTopics, removals: v.Removals, disk: v.Disk, startFiles: v.reader.StartFiles, tracker: v.Tracker,
 		deletions: v.Deletions, unlinked: v.unlinked, metrics: v.opt.Metrics, log: v.log,
 	}
 	*v.Transfers = Transfers{

@@ -143,6 +143,30 @@ func (p *Partition) lastManifest() (*storefmt.Manifest, error) {
 	return p.table.manifests.Partition(p.manifestSnapshot(), false)
 }
 
+// takeUnswapped returns the manifest of the log before the cleaner's current pass, if the pass has
+// replaced no segment yet. It does so once in each pass, and otherwise returns nil. The rules of
+// lastManifest apply.
+func (ct *compactionTracker) takeUnswapped(p *Partition) (*storefmt.Manifest, error) {
+	ct.table.mu.Lock()
+	c := p.cleaner
+	p.cleaner.unswapped = false
+	ct.table.mu.Unlock()
+	if !c.unswapped {
+		return nil, nil
+	}
+	s := p.manifestSnapshot()
+	s.Compacted = true
+	s.Cleaner.InPass = false
+	s.SettledAt = s.Cleaner.Offset // the previous pass has used no later record
+	m, err := ct.table.manifests.Partition(s, true)
+	if stored := c.stored.Manifest(); errors.Is(err, manifest.ErrUnsettled) && stored != nil {
+		return new(*stored), nil
+	} else if errors.Is(err, manifest.ErrUnsettled) {
+		return nil, nil
+	}
+	return m, err
+}
+
 // SegmentsInSwap is like [Partition.Segments]. While the log cleaner swaps segments, the result may
 // lack offsets below incomplete, which is 0 at all other times.
 func (p *Partition) SegmentsInSwap() (segments []Segment, incomplete uint64) {

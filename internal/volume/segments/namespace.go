@@ -22,6 +22,7 @@ type Namespace struct {
 	markers       *markerSteps
 	compaction    *compactionTracker
 	deletedTopics *deletedTopics
+	removals      *Removals
 	disk          *disk.Disk
 	startFiles    *reader.StartFiles
 	tracker       *seed.Tracker

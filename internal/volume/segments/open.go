@@ -68,6 +68,7 @@ func (v *Volume) boot(ctx context.Context) (err error) {
 		return err
 	}
 	v.deletedTopics.deleted = v.Deleted
+	v.Removals.connect(v)
 	if err := v.Table.decideLayout(); err != nil {
 		return err
 	}
@@ -97,8 +98,8 @@ func (v *Volume) openKeeper() (*keepdeleted.Keeper, error) {
 	if v.opt.Share == (membership.Sharing{}) {
 		sharePrefix = v.opt.Prefix
 	}
-	k, err := keepdeleted.Open(keepdeleted.Options{
-		Period: v.opt.KeepDeleted, StateDir: v.Disk.State, Store: v.opt.Store, Prefix: v.opt.Prefix, SharePrefix: sharePrefix,
+	return keepdeleted.Open(keepdeleted.Options{
+		Period: v.opt.KeepDeleted, History: v.opt.History, StateDir: v.Disk.State, Store: v.opt.Store, Prefix: v.opt.Prefix, SharePrefix: sharePrefix,
 		Queue: v.Deletions, Step: v.Disk.Step, Point: v.Disk.Point, Log: v.log,
 		Volume: keepdeleted.Volume{
 			Identity: func() backing.Identity {
@@ -109,8 +110,4 @@ func (v *Volume) openKeeper() (*keepdeleted.Keeper, error) {
 			Tombstone:  v.deletedTopics.tombstoneUntracked,
 		},
 	})
-	if err != nil {
-		return nil, fmt.Errorf("%s/%s: %w", backing.StateDir, storefmt.DeletedDir, err)
-	}
-	return k, nil
 }

@@ -115,6 +115,10 @@ type Options struct {
 	// that was deleted earlier. A negative value releases them all. With 0, no further topic is kept,
 	// and those that are kept already stay until their recorded time.
 	KeepDeleted time.Duration
+	// History returns how long the uploads of the segments that Kafka removes from a topic stay in the
+	// store. It must not block. If it is nil, no further segment is kept, and those that are kept already
+	// stay until their recorded time.
+	History func(topic string) time.Duration
 
 	// Compaction returns the rule for the compacted partitions of a topic. topicID is empty if it
 	// is unknown. The function is called often, with the segment table's lock held, and must not

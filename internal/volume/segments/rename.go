@@ -32,8 +32,11 @@ func (ns *Namespace) Rename(od Dir, oldName string, nd Dir, newName string, flag
 	if err := ns.scanForRename(nameIn{od, oldName}, nameIn{nd, newName}); err != nil {
 		return err
 	}
+	removal := ns.removals.before(nameIn{od, oldName}, nameIn{nd, newName})
+	defer removal.close()
 	err := ns.rename(nameIn{od, oldName}, nameIn{nd, newName}, flags)
 	if err == nil {
+		removal.renamed()
 		ns.tombstoneHoleMarker(od, oldName)
 		ns.compaction.forgetSwap(od, oldName)
 		ns.table.detectLayout(newName)

@@ -80,6 +80,7 @@ func (ns *Namespace) Unlink(d Dir, name string) error {
 	if err := ns.scanner.ensureDir(d); err != nil {
 		return err
 	}
+	ns.removals.beforeUnlink(d, name)
 	l, err := ns.lockName(d, name)
 	if err != nil {
 		return err

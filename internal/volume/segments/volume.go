@@ -39,6 +39,7 @@ type Volume struct {
 	Deletions *deletion.Queue
 	Collector *deletion.Collector
 	Deleted   *keepdeleted.Keeper
+	Removals  *Removals
 	Seeder    *seed.Seeder
 	Tracker   *seed.Tracker
 

@@ -1,0 +1,55 @@
+package tail
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Removal has pieces whose records Kafka has removed from a replica.
+type Removal struct {
+	Name, TopicID string
+	// Removed is when the volume noticed the removal, and Until is when it drops the pieces.
+	Removed, Until time.Time
+	Cleaned        bool    // the log cleaner has replaced the records
+	Pieces         []Piece // ascending, and without overlaps
+}
+
+// A removal is encoded as a removed replica whose topic id has the form ID:KIND:UNTIL, which no topic
+// has. A new format version would keep tierfs 0.3.0 from using the other replicas in the index.
+const (
+	removedKind = "removed"
+	cleanedKind = "cleaned"
+)
+
+func (r Removal) entry() Partition {
+	kind := removedKind
+	if r.Cleaned {
+		kind = cleanedKind
+	}
+	return Partition{Name: r.Name, TopicID: fmt.Sprintf("%s:%s:%d", r.TopicID, kind, r.Until.UnixNano()), Removed: r.Removed, Pieces: r.Pieces}
+}
+
+// entries returns the partitions as they are encoded.
+func (x *Index) entries() []Partition {
+	all := x.Partitions[:len(x.Partitions):len(x.Partitions)]
+	for _, r := range x.History {
+		all = append(all, r.entry())
+	}
+	return all
+}
+
+// addEntry is the inverse of entries for one decoded partition.
+func (x *Index) addEntry(p Partition) {
+	topicID, rest, _ := strings.Cut(p.TopicID, ":")
+	kind, digits, _ := strings.Cut(rest, ":")
+	until, err := strconv.ParseInt(digits, 10, 64)
+	if err != nil || kind != removedKind && kind != cleanedKind {
+		x.Partitions = append(x.Partitions, p)
+		return
+	}
+	x.History = append(x.History, Removal{
+		Name: p.Name, TopicID: topicID, Removed: p.Removed, Until: time.Unix(0, until).UTC(), Cleaned: kind == cleanedKind, Pieces: p.Pieces,
+	})
+}

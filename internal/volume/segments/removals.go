@@ -1,0 +1,274 @@
+package segments
+
+import (
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/disk"
+	"github.com/tierfs/tierfs/internal/volume/keepdeleted"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// Kafka removes a segment by renaming N.log to N.log.deleted, and unlinks that file a minute later.
+// The log cleaner does so while a .swap file exists. Retention, which also follows DeleteRecords,
+// always takes the first segment. Any other segment is removed by a truncation, and is not history.
+
+// Removals passes the uploads of removed segments to the [keepdeleted.Keeper], and tells the backup
+// about the segments that had no upload. Its methods may be called in parallel.
+type Removals struct {
+	table    *Table
+	names    *Namespace
+	disk     *disk.Disk
+	registry *backing.Registry
+	owner    *ownership.Manager
+	keeper   *keepdeleted.Keeper
+	log      *slog.Logger
+	unsaved  chan struct{} // capacity 1
+
+	mu     sync.Mutex                      // guards the fields below; a leaf
+	seen   map[handle.Handle]bool          // the N.log.deleted files that this process has renamed
+	recent map[*Partition][]RemovedSegment // in the order of their removal
+	pruned time.Time
+}
+
+// A RemovedSegment is a segment that retention has removed, or that the log cleaner has replaced.
+type RemovedSegment struct {
+	Inode       handle.Handle // it cannot be opened once the broker has unlinked and closed the file
+	Start, Next uint64
+	Uploaded    bool
+	Cleaned     bool // the log cleaner has replaced it
+	Original    bool // the log cleaner has not written it
+
+	at time.Time
+}
+
+// Name returns the name that the segment's file has until it is unlinked.
+func (s RemovedSegment) Name() string { return backing.SegmentName(s.Start) + deletedSuffix }
+
+// recentFor is how long a removed segment is remembered at least.
+const recentFor = time.Hour
+
+func newRemovals() *Removals {
+	return &Removals{unsaved: make(chan struct{}, 1), seen: map[handle.Handle]bool{}, recent: map[*Partition][]RemovedSegment{}}
+}
+
+func (rs *Removals) connect(v *Volume) {
+	rs.table = v.Table
+	rs.names = v.Namespace
+	rs.disk = v.Disk
+	rs.registry = v.registry
+	rs.owner = v.Owner
+	rs.keeper = v.Deleted
+	rs.log = v.log
+}
+
+// Unsaved receives after the removal of a segment without an upload.
+func (rs *Removals) Unsaved() <-chan struct{} { return rs.unsaved }
+
+// Recent returns the segments that a partition has lost in about the last hour, if it has a history.
+func (rs *Removals) Recent(p *Partition) []RemovedSegment {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.prune()
+	return slices.Clone(rs.recent[p])
+}
+
+// prune forgets the old segments. The caller holds rs.mu.
+func (rs *Removals) prune() {
+	if time.Since(rs.pruned) < recentFor {
+		return
+	}
+	rs.pruned = time.Now()
+	for p, all := range rs.recent {
+		rs.recent[p] = slices.DeleteFunc(all, func(s RemovedSegment) bool { return time.Since(s.at) > recentFor })
+		if len(rs.recent[p]) == 0 {
+			delete(rs.recent, p)
+		}
+	}
+}
+
+// partitionOf returns the partition of a file named N.log.deleted, and N. It returns nil for any
+// other file, and if the partition has no history.
+func (rs *Removals) partitionOf(n nameIn) (*Partition, uint64) {
+	name, deleted := strings.CutSuffix(n.name, deletedSuffix)
+	start, isSegment := backing.SegmentBaseOffset(name)
+	if !deleted || !isSegment {
+		return nil, 0
+	}
+	broker := rs.table.Broker()
+	p := rs.table.loadedPartition(n.dir.Handle)
+	if p == nil || broker == nil || broker.Kind() != layout.Kafka || !rs.keeper.KeepsHistory(p.Name().Topic) {
+		return nil, 0
+	}
+	if p.Reason() != "" || broker.Moving(p.Path()) || rs.owner.IsClone() || p.TopicID() == "" {
+		return nil, 0
+	}
+	return p, start
+}
+
+// A removal is a rename to N.log.deleted that is in progress. Its methods do nothing if it is nil.
+type removal struct {
+	*Removals
+	p         *Partition
+	dir       Dir
+	segment   RemovedSegment
+	file      *File
+	truncated bool
+	version   *storefmt.Manifest // the log before a pass of the cleaner; it may be nil
+	release   func()
+}
+
+// before is called before each rename, with no lock held. It returns nil unless the rename removes a
+// segment of a partition with a history.
+func (rs *Removals) before(from, to nameIn) *removal {
+	p, start := rs.partitionOf(to)
+	if p == nil || from.dir.Handle != to.dir.Handle || from.name+deletedSuffix != to.name {
+		return nil
+	}
+	r := &removal{Removals: rs, p: p, dir: to.dir}
+	if !r.locate(start) {
+		return nil
+	}
+	if r.segment.Cleaned {
+		r.release = rs.keeper.RetainAll()
+		var err error
+		r.version, err = rs.table.compaction.takeUnswapped(p)
+		if err != nil {
+			rs.log.Error("cannot describe a log that is being compacted; this version of it is not kept", "partition", p.Path(), "err", err, alert.Event())
+		}
+	}
+	return r
+}
+
+// locate describes the segment from the segment table, and reports whether it is there.
+func (r *removal) locate(start uint64) bool {
+	r.table.mu.RLock()
+	defer r.table.mu.RUnlock()
+	i, ok := r.p.segments.find(start)
+	if !ok {
+		return false
+	}
+	e := withNext(r.p.segments.entries, i)
+	r.file = e.file
+	r.segment = RemovedSegment{
+		Inode: e.file.handle, Start: start, Next: e.next, at: time.Now(),
+		Cleaned: len(r.p.cleaner.swaps) > 0, Original: start >= r.table.compaction.checkpoint[r.p.name],
+	}
+	r.truncated = e.active || i > 0 && !r.segment.Cleaned
+	return true
+}
+
+func (r *removal) close() {
+	if r != nil && r.release != nil {
+		r.release()
+	}
+}
+
+// renamed is called after the rename has succeeded. No upload of the segment can complete any more.
+func (r *removal) renamed() {
+	if r == nil {
+		return
+	}
+	rec, uploaded := uploadOf(r.file)
+	r.segment.Uploaded = uploaded
+	if !r.truncated && (uploaded || r.segment.Cleaned) {
+		r.note(rec)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.seen[r.segment.Inode] = true
+	if r.truncated {
+		return
+	}
+	r.prune()
+	r.recent[r.p] = append(r.recent[r.p], r.segment)
+	if !uploaded && r.segment.Original {
+		select {
+		case r.unsaved <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// uploadOf returns the marker of a file, if it has one. The caller holds no lock.
+func uploadOf(f *File) (rec marker.Marker, ok bool) {
+	s := entryWithNext{segmentEntry: segmentEntry{file: f}}.snapshot()
+	return s.Record, hasObject(s.State)
+}
+
+// note passes the removal to the keeper. rec is valid if the segment is uploaded.
+func (r *removal) note(rec marker.Marker) {
+	m, err := r.manifest(rec)
+	if err != nil {
+		r.log.Error("cannot describe a segment that the broker removes; it is not kept", "partition", r.p.Path(), "segment", r.segment.Name(), "err", err, alert.Event())
+		return
+	}
+	noted := keepdeleted.Removal{Cluster: r.table.Broker().Cluster(r.disk.ReadCheckpoint), Next: r.segment.Next, Cleaned: r.segment.Cleaned}
+	if r.version != nil {
+		whole := noted
+		whole.Manifest = *r.version
+		whole.Next = 0
+		r.keeper.Note(whole)
+	}
+	noted.Manifest = m
+	r.keeper.Note(noted)
+}
+
+// manifest returns a manifest that has only the removed segment.
+func (r *removal) manifest(rec marker.Marker) (m storefmt.Manifest, err error) {
+	m = storefmt.Manifest{Path: r.p.Path(), Layout: layout.Kafka}
+	m.Files, err = disk.ReadSmallFiles(r.dir.FD, []string{storefmt.TopicFile, storefmt.LeaderEpochFile})
+	if err != nil || !r.segment.Uploaded {
+		return m, err
+	}
+	reg, err := r.registry.Lookup(rec)
+	m.Records = storefmt.Markers{rec}
+	m.Registry = map[string]storefmt.Registration{rec.Incarnation.String(): reg}
+	return m, err
+}
+
+// beforeUnlink is called before each unlink, with no lock held. It makes the removal of a segment
+// durable. If an earlier process has renamed the segment, its note may have been lost.
+func (rs *Removals) beforeUnlink(d Dir, name string) {
+	if !strings.HasSuffix(name, storefmt.LogSuffix+deletedSuffix) {
+		return
+	}
+	_, inode, err := rs.names.resolve(d, name)
+	if err != nil {
+		return // the unlink fails too
+	}
+	rs.mu.Lock()
+	seen := rs.seen[inode]
+	delete(rs.seen, inode)
+	rs.mu.Unlock()
+	p, start := rs.partitionOf(nameIn{d, name})
+	if p == nil {
+		return
+	}
+	if !seen {
+		rs.noteAgain(p, d, start, inode)
+	}
+	rs.keeper.Persist(storefmt.HashPartition(p.TopicID(), p.Path()))
+}
+
+// noteAgain notes a segment whose rename this process has not seen.
+func (rs *Removals) noteAgain(p *Partition, d Dir, start uint64, inode handle.Handle) {
+	f := rs.table.FileOf(inode)
+	defer f.Release()
+	rec, uploaded := uploadOf(f)
+	cleaned := rec.End >= p.FirstOffset()
+	if !uploaded || cleaned && !p.Compacted() {
+		return
+	}
+	r := &removal{Removals: rs, p: p, dir: d, segment: RemovedSegment{Start: start, Next: rec.End + 1, Uploaded: true, Cleaned: cleaned}}
+	r.note(rec)
+}
