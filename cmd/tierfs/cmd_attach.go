@@ -38,6 +38,9 @@ const attachExample = `  # Show what would be attached
   # Recover a deleted topic on a cluster with one broker
   tierfs attach --from s3://my-bucket/kafka --bootstrap-server localhost:9092 --topic orders /var/lib/kafka
 
+  # Undo a wrong retention.ms: bring the topic back as it was two hours ago, under another name
+  tierfs attach --from s3://my-bucket/kafka --bootstrap-server localhost:9092 --topic orders --at 2h --rename orders=orders-old /var/lib/kafka
+
   # Attach all topics in three steps; run the second one on each broker
   tierfs attach --from s3://my-bucket/kafka --bootstrap-server kafka-1:9092 --generate --plan plan.json
   tierfs attach --plan plan.json /var/lib/kafka
@@ -55,7 +58,7 @@ type attachRequest struct {
 }
 
 // planningFlags are the flags that shape a plan, and so have no effect on an existing one.
-var planningFlags = strings.Fields("from store cluster topic topic-id rename until replication-factor topic-config " +
+var planningFlags = strings.Fields("from store cluster topic topic-id rename until at include-removed replication-factor topic-config " +
 	"accept-loss accept-retention skip-groups skip-acls")
 
 func attachCommand(p *program) *cobra.Command {
@@ -97,6 +100,8 @@ func (r *attachRequest) addFlags(f *pflag.FlagSet) {
 	f.StringArrayVar(&r.topicIDs, "topic-id", nil, "choose among topics of the same name with `TOPIC=ID`, or with @FILE for the saved output of kafka-topics.sh --describe; can be repeated")
 	f.StringArrayVar(&r.renames, "rename", nil, "`OLD=NEW` gives a topic another name in the target cluster; can be repeated")
 	f.StringVar(&r.UntilText, "until", "", "end each log before its first batch with a timestamp after `TIME`: RFC 3339, a date (00:00 UTC), or a duration such as 6h")
+	f.StringVar(&r.AtText, "at", "", "attach the topics as they were at the last complete recovery point before `TIME`, which is as for --until, or latest")
+	f.BoolVar(&r.IncludeRemoved, "include-removed", false, "begin each log at the oldest record that backup.history keeps, instead of the log start offset")
 	f.IntVar(&r.ReplicationFactor, "replication-factor", 0, "create `N` replicas of each partition instead of as many as the source had")
 	f.StringArrayVar(&r.topicConfigs, "topic-config", nil, "`KEY=VALUE` overrides a setting of all attached topics, such as retention.ms=-1; can be repeated")
 	f.BoolVar(&r.AcceptLoss, "accept-loss", false, "attach what the store has, even if records, settings, group offsets or ACLs are lost; each log ends before its first gap or conflict")
@@ -139,6 +144,15 @@ func (r *attachRequest) parse(f *pflag.FlagSet) (err error) {
 		r.Until, err = control.ParseTime(r.UntilText, time.Now().UTC())
 		if err != nil {
 			return fmt.Errorf("--until: %w", err)
+		}
+	}
+	if f.Changed("at") && f.Changed("until") {
+		return errors.New("--at and --until both end the logs; use one of them")
+	}
+	if f.Changed("at") && !strings.EqualFold(r.AtText, "latest") {
+		r.At, err = control.ParseTime(r.AtText, time.Now().UTC())
+		if err != nil {
+			return fmt.Errorf("--at: %w", err)
 		}
 	}
 	if f.Changed("replication-factor") && r.ReplicationFactor < 1 {

@@ -105,6 +105,7 @@ func (r *catRequest) addFlags(f *pflag.FlagSet) {
 	f.Int64Var(&r.offset, "offset", 0, "begin each partition at the offset `N` instead of its log start offset")
 	f.Int64Var(&r.endOffset, "end-offset", 0, "end each partition before the offset `N`")
 	f.StringVar(&r.since, "since", "", "begin each partition with its first record at or after `TIME`: RFC 3339, a date (00:00 UTC), or a duration such as 6h")
+	f.BoolVar(&r.IncludeRemoved, "include-removed", false, "begin each partition at the oldest record that backup.history keeps, instead of the log start offset; Kafka only")
 	f.StringVar(&r.until, "until", "", "end each partition before its first record at or after `TIME`")
 	f.Int64Var(&r.Count, "count", 0, "stop after `N` records in total")
 	f.StringVar(&r.format, "format", "json", "the output `FORMAT`: json, or raw for each value followed by a newline")

@@ -3,6 +3,7 @@ package catalog
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/tierfs/tierfs/layout"
@@ -22,12 +23,19 @@ func (c *Catalog) Log(ctx context.Context, q Query) (*Log, error) {
 	if q.Volume != nil {
 		q.Cluster, q.Alone = cmp.Or(q.Cluster, q.Volume.Cluster), q.Alone || q.Volume.Clone()
 	}
-	inv := newInventory(&Log{Name: q.Name, Layout: LayoutOf(q.Name), c: c, q: q, snapshots: map[uint64][]byte{}})
+	if q.IncludeRemoved {
+		q.Seek = Seek{}
+	}
+	inv := newInventory(&Log{Name: q.Name, Layout: LayoutOf(q.Name), Limit: q.End, c: c, q: q, snapshots: map[uint64][]byte{}})
 	var err error
 	if inv.Layout == layout.Iggy {
 		err = (&iggyBuilder{inv}).build(ctx)
 	} else {
 		err = buildKafkaLog(ctx, inv)
+	}
+	if errors.Is(err, errSkipped) {
+		q.readsAll = true
+		return c.Log(ctx, q)
 	}
 	if err == nil {
 		err = inv.findReferences(ctx)
@@ -45,6 +53,9 @@ func buildKafkaLog(ctx context.Context, inv *inventory) error {
 	}
 	inv.findTails()
 	inv.findRemovals()
+	if err := inv.findHistory(ctx); err != nil {
+		return err
+	}
 	sought := inv.applySeek()
 	if err := inv.findSegments(ctx); err != nil {
 		return err
@@ -61,12 +72,16 @@ func buildKafkaLog(ctx context.Context, inv *inventory) error {
 	tl := &timeline{inv}
 	tl.decideHistory()
 	tl.decideStart()
+	if inv.skippedEnd > l.Start {
+		return errSkipped
+	}
 	tl.findRemoteStorage()
 	tl.dateStart()
 	l.Start = max(l.Start, sought)
 	l.Compacted = inv.isCompacted()
 
 	cb := &chainBuilder{inventory: inv}
+	cb.lowerStart()
 	if !l.Compacted {
 		cb.decideChain()
 	} else if err := cb.decideCompactedChain(ctx); err != nil {
@@ -74,5 +89,6 @@ func buildKafkaLog(ctx context.Context, inv *inventory) error {
 	}
 	cb.decideTail()
 	inv.reportUnattributed()
+	cb.finishRemoved()
 	return nil
 }

@@ -293,7 +293,7 @@ func (cb *chainBuilder) lastStranded(all []*Segment) (last *Segment) {
 
 // reportHole adds the finding for a hole. It returns false if the log now ends before the hole.
 func (cb *chainBuilder) reportHole(h hole, all []*Segment) bool {
-	why := "no replica has uploaded them, or the upload is lost together with its manifest"
+	why := cb.whyMissing(h, "no replica has uploaded them, or the upload is lost together with its manifest")
 	lost := false
 	for _, s := range all {
 		switch {
@@ -310,7 +310,7 @@ func (cb *chainBuilder) reportHole(h hole, all []*Segment) bool {
 			why = "they are only in a segment whose base offset does not follow the end of another segment"
 		}
 	}
-	if !lost && len(cb.Running) > 0 {
+	if !lost && cb.replicaSupplies(h) {
 		cb.add(Pending, h.from, Unbounded, "the log ends before offset %d although the store has later records; "+
 			"a running replica will supply the rest. Offsets %d to %d cannot be used: %s", h.from, h.from, h.to, why)
 		cb.EndBefore(h.from)

@@ -57,7 +57,7 @@ func (cb *chainBuilder) decideCompactedChain(ctx context.Context) error {
 	all := cb.everyGeneration()
 	generations := []*generation{{next: cb.Start}}
 	described := cb.Start
-	for _, r := range cb.replicas {
+	for _, r := range slices.Concat(cb.replicas, cb.versions) {
 		if r.manifest != nil {
 			g := cb.generationOf(r)
 			generations = append(generations, g)
@@ -72,6 +72,11 @@ func (cb *chainBuilder) decideCompactedChain(ctx context.Context) error {
 		cb.continueGeneration(g, all)
 	}
 	g := slices.MinFunc(generations, cb.compareGenerations)
+	cb.CleanedTo = Unbounded
+	if cb.q.IncludeRemoved {
+		g = cb.leastCleaned(generations)
+		cb.CleanedTo = cb.cleanedTo(g)
+	}
 	cb.Segments = g.segments
 	cb.Next = g.next
 	cb.cleaning = g.cleaning

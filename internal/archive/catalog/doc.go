@@ -13,6 +13,8 @@
 //	chain.go     which segments form the longest log from the log start
 //	tail.go      which pieces of the backup continue it; tail_index.go reads the tail indexes
 //
+// removed.go and removed_log.go add the records that Kafka has removed, for the queries that want them.
+//
 // For Iggy, iggy.go takes the place of replicas.go and history.go.
 //
 // The rules:

@@ -28,8 +28,14 @@ type Query struct {
 	// Start is a log start offset that the caller knows from an earlier result. It may be nil.
 	Start *uint64
 	// KeepStart makes Start the log start offset even if a replica has recorded a higher one since.
-	// The log then has a gap once the objects in between are deleted.
+	// The records in between come from backup.history, and are otherwise a gap.
 	KeepStart bool
+	// IncludeRemoved begins the log at the oldest record that backup.history keeps, unless KeepStart is
+	// set. It selects the least compacted version of a compacted log. It needs Tails.
+	IncludeRemoved bool
+	// End, unless it is 0, is the offset before which the caller stops. The log may have later segments,
+	// but no findings about them.
+	End uint64
 	// Listed is [Log.Listed] of an earlier result. It may be nil.
 	Listed *Listed
 	// CreatedAfter is [Log.CreatedAfter] of an earlier result, or 0.
@@ -58,6 +64,7 @@ type Query struct {
 	Seek Seek
 
 	unusable map[string]string // why, by an upload's stem, or the name of a pack, piece or final manifest
+	readsAll bool              // no upload is skipped because a history manifest names it
 }
 
 // Log is a partition's log according to everything in the store.
@@ -71,6 +78,14 @@ type Log struct {
 	// StartKnown is false if no manifest says it, and it is only where the first upload begins.
 	Start      uint64
 	StartKnown bool
+	// RemovedBelow is Kafka's last known log start offset. It differs from Start for a query with a seek,
+	// with KeepStart or with IncludeRemoved.
+	RemovedBelow uint64
+	// Limit is [Query.End].
+	Limit uint64
+	// CleanedTo is an offset from which on the log cleaner has used no record to supersede another. It
+	// is [Unbounded] for a compacted log unless the query has IncludeRemoved.
+	CleanedTo uint64
 	// RemoteStart is nil unless the records before Start are in Kafka's own remote storage. It is
 	// then Kafka's log start offset, and the log has a [RemoteStorage] finding.
 	RemoteStart *uint64

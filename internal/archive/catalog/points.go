@@ -23,6 +23,7 @@ type Extent struct {
 	Deleted   time.Time // see [Topic.Deleted]
 
 	history history
+	gaps    []Finding
 }
 
 // Extent returns the extent of one of the topic's partitions. l is its log from a query with Tails
@@ -32,6 +33,9 @@ func (t Topic) Extent(number int32, l *Log) Extent {
 	if l != nil {
 		e.End = max(l.Start, l.End())
 		e.history = l.history
+		if l.q.IncludeRemoved {
+			e.gaps = slices.DeleteFunc(l.Findings(), func(f Finding) bool { return f.Kind != Gap })
+		}
 	}
 	return e
 }
@@ -46,6 +50,8 @@ type PointChoice struct {
 	// Unusable is the error of the newest point that is damaged, in a later format, or encrypted with
 	// a missing key. It is nil if no such point is newer than Point.
 	Unusable error
+	// Next is the time of the first point after the requested time, or zero.
+	Next time.Time
 }
 
 // clockSkew is how much the times of two machines are assumed to differ at most.
@@ -57,12 +63,25 @@ const clockSkew = time.Minute
 //
 // It lists the points, and reads them from the newest to the result.
 func (c *Catalog) NewestCompletePoint(ctx context.Context, cluster string, logs []Extent) (PointChoice, error) {
+	if len(logs) == 0 {
+		return PointChoice{}, nil
+	}
+	return CompletePointBefore(ctx, c, cluster, time.Time{}, logs)
+}
+
+// CompletePointBefore is like [Catalog.NewestCompletePoint], but ignores the points after a time,
+// unless that is zero. Without logs, it returns the last point that it can read.
+func CompletePointBefore(ctx context.Context, c *Catalog, cluster string, at time.Time, logs []Extent) (PointChoice, error) {
 	var choice PointChoice
 	listed, _, err := clusterstate.ListPoints(ctx, c.opt.Store, c.opt.Prefix, cluster)
 	if err != nil {
 		return choice, err
 	}
 	for _, stored := range slices.Backward(listed) {
+		if !at.IsZero() && stored.Ended.After(at) {
+			choice.Next = stored.Ended
+			continue
+		}
 		deletedBefore := func(e Extent) bool { return !e.Deleted.IsZero() && stored.Ended.Sub(e.Deleted) > clockSkew }
 		if i := slices.IndexFunc(logs, deletedBefore); i >= 0 {
 			choice.HeldBackBy = logs[i].Name
@@ -76,6 +95,9 @@ func (c *Catalog) NewestCompletePoint(ctx context.Context, cluster string, logs 
 			choice.Unusable = cmp.Or(choice.Unusable, err)
 		case err != nil:
 			return choice, err
+		case p.State.Cluster == cluster && logs == nil:
+			choice.Point = p
+			return choice, nil
 		case p.State.Cluster == cluster && choice.consider(p, logs):
 			return choice, nil
 		}
@@ -129,6 +151,8 @@ func (e Extent) lacks(p *clusterstate.Point, existed bool) string {
 	case l.End == l.Start: // it had no records
 	case e.End < uint64(l.End):
 		return fmt.Sprintf("its log ends at offset %d, and the next point needs %d", e.End, l.End)
+	case slices.ContainsFunc(e.gaps, func(f Finding) bool { return f.From < uint64(l.End) && uint64(l.End) <= f.To+1 }):
+		return fmt.Sprintf("the store lacks the records before offset %d, at which the next point ends", l.End)
 	case e.diverges(l):
 		return fmt.Sprintf("an unclean leader election has replaced records before offset %d", l.End)
 	}

@@ -51,7 +51,7 @@ func (inv *inventory) findReferences(ctx context.Context) error {
 	for _, u := range uploads {
 		s := inv.of[u]
 		for _, r := range u.refs {
-			if !own(u, r) {
+			if !own(u, r) || inv.keptRefs[r.id] {
 				continue
 			}
 			one := reference{Reference: Reference{Shared: u.root, Shift: s.shift, Marker: marker.Marker{

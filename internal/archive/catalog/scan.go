@@ -23,7 +23,7 @@ func (inv *inventory) scanEpochs(ctx context.Context) error {
 	var unknown []*Segment
 	for _, s := range inv.segments {
 		incomplete := s.epoch == unknownEpoch || s.trimmedEpochs != nil
-		if incomplete && len(s.Copies) > 0 && s.Copies[0].Marker.Flags&marker.FlagBlockChecksums == 0 && s.End >= inv.highestStart() {
+		if incomplete && len(s.Copies) > 0 && s.Copies[0].Marker.Flags&marker.FlagBlockChecksums == 0 && s.End >= min(inv.highestStart(), inv.q.floor()) {
 			unknown = append(unknown, s)
 		}
 	}

@@ -45,6 +45,7 @@ func (tl *timeline) decideStart() {
 	for _, one := range tl.removed { // a lower bound, because the replica may have moved long ago
 		tl.raiseStart(one.start, one.epochs)
 	}
+	tl.RemovedBelow = tl.Start
 	if tl.q.KeepStart {
 		tl.Start = *tl.q.Start
 	}

@@ -57,7 +57,7 @@ func (l *Log) End() uint64 {
 // decideTail continues the chain with the backup. It revises the findings about the offsets after
 // the chain, which were made without the backup.
 func (cb *chainBuilder) decideTail() {
-	if !cb.q.Tails || len(cb.tails) == 0 {
+	if !cb.q.Tails || len(cb.tails)+len(cb.removedTails) == 0 {
 		return
 	}
 	gaps := slices.DeleteFunc(cb.Findings(), func(f Finding) bool { return f.Kind != Gap || f.To == Unbounded })
@@ -84,7 +84,7 @@ func (cb *chainBuilder) decideTail() {
 
 // findParts collects the parts that are on the history and have records from an offset on.
 func (cb *chainBuilder) findParts(from uint64) {
-	for _, t := range cb.tails {
+	for _, t := range slices.Concat(cb.tails, cb.removedTails) {
 		diverges, _ := cb.history.divergesAt(t.epochs)
 		for _, piece := range t.Pieces {
 			p := &part{span: span{piece.From, min(piece.Next, diverges)}, size: piece.Size, maxTimestamp: piece.MaxTimestamp, piece: piece, of: t}
@@ -183,11 +183,11 @@ func (cb *chainBuilder) reportTailHole(h hole, gaps []Finding) bool {
 		cb.add(Gap, h.from, h.to, "offsets %d to %d are missing: %s", h.from, h.to, why)
 		return true
 	}
-	why := "they are in no uploaded segment and in no volume's backup"
+	why := cb.whyMissing(h, "they are in no uploaded segment and in no volume's backup")
 	if i := slices.IndexFunc(cb.parts, func(p *part) bool { return p.lost != "" && p.overlaps(h) }); i >= 0 {
 		why = cb.parts[i].lost
 	}
-	if len(cb.Running) == 0 {
+	if !cb.replicaSupplies(h) {
 		cb.add(Gap, h.from, h.to, "offsets %d to %d are missing: %s", h.from, h.to, why)
 		return true
 	}

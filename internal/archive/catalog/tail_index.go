@@ -27,9 +27,10 @@ type backup struct {
 // backupView is one version of a tail index. It is immutable.
 type backupView struct {
 	*tail.Index
-	at      stamp
-	byName  map[string][]*tail.Partition
-	missing map[tail.PackID]bool // the packs that the index names and the store lacks
+	at       stamp
+	byName   map[string][]*tail.Partition
+	removals map[string][]*tail.Removal // by name
+	missing  map[tail.PackID]bool       // the packs that the index names and the store lacks
 }
 
 // tailKeys has the listed indexes and packs of a volume, by key.
@@ -97,9 +98,12 @@ func (b *backup) read(ctx context.Context, s objstore.Store, listed tailKeys) (v
 		if view != nil && x.Written.Equal(view.Written) {
 			break
 		}
-		view = &backupView{Index: x, at: stamp{x.Written, info.Modified}, byName: map[string][]*tail.Partition{}}
+		view = &backupView{Index: x, at: stamp{x.Written, info.Modified}, byName: map[string][]*tail.Partition{}, removals: map[string][]*tail.Removal{}}
 		for i, p := range x.Partitions {
 			view.byName[p.Name] = append(view.byName[p.Name], &x.Partitions[i])
+		}
+		for i, r := range x.History {
+			view.removals[r.Name] = append(view.removals[r.Name], &x.History[i])
 		}
 		view.missing = b.absent(x, listed)
 		if len(view.missing) > 0 {

@@ -38,7 +38,8 @@ func (inv *inventory) addUnnamed(ctx context.Context, owners map[*privateDir]*Vo
 		return err
 	}
 	probes, err := inv.probeUnnamed(ctx, func(u *upload) bool {
-		return inv.shiftOf(u) != 0 || (wanted[u.private] || u.private == nil && inv.inPrefix(u) && !inv.sourceRoots[u.root]) && !inv.superseded(u)
+		mayBelong := wanted[u.private] || u.private == nil && inv.inPrefix(u) && !inv.sourceRoots[u.root]
+		return inv.shiftOf(u) != 0 || mayBelong && !inv.superseded(u) && !inv.skipsRemoved(u)
 	})
 	if err != nil {
 		return err
@@ -232,12 +233,8 @@ func (inv *inventory) addProbed(p *probe, owner *Volume) {
 	}
 	s := inv.segment(p.rec)
 	inv.noteCompaction(s, p.info.Metadata)
-	if epochs := parseEpochList(p.info.Metadata[layout.LeaderEpochKey]); len(epochs) > 0 && reg.Shift == 0 {
-		inv.historyParts = append(inv.historyParts, epochs)
-		s.epoch = history(epochs).at(s.End)
-		if epochs[0].Start > s.Start {
-			s.trimmedEpochs = epochs
-		}
+	if reg.Shift == 0 {
+		inv.noteEpochs(s, p.info.Metadata)
 	}
 	if p.info.Archived {
 		inv.of[p.upload], s.lost = s, p.stem+storefmt.LogSuffix+": "+objstore.ErrArchived.Error()
@@ -246,6 +243,19 @@ func (inv *inventory) addProbed(p *probe, owner *Volume) {
 	}
 	if c := inv.addCopy(s, p.upload, p.rec, reg, owner); c != nil && inv.q.Volume != nil {
 		c.own = c.own || slices.ContainsFunc(p.refs, func(r ref) bool { return r.volume == inv.q.Volume && r.shift == reg.Shift })
+	}
+}
+
+// noteEpochs records the leader epochs in the metadata of a segment's upload.
+func (inv *inventory) noteEpochs(s *Segment, metadata map[string]string) {
+	epochs := parseEpochList(metadata[layout.LeaderEpochKey])
+	if len(epochs) == 0 {
+		return
+	}
+	inv.historyParts = append(inv.historyParts, epochs)
+	s.epoch = history(epochs).at(s.End)
+	if epochs[0].Start > s.Start {
+		s.trimmedEpochs = epochs
 	}
 }
 

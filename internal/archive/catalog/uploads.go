@@ -19,6 +19,7 @@ import (
 // inventory has the segments and the uploads that the store has of a log's sources.
 type inventory struct {
 	replicaSet
+	removedRecords
 	uploads   map[string]*upload // by stem
 	listed    map[string]int     // how many uploads there are below a prefix of keys
 	segments  map[segmentKey]*Segment
@@ -60,7 +61,13 @@ func (inv *inventory) findSegments(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := inv.addRemoved(ctx); err != nil {
+		return err
+	}
 	if err := inv.addUnnamed(ctx, owners); err != nil {
+		return err
+	}
+	if err := inv.readRemovedEpochs(ctx); err != nil {
 		return err
 	}
 	if err := inv.rescueMarked(ctx); err != nil {

@@ -67,6 +67,7 @@ type Volume struct {
 	// ones.
 	removals        map[string][]*removal
 	removalFindings []Finding
+	history         map[storefmt.PartitionHash][]objstore.Info // its history manifests
 	// checkpointOnly has the partitions that a manifest of the old format lists only in a
 	// checkpoint.
 	checkpointOnly map[string]bool
@@ -139,12 +140,16 @@ func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
 	tails := tailKeys{}
 	var finals []objstore.Info
 	v.manifests, v.dirs = map[marker.Incarnation]objstore.Info{}, map[string][]*directory{}
+	v.history = map[storefmt.PartitionHash][]objstore.Info{}
 	err := listing.Below(c.opt.Store, v.dir+"/"+backing.StateDir).Each(ctx, func(o objstore.Info) {
 		_, notHeartbeat := strconv.ParseUint(strings.TrimPrefix(o.Key, storefmt.HeartbeatPrefix("", v.dir)), 10, 64)
 		if inc, err := marker.ParseIncarnation(strings.TrimPrefix(path.Base(o.Key), "manifest-")); err == nil {
 			v.manifests[inc] = o
 		} else if _, ok := storefmt.ParseFinalManifestKey("", v.dir, o.Key); ok {
 			finals = append(finals, o)
+		} else if id, ok := storefmt.ParseHistoryKey("", v.dir, o.Key); ok {
+			partition := storefmt.PartitionHash(id[:])
+			v.history[partition] = append(v.history[partition], o)
 		} else if notHeartbeat == nil || o.Key == storefmt.VolumeManifestKey("", v.dir) {
 			state[o.Key] = o
 		} else if !tails.add(v, o) {

@@ -64,6 +64,8 @@ type Options struct {
 	Since, Until time.Time
 	// Count limits the records of all partitions together; 0 is no limit.
 	Count int64
+	// IncludeRemoved begins each partition at the oldest record that backup.history keeps.
+	IncludeRemoved bool
 	// Uncommitted includes the records of aborted and open transactions.
 	Uncommitted bool
 	// Raw prints only the values, instead of JSON.

@@ -46,6 +46,9 @@ func (j *job) findTopic(ctx context.Context, r *Report, known *topicList) (topic
 		if j.Cluster != "" || j.TopicID != "" {
 			return topic{}, exitcode.Usage(errors.New("--cluster and --topic-id apply only to Kafka; --volume chooses an Iggy server"))
 		}
+		if j.IncludeRemoved {
+			return topic{}, exitcode.Usage(errors.New("--include-removed applies only to Kafka, because only its backup has a history"))
+		}
 		return j.findIggyTopic(ctx, r)
 	}
 	if known == nil {

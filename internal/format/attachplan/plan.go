@@ -23,6 +23,11 @@ type Plan struct {
 	Shift uint16 `json:"shift"`
 	// Until is the time at which the logs were truncated, or zero. [Partition.End] reflects it.
 	Until time.Time `json:"until,omitzero"`
+	// At is the time of the recovery point to which the topics return, or zero. IncludeRemoved is set
+	// if the logs begin at the oldest kept record. With either, the logs come from backup.history, and
+	// version 0.3.0 refuses the plan.
+	At             time.Time `json:"at,omitzero"`
+	IncludeRemoved bool      `json:"include_removed,omitempty"`
 	// Selection contains the flags that selected and named the topics, in a canonical form. A
 	// repeated one-step attach finds its earlier plan by it.
 	Selection string  `json:"selection"`
@@ -163,6 +168,9 @@ func (e Entry) Dir() string { return e.Topic.Dir(e.Partition.Number) }
 
 // SourceDir returns the name of the partition's directory in the source cluster.
 func (e Entry) SourceDir() string { return e.Topic.SourceDir(e.Partition.Number) }
+
+// UsesHistory reports whether the logs may have records that Kafka has removed or compacted.
+func (p *Plan) UsesHistory() bool { return p.IncludeRemoved || !p.At.IsZero() }
 
 // Entries returns all partitions of the plan, in order.
 func (p *Plan) Entries() (all []Entry) {

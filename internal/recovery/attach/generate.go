@@ -96,6 +96,7 @@ type generator struct {
 	cluster *Cluster
 	catalog *catalog.Catalog
 	state   *clusterstate.State // nil if there is none
+	point   *clusterstate.Point // that of --at, or nil; state is then the point's
 	earlier bool                // state is that of an earlier cluster with the source's id
 	minISR  int                 // the default of the target's brokers; 0 if unknown
 
@@ -148,6 +149,7 @@ func generate(ctx context.Context, target Target, o Options, done map[string]str
 		Shift:  uint16(kafkalog.NewShift()), Until: o.Until.UTC(), Selection: o.Selection.String(),
 	}
 	g.plan.AcceptRetention = o.AcceptRetention
+	g.plan.IncludeRemoved = o.IncludeRemoved
 	for _, b := range g.cluster.Brokers {
 		g.plan.Target.Brokers = append(g.plan.Target.Brokers, b.Node)
 	}
@@ -298,6 +300,9 @@ func (g *generator) readSource(ctx context.Context, done map[string]string) (_ m
 		return nil, err
 	}
 	g.plan.Source.Cluster = cluster
+	if g.AtText != "" {
+		return g.returnToPoint(ctx, topics)
+	}
 	g.state, findings, err = g.catalog.ClusterState(ctx, cluster)
 	switch {
 	case err != nil:

@@ -43,6 +43,9 @@ func (g *generator) planGroups(ctx context.Context) error {
 			if point != nil {
 				o = point.resume(saved.Name, o, d)
 			}
+			if err := g.rewindRepartition(ctx, d, saved.Name, o); err != nil {
+				return err
+			}
 			group.Offsets = append(group.Offsets, attachplan.GroupOffset{
 				Topic: d.Name, Partition: o.Partition, Offset: min(max(o.Offset, p.Start), p.End), Saved: o.Offset, Metadata: o.Metadata,
 			})

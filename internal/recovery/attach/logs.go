@@ -28,15 +28,17 @@ const remoteNotAttached = "records that are only in Kafka's own remote storage a
 // resolved is what the store has of one partition.
 type resolved struct {
 	attachdir.Range
-	extent    catalog.Extent
-	absent    bool     // the store has no log of the partition
-	cut       bool     // the store has later records, which --until excludes
-	knownEnd  uint64   // the highest offset that the store shows the source to have reached
-	firstSize int64    // of the first segment, in bytes
-	compacted bool     // the log cleaner may have rewritten the log
-	remote    bool     // earlier records are in Kafka's own remote storage
-	running   bool     // a replica's mount has a recent heartbeat
-	notices   []string // the findings that are not among the Losses
+	extent     catalog.Extent
+	absent     bool            // the store has no log of the partition
+	cut        bool            // the store has later records, which --until excludes
+	knownEnd   uint64          // the highest offset that the store shows the source to have reached
+	firstSize  int64           // of the first segment, in bytes
+	compacted  bool            // the log cleaner may have rewritten the log
+	remote     bool            // earlier records are in Kafka's own remote storage
+	running    bool            // a replica's mount has a recent heartbeat
+	notices    []string        // the findings that are not among the Losses
+	cleaned    bool            // the log cleaner may have removed records of this version of the log
+	leadingGap catalog.Finding // the gap with which the log begins, or zero
 }
 
 // readLogs decides the range of every partition.
@@ -112,8 +114,23 @@ func (g *generator) readLog(ctx context.Context, c *candidate, number int32) (re
 		loss := "the store has no log of this partition; it was never uploaded, or tiering is off for the topic"
 		return resolved{absent: true, extent: c.Extent(number, nil), Range: attachdir.Range{Losses: []string{loss}}}, nil
 	}
+	if g.point != nil {
+		return g.readLogAt(ctx, c, number)
+	}
+	q := c.logQuery(number)
+	q.IncludeRemoved = g.IncludeRemoved
+	return g.query(ctx, c, number, q)
+}
+
+// logQuery returns a query like that of a mount, which must find the same segments.
+func (c *candidate) logQuery(number int32) catalog.Query {
 	q := c.Query(number)
-	q.Tails, q.Download = true, true // as in a mount's query, which must find the same segments
+	q.Tails, q.Download = true, true
+	return q
+}
+
+// query returns what the store has for a query of one of a topic's partitions.
+func (g *generator) query(ctx context.Context, c *candidate, number int32, q catalog.Query) (resolved, error) {
 	l, err := g.catalog.Log(ctx, q)
 	for try := 0; err == nil; try++ {
 		var r resolved
@@ -130,6 +147,10 @@ func (g *generator) readLog(ctx context.Context, c *candidate, number int32) (re
 // resolve returns the range of a log that ends before its first gap or conflict.
 func (g *generator) resolve(ctx context.Context, l *catalog.Log) (r resolved, err error) {
 	r = resolved{knownEnd: max(l.Watermark, l.End()), compacted: l.Compacted, remote: l.RemoteStart != nil, running: len(l.Running) > 0}
+	r.cleaned = l.CleanedTo > 0
+	if losses := catalog.Losses(l.Findings()); len(losses) > 0 && losses[0].Kind == catalog.Gap && losses[0].From <= l.Start {
+		r.leadingGap = losses[0]
+	}
 	l.TruncateAtGap()
 	r.Range, err = g.target.resolve(ctx, l, g.Until)
 	if err != nil {
@@ -157,19 +178,7 @@ func (g *generator) resolve(ctx context.Context, l *catalog.Log) (r resolved, er
 func (g *generator) planPartitions(d *draft) {
 	var losses []string
 	for number, r := range d.logs {
-		p := attachplan.Partition{
-			Number: int32(number), Start: int64(r.Start), End: int64(r.End), Compaction: r.Compaction, Absent: r.absent,
-			CopiedBytes: r.Shared + r.Private + r.Local, Findings: slices.Concat(r.Losses, r.notices), Aborts: r.Aborts, Commits: r.Commits,
-		}
-		if r.End > r.Start {
-			p.FirstSegmentBytes, p.FirstSegmentTime = r.firstSize, max(0, r.Oldest.UnixMilli())
-		}
-		if g.references() {
-			p.ReferencedBytes, p.CopiedBytes = r.Shared, r.Private+r.Local
-		}
-		if !r.cut {
-			p.KnownEnd = int64(r.knownEnd)
-		}
+		p := g.planPartition(int32(number), r)
 		for _, text := range r.Losses {
 			losses = append(losses, d.SourceDir(p.Number)+": "+text)
 		}
@@ -185,6 +194,23 @@ func (g *generator) planPartitions(d *draft) {
 	if len(losses) > 0 && !g.AcceptLoss {
 		d.problems = append(d.problems, listSome(losses, "; ")+"; --accept-loss attaches the topic anyway, and ends each log before its first gap or conflict")
 	}
+}
+
+func (g *generator) planPartition(number int32, r resolved) attachplan.Partition {
+	p := attachplan.Partition{
+		Number: number, Start: int64(r.Start), End: int64(r.End), Compaction: r.Compaction, Absent: r.absent,
+		CopiedBytes: r.Shared + r.Private + r.Local, Findings: slices.Concat(r.Losses, r.notices), Aborts: r.Aborts, Commits: r.Commits,
+	}
+	if r.End > r.Start {
+		p.FirstSegmentBytes, p.FirstSegmentTime = r.firstSize, max(0, r.Oldest.UnixMilli())
+	}
+	if g.references() {
+		p.ReferencedBytes, p.CopiedBytes = r.Shared, r.Private+r.Local
+	}
+	if !r.cut {
+		p.KnownEnd = int64(r.knownEnd)
+	}
+	return p
 }
 
 // checkUntil finds out whether --until excludes all records of a topic.

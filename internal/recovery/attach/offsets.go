@@ -18,6 +18,7 @@ type groupPartition struct {
 type pointOffsets struct {
 	*generator
 	captured  time.Time
+	logs      map[string][]clusterstate.Log
 	offsets   map[groupPartition]clusterstate.Offset
 	movedBack []string // the groups that were moved back after the point
 }
@@ -33,7 +34,7 @@ func (g *generator) offsetsOf(p *clusterstate.Point) *pointOffsets {
 			offsets[groupPartition{group.Name, o.TopicID, o.Partition}] = o
 		}
 	}
-	return &pointOffsets{generator: g, captured: p.State.Captured, offsets: offsets}
+	return &pointOffsets{generator: g, captured: p.State.Captured, logs: p.Logs, offsets: offsets}
 }
 
 // resume returns where a group resumes in a partition in which it has the saved offset.
@@ -42,6 +43,12 @@ func (p *pointOffsets) resume(group string, saved clusterstate.Offset, d *draft)
 	if !found {
 		// Without an offset, the consumer's auto.offset.reset could take it to the end of the log.
 		o = clusterstate.Offset{TopicID: saved.TopicID, Partition: saved.Partition, Offset: d.Partitions[saved.Partition].Start}
+		if isRepartition(d.SourceName, group) { // its beginning has been purged since
+			o.Offset = 0
+			if logs := p.logs[saved.TopicID]; int(saved.Partition) < len(logs) {
+				o.Offset = logs[saved.Partition].Start
+			}
+		}
 	}
 	if found && saved.Offset < o.Offset && p.state.Captured.After(p.captured) {
 		p.movedBack = append(p.movedBack, strconv.Quote(group))

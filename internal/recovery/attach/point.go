@@ -43,6 +43,9 @@ func (s *pointScope) addDraft(d *draft) {
 // choosePoint returns the newest recovery point that is complete for the selected topics, and notes
 // it in the plan. It returns nil if there is none, or if the plan needs none.
 func (g *generator) choosePoint(ctx context.Context) (*clusterstate.Point, error) {
+	if g.point != nil {
+		return g.point, nil
+	}
 	planned := map[string]bool{}
 	for _, d := range g.drafts {
 		planned[d.SourceID] = true

@@ -30,6 +30,12 @@ type Selection struct {
 	// the same when a command with a relative time is repeated.
 	Until     time.Time
 	UntilText string
+	// AtText is the value of --at, or "". The topics are then those of the last complete recovery point
+	// before At, or of the newest one if At is zero.
+	At     time.Time
+	AtText string
+	// IncludeRemoved begins each log at the oldest record that backup.history keeps.
+	IncludeRemoved bool
 }
 
 // String returns the selection as flags. Equal selections have equal strings. It omits the cluster,
@@ -41,6 +47,12 @@ func (s Selection) String() string {
 	}
 	if s.UntilText != "" {
 		flags = append(flags, "--until", s.UntilText)
+	}
+	if s.AtText != "" {
+		flags = append(flags, "--at", s.AtText)
+	}
+	if s.IncludeRemoved {
+		flags = append(flags, "--include-removed")
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.TopicIDs)) {
 		flags = append(flags, "--topic-id", name+"="+s.TopicIDs[name])
@@ -99,6 +111,9 @@ func (s Selection) chooseCluster(topics []catalog.Topic, done map[string]string,
 }
 
 func (s Selection) noMatch(names []string) error {
+	if s.AtText != "" && len(s.Topics) > 0 {
+		return fmt.Errorf("no topic that matches %q existed at the recovery point for --at %s; `tierfs topics --history` lists the times", s.Topics[0], s.AtText)
+	}
 	if len(s.Topics) == 0 {
 		return errors.New("the store has no topic to attach; select a deleted topic with --topic NAME; `tierfs topics` lists them")
 	}

@@ -54,10 +54,15 @@ func (d *directory) load(ctx context.Context, c *catalog.Catalog, clone *catalog
 	if d.Partition.Absent || d.start == d.end {
 		return nil
 	}
-	l, err := c.Log(ctx, catalog.Query{
+	q := catalog.Query{
 		Name: d.SourceDir(), TopicID: d.Topic.SourceID, Cluster: d.plan.Source.Cluster, Volume: clone,
 		Start: &d.start, KeepStart: true, Tails: true, Download: true,
-	})
+	}
+	if d.plan.UsesHistory() {
+		q.IncludeRemoved = true
+		q.End = d.end
+	}
+	l, err := c.Log(ctx, q)
 	if err != nil {
 		return err
 	}

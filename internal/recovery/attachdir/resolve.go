@@ -52,6 +52,9 @@ type Range struct {
 // or ends inside it, or if producer snapshots are missing.
 func Resolve(ctx context.Context, l *catalog.Log, until time.Time) (Range, error) {
 	b := bounds{start: l.Start, end: max(l.Start, l.End()), until: noTimeLimit}
+	if l.Limit > 0 {
+		b.end = min(b.end, max(l.Start, l.Limit))
+	}
 	if !until.IsZero() {
 		b.until = until.UnixMilli()
 	}
@@ -109,7 +112,10 @@ func (r *Range) findLosses(ctx context.Context, l *catalog.Log, until time.Time)
 	if !until.IsZero() && r.End == r.Start && l.DeletedSince(until) {
 		r.Losses = append(r.Losses, fmt.Sprintf("--until leaves no record, but the offsets below %d may have been deleted only after that time", r.Start))
 	}
-	if r.Compaction != "" && r.End < l.Next || l.Compacted && r.skips {
+	switch cleanedLater := r.Compaction != "" && r.End < min(l.Next, l.CleanedTo); {
+	case cleanedLater && l.Limit > 0:
+		r.Losses = append(r.Losses, "the store has only versions of the log that were compacted after --at, so keys that were written again since may be missing")
+	case cleanedLater || l.Compacted && r.skips:
 		r.Losses = append(r.Losses, "the log was compacted, so keys that were written again after --until may be missing")
 	}
 	for _, t := range r.Aborts {
@@ -127,7 +133,7 @@ func (r *Range) findLosses(ctx context.Context, l *catalog.Log, until time.Time)
 // checkCompaction fails if the log cleaner may have removed a planned record in favor of one that
 // is beyond the plan's end, or that the plan aborts. The attached topic would have neither of them.
 func checkCompaction(ctx context.Context, l *catalog.Log, p *attachplan.Partition) error {
-	if l.End() <= uint64(p.End) && len(p.Aborts) == 0 {
+	if l.End() <= uint64(p.End) && len(p.Aborts) == 0 && l.Limit == 0 {
 		return nil // every version of this log has the last record of each key
 	}
 	digest, err := l.CompactionDigest(ctx, uint64(p.End))

@@ -1,0 +1,108 @@
+package catalog
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+)
+
+// This file builds the part of a log that Kafka has removed; see removed.go.
+
+// lowerStart moves the start to the oldest record in the history, for a query with IncludeRemoved.
+// Records whose period is over count only if they connect, because a dead volume never deletes them.
+func (cb *chainBuilder) lowerStart() {
+	if !cb.q.IncludeRemoved || cb.q.KeepStart {
+		return
+	}
+	parts := cb.allParts()
+	for _, s := range cb.segments {
+		if len(s.Copies) > 0 && cb.history.has(s.epoch, s.End) {
+			parts = append(parts, segmentPart(s))
+		}
+	}
+	slices.SortFunc(parts, compareParts)
+	for _, p := range slices.Backward(parts) {
+		if p.lost == "" && p.from < cb.Start && (p.next >= cb.Start || cb.oldestKept[p.from]) {
+			cb.Start = p.from
+		}
+	}
+}
+
+// allParts returns everything from which a tail could be built.
+func (cb *chainBuilder) allParts() []*part {
+	cb.findParts(0)
+	parts := cb.parts
+	cb.parts = nil
+	return parts
+}
+
+// leastCleaned returns the generation from which the log cleaner has removed the least, among those
+// that reach the query's end, or otherwise furthest.
+func (cb *chainBuilder) leastCleaned(generations []*generation) *generation {
+	parts := cb.allParts()
+	end := func(g *generation) uint64 {
+		if len(g.holes) > 0 {
+			return g.intact()
+		}
+		return reach(parts, g.next)
+	}
+	limit := cmp.Or(cb.Limit, Unbounded)
+	return slices.MinFunc(generations, func(a, b *generation) int {
+		return cmp.Or(cmp.Compare(min(end(b), limit), min(end(a), limit)), cmp.Compare(cb.cleanedTo(a), cb.cleanedTo(b)), cb.compareGenerations(a, b))
+	})
+}
+
+// cleanedTo returns [Log.CleanedTo] for a generation.
+func (cb *chainBuilder) cleanedTo(g *generation) uint64 {
+	var sparseEnd uint64
+	next := cb.Start
+	for _, s := range g.segments {
+		if s.Start > next {
+			sparseEnd = s.Start
+		}
+		next = s.End + 1
+		if value := s.compacted.Load(); value != nil && *value == storefmt.CompactedSparse {
+			sparseEnd = next
+		}
+	}
+	if g.next > next {
+		sparseEnd = g.next
+	}
+	switch {
+	case sparseEnd == 0 || g.by == nil:
+		return sparseEnd
+	case g.cleaning.idle && sparseEnd <= g.cleaning.below:
+		return g.cleaning.below
+	}
+	return g.by.manifest.Next // a manifest has all segments that were sealed at the last swap
+}
+
+// replicaSupplies reports whether a running replica still has the offsets of a hole.
+func (cb *chainBuilder) replicaSupplies(h hole) bool {
+	return len(cb.Running) > 0 && h.from >= cb.RemovedBelow
+}
+
+const whyRemoved = "Kafka removed them before the backup had them, or their backup.history is over"
+
+// whyMissing returns the reason for a hole of which the store has no trace.
+func (cb *chainBuilder) whyMissing(h hole, otherwise string) string {
+	if h.to < cb.RemovedBelow {
+		return whyRemoved
+	}
+	return otherwise
+}
+
+// finishRemoved reports the removed offsets that follow the last stored record, and applies the
+// query's end.
+func (cb *chainBuilder) finishRemoved() {
+	end := max(cb.Start, cb.End())
+	reported := func(f Finding) bool { return f.Kind == Gap && f.To >= end }
+	if end < cb.RemovedBelow && !slices.ContainsFunc(cb.findings, reported) {
+		cb.add(Gap, end, cb.RemovedBelow-1, "offsets %d to %d are missing: %s", end, cb.RemovedBelow-1, whyRemoved)
+	}
+	if cb.Limit > 0 {
+		cb.findings = slices.DeleteFunc(cb.findings, func(f Finding) bool { return f.From >= cb.Limit })
+		cb.endTailBefore(cb.Limit)
+	}
+}

@@ -1,0 +1,170 @@
+package attach
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/recovery/attachdir"
+)
+
+// With --at, one recovery point decides everything: which topics exist, where their logs begin and
+// end, and their settings, group offsets and ACLs.
+
+// returnToPoint makes the last complete point before --at the source, and returns its topics by name.
+func (g *generator) returnToPoint(ctx context.Context, topics []catalog.Topic) (map[string][]*candidate, error) {
+	cluster := g.plan.Source.Cluster
+	last, err := catalog.CompletePointBefore(ctx, g.catalog, cluster, g.At, nil)
+	if err != nil {
+		return nil, err
+	}
+	if last.Point == nil {
+		return nil, g.noPoint(last)
+	}
+	wanted := candidatesAt(topics, last.Point)
+	maps.DeleteFunc(wanted, func(name string, _ []*candidate) bool { return !g.matches(name) })
+	logs, err := g.keptExtents(ctx, wanted)
+	if err != nil {
+		return nil, err
+	}
+	choice, err := catalog.CompletePointBefore(ctx, g.catalog, cluster, g.At, logs)
+	if err != nil {
+		return nil, err
+	}
+	if choice.Point == nil && !g.AcceptLoss {
+		return nil, fmt.Errorf("no recovery point before --at %s is complete, because of %s: %s; leave that topic out, or attach what the store has with --accept-loss",
+			g.AtText, choice.HeldBackBy, choice.Reason)
+	} else if choice.Point == nil {
+		g.note("no recovery point is complete, so records may be missing, and a pipeline may skip records")
+		choice = last
+	}
+	g.point = choice.Point
+	g.state = choice.Point.State
+	byName := candidatesAt(topics, g.point)
+	g.notePointAt(choice, slices.DeleteFunc(slices.Sorted(maps.Keys(wanted)), func(name string) bool { return byName[name] != nil }))
+	return byName, nil
+}
+
+func (g *generator) noPoint(c catalog.PointChoice) error {
+	switch {
+	case c.Unusable != nil:
+		return fmt.Errorf("no recovery point before --at %s can be used: %w", g.AtText, c.Unusable)
+	case !c.Next.IsZero():
+		return fmt.Errorf("--at %s is before the oldest recovery point, which is from %s", g.AtText, timestamp(c.Next.Add(time.Second)))
+	}
+	return errors.New("--at needs recovery points, which the mounts write with kafka.bootstrap_servers, and the store has none; " +
+		"--include-removed with --until works without them")
+}
+
+// notePointAt records the point in the plan. later has the selected topics that were created after it.
+func (g *generator) notePointAt(choice catalog.PointChoice, later []string) {
+	g.plan.At = choice.Point.Ended.UTC()
+	g.plan.NoteRecoveryPoint(attachplan.RecoveryPoint{Captured: g.state.Captured, HeldBackBy: choice.HeldBackBy, Reason: choice.Reason})
+	if choice.Unusable != nil {
+		g.note("a later recovery point cannot be used: %v", choice.Unusable)
+	}
+	// A time after the last point is no surprise if the cluster is lost.
+	age := g.At.Sub(g.plan.At)
+	if !g.At.IsZero() && age > maxStaleness && (!choice.Next.IsZero() || choice.HeldBackBy != "") {
+		g.shortfall("the last complete recovery point is from %s, which is %s before --at", timestamp(g.plan.At), age.Round(time.Minute))
+	}
+	if len(later) > 0 {
+		g.shortfall("%s did not exist yet at the last complete recovery point", listSome(later, ", "))
+	}
+}
+
+// candidatesAt returns the topics that existed at a point, with the partitions that they had.
+func candidatesAt(topics []catalog.Topic, p *clusterstate.Point) map[string][]*candidate {
+	byName := candidates(topics, p.State.Cluster, p.State)
+	for name, all := range byName {
+		i := slices.IndexFunc(all, func(c *candidate) bool { return c.saved != nil })
+		if i < 0 {
+			delete(byName, name)
+			continue
+		}
+		c := all[i]
+		c.Deleted = time.Time{}
+		c.Partitions = slices.DeleteFunc(slices.Clone(c.Partitions), func(number int32) bool { return number >= c.saved.Partitions })
+		byName[name] = []*candidate{c}
+	}
+	return byName
+}
+
+// keptExtents returns how far the store has the partitions of some topics, with their history. A topic
+// of which it has no partition is outside the backup.
+func (g *generator) keptExtents(ctx context.Context, byName map[string][]*candidate) ([]catalog.Extent, error) {
+	var logs []catalog.Extent
+	var topics []*candidate
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		c := byName[name][0]
+		for number := int32(0); len(c.Partitions) > 0 && number < c.partitionCount(); number++ {
+			logs = append(logs, c.Extent(number, nil))
+			topics = append(topics, c)
+		}
+	}
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(parallel)
+	for i, c := range topics {
+		group.Go(func() error {
+			q := c.logQuery(logs[i].Partition)
+			q.IncludeRemoved = true
+			l, err := g.catalog.Log(ctx, q)
+			logs[i] = c.Extent(logs[i].Partition, l)
+			return err
+		})
+	}
+	return logs, group.Wait()
+}
+
+// readLogAt returns what the store has of a partition's range at the point.
+func (g *generator) readLogAt(ctx context.Context, c *candidate, number int32) (r resolved, err error) {
+	logs := g.point.Logs[c.ID]
+	if int(number) >= len(logs) || logs[number].End == clusterstate.UnknownEnd {
+		return resolved{cut: true, Range: attachdir.Range{Losses: []string{"the recovery point does not have the offsets of this partition"}}}, nil
+	}
+	start, end := uint64(logs[number].Start), uint64(logs[number].End)
+	r, err = g.readRange(ctx, c, number, start, end)
+	// The history ends at the beginning of a log first, and the later records are still of use.
+	if gap := r.leadingGap; err == nil && gap.Kind != "" && gap.To+1 < end {
+		r, err = g.readRange(ctx, c, number, gap.To+1, end)
+		r.Losses = slices.Insert(r.Losses, 0, gap.Text)
+	}
+	if r.End < end && len(r.Losses) == 0 {
+		r.Losses = append(r.Losses, fmt.Sprintf("the store lacks the offsets %d to %d", r.End, end-1))
+	}
+	if r.cleaned && c.saved.Effective != nil && !strings.Contains(c.saved.Effective[cleanupPolicy], "compact") {
+		r.Losses = append(r.Losses, "the topic was not compacted at --at, but the store has only compacted versions of this log")
+	}
+	r.cut = true
+	return r, err
+}
+
+// readRange returns what the store has of the offsets from start to before end.
+func (g *generator) readRange(ctx context.Context, c *candidate, number int32, start, end uint64) (resolved, error) {
+	empty := resolved{Range: attachdir.Range{Start: end, First: end, End: end}}
+	if end == 0 || start == end && !g.IncludeRemoved {
+		return empty, nil
+	}
+	q := c.logQuery(number)
+	q.IncludeRemoved = true
+	q.End = end
+	if g.IncludeRemoved {
+		if r, err := g.query(ctx, c, number, q); err != nil || r.Start <= start {
+			return r, err
+		} else if start == end {
+			return empty, nil
+		}
+	}
+	q.Start = &start
+	q.KeepStart = true
+	return g.query(ctx, c, number, q)
+}
