@@ -12,7 +12,10 @@ import (
 // keepDeletedBackoffMax is the longest delay before the manifests of deleted topics are retried.
 const keepDeletedBackoffMax = time.Minute
 
-// keepDeleted uploads the manifests of the partitions that the broker has removed, and deletes them
+// removalDelay is the time for which removals of segments are collected for one history manifest.
+const removalDelay = time.Second
+
+// keepDeleted uploads the manifests of the partitions and segments that the broker has removed, and deletes them
 // when their period is over.
 func (b *Background) keepDeleted(ctx context.Context) {
 	if b.volume.Scanner.Wait(ctx) != nil {
@@ -45,6 +48,13 @@ func (b *Background) keepDeleted(ctx context.Context) {
 		case <-keeper.C():
 		case <-changed:
 		case <-timerAt(next):
+		}
+		if keeper.Noting() { // the broker removes many segments in a row
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(removalDelay):
+			}
 		}
 	}
 }

@@ -64,8 +64,13 @@ func (c *Catalog) Exclusive(ctx context.Context, v *Volume, deletions []Deletion
 		if err != nil {
 			return err
 		}
+		removed, err := exclusiveHistory(ctx, c, v, q, deleted)
+		if err != nil {
+			return err
+		}
 		mu.Lock()
 		defer mu.Unlock()
+		all = append(all, removed...)
 		all = append(all, before.minus(after)...)
 		hasLog[q.Name] = hasLog[q.Name] || len(before.Segments) > 0 || before.Start > 0
 		for _, s := range before.Segments {

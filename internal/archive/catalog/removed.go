@@ -41,6 +41,14 @@ type historyManifest struct {
 	problem *Finding
 }
 
+// removedAt returns the time from which the period of the i-th upload counts.
+func (h *historyManifest) removedAt(i int) time.Time {
+	if i < len(h.History.Times) {
+		return h.History.Times[i]
+	}
+	return h.Removed
+}
+
 // errSkipped reports that a log needs uploads that were skipped. That happens if the replica that
 // has removed them had diverged.
 var errSkipped = errors.New("the log needs removed segments")
@@ -99,13 +107,15 @@ func (inv *inventory) findRemovedPieces(v *Volume) {
 				continue
 			}
 			inv.removedTails = append(inv.removedTails, &tailReplica{Partition: &tail.Partition{Pieces: r.Pieces}, backup: b, view: view})
-			inv.noteKept(r.Pieces[0].From, r.Until)
+			inv.noteKept(r.Pieces[0].From, r.Removed, r.Until.Sub(r.Removed))
 		}
 	}
 }
 
-func (inv *inventory) noteKept(offset uint64, until time.Time) {
-	if inv.c.opt.Now.Before(until) {
+// noteKept adds to oldestKept. It omits what is about to expire, because the replicas remove their
+// segments at different times, and the next records may be gone already.
+func (inv *inventory) noteKept(offset uint64, removed time.Time, period time.Duration) {
+	if inv.c.opt.Now.Sub(removed) < period-min(period/10, 15*time.Minute) {
 		inv.oldestKept[offset] = true
 	}
 }
@@ -118,12 +128,12 @@ func (inv *inventory) addRemoved(ctx context.Context) error {
 		r := &replica{volume: h.volume, directory: &directory{}, manifest: new(h.Manifest), reports: []*report{{}}}
 		locations := inv.locationsOf(r)
 		r.manifest.Records = nil
-		for _, rec := range h.Manifest.Records {
+		for i, rec := range h.Manifest.Records {
 			inv.keptRefs[rec.Hold] = true
 			switch at := locations[rec.Incarnation]; {
 			case rec.End >= inv.q.floor() && (!cleaned || inv.q.IncludeRemoved):
 				r.manifest.Records = append(r.manifest.Records, rec)
-				inv.noteKept(rec.Start, h.Until)
+				inv.noteKept(rec.Start, h.removedAt(i), h.Until.Sub(h.Removed))
 			case len(at) == 0 || inv.q.readsAll:
 			case !cleaned:
 				inv.unwanted[at[0].Stem(rec)] = rec.End + 1
@@ -189,7 +199,7 @@ func (inv *inventory) readRemovedEpochs(ctx context.Context) error {
 		s := inv.of[p.upload]
 		value, compacted := p.info.Metadata[storefmt.CompactedKey]
 		s.compacted.Store(&value)
-		s.complete = s.complete || value == storefmt.CompactedComplete || !compacted && inv.q.IncludeRemoved
+		s.complete = s.complete || value == storefmt.CompactedComplete || !compacted && s.shift == 0 && inv.q.IncludeRemoved
 		if s.shift == 0 {
 			inv.noteEpochs(s, p.info.Metadata)
 		}

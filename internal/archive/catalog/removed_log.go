@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"cmp"
+	"context"
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -23,7 +24,7 @@ func (cb *chainBuilder) lowerStart() {
 	}
 	slices.SortFunc(parts, compareParts)
 	for _, p := range slices.Backward(parts) {
-		if p.lost == "" && p.from < cb.Start && (p.next >= cb.Start || cb.oldestKept[p.from]) {
+		if p.lost == "" && p.from < cb.Start && (cb.oldestKept[p.from] || p.next >= cb.Start && !cb.q.onlyKept) {
 			cb.Start = p.from
 		}
 	}
@@ -105,4 +106,35 @@ func (cb *chainBuilder) finishRemoved() {
 		cb.findings = slices.DeleteFunc(cb.findings, func(f Finding) bool { return f.From >= cb.Limit })
 		cb.endTailBefore(cb.Limit)
 	}
+}
+
+// exclusiveHistory returns the removed offsets that a log has within their period, and would lack
+// without some objects of the volume v. It does not compare the versions of a compacted log.
+func exclusiveHistory(ctx context.Context, c *Catalog, v *Volume, q Query, deleted map[string]string) ([]Range, error) {
+	hasPieces := func(b *backup) bool { return len(b.view.Load().removals[q.Name]) > 0 }
+	if v == nil || q.Volume != nil || len(v.history[storefmt.HashPartition(q.TopicID, q.Name)]) == 0 && !slices.ContainsFunc(v.backups, hasPieces) {
+		return nil, nil
+	}
+	q.Tails = true
+	q.IncludeRemoved = true
+	q.onlyKept = true
+	before, err := c.Log(ctx, q)
+	if err != nil || before.Compacted {
+		return nil, err
+	}
+	q.Start = &before.Start
+	q.KeepStart = true
+	q.unusable = deleted
+	after, err := c.Log(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	var lost []Range
+	for _, r := range before.minus(after) {
+		if r.From < before.RemovedBelow {
+			r.To = min(r.To, before.RemovedBelow-1)
+			lost = append(lost, r)
+		}
+	}
+	return lost, nil
 }

@@ -78,7 +78,7 @@ func Encode(x *Index) ([]byte, error) {
 	}
 	e := &encoder{number: map[PackID]int{}, end: map[PackID]int64{}}
 	e.head(x)
-	for _, p := range x.entries() {
+	for _, p := range x.Entries() {
 		e.partition(&p, x.Written.UnixMilli())
 	}
 	out := bytes.NewBufferString(indexMagic)
@@ -188,7 +188,7 @@ func (x *Index) validate() error {
 	if x.State > Disabled {
 		return fmt.Errorf("unknown state %d", x.State)
 	}
-	for _, p := range x.entries() {
+	for _, p := range x.Entries() {
 		for i, e := range p.Epochs {
 			if e.Epoch < 0 || i > 0 && (e.Epoch <= p.Epochs[i-1].Epoch || e.Start < p.Epochs[i-1].Start) {
 				return fmt.Errorf("%s: the leader epochs do not ascend", p.Name)

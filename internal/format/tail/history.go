@@ -14,6 +14,9 @@ type Removal struct {
 	Removed, Until time.Time
 	Cleaned        bool    // the log cleaner has replaced the records
 	Pieces         []Piece // ascending, and without overlaps
+	// Start is 0 unless the removal only records that DeleteRecords has moved the log start offset
+	// there, within a segment that still exists. The pieces are then still the replica's.
+	Start uint64
 }
 
 // A removal is encoded as a removed replica whose topic id has the form ID:KIND:UNTIL, which no topic
@@ -28,11 +31,11 @@ func (r Removal) entry() Partition {
 	if r.Cleaned {
 		kind = cleanedKind
 	}
-	return Partition{Name: r.Name, TopicID: fmt.Sprintf("%s:%s:%d", r.TopicID, kind, r.Until.UnixNano()), Removed: r.Removed, Pieces: r.Pieces}
+	return Partition{Name: r.Name, TopicID: fmt.Sprintf("%s:%s:%d", r.TopicID, kind, r.Until.UnixNano()), Removed: r.Removed, Pieces: r.Pieces, Start: r.Start}
 }
 
-// entries returns the partitions as they are encoded.
-func (x *Index) entries() []Partition {
+// Entries returns the partitions as they are encoded, which includes the history.
+func (x *Index) Entries() []Partition {
 	all := x.Partitions[:len(x.Partitions):len(x.Partitions)]
 	for _, r := range x.History {
 		all = append(all, r.entry())
@@ -40,7 +43,7 @@ func (x *Index) entries() []Partition {
 	return all
 }
 
-// addEntry is the inverse of entries for one decoded partition.
+// addEntry is the inverse of Entries for one decoded partition.
 func (x *Index) addEntry(p Partition) {
 	topicID, rest, _ := strings.Cut(p.TopicID, ":")
 	kind, digits, _ := strings.Cut(rest, ":")
@@ -50,6 +53,6 @@ func (x *Index) addEntry(p Partition) {
 		return
 	}
 	x.History = append(x.History, Removal{
-		Name: p.Name, TopicID: topicID, Removed: p.Removed, Until: time.Unix(0, until).UTC(), Cleaned: kind == cleanedKind, Pieces: p.Pieces,
+		Name: p.Name, TopicID: topicID, Removed: p.Removed, Until: time.Unix(0, until).UTC(), Cleaned: kind == cleanedKind, Pieces: p.Pieces, Start: p.Start,
 	})
 }

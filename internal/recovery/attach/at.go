@@ -157,14 +157,23 @@ func (g *generator) readRange(ctx context.Context, c *candidate, number int32, s
 	q := c.logQuery(number)
 	q.IncludeRemoved = true
 	q.End = end
+	var earlier []string
 	if g.IncludeRemoved {
-		if r, err := g.query(ctx, c, number, q); err != nil || r.Start <= start {
+		r, err := g.query(ctx, c, number, q)
+		if err != nil || r.Start <= start && r.End >= start {
 			return r, err
-		} else if start == end {
-			return empty, nil
+		}
+		if r.Start < start { // a gap must not cost the point's own records
+			earlier = r.Losses
 		}
 	}
-	q.Start = &start
-	q.KeepStart = true
-	return g.query(ctx, c, number, q)
+	r := empty
+	var err error
+	if start < end {
+		q.Start = &start
+		q.KeepStart = true
+		r, err = g.query(ctx, c, number, q)
+	}
+	r.Losses = distinct(slices.Concat(earlier, r.Losses))
+	return r, err
 }

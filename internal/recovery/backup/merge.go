@@ -48,7 +48,9 @@ func (r *round) mergePieces(ctx context.Context) error {
 	}
 	p := r.newPacker(math.MaxInt64)
 	defer p.close()
-	for _, w := range r.rewrites() {
+	replicas := r.state.sorted()
+	sparse := r.state.sparsePacks(replicas)
+	for _, w := range r.rewrites(replicas, sparse) {
 		if p.pack.Size() >= r.mergeBudget || limited.Err() != nil {
 			break
 		}
@@ -60,6 +62,7 @@ func (r *round) mergePieces(ctx context.Context) error {
 			p.keep(s)
 		}
 	}
+	r.moveHistory(limited, p, sparse)
 	err := r.storePack(limited, p)
 	switch {
 	case err != nil && !r.due.IsZero() && (limited.Err() != nil || errors.Is(err, context.DeadlineExceeded)):
@@ -72,9 +75,7 @@ func (r *round) mergePieces(ctx context.Context) error {
 }
 
 // rewrites returns the merges that are due and then the pieces of sparse packs, the smallest first.
-func (r *round) rewrites() []rewrite {
-	replicas := r.state.sorted()
-	sparse := r.state.sparsePacks(replicas)
+func (r *round) rewrites(replicas []*replica, sparse map[tail.PackID]bool) []rewrite {
 	var merges, moves []rewrite
 	for _, rep := range replicas {
 		if rep.log == nil {
@@ -101,6 +102,11 @@ func (s *state) sparsePacks(replicas []*replica) map[tail.PackID]bool {
 	used := map[tail.PackID]int64{}
 	for _, rep := range replicas {
 		for _, p := range rep.Pieces {
+			used[p.Pack] += p.Size
+		}
+	}
+	for _, removed := range s.history {
+		for _, p := range removed.Pieces {
 			used[p.Pack] += p.Size
 		}
 	}

@@ -56,6 +56,7 @@ type peerReplica struct {
 	epochs                     tail.Epochs
 	start, uploaded, watermark uint64
 	pieces                     spans
+	removed, cleaned           spans // the pieces in its history
 }
 
 // reached reports whether the peer has committed a replica's records up to a high watermark.
@@ -168,8 +169,21 @@ func (r *round) readPeer(ctx context.Context, at tail.Location, p *peer, again b
 	}
 	for _, one := range x.Partitions {
 		if key := (replicaKey{one.Name, one.TopicID}); one.Removed.IsZero() && r.state.replicas[key] != nil {
-			p.replicas[key] = peerReplica{one.Epochs, one.Start, one.Uploaded, one.Watermark, spansOf(one.Pieces)}
+			p.replicas[key] = peerReplica{epochs: one.Epochs, start: one.Start, uploaded: one.Uploaded, watermark: one.Watermark, pieces: spansOf(one.Pieces)}
 		}
+	}
+	for _, one := range x.History {
+		key := replicaKey{one.Name, one.TopicID}
+		other, common := p.replicas[key]
+		switch {
+		case !common:
+			continue
+		case one.Cleaned:
+			other.cleaned = append(other.cleaned, spansOf(one.Pieces)...)
+		default:
+			other.removed = append(other.removed, spansOf(one.Pieces)...)
+		}
+		p.replicas[key] = other
 	}
 	return nil
 }
@@ -187,7 +201,10 @@ func (ps *peers) coverage(r *replica) (out spans) {
 			from := other.start
 			// The peer's deleted offsets count only if its remaining epochs show the same history.
 			if len(other.epochs) > 0 && other.epochs[0].Start < diverges {
-				from = 0
+				from = other.firstStored(r)
+				for _, s := range other.removed {
+					out = append(out, span{s.from, min(s.next, other.start)})
+				}
 			}
 			if from < other.uploaded {
 				out = append(out, span{from, other.uploaded})
@@ -198,6 +215,27 @@ func (ps *peers) coverage(r *replica) (out spans) {
 		}
 	}
 	return out.joined()
+}
+
+// firstStored returns the offset from which on the peer's uploads and deletions count for a replica.
+// With a history, the peer may have removed records that it never stored, so only its first segment
+// counts. A peer whose tail begins below its log start keeps the history itself.
+func (p peerReplica) firstStored(r *replica) uint64 {
+	if r.log == nil || !r.log.KeepsHistory || p.uploaded < p.start {
+		return 0
+	}
+	if i := r.log.segmentOf(p.start); i >= 0 && p.uploaded > p.start {
+		return r.log.Segments[i].Base
+	}
+	return p.start
+}
+
+// cleaned returns the offsets whose pieces the peers have kept when their cleaners replaced them.
+func (ps *peers) cleaned(r *replica) (out spans) {
+	for _, p := range ps.all {
+		out = append(out, p.replicas[r.key()].cleaned...)
+	}
+	return out
 }
 
 // markDead marks the peers that have not reached the high watermark that this replica had at the

@@ -19,11 +19,12 @@ type replica struct {
 	tail.Partition
 	log *Log // this round's snapshot; nil if the directory is gone or cannot be read
 
-	last       cursor // the last batch of the last piece
-	verified   uint64 // the high watermark at which that batch was last compared with the log
-	refill     bool   // pieces were dropped, on which the other replicas may rely
-	emptyRange span   // missing offsets for which the log has no batch
-	unreadable spans  // offsets of removed segments that cannot be uploaded any more
+	last         cursor // the last batch of the last piece
+	verified     uint64 // the high watermark at which that batch was last compared with the log
+	refill       bool   // pieces were dropped, on which the other replicas may rely
+	emptyRange   span   // missing offsets for which the log has no batch
+	expiredBelow uint64 // the history of the offsets below has ended
+	abandoned    spans  // offsets of removed segments that are unreadable, or whose history has ended
 	// removedRounds counts the rounds that have ended with an index in which the replica is removed.
 	removedRounds int
 }

@@ -63,6 +63,7 @@ func (r *round) run(ctx context.Context) error {
 		}
 	}
 	added := r.state.follow(logs, r.now)
+	r.markStarts()
 	r.expireHistory()
 	if r.opt.Disabled {
 		return r.runDisabled(ctx)

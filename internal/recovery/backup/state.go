@@ -94,6 +94,7 @@ func (s *state) follow(logs []Log, now time.Time) (added bool) {
 				delete(s.replicas, key)
 			}
 		case l != nil && l.TopicID == r.TopicID:
+			r.skipExpired(l)
 			s.keepUnreplaced(r, r.follow(l), now)
 		case r.Removed.IsZero():
 			r.Removed = now
@@ -122,7 +123,7 @@ func (s *state) index(writer tail.State, now time.Time) *tail.Index {
 		}
 	}
 	for _, r := range s.history {
-		if len(r.Pieces) > 0 {
+		if !r.isEmpty() {
 			x.History = append(x.History, r.stored())
 		}
 		for _, p := range r.Pieces {

@@ -221,6 +221,7 @@ func (t *Tiered) addSegments(l *Log, p *tier.Partition) error {
 	l.Start = max(l.Start, l.First)
 	lowest := l.Start
 	if t.KeepsHistory != nil && t.KeepsHistory(p.Name().Topic) && !t.Volume.IsClone() {
+		l.KeepsHistory = true
 		lowest = l.First
 		t.addRemoved(l, p)
 	}

@@ -73,8 +73,9 @@ type Log struct {
 	// Segments are ascending, from the one that has the offset Uploaded to the active one.
 	Segments []Segment
 
-	First   uint64           // the base offset of the first segment
-	Removed []RemovedSegment // the recently removed segments, if the topic has a history
+	KeepsHistory bool             // the topic has a history
+	First        uint64           // the base offset of the first segment
+	Removed      []RemovedSegment // the recently removed segments, if the topic has a history
 }
 
 // RemovedSegment is a segment that retention has removed, or that the log cleaner has replaced.

@@ -109,7 +109,7 @@ type packContent struct {
 
 func packsOf(x *tail.Index) map[tail.PackID]packContent {
 	packs := map[tail.PackID]packContent{}
-	for _, p := range x.Partitions {
+	for _, p := range x.Entries() {
 		for _, piece := range p.Pieces {
 			content := packs[piece.Pack]
 			packs[piece.Pack] = packContent{append(content.pieces, piece), append(content.partitions, p.Name)}

@@ -23,8 +23,8 @@ import (
 // A Removal describes one segment that Kafka removes from a replica.
 type Removal struct {
 	Cluster string
-	// Manifest has the directory's path and small files, and the segment's upload if there is one. For
-	// the first segment of a pass of the log cleaner, it is the manifest of the whole log.
+	// Manifest has the directory's path and small files, and the segment's upload if there is one. It can
+	// also be the manifest of a whole compacted log. Cleaned is then set, and Next is 0.
 	Manifest storefmt.Manifest
 	Next     uint64 // the base offset of the following segment
 	Cleaned  bool   // the log cleaner replaces the segment
@@ -127,6 +127,13 @@ func clone(m *storefmt.FinalManifest) *storefmt.FinalManifest {
 func (k *Keeper) Persist(partition storefmt.PartitionHash) {
 	k.flush(historyKey{partition, false})
 	k.flush(historyKey{partition, true})
+}
+
+// Noting reports whether there are removals that Sync has not seen.
+func (k *Keeper) Noting() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return len(k.pending) > 0
 }
 
 func (k *Keeper) flushAll() {

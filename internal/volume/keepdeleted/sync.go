@@ -64,6 +64,9 @@ func (k *Keeper) Drain(ctx context.Context) error {
 		return fmt.Errorf("%w, %s, until %s; to release them earlier, mount with backup.enabled and a backup.keep_deleted of 0",
 			ErrKept, m.Manifest.Path, m.Until.UTC().Format(time.RFC3339))
 	}
+	if u := k.HistoryUsage(); u.Segments > 0 {
+		k.opt.Log.Warn("decommissioning ends the volume's history; only other replicas still have these removed segments", "segments", u.Segments)
+	}
 	p := &pass{Keeper: k, checkOwner: sync.OnceValue(func() error { return k.opt.Volume.CheckOwner(ctx) })}
 	return each(all, func(e *entry) error { return p.expire(ctx, e) })
 }

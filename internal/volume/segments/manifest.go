@@ -143,28 +143,32 @@ func (p *Partition) lastManifest() (*storefmt.Manifest, error) {
 	return p.table.manifests.Partition(p.manifestSnapshot(), false)
 }
 
-// takeUnswapped returns the manifest of the log before the cleaner's current pass, if the pass has
-// replaced no segment yet. It does so once in each pass, and otherwise returns nil. The rules of
-// lastManifest apply.
-func (ct *compactionTracker) takeUnswapped(p *Partition) (*storefmt.Manifest, error) {
+// takeUnswapped reports whether the cleaner's current pass has replaced no segment yet. It is true
+// at most once in each pass.
+func (ct *compactionTracker) takeUnswapped(p *Partition) bool {
 	ct.table.mu.Lock()
-	c := p.cleaner
+	defer ct.table.mu.Unlock()
+	unswapped := p.cleaner.unswapped
 	p.cleaner.unswapped = false
-	ct.table.mu.Unlock()
-	if !c.unswapped {
-		return nil, nil
-	}
+	return unswapped
+}
+
+// version returns a consistent manifest of a compacted log, or nil if there is none. unswapped is the
+// result of takeUnswapped. The rules of lastManifest apply.
+func (ct *compactionTracker) version(p *Partition, unswapped bool) (*storefmt.Manifest, error) {
 	s := p.manifestSnapshot()
-	s.Compacted = true
-	s.Cleaner.InPass = false
-	s.SettledAt = s.Cleaner.Offset // the previous pass has used no later record
-	m, err := ct.table.manifests.Partition(s, true)
-	if stored := c.stored.Manifest(); errors.Is(err, manifest.ErrUnsettled) && stored != nil {
-		return new(*stored), nil
-	} else if errors.Is(err, manifest.ErrUnsettled) {
-		return nil, nil
+	if unswapped {
+		s.Compacted = true
+		s.Cleaner.InPass = false
+		s.SettledAt = s.Cleaner.Offset // the previous pass has used no later record
 	}
-	return m, err
+	m, err := ct.table.manifests.Partition(s, true)
+	if !errors.Is(err, manifest.ErrUnsettled) {
+		return m, err
+	}
+	ct.table.mu.RLock()
+	defer ct.table.mu.RUnlock()
+	return p.cleaner.stored.Manifest(), nil
 }
 
 // SegmentsInSwap is like [Partition.Segments]. While the log cleaner swaps segments, the result may

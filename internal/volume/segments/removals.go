@@ -123,7 +123,7 @@ type removal struct {
 	segment   RemovedSegment
 	file      *File
 	truncated bool
-	version   *storefmt.Manifest // the log before a pass of the cleaner; it may be nil
+	version   *storefmt.Manifest // the compacted log before the removal; it may be nil
 	release   func()
 }
 
@@ -138,15 +138,26 @@ func (rs *Removals) before(from, to nameIn) *removal {
 	if !r.locate(start) {
 		return nil
 	}
-	if r.segment.Cleaned {
+	// Only a manifest makes the cleaner's output usable, so retention keeps a version too.
+	unswapped := r.segment.Cleaned && rs.table.compaction.takeUnswapped(p)
+	if unswapped || !r.segment.Cleaned && !r.truncated && p.Compacted() && !rs.isDeleting(p) {
 		r.release = rs.keeper.RetainAll()
 		var err error
-		r.version, err = rs.table.compaction.takeUnswapped(p)
+		r.version, err = rs.table.compaction.version(p, unswapped)
 		if err != nil {
-			rs.log.Error("cannot describe a log that is being compacted; this version of it is not kept", "partition", p.Path(), "err", err, alert.Event())
+			rs.log.Error("cannot describe a compacted log; this version of it is not kept", "partition", p.Path(), "err", err, alert.Event())
 		}
 	}
 	return r
+}
+
+// isDeleting reports whether retention has just removed a segment of the partition, and so is in the
+// middle of its check.
+func (rs *Removals) isDeleting(p *Partition) bool {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	all := rs.recent[p]
+	return len(all) > 0 && !all[len(all)-1].Cleaned && time.Since(all[len(all)-1].at) < time.Second
 }
 
 // locate describes the segment from the segment table, and reports whether it is there.
@@ -180,6 +191,9 @@ func (r *removal) renamed() {
 	}
 	rec, uploaded := uploadOf(r.file)
 	r.segment.Uploaded = uploaded
+	if r.version != nil {
+		r.keeper.Note(keepdeleted.Removal{Cluster: r.cluster(), Manifest: *r.version, Cleaned: true})
+	}
 	if !r.truncated && (uploaded || r.segment.Cleaned) {
 		r.note(rec)
 	}
@@ -212,16 +226,10 @@ func (r *removal) note(rec marker.Marker) {
 		r.log.Error("cannot describe a segment that the broker removes; it is not kept", "partition", r.p.Path(), "segment", r.segment.Name(), "err", err, alert.Event())
 		return
 	}
-	noted := keepdeleted.Removal{Cluster: r.table.Broker().Cluster(r.disk.ReadCheckpoint), Next: r.segment.Next, Cleaned: r.segment.Cleaned}
-	if r.version != nil {
-		whole := noted
-		whole.Manifest = *r.version
-		whole.Next = 0
-		r.keeper.Note(whole)
-	}
-	noted.Manifest = m
-	r.keeper.Note(noted)
+	r.keeper.Note(keepdeleted.Removal{Cluster: r.cluster(), Manifest: m, Next: r.segment.Next, Cleaned: r.segment.Cleaned})
 }
+
+func (rs *Removals) cluster() string { return rs.table.Broker().Cluster(rs.disk.ReadCheckpoint) }
 
 // manifest returns a manifest that has only the removed segment.
 func (r *removal) manifest(rec marker.Marker) (m storefmt.Manifest, err error) {
