@@ -104,7 +104,7 @@ func (c *Config) inLine(k key) string {
 		if t.TieredStorage && t.Compression != "" {
 			entry += ", compression " + t.Compression
 		}
-		if t.TieredStorage && t.History != c.Backup.History {
+		if t.TieredStorage && (t.History != c.Backup.History || t.History != defaultHistory) {
 			entry += ", history " + t.History.String()
 		}
 		entries = append(entries, entry)

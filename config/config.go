@@ -140,6 +140,8 @@ type Topic struct {
 	History            Duration `toml:"history"`     // see [Config.HistoryOf]
 }
 
+const defaultHistory = Duration(24 * time.Hour)
+
 // Backup contains the settings of the continuous backup.
 type Backup struct {
 	Enabled     bool     `toml:"enabled"`
@@ -223,7 +225,7 @@ func Default() *Config {
 			Memory:              64 * MiB,
 		},
 		Retention:    defaultRetention(),
-		Backup:       Backup{Interval: Duration(time.Minute), KeepDeleted: Duration(7 * 24 * time.Hour), History: Duration(24 * time.Hour)},
+		Backup:       Backup{Interval: Duration(time.Minute), KeepDeleted: Duration(7 * 24 * time.Hour), History: defaultHistory},
 		Housekeeping: defaultHousekeeping(),
 		Log:          Log{Level: "info"},
 		Prices:       Prices{Currency: "USD"},

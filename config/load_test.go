@@ -117,6 +117,7 @@ delete_pending_per_partition = 5000
 enabled = false
 interval = "1 m"
 keep_deleted = "7 d"
+history = "1 d"
 [kafka]
 bootstrap_servers = ""
 command_config = ""
@@ -228,7 +229,7 @@ func TestEnvironmentTypes(t *testing.T) {
 	if c.Store.S3.SecretKey != "hush" || c.Fetch.Timeout != Block || c.Fetch.MaxBlocked != 9 || c.Retention.TieredStorage {
 		t.Errorf("not all variables were taken: %+v", c)
 	}
-	want := []Topic{{Name: "a*", LocalRetentionAge: Duration(24 * time.Hour), LocalRetentionSize: GiB}}
+	want := []Topic{{Name: "a*", LocalRetentionAge: Duration(24 * time.Hour), LocalRetentionSize: GiB, History: Duration(24 * time.Hour)}}
 	if diff := cmp.Diff(want, c.Retention.Topic); diff != "" {
 		t.Error(diff)
 	}
