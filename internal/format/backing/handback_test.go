@@ -1,6 +1,7 @@
 package backing
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -243,5 +244,26 @@ func TestHandBackLimitsCounting(t *testing.T) {
 	left, err := HandBack(t.Context(), w.root)
 	if err != nil || !left.More || left.Evicted > maxEvictedCount+1 || left.First == "" {
 		t.Errorf("%+v, %v", left, err)
+	}
+}
+
+// A history manifest may be larger than other state files. It is packed apart from them, because an
+// older version refuses its directory among those.
+func TestHistoryIsPacked(t *testing.T) {
+	w := newTree(t)
+	w.write(".tierfs/deleted/"+incarnation, "deleted")
+	w.write(".tierfs/history/"+incarnation, strings.Repeat("x", maxFile+1))
+	want := w.state()
+	w.pack()
+	b, err := os.ReadFile(filepath.Join(w.path, ".tierfs"))
+	w.do(err)
+	var old struct{ Files, Deleted map[string][]byte }
+	w.do(json.Unmarshal(b, &old))
+	if len(old.Deleted) != 1 || len(old.Files) == 0 || old.Files["history/"+incarnation] != nil {
+		t.Errorf("an older version reads %v and %v", slices.Collect(maps.Keys(old.Files)), slices.Collect(maps.Keys(old.Deleted)))
+	}
+	w.do(Unpack(w.root))
+	if got := w.state(); !maps.Equal(got, want) {
+		t.Errorf("the unpacked state has %v", slices.Collect(maps.Keys(got)))
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
@@ -46,6 +47,12 @@ func randomIndex(seed uint64, partitions int) *tail.Index {
 			})
 		}
 		x.Partitions = append(x.Partitions, p)
+		if i%2 == 1 {
+			x.History = append(x.History, tail.Removal{
+				Name: p.Name, TopicID: p.TopicID, Removed: time.Unix(0, r.Int64()).UTC(), Until: time.Unix(0, r.Int64()).UTC(),
+				Cleaned: r.IntN(2) == 0, Pieces: p.Pieces, Start: r.Uint64N(2) * p.Start,
+			})
+		}
 	}
 	return x
 }
@@ -71,6 +78,33 @@ func TestIndexRoundTrip(t *testing.T) {
 		got, err := tail.Decode(encode(t, want))
 		if diff := cmp.Diff(want, got); err != nil || diff != "" {
 			t.Fatalf("seed %d: %v\n%s", seed, err, diff)
+		}
+	}
+}
+
+// A decoder that does not know the history reads the same bytes as further partitions. It ignores
+// them, because they are removed replicas of topics that do not exist.
+func TestHistoryIsEncodedAsRemovedReplicas(t *testing.T) {
+	x := randomIndex(1, 10)
+	old := *x
+	old.Partitions = x.Entries()
+	old.History = nil
+	if !bytes.Equal(encode(t, x), encode(t, &old)) || len(old.Partitions) != 15 {
+		t.Fatal("the history is not encoded as partitions")
+	}
+	for _, p := range old.Partitions[len(x.Partitions):] {
+		if p.Removed.IsZero() || !strings.HasPrefix(p.TopicID, "id:") {
+			t.Errorf("an older version would use %+v", p)
+		}
+	}
+}
+
+// An entry of a kind that a later version may add stays a removed replica.
+func TestUnknownKindsAreNoHistory(t *testing.T) {
+	for _, id := range []string{"id:", "id:removed", "id:removed:x", "id:removed:1:2", "id:later:1"} {
+		x, err := tail.Decode(encode(t, &tail.Index{Partitions: []tail.Partition{{Name: "t-0", TopicID: id}}}))
+		if err != nil || len(x.History) > 0 || x.Partitions[0].TopicID != id {
+			t.Errorf("%q: %+v, %v", id, x, err)
 		}
 	}
 }
