@@ -3,8 +3,6 @@ package backup
 import (
 	"bytes"
 	"context"
-	"errors"
-	"io/fs"
 	"slices"
 	"time"
 
@@ -14,8 +12,7 @@ import (
 
 // With a history, a replica's tail begins at its first segment, so DeleteRecords does not change it
 // until the period is over. When Kafka removes a segment that has no upload, the segment's pieces
-// become a removal, and the backup uploads its other records from the file that the broker is about
-// to delete.
+// become a removal, and rescue.go uploads its other records.
 
 // removal is the backup's state of a [tail.Removal].
 type removal struct {
@@ -39,6 +36,13 @@ func (s *state) historyBytes() (n int64) {
 	for _, r := range s.history {
 		for _, p := range r.Pieces {
 			n += p.Size
+		}
+	}
+	for _, r := range s.replicas {
+		for _, p := range r.Pieces {
+			if p.Next <= r.Start {
+				n += p.Size
+			}
 		}
 	}
 	return n
@@ -71,23 +75,46 @@ func (s *state) keepUnreplaced(rep *replica, obsolete []tail.Piece, now time.Tim
 }
 
 // skipExpired keeps the tail of a log from beginning at deleted offsets whose history has ended, or
-// that the index has not covered before. It must precede follow.
+// that had none. It must precede follow.
 func (r *replica) skipExpired(l *Log) {
 	r.expiredBelow = min(r.expiredBelow, l.Start)
-	l.Uploaded = max(l.Uploaded, r.expiredBelow, min(r.Uploaded, r.Start, l.Start))
+	if !l.KeepsHistory {
+		r.expiredBelow = l.Start
+	}
+	l.Uploaded = max(l.Uploaded, r.expiredBelow)
+}
+
+// expireBelow ends the history of the deleted offsets below start, also in a removed replica.
+func (r *replica) expireBelow(start uint64) {
+	r.expiredBelow = max(r.expiredBelow, start)
+	r.Uploaded = max(r.Uploaded, start)
+	if r.log != nil {
+		r.log.Uploaded = r.Uploaded
+	}
+	r.drop(func(p tail.Piece) bool { return p.Next <= start })
 }
 
 // startMarks is the number of times per period at which a moving log start offset is recorded.
 const startMarks = 24
 
-// markStarts records when DeleteRecords has moved a log start offset within the tail. It rounds the
-// times up, so that a topic that is purged all the time needs few marks.
+// markTime returns the time of a new mark. It rounds up, so that a topic that is purged all the time
+// needs few marks.
+func (r *round) markTime(name string) time.Time {
+	step := r.period(name) / startMarks
+	return r.now.Truncate(step).Add(step)
+}
+
+// markStarts records when DeleteRecords has moved a log start offset within the tail.
 func (r *round) markStarts() {
 	s := r.state
 	last := map[replicaKey]*removal{}
 	for _, one := range s.history {
-		if one.Start > 0 {
-			last[one.key()] = one
+		if one.Start == 0 {
+			continue
+		}
+		last[one.key()] = one
+		if at := r.markTime(one.Name); one.Removed.After(at) { // it was rounded for a longer period
+			one.Removed = at
 		}
 	}
 	for _, rep := range s.sorted() {
@@ -95,9 +122,7 @@ func (r *round) markStarts() {
 		if rep.log == nil || rep.Start <= rep.Uploaded || mark != nil && mark.Start == rep.Start {
 			continue
 		}
-		step := r.period(rep.Name) / startMarks
-		at := r.now.Truncate(step).Add(step)
-		if mark == nil || !mark.Removed.Equal(at) {
+		if at := r.markTime(rep.Name); mark == nil || !mark.Removed.Equal(at) {
 			mark = newRemoval(tail.Removal{Name: rep.Name, TopicID: rep.TopicID, Removed: at})
 			s.history = append(s.history, mark)
 		}
@@ -105,24 +130,19 @@ func (r *round) markStarts() {
 	}
 }
 
-// expireHistory applies the current periods to the removals, and forgets those that have ended. The
-// next round drops the pieces below an expired mark, so such a mark stays until then.
+// expireHistory applies the current periods to the removals, and forgets those that have ended.
 func (r *round) expireHistory() {
 	r.state.history = slices.DeleteFunc(r.state.history, func(one *removal) bool {
 		r.setUntil(one)
 		ended := !one.until.After(one.Removed) || !one.until.After(r.now)
 		rep := r.state.replicas[one.key()]
-		switch {
-		case rep == nil || one.isEmpty():
-		case one.Start > 0:
-			if ended {
-				rep.expiredBelow = max(rep.expiredBelow, one.Start)
-			}
-			return one.Start <= rep.Uploaded || one.Start > rep.Start
-		case ended:
-			rep.abandoned = append(rep.abandoned, spansOf(one.Pieces)...).joined()
+		if rep == nil || one.Start == 0 {
+			return ended || one.isEmpty()
 		}
-		return ended || one.isEmpty()
+		if ended && one.Start <= rep.Start {
+			rep.expireBelow(one.Start)
+		}
+		return one.Start <= rep.Uploaded || one.Start > rep.Start
 	})
 }
 
@@ -165,70 +185,4 @@ func (r *round) moveHistory(ctx context.Context, p *packer, sparse map[tail.Pack
 			}
 		}
 	}
-}
-
-// rescue is a range of a removed segment that is in no store.
-type rescue struct {
-	rep     *replica
-	segment RemovedSegment
-	span
-}
-
-// planRescues returns what has to be uploaded from removed segments. Every replica does that for its
-// own, because there is no time to wait for the others.
-func (r *round) planRescues() (rescues []rescue) {
-	s := r.state
-	kept := map[replicaKey]spans{}
-	for _, one := range s.history {
-		kept[one.key()] = append(kept[one.key()], spansOf(one.Pieces)...)
-	}
-	for _, rep := range s.sorted() {
-		if rep.log == nil || len(rep.log.Removed) == 0 {
-			rep.abandoned = nil
-			continue
-		}
-		stored := slices.Concat(kept[rep.key()], spansOf(rep.Pieces), rep.abandoned, spans{{0, rep.expiredBelow}}, s.peers.coverage(rep), s.peers.cleaned(rep)).joined()
-		for _, one := range rep.log.Removed {
-			if one.Uploaded || one.Open == nil {
-				continue
-			}
-			for _, gap := range stored.gaps(span{one.Base, one.Next}) {
-				rescues = append(rescues, rescue{rep, one, gap})
-			}
-		}
-	}
-	return rescues
-}
-
-// rescue adds the batches of removed segments to a pack, until it is full.
-func (r *round) rescue(ctx context.Context, p *packer, rescues []rescue) error {
-	for _, one := range rescues {
-		if p.full() {
-			break
-		}
-		l := &Log{Name: one.rep.Name, History: one.rep.log.History, Segments: []Segment{one.segment.Segment, {Base: one.segment.Next}}}
-		removed := newRemoval(tail.Removal{Name: l.Name, TopicID: l.TopicID, Removed: r.now, Cleaned: one.segment.Cleaned})
-		removed.log = l
-		s, err := p.read(ctx, &removed.replica, one.span)
-		switch {
-		case ctx.Err() != nil:
-			return ctx.Err()
-		// A follower that starts its log again removes segments that end early, and may be uncommitted.
-		case err == nil && s.last.offsets.next != one.next && !p.full():
-			s.pieces = nil
-		case errors.Is(err, fs.ErrNotExist):
-			r.opt.Log.Warn("Kafka has deleted records before the backup had them, so the history has a gap", "partition", l.Name, "from", one.from, "to", one.next-1)
-		case err != nil:
-			r.fail(l.Name, err)
-		}
-		if len(s.pieces) > 0 {
-			s.pieces[len(s.pieces)-1].Next = s.last.offsets.next
-			p.keep(s)
-			r.setUntil(removed)
-			r.state.history = append(r.state.history, removed)
-		} else if (err == nil || errors.Is(err, fs.ErrNotExist)) && !p.full() {
-			one.rep.abandoned = append(one.rep.abandoned, one.span).joined()
-		}
-	}
-	return nil
 }

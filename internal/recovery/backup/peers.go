@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/zeebo/xxh3"
@@ -230,10 +231,11 @@ func (p peerReplica) firstStored(r *replica) uint64 {
 	return p.start
 }
 
-// cleaned returns the offsets whose pieces the peers have kept when their cleaners replaced them.
-func (ps *peers) cleaned(r *replica) (out spans) {
+// history returns the offsets of a replica whose pieces are in the history of a peer.
+func (ps *peers) history(r *replica) (out spans) {
 	for _, p := range ps.all {
-		out = append(out, p.replicas[r.key()].cleaned...)
+		other := p.replicas[r.key()]
+		out = slices.Concat(out, other.removed, other.cleaned)
 	}
 	return out
 }

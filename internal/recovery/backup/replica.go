@@ -24,7 +24,8 @@ type replica struct {
 	refill       bool   // pieces were dropped, on which the other replicas may rely
 	emptyRange   span   // missing offsets for which the log has no batch
 	expiredBelow uint64 // the history of the offsets below has ended
-	abandoned    spans  // offsets of removed segments that are unreadable, or whose history has ended
+	// needsNoRescue has the offsets of removed segments that are unusable, or have been in a history.
+	needsNoRescue spans
 	// removedRounds counts the rounds that have ended with an index in which the replica is removed.
 	removedRounds int
 }

@@ -205,8 +205,14 @@ func (r *round) upload(ctx context.Context) error {
 			return err
 		}
 	}
-	p := r.newPacker(r.opt.MaxPack)
+	// The removed segments are about to be deleted, so they come first, but leave half of the pack.
+	p := r.newPacker(r.opt.MaxPack / 2)
 	defer p.close()
+	if err := r.rescue(ctx, p, rescues); err != nil {
+		return err
+	}
+	rescuesRemain := p.full() && len(p.stretches) > 0
+	p.limit = r.opt.MaxPack
 	for _, t := range tasks {
 		for _, gap := range t.gaps {
 			if p.full() {
@@ -224,10 +230,7 @@ func (r *round) upload(ctx context.Context) error {
 			}
 		}
 	}
-	if err := r.rescue(ctx, p, rescues); err != nil {
-		return err
-	}
-	r.backlog = p.full() && len(p.stretches) > 0
+	r.backlog = rescuesRemain || p.full() && len(p.stretches) > 0
 	if err := r.storePack(ctx, p); err != nil {
 		return err
 	}

@@ -62,7 +62,7 @@ func (b *Backup) load(ctx context.Context, id Identity) (*state, error) {
 	}
 	s.stored = x
 	for _, p := range x.Partitions {
-		r := &replica{Partition: p}
+		r := &replica{Partition: p, expiredBelow: min(p.Uploaded, p.Start)}
 		s.replicas[r.key()] = r
 	}
 	for _, stored := range x.History {

@@ -151,7 +151,7 @@ func (w *world) stored(nodes ...*node) (found []int) {
 		nodes = w.nodes
 	}
 	for _, n := range nodes {
-		for _, p := range w.index(n).Partitions {
+		for _, p := range w.index(n).Entries() {
 			for base, b := range w.batches(n, p) {
 				if i := int(base / 2); i >= len(w.log) || !bytes.Equal(b, w.log[i]) {
 					w.Fatalf("%s has a batch at offset %d that is not in the log", n.ID.Name, base)
