@@ -1,3 +1,4 @@
-// Package deletedtest deletes topics and moves replicas on real volumes that share a simulated store,
-// and checks what the backup keeps and what the commands make of it. It contains only tests.
+// Package deletedtest deletes topics and segments and moves replicas on real volumes that share a
+// simulated store, and checks what the backup keeps and what the commands make of it. It contains only
+// tests.
 package deletedtest

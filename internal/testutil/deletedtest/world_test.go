@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -138,6 +139,8 @@ type broker struct {
 	*world
 	name, dir string
 	keep      time.Duration // tier.Options.KeepDeleted of the next mount
+	history   *atomic.Int64 // the period of the history; nil for a mount without the backup
+	tails     bool          // the next mount uploads tails
 	compacted bool
 	mountKeys keyring.Keys      // of the next mount; may be nil
 	step      func(name string) // tier.Options.Step of the next mount
@@ -146,6 +149,8 @@ type broker struct {
 	loops     *upload.Background
 	manifests *upload.Manifests
 	stop      func()
+
+	active, end uint64 // the base offset of the last segment, and the log end offset
 }
 
 // broker formats a log directory. It is not mounted yet.
@@ -199,8 +204,15 @@ func (b *broker) fill(topicID string, from, next uint64, epochs ...string) {
 		b.write(partition+"/"+segment.FormatBaseOffset(start)+".timeindex", "")
 	}
 	b.write(partition+"/"+backing.SegmentName(next), "")
-	b.checkpoint("recovery-point-offset-checkpoint", next)
-	b.checkpoint(storefmt.WatermarkFile, next)
+	b.active = next
+	b.commit(next)
+}
+
+// commit sets the log end offset, and the checkpoints that follow it.
+func (b *broker) commit(end uint64) {
+	b.end = end
+	b.checkpoint("recovery-point-offset-checkpoint", end)
+	b.checkpoint(storefmt.WatermarkFile, end)
 }
 
 func (b *broker) epochs(entries ...string) {
@@ -220,6 +232,9 @@ func (b *broker) mount() {
 	o := tier.Options{Root: b.root, Store: store, Prefix: prefix, Name: b.name, DeleteGrace: gracePeriod, KeepDeleted: b.keep, Step: b.step}
 	if b.shares {
 		o.Share = tier.Sharing{Group: cluster, Prefix: prefix, Wait: time.Second}
+	}
+	if b.history != nil {
+		o.History = b.historyOf
 	}
 	if b.compacted {
 		o.Compaction = func(string, string) retention.Compaction {
@@ -243,6 +258,9 @@ func (b *broker) mount() {
 	var running sync.WaitGroup
 	running.Go(func() { _ = b.loops.Run(ctx) })
 	running.Go(func() { b.manifests.Run(ctx) })
+	if b.tails {
+		running.Go(func() { b.newBackup(store).Run(ctx) })
+	}
 	b.stop = func() {
 		cancel()
 		running.Wait()

@@ -1,7 +1,6 @@
 package keepdeleted
 
 import (
-	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -11,7 +10,6 @@ import (
 	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/marker"
 )
 
 // maxCheckpoint bounds a checkpoint file of the broker, in bytes.
@@ -37,7 +35,6 @@ func Describe(r Replica) *storefmt.FinalManifest {
 	if start, ok := r.checkpoint(storefmt.LogStartFile)[r.Name]; ok {
 		m.Checkpointed = &start
 	}
-	m.Manifest.Records = slices.DeleteFunc(slices.Clone(m.Manifest.Records), func(rec marker.Marker) bool { return rec.End < m.LogStart })
 	return m
 }
 

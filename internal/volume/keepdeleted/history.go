@@ -79,6 +79,20 @@ func (k *Keeper) Note(r Removal) {
 	k.count(m, 1)
 }
 
+// moveToHistory takes the uploads below the log start offset out of the final manifest of a replica.
+// Retention has not removed their segments yet, and would have made them a part of the history.
+func (k *Keeper) moveToHistory(m *storefmt.FinalManifest) {
+	all := m.Manifest
+	m.Manifest.Records = slices.DeleteFunc(slices.Clone(all.Records), func(rec marker.Marker) bool { return rec.End < m.LogStart })
+	deleted := slices.DeleteFunc(slices.Clone(all.Records), func(rec marker.Marker) bool { return rec.End >= m.LogStart })
+	if len(deleted) == 0 || !k.KeepsHistory(catalog.TopicOf(all.Path)) {
+		return
+	}
+	removed := storefmt.Manifest{Path: all.Path, Layout: all.Layout, Files: all.Files, Registry: all.Registry, Records: deleted}
+	k.Note(Removal{Cluster: m.Cluster, Manifest: removed, Next: m.LogStart})
+	k.Persist(storefmt.HashPartition(catalog.TopicID(all.Files[storefmt.TopicFile]), all.Path))
+}
+
 // absorb adds a later manifest of the same partition to m, and returns the uploads that it has added.
 // Of the cleaner's input, it takes only what the cleaner had not processed before.
 func absorb(m, later *storefmt.FinalManifest) (added []marker.Marker) {

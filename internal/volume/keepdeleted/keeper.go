@@ -183,6 +183,7 @@ func (k *Keeper) RetainAll() (release func()) {
 // never waits for the store. If the manifest cannot be persisted, the rename proceeds, because the
 // broker would take the log directory offline otherwise. Sync then tries again.
 func (k *Keeper) Keep(m *storefmt.FinalManifest, rename func() error) error {
+	k.moveToHistory(m)
 	k.stamp(m, k.opt.Period)
 	e := &entry{id: name{storefmt.DeletedDir, marker.NewIncarnation()}, manifest: m}
 	saveErr := k.save(e.id, m)

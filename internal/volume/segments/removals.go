@@ -134,6 +134,7 @@ func (rs *Removals) before(from, to nameIn) *removal {
 	if p == nil || from.dir.Handle != to.dir.Handle || from.name+deletedSuffix != to.name {
 		return nil
 	}
+	rs.beforeUnlink(to.dir, to.name) // the file of the cleaner's previous pass may still have the name
 	r := &removal{Removals: rs, p: p, dir: to.dir}
 	if !r.locate(start) {
 		return nil
