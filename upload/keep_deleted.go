@@ -15,8 +15,8 @@ const keepDeletedBackoffMax = time.Minute
 // removalDelay is the time for which removals of segments are collected for one history manifest.
 const removalDelay = time.Second
 
-// keepDeleted uploads the manifests of the partitions and segments that the broker has removed, and deletes them
-// when their period is over.
+// keepDeleted uploads the manifests of the partitions and segments that the broker has removed, and
+// deletes them when their period is over.
 func (b *Background) keepDeleted(ctx context.Context) {
 	if b.volume.Scanner.Wait(ctx) != nil {
 		return
