@@ -169,6 +169,9 @@ type Status struct {
 	Backup *Backup `json:"backup,omitempty"`
 	// Kafka is nil without kafka.bootstrap_servers.
 	Kafka *KafkaConnection `json:"kafka,omitempty"`
+	// LostRecords lists the recent losses, the newest first. MoreLostRecords counts further ones.
+	LostRecords     []LostRecords `json:"lost_records,omitempty"`
+	MoreLostRecords int           `json:"more_lost_records,omitempty"`
 	// Encryption is nil if neither the volume nor its store uses encryption.
 	Encryption *Encryption `json:"encryption,omitempty"`
 
@@ -198,6 +201,7 @@ type Status struct {
 type Cost struct {
 	Currency      string  `json:"currency,omitempty"`
 	StorageMonth  float64 `json:"storage_month"`  // the data in the store, per month
+	HistoryMonth  float64 `json:"history_month"`  // the part of StorageMonth that the history causes
 	DiskMonth     float64 `json:"disk_month"`     // disks for the evicted bytes, per month
 	RequestsToday float64 `json:"requests_today"` // today's requests and downloaded bytes
 }

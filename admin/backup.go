@@ -16,6 +16,12 @@ type Backup struct {
 	LastRound time.Time `json:"last_round,omitzero"`
 	Packs     int64     `json:"packs"` // that the volume's index uses
 	Bytes     int64     `json:"bytes"` // in those packs
+	// HistorySeconds is backup.history. HistoryBytes is what the store has only because of the history:
+	// segments, pieces of tails, and the recovery points if this mount writes them. HistorySavedBytes
+	// is the part of that which [Shared.SavedBytes] would attribute to other volumes.
+	HistorySeconds    float64 `json:"history_seconds"`
+	HistoryBytes      int64   `json:"history_bytes"`
+	HistorySavedBytes int64   `json:"history_saved_bytes"`
 	// Error is why the last round failed or left out a partition.
 	Error string `json:"error,omitempty"`
 }

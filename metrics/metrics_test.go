@@ -68,6 +68,8 @@ var own = map[string]string{
 	"tierfs_tombstones":                        "",
 	"tierfs_unstored_oldest_seconds":           "",
 	"tierfs_backup_age_seconds":                "",
+	"tierfs_history_bytes":                     "",
+	"tierfs_recoverable_until_seconds":         "",
 	"tierfs_backup_interval_seconds":           "",
 	"tierfs_quarantined_segments":              "",
 	"tierfs_owner":                             "",

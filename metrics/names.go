@@ -70,6 +70,8 @@ var (
 	descUnstored        = desc{"tierfs_unstored_oldest_seconds", "Time since the creation of the oldest segment that is not in the store, including active segments. 0 if there is none.", nil}
 	descBackupAge       = desc{"tierfs_backup_age_seconds", "Age of the oldest committed record that is in no store. 0 if there is none. Absent without backup.enabled.", nil}
 	descBackupInterval  = desc{"tierfs_backup_interval_seconds", "The setting backup.interval. Absent without backup.enabled.", nil}
+	descHistoryBytes    = desc{"tierfs_history_bytes", "Bytes that the store has only because of backup.history. Other volumes may count the same shared objects. Absent without backup.enabled.", nil}
+	descRecoverable     = desc{"tierfs_recoverable_until_seconds", "The Unix time until which all records that topics have suddenly lost can be recovered. 0 if the history has none. Absent without backup.enabled.", nil}
 	descTombstones      = desc{"tierfs_tombstones", "Uploads pending deletion from the store.", nil}
 	descDeletionRefused = desc{"tierfs_retire_refused_total", "Deletions of uploads that the store refused.", nil}
 	descDeletions       = desc{"tierfs_broker_deletions_total", "Segments that the broker deleted.", nil}

@@ -45,6 +45,9 @@ type Snapshot struct {
 type Backup struct {
 	AgeSeconds      float64 // of the oldest committed record that is in no store, or 0
 	IntervalSeconds float64
+	HistoryBytes    int64
+	// RecoverableUntil is the earliest time at which the history releases lost records, or zero.
+	RecoverableUntil time.Time
 }
 
 // Problem is one kind of problem that a mount can have.
@@ -144,7 +147,7 @@ func promDesc(d desc) *prometheus.Desc {
 var tierDescs = []desc{
 	descSegments, descBytes, descNotEvictable, descStalled, descLag, descOldest, descUnstored, descTombstones, descQuarantined, descOwner, descSharingRatio,
 	descBuild, descProblem, descPaused, descReachable, descDiskSize, descDiskUsed, descDiskFull, descReadFailures, descTopicBytes, descTopicLagBytes,
-	descBackupAge, descBackupInterval, descStoredBytes, descStoredSegments,
+	descBackupAge, descBackupInterval, descHistoryBytes, descRecoverable, descStoredBytes, descStoredSegments,
 }
 
 // Describe implements prometheus.Collector.
@@ -182,6 +185,8 @@ func (c *tierCollector) Collect(ch chan<- prometheus.Metric) {
 	if s.Backup != nil { // without a backup, an age of 0 would claim that all records are in the store
 		gauge(descBackupAge, s.Backup.AgeSeconds)
 		gauge(descBackupInterval, s.Backup.IntervalSeconds)
+		gauge(descHistoryBytes, float64(s.Backup.HistoryBytes))
+		gauge(descRecoverable, float64(max(0, s.Backup.RecoverableUntil.Unix())))
 	}
 	c.condition(&s, gauge)
 	ch <- prometheus.MustNewConstMetric(promDesc(descReadFailures), prometheus.CounterValue, float64(s.ReadFailures))

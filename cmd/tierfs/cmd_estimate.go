@@ -166,6 +166,9 @@ func printEstimatedTotals(w io.Writer, r estimate.Result) {
 	} else {
 		fmt.Fprintln(w, "Store:  nothing to upload yet")
 	}
+	if r.Store.HistoryBytes > 0 {
+		fmt.Fprintf(w, "        plus %s of removed records for backup.history\n", human.Size(r.Store.HistoryBytes))
+	}
 	if r.Store.SharedBytes > 0 {
 		fmt.Fprintf(w, "        not counted again: %s of identical segments in other replicas\n", human.Size(r.Store.SharedBytes))
 	}
@@ -173,7 +176,7 @@ func printEstimatedTotals(w io.Writer, r estimate.Result) {
 		money := func(amount float64) string { return moneyText(c, amount) }
 		fmt.Fprintf(w, "Cost:   %s a month now, %s with tierfs: %s\n", money(c.Before), money(c.After), costChange(c, c.Before, c.After))
 		parts := slices.DeleteFunc(
-			[]string{"disk " + money(c.AfterDisk), "storage " + money(c.AfterStorage), "write requests " + money(c.AfterRequests)},
+			[]string{"disk " + money(c.AfterDisk), "storage " + money(c.AfterStorage), "history " + money(c.AfterHistory), "write requests " + money(c.AfterRequests)},
 			func(part string) bool { return strings.HasSuffix(part, " "+money(0)) })
 		fmt.Fprintf(w, "        %s\n", strings.TrimPrefix(strings.Join(parts, ", ")+"; reads are not included", "; "))
 		fmt.Fprintf(w, "Prices: disk %s and storage %s %s per GiB and month, %s per 1,000 write requests\n",

@@ -31,6 +31,7 @@ import (
 type topicsRequest struct {
 	cluster string
 	topics  topicfilter.Filter
+	history bool
 	json    bool
 }
 
@@ -47,19 +48,27 @@ OFFSETS is the number of offsets in all partitions, and SIZE is that of one repl
 NEWEST are record timestamps in UTC, and AGE is the age of the newest record in the store. --json
 adds the offsets and findings of each partition.
 
+--history shows how far back each topic can be recovered, and when it suddenly lost records or
+changed its settings, with the "tierfs attach" command that undoes that. All figures then include the
+removed records that backup.history keeps.
+
 The exit status is 1 if an object is unreadable, or if offsets or partitions are missing. See
 docs/backup.md.`,
 		Example: `  # List all topics
   tierfs topics --from s3://my-bucket/kafka
 
   # Show the offsets of each partition of some topics
-  tierfs topics --from s3://my-bucket/kafka --topic 'orders*' --json`,
+  tierfs topics --from s3://my-bucket/kafka --topic 'orders*' --json
+
+  # Find out when a topic lost its records, and how to get them back
+  tierfs topics --from s3://my-bucket/kafka --topic orders --history`,
 		Args: between(0, 0),
 	}
 	flags := addSettingFlags(cmd)
 	showFromFlag(cmd, "the store")
 	cmd.Flags().StringVar(&what.cluster, "cluster", "", "list only the topics of the cluster with this `ID`")
 	addTopicFlag(cmd.Flags(), &what.topics, "list only the topics that match this `GLOB`")
+	cmd.Flags().BoolVar(&what.history, "history", false, "show how far back each topic can be recovered, and its recent losses and changes")
 	cmd.Flags().BoolVar(&what.json, "json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if cmd.Flags().Changed("cluster") && what.cluster == "" {
@@ -81,6 +90,8 @@ docs/backup.md.`,
 func (p *program) listTopics(ctx context.Context, in catalog.Options, location string, what topicsRequest) error {
 	bar := p.progress("reading partitions", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
 	o := inventory.Options{Options: in, Cluster: what.cluster, Match: what.topics.Func(), Progress: func(done, total int64) { showProgress(bar, done, total) }}
+	o.History = what.history
+	o.Location = location
 	report, err := inventory.List(ctx, o)
 	err = errors.Join(err, bar.Clear())
 	switch {
@@ -119,16 +130,24 @@ func (what topicsRequest) whyNoTopics(r *inventory.Report) string {
 // maxTopicFindings is how many findings of one topic the table's footer shows.
 const maxTopicFindings = 5
 
+func printTopicTable(w io.Writer, topics []inventory.Topic) error {
+	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(table, "CLUSTER\tTOPIC\tID\tPARTITIONS\tOFFSETS\tSIZE\tOLDEST\tNEWEST\tAGE\tSTATE")
+	for _, t := range topics {
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\n", printable(cmp.Or(t.Cluster, "-")), printable(t.Name), printable(cmp.Or(t.ID, "-")), storedPartitions(t),
+			t.Offsets, human.Size(t.Bytes), utcMinute(t.Oldest), utcMinute(t.Newest), recordAge(t.Newest), storedTopicState(t))
+	}
+	return table.Flush()
+}
+
 func printTopicReport(w io.Writer, location string, r *inventory.Report) error {
 	if len(r.Topics) > 0 {
 		fmt.Fprintf(w, "store: %s\n", location)
-		table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-		fmt.Fprintln(table, "CLUSTER\tTOPIC\tID\tPARTITIONS\tOFFSETS\tSIZE\tOLDEST\tNEWEST\tAGE\tSTATE")
-		for _, t := range r.Topics {
-			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\n", printable(cmp.Or(t.Cluster, "-")), printable(t.Name), printable(cmp.Or(t.ID, "-")), storedPartitions(t),
-				t.Offsets, human.Size(t.Bytes), utcMinute(t.Oldest), utcMinute(t.Newest), recordAge(t.Newest), storedTopicState(t))
+		printTable := printTopicTable
+		if r.Topics[0].History != nil {
+			printTable = printTopicHistory
 		}
-		if err := table.Flush(); err != nil {
+		if err := printTable(w, r.Topics); err != nil {
 			return err
 		}
 	}

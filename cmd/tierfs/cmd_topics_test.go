@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore/dirstore"
@@ -48,6 +49,15 @@ func TestTopicsCommand(t *testing.T) {
 	key := storefmt.FinalManifestKey(catalogtest.Prefix, "a", marker.NewIncarnation())
 	b.Object(key, final, nil)
 	intact := directoryStore(t, b)
+	ended := time.Date(2026, 3, 1, 8, 0, 0, 5e8, time.UTC)
+	must(t, clusterstate.WritePoint(t.Context(), b.Store, catalogtest.Prefix, "a", &clusterstate.Point{
+		State: &clusterstate.State{Cluster: catalogtest.Cluster, Topics: []clusterstate.Topic{{Name: "orders", ID: catalogtest.TopicID}}},
+		Ended: ended, Logs: map[string][]clusterstate.Log{catalogtest.TopicID: {{End: 10}}},
+		Changes: []clusterstate.Change{{
+			Topic: "orders", TopicID: catalogtest.TopicID, Before: ended, Settings: []clusterstate.Setting{{Name: "retention.ms", Old: "9", New: "1"}},
+		}},
+	}))
+	withPoint := directoryStore(t, b)
 	b.Object(key, final[:len(final)-1], nil)
 	damaged := directoryStore(t, b)
 	for _, tc := range []struct {
@@ -58,6 +68,10 @@ func TestTopicsCommand(t *testing.T) {
 	}{
 		{intact, "", 0, "deleted 2020-01-02T03:04Z, kept until 2100-01-02T03:04Z"},
 		{intact, "--topic ord* --json", 0, `"end_offset": 10`},
+		{intact, "--history", 0, "no recovery points"},
+		{withPoint, "--history --topic orders", 0, "2026-03-01T08:00:01Z  "},
+		{withPoint, "--history", 0, "retention.ms changed from 9 to 1\n  tierfs attach --from 'fs:"},
+		{withPoint, "--history --json", 0, `"earliest_point": "2026-03-01T08:00:00.5Z"`},
 		{intact, "--topic order", 1, `no topic matches "order"`},
 		{intact, "--topic orders --topic carts", 0, "kept until"},
 		{intact, "--topic carts --topic orders --json", 0, `"end_offset": 10`},

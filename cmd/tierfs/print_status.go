@@ -78,6 +78,7 @@ func (t statusTable) traffic(s *admin.Status) {
 		t.row("not uploaded", "%s", oldestNotUploaded(s))
 	}
 	t.backup(s)
+	t.history(s)
 	t.recoveryTest(s.RecoveryTest)
 	t.row("cold reads", "%s", coldReads(s))
 	t.row("chunk cache", "%s", cacheUse(s.Cache))
@@ -244,8 +245,8 @@ func sharedWith(s *admin.Shared) string {
 // costText describes what the store costs.
 func costText(c *admin.Cost) string {
 	money := func(amount float64) string { return strings.TrimSpace(fmt.Sprintf("%.2f %s", amount, c.Currency)) }
-	return fmt.Sprintf("%s a month for storage, %s for today's requests; evicted data would cost %s a month on disk",
-		money(c.StorageMonth), money(c.RequestsToday), money(c.DiskMonth))
+	return fmt.Sprintf("%s a month for storage%s, %s for today's requests; evicted data would cost %s a month on disk",
+		money(c.StorageMonth), when(c.HistoryMonth > 0, " ("+money(c.HistoryMonth)+" of it for the history)"), money(c.RequestsToday), money(c.DiskMonth))
 }
 
 // silentText describes a silent volume in one line.

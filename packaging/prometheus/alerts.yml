@@ -21,14 +21,22 @@ groups:
           runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/reference/problems.md#{{ $labels.code }}"
       - alert: TierfsWarning
         # rule-idle is normal on a broker that has no partition of a rule's topic.
-        # risk-accepted is the operator's own decision.
-        expr: tierfs_problem{severity="warning", code!~"rule-idle|risk-accepted"} == 1
+        # risk-accepted is the operator's own decision, and records-lost has its own alert.
+        expr: tierfs_problem{severity="warning", code!~"rule-idle|risk-accepted|records-lost"} == 1
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: "tierfs on {{ $labels.instance }}: {{ $labels.code }}"
           description: "Nothing is failing yet. Run `tierfs status MOUNTPOINT` on the host to see the warning and how to fix it."
           runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/reference/problems.md#{{ $labels.code }}"
+      - alert: TierfsRecordsLost
+        # All mounts of a cluster report the same loss.
+        expr: max without (instance) (tierfs_problem{code="records-lost"}) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "a topic has suddenly lost most of its records"
+          description: "`tierfs status MOUNTPOINT` on any broker shows until when the records can be recovered, and how."
+          runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/reference/problems.md#records-lost"
       - alert: TierfsDiskFillsUp
         expr: |
           predict_linear(tierfs_disk_used_bytes[1h], 6 * 3600) > tierfs_disk_size_bytes

@@ -7,6 +7,8 @@ tests:
       - {series: 'up{job="tierfs", instance="a"}', values: '1x10 0x20'}
       - {series: 'tierfs_problem{code="store-away", severity="error", instance="b"}', values: '0x10 1x20'}
       - {series: 'tierfs_problem{code="paused", severity="warning", instance="b"}', values: '1x60'}
+      - {series: 'tierfs_problem{code="records-lost", severity="warning", instance="b"}', values: '1x60'}
+      - {series: 'tierfs_problem{code="records-lost", severity="warning", instance="c"}', values: '1x60'}
       - {series: 'process_start_time_seconds{job="tierfs", instance="c"}', values: '1 1 2 3 4 4 4 4'}
     alert_rule_test:
       - {eval_time: 10m, alertname: TierfsDown}
@@ -36,6 +38,14 @@ tests:
               summary: "tierfs on b: paused"
               description: "Nothing is failing yet. Run `tierfs status MOUNTPOINT` on the host to see the warning and how to fix it."
               runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/reference/problems.md#paused"
+      - eval_time: 1m
+        alertname: TierfsRecordsLost
+        exp_alerts:
+          - exp_labels: {severity: warning, code: records-lost}
+            exp_annotations:
+              summary: "a topic has suddenly lost most of its records"
+              description: "`tierfs status MOUNTPOINT` on any broker shows until when the records can be recovered, and how."
+              runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/reference/problems.md#records-lost"
       - eval_time: 6m
         alertname: TierfsRestarts
         exp_alerts:

@@ -36,6 +36,10 @@ type Options struct {
 	Cluster string
 	// Match reports whether a topic name is wanted. If it is nil, all are.
 	Match func(topic string) bool
+	// History begins each log at the oldest record that backup.history keeps, and sets [Topic.History].
+	// Location is the URL of the store, for the commands in it.
+	History  bool
+	Location string
 	// Progress is called, one call at a time, with the number of partitions read. It may be nil.
 	Progress func(done, total int64)
 }
@@ -72,6 +76,7 @@ type Topic struct {
 	Missing []int32 `json:"missing_partitions"`
 	Extent
 	Partitions []Partition `json:"partitions"`
+	History    *History    `json:"history,omitempty"` // nil without [Options.History]
 	// Findings concern the whole topic.
 	Findings []catalog.Finding `json:"findings"`
 }
@@ -99,6 +104,9 @@ type Partition struct {
 	TailBytes int64  `json:"tail_bytes"`
 	Extent
 	Findings []catalog.Finding `json:"findings"`
+
+	removedBelow uint64 // Kafka's log start offset
+	cleanedTo    uint64 // the lowest end at which a compacted log has the last record of each key
 }
 
 // List reads the logs of the selected topics.
@@ -121,8 +129,13 @@ func List(ctx context.Context, o Options) (*Report, error) {
 	for _, t := range stored {
 		r.Topics = append(r.Topics, describe(t, states[t.Cluster]))
 	}
-	if err := r.readLogs(ctx, c, stored, o.Progress); err != nil {
+	if err := r.readLogs(ctx, c, stored, o); err != nil {
 		return nil, err
+	}
+	if o.History {
+		if err := r.addHistory(ctx, o); err != nil {
+			return nil, err
+		}
 	}
 	return r, nil
 }
@@ -214,7 +227,7 @@ func describe(t catalog.Topic, state *clusterstate.State) Topic {
 
 // readLogs fills in the partitions and the extents of the report's topics, which correspond to
 // stored.
-func (r *Report) readLogs(ctx context.Context, c *catalog.Catalog, stored []catalog.Topic, progress func(done, total int64)) error {
+func (r *Report) readLogs(ctx context.Context, c *catalog.Catalog, stored []catalog.Topic, o Options) error {
 	var mu sync.Mutex // guards done and the topics' extents
 	var done, total int64
 	for _, t := range stored {
@@ -225,14 +238,14 @@ func (r *Report) readLogs(ctx context.Context, c *catalog.Catalog, stored []cata
 	for i, t := range stored {
 		for j, number := range t.Partitions {
 			g.Go(func() error {
-				p, err := readPartition(ctx, c, t, number)
+				p, err := readPartition(ctx, c, t, number, o.History)
 				mu.Lock()
 				defer mu.Unlock()
 				r.Topics[i].Partitions[j] = p
 				r.Topics[i].add(p.Extent)
 				done++
-				if progress != nil {
-					progress(done, total)
+				if o.Progress != nil {
+					o.Progress(done, total)
 				}
 				return err
 			})
@@ -241,14 +254,19 @@ func (r *Report) readLogs(ctx context.Context, c *catalog.Catalog, stored []cata
 	return g.Wait()
 }
 
-func readPartition(ctx context.Context, c *catalog.Catalog, t catalog.Topic, number int32) (Partition, error) {
+func readPartition(ctx context.Context, c *catalog.Catalog, t catalog.Topic, number int32, history bool) (Partition, error) {
 	q := t.Query(number)
 	q.Tails = true
+	q.IncludeRemoved = history && t.Iggy == nil
 	l, err := c.Log(ctx, q)
 	if err != nil {
 		return Partition{}, err
 	}
 	p := Partition{Number: number, Start: l.Start, End: l.End(), Watermark: l.Watermark, Segments: len(l.Segments), Findings: []catalog.Finding{}}
+	p.removedBelow = l.RemovedBelow
+	if l.Compacted {
+		p.cleanedTo = min(l.CleanedTo, l.Next)
+	}
 	if l.Tail != nil {
 		p.TailBytes = l.Tail.Size
 	}

@@ -10,6 +10,7 @@ type Topic struct {
 	Name      string
 	Retention time.Duration // valid if Known is set; math.MaxInt64 if records never expire by age
 	Known     bool
+	History   time.Duration // how long its objects stay in addition to the history of [Evaluate]
 }
 
 // Finding names the topics that rules endanger, and the rules. Both lists are sorted.
@@ -31,7 +32,7 @@ func Evaluate(rules []Rule, topics []Topic, history time.Duration, now time.Time
 			switch {
 			case r.Done, t.Known && after < t.Retention && !r.Conditional:
 				loss.add(t.Name, text)
-			case !t.Known, after-history <= t.Retention:
+			case !t.Known, after-history-t.History <= t.Retention:
 				suspect.add(t.Name, text)
 			}
 		}

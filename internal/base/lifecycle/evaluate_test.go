@@ -26,6 +26,7 @@ func TestEvaluate(t *testing.T) {
 		"within the history":                 {month, keeps(23 * Day), "suspect"},
 		"further conditions":                 {Rule{After: Day, Conditional: true}, keeps(31 * Day), "suspect"},
 		"after the history":                  {month, keeps(22 * Day), ""},
+		"within the topic's history":         {month, Topic{Name: "t", Retention: 22 * Day, Known: true, History: Day}, "suspect"},
 		"a distant date":                     {Rule{Date: now.Add(30 * Day)}, keeps(2 * Day), ""},
 	} {
 		loss, suspect := Evaluate([]Rule{c.rule}, []Topic{c.topic}, 7*Day, now)

@@ -59,7 +59,11 @@ func (t *totals) addCompression(ctx context.Context, o Options) error {
 		if c.Samples == 0 {
 			unsampled = append(unsampled, name)
 		}
-		t.Store.add(*c, mode)
+		stored := t.Store.add(*c, mode)
+		if o.History != nil {
+			days := o.History(name).Hours() / 24
+			t.Store.HistoryBytes += int64(t.daily[name] * days * float64(stored) / float64(c.UncompressedBytes))
+		}
 	}
 	if len(unsampled) > 0 {
 		why := fmt.Sprintf("only the %d largest topics are sampled", maxSamples)
@@ -72,16 +76,17 @@ func (t *totals) addCompression(ctx context.Context, o Options) error {
 	return ctx.Err()
 }
 
-// add adds a topic with its configured mode.
-func (s *Store) add(c Compression, mode remote.Mode) {
+// add adds a topic with its configured mode, and returns its size in the store.
+func (s *Store) add(c Compression, mode remote.Mode) int64 {
 	s.Compression.UncompressedBytes += c.UncompressedBytes
 	s.Compression.CompressedBytes += c.CompressedBytes
 	s.Compression.Samples += c.Samples
+	stored := c.CompressedBytes
 	if mode == remote.CompressOff {
-		s.Bytes += c.UncompressedBytes
-	} else {
-		s.Bytes += c.CompressedBytes
+		stored = c.UncompressedBytes
 	}
+	s.Bytes += stored
+	return stored
 }
 
 // sample corrects CompressedBytes by the samples of up to count segments. It divides the topic's

@@ -15,6 +15,7 @@ type Cost struct {
 	After         float64 `json:"after"`
 	AfterDisk     float64 `json:"after_disk"`
 	AfterStorage  float64 `json:"after_storage"`
+	AfterHistory  float64 `json:"after_history"`
 	AfterRequests float64 `json:"after_requests"`
 	// AfterUncompressed and AfterCompressed are After for the two sizes in Store.Compression.
 	AfterUncompressed float64 `json:"after_uncompressed"`
@@ -54,8 +55,9 @@ func CostOf(r *Report, c *config.Config) (cost *Cost, missing []string) {
 	cost.Before = gib(r.Disk.Before) * cost.DiskGiBMonth
 	cost.AfterDisk = gib(r.Disk.After) * cost.DiskGiBMonth
 	cost.AfterStorage = gib(r.Store.Bytes) * cost.StorageGiBMonth
+	cost.AfterHistory = gib(r.Store.HistoryBytes) * cost.StorageGiBMonth
 	cost.AfterRequests = float64(r.Store.WritesPerMonth) / 1000 * cost.Writes1000
-	cost.After = cost.AfterDisk + cost.AfterStorage + cost.AfterRequests
+	cost.After = cost.AfterDisk + cost.AfterStorage + cost.AfterHistory + cost.AfterRequests
 	cost.AfterUncompressed = cost.After + gib(r.Store.Compression.UncompressedBytes-r.Store.Bytes)*cost.StorageGiBMonth
 	cost.AfterCompressed = cost.After + gib(r.Store.Compression.CompressedBytes-r.Store.Bytes)*cost.StorageGiBMonth
 	return cost, nil

@@ -42,6 +42,8 @@ type Options struct {
 	EvictsCompacted func(topic string) bool
 	// Compression returns which segments of a topic are compressed. If it is nil, none are.
 	Compression func(topic string) remote.Mode
+	// History returns how long the backup keeps a topic's removed records. It may be nil.
+	History func(topic string) time.Duration
 	// ShareGroup returns the group with which a broker of the cluster shares objects, or "" if
 	// there is none.
 	ShareGroup func(cluster string) string
@@ -102,6 +104,8 @@ type Store struct {
 	Segments    int64       `json:"segments"`
 	SharedBytes int64       `json:"shared_bytes"` // not in Bytes: another replica uploads the same segment
 	Compression Compression `json:"compression"`
+	// HistoryBytes is what backup.history adds to Bytes if Kafka removes as much as it receives.
+	HistoryBytes int64 `json:"history_bytes"`
 	// Sharing is set if replicas on other brokers can use the same objects.
 	Sharing bool `json:"sharing"`
 	// WritesPerMonth extrapolates the write and list requests from the rate of new segments.
@@ -147,6 +151,7 @@ func Run(ctx context.Context, paths []string, o Options) (*Report, error) {
 	t := totals{
 		Report: Report{Topics: []Topic{}, Warnings: []string{}, Unreadable: []string{}},
 		topics: map[string]*Topic{}, stored: map[objectID]bool{}, young: map[string]bool{}, uploads: map[string][]upload{},
+		daily: map[string]float64{},
 	}
 	for _, d := range dirs {
 		t.addLogDir(d, o)
@@ -218,6 +223,7 @@ type totals struct {
 	writes  float64             // per month
 	young   map[string]bool     // topics with a partition whose segments span less than a day
 	uploads map[string][]upload // by topic; a shared segment is listed once
+	daily   map[string]float64  // the uncompressed bytes that a topic uploads per day
 }
 
 func (t *totals) addLogDir(d *logDir, o Options) {
@@ -298,6 +304,7 @@ func (t *totals) addUploads(p *partition, now time.Time) {
 		t.topics[p.name.Topic].Compression.UncompressedBytes += s.size + s.sidecars
 		t.uploads[p.name.Topic] = append(t.uploads[p.name.Topic], upload{p, &p.uploads[i]})
 		t.writes += float64(writes) / months
+		t.daily[p.name.Topic] += float64(s.size+s.sidecars) / months / 30
 	}
 }
 

@@ -98,6 +98,20 @@ func TestReplicasAreStoredOnce(t *testing.T) {
 	}
 }
 
+// Three days of segments cost a third more with a day of history. Replicas share it.
+func TestHistory(t *testing.T) {
+	o := options()
+	o.Now = o.Now.Add(72 * time.Hour)
+	o.History = func(string) time.Duration { return 24 * time.Hour }
+	r := run(t, o, kafkaDir(t, "c", 4, "orders-0"), kafkaDir(t, "c", 4, "orders-0"))
+	if ratio := float64(r.Store.Bytes) / float64(r.Store.HistoryBytes); math.Abs(ratio-3) > 0.05 {
+		t.Errorf("%+v", r.Store)
+	}
+	if cost, _ := CostOf(&Report{Store: Store{HistoryBytes: 1 << 30}}, config.Default()); cost.AfterHistory != exampleStorage || cost.After != exampleStorage {
+		t.Errorf("%+v", cost)
+	}
+}
+
 func TestLessThanADayOfSegmentsIsAWarning(t *testing.T) {
 	dir, o := kafkaDir(t, "c", 2, "orders-0", "orders-1"), options()
 	if w := run(t, o, dir).Warnings; len(w) != 1 || !strings.Contains(w[0], `underestimated for 1 topic, such as "orders"`) {

@@ -67,6 +67,7 @@ func optionsOf(c *config.Config) Options {
 		Rule:            func(topic string) retention.Rule { return retention.Rule(settings.Retention(c, topic)) },
 		EvictsCompacted: func(topic string) bool { return c.Retention.For(topic).EvictCompacted },
 		Compression:     func(topic string) remote.Mode { return settings.Compression(c, topic) },
+		History:         c.HistoryOf,
 		ShareGroup: func(cluster string) string {
 			if group := settings.Sharing(c).Group; group != tier.ShareByCluster {
 				return group

@@ -24,12 +24,14 @@ type Lease struct {
 	Saved  time.Time `json:"saved"`
 	Topics int       `json:"topics"`
 	Groups int       `json:"groups"`
-	// KeepDeleted is the writer's backup.keep_deleted. A mount with a longer one steps in.
+	// KeepDeleted is the writer's backup.keep_deleted, and History its longest history of any topic. A
+	// mount with a longer one steps in.
 	KeepDeleted time.Duration `json:"keep_deleted_ns"`
+	History     time.Duration `json:"history_ns"`
 	Progress
 }
 
-// Progress says whether recovery points are being written.
+// Progress says whether recovery points are being written, and which accidents they show.
 type Progress struct {
 	// Point is when the state of the newest point was captured, or zero.
 	Point time.Time `json:"point,omitzero"`
@@ -37,6 +39,10 @@ type Progress struct {
 	// neither is the case. Delayed is when that began.
 	Delay   string    `json:"delay,omitempty"`
 	Delayed time.Time `json:"delayed,omitzero"`
+	// Accidents are the changes for which [Change.IsReported] is true, the newest first and
+	// without their Settings. MoreAccidents counts those that did not fit.
+	Accidents     []Change `json:"accidents,omitempty"`
+	MoreAccidents int      `json:"more_accidents,omitempty"`
 }
 
 var leaseFormat = envelope.Format{Version: 1, MaxStored: 64 << 10, MaxPlain: 64 << 10, Corrupt: ErrCorrupt, Newer: ErrNewer}

@@ -18,11 +18,14 @@ type Point struct {
 	// Logs has the partitions of the state's topics, by topic id and partition number. A topic that
 	// could not be read has no entry.
 	Logs map[string][]Log
+	// Changes has the recent changes of all topics up to this point, the oldest first.
+	Changes []Change
 }
 
 // Log is the range of offsets that a partition had at a recovery point.
 type Log struct {
-	// Start is the log start offset before the group offsets were read, or 0 if it is unknown.
+	// Start is the log start offset before the group offsets were read. If it is unknown, it is that of
+	// the previous point, or 0.
 	Start int64
 	// End is the high watermark, or [UnknownEnd].
 	End int64
@@ -50,7 +53,8 @@ type pointDocument struct {
 	Lengths []int64 `json:"lengths"` // the end minus the start
 	Epochs  []int32 `json:"epochs"`
 
-	Groups []groupColumns `json:"groups"`
+	Groups  []groupColumns `json:"groups"`
+	Changes []Change       `json:"changes,omitempty"`
 }
 
 type settings struct {
@@ -82,7 +86,7 @@ func (p *Point) document() *pointDocument {
 	state.Topics = slices.Clone(state.Topics)
 	state.Groups = nil
 	state.Earlier = nil
-	d := &pointDocument{State: &state, Ended: p.Ended}
+	d := &pointDocument{State: &state, Ended: p.Ended, Changes: p.Changes}
 	topicIndex := map[string]int{}
 	settingsIndex := map[string]int{}
 	for i := range state.Topics {
@@ -158,7 +162,7 @@ func (d *pointDocument) point() (*Point, error) {
 	if d.State == nil || d.State.Cluster == "" {
 		return nil, errors.New("no cluster id")
 	}
-	p := &Point{State: d.State, Ended: d.Ended, Logs: map[string][]Log{}}
+	p := &Point{State: d.State, Ended: d.Ended, Logs: map[string][]Log{}, Changes: d.Changes}
 	p.State.Groups = nil
 	p.State.Earlier = nil
 	if err := d.readTopics(p); err != nil {

@@ -2,6 +2,7 @@ package clusterstate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -10,6 +11,8 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/tierfs/tierfs/internal/format/envelope"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -81,6 +84,11 @@ func ListPoints(ctx context.Context, store objstore.Store, prefix, cluster strin
 		return nil, lease, fmt.Errorf("list the recovery points: %w", err)
 	}
 	return points, lease, nil
+}
+
+// IsUnusable reports whether an error of [ReadPoint] concerns only that point, and not the store.
+func IsUnusable(err error) bool {
+	return objread.IsObjectFault(err) || errors.Is(err, ErrNewer) || errors.Is(err, keyring.ErrKey)
 }
 
 // ReadPoint reads a listed point. If the object is unusable, the error wraps [ErrCorrupt] or

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/durable"
@@ -50,6 +51,8 @@ func (d *daemon) newKafkaWatcher() *clusterwatch.Watcher {
 	if c.Backup.Enabled {
 		o.Backup = &clusterwatch.Backup{
 			Store: d.conn.Uploads, Prefix: c.Store.Prefix, KeepDeleted: c.Backup.KeepDeleted.Std(),
+			History:    func() time.Duration { return longestHistory(d.settings.current()) },
+			HistoryOf:  d.history,
 			Volume:     func() string { return d.volume.Identity().Name },
 			CheckOwner: func(ctx context.Context) error { return d.volume.CheckOwner(ctx) },
 			Clone:      func() bool { return d.volume.IsClone() },

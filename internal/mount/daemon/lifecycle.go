@@ -189,6 +189,10 @@ func (l *lifecycleMonitor) uploadedTopics() []lifecycle.Topic {
 				continue
 			}
 		}
+		topic.History = l.settings.current().HistoryOf(name)
+		if p.Compacted() { // a version of the log stays until the next one is a period old
+			topic.History *= 2
+		}
 		topics[topic] = true
 	}
 	return slices.Collect(maps.Keys(topics))

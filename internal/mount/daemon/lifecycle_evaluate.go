@@ -13,7 +13,7 @@ const (
 	lifecycleLoss    = "lifecycle-loss"
 	lifecycleSuspect = "lifecycle-doubt"
 
-	topicRuleFix = "remove the rule, or make it act later than retention.ms plus retention.delete_grace and backup.keep_deleted"
+	topicRuleFix = "remove the rule, or make it act later than retention.ms plus retention.delete_grace, backup.keep_deleted and backup.history"
 	archiveFix   = ", and restore the archived objects to a storage class with immediate access"
 )
 

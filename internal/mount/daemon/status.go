@@ -69,6 +69,8 @@ func (r *statusReporter) snapshot() metrics.Snapshot {
 	out.Disk = metrics.Disk{Size: s.Disk.Size, Used: s.Disk.Used, Full: s.Disk.Full}
 	if s.Backup != nil && s.Backup.State == "on" {
 		out.Backup = &metrics.Backup{AgeSeconds: s.Backup.AgeSeconds, IntervalSeconds: s.Backup.IntervalSeconds}
+		out.Backup.HistoryBytes = s.Backup.HistoryBytes
+		out.Backup.RecoverableUntil = recoverableUntil(s.LostRecords)
 	}
 	for _, kind := range health.Kinds() {
 		found := slices.ContainsFunc(s.Problems, func(p admin.Problem) bool { return p.Code == kind.Code })
@@ -132,6 +134,7 @@ func (r *statusReporter) statusOf(b *upload.Status, topics bool) admin.Status {
 	}
 	s.Today = r.history.samples.Today(r.history.requests())
 	s.Cost = costOf(r.settings.current().Prices, b.Topics, s.Shared.SavedBytes, s.Today)
+	r.addHistory(&s)
 	r.health.addTo(&s, b)
 	return s
 }

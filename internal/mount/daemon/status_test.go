@@ -9,6 +9,7 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/archive/silent"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/upload"
 )
@@ -47,6 +48,34 @@ func TestCost(t *testing.T) {
 	}
 	if got := costOf(config.Prices{Currency: "USD"}, topics, 0, today); got != nil {
 		t.Errorf("without a price it costs %+v", got)
+	}
+}
+
+func TestLostRecords(t *testing.T) {
+	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	c := config.Default()
+	c.Kafka.BootstrapServers = "a:9092,b:9092"
+	c.Kafka.CommandConfig = "/etc/my client"
+	c.Mount.Mountpoint = "/kafka"
+	accident := func(topic string, age, history time.Duration) clusterstate.Change {
+		at := now.Add(-age)
+		return clusterstate.Change{Topic: topic, Lost: 9, Before: at, Seen: at, Until: at.Add(history), Retention: clusterstate.Retention{Age: -1, Bytes: -1}}
+	}
+	list := lostRecords([]clusterstate.Change{
+		accident("erased", time.Minute, 0), accident("orders", 2*time.Hour, 3*time.Hour), accident("late", 3*time.Hour, 2*time.Hour),
+	}, "C", "fs:/s?prefix=p", c, now)
+	const want = "tierfs attach --from 'fs:/s?prefix=p' --bootstrap-server a:9092,b:9092 --command-config '/etc/my client' " +
+		"--cluster C --topic orders --at 2026-03-01T10:00:00.000Z --rename orders=orders-20260301-1000 /kafka"
+	if len(list) != 2 || list[0].Command != "" || !list[0].RecoverableUntil.IsZero() || list[1].Command != want || !recoverableUntil(list).Equal(now.Add(time.Hour)) {
+		t.Errorf("got %+v", list)
+	}
+}
+
+func TestLongestHistory(t *testing.T) {
+	c := config.Default()
+	c.Retention.Topic = []config.Topic{{TieredStorage: true, History: 2 * c.Backup.History}, {History: 3 * c.Backup.History}}
+	if got := longestHistory(c); got != 48*time.Hour {
+		t.Errorf("got %s", got)
 	}
 }
 

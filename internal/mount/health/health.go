@@ -54,6 +54,7 @@ var rules = []rule{
 	{"segments-lost", admin.SeverityError, segmentsLost},
 	{"objects-missing", admin.SeverityError, objectsMissing},
 	{"partition-fenced", admin.SeverityError, partitionFenced},
+	{"records-lost", admin.SeverityWarning, recordsLost},
 	riskRule("recovery-fails", admin.SeverityWarning),
 	riskRule("lifecycle-doubt", admin.SeverityWarning),
 	{"risk-accepted", admin.SeverityWarning, riskAccepted},

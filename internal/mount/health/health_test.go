@@ -79,6 +79,13 @@ var problemCases = map[string]struct {
 	"kafka-connection": {func(s *admin.Status) {
 		s.Kafka = &admin.KafkaConnection{BootstrapServers: "kafka-1:9092", Cause: "connection", Error: "refused", Since: now.Add(-time.Hour)}
 	}, "kafka-1:9092|refused|kafka.command_config"},
+	"records-lost": {func(s *admin.Status) {
+		s.LostRecords = []admin.LostRecords{
+			{Topic: "orders", Description: "orders lost 9 of its 10 offsets", Since: now, RecoverableUntil: now.Add(time.Hour), Command: "tierfs attach --at"},
+			{Topic: "carts"},
+		}
+		s.MoreLostRecords = 3
+	}, "orders lost 9|until 2026-12-20 04:00 UTC|`tierfs attach --at`|carts, and 3 more|topics --from s3://logs/kafka-1 --history"},
 	"point-delayed": {func(s *admin.Status) {
 		s.Kafka = &admin.KafkaConnection{Captured: now, PointDelay: "the transaction at offset 7 of out-0 is open", PointDelayed: now.Add(-time.Hour)}
 	}, "out-0|find-hanging"},
@@ -231,6 +238,9 @@ func TestOnlyCauses(t *testing.T) {
 		}, nil},
 		"a silent volume that pins nothing": {func(s *admin.Status) {
 			s.SilentVolumes = []admin.SilentVolume{{Name: "kafka-3", Since: now.Add(-48 * time.Hour)}}
+		}, nil},
+		"a purge of yesterday": {func(s *admin.Status) {
+			s.LostRecords = []admin.LostRecords{{Since: now.Add(-25 * time.Hour), RecoverableUntil: now.Add(time.Hour)}}
 		}, nil},
 		"errors come before warnings": {func(s *admin.Status) {
 			s.Paused, s.Quarantined = true, 1

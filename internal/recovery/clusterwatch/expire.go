@@ -28,14 +28,16 @@ const (
 )
 
 // expired returns the keys of the points to delete. points are sorted by time, and state is the
-// current state. Points of another cluster with the same id never expire, because that cluster may
-// be lost and not yet attached.
-func expired(points []clusterstate.StoredPoint, state *clusterstate.State, now time.Time, interval, maxAge time.Duration) (keys []string) {
-	series := state.Series()
-	points = slices.DeleteFunc(slices.Clone(points), func(p clusterstate.StoredPoint) bool { return p.Series != 0 && p.Series != series })
+// current state. Each time within the history keeps the last point before it. Points of another
+// cluster with the same id never expire, because that cluster may be lost and not yet attached.
+func expired(points []clusterstate.StoredPoint, state *clusterstate.State, now time.Time, interval, history, maxAge time.Duration) (keys []string) {
+	points = ofSeries(points, state)
 	pinned := beforeDeletions(points, state, interval)
 	var previous time.Time
 	for i, p := range points[:max(0, len(points)-recentPoints)] {
+		if now.Sub(points[i+1].Ended) < history {
+			break
+		}
 		age := now.Sub(p.Ended)
 		step := thinningStep(age)
 		// Each step begins at a multiple of its length, so its first point is the first of all shorter
@@ -47,6 +49,12 @@ func expired(points []clusterstate.StoredPoint, state *clusterstate.State, now t
 		previous = p.Ended
 	}
 	return keys
+}
+
+// ofSeries returns the points that may belong to a state's incarnation of the cluster.
+func ofSeries(points []clusterstate.StoredPoint, state *clusterstate.State) []clusterstate.StoredPoint {
+	series := state.Series()
+	return slices.DeleteFunc(slices.Clone(points), func(p clusterstate.StoredPoint) bool { return p.Series != 0 && p.Series != series })
 }
 
 // thinningStep returns the milliseconds in which one point of an age is kept. It is a power of two.

@@ -41,8 +41,8 @@ func (w *Watcher) chooseRole(ctx context.Context, current *clusterstate.State) *
 		return nil
 	}
 	valid := changed || time.Since(l.Written).Abs() < l.Timeout
-	// The writer decides how long the state and the points keep a deleted topic.
-	follows := valid && l.KeepDeleted >= b.KeepDeleted
+	// The writer decides how long the state and the points keep a deleted topic, and the history.
+	follows := valid && l.KeepDeleted >= b.KeepDeleted && l.History >= b.History()
 	if !l.Saved.Equal(w.copied) && (!follows || w.copyIsDue(l)) {
 		if err := w.copyState(ctx, l, current, valid); err != nil {
 			w.opt.Log.Debug("cannot read the cluster state of another volume", "volume", l.Volume, "err", err)

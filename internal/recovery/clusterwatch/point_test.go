@@ -367,7 +367,7 @@ func TestExpiry(t *testing.T) {
 		if random.IntN(500) == 0 {
 			state.Topics = append(state.Topics, clusterstate.Topic{Deleted: now.Add(time.Second)})
 		}
-		keys := expired(kept, state, now, interval, minMaxAge)
+		keys := expired(kept, state, now, interval, 0, minMaxAge)
 		kept = slices.DeleteFunc(kept, func(p clusterstate.StoredPoint) bool { return slices.Contains(keys, p.Key) })
 		if limit := 110 + pointsPerDeletion*min(keptDeletions, len(state.Topics)); len(kept) > limit {
 			t.Fatalf("%d points at step %d", len(kept), i)
@@ -387,7 +387,7 @@ func TestExpiry(t *testing.T) {
 		}
 	}
 	state.Topics = nil
-	if n := len(expired(kept, state, now.Add(2*minMaxAge), interval, minMaxAge)); kept[0].Key != lost.Key || n != len(kept)-1-recentPoints {
+	if n := len(expired(kept, state, now.Add(2*minMaxAge), interval, 0, minMaxAge)); kept[0].Key != lost.Key || n != len(kept)-1-recentPoints {
 		t.Errorf("%d of %d points expire in the end; the oldest is %+v", n, len(kept), kept[0])
 	}
 }

@@ -18,6 +18,10 @@ type Backup struct {
 	Prefix      string
 	Volume      func() string // returns the volume's name, which a fork changes
 	KeepDeleted time.Duration
+	// HistoryOf returns how long the removed records of a topic are kept, and History the longest such
+	// period of any topic.
+	HistoryOf func(topic string) time.Duration
+	History   func() time.Duration
 	// Suspended reports, without a request, that the mount must not use the store now.
 	Suspended func() bool
 	// CheckOwner verifies in the store that the mount owns the volume.

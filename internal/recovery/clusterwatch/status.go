@@ -17,6 +17,7 @@ import (
 
 // Status describes how fresh the state is.
 type Status struct {
+	Cluster  string    // the id in the latest state
 	Captured time.Time // of the latest state; zero if there is none
 	Saved    time.Time // when the state in the store was captured; zero if unknown
 	Topics   int       // the number of existing topics
@@ -25,6 +26,7 @@ type Status struct {
 	// Topics, Groups and Progress are then what that mount has reported.
 	Writer string
 	clusterstate.Progress
+	PointBytes int64 // the size of the points within the history; 0 unless this mount writes them
 	// Cause names the first step that fails, and is empty if none does.
 	Cause Cause
 	Err   error
@@ -51,6 +53,7 @@ func (e settingsError) Unwrap() error { return e.error }
 func (w *Watcher) Status() (s Status) {
 	if latest := w.Latest(); latest != nil {
 		topics, groups := knownNames(latest)
+		s.Cluster = latest.Cluster
 		s.Captured = latest.Captured
 		s.Topics = len(topics)
 		s.Groups = len(groups)
@@ -59,6 +62,7 @@ func (w *Watcher) Status() (s Status) {
 		s.Saved = stored.Captured
 	}
 	s.Progress = *w.progress.Load()
+	s.PointBytes = w.pointBytes.Load()
 	if l := w.followed.Load(); l != nil {
 		s.Writer = l.Volume
 		s.Saved = l.Saved

@@ -57,8 +57,13 @@ type Watcher struct {
 	leaseWritten time.Time // of the lease that the last round has read
 	copied       time.Time // [clusterstate.Lease.Saved] at the last copy
 
+	previous  *clusterstate.Point // the last point that this mount has written as the writer, or nil
+	expiryDue time.Time           // when the writer next lists the points
+
 	followed atomic.Pointer[clusterstate.Lease]    // nil unless another mount is the writer
 	progress atomic.Pointer[clusterstate.Progress] // never nil
+	// pointBytes is the size of the points within the history, while this mount is the writer.
+	pointBytes atomic.Int64
 
 	connection, parts, saving *condition
 
@@ -136,7 +141,7 @@ func (w *Watcher) round(ctx context.Context) bool {
 		c.excluded = b.Excluded
 	}
 	if !c.cooperates { // this mount can no longer tell whether a point is delayed
-		w.progress.Store(&clusterstate.Progress{Point: w.progress.Load().Point})
+		w.progress.Store(new(w.undelayed()))
 	}
 	err := w.connect(c)
 	if err == nil {
@@ -196,6 +201,9 @@ func (w *Watcher) capture(ctx context.Context, c *capture) (err error) {
 // captureLocal is the capture of a follower.
 func (w *Watcher) captureLocal(ctx context.Context, c *capture, r *reading) error {
 	w.draft = nil
+	w.previous = nil
+	w.expiryDue = time.Time{}
+	w.pointBytes.Store(0)
 	c.all = false
 	r.before.narrow(c.topics)
 	if err := c.read(ctx, r); err != nil {

@@ -38,6 +38,7 @@ type world struct {
 
 	cluster   string // in meta.properties
 	directory string
+	history   time.Duration
 	suspended bool
 	notOwner  error
 }
@@ -94,7 +95,8 @@ func (w *world) mount(volume string) *Watcher {
 		Bootstrap: strings.Join(w.kafka.ListenAddrs(), ","), Interval: interval, Log: slog.New(slog.NewTextHandler(&w.log, nil)),
 		Identity: func() (string, string) { return w.cluster, w.directory }, LocalTopics: func() []string { return []string{"orders", "stray"} },
 		Backup: &Backup{
-			Store: w.store, Volume: func() string { return volume }, KeepDeleted: keepDeleted,
+			Store: w.store, Volume: func() string { return volume }, KeepDeleted: keepDeleted, History: func() time.Duration { return w.history },
+			HistoryOf: func(string) time.Duration { return w.history },
 			Suspended: func() bool { return w.suspended }, CheckOwner: func(context.Context) error { return w.notOwner },
 			Clone: func() bool { return volume == "drill" }, Excluded: func(topic string) bool { return topic == "untiered" },
 		},

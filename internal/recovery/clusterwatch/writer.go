@@ -20,7 +20,8 @@ func (w *Watcher) writePoint(ctx context.Context, c *capture) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	progress := clusterstate.Progress{Point: w.progress.Load().Point, Delay: delay}
+	progress := w.undelayed()
+	progress.Delay = delay
 	if delay != "" {
 		progress.Delayed = cmp.Or(w.progress.Load().Delayed, time.Now().UTC())
 	}
@@ -36,20 +37,33 @@ func (w *Watcher) writePoint(ctx context.Context, c *capture) error {
 		return errSuspended
 	}
 	if point != nil {
+		if err := w.addChanges(ctx, point); err != nil {
+			return fmt.Errorf("compare with the earlier recovery points: %w", err)
+		}
 		if err := clusterstate.WritePoint(ctx, b.Store, b.Prefix, b.Volume(), point); err != nil {
 			return err
 		}
+		w.previous = point
 		progress.Point = point.State.Captured
+		progress.Accidents, progress.MoreAccidents = accidentsOf(point)
 	}
 	if fit && incomplete(w.state) == nil {
 		if err := w.renewLease(ctx, c, progress); err != nil {
 			return err
 		}
 	}
-	if point == nil {
+	if point == nil || time.Now().Before(w.expiryDue) {
 		return nil
 	}
 	return w.expirePoints(ctx)
+}
+
+// undelayed returns the current progress without its delay.
+func (w *Watcher) undelayed() clusterstate.Progress {
+	p := *w.progress.Load()
+	p.Delay = ""
+	p.Delayed = time.Time{}
+	return p
 }
 
 // readPoint returns the next point if it is finished, and the value of [clusterstate.Progress.Delay].
@@ -80,7 +94,7 @@ func (w *Watcher) renewLease(ctx context.Context, c *capture, progress clusterst
 	topics, groups := knownNames(w.state)
 	l := &clusterstate.Lease{
 		Volume: b.Volume(), Series: w.state.Series(), Written: time.Now().UTC(), Timeout: 2 * (w.opt.Interval + time.Since(c.began)),
-		Topics: len(topics), Groups: len(groups), Progress: progress, KeepDeleted: b.KeepDeleted,
+		Topics: len(topics), Groups: len(groups), Progress: progress, KeepDeleted: b.KeepDeleted, History: b.History(),
 	}
 	if stored := w.saver.stored.Load(); stored != nil {
 		l.Saved = stored.Captured
@@ -88,18 +102,34 @@ func (w *Watcher) renewLease(ctx context.Context, c *capture, progress clusterst
 	return clusterstate.WriteLease(ctx, b.Store, b.Prefix, c.cluster, l)
 }
 
+// listPage is the number of keys that one LIST request returns.
+const listPage = 1000
+
+// expirePoints deletes the expired points. A long history has many points, so the next call is due
+// after as many intervals as the listing had pages.
 func (w *Watcher) expirePoints(ctx context.Context) error {
 	b := w.opt.Backup
 	points, _, err := clusterstate.ListPoints(ctx, b.Store, b.Prefix, w.state.Cluster)
 	if err != nil {
 		return err
 	}
-	keys := expired(points, w.state, time.Now(), w.opt.Interval, max(minMaxAge, b.KeepDeleted))
-	if len(keys) == 0 {
-		return nil
+	now := time.Now()
+	history := b.History()
+	var bytes int64
+	for _, p := range points {
+		if now.Sub(p.Ended) < history {
+			bytes += p.Size
+		}
 	}
-	if err := b.Store.Delete(ctx, keys...); err != nil {
-		return fmt.Errorf("delete the expired recovery points: %w", err)
+	w.pointBytes.Store(bytes)
+	keys := expired(points, w.state, now, w.opt.Interval, history, max(minMaxAge, b.KeepDeleted))
+	if len(keys) > 0 {
+		if err := b.Store.Delete(ctx, keys...); err != nil {
+			return fmt.Errorf("delete the expired recovery points: %w", err)
+		}
+	}
+	if pages := len(points)/listPage + 1; pages > 1 {
+		w.expiryDue = now.Add(time.Duration(pages) * w.opt.Interval)
 	}
 	return nil
 }

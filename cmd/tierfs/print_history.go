@@ -1,0 +1,70 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"text/tabwriter"
+	"time"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/archive/inventory"
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/mount/health"
+)
+
+// history prints the rows about the backup's history, and the losses that it can undo.
+func (t statusTable) history(s *admin.Status) {
+	if b := s.Backup; b != nil && (b.HistorySeconds > 0 || b.HistoryBytes > 0) {
+		t.row("history", "%s in the store%s; backup.history is %s", human.Size(b.HistoryBytes),
+			when(b.HistorySavedBytes > 0, ", of which sharing saves about "+human.Size(b.HistorySavedBytes)), config.Duration(secondsAsDuration(b.HistorySeconds)))
+	}
+	for _, l := range s.LostRecords {
+		t.row("lost records", "%s: %s", formatMinute(l.Since), health.LostText(l))
+		if l.Command != "" {
+			t.row("", "%s", l.Command)
+		}
+	}
+	if len(s.LostRecords) > 0 && s.MoreLostRecords > 0 {
+		t.row("lost records", "%d more, which `tierfs topics --history` lists", s.MoreLostRecords)
+	}
+}
+
+// printTopicHistory prints the table and the changes of `tierfs topics --history`.
+func printTopicHistory(w io.Writer, topics []inventory.Topic) error {
+	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(table, "CLUSTER\tTOPIC\tID\tEARLIEST --at\tOLDEST RECORD\tREMOVED OFFSETS\tCHANGES\tSTATE")
+	var points, commands bool
+	for _, t := range topics {
+		h := t.History
+		earliest := "-"
+		if !h.Earliest.IsZero() { // --at takes the last point before its time
+			earliest = h.Earliest.Add(time.Second - 1).UTC().Format(time.RFC3339)
+		}
+		points = points || h.Points > 0
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\n", printable(orElse(t.Cluster, "-")), printable(t.Name), printable(orElse(t.ID, "-")),
+			earliest, utcMinute(t.Oldest), h.RemovedOffsets, len(h.Changes), storedTopicState(t))
+	}
+	if err := table.Flush(); err != nil {
+		return err
+	}
+	for _, t := range topics {
+		for _, c := range t.History.Changes {
+			fmt.Fprintf(w, "\n%s  %s\n", c.Seen.UTC().Format(time.RFC3339), printable(c.Description))
+			for _, s := range c.Settings {
+				fmt.Fprintf(w, "  %s\n", printable(s.String()))
+			}
+			fmt.Fprintf(w, "  %s\n", printable(orElse(c.Command, "the store does not have all records of the time before that")))
+			commands = commands || c.Command != ""
+		}
+	}
+	fmt.Fprintln(w, "\n`tierfs attach` and `tierfs cat` with --include-removed read from OLDEST RECORD up to now.")
+	if commands {
+		fmt.Fprintln(w, "In a command, replace HOST:PORT with a broker, and MOUNTPOINT with the mount point of each broker.")
+	}
+	if !points {
+		fmt.Fprintln(w, "The store has no recovery points of these topics, so --at does not work, and their changes are unknown.\n"+
+			"Kafka's mounts write them with backup.enabled and kafka.bootstrap_servers.")
+	}
+	return nil
+}

@@ -1,0 +1,225 @@
+package inventory
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/text"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// History says how far back a topic can be recovered.
+type History struct {
+	// RemovedOffsets is the part of the topic's offsets that Kafka has removed.
+	RemovedOffsets uint64 `json:"removed_offsets"`
+	// Points is the number of recovery points of the topic's cluster. Earliest is the time of the first
+	// one whose records the store still has, or zero.
+	Points   int       `json:"recovery_points"`
+	Earliest time.Time `json:"earliest_point,omitzero"`
+	Changes  []Change  `json:"changes"` // the oldest first
+}
+
+// Change is a change of a topic's settings, or a sudden loss of its records.
+type Change struct {
+	Description string                 `json:"description"`
+	Before      time.Time              `json:"before"` // the last recovery point without the change
+	Seen        time.Time              `json:"seen"`   // the first one with it
+	Settings    []clusterstate.Setting `json:"settings,omitempty"`
+	LostOffsets int64                  `json:"lost_offsets"`
+	Recurs      bool                   `json:"recurs,omitempty"` // the topic is purged regularly
+	// Command brings the topic back as it was before. It is empty if the store lacks those records.
+	Command string `json:"command,omitempty"`
+}
+
+// pointReader compares the recovery points of a cluster with its topics.
+type pointReader struct {
+	Options
+	report *Report
+	last   *clusterstate.Point // the last result of read
+	key    string              // its key
+}
+
+// addHistory sets the history of the report's topics, whose logs are read.
+func (r *Report) addHistory(ctx context.Context, o Options) error {
+	clusters := map[string][]*Topic{}
+	for i := range r.Topics {
+		t := &r.Topics[i]
+		t.History = &History{Changes: []Change{}}
+		for _, p := range t.Partitions {
+			t.History.RemovedOffsets += min(max(p.removedBelow, p.Start), max(p.End, p.Start)) - p.Start
+		}
+		if t.Cluster != "" && t.Clone == "" {
+			clusters[t.Cluster] = append(clusters[t.Cluster], t)
+		}
+	}
+	reader := &pointReader{Options: o, report: r}
+	for _, cluster := range slices.Sorted(maps.Keys(clusters)) {
+		points, _, err := clusterstate.ListPoints(ctx, o.Store, o.Prefix, cluster)
+		if err != nil {
+			return err
+		}
+		if err := reader.addCluster(ctx, points, clusters[cluster]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *pointReader) addCluster(ctx context.Context, points []clusterstate.StoredPoint, topics []*Topic) error {
+	byID := map[string]*Topic{}
+	for _, t := range topics {
+		t.History.Points = len(points)
+		byID[t.ID] = t
+	}
+	// Clusters with the same id have different topics, so each series is searched by itself.
+	series := map[clusterstate.Series][]clusterstate.StoredPoint{}
+	for _, p := range points {
+		series[p.Series] = append(series[p.Series], p)
+	}
+	byEnd := func(a, b []clusterstate.StoredPoint) int { return a[len(a)-1].Ended.Compare(b[len(b)-1].Ended) }
+	changes := map[string][]clusterstate.Change{}
+	for _, one := range slices.SortedFunc(maps.Values(series), byEnd) {
+		newest, err := r.newestChanges(ctx, one)
+		if err != nil {
+			return err
+		}
+		maps.Copy(changes, newest)
+		if err := r.bisect(ctx, one, topics); err != nil {
+			return err
+		}
+	}
+	all := slices.Concat(slices.Collect(maps.Values(changes))...)
+	slices.SortStableFunc(all, func(a, b clusterstate.Change) int { return a.Before.Compare(b.Before) })
+	for _, c := range all {
+		if t := byID[c.TopicID]; t != nil {
+			if err := r.addChange(ctx, points, t, c); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// read returns nil for a point that is unusable, and adds a finding unless it has just expired.
+func (r *pointReader) read(ctx context.Context, stored clusterstate.StoredPoint) (*clusterstate.Point, error) {
+	if stored.Key == r.key {
+		return r.last, nil
+	}
+	p, err := clusterstate.ReadPoint(ctx, r.Store, stored)
+	if err != nil && !clusterstate.IsUnusable(err) {
+		return nil, err
+	}
+	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
+		f := catalog.PartitionFinding(catalog.BadObject, "", "a recovery point cannot be used: %v", err)
+		if !slices.Contains(r.report.Findings, f) {
+			r.report.Findings = append(r.report.Findings, f)
+		}
+	}
+	r.key = stored.Key
+	r.last = p
+	return p, nil
+}
+
+// newestChanges returns the changes in the newest usable point, by topic id.
+func (r *pointReader) newestChanges(ctx context.Context, points []clusterstate.StoredPoint) (map[string][]clusterstate.Change, error) {
+	changes := map[string][]clusterstate.Change{}
+	for _, stored := range slices.Backward(points) {
+		p, err := r.read(ctx, stored)
+		if err != nil {
+			return nil, err
+		}
+		if p != nil {
+			for _, c := range p.Changes {
+				changes[c.TopicID] = append(changes[c.TopicID], c)
+			}
+			break
+		}
+	}
+	return changes, nil
+}
+
+// bisect finds the earliest point of each topic. It reads no point twice.
+func (r *pointReader) bisect(ctx context.Context, points []clusterstate.StoredPoint, topics []*Topic) error {
+	if len(points) == 0 || len(topics) == 0 {
+		return nil
+	}
+	middle := len(points) / 2
+	p, err := r.read(ctx, points[middle])
+	if err != nil {
+		return err
+	}
+	if p == nil {
+		return r.bisect(ctx, slices.Concat(points[:middle], points[middle+1:]), topics)
+	}
+	var earlier, later []*Topic
+	for _, t := range topics {
+		reaches, complete := t.compare(p)
+		if complete && (t.History.Earliest.IsZero() || points[middle].Ended.Before(t.History.Earliest)) {
+			t.History.Earliest = points[middle].Ended
+		}
+		if reaches || !t.Deleted.IsZero() && p.Ended.After(t.Deleted) {
+			earlier = append(earlier, t)
+		} else {
+			later = append(later, t)
+		}
+	}
+	if err := r.bisect(ctx, points[:middle], earlier); err != nil {
+		return err
+	}
+	return r.bisect(ctx, points[middle+1:], later)
+}
+
+// compare reports whether the store reaches back to the beginnings of the topic's logs at a point,
+// and whether it also has all records up to their ends.
+func (t *Topic) compare(point *clusterstate.Point) (reaches, complete bool) {
+	logs, reaches := point.Logs[t.ID]
+	complete = reaches && len(t.Partitions) > 0
+	for number, l := range logs {
+		var p Partition
+		if i, ok := slices.BinarySearchFunc(t.Partitions, int32(number), func(p Partition, n int32) int { return cmp.Compare(p.Number, n) }); ok {
+			p = t.Partitions[i]
+		}
+		start, end := uint64(l.Start), uint64(l.End)
+		missing := func(f catalog.Finding) bool { return f.From < end && f.To >= start }
+		reaches = reaches && start >= p.Start && end >= p.cleanedTo
+		complete = complete && l.End != clusterstate.UnknownEnd && (start == end || end <= p.End && !slices.ContainsFunc(catalog.Losses(p.Findings), missing))
+	}
+	return reaches, reaches && complete
+}
+
+// addChange adds a change to its topic, with the command for the last point before it.
+func (r *pointReader) addChange(ctx context.Context, points []clusterstate.StoredPoint, t *Topic, c clusterstate.Change) error {
+	out := Change{Description: c.String(), Before: c.Before, Seen: c.Seen, Settings: c.Settings, LostOffsets: c.Lost, Recurs: c.Recurs}
+	after := sort.Search(len(points), func(i int) bool { return points[i].Ended.After(c.Before) })
+	// Like attach, skip the points that are incomplete, for example during a leader election.
+	for _, stored := range slices.Backward(points[max(0, after-maxSkipped):after]) {
+		p, err := r.read(ctx, stored)
+		if err != nil {
+			return err
+		}
+		if p == nil {
+			continue
+		}
+		reaches, complete := t.compare(p)
+		if complete {
+			c.Before = stored.Ended
+			out.Command = "tierfs attach --from " + text.ShellQuote(r.Location) + " --bootstrap-server HOST:PORT " +
+				c.UndoFlags(t.Cluster, t.Oldest, time.Now()) + " MOUNTPOINT"
+		}
+		if complete || !reaches {
+			break
+		}
+	}
+	t.History.Changes = append(t.History.Changes, out)
+	return nil
+}
+
+// maxSkipped is the number of points before a change that are read to find a complete one.
+const maxSkipped = 10

@@ -1,0 +1,51 @@
+package health
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/base/text"
+)
+
+// lostWarning is how long a loss is a problem at most. The status lists it as long as it can be undone.
+const lostWarning = 24 * time.Hour
+
+// recordsLost finds the topics that have suddenly lost records. That is no error, because the operator
+// may have purged them.
+func recordsLost(m mount) finding {
+	if len(m.LostRecords) == 0 || m.now.Sub(m.LostRecords[0].Since) >= lostWarning {
+		return finding{}
+	}
+	newest := m.LostRecords[0]
+	list := "`tierfs topics --from " + text.ShellQuote(m.Store.Location) + " --history`"
+	f := finding{
+		problem: "the topic " + LostText(newest), since: newest.Since,
+		fix: "if that was a mistake, correct its cause, and set backup.history for the topic to be able to undo the next one",
+	}
+	if newest.Command != "" {
+		f.fix = "if that was a mistake, correct its cause, and bring the topic back under another name with `" + newest.Command +
+			"`; add the mount points of the other brokers, or use --generate"
+	}
+	f.fix += ". If it was intended, ignore this warning, which ends within a day"
+	var others []string
+	for _, l := range m.LostRecords[1:] {
+		others = append(others, l.Topic)
+	}
+	if m.MoreLostRecords > 0 {
+		others = append(others, fmt.Sprintf("and %d more", m.MoreLostRecords))
+	}
+	if others != nil {
+		f.detail = "further losses: " + strings.Join(others, ", ") + "; " + list + " has their commands"
+	}
+	return f
+}
+
+// LostText describes a loss, and until when it can be undone.
+func LostText(l admin.LostRecords) string {
+	if l.RecoverableUntil.IsZero() {
+		return l.Description + "; the records cannot be recovered, because they are not in backup.history"
+	}
+	return l.Description + "; the records can be recovered until " + l.RecoverableUntil.UTC().Format("2006-01-02 15:04 UTC")
+}

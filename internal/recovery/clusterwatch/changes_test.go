@@ -1,0 +1,267 @@
+package clusterwatch
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+const week = "604800000"
+
+// fill writes ten records to a partition.
+func (w *world) fill(topic string, partition int32) {
+	w.t.Helper()
+	var records []*kgo.Record
+	for range 10 {
+		records = append(records, &kgo.Record{Topic: topic, Partition: partition})
+	}
+	w.do(w.producer.ProduceSync(w.t.Context(), records...).FirstErr())
+}
+
+func (w *world) purge(topic string, partition int32, offset int64) {
+	w.t.Helper()
+	w.do(w.kafka.DeleteRecords(topic, partition, offset))
+}
+
+func (w *world) set(topic, name, value string) {
+	w.t.Helper()
+	_, err := w.admin.AlterTopicConfigs(w.t.Context(), []kadm.AlterConfig{{Name: name, Value: &value}}, topic)
+	w.do(err)
+}
+
+// wantAccidents checks the descriptions of a watcher's accidents.
+func (w *world) wantAccidents(m *Watcher, want ...string) {
+	w.t.Helper()
+	var got []string
+	for _, c := range m.Status().Accidents {
+		got = append(got, c.String())
+	}
+	if !slices.Equal(got, want) || m.Status().Err != nil {
+		w.t.Fatalf("got %q and the error %v, want %q", got, m.Status().Err, want)
+	}
+}
+
+// The brokers apply the typo at different times, and another mount becomes the writer in between.
+func TestWrongRetentionIsReported(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.history = 24 * time.Hour
+		w.create("t", week)
+		w.fill("t", 0)
+		w.fill("t", 1)
+		f, g := w.mount("f"), w.mount("g")
+		w.rounds(w.Watcher, f, g)
+		w.set("t", "segment.ms", "7200000")
+		w.rounds(w.Watcher, f, g)
+		before := w.newestPoint()
+		w.set("t", "retention.ms", "6048")
+		w.rounds(w.Watcher, f, g)
+		w.wantAccidents(w.Watcher)
+		w.purge("t", 0, 10)
+		w.rounds(w.Watcher, f, g)
+		w.wantAccidents(g, "t lost 10 of its 20 offsets after retention.ms changed from 604800000 to 6048")
+		w.set("t", "retention.ms", week)
+		w.purge("t", 1, 10)
+		for range 4 {
+			w.rounds(f, g)
+		}
+		w.wantAccidents(g, "t lost 20 of its 20 offsets after retention.ms changed from 604800000 to 6048")
+		changes := w.newestPoint().Changes
+		c := changes[len(changes)-1]
+		if !c.Before.Equal(before.Ended) || !c.Until.Equal(before.State.Captured.Add(w.history)) || c.Retention.Age != 7*24*time.Hour || len(c.Settings) != 2 {
+			w.t.Errorf("changes %+v, and the last point before is from %s", changes, before.Ended)
+		}
+		w.do(w.kafka.DeleteTopic("t"))
+		w.rounds(f, g)
+		w.wantAccidents(g)
+		if len(w.newestPoint().Changes) != len(changes) {
+			w.t.Error("the changes of a deleted topic are gone")
+		}
+	})
+}
+
+// A partition gets ten records, has them for some time, and loses some.
+func TestWhichLossesAreSudden(t *testing.T) {
+	for name, c := range map[string]struct {
+		topic   string
+		configs string
+		after   time.Duration
+		lost    int64
+		sudden  bool
+	}{
+		"unlimited retention":        {"t", "retention.ms=-1", 0, 6, true},
+		"half of the records":        {"t", "retention.ms=-1", 0, 5, false},
+		"young records":              {"t", "retention.ms=3600000", 40 * time.Minute, 10, true},
+		"the only segment expires":   {"t", "retention.ms=3600000", time.Hour, 10, false},
+		"a very short retention":     {"t", "retention.ms=1000", 0, 10, false},
+		"retention by size":          {"t", "retention.ms=-1 retention.bytes=1000", 0, 9, false},
+		"too few for the size limit": {"t", "retention.ms=-1 retention.bytes=1000000000", 0, 9, true},
+		"nothing despite its limit":  {"t", "retention.ms=-1 retention.bytes=1000", 0, 10, true},
+		"Kafka Streams":              {"app-x-repartition", "retention.ms=-1", 0, 10, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				w.create(c.topic, week)
+				for setting := range strings.FieldsSeq(c.configs) {
+					name, value, _ := strings.Cut(setting, "=")
+					w.set(c.topic, name, value)
+				}
+				w.rounds(w.Watcher)
+				w.fill(c.topic, 1)
+				w.rounds(w.Watcher)
+				time.Sleep(c.after)
+				w.rounds(w.Watcher)
+				w.purge(c.topic, 1, c.lost)
+				w.rounds(w.Watcher)
+				if s := w.Status(); len(s.Accidents) > 0 != c.sudden || s.Err != nil {
+					t.Errorf("status %+v", s)
+				}
+			})
+		})
+	}
+}
+
+func TestCompactionIsReported(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.create("t", week)
+		w.create("empty", week)
+		w.fill("t", 0)
+		w.rounds(w.Watcher)
+		w.set("t", "cleanup.policy", "compact")
+		w.set("empty", "cleanup.policy", "compact")
+		w.rounds(w.Watcher)
+		w.wantAccidents(w.Watcher, "t loses all but the last record of each key after cleanup.policy changed from delete to compact")
+
+		// A longer history does not bring back what it has not kept, and the notice ends after an hour.
+		w.history = 24 * time.Hour
+		w.rounds(w.Watcher)
+		if c := w.Status().Accidents[0]; c.Until.After(c.Seen) {
+			w.t.Errorf("change %+v", c)
+		}
+		time.Sleep(time.Hour)
+		w.rounds(w.Watcher)
+		w.wantAccidents(w.Watcher)
+	})
+}
+
+func TestRegularPurges(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.history = 24 * time.Hour
+		w.create("queue", "-1")
+		w.create("t", "-1")
+		w.fill("t", 0)
+		w.fill("t", 1)
+		for i := range int64(6) {
+			w.fill("queue", 0)
+			w.rounds(w.Watcher)
+			w.purge("queue", 0, 10*i+10)
+			if i < 2 { // one partition after the other is no recurrence
+				w.purge("t", int32(i), 10)
+			}
+			w.rounds(w.Watcher)
+			time.Sleep(mergeWindow)
+		}
+		w.wantAccidents(w.Watcher, "t lost 10 of its 10 offsets", "t lost 10 of its 20 offsets")
+		if changes := w.newestPoint().Changes; len(changes) != 4 || !changes[3].Recurs {
+			w.t.Errorf("changes %+v", changes)
+		}
+		w.fill("queue", 0)
+		w.rounds(w.Watcher)
+		w.set("queue", "retention.ms", "1")
+		w.purge("queue", 0, 70)
+		w.rounds(w.Watcher)
+		if s := w.Status(); len(s.Accidents) != 3 {
+			w.t.Errorf("after a change of settings: %+v", s)
+		}
+	})
+}
+
+func TestLeaderElectionIsNoLoss(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.create("t", "-1")
+		w.fill("t", 0)
+		w.purge("t", 0, 9)
+		for range 2 {
+			fault := w.kafka.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ListOffsets}, Topic: "t", Err: kerr.LeaderNotAvailable, Count: -1})
+			w.rounds(w.Watcher)
+			fault.Remove()
+			w.restart()
+			w.rounds(w.Watcher)
+			w.wantAccidents(w.Watcher)
+		}
+	})
+}
+
+// A new writer must not begin a new list of changes because one request has failed.
+func TestChangesSurviveAFailedRead(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.create("t", "-1")
+		w.fill("t", 0)
+		w.rounds(w.Watcher)
+		w.purge("t", 0, 10)
+		w.rounds(w.Watcher)
+		w.restart()
+		w.store.SetHook(func(_ context.Context, op, key string) error {
+			return map[bool]error{true: objstore.ErrTransient}[op == "get" && strings.Contains(key, "Z-")]
+		})
+		w.rounds(w.Watcher)
+		if s := w.Status(); s.Cause != CauseStore || len(s.Accidents) != 1 {
+			w.t.Errorf("status %+v", s)
+		}
+		w.store.SetHook(nil)
+		w.rounds(w.Watcher)
+		w.wantAccidents(w.Watcher, "t lost 10 of its 10 offsets")
+	})
+}
+
+func TestChangesAreLimited(t *testing.T) {
+	now := time.Now()
+	p := &clusterstate.Point{State: &clusterstate.State{}, Ended: now}
+	for i := range 2 * maxChanges {
+		id := fmt.Sprint(i)
+		p.State.Topics = append(p.State.Topics, clusterstate.Topic{ID: id})
+		p.Changes = append(p.Changes, clusterstate.Change{TopicID: id, Seen: now, Compacts: i < 100})
+	}
+	p.Changes = limitChanges(p.Changes)
+	accidents, more := accidentsOf(p)
+	if len(p.Changes) != maxChanges || len(accidents) != maxAccidents || more != 100-maxAccidents || p.Changes[100].TopicID != "1100" {
+		t.Errorf("%d changes, %d and %d accidents", len(p.Changes), len(accidents), more)
+	}
+}
+
+func TestPointsWithinTheHistoryStay(t *testing.T) {
+	now := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
+	const history = 10 * 24 * time.Hour
+	var points []clusterstate.StoredPoint
+	for age := history + 10*time.Hour + time.Minute; age > 0; age -= time.Hour {
+		points = append(points, clusterstate.StoredPoint{Ended: now.Add(-age)})
+	}
+	if keys := expired(points, &clusterstate.State{}, now, interval, history, minMaxAge); len(keys) != 10 {
+		t.Errorf("%d points expire", len(keys))
+	}
+}
+
+func TestLongestHistoryApplies(t *testing.T) {
+	inWorld(t, func(w *world) {
+		other := w.mount("f")
+		w.rounds(w.Watcher, other)
+		other.opt.Backup.History = func() time.Duration { return time.Hour }
+		for range 50 {
+			w.rounds(other, w.Watcher)
+		}
+		if s := w.Status(); s.Writer != "f" || len(w.points()) != 51 || s.PointBytes != 0 || other.Status().PointBytes == 0 {
+			w.t.Errorf("%d points, status %+v", len(w.points()), s)
+		}
+	})
+}
