@@ -60,6 +60,11 @@ build/kafka-3.9.stamp: integration/internal/kafka/pom.xml scripts/kafka.sh | bui
 	scripts/kafka.sh build/kafka-3.9 3.9.1
 	@touch $@
 
+# A KDC, for the test of GSSAPI.
+build/kerberos.stamp: scripts/packages.sh | build/packages.stamp
+	scripts/packages.sh kerberos
+	@touch $@
+
 build/kafka/classes.stamp: $(DRIVER_SRC) build/kafka/libs.stamp
 	@rm -rf build/kafka/classes
 	javac -Xlint:all,-serial,-processing -Werror -cp '$(KAFKA_LIBS)/*' -d build/kafka/classes $(DRIVER_SRC)
@@ -125,7 +130,7 @@ test-ci: setup
 # Every test that needs only `make setup`, with fresh seeds. SEED=N repeats an earlier run.
 # The second suite runs even if the first one has failed.
 SEED := $(shell echo $$SRANDOM)
-test-all: setup build/kafka-3.9.stamp lint build demo
+test-all: setup build/kafka-3.9.stamp build/kerberos.stamp lint build demo
 	@echo "== make test-all SEED=$(SEED)"
 	status=0; for suite in all race; do \
 		TIERFS_TEST_SEED=$(SEED) scripts/sandbox.sh --no-flush scripts/test.sh $$suite || status=1; \
@@ -204,7 +209,7 @@ bench-cold: setup build/bench-packages.stamp
 # longer outages, more rounds and every kind of disk; the store contract under the race detector and
 # against one more emulator; a sweep over a million objects; and 20,000 seeds of the disaster model.
 soak: export TIERFS_TEST_SEED := $(SEED)
-soak: setup build/kafka-3.9.stamp fuzz
+soak: setup build/kafka-3.9.stamp build/kerberos.stamp fuzz
 	@echo "== make soak SEED=$(SEED)"
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./tier ./internal/volume/... ./upload ./fs ./holder ./internal/base/session
 	scripts/sandbox.sh go test -tags $(SUITES) -race -count=1 -timeout 60m ./chunkcache -run TestModel -rapid.checks=1000

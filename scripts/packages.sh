@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# packages.sh [java|bench|browser|kernels|kubernetes|packaging]: installs the missing Debian packages that the build and
+# packages.sh [java|bench|browser|kerberos|kernels|kubernetes|packaging]: installs the missing Debian packages that the build and
 # the tests need. With java it installs only enough to run Kafka. The other groups add the packages
-# for `make bench`, `make status-page`, `make test-kernels`, `make test-kubernetes` and `make test-packages`.
+# for `make bench`, `make status-page`, `make test-all`, `make test-kernels`, `make test-kubernetes`
+# and `make test-packages`.
 set -euo pipefail
 group=${1:-tests}
 
@@ -40,6 +41,10 @@ if [ "$group" = bench ]; then
 fi
 if [ "$group" = browser ]; then
   need chromium chromium fonts-dejavu-core
+fi
+if [ "$group" = kerberos ]; then
+  need /usr/sbin/krb5kdc krb5-kdc
+  need /usr/sbin/kadmin.local krb5-admin-server
 fi
 if [ "$group" = kernels ]; then
   need qemu-system-x86_64 qemu-system-x86

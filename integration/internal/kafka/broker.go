@@ -48,6 +48,7 @@ type Broker struct {
 	controller string   // address of its own controller
 	properties string   // path
 	dirs       []string // log.dirs and metadata.log.dir
+	jvmFlags   []string
 	output     *child.Output
 	process    *child.Process // nil if the broker is not running
 	host       *host          // the JVM that runs the broker; nil if the broker has its own process
@@ -94,6 +95,9 @@ func (b *Broker) Configure(properties map[string]string) error {
 	}
 	return os.WriteFile(b.properties, []byte(lines.String()), 0o644)
 }
+
+// AddJVMFlags gives the broker a JVM of its own with further flags, from the next start on.
+func (b *Broker) AddJVMFlags(flags ...string) { b.jvmFlags = append(b.jvmFlags, flags...) }
 
 // serverProperties returns settings with which a segment's whole life cycle takes seconds.
 func (b *Broker) serverProperties() map[string]string {
@@ -199,7 +203,7 @@ func (b *Broker) launch() (err error) {
 	if heap == "" {
 		heap = "512m"
 	}
-	if b.config.Pool != nil && !b.install.old {
+	if b.config.Pool != nil && !b.install.old && b.jvmFlags == nil {
 		b.host, err = b.config.Pool.host(b, heap)
 		if err != nil {
 			return err
@@ -211,7 +215,7 @@ func (b *Broker) launch() (err error) {
 	if b.config.Measured {
 		flags = steady(heap)
 	}
-	cmd := b.install.java("INFO", flags, "kafka.Kafka", b.properties)
+	cmd := b.install.java("INFO", append(flags, b.jvmFlags...), "kafka.Kafka", b.properties)
 	cmd.Dir = b.config.Dir
 	cmd.Stdout, cmd.Stderr = b.output, b.output
 	b.process, err = child.Start(cmd)

@@ -14,12 +14,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"go.uber.org/goleak"
 
 	"github.com/tierfs/tierfs/internal/testutil/texttest"
 )
 
 // Every password in these tests and in testdata contains this word.
 const secret = "hunter2"
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func must[T any](value T, err error) T {
 	if err != nil {
@@ -193,16 +196,16 @@ func TestRefusals(t *testing.T) {
 		trust = ssl + "ssl.truststore.password=hunter2\nssl.truststore.location="
 	)
 	chain := inline(keyStoreChain, "client.pem")
-	for _, c := range [][2]string{
+	checkRefusals(t, [][2]string{
 		{"security.protocol=TLS", ":1: security.protocol is TLS, which is not supported"},
 		{"security.protocol=SSL\\\nssl.key.password=hunter2", "security.protocol has an invalid value"},
 		{"security.protocl=SSL", "security.protocl is not supported"},
 		{saslLines("PLAIN"), "sasl.mechanism has no effect without security.protocol"},
 		{sasl, "its default, GSSAPI"},
-		{sasl + "sasl.mechanism=OAUTHBEARER", ":2: sasl.mechanism is OAUTHBEARER"},
+		{sasl + saslLines("OAUTHBEARER"), ":2: sasl.mechanism is OAUTHBEARER"},
 		{sasl + "sasl.mechanism=AWS_MSK_IAM\nsasl.client.callback.handler.class=x", "is AWS_MSK_IAM"},
 		{sasl + saslLines("PLAIN") + "sasl.login.callback.handler.class=x", ":5: sasl.login.callback.handler.class is not supported"},
-		{sasl + "config.providers=file", "config.providers is not supported"},
+		{sasl + "config.providers=file\nsasl.mechanism=${file:a:b}", "config.providers.file.class is missing"},
 		{sasl + "sasl.mechanism=PLAIN", "sasl.jaas.config is missing"},
 		{jaas + "com.sun.Krb5LoginModule required;", "names com.sun.Krb5LoginModule"},
 		{jaas + "hunter2", "does not begin with"},
@@ -231,7 +234,13 @@ func TestRefusals(t *testing.T) {
 		{ssl + inline(keyStoreKey, "key.pem"), "ssl.keystore.certificate.chain lacks a PEM block"},
 		{ssl + "ssl.keystore.key=" + string(must(os.ReadFile("testdata/key.pem"))) + chain, "ssl.keystore.key lacks a PEM block"},
 		{string(must(os.ReadFile("testdata/keystore.jks"))), "is not a properties file"},
-	} {
+	})
+}
+
+// checkRefusals checks pairs of a properties file and a part of its error.
+func checkRefusals(t *testing.T, cases [][2]string) {
+	t.Helper()
+	for _, c := range cases {
 		file := write(t, c[0])
 		err := Check(file)
 		if err == nil {

@@ -9,9 +9,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -102,21 +99,6 @@ func (p *properties) readStore(location string, inline ...string) (raw []byte, k
 		return nil, "", p.errorf(location, "cannot be read: %w", err)
 	}
 	return raw, location, nil
-}
-
-// readNamed reads a file that a setting names. A relative path is tried next to the properties file
-// first.
-func (p *properties) readNamed(path string) ([]byte, error) {
-	if nextToFile := filepath.Join(filepath.Dir(p.file), path); !filepath.IsAbs(path) {
-		if _, err := os.Stat(nextToFile); err == nil {
-			path = nextToFile
-		}
-	}
-	raw, err := readFile(path)
-	if cause, ok := errors.AsType[*fs.PathError](err); ok && strings.ContainsAny(path, "= \n") {
-		err = cause.Err // the value may be a key, or continue with the line of a password
-	}
-	return raw, err
 }
 
 // decodeKeystore recognizes the format by the content, because Java opens JKS and PKCS12 files with

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -15,15 +17,19 @@ import (
 	"github.com/tierfs/tierfs/internal/base/text"
 )
 
-// properties is a parsed file in the syntax of java.util.Properties.
+// properties is a parsed file in the syntax of java.util.Properties, or the options of its JAAS
+// configuration.
 type properties struct {
-	file    string
-	entries map[string]entry
+	file      string
+	entries   map[string]entry
+	label     string   // precedes each key in messages
+	mountDirs []string // where the files that the settings name must not be
 }
 
 type entry struct {
-	value string
-	line  int // on which the entry begins
+	value    string
+	line     int  // on which the entry begins
+	provided bool // the value may be a secret from a config provider
 }
 
 // get returns a value without surrounding whitespace, which Kafka removes even from passwords.
@@ -31,13 +37,30 @@ func (p *properties) get(key string) string {
 	return strings.TrimFunc(p.entries[key].value, func(r rune) bool { return r <= ' ' })
 }
 
+// list returns the elements of a comma-separated value.
+func (p *properties) list(key string) []string {
+	elements := strings.FieldsFunc(p.get(key), func(r rune) bool { return r == ',' })
+	for i := range elements {
+		elements[i] = strings.TrimSpace(elements[i])
+	}
+	return elements
+}
+
+// printableKey matches the part of a key that is safe to print. Without a separator, a secret is
+// part of its key.
+var printableKey = regexp.MustCompile(`^(?:[\w.-]*?(?:password|secret|passphrase)|[\w.-]*)`)
+
 // errorf returns an error that begins with the file, the line and the key.
 func (p *properties) errorf(key, format string, args ...any) error {
 	where := p.file
-	if e, ok := p.entries[key]; ok {
-		where += ":" + strconv.Itoa(e.line)
+	if line := p.entries[key].line; line > 0 {
+		where += ":" + strconv.Itoa(line)
 	}
-	return fmt.Errorf("%s: %s %w", where, key, fmt.Errorf(format, args...))
+	name := printableKey.FindString(key)
+	if name != key {
+		name += "..."
+	}
+	return fmt.Errorf("%s: %s%s %w", where, p.label, name, fmt.Errorf(format, args...))
 }
 
 // oneWord matches a value that is safe to print. After a stray backslash, a value continues with
@@ -46,10 +69,51 @@ var oneWord = regexp.MustCompile(`^[\w.,-]{1,40}$`)
 
 // unsupported returns the error for a key whose value is not one of the choices.
 func (p *properties) unsupported(key, choices string) error {
-	if value := p.get(key); oneWord.MatchString(value) {
+	if value := p.get(key); oneWord.MatchString(value) && !p.entries[key].provided {
 		return p.errorf(key, "is %s, which is not supported; use %s", value, choices)
 	}
 	return p.errorf(key, "has an invalid value; use %s, without quotes or a comment on the same line", choices)
+}
+
+// readNamed reads a file that a setting names. A relative path is tried next to the properties file
+// first.
+func (p *properties) readNamed(path string) ([]byte, error) {
+	if nextToFile := filepath.Join(filepath.Dir(p.file), path); !filepath.IsAbs(path) {
+		if _, err := os.Stat(nextToFile); err == nil {
+			path = nextToFile
+		}
+	}
+	if err := p.checkOutsideMount(path); err != nil {
+		return nil, err
+	}
+	raw, err := readFile(path)
+	if cause, ok := errors.AsType[*fs.PathError](err); ok && strings.ContainsAny(path, "= \n") {
+		err = cause.Err // the value may be a key, or continue with the line of a password
+	}
+	return raw, err
+}
+
+func (p *properties) checkOutsideMount(path string) error {
+	for _, dir := range p.mountDirs {
+		if within(path, dir) || within(realPath(path), realPath(dir)) {
+			return fmt.Errorf("it is inside %s; choose a directory outside of the mount", dir)
+		}
+	}
+	return nil
+}
+
+// within reports whether path is dir or lexically below dir.
+func within(path, dir string) bool {
+	rel, err := filepath.Rel(dir, path)
+	return err == nil && filepath.IsLocal(rel)
+}
+
+// realPath resolves the symlinks of a path that exists.
+func realPath(path string) string {
+	if resolved, err := filepath.EvalSymlinks(path); err == nil {
+		return resolved
+	}
+	return path
 }
 
 // maxFileSize limits a properties file or a keystore, in bytes.
@@ -119,7 +183,7 @@ func parseProperties(file string, raw []byte) (*properties, error) {
 		if !keyOK || !valueOK {
 			return nil, fmt.Errorf(`%s:%d: \u is not followed by four hexadecimal digits; write a backslash as \\`, file, number)
 		}
-		p.entries[key] = entry{value, number}
+		p.entries[key] = entry{value: value, line: number}
 	}
 	return p, nil
 }

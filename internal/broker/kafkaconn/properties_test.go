@@ -41,7 +41,7 @@ func TestJAASPasswords(t *testing.T) {
 		`/* c */ password="a"; // end`: "a",
 		`password="a“b" user_x="y"`:    "a“b",
 	} {
-		options, err := parseJAAS(`a.b.PlainLoginModule Required username="u" ` + text)
+		_, options, err := parseJAAS(`a.b.PlainLoginModule Required username="u" ` + text)
 		if err != nil || options["password"] != want || options["username"] != "u" {
 			t.Errorf("%s: got %q, %v", text, options, err)
 		}
@@ -52,10 +52,12 @@ func TestJAASPasswords(t *testing.T) {
 func FuzzProperties(f *testing.F) {
 	f.Add(saslLines("PLAIN") + "security.protocol=SASL_SSL\n")
 	f.Add("ssl.keystore.key=-----BEGIN PRIVATE KEY----- \\\n AAAA -----END PRIVATE KEY-----\\u00e4")
+	f.Add(kafkaOAuth + `extension_a="b";`)
+	f.Add(strimziOAuth + ";")
 	f.Fuzz(func(t *testing.T, text string) {
 		p, err := parseProperties("f", []byte(text))
 		if err == nil {
-			_, err = p.mechanism()
+			_, err = p.mechanism(nil)
 			if blocks, err := pemBlocks(p.get(keyStoreKey)); err == nil {
 				_, _ = decodePEM(blocks, passwords{})
 			}

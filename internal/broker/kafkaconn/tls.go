@@ -43,10 +43,12 @@ var tlsKeys = []string{
 // dialTimeout limits the TCP connect and the TLS handshake together.
 const dialTimeout = 10 * time.Second
 
-// dialer connects to brokers. The zero value uses plain TCP.
+// dialer connects to brokers, or has the TLS settings for a token endpoint. The zero value uses plain
+// TCP.
 type dialer struct {
 	tls       *tls.Config
 	checkHost bool
+	label     string // precedes the settings in messages
 }
 
 func (p *properties) tlsDialer() (_ *dialer, err error) {
@@ -80,7 +82,7 @@ func (p *properties) tlsDialer() (_ *dialer, err error) {
 		return nil, err
 	}
 	_, set := p.entries[keyIdentification]
-	return &dialer{tls: c, checkHost: !set || p.get(keyIdentification) != ""}, nil
+	return &dialer{tls: c, checkHost: !set || p.get(keyIdentification) != "", label: p.label}, nil
 }
 
 // tlsVersions returns the range of enabled versions. Versions before 1.2 are never used.
@@ -108,25 +110,30 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 	if err != nil {
 		return nil, err
 	}
+	return (&tls.Dialer{NetDialer: tcp, Config: d.tlsConfig(host)}).DialContext(ctx, network, address)
+}
+
+// tlsConfig returns the configuration for a connection to a host.
+func (d *dialer) tlsConfig(host string) *tls.Config {
 	c := d.tls.Clone()
 	// verify replaces the built-in verification, which cannot follow Java's rules for host names.
 	c.ServerName = host
 	c.InsecureSkipVerify = true
 	c.VerifyConnection = func(s tls.ConnectionState) error { return d.verify(s.PeerCertificates, host) }
-	return (&tls.Dialer{NetDialer: tcp, Config: c}).DialContext(ctx, network, address)
+	return c
 }
 
-// verify checks a broker's certificate chain, and its host name unless that check is off.
+// verify checks a server's certificate chain, and its host name unless that check is off.
 func (d *dialer) verify(chain []*x509.Certificate, host string) error {
 	if len(chain) == 0 {
-		return errors.New("the broker sent no certificate")
+		return errors.New("the server sent no certificate")
 	}
 	options := x509.VerifyOptions{Roots: d.tls.RootCAs, Intermediates: x509.NewCertPool()}
 	for _, c := range chain[1:] {
 		options.Intermediates.AddCert(c)
 	}
 	if _, err := chain[0].Verify(options); err != nil {
-		return fmt.Errorf("the certificate of %s is not trusted (see %s): %w", host, keyTrustLocation, truststore.Explain(chain, err))
+		return fmt.Errorf("the certificate of %s is not trusted (see %s): %w", host, d.label+keyTrustLocation, truststore.Explain(chain, err))
 	}
 	if !d.checkHost {
 		return nil
@@ -136,7 +143,7 @@ func (d *dialer) verify(chain []*x509.Certificate, host string) error {
 		leaf.DNSNames = []string{leaf.Subject.CommonName}
 	}
 	if err := leaf.VerifyHostname(host); err != nil {
-		return fmt.Errorf("the broker's certificate is for another host (see %s): %w", keyIdentification, truststore.Explain(chain, err))
+		return fmt.Errorf("the certificate of %s is for another host (see %s): %w", host, d.label+keyIdentification, truststore.Explain(chain, err))
 	}
 	return nil
 }

@@ -51,6 +51,7 @@ type Watcher struct {
 	latest atomic.Pointer[clusterstate.State]
 
 	// Only Run uses these fields.
+	connector    kafkaconn.Connector
 	state        *clusterstate.State // the whole state, as last read, restored or copied
 	saver        saver
 	draft        *draft    // the point that waits for a transaction, if any
@@ -172,7 +173,7 @@ func (w *Watcher) connect(c *capture) (err error) {
 	if c.cluster == "" {
 		return errNoCluster
 	}
-	c.client, err = kafkaconn.New(w.opt.Bootstrap, w.opt.CommandConfig, w.client...)
+	c.client, err = w.connector.New(w.opt.Bootstrap, w.opt.CommandConfig, w.client...)
 	if err != nil {
 		return settingsError{err}
 	}
