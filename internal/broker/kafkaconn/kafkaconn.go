@@ -37,22 +37,20 @@ func (c *Connector) New(bootstrap, file string, extra ...kgo.Opt) (*kgo.Client, 
 	}
 	// A server that is down must not be the first choice of every new client.
 	rand.Shuffle(len(seeds), func(i, j int) { seeds[i], seeds[j] = seeds[j], seeds[i] })
-	opts, err := c.options(file, nil)
+	opts, err := c.options(file)
 	if err != nil {
 		return nil, err
 	}
 	return kgo.NewClient(slices.Concat(opts, []kgo.Opt{kgo.SeedBrokers(seeds...)}, extra)...)
 }
 
-// Check returns the error that [New] would return for a client.properties file. It also refuses a
-// file for SASL or a config provider in one of the directories of a mount, which its daemon would
-// have to read through itself.
-func Check(file string, mountDirs ...string) error {
-	_, err := new(Connector).options(file, mountDirs)
+// Check returns the error that [New] would return for a client.properties file.
+func Check(file string) error {
+	_, err := new(Connector).options(file)
 	return err
 }
 
-func (c *Connector) options(file string, mountDirs []string) ([]kgo.Opt, error) {
+func (c *Connector) options(file string) ([]kgo.Opt, error) {
 	p := &properties{}
 	if file != "" {
 		raw, err := readFile(file)
@@ -63,8 +61,6 @@ func (c *Connector) options(file string, mountDirs []string) ([]kgo.Opt, error) 
 			return nil, err
 		}
 	}
-	// The settings of a mount allow the properties file in its .tierfs directory.
-	p.mountDirs = slices.DeleteFunc(slices.Clone(mountDirs), func(dir string) bool { return within(file, dir) })
 	useTLS, useSASL, err := p.resolveAll()
 	if err != nil {
 		return nil, err
@@ -82,7 +78,6 @@ func (c *Connector) options(file string, mountDirs []string) ([]kgo.Opt, error) 
 	}
 	d := &dialer{}
 	if useTLS {
-		p.mountDirs = nil // released versions accept a keystore anywhere
 		if d, err = p.tlsDialer(); err != nil {
 			return nil, err
 		}

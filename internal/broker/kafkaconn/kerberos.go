@@ -56,7 +56,7 @@ func (p *properties) kerberosMechanism(options *properties) (_ sasl.Mechanism, e
 	case g.service != cmp.Or(p.get(keyServiceName), g.service):
 		return nil, p.errorf(keyServiceName, "differs from serviceName in %s; remove one of them", keyJAAS)
 	}
-	g.conf, err = p.readKrb5Conf()
+	g.conf, err = readKrb5Conf()
 	if err != nil {
 		return nil, p.errorf(keyMechanism, "GSSAPI cannot use the Kerberos configuration: %w", err)
 	}
@@ -108,7 +108,7 @@ func (*gssapi) Name() string { return "GSSAPI" }
 
 // Authenticate implements [sasl.Mechanism]. It logs in for each connection, so that no ticket can
 // expire, and the library's renewal goroutine ends with the call. The library ignores ctx, but gives
-// up on a KDC after 5 seconds.
+// up on a KDC after 5 seconds, and neither a canceled request nor closing the client waits for it.
 func (g *gssapi) Authenticate(ctx context.Context, address string) (sasl.Session, []byte, error) {
 	session, first, err := g.login(ctx, strings.ToLower(address))
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +14,8 @@ import (
 	"github.com/jcmturner/gokrb5/v8/iana/etypeID"
 	"github.com/jcmturner/gokrb5/v8/keytab"
 	"github.com/jcmturner/gokrb5/v8/types"
+
+	"github.com/tierfs/tierfs/internal/testutil/texttest"
 )
 
 // writeFiles creates files in a new directory, whose path replaces DIR in their contents.
@@ -46,6 +49,7 @@ func kerberosSetUp(t *testing.T, kdc string) (dir, text string) {
 		"krb5.conf": "[libdefaults]\ndefault_realm = A.TEST\ndns_lookup_kdc = false\n[realms]\nA.TEST = {\nkdc = " + kdc + "\n}\n",
 		"empty":     "",
 		"cycle":     "include DIR/cycle",
+		"one line":  "[realms]\nA.TEST = { kdc = 127.0.0.1 }\n",
 	})
 	t.Setenv("KRB5_CONFIG", dir+"/krb5.conf")
 	return dir, "security.protocol=SASL_PLAINTEXT\nsasl.kerberos.service.name=kafka\n" +
@@ -56,9 +60,6 @@ func TestKerberosRefusals(t *testing.T) {
 	dir, text := kerberosSetUp(t, "127.0.0.1:1")
 	if err := Check(write(t, text+";")); err != nil {
 		t.Error(err)
-	}
-	if err := Check(write(t, text+`keyTab="`+dir+`/keytab";`), dir); !strings.Contains(fmt.Sprint(err), "outside of the mount") {
-		t.Errorf("files in the mount: %v", err)
 	}
 	checkRefusals(t, [][2]string{
 		{text + "useKeyTab=false useTicketCache=true;", "a ticket cache or a password is not supported"},
@@ -72,7 +73,9 @@ func TestKerberosRefusals(t *testing.T) {
 		{text + ";\nsasl.login.class=x", "sasl.login.class is not supported"},
 		{"security.protocol=SASL_SSL\n" + saslLines("GSSAPI"), ":2: sasl.mechanism is GSSAPI, which needs Krb5LoginModule"},
 	})
-	for name, want := range map[string]string{"empty": "has no default_realm", "absent": "no such file", "cycle": "included in a cycle"} {
+	for name, want := range map[string]string{
+		"empty": "has no default_realm", "absent": "no such file", "cycle": "included in a cycle", "one line": "begin a new line",
+	} {
 		t.Setenv("KRB5_CONFIG", filepath.Join(dir, name))
 		checkRefusals(t, [][2]string{{text + ";", want}})
 	}
@@ -139,11 +142,11 @@ includedir DIR/conf.d/
 	})
 	path := dir + "/krb5.conf:" + dir + "/second"
 	t.Setenv("KRB5_CONFIG", path)
-	got, err := new(properties).readKrb5Conf()
+	got, err := readKrb5Conf()
 	want := &krb5Conf{
 		path: path, defaultRealm: "A.TEST", lookupKDC: "off",
 		kdcs:   map[string][]string{"A.TEST": {"127.0.0.1:88", "[::1]:88", "127.0.0.3:88"}, "B.TEST": {"127.0.0.2:750"}},
-		realms: map[string]string{"b.test": "B.TEST", ".b.test": "B.TEST"},
+		realms: map[string]string{"b.test": "B.TEST"},
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Fatalf("got %+v, %v", got, err)
@@ -151,4 +154,37 @@ includedir DIR/conf.d/
 	if l := got.forLibrary(aesTypes); l.LibDefaults.DNSLookupKDC || l.ResolveRealm("kafka.b.test") != "B.TEST" {
 		t.Errorf("got %+v", l)
 	}
+}
+
+// A broker's realm comes from the most specific entry of [domain_realm], whatever their order.
+func TestDomainRealm(t *testing.T) {
+	l := parseKrb5Conf(t, "[domain_realm]\na.test = HOST\n.a.test = DOMAIN\nb.test = BOTH\n").forLibrary(aesTypes)
+	for host, want := range map[string]string{"a.test": "HOST", "kafka.a.test": "DOMAIN", "b.test": "BOTH", "kafka.b.test": "BOTH", "c.test": ""} {
+		if got := l.ResolveRealm(host); got != want {
+			t.Errorf("%s: got %q, want %q", host, got, want)
+		}
+	}
+}
+
+func TestKDCLists(t *testing.T) {
+	for _, text := range []string{
+		"[realms]\nA.TEST = {\nkdc = 127.0.0.1, 127.0.0.2:750\n}\n",
+		"[realms]\nA.TEST = {\nkdc = 127.0.0.1\nauth_to_local_names = { a = b }\nkdc = 127.0.0.2:750\n}\n[appdefaults]\npam = { debug = false }\n",
+	} {
+		for name, file := range texttest.Variants(text) {
+			if got := parseKrb5Conf(t, string(file)).kdcs["A.TEST"]; !slices.Equal(got, []string{"127.0.0.1:88", "127.0.0.2:750"}) {
+				t.Errorf("%q, %s: got %q", text, name, got)
+			}
+		}
+	}
+}
+
+func parseKrb5Conf(t *testing.T, text string) *krb5Conf {
+	t.Helper()
+	t.Setenv("KRB5_CONFIG", writeFiles(t, map[string]string{"krb5.conf": text})+"/krb5.conf")
+	c, err := readKrb5Conf()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
 }

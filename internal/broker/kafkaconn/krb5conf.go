@@ -32,25 +32,25 @@ const maxIncludeDepth = 5
 var includedName = regexp.MustCompile(`^(?:[\w-]+|[^.].*\.conf)$`)
 
 // readKrb5Conf reads the files in KRB5_CONFIG, or else /etc/krb5.conf if it exists.
-func (p *properties) readKrb5Conf() (*krb5Conf, error) {
+func readKrb5Conf() (*krb5Conf, error) {
 	chosen := os.Getenv("KRB5_CONFIG")
 	c := &krb5Conf{path: cmp.Or(chosen, "/etc/krb5.conf"), kdcs: map[string][]string{}, realms: map[string]string{}}
 	if _, err := os.Stat(c.path); chosen == "" && errors.Is(err, fs.ErrNotExist) {
 		return c, nil
 	}
 	for _, path := range filepath.SplitList(c.path) {
-		if err := c.read(p, path, 0); err != nil {
+		if err := c.read(path, 0); err != nil {
 			return nil, err
 		}
 	}
 	return c, nil
 }
 
-func (c *krb5Conf) read(p *properties, path string, depth int) error {
+func (c *krb5Conf) read(path string, depth int) error {
 	if depth > maxIncludeDepth {
 		return fmt.Errorf("%s is included in a cycle", path)
 	}
-	raw, err := p.readNamed(path)
+	raw, err := readFile(path)
 	if err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func (c *krb5Conf) read(p *properties, path string, depth int) error {
 		case line == "":
 			continue
 		case !assigns && (words[0] == "include" || words[0] == "includedir"):
-			err = c.include(p, words[0], strings.TrimSpace(line[len(words[0]):]), depth+1)
+			err = c.include(words[0], strings.TrimSpace(line[len(words[0]):]), depth+1)
 		case line[0] == '[':
 			blocks = []string{strings.Trim(line, "[]* \t")}
 		case line[0] == '}':
@@ -79,6 +79,9 @@ func (c *krb5Conf) read(p *properties, path string, depth int) error {
 		case value == "{":
 			blocks = append(blocks, name)
 		case strings.HasPrefix(value, "{"):
+			if strings.HasSuffix(value, "}") && !slices.Equal(blocks, []string{"realms"}) {
+				break // a complete block that is not a realm
+			}
 			err = fmt.Errorf("%s has text after the opening brace of a block; begin a new line there", path)
 		case value != "":
 			c.set(blocks, name, value)
@@ -91,12 +94,9 @@ func (c *krb5Conf) read(p *properties, path string, depth int) error {
 	return nil
 }
 
-func (c *krb5Conf) include(p *properties, directive, path string, depth int) error {
+func (c *krb5Conf) include(directive, path string, depth int) error {
 	if directive == "include" {
-		return c.read(p, path, depth)
-	}
-	if err := p.checkOutsideMount(path); err != nil {
-		return err
+		return c.read(path, depth)
 	}
 	files, err := os.ReadDir(path)
 	if err != nil {
@@ -106,7 +106,7 @@ func (c *krb5Conf) include(p *properties, directive, path string, depth int) err
 		if f.IsDir() || !includedName.MatchString(f.Name()) {
 			continue
 		}
-		if err := c.read(p, filepath.Join(path, f.Name()), depth); err != nil {
+		if err := c.read(filepath.Join(path, f.Name()), depth); err != nil {
 			return err
 		}
 	}
@@ -122,11 +122,9 @@ func (c *krb5Conf) set(blocks []string, name, value string) {
 		c.lookupKDC = cmp.Or(c.lookupKDC, strings.ToLower(value))
 	case where == "domain_realm":
 		name = strings.ToLower(name)
-		for _, domain := range []string{name, "." + strings.TrimPrefix(name, ".")} {
-			c.realms[domain] = cmp.Or(c.realms[domain], value)
-		}
+		c.realms[name] = cmp.Or(c.realms[name], value)
 	case len(blocks) == 2 && blocks[0] == "realms" && name == "kdc":
-		for _, address := range strings.Fields(value) {
+		for _, address := range strings.Fields(strings.ReplaceAll(value, ",", " ")) {
 			if _, _, err := net.SplitHostPort(address); err != nil {
 				address = net.JoinHostPort(strings.Trim(address, "[]"), "88")
 			}
@@ -142,7 +140,12 @@ func (c *krb5Conf) forLibrary(keyTypes []int32) *config.Config {
 	l.LibDefaults.UDPPreferenceLimit = 1 // only TCP, because the library truncates a large datagram
 	l.LibDefaults.DefaultTktEnctypeIDs = keyTypes
 	l.LibDefaults.DefaultTGSEnctypeIDs = aesTypes
-	l.DomainRealm = c.realms
+	for name, realm := range c.realms {
+		l.DomainRealm[name] = realm
+		// The entry of a host also applies to the domain of that name, unless that has its own entry.
+		domain := "." + strings.TrimPrefix(name, ".")
+		l.DomainRealm[domain] = cmp.Or(c.realms[domain], realm)
+	}
 	for realm, kdcs := range c.kdcs {
 		l.Realms = append(l.Realms, config.Realm{Realm: realm, KDC: slices.Clone(kdcs)})
 	}

@@ -5,8 +5,6 @@ import (
 	"context"
 	"maps"
 	"net/url"
-	"os"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -70,15 +68,19 @@ func (p *properties) kafkaLogin(options *properties) (l oauthLogin, err error) {
 	if !slices.Contains([]string{"", oauthPackage + "DefaultJwtRetriever", oauthPackage + "ClientCredentialsJwtRetriever"}, p.get(keyRetriever)) {
 		return l, p.errorf(keyRetriever, "has a class that "+onlyClientSecret)
 	}
-	encode := strings.ToLower(p.get(keyURLEncode))
-	if !slices.Contains([]string{"", "true", "false"}, encode) {
+	encode := url.QueryEscape
+	switch strings.ToLower(p.get(keyURLEncode)) {
+	case "true":
+	case "false", "":
+		// As in Java, the scope "a%20b" is then two scopes, and "a&audience=b" adds a parameter.
+		encode = func(s string) string { return s }
+	default:
 		return l, p.unsupported(keyURLEncode, "true or false")
 	}
 	l.request = tokenRequest{
-		id:        cmp.Or(p.get(keyClientID), options.get("clientId")),
-		secret:    cmp.Or(p.get(keyClientSecret), options.get("clientSecret")),
-		scope:     cmp.Or(p.get(keyScope), options.get("scope")),
-		unencoded: encode != "true",
+		id:     encode(cmp.Or(p.get(keyClientID), options.get("clientId"))),
+		secret: encode(cmp.Or(p.get(keyClientSecret), options.get("clientSecret"))),
+		form:   "grant_type=client_credentials" + parameter("scope", encode(cmp.Or(p.get(keyScope), options.get("scope")))),
 	}
 	l.request.url, err = p.tokenURL(keyTokenURL)
 	switch {
@@ -89,10 +91,7 @@ func (p *properties) kafkaLogin(options *properties) (l oauthLogin, err error) {
 	case l.request.secret == "":
 		return l, p.errorf(keyClientSecret, "is missing; set it, or clientSecret in %s", keyJAAS)
 	}
-	l.extensions, err = options.extensions("extension_")
-	if err != nil {
-		return l, err
-	}
+	l.extensions = options.extensions("extension_")
 	if err := options.checkKeys(true, false); err != nil {
 		return l, err
 	}
@@ -117,14 +116,12 @@ func strimziLogin(options *properties) (l oauthLogin, err error) {
 			return l, options.errorf(key, "is not supported; remove it, or "+seeReference)
 		}
 	}
-	for _, key := range supported { // in Strimzi, the environment takes precedence
-		if value, set := os.LookupEnv("OAUTH_" + strings.ToUpper(strings.ReplaceAll(key, ".", "_"))); set {
-			options.entries[key] = entry{value: value, line: options.entries[key].line, provided: true}
-		}
-	}
+	encoded := func(key string) string { return url.QueryEscape(options.get(key)) }
+	grant := cmp.Or(encoded("client.credentials.grant.type"), "client_credentials")
 	l.request = tokenRequest{
-		id: options.get("client.id"), secret: options.get("client.secret"), scope: options.get("scope"),
-		audience: options.get("audience"), grant: options.get("client.credentials.grant.type"),
+		id:     encoded("client.id"),
+		secret: encoded("client.secret"),
+		form:   "grant_type=" + grant + parameter("scope", encoded("scope")) + parameter("audience", encoded("audience")),
 	}
 	l.request.url, err = options.tokenURL("token.endpoint.uri")
 	switch {
@@ -135,10 +132,7 @@ func strimziLogin(options *properties) (l oauthLogin, err error) {
 	case l.request.secret == "":
 		return l, options.errorf("client.secret", "is missing")
 	}
-	l.extensions, err = options.extensions(extension)
-	if err != nil {
-		return l, err
-	}
+	l.extensions = options.extensions(extension)
 	l.endpoint, err = options.tlsDialer()
 	return l, err
 }
@@ -157,24 +151,22 @@ func (p *properties) tokenURL(key string) (string, error) {
 	return p.get(key), nil
 }
 
-// These patterns are from RFC 7628, section 3.1.
-var (
-	extensionName  = regexp.MustCompile(`^[A-Za-z]+$`)
-	extensionValue = regexp.MustCompile(`^[\x20-\x7e\t\r\n]+$`)
-)
-
-// extensions returns the SASL extensions, which are the options that begin with a prefix.
-func (p *properties) extensions(prefix string) (map[string]string, error) {
-	extensions := map[string]string{}
-	for _, key := range slices.Sorted(maps.Keys(p.entries)) {
-		name, found := strings.CutPrefix(key, prefix)
-		if !found {
-			continue
-		}
-		if name == "auth" || !extensionName.MatchString(name) || !extensionValue.MatchString(p.get(key)) {
-			return nil, p.errorf(key, `is not a valid SASL extension; it needs a name of letters other than "auth", and a value in ASCII`)
-		}
-		extensions[name] = p.get(key)
+// parameter returns the text that adds an encoded value to a form, unless the value is empty.
+func parameter(name, value string) string {
+	if value == "" {
+		return ""
 	}
-	return extensions, nil
+	return "&" + name + "=" + value
+}
+
+// extensions returns the SASL extensions, which are the options that begin with a prefix. The
+// mechanism and the broker validate them.
+func (p *properties) extensions(prefix string) map[string]string {
+	extensions := map[string]string{}
+	for key := range p.entries {
+		if name, found := strings.CutPrefix(key, prefix); found {
+			extensions[name] = p.get(key)
+		}
+	}
+	return extensions
 }

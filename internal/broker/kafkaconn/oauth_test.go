@@ -66,14 +66,14 @@ func TestTokenRequest(t *testing.T) {
 	address := endpoint(t, nil, echo)
 	for _, c := range [][2]string{
 		{kafkaOAuth + ";", raw + grant},
-		{strings.Replace(kafkaOAuth, kafkaHandler, oldKafkaHandler, 1) + `scope="x y";`, raw + grant + "&scope=x+y"},
-		{kafkaOAuth + `scope="x%20y&audience=z";`, raw + "audience=z&" + grant + "&scope=x+y"},
+		{strings.Replace(kafkaOAuth, kafkaHandler, oldKafkaHandler, 1) + `scope="x y";`, raw + grant + "&scope=x y"},
+		{kafkaOAuth + `scope="x%20y&audience=z";`, raw + grant + "&scope=x%20y&audience=z"},
 		{kafkaOAuth + "scope=\"x&y\";\n" + keyURLEncode + "=TRUE", encoded + grant + "&scope=x%26y"},
 		{kafkaOAuth + `extension_logicalCluster="lkc-1" unknown="x";`, raw + grant + "\x01logicalCluster=lkc-1"},
 		{kafkaOAuth + "scope=old;\n" + keyClientID + "=i\n" + keyClientSecret + "=s\n" + keyScope + "=new\n" +
 			keyRetriever + "=" + oauthPackage + "ClientCredentialsJwtRetriever", "i:s " + grant + "&scope=new"},
 		{strimziOAuth + `oauth.scope="x y" oauth.audience="z" oauth.sasl.extension.pool="p" oauth.username.claim="name";`,
-			encoded + "audience=z&" + grant + "&scope=x+y\x01pool=p"},
+			encoded + grant + "&scope=x+y&audience=z\x01pool=p"},
 		{strimziOAuth + `oauth.client.credentials.grant.type="other";`, encoded + "grant_type=other"},
 	} {
 		file := write(t, strings.Replace(c[0], "URL", address, 1))
@@ -82,9 +82,14 @@ func TestTokenRequest(t *testing.T) {
 			t.Errorf("%s: got %q, %v, %v, want %q", c[0], got, err, Check(file), want)
 		}
 	}
-	t.Setenv("OAUTH_CLIENT_SECRET", "env")
-	if got, err := authenticate(t.Context(), write(t, strings.Replace(strimziOAuth, "URL", address, 1)+";"), &tokenCache{}); !strings.Contains(got, "a+b:env ") {
-		t.Errorf("with Strimzi's variable: got %q, %v", got, err)
+}
+
+// A variable that is meant for another program must not receive the secret.
+func TestStrimziVariables(t *testing.T) {
+	t.Setenv("OAUTH_TOKEN_ENDPOINT_URI", endpoint(t, nil, func(http.ResponseWriter, *http.Request) { t.Error("the variable was used") }))
+	file := write(t, strings.Replace(strimziOAuth, "URL", endpoint(t, nil, echo), 1)+";")
+	if _, err := authenticate(t.Context(), file, &tokenCache{}); err != nil {
+		t.Error(err)
 	}
 }
 
@@ -134,6 +139,31 @@ func TestTokenRenewal(t *testing.T) {
 	expect("with other settings", "token4")
 }
 
+func TestTokenLifetime(t *testing.T) {
+	for field, want := range map[string]int32{``: 2, `, "expires_in": null`: 2, `, "expires_in": "3600"`: 1, `, "expires_in": 3600.5`: 1, `, "expires_in": 1e18`: 1} {
+		var issued atomic.Int32
+		address := endpoint(t, nil, func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprintf(w, `{"access_token": "token%d"%s}`, issued.Add(1), field)
+		})
+		file := write(t, strings.Replace(kafkaOAuth, "URL", address, 1)+";")
+		var tokens tokenCache
+		for range 2 {
+			must(authenticate(t.Context(), file, &tokens))
+		}
+		if issued.Load() != want {
+			t.Errorf("%q: %d requests, want %d", field, issued.Load(), want)
+		}
+	}
+}
+
+func TestReservedExtension(t *testing.T) {
+	file := write(t, strings.Replace(kafkaOAuth, "URL", endpoint(t, nil, echo), 1)+`extension_auth="hunter2";`)
+	_, err := authenticate(t.Context(), file, &tokenCache{})
+	if text := fmt.Sprint(err); !strings.Contains(text, `extension "auth"`) || strings.Contains(text, secret) {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestTokenErrors(t *testing.T) {
 	respond := func(status int, body string) string {
 		return endpoint(t, nil, func(w http.ResponseWriter, _ *http.Request) {
@@ -149,8 +179,9 @@ func TestTokenErrors(t *testing.T) {
 		respond(400, `{"error": "hunter2"}`):                                        "HTTP status 400; check",
 		respond(502, "<p>\nhunter2"):                                                "HTTP status 502; check",
 		respond(307, ""):                                                            "HTTP status 307; check",
-		respond(200, "hunter2"):                                                     "cannot parse json",
-		respond(200, `{"token": "hunter2"}`):                                        "missing access_token",
+		respond(200, "hunter2"):                                                     "not valid JSON with an access_token",
+		respond(200, `{"error": "access_denied"}`):                                  "HTTP status 200 (access_denied); check",
+		respond(200, `{"token": "hunter2"}`):                                        "not valid JSON with an access_token",
 		closed.URL:                                                                  "connection refused",
 	} {
 		_, err := authenticate(t.Context(), write(t, strings.Replace(kafkaOAuth, "URL", address+"/?key=hunter2", 1)+";"), &tokenCache{})
@@ -191,7 +222,6 @@ func TestOAuthRefusals(t *testing.T) {
 		{kafka + ";\n" + keyTokenURL + "=https://127.0.0.1/\\\nsecret: hunter2", "is not a URL"},
 		{kafka + `clientId="";`, "client.id is missing; set it, or clientId"},
 		{kafka + `clientSecret="";`, "client.secret is missing; set it, or clientSecret"},
-		{kafka + `extension_auth="hunter2";`, "option extension_auth is not a valid SASL extension"},
 		{kafka + `ssl.cipher.suites="x";`, ":5: sasl.jaas.config option ssl.cipher.suites is not supported"},
 		{strimzi + `oauth.refresh.token="hunter2";`, "option oauth.refresh.token is not supported"},
 		{strimzi + `oauth.access.token.location="f";`, "option oauth.access.token.location is not supported"},

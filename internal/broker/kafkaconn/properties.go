@@ -20,10 +20,9 @@ import (
 // properties is a parsed file in the syntax of java.util.Properties, or the options of its JAAS
 // configuration.
 type properties struct {
-	file      string
-	entries   map[string]entry
-	label     string   // precedes each key in messages
-	mountDirs []string // where the files that the settings name must not be
+	file    string
+	entries map[string]entry
+	label   string // precedes each key in messages
 }
 
 type entry struct {
@@ -83,37 +82,11 @@ func (p *properties) readNamed(path string) ([]byte, error) {
 			path = nextToFile
 		}
 	}
-	if err := p.checkOutsideMount(path); err != nil {
-		return nil, err
-	}
 	raw, err := readFile(path)
 	if cause, ok := errors.AsType[*fs.PathError](err); ok && strings.ContainsAny(path, "= \n") {
 		err = cause.Err // the value may be a key, or continue with the line of a password
 	}
 	return raw, err
-}
-
-func (p *properties) checkOutsideMount(path string) error {
-	for _, dir := range p.mountDirs {
-		if within(path, dir) || within(realPath(path), realPath(dir)) {
-			return fmt.Errorf("it is inside %s; choose a directory outside of the mount", dir)
-		}
-	}
-	return nil
-}
-
-// within reports whether path is dir or lexically below dir.
-func within(path, dir string) bool {
-	rel, err := filepath.Rel(dir, path)
-	return err == nil && filepath.IsLocal(rel)
-}
-
-// realPath resolves the symlinks of a path that exists.
-func realPath(path string) string {
-	if resolved, err := filepath.EvalSymlinks(path); err == nil {
-		return resolved
-	}
-	return path
 }
 
 // maxFileSize limits a properties file or a keystore, in bytes.

@@ -31,6 +31,9 @@ var (
 // resolve replaces the variables of config providers in the settings that begin with a prefix.
 // Other settings may need a file or an environment that only Kafka's tools have.
 func (p *properties) resolve(prefix string) error {
+	if p.get(keyProviders) == "" {
+		return nil
+	}
 	for _, key := range slices.Sorted(maps.Keys(p.entries)) {
 		if !strings.HasPrefix(key, prefix) {
 			continue
@@ -116,7 +119,11 @@ func (p *properties) checkPath(settings, path string) error {
 	}
 	key := settings + ".param.allowed.paths"
 	allowed := p.list(key)
-	if len(allowed) > 0 && !slices.ContainsFunc(allowed, func(dir string) bool { return within(path, dir) }) {
+	containsPath := func(dir string) bool {
+		rel, err := filepath.Rel(dir, path)
+		return err == nil && filepath.IsLocal(rel)
+	}
+	if len(allowed) > 0 && !slices.ContainsFunc(allowed, containsPath) {
 		return fmt.Errorf("its path is not in %s", key)
 	}
 	return nil

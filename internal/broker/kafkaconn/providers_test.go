@@ -1,8 +1,6 @@
 package kafkaconn
 
 import (
-	"fmt"
-	"os"
 	"strings"
 	"testing"
 
@@ -36,12 +34,23 @@ sasl.jaas.config=a.PlainLoginModule required username="${file:DIR/values:name}" 
 	}
 }
 
+// A file without config.providers has no variables, in Java and in tierfs 0.3.0.
+func TestNoProviders(t *testing.T) {
+	const password = "${env:HOME}${file:a:b}" + secret
+	address := broker(t, kfake.EnableSASL(), kfake.Superuser("PLAIN", "user", password))
+	text := "client.id=tierfs-${env:HOSTNAME}\nsecurity.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n" +
+		`sasl.jaas.config=a.PlainLoginModule required username="user" password="` + password + `";`
+	if err := request(t, address, text); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestProviderRefusals(t *testing.T) {
 	dir := writeFiles(t, map[string]string{"values": "key=" + secret})
 	t.Setenv("SECRET", secret)
 	const id = providerLines + "client.id="
 	checkRefusals(t, [][2]string{
-		{"client.id=${env:SECRET}", "config.providers does not list env"},
+		{"config.providers=file\nclient.id=${env:SECRET}", "config.providers does not list env"},
 		{id + "${vault:a:b}", ":6: client.id has ${vault:a:b}, which cannot be resolved: config.providers.vault.class is missing or not supported"},
 		{id + "${env:NO_SUCH_VARIABLE}", "has no such variable"},
 		{id + "${env:/path:SECRET}", "it has a path"},
@@ -55,21 +64,4 @@ func TestProviderRefusals(t *testing.T) {
 		{id + `${dir:` + dir + `:a" password="hunter2}`, "has a variable, which cannot be resolved"},
 		{providerLines + "security.protocol=${env:SECRET}", "security.protocol has an invalid value"},
 	})
-}
-
-func TestProviderInsideMount(t *testing.T) {
-	mount := writeFiles(t, map[string]string{"id": "x"})
-	link := t.TempDir() + "/link"
-	if err := os.Symlink(mount, link); err != nil {
-		t.Fatal(err)
-	}
-	for _, dir := range []string{mount, link} {
-		file := write(t, providerLines+"client.id=${dir:"+dir+":id}")
-		if err := Check(file, mount); !strings.Contains(fmt.Sprint(err), "it is inside "+mount) {
-			t.Errorf("%s: %v", dir, err)
-		}
-		if err := Check(file, mount+"2"); err != nil {
-			t.Error(err)
-		}
-	}
 }

@@ -96,7 +96,7 @@ func (p *properties) jaasError(err error, example string) error {
 
 // jaasOptions returns the options that begin with a prefix, without that prefix.
 func (p *properties) jaasOptions(options map[string]string, prefix string) *properties {
-	o := &properties{file: p.file, entries: map[string]entry{}, label: keyJAAS + " option " + prefix, mountDirs: p.mountDirs}
+	o := &properties{file: p.file, entries: map[string]entry{}, label: keyJAAS + " option " + prefix}
 	e := p.entries[keyJAAS]
 	for name, value := range options {
 		if key, found := strings.CutPrefix(name, prefix); found {

@@ -2,31 +2,40 @@ package kafkaconn
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"math"
 	"net"
 	"net/http"
-	"net/url"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"golang.org/x/oauth2"
-	"golang.org/x/oauth2/clientcredentials"
 )
 
-// tokenTimeout limits a request to the token endpoint.
-const tokenTimeout = 10 * time.Second
+const (
+	tokenTimeout     = 10 * time.Second // of a request to the token endpoint
+	maxTokenResponse = 1 << 20          // bytes
+)
 
-// tokenRequest has everything that determines which token the endpoint issues.
+// tokenRequest has everything that determines which token the endpoint issues, encoded as it is
+// sent. The package golang.org/x/oauth2 cannot send it, because it encodes every value, which Kafka
+// does not by default.
 type tokenRequest struct {
-	url, id, secret string
-	scope, audience string
-	grant           string // replaces "client_credentials" unless it is empty
-	unencoded       bool   // the id, the secret and the scope are sent without URL encoding
+	url, id, secret, form string
+}
+
+// tokenResponse has the fields of a success and of a failure (RFC 6749, section 5).
+type tokenResponse struct {
+	Token     string      `json:"access_token"`
+	ExpiresIn json.Number `json:"expires_in"` // seconds; some providers send a string
+	Error     string      `json:"error"`
 }
 
 // tokenCache keeps the last OAuth token. It renews the token on demand, so it has no goroutine.
@@ -52,14 +61,14 @@ func (c *tokenCache) get(ctx context.Context, r tokenRequest, endpoint *dialer) 
 	if last := c.last.Load(); last != nil && last.request == r && now.Before(last.renewAt) {
 		return last.value, nil
 	}
-	token, err := r.send(ctx, endpoint)
+	response, err := r.send(ctx, endpoint)
 	if err != nil {
 		return "", err
 	}
-	if !token.Expiry.IsZero() {
-		c.last.Store(&cachedToken{r, token.AccessToken, now.Add(token.Expiry.Sub(now) / 5 * 4)})
-	}
-	return token.AccessToken, nil
+	seconds, _ := response.ExpiresIn.Float64() // without a lifetime, the token is used once
+	lifetime := time.Duration(min(seconds, math.MaxInt32)) * time.Second
+	c.last.Store(&cachedToken{r, response.Token, now.Add(lifetime / 5 * 4)})
+	return response.Token, nil
 }
 
 // OnBrokerConnect implements [kgo.HookBrokerConnect]. It discards the token if a broker has rejected
@@ -70,76 +79,49 @@ func (c *tokenCache) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ ne
 	}
 }
 
-// send requests a token.
-func (r tokenRequest) send(ctx context.Context, endpoint *dialer) (*oauth2.Token, error) {
-	u, err := url.Parse(r.url)
+// send requests a token. Its errors leave out the URL and the text of the response, which may
+// contain a secret.
+func (r tokenRequest) send(ctx context.Context, endpoint *dialer) (*tokenResponse, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, r.url, strings.NewReader(r.form))
 	if err != nil {
 		return nil, errors.New("the URL of the token endpoint is invalid")
 	}
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: endpoint.tlsConfig(u.Hostname()), DisableKeepAlives: true}
-	client := &http.Client{
-		Transport: tokenTransport{r, transport},
-		// A redirect would send the secret to another server.
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}
+	req.Header.Set("Accept", "application/json")
+	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	req.SetBasicAuth(r.id, r.secret)
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: endpoint.tlsConfig(req.URL.Hostname()), DisableKeepAlives: true}
 	defer transport.CloseIdleConnections() // also cancels a dial that has outlived its request
-	c := clientcredentials.Config{TokenURL: r.url, ClientID: r.id, ClientSecret: r.secret, EndpointParams: r.form(), AuthStyle: oauth2.AuthStyleInHeader}
-	token, err := c.Token(context.WithValue(ctx, oauth2.HTTPClient, client))
+	response, err := exchange(transport, req)
 	if err != nil {
 		// The cause is not wrapped, because callers would take it for a failure of the broker.
-		return nil, fmt.Errorf("cannot get an OAuth token from %s: %s", u.Host, describeTokenError(err))
+		return nil, fmt.Errorf("cannot get an OAuth token from %s: %v", req.URL.Host, err)
 	}
-	return token, nil
+	return response, nil
 }
 
-// form returns the parameters of the request.
-func (r tokenRequest) form() url.Values {
-	form := url.Values{}
-	for name, value := range map[string]string{"scope": r.scope, "audience": r.audience, "grant_type": r.grant} {
-		if value != "" {
-			form.Set(name, value)
+// exchange sends one request. It follows no redirect, which could send the secret to another server.
+func exchange(transport *http.Transport, req *http.Request) (*tokenResponse, error) {
+	resp, err := transport.RoundTrip(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxTokenResponse))
+	if err != nil {
+		return nil, err
+	}
+	var response tokenResponse
+	err = json.Unmarshal(body, &response)
+	switch {
+	case resp.StatusCode/100 != 2 || response.Error != "":
+		code := ""
+		standard := []string{"invalid_request", "invalid_client", "invalid_grant", "invalid_scope", "unauthorized_client", "unsupported_grant_type", "access_denied"}
+		if slices.Contains(standard, response.Error) {
+			code = " (" + response.Error + ")"
 		}
+		return nil, fmt.Errorf("HTTP status %d%s; check the URL, the client id, the client secret and the scope", resp.StatusCode, code)
+	case err != nil || response.Token == "":
+		return nil, errors.New("the response is not valid JSON with an access_token; check the URL")
 	}
-	// Kafka appends the scope to the body as it is, so "a%20b" are two scopes, and "a&audience=b"
-	// adds a parameter.
-	if raw, err := url.ParseQuery("scope=" + r.scope); err == nil && r.unencoded && r.scope != "" {
-		return raw
-	}
-	return form
-}
-
-// tokenTransport makes the OAuth library send and accept what a Java client does.
-type tokenTransport struct {
-	request tokenRequest
-	next    http.RoundTripper
-}
-
-func (t tokenTransport) RoundTrip(req *http.Request) (*http.Response, error) {
-	req = req.Clone(req.Context())
-	req.Header.Set("Accept", "application/json")
-	if t.request.unencoded {
-		req.SetBasicAuth(t.request.id, t.request.secret)
-	}
-	resp, err := t.next.RoundTrip(req)
-	if err == nil {
-		resp.Header.Set("Content-Type", "application/json") // the library would parse text/plain as a form
-	}
-	return resp, err
-}
-
-// describeTokenError leaves out the URL and the text of the response, which may contain a secret.
-func describeTokenError(err error) string {
-	if failure, ok := errors.AsType[*url.Error](err); ok {
-		return failure.Err.Error()
-	}
-	refusal, ok := errors.AsType[*oauth2.RetrieveError](err)
-	if !ok {
-		return err.Error()
-	}
-	text := fmt.Sprintf("HTTP status %d", refusal.Response.StatusCode)
-	standard := []string{"invalid_request", "invalid_client", "invalid_grant", "invalid_scope", "unauthorized_client", "unsupported_grant_type", "access_denied"}
-	if slices.Contains(standard, refusal.ErrorCode) {
-		text += " (" + refusal.ErrorCode + ")"
-	}
-	return text + "; check the URL, the client id, the client secret and the scope"
+	return &response, nil
 }

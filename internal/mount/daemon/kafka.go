@@ -24,7 +24,7 @@ func (d *daemon) checkCommandConfig() error {
 	if d.takeover {
 		return nil
 	}
-	if err := kafkaconn.Check(d.cfg.Kafka.CommandConfig, d.cfg.Mount.Source, d.cfg.Mount.Mountpoint); err != nil {
+	if err := kafkaconn.Check(d.cfg.Kafka.CommandConfig); err != nil {
 		return exitcode.Usage(fmt.Errorf("kafka.command_config: %w", err))
 	}
 	return nil
