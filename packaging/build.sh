@@ -22,5 +22,7 @@ program "$host"
 mkdir -p "$out"
 for arch in "$@"; do
   program "$arch"
-  "$work/packager" -version "$version" -epoch "$epoch" -arch "$arch" -binary "$work/tierfs-$arch" -texts "$work/texts" -kinds "${KINDS:-deb,rpm,tar,image}" -out "$out"
+  GOARCH=$arch packaging/licenses.sh >"$work/licenses"
+  "$work/packager" -version "$version" -epoch "$epoch" -arch "$arch" -binary "$work/tierfs-$arch" -texts "$work/texts" \
+    -licenses "$work/licenses" -kinds "${KINDS:-deb,rpm,tar,image}" -out "$out"
 done

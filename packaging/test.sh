@@ -96,6 +96,7 @@ echo "ok: rpm"
 mkdir "$work/arm"
 tar -C "$work/arm" --strip-components=1 -xzf "$new"/*-linux-arm64.tar.gz
 qemu-aarch64 "$work/arm/bin/tierfs" version
+grep -q "Mozilla Public License" "$work/arm/share/doc/tierfs/third-party-licenses.txt" || fail "the archive lacks the modules' licenses"
 echo "ok: arm64"
 
 # A container has no program but tierfs: it mounts without help.
@@ -110,4 +111,5 @@ wait_for "$work/container.log" mounted
 chroot "$work/container" /usr/bin/tierfs unmount /data
 wait
 grep -c CERTIFICATE "$work/container/etc/ssl/certs/ca-certificates.crt" >/dev/null || fail "no certificates"
+[ -s "$work/container/usr/share/doc/tierfs/third-party-licenses.txt" ] || fail "the image lacks the modules' licenses"
 echo "ok: image"

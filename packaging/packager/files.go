@@ -72,11 +72,11 @@ func (r release) files(to places) ([]file, error) {
 			return nil, err
 		}
 	}
-	licence, err := os.ReadFile(filepath.Join(r.project, "LICENSE"))
+	licenses, err := r.licenseFiles(share)
 	if err != nil {
 		return nil, err
 	}
-	list = append(list, file{path: share + "doc/tierfs/copyright", data: licence, mode: 0o644})
+	list = append(list, licenses...)
 	changelog, err := os.ReadFile(filepath.Join(r.project, "CHANGELOG.md"))
 	if err != nil {
 		return nil, err
@@ -90,6 +90,22 @@ func (r release) files(to places) ([]file, error) {
 	}
 	sortFiles(list)
 	return list, nil
+}
+
+// licenseFiles returns the license of tierfs and those of the code that is linked into it.
+func (r release) licenseFiles(share string) ([]file, error) {
+	own, err := os.ReadFile(filepath.Join(r.project, "LICENSE"))
+	if err != nil {
+		return nil, err
+	}
+	others, err := os.ReadFile(r.licenses)
+	if err != nil {
+		return nil, err
+	}
+	return []file{
+		{path: share + "doc/tierfs/copyright", data: own, mode: 0o644},
+		{path: share + "doc/tierfs/third-party-licenses.txt", data: others, mode: 0o644},
+	}, nil
 }
 
 func sortFiles(list []file) {

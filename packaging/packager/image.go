@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -112,19 +111,19 @@ func (r release) layer() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	licence, err := os.ReadFile(filepath.Join(r.project, "LICENSE"))
+	licenses, err := r.licenseFiles("usr/share/")
 	if err != nil {
 		return nil, err
 	}
 	list := []file{
 		{path: "usr/bin/tierfs", data: binary, mode: 0o755},
 		{path: "usr/sbin/mount.tierfs", link: "../bin/tierfs"},
-		{path: "usr/share/doc/tierfs/copyright", data: licence, mode: 0o644},
 		{path: "etc/ssl/certs/ca-certificates.crt", data: authorities(), mode: 0o644},
 		{path: "run/"}, // for control sockets
 		{path: "etc/passwd", data: []byte("root:x:0:0:root:/root:/usr/bin/tierfs\n"), mode: 0o644},
 		{path: "etc/group", data: []byte("root:x:0:\n"), mode: 0o644},
 	}
+	list = append(list, licenses...)
 	sortFiles(list)
 	return tarOf(list, r.made)
 }

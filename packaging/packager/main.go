@@ -16,12 +16,13 @@ import (
 
 // A release is what the packages are made of.
 type release struct {
-	version string    // "1.2.3", or a pre-release such as "1.2.3-dev"
-	arch    string    // GOARCH: amd64 or arm64
-	binary  string    // path of the program for that architecture
-	texts   string    // directory that `tierfs texts` has filled
-	project string    // root of tierfs' source
-	made    time.Time // the time of all files in the packages
+	version  string    // "1.2.3", or a pre-release such as "1.2.3-dev"
+	arch     string    // GOARCH: amd64 or arm64
+	binary   string    // path of the program for that architecture
+	texts    string    // directory that `tierfs texts` has filled
+	licenses string    // path of the output of packaging/licenses.sh
+	project  string    // root of tierfs' source
+	made     time.Time // the time of all files in the packages
 }
 
 func main() {
@@ -31,6 +32,7 @@ func main() {
 	flag.StringVar(&r.arch, "arch", "amd64", "amd64 or arm64")
 	flag.StringVar(&r.binary, "binary", "", "the program for that architecture")
 	flag.StringVar(&r.texts, "texts", "", "directory that `tierfs texts` has filled")
+	flag.StringVar(&r.licenses, "licenses", "", "file with the output of packaging/licenses.sh")
 	flag.StringVar(&r.project, "project", ".", "root of tierfs' source")
 	flag.Int64Var(&epoch, "epoch", 0, "seconds since 1970: the time of all files in the packages")
 	out := flag.String("out", ".", "where the packages go")
