@@ -32,6 +32,7 @@ func TestInvalidBackupSettings(t *testing.T) {
 		"TIERFS_KAFKA_BOOTSTRAP_SERVERS=kafka":                     "kafka.bootstrap_servers",
 		"TIERFS_KAFKA_TOPIC_CONFIGS=true":                          "kafka.topic_configs",
 		"TIERFS_KAFKA_COMMAND_CONFIG=/etc/props":                   "kafka.command_config",
+		"TIERFS_KAFKA_ACCEPT_PLANS_FROM=s3://b/p":                  "kafka.accept_plans_from",
 	} {
 		c, err := Load(Input{Env: []string{variable}})
 		if err != nil {

@@ -33,7 +33,7 @@ var atOnce = []string{
 func EffectOf(path string) Effect {
 	table, _, _ := strings.Cut(path, ".")
 	switch {
-	case slices.Contains(atOnce, path), table == "prices", table == "encryption":
+	case slices.Contains(atOnce, path), table == "prices", table == "encryption", strings.HasPrefix(path, "kafka.accept_plans"):
 		return AtOnce
 	case path == "store.verify_uploads", path == "store.s3.storage_class":
 		return AtUpgrade

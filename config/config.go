@@ -155,6 +155,8 @@ type Kafka struct {
 	BootstrapServers string `toml:"bootstrap_servers"` // "" = no connection
 	CommandConfig    string `toml:"command_config"`
 	TopicConfigs     bool   `toml:"topic_configs"`
+	AcceptPlans      bool   `toml:"accept_plans"`
+	AcceptPlansFrom  string `toml:"accept_plans_from"` // store URLs, separated by commas
 }
 
 // Housekeeping contains the settings of low-priority background work.
@@ -226,6 +228,7 @@ func Default() *Config {
 		},
 		Retention:    defaultRetention(),
 		Backup:       Backup{Interval: Duration(time.Minute), KeepDeleted: Duration(7 * 24 * time.Hour), History: defaultHistory},
+		Kafka:        Kafka{AcceptPlans: true},
 		Housekeeping: defaultHousekeeping(),
 		Log:          Log{Level: "info"},
 		Prices:       Prices{Currency: "USD"},

@@ -66,6 +66,8 @@ var help = map[string]string{
 	"kafka.bootstrap_servers": "Comma-separated HOST:PORT addresses of Kafka brokers, from which tierfs reads topic settings, consumer group offsets, ACLs and quotas. If empty: no connection.",
 	"kafka.command_config":    "A client.properties file with the TLS and SASL settings of the connection, as for Kafka's own tools.",
 	"kafka.topic_configs":     "Obey local.retention.ms and local.retention.bytes of Kafka's topics. This needs kafka.bootstrap_servers.",
+	"kafka.accept_plans":      "Look in the store every 10 s for a plan of tierfs attach, and prepare it. This has no effect without kafka.bootstrap_servers.",
+	"kafka.accept_plans_from": "Comma-separated URLs of the other stores from which such a plan may attach topics. If empty: only the mount's own bucket and prefix.",
 
 	"encryption.identity_file":    "A file with one or more age identities, such as `tierfs keys new` writes. Setting this or identity_command turns encryption on; see docs/configure.md#encrypt-objects.",
 	"encryption.identity_command": "A shell command that prints the identity, for example from a KMS or Vault. It must finish within 30 s.",

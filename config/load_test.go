@@ -122,6 +122,8 @@ history = "1 d"
 bootstrap_servers = ""
 command_config = ""
 topic_configs = false
+accept_plans = true
+accept_plans_from = ""
 [encryption]
 identity_file = ""
 identity_command = ""

@@ -193,10 +193,17 @@ func (v *validator) kafka() {
 		const problem, remedy = "needs a connection to Kafka", "set kafka.bootstrap_servers too"
 		v.must(k.CommandConfig == "", "kafka.command_config", problem, remedy)
 		v.must(!k.TopicConfigs, "kafka.topic_configs", problem, remedy)
+		v.must(k.AcceptPlansFrom == "", "kafka.accept_plans_from", problem, remedy)
 		return
 	}
 	_, err := kafkaconf.ParseAddresses(k.BootstrapServers)
 	v.must(err == nil, "kafka.bootstrap_servers", "is not a list of addresses", `write it like "kafka-1:9092,kafka-2:9092"`)
+	invalid := func(url string) bool {
+		_, err := StoreURL(strings.TrimSpace(url), "")
+		return err != nil
+	}
+	v.must(k.AcceptPlansFrom == "" || !slices.ContainsFunc(strings.Split(k.AcceptPlansFrom, ","), invalid), "kafka.accept_plans_from",
+		"is not a list of stores", `write it like "s3://my-bucket/kafka,s3://other-bucket/kafka"`)
 }
 
 func (v *validator) housekeeping() {

@@ -73,7 +73,7 @@ func TestChartVersion(t *testing.T) {
 	versions := regexp.MustCompile(`(?m)(?:tierfs:|^version: |^appVersion: )([0-9][-\w.]*)`)
 	for _, name := range []string{
 		"packaging/helm/tierfs/Chart.yaml", "packaging/helm/tierfs/values.yaml", "packaging/kubernetes/statefulset.yaml",
-		"packaging/kubernetes/restore.yaml", "packaging/compose/compose.yaml", "docs/kubernetes.md",
+		"packaging/kubernetes/restore.yaml", "packaging/kubernetes/attach.yaml", "packaging/compose/compose.yaml", "docs/kubernetes.md",
 	} {
 		content, err := os.ReadFile("../../" + name)
 		must(t, err)

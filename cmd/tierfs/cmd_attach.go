@@ -23,9 +23,11 @@ timestamps, settings, consumer group offsets and ACLs. Use it to recover a lost 
 topic, to clone topics for staging, or to move them to another cluster. The brokers of the target
 cluster must run on tierfs. Shared objects in the same bucket are referenced, not copied.
 
-If the mounts of all brokers are on this machine, name them, and attach runs in one step. Otherwise
-write a plan with --generate, prepare it on each broker with --plan FILE MOUNTPOINT, and create the
-topics with --plan FILE --execute. Keep the topics' clients stopped until attach has finished.
+The command works from any machine that may write to the store of the target's mounts: it posts a plan
+there, and each mount prepares its part (see kafka.accept_plans). If all mounts are on this machine,
+you can name them instead. To run the steps yourself, write a plan with --generate, prepare it on each
+broker with --plan FILE MOUNTPOINT, and create the topics with --plan FILE --execute. Keep the topics'
+clients stopped until attach has finished.
 
 Attach never deletes a topic, and refuses a name that exists. It can be interrupted and repeated. The
 exit status is 1 if a topic, a setting, a group's offsets or an ACL cannot be restored. Records that
@@ -35,11 +37,14 @@ quotas and ACLs that attach does not create; it prints the commands that create 
 const attachExample = `  # Show what would be attached
   tierfs attach --from s3://my-bucket/kafka --bootstrap-server localhost:9092 --dry-run
 
-  # Recover a deleted topic on a cluster with one broker
-  tierfs attach --from s3://my-bucket/kafka --bootstrap-server localhost:9092 --topic orders /var/lib/kafka
+  # Recover a deleted topic
+  tierfs attach --from s3://my-bucket/kafka --bootstrap-server kafka-1:9092 --topic orders
+
+  # Recover all topics, and keep the expired records of one
+  tierfs attach --from s3://my-bucket/kafka --bootstrap-server kafka-1:9092 --accept-retention --topic-config orders:retention.ms=-1
 
   # Undo a wrong retention.ms: bring the topic back as it was two hours ago, under another name
-  tierfs attach --from s3://my-bucket/kafka --bootstrap-server localhost:9092 --topic orders --at 2h --rename orders=orders-old /var/lib/kafka
+  tierfs attach --from s3://my-bucket/kafka --bootstrap-server kafka-1:9092 --topic orders --at 2h --rename orders=orders-old
 
   # Attach all topics in three steps; run the second one on each broker
   tierfs attach --from s3://my-bucket/kafka --bootstrap-server kafka-1:9092 --generate --plan plan.json
@@ -52,14 +57,14 @@ type attachRequest struct {
 	p        *program
 	settings *settingFlags
 
-	planFile                                   string
+	planFile, discardPlan                      string
 	generate, execute, discard, dryRun, asJSON bool
 	topicIDs, renames, topicConfigs            []string
 }
 
 // planningFlags are the flags that shape a plan, and so have no effect on an existing one.
 var planningFlags = strings.Fields("from store cluster topic topic-id rename until at include-removed replication-factor topic-config " +
-	"accept-loss accept-retention skip-groups skip-acls")
+	"accept-loss accept-retention skip-groups skip-acls accept-loss-for accept-retention-for")
 
 func attachCommand(p *program) *cobra.Command {
 	r := attachRequest{p: p}
@@ -74,6 +79,7 @@ func attachCommand(p *program) *cobra.Command {
 	r.settings = addSettingFlags(cmd)
 	showFromFlag(cmd, "the store that has the topics")
 	r.addFlags(cmd.Flags())
+	r.addScopedFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		r.Mountpoints = args
 		r.RunDir = p.runDir
@@ -103,7 +109,7 @@ func (r *attachRequest) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&r.AtText, "at", "", "attach the topics as they were at the last complete recovery point before `TIME`, which is as for --until, or latest")
 	f.BoolVar(&r.IncludeRemoved, "include-removed", false, "begin each log at the oldest record that backup.history keeps, instead of the log start offset")
 	f.IntVar(&r.ReplicationFactor, "replication-factor", 0, "create `N` replicas of each partition instead of as many as the source had")
-	f.StringArrayVar(&r.topicConfigs, "topic-config", nil, "`KEY=VALUE` overrides a setting of all attached topics, such as retention.ms=-1; can be repeated")
+	f.StringArrayVar(&r.topicConfigs, "topic-config", nil, "`KEY=VALUE` overrides a setting of all attached topics, such as retention.ms=-1, and GLOB:KEY=VALUE one of the source's topics that match; can be repeated")
 	f.BoolVar(&r.AcceptLoss, "accept-loss", false, "attach what the store has, even if records, settings, group offsets or ACLs are lost; each log ends before its first gap or conflict")
 	f.BoolVar(&r.AcceptRetention, "accept-retention", false, "also attach topics whose retention would delete attached records immediately")
 	f.BoolVar(&r.SkipGroups, "skip-groups", false, "do not commit the saved consumer group offsets")
@@ -113,6 +119,7 @@ func (r *attachRequest) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&r.planFile, "plan", "", "the `FILE` with a plan; without --generate, --execute and --discard, prepare its directories in each MOUNTPOINT")
 	f.BoolVar(&r.execute, "execute", false, "create the topics of a plan that is prepared on all its brokers")
 	f.BoolVar(&r.discard, "discard", false, "remove the plan's prepared directories from each MOUNTPOINT, except those that a broker has opened")
+	f.StringVar(&r.discardPlan, "discard-plan", "", "like --discard on all brokers, for the plan with this `ID`; it needs --from and --bootstrap-server instead of the file")
 	f.StringArrayVar(&r.TargetStores, "target-store", nil, "without MOUNTPOINT: the `STORE` that the target's brokers use, if it differs from --from; can be repeated")
 	f.BoolVar(&r.asJSON, "json", false, "print the result as JSON; the plan's summary goes to standard error")
 }
@@ -136,8 +143,7 @@ func (r *attachRequest) parse(f *pflag.FlagSet) (err error) {
 			return fmt.Errorf("--rename %s=%s: a topic name has up to 249 letters, digits, '.', '_' and '-'", old, name)
 		}
 	}
-	r.TopicConfigs, err = pairs("--topic-config", "KEY=VALUE", r.topicConfigs)
-	if err != nil {
+	if err := r.parseTopicConfigs(); err != nil {
 		return err
 	}
 	if f.Changed("until") {
@@ -174,6 +180,12 @@ func (r *attachRequest) checkUsage(f *pflag.FlagSet) error {
 		return others
 	}
 	switch hasMounts := len(r.Mountpoints) > 0; {
+	case f.Changed("discard-plan") && !attachplan.ValidID(r.discardPlan):
+		return fmt.Errorf("--discard-plan %q: a plan's id has 16 hexadecimal digits", r.discardPlan)
+	case r.discardPlan != "":
+		syntax = "--discard-plan"
+		unused = slices.DeleteFunc(slices.Clone(planningFlags), func(name string) bool { return name == "from" || name == "store" })
+		unused = slices.Concat([]string{"plan", "generate", "execute", "discard", "dry-run"}, unused, strings.Fields(when(hasMounts, "target-store")))
 	case r.planFile == "" && (r.execute || r.discard):
 		return errors.New("--execute and --discard need --plan FILE")
 	case hasMounts && (r.generate || r.execute):
@@ -191,8 +203,6 @@ func (r *attachRequest) checkUsage(f *pflag.FlagSet) error {
 	case hasMounts:
 		syntax = "a MOUNTPOINT, whose store is known"
 		unused = []string{"target-store"}
-	case !r.dryRun && r.BootstrapServers != "":
-		return errors.New("name the MOUNTPOINT of each broker; if the brokers are on other machines, begin with --generate")
 	}
 	if i := slices.IndexFunc(unused, f.Changed); i >= 0 {
 		if r.planFile != "" && slices.Contains(planningFlags, unused[i]) {

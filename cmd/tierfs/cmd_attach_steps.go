@@ -38,15 +38,32 @@ func (r *attachRequest) fromStore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if r.discardPlan != "" {
+		return r.discardByID(ctx, c)
+	}
 	if !r.generate && !r.dryRun {
 		return r.showRun(func(announce func(*attachplan.Plan)) (*attach.Report, error) { return r.Run(ctx, c, announce) })
 	}
 	bar := r.showSteps()
-	proposal, err := r.Propose(ctx, c)
+	proposal, err := r.Propose(ctx, c, r.dryRun)
 	if err = errors.Join(err, bar.Clear()); err != nil {
 		return err
 	}
 	return r.showProposal(proposal)
+}
+
+// discardByID discards a plan without its file.
+func (r *attachRequest) discardByID(ctx context.Context, c *config.Config) error {
+	bar := r.showSteps()
+	err := r.DiscardByID(ctx, c, r.discardPlan)
+	if err = errors.Join(err, bar.Clear()); err != nil {
+		return err
+	}
+	fmt.Fprintf(r.textOutput(), "removed the directories of plan %s that no broker has opened\n", r.discardPlan)
+	if r.asJSON {
+		return printJSON(r.p.stdout, map[string]string{"discarded": r.discardPlan})
+	}
+	return nil
 }
 
 // onMounts prepares or discards the directories of a plan.
@@ -80,6 +97,10 @@ func (r *attachRequest) showSteps() *progressbar.ProgressBar {
 	r.Progress = func(step string, done, total int64) {
 		bar.Describe(step)
 		showProgress(bar, done, total)
+	}
+	r.MountProgress = func(mount, state string) {
+		_ = bar.Clear() // an error means that the terminal is gone
+		fmt.Fprintf(r.p.stderr, "%s%s: %s\n", progressPrefix, mount, state)
 	}
 	return bar
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,21 +14,25 @@ import (
 func TestAttachUsage(t *testing.T) {
 	const store = "--from fs:/nonexistent --bootstrap-server 127.0.0.1:1 "
 	for args, want := range map[string]string{
-		"":                                     "--bootstrap-server",
-		store:                                  "name the MOUNTPOINT of each broker",
-		"--execute":                            "need --plan FILE",
-		store + "--generate /x":                "take no MOUNTPOINT",
-		store + "--generate --dry-run":         "--dry-run cannot be used with --generate",
-		store + "--target-store fs:/y /x":      "--target-store cannot be used",
-		store + "--dry-run --rename a":         "use OLD=NEW",
-		store + "--dry-run --rename a=b/c":     "a topic name has",
-		store + "--dry-run --until soon":       "--until",
-		store + "--replication-factor 0 /x":    "at least 1",
-		"--plan p --execute --topic t":         "--topic cannot be used with an existing plan",
-		"--plan p /x --rename a=b":             "pass it to --generate",
-		"--plan p --store-s3-region r /x":      "--store-s3-region cannot be used with --plan",
-		"--plan /nonexistent/plan.json /x":     "/nonexistent/plan.json",
-		"--plan " + os.DevNull + " --execute ": "not a valid attach plan",
+		"":                            "--bootstrap-server",
+		store + "--topic-config :a=b": "GLOB:KEY=VALUE",
+		store + "--topic-config t:a=b --topic-config t:a=c": "names t:a twice",
+		store + "--discard-plan 12":                         "16 hexadecimal digits",
+		store + "--discard-plan 0123456789abcdef --topic t": "--topic cannot be used with --discard-plan",
+		"--plan p --execute --accept-loss-for t":            "--accept-loss-for cannot be used with an existing plan",
+		"--execute":                                         "need --plan FILE",
+		store + "--generate /x":                             "take no MOUNTPOINT",
+		store + "--generate --dry-run":                      "--dry-run cannot be used with --generate",
+		store + "--target-store fs:/y /x":                   "--target-store cannot be used",
+		store + "--dry-run --rename a":                      "use OLD=NEW",
+		store + "--dry-run --rename a=b/c":                  "a topic name has",
+		store + "--dry-run --until soon":                    "--until",
+		store + "--replication-factor 0 /x":                 "at least 1",
+		"--plan p --execute --topic t":                      "--topic cannot be used with an existing plan",
+		"--plan p /x --rename a=b":                          "pass it to --generate",
+		"--plan p --store-s3-region r /x":                   "--store-s3-region cannot be used with --plan",
+		"--plan /nonexistent/plan.json /x":                  "/nonexistent/plan.json",
+		"--plan " + os.DevNull + " --execute ":              "not a valid attach plan",
 	} {
 		if _, err := runHere(t, nil, strings.Fields("attach "+args)...); exitStatus(err) != 2 || !strings.Contains(err.Error(), want) {
 			t.Errorf("tierfs attach %s: got %v, want a usage error with %q", args, err, want)
@@ -84,5 +89,13 @@ func TestAttachOutput(t *testing.T) {
 	}
 	if err := r.printAttached(&attach.Report{Groups: []attach.GroupResult{{Name: "g", Problem: "is active"}}}); exitStatus(err) != 1 {
 		t.Errorf("with a group that was not restored: %v", err)
+	}
+}
+
+func TestTopicConfigPatterns(t *testing.T) {
+	r := &attachRequest{topicConfigs: []string{"leader.replication.throttled.replicas=0:1", "or*:a=b:c=d"}}
+	must(t, r.parseTopicConfigs())
+	if got, want := fmt.Sprint(r.TopicConfigs, r.Scoped.Configs), "map[leader.replication.throttled.replicas:0:1] [{or* a b:c=d}]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }

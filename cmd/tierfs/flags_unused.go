@@ -27,7 +27,7 @@ var commandSettings = map[string]string{
 	"probe":   connectionSettings,
 	"cat":     readSettings,
 	"gc":      readSettings,
-	"attach":  readSettings,
+	"attach":  readSettings + "encryption.decrypt_only",
 	"topics":  readSettings,
 	"restore": readSettings + "encryption.decrypt_only store.take_ownership",
 	"check":   readSettings + "encryption.decrypt_only store.share store.take_ownership mount.layout mount.generic_quiet_time",

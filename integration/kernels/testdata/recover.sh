@@ -15,7 +15,6 @@ ln -s /trial/systemd /usr/share/tierfs/systemd
 ln -s /etc/systemd/system/kafka.service.d /run/units/
 
 follow() { # follow SECTION runs the commands of a section of the manual
-  rm -f plan.json
   bash -ex "/trial/$1.sh"
   echo "followed $1"
 }
@@ -140,6 +139,7 @@ backed_up
 systemctl stop kafka-2
 
 stop_cluster
+echo "kafka.accept_plans_from = \"$store\"" >>/etc/tierfs/tierfs.toml
 new_cluster c3RhZ2luZy1jbHVzdGVyLQ staging-1 s3://my-bucket/staging
 follow copy-topics-to-another-cluster
 has_all_records

@@ -22,15 +22,17 @@ type Attach struct {
 	Mountpoints []string // of the target's brokers; may be empty
 	// TargetStores are the URLs of the target's stores, in addition to those of Mountpoints.
 	// SettingsOf returns the settings with which such a store is opened.
-	TargetStores []string
-	SettingsOf   func(url string) (*config.Config, error)
-	Progress     func(step string, done, total int64)
+	TargetStores  []string
+	SettingsOf    func(url string) (*config.Config, error)
+	Progress      func(step string, done, total int64)
+	MountProgress func(mount, state string)
 }
 
-// Propose makes a plan for the topics in the store of the settings, and changes nothing.
-func (a Attach) Propose(ctx context.Context, c *config.Config) (proposal *attach.Proposal, err error) {
+// Propose makes a plan for the topics in the store of the settings, and changes nothing. With
+// preview, it is the plan of [Attach.Run], which continues the work of earlier runs.
+func (a Attach) Propose(ctx context.Context, c *config.Config, preview bool) (proposal *attach.Proposal, err error) {
 	err = a.withSource(ctx, c, func(target attach.Target, mounts []attach.Mount, o attach.Options) (err error) {
-		if len(mounts) > 0 {
+		if preview {
 			proposal, err = attach.Preview(ctx, target, mounts, o)
 		} else {
 			proposal, err = attach.Generate(ctx, target, o)
@@ -51,6 +53,13 @@ func (a Attach) Run(ctx context.Context, c *config.Config, announce func(*attach
 		return err
 	})
 	return report, err
+}
+
+// DiscardByID removes the unused directories of a plan that the mounts have confirmed.
+func (a Attach) DiscardByID(ctx context.Context, c *config.Config, id string) error {
+	return a.withSource(ctx, c, func(target attach.Target, mounts []attach.Mount, _ attach.Options) error {
+		return attach.DiscardByID(ctx, target, mounts, id)
+	})
 }
 
 // Execute creates the topics of a plan that is prepared on its brokers. The target cluster and its
@@ -82,6 +91,9 @@ func (a Attach) withSource(ctx context.Context, c *config.Config, f func(attach.
 	}
 	return storeconn.With(ctx, c, storeconn.NoVolume, func(s objstore.Store, location string) error {
 		a.Source = attach.Store{Store: s, URL: location, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}
+		if len(a.TargetStores) == 0 {
+			a.TargetStores = []string{location}
+		}
 		return a.withTarget(ctx, func(target attach.Target) error { return f(target, mounts, a.Options) })
 	})
 }
@@ -102,6 +114,6 @@ func (a Attach) withTarget(ctx context.Context, f func(attach.Target) error) err
 			return use(attach.Store{Store: s, URL: location, Prefix: c.Store.Prefix, SharePrefix: c.Store.Prefix})
 		})
 	}
-	target := attach.Target{Kafka: client, Progress: a.Progress}
+	target := attach.Target{Kafka: client, Progress: a.Progress, MountProgress: a.MountProgress}
 	return target.WithStores(a.TargetStores, a.Source, open, f)
 }

@@ -1,8 +1,9 @@
-// Package attachplan defines the two documents that the steps of `tierfs attach` exchange.
+// Package attachplan defines the documents that the steps of `tierfs attach` exchange.
 //
 // A [Plan] is a JSON file that fixes everything that must be equal on all replicas of the attached
 // partitions. A [Confirmation] is an object with which a mount tells the command that it has built
-// its directories for a plan.
+// its directories for a plan. A command on another machine posts a [Request] in the cluster's
+// [Mailbox], and each mount writes a [Response] there.
 package attachplan
 
 import (

@@ -104,13 +104,7 @@ func (a *attachCommands) openSource(ctx context.Context, url string) (attachdir.
 // withSourceKeys gives the source of an attach the keys of the prefix in its URL, which the mount's
 // identity opens.
 func (a *attachCommands) withSourceKeys(s attachdir.Source, url string) attachdir.Source {
-	prefix := a.settings.initial.Store.Prefix
-	named, _ := config.StoreURL(url, "") // the caller has parsed the URL
-	for _, setting := range named {
-		if setting.Path == "store.prefix" {
-			prefix = setting.Value
-		}
-	}
+	prefix := prefixIn(url, a.settings.initial.Store.Prefix) // the caller has parsed the URL
 	if s.Own && prefix == a.settings.initial.Store.Prefix {
 		return s
 	}

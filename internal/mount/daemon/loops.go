@@ -59,6 +59,7 @@ func (d *daemon) runBackground() (stop func() error) {
 	running.Go(func() { d.memory.follow(ctx) })
 	running.Go(func() { tuneCollector(ctx, time.Tick(gcTuneInterval), d.memory.isLow) })
 	if d.kafka != nil {
+		running.Go(func() { d.listenForPlans(ctx) })
 		running.Go(func() { d.kafka.Run(ctx) })
 		running.Go(func() { d.topics.followKafka(ctx, d.kafka) })
 	}

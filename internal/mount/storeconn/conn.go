@@ -26,6 +26,7 @@ type Conn struct {
 	Uploads   objstore.Store // for uploads
 	Checks    objstore.Store // for commands that a user waits for; see [FailFast]
 	Keys      *keystore.Ring // attached to the three stores
+	Polls     objstore.Store // for periodic HEADs: one attempt, whose failure is not an outage
 	Location  string         // the store's [URL]
 	Lifecycle *Lifecycle
 
@@ -118,6 +119,7 @@ func newConn(bare objstore.Store, c *config.Config, m *metrics.Metrics, log *slo
 	}
 	a.Checks = &mountedStore{FailFast(seen, m.Store, &a.limiter), bare}
 	a.unobserved = &mountedStore{FailFast(bare, m.Store, &a.limiter), bare}
+	a.Polls = objstore.WithDeadline(objstore.WithMetrics(bare, m.Store), objstore.DeadlineOptions{})
 	a.Keys = newRing(c, a.unobserved, log)
 	a.Store, a.Uploads, a.Checks = a.withKeys(a.Store), a.withKeys(a.Uploads), a.withKeys(a.Checks)
 	return a

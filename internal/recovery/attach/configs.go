@@ -59,12 +59,12 @@ func (g *generator) configure(context.Context) error {
 	for _, d := range g.drafts {
 		factor := g.replicationFactor(d)
 		d.Configs = g.savedConfigs(d)
-		maps.Copy(d.Configs, g.TopicConfigs)
+		maps.Copy(d.Configs, g.overrides(&d.Topic))
 		required := g.minISR
 		if n, err := strconv.Atoi(d.Configs[minISR]); err == nil {
 			required = n
 		}
-		if required > factor && g.TopicConfigs[minISR] != "" {
+		if required > factor && g.overrides(&d.Topic)[minISR] != "" {
 			d.problems = append(d.problems, fmt.Sprintf("--topic-config %s=%d exceeds the replication factor %d", minISR, required, factor))
 		} else if required > factor {
 			d.Configs[minISR] = strconv.Itoa(factor)
@@ -126,12 +126,12 @@ func (g *generator) savedConfigs(d *draft) map[string]string {
 	saved := d.source.saved
 	if saved == nil || saved.Effective == nil {
 		report := g.topicShortfall
-		if g.TopicConfigs[cleanupPolicy] != "" {
+		if g.overrides(&d.Topic)[cleanupPolicy] != "" {
 			report = g.remark
 		}
 		report(d.Name, "no settings are saved; the topic gets cleanup.policy=delete, unlimited retention and otherwise the target's defaults, "+
 			"and --topic-config sets others")
-		if slices.ContainsFunc(d.logs, func(r resolved) bool { return r.compacted }) && g.TopicConfigs[cleanupPolicy] == "" {
+		if slices.ContainsFunc(d.logs, func(r resolved) bool { return r.compacted }) && g.overrides(&d.Topic)[cleanupPolicy] == "" {
 			g.remark(d.Name, "the log was compacted; use --topic-config cleanup.policy=compact to continue that")
 		}
 		return configs
@@ -181,7 +181,8 @@ func (g *generator) checkCompaction(d *draft) {
 func (g *generator) checkRetention(d *draft) {
 	for _, key := range d.ExceededRetention(g.plan.Created) {
 		text := fmt.Sprintf("with %s=%s, Kafka deletes attached records at once", key, d.Configs[key])
-		if g.AcceptRetention {
+		if g.acceptsRetention(d.Name) {
+			g.plan.AcceptRetention = true // the format has no such field for one topic
 			g.remark(d.Name, "%s", text)
 		} else {
 			d.problems = append(d.problems, fmt.Sprintf("%s; keep them with --topic-config %s=-1, or use --accept-retention", text, key))

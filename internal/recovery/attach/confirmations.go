@@ -92,9 +92,8 @@ func (c confirmations) check(t *attachplan.Topic, exists bool) error {
 	return nil
 }
 
-// earlierPlans returns the plans that the mounts have confirmed for the same source and selection,
-// oldest first.
-func earlierPlans(ctx context.Context, stores []Store, mounts []Mount, o Options) (plans []*attachplan.Plan, err error) {
+// earlierPlans returns the wanted plans that the mounts have confirmed, oldest first.
+func earlierPlans(ctx context.Context, stores []Store, mounts []Mount, wanted func(*attachplan.Plan) bool) (plans []*attachplan.Plan, err error) {
 	seen := map[string]bool{}
 	for _, m := range mounts {
 		i := slices.IndexFunc(stores, func(s Store) bool { return s.URL == m.Store })
@@ -118,8 +117,7 @@ func earlierPlans(ctx context.Context, stores []Store, mounts []Mount, o Options
 				return nil, fmt.Errorf("%s: %w", s.URL, err)
 			}
 			seen[id] = true
-			if p := c.Plan; p.Target.Cluster == m.Cluster && p.Source.Store == o.Source.URL && p.Selection == o.Selection.String() &&
-				(o.Cluster == "" || o.Cluster == p.Source.Cluster) {
+			if p := c.Plan; p.Target.Cluster == m.Cluster && wanted(p) {
 				plans = append(plans, p)
 			}
 		}

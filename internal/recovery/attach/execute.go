@@ -29,7 +29,7 @@ type execution struct {
 	Target
 	plan      *attachplan.Plan
 	confirmed confirmations
-	overrides map[string]string // the --topic-config of a run that resumes an earlier plan
+	flags     Options // of a run that resumes an earlier plan
 
 	active  map[string]*attachplan.Topic // the topics that have not failed so far
 	created map[string]bool              // by this execution

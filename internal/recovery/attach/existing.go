@@ -21,15 +21,16 @@ func isPlanned(t *attachplan.Topic, partitions []Replicas, configs map[string]st
 // checkSettings fails an existing topic unless it has all planned settings. Kafka does not record
 // which client has created a topic, so they are the only evidence. Attach never changes them.
 func (e *execution) checkSettings(t *attachplan.Topic, configs map[string]string) {
+	overrides := e.flags.overrides(t)
 	planned := maps.Clone(t.Configs)
 	maps.DeleteFunc(planned, func(key, _ string) bool {
-		value, overridden := e.overrides[key]
+		value, overridden := overrides[key]
 		return overridden && sameValue(configs[key], value)
 	})
 	if list := lacking(planned, configs); list != "" {
 		e.fail(t.Name, fmt.Errorf("the target cluster has a topic of this name without the plan's %s; if another client has created it, "+
 			"delete it and attach again; if it is the attached topic, restore those settings with kafka-configs.sh and repeat the command", list))
-	} else if list := lacking(e.overrides, configs); list != "" {
+	} else if list := lacking(overrides, configs); list != "" {
 		e.report.Problems = append(e.report.Problems, fmt.Sprintf("%s: the topic already existed, and does not have %s; "+
 			"kafka-configs.sh changes its settings", t.Name, list))
 	}

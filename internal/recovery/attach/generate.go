@@ -1,6 +1,7 @@
 package attach
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,6 +44,8 @@ type Target struct {
 	Stores []Store
 	// Progress reports how far a step is. It is called from one goroutine at a time, and may be nil.
 	Progress func(step string, done, total int64)
+	// MountProgress reports each new state of a mount on another machine. It is like Progress.
+	MountProgress func(mount, state string)
 	// Resolve replaces [attachdir.Resolve] in a drill. It is called in parallel, and may be nil.
 	Resolve func(context.Context, *catalog.Log, time.Time) (attachdir.Range, error)
 }
@@ -68,6 +71,7 @@ type Options struct {
 	// AcceptRetention attaches a topic although its retention will delete attached records at once.
 	AcceptRetention      bool
 	SkipGroups, SkipACLs bool
+	Scoped               Scoped
 
 	// attached has the topics that an interrupted run has created. The recovery point must be
 	// complete for them too.
@@ -197,7 +201,7 @@ func (g *generator) remark(topic, format string, args ...any) {
 
 // topicShortfall is like remark for a shortfall.
 func (g *generator) topicShortfall(topic, format string, args ...any) {
-	r := remark{fmt.Sprintf(format, args...), true}
+	r := remark{fmt.Sprintf(format, args...), !g.acceptsLoss(topic)}
 	g.remarks[r] = append(g.remarks[r], topic)
 }
 
@@ -268,7 +272,7 @@ func (g *generator) selectTopics(ctx context.Context, done map[string]string) er
 		if err := g.checkPatterns(selected, slices.Collect(maps.Keys(byName))); err != nil {
 			return fmt.Errorf("%s: %w", g.Source.URL, err)
 		}
-		return g.checkNames(selected)
+		return cmp.Or(g.checkNames(selected), g.Scoped.check(selected))
 	case len(deleted) > 0:
 		return fmt.Errorf("%s: all matching topics are deleted (%s), and a pattern never selects a deleted topic; name one with --topic %s",
 			g.Source.URL, listSome(deleted, ", "), deleted[0])

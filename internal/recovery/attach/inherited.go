@@ -10,7 +10,7 @@ import (
 // mustPin reports whether a setting that a topic inherited from the source's brokers has to be set
 // on the topic, because the target's brokers would give it another value.
 func (g *generator) mustPin(d *draft, key, value string) bool {
-	_, isFlag := g.TopicConfigs[key]
+	_, isFlag := g.overrides(&d.Topic)[key]
 	// The local retention applies only with Kafka's own remote storage, which is not carried over.
 	if isFlag || belongsToSource(key) || strings.HasPrefix(key, "local.retention.") {
 		return false

@@ -2,9 +2,9 @@
 //
 // [Generate] writes a plan from the catalog and the saved cluster state. [Prepare] has the mounts
 // build the plan's directories. [Execute] creates the topics over those directories, verifies every
-// replica, and restores ACLs and group offsets. [Run] does all three on one machine.
+// replica, and restores ACLs and group offsets. [Run] does all three.
 //
-// The package only reads from stores, and it never deletes a topic.
+// The package writes nothing to a store but its requests to the mounts, and never deletes a topic.
 package attach
 
 import (

@@ -191,7 +191,7 @@ func (g *generator) planPartitions(d *draft) {
 		d.Partitions = append(d.Partitions, p)
 	}
 	g.checkUntil(d)
-	if len(losses) > 0 && !g.AcceptLoss {
+	if len(losses) > 0 && !g.acceptsLoss(d.Name) {
 		d.problems = append(d.problems, listSome(losses, "; ")+"; --accept-loss attaches the topic anyway, and ends each log before its first gap or conflict")
 	}
 }
@@ -226,7 +226,7 @@ func (g *generator) checkUntil(d *draft) {
 	}
 	switch text := "--until excludes all records, because the oldest batch is from " + oldest.UTC().Format(time.RFC3339Nano); {
 	case oldest.IsZero():
-	case g.AcceptLoss:
+	case g.acceptsLoss(d.Name):
 		g.remark(d.Name, "%s", text)
 	default:
 		d.problems = append(d.problems, text+"; choose a later time, or attach an empty topic with --accept-loss")

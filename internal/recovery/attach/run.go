@@ -10,13 +10,14 @@ import (
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 )
 
-// Run attaches topics in one step. mounts are those of all brokers. Run calls announce with the plan
-// before it builds a directory.
+// Run attaches topics in one step. mounts are those of all brokers, or none: Run then reaches them
+// through the target's stores. Run calls announce with the plan before it builds a directory.
 //
 // If an earlier Run with the same selection was interrupted, Run first finishes the topics that it
 // created. All other topics get a new plan, because the store may have more records by now.
 func Run(ctx context.Context, target Target, mounts []Mount, o Options, announce func(*Proposal)) (*Report, error) {
-	proposal, resumed, err := decide(ctx, target, mounts, o)
+	set := target.reach(mounts)
+	proposal, resumed, err := decide(ctx, target, set, o)
 	if err != nil {
 		return nil, err
 	}
@@ -26,7 +27,7 @@ func Run(ctx context.Context, target Target, mounts []Mount, o Options, announce
 		if err := e.finish(ctx, nil); err != nil {
 			return nil, err
 		}
-		if err := e.discardUnused(ctx, mounts); err != nil {
+		if err := e.discardUnused(ctx, set); err != nil {
 			return nil, err
 		}
 		if len(e.report.Topics)+len(e.report.Failed) > 0 {
@@ -39,11 +40,11 @@ func Run(ctx context.Context, target Target, mounts []Mount, o Options, announce
 	}
 	announce(proposal)
 	e := newExecution(target, proposal.Plan)
-	_, err = Prepare(ctx, e.plan, mounts, func(done, total int64) { target.progress("preparing the directories", done, total) })
+	err = set.prepare(ctx, e.plan)
 	if err == nil {
 		err = e.run(ctx)
 	}
-	if err = errors.Join(err, e.discardUnused(ctx, mounts)); err != nil {
+	if err = errors.Join(err, e.discardUnused(ctx, set)); err != nil {
 		return nil, err
 	}
 	report.add(e.report)
@@ -52,7 +53,7 @@ func Run(ctx context.Context, target Target, mounts []Mount, o Options, announce
 
 // Preview returns what [Run] would do with the same arguments. It changes nothing.
 func Preview(ctx context.Context, target Target, mounts []Mount, o Options) (*Proposal, error) {
-	proposal, resumed, err := decide(ctx, target, mounts, o)
+	proposal, resumed, err := decide(ctx, target, target.reach(mounts), o)
 	for _, e := range resumed {
 		proposal.LeftOut = append(proposal.LeftOut, e.report.Failed...)
 		for _, t := range e.activeTopics() {
@@ -67,15 +68,10 @@ func Preview(ctx context.Context, target Target, mounts []Mount, o Options) (*Pr
 
 // decide makes all decisions of [Run], and changes nothing. It returns a plan for the topics that
 // no earlier run has created, and the executions that finish the others.
-func decide(ctx context.Context, target Target, mounts []Mount, o Options) (*Proposal, []*execution, error) {
-	cluster, err := target.Kafka.Describe(ctx, []string{})
-	if err != nil {
-		return nil, nil, err
-	}
-	if err := checkMounts(mounts, cluster); err != nil {
-		return nil, nil, err
-	}
-	earlier, err := earlierPlans(ctx, target.Stores, mounts, o)
+func decide(ctx context.Context, target Target, set mountSet, o Options) (*Proposal, []*execution, error) {
+	earlier, err := confirmedPlans(ctx, target, set, func(p *attachplan.Plan) bool {
+		return p.Source.Store == o.Source.URL && p.Selection == o.Selection.String() && (o.Cluster == "" || o.Cluster == p.Source.Cluster)
+	})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -84,7 +80,7 @@ func decide(ctx context.Context, target Target, mounts []Mount, o Options) (*Pro
 	for _, plan := range earlier {
 		o.applyTo(plan)
 		e := newExecution(target, plan)
-		e.overrides = o.TopicConfigs
+		e.flags = o
 		if _, err := e.survey(ctx, true); err != nil {
 			return nil, nil, err
 		}
@@ -107,9 +103,7 @@ func (o Options) applyTo(plan *attachplan.Plan) {
 	if o.SkipGroups {
 		plan.Groups = nil
 	}
-	if o.AcceptLoss {
-		plan.Incomplete = nil
-	}
+	plan.Incomplete = slices.DeleteFunc(plan.Incomplete, func(line string) bool { return o.acceptsShortfall(plan, line) })
 	if o.SkipACLs {
 		plan.ACLs = nil
 	}
@@ -123,7 +117,7 @@ func checkMounts(mounts []Mount, cluster *Cluster) error {
 	for _, b := range cluster.Brokers {
 		if !slices.ContainsFunc(mounts, func(m Mount) bool { return m.Node == b.Node }) {
 			return exitcode.Usage(fmt.Errorf("no MOUNTPOINT belongs to broker %d; name the mounts of all brokers, "+
-				"or attach in three steps, beginning with --generate", b.Node))
+				"or none", b.Node))
 		}
 	}
 	return nil
@@ -131,11 +125,11 @@ func checkMounts(mounts []Mount, cluster *Cluster) error {
 
 // discardUnused removes the directories of the topics that were not created. It removes nothing
 // while a broker may be about to open a directory; a later run then does.
-func (e *execution) discardUnused(ctx context.Context, mounts []Mount) error {
+func (e *execution) discardUnused(ctx context.Context, set mountSet) error {
 	if len(e.unsettled) > 0 || len(e.active) == len(e.plan.Topics) && len(e.report.Topics) > 0 {
 		return nil
 	}
-	return Abandon(ctx, e.plan, mounts)
+	return set.discard(ctx, e.plan)
 }
 
 // PrepareOrDiscard is [Prepare] as a step of its own. It removes the directories after a failure,

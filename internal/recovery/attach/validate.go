@@ -60,8 +60,9 @@ func (g *generator) validate(ctx context.Context) error {
 func (g *generator) optionalSettings(refused map[string]error) map[string]map[*draft]string {
 	optional := map[string]map[*draft]string{}
 	for _, d := range g.drafts {
+		flags := g.overrides(&d.Topic)
 		for key, value := range d.Configs {
-			_, isFlag := g.TopicConfigs[key]
+			_, isFlag := flags[key]
 			delaysCleaner := key == compactionLag && strings.Contains(d.Configs[cleanupPolicy], "compact")
 			if refused[d.Name] == nil || isFlag || protectsRecords(key) || delaysCleaner {
 				continue

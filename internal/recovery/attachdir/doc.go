@@ -1,5 +1,6 @@
 // Package attachdir is the mount's side of `tierfs attach`. It builds the partition directories of
-// a plan from the store, and confirms them there.
+// a plan from the store, and confirms them there. A plan arrives through the control socket, or
+// through the store (see [Mount.Listen]).
 //
 // A directory is a seeded one (see [tier.Volume.Plant]) without a topic id. It contains exactly the
 // offsets that the plan names:

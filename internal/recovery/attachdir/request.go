@@ -83,8 +83,8 @@ func existsError(dir tier.AttachedDir, planID string) error {
 	case dir.Plan == planID:
 		return fmt.Errorf("%w: it was built before the plan was edited; run this command with --discard first; %s", seed.ErrExists, restart)
 	}
-	return fmt.Errorf("%w: it was built for plan %s; execute that plan, or run this command with that plan's file and --discard; %s",
-		seed.ErrExists, dir.Plan, restart)
+	return fmt.Errorf("%w: it was built for plan %s; execute that plan, or give it up with --discard or with "+
+		"`tierfs attach --from STORE --bootstrap-server HOST:PORT --discard-plan %[2]s`; %s", seed.ErrExists, dir.Plan, restart)
 }
 
 // inOtherLogDirs returns the plan's directories that the broker's other mounts have confirmed, with

@@ -31,6 +31,9 @@ func (a Attached) Check(ctx context.Context) error {
 	return nil
 }
 
+// BrokerRuns reports whether a broker uses the volume.
+func (a Attached) BrokerRuns() bool { return a.seeder.brokerRuns() }
+
 // MetaProperties returns the content of the broker's meta.properties.
 func (a Attached) MetaProperties() ([]byte, error) {
 	return disk.ReadSmallFile(a.seeder.opt.Disk.Root, storefmt.MetaFile)

@@ -1,0 +1,169 @@
+package attachdir
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// listen has the mount serve requests until the test ends. It refuses the source prefix "other".
+func (b *broker) listen() attachplan.Mailbox {
+	ctx, cancel := context.WithCancel(b.t.Context())
+	var running sync.WaitGroup
+	b.t.Cleanup(running.Wait)
+	b.t.Cleanup(cancel)
+	o := ListenOptions{Polls: b.store, Enabled: func() bool { return true }, CheckSource: func(s attachplan.Source) error {
+		return map[string]error{"other": errors.New("not this source")}[s.Prefix]
+	}}
+	running.Go(func() { b.mount.Listen(ctx, o) })
+	synctest.Wait()
+	return attachplan.Mailbox{Store: b.store, Prefix: b.prefix, Cluster: b.cluster}
+}
+
+func nextPoll() {
+	time.Sleep(attachplan.PollInterval)
+	synctest.Wait()
+}
+
+// exchange posts a request, and returns the response after the mount's next poll, or nil.
+func exchange(t *testing.T, box attachplan.Mailbox, r attachplan.Request) *attachplan.Response {
+	t.Helper()
+	r.ID = attachplan.NewID()
+	if r.Written.IsZero() {
+		r.Written = time.Now()
+	}
+	must(t, box.Post(t.Context(), &r))
+	nextPoll()
+	return responseTo(t, box, r.ID)
+}
+
+func responseTo(t *testing.T, box attachplan.Mailbox, id string) *attachplan.Response {
+	t.Helper()
+	objects, err := box.ListResponses(t.Context(), id)
+	must(t, err)
+	if len(objects) == 0 {
+		return nil
+	}
+	response, err := box.Response(t.Context(), objects[0])
+	must(t, err)
+	return response
+}
+
+func shareOf(node int32, logDir string, partitions ...string) []attachplan.Share {
+	return []attachplan.Share{{Address: attachplan.AddressOf(node, logDir), Partitions: partitions}}
+}
+
+func TestListenPreparesAndDiscards(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, plan := twoTopics(t, "")
+		box := b.listen()
+		for _, others := range [][]attachplan.Share{shareOf(2, "", "new-0"), shareOf(1, "/another", "new-0")} {
+			if r := exchange(t, box, attachplan.Request{Plan: plan, Shares: others}); r != nil || b.has("new-0") {
+				t.Errorf("the share of another mount: %+v", r)
+			}
+		}
+		r := exchange(t, box, attachplan.Request{Plan: plan, Shares: shareOf(1, b.dir, "new-0")})
+		if r == nil || !r.Finished || r.Error != "" || r.Node != 1 || r.LogDir != b.dir || r.Done == 0 || r.Done != r.Total {
+			t.Fatalf("got %+v", r)
+		}
+		b.wantConfirmed(plan, "new-0")
+		must(t, box.Clear(t.Context()))
+		nextPoll()
+		b.wantConfirmed(plan, "new-0")
+
+		if r = exchange(t, box, attachplan.Request{Discard: plan.ID}); r == nil || !r.Finished || r.Error != "" || b.has("new-0") {
+			t.Errorf("got %+v", r)
+		}
+		b.wantConfirmed(plan)
+		time.Sleep(attachplan.RequestLifetime)
+		nextPoll()
+		if left := keys(b.store, storefmt.MailboxesDir); len(left) > 0 {
+			t.Errorf("an expired request has left %v", left)
+		}
+	})
+}
+
+func TestListenRefuses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, plan := twoTopics(t, "")
+		box := b.listen()
+		share := shareOf(1, "", "new-0")
+		foreign, invalid, elsewhere := *plan, *plan, *plan
+		foreign.Source.Prefix = "other"
+		invalid.Topics = []attachplan.Topic{{Name: "../new"}}
+		elsewhere.Target.Cluster = "elsewhere"
+		for want, request := range map[string]attachplan.Request{
+			"not this source":    {Plan: &foreign, Shares: share},
+			"valid topic names":  {Plan: &invalid, Shares: share},
+			"cluster elsewhere":  {Plan: &elsewhere, Shares: share},
+			"no replica of ../x": {Plan: plan, Shares: shareOf(1, "", "../x")},
+			"without partitions": {Plan: plan, Shares: shareOf(1, "")},
+			"has expired":        {Plan: plan, Shares: share, Written: time.Now().Add(-time.Hour)},
+			"correct the clocks": {Plan: plan, Shares: share, Written: time.Now().Add(time.Hour)},
+			"internal topics":    {Plan: &attachplan.Plan{Topics: []attachplan.Topic{{Name: "__transaction_state"}}}, Shares: share},
+			"either a plan":      {Discard: "../x"},
+		} {
+			if r := exchange(t, box, request); r == nil || !r.Finished || !strings.Contains(r.Error, want) || b.has("new-0") {
+				t.Errorf("want %q, got %+v", want, r)
+			}
+		}
+		id := attachplan.NewID()
+		must(t, b.store.Put(t.Context(), box.Dir()+"/request", objstore.BytesBody([]byte("x")), objstore.PutOptions{Metadata: map[string]string{"request": id}}))
+		nextPoll()
+		if r := responseTo(t, box, id); r == nil || !strings.Contains(r.Error, "not a valid") {
+			t.Errorf("a damaged request: %+v", r)
+		}
+		if left := keys(b.store, storefmt.MailboxesDir); len(left) != 2 {
+			t.Errorf("want only the last request and its response, got %v", left)
+		}
+	})
+}
+
+func TestListenCancelsAReplacedRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, plan := twoTopics(t, "")
+		b.mount.opt.OpenSource = func(ctx context.Context, _ string) (Source, error) {
+			<-ctx.Done()
+			return Source{}, ctx.Err()
+		}
+		box := b.listen()
+		first := exchange(t, box, attachplan.Request{Plan: plan, Shares: shareOf(1, "", "new-0")})
+		nextPoll()
+		posted, err := box.Peek(t.Context())
+		must(t, err)
+		if later := responseTo(t, box, posted.ID); later.Finished || !later.Written.After(first.Written) {
+			t.Errorf("%+v was followed by %+v", first, later)
+		}
+		if r := exchange(t, box, attachplan.Request{Discard: plan.ID}); r == nil || !r.Finished || r.Error != "" {
+			t.Errorf("got %+v", r)
+		}
+		b.wantConfirmed(plan)
+	})
+}
+
+func TestListenCost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, _ := twoTopics(t, "")
+		b.listen()
+		requests := func() (n int) {
+			for _, op := range []string{"head", "get", "list", "put", "delete"} {
+				n += b.store.Count(op)
+			}
+			return n
+		}
+		before := requests()
+		time.Sleep(time.Hour)
+		synctest.Wait()
+		if n := requests() - before; n != 360 {
+			t.Errorf("%d requests in an hour", n)
+		}
+	})
+}
