@@ -26,5 +26,6 @@ func public(o Options) http.Handler {
 	})
 	servePage(mux)
 	serveView(mux, o.Daemon)
+	serveCluster(mux, o.Daemon)
 	return mux
 }

@@ -29,6 +29,7 @@ var commandSettings = map[string]string{
 	"gc":      readSettings,
 	"attach":  readSettings + "encryption.decrypt_only",
 	"topics":  readSettings,
+	"status":  readSettings,
 	"restore": readSettings + "encryption.decrypt_only store.take_ownership",
 	"check":   readSettings + "encryption.decrypt_only store.share store.take_ownership mount.layout mount.generic_quiet_time",
 

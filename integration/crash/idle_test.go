@@ -168,7 +168,7 @@ func (v *volume) pending(b *backingState) string {
 		at := strings.TrimSuffix(key, path.Ext(key))
 		// A killed probe leaves this object, which the next probe removes an hour later.
 		scratch := strings.HasPrefix(key, "tierfs/probe-")
-		if !live[at] && path.Base(key) != "owner" && !strings.Contains(key, "/.tierfs/") && !scratch {
+		if !live[at] && path.Base(key) != "owner" && !strings.Contains(key, "/.tierfs/") && path.Dir(key) != "tierfs/_status" && !scratch {
 			return "leaked: " + key
 		}
 	}

@@ -103,7 +103,7 @@ func (s Store) Uploads(part string) (map[string]bool, error) {
 	}
 	all := map[string]bool{}
 	for key := range objects {
-		if dir, name := filepath.Split(key); name != "owner" && !strings.HasSuffix(dir, "/.tierfs/") {
+		if dir, name := filepath.Split(key); name != "owner" && !strings.HasSuffix(dir, "/.tierfs/") && !strings.HasSuffix(dir, "/_status/") {
 			stem, _, _ := strings.Cut(name, ".")
 			all[dir+stem] = true
 		}

@@ -28,6 +28,8 @@ type Options struct {
 	Now time.Time
 	// Only, if it is not empty, is the name of the only volume to read.
 	Only string
+	// StateOf, if it is not empty, is the name of the only volume whose saved cluster state is read.
+	StateOf string
 }
 
 // Catalog is a view of a store. It reads the volumes once, and each partition on demand.

@@ -82,7 +82,7 @@ func (c *Catalog) Topics(ctx context.Context) ([]Topic, []Finding, error) {
 func (c *Catalog) ClusterState(ctx context.Context, cluster string) (*clusterstate.State, []Finding, error) {
 	var names []string
 	for _, v := range c.Volumes() {
-		if !v.Clone() {
+		if !v.Clone() && cmp.Or(c.opt.StateOf, v.Name) == v.Name {
 			names = append(names, v.Name)
 		}
 	}

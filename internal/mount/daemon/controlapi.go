@@ -18,6 +18,7 @@ type controlAPI struct {
 	*reloader
 	*upgrader
 	*unmounter
+	*clusterViewer
 }
 
 // Package admin detects the optional requests at run time, so a missing or ambiguous method would
@@ -31,6 +32,7 @@ var _ interface {
 	admin.KeyRescuer
 	admin.Seeder
 	PartitionList() admin.PartitionList
+	ClusterView() any
 	PlanEviction(context.Context, admin.EvictRequest) (admin.EvictResult, error)
 	DropCache(context.Context, admin.CacheRequest) (admin.DropResult, error)
 	WarmCache(context.Context, admin.CacheRequest, func(admin.Progress)) (admin.WarmResult, error)
@@ -46,6 +48,7 @@ func (d *daemon) connectAPI(started time.Time, attach *attachCommands) {
 
 	api := &d.api
 	api.attachCommands = attach
+	api.clusterViewer = d.newClusterViewer()
 	api.pauseSwitch = &pauseSwitch{table: d.table, background: d.background}
 	api.unmounter = &unmounter{mountpoint: d.cfg.Mount.Mountpoint, server: d.server, flusher: d.flusher}
 	api.keyMonitor = &keyMonitor{

@@ -51,6 +51,8 @@ func (d *daemon) runBackground() (stop func() error) {
 	running.Go(func() { d.dir.WatchNestedLogs(ctx, d.cfg, d.log) })
 	running.Go(func() { d.api.attachCommands.dirs.Run(ctx) })
 	running.Go(func() { d.api.historyRecorder.run(ctx) })
+	running.Go(func() { d.newPublisher().Run(ctx) })
+	running.Go(func() { d.api.clusterViewer.views.Run(ctx) })
 	running.Go(func() { d.conn.Keys.Run(ctx) })
 	running.Go(func() { d.api.keyMonitor.run(ctx) })
 	running.Go(func() { d.recovery.run(ctx) })

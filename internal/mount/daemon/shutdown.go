@@ -57,6 +57,7 @@ func (d *daemon) decommission() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), decommissionTimeout)
 	defer cancel()
+	d.deleteSummary(ctx)
 	var err error
 	d.decommissioned, err = d.volume.Parts().Decommission(ctx)
 	if d.decommissioned {

@@ -54,6 +54,10 @@ func (a *Conn) ForRecovery(c *config.Config) (objstore.Store, *keystore.Ring) {
 	return keyring.With(a.unobserved, ring), ring
 }
 
+// Unobserved returns a store like [Conn.Checks] for optional work. Its failures do not count as an
+// outage.
+func (a *Conn) Unobserved() objstore.Store { return a.withKeys(a.unobserved) }
+
 // withKeys attaches the mount's keys to a store, and makes it refuse plain objects while the volume
 // must encrypt.
 func (a *Conn) withKeys(s objstore.Store) objstore.Store {

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/format/summary"
 )
 
 const (
@@ -55,6 +56,7 @@ type listing struct {
 	names        map[string]string             // by topic id
 	errors       map[string]error
 	offsetsTopic string // the id of __consumer_offsets; empty if it is not listed
+	brokers      []summary.Broker
 }
 
 type topicConfigs struct{ explicit, effective map[string]string }
@@ -118,6 +120,7 @@ func (c *capture) listTopics(ctx context.Context, names []string) (listing, erro
 	if id := text(resp.ClusterID); id != c.cluster {
 		return l, fmt.Errorf("%w: its id is %q, and meta.properties has %q", errOtherCluster, id, c.cluster)
 	}
+	l.brokers = brokersOf(resp)
 	for _, t := range resp.Topics {
 		switch name, err := text(t.Topic), kerr.ErrorForCode(t.ErrorCode); {
 		case name == "__consumer_offsets" && t.TopicID != [16]byte{}:

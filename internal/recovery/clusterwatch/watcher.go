@@ -25,6 +25,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/format/summary"
 )
 
 // Options configure a [Watcher].
@@ -63,6 +64,7 @@ type Watcher struct {
 
 	followed atomic.Pointer[clusterstate.Lease]    // nil unless another mount is the writer
 	progress atomic.Pointer[clusterstate.Progress] // never nil
+	brokers  atomic.Pointer[[]summary.Broker]      // nil after a failed capture
 	// pointBytes is the size of the points within the history, while this mount is the writer.
 	pointBytes atomic.Int64
 
@@ -153,6 +155,9 @@ func (w *Watcher) round(ctx context.Context) bool {
 		return false
 	}
 	w.connection.set(err)
+	if err != nil {
+		w.brokers.Store(nil)
+	}
 	if b != nil && saveErr == nil && w.Latest() != nil && w.state != nil {
 		saveErr = w.saver.save(ctx, w.state)
 	}
@@ -187,6 +192,7 @@ func (w *Watcher) capture(ctx context.Context, c *capture) (err error) {
 	if err != nil {
 		return err
 	}
+	w.brokers.Store(new(r.before.brokers))
 	var lease *clusterstate.Lease
 	if c.cooperates {
 		lease = w.chooseRole(ctx, r.outline())

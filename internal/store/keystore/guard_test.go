@@ -23,7 +23,7 @@ func TestGuard(t *testing.T) {
 		must(t, put(key, "{}"))
 	}
 	for _, key := range []string{
-		stem + ".log", stem + ".side", "p/v/_shared/g/members/" + id + "/0-" + id + ".log", "p/v/.tierfs/tail-1", "p/v/.tierfs/future",
+		stem + ".log", stem + ".side", "p/v/_shared/g/members/" + id + "/0-" + id + ".log", "p/v/.tierfs/tail-1", "p/v/.tierfs/future", "p/_status/owner.summary",
 		storefmt.VolumeManifestKey("p", "v"), storefmt.ClusterStateKey("p", "v"), storefmt.ConfirmationKey("p", "v", id),
 		storefmt.MailboxDir("p", "c") + "/request", storefmt.MailboxDir("p", "c") + "/" + id + "-v",
 		storefmt.LeaseKey("p", "c"), storefmt.PointDir("p", "c") + "/20260101T000000.000Z-" + id + "-" + id,

@@ -27,6 +27,15 @@ func (m *Manager) Heartbeat(ctx context.Context) error {
 	return m.nextHeartbeat(ctx, false)
 }
 
+// LastHeartbeat returns when this mount began to write its last heartbeat. It is zero before the
+// first one and after the final one.
+func (m *Manager) LastHeartbeat() time.Time {
+	if last := m.heartbeats.last.Load(); last != nil {
+		return *last
+	}
+	return time.Time{}
+}
+
 // FinalHeartbeat runs [Manager.Check], and then writes a heartbeat that marks the volume as
 // unmounted. After it, a snapshot of the disk from any time of this mount is detected as a rollback.
 func (m *Manager) FinalHeartbeat(ctx context.Context) error {

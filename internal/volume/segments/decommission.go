@@ -21,8 +21,7 @@ import (
 // If it returns true and an error, the volume is decommissioned, but the store has unknown objects
 // under the volume's name. They remain for `tierfs gc`.
 func (v *Volume) Decommission(ctx context.Context) (bool, error) {
-	tiered := func(p *Partition) bool { return p.Reason() == "" }
-	if v.opt.Store == nil || slices.ContainsFunc(v.Table.Partitions(), tiered) || v.Scanner.Wait(ctx) != nil || !v.tieringEnded() {
+	if !v.MayDecommission(ctx) {
 		return false, nil
 	}
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
@@ -63,6 +62,12 @@ func (v *Volume) Decommission(ctx context.Context) (bool, error) {
 		return true, fmt.Errorf("unknown to this mount: %s", unknown)
 	}
 	return true, nil
+}
+
+// MayDecommission reports whether [Volume.Decommission] would begin. It sends no request.
+func (v *Volume) MayDecommission(ctx context.Context) bool {
+	tiered := func(p *Partition) bool { return p.Reason() == "" }
+	return v.opt.Store != nil && !slices.ContainsFunc(v.Table.Partitions(), tiered) && v.Scanner.Wait(ctx) == nil && v.tieringEnded()
 }
 
 // tieringEnded reports whether tiering was turned off, and no partition, marker or intent of the

@@ -1,0 +1,199 @@
+package overview
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/summary"
+)
+
+// evaluate derives the health of the volumes, the problems and the totals.
+func (c *Cluster) evaluate(now time.Time) {
+	for i := range c.Volumes {
+		c.Volumes[i].evaluate(now)
+	}
+	c.compareVersions()
+	c.compareBrokers()
+	slices.SortFunc(c.Volumes, func(a, b Volume) int {
+		return cmp.Or(cmp.Compare(len(a.Node), len(b.Node)), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Name, b.Name))
+	})
+	c.Problems = []Problem{}
+	for i := range c.Volumes {
+		v := &c.Volumes[i]
+		v.conclude()
+		if !v.Clone {
+			c.addProblems(v)
+		}
+	}
+	slices.SortStableFunc(c.Problems, func(a, b Problem) int { return cmp.Compare(a.Severity, b.Severity) }) // "error" sorts first
+	c.Totals = totalsOf(c.Volumes)
+}
+
+const restartOrRemove = "start the broker's mount; if the volume is permanently gone, restore it, or remove it with `tierfs gc --from STORE VOLUME`"
+
+// evaluate finds the problems that concern the volume alone.
+func (v *Volume) evaluate(now time.Time) {
+	last := v.Heartbeat
+	if last.IsZero() { // the first heartbeat follows the claim
+		last = v.claimed
+	}
+	overdue := v.heartbeats && now.Sub(last) > storefmt.HeartbeatTimeout
+	switch {
+	case v.unmounted && !overdue:
+		v.Health = Unmounted
+		v.add(admin.Problem{Code: "unmounted", Severity: admin.SeverityWarning, Problem: "the volume is unmounted", Cure: restartOrRemove, Since: last})
+	case overdue:
+		v.Health = Silent
+		problem := "the heartbeat is overdue: the mount is not running, or cannot reach the store"
+		if v.unmounted {
+			problem = "the heartbeat is overdue: the volume was unmounted, and has not been mounted again"
+		}
+		v.add(admin.Problem{Code: "silent", Severity: admin.SeverityError, Problem: problem, Cure: restartOrRemove, Since: last})
+	case v.unusable != nil:
+		v.Health = Unknown
+		v.add(unreadable(v.unusable))
+	case v.Summary == nil:
+		v.Health = Unknown
+		v.add(admin.Problem{
+			Code: "no-summary", Severity: admin.SeverityWarning,
+			Problem: "not checked: the mount has published no status summary; it runs tierfs 0.3.0 or older, has just started, or cannot write its summary",
+			Cure:    "run `tierfs status` on the broker",
+		})
+	default:
+		v.Health = OK
+		v.problems = slices.Clone(v.Summary.Problems)
+	}
+}
+
+func unreadable(err error) admin.Problem {
+	p := admin.Problem{
+		Code: "summary-unreadable", Severity: admin.SeverityError, Problem: "not checked: the status summary cannot be read",
+		Cure: "run `tierfs status` on the broker", Detail: human.OneLine(err),
+	}
+	switch {
+	case errors.Is(err, keyring.ErrKey):
+		p.Cure = "the summary is encrypted; give the brokers' identity or a recovery key with --encryption-identity-file"
+	case errors.Is(err, summary.ErrNewer):
+		p.Cure = "use the version of tierfs that the broker runs"
+	}
+	return p
+}
+
+func (v *Volume) add(p admin.Problem) { v.problems = append(v.problems, p) }
+
+// reporting returns the cluster's own volumes whose mounts are running and have a current summary.
+func (c *Cluster) reporting() (volumes []*Volume) {
+	for i, v := range c.Volumes {
+		if v.Health == OK && !v.Clone {
+			volumes = append(volumes, &c.Volumes[i])
+		}
+	}
+	return volumes
+}
+
+// compareVersions marks the mounts that do not run the most common version.
+func (c *Cluster) compareVersions() {
+	mounts := map[string]int64{}
+	for _, v := range c.reporting() {
+		mounts[v.Summary.Version]++
+	}
+	versions := slices.SortedFunc(maps.Keys(mounts), func(a, b string) int { return cmp.Or(cmp.Compare(mounts[b], mounts[a]), cmp.Compare(b, a)) })
+	var counts []string
+	for _, version := range versions {
+		counts = append(counts, fmt.Sprintf("%s on %s", version, human.Quantity(mounts[version], "mount")))
+	}
+	for _, v := range c.reporting() {
+		if v.Summary.Version != versions[0] {
+			v.add(admin.Problem{
+				Code: "mixed-versions", Severity: admin.SeverityWarning, Problem: "the cluster runs several versions of tierfs: " + strings.Join(counts, ", "),
+				Cure: "install one version on all brokers, and run `tierfs upgrade` on each",
+			})
+		}
+	}
+}
+
+// compareBrokers compares the volumes with the newest list of brokers from Kafka.
+func (c *Cluster) compareBrokers() {
+	connected := slices.DeleteFunc(c.reporting(), func(v *Volume) bool { return len(v.Summary.Brokers) == 0 })
+	if len(connected) == 0 {
+		return
+	}
+	c.BrokersChecked = true
+	brokers := slices.MaxFunc(connected, func(a, b *Volume) int { return a.Published.Compare(b.Published) }).Summary.Brokers
+	hosts := map[string]string{}
+	for _, b := range brokers {
+		hosts[b.Node] = b.Host
+	}
+	withoutVolume := maps.Clone(hosts)
+	for i := range c.Volumes {
+		v := &c.Volumes[i]
+		if v.Clone {
+			continue
+		}
+		delete(withoutVolume, v.Node)
+		host, listed := hosts[v.Node]
+		v.Host = cmp.Or(v.Host, host)
+		if !listed && v.Node != "" && (v.Health == OK || v.Health == Unknown) {
+			v.add(admin.Problem{
+				Code: "broker-down", Severity: admin.SeverityWarning, Problem: "Kafka does not list the broker as running",
+				Cure: "check that the broker and its machine are running",
+			})
+		}
+	}
+	for node, host := range withoutVolume {
+		v := Volume{Node: node, Host: host, Health: NoMount}
+		v.add(admin.Problem{
+			Code: "no-mount", Severity: admin.SeverityWarning, Problem: "Kafka lists the broker, but it has no volume under this prefix",
+			Cure: "mount its log directories with this store, or run `tierfs status` there to see why its mount does not own a volume",
+		})
+		c.Volumes = append(c.Volumes, v)
+	}
+}
+
+// conclude fills in the exported fields that depend on the volume's problems.
+func (v *Volume) conclude() {
+	v.Problems = []string{}
+	for _, p := range v.problems {
+		v.Problems = append(v.Problems, p.Code)
+		if v.Severity != admin.SeverityError {
+			v.Severity = p.Severity
+		}
+	}
+	if v.Summary != nil {
+		v.Summary.Brokers = nil
+	}
+	switch {
+	case v.Health != OK:
+	case v.Severity == admin.SeverityError:
+		v.Health = Error
+	case v.Severity == admin.SeverityWarning:
+		v.Health = Warning
+	case v.Summary.Starting:
+		v.Health = Starting
+	}
+}
+
+// addProblems adds a volume's problems to those of the cluster.
+func (c *Cluster) addProblems(v *Volume) {
+	label := "volume " + v.Name
+	if v.Node != "" {
+		label = "broker " + v.Node
+	}
+	for _, p := range v.problems {
+		i := slices.IndexFunc(c.Problems, func(known Problem) bool { return known.Code == p.Code && known.Severity == p.Severity })
+		if i < 0 {
+			c.Problems = append(c.Problems, Problem{Problem: p, Cluster: c.ID, Affects: []string{label}})
+		} else if !slices.Contains(c.Problems[i].Affects, label) {
+			c.Problems[i].Affects = append(c.Problems[i].Affects, label)
+		}
+	}
+}

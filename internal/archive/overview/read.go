@@ -1,0 +1,190 @@
+package overview
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/summary"
+	"github.com/tierfs/tierfs/internal/store/listing"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// parallel is the number of concurrent requests.
+const parallel = 32
+
+// Read describes the volumes under a prefix. It sends one LIST, two HEADs and three GETs for a volume
+// that has a summary, however many objects the volume has.
+func Read(ctx context.Context, store objstore.Store, prefix string) (*Report, error) {
+	summaries, err := summary.List(ctx, store, prefix)
+	if err != nil {
+		return nil, err
+	}
+	r := reader{store, prefix, summaries}
+	names, err := r.names(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list the volumes: %w", err)
+	}
+	volumes := make([]*Volume, len(names))
+	err = each(ctx, len(names), func(ctx context.Context, i int) (err error) {
+		volumes[i], err = r.volume(ctx, names[i])
+		if err != nil {
+			return fmt.Errorf("volume %s: %w", names[i], err)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return newReport(slices.DeleteFunc(volumes, func(v *Volume) bool { return v == nil })), nil
+}
+
+type reader struct {
+	store     objstore.Store
+	prefix    string
+	summaries map[string]objstore.Info
+}
+
+// names returns the possible names of volumes. A listing needs a request to skip each large volume,
+// so the ranges of keys between the volumes that have a summary are searched in parallel.
+func (r reader) names(ctx context.Context) ([]string, error) {
+	known := slices.SortedFunc(maps.Keys(r.summaries), func(a, b string) int { return cmp.Compare(a+"/", b+"/") })
+	found := make([][]string, len(known)+1)
+	err := each(ctx, len(found), func(ctx context.Context, i int) (err error) {
+		between := listing.Below(r.store, r.prefix)
+		if i > 0 {
+			between.SkipDirectory(between.Prefix + known[i-1])
+		}
+		if i < len(known) {
+			between.Before = between.Prefix + known[i] + "/"
+		}
+		found[i], err = between.Directories(ctx)
+		return err
+	})
+	names := append(known, slices.Concat(found...)...)
+	return slices.DeleteFunc(names, func(name string) bool { return !backing.ValidName(name) }), err
+}
+
+// volume returns nil if the name has no owner object. A version without summaries leaves the summary
+// behind when it removes a volume.
+func (r reader) volume(ctx context.Context, name string) (*Volume, error) {
+	info, b, err := objread.Small(ctx, r.store, storefmt.OwnerKey(r.prefix, name), storefmt.MaxOwnerSize)
+	if errors.Is(err, objstore.ErrNotFound) {
+		return nil, nil
+	}
+	if err != nil && !objread.IsObjectFault(err) {
+		return nil, err
+	}
+	owner, err := storefmt.ParseOwner(b)
+	if err != nil || owner.Volume == "" {
+		if r.summaries[name].Key == "" { // a foreign file
+			return nil, nil
+		}
+		return &Volume{Name: name, unusable: fmt.Errorf("%s is not a valid owner object", info.Key)}, nil
+	}
+	v := &Volume{Name: name, Clone: owner.CloneOf != "", claimed: info.Modified, heartbeats: owner.WritesHeartbeats}
+	v.identify(owner.Broker)
+	if err := r.addHeartbeat(ctx, v, owner); err != nil {
+		return nil, err
+	}
+	if err := r.addSummary(ctx, v, owner); err != nil {
+		return nil, err
+	}
+	if v.Summary == nil && v.cluster == "" { // the directory may have been formatted after the claim
+		return v, r.addManifest(ctx, v, owner)
+	}
+	return v, nil
+}
+
+// identify takes the ids from the text of a meta.properties file.
+func (v *Volume) identify(meta string) {
+	about := kafkaconf.Properties(meta)
+	v.cluster = cmp.Or(about["cluster.id"], v.cluster)
+	v.Node = cmp.Or(about["node.id"], about["broker.id"], v.Node)
+}
+
+func (r reader) addHeartbeat(ctx context.Context, v *Volume, owner storefmt.Owner) error {
+	info, b, err := objread.Small(ctx, r.store, storefmt.HeartbeatKey(r.prefix, v.Name, owner.Epoch), storefmt.MaxOwnerSize)
+	if err != nil && !objread.IsObjectFault(err) {
+		return err
+	}
+	var heartbeat storefmt.Heartbeat
+	v.unmounted = json.Unmarshal(b, &heartbeat) == nil && heartbeat.Unmounted
+	v.Heartbeat = info.Modified
+	return nil
+}
+
+// addSummary ignores the summary of an earlier mount, and one that its mount has failed to renew.
+func (r reader) addSummary(ctx context.Context, v *Volume, owner storefmt.Owner) error {
+	listed, ok := r.summaries[v.Name]
+	if !ok || v.Heartbeat.Sub(listed.Modified) > storefmt.HeartbeatTimeout {
+		return nil
+	}
+	s, err := summary.Read(ctx, r.store, listed)
+	switch {
+	case errors.Is(err, objstore.ErrNotFound):
+	case summary.IsUnusable(err):
+		v.unusable = err
+	case err != nil:
+		return err
+	case s.VolumeID == owner.Volume && s.Epoch == owner.Epoch:
+		v.Summary = s
+		v.Published = listed.Modified
+		v.Host = s.Host
+		v.cluster = cmp.Or(s.Cluster, v.cluster)
+		v.Node = cmp.Or(s.Node, v.Node)
+	}
+	return nil
+}
+
+func (r reader) addManifest(ctx context.Context, v *Volume, owner storefmt.Owner) error {
+	m, err := storefmt.ReadManifest[storefmt.VolumeManifest](ctx, r.store, objstore.Info{Key: storefmt.VolumeManifestKey(r.prefix, v.Name)})
+	switch {
+	case objread.IsObjectFault(err), errors.Is(err, storefmt.ErrNewerManifest), errors.Is(err, keyring.ErrKey):
+	case err != nil:
+		return err
+	case m.Volume == owner.Volume:
+		v.identify(string(m.Files[storefmt.MetaFile]))
+	}
+	return nil
+}
+
+// each calls do for the numbers below n in parallel, and returns the first error.
+func each(ctx context.Context, n int, do func(ctx context.Context, i int) error) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(parallel)
+	for i := range n {
+		g.Go(func() error { return do(ctx, i) })
+	}
+	return g.Wait()
+}
+
+// newReport groups the volumes by cluster, and evaluates each cluster.
+func newReport(volumes []*Volume) *Report {
+	r := &Report{Now: time.Now(), Clusters: []Cluster{}}
+	byCluster := map[string][]Volume{}
+	for _, v := range volumes {
+		if v.Heartbeat.After(r.Now) { // this machine's clock is behind
+			r.Now = v.Heartbeat
+		}
+		byCluster[v.cluster] = append(byCluster[v.cluster], *v)
+	}
+	for _, id := range slices.Sorted(maps.Keys(byCluster)) {
+		c := Cluster{ID: id, Volumes: byCluster[id]}
+		c.evaluate(r.Now)
+		r.Clusters = append(r.Clusters, c)
+	}
+	return r
+}

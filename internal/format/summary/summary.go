@@ -1,0 +1,120 @@
+// Package summary defines the status summary that each mount publishes in the store, and reads and
+// writes its object. Only people act on a summary: no recovery and no housekeeping depends on it.
+//
+// The object is {prefix}/_status/{volume}.summary, in the encoding of package envelope.
+package summary
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/format/envelope"
+	"github.com/tierfs/tierfs/internal/format/objread"
+)
+
+var (
+	// ErrCorrupt reports a summary that is damaged.
+	ErrCorrupt = objread.Fault(errors.New("corrupt or truncated status summary"))
+	// ErrNewer reports a summary in a format version that this version does not know.
+	ErrNewer = errors.New("the status summary was written by a later version of tierfs")
+)
+
+var format = envelope.Format{Version: 1, MaxStored: 256 << 10, MaxPlain: 1 << 20, Corrupt: ErrCorrupt, Newer: ErrNewer}
+
+// Summary is the status of one mount. Its texts may contain any character.
+type Summary struct {
+	// VolumeID and Epoch are those of the mount's claim. A summary of another claim is outdated.
+	VolumeID string `json:"volume_id"`
+	Epoch    uint64 `json:"epoch"`
+
+	Cluster    string `json:"cluster,omitempty"` // Kafka's cluster id
+	Node       string `json:"node,omitempty"`    // Kafka's node id
+	Host       string `json:"host"`
+	Mountpoint string `json:"mountpoint"`
+	Version    string `json:"version"`
+	Page       string `json:"page,omitempty"` // the http or https URL of the status page
+
+	// Starting is set while the sizes are incomplete, because the mount is scanning its directories.
+	Starting bool            `json:"starting,omitempty"`
+	Problems []admin.Problem `json:"problems,omitempty"`
+
+	Sizes
+	// SharingRatio is [admin.Shared.Ratio].
+	SharingRatio float64 `json:"sharing_ratio,omitempty"`
+	// Backup is [admin.Backup.State], "starting" before the first round, or empty without a backup.
+	Backup           string      `json:"backup,omitempty"`
+	BackupAgeSeconds float64     `json:"backup_age_seconds,omitempty"`
+	Cost             *admin.Cost `json:"cost,omitempty"`
+	// Brokers are the running brokers as Kafka lists them. It is empty without a working connection.
+	Brokers []Broker `json:"brokers,omitempty"`
+}
+
+// Sizes are numbers of bytes that can be summed over the volumes of a cluster.
+type Sizes struct {
+	DiskSize int64 `json:"disk_size_bytes"`
+	DiskUsed int64 `json:"disk_used_bytes"`
+	Local    int64 `json:"local_bytes"`
+	Remote   int64 `json:"remote_bytes"` // evicted
+	// Stored is the volume's part of the segments in the store. Saved is how much more that would be
+	// without sharing.
+	Stored int64 `json:"stored_bytes"`
+	Saved  int64 `json:"saved_bytes"`
+}
+
+// Broker is a broker that Kafka lists.
+type Broker struct {
+	Node string `json:"node"`
+	Host string `json:"host"`
+}
+
+// maxNumber bounds the numbers of a summary, so that their sums are finite.
+const maxNumber = 1 << 56
+
+// decode fails with [ErrCorrupt] or [ErrNewer]. It drops a page address that is not safe as a link,
+// and makes an unknown severity an error.
+func decode(b []byte) (*Summary, error) {
+	var s Summary
+	if err := format.Decode(b, &s); err != nil {
+		return nil, err
+	}
+	if err := s.validate(); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
+	if !isWebAddress(s.Page) {
+		s.Page = ""
+	}
+	for i, p := range s.Problems {
+		if p.Severity != admin.SeverityWarning {
+			s.Problems[i].Severity = admin.SeverityError
+		}
+	}
+	return &s, nil
+}
+
+func (s *Summary) validate() error {
+	if s.VolumeID == "" {
+		return errors.New("no volume id")
+	}
+	numbers := []float64{s.SharingRatio, s.BackupAgeSeconds}
+	for _, size := range []int64{s.DiskSize, s.DiskUsed, s.Local, s.Remote, s.Stored, s.Saved} {
+		numbers = append(numbers, float64(size))
+	}
+	if s.Cost != nil {
+		numbers = append(numbers, s.Cost.StorageMonth, s.Cost.DiskMonth, s.Cost.RequestsToday)
+	}
+	for _, n := range numbers {
+		if n < 0 || n > maxNumber {
+			return fmt.Errorf("the number %g is out of range", n)
+		}
+	}
+	_, err := json.Marshal(s.Problems) // some times can be parsed, but not printed
+	return err
+}
+
+func isWebAddress(address string) bool {
+	u, err := url.Parse(address)
+	return err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Hostname() != "" && u.User == nil
+}

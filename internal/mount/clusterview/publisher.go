@@ -1,0 +1,121 @@
+// Package clusterview connects a mount with the view of its cluster. A [Publisher] writes the mount's
+// status summary to the store, and a [Cache] reads those of all mounts for the status page. No other
+// work of the mount waits for either.
+package clusterview
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/format/summary"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+const (
+	// claimInterval is how often a mount that has written no heartbeat checks for its first.
+	claimInterval = time.Second
+	// The time between two checks of the health is checkCostFactor times what the last check took,
+	// within these bounds. A check visits every segment.
+	minCheckInterval = 5 * time.Second
+	maxCheckInterval = time.Minute
+	checkCostFactor  = 500
+
+	writeTimeout = 30 * time.Second
+	retryDelay   = 30 * time.Second
+	// writeAlert names the condition that the store refuses the summary.
+	writeAlert = "status-summary"
+)
+
+// Publisher writes a mount's summary after each heartbeat, and at each change of its health.
+type Publisher struct {
+	Store          objstore.Store
+	Prefix, Volume string
+	// Heartbeat returns when the mount wrote its last heartbeat, or zero unless it owns the volume.
+	Heartbeat func() time.Time
+	Summary   func() *summary.Summary
+	// StoreFails reports whether the mount's other requests to the store are failing.
+	StoreFails func() bool
+	Log        *slog.Logger
+
+	published *summary.Summary // nil if the content of the object is unknown
+	heartbeat time.Time        // the last one before published
+	failing   bool             // the current failure has been logged
+}
+
+// Run publishes until ctx ends.
+func (p *Publisher) Run(ctx context.Context) {
+	for sleep(ctx, p.check(ctx)) {
+	}
+}
+
+// sleep reports whether ctx is still active after d.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
+// check publishes the summary if it is due, and returns the time until the next check.
+func (p *Publisher) check(ctx context.Context) time.Duration {
+	heartbeat := p.Heartbeat()
+	if heartbeat.IsZero() {
+		return claimInterval
+	}
+	began := time.Now()
+	s := p.Summary()
+	next := min(max(checkCostFactor*time.Since(began), minCheckInterval), maxCheckInterval)
+	if p.published != nil && heartbeat.Equal(p.heartbeat) && sameHealth(s, p.published) {
+		return next
+	}
+	p.published = nil
+	if err := p.write(ctx, s); err != nil {
+		p.report(err)
+		return max(next, retryDelay)
+	}
+	p.published = s
+	p.heartbeat = heartbeat
+	p.failing = false
+	alert.Clear(p.Log, writeAlert)
+	return next
+}
+
+// sameHealth reports whether two summaries differ at most in their figures and texts.
+func sameHealth(a, b *summary.Summary) bool {
+	return a.Epoch == b.Epoch && a.Cluster == b.Cluster && a.Node == b.Node && a.Page == b.Page &&
+		a.Starting == b.Starting && a.Backup == b.Backup && slices.Equal(a.Brokers, b.Brokers) &&
+		slices.EqualFunc(a.Problems, b.Problems, func(x, y admin.Problem) bool { return x.Code == y.Code })
+}
+
+// write replaces the summary. A mount that has lost its encryption key cannot report that, so it
+// deletes the summary that still calls it healthy.
+func (p *Publisher) write(ctx context.Context, s *summary.Summary) error {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	err := summary.Write(ctx, p.Store, p.Prefix, p.Volume, s)
+	if errors.Is(err, keyring.ErrKey) {
+		return errors.Join(err, p.Store.Delete(ctx, summary.Key(p.Prefix, p.Volume)))
+	}
+	return err
+}
+
+// report logs a failure. The status has problems of its own for a failing store and for a
+// missing key.
+func (p *Publisher) report(err error) {
+	const message = "cannot publish the status summary, so `tierfs status --from` does not show this mount's health"
+	if p.failing || p.StoreFails() || objread.IsOutage(err) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, keyring.ErrKey) {
+		p.Log.Debug(message, "err", err)
+		return
+	}
+	p.failing = true
+	p.Log.Warn(message, "err", err, alert.Ongoing(writeAlert))
+}

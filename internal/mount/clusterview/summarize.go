@@ -1,0 +1,60 @@
+package clusterview
+
+import (
+	"cmp"
+	"net"
+	"net/url"
+	"strings"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/format/summary"
+)
+
+// maxText bounds each text of a problem in a summary, in bytes.
+const maxText = 2000
+
+// Summarize returns the part of a summary that a status has. It omits the details of problems, which
+// are arbitrary error messages.
+func Summarize(s *admin.Status) *summary.Summary {
+	out := &summary.Summary{
+		Node: s.BrokerID, Host: s.Hostname, Mountpoint: s.Mountpoint, Version: s.Version, Starting: s.Unread > 0,
+		SharingRatio: s.Shared.Ratio, Cost: s.Cost,
+		Sizes: summary.Sizes{
+			DiskSize: s.Disk.Size, DiskUsed: s.Disk.Used, Local: s.Bytes["local"], Remote: s.Bytes["remote"],
+			Stored: max(0, s.Stored.Bytes-s.Shared.SavedBytes), Saved: max(0, s.Shared.SavedBytes),
+		},
+	}
+	for _, p := range s.Problems {
+		out.Problems = append(out.Problems, admin.Problem{Code: p.Code, Severity: p.Severity, Problem: truncate(p.Problem), Cure: truncate(p.Cure), Since: p.Since})
+	}
+	if b := s.Backup; b != nil {
+		out.Backup = b.State
+		out.BackupAgeSeconds = max(0, b.AgeSeconds)
+		if b.State == "on" && b.LastRound.IsZero() {
+			out.Backup = "starting"
+		}
+	}
+	return out
+}
+
+func truncate(text string) string {
+	if len(text) <= maxText {
+		return text
+	}
+	return strings.ToValidUTF8(text[:maxText], "") + "…"
+}
+
+// PageURL returns the URL of a mount's status page, or "" if it has none. setting is admin.listen,
+// and listening is the listener's address, or "".
+func PageURL(setting, listening, hostname string) string {
+	bound, port, err := net.SplitHostPort(listening)
+	if err != nil {
+		return ""
+	}
+	host, _, _ := net.SplitHostPort(setting) // empty after an error
+	if net.ParseIP(bound).IsUnspecified() {
+		host = hostname
+	}
+	page := url.URL{Scheme: "http", Host: net.JoinHostPort(cmp.Or(host, bound), port), Path: "/"}
+	return page.String()
+}
