@@ -35,14 +35,16 @@ type gcRequest struct {
 	p    *program
 	yes  bool
 	gone string    // the volume's name again, as the operator's confirmation
-	in   io.Reader // supplies the confirmation if gone is empty
+	in   io.Reader // supplies the confirmation if no flag has it
+
+	clusterGone string // the cluster's id again
 }
 
 func gcCommand(p *program) *cobra.Command {
 	what := gcRequest{p: p, in: os.Stdin}
 	cmd := &cobra.Command{
-		Use:   "gc --from STORE [VOLUME]",
-		Short: "Delete the objects of a decommissioned broker or a restore drill from a store",
+		Use:   "gc --from STORE [VOLUME | --cluster ID]",
+		Short: "Delete the objects of a removed broker, a lost cluster or a drill from a store",
 		Long: `A volume is one log directory as the store knows it. Without VOLUME, gc lists the volumes in the
 store, their state, and how many bytes each inactive volume keeps from being deleted (PINS).
 
@@ -51,7 +53,10 @@ deletes them, so run "tierfs restore" first if you need those records. Segments 
 references are kept. An interrupted gc continues when you run it again.
 
 gc refuses to delete a volume that is in use. Unless the volume's last heartbeat is more than a week
-old, you must confirm its name at the prompt or with --volume-is-gone. See docs/operate.md#remove-a-broker.`,
+old, you must confirm its name at the prompt or with --volume-is-gone. See docs/operate.md#remove-a-broker.
+
+With --cluster, gc does the same for all volumes of a lost cluster in one run, and also deletes its
+recovery points. Attach the topics that you need first. Drills and forked disks are not deleted.`,
 		Example: `  # List the volumes in the store
   tierfs gc --from s3://my-bucket/kafka
 
@@ -59,7 +64,10 @@ old, you must confirm its name at the prompt or with --volume-is-gone. See docs/
   tierfs gc --from s3://my-bucket/kafka kafka-3
 
   # Delete the objects of a decommissioned broker without a prompt
-  tierfs gc --from s3://my-bucket/kafka kafka-3 --yes --volume-is-gone kafka-3`,
+  tierfs gc --from s3://my-bucket/kafka kafka-3 --yes --volume-is-gone kafka-3
+
+  # Show what would be deleted of a lost cluster
+  tierfs gc --from s3://my-bucket/kafka --cluster 5L6g3nShT-eMCtK--X86sw`,
 		Args: between(0, 1),
 	}
 	flags := addSettingFlags(cmd)
@@ -67,8 +75,14 @@ old, you must confirm its name at the prompt or with --volume-is-gone. See docs/
 	cmd.Flags().BoolVar(&what.yes, "yes", false, "delete the volume's objects; without this flag, gc only shows them")
 	cmd.Flags().StringVar(&what.gone, "volume-is-gone", "", "confirm, by repeating the volume's `NAME`, that its disk and machine are permanently gone")
 	cmd.Flags().BoolVar(&what.Earlier, "earlier", false, "delete only the objects of an earlier disk with the same volume name; the current volume may be in use")
+	cmd.Flags().StringVar(&what.Cluster, "cluster", "", "select all volumes of the cluster with this `ID` instead of VOLUME")
+	cmd.Flags().StringVar(&what.clusterGone, "cluster-is-gone", "", "confirm, by repeating the cluster's `ID`, that all of its disks and machines are permanently gone")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := what.setVolume(args); err != nil {
+		setTarget := what.setVolume
+		if cmd.Flags().Changed("cluster") || what.clusterGone != "" {
+			setTarget = what.checkCluster
+		}
+		if err := setTarget(args); err != nil {
 			return exitcode.Usage(err)
 		}
 		c, err := flags.load(p)
@@ -78,7 +92,7 @@ old, you must confirm its name at the prompt or with --volume-is-gone. See docs/
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
 			return storeconn.With(ctx, c, storeconn.NoVolume, func(s objstore.Store, location string) error {
 				o := gc.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}
-				if what.Volume == "" {
+				if what.Volume == "" && what.Cluster == "" {
 					return what.list(ctx, o, location)
 				}
 				return what.remove(ctx, o, location)
@@ -182,16 +196,20 @@ const maxForeignKeys = 5
 
 func printGCPlan(w io.Writer, plan *gc.Plan) {
 	fmt.Fprintf(w, "%s; %s\n", plan.Summary(), plan.State)
+	printGCVolumes(w, plan)
 	if plan.SharedSegments > 0 {
 		fmt.Fprintf(w, "no other volume references %s of the shared segments, %s\n", humanize.Comma(plan.SharedSegments), human.Size(plan.SharedBytes))
 	}
-	if len(plan.Lost) == 0 {
+	switch {
+	case len(plan.Lost) == 0:
 		fmt.Fprintln(w, "deleting these objects removes no record from any partition's log in the store")
-	} else {
+	case plan.Cluster != "":
+		printLostTopics(w, plan.Lost)
+	default:
 		fmt.Fprintln(w, "the store has these records only in objects of this volume:")
-	}
-	for _, r := range plan.Lost {
-		fmt.Fprintf(w, "  %s%s\n", r, topicIDSuffix(r.TopicID))
+		for _, r := range plan.Lost {
+			fmt.Fprintf(w, "  %s%s\n", r, topicIDSuffix(r.TopicID))
+		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(plan.Kept)) {
 		fmt.Fprintf(w, "kept: %s that volume %s needs\n", human.Quantity(int64(plan.Kept[name]), "segment"), name)
@@ -219,19 +237,23 @@ func topicIDSuffix(id string) string {
 }
 
 // confirmGone asks the operator to confirm that the volume's disk is permanently gone, which the
-// store cannot tell. It does not ask after --volume-is-gone.
+// store cannot tell. It does not ask after --volume-is-gone or --cluster-is-gone.
 func (r *gcRequest) confirmGone() error {
-	if r.gone != "" {
+	if r.gone != "" || r.clusterGone != "" {
 		return nil
 	}
-	fmt.Fprintf(r.p.stderr, "The store cannot tell whether the volume's disk is permanently gone.\nTo delete the volume's objects, type its name (%s): ", r.Volume)
+	kind, id, answer, hardware := "volume", "name", r.Volume, "disk and machine"
+	if r.Cluster != "" {
+		kind, id, answer, hardware = "cluster", "id", r.Cluster, "disks and machines"
+	}
+	fmt.Fprintf(r.p.stderr, "The store cannot tell whether the %s's %s are permanently gone.\nTo delete the %[1]s's objects, type its %[3]s (%[4]s): ", kind, hardware, id, answer)
 	line, err := bufio.NewReader(r.in).ReadString('\n')
 	if err != nil && err != io.EOF {
 		return err
 	}
-	if strings.TrimSpace(line) != r.Volume {
-		return exitcode.Usage(fmt.Errorf("the volume's name was not typed, so nothing was deleted; if "+
-			"its disk and machine are permanently gone, add --volume-is-gone %s", r.Volume))
+	if strings.TrimSpace(line) != answer {
+		return exitcode.Usage(fmt.Errorf("the %s's %s was not typed, so nothing was deleted; if "+
+			"its %s are permanently gone, add --%[1]s-is-gone %[4]s", kind, id, hardware, answer))
 	}
 	return nil
 }

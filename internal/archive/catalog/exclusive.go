@@ -34,9 +34,9 @@ type Deletion struct {
 
 // Exclusive returns the offsets that the logs have now, and would lack after the deletion of some
 // uploads, and of the packs and final manifests with the given keys. These objects are those of the
-// volume v, which may be nil. The error wraps [remote.ErrNewerObject] if a later version of tierfs
+// given volumes, if any. The error wraps [remote.ErrNewerObject] if a later version of tierfs
 // has stored a part of these logs. No other method may run meanwhile.
-func (c *Catalog) Exclusive(ctx context.Context, v *Volume, deletions []Deletion, keys []string) ([]Range, error) {
+func (c *Catalog) Exclusive(ctx context.Context, volumes []*Volume, deletions []Deletion, keys []string) ([]Range, error) {
 	deleted := map[string]string{}
 	byName := map[string][]Deletion{}
 	for _, key := range keys {
@@ -52,7 +52,7 @@ func (c *Catalog) Exclusive(ctx context.Context, v *Volume, deletions []Deletion
 		deleted[d.Stem] = "it is deleted"
 		byName[name] = append(byName[name], d)
 	}
-	queries, err := c.affectedLogs(ctx, v, byName)
+	queries, err := c.affectedLogs(ctx, volumes, byName)
 	if err != nil {
 		return nil, err
 	}
@@ -93,9 +93,12 @@ func (c *Catalog) Exclusive(ctx context.Context, v *Volume, deletions []Deletion
 // affectedLogs returns the queries for the logs that may lose records with a volume's objects: those
 // that a restore of the volume reads, and those that an attach reads. Only the latter include deleted
 // topics, and attached topics, whose objects are stored under the name of their source.
-func (c *Catalog) affectedLogs(ctx context.Context, v *Volume, byName map[string][]Deletion) (queries []Query, err error) {
-	if v != nil && len(byName) > 0 {
-		if _, _, err := c.Partitions(ctx, v); err != nil { // finds the directories without a manifest
+//
+// Of several volumes, it takes one restore for each partition. It does not search their directories
+// without a manifest, which would list all shared objects for each volume.
+func (c *Catalog) affectedLogs(ctx context.Context, volumes []*Volume, byName map[string][]Deletion) (queries []Query, err error) {
+	if len(volumes) == 1 && len(byName) > 0 {
+		if _, _, err := c.Partitions(ctx, volumes[0]); err != nil { // finds the directories without a manifest
 			return nil, err
 		}
 	}
@@ -104,19 +107,23 @@ func (c *Catalog) affectedLogs(ctx context.Context, v *Volume, byName map[string
 		return nil, err
 	}
 	for _, t := range topics {
+		had := slices.ContainsFunc(t.Volumes, func(v *Volume) bool { return slices.Contains(volumes, v) })
 		for _, number := range t.Partitions {
 			q := t.Query(number)
 			q.Tails = true
-			if slices.Contains(t.Volumes, v) || t.Clone == nil && byName[q.Name] != nil {
+			if had || t.Clone == nil && byName[q.Name] != nil {
 				queries = append(queries, q)
 			}
 		}
 	}
-	if v != nil {
+	for _, v := range volumes {
 		queries = append(queries, v.tailQueries(v.backups)...)
 	}
 	for name := range byName {
-		q := Query{Name: name, Volume: v}
+		q := Query{Name: name}
+		if i := slices.IndexFunc(volumes, func(v *Volume) bool { return len(v.dirs[name]) > 0 }); len(volumes) > 0 {
+			q.Volume = volumes[max(i, 0)]
+		}
 		for _, q.TopicID = range q.topics() {
 			queries = append(queries, q)
 		}

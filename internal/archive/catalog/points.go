@@ -173,11 +173,10 @@ func (e Extent) diverges(l clusterstate.Log) bool {
 	return e.history.at(end-1) > l.Epoch || e.End > end && next != unknownEpoch && next < l.Epoch
 }
 
-// UnusedPoints lists the recovery points and the leases of the clusters that only one volume has.
-// They are of no use once it is removed. With earlier, only the earlier volumes of its name are
-// removed.
-func (c *Catalog) UnusedPoints(ctx context.Context, removed *Volume, earlier bool) (unused []objstore.Info, err error) {
-	var ending []string
+// UnusedPoints lists the recovery points and the leases of the clusters that only the removed
+// volumes have. They are of no use without these. With earlier, only the earlier volumes of their
+// names are removed. ending are further clusters, whose points are listed unless a volume remains.
+func (c *Catalog) UnusedPoints(ctx context.Context, removed []*Volume, earlier bool, ending ...string) (unused []objstore.Info, err error) {
 	remains := map[string]bool{"": true}
 	add := func(cluster string, goes bool) {
 		if goes {
@@ -190,9 +189,10 @@ func (c *Catalog) UnusedPoints(ctx context.Context, removed *Volume, earlier boo
 		if v.Clone() {
 			continue
 		}
-		add(v.Cluster, v == removed && !earlier)
+		isRemoved := slices.Contains(removed, v)
+		add(v.Cluster, isRemoved && !earlier)
 		for _, b := range v.backups {
-			add(b.view.Load().Cluster, v == removed && (b.earlier || !earlier))
+			add(b.view.Load().Cluster, isRemoved && (b.earlier || !earlier))
 		}
 	}
 	for _, cluster := range ending {

@@ -31,20 +31,26 @@ func (v *Volume) EarlierBackups() (found []tail.Location) {
 	return found
 }
 
-// ExclusiveTails returns the offsets that the logs have only in the packs below a volume's name. If
-// earlier is set, it considers only [Volume.EarlierBackups], and the volume itself remains.
-func (c *Catalog) ExclusiveTails(ctx context.Context, v *Volume, earlier bool) ([]TailRange, error) {
-	removed := slices.DeleteFunc(slices.Clone(v.backups), func(b *backup) bool {
-		return earlier && !slices.Contains(v.EarlierBackups(), b.Location)
-	})
+// ExclusiveTails returns the offsets that the logs have only in the packs below the names of some
+// volumes. If earlier is set, it considers only [Volume.EarlierBackups], and the volumes remain.
+func (c *Catalog) ExclusiveTails(ctx context.Context, volumes []*Volume, earlier bool) ([]TailRange, error) {
+	var removed []*backup
+	var queries []Query
+	for _, v := range volumes {
+		backups := slices.DeleteFunc(slices.Clone(v.backups), func(b *backup) bool {
+			return earlier && !slices.Contains(v.EarlierBackups(), b.Location)
+		})
+		removed = append(removed, backups...)
+		queries = append(queries, v.tailQueries(backups)...)
+	}
 	var mu sync.Mutex
 	var all []TailRange
-	err := each(ctx, v.tailQueries(removed), func(ctx context.Context, q Query) error {
+	err := each(ctx, queries, func(ctx context.Context, q Query) error {
 		l, err := c.Log(ctx, q)
 		if err != nil {
 			return err
 		}
-		replica := c.listingReplica(q, func(other *Volume) bool { return other != v || earlier })
+		replica := c.listingReplica(q, func(other *Volume) bool { return earlier || !slices.Contains(volumes, other) })
 		mu.Lock()
 		defer mu.Unlock()
 		for _, s := range l.onlyIn(removed) {

@@ -1,5 +1,6 @@
 // Package gc removes from a store what a volume has left there: a decommissioned broker, a drill,
-// or an earlier disk whose name another volume has taken.
+// or an earlier disk whose name another volume has taken. It can also remove all volumes of a lost
+// cluster with one plan, which waits only as long as that of one volume.
 //
 // [List] shows the volumes. [Prepare] only reads, and returns a [Plan] that says what would be
 // deleted and which records exist nowhere else. [Plan.Run] deletes exactly that. The caller asks the
@@ -7,7 +8,8 @@
 //
 // The rules:
 //
-//   - A volume that is in use is refused, and a run stops as soon as a mount claims the volume.
+//   - A volume that is in use is refused, and a run stops as soon as a mount claims the volume. Both
+//     apply to a whole cluster if they apply to one of its volumes.
 //   - An upload that another volume's manifest names is kept. So is a backup that has the only copy
 //     of records of another volume's partition.
 //   - The recovery points of a cluster are deleted with its last volume.

@@ -80,14 +80,15 @@ func (e *earlier) wrote(r *reference, current string) bool {
 // removal unless the current volume has written its manifests since it took the name: only these say
 // which of the earlier objects it has adopted, as a restore does.
 func (e *earlier) narrow(ctx context.Context, s *survey) error {
-	own := s.own
+	v := s.volumes[0]
+	own := v.own
 	current, err := storefmt.ReadManifest[storefmt.VolumeManifest](ctx, s.Store, objstore.Info{Key: storefmt.VolumeManifestKey("", own.dir)})
 	if unlessUnreadable(err) != nil && !errors.Is(err, storefmt.ErrNewerManifest) {
 		return err
 	}
-	if err != nil || !s.volume.ManifestTime().After(e.until) {
+	if err != nil || !v.ManifestTime().After(e.until) {
 		s.refuse(fmt.Errorf("%w: the current volume %s has written no manifest under this prefix yet; mount it, "+
-			"and run the command again after housekeeping.manifest_upload_interval", ErrUndecided, s.volume.Name))
+			"and run the command again after housekeeping.manifest_upload_interval", ErrUndecided, v.Name))
 	}
 	isCurrent := func(o object, inc marker.Incarnation) bool {
 		return o.stored.After(e.until) || current.Partitions[inc.String()] != ""
@@ -107,7 +108,7 @@ func (e *earlier) narrow(ctx context.Context, s *survey) error {
 		e.directories[inc] = err == nil && !isCurrent(o, inc)
 		return !e.directories[inc]
 	})
-	e.narrowTails(s)
+	e.narrowTails(v)
 	own.heartbeats, own.owner = e.heartbeats, nil
 	return nil
 }

@@ -4,7 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/objread"
@@ -12,67 +17,105 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// guard is a store whose Delete and List fail with [ErrInUse] once a mount has claimed the volume or
-// written a heartbeat. List is included because a release decides by a listing, and can be undone
-// completely only before that.
+// guard is a store whose Delete and List fail with [ErrInUse] once a mount has claimed a removed
+// volume or written a heartbeat. List is included because a release decides by a listing, and can be
+// undone completely only before that.
+//
+// A request about a shared upload checks the volumes that use it, and the others if they have not
+// been checked for [checkAllInterval]. Any other request checks all volumes.
 type guard struct {
 	objstore.Store
-	ownerKey, heartbeatKey string // the latter is empty if the volume may be running
-	owner, heartbeat       objstore.Info
-	foreign                map[string]bool // keys that are never deleted
+	all     []*claim
+	users   map[string][]*claim // by the key directory of a shared upload
+	foreign map[string]bool     // keys that are never deleted
+
+	checkedAll atomic.Pointer[time.Time]
 }
+
+const checkAllInterval = time.Minute
 
 // Unwrap implements storevalue.Wrapper.
 func (g *guard) Unwrap() objstore.Store { return g.Store }
-
-// newGuard records the volume's owner object and, if silent is set, its heartbeat. changed reports
-// whether either differs from what the catalog has read.
-func newGuard(ctx context.Context, s objstore.Store, dir string, v *catalog.Volume, silent bool) (g *guard, changed bool, err error) {
-	g = &guard{Store: s, ownerKey: storefmt.OwnerKey("", dir), foreign: map[string]bool{}}
-	var b []byte
-	g.owner, b, err = objread.Small(ctx, s, g.ownerKey, storefmt.MaxOwnerSize)
-	if unlessUnreadable(err) != nil {
-		return nil, false, err
-	}
-	if owner, err := storefmt.ParseOwner(b); err == nil && owner != v.Owner {
-		return g, true, nil
-	}
-	if !silent {
-		return g, false, nil
-	}
-	g.heartbeatKey = storefmt.HeartbeatKey("", dir, v.Owner.Epoch)
-	var heartbeat storefmt.Heartbeat
-	g.heartbeat, heartbeat, err = readHeartbeat(ctx, s, g.heartbeatKey)
-	return g, v.Unmounted && !heartbeat.Unmounted || g.heartbeat.Modified.Sub(v.Heartbeat) > inFlight, err
-}
 
 func (g *guard) Delete(ctx context.Context, keys ...string) error {
 	if keys = slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return g.foreign[key] }); len(keys) == 0 {
 		return nil
 	}
-	if err := g.check(ctx); err != nil {
+	if err := g.check(ctx, keys...); err != nil {
 		return err
 	}
 	return g.Store.Delete(ctx, keys...)
 }
 
 func (g *guard) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
-	if err := g.check(ctx); err != nil {
+	if err := g.check(ctx, prefix); err != nil {
 		return objstore.Page{}, err
 	}
 	return g.Store.List(ctx, prefix, after)
 }
 
-func (g *guard) check(ctx context.Context) error {
-	if err := g.unchanged(ctx, g.ownerKey, g.owner, "a mount has just claimed the volume"); err != nil || g.heartbeatKey == "" {
+// check checks the volumes that a request about some keys concerns.
+func (g *guard) check(ctx context.Context, keys ...string) error {
+	dir := path.Dir(keys[0])
+	oneDir := !slices.ContainsFunc(keys, func(key string) bool { return path.Dir(key) != dir })
+	began := time.Now()
+	if last := g.checkedAll.Load(); oneDir && g.users[dir] != nil && last != nil && began.Sub(*last) < checkAllInterval {
+		return g.checkClaims(ctx, g.users[dir])
+	}
+	if err := g.checkClaims(ctx, g.all); err != nil {
 		return err
 	}
-	return g.unchanged(ctx, g.heartbeatKey, g.heartbeat, "its mount has just written a heartbeat")
+	g.checkedAll.Store(&began)
+	return nil
+}
+
+func (g *guard) checkClaims(ctx context.Context, claims []*claim) error {
+	checks, ctx := errgroup.WithContext(ctx)
+	checks.SetLimit(readers)
+	for _, c := range claims {
+		checks.Go(func() error { return c.check(ctx, g.Store) })
+	}
+	return checks.Wait()
+}
+
+// claim has the objects that show who owns a volume, as the plan has found them.
+type claim struct {
+	volume                 string // its name
+	ownerKey, heartbeatKey string // the latter is empty if the volume may be running
+	owner, heartbeat       objstore.Info
+}
+
+// readClaim records the volume's owner object and, if silent is set, its heartbeat. changed reports
+// whether either differs from what the catalog has read.
+func readClaim(ctx context.Context, s objstore.Store, dir string, v *catalog.Volume, silent bool) (c *claim, changed bool, err error) {
+	c = &claim{volume: v.Name, ownerKey: storefmt.OwnerKey("", dir)}
+	var b []byte
+	c.owner, b, err = objread.Small(ctx, s, c.ownerKey, storefmt.MaxOwnerSize)
+	if unlessUnreadable(err) != nil {
+		return nil, false, err
+	}
+	if owner, err := storefmt.ParseOwner(b); err == nil && owner != v.Owner {
+		return c, true, nil
+	}
+	if !silent {
+		return c, false, nil
+	}
+	c.heartbeatKey = storefmt.HeartbeatKey("", dir, v.Owner.Epoch)
+	var heartbeat storefmt.Heartbeat
+	c.heartbeat, heartbeat, err = readHeartbeat(ctx, s, c.heartbeatKey)
+	return c, v.Unmounted && !heartbeat.Unmounted || c.heartbeat.Modified.Sub(v.Heartbeat) > inFlight, err
+}
+
+func (c *claim) check(ctx context.Context, s objstore.Store) error {
+	if err := unchanged(ctx, s, c.ownerKey, c.owner, "a mount has just claimed "+c.volume); err != nil || c.heartbeatKey == "" {
+		return err
+	}
+	return unchanged(ctx, s, c.heartbeatKey, c.heartbeat, "the mount of "+c.volume+" has just written a heartbeat")
 }
 
 // unchanged fails if an object was written again. A missing object was deleted by gc.
-func (g *guard) unchanged(ctx context.Context, key string, before objstore.Info, otherwise string) error {
-	now, err := g.Head(ctx, key)
+func unchanged(ctx context.Context, s objstore.Store, key string, before objstore.Info, otherwise string) error {
+	now, err := s.Head(ctx, key)
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
 		return nil

@@ -8,6 +8,8 @@ import (
 	"path"
 	"slices"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/listing"
@@ -20,8 +22,9 @@ func (s *survey) findNeeded(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	removed := s.removed()
 	for _, v := range slices.Concat(s.catalog.Volumes(), outside) {
-		if v == s.volume && s.earlier == nil {
+		if slices.Contains(removed, v) && s.earlier == nil {
 			continue
 		}
 		dir := v.Name
@@ -39,10 +42,11 @@ func (s *survey) findNeeded(ctx context.Context) error {
 // addNeeds records the uploads that one volume needs. outside is set if the volume is under another
 // prefix.
 func (s *survey) addNeeds(ctx context.Context, v *catalog.Volume, outside bool) error {
+	current := s.earlier != nil && v == s.volumes[0].Volume // it has taken the earlier volumes' name
 	names := 0
 	namesOurs := false
 	damaged, err := s.catalog.EachNamed(ctx, v, func(n catalog.Named) {
-		if v == s.volume && s.earlier.directories[n.Manifest] || v != s.volume && !n.Current {
+		if current && s.earlier.directories[n.Manifest] || !current && !n.Current {
 			return
 		}
 		names++
@@ -54,23 +58,25 @@ func (s *survey) addNeeds(ctx context.Context, v *catalog.Volume, outside bool) 
 			}
 		}
 	})
-	id := s.volume.Owner.Volume
-	switch {
-	case err != nil:
+	if err != nil {
 		return fmt.Errorf("volume %s: %w", v.Name, err)
-	case v == s.volume:
-		for inc, f := range damaged {
-			if !s.earlier.directories[inc] {
-				s.refuse(fmt.Errorf("%w: %s; run the command again when the mount has rewritten that manifest", ErrUndecided, f))
-			}
+	}
+	for inc, f := range damaged {
+		if current && !s.earlier.directories[inc] {
+			s.refuse(fmt.Errorf("%w: %s; run the command again when the mount has rewritten that manifest", ErrUndecided, f))
 		}
-	case id == "" || s.earlier != nil:
-	case outside && v.Owner.Volume == id && (namesOurs || names == 0 && v.Running && v.Owner.Epoch > s.volume.Owner.Epoch && len(s.origins) == 0):
-		s.refuse(fmt.Errorf("%w: its disk, or a copy of the disk, was mounted with the prefix %q and may still use the "+
-			"objects under this prefix; if that volume is gone too, remove it under that prefix first", ErrInUse, prefixOf(v.Name)))
-	case v.Owner.CloneOf == id && (len(damaged) > 0 || v.Files == nil && names == 0):
-		for stem := range s.private { // the clone may read any of them
-			s.needed[stem] = v
+	}
+	for _, removed := range s.volumes {
+		switch id := removed.Owner.Volume; {
+		case id == "" || s.earlier != nil:
+		case outside && v.Owner.Volume == id && (namesOurs || names == 0 && v.Running && v.Owner.Epoch > removed.Owner.Epoch && len(removed.origins) == 0):
+			s.refuseFor(removed, fmt.Errorf("%w: its disk, or a copy of the disk, was mounted with the prefix %q and may still use the "+
+				"objects under this prefix; if that volume is gone too, remove it under that prefix first", ErrInUse, prefixOf(v.Name)))
+		case v.Owner.CloneOf == id && (len(damaged) > 0 || v.Files == nil && names == 0):
+			for _, o := range removed.own.private { // the clone may read any of them
+				stem, _ := removed.own.parse(o)
+				s.needed[stem] = v
+			}
 		}
 	}
 	return nil
@@ -80,13 +86,13 @@ func (s *survey) addNeeds(ctx context.Context, v *catalog.Volume, outside bool) 
 // the volume relies on a reference that is removed, or its own is missing and no other one remains.
 func (s *survey) endangers(u *upload, n catalog.Named) bool {
 	_, others := u.count()
-	return others == 0 || slices.ContainsFunc(u.refs, func(r *reference) bool { return r.ours && r.id == n.Marker.Hold })
+	return others == 0 || slices.ContainsFunc(u.refs, func(r *reference) bool { return r.of != nil && r.id == n.Marker.Hold })
 }
 
 // outsideVolumes returns the volumes under other prefixes of the bucket that may need objects under
 // this one. References and member objects name some. A fork, or a disk whose prefix was changed,
 // keeps its name, so that name is also tried under the neighboring prefixes.
-func (s *survey) outsideVolumes(ctx context.Context) (volumes []*catalog.Volume, err error) {
+func (s *survey) outsideVolumes(ctx context.Context) ([]*catalog.Volume, error) {
 	dirs := map[string]bool{}
 	for dir := range s.shared.members {
 		dirs[dir] = true
@@ -97,29 +103,41 @@ func (s *survey) outsideVolumes(ctx context.Context) (volumes []*catalog.Volume,
 		}
 	}
 	parent := prefixOf(s.Prefix)
-	dirs[storefmt.JoinKey(parent, s.volume.Name)] = true
+	prefixes := []string{parent}
 	for _, below := range slices.Compact([]string{parent, s.Prefix}) {
 		names, err := subDirectories(ctx, s.Store, below)
 		if err != nil && !errors.Is(err, objstore.ErrAuth) { // the credentials may be for our prefix only
 			return nil, err
 		}
 		for _, name := range names {
-			dirs[storefmt.JoinKey(below, name, s.volume.Name)] = true
+			prefixes = append(prefixes, storefmt.JoinKey(below, name))
 		}
 	}
-	for _, dir := range slices.Sorted(maps.Keys(dirs)) {
-		if dir == "" || prefixOf(dir) == s.Prefix {
-			continue
-		}
-		v, err := s.catalog.Outside(ctx, dir)
-		if err != nil && !errors.Is(err, objstore.ErrAuth) {
-			return nil, fmt.Errorf("volume %s: %w", dir, err)
-		}
-		if v != nil && !s.isBucketCopy(v) {
-			volumes = append(volumes, v)
+	for _, prefix := range prefixes {
+		for _, v := range s.volumes {
+			dirs[storefmt.JoinKey(prefix, v.Name)] = true
 		}
 	}
-	return volumes, nil
+	maps.DeleteFunc(dirs, func(dir string, _ bool) bool { return dir == "" || prefixOf(dir) == s.Prefix })
+	return s.readOutside(ctx, slices.Sorted(maps.Keys(dirs)))
+}
+
+// readOutside returns the volumes that have one of the key prefixes.
+func (s *survey) readOutside(ctx context.Context, dirs []string) ([]*catalog.Volume, error) {
+	volumes := make([]*catalog.Volume, len(dirs))
+	reads, ctx := errgroup.WithContext(ctx)
+	reads.SetLimit(readers)
+	for i, dir := range dirs {
+		reads.Go(func() (err error) {
+			volumes[i], err = s.catalog.Outside(ctx, dir)
+			if err != nil && !errors.Is(err, objstore.ErrAuth) {
+				return fmt.Errorf("volume %s: %w", dir, err)
+			}
+			return nil
+		})
+	}
+	err := reads.Wait()
+	return slices.DeleteFunc(volumes, func(v *catalog.Volume) bool { return v == nil || s.isBucketCopy(v) }), err
 }
 
 // isBucketCopy reports whether a volume under another prefix is only a copy of the objects of one

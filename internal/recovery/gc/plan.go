@@ -8,11 +8,8 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/internal/store/share"
-	"github.com/tierfs/tierfs/marker"
 )
 
 // Target describes what to remove.
@@ -20,6 +17,8 @@ type Target struct {
 	Volume string // its name
 	// Earlier selects only the objects of the volumes that had the name before the current volume.
 	Earlier bool
+	// Cluster is the id of a cluster, and selects all of its volumes instead of Volume.
+	Cluster string
 }
 
 // Plan says what [Plan.Run] deletes.
@@ -28,11 +27,17 @@ type Plan struct {
 	Broker string    // as [catalog.Volume.Broker]; empty for an earlier volume
 	Clone  bool      // the volume is a drill or a forked disk
 	Seen   time.Time // when tierfs last wrote an object of it, by the store's clock
-	State  State
+	State  State     // of a cluster: that of the volume that is most likely in use
+	// Volumes are those of the cluster, without their usage. The following are not removed: Clones
+	// names its drills and forked disks, Unidentified the volumes whose cluster is unknown, and Reused
+	// the other volumes under whose names an earlier disk of an unknown cluster has left objects.
+	Volumes                      []Volume
+	Clones, Unidentified, Reused []string
 	// Refusal says why nothing may be deleted. It wraps [ErrInUse], [ErrNewerVersion] or [ErrUndecided].
 	Refusal error
 
-	// Objects and Bytes count what is deleted below the volume's name, and the recovery points.
+	// Objects and Bytes count what is deleted below the volumes' names, the recovery points and the
+	// status summaries.
 	Objects, Bytes int64
 	// References counts the references on shared uploads that are deleted. SharedSegments and
 	// SharedBytes count the uploads that have no other reference.
@@ -48,121 +53,183 @@ type Plan struct {
 	// Foreign are the keys that tierfs did not write. They are left alone.
 	Foreign []string
 
-	opt      Options
-	guard    *guard
-	id       string          // of the volume, for references that are written again
-	members  []string        // keys of its member objects
-	releases []share.Release // each deletes its upload if no other reference remains
-	drops    []share.Release // for these, only the reference is deleted
-	batches  [][]object      // its own objects, in the order of their deletion
+	opt     Options
+	guard   *guard
+	volumes []*removal
+	members []string   // keys of their member objects
+	batches [][]object // their own objects, in the order of their deletion
 }
 
-// Prepare finds what the store has of a volume. It fails with [ErrNothingToRemove] if there is nothing.
+// Prepare finds what the store has of a volume or a cluster. It fails with [ErrNothingToRemove] if
+// there is nothing.
 func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 	c, now, err := o.open(ctx)
 	if err != nil {
 		return nil, err
 	}
 	s := &survey{
-		Options: o, catalog: c, volume: c.Volume(t.Volume), shared: sharedObjects{members: map[string][]string{}},
-		private: map[string]bool{}, uploads: map[string]*upload{}, named: map[string]marker.RefID{},
-		origins: map[string]bool{}, needed: map[string]*catalog.Volume{}, clones: map[string]bool{},
+		Options: o, catalog: c, shared: sharedObjects{members: map[string][]string{}},
+		private: map[string]bool{}, uploads: map[string]*upload{}, needed: map[string]*catalog.Volume{}, clones: map[string]bool{},
 	}
-	if s.volume == nil {
-		s.volume = &catalog.Volume{Name: t.Volume}
+	p := &Plan{
+		Target: t, State: Gone, Kept: map[string]int{}, opt: o,
+		guard: &guard{Store: o.Store, users: map[string][]*claim{}, foreign: map[string]bool{}},
 	}
-	p := &Plan{Target: t, Kept: map[string]int{}, opt: o}
-	if err := p.evaluate(ctx, s, now); err != nil {
+	if err := p.read(ctx, s, now); err != nil {
 		return nil, err
 	}
-	if err := s.findReferences(ctx); err != nil {
-		return nil, err
-	}
-	if err := s.findNeeded(ctx); err != nil {
-		return nil, err
-	}
-	if err := p.planTails(ctx, s); err != nil {
-		return nil, err
-	}
-	if err := s.findPoints(ctx); err != nil {
-		return nil, err
-	}
+	p.volumes = s.volumes
 	deletions := slices.Concat(p.addShared(s), p.addOwn(s))
-	if s.own.seen.IsZero() {
-		if p.References == 0 && len(p.Kept) == 0 {
-			return nil, fmt.Errorf("%w: the store has no tierfs objects of volume %s", ErrNothingToRemove, t.Volume)
+	if !slices.ContainsFunc(s.volumes, func(v *removal) bool { return !v.own.seen.IsZero() }) {
+		if err := p.evaluateRemains(s, now); err != nil {
+			return nil, err
 		}
-		p.State = stateOf(s.volume, p.Seen, now)
-		s.refuseIfInUse(p.State)
 	}
 	p.Refusal = s.refusal
-	if p.Refusal != nil {
+	if p.Refusal != nil || len(s.volumes) == 0 {
 		return p, nil
 	}
-	var keys []string
-	for _, o := range slices.Concat(s.own.packs, s.own.manifests) {
-		keys = append(keys, o.key)
+	return p, p.findLost(ctx, s, deletions)
+}
+
+// read completes the survey.
+func (p *Plan) read(ctx context.Context, s *survey, now time.Time) error {
+	if err := p.selectVolumes(ctx, s); err != nil {
+		return err
 	}
-	p.Lost, err = c.Exclusive(ctx, c.Volume(t.Volume), deletions, keys)
+	for _, v := range s.volumes {
+		if err := p.evaluate(ctx, s, v, now); err != nil {
+			return err
+		}
+	}
+	if err := s.findPoints(ctx, p.Cluster); err != nil || len(s.volumes) == 0 {
+		return err
+	}
+	if err := s.findReferences(ctx); err != nil {
+		return err
+	}
+	if err := s.findNeeded(ctx); err != nil {
+		return err
+	}
+	return p.planTails(ctx, s)
+}
+
+// evaluateRemains decides on a target that has no objects below the name of a volume.
+func (p *Plan) evaluateRemains(s *survey, now time.Time) error {
+	remains := slices.Concat(s.points, s.summaries)
+	if p.References == 0 && len(p.Kept) == 0 && len(remains) == 0 {
+		return p.nothingError(s)
+	}
+	for _, o := range remains {
+		p.noteActivity(o.stored)
+	}
+	v := &catalog.Volume{}
+	if len(s.volumes) == 1 {
+		v = s.volumes[0].Volume
+	}
+	p.State = stateOf(v, p.Seen, now)
+	if p.State == InUse {
+		s.refuse(inUseError())
+	}
+	return nil
+}
+
+func (p *Plan) noteActivity(t time.Time) {
+	if t.After(p.Seen) {
+		p.Seen = t
+	}
+}
+
+// findLost sets p.Lost.
+func (p *Plan) findLost(ctx context.Context, s *survey, deletions []catalog.Deletion) (err error) {
+	var keys []string
+	for _, v := range s.volumes {
+		for _, o := range slices.Concat(v.own.packs, v.own.manifests) {
+			keys = append(keys, o.key)
+		}
+	}
+	known := slices.DeleteFunc(s.removed(), func(v *catalog.Volume) bool { return s.catalog.Volume(v.Name) == nil })
+	p.Lost, err = s.catalog.Exclusive(ctx, known, deletions, keys)
 	if errors.Is(err, remote.ErrNewerObject) {
 		p.Refusal = fmt.Errorf("%w: %w; use that version", ErrNewerVersion, err)
 		p.Lost = nil
-		err = nil
+		return nil
 	}
-	return p, err
+	return err
 }
 
-// evaluate lists the objects below the volume's name, and decides whether they may be removed.
-func (p *Plan) evaluate(ctx context.Context, s *survey, now time.Time) (err error) {
-	v := s.volume
-	s.own, err = listOwn(ctx, s.Options, v.Name)
+// evaluate lists the objects below a volume's name, and decides whether they may be removed.
+func (p *Plan) evaluate(ctx context.Context, s *survey, v *removal, now time.Time) (err error) {
+	v.own, err = listOwn(ctx, s.Options, v.Name)
 	if err != nil {
 		return err
 	}
-	if own := s.own; v.Seen.IsZero() && len(own.owner) > 0 && len(own.private) == 0 && own.newerVersionKey == "" {
+	own := v.own
+	if v.Seen.IsZero() && len(own.owner) > 0 && len(own.private) == 0 && own.newerVersionKey == "" {
 		// The catalog found nothing of a volume here, so the file only has an owner object's name.
 		own.foreign = append(own.foreign, own.owner[0].key)
 		own.owner = nil
 		own.seen = time.Time{}
 	}
-	e, err := findEarlier(ctx, s.Store, v, s.own)
+	e, err := findEarlier(ctx, s.Store, v.Volume, own)
 	if err != nil {
 		return err
 	}
 	var changed bool
-	p.guard, changed, err = newGuard(ctx, s.Store, s.own.dir, v, !p.Earlier)
+	v.claim, changed, err = readClaim(ctx, s.Store, own.dir, v.Volume, !p.Earlier)
 	if err != nil {
 		return err
 	}
-	if s.own.newerVersionKey != "" {
-		s.refuseNewerVersion(s.own.newerVersionKey)
+	p.guard.all = append(p.guard.all, v.claim)
+	if own.newerVersionKey != "" {
+		s.refuseNewerVersion(own.newerVersionKey)
 	}
-	switch {
-	case p.Earlier && e == nil:
-		return fmt.Errorf("%w: the store has no heartbeat of an earlier volume named %s", ErrNothingToRemove, v.Name)
-	case p.Earlier:
+	v.id = v.Owner.Volume
+	found := Volume{Name: v.Name, Node: v.Node, Seen: own.seen, State: stateOf(v.Volume, own.seen, now), Earlier: e != nil}
+	if p.Earlier {
+		if e == nil {
+			return fmt.Errorf("%w: the store has no heartbeat of an earlier volume named %s", ErrNothingToRemove, v.Name)
+		}
 		s.earlier = e
-		p.id = e.id
-		p.Seen = e.seen
-		p.State = Replaced
+		v.id = e.id
+		found.Seen = e.seen
+		found.State = Replaced
 		if err := e.narrow(ctx, s); err != nil {
 			return err
 		}
-	default:
-		p.id, p.Broker, p.Clone, p.Seen, p.State = v.Owner.Volume, v.Broker(), v.Clone(), s.own.seen, stateOf(v, s.own.seen, now)
 	}
 	if changed {
-		p.State = InUse
+		found.State = InUse
 	}
-	if p.State == InUse && e != nil && !p.Earlier {
-		s.refuse(fmt.Errorf("%w; --earlier removes only the objects of the earlier volume with that name", ErrInUse))
-	}
-	s.refuseIfInUse(p.State)
-	for _, o := range s.own.private {
-		stem, _ := s.own.parse(o)
+	p.addVolume(s, v, found)
+	for _, o := range own.private {
+		stem, _ := own.parse(o)
 		s.private[stem] = true
 	}
 	return nil
+}
+
+// addVolume adds the state of a volume to the plan, and refuses the plan if the volume is in use.
+func (p *Plan) addVolume(s *survey, v *removal, found Volume) {
+	p.noteActivity(found.Seen)
+	order := []State{Gone, Replaced, Unmounted, MayBeInUse, InUse}
+	p.State = order[max(slices.Index(order, p.State), slices.Index(order, found.State))]
+	switch {
+	case p.Cluster != "":
+		p.Volumes = append(p.Volumes, found)
+	case !p.Earlier:
+		p.Broker = v.Broker()
+		p.Clone = v.Clone()
+	}
+	switch {
+	case found.State != InUse:
+	case p.Cluster != "":
+		s.refuse(fmt.Errorf("%s: %w; if a new cluster has the same id, remove the lost volumes by name", v.Name, inUseError()))
+	case found.Earlier && !p.Earlier:
+		s.refuse(fmt.Errorf("%w; --earlier removes only the objects of the earlier volume with that name", ErrInUse))
+	default:
+		s.refuse(inUseError())
+	}
 }
 
 func (s *survey) refuseNewerVersion(key string) {
@@ -170,118 +237,6 @@ func (s *survey) refuseNewerVersion(key string) {
 		"the object, or delete the object manually if tierfs did not write it", ErrNewerVersion, key))
 }
 
-func (s *survey) refuseIfInUse(state State) {
-	if state == InUse {
-		s.refuse(fmt.Errorf("%w; unmount it, or if its mount has crashed, run the command again after %.0f minutes", ErrInUse, storefmt.HeartbeatTimeout.Minutes()))
-	}
-}
-
-// keeps reports whether an upload stays because a volume needs it, and counts it. Uploads that the
-// current volume has adopted from an earlier volume are not counted, because it now owns them.
-func (p *Plan) keeps(s *survey, stem string, count bool) bool {
-	v := s.needed[stem]
-	if v != nil && v != s.volume && count {
-		p.Kept[v.Name]++
-	}
-	return v != nil
-}
-
-// addShared plans the removal of the volume's references, and returns the uploads that leave its
-// history.
-func (p *Plan) addShared(s *survey) (deletions []catalog.Deletion) {
-	last := s.lastOfCluster()
-	inUse := s.groupsOfOthers()
-	p.Foreign = slices.Concat(s.own.foreign, s.shared.foreign)
-	for _, u := range s.shared.uploads {
-		stem := string(u.stem)
-		ours, others := u.count()
-		p.noteReferences(s, u)
-		// The sweep of any member deletes uploads without a reference. gc deletes those that an
-		// interrupted run may have left, and all of them if no member remains.
-		unswept := last && !inUse[sharekey.DirOf(stem)]
-		mayDelete := !u.outside && (!p.Clone || unswept)
-		orphan := len(u.refs) == 0 && mayDelete && (u.pendingDeletion || unswept || s.earlier == nil && s.named[stem] != 0)
-		if ours == 0 && !orphan || p.keeps(s, stem, ours > 0) {
-			continue
-		}
-		if u.newerVersionKey != "" {
-			s.refuseNewerVersion(u.newerVersionKey)
-		}
-		if mayDelete {
-			p.releases = append(p.releases, u.releases()...)
-		} else {
-			p.drops = append(p.drops, u.releases()...)
-		}
-		p.References += int64(ours)
-		if others == 0 && u.size > 0 {
-			p.SharedSegments, p.SharedBytes = p.SharedSegments+1, p.SharedBytes+u.size
-		}
-		if u.size > 0 && s.leavesHistory(u) {
-			deletions = append(deletions, catalog.Deletion{Stem: stem, Path: u.partition, Start: u.start})
-		}
-	}
-	for dir, keys := range s.shared.members {
-		if s.earlier == nil && s.isName(dir) {
-			p.members = append(p.members, keys...)
-		}
-	}
-	for _, key := range s.shared.outsideMembers {
-		if s.earlier == nil && key == share.MemberKey(sharekey.DirOf(key), s.own.dir) {
-			p.members = append(p.members, key)
-		}
-	}
-	return deletions
-}
-
-// noteReferences notes the references that tierfs did not write. It also dates a volume of which
-// only references are left.
-func (p *Plan) noteReferences(s *survey, u *upload) {
-	for _, r := range u.refs {
-		if !r.ours && r.by.Volume == "" && !u.outside {
-			p.Foreign = append(p.Foreign, r.key)
-		}
-		if r.ours && s.own.seen.IsZero() && r.stored.After(p.Seen) {
-			p.Seen = r.stored
-		}
-	}
-}
-
-// releases returns one release for each reference that is removed, or one for an upload without any.
-func (u *upload) releases() (out []share.Release) {
-	for _, r := range u.refs {
-		if r.ours {
-			out = append(out, share.Release{Upload: u.stem, RefID: r.id, Shift: r.by.Shift})
-		}
-	}
-	if len(u.refs) == 0 {
-		out = append(out, share.Release{Upload: u.stem})
-	}
-	return out
-}
-
-// addOwn plans the removal of the objects below the volume's name, and returns its private uploads.
-func (p *Plan) addOwn(s *survey) (deletions []catalog.Deletion) {
-	private := slices.DeleteFunc(s.own.private, func(o object) bool {
-		stem, k := s.own.parse(o)
-		isSegment := k.Suffix == storefmt.LogSuffix
-		if p.keeps(s, stem, isSegment) {
-			return true
-		}
-		if isSegment {
-			deletions = append(deletions, catalog.Deletion{Stem: stem, Path: k.Path, Start: k.Start})
-		}
-		return false
-	})
-	// The indexes go before their packs, or an interrupted run would leave the appearance of a loss.
-	// The recovery points go before the objects that name their cluster.
-	p.batches = [][]object{private, s.points, s.own.indexes, s.own.packs, s.own.manifests}
-	if len(p.Kept)+len(p.KeptTails) == 0 { // otherwise the volume stays in the list, for a later run
-		p.batches = append(p.batches, s.own.heartbeats, s.own.owner)
-	}
-	for _, batch := range p.batches {
-		for _, o := range batch {
-			p.Objects, p.Bytes = p.Objects+1, p.Bytes+o.size
-		}
-	}
-	return deletions
+func inUseError() error {
+	return fmt.Errorf("%w; unmount it, or if its mount has crashed, run the command again after %.0f minutes", ErrInUse, storefmt.HeartbeatTimeout.Minutes())
 }

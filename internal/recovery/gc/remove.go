@@ -11,7 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/human"
 )
 
-// Request is an operator's request to remove a volume.
+// Request is an operator's request to remove a volume or a cluster.
 type Request struct {
 	Target
 	Location string // names the store in errors
@@ -19,13 +19,13 @@ type Request struct {
 	Delete bool
 	// Show is called with the plan before anything is deleted, unless the plan is refused.
 	Show func(*Plan)
-	// ConfirmGone returns nil if the operator confirms that the volume's disk is permanently gone.
+	// ConfirmGone returns nil if the operator confirms that the volumes' disks are permanently gone.
 	// It is called only if the store cannot tell.
 	ConfirmGone func() error
 }
 
-// Remove plans the removal of a volume, and carries it out if the request says so. It returns the
-// plan and the result of [Plan.Run].
+// Remove plans the removal of a volume or a cluster, and carries it out if the request says so.
+// It returns the plan and the result of [Plan.Run].
 func Remove(ctx context.Context, o Options, r Request) (plan *Plan, shared int, err error) {
 	plan, err = Prepare(ctx, o, r.Target)
 	switch {
@@ -55,6 +55,8 @@ func Remove(ctx context.Context, o Options, r Request) (plan *Plan, shared int, 
 // Subject names what the plan deletes, for messages.
 func (p *Plan) Subject() string {
 	switch {
+	case p.Cluster != "":
+		return "cluster " + p.Cluster
 	case p.Earlier:
 		return "the earlier volume " + p.Volume
 	case p.Clone:
@@ -65,9 +67,17 @@ func (p *Plan) Subject() string {
 
 // Summary describes the objects of the plan in one line.
 func (p *Plan) Summary() string {
-	text := fmt.Sprintf("%s (%s): %s, %s, last written %s", p.Subject(), cmp.Or(p.Broker, "unknown broker"),
+	about := cmp.Or(p.Broker, "unknown broker")
+	if p.Cluster != "" {
+		about = human.Quantity(int64(len(p.Volumes)), "volume")
+	}
+	text := fmt.Sprintf("%s (%s): %s, %s, last written %s", p.Subject(), about,
 		human.Quantity(p.Objects, "object"), human.Size(p.Bytes), humanize.Time(p.Seen))
-	if p.References > 0 {
+	switch {
+	case p.References == 0:
+	case p.Cluster != "":
+		text += fmt.Sprintf(", and %s to shared objects", human.Quantity(p.References, "reference"))
+	default:
 		text += fmt.Sprintf(", and references to %s", human.Quantity(p.References, "shared object"))
 	}
 	return text

@@ -1,6 +1,7 @@
 package gc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,14 +10,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/objstore"
 )
 
 // Run deletes what the plan names, and returns how many shared uploads were among that. It fails
 // with the plan's refusal, with [ErrNeeded] after it has deleted all but the kept segments, and with
-// [ErrInUse] if a mount claims the volume meanwhile. The volume then gets its references back.
+// [ErrInUse] if a mount claims a volume meanwhile. All volumes then get their references back.
 // After any other error, a new plan continues the work.
 func (p *Plan) Run(ctx context.Context) (sharedDeleted int, err error) {
 	if p.Refusal != nil {
@@ -25,15 +25,13 @@ func (p *Plan) Run(ctx context.Context) (sharedDeleted int, err error) {
 	for _, key := range p.Foreign {
 		p.guard.foreign[key] = true
 	}
-	deletions := &share.Deletions{Group: &share.Group{
-		Store: p.guard, Volume: storefmt.JoinKey(p.opt.Prefix, p.Volume), ID: p.id, Wait: p.opt.Wait,
-	}}
+	deletions := &share.Deletions{}
 	if sharedDeleted, err = p.release(ctx, deletions); err == nil {
 		err = p.deleteOwn(ctx)
 	}
 	switch {
 	case errors.Is(err, ErrInUse):
-		if failed := deletions.Undo(ctx, p.opt.Store, slices.Concat(p.releases, p.drops)); failed != nil {
+		if failed := p.undo(ctx, deletions); failed != nil {
 			return sharedDeleted, fmt.Errorf("%w, and not all of its references could be recreated (%w): run `tierfs rehydrate` on its mount immediately", err, failed)
 		}
 		if p.Earlier { // usually a restart of the current volume, which has lost nothing
@@ -52,19 +50,42 @@ func (p *Plan) Run(ctx context.Context) (sharedDeleted int, err error) {
 	return sharedDeleted, nil
 }
 
-// release deletes the volume's references, and the shared uploads that no other volume needs.
+// groupOf returns the handle with which a volume's references are written.
+func (p *Plan) groupOf(v *removal) *share.Group {
+	return &share.Group{Store: p.guard, Volume: v.own.dir, ID: v.id, Wait: p.opt.Wait}
+}
+
+// undo writes the references of all volumes again, also after a failure.
+func (p *Plan) undo(ctx context.Context, deletions *share.Deletions) (err error) {
+	for _, v := range p.volumes {
+		deletions.Group = p.groupOf(v)
+		err = cmp.Or(err, deletions.Undo(ctx, p.opt.Store, slices.Concat(v.releases, v.drops)))
+	}
+	return err
+}
+
+// release deletes the volumes' references, and the shared uploads that no other volume needs. All
+// releases wait together.
 func (p *Plan) release(ctx context.Context, deletions *share.Deletions) (int, error) {
+	if len(p.volumes) == 0 {
+		return 0, nil
+	}
+	deletions.Group = p.groupOf(p.volumes[0]) // the author of the deletion notices
 	keys := slices.Clone(p.members)
-	for _, r := range p.drops {
-		keys = append(keys, r.Upload.Ref(r.RefID))
+	for _, v := range p.volumes {
+		for _, r := range v.drops {
+			keys = append(keys, r.Upload.Ref(r.RefID))
+		}
 	}
 	for page := range slices.Chunk(keys, objstore.PageSize) {
 		if err := p.guard.Delete(ctx, page...); err != nil {
 			return 0, err
 		}
 	}
-	for _, r := range p.releases {
-		deletions.Add(r)
+	for _, v := range p.volumes {
+		for _, r := range v.releases {
+			deletions.Add(r)
+		}
 	}
 	return deletions.Finish(ctx, func(left int, next time.Time) {
 		if left > 0 && p.opt.Waiting != nil {
@@ -73,7 +94,7 @@ func (p *Plan) release(ctx context.Context, deletions *share.Deletions) (int, er
 	})
 }
 
-// deleteOwn deletes the objects below the volume's name.
+// deleteOwn deletes the objects below the volumes' names.
 func (p *Plan) deleteOwn(ctx context.Context) error {
 	var done int64
 	for _, batch := range p.batches {

@@ -34,9 +34,9 @@ type upload struct {
 // reference is a reference on a shared upload.
 type reference struct {
 	object
-	id   marker.RefID
-	by   share.Referrer // zero if the content is not that of a reference
-	ours bool           // it belongs to the volume that is removed
+	id marker.RefID
+	by share.Referrer // zero if the content is not that of a reference
+	of *removal       // the removed volume that it belongs to, or nil
 }
 
 // sharedObjects are the objects of groups.
@@ -125,10 +125,10 @@ func unlessUnreadable(err error) error {
 	return err
 }
 
-// count returns how many references belong to the volume that is removed, and how many do not.
+// count returns how many references belong to the removed volumes, and how many do not.
 func (u *upload) count() (ours, others int) {
 	for _, r := range u.refs {
-		if r.ours {
+		if r.of != nil {
 			ours++
 		}
 	}

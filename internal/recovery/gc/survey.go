@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -21,39 +22,79 @@ import (
 type survey struct {
 	Options
 	catalog *catalog.Catalog
-	volume  *catalog.Volume // has only a name if the store has no key below that
-	earlier *earlier        // nil if the whole volume is removed
-	own     *ownObjects
+	volumes []*removal // one, unless a cluster is removed
+	cluster string     // their cluster id; empty if it is unknown
+	earlier *earlier   // nil unless only the earlier volumes of a name are removed
 	shared  sharedObjects
-	points  []object // the recovery points that no remaining volume needs
+	// points are the recovery points that no remaining volume needs.
+	points, summaries []object
 
-	private map[string]bool    // stems of the private uploads that are to be removed
-	uploads map[string]*upload // all shared uploads, by stem
-	// named are the references that the volume's manifests name, by the stem of their upload.
-	named map[string]marker.RefID
-	// origins are the prefixes from which the volumes and the shared objects were copied. The
-	// references in the copy still name those.
-	origins map[string]bool
+	private map[string]bool            // stems of the private uploads that are to be removed
+	uploads map[string]*upload         // all shared uploads, by stem
 	needed  map[string]*catalog.Volume // one volume that needs an upload, by its stem
 	clones  map[string]bool            // key prefixes of the other volumes that are clones
 	refusal error
 }
 
+// removal is the part of a survey and of a plan that concerns one volume.
+type removal struct {
+	*catalog.Volume // has only a name if the store has no key below that
+	own             *ownObjects
+	claim           *claim
+	id              string // of the volume, for references that are written again
+	// named are the references that the volume's manifests name, by the stem of their upload.
+	named map[string]marker.RefID
+	// origins are the prefixes from which the volumes and the shared objects were copied. The
+	// references in the copy still name those.
+	origins map[string]bool
+
+	releases []share.Release // each deletes its upload if no other reference remains
+	drops    []share.Release // for these, only the reference is deleted
+}
+
+func (s *survey) addVolume(v *catalog.Volume) {
+	s.volumes = append(s.volumes, &removal{Volume: v, named: map[string]marker.RefID{}, origins: map[string]bool{}})
+}
+
+// removed returns the volumes of which the plan deletes objects.
+func (s *survey) removed() (volumes []*catalog.Volume) {
+	for _, v := range s.volumes {
+		volumes = append(volumes, v.Volume)
+	}
+	return volumes
+}
+
+// refuse records why nothing may be deleted, unless there is a reason already.
 func (s *survey) refuse(err error) { s.refusal = cmp.Or(s.refusal, err) }
 
-// findReferences reads the shared objects, and decides which references are the volume's.
-func (s *survey) findReferences(ctx context.Context) error {
-	outside, err := s.readManifests(ctx)
-	if err != nil {
-		return err
+// refuseFor is like refuse, but names the volume if there are several.
+func (s *survey) refuseFor(v *removal, err error) {
+	if len(s.volumes) > 1 {
+		err = fmt.Errorf("%s: %w", v.Name, err)
 	}
+	s.refuse(err)
+}
+
+// findReferences reads the shared objects, and decides which references are the volumes'.
+func (s *survey) findReferences(ctx context.Context) error {
+	var outside []string
+	for _, v := range s.volumes {
+		groups, err := s.readManifests(ctx, v)
+		if err != nil {
+			return err
+		}
+		outside = append(outside, groups...)
+	}
+	slices.Sort(outside)
 	if err := s.shared.list(ctx, s.Options, storefmt.JoinKey(s.SharePrefix, sharekey.Dir)+"/", false); err != nil {
 		return fmt.Errorf("shared objects: %w", err)
 	}
-	if len(s.origins) == 0 && len(s.named) == 0 {
-		s.guessOrigin()
+	for _, v := range s.volumes {
+		if len(v.origins) == 0 && len(v.named) == 0 {
+			s.guessOrigin(v)
+		}
 	}
-	for _, group := range outside {
+	for _, group := range slices.Compact(outside) {
 		if err := s.shared.list(ctx, s.Options, group+"/", true); err != nil && !errors.Is(err, objstore.ErrAuth) {
 			return fmt.Errorf("shared objects: %w", err)
 		}
@@ -61,15 +102,19 @@ func (s *survey) findReferences(ctx context.Context) error {
 	for _, u := range s.shared.uploads {
 		s.uploads[string(u.stem)] = u
 		for _, r := range u.refs {
-			r.ours = s.wrote(u, r) && (s.earlier == nil || s.earlier.wrote(r, s.volume.Owner.Volume))
+			for _, v := range s.volumes {
+				if v.wrote(u, r) && (s.earlier == nil || s.earlier.wrote(r, v.Owner.Volume)) {
+					r.of = v
+				}
+			}
 		}
 	}
 	return nil
 }
 
-// findPoints sets s.points.
-func (s *survey) findPoints(ctx context.Context) error {
-	unused, err := s.catalog.UnusedPoints(ctx, s.volume, s.earlier != nil)
+// findPoints sets s.points. cluster is the id of the cluster to remove, or "".
+func (s *survey) findPoints(ctx context.Context, cluster string) error {
+	unused, err := s.catalog.UnusedPoints(ctx, s.removed(), s.earlier != nil, cluster)
 	for _, o := range unused {
 		s.points = append(s.points, object{o.Key, o.Size, o.Modified})
 	}
@@ -79,23 +124,23 @@ func (s *survey) findPoints(ctx context.Context) error {
 // readManifests fills in named and origins. It returns the groups under other share prefixes in
 // which the volume may have references: a fork takes them in the group of its original, and an
 // attach in the group of its source.
-func (s *survey) readManifests(ctx context.Context) ([]string, error) {
+func (s *survey) readManifests(ctx context.Context, v *removal) ([]string, error) {
 	outside := map[string]bool{}
-	findings, err := s.catalog.EachNamed(ctx, s.volume, func(n catalog.Named) {
+	findings, err := s.catalog.EachNamed(ctx, v.Volume, func(n catalog.Named) {
 		if !n.Marker.Shared() {
 			return
 		}
 		if n.Stem != n.Literal || !strings.HasPrefix(n.Literal, storefmt.JoinKey(s.SharePrefix, sharekey.Dir)+"/") {
 			outside[sharekey.DirOf(n.Literal)] = true
 		}
-		if !n.OtherVolume && s.volume.OwnsReferences() {
-			s.named[n.Stem] = n.Marker.Hold
+		if !n.OtherVolume && v.OwnsReferences() {
+			v.named[n.Stem] = n.Marker.Hold
 		}
 		if n.Stem != n.Literal && n.Prefix != s.Prefix {
-			s.origins[n.Prefix] = true
+			v.origins[n.Prefix] = true
 		}
 	})
-	for _, f := range slices.Concat(s.volume.Findings, slices.Collect(maps.Values(findings))) {
+	for _, f := range slices.Concat(v.Findings, slices.Collect(maps.Values(findings))) {
 		if f.Kind == catalog.Unsupported {
 			s.refuse(fmt.Errorf("%w: %s; use that version", ErrNewerVersion, f))
 		}
@@ -106,7 +151,7 @@ func (s *survey) readManifests(ctx context.Context) ([]string, error) {
 
 // guessOrigin recognizes a copied bucket without the volume's manifests: no reference names a volume
 // under our prefix, and all name one other prefix.
-func (s *survey) guessOrigin() {
+func (s *survey) guessOrigin(removed *removal) {
 	prefixes := map[string]bool{}
 	for _, u := range s.shared.uploads {
 		for _, r := range u.refs {
@@ -120,43 +165,58 @@ func (s *survey) guessOrigin() {
 		}
 	}
 	if s.SharePrefix == s.Prefix && len(prefixes) == 1 && !prefixes[s.Prefix] {
-		s.origins = prefixes
+		removed.origins = prefixes
 	}
 }
 
 // wrote reports whether a reference was written under the volume's name.
-func (s *survey) wrote(u *upload, r *reference) bool {
+func (v *removal) wrote(u *upload, r *reference) bool {
 	switch {
 	case r.by.Volume == "": // empty or oversized: only a manifest can say that tierfs wrote it
-		return !u.outside && s.named[string(u.stem)] == r.id
+		id, named := v.named[string(u.stem)]
+		return !u.outside && named && id == r.id
 	case u.outside:
-		return r.by.Volume == s.own.dir && (r.by.ID == "" || r.by.ID == s.volume.Owner.Volume)
+		return r.by.Volume == v.own.dir && (r.by.ID == "" || r.by.ID == v.Owner.Volume)
 	}
-	return s.isName(r.by.Volume)
+	return v.isName(r.by.Volume)
 }
 
 // isName reports whether a reference or a member object under our share prefix means the volume.
-func (s *survey) isName(dir string) bool {
-	return dir == s.own.dir || path.Base(dir) == s.volume.Name && s.origins[prefixOf(dir)]
+func (v *removal) isName(dir string) bool {
+	return dir == v.own.dir || len(v.origins) > 0 && path.Base(dir) == v.Name && v.origins[prefixOf(dir)]
 }
 
-// leavesHistory reports whether an upload is no longer part of the volume's history once its
+// users returns the removed volumes that have a reference on an upload, or whose manifests name it.
+func (s *survey) users(u *upload) (users []*removal) {
+	for _, v := range s.volumes {
+		if v.named[string(u.stem)] != 0 || slices.ContainsFunc(u.refs, func(r *reference) bool { return r.of == v }) {
+			users = append(users, v)
+		}
+	}
+	return users
+}
+
+// leavesHistory reports whether an upload is no longer part of the volumes' history once their
 // references are deleted. A clone's references keep the objects, but no original is restored from them.
 func (s *survey) leavesHistory(u *upload) bool {
 	return !slices.ContainsFunc(u.refs, func(r *reference) bool {
+		if r.of != nil {
+			return false
+		}
 		dir := r.by.Volume
-		if s.origins[prefixOf(dir)] && !u.outside {
+		if !u.outside && slices.ContainsFunc(s.volumes, func(v *removal) bool { return v.origins[prefixOf(dir)] }) {
 			dir = storefmt.JoinKey(s.Prefix, path.Base(dir))
 		}
-		return !r.ours && (s.volume.Clone() || !s.clones[dir])
+		return s.volumes[0].Clone() || !s.clones[dir]
 	})
 }
 
 // lastOfCluster reports whether no other volume remains whose daily sweep would delete shared uploads
 // that have no reference.
 func (s *survey) lastOfCluster() bool {
+	removed := s.removed()
 	return s.earlier == nil && !slices.ContainsFunc(s.catalog.Volumes(), func(v *catalog.Volume) bool {
-		return v != s.volume && !v.Clone() && (v.Cluster == s.volume.Cluster || v.Cluster == "" || s.volume.Cluster == "")
+		return !slices.Contains(removed, v) && !v.Clone() && (v.Cluster == s.cluster || v.Cluster == "" || s.cluster == "")
 	})
 }
 
@@ -164,7 +224,7 @@ func (s *survey) lastOfCluster() bool {
 func (s *survey) groupsOfOthers() map[string]bool {
 	groups := map[string]bool{}
 	for _, u := range s.shared.uploads {
-		if slices.ContainsFunc(u.refs, func(r *reference) bool { return !r.ours && r.by.Volume != "" }) {
+		if slices.ContainsFunc(u.refs, func(r *reference) bool { return r.of == nil && r.by.Volume != "" }) {
 			groups[sharekey.DirOf(string(u.stem))] = true
 		}
 	}

@@ -22,13 +22,13 @@ func (own *ownObjects) addTail(o object) bool {
 
 // narrowTails reduces the tail indexes and packs to those of the earlier volumes. An interrupted
 // run leaves packs without an index, which are recognized by their age.
-func (e *earlier) narrowTails(s *survey) {
-	own := s.own
+func (e *earlier) narrowTails(v *removal) {
+	own := v.own
 	current := map[tail.Location]bool{}
-	earlier := s.volume.EarlierBackups()
+	earlier := v.EarlierBackups()
 	own.indexes = slices.DeleteFunc(own.indexes, func(o object) bool {
 		at, _ := tail.ParseIndexKey(o.key)
-		current[at] = !slices.Contains(earlier, at) && (o.stored.After(e.until) || at.ID == tail.IDOf(s.volume.Owner.Volume, s.volume.Cluster))
+		current[at] = !slices.Contains(earlier, at) && (o.stored.After(e.until) || at.ID == tail.IDOf(v.Owner.Volume, v.Cluster))
 		return current[at]
 	})
 	own.packs = slices.DeleteFunc(own.packs, func(o object) bool {
@@ -37,21 +37,23 @@ func (e *earlier) narrowTails(s *survey) {
 	})
 }
 
-// planTails decides on the volume's backup. The whole backup stays while it has the only copy of
+// planTails decides on the volumes' backups. They stay as a whole while they have the only copy of
 // records of another volume's partition. Replicas do not upload the same tail, so the other volume's
 // backup would be left with a gap.
 func (p *Plan) planTails(ctx context.Context, s *survey) error {
-	if len(s.own.indexes) == 0 || s.refusal != nil {
+	if !slices.ContainsFunc(s.volumes, func(v *removal) bool { return len(v.own.indexes) > 0 }) || s.refusal != nil {
 		return nil
 	}
-	exclusive, err := s.catalog.ExclusiveTails(ctx, s.volume, p.Earlier)
+	exclusive, err := s.catalog.ExclusiveTails(ctx, s.removed(), p.Earlier)
 	for _, r := range exclusive {
 		if r.Replica != nil {
 			p.KeptTails = append(p.KeptTails, r)
 		}
 	}
 	if len(p.KeptTails) > 0 {
-		s.own.indexes, s.own.packs = nil, nil
+		for _, v := range s.volumes {
+			v.own.indexes, v.own.packs = nil, nil
+		}
 	}
 	return err
 }

@@ -15,7 +15,7 @@ func (c *Collector) pointKeys(ctx context.Context, v Drained) (keys []string, er
 	var unused []objstore.Info
 	volumes, err := catalog.Open(ctx, catalog.Options{Store: c.opt.Store, Prefix: v.Prefix, SharePrefix: v.Prefix})
 	if err == nil {
-		unused, err = volumes.UnusedPoints(ctx, volumes.Volume(v.Name), false)
+		unused, err = volumes.UnusedPoints(ctx, []*catalog.Volume{volumes.Volume(v.Name)}, false)
 	}
 	if errors.Is(err, objstore.ErrAuth) || errors.Is(err, keyring.ErrKey) {
 		return nil, nil

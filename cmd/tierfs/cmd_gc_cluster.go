@@ -1,0 +1,58 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/recovery/gc"
+)
+
+// checkCluster rejects the arguments and flags that do not go with --cluster.
+func (r *gcRequest) checkCluster(args []string) error {
+	switch {
+	case r.Cluster == "":
+		return errors.New("--cluster ID is missing or empty; `tierfs status --from STORE` shows the cluster ids")
+	case len(args) > 0 || r.Earlier:
+		return errors.New("--cluster selects all volumes of a cluster, and cannot be used with VOLUME or --earlier")
+	case r.gone != "":
+		return errors.New("--volume-is-gone confirms only one volume; with --cluster, use --cluster-is-gone")
+	case r.clusterGone != "" && r.clusterGone != r.Cluster:
+		return fmt.Errorf("--cluster-is-gone names %s, but the cluster is %s; if that cluster is permanently gone, use --cluster-is-gone %[2]s", r.clusterGone, r.Cluster)
+	}
+	return nil
+}
+
+// printGCVolumes lists the volumes of a cluster's plan, and those that it leaves out.
+func printGCVolumes(w io.Writer, plan *gc.Plan) {
+	for _, v := range plan.Volumes {
+		fmt.Fprintf(w, "  %s, node %s: last written %s; %s%s\n", v.Name, printable(orElse(v.Node, "unknown")), ago(v.Seen), v.State,
+			when(v.Earlier, "; includes the objects of an earlier disk with this name"))
+	}
+	if len(plan.Clones) > 0 {
+		fmt.Fprintf(w, "not deleted: the cluster's drills and forked disks, which you can remove by name: %s\n", strings.Join(plan.Clones, ", "))
+	}
+	if len(plan.Unidentified) > 0 {
+		fmt.Fprintf(w, "not deleted: the volumes without a cluster id, which you can remove by name: %s\n", strings.Join(plan.Unidentified, ", "))
+	}
+	if len(plan.Reused) > 0 {
+		fmt.Fprintf(w, "not deleted: the objects of earlier disks with these names, which --earlier selects: %s\n", strings.Join(plan.Reused, ", "))
+	}
+}
+
+// printLostTopics prints the lost records by topic, because a cluster may have thousands of partitions.
+func printLostTopics(w io.Writer, lost []catalog.Range) {
+	partitions := map[string][]string{}
+	for _, r := range lost {
+		topic := printable(orElse(catalog.TopicOf(r.Partition), r.Partition) + topicIDSuffix(r.TopicID))
+		partitions[topic] = append(partitions[topic], r.Partition)
+	}
+	fmt.Fprintln(w, "the store has records of these topics only in objects of this cluster:")
+	for _, topic := range slices.Sorted(maps.Keys(partitions)) {
+		fmt.Fprintf(w, "  %s: %s\n", topic, quantity(len(slices.Compact(partitions[topic])), "partition"))
+	}
+}

@@ -1,0 +1,149 @@
+package gc
+
+import (
+	"path"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/share"
+)
+
+// keeps reports whether an upload stays because a volume needs it, and counts it. Uploads that the
+// current volume has adopted from an earlier volume are not counted, because it now owns them.
+func (p *Plan) keeps(s *survey, stem string, count bool) bool {
+	v := s.needed[stem]
+	if v != nil && v != s.volumes[0].Volume && count {
+		p.Kept[v.Name]++
+	}
+	return v != nil
+}
+
+// addShared plans the removal of the volumes' references, and returns the uploads that leave their
+// history.
+func (p *Plan) addShared(s *survey) (deletions []catalog.Deletion) {
+	last := s.lastOfCluster()
+	inUse := s.groupsOfOthers()
+	for _, v := range s.volumes {
+		p.Foreign = append(p.Foreign, v.own.foreign...)
+		p.addMembers(s, v)
+	}
+	p.Foreign = append(p.Foreign, s.shared.foreign...)
+	for _, u := range s.shared.uploads {
+		stem := string(u.stem)
+		ours, others := u.count()
+		users := s.users(u)
+		p.noteReferences(u)
+		// The sweep of any member deletes uploads without a reference. gc deletes those that an
+		// interrupted run may have left, and all of them if no member remains.
+		unswept := last && !inUse[sharekey.DirOf(stem)]
+		mayDelete := !u.outside && (!p.Clone || unswept)
+		orphan := len(u.refs) == 0 && mayDelete && (u.pendingDeletion || unswept || s.earlier == nil && len(users) > 0)
+		if ours == 0 && !orphan || p.keeps(s, stem, ours > 0) {
+			continue
+		}
+		if u.newerVersionKey != "" {
+			s.refuseNewerVersion(u.newerVersionKey)
+		}
+		if len(users) == 0 {
+			users = s.volumes[:1]
+		}
+		p.addReleases(u, users, mayDelete)
+		p.References += int64(ours)
+		if others == 0 && u.size > 0 {
+			p.SharedSegments, p.SharedBytes = p.SharedSegments+1, p.SharedBytes+u.size
+		}
+		if u.size > 0 && s.leavesHistory(u) {
+			deletions = append(deletions, catalog.Deletion{Stem: stem, Path: u.partition, Start: u.start})
+		}
+	}
+	return deletions
+}
+
+// addMembers plans the removal of a volume's member objects.
+func (p *Plan) addMembers(s *survey, v *removal) {
+	if s.earlier != nil {
+		return
+	}
+	for dir, keys := range s.shared.members {
+		if v.isName(dir) {
+			p.members = append(p.members, keys...)
+		}
+	}
+	for _, key := range s.shared.outsideMembers {
+		if key == share.MemberKey(sharekey.DirOf(key), v.own.dir) {
+			p.members = append(p.members, key)
+		}
+	}
+}
+
+// noteReferences notes the references that tierfs did not write. It also dates a volume of which
+// only references are left.
+func (p *Plan) noteReferences(u *upload) {
+	for _, r := range u.refs {
+		if r.of == nil && r.by.Volume == "" && !u.outside {
+			p.Foreign = append(p.Foreign, r.key)
+		}
+		if r.of != nil && r.of.own.seen.IsZero() {
+			p.noteActivity(r.stored)
+		}
+	}
+}
+
+// addReleases plans the removal of the volumes' references on an upload. If the upload may be deleted,
+// it gets one release, which runs after its other references are dropped.
+func (p *Plan) addReleases(u *upload, users []*removal, mayDelete bool) {
+	folder := path.Dir(string(u.stem))
+	for _, v := range users {
+		p.guard.users[folder] = append(p.guard.users[folder], v.claim)
+	}
+	if len(u.refs) == 0 {
+		users[0].releases = append(users[0].releases, share.Release{Upload: u.stem})
+	}
+	for _, r := range u.refs {
+		release := share.Release{Upload: u.stem, RefID: r.id, Shift: r.by.Shift}
+		switch {
+		case r.of == nil:
+		case mayDelete:
+			r.of.releases = append(r.of.releases, release)
+			mayDelete = false
+		default:
+			r.of.drops = append(r.of.drops, release)
+		}
+	}
+}
+
+// addOwn plans the removal of the objects below the volumes' names, and returns their private uploads.
+func (p *Plan) addOwn(s *survey) (deletions []catalog.Deletion) {
+	var all ownObjects
+	for _, v := range s.volumes {
+		for _, o := range v.own.private {
+			stem, k := v.own.parse(o)
+			isSegment := k.Suffix == storefmt.LogSuffix
+			if p.keeps(s, stem, isSegment) {
+				continue
+			}
+			all.private = append(all.private, o)
+			if isSegment {
+				deletions = append(deletions, catalog.Deletion{Stem: stem, Path: k.Path, Start: k.Start})
+			}
+		}
+		all.indexes = append(all.indexes, v.own.indexes...)
+		all.packs = append(all.packs, v.own.packs...)
+		all.manifests = append(all.manifests, v.own.manifests...)
+		all.heartbeats = append(all.heartbeats, v.own.heartbeats...)
+		all.owner = append(all.owner, v.own.owner...)
+	}
+	// The indexes go before their packs, or an interrupted run would leave the appearance of a loss.
+	// The recovery points go before the objects that name their cluster, of which a summary is the last.
+	p.batches = [][]object{all.private, s.points, all.indexes, all.packs, all.manifests}
+	if len(p.Kept)+len(p.KeptTails) == 0 { // otherwise the volumes stay in the list, for a later run
+		p.batches = append(p.batches, all.heartbeats, all.owner, s.summaries)
+	}
+	for _, batch := range p.batches {
+		for _, o := range batch {
+			p.Objects, p.Bytes = p.Objects+1, p.Bytes+o.size
+		}
+	}
+	return deletions
+}
