@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"time"
 
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/envelope"
+	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -25,7 +25,7 @@ var (
 )
 
 // Mailbox is the place in a store where a command and the mounts of one cluster meet. It has at
-// most one [Request], under a fixed key, so that a mount finds it with a single HEAD. Each mount
+// most one [Request], under a fixed key, so that a mount finds it without a listing. Each mount
 // has one [Response] to it.
 type Mailbox struct {
 	Store           objstore.Store
@@ -34,9 +34,8 @@ type Mailbox struct {
 
 // Posted describes the object of a request. It is zero if the mailbox has none.
 type Posted struct {
-	ID       string    // empty unless it is valid
-	Revision string    // changes whenever the request is written again
-	Modified time.Time // by the store's clock
+	ID       string // empty unless it is valid
+	Revision string // changes whenever the request is written again
 }
 
 // Dir returns the key directory of the mailbox.
@@ -62,15 +61,20 @@ func (m Mailbox) Post(ctx context.Context, r *Request) error {
 	return nil
 }
 
-// Peek describes the current request. It sends one HEAD.
+// Peek describes the current request. If there is none, it sends only one GET: on S3, the HEAD of a
+// missing key takes two requests.
 func (m Mailbox) Peek(ctx context.Context) (Posted, error) {
-	info, err := m.Store.Head(ctx, m.requestKey())
+	var info objstore.Info
+	_, err := objread.Range(ctx, m.Store, m.requestKey(), 0, 1)
+	if err == nil || errors.Is(err, objstore.ErrRange) {
+		info, err = m.Store.Head(ctx, m.requestKey())
+	}
 	if errors.Is(err, objstore.ErrNotFound) {
 		return Posted{}, nil
 	} else if err != nil {
-		return Posted{}, fmt.Errorf("look for %s: %w", m.requestKey(), err)
+		return Posted{}, fmt.Errorf("look for an attach request: %w", err)
 	}
-	posted := Posted{Revision: info.Metadata[revisionEntry], Modified: info.Modified}
+	posted := Posted{Revision: info.Metadata[revisionEntry]}
 	if id := info.Metadata[idEntry]; ValidID(id) {
 		posted.ID = id
 	}

@@ -18,7 +18,8 @@ const (
 	RequestLifetime = 15 * time.Minute
 )
 
-// Request asks the mounts of a cluster to prepare a plan, or to discard one.
+// Request asks the mounts of a cluster to prepare a plan, or to discard one. A request for neither
+// only reserves the mailbox for its command.
 type Request struct {
 	ID      string    `json:"id"`      // see [NewID]
 	Written time.Time `json:"written"` // by the writer's clock
@@ -75,7 +76,7 @@ func (r *Request) Validate(now time.Time) error {
 	case now.Sub(r.Written).Abs() > RequestLifetime:
 		return fmt.Errorf("the request has expired: it was written at %s, and the mount's time is %s; correct the clocks",
 			r.Written.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
-	case r.Plan == nil && ValidID(r.Discard):
+	case r.Plan == nil && (r.Discard == "" || ValidID(r.Discard)):
 		return nil
 	case r.Plan == nil || r.Discard != "":
 		return errors.New("the request must have either a plan, or the id of a plan to discard")

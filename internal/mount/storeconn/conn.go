@@ -26,7 +26,7 @@ type Conn struct {
 	Uploads   objstore.Store // for uploads
 	Checks    objstore.Store // for commands that a user waits for; see [FailFast]
 	Keys      *keystore.Ring // attached to the three stores
-	Polls     objstore.Store // for periodic HEADs: one attempt, whose failure is not an outage
+	Polls     objstore.Store // for periodic checks: one attempt, whose failure is not an outage
 	Location  string         // the store's [URL]
 	Lifecycle *Lifecycle
 

@@ -12,8 +12,13 @@ import (
 // DiscardByID removes those directories of a prepared plan that no broker has opened. It takes the
 // plan from the confirmations. mounts is as for [Run].
 func DiscardByID(ctx context.Context, target Target, mounts []Mount, id string) error {
-	set := target.reach(mounts)
-	plans, err := confirmedPlans(ctx, target, set, func(p *attachplan.Plan) bool { return p.ID == id })
+	return target.reach(ctx, mounts, func(ctx context.Context, mounts []Mount, set mountSet) error {
+		return discardByID(ctx, target, mounts, set, id)
+	})
+}
+
+func discardByID(ctx context.Context, target Target, mounts []Mount, set mountSet, id string) error {
+	plans, err := earlierPlans(ctx, target.Stores, mounts, func(p *attachplan.Plan) bool { return p.ID == id })
 	if err != nil {
 		return err
 	}
@@ -33,17 +38,4 @@ func DiscardByID(ctx context.Context, target Target, mounts []Mount, id string) 
 			"finish that attach, or delete those topics", id, listSome(slices.Sorted(maps.Keys(e.unsettled)), ", "))
 	}
 	return set.discard(ctx, e.plan)
-}
-
-// confirmedPlans returns the wanted plans that the mounts have confirmed, oldest first.
-func confirmedPlans(ctx context.Context, target Target, set mountSet, wanted func(*attachplan.Plan) bool) ([]*attachplan.Plan, error) {
-	cluster, err := target.Kafka.Describe(ctx, []string{})
-	if err != nil {
-		return nil, err
-	}
-	mounts, err := set.list(ctx, cluster)
-	if err != nil {
-		return nil, err
-	}
-	return earlierPlans(ctx, target.Stores, mounts, wanted)
 }

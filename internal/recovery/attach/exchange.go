@@ -1,6 +1,7 @@
 package attach
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,7 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -22,10 +23,6 @@ const (
 	collectInterval = time.Second
 	// silenceTimeout is how long a mount may go without a new response.
 	silenceTimeout = 45 * time.Second
-	// renewInterval is how often a command writes its request again, to show that it still waits.
-	renewInterval = 10 * time.Second
-	// abandonedAfter is how long another command's request must be unchanged to be replaced.
-	abandonedAfter = 3 * renewInterval
 )
 
 // addressee is a mount whose response an exchange waits for.
@@ -34,7 +31,7 @@ type addressee struct {
 	logDir string // empty for the broker's only one
 
 	last   *attachplan.Response // nil until it has responded
-	heard  time.Time            // when last has arrived, or the wait has begun
+	heard  time.Time            // when last has arrived, or the request was posted
 	silent bool                 // it has exceeded silenceTimeout
 	shown  string               // the last state that was reported
 }
@@ -62,122 +59,49 @@ func printable(text string) string {
 	}, text)
 }
 
-// mailbox is the cluster's mailbox in one store.
-type mailbox struct {
-	attachplan.Mailbox
-	url      string
-	written  time.Time       // when the exchange last wrote its request
-	other    string          // the revision of another command's request, or empty
-	changed  time.Time       // when that revision was first seen
-	finished map[string]bool // the keys of the final responses
-}
-
 // exchange is one request, and the wait for its responses.
-//
-// Commands take turns at a mailbox. That needs no atomic write: a command whose request was replaced
-// waits and writes it again, and a mount can serve a request any number of times.
 type exchange struct {
 	Target
-	request *attachplan.Request
-	mounts  []*addressee
-	boxes   []*mailbox
-	// exclusive makes the exchange fail instead of waiting for a command that is still running.
-	exclusive bool
-	posted    bool // a mount may have seen the request
+	turn     *turn
+	request  *attachplan.Request
+	mounts   []*addressee
+	finished map[string]bool // the store URLs and keys of the final responses
 }
 
-func (t Target) newExchange(cluster string, request *attachplan.Request, mounts []*addressee) *exchange {
-	request.ID = attachplan.NewID()
-	x := &exchange{Target: t, request: request, mounts: mounts}
-	for _, s := range t.Stores {
-		box := attachplan.Mailbox{Store: s.Store, Prefix: s.Prefix, Cluster: cluster}
-		x.boxes = append(x.boxes, &mailbox{Mailbox: box, url: s.URL, finished: map[string]bool{}})
-	}
-	return x
-}
-
-// run fails unless all mounts report success. It removes the request before it returns.
+// run posts the request, and fails unless all mounts report success. It then withdraws the request,
+// so that a mount that restarts does not build directories for a topic that is being created.
 func (x *exchange) run(ctx context.Context) error {
-	defer x.clear(ctx)
-	for {
-		held, err := x.hold(ctx)
-		if err != nil {
+	if err := x.turn.post(x.request); err != nil {
+		return err
+	}
+	err := x.await(ctx)
+	return cmp.Or(x.turn.post(&attachplan.Request{}), err)
+}
+
+func (x *exchange) await(ctx context.Context) error {
+	x.finished = map[string]bool{}
+	for _, m := range x.mounts {
+		m.heard = time.Now()
+	}
+	for !x.assess() {
+		if err := sleepFor(ctx, collectInterval); err != nil {
 			return err
 		}
-		if held {
-			if err := x.collect(ctx); err != nil {
-				return err
-			}
-			if x.assess() {
-				return x.failure()
-			}
-		} else {
-			x.progress("waiting for another attach to this cluster", 0, 1)
-			for _, m := range x.mounts {
-				m.heard = time.Time{}
-			}
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(collectInterval):
+		if err := x.collect(ctx); err != nil {
+			return err
 		}
 	}
-}
-
-// hold writes or renews the request in each mailbox. It stops at one that another command uses. All
-// commands take the stores in the same order, so they cannot wait for each other.
-func (x *exchange) hold(ctx context.Context) (held bool, _ error) {
-	for _, box := range x.boxes {
-		posted, err := box.Peek(ctx)
-		if err != nil {
-			return false, fmt.Errorf("%s: %w", box.url, err)
-		}
-		if posted.ID == x.request.ID && time.Since(box.written) < renewInterval {
-			continue
-		}
-		other := ""
-		if posted.ID != x.request.ID && posted.ID != "" {
-			other = posted.ID + posted.Revision
-		}
-		if other != box.other {
-			if x.exclusive && box.other != "" {
-				return false, errors.New("another attach to this cluster is running; repeat the command when it has finished")
-			}
-			box.other = other
-			box.changed = time.Now()
-		}
-		if other != "" && time.Since(box.changed) < abandonedAfter {
-			return false, nil
-		}
-		box.other = ""
-		box.written = time.Now()
-		x.request.Written = box.written
-		err = box.Post(ctx, x.request)
-		x.posted = x.posted || err == nil || ctx.Err() != nil
-		if err != nil {
-			return false, fmt.Errorf("%s: %w; %s", box.url, err, postRemedy(err))
-		}
-	}
-	return true, nil
-}
-
-func postRemedy(err error) string {
-	const steps = ", or attach in three steps, beginning with --generate"
-	if errors.Is(err, keyring.ErrKey) {
-		return "use the identity of the target's mounts, add --encryption-decrypt-only if they do not encrypt" + steps
-	}
-	return "use credentials that may write to the store of the target's mounts" + steps
+	return x.failure()
 }
 
 // collect reads the responses that may have changed.
 func (x *exchange) collect(ctx context.Context) error {
-	for _, box := range x.boxes {
+	for _, box := range x.turn.boxes {
 		objects, err := box.ListResponses(ctx, x.request.ID)
 		if err != nil {
 			return fmt.Errorf("%s: %w", box.url, err)
 		}
-		objects = slices.DeleteFunc(objects, func(o objstore.Info) bool { return box.finished[o.Key] })
+		objects = slices.DeleteFunc(objects, func(o objstore.Info) bool { return x.finished[box.url+o.Key] })
 		responses := make([]*attachplan.Response, len(objects))
 		var group errgroup.Group
 		group.SetLimit(parallel)
@@ -195,7 +119,7 @@ func (x *exchange) collect(ctx context.Context) error {
 		}
 		for i, response := range responses {
 			if response != nil {
-				box.finished[objects[i].Key] = response.Finished
+				x.finished[box.url+objects[i].Key] = response.Finished
 				x.receive(response)
 			}
 		}
@@ -218,9 +142,6 @@ func (x *exchange) assess() (over bool) {
 	var pending []string
 	failed, unknown := false, false
 	for _, m := range x.mounts {
-		if m.heard.IsZero() {
-			m.heard = time.Now()
-		}
 		m.silent = !m.finished() && time.Since(m.heard) > silenceTimeout
 		if state := x.stateOf(m); state != m.shown && x.MountProgress != nil {
 			m.shown = state
@@ -276,29 +197,12 @@ func (x *exchange) failure() error {
 	}
 	var errs []error
 	if len(silent) > 0 {
-		var urls []string
-		for _, box := range x.boxes {
-			urls = append(urls, box.url)
-		}
 		errs = append(errs, fmt.Errorf("no response for %.0f s from %s; check that tierfs 0.4.0 or later is mounted there%s, is not paused, "+
-			"has kafka.bootstrap_servers and kafka.accept_plans, and uses %s (--target-store names another store); "+
-			"then repeat the command, or attach in three steps, beginning with --generate",
-			silenceTimeout.Seconds(), strings.Join(silent, ", "), samePath, strings.Join(urls, " or ")))
+			"has kafka.bootstrap_servers and kafka.accept_plans, and may use %s/ in %s; then repeat the command, or %s",
+			silenceTimeout.Seconds(), strings.Join(silent, ", "), samePath, storefmt.MailboxesDir, x.storeURLs(), threeSteps))
 	}
 	for _, text := range slices.Sorted(maps.Keys(byError)) {
 		errs = append(errs, fmt.Errorf("%s: %s", strings.Join(byError[text], ", "), printable(text)))
 	}
 	return errors.Join(errs...)
-}
-
-// clear removes the request and its responses, even if ctx has ended. It ignores errors, because
-// the mounts delete a request that has expired.
-func (x *exchange) clear(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), renewInterval)
-	defer cancel()
-	for _, box := range x.boxes {
-		if posted, _ := box.Peek(ctx); posted.ID == x.request.ID {
-			_ = box.Clear(ctx)
-		}
-	}
 }

@@ -330,11 +330,13 @@ func retry(ctx context.Context, do func() error) error {
 	}
 }
 
-func sleep(ctx context.Context) error {
+func sleep(ctx context.Context) error { return sleepFor(ctx, pollInterval) }
+
+func sleepFor(ctx context.Context, d time.Duration) error {
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
-	case <-time.After(pollInterval):
+	case <-time.After(d):
 		return nil
 	}
 }

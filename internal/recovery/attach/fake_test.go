@@ -73,7 +73,9 @@ func newCluster(t *testing.T, logDirs ...int) *fakeCluster {
 		c.brokers = append(c.brokers, Broker{Node: node})
 		for range n {
 			name := fmt.Sprint("target", len(c.mounts))
-			c.bucket.Replica(name, int(node), 0)
+			volume := c.bucket.Replica(name, int(node), 0)
+			volume.Owner.Broker = fmt.Sprintf("cluster.id=%s node.id=%d", targetID, node)
+			volume.Claim(0)
 			m := &fakeMount{c: c, dirs: map[string]*fakeDir{}}
 			m.info = Mount{m, "/nonexistent/" + name, targetID, node, "s3://bucket/target", name}
 			c.mounts = append(c.mounts, m)

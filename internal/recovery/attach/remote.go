@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/objstore"
@@ -12,30 +14,80 @@ import (
 
 // mountSet is how a run reaches the mounts of the target cluster.
 type mountSet interface {
-	// list returns the mounts whose confirmations may have an earlier plan.
-	list(ctx context.Context, cluster *Cluster) ([]Mount, error)
 	// prepare fails unless all directories of the plan are confirmed.
 	prepare(ctx context.Context, plan *attachplan.Plan) error
 	// discard removes the plan's directories that no broker has opened, even if ctx has ended.
 	discard(ctx context.Context, plan *attachplan.Plan) error
 }
 
-// reach returns the given mounts on this machine, or all mounts of the cluster if none is given.
-func (t Target) reach(mounts []Mount) mountSet {
-	if len(mounts) > 0 {
-		return localMounts{t, mounts}
+// reach calls f with the given mounts on this machine, or with all mounts of the cluster if none is
+// given. In that case no other command uses them until f returns.
+func (t Target) reach(ctx context.Context, local []Mount, f func(context.Context, []Mount, mountSet) error) error {
+	cluster, mounts, err := t.findMounts(ctx, local)
+	if err != nil {
+		return err
 	}
-	return &remoteMounts{Target: t, asked: map[string][]*addressee{}}
+	if len(local) > 0 {
+		return f(ctx, mounts, localMounts{t, mounts})
+	}
+	var lacking []string
+	for _, b := range cluster.Brokers {
+		if !slices.ContainsFunc(mounts, func(m Mount) bool { return m.Node == b.Node || m.Node == unknownNode }) {
+			lacking = append(lacking, fmt.Sprint(b.Node))
+		}
+	}
+	if lacking != nil {
+		return fmt.Errorf("%s has no running mount of broker %s of cluster %s; check the prefix and --bootstrap-server, "+
+			"name the store of the target's mounts with --target-store, or put the brokers on tierfs", t.storeURLs(), listSome(lacking, ", "), cluster.ID)
+	}
+	return t.takeTurn(ctx, cluster.ID, func(ctx context.Context, own *turn) error {
+		return f(ctx, mounts, &remoteMounts{Target: t, turn: own, volumes: mounts})
+	})
+}
+
+// unknownNode is the node id of a volume that was formatted after its last claim and manifest.
+const unknownNode = -1
+
+// findMounts checks and returns the local mounts. If there are none, it returns the running volumes
+// that may belong to the cluster, without a Daemon. It changes nothing.
+func (t Target) findMounts(ctx context.Context, local []Mount) (cluster *Cluster, mounts []Mount, err error) {
+	cluster, err = t.Kafka.Describe(ctx, []string{})
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(local) > 0 {
+		return cluster, local, checkMounts(local, cluster)
+	}
+	for _, s := range t.Stores {
+		c, err := s.catalog(ctx)
+		if err != nil {
+			return nil, nil, fmt.Errorf("%s: %w", s.URL, err)
+		}
+		for _, v := range c.Volumes() {
+			node, err := strconv.ParseInt(v.Node, 10, 32)
+			if err != nil {
+				node = unknownNode
+			}
+			if v.Running && !v.Clone() && (v.Cluster == "" || v.Cluster == cluster.ID) {
+				mounts = append(mounts, Mount{Path: v.Name, Cluster: cluster.ID, Node: int32(node), Store: s.URL, Volume: v.Name})
+			}
+		}
+	}
+	return cluster, mounts, nil
+}
+
+func (t Target) storeURLs() string {
+	var urls []string
+	for _, s := range t.Stores {
+		urls = append(urls, s.URL)
+	}
+	return strings.Join(urls, " or ")
 }
 
 // localMounts are reached through their control sockets.
 type localMounts struct {
 	Target
 	mounts []Mount
-}
-
-func (l localMounts) list(_ context.Context, cluster *Cluster) ([]Mount, error) {
-	return l.mounts, checkMounts(l.mounts, cluster)
 }
 
 func (l localMounts) prepare(ctx context.Context, plan *attachplan.Plan) error {
@@ -50,30 +102,14 @@ func (l localMounts) discard(ctx context.Context, plan *attachplan.Plan) error {
 // remoteMounts are reached through the mailboxes in their stores.
 type remoteMounts struct {
 	Target
-	volumes []Mount                 // the result of list
-	asked   map[string][]*addressee // by plan id, the mounts that may have seen its request
-}
-
-// list returns the running volumes, of any cluster. They have no Daemon and no Node.
-func (r *remoteMounts) list(ctx context.Context, cluster *Cluster) ([]Mount, error) {
-	for _, s := range r.Stores {
-		c, err := s.catalog(ctx)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", s.URL, err)
-		}
-		for _, v := range c.Volumes() {
-			if v.Running && !v.Clone() {
-				r.volumes = append(r.volumes, Mount{Path: v.Name, Cluster: cluster.ID, Store: s.URL, Volume: v.Name})
-			}
-		}
-	}
-	return r.volumes, nil
+	turn    *turn
+	volumes []Mount
+	asked   []*addressee // to prepare the plan of this run
 }
 
 // prepare spreads each broker's partitions over the log directories that the broker reports.
 func (r *remoteMounts) prepare(ctx context.Context, plan *attachplan.Plan) error {
 	request := &attachplan.Request{Plan: plan}
-	var mounts []*addressee
 	for _, node := range plan.Nodes() {
 		dirs, err := r.Kafka.LogDirs(ctx, node)
 		if err != nil {
@@ -90,16 +126,12 @@ func (r *remoteMounts) prepare(ctx context.Context, plan *attachplan.Plan) error
 		for i, dir := range dirs {
 			if len(names[i]) > 0 {
 				request.Shares = append(request.Shares, attachplan.Share{Address: attachplan.AddressOf(node, dir), Partitions: names[i]})
-				mounts = append(mounts, &addressee{node: node, logDir: dir})
+				r.asked = append(r.asked, &addressee{node: node, logDir: dir})
 			}
 		}
 	}
-	x := r.newExchange(plan.Target.Cluster, request, mounts)
-	err := x.run(ctx)
-	if x.posted {
-		r.asked[plan.ID] = mounts
-	}
-	return err
+	x := exchange{Target: r.Target, turn: r.turn, request: request, mounts: r.asked}
+	return x.run(ctx)
 }
 
 func (r *remoteMounts) discard(ctx context.Context, plan *attachplan.Plan) error {
@@ -110,8 +142,7 @@ func (r *remoteMounts) discard(ctx context.Context, plan *attachplan.Plan) error
 	}
 	mounts, err := r.concerned(ctx, plan)
 	if err == nil && len(mounts) > 0 {
-		x := r.newExchange(plan.Target.Cluster, &attachplan.Request{Discard: plan.ID}, mounts)
-		x.exclusive = r.asked[plan.ID] == nil // the other command may be about to execute this plan
+		x := exchange{Target: r.Target, turn: r.turn, request: &attachplan.Request{Discard: plan.ID}, mounts: mounts}
 		err = x.run(ctx)
 	}
 	if err != nil {
@@ -123,8 +154,8 @@ func (r *remoteMounts) discard(ctx context.Context, plan *attachplan.Plan) error
 // concerned returns the mounts that may have directories of a plan. It omits those of stopped
 // brokers, which remove the directories when the broker starts.
 func (r *remoteMounts) concerned(ctx context.Context, plan *attachplan.Plan) (mounts []*addressee, _ error) {
-	for _, m := range r.asked[plan.ID] {
-		if !m.silent {
+	for _, m := range r.asked {
+		if m.last != nil && !m.silent {
 			mounts = append(mounts, &addressee{node: m.node, logDir: m.logDir})
 		}
 	}

@@ -59,7 +59,7 @@ func (m *fakeMount) serve(ctx context.Context, id string, takes time.Duration) {
 	}
 	i := slices.IndexFunc(request.Shares, func(s attachplan.Share) bool { return s.Matches(m.info.Node, m.info.Path) })
 	switch {
-	case request.Plan == nil:
+	case request.Discard != "":
 		if c, missing := attachplan.Read(ctx, m.c.bucket, catalogtest.Prefix, m.info.Volume, request.Discard); missing == nil {
 			_, err = m.DiscardAttach(ctx, must(json.Marshal(c.Plan)))
 		}
@@ -113,10 +113,14 @@ func TestRunThroughTheStore(t *testing.T) {
 			}
 		}
 		puts := c.bucket.Count("put")
-		preview := must(Preview(t.Context(), target, nil, o))
-		if report := must(c.runRemote(t.Context(), o)); !report.Complete || len(preview.Attached) != 2 || c.bucket.Count("put") != puts {
-			t.Errorf("a repeat: %+v, its preview: %+v", report, preview)
+		if preview := must(Preview(t.Context(), target, nil, o)); len(preview.Attached) != 2 || c.bucket.Count("put") != puts {
+			t.Errorf("the preview of a repeat: %+v", preview)
 		}
+		began := time.Now()
+		if report := must(c.runRemote(t.Context(), o)); !report.Complete || time.Since(began) >= attachplan.PollInterval {
+			t.Errorf("a repeat took %v: %+v", time.Since(began), report)
+		}
+		c.checkMailboxEmpty(t)
 	})
 }
 
@@ -196,22 +200,100 @@ func TestCommandsTakeTurns(t *testing.T) {
 	})
 }
 
-// The second command takes the plan of the first for that of an interrupted run.
-func TestRunningPlanIsNotDiscarded(t *testing.T) {
+// The command is killed before any mount has seen its plan, and is repeated at once.
+func TestRepeatWhileThePlanIsPosted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o, c := newLostCluster(t).options(t), newCluster(t, 1, 1)
-		listen(t, 2*abandonedAfter, c.mounts...)
-		var running sync.WaitGroup
-		running.Go(func() {
-			time.Sleep(2 * attachplan.PollInterval)
-			if _, err := c.runRemote(t.Context(), o); !strings.Contains(fmt.Sprint(err), "another attach to this cluster is running") {
-				t.Errorf("the second command: %v", err)
-			}
-		})
-		must(c.runRemote(t.Context(), o))
-		running.Wait()
+		listen(t, 0, c.mounts...)
+		request := &attachplan.Request{ID: attachplan.NewID(), Plan: must(Generate(t.Context(), c.target(), o)).Plan}
+		for _, node := range request.Plan.Nodes() {
+			request.Shares = append(request.Shares, attachplan.Share{Address: attachplan.AddressOf(node, ""), Partitions: []string{"users-0"}})
+		}
+		must(0, c.mailbox().Post(t.Context(), request))
+		if _, err := c.runRemote(t.Context(), o); err != nil {
+			t.Fatal(err)
+		}
 		c.checkAttached(t)
+		c.checkMailboxEmpty(t)
 	})
+}
+
+// slowCreation is a cluster whose controller takes a minute to create topics.
+type slowCreation struct{ *fakeCluster }
+
+func (c slowCreation) CreateTopics(ctx context.Context, topics []*attachplan.Topic, validateOnly bool) (map[string]error, error) {
+	if !validateOnly {
+		time.Sleep(time.Minute)
+	}
+	return c.fakeCluster.CreateTopics(ctx, topics, validateOnly)
+}
+
+// The second command must not take the plan of the first for that of an interrupted run. It begins
+// while the first prepares, or while the first creates the topics.
+func TestRunningPlanIsNotDiscarded(t *testing.T) {
+	for _, after := range []time.Duration{20500 * time.Millisecond, 80500 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			o, c := newLostCluster(t).options(t), newCluster(t, 1, 1)
+			listen(t, time.Minute, c.mounts...)
+			var running sync.WaitGroup
+			running.Go(func() {
+				time.Sleep(after)
+				if report, err := c.runRemote(t.Context(), o); err != nil || !report.Complete || !report.Topics[0].Existed {
+					t.Errorf("the second command after %v: %+v, %v", after, report, err)
+				}
+			})
+			target := c.target()
+			target.Kafka = slowCreation{c}
+			if report, err := Run(t.Context(), target, nil, o, func(*Proposal) {}); err != nil || !report.Complete {
+				t.Errorf("the first command: %+v, %v", report, err)
+			}
+			running.Wait()
+			c.checkAttached(t)
+		})
+	}
+}
+
+// Another command replaces the request, as it does if this one was suspended.
+func TestDisplacedCommandStops(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, c := newLostCluster(t).options(t), newCluster(t, 1, 1)
+		listen(t, time.Minute, c.mounts...)
+		other := &attachplan.Request{ID: attachplan.NewID()}
+		time.AfterFunc(15500*time.Millisecond, func() { must(0, c.mailbox().Post(t.Context(), other)) })
+		_, err := c.runRemote(t.Context(), o)
+		posted := must(c.mailbox().Peek(t.Context()))
+		if !strings.Contains(fmt.Sprint(err), "has taken over") || len(c.topics) > 0 || posted.ID != other.ID {
+			t.Errorf("got %v, topics %v, request %+v", err, c.topics, posted)
+		}
+	})
+}
+
+// These mistakes are reported at once, before the source is read.
+func TestMistakesAreReportedAtOnce(t *testing.T) {
+	for want, mistake := range map[string]func(*fakeCluster, *Target){
+		"no running mount of broker 11, 12 of cluster T": func(_ *fakeCluster, target *Target) {
+			target.Stores[0].Prefix = "mistyped"
+		},
+		"no running mount of broker 13 of cluster T": func(c *fakeCluster, _ *Target) {
+			c.brokers = append(c.brokers, Broker{Node: 13})
+			c.bucket.Replica("of-another-cluster", 13, 0)
+		},
+		"use credentials that may write": func(c *fakeCluster, _ *Target) {
+			c.bucket.SetHook(func(_ context.Context, op, _ string) error { return map[string]error{"put": objstore.ErrAuth}[op] })
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s, c := newLostCluster(t), newCluster(t, 1, 1)
+			o, target := s.options(t), c.target()
+			mistake(c, &target)
+			began, lists := time.Now(), s.Count("list")
+			_, err := Run(t.Context(), target, nil, o, func(*Proposal) {})
+			if !strings.Contains(fmt.Sprint(err), want) || time.Since(began) > 0 || s.Count("list") != lists {
+				t.Errorf("want %q, got after %v: %v", want, time.Since(began), err)
+			}
+			c.checkMailboxEmpty(t)
+		})
+	}
 }
 
 func TestDiscardByID(t *testing.T) {

@@ -15,9 +15,16 @@ import (
 //
 // If an earlier Run with the same selection was interrupted, Run first finishes the topics that it
 // created. All other topics get a new plan, because the store may have more records by now.
-func Run(ctx context.Context, target Target, mounts []Mount, o Options, announce func(*Proposal)) (*Report, error) {
-	set := target.reach(mounts)
-	proposal, resumed, err := decide(ctx, target, set, o)
+func Run(ctx context.Context, target Target, mounts []Mount, o Options, announce func(*Proposal)) (report *Report, err error) {
+	err = target.reach(ctx, mounts, func(ctx context.Context, mounts []Mount, set mountSet) (err error) {
+		report, err = runOn(ctx, target, mounts, set, o, announce)
+		return err
+	})
+	return report, err
+}
+
+func runOn(ctx context.Context, target Target, mounts []Mount, set mountSet, o Options, announce func(*Proposal)) (*Report, error) {
+	proposal, resumed, err := decide(ctx, target, mounts, o)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +60,11 @@ func Run(ctx context.Context, target Target, mounts []Mount, o Options, announce
 
 // Preview returns what [Run] would do with the same arguments. It changes nothing.
 func Preview(ctx context.Context, target Target, mounts []Mount, o Options) (*Proposal, error) {
-	proposal, resumed, err := decide(ctx, target, target.reach(mounts), o)
+	_, mounts, err := target.findMounts(ctx, mounts)
+	if err != nil {
+		return nil, err
+	}
+	proposal, resumed, err := decide(ctx, target, mounts, o)
 	for _, e := range resumed {
 		proposal.LeftOut = append(proposal.LeftOut, e.report.Failed...)
 		for _, t := range e.activeTopics() {
@@ -68,8 +79,8 @@ func Preview(ctx context.Context, target Target, mounts []Mount, o Options) (*Pr
 
 // decide makes all decisions of [Run], and changes nothing. It returns a plan for the topics that
 // no earlier run has created, and the executions that finish the others.
-func decide(ctx context.Context, target Target, set mountSet, o Options) (*Proposal, []*execution, error) {
-	earlier, err := confirmedPlans(ctx, target, set, func(p *attachplan.Plan) bool {
+func decide(ctx context.Context, target Target, mounts []Mount, o Options) (*Proposal, []*execution, error) {
+	earlier, err := earlierPlans(ctx, target.Stores, mounts, func(p *attachplan.Plan) bool {
 		return p.Source.Store == o.Source.URL && p.Selection == o.Selection.String() && (o.Cluster == "" || o.Cluster == p.Source.Cluster)
 	})
 	if err != nil {
@@ -116,8 +127,7 @@ func checkMounts(mounts []Mount, cluster *Cluster) error {
 	}
 	for _, b := range cluster.Brokers {
 		if !slices.ContainsFunc(mounts, func(m Mount) bool { return m.Node == b.Node }) {
-			return exitcode.Usage(fmt.Errorf("no MOUNTPOINT belongs to broker %d; name the mounts of all brokers, "+
-				"or none", b.Node))
+			return exitcode.Usage(fmt.Errorf("no MOUNTPOINT belongs to broker %d; name the mounts of all brokers, or none", b.Node))
 		}
 	}
 	return nil

@@ -15,8 +15,9 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// deniedCondition is the alert of a mount that may not read its mailbox.
-const deniedCondition = "attach-requests"
+// deniedInterval is the time between the checks of a mount that may not read its mailbox. A denial
+// can take several requests. It is shorter than the time for which a command waits.
+const deniedInterval = 3 * attachplan.PollInterval
 
 // ListenOptions configure [Mount.Listen].
 type ListenOptions struct {
@@ -35,21 +36,26 @@ type listener struct {
 
 	current string                // the id of the request that is being served, or was served
 	end     func(context.Context) // stops serving it, and deletes the response; nil if there is none
-	cleared time.Time             // when the last expired request was written
-	denied  bool                  // deniedCondition is active
+	seen    attachplan.Posted     // by the last poll
+	changed time.Time             // when seen was first seen
+	denied  bool                  // the store has denied the last poll
 }
 
 // Listen prepares and discards the plans that `tierfs attach` posts in the store, until ctx ends.
-// While there is no request, it sends one HEAD in each [attachplan.PollInterval].
+// While there is no request, it sends one GET in each [attachplan.PollInterval].
 func (m *Mount) Listen(ctx context.Context, o ListenOptions) {
 	l := &listener{ListenOptions: o, mount: m}
 	defer l.stop(ctx)
 	for {
 		l.poll(ctx)
+		interval := attachplan.PollInterval
+		if l.denied {
+			interval = deniedInterval
+		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(attachplan.PollInterval):
+		case <-time.After(interval):
 		}
 	}
 }
@@ -59,7 +65,6 @@ func (l *listener) poll(ctx context.Context) {
 	o := l.mount.opt
 	// A directory without a running broker can have the ids of one that runs elsewhere.
 	if !l.Enabled() || !o.Volume.Attached().BrokerRuns() {
-		l.reportDenied(nil)
 		return
 	}
 	meta, err := o.Volume.Attached().MetaProperties()
@@ -72,39 +77,32 @@ func (l *listener) poll(ctx context.Context) {
 	}
 	box := attachplan.Mailbox{Store: o.Store, Prefix: o.Prefix, Cluster: cluster}
 	posted, err := attachplan.Mailbox{Store: l.Polls, Prefix: o.Prefix, Cluster: cluster}.Peek(ctx)
-	l.reportDenied(err)
+	if err != nil {
+		// A denial is no problem of a mount that never attaches, and an outage has its own.
+		if errors.Is(err, objstore.ErrAuth) && !l.denied {
+			l.denied = true
+			o.Log.Info("the store denies access to the attach requests, so `tierfs attach` reaches this mount only through its mount point", "err", err)
+		}
+		return
+	}
+	l.denied = false
+	if posted != l.seen {
+		l.seen = posted
+		l.changed = time.Now()
+	}
 	switch {
-	case err != nil:
-	case !posted.Modified.IsZero() && time.Since(posted.Modified) > attachplan.RequestLifetime:
+	// No clocks are compared here, or one wrong clock would delete the request for all mounts.
+	case posted.Revision != "" && time.Since(l.changed) > attachplan.RequestLifetime:
 		l.stop(ctx)
-		l.clearExpired(ctx, box, posted)
+		l.changed = time.Now()
+		if err := box.Clear(ctx); err != nil {
+			o.Log.Info("cannot delete the attach request of a killed command", "err", err)
+		}
 	case posted.ID == "":
 		l.stop(ctx)
 	case posted.ID != l.current:
 		l.stop(ctx)
 		l.start(ctx, box, posted.ID, node)
-	}
-}
-
-// reportDenied raises or clears the alert. Any other failure of the store has its own problem.
-func (l *listener) reportDenied(err error) {
-	denied := errors.Is(err, objstore.ErrAuth)
-	if denied && !l.denied {
-		l.mount.opt.Log.Warn("cannot look for attach plans; grant access to this key, or turn kafka.accept_plans off", "err", err, alert.Ongoing(deniedCondition))
-	} else if !denied && l.denied {
-		alert.Clear(l.mount.opt.Log, deniedCondition)
-	}
-	l.denied = denied
-}
-
-// clearExpired deletes what a killed command has left. It tries that only once for each request.
-func (l *listener) clearExpired(ctx context.Context, box attachplan.Mailbox, posted attachplan.Posted) {
-	if l.cleared.Equal(posted.Modified) {
-		return
-	}
-	l.cleared = posted.Modified
-	if err := box.Clear(ctx); err != nil {
-		l.mount.opt.Log.Info("cannot delete an expired attach request", "err", err)
 	}
 }
 
@@ -155,14 +153,14 @@ type work func(ctx context.Context, progress func(done, total int64)) error
 // workOf returns the mount's part of a valid request, or nil if it has none.
 func (l *listener) workOf(request *attachplan.Request, node int32) work {
 	m := l.mount
-	if request.Plan == nil {
+	if request.Discard != "" {
 		return func(ctx context.Context, _ func(done, total int64)) error {
 			m.opt.Log.Info("discarding an attach plan at a request from the store", "plan", request.Discard)
 			return failureOf(m.Discard(ctx, request.Discard))
 		}
 	}
 	i := slices.IndexFunc(request.Shares, func(s attachplan.Share) bool { return s.Matches(node, m.opt.LogDir) })
-	if i < 0 {
+	if i < 0 || request.Plan == nil {
 		return nil
 	}
 	return func(ctx context.Context, progress func(done, total int64)) error {

@@ -3,12 +3,15 @@ package attachdir
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
@@ -75,6 +78,9 @@ func TestListenPreparesAndDiscards(t *testing.T) {
 			t.Fatalf("got %+v", r)
 		}
 		b.wantConfirmed(plan, "new-0")
+		if r = exchange(t, box, attachplan.Request{}); r != nil {
+			t.Errorf("a reservation has got %+v", r)
+		}
 		must(t, box.Clear(t.Context()))
 		nextPoll()
 		b.wantConfirmed(plan, "new-0")
@@ -157,13 +163,56 @@ func TestListenCost(t *testing.T) {
 			for _, op := range []string{"head", "get", "list", "put", "delete"} {
 				n += b.store.Count(op)
 			}
-			return n
+			return n + b.store.Count("head") // the S3 client follows the HEAD of a missing key with a GET
 		}
 		before := requests()
 		time.Sleep(time.Hour)
 		synctest.Wait()
 		if n := requests() - before; n != 360 {
 			t.Errorf("%d requests in an hour", n)
+		}
+	})
+}
+
+// The store's policy is from before the upgrade, and the operator never uses the mailbox.
+func TestDeniedMailboxIsNoProblem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, plan := twoTopics(t, "")
+		var logged strings.Builder
+		b.mount.opt.Log = alert.Watch(slog.New(slog.NewTextHandler(&logged, nil)))
+		var denied atomic.Int32
+		b.store.SetHook(func(_ context.Context, _, key string) error {
+			if !strings.Contains(key, storefmt.MailboxesDir) {
+				return nil
+			}
+			denied.Add(1)
+			return objstore.ErrAuth
+		})
+		box := b.listen()
+		time.Sleep(time.Hour)
+		synctest.Wait()
+		if alerts := alert.Active(b.mount.opt.Log); len(alerts) > 0 || strings.Count(logged.String(), "\n") != 1 || denied.Load() > 121 {
+			t.Errorf("%d requests, alerts %v, log %q", denied.Load(), alerts, logged.String())
+		}
+		b.store.SetHook(nil)
+		time.Sleep(2 * attachplan.PollInterval)
+		if r := exchange(t, box, attachplan.Request{Discard: plan.ID}); r == nil || !r.Finished {
+			t.Errorf("with access: %+v", r)
+		}
+	})
+}
+
+// A mount whose clock is ahead of the store's must not delete the request for all other mounts.
+func TestListenIgnoresTheStoresClock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, plan := twoTopics(t, "")
+		box := b.listen()
+		request := &attachplan.Request{ID: attachplan.NewID(), Written: time.Now().Add(-time.Hour), Discard: plan.ID}
+		must(t, box.Post(t.Context(), request))
+		b.store.Touch(box.Dir()+"/request", request.Written)
+		nextPoll()
+		if r := responseTo(t, box, request.ID); r == nil || !strings.Contains(r.Error, "correct the clocks") {
+			t.Errorf("got %+v", r)
 		}
 	})
 }
