@@ -64,7 +64,7 @@ func (c *Catalog) Exclusive(ctx context.Context, volumes []*Volume, deletions []
 		if err != nil {
 			return err
 		}
-		removed, err := exclusiveHistory(ctx, c, v, q, deleted)
+		removed, err := exclusiveHistory(ctx, c, volumes, q, deleted)
 		if err != nil {
 			return err
 		}

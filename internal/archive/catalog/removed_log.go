@@ -109,10 +109,13 @@ func (cb *chainBuilder) finishRemoved() {
 }
 
 // exclusiveHistory returns the removed offsets that a log has within their period, and would lack
-// without some objects of the volume v. It does not compare the versions of a compacted log.
-func exclusiveHistory(ctx context.Context, c *Catalog, v *Volume, q Query, deleted map[string]string) ([]Range, error) {
+// without some objects of the volumes. It does not compare the versions of a compacted log.
+func exclusiveHistory(ctx context.Context, c *Catalog, volumes []*Volume, q Query, deleted map[string]string) ([]Range, error) {
 	hasPieces := func(b *backup) bool { return len(b.view.Load().removals[q.Name]) > 0 }
-	if v == nil || q.Volume != nil || len(v.history[storefmt.HashPartition(q.TopicID, q.Name)]) == 0 && !slices.ContainsFunc(v.backups, hasPieces) {
+	keeps := func(v *Volume) bool {
+		return len(v.history[storefmt.HashPartition(q.TopicID, q.Name)]) > 0 || slices.ContainsFunc(v.backups, hasPieces)
+	}
+	if q.Volume != nil || !slices.ContainsFunc(volumes, keeps) {
 		return nil, nil
 	}
 	q.Tails = true
