@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/format/envelope"
 	"github.com/tierfs/tierfs/internal/format/objread"
@@ -109,6 +112,17 @@ func (m Mailbox) ListResponses(ctx context.Context, id string) ([]objstore.Info,
 // Response reads an object that [Mailbox.ListResponses] has returned.
 func (m Mailbox) Response(ctx context.Context, o objstore.Info) (*Response, error) {
 	return get[Response](ctx, responseFormat, m.Store, o)
+}
+
+// Objects returns the objects of the request and of all responses, and no foreign ones.
+func (m Mailbox) Objects(ctx context.Context) ([]objstore.Info, error) {
+	dir := m.Dir() + "/"
+	objects, err := m.list(ctx, dir)
+	return slices.DeleteFunc(objects, func(o objstore.Info) bool {
+		id, volume, _ := strings.Cut(o.Key[len(dir):], "-")
+		isResponse := ValidID(id) && backing.ValidName(volume)
+		return !isResponse && o.Key != m.requestKey()
+	}), err
 }
 
 // Clear deletes the request and all responses.

@@ -7,20 +7,27 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/summary"
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// selectVolumes sets s.volumes and s.summaries.
+// selectVolumes sets s.volumes, s.summaries and s.mailbox.
 func (p *Plan) selectVolumes(ctx context.Context, s *survey) error {
 	listed, err := summary.List(ctx, s.Store, s.Prefix)
-	if err != nil && !errors.Is(err, objstore.ErrAuth) { // the credentials may be for the volumes' keys only
+	// The credentials for the removal of one volume may be for the volumes' keys only.
+	if err != nil && (p.Cluster != "" || !errors.Is(err, objstore.ErrAuth)) {
 		return err
 	}
 	if p.Cluster != "" {
-		return p.selectCluster(ctx, s, listed)
+		if err := p.selectCluster(ctx, s, listed); err != nil {
+			return err
+		}
+		return s.findMailbox(ctx)
 	}
 	v := s.catalog.Volume(p.Volume)
 	if v == nil {
@@ -84,6 +91,55 @@ func (p *Plan) selectCluster(ctx context.Context, s *survey, listed map[string]o
 	return nil
 }
 
+// findMailbox sets s.mailbox.
+func (s *survey) findMailbox(ctx context.Context) error {
+	listed, err := attachplan.Mailbox{Store: s.Store, Prefix: s.Prefix, Cluster: s.cluster}.Objects(ctx)
+	for _, o := range listed {
+		s.mailbox = append(s.mailbox, object{o.Key, o.Size, o.Modified})
+	}
+	return err
+}
+
+// refuseNewCluster refuses the plan if the store suggests that a new cluster has the id of the lost
+// one. The heartbeats do not show that while the new cluster is stopped, or has no selected volume.
+func (p *Plan) refuseNewCluster(s *survey, now time.Time) {
+	const fix = "so a new cluster may have the same id; remove the lost volumes by name"
+	for _, o := range slices.Concat(s.points, s.mailbox) {
+		if o.stored.Sub(p.Seen) > inFlight && now.Sub(o.stored) <= storefmt.HeartbeatTimeout {
+			s.refuse(fmt.Errorf("%w: %s was written after the volumes had stopped, %s, or run the command again after %.0f minutes",
+				ErrInUse, o.key, fix, storefmt.HeartbeatTimeout.Minutes()))
+			return
+		}
+	}
+	for _, u := range s.shared.uploads {
+		for _, r := range u.refs {
+			if source := u.stoppedSource(r); source != nil {
+				s.refuse(fmt.Errorf("%w: %s attached segments of %s after that volume had stopped, %s", ErrUndecided, r.of.Name, source.Name, fix))
+				return
+			}
+		}
+	}
+}
+
+// stoppedSource returns a removed volume from which another one has attached the upload with the
+// reference r, if all such volumes had stopped by then. One is still running if a cluster attaches
+// its own deleted topic.
+func (u *upload) stoppedSource(r *reference) (source *removal) {
+	if r.of == nil || r.by.Shift == 0 {
+		return nil
+	}
+	for _, other := range u.refs {
+		switch {
+		case other.of == nil || other.by.Shift >= r.by.Shift:
+		case !r.stored.After(other.of.own.seen):
+			return nil
+		default:
+			source = other.of
+		}
+	}
+	return source
+}
+
 // readSummary returns an empty summary if there is no usable one.
 func (s *survey) readSummary(ctx context.Context, o objstore.Info) (*summary.Summary, error) {
 	if o.Key == "" {
@@ -111,6 +167,12 @@ func (p *Plan) nothingError(s *survey) error {
 	err := fmt.Errorf("%w: no volume belongs to the cluster %q, clones aside", ErrNothingToRemove, p.Cluster)
 	if len(others) > 0 {
 		err = fmt.Errorf("%w; the store has %s", err, strings.Join(slices.Compact(others), ", "))
+	}
+	if len(p.Unidentified) > 0 {
+		err = fmt.Errorf("%w; these volumes have no cluster id: %s", err, strings.Join(p.Unidentified, ", "))
+	}
+	if len(p.Reused) > 0 {
+		err = fmt.Errorf("%w; --earlier selects the earlier disks with these names: %s", err, strings.Join(p.Reused, ", "))
 	}
 	return err
 }

@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/summary"
 	"github.com/tierfs/tierfs/internal/recovery/gc"
@@ -53,6 +55,7 @@ func withLostCluster(t *testing.T, volumes int, test func(w *lostCluster)) {
 			w.replicas = append(w.replicas, r)
 		}
 		w.putPoint(catalogtest.Cluster)
+		w.putRequest(catalogtest.Cluster)
 		time.Sleep(time.Hour)
 		test(w)
 	})
@@ -66,6 +69,14 @@ func (w *world) putPoint(cluster string) {
 	point := &clusterstate.Point{State: &clusterstate.State{Cluster: cluster}, Ended: time.Now()}
 	w.do(clusterstate.WritePoint(w.t.Context(), w, "p", "k-0", point))
 	w.do(clusterstate.WriteLease(w.t.Context(), w, "p", cluster, &clusterstate.Lease{Volume: "k-0"}))
+}
+
+// putRequest writes what a killed attach leaves.
+func (w *world) putRequest(cluster string) {
+	box := attachplan.Mailbox{Store: w, Prefix: "p", Cluster: cluster}
+	request := &attachplan.Request{ID: attachplan.NewID()}
+	w.do(box.Post(w.t.Context(), request))
+	w.do(box.Respond(w.t.Context(), request.ID, "k-0", &attachplan.Response{}))
 }
 
 // other adds a running volume of another cluster. If cluster is empty, its cluster is unknown.
@@ -89,6 +100,8 @@ func TestRemoveCluster(t *testing.T) {
 		ours := w.Keys()
 		w.other("new", "D")
 		w.putPoint("D")
+		w.putRequest("D")
+		w.put(storefmt.MailboxDir("p", catalogtest.Cluster)+"/request.bak", "foreign")
 		others := slices.DeleteFunc(w.Keys(), func(key string) bool { return slices.Contains(ours, key) })
 		p := w.prepare(w.target)
 		w.same("plan", []any{len(p.Volumes), p.State, p.References, p.SharedSegments, len(p.Lost)}, []any{30, gc.MayBeInUse, 120, 60, 31})
@@ -125,6 +138,64 @@ func TestClusterIsRefused(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A new cluster with the lost one's id is not removed with it, even if no mount of it is running.
+func TestNewClusterWithTheSameID(t *testing.T) {
+	attachAndStop := func(w *lostCluster) {
+		r := w.other("new", catalogtest.Cluster)
+		stem := sharekey.Stem(strings.TrimSuffix(w.keys("/t-1/", ".log")[0], ".log"))
+		w.putJSON(stem.Ref(7), map[string]any{"attached_by": "p/new", "id": r.Owner.Volume, "shift": 1})
+		time.Sleep(time.Hour)
+	}
+	for name, tc := range map[string]struct {
+		change func(w *lostCluster)
+		want   error
+	}{
+		"has attached":    {attachAndStop, gc.ErrUndecided},
+		"is attaching":    {func(w *lostCluster) { w.putRequest(catalogtest.Cluster) }, gc.ErrInUse},
+		"has a new point": {func(w *lostCluster) { w.putPoint(catalogtest.Cluster) }, gc.ErrInUse},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withLostCluster(t, 3, func(w *lostCluster) {
+				tc.change(w)
+				w.refuses(w.target, tc.want)
+			})
+		})
+	}
+	// A source that ran after the attach shows that the cluster has attached a topic of its own.
+	withLostCluster(t, 3, func(w *lostCluster) {
+		attachAndStop(w)
+		w.replicas[1].Claim(0)
+		time.Sleep(time.Hour)
+		w.do(w.run(w.prepare(w.target)))
+		w.same("keys", w.Keys(), none)
+	})
+}
+
+// An attach request that is posted during the waits stays.
+func TestClusterKeepsALaterRequest(t *testing.T) {
+	withLostCluster(t, 3, func(w *lostCluster) {
+		w.opt.Waiting = func(int, time.Time) { w.putRequest(catalogtest.Cluster) }
+		w.do(w.run(w.prepare(w.target)))
+		w.same("requests", len(w.keys("/request")), 1)
+	})
+}
+
+// A policy that denies the summaries stops the removal of a cluster, but not that of a volume.
+func TestSummariesAreDenied(t *testing.T) {
+	withLostCluster(t, 3, func(w *lostCluster) {
+		w.SetHook(func(_ context.Context, _, key string) error {
+			if strings.HasPrefix(key, "p/"+summary.Dir+"/") {
+				return objstore.ErrAuth
+			}
+			return nil
+		})
+		if _, err := gc.Prepare(w.t.Context(), w.opt, w.target); !errors.Is(err, objstore.ErrAuth) {
+			t.Errorf("got %v", err)
+		}
+		w.remove("k-2")
+	})
 }
 
 // If one volume returns, all volumes keep their segments, and get their own references back. That

@@ -13,6 +13,7 @@
 //   - An upload that another volume's manifest names is kept. So is a backup that has the only copy
 //     of records of another volume's partition.
 //   - The recovery points of a cluster are deleted with its last volume.
+//   - A cluster is refused if the store suggests that a new cluster has the same id.
 //   - Objects that tierfs did not write are left alone, and are no evidence that a volume is in use.
 //     An object of a later version of tierfs stops the removal.
 //   - Outside the prefixes that the caller names, only the volume's own references and member

@@ -73,14 +73,20 @@ func (g *guard) checkClaims(ctx context.Context, claims []*claim) error {
 	checks, ctx := errgroup.WithContext(ctx)
 	checks.SetLimit(readers)
 	for _, c := range claims {
-		checks.Go(func() error { return c.check(ctx, g.Store) })
+		checks.Go(func() error {
+			err := c.check(ctx, g.Store)
+			if err != nil && c.volume != "" {
+				return fmt.Errorf("%s: %w", c.volume, err)
+			}
+			return err
+		})
 	}
 	return checks.Wait()
 }
 
 // claim has the objects that show who owns a volume, as the plan has found them.
 type claim struct {
-	volume                 string // its name
+	volume                 string // its name, for errors; empty unless a cluster is removed
 	ownerKey, heartbeatKey string // the latter is empty if the volume may be running
 	owner, heartbeat       objstore.Info
 }
@@ -88,7 +94,7 @@ type claim struct {
 // readClaim records the volume's owner object and, if silent is set, its heartbeat. changed reports
 // whether either differs from what the catalog has read.
 func readClaim(ctx context.Context, s objstore.Store, dir string, v *catalog.Volume, silent bool) (c *claim, changed bool, err error) {
-	c = &claim{volume: v.Name, ownerKey: storefmt.OwnerKey("", dir)}
+	c = &claim{ownerKey: storefmt.OwnerKey("", dir)}
 	var b []byte
 	c.owner, b, err = objread.Small(ctx, s, c.ownerKey, storefmt.MaxOwnerSize)
 	if unlessUnreadable(err) != nil {
@@ -107,10 +113,10 @@ func readClaim(ctx context.Context, s objstore.Store, dir string, v *catalog.Vol
 }
 
 func (c *claim) check(ctx context.Context, s objstore.Store) error {
-	if err := unchanged(ctx, s, c.ownerKey, c.owner, "a mount has just claimed "+c.volume); err != nil || c.heartbeatKey == "" {
+	if err := unchanged(ctx, s, c.ownerKey, c.owner, "a mount has just claimed the volume"); err != nil || c.heartbeatKey == "" {
 		return err
 	}
-	return unchanged(ctx, s, c.heartbeatKey, c.heartbeat, "the mount of "+c.volume+" has just written a heartbeat")
+	return unchanged(ctx, s, c.heartbeatKey, c.heartbeat, "its mount has just written a heartbeat")
 }
 
 // unchanged fails if an object was written again. A missing object was deleted by gc.

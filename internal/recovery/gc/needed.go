@@ -73,8 +73,7 @@ func (s *survey) addNeeds(ctx context.Context, v *catalog.Volume, outside bool) 
 			s.refuseFor(removed, fmt.Errorf("%w: its disk, or a copy of the disk, was mounted with the prefix %q and may still use the "+
 				"objects under this prefix; if that volume is gone too, remove it under that prefix first", ErrInUse, prefixOf(v.Name)))
 		case v.Owner.CloneOf == id && (len(damaged) > 0 || v.Files == nil && names == 0):
-			for _, o := range removed.own.private { // the clone may read any of them
-				stem, _ := removed.own.parse(o)
+			for stem := range s.private { // the clone may read any of them
 				s.needed[stem] = v
 			}
 		}

@@ -36,8 +36,8 @@ type Plan struct {
 	// Refusal says why nothing may be deleted. It wraps [ErrInUse], [ErrNewerVersion] or [ErrUndecided].
 	Refusal error
 
-	// Objects and Bytes count what is deleted below the volumes' names, the recovery points and the
-	// status summaries.
+	// Objects and Bytes count what is deleted below the volumes' names, the recovery points, the
+	// status summaries and the attach requests.
 	Objects, Bytes int64
 	// References counts the references on shared uploads that are deleted. SharedSegments and
 	// SharedBytes count the uploads that have no other reference.
@@ -56,7 +56,7 @@ type Plan struct {
 	opt     Options
 	guard   *guard
 	volumes []*removal
-	members []string   // keys of their member objects
+	first   []string   // keys of their member objects and of the cluster's attach requests
 	batches [][]object // their own objects, in the order of their deletion
 }
 
@@ -84,6 +84,9 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 		if err := p.evaluateRemains(s, now); err != nil {
 			return nil, err
 		}
+	}
+	if p.Cluster != "" {
+		p.refuseNewCluster(s, now)
 	}
 	p.Refusal = s.refusal
 	if p.Refusal != nil || len(s.volumes) == 0 {
@@ -116,7 +119,7 @@ func (p *Plan) read(ctx context.Context, s *survey, now time.Time) error {
 
 // evaluateRemains decides on a target that has no objects below the name of a volume.
 func (p *Plan) evaluateRemains(s *survey, now time.Time) error {
-	remains := slices.Concat(s.points, s.summaries)
+	remains := slices.Concat(s.points, s.summaries, s.mailbox)
 	if p.References == 0 && len(p.Kept) == 0 && len(remains) == 0 {
 		return p.nothingError(s)
 	}
@@ -217,6 +220,7 @@ func (p *Plan) addVolume(s *survey, v *removal, found Volume) {
 	switch {
 	case p.Cluster != "":
 		p.Volumes = append(p.Volumes, found)
+		v.claim.volume = v.Name
 	case !p.Earlier:
 		p.Broker = v.Broker()
 		p.Clone = v.Clone()

@@ -67,12 +67,12 @@ func (p *Plan) addMembers(s *survey, v *removal) {
 	}
 	for dir, keys := range s.shared.members {
 		if v.isName(dir) {
-			p.members = append(p.members, keys...)
+			p.first = append(p.first, keys...)
 		}
 	}
 	for _, key := range s.shared.outsideMembers {
 		if key == share.MemberKey(sharekey.DirOf(key), v.own.dir) {
-			p.members = append(p.members, key)
+			p.first = append(p.first, key)
 		}
 	}
 }
@@ -140,7 +140,10 @@ func (p *Plan) addOwn(s *survey) (deletions []catalog.Deletion) {
 	if len(p.Kept)+len(p.KeptTails) == 0 { // otherwise the volumes stay in the list, for a later run
 		p.batches = append(p.batches, all.heartbeats, all.owner, s.summaries)
 	}
-	for _, batch := range p.batches {
+	for _, o := range s.mailbox { // a later attach may reuse the key, so its deletion must not wait
+		p.first = append(p.first, o.key)
+	}
+	for _, batch := range append([][]object{s.mailbox}, p.batches...) {
 		for _, o := range batch {
 			p.Objects, p.Bytes = p.Objects+1, p.Bytes+o.size
 		}

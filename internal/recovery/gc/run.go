@@ -64,14 +64,10 @@ func (p *Plan) undo(ctx context.Context, deletions *share.Deletions) (err error)
 	return err
 }
 
-// release deletes the volumes' references, and the shared uploads that no other volume needs. All
-// releases wait together.
+// release deletes p.first, the volumes' references, and the shared uploads that no other volume
+// needs. All releases wait together.
 func (p *Plan) release(ctx context.Context, deletions *share.Deletions) (int, error) {
-	if len(p.volumes) == 0 {
-		return 0, nil
-	}
-	deletions.Group = p.groupOf(p.volumes[0]) // the author of the deletion notices
-	keys := slices.Clone(p.members)
+	keys := slices.Clone(p.first)
 	for _, v := range p.volumes {
 		for _, r := range v.drops {
 			keys = append(keys, r.Upload.Ref(r.RefID))
@@ -82,6 +78,10 @@ func (p *Plan) release(ctx context.Context, deletions *share.Deletions) (int, er
 			return 0, err
 		}
 	}
+	if len(p.volumes) == 0 {
+		return 0, nil
+	}
+	deletions.Group = p.groupOf(p.volumes[0]) // the author of the deletion notices
 	for _, v := range p.volumes {
 		for _, r := range v.releases {
 			deletions.Add(r)

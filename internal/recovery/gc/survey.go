@@ -28,6 +28,7 @@ type survey struct {
 	shared  sharedObjects
 	// points are the recovery points that no remaining volume needs.
 	points, summaries []object
+	mailbox           []object // the attach request of the removed cluster, and the responses
 
 	private map[string]bool            // stems of the private uploads that are to be removed
 	uploads map[string]*upload         // all shared uploads, by stem
