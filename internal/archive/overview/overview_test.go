@@ -177,11 +177,11 @@ func TestTotals(t *testing.T) {
 			w.mount(node, func(s *summary.Summary) {
 				s.Sizes = summary.Sizes{DiskSize: 1, DiskUsed: 2, Local: 3, Remote: 4, Stored: 5, Saved: 6}
 				s.SharingRatio = float64(node) // the first has not measured it
-				s.Cost = &admin.Cost{Currency: currency, StorageMonth: 1.5}
+				s.Cost = &admin.Cost{Currency: currency, StorageMonth: 1.5, HistoryMonth: 1}
 			})
 		}
 		w.Replica("old", 9, 0)
-		if got := fmt.Sprint(w.read().Totals); got != "{4 3 {3 6 9 12 15 18} 1.5 [{{USD 3 0 0} 2} {{EUR 1.5 0 0} 1}]}" {
+		if got := fmt.Sprint(w.read().Totals); got != "{4 3 {3 6 9 12 15 18} 1.5 [{{USD 3 2 0 0} 2} {{EUR 1.5 1 0 0} 1}]}" {
 			t.Errorf("got %s", got)
 		}
 	})

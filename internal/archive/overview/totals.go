@@ -49,6 +49,7 @@ func (t *Totals) addCost(cost *admin.Cost) {
 	sum := &t.Costs[i]
 	sum.Volumes++
 	sum.StorageMonth += cost.StorageMonth
+	sum.HistoryMonth += cost.HistoryMonth
 	sum.DiskMonth += cost.DiskMonth
 	sum.RequestsToday += cost.RequestsToday
 }

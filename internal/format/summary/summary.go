@@ -103,7 +103,7 @@ func (s *Summary) validate() error {
 		numbers = append(numbers, float64(size))
 	}
 	if s.Cost != nil {
-		numbers = append(numbers, s.Cost.StorageMonth, s.Cost.DiskMonth, s.Cost.RequestsToday)
+		numbers = append(numbers, s.Cost.StorageMonth, s.Cost.HistoryMonth, s.Cost.DiskMonth, s.Cost.RequestsToday)
 	}
 	for _, n := range numbers {
 		if n < 0 || n > maxNumber {

@@ -76,6 +76,25 @@ func TestPublishesWithHeartbeatsAndChanges(t *testing.T) {
 	})
 }
 
+func TestFlappingHealthIsLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMount()
+		m.heartbeat = time.Now()
+		m.Summary = func() *summary.Summary {
+			m.status.Unread = 1 - m.status.Unread
+			return Summarize(&m.status)
+		}
+		const minutes = 60
+		puts := 0
+		for range minutes {
+			puts += m.putsInAMinute(t)
+		}
+		if puts < minutes || puts > 1+changeBurst+minutes {
+			t.Errorf("%d PUTs in %d minutes", puts, minutes)
+		}
+	})
+}
+
 // A refusal is a problem until a retry succeeds. A failure of the whole store is already reported.
 func TestFailedPublication(t *testing.T) {
 	for _, tc := range []struct {

@@ -27,6 +27,10 @@ const (
 	maxCheckInterval = time.Minute
 	checkCostFactor  = 500
 
+	// A health that keeps changing is published once in changeInterval, after changeBurst changes.
+	changeInterval = time.Minute
+	changeBurst    = 10
+
 	writeTimeout = 30 * time.Second
 	retryDelay   = 30 * time.Second
 	// writeAlert names the condition that the store refuses the summary.
@@ -47,6 +51,7 @@ type Publisher struct {
 	published *summary.Summary // nil if the content of the object is unknown
 	heartbeat time.Time        // the last one before published
 	failing   bool             // the current failure has been logged
+	changes   time.Time        // each published change advances it by changeInterval
 }
 
 // Run publishes until ctx ends.
@@ -74,8 +79,14 @@ func (p *Publisher) check(ctx context.Context) time.Duration {
 	began := time.Now()
 	s := p.Summary()
 	next := min(max(checkCostFactor*time.Since(began), minCheckInterval), maxCheckInterval)
-	if p.published != nil && heartbeat.Equal(p.heartbeat) && sameHealth(s, p.published) {
-		return next
+	if p.published != nil && heartbeat.Equal(p.heartbeat) {
+		if sameHealth(s, p.published) || p.changes.Sub(began) > (changeBurst-1)*changeInterval {
+			return next
+		}
+		if p.changes.Before(began) {
+			p.changes = began
+		}
+		p.changes = p.changes.Add(changeInterval)
 	}
 	p.published = nil
 	if err := p.write(ctx, s); err != nil {
