@@ -59,7 +59,7 @@ func TestEvictFailsWithItsUploads(t *testing.T) {
 	t.Cleanup(func() { _ = unix.Unmount(w.store, unix.MNT_DETACH) })
 	w.mount()
 	w.must("evict", "--all", w.backingDir) // waits until the volume is claimed
-	w.makeStoreReadOnly()
+	w.makeReadOnly(w.store)
 	if err := os.WriteFile(filepath.Join(w.backingDir, "orders-0/00000000000000000040.log"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -72,12 +72,13 @@ func TestEvictFailsWithItsUploads(t *testing.T) {
 	}
 }
 
-// makeStoreReadOnly remounts the store. That fails while the daemon is writing a heartbeat.
-func (w *world) makeStoreReadOnly() {
+// makeReadOnly remounts the mount point of the store. That fails while the daemon is writing a
+// heartbeat or a status summary.
+func (w *world) makeReadOnly(point string) {
 	w.t.Helper()
 	var err error
 	wait.Eventually(w.t, "the store to have no writer", func() bool {
-		err = unix.Mount("", w.store, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY, "")
+		err = unix.Mount("", point, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY, "")
 		return err != unix.EBUSY
 	})
 	if err != nil {

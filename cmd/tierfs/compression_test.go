@@ -4,6 +4,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -18,6 +19,9 @@ import (
 // objectBytes returns the size of all segment objects in the store.
 func (w *world) objectBytes() (total int64) {
 	err := filepath.Walk(w.store, func(path string, info fs.FileInfo, err error) error {
+		if errors.Is(err, fs.ErrNotExist) { // the temporary file of a PUT, such as the status summary's
+			return nil
+		}
 		if err == nil && strings.HasSuffix(path, ".log") {
 			total += info.Size()
 		}

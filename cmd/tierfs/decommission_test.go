@@ -23,7 +23,7 @@ func TestDecommissionRefused(t *testing.T) {
 	w.mount("--store-volume", "kafka-1")
 	w.must("evict", "--all", w.backingDir)
 	w.must("rehydrate", "--off", w.backingDir)
-	disktest.Run(t, "mount", "-o", "remount,ro", disk)
+	w.makeReadOnly(disk)
 	w.stop()
 	log, _ := w.daemon.log()
 	_, command, ok := strings.Cut(log, `command="tierfs gc `)
@@ -31,7 +31,7 @@ func TestDecommissionRefused(t *testing.T) {
 		t.Fatalf("the log does not name gc:\n%s", log)
 	}
 	command, _, _ = strings.Cut(command, `"`)
-	disktest.Run(t, "mount", "-o", "remount,rw", disk)
+	disktest.Run(t, "mount", "-o", "remount,bind,rw", disk)
 	w.fails(1, []string{"volume kafka-1", "objects", "again after 15 minutes"}, strings.Fields("gc "+strings.Replace(command, "STORE", "fs:"+w.store, 1))...)
 	w.readBack()
 }
