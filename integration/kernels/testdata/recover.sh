@@ -89,9 +89,9 @@ store_lists() { tierfs topics --from $store --topic orders | grep -E "$1"; }
 state_saved() { tierfs status /var/lib/kafka | grep '1 topic.*saved as of'; }
 backed_up() { until_true store_lists " $records .* -$" && until_true state_saved; }
 
-has_all_records() {
+has_all_records() { # has_all_records [TOPIC]
   until_true listens kafka-1
-  kafka-console-consumer.sh --bootstrap-server kafka-1:9092 --topic orders --partition 0 \
+  kafka-console-consumer.sh --bootstrap-server kafka-1:9092 --topic "${1:-orders}" --partition 0 \
     --offset earliest --max-messages $records --timeout-ms 180000 | cmp - produced.txt
 }
 
@@ -101,6 +101,19 @@ kafka-topics.sh --bootstrap-server kafka-1:9092 --create --topic orders
 produce 3500
 follow adopt-a-broker
 until_true listens kafka-1
+backed_up
+tierfs evict --all /var/lib/kafka
+
+# The manual's command gets the time before this accident.
+sed -i "s/--at [^ ]*/--at $(date --utc +%FT%T.%NZ)/" /trial/removed-records.sh
+echo '{"partitions": [{"topic": "orders", "partition": 0, "offset": -1}]}' >all.json
+kafka-delete-records.sh --bootstrap-server kafka-1:9092 --offset-json-file all.json
+follow removed-records
+has_all_records orders-old
+kafka-topics.sh --bootstrap-server kafka-1:9092 --delete --topic orders-old
+rm produced.txt
+records=0
+produce 3000
 backed_up
 tierfs evict --all /var/lib/kafka
 
