@@ -1,16 +1,12 @@
 package catalog
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
-	"github.com/tierfs/tierfs/internal/format/keyring"
-	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -48,7 +44,7 @@ type PointChoice struct {
 	// are deleted and Point is the last one before that.
 	HeldBackBy, Reason string
 	// Unusable is the error of the newest point that is damaged, in a later format, or encrypted with
-	// a missing key. It is nil if no such point is newer than Point.
+	// a missing key. It is nil if the search has read no such point that is newer than Point.
 	Unusable error
 	// Next is the time of the first point after the requested time, or zero.
 	Next time.Time
@@ -61,7 +57,7 @@ const clockSkew = time.Minute
 // reach. With its group offsets, an application that writes only to these logs skips no record.
 // logs must have every partition of their topics, including those that the store lacks.
 //
-// It lists the points, and reads them from the newest to the result.
+// It lists the points, and reads the newest ones and a few of the others; see [pointSearch].
 func (c *Catalog) NewestCompletePoint(ctx context.Context, cluster string, logs []Extent) (PointChoice, error) {
 	if len(logs) == 0 {
 		return PointChoice{}, nil
@@ -72,82 +68,52 @@ func (c *Catalog) NewestCompletePoint(ctx context.Context, cluster string, logs 
 // CompletePointBefore is like [Catalog.NewestCompletePoint], but ignores the points after a time,
 // unless that is zero. Without logs, it returns the last point that it can read.
 func CompletePointBefore(ctx context.Context, c *Catalog, cluster string, at time.Time, logs []Extent) (PointChoice, error) {
-	var choice PointChoice
 	listed, _, err := clusterstate.ListPoints(ctx, c.opt.Store, c.opt.Prefix, cluster)
 	if err != nil {
-		return choice, err
+		return PointChoice{}, err
 	}
-	for _, stored := range slices.Backward(listed) {
+	s := &pointSearch{store: c.opt.Store, cluster: cluster, logs: logs}
+	for i, stored := range slices.Backward(listed) {
 		if !at.IsZero() && stored.Ended.After(at) {
-			choice.Next = stored.Ended
+			s.choice.Next = stored.Ended
 			continue
 		}
-		deletedBefore := func(e Extent) bool { return !e.Deleted.IsZero() && stored.Ended.Sub(e.Deleted) > clockSkew }
-		if i := slices.IndexFunc(logs, deletedBefore); i >= 0 {
-			choice.HeldBackBy = logs[i].Name
-			choice.Reason = topicDeleted
-			continue
+		deleted := slices.IndexFunc(logs, func(e Extent) bool { return !e.Deleted.IsZero() && stored.Ended.Sub(e.Deleted) > clockSkew })
+		if deleted < 0 {
+			s.points = listed[:i+1]
+			break
 		}
-		p, err := clusterstate.ReadPoint(ctx, c.opt.Store, stored)
-		switch {
-		case errors.Is(err, objstore.ErrNotFound):
-		case objread.IsObjectFault(err), errors.Is(err, clusterstate.ErrNewer), errors.Is(err, keyring.ErrKey):
-			choice.Unusable = cmp.Or(choice.Unusable, err)
-		case err != nil:
-			return choice, err
-		case p.State.Cluster == cluster && logs == nil:
-			choice.Point = p
-			return choice, nil
-		case p.State.Cluster == cluster && choice.consider(p, logs):
-			return choice, nil
-		}
+		s.choice.HeldBackBy = logs[deleted].Name
+		s.choice.Reason = topicDeleted
 	}
-	return choice, nil
+	err = s.run(ctx)
+	if s.choice.Point != nil && s.choice.Reason == topicDeleted && !slices.ContainsFunc(logs, func(e Extent) bool { return e.Deleted.IsZero() }) {
+		s.choice.HeldBackBy = ""
+		s.choice.Reason = ""
+	}
+	return s.choice, err
 }
 
-// consider chooses a point if it is complete, and reports whether it is.
-func (choice *PointChoice) consider(p *clusterstate.Point, logs []Extent) bool {
-	existed := map[string]bool{}
-	for _, t := range p.State.Topics {
-		existed[t.ID] = true
-	}
-	// A point without any of the topics may be of another cluster with the same id.
-	if !slices.ContainsFunc(logs, func(e Extent) bool { return existed[e.TopicID] }) {
-		return false
-	}
-	for _, e := range logs {
-		if reason := e.lacks(p, existed[e.TopicID]); reason != "" {
-			choice.HeldBackBy = e.Name
-			choice.Reason = reason
-			return false
-		}
-	}
-	if choice.Reason == topicDeleted && !slices.ContainsFunc(logs, func(e Extent) bool { return e.Deleted.IsZero() }) {
-		choice.HeldBackBy = ""
-		choice.Reason = ""
-	}
-	choice.Point = p
-	return true
-}
-
-const topicDeleted = "its topic was deleted"
+const (
+	topicDeleted = "its topic was deleted"
+	endUnread    = "its end offset could not be read from Kafka"
+)
 
 // lacks says why a point is not complete for the log, or returns "". existed is set if the point's
 // state has the topic.
 func (e Extent) lacks(p *clusterstate.Point, existed bool) string {
-	const unknownEnd = "its end offset could not be read from Kafka"
 	logs, read := p.Logs[e.TopicID]
 	switch {
 	case !existed && !e.Deleted.IsZero():
 		return topicDeleted
 	case existed && !read, !existed && p.State.Failure(clusterstate.PartTopics) != nil:
-		return unknownEnd
+		return endUnread
 	case int(e.Partition) >= len(logs): // it was created later
 		return ""
 	}
 	switch l := logs[e.Partition]; {
 	case l.End == clusterstate.UnknownEnd:
-		return unknownEnd
+		return endUnread
 	case l.End == l.Start: // it had no records
 	case e.End < uint64(l.End):
 		return fmt.Sprintf("its log ends at offset %d, and the next point needs %d", e.End, l.End)
