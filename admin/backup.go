@@ -16,12 +16,9 @@ type Backup struct {
 	LastRound time.Time `json:"last_round,omitzero"`
 	Packs     int64     `json:"packs"` // that the volume's index uses
 	Bytes     int64     `json:"bytes"` // in those packs
-	// HistorySeconds is backup.history. HistoryBytes is what the store has only because of the history:
-	// segments, pieces of tails, and the recovery points if this mount writes them. HistorySavedBytes
-	// is the part of that which [Shared.SavedBytes] would attribute to other volumes.
-	HistorySeconds    float64 `json:"history_seconds"`
-	HistoryBytes      int64   `json:"history_bytes"`
-	HistorySavedBytes int64   `json:"history_saved_bytes"`
+	// HistoryBytes is the size of the segments and the pieces of tails that the store has only because
+	// of backup.history. Other volumes may count the same shared objects.
+	HistoryBytes int64 `json:"history_bytes"`
 	// Error is why the last round failed or left out a partition.
 	Error string `json:"error,omitempty"`
 }

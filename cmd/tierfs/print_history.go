@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/archive/inventory"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/mount/health"
@@ -15,9 +14,8 @@ import (
 
 // history prints the rows about the backup's history, and the losses that it can undo.
 func (t statusTable) history(s *admin.Status) {
-	if b := s.Backup; b != nil && (b.HistorySeconds > 0 || b.HistoryBytes > 0) {
-		t.row("history", "%s in the store%s; backup.history is %s", human.Size(b.HistoryBytes),
-			when(b.HistorySavedBytes > 0, ", of which sharing saves about "+human.Size(b.HistorySavedBytes)), config.Duration(secondsAsDuration(b.HistorySeconds)))
+	if b := s.Backup; b != nil && b.State == "on" {
+		t.row("history", "%s of removed records in the store", human.Size(b.HistoryBytes))
 	}
 	for _, l := range s.LostRecords {
 		t.row("lost records", "%s: %s", formatMinute(l.Since), health.LostText(l))
@@ -25,7 +23,7 @@ func (t statusTable) history(s *admin.Status) {
 			t.row("", "%s", l.Command)
 		}
 	}
-	if len(s.LostRecords) > 0 && s.MoreLostRecords > 0 {
+	if s.MoreLostRecords > 0 {
 		t.row("lost records", "%d more, which `tierfs topics --history` lists", s.MoreLostRecords)
 	}
 }
@@ -60,7 +58,8 @@ func printTopicHistory(w io.Writer, topics []inventory.Topic) error {
 	}
 	fmt.Fprintln(w, "\n`tierfs attach` and `tierfs cat` with --include-removed read from OLDEST RECORD up to now.")
 	if commands {
-		fmt.Fprintln(w, "In a command, replace HOST:PORT with a broker, and MOUNTPOINT with the mount point of each broker.")
+		fmt.Fprintln(w, "In a command, replace HOST:PORT with a broker, and MOUNTPOINT with the mount point of each broker.\n"+
+			"Add the store's settings, such as --config, if this command has needed any.")
 	}
 	if !points {
 		fmt.Fprintln(w, "The store has no recovery points of these topics, so --at does not work, and their changes are unknown.\n"+

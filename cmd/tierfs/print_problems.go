@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
@@ -101,7 +102,14 @@ func newTextBlock(w io.Writer) textBlock {
 	return b
 }
 
+// line prints a text, which may quote the store, without its control characters.
 func (b textBlock) line(colour, heading, text string) {
+	text = strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) && r != '\n' && r != '\t' {
+			return unicode.ReplacementChar
+		}
+		return r
+	}, text)
 	head := fmt.Sprintf("%-*s", headingWidth, heading)
 	if b.colour && colour != "" {
 		head = colour + head + plain

@@ -64,16 +64,26 @@ func TestStatusOfABackupWithoutConnection(t *testing.T) {
 func TestStatusOfTheHistory(t *testing.T) {
 	var out strings.Builder
 	must(t, printStatus(&out, &admin.Status{
-		Backup: &admin.Backup{HistorySeconds: 86400, HistoryBytes: 3 << 30, HistorySavedBytes: 2 << 30}, Cost: &admin.Cost{StorageMonth: 5, HistoryMonth: 2},
+		Backup: &admin.Backup{State: "on", HistoryBytes: 3 << 30}, Cost: &admin.Cost{StorageMonth: 5, HistoryMonth: 2},
 		LostRecords: []admin.LostRecords{{Description: "a lost 9"}, {Description: "b lost 8", RecoverableUntil: time.Unix(0, 0), Command: "tierfs attach --at"}},
 	}))
 	for _, want := range []string{
-		"3.0 GiB in the store, of which sharing saves about 2.0 GiB; backup.history is 1 d", "(2.00 of it for the history)",
+		"3.0 GiB of removed records in the store", "(2.00 of it for the history)",
 		"a lost 9; the records cannot be recovered", "b lost 8; the records can be recovered until 1970-01-01 00:00 UTC", "tierfs attach --at",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is not in:\n%s", want, out.String())
 		}
+	}
+}
+
+// A problem may quote the store, for example the name of a topic that has lost records.
+func TestProblemsHaveNoControlCharacters(t *testing.T) {
+	const text = "a\x1b[2J\rb"
+	var out strings.Builder
+	printProblems(&out, &admin.Status{Problems: []admin.Problem{{Problem: text, Cure: text, Detail: text}}}, time.Now())
+	if strings.ContainsAny(out.String(), "\x1b\r") {
+		t.Errorf("got %q", out.String())
 	}
 }
 

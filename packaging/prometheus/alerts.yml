@@ -30,8 +30,10 @@ groups:
           description: "Nothing is failing yet. Run `tierfs status MOUNTPOINT` on the host to see the warning and how to fix it."
           runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/reference/problems.md#{{ $labels.code }}"
       - alert: TierfsRecordsLost
-        # All mounts of a cluster report the same loss.
+        # All mounts of a cluster report the same loss. A topic that is purged all the time is recognized
+        # within a few intervals.
         expr: max without (instance) (tierfs_problem{code="records-lost"}) == 1
+        for: 5m
         labels: {severity: warning}
         annotations:
           summary: "a topic has suddenly lost most of its records"

@@ -38,7 +38,8 @@ tests:
               summary: "tierfs on b: paused"
               description: "Nothing is failing yet. Run `tierfs status MOUNTPOINT` on the host to see the warning and how to fix it."
               runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/reference/problems.md#paused"
-      - eval_time: 1m
+      - {eval_time: 4m, alertname: TierfsRecordsLost}
+      - eval_time: 6m
         alertname: TierfsRecordsLost
         exp_alerts:
           - exp_labels: {severity: warning, code: records-lost}

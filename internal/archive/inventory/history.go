@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -33,7 +32,6 @@ type Change struct {
 	Seen        time.Time              `json:"seen"`   // the first one with it
 	Settings    []clusterstate.Setting `json:"settings,omitempty"`
 	LostOffsets int64                  `json:"lost_offsets"`
-	Recurs      bool                   `json:"recurs,omitempty"` // the topic is purged regularly
 	// Command brings the topic back as it was before. It is empty if the store lacks those records.
 	Command string `json:"command,omitempty"`
 }
@@ -196,7 +194,7 @@ func (t *Topic) compare(point *clusterstate.Point) (reaches, complete bool) {
 
 // addChange adds a change to its topic, with the command for the last point before it.
 func (r *pointReader) addChange(ctx context.Context, points []clusterstate.StoredPoint, t *Topic, c clusterstate.Change) error {
-	out := Change{Description: c.String(), Before: c.Before, Seen: c.Seen, Settings: c.Settings, LostOffsets: c.Lost, Recurs: c.Recurs}
+	out := Change{Description: c.String(), Before: c.Before, Seen: c.Seen, Settings: c.Settings, LostOffsets: c.Lost}
 	after := sort.Search(len(points), func(i int) bool { return points[i].Ended.After(c.Before) })
 	// Like attach, skip the points that are incomplete, for example during a leader election.
 	for _, stored := range slices.Backward(points[max(0, after-maxSkipped):after]) {
@@ -210,8 +208,8 @@ func (r *pointReader) addChange(ctx context.Context, points []clusterstate.Store
 		reaches, complete := t.compare(p)
 		if complete {
 			c.Before = stored.Ended
-			out.Command = "tierfs attach --from " + text.ShellQuote(r.Location) + " --bootstrap-server HOST:PORT " +
-				c.UndoFlags(t.Cluster, t.Oldest, time.Now()) + " MOUNTPOINT"
+			undo := clusterstate.Undo{Store: r.Location, Cluster: t.Cluster, BootstrapServers: "HOST:PORT", Mountpoint: "MOUNTPOINT"}
+			out.Command = undo.Command(c)
 		}
 		if complete || !reaches {
 			break

@@ -26,7 +26,7 @@ func TestHistory(t *testing.T) {
 	keepRemoved(t, b, log, 40)
 	replica.PutManifests()
 	change := func(n int64) clusterstate.Change {
-		return clusterstate.Change{Topic: "orders", TopicID: id, Before: minute(n), Seen: minute(n + 1), Lost: 9, Retention: clusterstate.Retention{Age: -1, Bytes: -1}}
+		return clusterstate.Change{Topic: "orders", TopicID: id, Before: minute(n), Seen: minute(n + 1), Lost: 9}
 	}
 	for n := range int64(64) {
 		state := &clusterstate.State{Cluster: catalogtest.Cluster, OffsetsTopic: "o", Topics: []clusterstate.Topic{{Name: "orders", ID: id}}}

@@ -23,12 +23,11 @@ type Change struct {
 	Seen   time.Time `json:"seen"`
 	// Until is Read plus the topic's history. It follows the writer's settings until it has passed.
 	Until time.Time `json:"until"`
-	// Retention is the topic's at Before.
-	Retention Retention `json:"retention"`
 
 	Settings []Setting `json:"settings,omitempty"`
-	// Cause is the first of the Settings that makes Kafka remove more records, or zero. Compacts is set
-	// if it has turned compaction on for a topic with records.
+	// Cause is the setting that makes Kafka remove more records, or zero. It is among the Settings of
+	// this change or of an earlier one. Compacts is set if it has turned compaction on for a topic with
+	// records.
 	Cause    Setting `json:"cause,omitzero"`
 	Compacts bool    `json:"compacts,omitempty"`
 
@@ -36,9 +35,9 @@ type Change struct {
 	// partitions that lost most of theirs.
 	Had  int64 `json:"had"`
 	Lost int64 `json:"lost,omitempty"`
-	// Recurs is set if the topic is purged regularly. That is the case once the partition Witness has
-	// lost its new records too, up to the offset Refilled.
-	Recurs   bool  `json:"recurs,omitempty"`
+	// Repeats counts how often the topic was refilled and purged again. The next repeat is when the
+	// partition Witness has lost its new records too, up to the offset Refilled.
+	Repeats  int   `json:"repeats,omitempty"`
 	Witness  int32 `json:"witness,omitempty"`
 	Refilled int64 `json:"refilled,omitempty"`
 }
@@ -54,18 +53,15 @@ func (s Setting) String() string {
 	return fmt.Sprintf("%s changed from %s to %s", s.Name, s.Old, s.New)
 }
 
-// Retention has the limits at which Kafka deletes a topic's records. A negative value is no limit.
-type Retention struct {
-	Age   time.Duration `json:"age_ns"`
-	Bytes int64         `json:"bytes"`
-}
-
 // HasCause reports whether one of the changed settings makes Kafka remove more records.
 func (c Change) HasCause() bool { return c.Cause != Setting{} }
 
+// Recurs reports whether the topic is purged regularly. One repeat may be the same mistake again.
+func (c Change) Recurs() bool { return c.Repeats >= 2 }
+
 // IsAccident reports whether the change has removed records in a way that needs the operator's
 // attention.
-func (c Change) IsAccident() bool { return c.Compacts || c.Lost > 0 && !c.Recurs }
+func (c Change) IsAccident() bool { return c.Compacts || c.Lost > 0 && !c.Recurs() }
 
 // IsReported reports whether the change is an accident that can still be undone, or that is less
 // than an hour old.
@@ -86,7 +82,7 @@ func (c Change) String() string {
 	switch {
 	case parts == nil:
 		return c.Topic + " changed its settings"
-	case c.Recurs:
+	case c.Recurs():
 		return sentence + ", as it does regularly"
 	case c.HasCause():
 		return sentence + " after " + c.Cause.String()
@@ -97,22 +93,25 @@ func (c Change) String() string {
 // maxTopicName is the length of the longest name that Kafka accepts.
 const maxTopicName = 249
 
-// UndoFlags returns the flags with which `tierfs attach` brings the topic back as it was before the
-// change, under another name. oldest is the time of its first record, or zero if that is unknown.
-func (c Change) UndoFlags(cluster string, oldest, now time.Time) string {
+// Undo has the arguments of `tierfs attach` that do not depend on the change. CommandConfig may be
+// empty.
+type Undo struct {
+	Store, Cluster, BootstrapServers, CommandConfig, Mountpoint string
+}
+
+// Command returns the shell command that brings a topic back as it was before a change, under another
+// name. The copy has no retention: the point may have the wrong one already, and the right one would
+// delete the records that have aged since.
+func (u Undo) Command(c Change) string {
 	before := c.Before.UTC()
 	suffix := before.Format("-20060102-1504")
 	name := c.Topic[:min(len(c.Topic), maxTopicName-len(suffix))] + suffix
-	flags := fmt.Sprintf("--cluster %s --topic %s --at %s --rename %[2]s=%[4]s",
-		text.ShellQuote(cluster), text.ShellQuote(c.Topic), before.Format("2006-01-02T15:04:05.000Z"), text.ShellQuote(name))
-	age := c.Retention.Age
-	// An hour leaves the time to run the command, and to read the records.
-	if age >= 0 && now.Add(time.Hour).Sub(before) > age {
-		flags += " --topic-config retention.ms=-1"
-		age = -1
+	quote := text.ShellQuote
+	connection := "--bootstrap-server " + quote(u.BootstrapServers)
+	if u.CommandConfig != "" {
+		connection += " --command-config " + quote(u.CommandConfig)
 	}
-	if c.Retention.Bytes >= 0 || age >= 0 && now.Add(time.Hour).Sub(oldest) > age {
-		flags += " --accept-retention"
-	}
-	return flags
+	return fmt.Sprintf("tierfs attach --from %s %s --cluster %s --topic %s --at %s --rename %s=%s "+
+		"--topic-config retention.ms=-1 --topic-config retention.bytes=-1 %s",
+		quote(u.Store), connection, quote(u.Cluster), quote(c.Topic), before.Format("2006-01-02T15:04:05.000Z"), quote(c.Topic), quote(name), quote(u.Mountpoint))
 }

@@ -189,10 +189,7 @@ func (l *lifecycleMonitor) uploadedTopics() []lifecycle.Topic {
 				continue
 			}
 		}
-		topic.History = l.settings.current().HistoryOf(name)
-		if p.Compacted() { // a version of the log stays until the next one is a period old
-			topic.History *= 2
-		}
+		topic.History = keptAfterRemoval(l.settings.current(), name, p.Compacted())
 		topics[topic] = true
 	}
 	return slices.Collect(maps.Keys(topics))

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/lifecycle"
 )
 
@@ -16,6 +17,14 @@ const (
 	topicRuleFix = "remove the rule, or make it act later than retention.ms plus retention.delete_grace, backup.keep_deleted and backup.history"
 	archiveFix   = ", and restore the archived objects to a storage class with immediate access"
 )
+
+// keptAfterRemoval returns how long the history needs the objects of a topic's removed records.
+func keptAfterRemoval(c *config.Config, topic string, compacted bool) time.Duration {
+	if compacted { // a version of the log stays until the next one is a period old
+		return 2 * c.HistoryOf(topic)
+	}
+	return c.HistoryOf(topic)
+}
 
 // lifecycleFacts is the input of one comparison.
 type lifecycleFacts struct {

@@ -68,6 +68,23 @@ func TestLifecycleLossSurvivesRestart(t *testing.T) {
 	}
 }
 
+// A rule that allows for one period of history is too early for a compacted topic.
+func TestLifecycleAllowsForTheHistory(t *testing.T) {
+	c := config.Default()
+	c.Backup.Enabled = true
+	f := lifecycleFacts{rules: []lifecycle.Rule{{After: 9 * lifecycle.Day}}}
+	for name, periods := range map[string]time.Duration{"plain": 1, "compacted": 2} {
+		history := keptAfterRemoval(c, name, name == "compacted")
+		if history != periods*lifecycle.Day {
+			t.Errorf("%s: %s", name, history)
+		}
+		f.topics = append(f.topics, lifecycle.Topic{Name: name, Retention: 7 * lifecycle.Day, Known: true, History: history})
+	}
+	if loss, suspect, _ := f.evaluate(time.Now()); loss.Problem != "" || !slices.Equal(suspect.Topics, []string{"compacted"}) {
+		t.Errorf("got %+v and %+v", loss, suspect)
+	}
+}
+
 // The memory fits into a state file however many topics a loss names.
 func TestLifecycleLossOfManyTopics(t *testing.T) {
 	f := lifecycleFacts{rules: []lifecycle.Rule{{After: lifecycle.Day}}}

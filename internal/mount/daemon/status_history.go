@@ -5,8 +5,8 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
 )
 
 // longestHistory returns the longest period for which the removed records of any topic are kept.
@@ -20,46 +20,49 @@ func longestHistory(c *config.Config) time.Duration {
 	return longest.Std()
 }
 
+// historyFacts is what the components know about the history.
+type historyFacts struct {
+	segmentBytes, pieceBytes int64
+	savedBytes               int64 // the part of segmentBytes that other volumes pay for
+	watcher                  clusterwatch.Status
+}
+
 // addHistory adds the size and the cost of the history, and the losses that it can undo.
 func (r *statusReporter) addHistory(s *admin.Status) {
 	if s.Backup == nil || s.Backup.State != "on" {
 		return
 	}
-	c := r.settings.current()
 	usage := r.volume.Parts().Deleted.HistoryUsage()
-	s.Backup.HistorySeconds = c.Backup.History.Std().Seconds()
-	s.Backup.HistoryBytes = usage.Bytes + r.backup.Status().HistoryBytes
-	s.Backup.HistorySavedBytes = savedBytes(usage.SharedBytes, r.background.HousekeepingResult(), r.metrics.Upload.Moved())
+	f := historyFacts{segmentBytes: usage.Bytes, pieceBytes: r.backup.Status().HistoryBytes}
+	f.savedBytes = savedBytes(usage.SharedBytes, r.background.HousekeepingResult(), r.metrics.Upload.Moved())
 	if r.kafka != nil {
-		watcher := r.kafka.Status()
-		s.Backup.HistoryBytes += watcher.PointBytes
-		s.LostRecords = lostRecords(watcher.Accidents, watcher.Cluster, s.Store.Location, c, time.Now())
-		s.MoreLostRecords = watcher.MoreAccidents
+		f.watcher = r.kafka.Status()
 	}
-	if s.Cost != nil {
-		s.Cost.HistoryMonth = float64(s.Backup.HistoryBytes-s.Backup.HistorySavedBytes) / float64(config.GiB) * float64(c.Prices.StorageGiBMonth)
-		s.Cost.StorageMonth += s.Cost.HistoryMonth
-	}
+	f.addTo(s, r.settings.current(), time.Now())
 }
 
-// lostRecords converts the accidents that are recent or can still be undone.
-func lostRecords(accidents []clusterstate.Change, cluster, store string, c *config.Config, now time.Time) (list []admin.LostRecords) {
-	command := "tierfs attach --from " + text.ShellQuote(store) + " --bootstrap-server " + text.ShellQuote(c.Kafka.BootstrapServers)
-	if c.Kafka.CommandConfig != "" {
-		command += " --command-config " + text.ShellQuote(c.Kafka.CommandConfig)
+func (f historyFacts) addTo(s *admin.Status, c *config.Config, now time.Time) {
+	s.Backup.HistoryBytes = f.segmentBytes + f.pieceBytes
+	if s.Cost != nil {
+		s.Cost.HistoryMonth = float64(s.Backup.HistoryBytes-f.savedBytes) / float64(config.GiB) * float64(c.Prices.StorageGiBMonth)
+		s.Cost.StorageMonth += s.Cost.HistoryMonth
 	}
-	for _, a := range accidents {
+	undo := clusterstate.Undo{
+		Store: s.Store.Location, Cluster: f.watcher.Cluster, Mountpoint: c.Mount.Mountpoint,
+		BootstrapServers: c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig,
+	}
+	for _, a := range f.watcher.Accidents {
 		if !a.IsReported(now) {
 			continue
 		}
 		lost := admin.LostRecords{Topic: a.Topic, Description: a.String(), Since: a.Seen}
 		if now.Before(a.Until) {
 			lost.RecoverableUntil = a.Until
-			lost.Command = command + " " + a.UndoFlags(cluster, time.Time{}, now) + " " + text.ShellQuote(c.Mount.Mountpoint)
+			lost.Command = undo.Command(a)
 		}
-		list = append(list, lost)
+		s.LostRecords = append(s.LostRecords, lost)
+		s.MoreLostRecords = f.watcher.MoreAccidents
 	}
-	return list
 }
 
 // recoverableUntil returns the first time at which one of the losses can no longer be undone, or zero.

@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/archive/silent"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/upload"
 )
@@ -51,7 +52,7 @@ func TestCost(t *testing.T) {
 	}
 }
 
-func TestLostRecords(t *testing.T) {
+func TestHistoryInTheStatus(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	c := config.Default()
 	c.Kafka.BootstrapServers = "a:9092,b:9092"
@@ -59,13 +60,23 @@ func TestLostRecords(t *testing.T) {
 	c.Mount.Mountpoint = "/kafka"
 	accident := func(topic string, age, history time.Duration) clusterstate.Change {
 		at := now.Add(-age)
-		return clusterstate.Change{Topic: topic, Lost: 9, Before: at, Seen: at, Until: at.Add(history), Retention: clusterstate.Retention{Age: -1, Bytes: -1}}
+		return clusterstate.Change{Topic: topic, Lost: 9, Before: at, Seen: at, Until: at.Add(history)}
 	}
-	list := lostRecords([]clusterstate.Change{
+	c.Prices.StorageGiBMonth = 0.5
+	f := historyFacts{segmentBytes: 9 << 30, pieceBytes: 1 << 30, savedBytes: 6 << 30, watcher: clusterwatch.Status{Cluster: "C"}}
+	f.watcher.MoreAccidents = 4
+	f.watcher.Accidents = []clusterstate.Change{
 		accident("erased", time.Minute, 0), accident("orders", 2*time.Hour, 3*time.Hour), accident("late", 3*time.Hour, 2*time.Hour),
-	}, "C", "fs:/s?prefix=p", c, now)
+	}
+	s := admin.Status{Store: admin.Store{Location: "fs:/s?prefix=p"}, Backup: &admin.Backup{}, Cost: &admin.Cost{StorageMonth: 3}}
+	f.addTo(&s, c, now)
+	if s.Backup.HistoryBytes != 10<<30 || *s.Cost != (admin.Cost{StorageMonth: 5, HistoryMonth: 2}) || s.MoreLostRecords != 4 {
+		t.Errorf("%+v, %+v, and %d more losses", s.Backup, s.Cost, s.MoreLostRecords)
+	}
+	list := s.LostRecords
 	const want = "tierfs attach --from 'fs:/s?prefix=p' --bootstrap-server a:9092,b:9092 --command-config '/etc/my client' " +
-		"--cluster C --topic orders --at 2026-03-01T10:00:00.000Z --rename orders=orders-20260301-1000 /kafka"
+		"--cluster C --topic orders --at 2026-03-01T10:00:00.000Z --rename orders=orders-20260301-1000 " +
+		"--topic-config retention.ms=-1 --topic-config retention.bytes=-1 /kafka"
 	if len(list) != 2 || list[0].Command != "" || !list[0].RecoverableUntil.IsZero() || list[1].Command != want || !recoverableUntil(list).Equal(now.Add(time.Hour)) {
 		t.Errorf("got %+v", list)
 	}

@@ -2,7 +2,6 @@ package health
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
@@ -19,25 +18,18 @@ func recordsLost(m mount) finding {
 		return finding{}
 	}
 	newest := m.LostRecords[0]
-	list := "`tierfs topics --from " + text.ShellQuote(m.Store.Location) + " --history`"
 	f := finding{
 		problem: "the topic " + LostText(newest), since: newest.Since,
 		fix: "if that was a mistake, correct its cause, and set backup.history for the topic to be able to undo the next one",
 	}
 	if newest.Command != "" {
 		f.fix = "if that was a mistake, correct its cause, and bring the topic back under another name with `" + newest.Command +
-			"`; add the mount points of the other brokers, or use --generate"
+			"`; add the store's settings, such as --config, and the mount points of the other brokers. " +
+			"With --include-removed instead of --at, it also has the later records"
 	}
 	f.fix += ". If it was intended, ignore this warning, which ends within a day"
-	var others []string
-	for _, l := range m.LostRecords[1:] {
-		others = append(others, l.Topic)
-	}
-	if m.MoreLostRecords > 0 {
-		others = append(others, fmt.Sprintf("and %d more", m.MoreLostRecords))
-	}
-	if others != nil {
-		f.detail = "further losses: " + strings.Join(others, ", ") + "; " + list + " has their commands"
+	if n := len(m.LostRecords) - 1 + m.MoreLostRecords; n > 0 {
+		f.detail = fmt.Sprintf("`tierfs topics --from %s --history` lists %d more", text.ShellQuote(m.Store.Location), n)
 	}
 	return f
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"sort"
-	"strings"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
@@ -26,26 +25,47 @@ const (
 type comparison struct {
 	backup         *Backup
 	previous, next *clusterstate.Point
+	last           map[string]int                 // the index of each topic's last change, by topic id
+	causes         map[string]clusterstate.Change // each topic's last change that has tightened its retention
 
 	listed bool // stored is set, which happens only if it is needed
 	stored []clusterstate.StoredPoint
 	read   map[string]*clusterstate.Point // by key; nil for an unusable point
-	last   map[string]int                 // the index of each topic's last change, by topic id
+	err    error                          // of the store; no further point is read after it
 }
 
-// addChanges sets the changes of a point that is about to be written. The error is the store's.
-func (w *Watcher) addChanges(ctx context.Context, p *clusterstate.Point) (err error) {
-	c := &comparison{backup: w.opt.Backup, previous: w.previous, next: p, read: map[string]*clusterstate.Point{}, last: map[string]int{}}
+// addChanges sets the changes of a point that is about to be written. The point matters more than its
+// changes, so addChanges fails only if the store returns an error for the previous point in time.
+func (w *Watcher) addChanges(ctx context.Context, p *clusterstate.Point) error {
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout/2)
+	defer cancel()
+	c := &comparison{
+		backup: w.opt.Backup, previous: w.previous, next: p,
+		last: map[string]int{}, causes: map[string]clusterstate.Change{}, read: map[string]*clusterstate.Point{},
+	}
 	if c.previous == nil || c.previous.State.Cluster != p.State.Cluster || w.progress.Load().Point.After(c.previous.State.Captured) {
-		c.previous, err = c.pointSince(ctx, time.Time{})
+		c.previous = c.pointSince(ctx, time.Time{})
 	}
-	if err != nil || c.previous == nil {
-		return err
+	if c.previous != nil {
+		c.run(ctx)
+	} else if ctx.Err() == nil {
+		return c.err
 	}
+	if c.err != nil {
+		w.opt.Log.Warn("cannot read the earlier recovery points; a loss of records may not be reported", "err", c.err)
+	}
+	return nil
+}
+
+func (c *comparison) run(ctx context.Context) {
+	p := c.next
 	maxAge := max(minMaxAge, c.backup.History())
 	p.Changes = slices.DeleteFunc(slices.Clone(c.previous.Changes), func(one clusterstate.Change) bool { return p.Ended.Sub(one.Seen) > maxAge })
 	for i, one := range p.Changes {
 		c.last[one.TopicID] = i
+		if !one.Compacts && slices.Contains(one.Settings, one.Cause) {
+			c.causes[one.TopicID] = one
+		}
 	}
 	known := map[string]clusterstate.Topic{}
 	for _, t := range c.previous.State.Topics {
@@ -54,9 +74,7 @@ func (w *Watcher) addChanges(ctx context.Context, p *clusterstate.Point) (err er
 	for _, t := range p.State.Topics {
 		c.inheritStarts(t.ID)
 		if old := known[t.ID]; old.Effective != nil && t.Effective != nil {
-			if err := c.compareTopic(ctx, old, t); err != nil {
-				return err
-			}
+			c.compareTopic(ctx, old, t)
 		}
 	}
 	p.Changes = limitChanges(p.Changes)
@@ -65,18 +83,14 @@ func (w *Watcher) addChanges(ctx context.Context, p *clusterstate.Point) (err er
 			p.Changes[i].Until = one.Read.Add(c.backup.HistoryOf(one.Topic))
 		}
 	}
-	return nil
 }
 
 // pointSince returns the oldest point of the cluster's series since a time, or the newest one if the
-// time is zero. It returns nil if there is none, or if that point is unusable.
-func (c *comparison) pointSince(ctx context.Context, since time.Time) (*clusterstate.Point, error) {
+// time is zero. It returns nil if there is none, or if that point cannot be read.
+func (c *comparison) pointSince(ctx context.Context, since time.Time) *clusterstate.Point {
 	if !c.listed {
-		all, _, err := clusterstate.ListPoints(ctx, c.backup.Store, c.backup.Prefix, c.next.State.Cluster)
-		if err != nil {
-			return nil, err
-		}
-		c.stored = ofSeries(all, c.next.State)
+		c.stored, _, c.err = clusterstate.ListPoints(ctx, c.backup.Store, c.backup.Prefix, c.next.State.Cluster)
+		c.stored = ofSeries(c.stored, c.next.State)
 		c.listed = true
 	}
 	i := len(c.stored) - 1
@@ -84,18 +98,30 @@ func (c *comparison) pointSince(ctx context.Context, since time.Time) (*clusters
 		i = sort.Search(len(c.stored), func(i int) bool { return !c.stored[i].Ended.Before(since) })
 	}
 	if i < 0 || i == len(c.stored) {
-		return nil, nil
+		return nil
 	}
-	p, known := c.read[c.stored[i].Key]
-	if known {
-		return p, nil
+	key := c.stored[i].Key
+	if _, known := c.read[key]; !known && c.err == nil {
+		p, err := clusterstate.ReadPoint(ctx, c.backup.Store, c.stored[i])
+		if err != nil && !clusterstate.IsUnusable(err) {
+			c.err = err
+		}
+		c.read[key] = p
 	}
-	p, err := clusterstate.ReadPoint(ctx, c.backup.Store, c.stored[i])
-	if err != nil && !clusterstate.IsUnusable(err) {
-		return nil, err
+	return c.read[key]
+}
+
+// endAt returns the end of a partition at the oldest point since a time. It returns 0 if the
+// partition was created later, and false if the end is unknown.
+func (c *comparison) endAt(ctx context.Context, since time.Time, id string, number int) (int64, bool) {
+	p := c.pointSince(ctx, since)
+	if p == nil {
+		return 0, false
 	}
-	c.read[c.stored[i].Key] = p
-	return p, nil
+	if logs := p.Logs[id]; number < len(logs) {
+		return logs[number].End, logs[number].End != clusterstate.UnknownEnd
+	}
+	return 0, p.State.Failure(clusterstate.PartTopics) == nil
 }
 
 // inheritStarts replaces the log start offsets that could not be read by those of the previous point.
@@ -112,88 +138,35 @@ func (c *comparison) inheritStarts(id string) {
 // compareTopic adds a topic's events to its last change, or to a new one. A setting that removes
 // records always begins a change, and so does a loss unless it continues one: the undo needs the last
 // point before them.
-func (c *comparison) compareTopic(ctx context.Context, old, t clusterstate.Topic) error {
+func (c *comparison) compareTopic(ctx context.Context, old, t clusterstate.Topic) {
 	change := c.compareSettings(old, t)
 	last := &clusterstate.Change{}
-	i, hasLast := c.last[t.ID]
-	if hasLast {
+	if i, ok := c.last[t.ID]; ok {
 		last = &c.next.Changes[i]
 	}
 	continues := !change.HasCause() && c.previous.Ended.Sub(last.Seen) < mergeWindow
-	if err := c.addLosses(ctx, &change, t, change.HasCause() || continues && last.HasCause()); err != nil {
-		return err
-	}
-	recurred := last.Recurs
+	c.addLosses(ctx, &change, old)
 	if logs := c.next.Logs[t.ID]; change.Lost > 0 && last.Lost > 0 && !change.HasCause() && !last.HasCause() {
-		last.Recurs = recurred || uint(last.Witness) < uint(len(logs)) && logs[last.Witness].Start > last.Refilled
-		change.Recurs = last.Recurs
+		change.Repeats = last.Repeats
+		if uint(last.Witness) < uint(len(logs)) && logs[last.Witness].Start > last.Refilled {
+			change.Repeats++
+		}
 	}
 	switch {
 	case change.Lost == 0 && change.Settings == nil:
 	case continues && (change.Lost == 0 || last.Lost > 0 || last.HasCause()):
 		last.Lost += change.Lost
 		last.Settings = limitSettings(slices.Concat(last.Settings, change.Settings))
-	case change.Recurs && recurred && last.Settings == nil: // only the latest purge is of interest
+		if change.Repeats > last.Repeats {
+			last.Repeats = change.Repeats
+			last.Witness = change.Witness
+			last.Refilled = change.Refilled
+		}
+	case change.Recurs() && last.Recurs() && last.Settings == nil: // only the latest purge is of interest
 		*last = change
 	default:
 		c.next.Changes = append(c.next.Changes, change)
 	}
-	return nil
-}
-
-// addLosses adds the partitions that have lost most of their records, unless that is ordinary
-// retention. tightened is set if a setting has just made Kafka remove more.
-func (c *comparison) addLosses(ctx context.Context, change *clusterstate.Change, t clusterstate.Topic, tightened bool) (err error) {
-	if strings.HasSuffix(t.Name, "-repartition") {
-		return nil
-	}
-	old, logs := c.previous.Logs[t.ID], c.next.Logs[t.ID]
-	for i := range min(len(old), len(logs)) {
-		end := old[i].End
-		if end == clusterstate.UnknownEnd && old[i].Start > 0 { // a start of 0 may never have been read
-			end = logs[i].End
-		}
-		had, lost := end-old[i].Start, logs[i].Start-old[i].Start
-		if had <= 0 || lost <= had/2 {
-			continue
-		}
-		sudden := tightened
-		if !sudden {
-			sudden, err = c.exceedsRetention(ctx, t, i)
-		}
-		if err != nil {
-			return err
-		}
-		if sudden {
-			change.Lost += lost
-			change.Witness = int32(i)
-			change.Refilled = end + had/2
-		}
-	}
-	return nil
-}
-
-// exceedsRetention reports whether a partition has lost records that its retention would have kept.
-func (c *comparison) exceedsRetention(ctx context.Context, t clusterstate.Topic, number int) (bool, error) {
-	l := c.next.Logs[t.ID][number]
-	limit := retentionOf(t)
-	// Retention by size leaves at least retention.bytes, and no offset takes more than a batch.
-	remains := float64(l.End-l.Start) * float64(max(numberOf(t, "max.message.bytes"), 1<<20))
-	if limit.Bytes >= 0 && remains >= float64(limit.Bytes) {
-		return false, nil
-	}
-	if limit.Age < 0 {
-		return true, nil
-	}
-	// A record's timestamp is somewhat earlier than its append, so a tenth of the age is a margin.
-	young, err := c.pointSince(ctx, c.next.Ended.Add(limit.Age/10-limit.Age))
-	if young == nil {
-		return false, err
-	}
-	if logs := young.Logs[t.ID]; number < len(logs) {
-		return logs[number].End != clusterstate.UnknownEnd && logs[number].End < l.Start, nil
-	}
-	return young.State.Failure(clusterstate.PartTopics) == nil, nil // the partition was created later
 }
 
 // limitChanges drops the oldest changes beyond the limit, and accidents last.
@@ -216,8 +189,10 @@ func accidentsOf(p *clusterstate.Point) (accidents []clusterstate.Change, more i
 	for _, t := range p.State.Topics {
 		exists[t.ID] = true
 	}
+	regular := map[string]bool{} // a later change shows that the purges were no accidents
 	for _, c := range slices.Backward(p.Changes) {
-		if exists[c.TopicID] && c.IsReported(p.Ended) {
+		regular[c.TopicID] = regular[c.TopicID] || c.Recurs()
+		if exists[c.TopicID] && c.IsReported(p.Ended) && (c.HasCause() || !regular[c.TopicID]) {
 			c.Settings = nil
 			accidents = append(accidents, c)
 		}

@@ -18,16 +18,14 @@ const (
 
 // compareSettings returns a topic's change without its losses.
 func (c *comparison) compareSettings(old, t clusterstate.Topic) clusterstate.Change {
-	change := clusterstate.Change{
-		Topic: t.Name, TopicID: t.ID, Before: c.previous.Ended, Read: c.previous.State.Captured, Seen: c.next.Ended, Retention: retentionOf(old),
-	}
+	change := clusterstate.Change{Topic: t.Name, TopicID: t.ID, Before: c.previous.Ended, Read: c.previous.State.Captured, Seen: c.next.Ended}
 	for _, l := range c.previous.Logs[t.ID] {
 		change.Had += max(0, l.End-l.Start)
 	}
 	if maps.Equal(old.Effective, t.Effective) {
 		return change
 	}
-	before, after := change.Retention, retentionOf(t)
+	before, after := retentionOf(old), retentionOf(t)
 	for _, name := range slices.Sorted(maps.Keys(t.Effective)) {
 		// Brokers of different versions know different settings, and a reassignment sets throttles.
 		value, known := old.Effective[name]
@@ -42,9 +40,9 @@ func (c *comparison) compareSettings(old, t clusterstate.Topic) clusterstate.Cha
 			change.Compacts = change.Had > 0 && !hasPolicy(old, "compact") && hasPolicy(t, "compact")
 			removes = change.Compacts || !hasPolicy(old, "delete") && hasPolicy(t, "delete")
 		case "retention.ms":
-			removes = isLower(after.Age, before.Age)
+			removes = isLower(after.age, before.age)
 		case "retention.bytes":
-			removes = isLower(after.Bytes, before.Bytes)
+			removes = isLower(after.bytes, before.bytes)
 		}
 		if removes && !change.HasCause() {
 			change.Cause = s
@@ -76,14 +74,20 @@ func numberOf(t clusterstate.Topic, name string) int64 {
 	return n
 }
 
-func retentionOf(t clusterstate.Topic) clusterstate.Retention {
-	r := clusterstate.Retention{Age: -1, Bytes: -1}
+// retention has the limits at which Kafka deletes a topic's records. A negative value is no limit.
+type retention struct {
+	age   time.Duration
+	bytes int64
+}
+
+func retentionOf(t clusterstate.Topic) retention {
+	r := retention{age: -1, bytes: -1}
 	if !hasPolicy(t, "delete") {
 		return r
 	}
-	r.Bytes = numberOf(t, "retention.bytes")
+	r.bytes = numberOf(t, "retention.bytes")
 	if ms := numberOf(t, "retention.ms"); ms >= 0 && ms < math.MaxInt64/int64(time.Millisecond) {
-		r.Age = time.Duration(ms) * time.Millisecond
+		r.age = time.Duration(ms) * time.Millisecond
 	}
 	return r
 }

@@ -79,7 +79,7 @@ func TestWrongRetentionIsReported(t *testing.T) {
 		w.wantAccidents(g, "t lost 20 of its 20 offsets after retention.ms changed from 604800000 to 6048")
 		changes := w.newestPoint().Changes
 		c := changes[len(changes)-1]
-		if !c.Before.Equal(before.Ended) || !c.Until.Equal(before.State.Captured.Add(w.history)) || c.Retention.Age != 7*24*time.Hour || len(c.Settings) != 2 {
+		if !c.Before.Equal(before.Ended) || !c.Until.Equal(before.State.Captured.Add(w.history)) || len(c.Settings) != 2 {
 			w.t.Errorf("changes %+v, and the last point before is from %s", changes, before.Ended)
 		}
 		w.do(w.kafka.DeleteTopic("t"))
@@ -88,6 +88,45 @@ func TestWrongRetentionIsReported(t *testing.T) {
 		if len(w.newestPoint().Changes) != len(changes) {
 			w.t.Error("the changes of a deleted topic are gone")
 		}
+	})
+}
+
+// Retention spares an active segment until its producer pauses, which may be much later.
+func TestLateLossAfterWrongRetention(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.history = 24 * time.Hour
+		w.create("t", week)
+		w.fill("t", 0)
+		w.rounds(w.Watcher)
+		w.set("t", "retention.ms", "6048")
+		w.rounds(w.Watcher)
+		for _, end := range []int64{20, 30} { // the second loss has no record from before the change
+			time.Sleep(mergeWindow)
+			w.fill("t", 0)
+			w.rounds(w.Watcher)
+			w.purge("t", 0, end)
+			w.rounds(w.Watcher)
+			w.wantAccidents(w.Watcher, "t lost 20 of its 20 offsets after retention.ms changed from 604800000 to 6048")
+		}
+	})
+}
+
+// The wrong retention removes records once more in the interval in which it is corrected.
+func TestCorrectionIsNoNewLoss(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.create("t", week)
+		w.fill("t", 0)
+		w.rounds(w.Watcher)
+		w.set("t", "retention.ms", "6048")
+		w.purge("t", 0, 10)
+		w.rounds(w.Watcher)
+		time.Sleep(mergeWindow)
+		w.fill("t", 0)
+		w.rounds(w.Watcher)
+		w.purge("t", 0, 20)
+		w.set("t", "retention.ms", week)
+		w.rounds(w.Watcher)
+		w.wantAccidents(w.Watcher, "t lost 10 of its 10 offsets after retention.ms changed from 604800000 to 6048")
 	})
 }
 
@@ -108,6 +147,10 @@ func TestWhichLossesAreSudden(t *testing.T) {
 		"retention by size":          {"t", "retention.ms=-1 retention.bytes=1000", 0, 9, false},
 		"too few for the size limit": {"t", "retention.ms=-1 retention.bytes=1000000000", 0, 9, true},
 		"nothing despite its limit":  {"t", "retention.ms=-1 retention.bytes=1000", 0, 10, true},
+		"far more than a segment":    {"t", "retention.ms=-1 retention.bytes=1000000 segment.bytes=100000", 20 * time.Minute, 9, true},
+		"a burst beyond the limit":   {"t", "retention.ms=-1 retention.bytes=1000000 segment.bytes=100000", 0, 9, false},
+		"a foreign-key join":         {"app-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0000000014-topic", "retention.ms=-1", 0, 10, false},
+		"a named foreign-key join":   {"app-x-subscription-registration-topic", "retention.ms=-1", 0, 10, false},
 		"Kafka Streams":              {"app-x-repartition", "retention.ms=-1", 0, 10, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -173,7 +216,7 @@ func TestRegularPurges(t *testing.T) {
 			time.Sleep(mergeWindow)
 		}
 		w.wantAccidents(w.Watcher, "t lost 10 of its 10 offsets", "t lost 10 of its 20 offsets")
-		if changes := w.newestPoint().Changes; len(changes) != 4 || !changes[3].Recurs {
+		if changes := w.newestPoint().Changes; len(changes) != 5 || !changes[4].Recurs() {
 			w.t.Errorf("changes %+v", changes)
 		}
 		w.fill("queue", 0)
@@ -183,6 +226,48 @@ func TestRegularPurges(t *testing.T) {
 		w.rounds(w.Watcher)
 		if s := w.Status(); len(s.Accidents) != 3 {
 			w.t.Errorf("after a change of settings: %+v", s)
+		}
+	})
+}
+
+// Two purges may be the same mistake twice. A third one ends the notices.
+func TestSecondPurgeIsReported(t *testing.T) {
+	for _, pause := range []time.Duration{0, mergeWindow} {
+		inWorld(t, func(w *world) {
+			w.create("t", "-1")
+			for i, reported := range []bool{true, true, false, false} {
+				w.fill("t", 0)
+				w.rounds(w.Watcher)
+				w.purge("t", 0, 10*int64(i+1))
+				w.rounds(w.Watcher)
+				if s := w.Status(); len(s.Accidents) > 0 != reported {
+					t.Errorf("purge %d with a pause of %s: %+v", i+1, pause, s.Accidents)
+				}
+				time.Sleep(pause)
+			}
+		})
+	}
+}
+
+// A listing of very many points may never finish in time.
+func TestSlowListingStopsNoPoint(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.create("t", week)
+		w.fill("t", 0)
+		w.rounds(w.Watcher)
+		w.store.SetHook(func(ctx context.Context, op, _ string) error {
+			if op == "list" {
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		})
+		w.purge("t", 0, 10)
+		w.rounds(w.Watcher)
+		w.restart()
+		w.rounds(w.Watcher)
+		w.store.SetHook(nil)
+		if n := len(w.points()); n != 3 {
+			w.t.Errorf("%d points after three rounds", n)
 		}
 	})
 }
@@ -260,7 +345,7 @@ func TestLongestHistoryApplies(t *testing.T) {
 		for range 50 {
 			w.rounds(other, w.Watcher)
 		}
-		if s := w.Status(); s.Writer != "f" || len(w.points()) != 51 || s.PointBytes != 0 || other.Status().PointBytes == 0 {
+		if s := w.Status(); s.Writer != "f" || len(w.points()) != 51 {
 			w.t.Errorf("%d points, status %+v", len(w.points()), s)
 		}
 	})

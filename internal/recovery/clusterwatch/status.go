@@ -26,7 +26,6 @@ type Status struct {
 	// Topics, Groups and Progress are then what that mount has reported.
 	Writer string
 	clusterstate.Progress
-	PointBytes int64 // the size of the points within the history; 0 unless this mount writes them
 	// Cause names the first step that fails, and is empty if none does.
 	Cause Cause
 	Err   error
@@ -62,7 +61,6 @@ func (w *Watcher) Status() (s Status) {
 		s.Saved = stored.Captured
 	}
 	s.Progress = *w.progress.Load()
-	s.PointBytes = w.pointBytes.Load()
 	if l := w.followed.Load(); l != nil {
 		s.Writer = l.Volume
 		s.Saved = l.Saved

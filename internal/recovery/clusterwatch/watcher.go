@@ -65,8 +65,6 @@ type Watcher struct {
 	followed atomic.Pointer[clusterstate.Lease]    // nil unless another mount is the writer
 	progress atomic.Pointer[clusterstate.Progress] // never nil
 	brokers  atomic.Pointer[[]summary.Broker]      // nil after a failed capture
-	// pointBytes is the size of the points within the history, while this mount is the writer.
-	pointBytes atomic.Int64
 
 	connection, parts, saving *condition
 
@@ -210,7 +208,6 @@ func (w *Watcher) captureLocal(ctx context.Context, c *capture, r *reading) erro
 	w.draft = nil
 	w.previous = nil
 	w.expiryDue = time.Time{}
-	w.pointBytes.Store(0)
 	c.all = false
 	r.before.narrow(c.topics)
 	if err := c.read(ctx, r); err != nil {

@@ -114,15 +114,7 @@ func (w *Watcher) expirePoints(ctx context.Context) error {
 		return err
 	}
 	now := time.Now()
-	history := b.History()
-	var bytes int64
-	for _, p := range points {
-		if now.Sub(p.Ended) < history {
-			bytes += p.Size
-		}
-	}
-	w.pointBytes.Store(bytes)
-	keys := expired(points, w.state, now, w.opt.Interval, history, max(minMaxAge, b.KeepDeleted))
+	keys := expired(points, w.state, now, w.opt.Interval, b.History(), max(minMaxAge, b.KeepDeleted))
 	if len(keys) > 0 {
 		if err := b.Store.Delete(ctx, keys...); err != nil {
 			return fmt.Errorf("delete the expired recovery points: %w", err)

@@ -1,0 +1,52 @@
+package main
+
+import (
+	"maps"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
+)
+
+// A shell and the flags of attach read the printed command as it is meant.
+func TestUndoCommandParses(t *testing.T) {
+	undo := clusterstate.Undo{
+		Store: "fs:/my store?prefix=p", Cluster: "-it's $HOME; *", BootstrapServers: "a:9092,b:9092", CommandConfig: "/my client", Mountpoint: "/my kafka",
+	}
+	change := clusterstate.Change{Topic: "-orders", Before: time.Date(2026, 3, 1, 8, 0, 0, 999_999_999, time.UTC)}
+	words, err := exec.CommandContext(t.Context(), "sh", "-c", `printf '%s\n' `+undo.Command(change)).Output()
+	must(t, err)
+	args := strings.Split(strings.TrimSpace(string(words)), "\n")
+
+	cmd := &cobra.Command{}
+	r := attachRequest{p: &program{}, settings: addSettingFlags(cmd)}
+	showFromFlag(cmd, "the store")
+	r.addFlags(cmd.Flags())
+	must(t, cmd.ParseFlags(args[2:]))
+	r.Mountpoints = cmd.Flags().Args()
+	must(t, r.parse(cmd.Flags()))
+
+	settings := map[string]string{}
+	for _, s := range r.settings.input(r.p).Flags {
+		settings[s.Path] = s.Value
+	}
+	got := clusterstate.Undo{
+		Store: "fs:" + settings["store.fs.path"] + "?prefix=" + settings["store.prefix"], Cluster: r.Cluster,
+		BootstrapServers: r.BootstrapServers, CommandConfig: r.CommandConfig, Mountpoint: strings.Join(r.Mountpoints, "|"),
+	}
+	if got != undo || !slices.Equal(args[:2], []string{"tierfs", "attach"}) || !r.Topics.Match("-orders") || r.Rename["-orders"] != "-orders-20260301-0800" {
+		t.Errorf("%q is read as %+v and %+v", args, got, r.Selection)
+	}
+	// The key of a point has its time in whole milliseconds.
+	if !r.At.Equal(change.Before.Truncate(time.Millisecond)) {
+		t.Errorf("--at is %s", r.At)
+	}
+	if !maps.Equal(r.TopicConfigs, map[string]string{"retention.ms": "-1", "retention.bytes": "-1"}) {
+		t.Errorf("the copy gets the settings %v", r.TopicConfigs)
+	}
+}

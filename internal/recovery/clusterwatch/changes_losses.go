@@ -1,0 +1,84 @@
+package clusterwatch
+
+import (
+	"context"
+	"strings"
+
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
+)
+
+// addLosses adds the partitions that have lost most of their records, unless that is ordinary
+// retention. t is the topic at the previous point: a setting may just have been corrected.
+func (c *comparison) addLosses(ctx context.Context, change *clusterstate.Change, t clusterstate.Topic) {
+	if isRepartition(t.Name) {
+		return
+	}
+	tightened := change.HasCause()
+	old, logs := c.previous.Logs[t.ID], c.next.Logs[t.ID]
+	for i := range min(len(old), len(logs)) {
+		end := old[i].End
+		if end == clusterstate.UnknownEnd && old[i].Start > 0 { // a start of 0 may never have been read
+			end = logs[i].End
+		}
+		had, lost := end-old[i].Start, logs[i].Start-old[i].Start
+		switch {
+		case had <= 0 || lost <= had/2:
+			continue
+		case tightened:
+		case c.followsCause(ctx, t, i):
+			change.Cause = c.causes[t.ID].Cause
+		case !c.exceedsSize(ctx, t, i) || !c.exceedsAge(ctx, t, i):
+			continue
+		}
+		change.Lost += lost
+		change.Witness = int32(i)
+		change.Refilled = end + had/2
+	}
+}
+
+// isRepartition reports whether Kafka Streams purges a topic of this name after each commit. The
+// subscription topics belong to foreign-key joins.
+func isRepartition(topic string) bool {
+	name := strings.ToLower(topic)
+	return strings.HasSuffix(name, "-repartition") || strings.HasSuffix(name, "-topic") &&
+		(strings.Contains(name, "-subscription-registration-") || strings.Contains(name, "-subscription-response-"))
+}
+
+// followsCause reports whether a partition has lost records that it had when its current retention was
+// tightened. That can take hours, because Kafka keeps an active segment while it gets new records.
+func (c *comparison) followsCause(ctx context.Context, t clusterstate.Topic, number int) bool {
+	earlier, ok := c.causes[t.ID]
+	if !ok || t.Effective[earlier.Cause.Name] != earlier.Cause.New {
+		return false
+	}
+	end, known := c.endAt(ctx, earlier.Before, t.ID, number)
+	return !known || c.previous.Logs[t.ID][number].Start < end
+}
+
+// sizeMargin is the factor by which a partition's new records may be larger than its old ones.
+const sizeMargin = 8
+
+// exceedsSize reports whether a partition has lost records that retention.bytes would have kept.
+// Retention by size leaves at least that many bytes.
+func (c *comparison) exceedsSize(ctx context.Context, t clusterstate.Topic, number int) bool {
+	l := c.next.Logs[t.ID][number]
+	limit, remains := float64(retentionOf(t).bytes), float64(l.End-l.Start)
+	if limit < 0 || remains*float64(max(numberOf(t, "max.message.bytes"), 1<<20)) < limit { // no offset takes more than a batch
+		return true
+	}
+	// The offsets that had passed an earlier check of the retention took at most one segment more.
+	end, _ := c.endAt(ctx, c.previous.Ended.Add(-mergeWindow), t.ID, number)
+	checked := float64(end - c.previous.Logs[t.ID][number].Start)
+	return sizeMargin*remains*(limit+float64(numberOf(t, "segment.bytes"))) < checked*limit
+}
+
+// exceedsAge reports whether a partition has lost records that retention.ms would have kept.
+func (c *comparison) exceedsAge(ctx context.Context, t clusterstate.Topic, number int) bool {
+	age := retentionOf(t).age
+	if age < 0 {
+		return true
+	}
+	// A record's timestamp is somewhat earlier than its append, so a tenth of the age is a margin.
+	end, known := c.endAt(ctx, c.next.Ended.Add(age/10-age), t.ID, number)
+	return known && end < c.next.Logs[t.ID][number].Start
+}
