@@ -16,6 +16,7 @@ storage kafka.tools.StorageTool
 server-start kafka.Kafka
 topics org.apache.kafka.tools.TopicCommand
 get-offsets org.apache.kafka.tools.GetOffsetShell
+delete-records org.apache.kafka.tools.DeleteRecordsCommand
 console-producer org.apache.kafka.tools.ConsoleProducer
 console-consumer org.apache.kafka.tools.consumer.ConsoleConsumer
 END
