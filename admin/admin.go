@@ -172,6 +172,8 @@ type Status struct {
 	// LostRecords lists the recent losses, the newest first. MoreLostRecords counts further ones.
 	LostRecords     []LostRecords `json:"lost_records,omitempty"`
 	MoreLostRecords int           `json:"more_lost_records,omitempty"`
+	// Seeding is nil unless new replicas are seeded automatically.
+	Seeding *Seeding `json:"seeding,omitempty"`
 	// Encryption is nil if neither the volume nor its store uses encryption.
 	Encryption *Encryption `json:"encryption,omitempty"`
 

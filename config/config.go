@@ -157,6 +157,9 @@ type Kafka struct {
 	TopicConfigs     bool   `toml:"topic_configs"`
 	AcceptPlans      bool   `toml:"accept_plans"`
 	AcceptPlansFrom  string `toml:"accept_plans_from"` // store URLs, separated by commas
+
+	AutoSeed        bool     `toml:"auto_seed"` // has no effect without a connection
+	AutoSeedTimeout Duration `toml:"auto_seed_timeout"`
 }
 
 // Housekeeping contains the settings of low-priority background work.
@@ -228,8 +231,8 @@ func Default() *Config {
 		},
 		Retention:    defaultRetention(),
 		Backup:       Backup{Interval: Duration(time.Minute), KeepDeleted: Duration(7 * 24 * time.Hour), History: defaultHistory},
-		Kafka:        Kafka{AcceptPlans: true},
 		Housekeeping: defaultHousekeeping(),
+		Kafka:        Kafka{AcceptPlans: true, AutoSeed: true, AutoSeedTimeout: Duration(10 * time.Second)},
 		Log:          Log{Level: "info"},
 		Prices:       Prices{Currency: "USD"},
 	}

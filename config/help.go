@@ -63,6 +63,8 @@ var help = map[string]string{
 	"backup.keep_deleted": "With backup.enabled, how long a deleted topic stays in the store, so that `tierfs attach` can bring it back.",
 	"backup.history":      "With backup.enabled, how long records stay in the store after retention, DeleteRecords or compaction has removed them, so that `tierfs attach --at` can bring them back. A topic rule can override this.",
 
+	"kafka.auto_seed":         "Seed each new replica from the store, so that Kafka does not copy its whole log. This needs kafka.bootstrap_servers.",
+	"kafka.auto_seed_timeout": "How long the broker may wait for automatic seeding in total, per minute. It applies no change of leadership meanwhile. After that, Kafka copies the logs.",
 	"kafka.bootstrap_servers": "Comma-separated HOST:PORT addresses of Kafka brokers, from which tierfs reads topic settings, consumer group offsets, ACLs and quotas. If empty: no connection.",
 	"kafka.command_config":    "A client.properties file with the TLS and SASL settings of the connection, as for Kafka's own tools.",
 	"kafka.topic_configs":     "Obey local.retention.ms and local.retention.bytes of Kafka's topics. This needs kafka.bootstrap_servers.",

@@ -124,6 +124,8 @@ command_config = ""
 topic_configs = false
 accept_plans = true
 accept_plans_from = ""
+auto_seed = true
+auto_seed_timeout = "10 s"
 [encryption]
 identity_file = ""
 identity_command = ""

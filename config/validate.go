@@ -189,6 +189,7 @@ func (v *validator) backup() {
 
 func (v *validator) kafka() {
 	k := &v.cfg.Kafka
+	v.duration("kafka.auto_seed_timeout", k.AutoSeedTimeout, Duration(time.Second), Duration(time.Minute))
 	if k.BootstrapServers == "" {
 		const problem, remedy = "needs a connection to Kafka", "set kafka.bootstrap_servers too"
 		v.must(k.CommandConfig == "", "kafka.command_config", problem, remedy)

@@ -25,7 +25,7 @@
 // Only tierfs changes the tree. Names, negative lookups and attributes are therefore valid for an
 // hour, and pages stay cached until memory is short. When the volume makes a change that the kernel
 // does not know about, such as freeing the blocks of an evicted segment, a goroutine notifies the
-// kernel.
+// kernel. The directory of a new replica may be replaced during a LOOKUP in it: see new_replica.go.
 //
 // # Takeover
 //

@@ -72,9 +72,10 @@ type mountConfig struct {
 	fs        Options
 	over      bool // mount over the backing directory
 	prepare   func(src string)
-	takeover  bool   // a successor can take the mount over
-	writeback bool   // enable the write-back cache
-	disk      string // location of the backing directory; "" for the default
+	opened    func(*tier.Volume) // called before the volume is mounted
+	takeover  bool               // a successor can take the mount over
+	writeback bool               // enable the write-back cache
+	disk      string             // location of the backing directory; "" for the default
 }
 
 // withWriteback enables the write-back cache.
@@ -147,6 +148,9 @@ func (m *testMount) start(cfg mountConfig) {
 	m.volume, err = tier.Open(context.Background(), cfg.options)
 	check(t, err)
 	t.Cleanup(m.close)
+	if cfg.opened != nil {
+		cfg.opened(m.volume)
+	}
 
 	m.reg = prometheus.NewRegistry()
 	cfg.fs.Root, cfg.fs.Volume, cfg.fs.Mountpoint, cfg.fs.Log = m.root, m.volume, m.mnt, log

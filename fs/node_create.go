@@ -160,13 +160,17 @@ func (f *fileSystem) groupOf(dir tier.Dir) (group uint32, setgid bool, err error
 // Mkdir creates a directory.
 func (f *fileSystem) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
 	defer f.recordRequest(metrics.OpMkdir, time.Now())
-	return f.make("mkdir", &in.InHeader, name, in.Mode, out, maker{
+	code := f.make("mkdir", &in.InHeader, name, in.Mode, out, maker{
 		do: func(dir int) error {
 			return f.withSpace(cancel, &in.InHeader, func() error { return unix.Mkdirat(dir, name, in.Mode&0o7777) })
 		},
 		undo:    func(dir int) { _ = unix.Unlinkat(dir, name, unix.AT_REMOVEDIR) },
 		matches: func(_ int, st *unix.Stat_t) bool { return st.Mode&unix.S_IFMT == unix.S_IFDIR },
 	})
+	if code.Ok() {
+		f.noteNewDirectory(&in.InHeader, name, out.NodeId)
+	}
+	return code
 }
 
 // Symlink creates a symlink.

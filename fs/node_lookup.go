@@ -12,7 +12,7 @@ import (
 )
 
 // Lookup looks up a name in a directory. The kernel also caches negative results.
-func (f *fileSystem) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
+func (f *fileSystem) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
 	defer f.recordRequest(metrics.OpLookup, time.Now())
 	parent, dir, l, code := f.directory(in.NodeId)
 	if !code.Ok() {
@@ -24,6 +24,9 @@ func (f *fileSystem) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, o
 	case 0:
 		return fuse.OK
 	case unix.ENOENT:
+		if f.seedReplica(cancel, in, dir, name) {
+			return fuse.Status(unix.ESTALE)
+		}
 		*out = fuse.EntryOut{}
 		out.SetEntryTimeout(cacheTimeout)
 		return fuse.OK

@@ -28,6 +28,7 @@ type Metrics struct {
 	Fuse   *Fuse   // FUSE requests
 
 	Housekeeping *Housekeeping // comparison of the store with the markers
+	Seeding      *Seeding      // automatic seeding of new replicas
 }
 
 // New creates all metrics and registers them with reg, unless reg is nil. It panics if a name is
@@ -42,6 +43,7 @@ func New(reg prometheus.Registerer) *Metrics {
 		Fuse:   newFuse(r),
 
 		Housekeeping: newHousekeeping(r),
+		Seeding:      newSeeding(r),
 	}
 }
 

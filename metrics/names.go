@@ -57,6 +57,12 @@ var (
 	descMissing       = desc{"tierfs_missing_segments", "Uploaded segments whose object was missing or had the wrong size in the last complete verification of the store.", nil}
 )
 
+// Automatic seeding.
+var (
+	descNewReplicas = desc{"tierfs_new_replicas_total", "New replicas of existing partitions, by result: seeded from the store, or copied by Kafka. A copy has a reason.", []string{"result", "reason"}}
+	descSeedWait    = desc{"tierfs_seed_wait_seconds_total", "Time that the broker waited for automatic seeding.", nil}
+)
+
 // Segment states and locations. Each scrape reads these values.
 var (
 	descSegments        = desc{"tierfs_segments", "Segments by state.", []string{"state"}}

@@ -31,3 +31,22 @@ func TestMovingSegmentsAreEvictedEarly(t *testing.T) {
 		})
 	}
 }
+
+// The same applies to a replica while the broker copies it from another broker.
+func TestCopiedReplicaIsEvictedEarly(t *testing.T) {
+	bubble(t, func(w *world) {
+		for _, dir := range []string{"copying-0", "done-0"} {
+			w.fill(dir, 3)
+		}
+		w.checkpoint(map[string]uint64{"copying-0": 1000, "done-0": 1000})
+		w.opt.Disk = func() (Disk, error) { return Disk{Used: 1 << 30, Total: 1<<30 + 4096}, nil }
+		w.open()
+		table := w.b.volume.Table
+		table.SetCopying("copying-0", true)
+		table.SetCopying("done-0", true)
+		table.SetCopying("done-0", false)
+		w.after(time.Minute)
+		w.want("copying-0", "rrrl")
+		w.want("done-0", "uuul")
+	})
+}

@@ -91,6 +91,7 @@ func (t statusTable) traffic(s *admin.Status) {
 			b.Since.Local().Format(time.DateTime), human.Quantity(b.SegmentsOpened, "segment"), human.Size(b.EvictedBytesRead))
 	}
 	t.kafka(s.Kafka)
+	t.seeding(s.Seeding)
 	t.row("deletions", "%d pending", s.Tombstones)
 	t.row("requests", "%s", requestsToday(s.Today))
 	if s.Cost != nil {

@@ -80,6 +80,10 @@ func (cb *chainBuilder) decideCompactedChain(ctx context.Context) error {
 	cb.Segments = g.segments
 	cb.Next = g.next
 	cb.cleaning = g.cleaning
+	if r := g.by; r != nil { // the store's time is that of the copy in a copied bucket
+		now := cb.c.opt.Now
+		cb.ManifestAge = new(max(now.Sub(r.volume.manifests[r.inc].Modified), now.Sub(r.manifest.Written)))
+	}
 	cb.Empty = slices.DeleteFunc(g.empty, func(start uint64) bool { return start < cb.Start || start >= cb.Next })
 	for _, s := range cb.Segments {
 		if cb.q.Group != "" {

@@ -99,6 +99,9 @@ type Log struct {
 	// from one volume, offsets may be missing inside and between them, and Next may be above the
 	// last segment's End plus 1. None of that is a finding.
 	Compacted bool
+	// ManifestAge is how old the manifest that a compacted log comes from was when the catalog was
+	// opened. It is nil if the log does not come from one manifest.
+	ManifestAge *time.Duration
 	// Empty lists the base offsets of empty sealed segments.
 	Empty []uint64
 	// Next is the offset after the last segment. It equals Start if there are no segments,

@@ -77,7 +77,7 @@ func (d *daemon) connectAPI(started time.Time, attach *attachCommands) {
 	api.statusReporter = &statusReporter{
 		version: d.options.Version, settings: d.settings, root: d.dir.FD, writes: d.writes,
 		keeper: d.keeper, table: d.table, metrics: d.metrics, conn: d.conn, cache: d.cache, volume: d.volume,
-		background: d.background, backup: d.backup, kafka: d.kafka,
+		background: d.background, backup: d.backup, kafka: d.kafka, autoSeeder: d.autoSeeder,
 		compressor: d.compressor, keys: api.keyMonitor, topics: d.topics, reloader: api.reloader, history: api.historyRecorder, health: health,
 	}
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
+	"github.com/tierfs/tierfs/internal/volume/autoseed"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
@@ -61,6 +62,7 @@ type daemon struct {
 	cache          *chunkcache.Cache
 	compressor     *compressor
 	volume         *tier.Volume
+	autoSeeder     *autoseed.Seeder // may be nil
 	admin          *admin.Server
 	server         *fs.Server
 	writes         writeMode
@@ -126,6 +128,7 @@ func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *con
 	if err := d.openVolume(ctx); err != nil {
 		return nil, err
 	}
+	d.autoSeeder = d.newAutoSeeder()
 	if err := d.listen(); err != nil {
 		return nil, err
 	}

@@ -48,6 +48,9 @@ func (d *daemon) runBackground() (stop func() error) {
 	if d.backup != nil {
 		running.Go(func() { d.backup.Run(ctx) })
 	}
+	if d.autoSeeder != nil {
+		running.Go(func() { d.autoSeeder.Run(ctx) })
+	}
 	running.Go(func() { d.dir.WatchNestedLogs(ctx, d.cfg, d.log) })
 	running.Go(func() { d.api.attachCommands.dirs.Run(ctx) })
 	running.Go(func() { d.api.historyRecorder.run(ctx) })

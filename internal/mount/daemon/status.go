@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
+	"github.com/tierfs/tierfs/internal/volume/autoseed"
 	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/metrics"
@@ -41,6 +42,7 @@ type statusReporter struct {
 	background *upload.Background
 	backup     *backup.Backup        // may be nil
 	kafka      *clusterwatch.Watcher // may be nil
+	autoSeeder *autoseed.Seeder      // may be nil
 
 	compressor *compressor
 	keys       *keyMonitor
@@ -117,6 +119,7 @@ func (r *statusReporter) statusOf(b *upload.Status, topics bool) admin.Status {
 	s.Encryption = r.keys.status(b.Encrypted)
 	s.Backup = r.backupStatus()
 	s.Kafka = r.kafkaStatus()
+	s.Seeding = r.autoSeeder.Status()
 	s.Stored = admin.Stored{SegmentBytes: b.Stored.SegmentBytes, Bytes: b.Stored.Bytes}
 	s.Compression = r.compressor.status()
 	s.Hostname, s.BrokerID = r.hostAndBroker()

@@ -77,6 +77,7 @@ var rules = []rule{
 	{"partition-file", admin.SeverityWarning, partitionFile},
 	{"stray-partitions", admin.SeverityWarning, strayPartitions},
 	{"replicas-diverged", admin.SeverityWarning, replicasDiverged},
+	{"seeding-fails", admin.SeverityWarning, seedingFails},
 	{"silent-volumes", admin.SeverityWarning, silentVolumes},
 	{"kafka-connection", admin.SeverityWarning, kafkaConnection},
 	{"point-delayed", admin.SeverityWarning, pointDelayed},

@@ -51,6 +51,9 @@ var problemCases = map[string]struct {
 	"reads-failed":        {oneFailedRead(time.Minute, objstore.ErrNotFound), "an object is missing|a-0/0.log|tierfs check"},
 	"housekeeping-fails":  {logged("housekeeping", 0), "missing objects|tierfs probe|err=refused"},
 	"needs-attention":     {logged("manifests", time.Minute), "cannot work|err=refused"},
+	"seeding-fails": {func(s *admin.Status) {
+		s.Seeding = &admin.Seeding{LastFailure: &admin.CopiedReplica{Partition: "orders-0", Time: now, Reason: "timeout", Detail: "not ready"}}
+	}, "orders-0|not ready|tierfs seed --reassignment PLAN /var/lib/kafka|kafka.auto_seed_timeout"},
 	"objects-missing": {func(s *admin.Status) { s.Missing, s.MissingFirst = 2, "orders-0/7" },
 		"2 objects|orders-0/7|older versions|tierfs check /var/lib/kafka"},
 	"partition-fenced": {func(s *admin.Status) { s.NotEvictableBytes["fenced"] = 0 }, ".fenced.|tierfs check /var/lib/kafka"},

@@ -57,6 +57,26 @@ func Find(ctx context.Context, o Options, names []string) ([]Found, error) {
 	return o.find(ctx, c, names)
 }
 
+// A Finder looks up partitions in one view of the store's volumes. It may be used in parallel.
+type Finder struct {
+	opt     Options
+	catalog *catalog.Catalog
+}
+
+// NewFinder reads the volumes of the store.
+func NewFinder(ctx context.Context, o Options) (*Finder, error) {
+	c, err := o.open(ctx)
+	return &Finder{o, c}, err
+}
+
+// Find is like [Find] for one partition of the topic with this id.
+func (f *Finder) Find(ctx context.Context, name, topicID string) (Found, error) {
+	o := f.opt
+	o.TopicIDs = map[string]string{catalog.TopicOf(name): topicID}
+	found, err := o.find(ctx, f.catalog, []string{name})
+	return found[0], err
+}
+
 // FindMatching is like [Find] for those partitions of running volumes that wanted selects. present
 // lists the selected partitions that the volume already has. The volume must support seeding; see
 // [seed.Seeder.Check].

@@ -28,6 +28,9 @@
 // [Seeder.Build] derives the description from a log of the catalog, and replaces unusable copies.
 // Replicas, attached topics and restored volumes all get their directories from it.
 //
+// For automatic seeding, a directory stays hidden as a [Prepared] until the broker has created an
+// empty one of its name, and then replaces that.
+//
 // # Lock order
 //
 // The Tracker's lock comes after the locks of files, and before the segment table's. It is held

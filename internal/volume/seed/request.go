@@ -34,6 +34,8 @@ type Request struct {
 	Attach backing.Attachment
 	// Restore is set if the volume is being restored, and so has no broker.
 	Restore *Restoration
+	// Prepared, if it is not nil, receives the complete directory, which then stays hidden.
+	Prepared *Prepared
 }
 
 // A Restoration describes how a directory continues that of a lost disk. Only its shared markers get

@@ -58,6 +58,10 @@ type Seeder struct {
 	opt       SeederOptions
 	syncs     groupSync
 	copySlots chan struct{} // has an element for each segment that is being copied
+
+	// Automatic is told about the broker's new directories. It may be nil, and must not change once
+	// the volume is mounted.
+	Automatic Automatic
 }
 
 // NewSeeder returns the Seeder of a volume.

@@ -3,6 +3,7 @@ package seed
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/disk"
@@ -25,7 +27,8 @@ type seeding struct {
 	*Seeder
 
 	manifest storefmt.Manifest // Request.Manifest with this volume's incarnations and references
-	dir      disk.Dir          // the partition's directory, once it is built
+	staged   string            // the directory's name in StagingDir
+	dir      disk.Dir          // the staged directory, while its start files are written
 	// incarnations are the registered incarnations, by the Shared and Shift of their entries.
 	incarnations map[storefmt.Registration]marker.Incarnation
 	released     []marker.Marker // Restoration.Released, with their incarnations
@@ -33,7 +36,7 @@ type seeding struct {
 
 // run takes the partition through all steps.
 func (s *seeding) run(ctx context.Context) error {
-	if s.Restore == nil && s.Attached().Exists(s.Name) {
+	if s.Restore == nil && s.Prepared == nil && s.Attached().Exists(s.Name) {
 		return fmt.Errorf("%s: %w", s.Name, ErrExists)
 	}
 	s.manifest = *s.Manifest
@@ -42,11 +45,17 @@ func (s *seeding) run(ctx context.Context) error {
 	s.manifest.Records = slices.Clone(s.Manifest.Records)
 	err := s.build(ctx)
 	if err != nil && s.Origins != nil && s.Restore == nil {
-		for _, inc := range s.incarnations { // an unused entry would keep the volume in another group
-			s.opt.Deletions.AddVacant(inc)
-		}
+		s.vacate()
 	}
 	return err
+}
+
+// vacate lets the registry forget the incarnations of a directory that was not published. An unused
+// entry would keep the volume in another group.
+func (s *seeding) vacate() {
+	for _, inc := range s.incarnations {
+		s.opt.Deletions.AddVacant(inc)
+	}
 }
 
 func (s *seeding) build(ctx context.Context) error {
@@ -64,6 +73,11 @@ func (s *seeding) build(ctx context.Context) error {
 	}
 	if err != nil {
 		return errors.Join(err, refs.Abort())
+	}
+	if s.Prepared != nil {
+		s.Prepared.seeding = s
+		s.Prepared.refs = refs
+		return nil
 	}
 	// Release the old references last, because a partition that is left out must keep them. A crash
 	// before this point leaves them in the store until the volume is removed.
@@ -165,7 +179,7 @@ func (s *seeding) incarnation(ctx context.Context, origin storefmt.Registration)
 	return inc, s.opt.Member.Join(ctx, reg)
 }
 
-// install builds the directory, adds it to the segment table, and moves it into the root.
+// install builds the directory and, unless it is only prepared, publishes it.
 func (s *seeding) install(ctx context.Context) error {
 	if s.Restore != nil {
 		return s.Restore.Write(&s.manifest)
@@ -175,6 +189,18 @@ func (s *seeding) install(ctx context.Context) error {
 		return err
 	}
 	defer unix.Close(staging)
+	if err := s.stage(ctx, staging); err != nil || s.Prepared != nil {
+		return err
+	}
+	if err := s.publish(ctx, staging, handle.Handle{}); err != nil {
+		return err
+	}
+	s.opt.Tracker.namesChanged()
+	return nil
+}
+
+// stage builds the complete directory in staging. After an error, nothing of it remains.
+func (s *seeding) stage(ctx context.Context, staging int) error {
 	attr, err := s.opt.Disk.RootAttr()
 	if err != nil {
 		return err
@@ -183,36 +209,59 @@ func (s *seeding) install(ctx context.Context) error {
 		Parent: staging, UID: int(attr.UID), GID: int(attr.GID), RootMode: attr.Mode,
 		Sidecars: s.Sidecars, OnSegment: s.OnSegment, Attach: s.Attach, Sync: s.syncs.begin(),
 	}
+	s.staged = s.Name
+	if s.Prepared != nil {
+		s.staged = "prepared." + rand.Text() // an earlier one of the partition may still exist
+		o.UID = s.Prepared.UID
+		o.GID = s.Prepared.GID
+	}
 	if s.Local != nil {
 		o.Finish = func(dir int) error { return s.Local(o, dir) }
 	}
-	if err := s.opt.Disk.Point("plant:make", func() error { return Partition(ctx, &s.manifest, o) }); err != nil {
+	m := s.manifest
+	m.Path = s.staged
+	if err := s.opt.Disk.Point("plant:make", func() error { return Partition(ctx, &m, o) }); err != nil {
 		return err
 	}
-	s.dir, err = disk.OpenSubdir(staging, s.Name)
+	if err := s.saveStartFiles(ctx, staging); err != nil {
+		return errors.Join(err, remove(staging, s.staged))
+	}
+	return nil
+}
+
+// saveStartFiles saves the records that Kafka reads when it opens the staged directory.
+func (s *seeding) saveStartFiles(ctx context.Context, staging int) (err error) {
+	s.dir, err = disk.OpenSubdir(staging, s.staged)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(s.dir.FD)
-	err = s.saveOpenTransactions(ctx)
-	if err == nil {
-		err = s.saveLogStart(ctx)
+	if err := s.saveOpenTransactions(ctx); err != nil {
+		return err
 	}
-	if err == nil {
-		err = s.opt.Table.AddDirectory(ctx, s.dir, s.Name)
+	return s.saveLogStart(ctx)
+}
+
+// publish adds the staged directory to the segment table, and moves it into the root. replaced is
+// the empty directory that has its name there, or zero. After an error, the staged one is gone.
+func (s *seeding) publish(ctx context.Context, staging int, replaced handle.Handle) error {
+	dir, err := disk.OpenSubdir(staging, s.staged)
+	if err != nil {
+		return errors.Join(err, remove(staging, s.staged))
 	}
+	defer unix.Close(dir.FD)
+	err = s.opt.Table.AddDirectory(ctx, dir, s.Name)
 	if err == nil {
-		err = s.opt.Tracker.publish(staging, s.dir.Handle, s.Name)
+		err = s.opt.Tracker.publish(staging, Entry{s.staged, dir.Handle}, Entry{s.Name, replaced})
 	}
-	if errors.Is(err, unix.EEXIST) {
+	if errors.Is(err, unix.EEXIST) || errors.Is(err, unix.ENOTEMPTY) {
 		err = fmt.Errorf("%s: %w", s.Name, ErrExists)
 	}
 	if err != nil {
-		return errors.Join(err, s.opt.Tracker.forget(s.dir.Handle), s.opt.Tracker.Remove(staging, s.Name))
+		return errors.Join(err, s.opt.Tracker.forget(dir.Handle), s.opt.Tracker.Remove(staging, s.staged))
 	}
 	if err := errors.Join(durable.SyncDir(s.opt.Disk.Root), durable.SyncDir(staging)); err != nil {
 		s.opt.Log.Warn("a seeded partition may not be durable yet", "partition", s.Name, "err", err)
 	}
-	s.opt.Tracker.namesChanged()
 	return nil
 }

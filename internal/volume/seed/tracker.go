@@ -105,8 +105,10 @@ func (t *Tracker) openStaging() (int, error) { return durable.Mkdir(t.disk.State
 
 // publish writes the notes for a directory, and moves the directory from staging into the root. It
 // fails if a broker startup comes between the two. The notes are written without the lock, for
-// which the broker's requests wait.
-func (t *Tracker) publish(staging int, dir handle.Handle, name string) error {
+// which the broker's requests wait. If to has a handle, that empty directory is replaced.
+func (t *Tracker) publish(staging int, from, to Entry) error {
+	dir := from.Handle
+	name := to.Name
 	startups, err := t.beginPublishing()
 	if err != nil {
 		return err
@@ -126,7 +128,14 @@ func (t *Tracker) publish(staging int, dir handle.Handle, name string) error {
 	if t.startups != startups {
 		return errors.New("the broker has restarted meanwhile; run the command again when it has started")
 	}
-	return t.disk.Step("plant:rename", func() error { return sys.Rename(staging, name, t.disk.Root, name, unix.RENAME_NOREPLACE) })
+	flags := uint(unix.RENAME_NOREPLACE)
+	if !to.Handle.IsZero() {
+		if now, err := handle.At(t.disk.Root, name); err != nil || now != to.Handle {
+			return errors.Join(errors.New("the broker's empty directory was renamed or removed meanwhile"), err)
+		}
+		flags = 0
+	}
+	return t.disk.Step("plant:rename", func() error { return sys.Rename(staging, from.Name, t.disk.Root, name, flags) })
 }
 
 // beginPublishing makes the Tracker watch for broker startups, and returns their number so far.

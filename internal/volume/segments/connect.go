@@ -81,7 +81,7 @@ func (v *Volume) connect() {
 		scanner: v.Scanner, compaction: v.compaction, disk: v.Disk, registry: v.registry, deletions: v.Deletions,
 		unlinked: v.unlinked, writeback: v.writeback, cache: v.opt.Cache, layout: v.opt.Layout,
 		quietTime: v.opt.QuietTime, log: v.log, files: map[handle.Handle]*File{},
-		partitions: map[handle.Handle]*Partition{},
+		partitions: map[handle.Handle]*Partition{}, copying: map[string]bool{},
 	}
 	v.Table.delegates = delegates{
 		transfers: v.Transfers, storeCheck: v.StoreCheck, startups: v.Startups, repairer: v.Repairer,

@@ -11,7 +11,7 @@ import (
 // disks allow. A copied segment can be evicted only when it is uploaded and the broker's
 // checkpoints cover it, and Kafka writes checkpoints once a minute. The copy would therefore fill a
 // disk that is smaller than the partition, and the broker would take the whole log directory
-// offline.
+// offline. The same applies to a new replica from another broker: see [Table.SetCopying].
 //
 // tierfs throttles the copy's writes once the copy uses as much disk space as remains free. The
 // free space then lasts for at least moveHeadroomTime, whatever its size. A write waits for at most

@@ -134,7 +134,7 @@ func (p *Partition) removeSegment(start uint64, f *File) {
 }
 
 // Moving reports whether the partition is tiered, and is a copy that the broker is moving here from
-// another log directory.
+// another log directory or, see [Table.SetCopying], from another broker.
 func (p *Partition) Moving() bool {
 	p.table.mu.RLock()
 	defer p.table.mu.RUnlock()
@@ -143,7 +143,7 @@ func (p *Partition) Moving() bool {
 
 // isMovingLocked is Moving for callers that hold Table.mu.
 func (p *Partition) isMovingLocked() bool {
-	return p.table.broker != nil && p.reason == "" && p.table.broker.Moving(p.path) && p.reasonLocal() == ""
+	return p.table.broker != nil && p.reason == "" && (p.table.broker.Moving(p.path) || p.table.copying[p.path]) && p.reasonLocal() == ""
 }
 
 // replicaPath returns the path that the partition's directory has on every replica, without the

@@ -38,6 +38,7 @@ type Table struct {
 	broker     *layout.Broker // nil while the layout is undecided
 	files      map[handle.Handle]*File
 	partitions map[handle.Handle]*Partition
+	copying    map[string]bool // see SetCopying
 	onChange   func(handle.Handle)
 }
 

@@ -198,6 +198,18 @@ func (t *Table) MovingBytes() int64 {
 	return sum
 }
 
+// SetCopying records whether the broker is copying the partition with this path from another broker.
+// The partition then counts as moving, so that it does not fill the disk. It need not exist yet.
+func (t *Table) SetCopying(path string, copying bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if copying {
+		t.copying[path] = true
+	} else {
+		delete(t.copying, path)
+	}
+}
+
 // attachedDirs implements [seed.Table.AttachedDirs].
 func (t *Table) attachedDirs() map[seed.Entry]seed.AttachedDir {
 	byPath := map[string][]*Partition{}

@@ -1,0 +1,54 @@
+package fs
+
+import (
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/seed"
+	"github.com/tierfs/tierfs/tier"
+)
+
+// Kafka creates the directory of a new replica, and then the leader epoch checkpoint in it. The
+// LOOKUP of that name waits while the replica is seeded. The kernel has then locked only the new
+// directory, whereas it locks the root during the MKDIR.
+//
+// Seeding renames a complete directory over the empty one, and the LOOKUP fails with ESTALE. The
+// kernel then resolves the whole path again without its cached names, so the same system call finds
+// the new directory. No notification is needed, and no state has to survive a takeover.
+
+// noteNewDirectory is called after a successful MKDIR.
+func (f *fileSystem) noteNewDirectory(in *fuse.InHeader, name string, id uint64) {
+	auto := f.volume.Seeder.Automatic
+	if auto == nil || in.NodeId != fuse.FUSE_ROOT_ID {
+		return
+	}
+	if n := f.inodes.get(id); n != nil {
+		auto.Created(seed.Entry{Name: name, Handle: n.handle}, in.Pid)
+	}
+}
+
+// seedReplica is called when a LOOKUP has found nothing. It reports whether the directory has been
+// replaced, also by an earlier request or daemon. The caller could create no file in it then.
+func (f *fileSystem) seedReplica(cancel <-chan struct{}, in *fuse.InHeader, dir tier.Dir, name string) (replaced bool) {
+	if name != storefmt.LeaderEpochFile {
+		return false
+	}
+	switch auto := f.volume.Seeder.Automatic; {
+	case auto == nil || isRemoved(dir):
+	case isReplayed(in.Unique): // if seeding crashed the daemon, a second crash would fail the request
+		auto.Interrupted(dir)
+	default:
+		req := f.request(cancel, in.Pid)
+		defer req.stop()
+		auto.Opening(req, dir, in.Pid)
+	}
+	return isRemoved(dir)
+}
+
+// isRemoved reports whether a backing directory has no name. It can still be opened by its file
+// handle while any process has it open.
+func isRemoved(dir tier.Dir) bool {
+	var st unix.Stat_t
+	return unix.Fstat(dir.FD, &st) == nil && st.Nlink == 0
+}

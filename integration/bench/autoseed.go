@@ -1,0 +1,285 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/integration/internal/rig"
+	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
+	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/segment"
+)
+
+const seedLatency = 30 * time.Millisecond
+
+// seedTopic is a topic whose segments the benchmark writes itself.
+type seedTopic struct {
+	name                 string
+	partitions, segments int
+	indexBytes           int // of each segment
+}
+
+// autoSeedRun is a cluster of two brokers. The first one has the evicted topics.
+type autoSeedRun struct {
+	*rig.Cluster
+	source, target *rig.Rig
+}
+
+// autoSeedRows measures the automatic seeding of new replicas, with the default budget.
+func autoSeedRows(ctx context.Context, b bench) (rows []row, err error) {
+	server, link, stop, err := b.behindLink(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = joined(err, stop()) }()
+	r, err := newAutoSeedRun(b, server.at(link.Endpoint))
+	if err != nil {
+		return nil, err
+	}
+	defer func() { // a clean shutdown would fsync every segment
+		err = errors.Join(err, r.Each(func(r *rig.Rig) error { return r.Broker.Kill() }), r.Close())
+	}()
+	if err := r.Up(ctx); err != nil {
+		return nil, err
+	}
+	long := seedTopic{"long", 1, b.scaled(1000), 64 << 20 / 1000}
+	several := seedTopic{"several", b.scaled(100), 10, 1 << 10}
+	wide := seedTopic{"wide", b.scaled(1000), 2, 1 << 10}
+	if err := r.fill(ctx, long, several); err != nil {
+		return nil, err
+	}
+	link.Latency(seedLatency)
+	for _, t := range []seedTopic{long, several} {
+		more, err := r.move(ctx, t)
+		if err != nil {
+			return nil, err
+		}
+		rows = append(rows, more...)
+	}
+	created, err := r.create(ctx, wide)
+	if err != nil {
+		return nil, err
+	}
+	link.Latency(0)
+	if err := errors.Join(r.wipeTarget(), r.write(ctx, wide)); err != nil {
+		return nil, err
+	}
+	link.Latency(seedLatency)
+	returned, err := r.bringBack(ctx, wide)
+	return append(append(rows, created...), returned...), err
+}
+
+func newAutoSeedRun(b bench, store rig.Store) (*autoSeedRun, error) {
+	c, err := rig.NewCluster(2, rig.Options{
+		Install: b.install, Root: filepath.Join(b.root, "auto-seed"), Binary: b.binary, Store: store, Measured: true, Heap: "1g",
+		Settings: "[retention]\ndefault_local_retention_size = \"0\"\n[housekeeping]\nmanifest_upload_interval = \"5 s\"\n" +
+			"[log]\nlevel = \"debug\"\n[kafka]\nbootstrap_servers = \"SERVERS\"\n",
+		Broker: map[string]string{
+			"log.retention.check.interval.ms": "300000", "log.flush.start.offset.checkpoint.interval.ms": "60000", "broker.session.timeout.ms": "30000",
+			"log.flush.offset.checkpoint.interval.ms": "2000", "replica.high.watermark.checkpoint.interval.ms": "2000",
+		},
+	})
+	if err != nil {
+		return nil, err
+	}
+	err = c.Each(func(r *rig.Rig) error {
+		settings, err := os.ReadFile(r.Daemon.Config())
+		return joined(err, os.WriteFile(r.Daemon.Config(), bytes.ReplaceAll(settings, []byte("SERVERS"), []byte(r.Bootstrap())), 0o600))
+	})
+	if err != nil {
+		return nil, joined(err, c.Close())
+	}
+	return &autoSeedRun{c, c.Nodes[0], c.Nodes[1]}, nil
+}
+
+// fill creates topics on the first broker, and writes their segments.
+func (r *autoSeedRun) fill(ctx context.Context, topics ...seedTopic) error {
+	for _, t := range topics {
+		if _, err := r.source.Do(ctx, "create", "topic="+t.name, fmt.Sprint("partitions=", t.partitions), "brokers=1"); err != nil {
+			return err
+		}
+	}
+	return r.write(ctx, topics...)
+}
+
+// write puts segments into the first broker's empty partitions, and returns when they are evicted
+// and in its manifests.
+func (r *autoSeedRun) write(ctx context.Context, topics ...seedTopic) error {
+	if err := errors.Join(r.source.Broker.Stop(), r.source.Daemon.Stop()); err != nil {
+		return err
+	}
+	for _, t := range topics {
+		files := t.files()
+		for p := range t.partitions {
+			if err := writeFiles(filepath.Join(r.source.BackingDir, fmt.Sprint(t.name, "-", p)), files); err != nil {
+				return err
+			}
+		}
+	}
+	if err := r.source.Up(ctx); err != nil {
+		return err
+	}
+	if err := r.source.Checkpointed(ctx); err != nil {
+		return err
+	}
+	if _, err := r.source.Daemon.Do(ctx, "evict", "--all", r.source.View()); err != nil {
+		return err
+	}
+	return awaitQuiet(ctx, r.source)
+}
+
+// awaitQuiet waits until a mount has sent no request to the store for more than a manifest interval.
+func awaitQuiet(ctx context.Context, r *rig.Rig) error {
+	last := -1.0
+	return until(ctx, 7*time.Second, func() (bool, error) {
+		before := last
+		var err error
+		last, err = r.Daemon.Metric(ctx, "tierfs_store_requests_total")
+		return last == before, err
+	})
+}
+
+// files returns the segments of one partition with their index files, by name.
+func (t seedTopic) files() map[string][]byte {
+	const entryBytes = 8 + 12 // of the offset index and the time index
+	files := map[string][]byte{"leader-epoch-checkpoint": []byte("0\n1\n0 0\n")}
+	first := time.Now().Add(-24 * time.Hour)
+	var next uint64
+	for range t.segments {
+		base := next
+		var log, index, timeIndex []byte
+		for range t.indexBytes / entryBytes { // as with index.interval.bytes=0
+			at := first.Add(time.Duration(next) * time.Millisecond)
+			if len(log) > 0 {
+				index = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(index, uint32(next-base)), uint32(len(log)))
+			}
+			timeIndex = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(timeIndex, uint64(at.UnixMilli())), uint32(next-base))
+			log = append(log, kafkabatch.Encode(next, at, [][]byte{{1}})...)
+			next++
+		}
+		stem := segment.FormatBaseOffset(base)
+		files[stem+".log"] = log
+		files[stem+".index"] = index
+		files[stem+".timeindex"] = timeIndex
+	}
+	stem := segment.FormatBaseOffset(next)
+	for _, suffix := range []string{".log", ".index", ".timeindex"} {
+		files[stem+suffix] = nil
+	}
+	files[stem+".snapshot"] = kafkalog.EmptySnapshot()
+	return files
+}
+
+// move gives the second broker replicas of a topic, and then takes them away again.
+func (r *autoSeedRun) move(ctx context.Context, t seedTopic) ([]row, error) {
+	if _, err := r.target.Daemon.Do(ctx, "upgrade", r.target.View()); err != nil { // resets the budget and the metrics
+		return nil, err
+	}
+	what := fmt.Sprintf("move of %d partition(s) with %d segments and %d KiB of index files each", t.partitions, t.segments, t.segments*t.indexBytes>>10)
+	rows, err := r.untilInSync(ctx, what, t, "", "at most 10 s", func() error {
+		_, err := r.source.Do(ctx, "reassign", "topic="+t.name, "brokers=1,2")
+		return err
+	})
+	if err == nil {
+		_, err = r.source.Do(ctx, "reassign", "topic="+t.name, "brokers=1")
+	}
+	if err != nil {
+		return nil, err
+	}
+	return rows, until(ctx, 200*time.Millisecond, func() (bool, error) {
+		left, err := filepath.Glob(filepath.Join(r.target.View(), t.name+"-*"))
+		return len(left) == 0, err
+	})
+}
+
+// untilInSync measures a step after which all replicas are in sync.
+func (r *autoSeedRun) untilInSync(ctx context.Context, what string, t seedTopic, totalGoal, waitGoal string, step func() error) ([]row, error) {
+	fetched, err := r.source.Daemon.Metric(ctx, "tierfs_fetched_bytes_total")
+	if err != nil {
+		return nil, err
+	}
+	began := time.Now()
+	if err := step(); err != nil {
+		return nil, err
+	}
+	took := time.Since(began).Seconds()
+	waited, err1 := r.target.Daemon.Metric(ctx, "tierfs_seed_wait_seconds_total")
+	seeded, err2 := r.target.Daemon.Metric(ctx, "tierfs_new_replicas_total", "result", "seeded")
+	after, err3 := r.source.Daemon.Metric(ctx, "tierfs_fetched_bytes_total")
+	fmt.Fprintf(os.Stderr, "auto-seed: %s: %.0f seeded, %.1f s of waiting, %.1f s in all\n", what, seeded, waited, took)
+	return []row{
+		{what: what + ": until in sync", unit: "s", goal: totalGoal, lefts: []float64{took}},
+		{what: what + ": the broker's waits", unit: "s", goal: waitGoal, lefts: []float64{waited}},
+		{what: what + ": seeded", unit: "partitions", goal: fmt.Sprint(t.partitions), lefts: []float64{seeded}},
+		{what: what + ": downloaded by the leader", unit: "KiB", goal: "0", lefts: []float64{(after - fetched) / 1024}},
+	}, errors.Join(err1, err2, err3)
+}
+
+// create creates a topic on both brokers, and counts the second mount's requests for seeding. A
+// seeding begins with a listing of the store; the manifests of the new topic need none.
+func (r *autoSeedRun) create(ctx context.Context, t seedTopic) ([]row, error) {
+	if _, err := r.target.Daemon.Do(ctx, "upgrade", r.target.View()); err != nil { // forgets the moves
+		return nil, err
+	}
+	if err := awaitQuiet(ctx, r.target); err != nil {
+		return nil, err
+	}
+	count := func() (lists, metadata, waited float64, err error) {
+		lists, err1 := r.target.Daemon.Metric(ctx, "tierfs_store_requests_total", "op", "list")
+		waited, err2 := r.target.Daemon.Metric(ctx, "tierfs_seed_wait_seconds_total")
+		return lists, float64(strings.Count(r.target.Daemon.Log().Text(), "requesting metadata for automatic seeding")), waited, errors.Join(err1, err2)
+	}
+	lists, metadata, waited, err := count()
+	if err == nil {
+		_, err = r.source.Do(ctx, "create", "topic="+t.name, fmt.Sprint("partitions=", t.partitions), "brokers=1,2")
+	}
+	if err == nil {
+		err = until(ctx, 200*time.Millisecond, func() (bool, error) {
+			created, err := filepath.Glob(filepath.Join(r.target.BackingPath(), t.name+"-*", "partition.metadata"))
+			return len(created) == t.partitions, err
+		})
+	}
+	if err != nil {
+		return nil, err
+	}
+	listsAfter, metadataAfter, waitedAfter, err := count()
+	what := fmt.Sprintf("a new topic of %d partitions: ", t.partitions)
+	return []row{
+		{what: what + "listings of the store by one mount", unit: "requests", goal: "0", lefts: []float64{listsAfter - lists}},
+		{what: what + "metadata requests of one mount", unit: "requests", goal: "at most 3", lefts: []float64{metadataAfter - metadata}},
+		{what: what + "the broker's waits", unit: "s", lefts: []float64{waitedAfter - waited}},
+	}, err
+}
+
+// wipeTarget stops the second broker, and gives it an empty disk.
+func (r *autoSeedRun) wipeTarget() error {
+	if err := errors.Join(r.target.Broker.Stop(), r.target.Daemon.Stop()); err != nil {
+		return err
+	}
+	entries, err := os.ReadDir(r.target.BackingDir)
+	for _, e := range entries {
+		err = joined(err, os.RemoveAll(filepath.Join(r.target.BackingDir, e.Name())))
+	}
+	return err
+}
+
+// bringBack mounts the empty disk and starts its broker.
+func (r *autoSeedRun) bringBack(ctx context.Context, t seedTopic) ([]row, error) {
+	what := fmt.Sprintf("an empty disk, and %d partitions with %d segments each", t.partitions, t.segments)
+	return r.untilInSync(ctx, what, t, "at most 180 s", "", func() error {
+		if err := r.target.Up(ctx); err != nil {
+			return err
+		}
+		return until(ctx, 500*time.Millisecond, func() (bool, error) {
+			reply, err := r.source.Do(ctx, "replicas")
+			return err == nil && reply.Int("under") == 0, err
+		})
+	})
+}

@@ -1,0 +1,143 @@
+package autoseed
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/volume/replica"
+	"github.com/tierfs/tierfs/internal/volume/seed"
+)
+
+const (
+	// maxBuilds is the number of partitions that are prepared ahead at the same time, and
+	// maxDownloads the number of their segments whose index files are being read into memory.
+	maxBuilds    = 8
+	maxDownloads = 32
+	// minFreeSpace is the space in bytes that index files leave for the broker's writes.
+	minFreeSpace = 64 << 20
+)
+
+// A preparation builds the hidden directory of one replica. It keeps the directory until it is
+// canceled, which happens only under Seeder.mu.
+type preparation struct {
+	batch *batch
+	name  string
+	assignment
+	cleanup    cleanup
+	tieringOff bool
+
+	cancel  context.CancelFunc
+	awaited chan struct{} // closed when the broker waits for it
+	done    chan struct{} // closed when the fields below are set
+
+	err      error
+	found    replica.Found
+	prepared seed.Prepared
+	expires  time.Time // zero unless the log is compacted
+}
+
+// start runs a preparation, and adds it to its batch.
+func (s *Seeder) start(ctx context.Context, p *preparation) {
+	ctx, p.cancel = context.WithCancel(ctx)
+	p.awaited = make(chan struct{})
+	p.done = make(chan struct{})
+	p.batch.unused[p.name] = p
+	s.preparing.Go(func() {
+		p.err = s.prepare(ctx, p)
+		close(p.done)
+		<-ctx.Done()
+		if err := p.prepared.Close(); err != nil {
+			s.opt.Log.Warn("cannot clean up after seeding; the next mount does that", "partition", p.name, "err", err, alert.Event())
+		}
+	})
+}
+
+// prepare builds the directory, unless the partition must not be seeded.
+func (s *Seeder) prepare(ctx context.Context, p *preparation) error {
+	select {
+	case <-s.started:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	switch why := s.opt.KeepsLocal(p.topic, p.cleanup.compacted); {
+	case p.tieringOff:
+		return refuse(reasonKeptLocal, "tiering is turned off for the topic")
+	case why != "":
+		return refuse(reasonKeptLocal, "%s", why)
+	case p.cleanup.err != nil:
+		return refuse(reasonKafka, "Kafka does not report the topic's cleanup policy: %w", p.cleanup.err)
+	}
+	release, err := p.acquire(ctx, s.builds)
+	if err != nil {
+		return err
+	}
+	defer release()
+	finder, err := p.batch.finder()
+	if err != nil {
+		return err
+	}
+	p.found, err = finder.Find(ctx, p.name, p.topicID)
+	if err != nil {
+		return err
+	}
+	err = p.found.SeedWith(ctx, s.opt.Volume, func(_ context.Context, l *catalog.Log, r *seed.Request) error {
+		r.Prepared = &p.prepared
+		r.Sidecars = func(ctx context.Context, i int) (map[string][]byte, error) { return s.download(ctx, p, l, i) }
+		return p.accept(l)
+	})
+	if p.found.Refused != "" {
+		return refuse(reasonNotStored, "%s", p.found.Refused)
+	}
+	return err
+}
+
+// accept makes the checks that `tierfs seed` leaves to the operator.
+func (p *preparation) accept(l *catalog.Log) error {
+	p.expires = time.Time{}
+	switch {
+	case !l.HasSnapshot(): // Kafka would read the last segment, on the thread that is now waiting
+		return refuse(reasonNotStored, "the store has no producer snapshot for the end of its log")
+	case !l.Compacted && !p.cleanup.compacted:
+		return nil
+	case l.ManifestAge == nil:
+		return refuse(reasonCompacted, "no manifest describes it as a compacted log yet")
+	}
+	p.expires = p.batch.began.Add(p.cleanup.deleteRetention/2 - *l.ManifestAge)
+	return p.checkAge()
+}
+
+// checkAge fails if the leader may have removed tombstones that the prepared log does not have.
+func (p *preparation) checkAge() error {
+	if !p.expires.IsZero() && !time.Now().Before(p.expires) {
+		return refuse(reasonCompacted, "its manifest is older than half of delete.retention.ms, so deleted keys could come back")
+	}
+	return nil
+}
+
+// download returns the index files of one segment.
+func (s *Seeder) download(ctx context.Context, p *preparation, l *catalog.Log, i int) (map[string][]byte, error) {
+	release, err := p.acquire(ctx, s.downloads)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	if s.opt.Volume.Disk.Reserve.UntilFull() < minFreeSpace {
+		return nil, errors.New("the disk has too little free space for the index files")
+	}
+	return l.Sidecars(ctx, i)
+}
+
+// acquire takes a slot of a semaphore. A preparation for which the broker waits needs none.
+func (p *preparation) acquire(ctx context.Context, slots chan struct{}) (release func(), err error) {
+	select {
+	case slots <- struct{}{}:
+		return func() { <-slots }, nil
+	case <-p.awaited:
+		return func() {}, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}

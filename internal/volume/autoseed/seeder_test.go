@@ -1,0 +1,254 @@
+package autoseed
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/testutil/replicatest"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+func TestSeeds(t *testing.T) {
+	w := newWorld(t)
+	w.create("t-0")
+	w.wantSeeded()
+	w.stop()
+	if n := w.inState("planting") + w.inState("intents") + w.inState("tombstones"); n > 0 {
+		t.Errorf("%d files are left", n)
+	}
+}
+
+// compactSource marks the source's stored manifest as that of a compacted log of a given age.
+func (w *world) compactSource(age time.Duration) {
+	p, _ := w.source.PartitionOf(replicatest.Partition)
+	m, err := p.Manifest()
+	w.do(err)
+	m.Compacted = true
+	m.Written = time.Now().Add(-age)
+	content, err := storefmt.EncodeManifest(*m)
+	w.do(err)
+	key, _ := p.ManifestKey()
+	w.do(w.store.Put(w.t.Context(), key, objstore.BytesBody(content), objstore.PutOptions{}))
+	w.described["t"].policy = "compact,delete"
+}
+
+func TestCopies(t *testing.T) {
+	for name, c := range map[string]struct {
+		arrange func(w *world)
+		want    reason
+	}{
+		"a recreated topic": {func(w *world) { w.described["t"].id = otherID }, reasonNotStored},
+		"a recreated topic that only the own broker knows": {func(w *world) {
+			w.stale = map[string]*topic{"t": moving(1)}
+			w.described["t"].id = otherID
+		}, reasonNotStored},
+		"no producer snapshot": {func(w *world) {
+			w.do(os.Remove(w.snapshot()))
+			w.source.WriteManifests()
+		}, reasonNotStored},
+		"a canceled move":   {func(w *world) { w.described["t"].replicas = []int32{other} }, reasonKafka},
+		"a deleted topic":   {func(w *world) { delete(w.described, "t") }, reasonKafka},
+		"no topic settings": {func(w *world) { w.described["t"].policy = "" }, reasonKafka},
+		"no broker":         {func(w *world) { w.fake.Close() }, reasonKafka},
+		"another cluster": {func(w *world) {
+			w.do(os.WriteFile(w.target.Dir+"/meta.properties", []byte("cluster.id=d\nnode.id=1\n"), 0o644))
+		}, reasonKafka},
+		"no leader":            {func(w *world) { w.described["t"].leader = -1 }, reasonNoLeader},
+		"an untiered topic":    {func(w *world) { w.keepsLocal.Store("it is off") }, reasonKeptLocal},
+		"an old manifest":      {func(w *world) { w.compactSource(13 * time.Hour) }, reasonCompacted},
+		"a new cleanup policy": {func(w *world) { w.described["t"].policy = "compact" }, reasonCompacted},
+		"a used-up budget":     {func(w *world) { w.leave(0) }, reasonTimeout},
+		"a failing store": {func(w *world) {
+			w.store.SetHook(func(context.Context, string, string) error { return objstore.ErrAuth })
+		}, reasonError},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.change(func() { c.arrange(w) })
+			w.create("t-0")
+			w.wantCopied("t-0", c.want)
+			if failure := w.Status().LastFailure; (failure != nil) != (c.want == reasonTimeout || c.want == reasonError) {
+				t.Errorf("the last failure is %+v", failure)
+			}
+		})
+	}
+}
+
+func TestSeedsACompactedLogFromARecentManifest(t *testing.T) {
+	w := newWorld(t)
+	w.change(func() { w.compactSource(11 * time.Hour) })
+	w.create("t-0")
+	w.wantSeeded()
+}
+
+func TestNewTopicIsCheap(t *testing.T) {
+	const partitions = 1000
+	w := newWorld(t)
+	w.change(func() {
+		w.described["t"] = moving(partitions)
+		w.described["t"].isr = []int32{other, own}
+	})
+	for i := range partitions {
+		w.create(fmt.Sprint("t-", i))
+	}
+	w.catchUp.check(t.Context())
+	w.wantEmpty("t-0")
+	w.change(func() {
+		if s := w.Status(); w.requests > 3 || w.storeRequests.Load() > 0 || s.Seeded > 0 || len(s.Copied) > 0 {
+			t.Errorf("%d metadata requests, %d store requests, and the status %+v", w.requests, w.storeRequests.Load(), s)
+		}
+	})
+}
+
+func TestIgnoredDirectories(t *testing.T) {
+	w := newWorld(t)
+	for _, name := range []string{"t-0.0123456789abcdef0123456789abcdef-future", "__consumer_offsets-0", "__cluster_metadata-0", "__remote_log_metadata-0", "notes"} {
+		w.create(name)
+	}
+	w.Opening(t.Context(), w.mkdir("t-0"), thread+1) // the next broker finds it at its startup
+	w.wantEmpty("t-0")
+	w.change(func() {
+		if w.requests > 0 {
+			t.Errorf("%d metadata requests", w.requests)
+		}
+	})
+}
+
+// A directory that was prepared ahead needs neither the store nor the part of the budget that a
+// slow partition can use up.
+func TestPreparedAhead(t *testing.T) {
+	w := newWorld(t)
+	w.prepareAhead()
+	w.leave(w.opt.Timeout / 5)
+	before := w.storeRequests.Load()
+	w.create("t-0")
+	w.wantSeeded()
+	if n := w.storeRequests.Load() - before; n > 0 {
+		t.Errorf("%d store requests", n)
+	}
+}
+
+func TestUnusedPreparationIsReleased(t *testing.T) {
+	w := newWorld(t)
+	w.prepareAhead()
+	w.expire(time.Now())
+	w.wantReleased()
+}
+
+func TestPreparationOfARecreatedTopicIsNotUsed(t *testing.T) {
+	w := newWorld(t)
+	w.prepareAhead()
+	w.change(func() { w.described["t"].id = otherID })
+	w.create("t-0")
+	w.wantCopied("t-0", reasonNotStored)
+	w.wantReleased()
+}
+
+func TestHungStore(t *testing.T) {
+	w := newWorld(t)
+	w.hang()
+	w.leave(w.opt.Timeout/5 + 100*time.Millisecond)
+	w.create("t-0")
+	w.wantCopied("t-0", reasonTimeout)
+	w.stop()
+	if n := w.inState("planting") + w.inState("intents"); n > 0 {
+		t.Errorf("%d files are left", n)
+	}
+}
+
+// A fenced broker asks another one, although it accepts connections itself, and has its own budget.
+func TestFencedBrokerWaitsLonger(t *testing.T) {
+	w := newWorld(t)
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	w.do(err)
+	defer silent.Close()
+	w.kafka.bootstrap = silent.Addr().String() + "," + w.kafka.bootstrap
+	w.change(func() { w.isFenced = true })
+	w.leave(w.opt.Timeout / 5)
+	w.create("t-0")
+	w.wantSeeded()
+}
+
+// A broker that has restarted within its session is still listed, and does not respond yet.
+func TestQuickRestart(t *testing.T) {
+	w := newWorld(t)
+	w.change(func() {
+		w.isFenced = true
+		w.listedFor = 1
+	})
+	w.create("t-0")
+	w.wantSeeded()
+}
+
+// A fenced broker does not wait longer if a partition may be offline until it has started.
+func TestNeededBrokerDoesNotWaitLonger(t *testing.T) {
+	w := newWorld(t)
+	w.change(func() {
+		w.isFenced = true
+		w.described["offline"] = moving(1)
+		w.described["offline"].leader = -1
+	})
+	w.mkdir("offline-0")
+	w.hang()
+	w.leave(w.opt.Timeout / 5)
+	w.create("t-0")
+	w.wantCopied("t-0", reasonTimeout)
+}
+
+func TestKilledBrokerEndsTheWait(t *testing.T) {
+	w := newWorld(t)
+	ctx, kill := context.WithCancel(t.Context())
+	w.store.SetHook(func(ctx context.Context, _, key string) error {
+		if strings.HasSuffix(key, storefmt.SidecarSuffix) {
+			kill()
+			<-ctx.Done()
+		}
+		return ctx.Err()
+	})
+	w.Opening(ctx, w.mkdir("t-0"), thread)
+	w.wantCopied("t-0", reasonRestart)
+	w.wantReleased()
+}
+
+// A new replica counts as moving exactly while Kafka says that it lags.
+func TestCatchUp(t *testing.T) {
+	w := newWorld(t)
+	w.create("t-0")
+	p, _ := w.target.PartitionOf(replicatest.Partition)
+	want := func(when string, moving bool, change func()) {
+		t.Helper()
+		w.change(change)
+		w.catchUp.check(t.Context())
+		if p.Moving() != moving {
+			t.Errorf("%s: Moving is %v", when, !moving)
+		}
+	}
+	bootstrap := w.catchUp.kafka.bootstrap
+	want("while it lags", true, func() {})
+	want("without a connection", false, func() { w.catchUp.kafka.bootstrap = "" })
+	want("with a connection again", true, func() { w.catchUp.kafka.bootstrap = bootstrap })
+	want("in sync", false, func() { w.described["t"].isr = []int32{other, own} })
+	if names := w.catchUp.take(); len(names) > 0 {
+		t.Errorf("%v are still followed", names)
+	}
+}
+
+// No period has more waiting than the limit, however the waits are spread.
+func TestBudget(t *testing.T) {
+	b := budget{limit: 10 * time.Second, period: time.Minute}
+	start := time.Now()
+	at := func(second int) time.Time { return start.Add(time.Duration(second) * time.Second) }
+	b.spend(at(0), at(6))
+	b.spend(at(30), at(34))
+	for _, c := range [][2]int{{34, 0}, {60, 0}, {63, 3}, {70, 6}, {94, 10}} {
+		if got := b.deadline(at(c[0])); !got.Equal(at(c[0] + c[1])) {
+			t.Errorf("at second %d, %v are left; want %d s", c[0], got.Sub(at(c[0])), c[1])
+		}
+	}
+}
