@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
@@ -30,10 +31,48 @@ type seedTopic struct {
 type autoSeedRun struct {
 	*rig.Cluster
 	source, target *rig.Rig
+	link           *proxy.Link // to the store
 }
 
-// autoSeedRows measures the automatic seeding of new replicas, with the default budget.
-func autoSeedRows(ctx context.Context, b bench) (rows []row, err error) {
+// autoSeedRows measures moves of a long partition and of many short ones, with the default budget.
+func autoSeedRows(ctx context.Context, b bench) ([]row, error) {
+	return b.withAutoSeeding(ctx, func(r *autoSeedRun) (rows []row, err error) {
+		topics := []seedTopic{{"long", 1, b.scaled(1000), 64 << 20 / 1000}, {"several", b.scaled(100), 10, 1 << 10}}
+		if err := r.fill(ctx, topics...); err != nil {
+			return nil, err
+		}
+		r.link.Latency(seedLatency)
+		for _, t := range topics {
+			more, err := r.move(ctx, t)
+			if err != nil {
+				return nil, err
+			}
+			rows = append(rows, more...)
+		}
+		return rows, nil
+	})
+}
+
+// autoSeedWideRows measures the creation of a topic with very many partitions, and the return of one
+// of its brokers with an empty disk.
+func autoSeedWideRows(ctx context.Context, b bench) ([]row, error) {
+	return b.withAutoSeeding(ctx, func(r *autoSeedRun) ([]row, error) {
+		wide := seedTopic{"wide", b.scaled(1000), 2, 1 << 10}
+		created, err := r.create(ctx, wide)
+		if err != nil {
+			return nil, err
+		}
+		if err := errors.Join(r.wipeTarget(), r.write(ctx, wide)); err != nil {
+			return nil, err
+		}
+		r.link.Latency(seedLatency)
+		returned, err := r.bringBack(ctx, wide)
+		return append(created, returned...), err
+	})
+}
+
+// withAutoSeeding starts a store and a cluster, and calls measure.
+func (b bench) withAutoSeeding(ctx context.Context, measure func(*autoSeedRun) ([]row, error)) (_ []row, err error) {
 	server, link, stop, err := b.behindLink(ctx)
 	if err != nil {
 		return nil, err
@@ -43,37 +82,14 @@ func autoSeedRows(ctx context.Context, b bench) (rows []row, err error) {
 	if err != nil {
 		return nil, err
 	}
+	r.link = link
 	defer func() { // a clean shutdown would fsync every segment
 		err = errors.Join(err, r.Each(func(r *rig.Rig) error { return r.Broker.Kill() }), r.Close())
 	}()
 	if err := r.Up(ctx); err != nil {
 		return nil, err
 	}
-	long := seedTopic{"long", 1, b.scaled(1000), 64 << 20 / 1000}
-	several := seedTopic{"several", b.scaled(100), 10, 1 << 10}
-	wide := seedTopic{"wide", b.scaled(1000), 2, 1 << 10}
-	if err := r.fill(ctx, long, several); err != nil {
-		return nil, err
-	}
-	link.Latency(seedLatency)
-	for _, t := range []seedTopic{long, several} {
-		more, err := r.move(ctx, t)
-		if err != nil {
-			return nil, err
-		}
-		rows = append(rows, more...)
-	}
-	created, err := r.create(ctx, wide)
-	if err != nil {
-		return nil, err
-	}
-	link.Latency(0)
-	if err := errors.Join(r.wipeTarget(), r.write(ctx, wide)); err != nil {
-		return nil, err
-	}
-	link.Latency(seedLatency)
-	returned, err := r.bringBack(ctx, wide)
-	return append(append(rows, created...), returned...), err
+	return measure(r)
 }
 
 func newAutoSeedRun(b bench, store rig.Store) (*autoSeedRun, error) {
@@ -96,7 +112,7 @@ func newAutoSeedRun(b bench, store rig.Store) (*autoSeedRun, error) {
 	if err != nil {
 		return nil, joined(err, c.Close())
 	}
-	return &autoSeedRun{c, c.Nodes[0], c.Nodes[1]}, nil
+	return &autoSeedRun{Cluster: c, source: c.Nodes[0], target: c.Nodes[1]}, nil
 }
 
 // fill creates topics on the first broker, and writes their segments.
@@ -213,11 +229,10 @@ func (r *autoSeedRun) untilInSync(ctx context.Context, what string, t seedTopic,
 	waited, err1 := r.target.Daemon.Metric(ctx, "tierfs_seed_wait_seconds_total")
 	seeded, err2 := r.target.Daemon.Metric(ctx, "tierfs_new_replicas_total", "result", "seeded")
 	after, err3 := r.source.Daemon.Metric(ctx, "tierfs_fetched_bytes_total")
-	fmt.Fprintf(os.Stderr, "auto-seed: %s: %.0f seeded, %.1f s of waiting, %.1f s in all\n", what, seeded, waited, took)
 	return []row{
 		{what: what + ": until in sync", unit: "s", goal: totalGoal, lefts: []float64{took}},
 		{what: what + ": the broker's waits", unit: "s", goal: waitGoal, lefts: []float64{waited}},
-		{what: what + ": seeded", unit: "partitions", goal: fmt.Sprint(t.partitions), lefts: []float64{seeded}},
+		{what: what + ": not seeded", unit: "partitions", goal: "0", lefts: []float64{float64(t.partitions) - seeded}},
 		{what: what + ": downloaded by the leader", unit: "KiB", goal: "0", lefts: []float64{(after - fetched) / 1024}},
 	}, errors.Join(err1, err2, err3)
 }
@@ -225,9 +240,6 @@ func (r *autoSeedRun) untilInSync(ctx context.Context, what string, t seedTopic,
 // create creates a topic on both brokers, and counts the second mount's requests for seeding. A
 // seeding begins with a listing of the store; the manifests of the new topic need none.
 func (r *autoSeedRun) create(ctx context.Context, t seedTopic) ([]row, error) {
-	if _, err := r.target.Daemon.Do(ctx, "upgrade", r.target.View()); err != nil { // forgets the moves
-		return nil, err
-	}
 	if err := awaitQuiet(ctx, r.target); err != nil {
 		return nil, err
 	}

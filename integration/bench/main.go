@@ -70,7 +70,7 @@ var groups = []group{
 	{"cold-many-consumers", manyConsumersRows},
 	{"hot", hotRows}, {"takeover", takeoverRows}, {"memory", memoryRows}, {"many", manyRows}, {"pass", passRows}, {"start", startRows}, {"broker-start", brokerStartRows},
 	{"evict-all", evictAllRows}, {"rehydrate", rehydrateRows}, {"restore", restoreRows}, {"sweep", sweepRows}, {"replica", replicaRows}, {"iggy", iggyRows},
-	{"auto-seed", autoSeedRows},
+	{"auto-seed", autoSeedRows}, {"auto-seed-wide", autoSeedWideRows},
 	{"backup", backupCostRows}, {"backup-producer", backupProducerRows}, {"backup-sustained", backupSustainedRows}, {"attach", attachRows},
 	{"cat", catRows}, {"cat-json", catJSONRows}, {"cat-schema", catSchemaRows}, {"cat-since", catSinceRows},
 	{"encoded-read", encodedReadRows}, {"encoded-upload", encodedUploadRows},

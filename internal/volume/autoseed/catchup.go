@@ -14,7 +14,7 @@ import (
 // volume evicts it early and throttles it if it would fill the disk: see [segments.Table.SetCopying].
 type catchUp struct {
 	table *segments.Table
-	kafka connection // only check uses it
+	kafka connection // only the goroutine of Run uses it
 
 	mu    sync.Mutex
 	names map[string]bool // guarded by mu
@@ -45,6 +45,7 @@ func (c *catchUp) take() map[string]bool {
 func (c *catchUp) check(ctx context.Context) {
 	names := c.take()
 	if len(names) == 0 {
+		c.kafka.close()
 		return
 	}
 	topics := map[string]bool{}
@@ -53,7 +54,6 @@ func (c *catchUp) check(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, tick)
 	defer cancel()
-	defer c.kafka.close()
 	v, err := c.kafka.describe(ctx, slices.Sorted(maps.Keys(topics)))
 	for name := range names {
 		if err != nil {

@@ -62,7 +62,7 @@ func (s *Seeder) seeded(name string, p *preparation) {
 // copied counts and logs a replica that Kafka copies.
 func (s *Seeder) copied(name string, err error) {
 	why := refusal{reason: reasonError}
-	errors.As(err, &why)
+	_ = errors.As(err, &why) // any other error keeps reasonError
 	c := admin.CopiedReplica{
 		Partition: name, Time: time.Now(), Reason: string(why.reason), Detail: location.Redact(strings.Join(strings.Fields(err.Error()), " ")),
 	}

@@ -109,6 +109,7 @@ func (s *Seeder) stop() {
 	s.stopped = true
 	s.mu.Unlock()
 	s.expire(time.Now())
+	s.catchUp.kafka.close()
 	s.preparing.Wait()
 }
 

@@ -231,7 +231,10 @@ func TestCatchUp(t *testing.T) {
 	}
 	bootstrap := w.catchUp.kafka.bootstrap
 	want("while it lags", true, func() {})
-	want("without a connection", false, func() { w.catchUp.kafka.bootstrap = "" })
+	want("without a connection", false, func() {
+		w.catchUp.kafka.close()
+		w.catchUp.kafka.bootstrap = ""
+	})
 	want("with a connection again", true, func() { w.catchUp.kafka.bootstrap = bootstrap })
 	want("in sync", false, func() { w.described["t"].isr = []int32{other, own} })
 	if names := w.catchUp.take(); len(names) > 0 {

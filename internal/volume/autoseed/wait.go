@@ -131,6 +131,9 @@ func (w *brokerWait) reserved() time.Duration { return w.opt.Timeout / 5 }
 
 // seed replaces the directory with its preparation.
 func (w *brokerWait) seed(ctx context.Context, a assignment, fenced bool) error {
+	if fenced {
+		w.budget = &w.fenced
+	}
 	p := w.take(a.topicID)
 	if p == nil {
 		if err := w.startBatch(ctx); err != nil {
@@ -143,8 +146,8 @@ func (w *brokerWait) seed(ctx context.Context, a assignment, fenced bool) error 
 	}
 	defer p.cancel()
 	defer func() { p.batch.used = time.Now() }()
-	if fenced && !p.batch.needed {
-		w.budget = &w.fenced
+	if p.batch.needed {
+		w.budget = &w.serving
 	}
 	if err := w.await(ctx, p); err != nil {
 		return err

@@ -48,6 +48,8 @@ type Options struct {
 	Attach backing.Attachment
 	// Sync makes all files of the file system durable. If it is nil, syncfs(2) is called.
 	Sync func() error
+
+	speedup int // multiplies fetchers; 0 means 1
 }
 
 const (
@@ -166,7 +168,7 @@ func (o Options) populate(ctx context.Context, m *storefmt.Manifest, name string
 func (o Options) writeSegments(ctx context.Context, dir int, m *storefmt.Manifest) error {
 	var unusable atomic.Pointer[error]
 	g, each := errgroup.WithContext(ctx)
-	g.SetLimit(fetchers)
+	g.SetLimit(fetchers * max(1, o.speedup))
 	for i := range m.Records {
 		if each.Err() != nil {
 			break

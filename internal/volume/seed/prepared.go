@@ -24,6 +24,9 @@ type Automatic interface {
 	Interrupted(dir disk.Dir)
 }
 
+// preparedSpeedup multiplies the parallel requests for a [Prepared], because the broker may be waiting.
+const preparedSpeedup = 2
+
 // A Prepared is a complete partition directory that neither the broker nor the segment table knows.
 // Its intents protect its references, and the next mount releases them after a crash. Pass it in a
 // [Request], and call Close in any case. Its methods must not be called in parallel.

@@ -39,6 +39,11 @@ const maxAdoptions = 32
 // their incarnations, with the location of the shared objects. Markers of private objects stay
 // unchanged. After an error, no reference is kept.
 func (s *Seeder) Reference(ctx context.Context, markers []marker.Marker) (*References, error) {
+	return s.reference(ctx, markers, maxAdoptions)
+}
+
+// reference is Reference with the number of objects that are adopted in parallel.
+func (s *Seeder) reference(ctx context.Context, markers []marker.Marker, parallel int) (*References, error) {
 	r := &References{Records: slices.Clone(markers), seeder: s}
 	for i, rec := range r.Records {
 		if rec.Shared() {
@@ -59,7 +64,7 @@ func (s *Seeder) Reference(ctx context.Context, markers []marker.Marker) (*Refer
 	if err := s.opt.Disk.Step("hold:intents", func() error { return writeMarkers(&s.syncs, s.opt.Disk.Intents, r.shared()) }); err != nil {
 		return nil, errors.Join(err, r.Abort())
 	}
-	if err := r.adopt(ctx); err != nil {
+	if err := r.adopt(ctx, parallel); err != nil {
 		return nil, errors.Join(err, r.Abort())
 	}
 	return r, nil
@@ -71,11 +76,11 @@ func (r *References) shared() []marker.Marker {
 
 // adopt writes the references to the store, in parallel. If some objects cannot be adopted, it fails
 // with a [share.NotAdoptableError] that names all of them.
-func (r *References) adopt(ctx context.Context) error {
+func (r *References) adopt(ctx context.Context, parallel int) error {
 	var mu sync.Mutex
 	rejected := share.NotAdoptableError{}
 	g, groupCtx := errgroup.WithContext(ctx)
-	g.SetLimit(maxAdoptions)
+	g.SetLimit(parallel)
 	return r.seeder.opt.Disk.Point("hold:adopt", func() error {
 		for _, rec := range r.shared() {
 			g.Go(func() error {

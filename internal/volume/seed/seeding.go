@@ -63,7 +63,11 @@ func (s *seeding) build(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	refs, err := s.Reference(ctx, s.manifest.Records)
+	parallel := maxAdoptions
+	if s.Prepared != nil {
+		parallel *= preparedSpeedup
+	}
+	refs, err := s.reference(ctx, s.manifest.Records, parallel)
 	if err != nil {
 		return err
 	}
@@ -214,6 +218,7 @@ func (s *seeding) stage(ctx context.Context, staging int) error {
 		s.staged = "prepared." + rand.Text() // an earlier one of the partition may still exist
 		o.UID = s.Prepared.UID
 		o.GID = s.Prepared.GID
+		o.speedup = preparedSpeedup
 	}
 	if s.Local != nil {
 		o.Finish = func(dir int) error { return s.Local(o, dir) }
