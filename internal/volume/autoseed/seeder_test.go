@@ -153,7 +153,7 @@ func TestPreparationOfARecreatedTopicIsNotUsed(t *testing.T) {
 func TestHungStore(t *testing.T) {
 	w := newWorld(t)
 	w.hang()
-	w.leave(w.opt.Timeout/5 + 100*time.Millisecond)
+	w.leave(w.opt.Timeout/20 + 100*time.Millisecond)
 	w.create("t-0")
 	w.wantCopied("t-0", reasonTimeout)
 	w.stop()
@@ -170,9 +170,11 @@ func TestFencedBrokerWaitsLonger(t *testing.T) {
 	defer silent.Close()
 	w.kafka.bootstrap = silent.Addr().String() + "," + w.kafka.bootstrap
 	w.change(func() { w.isFenced = true })
-	w.leave(w.opt.Timeout / 5)
 	w.create("t-0")
 	w.wantSeeded()
+	if len(w.fenced.waits) != 1 || len(w.serving.waits) > 0 {
+		t.Errorf("the budget of a serving broker has paid for %v", w.serving.waits)
+	}
 }
 
 // A broker that has restarted within its session is still listed, and does not respond yet.
@@ -196,7 +198,7 @@ func TestNeededBrokerDoesNotWaitLonger(t *testing.T) {
 	})
 	w.mkdir("offline-0")
 	w.hang()
-	w.leave(w.opt.Timeout / 5)
+	w.leave(w.opt.Timeout / 20)
 	w.create("t-0")
 	w.wantCopied("t-0", reasonTimeout)
 }

@@ -3,6 +3,7 @@ package autoseed
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/volume/disk"
@@ -180,10 +181,14 @@ func (w *brokerWait) take(topicID string) *preparation {
 // await lets a preparation overtake the others, and waits until it has ended.
 func (w *brokerWait) await(ctx context.Context, p *preparation) error {
 	close(p.awaited)
+	reserved := w.reserved()
+	if !slices.ContainsFunc(w.batches, func(b *batch) bool { return len(b.unused) > 0 }) {
+		reserved /= 4 // only this directory has to be replaced
+	}
 	select {
 	case <-p.done:
 	case <-ctx.Done():
-	case <-time.After(time.Until(w.budget.deadline(w.began)) - w.reserved()):
+	case <-time.After(time.Until(w.budget.deadline(w.began)) - reserved):
 	}
 	select {
 	case <-p.done:
