@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -161,10 +162,27 @@ func (inv *inventory) mayHavePrivate(v *Volume) bool {
 		// the name.
 		isNew := len(inv.replicas) > 0 && !slices.ContainsFunc(inv.replicas, func(r *replica) bool { return r.listed || r.manifest != nil })
 		recreated := slices.ContainsFunc(v.dirs[inv.Name], func(d *directory) bool { return d.listed && d.topicID != "" && d.topicID != inv.TopicID })
-		return inv.TopicID != "" && inv.mayUse(v) && !inv.clones[v] && (v.manifestStamp.stored.IsZero() || isNew || recreated) && !v.Seen.IsZero()
+		// A volume keeps the uploads of a replica that has moved until the others have those offsets.
+		moved := inv.q.Group == "" && slices.ContainsFunc(v.removals[inv.Name], func(r *removal) bool { return r.topicID == inv.TopicID })
+		return inv.mayBeReplica(v) && (v.manifestStamp.stored.IsZero() || isNew || recreated || moved || inv.q.listsAll)
 	}
 	manifest := inv.replicas[i].manifest
 	return manifest == nil || len(manifest.Records) == 0 || !manifest.Records[len(manifest.Records)-1].Shared()
+}
+
+// mayBeReplica reports whether the query can use what a volume has uploaded of its topic.
+func (set *replicaSet) mayBeReplica(v *Volume) bool {
+	return set.TopicID != "" && set.mayUse(v) && !set.clones[v] && !v.Seen.IsZero()
+}
+
+// mayFillHole reports whether the log lacks records that a volume may have in private uploads that
+// were not listed. A new replica uploads its segments before any manifest shows that it exists.
+func (inv *inventory) mayFillHole() bool {
+	isHole := func(f Finding) bool { return (f.Kind == Gap || f.Kind == Pending) && f.To >= inv.RemovedBelow }
+	unlisted := func(v *Volume) bool {
+		return inv.mayBeReplica(v) && !inv.mayHavePrivate(v) && !slices.ContainsFunc(inv.replicas, func(r *replica) bool { return r.volume == v })
+	}
+	return inv.Layout == layout.Kafka && inv.q.Group == "" && slices.ContainsFunc(inv.findings, isHole) && slices.ContainsFunc(inv.c.volumes, unlisted)
 }
 
 func (inv *inventory) addPrivateDir(l *privateDir) {
