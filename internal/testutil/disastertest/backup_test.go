@@ -17,10 +17,14 @@ const (
 )
 
 func (b *broker) newBackup() *backup.Backup {
-	return backup.New(backup.Options{
-		Volume: &backup.Tiered{Volume: b.volume, Root: b.root, Prefix: b.prefix, Manifests: b.manifests, ManifestTimeout: backupInterval / 4},
-		Store:  b.store(), Interval: backupInterval, KeepDeleted: keepDeleted, Log: b.w.logger(b.name),
-	})
+	volume := &backup.Tiered{Volume: b.volume, Root: b.root, Prefix: b.prefix, Manifests: b.manifests, ManifestTimeout: backupInterval / 4}
+	options := backup.Options{Volume: volume, Store: b.store(), Interval: backupInterval, KeepDeleted: keepDeleted, Log: b.w.logger(b.name)}
+	if b.w.period > 0 {
+		volume.KeepsHistory = func(string) bool { return true }
+		options.History = b.w.periodOf
+		options.Unsaved = b.volume.Parts().Removals.Unsaved()
+	}
+	return backup.New(options)
 }
 
 // indexedStates returns the state that each entry of a tail index describes, by topic id. The entry
@@ -106,6 +110,7 @@ func (w *world) secure() {
 			p.secured, p.securedStart = p.tip, p.leader.replicas[p.name].start
 			for _, b := range p.inSync() {
 				p.securedStart = min(p.securedStart, b.replicas[p.name].start)
+				b.replicas[p.name].secure()
 			}
 		}
 	}

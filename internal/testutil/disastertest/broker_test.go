@@ -49,7 +49,8 @@ type broker struct {
 
 	dir       string // "" if the disk is lost
 	replicas  map[string]*replica
-	discarded []string                    // directories that wait for their deletion
+	discarded []string // directories that wait for their deletion
+	unlinks   []delayedUnlink
 	removed   map[replicaKey]replicaState // see brokerState
 	written   map[string]string           // the checkpoints in the root
 	needs     map[string]string           // keys of the objects that its markers name, and their segments
@@ -57,9 +58,10 @@ type broker struct {
 	lastHad   map[*partition]time.Time    // when it last had a directory of the partition
 	attached  string                      // the directory of an attached topic, which has no replica in the model
 	stopped   time.Time
-	replaced  bool // a new volume has taken its name
-	collected bool // gc has deleted the volume
-	inherited bool // a restore of the new volume may have adopted its objects
+	replaced  bool  // a new volume has taken its name
+	collected bool  // gc has deleted the volume
+	gcErr     error // why gc has left some of its objects
+	inherited bool  // a restore of the new volume may have adopted its objects
 	state     atomic.Pointer[brokerState]
 
 	*mount // nil while the broker is down
@@ -96,6 +98,7 @@ func (b *broker) newDisk() {
 		b.lastHad = map[*partition]time.Time{}
 		b.removed = map[replicaKey]replicaState{}
 	}
+	b.unlinks = nil
 	b.dir, b.replicas, b.discarded, b.written = b.w.newDir(), map[string]*replica{}, nil, map[string]string{}
 }
 
@@ -113,6 +116,10 @@ func (b *broker) open() {
 		Root: m.root, Layout: "kafka", Store: b.store(), Cache: m.cache, Prefix: b.prefix, Name: b.name,
 		Location:    location(b.prefix),
 		DeleteGrace: deleteGrace, FetchTimeout: fetchTimeout, Log: w.logger(b.name),
+	}
+	if w.period > 0 {
+		options.History = w.periodOf
+		options.Compaction = func(string, string) retention.Compaction { return retention.Compaction{Upload: true} }
 	}
 	if b.compacts {
 		options.Compaction = func(string, string) retention.Compaction {
@@ -140,6 +147,7 @@ func (b *broker) start() {
 	}
 	b.write("", ".lock", nil)
 	b.lock = b.openForBroker("", ".lock")
+	b.unlinkDue(time.Now().Add(unlinkDelay))
 	rule := upload.Rule{Tiered: true, Age: 1000 * time.Hour, Size: upload.Unlimited}
 	if b.evicts {
 		rule.Age = time.Minute
@@ -198,6 +206,7 @@ func (b *broker) stop(clean bool) {
 	b.mount, b.stopped = nil, time.Now()
 	for _, r := range b.replicas {
 		b.lastHad[r.partition] = b.stopped
+		r.appended = nil
 	}
 }
 
@@ -226,6 +235,7 @@ func (b *broker) discard(name string) {
 	renamed := fmt.Sprintf("%s.%032x-delete", name, b.w.serial)
 	b.rename("", name, renamed)
 	b.discarded = append(b.discarded, renamed)
+	b.unlinks = filter(b.unlinks, func(u delayedUnlink) bool { return u.dir != name })
 }
 
 // cleanUp is Kafka's periodic deletion of segments and directories.

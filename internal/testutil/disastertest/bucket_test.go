@@ -72,6 +72,7 @@ type object struct {
 	volume   *storefmt.VolumeManifest // of a volume
 	final    *replicaKey              // of a final manifest
 	removed  replicaState             // what that describes
+	kept     *storefmt.FinalManifest  // of a final manifest or a history manifest
 	index    *tail.Index
 	indexed  map[string]replicaState // what the entries of index describe, by topic id
 }
@@ -132,11 +133,16 @@ func (c client) Put(ctx context.Context, key string, body objstore.Body, options
 		m, err := storefmt.DecodeManifest[storefmt.FinalManifest](o.content)
 		_, topicID, _ := strings.Cut(string(m.Manifest.Files[topicFile]), "topic_id: ")
 		o.final = &replicaKey{m.Manifest.Path, topicID}
+		o.kept = &m
 		if o.previous != nil {
 			o.removed = o.previous.removed
 		} else if o.state != nil {
 			o.removed = o.state.removed[*o.final]
 		}
+		return err
+	case strings.HasPrefix(name, "history-"):
+		m, err := storefmt.DecodeManifest[storefmt.FinalManifest](o.content)
+		o.kept = &m
 		return err
 	case name == "manifest":
 		m, err := storefmt.DecodeManifest[storefmt.VolumeManifest](o.content)

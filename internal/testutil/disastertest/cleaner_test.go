@@ -51,7 +51,10 @@ func (t *table) run() {
 				t.add(pick(t.world, []batchKind{commitMarker, commitMarker, abortMarker}), producer)
 			}
 		}
-		t.clean()
+		t.clean(func() {
+			t.pause()
+			t.judge(t.bucket.store, true)
+		})
 		t.pause()
 		t.judge(t.bucket.store, false)
 		t.judge(t.withoutProgress(), false)
@@ -59,8 +62,7 @@ func (t *table) run() {
 }
 
 func (t *table) pause() {
-	time.Sleep(backupBound)
-	t.scheduler.drain()
+	t.sleep(backupBound)
 }
 
 func (t *table) produceKeys() {
@@ -99,8 +101,9 @@ func (t *table) committed(b *batch, end uint64) bool {
 	return b.kind == plainData || marker != nil && marker.kind == commitMarker && marker.base < end
 }
 
-// clean runs one pass of the cleaner over the segments below the last stable offset.
-func (t *table) clean() {
+// clean runs one pass of the cleaner over the segments below the last stable offset. It calls inPass
+// after some of the swaps.
+func (t *table) clean(inPass func()) {
 	stable := slices.Min(append(slices.Collect(maps.Values(t.tip.open)), t.active().base))
 	n := slices.IndexFunc(t.segments[1:], func(s segment) bool { return s.base > stable })
 	if n < 0 {
@@ -134,8 +137,7 @@ func (t *table) clean() {
 		t.segments = slices.Replace(t.segments, i, last+1, merged)
 		if t.chance(25) {
 			t.disturbPass()
-			t.pause()
-			t.judge(t.bucket.store, true)
+			inPass()
 		}
 	}
 	t.cleaned = end
@@ -172,7 +174,7 @@ func (t *table) emptied(b *batch) *batch {
 
 // swap replaces segments with the cleaner's output, in Kafka's order.
 func (t *table) swap(old []segment, merged segment) {
-	t.note("the cleaner replaces %d segments from %d with %d batches", len(old), merged.base, len(merged.batches))
+	t.note("the cleaner of %s replaces %d segments from %d with %d batches", t.broker.name, len(old), merged.base, len(merged.batches))
 	files := map[string][]byte{".log": logBytes(merged.batches), ".index": offsetIndex(merged.base, merged.batches), ".timeindex": timeIndex(merged.base, merged.batches)}
 	rename := func(from, to string) {
 		for _, suffix := range segmentSuffixes[:3] {
@@ -184,7 +186,7 @@ func (t *table) swap(old []segment, merged segment) {
 	}
 	rename(".cleaned", ".swap")
 	for _, suffix := range segmentSuffixes[:4] { // the producer snapshot stays
-		t.broker.unlink(t.partition.name, segmentFile(merged.base, suffix))
+		t.broker.deleteFile(t.partition.name, segmentFile(merged.base, suffix))
 	}
 	for _, s := range old[1:] {
 		t.deleteSegment(s.base)
@@ -220,7 +222,7 @@ func (t *table) judge(store *sim.Store, inPass bool) {
 		r, err := attachdir.Resolve(ctx, l, b.time)
 		t.must(err)
 		if len(r.Losses) == 0 {
-			t.judgeValues(fmt.Sprint("attach until offset ", b.base), t.attached(stored, r), min(b.next, l.End()))
+			t.judgeValues(fmt.Sprint("attach until offset ", b.base), t.attached(stored, r), 0, min(b.next, l.End()))
 		}
 	}
 	r, err := attachdir.Resolve(ctx, l, time.Time{})
@@ -231,7 +233,7 @@ func (t *table) judge(store *sim.Store, inPass bool) {
 		}
 		return
 	}
-	t.judgeValues("attach", t.attached(stored, r), l.End())
+	t.judgeValues("attach", t.attached(stored, r), 0, l.End())
 	warnings := filter(l.Findings(), func(f catalog.Finding) bool { return strings.Contains(f.Text, "It was committed") })
 	if len(warnings) != len(r.Commits) {
 		t.fault(wrongTransactions, "restore says %v, and attach commits %v", l.Findings(), r.Commits)
@@ -293,11 +295,11 @@ func (t *table) judgeCat(options catalog.Options, r attachdir.Range) {
 		t.must(json.Unmarshal(line, &record))
 		offsets = append(offsets, record.Offset)
 	}
-	t.judgeValues("cat", offsets, r.End)
+	t.judgeValues("cat", offsets, 0, r.End)
 }
 
-// judgeValues compares the records at some offsets with the true log below end.
-func (t *table) judgeValues(command string, offsets []uint64, end uint64) {
+// judgeValues compares the records at some offsets with the true log from start to before end.
+func (t *table) judgeValues(command string, offsets []uint64, start, end uint64) {
 	next := map[int]uint64{} // by key, the offset after its last record
 	for _, offset := range offsets {
 		next[t.keys[offset]] = offset + 1
@@ -306,7 +308,7 @@ func (t *table) judgeValues(command string, offsets []uint64, end uint64) {
 			t.t.FailNow()
 		}
 	}
-	for _, b := range t.tip.before(end).since(0) {
+	for _, b := range t.tip.before(end).since(start) {
 		if t.committed(b, end) && next[t.keys[b.base]] < b.next {
 			t.fault(silentLoss, "%s has the offsets %v, without the key of offset %d or a later value", command, offsets, b.base)
 			t.t.FailNow()

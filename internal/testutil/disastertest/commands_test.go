@@ -18,7 +18,7 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// This file and attach_test.go are the only ones that call the recovery commands.
+// This file, attach_test.go and at_test.go are the only ones that call the recovery commands.
 
 func location(prefix string) string { return "s3://bucket/" + prefix }
 
@@ -101,6 +101,9 @@ func (w *world) gc(b *broker) error {
 		for _, p := range w.partitions { // the operator has accepted the loss
 			if slices.ContainsFunc(plan.Lost, func(r catalog.Range) bool { return r.Partition == p.name }) {
 				p.secured, p.securedStart = nil, 0
+			}
+			for _, r := range filter(plan.Lost, func(r catalog.Range) bool { return r.Partition == p.name }) {
+				p.giveUp(r.From, r.To)
 			}
 		}
 		_, err = plan.Run(w.t.Context())

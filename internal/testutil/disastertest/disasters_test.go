@@ -322,18 +322,25 @@ func (w *world) collect() {
 		w.note("gc of the running %s: %v", b.name, w.gc(b))
 		return
 	}
-	ended := func(b *broker) bool {
-		return !b.collected && (b.dir == "" || strings.HasPrefix(b.name, "drill"))
-	}
-	if !slices.ContainsFunc(w.brokers, ended) {
+	if !slices.ContainsFunc(w.brokers, (*broker).ended) {
 		w.replaceBroker()
 	}
-	b := pick(w, filter(w.brokers, ended))
+	b := pick(w, filter(w.brokers, (*broker).ended))
 	if b == nil {
 		return
 	}
 	w.loseDisk(b)
 	w.wait(heartbeatTimeout)
+	w.collectVolume(b)
+}
+
+// ended reports whether a volume is left for gc to remove.
+func (b *broker) ended() bool {
+	return !b.collected && (b.dir == "" || strings.HasPrefix(b.name, "drill"))
+}
+
+// collectVolume runs gc for a volume whose last heartbeat is old.
+func (w *world) collectVolume(b *broker) {
 	for _, other := range w.brokers { // the removal of a name includes the volumes that had it before
 		if other == b || other.replaced && other.name == b.name {
 			other.needs, other.leftOut, other.replicas, other.collected = nil, nil, nil, true
@@ -341,6 +348,7 @@ func (w *world) collect() {
 	}
 	err := w.gc(b)
 	w.note("gc of %s: %v", b.name, err)
+	b.gcErr = err
 	left := w.bucket.ledger().all(func(o *object) bool {
 		own := !isShared(o.key) && strings.HasPrefix(o.key, w.prefix+"/"+b.name+"/") || path.Ext(o.key) == ".ref"
 		return own && o.writer == b && o.exists() && !b.inherited

@@ -13,6 +13,9 @@
 //   - No object that a volume still needs was deleted.
 //   - With the backup, an undamaged store has every record that is a few intervals old.
 //
+// Further seeds have backup.history (removals_test.go and removals_compacted_test.go). They compare
+// attach --at and --include-removed with the true logs, and check that the history ends on time.
+//
 // The oracle excuses only what no reader of the bucket could know, such as an election that never
 // reached the store. It decides that from its own ledger of the writes to the store.
 //

@@ -79,8 +79,7 @@ func (w *world) apply(events []event) {
 	pick(w, weighted)()
 	w.settle()
 	if w.chance(70) { // the others share an instant with the next event
-		time.Sleep(2 * time.Second)
-		w.scheduler.drain()
+		w.sleep(2 * time.Second)
 	}
 	w.inspect()
 }
@@ -193,8 +192,7 @@ func (w *world) settle() {
 func (w *world) wait(d time.Duration) {
 	w.settle()
 	w.note("wait %s", d)
-	time.Sleep(d)
-	w.scheduler.drain()
+	w.sleep(d)
 	for _, b := range w.runningBrokers() {
 		if d > 2*manifestInterval && b.prefix == w.prefix {
 			w.bucket.assumeCurrent(b)

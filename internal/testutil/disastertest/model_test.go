@@ -65,7 +65,11 @@ func runSeed(t *testing.T, ids *seededIDs, seed uint64, configure func(*world)) 
 		defer w.end()
 		configure(w)
 		w.inspects = w.inspects || *inspectFlag && w.backup
-		w.run()
+		if w.period > 0 {
+			w.runWithRemovals()
+		} else {
+			w.run()
+		}
 	})
 	return w
 }
@@ -88,6 +92,8 @@ const (
 	neededDeleted     property = "needed object deleted"
 	lateBackup        property = "record older than the bound not in the backup"
 	leaked            property = "objects left after gc"
+	lostHistory       property = "history not kept"
+	endlessHistory    property = "history left after its period"
 )
 
 // world is the cluster and the bucket of one seed.
@@ -109,6 +115,9 @@ type world struct {
 	inspects bool      // see inspect; it needs the backup
 	names    []string  // of the partitions; nil for one or two short names
 	oneTopic bool      // the partitions belong to one topic, which is never deleted
+
+	period time.Duration // backup.history; with 0, Kafka unlinks segments without renaming them
+	points []*point
 
 	prefix     string
 	rollAfter  int

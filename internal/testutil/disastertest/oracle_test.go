@@ -281,8 +281,14 @@ func (l ledger) String() string {
 			for _, r := range o.manifest.Records {
 				fmt.Fprintf(&text, " [%d,%d)", r.Start, r.End+1)
 			}
+		case o.kept != nil:
+			m := o.kept
+			fmt.Fprintf(&text, " %s %v, start %d, next %d, %+v", m.Manifest.Path, parseEpochs(m.Manifest.Files[epochFile]), m.LogStart, m.Manifest.Next, m.History)
+			for _, r := range m.Manifest.Records {
+				fmt.Fprintf(&text, " [%d,%d)", r.Start, r.End+1)
+			}
 		case o.index != nil:
-			for _, p := range o.index.Partitions {
+			for _, p := range o.index.Entries() {
 				fmt.Fprintf(&text, "\n    %+v", p)
 			}
 		case o.volume != nil:

@@ -1,6 +1,7 @@
 package disastertest
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -32,6 +33,9 @@ type batch struct {
 	data       []byte
 
 	deletedBelow uint64 // the highest log start offset that has reached into this batch
+
+	secured bool      // the backup has had the time to store it
+	removed time.Time // when a log start offset first reached into it, or zero
 }
 
 func (b *batch) end() uint64 {
@@ -86,6 +90,8 @@ type partition struct {
 	assigned      []*broker
 	deleted       bool
 	recreated     bool // an earlier topic had the same name
+	forked        bool // an unclean election has changed the log
+	compacted     bool // its cleanup.policy includes compact
 
 	// secured and securedStart are the end and the start of the log that the backup must have by now.
 	secured      *batch
@@ -134,6 +140,12 @@ func (p *partition) elect(b *broker) {
 	if r.tip != p.tip || r.start < p.securedStart { // the new leader may have to upload its log first
 		p.secured, p.securedStart = nil, 0
 	}
+	if r.tip != p.tip && !b.clone {
+		p.forked = true
+		for _, one := range p.tip.since(0) {
+			one.secured = false
+		}
+	}
 	p.leader, p.tip, p.start = b, r.tip, r.start
 	r.lagging, r.unwritten = false, &epochEntry{p.epoch, r.tip.end()}
 	r.writeEpochs()
@@ -153,6 +165,7 @@ func (p *partition) raiseStart(offset uint64) {
 	for b := p.tip; b != nil; b = b.prev {
 		if b.base < p.start {
 			b.deletedBelow = max(b.deletedBelow, min(p.start, b.next))
+			b.removed = cmp.Or(b.removed, time.Now())
 		}
 	}
 	p.leader.replicas[p.name].raiseStart(p.start)

@@ -34,6 +34,7 @@ type replica struct {
 	lagging   bool        // it does not fetch
 	unwritten *epochEntry // an epoch in which it became leader and has not appended yet
 	epochs    []epochEntry
+	appended  []*batch // since the last start of the mount, truncation, or call of secure
 }
 
 func (b *broker) createReplica(p *partition) *replica {
@@ -89,6 +90,7 @@ func (r *replica) roll() {
 
 // append writes batches, and rolls where they require it.
 func (r *replica) append(batches []*batch) {
+	r.appended = slices.Concat(r.appended, batches)
 	for len(batches) > 0 {
 		if batches[0].rolls || len(r.active().batches) >= r.rollAfter {
 			r.roll()
@@ -142,17 +144,25 @@ func (r *replica) deleteOldSegments() {
 
 func (r *replica) deleteSegment(base uint64) {
 	for _, suffix := range segmentSuffixes {
-		r.broker.unlink(r.partition.name, segmentFile(base, suffix))
+		r.broker.deleteFile(r.partition.name, segmentFile(base, suffix))
 	}
 }
 
 // restartAfter deletes the whole log and begins an empty one after tip.
 func (r *replica) restartAfter(tip *batch) {
+	last := r.active().base
+	keepsActive := r.broker.w.period > 0 && last != tip.end() // Kafka first creates the new segment
 	for _, s := range r.segments {
-		r.deleteSegment(s.base)
+		if s.base != last || !keepsActive {
+			r.deleteSegment(s.base)
+		}
 	}
 	r.segments, r.tip, r.start, r.unwritten = nil, tip, tip.end(), nil
+	r.appended = nil
 	r.newSegment()
+	if keepsActive {
+		r.deleteSegment(last)
+	}
 	r.writeEpochs()
 }
 
@@ -162,6 +172,7 @@ func (r *replica) truncate(tip *batch) error {
 		r.restartAfter(tip)
 		return nil
 	}
+	r.appended = nil
 	for r.active().base > tip.end() {
 		r.deleteSegment(r.active().base)
 		r.segments = r.segments[:len(r.segments)-1]

@@ -1,0 +1,25 @@
+//go:build nightly
+
+package disastertest
+
+import (
+	"fmt"
+	"testing"
+)
+
+func historySeeds() uint64 { return max(*seedCount/5, min(*seedCount, 40)) }
+
+// TestDisastersWithHistory runs clusters with backup.history, and attaches the past of their topics.
+func TestDisastersWithHistory(t *testing.T) { runSeeds(t, historySeeds(), useHistory) }
+
+// TestCompactedHistory does the same for a topic that is compacted, or becomes so.
+func TestCompactedHistory(t *testing.T) {
+	ids := prepareSeeds(t)
+	for i := range historySeeds() {
+		seed := firstSeed(t) + i
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			t.Parallel()
+			runCompactedSeed(t, ids, seed)
+		})
+	}
+}

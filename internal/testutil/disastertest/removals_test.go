@@ -1,0 +1,171 @@
+package disastertest
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/tier"
+)
+
+// This file has the events of the seeds with backup.history, in which Kafka removes records.
+
+// unlinkDelay is Kafka's file.delete.delay.ms.
+const unlinkDelay = time.Minute
+
+// useHistory turns backup.history on. The shortest period ends within most seeds.
+func useHistory(w *world) {
+	w.backup = true
+	w.period = pick(w, []time.Duration{15 * time.Minute, 15 * time.Minute, 40 * time.Minute, 6 * time.Hour})
+}
+
+func (w *world) periodOf(string) time.Duration { return w.period }
+
+// runWithRemovals is [world.run] for a cluster with backup.history.
+func (w *world) runWithRemovals() {
+	w.createCluster()
+	events := []event{{10, w.produceAny}, {7, w.waitAny}, {3, w.applyRetention}, {3, w.deleteRecords}, {2, w.shortenRetention}}
+	optional := []event{
+		{2, w.changeLeader}, {2, w.electUnclean}, {2, w.partBoundaries}, {3, w.stopOrStart}, {2, w.reassign}, {1, w.recreateTopic},
+		{1, w.replaceBroker}, {1, w.replaceDisk}, {1, w.copyDisk}, {1, w.drill}, {2, w.restoreLost}, {1, w.seedReplica}, {1, w.collect},
+		{1, w.attachAny}, {2, w.rehearse},
+	}
+	events = append(events, filter(optional, func(event) bool { return w.chance(35) })...)
+	if w.chance(25) {
+		events = append(events, event{1, w.damageAny}, event{1, w.damageBackup}, event{2, w.damageHistory})
+	}
+	for range 8 + w.random.IntN(14) {
+		w.apply(events)
+		if w.chance(20) {
+			w.apply([]event{{1, w.recallAny}})
+		}
+	}
+	w.apply([]event{{3, w.restoreLost}, {1, w.attachAny}, {1, w.collect}, {1, w.rehearse}})
+	w.apply([]event{{1, w.waitAny}})
+	for range 3 {
+		w.apply([]event{{1, w.recallAny}})
+	}
+	if w.period < time.Hour && w.chance(30) {
+		w.apply([]event{{1, func() { w.outlive(w.period) }}})
+	}
+}
+
+// shortenRetention is a typo in retention.ms: each replica rolls its active segment, and deletes all
+// others. Some records may be seconds old.
+func (w *world) shortenRetention() {
+	p := w.onlinePartition()
+	if p == nil {
+		return
+	}
+	if w.chance(50) {
+		w.produce(p)
+	}
+	w.settle()
+	for _, b := range p.inSync() {
+		b.replicas[p.name].roll()
+	}
+	p.raiseStart(p.tip.end())
+	w.note("retention empties %s at %d", p.name, p.start)
+	w.cleanUp()
+}
+
+// damageHistory damages a history manifest, or a segment that Kafka has removed.
+func (w *world) damageHistory() {
+	how, position := pick(w, []damage{lost, flipped, archived}), w.random.IntN(1<<20)
+	o := pick(w, w.bucket.ledger().all(func(o *object) bool {
+		return o.exists() && (o.isHistory() || o.batches != nil && !o.batches[0].removed.IsZero())
+	}))
+	if o != nil {
+		w.note("damage: %s %s", o.key, how)
+		w.must(w.bucket.damageObject(w.t.Context(), o.key, how, position))
+	}
+}
+
+func (o *object) isHistory() bool { return o.kept != nil && o.kept.History != nil }
+
+// delayedUnlink is a file that Kafka has renamed in order to delete it.
+type delayedUnlink struct {
+	dir, name string
+	due       time.Time
+}
+
+// deleteFile deletes a file of a segment, if it exists.
+func (b *broker) deleteFile(dir, name string) {
+	if b.w.period == 0 {
+		b.unlink(dir, name)
+		return
+	}
+	err := b.in(dir, func(d tier.Dir) error { return b.volume.Rename(d, name, d, name+".deleted", 0) })
+	if !errors.Is(err, unix.ENOENT) {
+		b.w.must(err)
+		b.unlinks = append(b.unlinks, delayedUnlink{dir, name + ".deleted", time.Now().Add(unlinkDelay)})
+	}
+}
+
+// unlinkDue unlinks the renamed files whose delay is over at a time.
+func (b *broker) unlinkDue(at time.Time) {
+	for len(b.unlinks) > 0 && !b.unlinks[0].due.After(at) {
+		b.unlink(b.unlinks[0].dir, b.unlinks[0].name)
+		b.unlinks = b.unlinks[1:]
+	}
+}
+
+// sleep lets time pass. With backup.history, the brokers unlink files and the cluster gets recovery
+// points meanwhile.
+func (w *world) sleep(d time.Duration) {
+	if w.period == 0 {
+		time.Sleep(d)
+		w.scheduler.drain()
+		return
+	}
+	for end := time.Now().Add(d); time.Now().Before(end); {
+		w.writePoint()
+		running := filter(w.brokers, (*broker).running)
+		step := min(time.Until(end), pointInterval)
+		for _, b := range filter(running, func(b *broker) bool { return len(b.unlinks) > 0 }) {
+			step = min(step, max(time.Until(b.unlinks[0].due), time.Millisecond))
+		}
+		time.Sleep(step)
+		w.scheduler.drain()
+		for _, b := range running {
+			b.unlinkDue(time.Now())
+		}
+		w.scheduler.drain()
+	}
+}
+
+// secure notes that the backup has had the time to store the replica's records. That includes those
+// that Kafka has removed since it appended them, unless the mount has stopped in between.
+func (r *replica) secure() {
+	for _, b := range r.appended {
+		b.secured = true
+	}
+	r.appended = nil
+	for _, s := range r.segments {
+		for _, b := range s.batches {
+			b.secured = b.secured || b.base >= r.start
+		}
+	}
+}
+
+// giveUp notes that the operator has accepted the loss of some offsets, both inclusive.
+func (p *partition) giveUp(from, to uint64) {
+	for _, b := range p.tip.since(from) {
+		b.secured = b.secured && b.base > to
+	}
+}
+
+// inPeriod reports whether the history of something that Kafka removed at a time must still exist.
+// The catalog may ignore what is in the last tenth of its period.
+func (w *world) inPeriod(removed time.Time) bool { return time.Since(removed) < w.period*9/10 }
+
+// owes reports whether an undamaged store must have a batch of the true log.
+func (w *world) owes(b *batch) bool {
+	return b.secured && (b.removed.IsZero() || w.inPeriod(b.removed))
+}
+
+func (w *world) owesAll(batches []*batch) bool {
+	return !slices.ContainsFunc(batches, func(b *batch) bool { return !w.owes(b) })
+}
