@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/attachplan"
@@ -125,9 +125,8 @@ func (r *recall) generate(b *broker) (*attachplan.Plan, error) {
 
 // names reports whether the plan has accepted a loss that begins at an offset.
 func (r *recall) names(offset uint64) bool {
-	return r.acceptLoss && slices.ContainsFunc(r.planned.Findings, func(text string) bool {
-		return strings.Contains(text, fmt.Sprintf("offsets %d to", offset)) || strings.Contains(text, fmt.Sprintf("from offset %d ", offset))
-	})
+	pattern := regexp.MustCompile(fmt.Sprintf(`(?i)offsets %d to \d+( are missing| cannot be used|$)|from offset %[1]d `, offset))
+	return r.acceptLoss && (r.planned.Absent || slices.ContainsFunc(r.planned.Findings, pattern.MatchString))
 }
 
 // recallAny attaches the past of a topic, and judges the result.
