@@ -194,7 +194,7 @@ func (r *round) readPeer(ctx context.Context, at tail.Location, p *peer, again b
 func (ps *peers) coverage(r *replica) (out spans) {
 	for _, p := range ps.all {
 		other, ok := p.replicas[r.key()]
-		if !ok {
+		if !ok || !other.sharesRecords(r) {
 			continue
 		}
 		diverges := other.epochs.DivergesAt(r.Epochs)
@@ -218,6 +218,16 @@ func (ps *peers) coverage(r *replica) (out spans) {
 	return out.joined()
 }
 
+// sharesRecords reports whether the peer's records count for a replica, up to where their leader
+// epochs differ. Kafka trims the epochs at the log start offset, and a history has earlier records.
+// Those are known to be the same only if both replicas have the same epoch at some offset.
+func (p peerReplica) sharesRecords(r *replica) bool {
+	if r.log == nil || !r.log.KeepsHistory {
+		return true
+	}
+	return len(p.epochs) > 0 && len(r.Epochs) > 0 && p.epochs.DivergesAt(r.Epochs) > max(p.epochs[0].Start, r.Epochs[0].Start)
+}
+
 // firstStored returns the offset from which on the peer's uploads and deletions count for a replica.
 // With a history, the peer may have removed records that it never stored, so only its first segment
 // counts. A peer whose tail begins below its log start keeps the history itself.
@@ -234,8 +244,9 @@ func (p peerReplica) firstStored(r *replica) uint64 {
 // history returns the offsets of a replica whose pieces are in the history of a peer.
 func (ps *peers) history(r *replica) (out spans) {
 	for _, p := range ps.all {
-		other := p.replicas[r.key()]
-		out = slices.Concat(out, other.removed, other.cleaned)
+		if other := p.replicas[r.key()]; other.sharesRecords(r) {
+			out = slices.Concat(out, other.removed, other.cleaned)
+		}
 	}
 	return out
 }
