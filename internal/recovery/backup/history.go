@@ -74,6 +74,21 @@ func (s *state) keepUnreplaced(rep *replica, obsolete []tail.Piece, now time.Tim
 	}
 }
 
+// keepDeletedPieces adds those pieces of a replica that has moved to the history which begin below
+// the log start offset of another replica. That one may never have had them.
+func (r *round) keepDeletedPieces(rep *replica) {
+	var start uint64
+	for _, p := range r.state.peers.all {
+		start = max(start, p.replicas[rep.key()].start)
+	}
+	kept := slices.DeleteFunc(slices.Clone(rep.Pieces), func(p tail.Piece) bool { return p.From >= start })
+	if len(kept) > 0 {
+		removed := newRemoval(tail.Removal{Name: rep.Name, TopicID: rep.TopicID, Removed: rep.Removed, Pieces: kept})
+		r.setUntil(removed)
+		r.state.history = append(r.state.history, removed)
+	}
+}
+
 // skipExpired keeps the tail of a log from beginning at deleted offsets whose history has ended, or
 // that had none. It must precede follow.
 func (r *replica) skipExpired(l *Log) {

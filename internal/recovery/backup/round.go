@@ -137,6 +137,9 @@ func (r *round) expireRemoved() {
 		others := s.peers.coverage(rep)
 		moved := s.peers.hasSince(rep, rep.Removed.Add(2*r.opt.Interval)) &&
 			!slices.ContainsFunc(rep.Pieces, func(p tail.Piece) bool { return !others.covers(span{p.From, p.Next}) })
+		if moved && r.period(rep.Name) > 0 {
+			r.keepDeletedPieces(rep)
+		}
 		if moved || r.now.Sub(rep.Removed) >= max(r.opt.KeepDeleted, handoverRounds*r.opt.Interval) {
 			delete(s.replicas, key)
 		}
