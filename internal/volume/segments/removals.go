@@ -146,6 +146,9 @@ func (r *removal) renamed() {
 	if !r.truncated && (uploaded || r.segment.Cleaned) {
 		r.note(rec)
 	}
+	if r.version != nil && r.segment.Cleaned { // after a crash, no file would show this version
+		r.keeper.Persist(storefmt.HashPartition(r.p.TopicID(), r.p.Path()))
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.seen[r.segment.Inode] = true
