@@ -94,5 +94,6 @@ func buildKafkaLog(ctx context.Context, inv *inventory) error {
 	cb.decideTail()
 	inv.reportUnattributed()
 	cb.finishRemoved()
+	inv.findBelowStart()
 	return nil
 }

@@ -270,6 +270,9 @@ func moveState(from, to int, step Steps) error {
 				return err
 			}
 		}
+		if err := moveFiles(state, to, storefmt.HistoryDir); err != nil {
+			return err
+		}
 		return removeRemaining(state)
 	})
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/volume/keepdeleted"
 	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/tier"
@@ -72,11 +73,18 @@ func (r *run) seedPartition(ctx context.Context, v *tier.Volume, l *catalog.Log,
 	if err != nil {
 		return fmt.Errorf("%s: %w", l.Name, err)
 	}
-	if built != nil {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.journal.Findings = append(r.journal.Findings, built.Findings()...)
+	if built == nil {
+		return nil
 	}
+	if m := built.BelowStart; m != nil && r.As == "" {
+		removal := keepdeleted.Removal{Cluster: r.volume.Cluster, Manifest: *m, Next: m.Records[len(m.Records)-1].End + 1}
+		if err := v.Parts().Deleted.SaveForMount(removal); err != nil {
+			return fmt.Errorf("%s: keep the deleted segments for backup.history: %w", l.Name, err)
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.journal.Findings = append(r.journal.Findings, built.Findings()...)
 	return nil
 }
 

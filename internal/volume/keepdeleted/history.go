@@ -53,17 +53,7 @@ func (k *Keeper) KeepsHistory(topic string) bool {
 
 // Note retains the uploads of a removal. It does no I/O.
 func (k *Keeper) Note(r Removal) {
-	m := &storefmt.FinalManifest{Cluster: r.Cluster, Manifest: r.Manifest}
-	m.Manifest.Records = slices.Clone(r.Manifest.Records)
-	m.Manifest.Registry = maps.Clone(r.Manifest.Registry)
-	k.stamp(m, k.opt.History(catalog.TopicOf(m.Manifest.Path)))
-	m.History = &storefmt.History{Began: m.Removed, Cleaned: r.Cleaned}
-	if r.Cleaned {
-		m.History.CleanedEnd = r.Next
-	} else {
-		m.LogStart = r.Next
-		m.History.Times = slices.Repeat([]time.Time{m.Removed}, len(m.Manifest.Records))
-	}
+	m := k.describe(r, k.opt.History(catalog.TopicOf(r.Manifest.Path)))
 	defer k.Wake()
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -73,6 +63,29 @@ func (k *Keeper) Note(r Removal) {
 		k.pending[keyOf(m)] = m
 	}
 	k.count(m, 1)
+}
+
+// SaveForMount durably saves a removal for the next mount, which keeps the uploads for its own period,
+// or else deletes them. A restore calls it for the deleted segments that it leaves out.
+func (k *Keeper) SaveForMount(r Removal) error {
+	m := k.describe(r, 0)
+	return k.save(name{storefmt.HistoryDir, storefmt.NewHistoryID(keyOf(m).partition)}, m)
+}
+
+// describe returns the history manifest of a removal that happens now.
+func (k *Keeper) describe(r Removal, period time.Duration) *storefmt.FinalManifest {
+	m := &storefmt.FinalManifest{Cluster: r.Cluster, Manifest: r.Manifest}
+	m.Manifest.Records = slices.Clone(r.Manifest.Records)
+	m.Manifest.Registry = maps.Clone(r.Manifest.Registry)
+	k.stamp(m, period)
+	m.History = &storefmt.History{Began: m.Removed, Cleaned: r.Cleaned}
+	if r.Cleaned {
+		m.History.CleanedEnd = r.Next
+	} else {
+		m.LogStart = r.Next
+		m.History.Times = slices.Repeat([]time.Time{m.Removed}, len(m.Manifest.Records))
+	}
+	return m
 }
 
 // moveToHistory takes the uploads below the log start offset out of the final manifest of a replica.
