@@ -93,6 +93,7 @@ func buildKafkaLog(ctx context.Context, inv *inventory) error {
 	}
 	cb.decideTail()
 	inv.reportUnattributed()
+	cb.reportUnlinked()
 	cb.finishRemoved()
 	inv.findBelowStart()
 	return nil

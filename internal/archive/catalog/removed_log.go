@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
 )
 
 // This file builds the part of a log that Kafka has removed; see removed.go.
@@ -28,6 +29,36 @@ func (cb *chainBuilder) lowerStart() {
 			cb.Start = p.from
 		}
 	}
+}
+
+// reportUnlinked reports, for a query with IncludeRemoved, the records before a leader epoch whose
+// beginning is unknown; see [timeline.unlinkedEpoch]. They are a loss if Kafka has removed them, and
+// the store shows that the epoch has replaced records. An unknown part of them was then truncated too.
+func (cb *chainBuilder) reportUnlinked() {
+	for i, e := range cb.history {
+		switch {
+		case !cb.q.IncludeRemoved || i == 0 || e.Start <= cb.Start || e.Start >= min(cb.End(), cmp.Or(cb.Limit, Unbounded)) || cb.isLinked(e):
+		case e.Start <= cb.RemovedBelow && cb.hasReplacedRecords(e):
+			cb.add(Gap, cb.Start, e.Start-1, "offsets %d to %d cannot be used, because an unclean election may have truncated them: %s", cb.Start, e.Start-1, whyUnlinked(e))
+		default:
+			cb.add(UnknownStart, cb.Start, e.Start-1, "after an unclean election, some of the offsets %d to %d may be truncated records: %s", cb.Start, e.Start-1, whyUnlinked(e))
+		}
+	}
+}
+
+// hasReplacedRecords reports whether the store has a record of an earlier epoch among an epoch's offsets.
+func (inv *inventory) hasReplacedRecords(e Epoch) bool {
+	replaced := func(epoch int32, last uint64) bool {
+		return epoch != unknownEpoch && epoch < e.Epoch && last >= e.Start
+	}
+	for _, s := range inv.segments {
+		if replaced(s.epoch, s.End) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(slices.Concat(inv.tails, inv.removedTails), func(t *tailReplica) bool {
+		return slices.ContainsFunc(t.Pieces, func(p tail.Piece) bool { return replaced(p.Epoch, p.Next-1) })
+	})
 }
 
 // allParts returns everything from which a tail could be built.

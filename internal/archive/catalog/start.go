@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"fmt"
 	"slices"
 	"time"
 )
@@ -59,6 +60,7 @@ func (tl *timeline) decideStart() {
 		tl.add(UnknownStart, 0, Unbounded, "the log begins at offset %d, and no manifest records the broker's log start offset. "+
 			"Compare with `kafka-get-offsets.sh --time earliest`: if that offset is lower, remove "+
 			"the directory through the mount before the broker starts, so that Kafka copies the partition", tl.Start)
+	case tl.q.IncludeRemoved: // deleted records are wanted; see reportUnlinked
 	case !exact:
 		tl.add(UnknownStart, tl.Start, Unbounded, "the log begins at offset %d; no volume manifest records whether later records had been deleted with DeleteRecords", tl.Start)
 	case unlisted != nil:
@@ -70,9 +72,13 @@ func (tl *timeline) decideStart() {
 		tl.add(UnknownStart, tl.Start, hinted-1, "offsets %d to %d may have been deleted: a broker's leader epochs "+
 			"begin after them, but no volume manifest has such a log start offset", tl.Start, hinted-1)
 	case unlinked.Start > tl.Start:
-		tl.add(UnknownStart, tl.Start, unlinked.Start-1, "offsets %d to %d may have been deleted, and after an unclean election some may be truncated records: "+
-			"the store does not show whether leader epoch %d began at offset %d or earlier", tl.Start, unlinked.Start-1, unlinked.Epoch, unlinked.Start)
+		tl.add(UnknownStart, tl.Start, unlinked.Start-1, "offsets %d to %d may have been deleted, and after an unclean election some may be truncated records: %s",
+			tl.Start, unlinked.Start-1, whyUnlinked(unlinked))
 	}
+}
+
+func whyUnlinked(e Epoch) string {
+	return fmt.Sprintf("the store does not show whether leader epoch %d began at offset %d or earlier", e.Epoch, e.Start)
 }
 
 // unlinkedEpoch returns the history's last epoch that follows another one although no replica has
@@ -80,12 +86,16 @@ func (tl *timeline) decideStart() {
 // epochs at the log start offset.
 func (tl *timeline) unlinkedEpoch() Epoch {
 	for i, e := range slices.Backward(tl.history) {
-		links := func(part []Epoch) bool { return slices.Index(part, e) > 0 }
-		if i > 0 && !slices.ContainsFunc(tl.historyParts, links) {
+		if i > 0 && !tl.isLinked(e) {
 			return e
 		}
 	}
 	return Epoch{}
+}
+
+// isLinked reports whether a replica has recorded an epoch together with the previous one.
+func (set *replicaSet) isLinked(e Epoch) bool {
+	return slices.ContainsFunc(set.historyParts, func(part []Epoch) bool { return slices.Index(part, e) > 0 })
 }
 
 // hintedStart returns the highest offset at which the epochs of an upload or of a partition manifest
