@@ -67,6 +67,8 @@ type Log struct {
 	topic string
 	inc   marker.Incarnation
 	reg   storefmt.Registration
+
+	attached map[string]storefmt.Registration // see [Log.Attach]
 }
 
 // Replica claims a volume for a node. heartbeat is the age of the last heartbeat.
@@ -184,7 +186,7 @@ func (r *Replica) PutManifests() {
 	for path, l := range r.Logs {
 		volume.Logs[path] = storefmt.LogState{Start: l.Start, Files: l.files()}
 		m := storefmt.Manifest{
-			Written: volume.Written, Path: path, Incarnation: l.inc.String(), Registry: map[string]storefmt.Registration{l.inc.String(): l.reg}, Next: l.Start, Files: l.files(),
+			Written: volume.Written, Path: path, Incarnation: l.inc.String(), Registry: l.registry(), Next: l.Start, Files: l.files(),
 			Records: slices.DeleteFunc(slices.Clone(l.Markers), func(rec marker.Marker) bool { return rec.Start < l.Start }),
 		}
 		m.Compacted = l.Compacted

@@ -1,0 +1,59 @@
+package catalogtest
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// History is the period of all history manifests.
+const History = 24 * time.Hour
+
+// Remove moves the log start offset to a segment boundary, as retention did some time ago. It trims
+// the leader epochs, and stores a history manifest for the removed uploads.
+func (l *Log) Remove(start uint64, age time.Duration) *Log {
+	removed := slices.DeleteFunc(slices.Clone(l.Markers), func(rec marker.Marker) bool { return rec.Start < l.Start || rec.Start >= start })
+	l.Start = start
+	for len(l.Epochs) > 1 && l.Epochs[1][1] <= start {
+		l.Epochs = l.Epochs[1:]
+	}
+	l.Epochs = slices.Concat([][2]uint64{{l.Epochs[0][0], start}}, l.Epochs[1:])
+	if len(removed) == 0 {
+		return l
+	}
+	at := time.Now().Add(-age)
+	m := storefmt.FinalManifest{
+		Volume: l.r.Owner.Volume, Home: storefmt.JoinKey(Prefix, l.r.Name), Cluster: Cluster, Removed: at, Until: at.Add(History), LogStart: start,
+		History:  &storefmt.History{Began: at, Times: slices.Repeat([]time.Time{at}, len(removed))},
+		Manifest: storefmt.Manifest{Path: l.reg.Path, Files: l.files(), Records: removed, Registry: l.registry()},
+	}
+	id := storefmt.NewHistoryID(storefmt.HashPartition(l.topic, l.reg.Path))
+	l.r.b.Object(storefmt.HistoryPrefix(Prefix, l.r.Name)+id.String(), l.r.b.must(storefmt.EncodeManifest(m)), nil)
+	return l
+}
+
+// Attach adds the shared uploads of another log as attached segments. It creates no references.
+func (l *Log) Attach(source *Log, shift kafkalog.Shift) *Log {
+	inc := marker.NewIncarnation()
+	reg := l.reg
+	reg.Prefix = storefmt.PartitionKey(Prefix, l.r.Name, reg.Path, inc)
+	reg.Shared = source.reg.Shared
+	reg.Shift = shift
+	l.attached = map[string]storefmt.Registration{inc.String(): reg}
+	for _, rec := range source.Markers {
+		rec.Incarnation = inc
+		rec.Hold = marker.NewRefID()
+		l.Markers = append(l.Markers, rec)
+	}
+	return l
+}
+
+func (l *Log) registry() map[string]storefmt.Registration {
+	all := map[string]storefmt.Registration{l.inc.String(): l.reg}
+	maps.Copy(all, l.attached)
+	return all
+}

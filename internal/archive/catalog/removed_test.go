@@ -1,0 +1,153 @@
+package catalog
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+)
+
+// past returns the log of t-0 as an attach finds it.
+func (g backedUp) past(q Query) *Log {
+	g.Helper()
+	c, err := Open(g.Context(), Options{Store: g.b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
+	g.must(err)
+	q.Name = "t-0"
+	q.TopicID = catalogtest.TopicID
+	q.Tails = true
+	l, err := c.Log(g.Context(), q)
+	g.must(err)
+	return l
+}
+
+// A query that does not want the history sends no request for its uploads.
+func TestKeptUploadsAreSkipped(t *testing.T) {
+	for _, private := range []bool{false, true} {
+		g := newBackedUp(t)
+		g.v.Private = private
+		g.v.Log("t-0").Upload(0, 10, 20, 30).Remove(20, 0)
+		g.publish()
+		var requests atomic.Int64
+		g.b.SetHook(func(_ context.Context, op, key string) error {
+			if op != "list" && strings.Contains(key, "/t-0/") {
+				requests.Add(1)
+			}
+			return nil
+		})
+		for _, l := range []*Log{g.past(Query{}), g.log()} {
+			if got, want := strings.TrimSuffix(summary(l), "<v"), "start 20: 20-29"; got != want {
+				t.Errorf("got %s, want %s", got, want)
+			}
+			if released := l.Releasable(); slices.ContainsFunc(released, func(r Reference) bool { return r.Marker.Start < 20 }) {
+				t.Errorf("a restore would release the references of the history: %v", released)
+			}
+		}
+		if requests.Load() > 0 {
+			t.Errorf("private: %t: %d requests for uploads", private, requests.Load())
+		}
+	}
+}
+
+// Kafka drops the leader epochs below the log start offset. Each case returns the true log, in which
+// epoch 1 begins at offset 4. The volume w has the truncated records of epoch 0.
+func TestEpochsBelowTheStart(t *testing.T) {
+	type log = *catalogtest.Log
+	for name, tc := range map[string]struct {
+		build func(l log)
+		want  string
+	}{
+		"inside a segment": {func(l log) { l.Upload(0, 10, 20).Remove(20, 0) }, "start 0: 0-9@1 10-19@1"},
+		"inside a piece":   {func(l log) { l.Tail(0, 10, 20).Remove(20, 0) }, "start 0: +0-19"},
+		"between pieces":   {func(l log) { l.Tail(0, 4, 20).Remove(20, 0) }, "start 0: +0-19"},
+		"in records that were never stored": {
+			func(l log) { l.Remove(8, 0).Upload(8, 20).Remove(20, 0) }, "start 0: 0-7 8-19@1 [gap 0-7]",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := newBackedUp(t)
+			g.w.Log("t-0").Upload(0, 8, 16)
+			l := g.v.Log("t-0", epoch{0, 0}, epoch{1, 4})
+			tc.build(l)
+			g.publish()
+			truth := g.b.Replica("x", 3, dead).Log("t-0", epoch{0, 0}, epoch{1, 4})
+			got := g.past(Query{IncludeRemoved: true})
+			if tailSummary(got) != tc.want {
+				t.Errorf("got %s, want %s\n%v", tailSummary(got), tc.want, got.Findings())
+			}
+			g.wantTail(got, truth)
+		})
+	}
+}
+
+// An attached segment has the leader epochs of its source in its metadata. They are not the log's.
+func TestAttachedSegmentInTheHistory(t *testing.T) {
+	g := newBackedUp(t)
+	g.w.Topic = otherTopic
+	source := g.w.Log("s-0", epoch{7, 0}).Upload(0, 10)
+	g.v.Log("t-0").Attach(source, 5).Upload(10, 20, 30).Remove(20, 0)
+	g.publish()
+	l := g.past(Query{IncludeRemoved: true})
+	if got, want := summary(l), "start 0: 0-9 10-19 20-29"; got != want || l.Segments[0].Copies[0].Registration.Shift != 5 {
+		t.Errorf("got %s, want %s with a shift\n%v", got, want, l.Findings())
+	}
+	if got, want := summary(g.past(Query{})), "start 20: 20-29"; got != want {
+		t.Errorf("without the history: got %s, want %s", got, want)
+	}
+}
+
+// gc names the removed records that only its volume has, as long as their period lasts.
+func TestExclusiveHistory(t *testing.T) {
+	for name, tc := range map[string]struct {
+		age     time.Duration
+		ofOther uint64 // the first offset that the other volume has
+		want    string
+	}{
+		"only the volume has it":    {0, 20, "[t-0: offsets 0 to 19]"},
+		"another volume has a part": {0, 10, "[t-0: offsets 0 to 9]"},
+		"another volume has it":     {0, 0, "[]"},
+		"its period is over":        {2 * catalogtest.History, 20, "[]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := newBackedUp(t)
+			g.v.Private = true
+			g.w.Private = true
+			own := g.v.Log("t-0").Upload(0, 10, 20, 30).Remove(20, tc.age)
+			other := g.w.Log("t-0")
+			for base := tc.ofOther; base < 30; base += 10 {
+				other.Upload(base, base+10)
+			}
+			other.Remove(20, tc.age)
+			g.publish()
+			var deletions []Deletion
+			for _, rec := range own.Markers {
+				deletions = append(deletions, Deletion{Stem: own.Key(rec, ""), Path: "t-0", Start: rec.Start})
+			}
+			keys := slices.DeleteFunc(g.b.Keys(), func(key string) bool { return !strings.HasPrefix(key, storefmt.HistoryPrefix(catalogtest.Prefix, "v")) })
+			c, err := Open(t.Context(), Options{Store: g.b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
+			g.must(err)
+			lost, err := c.Exclusive(t.Context(), c.Volume("v"), deletions, keys)
+			g.must(err)
+			if fmt.Sprint(lost) != tc.want {
+				t.Errorf("got %v, want %s", lost, tc.want)
+			}
+		})
+	}
+}
+
+// A restore does not release the deleted segments that retention had yet to remove.
+func TestBelowStart(t *testing.T) {
+	g := newBackedUp(t)
+	g.v.Log("t-0").Upload(0, 10, 20, 30)
+	g.w.Log("t-0").Start = 25
+	g.publish()
+	l := g.log()
+	if l.BelowStart == nil || len(l.BelowStart.Records) != 2 || len(l.Releasable()) != 1 {
+		t.Errorf("below the start: %+v; releasable: %v", l.BelowStart, l.Releasable())
+	}
+}
