@@ -12,7 +12,8 @@ import (
 // chainBuilder picks the segments and the tail of a log whose history and start are decided.
 type chainBuilder struct {
 	*inventory
-	skips []skip
+	skips       []skip
+	versionsEnd uint64 // the furthest end of any generation, if the query has IncludeRemoved
 }
 
 // skip is a range of offsets between two segments in which a replica has no record.

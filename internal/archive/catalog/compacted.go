@@ -76,6 +76,7 @@ func (cb *chainBuilder) decideCompactedChain(ctx context.Context) error {
 	if cb.q.IncludeRemoved {
 		g = cb.leastCleaned(generations)
 		cb.CleanedTo = cb.cleanedTo(g)
+		cb.versionsEnd = slices.MaxFunc(generations, func(a, b *generation) int { return cmp.Compare(a.next, b.next) }).next
 	}
 	cb.Segments = g.segments
 	cb.Next = g.next

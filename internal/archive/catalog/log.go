@@ -146,6 +146,7 @@ type Log struct {
 	parts         []*part // ascending; all that have offsets from partsFrom on
 	partsFrom     uint64
 	missing       []*Segment // those in gaps that have no usable copy
+	unlinked      []uint64   // the starts of the epochs before which reportUnlinked has added a gap
 	cleaning      cleaning
 	startDate     time.Time // the earliest time at which the log is known to have had this Start, or zero
 

@@ -18,8 +18,9 @@ type Extent struct {
 	End       uint64    // the offset after the last recovered record
 	Deleted   time.Time // see [Topic.Deleted]
 
-	history history
-	gaps    []Finding
+	history  history
+	gaps     []Finding
+	unlinked []uint64 // as in [Log]
 }
 
 // Extent returns the extent of one of the topic's partitions. l is its log from a query with Tails
@@ -30,7 +31,10 @@ func (t Topic) Extent(number int32, l *Log) Extent {
 		e.End = max(l.Start, l.End())
 		e.history = l.history
 		if l.q.IncludeRemoved {
-			e.gaps = slices.DeleteFunc(l.Findings(), func(f Finding) bool { return f.Kind != Gap })
+			e.unlinked = l.unlinked
+			e.gaps = slices.DeleteFunc(l.Findings(), func(f Finding) bool {
+				return f.Kind != Gap || f.From == l.Start && slices.Contains(l.unlinked, f.To+1)
+			})
 		}
 	}
 	return e
@@ -136,6 +140,9 @@ func (e Extent) diverges(l clusterstate.Log) bool {
 	}
 	end := uint64(l.End)
 	next := e.history.at(end)
+	if l.Epoch >= next && slices.Contains(e.unlinked, end) { // that epoch may have begun earlier
+		return true
+	}
 	return e.history.at(end-1) > l.Epoch || e.End > end && next != unknownEpoch && next < l.Epoch
 }
 

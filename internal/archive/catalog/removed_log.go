@@ -39,6 +39,7 @@ func (cb *chainBuilder) reportUnlinked() {
 		switch {
 		case !cb.q.IncludeRemoved || i == 0 || e.Start <= cb.Start || e.Start >= min(cb.End(), cmp.Or(cb.Limit, Unbounded)) || cb.isLinked(e):
 		case e.Start <= cb.RemovedBelow && cb.hasReplacedRecords(e):
+			cb.unlinked = append(cb.unlinked, e.Start)
 			cb.add(Gap, cb.Start, e.Start-1, "offsets %d to %d cannot be used, because an unclean election may have truncated them: %s", cb.Start, e.Start-1, whyUnlinked(e))
 		default:
 			cb.add(UnknownStart, cb.Start, e.Start-1, "after an unclean election, some of the offsets %d to %d may be truncated records: %s", cb.Start, e.Start-1, whyUnlinked(e))
@@ -133,9 +134,20 @@ func (cb *chainBuilder) finishRemoved() {
 	if end < cb.RemovedBelow && !slices.ContainsFunc(cb.findings, reported) {
 		cb.add(Gap, end, cb.RemovedBelow-1, "offsets %d to %d are missing: %s", end, cb.RemovedBelow-1, whyRemoved)
 	}
+	cb.reportOtherVersions()
 	if cb.Limit > 0 {
 		cb.findings = slices.DeleteFunc(cb.findings, func(f Finding) bool { return f.From >= cb.Limit })
 		cb.endTailBefore(cb.Limit)
+	}
+}
+
+// reportOtherVersions reports the offsets after the end of a compacted log that are only in versions
+// which begin later.
+func (cb *chainBuilder) reportOtherVersions() {
+	end := max(cb.Start, cb.End())
+	reported := func(f Finding) bool { return (f.Kind == Gap || f.Kind == Pending) && f.To >= end }
+	if end < cb.versionsEnd && !slices.ContainsFunc(cb.findings, reported) {
+		cb.add(Gap, end, cb.versionsEnd-1, "offsets %d to %d are missing: they are only in versions of the compacted log that lack earlier offsets", end, cb.versionsEnd-1)
 	}
 }
 

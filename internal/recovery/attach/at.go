@@ -119,6 +119,14 @@ func (g *generator) keptExtents(ctx context.Context, byName map[string][]*candid
 			q.IncludeRemoved = true
 			l, err := g.catalog.Log(ctx, q)
 			logs[i] = c.Extent(logs[i].Partition, l)
+			if err != nil || !l.Compacted {
+				return err
+			}
+			// A gap ends the oldest version of a compacted log, and a later point may not need that version.
+			l, err = g.catalog.Log(ctx, c.logQuery(logs[i].Partition))
+			if current := c.Extent(logs[i].Partition, l); current.End > logs[i].End {
+				logs[i] = current
+			}
 			return err
 		})
 	}
