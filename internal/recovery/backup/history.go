@@ -66,7 +66,9 @@ func (s *state) keepUnreplaced(rep *replica, obsolete []tail.Piece, now time.Tim
 	uploaded, local = uploaded.joined(), local.joined()
 	kept := slices.DeleteFunc(obsolete, func(p tail.Piece) bool {
 		offsets := span{p.From, p.Next}
-		return !local.covers(offsets) && (p.From >= max(l.First, l.Cleaned) || uploaded.covers(offsets))
+		// In the middle of a pass, the cleaner's checkpoint does not show what it has replaced.
+		mayBeRemoved := p.From < max(l.First, l.Cleaned) || l.Compacted && p.Next <= rep.loadedEnd
+		return !local.covers(offsets) && (!mayBeRemoved || uploaded.covers(offsets))
 	})
 	if len(kept) > 0 {
 		cleaned := l.Compacted && kept[len(kept)-1].Next > l.First

@@ -23,6 +23,7 @@ type replica struct {
 	verified     uint64 // the high watermark at which that batch was last compared with the log
 	refill       bool   // pieces were dropped, on which the other replicas may rely
 	emptyRange   span   // missing offsets for which the log has no batch
+	loadedEnd    uint64 // the end of the pieces that an earlier process has stored
 	expiredBelow uint64 // the history of the offsets below has ended
 	// needsNoRescue has the offsets of removed segments that are unusable, or have been in a history.
 	needsNoRescue spans

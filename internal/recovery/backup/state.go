@@ -63,6 +63,9 @@ func (b *Backup) load(ctx context.Context, id Identity) (*state, error) {
 	s.stored = x
 	for _, p := range x.Partitions {
 		r := &replica{Partition: p, expiredBelow: min(p.Uploaded, p.Start)}
+		if n := len(p.Pieces); n > 0 {
+			r.loadedEnd = p.Pieces[n-1].Next
+		}
 		s.replicas[r.key()] = r
 	}
 	for _, stored := range x.History {
