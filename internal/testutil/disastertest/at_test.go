@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/attachplan"
@@ -52,8 +53,12 @@ func (r *recall) String() string {
 	return text
 }
 
-// newRecall chooses the flags of an attach. It returns nil if the partition has no point at the time.
+// newRecall chooses the flags of an attach. It returns nil if the partition has no point at the time,
+// or if the attach would have to be repeated.
 func (w *world) newRecall(p *partition) *recall {
+	if w.bucket.ledger().hasFalseNotice() {
+		return nil
+	}
 	r := &recall{p: p, includeRemoved: true, acceptLoss: w.chance(30)}
 	if w.chance(30) {
 		return r
@@ -71,6 +76,15 @@ func (w *world) newRecall(p *partition) *recall {
 		return nil
 	}
 	return r
+}
+
+// hasFalseNotice reports whether a volume has announced the deletion of an upload that has a
+// reference. It does so if it is alone in its group, and withdraws the notice when it has checked.
+func (l ledger) hasFalseNotice() bool {
+	return len(l.all(func(o *object) bool {
+		stem, _, _ := strings.Cut(o.key, ".")
+		return strings.HasSuffix(o.key, ".doomed") && o.exists() && len(l.siblings(&object{key: stem + ".log"}, ".ref")) > 0
+	})) > 0
 }
 
 // run generates the plan, and has a new mount build it. It uses a copy of the bucket, so that the
@@ -155,6 +169,10 @@ func (j *judge) judgeAt(e *evidence, r *recall) {
 	last := j.w.pointBefore(r.at)
 	l := last.logs[r.p]
 	owed := !j.w.bucket.damaged && !e.misled && !l.offline && len(l.batches()) > 0 && r.p.tip.contains(l.tip) && j.w.owesAll(l.batches())
+	if owed && r.p.forked { // the store may not show where an epoch began among removed records
+		first := l.batches()[0]
+		owed = first.epoch == l.epoch || first.removed.IsZero()
+	}
 	switch {
 	case r.refusal != nil && owed && !r.includeRemoved:
 		j.fault(lostHistory, e, nil, "%s: %v", r, r.refusal)
@@ -202,8 +220,9 @@ func (j *judge) judgeRemoved(e *evidence, r *recall) {
 		}
 		return
 	}
+	warned := slices.ContainsFunc(r.planned.Findings, func(text string) bool { return strings.Contains(text, "may be truncated records") })
 	for _, b := range r.log.batches() {
-		if !r.p.tip.contains(b) && (!r.p.forked || e.refuted(b)) {
+		if !r.p.tip.contains(b) && (!r.p.forked || e.refuted(b) && !warned) {
 			j.fault(wrongRecords, e, r.log, "%s: offset %d of epoch %d is not in the true log", r, b.base, b.epoch)
 			return
 		}

@@ -206,7 +206,7 @@ func (b *broker) stop(clean bool) {
 	b.mount, b.stopped = nil, time.Now()
 	for _, r := range b.replicas {
 		b.lastHad[r.partition] = b.stopped
-		r.appended = nil
+		r.interrupt()
 	}
 }
 

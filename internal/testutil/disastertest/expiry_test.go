@@ -93,11 +93,26 @@ func (w *world) judgeDeleted(l ledger) {
 			w.fault(endlessHistory, "no index names %s", o.key)
 		}
 		named := func(m marker.Marker) bool { return strings.Contains(o.key, m.UploadID.String()) }
-		pinned := slices.ContainsFunc(l.siblings(o, ".ref"), func(ref *object) bool { return !ref.mustBeGone() })
+		pinned := slices.ContainsFunc(l.siblings(o, ".ref"), func(ref *object) bool { return !ref.mustBeGone() || l.isOrphan(ref) })
 		if o.batches != nil && w.wasRemoved(o.batches[len(o.batches)-1]) && !slices.ContainsFunc(kept, named) && !pinned {
 			w.fault(endlessHistory, "%s has the offsets %d to %d", o.key, o.segment().base, o.segment().end()-1)
 		}
 	}
+}
+
+// isOrphan reports whether a reference is from before a restore, and was never a part of the history.
+// A restore leaves the reference of a segment that it downloads to the orphan sweep, which covers only
+// the partitions that the volume still shares.
+func (l ledger) isOrphan(ref *object) bool {
+	names := func(m marker.Marker) bool { return strings.HasSuffix(ref.key, "."+m.Hold.String()+".ref") }
+	for _, o := range l {
+		for ; o != nil && o.isHistory(); o = o.previous {
+			if slices.ContainsFunc(o.kept.Manifest.Records, names) {
+				return false
+			}
+		}
+	}
+	return !ref.writer.stopped.Before(ref.time)
 }
 
 // wasRemoved reports whether retention, DeleteRecords or the log cleaner may have removed a batch.

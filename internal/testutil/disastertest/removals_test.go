@@ -150,7 +150,21 @@ func (r *replica) secure() {
 	}
 }
 
-// giveUp notes that the operator has accepted the loss of some offsets, both inclusive.
+// noteDelay is the time that a mount may take to store the manifest of a removed segment.
+const noteDelay = 2 * time.Second
+
+// interrupt notes that the replica's mount has stopped. The segments that Kafka has just removed may
+// then be missing from the history.
+func (r *replica) interrupt() {
+	r.appended = nil
+	for _, u := range r.broker.unlinks {
+		if u.dir == r.partition.name && time.Until(u.due) > unlinkDelay-noteDelay && baseOf(u.name) < r.segments[0].base {
+			r.partition.giveUp(baseOf(u.name), r.segments[0].base-1)
+		}
+	}
+}
+
+// giveUp notes that the store may lose some offsets, both inclusive.
 func (p *partition) giveUp(from, to uint64) {
 	for _, b := range p.tip.since(from) {
 		b.secured = b.secured && b.base > to

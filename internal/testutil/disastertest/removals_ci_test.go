@@ -1,0 +1,38 @@
+//go:build ci
+
+package disastertest
+
+import (
+	"fmt"
+	"testing"
+)
+
+// TestHistoryRegressions is [TestRegressions] for the seeds with backup.history.
+func TestHistoryRegressions(t *testing.T) {
+	ids := prepareSeeds(t)
+	for _, tc := range []struct {
+		seed      uint64
+		compacted bool
+		name      string
+	}{
+		{2, false, "the trimmed leader epochs hide that a peer has diverged"},
+		{114, false, "a disk is lost between DeleteRecords and the removal of the segments"},
+		{174, false, "only a restored volume has segments that the others have removed"},
+		{220, false, "the history of a deleted topic ends"},
+		{282, false, "a topic is deleted between DeleteRecords and the removal of the segments"},
+		{436, false, "an unclean election has begun an epoch at a removed segment"},
+		{43, true, "the daemon crashes after the cleaner's first swap"},
+		{136, true, "the daemon crashes after the cleaner has replaced a segment without an upload"},
+		{247, true, "the oldest version of a compacted log ends at a gap"},
+	} {
+		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
+			t.Parallel()
+			t.Log(tc.name)
+			if tc.compacted {
+				runCompactedSeed(t, ids, tc.seed)
+			} else {
+				runSeed(t, ids, tc.seed, useHistory)
+			}
+		})
+	}
+}
