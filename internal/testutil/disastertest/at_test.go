@@ -26,8 +26,8 @@ func (emptyCluster) CreateTopics(context.Context, []*attachplan.Topic, bool) (ma
 	return nil, nil
 }
 
-// recall is an attach of a topic's past, with its result.
-type recall struct {
+// pastAttach is an attach of a topic's past, with its result.
+type pastAttach struct {
 	p              *partition
 	at             time.Time // zero without --at
 	includeRemoved bool
@@ -39,7 +39,7 @@ type recall struct {
 	log     *recoveredLog         // nil after a refusal, or if a damaged object is unreadable
 }
 
-func (r *recall) String() string {
+func (r *pastAttach) String() string {
 	text := fmt.Sprintf("attach %s (%s)", r.p.name, r.p.topicID)
 	if !r.at.IsZero() {
 		text += " --at " + r.at.Format(time.TimeOnly)
@@ -53,13 +53,13 @@ func (r *recall) String() string {
 	return text
 }
 
-// newRecall chooses the flags of an attach. It returns nil if the partition has no point at the time,
+// newPastAttach chooses the flags of an attach. It returns nil if the partition has no point at the time,
 // or if the attach would have to be repeated.
-func (w *world) newRecall(p *partition) *recall {
+func (w *world) newPastAttach(p *partition) *pastAttach {
 	if w.bucket.ledger().hasFalseNotice() {
 		return nil
 	}
-	r := &recall{p: p, includeRemoved: true, acceptLoss: w.chance(30)}
+	r := &pastAttach{p: p, includeRemoved: true, acceptLoss: w.chance(30)}
 	if w.chance(30) {
 		return r
 	}
@@ -89,7 +89,7 @@ func (l ledger) hasFalseNotice() bool {
 
 // run generates the plan, and has a new mount build it. It uses a copy of the bucket, so that the
 // attached topic keeps no object.
-func (r *recall) run(w *world) {
+func (r *pastAttach) run(w *world) {
 	original := w.bucket
 	b := &broker{w: w, name: "target", node: 1, cluster: otherClusterID, prefix: w.prefix, shares: w.chance(70), clone: true}
 	defer func() {
@@ -115,7 +115,7 @@ func (r *recall) run(w *world) {
 	r.log = b.readAttached(r.p, r.planned)
 }
 
-func (r *recall) generate(b *broker) (*attachplan.Plan, error) {
+func (r *pastAttach) generate(b *broker) (*attachplan.Plan, error) {
 	w := b.w
 	store := attach.Store{Store: b.store(), URL: location(w.prefix), Prefix: w.prefix, SharePrefix: w.prefix}
 	selection := attach.Selection{
@@ -138,14 +138,18 @@ func (r *recall) generate(b *broker) (*attachplan.Plan, error) {
 }
 
 // names reports whether the plan has accepted a loss that begins at an offset.
-func (r *recall) names(offset uint64) bool {
+func (r *pastAttach) names(offset uint64) bool {
 	pattern := regexp.MustCompile(fmt.Sprintf(`(?i)offsets %d to \d+( are missing| cannot be used|$)|from offset %[1]d `, offset))
 	return r.acceptLoss && (r.planned.Absent || slices.ContainsFunc(r.planned.Findings, pattern.MatchString))
 }
 
-// recallAny attaches the past of a topic, and judges the result.
-func (w *world) recallAny() {
-	r := w.newRecall(pick(w, w.partitions))
+func (r *pastAttach) mentions(words string) bool {
+	return slices.ContainsFunc(r.planned.Findings, func(text string) bool { return strings.Contains(text, words) })
+}
+
+// attachPastOfAny attaches the past of a topic, and judges the result.
+func (w *world) attachPastOfAny() {
+	r := w.newPastAttach(pick(w, w.partitions))
 	if r == nil {
 		return
 	}
@@ -165,7 +169,7 @@ func (w *world) recallAny() {
 
 // judgeAt checks that an attach with --at has the true log of the point that it has chosen, and that
 // it has chosen the last one if the store must have that.
-func (j *judge) judgeAt(e *evidence, r *recall) {
+func (j *judge) judgeAt(e *evidence, r *pastAttach) {
 	last := j.w.pointBefore(r.at)
 	l := last.logs[r.p]
 	owed := !j.w.bucket.damaged && !e.misled && !l.offline && len(l.batches()) > 0 && r.p.tip.contains(l.tip) && j.w.owesAll(l.batches())
@@ -185,7 +189,7 @@ func (j *judge) judgeAt(e *evidence, r *recall) {
 }
 
 // judgePoint compares an attached log with the true one at its point.
-func (j *judge) judgePoint(e *evidence, r *recall, l pointLog, owed bool) {
+func (j *judge) judgePoint(e *evidence, r *pastAttach, l pointLog, owed bool) {
 	start, end := uint64(r.planned.Start), uint64(r.planned.End)
 	if l.offline {
 		if end > start || len(r.planned.Findings) == 0 {
@@ -196,6 +200,9 @@ func (j *judge) judgePoint(e *evidence, r *recall, l pointLog, owed bool) {
 	var want []*batch
 	if start < end {
 		want = l.tip.before(end).since(start)
+	}
+	if len(r.p.incomplete) > 0 && r.mentions("restored with a gap there") { // see [judge.inheritsHoles]
+		want = filter(want, func(b *batch) bool { return r.log.has(b.next - 1) })
 	}
 	switch {
 	case end > l.tip.end() || start < l.start && !r.includeRemoved:
@@ -211,7 +218,7 @@ func (j *judge) judgePoint(e *evidence, r *recall, l pointLog, owed bool) {
 
 // judgeRemoved checks that an attach with --include-removed has only records of the true log, and all
 // that the store must have.
-func (j *judge) judgeRemoved(e *evidence, r *recall) {
+func (j *judge) judgeRemoved(e *evidence, r *pastAttach) {
 	w, all := j.w, r.p.tip.since(0)
 	intact := !w.bucket.damaged && !e.misled
 	if r.log == nil {
@@ -220,7 +227,7 @@ func (j *judge) judgeRemoved(e *evidence, r *recall) {
 		}
 		return
 	}
-	warned := slices.ContainsFunc(r.planned.Findings, func(text string) bool { return strings.Contains(text, "may be truncated records") })
+	warned := r.mentions("may be truncated records")
 	for _, b := range r.log.batches() {
 		if !r.p.tip.contains(b) && (!r.p.forked || e.refuted(b) && !warned) {
 			j.fault(wrongRecords, e, r.log, "%s: offset %d of epoch %d is not in the true log", r, b.base, b.epoch)

@@ -50,7 +50,7 @@ func (all tables) run() {
 	leader := all[0]
 	w := leader.world
 	events := []event{
-		{8, leader.produceAndEnd}, {7, w.waitAny}, {6, all.cleanAny}, {4, leader.recall},
+		{8, leader.produceAndEnd}, {7, w.waitAny}, {6, all.cleanAny}, {4, leader.attachPast},
 		{1, func() { w.wait(min(w.period, time.Hour) / 2) }},
 	}
 	optional := []event{{1, w.applyRetention}, {1, w.deleteRecords}, {1, w.partBoundaries}, {1, all.restartAny}}
@@ -60,7 +60,7 @@ func (all tables) run() {
 	}
 	w.apply([]event{{1, w.waitAny}})
 	for range 4 {
-		w.apply([]event{{1, leader.recall}})
+		w.apply([]event{{1, leader.attachPast}})
 	}
 	if w.period < 30*time.Minute && w.chance(30) {
 		w.apply([]event{{1, func() { w.outlive(2 * w.period) }}})
@@ -87,7 +87,7 @@ func (all tables) cleanAny() {
 	t.partition.compacted = true
 	t.clean(func() {
 		t.waitAny()
-		all[0].recall()
+		all[0].attachPast()
 	})
 }
 
@@ -97,11 +97,11 @@ func (all tables) restartAny() {
 	t.broker.start()
 }
 
-// recall attaches the past of the table. Each key must have the value that it had, and a topic that
+// attachPast attaches the past of the table. Each key must have the value that it had, and a topic that
 // was not compacted then must have all its records.
-func (t *table) recall() {
+func (t *table) attachPast() {
 	p := t.partition
-	r := t.newRecall(p)
+	r := t.newPastAttach(p)
 	if r == nil || t.t.Failed() {
 		return
 	}
@@ -133,7 +133,7 @@ func (t *table) recall() {
 
 // judgeChoice checks that an attach has succeeded, and with the last point, if the backup has had the
 // time to store all records of that point.
-func (t *table) judgeChoice(r *recall) {
+func (t *table) judgeChoice(r *pastAttach) {
 	tip, last := t.partition.tip, t.pointBefore(r.at)
 	if last != nil {
 		tip = last.logs[r.p].tip

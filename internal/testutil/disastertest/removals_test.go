@@ -39,13 +39,13 @@ func (w *world) runWithRemovals() {
 	for range 8 + w.random.IntN(14) {
 		w.apply(events)
 		if w.chance(20) {
-			w.apply([]event{{1, w.recallAny}})
+			w.apply([]event{{1, w.attachPastOfAny}})
 		}
 	}
 	w.apply([]event{{3, w.restoreLost}, {1, w.attachAny}, {1, w.collect}, {1, w.rehearse}})
 	w.apply([]event{{1, w.waitAny}})
 	for range 3 {
-		w.apply([]event{{1, w.recallAny}})
+		w.apply([]event{{1, w.attachPastOfAny}})
 	}
 	if w.period < time.Hour && w.chance(30) {
 		w.apply([]event{{1, func() { w.outlive(w.period) }}})
