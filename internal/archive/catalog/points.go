@@ -146,6 +146,25 @@ func (e Extent) diverges(l clusterstate.Log) bool {
 	return e.history.at(end-1) > l.Epoch || e.End > end && next != unknownEpoch && next < l.Epoch
 }
 
+// Replaced returns the offset from which on an unclean election may have replaced the records that
+// the log had at a point. ok is false if there was no such election.
+func (e Extent) Replaced(p *clusterstate.Point) (from uint64, ok bool) {
+	logs := p.Logs[e.TopicID]
+	if int(e.Partition) >= len(logs) {
+		return 0, false
+	}
+	l := logs[e.Partition]
+	if l.End <= l.Start || !e.diverges(l) {
+		return 0, false
+	}
+	// Only the point's own epoch shows which records both logs have.
+	i := slices.IndexFunc(e.history, func(one Epoch) bool { return one.Epoch == l.Epoch })
+	if i < 0 || i+1 == len(e.history) || e.history[i+1].Start >= uint64(l.End) {
+		return 0, true
+	}
+	return e.history[i+1].Start, true
+}
+
 // UnusedPoints lists the recovery points and the leases of the clusters that only the removed
 // volumes have. They are of no use without these. With earlier, only the earlier volumes of their
 // names are removed. ending are further clusters, whose points are listed unless a volume remains.

@@ -46,12 +46,23 @@ func (g *generator) returnToPoint(ctx context.Context, topics []catalog.Topic) (
 	} else if choice.Point == nil {
 		g.note("no recovery point is complete, so records may be missing, and a pipeline may skip records")
 		choice = last
+		g.replaced = replacedAt(last.Point, logs)
 	}
 	g.point = choice.Point
 	g.state = choice.Point.State
 	byName := candidatesAt(topics, g.point)
 	g.notePointAt(choice, slices.DeleteFunc(slices.Sorted(maps.Keys(wanted)), func(name string) bool { return byName[name] != nil }))
 	return byName, nil
+}
+
+func replacedAt(p *clusterstate.Point, logs []catalog.Extent) map[string]uint64 {
+	replaced := map[string]uint64{}
+	for _, e := range logs {
+		if from, ok := e.Replaced(p); ok {
+			replaced[e.Name] = from
+		}
+	}
+	return replaced
 }
 
 func (g *generator) noPoint(c catalog.PointChoice) error {
@@ -140,6 +151,14 @@ func (g *generator) readLogAt(ctx context.Context, c *candidate, number int32) (
 		return resolved{cut: true, Range: attachdir.Range{Losses: []string{"the recovery point does not have the offsets of this partition"}}}, nil
 	}
 	start, end := uint64(logs[number].Start), uint64(logs[number].End)
+	var replaced []string
+	if from, ok := g.replaced[c.PartitionName(number)]; ok {
+		replaced = []string{fmt.Sprintf("offsets %d to %d are missing: an unclean leader election may have replaced them", max(start, from), end-1)}
+		if from <= start {
+			return resolved{cut: true, Range: attachdir.Range{Start: start, First: start, End: start, Losses: replaced}}, nil
+		}
+		end = from
+	}
 	r, err = g.readRange(ctx, c, number, start, end)
 	// The history ends at the beginning of a log first, and the later records are still of use.
 	if gap := r.leadingGap; err == nil && gap.Kind != "" && gap.To+1 < end {
@@ -152,6 +171,7 @@ func (g *generator) readLogAt(ctx context.Context, c *candidate, number int32) (
 	if r.cleaned && c.saved.Effective != nil && !strings.Contains(c.saved.Effective[cleanupPolicy], "compact") {
 		r.Losses = append(r.Losses, "the topic was not compacted at --at, but the store has only compacted versions of this log")
 	}
+	r.Losses = append(r.Losses, replaced...)
 	r.cut = true
 	return r, err
 }

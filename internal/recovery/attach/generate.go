@@ -101,8 +101,10 @@ type generator struct {
 	catalog *catalog.Catalog
 	state   *clusterstate.State // nil if there is none
 	point   *clusterstate.Point // that of --at, or nil; state is then the point's
-	earlier bool                // state is that of an earlier cluster with the source's id
-	minISR  int                 // the default of the target's brokers; 0 if unknown
+	// replaced has [catalog.Extent.Replaced] for a point that is not complete, by partition name.
+	replaced map[string]uint64
+	earlier  bool // state is that of an earlier cluster with the source's id
+	minISR   int  // the default of the target's brokers; 0 if unknown
 
 	brokerConfigs []map[string]string // of each broker of the target; nil if unknown
 

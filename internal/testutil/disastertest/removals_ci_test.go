@@ -21,6 +21,7 @@ func TestHistoryRegressions(t *testing.T) {
 		{220, false, "the history of a deleted topic ends"},
 		{282, false, "a topic is deleted between DeleteRecords and the removal of the segments"},
 		{436, false, "an unclean election has begun an epoch at a removed segment"},
+		{1176, false, "--accept-loss takes a point whose records an unclean election has replaced"},
 		{43, true, "the daemon crashes after the cleaner's first swap"},
 		{136, true, "the daemon crashes after the cleaner has replaced a segment without an upload"},
 		{247, true, "the oldest version of a compacted log ends at a gap"},
