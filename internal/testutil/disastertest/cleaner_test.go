@@ -192,6 +192,7 @@ func (t *table) swap(old []segment, merged segment) {
 		t.deleteSegment(s.base)
 	}
 	rename(".swap", "")
+	t.rewritten = max(t.rewritten, old[len(old)-1].end())
 }
 
 // withoutProgress returns a copy of the store with manifests as 0.3.0 writes them.

@@ -343,6 +343,7 @@ func (b *broker) ended() bool {
 func (w *world) collectVolume(b *broker) {
 	for _, other := range w.brokers { // the removal of a name includes the volumes that had it before
 		if other == b || other.replaced && other.name == b.name {
+			other.giveUpDeleted()
 			other.needs, other.leftOut, other.replicas, other.collected = nil, nil, nil, true
 		}
 	}

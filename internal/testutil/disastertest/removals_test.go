@@ -145,7 +145,7 @@ func (r *replica) secure() {
 	r.appended = nil
 	for _, s := range r.segments {
 		for _, b := range s.batches {
-			b.secured = b.secured || b.base >= r.start
+			b.secured = b.secured || b.base >= max(r.start, r.rewritten)
 		}
 	}
 }
@@ -160,6 +160,16 @@ func (r *replica) interrupt() {
 	for _, u := range r.broker.unlinks {
 		if u.dir == r.partition.name && time.Until(u.due) > unlinkDelay-noteDelay && baseOf(u.name) < r.segments[0].base {
 			r.partition.giveUp(baseOf(u.name), r.segments[0].base-1)
+		}
+	}
+}
+
+// giveUpDeleted notes that gc removes the segments below the log start offset that a dead volume had
+// not removed yet. Its preview does not name them, because the store does not record their period.
+func (b *broker) giveUpDeleted() {
+	for _, r := range b.replicas {
+		if p := r.partition; !b.clone && p.start > r.segments[0].base {
+			p.giveUp(r.segments[0].base, p.start-1)
 		}
 	}
 }

@@ -34,6 +34,7 @@ type replica struct {
 	lagging   bool        // it does not fetch
 	unwritten *epochEntry // an epoch in which it became leader and has not appended yet
 	epochs    []epochEntry
+	rewritten uint64   // the log cleaner has replaced the segments below this offset
 	appended  []*batch // since the last start of the mount, truncation, or call of secure
 }
 
