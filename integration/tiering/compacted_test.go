@@ -22,6 +22,7 @@ evict_compacted = true
 [backup]
 enabled = true
 interval = "2 s"
+history = "0 s"
 [kafka]
 topic_configs = true
 [housekeeping]
