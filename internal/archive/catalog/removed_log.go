@@ -24,8 +24,10 @@ func (cb *chainBuilder) lowerStart() {
 		}
 	}
 	slices.SortFunc(parts, compareParts)
+	// The backup ends below the log start offset if DeleteRecords has overtaken it.
+	end := cmp.Or(cb.Watermark, Unbounded)
 	for _, p := range slices.Backward(parts) {
-		if p.lost == "" && p.from < cb.Start && (cb.oldestKept[p.from] || p.next >= cb.Start && !cb.q.onlyKept) {
+		if p.lost == "" && p.from < cb.Start && (cb.oldestKept[p.from] || p.next >= min(cb.Start, end) && !cb.q.onlyKept) {
 			cb.Start = p.from
 		}
 	}
