@@ -33,6 +33,11 @@ func TestAttachUsage(t *testing.T) {
 		"--plan p --store-s3-region r /x":                   "--store-s3-region cannot be used with --plan",
 		"--plan /nonexistent/plan.json /x":                  "/nonexistent/plan.json",
 		"--plan " + os.DevNull + " --execute ":              "not a valid attach plan",
+		store + "--dry-run --at soon":                       "--at: ",
+		store + "--dry-run --at=":                           "--at: ",
+		store + "--at 1h --until 1h /x":                     "use one of them",
+		"--plan p --execute --at latest":                    "--at cannot be used with an existing plan",
+		"--plan p /x --include-removed":                     "pass it to --generate",
 	} {
 		if _, err := runHere(t, nil, strings.Fields("attach "+args)...); exitStatus(err) != 2 || !strings.Contains(err.Error(), want) {
 			t.Errorf("tierfs attach %s: got %v, want a usage error with %q", args, err, want)

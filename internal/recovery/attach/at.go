@@ -129,6 +129,10 @@ func (g *generator) keptExtents(ctx context.Context, byName map[string][]*candid
 			q := c.logQuery(logs[i].Partition)
 			q.IncludeRemoved = true
 			l, err := g.catalog.Log(ctx, q)
+			if err == nil && l.End() <= l.Start && !l.Compacted {
+				logs[i], err = g.lowerExtent(ctx, c, c.Extent(logs[i].Partition, l))
+				return err
+			}
 			logs[i] = c.Extent(logs[i].Partition, l)
 			if err != nil || !l.Compacted {
 				return err

@@ -248,12 +248,7 @@ func TestGenerate(t *testing.T) {
 			o.Source = s.options(t).Source
 			keys := s.Keys()
 			proposal, err := Generate(t.Context(), Target{Kafka: c}, o)
-			got := describe(proposal, err)
-			for _, want := range test.want {
-				if text, negated := strings.CutPrefix(want, "!"); strings.Contains(got, text) == negated {
-					t.Errorf("want %q in:\n%s", want, got)
-				}
-			}
+			checkLines(t, describe(proposal, err), test.want)
 			if err == nil && len(proposal.Plan.Topics) > 0 {
 				must(attachplan.Parse(must(proposal.Plan.Marshal())))
 			}

@@ -20,11 +20,17 @@ func (g *generator) planGroups(ctx context.Context) error {
 	if g.state == nil {
 		return nil
 	}
+	if err := g.lowerPurgedExtents(ctx); err != nil {
+		return err
+	}
 	chosen, err := g.choosePoint(ctx)
 	if err != nil {
 		return err
 	}
 	point := g.offsetsOf(chosen)
+	if err := g.rewindRepartitions(ctx, point); err != nil {
+		return err
+	}
 	byID := map[string]*draft{}
 	for _, d := range g.drafts {
 		byID[d.SourceID] = d
@@ -42,9 +48,6 @@ func (g *generator) planGroups(ctx context.Context) error {
 			}
 			if point != nil {
 				o = point.resume(saved.Name, o, d)
-			}
-			if err := g.rewindRepartition(ctx, d, saved.Name, o); err != nil {
-				return err
 			}
 			group.Offsets = append(group.Offsets, attachplan.GroupOffset{
 				Topic: d.Name, Partition: o.Partition, Offset: min(max(o.Offset, p.Start), p.End), Saved: o.Offset, Metadata: o.Metadata,

@@ -147,12 +147,7 @@ func TestChoiceOfThePoint(t *testing.T) {
 			s.putPoints(points...)
 			test.options.Source = s.options(t).Source
 			proposal := must(Generate(t.Context(), Target{Kafka: newCluster(t, 1, 1)}, test.options))
-			got := describe(proposal, nil) + strings.Join(PointNotes(proposal.Plan), "\n")
-			for _, want := range test.want {
-				if text, negated := strings.CutPrefix(want, "!"); strings.Contains(got, text) == negated {
-					t.Errorf("want %q in:\n%s", want, got)
-				}
-			}
+			checkLines(t, describe(proposal, nil)+strings.Join(PointNotes(proposal.Plan), "\n"), test.want)
 		})
 	}
 }

@@ -98,6 +98,9 @@ func decide(ctx context.Context, target Target, mounts []Mount, o Options) (*Pro
 		for name := range e.unsettled {
 			done[name] = plan.Source.Cluster
 		}
+		if len(e.unsettled) > 0 { // a relative --at means another point by now
+			o.At = plan.At
+		}
 		o.attached = append(o.attached, e.activeTopics()...)
 		resumed = append(resumed, e)
 	}
