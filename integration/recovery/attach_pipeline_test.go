@@ -38,7 +38,7 @@ func TestPipelineSkipsNothing(t *testing.T) {
 	t.Log(report)
 	offsets, err := s.Admin.FetchOffsets(s.Ctx, pipelineGroup)
 	s.Must(err)
-	results := readResults(s)
+	results := readValues(s, "out")
 	for partition := range int32(pipelinePartitions) {
 		o, _ := offsets.Lookup("in", partition)
 		missing := 0
@@ -125,17 +125,11 @@ func work(ctx context.Context, client *kgo.Client) {
 	}
 }
 
-// readResults returns the values in the topic "out".
-func readResults(s *fixture.Site) map[string]bool {
+// readValues returns the values in a topic from which no record was removed.
+func readValues(s *fixture.Site, topic string) map[string]bool {
 	s.T.Helper()
-	ends, err := s.Admin.ListEndOffsets(s.Ctx, "out")
-	s.Must(err)
-	s.Must(ends.Error())
-	var left int64
-	for _, end := range ends["out"] {
-		left += end.Offset
-	}
-	client := pipelineClient(s, kgo.ConsumeTopics("out"))
+	left := sumOfEnds(s, topic)
+	client := pipelineClient(s, kgo.ConsumeTopics(topic))
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(s.Ctx, wait.Timeout())
 	defer cancel()
