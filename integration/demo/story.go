@@ -16,7 +16,7 @@ import (
 )
 
 // records is how many the demo produces to each topic, of about 4 KiB each.
-const records = 24000
+const records = 18000
 
 // topics are what the demo produces: plain, compressed, and transactional with aborts.
 var topics = []struct {
@@ -25,7 +25,7 @@ var topics = []struct {
 	payload, produce string
 }{
 	{groupTopic, groupPartitions, "random", "mode=idempotent"},
-	{"clicks", 2, "text", "mode=idempotent compression=zstd"},
+	{typoTopic, typoPartitions, "text", "mode=idempotent compression=zstd"},
 	{"payments", 1, "random", "mode=txn txn=500 abort=5"},
 }
 
@@ -40,6 +40,8 @@ type story struct {
 	open    []string // the broker's descriptors of segments
 	// committed has the offsets of the consumer group before the disaster.
 	committed map[int32]int64
+	// beforeTypo is a time at which the second cluster had all records.
+	beforeTypo time.Time
 }
 
 func (s *story) chapter(title string) {
