@@ -43,6 +43,8 @@ var own = map[string]string{
 	"tierfs_orphans_total":                     "",
 	"tierfs_lost_objects_uploaded_again_total": "",
 	"tierfs_missing_segments":                  "",
+	"tierfs_new_replicas_total":                "reason,result",
+	"tierfs_seed_wait_seconds_total":           "",
 	"tierfs_store_retries_total":               "op",
 	"tierfs_cache_read_bytes_total":            "",
 	"tierfs_cache_hit_bytes_total":             "",
@@ -136,6 +138,8 @@ func useAll(m *Metrics) {
 	m.Fuse.DeferredSend()
 	m.Housekeeping.Passed(1, 1)
 	m.Housekeeping.Missing(1)
+	m.Seeding.Replicas("timeout", 1)
+	m.Seeding.Waited(time.Second)
 }
 
 // The registry has exactly the listed metrics, each with its listed labels.
