@@ -37,6 +37,7 @@ type connection struct {
 	bootstrap, commandConfig string
 	root                     int // the backing directory
 	log                      *slog.Logger
+	connector                *kafkaconn.Connector // shared by all connections
 
 	client  *kgo.Client // nil while closed; its only seed broker gets all requests
 	address string      // of that broker
@@ -146,7 +147,7 @@ func (c *connection) dialAny(ctx context.Context, addresses, topics []string) di
 
 // dial creates a new client, which therefore uses renewed certificates and passwords.
 func (c *connection) dial(ctx context.Context, address string, topics []string) dialed {
-	client, err := kafkaconn.New(address, c.commandConfig)
+	client, err := c.connector.New(address, c.commandConfig)
 	if err != nil {
 		return dialed{err: err}
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/internal/volume/replica"
 	"github.com/tierfs/tierfs/internal/volume/seed"
@@ -74,7 +75,9 @@ type newDir struct {
 
 // New returns a Seeder, without reading a file or sending a request. The caller must call Run.
 func New(o Options) *Seeder {
-	kafka := connection{bootstrap: o.Bootstrap, commandConfig: o.CommandConfig, root: o.Volume.Disk.Root, log: o.Log}
+	kafka := connection{
+		bootstrap: o.Bootstrap, commandConfig: o.CommandConfig, root: o.Volume.Disk.Root, log: o.Log, connector: new(kafkaconn.Connector),
+	}
 	s := &Seeder{
 		opt: o, started: make(chan struct{}), kafka: kafka, topics: map[string]*knownTopic{},
 		catchUp: catchUp{table: o.Volume.Table, kafka: kafka},

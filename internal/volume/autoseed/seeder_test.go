@@ -4,10 +4,16 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
@@ -148,6 +154,33 @@ func TestPreparationOfARecreatedTopicIsNotUsed(t *testing.T) {
 	w.create("t-0")
 	w.wantCopied("t-0", reasonNotStored)
 	w.wantReleased()
+}
+
+func TestClientsShareAnOAuthToken(t *testing.T) {
+	var tokens atomic.Int64
+	endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		tokens.Add(1)
+		fmt.Fprint(w, `{"access_token": "token", "expires_in": 3600}`)
+	}))
+	defer endpoint.Close()
+	const classes = "org.apache.kafka.common.security.oauthbearer."
+	properties := "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\n" +
+		"sasl.login.callback.handler.class=" + classes + "OAuthBearerLoginCallbackHandler\n" +
+		"sasl.oauthbearer.token.endpoint.url=" + endpoint.URL + "\n" +
+		"sasl.jaas.config=" + classes + `OAuthBearerLoginModule required clientId="id" clientSecret="secret";`
+	file := filepath.Join(t.TempDir(), "client.properties")
+	w := newWorld(t)
+	w.do(os.WriteFile(file, []byte(properties), 0o600))
+	w.control(kmsg.SASLHandshake, kmsg.Request.ResponseKind)
+	w.control(kmsg.SASLAuthenticate, kmsg.Request.ResponseKind)
+	w.kafka.commandConfig = file
+	w.catchUp.kafka.commandConfig = file
+	w.create("t-0")
+	w.wantSeeded()
+	w.catchUp.check(t.Context())
+	if n := tokens.Load(); n != 1 {
+		t.Errorf("%d tokens were requested", n)
+	}
 }
 
 func TestHungStore(t *testing.T) {
