@@ -27,7 +27,7 @@ type preparation struct {
 	name  string
 	assignment
 	cleanup    cleanup
-	tieringOff bool
+	tieringOff bool // when the batch began
 
 	cancel  context.CancelFunc
 	awaited chan struct{} // closed when the broker waits for it
@@ -62,11 +62,9 @@ func (s *Seeder) prepare(ctx context.Context, p *preparation) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	switch why := s.opt.KeepsLocal(p.topic, p.cleanup.compacted); {
-	case p.tieringOff:
-		return refuse(reasonKeptLocal, "tiering is turned off for the topic")
-	case why != "":
-		return refuse(reasonKeptLocal, "%s", why)
+	switch err := s.checkTiered(p, p.tieringOff); {
+	case err != nil:
+		return err
 	case p.cleanup.err != nil:
 		return refuse(reasonKafka, "Kafka does not report the topic's cleanup policy: %w", p.cleanup.err)
 	}
@@ -92,6 +90,17 @@ func (s *Seeder) prepare(ctx context.Context, p *preparation) error {
 		return refuse(reasonNotStored, "%s", p.found.Refused)
 	}
 	return err
+}
+
+// checkTiered fails if the volume would keep the partition's segments on its disk.
+func (s *Seeder) checkTiered(p *preparation, tieringOff bool) error {
+	if tieringOff {
+		return refuse(reasonKeptLocal, "tiering is turned off for the topic")
+	}
+	if why := s.opt.KeepsLocal(p.topic, p.cleanup.compacted); why != "" {
+		return refuse(reasonKeptLocal, "%s", why)
+	}
+	return nil
 }
 
 // accept makes the checks that `tierfs seed` leaves to the operator.

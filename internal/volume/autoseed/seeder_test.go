@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/testutil/replicatest"
 	"github.com/tierfs/tierfs/objstore"
@@ -180,6 +181,22 @@ func TestClientsShareAnOAuthToken(t *testing.T) {
 	w.catchUp.check(t.Context())
 	if n := tokens.Load(); n != 1 {
 		t.Errorf("%d tokens were requested", n)
+	}
+}
+
+func TestTieringEndsAfterThePreparation(t *testing.T) {
+	for name, end := range map[string]func(*world){
+		"for the volume": func(w *world) { w.do(backing.SetTieringOff(w.opt.Volume.Disk.State)) },
+		"by a setting":   func(w *world) { w.keepsLocal.Store("it is off") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.prepareAhead()
+			end(w)
+			w.create("t-0")
+			w.wantCopied("t-0", reasonKeptLocal)
+			w.wantReleased()
+		})
 	}
 }
 

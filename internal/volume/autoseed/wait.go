@@ -156,6 +156,11 @@ func (w *brokerWait) seed(ctx context.Context, a assignment, fenced bool) error 
 	if err := cmp.Or(p.err, p.checkAge(), ctx.Err()); err != nil {
 		return err
 	}
+	// The preparation may be minutes old, and `tierfs rehydrate --off` does not see it.
+	tieringOff := w.tieringOff()
+	if err := w.checkTiered(p, tieringOff(p.topic)); err != nil {
+		return err
+	}
 	if err := p.prepared.Replace(context.WithoutCancel(ctx), w.dir); err != nil {
 		return err
 	}
