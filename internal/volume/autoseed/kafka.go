@@ -232,18 +232,19 @@ func text(s *string) string {
 type cleanup struct {
 	compacted       bool
 	deleteRetention time.Duration
+	remoteStorage   bool // Kafka's own tiered storage is on
 	err             error
 }
 
 // cleanups reads the cleanup policy of each topic. It must follow a successful describe.
 func (c *connection) cleanups(ctx context.Context, topics []string) (map[string]cleanup, error) {
-	const policyKey, retentionKey = "cleanup.policy", "delete.retention.ms"
+	const policyKey, retentionKey, remoteKey = "cleanup.policy", "delete.retention.ms", "remote.storage.enable"
 	all := map[string]cleanup{}
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	for _, name := range topics {
 		all[name] = cleanup{err: errors.New("the response omits the topic")}
 		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{
-			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name, ConfigNames: []string{policyKey, retentionKey},
+			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name, ConfigNames: []string{policyKey, retentionKey, remoteKey},
 		})
 	}
 	resp, err := req.RequestWith(ctx, c.client.SeedBrokers()[0])
@@ -260,6 +261,7 @@ func (c *connection) cleanups(ctx context.Context, topics []string) (map[string]
 		all[r.ResourceName] = cleanup{
 			compacted:       strings.Contains(values[policyKey], "compact"),
 			deleteRetention: time.Duration(min(ms, longest.Milliseconds())) * time.Millisecond,
+			remoteStorage:   strings.EqualFold(values[remoteKey], "true"),
 			err:             cmp.Or(kerr.ErrorForCode(r.ErrorCode), err),
 		}
 	}

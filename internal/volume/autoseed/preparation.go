@@ -67,6 +67,8 @@ func (s *Seeder) prepare(ctx context.Context, p *preparation) error {
 		return err
 	case p.cleanup.err != nil:
 		return refuse(reasonKafka, "Kafka does not report the topic's cleanup policy: %w", p.cleanup.err)
+	case p.cleanup.remoteStorage: // the seeded leader epochs might not cover Kafka's remote segments
+		return refuse(reasonNotStored, "the topic has remote.storage.enable, so its log may begin in Kafka's own remote storage")
 	}
 	release, err := p.acquire(ctx, s.builds)
 	if err != nil {

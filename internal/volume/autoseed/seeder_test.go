@@ -66,11 +66,12 @@ func TestCopies(t *testing.T) {
 		"another cluster": {func(w *world) {
 			w.do(os.WriteFile(w.target.Dir+"/meta.properties", []byte("cluster.id=d\nnode.id=1\n"), 0o644))
 		}, reasonKafka},
-		"no leader":            {func(w *world) { w.described["t"].leader = -1 }, reasonNoLeader},
-		"an untiered topic":    {func(w *world) { w.keepsLocal.Store("it is off") }, reasonKeptLocal},
-		"an old manifest":      {func(w *world) { w.compactSource(13 * time.Hour) }, reasonCompacted},
-		"a new cleanup policy": {func(w *world) { w.described["t"].policy = "compact" }, reasonCompacted},
-		"a used-up budget":     {func(w *world) { w.leave(0) }, reasonTimeout},
+		"Kafka's remote storage": {func(w *world) { w.remoteStorage = true }, reasonNotStored},
+		"no leader":              {func(w *world) { w.described["t"].leader = -1 }, reasonNoLeader},
+		"an untiered topic":      {func(w *world) { w.keepsLocal.Store("it is off") }, reasonKeptLocal},
+		"an old manifest":        {func(w *world) { w.compactSource(13 * time.Hour) }, reasonCompacted},
+		"a new cleanup policy":   {func(w *world) { w.described["t"].policy = "compact" }, reasonCompacted},
+		"a used-up budget":       {func(w *world) { w.leave(0) }, reasonTimeout},
 		"a failing store": {func(w *world) {
 			w.store.SetHook(func(context.Context, string, string) error { return objstore.ErrAuth })
 		}, reasonError},

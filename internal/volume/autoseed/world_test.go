@@ -71,6 +71,7 @@ type world struct {
 	isFenced        bool
 	listedFor       int // the number of responses that list the fenced broker's previous process
 	deleteRetention time.Duration
+	remoteStorage   bool
 	requests        int // for metadata
 }
 
@@ -177,6 +178,7 @@ func (w *world) configs(req kmsg.Request) kmsg.Response {
 			out.ErrorCode = 0
 			out.Configs = []kmsg.DescribeConfigsResponseResourceConfig{
 				{Name: "cleanup.policy", Value: &policy}, {Name: "delete.retention.ms", Value: new(fmt.Sprint(w.deleteRetention.Milliseconds()))},
+				{Name: "remote.storage.enable", Value: new(fmt.Sprint(w.remoteStorage))},
 			}
 		}
 		resp.Resources = append(resp.Resources, out)
