@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -29,6 +30,8 @@ type batch struct {
 	// needed is set if the volume has a partition without a leader, which may be offline until this
 	// broker has started.
 	needed bool
+	// indexBytes is the size of the index files of the preparations that have not failed.
+	indexBytes atomic.Int64
 
 	// Seeder.mu guards the fields below.
 	unused map[string]*preparation // by directory name

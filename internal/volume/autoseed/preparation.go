@@ -3,6 +3,7 @@ package autoseed
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
@@ -16,7 +17,7 @@ const (
 	// maxDownloads the number of their segments whose index files are being read into memory.
 	maxBuilds    = 8
 	maxDownloads = 32
-	// minFreeSpace is the space in bytes that index files leave for the broker's writes.
+	// minFreeSpace is the least space in bytes that index files leave for the broker's writes.
 	minFreeSpace = 64 << 20
 )
 
@@ -28,6 +29,8 @@ type preparation struct {
 	assignment
 	cleanup    cleanup
 	tieringOff bool // when the batch began
+
+	indexBytes atomic.Int64 // its part of batch.indexBytes
 
 	cancel  context.CancelFunc
 	awaited chan struct{} // closed when the broker waits for it
@@ -47,6 +50,9 @@ func (s *Seeder) start(ctx context.Context, p *preparation) {
 	p.batch.unused[p.name] = p
 	s.preparing.Go(func() {
 		p.err = s.prepare(ctx, p)
+		if p.err != nil {
+			p.batch.indexBytes.Add(-p.indexBytes.Load())
+		}
 		close(p.done)
 		<-ctx.Done()
 		if err := p.prepared.Close(); err != nil {
@@ -128,17 +134,28 @@ func (p *preparation) checkAge() error {
 	return nil
 }
 
-// download returns the index files of one segment.
+// download returns the index files of one segment. A batch leaves at least as much space free as it
+// uses, because a full disk takes the log directory offline, and Kafka may never ask for its files.
 func (s *Seeder) download(ctx context.Context, p *preparation, l *catalog.Log, i int) (map[string][]byte, error) {
 	release, err := p.acquire(ctx, s.downloads)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
-	if s.opt.Volume.Disk.Reserve.UntilFull() < minFreeSpace {
+	files, err := l.Sidecars(ctx, i)
+	if err != nil {
+		return nil, err
+	}
+	var size int64
+	for _, content := range files {
+		size += int64(len(content))
+	}
+	p.indexBytes.Add(size)
+	used := p.batch.indexBytes.Add(size)
+	if s.opt.Volume.Disk.Reserve.UntilFull()-size < max(minFreeSpace, used) {
 		return nil, errors.New("the disk has too little free space for the index files")
 	}
-	return l.Sidecars(ctx, i)
+	return files, nil
 }
 
 // acquire takes a slot of a semaphore. A preparation for which the broker waits needs none.

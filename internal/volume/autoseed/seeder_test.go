@@ -201,6 +201,32 @@ func TestTieringEndsAfterThePreparation(t *testing.T) {
 	}
 }
 
+func TestBatchLeavesHalfOfTheFreeSpace(t *testing.T) {
+	w := newWorld(t)
+	proceed := make(chan struct{})
+	w.store.SetHook(func(ctx context.Context, op, key string) error {
+		if op == "get" && strings.HasSuffix(key, storefmt.SidecarSuffix) {
+			select {
+			case <-proceed:
+			case <-ctx.Done():
+			}
+		}
+		return ctx.Err()
+	})
+	w.change(func() { w.described["u"] = moving(1) })
+	w.create("u-0")
+	others := 2 * w.opt.Volume.Disk.Reserve.UntilFull()
+	used := &w.batches[0].indexBytes
+	used.Store(others)
+	close(proceed)
+	w.create("t-0")
+	w.wantCopied("t-0", reasonError)
+	w.wantReleased()
+	if n := used.Load() - others; n != 0 {
+		t.Errorf("the failed preparation still counts with %d bytes", n)
+	}
+}
+
 func TestHungStore(t *testing.T) {
 	w := newWorld(t)
 	w.hang()
