@@ -39,6 +39,9 @@ const (
 	// idleTimeout is how long a batch, a decision about a topic and the connection are kept after
 	// their last use.
 	idleTimeout = 20 * time.Second
+	// openTimeout is how long after its mkdir an unknown thread counts as the directory's creator.
+	// A broker needs longer to restart.
+	openTimeout = 3 * time.Second
 	// tick is the interval of the background work.
 	tick = 5 * time.Second
 )
@@ -71,6 +74,7 @@ type newDir struct {
 	seed.Entry
 	topic  string
 	thread uint32
+	at     time.Time
 }
 
 // New returns a Seeder, without reading a file or sending a request. The caller must call Run.
@@ -147,7 +151,7 @@ func topicOf(name string) (topic string, ok bool) {
 // Created implements [seed.Automatic].
 func (s *Seeder) Created(dir seed.Entry, thread uint32) {
 	if topic, ok := topicOf(dir.Name); ok {
-		s.created.Store(&newDir{dir, topic, thread})
+		s.created.Store(&newDir{dir, topic, thread, time.Now()})
 	}
 }
 
@@ -156,6 +160,11 @@ func (s *Seeder) Created(dir seed.Entry, thread uint32) {
 func (s *Seeder) Opening(ctx context.Context, dir disk.Dir, thread uint32) {
 	created := s.created.Load()
 	if created == nil || created.Handle != dir.Handle || created.thread != thread || !s.created.CompareAndSwap(created, nil) {
+		return
+	}
+	if thread == 0 && time.Since(created.at) > openTimeout { // the broker is in another PID namespace
+		s.copied(created.Name, refuse(reasonRestart, "the broker may have restarted since it created the directory"))
+		s.catchUp.add(created.Name, false)
 		return
 	}
 	s.mu.Lock()

@@ -227,6 +227,21 @@ func TestBatchLeavesHalfOfTheFreeSpace(t *testing.T) {
 	}
 }
 
+// In another PID namespace, all threads of all brokers have the id 0.
+func TestUnknownThread(t *testing.T) {
+	open := func(after time.Duration) *world {
+		w := newWorld(t)
+		dir := w.mkdir("t-0")
+		created := w.created.Load()
+		created.thread = 0
+		created.at = time.Now().Add(-after)
+		w.Opening(t.Context(), dir, 0)
+		return w
+	}
+	open(0).wantSeeded()
+	open(2*openTimeout).wantCopied("t-0", reasonRestart)
+}
+
 func TestHungStore(t *testing.T) {
 	w := newWorld(t)
 	w.hang()
