@@ -96,7 +96,8 @@ func newAutoSeedRun(b bench, store rig.Store) (*autoSeedRun, error) {
 	c, err := rig.NewCluster(2, rig.Options{
 		Install: b.install, Root: filepath.Join(b.root, "auto-seed"), Binary: b.binary, Store: store, Measured: true, Heap: "1g",
 		Settings: "[retention]\ndefault_local_retention_size = \"0\"\n[housekeeping]\nmanifest_upload_interval = \"5 s\"\n" +
-			"[log]\nlevel = \"debug\"\n[kafka]\nbootstrap_servers = \"SERVERS\"\n",
+			"[log]\nlevel = \"debug\"\n[kafka]\nbootstrap_servers = \"SERVERS\"\n" +
+			"accept_plans = false\n", // awaitQuiet would see the requests for plans
 		Broker: map[string]string{
 			"log.retention.check.interval.ms": "300000", "log.flush.start.offset.checkpoint.interval.ms": "60000", "broker.session.timeout.ms": "30000",
 			"log.flush.offset.checkpoint.interval.ms": "2000", "replica.high.watermark.checkpoint.interval.ms": "2000",
