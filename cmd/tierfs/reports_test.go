@@ -17,8 +17,8 @@ func TestReportsShowTheirFlags(t *testing.T) {
 		"doctor":  "bundle config encryption-identity-file layout store",
 		"check":   "all config deep encryption-identity-file from json layout repair store topic",
 		"restore": "alone as broker-only config create dry-run encryption-identity-file from gaps json older take-ownership topic-id volume",
-		"gc":      "config earlier encryption-identity-file from volume-is-gone yes",
-		"topics":  "cluster config encryption-identity-file from json topic",
+		"gc":      "cluster cluster-is-gone config earlier encryption-identity-file from volume-is-gone yes",
+		"topics":  "cluster config encryption-identity-file from history json topic",
 		"probe":   "config",
 	} {
 		help, err := runHere(t, nil, command, "--help")

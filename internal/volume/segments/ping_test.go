@@ -19,6 +19,7 @@ var notPinged = map[string]string{
 	"disk.Format.mu":               "writes the format version",
 	"disk.Housekeeping.mu":         "reads and writes the housekeeping file",
 	"disk.swaps.listing":           "lists a directory or renames a segment",
+	"keepdeleted.Keeper.flushing":  "writes a history manifest",
 	"reserve.Reserve.mu":           "allocates and truncates the ballast file",
 	"reserve.fullness.notifying":   "runs the OnFull callback, which calls the kernel",
 	"reserve.steps.mu":             "creates and removes ballast files",
