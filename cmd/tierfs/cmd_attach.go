@@ -160,6 +160,9 @@ func (r *attachRequest) parse(f *pflag.FlagSet) (err error) {
 		if err != nil {
 			return fmt.Errorf("--at: %w", err)
 		}
+		if time.Until(r.At) > time.Minute { // the clocks may differ a little
+			return fmt.Errorf("--at %s is in the future, because it is now %s; check the time zone, or use --at latest", r.AtText, time.Now().UTC().Format(time.RFC3339))
+		}
 	}
 	if f.Changed("replication-factor") && r.ReplicationFactor < 1 {
 		return errors.New("--replication-factor must be at least 1")

@@ -34,6 +34,7 @@ func TestAttachUsage(t *testing.T) {
 		"--plan /nonexistent/plan.json /x":                  "/nonexistent/plan.json",
 		"--plan " + os.DevNull + " --execute ":              "not a valid attach plan",
 		store + "--dry-run --at soon":                       "--at: ",
+		store + "--dry-run --at 2200-01-01":                 "is in the future",
 		store + "--dry-run --at=":                           "--at: ",
 		store + "--at 1h --until 1h /x":                     "use one of them",
 		"--plan p --execute --at latest":                    "--at cannot be used with an existing plan",

@@ -58,8 +58,7 @@ func printTopicHistory(w io.Writer, topics []inventory.Topic) error {
 	}
 	fmt.Fprintln(w, "\n`tierfs attach` and `tierfs cat` with --include-removed read from OLDEST RECORD up to now.")
 	if commands {
-		fmt.Fprintln(w, "In a command, replace HOST:PORT with a broker, and MOUNTPOINT with the mount point of each broker.\n"+
-			"Add the store's settings, such as --config, if this command has needed any.")
+		fmt.Fprintln(w, "In a command, replace HOST:PORT with a broker. Add the store's settings, such as --config, if this command has needed any.")
 	}
 	if !points {
 		fmt.Fprintln(w, "The store has no recovery points of these topics, so --at does not work, and their changes are unknown.\n"+

@@ -16,7 +16,7 @@ import (
 // A shell and the flags of attach read the printed command as it is meant.
 func TestUndoCommandParses(t *testing.T) {
 	undo := clusterstate.Undo{
-		Store: "fs:/my store?prefix=p", Cluster: "-it's $HOME; *", BootstrapServers: "a:9092,b:9092", CommandConfig: "/my client", Mountpoint: "/my kafka",
+		Store: "fs:/my store?prefix=p", Cluster: "-it's $HOME; *", BootstrapServers: "a:9092,b:9092", CommandConfig: "/my client",
 	}
 	change := clusterstate.Change{Topic: "-orders", Before: time.Date(2026, 3, 1, 8, 0, 0, 999_999_999, time.UTC)}
 	words, err := exec.CommandContext(t.Context(), "sh", "-c", `printf '%s\n' `+undo.Command(change)).Output()
@@ -37,9 +37,9 @@ func TestUndoCommandParses(t *testing.T) {
 	}
 	got := clusterstate.Undo{
 		Store: "fs:" + settings["store.fs.path"] + "?prefix=" + settings["store.prefix"], Cluster: r.Cluster,
-		BootstrapServers: r.BootstrapServers, CommandConfig: r.CommandConfig, Mountpoint: strings.Join(r.Mountpoints, "|"),
+		BootstrapServers: r.BootstrapServers, CommandConfig: r.CommandConfig,
 	}
-	if got != undo || !slices.Equal(args[:2], []string{"tierfs", "attach"}) || !r.Topics.Match("-orders") || r.Rename["-orders"] != "-orders-20260301-0800" {
+	if got != undo || len(r.Mountpoints) > 0 || !slices.Equal(args[:2], []string{"tierfs", "attach"}) || !r.Topics.Match("-orders") || r.Rename["-orders"] != "-orders-20260301-0800" {
 		t.Errorf("%q is read as %+v and %+v", args, got, r.Selection)
 	}
 	// The key of a point has its time in whole milliseconds.

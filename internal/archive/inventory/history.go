@@ -208,7 +208,7 @@ func (r *pointReader) addChange(ctx context.Context, points []clusterstate.Store
 		reaches, complete := t.compare(p)
 		if complete {
 			c.Before = stored.Ended
-			undo := clusterstate.Undo{Store: r.Location, Cluster: t.Cluster, BootstrapServers: "HOST:PORT", Mountpoint: "MOUNTPOINT"}
+			undo := clusterstate.Undo{Store: r.Location, Cluster: t.Cluster, BootstrapServers: "HOST:PORT"}
 			out.Command = undo.Command(c)
 		}
 		if complete || !reaches {

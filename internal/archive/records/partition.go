@@ -136,7 +136,7 @@ func (r *partitionReader) read(ctx context.Context, l *catalog.Log, p *Partition
 	}
 	r.from = max(r.from, r.printed)
 	if start, _ := l.KafkaStart(); r.from < start {
-		return partitionErrorf("--offset %d is below the log start offset %d; the records before that were deleted", r.from, start)
+		return partitionErrorf("--offset %d is below the log start offset %d; the records before that were deleted%s", r.from, start, r.historyHint())
 	} else if r.job.beyondEnd(start) {
 		return partitionErrorf("--end-offset %d is not above the log start offset %d; the records before that were deleted", r.job.EndOffset, start)
 	}
@@ -173,6 +173,14 @@ func (r *partitionReader) read(ctx context.Context, l *catalog.Log, p *Partition
 		return partitionErrorf("--end-offset %d is beyond the store's end offset %d", r.job.EndOffset, p.End)
 	}
 	return nil
+}
+
+// historyHint names the flag that may bring deleted records back, unless it is set or does not apply.
+func (r *partitionReader) historyHint() string {
+	if r.job.IncludeRemoved || r.log.Layout != layout.Kafka {
+		return ""
+	}
+	return ", but --include-removed reads those that backup.history keeps"
 }
 
 // wantedRemote returns the finding about the records before the log, unless none of them is wanted.

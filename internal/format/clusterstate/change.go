@@ -96,7 +96,7 @@ const maxTopicName = 249
 // Undo has the arguments of `tierfs attach` that do not depend on the change. CommandConfig may be
 // empty.
 type Undo struct {
-	Store, Cluster, BootstrapServers, CommandConfig, Mountpoint string
+	Store, Cluster, BootstrapServers, CommandConfig string
 }
 
 // Command returns the shell command that brings a topic back as it was before a change, under another
@@ -112,6 +112,6 @@ func (u Undo) Command(c Change) string {
 		connection += " --command-config " + quote(u.CommandConfig)
 	}
 	return fmt.Sprintf("tierfs attach --from %s %s --cluster %s --topic %s --at %s --rename %s=%s "+
-		"--topic-config retention.ms=-1 --topic-config retention.bytes=-1 %s",
-		quote(u.Store), connection, quote(u.Cluster), quote(c.Topic), before.Format("2006-01-02T15:04:05.000Z"), quote(c.Topic), quote(name), quote(u.Mountpoint))
+		"--topic-config retention.ms=-1 --topic-config retention.bytes=-1",
+		quote(u.Store), connection, quote(u.Cluster), quote(c.Topic), before.Format("2006-01-02T15:04:05.000Z"), quote(c.Topic), quote(name))
 }

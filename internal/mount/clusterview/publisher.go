@@ -104,7 +104,7 @@ func (p *Publisher) check(ctx context.Context) time.Duration {
 func sameHealth(a, b *summary.Summary) bool {
 	return a.Epoch == b.Epoch && a.Cluster == b.Cluster && a.Node == b.Node && a.Page == b.Page &&
 		a.Starting == b.Starting && a.Backup == b.Backup && slices.Equal(a.Brokers, b.Brokers) &&
-		slices.EqualFunc(a.Problems, b.Problems, func(x, y admin.Problem) bool { return x.Code == y.Code })
+		slices.EqualFunc(a.Problems, b.Problems, sameProblem)
 }
 
 // write replaces the summary. A mount that has lost its encryption key cannot report that, so it
@@ -129,4 +129,10 @@ func (p *Publisher) report(err error) {
 	}
 	p.failing = true
 	p.Log.Warn(message, "err", err, alert.Ongoing(writeAlert))
+}
+
+// sameProblem ignores the figures in a problem's text, which change all the time. A further loss of
+// records is a new problem.
+func sameProblem(a, b admin.Problem) bool {
+	return a.Code == b.Code && (a.Code != "records-lost" || a.Since.Equal(b.Since))
 }

@@ -48,7 +48,7 @@ func (f historyFacts) addTo(s *admin.Status, c *config.Config, now time.Time) {
 		s.Cost.StorageMonth += s.Cost.HistoryMonth
 	}
 	undo := clusterstate.Undo{
-		Store: s.Store.Location, Cluster: f.watcher.Cluster, Mountpoint: c.Mount.Mountpoint,
+		Store: s.Store.Location, Cluster: f.watcher.Cluster,
 		BootstrapServers: c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig,
 	}
 	for _, a := range f.watcher.Accidents {

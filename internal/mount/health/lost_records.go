@@ -24,10 +24,17 @@ func recordsLost(m mount) finding {
 	}
 	if newest.Command != "" {
 		f.fix = "if that was a mistake, correct its cause, and bring the topic back under another name with `" + newest.Command +
-			"`; add the store's settings, such as --config, and the mount points of the other brokers. " +
+			"`; add the store's settings, such as --config, if it needs any. " +
 			"With --include-removed instead of --at, it also has the later records"
 	}
 	f.fix += ". If it was intended, ignore this warning, which ends within a day"
+	var others []string
+	for _, l := range m.LostRecords[1:] {
+		others = append(others, l.Topic)
+	}
+	if others != nil {
+		f.problem += "; earlier losses: " + abbreviateNames(others)
+	}
 	if n := len(m.LostRecords) - 1 + m.MoreLostRecords; n > 0 {
 		f.detail = fmt.Sprintf("`tierfs topics --from %s --history` lists %d more", text.ShellQuote(m.Store.Location), n)
 	}

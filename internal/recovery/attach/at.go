@@ -88,6 +88,11 @@ func (g *generator) notePointAt(choice catalog.PointChoice, later []string) {
 	if !g.At.IsZero() && age > maxStaleness && (!choice.Next.IsZero() || choice.HeldBackBy != "") {
 		g.shortfall("the last complete recovery point is from %s, which is %s before --at", timestamp(g.plan.At), age.Round(time.Minute))
 	}
+	for _, c := range choice.Point.Changes {
+		if c.IsAccident() && g.matches(c.Topic) && g.state.Topic(c.TopicID) != nil {
+			g.note("before this recovery point, %s; --at %s is before that", c, c.Before.UTC().Format(time.RFC3339Nano))
+		}
+	}
 	if len(later) > 0 {
 		g.shortfall("%s did not exist yet at the last complete recovery point", listSome(later, ", "))
 	}

@@ -70,6 +70,10 @@ func TestAt(t *testing.T) {
 			"group deleted orders-0 at 6\n", "mail users-0 at 3\n", "!left out", "!incomplete", "!holds",
 		}},
 		{name: "before the oldest point", options: at(35), want: []string{"error: ", "--at TIME is before the oldest recovery point"}},
+		{name: "after a loss", options: at(25), change: func(_ *lostCluster, p []*clusterstate.Point) {
+			p[0].Changes = []clusterstate.Change{{Topic: "users", TopicID: usersID, Before: time.Unix(60, 0), Had: 9, Lost: 8}}
+		}, want: []string{"users lost 8 of its 9 offsets; --at 1970-01-01T00:01:00Z is before that"}},
+		{name: "misspelled", options: at(25, "ordres"), want: []string{"error: ", `did you mean "orders"?`}},
 		{name: "no points", options: at(15), change: func(_ *lostCluster, p []*clusterstate.Point) { clear(p) },
 			want: []string{"error: ", "--at needs recovery points"}},
 		{name: "latest", options: Options{Selection: Selection{AtText: "latest", Topics: []string{"orders"}}}, want: []string{"orders-1 0-16", "!holds", "!incomplete"}},

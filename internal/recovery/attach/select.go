@@ -111,14 +111,16 @@ func (s Selection) chooseCluster(topics []catalog.Topic, done map[string]string,
 }
 
 func (s Selection) noMatch(names []string) error {
-	if s.AtText != "" && len(s.Topics) > 0 {
-		return fmt.Errorf("no topic that matches %q existed at the recovery point for --at %s; `tierfs topics --history` lists the times", s.Topics[0], s.AtText)
-	}
 	if len(s.Topics) == 0 {
 		return errors.New("the store has no topic to attach; select a deleted topic with --topic NAME; `tierfs topics` lists them")
 	}
 	names = slices.DeleteFunc(names, s.matches) // these would suggest the pattern itself
-	problem := human.WithAdvice(fmt.Sprintf("no topic to attach matches %q", s.Topics[0]), config.SuggestPattern(s.Topics[0], names))
+	advice := config.SuggestPattern(s.Topics[0], names)
+	if s.AtText != "" {
+		problem := fmt.Sprintf("no topic that matches %q existed at the recovery point for --at %s", s.Topics[0], s.AtText)
+		return fmt.Errorf("%s; `tierfs topics --history` lists the times", human.WithAdvice(problem, advice))
+	}
+	problem := human.WithAdvice(fmt.Sprintf("no topic to attach matches %q", s.Topics[0]), advice)
 	return fmt.Errorf("%s; a deleted topic needs its exact name; `tierfs topics` lists the topics", problem)
 }
 

@@ -110,7 +110,7 @@ func Resolve(ctx context.Context, l *catalog.Log, until time.Time) (Range, error
 // findLosses sets r.Losses.
 func (r *Range) findLosses(ctx context.Context, l *catalog.Log, until time.Time) error {
 	if !until.IsZero() && r.End == r.Start && l.DeletedSince(until) {
-		r.Losses = append(r.Losses, fmt.Sprintf("--until leaves no record, but the offsets below %d may have been deleted only after that time", r.Start))
+		r.Losses = append(r.Losses, fmt.Sprintf("--until leaves no record, but the offsets below %d may have been deleted only after that time, and then need --at or --include-removed", r.Start))
 	}
 	switch cleanedLater := r.Compaction != "" && r.End < min(l.Next, l.CleanedTo); {
 	case cleanedLater && l.Limit > 0:
