@@ -50,6 +50,9 @@ func startPage(t *testing.T) *Server {
 		Cost:   &Cost{Currency: markup, StorageMonth: 123456.78},
 		Backup: &Backup{State: "on", AgeSeconds: 180, Oldest: markup},
 		Kafka:  &KafkaConnection{Captured: time.Now(), Topics: 1, Groups: 2, Error: markup, Cause: "connection"},
+		Seeding: &Seeding{
+			Seeded: 5, Copied: map[string]int64{"timeout": 1, "not_stored": 2}, Copies: []CopiedReplica{{Partition: "orders-0", Detail: markup}},
+		},
 	}
 	s, _ := start(t, &d.fake, func(o *Options) {
 		o.Daemon, o.Listen, o.Metrics = d, "127.0.0.1:0", prometheus.NewRegistry()
@@ -108,7 +111,10 @@ func TestPageInBrowser(t *testing.T) {
 	if n := strings.Count(text, markup); n < 15 {
 		t.Errorf("the names are shown %d times:\n%s", n, text)
 	}
-	for _, want := range []string{"3 min behind", "oldest record in no store: " + markup, "not connected", "1 topic and 2 groups, read "} {
+	for _, want := range []string{
+		"3 min behind", "oldest record in no store: " + markup, "not connected", "1 topic and 2 groups, read ",
+		"New replicas5 seeded", "3 copied by Kafka (not_stored: 2, timeout: 1)", "orders-0: " + markup,
+	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is not in:\n%s", want, text)
 		}
