@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/metrics"
 )
@@ -46,4 +47,7 @@ func TestGetAttrBeforeWritesOfMovingReplica(t *testing.T) {
 	if n := getAttrs(moving); n != 0 {
 		t.Errorf("the kernel sent %d requests before 3 writes after the move", n)
 	}
+	// Kafka may confirm that a replica is a copy only after the broker has begun to write it.
+	m.volume.Parts().Table.SetCopying("t-0", true)
+	check(t, wait.Until(t.Context(), func() (bool, error) { return getAttrs(other) == 3, nil }))
 }

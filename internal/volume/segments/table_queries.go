@@ -202,12 +202,32 @@ func (t *Table) MovingBytes() int64 {
 // The partition then counts as moving, so that it does not fill the disk. It need not exist yet.
 func (t *Table) SetCopying(path string, copying bool) {
 	t.mu.Lock()
-	defer t.mu.Unlock()
+	begins := copying && !t.copying[path]
 	if copying {
 		t.copying[path] = true
 	} else {
 		delete(t.copying, path)
 	}
+	t.mu.Unlock()
+	if !begins {
+		return
+	}
+	// While the kernel has the active segment's attributes, it sends no request before a write.
+	if active, ok := t.activeSegmentOf(path); ok {
+		t.notifyAttrChange(active)
+	}
+}
+
+// activeSegmentOf returns the last segment of the partition with this path.
+func (t *Table) activeSegmentOf(path string) (active handle.Handle, ok bool) {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	for _, p := range t.partitions {
+		if entries := p.segments.entries; p.path == path && len(entries) > 0 {
+			return entries[len(entries)-1].file.handle, true
+		}
+	}
+	return active, false
 }
 
 // attachedDirs implements [seed.Table.AttachedDirs].
