@@ -6,20 +6,26 @@ import (
 	"github.com/tierfs/tierfs/internal/volume/replica"
 )
 
-// newAutoSeeder connects automatic seeding to the volume, and returns nil if it is off.
-func (d *daemon) newAutoSeeder() *autoseed.Seeder {
+// watchNewReplicas connects automatic seeding to the volume, or a follower if seeding is off. Both
+// need a connection to Kafka.
+func (d *daemon) watchNewReplicas() {
 	c := d.cfg
-	if !c.Kafka.AutoSeed || c.Kafka.BootstrapServers == "" {
-		return nil
+	if c.Kafka.BootstrapServers == "" {
+		return
 	}
 	volume := d.volume.Parts()
-	s := autoseed.New(autoseed.Options{
+	o := autoseed.Options{
 		Options:   replica.Options{Volume: volume, Store: d.conn.Checks, Prefix: c.Store.Prefix, SharePrefix: settings.Sharing(c).Prefix},
 		Bootstrap: c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig, Timeout: c.Kafka.AutoSeedTimeout.Std(),
 		KeepsLocal: d.keepsLocal, Log: d.log, Metrics: d.metrics.Seeding,
-	})
-	volume.Seeder.Automatic = s
-	return s
+	}
+	if c.Kafka.AutoSeed {
+		d.autoSeeder = autoseed.New(o)
+		volume.Seeder.Automatic = d.autoSeeder
+	} else {
+		d.follower = autoseed.NewFollower(o)
+		volume.Seeder.Automatic = d.follower
+	}
 }
 
 // keepsLocal implements [autoseed.Options.KeepsLocal].

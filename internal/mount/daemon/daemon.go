@@ -62,7 +62,8 @@ type daemon struct {
 	cache          *chunkcache.Cache
 	compressor     *compressor
 	volume         *tier.Volume
-	autoSeeder     *autoseed.Seeder // may be nil
+	autoSeeder     *autoseed.Seeder   // may be nil
+	follower       *autoseed.Follower // may be nil
 	admin          *admin.Server
 	server         *fs.Server
 	writes         writeMode
@@ -128,7 +129,7 @@ func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *con
 	if err := d.openVolume(ctx); err != nil {
 		return nil, err
 	}
-	d.autoSeeder = d.newAutoSeeder()
+	d.watchNewReplicas()
 	if err := d.listen(); err != nil {
 		return nil, err
 	}

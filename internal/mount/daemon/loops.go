@@ -51,6 +51,9 @@ func (d *daemon) runBackground() (stop func() error) {
 	if d.autoSeeder != nil {
 		running.Go(func() { d.autoSeeder.Run(ctx) })
 	}
+	if d.follower != nil {
+		running.Go(func() { d.follower.Run(ctx) })
+	}
 	running.Go(func() { d.dir.WatchNestedLogs(ctx, d.cfg, d.log) })
 	running.Go(func() { d.api.attachCommands.dirs.Run(ctx) })
 	running.Go(func() { d.api.historyRecorder.run(ctx) })

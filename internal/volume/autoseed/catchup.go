@@ -31,6 +31,13 @@ func (c *catchUp) add(name string, lags bool) {
 	c.names[name] = true
 }
 
+// idle reports whether no replica is being followed.
+func (c *catchUp) idle() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.names) == 0
+}
+
 // take returns the replicas, and stops following them.
 func (c *catchUp) take() map[string]bool {
 	c.mu.Lock()
