@@ -42,6 +42,8 @@ type Options struct {
 	ClusterID string
 	// FirstNode is the node id of the broker, or of a cluster's first broker; 1 if zero.
 	FirstNode int
+	// BackingDirs has the data directories of a cluster's brokers that are not in Root, by node id.
+	BackingDirs map[int]string
 }
 
 // member describes a rig's membership in a cluster. The zero value is a single-broker cluster.
@@ -70,7 +72,8 @@ type Rig struct {
 func New(o Options) (*Rig, error) { return newRig(o, member{}) }
 
 func newRig(o Options, m member) (_ *Rig, err error) {
-	r := &Rig{BackingDir: filepath.Join(o.Root, "data"), Client: m.client, own: m.client == nil, clients: o.Clients}
+	data := cmp.Or(o.BackingDirs[m.node], filepath.Join(o.Root, "data"))
+	r := &Rig{BackingDir: data, Client: m.client, own: m.client == nil, clients: o.Clients}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, r.Close())
