@@ -20,6 +20,7 @@ func (g *generator) planGroups(ctx context.Context) error {
 	if g.state == nil {
 		return nil
 	}
+	g.addRepartitionOffsets()
 	if err := g.lowerPurgedExtents(ctx); err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package attach
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -23,6 +24,29 @@ type repartition struct {
 	*draft
 	group string
 	saved clusterstate.Offset
+}
+
+// addRepartitionOffsets gives each application a saved offset in all partitions of its repartition
+// topics. It may have made its first commit, and purged the records, after the state was saved. Its
+// offset was then at least the log start offset.
+func (g *generator) addRepartitionOffsets() {
+	state := *g.state
+	state.Groups = slices.Clone(state.Groups)
+	g.state = &state
+	for i := range state.Groups {
+		group := &state.Groups[i]
+		for _, d := range g.drafts {
+			if !isRepartition(d.SourceName, group.Name) {
+				continue
+			}
+			for _, p := range d.Partitions {
+				saved := func(o clusterstate.Offset) bool { return o.TopicID == d.SourceID && o.Partition == p.Number }
+				if p.Start > 0 && !slices.ContainsFunc(group.Offsets, saved) {
+					group.Offsets = append(slices.Clip(group.Offsets), clusterstate.Offset{TopicID: d.SourceID, Partition: p.Number, Offset: p.Start})
+				}
+			}
+		}
+	}
 }
 
 // repartitions returns the partitions whose purged records may be attached. Each occurs once.

@@ -16,7 +16,7 @@ type purgedTopic struct {
 	name   string
 	start  uint64     // its last log start offset, and the saved offset of the groups
 	lost   bool       // the second segment is not in the store
-	points [][2]int64 // the offset of the groups and the log's end, the oldest point first
+	points [][2]int64 // the offset of the groups and the log's end, the oldest point first; -1 is no offset
 }
 
 func (p purgedTopic) store(t *testing.T) Options {
@@ -33,6 +33,9 @@ func (p purgedTopic) store(t *testing.T) Options {
 	}
 	groupsAt := func(offset int64) []clusterstate.Group {
 		offsets := []clusterstate.Offset{{TopicID: otherID, Offset: offset}}
+		if offset < 0 {
+			offsets = nil
+		}
 		return []clusterstate.Group{{Name: "a-reader", Offsets: offsets}, {Name: "app", Offsets: offsets}}
 	}
 	s.state.Topics = []clusterstate.Topic{{Name: p.name, ID: otherID, Partitions: 1, Replicas: 2, Effective: s.state.Topics[0].Effective}}
@@ -40,6 +43,9 @@ func (p purgedTopic) store(t *testing.T) Options {
 	for i, offsets := range p.points {
 		point := s.point(len(p.points)-i, 0, 0)
 		point.State.Groups = groupsAt(offsets[0])
+		if offsets[0] < 0 {
+			s.state.Groups = groupsAt(-1)
+		}
 		point.Logs = map[string][]clusterstate.Log{otherID: {{End: offsets[1]}}}
 		s.putPoints(point)
 	}
@@ -66,11 +72,12 @@ func TestRepartitionTopic(t *testing.T) {
 		topic purgedTopic
 		want  []string
 	}{
-		"purged after the point": {purgedTopic{name, 20, false, [][2]int64{{4, 25}}}, []string{"-0 4-30", "app " + name + "-0 at 4\n", "had purged", "skips []"}},
-		"not purged":             {purgedTopic{name, 10, false, [][2]int64{{10, 25}}}, []string{"-0 10-30", "!had purged", "skips []"}},
-		"another application":    {purgedTopic{"other-x-repartition", 20, false, [][2]int64{{4, 25}}}, []string{"-0 20-30", "{app other-x-repartition 0 4 20}"}},
-		"another topic":          {purgedTopic{"app-x", 20, false, [][2]int64{{4, 25}}}, []string{"-0 20-30", "{app app-x 0 4 20}"}},
-		"not in the store":       {purgedTopic{name, 20, true, [][2]int64{{4, 25}}}, []string{"-0 20-30", "{app " + name + " 0 4 20}", "!had purged"}},
+		"purged after the point":    {purgedTopic{name, 20, false, [][2]int64{{4, 25}}}, []string{"-0 4-30", "app " + name + "-0 at 4\n", "had purged", "skips []"}},
+		"first commit is not saved": {purgedTopic{name, 20, false, [][2]int64{{-1, 25}}}, []string{"-0 0-30", "app " + name + "-0 at 0\n", "skips []"}},
+		"not purged":                {purgedTopic{name, 10, false, [][2]int64{{10, 25}}}, []string{"-0 10-30", "!had purged", "skips []"}},
+		"another application":       {purgedTopic{"other-x-repartition", 20, false, [][2]int64{{4, 25}}}, []string{"-0 20-30", "{app other-x-repartition 0 4 20}"}},
+		"another topic":             {purgedTopic{"app-x", 20, false, [][2]int64{{4, 25}}}, []string{"-0 20-30", "{app app-x 0 4 20}"}},
+		"not in the store":          {purgedTopic{name, 20, true, [][2]int64{{4, 25}}}, []string{"-0 20-30", "{app " + name + " 0 4 20}", "!had purged"}},
 		// Kafka saves the log start offset and the high watermark at different times.
 		"purged beyond the backup": {purgedTopic{name, 40, false, [][2]int64{{4, 25}, {28, 35}}}, []string{"-0 4-30 of 40", "app " + name + "-0 at 4\n", "skips []"}},
 		"nothing left to process":  {purgedTopic{name, 40, false, [][2]int64{{30, 30}}}, []string{"-0 30-30 of 40", "a-reader " + name + "-0 at 30\n", "skips []"}},
