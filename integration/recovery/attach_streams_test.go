@@ -29,14 +29,15 @@ const (
 type streamsTrial struct {
 	store   rig.Store
 	classes string
-	rewound int // how often attach has brought purged records of the repartition topic back
+	logf    func(string, ...any) // that of the whole test, whose last check concerns all reports
+	rewound int                  // how often attach has brought purged records of the repartition topic back
 }
 
 // TestStreamsSkipsNothing kills the three brokers of a Kafka Streams application under load, and
 // attaches the topics to a new cluster, five times in a row. In the end, each input has its result.
 func TestStreamsSkipsNothing(t *testing.T) {
 	t.Parallel()
-	trial := &streamsTrial{store: fixture.FSStore(t), classes: t.TempDir()}
+	trial := &streamsTrial{store: fixture.FSStore(t), classes: t.TempDir(), logf: t.Logf}
 	if err := fixture.Install.Compile(t.Context(), trial.classes, "testdata/Counter.java"); err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +70,7 @@ func (trial *streamsTrial) start(t *testing.T, n int) (*fixture.Cluster, *fixtur
 		s.Create("out", pipelinePartitions, 0, "replication=3")
 	} else {
 		report := s.Tierfs(s.AttachArgs(trial.store, streamsCluster(n-1), c.Nodes[0].View(), c.Nodes[1].View(), c.Nodes[2].View())...)
-		t.Log(report)
+		trial.logf("%s", report)
 		if strings.Contains(report, "skip") {
 			t.Error("the report says that records are skipped")
 		}
