@@ -39,6 +39,8 @@ controller.quorum.voters=9@localhost:9093
 offsets.topic.replication.factor=1
 offsets.topic.num.partitions=1
 log.segment.bytes=1048576
+log.segment.delete.delay.ms=5000
+log.initial.task.delay.ms=1000
 replica.high.watermark.checkpoint.interval.ms=500
 END
   cat >"/run/units/$1.service" <<END
@@ -125,6 +127,8 @@ backed_up
 
 follow rehearse-a-restore
 
+is_deleted() { ! compgen -G '/var/lib/kafka/*-delete'; }
+until_true is_deleted
 stop_broker
 cp -a /var/lib/kafka snapshot
 systemctl start kafka
