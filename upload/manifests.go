@@ -243,6 +243,10 @@ func (m *Manifests) partition(ctx context.Context, p *tier.Partition, manifest *
 	if err := confirmed(); err != nil {
 		return false, err
 	}
+	// A failure must not hold back the backup of new records. keepDeleted retries, and reports it.
+	if err := m.b.volume.Deleted.SyncRemovals(ctx, p.Path()); err != nil {
+		m.b.volume.Deleted.Wake()
+	}
 	if manifest == nil {
 		err = m.b.opt.Store.Delete(ctx, key)
 	} else {

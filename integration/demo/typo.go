@@ -41,7 +41,11 @@ func (s *story) mistype(ctx context.Context) error {
 		return err
 	}
 	s.say("%s is empty", typoTopic)
-	return nil
+	// An attach in the second after a removal may list the bucket before the history is in it.
+	return wait.Until(ctx, func() (bool, error) {
+		manifests, err := s.store.Objects("/history-", "")
+		return len(manifests) >= typoPartitions, err
+	})
 }
 
 func (s *story) undo(ctx context.Context) error {

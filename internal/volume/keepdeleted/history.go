@@ -1,6 +1,7 @@
 package keepdeleted
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -63,6 +64,22 @@ func (k *Keeper) Note(r Removal) {
 		k.pending[keyOf(m)] = m
 	}
 	k.count(m, 1)
+	k.notes++
+	k.unsynced[r.Manifest.Path] = k.notes
+}
+
+// SyncRemovals calls [Keeper.Sync] if a partition has removals that no Sync has tried to store. The
+// caller does so before it stores a manifest without the removed segments, because a reader finds
+// an attached segment only through a manifest.
+func (k *Keeper) SyncRemovals(ctx context.Context, path string) error {
+	k.mu.Lock()
+	_, due := k.unsynced[path]
+	k.mu.Unlock()
+	if !due {
+		return nil
+	}
+	_, err := k.Sync(ctx)
+	return err
 }
 
 // SaveForMount durably saves a removal for the next mount, which keeps the uploads for its own period,
@@ -117,12 +134,19 @@ func (k *Keeper) Noting() bool {
 	return len(k.pending) > 0
 }
 
-func (k *Keeper) flushAll() {
+// flushAll flushes all pending manifests. The caller calls tried after it has tried to store them.
+func (k *Keeper) flushAll() (tried func()) {
 	k.mu.Lock()
 	keys := slices.Collect(maps.Keys(k.pending))
+	notes := k.notes
 	k.mu.Unlock()
 	for _, key := range keys {
 		k.flush(key)
+	}
+	return func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		maps.DeleteFunc(k.unsynced, func(_ string, note uint64) bool { return note <= notes })
 	}
 }
 

@@ -57,13 +57,13 @@ type Options struct {
 }
 
 // Keeper has the final manifests of one volume. It starts no goroutine: the caller runs
-// [Keeper.Sync]. Only one call of Sync or [Keeper.Drain] may run at a time. All other methods may be
-// called in parallel.
+// [Keeper.Sync]. Its methods may be called in parallel.
 type Keeper struct {
 	opt  Options
 	wake chan struct{} // capacity 1
 
-	// Only Sync uses the next two fields.
+	// syncing has an element while Sync or Drain runs, and guards the next two fields.
+	syncing chan struct{}
 	listed  bool      // the final manifests in the store have been adopted, or need not be
 	checked time.Time // when the catalog was last searched for replicas that have moved
 
@@ -73,6 +73,10 @@ type Keeper struct {
 	entries map[name]*entry
 	pending map[historyKey]*storefmt.FinalManifest // removals that are in no entry yet
 	uploads map[deletion.UploadKey]int             // how many entries and pending manifests name each upload
+	// notes counts the calls of Note. unsynced has, by the path of a partition, the number of its last
+	// note, until a Sync has tried to store that.
+	notes    uint64
+	unsynced map[string]uint64
 	// encrypted and encryptedBytes are the number and the size of the encrypted ones among uploads.
 	encrypted, encryptedBytes int64
 	// damaged has the manifests whose files are unreadable. All uploads are retained until Sync has
@@ -105,7 +109,7 @@ type entry struct {
 // does not use the store.
 func Open(opt Options) (*Keeper, error) {
 	k := &Keeper{
-		opt: opt, wake: make(chan struct{}, 1),
+		opt: opt, wake: make(chan struct{}, 1), syncing: make(chan struct{}, 1), unsynced: map[string]uint64{},
 		entries: map[name]*entry{}, pending: map[historyKey]*storefmt.FinalManifest{}, uploads: map[deletion.UploadKey]int{},
 	}
 	for _, dir := range []string{storefmt.DeletedDir, storefmt.HistoryDir} {

@@ -33,11 +33,17 @@ var ErrKept = errors.New("the volume keeps the objects of a removed partition")
 // the backup is off and the volume has no final manifest. The volume's scan must be complete.
 func (k *Keeper) Sync(ctx context.Context) (next time.Time, err error) {
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
-	p := &pass{Keeper: k, checkOwner: sync.OnceValue(func() error { return k.opt.Volume.CheckOwner(ctx) })}
+	p, err := k.beginPass(ctx)
+	if err != nil {
+		return time.Time{}, err
+	}
+	defer p.end()
 	// A failed listing must not keep a new manifest from the store.
 	adoptErr := p.adopt(ctx)
-	k.flushAll()
-	if err := errors.Join(adoptErr, each(k.groups(), func(group []*entry) error { return p.syncGroup(ctx, group) })); err != nil {
+	tried := k.flushAll()
+	err = each(k.groups(), func(group []*entry) error { return p.syncGroup(ctx, group) })
+	tried()
+	if err := errors.Join(adoptErr, err); err != nil {
 		return time.Time{}, err
 	}
 	if next, err = p.findMoved(ctx); err != nil {
@@ -57,6 +63,11 @@ func (k *Keeper) Drain(ctx context.Context) error {
 	if _, err := k.Sync(ctx); err != nil {
 		return err
 	}
+	p, err := k.beginPass(ctx)
+	if err != nil {
+		return err
+	}
+	defer p.end()
 	all := k.list()
 	slices.SortFunc(all, func(a, b *entry) int { return b.manifest.Until.Compare(a.manifest.Until) })
 	if i := slices.IndexFunc(all, func(e *entry) bool { return mayHaveMoved(e.manifest) }); i >= 0 {
@@ -67,7 +78,6 @@ func (k *Keeper) Drain(ctx context.Context) error {
 	if u := k.HistoryUsage(); u.Segments > 0 {
 		k.opt.Log.Warn("decommissioning ends the volume's history; only other replicas still have these removed segments", "segments", u.Segments)
 	}
-	p := &pass{Keeper: k, checkOwner: sync.OnceValue(func() error { return k.opt.Volume.CheckOwner(ctx) })}
 	return each(all, func(e *entry) error { return p.expire(ctx, e) })
 }
 
@@ -76,6 +86,18 @@ type pass struct {
 	*Keeper
 	checkOwner func() error // asks the store only once
 }
+
+// beginPass waits until no other pass is running.
+func (k *Keeper) beginPass(ctx context.Context) (*pass, error) {
+	select {
+	case k.syncing <- struct{}{}:
+		return &pass{Keeper: k, checkOwner: sync.OnceValue(func() error { return k.opt.Volume.CheckOwner(ctx) })}, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+func (p *pass) end() { <-p.syncing }
 
 // each calls do for all items, also after a failure, and returns the first error.
 func each[T any](items []T, do func(T) error) error {
@@ -218,7 +240,7 @@ func (p *pass) adopt(ctx context.Context) error {
 		p.keyMissing = p.keyMissing || errors.Is(err, keyring.ErrKey)
 		return fmt.Errorf("read the manifests of deleted partitions: %w", err)
 	}
-	// Only this goroutine changes damaged and keyMissing. The files of adopted manifests are written
+	// Only a pass changes damaged and keyMissing. The files of adopted manifests are written
 	// again next.
 	for _, id := range p.damaged {
 		if err := p.unlink(id); err != nil {
