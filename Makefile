@@ -199,11 +199,11 @@ status-page: build/kafka/classes.stamp build/versitygw
 
 # All benchmarks, as a Markdown table on stdout. docs/reference/benchmarks.md shows one run.
 bench: setup build/bench-packages.stamp
-	@scripts/sandbox.sh go run ./integration/bench -svg build/benchmarks.svg
+	@scripts/sandbox.sh go run ./integration/bench
 
 # Only cold reads, compared with raw GETs, other programs that mount the store, and local data.
 bench-cold: setup build/bench-packages.stamp
-	@scripts/sandbox.sh go run ./integration/bench -only cold,cold-fio,cold-cost,cold-seek,cold-cached,cold-mounts,cold-consumer,cold-backfill -chart
+	@scripts/sandbox.sh go run ./integration/bench -only cold,cold-fio,cold-cost,cold-seek,cold-cached,cold-mounts,cold-consumer,cold-backfill
 
 # Every fuzz target for a minute; all interleavings of the race tests; the integration tests with
 # longer outages, more rounds and every kind of disk; the store contract under the race detector and

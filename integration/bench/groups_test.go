@@ -25,12 +25,32 @@ func TestMeasureRemovesTheDataOfEachGroup(t *testing.T) {
 			if err := os.MkdirAll(filepath.Join(b.root, name, "data"), 0o755); err != nil {
 				t.Fatal(err)
 			}
-			return []row{{}}, result
+			return []row{{lefts: []float64{1}}}, result
 		}}
 	}
 	failure := errors.New("intended failure")
 	rows, err := b.measure(t.Context(), []group{writer("a", nil), writer("b", failure), writer("c", nil)})
 	if len(rows) != 2 || !errors.Is(err, failure) {
 		t.Errorf("measure returned %d rows and %v, want 2 rows and %v", len(rows), err, failure)
+	}
+}
+
+func TestAnInvalidRowFailsTheRun(t *testing.T) {
+	b := bench{root: t.TempDir()}
+	rows, err := b.measure(t.Context(), []group{{"a", func(context.Context, bench) ([]row, error) {
+		return []row{{lefts: []float64{1}}, {invalid: "too late"}}, nil
+	}}})
+	if len(rows) != 2 || err == nil {
+		t.Errorf("measure returned %d rows and %v, want both rows and an error", len(rows), err)
+	}
+}
+
+func TestSelectGroups(t *testing.T) {
+	got, err := selectGroups("memory,fio")
+	if err != nil || len(got) != 2 || got[0].name != "memory" || got[1].name != "fio" {
+		t.Errorf("got %v, %v", got, err)
+	}
+	if _, err := selectGroups("fio,fido"); err == nil {
+		t.Error("a mistyped group is ignored")
 	}
 }

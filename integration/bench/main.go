@@ -1,7 +1,7 @@
 // Bench takes the measurements in docs/reference/benchmarks.md: the overhead of the mount for a broker,
 // compared with the same disk without tierfs, and how well tierfs uses its store. It prints a
-// Markdown table of absolute figures and ratios. Each is the median of alternating rounds in one
-// run.
+// Markdown table. The sides of a row alternate, and their ratio has a confidence interval and a
+// control.
 //
 // It works in a temporary directory and leaves nothing behind, even when it is interrupted.
 package main
@@ -100,15 +100,13 @@ func main() {
 	only := flag.String("only", "", "comma-separated groups of rows: "+strings.Join(names, ", ")+"; all but "+optInGroup+" when empty")
 	flag.StringVar(&b.disk, "disk", "", "a file that keeps the segments of the group "+optInGroup+", so that they need not be made again")
 	flag.IntVar(&b.segments, "segments", 1_000_000, "remote segments of the group "+optInGroup)
-	charted := flag.Bool("chart", false, "draw the rows below the table, too")
-	svgFile := flag.String("svg", "", "a file into which the headline rows are drawn")
 	flag.Parse()
 	if b.rounds < 1 {
 		fmt.Fprintln(os.Stderr, "bench: -rounds must be at least 1")
 		os.Exit(2)
 	}
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, b, *only, *charted, *svgFile)
+	err := run(ctx, b, *only)
 	cancel()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
@@ -116,7 +114,7 @@ func main() {
 	}
 }
 
-func run(ctx context.Context, b bench, only string, charted bool, svgFile string) (err error) {
+func run(ctx context.Context, b bench, only string) (err error) {
 	selected, err := selectGroups(only)
 	if err != nil {
 		return err
@@ -147,15 +145,7 @@ func run(ctx context.Context, b bench, only string, charted bool, svgFile string
 	}
 	all, failed := b.measure(ctx, selected)
 	fmt.Printf("%s\n\n", machine)
-	err = table(os.Stdout, all)
-	if err == nil && charted {
-		fmt.Println()
-		err = chart(os.Stdout, all)
-	}
-	if err == nil && svgFile != "" {
-		err = os.WriteFile(svgFile, []byte(svg(all)), 0o644)
-	}
-	return joined(err, failed)
+	return joined(table(os.Stdout, all), failed)
 }
 
 // selectGroups returns the groups of a comma-separated list, in its order.
@@ -190,6 +180,12 @@ func (b bench) measure(ctx context.Context, selected []group) (all []row, failed
 			continue
 		}
 		all = append(all, rows...)
+		failed = errors.Join(failed, table(os.Stderr, rows))
+		for _, r := range rows {
+			if r.invalid != "" {
+				failed = errors.Join(failed, fmt.Errorf("%s: %s: %s", group.name, r.what, r.invalid))
+			}
+		}
 	}
 	return all, failed
 }

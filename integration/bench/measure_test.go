@@ -3,57 +3,30 @@ package main
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// TestCompare checks that the sides alternate, that the warm-up round is not counted, and which
-// ratio is reported.
+// scripted returns a side that returns the values in turn, and writes its name to order.
+func scripted(order *strings.Builder, name string, values ...float64) side {
+	return side{name: name, run: func(context.Context) (float64, error) {
+		order.WriteString(name)
+		v := values[0]
+		values = values[1:]
+		return v, nil
+	}}
+}
+
+// The sides alternate, the warm-up round is not counted, and the baseline is also the control.
 func TestCompare(t *testing.T) {
 	var order strings.Builder
-	rates := map[string][]float64{"a": {99, 1, 5, 3}, "b": {99, 2, 2, 8}}
-	of := func(name string) side {
-		return side{name: name, run: func(context.Context) (float64, error) {
-			order.WriteString(name)
-			rate := rates[name][0]
-			rates[name] = rates[name][1:]
-			return rate, nil
-		}}
+	r, err := compare(t.Context(), 2, "x", "MiB/s", "0.9", scripted(&order, "a", 99, 1, 5), scripted(&order, "b", 99, 99, 2, 4, 3, 6))
+	if err != nil || !slices.Equal(r.lefts, []float64{1, 5}) || !slices.Equal(r.rights, []float64{2, 6}) || !slices.Equal(r.control, []float64{2, 0.5}) {
+		t.Errorf("row %+v, %v", r, err)
 	}
-	r, err := compare(t.Context(), 3, "x", "MiB/s", "0.9", of("a"), of("b"))
-	if err != nil || r.ratio() != 0.5 {
-		t.Errorf("ratio %v, %v, want that of the first round, between 3 / 8 and 5 / 2", r.ratio(), err)
-	}
-	if order.String() != "baabbaab" {
+	if order.String() != "bab"+"abb"+"bba" {
 		t.Errorf("order %s", order.String())
-	}
-	order.Reset()
-	rates = map[string][]float64{"a": {9, 1, 2}, "b": {9, 3, 4}, "c": {9, 5, 8}}
-	rows, err := compareAll(t.Context(), 2, "x", "MiB/s", of("a"), of("b"), of("c"))
-	if err != nil || len(rows) != 2 || rows[0].ratio() != 1./5 || rows[1].ratio() != 4./8 || rows[1].left != "b" || rows[1].right != "c" {
-		t.Errorf("rows %+v, %v", rows, err)
-	}
-	if order.String() != "cba"+"abc"+"acb" {
-		t.Errorf("order %s", order.String())
-	}
-	rates = map[string][]float64{"a": {9, 1}, "b": {9, 3}, "c": {9, 5}}
-	rows, err = compareFirst(t.Context(), 1, "x", "ms", of("a"), of("b"), of("c"))
-	if err != nil || len(rows) != 2 || rows[0].ratio() != 1./3 || rows[1].ratio() != 1./5 || rows[1].left != "a" || rows[1].right != "c" {
-		t.Errorf("rows against the first %+v, %v", rows, err)
-	}
-	var out strings.Builder
-	if err := table(&out, []row{r}); err != nil || !strings.Contains(out.String(), "| x: a vs. b | 3.0 MiB/s (1.0–5.0) | 2.0 MiB/s (2.0–8.0) | 0.50 | higher | 0.9 |") {
-		t.Errorf("table: %v\n%s", err, out.String())
-	}
-	out.Reset()
-	one := row{what: "y", unit: "s", goal: "at most 5 s", lefts: []float64{3, 0.05, 7}}
-	if err := table(&out, []row{one}); err != nil || !strings.Contains(out.String(), "| y | 3.0 s (0.050–7.0) |  |  | lower | at most 5 s |\n") {
-		t.Errorf("table: %v\n%s", err, out.String())
-	}
-	out.Reset()
-	r = row{what: "z", unit: "MiB/s", left: "a", right: "bc", lefts: []float64{2, 1}, rights: []float64{4, 100}}
-	if err := chart(&out, []row{r, one}); err != nil || out.String() != "z\n  a  █████ 1.0 MiB/s\n  bc ████████████████████ 4.0 MiB/s\n" {
-		t.Errorf("chart: %v\n%s", err, out.String())
 	}
 	failing := side{run: func(context.Context) (float64, error) { return 0, errors.New("broken") }}
 	if _, err := compare(t.Context(), 1, "x", "", "", failing, failing); err == nil {
@@ -61,24 +34,80 @@ func TestCompare(t *testing.T) {
 	}
 }
 
-func TestSVG(t *testing.T) {
-	shown := row{what: "cold scan <1>", unit: "MiB/s", left: "tierfs", right: "s3fs", lefts: []float64{200}, rights: []float64{50}}
-	other := shown
-	other.what = "no headline"
-	got := svg([]row{shown, other})
-	for _, want := range []string{"cold scan &lt;1&gt;</tspan> (higher is better)", `width="500"`, `width="125"`, ">50.0 MiB/s<"} {
-		if !strings.Contains(got, want) || strings.Contains(got, other.what) {
-			t.Errorf("want %q and no other row in\n%s", want, got)
+func TestCompareSeveralSides(t *testing.T) {
+	constant := func(name string, v float64) side {
+		return side{name: name, run: func(context.Context) (float64, error) { return v, nil }}
+	}
+	sides := []side{constant("a", 1), constant("b", 2), constant("c", 8)}
+	check := func(rows []row, err error, want ...string) {
+		t.Helper()
+		var got []string
+		for _, r := range rows {
+			got = append(got, strings.Join(r.cells()[1:], "|"))
+		}
+		if err != nil || !slices.Equal(got, want) {
+			t.Errorf("got %q, %v, want %q", got, err, want)
+		}
+	}
+	rows, err := compareAll(t.Context(), 2, "x", "s", sides[1:]...)
+	check(rows, err, "b: 2.00 s|c: 8.00 s|0.25 (0.25–0.25), better|±0%")
+	rows, err = compareFirst(t.Context(), 2, "x", "MiB/s", sides[2], sides[0], sides[1])
+	check(rows, err, "c: 8.00 MiB/s|a: 1.00 MiB/s|8.00 (8.00–8.00), better|±0%", "c: 8.00 MiB/s|b: 2.00 MiB/s|4.00 (4.00–4.00), better|±0%")
+	figures := func(values ...float64) func(context.Context) ([]float64, error) {
+		return func(context.Context) ([]float64, error) { return values, nil }
+	}
+	template := row{unit: "s", left: "a", right: "b"}
+	rows, err = compareFigures(t.Context(), 2, []row{template, template}, figures(1, 6), figures(2, 3))
+	check(rows, err, "a: 1.00 s|b: 2.00 s|0.50 (0.50–0.50), better|±0%", "a: 6.00 s|b: 3.00 s|2.00 (2.00–2.00), worse|±0%")
+}
+
+func TestOrdersAreBalanced(t *testing.T) {
+	for n := 1; n <= 7; n++ {
+		all := orders(n)
+		positions := map[[2]int]int{}
+		neighbors := map[[2]int]int{}
+		for _, order := range all {
+			for i, element := range order {
+				positions[[2]int{i, element}]++
+				if i > 0 {
+					neighbors[[2]int{order[i-1], element}]++
+				}
+			}
+		}
+		if len(positions) != n*n || len(neighbors) != n*(n-1) {
+			t.Errorf("%d sides: %v lacks a position or a pair of neighbors", n, all)
+		}
+		for _, counts := range []map[[2]int]int{positions, neighbors} {
+			for pair, count := range counts {
+				if count != len(all)/n {
+					t.Errorf("%d sides: %v occurs %d times in %v", n, pair, count, all)
+				}
+			}
 		}
 	}
 }
 
-func TestSelectGroups(t *testing.T) {
-	got, err := selectGroups("memory,fio")
-	if err != nil || len(got) != 2 || got[0].name != "memory" || got[1].name != "fio" {
-		t.Errorf("got %v, %v", got, err)
-	}
-	if _, err := selectGroups("fio,fido"); err == nil {
-		t.Error("a mistyped group is ignored")
+func TestTable(t *testing.T) {
+	lefts := []float64{100, 400}
+	var out strings.Builder
+	err := table(&out, []row{
+		{what: "x", unit: "MiB/s", goal: "0.9", left: "a", right: "b", lefts: lefts, rights: []float64{200, 800}, control: []float64{1.1, 1.1}},
+		{what: "x", unit: "MiB/s", left: "a", right: "c", lefts: lefts, rights: []float64{50, 200}},
+		{what: "x", unit: "MiB/s", left: "d", right: "c", lefts: lefts, rights: lefts, invalid: "too late"},
+		{what: "once", unit: "s", left: "a", right: "b", lefts: []float64{1}, rights: []float64{4}},
+		{what: "zero", unit: "GETs", left: "a", right: "b", lefts: []float64{0, 0}, rights: []float64{1, 1}},
+		{what: "y", unit: "s", goal: "at most 5 s", lefts: []float64{3, 0.05, 17}},
+	})
+	const want = `| Measurement | Result | Baseline | Ratio (95% CI) | Control |
+|---|---|---|---|---|
+| x | a: 200 MiB/s | b: 400 MiB/s | 0.50 (0.50–0.50), worse; target 0.9 | ±10% |
+|  |  | c: 100 MiB/s | 2.00 (2.00–2.00), better | none |
+|  | d | c | FAILED: too late |  |
+| once | a: 1.00 s | b: 4.00 s | 0.25, no interval | none |
+| zero | a: 0.000 GETs | b: 1.00 GETs | 0.00, no interval | none |
+| y | 3.00 s (0.050–17.0); target at most 5 s |  |  |  |
+`
+	if err != nil || out.String() != want {
+		t.Errorf("got %v\n%s\nwant\n%s", err, out.String(), want)
 	}
 }

@@ -27,7 +27,7 @@ func readOnlyRows(ctx context.Context, b bench) (_ []row, err error) {
 		return nil, err
 	}
 	defer func() { err = joined(err, v.unmount()) }()
-	names, err := v.fill("cold-0", scanned*(b.rounds+1), 1, piece)
+	names, err := v.fill("cold-0", 2*scanned*(b.rounds+1), 1, piece) // the control scans twice in each round
 	if err != nil {
 		return nil, err
 	}
