@@ -50,6 +50,10 @@ build/bench-packages.stamp: scripts/packages.sh
 	scripts/packages.sh bench
 	@touch $@
 
+build/rclone.stamp: scripts/stores.sh
+	scripts/stores.sh build/rclone rclone
+	@touch $@
+
 build/kafka/libs.stamp: integration/internal/kafka/pom.xml scripts/kafka.sh | build/java.stamp
 	@mkdir -p $(@D)
 	scripts/kafka.sh $(KAFKA_LIBS)
@@ -197,13 +201,14 @@ status-page: build/kafka/classes.stamp build/versitygw
 	scripts/packages.sh browser
 	scripts/sandbox.sh go run ./integration/statuspage docs/status-page.png
 
-# All benchmarks, as a Markdown table on stdout. docs/reference/benchmarks.md shows one run.
-bench: setup build/bench-packages.stamp
-	@scripts/sandbox.sh go run ./integration/bench
+# The default benchmarks, in less than 15 minutes, as a Markdown table on stdout. GROUPS=a,b or
+# GROUPS=all selects others, and BENCHFLAGS=-help lists them. See docs/reference/benchmarks.md.
+bench: build/rclone.stamp setup build/bench-packages.stamp
+	@scripts/sandbox.sh go run ./integration/bench -only '$(GROUPS)' $(BENCHFLAGS)
 
 # Only cold reads, compared with raw GETs, other programs that mount the store, and local data.
-bench-cold: setup build/bench-packages.stamp
-	@scripts/sandbox.sh go run ./integration/bench -only cold,cold-fio,cold-cost,cold-seek,cold-cached,cold-mounts,cold-consumer,cold-backfill
+bench-cold: GROUPS = cold-fio,cold-consumer,cold-partitions,cold-cost,cold-cached,cold-backfill
+bench-cold: bench
 
 # Every fuzz target for a minute; all interleavings of the race tests; the integration tests with
 # longer outages, more rounds and every kind of disk; the store contract under the race detector and

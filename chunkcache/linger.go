@@ -27,7 +27,7 @@ const (
 // page cache, because the kernel already caches the same data for the reader's own file.
 //
 // Lingering reduces the daemon's CPU time for a cold sequential scan from 3.3 to 2.2 s per GiB, at
-// 30 ms of store latency. See docs/reference/benchmarks.md.
+// 30 ms of store latency.
 func (c *Cache) lingerAndPersist(e *extent, l *load) {
 	if !c.beginLinger(e, l) {
 		c.persist(e, l)

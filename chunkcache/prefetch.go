@@ -59,7 +59,7 @@ type PrefetchTarget struct {
 // read small local files.
 //
 // Without this prefetch, a Kafka consumer of 100 evicted partitions waits for 100 GETs in sequence,
-// and at least 2.5 times as long for its first record. See docs/reference/benchmarks.md.
+// and at least 2.5 times as long for its first record.
 func (c *Cache) PrefetchHeaders(find func() []PrefetchTarget) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 // wait for the disk at the start of each file. The caller holds c.mu.
 //
 // Preloading raises the throughput of a sequential scan of chunks that are on disk, but not in the
-// page cache, from 637 to 712 MiB/s. See docs/reference/benchmarks.md.
+// page cache, from 637 to 712 MiB/s.
 func (c *Cache) preloadAfter(obj *object, s *stream, off int64) {
 	if e := obj.find(off); e != nil {
 		c.preloadAt(obj, s, e.end)

@@ -36,7 +36,6 @@ if [ "$group" != java ]; then
   [ -e /usr/include/stdlib.h ] || missing+=(libc6-dev)
 fi
 if [ "$group" = bench ]; then
-  need rclone rclone
   need s3fs s3fs
 fi
 if [ "$group" = browser ]; then

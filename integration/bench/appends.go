@@ -83,7 +83,7 @@ func appendsTo(ctx context.Context, b bench, back, thru, native appendTarget) (r
 	}
 	mib = b.scaled(mib)
 	counting := back
-	counting.goal = "0.7 (aim 0.95)"
+	counting.goal = "0.7"
 	for _, bs := range []string{"4k", "16k", "128k"} {
 		for _, c := range []struct {
 			what  string
@@ -99,7 +99,7 @@ func appendsTo(ctx context.Context, b bench, back, thru, native appendTarget) (r
 			for _, t := range c.sides {
 				sides = append(sides, t.appends(bs, c.mib, c.more...))
 			}
-			more, err := compareAll(ctx, b.rounds, fmt.Sprintf("buffered appends, %s, %d MiB%s", bs, c.mib, c.what), "MiB/s", sides...)
+			more, err := compareAll(ctx, b.rounds, fmt.Sprintf("fio, buffered appends in blocks of %s, %d MiB%s", bs, c.mib, c.what), "MiB/s", sides...)
 			if err != nil {
 				return rows, err
 			}

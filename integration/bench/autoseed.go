@@ -199,7 +199,7 @@ func (r *autoSeedRun) move(ctx context.Context, t seedTopic) ([]row, error) {
 	if _, err := r.target.Daemon.Do(ctx, "upgrade", r.target.View()); err != nil { // resets the budget and the metrics
 		return nil, err
 	}
-	what := fmt.Sprintf("move of %d partition(s) with %d segments and %d KiB of index files each", t.partitions, t.segments, t.segments*t.indexBytes>>10)
+	what := fmt.Sprintf("reassignment of %d partition(s) with %d segments and %d KiB of index files each", t.partitions, t.segments, t.segments*t.indexBytes>>10)
 	rows, err := r.untilInSync(ctx, what, t, "", "at most 10 s", func() error {
 		_, err := r.source.Do(ctx, "reassign", "topic="+t.name, "brokers=1,2")
 		return err
@@ -232,7 +232,7 @@ func (r *autoSeedRun) untilInSync(ctx context.Context, what string, t seedTopic,
 	after, err3 := r.source.Daemon.Metric(ctx, "tierfs_fetched_bytes_total")
 	return []row{
 		{what: what + ": until in sync", unit: "s", goal: totalGoal, lefts: []float64{took}},
-		{what: what + ": the broker's waits", unit: "s", goal: waitGoal, lefts: []float64{waited}},
+		{what: what + ": time that the broker waited", unit: "s", goal: waitGoal, lefts: []float64{waited}},
 		{what: what + ": not seeded", unit: "partitions", goal: "0", lefts: []float64{float64(t.partitions) - seeded}},
 		{what: what + ": downloaded by the leader", unit: "KiB", goal: "0", lefts: []float64{(after - fetched) / 1024}},
 	}, errors.Join(err1, err2, err3)
@@ -267,7 +267,7 @@ func (r *autoSeedRun) create(ctx context.Context, t seedTopic) ([]row, error) {
 	return []row{
 		{what: what + "listings of the store by one mount", unit: "requests", goal: "0", lefts: []float64{listsAfter - lists}},
 		{what: what + "metadata requests of one mount", unit: "requests", goal: "at most 3", lefts: []float64{metadataAfter - metadata}},
-		{what: what + "the broker's waits", unit: "s", lefts: []float64{waitedAfter - waited}},
+		{what: what + "time that the broker waited", unit: "s", lefts: []float64{waitedAfter - waited}},
 	}, err
 }
 
@@ -285,7 +285,7 @@ func (r *autoSeedRun) wipeTarget() error {
 
 // bringBack mounts the empty disk and starts its broker.
 func (r *autoSeedRun) bringBack(ctx context.Context, t seedTopic) ([]row, error) {
-	what := fmt.Sprintf("an empty disk, and %d partitions with %d segments each", t.partitions, t.segments)
+	what := fmt.Sprintf("replacement of a disk with %d partitions of %d segments each", t.partitions, t.segments)
 	return r.untilInSync(ctx, what, t, "at most 180 s", "", func() error {
 		if err := r.target.Up(ctx); err != nil {
 			return err

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/tierfs/tierfs/integration/internal/kafka"
 	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 )
@@ -66,37 +65,22 @@ func backfillRows(ctx context.Context, b bench) (rows []row, err error) {
 	return run.rows(ctx, b.rounds)
 }
 
-// rows has both kinds of rounds alternate.
+// rows alternates between rounds with and without a backfill.
 func (f *backfillRun) rows(ctx context.Context, rounds int) ([]row, error) {
-	left := fmt.Sprintf("beside a backfill of %d MiB/s", backfillRate)
+	during := fmt.Sprintf("during a backfill of %d MiB/s", backfillRate)
 	var rows []row
-	for _, what := range []string{
-		"p99 of hot random reads, 4 KiB, not in the page cache", "p99 of hot random reads, 4 KiB, in the page cache",
-		fmt.Sprintf("p99 of a Kafka producer at %d records/s", concurrentPace),
+	for _, figure := range []struct{ what, goal string }{
+		{"p99 of local random reads of 4 KiB from the disk", "at most 1.3"},
+		{"p99 of local random reads of 4 KiB from the page cache", "at most 1.3"},
+		{fmt.Sprintf("Producer p99 at %d records/s", concurrentPace), "at most 2"}, // it shares the broker's threads with the backfill
 	} {
-		rows = append(rows, row{what: what, unit: "µs", goal: "at most 1.3 (aim 1.1)", left: left, right: "alone"})
+		rows = append(rows, row{what: figure.what, unit: "µs", goal: figure.goal, left: during, right: "no backfill"})
 	}
-	rows[len(f.reads)].goal = "at most 2" // the producer shares the broker's threads with the backfill
 	round := -1
-	err := alternate(rounds, func(counted bool) error {
+	return compareFigures(ctx, rounds, rows, func(ctx context.Context) ([]float64, error) {
 		round++
-		p99s, err := f.duringBackfill(ctx, fmt.Sprint("cold-", round))
-		for i, v := range p99s {
-			if counted {
-				rows[i].lefts = append(rows[i].lefts, v)
-			}
-		}
-		return err
-	}, func(counted bool) error {
-		p99s, err := f.measure(ctx)
-		for i, v := range p99s {
-			if counted {
-				rows[i].rights = append(rows[i].rights, v)
-			}
-		}
-		return err
-	})
-	return rows, err
+		return f.duringBackfill(ctx, fmt.Sprint("cold-", round))
+	}, f.measure)
 }
 
 // duringBackfill measures while a topic is being read, starting after the initial burst and finishing
@@ -133,29 +117,10 @@ func (f *backfillRun) measure(ctx context.Context) (p99s []float64, err error) {
 		p99s = append(p99s, p99)
 	}
 	f.topics++
-	p99, err := paced99(ctx, f.r, fmt.Sprint("local-paced-", f.topics))
+	topic := fmt.Sprint("local-paced-", f.topics)
+	if _, err := f.r.Do(ctx, "create", "topic="+topic, "min=1024", "max=1024"); err != nil {
+		return nil, err
+	}
+	p99, err := pacedP99(ctx, f.r, topic, concurrentPace, concurrentWarmup, concurrentRecords-concurrentWarmup)
 	return append(p99s, p99), err
-}
-
-// paced99 has the client produce to a topic of its own at a fixed rate. The client measures in
-// microseconds, which Kafka's own tool does not.
-func paced99(ctx context.Context, r *rig.Rig, topic string) (float64, error) {
-	if _, err := r.Do(ctx, "create", "topic="+topic, "min=1024", "max=1024"); err != nil {
-		return 0, err
-	}
-	reply, err := r.Do(ctx, "produce", "topic="+topic, fmt.Sprint("records=", concurrentRecords), fmt.Sprint("rate=", concurrentPace), fmt.Sprint("warmup=", concurrentWarmup))
-	if err != nil {
-		return 0, err
-	}
-	return float64(reply.Int("p99_us")), keptPace(reply)
-}
-
-// keptPace fails if the client fell behind its rate, because the latencies would then measure its
-// own queue. The duration includes the last acknowledgement, so a short run never quite reaches the
-// rate.
-func keptPace(reply kafka.Reply) error {
-	if rate := float64(concurrentRecords) / reply.Duration("ms").Seconds(); reply.Int("acked") != concurrentRecords || rate < 0.8*concurrentPace {
-		return fmt.Errorf("%.0f records/s instead of %d: %v", rate, concurrentPace, reply)
-	}
-	return nil
 }

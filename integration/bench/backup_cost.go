@@ -24,9 +24,9 @@ func backupCostRows(ctx context.Context, b bench) (rows []row, err error) {
 		if err != nil {
 			return rows, err
 		}
-		what := fmt.Sprintf("Backup of %d partitions, %d intervals, a record of %d B in each: ", load.Partitions, load.Intervals, load.RecordSize)
+		what := fmt.Sprintf("Backup of %d partitions that each get a record of %[3]d B in each of %[2]d intervals: ", load.Partitions, load.Intervals, load.RecordSize)
 		if i == 0 {
-			add(what+"most PUTs of a broker in an interval; includes 2 that are assumed (volume manifest, cluster state), and no heartbeat", "PUTs", "5", float64(f.Puts))
+			add(what+"most PUTs per broker and interval (2 assumed for the manifest and the cluster state; without heartbeats)", "PUTs", "5", float64(f.Puts))
 		}
 		add(what+"uploaded with indexes, before merges", "% of produced bytes", "120", 100*f.BeforeMerges)
 		add(what+"uploaded with indexes and merges", "% of produced bytes", "400", 100*f.WithMerges)

@@ -17,27 +17,15 @@ const brokerPartitions = 2000
 // and on a plain directory of the same disk.
 func brokerStartRows(ctx context.Context, b bench) ([]row, error) {
 	var rows []row
-	for _, what := range []string{"makes them", "starts after a clean stop", "starts after it was killed"} {
+	for _, what := range []string{"Topic creation", "Broker startup after a clean shutdown", "Broker startup after a crash"} {
 		rows = append(rows, row{
-			what: fmt.Sprintf("a Kafka broker with %d partitions %s", b.scaled(brokerPartitions), what),
-			unit: "s", goal: "at most 1.4 (aim 1.1)", left: "mount", right: "native",
+			what: fmt.Sprintf("%s, %d partitions", what, b.scaled(brokerPartitions)),
+			unit: "s", goal: "at most 1.4", left: "tierfs", right: "native",
 		})
 	}
-	for range b.rounds { // no warm-up round, because each round starts new processes
-		mount, err := b.brokerStarts(ctx, b.binary)
-		if err != nil {
-			return nil, err
-		}
-		native, err := b.brokerStarts(ctx, "")
-		if err != nil {
-			return nil, err
-		}
-		for i := range rows {
-			rows[i].lefts = append(rows[i].lefts, mount[i])
-			rows[i].rights = append(rows[i].rights, native[i])
-		}
-	}
-	return rows, nil
+	return compareFigures(ctx, b.rounds, rows,
+		func(ctx context.Context) ([]float64, error) { return b.brokerStarts(ctx, b.binary) },
+		func(ctx context.Context) ([]float64, error) { return b.brokerStarts(ctx, "") })
 }
 
 // brokerStarts returns the seconds that a new broker takes for each row. Without a binary it has a

@@ -21,9 +21,8 @@ type cachedRun struct {
 	native      []string // the same files, not through the mount
 }
 
-// cachedRows compares reads of data in the chunk cache, both on disk and in the page cache, with
-// reads of local files.
-func cachedRows(ctx context.Context, b bench) (rows []row, err error) {
+// cachedRows compares reads of chunks that the chunk cache has on disk with reads of local files.
+func cachedRows(ctx context.Context, b bench) (_ []row, err error) {
 	c := cachedRun{b: b, cache: filepath.Join(b.root, "cached-cache")}
 	c.v, err = newVolume(filepath.Join(b.root, "cached"))
 	if err != nil {
@@ -33,12 +32,7 @@ func cachedRows(ctx context.Context, b bench) (rows []row, err error) {
 	if err := c.prepare(ctx); err != nil {
 		return nil, err
 	}
-	rows, err = c.onDisk(ctx)
-	if err != nil {
-		return rows, err
-	}
-	more, err := c.inMemory(ctx)
-	return append(rows, more...), err
+	return c.onDisk(ctx)
 }
 
 // prepare has the cache read all segments from the store.
@@ -87,33 +81,9 @@ func (c *cachedRun) onDisk(ctx context.Context) ([]row, error) {
 			return readAll(paths)
 		}}
 	}
-	rounds := 7 * c.b.rounds // a round is so short that its result varies by a third
-	return compareFirst(ctx, rounds, "sequential reads of what the chunk cache has on disk", "MiB/s",
-		reads("mount", "0.9 of local files in the mount", c.cached), reads("local files in the mount", "", c.localCopies), reads("native", "", c.native))
-}
-
-// inMemory has fio read a segment that is in the page cache, through the mount and as a local file.
-// tmpfs uses 4 KiB pages as FUSE does, and shows the cost of the page size alone.
-func (c *cachedRun) inMemory(ctx context.Context) (rows []row, err error) {
-	memory, err := os.MkdirTemp("/dev/shm", "tierfs-bench-")
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = joined(err, os.RemoveAll(memory)) }()
-	copied := filepath.Join(memory, "segment")
-	if err := copyFile(copied, c.native[0]); err != nil {
-		return nil, err
-	}
-	reads := func(name, goal, path string) side {
-		return side{name: name, goal: goal, run: func(ctx context.Context) (float64, error) {
-			if _, err := readAll([]string{path}); err != nil {
-				return 0, err
-			}
-			return fio(ctx, path, "read", "128k", piece*16>>10, "--time_based", "--runtime=1")
-		}}
-	}
-	return compareAll(ctx, c.b.rounds, "sequential reads of what the chunk cache has, in the page cache", "MiB/s",
-		reads("mount", "0.95 (aim 1.0)", c.cached[0]), reads("tmpfs", "", copied), reads("native", "", c.native[0]))
+	rounds := 3 * c.b.rounds // a round is so short that its result varies by a third
+	return compareFirst(ctx, rounds, "Sequential reads from the disk", "MiB/s",
+		reads("chunk cache", "0.9", c.cached), reads("local files in the mount", "", c.localCopies), reads("native", "", c.native))
 }
 
 func copyFile(to, from string) error {

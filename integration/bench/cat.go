@@ -25,6 +25,7 @@ import (
 const (
 	catTopic    = "events"
 	catSegments = 16
+	catRecords  = 1 << 20 // of 1 KiB
 )
 
 // storeReader runs commands that have only the settings of a store.
@@ -67,7 +68,7 @@ func catRows(ctx context.Context, b bench) (_ []row, err error) {
 	}
 	whole := readingSide("the whole command", objects, func(ctx context.Context) error { return runSilently(cat(ctx)) })
 	whole.goal = "0.8"
-	streaming := side{name: "without the time until its first record", run: func(ctx context.Context) (float64, error) {
+	streaming := side{name: "without its startup", run: func(ctx context.Context) (float64, error) {
 		startup, err := firstLine(cat(ctx, "--count", "1"))
 		began := time.Now().Add(startup)
 		err = joined(err, runSilently(cat(ctx)))
@@ -77,7 +78,7 @@ func catRows(ctx context.Context, b bench) (_ []row, err error) {
 	if err != nil {
 		return nil, err
 	}
-	floor := readingSide("GETs with only a CRC and a copy of each byte", objects, func(ctx context.Context) error { return verifyAll(ctx, raw, objects) })
+	floor := readingSide("floor (GETs, a CRC and a copy)", objects, func(ctx context.Context) error { return verifyAll(ctx, raw, objects) })
 	what := fmt.Sprintf("`cat --format raw` of %d segments, store at %v", len(objects), scanLatency)
 	return compareAll(ctx, b.rounds, what, "MiB/s", whole, streaming, floor, gets)
 }
@@ -85,13 +86,8 @@ func catRows(ctx context.Context, b bench) (_ []row, err error) {
 // fastestGETs returns raw GETs with the number of parallel requests that is fastest in a trial.
 func fastestGETs(ctx context.Context, store objstore.Store, objects map[string]int64) (fastest side, err error) {
 	var best float64
-	for _, workers := range []int{scanWorkers / 2, scanWorkers, 2 * scanWorkers} {
-		gets := readingSide(fmt.Sprint(workers, " parallel raw GETs"), objects, func(ctx context.Context) error {
-			return getAll(ctx, store, objects, workers, 128<<10, func(r io.Reader, _ int64, buffer []byte) error {
-				_, err := io.CopyBuffer(struct{ io.Writer }{io.Discard}, r, buffer)
-				return err
-			})
-		})
+	for _, workers := range []int{scanWorkers / 2, scanWorkers, 2 * scanWorkers, 4 * scanWorkers} {
+		gets := rawGETs(store, objects, workers)
 		rate, err := gets.run(ctx)
 		if err != nil {
 			return side{}, err
@@ -180,7 +176,7 @@ func catJSONRows(ctx context.Context, b bench) (_ []row, err error) {
 	if err != nil {
 		return nil, err
 	}
-	records, err := uploadedTopic(ctx, r, reader, b.scaled(perRound))
+	records, err := uploadedTopic(ctx, r, reader, b.scaled(catRecords))
 	if err != nil {
 		return nil, err
 	}
@@ -189,7 +185,7 @@ func catJSONRows(ctx context.Context, b bench) (_ []row, err error) {
 		return nil, err
 	}
 	link.Latency(scanLatency)
-	json, err := compare(ctx, min(b.rounds, 3), fmt.Sprintf("`cat` as JSON, store at %v", scanLatency), "MiB/s", "above 1",
+	json, err := compare(ctx, b.rounds, fmt.Sprintf("`cat` as JSON, store at %v", scanLatency), "MiB/s", "above 1",
 		readingSide("tierfs", objects, func(ctx context.Context) error { return runSilently(reader.cat(ctx, catTopic)) }),
 		readingSide("`kafka-console-consumer.sh` on local data", objects, func(ctx context.Context) error {
 			return runSilently(b.install.MeasuredTool(ctx, "org.apache.kafka.tools.consumer.ConsoleConsumer", "--bootstrap-server", r.Bootstrap(),

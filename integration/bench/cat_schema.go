@@ -66,7 +66,7 @@ func catSchemaRows(ctx context.Context, b bench) (rows []row, err error) {
 			}
 			return strconv.ParseFloat(strings.TrimSpace(string(out)), 64)
 		}}
-		result, err := compare(ctx, min(b.rounds, 3), fmt.Sprintf("`cat` of %s, store at %v", one.format, scanLatency), "records/s", "2", cat, python)
+		result, err := compare(ctx, b.rounds, fmt.Sprintf("`cat` of %s, store at %v", one.format, scanLatency), "records/s", "2", cat, python)
 		if err != nil {
 			return nil, err
 		}

@@ -2,74 +2,60 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/objstore"
 )
 
 const (
-	randomRead  = 64 << 10
-	coldChunk   = 8 << 20 // the default of cache.chunk_size
-	scanned     = 4       // segments of a scan
-	scanWorkers = 16      // parallel raw GETs
-	scanLatency = 30 * time.Millisecond
+	randomRead    = 64 << 10
+	coldChunk     = 8 << 20 // the default of cache.chunk_size
+	scanned       = 4       // segments of a scan
+	scanWorkers   = 16      // parallel raw GETs
+	discardBuffer = 128 << 10
+	scanLatency   = 30 * time.Millisecond
 )
 
-// coldRun reads each segment of a fully evicted volume once, and fetches the same objects with GETs
-// through the same client.
+// coldRun is a volume whose segments are all evicted, and a client for raw GETs of the same objects.
 type coldRun struct {
-	b     bench
-	v     *volume
-	link  *proxy.Link
-	raw   objstore.Store
-	paths []string // segments that have not been read
-	keys  []string // of all objects
-}
-
-// latencies are those of the stores that cold reads are measured with.
-var latencies = []time.Duration{0, scanLatency, 100 * time.Millisecond}
-
-// coldRows compares cold reads with ranged GETs of the store.
-func coldRows(ctx context.Context, b bench) ([]row, error) {
-	return b.withColdRun(ctx, "cold", (len(latencies)+scanned)*(b.rounds+1)+1, func(c *coldRun) (rows []row, err error) {
-		for _, latency := range latencies {
-			r, err := c.random(ctx, latency)
-			if err != nil {
-				return rows, err
-			}
-			rows = append(rows, r)
-		}
-		r, err := c.scan(ctx)
-		return append(rows, r), err
-	})
+	b       bench
+	v       *volume
+	link    *proxy.Link
+	bucket  string
+	raw     objstore.Store
+	paths   []string         // of the segments
+	keys    []string         // of their objects
+	objects map[string]int64 // sizes by key
 }
 
 // withColdRun returns the rows that are measured on a volume of the given number of evicted
 // segments.
-func (b bench) withColdRun(ctx context.Context, name string, segments int, rows func(*coldRun) ([]row, error)) (_ []row, err error) {
+func (b bench) withColdRun(ctx context.Context, name string, segments int, rows func(*coldRun) ([]row, error)) ([]row, error) {
+	return b.withColdSegments(ctx, name, segments, 1, rows)
+}
+
+// withColdSegments is withColdRun for segments of the given number of pieces.
+func (b bench) withColdSegments(ctx context.Context, name string, segments, pieces int, rows func(*coldRun) ([]row, error)) (_ []row, err error) {
 	server, link, stop, err := b.behindLink(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = joined(err, stop()) }()
-	c := &coldRun{b: b, link: link}
+	c := &coldRun{b: b, link: link, bucket: server.bucket}
 	c.v, err = newVolume(filepath.Join(b.root, name))
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = joined(err, c.v.unmount()) }()
-	names, err := c.v.fill("cold-0", segments, 1, piece)
+	names, err := c.v.fill("cold-0", segments, pieces, piece)
 	if err != nil {
 		return nil, err
 	}
@@ -92,14 +78,11 @@ func (c *coldRun) evicted(ctx context.Context, server *s3Server) (err error) {
 	if _, err := c.v.d.Do(ctx, "evict", "--all", c.v.backingDir); err != nil {
 		return err
 	}
-	objects, err := store.Objects("", ".log")
+	c.objects, err = store.Objects("", ".log")
 	if err != nil {
 		return err
 	}
-	for key := range objects {
-		c.keys = append(c.keys, key)
-	}
-	slices.Sort(c.keys)
+	c.keys = slices.Sorted(maps.Keys(c.objects))
 	if len(c.keys) != len(c.paths) {
 		return fmt.Errorf("%d objects of %d segments", len(c.keys), len(c.paths))
 	}
@@ -107,86 +90,40 @@ func (c *coldRun) evicted(ctx context.Context, server *s3Server) (err error) {
 	return err
 }
 
-// take returns segments that were not read yet.
-func (c *coldRun) take(n int) []string {
-	out := c.paths[:n]
-	c.paths = c.paths[n:]
-	return out
-}
-
-// random times reads of 64 KiB, one in each chunk of a segment, while nothing else is fetched.
-func (c *coldRun) random(ctx context.Context, latency time.Duration) (row, error) {
-	c.link.Latency(latency)
-	mount := side{name: "mount", run: func(ctx context.Context) (float64, error) {
-		f, err := os.Open(c.take(1)[0])
-		if err != nil {
-			return 0, err
-		}
-		defer f.Close()
-		if err := unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM); err != nil { // one READ for one read
-			return 0, err
-		}
-		return inChunks(func(off int64) error {
-			_, err := f.ReadAt(make([]byte, randomRead), off)
-			return err
-		}, func() error { return quiet(ctx, c.v.d) })
-	}}
-	get := side{name: "raw GET", run: func(ctx context.Context) (float64, error) {
-		key := c.keys[rand.IntN(len(c.keys))]
-		return inChunks(func(off int64) error { return c.get(ctx, key, off, make([]byte, randomRead)) }, func() error { return nil })
-	}}
-	return compare(ctx, c.b.rounds, fmt.Sprintf("cold random reads of 64 KiB, store at %v", latency), "ms", "at most 1.3, and 2 ms", mount, get)
-}
-
-// inChunks reads in each chunk of a segment, in random order, and returns the median time in
-// milliseconds.
-func inChunks(read func(off int64) error, after func() error) (float64, error) {
-	chunks := rand.Perm(piece * 16 << 10 / coldChunk)
-	return timed(len(chunks), func(n int) error { return read(inChunk(chunks[n])) }, func(int) error { return after() })
-}
-
 // inChunk is an offset somewhere in a chunk, but not near its borders.
 func inChunk(k int) int64 {
 	return int64(k)*coldChunk + coldChunk/2 + rand.Int64N(coldChunk/4)/4096*4096
 }
 
-// timed calls do n times and returns the median time in milliseconds. The time of after is not
-// counted.
-func timed(n int, do, after func(n int) error) (float64, error) {
-	var took []float64
-	for i := range n {
+// timed calls do n times and returns the median time in milliseconds.
+func timed(n int, do func(n int) error) (float64, error) {
+	return timedBy(n, func(i int) (time.Duration, error) {
 		began := time.Now()
-		if err := do(i); err != nil {
-			return 0, err
-		}
-		took = append(took, milliseconds(time.Since(began)))
-		if err := after(i); err != nil {
-			return 0, err
-		}
-	}
-	return median(took), nil
+		err := do(i)
+		return time.Since(began), err
+	})
 }
 
-// get is one ranged GET.
-func (c *coldRun) get(ctx context.Context, key string, off int64, p []byte) error {
-	r, err := c.raw.GetRange(ctx, key, off, int64(len(p)))
+// get sends one ranged GET, and discards the response.
+func (c *coldRun) get(ctx context.Context, key string, off, size int64) error {
+	r, err := c.raw.GetRange(ctx, key, off, size)
 	if err != nil {
 		return err
 	}
-	_, err = io.ReadFull(r, p)
-	return joined(err, r.Close())
+	return joined(discard(r, size, make([]byte, min(size, discardBuffer))), r.Close())
 }
 
-// scan compares reading whole segments, which tierfs writes to its cache, with fetching the objects
-// into files by raw GETs. The raw GETs use tierfs' chunk size.
-func (c *coldRun) scan(ctx context.Context) (row, error) {
-	c.link.Latency(scanLatency)
-	mount := side{name: "mount", run: func(ctx context.Context) (float64, error) {
-		rate, err := readAll(c.take(scanned))
-		return rate, joined(err, quiet(ctx, c.v.d))
-	}}
-	get := side{name: "raw GETs", run: func(ctx context.Context) (float64, error) { return c.fetch(ctx, c.keys[:scanned]) }}
-	return compare(ctx, c.b.rounds, fmt.Sprintf("cold scan of %d segments, store at %v", scanned, scanLatency), "MiB/s", "0.75 (aim 0.9)", mount, get)
+// rawGETs downloads objects with parallel GETs of one chunk each, and discards them. objects maps keys
+// to sizes.
+func rawGETs(store objstore.Store, objects map[string]int64, workers int) side {
+	return readingSide(fmt.Sprint(workers, " raw GETs"), objects, func(ctx context.Context) error {
+		return getAll(ctx, store, objects, workers, discardBuffer, discard)
+	})
+}
+
+func discard(r io.Reader, _ int64, buffer []byte) error {
+	_, err := io.CopyBuffer(struct{ io.Writer }{io.Discard}, r, buffer)
+	return err
 }
 
 // readAll reads files to their ends, and returns MiB/s.
@@ -206,48 +143,4 @@ func readAll(paths []string) (float64, error) {
 		}
 	}
 	return float64(size) / (1 << 20) / time.Since(began).Seconds(), nil
-}
-
-// fetch brings objects to disk, and returns MiB/s.
-func (c *coldRun) fetch(ctx context.Context, keys []string) (rate float64, err error) {
-	dir, err := os.MkdirTemp(c.b.root, "fetched-")
-	if err != nil {
-		return 0, err
-	}
-	defer func() { err = joined(err, os.RemoveAll(dir)) }()
-	began := time.Now()
-	var size int64
-	var all sync.WaitGroup
-	slots := make(chan struct{}, scanWorkers)
-	failed := make(chan error, 1000)
-	for i, key := range keys {
-		info, err := c.raw.Head(ctx, key)
-		if err != nil {
-			return 0, err
-		}
-		f, err := os.Create(filepath.Join(dir, fmt.Sprint(i)))
-		if err != nil {
-			return 0, err
-		}
-		defer f.Close()
-		size += info.Size
-		for off := int64(0); off < info.Size; off += coldChunk {
-			slots <- struct{}{}
-			all.Go(func() {
-				defer func() { <-slots }()
-				p := make([]byte, min(coldChunk, info.Size-off))
-				err := c.get(ctx, key, off, p)
-				if err == nil {
-					_, err = f.WriteAt(p, off)
-				}
-				failed <- err
-			})
-		}
-	}
-	all.Wait()
-	close(failed)
-	for e := range failed {
-		err = errors.Join(err, e)
-	}
-	return float64(size) / (1 << 20) / time.Since(began).Seconds(), err
 }

@@ -3,65 +3,137 @@ package main
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
+	"time"
 
-	"github.com/tierfs/tierfs/config"
-	fiobench "github.com/tierfs/tierfs/internal/cli/bench"
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/testutil/testserver"
 )
 
-// coldFioRows runs `tierfs bench` once, against the S3 server behind a link with latency.
-func coldFioRows(ctx context.Context, b bench) (_ []row, err error) {
-	server, link, stop, err := b.behindLink(ctx)
+const (
+	// fioPieces is the size of each segment. No peer reads ahead across files, so small segments would
+	// be unfair to them.
+	fioPieces  = 2
+	fioScanned = 2 // segments
+	// These are the positions in a segment that random-cold.fio reads from.
+	zoneStart, zoneSize, zoneGap = 1 << 20, 2 << 20, 2 << 20
+	zones                        = scanned * fioPieces * segmentBytes / (zoneSize + zoneGap)
+)
+
+// coldFioRows compares cold reads through a mount with raw GETs, with other programs that mount the
+// store, and with the last release. It uses the job files of `tierfs bench`.
+func coldFioRows(ctx context.Context, b bench) ([]row, error) {
+	old, err := b.ofLastRelease(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = joined(err, stop()) }()
-	link.Latency(scanLatency)
-	store := server.at(link.Endpoint)
-	file := filepath.Join(b.root, "cold-fio.toml")
-	if err := os.WriteFile(file, []byte(store.Settings), 0o600); err != nil {
-		return nil, err
-	}
-	settings, err := config.Load(config.Input{File: file, Env: store.Env})
-	if err != nil {
-		return nil, err
-	}
-	plan, err := fiobench.NewPlan(fiobench.Options{
-		Settings: settings, Binary: b.binary, Environ: os.Environ(), Dir: b.root,
-		Size: int64(b.scaled(fiobench.DefaultSize)), Depths: fiobench.DefaultDepths(), Runtime: fiobench.DefaultRuntime,
-	}, func(c *config.Config) string { return "s3://" + server.bucket + "/" + c.Store.Prefix })
-	if err != nil {
-		return nil, err
-	}
-	report, err := plan.Run(ctx, func(string) {})
-	if err != nil {
-		return nil, err
-	}
-	return reportRows(report), report.Print(os.Stderr)
+	return b.withColdSegments(ctx, "cold-fio", scanned, fioPieces, func(c *coldRun) ([]row, error) {
+		return old.withColdSegments(ctx, "cold-fio-released", scanned, fioPieces, func(released *coldRun) ([]row, error) {
+			c.link.Latency(scanLatency)
+			released.link.Latency(scanLatency)
+			if err := joined(dropCaches(ctx, c.v.d), dropCaches(ctx, released.v.d)); err != nil {
+				return nil, err
+			}
+			unix.Sync()
+			return c.compareReads(ctx, released)
+		})
+	})
 }
 
-// reportRows compares the cold figures with raw GETs, and the cached figures with local reads.
-func reportRows(report fiobench.Report) (rows []row) {
-	pair := func(what, unit, left, right string, l, r float64) {
-		rows = append(rows, row{what: what, unit: unit, left: left, right: right, lefts: []float64{l}, rights: []float64{r}})
+// A readJob reads segment files, and returns its measurement.
+type readJob func(ctx context.Context, paths []string) (float64, error)
+
+func (c *coldRun) compareReads(ctx context.Context, released *coldRun) ([]row, error) {
+	scan := func(ctx context.Context, paths []string) (float64, error) { return scanJob(ctx, paths[:fioScanned]) }
+	objects := map[string]int64{}
+	for _, key := range c.keys[:fioScanned] {
+		objects[key] = c.objects[key]
 	}
-	for results := report.Results; len(results) > 0; results = results[4:] {
-		raw := results[0]
-		cold := results[1]
-		cached := results[2]
-		local := results[3]
-		what := fmt.Sprintf("fio, cold %s, store at %v", cold.Job, scanLatency)
-		pair(what+", throughput", "MB/s", "mount", "raw GETs", cold.MBPerSec, raw.MBPerSec)
-		if raw.ReadBytes == cold.ReadBytes { // the scan's raw GETs are whole chunks
-			pair(what+", p50", "ms", "mount", "raw GETs", cold.P50, raw.P50)
-			pair(what+", p99", "ms", "mount", "raw GETs", cold.P99, raw.P99)
-		}
-		what = "fio, " + cold.Job + ", throughput"
-		if cached.FromMemory || local.FromMemory {
-			what += " (from memory)"
-		}
-		pair(what, "MB/s", "chunk cache", "local", cached.MBPerSec, local.MBPerSec)
+	rows, err := compareFirst(ctx, c.b.rounds, "fio, cold sequential scan", "MiB/s",
+		c.side("tierfs", scan), c.peer("rclone", c.rclone(rcloneScanFlags), scan), c.peer("s3fs", c.s3fs, scan),
+		rawGETs(c.raw, objects, scanWorkers), released.side(lastRelease, scan))
+	if err != nil {
+		return nil, err
 	}
-	return rows
+	more, err := compareFirst(ctx, c.b.rounds, "Cold random read, 64 KiB", "ms",
+		c.side("tierfs", readEach), c.peer("rclone", c.rclone(rcloneRandomFlags), readEach), c.peer("s3fs", c.s3fs, readEach),
+		released.side(lastRelease, readEach))
+	if err != nil {
+		return nil, err
+	}
+	rows = append(rows, more...)
+	for _, job := range []randomJob{{"4 KiB", 4 << 10, 16, zones}, {"1 MiB", 1 << 20, 1, 8}, {"1 MiB", 1 << 20, 16, zones}} {
+		more, err := compareFirst(ctx, c.b.rounds, fmt.Sprintf("fio, cold random %s, depth %d", job.name, job.depth), "reads/s",
+			c.side("tierfs", job.run), c.rawRandom(job), released.side(lastRelease, job.run))
+		if err != nil {
+			return nil, err
+		}
+		rows = append(rows, more...)
+	}
+	return rows, nil
+}
+
+// side runs a job on the mount, and then empties the caches again.
+func (c *coldRun) side(name string, job readJob) side {
+	return side{name: name, run: func(ctx context.Context) (float64, error) {
+		v, err := job(ctx, c.paths)
+		err = joined(err, dropCaches(ctx, c.v.d))
+		unix.Sync()
+		return v, err
+	}}
+}
+
+// jobFile runs one of the job files of `tierfs bench`, and returns MiB/s.
+func jobFile(ctx context.Context, name string, paths []string, variables ...string) (float64, error) {
+	root, err := testserver.ModuleRoot()
+	if err != nil {
+		return 0, err
+	}
+	cmd := exec.CommandContext(ctx, "fio", "--readonly", "--output-format=json", filepath.Join(root, "internal/cli/bench/fio", name))
+	cmd.Env = append(append(os.Environ(), variables...), "FILES="+strings.Join(paths, ":"))
+	return fioRate(cmd)
+}
+
+func scanJob(ctx context.Context, paths []string) (float64, error) {
+	return jobFile(ctx, "scan.fio", paths)
+}
+
+// randomJob is a number of cold reads of one size, at a queue depth.
+type randomJob struct {
+	name               string
+	size, depth, reads int
+}
+
+// run returns reads/s.
+func (j randomJob) run(ctx context.Context, paths []string) (float64, error) {
+	mib, err := jobFile(ctx, "random-cold.fio", paths,
+		fmt.Sprint("BS=", j.size), fmt.Sprint("DEPTH=", j.depth), fmt.Sprint("READS=", j.reads), fmt.Sprint("GAP=", zoneGap), "RUNTIME=1m")
+	return mib * (1 << 20) / float64(j.size), err
+}
+
+// rawRandom sends a GET for each read of a job.
+func (c *coldRun) rawRandom(j randomJob) side {
+	return side{name: "raw GETs", run: func(ctx context.Context) (float64, error) {
+		var gets errgroup.Group
+		gets.SetLimit(j.depth)
+		began := time.Now()
+		for n := range j.reads {
+			off := zoneStart + n/len(c.keys)*(zoneSize+zoneGap) + rand.IntN(zoneSize/j.size)*j.size
+			gets.Go(func() error { return c.get(ctx, c.keys[n%len(c.keys)], int64(off), int64(j.size)) })
+		}
+		err := gets.Wait()
+		return float64(j.reads) / time.Since(began).Seconds(), err
+	}}
+}
+
+// readEach times one read in each segment, and returns the median in milliseconds. A second read in a
+// segment could find what a peer has downloaded for the first one.
+func readEach(_ context.Context, paths []string) (float64, error) {
+	return timed(len(paths), func(n int) error { return readBlock(paths[n], inChunk(n+1)) })
 }

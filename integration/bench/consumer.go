@@ -2,173 +2,146 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"path/filepath"
-	"slices"
-	"time"
 
-	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/segment"
 )
 
-// localTopics stay out of the store, so that nothing is uploaded while they are read.
-const localTopics = "[[retention.topic]]\nname = \"local*\"\ntiered_storage = false\n"
+const (
+	consumedRecords = 384 << 10 // of 1 KiB: six segments, and a little more
+	seeks           = 3         // of a round, each into another segment
+)
 
-// consumerRows reads evicted topics from the embedded store.
-func consumerRows(ctx context.Context, b bench) ([]row, error) {
-	bucket, err := b.bucket()
+// consumerTopic is the topic of one side. Between rounds, no cache has any of it.
+type consumerTopic struct {
+	broker sharedBroker
+	dir    *logDir
+	name   string
+}
+
+// coldConsumerRows compares consumers of an evicted topic with those of a local topic in the same mount,
+// and with those of the last release.
+func coldConsumerRows(ctx context.Context, b bench) (_ []row, err error) {
+	old, err := b.ofLastRelease(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return b.withConsumers(ctx, rig.FS(bucket), func(c consumers) ([]row, error) {
-		return compareAll(ctx, b.rounds, "Kafka consumer from offset 0, `fs` store", "MiB/s", c.of("cold", nil), c.of("local", nil))
-	})
-}
-
-// coldConsumerRows reads evicted topics from a store at several latencies. A consumer of local data
-// that runs concurrently with raw GETs shows how much CPU time the store's server and the link
-// take.
-func coldConsumerRows(ctx context.Context, b bench) (_ []row, err error) {
 	server, link, stop, err := b.behindLink(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = joined(err, stop()) }()
-	store := server.at(link.Endpoint)
-	raw, err := rawS3(ctx, link.Endpoint, server.bucket)
-	if err != nil {
-		return nil, err
-	}
-	return b.withConsumers(ctx, store, func(c consumers) (rows []row, err error) {
-		objects, err := store.Objects("/cold-0/", ".log")
+	mounts := []*logDir{b.mount(), old.mount()}
+	for _, m := range mounts {
+		bucket, err := server.MakeBucket(ctx)
 		if err != nil {
 			return nil, err
 		}
-		cold := c.of("cold", nil)
-		crowded := c.of("local", func(ctx context.Context) error { return discardAll(ctx, raw, objects, scanWorkers) })
-		cold.goal = "0.8 (aim 0.95)"
-		crowded.name = "local beside raw GETs of as much"
-		for _, latency := range latencies {
-			link.Latency(latency)
-			more, err := compareAll(ctx, b.rounds, fmt.Sprintf("Kafka consumer from offset 0, store at %v", latency), "MiB/s", cold, crowded, c.of("local", nil))
-			if err != nil {
-				return rows, err
-			}
-			rows = append(rows, more...)
+		m.store = (&s3Server{server.Server, bucket}).at(link.Endpoint)
+	}
+	return b.withSharedBroker(ctx, mounts, func(broker sharedBroker) ([]row, error) {
+		cold := consumerTopic{broker, mounts[0], "cold"}
+		local := consumerTopic{broker, mounts[0], "local"}
+		released := consumerTopic{broker, mounts[1], "released"}
+		if err := fillTopics(ctx, cold, released, local); err != nil {
+			return nil, err
 		}
-		at := func(latency time.Duration) side {
-			return side{name: fmt.Sprint("store at ", latency), run: func(ctx context.Context) (float64, error) {
-				link.Latency(latency)
-				// A real store keeps its latency, so the daemon gets one fetch to measure it.
-				if err := makeCold(ctx, c.r); err != nil {
-					return 0, err
-				}
-				if err := readBlock(filepath.Join(c.r.View(), "cold-0", segment.FormatBaseOffset(0)+".log"), coldChunk); err != nil {
-					return 0, err
-				}
-				return cold.run(ctx)
-			}}
+		link.Latency(scanLatency)
+		if err := b.warmUp(ctx, broker.Rig, local.consume); err != nil {
+			return nil, err
 		}
-		rounds := 5 * b.rounds // the rounds vary by more than the target allows
-		far, err := compare(ctx, rounds, "Kafka consumer of evicted data", "MiB/s", "0.95 (aim 1.0)", at(slices.Max(latencies)), at(0))
-		return append(rows, far), err
+		if err := local.makeCold(ctx); err != nil {
+			return nil, err
+		}
+		rows, err := compareFirst(ctx, b.rounds, "Consumer, from offset 0", "MiB/s",
+			cold.side("evicted", cold.consume), local.side("local", local.consume), released.side(lastRelease, released.consume))
+		if err != nil {
+			return nil, err
+		}
+		more, err := compareFirst(ctx, b.rounds, "First record after a seek", "ms",
+			cold.side("evicted", cold.seek), local.side("local", local.seek), released.side(lastRelease, released.seek))
+		return append(rows, more...), err
 	})
 }
 
-// withConsumers returns rows that are measured with a warmed-up client that reads a topic from its
-// beginning. The topic is either local, or evicted and absent from the chunk cache. Neither is in
-// the page cache.
-func (b bench) withConsumers(ctx context.Context, store rig.Store, rows func(consumers) ([]row, error)) (_ []row, err error) {
-	r, err := brokerRig(ctx, b.install, filepath.Join(b.root, "consumer-"+store.Name), b.binary, store, "", localTopics)
-	if err != nil {
-		return nil, err
+// fillTopics creates and fills the topics, and evicts those that are tiered.
+func fillTopics(ctx context.Context, topics ...consumerTopic) error {
+	for _, t := range topics {
+		if err := t.broker.create(ctx, t.dir, t.name, "min=1024", "max=1024"); err != nil {
+			return err
+		}
+		if _, err := t.broker.Do(ctx, "produce", "topic="+t.name, fmt.Sprint("records=", consumedRecords), "batch=262144"); err != nil {
+			return err
+		}
 	}
-	defer func() { err = joined(err, r.Close()) }()
-	records := b.scaled(perRound)
-	if err := errors.Join(produced(ctx, r, "local", records), produced(ctx, r, "cold", records), evict(ctx, r, "cold")); err != nil {
-		return nil, err
+	if err := rig.Checkpointed(ctx, topics[0].dir.path); err != nil { // the broker writes those of all directories together
+		return err
 	}
-	c := consumers{r, records}
-	if _, err := measure(ctx, warmUps, "warm a consumer up", []side{c.of("local", nil)}); err != nil {
-		return nil, err
+	for _, t := range topics {
+		if t.name == "local" {
+			continue
+		}
+		if _, err := t.dir.d.Do(ctx, "evict", "--all", "--topic", t.name, t.dir.path); err != nil {
+			return err
+		}
+		if err := t.makeCold(ctx); err != nil {
+			return err
+		}
 	}
-	return rows(c)
+	return nil
 }
 
-// consumers read the topics "cold" and "local" of a broker, which have the same number of records.
-type consumers struct {
-	r       *rig.Rig
-	records int
-}
-
-// of reads a topic. beside, if it is not nil, runs at the same time.
-func (c consumers) of(topic string, background func(context.Context) error) side {
-	return side{name: topic, run: func(ctx context.Context) (float64, error) {
-		if err := makeCold(ctx, c.r); err != nil {
-			return 0, err
-		}
-		var other errgroup.Group
-		if background != nil {
-			other.Go(func() error { return background(ctx) })
-		}
-		reply, err := c.r.Do(ctx, "consume", "topic="+topic, "compare=no")
-		if err == nil && reply.Int("records") != int64(c.records) {
-			err = fmt.Errorf("consumed %v", reply)
-		}
-		return rate(reply), joined(err, other.Wait())
+// side measures, and then empties the caches again.
+func (t consumerTopic) side(name string, measure func(context.Context) (float64, error)) side {
+	return side{name: name, run: func(ctx context.Context) (float64, error) {
+		v, err := measure(ctx)
+		return v, joined(err, t.makeCold(ctx))
 	}}
 }
 
-// discardAll fetches objects with one GET per chunk and discards the data. objects maps keys to
-// sizes.
-func discardAll(ctx context.Context, store objstore.Store, objects map[string]int64, workers int) error {
-	return fetchAll(ctx, store, objects, workers, discard)
-}
-
-// discard reads a response to its end.
-func discard(r io.Reader, _ int64) error {
-	_, err := io.CopyBuffer(struct{ io.Writer }{io.Discard}, r, make([]byte, 128<<10))
-	return err
-}
-
-// fetchAll is like discardAll, but passes each response and its length to read.
-func fetchAll(ctx context.Context, store objstore.Store, objects map[string]int64, workers int, read func(io.Reader, int64) error) error {
-	var gets errgroup.Group
-	gets.SetLimit(workers)
-	for key, size := range objects {
-		for off := int64(0); off < size; off += coldChunk {
-			gets.Go(func() error {
-				n := min(coldChunk, size-off)
-				r, err := store.GetRange(ctx, key, off, n)
-				if err != nil {
-					return err
-				}
-				return joined(read(r, n), r.Close())
-			})
+// makeCold empties the chunk cache, and drops the topic from the page caches of the mount and of its
+// backing directory.
+func (t consumerTopic) makeCold(ctx context.Context) error {
+	if err := dropCaches(ctx, t.dir.d); err != nil {
+		return err
+	}
+	for _, root := range []string{t.dir.path, t.dir.backingDir} {
+		paths, err := filepath.Glob(filepath.Join(root, t.name+"-0", "*.log"))
+		for _, path := range paths {
+			err = joined(err, rig.DropFile(path))
+		}
+		if err != nil {
+			return err
 		}
 	}
-	return gets.Wait()
+	unix.Sync()
+	return nil
 }
 
-// produced creates a topic with the given number of 1 KiB records.
-func produced(ctx context.Context, r *rig.Rig, topic string, records int) error {
-	if _, err := r.Do(ctx, "create", "topic="+topic, "min=1024", "max=1024"); err != nil {
-		return err
+// consume reads the whole topic, and returns MiB/s.
+func (t consumerTopic) consume(ctx context.Context) (float64, error) {
+	// The time includes closing the consumer, which waits for its last, empty fetch.
+	reply, err := t.broker.Do(ctx, "consume", "topic="+t.name, "compare=no", "client.fetch.max.wait.ms=1")
+	if err == nil && reply.Int("records") != consumedRecords {
+		err = fmt.Errorf("the consumer of %s lacks records: %v", t.name, reply)
 	}
-	_, err := r.Do(ctx, "produce", "topic="+topic, fmt.Sprint("records=", records), "batch=262144")
-	return err
+	return rate(reply), err
 }
 
-// evict leaves nothing of topics on the disk but their active segments.
-func evict(ctx context.Context, r *rig.Rig, topics string) error {
-	if err := r.Checkpointed(ctx); err != nil {
-		return err
+// seek returns the median milliseconds to the first record, for seeks into the middle of segments that
+// are too far apart for any read-ahead.
+func (t consumerTopic) seek(ctx context.Context) (float64, error) {
+	const perSegment = segmentBytes >> 10
+	var took []float64
+	for n := range seeks {
+		reply, err := t.broker.Do(ctx, "first", "topic="+t.name, "compare=no", fmt.Sprint("offset=", 2*(seeks-n)*perSegment-perSegment/2))
+		if err != nil {
+			return 0, err
+		}
+		took = append(took, float64(reply.Int("first_us"))/1000)
 	}
-	_, err := r.Daemon.Do(ctx, "evict", "--all", "--topic", topics, r.View())
-	return err
+	return median(took), nil
 }

@@ -217,7 +217,7 @@ func (v *encodedVolume) readChunks(ctx context.Context, chunks []int) (ms, gets 
 	reads := len(chunks) * len(v.paths)
 	ms, err = timed(reads, func(n int) error {
 		return readBlock(v.paths[n%len(v.paths)], inChunk(chunks[n/len(v.paths)]))
-	}, func(int) error { return nil })
+	})
 	if err = joined(err, quiet(ctx, v.d)); err != nil {
 		return 0, 0, err
 	}
@@ -233,7 +233,7 @@ func (r *encodedRun) scans(ctx context.Context) ([]row, error) {
 			return ""
 		}
 		return "0.85"
-	}, side{name: "floor: plain, beside the bare cipher on as many bytes", run: r.scanDuringCipher})
+	}, side{name: "floor (plain, while the cipher processes as many bytes)", run: r.scanDuringCipher})
 	if err != nil {
 		return nil, err
 	}

@@ -37,9 +37,9 @@ func evictBacklogs(ctx context.Context, b bench, sizes ...int) (rows []row, err 
 		if err != nil {
 			return nil, err
 		}
-		what := fmt.Sprintf("evict --all over %d local segments of 16 KiB: ", segments)
+		what := fmt.Sprintf("`evict --all` of %d local segments of 16 KiB: ", segments)
 		rows = append(rows,
-			row{what: what + "time for each", unit: "ms", lefts: []float64{1000 * took.Seconds() / float64(segments)}},
+			row{what: what + "time per segment", unit: "ms", lefts: []float64{1000 * took.Seconds() / float64(segments)}},
 			row{what: what + "peak RSS", unit: "MiB", lefts: []float64{peak}})
 	}
 	return rows, nil

@@ -24,12 +24,16 @@ func fio(ctx context.Context, path, rw, bs string, mib int, more ...string) (flo
 		"--name=job", "--filename=" + path, "--rw=" + rw, "--bs=" + bs, fmt.Sprintf("--size=%dm", mib),
 		"--ioengine=psync", "--invalidate=0", "--fallocate=none", "--output-format=json",
 	}, more...)
-	cmd := exec.CommandContext(ctx, "fio", args...)
+	return fioRate(exec.CommandContext(ctx, "fio", args...))
+}
+
+// fioRate runs fio with one job and JSON output, and returns MiB/s.
+func fioRate(cmd *exec.Cmd) (float64, error) {
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return 0, fmt.Errorf("fio %s %s: %w: %s%s", rw, bs, err, stderr.String(), out)
+		return 0, fmt.Errorf("%v: %w: %s%s", cmd, err, stderr.String(), out)
 	}
 	var report struct {
 		Jobs []struct {
@@ -42,14 +46,14 @@ func fio(ctx context.Context, path, rw, bs string, mib int, more ...string) (flo
 		}
 	}
 	if err := json.Unmarshal(out, &report); err != nil || len(report.Jobs) != 1 {
-		return 0, fmt.Errorf("fio %s %s printed something else than one job (%v): %s", rw, bs, err, out)
+		return 0, fmt.Errorf("%v did not report one job (%v): %s", cmd, err, out)
 	}
 	return (report.Jobs[0].Read.BWBytes + report.Jobs[0].Write.BWBytes) / (1 << 20), nil
 }
 
 // warmRead reads a file that is wholly in the page cache.
-func warmRead(path, rw, bs string) side {
-	return side{run: func(ctx context.Context) (float64, error) {
+func warmRead(name, path, rw, bs string) side {
+	return side{name: name, run: func(ctx context.Context) (float64, error) {
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 			if _, err := fio(ctx, path, "write", "1m", fioFile, "--end_fsync=1"); err != nil {
 				return 0, err
@@ -58,7 +62,7 @@ func warmRead(path, rw, bs string) side {
 				return 0, err
 			}
 		}
-		return fio(ctx, path, rw, bs, fioFile, "--time_based", "--runtime=2")
+		return fio(ctx, path, rw, bs, fioFile, "--time_based", "--runtime=1")
 	}}
 }
 
@@ -93,35 +97,16 @@ func fioRows(ctx context.Context, b bench) (rows []row, err error) {
 	if err := d.Start(ctx); err != nil {
 		return nil, err
 	}
-	for _, job := range fioJobs(d.Mountpoint(), native, memory) {
-		r, err := compare(ctx, b.rounds, job.what, "MiB/s", job.goal, job.left, job.right)
+	const segment = "read-0/00000000000000000000.log"
+	for _, job := range []struct{ what, rw, bs string }{{"sequential reads of 128 KiB", "read", "128k"}, {"random reads of 4 KiB", "randread", "4k"}} {
+		more, err := compareFirst(ctx, b.rounds, "fio, "+job.what+" from the page cache", "MiB/s",
+			warmRead("tierfs", filepath.Join(d.Mountpoint(), segment), job.rw, job.bs), warmRead("native", filepath.Join(native, segment), job.rw, job.bs),
+			warmRead("tmpfs", filepath.Join(memory, "file"), job.rw, job.bs))
 		if err != nil {
-			return rows, err
+			return nil, err
 		}
-		rows = append(rows, r)
+		more[0].goal = "0.9"
+		rows = append(rows, more...)
 	}
 	return rows, nil
-}
-
-// fioJob is one row of fio.
-type fioJob struct {
-	what, goal  string
-	left, right side
-}
-
-func fioJobs(mount, native, memory string) (jobs []fioJob) {
-	named := func(name string, s side) side {
-		s.name = name
-		return s
-	}
-	const segment = "read-0/00000000000000000000.log"
-	for _, read := range []struct{ what, rw, bs string }{
-		{"warm sequential reads, 128k", "read", "128k"}, {"warm random reads, 4k", "randread", "4k"},
-	} {
-		m := named("mount", warmRead(filepath.Join(mount, segment), read.rw, read.bs))
-		jobs = append(jobs,
-			fioJob{read.what, "0.9", m, named("native", warmRead(filepath.Join(native, segment), read.rw, read.bs))},
-			fioJob{read.what, "", m, named("tmpfs", warmRead(filepath.Join(memory, "file"), read.rw, read.bs))})
-	}
-	return jobs
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -49,6 +50,11 @@ func TestSelectGroups(t *testing.T) {
 	got, err := selectGroups("memory,fio")
 	if err != nil || len(got) != 2 || got[0].name != "memory" || got[1].name != "fio" {
 		t.Errorf("got %v, %v", got, err)
+	}
+	for only, want := range map[string]int{"": strings.Count(defaultGroups, ",") + 1, "all": len(groups)} {
+		if got, err := selectGroups(only); err != nil || len(got) != want {
+			t.Errorf("%q selects %d groups (%v), want %d", only, len(got), err, want)
+		}
 	}
 	if _, err := selectGroups("fio,fido"); err == nil {
 		t.Error("a mistyped group is ignored")

@@ -41,8 +41,8 @@ func hotRows(ctx context.Context, b bench) (rows []row, err error) {
 		what, settings string
 		waiting        int
 	}{
-		{"64 cold readers hang", fmt.Sprintf("[fetch]\nmax_blocked = %d\n", hanging), hanging},
-		{"64 cold readers, of which 4 may hang", "", 4},
+		{"64 cold readers wait for the store", fmt.Sprintf("[fetch]\nmax_blocked = %d\n", hanging), hanging},
+		{"64 cold readers, of which 4 may wait", "", 4},
 	} {
 		if err := v.mount(ctx, b, server.at(slow.Endpoint), "layout = \"kafka\"", c.settings+b.coldCache()); err != nil {
 			return rows, err
@@ -93,44 +93,33 @@ func (h hotRun) rows(ctx context.Context, what string) (rows []row, err error) {
 		warm  bool
 		count int
 	}{
-		{4 << 10, "not in the page cache", false, 30_000}, {4 << 10, "in the page cache", true, 200_000},
-		{64 << 10, "not in the page cache", false, 8_000}, {64 << 10, "in the page cache", true, 50_000},
+		{4 << 10, "disk", false, 30_000}, {4 << 10, "page cache", true, 200_000},
+		{64 << 10, "disk", false, 8_000}, {64 << 10, "page cache", true, 50_000},
 	} {
 		reads = append(reads, hotReads{path: h.hot, size: kind.size, count: h.b.scaled(kind.count), warm: kind.warm})
 		rows = append(rows, row{
-			what: fmt.Sprintf("p99 of hot random reads, %d KiB, %s", kind.size>>10, kind.cache), unit: "µs", goal: "at most 1.5",
+			what: fmt.Sprintf("p99 of local random reads of %d KiB from the %s", kind.size>>10, kind.cache), unit: "µs", goal: "at most 1.5",
 			left: what, right: "idle",
 		})
 	}
-	measure := func(into func(r *row, v float64)) error {
-		for i := range rows {
-			p99, err := reads[i].run(ctx)
+	idle := func(ctx context.Context) (p99s []float64, err error) {
+		for _, read := range reads {
+			p99, err := read.run(ctx)
 			if err != nil {
-				return err
+				return nil, err
 			}
-			into(&rows[i], p99)
+			p99s = append(p99s, p99)
 		}
-		return nil
+		return p99s, nil
 	}
-	err = alternate(h.b.rounds, func(counted bool) (err error) {
+	return compareFigures(ctx, h.b.rounds, rows, func(ctx context.Context) ([]float64, error) {
 		stop, err := h.hang(ctx)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		defer func() { err = joined(err, stop()) }()
-		return measure(func(r *row, v float64) {
-			if counted {
-				r.lefts = append(r.lefts, v)
-			}
-		})
-	}, func(counted bool) error {
-		return measure(func(r *row, v float64) {
-			if counted {
-				r.rights = append(r.rights, v)
-			}
-		})
-	})
-	return rows, err
+		p99s, err := idle(ctx)
+		return p99s, joined(err, stop())
+	}, idle)
 }
 
 // hang starts the cold readers and returns when almost the expected number are blocked. stop ends

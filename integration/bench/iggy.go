@@ -139,7 +139,7 @@ func iggyStartRows(ctx context.Context, b bench) (_ []row, err error) {
 			return time.Since(began).Seconds(), err
 		}})
 	}
-	return compareAll(ctx, b.rounds, fmt.Sprintf("Iggy, start with %d segments", b.scaled(iggySegments)), "s", sides...)
+	return compareAll(ctx, b.rounds, fmt.Sprintf("Iggy, startup with %d segments", b.scaled(iggySegments)), "s", sides...)
 }
 
 // dropLogs takes all segments below dir out of the page cache.

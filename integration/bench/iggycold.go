@@ -98,7 +98,7 @@ func iggyColdPollRows(ctx context.Context, b bench) (_ []row, err error) {
 	}
 	defer func() { err = joined(err, stop()) }()
 	return compareAll(ctx, b.rounds, fmt.Sprintf("Iggy, a poll of an evicted segment of 1 MiB, store at %v", iggyDelay), "ms",
-		side{name: "mount", goal: "at most 1.1, and 2 ms", run: func(ctx context.Context) (float64, error) {
+		side{name: "mount", goal: "at most 1.1", run: func(ctx context.Context) (float64, error) {
 			return timedBy(iggyPolls, func(int) (time.Duration, error) {
 				c.left--
 				got, err := c.Do(ctx, iggyserver.Request{Do: "poll", Topic: 0, Offset: uint64(c.left) * 1000, Count: 1})
@@ -167,7 +167,7 @@ func iggyWaitingRows(ctx context.Context, b bench) (_ []row, err error) {
 		readers.Wait()
 		return p99, err
 	}
-	return compareAll(ctx, b.rounds, fmt.Sprintf("Iggy, 99th percentile of sends while %d consumers wait for a store at %v", iggyReaders, iggyHanging), "ms",
+	return compareAll(ctx, b.rounds, fmt.Sprintf("Iggy, p99 of sends while %d consumers wait for a store at %v", iggyReaders, iggyHanging), "ms",
 		side{name: "waiting", goal: "at most 1.5", run: busy}, side{name: "idle", run: slowest})
 }
 

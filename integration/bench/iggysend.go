@@ -89,7 +89,7 @@ func iggySendRows(ctx context.Context, b bench) (rows []row, err error) {
 			}
 			s.dirty, s.closing = nil, nil
 		}
-		more, err := compareAll(ctx, b.rounds, "Iggy, messages sent, "+uploads.what, "MB/s", sends...)
+		more, err := compareAll(ctx, b.rounds, "Iggy, producer, "+uploads.what, "MB/s", sends...)
 		rows = append(rows, more...)
 		if err != nil {
 			return rows, err
@@ -98,10 +98,10 @@ func iggySendRows(ctx context.Context, b bench) (rows []row, err error) {
 			if len(s.closing) == 0 { // with -quick no segment is filled
 				continue
 			}
-			rows = append(rows, row{what: "Iggy, not written when a segment is closed, " + uploads.what + ", " + s.name, unit: "MiB", left: s.name, lefts: s.dirty},
-				row{what: "Iggy, time to close a segment, " + uploads.what + ", " + s.name, unit: "ms", left: s.name, lefts: s.closing})
+			rows = append(rows, row{what: "Iggy, dirty pages of a segment when it is closed, " + uploads.what, unit: "MiB", left: s.name, lefts: s.dirty},
+				row{what: "Iggy, time to close a segment, " + uploads.what, unit: "ms", left: s.name, lefts: s.closing})
 		}
 	}
-	more, err := compareAll(ctx, b.rounds, "Iggy, messages of local segments read", "MB/s", polls...)
+	more, err := compareAll(ctx, b.rounds, "Iggy, consumer of local segments", "MB/s", polls...)
 	return append(rows, more...), err
 }

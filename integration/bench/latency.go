@@ -1,119 +1,74 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
-	"os/exec"
-	"path/filepath"
-	"regexp"
-	"strconv"
 
-	"github.com/tierfs/tierfs/integration/internal/kafka"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/internal/testutil/child"
-	"github.com/tierfs/tierfs/internal/testutil/testserver"
 )
 
 const (
 	pace        = 10_000 // records/s
-	paced       = 300_000
-	pacedWarmup = 60_000 // of those, at the start: the tool's own code is compiled meanwhile
+	pacedLeadIn = 3_000  // records that are not timed, because the producer is still connecting
+	pacedRecord = 1 << 10
 )
 
-// latency is what Kafka's tool says of the time from a record's send to its acknowledgement, in
-// milliseconds.
-type latency struct {
-	mean float64
-	p99  float64 // the tool has whole milliseconds
+// compareLatencies compares the time from a record's send to its acknowledgement, at a pace that all
+// sides keep up with.
+//
+// With Kafka's default segments of 1 GiB, a segment is sealed, flushed and uploaded only every 100 s,
+// which no short round can represent. The rows therefore show both extremes.
+func (s sharedBroker) compareLatencies(ctx context.Context, mount, released *logDir) ([]row, error) {
+	native := producerSide{name: nativeDir}
+	never, err := s.pacedSides(ctx, "unsealed", []producerSide{{name: "tierfs", mount: mount}, native}, 1<<30, 16<<10)
+	if err != nil {
+		return nil, err
+	}
+	all := []producerSide{{name: "tierfs", mount: mount, uploads: true}, native, {name: lastRelease, mount: released, uploads: true}}
+	often, err := s.pacedSides(ctx, "sealed", all, 32<<20, 32<<10)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.b.warmUp(ctx, s.Rig, never[0].run); err != nil {
+		return nil, err
+	}
+	rows, err := compareFirst(ctx, s.b.rounds, "Producer p99, 10,000 records/s, no segment sealed", "ms", never...)
+	if err != nil {
+		return nil, err
+	}
+	more, err := compareFirst(ctx, s.b.rounds, "The same, a segment uploaded every 3 s", "ms", often...)
+	return append(rows, more...), err
 }
 
-// latencyRows compares how long records of 1 KiB take to be acknowledged at a pace that all sides
-// keep up with, while uploads are paused.
-func latencyRows(ctx context.Context, b bench) (_ []row, err error) {
-	var all brokers
-	defer func() { err = joined(err, all.close()) }()
-	if err := all.start(ctx, b); err != nil {
-		return nil, err
-	}
-	if err := all.command(ctx, "pause"); err != nil {
-		return nil, err
-	}
-	sides := []side{{name: writeback, goal: "at most 1.2 (aim 1.1)"}, {name: through}, {name: "native"}}
-	p99s := make([][]float64, len(sides))
-	means := make([][]float64, len(sides))
-	var runs []func(counted bool) error
-	for i, r := range []*rig.Rig{all.writeback, all.through, all.native} {
-		round := 0
-		runs = append(runs, func(counted bool) error {
-			round++
-			l, err := b.latency(ctx, r, fmt.Sprint("paced-", round))
-			if counted {
-				p99s[i], means[i] = append(p99s[i], l.p99), append(means[i], l.mean)
+// pacedSides returns sides that produce the given number of records, and measure the p99 in milliseconds.
+func (s sharedBroker) pacedSides(ctx context.Context, name string, all []producerSide, segment, records int) (sides []side, err error) {
+	for i, one := range all {
+		t, err := s.topic(ctx, fmt.Sprint(name, i), one, workload{record: pacedRecord, segment: segment})
+		if err != nil {
+			return nil, err
+		}
+		sides = append(sides, side{name: one.name, run: func(ctx context.Context) (float64, error) {
+			p99, err := pacedP99(ctx, s.Rig, t.name, pace, pacedLeadIn, records-pacedLeadIn)
+			if err != nil {
+				return 0, err
 			}
-			return err
-		})
+			return p99 / 1000, t.settle(ctx)
+		}})
 	}
-	what := fmt.Sprintf("Kafka producer at %d records/s, uploads paused: latency, ", pace)
-	if err := alternate(b.rounds, runs...); err != nil {
-		return nil, fmt.Errorf("%s%w", what, err)
-	}
-	rows := against(what+"p99", "ms", sides, p99s)
-	sides[0].goal = ""
-	return append(rows, against(what+"mean", "ms", sides, means)...), nil
+	return sides, nil
 }
 
-// latency measures it once, on a topic of its own.
-func (b bench) latency(ctx context.Context, r *rig.Rig, topic string) (latency, error) {
-	if _, err := r.Do(ctx, "create", "topic="+topic, "partitions=2", "min=1024", "max=1024"); err != nil {
-		return latency{}, err
-	}
-	l, err := pacedProducer(ctx, r.Broker, topic, pacedWarmup+b.scaled(paced-pacedWarmup), pacedWarmup)
+// pacedP99 produces at a fixed rate, and returns the p99 of the timed records in microseconds. It fails
+// if the client falls behind, because the latencies would then measure its own queue. The duration
+// includes the connection and the last acknowledgement, so a short run never quite reaches the rate.
+func pacedP99(ctx context.Context, r *rig.Rig, topic string, perSecond, leadIn, timed int) (float64, error) {
+	records := leadIn + timed
+	reply, err := r.Do(ctx, "produce", "topic="+topic, fmt.Sprint("records=", records), fmt.Sprint("rate=", perSecond), fmt.Sprint("warmup=", leadIn))
 	if err != nil {
-		return latency{}, err
+		return 0, err
 	}
-	_, err = r.Do(ctx, "delete", "topic="+topic)
-	return l, err
-}
-
-// steadyLine is what ProducerPerformance prints at its end of all records but those of the warm-up.
-var steadyLine = regexp.MustCompile(`steady state records sent, ([0-9.]+) records/sec \([0-9.]+ MB/sec\), ([0-9.]+) ms avg latency, .* ([0-9]+) ms 99th,`)
-
-// pacedProducer is a run of Kafka's own tool, in a JVM of its own. A broker that does not keep the
-// pace is an error.
-func pacedProducer(ctx context.Context, broker *kafka.Broker, topic string, records, warmup int) (latency, error) {
-	root, err := testserver.ModuleRoot()
-	if err != nil {
-		return latency{}, err
+	if reached := float64(records) / reply.Duration("ms").Seconds(); reply.Int("acked") != int64(records) || reached < 0.8*float64(perSecond) {
+		return 0, fmt.Errorf("%.0f records/s instead of %d: %v", reached, perSecond, reply)
 	}
-	cmd := exec.Command("java", "-Xms512m", "-Xmx512m", "-cp", filepath.Join(root, "build/kafka/libs")+"/*",
-		"-Dlog4j2.configurationFile="+filepath.Join(root, "integration/internal/kafka/log4j2.xml"), "-Dlog.level=WARN",
-		"org.apache.kafka.tools.ProducerPerformance", "--topic", topic, "--num-records", fmt.Sprint(records), "--warmup-records", fmt.Sprint(warmup),
-		"--record-size", "1024", "--throughput", fmt.Sprint(pace), "--bootstrap-server", broker.Bootstrap(), "--command-property", "acks=all")
-	var out, stderr bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &stderr
-	process, err := child.Start(cmd)
-	if err != nil {
-		return latency{}, err
-	}
-	select {
-	case <-process.Done():
-	case <-ctx.Done():
-		return latency{}, errors.Join(context.Cause(ctx), process.Kill())
-	}
-	m := steadyLine.FindSubmatch(out.Bytes())
-	if process.ExitCode() != 0 || m == nil {
-		return latency{}, fmt.Errorf("ProducerPerformance ended with %d: %s%s", process.ExitCode(), out.String(), stderr.String())
-	}
-	rate, rateErr := strconv.ParseFloat(string(m[1]), 64)
-	mean, meanErr := strconv.ParseFloat(string(m[2]), 64)
-	p99, p99Err := strconv.ParseFloat(string(m[3]), 64)
-	if err := errors.Join(rateErr, meanErr, p99Err); err != nil {
-		return latency{}, err
-	}
-	if rate < 0.95*pace {
-		return latency{}, fmt.Errorf("%.0f records/s instead of %d: the broker does not keep the pace", rate, pace)
-	}
-	return latency{mean: mean, p99: p99}, nil
+	return float64(reply.Int("p99_us")), nil
 }

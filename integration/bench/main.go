@@ -7,6 +7,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -51,8 +52,8 @@ func (b bench) scaled(n int) int {
 // bucket makes an empty directory for the embedded store.
 func (b bench) bucket() (string, error) { return os.MkdirTemp(b.root, "bucket-") }
 
-// optInGroup is a slow group that is measured only if it is selected by name.
-const optInGroup = "scale"
+// defaultGroups run unless others are named. Together they must take less than 15 minutes on two cores.
+const defaultGroups = "producer,cold-consumer,cold-fio"
 
 // A group is a set of rows that share their set-up.
 type group struct {
@@ -61,24 +62,24 @@ type group struct {
 }
 
 var groups = []group{
-	{"fio", fioRows}, {"appends", appendRows}, {"append-cost", appendCostRows}, {"page-cache", pageCacheRows}, {"producer", producerRows}, {"latency", latencyRows},
-	{"producer-floor", producerBestPossibleRows},
-	{"upload", uploadRows}, {"upload-cost", uploadCostRows}, {"store", stackRows}, {"consumer", consumerRows},
-	{"cold", coldRows}, {"cold-fio", coldFioRows}, {"cold-cost", coldCostRows}, {"cold-cached", cachedRows}, {"cold-mounts", rivalRows},
-	{"cold-realistic", realisticRows}, {"read-only", readOnlyRows},
-	{"cold-seek", coldSeekRows}, {"cold-consumer", coldConsumerRows}, {"cold-backfill", backfillRows}, {"cold-outage", outageRows},
+	{"producer", producerRows}, {"cold-consumer", coldConsumerRows}, {"cold-fio", coldFioRows},
+	{"producer-uploads", producerUploadsRows}, {"producer-floor", producerFloorRows}, {"producer-modes", producerModesRows},
+	{"fio", fioRows}, {"appends", appendRows}, {"append-cost", appendCostRows}, {"page-cache", pageCacheRows},
+	{"upload", uploadRows}, {"upload-cost", uploadCostRows},
+	{"cold-cost", coldCostRows}, {"cold-cached", cachedRows}, {"cold-realistic", realisticRows}, {"read-only", readOnlyRows},
+	{"cold-partitions", coldPartitionsRows}, {"cold-backfill", backfillRows}, {"cold-outage", outageRows},
 	{"cold-many-consumers", manyConsumersRows},
-	{"hot", hotRows}, {"takeover", takeoverRows}, {"memory", memoryRows}, {"many", manyRows}, {"pass", passRows}, {"start", startRows}, {"broker-start", brokerStartRows},
-	{"evict-all", evictAllRows}, {"rehydrate", rehydrateRows}, {"restore", restoreRows}, {"sweep", sweepRows}, {"replica", replicaRows}, {"iggy", iggyRows},
+	{"hot", hotRows}, {"takeover", takeoverRows}, {"memory", memoryRows}, {"broker-start", brokerStartRows},
+	{"evict-all", evictAllRows}, {"rehydrate", rehydrateRows}, {"replica", replicaRows}, {"iggy", iggyRows},
 	{"auto-seed", autoSeedRows}, {"auto-seed-wide", autoSeedWideRows},
 	{"backup", backupCostRows}, {"backup-producer", backupProducerRows}, {"backup-sustained", backupSustainedRows}, {"attach", attachRows},
 	{"cat", catRows}, {"cat-json", catJSONRows}, {"cat-schema", catSchemaRows}, {"cat-since", catSinceRows},
 	{"encoded-read", encodedReadRows}, {"encoded-upload", encodedUploadRows},
-	{optInGroup, largeRows},
+	{"scale", largeRows},
 }
 
 // helpers are the subcommands that this program runs as child processes, by first argument.
-var helpers = map[string]func(args []string) error{"reader": reader, "load": runLoad, "partitions": runPartitions}
+var helpers = map[string]func(args []string) error{"reader": reader, "load": runLoad}
 
 func main() {
 	iggyserver.Main()
@@ -90,16 +91,16 @@ func main() {
 		return
 	}
 	var b bench
-	flag.IntVar(&b.rounds, "rounds", 3, "counted rounds of each row; noisy rows run a multiple of this number")
-	flag.BoolVar(&b.quick, "quick", false, "an eighth of everything, to see that it runs; the numbers mean little")
+	flag.IntVar(&b.rounds, "rounds", 6, "counted rounds of each row; noisy rows run a multiple of this number")
+	flag.BoolVar(&b.quick, "quick", false, "less data and no warm-up of the JVMs, to see that a group runs; the numbers mean little")
 	flag.StringVar(&b.binary, "binary", "", "the tierfs to measure; built from this module when empty")
 	var names []string
 	for _, group := range groups {
 		names = append(names, group.name)
 	}
-	only := flag.String("only", "", "comma-separated groups of rows: "+strings.Join(names, ", ")+"; all but "+optInGroup+" when empty")
-	flag.StringVar(&b.disk, "disk", "", "a file that keeps the segments of the group "+optInGroup+", so that they need not be made again")
-	flag.IntVar(&b.segments, "segments", 1_000_000, "remote segments of the group "+optInGroup)
+	only := flag.String("only", defaultGroups, "comma-separated groups of rows, or all: "+strings.Join(names, ", "))
+	flag.StringVar(&b.disk, "disk", "", "a file that keeps the segments of the group scale, so that they need not be made again")
+	flag.IntVar(&b.segments, "segments", 1_000_000, "remote segments of the group scale")
 	flag.Parse()
 	if b.rounds < 1 {
 		fmt.Fprintln(os.Stderr, "bench: -rounds must be at least 1")
@@ -148,12 +149,13 @@ func run(ctx context.Context, b bench, only string) (err error) {
 	return joined(table(os.Stdout, all), failed)
 }
 
-// selectGroups returns the groups of a comma-separated list, in its order.
+// selectGroups returns the groups of a comma-separated list, in its order. The empty list selects the
+// default groups.
 func selectGroups(only string) (selected []group, err error) {
-	if only == "" {
-		return slices.DeleteFunc(slices.Clone(groups), func(g group) bool { return g.name == optInGroup }), nil
+	if only == "all" {
+		return groups, nil
 	}
-	for name := range strings.SplitSeq(only, ",") {
+	for name := range strings.SplitSeq(cmp.Or(only, defaultGroups), ",") {
 		i := slices.IndexFunc(groups, func(g group) bool { return g.name == name })
 		if i < 0 {
 			return nil, fmt.Errorf("-only: no group %q; -help lists them", name)

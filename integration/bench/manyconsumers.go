@@ -27,13 +27,13 @@ func manyConsumersRows(ctx context.Context, b bench) ([]row, error) {
 		if err := o.evictConsumerTopics(ctx); err != nil {
 			return nil, err
 		}
-		what := fmt.Sprintf("longest send, store latency %d ms", consumerLatency.Milliseconds())
+		what := fmt.Sprintf("Longest send of a producer, store at %v", consumerLatency)
 		idle := side{name: "idle broker", run: func(ctx context.Context) (float64, error) {
 			longest, err := o.longestSend(ctx, []string{"bootstrap=" + o.r.Bootstrap()})
 			return float64(longest.Milliseconds()), err
 		}}
 		few := o.duringConsumers(fewConsumers, defaultHandlers)
-		few.goal = "at most idle + 500"
+		few.goal = "at most idle + 500 ms"
 		rows, err := compareAll(ctx, b.rounds, what, "ms", few, o.duringConsumers(manyConsumers, defaultHandlers), idle)
 		if err != nil {
 			return nil, err

@@ -61,7 +61,7 @@ func memoryRows(ctx context.Context, b bench) (rows []row, err error) {
 	if err = joined(joined(err, peakErr), readers.Kill()); err != nil {
 		return nil, err
 	}
-	what := "daemon while 1 GiB segments upload and 64 readers read cold, S3 (versitygw): "
+	what := "Daemon during uploads of 1 GiB segments and cold scans by 64 readers: "
 	return []row{
 		{what: what + "peak RSS", unit: "MiB", goal: "at most 200 MiB", lefts: []float64{peak}},
 		{what: what + "peak Go heap in use", unit: "MiB", lefts: []float64{heap}},

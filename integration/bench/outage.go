@@ -100,15 +100,15 @@ func (o *outageRun) rows(ctx context.Context) (rows []row, err error) {
 				return nil, err
 			}
 		}
-		rows = append(rows, row{what: "longest send on an idle broker: " + listener.name, unit: "ms", lefts: []float64{float64(idle.Milliseconds())}})
+		rows = append(rows, row{what: "Longest send of a producer on an idle broker: " + listener.name, unit: "ms", lefts: []float64{float64(idle.Milliseconds())}})
 		for _, c := range []struct{ consumers, fetch int }{{1, 1}, {1, 50}, {20, 1}, {20, 50}} {
-			what := fmt.Sprintf("longest send in an outage: %s, fetches of %d MiB, cold consumers: %d", listener.name, c.fetch, c.consumers)
+			what := fmt.Sprintf("Longest send of a producer in an outage of the store: %s, %d cold consumer(s), fetches of %d MiB", listener.name, c.consumers, c.fetch)
 			phases, err := o.outage(ctx, listener.words, c.consumers, c.fetch<<20)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", what, err)
 			}
 			fmt.Fprintf(os.Stderr, "%s: slow, hanging, resetting, back: %v\n", what, phases)
-			rows = append(rows, row{what: what, unit: "ms", goal: "at most idle + 500", lefts: []float64{float64(slices.Max(phases).Milliseconds())}})
+			rows = append(rows, row{what: what, unit: "ms", goal: "at most idle + 500 ms", lefts: []float64{float64(slices.Max(phases).Milliseconds())}})
 		}
 	}
 	return rows, nil

@@ -25,7 +25,7 @@ func pageCacheRows(ctx context.Context, b bench) (rows []row, err error) {
 	for _, partitions := range []int{4, 2048} {
 		r := row{
 			what: fmt.Sprintf("page cache of %d active segments, %d MiB written, %v later", partitions, b.scaled(cachedMiB), settleTime),
-			unit: "MiB", goal: "at most 1.15 (aim 1.05)", left: writeback, right: "native",
+			unit: "MiB", goal: "at most 1.15", left: writeback, right: "native",
 		}
 		mounted, err := b.cachedByMount(ctx, partitions)
 		if err != nil {
@@ -37,7 +37,7 @@ func pageCacheRows(ctx context.Context, b bench) (rows []row, err error) {
 			return rows, err
 		}
 		if min(mounted, native) < 0.98*float64(b.scaled(cachedMiB)) {
-			r.what += " (INVALID: cached pages vanished during the run)"
+			r.invalid = "cached pages vanished during the run"
 		}
 		r.lefts, r.rights = []float64{mounted}, []float64{native}
 		rows = append(rows, r)

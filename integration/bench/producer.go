@@ -3,162 +3,199 @@ package main
 import (
 	"context"
 	"fmt"
-	"path/filepath"
+)
 
-	"github.com/tierfs/tierfs/integration/internal/kafka"
-	"github.com/tierfs/tierfs/integration/internal/rig"
+var (
+	largeBatches = workload{record: 32 << 10, batch: 256 << 10, segment: segmentBytes, segments: 4}
+	// Small batches are slower, so smaller segments keep the rounds short.
+	smallBatches = workload{record: 2 << 10, batch: 16 << 10, segment: segmentBytes / 4, segments: 4}
+)
+
+// The names of the sides.
+const (
+	withUploads    = "with uploads"
+	withoutUploads = "no uploads"
+	nativeDir      = "native"
+	plainUploader  = "floor"
 )
 
 const (
-	// perRound is how many records of 1 KiB a topic has that is consumed in one round.
-	perRound = 1 << 20
-	// producedBytes and producedBatches are the most that a producer sends in one round, in records
-	// of which eight make a batch.
-	producedBytes   = 512 << 20
-	producedBatches = 4096
-	// producedPartitions is the number of partitions to which a producer sends.
-	producedPartitions = 2
-	// warmUps is how many such rounds a broker and its client need until their code is compiled.
-	// Until then they are the bottleneck.
-	warmUps = 6
+	largeBatchesRow = "Producer, 256 KiB batches"
+	uploadsGoal     = "0.9" // for a producer with uploads against one without
 )
 
-// segmentBytes makes segments small enough that a round seals some, and large enough that sealing
-// is rare.
-const segmentBytes = 64 << 20
-
-// brokerSettings are those of the measured brokers: the defaults of Kafka, but for the segments' size.
-var brokerSettings = map[string]string{
-	"log.segment.bytes":                       fmt.Sprint(segmentBytes),
-	"log.flush.offset.checkpoint.interval.ms": "1000",
+// producerSide describes the topic of one side.
+type producerSide struct {
+	name string
+	// mount has the binary, the write mode and the settings, or is nil for the native directory.
+	// Sides may share a mount if only one of them uploads.
+	mount   *logDir
+	uploads bool // by the daemon
+	floor   bool // see [producerTopic.uploadPlainly]
 }
 
-// brokerRig returns a running broker on a mount, or on a plain directory if binary is empty. mount
-// contains lines of [mount], and settings contains further tables other than [retention].
-func brokerRig(ctx context.Context, install kafka.Install, root, binary string, store rig.Store, mount, settings string) (*rig.Rig, error) {
-	r, err := rig.New(rig.Options{
-		Install: install, Root: root, Binary: binary, Store: store, Mount: mount, Broker: brokerSettings, Measured: true, Heap: "1g",
-		Settings: "[retention]\ndelete_grace = \"1 s\"\n" + settings,
-	})
+// pairing is a row: the names of two sides, and a target.
+type pairing struct{ left, right, goal string }
+
+// producerRows compares a producer on a mount, with and without uploads, with a native directory and
+// with the last release. It then measures the latency on the same broker, which is warm by then.
+func producerRows(ctx context.Context, b bench) ([]row, error) {
+	old, err := b.ofLastRelease(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := r.Up(ctx); err != nil {
-		return nil, joined(err, r.Close())
+	mount := b.mount()
+	released := old.mount()
+	sides := []producerSide{
+		{name: withoutUploads, mount: mount},
+		{name: withUploads, mount: mount, uploads: true},
+		{name: nativeDir},
+		{name: lastRelease, mount: released, uploads: true},
 	}
-	return r, nil
-}
-
-// producer has a client that is warm write to a new topic, which is deleted afterwards.
-func producer(b bench, name string, r *rig.Rig, batch int) side {
-	round := 0
-	return side{name: name, run: func(ctx context.Context) (float64, error) {
-		round++
-		topic := fmt.Sprintf("produce-%d-%d", batch, round)
-		size := batch / 8
-		if _, err := r.Do(ctx, "create", "topic="+topic, fmt.Sprint("partitions=", producedPartitions), fmt.Sprint("min=", size), fmt.Sprint("max=", size)); err != nil {
-			return 0, err
-		}
-		reply, err := r.Do(ctx, "produce", "topic="+topic, fmt.Sprint("records=", b.scaled(min(producedBytes, producedBatches*batch))/size), fmt.Sprint("batch=", batch))
+	return b.withSinks(ctx, sides, func(broker sharedBroker) ([]row, error) {
+		rows, err := broker.compareThroughput(ctx, largeBatchesRow, largeBatches, sides,
+			pairing{withoutUploads, nativeDir, ""}, pairing{withUploads, nativeDir, ""},
+			pairing{withUploads, withoutUploads, uploadsGoal}, pairing{withUploads, lastRelease, ""})
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
-		_, err = r.Do(ctx, "delete", "topic="+topic)
-		return rate(reply), err
-	}}
+		more, err := broker.compareLatencies(ctx, mount, released)
+		if err != nil { // keeps the rows above
+			more = []row{{what: "Producer p99", invalid: err.Error()}}
+		}
+		return append(rows, more...), nil
+	})
 }
 
-// rate is what a reply of the client says, in MiB/s.
-func rate(reply kafka.Reply) float64 {
-	return float64(reply.Int("bytes")) / (1 << 20) / reply.Duration("ms").Seconds()
+// producerUploadsRows measures only what uploads cost a producer.
+func producerUploadsRows(ctx context.Context, b bench) ([]row, error) {
+	mount := b.mount()
+	return b.compareProducers(ctx, largeBatchesRow, largeBatches, []producerSide{
+		{name: withoutUploads, mount: mount},
+		{name: withUploads, mount: mount, uploads: true},
+	}, pairing{withUploads, withoutUploads, uploadsGoal})
 }
 
-// brokers are running ones that are compared.
-type brokers struct{ writeback, through, native *rig.Rig }
+// producerFloorRows is producerUploadsRows with the cost of the work that no uploader can avoid.
+func producerFloorRows(ctx context.Context, b bench) ([]row, error) {
+	mount := b.mount()
+	return b.compareProducers(ctx, largeBatchesRow, largeBatches, []producerSide{
+		{name: withoutUploads, mount: mount},
+		{name: withUploads, mount: mount, uploads: true},
+		{name: plainUploader, mount: mount, floor: true},
+	}, pairing{plainUploader, withoutUploads, ""}, pairing{withUploads, withoutUploads, uploadsGoal}, pairing{withUploads, plainUploader, ""})
+}
 
-// each calls f for every broker, the native one last, and stops at the first error. mount is false
-// for the native one.
-func (all *brokers) each(f func(r **rig.Rig, name string, mount bool) error) error {
-	for _, one := range []struct {
-		r     **rig.Rig
-		name  string
-		mount bool
-	}{{&all.writeback, writeback, true}, {&all.through, through, true}, {&all.native, "native", false}} {
-		if err := f(one.r, one.name, one.mount); err != nil {
-			return err
+// producerModesRows compares both write modes with a native directory, at a producer's default batch
+// size.
+func producerModesRows(ctx context.Context, b bench) ([]row, error) {
+	return b.compareProducers(ctx, "Producer with uploads, 16 KiB batches", smallBatches, []producerSide{
+		{name: nativeDir},
+		{name: writeback, mount: b.mount(), uploads: true},
+		{name: through, mount: &logDir{binary: b.binary, writes: through}, uploads: true},
+	}, pairing{writeback, nativeDir, ""}, pairing{through, nativeDir, ""})
+}
+
+// backupProducerRows compares a producer with the backup and without it, in the worst case: the
+// interval is the shortest possible, so that many records are uploaded twice.
+func backupProducerRows(ctx context.Context, b bench) ([]row, error) {
+	return b.compareBackup(ctx, "2 s", largeBatches, "")
+}
+
+// backupSustainedRows is backupProducerRows with the default interval, and rounds of 8 GiB.
+func backupSustainedRows(ctx context.Context, b bench) ([]row, error) {
+	long := largeBatches
+	long.segments = b.scaled(128)
+	return b.compareBackup(ctx, "1 m", long, "0.95")
+}
+
+func (b bench) compareBackup(ctx context.Context, interval string, w workload, goal string) ([]row, error) {
+	const with, without = "backup every ", "no backup"
+	mount := b.mount()
+	mount.settings = fmt.Sprintf("[backup]\nenabled = true\ninterval = %q\nkeep_deleted = \"0 s\"\n", interval)
+	return b.compareProducers(ctx, "Producer with uploads, 256 KiB batches", w, []producerSide{
+		{name: without, mount: b.mount(), uploads: true},
+		{name: with + interval, mount: mount, uploads: true},
+	}, pairing{with + interval, without, goal})
+}
+
+// mount describes a mount in the default write mode.
+func (b bench) mount() *logDir { return &logDir{binary: b.binary, writes: writeback} }
+
+// compareProducers is [sharedBroker.compareThroughput] on a broker of its own.
+func (b bench) compareProducers(ctx context.Context, what string, w workload, all []producerSide, pairings ...pairing) ([]row, error) {
+	return b.withSinks(ctx, all, func(broker sharedBroker) ([]row, error) {
+		return broker.compareThroughput(ctx, what, w, all, pairings...)
+	})
+}
+
+// withSinks gives each mount of the sides a sink as its store, starts a broker, and calls rows.
+func (b bench) withSinks(ctx context.Context, all []producerSide, rows func(sharedBroker) ([]row, error)) ([]row, error) {
+	var mounts []*logDir
+	for _, s := range all {
+		if s.mount != nil && s.mount.sink == nil {
+			s.mount.sink = startSink()
+			defer s.mount.sink.Close()
+			s.mount.store = s.mount.sink.store()
+			mounts = append(mounts, s.mount)
 		}
 	}
-	return nil
+	return b.withSharedBroker(ctx, mounts, rows)
 }
 
-func (all *brokers) close() (err error) {
-	_ = all.each(func(r **rig.Rig, _ string, _ bool) error {
-		if *r != nil {
-			err = joined(err, (*r).Close())
-		}
-		return nil
-	})
-	return err
-}
-
-// start starts them, and has each do some work: a broker is slow until its code is compiled.
-func (all *brokers) start(ctx context.Context, b bench) error {
-	return all.each(func(r **rig.Rig, name string, mount bool) (err error) {
-		root := filepath.Join(b.root, "producer-"+name)
-		if !mount {
-			*r, err = brokerRig(ctx, b.install, root, "", rig.Store{}, "", "")
-		} else if bucket, bucketErr := b.bucket(); bucketErr != nil {
-			err = bucketErr
-		} else {
-			*r, err = brokerRig(ctx, b.install, root, b.binary, rig.FS(bucket), writesSetting(name), "")
-			if err == nil {
-				err = writesAs(ctx, (*r).Daemon, name)
-			}
-		}
+// compareThroughput measures each side, and returns a row for each pairing. The first side is the
+// control. A further row for each side that uploads shows whether its uploads kept up.
+func (s sharedBroker) compareThroughput(ctx context.Context, what string, w workload, all []producerSide, pairings ...pairing) ([]row, error) {
+	var topics []*producerTopic
+	var sides []side
+	for i, one := range all {
+		t, err := s.topic(ctx, fmt.Sprint("throughput", i), one, w)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		warm := producer(b, "warm", *r, 128<<10)
-		for n := 0; n < warmUps && err == nil; n++ {
-			_, err = warm.run(ctx)
+		if one.floor {
+			stop := t.uploadPlainly(ctx)
+			defer stop()
 		}
-		return err
-	})
-}
-
-// command sends a command to each daemon.
-func (all *brokers) command(ctx context.Context, command string) error {
-	return all.each(func(r **rig.Rig, _ string, mount bool) (err error) {
-		if mount {
-			_, err = (*r).Daemon.Do(ctx, command, (*r).View())
-		}
-		return err
-	})
-}
-
-// producerRows compares brokers on mounts in both write modes with a broker on a plain directory,
-// first with uploads paused.
-func producerRows(ctx context.Context, b bench) (rows []row, err error) {
-	var all brokers
-	defer func() { err = joined(err, all.close()) }()
-	if err := all.start(ctx, b); err != nil {
+		topics = append(topics, t)
+		sides = append(sides, side{name: one.name, run: t.throughput})
+	}
+	if err := topics[0].warmUp(ctx); err != nil {
 		return nil, err
 	}
-	for _, mode := range []struct{ command, what, goal string }{{"pause", "uploads paused", "0.85 (aim 0.95)"}, {"resume", "with uploads", "0.85 (aim 0.95)"}} {
-		if err := all.command(ctx, mode.command); err != nil {
-			return rows, err
-		}
-		for _, batch := range []int{16 << 10, 256 << 10} {
-			what := fmt.Sprintf("Kafka producer, %d KiB batches, %s", batch>>10, mode.what)
-			back := producer(b, writeback, all.writeback, batch)
-			back.goal = mode.goal
-			more, err := compareAll(ctx, b.rounds, what, "MiB/s",
-				back, producer(b, through, all.through, batch), producer(b, "native", all.native, batch))
-			if err != nil {
-				return rows, err
-			}
-			rows = append(rows, more...)
+	c, err := measureWithControl(ctx, s.b.rounds, what, "MiB/s", 0, sides)
+	if err != nil {
+		return nil, err
+	}
+	uploaded := map[string]float64{}
+	for i, t := range topics {
+		if t.sink != nil {
+			uploaded[all[i].name] = t.uploadedShare(s.b.rounds)
 		}
 	}
-	return rows, nil
+	return producerTable(c, uploaded, pairings), nil
+}
+
+// producerTable makes the rows of compareThroughput. uploaded has the bytes uploaded per byte produced,
+// by the name of the side. A producer is faster while its uploads fall behind, so its rows are invalid.
+func producerTable(c comparison, uploaded map[string]float64, pairings []pairing) (rows []row) {
+	index := map[string]int{}
+	var shares []row
+	for i, s := range c.sides {
+		index[s.name] = i
+		if share, uploads := uploaded[s.name]; uploads {
+			shares = append(shares, row{what: "Bytes uploaded per byte produced", left: s.name, lefts: []float64{share}})
+		}
+	}
+	for _, p := range pairings {
+		r := c.row(index[p.left], index[p.right])
+		r.goal = p.goal
+		for _, name := range []string{p.left, p.right} {
+			if share, uploads := uploaded[name]; uploads && share < minUploaded {
+				r.invalid = fmt.Sprintf("the uploads of the side %q did not keep up with its producer", name)
+			}
+		}
+		rows = append(rows, r)
+	}
+	return append(rows, shares...)
 }

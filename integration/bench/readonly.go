@@ -37,7 +37,7 @@ func readOnlyRows(ctx context.Context, b bench) (_ []row, err error) {
 	}
 	var sides []side
 	// Only root can raise the kernel's read-ahead from 128 KiB.
-	for _, one := range [][3]string{{"read-only mount", "at least 1", "512 KiB"}, {"read-only mount, read-ahead as without root", "", "128 KiB"}} {
+	for _, one := range [][3]string{{"read-only mount", "at least 1", "512 KiB"}, {"read-only mount with an unprivileged user's read-ahead", "", "128 KiB"}} {
 		point, unmount, failed := b.mountReadOnly(ctx, store, "--mount-read-ahead", one[2])
 		if failed != nil {
 			return nil, failed

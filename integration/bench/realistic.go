@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -18,10 +17,7 @@ import (
 
 const (
 	realisticSegments = 16 // of 64 MiB
-	// tailPasses is the number of passes of random reads in each round. A pass has two reads in each
-	// chunk, which are too few for tierfs to fetch the rest of the chunk.
-	tailPasses  = 2
-	tailReaders = 4
+	tailReaders       = 4
 )
 
 // realisticRows measures cold reads from a store with a long tail of latencies and a limited
@@ -41,57 +37,26 @@ func realisticRows(ctx context.Context, b bench) ([]row, error) {
 
 // realisticScans compares one fio reader with the best number of parallel raw GETs.
 func (c *coldRun) realisticScans(ctx context.Context) ([]row, error) {
-	objects := map[string]int64{}
-	mib := 0.0
-	for _, key := range c.keys {
-		info, err := c.raw.Head(ctx, key)
-		if err != nil {
-			return nil, err
-		}
-		objects[key] = info.Size
-		mib = mib + float64(info.Size)/(1<<20)
+	gets, err := fastestGETs(ctx, c.raw, c.objects)
+	if err != nil {
+		return nil, err
 	}
-	gets := func(workers int) side {
-		return side{name: fmt.Sprint(workers, " raw GETs"), run: func(ctx context.Context) (float64, error) {
-			began := time.Now()
-			err := discardAll(ctx, c.raw, objects, workers)
-			return mib / time.Since(began).Seconds(), err
-		}}
-	}
-	best := 0
-	bestRate := 0.0
-	for _, workers := range []int{8, 16, 32, 64} {
-		rate, err := gets(workers).run(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if rate > bestRate {
-			best = workers
-			bestRate = rate
-		}
-	}
-	cold := side{name: "mount", goal: "0.85 (aim 0.95)", run: func(ctx context.Context) (float64, error) {
+	cold := side{name: "mount", goal: "0.85", run: func(ctx context.Context) (float64, error) {
 		if err := dropCaches(ctx, c.v.d); err != nil {
 			return 0, err
 		}
-		return c.fioScan(ctx)
+		return scanJob(ctx, c.paths)
 	}}
-	floor := side{name: "floor: cached data beside raw GETs of as much", run: func(ctx context.Context) (float64, error) {
-		return c.cachedDuringDownload(ctx, gets(best), mib)
+	floor := side{name: "floor (a cached scan during the same download)", run: func(ctx context.Context) (float64, error) {
+		return c.cachedDuringDownload(ctx, gets)
 	}}
-	return compareAll(ctx, c.b.rounds, "fio, cold scan by one reader, realistic store", "MiB/s", cold, floor, gets(best))
-}
-
-// fioScan reads all segments in order, and returns MiB/s.
-func (c *coldRun) fioScan(ctx context.Context) (float64, error) {
-	return fio(ctx, strings.Join(c.paths, ":"), "read", "1m", len(c.paths)*segmentBytes>>20,
-		"--readonly", "--thread", "--file_service_type=sequential", "--fadvise_hint=0")
+	return compareAll(ctx, c.b.rounds, "fio, sequential scan, store with slow outliers and 80 MiB/s per connection", "MiB/s", cold, floor, gets)
 }
 
 // cachedDuringDownload returns the rate at which both a download and a scan of as many bytes finish, if the
 // scan finds its chunk files in the page cache. A cold scan on the same cores does all of that work,
 // and also writes the chunk files.
-func (c *coldRun) cachedDuringDownload(ctx context.Context, download side, mib float64) (float64, error) {
+func (c *coldRun) cachedDuringDownload(ctx context.Context, download side) (float64, error) {
 	for range 2 { // the first pass fills the chunk cache, and the second the page cache of its files
 		if _, err := readAll(c.paths); err != nil {
 			return 0, err
@@ -113,7 +78,7 @@ func (c *coldRun) cachedDuringDownload(ctx context.Context, download side, mib f
 	})
 	_, err := readAll(c.paths)
 	err = joined(err, other.Wait())
-	return mib / time.Since(began).Seconds(), err
+	return readRate(c.objects, began), err
 }
 
 // tailLatency compares the p99.5 of cold random reads with their median, and counts their GETs. The
@@ -121,7 +86,7 @@ func (c *coldRun) cachedDuringDownload(ctx context.Context, download side, mib f
 func (c *coldRun) tailLatency(ctx context.Context) ([]row, error) {
 	var mount, raw []float64
 	gets := 0.0
-	for range c.b.rounds * tailPasses {
+	for range c.b.rounds {
 		if err := dropCaches(ctx, c.v.d); err != nil {
 			return nil, err
 		}
@@ -139,7 +104,7 @@ func (c *coldRun) tailLatency(ctx context.Context) ([]row, error) {
 		}
 		mount = append(mount, took...)
 		gets = gets + after - before
-		took, err = c.randomPass(func(i int, off int64) error { return c.get(ctx, c.keys[i], off, make([]byte, randomRead)) })
+		took, err = c.randomPass(func(i int, off int64) error { return c.get(ctx, c.keys[i], off, randomRead) })
 		if err != nil {
 			return nil, err
 		}
@@ -147,17 +112,17 @@ func (c *coldRun) tailLatency(ctx context.Context) ([]row, error) {
 	}
 	tail := func(what, goal string, took []float64) row {
 		slices.Sort(took)
-		return row{what: fmt.Sprintf("%d %s of 64 KiB, realistic store", len(took), what), unit: "ms", goal: goal,
+		return row{what: fmt.Sprintf("%d %s of 64 KiB, store with slow outliers", len(took), what), unit: "ms", goal: goal,
 			left: "p99.5", right: "median", lefts: []float64{took[len(took)*995/1000]}, rights: []float64{median(took)}}
 	}
-	return []row{tail("cold random reads", "at most 4 (aim 2.5)", mount), tail("raw GETs", "", raw), {
-		what: "requests for the cold random reads, realistic store", unit: "requests", goal: "at most 1.05",
+	return []row{tail("cold random reads", "at most 4", mount), tail("raw GETs", "", raw), {
+		what: "requests for those cold random reads", unit: "requests", goal: "at most 1.05",
 		left: "GETs", right: "reads", lefts: []float64{gets}, rights: []float64{float64(len(mount))},
 	}}, nil
 }
 
 // randomPass reads twice in each chunk, in random order, and returns the times in milliseconds. The
-// reads are too far apart to look sequential.
+// reads are too far apart to look sequential, and too few for tierfs to fetch the rest of a chunk.
 func (c *coldRun) randomPass(read func(segment int, off int64) error) ([]float64, error) {
 	const perSegment = 2 * segmentBytes / coldChunk
 	took := make([]float64, len(c.paths)*perSegment)

@@ -38,7 +38,7 @@ func (c *coldRun) rehydrate(ctx context.Context) ([]row, error) {
 		}
 		return size / time.Since(began).Seconds(), nil
 	}}
-	r, err := compare(ctx, c.b.rounds, fmt.Sprintf("%d segments of 64 MiB rehydrated, store at %v", len(c.keys), scanLatency), "MiB/s", "0.9", back, get)
+	r, err := compare(ctx, c.b.rounds, fmt.Sprintf("Rehydration of %d segments of 64 MiB, store at %v", len(c.keys), scanLatency), "MiB/s", "0.9", back, get)
 	return []row{r}, err
 }
 

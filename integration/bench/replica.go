@@ -48,7 +48,7 @@ func (r *replicaRun) against(ctx context.Context, b bench, name string) (result 
 		return row{}, err
 	}
 	defer func() { err = joined(err, copied.c.Close()) }()
-	return compare(ctx, b.rounds, "a new replica of a partition with 2 GiB, until it is in sync", "s", "at most 0.05", side{name: "seeded", run: r.run}, side{name: "copied, " + name, run: copied.run})
+	return compare(ctx, b.rounds, "Time until a new replica of 2 GiB is in sync", "s", "at most 0.05", side{name: "seeded", run: r.run}, side{name: "copied from " + name + " segments", run: copied.run})
 }
 
 func newReplicaRun(ctx context.Context, b bench, name string) (r *replicaRun, err error) {

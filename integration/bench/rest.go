@@ -21,8 +21,8 @@ func (t *takeoverRun) atRest(ctx context.Context) ([]row, error) {
 		role, name, goal string
 		goalRow          int // index into sizes
 	}{
-		{daemon.Supervisor, "supervisor", "at most 20 MiB (aim 10)", 1},
-		{daemon.Serves, "daemon", "at most 150 MiB (aim 80)", 0},
+		{daemon.Supervisor, "supervisor", "at most 20 MiB", 1},
+		{daemon.Serves, "daemon", "at most 150 MiB", 0},
 	}
 	sizes := []struct {
 		name  string
@@ -35,7 +35,7 @@ func (t *takeoverRun) atRest(ctx context.Context) ([]row, error) {
 	var rows []row
 	for _, r := range roles {
 		for _, size := range sizes {
-			rows = append(rows, row{what: r.name + " at rest, writeback, after takeovers: " + size.name, unit: "MiB"})
+			rows = append(rows, row{what: "idle " + r.name + " after takeovers: " + size.name, unit: "MiB"})
 		}
 		rows[len(rows)-len(sizes)+r.goalRow].goal = r.goal
 	}

@@ -74,17 +74,17 @@ func (s *scale) measure(ctx context.Context) error {
 		do         func() error
 		memory     bool
 	}{
-		{"until it is ready, from a cold disk", "at most 10 s", func() error { return s.d.Start(ctx) }, false},
-		{"status, right after", "at most 1 s", status, false},
-		{"scrape, right after", "at most 1 s", scrape, false},
-		{"until all directories are read", "", func() error { return s.d.Log().Await(ctx, s.d.Process(), 0, "scanned all directories") }, true},
-		{"status", "at most 1 s", status, false},
-		{"scrape", "at most 1 s", scrape, false},
-		{"a look at the attributes of each file", "", func() error { return s.find(ctx) }, true},
-		{"check", "", command("check"), true},
-		{"evict --all, all being remote", "", command("evict", "--all"), true},
+		{"startup with a cold page cache", "at most 10 s", func() error { return s.d.Start(ctx) }, false},
+		{"`status` during the initial scan", "at most 1 s", status, false},
+		{"metrics request during the initial scan", "at most 1 s", scrape, false},
+		{"rest of the initial scan", "", func() error { return s.d.Log().Await(ctx, s.d.Process(), 0, "scanned all directories") }, true},
+		{"`status`", "at most 1 s", status, false},
+		{"metrics request", "at most 1 s", scrape, false},
+		{"stat of every file", "", func() error { return s.find(ctx) }, true},
+		{"`check`", "", command("check"), true},
+		{"`evict --all` with nothing to evict", "", command("evict", "--all"), true},
 	} {
-		if s.moved && one.what == "check" { // not before, because it reads all directories
+		if s.moved && one.what == "`check`" { // not before, because it reads all directories
 			if _, err := s.d.Do(ctx, "take-ownership", s.backingDir); err != nil {
 				return err
 			}
@@ -101,19 +101,19 @@ func (s *scale) measure(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		s.add("processor time of the daemon up to then", "s", "", cpu)
+		s.add("daemon's CPU time so far", "s", "", cpu)
 		peak, err := memoryOf(s.d, daemon.Serves, "VmHWM")
 		if err != nil {
 			return err
 		}
-		s.add("peak RSS up to then", "MiB", "at most 1024 MiB", peak)
+		s.add("peak RSS so far", "MiB", "at most 1024 MiB", peak)
 	}
 	return nil
 }
 
 func (s *scale) add(what, unit, goal string, value float64) {
 	fmt.Fprintf(os.Stderr, "%d segments: %s: %.2f %s\n", s.segments, what, value, unit)
-	s.rows = append(s.rows, row{what: fmt.Sprintf("mount over %d remote segments: %s", s.segments, what), unit: unit, goal: goal, lefts: []float64{value}})
+	s.rows = append(s.rows, row{what: fmt.Sprintf("mount with %d remote segments: %s", s.segments, what), unit: unit, goal: goal, lefts: []float64{value}})
 }
 
 // find runs find(1) over the mount, which has to see every segment.

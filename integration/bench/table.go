@@ -70,9 +70,9 @@ func (r row) figure(name string, v float64) string {
 // number formats a value with about three significant digits.
 func number(v float64) string {
 	switch {
-	case v >= 100:
+	case v >= 99.95:
 		return fmt.Sprintf("%.0f", v)
-	case v >= 10:
+	case v >= 9.995:
 		return fmt.Sprintf("%.1f", v)
 	case v >= 0.1:
 		return fmt.Sprintf("%.2f", v)

@@ -188,10 +188,10 @@ func (t *takeoverRun) rows(ctx context.Context) (rows []row, err error) {
 			}
 			quiet, seen = append(quiet, before), append(seen, during)
 		}
-		what := fmt.Sprintf("%s, %s, %d inodes known, %d open", kind.what, t.writes, t.size.Known, t.size.Open)
-		rows = append(rows, t.pauses(what, seen, "at most 1000 ms (aim 200)")...)
+		what := fmt.Sprintf("takeover after %s, %s mode, %d cached inodes, %d open files", kind.what, t.writes, t.size.Known, t.size.Open)
+		rows = append(rows, t.pauses(what, seen, "at most 1000 ms")...)
 	}
-	return append(rows, t.pauses("between two takeovers, "+t.writes, quiet, "")...), nil
+	return append(rows, t.pauses("without a takeover, "+t.writes+" mode", quiet, "")...), nil
 }
 
 // once performs one takeover at a random moment. before is the load's report since the previous
@@ -253,21 +253,21 @@ func (t *takeoverRun) upgrade(ctx context.Context) error {
 
 // pauses makes the rows of what reader and writer saw.
 func (t *takeoverRun) pauses(what string, seen []loadReply, goal string) (rows []row) {
-	writer := "the appending writer"
+	writer := "a writer"
 	if t.writes == writeback {
-		writer += ", who also waits for an fsync after 16 appends"
+		writer += " that calls fsync after 16 appends"
 	}
 	for _, who := range []struct {
 		name string
 		of   func(loadReply) float64
-	}{{"the reader", loadReply.reader}, {writer, loadReply.writer}} {
+	}{{"a reader", loadReply.reader}, {writer, loadReply.writer}} {
 		var all []float64
 		for _, r := range seen {
 			all = append(all, who.of(r))
 		}
 		rows = append(rows,
 			row{what: fmt.Sprintf("%s: longest pause of %s, median of %d", what, who.name, len(all)), unit: "ms", goal: goal, lefts: all},
-			row{what: fmt.Sprintf("%s: longest pause of %s, maximum of those", what, who.name), unit: "ms", goal: goal, lefts: []float64{slices.Max(all)}})
+			row{what: fmt.Sprintf("%s: longest pause of %s, maximum", what, who.name), unit: "ms", goal: goal, lefts: []float64{slices.Max(all)}})
 	}
 	return rows
 }

@@ -27,9 +27,6 @@ const (
 	Race Variant = "race"
 	// RaceAllStores is Race with all stores.
 	RaceAllStores Variant = "race-all-stores"
-	// Discarding discards every write of at least 64 KiB, as a baseline for benchmarks. A broker
-	// runs on it as long as its data stays in the mount's page cache.
-	Discarding Variant = "discarding"
 )
 
 const commitPrefix = "commit-"
@@ -55,8 +52,6 @@ func (v Variant) build(ctx context.Context, path string) error {
 		return compileReplaced(ctx, root, path, "internal/store/backend/backend.go", dirsOnly, "-tags=crashpoints", "-race")
 	case RaceAllStores:
 		return compile(ctx, root, path, "-tags=crashpoints", "-race")
-	case Discarding:
-		return buildDiscarding(ctx, root, path)
 	}
 	return errors.New("unknown variant")
 }
@@ -71,27 +66,6 @@ func buildCommit(ctx context.Context, root, path, hash string) (err error) {
 		return err
 	}
 	return compile(ctx, tree, path)
-}
-
-func buildDiscarding(ctx context.Context, root, path string) error {
-	const (
-		file     = "fs/file_write.go"
-		function = "func writeFull(fd int, p []byte, off int64) (int, error) {\n"
-	)
-	code, err := os.ReadFile(filepath.Join(root, file))
-	if err != nil {
-		return err
-	}
-	before, after, found := strings.Cut(string(code), function)
-	if !found {
-		return fmt.Errorf("%s has no line %q", file, function)
-	}
-	patched := path + ".go"
-	code = []byte(before + function + "if len(p) >= 64<<10 { return len(p), nil }\n" + after)
-	if err := os.WriteFile(patched, code, 0o600); err != nil {
-		return err
-	}
-	return compileReplaced(ctx, root, path, file, patched)
 }
 
 // compileReplaced is compile with one file of the module replaced by another.

@@ -98,6 +98,9 @@ func StartDriver(install Install, dir string, measured bool) (*Driver, error) {
 	return d, nil
 }
 
+// PID is the process id of the client.
+func (d *Driver) PID() int { return d.process.PID() }
+
 // Yield gives the client the lowest CPU priority, as if it ran on another machine than the broker.
 func (d *Driver) Yield() error {
 	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", d.process.PID()))
@@ -211,13 +214,19 @@ func (c *Call) Acked(ctx context.Context, n int64) error {
 	return err
 }
 
+// Progress returns the number of acknowledged records of the running produce request.
+func (c *Call) Progress(ctx context.Context) (int64, error) {
+	now, err := c.driver.Do(ctx, "await", "id="+c.id, "acked=0")
+	return now.Int("acked"), err
+}
+
 // More waits until the running produce request has n more acknowledged records than now.
 func (c *Call) More(ctx context.Context, n int64) error {
-	now, err := c.driver.Do(ctx, "await", "id="+c.id, "acked=0")
+	now, err := c.Progress(ctx)
 	if err != nil {
 		return err
 	}
-	return c.Acked(ctx, now.Int("acked")+n)
+	return c.Acked(ctx, now+n)
 }
 
 // Stop tells the running produce request to finish, and waits for its response.

@@ -239,7 +239,10 @@ func (r *Rig) words(args []string) []string {
 // Checkpointed waits until the broker's checkpoint files have caught up with its logs. Earlier
 // records in sealed segments are then below the recovery point and the high watermark. The broker
 // writes the checkpoints twice a second.
-func (r *Rig) Checkpointed(ctx context.Context) error {
+func (r *Rig) Checkpointed(ctx context.Context) error { return Checkpointed(ctx, r.View()) }
+
+// Checkpointed is [Rig.Checkpointed] for any log directory that has a partition.
+func Checkpointed(ctx context.Context, dir string) error {
 	names := []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"}
 	errs := make([]error, len(names))
 	var all sync.WaitGroup
@@ -248,7 +251,7 @@ func (r *Rig) Checkpointed(ctx context.Context) error {
 			// The first write may have begun already, and the second may have overlapped with a
 			// flush.
 			for range 3 {
-				if err := replaced(ctx, filepath.Join(r.View(), name)); err != nil {
+				if err := replaced(ctx, filepath.Join(dir, name)); err != nil {
 					errs[i] = fmt.Errorf("wait for %s: %w", name, err)
 					return
 				}

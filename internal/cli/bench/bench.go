@@ -1,4 +1,4 @@
-// Package bench measures reads of a scratch volume with fio, for `tierfs bench` and `make bench`.
+// Package bench measures reads of a scratch volume with fio, for `tierfs bench`.
 //
 // A run writes two partitions of Kafka segments to a scratch directory, mounts them with a daemon
 // of its own, and evicts one of them to a scratch prefix. It runs the job files in the directory

@@ -12,7 +12,7 @@ const (
 	// minGarbage is how many bytes of garbage may always accumulate before Go's collector runs.
 	// With gcPercent alone, a small heap is collected after every few MiB. The minimum reduces the
 	// daemon's CPU time for the file system calls of a Kafka startup with 500 partitions from 1.87
-	// to 1.45 s, and costs 14 MiB of RSS. See docs/reference/benchmarks.md.
+	// to 1.45 s, and costs 14 MiB of RSS.
 	minGarbage = 16 << 20
 
 	// gcTuneInterval is the time between two checks of the heap's size.

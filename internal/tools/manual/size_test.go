@@ -35,3 +35,11 @@ func TestReadmeSize(t *testing.T) {
 		t.Errorf("README.md has %d lines, want fewer than %d", lines, limit)
 	}
 }
+
+// TestBenchmarksSize keeps the benchmarks page to one run. Earlier runs are in the Git history.
+func TestBenchmarksSize(t *testing.T) {
+	const page, limit = "docs/reference/benchmarks.md", 1500
+	if words := len(strings.Fields(read(t, os.DirFS("../../.."), page))); words > limit {
+		t.Errorf("%s has %d words, want at most %d", page, words, limit)
+	}
+}
