@@ -68,7 +68,7 @@ func (c *coldRun) compareReads(ctx context.Context, released *coldRun) ([]row, e
 		return nil, err
 	}
 	rows = append(rows, more...)
-	for _, job := range []randomJob{{"4 KiB", 4 << 10, 16, zones}, {"1 MiB", 1 << 20, 1, 8}, {"1 MiB", 1 << 20, 16, zones}} {
+	for _, job := range []randomJob{{"4 KiB", 4 << 10, 16}, {"1 MiB", 1 << 20, 16}} {
 		more, err := compareFirst(ctx, c.b.rounds, fmt.Sprintf("fio, cold random %s, depth %d", job.name, job.depth), "reads/s",
 			c.side("tierfs", job.run), c.rawRandom(job), released.side(lastRelease, job.run))
 		if err != nil {
@@ -104,16 +104,16 @@ func scanJob(ctx context.Context, paths []string) (float64, error) {
 	return jobFile(ctx, "scan.fio", paths)
 }
 
-// randomJob is a number of cold reads of one size, at a queue depth.
+// randomJob is one cold read in each zone, of one size and at a queue depth.
 type randomJob struct {
-	name               string
-	size, depth, reads int
+	name        string
+	size, depth int
 }
 
 // run returns reads/s.
 func (j randomJob) run(ctx context.Context, paths []string) (float64, error) {
 	mib, err := jobFile(ctx, "random-cold.fio", paths,
-		fmt.Sprint("BS=", j.size), fmt.Sprint("DEPTH=", j.depth), fmt.Sprint("READS=", j.reads), fmt.Sprint("GAP=", zoneGap), "RUNTIME=1m")
+		fmt.Sprint("BS=", j.size), fmt.Sprint("DEPTH=", j.depth), fmt.Sprint("READS=", zones), fmt.Sprint("GAP=", zoneGap), "RUNTIME=1m")
 	return mib * (1 << 20) / float64(j.size), err
 }
 
@@ -123,12 +123,12 @@ func (c *coldRun) rawRandom(j randomJob) side {
 		var gets errgroup.Group
 		gets.SetLimit(j.depth)
 		began := time.Now()
-		for n := range j.reads {
+		for n := range zones {
 			off := zoneStart + n/len(c.keys)*(zoneSize+zoneGap) + rand.IntN(zoneSize/j.size)*j.size
 			gets.Go(func() error { return c.get(ctx, c.keys[n%len(c.keys)], int64(off), int64(j.size)) })
 		}
 		err := gets.Wait()
-		return float64(j.reads) / time.Since(began).Seconds(), err
+		return zones / time.Since(began).Seconds(), err
 	}}
 }
 

@@ -16,7 +16,7 @@ const (
 // compareLatencies compares the time from a record's send to its acknowledgement, at a pace that all
 // sides keep up with.
 //
-// With Kafka's default segments of 1 GiB, a segment is sealed, flushed and uploaded only every 100 s,
+// With Kafka's default segments of 1 GiB, a segment is sealed and uploaded only every 100 s,
 // which no short round can represent. The rows therefore show both extremes.
 func (s sharedBroker) compareLatencies(ctx context.Context, mount, released *logDir) ([]row, error) {
 	native := producerSide{name: nativeDir}
