@@ -53,8 +53,8 @@ func autoSeedRows(ctx context.Context, b bench) ([]row, error) {
 	})
 }
 
-// autoSeedWideRows measures the creation of a topic with very many partitions, and the return of one
-// of its brokers with an empty disk.
+// autoSeedWideRows measures the creation of a topic with very many partitions, and the return of
+// one of its brokers with an empty disk.
 func autoSeedWideRows(ctx context.Context, b bench) ([]row, error) {
 	return b.withAutoSeeding(ctx, func(r *autoSeedRun) ([]row, error) {
 		wide := seedTopic{"wide", b.scaled(1000), 2, 1 << 10}
@@ -152,7 +152,8 @@ func (r *autoSeedRun) write(ctx context.Context, topics ...seedTopic) error {
 	return awaitQuiet(ctx, r.source)
 }
 
-// awaitQuiet waits until a mount has sent no request to the store for more than a manifest interval.
+// awaitQuiet waits until a mount has sent no request to the store for more than a manifest
+// interval.
 func awaitQuiet(ctx context.Context, r *rig.Rig) error {
 	last := -1.0
 	return until(ctx, 7*time.Second, func() (bool, error) {

@@ -83,8 +83,8 @@ func (f *backfillRun) rows(ctx context.Context, rounds int) ([]row, error) {
 	}, f.measure)
 }
 
-// duringBackfill measures while a topic is being read, starting after the initial burst and finishing
-// before the topic's end.
+// duringBackfill measures while a topic is being read, starting after the initial burst and
+// finishing before the topic's end.
 func (f *backfillRun) duringBackfill(ctx context.Context, topic string) (p99s []float64, err error) {
 	fetched := func() (float64, error) { return f.r.Daemon.Metric(ctx, "tierfs_fetched_bytes_total") }
 	before, err := fetched()

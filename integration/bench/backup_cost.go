@@ -7,9 +7,10 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/backup/backuptest"
 )
 
-// backupCostRows counts the requests and bytes of the backup. Three simulated brokers have a replica
-// of every partition, and each partition gets one batch per interval. The backup and the catalog are
-// the real ones, but the clock and the store are simulated, so the machine has no effect.
+// backupCostRows counts the requests and bytes of the backup. Three simulated brokers have a
+// replica of every partition, and each partition gets one batch per interval. The backup and the
+// catalog are the real ones, but the clock and the store are simulated, so the machine has no
+// effect.
 func backupCostRows(ctx context.Context, b bench) (rows []row, err error) {
 	add := func(what, unit, goal string, value float64) {
 		rows = append(rows, row{what: what, unit: unit, goal: goal, lefts: []float64{value}})

@@ -17,7 +17,8 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
-// lastRelease is the version that the default groups compare with, and lastReleaseCommit its commit.
+// lastRelease is the version that the default groups compare with, and lastReleaseCommit its
+// commit.
 const (
 	lastRelease       = "0.3.0"
 	lastReleaseCommit = "4cca2ff"
@@ -135,8 +136,8 @@ func (s sharedBroker) create(ctx context.Context, dir *logDir, topic string, arg
 	return err
 }
 
-// The JIT compilers count as settled once they need less than this share of a core. They never become
-// completely idle, so a warm-up also has a time limit.
+// The JIT compilers count as settled once they need less than this share of a core. They never
+// become completely idle, so a warm-up also has a time limit.
 const (
 	settledShare = 0.1
 	warmUpLimit  = 25 * time.Second
@@ -159,7 +160,8 @@ func (b bench) warmUp(ctx context.Context, r *rig.Rig, work func(context.Context
 	}
 }
 
-// compilerTime returns the CPU time of a JVM's compiler threads. It ignores threads that have ended.
+// compilerTime returns the CPU time of a JVM's compiler threads. It ignores threads that have
+// ended.
 func compilerTime(pid int) (total time.Duration) {
 	const (
 		userTime, systemTime = 11, 12 // fields after the thread's name

@@ -100,8 +100,8 @@ func fastestGETs(ctx context.Context, store objstore.Store, objects map[string]i
 	return fastest, nil
 }
 
-// verifyAll does the least that cat must do with each byte. It keeps each chunk in a buffer, computes
-// its CRC-32C, and copies it to an output buffer.
+// verifyAll does the least that cat must do with each byte. It keeps each chunk in a buffer,
+// computes its CRC-32C, and copies it to an output buffer.
 func verifyAll(ctx context.Context, store objstore.Store, objects map[string]int64) error {
 	const outputSize = 128 << 10
 	return getAll(ctx, store, objects, scanWorkers, outputSize+coldChunk, func(r io.Reader, size int64, buffer []byte) error {
@@ -157,8 +157,8 @@ func writeCatStore(ctx context.Context, root string, segments int) error {
 	return writeBucket(ctx, root, bucket)
 }
 
-// catJSONRows compares `tierfs cat` with Kafka's console consumer on local data. The times are those
-// of whole commands, whose output goes to /dev/null.
+// catJSONRows compares `tierfs cat` with Kafka's console consumer on local data. The times are
+// those of whole commands, whose output goes to /dev/null.
 func catJSONRows(ctx context.Context, b bench) (_ []row, err error) {
 	server, link, stop, err := b.behindLink(ctx)
 	if err != nil {

@@ -16,8 +16,8 @@ import (
 const schemaRecords = 600_000
 
 // catSchemaRows compares `tierfs cat --value-format schema` with a Python consumer, each on one
-// partition. The time of cat is that of the whole command, whose output goes to /dev/null. The consumer
-// only deserializes, and is timed for a second and a half from its first record on.
+// partition. The time of cat is that of the whole command, whose output goes to /dev/null. The
+// consumer only deserializes, and is timed for a second and a half from its first record on.
 func catSchemaRows(ctx context.Context, b bench) (rows []row, err error) {
 	server, link, stop, err := b.behindLink(ctx)
 	if err != nil {

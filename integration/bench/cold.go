@@ -24,7 +24,8 @@ const (
 	scanLatency   = 30 * time.Millisecond
 )
 
-// coldRun is a volume whose segments are all evicted, and a client for raw GETs of the same objects.
+// coldRun is a volume whose segments are all evicted, and a client for raw GETs of the same
+// objects.
 type coldRun struct {
 	b       bench
 	v       *volume
@@ -113,8 +114,8 @@ func (c *coldRun) get(ctx context.Context, key string, off, size int64) error {
 	return joined(discard(r, size, make([]byte, min(size, discardBuffer))), r.Close())
 }
 
-// rawGETs downloads objects with parallel GETs of one chunk each, and discards them. objects maps keys
-// to sizes.
+// rawGETs downloads objects with parallel GETs of one chunk each, and discards them. objects maps
+// keys to sizes.
 func rawGETs(store objstore.Store, objects map[string]int64, workers int) side {
 	return readingSide(fmt.Sprint(workers, " raw GETs"), objects, func(ctx context.Context) error {
 		return getAll(ctx, store, objects, workers, discardBuffer, discard)

@@ -132,8 +132,8 @@ func (c *coldRun) rawRandom(j randomJob) side {
 	}}
 }
 
-// readEach times one read in each segment, and returns the median in milliseconds. A second read in a
-// segment could find what a peer has downloaded for the first one.
+// readEach times one read in each segment, and returns the median in milliseconds. A second read in
+// a segment could find what a peer has downloaded for the first one.
 func readEach(_ context.Context, paths []string) (float64, error) {
 	return timed(len(paths), func(n int) error { return readBlock(paths[n], inChunk(n+1)) })
 }

@@ -12,8 +12,8 @@ const (
 	manyRecords       = 4_500   // of 1 KiB, in each partition: a segment and a part of the next one
 )
 
-// coldPartitionsRows compares the time to the first record of a consumer that begins with the oldest
-// record of many evicted partitions, and of as many local ones. No cache has the records.
+// coldPartitionsRows compares the time to the first record of a consumer that begins with the
+// oldest record of many evicted partitions, and of as many local ones. No cache has the records.
 func coldPartitionsRows(ctx context.Context, b bench) (_ []row, err error) {
 	server, link, stop, err := b.behindLink(ctx)
 	if err != nil {

@@ -22,8 +22,8 @@ type consumerTopic struct {
 	name   string
 }
 
-// coldConsumerRows compares consumers of an evicted topic with those of a local topic in the same mount,
-// and with those of the last release.
+// coldConsumerRows compares consumers of an evicted topic with those of a local topic in the same
+// mount, and with those of the last release.
 func coldConsumerRows(ctx context.Context, b bench) (_ []row, err error) {
 	old, err := b.ofLastRelease(ctx)
 	if err != nil {
@@ -102,8 +102,8 @@ func (t consumerTopic) side(name string, measure func(context.Context) (float64,
 	}}
 }
 
-// makeCold empties the chunk cache, and drops the topic from the page caches of the mount and of its
-// backing directory.
+// makeCold empties the chunk cache, and drops the topic from the page caches of the mount and of
+// its backing directory.
 func (t consumerTopic) makeCold(ctx context.Context) error {
 	if err := dropCaches(ctx, t.dir.d); err != nil {
 		return err
@@ -131,8 +131,8 @@ func (t consumerTopic) consume(ctx context.Context) (float64, error) {
 	return rate(reply), err
 }
 
-// seek returns the median milliseconds to the first record, for seeks into the middle of segments that
-// are too far apart for any read-ahead.
+// seek returns the median milliseconds to the first record, for seeks into the middle of segments
+// that are too far apart for any read-ahead.
 func (t consumerTopic) seek(ctx context.Context) (float64, error) {
 	const perSegment = segmentBytes >> 10
 	var took []float64

@@ -13,8 +13,8 @@ const (
 	pacedRecord = 1 << 10
 )
 
-// compareLatencies compares the time from a record's send to its acknowledgement, at a pace that all
-// sides keep up with.
+// compareLatencies compares the time from a record's send to its acknowledgement, at a pace that
+// all sides keep up with.
 //
 // With Kafka's default segments of 1 GiB, a segment is sealed and uploaded only every 100 s,
 // which no short round can represent. The rows therefore show both extremes.
@@ -40,7 +40,8 @@ func (s sharedBroker) compareLatencies(ctx context.Context, mount, released *log
 	return append(rows, more...), err
 }
 
-// pacedSides returns sides that produce the given number of records, and measure the p99 in milliseconds.
+// pacedSides returns sides that produce the given number of records, and measure the p99 in
+// milliseconds.
 func (s sharedBroker) pacedSides(ctx context.Context, name string, all []producerSide, segment, records int) (sides []side, err error) {
 	for i, one := range all {
 		t, err := s.topic(ctx, fmt.Sprint(name, i), one, workload{record: pacedRecord, segment: segment})
@@ -58,9 +59,10 @@ func (s sharedBroker) pacedSides(ctx context.Context, name string, all []produce
 	return sides, nil
 }
 
-// pacedP99 produces at a fixed rate, and returns the p99 of the timed records in microseconds. It fails
-// if the client falls behind, because the latencies would then measure its own queue. The duration
-// includes the connection and the last acknowledgement, so a short run never quite reaches the rate.
+// pacedP99 produces at a fixed rate, and returns the p99 of the timed records in microseconds. It
+// fails if the client falls behind, because the latencies would then measure its own queue. The
+// duration includes the connection and the last acknowledgement, so a short run never quite reaches
+// the rate.
 func pacedP99(ctx context.Context, r *rig.Rig, topic string, perSecond, leadIn, timed int) (float64, error) {
 	records := leadIn + timed
 	reply, err := r.Do(ctx, "produce", "topic="+topic, fmt.Sprint("records=", records), fmt.Sprint("rate=", perSecond), fmt.Sprint("warmup=", leadIn))

@@ -1,6 +1,6 @@
-// Bench takes the measurements in docs/reference/benchmarks.md: the overhead of the mount for a broker,
-// compared with the same disk without tierfs, and how well tierfs uses its store. It prints a
-// Markdown table. The sides of a row alternate, and their ratio has a confidence interval and a
+// Bench takes the measurements in docs/reference/benchmarks.md: the overhead of the mount for a
+// broker, compared with the same disk without tierfs, and how well tierfs uses its store. It prints
+// a Markdown table. The sides of a row alternate, and their ratio has a confidence interval and a
 // control.
 //
 // It works in a temporary directory and leaves nothing behind, even when it is interrupted.
@@ -52,7 +52,8 @@ func (b bench) scaled(n int) int {
 // bucket makes an empty directory for the embedded store.
 func (b bench) bucket() (string, error) { return os.MkdirTemp(b.root, "bucket-") }
 
-// defaultGroups run unless others are named. Together they must take less than 15 minutes on two cores.
+// defaultGroups run unless others are named. Together they must take less than 15 minutes on two
+// cores.
 const defaultGroups = "producer,cold-consumer,cold-fio"
 
 // A group is a set of rows that share their set-up.
@@ -149,8 +150,8 @@ func run(ctx context.Context, b bench, only string) (err error) {
 	return joined(table(os.Stdout, all), failed)
 }
 
-// selectGroups returns the groups of a comma-separated list, in its order. The empty list selects the
-// default groups.
+// selectGroups returns the groups of a comma-separated list, in its order. The empty list selects
+// the default groups.
 func selectGroups(only string) (selected []group, err error) {
 	if only == "all" {
 		return groups, nil

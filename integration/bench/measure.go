@@ -9,7 +9,8 @@ import (
 )
 
 // side is one of the things that a row compares. Its function does the work once and returns the
-// measurement. Before it returns, it waits for any work of its own that would disturb the next side.
+// measurement. Before it returns, it waits for any work of its own that would disturb the next
+// side.
 type side struct {
 	name string
 	goal string // the target ratio if this is a row's left side; empty if there is none
@@ -172,8 +173,8 @@ func alternate(rounds int, runs ...func(counted bool) error) error {
 	return nil
 }
 
-// orders returns a balanced Latin square (a Williams design): each of n elements is in each position,
-// and follows each other element, equally often. That takes n orders, or 2n if n is odd.
+// orders returns a balanced Latin square (a Williams design): each of n elements is in each
+// position, and follows each other element, equally often. That takes n orders, or 2n if n is odd.
 func orders(n int) (all [][]int) {
 	for first := range n {
 		order := make([]int, n)

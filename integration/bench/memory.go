@@ -119,8 +119,8 @@ func uploadCostRows(ctx context.Context, b bench) (rows []row, err error) {
 	}, joined(err, cpuErr)
 }
 
-// fillUncached gives a volume its large segments, and drops them from the page cache as a mount does.
-// It returns the [minUploadCPU] of the last segment.
+// fillUncached gives a volume its large segments, and drops them from the page cache as a mount
+// does. It returns the [minUploadCPU] of the last segment.
 func (b bench) fillUncached(ctx context.Context, v *volume, server *s3Server) (verify, send float64, err error) {
 	var path string
 	for n := range bigs {

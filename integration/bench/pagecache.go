@@ -66,8 +66,8 @@ func (b bench) cachedByMount(ctx context.Context, partitions int) (mib float64, 
 	return b.cachedAfterAppends(ctx, partitions, settleTime, d.Mountpoint(), fmt.Sprintf("/proc/self/fd/%d", backing.Fd()))
 }
 
-// cachedAfterAppends appends to one segment per partition in dirs[0], in turn. After the time settle,
-// it returns the [demandedBytes] of these segments in MiB, summed over dirs.
+// cachedAfterAppends appends to one segment per partition in dirs[0], in turn. After the time
+// settle, it returns the [demandedBytes] of these segments in MiB, summed over dirs.
 func (b bench) cachedAfterAppends(ctx context.Context, partitions int, settle time.Duration, dirs ...string) (mib float64, err error) {
 	name := func(dir string, i int) string { return fmt.Sprintf("%s/cached-%d/%020d.log", dir, i, 0) }
 	files := make([]*os.File, partitions)
@@ -114,9 +114,9 @@ func demandedBytesAt(path string) (int64, error) {
 	return demandedBytes(f)
 }
 
-// demandedBytes returns how much of a file would be cached if the kernel never reclaimed memory. Some
-// machines reclaim idle pages even while memory is free. The kernel remembers a reclaimed page as
-// evicted, but forgets a page that a program has dropped.
+// demandedBytes returns how much of a file would be cached if the kernel never reclaimed memory.
+// Some machines reclaim idle pages even while memory is free. The kernel remembers a reclaimed page
+// as evicted, but forgets a page that a program has dropped.
 func demandedBytes(f *os.File) (int64, error) {
 	var stat unix.Cachestat_t
 	if unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{}, &stat, 0) != nil {

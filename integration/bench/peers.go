@@ -20,8 +20,8 @@ import (
 
 const peerTimeout = 20 * time.Second
 
-// No one configuration of rclone suits both scans and random reads, so each job gets its own. A scan
-// is faster without the disk cache. A random read needs two GETs without it.
+// No one configuration of rclone suits both scans and random reads, so each job gets its own. A
+// scan is faster without the disk cache. A random read needs two GETs without it.
 const (
 	rcloneScanFlags   = "--vfs-read-chunk-streams 16 --vfs-read-chunk-size 8M"
 	rcloneRandomFlags = "--vfs-cache-mode full --vfs-read-chunk-size 256k --buffer-size 0"
@@ -30,8 +30,8 @@ const (
 // A peerCommand mounts the bucket at dir with another program, which may keep files in state.
 type peerCommand func(dir, state string) (*exec.Cmd, error)
 
-// peer runs a job on the objects of the segments. Each round has a new mount, which has cached only the
-// files' names and attributes.
+// peer runs a job on the objects of the segments. Each round has a new mount, which has cached only
+// the files' names and attributes.
 func (c *coldRun) peer(name string, command peerCommand, job readJob) side {
 	return side{name: name, run: func(ctx context.Context) (_ float64, err error) {
 		state, err := os.MkdirTemp(c.b.root, "peer-")

@@ -37,8 +37,9 @@ type producerSide struct {
 // pairing is a row: the names of two sides, and a target.
 type pairing struct{ left, right, goal string }
 
-// producerRows compares a producer on a mount, with and without uploads, with a native directory and
-// with the last release. It then measures the latency on the same broker, which is warm by then.
+// producerRows compares a producer on a mount, with and without uploads, with a native directory
+// and with the last release. It then measures the latency on the same broker, which is warm by
+// then.
 func producerRows(ctx context.Context, b bench) ([]row, error) {
 	old, err := b.ofLastRelease(ctx)
 	if err != nil {
@@ -86,8 +87,8 @@ func producerFloorRows(ctx context.Context, b bench) ([]row, error) {
 	}, pairing{plainUploader, withoutUploads, ""}, pairing{withUploads, withoutUploads, uploadsGoal}, pairing{withUploads, plainUploader, ""})
 }
 
-// producerModesRows compares both write modes with a native directory, at a producer's default batch
-// size.
+// producerModesRows compares both write modes with a native directory, at a producer's default
+// batch size.
 func producerModesRows(ctx context.Context, b bench) ([]row, error) {
 	return b.compareProducers(ctx, "Producer with uploads, 16 KiB batches", smallBatches, []producerSide{
 		{name: nativeDir},
@@ -176,8 +177,9 @@ func (s sharedBroker) compareThroughput(ctx context.Context, what string, w work
 	return producerTable(c, uploaded, pairings), nil
 }
 
-// producerTable makes the rows of compareThroughput. uploaded has the bytes uploaded per byte produced,
-// by the name of the side. A producer is faster while its uploads fall behind, so its rows are invalid.
+// producerTable makes the rows of compareThroughput. uploaded has the bytes uploaded per byte
+// produced, by the name of the side. A producer is faster while its uploads fall behind, so its
+// rows are invalid.
 func producerTable(c comparison, uploaded map[string]float64, pairings []pairing) (rows []row) {
 	index := map[string]int{}
 	var shares []row

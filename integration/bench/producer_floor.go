@@ -19,8 +19,9 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// uploadPlainly has this process upload each segment of a topic that tierfs does not upload, as soon
-// as it is sealed. It does only what every uploader must do, so the producer's throughput is a floor.
+// uploadPlainly has this process upload each segment of a topic that tierfs does not upload, as
+// soon as it is sealed. It does only what every uploader must do, so the producer's throughput is a
+// floor.
 func (t *producerTopic) uploadPlainly(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var completed atomic.Int64

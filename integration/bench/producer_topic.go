@@ -66,8 +66,8 @@ func (s sharedBroker) topic(ctx context.Context, name string, of producerSide, w
 	return t, s.create(ctx, t.dir, t.name, fmt.Sprint("min=", w.record), fmt.Sprint("max=", w.record), fmt.Sprint("config.segment.bytes=", w.segment))
 }
 
-// warmUp produces until the JIT compilers have settled. They count calls, so many tiny requests beside
-// the real ones shorten the first part.
+// warmUp produces until the JIT compilers have settled. They count calls, so many tiny requests
+// beside the real ones shorten the first part.
 func (t *producerTopic) warmUp(ctx context.Context) error {
 	const tiny = "local-tiny"
 	if _, err := t.broker.Do(ctx, "create", "topic="+tiny, "min=100", "max=100"); err != nil {
@@ -121,8 +121,8 @@ func (t *producerTopic) throughput(ctx context.Context) (float64, error) {
 	return float64(window.produced) / (1 << 20) / took.Seconds(), t.settle(ctx)
 }
 
-// await returns once the broker has acknowledged the given bytes. It polls, because the client would
-// wake a waiting thread for each record.
+// await returns once the broker has acknowledged the given bytes. It polls, because the client
+// would wake a waiting thread for each record.
 func (t *producerTopic) await(ctx context.Context, producer *kafka.Call, bytes int64) (p progress, err error) {
 	err = until(ctx, 20*time.Millisecond, func() (bool, error) {
 		if producer.Ended() {
@@ -139,8 +139,8 @@ func (t *producerTopic) await(ctx context.Context, producer *kafka.Call, bytes i
 	return p, err
 }
 
-// settle waits for the uploads of the sealed segments, deletes those segments, and flushes the disk.
-// Nothing is then left that could disturb the next side.
+// settle waits for the uploads of the sealed segments, deletes those segments, and flushes the
+// disk. Nothing is then left that could disturb the next side.
 func (t *producerTopic) settle(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, drainTimeout, fmt.Errorf("the segments of %s were not uploaded and deleted within %v", t.name, drainTimeout))
 	defer cancel()

@@ -14,8 +14,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/child"
 )
 
-// readOnlyRows compares cold scans of read-only mounts with those of a broker's mount. All sides read
-// the same segments, each through its own cache.
+// readOnlyRows compares cold scans of read-only mounts with those of a broker's mount. All sides
+// read the same segments, each through its own cache.
 func readOnlyRows(ctx context.Context, b bench) (_ []row, err error) {
 	server, link, stop, err := b.behindLink(ctx)
 	if err != nil {
@@ -69,8 +69,9 @@ func (v *volume) publish(ctx context.Context, b bench, store rig.Store) error {
 	return err
 }
 
-// scanNext returns a side's function that reads the next segments in each round. It then drops their
-// pages, and waits for the read-ahead and the writes of the cache, which would slow the next side.
+// scanNext returns a side's function that reads the next segments in each round. It then drops
+// their pages, and waits for the read-ahead and the writes of the cache, which would slow the next
+// side.
 func scanNext(dir string, names []string) func(context.Context) (float64, error) {
 	return func(context.Context) (float64, error) {
 		var paths []string

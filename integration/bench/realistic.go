@@ -53,9 +53,9 @@ func (c *coldRun) realisticScans(ctx context.Context) ([]row, error) {
 	return compareAll(ctx, c.b.rounds, "fio, sequential scan, store with slow outliers and 80 MiB/s per connection", "MiB/s", cold, floor, gets)
 }
 
-// cachedDuringDownload returns the rate at which both a download and a scan of as many bytes finish, if the
-// scan finds its chunk files in the page cache. A cold scan on the same cores does all of that work,
-// and also writes the chunk files.
+// cachedDuringDownload returns the rate at which both a download and a scan of as many bytes
+// finish, if the scan finds its chunk files in the page cache. A cold scan on the same cores does
+// all of that work, and also writes the chunk files.
 func (c *coldRun) cachedDuringDownload(ctx context.Context, download side) (float64, error) {
 	for range 2 { // the first pass fills the chunk cache, and the second the page cache of its files
 		if _, err := readAll(c.paths); err != nil {

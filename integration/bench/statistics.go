@@ -46,8 +46,8 @@ func tQuantile(degreesOfFreedom int) float64 {
 // spread returns the largest factor by which the interval differs from 1, in either direction.
 func (i interval) spread() float64 { return max(i.high, 1/i.low) }
 
-// verdict judges the ratio of a row. A difference counts only if its interval excludes 1, and if it is
-// larger than the spread of the control.
+// verdict judges the ratio of a row. A difference counts only if its interval excludes 1, and if it
+// is larger than the spread of the control.
 func (r row) verdict(ratio interval) string {
 	if ratio.low <= 1 && 1 <= ratio.high {
 		return noDifference
