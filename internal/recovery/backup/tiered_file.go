@@ -55,8 +55,11 @@ func (t *Tiered) openRemoved(ctx context.Context, p *tier.Partition, s segments.
 }
 
 // Close drops what the backup has read from the page cache, because the mount caches the same data.
+// It leaves that to an upload of the segment, which would otherwise have to read the disk again.
 func (f *tieredFile) Close() error {
-	pagedrop.Drop(f.fd, 0, f.end.Load())
+	if !f.t.Volume.Parts().Transfers.KeepsPages(f.s.File) {
+		pagedrop.Drop(f.fd, 0, f.end.Load())
+	}
 	if f.release != nil {
 		f.release()
 	}

@@ -75,6 +75,28 @@ func TestUploadLeavesNoPages(t *testing.T) {
 	w.wantResident(path, make([]uint64, len(before)))
 }
 
+// The pass that verifies a segment leaves all of it cached, so that the PUT does not read the disk.
+func TestVerificationKeepsPagesForThePut(t *testing.T) {
+	w, path, before := residentWorld(t)
+	s := w.segment("t-0", 100_000)
+	u, err := w.v.Transfers.Prepare(t.Context(), w.partition("t-0"), s)
+	w.do(err)
+	defer u.Close()
+	var pages uint64
+	for _, n := range w.resident(path) {
+		pages += n
+	}
+	if size := int(pages) * os.Getpagesize(); size < len(w.logs[100_000]) || !w.v.Transfers.KeepsPages(s.File) {
+		t.Errorf("%d of %d bytes are cached, or the upload does not keep them", size, len(w.logs[100_000]))
+	}
+	w.do(u.Abort())
+	u.Close()
+	w.wantResident(path, make([]uint64, len(before)))
+	if w.v.Transfers.KeepsPages(s.File) {
+		t.Error("a closed upload keeps pages")
+	}
+}
+
 // Comparing a segment with its marker leaves the page cache as it was.
 func TestComparisonLeavesNoPages(t *testing.T) {
 	w, path, before := residentWorld(t)

@@ -2,6 +2,7 @@ package segments
 
 import (
 	"log/slog"
+	"sync"
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/format/backing"
@@ -41,6 +42,8 @@ type Transfers struct {
 	metrics    *metrics.Tier
 	prefix     string
 	log        *slog.Logger
+
+	keepingPages sync.Map // from an *Upload to its descriptor of the segment; see keepPages
 }
 
 // Refused is the error of an operation whose conditions are not met. It does not indicate a

@@ -67,7 +67,6 @@ type Upload struct {
 	encoded          *remote.Encoded // nil until the objects are built
 	share            sharedUpload
 	fds              []int
-	dropPages        func() // drops the segment from the page cache; nil until the upload has read it
 }
 
 // Prepare combines Verify, Encode and Begin. It verifies a sealed segment and writes the intent of
@@ -268,13 +267,9 @@ func (u *Upload) Abort() error {
 	return err
 }
 
-// Close closes the upload's descriptors, and drops the backing file from the page cache. Consumers
-// read the mount's pages, which stay cached.
+// Close closes the upload's descriptors, and drops the backing file from the page cache.
 func (u *Upload) Close() {
-	if u.dropPages != nil {
-		u.dropPages()
-		u.dropPages = nil
-	}
+	u.dropPages()
 	if u.encoded != nil {
 		u.encoded.Close()
 	}

@@ -174,7 +174,7 @@ func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 	if st.Size == 0 {
 		return u.noteEmpty(s)
 	}
-	u.dropPages = func() { _ = unix.Fadvise(fd, 0, 0, unix.FADV_DONTNEED) } // only a hint
+	u.keepPages(fd)
 	hasher := remote.NewHasher()
 	index := u.newIndexVerifier(st.Size)
 	r := io.TeeReader(sys.WithContext(ctx, io.NewSectionReader(sys.Reader(fd), 0, st.Size)), hasher)
