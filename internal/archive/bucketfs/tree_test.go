@@ -129,7 +129,7 @@ func TestCompressedAndEncryptedSegment(t *testing.T) {
 	r.Private = true
 	l := r.Log("orders-0")
 	log, index, next := segmenttest.Kafka(0, 40, 2, 10000)
-	plain, h := l.Store(0, next-1, log, nil), remote.NewHasher()
+	plain, h := l.Store(0, next-1, log, nil), remote.NewHasher(store)
 	_, _ = h.Write(log)
 	content := remote.Content{
 		Log: h.Body(bytes.NewReader(log), plain.Size), Key: key, SpoolDir: int(spool.Fd()),

@@ -3,8 +3,8 @@ package codec
 import (
 	"bytes"
 	"context"
+	"crypto/subtle"
 	"io"
-	"math/rand/v2"
 	"path"
 	"sync"
 
@@ -14,30 +14,35 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Encrypt returns content as an age file with a new random file key. It needs no disk space, and
-// 256 KiB of memory per GiB: the result reads and seals the content again whenever it is read.
+// Encrypt returns content as an age file with a new random file key, for a PUT to store. It needs no
+// disk space, and 256 KiB of memory per GiB: the result reads and seals the content again whenever
+// it is read.
 //
-// Different bytes must never be sealed under one key and nonce. Encrypt therefore records a hash of
-// each chunk while it computes the result's checksums, and the result fails with ErrChanged instead
-// of sealing a chunk that differs. Encrypt itself fails with ErrChanged unless the content has its
-// checksum; the file key is then discarded, and nothing that it sealed has left this function.
-func Encrypt(ctx context.Context, key *keyring.Key, content objstore.Body, label Label) (objstore.Body, error) {
+// Two ciphertexts under one key and nonce must never be revealed. Encrypt therefore records the
+// Poly1305 tag of each chunk while it computes the result's checksums. The result seals a chunk in
+// its own buffer, and fails with ErrChanged instead of returning any byte of a chunk with another
+// tag. Other bytes with the same tag would be a forgery of the cipher.
+//
+// Encrypt itself fails with ErrChanged unless the content has its checksum; the file key is then
+// discarded, and nothing that it sealed has left this function.
+func Encrypt(ctx context.Context, store objstore.Store, key *keyring.Key, content objstore.Body, label Label) (objstore.Body, error) {
 	header, p, err := newHeader(key, label, content.Size)
 	if err != nil {
 		return objstore.Body{}, err
 	}
-	e := &encrypted{payload: p, header: header, content: content, seed: rand.Uint64(), hashes: make([]xxh3.Uint128, p.chunks)}
-	sums := newChecksums()
+	e := &encrypted{payload: p, header: header, content: content, tags: make([][tagSize]byte, p.chunks)}
+	sums := NewChecksums(store)
 	_, _ = sums.Write(header)
 	err = eachBlock(content, chunkSize, tagSize, func(chunk []byte, i int64) error {
-		e.hashes[i] = xxh3.Hash128Seed(chunk, e.seed)
-		_, _ = sums.Write(p.seal(chunk, i))
+		sealed := p.seal(chunk, i)
+		copy(e.tags[i][:], sealed[len(chunk):])
+		_, _ = sums.Write(sealed)
 		return context.Cause(ctx)
 	})
 	if err != nil {
 		return objstore.Body{}, err
 	}
-	return sums.body(e), nil
+	return sums.Body(e), nil
 }
 
 // encrypted is the content of an age file.
@@ -45,8 +50,7 @@ type encrypted struct {
 	payload
 	header  []byte
 	content objstore.Body
-	seed    uint64 // random, so that a writer of the content cannot aim at a collision
-	hashes  []xxh3.Uint128
+	tags    [][tagSize]byte // by chunk
 
 	mu      sync.Mutex // guards the fields below
 	buf     []byte
@@ -85,10 +89,12 @@ func (e *encrypted) load(i int64) error {
 	if err := readContent(e.content.R, chunk, i*chunkSize); err != nil {
 		return err
 	}
-	if xxh3.Hash128Seed(chunk, e.seed) != e.hashes[i] {
+	sealed := e.seal(chunk, i)
+	if subtle.ConstantTimeCompare(sealed[len(chunk):], e.tags[i][:]) != 1 {
+		clear(sealed)
 		return ErrChanged
 	}
-	e.sealed = e.seal(chunk, i)
+	e.sealed = sealed
 	e.current = i
 	return nil
 }

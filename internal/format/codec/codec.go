@@ -6,8 +6,6 @@ package codec
 import (
 	"errors"
 	"fmt"
-	"hash"
-	"hash/crc32"
 	"io"
 
 	"github.com/minio/crc64nvme"
@@ -141,27 +139,6 @@ func (r *blockReader) next() error {
 	}
 	r.rest = block[r.pos-first : min(int64(len(block)), r.end-first)]
 	return nil
-}
-
-// checksums computes the size and the checksums of a body. Its Write never fails.
-type checksums struct {
-	size   int64
-	crc64  hash.Hash64
-	crc32c hash.Hash32
-}
-
-func newChecksums() *checksums {
-	return &checksums{crc64: crc64nvme.New(), crc32c: crc32.New(crc32.MakeTable(crc32.Castagnoli))}
-}
-
-func (c *checksums) Write(p []byte) (int, error) {
-	c.size += int64(len(p))
-	_, _ = c.crc32c.Write(p)
-	return c.crc64.Write(p)
-}
-
-func (c *checksums) body(r io.ReaderAt) objstore.Body {
-	return objstore.Body{R: r, Size: c.size, CRC64NVME: c.crc64.Sum64(), CRC32C: new(c.crc32c.Sum32())}
 }
 
 // blockCount returns the number of blocks of blockSize bytes that size bytes need.

@@ -54,11 +54,11 @@ func bytesOf(t testing.TB, body objstore.Body) []byte {
 }
 
 func compress(t testing.TB, content []byte) []byte {
-	return bytesOf(t, must(NewCompressor(1).Compress(t.Context(), new(spool), objstore.BytesBody(content), Label{1}))(t))
+	return bytesOf(t, must(NewCompressor(1).Compress(t.Context(), nil, new(spool), objstore.BytesBody(content), Label{1}))(t))
 }
 
 func encrypt(t testing.TB, key *keyring.Key, content []byte) []byte {
-	return bytesOf(t, must(Encrypt(t.Context(), key, objstore.BytesBody(content), Label{1}))(t))
+	return bytesOf(t, must(Encrypt(t.Context(), nil, key, objstore.BytesBody(content), Label{1}))(t))
 }
 
 // The libraries' own readers decode whole objects, and agree with ours on random ranges.
@@ -99,7 +99,7 @@ func TestLibrariesAgree(t *testing.T) {
 // the same content, as after a restart, has another key and nonce.
 func TestNeverSealsOtherBytes(t *testing.T) {
 	key, content := must(keyring.NewKey())(t), text(3*chunkSize)
-	body := must(Encrypt(t.Context(), key, objstore.BytesBody(content), Label{}))(t)
+	body := must(Encrypt(t.Context(), nil, key, objstore.BytesBody(content), Label{}))(t)
 	first := bytesOf(t, body)
 	for _, at := range []int{0, chunkSize, len(content) - 1} {
 		_, _ = body.R.ReadAt(make([]byte, 1), int64(HeaderSize+(at/chunkSize+1)%3*sealedSize)) // the body keeps one chunk
@@ -107,6 +107,10 @@ func TestNeverSealsOtherBytes(t *testing.T) {
 		got, err := io.ReadAll(body.Reader())
 		if !errors.Is(err, ErrChanged) || !bytes.HasPrefix(first, got) || len(got) != HeaderSize+at/chunkSize*sealedSize {
 			t.Errorf("a change at %d: the retry sent %d bytes, %v", at, len(got), err)
+		}
+		buf := make([]byte, sealedSize)
+		if n, _ := body.R.ReadAt(buf, int64(len(got))); n > 0 || !bytes.Equal(buf, make([]byte, sealedSize)) {
+			t.Errorf("a change at %d: a second read has put bytes of the chunk into the caller's buffer", at)
 		}
 		content[at]--
 	}

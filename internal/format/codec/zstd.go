@@ -99,10 +99,10 @@ type Spool interface {
 	io.ReaderAt
 }
 
-// Compress writes content to spool as a seekable zstd stream, and returns the body that reads it. It
-// fails with ErrChanged unless the content has its checksum.
-func (c *Compressor) Compress(ctx context.Context, spool Spool, content objstore.Body, label Label) (objstore.Body, error) {
-	sums := newChecksums()
+// Compress writes content to spool as a seekable zstd stream, and returns the body for a PUT to
+// store. It fails with ErrChanged unless the content has its checksum.
+func (c *Compressor) Compress(ctx context.Context, store objstore.Store, spool Spool, content objstore.Body, label Label) (objstore.Body, error) {
+	sums := NewChecksums(store)
 	out := io.MultiWriter(spool, sums)
 	var frame, entries []byte
 	err := eachBlock(content, FrameSize, 0, func(block []byte, _ int64) (err error) {
@@ -119,5 +119,5 @@ func (c *Compressor) Compress(ctx context.Context, spool Spool, content objstore
 	if err != nil {
 		return objstore.Body{}, err
 	}
-	return sums.body(spool), nil
+	return sums.Body(spool), nil
 }

@@ -188,7 +188,7 @@ func readPack(ctx context.Context, s objstore.Store, key string, p StoredPack, o
 // put sends every index and pack, encrypted unless active is nil. It returns the stored body.
 func put(ctx context.Context, s objstore.Store, active *keyring.Key, key string, body objstore.Body, o objstore.PutOptions) (_ objstore.Body, err error) {
 	if active != nil {
-		body, err = codec.Encrypt(ctx, active, body, codec.LabelOf(key))
+		body, err = codec.Encrypt(ctx, s, active, body, codec.LabelOf(key))
 	}
 	if err == nil {
 		err = s.Put(ctx, key, body, o)

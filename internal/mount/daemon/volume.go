@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/format/codec"
 	"github.com/tierfs/tierfs/internal/mount/preflight"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
@@ -83,7 +84,7 @@ func (d *daemon) volumeOptions() tier.Options {
 		RecoverReads:     d.flusher.Recover,
 		Layout:           settings.Layout(c),
 		QuietTime:        c.Mount.GenericQuietTime.Std(),
-		Store:            d.compressor.decorate(d.conn.Store),
+		Store:            d.volumeStore(),
 		Cache:            d.cache,
 		Prefix:           c.Store.Prefix,
 		Location:         storeconn.URL(c),
@@ -129,4 +130,13 @@ func setColdReadLimits(o *tier.Options, c *config.Config) {
 	if c.Fetch.MaxBlocked != config.CountAuto {
 		o.MaxBlocked = int(c.Fetch.MaxBlocked)
 	}
+}
+
+// volumeStore returns the store, with the values that say how uploads to it are prepared.
+func (d *daemon) volumeStore() objstore.Store {
+	store := d.compressor.decorate(d.conn.Store)
+	if d.cfg.Store.Backend != "gcs" {
+		return codec.WithoutCRC32C(store)
+	}
+	return store
 }

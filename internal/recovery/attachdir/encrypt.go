@@ -69,7 +69,7 @@ func (d *directory) encryptSegment(ctx context.Context, p piece, from, to remote
 		return err
 	}
 	if hasChecksums := from.Marker.Flags&marker.FlagBlockChecksums != 0; hasChecksums || !info.HasCRC || from.Marker.Encoding != remote.Plain {
-		hasher := remote.NewHasher()
+		hasher := remote.NewHasher(d.Store)
 		var w io.Writer = hasher
 		if hasChecksums { // the uploaded block checksums are bound to the plain digest
 			content.BlockChecksums = &segment.BlockChecksumsWriter{}

@@ -100,9 +100,9 @@ func (c *Compression) hasSpace(total int64) bool {
 
 // compress returns the compressed body, and the function that frees its spool. dir is the directory
 // for a spool file.
-func (c *Compression) compress(ctx context.Context, dir int, content objstore.Body, label codec.Label) (objstore.Body, func(), error) {
+func (c *Compression) compress(ctx context.Context, store objstore.Store, dir int, content objstore.Body, label codec.Label) (objstore.Body, func(), error) {
 	if content.Size <= maxInMemory {
-		body, err := c.compressor.Compress(ctx, new(memorySpool), content, label)
+		body, err := c.compressor.Compress(ctx, store, new(memorySpool), content, label)
 		return body, func() {}, err
 	}
 	fd, err := sys.Open(dir, ".", unix.O_TMPFILE|unix.O_RDWR|unix.O_CLOEXEC, 0o600)
@@ -110,7 +110,7 @@ func (c *Compression) compress(ctx context.Context, dir int, content objstore.Bo
 		return objstore.Body{}, nil, spoolError{fmt.Errorf("create a spool file: %w", err)}
 	}
 	spool := &fileSpool{File: os.NewFile(uintptr(fd), "spool file"), of: c}
-	body, err := c.compressor.Compress(ctx, spool, content, label)
+	body, err := c.compressor.Compress(ctx, store, spool, content, label)
 	if err != nil {
 		spool.free()
 		return objstore.Body{}, nil, err

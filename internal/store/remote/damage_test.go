@@ -140,7 +140,7 @@ func TestWrongKey(t *testing.T) {
 			}
 		}
 	}
-	h := remote.NewHasher()
+	h := remote.NewHasher(store)
 	_, _ = h.Write(log)
 	if s.Marker.LogHash == h.Digest() || !s.HasDigest(store, h.Digest()) || s.HasDigest(store, s.Marker.LogHash) {
 		t.Error("the marker's digest is not keyed")

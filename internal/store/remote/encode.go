@@ -161,12 +161,12 @@ func (e encoder) wrap(ctx context.Context, out *Encoded, suffix string, body obj
 	}
 	if e.compression != nil {
 		var free func()
-		if body, free, err = e.compression.compress(ctx, e.content.SpoolDir, body, label); err == nil {
+		if body, free, err = e.compression.compress(ctx, e.store, e.content.SpoolDir, body, label); err == nil {
 			out.free = append(out.free, free)
 		}
 	}
 	if e.content.Key != nil && err == nil {
-		body, err = codec.Encrypt(ctx, e.content.Key, body, label)
+		body, err = codec.Encrypt(ctx, e.store, e.content.Key, body, label)
 	}
 	if err != nil {
 		return Body{}, fmt.Errorf("encode the %s object: %w", suffix, err)

@@ -44,7 +44,7 @@ func text(n int) []byte {
 
 // encode returns the marker and the objects of a segment with an index.
 func encode(ctx context.Context, store objstore.Store, spoolDir int, log, index []byte, from io.ReaderAt) (*remote.Encoded, error) {
-	h := remote.NewHasher()
+	h := remote.NewHasher(store)
 	_, _ = h.Write(log)
 	rec := marker.Marker{Size: int64(len(log)), LogHash: h.Digest(), Incarnation: marker.NewIncarnation(), UploadID: 1}
 	key, err := keyring.Of(store).Active(ctx)

@@ -29,7 +29,7 @@ func (u *Upload) prepareUnverified(ctx context.Context, fd int, size int64, s Se
 	if err := u.markSuspect(s); err != nil {
 		return err
 	}
-	hasher := remote.NewHasher()
+	hasher := remote.NewHasher(u.transfers.store)
 	blocks := new(segment.BlockChecksumsWriter)
 	r := sys.WithContext(ctx, io.NewSectionReader(sys.Reader(fd), 0, size))
 	n, err := io.CopyBuffer(io.MultiWriter(hasher, blocks), r, make([]byte, 1<<20))

@@ -175,7 +175,7 @@ func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 		return u.noteEmpty(s)
 	}
 	u.keepPages(fd)
-	hasher := remote.NewHasher()
+	hasher := remote.NewHasher(u.transfers.store)
 	index := u.newIndexVerifier(st.Size)
 	r := io.TeeReader(sys.WithContext(ctx, io.NewSectionReader(sys.Reader(fd), 0, st.Size)), hasher)
 	next := s.Start

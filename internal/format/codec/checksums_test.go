@@ -1,0 +1,29 @@
+package codec
+
+import (
+	"hash/crc32"
+	"testing"
+
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// A body has a CRC-32C unless its store is marked as not using one.
+func TestCRC32COnlyForStoresThatUseIt(t *testing.T) {
+	key := must(keyring.NewKey())(t)
+	content := objstore.BytesBody(text(FrameSize + 1))
+	marked := keyring.With(WithoutCRC32C(nil), keyring.Static{key})
+	for store, want := range map[objstore.Store]bool{nil: true, marked: false} {
+		for name, body := range map[string]objstore.Body{
+			"encrypted":  must(Encrypt(t.Context(), store, key, content, Label{}))(t),
+			"compressed": must(NewCompressor(1).Compress(t.Context(), store, new(spool), content, Label{}))(t),
+		} {
+			sum := crc32.Checksum(bytesOf(t, body), crc32.MakeTable(crc32.Castagnoli))
+			if has := body.CRC32C != nil; has != want {
+				t.Errorf("%s: has a CRC-32C: %v, want %v", name, has, want)
+			} else if has && *body.CRC32C != sum {
+				t.Errorf("%s: the CRC-32C is %08x, want %08x", name, *body.CRC32C, sum)
+			}
+		}
+	}
+}
