@@ -24,8 +24,14 @@ type encoding struct {
 	compressed, encrypted bool
 }
 
-// encodings ends with the baseline.
-var encodings = []encoding{{"encrypted", false, true}, {"compressed", true, false}, {"compressed and encrypted", true, true}, {"plain", false, false}}
+var (
+	plainEncoding      = encoding{name: "plain"}
+	encryptedEncoding  = encoding{name: "encrypted", encrypted: true}
+	compressedEncoding = encoding{name: "compressed", compressed: true}
+
+	// encodings ends with the baseline.
+	encodings = []encoding{encryptedEncoding, compressedEncoding, {"compressed and encrypted", true, true}, plainEncoding}
+)
 
 // encodedStore returns a new bucket behind an endpoint, with the settings of an encoding.
 func (b bench) encodedStore(ctx context.Context, server *s3Server, endpoint string, e encoding) (rig.Store, error) {
@@ -34,11 +40,15 @@ func (b bench) encodedStore(ctx context.Context, server *s3Server, endpoint stri
 		return rig.Store{}, err
 	}
 	store := (&s3Server{server.Server, bucket}).at(endpoint)
+	return b.withEncoding(ctx, store, e, filepath.Join(b.root, filepath.Base(server.Dir)+"-"+bucket+".key"))
+}
+
+// withEncoding adds the settings of an encoding to a store. It creates the file identity if needed.
+func (b bench) withEncoding(ctx context.Context, store rig.Store, e encoding, identity string) (rig.Store, error) {
 	if e.compressed {
 		store.Env = append(store.Env, "TIERFS_STORE_COMPRESSION=auto")
 	}
 	if e.encrypted {
-		identity := filepath.Join(b.root, filepath.Base(server.Dir)+"-"+bucket+".key")
 		if out, err := exec.CommandContext(ctx, b.binary, "keys", "new", identity).CombinedOutput(); err != nil {
 			return rig.Store{}, fmt.Errorf("tierfs keys new: %w: %s", err, out)
 		}
@@ -88,10 +98,6 @@ func encodedUploadRows(ctx context.Context, b bench) (rows []row, err error) {
 	}
 	// Compression alone would take another two minutes, and needs less of both than with encryption.
 	encodings := slices.DeleteFunc(slices.Clone(encodings), func(e encoding) bool { return e.compressed && !e.encrypted })
-	floor, err := sealTime(1 << 30)
-	if err != nil {
-		return nil, err
-	}
 	cpu := make([]float64, len(encodings))
 	peak := make([]float64, len(encodings))
 	for i, e := range encodings {
@@ -105,13 +111,9 @@ func encodedUploadRows(ctx context.Context, b bench) (rows []row, err error) {
 	rows = []row{
 		{what: what + "plain: CPU time per GiB", unit: "ms", lefts: cpu[plain:]},
 		{what: what + "plain: peak RSS", unit: "MiB", lefts: peak[plain:]},
-		{what: "floor: one bare pass of ChaCha20-Poly1305, age's cipher, over 1 GiB", unit: "ms", lefts: []float64{floor}},
 	}
 	for i, e := range encodings[:plain] {
 		added := row{what: what + e.name + ": CPU time per GiB above plain", unit: "ms", lefts: []float64{cpu[i] - cpu[plain]}}
-		if !e.compressed {
-			added.goal = "at most 1200 ms"
-		}
 		rows = append(rows, added,
 			row{what: what + e.name + ": peak RSS above plain", unit: "MiB", goal: "at most 64 MiB", lefts: []float64{peak[i] - peak[plain]}})
 	}

@@ -80,7 +80,7 @@ var groups = []group{
 }
 
 // helpers are the subcommands that this program runs as child processes, by first argument.
-var helpers = map[string]func(args []string) error{"reader": reader, "load": runLoad}
+var helpers = map[string]func(args []string) error{"reader": reader, "sink": runSink, "load": runLoad}
 
 func main() {
 	iggyserver.Main()
