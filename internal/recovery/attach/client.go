@@ -80,9 +80,9 @@ func (c *Client) Describe(ctx context.Context, topics []string) (*Cluster, error
 	if err != nil {
 		return nil, c.connectError(err)
 	}
-	cluster := &Cluster{ID: stringOf(resp.ClusterID), Topics: map[string][]Replicas{}}
+	cluster := &Cluster{ID: kafkaconn.String(resp.ClusterID), Topics: map[string][]Replicas{}}
 	for _, b := range resp.Brokers {
-		cluster.Brokers = append(cluster.Brokers, Broker{b.NodeID, stringOf(b.Rack)})
+		cluster.Brokers = append(cluster.Brokers, Broker{b.NodeID, kafkaconn.String(b.Rack)})
 	}
 	slices.SortFunc(cluster.Brokers, func(a, b Broker) int { return cmp.Compare(a.Node, b.Node) })
 	for _, t := range resp.Topics {
@@ -90,14 +90,14 @@ func (c *Client) Describe(ctx context.Context, topics []string) (*Cluster, error
 			continue
 		}
 		if err := kerr.ErrorForCode(t.ErrorCode); err != nil && !kerr.IsRetriable(err) {
-			return nil, fmt.Errorf("describe topic %s: %w", stringOf(t.Topic), err)
+			return nil, fmt.Errorf("describe topic %s: %w", kafkaconn.String(t.Topic), err)
 		}
 		slices.SortFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return cmp.Compare(a.Partition, b.Partition) })
 		partitions := make([]Replicas, len(t.Partitions))
 		for i, p := range t.Partitions {
 			partitions[i] = Replicas{p.Leader, p.Replicas, p.ISR}
 		}
-		cluster.Topics[stringOf(t.Topic)] = partitions
+		cluster.Topics[kafkaconn.String(t.Topic)] = partitions
 	}
 	return cluster, nil
 }
@@ -107,13 +107,6 @@ func (c *Client) connectError(err error) error {
 		return fmt.Errorf("%s closed the connection; --bootstrap-server needs a broker's port, not a controller's, and --command-config that port's TLS and SASL settings", c.bootstrap)
 	}
 	return fmt.Errorf("the target cluster at %s: %w; check --bootstrap-server and --command-config", c.bootstrap, err)
-}
-
-func stringOf(s *string) string {
-	if s == nil {
-		return ""
-	}
-	return *s
 }
 
 // BrokerConfigs implements [Kafka].

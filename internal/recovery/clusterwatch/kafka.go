@@ -3,7 +3,6 @@ package clusterwatch
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"maps"
@@ -16,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/format/summary"
 )
@@ -117,14 +117,14 @@ func (c *capture) listTopics(ctx context.Context, names []string) (listing, erro
 	if err != nil {
 		return l, err
 	}
-	if id := text(resp.ClusterID); id != c.cluster {
+	if id := kafkaconn.String(resp.ClusterID); id != c.cluster {
 		return l, fmt.Errorf("%w: its id is %q, and meta.properties has %q", errOtherCluster, id, c.cluster)
 	}
 	l.brokers = brokersOf(resp)
 	for _, t := range resp.Topics {
-		switch name, err := text(t.Topic), kerr.ErrorForCode(t.ErrorCode); {
+		switch name, err := kafkaconn.String(t.Topic), kerr.ErrorForCode(t.ErrorCode); {
 		case name == "__consumer_offsets" && t.TopicID != [16]byte{}:
-			l.offsetsTopic = topicID(t.TopicID)
+			l.offsetsTopic = kafkaconn.TopicID(t.TopicID)
 		case t.IsInternal, errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.InvalidTopicException):
 		case err != nil:
 			l.errors[name] = err
@@ -132,14 +132,14 @@ func (c *capture) listTopics(ctx context.Context, names []string) (listing, erro
 			l.errors[name] = errors.New("the topic has no id, which Kafka assigns from version 2.8 on")
 		default:
 			l.topics[name] = topicOf(t)
-			l.names[topicID(t.TopicID)] = name
+			l.names[kafkaconn.TopicID(t.TopicID)] = name
 		}
 	}
 	return l, nil
 }
 
 func topicOf(t kmsg.MetadataResponseTopic) clusterstate.Topic {
-	topic := clusterstate.Topic{Name: text(t.Topic), ID: topicID(t.TopicID), Partitions: int32(len(t.Partitions))}
+	topic := clusterstate.Topic{Name: kafkaconn.String(t.Topic), ID: kafkaconn.TopicID(t.TopicID), Partitions: int32(len(t.Partitions))}
 	for i, p := range t.Partitions {
 		// A partition has additional replicas during a reassignment.
 		if n := int16(len(p.Replicas)); i == 0 || n < topic.Replicas {
@@ -147,15 +147,6 @@ func topicOf(t kmsg.MetadataResponseTopic) clusterstate.Topic {
 		}
 	}
 	return topic
-}
-
-func topicID(id [16]byte) string { return base64.RawURLEncoding.EncodeToString(id[:]) }
-
-func text(s *string) string {
-	if s == nil {
-		return ""
-	}
-	return *s
 }
 
 func (c *capture) readConfigs(ctx context.Context, r *reading, names []string) {
@@ -282,7 +273,7 @@ func offsetsOf(g kmsg.OffsetFetchResponseGroup, l listing) (offsets []clustersta
 	for _, t := range g.Topics {
 		name := t.Topic
 		if t.TopicID != [16]byte{} {
-			name = l.names[topicID(t.TopicID)]
+			name = l.names[kafkaconn.TopicID(t.TopicID)]
 		}
 		topic, listed := l.topics[name]
 		if !listed {
@@ -294,7 +285,7 @@ func offsetsOf(g kmsg.OffsetFetchResponseGroup, l listing) (offsets []clustersta
 				return nil, fmt.Errorf("%s-%d: %w", name, p.Partition, err)
 			}
 			if p.Offset >= 0 {
-				offsets = append(offsets, clusterstate.Offset{TopicID: topic.ID, Partition: p.Partition, Offset: p.Offset, Metadata: text(p.Metadata)})
+				offsets = append(offsets, clusterstate.Offset{TopicID: topic.ID, Partition: p.Partition, Offset: p.Offset, Metadata: kafkaconn.String(p.Metadata)})
 			}
 		}
 	}
@@ -369,5 +360,5 @@ func (c *capture) readQuotas(ctx context.Context) (quotas []clusterstate.Quota, 
 }
 
 func compareEntities(a, b clusterstate.Entity) int {
-	return cmp.Or(strings.Compare(a.Type, b.Type), strings.Compare(text(a.Name), text(b.Name)))
+	return cmp.Or(strings.Compare(a.Type, b.Type), strings.Compare(kafkaconn.String(a.Name), kafkaconn.String(b.Name)))
 }

@@ -3,7 +3,6 @@ package autoseed
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -186,7 +185,7 @@ func (c *connection) metadata(ctx context.Context, client *kgo.Client, topics []
 	if err != nil {
 		return nil, err
 	}
-	if id := text(resp.ClusterID); id != meta["cluster.id"] {
+	if id := kafkaconn.String(resp.ClusterID); id != meta["cluster.id"] {
 		return nil, fmt.Errorf("its cluster id is %q, and meta.properties has %q", id, meta["cluster.id"])
 	}
 	return viewOf(resp, int32(node)), nil
@@ -200,7 +199,7 @@ func viewOf(resp *kmsg.MetadataResponse, node int32) *view {
 		}
 	}
 	for _, t := range resp.Topics {
-		topic := text(t.Topic)
+		topic := kafkaconn.String(t.Topic)
 		err := kerr.ErrorForCode(t.ErrorCode)
 		if err == nil && t.TopicID == [16]byte{} {
 			err = errors.New("it has no id, which Kafka assigns from version 2.8 on")
@@ -209,7 +208,7 @@ func viewOf(resp *kmsg.MetadataResponse, node int32) *view {
 			v.errors[topic] = fmt.Errorf("topic %s: %w", topic, err)
 			continue
 		}
-		id := base64.RawURLEncoding.EncodeToString(t.TopicID[:])
+		id := kafkaconn.TopicID(t.TopicID)
 		for _, p := range t.Partitions {
 			if slices.Contains(p.Replicas, node) {
 				v.replicas[fmt.Sprint(topic, "-", p.Partition)] = assignment{
@@ -219,13 +218,6 @@ func viewOf(resp *kmsg.MetadataResponse, node int32) *view {
 		}
 	}
 	return v
-}
-
-func text(s *string) string {
-	if s == nil {
-		return ""
-	}
-	return *s
 }
 
 // cleanup is the cleanup policy of a topic, unless err is set.
@@ -254,7 +246,7 @@ func (c *connection) cleanups(ctx context.Context, topics []string) (map[string]
 	for _, r := range resp.Resources {
 		values := map[string]string{}
 		for _, config := range r.Configs {
-			values[config.Name] = text(config.Value)
+			values[config.Name] = kafkaconn.String(config.Value)
 		}
 		ms, err := strconv.ParseInt(values[retentionKey], 10, 64)
 		const longest = 100 * 365 * 24 * time.Hour // prevents an overflow
