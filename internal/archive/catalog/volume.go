@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -103,7 +104,7 @@ func (v *Volume) Broker() string {
 // Differs compares the volume's broker with the content of a meta.properties file. It returns the first
 // setting that both have and that differs, as "key=value" of the volume and of the file.
 func (v *Volume) Differs(meta []byte) (own, other string) {
-	about := properties(string(meta))
+	about := kafkaconf.Properties(string(meta))
 	for _, one := range [][2]string{{"cluster.id", v.Cluster}, {"node.id", v.Node}, {"broker.id", v.Node}, {"directory.id", v.logDir}} {
 		if key, value := one[0], one[1]; value != "" && about[key] != "" && about[key] != value {
 			return key + "=" + value, key + "=" + about[key]
@@ -179,9 +180,9 @@ func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
 		v.originalDir = m.Home
 		v.addListed(m)
 	}
-	about := properties(v.Owner.Broker + " " + string(v.Files[storefmt.MetaFile]))
+	about := kafkaconf.Properties(v.Owner.Broker + " " + string(v.Files[storefmt.MetaFile]))
 	v.Cluster = about["cluster.id"]
-	v.Node = cmp.Or(about["node.id"], about["broker.id"])
+	v.Node = kafkaconf.NodeOf(about)
 	v.logDir = about["directory.id"]
 	if err := c.addUnlisted(ctx, v); err != nil {
 		return err
@@ -323,15 +324,4 @@ func readSmall(ctx context.Context, s objstore.Store, o objstore.Info, limit int
 		return nil, nil
 	}
 	return b, err
-}
-
-// properties parses words of the form key=value. A later word overrides an earlier one.
-func properties(text string) map[string]string {
-	out := map[string]string{}
-	for word := range strings.FieldsSeq(text) {
-		if key, value, ok := strings.Cut(word, "="); ok {
-			out[key] = value
-		}
-	}
-	return out
 }

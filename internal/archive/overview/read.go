@@ -112,7 +112,7 @@ func (r reader) volume(ctx context.Context, name string) (*Volume, error) {
 func (v *Volume) identify(meta string) {
 	about := kafkaconf.Properties(meta)
 	v.cluster = cmp.Or(about["cluster.id"], v.cluster)
-	v.Node = cmp.Or(about["node.id"], about["broker.id"], v.Node)
+	v.Node = cmp.Or(kafkaconf.NodeOf(about), v.Node)
 }
 
 func (r reader) addHeartbeat(ctx context.Context, v *Volume, owner storefmt.Owner) error {

@@ -1,6 +1,7 @@
 package kafkaconf
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"os"
@@ -32,12 +33,15 @@ func NodeID(point string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%s is not a formatted Kafka log directory: %w", point, err)
 	}
-	about := Properties(string(text))
-	if id := about["node.id"] + about["broker.id"]; id != "" {
+	if id := NodeOf(Properties(string(text))); id != "" {
 		return id, nil
 	}
 	return "", fmt.Errorf("%s/meta.properties has no node.id", point)
 }
+
+// NodeOf returns the broker's id among the result of [Properties], or "". A cluster with ZooKeeper
+// calls it broker.id.
+func NodeOf(about map[string]string) string { return cmp.Or(about["node.id"], about["broker.id"]) }
 
 // recoveryPoints is a file that a broker creates in each of its log directories, but not in a
 // directory that has only the cluster metadata (metadata.log.dir).

@@ -188,7 +188,7 @@ func (r *statusReporter) addDurability(s *admin.Status, b *upload.Status) {
 func (r *statusReporter) hostAndBroker() (host, broker string) {
 	host, _ = os.Hostname() // empty after an error
 	about := kafkaconf.Properties(layout.DescribeBroker(func(name string) ([]byte, error) { return durable.ReadFile(r.root, name, 4<<10) }))
-	return host, cmp.Or(about["node.id"], about["broker.id"])
+	return host, kafkaconf.NodeOf(about)
 }
 
 // startupList converts the broker startups in progress for the status. It returns nil if there are

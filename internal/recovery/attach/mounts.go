@@ -54,7 +54,7 @@ func OpenMounts(ctx context.Context, runDir string, points []string) (mounts []M
 			return nil, fmt.Errorf("%s is not a formatted Kafka log directory: %w", point, err)
 		}
 		about := kafkaconf.Properties(string(meta))
-		node, err := strconv.ParseInt(about["node.id"]+about["broker.id"], 10, 32)
+		node, err := strconv.ParseInt(kafkaconf.NodeOf(about), 10, 32)
 		if err != nil {
 			return nil, fmt.Errorf("%s/%s has no node.id", point, storefmt.MetaFile)
 		}

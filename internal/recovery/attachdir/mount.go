@@ -8,8 +8,8 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 
+	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/objstore"
@@ -161,16 +161,9 @@ func (m *Mount) identify(ctx context.Context, plan *attachplan.Plan) (int32, err
 
 // parseMeta returns the ids in Kafka's meta.properties.
 func parseMeta(meta []byte) (cluster string, node int32, err error) {
-	id := ""
-	for line := range strings.Lines(string(meta)) {
-		switch key, value, _ := strings.Cut(strings.TrimSpace(line), "="); key {
-		case "cluster.id":
-			cluster = value
-		case "node.id", "broker.id":
-			id = value
-		}
-	}
-	n, err := strconv.ParseInt(id, 10, 32)
+	about := kafkaconf.Properties(string(meta))
+	cluster = about["cluster.id"]
+	n, err := strconv.ParseInt(kafkaconf.NodeOf(about), 10, 32)
 	if err != nil || cluster == "" {
 		return "", 0, errors.New("meta.properties has no cluster id or no node id")
 	}
