@@ -46,11 +46,11 @@ func (a *addressee) String() string {
 	if a.logDir == "" {
 		return fmt.Sprintf("broker %d", a.node)
 	}
-	return fmt.Sprintf("broker %d (%s)", a.node, printable(a.logDir))
+	return fmt.Sprintf("broker %d (%s)", a.node, blankControls(a.logDir))
 }
 
-// printable replaces the control characters in a text from the store.
-func printable(text string) string {
+// blankControls replaces the control characters in a text from the store by spaces.
+func blankControls(text string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
 			return ' '
@@ -202,7 +202,7 @@ func (x *exchange) failure() error {
 			silenceTimeout.Seconds(), strings.Join(silent, ", "), samePath, storefmt.MailboxesDir, x.storeURLs(), threeSteps))
 	}
 	for _, text := range slices.Sorted(maps.Keys(byError)) {
-		errs = append(errs, fmt.Errorf("%s: %s", strings.Join(byError[text], ", "), printable(text)))
+		errs = append(errs, fmt.Errorf("%s: %s", strings.Join(byError[text], ", "), blankControls(text)))
 	}
 	return errors.Join(errs...)
 }
