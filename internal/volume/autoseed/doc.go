@@ -1,6 +1,7 @@
-// Package autoseed seeds a new replica while Kafka creates its directory, whoever started the move.
-// The broker waits in its first request inside the new directory. Meanwhile the [Seeder] asks Kafka
-// about the partition, prepares a directory with package replica, and replaces the empty one.
+// Package autoseed seeds a new replica while Kafka creates its directory, whichever tool started
+// the move. The broker waits in its first request inside the new directory. Meanwhile the [Seeder]
+// asks Kafka about the partition, prepares a directory with package replica, and replaces the empty
+// one.
 //
 // The package guarantees:
 //
