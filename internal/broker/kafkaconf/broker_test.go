@@ -44,3 +44,13 @@ func TestReadReassignment(t *testing.T) {
 		}
 	}
 }
+
+func TestNodeOf(t *testing.T) {
+	for meta, want := range map[string]string{
+		"version=1\nnode.id=7\n": "7", "version=0\nbroker.id=8\n": "8", "broker.id=8\nnode.id=7\n": "7", "version=1\n": "",
+	} {
+		if got := NodeOf(Properties(meta)); got != want {
+			t.Errorf("the node id of %q is %q, want %q", meta, got, want)
+		}
+	}
+}
