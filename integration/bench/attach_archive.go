@@ -66,7 +66,7 @@ func archive(ctx context.Context, b bench, store rig.Store, partitions int) erro
 
 // uploadFirstPartition returns the manifests of a volume with one partition, and their directory.
 func uploadFirstPartition(ctx context.Context, b bench, store rig.Store) (state string, vm storefmt.VolumeManifest, m storefmt.Manifest, err error) {
-	v := &volume{backingDir: filepath.Join(b.root, "attach-source")}
+	v := &volume{backingDir: filepath.Join(store.Root+"-source", "data")}
 	checkpoint := fmt.Appendf(nil, "0\n1\n%s 0 %d\n", archiveTopic, attachSegments)
 	files := archivedPartition()
 	files[storefmt.TopicFile] = []byte("version: 0\ntopic_id: dG9waWMtdG9waWMtdG9waQ")
@@ -176,11 +176,11 @@ func writeObjects(dir string, objects []storedObject) error {
 	return nil
 }
 
-// segmentsRead counts the archive's segments of which any process has read a byte: the first ones
-// of the partitions, and all others. It uses the access times, which a HEAD does not change.
-func segmentsRead(store rig.Store) (first, others float64, err error) {
+// checkUnread fails if any process has read a segment other than the first of a partition, in which
+// Kafka looks up the log start offset. It uses the access times, which a HEAD does not change.
+func checkUnread(store rig.Store) error {
 	sidecars := 0
-	err = filepath.WalkDir(store.Root, func(path string, _ fs.DirEntry, err error) error {
+	err := filepath.WalkDir(store.Root, func(path string, _ fs.DirEntry, err error) error {
 		suffix := filepath.Ext(path)
 		if err != nil || suffix != storefmt.LogSuffix && suffix != storefmt.SidecarSuffix {
 			return err
@@ -191,17 +191,15 @@ func segmentsRead(store rig.Store) (first, others float64, err error) {
 			return err
 		case suffix == storefmt.SidecarSuffix:
 			sidecars++
-		case strings.Contains(path, "/"+segment.FormatBaseOffset(0)+"-"):
-			first++
-		default:
-			others++
+		case !strings.Contains(path, "/"+segment.FormatBaseOffset(0)+"-"):
+			return fmt.Errorf("the attach has read the records of %s", path)
 		}
 		return nil
 	})
 	if err == nil && sidecars == 0 { // an attach reads all of them
 		err = fmt.Errorf("the file system of %s records no access times; mount it without noatime", store.Root)
 	}
-	return first, others, err
+	return err
 }
 
 func writeFiles(dir string, files map[string][]byte) error {

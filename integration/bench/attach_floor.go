@@ -3,11 +3,16 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
@@ -18,10 +23,13 @@ import (
 	"github.com/tierfs/tierfs/objstore/dirstore"
 )
 
-// bareRequests returns the seconds that an fs store takes for the requests that the sharing protocol
-// requires of an attach, without a mount or a broker. Each segment needs the PUT of a reference, a
-// LIST, a HEAD, and the GET of its sidecar object.
-func bareRequests(ctx context.Context, store rig.Store) (took float64, err error) {
+// offsetsInterval is the time between two requests for the offsets of a topic that is being loaded.
+const offsetsInterval = 50 * time.Millisecond
+
+// sendRequests times the requests that the sharing protocol requires of an attach, without a mount or
+// a broker. Each segment needs the PUT of a reference, a LIST, a HEAD, and the GET of its sidecar
+// object.
+func (a *attachBench) sendRequests(ctx context.Context, store rig.Store) (err error) {
 	sidecars := map[string]int64{} // sizes by key
 	err = filepath.WalkDir(store.Root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || filepath.Ext(path) != storefmt.SidecarSuffix {
@@ -34,15 +42,18 @@ func bareRequests(ctx context.Context, store rig.Store) (took float64, err error
 		return err
 	})
 	if err != nil {
-		return 0, err
+		return err
 	}
 	s, err := dirstore.Open(store.Root)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	defer func() { err = joined(err, s.Close()) }()
-	unix.Sync()
-	began := time.Now()
+	return timeInto(&a.requests, func() error { return referenceAll(ctx, s, sidecars) })
+}
+
+// referenceAll sends the requests for the segments whose sidecar objects have these keys and sizes.
+func referenceAll(ctx context.Context, s objstore.Store, sidecars map[string]int64) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(64)
 	for key, size := range sidecars {
@@ -55,6 +66,98 @@ func bareRequests(ctx context.Context, store rig.Store) (took float64, err error
 			return errors.Join(put, list, head, get)
 		})
 	}
-	err = g.Wait()
-	return time.Since(began).Seconds(), err
+	return g.Wait()
+}
+
+// loadPlain times how Kafka loads the topic without tierfs.
+func (a *attachBench) loadPlain(ctx context.Context) error {
+	return a.withBroker(ctx, "", rig.Store{}, func(r *rig.Rig) error {
+		if err := timeInto(&a.writing, func() error { return a.writePartitions(r.View()) }); err != nil {
+			return err
+		}
+		return timeInto(&a.plain, func() error { return a.createTopic(ctx, r) })
+	})
+}
+
+// loadMounted times how Kafka loads local segments through a mount that does not tier them.
+func (a *attachBench) loadMounted(ctx context.Context) error {
+	store, err := a.newStore()
+	if err != nil {
+		return err
+	}
+	return a.withBroker(ctx, a.binary, store, func(r *rig.Rig) error {
+		if _, err := r.Daemon.Do(ctx, "pause", r.View()); err != nil {
+			return err
+		}
+		// The kernel must not know the files yet, as after an attach, so they bypass the mount.
+		if err := a.writePartitions(r.BackingPath()); err != nil {
+			return err
+		}
+		return timeInto(&a.mounted, func() error { return a.createTopic(ctx, r) })
+	})
+}
+
+// writePartitions writes the topic's directories into a log directory, and makes them durable.
+func (a *attachBench) writePartitions(dir string) error {
+	files := archivedPartition()
+	var g errgroup.Group
+	g.SetLimit(runtime.NumCPU())
+	for p := range a.partitions {
+		g.Go(func() error { return writeFiles(filepath.Join(dir, archiveDir(p)), files) })
+	}
+	err := g.Wait()
+	unix.Sync()
+	return err
+}
+
+// createTopic creates the topic over its directories, and waits until the broker serves it.
+func (a *attachBench) createTopic(ctx context.Context, r *rig.Rig) error {
+	client, err := kgo.NewClient(kgo.SeedBrokers(r.Bootstrap()))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	request := kmsg.NewPtrCreateTopicsRequest()
+	request.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: archiveTopic, NumPartitions: int32(a.partitions), ReplicationFactor: 1}}
+	response, err := request.RequestWith(ctx, client)
+	if err != nil {
+		return err
+	}
+	if err := kerr.ErrorForCode(response.Topics[0].ErrorCode); err != nil {
+		return err
+	}
+	return a.awaitOffsets(ctx, r)
+}
+
+// awaitOffsets waits until the broker serves all partitions, and checks their end offsets. It asks the
+// broker directly, because a client's cache of the metadata would add up to five seconds.
+func (a *attachBench) awaitOffsets(ctx context.Context, r *rig.Rig) error {
+	client, err := kgo.NewClient(kgo.SeedBrokers(r.Bootstrap()))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	topic := kmsg.ListOffsetsRequestTopic{Topic: archiveTopic}
+	for p := range int32(a.partitions) {
+		topic.Partitions = append(topic.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p, CurrentLeaderEpoch: -1, Timestamp: -1})
+	}
+	request := kmsg.NewPtrListOffsetsRequest()
+	request.Topics = append(request.Topics, topic)
+	ctx, cancel := context.WithTimeoutCause(ctx, 2*time.Minute, errors.New("the broker has not loaded all partitions in two minutes"))
+	defer cancel()
+	return until(ctx, offsetsInterval, func() (bool, error) {
+		response, err := request.RequestWith(ctx, client.SeedBrokers()[0])
+		if err != nil {
+			return false, err
+		}
+		for _, p := range response.Topics[0].Partitions {
+			if p.ErrorCode != 0 {
+				return false, nil
+			}
+			if p.Offset != attachSegments {
+				return false, fmt.Errorf("partition %d ends at offset %d instead of %d", p.Partition, p.Offset, attachSegments)
+			}
+		}
+		return true, nil
+	})
 }
