@@ -66,7 +66,7 @@ var groups = []group{
 	{"producer", producerRows}, {"cold-consumer", coldConsumerRows}, {"cold-fio", coldFioRows},
 	{"producer-uploads", producerUploadsRows}, {"producer-floor", producerFloorRows}, {"producer-modes", producerModesRows},
 	{"fio", fioRows}, {"appends", appendRows}, {"append-cost", appendCostRows}, {"page-cache", pageCacheRows},
-	{"upload", uploadRows}, {"upload-cost", uploadCostRows},
+	{"upload", uploadRows}, {"upload-cost", uploadCostRows}, {"metadata-fsync", metadataFsyncRows},
 	{"cold-cost", coldCostRows}, {"cold-cached", cachedRows}, {"cold-realistic", realisticRows}, {"read-only", readOnlyRows},
 	{"cold-partitions", coldPartitionsRows}, {"cold-backfill", backfillRows}, {"cold-outage", outageRows},
 	{"cold-many-consumers", manyConsumersRows},
