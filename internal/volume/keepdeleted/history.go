@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
 )
 
 // The broker renames segments while it holds their log's lock, so a removal is first noted only in
@@ -68,18 +69,30 @@ func (k *Keeper) Note(r Removal) {
 	k.unsynced[r.Manifest.Path] = k.notes
 }
 
-// SyncRemovals calls [Keeper.Sync] if a partition has removals that no Sync has tried to store. The
-// caller does so before it stores a manifest without the removed segments, because a reader finds
-// an attached segment only through a manifest.
+// SyncRemovals stores the history manifests if a partition has removals that no pass has tried to
+// store. The caller does so before it stores a manifest without the removed segments, because a
+// reader finds an attached segment only through a manifest. The backup waits meanwhile, so the slow
+// search of the catalog is left to [Keeper.Sync].
 func (k *Keeper) SyncRemovals(ctx context.Context, path string) error {
-	k.mu.Lock()
-	_, due := k.unsynced[path]
-	k.mu.Unlock()
-	if !due {
+	if !k.isUnsynced(path) {
 		return nil
 	}
-	_, err := k.Sync(ctx)
-	return err
+	p, err := k.beginPass(ctx)
+	if err != nil {
+		return err
+	}
+	defer p.end()
+	if !k.isUnsynced(path) { // the previous pass has included the partition
+		return nil
+	}
+	return p.syncAll(objstore.WithPriority(ctx, objstore.Housekeeping))
+}
+
+func (k *Keeper) isUnsynced(path string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	_, unsynced := k.unsynced[path]
+	return unsynced
 }
 
 // SaveForMount durably saves a removal for the next mount, which keeps the uploads for its own period,
@@ -136,10 +149,12 @@ func (k *Keeper) Noting() bool {
 
 // flushAll flushes all pending manifests. The caller calls tried after it has tried to store them.
 func (k *Keeper) flushAll() (tried func()) {
+	k.flushing.Lock() // a manifest that Persist is saving is neither pending nor an entry
 	k.mu.Lock()
 	keys := slices.Collect(maps.Keys(k.pending))
 	notes := k.notes
 	k.mu.Unlock()
+	k.flushing.Unlock()
 	for _, key := range keys {
 		k.flush(key)
 	}

@@ -62,7 +62,7 @@ type Keeper struct {
 	opt  Options
 	wake chan struct{} // capacity 1
 
-	// syncing has an element while Sync or Drain runs, and guards the next two fields.
+	// syncing has an element while a pass runs, and guards the next two fields.
 	syncing chan struct{}
 	listed  bool      // the final manifests in the store have been adopted, or need not be
 	checked time.Time // when the catalog was last searched for replicas that have moved
@@ -74,7 +74,7 @@ type Keeper struct {
 	pending map[historyKey]*storefmt.FinalManifest // removals that are in no entry yet
 	uploads map[deletion.UploadKey]int             // how many entries and pending manifests name each upload
 	// notes counts the calls of Note. unsynced has, by the path of a partition, the number of its last
-	// note, until a Sync has tried to store that.
+	// note, until a pass has tried to store that.
 	notes    uint64
 	unsynced map[string]uint64
 	// encrypted and encryptedBytes are the number and the size of the encrypted ones among uploads.
@@ -95,7 +95,7 @@ type name struct {
 	id  storefmt.FinalManifestID
 }
 
-// entry is one final manifest. Once the keeper lists it, only Sync uses its fields.
+// entry is one final manifest. Once the keeper lists it, only a pass uses its fields.
 type entry struct {
 	id       name
 	manifest *storefmt.FinalManifest // replaced, but never modified

@@ -38,12 +38,7 @@ func (k *Keeper) Sync(ctx context.Context) (next time.Time, err error) {
 		return time.Time{}, err
 	}
 	defer p.end()
-	// A failed listing must not keep a new manifest from the store.
-	adoptErr := p.adopt(ctx)
-	tried := k.flushAll()
-	err = each(k.groups(), func(group []*entry) error { return p.syncGroup(ctx, group) })
-	tried()
-	if err := errors.Join(adoptErr, err); err != nil {
+	if err := p.syncAll(ctx); err != nil {
 		return time.Time{}, err
 	}
 	if next, err = p.findMoved(ctx); err != nil {
@@ -81,7 +76,7 @@ func (k *Keeper) Drain(ctx context.Context) error {
 	return each(all, func(e *entry) error { return p.expire(ctx, e) })
 }
 
-// pass is one call of [Keeper.Sync].
+// pass is one call of [Keeper.Sync], [Keeper.SyncRemovals] or [Keeper.Drain].
 type pass struct {
 	*Keeper
 	checkOwner func() error // asks the store only once
@@ -98,6 +93,15 @@ func (k *Keeper) beginPass(ctx context.Context) (*pass, error) {
 }
 
 func (p *pass) end() { <-p.syncing }
+
+// syncAll brings the disk and the store up to date with all manifests and noted removals.
+func (p *pass) syncAll(ctx context.Context) error {
+	// A failed listing must not keep a new manifest from the store.
+	adoptErr := p.adopt(ctx)
+	tried := p.flushAll()
+	defer tried()
+	return errors.Join(adoptErr, each(p.groups(), func(group []*entry) error { return p.syncGroup(ctx, group) }))
+}
 
 // each calls do for all items, also after a failure, and returns the first error.
 func each[T any](items []T, do func(T) error) error {
