@@ -65,7 +65,7 @@ func (d *Daemon) Processes() map[int]string {
 
 // mayBeOurs filters out other programs, because reading the environment of a process that is stuck
 // in the kernel blocks. A daemon is executed through a file descriptor, so its name is the
-// descriptor's number.
+// descriptor's number at first.
 func mayBeOurs(dir string) bool {
 	comm, err := os.ReadFile(dir + "/comm")
 	name := strings.TrimSpace(string(comm))

@@ -43,6 +43,7 @@ type process struct {
 }
 
 func newProcess(o Options) (*process, *slog.Logger) {
+	nameThreads()
 	p := &process{Options: o, cores: min(runtime.GOMAXPROCS(0), runtime.NumCPU())}
 	return p, alert.Watch(logging.New(o.Stderr, &p.level))
 }
@@ -50,8 +51,6 @@ func newProcess(o Options) (*process, *slog.Logger) {
 // Serve runs the daemon that a supervisor has started, and returns when the mount is gone.
 // handedOver means that the previous daemon has executed this binary in place.
 func Serve(ctx context.Context, handedOver bool, o Options) (err error) {
-	// The kernel has named the process after the descriptor from which it was executed.
-	_ = os.WriteFile("/proc/self/comm", []byte("tierfs"), 0)
 	p, log := newProcess(o)
 	p.handedOver = handedOver
 	keeper, err := holder.Connect(os.Getenv)
