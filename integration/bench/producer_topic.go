@@ -116,8 +116,6 @@ func (t *producerTopic) throughput(ctx context.Context) (float64, error) {
 	}
 	window := progress{produced: last.produced - first.produced, uploaded: last.uploaded - first.uploaded}
 	t.windows = append(t.windows, window)
-	defer func() {
-	}()
 	return float64(window.produced) / (1 << 20) / took.Seconds(), t.settle(ctx)
 }
 

@@ -1,8 +1,5 @@
 package tierfs.driver;
 
-import java.io.IOException;
-import java.nio.file.Files;
-import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -132,10 +129,9 @@ final class Consuming {
 
     /**
      * Seeks every partition to an offset, and returns how long it takes until the first record comes, and until each partition has given one. The
-     * consumer has read the newest record of each before, so that it lacks nothing but these. The file signal, unless it is null, is created
-     * when the measurement begins.
+     * consumer has read the newest record of each before, so that it lacks nothing but these.
      */
-    String first(long offset, String signal) throws IOException {
+    String first(long offset) {
         config.put("fetch.max.wait.ms", 1); // a fetch that is under way at the seek ends at once
         try (KafkaConsumer<byte[], byte[]> consumer = open()) {
             List<TopicPartition> partitions = partitions();
@@ -143,9 +139,6 @@ final class Consuming {
             consumer.endOffsets(partitions).forEach((p, end) -> consumer.seek(p, end - 1));
             firstOfEach(consumer, partitions.size());
             partitions.forEach(p -> consumer.seek(p, offset));
-            if (signal != null) {
-                Files.createFile(Path.of(signal));
-            }
             long[] took = firstOfEach(consumer, partitions.size());
             return "first_us=" + took[0] / 1000 + " all_us=" + took[1] / 1000;
         }

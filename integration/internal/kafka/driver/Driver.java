@@ -111,9 +111,8 @@ public final class Driver {
             case "first" -> {
                 Consuming consuming = consuming(args);
                 long offset = args.number("offset");
-                String signal = args.text("signal", null);
                 args.done();
-                yield consuming.first(offset, signal);
+                yield consuming.first(offset);
             }
             case "share" -> {
                 Sharing sharing = new Sharing(ledger(args.text("topic")), args);
