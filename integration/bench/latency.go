@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 
 	"github.com/tierfs/tierfs/integration/internal/rig"
 )
@@ -20,12 +22,13 @@ const (
 // which no short round can represent. The rows therefore show both extremes.
 func (s sharedBroker) compareLatencies(ctx context.Context, mount, released *logDir) ([]row, error) {
 	native := producerSide{name: nativeDir}
-	never, err := s.pacedSides(ctx, "unsealed", []producerSide{{name: "tierfs", mount: mount}, native}, 1<<30, 16<<10)
+	_, never, err := s.pacedSides(ctx, "unsealed", []producerSide{{name: "tierfs", mount: mount}, native}, 1<<30,
+		func(*producerTopic) (int, error) { return 16 << 10, nil })
 	if err != nil {
 		return nil, err
 	}
 	all := []producerSide{{name: "tierfs", mount: mount, uploads: true}, native, {name: lastRelease, mount: released, uploads: true}}
-	often, err := s.pacedSides(ctx, "sealed", all, 32<<20, 32<<10)
+	topics, often, err := s.pacedSides(ctx, "sealed", all, 32<<20, (*producerTopic).recordsOfOneRoll)
 	if err != nil {
 		return nil, err
 	}
@@ -37,26 +40,68 @@ func (s sharedBroker) compareLatencies(ctx context.Context, mount, released *log
 		return nil, err
 	}
 	more, err := compareFirst(ctx, s.b.rounds, "The same, a segment uploaded every 3 s", "ms", often...)
-	return append(rows, more...), err
+	if err != nil {
+		return nil, err
+	}
+	rows = append(rows, more...)
+	for i, t := range topics {
+		if t.sink != nil {
+			rows = append(rows, row{what: "The same, bytes uploaded per byte produced", left: all[i].name, lefts: []float64{t.uploadedShare(s.b.rounds)}})
+		}
+	}
+	return rows, nil
 }
 
-// pacedSides returns sides that produce the given number of records, and measure the p99 in
-// milliseconds.
-func (s sharedBroker) pacedSides(ctx context.Context, name string, all []producerSide, segment, records int) (sides []side, err error) {
+// recordsOfOneRoll returns how many records fill the active segment, and three quarters of the next
+// one. Every round after the first therefore seals a segment after a quarter of its time, and the
+// flush and the upload happen while records are timed.
+func (t *producerTopic) recordsOfOneRoll() (int, error) {
+	paths, _ := filepath.Glob(filepath.Join(t.dir.path, t.name+"-0", "*.log")) // the pattern is valid
+	if len(paths) != 1 {
+		return 0, fmt.Errorf("%s has %d segments between two rounds, instead of one", t.name, len(paths))
+	}
+	active, err := os.Stat(paths[0])
+	if err != nil {
+		return 0, err
+	}
+	return (t.segment*7/4 - int(active.Size())) / t.record, nil
+}
+
+// pacedSides returns sides that measure the p99 in milliseconds, and their topics. records returns
+// the length of a topic's next round.
+func (s sharedBroker) pacedSides(ctx context.Context, name string, all []producerSide, segment int, records func(*producerTopic) (int, error)) (topics []*producerTopic, sides []side, err error) {
 	for i, one := range all {
 		t, err := s.topic(ctx, fmt.Sprint(name, i), one, workload{record: pacedRecord, segment: segment})
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
+		topics = append(topics, t)
 		sides = append(sides, side{name: one.name, run: func(ctx context.Context) (float64, error) {
-			p99, err := pacedP99(ctx, s.Rig, t.name, pace, pacedLeadIn, records-pacedLeadIn)
+			n, err := records(t)
 			if err != nil {
 				return 0, err
 			}
-			return p99 / 1000, t.settle(ctx)
+			return t.latency(ctx, n)
 		}})
 	}
-	return sides, nil
+	return topics, sides, nil
+}
+
+// latency produces records at the fixed pace, and returns their p99 in milliseconds.
+func (t *producerTopic) latency(ctx context.Context, records int) (float64, error) {
+	uploaded := func() int64 {
+		if t.sink == nil {
+			return 0
+		}
+		return t.sink.discarded.Load()
+	}
+	before := uploaded()
+	p99, err := pacedP99(ctx, t.broker.Rig, t.name, pace, pacedLeadIn, records-pacedLeadIn)
+	if err != nil {
+		return 0, err
+	}
+	t.windows = append(t.windows, progress{produced: int64(records * t.record), uploaded: uploaded() - before})
+	return p99 / 1000, t.settle(ctx)
 }
 
 // pacedP99 produces at a fixed rate, and returns the p99 of the timed records in microseconds. It
