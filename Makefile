@@ -202,7 +202,8 @@ status-page: build/kafka/classes.stamp build/versitygw
 	scripts/sandbox.sh go run ./integration/statuspage docs/status-page.png
 
 # The default benchmarks, in less than 15 minutes, as a Markdown table on stdout. GROUPS=a,b or
-# GROUPS=all selects others, and BENCHFLAGS=-help lists them. See docs/reference/benchmarks.md.
+# GROUPS=all selects others, and BENCHFLAGS=-help lists them. GROUPS must follow the word make,
+# because bash does not export a variable of that name. See docs/reference/benchmarks.md.
 bench: build/rclone.stamp setup build/bench-packages.stamp
 	@scripts/sandbox.sh go run ./integration/bench -only '$(GROUPS)' $(BENCHFLAGS)
 

@@ -40,7 +40,10 @@ var brokerSettings = map[string]string{
 // ofLastRelease returns b with the binary of the last release.
 func (b bench) ofLastRelease(ctx context.Context) (_ bench, err error) {
 	b.binary, err = b.built.Get(ctx, binaries.Commit(lastReleaseCommit))
-	return b, err
+	if err != nil {
+		return b, fmt.Errorf("tierfs %s is built from commit %s, so this group needs a Git clone that is not shallow: %w", lastRelease, lastReleaseCommit, err)
+	}
+	return b, nil
 }
 
 // brokerRig returns a running broker on a mount, or on a plain directory if binary is empty. mount

@@ -7,7 +7,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -95,14 +94,14 @@ func main() {
 	flag.IntVar(&b.rounds, "rounds", 6, "counted rounds of each row; noisy rows run a multiple of this number")
 	flag.BoolVar(&b.quick, "quick", false, "less data and no warm-up of the JVMs, to see that a group runs; the numbers mean little")
 	flag.StringVar(&b.binary, "binary", "", "the tierfs to measure; built from this module when empty")
-	var names []string
-	for _, group := range groups {
-		names = append(names, group.name)
-	}
-	only := flag.String("only", defaultGroups, "comma-separated groups of rows, or all: "+strings.Join(names, ", "))
+	only := flag.String("only", defaultGroups, "comma-separated groups of rows, or all: "+groupNames())
 	flag.StringVar(&b.disk, "disk", "", "a file that keeps the segments of the group scale, so that they need not be made again")
 	flag.IntVar(&b.segments, "segments", 1_000_000, "remote segments of the group scale")
 	flag.Parse()
+	if flag.NArg() > 0 {
+		fmt.Fprintf(os.Stderr, "bench: unexpected argument %q; select groups with -only, or with `make bench GROUPS=a,b`\n", flag.Arg(0))
+		os.Exit(2)
+	}
 	if b.rounds < 1 {
 		fmt.Fprintln(os.Stderr, "bench: -rounds must be at least 1")
 		os.Exit(2)
@@ -150,20 +149,32 @@ func run(ctx context.Context, b bench, only string) (err error) {
 	return joined(table(os.Stdout, all), failed)
 }
 
-// selectGroups returns the groups of a comma-separated list, in its order. The empty list selects
-// the default groups.
+// selectGroups returns the groups of a list that is separated by commas or spaces, in its order. The
+// empty list selects the default groups.
 func selectGroups(only string) (selected []group, err error) {
-	if only == "all" {
+	names := strings.Fields(strings.ReplaceAll(only, ",", " "))
+	if len(names) == 0 {
+		names = strings.Split(defaultGroups, ",")
+	}
+	if slices.Equal(names, []string{"all"}) {
 		return groups, nil
 	}
-	for name := range strings.SplitSeq(cmp.Or(only, defaultGroups), ",") {
+	for _, name := range names {
 		i := slices.IndexFunc(groups, func(g group) bool { return g.name == name })
 		if i < 0 {
-			return nil, fmt.Errorf("-only: no group %q; -help lists them", name)
+			return nil, fmt.Errorf("there is no group %q; select all, or some of: %s", name, groupNames())
 		}
 		selected = append(selected, groups[i])
 	}
 	return selected, nil
+}
+
+func groupNames() string {
+	var names []string
+	for _, group := range groups {
+		names = append(names, group.name)
+	}
+	return strings.Join(names, ", ")
 }
 
 // measure returns the rows of the groups that succeed, and the errors of the others. A failure does
