@@ -29,19 +29,20 @@ type attachBench struct {
 	partitions int
 
 	// These have the seconds of each round.
-	attach, requests, writing, plain, mounted []float64
+	attach, requests, writing, plain, plainAgain, mounted []float64
 }
 
 // attachRows compares an attach with the work that Kafka and the store must do for it. Each segment
 // needs a durable reference before Kafka may load it, so the two parts add up.
 //
-// Each measurement starts its own broker, as a recovery does. A round therefore takes a minute and a
-// half, and the group has a third of the usual rounds, no warm-up and no control.
+// Each measurement starts its own broker, as a recovery does. A round therefore takes two minutes,
+// and the group has half the usual rounds and no warm-up. The control is Kafka's loading without
+// tierfs.
 func attachRows(ctx context.Context, b bench) (_ []row, err error) {
 	a := &attachBench{bench: b, partitions: b.scaled(attachPartitions)}
 	defer func() { err = joined(err, removePartitions(b.root)) }()
-	steps := []func(context.Context) error{a.useStore, a.loadPlain, a.loadMounted}
-	for range max(1, b.rounds/3) {
+	steps := []func(context.Context) error{a.useStore, a.loadPlain, a.loadMounted, a.loadPlainAgain}
+	for range max(1, b.rounds/2) {
 		for _, step := range steps {
 			if err := step(ctx); err != nil {
 				return nil, err
@@ -54,16 +55,22 @@ func attachRows(ctx context.Context, b bench) (_ []row, err error) {
 
 func (a *attachBench) rows() []row {
 	what := fmt.Sprintf("Attach of %s segments", humanize.Comma(int64(a.partitions*attachSegments)))
-	rows := against(what, "s", []side{
-		{name: "tierfs attach", goal: "at most 1.5"},
-		{name: "the store's requests, writing the files, and Kafka's loading through a mount"},
-		{name: "the store's requests, and Kafka's loading without tierfs"},
-	}, [][]float64{a.attach, sumByRound(a.requests, a.writing, a.mounted), sumByRound(a.requests, a.plain)})
-	return append(rows,
-		row{what: "The store's requests alone", unit: "s", lefts: a.requests},
-		row{what: "Writing the segments and indexes to a plain directory", unit: "s", lefts: a.writing},
-		row{what: "Kafka loads them from a plain directory", unit: "s", lefts: a.plain},
-		row{what: "Kafka loads them as local segments of a mount", unit: "s", lefts: a.mounted},
+	c := comparison{
+		what: what, unit: "s",
+		sides: []side{
+			{name: "tierfs attach", goal: "at most 1.5"},
+			{name: "floor (the store's requests, writing the files, and Kafka's loading through a mount)"},
+			{name: "the store's requests, and Kafka's loading without tierfs"},
+		},
+		values:  [][]float64{a.attach, sumByRound(a.requests, a.writing, a.mounted), sumByRound(a.requests, a.plain)},
+		control: ratios(a.plainAgain, a.plain),
+	}
+	const parts = "Parts of an attach, each measured alone"
+	return append(c.againstLast(),
+		row{what: parts, left: "the store's requests", unit: "s", lefts: a.requests},
+		row{what: parts, left: "writing the files to a native directory", unit: "s", lefts: a.writing},
+		row{what: parts, left: "Kafka's loading without tierfs", unit: "s", lefts: a.plain},
+		row{what: parts, left: "Kafka's loading of local segments through a mount", unit: "s", lefts: a.mounted},
 	)
 }
 

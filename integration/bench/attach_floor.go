@@ -71,11 +71,20 @@ func referenceAll(ctx context.Context, s objstore.Store, sidecars map[string]int
 
 // loadPlain times how Kafka loads the topic without tierfs.
 func (a *attachBench) loadPlain(ctx context.Context) error {
+	return a.timePlain(ctx, &a.writing, &a.plain)
+}
+
+// loadPlainAgain is the control of loadPlain.
+func (a *attachBench) loadPlainAgain(ctx context.Context) error {
+	return a.timePlain(ctx, new([]float64), &a.plainAgain)
+}
+
+func (a *attachBench) timePlain(ctx context.Context, writing, loading *[]float64) error {
 	return a.withBroker(ctx, "", rig.Store{}, func(r *rig.Rig) error {
-		if err := timeInto(&a.writing, func() error { return a.writePartitions(r.View()) }); err != nil {
+		if err := timeInto(writing, func() error { return a.writePartitions(r.View()) }); err != nil {
 			return err
 		}
-		return timeInto(&a.plain, func() error { return a.createTopic(ctx, r) })
+		return timeInto(loading, func() error { return a.createTopic(ctx, r) })
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -167,7 +168,8 @@ func (r *encodedRun) randomReads(ctx context.Context) (rows []row, err error) {
 	}{{what: "first cold read of a segment", chunks: []int{3}}, {what: "later cold random read", chunks: []int{6, 1}}}
 	var runs []func(counted bool) error
 	var sides []side
-	for i, v := range r.volumes {
+	plain := len(r.volumes) - 1
+	for i, v := range append(slices.Clone(r.volumes), r.volumes[plain]) { // the last one is the control
 		for p := range phases {
 			phases[p].ms = append(phases[p].ms, nil)
 			phases[p].gets = append(phases[p].gets, nil)
@@ -194,8 +196,12 @@ func (r *encodedRun) randomReads(ctx context.Context) (rows []row, err error) {
 	}
 	for _, p := range phases {
 		what := fmt.Sprintf("%s, 64 KiB, store at %v", p.what, scanLatency)
-		rows = append(rows, withGoal("1 GET", against(what, "GETs", sides, p.gets))...)
-		rows = append(rows, withGoal("at most 1.1", against(what, "ms", sides, p.ms))...)
+		againstPlain := func(unit string, values [][]float64) []row {
+			control := ratios(values[plain+1], values[plain])
+			return comparison{what: what, unit: unit, sides: sides[:plain+1], values: values, control: control}.againstLast()
+		}
+		rows = append(rows, withGoal("1 GET", againstPlain("GETs", p.gets))...)
+		rows = append(rows, withGoal("at most 1.1", againstPlain("ms", p.ms))...)
 	}
 	return rows, nil
 }

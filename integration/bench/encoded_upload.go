@@ -79,7 +79,8 @@ func (v *volume) storedAs(ctx context.Context, e encoding) error {
 }
 
 // encodedUploadRows measures what each encoding adds to the daemon's CPU time and memory while it
-// uploads 1 GiB segments of JSON at full concurrency. Each encoding runs once.
+// uploads 1 GiB segments of JSON at full concurrency. Each encoding runs once, except that the plain
+// upload runs first and last, as the control.
 func encodedUploadRows(ctx context.Context, b bench) (rows []row, err error) {
 	server, err := b.s3Server(ctx)
 	if err != nil {
@@ -98,6 +99,7 @@ func encodedUploadRows(ctx context.Context, b bench) (rows []row, err error) {
 	}
 	// Compression alone would take another two minutes, and needs less of both than with encryption.
 	encodings := slices.DeleteFunc(slices.Clone(encodings), func(e encoding) bool { return e.compressed && !e.encrypted })
+	encodings = slices.Insert(encodings, 0, encoding{name: "plain again (control)"})
 	cpu := make([]float64, len(encodings))
 	peak := make([]float64, len(encodings))
 	for i, e := range encodings {
@@ -107,15 +109,16 @@ func encodedUploadRows(ctx context.Context, b bench) (rows []row, err error) {
 		}
 	}
 	plain := len(encodings) - 1
-	what := fmt.Sprintf("daemon while %d segments of 1 GiB of JSON upload, S3 (versitygw), ", bigs)
-	rows = []row{
-		{what: what + "plain: CPU time per GiB", unit: "ms", lefts: cpu[plain:]},
-		{what: what + "plain: peak RSS", unit: "MiB", lefts: peak[plain:]},
-	}
-	for i, e := range encodings[:plain] {
-		added := row{what: what + e.name + ": CPU time per GiB above plain", unit: "ms", lefts: []float64{cpu[i] - cpu[plain]}}
-		rows = append(rows, added,
-			row{what: what + e.name + ": peak RSS above plain", unit: "MiB", goal: "at most 64 MiB", lefts: []float64{peak[i] - peak[plain]}})
+	what := fmt.Sprintf("Daemon during %d concurrent uploads of JSON: ", bigs)
+	for _, figure := range []struct {
+		name, unit, goal string
+		values           []float64
+	}{{"CPU time per GiB", "ms", "", cpu}, {"peak RSS", "MiB", "at most 64 MiB", peak}} {
+		rows = append(rows, row{what: what + figure.name, unit: figure.unit, left: plainEncoding.name, lefts: figure.values[plain:]})
+		for i, e := range encodings[:plain] {
+			added := figure.values[i] - figure.values[plain]
+			rows = append(rows, row{what: what + "additional " + figure.name, unit: figure.unit, goal: figure.goal, left: e.name, lefts: []float64{added}})
+		}
 	}
 	return rows, os.RemoveAll(v.backingDir)
 }

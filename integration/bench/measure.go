@@ -48,11 +48,7 @@ func compareAll(ctx context.Context, rounds int, what, unit string, sides ...sid
 	if err != nil {
 		return nil, err
 	}
-	rows := against(what, unit, sides, c.values)
-	for i := range rows {
-		rows[i].control = c.control
-	}
-	return rows, nil
+	return c.againstLast(), nil
 }
 
 // compareFirst makes a row of the first side against each of the others. The first side is the
@@ -102,6 +98,15 @@ func (c comparison) row(left, right int) row {
 	}
 }
 
+// againstLast makes a row of each side but the last, against the last.
+func (c comparison) againstLast() (rows []row) {
+	last := len(c.sides) - 1
+	for i := range last {
+		rows = append(rows, c.row(i, last))
+	}
+	return rows
+}
+
 // measureWithControl is measure with a second run of sides[control] in each round.
 func measureWithControl(ctx context.Context, rounds int, what, unit string, control int, sides []side) (comparison, error) {
 	again := sides[control]
@@ -147,16 +152,6 @@ func collect[T any](ctx context.Context, rounds int, runs ...func(context.Contex
 		})
 	}
 	return results, alternate(rounds, steps...)
-}
-
-// against makes a row of each side but the last, against the last. The rows have no control.
-func against(what, unit string, sides []side, values [][]float64) (rows []row) {
-	c := comparison{what: what, unit: unit, sides: sides, values: values}
-	last := len(sides) - 1
-	for i := range last {
-		rows = append(rows, c.row(i, last))
-	}
-	return rows
 }
 
 // alternate runs each side once per round, in changing orders, so that drift and the effects of the

@@ -49,7 +49,7 @@ func metadataFsyncRows(ctx context.Context, b bench) (rows []row, err error) {
 			roll := segmentRoll{dir: dir, disk: root, bytes: mib << 20}
 			return side{name: name, run: func(ctx context.Context) (float64, error) { return c.run(roll, ctx) }}
 		}
-		what := fmt.Sprintf("longest fsync of the metadata log while a segment of %d MiB is %s", mib, c.phase)
+		what := fmt.Sprintf("Longest fsync of Kafka's metadata log while another partition's segment of %d MiB is %s", mib, c.phase)
 		r, err := compare(ctx, b.rounds, what, "ms", c.goal, in("tierfs", d.Mountpoint()), in("native", filepath.Join(root, "native")))
 		if err != nil {
 			return rows, err

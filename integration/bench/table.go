@@ -70,6 +70,8 @@ func (r row) figure(name string, v float64) string {
 // number formats a value with about three significant digits.
 func number(v float64) string {
 	switch {
+	case v < 0:
+		return "-" + number(-v)
 	case v >= 99.95:
 		return fmt.Sprintf("%.0f", v)
 	case v >= 9.995:

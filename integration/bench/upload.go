@@ -49,8 +49,8 @@ func uploadRows(ctx context.Context, b bench) (rows []row, err error) {
 		what string
 		make func(context.Context) (target, error)
 	}{
-		{"upload, `fs` store", func(ctx context.Context) (target, error) { return b.fsTarget(ctx) }},
-		{"upload, S3 (versitygw)", func(ctx context.Context) (target, error) { return s3Target(ctx, server, served) }},
+		{"Upload of a backlog to an `fs` store", func(ctx context.Context) (target, error) { return b.fsTarget(ctx) }},
+		{"Upload of a backlog to a local S3 server", func(ctx context.Context) (target, error) { return s3Target(ctx, server, served) }},
 	} {
 		tierfs := side{name: "tierfs", run: func(ctx context.Context) (float64, error) { return uploadOnce(ctx, b, backingDir, kind.make) }}
 		raw := side{name: "raw PUT", run: func(ctx context.Context) (float64, error) { return putOnce(ctx, backingDir, kind.make) }}

@@ -77,7 +77,7 @@ func (r *uploadRun) cpuRows(ctx context.Context) ([]row, error) {
 		used, err := r.upload(ctx, plainEncoding, false)
 		return r.perGiB(used.cpu), err
 	}}
-	floor := side{name: "one read, the checksums and a raw PUT", run: func(ctx context.Context) (float64, error) {
+	floor := side{name: "floor (one read, the checksums and a raw PUT)", run: func(ctx context.Context) (float64, error) {
 		used, err := minUploadCost(ctx, r.log)
 		return r.perGiB(used.cpu), err
 	}}
@@ -85,7 +85,7 @@ func (r *uploadRun) cpuRows(ctx context.Context) ([]row, error) {
 	if err != nil {
 		return nil, err
 	}
-	added := side{name: "added to an upload", goal: "at most 2.3", run: func(ctx context.Context) (float64, error) {
+	added := side{name: "tierfs", goal: "at most 2.3", run: func(ctx context.Context) (float64, error) {
 		with, err := r.upload(ctx, encryptedEncoding, false)
 		if err != nil {
 			return 0, err
@@ -93,35 +93,35 @@ func (r *uploadRun) cpuRows(ctx context.Context) ([]row, error) {
 		without, err := r.upload(ctx, plainEncoding, false)
 		return r.perGiB(with.cpu - without.cpu), err
 	}}
-	cipher := side{name: "one pass of the bare cipher", run: func(context.Context) (float64, error) {
+	cipher := side{name: "one pass of the cipher alone", run: func(context.Context) (float64, error) {
 		ms, err := sealTime(int(r.gib * (1 << 30)))
 		return ms / r.gib, err
 	}}
-	least := side{name: "floor: two passes, one more read and the checksums", run: func(context.Context) (float64, error) {
+	least := side{name: "floor (two passes of the cipher, one more read and the checksums)", run: func(context.Context) (float64, error) {
 		used, err := minEncryptionCost(r.log)
 		return r.perGiB(used.cpu), err
 	}}
-	encryption, err := compareAll(ctx, r.rounds*4/3, "CPU time per GiB for encryption", "ms", added, least, cipher)
+	encryption, err := compareAll(ctx, r.rounds*4/3, "CPU time that encryption adds per GiB uploaded", "ms", added, least, cipher)
 	if err != nil {
 		return nil, err
 	}
-	peak := row{what: "daemon's peak RSS above idle during an upload", unit: "MiB", goal: "at most 64 MiB (aim 16)", lefts: r.peaks}
+	peak := row{what: "Growth of the daemon's RSS during an upload", unit: "MiB", goal: "at most 64 MiB", lefts: r.peaks}
 	return slices.Concat([]row{upload}, encryption, []row{peak}), nil
 }
 
 func (r *uploadRun) perGiB(d time.Duration) float64 { return d.Seconds() * 1000 / r.gib }
 
-// readRows needs only one round, because the bytes do not depend on the machine's speed.
+// readRows runs each side once, because the bytes do not depend on the machine's speed.
 func (r *uploadRun) readRows(ctx context.Context) (rows []row, err error) {
 	perGiB := func(used usage) float64 { return float64(used.diskReads) / (1 << 20) / r.gib }
-	once := side{name: "one read", run: func(ctx context.Context) (float64, error) {
+	once := side{name: "reading it once", run: func(ctx context.Context) (float64, error) {
 		used, err := minUploadCost(ctx, r.log)
 		return perGiB(used), err
 	}}
 	for _, source := range []struct {
 		what    string
 		written bool
-	}{{"a backlog", false}, {"a segment just written", true}} {
+	}{{"segment not in the page cache", false}, {"segment just written", true}} {
 		var sides []side
 		for _, e := range []encoding{plainEncoding, encryptedEncoding, compressedEncoding} {
 			sides = append(sides, side{name: e.name, goal: "at most 1", run: func(ctx context.Context) (float64, error) {
@@ -129,11 +129,15 @@ func (r *uploadRun) readRows(ctx context.Context) (rows []row, err error) {
 				return perGiB(used), err
 			}})
 		}
-		more, err := compareAll(ctx, 1, "disk reads per GiB uploaded, "+source.what, "MiB", append(sides, once)...)
-		if err != nil {
-			return nil, err
+		c := comparison{what: "Disk reads per GiB uploaded, " + source.what, unit: "MiB", sides: append(sides, once)}
+		for _, s := range c.sides {
+			mib, err := s.run(ctx)
+			if err != nil {
+				return nil, fmt.Errorf("%s: %s: %w", c.what, s.name, err)
+			}
+			c.values = append(c.values, []float64{mib})
 		}
-		rows = append(rows, more...)
+		rows = append(rows, c.againstLast()...)
 	}
 	return rows, nil
 }
