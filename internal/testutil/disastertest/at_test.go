@@ -156,7 +156,7 @@ func (w *world) attachPastOfAny() {
 	w.settle()
 	j := w.newJudge(&broker{}, refuseGaps)
 	r.run(w)
-	e := j.gather(r.p)
+	e := j.collectEvidence(r.p)
 	if r.at.IsZero() {
 		j.judgeRemoved(e, r)
 	} else {

@@ -223,7 +223,7 @@ func (j *judge) inheritsHoles(p *partition, log *recoveredLog) (inherits bool) {
 
 // judgeAttach checks an attached log. log is nil if the attach has refused or failed.
 func (j *judge) judgeAttach(p *partition, log *recoveredLog) {
-	e := j.gather(p)
+	e := j.collectEvidence(p)
 	if j.judgeAttachedRecords(e, log) {
 		j.judgeTransactions(e, log)
 	}

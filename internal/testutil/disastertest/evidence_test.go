@@ -49,7 +49,8 @@ func (x witness) truthful(p *partition) bool {
 	return rest[0].epoch == last.epoch && p.tip.contains(x.tip)
 }
 
-func (j *judge) gather(p *partition) *evidence {
+// collectEvidence returns what the ledger shows of a partition.
+func (j *judge) collectEvidence(p *partition) *evidence {
 	e := &evidence{p: p, agreed: p.tip.end()}
 	for _, o := range j.ledger.all(func(o *object) bool { return !o.writer.clone && o.deletedBy == nil }) {
 		switch {

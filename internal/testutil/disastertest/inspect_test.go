@@ -35,7 +35,7 @@ func (w *world) inspect() {
 			w.judgeUntil(p, l)
 			log = w.readCatalogLog(p, l)
 		}
-		j.judgeAttachedRecords(j.gather(p), log)
+		j.judgeAttachedRecords(j.collectEvidence(p), log)
 		if w.t.Failed() {
 			w.note("inspect %s (%s)%s", p.name, p.topicID, j.outcome)
 			return

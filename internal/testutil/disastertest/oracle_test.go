@@ -123,7 +123,7 @@ func (j *judge) judgeRestore(into *broker, logs []*recoveredLog) {
 			continue
 		}
 		byPartition[log.partition] = log
-		e := j.gather(log.partition)
+		e := j.collectEvidence(log.partition)
 		if j.knownAsRemoved(log.partition) {
 			j.fault(wrongPartition, e, log, "the newest manifest of %s was written without it", j.volume.name)
 		}
@@ -132,7 +132,7 @@ func (j *judge) judgeRestore(into *broker, logs []*recoveredLog) {
 	}
 	for _, r := range j.replicas {
 		if !r.partition.deleted {
-			e := j.gather(r.partition)
+			e := j.collectEvidence(r.partition)
 			j.judgeCompleteness(e, byPartition[r.partition])
 			j.judgeBound(e, byPartition[r.partition])
 			if byPartition[r.partition] == nil && j.takesOver {
@@ -154,7 +154,7 @@ func (j *judge) knownAsRemoved(p *partition) bool {
 }
 
 func (j *judge) judgeSeed(p *partition, log *recoveredLog) {
-	e := j.gather(p)
+	e := j.collectEvidence(p)
 	switch {
 	case log != nil && log.partition != p:
 		if j.topicIDGiven || e.described {
