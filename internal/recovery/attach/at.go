@@ -153,6 +153,18 @@ func (g *generator) keptExtents(ctx context.Context, byName map[string][]*candid
 	return logs, group.Wait()
 }
 
+// startAtPoint returns a partition's log start offset at the point, or 0 if no point has it.
+func (g *generator) startAtPoint(c *candidate, number int32) uint64 {
+	if g.point == nil {
+		return 0
+	}
+	logs := g.point.Logs[c.ID]
+	if int(number) >= len(logs) || logs[number].End == clusterstate.UnknownEnd {
+		return 0
+	}
+	return uint64(logs[number].Start)
+}
+
 // readLogAt returns what the store has of a partition's range at the point.
 func (g *generator) readLogAt(ctx context.Context, c *candidate, number int32) (r resolved, err error) {
 	logs := g.point.Logs[c.ID]

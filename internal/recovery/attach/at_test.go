@@ -108,6 +108,10 @@ func TestAt(t *testing.T) {
 		}, want: []string{"orders-1 0-12", "!topic users", "incomplete: users did not exist yet"}},
 		{name: "outside the backup", options: at(15), change: addUntiered, want: []string{"left out untiered: untiered-0: the store has no log", "orders-1 0-12"}},
 		{name: "only outside the backup", options: at(15, "untiered"), change: addUntiered, want: []string{"left out untiered: untiered-0: the store has no log"}},
+		{name: "outside the backup, accepted", options: accepting(at(15, "untiered")), change: func(s *lostCluster, p []*clusterstate.Point) {
+			addUntiered(s, p)
+			p[1].Logs[otherID][0].Start = 3
+		}, want: []string{"untiered-0 3-3"}},
 		{name: "open transaction", options: at(5, "orders"), change: func(_ *lostCluster, p []*clusterstate.Point) { p[2].Logs[ordersID][1].End = 20 },
 			want: []string{"orders-1 0-20 of 0, 1 aborts"}},
 		{name: "removed since", options: at(15), change: expireOrders(), want: []string{"orders-0 2-25", "billing orders-0 at 2\n", "!left out"}},
