@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -29,6 +30,7 @@ func (v *Volume) Predecessor(heartbeat storefmt.Heartbeat, stored time.Time) (un
 // findPredecessor reads the heartbeats that are not the owner's. A mount deletes only those of its
 // own disk, so an earlier volume's last one stays.
 func (c *Catalog) findPredecessor(ctx context.Context, v *Volume, state map[string]objstore.Info) error {
+	var last storefmt.Heartbeat
 	for key, o := range state {
 		if !strings.HasPrefix(key, storefmt.HeartbeatPrefix("", v.dir)) || key == storefmt.HeartbeatKey("", v.dir, v.Owner.Epoch) {
 			continue
@@ -41,7 +43,10 @@ func (c *Catalog) findPredecessor(ctx context.Context, v *Volume, state map[stri
 		if json.Unmarshal(b, &heartbeat) != nil {
 			continue
 		}
-		if until, ok := v.Predecessor(heartbeat, o.Modified); ok && o.Modified.After(v.Replaced) {
+		// The epoch orders the heartbeats that the store's clock does not.
+		until, ok := v.Predecessor(heartbeat, o.Modified)
+		if ok && cmp.Or(o.Modified.Compare(v.Replaced), cmp.Compare(heartbeat.Epoch, last.Epoch)) > 0 {
+			last = heartbeat
 			v.Replaced, v.replacedUntil = o.Modified, until
 		}
 	}

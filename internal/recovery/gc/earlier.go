@@ -1,6 +1,7 @@
 package gc
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -32,6 +33,7 @@ type earlier struct {
 // findEarlier returns nil if the store shows no earlier volume of the name.
 func findEarlier(ctx context.Context, s objstore.Store, v *catalog.Volume, own *ownObjects) (*earlier, error) {
 	e := &earlier{}
+	var last storefmt.Heartbeat
 	for _, o := range own.heartbeats {
 		if v.Owner.Volume == "" || o.key == storefmt.HeartbeatKey("", own.dir, v.Owner.Epoch) {
 			continue
@@ -45,7 +47,9 @@ func findEarlier(ctx context.Context, s objstore.Store, v *catalog.Volume, own *
 			continue
 		}
 		e.heartbeats = append(e.heartbeats, o)
-		if o.stored.After(e.seen) {
+		// The epoch orders the heartbeats that the store's clock does not.
+		if cmp.Or(o.stored.Compare(e.seen), cmp.Compare(heartbeat.Epoch, last.Epoch)) > 0 {
+			last = heartbeat
 			e.id = heartbeat.Volume
 			e.seen = o.stored
 			e.until = until
