@@ -32,6 +32,9 @@ type Deletion struct {
 	Start uint64 // its base offset
 }
 
+// whyDeleted marks an object that is about to be deleted in [Query.unusable].
+const whyDeleted = "it is deleted"
+
 // Exclusive returns the offsets that the logs have now, and would lack after the deletion of some
 // uploads, and of the packs and final manifests with the given keys. These objects are those of the
 // given volumes, if any. The error wraps [remote.ErrNewerObject] if a later version of tierfs
@@ -40,7 +43,7 @@ func (c *Catalog) Exclusive(ctx context.Context, volumes []*Volume, deletions []
 	deleted := map[string]string{}
 	byName := map[string][]Deletion{}
 	for _, key := range keys {
-		deleted[key] = "it is deleted"
+		deleted[key] = whyDeleted
 	}
 	for _, d := range deletions {
 		dir, err := c.fullPath(ctx, d.Path, d.Stem)
@@ -49,7 +52,7 @@ func (c *Catalog) Exclusive(ctx context.Context, volumes []*Volume, deletions []
 		}
 		name, _, _ := partitionName(dir)
 		name = cmp.Or(name, dir)
-		deleted[d.Stem] = "it is deleted"
+		deleted[d.Stem] = whyDeleted
 		byName[name] = append(byName[name], d)
 	}
 	queries, err := c.affectedLogs(ctx, volumes, byName)

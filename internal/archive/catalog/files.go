@@ -273,6 +273,10 @@ func (l *Log) openFromSnapshot(ctx context.Context, i int) (open []kafkalog.Tran
 	if open, known = l.openAt[offset]; known {
 		return open, true, nil
 	}
+	// The log has no findings beyond its limit, so a gap may precede such a snapshot.
+	if l.Limit > 0 && offset > l.Limit {
+		return nil, false, nil
+	}
 	snapshot := l.snapshots[offset]
 	if snapshot == nil && i < len(l.Segments) {
 		return l.openAtStart(ctx, l.Segments[i])

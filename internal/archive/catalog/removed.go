@@ -107,7 +107,9 @@ func (inv *inventory) findRemovedPieces(v *Volume) {
 				continue
 			}
 			inv.removedTails = append(inv.removedTails, &tailReplica{Partition: &tail.Partition{Pieces: r.Pieces}, backup: b, view: view})
-			inv.noteKept(r.Pieces[0].From, r.Removed, r.Until.Sub(r.Removed))
+			if inv.q.unusable[b.PackKey(r.Pieces[0].Pack)] != whyDeleted {
+				inv.noteKept(r.Pieces[0].From, r.Removed, r.Until.Sub(r.Removed))
+			}
 		}
 	}
 }

@@ -153,30 +153,6 @@ func (cb *chainBuilder) reportOtherVersions() {
 	}
 }
 
-// findBelowStart sets [Log.BelowStart].
-func (inv *inventory) findBelowStart() {
-	own := inv.own
-	if own == nil || own.manifest == nil || own.topic != inv.TopicID || !own.volume.HasBackup() || own.volume.Clone() || inv.Compacted {
-		return
-	}
-	m := &storefmt.Manifest{Path: inv.Name, Layout: inv.Layout, Registry: map[string]storefmt.Registration{}}
-	for _, rec := range own.manifest.Records {
-		s := inv.segment(rec)
-		i := slices.IndexFunc(s.Copies, func(c *Copy) bool { return c.own && c.id == rec.UploadID && !c.Registration.Apart })
-		if rec.End >= inv.Start || i < 0 || !inv.history.has(s.epoch, s.End) {
-			continue
-		}
-		m.Records = append(m.Records, rec)
-		m.Registry[rec.Incarnation.String()] = *s.Copies[i].Registration
-		inv.keptRefs[rec.Hold] = true
-	}
-	if len(m.Records) > 0 {
-		files := own.manifest.Files
-		m.Files = map[string][]byte{storefmt.TopicFile: inv.Files()[storefmt.TopicFile], storefmt.LeaderEpochFile: files[storefmt.LeaderEpochFile]}
-		inv.BelowStart = m
-	}
-}
-
 // exclusiveHistory returns the removed offsets that a log has within their period, and would lack
 // without some objects of the volumes. It does not compare the versions of a compacted log.
 func exclusiveHistory(ctx context.Context, c *Catalog, volumes []*Volume, q Query, deleted map[string]string) ([]Range, error) {
@@ -194,8 +170,8 @@ func exclusiveHistory(ctx context.Context, c *Catalog, volumes []*Volume, q Quer
 	if err != nil || before.Compacted {
 		return nil, err
 	}
-	q.Start = &before.Start
-	q.KeepStart = true
+	// A record is also lost if it remains in a dead volume, but no longer connects to the log.
+	q.onlyKept = false
 	q.unusable = deleted
 	after, err := c.Log(ctx, q)
 	if err != nil {

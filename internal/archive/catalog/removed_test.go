@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
 // past returns the log of t-0 as an attach finds it.
@@ -149,5 +150,38 @@ func TestBelowStart(t *testing.T) {
 	l := g.log()
 	if l.BelowStart == nil || len(l.BelowStart.Records) != 2 || len(l.Releasable()) != 1 {
 		t.Errorf("below the start: %+v; releasable: %v", l.BelowStart, l.Releasable())
+	}
+}
+
+// Kafka has removed a segment before any manifest had its upload.
+func TestUnnamedUploadBelowStart(t *testing.T) {
+	g := newBackedUp(t)
+	g.v.Private = true
+	g.v.Log("t-0").Upload(0, 10, 20).Remove(10, 0).Start = 20
+	g.publish()
+	m := g.log().BelowStart
+	if m == nil || len(m.Records) != 1 || m.Records[0].Start != 10 || m.Registry[m.Records[0].Incarnation.String()].Prefix == "" {
+		t.Fatalf("below the start: %+v", m)
+	}
+	if epochs := history(epochsIn(m.Files)); epochs.at(19) != 0 {
+		t.Errorf("the epochs are %v", epochs)
+	}
+}
+
+// The producer snapshot of a segment after a gap says nothing about the end of the query.
+func TestSnapshotBeyondTheLimit(t *testing.T) {
+	g := newBackedUp(t)
+	l := g.v.Log("t-0")
+	open := l.Batches(0, 1)
+	open[22] |= 0x10                     // transactional
+	copy(open[43:], make([]byte, 8+2+4)) // producer 0
+	segmenttest.KafkaSeal(open)
+	l.Store(0, 0, open, nil)
+	l.Store(5, 9, l.Batches(5, 10), map[string][]byte{snapshotSuffix: catalogtest.EmptySnapshot()})
+	g.publish()
+	log := g.past(Query{IncludeRemoved: true, End: 1})
+	got, err := log.OpenBefore(t.Context(), 1)
+	if len(log.Segments) != 2 || err != nil || len(got) != 1 {
+		t.Errorf("%s has the open transactions %v at offset 1: %v", summary(log), got, err)
 	}
 }

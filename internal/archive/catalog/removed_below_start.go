@@ -1,0 +1,64 @@
+package catalog
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// findBelowStart sets [Log.BelowStart].
+func (inv *inventory) findBelowStart() {
+	own := inv.own
+	if own == nil || own.topic != inv.TopicID || !own.volume.HasBackup() || own.volume.Clone() || inv.Compacted {
+		return
+	}
+	named := own.markers()
+	m := &storefmt.Manifest{Path: inv.Name, Layout: inv.Layout, Registry: map[string]storefmt.Registration{}}
+	for _, rec := range slices.Concat(named, inv.unnamedPrivate()) {
+		s := inv.segment(rec)
+		i := slices.IndexFunc(s.Copies, func(c *Copy) bool { return c.own && c.id == rec.UploadID && !c.Registration.Apart })
+		if rec.End >= inv.Start || i < 0 || !inv.history.has(s.epoch, s.End) {
+			continue
+		}
+		m.Records = append(m.Records, rec)
+		id := rec.Incarnation.String()
+		m.Registry[id] = cmp.Or(m.Registry[id], *s.Copies[i].Registration) // only a manifest has the whole entry
+		if rec.Shared() {
+			inv.keptRefs[rec.Hold] = true
+		}
+	}
+	if len(m.Records) == 0 {
+		return
+	}
+	slices.SortFunc(m.Records, func(a, b marker.Marker) int {
+		return cmp.Or(cmp.Compare(a.Start, b.Start), cmp.Compare(a.UploadID, b.UploadID))
+	})
+	// The epochs show on which history these records were deleted, so they must include the last one.
+	last := m.Records[len(m.Records)-1]
+	epochs := FormatEpochs([]Epoch{{inv.segment(last).epoch, last.End}})
+	if slices.Contains(named, last) {
+		epochs = own.manifest.Files[storefmt.LeaderEpochFile]
+	}
+	m.Files = map[string][]byte{storefmt.TopicFile: inv.Files()[storefmt.TopicFile], storefmt.LeaderEpochFile: epochs}
+	inv.BelowStart = m
+}
+
+// unnamedPrivate returns the private uploads of the query's volume that no manifest names, and whose
+// leader epochs are known. Kafka can remove a segment before a manifest has it. The restored directory
+// may then get a new incarnation, and the orphan sweep would leave such an upload in the store.
+func (inv *inventory) unnamedPrivate() (markers []marker.Marker) {
+	named := map[marker.UploadID]bool{}
+	for _, rec := range inv.own.markers() {
+		named[rec.UploadID] = true
+	}
+	for _, s := range inv.segments {
+		for _, c := range s.Copies {
+			if c.own && !c.Marker.Shared() && !named[c.id] && s.epoch != unknownEpoch {
+				markers = append(markers, c.Marker)
+			}
+		}
+	}
+	return markers
+}
