@@ -56,7 +56,12 @@ func (set *replicaSet) highestStart() (start uint64) {
 	return start
 }
 
+// follows reports whether a segment continues the run of another one. Segments with trimmed epochs
+// are scattered over the log, and a scan of only these would omit the epochs between them.
 func follows(before, s *Segment) bool {
+	if before.End+1 != s.Start && (before.trimmedEpochs != nil || s.trimmedEpochs != nil) {
+		return false
+	}
 	return before.End < s.Start && !s.Copies[0].stored.Before(before.Copies[0].stored)
 }
 
