@@ -103,6 +103,23 @@ func TestReadListing(t *testing.T) {
 	}
 }
 
+// Uploads without leader epochs in their metadata surround one that has them, as after a downgrade.
+func TestScanDoesNotSkipASegment(t *testing.T) {
+	b, inc := catalogtest.New(t), marker.NewIncarnation()
+	epochOf := func(offset uint64) int32 { return int32(offset / catalogtest.PerSegment) }
+	for i, metadata := range []map[string]string{nil, {"leaderepochs": "0:0,1:40"}, nil} {
+		b.Metadata = metadata
+		b.Segment("t-0", inc, uint64(i*catalogtest.PerSegment), epochOf)
+	}
+	c := read(t, b)
+	if got, want := c.String(), "t-0 next 120: 0-39 40-79 80-119"; got != want {
+		t.Fatalf("got %s, want %s", got, want)
+	}
+	if got, want := string(c.Logs[0].Files()[storefmt.LeaderEpochFile]), "0\n3\n0 0\n1 40\n2 80\n"; got != want {
+		t.Errorf("epochs:\n%swant\n%s", got, want)
+	}
+}
+
 // Where the metadata says topic and epochs, no segment is read for them.
 func TestReadMetadata(t *testing.T) {
 	b, inc := catalogtest.New(t), marker.NewIncarnation()

@@ -20,11 +20,13 @@ import (
 // all of them. Segments that were stored in the order of their offsets belong to one log, so a binary
 // search over each such run needs few requests.
 func (inv *inventory) scanEpochs(ctx context.Context) error {
-	var unknown []*Segment
+	var unknown, others []*Segment
 	for _, s := range inv.segments {
 		incomplete := s.epoch == unknownEpoch || s.trimmedEpochs != nil
 		if incomplete && len(s.Copies) > 0 && s.Copies[0].Marker.Flags&marker.FlagBlockChecksums == 0 && s.End >= min(inv.highestStart(), inv.q.floor()) {
 			unknown = append(unknown, s)
+		} else {
+			others = append(others, s)
 		}
 	}
 	slices.SortFunc(unknown, func(a, b *Segment) int {
@@ -32,7 +34,7 @@ func (inv *inventory) scanEpochs(ctx context.Context) error {
 	})
 	for len(unknown) > 0 {
 		n := 1
-		for n < len(unknown) && follows(unknown[n-1], unknown[n]) {
+		for n < len(unknown) && follows(unknown[n-1], unknown[n], others) {
 			n++
 		}
 		if err := inv.scanRun(ctx, unknown[:n]); err != nil {
@@ -56,13 +58,18 @@ func (set *replicaSet) highestStart() (start uint64) {
 	return start
 }
 
-// follows reports whether a segment continues the run of another one. Segments with trimmed epochs
-// are scattered over the log, and a scan of only these would omit the epochs between them.
-func follows(before, s *Segment) bool {
-	if before.End+1 != s.Start && (before.trimmedEpochs != nil || s.trimmedEpochs != nil) {
+// follows reports whether a segment continues the run of another one. A run may cross offsets that
+// the cleaner has removed, but not one of the other segments, because the scan would omit its epochs.
+// Segments with trimmed epochs are scattered over the log, so they must be adjacent.
+func follows(before, s *Segment, others []*Segment) bool {
+	if before.End >= s.Start || s.Copies[0].stored.Before(before.Copies[0].stored) {
 		return false
 	}
-	return before.End < s.Start && !s.Copies[0].stored.Before(before.Copies[0].stored)
+	if before.End+1 == s.Start {
+		return true
+	}
+	between := func(o *Segment) bool { return o.End > before.End && o.Start < s.Start }
+	return before.trimmedEpochs == nil && s.trimmedEpochs == nil && !slices.ContainsFunc(others, between)
 }
 
 func (inv *inventory) scanRun(ctx context.Context, run []*Segment) error {
