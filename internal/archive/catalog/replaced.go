@@ -13,24 +13,43 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Predecessor reports whether a heartbeat under a volume's name is that of an earlier volume, which
-// had the name before the current one. A higher epoch is that of a volume that is taking the name just
-// now. until is the latest time at which the earlier volume can have stored an object: a mount writes
-// heartbeats more often than [storefmt.HeartbeatTimeout], and no other volume can take the name sooner.
-func (v *Volume) Predecessor(heartbeat storefmt.Heartbeat, stored time.Time) (until time.Time, ok bool) {
+// A Predecessor is an earlier volume, which had a name before the current one, as one of its
+// heartbeats shows it.
+type Predecessor struct {
+	ID   string
+	Seen time.Time // when the heartbeat was stored
+	// Until is the latest time at which the volume can have stored an object: a mount writes heartbeats
+	// more often than [storefmt.HeartbeatTimeout], and no other volume can take the name sooner.
+	Until time.Time
+
+	epoch uint64
+}
+
+// Later returns the one with the later heartbeat. The epoch orders the heartbeats that the store's
+// clock does not.
+func (p Predecessor) Later(other Predecessor) Predecessor {
+	if cmp.Or(other.Seen.Compare(p.Seen), cmp.Compare(other.epoch, p.epoch)) > 0 {
+		return other
+	}
+	return p
+}
+
+// Predecessor reports whether a heartbeat under a volume's name is that of an earlier volume. A higher
+// epoch is that of a volume that is taking the name just now.
+func (v *Volume) Predecessor(heartbeat storefmt.Heartbeat, stored time.Time) (p Predecessor, ok bool) {
 	if v.Owner.Volume == "" || heartbeat.Volume == "" || heartbeat.Volume == v.Owner.Volume || heartbeat.Epoch > v.Owner.Epoch {
-		return time.Time{}, false
+		return Predecessor{}, false
 	}
-	if heartbeat.Unmounted {
-		return stored, true
+	p = Predecessor{ID: heartbeat.Volume, Seen: stored, Until: stored, epoch: heartbeat.Epoch}
+	if !heartbeat.Unmounted {
+		p.Until = stored.Add(storefmt.HeartbeatTimeout)
 	}
-	return stored.Add(storefmt.HeartbeatTimeout), true
+	return p, true
 }
 
 // findPredecessor reads the heartbeats that are not the owner's. A mount deletes only those of its
 // own disk, so an earlier volume's last one stays.
 func (c *Catalog) findPredecessor(ctx context.Context, v *Volume, state map[string]objstore.Info) error {
-	var last storefmt.Heartbeat
 	for key, o := range state {
 		if !strings.HasPrefix(key, storefmt.HeartbeatPrefix("", v.dir)) || key == storefmt.HeartbeatKey("", v.dir, v.Owner.Epoch) {
 			continue
@@ -43,11 +62,8 @@ func (c *Catalog) findPredecessor(ctx context.Context, v *Volume, state map[stri
 		if json.Unmarshal(b, &heartbeat) != nil {
 			continue
 		}
-		// The epoch orders the heartbeats that the store's clock does not.
-		until, ok := v.Predecessor(heartbeat, o.Modified)
-		if ok && cmp.Or(o.Modified.Compare(v.Replaced), cmp.Compare(heartbeat.Epoch, last.Epoch)) > 0 {
-			last = heartbeat
-			v.Replaced, v.replacedUntil = o.Modified, until
+		if p, ok := v.Predecessor(heartbeat, o.Modified); ok {
+			v.Replaced = v.Replaced.Later(p)
 		}
 	}
 	return nil
@@ -78,7 +94,7 @@ func (set *replicaSet) predecessorReplicas() (found []*replica) {
 
 // byPredecessor reports whether an earlier volume of the name stored an object at that time.
 func (v *Volume) byPredecessor(stored time.Time) bool {
-	return v != nil && !v.Replaced.IsZero() && !stored.After(v.replacedUntil)
+	return v != nil && v.Replaced.ID != "" && !stored.After(v.Replaced.Until)
 }
 
 // pinnedByPredecessor reports whether an earlier volume of v's name references a shared upload that no

@@ -35,8 +35,8 @@ type Volume struct {
 	// Seen is when the owner object, a heartbeat, a manifest or the backup was last written. Both are
 	// by the store's clock.
 	Heartbeat, Seen time.Time
-	// Replaced is the last heartbeat of an earlier volume of this name; zero if there was none.
-	Replaced time.Time
+	// Replaced is the last of the earlier volumes of this name; zero if there was none.
+	Replaced Predecessor
 	// Unmounted is set if the last heartbeat says that the mount ended cleanly.
 	Unmounted bool
 	// Running is set if the mount wrote a heartbeat within [storefmt.HeartbeatTimeout] and has not ended
@@ -51,8 +51,6 @@ type Volume struct {
 	originalDir string // dir when the manifests were written; differs in a copied bucket
 	elsewhere   bool   // it is a member of a group, under another prefix
 	logDir      string // Kafka's directory.id
-
-	replacedUntil time.Time // see [Volume.Predecessor]
 
 	legacyClone bool // see isLegacyClone
 

@@ -131,8 +131,8 @@ func find(c *catalog.Catalog, o Options, now time.Time, previous []Volume) (volu
 		volumes = append(volumes, one)
 	}
 	for _, v := range c.Volumes() {
-		if !v.Replaced.IsZero() {
-			add(Volume{Name: v.Name, Since: time.Now().Add(v.Replaced.Sub(now)), Earlier: true})
+		if v.Replaced.ID != "" {
+			add(Volume{Name: v.Name, Since: time.Now().Add(v.Replaced.Seen.Sub(now)), Earlier: true})
 		}
 		silence := now.Sub(v.Seen)
 		limit := storefmt.HeartbeatTimeout

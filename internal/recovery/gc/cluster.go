@@ -75,7 +75,7 @@ func (p *Plan) selectCluster(ctx context.Context, s *survey, listed map[string]o
 			s.addSummary(stored)
 			continue
 		}
-		if !v.Replaced.IsZero() {
+		if v.Replaced.ID != "" {
 			p.Reused = append(p.Reused, v.Name)
 		}
 	}

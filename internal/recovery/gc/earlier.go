@@ -1,7 +1,6 @@
 package gc
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,7 +8,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/objread"
@@ -22,10 +20,9 @@ import (
 // heartbeat, because a mount deletes only those of its own disk.
 type earlier struct {
 	heartbeats []object
-	id         string    // of the last of these volumes
-	seen       time.Time // of its last heartbeat
-	// until separates the times of their objects from those of the current volume.
-	until time.Time
+	// last is the last of these volumes. Its Until separates the times of their objects from those of
+	// the current volume.
+	last catalog.Predecessor
 	// directories are the incarnations of their partition manifests; see [earlier.narrow].
 	directories map[marker.Incarnation]bool
 }
@@ -33,7 +30,6 @@ type earlier struct {
 // findEarlier returns nil if the store shows no earlier volume of the name.
 func findEarlier(ctx context.Context, s objstore.Store, v *catalog.Volume, own *ownObjects) (*earlier, error) {
 	e := &earlier{}
-	var last storefmt.Heartbeat
 	for _, o := range own.heartbeats {
 		if v.Owner.Volume == "" || o.key == storefmt.HeartbeatKey("", own.dir, v.Owner.Epoch) {
 			continue
@@ -42,17 +38,9 @@ func findEarlier(ctx context.Context, s objstore.Store, v *catalog.Volume, own *
 		if err != nil {
 			return nil, err
 		}
-		until, ok := v.Predecessor(heartbeat, o.stored)
-		if !ok {
-			continue
-		}
-		e.heartbeats = append(e.heartbeats, o)
-		// The epoch orders the heartbeats that the store's clock does not.
-		if cmp.Or(o.stored.Compare(e.seen), cmp.Compare(heartbeat.Epoch, last.Epoch)) > 0 {
-			last = heartbeat
-			e.id = heartbeat.Volume
-			e.seen = o.stored
-			e.until = until
+		if p, ok := v.Predecessor(heartbeat, o.stored); ok {
+			e.heartbeats = append(e.heartbeats, o)
+			e.last = e.last.Later(p)
 		}
 	}
 	if len(e.heartbeats) == 0 {
@@ -77,7 +65,7 @@ func (e *earlier) wrote(r *reference, current string) bool {
 	if r.by.ID != "" {
 		return r.by.ID != current
 	}
-	return !r.stored.After(e.until)
+	return !r.stored.After(e.last.Until)
 }
 
 // narrow reduces the objects below the volume's name to those of the earlier volumes. It refuses the
@@ -90,12 +78,12 @@ func (e *earlier) narrow(ctx context.Context, s *survey) error {
 	if unlessUnreadable(err) != nil && !errors.Is(err, storefmt.ErrNewerManifest) {
 		return err
 	}
-	if err != nil || !v.ManifestTime().After(e.until) {
+	if err != nil || !v.ManifestTime().After(e.last.Until) {
 		s.refuse(fmt.Errorf("%w: the current volume %s has written no manifest under this prefix yet; mount it, "+
 			"and run the command again after housekeeping.manifest_upload_interval", ErrUndecided, v.Name))
 	}
 	isCurrent := func(o object, inc marker.Incarnation) bool {
-		return o.stored.After(e.until) || current.Partitions[inc.String()] != ""
+		return o.stored.After(e.last.Until) || current.Partitions[inc.String()] != ""
 	}
 	own.private = slices.DeleteFunc(own.private, func(o object) bool {
 		_, k := own.parse(o)
@@ -106,7 +94,7 @@ func (e *earlier) narrow(ctx context.Context, s *survey) error {
 		// The current volume never adopts the final manifest of another volume id.
 		_, final := storefmt.ParseFinalManifestKey("", own.dir, o.key)
 		if _, history := storefmt.ParseHistoryKey("", own.dir, o.key); final || history {
-			return o.stored.After(e.until)
+			return o.stored.After(e.last.Until)
 		}
 		inc, err := marker.ParseIncarnation(strings.TrimPrefix(path.Base(o.key), "manifest-"))
 		e.directories[inc] = err == nil && !isCurrent(o, inc)

@@ -194,8 +194,8 @@ func (p *Plan) evaluate(ctx context.Context, s *survey, v *removal, now time.Tim
 			return fmt.Errorf("%w: the store has no heartbeat of an earlier volume named %s", ErrNothingToRemove, v.Name)
 		}
 		s.earlier = e
-		v.id = e.id
-		found.Seen = e.seen
+		v.id = e.last.ID
+		found.Seen = e.last.Seen
 		found.State = Replaced
 		if err := e.narrow(ctx, s); err != nil {
 			return err
