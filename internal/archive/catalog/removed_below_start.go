@@ -16,7 +16,7 @@ func (inv *inventory) findBelowStart() {
 	}
 	named := own.markers()
 	m := &storefmt.Manifest{Path: inv.Name, Layout: inv.Layout, Registry: map[string]storefmt.Registration{}}
-	for _, rec := range slices.Concat(named, inv.unnamedPrivate()) {
+	for _, rec := range slices.Concat(named, inv.unnamedPrivate(named)) {
 		s := inv.segment(rec)
 		i := slices.IndexFunc(s.Copies, func(c *Copy) bool { return c.own && c.id == rec.UploadID && !c.Registration.Apart })
 		if rec.End >= inv.Start || i < 0 || !inv.history.has(s.epoch, s.End) {
@@ -48,14 +48,14 @@ func (inv *inventory) findBelowStart() {
 // unnamedPrivate returns the private uploads of the query's volume that no manifest names, and whose
 // leader epochs are known. Kafka can remove a segment before a manifest has it. The restored directory
 // may then get a new incarnation, and the orphan sweep would leave such an upload in the store.
-func (inv *inventory) unnamedPrivate() (markers []marker.Marker) {
-	named := map[marker.UploadID]bool{}
-	for _, rec := range inv.own.markers() {
-		named[rec.UploadID] = true
+func (inv *inventory) unnamedPrivate(named []marker.Marker) (markers []marker.Marker) {
+	isNamed := map[marker.UploadID]bool{}
+	for _, rec := range named {
+		isNamed[rec.UploadID] = true
 	}
 	for _, s := range inv.segments {
 		for _, c := range s.Copies {
-			if c.own && !c.Marker.Shared() && !named[c.id] && s.epoch != unknownEpoch {
+			if c.own && !c.Marker.Shared() && !isNamed[c.id] && s.epoch != unknownEpoch {
 				markers = append(markers, c.Marker)
 			}
 		}

@@ -153,25 +153,25 @@ func (g *generator) keptExtents(ctx context.Context, byName map[string][]*candid
 	return logs, group.Wait()
 }
 
-// startAtPoint returns a partition's log start offset at the point, or 0 if no point has it.
-func (g *generator) startAtPoint(c *candidate, number int32) uint64 {
+// offsetsAtPoint returns a partition's log start and end offsets at the point. ok is false, and both
+// are 0, if no point has them.
+func (g *generator) offsetsAtPoint(c *candidate, number int32) (start, end uint64, ok bool) {
 	if g.point == nil {
-		return 0
+		return 0, 0, false
 	}
 	logs := g.point.Logs[c.ID]
 	if int(number) >= len(logs) || logs[number].End == clusterstate.UnknownEnd {
-		return 0
+		return 0, 0, false
 	}
-	return uint64(logs[number].Start)
+	return uint64(logs[number].Start), uint64(logs[number].End), true
 }
 
 // readLogAt returns what the store has of a partition's range at the point.
 func (g *generator) readLogAt(ctx context.Context, c *candidate, number int32) (r resolved, err error) {
-	logs := g.point.Logs[c.ID]
-	if int(number) >= len(logs) || logs[number].End == clusterstate.UnknownEnd {
+	start, end, ok := g.offsetsAtPoint(c, number)
+	if !ok {
 		return resolved{cut: true, Range: attachdir.Range{Losses: []string{"the recovery point does not have the offsets of this partition"}}}, nil
 	}
-	start, end := uint64(logs[number].Start), uint64(logs[number].End)
 	var replaced []string
 	if from, ok := g.replaced[c.PartitionName(number)]; ok {
 		replaced = []string{fmt.Sprintf("offsets %d to %d are missing: an unclean leader election may have replaced them", max(start, from), end-1)}

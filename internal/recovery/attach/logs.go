@@ -112,7 +112,7 @@ func (c *candidate) partitionCount() (n int32) {
 func (g *generator) readLog(ctx context.Context, c *candidate, number int32) (resolved, error) {
 	if _, stored := slices.BinarySearch(c.Partitions, number); !stored {
 		loss := "the store has no log of this partition; it was never uploaded, or tiering is off for the topic"
-		start := g.startAtPoint(c, number)
+		start, _, _ := g.offsetsAtPoint(c, number)
 		empty := attachdir.Range{Start: start, First: start, End: start, Losses: []string{loss}}
 		return resolved{absent: true, extent: c.Extent(number, nil), Range: empty}, nil
 	}

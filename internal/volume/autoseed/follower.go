@@ -12,14 +12,14 @@ import (
 // replicas that Kafka copies from filling the disk, as a [Seeder] does. It seeds and counts nothing,
 // and the broker never waits for it.
 type Follower struct {
-	catchUp *catchUp
+	catchUp catchUp
 	created chan struct{} // capacity 1; signals a new directory
 }
 
 // NewFollower returns a Follower, without reading a file or sending a request. The caller must call
 // Run.
 func NewFollower(o Options) *Follower {
-	return &Follower{catchUp: &New(o).catchUp, created: make(chan struct{}, 1)}
+	return &Follower{catchUp: catchUp{table: o.Volume.Table, kafka: newConnection(o)}, created: make(chan struct{}, 1)}
 }
 
 // Run follows the new replicas until they are in sync, and returns when ctx ends. It asks Kafka at

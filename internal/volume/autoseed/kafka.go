@@ -42,6 +42,13 @@ type connection struct {
 	address string      // of that broker
 }
 
+// newConnection returns a closed connection. Its copies share the connector.
+func newConnection(o Options) connection {
+	return connection{
+		bootstrap: o.Bootstrap, commandConfig: o.CommandConfig, root: o.Volume.Disk.Root, log: o.Log, connector: new(kafkaconn.Connector),
+	}
+}
+
 // A view is a metadata response, reduced to the replicas of the volume's broker.
 type view struct {
 	address  string                // of the volume's broker; empty if it is fenced

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
 	"github.com/tierfs/tierfs/internal/volume/disk"
 	"github.com/tierfs/tierfs/internal/volume/replica"
 	"github.com/tierfs/tierfs/internal/volume/seed"
@@ -79,9 +78,7 @@ type newDir struct {
 
 // New returns a Seeder, without reading a file or sending a request. The caller must call Run.
 func New(o Options) *Seeder {
-	kafka := connection{
-		bootstrap: o.Bootstrap, commandConfig: o.CommandConfig, root: o.Volume.Disk.Root, log: o.Log, connector: new(kafkaconn.Connector),
-	}
+	kafka := newConnection(o)
 	s := &Seeder{
 		opt: o, started: make(chan struct{}), kafka: kafka, topics: map[string]*knownTopic{},
 		catchUp: catchUp{table: o.Volume.Table, kafka: kafka},
