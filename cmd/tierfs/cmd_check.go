@@ -82,11 +82,7 @@ exit status is 1 unless all selected topics could be attached completely. See do
 	cmd.Flags().BoolVar(&show.repair, "repair", false, "make the repairs that lose no data, and list them; the directory must be unmounted")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 && from.Changed {
-			if err := refuseDirectoryFlags(cmd.Flags()); err != nil {
-				return err
-			}
-			o := drill.Options{Topics: topics, Deep: what.Deep}
-			return interruptible(cmd.Context(), func(ctx context.Context) error { return p.checkStore(ctx, flags, o, show.json) })
+			return p.runDrill(cmd, flags, drill.Options{Topics: topics, Deep: what.Deep}, show.json)
 		}
 		if len(topics) > 0 {
 			return exitcode.Usage(errors.New("--topic needs --from STORE without DIR; a directory is always checked as a whole"))

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/schollz/progressbar/v3"
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/tierfs/tierfs/internal/base/exitcode"
@@ -20,6 +21,14 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/drill"
 	"github.com/tierfs/tierfs/objstore"
 )
+
+// runDrill is `tierfs check --from STORE` without a directory.
+func (p *program) runDrill(cmd *cobra.Command, flags *settingFlags, o drill.Options, asJSON bool) error {
+	if err := refuseDirectoryFlags(cmd.Flags()); err != nil {
+		return err
+	}
+	return interruptible(cmd.Context(), func(ctx context.Context) error { return p.checkStore(ctx, flags, o, asJSON) })
+}
 
 // refuseDirectoryFlags fails if the command line of a drill has a flag that a drill does not use.
 func refuseDirectoryFlags(flags *pflag.FlagSet) (err error) {

@@ -33,15 +33,7 @@ func (tl *timeline) decideStart() {
 	}
 	tl.StartKnown = known
 	if !known && len(tl.segments) > 0 {
-		tl.Start = Unbounded
-		for _, s := range tl.segments {
-			if tl.history.has(s.epoch, s.End) {
-				tl.Start = min(tl.Start, s.Start)
-			}
-		}
-		if tl.Start == Unbounded {
-			tl.Start = 0
-		}
+		tl.Start = tl.firstStoredOffset()
 	}
 	for _, one := range tl.removed { // a lower bound, because the replica may have moved long ago
 		tl.raiseStart(one.start, one.epochs)
@@ -50,13 +42,33 @@ func (tl *timeline) decideStart() {
 	if tl.q.KeepStart {
 		tl.Start = *tl.q.Start
 	}
+	tl.reportUnknownStart(exact)
+}
+
+// firstStoredOffset returns the lowest base offset of a segment on the history, or 0 if there is none.
+func (tl *timeline) firstStoredOffset() uint64 {
+	first := uint64(Unbounded)
+	for _, s := range tl.segments {
+		if tl.history.has(s.epoch, s.End) {
+			first = min(first, s.Start)
+		}
+	}
+	if first == Unbounded {
+		return 0
+	}
+	return first
+}
+
+// reportUnknownStart adds a finding if the broker's log start offset may differ from the decided one.
+// exact is set if the query, a checkpoint or a tail index has confirmed that offset.
+func (tl *timeline) reportUnknownStart(exact bool) {
 	unlisted := tl.unlisted()
 	hinted := tl.hintedStart()
 	doubtful := tl.doubtfulStart()
 	unlinked := tl.unlinkedEpoch()
 	switch {
 	case len(tl.segments) == 0 && (len(tl.tails) == 0 || doubtful <= tl.Start):
-	case !known:
+	case !tl.StartKnown:
 		tl.add(UnknownStart, 0, Unbounded, "the log begins at offset %d, and no manifest records the broker's log start offset. "+
 			"Compare with `kafka-get-offsets.sh --time earliest`: if that offset is lower, remove "+
 			"the directory through the mount before the broker starts, so that Kafka copies the partition", tl.Start)

@@ -77,6 +77,12 @@ func (v *Volume) newCollector() *deletion.Collector {
 
 // connect gives each part of this package the other parts and the options that it uses.
 func (v *Volume) connect() {
+	v.connectLocalParts()
+	v.connectStoreParts()
+}
+
+// connectLocalParts connects the parts that keep the segment table and the backing directory in step.
+func (v *Volume) connectLocalParts() {
 	*v.Table = Table{
 		scanner: v.Scanner, compaction: v.compaction, disk: v.Disk, registry: v.registry, deletions: v.Deletions,
 		unlinked: v.unlinked, writeback: v.writeback, cache: v.opt.Cache, layout: v.opt.Layout,
@@ -98,6 +104,21 @@ func (v *Volume) connect() {
 		deletedTopics: v.deletedTopics, removals: v.Removals, disk: v.Disk, startFiles: v.reader.StartFiles, tracker: v.Tracker,
 		deletions: v.Deletions, unlinked: v.unlinked, metrics: v.opt.Metrics, log: v.log,
 	}
+	*v.markers = markerSteps{
+		table: v.Table, disk: v.Disk, startFiles: v.reader.StartFiles, deletions: v.Deletions,
+		unlinked: v.unlinked, log: v.log,
+	}
+	*v.Startups = Startups{disk: v.Disk, tracker: v.Tracker, cold: v.Cold, log: v.log}
+	*v.references = referenceFinder{
+		table: v.Table, scanner: v.Scanner, disk: v.Disk, registry: v.registry, deletions: v.Deletions,
+		log: v.log,
+	}
+	*v.compaction = compactionTracker{table: v.Table, disk: v.Disk, registry: v.registry, rule: v.opt.Compaction, log: v.log}
+	*v.seeded = seededVolume{table: v.Table, namespace: v.Namespace, scanner: v.Scanner}
+}
+
+// connectStoreParts connects the parts that send requests to the store.
+func (v *Volume) connectStoreParts() {
 	*v.Transfers = Transfers{
 		table: v.Table, markers: v.markers, storeCheck: v.StoreCheck, repairer: v.Repairer, renewer: v.Renewer,
 		compaction: v.compaction, disk: v.Disk, reader: v.reader, startFiles: v.reader.StartFiles,
@@ -105,15 +126,10 @@ func (v *Volume) connect() {
 		unlinked: v.unlinked, writeback: v.writeback, store: v.opt.Store, cache: v.opt.Cache,
 		metrics: v.opt.Metrics, prefix: v.opt.Prefix, log: v.log,
 	}
-	*v.markers = markerSteps{
-		table: v.Table, disk: v.Disk, startFiles: v.reader.StartFiles, deletions: v.Deletions,
-		unlinked: v.unlinked, log: v.log,
-	}
 	*v.StoreCheck = StoreCheck{
 		reader: v.reader, group: v.Member.Group, owner: v.Owner, registry: v.registry, tables: v.tables,
 		store: v.opt.Store, log: v.log,
 	}
-	*v.Startups = Startups{disk: v.Disk, tracker: v.Tracker, cold: v.Cold, log: v.log}
 	*v.Repairer = Repairer{
 		transfers: v.Transfers, markers: v.markers, disk: v.Disk, reader: v.reader,
 		owner: v.Owner, registry: v.registry, deletions: v.Deletions, store: v.opt.Store, log: v.log,
@@ -127,11 +143,6 @@ func (v *Volume) connect() {
 		references: v.references, disk: v.Disk, member: v.Member, group: v.Member.Group, owner: v.Owner,
 		registry: v.registry, deletions: v.Deletions, prefix: v.opt.Prefix, deletePending: v.opt.DeletePending,
 	}
-	*v.references = referenceFinder{
-		table: v.Table, scanner: v.Scanner, disk: v.Disk, registry: v.registry, deletions: v.Deletions,
-		log: v.log,
-	}
-	*v.compaction = compactionTracker{table: v.Table, disk: v.Disk, registry: v.registry, rule: v.opt.Compaction, log: v.log}
 	*v.owned = ownedVolume{
 		table: v.Table, scanner: v.Scanner, transfers: v.Transfers, renewer: v.Renewer, disk: v.Disk,
 		group: v.Member.Group, registry: v.registry, store: v.opt.Store,
@@ -140,5 +151,4 @@ func (v *Volume) connect() {
 		table: v.Table, references: v.references, disk: v.Disk, owner: v.Owner, registry: v.registry,
 		deletions: v.Deletions, store: v.opt.Store, log: v.log,
 	}
-	*v.seeded = seededVolume{table: v.Table, namespace: v.Namespace, scanner: v.Scanner}
 }
