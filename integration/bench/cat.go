@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/objstore"
@@ -157,34 +158,52 @@ func writeCatStore(ctx context.Context, root string, segments int) error {
 	return writeBucket(ctx, root, bucket)
 }
 
-// catJSONRows compares `tierfs cat` with Kafka's console consumer on local data. The times are
-// those of whole commands, whose output goes to /dev/null.
-func catJSONRows(ctx context.Context, b bench) (_ []row, err error) {
+// catSite is a broker on a mount, and a reader of its store behind a link.
+type catSite struct {
+	broker *rig.Rig
+	store  rig.Store
+	reader storeReader
+	link   *proxy.Link
+}
+
+// withCatSite starts a site, whose mount evicts nothing and has further settings, for one comparison.
+func (b bench) withCatSite(ctx context.Context, settings string, measure func(catSite) ([]row, error)) (_ []row, err error) {
 	server, link, stop, err := b.behindLink(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = joined(err, stop()) }()
-	store := server.at(link.Endpoint)
-	r, err := brokerRig(ctx, b.install, filepath.Join(b.root, "cat"), b.binary, store, "",
-		"default_local_retention_age = \"30 d\"\n[housekeeping]\nmanifest_upload_interval = \"1 s\"\n")
+	site := catSite{store: server.at(link.Endpoint), link: link}
+	site.broker, err = brokerRig(ctx, b.install, filepath.Join(b.root, "cat"), b.binary, site.store, "",
+		"default_local_retention_age = \"30 d\"\n[housekeeping]\nmanifest_upload_interval = \"1 s\"\n"+settings)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = joined(err, r.Close()) }()
-	reader, err := b.storeReader(store)
+	defer func() { err = joined(err, site.broker.Close()) }()
+	site.reader, err = b.storeReader(site.store)
 	if err != nil {
 		return nil, err
 	}
+	return measure(site)
+}
+
+// catJSONRows compares `tierfs cat` with Kafka's console consumer on local data. The times are
+// those of whole commands, whose output goes to /dev/null.
+func catJSONRows(ctx context.Context, b bench) ([]row, error) {
+	return b.withCatSite(ctx, "", func(site catSite) ([]row, error) { return site.jsonRows(ctx, b) })
+}
+
+func (site catSite) jsonRows(ctx context.Context, b bench) ([]row, error) {
+	r, reader := site.broker, site.reader
 	records, err := uploadedTopic(ctx, r, reader, b.scaled(catRecords))
 	if err != nil {
 		return nil, err
 	}
-	objects, err := store.Objects("/"+catTopic+"-0/", ".log")
+	objects, err := site.store.Objects("/"+catTopic+"-0/", ".log")
 	if err != nil {
 		return nil, err
 	}
-	link.Latency(scanLatency)
+	site.link.Latency(scanLatency)
 	json, err := compare(ctx, b.rounds, fmt.Sprintf("`cat` as JSON, store at %v", scanLatency), "MiB/s", "above 1",
 		readingSide("tierfs", objects, func(ctx context.Context) error { return runSilently(reader.cat(ctx, catTopic)) }),
 		readingSide("`kafka-console-consumer.sh` on local data", objects, func(ctx context.Context) error {

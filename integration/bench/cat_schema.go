@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -18,23 +17,13 @@ const schemaRecords = 600_000
 // catSchemaRows compares `tierfs cat --value-format schema` with a Python consumer, each on one
 // partition. The time of cat is that of the whole command, whose output goes to /dev/null. The
 // consumer only deserializes, and is timed for a second and a half from its first record on.
-func catSchemaRows(ctx context.Context, b bench) (rows []row, err error) {
-	server, link, stop, err := b.behindLink(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = joined(err, stop()) }()
-	store := server.at(link.Endpoint)
-	r, err := brokerRig(ctx, b.install, filepath.Join(b.root, "cat"), b.binary, store, "",
-		"default_local_retention_age = \"30 d\"\n[housekeeping]\nmanifest_upload_interval = \"1 s\"\n[backup]\nenabled = true\ninterval = \"2 s\"\n")
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = joined(err, r.Close()) }()
-	reader, err := b.storeReader(store)
-	if err != nil {
-		return nil, err
-	}
+func catSchemaRows(ctx context.Context, b bench) ([]row, error) {
+	const backup = "[backup]\nenabled = true\ninterval = \"2 s\"\n"
+	return b.withCatSite(ctx, backup, func(site catSite) ([]row, error) { return site.schemaRows(ctx, b) })
+}
+
+func (site catSite) schemaRows(ctx context.Context, b bench) (rows []row, err error) {
+	r, reader := site.broker, site.reader
 	for _, topic := range []string{"_schemas", "orders", "shipments", "clicks"} {
 		if _, err := r.Do(ctx, "create", "topic="+topic); err != nil {
 			return nil, err
@@ -52,7 +41,7 @@ func catSchemaRows(ctx context.Context, b bench) (rows []row, err error) {
 	if err != nil {
 		return nil, err
 	}
-	link.Latency(scanLatency)
+	site.link.Latency(scanLatency)
 	for _, one := range []struct{ format, topic string }{{"Avro", "orders"}, {"Protobuf", "shipments"}, {"JSON Schema", "clicks"}} {
 		cat := side{name: "tierfs", run: func(ctx context.Context) (float64, error) {
 			began := time.Now()

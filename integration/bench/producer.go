@@ -137,7 +137,7 @@ func (b bench) withSinks(ctx context.Context, all []producerSide, rows func(shar
 		if s.mount != nil && s.mount.sink == nil {
 			s.mount.sink = startSink()
 			defer s.mount.sink.Close()
-			s.mount.store = s.mount.sink.store()
+			s.mount.store = sinkStore(s.mount.sink.URL)
 			mounts = append(mounts, s.mount)
 		}
 	}

@@ -57,8 +57,9 @@ func startSink() *sink {
 	return s
 }
 
-func (s *sink) store() rig.Store {
-	return rig.S3(s.URL, s3test.Region, s3test.Bucket, s3test.AccessKey, s3test.SecretKey, "")
+// sinkStore returns the settings for a sink at an endpoint.
+func sinkStore(endpoint string) rig.Store {
+	return rig.S3(endpoint, s3test.Region, s3test.Bucket, s3test.AccessKey, s3test.SecretKey, "")
 }
 
 func (s *sink) ServeHTTP(w http.ResponseWriter, r *http.Request) {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/rig"
-	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
 // These are the sizes of the segments that the group upload-cost uploads, in MiB. The smaller one is
@@ -156,8 +155,7 @@ func (r *uploadRun) upload(ctx context.Context, e encoding, written bool) (_ usa
 		return usage{}, err
 	}
 	defer func() { err = joined(joined(err, v.unmount()), os.RemoveAll(root)) }()
-	store := rig.S3(endpoint, s3test.Region, s3test.Bucket, s3test.AccessKey, s3test.SecretKey, "")
-	store, err = r.withEncoding(ctx, store, e, filepath.Join(root, "identity"))
+	store, err := r.withEncoding(ctx, sinkStore(endpoint), e, filepath.Join(root, "identity"))
 	if err != nil {
 		return usage{}, err
 	}
