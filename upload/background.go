@@ -111,6 +111,7 @@ type Background struct {
 	uploader  *uploader
 	evictor   *evictor
 	collector *collector
+	manifests atomic.Pointer[Manifests] // nil before [Background.Manifests]
 
 	housekeeper *housekeeper
 	losses      losses

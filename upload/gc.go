@@ -3,6 +3,7 @@ package upload
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
@@ -64,11 +65,15 @@ func (r *collector) pass(ctx context.Context) time.Time {
 			return r.failed(ctx, err)
 		}
 	}
+	updateManifests := sync.OnceValue(func() error { return r.b.manifests.Load().writeOverdue(ctx) })
 	for ctx.Err() == nil && r.b.mayAct() {
 		due, next := r.b.volume.Deletions.Due(time.Now(), r.b.opt.DeleteBatch)
 		if len(due) == 0 {
 			alert.Clear(r.b.opt.Log, "deletion")
 			return next
+		}
+		if err := updateManifests(); err != nil {
+			return r.failed(ctx, err)
 		}
 		n, err := r.b.volume.Collector.Collect(ctx, due)
 		r.b.opt.Metrics.GarbageCollected(n)

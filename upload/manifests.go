@@ -24,7 +24,7 @@ import (
 )
 
 // Manifests writes a volume's manifests to the store, so that a lost backing directory can be
-// rebuilt. No other operation waits for it, and failed writes are retried.
+// rebuilt. Only the deletion of objects waits for it, and failed writes are retried.
 type Manifests struct {
 	b     *Background
 	every time.Duration
@@ -48,6 +48,7 @@ type Manifests struct {
 	mu        sync.Mutex                   // guards the fields below
 	written   map[*tier.Partition]written  // the manifests in the store
 	unsettled map[*tier.Partition]struct{} // compacted partitions whose manifests are postponed
+	current   time.Time                    // when the last complete round began
 }
 
 // written identifies the version of a manifest that is in the store. After a failed request it has
@@ -68,10 +69,12 @@ const manifestConcurrency = 8
 // Manifests returns a writer for the volume's manifests, which writes each manifest at most once
 // per interval.
 func (b *Background) Manifests(every time.Duration) *Manifests {
-	return &Manifests{
+	m := &Manifests{
 		b: b, every: every, watch: b.volume.Table.Watch(), busy: make(chan struct{}, 1),
 		due: map[*tier.Partition]struct{}{}, written: map[*tier.Partition]written{}, unsettled: map[*tier.Partition]struct{}{},
 	}
+	b.manifests.Store(m)
+	return m
 }
 
 // Run writes the manifests that change, until ctx ends. It checks the volume manifest in every
@@ -112,6 +115,10 @@ func (m *Manifests) Flush(ctx context.Context) (ok bool) {
 	if _, unreachable := m.b.opt.Away(); unreachable {
 		return false
 	}
+	return m.flush(ctx)
+}
+
+func (m *Manifests) flush(ctx context.Context) (ok bool) {
 	m.exclusively(ctx, func() {
 		if !m.finished.Load() {
 			ok = m.round(ctx, false)
@@ -166,6 +173,7 @@ func (m *Manifests) writeFinalHeartbeat(ctx context.Context) {
 // round writes the manifests that are due. The volume manifest is written after all partition
 // manifests, because a restore treats a partition that it does not list as removed.
 func (m *Manifests) round(ctx context.Context, last bool) (ok bool) {
+	began := time.Now()
 	m.retryUnsettled()
 	for _, p := range m.watch.Take() {
 		m.due[p] = struct{}{}
@@ -185,7 +193,13 @@ func (m *Manifests) round(ctx context.Context, last bool) (ok bool) {
 		err = m.volume(ctx, confirmed, last)
 	}
 	m.report(ctx, err)
-	return err == nil
+	if err != nil {
+		return false
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.current = began
+	return true
 }
 
 // followKey makes all stored manifests due after a reload or a rotation has changed the active key.

@@ -40,6 +40,7 @@ func TestRegressions(t *testing.T) {
 		{3532343662, backup, "a flipped byte makes a batch seem to cross the end of an attached log"},
 		{24000170, useLongNames, "the store shows an unclean election, but not the one that has undone it"},
 		{25000108, backup, "only a replica that has moved away and a new one have a segment"},
+		{30001083, backup, "the grace period ends while the volume cannot write its manifests"},
 	} {
 		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
 			t.Parallel()

@@ -1,0 +1,34 @@
+package upload
+
+import (
+	"context"
+	"time"
+
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// overdueIntervals is after how many intervals without a complete round the manifests are overdue.
+const overdueIntervals = 2
+
+// writeOverdue writes the manifests now if they are overdue, as after a restart, a pause or an outage.
+// The grace period of a deletion may have ended during that time, and a restore would report a gap if
+// a stored manifest named the deleted object.
+//
+// writeOverdue fails only if the store does not confirm the owner. A failed write must not prevent
+// deletions, because they may be what a full bucket needs.
+func (m *Manifests) writeOverdue(ctx context.Context) error {
+	if m == nil { // the caller of [New] writes no manifests
+		return nil
+	}
+	m.mu.Lock()
+	current := m.current
+	m.mu.Unlock()
+	if time.Since(current) <= overdueIntervals*m.every {
+		return nil
+	}
+	if err := m.b.volume.Owner.Check(objstore.WithPriority(ctx, objstore.Housekeeping)); err != nil {
+		return err
+	}
+	m.flush(ctx)
+	return nil
+}
