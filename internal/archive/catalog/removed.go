@@ -133,7 +133,8 @@ func (inv *inventory) addRemoved(ctx context.Context) error {
 		for i, rec := range h.Manifest.Records {
 			inv.keptRefs[rec.Hold] = true
 			switch at := locations[rec.Incarnation]; {
-			case rec.End >= inv.q.floor() && (!cleaned || inv.q.IncludeRemoved):
+			// A version stays whole: its segment at the floor may end earlier, because it is cleaned.
+			case cleaned && inv.q.IncludeRemoved, !cleaned && rec.End >= inv.q.floor():
 				r.manifest.Records = append(r.manifest.Records, rec)
 				inv.noteKept(rec.Start, h.removedAt(i), h.Until.Sub(h.Removed))
 			case len(at) == 0 || inv.q.readsAll:

@@ -28,6 +28,7 @@ func TestHistoryRegressions(t *testing.T) {
 		{43, true, "the daemon crashes after the cleaner's first swap"},
 		{136, true, "the daemon crashes after the cleaner has replaced a segment without an upload"},
 		{247, true, "the oldest version of a compacted log ends at a gap"},
+		{31000967, true, "the cleaner has removed the records from the log start offset to the end of its segment"},
 	} {
 		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
 			t.Parallel()
