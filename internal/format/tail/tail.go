@@ -100,7 +100,8 @@ type Partition struct {
 	TopicID string
 	Epochs  Epochs // the history that all pieces are on
 	Start   uint64 // the log start offset; the first piece may begin before it
-	// Uploaded is the offset up to which the volume's segments are uploaded without a gap.
+	// Uploaded is the offset up to which the volume's segments are uploaded without a gap. It may be
+	// lower for a compacted log, to make the other replicas store their records.
 	Uploaded uint64
 	// Watermark is the high watermark. Pieces end after it if the replica has lost committed records
 	// and has not fetched them again yet.

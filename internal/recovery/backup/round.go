@@ -290,6 +290,7 @@ func (r *round) storeIndex(ctx context.Context, writer tail.State) error {
 	if err != nil {
 		return err
 	}
+	r.noteInterruption()
 	if x := s.index(writer, r.now); !s.isStored(x) || key != s.storedKey {
 		if err := r.confirmOwner(ctx); err != nil {
 			return err
@@ -303,6 +304,7 @@ func (r *round) storeIndex(ctx context.Context, writer tail.State) error {
 		s.storedKey = key
 	}
 	r.stored = true
+	s.indexed = r.now
 	for _, rep := range s.replicas {
 		if !rep.Removed.IsZero() && !r.backlog {
 			rep.removedRounds++

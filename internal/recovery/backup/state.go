@@ -29,6 +29,9 @@ type state struct {
 	uncertain bool        // the store may have another index, for example after a failed PUT
 	storedKey string      // the name of the key with which this process has stored it, or ""
 
+	indexed       time.Time // the last round after which the store had this process's index
+	withholdUntil time.Time // see interrupted.go
+
 	nextPack tail.PackID
 	packs    map[tail.PackID]*pack // all that may exist
 	listed   time.Time             // when the packs were last listed
@@ -125,6 +128,7 @@ func (s *state) index(writer tail.State, now time.Time) *tail.Index {
 			x.AddPack(p.Pack, s.packs[p.Pack].StoredPack)
 		}
 	}
+	s.withhold(x.Partitions, now)
 	for _, r := range s.history {
 		if !r.isEmpty() {
 			x.History = append(x.History, r.stored())
