@@ -9,6 +9,7 @@ type Header struct {
 	First, Last uint64
 	Size        int64 // in bytes, including the header
 	Legacy      bool  // it is a message of magic 0 or 1
+	Sparse      bool  // it has fewer records than offsets, because the log cleaner has removed some
 	// Epoch is the leader epoch, or -1 if there is none.
 	Epoch int32
 	// MaxTimestamp is in milliseconds, or -1 if there is none.
@@ -31,6 +32,7 @@ func PeekHeader(r *bufio.Reader) (Header, error) {
 	h.ProducerID = b.producerID
 	if !h.Legacy {
 		h.Epoch = int32(be.Uint32(head[prefixSize:]))
+		h.Sparse = uint64(be.Uint32(head[recordCountAt:])) <= h.Last-h.First
 	}
 	return h, nil
 }

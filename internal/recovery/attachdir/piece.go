@@ -117,7 +117,7 @@ type selection struct {
 	maxTimestamp int64  // of the selected batches; 0 if they have none
 	late         bool   // the selection has ended before a batch that is too late
 	lateTime     int64  // the highest timestamp of that batch
-	skips        bool   // offsets are missing before a selected batch, or before the late one
+	skips        bool   // offsets are missing before or in a selected batch, or before the late one
 }
 
 func (s *selection) Read(p []byte) (int, error) {
@@ -155,6 +155,7 @@ func (s *selection) nextBatch() error {
 		s.lateTime = h.MaxTimestamp
 		return io.EOF
 	}
+	s.skips = s.skips || h.Sparse
 	if s.size == 0 {
 		s.first = min(h.First, s.start)
 	}

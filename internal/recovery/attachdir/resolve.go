@@ -112,10 +112,10 @@ func (r *Range) findLosses(ctx context.Context, l *catalog.Log, until time.Time)
 	if !until.IsZero() && r.End == r.Start && l.DeletedSince(until) {
 		r.Losses = append(r.Losses, fmt.Sprintf("--until leaves no record, but the offsets below %d may have been deleted only after that time, and then need --at or --include-removed", r.Start))
 	}
-	switch cleanedLater := r.Compaction != "" && r.End < min(l.Next, l.CleanedTo); {
+	switch cleanedLater := r.Compaction != "" && r.End < min(l.Next, l.CleanedTo) || l.Compacted && r.skips; {
 	case cleanedLater && l.Limit > 0:
 		r.Losses = append(r.Losses, "the store has only versions of the log that were compacted after --at, so keys that were written again since may be missing")
-	case cleanedLater || l.Compacted && r.skips:
+	case cleanedLater:
 		r.Losses = append(r.Losses, "the log was compacted, so keys that were written again after --until may be missing")
 	}
 	for _, t := range r.Aborts {
@@ -181,6 +181,9 @@ func (r *Range) addLocal(ctx context.Context, p piece, b bounds) (late bool, err
 		r.End = max(r.Start, read.next)
 		r.Excluded = time.UnixMilli(read.lateTime)
 		r.skips = read.skips
+	} else if p.segment == nil && b.end == p.log.Limit && b.end < p.log.Watermark {
+		// A tail can have the cleaner's output, and nothing records how far that cleaner had read.
+		r.skips = read.skips || read.next < b.end
 	}
 	return read.late, nil
 }

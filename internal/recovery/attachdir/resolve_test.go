@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
 // A plan is made for a compacted log that ends at offset 25, in the tail. The source then changes.
@@ -98,5 +99,49 @@ func TestSourceCompactsAfterPlannedAbort(t *testing.T) {
 		if err := checkCompaction(t.Context(), l, &test.planned); !errors.Is(err, test.want) {
 			t.Errorf("%s: got %v, want %v", name, err, test.want)
 		}
+	}
+}
+
+// A replica that has copied a compacted log has the cleaner's output in its tail.
+func TestLimitInACleanedTail(t *testing.T) {
+	for name, test := range map[string]struct {
+		clean    func(batch []byte) []byte // changes the batch at offset 12
+		end      uint64
+		wantLoss bool
+	}{
+		"complete":                {func(b []byte) []byte { return b }, 15, false},
+		"a missing batch":         {func([]byte) []byte { return nil }, 15, true},
+		"a missing last batch":    {func([]byte) []byte { return nil }, 13, true},
+		"a missing later batch":   {func([]byte) []byte { return nil }, 12, false},
+		"nothing follows the end": {func([]byte) []byte { return nil }, 20, false},
+		"an empty batch": {func(b []byte) []byte {
+			const recordCountAt, headerSize = 57, 61
+			clear(b[recordCountAt:headerSize])
+			segmenttest.KafkaSeal(b[:headerSize])
+			return b[:headerSize]
+		}, 15, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bucket := catalogtest.New(t)
+			replica := bucket.Replica("src", 1, 0)
+			stored := replica.Log("old-0")
+			stored.Compacted = true
+			stored.Upload(0, 10)
+			stored.Pieces = [][]byte{slices.Concat(stored.Batches(10, 12), test.clean(stored.Batches(12, 13)), stored.Batches(13, 20))}
+			replica.PutManifests()
+			replica.Backup()
+			c, err := catalog.Open(t.Context(), catalog.Options{Store: bucket.Store, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
+			if err != nil {
+				t.Fatal(err)
+			}
+			l, err := c.Log(t.Context(), catalog.Query{Name: "old-0", TopicID: catalogtest.TopicID, Tails: true, IncludeRemoved: true, End: test.end})
+			if err != nil {
+				t.Fatal(err)
+			}
+			r, err := Resolve(t.Context(), l, time.Time{})
+			if err != nil || r.End != test.end || (len(r.Losses) > 0) != test.wantLoss {
+				t.Errorf("the range ends at %d, with the losses %q: %v", r.End, r.Losses, err)
+			}
+		})
 	}
 }

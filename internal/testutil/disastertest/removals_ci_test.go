@@ -29,6 +29,8 @@ func TestHistoryRegressions(t *testing.T) {
 		{136, true, "the daemon crashes after the cleaner has replaced a segment without an upload"},
 		{247, true, "the oldest version of a compacted log ends at a gap"},
 		{31000967, true, "the cleaner has removed the records from the log start offset to the end of its segment"},
+		{32000615, true, "a peer uploads the cleaner's output of records that it has never stored"},
+		{32000233, true, "the backup has a round in the middle of the cleaner's pass"},
 	} {
 		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
 			t.Parallel()

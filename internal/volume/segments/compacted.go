@@ -59,6 +59,7 @@ type cleanerState struct {
 	// unswapped is set from the beginning of a pass until its first segment is replaced. It is not set
 	// for a pass that an earlier process has seen begin.
 	unswapped bool
+	replaced  replacedRange // see [Removals.ReplacedBelow]
 	// uploaded is set if the partition is, or was, compacted and is uploaded all the same.
 	uploaded bool
 	stored   manifest.Stored

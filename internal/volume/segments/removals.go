@@ -140,6 +140,9 @@ func (r *removal) renamed() {
 	}
 	rec, uploaded := uploadOf(r.file)
 	r.segment.Uploaded = uploaded
+	if r.segment.Cleaned {
+		r.noteReplaced()
+	}
 	if r.version != nil {
 		r.keeper.Note(keepdeleted.Removal{Cluster: r.cluster(), Manifest: *r.version, Cleaned: true})
 	}
@@ -163,6 +166,33 @@ func (r *removal) renamed() {
 		default:
 		}
 	}
+}
+
+// replacedRange is the part of a log in which the segments may be the log cleaner's output.
+type replacedRange struct {
+	below uint64
+	known bool // below includes the swaps that this process has not seen
+}
+
+func (r *removal) noteReplaced() {
+	r.table.mu.Lock()
+	defer r.table.mu.Unlock()
+	replaced := &r.p.cleaner.replaced
+	replaced.below = max(replaced.below, r.segment.Next)
+}
+
+// ReplacedBelow returns an offset below which the log cleaner may have replaced the segments of a
+// partition with a history. The cleaner's checkpoint shows that only after the pass. active is the base
+// offset of the active segment, which an unfinished pass from before the first call may have reached.
+func (rs *Removals) ReplacedBelow(p *Partition, active uint64) uint64 {
+	rs.table.mu.Lock()
+	defer rs.table.mu.Unlock()
+	replaced := &p.cleaner.replaced
+	if !replaced.known && rs.table.compaction.cleanerProgress(p).InPass {
+		replaced.below = active
+	}
+	replaced.known = true
+	return replaced.below
 }
 
 // uploadOf returns the marker of a file, if it has one. The caller holds no lock.
