@@ -3,7 +3,6 @@ package upload
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/base/alert"
@@ -65,15 +64,19 @@ func (r *collector) pass(ctx context.Context) time.Time {
 			return r.failed(ctx, err)
 		}
 	}
-	updateManifests := sync.OnceValue(func() error { return r.b.manifests.Load().writeOverdue(ctx) })
+	prepared := false
 	for ctx.Err() == nil && r.b.mayAct() {
 		due, next := r.b.volume.Deletions.Due(time.Now(), r.b.opt.DeleteBatch)
 		if len(due) == 0 {
 			alert.Clear(r.b.opt.Log, "deletion")
 			return next
 		}
-		if err := updateManifests(); err != nil {
-			return r.failed(ctx, err)
+		if !prepared {
+			if err := r.b.manifests.Load().writeOverdue(ctx); err != nil {
+				return r.failed(ctx, err)
+			}
+			prepared = true
+			continue // the volume may have been paused meanwhile
 		}
 		n, err := r.b.volume.Collector.Collect(ctx, due)
 		r.b.opt.Metrics.GarbageCollected(n)

@@ -7,8 +7,12 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// overdueIntervals is after how many intervals without a complete round the manifests are overdue.
-const overdueIntervals = 2
+const (
+	// overdueIntervals is after how many intervals without a complete round the manifests are overdue.
+	overdueIntervals = 2
+	// overdueTimeout is the longest time for which a pass of deletions waits for the manifests.
+	overdueTimeout = time.Minute
+)
 
 // writeOverdue writes the manifests now if they are overdue, as after a restart, a pause or an outage.
 // The grace period of a deletion may have ended during that time, and a restore would report a gap if
@@ -29,6 +33,8 @@ func (m *Manifests) writeOverdue(ctx context.Context) error {
 	if err := m.b.volume.Owner.Check(objstore.WithPriority(ctx, objstore.Housekeeping)); err != nil {
 		return err
 	}
+	ctx, cancel := context.WithTimeout(ctx, overdueTimeout)
+	defer cancel()
 	m.flush(ctx)
 	return nil
 }

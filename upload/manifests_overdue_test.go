@@ -45,21 +45,22 @@ func TestManifestPrecedesDeletion(t *testing.T) {
 	}
 }
 
-// A full bucket refuses the manifests, and only deletions can free its space.
+// A full bucket refuses the manifests after long retries, and only deletions can free its space.
 func TestDeletionWithoutManifests(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 3)
 		w.open()
 		defer w.manifests()()
 		w.after(2 * manifestPace)
-		w.store.SetHook(func(_ context.Context, op, key string) error {
+		w.store.SetHook(func(ctx context.Context, op, key string) error {
 			if op == "put" && strings.HasPrefix(path.Base(key), "manifest") {
+				sleep(ctx, 10*overdueTimeout)
 				return objstore.ErrTransient
 			}
 			return nil
 		})
 		w.do(w.v.Unlink(w.dir("a-0"), path.Base(logName("a-0", 0))))
-		w.after(time.Hour + time.Second)
+		w.after(time.Hour + overdueTimeout + time.Second)
 		if n := len(w.v.Tombstones()); n != 0 {
 			t.Errorf("%d tombstones are left", n)
 		}
