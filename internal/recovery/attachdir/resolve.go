@@ -43,7 +43,7 @@ type Range struct {
 	Losses []string
 
 	open  []kafkalog.Transaction // at End
-	skips bool                   // offsets are missing in the piece in which the range ends early
+	skips bool                   // records are missing in the piece that --until or --at has shortened
 }
 
 // Resolve returns the range of a log that is attached. If until is not zero, the range is the
@@ -112,10 +112,12 @@ func (r *Range) findLosses(ctx context.Context, l *catalog.Log, until time.Time)
 	if !until.IsZero() && r.End == r.Start && l.DeletedSince(until) {
 		r.Losses = append(r.Losses, fmt.Sprintf("--until leaves no record, but the offsets below %d may have been deleted only after that time, and then need --at or --include-removed", r.Start))
 	}
-	switch cleanedLater := r.Compaction != "" && r.End < min(l.Next, l.CleanedTo) || l.Compacted && r.skips; {
+	switch cleanedLater := r.Compaction != "" && r.End < min(l.Next, l.CleanedTo); {
 	case cleanedLater && l.Limit > 0:
 		r.Losses = append(r.Losses, "the store has only versions of the log that were compacted after --at, so keys that were written again since may be missing")
-	case cleanedLater:
+	case l.Compacted && r.skips && l.Limit > 0:
+		r.Losses = append(r.Losses, "the log's tail has compacted records, and the store does not show whether they were compacted after --at, so keys that were written again since may be missing")
+	case cleanedLater || l.Compacted && r.skips:
 		r.Losses = append(r.Losses, "the log was compacted, so keys that were written again after --until may be missing")
 	}
 	for _, t := range r.Aborts {

@@ -31,7 +31,7 @@ func (s *state) withhold(entries []tail.Partition, now time.Time) {
 	}
 	for i, p := range entries {
 		key := replicaKey{p.Name, p.TopicID}
-		if l := s.replicas[key].log; l != nil && l.Compacted && l.KeepsHistory {
+		if l := s.replicas[key].log; l != nil && l.Compacted && l.KeepsHistory && s.peers.has(key) {
 			entries[i].Uploaded = min(p.Uploaded, max(p.Start, stored[key]))
 		}
 	}

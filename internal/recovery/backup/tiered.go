@@ -225,7 +225,7 @@ func (t *Tiered) addSegments(l *Log, p *tier.Partition) error {
 		lowest = l.First
 		t.addRemoved(l, p)
 		// The history must not take the cleaner's output for the original records.
-		l.Cleaned = max(l.Cleaned, t.Volume.Parts().Removals.ReplacedBelow(p, active))
+		l.Cleaned = max(l.Cleaned, t.Volume.Parts().Removals.ReplacedBelow(p))
 	}
 	l.Cleaned = min(max(l.Cleaned, incomplete), active)
 	if t.Manifests != nil {

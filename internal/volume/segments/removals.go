@@ -182,15 +182,17 @@ func (r *removal) noteReplaced() {
 }
 
 // ReplacedBelow returns an offset below which the log cleaner may have replaced the segments of a
-// partition with a history. The cleaner's checkpoint shows that only after the pass. active is the base
-// offset of the active segment, which an unfinished pass from before the first call may have reached.
-func (rs *Removals) ReplacedBelow(p *Partition, active uint64) uint64 {
+// partition with a history. The cleaner's checkpoint shows that only after the pass. An unfinished pass
+// from before the first call may have reached the active segment.
+func (rs *Removals) ReplacedBelow(p *Partition) uint64 {
 	rs.table.mu.Lock()
 	defer rs.table.mu.Unlock()
 	replaced := &p.cleaner.replaced
+	active := p.segments.activeStart()
 	if !replaced.known && rs.table.compaction.cleanerProgress(p).InPass {
 		replaced.below = active
 	}
+	replaced.below = min(replaced.below, active) // the log may have been truncated
 	replaced.known = true
 	return replaced.below
 }
