@@ -48,6 +48,9 @@ func (w *world) damageAny() {
 		if sidecar {
 			key = sidecarKey(key)
 		}
+		if l[key] == nil { // attach has copied the segment without its damaged sidecar
+			continue
+		}
 		w.note("damage: %s %s (byte %d)", key, how, position/8%len(l[key].data))
 		w.must(w.bucket.damageObject(w.t.Context(), key, how, position))
 	}
