@@ -25,6 +25,7 @@ func TestHistoryRegressions(t *testing.T) {
 		{28001593, false, "gc deletes the records that connect a dead volume's uploads to the log"},
 		{28010009, false, "an earlier volume has two heartbeats of the same time"},
 		{28010248, false, "an unclean election is between two segments with trimmed leader epochs"},
+		{35000936, false, "a replica moves after DeleteRecords has ended inside a segment that only it has"},
 		{43, true, "the daemon crashes after the cleaner's first swap"},
 		{136, true, "the daemon crashes after the cleaner has replaced a segment without an upload"},
 		{247, true, "the oldest version of a compacted log ends at a gap"},

@@ -119,11 +119,13 @@ func (k *Keeper) describe(r Removal, period time.Duration) *storefmt.FinalManife
 }
 
 // moveToHistory takes the uploads below the log start offset out of the final manifest of a replica.
-// Retention has not removed their segments yet, and would have made them a part of the history.
+// Retention has not removed their segments yet, and would have made them a part of the history. An
+// upload that crosses the offset is in both manifests: a replica that has moved releases its final
+// manifest's uploads early, and the other replicas may never have had the deleted records.
 func (k *Keeper) moveToHistory(m *storefmt.FinalManifest) {
 	all := m.Manifest
 	m.Manifest.Records = slices.DeleteFunc(slices.Clone(all.Records), func(rec marker.Marker) bool { return rec.End < m.LogStart })
-	deleted := slices.DeleteFunc(slices.Clone(all.Records), func(rec marker.Marker) bool { return rec.End >= m.LogStart })
+	deleted := slices.DeleteFunc(slices.Clone(all.Records), func(rec marker.Marker) bool { return rec.Start >= m.LogStart })
 	if len(deleted) == 0 || !k.KeepsHistory(catalog.TopicOf(all.Path)) {
 		return
 	}
