@@ -16,6 +16,7 @@ import (
 // when that upload may be tried. The uploader's mu guards its fields.
 type partitionQueue struct {
 	p           *tier.Partition
+	path        string         // of p when the queue was created; it only breaks ties
 	waiting     int            // number of sealed segments to upload
 	next        tier.Segment   // the oldest of these segments; valid while waiting > 0
 	following   []tier.Segment // the first few segments after next; not empty while waiting > 1
@@ -242,7 +243,10 @@ func (q *partitionQueue) before(o *partitionQueue, now time.Time) bool {
 	if !q.queuedSince.Equal(o.queuedSince) {
 		return q.queuedSince.Before(o.queuedSince)
 	}
-	return q.next.Start < o.next.Start
+	if q.next.Start != o.next.Start {
+		return q.next.Start < o.next.Start
+	}
+	return q.path < o.path
 }
 
 // idle reports whether the uploader may discard the queue.

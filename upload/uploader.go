@@ -147,10 +147,11 @@ func (u *uploader) refresh(p *tier.Partition, event bool) (scanned int) {
 	if u.b.untieredReason(p) == "" {
 		segs = p.NotUploaded()
 	}
+	path := p.Path()
 	u.mu.Lock()
 	q := u.queues[p]
 	if q == nil {
-		q = &partitionQueue{p: p}
+		q = &partitionQueue{p: p, path: path}
 		u.queues[p] = q
 	}
 	u.scanned += len(segs)

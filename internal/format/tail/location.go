@@ -3,6 +3,7 @@ package tail
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -31,6 +32,13 @@ func IDOf(volumeID, cluster string) ID { return ID(xxh3.HashString(volumeID + "/
 
 // PackID identifies a pack among those of an index. It is never reused.
 type PackID uint64
+
+// FirstPackID returns a random id, from which a writer can count upwards without an overflow.
+func FirstPackID() PackID {
+	var b [8]byte
+	rand.Read(b[:])
+	return PackID(binary.LittleEndian.Uint64(b[:]) >> 1)
+}
 
 // Location is where an index and its packs are stored.
 type Location struct {

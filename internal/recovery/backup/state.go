@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"reflect"
 	"slices"
 	"time"
@@ -49,7 +48,7 @@ type pack struct {
 func (b *Backup) load(ctx context.Context, id Identity) (*state, error) {
 	s := &state{
 		id: id, at: tail.Location{Dir: storefmt.JoinKey(id.Prefix, id.Name), ID: tail.IDOf(id.ID, id.Cluster)},
-		replicas: map[replicaKey]*replica{}, packs: map[tail.PackID]*pack{}, nextPack: tail.PackID(rand.Uint64() >> 1),
+		replicas: map[replicaKey]*replica{}, packs: map[tail.PackID]*pack{}, nextPack: tail.FirstPackID(),
 	}
 	x, err := s.at.ReadIndex(ctx, b.opt.Store, 0)
 	switch {
