@@ -114,7 +114,8 @@ func (c *Catalog) affectedLogs(ctx context.Context, volumes []*Volume, byName ma
 		for _, number := range t.Partitions {
 			q := t.Query(number)
 			q.Tails = true
-			if had || t.Clone == nil && byName[q.Name] != nil {
+			// The history stays with a volume after its replica has moved.
+			if had || t.Clone == nil && (byName[q.Name] != nil || haveHistory(volumes, q)) {
 				queries = append(queries, q)
 			}
 		}

@@ -153,14 +153,18 @@ func (cb *chainBuilder) reportOtherVersions() {
 	}
 }
 
+// haveHistory reports whether one of the volumes keeps removed records of a query's partition.
+func haveHistory(volumes []*Volume, q Query) bool {
+	hasPieces := func(b *backup) bool { return len(b.view.Load().removals[q.Name]) > 0 }
+	return slices.ContainsFunc(volumes, func(v *Volume) bool {
+		return len(v.history[storefmt.HashPartition(q.TopicID, q.Name)]) > 0 || slices.ContainsFunc(v.backups, hasPieces)
+	})
+}
+
 // exclusiveHistory returns the removed offsets that a log has within their period, and would lack
 // without some objects of the volumes. It does not compare the versions of a compacted log.
 func exclusiveHistory(ctx context.Context, c *Catalog, volumes []*Volume, q Query, deleted map[string]string) ([]Range, error) {
-	hasPieces := func(b *backup) bool { return len(b.view.Load().removals[q.Name]) > 0 }
-	keeps := func(v *Volume) bool {
-		return len(v.history[storefmt.HashPartition(q.TopicID, q.Name)]) > 0 || slices.ContainsFunc(v.backups, hasPieces)
-	}
-	if q.Volume != nil || !slices.ContainsFunc(volumes, keeps) {
+	if q.Volume != nil || !haveHistory(volumes, q) {
 		return nil, nil
 	}
 	q.Tails = true

@@ -26,6 +26,7 @@ func TestHistoryRegressions(t *testing.T) {
 		{28010009, false, "an earlier volume has two heartbeats of the same time"},
 		{28010248, false, "an unclean election is between two segments with trimmed leader epochs"},
 		{35000936, false, "a replica moves after DeleteRecords has ended inside a segment that only it has"},
+		{37000559, false, "gc removes a volume that has only the removed pieces of a replica that has moved"},
 		{43, true, "the daemon crashes after the cleaner's first swap"},
 		{136, true, "the daemon crashes after the cleaner has replaced a segment without an upload"},
 		{247, true, "the oldest version of a compacted log ends at a gap"},
