@@ -70,11 +70,13 @@ func (inv *inventory) addUnnamed(ctx context.Context, owners map[*privateDir]*Vo
 	return nil
 }
 
-// addReleasedEpochs adds the leader epochs of an upload that a replica is deleting. They may be the
-// store's only evidence of an election.
+// addReleasedEpochs adds the leader epochs of an upload that the replicas have released: one of them is
+// deleting it, or only clones still use it. They may be the store's only evidence of an election.
 func (inv *inventory) addReleasedEpochs(p *probe) {
 	v := p.releasedBy.volume
-	if v == nil || inv.clones[v] || v != inv.q.Volume && !inv.mayUse(v) || p.info.Metadata[layout.TopicIDKey] != inv.TopicID {
+	deleting := v != nil && !inv.clones[v] && (v == inv.q.Volume || inv.mayUse(v))
+	adopted := len(p.refs) > 0 && !inv.q.Alone && !slices.ContainsFunc(p.refs, func(r ref) bool { return !p.adoptedByClone(r) })
+	if !deleting && !adopted || p.info.Metadata[layout.TopicIDKey] != inv.TopicID {
 		return
 	}
 	inv.historyParts = append(inv.historyParts, parseEpochList(p.info.Metadata[layout.LeaderEpochKey]))

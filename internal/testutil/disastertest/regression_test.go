@@ -42,6 +42,7 @@ func TestRegressions(t *testing.T) {
 		{25000108, backup, "only a replica that has moved away and a new one have a segment"},
 		{30001083, backup, "the grace period ends while the volume cannot write its manifests"},
 		{34001087, backup, "the history damages an attached copy that has no sidecar"},
+		{38003208, plain, "only uploads that a drill has adopted show an unclean election"},
 	} {
 		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
 			t.Parallel()
