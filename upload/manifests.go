@@ -43,7 +43,8 @@ type Manifests struct {
 	failing     bool
 	key         string // the name of the key with which the manifests are written, or ""
 
-	logs map[string]storefmt.LogState // from the volume manifest that was last built
+	logs          map[string]storefmt.LogState // from the volume manifest that was last built
+	volumeWritten time.Time                    // the stamp of the one that was last stored
 
 	mu        sync.Mutex                   // guards the fields below
 	written   map[*tier.Partition]written  // the manifests in the store
@@ -294,7 +295,7 @@ func (m *Manifests) volume(ctx context.Context, confirmed func() error, last boo
 	m.carryOver(manifest)
 	summary := summaryOf(manifest)
 	empty := !m.required && m.summary == 0 && len(manifest.Partitions)+len(manifest.Logs) == 0
-	if !m.volumeStale && !last && (empty || summary == m.summary) {
+	if !m.volumeStale && !m.predatesRemoval() && !last && (empty || summary == m.summary) {
 		return nil
 	}
 	if err := confirmed(); err != nil {
@@ -307,6 +308,7 @@ func (m *Manifests) volume(ctx context.Context, confirmed func() error, last boo
 	m.stored = m.stored || len(manifest.Partitions) > 0
 	m.volumeStale = false
 	m.summary = summary
+	m.volumeWritten = manifest.Written
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -37,4 +38,11 @@ func (m *Manifests) writeOverdue(ctx context.Context) error {
 	defer cancel()
 	m.flush(ctx)
 	return nil
+}
+
+// predatesRemoval reports whether only a new volume manifest would outrank the last final manifest. The
+// content does not change if the broker removes a partition without uploads, and creates it again.
+func (m *Manifests) predatesRemoval() bool {
+	outranks := m.b.volume.Deleted.LastRemoval().Add(storefmt.ManifestLag)
+	return !m.volumeWritten.IsZero() && !m.volumeWritten.After(outranks) && time.Now().After(outranks)
 }

@@ -24,9 +24,6 @@ type removal struct {
 	state *report
 }
 
-// manifestLag bounds the time from reading a volume's directories to stamping its manifest.
-const manifestLag = 30 * time.Second
-
 // addRemovals reads a volume's final manifests, and marks the directories as removed that its older
 // manifests still list. An unusable final manifest concerns no existing partition, so it is not
 // among the volume's findings.
@@ -73,7 +70,7 @@ func (r *removal) ended(d *directory) bool {
 	case d.inc.IsZero() && d.indexed.After(r.at): // only the index shows that it was created again
 		return false
 	}
-	return d.inc == r.inc && d.at.written.Sub(r.at) <= manifestLag
+	return d.inc == r.inc && d.at.written.Sub(r.at) <= storefmt.ManifestLag
 }
 
 // keeps reports whether the removal stands for a deleted topic that can still be attached, as far as

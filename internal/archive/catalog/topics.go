@@ -290,7 +290,7 @@ func (t *topicEvidence) decideDeleted(state *clusterstate.State) {
 		if len(t.removals) > 0 && removed.Before(t.Deleted) && !outlived {
 			t.Deleted = removed // the state noticed it later
 		}
-	case removed.IsZero(), outlived, saved != nil && state.Captured.Sub(removed) > manifestLag:
+	case removed.IsZero(), outlived, saved != nil && state.Captured.Sub(removed) > storefmt.ManifestLag:
 		return
 	default:
 		t.Deleted = removed

@@ -14,6 +14,10 @@ const DeletedDir = "deleted"
 // MaxFinalManifest bounds an encoded [FinalManifest], in bytes.
 const MaxFinalManifest = 256 << 20
 
+// ManifestLag bounds the time from reading a volume's directories to stamping its manifest. A manifest
+// from that soon after a removal does not show that the broker has created the directory again.
+const ManifestLag = 30 * time.Second
+
 // FinalManifest describes a replica of a Kafka partition at the moment when the broker removed it.
 // Either the topic was deleted, or the replica moved to another broker or log directory. The volume
 // keeps the uploads that a final manifest names for as long as the manifest exists.

@@ -43,6 +43,7 @@ func TestRegressions(t *testing.T) {
 		{30001083, backup, "the grace period ends while the volume cannot write its manifests"},
 		{34001087, backup, "the history damages an attached copy that has no sidecar"},
 		{38003208, plain, "only uploads that a drill has adopted show an unclean election"},
+		{39001100, backup, "a replica without uploads is created again, and its manifest does not change"},
 	} {
 		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
 			t.Parallel()

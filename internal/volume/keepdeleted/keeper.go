@@ -167,6 +167,18 @@ func (k *Keeper) load(dirName string) error {
 // Enabled reports whether the keeper takes new manifests.
 func (k *Keeper) Enabled() bool { return k.opt.Period > 0 }
 
+// LastRemoval returns the time of the newest final manifest of a partition, or zero.
+func (k *Keeper) LastRemoval() (last time.Time) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, e := range k.entries {
+		if e.manifest.History == nil && e.manifest.Removed.After(last) {
+			last = e.manifest.Removed
+		}
+	}
+	return last
+}
+
 // RetainAll retains all uploads until release is called. The caller does so from before it builds
 // a final manifest until [Keeper.Keep] has returned, because the manifest may name uploads that
 // have tombstones already.
