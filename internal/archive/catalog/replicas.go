@@ -93,6 +93,12 @@ func (set *replicaSet) findReplicas(ctx context.Context) error {
 	return set.addRemovedReplicas(ctx)
 }
 
+// hasCommitted reports whether a replica has recorded a high watermark above an offset.
+func (set *replicaSet) hasCommitted(offset uint64) bool {
+	return slices.ContainsFunc(set.replicas, func(r *replica) bool { return r.watermark > offset }) ||
+		slices.ContainsFunc(set.tails, func(t *tailReplica) bool { return t.Watermark > offset })
+}
+
 // mayUse reports whether another volume can be a source for the query.
 func (set *replicaSet) mayUse(v *Volume) bool {
 	cluster := set.q.Cluster

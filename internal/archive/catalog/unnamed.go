@@ -71,12 +71,12 @@ func (inv *inventory) addUnnamed(ctx context.Context, owners map[*privateDir]*Vo
 }
 
 // addReleasedEpochs adds the leader epochs of an upload that the replicas have released: one of them is
-// deleting it, or only clones still use it. They may be the store's only evidence of an election.
+// deleting it, or it is only borrowed. They may be the store's only evidence of an election.
 func (inv *inventory) addReleasedEpochs(p *probe) {
 	v := p.releasedBy.volume
 	deleting := v != nil && !inv.clones[v] && (v == inv.q.Volume || inv.mayUse(v))
-	adopted := len(p.refs) > 0 && !inv.q.Alone && !slices.ContainsFunc(p.refs, func(r ref) bool { return !p.adoptedByClone(r) })
-	if !deleting && !adopted || p.info.Metadata[layout.TopicIDKey] != inv.TopicID {
+	borrowed := p.onlyBorrowed() && !inv.q.Alone
+	if !deleting && !borrowed || p.info.Metadata[layout.TopicIDKey] != inv.TopicID {
 		return
 	}
 	inv.historyParts = append(inv.historyParts, parseEpochList(p.info.Metadata[layout.LeaderEpochKey]))
@@ -204,8 +204,10 @@ func (inv *inventory) referencedByReplica(p *probe) bool {
 	if inv.q.Alone {
 		return slices.ContainsFunc(refs, func(r ref) bool { return r.volume == inv.q.Volume })
 	}
-	if len(refs) < len(p.refs) { // an attached topic keeps the upload, whether or not a drill has adopted it
-		refs = slices.DeleteFunc(refs, p.adoptedByClone)
+	if len(refs) < len(p.refs) && p.onlyBorrowed() {
+		// An attached topic keeps an upload also after the source has deleted its records, and the volumes
+		// that knew of the deletion may be gone.
+		return !p.pendingDeletion && (inv.q.KeepStart || inv.hasCommitted(p.start))
 	}
 	return len(refs) == 0 && !p.pendingDeletion || slices.ContainsFunc(refs, func(r ref) bool {
 		v := r.volume
@@ -215,6 +217,13 @@ func (inv *inventory) referencedByReplica(p *probe) bool {
 		twin := len(v.dirs[inv.Name]) == 0 && slices.ContainsFunc(inv.replicas, func(r *replica) bool { return v.sameNode(r.volume) && v.Running && r.volume.Running })
 		return v == inv.q.Volume || !v.Clone() && !inv.clones[v] && !twin
 	})
+}
+
+// onlyBorrowed reports whether an upload has references, and all are those of attached topics or of
+// clones that have adopted it.
+func (p *probe) onlyBorrowed() bool {
+	other := func(r ref) bool { return r.shift == 0 && !p.adoptedByClone(r) }
+	return len(p.refs) > 0 && !slices.ContainsFunc(p.refs, other)
 }
 
 // adoptedByClone reports whether a reference is that of a clone which has not stored the upload.
