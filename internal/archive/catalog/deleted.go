@@ -65,10 +65,12 @@ func (r *removal) ended(d *directory) bool {
 	switch {
 	case d.topicID != r.topicID:
 		return false
-	case !d.at.written.After(r.at):
+	case d.at.written.Before(r.at):
 		return true
 	case d.inc.IsZero() && d.indexed.After(r.at): // only the index shows that it was created again
 		return false
+	case d.at.written.Equal(r.at):
+		return true
 	}
 	return d.inc == r.inc && d.at.written.Sub(r.at) <= storefmt.ManifestLag
 }

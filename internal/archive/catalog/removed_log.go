@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/tail"
@@ -26,11 +27,31 @@ func (cb *chainBuilder) lowerStart() {
 	slices.SortFunc(parts, compareParts)
 	// The backup ends below the log start offset if DeleteRecords has overtaken it.
 	end := cmp.Or(cb.Watermark, Unbounded)
+	unreported := cb.firstUnreported()
 	for _, p := range slices.Backward(parts) {
-		if p.lost == "" && p.from < cb.Start && (cb.oldestKept[p.from] || p.next >= min(cb.Start, end) && !cb.q.onlyKept) {
+		kept := cb.oldestKept[p.from] || p.next > unreported
+		connects := p.next >= min(cb.Start, end) && !cb.q.onlyKept
+		if p.lost == "" && p.from < cb.Start && (kept || connects) {
 			cb.Start = p.from
 		}
 	}
+}
+
+// reportDelay is the time in which the running replicas report a removal after the first one has.
+const reportDelay = time.Minute
+
+// firstUnreported returns the lowest offset that Kafka has removed so recently that a running volume
+// has yet to add it to its history, or [Unbounded].
+func (set *replicaSet) firstUnreported() uint64 {
+	first := Unbounded
+	reports := set.reports()
+	for _, t := range set.tails {
+		reportedEarlier := func(one *report) bool { return one.start > t.Start && set.c.opt.Now.Sub(one.since()) > reportDelay }
+		if t.backup.volume.Running && !t.backup.earlier && t.Removed.IsZero() && !slices.ContainsFunc(reports, reportedEarlier) {
+			first = min(first, t.Start)
+		}
+	}
+	return first
 }
 
 // reportUnlinked reports, for a query with IncludeRemoved, the records before a leader epoch whose
