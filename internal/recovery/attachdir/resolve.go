@@ -112,13 +112,16 @@ func (r *Range) findLosses(ctx context.Context, l *catalog.Log, until time.Time)
 	if !until.IsZero() && r.End == r.Start && l.DeletedSince(until) {
 		r.Losses = append(r.Losses, fmt.Sprintf("--until leaves no record, but the offsets below %d may have been deleted only after that time, and then need --at or --include-removed", r.Start))
 	}
-	switch cleanedLater := r.Compaction != "" && r.End < min(l.Next, l.CleanedTo); {
-	case cleanedLater && l.Limit > 0:
-		r.Losses = append(r.Losses, "the store has only versions of the log that were compacted after --at, so keys that were written again since may be missing")
-	case l.Compacted && r.skips && l.Limit > 0:
-		r.Losses = append(r.Losses, "the log's tail has compacted records, and the store does not show whether they were compacted after --at, so keys that were written again since may be missing")
-	case cleanedLater || l.Compacted && r.skips:
+	cleanedLater := r.Compaction != "" && r.End < min(l.Next, l.CleanedTo)
+	cleanedTail := l.Compacted && r.skips
+	switch {
+	case !cleanedLater && !cleanedTail:
+	case l.Limit == 0:
 		r.Losses = append(r.Losses, "the log was compacted, so keys that were written again after --until may be missing")
+	case cleanedLater:
+		r.Losses = append(r.Losses, "the store has only versions of the log that were compacted after --at, so keys that were written again since may be missing")
+	default:
+		r.Losses = append(r.Losses, "the log's tail has compacted records, and the store does not show whether they were compacted after --at, so keys that were written again since may be missing")
 	}
 	for _, t := range r.Aborts {
 		uncertain, err := l.MayBeCleaned(ctx, uint64(t.FirstOffset))

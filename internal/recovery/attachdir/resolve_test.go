@@ -75,14 +75,7 @@ func TestSourceCompactsAfterPlannedAbort(t *testing.T) {
 	stored.Sparse = true
 	stored.Upload(0, 10, 20)
 	r.PutManifests()
-	c, err := catalog.Open(t.Context(), catalog.Options{Store: bucket.Store, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
-	if err != nil {
-		t.Fatal(err)
-	}
-	l, err := c.Log(t.Context(), catalog.Query{Name: "old-0", TopicID: catalogtest.TopicID})
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := queryLog(t, bucket, catalog.Query{Name: "old-0", TopicID: catalogtest.TopicID})
 	current, err := l.CompactionDigest(t.Context(), 20)
 	if err != nil || current == "" {
 		t.Fatalf("the digest is %q: %v", current, err)
@@ -130,18 +123,24 @@ func TestLimitInACleanedTail(t *testing.T) {
 			stored.Pieces = [][]byte{slices.Concat(stored.Batches(10, 12), test.clean(stored.Batches(12, 13)), stored.Batches(13, 20))}
 			replica.PutManifests()
 			replica.Backup()
-			c, err := catalog.Open(t.Context(), catalog.Options{Store: bucket.Store, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
-			if err != nil {
-				t.Fatal(err)
-			}
-			l, err := c.Log(t.Context(), catalog.Query{Name: "old-0", TopicID: catalogtest.TopicID, Tails: true, IncludeRemoved: true, End: test.end})
-			if err != nil {
-				t.Fatal(err)
-			}
+			l := queryLog(t, bucket, catalog.Query{Name: "old-0", TopicID: catalogtest.TopicID, Tails: true, IncludeRemoved: true, End: test.end})
 			r, err := Resolve(t.Context(), l, time.Time{})
 			if err != nil || r.End != test.end || (len(r.Losses) > 0) != test.wantLoss {
 				t.Errorf("the range ends at %d, with the losses %q: %v", r.End, r.Losses, err)
 			}
 		})
 	}
+}
+
+func queryLog(t *testing.T, bucket *catalogtest.Bucket, q catalog.Query) *catalog.Log {
+	t.Helper()
+	c, err := catalog.Open(t.Context(), catalog.Options{Store: bucket.Store, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := c.Log(t.Context(), q)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return l
 }

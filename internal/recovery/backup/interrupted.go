@@ -18,32 +18,11 @@ func (r *round) noteInterruption() {
 	}
 }
 
-// withhold lowers the end of the uploads in the entries of an index, if that is due.
-func (s *state) withhold(entries []tail.Partition, now time.Time) {
-	if !now.Before(s.withholdUntil) {
-		return
+// entry returns a replica's entry in the next index.
+func (s *state) entry(r *replica, now time.Time) tail.Partition {
+	p := r.Partition
+	if l := r.log; now.Before(s.withholdUntil) && l != nil && l.Compacted && l.KeepsHistory && s.peers.hasSince(r, time.Time{}) {
+		p.Uploaded = min(p.Uploaded, max(p.Start, r.storedEnd))
 	}
-	stored := map[replicaKey]uint64{}
-	if s.stored != nil {
-		for _, p := range s.stored.Partitions {
-			stored[replicaKey{p.Name, p.TopicID}] = storedEnd(p)
-		}
-	}
-	for i, p := range entries {
-		key := replicaKey{p.Name, p.TopicID}
-		if l := s.replicas[key].log; l != nil && l.Compacted && l.KeepsHistory && s.peers.has(key) {
-			entries[i].Uploaded = min(p.Uploaded, max(p.Start, stored[key]))
-		}
-	}
-}
-
-// storedEnd returns the offset up to which an entry has uploads and pieces without a gap.
-func storedEnd(p tail.Partition) uint64 {
-	end := p.Uploaded
-	for _, piece := range p.Pieces {
-		if piece.From <= end {
-			end = max(end, piece.Next)
-		}
-	}
-	return end
+	return p
 }

@@ -274,20 +274,11 @@ func (ps *peers) isFirst(r *replica, volume string, watermark uint64) bool {
 	return true
 }
 
-// has reports whether a peer has a replica of the partition.
-func (ps *peers) has(key replicaKey) bool {
-	for _, p := range ps.all {
-		if _, ok := p.replicas[key]; ok {
-			return true
-		}
-	}
-	return false
-}
-
-// hasSince reports whether a peer still had the partition in an index that it wrote after a time.
+// hasSince reports whether a peer still had the partition in an index that it wrote after a time. With
+// the zero time, any index counts.
 func (ps *peers) hasSince(r *replica, t time.Time) bool {
 	for _, p := range ps.all {
-		if _, ok := p.replicas[r.key()]; ok && p.changed.After(t) {
+		if _, ok := p.replicas[r.key()]; ok && (t.IsZero() || p.changed.After(t)) {
 			return true
 		}
 	}

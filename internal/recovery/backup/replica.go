@@ -14,7 +14,7 @@ type replicaKey struct{ name, topicID string }
 
 // replica is the backup's state of one partition.
 type replica struct {
-	// Partition is the entry in the next index, except for [state.withhold]. Its slices are replaced,
+	// Partition is the entry in the next index, except for [state.entry]. Its slices are replaced,
 	// never modified, because the stored index shares them.
 	tail.Partition
 	log *Log // this round's snapshot; nil if the directory is gone or cannot be read
@@ -24,6 +24,7 @@ type replica struct {
 	refill       bool   // pieces were dropped, on which the other replicas may rely
 	emptyRange   span   // missing offsets for which the log has no batch
 	loadedEnd    uint64 // the end of the pieces that an earlier process has stored
+	storedEnd    uint64 // the [contiguousEnd] of its entry in the stored index
 	expiredBelow uint64 // the history of the offsets below has ended
 	// needsNoRescue has the offsets of removed segments that are unusable, or have been in a history.
 	needsNoRescue spans

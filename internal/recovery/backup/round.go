@@ -299,7 +299,7 @@ func (r *round) storeIndex(ctx context.Context, writer tail.State) error {
 		if err := s.at.WriteIndex(ctx, r.opt.Store, x); err != nil {
 			return err
 		}
-		s.stored = x
+		s.setStored(x)
 		s.uncertain = false
 		s.storedKey = key
 	}

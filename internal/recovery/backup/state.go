@@ -62,7 +62,6 @@ func (b *Backup) load(ctx context.Context, id Identity) (*state, error) {
 	case err != nil:
 		return nil, err
 	}
-	s.stored = x
 	for _, p := range x.Partitions {
 		r := &replica{Partition: p, expiredBelow: min(p.Uploaded, p.Start)}
 		if n := len(p.Pieces); n > 0 {
@@ -70,6 +69,7 @@ func (b *Backup) load(ctx context.Context, id Identity) (*state, error) {
 		}
 		s.replicas[r.key()] = r
 	}
+	s.setStored(x)
 	for _, stored := range x.History {
 		s.history = append(s.history, newRemoval(stored))
 	}
@@ -77,6 +77,25 @@ func (b *Backup) load(ctx context.Context, id Identity) (*state, error) {
 		s.packs[id] = &pack{StoredPack: x.Pack(id)}
 	}
 	return s, nil
+}
+
+// setStored notes the index that the store has.
+func (s *state) setStored(x *tail.Index) {
+	s.stored = x
+	for _, p := range x.Partitions {
+		s.replicas[replicaKey{p.Name, p.TopicID}].storedEnd = contiguousEnd(p)
+	}
+}
+
+// contiguousEnd returns the offset up to which an entry has uploads and pieces without a gap.
+func contiguousEnd(p tail.Partition) uint64 {
+	end := p.Uploaded
+	for _, piece := range p.Pieces {
+		if piece.From <= end {
+			end = max(end, piece.Next)
+		}
+	}
+	return end
 }
 
 // follow adopts a snapshot of all logs, and reports whether one of them is new.
@@ -122,12 +141,11 @@ func (s *state) index(writer tail.State, now time.Time) *tail.Index {
 		Packs: map[tail.PackID]int64{},
 	}
 	for _, r := range s.sorted() {
-		x.Partitions = append(x.Partitions, r.Partition)
+		x.Partitions = append(x.Partitions, s.entry(r, now))
 		for _, p := range r.Pieces {
 			x.AddPack(p.Pack, s.packs[p.Pack].StoredPack)
 		}
 	}
-	s.withhold(x.Partitions, now)
 	for _, r := range s.history {
 		if !r.isEmpty() {
 			x.History = append(x.History, r.stored())

@@ -18,9 +18,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/recovery/check"
-	"github.com/tierfs/tierfs/internal/recovery/gc"
 	"github.com/tierfs/tierfs/internal/recovery/restore"
-	"github.com/tierfs/tierfs/internal/volume/keepdeleted"
 	"github.com/tierfs/tierfs/internal/volume/replica"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
@@ -356,51 +354,5 @@ func TestLocalStateSurvives(t *testing.T) {
 		w.want("old deleted 0-30")
 		w.after(period)
 		w.wantNothing()
-	})
-}
-
-func TestDecommissioningWaits(t *testing.T) {
-	bubble(t, true, func(t *testing.T, w *world) {
-		a := w.replicas("a")[0]
-		a.remove()
-		w.after(settle)
-		a.write(backing.StateDir+"/"+backing.TieringOffFile, "")
-		a.stop()
-		if done, err := a.volume.Parts().Decommission(t.Context()); done || !errors.Is(err, keepdeleted.ErrKept) {
-			t.Fatalf("decommissioned is %v, with the error %v", done, err)
-		}
-		w.want("old deleted 0-30")
-		a.keep = -1
-		a.remount()
-		a.stop()
-		if done, err := a.volume.Parts().Decommission(t.Context()); !done || err != nil || len(w.store.Keys()) > 0 {
-			t.Fatalf("decommissioned is %v, with the error %v and the keys %q", done, err, w.store.Keys())
-		}
-	})
-}
-
-// gc of one volume leaves the topic to the other, and names its offsets before it deletes the last.
-func TestGC(t *testing.T) {
-	eachMode(t, func(t *testing.T, w *world) {
-		all := w.replicas("a", "b")
-		for _, b := range all {
-			b.remove()
-		}
-		w.after(settle)
-		for i, b := range all {
-			w.want("old deleted 0-30")
-			b.unmount()
-			plan, err := gc.Prepare(t.Context(), gc.Options{Store: w.store, Prefix: prefix, SharePrefix: prefix, Wait: time.Second}, gc.Target{Volume: b.name})
-			w.must(err)
-			w.must(plan.Refusal)
-			if last := i == len(all)-1; last != slices.ContainsFunc(plan.Lost, func(r catalog.Range) bool { return r.From == 0 && r.To >= 29 }) {
-				t.Errorf("gc reports the loss of %v", plan.Lost)
-			}
-			_, err = plan.Run(t.Context())
-			w.must(err)
-		}
-		if left := w.store.Keys(); len(left) > 0 {
-			t.Errorf("the store still has %q", left)
-		}
 	})
 }

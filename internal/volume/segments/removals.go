@@ -170,15 +170,15 @@ func (r *removal) renamed() {
 
 // replacedRange is the part of a log in which the segments may be the log cleaner's output.
 type replacedRange struct {
-	below uint64
-	known bool // below includes the swaps that this process has not seen
+	end   uint64
+	known bool // end includes the swaps that this process has not seen
 }
 
 func (r *removal) noteReplaced() {
 	r.table.mu.Lock()
 	defer r.table.mu.Unlock()
 	replaced := &r.p.cleaner.replaced
-	replaced.below = max(replaced.below, r.segment.Next)
+	replaced.end = max(replaced.end, r.segment.Next)
 }
 
 // ReplacedBelow returns an offset below which the log cleaner may have replaced the segments of a
@@ -190,11 +190,11 @@ func (rs *Removals) ReplacedBelow(p *Partition) uint64 {
 	replaced := &p.cleaner.replaced
 	active := p.segments.activeStart()
 	if !replaced.known && rs.table.compaction.cleanerProgress(p).InPass {
-		replaced.below = active
+		replaced.end = active
 	}
-	replaced.below = min(replaced.below, active) // the log may have been truncated
+	replaced.end = min(replaced.end, active) // the log may have been truncated
 	replaced.known = true
-	return replaced.below
+	return replaced.end
 }
 
 // uploadOf returns the marker of a file, if it has one. The caller holds no lock.
