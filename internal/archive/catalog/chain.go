@@ -66,12 +66,13 @@ func (cb *chainBuilder) decideChain() {
 func (s *Segment) overlaps(h hole) bool { return s.Start <= h.to && s.End >= h.from }
 
 // preferred reports whether a copy can be used without downloading what Kafka would copy anyway. A
-// query for no volume has no replica that Kafka could copy from.
+// query for no volume has no replica that Kafka could copy from, and a running owner may have given up
+// its replica.
 func (cb *chainBuilder) preferred(c *Copy) bool {
 	if cb.q.Group != "" {
 		return c.Marker.Shared() && (c.Registration.Shift != 0 || c.root == storefmt.SharedKey(cb.c.opt.SharePrefix, cb.q.Group, cb.Name))
 	}
-	return c.Owner == nil || !c.Owner.Running || cb.q.Volume == nil
+	return c.Owner == nil || !c.Owner.Running || cb.q.Volume == nil || len(cb.Running) == 0
 }
 
 // readManifestsOnHistory collects the skipped offsets, the empty segments and the producer
