@@ -147,14 +147,14 @@ func (e Extent) diverges(l clusterstate.Log) bool {
 }
 
 // Replaced returns the offset from which on an unclean election may have replaced the records that
-// the log had at a point. ok is false if there was no such election.
+// the log had at a point, or had removed before it. ok is false if there was no such election.
 func (e Extent) Replaced(p *clusterstate.Point) (from uint64, ok bool) {
 	logs := p.Logs[e.TopicID]
 	if int(e.Partition) >= len(logs) {
 		return 0, false
 	}
 	l := logs[e.Partition]
-	if l.End <= l.Start || !e.diverges(l) {
+	if l.End <= 0 || !e.diverges(l) {
 		return 0, false
 	}
 	// Only the point's own epoch shows which records both logs have.

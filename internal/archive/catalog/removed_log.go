@@ -60,11 +60,11 @@ func (set *replicaSet) firstUnreported() uint64 {
 func (cb *chainBuilder) reportUnlinked() {
 	for i, e := range cb.history {
 		switch {
-		case !cb.q.IncludeRemoved || i == 0 || e.Start <= cb.Start || e.Start >= min(cb.End(), cmp.Or(cb.Limit, Unbounded)) || cb.isLinked(e):
+		case !cb.q.IncludeRemoved || i == 0 || e.Start <= cb.Start || e.Start >= cmp.Or(cb.Limit, Unbounded) || cb.isLinked(e):
 		case e.Start <= cb.RemovedBelow && cb.hasReplacedRecords(e):
 			cb.unlinked = append(cb.unlinked, e.Start)
 			cb.add(Gap, cb.Start, e.Start-1, "offsets %d to %d cannot be used, because an unclean election may have truncated them: %s", cb.Start, e.Start-1, whyUnlinked(e))
-		default:
+		case e.Start < cb.End():
 			cb.add(UnknownStart, cb.Start, e.Start-1, "after an unclean election, some of the offsets %d to %d may be truncated records: %s", cb.Start, e.Start-1, whyUnlinked(e))
 		}
 	}

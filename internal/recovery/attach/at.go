@@ -46,8 +46,8 @@ func (g *generator) returnToPoint(ctx context.Context, topics []catalog.Topic) (
 	} else if choice.Point == nil {
 		g.note("no recovery point is complete, so records may be missing, and a pipeline may skip records")
 		choice = last
-		g.replaced = replacedAt(last.Point, logs)
 	}
+	g.replaced = replacedAt(choice.Point, logs)
 	g.point = choice.Point
 	g.state = choice.Point.State
 	byName := candidatesAt(topics, g.point)
@@ -173,8 +173,11 @@ func (g *generator) readLogAt(ctx context.Context, c *candidate, number int32) (
 		return resolved{cut: true, Range: attachdir.Range{Losses: []string{"the recovery point does not have the offsets of this partition"}}}, nil
 	}
 	var replaced []string
-	if from, ok := g.replaced[c.PartitionName(number)]; ok {
+	if from, ok := g.replaced[c.PartitionName(number)]; ok && (start < end || g.IncludeRemoved) {
 		replaced = []string{fmt.Sprintf("offsets %d to %d are missing: an unclean leader election may have replaced them", max(start, from), end-1)}
+		if start == end {
+			replaced = []string{fmt.Sprintf("the removed records before offset %d cannot be used: an unclean leader election may have replaced them", end)}
+		}
 		if from <= start {
 			return resolved{cut: true, Range: attachdir.Range{Start: start, First: start, End: start, Losses: replaced}}, nil
 		}
