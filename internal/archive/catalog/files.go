@@ -277,8 +277,10 @@ func (l *Log) openFromSnapshot(ctx context.Context, i int) (open []kafkalog.Tran
 	if l.Limit > 0 && offset > l.Limit {
 		return nil, false, nil
 	}
+	// A manifest that ends where the log begins may be of a diverged replica, because Kafka has trimmed
+	// the leader epochs that would show it.
 	snapshot := l.snapshots[offset]
-	if snapshot == nil && i < len(l.Segments) {
+	if i < len(l.Segments) && (snapshot == nil || i == 0) {
 		return l.openAtStart(ctx, l.Segments[i])
 	}
 	open, err = kafkalog.OpenTransactions(snapshot)

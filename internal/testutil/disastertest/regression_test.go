@@ -45,6 +45,7 @@ func TestRegressions(t *testing.T) {
 		{38003208, plain, "only uploads that a drill has adopted show an unclean election"},
 		{39001100, backup, "a replica without uploads is created again, and its manifest does not change"},
 		{40000601, backup, "only an attached topic keeps deleted records, and gc removes the evidence of their deletion"},
+		{42004984, plain, "a diverged replica has a producer snapshot where the log begins"},
 	} {
 		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
 			t.Parallel()
