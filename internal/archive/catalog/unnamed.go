@@ -62,6 +62,9 @@ func (inv *inventory) addUnnamed(ctx context.Context, owners map[*privateDir]*Vo
 		case p.private != nil && topic == "" && !inv.isOwnDir(p.private):
 			undecided = append(undecided, p)
 		default:
+			if p.onlyBorrowed() && !inv.hasCommitted(p.start) {
+				inv.unconfirmedEnd = max(inv.unconfirmedEnd, p.rec.End+1)
+			}
 			inv.TopicID = cmp.Or(inv.TopicID, topic)
 			inv.addProbed(p, owners[p.private])
 		}
@@ -71,12 +74,12 @@ func (inv *inventory) addUnnamed(ctx context.Context, owners map[*privateDir]*Vo
 }
 
 // addReleasedEpochs adds the leader epochs of an upload that the replicas have released: one of them is
-// deleting it, or it is only borrowed. They may be the store's only evidence of an election.
+// deleting it, or only clones still use it. They may be the store's only evidence of an election.
 func (inv *inventory) addReleasedEpochs(p *probe) {
 	v := p.releasedBy.volume
 	deleting := v != nil && !inv.clones[v] && (v == inv.q.Volume || inv.mayUse(v))
-	borrowed := p.onlyBorrowed() && !inv.q.Alone
-	if !deleting && !borrowed || p.info.Metadata[layout.TopicIDKey] != inv.TopicID {
+	adopted := p.onlyBorrowed() && !inv.q.Alone
+	if !deleting && !adopted || p.info.Metadata[layout.TopicIDKey] != inv.TopicID {
 		return
 	}
 	inv.historyParts = append(inv.historyParts, parseEpochList(p.info.Metadata[layout.LeaderEpochKey]))
@@ -205,9 +208,7 @@ func (inv *inventory) referencedByReplica(p *probe) bool {
 		return slices.ContainsFunc(refs, func(r ref) bool { return r.volume == inv.q.Volume })
 	}
 	if len(refs) < len(p.refs) && p.onlyBorrowed() {
-		// An attached topic keeps an upload also after the source has deleted its records, and the volumes
-		// that knew of the deletion may be gone.
-		return !p.pendingDeletion && (inv.q.KeepStart || inv.hasCommitted(p.start))
+		return !p.pendingDeletion // an attached topic keeps the upload, whether or not a drill has adopted it
 	}
 	return len(refs) == 0 && !p.pendingDeletion || slices.ContainsFunc(refs, func(r ref) bool {
 		v := r.volume

@@ -31,6 +31,9 @@ type inventory struct {
 
 	attached    bool            // a manifest names an attached segment
 	sourceRoots map[string]bool // prefixes that were listed only for the objects of such segments
+	// unconfirmedEnd is the end of the uploads that the replicas have released, and that none of them is
+	// known to have. The volumes that had deleted these records may be gone.
+	unconfirmedEnd uint64
 
 	// The following fields are set only if the partition's name is truncated in keys.
 	namesByID    map[string]string // see [longNames]

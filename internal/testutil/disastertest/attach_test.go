@@ -246,11 +246,10 @@ func (j *judge) judgeAttachedRecords(e *evidence, log *recoveredLog) bool {
 	if log == nil {
 		return false
 	}
-	hasRecords := len(log.batches()) > 0
-	if start := min(p.securedStart, p.start); hasRecords && log.start < start && !j.w.bucket.damaged && !e.misled {
+	if start := min(p.securedStart, p.start); log.start < start && !j.w.bucket.damaged && !e.misled {
 		j.fault(resurrected, e, log, "the log has started at %d for longer than the bound", start)
 	}
-	if hasRecords && !log.contiguous() && !e.misled && !j.inheritsHoles(p, log) {
+	if len(log.batches()) > 0 && !log.contiguous() && !e.misled && !j.inheritsHoles(p, log) {
 		j.fault(unacceptedLoss, e, log, "it has a hole")
 	}
 	return j.judgeRecords(e, log)

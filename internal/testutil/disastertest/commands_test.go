@@ -102,6 +102,9 @@ func (w *world) gc(b *broker) error {
 			if slices.ContainsFunc(plan.Lost, func(r catalog.Range) bool { return r.Partition == p.name }) {
 				p.secured, p.securedStart = nil, 0
 			}
+			if p.leader == nil { // no remaining volume may know the log start offset
+				p.securedStart = 0
+			}
 			for _, r := range filter(plan.Lost, func(r catalog.Range) bool { return r.Partition == p.name }) {
 				p.giveUp(r.From, r.To)
 			}
