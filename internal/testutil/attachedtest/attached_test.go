@@ -135,6 +135,32 @@ func TestHistoriesStaySeparate(t *testing.T) {
 	})
 }
 
+// The source's volume is gone, and a new replica is empty. The source may have deleted the records.
+func TestOnlyAnAttachedTopicKeepsTheSource(t *testing.T) {
+	w := newWorld(t)
+	w.broker("new", "other").attach("u-0")
+	uploads := w.log(catalog.Query{Name: "t-0", TopicID: oldID}, 0).Segments
+	for _, s := range uploads {
+		c := s.Copies[0]
+		w.must(w.store.Delete(t.Context(), sharekey.Stem(c.Registration.Stem(c.Marker)).Ref(c.Marker.Hold)))
+	}
+	for _, key := range w.store.Keys() {
+		if strings.HasPrefix(key, prefix+"/old/") {
+			w.must(w.store.Delete(t.Context(), key))
+		}
+	}
+	empty := w.disk("empty", "c")
+	empty.write("meta.properties", []byte("version=1\ncluster.id=c\nnode.id=2\n"))
+	empty.write("t-0/00000000000000000000.log", nil)
+	empty.write("t-0/"+storefmt.TopicFile, topicFiles(oldID, 0)[storefmt.TopicFile])
+	empty.open()
+	empty.writeManifests()
+	findings := w.log(catalog.Query{Name: "t-0", TopicID: oldID}, 0).Findings()
+	if len(findings) != 1 || findings[0].Kind != catalog.UnknownStart || findings[0].To != uploads[len(uploads)-1].End {
+		t.Errorf("the findings are %v", findings)
+	}
+}
+
 // Before its first manifest, the store has only the references of an attached partition.
 func TestReferencesAloneMakeNoReplica(t *testing.T) {
 	w := newWorld(t)

@@ -263,6 +263,9 @@ func (b *broker) writeManifests() {
 	for _, p := range b.Partitions() {
 		m, err := p.Manifest()
 		b.w.must(err)
+		if m == nil { // it has no uploads
+			continue
+		}
 		key, _ := p.ManifestKey()
 		content, err := storefmt.EncodeManifest(*m)
 		put(key, content, err)
