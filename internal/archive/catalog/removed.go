@@ -30,7 +30,7 @@ type removedRecords struct {
 
 	keptRefs   map[marker.RefID]bool // the references that history manifests name
 	unwanted   map[string]uint64     // the stems of the uploads to skip, with their value for skippedEnd
-	skippedEnd uint64                // the offset after the last skipped upload that retention has removed
+	skippedEnd uint64                // the offset after the last skipped upload below a replica's start
 }
 
 // historyManifest is one history manifest of the queried partition.
@@ -49,8 +49,8 @@ func (h *historyManifest) removedAt(i int) time.Time {
 	return h.Removed
 }
 
-// errSkipped reports that a log needs uploads that were skipped. That happens if the replica that
-// has removed them had diverged.
+// errSkipped reports that a log needs uploads that were skipped, or their leader epochs. That happens
+// if the replica that has removed them had diverged.
 var errSkipped = errors.New("the log needs removed segments")
 
 // floor returns the lowest offset that the query wants although Kafka has removed it, or [Unbounded].

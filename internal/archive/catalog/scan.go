@@ -12,7 +12,6 @@ import (
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -21,12 +20,17 @@ import (
 // search over each such run needs few requests.
 func (inv *inventory) scanEpochs(ctx context.Context) error {
 	var unknown, others []*Segment
+	needed := min(inv.highestStart(), inv.q.floor())
 	for _, s := range inv.segments {
 		incomplete := s.epoch == unknownEpoch || s.trimmedEpochs != nil
-		if incomplete && len(s.Copies) > 0 && s.Copies[0].Marker.Flags&marker.FlagBlockChecksums == 0 && s.End >= min(inv.highestStart(), inv.q.floor()) {
-			unknown = append(unknown, s)
-		} else {
+		switch {
+		case !incomplete || len(s.Copies) == 0 || !s.Copies[0].verified():
 			others = append(others, s)
+		case s.End < needed && !inv.q.readsAll:
+			inv.skippedEnd = max(inv.skippedEnd, s.End+1)
+			others = append(others, s)
+		default:
+			unknown = append(unknown, s)
 		}
 	}
 	slices.SortFunc(unknown, func(a, b *Segment) int {
@@ -46,7 +50,7 @@ func (inv *inventory) scanEpochs(ctx context.Context) error {
 }
 
 // highestStart is the highest base offset at which a replica with known epochs begins. Kafka drops
-// the epochs below its log start, and segments there are not needed.
+// the epochs below its log start, and segments there are not needed unless the replica has diverged.
 func (set *replicaSet) highestStart() (start uint64) {
 	for _, r := range set.replicas {
 		for _, one := range r.reports {

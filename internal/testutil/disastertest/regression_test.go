@@ -46,6 +46,7 @@ func TestRegressions(t *testing.T) {
 		{39001100, backup, "a replica without uploads is created again, and its manifest does not change"},
 		{40000601, backup, "only an attached topic keeps deleted records, and gc removes the evidence of their deletion"},
 		{42004984, plain, "a diverged replica has a producer snapshot where the log begins"},
+		{44004795, plain, "an unclean election rewrites the offsets of a segment that precedes a replica's leader epochs"},
 	} {
 		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
 			t.Parallel()
