@@ -19,6 +19,9 @@ type removal struct {
 	replica // only the name, the topic id, the time of removal, the start and the pieces are stored
 	until   time.Time
 	cleaned bool
+	// suspect is set if an unclean election may have truncated the records. The removed segment is then
+	// rescued all the same, and its leader epochs tell a reader which records are right.
+	suspect bool
 }
 
 func newRemoval(stored tail.Removal) *removal {
@@ -50,7 +53,8 @@ func (s *state) historyBytes() (n int64) {
 
 // keepUnreplaced adds those of a replica's obsolete pieces to the history whose records are in no
 // upload. If the removal of a segment is no longer known, it assumes that the segment had none.
-func (s *state) keepUnreplaced(rep *replica, obsolete []tail.Piece, now time.Time) {
+// before has the replica's leader epochs of the previous round.
+func (s *state) keepUnreplaced(rep *replica, obsolete []tail.Piece, before tail.Epochs, now time.Time) {
 	if len(obsolete) == 0 {
 		return
 	}
@@ -70,10 +74,14 @@ func (s *state) keepUnreplaced(rep *replica, obsolete []tail.Piece, now time.Tim
 		mayBeRemoved := p.From < max(l.First, l.Cleaned) || l.Compacted && p.Next <= rep.loadedEnd
 		return !local.covers(offsets) && (!mayBeRemoved || uploaded.covers(offsets))
 	})
-	if len(kept) > 0 {
-		cleaned := l.Compacted && kept[len(kept)-1].Next > l.First
-		s.history = append(s.history, newRemoval(tail.Removal{Name: rep.Name, TopicID: rep.TopicID, Removed: now, Cleaned: cleaned, Pieces: kept}))
+	if len(kept) == 0 {
+		return
 	}
+	cleaned := l.Compacted && kept[len(kept)-1].Next > l.First
+	removed := newRemoval(tail.Removal{Name: rep.Name, TopicID: rep.TopicID, Removed: now, Cleaned: cleaned, Pieces: kept})
+	// Kafka has trimmed the epochs that would show where the new one began.
+	removed.suspect = len(before) > 0 && len(l.Epochs) > 0 && l.Epochs[0].Epoch > before[len(before)-1].Epoch
+	s.history = append(s.history, removed)
 }
 
 // keepDeletedPieces adds those pieces of a replica that has moved to the history which begin below

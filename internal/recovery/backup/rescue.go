@@ -26,7 +26,9 @@ func (r *round) planRescues() (rescues []rescue) {
 	s := r.state
 	kept := map[replicaKey]spans{}
 	for _, one := range s.history {
-		kept[one.key()] = append(kept[one.key()], spansOf(one.Pieces)...)
+		if !one.suspect {
+			kept[one.key()] = append(kept[one.key()], spansOf(one.Pieces)...)
+		}
 	}
 	for _, rep := range s.sorted() {
 		if rep.log == nil || len(rep.log.Removed) == 0 {

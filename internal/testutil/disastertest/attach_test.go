@@ -150,7 +150,7 @@ func (b *broker) readAttached(p *partition, planned *attachplan.Partition) *reco
 		}
 	}
 	w.note("%s has %s: %s, and aborts %v", b.name, p.name, log, aborted)
-	if len(log.batches()) == 0 || p.compacted { // see [table.judgeValues]
+	if len(log.batches()) == 0 || p.compacted || log.spliced() { // see [table.judgeValues] and [judge.judgeRecords]
 		return log
 	}
 	for _, producer := range slices.Sorted(maps.Keys(log.tip().open)) {

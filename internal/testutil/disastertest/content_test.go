@@ -43,10 +43,13 @@ func (j *judge) judgeRecords(e *evidence, log *recoveredLog) bool {
 			return false
 		}
 	}
-	// If the store does not show where an epoch began, truncated records may precede its records. No
-	// transaction state is right for such a log.
-	spliced := func(b *batch) bool { return b.next > log.start && !log.tip().contains(b) }
-	return !e.misled || !slices.ContainsFunc(log.batches(), spliced)
+	return !e.misled || !log.spliced()
+}
+
+// spliced reports whether truncated records precede those of a later epoch, as they may if the store
+// does not show where that epoch began. No transaction state is right for such a log.
+func (l *recoveredLog) spliced() bool {
+	return slices.ContainsFunc(l.batches(), func(b *batch) bool { return b.next > l.start && !l.tip().contains(b) })
 }
 
 func (j *judge) clusterWrote(b *batch) bool {
