@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -73,6 +74,16 @@ func (r *removal) ended(d *directory) bool {
 		return true
 	}
 	return d.inc == r.inc && d.at.written.Sub(r.at) <= storefmt.ManifestLag
+}
+
+// hasRemoved reports whether a directory that only an upload shows is one that the broker has removed.
+// The store's clock cannot order an upload and a manifest of the same second.
+func (v *Volume) hasRemoved(name string, d *directory) bool {
+	dirs := v.dirs[name]
+	recreated := len(dirs) > 0 && dirs[0].current && cmp.Or(dirs[0].topicID, d.topicID) != d.topicID
+	return slices.ContainsFunc(v.removals[name], func(r *removal) bool {
+		return r.topicID == d.topicID && (recreated || !d.inc.IsZero() && d.inc == r.inc)
+	})
 }
 
 // keeps reports whether the removal stands for a deleted topic that can still be attached, as far as

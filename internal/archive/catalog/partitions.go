@@ -255,6 +255,9 @@ func (c *Catalog) addUploaded(ctx context.Context, v *Volume, name string, u *up
 	if u.private != nil {
 		d.inc = u.private.inc
 	}
+	if v.hasRemoved(name, d) {
+		return nil
+	}
 	if dirs := v.dirs[name]; len(dirs) > 0 && dirs[0].current {
 		known := dirs[0]
 		if known.topicID == "" {
