@@ -28,6 +28,7 @@ type table struct {
 	keys    map[uint64]int    // by offset
 	markers map[uint64]*batch // by the offset of a transaction's record, once it has ended
 	cleaned uint64            // the cleaner's checkpoint
+	inPass  bool              // the cleaner of one replica is in the middle of a pass
 }
 
 func newTable(w *world) *table {
@@ -181,6 +182,7 @@ func (t *table) swap(old []segment, merged segment) {
 			t.broker.rename(t.partition.name, segmentFile(merged.base, suffix+from), segmentFile(merged.base, suffix+to))
 		}
 	}
+	t.giveUpOverwritten(old)
 	for _, suffix := range segmentSuffixes[:3] {
 		t.write(merged.base, suffix+".cleaned", files[suffix])
 	}

@@ -40,6 +40,7 @@ func TestHistoryRegressions(t *testing.T) {
 		{31000967, true, "the cleaner has removed the records from the log start offset to the end of its segment"},
 		{32000615, true, "a peer uploads the cleaner's output of records that it has never stored"},
 		{32000233, true, "the backup has a round in the middle of the cleaner's pass"},
+		{47000514, true, "the cleaner replaces a new segment twice, and a transaction is open during its pass"},
 	} {
 		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
 			t.Parallel()

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -87,7 +88,9 @@ func (all tables) cleanAny() {
 	t.partition.compacted = true
 	t.clean(func() {
 		t.waitAny()
+		all[0].inPass = true
 		all[0].attachPast()
+		all[0].inPass = false
 	})
 }
 
@@ -142,6 +145,8 @@ func (t *table) judgeChoice(r *pastAttach) {
 	case tip == nil || slices.ContainsFunc(tip.since(0), func(b *batch) bool { return !b.secured }):
 	case last != nil && (!t.inPeriod(last.time) || last.logs[r.p].offline):
 	case r.includeRemoved && !t.owesAll(tip.since(0)):
+	case r.refusal != nil && t.inPass && len(tip.open) > 0 && strings.Contains(r.refusal.Error(), "had not finished its pass"):
+		// The store does not show how far the pass will reach; see [table.judge].
 	case r.refusal != nil:
 		t.fault(lostHistory, "%s: %v", r, r.refusal)
 	case r.point != last:

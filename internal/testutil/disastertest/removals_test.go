@@ -164,6 +164,22 @@ func (r *replica) interrupt() {
 	}
 }
 
+// rescueDelay is the time that the backup may take to read a removed segment that has no upload.
+const rescueDelay = backupInterval / 4
+
+// giveUpOverwritten precedes the removal of segments by the log cleaner. Their renames unlink the files
+// that its previous pass has left, and the backup may not have read those yet.
+func (r *replica) giveUpOverwritten(old []segment) {
+	for _, s := range old {
+		unread := func(u delayedUnlink) bool {
+			return u.name == segmentFile(s.base, ".log.deleted") && time.Until(u.due) >= unlinkDelay-rescueDelay
+		}
+		if slices.ContainsFunc(r.broker.unlinks, unread) {
+			r.appended = filter(r.appended, func(b *batch) bool { return b.base < s.base || b.base >= r.rewritten })
+		}
+	}
+}
+
 // giveUpDeleted notes that gc removes the segments below the log start offset that a dead volume had
 // not removed yet. Its preview does not name them, because the store does not record their period.
 func (b *broker) giveUpDeleted() {
