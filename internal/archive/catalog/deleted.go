@@ -80,8 +80,9 @@ func (r *removal) ended(d *directory) bool {
 // The store's clock cannot order an upload and a manifest of the same second.
 func (v *Volume) hasRemoved(name string, d *directory) bool {
 	dirs := v.dirs[name]
-	recreated := len(dirs) > 0 && dirs[0].current && cmp.Or(dirs[0].topicID, d.topicID) != d.topicID
+	otherTopic := len(dirs) > 0 && dirs[0].current && cmp.Or(dirs[0].topicID, d.topicID) != d.topicID
 	return slices.ContainsFunc(v.removals[name], func(r *removal) bool {
+		recreated := otherTopic && !dirs[0].at.written.Before(r.at)
 		return r.topicID == d.topicID && (recreated || !d.inc.IsZero() && d.inc == r.inc)
 	})
 }

@@ -46,8 +46,18 @@ func (set *replicaSet) firstUnreported() uint64 {
 	first := Unbounded
 	reports := set.reports()
 	for _, t := range set.tails {
-		reportedEarlier := func(one *report) bool { return one.start > t.Start && set.c.opt.Now.Sub(one.since()) > reportDelay }
-		if t.backup.volume.Running && !t.backup.earlier && t.Removed.IsZero() && !slices.ContainsFunc(reports, reportedEarlier) {
+		if !t.backup.volume.Running || t.backup.earlier || !t.Removed.IsZero() {
+			continue
+		}
+		var age time.Duration // of the first report that the replica's first records are removed
+		removed := false
+		for _, one := range reports {
+			if one.start > t.Start {
+				removed = true
+				age = max(age, set.c.opt.Now.Sub(one.since()))
+			}
+		}
+		if removed && age <= reportDelay {
 			first = min(first, t.Start)
 		}
 	}

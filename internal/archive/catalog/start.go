@@ -43,6 +43,9 @@ func (tl *timeline) decideStart() {
 		tl.Start = *tl.q.Start
 	}
 	tl.reportUnknownStart(exact)
+	if tl.unconfirmedEnd > tl.Start && !tl.q.IncludeRemoved {
+		tl.add(UnknownStart, tl.Start, tl.unconfirmedEnd-1, "offsets %d to %d may have been deleted: no replica has them, and only an attached topic keeps them in the store", tl.Start, tl.unconfirmedEnd-1)
+	}
 }
 
 // firstStoredOffset returns the lowest base offset of a segment on the history, or 0 if there is none.
@@ -77,8 +80,6 @@ func (tl *timeline) reportUnknownStart(exact bool) {
 		tl.add(UnknownStart, tl.Start, Unbounded, "the log begins at offset %d; no volume manifest records whether later records had been deleted with DeleteRecords", tl.Start)
 	case unlisted != nil:
 		tl.add(UnknownStart, tl.Start, Unbounded, "the log begins at offset %d, but volume %s no longer has any of its segments in the store: the records may have been deleted", tl.Start, unlisted.Name)
-	case tl.unconfirmedEnd > tl.Start:
-		tl.add(UnknownStart, tl.Start, tl.unconfirmedEnd-1, "offsets %d to %d may have been deleted: no replica has them, and only an attached topic keeps them in the store", tl.Start, tl.unconfirmedEnd-1)
 	case doubtful > max(tl.Start, hinted):
 		tl.add(UnknownStart, tl.Start, doubtful-1, "offsets %d to %d may have been deleted: a replica's log begins after them, "+
 			"but its leader epochs do not show whether it had these records or others", tl.Start, doubtful-1)

@@ -174,13 +174,14 @@ func (g *generator) readLogAt(ctx context.Context, c *candidate, number int32) (
 	}
 	var replaced []string
 	if from, ok := g.replaced[c.PartitionName(number)]; ok && (start < end || g.IncludeRemoved) {
-		replaced = []string{fmt.Sprintf("offsets %d to %d are missing: an unclean leader election may have replaced them", max(start, from), end-1)}
-		if start == end {
-			replaced = []string{fmt.Sprintf("the removed records before offset %d cannot be used: an unclean leader election may have replaced them", end)}
+		if start < end { // otherwise the point has only removed records
+			from = max(start, from)
 		}
-		if from <= start {
+		replaced = []string{fmt.Sprintf("offsets %d to %d are missing: an unclean leader election may have replaced them", from, end-1)}
+		if from == 0 || from == start {
 			return resolved{cut: true, Range: attachdir.Range{Start: start, First: start, End: start, Losses: replaced}}, nil
 		}
+		start = min(start, from)
 		end = from
 	}
 	r, err = g.readRange(ctx, c, number, start, end)

@@ -14,8 +14,8 @@ type replicaKey struct{ name, topicID string }
 
 // replica is the backup's state of one partition.
 type replica struct {
-	// Partition is the entry in the next index, except for [state.entry]. Its slices are replaced,
-	// never modified, because the stored index shares them.
+	// Partition is the entry in the next index, but [state.entry] may lower its Uploaded. Its slices are
+	// replaced, never modified, because the stored index shares them.
 	tail.Partition
 	log *Log // this round's snapshot; nil if the directory is gone or cannot be read
 

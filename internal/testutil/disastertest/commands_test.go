@@ -102,7 +102,7 @@ func (w *world) gc(b *broker) error {
 			if slices.ContainsFunc(plan.Lost, func(r catalog.Range) bool { return r.Partition == p.name }) {
 				p.secured, p.securedStart = nil, 0
 			}
-			if p.leader == nil { // no remaining volume may know the log start offset
+			if plan.Refusal == nil && p.leader == nil { // gc may remove the last volume that knows the log start offset
 				p.securedStart = 0
 			}
 			for _, r := range filter(plan.Lost, func(r catalog.Range) bool { return r.Partition == p.name }) {
