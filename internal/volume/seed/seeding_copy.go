@@ -3,7 +3,9 @@ package seed
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -23,8 +25,11 @@ const (
 )
 
 // copyAll gives each of these segments an upload in the volume's own store, and updates its marker.
-// Each upload gets an intent, which refs removes or turns into a tombstone.
+// Each upload gets an intent, which refs removes or turns into a tombstone. If some sources are
+// damaged, it fails with a [share.NotAdoptableError] that names all of them.
 func (s *seeding) copyAll(ctx context.Context, which []int, refs *References) error {
+	var mu sync.Mutex
+	rejected := share.NotAdoptableError{}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxCopies)
 	for _, i := range which {
@@ -36,10 +41,20 @@ func (s *seeding) copyAll(ctx context.Context, which []int, refs *References) er
 			c := copying{seeding: s, refs: refs, index: i, reg: reg, rec: s.manifest.Records[i]}
 			err = c.run(ctx)
 			s.manifest.Records[i] = c.rec
-			return err
+			var damaged share.NotAdoptableError
+			if !errors.As(err, &damaged) {
+				return err
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			maps.Copy(rejected, damaged)
+			return nil
 		})
 	}
-	return g.Wait()
+	if err := g.Wait(); err != nil || len(rejected) == 0 {
+		return err
+	}
+	return rejected
 }
 
 // copying is the copy of one segment.
