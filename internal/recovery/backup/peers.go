@@ -229,10 +229,10 @@ func (p peerReplica) sharesRecords(r *replica) bool {
 }
 
 // firstStored returns the offset from which on the peer's uploads and deletions count for a replica.
-// With a history, the peer may have removed records that it never stored, so only its first segment
-// counts. A peer whose tail begins below its log start keeps the history itself.
+// With a history, the peer may have removed records that it never stored, or never had them, so only
+// its first segment counts.
 func (p peerReplica) firstStored(r *replica) uint64 {
-	if r.log == nil || !r.log.KeepsHistory || p.uploaded < p.start {
+	if r.log == nil || !r.log.KeepsHistory {
 		return 0
 	}
 	if i := r.log.segmentOf(p.start); i >= 0 && p.uploaded > p.start {
