@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -78,21 +79,29 @@ func (e *evictor) run(ctx context.Context) {
 func (e *evictor) changed(ctx context.Context, ps []*tier.Partition) (scanned int) {
 	e.partitionCounts = partitionCounts(e.b.volume)
 	pass := e.pass()
+	e.evictAllDue(ctx, ps, pass)
+	return pass.scanned
+}
+
+// evictAllDue calls evictDue in the order of the partitions' paths, so that a run can be repeated.
+func (e *evictor) evictAllDue(ctx context.Context, ps []*tier.Partition, pass *pass) {
+	slices.SortFunc(ps, func(a, b *tier.Partition) int { return cmp.Compare(a.Path(), b.Path()) })
 	for _, p := range ps {
 		e.evictDue(ctx, p, pass)
 	}
-	return pass.scanned
 }
 
 // tick evicts the segments that are due because of their age, a size limit or a full disk.
 func (e *evictor) tick(ctx context.Context) {
 	now := time.Now()
 	pass := e.pass()
+	var due []*tier.Partition
 	for p, state := range e.partitions {
 		if state.bySize || !state.due.IsZero() && !state.due.After(now) {
-			e.evictDue(ctx, p, pass)
+			due = append(due, p)
 		}
 	}
+	e.evictAllDue(ctx, due, pass)
 	e.evictMoving(ctx, pass)
 	e.evictForSpace(ctx, pass)
 }
