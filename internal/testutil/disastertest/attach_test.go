@@ -153,20 +153,37 @@ func (b *broker) readAttached(p *partition, planned *attachplan.Partition) *reco
 	if len(log.batches()) == 0 || p.compacted || log.spliced() { // see [table.judgeValues] and [judge.judgeRecords]
 		return log
 	}
+	w.judgeAborts(log, aborted)
+	return log
+}
+
+// judgeAborts checks that an attach has aborted exactly the open transactions. One whose marker is in an
+// inherited hole may count as open.
+func (w *world) judgeAborts(log *recoveredLog, aborted []abortEntry) {
+	unmarked := map[int64]uint64{} // the first offsets of the transactions that have no marker in the log
+	for _, b := range log.batches() {
+		if _, open := unmarked[b.producer]; b.kind == transactionalData && !open {
+			unmarked[b.producer] = b.base
+		} else if b.kind >= commitMarker {
+			delete(unmarked, b.producer)
+		}
+	}
 	for _, producer := range slices.Sorted(maps.Keys(log.tip().open)) {
 		want := log.visible(producer, log.tip().open[producer], log.end())
-		if len(want) > 0 && !slices.ContainsFunc(aborted, func(e abortEntry) bool {
-			return e.producer == producer && slices.Equal(log.visible(producer, e.first, e.last), want)
-		}) {
+		aborts := func(e abortEntry) bool {
+			got := log.visible(producer, e.first, e.last)
+			return e.producer == producer && (slices.Equal(got, want) || slices.Equal(got, log.visible(producer, unmarked[producer], log.end())))
+		}
+		if len(want) > 0 && !slices.ContainsFunc(aborted, aborts) {
 			w.fault(wrongTransactions, "the open transaction of producer %d from %d is not aborted: %v", producer, want[0].base, aborted)
 		}
 	}
 	for _, e := range aborted {
-		if _, open := log.tip().open[e.producer]; !open {
+		_, open := log.tip().open[e.producer]
+		if _, lacksMarker := unmarked[e.producer]; !open && !lacksMarker {
 			w.fault(wrongTransactions, "producer %d has no open transaction, but gets the abort %v", e.producer, e)
 		}
 	}
-	return log
 }
 
 // unshiftIndex returns a .txnindex with the source's producer ids.

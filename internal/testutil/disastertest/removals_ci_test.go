@@ -35,6 +35,7 @@ func TestHistoryRegressions(t *testing.T) {
 		{45000238, false, "an unclean election and the removal of its segment are between two rounds of the backup"},
 		{46000892, false, "a deleted topic has an upload of the same time as the manifest with its successor"},
 		{49000730, false, "a new replica begins below the log start offset, and never had the earlier records"},
+		{50000855, false, "the marker of a transaction is in a hole that an attach inherits"},
 		{43, true, "the daemon crashes after the cleaner's first swap"},
 		{136, true, "the daemon crashes after the cleaner has replaced a segment without an upload"},
 		{247, true, "the oldest version of a compacted log ends at a gap"},
