@@ -218,7 +218,7 @@ func (set *replicaSet) reports() []*report {
 
 // rewoundBelow reports whether the history may have been written below the start of an empty replica,
 // after an unclean election. Such a replica has no leader epochs, so only the order of the reports
-// can tell: the epoch before its start first appears later, and with records below that start.
+// and the uploads can tell: the epoch before its start first appears later, and with records below that start.
 func (tl *timeline) rewoundBelow(start uint64) (rewound bool) {
 	reports := tl.reports()
 	var since time.Time
@@ -240,6 +240,11 @@ func (tl *timeline) rewoundBelow(start uint64) (rewound bool) {
 			return false
 		}
 		rewound = rewound || epochs.at(start-1) == epoch
+	}
+	for _, s := range tl.segments { // no report may have the epoch yet
+		if s.epoch == epoch && s.End < start && len(s.Copies) > 0 {
+			rewound = rewound || timeOf(s.last).After(since) && s.Copies[0].stored.After(since)
+		}
 	}
 	return rewound
 }
