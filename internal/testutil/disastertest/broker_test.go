@@ -58,6 +58,7 @@ type broker struct {
 	lastHad   map[*partition]time.Time    // when it last had a directory of the partition
 	attached  string                      // the directory of an attached topic, which has no replica in the model
 	stopped   time.Time
+	restored  time.Time
 	replaced  bool  // a new volume has taken its name
 	collected bool  // gc has deleted the volume
 	gcErr     error // why gc has left some of its objects

@@ -165,6 +165,7 @@ func (w *world) restoreAndStart(from, into *broker) {
 		into.adopt(log)
 	}
 	if into.dir != "" {
+		into.restored = time.Now()
 		into.start()
 	}
 }

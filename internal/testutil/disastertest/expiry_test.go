@@ -94,10 +94,18 @@ func (w *world) judgeDeleted(l ledger) {
 		}
 		named := func(m marker.Marker) bool { return strings.Contains(o.key, m.UploadID.String()) }
 		pinned := slices.ContainsFunc(l.siblings(o, ".ref"), func(ref *object) bool { return !ref.mustBeGone() || l.isOrphan(ref) })
-		if o.batches != nil && w.wasRemoved(o.batches[len(o.batches)-1]) && !slices.ContainsFunc(kept, named) && !pinned {
+		if o.batches != nil && w.wasRemoved(o.batches[len(o.batches)-1]) && !slices.ContainsFunc(kept, named) && !pinned && !w.staysUntilGC(o) {
 			w.fault(endlessHistory, "%s has the offsets %d to %d", o.key, o.segment().base, o.segment().end()-1)
 		}
 	}
+}
+
+// staysUntilGC reports whether a private upload has truncated records, and is from before a restore of its
+// volume. It was never a part of the history, and the orphan sweep keeps such objects.
+func (w *world) staysUntilGC(o *object) bool {
+	last := o.batches[len(o.batches)-1]
+	truncated := !slices.ContainsFunc(w.partitions, func(p *partition) bool { return p.tip.contains(last) })
+	return truncated && !isShared(o.key) && !o.writer.collected && !o.writer.restored.Before(o.time)
 }
 
 // isOrphan reports whether a reference is from before a restore, and was never a part of the history.
