@@ -161,10 +161,12 @@ func (inv *inventory) mayHavePrivate(v *Volume) bool {
 	i := slices.IndexFunc(inv.replicas, func(r *replica) bool { return r.volume == v })
 	if i < 0 {
 		// Only its objects can say that it has the partition, if it has no manifest, or if the partition
-		// is newer than the manifests of the known replicas, or if its manifest has an earlier topic of
-		// the name.
+		// is newer than the manifests of the known replicas, or if one of its manifests has another topic
+		// of the name.
 		isNew := len(inv.replicas) > 0 && !slices.ContainsFunc(inv.replicas, func(r *replica) bool { return r.listed || r.manifest != nil })
-		recreated := slices.ContainsFunc(v.dirs[inv.Name], func(d *directory) bool { return d.listed && d.topicID != "" && d.topicID != inv.TopicID })
+		recreated := slices.ContainsFunc(v.dirs[inv.Name], func(d *directory) bool {
+			return d.current || d.listed && d.topicID != "" && d.topicID != inv.TopicID
+		})
 		// A volume keeps the uploads of a replica that has moved until the others have those offsets.
 		moved := inv.q.Group == "" && slices.ContainsFunc(v.removals[inv.Name], func(r *removal) bool { return r.topicID == inv.TopicID })
 		return inv.mayBeReplica(v) && (v.manifestStamp.stored.IsZero() || isNew || recreated || moved || inv.q.listsAll)

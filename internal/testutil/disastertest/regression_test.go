@@ -47,6 +47,7 @@ func TestRegressions(t *testing.T) {
 		{40000601, backup, "only an attached topic keeps deleted records, and gc removes the evidence of their deletion"},
 		{42004984, plain, "a diverged replica has a producer snapshot where the log begins"},
 		{44004795, plain, "an unclean election rewrites the offsets of a segment that precedes a replica's leader epochs"},
+		{53000592, plain, "only a volume with a stale manifest and a newer topic of the name shows an election"},
 	} {
 		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
 			t.Parallel()
