@@ -3,6 +3,7 @@ package seed
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 
@@ -77,28 +78,41 @@ func (r *References) shared() []marker.Marker {
 // adopt writes the references to the store, in parallel. If some objects cannot be adopted, it fails
 // with a [share.NotAdoptableError] that names all of them.
 func (r *References) adopt(ctx context.Context, parallel int) error {
+	return r.seeder.opt.Disk.Point("hold:adopt", func() error {
+		return tryAll(ctx, r.shared(), parallel, func(ctx context.Context, rec marker.Marker) error {
+			err := r.adoptOne(ctx, rec)
+			if errors.Is(err, share.ErrNotAdoptable) {
+				return share.NotAdoptableError{rec.UploadID: err}
+			}
+			return err
+		})
+	})
+}
+
+// tryAll calls try for each item, in parallel. It continues after a [share.NotAdoptableError], and
+// returns the union of these. Any other error cancels the remaining calls.
+func tryAll[T any](ctx context.Context, items []T, parallel int, try func(context.Context, T) error) error {
 	var mu sync.Mutex
 	rejected := share.NotAdoptableError{}
-	g, groupCtx := errgroup.WithContext(ctx)
+	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(parallel)
-	return r.seeder.opt.Disk.Point("hold:adopt", func() error {
-		for _, rec := range r.shared() {
-			g.Go(func() error {
-				err := r.adoptOne(groupCtx, rec)
-				if !errors.Is(err, share.ErrNotAdoptable) {
-					return err
-				}
-				mu.Lock()
-				defer mu.Unlock()
-				rejected[rec.UploadID] = err
-				return nil
-			})
-		}
-		if err := g.Wait(); err != nil || len(rejected) == 0 {
-			return err
-		}
-		return rejected
-	})
+	for _, item := range items {
+		g.Go(func() error {
+			err := try(ctx, item)
+			var uploads share.NotAdoptableError
+			if !errors.As(err, &uploads) {
+				return err
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			maps.Copy(rejected, uploads)
+			return nil
+		})
+	}
+	if err := g.Wait(); err != nil || len(rejected) == 0 {
+		return err
+	}
+	return rejected
 }
 
 func (r *References) adoptOne(ctx context.Context, rec marker.Marker) error {

@@ -3,12 +3,8 @@ package seed
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
-	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -28,33 +24,16 @@ const (
 // Each upload gets an intent, which refs removes or turns into a tombstone. If some sources are
 // damaged, it fails with a [share.NotAdoptableError] that names all of them.
 func (s *seeding) copyAll(ctx context.Context, which []int, refs *References) error {
-	var mu sync.Mutex
-	rejected := share.NotAdoptableError{}
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(maxCopies)
-	for _, i := range which {
-		g.Go(func() error {
-			reg, err := s.opt.Registry.Lookup(s.manifest.Records[i])
-			if err != nil {
-				return err
-			}
-			c := copying{seeding: s, refs: refs, index: i, reg: reg, rec: s.manifest.Records[i]}
-			err = c.run(ctx)
-			s.manifest.Records[i] = c.rec
-			var damaged share.NotAdoptableError
-			if !errors.As(err, &damaged) {
-				return err
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			maps.Copy(rejected, damaged)
-			return nil
-		})
-	}
-	if err := g.Wait(); err != nil || len(rejected) == 0 {
+	return tryAll(ctx, which, maxCopies, func(ctx context.Context, i int) error {
+		reg, err := s.opt.Registry.Lookup(s.manifest.Records[i])
+		if err != nil {
+			return err
+		}
+		c := copying{seeding: s, refs: refs, index: i, reg: reg, rec: s.manifest.Records[i]}
+		err = c.run(ctx)
+		s.manifest.Records[i] = c.rec
 		return err
-	}
-	return rejected
+	})
 }
 
 // copying is the copy of one segment.
