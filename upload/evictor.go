@@ -85,7 +85,11 @@ func (e *evictor) changed(ctx context.Context, ps []*tier.Partition) (scanned in
 
 // evictAllDue calls evictDue in the order of the partitions' paths, so that a run can be repeated.
 func (e *evictor) evictAllDue(ctx context.Context, ps []*tier.Partition, pass *pass) {
-	slices.SortFunc(ps, func(a, b *tier.Partition) int { return cmp.Compare(a.Path(), b.Path()) })
+	paths := make(map[*tier.Partition]string, len(ps)) // Path takes the table's lock
+	for _, p := range ps {
+		paths[p] = p.Path()
+	}
+	slices.SortFunc(ps, func(a, b *tier.Partition) int { return cmp.Compare(paths[a], paths[b]) })
 	for _, p := range ps {
 		e.evictDue(ctx, p, pass)
 	}
