@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"slices"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/tail"
@@ -21,8 +22,25 @@ func (r *round) noteInterruption() {
 // entry returns a replica's entry in the next index.
 func (s *state) entry(r *replica, now time.Time) tail.Partition {
 	p := r.Partition
-	if l := r.log; now.Before(s.withholdUntil) && l != nil && l.Compacted && l.KeepsHistory && s.peers.hasSince(r, time.Time{}) {
-		p.Uploaded = min(p.Uploaded, max(p.Start, r.storedEnd))
+	if l := r.log; l == nil || !l.Compacted || !l.KeepsHistory || !now.Before(s.withholdUntil) {
+		return p
+	}
+	if _, hasPeer := s.peers.lastListed(r); hasPeer {
+		p.Uploaded = min(p.Uploaded, max(p.Start, s.storedEnd(r)))
 	}
 	return p
+}
+
+// storedEnd returns the offset up to which the stored index has uploads and pieces of a replica
+// without a gap.
+func (s *state) storedEnd(r *replica) uint64 {
+	if s.stored == nil {
+		return 0
+	}
+	i, found := slices.BinarySearchFunc(s.stored.Partitions, r.Partition, compareEntries)
+	if !found {
+		return 0
+	}
+	p := s.stored.Partitions[i]
+	return spansOf(p.Pieces).firstMissing(p.Uploaded)
 }

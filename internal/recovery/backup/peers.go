@@ -274,13 +274,17 @@ func (ps *peers) isFirst(r *replica, volume string, watermark uint64) bool {
 	return true
 }
 
-// hasSince reports whether a peer still had the partition in an index that it wrote after a time. With
-// the zero time, any index counts.
-func (ps *peers) hasSince(r *replica, t time.Time) bool {
+// lastListed reports whether a peer has a replica of the partition, and when the last new index with
+// it was seen. That time is zero if no such index has changed.
+func (ps *peers) lastListed(r *replica) (changed time.Time, listed bool) {
 	for _, p := range ps.all {
-		if _, ok := p.replicas[r.key()]; ok && (t.IsZero() || p.changed.After(t)) {
-			return true
+		if _, ok := p.replicas[r.key()]; !ok {
+			continue
+		}
+		listed = true
+		if p.changed.After(changed) {
+			changed = p.changed
 		}
 	}
-	return false
+	return changed, listed
 }

@@ -24,7 +24,6 @@ type replica struct {
 	refill       bool   // pieces were dropped, on which the other replicas may rely
 	emptyRange   span   // missing offsets for which the log has no batch
 	loadedEnd    uint64 // the end of the pieces that an earlier process has stored
-	storedEnd    uint64 // the [contiguousEnd] of its entry in the stored index
 	expiredBelow uint64 // the history of the offsets below has ended
 	// needsNoRescue has the offsets of removed segments that are unusable, or have been in a history.
 	needsNoRescue spans

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -135,7 +134,8 @@ func (r *round) expireRemoved() {
 			continue
 		}
 		others := s.peers.coverage(rep)
-		moved := s.peers.hasSince(rep, rep.Removed.Add(2*r.opt.Interval)) &&
+		listed, _ := s.peers.lastListed(rep)
+		moved := listed.After(rep.Removed.Add(2*r.opt.Interval)) &&
 			!slices.ContainsFunc(rep.Pieces, func(p tail.Piece) bool { return !others.covers(span{p.From, p.Next}) })
 		if moved && r.period(rep.Name) > 0 {
 			r.keepDeletedPieces(rep)
@@ -151,7 +151,7 @@ func (r *round) missing(rep *replica) spans {
 	l := rep.log
 	stored := slices.Concat(l.uploaded(), spansOf(rep.Pieces), r.state.peers.coverage(rep)).joined()
 	gaps := slices.DeleteFunc(stored.gaps(span{0, l.Watermark}), func(s span) bool { return s == rep.emptyRange })
-	first := stored.gaps(span{l.Watermark, math.MaxUint64})[0].from
+	first := stored.firstMissing(l.Watermark)
 	if len(gaps) > 0 {
 		first = gaps[0].from
 	}
@@ -299,7 +299,7 @@ func (r *round) storeIndex(ctx context.Context, writer tail.State) error {
 		if err := s.at.WriteIndex(ctx, r.opt.Store, x); err != nil {
 			return err
 		}
-		s.setStored(x)
+		s.stored = x
 		s.uncertain = false
 		s.storedKey = key
 	}

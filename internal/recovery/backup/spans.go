@@ -53,5 +53,15 @@ func (s spans) gaps(within span) (out spans) {
 	return out
 }
 
+// firstMissing returns the lowest offset at or after from that is not in s, which must be joined.
+func (s spans) firstMissing(from uint64) uint64 {
+	for _, one := range s {
+		if one.from <= from {
+			from = max(from, one.next)
+		}
+	}
+	return from
+}
+
 // covers reports whether s, which must be joined, has all offsets of a span.
 func (s spans) covers(one span) bool { return len(s.gaps(one)) == 0 }

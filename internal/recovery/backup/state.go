@@ -69,7 +69,7 @@ func (b *Backup) load(ctx context.Context, id Identity) (*state, error) {
 		}
 		s.replicas[r.key()] = r
 	}
-	s.setStored(x)
+	s.stored = x
 	for _, stored := range x.History {
 		s.history = append(s.history, newRemoval(stored))
 	}
@@ -77,25 +77,6 @@ func (b *Backup) load(ctx context.Context, id Identity) (*state, error) {
 		s.packs[id] = &pack{StoredPack: x.Pack(id)}
 	}
 	return s, nil
-}
-
-// setStored notes the index that the store has.
-func (s *state) setStored(x *tail.Index) {
-	s.stored = x
-	for _, p := range x.Partitions {
-		s.replicas[replicaKey{p.Name, p.TopicID}].storedEnd = contiguousEnd(p)
-	}
-}
-
-// contiguousEnd returns the offset up to which an entry has uploads and pieces without a gap.
-func contiguousEnd(p tail.Partition) uint64 {
-	end := p.Uploaded
-	for _, piece := range p.Pieces {
-		if piece.From <= end {
-			end = max(end, piece.Next)
-		}
-	}
-	return end
 }
 
 // follow adopts a snapshot of all logs, and reports whether one of them is new.
@@ -130,9 +111,12 @@ func (s *state) follow(logs []Log, now time.Time) (added bool) {
 
 // sorted returns the replicas by name and topic id.
 func (s *state) sorted() []*replica {
-	return slices.SortedFunc(maps.Values(s.replicas), func(a, b *replica) int {
-		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.TopicID, b.TopicID))
-	})
+	return slices.SortedFunc(maps.Values(s.replicas), func(a, b *replica) int { return compareEntries(a.Partition, b.Partition) })
+}
+
+// compareEntries is the order of the partitions in an index.
+func compareEntries(a, b tail.Partition) int {
+	return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.TopicID, b.TopicID))
 }
 
 // index returns the index that describes the state.
