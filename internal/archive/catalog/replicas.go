@@ -93,10 +93,15 @@ func (set *replicaSet) findReplicas(ctx context.Context) error {
 	return set.addRemovedReplicas(ctx)
 }
 
-// hasCommitted reports whether a replica has recorded a high watermark above an offset.
-func (set *replicaSet) hasCommitted(offset uint64) bool {
-	return slices.ContainsFunc(set.replicas, func(r *replica) bool { return r.watermark > offset }) ||
-		slices.ContainsFunc(set.tails, func(t *tailReplica) bool { return t.Watermark > offset })
+// highestWatermark returns the highest high watermark that a replica has recorded, on any history.
+func (set *replicaSet) highestWatermark() (watermark uint64) {
+	for _, r := range set.replicas {
+		watermark = max(watermark, r.watermark)
+	}
+	for _, t := range set.tails {
+		watermark = max(watermark, t.Watermark)
+	}
+	return watermark
 }
 
 // mayUse reports whether another volume can be a source for the query.

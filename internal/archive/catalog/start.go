@@ -218,7 +218,8 @@ func (set *replicaSet) reports() []*report {
 
 // rewoundBelow reports whether the history may have been written below the start of an empty replica,
 // after an unclean election. Such a replica has no leader epochs, so only the order of the reports
-// and the uploads can tell: the epoch before its start first appears later, and with records below that start.
+// and the uploads can tell: the epoch before its start first appears later, and with records below
+// that start.
 func (tl *timeline) rewoundBelow(start uint64) (rewound bool) {
 	reports := tl.reports()
 	var since time.Time

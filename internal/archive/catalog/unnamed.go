@@ -44,6 +44,7 @@ func (inv *inventory) addUnnamed(ctx context.Context, owners map[*privateDir]*Vo
 	if err != nil {
 		return err
 	}
+	watermark := inv.highestWatermark()
 	var undecided []*probe
 	for _, p := range probes {
 		topic := p.info.Metadata[layout.TopicIDKey]
@@ -62,7 +63,7 @@ func (inv *inventory) addUnnamed(ctx context.Context, owners map[*privateDir]*Vo
 		case p.private != nil && topic == "" && !inv.isOwnDir(p.private):
 			undecided = append(undecided, p)
 		default:
-			if p.keptByOthers() && !inv.hasCommitted(p.start) {
+			if p.onlyAdopted() && p.start >= watermark {
 				inv.unconfirmedEnd = max(inv.unconfirmedEnd, p.rec.End+1)
 			}
 			inv.TopicID = cmp.Or(inv.TopicID, topic)
@@ -78,7 +79,7 @@ func (inv *inventory) addUnnamed(ctx context.Context, owners map[*privateDir]*Vo
 func (inv *inventory) addReleasedEpochs(p *probe) {
 	v := p.releasedBy.volume
 	deleting := v != nil && !inv.clones[v] && (v == inv.q.Volume || inv.mayUse(v))
-	adopted := p.keptByOthers() && !inv.q.Alone
+	adopted := p.onlyAdopted() && !inv.q.Alone
 	if !deleting && !adopted || p.info.Metadata[layout.TopicIDKey] != inv.TopicID {
 		return
 	}
@@ -207,7 +208,7 @@ func (inv *inventory) referencedByReplica(p *probe) bool {
 	if inv.q.Alone {
 		return slices.ContainsFunc(refs, func(r ref) bool { return r.volume == inv.q.Volume })
 	}
-	if len(refs) < len(p.refs) && p.keptByOthers() {
+	if len(refs) < len(p.refs) && p.onlyAdopted() {
 		return !p.pendingDeletion // an attached topic keeps the upload, whether or not a drill has adopted it
 	}
 	return len(refs) == 0 && !p.pendingDeletion || slices.ContainsFunc(refs, func(r ref) bool {
@@ -220,9 +221,9 @@ func (inv *inventory) referencedByReplica(p *probe) bool {
 	})
 }
 
-// keptByOthers reports whether an upload has references, and all are those of attached topics or of
+// onlyAdopted reports whether an upload has references, and all are those of attached topics or of
 // clones that have adopted it.
-func (p *probe) keptByOthers() bool {
+func (p *probe) onlyAdopted() bool {
 	other := func(r ref) bool { return r.shift == 0 && !p.adoptedByClone(r) }
 	return len(p.refs) > 0 && !slices.ContainsFunc(p.refs, other)
 }

@@ -173,10 +173,7 @@ func (g *generator) readLogAt(ctx context.Context, c *candidate, number int32) (
 		return resolved{cut: true, Range: attachdir.Range{Losses: []string{"the recovery point does not have the offsets of this partition"}}}, nil
 	}
 	var replaced []string
-	if from, ok := g.replaced[c.PartitionName(number)]; ok && (start < end || g.IncludeRemoved) {
-		if start < end { // otherwise the point has only removed records
-			from = max(start, from)
-		}
+	if from, ok := g.firstReplaced(c.PartitionName(number), start, end); ok {
 		replaced = []string{fmt.Sprintf("offsets %d to %d are missing: an unclean leader election may have replaced them", from, end-1)}
 		if from == 0 || from == start {
 			return resolved{cut: true, Range: attachdir.Range{Start: start, First: start, End: start, Losses: replaced}}, nil
@@ -199,6 +196,16 @@ func (g *generator) readLogAt(ctx context.Context, c *candidate, number int32) (
 	r.Losses = append(r.Losses, replaced...)
 	r.cut = true
 	return r, err
+}
+
+// firstReplaced returns the first wanted offset of a partition that an unclean election may have
+// replaced since the point. start and end are the partition's offsets at the point.
+func (g *generator) firstReplaced(name string, start, end uint64) (from uint64, ok bool) {
+	from, ok = g.replaced[name]
+	if start == end { // the point has only removed records
+		return from, ok && g.IncludeRemoved
+	}
+	return max(start, from), ok
 }
 
 // readRange returns what the store has of the offsets from start to before end.
