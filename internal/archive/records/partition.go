@@ -61,11 +61,14 @@ func (j *job) readPartition(ctx context.Context, q catalog.Query, number int32, 
 		p.Err = err
 	case err != nil && !errors.Is(err, errEndReached):
 		return p, fmt.Errorf("%s: %w", l.Name, err)
-	case r.printed == 0 && p.Open == nil && j.Offset == nil && j.Since.IsZero() && !j.Until.IsZero() && l.DeletedSince(j.Until):
+	case r.printed == 0 && p.Open == nil && j.readsFromStart() && !j.Until.IsZero() && l.DeletedSince(j.Until):
 		p.Err = partitionErrorf("no record is older than --until, but the offsets below %d were deleted, and may have been older; choose a later time", l.Start)
 	}
 	return p, nil
 }
+
+// readsFromStart reports whether each partition is read from its first record.
+func (j *job) readsFromStart() bool { return j.Offset == nil && j.Since.IsZero() }
 
 // beyondEnd reports whether [Options.EndOffset] excludes an offset.
 func (j *job) beyondEnd(offset uint64) bool { return j.EndOffset > 0 && offset >= j.EndOffset }
@@ -98,6 +101,7 @@ type partitionReader struct {
 	from, end    uint64 // the wanted offsets; end is exclusive
 	since, until int64  // in milliseconds; since is 0 after the first record
 	printed      uint64 // the offset after the last printed record; 0 before the first
+	sparse       sparseness
 	badCopies    []catalog.Finding
 	remote       []catalog.Finding // about wanted records that are in Kafka's own remote storage
 
@@ -144,6 +148,7 @@ func (r *partitionReader) read(ctx context.Context, l *catalog.Log, p *Partition
 		r.remote = r.wantedRemote(ctx)
 	}
 	r.from = max(r.from, l.Start)
+	r.sparse = sparseness{next: r.from}
 	requested := r.from
 	if r.since > 0 {
 		r.from = min(skipOlder(r.log, r.from, r.since), r.log.FirstMissing(r.from, r.since*1000))
@@ -169,6 +174,7 @@ func (r *partitionReader) read(ctx context.Context, l *catalog.Log, p *Partition
 		return partitionErrorf("%s", loss.Text)
 	case open:
 		p.Open = new(max(r.transactions.firstOpen(), r.from))
+		return r.checkOpenCompacted(ctx, *p.Open)
 	case r.job.EndOffset > p.End:
 		return partitionErrorf("--end-offset %d is beyond the store's end offset %d", r.job.EndOffset, p.End)
 	}
@@ -296,6 +302,7 @@ func (r *partitionReader) print(c *chunk, b segment.Batch) error {
 	if r.log.Layout == layout.Iggy {
 		return decodeIggy(c.bytes(b), b, r.take)
 	}
+	r.sparse.observe(b)
 	if r.transactions != nil && r.transactions.hides(c, b) {
 		return nil
 	}
@@ -310,8 +317,10 @@ func (r *partitionReader) take(rec *record) error {
 	switch {
 	case rec.offset < r.from, r.since > 0 && rec.timestamp < r.since:
 		return nil
-	case !r.job.Until.IsZero() && rec.timestamp >= r.until, r.job.beyondEnd(rec.offset):
+	case r.job.beyondEnd(rec.offset):
 		return errEndReached
+	case !r.job.Until.IsZero() && rec.timestamp >= r.until:
+		return cmp.Or(r.checkUntilCompacted(rec.offset), errEndReached)
 	}
 	r.since = 0
 	r.printed = rec.offset + 1

@@ -170,6 +170,22 @@ func TestCompactedOffsetsAreNoGap(t *testing.T) {
 	expect(t, b, Options{Offset: new(uint64(15))}, 20, 30, "")
 }
 
+// The cleaner has removed the offsets 10 to 19, perhaps in favor of records after --until.
+func TestUntilInCompactedLog(t *testing.T) {
+	b := catalogtest.New(t)
+	r := b.Replica("a", 1, 0)
+	l := r.Log("t-0").Upload(0, 10).Upload(20, 30).Tail(30, 40)
+	l.Compacted, l.Contiguous = true, true
+	r.PutManifests()
+	r.Backup()
+	expect(t, b, Options{Until: segmenttest.Time(5)}, 0, 5, "")
+	expect(t, b, Options{Until: segmenttest.Time(15)}, 0, 10, "keys that were written again after --until")
+	expect(t, b, Options{Offset: new(uint64(5)), Until: segmenttest.Time(15)}, 5, 10, "")
+	if lines, report := cat(t, b, Options{Until: segmenttest.Time(35)}); len(lines) != 25 || !report.Complete() {
+		t.Errorf("after the cleaned segments: got %d records and %+v", len(lines), report)
+	}
+}
+
 // Each partition is in order, and one that fails does not stop the others.
 func TestPartitions(t *testing.T) {
 	b := catalogtest.New(t)

@@ -23,7 +23,7 @@ func TestOpenTransactionInSparseSegment(t *testing.T) {
 		l.Cleaner = &cleaner
 		upload(l, 0, append(encode(0, 0, 0, -1, []writtenRecord{{}}), encode(5, 5, 1<<4, 9, []writtenRecord{{offset: 5}})...))
 		r.PutManifests()
-		if lines, report := cat(t, b, Options{}); len(lines) != want {
+		if lines, report := cat(t, b, Options{}); len(lines) != want || report.Complete() != (want == 2) {
 			t.Errorf("%+v: got %d records, want %d; %+v", cleaner, len(lines), want, report)
 		}
 	}

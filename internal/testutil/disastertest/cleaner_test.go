@@ -2,6 +2,7 @@ package disastertest
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -79,6 +80,7 @@ func (t *table) produceKeys() {
 
 func (t *table) add(kind batchKind, producer int64) {
 	time.Sleep(time.Millisecond)
+	t.scheduler.yield()
 	b := t.partition.newBatch(kind, producer, 1)
 	t.serial++
 	b.data = b.encode(t.serial)
@@ -230,6 +232,9 @@ func (t *table) judge(store *sim.Store, inPass bool) {
 	}
 	r, err := attachdir.Resolve(ctx, l, time.Time{})
 	t.must(err)
+	if len(stored) > 0 {
+		t.judgeCat(options, r)
+	}
 	if len(r.Losses) > 0 {
 		if !inPass {
 			t.fault(falseFinding, "%s", r.Losses)
@@ -240,9 +245,6 @@ func (t *table) judge(store *sim.Store, inPass bool) {
 	warnings := filter(l.Findings(), func(f catalog.Finding) bool { return strings.Contains(f.Text, "It was committed") })
 	if len(warnings) != len(r.Commits) {
 		t.fault(wrongTransactions, "restore says %v, and attach commits %v", l.Findings(), r.Commits)
-	}
-	if len(stored) > 0 {
-		t.judgeCat(options, r)
 	}
 }
 
@@ -277,28 +279,39 @@ func (t *table) attached(stored []*batch, r attachdir.Range) (offsets []uint64) 
 	return offsets
 }
 
+// judgeCat checks that cat has the value of each key, or fails. r is what an attach would bring.
 func (t *table) judgeCat(options catalog.Options, r attachdir.Range) {
-	var out bytes.Buffer
 	c, err := catalog.Open(t.t.Context(), options)
 	t.must(err)
-	selection, _, err := records.Select(t.t.Context(), c, records.Options{Options: options, Topic: "a"})
+	offsets, p := t.cat(c, records.Options{Options: options, Topic: "a"})
+	switch {
+	case p.Err != nil && len(r.Losses) == 0:
+		t.fault(falseFinding, "cat: %v", p.Err)
+	case p.Open != nil && len(r.Aborts) == 0:
+		t.fault(wrongTransactions, "cat stops at offset %d, and attach aborts nothing", *p.Open)
+	case p.Err == nil:
+		t.judgeValues("cat", offsets, 0, *cmp.Or(p.Open, &r.End))
+	}
+	excluded := t.tip.before(1 + hashOf(t.seed, len(t.history))%r.End)
+	offsets, p = t.cat(c, records.Options{Options: options, Topic: "a", Until: excluded.time})
+	if p.Err == nil {
+		t.judgeValues(fmt.Sprint("cat until offset ", excluded.base), offsets, 0, min(excluded.base, *cmp.Or(p.Open, &r.End)))
+	}
+}
+
+// cat returns the offsets that `tierfs cat` prints, and its report.
+func (t *table) cat(c *catalog.Catalog, options records.Options) (offsets []uint64, p records.Partition) {
+	var out bytes.Buffer
+	selection, _, err := records.Select(t.t.Context(), c, options)
 	t.must(err)
 	report, err := selection.Write(t.t.Context(), &out)
 	t.must(err)
-	t.must(report.Partitions[0].Err)
-	if report.Partitions[0].Open != nil {
-		if len(r.Aborts) == 0 {
-			t.fault(wrongTransactions, "cat stops at offset %d, and attach aborts nothing", *report.Partitions[0].Open)
-		}
-		return
-	}
-	var offsets []uint64
 	for line := range bytes.Lines(out.Bytes()) {
 		var record struct{ Offset uint64 }
 		t.must(json.Unmarshal(line, &record))
 		offsets = append(offsets, record.Offset)
 	}
-	t.judgeValues("cat", offsets, 0, r.End)
+	return offsets, report.Partitions[0]
 }
 
 // judgeValues compares the records at some offsets with the true log from start to before end.

@@ -1,0 +1,60 @@
+package records
+
+import (
+	"context"
+
+	"github.com/tierfs/tierfs/segment"
+)
+
+// A reader of a compacted log from its beginning expects a value for each key. If the output ends
+// early, the log cleaner may have removed a key's records in favor of one that is not printed.
+
+// sparseness tracks where the batches that were read lack records.
+type sparseness struct {
+	next uint64 // the offset after the last batch
+	end  uint64 // no record is missing from this offset on; 0 if none is missing at all
+}
+
+// skipTo notes that no batch follows below an offset.
+func (s *sparseness) skipTo(offset uint64) {
+	if offset > s.next {
+		s.end = offset
+		s.next = offset
+	}
+}
+
+func (s *sparseness) observe(b segment.Batch) {
+	s.skipTo(b.Base)
+	s.next = b.Last + 1
+	if b.Cleaned {
+		s.end = s.next
+	}
+}
+
+// checkOpenCompacted fails if keys may be missing because the output ends before an open transaction.
+func (r *partitionReader) checkOpenCompacted(ctx context.Context, open uint64) error {
+	r.sparse.skipTo(open)
+	if !r.lacksCompactedRecords() {
+		return nil
+	}
+	uncertain, err := r.log.MayBeCleaned(ctx, open)
+	if err != nil || !uncertain {
+		return err
+	}
+	return partitionErrorf("the log cleaner had not finished its pass, so keys that were written again from offset %d on may be missing", open)
+}
+
+// checkUntilCompacted fails if keys may be missing because [Options.Until] ends the output before an
+// offset.
+func (r *partitionReader) checkUntilCompacted(end uint64) error {
+	cleanedLater := end < min(r.log.Next, r.log.CleanedTo)
+	cleanedTail := r.sparse.end > r.log.Next // nothing records how far that cleaner had read
+	if !r.lacksCompactedRecords() || !cleanedLater && !cleanedTail {
+		return nil
+	}
+	return partitionErrorf("the log was compacted, so keys that were written again after --until may be missing%s", r.historyHint())
+}
+
+func (r *partitionReader) lacksCompactedRecords() bool {
+	return r.log.Compacted && r.job.readsFromStart() && r.sparse.end > 0
+}
