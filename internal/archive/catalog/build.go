@@ -95,6 +95,7 @@ func buildKafkaLog(ctx context.Context, inv *inventory) error {
 	inv.reportUnattributed()
 	cb.reportUnlinked()
 	cb.finishRemoved()
+	cb.reportRemoteStorage()
 	inv.findBelowStart()
 	return nil
 }

@@ -140,6 +140,7 @@ type Log struct {
 	q             Query
 	history       history
 	epochsFrom    *uint64           // where Kafka's leader epochs begin, if that is before Start
+	remoteEntry   *uint64           // the entry in the checkpoint of log start offsets, if that is before Start
 	startHasEntry bool              // a replica's checkpoint of log start offsets has Start
 	snapshots     map[uint64][]byte // producer snapshots from manifests, by offset
 	references    []reference

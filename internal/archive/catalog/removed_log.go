@@ -153,10 +153,13 @@ const whyRemoved = "Kafka removed them before the backup had them, or their back
 
 // whyMissing returns the reason for a hole of which the store has no trace.
 func (cb *chainBuilder) whyMissing(h hole, otherwise string) string {
-	if h.to < cb.RemovedBelow {
-		return whyRemoved
+	switch {
+	case h.to >= cb.RemovedBelow:
+		return otherwise
+	case cb.RemoteStart != nil && h.from >= *cb.RemoteStart:
+		return "they are " + onlyRemote
 	}
-	return otherwise
+	return whyRemoved
 }
 
 // finishRemoved reports the removed offsets that follow the last stored record, and applies the
@@ -165,7 +168,8 @@ func (cb *chainBuilder) finishRemoved() {
 	end := max(cb.Start, cb.End())
 	reported := func(f Finding) bool { return f.Kind == Gap && f.To >= end }
 	if end < cb.RemovedBelow && !slices.ContainsFunc(cb.findings, reported) {
-		cb.add(Gap, end, cb.RemovedBelow-1, "offsets %d to %d are missing: %s", end, cb.RemovedBelow-1, whyRemoved)
+		h := hole{end, cb.RemovedBelow - 1}
+		cb.add(Gap, h.from, h.to, "offsets %d to %d are missing: %s", h.from, h.to, cb.whyMissing(h, whyRemoved))
 	}
 	cb.reportOtherVersions()
 	if cb.Limit > 0 {

@@ -52,6 +52,8 @@ type Log struct {
 	Markers storefmt.Markers
 	// Contiguous is set if the replica has no other segments between the uploaded ones.
 	Contiguous bool
+	// RemoteStorage is set for a topic of Kafka's own tiered storage, whose epochs Remove does not trim.
+	RemoteStorage bool
 	// Compacted is set if the log cleaner works on the log.
 	Compacted bool
 	// Cleaner is written to the manifest as it is.

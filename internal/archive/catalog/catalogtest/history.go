@@ -18,10 +18,9 @@ const History = 24 * time.Hour
 func (l *Log) Remove(start uint64, age time.Duration) *Log {
 	removed := slices.DeleteFunc(slices.Clone(l.Markers), func(rec marker.Marker) bool { return rec.Start < l.Start || rec.Start >= start })
 	l.Start = start
-	for len(l.Epochs) > 1 && l.Epochs[1][1] <= start {
-		l.Epochs = l.Epochs[1:]
+	if !l.RemoteStorage {
+		l.trimEpochs()
 	}
-	l.Epochs = slices.Concat([][2]uint64{{l.Epochs[0][0], start}}, l.Epochs[1:])
 	if len(removed) == 0 {
 		return l
 	}
@@ -56,4 +55,12 @@ func (l *Log) registry() map[string]storefmt.Registration {
 	all := map[string]storefmt.Registration{l.inc.String(): l.reg}
 	maps.Copy(all, l.attached)
 	return all
+}
+
+// trimEpochs drops the leader epochs below the log start offset.
+func (l *Log) trimEpochs() {
+	for len(l.Epochs) > 1 && l.Epochs[1][1] <= l.Start {
+		l.Epochs = l.Epochs[1:]
+	}
+	l.Epochs = slices.Concat([][2]uint64{{l.Epochs[0][0], l.Start}}, l.Epochs[1:])
 }
