@@ -150,10 +150,10 @@ func (b *broker) readAttached(p *partition, planned *attachplan.Partition) *reco
 		}
 	}
 	w.note("%s has %s: %s, and aborts %v", b.name, p.name, log, aborted)
-	if len(log.batches()) == 0 || p.compacted || log.spliced() { // see [table.judgeValues] and [judge.judgeRecords]
+	if len(log.batches()) == 0 || p.compacted { // see [table.judgeValues]
 		return log
 	}
-	w.judgeAborts(log, aborted)
+	w.judgeAborts(log.afterSplice(), aborted)
 	return log
 }
 

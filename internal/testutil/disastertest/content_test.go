@@ -48,8 +48,17 @@ func (j *judge) judgeRecords(e *evidence, log *recoveredLog) bool {
 
 // spliced reports whether truncated records precede those of a later epoch, as they may if the store
 // does not show where that epoch began. No transaction state is right for such a log.
-func (l *recoveredLog) spliced() bool {
-	return slices.ContainsFunc(l.batches(), func(b *batch) bool { return b.next > l.start && !l.tip().contains(b) })
+func (l *recoveredLog) spliced() bool { return l.afterSplice().start > l.start }
+
+// afterSplice returns the log with a start that follows all such truncated records.
+func (l *recoveredLog) afterSplice() *recoveredLog {
+	rest := *l
+	for _, b := range l.batches() {
+		if !l.tip().contains(b) {
+			rest.start = max(rest.start, b.next)
+		}
+	}
+	return &rest
 }
 
 func (j *judge) clusterWrote(b *batch) bool {
