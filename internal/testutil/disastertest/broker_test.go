@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/volume/retention"
@@ -84,14 +85,13 @@ type mount struct {
 func (b *broker) running() bool { return b.mount != nil }
 
 func (b *broker) store() objstore.Store {
-	store := client{b.w.bucket.store, b.w.bucket, b}
+	var store objstore.Store = client{b.w.bucket.store, b.w.bucket, b}
 	if b.w.settings != nil {
-		return b.w.settings.attach(store, b.name)
+		store = b.w.settings.attach(store, b.name)
+	} else if b.w.encoding != nil {
+		store = remote.WithTestEncoding(store, b.w.encoding)
 	}
-	if b.w.encoding == nil {
-		return store
-	}
-	return remote.WithTestEncoding(store, b.w.encoding)
+	return keyring.With(store, scheduledKeys{keyring.Of(store), b.w.scheduler})
 }
 
 func (b *broker) newDisk() {

@@ -157,7 +157,7 @@ func (c client) Put(ctx context.Context, key string, body objstore.Body, options
 }
 
 func (c client) Delete(ctx context.Context, keys ...string) error {
-	c.user.w.scheduler.admit(ctx, "delete", "")
+	c.user.w.scheduler.admit(ctx, "delete", strings.Join(keys, " "))
 	if err := c.Store.Delete(ctx, keys...); err != nil {
 		return err
 	}

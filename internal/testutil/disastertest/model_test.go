@@ -41,12 +41,25 @@ func defaultSeeds() uint64 {
 }
 
 func runSeeds(t *testing.T, count uint64, configure func(*world)) {
+	forSeeds(t, count, configured(configure))
+}
+
+// A runner runs one seed.
+type runner func(t *testing.T, ids *seededIDs, seed uint64) *world
+
+// configured returns the runner that calls runSeed.
+func configured(configure func(*world)) runner {
+	return func(t *testing.T, ids *seededIDs, seed uint64) *world { return runSeed(t, ids, seed, configure) }
+}
+
+// forSeeds runs consecutive seeds as parallel subtests.
+func forSeeds(t *testing.T, count uint64, run runner) {
 	ids := prepareSeeds(t)
 	for i := range count {
 		seed := firstSeed(t) + i
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
-			runSeed(t, ids, seed, configure)
+			run(t, ids, seed)
 		})
 	}
 }
@@ -58,11 +71,9 @@ func prepareSeeds(t *testing.T) *seededIDs {
 	return seedIDs(t)
 }
 
-func runSeed(t *testing.T, ids *seededIDs, seed uint64, configure func(*world)) (w *world) {
-	synctest.Test(t, func(t *testing.T) {
-		ids.use(t, seed)
-		w = newWorld(t, seed)
-		defer w.end()
+// runSeed runs the history of a cluster with the given configuration.
+func runSeed(t *testing.T, ids *seededIDs, seed uint64, configure func(*world)) *world {
+	return runWorld(t, ids, seed, func(w *world) {
 		configure(w)
 		w.inspects = w.inspects || *inspectFlag && w.backup
 		if w.period > 0 {
@@ -70,6 +81,16 @@ func runSeed(t *testing.T, ids *seededIDs, seed uint64, configure func(*world)) 
 		} else {
 			w.run()
 		}
+	})
+}
+
+// runWorld calls run with the world of a seed, in simulated time.
+func runWorld(t *testing.T, ids *seededIDs, seed uint64, run func(*world)) (w *world) {
+	synctest.Test(t, func(t *testing.T) {
+		ids.use(t, seed)
+		w = newWorld(t, seed)
+		defer w.end()
+		run(w)
 	})
 	return w
 }

@@ -4,6 +4,7 @@ package disastertest
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
 )
 
@@ -16,12 +17,26 @@ func TestRegressions(t *testing.T) {
 		w.backup = true
 		w.inspects = true
 	}
+	encoded := func(w *world) {
+		w.backup = true
+		w.useSettings(new([4]atomic.Int64))
+	}
 	ids := prepareSeeds(t)
 	for _, tc := range []struct {
 		seed      uint64
 		configure func(*world)
 		name      string
 	}{
+		{900678, plain, "deleted records must not come back"},
+		{900807, plain, "deleted records must not come back"},
+		{901383, plain, "deleted records must not come back"},
+		{900144, plain, "a usable copy must be used"},
+		{900023, backup, "a topic that has only moved is not deleted"},
+		{900267, backup, "a topic that has only moved is not deleted"},
+		{900448, plain, "a segment that a disk has intact is readable after a repair"},
+		{900921, plain, "a segment that a disk has intact is readable after a repair"},
+		{901372, plain, "a removed partition must not come back"},
+		{900123, encoded, "an attach must write sidecar objects that decrypt"},
 		{7000012, plain, "an unclean election rewinds the log below the start of an empty replica"},
 		{7000028, backup, "the log starts in a leader epoch without records"},
 		{7001042, backup, "another replica's log starts in a leader epoch without records"},

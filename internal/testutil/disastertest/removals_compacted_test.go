@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/recovery/attachdir"
@@ -16,11 +15,8 @@ import (
 // Each cleans its log at other times.
 type tables []*table
 
-func runCompactedSeed(t *testing.T, ids *seededIDs, seed uint64) {
-	synctest.Test(t, func(t *testing.T) {
-		ids.use(t, seed)
-		w := newWorld(t, seed)
-		defer w.end()
+func runCompactedSeed(t *testing.T, ids *seededIDs, seed uint64) *world {
+	return runWorld(t, ids, seed, func(w *world) {
 		useHistory(w)
 		newTables(w).run()
 	})

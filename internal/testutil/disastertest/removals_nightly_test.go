@@ -2,10 +2,7 @@
 
 package disastertest
 
-import (
-	"fmt"
-	"testing"
-)
+import "testing"
 
 func historySeeds() uint64 { return max(*seedCount/5, min(*seedCount, 40)) }
 
@@ -13,13 +10,4 @@ func historySeeds() uint64 { return max(*seedCount/5, min(*seedCount, 40)) }
 func TestDisastersWithHistory(t *testing.T) { runSeeds(t, historySeeds(), useHistory) }
 
 // TestCompactedHistory does the same for a topic that is compacted, or becomes so.
-func TestCompactedHistory(t *testing.T) {
-	ids := prepareSeeds(t)
-	for i := range historySeeds() {
-		seed := firstSeed(t) + i
-		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			t.Parallel()
-			runCompactedSeed(t, ids, seed)
-		})
-	}
-}
+func TestCompactedHistory(t *testing.T) { forSeeds(t, historySeeds(), runCompactedSeed) }

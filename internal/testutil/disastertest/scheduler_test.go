@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -31,8 +32,16 @@ type scheduler struct {
 
 type request struct {
 	rank     uint64
+	name     string // orders the requests of equal rank
 	admitted chan struct{}
 }
+
+// The ranks of what waits for the scheduler. A store request adds a hash to its rank.
+const (
+	roundRank = iota
+	yieldRank
+	requestRank
+)
 
 func startScheduler(seed uint64) *scheduler {
 	s := &scheduler{seed: seed, wakeup: make(chan struct{}, 1), stopped: make(chan struct{})}
@@ -61,14 +70,14 @@ func (s *scheduler) admitNext() bool {
 	if len(s.waiting) == 0 {
 		return false
 	}
-	slices.SortStableFunc(s.waiting, func(a, b *request) int { return cmp.Compare(a.rank, b.rank) })
+	slices.SortStableFunc(s.waiting, func(a, b *request) int { return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.name, b.name)) })
 	close(s.waiting[0].admitted)
 	s.waiting = s.waiting[1:]
 	return true
 }
 
-func (s *scheduler) await(rank uint64) {
-	r := &request{rank, make(chan struct{})}
+func (s *scheduler) await(rank uint64, name string) {
+	r := &request{rank, name, make(chan struct{})}
 	s.mu.Lock()
 	s.waiting = append(s.waiting, r)
 	s.mu.Unlock()
@@ -80,10 +89,10 @@ func (s *scheduler) await(rank uint64) {
 }
 
 // yield lets the background loops react to a change of the files, up to their next store request.
-func (s *scheduler) yield() { s.await(0) }
+func (s *scheduler) yield() { s.await(yieldRank, "") }
 
 // drain lets the background loops do all that they can do in this instant.
-func (s *scheduler) drain() { s.await(math.MaxUint64) }
+func (s *scheduler) drain() { s.await(math.MaxUint64, "") }
 
 // loopKey is the context key of the name of a background loop.
 type loopKey struct{}
@@ -102,7 +111,26 @@ func (s *scheduler) admit(ctx context.Context, operation, key string) {
 	if !scheduled || strings.HasSuffix(key, storefmt.OwnerFile) || strings.Contains(key, "/alive-") {
 		return
 	}
-	s.await(1 + hashOf(s.seed, time.Now().UnixNano(), loop, operation, withoutIDs(key))>>1)
+	key = withoutIDs(key)
+	hashed := key
+	if operation == "delete" { // the deletions of a loop stay together
+		hashed = ""
+	}
+	s.await(requestRank+hashOf(s.seed, time.Now().UnixNano(), loop, operation, hashed)>>1, key)
+}
+
+// scheduledKeys delays a round of the manifests or of the backup until the other loops have reacted to
+// their timers of the same instant. Each such round begins by asking for the active key.
+type scheduledKeys struct {
+	keyring.Keys
+	scheduler *scheduler
+}
+
+func (k scheduledKeys) Active(ctx context.Context) (*keyring.Key, error) {
+	if loop, ok := ctx.Value(loopKey{}).(string); ok && !strings.HasSuffix(loop, "background") {
+		k.scheduler.await(roundRank, loop)
+	}
+	return k.Keys.Active(ctx)
 }
 
 // hashOf returns the same number in every process.

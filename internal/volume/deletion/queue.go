@@ -1,7 +1,9 @@
 package deletion
 
 import (
+	"cmp"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -139,6 +141,9 @@ func (q *Queue) Due(now time.Time, limit int) (due []Tombstone, next time.Time) 
 			next = now
 		}
 	}
+	slices.SortFunc(due, func(a, b Tombstone) int { // so that a run can be repeated
+		return cmp.Or(cmp.Compare(a.Record.Start, b.Record.Start), slices.Compare(a.Record.LogHash[:], b.Record.LogHash[:]))
+	})
 	return due, next
 }
 
