@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -124,6 +126,47 @@ func TestRecoveryWithRemoteStorage(t *testing.T) {
 	}
 	if !slices.ContainsFunc(stored, func(e os.DirEntry) bool { return strings.HasPrefix(e.Name(), "0-") }) {
 		t.Errorf("the remote storage had %v", stored)
+	}
+}
+
+// TestRestoreRightAfterLocalRetention loses one of two replicas while only history manifests show that
+// Kafka has deleted the local copies of its remote segments. The other replica keeps running.
+func TestRestoreRightAfterLocalRetention(t *testing.T) {
+	t.Parallel()
+	const records = 10_000
+	const noRounds = "[housekeeping]\nmanifest_upload_interval = \"1 h\"\n[backup]\nenabled = true\ninterval = \"1 h\"\n"
+	c := fixture.NewCluster(t, 2, rig.Options{
+		Store: fixture.FSStore(t), Settings: fixture.ClusterSettings + noRounds, Broker: remoteStorageBroker(t, t.TempDir()),
+		Controller: map[string]string{"remote.log.storage.system.enable": "true"},
+	})
+	f := c.Nodes[0]
+	f.Must(c.Up(c.Ctx))
+	volume := f.Status().Volume
+	c.MustDo("create", "topic=tiered", "brokers=1,2", "config.segment.bytes=1048576", "config.remote.storage.enable=true")
+	c.MustDo("produce", "topic=tiered", fmt.Sprint("records=", records), "batch=65536")
+	f.Eventually("Kafka has checkpointed the log start offset", func() (bool, error) {
+		checkpoint, err := os.ReadFile(filepath.Join(f.View(), storefmt.LogStartFile))
+		return strings.Contains(string(checkpoint), "tiered 0 0"), err
+	})
+	c.Evict() // writes the manifests
+	c.MustDo("alter", "topic=tiered", "config.local.retention.bytes=2500000")
+	f.Eventually("the store has a history manifest", func() (bool, error) {
+		keys, err := f.Store.Objects(storefmt.HistoryPrefix("tierfs", volume), "")
+		return len(keys) > 0, err
+	})
+	f.Must(f.Kill())
+	f.Must(unix.Unmount(f.View(), unix.MNT_DETACH))
+	f.Wipe()
+
+	out := f.Tierfs("restore", "--config", f.Daemon.Config(), "--volume", volume, "--take-ownership", f.BackingDir)
+	if !strings.Contains(out, "Kafka's own remote storage") {
+		t.Errorf("the restore does not name the remote records:\n%s", out)
+	}
+	f.MustUp()
+	c.AwaitInSync()
+	c.MustDo("lead", "topic=tiered", "broker=1")
+	if got := c.MustDo("consume", "topic=tiered").Int("records"); got != records {
+		t.Errorf("the restored broker serves %d records", got)
 	}
 }
 

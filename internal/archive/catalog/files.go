@@ -1,7 +1,6 @@
 package catalog
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,7 +37,10 @@ var (
 // Files returns the small files of the partition's directory, by name: the topic id, the leader
 // epochs, and the producer snapshot at Next if a manifest has one.
 func (l *Log) Files() map[string][]byte {
-	from := *cmp.Or(l.epochsFrom, &l.Start)
+	from := l.Start
+	if l.remote != nil {
+		from = l.remote.epochsFrom
+	}
 	var epochs []Epoch
 	for i, e := range l.history {
 		if ended := i+1 < len(l.history) && l.history[i+1].Start <= from; !ended && e.Start < l.End() && from < l.End() {

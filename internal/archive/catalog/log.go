@@ -89,7 +89,7 @@ type Log struct {
 	// is [Unbounded] for a compacted log unless the query has IncludeRemoved.
 	CleanedTo uint64
 	// RemoteStart is nil unless the records before Start are in Kafka's own remote storage. It is
-	// then Kafka's log start offset, and the log has a [RemoteStorage] finding.
+	// then the first of their offsets, and the log has a [RemoteStorage] finding.
 	RemoteStart *uint64
 	// Private is set if some segments are only in private objects, which a query for a group cannot
 	// use.
@@ -139,9 +139,8 @@ type Log struct {
 	c             *Catalog
 	q             Query
 	history       history
-	epochsFrom    *uint64           // where Kafka's leader epochs begin, if that is before Start
-	remoteEntry   *uint64           // the entry in the checkpoint of log start offsets, if that is before Start
-	startHasEntry bool              // a replica's checkpoint of log start offsets has Start
+	remote        *remoteSigns      // nil for an ordinary log
+	startHasEntry bool              // a replica's checkpoint of log start offsets has RemovedBelow
 	snapshots     map[uint64][]byte // producer snapshots from manifests, by offset
 	references    []reference
 	parts         []*part // ascending; all that have offsets from partsFrom on

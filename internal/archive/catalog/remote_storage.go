@@ -1,6 +1,9 @@
 package catalog
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // With remote.storage.enable, Kafka copies segments to its own remote storage and deletes them from
 // the log directory without moving the log start offset. [Log.Start] is then only the local log
@@ -21,58 +24,55 @@ import "slices"
 // topics, it is uploaded. Its records describe the cluster that wrote them.
 const RemoteLogMetadata = "__remote_log_metadata"
 
+// remoteSigns describes a log whose leader epochs begin before its first local segment.
+type remoteSigns struct {
+	epochsFrom uint64  // where the leader epochs of a new directory begin
+	entry      *uint64 // in the checkpoint of log start offsets; nil if the store has none
+	protected  bool    // a second sign forbids an entry that would delete remote segments
+}
+
 // findRemoteStorage decides whether the log continues below its first local segment in Kafka's own
 // remote storage.
 func (tl *timeline) findRemoteStorage() {
 	local := tl.RemovedBelow
-	epochsFrom, atRemoval := tl.firstEpochOffset(local)
-	var checkpointed []uint64
+	var entries []uint64
+	redundant := false // an entry is not inside its replica's segments, as that of an ordinary log is
 	for _, r := range tl.replicas {
 		if r.checkpointed != nil && *r.checkpointed <= local { // a higher one is of another history
-			checkpointed = append(checkpointed, *r.checkpointed)
+			entries = append(entries, *r.checkpointed)
+			redundant = redundant || r.state != nil && *r.checkpointed <= r.state.start
 		}
 	}
-	tl.startHasEntry = slices.Contains(checkpointed, local)
-	if epochsFrom == local || tl.startHasEntry {
+	tl.startHasEntry = slices.Contains(entries, local)
+	latest := tl.latestWithEpochs(local)
+	if latest == nil || latest.epochs[0].Start >= latest.start || tl.startHasEntry {
 		return
 	}
-	tl.epochsFrom = &epochsFrom
-	if len(checkpointed) > 0 {
-		tl.remoteEntry = new(slices.Max(checkpointed))
-		tl.epochsFrom = tl.remoteEntry
+	start := latest.epochs[0].Start
+	switch {
+	case len(entries) > 0:
+		start = slices.Max(entries)
+		tl.remote = &remoteSigns{epochsFrom: start, entry: &start, protected: true}
+	case tl.clusterHasRemoteStorage():
+		tl.remote = &remoteSigns{epochsFrom: min(start, tl.history.first()), protected: true}
+	default:
+		tl.remote = &remoteSigns{epochsFrom: start}
 	}
-	if len(checkpointed) > 0 || !atRemoval && tl.clusterHasRemoteStorage() {
-		tl.RemoteStart = tl.epochsFrom
+	if tl.remote.protected && (!latest.atRemoval || redundant) {
+		tl.RemoteStart = &start
 	}
 }
 
-// firstEpochOffset returns the lowest offset at which the leader epochs of a replica began while its
-// first local offset was the given one, and at most that offset. atRemoval is set if only history
-// manifests describe that state so far. They have the epochs from the moment at which the file may lag.
-func (tl *timeline) firstEpochOffset(local uint64) (first uint64, atRemoval bool) {
-	first = local
-	reported := false
-	add := func(start uint64, epochs []Epoch) {
-		if start == local && len(epochs) > 0 {
-			first = min(first, epochs[0].Start)
-			reported = true
-		}
+// latestWithEpochs returns the report with leader epochs whose start is closest to the first local
+// offset, or nil. It prefers one whose epochs are unlikely to lag, and then the earliest epochs.
+func (tl *timeline) latestWithEpochs(local uint64) *report {
+	reports := slices.DeleteFunc(tl.reports(), func(r *report) bool { return len(r.epochs) == 0 || r.start > local })
+	if len(reports) == 0 {
+		return nil
 	}
-	for _, r := range tl.replicas {
-		for _, one := range r.reports {
-			add(one.start, one.epochs)
-		}
-	}
-	for _, t := range tl.tails {
-		add(t.Start, t.epochs)
-	}
-	if reported {
-		return first, false
-	}
-	for _, h := range tl.histories {
-		add(h.LogStart, epochsIn(h.Manifest.Files))
-	}
-	return first, true
+	return slices.MinFunc(reports, func(a, b *report) int {
+		return cmp.Or(cmp.Compare(b.start, a.start), rank(!a.atRemoval, !b.atRemoval), cmp.Compare(a.epochs[0].Start, b.epochs[0].Start))
+	})
 }
 
 // clusterHasRemoteStorage reports whether the log's cluster uses Kafka's remote storage.
@@ -110,17 +110,20 @@ func (cb *chainBuilder) reportRemoteStorage() {
 // log start offsets. first is the base offset of the directory's first segment. Without an entry,
 // an ordinary log starts there, and Kafka keeps all remote segments of any other.
 func (l *Log) CheckpointEntry(first uint64) (offset uint64, needed bool) {
-	if l.remoteEntry != nil {
-		return *l.remoteEntry, true
+	switch {
+	case l.remote == nil || !l.remote.protected:
+		return l.Start, l.Start > first || l.Start > 0 && l.startHasEntry
+	case l.remote.entry == nil:
+		return 0, false
 	}
-	return l.Start, l.Start > first || l.Start > 0 && l.startHasEntry
+	return *l.remote.entry, true
 }
 
 // KafkaStart returns Kafka's log start offset, below which a broker may delete everything. It is not
 // known if the epochs suggest remote segments and the store has no checkpoint that covers them.
 func (l *Log) KafkaStart() (offset uint64, known bool) {
 	if l.RemoteStart != nil {
-		return *l.RemoteStart, l.StartKnown && l.remoteEntry != nil
+		return *l.RemoteStart, l.StartKnown && l.remote.entry != nil
 	}
-	return l.Start, l.StartKnown && l.epochsFrom == nil
+	return l.Start, l.StartKnown && l.remote == nil
 }

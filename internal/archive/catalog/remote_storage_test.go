@@ -81,12 +81,38 @@ func TestRemoteStorageBeforeTheCheckpoint(t *testing.T) {
 	g.publish()
 	l := g.log()
 	g.wantRemote(l, 10)
-	_, needed := l.CheckpointEntry(10)
+	_, needed := l.CheckpointEntry(5)
 	if _, known := l.KafkaStart(); known || needed {
 		t.Errorf("the log start offset is known: %t, and gets an entry: %t", known, needed)
 	}
 
 	// An ordinary topic looks the same at the moment of a removal, because its epoch file lags.
 	written.Remove(20, 0)
+	g.wantRemote(g.log(), 0)
+}
+
+// The first local offset can come from a source without leader epochs: a follower that has just begun
+// its log again, or an earlier restore.
+func TestRemoteStorageWithoutEpochsAtTheStart(t *testing.T) {
+	g := newBackedUp(t)
+	g.remoteLog(10)
+	g.publish()
+	g.wantRemote(g.past(Query{Start: new(uint64(30))}), 30)
+
+	follower := g.w.Log("t-0")
+	follower.Start = 30
+	follower.Epochs = nil
+	g.publish()
+	g.wantRemote(g.log(), 30)
+}
+
+// Retention removes the segment in which DeleteRecords had ended, and the epoch file lags.
+func TestOrdinaryLogRightAfterARemoval(t *testing.T) {
+	g := newBackedUp(t)
+	written := g.remoteLog(10)
+	written.Epochs = [][2]uint64{{0, 15}}
+	g.v.Files[storefmt.LogStartFile] = []byte("0\n1\nt 0 15\n")
+	g.publish()
+	written.Remove(30, 0)
 	g.wantRemote(g.log(), 0)
 }

@@ -43,6 +43,7 @@ type report struct {
 	startSeen time.Time // see [storefmt.LogState.StartSeen]
 	epochs    []Epoch   // empty if unknown
 	compacted bool
+	atRemoval bool // the epochs were read while Kafka removed a segment, when their file may lag
 }
 
 // since returns the earliest time at which the log is known to have had its start, or zero.

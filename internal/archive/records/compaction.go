@@ -12,14 +12,21 @@ import (
 // sparseness tracks where the batches that were read lack records.
 type sparseness struct {
 	next uint64 // the offset after the last batch
-	end  uint64 // no record is missing from this offset on; 0 if none is missing at all
+	// All missing records have offsets from first to before end. end is 0 if none is missing.
+	first, end uint64
+}
+
+func (s *sparseness) add(first, end uint64) {
+	if s.end == 0 {
+		s.first = first
+	}
+	s.end = end
 }
 
 // skipTo notes that no batch follows below an offset.
 func (s *sparseness) skipTo(offset uint64) {
 	if offset > s.next {
-		s.end = offset
-		s.next = offset
+		s.add(s.next, offset)
 	}
 }
 
@@ -27,14 +34,14 @@ func (s *sparseness) observe(b segment.Batch) {
 	s.skipTo(b.Base)
 	s.next = b.Last + 1
 	if b.Cleaned {
-		s.end = s.next
+		s.add(b.Base, s.next)
 	}
 }
 
 // checkOpenCompacted fails if keys may be missing because the output ends before an open transaction.
 func (r *partitionReader) checkOpenCompacted(ctx context.Context, open uint64) error {
 	r.sparse.skipTo(open)
-	if !r.lacksCompactedRecords() {
+	if !r.compactedBelow(open) {
 		return nil
 	}
 	uncertain, err := r.log.MayBeCleaned(ctx, open)
@@ -49,12 +56,13 @@ func (r *partitionReader) checkOpenCompacted(ctx context.Context, open uint64) e
 func (r *partitionReader) checkUntilCompacted(end uint64) error {
 	cleanedLater := end < min(r.log.Next, r.log.CleanedTo)
 	cleanedTail := r.sparse.end > r.log.Next // nothing records how far that cleaner had read
-	if !r.lacksCompactedRecords() || !cleanedLater && !cleanedTail {
+	if !r.compactedBelow(end) || !cleanedLater && !cleanedTail {
 		return nil
 	}
 	return partitionErrorf("the log was compacted, so keys that were written again after --until may be missing%s", r.historyHint())
 }
 
-func (r *partitionReader) lacksCompactedRecords() bool {
-	return r.log.Compacted && r.job.readsFromStart() && r.sparse.end > 0
+// compactedBelow reports whether a read from the log's beginning has lacked records below an offset.
+func (r *partitionReader) compactedBelow(offset uint64) bool {
+	return r.log.Compacted && r.job.readsFromStart() && r.sparse.end > 0 && r.sparse.first < offset
 }
