@@ -47,6 +47,10 @@ func LaunchReal(dir string, config Config) (*Server, error) {
 	if err := os.Symlink("/proc/self/fd/3", link); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, err
 	}
+	// The server loads the nearest .env file. A debug build rejects the variable that names another one.
+	if err := os.WriteFile(filepath.Join(dir, ".env"), nil, 0o644); err != nil {
+		return nil, err
+	}
 	ports, err := child.FreePorts(1)
 	if err != nil {
 		return nil, err
@@ -55,7 +59,7 @@ func LaunchReal(dir string, config Config) (*Server, error) {
 	cmd := exec.Command(link)
 	cmd.Dir, cmd.ExtraFiles = dir, []*os.File{program}
 	cmd.Env = []string{
-		"IGGY_ENV_PATH=/dev/null", "IGGY_SYSTEM_PATH=" + config.Dir, "IGGY_HTTP_ADDRESS=" + address,
+		"IGGY_SYSTEM_PATH=" + config.Dir, "IGGY_HTTP_ADDRESS=" + address,
 		"IGGY_TCP_ENABLED=false", "IGGY_QUIC_ENABLED=false", "IGGY_WEBSOCKET_ENABLED=false",
 		"IGGY_CLUSTER_ENABLED=false", "IGGY_TELEMETRY_ENABLED=false",
 		"IGGY_ROOT_USERNAME=" + username, "IGGY_ROOT_PASSWORD=" + password,
