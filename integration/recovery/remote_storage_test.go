@@ -79,7 +79,7 @@ func TestRecoveryWithRemoteStorage(t *testing.T) {
 
 	first.Eventually("the store has the partition's local start", func() (bool, error) {
 		r, err := second.Daemon.Run(c.Ctx, "plant", "--dry-run", "--topic", "tiered", second.View())
-		return r.Code == 0 && strings.Contains(r.Stdout+r.Stderr, fmt.Sprintf("offsets 0 to %d are only", basesOf(first, "tiered")[0]-1)), err
+		return r.Code == 0 && strings.Contains(r.Stdout+r.Stderr, fmt.Sprintf("offsets 0 to %d are ", basesOf(first, "tiered")[0]-1)), err
 	})
 	t.Log(second.Tierfs("plant", "--topic", "tiered", second.View()))
 	c.MustDo("reassign", "topic=tiered", "brokers=1,2")

@@ -93,7 +93,7 @@ func (tl *timeline) clusterHasRemoteStorage() bool {
 	return false
 }
 
-const onlyRemote = "only in Kafka's own remote storage (remote.storage.enable), which tierfs does not read"
+const remoteStorageName = "Kafka's own remote storage (remote.storage.enable), which tierfs does not read"
 
 // reportRemoteStorage reports the remote records that precede the log. backup.history may have
 // supplied some or all of them.
@@ -103,7 +103,11 @@ func (cb *chainBuilder) reportRemoteStorage() {
 		cb.RemoteStart = nil
 		return
 	}
-	cb.add(RemoteStorage, *cb.RemoteStart, first-1, "offsets %d to %d are %s", *cb.RemoteStart, first-1, onlyRemote)
+	where := "only in " + remoteStorageName
+	if hint := cb.HistoryHint(); hint != "" {
+		where = "in " + remoteStorageName + hint
+	}
+	cb.add(RemoteStorage, *cb.RemoteStart, first-1, "offsets %d to %d are %s", *cb.RemoteStart, first-1, where)
 }
 
 // CheckpointEntry returns the entry that a directory with this log needs in Kafka's checkpoint of

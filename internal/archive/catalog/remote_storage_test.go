@@ -39,7 +39,11 @@ func TestRemoteStorageWithHistory(t *testing.T) {
 		g := newBackedUp(t)
 		g.remoteLog(first).Remove(30, 0)
 		g.publish()
-		g.wantRemote(g.past(Query{}), 30)
+		plain := g.past(Query{})
+		g.wantRemote(plain, 30)
+		if text := plain.Findings()[0].Text; !strings.Contains(text, "--include-removed") || strings.Contains(text, "only") {
+			t.Errorf("the finding hides the history: %s", text)
+		}
 		g.wantRemote(g.past(Query{IncludeRemoved: true}), first)
 		g.wantRemote(g.past(Query{Start: &first, KeepStart: true}), first)
 

@@ -157,7 +157,7 @@ func (cb *chainBuilder) whyMissing(h hole, otherwise string) string {
 	case h.to >= cb.RemovedBelow:
 		return otherwise
 	case cb.RemoteStart != nil && h.from >= *cb.RemoteStart:
-		return "they are " + onlyRemote
+		return "they are only in " + remoteStorageName
 	}
 	return whyRemoved
 }
@@ -194,6 +194,15 @@ func haveHistory(volumes []*Volume, q Query) bool {
 	return slices.ContainsFunc(volumes, func(v *Volume) bool {
 		return len(v.history[storefmt.HashPartition(q.TopicID, q.Name)]) > 0 || slices.ContainsFunc(v.backups, hasPieces)
 	})
+}
+
+// HistoryHint returns a clause for a message about missing records. It names --include-removed if the
+// query has left out a history, and is otherwise empty.
+func (l *Log) HistoryHint() string {
+	if l.q.IncludeRemoved || !haveHistory(l.c.volumes, Query{Name: l.Name, TopicID: l.TopicID}) {
+		return ""
+	}
+	return "; backup.history may have them, and `cat` and `attach` read it with --include-removed"
 }
 
 // exclusiveHistory returns the removed offsets that a log has within their period, and would lack

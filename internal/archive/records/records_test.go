@@ -352,6 +352,18 @@ func TestUntilBeforeDeletedRecords(t *testing.T) {
 	expect(t, b, Options{Until: time.Now().Add(time.Hour)}, 0, 0, "")
 }
 
+func TestUntilNamesTheHistory(t *testing.T) {
+	b := catalogtest.New(t)
+	r := b.Replica("a", 1, 0)
+	r.Log("t-0").Upload(0, 10, 20).Remove(10, 0)
+	r.PutManifests()
+	expect(t, b, Options{Until: segmenttest.Time(5)}, 0, 0, "--include-removed")
+	lines, report := cat(t, b, Options{Until: segmenttest.Time(15)})
+	if len(lines) != 5 || !report.Complete() || !strings.Contains(fmt.Sprint(report.Partitions[0].Findings), "--include-removed") {
+		t.Errorf("got %d records and %+v", len(lines), report)
+	}
+}
+
 func TestIggy(t *testing.T) {
 	b := catalogtest.New(t)
 	r := b.Replica("a", 1, 0)

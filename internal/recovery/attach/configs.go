@@ -149,10 +149,21 @@ func (g *generator) savedConfigs(d *draft) map[string]string {
 			configs[key] = value
 		}
 	}
-	if saved.Effective[remoteStorage] == "true" {
+	if saved.Effective[remoteStorage] == "true" && g.mayBeginLate(d) {
 		g.topicShortfall(d.Name, remoteNotAttached)
 	}
 	return configs
+}
+
+// mayBeginLate reports whether one of a topic's logs may begin after Kafka's log start offset.
+func (g *generator) mayBeginLate(d *draft) bool {
+	for number, r := range d.logs {
+		start, _, _ := g.offsetsAtPoint(d.source, int32(number))
+		if r.Start > max(start, r.checkpointed) {
+			return true
+		}
+	}
+	return false
 }
 
 // protectsRecords reports whether Kafka could delete attached records if a topic lacked a setting.

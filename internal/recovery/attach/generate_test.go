@@ -163,7 +163,16 @@ func TestGenerate(t *testing.T) {
 		}, want: []string{"orders-0 10-30", "incomplete: orders: " + remoteNotAttached, "!left out"}},
 		{name: "Kafka's remote storage, known only from the saved state", change: func(s *lostCluster, _ *fakeCluster) {
 			s.state.Topics[1].Effective[remoteStorage] = "true"
-		}, want: []string{"users-0 0-10", "incomplete: users: " + remoteNotAttached, "!remote.storage.enable:"}},
+			users := s.brokers[0].Logs["users-0"]
+			users.Start = 10
+			users.Epochs = [][2]uint64{{0, 10}}
+		}, want: []string{"users-0 10-10", "incomplete: users: " + remoteNotAttached, "!remote.storage.enable:"}},
+		{name: "Kafka's remote storage has no other records", change: func(s *lostCluster, _ *fakeCluster) {
+			s.state.Topics[0].Effective[remoteStorage] = "true"
+			s.state.Topics[1].Effective[remoteStorage] = "true"
+		}, want: []string{"orders-0 5-30", "users-0 0-10", "!" + remoteNotAttached}},
+		{name: "until, before the first records were removed", options: Options{Selection: Selection{Until: segmenttest.Time(7)}},
+			want: []string{"orders: records that Kafka has removed since --until", "!users: records that", "!incomplete"}},
 		{name: "gap", change: loseSegment, want: []string{"left out orders: orders-0: ", "--accept-loss", "topic users"}},
 		{name: "accepted gap", change: loseSegment, options: Options{AcceptLoss: true}, want: []string{"orders-0 5-10 of 30", "!left out"}},
 		{name: "partition not in the store", change: func(s *lostCluster, _ *fakeCluster) { s.state.Topics[1].Partitions = 2 },

@@ -30,7 +30,7 @@ func (g *generator) mustPin(d *draft, key, value string) bool {
 	}
 	differs := slices.ContainsFunc(defaults, func(one string) bool { return !sameValue(one, value) })
 	if differs {
-		g.remark(d.Name, "the source's brokers had %s=%s and the target's have %s, so the topic needs its own setting",
+		g.remark(d.Name, "the source's brokers had %s=%s and the target's have %s, so the source's value becomes a setting of the topic",
 			key, value, strings.Join(distinct(defaults), " or "))
 	}
 	return differs

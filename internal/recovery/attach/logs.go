@@ -39,6 +39,9 @@ type resolved struct {
 	notices    []string        // the findings that are not among the Losses
 	cleaned    bool            // the log cleaner may have removed records of this version of the log
 	leadingGap catalog.Finding // the gap with which the log begins, or zero
+
+	checkpointed uint64 // an offset below which Kafka's checkpoint shows that it has no records
+	removedLater bool   // records before Start may have been removed only after --until
 }
 
 // readLogs decides the range of every partition.
@@ -150,6 +153,10 @@ func (g *generator) query(ctx context.Context, c *candidate, number int32, q cat
 func (g *generator) resolve(ctx context.Context, l *catalog.Log) (r resolved, err error) {
 	r = resolved{knownEnd: max(l.Watermark, l.End()), compacted: l.Compacted, remote: l.RemoteStart != nil, running: len(l.Running) > 0}
 	r.cleaned = l.CleanedTo > 0
+	r.removedLater = !g.Until.IsZero() && !g.IncludeRemoved && !r.remote && l.DeletedSince(g.Until)
+	if entry, ok := l.CheckpointEntry(l.Start); ok {
+		r.checkpointed = entry
+	}
 	if losses := catalog.Losses(l.Findings()); len(losses) > 0 && losses[0].Kind == catalog.Gap && losses[0].From <= l.Start {
 		r.leadingGap = losses[0]
 	}
@@ -186,6 +193,9 @@ func (g *generator) planPartitions(d *draft) {
 		}
 		if r.remote {
 			g.topicShortfall(d.Name, remoteNotAttached)
+		}
+		if r.removedLater {
+			g.remark(d.Name, "records that Kafka has removed since --until are not attached; --include-removed adds those that backup.history keeps")
 		}
 		if r.running && !r.cut && d.source.Deleted.IsZero() {
 			g.remark(d.Name, "a source broker has a recent heartbeat; records that it stores from now on are not attached")
