@@ -34,6 +34,7 @@ type upload struct {
 	topic   *string     // see [Catalog.topicOf]; nil until then
 	// copiedWith is the shift of the attach that made this upload as a copy, once topic is set.
 	copiedWith kafkalog.Shift
+	newest     time.Time // the highest timestamp of its records, once topic is set; zero if unknown
 
 	// The following fields are set only for a shared upload.
 	root            string // key prefix of its partition, without the final slash
@@ -173,6 +174,9 @@ func (c *Catalog) topicOf(ctx context.Context, u *upload) (string, error) {
 		}
 		u.topic = new(info.Metadata[layout.TopicIDKey])
 		u.copiedWith = remote.ShiftOf(info.Metadata)
+		if rec, err := remote.MarkerOf(c.opt.Store, info.Metadata); err == nil {
+			u.newest = timeOf(rec.MaxTimestamp)
+		}
 	}
 	return *u.topic, nil
 }

@@ -7,6 +7,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -276,9 +277,21 @@ func (c *Catalog) addUploaded(ctx context.Context, v *Volume, name string, u *up
 			}
 			return nil
 		}
+		if d.topicID != "" && known.topicID != "" && v.winsTie(known.at, u) {
+			return nil
+		}
 	}
 	v.add(name, d)
 	return nil
+}
+
+// winsTie reports whether a manifest is newer than an upload of another topic that has the same time
+// by the store's clock. A mount writes its last manifests after all uploads, and a topic that was
+// created after a manifest is unlikely to have only older records.
+func (v *Volume) winsTie(manifest stamp, u *upload) bool {
+	last := v.Unmounted && !manifest.stored.Before(v.Heartbeat)
+	older := !u.newest.IsZero() && u.newest.Before(manifest.written.Truncate(time.Millisecond))
+	return u.stored.Equal(manifest.stored) && (last || older)
 }
 
 // Registration returns the registry entry of an incarnation that a marker on the volume's disk
