@@ -35,6 +35,18 @@ func (cb *chainBuilder) lowerStart() {
 			cb.Start = p.from
 		}
 	}
+	cb.reportDisconnected(parts)
+}
+
+// reportDisconnected reports the stored records that lowerStart has left out. Their period is usually
+// over, but a volume may also have died before it could add them to its history. parts is ascending.
+func (cb *chainBuilder) reportDisconnected(parts []*part) {
+	i := slices.IndexFunc(parts, func(p *part) bool { return p.lost == "" })
+	if i < 0 || parts[i].from >= cb.Start || cb.Compacted {
+		return
+	}
+	cb.add(UnknownStart, parts[i].from, Unbounded, "the log begins at offset %d. The store has earlier records, from offset %d, but they end "+
+		"before a gap, and no backup.history keeps them; `attach --at` an earlier time may reach them", cb.Start, parts[i].from)
 }
 
 // reportDelay is the time in which the running replicas report a removal after the first one has.

@@ -185,3 +185,19 @@ func TestSnapshotBeyondTheLimit(t *testing.T) {
 		t.Errorf("%s has the open transactions %v at offset 1: %v", summary(log), got, err)
 	}
 }
+
+// The volume v dies before it has stored its history, and before it has uploaded the offsets 20 to 29.
+func TestDisconnectedRecordsAreReported(t *testing.T) {
+	g := newBackedUp(t)
+	g.v.Log("t-0").Upload(0, 10, 20)
+	g.w.Log("t-0").Remove(30, 0).Upload(30, 40)
+	g.publish()
+	l := g.past(Query{IncludeRemoved: true})
+	if f := l.Findings(); l.Start != 30 || len(f) != 1 || f[0].Kind != UnknownStart || f[0].From != 0 {
+		t.Errorf("got %s", summary(l))
+	}
+	l = g.past(Query{Start: new(uint64(0)), KeepStart: true, IncludeRemoved: true, End: 20})
+	if l.Start != 0 || l.End() < 20 || len(l.Findings()) > 0 {
+		t.Errorf("an earlier recovery point gets %s", summary(l))
+	}
+}
