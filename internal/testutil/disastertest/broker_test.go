@@ -66,6 +66,8 @@ type broker struct {
 	inherited bool  // a restore of the new volume may have adopted its objects
 	state     atomic.Pointer[brokerState]
 
+	lastRemovals []recentRemoval // in the directories that it has removed
+
 	*mount // nil while the broker is down
 }
 
@@ -207,8 +209,8 @@ func (b *broker) stop(clean bool) {
 	b.mount, b.stopped = nil, time.Now()
 	for _, r := range b.replicas {
 		b.lastHad[r.partition] = b.stopped
-		r.interrupt()
 	}
+	b.interrupt()
 }
 
 // noteNeeds records which objects the volume's markers name.

@@ -60,6 +60,7 @@ type object struct {
 	content   []byte // data, decrypted and decompressed
 	writer    *broker
 	state     *brokerState // of the writer; nil before its broker has started
+	overtaken bool         // the broker reached that state only while the PUT was in flight
 	time      time.Time
 	previous  *object // the version that this one has replaced
 	damage    damage
@@ -91,6 +92,7 @@ type client struct {
 }
 
 func (c client) Put(ctx context.Context, key string, body objstore.Body, options objstore.PutOptions) error {
+	sent := c.user.state.Load()
 	c.user.w.scheduler.admit(ctx, "put", key)
 	if err := c.Store.Put(ctx, key, body, options); err != nil {
 		return err
@@ -100,6 +102,7 @@ func (c client) Put(ctx context.Context, key string, body objstore.Body, options
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	o := &object{key: key, writer: c.user, state: c.user.state.Load(), time: time.Now(), previous: k.objects[key]}
+	o.overtaken = o.state != sent
 	o.data, _ = k.store.Bytes(key)
 	k.objects[key], o.content = o, o.data
 	if s := c.user.w.settings; s != nil {

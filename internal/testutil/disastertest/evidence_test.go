@@ -143,6 +143,9 @@ func (e *evidence) addManifest(o *object) {
 	if r.replica.partition != e.p {
 		return
 	}
+	if o.overtaken {
+		r = o.limitStart(r)
+	}
 	e.addState(r)
 	if o.volume != nil {
 		e.raiseStart(r, r.start)
@@ -153,6 +156,20 @@ func (e *evidence) addManifest(o *object) {
 			e.named = append(e.named, segment{record.Start, last.since(record.Start)})
 		}
 	}
+}
+
+// limitStart lowers the start of a state to that in a partition's manifest, which was built earlier.
+func (o *object) limitStart(r replicaState) replicaState {
+	if o.manifest == nil {
+		return r
+	}
+	if epochs := parseEpochs(o.manifest.Files[epochFile]); len(epochs) > 0 {
+		r.start = min(r.start, epochs[0].first)
+	}
+	if len(o.manifest.Records) > 0 {
+		r.firstBase = min(r.firstBase, o.manifest.Records[0].Start)
+	}
+	return r
 }
 
 // witnessOf returns what an upload or a piece shows. Kafka forgets where an epoch began once the log

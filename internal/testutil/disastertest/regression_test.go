@@ -63,6 +63,9 @@ func TestRegressions(t *testing.T) {
 		{42004984, plain, "a diverged replica has a producer snapshot where the log begins"},
 		{44004795, plain, "an unclean election rewrites the offsets of a segment that precedes a replica's leader epochs"},
 		{53000592, plain, "only a volume with a stale manifest and a newer topic of the name shows an election"},
+		{55001387, plain, "an upload of a deleted topic has the same time as the manifest with its successor"},
+		{55001312, plain, "a follower begins its log again while its manifest is in flight"},
+		{55002028, backup, "a follower learns of DeleteRecords while its manifest is in flight"},
 	} {
 		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
 			t.Parallel()

@@ -153,13 +153,34 @@ func (r *replica) secure() {
 // noteDelay is the time that a mount may take to store the manifest of a removed segment.
 const noteDelay = 2 * time.Second
 
-// interrupt notes that the replica's mount has stopped. The segments that Kafka has just removed may
-// then be missing from the history.
-func (r *replica) interrupt() {
-	r.appended = nil
+// recentRemoval is a range of offsets, both inclusive, whose segments Kafka has renamed at a time.
+type recentRemoval struct {
+	partition *partition
+	from, to  uint64
+	at        time.Time
+}
+
+// recentRemovals returns the replica's segments that wait for their unlink.
+func (r *replica) recentRemovals() (all []recentRemoval) {
 	for _, u := range r.broker.unlinks {
-		if u.dir == r.partition.name && time.Until(u.due) > unlinkDelay-noteDelay && baseOf(u.name) < r.segments[0].base {
-			r.partition.giveUp(baseOf(u.name), r.segments[0].base-1)
+		if u.dir == r.partition.name && baseOf(u.name) < r.segments[0].base {
+			all = append(all, recentRemoval{r.partition, baseOf(u.name), r.segments[0].base - 1, u.due.Add(-unlinkDelay)})
+		}
+	}
+	return all
+}
+
+// interrupt notes that the broker's mount has stopped. The segments that Kafka has just removed may
+// then be missing from the history.
+func (b *broker) interrupt() {
+	removals := slices.Clone(b.lastRemovals)
+	for _, r := range b.replicas {
+		r.appended = nil
+		removals = append(removals, r.recentRemovals()...)
+	}
+	for _, one := range removals {
+		if time.Since(one.at) < noteDelay {
+			one.partition.giveUp(one.from, one.to)
 		}
 	}
 }

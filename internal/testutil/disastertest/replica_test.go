@@ -51,6 +51,7 @@ func (b *broker) createReplica(p *partition) *replica {
 func (r *replica) remove() {
 	r.broker.lastHad[r.partition] = time.Now()
 	r.broker.removed[r.partition.key()] = r.state()
+	r.broker.lastRemovals = append(r.broker.lastRemovals, r.recentRemovals()...)
 	delete(r.broker.replicas, r.partition.name)
 	r.broker.discard(r.partition.name)
 }
