@@ -91,6 +91,9 @@ type Log struct {
 	// RemoteStart is nil unless the records before Start are in Kafka's own remote storage. It is
 	// then the first of their offsets, and the log has a [RemoteStorage] finding.
 	RemoteStart *uint64
+	// HistoryHint is a clause for a message about missing records. It names --include-removed if the
+	// query has left out a history, and is otherwise empty.
+	HistoryHint string
 	// Private is set if some segments are only in private objects, which a query for a group cannot
 	// use.
 	Private bool

@@ -104,8 +104,8 @@ func (cb *chainBuilder) reportRemoteStorage() {
 		return
 	}
 	where := "only in " + remoteStorageName
-	if hint := cb.HistoryHint(); hint != "" {
-		where = "in " + remoteStorageName + hint
+	if cb.HistoryHint != "" {
+		where = "in " + remoteStorageName + cb.HistoryHint
 	}
 	cb.add(RemoteStorage, *cb.RemoteStart, first-1, "offsets %d to %d are %s", *cb.RemoteStart, first-1, where)
 }

@@ -67,6 +67,9 @@ func (q Query) floor() uint64 {
 // findHistory reads the partition's history manifests, and collects its removed pieces.
 func (inv *inventory) findHistory(ctx context.Context) error {
 	inv.removedRecords = removedRecords{oldestKept: map[uint64]bool{}, keptRefs: map[marker.RefID]bool{}, unwanted: map[string]uint64{}}
+	if !inv.q.IncludeRemoved && haveHistory(inv.c.volumes, Query{Name: inv.Name, TopicID: inv.TopicID}) {
+		inv.HistoryHint = "; backup.history may have them, and `cat` and `attach` read it with --include-removed"
+	}
 	var all []*historyManifest
 	for _, v := range inv.c.volumes {
 		inv.findRemovedPieces(v)

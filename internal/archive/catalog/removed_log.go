@@ -208,15 +208,6 @@ func haveHistory(volumes []*Volume, q Query) bool {
 	})
 }
 
-// HistoryHint returns a clause for a message about missing records. It names --include-removed if the
-// query has left out a history, and is otherwise empty.
-func (l *Log) HistoryHint() string {
-	if l.q.IncludeRemoved || !haveHistory(l.c.volumes, Query{Name: l.Name, TopicID: l.TopicID}) {
-		return ""
-	}
-	return "; backup.history may have them, and `cat` and `attach` read it with --include-removed"
-}
-
 // exclusiveHistory returns the removed offsets that a log has within their period, and would lack
 // without some objects of the volumes. It does not compare the versions of a compacted log.
 func exclusiveHistory(ctx context.Context, c *Catalog, volumes []*Volume, q Query, deleted map[string]string) ([]Range, error) {

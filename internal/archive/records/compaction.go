@@ -59,7 +59,7 @@ func (r *partitionReader) checkUntilCompacted(end uint64) error {
 	if !r.compactedBelow(end) || !cleanedLater && !cleanedTail {
 		return nil
 	}
-	return partitionErrorf("the log was compacted, so keys that were written again after --until may be missing%s", r.log.HistoryHint())
+	return partitionErrorf("the log was compacted, so keys that were written again after --until may be missing%s", r.log.HistoryHint)
 }
 
 // compactedBelow reports whether a read from the log's beginning has lacked records below an offset.

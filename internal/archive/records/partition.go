@@ -63,10 +63,10 @@ func (j *job) readPartition(ctx context.Context, q catalog.Query, number int32, 
 		return p, fmt.Errorf("%s: %w", l.Name, err)
 	case !j.readsFromStart() || j.Until.IsZero() || !l.DeletedSince(j.Until) || len(r.remote) > 0:
 	case r.printed == 0 && p.Open == nil:
-		advice := cmp.Or(l.HistoryHint(), "; choose a later time")
+		advice := cmp.Or(l.HistoryHint, "; choose a later time")
 		p.Err = partitionErrorf("no record is older than --until, but the offsets below %d were deleted, and may have been older%s", l.Start, advice)
 	case !j.IncludeRemoved:
-		text := fmt.Sprintf("the offsets below %d are not printed, and may have been deleted only after --until%s", l.Start, l.HistoryHint())
+		text := fmt.Sprintf("the offsets below %d are not printed, and may have been deleted only after --until%s", l.Start, l.HistoryHint)
 		p.Findings = append(p.Findings, catalog.Finding{Kind: catalog.UnknownStart, Partition: l.Name, To: l.Start - 1, Text: text})
 	}
 	return p, nil
@@ -145,7 +145,7 @@ func (r *partitionReader) read(ctx context.Context, l *catalog.Log, p *Partition
 	}
 	r.from = max(r.from, r.printed)
 	if start, _ := l.KafkaStart(); r.from < start {
-		return partitionErrorf("--offset %d is below the log start offset %d; the records before that were deleted%s", r.from, start, l.HistoryHint())
+		return partitionErrorf("--offset %d is below the log start offset %d; the records before that were deleted%s", r.from, start, l.HistoryHint)
 	} else if r.job.beyondEnd(start) {
 		return partitionErrorf("--end-offset %d is not above the log start offset %d; the records before that were deleted", r.job.EndOffset, start)
 	}
