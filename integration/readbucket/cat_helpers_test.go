@@ -109,7 +109,10 @@ func testCat(t *testing.T, b *readBucket) {
 		all, boundary := consumed(topic, "read_committed"), b.first.Add(6*time.Second).Format(time.RFC3339)
 		got, _ := b.cat(t, "--offset", strings.Fields(all[len(all)/3])[1], topic)
 		sameRecords(t, topic+" from an offset", got, all[len(all)/3:])
-		before, _ := b.cat(t, "--until", boundary, topic)
+		before, stderr := b.cat(t, "--until", boundary, topic)
+		if strings.Contains(stderr, "written again after --until") != (topic == "compacted") {
+			t.Errorf("%s with --until: stderr has\n%s", topic, stderr)
+		}
 		after, _ := b.cat(t, "--since", boundary, topic)
 		sameRecords(t, topic+" in two time ranges", append(before, after...), all)
 		if len(before) == 0 || len(after) == 0 {

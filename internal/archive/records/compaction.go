@@ -3,6 +3,7 @@ package records
 import (
 	"context"
 
+	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -51,15 +52,16 @@ func (r *partitionReader) checkOpenCompacted(ctx context.Context, open uint64) e
 	return partitionErrorf("the log cleaner had not finished its pass, so keys that were written again from offset %d on may be missing", open)
 }
 
-// checkUntilCompacted fails if keys may be missing because [Options.Until] ends the output before an
-// offset.
-func (r *partitionReader) checkUntilCompacted(end uint64) error {
+// warnUntilCompacted adds a notice if keys may be missing because [Options.Until] ends the output before
+// an offset. That is no error, because the reader may continue with the next range of time.
+func (r *partitionReader) warnUntilCompacted(end uint64) {
 	cleanedLater := end < min(r.log.Next, r.log.CleanedTo)
 	cleanedTail := r.sparse.end > r.log.Next // nothing records how far that cleaner had read
 	if !r.compactedBelow(end) || !cleanedLater && !cleanedTail {
-		return nil
+		return
 	}
-	return partitionErrorf("the log was compacted, so keys that were written again after --until may be missing%s", r.log.HistoryHint)
+	text := "the log was compacted, so keys that were written again after --until may be missing" + r.log.HistoryHint
+	r.notices = append(r.notices, catalog.Finding{Kind: catalog.Skipped, Partition: r.log.Name, From: r.sparse.first, To: end - 1, Text: text})
 }
 
 // compactedBelow reports whether a read from the log's beginning has lacked records below an offset.

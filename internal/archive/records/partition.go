@@ -55,7 +55,7 @@ func (j *job) readPartition(ctx context.Context, q catalog.Query, number int32, 
 	err = cmp.Or(r.printer.finish(), err)
 	p.Undecoded = undecoded
 	p.Findings = slices.DeleteFunc(l.Findings(), func(f catalog.Finding) bool { return f.To < r.from || j.beyondEnd(f.From) || stops(f) })
-	p.Findings = slices.Concat(r.remote, p.Findings, slices.Compact(r.badCopies))
+	p.Findings = slices.Concat(r.remote, p.Findings, slices.Compact(r.notices))
 	switch {
 	case errors.As(err, new(partitionError)):
 		p.Err = err
@@ -107,7 +107,7 @@ type partitionReader struct {
 	since, until int64  // in milliseconds; since is 0 after the first record
 	printed      uint64 // the offset after the last printed record; 0 before the first
 	sparse       sparseness
-	badCopies    []catalog.Finding
+	notices      []catalog.Finding
 	remote       []catalog.Finding // about wanted records that are in Kafka's own remote storage
 
 	transactions *transactions // nil if they do not matter
@@ -241,7 +241,7 @@ func (r *partitionReader) commitCleaned(ctx context.Context) error {
 
 func (r *partitionReader) noteBadCopy(s *catalog.Segment, cause error) {
 	text := fmt.Sprintf("a copy of offsets %d to %d is unusable, so another one was tried: %v", s.Start, s.End, cause)
-	r.badCopies = append(r.badCopies, catalog.Finding{Kind: catalog.BadObject, Partition: r.log.Name, From: s.Start, To: s.End, Text: text})
+	r.notices = append(r.notices, catalog.Finding{Kind: catalog.BadObject, Partition: r.log.Name, From: s.Start, To: s.End, Text: text})
 }
 
 // lookAhead reads the next chunk beyond the pending ones only for its markers.
@@ -317,7 +317,8 @@ func (r *partitionReader) take(rec *record) error {
 	case r.job.beyondEnd(rec.offset):
 		return errEndReached
 	case !r.job.Until.IsZero() && rec.timestamp >= r.until:
-		return cmp.Or(r.checkUntilCompacted(rec.offset), errEndReached)
+		r.warnUntilCompacted(rec.offset)
+		return errEndReached
 	}
 	r.since = 0
 	r.printed = rec.offset + 1

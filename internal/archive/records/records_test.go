@@ -178,11 +178,22 @@ func TestUntilInCompactedLog(t *testing.T) {
 	l.Compacted, l.Contiguous = true, true
 	r.PutManifests()
 	r.Backup()
-	expect(t, b, Options{Until: segmenttest.Time(5)}, 0, 5, "")
-	expect(t, b, Options{Until: segmenttest.Time(15)}, 0, 10, "keys that were written again after --until")
-	expect(t, b, Options{Offset: new(uint64(5)), Until: segmenttest.Time(15)}, 5, 10, "")
-	if lines, report := cat(t, b, Options{Until: segmenttest.Time(35)}); len(lines) != 25 || !report.Complete() {
-		t.Errorf("after the cleaned segments: got %d records and %+v", len(lines), report)
+	for _, tc := range []struct {
+		offset  *uint64
+		until   uint64
+		records int
+		warns   bool
+	}{
+		{nil, 5, 5, false},
+		{nil, 15, 10, true},
+		{new(uint64(5)), 15, 5, false},
+		{nil, 35, 25, false},
+	} {
+		lines, report := cat(t, b, Options{Offset: tc.offset, Until: segmenttest.Time(tc.until)})
+		warns := strings.Contains(fmt.Sprint(report.Partitions[0].Findings), "written again after --until")
+		if len(lines) != tc.records || warns != tc.warns || !report.Complete() {
+			t.Errorf("%+v: got %d records and %+v", tc, len(lines), report)
+		}
 	}
 }
 
