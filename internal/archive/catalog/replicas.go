@@ -171,17 +171,23 @@ func (set *replicaSet) ownReplica(all []*replica) (newest *replica) {
 }
 
 // decideTopic sets the log's topic id: the caller's, the own volume's, or the one on which the
-// running replicas agree.
+// running replicas, and those with a later manifest, agree.
 func (set *replicaSet) decideTopic(ctx context.Context, all []*replica) error {
 	set.TopicID = set.q.TopicID
 	if set.own != nil {
 		return set.decideOwnTopic(ctx, all)
 	}
 	var first *replica
-	anyRunning := slices.ContainsFunc(all, func(r *replica) bool { return r.volume.Running && !r.stray })
+	running := slices.DeleteFunc(slices.Clone(all), func(r *replica) bool { return !r.volume.Running || r.stray })
+	// A volume that has crashed counts as running for a while, and may have missed a recreation.
+	outdated := func(r *replica) bool {
+		return slices.ContainsFunc(running, func(other *replica) bool {
+			return r.stray || !r.volume.Running && !r.at.stored.After(other.volume.Seen)
+		})
+	}
 	for _, r := range all {
 		switch {
-		case set.q.TopicID != "" || r.topic == "" || anyRunning && (!r.volume.Running || r.stray):
+		case set.q.TopicID != "" || r.topic == "" || outdated(r):
 		case first == nil:
 			first = r
 			set.TopicID = r.topic

@@ -66,6 +66,7 @@ func TestRegressions(t *testing.T) {
 		{55001387, plain, "an upload of a deleted topic has the same time as the manifest with its successor"},
 		{55001312, plain, "a follower begins its log again while its manifest is in flight"},
 		{55002028, backup, "a follower learns of DeleteRecords while its manifest is in flight"},
+		{57000651, useLongNames, "only a stopped volume shows a recreated topic, and a crashed one counts as running"},
 	} {
 		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
 			t.Parallel()
