@@ -37,10 +37,6 @@ func (c *Catalog) Log(ctx context.Context, q Query) (*Log, error) {
 		q.readsAll = true
 		return c.Log(ctx, q)
 	}
-	if err == nil && inv.mayFillHole() {
-		q.listsAll = true
-		return c.Log(ctx, q)
-	}
 	if err == nil {
 		err = inv.findReferences(ctx)
 	}

@@ -65,7 +65,6 @@ type Query struct {
 
 	unusable map[string]string // why, by an upload's stem, or the name of a pack, piece or final manifest
 	readsAll bool              // no upload is skipped because a replica has removed it
-	listsAll bool              // the private uploads of volumes without a known replica are listed too
 	onlyKept bool              // IncludeRemoved omits the records whose period is over
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -110,24 +109,9 @@ func (inv *inventory) rescueMarked(ctx context.Context) error {
 // listCandidates lists the prefixes that may have uploads that no manifest names. It returns the
 // owners of the private uploads.
 func (inv *inventory) listCandidates(ctx context.Context) (map[*privateDir]*Volume, error) {
-	owners := map[*privateDir]*Volume{}
-	for _, v := range inv.c.volumes {
-		if !inv.mayHavePrivate(v) {
-			continue
-		}
-		privateDirs := v.privateDirs[inv.Name]
-		// Since the first listing, an upload may have replaced the pack that a retry has not found.
-		if v.privateDirs == nil || len(inv.tails) > 0 && len(inv.q.unusable) > 0 {
-			var err error
-			dir := path.Dir(storefmt.PartitionKey("", v.dir, inv.Name, marker.Incarnation{}))
-			if privateDirs, err = listPrivate(ctx, inv.pager(dir, false), v.dir); err != nil {
-				return nil, err
-			}
-		}
-		for _, l := range privateDirs {
-			owners[l] = v
-			inv.addPrivateDir(l)
-		}
+	owners, err := inv.findPrivateDirs(ctx)
+	if err != nil {
+		return nil, err
 	}
 	var roots []string
 	for _, r := range inv.replicas {
@@ -151,50 +135,6 @@ func (inv *inventory) listCandidates(ctx context.Context) (map[*privateDir]*Volu
 		}
 	}
 	return owners, nil
-}
-
-// mayHavePrivate reports whether a volume's own prefix has to be listed for the partition.
-func (inv *inventory) mayHavePrivate(v *Volume) bool {
-	if v == inv.q.Volume {
-		return true
-	}
-	i := slices.IndexFunc(inv.replicas, func(r *replica) bool { return r.volume == v })
-	if i < 0 {
-		// Only its objects can say that it has the partition, if it has no manifest, or if the partition
-		// is newer than the manifests of the known replicas, or if one of its manifests has another topic
-		// of the name.
-		isNew := len(inv.replicas) > 0 && !slices.ContainsFunc(inv.replicas, func(r *replica) bool { return r.listed || r.manifest != nil })
-		recreated := slices.ContainsFunc(v.dirs[inv.Name], func(d *directory) bool {
-			return d.current || d.listed && d.topicID != "" && d.topicID != inv.TopicID
-		})
-		// A volume keeps the uploads of a replica that has moved until the others have those offsets.
-		moved := inv.q.Group == "" && slices.ContainsFunc(v.removals[inv.Name], func(r *removal) bool { return r.topicID == inv.TopicID })
-		return inv.mayBeReplica(v) && (v.manifestStamp.stored.IsZero() || isNew || recreated || moved || inv.q.listsAll)
-	}
-	manifest := inv.replicas[i].manifest
-	return manifest == nil || len(manifest.Records) == 0 || !manifest.Records[len(manifest.Records)-1].Shared()
-}
-
-// mayBeReplica reports whether the query can use what a volume has uploaded of its topic.
-func (set *replicaSet) mayBeReplica(v *Volume) bool {
-	return set.TopicID != "" && set.mayUse(v) && !set.clones[v] && !v.Seen.IsZero()
-}
-
-// mayFillHole reports whether the log lacks records that a volume may have in private uploads that
-// were not listed. A new replica uploads its segments before any manifest shows that it exists.
-func (inv *inventory) mayFillHole() bool {
-	isHole := func(f Finding) bool { return (f.Kind == Gap || f.Kind == Pending) && f.To >= inv.RemovedBelow }
-	unlisted := func(v *Volume) bool {
-		return inv.mayBeReplica(v) && !inv.mayHavePrivate(v) && !slices.ContainsFunc(inv.replicas, func(r *replica) bool { return r.volume == v })
-	}
-	return inv.Layout == layout.Kafka && inv.q.Group == "" && slices.ContainsFunc(inv.findings, isHole) && slices.ContainsFunc(inv.c.volumes, unlisted)
-}
-
-func (inv *inventory) addPrivateDir(l *privateDir) {
-	inv.listed[l.prefix] = len(l.uploads)
-	for _, u := range l.uploads {
-		inv.uploads[u.stem] = u
-	}
 }
 
 // listRoot lists the shared uploads of the partition in one group, once.

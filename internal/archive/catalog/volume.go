@@ -70,6 +70,7 @@ type Volume struct {
 	// checkpointOnly has the partitions that a manifest of the old format lists only in a
 	// checkpoint.
 	checkpointOnly map[string]bool
+	keyDirs        *keyDirs
 	// All of its private uploads, once [Catalog.Partitions] has run.
 	privateDirs          map[string][]*privateDir // by the name of a partition
 	privateByIncarnation map[marker.Incarnation]*privateDir
@@ -139,6 +140,7 @@ func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
 	tails := tailKeys{}
 	var finals []objstore.Info
 	v.manifests, v.dirs = map[marker.Incarnation]objstore.Info{}, map[string][]*directory{}
+	v.keyDirs = newKeyDirs(c.opt.Store, v.dir)
 	v.history = map[storefmt.PartitionHash][]objstore.Info{}
 	err := listing.Below(c.opt.Store, v.dir+"/"+backing.StateDir).Each(ctx, func(o objstore.Info) {
 		_, notHeartbeat := strconv.ParseUint(strings.TrimPrefix(o.Key, storefmt.HeartbeatPrefix("", v.dir)), 10, 64)

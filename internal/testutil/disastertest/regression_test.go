@@ -67,6 +67,8 @@ func TestRegressions(t *testing.T) {
 		{55001312, plain, "a follower begins its log again while its manifest is in flight"},
 		{55002028, backup, "a follower learns of DeleteRecords while its manifest is in flight"},
 		{57000651, useLongNames, "only a stopped volume shows a recreated topic, and a crashed one counts as running"},
+		{57003747, plain, "only the private uploads of a replica that no manifest lists yet show an election"},
+		{57003096, plain, "only the private uploads of a replica that no manifest lists any more show an election"},
 	} {
 		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
 			t.Parallel()

@@ -1,0 +1,129 @@
+package catalog
+
+import (
+	"context"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Any volume may have private uploads of a partition, whatever its manifests say: a new replica
+// uploads before a manifest lists it, and the uploads of a removed one stay for a while. They may be
+// the only copy of some records, or the only evidence of an election.
+
+// findPrivateDirs adds the private uploads of the partition in all volumes, and returns their owners.
+func (inv *inventory) findPrivateDirs(ctx context.Context) (map[*privateDir]*Volume, error) {
+	owners := map[*privateDir]*Volume{}
+	var mu sync.Mutex
+	err := each(ctx, inv.c.volumes, func(ctx context.Context, v *Volume) error {
+		privateDirs, err := inv.privateDirsOf(ctx, v)
+		mu.Lock()
+		defer mu.Unlock()
+		for _, l := range privateDirs {
+			owners[l] = v
+			inv.addPrivateDir(l)
+		}
+		return err
+	})
+	return owners, err
+}
+
+// privateDirsOf returns a volume's private uploads under the partition's name, if the query can use them.
+func (inv *inventory) privateDirsOf(ctx context.Context, v *Volume) ([]*privateDir, error) {
+	expected := inv.expectsPrivate(v)
+	if !expected && !inv.mayBeReplica(v) {
+		return nil, nil
+	}
+	// Since the first listing, an upload may have replaced the pack that a retry has not found.
+	retriesTail := len(inv.tails) > 0 && len(inv.q.unusable) > 0
+	if v.privateDirs != nil && !retriesTail {
+		return v.privateDirs[inv.Name], nil
+	}
+	dir := path.Dir(storefmt.PartitionKey("", v.dir, inv.Name, marker.Incarnation{}))
+	if !expected {
+		if absent, err := v.keyDirs.lacks(ctx, dir); absent || err != nil {
+			return nil, err
+		}
+	}
+	return listPrivate(ctx, inv.pager(dir, false), v.dir)
+}
+
+// expectsPrivate reports whether a volume is known to have the partition, and not known to share its
+// segments. Such a volume may add a private upload at any time.
+func (set *replicaSet) expectsPrivate(v *Volume) bool {
+	if v == set.q.Volume {
+		return true
+	}
+	i := slices.IndexFunc(set.replicas, func(r *replica) bool { return r.volume == v })
+	if i < 0 {
+		return set.mayBeReplica(v) && slices.ContainsFunc(set.tails, func(t *tailReplica) bool { return t.backup.volume == v })
+	}
+	markers := set.replicas[i].markers()
+	return len(markers) == 0 || !markers[len(markers)-1].Shared()
+}
+
+// mayBeReplica reports whether the query can use what a volume has uploaded of its topic.
+func (set *replicaSet) mayBeReplica(v *Volume) bool {
+	return set.TopicID != "" && set.mayUse(v) && !set.clones[v] && !v.Seen.IsZero()
+}
+
+func (inv *inventory) addPrivateDir(l *privateDir) {
+	inv.listed[l.prefix] = len(l.uploads)
+	for _, u := range l.uploads {
+		inv.uploads[u.stem] = u
+	}
+}
+
+// keyDirs caches which key directories a volume has, so that queries need not list each partition in
+// each volume. A call reads at most one more page, so a single query never waits for the whole
+// listing of a large volume.
+type keyDirs struct {
+	store  objstore.Store
+	prefix string // of the volume, with the final slash
+
+	lock  chan struct{} // guards the following fields, and is held across a request
+	found map[string]bool
+	after string // the key at which the listing continues
+	ended bool
+}
+
+func newKeyDirs(s objstore.Store, volumeDir string) *keyDirs {
+	return &keyDirs{store: s, prefix: volumeDir + "/", lock: make(chan struct{}, 1), found: map[string]bool{}}
+}
+
+// lacks reports whether a key directory directly below the volume's is known not to exist.
+func (k *keyDirs) lacks(ctx context.Context, dir string) (absent bool, err error) {
+	select {
+	case k.lock <- struct{}{}:
+		defer func() { <-k.lock }()
+	case <-ctx.Done():
+		return false, ctx.Err()
+	}
+	if !k.covers(dir) {
+		err = k.readPage(ctx)
+	}
+	return k.covers(dir) && !k.found[dir], err
+}
+
+func (k *keyDirs) covers(dir string) bool { return k.ended || dir+"/" < k.after }
+
+func (k *keyDirs) readPage(ctx context.Context) error {
+	page, err := objstore.NextPage(ctx, k.store, k.prefix, k.after)
+	if err != nil {
+		return err
+	}
+	for _, o := range page.Objects {
+		k.after = o.Key
+		if name, _, nested := strings.Cut(o.Key[len(k.prefix):], "/"); nested {
+			k.found[k.prefix+name] = true
+			k.after = k.prefix + name + "0" // skips the directory, because '0' follows '/'
+		}
+	}
+	k.ended = !page.More
+	return nil
+}
