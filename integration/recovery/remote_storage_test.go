@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -40,6 +41,14 @@ func remoteStorageBroker(t *testing.T, dir string) map[string]string {
 	return properties
 }
 
+// remoteStorageCluster returns two brokers with the properties of remoteStorageBroker.
+func remoteStorageCluster(t *testing.T, dir, settings string) *fixture.Cluster {
+	return fixture.NewCluster(t, 2, rig.Options{
+		Store: fixture.FSStore(t), Settings: settings, Broker: remoteStorageBroker(t, dir),
+		Controller: map[string]string{"remote.log.storage.system.enable": "true"},
+	})
+}
+
 // TestRecoveryWithRemoteStorage seeds and restores a topic whose first records are only in Kafka's
 // own remote storage, and an ordinary topic that has deleted its first records. tierfs has no
 // connection to Kafka. All brokers lose their disks, so __remote_log_metadata comes from the store.
@@ -48,10 +57,7 @@ func TestRecoveryWithRemoteStorage(t *testing.T) {
 	const records, localSegments = 10_000, 4
 	remote := t.TempDir()
 	settings := fixture.ClusterSettings + fixture.PromptManifests + "[backup]\nenabled = true\ninterval = \"2 s\"\n"
-	c := fixture.NewCluster(t, 2, rig.Options{
-		Store: fixture.FSStore(t), Settings: settings, Broker: remoteStorageBroker(t, remote),
-		Controller: map[string]string{"remote.log.storage.system.enable": "true"},
-	})
+	c := remoteStorageCluster(t, remote, settings)
 	first, second := c.Nodes[0], c.Nodes[1]
 	first.Must(c.Up(c.Ctx))
 	common := []string{"brokers=1", "config.segment.bytes=1048576", "config.file.delete.delay.ms=0"}
@@ -79,7 +85,8 @@ func TestRecoveryWithRemoteStorage(t *testing.T) {
 
 	first.Eventually("the store has the partition's local start", func() (bool, error) {
 		r, err := second.Daemon.Run(c.Ctx, "plant", "--dry-run", "--topic", "tiered", second.View())
-		return r.Code == 0 && strings.Contains(r.Stdout+r.Stderr, fmt.Sprintf("offsets 0 to %d are ", basesOf(first, "tiered")[0]-1)), err
+		want := fmt.Sprintf("offsets 0 to %d are (only )?in Kafka's own remote storage", basesOf(first, "tiered")[0]-1)
+		return r.Code == 0 && regexp.MustCompile(want).MatchString(r.Stdout+r.Stderr), err
 	})
 	t.Log(second.Tierfs("plant", "--topic", "tiered", second.View()))
 	c.MustDo("reassign", "topic=tiered", "brokers=1,2")
@@ -135,10 +142,7 @@ func TestRestoreRightAfterLocalRetention(t *testing.T) {
 	t.Parallel()
 	const records = 10_000
 	const noRounds = "[housekeeping]\nmanifest_upload_interval = \"1 h\"\n[backup]\nenabled = true\ninterval = \"1 h\"\n"
-	c := fixture.NewCluster(t, 2, rig.Options{
-		Store: fixture.FSStore(t), Settings: fixture.ClusterSettings + noRounds, Broker: remoteStorageBroker(t, t.TempDir()),
-		Controller: map[string]string{"remote.log.storage.system.enable": "true"},
-	})
+	c := remoteStorageCluster(t, t.TempDir(), fixture.ClusterSettings+noRounds)
 	f := c.Nodes[0]
 	f.Must(c.Up(c.Ctx))
 	volume := f.Status().Volume

@@ -18,6 +18,10 @@ import (
 // cleanerFile is the name of the cleaner's checkpoint in a volume's manifest.
 const cleanerFile = "cleaner-offset-checkpoint"
 
+// CompactedAfterUntil is the message for a range of a compacted log that --until ends early.
+// [Log.HistoryHint] may follow it.
+const CompactedAfterUntil = "the log was compacted, so keys that were written again after --until may be missing"
+
 // cleaning is what the manifests say about the cleaner's work on the segments of one generation.
 type cleaning struct {
 	below  uint64 // the segments below this offset are processed

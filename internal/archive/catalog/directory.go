@@ -73,6 +73,7 @@ func (v *Volume) add(path string, d *directory) {
 	if name == "" {
 		return
 	}
+	v.hasRemoteStorage = v.hasRemoteStorage || TopicOf(name) == RemoteLogMetadata
 	dirs := append(v.dirs[name], d)
 	order := func(a, b *directory) int {
 		return cmp.Or(rank(a.current, b.current), rank(!a.stray, !b.stray), b.at.compare(a.at), rank(a == d, b == d), compareIncarnations(a.inc, b.inc))

@@ -26,9 +26,9 @@ const RemoteLogMetadata = "__remote_log_metadata"
 
 // remoteSigns describes a log whose leader epochs begin before its first local segment.
 type remoteSigns struct {
-	epochsFrom uint64  // where the leader epochs of a new directory begin
-	entry      *uint64 // in the checkpoint of log start offsets; nil if the store has none
-	protected  bool    // a second sign forbids an entry that would delete remote segments
+	epochsFrom uint64 // where the leader epochs of a new directory begin
+	hasEntry   bool   // the checkpoint of log start offsets has that offset
+	protected  bool   // a second sign forbids an entry that would delete remote segments
 }
 
 // findRemoteStorage decides whether the log continues below its first local segment in Kafka's own
@@ -52,7 +52,7 @@ func (tl *timeline) findRemoteStorage() {
 	switch {
 	case len(entries) > 0:
 		start = slices.Max(entries)
-		tl.remote = &remoteSigns{epochsFrom: start, entry: &start, protected: true}
+		tl.remote = &remoteSigns{epochsFrom: start, hasEntry: true, protected: true}
 	case tl.clusterHasRemoteStorage():
 		tl.remote = &remoteSigns{epochsFrom: min(start, tl.history.first()), protected: true}
 	default:
@@ -84,10 +84,8 @@ func (tl *timeline) clusterHasRemoteStorage() bool {
 			}
 			return r.volume.Cluster == v.Cluster
 		}
-		for name := range v.dirs {
-			if TopicOf(name) == RemoteLogMetadata && slices.ContainsFunc(tl.replicas, sameCluster) {
-				return true
-			}
+		if v.hasRemoteStorage && slices.ContainsFunc(tl.replicas, sameCluster) {
+			return true
 		}
 	}
 	return false
@@ -117,17 +115,17 @@ func (l *Log) CheckpointEntry(first uint64) (offset uint64, needed bool) {
 	switch {
 	case l.remote == nil || !l.remote.protected:
 		return l.Start, l.Start > first || l.Start > 0 && l.startHasEntry
-	case l.remote.entry == nil:
-		return 0, false
+	case l.remote.hasEntry:
+		return l.remote.epochsFrom, true
 	}
-	return *l.remote.entry, true
+	return 0, false
 }
 
 // KafkaStart returns Kafka's log start offset, below which a broker may delete everything. It is not
 // known if the epochs suggest remote segments and the store has no checkpoint that covers them.
 func (l *Log) KafkaStart() (offset uint64, known bool) {
 	if l.RemoteStart != nil {
-		return *l.RemoteStart, l.StartKnown && l.remote.entry != nil
+		return *l.RemoteStart, l.StartKnown && l.remote.hasEntry
 	}
 	return l.Start, l.StartKnown && l.remote == nil
 }

@@ -67,15 +67,13 @@ func (q Query) floor() uint64 {
 // findHistory reads the partition's history manifests, and collects its removed pieces.
 func (inv *inventory) findHistory(ctx context.Context) error {
 	inv.removedRecords = removedRecords{oldestKept: map[uint64]bool{}, keptRefs: map[marker.RefID]bool{}, unwanted: map[string]uint64{}}
-	if !inv.q.IncludeRemoved && haveHistory(inv.c.volumes, Query{Name: inv.Name, TopicID: inv.TopicID}) {
-		inv.HistoryHint = "; backup.history may have them, and `cat` and `attach` read it with --include-removed"
-	}
 	var all []*historyManifest
 	for _, v := range inv.c.volumes {
 		inv.findRemovedPieces(v)
 		for _, o := range v.history[storefmt.HashPartition(inv.TopicID, inv.Name)] {
 			if (v == inv.q.Volume || inv.mayUse(v) && !inv.clones[v]) && inv.q.unusable[o.Key] == "" {
 				all = append(all, &historyManifest{volume: v, object: o})
+				inv.setHistoryHint()
 			}
 		}
 	}
@@ -105,8 +103,12 @@ func (inv *inventory) findRemovedPieces(v *Volume) {
 	for _, b := range v.backups {
 		view := b.view.Load()
 		for _, r := range view.removals[inv.Name] {
+			if r.TopicID != inv.TopicID || len(r.Pieces) == 0 || !inv.mayUseBackup(b, view) {
+				continue
+			}
+			inv.setHistoryHint()
 			wanted := inv.q.IncludeRemoved || inv.q.KeepStart && !r.Cleaned
-			if !wanted || r.TopicID != inv.TopicID || len(r.Pieces) == 0 || !inv.mayUseBackup(b, view) {
+			if !wanted {
 				continue
 			}
 			inv.removedTails = append(inv.removedTails, &tailReplica{Partition: &tail.Partition{Pieces: r.Pieces}, backup: b, view: view})
@@ -114,6 +116,13 @@ func (inv *inventory) findRemovedPieces(v *Volume) {
 				inv.noteKept(r.Pieces[0].From, r.Removed, r.Until.Sub(r.Removed))
 			}
 		}
+	}
+}
+
+// setHistoryHint sets [Log.HistoryHint] for a partition that has a history.
+func (inv *inventory) setHistoryHint() {
+	if !inv.q.IncludeRemoved {
+		inv.HistoryHint = "; backup.history may have them, and `cat` and `attach` read it with --include-removed"
 	}
 }
 

@@ -181,9 +181,11 @@ func (set *replicaSet) decideTopic(ctx context.Context, all []*replica) error {
 	running := slices.DeleteFunc(slices.Clone(all), func(r *replica) bool { return !r.volume.Running || r.stray })
 	// A volume that has crashed counts as running for a while, and may have missed a recreation.
 	outdated := func(r *replica) bool {
-		return slices.ContainsFunc(running, func(other *replica) bool {
-			return r.stray || !r.volume.Running && !r.at.stored.After(other.volume.Seen)
-		})
+		if r.stray {
+			return len(running) > 0
+		}
+		seenSince := func(other *replica) bool { return !r.at.stored.After(other.volume.Seen) }
+		return !r.volume.Running && slices.ContainsFunc(running, seenSince)
 	}
 	for _, r := range all {
 		switch {

@@ -52,7 +52,8 @@ type Volume struct {
 	elsewhere   bool   // it is a member of a group, under another prefix
 	logDir      string // Kafka's directory.id
 
-	legacyClone bool // see isLegacyClone
+	legacyClone      bool // see isLegacyClone
+	hasRemoteStorage bool // it has or had a partition of [RemoteLogMetadata]
 
 	backups      []*backup
 	damagedIndex Finding // zero unless one of its tail indexes is unusable

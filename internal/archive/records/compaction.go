@@ -60,7 +60,7 @@ func (r *partitionReader) warnUntilCompacted(end uint64) {
 	if !r.compactedBelow(end) || !cleanedLater && !cleanedTail {
 		return
 	}
-	text := "the log was compacted, so keys that were written again after --until may be missing" + r.log.HistoryHint
+	text := catalog.CompactedAfterUntil + r.log.HistoryHint
 	r.notices = append(r.notices, catalog.Finding{Kind: catalog.Skipped, Partition: r.log.Name, From: r.sparse.first, To: end - 1, Text: text})
 }
 

@@ -117,7 +117,7 @@ func (r *Range) findLosses(ctx context.Context, l *catalog.Log, until time.Time)
 	switch {
 	case !cleanedLater && !cleanedTail:
 	case l.Limit == 0:
-		r.Losses = append(r.Losses, "the log was compacted, so keys that were written again after --until may be missing"+l.HistoryHint)
+		r.Losses = append(r.Losses, catalog.CompactedAfterUntil+l.HistoryHint)
 	case cleanedLater:
 		r.Losses = append(r.Losses, "the store has only versions of the log that were compacted after --at, so keys that were written again since may be missing")
 	default:

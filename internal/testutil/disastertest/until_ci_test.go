@@ -4,7 +4,6 @@ package disastertest
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
@@ -14,11 +13,8 @@ import (
 // TestUntilAfterEmptying checks that --until accepts a time after retention has emptied a partition,
 // although the manifests are newer than that time, and refuses a time before it.
 func TestUntilAfterEmptying(t *testing.T) {
-	ids := prepareSeeds(t)
-	synctest.Test(t, func(t *testing.T) {
-		ids.use(t, 0)
-		w := newWorld(t, 0)
-		defer w.end()
+	runWorld(t, prepareSeeds(t), 0, func(w *world) {
+		t := w.t
 		p := newTable(w)
 		p.broker.stop(true)
 		p.broker.compacts = false
