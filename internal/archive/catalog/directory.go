@@ -90,6 +90,14 @@ func (v *Volume) add(path string, d *directory) {
 	v.dirs[name] = dirs
 }
 
+// Recreated reports whether the volume's own manifest, and so its checkpoints, describe another topic
+// of a partition's name than the one with an id. An empty id means the topic that the volume had last.
+func (v *Volume) Recreated(partition, topicID string) bool {
+	dirs := v.dirs[partition]
+	i := slices.IndexFunc(dirs, func(d *directory) bool { return d.listed && !d.stray && d.topicID != "" })
+	return i >= 0 && dirs[i].topicID != cmp.Or(topicID, dirs[0].topicID, dirs[i].topicID)
+}
+
 // rank orders true before false.
 func rank(a, b bool) int {
 	switch {

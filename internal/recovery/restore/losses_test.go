@@ -26,6 +26,29 @@ func TestNotUploaded(t *testing.T) {
 	}
 }
 
+// The high watermark of a deleted topic says nothing about the records of its successor.
+func TestWatermarkOfDeletedTopic(t *testing.T) {
+	const successor = "BBBBBBBBBBBBBBBBBBBBBQ"
+	for _, whileDown := range []bool{false, true} {
+		b, v, o, _ := group(t)
+		v.Files[watermarkFile] = checkpointOf("t 0 95")
+		v.Log("t-0").Upload(0, 10, 20)
+		v.PutManifests()
+		if whileDown {
+			v = b.Replica("w", 2, time.Minute)
+			o.TopicIDs = map[string]string{"t": successor}
+		}
+		v.Topic = successor
+		v.Log("t-0").Upload(0, 5)
+		if whileDown {
+			v.PutManifests()
+		}
+		if got := mustRun(t, o); got.Segments != 1 || len(got.Lost) > 0 {
+			t.Errorf("recreated while the broker was down: %v; got %+v", whileDown, got)
+		}
+	}
+}
+
 // A partition that has nothing to restore is reported, even if the volume's own manifest is from
 // before its first record.
 func TestNothingToRestore(t *testing.T) {

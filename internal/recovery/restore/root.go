@@ -112,6 +112,10 @@ func (r kafka) reportNotUploaded(ends map[layout.Partition]uint64) {
 		r.note("tierfs cannot tell which records were written after the last uploads")
 		marks = map[layout.Partition]uint64{}
 	}
+	maps.DeleteFunc(marks, func(p layout.Partition, _ uint64) bool {
+		q := r.query(p.Topic + "-" + p.Number)
+		return r.volume.Recreated(q.Name, q.TopicID)
+	})
 	for name, planned := range r.journal.Planned {
 		p := partitionOf(name)
 		marks[p] = max(marks[p], planned.Watermark)
