@@ -1,0 +1,73 @@
+package restore
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// runUntilRequest interrupts a restore at the first request that matches, which does not reach the
+// store. It reports whether there was such a request.
+func runUntilRequest(t *testing.T, b *catalogtest.Bucket, o Options, matches func(op, key string) bool) bool {
+	t.Helper()
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	b.SetHook(func(_ context.Context, op, key string) error {
+		if ctx.Err() == nil && !matches(op, key) {
+			return nil
+		}
+		interrupt()
+		return objstore.ErrTransient
+	})
+	defer b.SetHook(nil)
+	_, err := Run(ctx, o)
+	if ctx.Err() == nil {
+		check(t, err)
+	}
+	return err != nil
+}
+
+// The same command completes a restore or a drill that was interrupted at any request.
+func TestInterruptedAtEveryRequest(t *testing.T) {
+	for _, as := range []string{"", "drill"} {
+		interrupted := true
+		for n := int64(1); interrupted && !t.Failed(); n++ {
+			t.Run(fmt.Sprint(as, n), func(t *testing.T) {
+				b, v, o, _ := group(t)
+				v.Log("t-0").Upload(0, 10)
+				v.PutManifests()
+				o.As = as
+				var requests atomic.Int64
+				interrupted = runUntilRequest(t, b, o, func(_, _ string) bool { return requests.Add(1) == n })
+				if interrupted {
+					if got := mustRun(t, o); got.Segments != 1 {
+						t.Errorf("%+v", got)
+					}
+				}
+				check(t, mounted(t, o.Root, b).CheckOwner(t.Context()))
+			})
+		}
+	}
+}
+
+// A claim that never reached the store gives a restore no right to a volume that is running again.
+func TestMountReturnsBeforeTheClaim(t *testing.T) {
+	b, v, o, _ := group(t)
+	v.Log("t-0").Upload(0, 10)
+	v.PutManifests()
+	isClaim := func(op, key string) bool { return op == "put" && key == storefmt.OwnerKey(o.Prefix, o.Volume) }
+	if !runUntilRequest(t, b, o, isClaim) {
+		t.Fatal("the restore has made no claim")
+	}
+	v.Claim(time.Second)
+	if _, err := runAsPredicted(t, o); err == nil || !strings.Contains(err.Error(), "is in use") {
+		t.Errorf("the resumed restore: %v", err)
+	}
+}
