@@ -43,6 +43,8 @@ type journal struct {
 	// Broker is the broker's identity, as the owner object recorded it before the restore claimed
 	// the volume.
 	Broker string `json:"broker,omitempty"`
+	// Replaces is the nonce that the owner object had before the restore attempted its claim.
+	Replaces string `json:"replaces,omitempty"`
 	// Planned has the partitions that have been or will be seeded, and Starts has the log start
 	// offsets that the broker must be told. Both are keyed by partition name.
 	Planned  map[string]planned `json:"planned,omitempty"`

@@ -2,6 +2,7 @@ package restore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/tier"
 )
 
 // runUntilRequest interrupts a restore at the first request that matches, which does not reach the
@@ -57,8 +59,8 @@ func TestInterruptedAtEveryRequest(t *testing.T) {
 	}
 }
 
-// A claim that never reached the store gives a restore no right to a volume that is running again.
-func TestMountReturnsBeforeTheClaim(t *testing.T) {
+// interruptedClaim returns a restore whose claim has not reached the store.
+func interruptedClaim(t *testing.T) (*catalogtest.Bucket, *catalogtest.Replica, Options) {
 	b, v, o, _ := group(t)
 	v.Log("t-0").Upload(0, 10)
 	v.PutManifests()
@@ -66,8 +68,24 @@ func TestMountReturnsBeforeTheClaim(t *testing.T) {
 	if !runUntilRequest(t, b, o, isClaim) {
 		t.Fatal("the restore has made no claim")
 	}
+	return b, v, o
+}
+
+func TestInterruptedClaimYieldsToTheMount(t *testing.T) {
+	_, v, o := interruptedClaim(t)
 	v.Claim(time.Second)
 	if _, err := runAsPredicted(t, o); err == nil || !strings.Contains(err.Error(), "is in use") {
 		t.Errorf("the resumed restore: %v", err)
 	}
+}
+
+func TestInterruptedClaimYieldsToALaterRestore(t *testing.T) {
+	b, _, o := interruptedClaim(t)
+	later := o
+	later.Root = open(t, t.TempDir())
+	mustRun(t, later)
+	if _, err := Run(t.Context(), o); !errors.Is(err, tier.ErrNotOwner) {
+		t.Errorf("the resumed restore: %v", err)
+	}
+	check(t, mounted(t, later.Root, b).CheckOwner(t.Context()))
 }

@@ -33,7 +33,7 @@ func (r *run) checkClaim(now time.Time) error {
 		return nil // whileOwner checks in the store that the claim is still valid
 	case r.As != "":
 		// An interrupted claim leaves a heartbeat without an owner object.
-		if drill := r.catalog.Volume(r.As); drill != nil && (drill.Owner.Volume != "" || !r.attemptedClaim()) {
+		if r.catalog.Volume(r.As) != nil && !r.attemptedClaim() {
 			return fmt.Errorf("volume %s already exists in the store; choose another name with --as", r.As)
 		}
 	case r.TakeOver && r.Explicit:
@@ -51,38 +51,35 @@ func (r *run) checkClaim(now time.Time) error {
 // ownsAlready reports whether the last claim in the store was made by the restore that this run
 // completes, or by a mount of its directory.
 func (r *run) ownsAlready() bool {
-	return len(r.completing) > 0 && r.madeLastClaim(r.readEpoch(backing.StateDir))
-}
-
-// stagedState is the state directory of the volume that a restore builds.
-const stagedState = backing.StateDir + "/restore/" + backing.StateDir
-
-// attemptedClaim reports whether an earlier run has begun to claim the volume for this directory.
-func (r *run) attemptedClaim() bool { return r.readEpoch(stagedState).Nonce != "" }
-
-// claimed reports whether the claim of an earlier run has reached the store. Otherwise this run must
-// meet the same conditions as the first one.
-func (r *run) claimed() bool {
-	epoch := r.readEpoch(stagedState)
-	return epoch.Claimed || r.madeLastClaim(epoch)
-}
-
-func (r *run) madeLastClaim(epoch backing.Epoch) bool {
 	v := r.catalog.Volume(r.result.Volume)
-	return v != nil && slices.Contains(epoch.Ours, v.Owner.Nonce)
-}
-
-// readEpoch returns the claims that a state directory records, or none if they are unreadable.
-func (r *run) readEpoch(dir string) (epoch backing.Epoch) {
-	state, err := sys.Open(r.Root, dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if len(r.completing) == 0 || v == nil {
+		return false
+	}
+	state, err := sys.Open(r.Root, backing.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return backing.Epoch{}
+		return false
 	}
 	defer unix.Close(state)
-	if backing.ReadJSON(state, backing.EpochFile, &epoch) != nil {
-		return backing.Epoch{}
+	var epoch backing.Epoch
+	return backing.ReadJSON(state, backing.EpochFile, &epoch) == nil && slices.Contains(epoch.Ours, v.Owner.Nonce)
+}
+
+// claimed reports whether the volume was claimed after an earlier run had attempted it, by that run or
+// from another directory. Otherwise this run must meet the same conditions as the first one.
+func (r *run) claimed() bool { return r.attemptedClaim() && r.lastClaim() != r.journal.Replaces }
+
+// lastClaim returns the nonce in the owner object of the volume that the restore claims, or "".
+func (r *run) lastClaim() string {
+	if v := r.catalog.Volume(r.result.Volume); v != nil {
+		return v.Owner.Nonce
 	}
-	return epoch
+	return ""
+}
+
+// attemptedClaim reports whether an earlier run has begun to claim the volume for this directory.
+func (r *run) attemptedClaim() bool {
+	var st unix.Stat_t
+	return unix.Fstatat(r.Root, backing.StateDir+"/restore/"+backing.StateDir+"/"+backing.EpochFile, &st, unix.AT_SYMLINK_NOFOLLOW) == nil
 }
 
 // whileOwner claims the volume for the directory, and calls f. It writes heartbeats until f

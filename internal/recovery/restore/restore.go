@@ -217,6 +217,9 @@ func (r *run) check(ctx context.Context) error {
 		return fmt.Errorf("%s has no volume %s; `tierfs restore --from STORE` lists the volumes; nothing was changed", cmp.Or(r.Location, "the store"), r.Volume)
 	}
 	r.journal.Broker = r.broker()
+	if !r.attemptedClaim() {
+		r.journal.Replaces = r.lastClaim()
+	}
 	if err := cmp.Or(r.checkSameVolume(), r.checkClaim(now)); err != nil {
 		return err
 	}
