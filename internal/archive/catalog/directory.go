@@ -90,12 +90,19 @@ func (v *Volume) add(path string, d *directory) {
 	v.dirs[name] = dirs
 }
 
-// Recreated reports whether the volume's own manifest, and so its checkpoints, describe another topic
-// of a partition's name than the one with an id. An empty id means the topic that the volume had last.
-func (v *Volume) Recreated(partition, topicID string) bool {
+// OtherTopic returns the topic id with which the volume's own manifest lists a partition, if that differs
+// from topicID, and otherwise "". An empty topicID stands for the topic that the volume had last.
+func (v *Volume) OtherTopic(partition, topicID string) string {
 	dirs := v.dirs[partition]
-	i := slices.IndexFunc(dirs, func(d *directory) bool { return d.listed && !d.stray && d.topicID != "" })
-	return i >= 0 && dirs[i].topicID != cmp.Or(topicID, dirs[0].topicID, dirs[i].topicID)
+	i := slices.IndexFunc(dirs, func(d *directory) bool { return d.listed && !d.stray })
+	if i < 0 {
+		return ""
+	}
+	topicID = cmp.Or(topicID, dirs[0].topicID)
+	if topicID == "" || topicID == dirs[i].topicID {
+		return ""
+	}
+	return dirs[i].topicID
 }
 
 // rank orders true before false.

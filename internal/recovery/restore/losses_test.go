@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 )
 
 // checkpointOf is one of Kafka's checkpoints with these lines.
@@ -43,7 +45,9 @@ func TestWatermarkOfDeletedTopic(t *testing.T) {
 		if whileDown {
 			v.PutManifests()
 		}
-		if got := mustRun(t, o); got.Segments != 1 || len(got.Lost) > 0 {
+		got := mustRun(t, o)
+		namesOther := strings.Contains(strings.Join(got.Notes, "\n"), "--topic-id t="+catalogtest.TopicID)
+		if got.Segments != 1 || len(got.Lost) > 0 || !namesOther {
 			t.Errorf("recreated while the broker was down: %v; got %+v", whileDown, got)
 		}
 	}

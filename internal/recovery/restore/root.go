@@ -107,15 +107,7 @@ func (r *run) logStarts(ends map[layout.Partition]uint64) []byte {
 // reportNotUploaded reports the records that are not in the store. The last known high watermarks
 // give a lower bound for them.
 func (r kafka) reportNotUploaded(ends map[layout.Partition]uint64) {
-	marks, err := layout.ParseCheckpoint(r.volume.Files[watermarkFile])
-	if err != nil {
-		r.note("tierfs cannot tell which records were written after the last uploads")
-		marks = map[layout.Partition]uint64{}
-	}
-	maps.DeleteFunc(marks, func(p layout.Partition, _ uint64) bool {
-		q := r.query(p.Topic + "-" + p.Number)
-		return r.volume.Recreated(q.Name, q.TopicID)
-	})
+	marks := r.storedWatermarks()
 	for name, planned := range r.journal.Planned {
 		p := partitionOf(name)
 		marks[p] = max(marks[p], planned.Watermark)
@@ -150,6 +142,31 @@ func (r kafka) reportNotUploaded(ends map[layout.Partition]uint64) {
 		r.result.Findings, r.result.Lost = append(r.result.Findings, f), append(r.result.Lost, f.String())
 	}
 	slices.Sort(r.result.Lost)
+}
+
+// storedWatermarks returns the high watermarks in the volume's manifest. It omits and reports those that
+// belong to another topic of a restored partition's name.
+func (r kafka) storedWatermarks() map[layout.Partition]uint64 {
+	marks, err := layout.ParseCheckpoint(r.volume.Files[watermarkFile])
+	if err != nil {
+		r.note("tierfs cannot tell which records were written after the last uploads")
+		return map[layout.Partition]uint64{}
+	}
+	names := slices.AppendSeq(slices.Collect(maps.Keys(r.journal.Planned)), maps.Keys(r.empty))
+	slices.Sort(names)
+	for _, name := range names {
+		p := partitionOf(name)
+		other := r.volume.OtherTopic(name, r.query(name).TopicID)
+		if other == "" || marks[p] == 0 {
+			continue
+		}
+		f := catalog.PartitionFinding(catalog.LeftOut, name, "the volume's last manifest has another topic of this name, with offsets up to at least %d. "+
+			"If that topic still exists, restore into an empty directory with --topic-id %s=%s", marks[p]-1, p.Topic, other)
+		r.result.Findings = append(r.result.Findings, f)
+		r.note("%s", f)
+		delete(marks, p)
+	}
+	return marks
 }
 
 // activeSegments maps each partition in a directory to the base offset of its last segment.
