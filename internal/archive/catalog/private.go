@@ -69,7 +69,7 @@ func (set *replicaSet) expectsPrivate(v *Volume) bool {
 
 // mayBeReplica reports whether the query can use what a volume has uploaded of its topic.
 func (set *replicaSet) mayBeReplica(v *Volume) bool {
-	return set.TopicID != "" && set.mayUse(v) && !set.clones[v] && !v.Seen.IsZero()
+	return set.TopicID != "" && set.mayUse(v) && !set.clones[v] && !v.Seen.IsZero() && !set.isTwin(v)
 }
 
 func (inv *inventory) addPrivateDir(l *privateDir) {
@@ -87,10 +87,15 @@ type keyDirs struct {
 	prefix string // of the volume, with the final slash
 
 	lock  chan struct{} // guards the following fields, and is held across a request
+	calls int
 	found map[string]bool
 	after string // the key at which the listing continues
 	ended bool
 }
+
+// directListings is the number of calls before keyDirs reads its first page. For so few queries, the
+// listings of single partitions are cheaper.
+const directListings = 4
 
 func newKeyDirs(s objstore.Store, volumeDir string) *keyDirs {
 	return &keyDirs{store: s, prefix: volumeDir + "/", lock: make(chan struct{}, 1), found: map[string]bool{}}
@@ -104,7 +109,8 @@ func (k *keyDirs) lacks(ctx context.Context, dir string) (absent bool, err error
 	case <-ctx.Done():
 		return false, ctx.Err()
 	}
-	if !k.covers(dir) {
+	k.calls++
+	if k.calls > directListings && !k.covers(dir) {
 		err = k.readPage(ctx)
 	}
 	return k.covers(dir) && !k.found[dir], err

@@ -48,6 +48,21 @@ func TestUnexpectedPrivateUploads(t *testing.T) {
 	}
 }
 
+// A drill of 0.2.0 is not marked as a clone, and its election must not truncate the original's log.
+func TestPrivateUploadOfATwin(t *testing.T) {
+	b := catalogtest.New(t)
+	v := b.Replica("v", 1, running)
+	v.Log("t-0").Upload(0, 10, 20, 30)
+	v.PutManifests()
+	twin := b.Replica("twin", 1, running)
+	twin.Private = true
+	twin.PutManifests()
+	twin.Log("t-0", epoch{0, 0}, epoch{9, 15}).Upload(10, 20)
+	if got, want := summary(read(t, b).Logs[0]), "start 0: 0-9 10-19 20-29"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func countListings(s *sim.Store) *atomic.Int64 {
 	var n atomic.Int64
 	s.SetHook(func(_ context.Context, op, _ string) error {
@@ -59,7 +74,7 @@ func countListings(s *sim.Store) *atomic.Int64 {
 	return &n
 }
 
-// The queries of a cluster that shares its segments need one listing for each partition, and one for
+// The queries of a cluster that shares its segments need one listing for each partition, and a few for
 // each volume.
 func TestListingsOfACluster(t *testing.T) {
 	const volumes, partitions = 10, 50
@@ -80,7 +95,7 @@ func TestListingsOfACluster(t *testing.T) {
 		_, err := c.Log(ctx, Query{Name: name})
 		return err
 	})
-	if err != nil || listings.Load() != volumes+partitions {
+	if err != nil || listings.Load() != partitions+volumes*(directListings+1) {
 		t.Errorf("the queries needed %d listings: %v", listings.Load(), err)
 	}
 }

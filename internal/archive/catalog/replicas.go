@@ -155,6 +155,13 @@ func isLegacyClone(v *Volume, m *storefmt.Manifest) bool {
 	})
 }
 
+// isTwin reports whether a volume without the partition is running as the same node as a replica. It may
+// be a legacy clone that no manifest reveals yet.
+func (set *replicaSet) isTwin(v *Volume) bool {
+	sameNode := func(r *replica) bool { return r.volume.Running && v.sameNode(r.volume) }
+	return v.Running && len(v.dirs[set.Name]) == 0 && slices.ContainsFunc(set.replicas, sameNode)
+}
+
 // ownReplica picks among the directories that the query's volume had under the partition's name:
 // the one with the wanted topic id, or else the newest.
 func (set *replicaSet) ownReplica(all []*replica) (newest *replica) {
@@ -206,7 +213,7 @@ func (set *replicaSet) decideOwnTopic(ctx context.Context, all []*replica) error
 	own := set.own
 	if l := own.volume.privateByIncarnation[own.inc]; own.topic == "" && own.manifest == nil && l != nil && l.newest != nil {
 		var err error
-		own.topic, err = set.c.topicOf(ctx, l.newest)
+		own.topic, err = set.c.topicOf(ctx, new(*l.newest)) // parallel queries share the original
 		if err != nil {
 			return err
 		}

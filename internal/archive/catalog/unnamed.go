@@ -135,11 +135,12 @@ func (inv *inventory) wantedDirs(ctx context.Context, owners map[*privateDir]*Vo
 		if wanted[l] || l.newest == nil {
 			continue
 		}
-		topic, err := inv.c.topicOf(ctx, l.newest)
+		newest := *l.newest // topicOf changes it, and parallel queries may share the listing
+		topic, err := inv.c.topicOf(ctx, &newest)
 		if err != nil {
 			return nil, err
 		}
-		if l.newest.copiedWith != 0 {
+		if newest.copiedWith != 0 {
 			continue
 		}
 		wanted[l] = topic != "" && topic == inv.TopicID || topic == "" && v == inv.q.Volume
@@ -216,8 +217,7 @@ func (inv *inventory) referencedByReplica(p *probe) bool {
 		if v == nil {
 			return !r.foreign
 		}
-		twin := len(v.dirs[inv.Name]) == 0 && slices.ContainsFunc(inv.replicas, func(r *replica) bool { return v.sameNode(r.volume) && v.Running && r.volume.Running })
-		return v == inv.q.Volume || !v.Clone() && !inv.clones[v] && !twin
+		return v == inv.q.Volume || !v.Clone() && !inv.clones[v] && !inv.isTwin(v)
 	})
 }
 
