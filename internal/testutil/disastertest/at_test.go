@@ -143,6 +143,15 @@ func (r *pastAttach) names(offset uint64) bool {
 	return r.acceptLoss && (r.planned.Absent || slices.ContainsFunc(r.planned.Findings, pattern.MatchString))
 }
 
+// warnsOfTruncation reports whether the plan names a batch's offsets as possibly truncated.
+func (r *pastAttach) warnsOfTruncation(b *batch) bool {
+	return slices.ContainsFunc(r.planned.Findings, func(text string) bool {
+		var from, to uint64
+		_, err := fmt.Sscanf(text, "after an unclean election, some of the offsets %d to %d may be truncated records", &from, &to)
+		return err == nil && from < b.next && b.next-1 <= to
+	})
+}
+
 func (r *pastAttach) mentions(words string) bool {
 	return slices.ContainsFunc(r.planned.Findings, func(text string) bool { return strings.Contains(text, words) })
 }
@@ -204,10 +213,12 @@ func (j *judge) judgePoint(e *evidence, r *pastAttach, l pointLog, owed bool) {
 	if len(r.p.incomplete) > 0 && r.mentions("restored with a gap there") { // see [judge.inheritsHoles]
 		want = filter(want, func(b *batch) bool { return r.log.has(b.next - 1) })
 	}
+	// As in judgeRemoved, the plan may warn of removed records whose truncation the store does not show.
+	certain := func(b *batch) bool { return !r.p.forked || b.base >= l.start || !r.warnsOfTruncation(b) }
 	switch {
 	case end > l.tip.end() || start < l.start && !r.includeRemoved:
 		j.fault(wrongRecords, e, r.log, "%s: the log was [%d,%d)", r, l.start, l.tip.end())
-	case !slices.Equal(r.log.batches(), want) && !e.misled:
+	case !slices.Equal(filter(r.log.batches(), certain), filter(want, certain)) && !e.misled:
 		j.fault(wrongRecords, e, r.log, "%s has other batches than the log had", r)
 	case owed && (start > l.start || end < l.tip.end()):
 		j.fault(lostHistory, e, r.log, "%s: the log was [%d,%d)", r, l.start, l.tip.end())
@@ -227,9 +238,8 @@ func (j *judge) judgeRemoved(e *evidence, r *pastAttach) {
 		}
 		return
 	}
-	warned := r.mentions("may be truncated records")
 	for _, b := range r.log.batches() {
-		if !r.p.tip.contains(b) && (!r.p.forked || e.refuted(b) && !warned) {
+		if !r.p.tip.contains(b) && (!r.p.forked || e.refuted(b) && !r.warnsOfTruncation(b)) {
 			j.fault(wrongRecords, e, r.log, "%s: offset %d of epoch %d is not in the true log", r, b.base, b.epoch)
 			return
 		}

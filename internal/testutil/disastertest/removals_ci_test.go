@@ -39,6 +39,7 @@ func TestHistoryRegressions(t *testing.T) {
 		{51000127, false, "only an upload shows that an election has rewound the log below the start of an empty replica"},
 		{52000045, false, "a restore leaves a truncated private upload to gc"},
 		{55003039, false, "retention, a reassignment and the loss of the disk happen in one second"},
+		{58009095, false, "the history has expired the only evidence that removed records were truncated"},
 		{43, true, "the daemon crashes after the cleaner's first swap"},
 		{136, true, "the daemon crashes after the cleaner has replaced a segment without an upload"},
 		{247, true, "the oldest version of a compacted log ends at a gap"},
