@@ -69,6 +69,7 @@ func TestRegressions(t *testing.T) {
 		{57000651, useLongNames, "only a stopped volume shows a recreated topic, and a crashed one counts as running"},
 		{57003747, plain, "only the private uploads of a replica that no manifest lists yet show an election"},
 		{57003096, plain, "only the private uploads of a replica that no manifest lists any more show an election"},
+		{58010021, encoded, "an open transaction of a seeded log begins in a damaged copy"},
 	} {
 		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
 			t.Parallel()

@@ -10,6 +10,8 @@ import (
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/internal/volume/reader"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -67,6 +69,9 @@ func (s *seeding) saveLogStart(ctx context.Context) error {
 func (s *seeding) saveLookupRanges(ctx context.Context, rec marker.Marker, offsets []uint64) error {
 	dir := s.dir.FD
 	content, err := s.opt.Reader.FetchSeededStartFile(ctx, dir, rec, offsets)
+	if objread.IsObjectFault(err) { // [Seeder.Build] then tries another copy
+		return share.NotAdoptableError{rec.UploadID: err}
+	}
 	if err != nil {
 		return err
 	}
