@@ -249,6 +249,20 @@ func TestDamagedSource(t *testing.T) {
 	}
 }
 
+// A referenced object whose first batch is damaged counts as unusable, so the log is built without it.
+func TestDamagedFirstBatch(t *testing.T) {
+	src := newSource(t, false, fixedHistory(), 3*perFile, 0)
+	plan, _ := src.plan("old", oldTopicID, "fresh", time.Time{})
+	src.store.Corrupt(keys(src.store, segment.FormatBaseOffset(0), ".log")[0], func(b []byte) []byte {
+		b[30] ^= 1
+		return b
+	})
+	target := (&broker{store: src.store, name: "a", cluster: "fresh", node: 1}).format(t).start()
+	if why := target.refusal(plan); !strings.Contains(why, "offsets 0 to") || target.has("new-0") {
+		t.Errorf("refused: %s", why)
+	}
+}
+
 // A plan that does not fit the log is refused.
 func TestEditedPlan(t *testing.T) {
 	h := fixedHistory()
