@@ -159,39 +159,6 @@ func (c *Catalog) readRemovedReplica(ctx context.Context, r *replica) error {
 // serves reports whether the broker uses the directory as a replica.
 func (d *directory) serves() bool { return !d.stray && !d.earlier && d.removal == nil }
 
-// Continued reports whether the partition of a replica that volume v has removed continued on a
-// running volume, which means that the replica has only moved. uploaded is then the offset below
-// which one of the running replicas has uploaded or deleted every segment.
-//
-// A volume whose broker is down also lists a deleted topic. The evidence is therefore a later leader
-// epoch, which every reassignment that removes a replica begins, or another log directory of the
-// same broker.
-func (c *Catalog) Continued(ctx context.Context, v *Volume, final *storefmt.FinalManifest) (moved bool, uploaded uint64, err error) {
-	topicID := topicIn(final.Manifest.Files)
-	epoch := history(epochsIn(final.Manifest.Files)).last().Epoch
-	for _, other := range c.volumes {
-		if !other.Running || other.Clone() || other.Cluster != v.Cluster || !other.Heartbeat.After(final.Removed) {
-			continue
-		}
-		for _, d := range other.dirs[final.Manifest.Path] {
-			if !d.current || d.stray || d.future || d.topicID != topicID || d.state == nil {
-				continue
-			}
-			later := epoch != unknownEpoch && history(d.state.epochs).last().Epoch > epoch
-			moved = moved || later || other.sameNode(v) && !other.sameLogDir(v)
-			m, _, err := readManifest[storefmt.Manifest](ctx, c.opt.Store, other.manifests[d.inc])
-			if err != nil {
-				return false, 0, err
-			}
-			uploaded = max(uploaded, d.state.start, d.logStart)
-			if m != nil {
-				uploaded = max(uploaded, m.Next)
-			}
-		}
-	}
-	return moved, uploaded, nil
-}
-
 // deletedPartitions returns the topic ids of the deleted topics by the names of their partitions. A
 // partition must have a final manifest, and the saved cluster state must confirm the deletion. Final
 // manifests alone can also mean that the replicas have moved to volumes that do not list them yet,

@@ -26,6 +26,9 @@ type reference struct {
 
 // findReferences collects the references that the query's volume has to the topic's uploads.
 func (inv *inventory) findReferences(ctx context.Context) error {
+	if err := inv.keepFinalReferences(ctx); err != nil {
+		return err
+	}
 	// One volume may have a topic and an attached clone of it, each with its own references.
 	ofHistory := func(u *upload, r ref) bool { return r.named || r.shift == inv.of[u].shift }
 	// Partitions in one folder may share an upload, each with its own references.

@@ -28,7 +28,7 @@ type removedRecords struct {
 	// oldestKept are the first offsets of the wanted segments and pieces whose period is not over.
 	oldestKept map[uint64]bool
 
-	keptRefs   map[marker.RefID]bool // the references that history manifests name
+	keptRefs   map[marker.RefID]bool // the references that history manifests and final manifests name
 	unwanted   map[string]uint64     // the stems of the uploads to skip, with their value for skippedEnd
 	skippedEnd uint64                // the offset after the last skipped upload below a replica's start
 }

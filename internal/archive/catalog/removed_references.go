@@ -40,3 +40,21 @@ func (c *Catalog) removedReferences(ctx context.Context, v *Volume) (map[marker.
 	})
 	return ids, err
 }
+
+// keepFinalReferences adds to keptRefs what the final manifests of the query's volume name. A replica
+// that has moved away and back has such a manifest, and the mount releases its references in due time.
+func (inv *inventory) keepFinalReferences(ctx context.Context) error {
+	if inv.q.Volume == nil || inv.Layout != layout.Kafka {
+		return nil
+	}
+	for _, removal := range inv.q.Volume.removals[inv.Name] {
+		r := &replica{directory: &directory{removal: removal}}
+		if err := inv.c.readRemovedReplica(ctx, r); err != nil {
+			return err
+		}
+		for _, rec := range r.markers() {
+			inv.keptRefs[rec.Hold] = true
+		}
+	}
+	return nil
+}

@@ -40,6 +40,7 @@ func TestHistoryRegressions(t *testing.T) {
 		{52000045, false, "a restore leaves a truncated private upload to gc"},
 		{55003039, false, "retention, a reassignment and the loss of the disk happen in one second"},
 		{58009095, false, "the history has expired the only evidence that removed records were truncated"},
+		{59002039, false, "a new replica deletes records that only the replica which has moved away has uploaded"},
 		{43, true, "the daemon crashes after the cleaner's first swap"},
 		{136, true, "the daemon crashes after the cleaner has replaced a segment without an upload"},
 		{247, true, "the oldest version of a compacted log ends at a gap"},

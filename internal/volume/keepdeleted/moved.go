@@ -67,7 +67,7 @@ func (p *pass) findMoved(ctx context.Context) (next time.Time, err error) {
 		return own == nil || !mayHaveMoved(e.manifest) || began.Sub(e.manifest.Removed) < firstCheck
 	})
 	err = each(due, func(e *entry) error {
-		moved, uploaded, err := c.Continued(ctx, own, e.manifest)
+		moved, uploaded, err := c.Continued(ctx, own, e.manifest, p.needsHistory(e.manifest))
 		if err != nil || !moved {
 			return err
 		}
@@ -78,6 +78,13 @@ func (p *pass) findMoved(ctx context.Context) (next time.Time, err error) {
 	}
 	p.checked = began
 	return p.nextCheck(), nil
+}
+
+// needsHistory reports whether backup.history must still have the records that Kafka removed soon after a
+// replica had moved. The new replica may have deleted them before it could upload them.
+func (k *Keeper) needsHistory(m *storefmt.FinalManifest) bool {
+	topic := catalog.TopicOf(m.Manifest.Path)
+	return k.KeepsHistory(topic) && time.Since(m.Removed) < firstCheck+k.opt.History(topic)
 }
 
 // markMoved records that a replica has moved, and releases its uploads if the remaining replicas

@@ -1,0 +1,72 @@
+package catalog
+
+import (
+	"context"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+)
+
+// Continued reports whether the partition of a replica that volume v has removed continued on a
+// running volume, which means that the replica has only moved. uploaded is then the offset below
+// which one of the running replicas has uploaded or deleted every segment. If needsHistory is set, a
+// deleted segment counts only if the backup.history of some volume has its records.
+//
+// A volume whose broker is down also lists a deleted topic. The evidence is therefore a later leader
+// epoch, which every reassignment that removes a replica begins, or another log directory of the
+// same broker.
+func (c *Catalog) Continued(ctx context.Context, v *Volume, final *storefmt.FinalManifest, needsHistory bool) (moved bool, uploaded uint64, err error) {
+	topicID := topicIn(final.Manifest.Files)
+	epoch := history(epochsIn(final.Manifest.Files)).last().Epoch
+	kept := Unbounded
+	if needsHistory {
+		kept, err = c.historyEnd(ctx, final)
+		if err != nil {
+			return false, 0, err
+		}
+	}
+	for _, other := range c.volumes {
+		if !other.Running || other.Clone() || other.Cluster != v.Cluster || !other.Heartbeat.After(final.Removed) {
+			continue
+		}
+		for _, d := range other.dirs[final.Manifest.Path] {
+			if !d.current || d.stray || d.future || d.topicID != topicID || d.state == nil {
+				continue
+			}
+			later := epoch != unknownEpoch && history(d.state.epochs).last().Epoch > epoch
+			moved = moved || later || other.sameNode(v) && !other.sameLogDir(v)
+			m, _, err := readManifest[storefmt.Manifest](ctx, c.opt.Store, other.manifests[d.inc])
+			if err != nil {
+				return false, 0, err
+			}
+			deleted := max(d.state.start, d.logStart)
+			uploaded = max(uploaded, min(deleted, kept))
+			if m != nil && firstBaseOffset(m) <= kept {
+				uploaded = max(uploaded, m.Next)
+			}
+		}
+	}
+	return moved, uploaded, nil
+}
+
+// historyEnd returns the first offset of a removed replica that no volume has in its backup.history.
+func (c *Catalog) historyEnd(ctx context.Context, final *storefmt.FinalManifest) (uint64, error) {
+	q := Query{Cluster: final.Cluster, IncludeRemoved: true}
+	inv := newInventory(&Log{Name: final.Manifest.Path, TopicID: topicIn(final.Manifest.Files), c: c, q: q})
+	if err := inv.findHistory(ctx); err != nil {
+		return 0, err
+	}
+	var parts []*part
+	for _, h := range inv.histories {
+		for _, rec := range h.Manifest.Records {
+			parts = append(parts, &part{span: span{rec.Start, rec.End + 1}})
+		}
+	}
+	for _, t := range inv.removedTails {
+		for _, piece := range t.Pieces {
+			parts = append(parts, &part{span: span{piece.From, piece.Next}})
+		}
+	}
+	slices.SortFunc(parts, compareParts)
+	return reach(parts, max(final.LogStart, firstBaseOffset(&final.Manifest))), nil
+}
