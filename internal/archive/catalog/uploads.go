@@ -257,7 +257,8 @@ func (inv *inventory) addCopy(s *Segment, u *upload, rec marker.Marker, reg *sto
 	}
 	inv.of[u] = s
 	if why := cmp.Or(inv.q.unusable[u.stem], u.defect(rec)); why != "" {
-		s.lost, s.damaged = u.stem+storefmt.LogSuffix+": "+why, s.damaged || !u.released()
+		s.lost = u.stem + storefmt.LogSuffix + ": " + why
+		s.damaged = s.damaged || !u.pendingDeletion
 		if why == markedBad {
 			inv.marked = append(inv.marked, &Copy{Marker: rec, Registration: reg, upload: u})
 		}
