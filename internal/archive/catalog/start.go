@@ -68,9 +68,9 @@ func (tl *timeline) reportUnknownStart(exact bool) {
 	unlisted := tl.unlisted()
 	hinted := tl.hintedStart()
 	doubtful := tl.doubtfulStart()
-	unlinked := tl.unlinkedEpoch()
 	switch {
 	case len(tl.segments) == 0 && (len(tl.tails) == 0 || doubtful <= tl.Start):
+		return
 	case !tl.StartKnown:
 		tl.add(UnknownStart, 0, Unbounded, "the log begins at offset %d, and no manifest records the broker's log start offset. "+
 			"Compare with `kafka-get-offsets.sh --time earliest`: if that offset is lower, remove "+
@@ -86,7 +86,8 @@ func (tl *timeline) reportUnknownStart(exact bool) {
 	case hinted > tl.Start:
 		tl.add(UnknownStart, tl.Start, hinted-1, "offsets %d to %d may have been deleted: a broker's leader epochs "+
 			"begin after them, but no volume manifest has such a log start offset", tl.Start, hinted-1)
-	case unlinked.Start > tl.Start:
+	}
+	if unlinked := tl.unlinkedEpoch(); unlinked.Start > tl.Start && !tl.q.IncludeRemoved {
 		tl.add(UnknownStart, tl.Start, unlinked.Start-1, "offsets %d to %d may have been deleted, and after an unclean election some may be truncated records: %s",
 			tl.Start, unlinked.Start-1, whyUnlinked(unlinked))
 	}

@@ -59,7 +59,7 @@ func TestEpochsTrimmedInsideUpload(t *testing.T) {
 	content := l.Batches(20, 30)
 	l.Epochs = []epoch{{1, 22}}
 	l.Store(20, 29, content, nil)
-	const want = "start 0: 0-9 20-29@1 [unknown_start 0-21] [gap 10-19]"
+	const want = "start 0: 0-9 20-29@1 [unknown_start 0-19] [unknown_start 0-21] [gap 10-19]"
 	if got := summary(read(t, b).Logs[0]); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

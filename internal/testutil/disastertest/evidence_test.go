@@ -176,8 +176,12 @@ func (o *object) limitStart(r replicaState) replicaState {
 // start offset has passed that point, so no uploader can record it.
 func witnessOf(o *object) witness {
 	x := witness{tip: o.batches[len(o.batches)-1]}
+	shownFrom := min(o.deletedBelow, o.batches[0].base)
+	if o.damage == archived { // only its metadata is readable, not its batches
+		shownFrom = o.deletedBelow
+	}
 	for _, b := range o.batches {
-		x.epochs = append(x.epochs, epochEntry{b.epoch, max(b.epochFirst, min(o.deletedBelow, o.batches[0].base))})
+		x.epochs = append(x.epochs, epochEntry{b.epoch, max(b.epochFirst, shownFrom)})
 	}
 	return x
 }

@@ -71,6 +71,7 @@ func TestRegressions(t *testing.T) {
 		{57003096, plain, "only the private uploads of a replica that no manifest lists any more show an election"},
 		{58010021, encoded, "an open transaction of a seeded log begins in a damaged copy"},
 		{59004227, plain, "an upload has a deletion notice and the reference of a drill"},
+		{60001493, plain, "only the batches of an archived object show where an epoch began"},
 	} {
 		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
 			t.Parallel()
