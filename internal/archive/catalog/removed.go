@@ -175,6 +175,10 @@ func (set *replicaSet) hasReplaced(v *Volume, rec marker.Marker) bool {
 // skipsRemoved reports whether an upload that no other manifest names is unwanted, and notes that.
 func (inv *inventory) skipsRemoved(u *upload) bool {
 	end, unwanted := inv.unwanted[u.stem]
+	// A restore has to release a reference whose tombstone was lost with the disk.
+	if end > 0 && inv.q.Volume != nil && slices.ContainsFunc(u.refs, func(r ref) bool { return !inv.keptRefs[r.id] }) {
+		return false
+	}
 	inv.skippedEnd = max(inv.skippedEnd, end)
 	return unwanted
 }

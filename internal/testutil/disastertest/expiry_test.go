@@ -109,8 +109,7 @@ func (w *world) staysUntilGC(o *object) bool {
 }
 
 // isOrphan reports whether a reference is from before a restore, and was never a part of the history.
-// A restore leaves the reference of a segment that it downloads to the orphan sweep, which covers only
-// the partitions that the volume still shares.
+// A restore keeps the reference of a segment that it downloads, and only gc removes that.
 func (l ledger) isOrphan(ref *object) bool {
 	names := func(m marker.Marker) bool { return strings.HasSuffix(ref.key, "."+m.Hold.String()+".ref") }
 	for _, o := range l {
