@@ -41,6 +41,8 @@ type Epoch struct {
 	Nonce string `json:"nonce"`
 	// Claimed is set once the store has had an owner object of this volume.
 	Claimed bool `json:"claimed,omitempty"`
+	// Instance is that of the last successful claim. It is empty if 0.3.0 or an earlier version made it.
+	Instance string `json:"instance,omitempty"`
 	// Ours lists the nonces that the owner object may have. These are the nonces of the last
 	// successful claim and of all claims attempted since.
 	Ours []string `json:"ours,omitempty"`

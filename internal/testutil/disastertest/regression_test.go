@@ -72,6 +72,7 @@ func TestRegressions(t *testing.T) {
 		{58010021, encoded, "an open transaction of a seeded log begins in a damaged copy"},
 		{59004227, plain, "an upload has a deletion notice and the reference of a drill"},
 		{60001493, plain, "only the batches of an archived object show where an epoch began"},
+		{61002272, plain, "gc removes a volume while a copy of its disk is mounted"},
 	} {
 		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
 			t.Parallel()

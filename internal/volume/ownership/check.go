@@ -84,6 +84,7 @@ func (m *Manager) check(ctx context.Context, f force) error {
 	s := m.snapshot()
 	switch {
 	case owner.Epoch == s.Epoch && owner.Nonce == s.Nonce && owner.Instance == s.Instance:
+		m.refused = false
 		if m.claimed {
 			return nil
 		}
@@ -100,6 +101,7 @@ func (m *Manager) check(ctx context.Context, f force) error {
 	case reason == "":
 		return m.claim(ctx, false)
 	case f == forceNone:
+		m.refused = true
 		return fmt.Errorf("%w: %s", ErrNotOwner, reason)
 	}
 	return m.takeFrom(ctx, owner, f, reason)
@@ -108,12 +110,20 @@ func (m *Manager) check(ctx context.Context, f force) error {
 // claimMissing handles a missing owner object. If the volume once had one, the store may be the
 // wrong one, may not be mounted, or may have responded wrongly. The mount then claims only at an
 // operator's request, or if the object stays missing while the store has the volume's segments.
+//
+// A copy always needs that request. Shared segments outlive a volume that gc has removed, and the
+// copy's own records would then enter the cluster's history.
 func (m *Manager) claimMissing(ctx context.Context, f force) error {
-	if !m.snapshot().saved.Claimed && !m.claimed {
+	s := m.snapshot()
+	if !s.saved.Claimed && !m.claimed {
 		return m.claim(ctx, true)
 	}
 	if f != forceNone {
 		return m.takeFrom(ctx, storefmt.Owner{}, f, m.OwnerKey()+" is missing")
+	}
+	if m.refused || s.saved.Instance != "" && s.saved.Instance != s.Instance {
+		return fmt.Errorf("%w: the owner object %s is missing, and the directory is a copy, was moved, or was rolled back; "+
+			"check that this is the right store; %s", ErrNotOwner, m.OwnerKey(), howToTake)
 	}
 	if m.missingSince.IsZero() {
 		m.missingSince = time.Now()

@@ -70,7 +70,10 @@ func (m *Manager) putOwner(ctx context.Context, body []byte, ifAbsent bool) erro
 // saveClaimed records that this mount's claim has succeeded, and at which location. heartbeats are
 // the epochs whose heartbeats may still be in the store.
 func (m *Manager) saveClaimed(heartbeats []uint64) error {
-	return m.saveEpoch("epoch:claimed", backing.Epoch{Claimed: true, Ours: []string{m.snapshot().Nonce}, HeartbeatEpochs: heartbeats, Location: m.location})
+	s := m.snapshot()
+	m.refused = false
+	claimed := backing.Epoch{Claimed: true, Instance: s.Instance, Ours: []string{s.Nonce}, HeartbeatEpochs: heartbeats, Location: m.location}
+	return m.saveEpoch("epoch:claimed", claimed)
 }
 
 // Disclaim ends the ownership of a decommissioned volume by deleting keys, which must include the

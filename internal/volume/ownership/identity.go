@@ -122,12 +122,13 @@ func (m *Manager) setEpoch(epoch uint64) {
 }
 
 // saveEpoch persists next with this mount's epoch and nonce, as the named step. It keeps the saved
-// serial number, and the saved location unless next has one.
+// serial number, and the saved instance and location unless next has them.
 func (m *Manager) saveEpoch(step string, next backing.Epoch) error {
 	s := m.snapshot()
 	next.Epoch = s.Epoch
 	next.Nonce = s.Nonce
 	next.Serial = s.saved.Serial
+	next.Instance = cmp.Or(next.Instance, s.saved.Instance)
 	next.Location = cmp.Or(next.Location, s.saved.Location)
 	return m.opt.Step(step, func() error { return m.writeEpoch(next) })
 }
