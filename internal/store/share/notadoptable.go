@@ -1,6 +1,7 @@
 package share
 
 import (
+	"errors"
 	"maps"
 	"slices"
 
@@ -8,9 +9,12 @@ import (
 )
 
 // NotAdoptableError is the error from adopting several uploads. It contains the reason for each
-// upload that failed with [ErrNotAdoptable], and is never empty.
+// upload that cannot be adopted or read, and is never empty.
 type NotAdoptableError map[marker.UploadID]error
 
-func (u NotAdoptableError) Error() string { return u[slices.Min(slices.Collect(maps.Keys(u)))].Error() }
+func (u NotAdoptableError) Error() string { return u.first().Error() }
 
-func (u NotAdoptableError) Unwrap() error { return ErrNotAdoptable }
+func (u NotAdoptableError) Unwrap() error { return errors.Join(ErrNotAdoptable, u.first()) }
+
+// first returns the reason that the message shows.
+func (u NotAdoptableError) first() error { return u[slices.Min(slices.Collect(maps.Keys(u)))] }
