@@ -41,8 +41,11 @@ type Epoch struct {
 	Nonce string `json:"nonce"`
 	// Claimed is set once the store has had an owner object of this volume.
 	Claimed bool `json:"claimed,omitempty"`
-	// Instance is that of the last successful claim. It is empty if 0.3.0 or an earlier version made it.
+	// Instance identifies the backing directory and the host that made the last successful claim. It is
+	// empty if 0.3.0 or an earlier version made that claim.
 	Instance string `json:"instance,omitempty"`
+	// Refused is set if a mount has since found that it is not the successor of the volume's last claim.
+	Refused bool `json:"refused,omitempty"`
 	// Ours lists the nonces that the owner object may have. These are the nonces of the last
 	// successful claim and of all claims attempted since.
 	Ours []string `json:"ours,omitempty"`

@@ -1,6 +1,7 @@
 package ownership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -84,8 +85,8 @@ func (m *Manager) check(ctx context.Context, f force) error {
 	s := m.snapshot()
 	switch {
 	case owner.Epoch == s.Epoch && owner.Nonce == s.Nonce && owner.Instance == s.Instance:
-		m.refused = false
 		if m.claimed {
+			m.saveRefused(false)
 			return nil
 		}
 		return m.saveClaimed(s.saved.HeartbeatEpochs) // the claim succeeded, but its response was lost
@@ -101,7 +102,7 @@ func (m *Manager) check(ctx context.Context, f force) error {
 	case reason == "":
 		return m.claim(ctx, false)
 	case f == forceNone:
-		m.refused = true
+		m.saveRefused(true)
 		return fmt.Errorf("%w: %s", ErrNotOwner, reason)
 	}
 	return m.takeFrom(ctx, owner, f, reason)
@@ -111,7 +112,7 @@ func (m *Manager) check(ctx context.Context, f force) error {
 // wrong one, may not be mounted, or may have responded wrongly. The mount then claims only at an
 // operator's request, or if the object stays missing while the store has the volume's segments.
 //
-// A copy always needs that request. Shared segments outlive a volume that gc has removed, and the
+// A known copy needs that request. Shared segments outlive a volume that gc has removed, and the
 // copy's own records would then enter the cluster's history.
 func (m *Manager) claimMissing(ctx context.Context, f force) error {
 	s := m.snapshot()
@@ -121,7 +122,8 @@ func (m *Manager) claimMissing(ctx context.Context, f force) error {
 	if f != forceNone {
 		return m.takeFrom(ctx, storefmt.Owner{}, f, m.OwnerKey()+" is missing")
 	}
-	if m.refused || s.saved.Instance != "" && s.saved.Instance != s.Instance {
+	was := parseInstance(cmp.Or(s.saved.Instance, s.Instance)) // its fsid can change with a reboot
+	if s.saved.Refused || was.handle != s.host.handle || was.machine != s.host.machine {
 		return fmt.Errorf("%w: the owner object %s is missing, and the directory is a copy, was moved, or was rolled back; "+
 			"check that this is the right store; %s", ErrNotOwner, m.OwnerKey(), howToTake)
 	}

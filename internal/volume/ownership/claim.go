@@ -71,9 +71,21 @@ func (m *Manager) putOwner(ctx context.Context, body []byte, ifAbsent bool) erro
 // the epochs whose heartbeats may still be in the store.
 func (m *Manager) saveClaimed(heartbeats []uint64) error {
 	s := m.snapshot()
-	m.refused = false
 	claimed := backing.Epoch{Claimed: true, Instance: s.Instance, Ours: []string{s.Nonce}, HeartbeatEpochs: heartbeats, Location: m.location}
 	return m.saveEpoch("epoch:claimed", claimed)
+}
+
+// saveRefused persists [backing.Epoch.Refused]. A failure does not change the result of the check, and
+// the next check tries again.
+func (m *Manager) saveRefused(refused bool) {
+	saved := m.snapshot().saved
+	if !saved.Claimed || saved.Refused == refused {
+		return
+	}
+	saved.Refused = refused
+	if err := m.writeEpoch(saved); err != nil {
+		m.opt.Log.Debug("cannot persist the result of the ownership check", "err", err)
+	}
 }
 
 // Disclaim ends the ownership of a decommissioned volume by deleting keys, which must include the

@@ -107,7 +107,6 @@ type Manager struct {
 	// of this group.
 	checking     chan struct{}
 	claimed      bool              // this mount has owned the volume at some time
-	refused      bool              // the last owner object was from another directory of this volume
 	missingSince time.Time         // when the owner object was first found missing; zero if it exists
 	objectCount  string            // see countObjects; empty before the first listing
 	location     *backing.Location // recorded by the next claim; nil keeps the recorded location

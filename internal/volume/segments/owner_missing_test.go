@@ -36,6 +36,7 @@ func TestMissingOwnerIsNotInherited(t *testing.T) {
 			if err := w.v.Owner.Check(w.t.Context()); !errors.Is(err, ownership.ErrNotOwner) {
 				w.t.Fatalf("got %v, want ErrNotOwner", err)
 			}
+			w.reopen()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
