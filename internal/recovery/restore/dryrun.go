@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"path"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -81,7 +80,7 @@ func (r *run) predict(ctx context.Context) error {
 // stagedVolume returns the name of the volume that an interrupted run was restoring, or "".
 func (o *Options) stagedVolume() string {
 	var id backing.Identity
-	_ = inDir(o.Root, path.Join(backing.StateDir, "restore", backing.StateDir), func(state int) error {
+	_ = inDir(o.Root, stagedState, func(state int) error {
 		return backing.ReadJSON(state, backing.VolumeFile, &id)
 	})
 	return id.Name

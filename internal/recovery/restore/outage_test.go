@@ -84,8 +84,11 @@ func TestInterruptedClaimYieldsToALaterRestore(t *testing.T) {
 	later := o
 	later.Root = open(t, t.TempDir())
 	mustRun(t, later)
-	if _, err := Run(t.Context(), o); !errors.Is(err, tier.ErrNotOwner) {
+	if _, err := runAsPredicted(t, o); !errors.Is(err, tier.ErrNotOwner) {
 		t.Errorf("the resumed restore: %v", err)
 	}
 	check(t, mounted(t, later.Root, b).CheckOwner(t.Context()))
+	o.Explicit = true
+	o.TakeOver = true
+	mustRun(t, o)
 }

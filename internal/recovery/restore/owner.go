@@ -29,7 +29,10 @@ import (
 func (r *run) checkClaim(now time.Time) error {
 	v := r.volume
 	switch {
-	case r.claimed() || r.ownsAlready():
+	case r.lostClaim() && !(r.TakeOver && r.Explicit):
+		return fmt.Errorf("%w: another restore or mount has claimed volume %s since this restore began. If that directory "+
+			"is no longer in use, add --volume %[2]s --take-ownership", tier.ErrNotOwner, r.Volume)
+	case r.ownerChanged() || r.ownsAlready():
 		return nil // whileOwner checks in the store that the claim is still valid
 	case r.As != "":
 		// An interrupted claim leaves a heartbeat without an owner object.
@@ -50,23 +53,30 @@ func (r *run) checkClaim(now time.Time) error {
 
 // ownsAlready reports whether the last claim in the store was made by the restore that this run
 // completes, or by a mount of its directory.
-func (r *run) ownsAlready() bool {
-	v := r.catalog.Volume(r.result.Volume)
-	if len(r.completing) == 0 || v == nil {
-		return false
-	}
-	state, err := sys.Open(r.Root, backing.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+func (r *run) ownsAlready() bool { return len(r.completing) > 0 && r.madeLastClaim(backing.StateDir) }
+
+// stagedState is the state directory of the volume that a restore builds.
+const stagedState = backing.StateDir + "/restore/" + backing.StateDir
+
+// lostClaim reports whether another directory has claimed the volume since an earlier run attempted it.
+func (r *run) lostClaim() bool {
+	return r.As == "" && r.ownerChanged() && r.lastClaim() != "" && !r.madeLastClaim(stagedState)
+}
+
+// madeLastClaim reports whether a state directory records the last claim in the store as its own.
+func (r *run) madeLastClaim(dir string) bool {
+	state, err := sys.Open(r.Root, dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return false
 	}
 	defer unix.Close(state)
 	var epoch backing.Epoch
-	return backing.ReadJSON(state, backing.EpochFile, &epoch) == nil && slices.Contains(epoch.Ours, v.Owner.Nonce)
+	return backing.ReadJSON(state, backing.EpochFile, &epoch) == nil && slices.Contains(epoch.Ours, r.lastClaim())
 }
 
-// claimed reports whether the volume was claimed after an earlier run had attempted it, by that run or
-// from another directory. Otherwise this run must meet the same conditions as the first one.
-func (r *run) claimed() bool { return r.attemptedClaim() && r.lastClaim() != r.journal.Replaces }
+// ownerChanged reports whether the volume was claimed after an earlier run had attempted it, by that run
+// or from another directory. Otherwise this run must meet the same conditions as the first one.
+func (r *run) ownerChanged() bool { return r.attemptedClaim() && r.lastClaim() != r.journal.Replaces }
 
 // lastClaim returns the nonce in the owner object of the volume that the restore claims, or "".
 func (r *run) lastClaim() string {
@@ -79,13 +89,13 @@ func (r *run) lastClaim() string {
 // attemptedClaim reports whether an earlier run has begun to claim the volume for this directory.
 func (r *run) attemptedClaim() bool {
 	var st unix.Stat_t
-	return unix.Fstatat(r.Root, backing.StateDir+"/restore/"+backing.StateDir+"/"+backing.EpochFile, &st, unix.AT_SYMLINK_NOFOLLOW) == nil
+	return unix.Fstatat(r.Root, stagedState+"/"+backing.EpochFile, &st, unix.AT_SYMLINK_NOFOLLOW) == nil
 }
 
 // whileOwner claims the volume for the directory, and calls f. It writes heartbeats until f
 // returns, and fails if another mount or restore has claimed the volume meanwhile.
 func (r *run) whileOwner(ctx context.Context, f func(context.Context, *tier.Volume) error) error {
-	before := r.claimed()
+	before := r.ownerChanged()
 	v, err := tier.Open(ctx, tier.Options{Root: r.staging, Store: r.Store, Prefix: r.Prefix, Location: r.Location, Share: tier.Sharing{Prefix: r.SharePrefix}, Log: r.Log})
 	if err != nil {
 		return err
