@@ -10,7 +10,7 @@ import (
 // Continued reports whether the partition of a replica that volume v has removed continued on a
 // running volume, which means that the replica has only moved. uploaded is then the offset below
 // which one of the running replicas has uploaded or deleted every segment. If needsHistory is set, a
-// deleted segment counts only if the backup.history of some volume has its records.
+// deleted segment counts only if the backup.history of a running volume has its records.
 //
 // A volume whose broker is down also lists a deleted topic. The evidence is therefore a later leader
 // epoch, which every reassignment that removes a replica begins, or another log directory of the
@@ -49,7 +49,7 @@ func (c *Catalog) Continued(ctx context.Context, v *Volume, final *storefmt.Fina
 	return moved, uploaded, nil
 }
 
-// historyEnd returns the first offset of a removed replica that no volume has in its backup.history.
+// historyEnd returns the first offset of a removed replica that is in no running volume's history.
 func (c *Catalog) historyEnd(ctx context.Context, final *storefmt.FinalManifest) (uint64, error) {
 	q := Query{Cluster: final.Cluster, IncludeRemoved: true}
 	inv := newInventory(&Log{Name: final.Manifest.Path, TopicID: topicIn(final.Manifest.Files), c: c, q: q})
@@ -58,11 +58,17 @@ func (c *Catalog) historyEnd(ctx context.Context, final *storefmt.FinalManifest)
 	}
 	var parts []*part
 	for _, h := range inv.histories {
+		if !h.volume.Running || h.History.Cleaned {
+			continue
+		}
 		for _, rec := range h.Manifest.Records {
 			parts = append(parts, &part{span: span{rec.Start, rec.End + 1}})
 		}
 	}
 	for _, t := range inv.removedTails {
+		if !t.backup.volume.Running || t.backup.earlier {
+			continue
+		}
 		for _, piece := range t.Pieces {
 			parts = append(parts, &part{span: span{piece.From, piece.Next}})
 		}

@@ -69,7 +69,7 @@ func (set *replicaSet) expectsPrivate(v *Volume) bool {
 
 // mayBeReplica reports whether the query can use what a volume has uploaded of its topic.
 func (set *replicaSet) mayBeReplica(v *Volume) bool {
-	return set.TopicID != "" && set.mayUse(v) && !set.clones[v] && !v.Seen.IsZero() && !set.isTwin(v)
+	return set.TopicID != "" && set.mayUse(v) && !set.clones[v] && !v.Seen.IsZero() && !set.mayBeLegacyClone(v)
 }
 
 func (inv *inventory) addPrivateDir(l *privateDir) {

@@ -49,15 +49,15 @@ func TestUnexpectedPrivateUploads(t *testing.T) {
 }
 
 // A drill of 0.2.0 is not marked as a clone, and its election must not truncate the original's log.
-func TestPrivateUploadOfATwin(t *testing.T) {
+func TestPrivateUploadOfLegacyClone(t *testing.T) {
 	b := catalogtest.New(t)
 	v := b.Replica("v", 1, running)
 	v.Log("t-0").Upload(0, 10, 20, 30)
 	v.PutManifests()
-	twin := b.Replica("twin", 1, running)
-	twin.Private = true
-	twin.PutManifests()
-	twin.Log("t-0", epoch{0, 0}, epoch{9, 15}).Upload(10, 20)
+	drill := b.Replica("drill", 1, running)
+	drill.Private = true
+	drill.PutManifests()
+	drill.Log("t-0", epoch{0, 0}, epoch{9, 15}).Upload(10, 20)
 	if got, want := summary(read(t, b).Logs[0]), "start 0: 0-9 10-19 20-29"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

@@ -28,9 +28,10 @@ type removedRecords struct {
 	// oldestKept are the first offsets of the wanted segments and pieces whose period is not over.
 	oldestKept map[uint64]bool
 
-	keptRefs   map[marker.RefID]bool // the references that history manifests and final manifests name
-	unwanted   map[string]uint64     // the stems of the uploads to skip, with their value for skippedEnd
-	skippedEnd uint64                // the offset after the last skipped upload below a replica's start
+	keptRefs   map[marker.RefID]bool    // the references that history manifests and final manifests name
+	ownKept    map[marker.UploadID]bool // the uploads in the history of the query's volume
+	unwanted   map[string]uint64        // the stems of the uploads to skip, with their value for skippedEnd
+	skippedEnd uint64                   // the offset after the last skipped upload below a replica's start
 }
 
 // historyManifest is one history manifest of the queried partition.
@@ -66,7 +67,9 @@ func (q Query) floor() uint64 {
 
 // findHistory reads the partition's history manifests, and collects its removed pieces.
 func (inv *inventory) findHistory(ctx context.Context) error {
-	inv.removedRecords = removedRecords{oldestKept: map[uint64]bool{}, keptRefs: map[marker.RefID]bool{}, unwanted: map[string]uint64{}}
+	inv.removedRecords = removedRecords{
+		oldestKept: map[uint64]bool{}, keptRefs: map[marker.RefID]bool{}, ownKept: map[marker.UploadID]bool{}, unwanted: map[string]uint64{},
+	}
 	var all []*historyManifest
 	for _, v := range inv.c.volumes {
 		inv.findRemovedPieces(v)
@@ -144,6 +147,9 @@ func (inv *inventory) addRemoved(ctx context.Context) error {
 		r.manifest.Records = nil
 		for i, rec := range h.Manifest.Records {
 			inv.keptRefs[rec.Hold] = true
+			if h.volume == inv.q.Volume {
+				inv.ownKept[rec.UploadID] = true
+			}
 			switch at := locations[rec.Incarnation]; {
 			// A version stays whole: its segment at the floor may end earlier, because it is cleaned.
 			case cleaned && inv.q.IncludeRemoved, !cleaned && rec.End >= inv.q.floor():
@@ -176,7 +182,8 @@ func (set *replicaSet) hasReplaced(v *Volume, rec marker.Marker) bool {
 func (inv *inventory) skipsRemoved(u *upload) bool {
 	end, unwanted := inv.unwanted[u.stem]
 	// A restore has to release a reference whose tombstone was lost with the disk.
-	if end > 0 && inv.q.Volume != nil && slices.ContainsFunc(u.refs, func(r ref) bool { return !inv.keptRefs[r.id] }) {
+	unnamed := func(r ref) bool { return !inv.keptRefs[r.id] }
+	if end > 0 && inv.q.Volume != nil && !inv.ownKept[u.id] && slices.ContainsFunc(u.refs, unnamed) {
 		return false
 	}
 	inv.skippedEnd = max(inv.skippedEnd, end)

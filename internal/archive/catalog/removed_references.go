@@ -48,11 +48,14 @@ func (inv *inventory) keepFinalReferences(ctx context.Context) error {
 		return nil
 	}
 	for _, removal := range inv.q.Volume.removals[inv.Name] {
-		r := &replica{directory: &directory{removal: removal}}
-		if err := inv.c.readRemovedReplica(ctx, r); err != nil {
+		final, _, err := readManifest[storefmt.FinalManifest](ctx, inv.c.opt.Store, removal.object)
+		if err != nil {
 			return err
 		}
-		for _, rec := range r.markers() {
+		if final == nil {
+			continue
+		}
+		for _, rec := range final.Manifest.Records {
 			inv.keptRefs[rec.Hold] = true
 		}
 	}

@@ -33,6 +33,9 @@ func TestKeptUploadsAreSkipped(t *testing.T) {
 		g := newBackedUp(t)
 		g.v.Private = private
 		g.v.Log("t-0").Upload(0, 10, 20, 30).Remove(20, 0)
+		if !private { // the references of a drill do not change that
+			g.b.Replica("drill", 9, dead).Log("t-0").Upload(0, 10, 20)
+		}
 		g.publish()
 		var requests atomic.Int64
 		g.b.SetHook(func(_ context.Context, op, key string) error {

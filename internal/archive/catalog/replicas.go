@@ -155,9 +155,9 @@ func isLegacyClone(v *Volume, m *storefmt.Manifest) bool {
 	})
 }
 
-// isTwin reports whether a volume without the partition is running as the same node as a replica. It may
+// mayBeLegacyClone reports whether a volume without the partition is running as the same node as a replica. It may
 // be a legacy clone that no manifest reveals yet.
-func (set *replicaSet) isTwin(v *Volume) bool {
+func (set *replicaSet) mayBeLegacyClone(v *Volume) bool {
 	sameNode := func(r *replica) bool { return r.volume.Running && v.sameNode(r.volume) }
 	return v.Running && len(v.dirs[set.Name]) == 0 && slices.ContainsFunc(set.replicas, sameNode)
 }

@@ -217,7 +217,7 @@ func (inv *inventory) referencedByReplica(p *probe) bool {
 		if v == nil {
 			return !r.foreign
 		}
-		return v == inv.q.Volume || !v.Clone() && !inv.clones[v] && !inv.isTwin(v)
+		return v == inv.q.Volume || !v.Clone() && !inv.clones[v] && !inv.mayBeLegacyClone(v)
 	})
 }
 
