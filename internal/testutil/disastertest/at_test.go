@@ -214,7 +214,8 @@ func (j *judge) judgePoint(e *evidence, r *pastAttach, l pointLog, owed bool) {
 		want = filter(want, func(b *batch) bool { return r.log.has(b.next - 1) })
 	}
 	// As in judgeRemoved, the plan may warn of removed records whose truncation the store does not show.
-	certain := func(b *batch) bool { return !r.p.forked || b.base >= l.start || !r.warnsOfTruncation(b) }
+	mayDiffer := r.p.forked && consecutive(r.log.batches())
+	certain := func(b *batch) bool { return !mayDiffer || b.base >= l.start || !r.warnsOfTruncation(b) }
 	switch {
 	case end > l.tip.end() || start < l.start && !r.includeRemoved:
 		j.fault(wrongRecords, e, r.log, "%s: the log was [%d,%d)", r, l.start, l.tip.end())
@@ -225,6 +226,16 @@ func (j *judge) judgePoint(e *evidence, r *pastAttach, l pointLog, owed bool) {
 	case start > l.start && !r.names(l.start), end < l.tip.end() && !r.names(end):
 		j.fault(silentLoss, e, r.log, "%s: the log was [%d,%d)", r, l.start, l.tip.end())
 	}
+}
+
+// consecutive reports whether each batch begins where the previous one ends, on any history.
+func consecutive(batches []*batch) bool {
+	for i := 1; i < len(batches); i++ {
+		if batches[i].base != batches[i-1].next {
+			return false
+		}
+	}
+	return true
 }
 
 // judgeRemoved checks that an attach with --include-removed has only records of the true log, and all

@@ -170,7 +170,7 @@ func (b *broker) start() {
 	ctx, cancel := context.WithCancel(b.w.t.Context())
 	m.cancel = cancel
 	m.loops.Go(func() { m.manifests.Run(b.scheduled(ctx, "manifests")) })
-	b.w.scheduler.yield() // both loops begin by taking the lock of the manifests
+	b.w.scheduler.yield()                                                       // both loops begin by taking the lock of the manifests
 	m.loops.Go(func() { _ = m.background.Run(b.scheduled(ctx, "background")) }) // it only returns nil
 	if b.w.backup {
 		m.backup = b.newBackup()
