@@ -155,8 +155,8 @@ func isLegacyClone(v *Volume, m *storefmt.Manifest) bool {
 	})
 }
 
-// mayBeLegacyClone reports whether a volume without the partition is running as the same node as a replica. It may
-// be a legacy clone that no manifest reveals yet.
+// mayBeLegacyClone reports whether a volume without the partition is running as the same node as a
+// replica. Such a clone may not have written the manifest that would reveal it.
 func (set *replicaSet) mayBeLegacyClone(v *Volume) bool {
 	sameNode := func(r *replica) bool { return r.volume.Running && v.sameNode(r.volume) }
 	return v.Running && len(v.dirs[set.Name]) == 0 && slices.ContainsFunc(set.replicas, sameNode)

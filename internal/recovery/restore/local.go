@@ -71,7 +71,7 @@ func (r *run) checkSameVolume() error {
 		return err
 	case identified && id.Name != r.Volume:
 		return fmt.Errorf("the directory is volume %s, not %s; omit --volume, or use an empty directory; nothing was changed", id.Name, r.Volume)
-	case identified || r.attemptedClaim():
+	case identified || r.claims.attempted:
 		return nil
 	}
 	// without the file, no difference is found

@@ -16,7 +16,6 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/archive/catalog"
-	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
@@ -29,14 +28,14 @@ import (
 func (r *run) checkClaim(now time.Time) error {
 	v := r.volume
 	switch {
-	case r.lostClaim() && !(r.TakeOver && r.Explicit):
+	case r.claims.lost && r.As == "" && !(r.TakeOver && r.Explicit):
 		return fmt.Errorf("%w: another restore or mount has claimed volume %s since this restore began. If that directory "+
 			"is no longer in use, add --volume %[2]s --take-ownership", tier.ErrNotOwner, r.Volume)
-	case r.ownerChanged() || r.ownsAlready():
+	case r.claims.ownerChanged || r.claims.ownsAlready:
 		return nil // whileOwner checks in the store that the claim is still valid
 	case r.As != "":
 		// An interrupted claim leaves a heartbeat without an owner object.
-		if r.catalog.Volume(r.As) != nil && !r.attemptedClaim() {
+		if r.catalog.Volume(r.As) != nil && !r.claims.attempted {
 			return fmt.Errorf("volume %s already exists in the store; choose another name with --as", r.As)
 		}
 	case r.TakeOver && r.Explicit:
@@ -51,57 +50,16 @@ func (r *run) checkClaim(now time.Time) error {
 	return nil
 }
 
-// ownsAlready reports whether the last claim in the store was made by the restore that this run
-// completes, or by a mount of its directory.
-func (r *run) ownsAlready() bool { return len(r.completing) > 0 && r.madeLastClaim(backing.StateDir) }
-
-// stagedState is the state directory of the volume that a restore builds.
-const stagedState = backing.StateDir + "/restore/" + backing.StateDir
-
-// lostClaim reports whether another directory has claimed the volume since an earlier run attempted it.
-func (r *run) lostClaim() bool {
-	return r.As == "" && r.ownerChanged() && r.lastClaim() != "" && !r.madeLastClaim(stagedState)
-}
-
-// madeLastClaim reports whether a state directory records the last claim in the store as its own.
-func (r *run) madeLastClaim(dir string) bool {
-	state, err := sys.Open(r.Root, dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return false
-	}
-	defer unix.Close(state)
-	var epoch backing.Epoch
-	return backing.ReadJSON(state, backing.EpochFile, &epoch) == nil && slices.Contains(epoch.Ours, r.lastClaim())
-}
-
-// ownerChanged reports whether the volume was claimed after an earlier run had attempted it, by that run
-// or from another directory. Otherwise this run must meet the same conditions as the first one.
-func (r *run) ownerChanged() bool { return r.attemptedClaim() && r.lastClaim() != r.journal.Replaces }
-
-// lastClaim returns the nonce in the owner object of the volume that the restore claims, or "".
-func (r *run) lastClaim() string {
-	if v := r.catalog.Volume(r.result.Volume); v != nil {
-		return v.Owner.Nonce
-	}
-	return ""
-}
-
-// attemptedClaim reports whether an earlier run has begun to claim the volume for this directory.
-func (r *run) attemptedClaim() bool {
-	var st unix.Stat_t
-	return unix.Fstatat(r.Root, stagedState+"/"+backing.EpochFile, &st, unix.AT_SYMLINK_NOFOLLOW) == nil
-}
-
 // whileOwner claims the volume for the directory, and calls f. It writes heartbeats until f
 // returns, and fails if another mount or restore has claimed the volume meanwhile.
 func (r *run) whileOwner(ctx context.Context, f func(context.Context, *tier.Volume) error) error {
-	before := r.ownerChanged()
 	v, err := tier.Open(ctx, tier.Options{Root: r.staging, Store: r.Store, Prefix: r.Prefix, Location: r.Location, Share: tier.Sharing{Prefix: r.SharePrefix}, Log: r.Log})
 	if err != nil {
 		return err
 	}
 	defer v.Close() // the volume has no unsaved state
-	if err = v.CheckOwner(ctx); errors.Is(err, tier.ErrNotOwner) && (r.As == "" || len(r.completing) > 0) && (!before || r.TakeOver && r.Explicit) {
+	mayTake := (r.As == "" || len(r.completing) > 0) && (!r.claims.ownerChanged || r.TakeOver && r.Explicit)
+	if err = v.CheckOwner(ctx); errors.Is(err, tier.ErrNotOwner) && mayTake {
 		err = v.TakeOwnership(ctx, false)
 	}
 	if err != nil {

@@ -113,6 +113,7 @@ type run struct {
 	volume   *catalog.Volume
 	registry map[marker.Incarnation]storefmt.Registration // entries for the incarnations in named
 	logs     []*catalog.Log                               // the logs to seed
+	claims   claims
 	// content of meta.properties; nil if the file is not written
 	meta []byte
 
@@ -217,9 +218,7 @@ func (r *run) check(ctx context.Context) error {
 		return fmt.Errorf("%s has no volume %s; `tierfs restore --from STORE` lists the volumes; nothing was changed", cmp.Or(r.Location, "the store"), r.Volume)
 	}
 	r.journal.Broker = r.broker()
-	if !r.attemptedClaim() {
-		r.journal.Replaces = r.lastClaim()
-	}
+	r.readClaims()
 	if err := cmp.Or(r.checkSameVolume(), r.checkClaim(now)); err != nil {
 		return err
 	}
