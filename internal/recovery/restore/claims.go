@@ -1,13 +1,20 @@
 package restore
 
 import (
+	"context"
+	"fmt"
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
 
-// stagedState is the state directory of the volume that a restore builds.
-const stagedState = backing.StateDir + "/restore/" + backing.StateDir
+// The state directory of the volume that a restore builds, before and after that volume is complete.
+const (
+	stagedState    = backing.StateDir + "/restore/" + backing.StateDir
+	completedState = backing.StateDir + "/restored/" + backing.StateDir
+)
 
 // claims relates the volume's last claim in the store to the earlier runs in the directory.
 type claims struct {
@@ -36,6 +43,28 @@ func (r *run) readClaims() {
 	c.lost = c.ownerChanged && last != "" && !slices.Contains(staged, last)
 	c.ownsAlready = len(r.completing) > 0 && slices.Contains(ownNonces(r.Root, backing.StateDir), last)
 	r.claims = c
+}
+
+// checkCompletedClaim fails if another directory has claimed the volume since an interrupted run
+// completed the staging directory. The store may have newer records by now, so only --older can take the
+// volume back. The remaining steps need no store, so an unreadable owner object only causes a note.
+func (r *run) checkCompletedClaim(ctx context.Context) error {
+	result := &r.journal.Result
+	var owner storefmt.Owner
+	_, content, err := objread.Small(ctx, r.Store, storefmt.OwnerKey(r.Prefix, result.Volume), storefmt.MaxOwnerSize)
+	if err == nil {
+		owner, err = storefmt.ParseOwner(content)
+	}
+	if err != nil {
+		result.Notes = append(result.Notes, fmt.Sprintf("tierfs cannot confirm that the directory still owns its volume; check `tierfs status` after the mount: %v", err))
+		return nil
+	}
+	own := slices.Concat(ownNonces(r.Root, completedState), ownNonces(r.Root, backing.StateDir))
+	if slices.Contains(own, owner.Nonce) {
+		return nil
+	}
+	return fmt.Errorf("another restore or mount has claimed volume %s since this restore was interrupted, so a mount here would upload nothing. "+
+		"If that directory is no longer in use, run the restore again with --older", result.Volume)
 }
 
 // ownNonces returns the nonces of the claims that a state directory records, or nil if it is unreadable.

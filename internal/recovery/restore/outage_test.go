@@ -92,3 +92,20 @@ func TestInterruptedClaimYieldsToALaterRestore(t *testing.T) {
 	o.TakeOver = true
 	mustRun(t, o)
 }
+
+// A restore that had only to move its files into place must not succeed without the volume.
+func TestCompletedRestoreHasLostItsClaim(t *testing.T) {
+	b, v, o, _ := group(t)
+	v.Log("t-0").Upload(0, 10)
+	v.PutManifests()
+	crashAt(t, o, "finish:complete:done")
+	later := o
+	later.Root = open(t, t.TempDir())
+	mustRun(t, later)
+	if _, err := runAsPredicted(t, o); err == nil || !strings.Contains(err.Error(), "--older") {
+		t.Fatalf("the resumed restore: %v", err)
+	}
+	o.Older = true
+	mustRun(t, o)
+	check(t, mounted(t, o.Root, b).CheckOwner(t.Context()))
+}

@@ -134,7 +134,9 @@ func Run(ctx context.Context, o Options) (result Result, err error) {
 		return r.result, err
 	}
 	if complete {
-		return r.finish()
+		lost := r.checkCompletedClaim(ctx)
+		result, err := r.finish()
+		return result, errors.Join(err, lost)
 	}
 	if err := cmp.Or(r.checkNoNewPartitions(), r.findOwner()); err != nil {
 		return r.result, err
