@@ -73,6 +73,7 @@ func TestRegressions(t *testing.T) {
 		{59004227, plain, "an upload has a deletion notice and the reference of a drill"},
 		{60001493, plain, "only the batches of an archived object show where an epoch began"},
 		{61002272, plain, "gc removes a volume while a copy of its disk is mounted"},
+		{63000324, backup, "an unclean election rewinds an empty log seconds before an attach with --until"},
 	} {
 		t.Run(fmt.Sprint("seed=", tc.seed), func(t *testing.T) {
 			t.Parallel()

@@ -1,6 +1,8 @@
 package disastertest
 
 import (
+	"slices"
+
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/recovery/attachdir"
 )
@@ -17,11 +19,19 @@ func (w *world) judgeUntil(p *partition, l *catalog.Log) {
 		}
 		r, err := attachdir.Resolve(w.t.Context(), l, b.time)
 		w.must(err)
-		if r.End == r.Start && b.next <= r.Start && len(r.Losses) == 0 {
+		if r.End == r.Start && b.next <= r.Start && len(r.Losses) == 0 && !w.hidesRewind(p, b) {
 			w.fault(silentLoss, "%s is empty at offset %d as of the time when it had offset %d", p.name, r.Start, b.base)
 		}
 		if len(r.Losses) > 0 && (r.Start == 0 || r.End > r.Start) {
 			w.fault(falseFinding, "%s from %d to %d, as of offset %d: %s", p.name, r.Start, r.End, b.base, r.Losses)
 		}
 	}
+}
+
+// hidesRewind reports whether a batch was never deleted, but written after an unclean election of which
+// the store has no trace yet. The stored log start offset is then that of the earlier history.
+func (w *world) hidesRewind(p *partition, b *batch) bool {
+	e := w.newJudge(&broker{}, refuseGaps).collectEvidence(p)
+	shown := slices.ContainsFunc(e.witnesses, func(x witness) bool { return x.epoch() >= b.epoch })
+	return p.forked && b.base >= p.start && !shown
 }
