@@ -160,7 +160,11 @@ func (c client) Put(ctx context.Context, key string, body objstore.Body, options
 }
 
 func (c client) Delete(ctx context.Context, keys ...string) error {
-	c.user.w.scheduler.admit(ctx, "delete", strings.Join(keys, " "))
+	name := strings.Join(keys, " ")
+	if o := c.bucket.object(name); o != nil && o.isHistory() && o.kept.History.Cleaned {
+		name += " cleaned" // otherwise only a random id orders the two history manifests of a partition
+	}
+	c.user.w.scheduler.admit(ctx, "delete", name)
 	if err := c.Store.Delete(ctx, keys...); err != nil {
 		return err
 	}

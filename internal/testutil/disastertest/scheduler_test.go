@@ -111,12 +111,12 @@ func (s *scheduler) admit(ctx context.Context, operation, key string) {
 	if !scheduled || strings.HasSuffix(key, storefmt.OwnerFile) || strings.Contains(key, "/alive-") {
 		return
 	}
-	key = withoutIDs(key)
-	hashed := key
+	hashed := withoutIDs(key)
+	name := hashed + " " + key // only the ids tell the versions of a compacted segment apart
 	if operation == "delete" { // the deletions of a loop stay together
 		hashed = ""
 	}
-	s.await(requestRank+hashOf(s.seed, time.Now().UnixNano(), loop, operation, hashed)>>1, key)
+	s.await(requestRank+hashOf(s.seed, time.Now().UnixNano(), loop, operation, hashed)>>1, name)
 }
 
 // scheduledKeys delays a round of the manifests or of the backup until the other loops have reacted to

@@ -142,11 +142,11 @@ func (k *Keeper) Persist(partition storefmt.PartitionHash) {
 	k.flush(historyKey{partition, true})
 }
 
-// Noting reports whether there are removals that Sync has not seen.
+// Noting reports whether there are removals that Sync has not seen, even if they are persisted.
 func (k *Keeper) Noting() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return len(k.pending) > 0
+	return len(k.unsynced) > 0
 }
 
 // flushAll flushes all pending manifests. The caller calls tried after it has tried to store them.
