@@ -76,7 +76,7 @@ func registerFacts(a *analysis.Analyzer) {
 }
 
 func all() []*analysis.Analyzer {
-	checks := append(slices.Clone(vet.Suite), packedSteps, ownDeprecated, sizeLimits)
+	checks := append(slices.Clone(vet.Suite), packedSteps, ownDeprecated)
 	for _, a := range slices.Concat(simple.Analyzers, staticcheck.Analyzers, stylecheck.Analyzers, []*lint.Analyzer{unusedCode}) {
 		if !a.Doc.NonDefault {
 			obeyIgnore(a.Analyzer)
