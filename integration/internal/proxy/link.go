@@ -11,24 +11,24 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/time/rate"
 )
 
-// Link forwards connections to an HTTP server and adds latency. The kernel copies the responses, so
-// a Link uses almost no CPU time and does not disturb measurements. Unlike [Proxy], it injects no
-// other faults. It is safe for concurrent use.
+// Link forwards connections to an HTTP server, adds latency and limits the bandwidth. The kernel
+// copies the responses, so a Link uses little CPU time. Unlike [Proxy], it injects no other faults.
+// It is safe for concurrent use, and a change of its settings also applies to open connections.
 type Link struct {
 	Endpoint string // http://127.0.0.1:port
 
-	upstream string // host:port
-	listener net.Listener
-	latency  atomic.Int64                 // nanoseconds that each request waits before it is passed on
-	limiter  atomic.Pointer[rate.Limiter] // of the responses; nil if there is no limit
-	model    atomic.Pointer[model]        // nil for a constant latency
-	ctx      context.Context
-	cancel   context.CancelFunc // ends all connections
-	conns    sync.WaitGroup
+	upstream   string // host:port
+	listener   net.Listener
+	latency    atomic.Int64          // nanoseconds that each request waits before it is passed on
+	perRequest atomic.Int64          // bytes per second; 0 if there is no limit
+	total      atomic.Int64          // the same for all requests together, in each direction
+	up, down   pacer                 // apply the total limit
+	model      atomic.Pointer[model] // nil for a constant latency
+	ctx        context.Context
+	cancel     context.CancelFunc // ends all connections
+	conns      sync.WaitGroup
 }
 
 // StartLink starts a link without latency to the server at a URL such as http://127.0.0.1:9000.
@@ -52,16 +52,12 @@ func StartLink(upstream string) (*Link, error) {
 // Latency changes how long each request waits from now on.
 func (l *Link) Latency(d time.Duration) { l.latency.Store(int64(d)) }
 
-// These are the sizes in bytes by which a link with a bandwidth limit passes responses on, and by
-// which it may exceed the limit after a pause.
-const (
-	linkStep  = 256 << 10
-	linkBurst = 1 << 20
-)
+// PerRequest limits the body of each request and of each response, in bytes per second. 0 removes
+// the limit.
+func (l *Link) PerRequest(bytes int) { l.perRequest.Store(int64(bytes)) }
 
-// Bandwidth limits the responses on all connections that are opened from now on, together, in bytes
-// per second.
-func (l *Link) Bandwidth(bytes int) { l.limiter.Store(rate.NewLimiter(rate.Limit(bytes), linkBurst)) }
+// Bandwidth limits all connections together, in bytes per second and direction. 0 removes the limit.
+func (l *Link) Bandwidth(bytes int) { l.total.Store(int64(bytes)) }
 
 // Close closes all connections and waits for their goroutines.
 func (l *Link) Close() error {
@@ -89,44 +85,59 @@ func (l *Link) serve(client net.Conn) {
 	}
 	defer server.Close()
 	defer context.AfterFunc(l.ctx, func() { _ = errors.Join(client.Close(), server.Close()) })()
+	var request pacer // a connection carries one request at a time
 	var responses sync.WaitGroup
 	responses.Go(func() {
-		l.passResponses(client, server)
+		l.passResponses(client, server, &request)
 		_ = client.Close()
 	})
-	l.passRequests(server, client)
+	l.passRequests(server, client, &request)
 	_ = server.Close()
 	responses.Wait()
 }
 
 // passResponses copies until an error occurs, which both sides see.
-func (l *Link) passResponses(client io.Writer, server io.Reader) {
-	limiter := l.limiter.Load()
-	if m := l.model.Load(); m != nil {
-		limiter = rate.NewLimiter(rate.Limit(m.PerConnection), 2*linkStep)
-	}
-	if limiter == nil {
-		_, _ = io.Copy(client, server)
-		return
-	}
+func (l *Link) passResponses(client io.Writer, server io.Reader, request *pacer) {
 	for {
-		if _, err := io.CopyN(client, server, linkStep); err != nil || limiter.WaitN(l.ctx, linkStep) != nil {
+		n, err := io.CopyN(client, server, l.step())
+		if err != nil {
 			return
 		}
+		l.pace(n, request, &l.down)
 	}
+}
+
+// These bound the number of bytes that a link passes on at a time.
+const minStep, maxStep = 4 << 10, 256 << 10
+
+// step returns the bytes that one request may transfer in about 5 ms.
+func (l *Link) step() int64 {
+	step := int64(maxStep)
+	for _, limit := range []int64{l.perRequest.Load(), l.total.Load()} {
+		if limit > 0 {
+			step = min(step, limit/200)
+		}
+	}
+	return max(step, minStep)
+}
+
+// pace waits until both limits allow the n bytes that a request has transferred.
+func (l *Link) pace(n int64, request, direction *pacer) {
+	l.sleep(max(request.charge(n, l.perRequest.Load()), direction.charge(n, l.total.Load())))
 }
 
 // methods are the HTTP methods that tests and benchmarks use. A client writes a request's header
 // first, and waits for the response before it sends the next request.
 var methods = [][]byte{[]byte("GET "), []byte("HEAD "), []byte("PUT "), []byte("POST "), []byte("DELETE ")}
 
-func (l *Link) passRequests(server io.Writer, client io.Reader) {
-	b := make([]byte, 256<<10)
+func (l *Link) passRequests(server io.Writer, client io.Reader, request *pacer) {
+	b := make([]byte, maxStep)
 	for {
-		n, err := client.Read(b)
+		n, err := client.Read(b[:l.step()])
 		for _, m := range methods {
 			if bytes.HasPrefix(b[:n], m) {
 				l.wait()
+				request.restart()
 			}
 		}
 		if n > 0 {
@@ -137,6 +148,7 @@ func (l *Link) passRequests(server io.Writer, client io.Reader) {
 		if err != nil {
 			return
 		}
+		l.pace(int64(n), request, &l.up)
 	}
 }
 
@@ -145,8 +157,15 @@ func (l *Link) wait() {
 	if m := l.model.Load(); m != nil {
 		latency = m.latency()
 	}
+	l.sleep(latency)
+}
+
+func (l *Link) sleep(d time.Duration) {
+	if d <= 0 {
+		return
+	}
 	select {
-	case <-time.After(latency):
+	case <-time.After(d):
 	case <-l.ctx.Done():
 	}
 }

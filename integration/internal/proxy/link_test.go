@@ -8,6 +8,8 @@ import (
 	"net/http/httptest"
 	"testing"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // TestLink checks that a link forwards requests and responses unchanged, and delays each request
@@ -42,5 +44,55 @@ func TestLink(t *testing.T) {
 	client.CloseIdleConnections()
 	if err := l.Close(); err != nil {
 		t.Error(err)
+	}
+}
+
+// TestLinkLimits checks that each limit slows down uploads and downloads.
+func TestLinkLimits(t *testing.T) {
+	const size, requests, limit = 1 << 20, 3, 10 << 20
+	const each = time.Second * size / limit
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		n, _ := io.Copy(io.Discard, r.Body)
+		_, _ = w.Write(make([]byte, size-n))
+	}))
+	defer server.Close()
+	for name, tc := range map[string]struct {
+		set  func(*Link, int)
+		sent int
+		want time.Duration
+	}{
+		"each download": {(*Link).PerRequest, 0, each},
+		"each upload":   {(*Link).PerRequest, size, each},
+		"all downloads": {(*Link).Bandwidth, 0, requests * each},
+		"all uploads":   {(*Link).Bandwidth, size, requests * each},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l, err := StartLink(server.URL)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer l.Close()
+			tc.set(l, limit)
+			client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+			began := time.Now()
+			var transfers errgroup.Group
+			for range requests {
+				transfers.Go(func() error {
+					r, err := client.Post(l.Endpoint, "", bytes.NewReader(make([]byte, tc.sent)))
+					if err != nil {
+						return err
+					}
+					defer r.Body.Close()
+					_, err = io.Copy(io.Discard, r.Body)
+					return err
+				})
+			}
+			if err := transfers.Wait(); err != nil {
+				t.Fatal(err)
+			}
+			if took := time.Since(began); took < tc.want-2*catchUp {
+				t.Errorf("the transfers took %v, want about %v", took, tc.want)
+			}
+		})
 	}
 }

@@ -22,9 +22,11 @@ func Realistic() Model {
 	return Model{Median: 30 * time.Millisecond, Spread: 0.2, Slow: 600 * time.Millisecond, SlowOneIn: 100, PerConnection: 80 << 20, Seed: 1}
 }
 
-// Follow makes the link follow m instead of Latency and Bandwidth. The limit of the bandwidth
-// applies to connections that are opened from now on.
-func (l *Link) Follow(m Model) { l.model.Store(newModel(m)) }
+// Follow makes the link follow m instead of Latency and PerRequest.
+func (l *Link) Follow(m Model) {
+	l.model.Store(newModel(m))
+	l.PerRequest(m.PerConnection)
+}
 
 // model draws the latencies of a Model.
 type model struct {
