@@ -60,5 +60,10 @@ func firstRelease(t *testing.T) string {
 	return fixture.BinaryOfCommit(t, release)
 }
 
-// lastRelease is the commit of 0.3.0.
-const lastRelease = "4cca2ff"
+// The commits of later releases. A test of what one version does not know names that version, and
+// only a test that applies to every release uses lastRelease.
+const (
+	release030  = "4cca2ff"
+	release040  = "ae4d5a9"
+	lastRelease = release040
+)

@@ -24,7 +24,7 @@ const historyRecords = 40
 // TestOldBinaryKeepsHistory runs one replica on 0.3.0 and one on this version, and removes records
 // from both. No mount or command of 0.3.0 shows or deletes what the history keeps.
 func TestOldBinaryKeepsHistory(t *testing.T) {
-	release := fixture.BinaryOfCommit(t, lastRelease)
+	release := fixture.BinaryOfCommit(t, release030)
 	t.Parallel()
 	store := fixture.FSStore(t)
 	current := historyReplica(t, store, "new", 1, fixture.Binary)

@@ -14,7 +14,7 @@ import (
 
 // An attach request and its response keep neither this version nor 0.3.0 from its work, and stay.
 func TestCommandsIgnoreTheMailbox(t *testing.T) {
-	for _, binary := range []string{fixture.BinaryOfCommit(t, lastRelease), fixture.Binary} {
+	for _, binary := range []string{fixture.BinaryOfCommit(t, release030), fixture.Binary} {
 		store := fixture.FSStore(t)
 		backedUpSource(t, store)
 		p := fixture.NamedPlain(t, store, "v", "c", 1, "")

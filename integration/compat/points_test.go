@@ -13,7 +13,7 @@ import (
 
 // Version 0.3.0 finds the group offsets in a bucket with recovery points, and leaves the points alone.
 func TestOldBinaryIgnoresRecoveryPoints(t *testing.T) {
-	old := fixture.BinaryOfCommit(t, lastRelease)
+	old := fixture.BinaryOfCommit(t, release030)
 	t.Parallel()
 	store := fixture.FSStore(t)
 	s := fixture.StartSite(t, fixture.BackupOptions(store, "own"), "own")

@@ -32,7 +32,7 @@ type sample struct {
 func TestReleasedSampleOpens(t *testing.T) {
 	t.Parallel()
 	s := sample{dir: t.TempDir()}
-	fixture.RunIn(t, ".", fmt.Sprintf("tar --xattrs -xzf testdata/sample-%s.tar.gz -C %q", lastRelease, s.dir))
+	fixture.RunIn(t, ".", fmt.Sprintf("tar --xattrs -xzf testdata/sample-%s.tar.gz -C %q", release030, s.dir))
 	expected, err := os.ReadFile(filepath.Join(s.dir, "expected.json"))
 	if err == nil {
 		err = json.Unmarshal(expected, &s)

@@ -15,7 +15,7 @@ import (
 // Version 0.3.0 neither minds nor deletes a status summary. Its mounts appear without one, and the
 // summary of a volume that it has removed does not appear.
 func TestOldBinaryIgnoresSummaries(t *testing.T) {
-	old := fixture.BinaryOfCommit(t, lastRelease)
+	old := fixture.BinaryOfCommit(t, release030)
 	t.Parallel()
 	store := rig.FS(t.TempDir())
 	p := fixture.NewPlain(t, store, "", "orders")

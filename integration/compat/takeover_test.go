@@ -9,12 +9,9 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 )
 
-// keysRelease is the commit of 0.3.0, which introduced encryption.
-const keysRelease = "4cca2ff"
-
 // TestUpgradeKeepsLastKey deletes the identity under a daemon of a release that does not notice it.
 func TestUpgradeKeepsLastKey(t *testing.T) {
-	old := fixture.BinaryOfCommit(t, keysRelease)
+	old := fixture.BinaryOfCommit(t, release030)
 	t.Parallel()
 	e, id := fixture.NewEncoded(t, fixture.FSStore(t), "v", 1), fixture.NewIdentity(t)
 	const refusal = "last copy of the encryption key"
@@ -41,9 +38,13 @@ func TestTakeoverOfLastRelease(t *testing.T) {
 	takesOverRelease(t, fixture.BinaryOfCommit(t, lastRelease))
 }
 
+func TestTakeoverOf030(t *testing.T) {
+	takesOverRelease(t, fixture.BinaryOfCommit(t, release030))
+}
+
 // The daemon of 0.3.0 does not check its keys before an upgrade, so the new binary has to.
-func TestTakeoverOfLastReleaseWithoutIdentity(t *testing.T) {
-	old := fixture.BinaryOfCommit(t, lastRelease)
+func TestTakeoverOf030WithoutIdentity(t *testing.T) {
+	old := fixture.BinaryOfCommit(t, release030)
 	t.Parallel()
 	e := fixture.NewEncoded(t, fixture.FSStore(t), "v", 1)
 	identity := fixture.NewIdentity(t).File
