@@ -3,8 +3,9 @@
 // docs/backup.md describes the guarantees.
 //
 // In each round the backup compares its index with the local logs, reads the indexes of the other
-// replicas, uploads what none of them has as one pack, and then stores its index. After that it
-// merges small pieces into a second pack, which the next round's index refers to.
+// replicas, uploads what none of them has in packs, and then stores its index. A round has one pack,
+// or several in parallel if one connection would take too long (sizing.go). After that it merges
+// small pieces into a further pack, which the next round's index refers to.
 //
 // The store never has an index that refers to a missing pack: a pack is stored before the first
 // index that has it, and deleted a grace period after an index without it was stored. The backup
@@ -12,6 +13,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -37,10 +39,16 @@ type Options struct {
 	// Disabled makes the backup delete the tails that an earlier mount has stored. It first gives the
 	// other replicas the time to upload those records.
 	Disabled bool
-	// MaxPack is the size in bytes at which a pack is full. 0 means 1 GiB.
+	// Concurrency returns the maximum number of packs in flight, which must be positive. nil means 16.
+	Concurrency func() int
+	// MaxPack is the size in bytes at which a pack of new records is full, however fast the store is.
+	// 0 means 1 GiB. Up to 1 MiB, the packs do not depend on measured rates.
 	MaxPack int64
-	Now     func() time.Time // nil means time.Now
-	Log     *slog.Logger     // may be nil
+	// MinRound is the number of bytes that a round may upload, however slow the store is. It also
+	// limits the merges of a round. 0 means 1 GiB.
+	MinRound int64
+	Now      func() time.Time // nil means time.Now
+	Log      *slog.Logger     // may be nil
 }
 
 // Backup is the backup of one volume. Status may be called at any time, and all other methods only
@@ -50,6 +58,7 @@ type Backup struct {
 	progress    progress
 	state       *state // nil until the stored index has been read
 	mergeBudget int64  // bytes that the merges of one round may upload
+	rates       rates  // see sizing.go
 	flagged     bool   // Volume.SetHasTails(true) has succeeded
 
 	mu     sync.Mutex // guards status
@@ -79,10 +88,12 @@ func New(o Options) *Backup {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
-	if o.MaxPack == 0 {
-		o.MaxPack = 1 << 30
+	if o.Concurrency == nil {
+		o.Concurrency = func() int { return 16 }
 	}
-	return &Backup{opt: o, mergeBudget: o.MaxPack, progress: progress{logs: map[string]*marks{}}}
+	o.MaxPack = cmp.Or(o.MaxPack, 1<<30)
+	o.MinRound = cmp.Or(o.MinRound, 1<<30)
+	return &Backup{opt: o, mergeBudget: o.MinRound, progress: progress{logs: map[string]*marks{}}}
 }
 
 // Status returns the current status. Its age continues to grow while a round hangs.
@@ -97,7 +108,7 @@ func (b *Backup) Status() Status {
 	return s
 }
 
-// Round runs one round. It uploads about [Options.MaxPack] bytes of new records at most. An error
+// Round runs one round. It may leave a part of a large backlog to the next one. An error
 // that concerns one partition does not stop the backup of the others.
 func (b *Backup) Round(ctx context.Context) error { return b.run(ctx, &round{merge: true}) }
 
@@ -106,6 +117,7 @@ func (b *Backup) Round(ctx context.Context) error { return b.run(ctx, &round{mer
 func (b *Backup) Finish(ctx context.Context) error {
 	for {
 		r := &round{last: true}
+		b.rates = rates{} // an unmount has little time, and small packs use more connections
 		switch err := b.run(ctx, r); {
 		case errors.Is(err, ErrNotKafka), errors.Is(err, ErrNotReady):
 			return nil

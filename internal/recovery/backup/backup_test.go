@@ -203,11 +203,11 @@ func TestSparsePack(t *testing.T) {
 	}
 }
 
-// A backlog is uploaded in several packs, and after the new records of other partitions.
+// A backlog is uploaded in several rounds, and after the new records of other partitions.
 func TestBacklog(t *testing.T) {
 	w := newWorld(t, 1)
 	n := w.nodes[0]
-	w.restart(n, func(o *backup.Options) { o.MaxPack = 17 << 20 })
+	w.restart(n, func(o *backup.Options) { o.MinRound = 17 << 20 })
 	for _, size := range []int{5 << 20, 5 << 20, 5 << 20, 2 << 20, 10, 10} {
 		w.commit(size)
 	}
@@ -228,7 +228,7 @@ func TestBacklog(t *testing.T) {
 
 func TestFinishUploadsABacklog(t *testing.T) {
 	w := newWorld(t, 1)
-	w.restart(w.nodes[0], func(o *backup.Options) { o.MaxPack = 1000 })
+	w.restart(w.nodes[0], func(o *backup.Options) { o.MinRound = 1000 })
 	for range 3 {
 		w.commit(1000)
 	}

@@ -206,7 +206,8 @@ func (r *round) moveHistory(ctx context.Context, p *packer, sparse map[tail.Pack
 			data, err := s.at.ReadPiece(ctx, r.opt.Store, s.stored, piece)
 			if err == nil {
 				p.pack.Write(data)
-				p.keep(stretch{rep: &one.replica, pieces: []tail.Piece{p.pack.EndPiece(piece, bytes.NewReader(data), 0)}})
+				copied := p.pack.EndPiece(piece, bytes.NewReader(data), 0)
+				p.keep(stretch{rep: &one.replica, pieces: []tail.Piece{copied}, ends: []pieceEnd{{}}})
 			}
 		}
 	}

@@ -35,9 +35,10 @@ type rewrite struct {
 }
 
 // mergePieces uploads one pack with merged pieces and with the pieces of sparse packs. It gives up
-// when the next round is due, and then tries less in that round.
+// when the next round is due, and then tries less in that round. New records come first, so a
+// backlog postpones it.
 func (r *round) mergePieces(ctx context.Context) error {
-	if !r.merge {
+	if !r.merge || r.backlog {
 		return nil
 	}
 	limited := ctx
@@ -46,12 +47,12 @@ func (r *round) mergePieces(ctx context.Context) error {
 		limited, cancel = context.WithTimeout(ctx, max(time.Until(r.due), r.opt.Interval/4))
 		defer cancel()
 	}
-	p := r.newPacker(math.MaxInt64)
+	p := r.newPacker(math.MaxInt64, math.MaxInt64)
 	defer p.close()
 	replicas := r.state.sorted()
 	sparse := r.state.sparsePacks(replicas)
 	for _, w := range r.rewrites(replicas, sparse) {
-		if p.pack.Size() >= r.mergeBudget || limited.Err() != nil {
+		if p.size() >= r.mergeBudget || limited.Err() != nil {
 			break
 		}
 		// After an error the old pieces stay, and they are as valid as before.
@@ -63,13 +64,19 @@ func (r *round) mergePieces(ctx context.Context) error {
 		}
 	}
 	r.moveHistory(limited, p, sparse)
-	err := r.storePack(limited, p)
+	if len(p.stretches) == 0 {
+		return nil
+	}
+	err := r.confirmOwner(limited)
+	if err == nil {
+		_, err = p.store(limited)
+	}
 	switch {
 	case err != nil && !r.due.IsZero() && (limited.Err() != nil || errors.Is(err, context.DeadlineExceeded)):
-		r.mergeBudget = max(min(r.mergeBudget, p.pack.Size())/2, minMergeBudget)
+		r.mergeBudget = max(min(r.mergeBudget, p.size())/2, minMergeBudget)
 		return ctx.Err()
-	case err == nil && len(p.stretches) > 0:
-		r.mergeBudget = min(r.mergeBudget+r.mergeBudget/4, r.opt.MaxPack)
+	case err == nil:
+		r.mergeBudget = min(r.mergeBudget+r.mergeBudget/4, r.opt.MinRound)
 	}
 	return err
 }

@@ -14,7 +14,7 @@ func TestMergesOfAWeek(t *testing.T) {
 		r := &replica{log: &Log{Watermark: week, Segments: []Segment{{}}}}
 		written, most := int64(0), 0
 		add := func(p tail.Piece) {
-			r.add(stretch{pieces: []tail.Piece{p}})
+			r.add(stretch{ends: []pieceEnd{{}}, pieces: []tail.Piece{p}})
 			written, most = written+p.Size, max(most, len(r.Pieces))
 		}
 		for offset := range uint64(week) {

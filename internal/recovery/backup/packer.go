@@ -5,34 +5,51 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/segment"
 )
 
-// packer builds a pack from local segments. It keeps the segments open, and no records in memory.
+// packer builds packs from local segments, and sends each when it is full. It keeps the segments
+// open, and no records in memory.
 type packer struct {
-	volume    Volume
-	pack      *tail.Pack
-	limit     int64
-	files     []File
+	sender
+	packLimit int64 // the size in bytes at which a pack is full
+	limit     int64 // the same for all packs together
+
+	pack      *tail.Pack // the one that is being written
+	files     []File     // the segments whose reading has ended since that pack was begun
+	sent      int64      // the size of the earlier packs
 	buf       []byte
 	stretches []stretch // the pieces that the index will have
 }
 
 // stretch is a sequence of pieces of one replica, without offsets between them.
 type stretch struct {
-	rep     *replica
-	pieces  []tail.Piece
-	last    cursor
-	lastCRC uint32
+	rep    *replica
+	pieces []tail.Piece
+	ends   []pieceEnd // one for each piece
 }
 
-func (r *round) newPacker(limit int64) *packer {
-	return &packer{volume: r.opt.Volume, pack: tail.NewPack(r.state.nextPack), limit: limit}
+// pieceEnd is the last batch of a piece. The zero value is unknown.
+type pieceEnd struct {
+	cursor
+	crc uint32 // 0 if the piece has offsets after that batch
 }
 
-func (p *packer) full() bool { return p.pack.Size() >= p.limit }
+func (r *round) newPacker(packLimit, limit int64) *packer {
+	p := &packer{sender: sender{Backup: r.Backup}, packLimit: packLimit, limit: limit, pack: tail.NewPack(r.state.nextPack)}
+	p.group.SetLimit(r.opt.Concurrency())
+	return p
+}
+
+func (p *packer) size() int64 { return p.sent + p.pack.Size() }
+
+func (p *packer) full() bool { return p.size() >= p.limit }
+
+// overflows reports whether the packer has made progress, but may have left records out.
+func (p *packer) overflows() bool { return p.full() && len(p.stretches) > 0 }
 
 func (p *packer) keep(s stretch) {
 	if len(s.pieces) > 0 {
@@ -40,10 +57,28 @@ func (p *packer) keep(s stretch) {
 	}
 }
 
-func (p *packer) close() {
-	for _, f := range p.files {
-		_ = f.Close() // read-only
+// nextPack sends the current pack, and begins another.
+func (p *packer) nextPack(ctx context.Context) {
+	p.sent += p.pack.Size()
+	p.send(ctx, p.pack, p.files)
+	p.pack = tail.NewPack(p.state.nextPack)
+	p.files = nil
+}
+
+// store sends the last pack if it is needed, waits for all packs, and gives their pieces to the
+// replicas. added reports whether a replica has new pieces, which is possible after an error too.
+func (p *packer) store(ctx context.Context) (added bool, err error) {
+	endsInLastPack := func(s stretch) bool { return s.pieces[len(s.pieces)-1].Pack == p.pack.ID }
+	if slices.ContainsFunc(p.stretches, endsInLastPack) {
+		p.nextPack(ctx)
 	}
+	err = p.wait()
+	return p.publish(p.stretches), err
+}
+
+func (p *packer) close() {
+	_ = p.wait() // store has returned the error, or the round has failed with another
+	closeAll(p.files)
 }
 
 var (
@@ -51,7 +86,7 @@ var (
 	errChanged   = errors.New("the log was truncated or replaced while it was read")
 )
 
-// read adds the batches with the wanted offsets to the pack, until it is full. After an error it
+// read adds the batches with the wanted offsets to the packer, until it is full. After an error it
 // still returns the pieces that are valid.
 func (p *packer) read(ctx context.Context, rep *replica, want span) (s stretch, err error) {
 	s.rep = rep
@@ -70,7 +105,7 @@ func (p *packer) read(ctx context.Context, rep *replica, want span) (s stretch, 
 	if len(s.pieces) == 0 {
 		return s, err
 	}
-	switch now, failed := p.volume.History(l.Name); {
+	switch now, failed := p.opt.Volume.History(l.Name); {
 	case failed != nil:
 		return stretch{}, failed
 	case now.TopicID != l.TopicID || now.Epochs.DivergesAt(rep.Epochs) < s.pieces[len(s.pieces)-1].Next:
@@ -86,7 +121,6 @@ func (p *packer) readSegment(ctx context.Context, s *stretch, i int, want span) 
 	if err != nil {
 		return err
 	}
-	p.files = append(p.files, file)
 	r := &segmentReader{
 		batchReader: batchReader{file: file, buf: p.buf}, packer: p, stretch: s,
 		base: l.Segments[i].Base, sealed: i+1 < len(l.Segments),
@@ -99,10 +133,11 @@ func (p *packer) readSegment(ctx context.Context, s *stretch, i int, want span) 
 	}
 	r.endPiece()
 	p.buf = r.buf
+	p.files = append(p.files, file)
 	return err
 }
 
-// segmentReader copies the batches of one segment into a pack.
+// segmentReader copies the batches of one segment into packs.
 type segmentReader struct {
 	batchReader
 	packer  *packer
@@ -113,6 +148,7 @@ type segmentReader struct {
 
 	piece tail.Piece // the one that is being written
 	start int64      // its position in the segment
+	end   pieceEnd
 }
 
 // copyFlushed is copy for a file whose last writes may still be in the kernel's write-back cache. A
@@ -140,7 +176,7 @@ func (r *segmentReader) copyFlushed(ctx context.Context) (complete bool, err err
 	return false, fmt.Errorf("position %d: %w", r.position, err)
 }
 
-// copy copies batches until it has all wanted ones, which complete reports, or the pack is full.
+// copy copies batches until it has all wanted ones, which complete reports, or the packer is full.
 func (r *segmentReader) copy(ctx context.Context) (complete bool, err error) {
 	for r.lowest < r.want.next {
 		if r.packer.full() || ctx.Err() != nil {
@@ -153,14 +189,18 @@ func (r *segmentReader) copy(ctx context.Context) (complete bool, err error) {
 		case b.Last >= r.want.next:
 			return b.Base >= r.want.next, nil
 		case b.Last >= r.want.from:
-			r.write(b)
+			r.write(ctx, b)
 		}
 		r.skip(b)
 	}
 	return true, nil
 }
 
-func (r *segmentReader) write(b batch) {
+func (r *segmentReader) write(ctx context.Context, b batch) {
+	if r.packer.pack.Size() >= r.packer.packLimit {
+		r.endPiece()
+		r.packer.nextPack(ctx)
+	}
 	if r.piece.Size+b.Size > tail.MaxPiece {
 		r.endPiece()
 	}
@@ -174,16 +214,17 @@ func (r *segmentReader) write(b batch) {
 	r.piece.Size += b.Size
 	r.piece.Next, r.piece.Epoch = b.Last+1, b.epoch()
 	r.piece.MaxTimestamp = max(r.piece.MaxTimestamp, b.MaxTimestamp/1000*1000)
-	r.stretch.last, r.stretch.lastCRC = cursor{r.base, b.Position, span{b.Base, b.Last + 1}}, b.crc()
+	r.end = pieceEnd{cursor{r.base, b.Position, span{b.Base, b.Last + 1}}, b.crc()}
 }
 
 func (r *segmentReader) endPiece() {
 	if r.piece.Size == 0 {
 		return
 	}
-	if r.piece.Next != r.stretch.last.offsets.next { // no batch ends the piece
-		r.stretch.lastCRC = 0
+	if r.piece.Next != r.end.offsets.next { // no batch ends the piece
+		r.end.crc = 0
 	}
+	r.stretch.ends = append(r.stretch.ends, r.end)
 	r.stretch.pieces = append(r.stretch.pieces, r.packer.pack.EndPiece(r.piece, r.file, r.start))
 	r.piece = tail.Piece{From: r.piece.Next}
 }

@@ -97,8 +97,9 @@ func (r *replica) add(s stretch) {
 	r.drop(func(p tail.Piece) bool { return p.From < all.next && all.from < p.Next })
 	i := sort.Search(len(r.Pieces), func(i int) bool { return r.Pieces[i].From >= all.next })
 	if i == len(r.Pieces) {
-		r.last = s.last
-		r.LastCRC = s.lastCRC
+		end := s.ends[len(s.ends)-1]
+		r.last = end.cursor
+		r.LastCRC = end.crc
 	}
 	r.Pieces = slices.Concat(r.Pieces[:i], s.pieces, r.Pieces[i:])
 }

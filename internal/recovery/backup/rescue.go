@@ -49,7 +49,7 @@ func (r *round) planRescues() (rescues []rescue) {
 	return rescues
 }
 
-// rescue adds the batches of removed segments to a pack, until it is full.
+// rescue adds the batches of removed segments to a packer, until it is full.
 func (r *round) rescue(ctx context.Context, p *packer, rescues []rescue) error {
 	for _, one := range rescues {
 		if p.full() {
@@ -88,5 +88,5 @@ func (r *round) rescue(ctx context.Context, p *packer, rescues []rescue) error {
 
 // endsEarly reports whether the segment had no batch for the last offsets that were read.
 func (s stretch) endsEarly() bool {
-	return len(s.pieces) == 0 || s.pieces[len(s.pieces)-1].Next != s.last.offsets.next
+	return len(s.pieces) == 0 || s.pieces[len(s.pieces)-1].Next != s.ends[len(s.ends)-1].offsets.next
 }

@@ -31,8 +31,8 @@ type round struct {
 
 	owner    bool    // CheckOwner has succeeded
 	problems []error // of single partitions
-	stored   bool    // the store has this round's index
-	backlog  bool    // the pack was full
+	stored   bool    // the store has all of this round's packs, and its index
+	backlog  bool    // the round has reached its size limit
 	deleted  bool    // see Status.Deleted
 }
 
@@ -199,7 +199,8 @@ func (r *round) plan() (tasks []task) {
 	return tasks
 }
 
-// upload stores the new records as one pack, and then the index.
+// upload stores the new records in packs, and then the index. If a pack fails, the index still gets
+// the pieces that continue their tails.
 func (r *round) upload(ctx context.Context) error {
 	tasks := r.plan()
 	rescues := r.planRescues()
@@ -208,14 +209,46 @@ func (r *round) upload(ctx context.Context) error {
 			return err
 		}
 	}
-	// The removed segments are about to be deleted, so they come first, but leave half of the pack.
-	p := r.newPacker(r.opt.MaxPack / 2)
+	began := r.opt.Now()
+	p := r.newPacker(r.packSize(), r.roundSize())
 	defer p.close()
+	if err := r.readNew(ctx, p, rescues, tasks); err != nil {
+		return err
+	}
+	writer := tail.Running
+	if r.last {
+		writer = tail.Unmounted
+	}
+	added, packErr := p.store(ctx)
+	var indexErr error
+	if packErr == nil {
+		r.measure(p.uploads, r.opt.Now().Sub(began))
+		indexErr = r.storeIndex(ctx, writer)
+	} else {
+		r.rates = rates{} // smaller packs lose less
+		if !added {
+			return packErr
+		}
+		indexErr = r.writeIndex(ctx, writer)
+	}
+	if indexErr == nil {
+		for _, t := range tasks {
+			r.missing(t.rep)
+		}
+	}
+	return cmp.Or(packErr, indexErr)
+}
+
+// readNew adds new records to a packer until it is full, and notes whether a backlog remains.
+func (r *round) readNew(ctx context.Context, p *packer, rescues []rescue, tasks []task) error {
+	// The removed segments are about to be deleted, so they come first, but leave half of the round.
+	limit := p.limit
+	p.limit = limit / 2
 	if err := r.rescue(ctx, p, rescues); err != nil {
 		return err
 	}
-	rescuesRemain := p.full() && len(p.stretches) > 0
-	p.limit = r.opt.MaxPack
+	rescuesRemain := p.overflows()
+	p.limit = limit
 	for _, t := range tasks {
 		for _, gap := range t.gaps {
 			if p.full() {
@@ -233,20 +266,7 @@ func (r *round) upload(ctx context.Context) error {
 			}
 		}
 	}
-	r.backlog = rescuesRemain || p.full() && len(p.stretches) > 0
-	if err := r.storePack(ctx, p); err != nil {
-		return err
-	}
-	writer := tail.Running
-	if r.last {
-		writer = tail.Unmounted
-	}
-	if err := r.storeIndex(ctx, writer); err != nil {
-		return err
-	}
-	for _, t := range tasks {
-		r.missing(t.rep)
-	}
+	r.backlog = rescuesRemain || p.overflows()
 	return nil
 }
 
@@ -262,29 +282,23 @@ func (r *round) confirmOwner(ctx context.Context) error {
 	return nil
 }
 
-// storePack uploads a pack, and gives its pieces to their replicas.
-func (r *round) storePack(ctx context.Context, p *packer) error {
-	if len(p.stretches) == 0 {
-		return nil
-	}
-	if err := r.confirmOwner(ctx); err != nil {
+// storeIndex writes the index of a round that has stored all of its packs.
+func (r *round) storeIndex(ctx context.Context, writer tail.State) error {
+	if err := r.writeIndex(ctx, writer); err != nil {
 		return err
 	}
-	s := r.state
-	stored, err := s.at.WritePack(ctx, r.opt.Store, p.pack)
-	s.packs[p.pack.ID] = &pack{StoredPack: stored} // it may exist after a failed PUT too
-	s.nextPack++
-	if err != nil {
-		return err
-	}
-	for _, one := range p.stretches {
-		one.rep.add(one)
+	r.stored = true
+	r.state.indexed = r.now
+	for _, rep := range r.state.replicas {
+		if !rep.Removed.IsZero() && !r.backlog {
+			rep.removedRounds++
+		}
 	}
 	return nil
 }
 
-// storeIndex writes the index, unless the store has it already and with the active key.
-func (r *round) storeIndex(ctx context.Context, writer tail.State) error {
+// writeIndex writes the index, unless the store has it already and with the active key.
+func (r *round) writeIndex(ctx context.Context, writer tail.State) error {
 	s := r.state
 	key, err := keyring.ActiveName(ctx, r.opt.Store)
 	if err != nil {
@@ -302,13 +316,6 @@ func (r *round) storeIndex(ctx context.Context, writer tail.State) error {
 		s.stored = x
 		s.uncertain = false
 		s.storedKey = key
-	}
-	r.stored = true
-	s.indexed = r.now
-	for _, rep := range s.replicas {
-		if !rep.Removed.IsZero() && !r.backlog {
-			rep.removedRounds++
-		}
 	}
 	return nil
 }

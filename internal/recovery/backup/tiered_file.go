@@ -8,7 +8,7 @@ import (
 	"io/fs"
 	"sort"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -28,9 +28,11 @@ type tieredFile struct {
 	p       *tier.Partition
 	s       tier.Segment
 	fd      int
-	suffix  string       // follows the names of the segment's files
-	release func()       // may be nil
-	end     atomic.Int64 // of the furthest local read
+	suffix  string // follows the names of the segment's files
+	release func() // may be nil
+
+	mu  sync.Mutex // guards end
+	end int64      // of the furthest local read
 }
 
 func (t *Tiered) open(ctx context.Context, p *tier.Partition, s tier.Segment) (File, error) {
@@ -58,7 +60,7 @@ func (t *Tiered) openRemoved(ctx context.Context, p *tier.Partition, s segments.
 // It leaves that to an upload of the segment, which would otherwise have to read the disk again.
 func (f *tieredFile) Close() error {
 	if !f.t.Volume.Parts().Transfers.KeepsPages(f.s.File) {
-		pagedrop.Drop(f.fd, 0, f.end.Load())
+		pagedrop.Drop(f.fd, 0, f.end)
 	}
 	if f.release != nil {
 		f.release()
@@ -72,7 +74,9 @@ func (f *tieredFile) ReadAt(b []byte, off int64) (int, error) {
 	defer from.Release()
 	if from.Local() {
 		n, err := sys.Reader(f.fd).ReadAt(b, off)
-		f.end.Store(max(f.end.Load(), off+int64(n)))
+		f.mu.Lock()
+		f.end = max(f.end, off+int64(n))
+		f.mu.Unlock()
 		return n, err
 	}
 	return from.ReadAt(f.ctx, b, off)

@@ -95,6 +95,7 @@ type Segment struct {
 }
 
 // File is an open segment. It stays readable when the broker deletes or replaces the segment.
+// ReadAt is called concurrently with itself and with all other methods but Close.
 type File interface {
 	io.ReaderAt
 	io.Closer

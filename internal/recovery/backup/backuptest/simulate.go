@@ -11,6 +11,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
@@ -136,6 +137,7 @@ func produce(volumes []*Volume, load Load, now time.Time, random *rand.Rand) (si
 // meter counts the PUTs of a store, and keeps the indexes.
 type meter struct {
 	*sim.Store
+	mu                      sync.Mutex // serializes the PUTs of a round
 	puts                    int
 	merging                 bool // this round has written its index
 	packed, merged, indexed int64
@@ -143,6 +145,8 @@ type meter struct {
 }
 
 func (m *meter) Put(ctx context.Context, key string, body objstore.Body, o objstore.PutOptions) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	m.puts++
 	switch _, isIndex := tail.ParseIndexKey(key); {
 	case isIndex:

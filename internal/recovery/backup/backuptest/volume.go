@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"io/fs"
 	"maps"
 	"slices"
 	"sort"
@@ -16,16 +17,17 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 )
 
-// Volume is a log directory in memory. It must not be changed during a round of the backup. While
-// the backup runs in another goroutine, changes between rounds must use [Volume.Change].
+// Volume is a log directory in memory. While the backup runs in another goroutine, changes
+// must use [Volume.Change].
 type Volume struct {
 	ID         backup.Identity
 	Partitions map[string]*Partition
 	HasTails   bool
 	NotOwner   error // the result of CheckOwner
 	Syncs      int   // flushes that would have blocked the broker
+	OpenFiles  int
 
-	mu sync.Mutex // orders Change before the next round's reads
+	mu sync.Mutex // orders Change and the backup's reads
 }
 
 // Change runs a function that changes the volume's partitions.
@@ -163,7 +165,7 @@ func (v *Volume) Logs() (logs []backup.Log, err error) {
 		l := backup.Log{Name: name, History: p.History, Off: p.Off, Start: p.Start, Watermark: p.Watermark, Uploaded: max(p.Start, p.Uploaded)}
 		for i, s := range p.Segments {
 			if i+1 == len(p.Segments) || p.Segments[i+1].Base > l.Uploaded {
-				l.Segments = append(l.Segments, backup.Segment{Base: s.Base, Open: func(context.Context) (backup.File, error) { return file{v, s}, nil }})
+				l.Segments = append(l.Segments, backup.Segment{Base: s.Base, Open: func(context.Context) (backup.File, error) { return v.open(s), nil }})
 			}
 		}
 		logs = append(logs, l)
@@ -171,19 +173,43 @@ func (v *Volume) Logs() (logs []backup.Log, err error) {
 	return logs, nil
 }
 
+func (v *Volume) open(s *Segment) *file {
+	v.Change(func() { v.OpenFiles++ })
+	return &file{v: v, Segment: s}
+}
+
 type file struct {
 	v *Volume
 	*Segment
+	closed bool
 }
 
-func (f file) Close() error         { return nil }
-func (f file) Size() (int64, error) { return int64(len(f.Data) - f.Dirty), nil }
+func (f *file) Close() error {
+	f.v.mu.Lock()
+	defer f.v.mu.Unlock()
+	f.closed = true
+	f.v.OpenFiles--
+	return nil
+}
 
-func (f file) ReadAt(b []byte, off int64) (int, error) {
+func (f *file) Size() (int64, error) {
+	f.v.mu.Lock()
+	defer f.v.mu.Unlock()
+	return int64(len(f.Data) - f.Dirty), nil
+}
+
+func (f *file) ReadAt(b []byte, off int64) (int, error) {
+	f.v.mu.Lock()
+	defer f.v.mu.Unlock()
+	if f.closed {
+		return 0, fs.ErrClosed
+	}
 	return bytes.NewReader(f.Data[:len(f.Data)-f.Dirty]).ReadAt(b, off)
 }
 
-func (f file) Near(offset uint64) int64 {
+func (f *file) Near(offset uint64) int64 {
+	f.v.mu.Lock()
+	defer f.v.mu.Unlock()
 	i := sort.Search(len(f.batches), func(i int) bool { return f.batches[i].base > offset })
 	if i < 2 {
 		return 0
@@ -191,7 +217,9 @@ func (f file) Near(offset uint64) int64 {
 	return int64(f.batches[i-2].position) // an offset index is sparse
 }
 
-func (f file) Flush(_ context.Context, wait bool) error {
+func (f *file) Flush(_ context.Context, wait bool) error {
+	f.v.mu.Lock()
+	defer f.v.mu.Unlock()
 	f.Dirty = 0
 	if wait {
 		f.v.Syncs++
