@@ -208,7 +208,7 @@ bench: build/rclone.stamp setup build/bench-packages.stamp
 	@scripts/sandbox.sh go run ./integration/bench -only '$(GROUPS)' $(BENCHFLAGS)
 
 # Only cold reads, compared with raw GETs, other programs that mount the store, and local data.
-bench-cold: GROUPS = cold-fio,cold-consumer,cold-partitions,cold-cost,cold-cached,cold-backfill
+bench-cold: GROUPS = cold-scan,cold-parallel,cold-fio,cold-consumer,cold-partitions,cold-cost,cold-cached,cold-backfill
 bench-cold: bench
 
 # Every fuzz target for a minute; all interleavings of the race tests; the integration tests with

@@ -114,7 +114,8 @@ func (d disk) replace(name string, data []byte) error {
 	return nil
 }
 
-// housekeep saves the access table, monitors the disk's free space, and trims the cache on request.
+// housekeep saves the access table, monitors the free disk space and memory, and trims the cache on
+// request.
 func (c *Cache) housekeep() {
 	save := time.NewTicker(saveInterval)
 	check := time.NewTicker(spaceCheckInterval)
@@ -142,6 +143,8 @@ func (c *Cache) housekeep() {
 				c.diskFailed("save access table", err)
 			}
 		case <-check.C:
+			c.refreshMemory()
+			c.pruneScans()
 			if c.refreshBudget() {
 				c.trim()
 			}

@@ -22,10 +22,7 @@ const (
 // collection. Some buffers are kept for reuse, because getting pages from the kernel costs as much
 // as filling them.
 type buffers struct {
-	// limit is the number of bytes that are kept for reuse, provided that idle and used buffers
-	// together do not exceed twice the limit.
-	limit int64
-
+	limit atomic.Int64 // idle buffers are kept while they and the used ones have at most this size
 	inUse atomic.Int64 // bytes in use by fetches
 
 	mu   sync.Mutex
@@ -43,7 +40,7 @@ func (b *buffers) get(n int) []byte {
 	if p := b.reuse(whole); p != nil {
 		return p[:n]
 	}
-	b.shrink(2*b.limit - b.inUse.Load())
+	b.shrink(b.limit.Load() - b.inUse.Load())
 	return mapBuffer(whole)[:n]
 }
 
@@ -88,9 +85,22 @@ func (b *buffers) put(p []byte) {
 	inUse := b.inUse.Add(-int64(len(p)))
 	b.mu.Lock()
 	b.idle = append(b.idle, p[:cap(p)])
-	b.size = b.size + cap(p)
+	b.size += cap(p)
 	b.mu.Unlock()
-	b.shrink(min(b.limit, max(2*b.limit-inUse, int64(cap(p)))))
+	b.shrink(max(b.limit.Load()-inUse, int64(cap(p))))
+}
+
+// setLimit changes the limit, and frees the idle buffers that exceed it.
+func (b *buffers) setLimit(limit int64) {
+	b.limit.Store(limit)
+	b.shrink(limit - b.inUse.Load())
+}
+
+// mapped returns the size of all used and idle buffers.
+func (b *buffers) mapped() int64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return int64(b.size) + b.inUse.Load()
 }
 
 // drop frees the idle buffers.

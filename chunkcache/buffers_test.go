@@ -7,7 +7,8 @@ import (
 
 // A buffer has one user at a time, and idle buffers are kept within a limit.
 func TestBuffers(t *testing.T) {
-	b := buffers{limit: 32 << 20}
+	var b buffers
+	b.setLimit(32 << 20)
 	const size = bufferGranularity - 1000
 	first := b.get(2 * size)
 	second := b.get(2 * size)
@@ -41,7 +42,7 @@ func TestBuffers(t *testing.T) {
 			b.put(p)
 		}
 	}
-	if int64(b.size) > b.limit || b.size == 0 || b.inUse.Load() != 0 {
+	if int64(b.size) > b.limit.Load() || b.size == 0 || b.inUse.Load() != 0 {
 		t.Errorf("%d bytes are kept, %d are lent", b.size, b.inUse.Load())
 	}
 	b.put(append([]byte(nil), make([]byte, 1000)...)) // a heap buffer

@@ -28,6 +28,7 @@ type Cache struct {
 	scratch sync.Pool                     // *[blockSize]byte
 	buffers buffers
 	monitor storeMonitor
+	link    link
 	// headerRead is the size of the largest read that may be a broker's read of a batch header.
 	headerRead int64
 
@@ -69,30 +70,32 @@ type Cache struct {
 
 	readBytes, hitBytes int64 // see Stats
 
-	queues                         [classes]list.List // of *extent
-	busy, busyBackground           int                // running fetches: all, and background only
-	busyBytes, busyBackgroundBytes int64
-	busyRound                      int       // running fetches of class predicted or sending
-	lastRound                      time.Time // when the latest such fetch began
-	sendWindow                     sendWindow
-	limiter                        memoryLimiter
-	bucket                         bucket
-	speed                          storeSpeed
-	nextEarly                      time.Time // no read-ahead starts early before this time
-	thrash                         thrash
-	space                          space
-	lru                            lru // stored extents that have been read
-	cold, coldDone                 lru // the same for cold readers; coldDone if read to the end
-	unread, coldUnread             lru // stored read-ahead that is unread; the same for cold readers
-	inMemory                       lru // extents that are only in memory
-	coldBytes                      int64
-	backfills                      backfills
-	aheadBytes, coldAheadBytes     int64
-	writing                        int64
-	lingering                      int64 // bytes that are reserved for lingering, until written
-	inMemoryBytes                  int64
-	open                           []*extent // extents with an open file, for evictFile
-	hand                           int
+	queues                     [classes]list.List // of *extent
+	busy, busyBackground       int                // running fetches: all, and background only
+	busyBulk                   int                // running fetches of the bulk classes
+	busyBulkBytes              int64
+	busyRound                  int       // running fetches of class predicted or sending
+	lastRound                  time.Time // when the latest such fetch began
+	sendWindow                 sendWindow
+	budget                     memoryBudget
+	bucket                     bucket
+	latency                    time.Duration      // of the latest fetch
+	scans                      map[*scan]struct{} // those that are established and have not stopped
+	crowded                    bool               // the windows of the scans exceed the memory
+	thrash                     thrash
+	space                      space
+	lru                        lru // stored extents that have been read
+	cold, coldDone             lru // the same for cold readers; coldDone if read to the end
+	unread, coldUnread         lru // stored read-ahead that is unread; the same for cold readers
+	inMemory                   lru // extents that are only in memory
+	coldBytes                  int64
+	backfills                  backfills
+	aheadBytes, coldAheadBytes int64
+	writing                    int64
+	lingering                  int64 // bytes that wait in memory for their reader
+	inMemoryBytes              int64
+	open                       []*extent // extents with an open file, for evictFile
+	hand                       int
 }
 
 // New returns a cache in the directory o.Dir. It scans the directory in the background, and uses
@@ -110,7 +113,7 @@ func New(o Options) (*Cache, error) {
 		objects: map[hash]*object{}, byKey: map[string]*object{}, scanned: map[hash]string{},
 		backfills: backfills{}, badBytes: rate.Sometimes{Interval: time.Minute},
 		lingerTime: lingerTime, writingDirect: make(chan struct{}, directWrites),
-		limiter: memoryLimiter{limit: o.Buffers}, buffers: buffers{limit: o.Buffers},
+		scans: map[*scan]struct{}{}, link: link{limit: 1},
 		headerRead: headerPages * int64(os.Getpagesize()),
 	}
 	c.opts.Store = monitoredStore{o.Store, &c.monitor}
@@ -131,6 +134,7 @@ func New(o Options) (*Cache, error) {
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.refreshBudget()
+	c.refreshMemory()
 	c.wg.Go(c.walk)
 	c.wg.Go(c.housekeep)
 	return c, nil

@@ -111,6 +111,7 @@ func (d disk) checkSpace(n int64) error {
 // write writes the data of a complete load to e's file, and returns the open file. If write fails,
 // the next startup removes any remains of the file.
 func (d disk) write(e *extent, l *load) (*chunkFile, error) {
+	l.sumBlocks()
 	h := header{object: e.obj.hash, start: e.start, length: e.length(), nonce: e.nonce, sums: l.sums}
 	fd, err := d.create(e.obj.dir, fileName(e)+partSuffix)
 	if err != nil {

@@ -209,7 +209,7 @@ func TestFullDisk(t *testing.T) { bubble(t, testFullDisk) }
 
 func testFullDisk(t *testing.T) {
 	dir := tmpfs(t, "8m")
-	f := newFixtureAt(t, dir, nil)
+	f := newFixtureAt(t, dir, func(o *Options) { o.ReadaheadMax = 0 }) // a scan would bypass the disk
 	o, data := f.store.object("k", 16<<20, 3000)
 	readAll := func() {
 		t.Helper()

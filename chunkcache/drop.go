@@ -100,6 +100,7 @@ func (c *Cache) dropObject(obj *object) (d dropped) {
 	obj.users++
 	obj.table = nil
 	obj.streams = nil
+	maps.DeleteFunc(c.scans, func(sc *scan, _ struct{}) bool { return sc.object == obj.hash })
 	c.memory.Del(tableKey(obj.hash))
 	if call := obj.index; call != nil {
 		call.ahead = nil
@@ -120,6 +121,7 @@ func (c *Cache) dropObject(obj *object) (d dropped) {
 			c.remove(e)
 		default:
 			d.inFlight = append(d.inFlight, e.load.settled)
+			e.load.wakeLinger()
 			c.remove(e)
 		}
 	}

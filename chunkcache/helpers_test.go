@@ -164,9 +164,27 @@ func (f *fixture) waitForBackground() {
 	}
 	time.Sleep(time.Millisecond)
 	synctest.Wait()
+	if f.hasBypassingLoads() {
+		time.Sleep(scanTimeout)
+		synctest.Wait()
+	}
 	if !f.idle() {
 		f.t.Fatal("background work is blocked, or waits for a timer")
 	}
+}
+
+// hasBypassingLoads reports whether data stays in memory until its scan times out.
+func (f *fixture) hasBypassingLoads() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, o := range f.objects {
+		for _, e := range o.extents {
+			if e.state == running && e.load.bypasses() {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // wantWaiting lets all goroutines block, and then checks how many readers wait for the store.
@@ -243,6 +261,9 @@ func (f *fixture) consistent() {
 	f.waitForBackground()
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.budget.used != f.inMemoryBytes {
+		f.t.Fatalf("%d bytes of the memory budget are used, and %d are in memory", f.budget.used, f.inMemoryBytes)
+	}
 	var used, memoryBytes, aheadBytes, coldAheadBytes, coldBytes int64
 	var files, open int
 	for h, o := range f.objects {

@@ -3,9 +3,7 @@ package chunkcache
 import "time"
 
 const (
-	// lingerTime is how long an extent that was read ahead waits in memory for its reader. A reader
-	// of about 100 MiB/s or more consumes all that may linger within that time. For slower readers,
-	// the copies that lingering saves do not matter.
+	// lingerTime is how long read-ahead waits in memory for a reader that has paused.
 	lingerTime = 600 * time.Millisecond
 	// sendLingerTime is the same for the data of a predicted send. It is shorter, because that data
 	// occupies the send window.
@@ -22,23 +20,21 @@ const (
 	directWrites = 2
 )
 
-// lingerAndPersist is like persist, but read-ahead and the data of a predicted send first wait for
-// their reader. The reader is then served from memory, and the chunk file does not need to be in the
-// page cache, because the kernel already caches the same data for the reader's own file.
-//
-// Lingering reduces the daemon's CPU time for a cold sequential scan from 3.3 to 2.2 s per GiB, at
-// 30 ms of store latency.
-func (c *Cache) lingerAndPersist(e *extent, l *load) {
-	if !c.beginLinger(e, l) {
-		c.persist(e, l)
+// settle writes a complete load to the disk, or drops it if its scan bypasses the disk. Read-ahead and
+// the data of a predicted send first linger in memory. Their reader is then served from there, and the
+// chunk file does not need to be in the page cache, because the kernel already caches the same data
+// for the reader's own file.
+func (c *Cache) settle(e *extent, l *load) {
+	c.mu.Lock()
+	lingered := c.linger(e, l)
+	consumed := l.isConsumed(e)
+	if consumed && l.bypasses() {
+		c.discardLoad(e, l)
+		c.mu.Unlock()
 		return
 	}
-	timeout := c.lingerTime
-	if l.class == sending {
-		timeout = min(timeout, sendLingerTime)
-	}
-	select {
-	case <-l.consumed:
+	c.mu.Unlock()
+	if lingered && consumed {
 		if l.class == sending {
 			time.Sleep(sendTime)
 		}
@@ -48,67 +44,71 @@ func (c *Cache) lingerAndPersist(e *extent, l *load) {
 			defer func() { <-c.writingDirect }()
 		default:
 		}
-	case <-time.After(timeout):
-	case <-c.ctx.Done():
 	}
 	c.persist(e, l)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.releaseLinger(l)
 }
 
-// beginLinger reports whether e should wait for its reader.
-func (c *Cache) beginLinger(e *extent, l *load) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if l.consumed == nil && !c.reserveLinger(l) {
+// linger waits for as long as e should stay in memory for its reader. It returns false if e may not
+// linger at all. The caller holds c.mu, which is released during the wait.
+func (c *Cache) linger(e *extent, l *load) bool {
+	hasReader := l.scan != nil || l.class == sending
+	savesCopies := hasReader && e.length() >= minLingerSize
+	if !savesCopies && !l.bypasses() {
 		return false
 	}
-	l.endLingerIfConsumed(e)
+	c.lingering += e.length()
+	defer func() { c.lingering -= e.length() }()
+	arrived := time.Now()
+	for c.lingering <= c.lingerLimit() && e.state != removed && !c.closed {
+		left := time.Until(c.lingerDeadline(e, l, arrived))
+		if left <= 0 {
+			break
+		}
+		c.mu.Unlock()
+		select {
+		case <-l.changed:
+		case <-time.After(min(left, c.lingerTime)):
+		case <-c.ctx.Done():
+		}
+		c.mu.Lock()
+	}
 	return true
 }
 
-// lingerLimit returns how many bytes may linger at a time.
-func (c *Cache) lingerLimit() int64 { return c.opts.Buffers * 3 / 2 }
-
-// reserveLinger reports whether l may linger, and if so accounts for its memory until releaseLinger.
-// No load lingers while memory is scarce, which is always the case if Options.Buffers is below its
-// default. The caller holds c.mu.
-func (c *Cache) reserveLinger(l *load) bool {
-	n := l.end - l.start
-	scarce := c.opts.Buffers < defaultBuffers || c.lingering+n > c.lingerLimit() || c.buffers.inUse.Load() > 2*c.opts.Buffers
-	if !l.forStream && l.class != sending || n < minLingerSize || scarce {
-		return false
+// lingerDeadline returns when a load stops lingering unless its reader continues. The caller holds
+// c.mu.
+func (c *Cache) lingerDeadline(e *extent, l *load, arrived time.Time) time.Time {
+	switch {
+	case l.bypasses() && !l.isPassed():
+		return l.scan.lastRead.Add(scanTimeout)
+	case l.isConsumed(e) || l.keep:
+		return arrived
+	case l.class == sending:
+		return arrived.Add(min(c.lingerTime, sendLingerTime))
 	}
-	c.lingering += n
-	l.consumed = make(chan struct{}, 1)
-	return true
+	return l.scan.lastRead.Add(c.lingerTime)
 }
 
-// releaseLinger undoes reserveLinger, if that has succeeded. The caller holds c.mu.
-func (c *Cache) releaseLinger(l *load) {
-	if l.consumed != nil {
-		c.lingering -= l.end - l.start
+// lingerLimit returns how many bytes may linger at a time. If the windows of all scans do not fit into
+// memory, most of it is needed for downloads, and read-ahead waits on the disk. The caller holds c.mu.
+func (c *Cache) lingerLimit() int64 {
+	if c.crowded {
+		return c.budget.forBulk() / 2
 	}
+	return c.budget.forBulk()
 }
 
-// endLingerIfConsumed makes a lingering load proceed to its write if a reader has reached the end of
-// its extent e. For the data of a send, any read is enough. The caller holds Cache.mu.
-func (l *load) endLingerIfConsumed(e *extent) {
-	if !e.readToEnd && (l.class != sending || e.ahead) {
-		return
-	}
+// isConsumed reports whether a reader has reached the end of l's extent e. For the data of a send, any
+// read is enough. The caller holds Cache.mu.
+func (l *load) isConsumed(e *extent) bool {
+	isBeingSent := l.class == sending && !e.ahead && !l.bypasses()
+	return e.readToEnd || isBeingSent
+}
+
+// wakeLinger makes a lingering load check its deadline again.
+func (l *load) wakeLinger() {
 	select {
-	case l.consumed <- struct{}{}:
+	case l.changed <- struct{}{}:
 	default:
 	}
-}
-
-// writingBytes returns how much a load adds to Cache.writing. A load that has lingered adds
-// nothing, because Cache.lingering counts it until it is written.
-func (l *load) writingBytes() int64 {
-	if l.consumed != nil {
-		return 0
-	}
-	return l.end - l.start
 }

@@ -110,12 +110,14 @@ func testShortSendLingers(t *testing.T) {
 	f.lingeringBytes()
 }
 
-// A consumer of 100 MiB/s gets the read-ahead from memory even if a whole linger limit is ahead of it,
-// as it is on a store with a high latency.
-func TestLingerOutlastsReadAhead(t *testing.T) { bubble(t, testLingerOutlastsReadAhead) }
+// Read-ahead stays in memory for as long as its reader approaches it.
+func TestLingerWhileReaderContinues(t *testing.T) { bubble(t, testLingerWhileReaderContinues) }
 
-func testLingerOutlastsReadAhead(t *testing.T) {
-	f, _, _ := lingering(t, lingerTime)
-	time.Sleep(time.Duration(f.lingerLimit()) * time.Second / (100 << 20))
+func testLingerWhileReaderContinues(t *testing.T) {
+	f, o, data := lingering(t, lingerTime)
+	for off := int64(128 << 10); off < 1<<20; off += 64 << 10 {
+		time.Sleep(lingerTime / 2)
+		f.read(o, data, off, 64<<10)
+	}
 	f.lingeringBytes()
 }

@@ -34,32 +34,34 @@ type load struct {
 	table      *table
 	start, end int64
 
-	class       class             // guarded by Cache.mu
-	elem        *list.Element     // in Cache.queues, or nil; guarded by Cache.mu
-	background  bool              // started without a waiting reader; set before it runs
-	urgency     *objstore.Urgency // nil until the GET starts; set with Cache.mu held
-	nowWanted   bool              // a reader arrived after the start; guarded by Cache.mu
-	refs        int               // number of users of buf; guarded by Cache.mu
-	admitted    bool              // admitted by Cache.limiter; guarded by Cache.mu
-	limiterElem *list.Element     // in a queue of Cache.limiter, or nil; guarded by Cache.mu
-	granted     chan struct{}     // closed when Cache.limiter admits the load
+	class      class             // guarded by Cache.mu
+	elem       *list.Element     // in Cache.queues, or nil; guarded by Cache.mu
+	background bool              // started without a waiting reader; set before it runs
+	urgency    *objstore.Urgency // nil until the GET starts; set with Cache.mu held
+	refs       int               // number of users of buf; guarded by Cache.mu
+	charged    int64             // bytes of Cache.budget; guarded by Cache.mu
 	// fill is the range that a reader requested, or zero if no further fetch follows this load. The
 	// rest of the range's chunk is fetched after this load: first the part after the range, and
 	// then the part before it. fillsAfter is set if this load fetches the part after the range.
 	fill       [2]int64
 	fillsAfter bool
 
-	forStream bool // read-ahead for a sequential reader
-	// consumed has capacity 1, and signals that the reader has reached the end. It is nil if the
-	// load does not linger, and is set with Cache.mu held.
-	consumed chan struct{}
-	direct   bool // the file is written with O_DIRECT
+	// These fields decide how long the load lingers, and whether it is written. They are guarded by
+	// Cache.mu.
+	scan     *scan         // the sequential reader for which the data is fetched, or nil
+	keep     bool          // another reader or Cache.Warm wants the data too
+	trailEnd int64         // the value of scan.read at which the load leaves the trail; 0 until it is consumed
+	changed  chan struct{} // has capacity 1; see wakeLinger
+
+	// transient is set if no file is expected when the fetch starts. Disk space is then reserved, and
+	// sums is computed, only if a file is written after all.
+	transient bool
+	direct    bool // the file is written with O_DIRECT
 
 	settled chan struct{} // closed when the extent is stored, kept in memory or abandoned
 
 	failure objstore.LastError // the last error of the GET, which is being retried
 	// latency is the time until the response began, and transfer the time that its bytes took.
-	// Neither includes the wait for memory.
 	latency, transfer time.Duration
 
 	// memory comes from Cache.buffers. The offset of buf in memory equals the offset of start in
@@ -74,6 +76,8 @@ type load struct {
 	err     error // set with done
 	waiters []waiter
 }
+
+func (l *load) length() int64 { return l.end - l.start }
 
 // waiter is a reader that waits for bytes of a load.
 type waiter struct {
@@ -217,10 +221,11 @@ func (c *Cache) stream(ctx context.Context, l *load) error {
 	defer r.Close()
 	l.latency = time.Since(requested)
 	if l.buf == nil {
-		if err := c.acquireBuffer(ctx, l); err != nil {
-			return err
-		}
+		l.memory = c.buffers.get(int(l.start%blockSize + l.length()))
+		l.buf = l.memory[l.start%blockSize:]
 	}
+	c.link.addResponses(1)
+	defer c.link.addResponses(-1)
 	defer func(began time.Time) {
 		l.transfer = time.Since(began)
 		c.opts.Metrics.Fetched(l.object.Label, pos-from)
@@ -228,13 +233,20 @@ func (c *Cache) stream(ctx context.Context, l *load) error {
 	for checked := pos; pos < l.end; {
 		n, err := r.Read(l.buf[pos-l.start : min(pos+readSize, l.end)-l.start])
 		pos += int64(n)
+		if c.link.received(n) {
+			c.mu.Lock()
+			c.dispatch()
+			c.mu.Unlock()
+		}
 		// GetFrom may fail at a damaged batch, and the batches before that one are usable.
 		if pos-checked >= checkStep || pos == l.end || err != nil && l.object.GetFrom != nil {
 			checked = pos
 			if err := l.verify(pos); err != nil {
 				return err
 			}
-			l.sumBlocks()
+			if !l.transient {
+				l.sumBlocks()
+			}
 		}
 		if err == io.EOF && pos < l.end {
 			err = objstore.ErrShort

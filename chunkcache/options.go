@@ -64,6 +64,9 @@ type Object struct {
 	// Next returns the object that a reader reads after this one, or false if the store has none.
 	// It is called in the background, with no lock held, and must not block. It may be nil.
 	Next func() (Object, bool)
+	// Following returns the total size of the objects that a reader reads after this one, from which
+	// the cache recognizes a large scan early. It is called like Next, and may be nil.
+	Following func() int64
 	// Label is the label for Metrics.Fetched, which counts fetched bytes.
 	Label string
 
@@ -103,9 +106,12 @@ type Options struct {
 	Bandwidth           int64         // average bytes fetched per second; 0 for no limit
 	ReadaheadMax        int           // in chunks; 0 disables read-ahead
 	Memory              int64         // bytes for decoded indexes and chunk tables
-	// Buffers is the memory in bytes for data that is being fetched. The other memory limits in the
-	// package documentation scale with it.
+	// Buffers is the memory in bytes for data that is being fetched, waits for its reader, or is being
+	// written.
 	Buffers int64
+	// FreeMemory returns how many more bytes the process could allocate. While that is little, the
+	// cache uses less than Buffers. FreeMemory is called every second, and may be nil.
+	FreeMemory func() int64
 
 	Log     *slog.Logger
 	Metrics *metrics.Cache // may be nil
@@ -133,7 +139,7 @@ type Stats struct {
 }
 
 // defaultBuffers is the default of Options.Buffers.
-const defaultBuffers = 32 << 20
+const defaultBuffers = 128 << 20
 
 func (o Options) withDefaults() Options {
 	o.ChunkSize = cmp.Or(o.ChunkSize, 8<<20)

@@ -109,9 +109,9 @@ func (c *Cache) fillChunk(obj *object, l *load) {
 			after = c.missing(obj, t, max(lo, l.fill[0]), hi)
 		}
 		for _, g := range after {
-			c.addBackground(obj, &load{object: l.object, table: t, start: g[0], end: g[1], class: filling, fill: l.fill, fillsAfter: true})
+			c.addBackground(obj, &load{object: l.object, table: t, start: g[0], end: g[1], class: filling, fill: l.fill, fillsAfter: true, scan: l.scan})
 		}
-		if len(after) > 0 {
+		if len(after) > 0 || l.scan.bypasses() { // such a scan has dropped the part before the read
 			continue
 		}
 		for _, g := range c.missing(obj, t, lo, min(hi, l.fill[0])) {
@@ -123,8 +123,12 @@ func (c *Cache) fillChunk(obj *object, l *load) {
 // addBackground queues a fetch for which no reader waits. Unread read-ahead may use a quarter of
 // the budget. For cold readers, the limit is half of coldShare while other readers need space.
 // addBackground returns false if the limit is reached, or if the reader is cold and there are too
-// many cold readers. The caller holds c.mu.
+// many cold readers. These limits do not apply to data that needs no disk space. The caller holds c.mu.
 func (c *Cache) addBackground(obj *object, l *load) bool {
+	if c.staysInMemory(l) {
+		c.add(obj, l)
+		return true
+	}
 	limit, have := c.space.budget/4, c.aheadBytes
 	if obj.cold {
 		if c.tooManyCold() {

@@ -70,7 +70,7 @@ func testPrefetchYieldsToReaders(t *testing.T) {
 
 // With little memory, fewer prefetches run at a time than the concurrency allows.
 func TestPrefetchSlots(t *testing.T) {
-	for buffers, want := range map[int64]int{defaultBuffers: 48, 8 << 20: 24, 1 << 20: fewSlots} {
+	for buffers, want := range map[int64]int{defaultBuffers: 48, 24 << 20: 24, 1 << 20: fewSlots} {
 		runInBubble(t, fmt.Sprint(buffers), func(t *testing.T) {
 			f := newFixture(t, func(o *Options) { o.Concurrency, o.Buffers, o.Size = 64, buffers, 1<<30 })
 			targets, respond := make([]PrefetchTarget, 60), make(chan struct{})

@@ -114,7 +114,7 @@ func (c *Cache) pinReady(o Object, off, n int64, first bool) (pinned, bool) {
 	}
 	g := c.pinExtent(o, e, off, n, false)
 	if first {
-		c.advance(obj, o, off, n, false)
+		c.advance(g, o, off, n)
 	}
 	return g, true
 }
@@ -151,6 +151,15 @@ type pinned struct {
 	sendEnd int64
 }
 
+// mustWait reports whether the reader's bytes have not arrived yet.
+func (g pinned) mustWait() bool {
+	if g.load == nil {
+		return false
+	}
+	over, _ := g.load.poll(g.need)
+	return !over
+}
+
 // pin returns the extent that contains off. It first queues fetches for the parts of the n bytes at
 // off that are neither cached nor being fetched.
 func (c *Cache) pin(ctx context.Context, o Object, off, n int64, first bool) (pinned, error) {
@@ -183,7 +192,7 @@ func (c *Cache) pin(ctx context.Context, o Object, off, n int64, first bool) (pi
 			}
 			g := c.pinExtent(o, e, off, n, planned)
 			if first {
-				c.advance(obj, o, off, n, planned)
+				c.advance(g, o, off, n)
 			}
 			return g, nil
 		}
@@ -244,7 +253,6 @@ func (c *Cache) pinExtent(o Object, e *extent, off, n int64, planned bool) pinne
 	g := pinned{extent: e, load: e.load, file: e.file, need: c.needed(o, e, off, n, planned), sendEnd: c.endOfSend(e, planned)}
 	if l := e.load; l != nil {
 		l.refs++
-		c.limiter.readerWaits(l)
 		l.urgency.Raise(objstore.Waiting)
 	}
 	e.readToEnd = e.readToEnd || off+n >= e.end
@@ -365,10 +373,15 @@ func (c *Cache) unpin(g *pinned) (background bool) {
 	c.mu.Lock()
 	e := g.extent
 	e.pins--
-	if g.load != nil {
-		background = g.load.background
-		g.load.endLingerIfConsumed(e)
-		c.unref(g.load)
+	if l := g.load; l != nil {
+		background = l.background
+		if l.isConsumed(e) {
+			c.addToTrail(l)
+			l.wakeLinger()
+		}
+		if c.unref(l) {
+			c.dispatch()
+		}
 	}
 	var f *chunkFile
 	if e.state == removed {

@@ -26,6 +26,9 @@ const (
 // isBackground reports whether no reader waits for such a fetch.
 func (k class) isBackground() bool { return k > waiting }
 
+// isBulk reports whether such a fetch is for whole chunks that no reader has reached yet.
+func (k class) isBulk() bool { return k >= filling }
+
 // isForRound reports whether a load is part of a fetch round, in which a broker serves a consumer
 // of many partitions. The class of a running load does not change.
 func (l *load) isForRound() bool { return l.class == predicted || l.class == sending }
@@ -43,7 +46,8 @@ var errCanceled = errors.New("fetch canceled before it started")
 
 // add creates an extent and queues its load. The range must be free. The caller holds c.mu.
 func (c *Cache) add(obj *object, l *load) *extent {
-	e := &extent{obj: obj, start: l.start, end: l.end, load: l, ahead: l.class.isSpeculative(), cold: obj.cold, accessed: time.Now().UnixNano()}
+	e := &extent{obj: obj, start: l.start, end: l.end, load: l, cold: obj.cold, accessed: time.Now().UnixNano()}
+	e.ahead = l.class.isSpeculative() && !c.staysInMemory(l)
 	e.nonce = c.nextNonce(l.object)
 	e.unread = spans{{e.start, e.end}}
 	if !obj.insert(e) {
@@ -52,7 +56,9 @@ func (c *Cache) add(obj *object, l *load) *extent {
 	l.ready = l.start
 	l.refs = 1
 	l.settled = make(chan struct{})
+	l.changed = make(chan struct{}, 1)
 	l.object.Cold = nil
+	l.object.Following = nil
 	l.object.Next = nil // these are specific to one reader
 	obj.loads++
 	obj.table = l.table
@@ -159,11 +165,16 @@ func (c *Cache) dispatch() {
 		}
 		l.background = l.class.isBackground()
 		l.urgency = objstore.NewUrgency(l.priority())
+		l.transient = c.staysInMemory(l)
+		l.charged = l.length()
+		c.budget.used += l.charged
 		c.busy++
-		c.busyBytes += e.length()
 		if l.background {
 			c.busyBackground++
-			c.busyBackgroundBytes += e.length()
+		}
+		if l.class.isBulk() {
+			c.busyBulk++
+			c.busyBulkBytes += l.length()
 		}
 		if l.isForRound() {
 			c.busyRound++
@@ -176,47 +187,43 @@ func (c *Cache) dispatch() {
 	}
 }
 
-// nextLoad returns the extent to fetch next, or nil if no fetch may start. Lookups go first, and
-// then the other fetches with a waiting reader. Background fetches may use three quarters of
-// Options.Concurrency and of memoryLimiter.inFlight. Data that no reader has reached yet waits for the
-// fetches of a fetch round, with which it would compete for bandwidth and CPU time.
+// nextLoad returns the extent to fetch next, or nil if no fetch may start. No fetch overtakes one of
+// a higher class, except one that waits for the send window. The caller holds c.mu.
 func (c *Cache) nextLoad() *extent {
-	slots := c.opts.Concurrency
-	if front := c.queues[lookup].Front(); front != nil && c.busy < slots {
-		return front.Value.(*extent)
-	}
-	if front := c.queues[waiting].Front(); front != nil {
-		e := front.Value.(*extent)
-		if c.busy < slots && (c.busy == 0 || c.busyBytes+e.length() <= c.limiter.inFlight()) {
-			return e
-		}
-		return nil
-	}
-	if !c.walked || c.busy >= slots || c.busyBackground > 0 && c.busyBackground >= c.backgroundSlots() {
-		return nil
-	}
-	for k := imminent; k < classes; k++ {
+	for k := range classes {
 		front := c.queues[k].Front()
 		if front == nil {
 			continue
 		}
 		e := front.Value.(*extent)
-		if k == sending && !c.sendWindow.fits(e, c.lingerLimit()) {
+		if k == sending && !c.sendWindow.fits(e, c.sendWindowLimit()) {
 			continue
 		}
-		if k >= filling && c.roundGoesFirst() {
-			return nil
-		}
-		limit := c.limiter.inFlight() * 3 / 4
-		if k >= filling { // leave a part to fetch rounds
-			limit = c.limiter.inFlight() * 2 / 3
-		}
-		if c.busyBackground == 0 || c.busyBackgroundBytes+e.length() <= limit {
+		if c.hasSlot(e.load) && c.fitsInMemory(e.load) {
 			return e
 		}
 		return nil
 	}
 	return nil
+}
+
+// hasSlot reports whether the number of running fetches allows l to start. Bulk fetches also wait
+// while a fetch round needs the bandwidth and the CPU. The caller holds c.mu.
+func (c *Cache) hasSlot(l *load) bool {
+	switch {
+	case c.busy >= c.opts.Concurrency:
+		return false
+	case !l.class.isBackground():
+		return true
+	case !c.walked || c.busyBackground >= max(1, c.backgroundSlots()):
+		return false
+	case !l.class.isBulk():
+		return true
+	case c.roundGoesFirst():
+		return false
+	}
+	fitsLink := c.busyBulkBytes+l.length()/2 <= c.link.chunksInFlight()*c.opts.ChunkSize
+	return c.busyBulk == 0 || (fitsLink && c.busyBulk < c.bulkSlots())
 }
 
 const (
@@ -229,14 +236,17 @@ const (
 
 // backgroundSlots returns how many background fetches may run at a time. The caller holds c.mu.
 func (c *Cache) backgroundSlots() int {
-	return min(c.opts.Concurrency*3/4, max(fewSlots, int(c.limiter.inFlight()/requestMemory)))
+	return min(c.opts.Concurrency*3/4, max(fewSlots, int(c.budget.limit/requestMemory)))
 }
+
+// bulkSlots returns how many of those may be bulk fetches. The caller holds c.mu.
+func (c *Cache) bulkSlots() int { return c.backgroundSlots() * 2 / 3 }
 
 // recentLatency returns the store's latency in the latest fetch.
 func (c *Cache) recentLatency() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.speed.latest
+	return c.latency
 }
 
 // roundPriority is how long other background fetches are delayed after a fetch for a fetch round
@@ -261,8 +271,8 @@ func (c *Cache) run(e *extent) {
 	if l.class == sending {
 		defer c.leaveSendWindow(e)
 	}
-	reserved := c.reserve(e, l.background)
-	if !reserved && l.background && c.cancelUnpinned(e) {
+	hasSpace := l.transient || c.reserve(e, l.background)
+	if !hasSpace && l.background && c.cancelUnpinned(e) {
 		return
 	}
 	err := c.Monitor(func(objstore.Store) error { return c.fetch(c.ctx, l) })
@@ -271,31 +281,33 @@ func (c *Cache) run(e *extent) {
 	}
 	c.mu.Lock()
 	c.freeSlot(e)
-	if err == nil {
-		c.noteFetch(e)
-		c.speed.latest = l.latency
+	if err != nil {
+		c.refundBandwidth(l)
+		c.discardLoad(e, l)
+		c.mu.Unlock()
+		l.finish(err)
+		return
 	}
-	if err == nil && e.length() >= c.opts.ChunkSize/2 { // smaller fetches do not show the bandwidth
-		c.speed.observe(l.latency, l.transfer, e.length())
-	}
-	if err == nil && l.fill[1] > 0 && e.state == running {
+	c.noteFetch(e)
+	c.latency = l.latency
+	c.link.fetched(l.latency, l.transfer, float64(l.length())/float64(c.opts.ChunkSize))
+	if l.fill[1] > 0 && e.state == running {
 		c.fillChunk(e.obj, l)
 	}
 	c.dispatch()
-	if err != nil {
-		c.refundBandwidth(l)
-		c.unreserve(e)
-		if e.state != removed {
-			c.remove(e)
-		}
-		c.releaseLinger(l)
-		c.unref(l)
-	}
 	c.mu.Unlock()
-	l.finish(err)
-	if err == nil {
-		c.lingerAndPersist(e, l)
+	l.finish(nil)
+	c.settle(e, l)
+}
+
+// discardLoad removes an extent that has started and will have no file. The caller holds c.mu.
+func (c *Cache) discardLoad(e *extent, l *load) {
+	c.unreserve(e)
+	if e.state != removed {
+		c.remove(e)
 	}
+	c.unref(l)
+	c.dispatch()
 }
 
 // cancelUnpinned ends a background load for which the cache has no space. It returns false if a
@@ -307,24 +319,20 @@ func (c *Cache) cancelUnpinned(e *extent) bool {
 		return false
 	}
 	c.freeSlot(e)
-	l := e.load
-	c.refundBandwidth(l)
-	if e.state != removed {
-		c.remove(e)
-	}
-	c.unref(l)
-	c.dispatch()
+	c.refundBandwidth(e.load)
+	c.discardLoad(e, e.load)
 	return true
 }
 
 // freeSlot stops counting e as a running fetch. The caller holds c.mu.
 func (c *Cache) freeSlot(e *extent) {
 	c.busy--
-	c.limiter.release(e.load)
-	c.busyBytes -= e.length()
 	if e.load.background {
 		c.busyBackground--
-		c.busyBackgroundBytes -= e.length()
+	}
+	if e.load.class.isBulk() {
+		c.busyBulk--
+		c.busyBulkBytes -= e.length()
 	}
 	if e.load.isForRound() {
 		c.busyRound--
@@ -345,15 +353,5 @@ func (c *Cache) loadEnded(obj *object) {
 	obj.loads--
 	if obj.loads == 0 {
 		obj.table = nil
-	}
-}
-
-// unref drops one reference to l's buffer, and frees the buffer after the last one. The caller
-// holds c.mu.
-func (c *Cache) unref(l *load) {
-	l.refs--
-	if l.refs == 0 && l.buf != nil {
-		c.buffers.put(l.memory)
-		l.memory, l.buf = nil, nil
 	}
 }

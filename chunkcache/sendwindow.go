@@ -4,6 +4,12 @@ package chunkcache
 // Kafka's default fetch sizes. Such a response has 50 partitions, and the first is never predicted.
 const firstResponse = 49
 
+// maxSendWindow is about the size in bytes of such a response.
+const maxSendWindow = 48 << 20
+
+// sendWindowLimit returns the size of the send window. The caller holds c.mu.
+func (c *Cache) sendWindowLimit() int64 { return min(maxSendWindow, c.budget.forBulk()/2) }
+
 // sendWindow limits the loads of class sending. Such a load occupies the window from its start until
 // it is written. It lingers until sendTime after the broker's first read, or for sendLingerTime, so
 // the downloads stay just ahead of the broker. Without the window, the partitions that do not fit
@@ -42,7 +48,7 @@ func (c *Cache) addSend(obj *object, l *load) {
 // broker will need the loads behind e next, so half a window of them start outside the window. The
 // caller holds c.mu.
 func (c *Cache) overtakeSendWindow(e *extent) {
-	left := c.lingerLimit() / 2
+	left := c.sendWindowLimit() / 2
 	for left > 0 && e.load.elem.Next() != nil {
 		next := e.load.elem.Next().Value.(*extent)
 		left -= next.length()

@@ -284,6 +284,7 @@ func (c *Cache) persist(e *extent, l *load) {
 		l.refs++
 	}
 	c.unref(l)
+	c.dispatch()
 	c.mu.Unlock()
 	f.close()
 	c.dispose(drop)
@@ -301,7 +302,7 @@ func (c *Cache) write(e *extent, l *load) *chunkFile {
 		return err
 	})
 	c.mu.Lock()
-	c.writing -= l.writingBytes()
+	c.writing -= l.length()
 	full := errors.Is(err, unix.ENOSPC)
 	if full { // cap the budget until refreshBudget checks the disk again
 		c.space.budget = min(c.space.budget, c.space.used-e.size)
@@ -334,13 +335,13 @@ func (c *Cache) withSpace(size int64, write func() error) error {
 }
 
 // mayWrite reserves space for e if it has none, and reports whether e may be written. It may not if
-// the extents being written, including e, would exceed three quarters of Options.Buffers. Warm is
-// exempt from that limit, because warmChunks bounds its memory and it would only fetch e again. At
+// a slow disk would otherwise take the memory that is reserved for readers. Background loads are exempt,
+// because they start only within their share of the memory, and would only be fetched again. At
 // startup, mayWrite waits until the directory has been scanned.
 func (c *Cache) mayWrite(e *extent, l *load) bool {
-	n := l.writingBytes()
+	n := l.length()
 	c.mu.Lock()
-	ok := e.state != removed && (n == 0 || l.class == warming || c.writing == 0 || c.writing+n <= c.opts.Buffers*3/4)
+	ok := e.state != removed && (l.background || c.writing == 0 || c.writing+n <= c.budget.forBulk())
 	if ok {
 		c.writing += n
 	}
@@ -361,13 +362,13 @@ func (c *Cache) mayWrite(e *extent, l *load) bool {
 	return false
 }
 
-// keepInMemory keeps a complete load in memory, and drops the oldest such loads beyond half of
-// Options.Buffers. The caller holds c.mu.
+// keepInMemory keeps a complete load in memory, and drops the oldest such loads beyond their
+// share of the memory. The caller holds c.mu.
 func (c *Cache) keepInMemory(e *extent) {
 	e.state = inMemory
 	c.inMemoryBytes += e.length()
 	c.inMemory.pushFirst(e)
-	for c.inMemoryBytes > c.opts.Buffers/2 {
+	for c.inMemoryBytes > c.budget.forUnwritten() {
 		c.release(c.inMemory.last)
 	}
 }

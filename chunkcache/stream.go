@@ -1,7 +1,5 @@
 package chunkcache
 
-import "time"
-
 // maxStreams is the number of readers of one object that are tracked at a time.
 const maxStreams = 8
 
@@ -16,10 +14,18 @@ type stream struct {
 	ahead     int64 // the end of the read-ahead
 	aheadNext int64 // the end of the read-ahead in the next object
 	preloaded int64 // the end of the files that were preloaded into the page cache
-	window    int64 // chunks to read ahead; 0 after the first read
 	lastUse   uint32
-	early     bool      // the read-ahead began before the reader was known to be sequential
-	entered   time.Time // when the reader reached its current chunk
+	scan      *scan // nil until the reader has continued past its first fetch
+}
+
+// isNear reports whether a read at off belongs to the stream. A read within the trail of a scan is
+// the retry of a failed send, and no second reader.
+func (s *stream) isNear(off int64) bool {
+	behind := int64(slack)
+	if s.scan.bypasses() {
+		behind = maxTrail
+	}
+	return s.next > 0 && off >= s.next-behind && off <= s.next+slack
 }
 
 // streams are the readers of one object. They are recognized by their positions.
@@ -35,7 +41,7 @@ func (s *streams) match(off, end int64) (m *stream, continues bool) {
 	oldest := &s.list[0]
 	for i := range s.list {
 		m := &s.list[i]
-		if m.next > 0 && off >= m.next-slack && off <= m.next+slack {
+		if m.isNear(off) {
 			m.lastUse = s.uses
 			return m, end > m.next
 		}
@@ -47,59 +53,68 @@ func (s *streams) match(off, end int64) (m *stream, continues bool) {
 	return oldest, false
 }
 
-// advance records a read of n bytes at off, and reads ahead once the reader continues past its
-// first fetch, or with that fetch if startEarly allows it. planned is set if the read has queued a
-// fetch. The window is resized at each chunk that the reader reaches. At the end of the object,
-// read-ahead continues in the next object. The caller holds c.mu.
-func (c *Cache) advance(obj *object, o Object, off, n int64, planned bool) {
+// advance records a read of n bytes at off, which begins in the extent of g. It reads ahead once the
+// reader continues past its first fetch. The window is resized at each chunk that the reader reaches,
+// and whenever the reader has to wait. The caller holds c.mu.
+func (c *Cache) advance(g pinned, o Object, off, n int64) {
+	obj := g.extent.obj
 	if obj.streams == nil {
 		obj.streams = new(streams)
 	}
 	s, continues := obj.streams.match(off, off+n)
-	if !continues && planned && s.from == off && !o.RandomAccess {
-		continues = c.startEarly(s)
-	}
+	g.load.noteReader(s.scan)
 	if !continues || c.opts.ReadaheadMax == 0 {
 		return
 	}
-	size := c.opts.ChunkSize
-	before := s.next / size
+	before := s.next
 	s.next = off + n
 	if s.next >= o.Size {
 		delete(c.backfills, obj)
 	}
-	switch {
-	case s.early && !planned && s.next-s.from >= size/2:
-		c.confirmEarly(s)
-	case s.early:
-	case s.window > 0 && s.entered.IsZero(): // the reader has come from the previous object
-		s.entered = time.Now()
-	case s.window == 0 && s.next-s.from < c.opts.FirstFetch && s.next < o.Size:
-		return
-	case s.window == 0:
-		s.window = c.firstWindow()
-		s.entered = time.Now()
-	case s.next/size > before:
-		c.resizeWindow(s, time.Now())
+	isNew := s.scan == nil
+	if isNew {
+		if s.next-s.from < c.opts.FirstFetch && s.next < o.Size {
+			return
+		}
+		s.scan = newScan(before - s.from)
+	}
+	sc := s.scan
+	c.moveScan(sc, obj, o, s.next, s.next-before)
+	finishedChunk := s.next/c.opts.ChunkSize > before/c.opts.ChunkSize
+	if finishedChunk && !isNew {
+		c.resizeWindow(sc, sc.lastRead)
+	}
+	if c.isEstablished(sc) && g.mustWait() {
+		c.growWindow(sc)
+	}
+	if c.isEstablished(sc) && (finishedChunk || s.next >= o.Size) {
+		c.decideBypass(sc)
 	}
 	c.preloadAfter(obj, s, off)
-	goal := (s.next/size + 1 + s.window) * size
+	c.fillWindow(obj, o, s)
+}
+
+// fillWindow queues the fetches that the window of s lacks. At the end of the object, read-ahead
+// continues in the next object. The caller holds c.mu.
+func (c *Cache) fillWindow(obj *object, o Object, s *stream) {
+	size := c.opts.ChunkSize
+	goal := (s.next/size + s.scan.chunks()) * size
 	if beyond := wholeChunks(goal-o.Size, size); beyond > s.aheadNext && o.Next != nil && !obj.readingNext && !c.diskFailing() {
 		s.aheadNext = beyond
-		c.readNextAhead(obj, o.Next, beyond, s.window)
+		c.readNextAhead(obj, o.Next, beyond, s.scan)
 	}
 	until := min(o.Size, goal)
 	if until <= s.ahead || s.next >= o.Size || c.diskFailing() {
 		return
 	}
-	from := max(s.next, s.ahead)
+	r := aheadRange{max(s.next, s.ahead), until, s.scan}
 	s.ahead = until
 	if t := c.cachedTable(obj, o.Size); t != nil {
-		s.ahead = c.readAhead(obj, o, t, from, until)
+		s.ahead = c.readAhead(obj, o, t, r)
 		return
 	}
 	call := c.loadTable(obj, o)
-	call.ahead = append(call.ahead, [2]int64{from, until})
+	call.ahead = append(call.ahead, r)
 }
 
 // wholeChunks rounds n bytes to the nearest multiple of the chunk size, but not to 0 if n is
@@ -111,11 +126,18 @@ func wholeChunks(n, size int64) int64 {
 	return max(1, (n+size/2)/size) * size
 }
 
-// readAhead queues fetches for the missing data between from and approximately until, in whole
-// chunks. It returns the position that it reached, which is less than until if addBackground
+// aheadRange is a range of an object that is read ahead for a scan.
+type aheadRange struct {
+	from, until int64
+	scan        *scan
+}
+
+// readAhead queues fetches for the missing data between r.from and approximately r.until, in whole
+// chunks. It returns the position that it reached, which is less than r.until if addBackground
 // rejected a fetch. The caller holds c.mu.
-func (c *Cache) readAhead(obj *object, o Object, t *table, from, until int64) int64 {
+func (c *Cache) readAhead(obj *object, o Object, t *table, r aheadRange) int64 {
 	defer c.dispatch()
+	from, until := r.from, r.until
 	last := t.chunkAt(max(from, until-c.opts.ChunkSize/2))
 	if until >= o.Size { // the last chunk may be shorter than half a chunk
 		last = t.chunkAt(o.Size - 1)
@@ -123,7 +145,7 @@ func (c *Cache) readAhead(obj *object, o Object, t *table, from, until int64) in
 	for k := t.chunkAt(from); k <= last; k++ {
 		lo, hi := t.chunk(k)
 		for _, g := range c.missing(obj, t, max(lo, from), hi) {
-			if !c.addBackground(obj, &load{object: o, table: t, start: g[0], end: g[1], class: ahead, forStream: true}) {
+			if !c.addBackground(obj, &load{object: o, table: t, start: g[0], end: g[1], class: ahead, scan: r.scan}) {
 				return max(from, g[0])
 			}
 		}

@@ -165,7 +165,7 @@ type indexCall struct {
 	table *table // set before done is closed, like err; nil after an error or Close
 	err   error  // reads of the object fail with this error
 	// ahead lists the ranges to read ahead once the table is known. It is guarded by Cache.mu.
-	ahead [][2]int64
+	ahead []aheadRange
 }
 
 // cachedTable returns the object's table if it is in memory. The caller holds c.mu.
@@ -203,7 +203,7 @@ func (c *Cache) loadTable(obj *object, o Object) *indexCall {
 		obj.index = nil
 		for _, r := range call.ahead {
 			if t != nil && !c.closed {
-				c.readAhead(obj, o, t, r[0], r[1])
+				c.readAhead(obj, o, t, r)
 			}
 		}
 		c.forgetIfUnused(obj)

@@ -11,13 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-const (
-	// warmChunks is the number of chunks that one Warm loads at a time. Two chunks of the default
-	// size leave half of Options.Buffers to readers.
-	warmChunks = 2
-	// warmAttempts is how many times Warm fetches a chunk that does not reach the disk.
-	warmAttempts = 3
-)
+// warmAttempts is how many times Warm fetches a chunk that does not reach the disk.
+const warmAttempts = 3
 
 var errNotStored = errors.New("the cache's disk is full or failing")
 
@@ -41,10 +36,12 @@ func (c *Cache) Warm(ctx context.Context, targets []PrefetchTarget, progress fun
 	defer c.endRead()
 	c.mu.Lock()
 	w := &warmer{c: c, progress: progress, space: c.low(c.space.budget), files: c.low(int64(c.opts.MaxObjects))}
+	// Half of the memory and of the slots for bulk fetches remain for read-ahead.
+	parallel := min(int(c.budget.forBulk()/c.opts.ChunkSize), c.bulkSlots()) / 2
 	c.mu.Unlock()
 	result := WarmResult{Capacity: w.space}
 	group, groupCtx := errgroup.WithContext(ctx)
-	group.SetLimit(warmChunks)
+	group.SetLimit(max(1, parallel))
 	err := w.queue(groupCtx, group, targets)
 	err = cmp.Or(group.Wait(), err, w.unreadable)
 	result.Fetched = w.fetched
@@ -197,6 +194,8 @@ func (c *Cache) warmStep(ctx context.Context, o Object, t *table, lo, hi int64, 
 		c.touch(e)
 		e.unread = nil
 		if e.state != stored {
+			e.load.keep = true
+			e.load.wakeLinger()
 			loads = append(loads, e.load)
 			complete = false
 		}

@@ -93,12 +93,13 @@ type Upload struct {
 
 // Fetch contains the settings for reads from the store.
 type Fetch struct {
-	Concurrency int      `toml:"concurrency"`
-	Timeout     Duration `toml:"timeout"`     // may be Auto or Block
-	MaxBlocked  Count    `toml:"max_blocked"` // may be CountAuto
-	BusyTimeout Duration `toml:"busy_timeout"`
-	Bandwidth   Rate     `toml:"bandwidth"`
-	Deny        []string `toml:"deny"`
+	Concurrency int       `toml:"concurrency"`
+	Timeout     Duration  `toml:"timeout"`     // may be Auto or Block
+	MaxBlocked  Count     `toml:"max_blocked"` // may be CountAuto
+	BusyTimeout Duration  `toml:"busy_timeout"`
+	Bandwidth   Rate      `toml:"bandwidth"`
+	Deny        []string  `toml:"deny"`
+	Memory      AutoBytes `toml:"memory"`
 }
 
 // Cache contains the settings of the chunk cache.
@@ -213,7 +214,8 @@ func Default() *Config {
 			Bandwidth:      UnlimitedRate,
 		},
 		Fetch: Fetch{
-			Concurrency: 64,
+			Concurrency: 96,
+			Memory:      BytesAuto,
 			Timeout:     Auto,
 			MaxBlocked:  CountAuto,
 			BusyTimeout: Duration(300 * time.Millisecond),
@@ -224,7 +226,7 @@ func Default() *Config {
 			SizePercent:         20,
 			MaxObjects:          100000,
 			ChunkSize:           8 * MiB,
-			ReadaheadMax:        12,
+			ReadaheadMax:        32,
 			LowWatermarkPercent: 80,
 			TrimMinInterval:     Duration(5 * time.Second),
 			Memory:              64 * MiB,

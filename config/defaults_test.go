@@ -60,19 +60,20 @@ loop_backoff_max = "10 s"
 segment_timeout = "90 s"
 bandwidth = "unlimited"
 [fetch]
-concurrency = 64
+concurrency = 96
 timeout = "auto"
 max_blocked = "auto"
 busy_timeout = "300 ms"
 bandwidth = "unlimited"
 deny = []
+memory = "auto"
 [cache]
 path = ""
 size = "4 GiB"
 size_percent = 20
 max_objects = 100000
 chunk_size = "8 MiB"
-readahead_max = 12
+readahead_max = 32
 low_watermark_percent = 80
 trim_min_interval = "5 s"
 memory = "64 MiB"

@@ -74,6 +74,8 @@ func (k key) setText(s string) error {
 		return parse(p, s, ParseDuration)
 	case *Bytes:
 		return parse(p, s, ParseBytes)
+	case *AutoBytes:
+		return parse(p, s, parseAutoBytes)
 	case *Rate:
 		return parse(p, s, ParseRate)
 	case *Count:
@@ -100,7 +102,7 @@ func (k key) setValue(v any) error {
 		return k.setText(v)
 	case int64:
 		switch field.(type) {
-		case *bool, *int, *Duration, *Bytes, *Rate, *Count, *Price:
+		case *bool, *int, *Duration, *Bytes, *AutoBytes, *Rate, *Count, *Price:
 			return k.setText(strconv.FormatInt(v, 10))
 		}
 	case float64:
@@ -127,7 +129,7 @@ func (k key) wrongType() error {
 		return errNoBool
 	case int:
 		return errNoWholeNumber
-	case Bytes, Rate, Count:
+	case Bytes, AutoBytes, Rate, Count:
 		return errors.New("is neither a string in quotes nor a whole number")
 	case Price:
 		return errNoPrice
@@ -219,6 +221,8 @@ func (k key) example() string {
 		return `write it like "300 ms", "5 s", "10 m" or "1 d"`
 	case Bytes:
 		return `write it like "64 KiB", "8 MiB" or "4 GiB"`
+	case AutoBytes:
+		return `write it like "256 MiB" or "auto"`
 	case Rate:
 		return `write it like "100 MiB/s" or "unlimited"`
 	case Price:

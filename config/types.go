@@ -222,6 +222,28 @@ func (r Rate) String() string {
 	return Bytes(r).String() + "/s"
 }
 
+// AutoBytes is a size, written like [Bytes], or "auto".
+type AutoBytes int64
+
+// BytesAuto is "auto", which lets tierfs choose the size.
+const BytesAuto AutoBytes = -1
+
+func parseAutoBytes(s string) (AutoBytes, error) {
+	if strings.EqualFold(strings.TrimSpace(s), "auto") {
+		return BytesAuto, nil
+	}
+	n, err := ParseBytes(s)
+	return AutoBytes(n), err
+}
+
+// String formats b as it is written in the settings.
+func (b AutoBytes) String() string {
+	if b == BytesAuto {
+		return "auto"
+	}
+	return Bytes(b).String()
+}
+
 // Count is a whole number or "auto".
 type Count int
 

@@ -30,7 +30,9 @@ func TestReleasedNames(t *testing.T) {
 		root, _ := new(program).commands()
 		root.InitDefaultHelpCmd()
 		return slices.Concat(commandNames(root, root.Name()), exitStatuses(t), settingNames(), storeURLs(t), jsonNames(), routeNames(t), metricNames(t))
-	}, `default cache.readahead_max = "4"`, `default fetch.concurrency = "16"`, `default mount.read_ahead = "1 MiB"`)
+	}, `default cache.readahead_max = "4"`, `default cache.readahead_max = "12"`,
+		`default fetch.concurrency = "16"`, `default fetch.concurrency = "64"`,
+		`default mount.read_ahead = "1 MiB"`)
 }
 
 // commandNames lists the commands. It includes the hidden commands, because a released daemon runs

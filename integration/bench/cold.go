@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/integration/internal/proxy"
+	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -24,6 +25,26 @@ const (
 	scanLatency   = 30 * time.Millisecond
 )
 
+// storeSpeed is the timing of one request to a store.
+type storeSpeed struct {
+	latency time.Duration
+	mib     int // per second
+}
+
+// usualSpeed returns the speed of a cloud store in the broker's region.
+func usualSpeed() storeSpeed { return storeSpeed{scanLatency, 80} }
+
+func (s storeSpeed) String() string {
+	return fmt.Sprintf("%d ms, %d MiB/s per request", s.latency.Milliseconds(), s.mib)
+}
+
+func (s storeSpeed) apply(links ...*proxy.Link) {
+	for _, link := range links {
+		link.Latency(s.latency)
+		link.PerRequest(s.mib << 20)
+	}
+}
+
 // coldRun is a volume whose segments are all evicted, and a client for raw GETs of the same
 // objects.
 type coldRun struct {
@@ -31,6 +52,7 @@ type coldRun struct {
 	v       *volume
 	link    *proxy.Link
 	bucket  string
+	store   rig.Store
 	raw     objstore.Store
 	paths   []string         // of the segments
 	keys    []string         // of their objects
@@ -73,6 +95,7 @@ func (b bench) withColdSegments(ctx context.Context, name string, segments, piec
 func (c *coldRun) evicted(ctx context.Context, server *s3Server) (err error) {
 	const settings = "[cache]\nsize = \"16 GiB\"\nsize_percent = 90\n"
 	store := server.at(c.link.Endpoint)
+	c.store = store
 	if err := c.v.mount(ctx, c.b, store, "layout = \"kafka\"", settings); err != nil {
 		return err
 	}

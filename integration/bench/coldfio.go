@@ -17,31 +17,32 @@ import (
 )
 
 const (
-	// fioPieces is the size of each segment. No peer reads ahead across files, so small segments would
-	// be unfair to them.
-	fioPieces  = 2
-	fioScanned = 2 // segments
+	fioPieces = 2 // the size of each segment
 	// These are the positions in a segment that random-cold.fio reads from.
 	zoneStart, zoneSize, zoneGap = 1 << 20, 2 << 20, 2 << 20
 	zones                        = scanned * fioPieces * segmentBytes / (zoneSize + zoneGap)
 )
 
-// coldFioRows compares cold reads through a mount with raw GETs, with other programs that mount the
-// store, and with the last release. It uses the job files of `tierfs bench`.
+// coldFioRows compares cold random reads through a mount with raw GETs, with other programs that mount
+// the store, and with the last release. It uses the job files of `tierfs bench`.
 func coldFioRows(ctx context.Context, b bench) ([]row, error) {
+	return b.withColdPair(ctx, scanned, fioPieces, func(c, released *coldRun) ([]row, error) { return c.compareReads(ctx, released) })
+}
+
+// withColdPair is withColdSegments for this version and the last release, on stores of the usual speed.
+func (b bench) withColdPair(ctx context.Context, segments, pieces int, rows func(c, released *coldRun) ([]row, error)) ([]row, error) {
 	old, err := b.ofLastRelease(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return b.withColdSegments(ctx, "cold-fio", scanned, fioPieces, func(c *coldRun) ([]row, error) {
-		return old.withColdSegments(ctx, "cold-fio-released", scanned, fioPieces, func(released *coldRun) ([]row, error) {
-			c.link.Latency(scanLatency)
-			released.link.Latency(scanLatency)
+	return b.withColdSegments(ctx, "cold", segments, pieces, func(c *coldRun) ([]row, error) {
+		return old.withColdSegments(ctx, "cold-released", segments, pieces, func(released *coldRun) ([]row, error) {
+			usualSpeed().apply(c.link, released.link)
 			if err := joined(dropCaches(ctx, c.v.d), dropCaches(ctx, released.v.d)); err != nil {
 				return nil, err
 			}
 			unix.Sync()
-			return c.compareReads(ctx, released)
+			return rows(c, released)
 		})
 	})
 }
@@ -50,24 +51,12 @@ func coldFioRows(ctx context.Context, b bench) ([]row, error) {
 type readJob func(ctx context.Context, paths []string) (float64, error)
 
 func (c *coldRun) compareReads(ctx context.Context, released *coldRun) ([]row, error) {
-	scan := func(ctx context.Context, paths []string) (float64, error) { return scanJob(ctx, paths[:fioScanned]) }
-	objects := map[string]int64{}
-	for _, key := range c.keys[:fioScanned] {
-		objects[key] = c.objects[key]
-	}
-	rows, err := compareFirst(ctx, c.b.rounds, "fio, cold sequential scan", "MiB/s",
-		c.side("tierfs", scan), c.peer("rclone", c.rclone(rcloneScanFlags), scan), c.peer("s3fs", c.s3fs, scan),
-		rawGETs(c.raw, objects, scanWorkers), released.side(lastRelease, scan))
-	if err != nil {
-		return nil, err
-	}
-	more, err := compareFirst(ctx, c.b.rounds, "Cold random read, 64 KiB", "ms",
+	rows, err := compareFirst(ctx, c.b.rounds, "Cold random read, 64 KiB", "ms",
 		c.side("tierfs", readEach), c.peer("rclone", c.rclone(rcloneRandomFlags), readEach), c.peer("s3fs", c.s3fs, readEach),
 		released.side(lastRelease, readEach))
 	if err != nil {
 		return nil, err
 	}
-	rows = append(rows, more...)
 	for _, job := range []randomJob{{"4 KiB", 4 << 10, 16}, {"1 MiB", 1 << 20, 16}} {
 		more, err := compareFirst(ctx, c.b.rounds, fmt.Sprintf("fio, cold random %s, depth %d", job.name, job.depth), "reads/s",
 			c.side("tierfs", job.run), c.rawRandom(job), released.side(lastRelease, job.run))

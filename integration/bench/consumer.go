@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/integration/internal/proxy"
 	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
@@ -24,7 +25,35 @@ type consumerTopic struct {
 
 // coldConsumerRows compares consumers of an evicted topic with those of a local topic in the same
 // mount, and with those of the last release.
-func coldConsumerRows(ctx context.Context, b bench) (_ []row, err error) {
+func coldConsumerRows(ctx context.Context, b bench) ([]row, error) {
+	return b.withBothVersions(ctx, func(broker sharedBroker, mounts []*logDir, link *proxy.Link) ([]row, error) {
+		cold := consumerTopic{broker, mounts[0], "cold"}
+		local := consumerTopic{broker, mounts[0], "local"}
+		released := consumerTopic{broker, mounts[1], "released"}
+		if err := fillTopics(ctx, cold, released, local); err != nil {
+			return nil, err
+		}
+		usualSpeed().apply(link)
+		if err := b.warmUp(ctx, broker.Rig, local.consume); err != nil {
+			return nil, err
+		}
+		if err := local.makeCold(ctx); err != nil {
+			return nil, err
+		}
+		rows, err := compareFirst(ctx, b.rounds, "Consumer, from offset 0", "MiB/s",
+			cold.side("evicted", cold.consume), local.side("local", local.consume), released.side(lastRelease, released.consume))
+		if err != nil {
+			return nil, err
+		}
+		more, err := compareFirst(ctx, b.rounds, "First record after a seek", "ms",
+			cold.side("evicted", cold.seek), local.side("local", local.seek), released.side(lastRelease, released.seek))
+		return append(rows, more...), err
+	})
+}
+
+// withBothVersions starts a broker on a mount of this version and one of the last release, whose buckets
+// are behind the same link.
+func (b bench) withBothVersions(ctx context.Context, rows func(sharedBroker, []*logDir, *proxy.Link) ([]row, error)) (_ []row, err error) {
 	old, err := b.ofLastRelease(ctx)
 	if err != nil {
 		return nil, err
@@ -43,27 +72,7 @@ func coldConsumerRows(ctx context.Context, b bench) (_ []row, err error) {
 		m.store = (&s3Server{server.Server, bucket}).at(link.Endpoint)
 	}
 	return b.withSharedBroker(ctx, mounts, func(broker sharedBroker) ([]row, error) {
-		cold := consumerTopic{broker, mounts[0], "cold"}
-		local := consumerTopic{broker, mounts[0], "local"}
-		released := consumerTopic{broker, mounts[1], "released"}
-		if err := fillTopics(ctx, cold, released, local); err != nil {
-			return nil, err
-		}
-		link.Latency(scanLatency)
-		if err := b.warmUp(ctx, broker.Rig, local.consume); err != nil {
-			return nil, err
-		}
-		if err := local.makeCold(ctx); err != nil {
-			return nil, err
-		}
-		rows, err := compareFirst(ctx, b.rounds, "Consumer, from offset 0", "MiB/s",
-			cold.side("evicted", cold.consume), local.side("local", local.consume), released.side(lastRelease, released.consume))
-		if err != nil {
-			return nil, err
-		}
-		more, err := compareFirst(ctx, b.rounds, "First record after a seek", "ms",
-			cold.side("evicted", cold.seek), local.side("local", local.seek), released.side(lastRelease, released.seek))
-		return append(rows, more...), err
+		return rows(broker, mounts, link)
 	})
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 )
 
-// costMiB is the amount appended or read in each round of a CPU time measurement.
+// costMiB is the amount appended in each round of a CPU time measurement.
 const costMiB = 1024
 
 // appendCostRows measures the daemon's CPU time for appends.
@@ -24,19 +24,6 @@ func appendCostRows(ctx context.Context, b bench) (_ []row, err error) {
 	return b.costRows(ctx, d, "appended", "at most 550 ms", func() error {
 		_, err := appends.run(ctx)
 		return err
-	})
-}
-
-// coldCostRows measures the daemon's CPU time for a scan of evicted segments.
-func coldCostRows(ctx context.Context, b bench) ([]row, error) {
-	return b.withColdRun(ctx, "cold-cost", b.scaled(costMiB<<20/segmentBytes), func(c *coldRun) ([]row, error) {
-		c.link.Latency(scanLatency)
-		return b.costRows(ctx, c.v.d, "read cold", "at most 900 ms", func() error {
-			if _, err := readAll(c.paths); err != nil {
-				return err
-			}
-			return dropCaches(ctx, c.v.d)
-		})
 	})
 }
 

@@ -53,7 +53,7 @@ func (b bench) bucket() (string, error) { return os.MkdirTemp(b.root, "bucket-")
 
 // defaultGroups run unless others are named. Together they must take less than 15 minutes on two
 // cores.
-const defaultGroups = "producer,cold-consumer,cold-fio"
+const defaultGroups = "producer,cold-consumer,cold-scan,cold-fio"
 
 // A group is a set of rows that share their set-up.
 type group struct {
@@ -62,11 +62,12 @@ type group struct {
 }
 
 var groups = []group{
-	{"producer", producerRows}, {"cold-consumer", coldConsumerRows}, {"cold-fio", coldFioRows},
+	{"producer", producerRows}, {"cold-consumer", coldConsumerRows}, {"cold-scan", coldScanRows}, {"cold-fio", coldFioRows},
 	{"producer-uploads", producerUploadsRows}, {"producer-floor", producerFloorRows}, {"producer-modes", producerModesRows},
 	{"fio", fioRows}, {"appends", appendRows}, {"append-cost", appendCostRows}, {"page-cache", pageCacheRows},
 	{"upload", uploadRows}, {"upload-cost", uploadCostRows}, {"metadata-fsync", metadataFsyncRows},
-	{"cold-cost", coldCostRows}, {"cold-cached", cachedRows}, {"cold-realistic", realisticRows}, {"read-only", readOnlyRows},
+	{"cold-parallel", coldParallelRows}, {"cold-cost", coldCostRows}, {"cold-saturated", saturatedRows},
+	{"cold-cached", cachedRows}, {"cold-realistic", realisticRows}, {"read-only", readOnlyRows},
 	{"cold-partitions", coldPartitionsRows}, {"cold-backfill", backfillRows}, {"cold-outage", outageRows},
 	{"cold-many-consumers", manyConsumersRows},
 	{"hot", hotRows}, {"takeover", takeoverRows}, {"memory", memoryRows}, {"broker-start", brokerStartRows},

@@ -123,8 +123,9 @@ func runSink([]string) error {
 
 // usage is what a process has used.
 type usage struct {
-	cpu       time.Duration
-	diskReads int64 // in bytes; reads from the page cache do not count
+	cpu        time.Duration
+	diskReads  int64 // in bytes; reads from the page cache do not count
+	diskWrites int64 // in bytes
 }
 
 // usageDuring returns what a process uses while work runs.
@@ -137,7 +138,7 @@ func usageDuring(pid int, work func() error) (usage, error) {
 		return usage{}, err
 	}
 	after, err := usageOf(pid)
-	return usage{after.cpu - before.cpu, after.diskReads - before.diskReads}, err
+	return usage{after.cpu - before.cpu, after.diskReads - before.diskReads, after.diskWrites - before.diskWrites}, err
 }
 
 // usageOf returns what a process has used since it began.
@@ -152,9 +153,11 @@ func usageOf(pid int) (usage, error) {
 		return usage{}, err
 	}
 	used := usage{cpu: time.Duration(cpu.Nano())}
-	_, value, _ := strings.Cut(string(counters), "\nread_bytes:")
-	if _, err := fmt.Sscan(value, &used.diskReads); err != nil {
-		return usage{}, fmt.Errorf("disk reads of process %d: %w", pid, err)
+	for name, counter := range map[string]*int64{"read_bytes": &used.diskReads, "write_bytes": &used.diskWrites} {
+		_, value, _ := strings.Cut(string(counters), "\n"+name+":")
+		if _, err := fmt.Sscan(value, counter); err != nil {
+			return usage{}, fmt.Errorf("%s of process %d: %w", name, pid, err)
+		}
 	}
 	return used, nil
 }

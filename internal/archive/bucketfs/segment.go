@@ -116,8 +116,17 @@ func (s *segmentFile) object(stored remote.Segment) chunkcache.Object {
 	if s.index+1 < len(s.segments) {
 		next := s.segments[s.index+1]
 		o.Next = func() (chunkcache.Object, bool) { return next.object(next.Copies[0].Stored()), true }
+		o.Following = s.followingBytes
 	}
 	return o
+}
+
+// followingBytes returns the size of the log's later segments.
+func (s *segmentFile) followingBytes() (n int64) {
+	for _, later := range s.segments[s.index+1:] {
+		n += later.Size
+	}
+	return n
 }
 
 // boundaries returns the batch positions in the segment's index, or none if the broker's index was

@@ -199,7 +199,7 @@ func (d *daemon) openVolume(ctx context.Context) error {
 		return err
 	}
 	d.closers.push(func() error { return unix.Close(dir) })
-	d.cache, err = openCache(d.cfg, d.memory.atStart, dir, d.conn.Store, d.metrics, d.log)
+	d.cache, err = openCache(d.cfg, d.memory, dir, d.conn.Store, d.metrics, d.log)
 	if err != nil {
 		return err
 	}
@@ -291,7 +291,7 @@ func (d *daemon) mount(ctx context.Context) error {
 	}
 	o.DirtyRoom = d.dirtyLimit()
 	o.DirtyRoomChanged = d.memory.changed
-	o.LowMemory = isLowMemory(d.memory.atStart)
+	o.LowMemory = settings.IsLowMemory(d.memory.atStart)
 	var why string
 	o.Writeback, why = d.useWriteback()
 	if !o.Writeback && d.cfg.Mount.Writes == writeback && !d.takeover {

@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/cgroup"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/mount/settings"
 )
 
 // A cgroup may limit the combined memory of the broker and tierfs. The mount's dirty pages count
@@ -26,18 +27,9 @@ const (
 	// the backing files. With a half instead of a quarter, writers were half as fast.
 	dirtyMemoryDivisor = 4
 
-	// Downloads in flight may use maxFetchMemory bytes, or 1/fetchDivisor of the limit if that is
-	// less. The index of the chunk cache may use cache.memory, or 1/indexDivisor of the limit if
-	// that is less.
-	maxFetchMemory = 32 << 20
-	fetchDivisor   = 16
-	indexDivisor   = 8
-
-	// lowMemory is the memory limit in bytes below which remote reads trade speed for memory.
-	// Chunks then have smallChunk bytes, because a chunk is downloaded and written whole even if it
-	// exceeds the memory budget.
-	lowMemory  = 256 << 20
-	smallChunk = 1 << 20
+	// Below a limit of ampleMemory bytes, the sizes that the chunk cache chooses at startup depend on the
+	// limit.
+	ampleMemory = 512 << 20
 )
 
 // limited returns the smaller of most and share. A share of 0 means that there is no limit.
@@ -46,18 +38,6 @@ func limited(most, share int64) int64 {
 		return most
 	}
 	return min(most, share)
-}
-
-// isLowMemory reports whether a memory limit is below lowMemory. 0 means that there is none.
-func isLowMemory(limit int64) bool { return limit > 0 && limit < lowMemory }
-
-// fetchSizes returns the chunk size and the memory budget for downloads under a memory limit, in
-// bytes. chunk is the configured chunk size.
-func fetchSizes(chunk, limit int64) (chunkSize, buffers int64) {
-	if isLowMemory(limit) {
-		return smallChunk, limit / fetchDivisor / 2
-	}
-	return chunk, limited(maxFetchMemory, limit/fetchDivisor)
 }
 
 // memoryLimit tracks the memory limit of this process.
@@ -85,8 +65,8 @@ func findMemoryLimit(takeover bool, log *slog.Logger) (*memoryLimit, error) {
 	return &memoryLimit{atStart: limit.Bytes, watcher: watcher, changed: make(chan struct{}, 1), log: log}, nil
 }
 
-// isLow reports whether the current limit is below lowMemory.
-func (m *memoryLimit) isLow() bool { return isLowMemory(m.watcher.Limit().Bytes) }
+// isLow reports whether memory is scarce under the current limit.
+func (m *memoryLimit) isLow() bool { return settings.IsLowMemory(m.watcher.Limit().Bytes) }
 
 // follow adapts the cap on dirty pages and the heap to each new limit until ctx ends.
 func (m *memoryLimit) follow(ctx context.Context) {
@@ -117,7 +97,7 @@ func memoryNeeds(atStart, now, fixedDirty int64) string {
 		return admin.NeedsMemory
 	case tooMuchDirty(fixedDirty, now):
 		return admin.NeedsRemount
-	case now/fetchDivisor < limited(maxFetchMemory, atStart/fetchDivisor):
+	case now < limited(ampleMemory, atStart):
 		return admin.NeedsTakeover
 	}
 	return ""
@@ -141,7 +121,7 @@ func memoryForDirty(limits *cgroup.Watcher, log *slog.Logger) func() int64 {
 			warn.Do(func() { log.Warn("cannot read how much memory is available; appends are slower", "err", err) })
 			return 0
 		}
-		if isLowMemory(limit.Bytes) {
+		if settings.IsLowMemory(limit.Bytes) {
 			left /= 2 // pages of pending remote reads count as free, but cannot be reclaimed
 		}
 		return left / dirtyMemoryDivisor

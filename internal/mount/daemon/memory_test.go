@@ -20,12 +20,3 @@ func TestMemoryNeeds(t *testing.T) {
 		}
 	}
 }
-
-// The memory for downloads is a share of the limit, if that is less than the default.
-func TestLimited(t *testing.T) {
-	for share, want := range map[int64]int64{0: maxFetchMemory, 256 << 20 / fetchDivisor: 16 << 20, 1 << 40: maxFetchMemory} {
-		if got := limited(maxFetchMemory, share); got != want {
-			t.Errorf("a share of %d: %d, want %d", share, got, want)
-		}
-	}
-}

@@ -21,14 +21,13 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-func openCache(c *config.Config, memory int64, dir int, store objstore.Store, m *metrics.Metrics, log *slog.Logger) (*chunkcache.Cache, error) {
+func openCache(c *config.Config, memory *memoryLimit, dir int, store objstore.Store, m *metrics.Metrics, log *slog.Logger) (*chunkcache.Cache, error) {
 	o := settings.Cache(c)
 	o.Dir = dir
 	o.Store = store
 	o.Log = log
 	o.Metrics = m.Cache
-	o.ChunkSize, o.Buffers = fetchSizes(o.ChunkSize, memory)
-	o.Memory = limited(o.Memory, memory/indexDivisor)
+	settings.LimitCacheMemory(&o, c, memory.watcher, log)
 	return chunkcache.New(o)
 }
 

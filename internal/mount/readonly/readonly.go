@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/archive/bucketfs"
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/cgroup"
 	"github.com/tierfs/tierfs/internal/mount/daemon"
 	"github.com/tierfs/tierfs/internal/mount/logging"
 	"github.com/tierfs/tierfs/internal/mount/settings"
@@ -54,6 +55,11 @@ func Serve(ctx context.Context, c *config.Config, point string, o bucketfs.Optio
 	level := new(slog.LevelVar)
 	logging.SetLevel(level, c)
 	o.Log = logging.New(stderr, level)
+	limits, err := cgroup.NewWatcher()
+	if err != nil {
+		o.Log.Warn("cannot read the memory limit of this process; with a low limit, set fetch.memory", "err", err)
+	}
+	settings.LimitCacheMemory(&o.Cache, c, limits, o.Log)
 	return storeconn.With(ctx, c, storeconn.ReadOnly, func(s objstore.Store, location string) error {
 		o.Catalog = catalog.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}
 		o.Location = location

@@ -89,6 +89,7 @@ func (r *Reader) objectOf(s Segment, from marker.Marker) (*object, error) {
 	}
 	o.prefetch = s.File.Prefetch(from, s.Sidecars)
 	o.Next = o.prefetch.Next
+	o.Following = o.prefetch.Following
 	state.object.Store(o)
 	return o, nil
 }

@@ -66,8 +66,9 @@ type File interface {
 
 // Prefetch has the functions that predict further reads from a read of one segment.
 type Prefetch struct {
-	Next     func() (chunkcache.Object, bool) // the object of the following segment
-	Backfill func() bool                      // reports whether a reader of the segment is far behind
+	Next      func() (chunkcache.Object, bool) // the object of the following segment
+	Following func() int64                     // the size of the following remote segments
+	Backfill  func() bool                      // reports whether a reader of the segment is far behind
 
 	// These are nil if nothing is prefetched in other partitions.
 	Predict  func(off int64) []chunkcache.PrefetchTarget

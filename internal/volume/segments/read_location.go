@@ -98,7 +98,7 @@ func (r readerFile) Suspect(rec, from marker.Marker, badBytes bool) {
 
 func (r readerFile) Prefetch(rec marker.Marker, at reader.Sidecars) reader.Prefetch {
 	o := &remoteObject{f: r.f, rec: rec, link: link{at.Dir, at.Name}}
-	prefetch := reader.Prefetch{Next: o.nextObject, Backfill: o.isBackfill}
+	prefetch := reader.Prefetch{Next: o.nextObject, Following: o.followingBytes, Backfill: o.isBackfill}
 	if rules := r.f.table.Broker(); rules != nil && rules.ReadsOneByOne() {
 		o.partition = r.f.table.partitionByDir(at.Dir)
 	}

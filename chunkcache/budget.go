@@ -1,0 +1,72 @@
+package chunkcache
+
+// memoryBudget bounds the memory of all loads. A load is charged from the start of its GET until its
+// buffer is freed, so the budget covers downloads, lingering data and writes alike. It is guarded by
+// Cache.mu.
+type memoryBudget struct {
+	limit int64 // Options.Buffers, or less while memory is short
+	used  int64
+}
+
+// forClass returns up to which total a load of class k may start. Each step leaves an eighth to the
+// more urgent classes.
+func (b *memoryBudget) forClass(k class) int64 {
+	switch {
+	case k.isBulk():
+		return b.forBulk()
+	case k.isBackground():
+		return b.limit * 7 / 8
+	}
+	return b.limit
+}
+
+// forBulk returns the bytes that read-ahead may use. Data that waits for its reader or for a slow disk
+// has the same limit.
+func (b *memoryBudget) forBulk() int64 { return b.limit * 3 / 4 }
+
+// forUnwritten returns the bytes that are kept of the extents that the disk could not take.
+func (b *memoryBudget) forUnwritten() int64 { return b.limit / 8 }
+
+// fitsInMemory reports whether l may start. A lookup of the usual size always may. A load that does
+// not fit also starts if no other load would free memory for it. The caller holds c.mu.
+func (c *Cache) fitsInMemory(l *load) bool {
+	switch {
+	case c.budget.used+l.length() <= c.budget.forClass(l.class):
+		return true
+	case l.class == lookup && l.length() <= requestMemory:
+		return true
+	case l.class.isBackground():
+		return c.budget.used == c.inMemoryBytes
+	}
+	return c.busy == c.busyBackground
+}
+
+// unref drops one reference to l's buffer, and reports whether that has freed the buffer. The caller
+// holds c.mu.
+func (c *Cache) unref(l *load) (freed bool) {
+	l.refs--
+	if l.refs > 0 {
+		return false
+	}
+	c.budget.used -= l.charged
+	if l.buf != nil {
+		c.buffers.put(l.memory)
+		l.memory, l.buf = nil, nil
+	}
+	return true
+}
+
+// refreshMemory limits the budget to a third of the memory that the buffers have or could get. The
+// remainder is for the page cache, and for a broker that shares the memory and may grow.
+func (c *Cache) refreshMemory() {
+	limit := c.opts.Buffers
+	if c.opts.FreeMemory != nil {
+		share := c.opts.FreeMemory()/3 + c.buffers.mapped()/3
+		limit = min(limit, max(share, 2*c.opts.ChunkSize))
+	}
+	c.buffers.setLimit(limit)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.budget.limit = limit
+	c.dispatch()
+}

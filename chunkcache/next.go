@@ -1,0 +1,84 @@
+package chunkcache
+
+// readNextAhead reads ahead into the objects that follow obj, for a scan that approaches the end of
+// obj. Only a fast reader's window extends over several of them, and each counts as at least one chunk.
+// Object.Next is called in the background, so that the reader does not wait for it. The caller holds
+// c.mu.
+func (c *Cache) readNextAhead(obj *object, next func() (Object, bool), bytes int64, sc *scan) {
+	obj.readingNext = true
+	obj.users++
+	cold := obj.cold
+	isFast := sc.window > minWindow
+	c.wg.Go(func() {
+		for more := true; more; {
+			o, ok := next()
+			if !ok {
+				break
+			}
+			c.mu.Lock()
+			c.readAheadInto(o, bytes, sc, cold)
+			c.mu.Unlock()
+			bytes -= wholeChunks(o.Size, c.opts.ChunkSize)
+			next = o.Next
+			more = isFast && bytes > 0 && next != nil
+		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		obj.readingNext = false
+		obj.users--
+		c.forgetIfUnused(obj)
+	})
+}
+
+// readAheadInto reads ahead the first bytes of an object. The caller holds c.mu, which is released
+// while readAheadInto waits.
+func (c *Cache) readAheadInto(o Object, bytes int64, sc *scan, cold bool) {
+	obj := c.byKey[o.Key]
+	for obj == nil || obj.scan != nil {
+		if c.closed || c.registerObject(c.ctx, o.Key) != nil {
+			return
+		}
+		obj = c.byKey[o.Key]
+	}
+	if c.closed {
+		return
+	}
+	if len(obj.extents) == 0 {
+		obj.cold = cold // the object has no reader of its own yet
+	}
+	until := min(bytes, o.Size)
+	if obj.streams == nil {
+		obj.streams = new(streams)
+	}
+	stream := obj.streams.expect(until, sc)
+	if stream != nil { // the first extent may be short, so the second is preloaded too
+		c.preloadAt(obj, stream, 0)
+		c.preloadAfter(obj, stream, 0)
+	}
+	if t := c.cachedTable(obj, o.Size); t != nil {
+		obj.users++ // keeps obj registered even if nothing is fetched
+		until = c.readAhead(obj, o, t, aheadRange{0, until, sc})
+		if stream != nil {
+			stream.ahead = until
+		}
+		obj.users--
+		c.forgetIfUnused(obj)
+		return
+	}
+	call := c.loadTable(obj, o)
+	call.ahead = append(call.ahead, aheadRange{0, until, sc})
+}
+
+// expect adds a stream that starts at 0 and has been read ahead up to until. It returns nil if a
+// reader is already at the start of the object.
+func (s *streams) expect(until int64, sc *scan) *stream {
+	for i := range s.list {
+		if m := &s.list[i]; m.next > 1 && m.isNear(0) {
+			return nil
+		}
+	}
+	m, _ := s.match(0, 1)
+	m.ahead = until
+	m.scan = sc
+	return m
+}

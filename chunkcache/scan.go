@@ -1,0 +1,158 @@
+package chunkcache
+
+import (
+	"maps"
+	"time"
+)
+
+const (
+	// scanTimeout is the time without a read after which a scan counts as stopped.
+	scanTimeout = 5 * time.Second
+	// maxTrail is how many bytes stay in memory behind a scan that bypasses the disk. They cover the
+	// kernel's read-ahead, which the reader has not consumed, and a send that fails and is repeated.
+	maxTrail = 4 << 20
+)
+
+// scan is a sequential reader, which has one stream in each object that it passes. It is guarded by
+// Cache.mu.
+type scan struct {
+	window   int64     // chunks to read ahead
+	entered  time.Time // when the reader reached its current chunk
+	lastRead time.Time
+
+	read      int64 // bytes so far, in all objects
+	object    hash  // the current object
+	off, size int64 // the position in that object, and its size
+	following int64 // the result of Object.Following
+	// origins has the value that read had, or would have had, at the start of each recent object.
+	origins map[hash]int64
+
+	bypass bool    // data that the reader has consumed is not written to the disk
+	trail  []*load // loads that linger behind the reader, the oldest first
+}
+
+func newScan(read int64) *scan {
+	return &scan{window: 1, entered: time.Now(), read: read, origins: map[hash]int64{}}
+}
+
+// chunks returns the size of the window together with the current chunk.
+func (sc *scan) chunks() int64 { return sc.window + 1 }
+
+// length returns the bytes that the scan will have read if it continues to the end.
+func (sc *scan) length() int64 { return sc.read + sc.size - sc.off + sc.following }
+
+// bypasses reports whether sc, which may be nil, bypasses the disk.
+func (sc *scan) bypasses() bool { return sc != nil && sc.bypass }
+
+// leads reports whether other is at most distance bytes behind sc, in the same data.
+func (sc *scan) leads(other *scan, distance int64) bool {
+	origin, passed := sc.origins[other.object]
+	behind := sc.read - (origin + other.off)
+	return passed && behind > 0 && behind <= distance
+}
+
+// isEstablished reports whether a reader has read more than a broker does for a seek.
+func (c *Cache) isEstablished(sc *scan) bool { return sc.read >= c.opts.ChunkSize/2 }
+
+// moveScan records that a reader has advanced by n bytes, to position off of obj. The caller holds
+// c.mu.
+func (c *Cache) moveScan(sc *scan, obj *object, o Object, off, n int64) {
+	sc.read += n
+	sc.lastRead = time.Now()
+	for len(sc.trail) > 0 && sc.trail[0].isPassed() {
+		sc.trail[0].wakeLinger()
+		sc.trail = sc.trail[1:]
+	}
+	if !c.isEstablished(sc) {
+		return
+	}
+	sc.off, sc.size = off, o.Size
+	if sc.object != obj.hash {
+		c.enterObject(sc, obj, o)
+	}
+	c.scans[sc] = struct{}{}
+	if off == o.Size && sc.following == 0 {
+		delete(c.scans, sc)
+	}
+}
+
+// enterObject moves a scan to another object. The caller holds c.mu.
+func (c *Cache) enterObject(sc *scan, obj *object, o Object) {
+	previous := sc.object
+	maps.DeleteFunc(sc.origins, func(h hash, origin int64) bool { return h != previous && sc.read-origin > c.space.budget })
+	sc.object = obj.hash
+	sc.origins[obj.hash] = sc.read - sc.off
+	sc.following = max(0, sc.following-o.Size)
+	following := o.Following
+	if following == nil {
+		return
+	}
+	c.wg.Go(func() {
+		n := following()
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if sc.object == obj.hash {
+			sc.following = n
+		}
+	})
+}
+
+// decideBypass decides whether a scan is so large that the cache would drop its data before any
+// reader could use it. The cache cannot know where a reader will stop, so it waits until the scan has
+// read a quarter of the budget. The caller holds c.mu.
+//
+// Concurrent scans count together, because a consumer reads many partitions, but none counts for
+// more than sc itself. With a budget of 4 GiB, eight scans of 1 GiB bypass the disk after 128 MiB
+// each, whereas a scan of 1 GiB beside one of 100 GiB is cached.
+func (c *Cache) decideBypass(sc *scan) {
+	budget := c.space.budget
+	read, length := sc.read, sc.length()
+	followed := false
+	for other := range c.scans {
+		if other == sc {
+			continue
+		}
+		read += min(other.read, sc.read)
+		length += min(other.length(), sc.length())
+		followed = followed || sc.leads(other, c.low(budget))
+	}
+	isLarge := read > budget/4 && length > budget
+	sc.bypass = (sc.bypass || isLarge) && !followed
+}
+
+// pruneScans forgets the scans that have stopped.
+func (c *Cache) pruneScans() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.scans, func(sc *scan, _ struct{}) bool { return time.Since(sc.lastRead) > scanTimeout })
+	c.crowded = c.crowded && len(c.scans) > 0
+}
+
+// noteReader records that sc, or some other reader if sc is nil, is reading l. The caller holds
+// Cache.mu.
+func (l *load) noteReader(sc *scan) {
+	switch {
+	case l == nil || l.scan == sc:
+	case l.scan != nil:
+		l.keep = true
+	case sc.bypass: // the read-ahead was late, so the reader has requested the data itself
+		l.scan = sc
+	}
+}
+
+// bypasses reports whether l will be dropped instead of written. The caller holds Cache.mu.
+func (l *load) bypasses() bool { return l.scan.bypasses() && !l.keep }
+
+// staysInMemory reports whether l is expected to need no disk space. The caller holds c.mu.
+func (c *Cache) staysInMemory(l *load) bool { return l.bypasses() && !c.crowded }
+
+// isPassed reports whether l has left the trail of its scan. The caller holds Cache.mu.
+func (l *load) isPassed() bool { return l.trailEnd > 0 && l.scan.read >= l.trailEnd }
+
+// addToTrail is called when a reader has reached the end of l. The caller holds c.mu.
+func (c *Cache) addToTrail(l *load) {
+	if l.scan != nil && l.trailEnd == 0 {
+		l.trailEnd = l.scan.read + min(maxTrail, c.budget.limit/4)
+		l.scan.trail = append(l.scan.trail, l)
+	}
+}

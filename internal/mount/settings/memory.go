@@ -1,0 +1,84 @@
+package settings
+
+import (
+	"log/slog"
+	"math"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/base/alert"
+	"github.com/tierfs/tierfs/internal/base/cgroup"
+	"github.com/tierfs/tierfs/internal/base/human"
+)
+
+const (
+	// maxAutoFetchMemory has space for 48 chunks of read-ahead, which is what 1 GiB/s needs at 30 MiB/s
+	// per request.
+	maxAutoFetchMemory = 512 << 20
+
+	// lowMemory is the memory limit in bytes below which remote reads trade speed for memory.
+	// Chunks then have smallChunk bytes, because a chunk is downloaded and written whole even if it
+	// exceeds the memory budget.
+	lowMemory  = 256 << 20
+	smallChunk = 1 << 20
+)
+
+// IsLowMemory reports whether memory is scarce under a cgroup's limit. 0 means that there is none.
+func IsLowMemory(limit int64) bool { return limit > 0 && limit < lowMemory }
+
+// FetchMemory returns the bytes that a mount's downloads may use under a cgroup's limit. 0 means that
+// there is none.
+func FetchMemory(c *config.Config, limit int64) int64 {
+	machine := int64(math.MaxInt64)
+	var info unix.Sysinfo_t
+	if unix.Sysinfo(&info) == nil {
+		machine = int64(info.Totalram) * int64(info.Unit)
+	}
+	return fetchMemory(c.Fetch.Memory, machine, limit)
+}
+
+func fetchMemory(setting config.AutoBytes, machine, limit int64) int64 {
+	if limit == 0 || limit > machine {
+		limit = machine
+	}
+	switch {
+	case setting > 0:
+		return min(int64(setting), limit/2)
+	case IsLowMemory(limit):
+		return limit / 16
+	}
+	return min(maxAutoFetchMemory, machine/16, limit/4)
+}
+
+// LimitCacheMemory adapts the options of a chunk cache to fetch.memory and to the memory limit.
+func LimitCacheMemory(o *chunkcache.Options, c *config.Config, limits *cgroup.Watcher, log *slog.Logger) {
+	limit := limits.Limit().Bytes
+	o.Buffers = FetchMemory(c, limit)
+	if o.Buffers < int64(c.Fetch.Memory) {
+		log.Warn("fetch.memory exceeds half of the memory, so downloads use less; lower it, or raise the memory limit",
+			"configured", c.Fetch.Memory.String(), "used", human.Size(o.Buffers), alert.Event())
+	}
+	if c.Fetch.Memory == config.BytesAuto {
+		o.FreeMemory = func() int64 { return freeMemory(limits.Limit()) }
+	}
+	if limit > 0 {
+		o.Memory = min(o.Memory, limit/8)
+	}
+	if IsLowMemory(limit) {
+		o.ChunkSize = smallChunk
+	}
+}
+
+// freeMemory returns what processes leave unused of a limit, which a broker may share.
+func freeMemory(limit cgroup.MemoryLimit) int64 {
+	if limit.Bytes == 0 {
+		return math.MaxInt64
+	}
+	free, err := limit.ForCache()
+	if err != nil {
+		return min(limit.Bytes, lowMemory)
+	}
+	return free
+}
