@@ -23,8 +23,10 @@ import (
 // initial read-ahead.
 const headerPages = 4
 
-// mayBeHeader reports whether a READ is small enough to be for a batch header.
-func (p *Policy) mayBeHeader(r Request) bool { return len(r.Buf) <= headerPages*p.pageSize }
+// mayBeHeader reports whether a READ may be all that the kernel requests for a batch header.
+func (p *Policy) mayBeHeader(r Request) bool {
+	return len(r.Buf) <= headerPages*p.pageSize || r.mayBeFailedFolio()
+}
 
 // readsForFetches reports whether a thread may be reading for a Kafka client. That applies to every
 // thread of a running broker, because Kafka completes a delayed fetch on a thread of another name. It
@@ -59,7 +61,7 @@ func (r *coldRead) serveClient(ctx context.Context, isLookup bool) error {
 	if !isLookup {
 		return r.send(ctx)
 	}
-	if r.isReadAheadOfLookup(time.Now()) {
+	if r.isReadAheadOfLookup() {
 		return r.awaitReadAhead(ctx)
 	}
 	r.isClient = true

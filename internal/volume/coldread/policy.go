@@ -165,6 +165,9 @@ func (p *Policy) Read(ctx context.Context, r Request) error {
 		read := &coldRead{Request: r, p: p, tid: tid, timeout: p.timeout(), cached: cached}
 		read.get = read.getBytes
 		if err := read.run(ctx); err != nil {
+			if len(r.Buf) > p.pageSize {
+				r.Segment.failed.add(r.Off, len(r.Buf))
+			}
 			return err
 		}
 	}
@@ -177,7 +180,11 @@ func (p *Policy) Read(ctx context.Context, r Request) error {
 // After an error that is not final, do may be called again with a new deadline.
 func (p *Policy) Wait(ctx context.Context, r Request, do func(context.Context) error) error {
 	openedBy := r.Segment.openedBy.Load()
+	isFolio := r.mayBeFailedFolio()
 	r.Segment = new(Segment) // omits the remembered failure, which do is meant to repair
+	if isFolio {
+		r.Segment.failed.add(r.Off, len(r.Buf))
+	}
 	r.Segment.openedBy.Store(openedBy)
 	read := &coldRead{Request: r, p: p, tid: Caller(ctx), timeout: p.timeout(), get: do}
 	read.fetchFailed.Store(true) // the cache does not see whether the store responds to do

@@ -58,7 +58,7 @@ func (r *coldRead) send(ctx context.Context) error {
 	if !canKeepWaiting(ctx, err) {
 		return err
 	}
-	if !repeated && len(r.Buf) > p.pageSize {
+	if !repeated && len(r.Buf) > p.pageSize && !r.mayBeFailedFolio() {
 		return r.failReadAhead(err)
 	}
 	r.prepareRetry(err)
