@@ -35,18 +35,18 @@ type link struct {
 	mu        sync.Mutex // guards the following fields; a leaf lock
 	receiving int        // responses that have begun and not ended
 	updated   time.Time  // the end of the time that current accounts for
-	current   [levels]sample
+	current   sample
 	scores    [levels]float64 // of the completed samples; 0 if unknown
 	limit     int             // the level that bulk downloads may use
 	unchecked time.Duration   // the time of downloading since the last recheck
-	holdUntil time.Time       // the limit does not rise before this time
+	holdUntil time.Time       // until when a recheck waits for the requests to fall to the limit
 
 	// These are moving averages for the fetch of one chunk, in seconds.
 	latency, transfer float64
 	measured          bool
 }
 
-// sample is what has arrived while the number of responses was at one level.
+// sample is what has arrived in some time of downloading.
 type sample struct {
 	bytes       int64
 	elapsed     time.Duration
@@ -67,12 +67,10 @@ func (s sample) score() float64 {
 	return float64(s.bytes) / s.elapsed.Seconds() / math.Cbrt(s.requests())
 }
 
-// levelOf returns the lowest level that allows the given number of requests.
-func levelOf(requests int) (level int) {
-	for level < levels-1 && requests > minRequests<<level {
-		level++
-	}
-	return level
+// level returns the level whose number of requests is nearest to that of s.
+func (s sample) level() int {
+	level := int(math.Round(math.Log2(s.requests() / minRequests)))
+	return min(max(level, 0), levels-1)
 }
 
 // addResponses records that a response has begun (1) or ended (-1).
@@ -88,7 +86,7 @@ func (l *link) accountTime() {
 	now := time.Now()
 	if l.receiving > 0 {
 		elapsed := now.Sub(l.updated)
-		s := &l.current[levelOf(l.receiving)]
+		s := &l.current
 		s.elapsed += elapsed
 		s.requestTime += elapsed * time.Duration(l.receiving)
 		l.unchecked += elapsed
@@ -101,13 +99,12 @@ func (l *link) received(n int) (raised bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.accountTime()
-	level := levelOf(l.receiving)
-	s := &l.current[level]
+	s := &l.current
 	s.bytes += int64(n)
 	if !s.isComplete() {
 		return false
 	}
-	score := s.score()
+	level, score := s.level(), s.score()
 	*s = sample{}
 	if previous := l.scores[level]; previous > 0 {
 		score = (score + previous) / 2
@@ -127,7 +124,7 @@ func (l *link) recheck(level int) {
 	clear(l.scores[:])
 	l.unchecked = 0
 	l.limit = min(l.limit, max(level-1, 0))
-	l.holdUntil = l.updated.Add(time.Duration((l.latency + l.transfer) * float64(time.Second)))
+	l.holdUntil = l.updated.Add(recheckInterval / 3)
 }
 
 // adjust moves the limit after a new score for a level. The caller holds l.mu.
@@ -141,7 +138,7 @@ func (l *link) adjust(level int) {
 		l.limit = min(l.limit, below)
 	case noFurtherGain:
 		l.limit = level
-	case !l.updated.Before(l.holdUntil):
+	case level <= l.limit || l.updated.After(l.holdUntil):
 		l.limit = max(l.limit, above)
 	}
 }

@@ -99,24 +99,34 @@ const coldResultTTL = time.Second
 func (c *Cache) pinReady(o Object, off, n int64, first bool) (pinned, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	obj := c.byKey[o.Key]
-	if c.closed || obj == nil || obj.scan != nil {
+	e := c.readyExtent(o, off, n)
+	if e == nil {
 		return pinned{}, false
-	}
-	e := obj.find(off)
-	if e == nil || e.cold && time.Now().UnixNano()-e.accessed > int64(coldResultTTL) {
-		return pinned{}, false
-	}
-	if l := e.load; l != nil {
-		if over, err := l.poll(c.needed(o, e, off, n, false)); !over || err != nil {
-			return pinned{}, false
-		}
 	}
 	g := c.pinExtent(o, e, off, n, false)
 	if first {
 		c.advance(g, o, off, n)
 	}
 	return g, true
+}
+
+// readyExtent returns the extent at off if a read of n bytes would not wait for it, or else nil. The
+// caller holds c.mu.
+func (c *Cache) readyExtent(o Object, off, n int64) *extent {
+	obj := c.byKey[o.Key]
+	if c.closed || obj == nil || obj.scan != nil {
+		return nil
+	}
+	e := obj.find(off)
+	if e == nil || (e.cold && time.Now().UnixNano()-e.accessed > int64(coldResultTTL)) {
+		return nil
+	}
+	if l := e.load; l != nil {
+		if over, err := l.poll(c.needed(o, e, off, n, false)); !over || err != nil {
+			return nil
+		}
+	}
+	return e
 }
 
 // endRead ends a read, and wakes Close after the last one.
@@ -376,7 +386,7 @@ func (c *Cache) unpin(g *pinned) (background bool) {
 	if l := g.load; l != nil {
 		background = l.background
 		if l.isConsumed(e) {
-			c.addToTrail(l)
+			l.addToTrail()
 			l.wakeLinger()
 		}
 		if c.unref(l) {

@@ -27,12 +27,14 @@ type scan struct {
 	// origins has the value that read had, or would have had, at the start of each recent object.
 	origins map[hash]int64
 
-	bypass bool    // data that the reader has consumed is not written to the disk
-	trail  []*load // loads that linger behind the reader, the oldest first
+	bypass    bool    // data that the reader has consumed is not written to the disk
+	trail     []*load // loads that linger behind the reader, the oldest first
+	trailSize int64   // in bytes
 }
 
-func newScan(read int64) *scan {
-	return &scan{window: 1, entered: time.Now(), read: read, origins: map[hash]int64{}}
+// newScan returns the scan of a reader that has read some bytes. The caller holds c.mu.
+func (c *Cache) newScan(read int64) *scan {
+	return &scan{window: 1, entered: time.Now(), read: read, origins: map[hash]int64{}, trailSize: min(maxTrail, c.budget.limit/4)}
 }
 
 // chunks returns the size of the window together with the current chunk.
@@ -114,7 +116,7 @@ func (c *Cache) decideBypass(sc *scan) {
 		}
 		read += min(other.read, sc.read)
 		length += min(other.length(), sc.length())
-		followed = followed || sc.leads(other, c.low(budget))
+		followed = followed || sc.leads(other, budget/2)
 	}
 	isLarge := read > budget/4 && length > budget
 	sc.bypass = (sc.bypass || isLarge) && !followed
@@ -149,10 +151,10 @@ func (c *Cache) staysInMemory(l *load) bool { return l.bypasses() && !c.crowded 
 // isPassed reports whether l has left the trail of its scan. The caller holds Cache.mu.
 func (l *load) isPassed() bool { return l.trailEnd > 0 && l.scan.read >= l.trailEnd }
 
-// addToTrail is called when a reader has reached the end of l. The caller holds c.mu.
-func (c *Cache) addToTrail(l *load) {
+// addToTrail is called when a reader has reached the end of l. The caller holds Cache.mu.
+func (l *load) addToTrail() {
 	if l.scan != nil && l.trailEnd == 0 {
-		l.trailEnd = l.scan.read + min(maxTrail, c.budget.limit/4)
+		l.trailEnd = l.scan.read + l.scan.trailSize
 		l.scan.trail = append(l.scan.trail, l)
 	}
 }

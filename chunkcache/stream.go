@@ -23,7 +23,7 @@ type stream struct {
 func (s *stream) isNear(off int64) bool {
 	behind := int64(slack)
 	if s.scan.bypasses() {
-		behind = maxTrail
+		behind = max(slack, s.scan.trailSize)
 	}
 	return s.next > 0 && off >= s.next-behind && off <= s.next+slack
 }
@@ -76,7 +76,7 @@ func (c *Cache) advance(g pinned, o Object, off, n int64) {
 		if s.next-s.from < c.opts.FirstFetch && s.next < o.Size {
 			return
 		}
-		s.scan = newScan(before - s.from)
+		s.scan = c.newScan(before - s.from)
 	}
 	sc := s.scan
 	c.moveScan(sc, obj, o, s.next, s.next-before)

@@ -35,7 +35,8 @@ type device struct {
 	protocol *fuse.ProtocolServer
 	log      *slog.Logger
 	requests *session.Requests
-	buffers  *buffers      // for replies
+	buffers  *buffers // for replies
+	loans    loans
 	work     sync.Pool     // of *exchange
 	readers  int           // maximum number of idle goroutines, minus 1
 	onEnd    func()        // called once, when no more requests can arrive
@@ -156,6 +157,10 @@ func (d *device) handleRequest(slot session.RequestSlot, request ...[]byte) {
 
 // reply writes the reply to a request. n is the reply's size, or 0 if there is no reply.
 func (d *device) reply(request message, reply []byte, n int, status fuse.Status) {
+	loan := d.loans.take(request)
+	if loan != nil {
+		defer loan.Release()
+	}
 	if n == 0 && !status.Ok() {
 		n = errorReply(reply, status)
 	}
@@ -166,16 +171,24 @@ func (d *device) reply(request message, reply []byte, n int, status fuse.Status)
 		return
 	}
 	setUnique(reply, request.unique()) // go-fuse sees a different id for a replayed request
-	if err := d.write(reply[:n]); err != nil {
+	var borrowed []byte
+	if loan != nil {
+		borrowed = loan.Data[:n-outHeaderBytes]
+	}
+	if err := d.write(reply[:n-len(borrowed)], borrowed); err != nil {
 		d.log.Error("the kernel rejected a FUSE reply", "operation", request.opcode(), "unique", request.unique(), "bytes", n, "err", err)
 	}
 }
 
-// write writes a reply. It is not an error if the kernel no longer waits for the reply, because the
-// caller was killed or the file system was unmounted.
-func (d *device) write(reply []byte) error {
-	err := retry(func() error {
-		_, err := unix.Write(d.fd, reply)
+// write writes a reply, which continues in rest. It is not an error if the kernel no longer waits for
+// the reply, because the caller was killed or the file system was unmounted.
+func (d *device) write(reply, rest []byte) error {
+	err := retry(func() (err error) {
+		if len(rest) == 0 {
+			_, err = unix.Write(d.fd, reply)
+		} else {
+			_, err = unix.Writev(d.fd, [][]byte{reply, rest})
+		}
 		return err
 	})
 	if err == unix.ENOENT || err == unix.ENODEV {

@@ -30,7 +30,7 @@ func (d *device) handleInit(choose func(request []byte), keep func(request, repl
 	if err := keep(request, reply); err != nil {
 		return err
 	}
-	if err := d.write(reply); err != nil {
+	if err := d.write(reply, nil); err != nil {
 		return fmt.Errorf("reply to INIT: %w", err)
 	}
 	return nil

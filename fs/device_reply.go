@@ -1,6 +1,12 @@
 package fs
 
-import "github.com/hanwen/go-fuse/v2/fuse"
+import (
+	"sync"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+
+	"github.com/tierfs/tierfs/internal/volume/coldread"
+)
 
 // inPlace is the result of a READ whose handler has written the data directly into the reply
 // buffer, which avoids a copy. Its value is the number of bytes.
@@ -17,3 +23,34 @@ func (n inPlace) Readv(dst [][]byte) (int, fuse.Status) { return int(n), fuse.OK
 
 // Done does nothing.
 func (n inPlace) Done() {}
+
+// loans passes the data of READs that are answered from a download's buffer to the device, because
+// go-fuse would copy it into the reply buffer. It is safe for concurrent use.
+type loans struct {
+	byRequest sync.Map // of *coldread.Loan
+}
+
+// accepts reports whether a READ may be answered with a loan. Unlike a reply buffer, a download's
+// buffer is not locked in memory, so the READ may fail if the daemon is killed during the reply. Only
+// read-ahead qualifies, because the kernel repeats that without an error for the reader. l may be nil.
+func (l *loans) accepts(in *fuse.ReadIn) bool {
+	isReadAhead := in.Size >= mediumPayload && !isDirect(in.Flags)
+	return l != nil && isReadAhead && !isReplayed(in.Unique)
+}
+
+// add registers the loan for a request, if it has data.
+func (l *loans) add(unique uint64, loan *coldread.Loan) {
+	if loan.Data != nil {
+		l.byRequest.Store(unique, loan)
+	}
+}
+
+// take removes and returns the loan for a request, or returns nil.
+func (l *loans) take(request message) *coldread.Loan {
+	if request.opcode() != opRead {
+		return nil
+	}
+	value, _ := l.byRequest.LoadAndDelete(request.unique())
+	loan, _ := value.(*coldread.Loan)
+	return loan
+}

@@ -51,6 +51,11 @@ func (f *fileSystem) read(cancel <-chan struct{}, in *fuse.ReadIn, o *openFile, 
 	if req.direct {
 		req.Context = coldread.WithQueued(req.Context)
 	}
+	if f.loans.accepts(in) {
+		var loan *coldread.Loan
+		req.Context, loan = coldread.WithLoan(req.Context, buf)
+		defer f.loans.add(in.Unique, loan)
+	}
 	defer req.stop()
 	n, code := f.readCold("read", req, o.node, src, buf, int64(in.Offset))
 	if !code.Ok() {

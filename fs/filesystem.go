@@ -52,6 +52,7 @@ type fileSystem struct {
 	leases       attrLeases
 	aborts       coldread.Aborts
 	direct       directLoad
+	loans        *loans // of the device; nil without one
 
 	writebackTimeout time.Duration // see the constant writebackTimeout
 	metrics          *metrics.Fuse

@@ -191,6 +191,7 @@ func newServer(ctx context.Context, opt *Options) (*Server, error) {
 func (s *Server) prepare(fd int, opt Options, requests func(lock func([]byte)) (*session.Requests, error)) (err error) {
 	s.fs.fuseFD = fd
 	s.device = newDevice(fd, fuse.NewProtocolServer(umaskFS{s.fs}, mountOptions(opt)), opt.Log, s.stop)
+	s.fs.loans = &s.device.loans
 	s.device.beforeReply = opt.beforeReply
 	if opt.receive != nil {
 		s.device.receive = opt.receive

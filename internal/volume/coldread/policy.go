@@ -79,6 +79,8 @@ type Options struct {
 	// PrefetchTargets downloads the targets that find returns in the background, as
 	// [chunkcache.Cache.PrefetchHeaders] does. It must not block, and may be nil.
 	PrefetchTargets func(find func() []chunkcache.PrefetchTarget)
+	// Borrow is [chunkcache.Cache.Borrow], or nil.
+	Borrow func(o chunkcache.Object, off int64, n int) (data []byte, release func())
 	// Recover is called after a read of a broker's descriptor has failed. It restores the
 	// descriptor's read-ahead, which the kernel divides by four at each error, and drops length
 	// bytes at off from the page cache. It must not block, and may be nil.
@@ -160,8 +162,10 @@ func (p *Policy) Read(ctx context.Context, r Request) error {
 	}
 	// A read of local bytes may be part of an append, so it never waits for a send.
 	local := r.ReadLocal != nil && r.ReadLocal(r.Buf, r.Off)
-	cached := local || p.opt.Cache.TryReadAt(r.Object, r.Buf, r.Off)
-	if !cached || !local && p.sendMayBeLate(tid, r) {
+	awaitsSend := !local && p.sendMayBeLate(tid, r)
+	borrowed := !local && !awaitsSend && p.borrow(ctx, r)
+	cached := local || borrowed || p.opt.Cache.TryReadAt(r.Object, r.Buf, r.Off)
+	if !cached || awaitsSend {
 		read := &coldRead{Request: r, p: p, tid: tid, timeout: p.timeout(), cached: cached}
 		read.get = read.getBytes
 		if err := read.run(ctx); err != nil {
