@@ -3,6 +3,7 @@
 package compat
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -14,39 +15,49 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/daemon"
 	"github.com/tierfs/tierfs/integration/internal/fixture"
 	"github.com/tierfs/tierfs/integration/internal/rig"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/summary"
+	"github.com/tierfs/tierfs/internal/store/keystore"
+	"github.com/tierfs/tierfs/objstore/dirstore"
 )
 
-// sample is the content of testdata/sample-4cca2ff.tar.gz, which the binary of 0.3.0 wrote with
+// sample is the content of testdata/sample-COMMIT.tar.gz, which the binary of a release wrote with
 // compression and encryption. Its identity protects nothing else.
-//
-// The volume "source" of the cluster c has three evicted segments of t-0, a chunk in its cache, and
-// a backup with the tail and the cluster state. The volume "target" of the cluster d has attached t
-// as u.
 type sample struct {
 	dir      string
 	Segments map[string]map[string]string // SHA-256 of the served bytes, by volume and path
-	Records  map[string]string            // SHA-256 of the output of `tierfs cat`, by topic
+	Records  map[string]string            // SHA-256 of the output of `tierfs cat`, by its arguments
 }
 
-func TestReleasedSampleOpens(t *testing.T) {
-	t.Parallel()
+// openSample unpacks the sample of a release, and compares its records.
+func openSample(t *testing.T, commit string) sample {
 	s := sample{dir: t.TempDir()}
-	fixture.RunIn(t, ".", fmt.Sprintf("tar --xattrs -xzf testdata/sample-%s.tar.gz -C %q", release030, s.dir))
+	fixture.RunIn(t, ".", fmt.Sprintf("tar --xattrs -xzf testdata/sample-%s.tar.gz -C %q", commit, s.dir))
 	expected, err := os.ReadFile(filepath.Join(s.dir, "expected.json"))
 	if err == nil {
 		err = json.Unmarshal(expected, &s)
 	}
-	if err != nil || len(s.Segments) != 2 || len(s.Records) != 2 {
+	if err != nil || len(s.Segments) == 0 || len(s.Records) < 2 {
 		t.Fatalf("%+v: %v", s, err)
 	}
 	for topic, want := range s.Records {
 		records := fixture.RunIn(t, s.dir, fmt.Sprintf("%s cat --from %q --encryption-identity-file %q %s", fixture.Binary, s.store().URL(), s.identity(), topic))
 		if got := fmt.Sprintf("%x", sha256.Sum256([]byte(records))); got != want {
-			t.Errorf("the %d records of %s differ from those that 0.3.0 printed", strings.Count(records, "\n"), topic)
+			t.Errorf("the %d records of %s differ from those that the release printed", strings.Count(records, "\n"), topic)
 		}
 	}
-	err = s.store().AwaitState(t.Context(), "c", "the topic and the group", func(state *clusterstate.State) bool {
+	return s
+}
+
+// In the sample of 0.3.0, the volume "source" of the cluster c has three evicted segments of t-0, a
+// chunk in its cache, and a backup with the tail and the cluster state. The volume "target" of the
+// cluster d has attached t as u.
+func TestSampleOf030Opens(t *testing.T) {
+	t.Parallel()
+	s := openSample(t, release030)
+	err := s.store().AwaitState(t.Context(), "c", "the topic and the group", func(state *clusterstate.State) bool {
 		topic := state.TopicNamed("t")
 		return topic != nil && topic.Configs["retention.ms"] == "-1" && len(state.Groups) == 1 && state.Groups[0].Offsets[0].Offset == 7
 	})
@@ -55,6 +66,92 @@ func TestReleasedSampleOpens(t *testing.T) {
 	}
 	for volume := range s.Segments {
 		s.serves(t, volume)
+	}
+}
+
+// In the sample of 0.4.0, the volume "source" is the log directory of a real Kafka, without the
+// metadata log. The group g has read 20 records of t. DeleteRecords has then moved the first 12 into
+// the history, and plan.json has attached t as u with --include-removed.
+func TestSampleOf040Opens(t *testing.T) {
+	t.Parallel()
+	s := openSample(t, release040)
+	cluster := fixture.ClusterNamed("own")
+	err := s.store().AwaitPoint(t.Context(), cluster, "the log start and the group", func(p *clusterstate.Point) bool {
+		id := p.State.TopicNamed("t").ID
+		return p.Logs[id][0].Start == 12 && p.State.TopicGroups(id)[0].Offsets[0].Offset == 20
+	})
+	if err != nil {
+		t.Error(err)
+	}
+	s.decodes(t, cluster)
+	s.preparesPlan(t, cluster)
+	s.serves(t, "source") // comes last, because the mount deletes the expired history
+}
+
+// decodes reads all recovery points, the status summary, and the confirmation of the plan.
+func (s sample) decodes(t *testing.T, cluster string) {
+	const prefix = "tierfs"
+	ctx := t.Context()
+	bare, err := dirstore.Open(s.store().Root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer bare.Close()
+	keys := keystore.New(keystore.Options{Store: bare, Prefix: prefix, SharePrefix: prefix, Settings: keystore.Settings{IdentityFile: s.identity()}})
+	defer keys.Close()
+	store := keyring.With(bare, keys)
+
+	points, _, err := clusterstate.ListPoints(ctx, store, prefix, cluster)
+	if err != nil || len(points) < 2 {
+		t.Errorf("%d recovery points: %v", len(points), err)
+	}
+	for _, listed := range points {
+		if _, err := clusterstate.ReadPoint(ctx, store, listed); err != nil {
+			t.Error(err)
+		}
+	}
+	summaries, err := summary.List(ctx, store, prefix)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := summary.Read(ctx, store, summaries["source"]); err != nil || got.Cluster != cluster || !strings.Contains(got.Version, "0.4.0") {
+		t.Errorf("the summary is %+v: %v", got, err)
+	}
+	plan := s.plan(t)
+	if got, err := attachplan.Read(ctx, store, prefix, "source", plan.ID); err != nil || got.Plan.Digest() != plan.Digest() {
+		t.Errorf("the confirmation is %+v: %v", got, err)
+	}
+}
+
+func (s sample) plan(t *testing.T) *attachplan.Plan {
+	content, errRead := os.ReadFile(filepath.Join(s.dir, "plan.json"))
+	plan, errParse := attachplan.Parse(content)
+	if err := cmp.Or(errRead, errParse); err != nil {
+		t.Fatal(err)
+	}
+	return plan
+}
+
+// preparesPlan builds u-0 again in another bucket, and compares it with the one that the release built.
+func (s sample) preparesPlan(t *testing.T, cluster string) {
+	store := fixture.FSStore(t)
+	store.Settings = fixture.WithEncoding(store.Settings, fixture.Encoding{Identity: s.identity()})
+	p := fixture.NamedPlain(t, store, "again", cluster, 1, "")
+	p.Mount()
+	startFakeBroker(p)
+	plan := s.plan(t)
+	plan.Source.Store = s.store().URL()
+	content, err := plan.Marshal()
+	p.Must(err)
+	file := filepath.Join(t.TempDir(), "plan.json")
+	p.Must(os.WriteFile(file, content, 0o600))
+	_, err = p.Daemon.Do(p.Ctx, "attach", "--plan", file, p.BackingDir)
+	p.Must(err)
+	for name, want := range fixture.WithPrefix(s.Segments["source"], "u-0/") {
+		log, err := p.ReadCold(name)
+		if got := fmt.Sprintf("%x", sha256.Sum256(log)); err != nil || got != want {
+			t.Errorf("%s: %d bytes, %v", name, len(log), err)
+		}
 	}
 }
 
