@@ -21,8 +21,9 @@ import (
 const benchLong = `Bench measures how fast tierfs reads evicted data from a store. It uploads Kafka segments of a
 scratch volume to a scratch prefix below STORE, and runs fio on them: a sequential scan, and random
 reads of 4 KiB and 1 MiB at several queue depths. Each job runs cold, from the chunk cache and on
-local segments, next to raw GETs of the same objects. A run takes about two minutes, and downloads up
-to about five times --size. It requires root and fio.
+local segments, next to raw GETs of the same objects. It then measures the ingest that the store
+sustains, with one and with upload.concurrency connections. A run takes about two minutes, uploads
+about three times --size, and downloads up to about five times --size. It requires root and fio.
 
 Bench takes the endpoint, the credentials and the upload, fetch and cache tuning from the settings,
 and ignores all other settings. Without STORE, it uses the store in the settings. It deletes the
@@ -42,7 +43,7 @@ const benchExample = `  # Measure cold reads from a bucket
 
 func benchCommand(p *program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "bench [STORE]", Short: "Measure cold reads from a store with fio, and compare them with raw GETs",
+		Use: "bench [STORE]", Short: "Measure cold reads from a store with fio, and the ingest that it sustains",
 		Long: benchLong, Example: benchExample, Args: between(0, 1),
 	}
 	flags := addSettingFlags(cmd)

@@ -82,7 +82,11 @@ func TestBenchCommand(t *testing.T) {
 	}
 	var report struct {
 		Complete bool
-		Results  []struct {
+		Ingest   struct {
+			One float64 `json:"one_connection_mb_per_second"`
+			All float64 `json:"mb_per_second"`
+		}
+		Results []struct {
 			Job, Source, Failed string
 			Reads, Gets         int
 			Rate                float64 `json:"mb_per_second"`
@@ -92,6 +96,9 @@ func TestBenchCommand(t *testing.T) {
 	}
 	if err := json.Unmarshal(b.stdout.Bytes(), &report); err != nil || len(report.Results) != 3*4 || !report.Complete {
 		t.Fatalf("%v:\n%s", err, &b.stdout)
+	}
+	if report.Ingest.One <= 0 || report.Ingest.All <= 0 {
+		t.Errorf("the ingest is %+v", report.Ingest)
 	}
 	for i, r := range report.Results {
 		cold := r.Source == "cold" && strings.HasPrefix(r.Job, "random")

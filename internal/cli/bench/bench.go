@@ -1,9 +1,9 @@
-// Package bench measures reads of a scratch volume with fio, for `tierfs bench`.
+// Package bench measures reads of a scratch volume with fio, and uploads, for `tierfs bench`.
 //
 // A run writes two partitions of Kafka segments to a scratch directory, mounts them with a daemon
 // of its own, and evicts one of them to a scratch prefix. It runs the job files in the directory
 // fio on cold, cached and local data, and times raw GETs of the same objects. The daemon's counters
-// verify that each figure measures what its label says.
+// verify that each figure measures what its label says. Finally, the run times raw PUTs.
 //
 // A run changes nothing outside the scratch directory and the scratch prefix. It removes both, also
 // after an error or a cancellation, and names anything that it could not remove.
@@ -71,6 +71,10 @@ func (p *Plan) Run(ctx context.Context, progress func(step string)) (report Repo
 	if err != nil {
 		return report, err
 	}
+	report.Ingest, err = r.measureIngest(ctx)
+	if err != nil {
+		return report, err
+	}
 	report.Complete = true
 	return report, report.failedCheck()
 }
@@ -81,6 +85,7 @@ type run struct {
 	progress    func(string)
 	createdDirs []string       // directories that this run has created
 	store       objstore.Store // without retries or other wrappers
+	features    objstore.Features
 	volume      *volume
 	objects     []string // keys of the evicted segments
 	results     []Result
@@ -103,6 +108,7 @@ func (r *run) setUp(ctx context.Context) (err error) {
 	if err != nil {
 		return fmt.Errorf("%s: %w", r.Store, err)
 	}
+	r.features = probe.Features
 	for _, warning := range probe.Warnings {
 		r.progress("warning: " + warning)
 	}

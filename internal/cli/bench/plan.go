@@ -36,6 +36,7 @@ type Plan struct {
 	Disk          string   `json:"disk"`  // its device and file system type
 	DiskBytes     int64    `json:"disk_bytes"`
 	UploadBytes   int64    `json:"upload_bytes"`
+	IngestBytes   int64    `json:"ingest_bytes"`   // at most; uploaded in addition, to measure the ingest
 	DownloadBytes int64    `json:"download_bytes"` // at most, without read-back verification
 	Fio           string   `json:"fio"`            // version
 	Tuning        []string `json:"tuning"`         // the user's settings that apply, except the store's
@@ -66,6 +67,7 @@ func NewPlan(o Options, describe func(*config.Config) string) (*Plan, error) {
 	}
 	p.settings = scratchSettings(o.Settings, p.Dir, p.data.size())
 	p.Store, p.UploadBytes, p.DiskBytes = describe(p.settings), p.data.size(), 2*p.data.size()
+	p.IngestBytes = int64(1+p.settings.Upload.Concurrency) * putsPerConnection * p.putSize()
 	p.jobs = jobsFor(o.Depths)
 	for _, j := range p.jobs {
 		p.DownloadBytes += 2 * j.download(p.data) // cold and raw

@@ -28,7 +28,8 @@ func readLocations() []ReadLocation { return []ReadLocation{Raw, Cold, Cached, L
 // Report is what `tierfs bench --json` prints.
 type Report struct {
 	*Plan
-	Results []Result `json:"results"` // by job, then by source
+	Results []Result `json:"results"`          // by job, then by source
+	Ingest  *Ingest  `json:"ingest,omitempty"` // nil unless the run is complete
 	// Complete is false if an error or an interruption ended the run before its last measurement.
 	Complete bool `json:"complete"`
 }
@@ -92,6 +93,7 @@ func (r Report) failedCheck() error {
 func (p *Plan) Print(w io.Writer) error {
 	var out strings.Builder
 	fmt.Fprintf(&out, "upload    %s of Kafka segments to %s\n", bytesText(p.UploadBytes), p.Store)
+	fmt.Fprintf(&out, "          and up to %s of random bytes, to measure the ingest\n", bytesText(p.IngestBytes))
 	fmt.Fprintf(&out, "download  up to %s, plus the upload if the store has to be read back to verify it\n", bytesText(p.DownloadBytes))
 	fmt.Fprintf(&out, "scratch   %s in %s (%s); this disk decides the cached and local figures\n", bytesText(p.DiskBytes), p.Dir, p.Disk)
 	fmt.Fprintf(&out, "settings  only store, upload, fetch and cache tuning apply: %s\n", cmp.Or(strings.Join(p.Tuning, ", "), "default tuning"))
@@ -121,6 +123,11 @@ func (r Report) Print(w io.Writer) error {
 		if result.Failed != "" {
 			fmt.Fprintf(&out, "    FAILED: %s\n", result.Failed)
 		}
+	}
+	if in := r.Ingest; in != nil {
+		fmt.Fprintf(&out, "\n%-24s %8s\n", "ingest, PUTs of "+bytesText(in.ObjectBytes), "MB/s")
+		fmt.Fprintf(&out, "  %-22s %8s\n", "1 connection", figure(in.OneConnection))
+		fmt.Fprintf(&out, "  %-22s %8s\n", human.Quantity(int64(in.Connections), "connection"), figure(in.MBPerSec))
 	}
 	out.WriteString("\n")
 	if slices.ContainsFunc(r.Results, func(result Result) bool { return result.FromMemory }) {

@@ -3,14 +3,23 @@ package bench
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
-// verdict sums up the cold reads in two sentences: the scan, and the latency of a small read at the
-// lowest queue depth. It uses no figure whose check has failed.
+// verdict sums up the cold scan, the latency of a small cold read at the lowest queue depth, and the
+// ingest. It uses no figure whose check has failed.
 func (r Report) verdict() string {
-	scan := r.scanVerdict()
-	seek := r.seekVerdict()
-	return "Verdict: " + scan + "\n         " + seek
+	sentences := []string{r.scanVerdict(), r.seekVerdict()}
+	if in := r.Ingest; in != nil {
+		limit := in.LimitedBy
+		if limit == limitLink {
+			limit = "the network, the store or the CPU"
+		}
+		sentences = append(sentences,
+			fmt.Sprintf("Uploads from this machine sustain an ingest of %s MB/s, limited by %s.", figure(in.MBPerSec), limit),
+			fmt.Sprintf("With the backup, which uploads each record a second time, they sustain %s MB/s.", figure(in.WithBackup)))
+	}
+	return "Verdict: " + strings.Join(sentences, "\n         ")
 }
 
 func (r Report) scanVerdict() string {
