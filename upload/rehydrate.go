@@ -60,7 +60,9 @@ func (e *NoSpaceError) Error() string {
 }
 
 const (
-	rehydrateConcurrency = 4
+	// rehydrateConcurrency is the number of segments in flight. Each also reads ahead with parallel
+	// requests, as far as the store's memory budget allows.
+	rehydrateConcurrency = 8
 	// rehydrateTimeout is how long the store may keep failing before Rehydrate gives up.
 	rehydrateTimeout = 2 * time.Minute
 	// downloadStallTimeout ends a Rehydrate whose requests hang instead of failing. It leaves time

@@ -53,11 +53,14 @@ func TestRehydrateOldestFirst(t *testing.T) {
 				mu.Lock()
 				stems = append(stems, stem)
 				mu.Unlock()
-				time.Sleep(time.Second) // as many begin together as there are partitions
+				time.Sleep(time.Second)
 			}
 			return nil
 		})
 		_, err := w.b.Rehydrate(w.t.Context(), RehydrateOptions{})
+		for together := range slices.Chunk(stems, rehydrateConcurrency) {
+			slices.Sort(together)
+		}
 		if err != nil || len(stems) != 4*3 || !slices.IsSorted(stems) {
 			t.Errorf("fetched %v, %v", stems, err)
 		}

@@ -76,6 +76,7 @@ var groups = []group{
 	{"backup", backupCostRows}, {"backup-producer", backupProducerRows}, {"backup-sustained", backupSustainedRows}, {"attach", attachRows},
 	{"cat", catRows}, {"cat-json", catJSONRows}, {"cat-schema", catSchemaRows}, {"cat-since", catSinceRows},
 	{"encoded-read", encodedReadRows}, {"encoded-upload", encodedUploadRows},
+	{"bulk", bulkRows}, {"bulk-encrypted", bulkEncryptedRows},
 	{"scale", largeRows},
 }
 

@@ -204,7 +204,7 @@ func (l *Log) Read(ctx context.Context, s *Segment, use func(io.Reader) error) e
 }
 
 func (l *Log) readCopy(ctx context.Context, c *Copy, use func(io.Reader) error) error {
-	body, err := c.segment().Reader(l.c.opt.Store).GetRange(ctx, 0, c.Marker.Size)
+	body, err := c.segment().Reader(l.c.opt.Store).Stream(ctx, 0, c.Marker.Size)
 	if err != nil {
 		return err
 	}

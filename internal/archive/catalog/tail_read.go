@@ -28,6 +28,8 @@ func (l *Log) ReadTailFrom(ctx context.Context, offset uint64, w io.Writer) erro
 		return nil
 	}
 	r := &tailReader{log: l, parts: l.parts, out: w, in: bufio.NewReader(nil)}
+	r.pieces = &pieceFetcher{store: l.c.opt.Store}
+	defer r.pieces.discard()
 	if n := len(l.Segments); n > 0 {
 		r.written = l.Segments[n-1].End + 1
 	}
@@ -51,8 +53,9 @@ type tailReader struct {
 	out     io.Writer
 	failed  error // of out
 
-	in    *bufio.Reader
-	batch bytes.Buffer
+	pieces *pieceFetcher
+	in     *bufio.Reader
+	batch  bytes.Buffer
 }
 
 // advance reads the next part. If that is unusable, it queries the catalog for others.
@@ -98,7 +101,7 @@ func (r *tailReader) advance(ctx context.Context) error {
 // the piece.
 func (r *tailReader) readPiece(ctx context.Context, p *part) error {
 	store := r.log.c.opt.Store
-	data, err := p.of.backup.ReadPiece(ctx, store, p.of.view.Index, p.piece)
+	data, err := r.pieces.fetch(ctx, p, r.parts, r.next)
 	if err == nil {
 		err = r.copyBatches(bytes.NewReader(data), p)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/recovery/attachdir"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/store/keystore"
+	"github.com/tierfs/tierfs/internal/store/readahead"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/location"
 	"github.com/tierfs/tierfs/tier"
@@ -37,6 +38,7 @@ func newAttachCommands(live *liveSettings, volume *tier.Volume, conn *storeconn.
 	a.dirs = attachdir.New(attachdir.Options{
 		Volume: volume, Store: conn.Checks, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c),
 		LogDir: c.Mount.Mountpoint, Put: a.putCopy, OpenSource: a.openSource, Log: log,
+		Concurrency: func() int { return live.current().Upload.Concurrency },
 		ImportKeys: func(ctx context.Context, keys ...*keyring.Key) error {
 			return keystore.Import(ctx, conn.Checks, keys...)
 		},
@@ -98,6 +100,7 @@ func (a *attachCommands) openSource(ctx context.Context, url string) (attachdir.
 		return attachdir.Source{}, err
 	}
 	s := attachdir.Source{Store: readOnly{storeconn.FailFast(store, nil, nil)}, Close: func() error { return storeconn.Close(store) }}
+	s.Store = readahead.With(s.Store, a.conn.ReadAhead)
 	return a.withSourceKeys(s, url), nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/hedge"
 	"github.com/tierfs/tierfs/internal/store/keystore"
+	"github.com/tierfs/tierfs/internal/store/readahead"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
@@ -29,6 +30,8 @@ type Conn struct {
 	Polls     objstore.Store // for periodic checks: one attempt, whose failure is not an outage
 	Location  string         // the store's [URL]
 	Lifecycle *Lifecycle
+	// ReadAhead is attached to Store and Checks. It is empty until the caller sets its size.
+	ReadAhead *readahead.Budget
 
 	bare              objstore.Store
 	unobserved        objstore.Store         // like Checks, but its failures do not count as an outage
@@ -122,6 +125,9 @@ func newConn(bare objstore.Store, c *config.Config, m *metrics.Metrics, log *slo
 	a.Polls = objstore.WithDeadline(objstore.WithMetrics(bare, m.Store), objstore.DeadlineOptions{})
 	a.Keys = newRing(c, a.unobserved, log)
 	a.Store, a.Uploads, a.Checks = a.withKeys(a.Store), a.withKeys(a.Uploads), a.withKeys(a.Checks)
+	a.ReadAhead = &readahead.Budget{}
+	a.Store = readahead.With(a.Store, a.ReadAhead)
+	a.Checks = readahead.With(a.Checks, a.ReadAhead)
 	return a
 }
 

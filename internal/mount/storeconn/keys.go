@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/store/keystore"
+	"github.com/tierfs/tierfs/internal/store/readahead"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -21,6 +22,10 @@ func newRing(c *config.Config, store objstore.Store, log *slog.Logger) *keystore
 	}
 	return keystore.New(o)
 }
+
+// commandReadAhead is the size in bytes of a command's [readahead.Budget]: eight of the largest
+// pieces of a tail.
+const commandReadAhead = 128 << 20
 
 // ForCommand decorates the result of [Open] for a command without a mount: calls fail soon during an
 // outage, and the store carries its keys. The caller must close the ring, which never writes by
@@ -44,7 +49,9 @@ func ForCommand(ctx context.Context, c *config.Config, bare objstore.Store, root
 	if err != nil {
 		return nil, nil, errors.Join(err, ring.Close())
 	}
-	return keyring.With(ring.Guard(store), ring), ring, nil
+	budget := &readahead.Budget{}
+	budget.SetSize(commandReadAhead)
+	return readahead.With(keyring.With(ring.Guard(store), ring), budget), ring, nil
 }
 
 // ForRecovery returns the mount's store as a recovery command with the settings c would see it: its

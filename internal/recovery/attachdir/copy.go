@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 
 	"github.com/zeebo/xxh3"
 
@@ -14,12 +13,8 @@ import (
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
-
-// copyChunk is the size of the GETs of a copy, and all that it keeps in memory.
-const copyChunk = 8 << 20
 
 // errDamaged reports a source object that cannot be copied, although the store responds.
 var errDamaged = errors.New("the object is missing or damaged")
@@ -71,6 +66,7 @@ func (d *directory) copyObject(ctx context.Context, from, to remote.Segment, suf
 		return fmt.Errorf("%w: it has %d bytes", errDamaged, info.Size)
 	}
 	r := &objectReader{ctx: ctx, store: d.source.Store, key: from.Stem + suffix, size: info.Size, hash: xxh3.New()}
+	defer r.close()
 	var metadata map[string]string
 	if isLog {
 		metadata = d.metadataOf(info, to)
@@ -109,80 +105,4 @@ func asDamage(err error) error {
 		return fmt.Errorf("%w: %v", errDamaged, err)
 	}
 	return err
-}
-
-// objectReader is the body of a PUT that streams from another object. It is not safe for concurrent
-// use.
-type objectReader struct {
-	ctx   context.Context
-	store objstore.Store
-	key   string
-	size  int64
-	// decoded, if it is not nil, provides the content of a segment instead of the object's bytes.
-	decoded *remote.Reader
-
-	digest *marker.Digest // if it is not nil, the last chunk is withheld unless the object has it
-	hash   *xxh3.Hasher
-	hashed int64 // bytes, from the beginning
-	damage error
-
-	chunk []byte
-	at    int64 // the position of chunk
-}
-
-// expect makes sure that only an intact object of the segment is read to its end.
-func (r *objectReader) expect(s remote.Segment) error {
-	if s.Marker.Encoding == remote.Plain {
-		r.digest = &s.Marker.LogHash
-		return nil
-	}
-	intact, err := s.Verify(r.ctx, r.store) // the digest is that of the decoded content
-	if err == nil && !intact {
-		return errDamaged
-	}
-	return err
-}
-
-func (r *objectReader) ReadAt(p []byte, off int64) (n int, err error) {
-	for n < len(p) {
-		switch at := off + int64(n); {
-		case r.damage != nil:
-			return n, r.damage
-		case at >= r.size:
-			return n, io.EOF
-		case at >= r.at && at < r.at+int64(len(r.chunk)):
-			n += copy(p[n:], r.chunk[at-r.at:])
-		default:
-			if err := r.load(min(at-at%copyChunk, r.hashed)); err != nil {
-				return n, err
-			}
-		}
-	}
-	return n, nil
-}
-
-// load fetches the chunk at a position, which is at most r.hashed.
-func (r *objectReader) load(at int64) (err error) {
-	r.at = at
-	if n := min(copyChunk, r.size-at); r.decoded != nil {
-		r.chunk, err = r.decoded.ReadRange(r.ctx, at, n)
-	} else {
-		r.chunk, err = objread.Range(r.ctx, r.store, r.key, at, n)
-	}
-	if err != nil {
-		r.chunk = nil
-		err = asDamage(err)
-		if errors.Is(err, errDamaged) {
-			r.damage = err
-		}
-		return err
-	}
-	if at == r.hashed {
-		_, _ = r.hash.Write(r.chunk) // never fails
-		r.hashed += int64(len(r.chunk))
-	}
-	if r.hashed == r.size && r.digest != nil && r.hash.Sum128().Bytes() != *r.digest {
-		r.damage = fmt.Errorf("%w: it does not have the digest of its upload", errDamaged)
-	}
-	return r.damage
 }

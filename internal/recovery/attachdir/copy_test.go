@@ -2,10 +2,15 @@ package attachdir
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"math/rand/v2"
+	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/zeebo/xxh3"
 
@@ -25,7 +30,7 @@ func TestObjectReader(t *testing.T) {
 	}
 	r := open()
 	for pass := 1; pass <= 2; pass++ { // the second is the retry of a PUT
-		if got, err := io.ReadAll(io.NewSectionReader(r, 0, size)); err != nil || !bytes.Equal(got, content) || store.Count("get") != 3*pass {
+		if got, err := io.ReadAll(io.NewSectionReader(r, 0, size)); err != nil || !bytes.Equal(got, content) || store.Count("get") != pass {
 			t.Errorf("pass %d: %d bytes with %d GETs: %v", pass, len(got), store.Count("get"), err)
 		}
 	}
@@ -55,4 +60,75 @@ func TestDamagedSidecarIsNotCopied(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A copy completes although the store admits one request at a time. Its GET does not wait for its own
+// PUT, and the retry of that PUT does not wait forever for the unfinished GET.
+func TestCopyWithinAThrottledStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		bare := sim.New(sim.Options{})
+		body := objstore.BytesBody(make([]byte, 3*copyChunk))
+		must(t, bare.Put(t.Context(), "key", body, objstore.PutOptions{}))
+		store := objstore.WithLimiter(bare, &objstore.Limiter{}, objstore.Ordinary)
+		throttle := func() {
+			bare.SetHook(func(context.Context, string, string) error { return objstore.ErrThrottled })
+			_, _ = store.Head(t.Context(), "key")
+			bare.SetHook(nil)
+		}
+		throttle()
+		r := &objectReader{ctx: t.Context(), store: store, key: "key", size: body.Size, hash: xxh3.New()}
+		defer r.close()
+		_, err := r.ReadAt(make([]byte, 1), 0) // by a PUT that has then failed
+		must(t, err)
+		body.R = r
+		must(t, store.Put(t.Context(), "copy", body, objstore.PutOptions{}))
+	})
+}
+
+func TestSlowCopyOutlastsItsGET(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 4 * copyChunk
+		bare := sim.New(sim.Options{})
+		must(t, bare.Put(t.Context(), "key", objstore.BytesBody(make([]byte, size)), objstore.PutOptions{}))
+		r := &objectReader{ctx: t.Context(), store: objstore.WithDeadline(bare, objstore.DeadlineOptions{}), key: "key", size: size, hash: xxh3.New()}
+		defer r.close()
+		for off := int64(0); off < size; off += copyChunk {
+			_, err := r.ReadAt(make([]byte, 1), off)
+			must(t, err)
+			time.Sleep(idleTimeout / 2)
+		}
+	})
+}
+
+func TestSegmentsOfAPartitionAreCopiedInParallel(t *testing.T) {
+	checkCopiesInFlight(t, 64, 16)
+	checkCopiesInFlight(t, 3, 3)
+}
+
+func checkCopiesInFlight(t *testing.T, concurrency int, want int32) {
+	synctest.Test(t, func(t *testing.T) {
+		const segments = 20
+		h := randomHistory(rand.New(rand.NewPCG(1, 2)), segments*perFile+4, false)
+		src := newSource(t, false, h, segments*perFile, 0)
+		plan, _ := src.plan("old", oldTopicID, "fresh", time.Time{})
+		b := (&broker{store: sim.New(sim.Options{}), from: src.store, name: "a", cluster: "fresh", node: 1}).format(t).start()
+		b.mount.opt.Concurrency = func() int { return concurrency }
+		var puts atomic.Int32
+		release := make(chan struct{})
+		b.store.SetHook(func(_ context.Context, op, key string) error {
+			if op == "put" && strings.HasSuffix(key, ".log") {
+				puts.Add(1)
+				<-release
+			}
+			return nil
+		})
+		time.AfterFunc(time.Second, func() {
+			if n := puts.Load(); n != want {
+				t.Errorf("%d PUTs are in flight, want %d", n, want)
+			}
+			close(release)
+		})
+		b.prepare(plan)
+		b.verify(plan, attachedAs(t, plan, h))
+	})
 }

@@ -147,7 +147,8 @@ func (d *directory) adjust(ctx context.Context, _ *catalog.Log, r *seed.Request)
 	m.Records = records
 	*r = seed.Request{
 		Name: d.Dir(), Manifest: m, Origins: origins, Sidecars: d.sidecars, OnSegment: d.progress.step,
-		Attach: backing.Attachment{Plan: d.plan.ID, Digest: d.digest, End: m.Next},
+		Attach:    backing.Attachment{Plan: d.plan.ID, Digest: d.digest, End: m.Next},
+		CopySlots: d.copySlots,
 		Copy: func(ctx context.Context, i int, to remote.Segment) error {
 			d.progress.step()
 			return d.copySegment(ctx, d.whole[i], to)

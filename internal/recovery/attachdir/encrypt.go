@@ -58,7 +58,8 @@ func (d *directory) encryptSegment(ctx context.Context, p piece, from, to remote
 	if err != nil {
 		return asDamage(err)
 	}
-	r := &objectReader{ctx: ctx, decoded: from.Reader(d.source.Store), size: from.Marker.Size, digest: &from.Marker.LogHash, hash: xxh3.New()}
+	r := &objectReader{ctx: ctx, store: d.source.Store, decoded: from.Reader(d.source.Store), size: from.Marker.Size, digest: &from.Marker.LogHash, hash: xxh3.New()}
+	defer r.close()
 	defer func() {
 		if err != nil {
 			err = cmp.Or(r.damage, err) // a store's client may hide the body's error

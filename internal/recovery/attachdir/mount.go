@@ -26,6 +26,8 @@ type Options struct {
 	// Put writes an object of a copied segment to Store, and verifies it. metadata is nil except for
 	// the object with the segment's records.
 	Put func(ctx context.Context, key string, body objstore.Body, metadata map[string]string) error
+	// Concurrency returns upload.concurrency, which also limits the copies. It may be nil.
+	Concurrency func() int
 	// ImportKeys stores keys of a source among those of Store, for decryption only. It skips the keys
 	// that Store has. If it is nil, a source with other keys is refused.
 	ImportKeys func(ctx context.Context, keys ...*keyring.Key) error

@@ -32,11 +32,12 @@ const (
 // request is one call of [Mount.Prepare].
 type request struct {
 	Options
-	plan     *attachplan.Plan
-	digest   string // of plan
-	node     int32
-	source   Source
-	progress *counter
+	plan      *attachplan.Plan
+	digest    string // of plan
+	node      int32
+	source    Source
+	progress  *counter
+	copySlots chan struct{} // has an element for each segment that is being copied
 }
 
 // run builds the missing directories. Unless the caller has chosen the entries, it leaves out those
@@ -131,6 +132,11 @@ func (r *request) buildAll(ctx context.Context, jobs []job) (err error) {
 	if r.source.Close != nil {
 		defer func() { err = errors.Join(err, r.source.Close()) }()
 	}
+	copies := seed.MaxCopies
+	if r.Concurrency != nil {
+		copies = min(copies, r.Concurrency())
+	}
+	r.copySlots = make(chan struct{}, copies)
 	for round := 0; round < rounds && len(jobs) > 0; round++ {
 		if err := r.buildRound(ctx, jobs); err != nil {
 			return err

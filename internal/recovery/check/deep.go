@@ -175,7 +175,7 @@ func (c *checker) deepObject(ctx context.Context, d *directory, o object) error 
 	}
 	reading, cancel := context.WithTimeout(ctx, objectTimeout)
 	defer cancel()
-	body, err := stored.StrictReader(c.Store).GetRange(reading, 0, o.markerFile.Size)
+	body, err := stored.StrictReader(c.Store).Stream(reading, 0, o.markerFile.Size)
 	switch {
 	case c.unavailable(d, o, err):
 		return nil
@@ -190,6 +190,7 @@ func (c *checker) deepObject(ctx context.Context, d *directory, o object) error 
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
+	case c.unavailable(d, o, seen.read): // since the first request
 	case seen.read != nil: // a read error does not mean that the object is damaged
 		return fmt.Errorf("read %s: %w", o.Key, seen.read)
 	case !stored.HasDigest(c.Store, seen.hash):

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tierfs/tierfs/internal/format/codec"
+	"github.com/tierfs/tierfs/internal/store/readahead"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -37,6 +38,11 @@ func (s Segment) StrictReader(store objstore.Store) *Reader {
 // the result is the store's own response body.
 func (r *Reader) GetRange(ctx context.Context, off, n int64) (io.ReadCloser, error) {
 	return r.getFrom(ctx, r.store, off, n)
+}
+
+// Stream is GetRange for a long range. It reads ahead with parallel requests; see [readahead.Open].
+func (r *Reader) Stream(ctx context.Context, off, n int64) (io.ReadCloser, error) {
+	return readahead.Open(ctx, r.store, r.GetRange, off, n)
 }
 
 // getFrom is GetRange with the requests sent to store, which is r.store or has the same objects.

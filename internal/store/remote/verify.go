@@ -86,7 +86,7 @@ func (r *Reader) copyTo(ctx context.Context, w io.Writer) (marker.Digest, error)
 func copyRange(ctx context.Context, r *Reader, off, n int64, w io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 	defer cancel()
-	body, err := r.GetRange(ctx, off, n)
+	body, err := r.Stream(ctx, off, n)
 	if err != nil {
 		return err
 	}

@@ -27,6 +27,8 @@ type Request struct {
 	// Copy is called for each record whose origin has no Shared. It puts the segment's objects under
 	// the keys of to, and verifies them. It is not called if another replica has made the copy.
 	Copy func(ctx context.Context, index int, to remote.Segment) error
+	// CopySlots limits the copies of all requests that share it to its capacity. It may be nil.
+	CopySlots chan struct{}
 	// Local writes local segments into the directory before it is synced. It may be nil.
 	Local func(o Options, dir int) error
 	// Attach is set for the directory of an attach plan, whose Manifest has no topic id. Such a

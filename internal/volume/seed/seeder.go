@@ -55,9 +55,8 @@ type SeederOptions struct {
 // A Seeder adds partitions whose segments are already in the store to an open volume. Its methods
 // may be called in parallel.
 type Seeder struct {
-	opt       SeederOptions
-	syncs     groupSync
-	copySlots chan struct{} // has an element for each segment that is being copied
+	opt   SeederOptions
+	syncs groupSync
 
 	// Automatic is told about the broker's new directories. It may be nil, and must not change once
 	// the volume is mounted.
@@ -66,7 +65,7 @@ type Seeder struct {
 
 // NewSeeder returns the Seeder of a volume.
 func NewSeeder(opt SeederOptions) *Seeder {
-	return &Seeder{opt: opt, syncs: groupSync{fd: opt.Disk.State}, copySlots: make(chan struct{}, maxCopies)}
+	return &Seeder{opt: opt, syncs: groupSync{fd: opt.Disk.State}}
 }
 
 var errNoBroker = errors.New("no broker is running on this mount: start the broker first, because at startup it would treat seeded partitions as strays")

@@ -14,8 +14,9 @@ import (
 )
 
 const (
-	// maxCopies is the number of segments that a volume copies at the same time.
-	maxCopies = 4
+	// MaxCopies is the most segments that a request copies at the same time. Each copy is a
+	// single PUT, so it cannot be faster than one connection.
+	MaxCopies = 16
 	// A volume that waits for another replica's copy checks for it with these backoffs.
 	firstCopyBackoff, maxCopyBackoff = 100 * time.Millisecond, 5 * time.Second
 )
@@ -24,7 +25,7 @@ const (
 // Each upload gets an intent, which refs removes or turns into a tombstone. If some sources are
 // damaged, it fails with a [share.NotAdoptableError] that names all of them.
 func (s *seeding) copyAll(ctx context.Context, which []int, refs *References) error {
-	return tryAll(ctx, which, maxCopies, func(ctx context.Context, i int) error {
+	return tryAll(ctx, which, MaxCopies, func(ctx context.Context, i int) error {
 		reg, err := s.opt.Registry.Lookup(s.manifest.Records[i])
 		if err != nil {
 			return err
@@ -68,12 +69,15 @@ func (c *copying) run(ctx context.Context) error {
 }
 
 func (c *copying) withSlot(ctx context.Context, do func() error) error {
+	if c.CopySlots == nil {
+		return do()
+	}
 	select {
 	case <-ctx.Done():
 		return context.Cause(ctx)
-	case c.copySlots <- struct{}{}:
+	case c.CopySlots <- struct{}{}:
 	}
-	defer func() { <-c.copySlots }()
+	defer func() { <-c.CopySlots }()
 	return do()
 }
 

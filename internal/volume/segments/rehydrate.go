@@ -199,7 +199,7 @@ func (tr *Transfers) downloadUpload(ctx context.Context, w *rehydration, from ma
 func (tr *Transfers) copyObject(ctx context.Context, w *rehydration, stored remote.Segment, to io.Writer) error {
 	key := stored.Key()
 	from := stored.Reader(tr.store)
-	buf := make([]byte, 1<<20)
+	buf := make([]byte, 512<<10)
 	for {
 		before := w.read
 		err := w.copyRest(ctx, key, from, to, buf)
@@ -228,7 +228,7 @@ func (w *rehydration) copyRest(ctx context.Context, key string, from *remote.Rea
 	defer cancel(nil)
 	timer := time.AfterFunc(limit, func() { cancel(fmt.Errorf("%w: %d bytes of %s within %v", context.DeadlineExceeded, rest, key, limit)) })
 	defer timer.Stop()
-	body, err := from.GetRange(ctx, w.read, rest)
+	body, err := from.Stream(ctx, w.read, rest)
 	if err == nil {
 		defer body.Close()
 		var n int64

@@ -40,7 +40,7 @@ func (p *pacedReader) Read(b []byte) (int, error) {
 }
 
 // flushChunkSize is the number of bytes that flushBehind writes back at once.
-const flushChunkSize = 8 << 20
+const flushChunkSize = 4 << 20
 
 // flushBehind writes the downloaded data back and drops it from the page cache, so that at most two
 // chunks compete with the broker's data for memory. An error must fail the rehydration, because a

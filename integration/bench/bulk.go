@@ -1,0 +1,213 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/tierfs/tierfs/integration/internal/proxy"
+	"github.com/tierfs/tierfs/integration/internal/rig"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+)
+
+const (
+	bulkPerRequest = 10 << 20 // bytes per second
+	bulkGoal       = "6"
+	bulkTopicID    = "dG9waWMtdG9waWMtdG9waQ"
+	// bulkPieces is the size of the partition: 384 MiB. A segment is copied with a single PUT, so the
+	// attach gets the same bytes as bulkSegments segments.
+	bulkPieces, bulkSegments = 6, 32
+)
+
+// bulkRun is a volume with one evicted partition, whose store limits the rate of each request.
+type bulkRun struct {
+	bench
+	server   *s3Server
+	link     *proxy.Link
+	settings string // tables besides [store], for all mounts and commands
+
+	store   rig.Store
+	v       *volume
+	objects map[string]int64 // sizes by key
+	records int64
+}
+
+// bulkRows compares rehydrate, cat and an attach into another bucket with one connection.
+func bulkRows(ctx context.Context, b bench) ([]row, error) {
+	return (&bulkRun{bench: b}).rows(ctx, "plain")
+}
+
+// bulkEncryptedRows is bulkRows with encrypted objects.
+func bulkEncryptedRows(ctx context.Context, b bench) ([]row, error) {
+	identity := filepath.Join(b.root, "identity.key")
+	if err := runSilently(exec.CommandContext(ctx, b.binary, "keys", "new", identity)); err != nil {
+		return nil, err
+	}
+	return (&bulkRun{bench: b, settings: fmt.Sprintf("[encryption]\nidentity_file = %q\n", identity)}).rows(ctx, "encrypted")
+}
+
+func (r *bulkRun) rows(ctx context.Context, kind string) ([]row, error) {
+	downloads, err := r.compare(ctx, "One "+kind+" segment", 1,
+		side{"`rehydrate`", bulkGoal, r.rehydrate}, side{"`cat --format raw`", bulkGoal, r.cat})
+	if err != nil {
+		return nil, err
+	}
+	copies, err := r.compare(ctx, fmt.Sprintf("One partition of %d %s segments", bulkSegments, kind), bulkSegments,
+		side{"attach into another bucket", bulkGoal, r.attach})
+	return append(downloads, copies...), err
+}
+
+// compare measures the sides, which are methods of r, on a new store.
+func (r *bulkRun) compare(ctx context.Context, what string, segments int, sides ...side) (_ []row, err error) {
+	var stop func() error
+	r.server, r.link, stop, err = r.behindLink(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = joined(err, stop()) }()
+	r.store = r.server.at(r.link.Endpoint)
+	r.store.Settings += r.settings
+	r.v, err = r.clusterVolume("source")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = joined(err, r.v.unmount()) }()
+	if err := r.upload(ctx, segments); err != nil {
+		return nil, err
+	}
+	r.link.Latency(scanLatency)
+	r.link.PerRequest(bulkPerRequest)
+	what = fmt.Sprintf("%s, store at %v and %d MiB/s per request", what, scanLatency, bulkPerRequest>>20)
+	return compareAll(ctx, r.rounds, what, "MiB/s", append(sides, side{name: "one raw GET", run: r.oneGET})...)
+}
+
+// clusterVolume creates the empty log directory of a cluster's node 1.
+func (r *bulkRun) clusterVolume(cluster string) (*volume, error) {
+	root, err := os.MkdirTemp(r.root, cluster)
+	if err != nil {
+		return nil, err
+	}
+	v, err := newVolume(root)
+	if err != nil {
+		return nil, err
+	}
+	return v, writeFiles(v.backingDir, map[string][]byte{storefmt.MetaFile: []byte("version=1\nnode.id=1\ncluster.id=" + cluster)})
+}
+
+// upload writes and evicts the partition, and leaves the volume mounted.
+func (r *bulkRun) upload(ctx context.Context, segments int) (err error) {
+	batches := r.scaled(piece) / segments
+	r.records = int64(2 * segments * bulkPieces * batches)
+	if _, err := r.v.fill("cold-0", segments, bulkPieces, batches); err != nil {
+		return err
+	}
+	err = writeFiles(r.v.backingDir, map[string][]byte{
+		"cold-0/" + storefmt.TopicFile:       []byte("version: 0\ntopic_id: " + bulkTopicID),
+		"cold-0/" + storefmt.LeaderEpochFile: []byte("0\n1\n0 0\n"),
+		storefmt.WatermarkFile:               fmt.Appendf(nil, "0\n1\ncold 0 %d\n", r.records),
+	})
+	if err != nil {
+		return err
+	}
+	if err := r.v.mount(ctx, r.bench, r.store, "", ""); err != nil {
+		return err
+	}
+	if _, err := r.v.d.Do(ctx, "evict", "--all", r.v.backingDir); err != nil {
+		return err
+	}
+	if err := r.v.d.Stop(); err != nil { // writes the manifests
+		return err
+	}
+	r.objects, err = r.store.Objects("", ".log")
+	if len(r.objects) != segments {
+		return joined(err, fmt.Errorf("%d objects of %d segments", len(r.objects), segments))
+	}
+	return r.v.d.Start(ctx)
+}
+
+// oneGET leaves out the time until the response, which a long GET amortizes.
+func (r *bulkRun) oneGET(ctx context.Context) (float64, error) {
+	raw, err := rawS3(ctx, r.link.Endpoint, r.server.bucket)
+	if err != nil {
+		return 0, err
+	}
+	key := slices.Sorted(maps.Keys(r.objects))[0]
+	size := min(r.objects[key], bulkPerRequest)
+	body, err := raw.GetRange(ctx, key, 0, size)
+	if err != nil {
+		return 0, err
+	}
+	began := time.Now()
+	err = joined(discard(body, size, make([]byte, discardBuffer)), body.Close())
+	return readRate(map[string]int64{key: size}, began), err
+}
+
+func (r *bulkRun) rehydrate(ctx context.Context) (float64, error) {
+	began := time.Now()
+	if _, err := r.v.d.Do(ctx, "rehydrate", r.v.backingDir); err != nil {
+		return 0, err
+	}
+	rate := readRate(r.objects, began)
+	_, err := r.v.d.Do(ctx, "evict", "--all", r.v.backingDir)
+	return rate, err
+}
+
+func (r *bulkRun) cat(ctx context.Context) (float64, error) {
+	reader, err := r.storeReader(r.store)
+	if err != nil {
+		return 0, err
+	}
+	began := time.Now()
+	err = runSilently(reader.cat(ctx, "--format", "raw", "cold"))
+	return readRate(r.objects, began), err
+}
+
+// attach times the preparation of a plan on a mount with a new bucket. That step makes the copies.
+func (r *bulkRun) attach(ctx context.Context) (_ float64, err error) {
+	bucket, errBucket := r.server.MakeBucket(ctx)
+	target, errTarget := r.clusterVolume("target")
+	plan, errPlan := r.writePlan()
+	if err := errors.Join(errBucket, errTarget, errPlan); err != nil {
+		return 0, err
+	}
+	store := (&s3Server{r.server.Server, bucket}).at(r.link.Endpoint)
+	defer func() { err = errors.Join(err, target.unmount(), os.RemoveAll(store.Root)) }()
+	if err := target.mount(ctx, r.bench, store, "", r.settings); err != nil {
+		return 0, err
+	}
+	lock, err := os.Create(filepath.Join(target.backingDir, ".lock")) // as a running broker does
+	if err != nil {
+		return 0, err
+	}
+	defer lock.Close()
+	began := time.Now()
+	if _, err := target.d.Do(ctx, "attach", "--plan", plan, target.backingDir); err != nil {
+		return 0, err
+	}
+	copies, err := store.Objects("", ".log")
+	return readRate(copies, began), err
+}
+
+func (r *bulkRun) writePlan() (path string, err error) {
+	plan, err := (&attachplan.Plan{
+		Version: attachplan.Version, ID: attachplan.NewID(), Created: time.Now(), Shift: 1,
+		Source: attachplan.Source{Store: "s3://" + r.server.bucket + "/tierfs", Prefix: "tierfs", SharePrefix: "tierfs", Cluster: "source"},
+		Target: attachplan.Target{Cluster: "target"},
+		Topics: []attachplan.Topic{{
+			Name: "copy", SourceName: "cold", SourceID: bulkTopicID,
+			Partitions: []attachplan.Partition{{Replicas: []int32{1}, End: r.records}},
+		}},
+	}).Marshal()
+	if err != nil {
+		return "", err
+	}
+	path = filepath.Join(r.root, "plan.json")
+	return path, os.WriteFile(path, plan, 0o600)
+}

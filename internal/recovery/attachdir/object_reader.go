@@ -1,0 +1,157 @@
+package attachdir
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/tierfs/tierfs/internal/store/readahead"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+const (
+	// copyChunk is all that a copy keeps in memory, apart from the mount's read-ahead budget.
+	copyChunk = 512 << 10
+	// idleTimeout ends a download that no PUT reads. While the store throttles, its request would
+	// otherwise occupy the slot of the concurrency limiter that the retry of the PUT waits for.
+	idleTimeout = 30 * time.Second
+)
+
+// objectReader is the body of a PUT that streams from another object. It is not safe for concurrent
+// use, and must be closed.
+type objectReader struct {
+	ctx   context.Context
+	store objstore.Store
+	key   string
+	size  int64
+	// decoded, if it is not nil, provides the content of a segment instead of the object's bytes.
+	decoded *remote.Reader
+
+	digest *marker.Digest // if it is not nil, the last chunk is withheld unless the object has it
+	hash   *xxh3.Hasher
+	hashed int64 // bytes, from the beginning
+	damage error
+
+	chunk []byte
+	at    int64 // the position of chunk
+
+	mu       sync.Mutex    // guards the fields below against the idle timer; held during a read
+	download io.ReadCloser // has the bytes after chunk; may be nil
+	idle     *time.Timer   // calls close
+}
+
+// expect makes sure that only an intact object of the segment is read to its end.
+func (r *objectReader) expect(s remote.Segment) error {
+	if s.Marker.Encoding == remote.Plain {
+		r.digest = &s.Marker.LogHash
+		return nil
+	}
+	intact, err := s.Verify(r.ctx, r.store) // the digest is that of the decoded content
+	if err == nil && !intact {
+		return errDamaged
+	}
+	return err
+}
+
+func (r *objectReader) ReadAt(p []byte, off int64) (n int, err error) {
+	for n < len(p) {
+		switch at := off + int64(n); {
+		case r.damage != nil:
+			return n, r.damage
+		case at >= r.size:
+			return n, io.EOF
+		case at >= r.at && at < r.at+int64(len(r.chunk)):
+			n += copy(p[n:], r.chunk[at-r.at:])
+		default:
+			if err := r.load(min(at-at%copyChunk, r.hashed)); err != nil {
+				return n, err
+			}
+		}
+	}
+	return n, nil
+}
+
+// load fetches the chunk at a position, which is at most r.hashed.
+func (r *objectReader) load(at int64) error {
+	if at != r.at+int64(len(r.chunk)) {
+		r.close()
+	}
+	n := int(min(copyChunk, r.size-at))
+	r.at = at
+	r.chunk = slices.Grow(r.chunk[:0], n)[:n]
+	continued, err := r.readChunk()
+	if continued && objstore.Retryable(err) { // a slow PUT outlasts the deadline of a long GET
+		_, err = r.readChunk()
+	}
+	if err != nil {
+		r.chunk = nil
+		err = asDamage(err)
+		if errors.Is(err, errDamaged) {
+			r.damage = err
+		}
+		return err
+	}
+	if at == r.hashed {
+		_, _ = r.hash.Write(r.chunk) // never fails
+		r.hashed += int64(len(r.chunk))
+	}
+	if r.hashed == r.size && r.digest != nil && r.hash.Sum128().Bytes() != *r.digest {
+		r.damage = fmt.Errorf("%w: it does not have the digest of its upload", errDamaged)
+	}
+	return r.damage
+}
+
+// readChunk fills the chunk, and reports whether it has continued an earlier download. It ends the
+// download after a failure and after the last chunk.
+func (r *objectReader) readChunk() (continued bool, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	continued = r.download != nil
+	if continued {
+		r.idle.Stop()
+	} else {
+		r.download, err = readahead.Open(r.ctx, r.store, r.get, r.at, r.size-r.at)
+		if err != nil {
+			return false, err
+		}
+	}
+	_, err = io.ReadFull(r.download, r.chunk)
+	r.idle = time.AfterFunc(idleTimeout, r.close)
+	if err != nil || r.at+int64(len(r.chunk)) == r.size {
+		r.closeLocked()
+	}
+	return continued, err
+}
+
+// get requests a range. The request must not queue at the concurrency limiter, because the PUTs that
+// wait for such requests may occupy all slots.
+func (r *objectReader) get(ctx context.Context, off, n int64) (io.ReadCloser, error) {
+	ctx = objstore.WithPriority(ctx, objstore.Resumed)
+	if r.decoded != nil {
+		return r.decoded.GetRange(ctx, off, n)
+	}
+	return r.store.GetRange(ctx, r.key, off, n)
+}
+
+// close ends the download. A later read starts another one.
+func (r *objectReader) close() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.closeLocked()
+}
+
+func (r *objectReader) closeLocked() {
+	if r.download != nil {
+		r.idle.Stop()
+		_ = r.download.Close() // a read reports every failure that affects the bytes
+		r.download = nil
+	}
+}

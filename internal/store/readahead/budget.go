@@ -1,0 +1,76 @@
+// Package readahead downloads a long range of an object with parallel requests, for a consumer that
+// reads it in order. Rehydration, the copies of an attach, restores and deep checks use it. The
+// broker's reads use package chunkcache instead.
+//
+// All downloads of a mount or a command share one [Budget], which travels with the store. A download
+// never waits for memory: if the budget is used up, it streams one response at a time.
+package readahead
+
+import (
+	"sync"
+
+	"github.com/tierfs/tierfs/internal/format/storevalue"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Budget limits the bytes that are downloaded before their consumers need them. The zero value
+// allows none. All methods are safe for concurrent use.
+type Budget struct {
+	buffers sync.Pool // of *buffer; the garbage collector frees the idle ones
+
+	mu         sync.Mutex // guards the fields below
+	size, used int64
+	streams    int64 // that are open
+}
+
+// With returns a store that carries a budget.
+func With(store objstore.Store, b *Budget) objstore.Store { return storevalue.With(store, b) }
+
+// Of returns the budget of a store, or nil.
+func Of(store objstore.Store) *Budget {
+	b, _ := storevalue.Get[*Budget](store)
+	return b
+}
+
+// SetSize sets the limit in bytes.
+func (b *Budget) SetSize(size int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.size = size
+}
+
+// TryAcquire reserves n bytes if they are free. It does not wait.
+func (b *Budget) TryAcquire(n int64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.used+n > b.size {
+		return false
+	}
+	b.used += n
+	return true
+}
+
+// Release returns n bytes that TryAcquire has reserved.
+func (b *Budget) Release(n int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.used -= n
+}
+
+func (b *Budget) addStreams(n int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.streams += n
+}
+
+// share returns how many blocks an open stream may have, given those that it has. A few small
+// requests are slower than one long request, so a stream gets at least minWindow blocks, or none.
+func (b *Budget) share(has int) int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	available := int64(has) + (b.size-b.used)/blockSize
+	if available < minWindow {
+		return 0
+	}
+	return int(max(minWindow, b.size/blockSize/b.streams))
+}
