@@ -23,7 +23,7 @@ const (
 	bulkTopicID    = "dG9waWMtdG9waWMtdG9waQ"
 	// bulkPieces is the size of the partition: 384 MiB. A segment is copied with a single PUT, so the
 	// attach gets the same bytes as bulkSegments segments.
-	bulkPieces, bulkSegments = 6, 32
+	bulkPieces, bulkSegments = 6, 16
 )
 
 // bulkRun is a volume with one evicted partition, whose store limits the rate of each request.

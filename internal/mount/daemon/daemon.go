@@ -123,7 +123,7 @@ func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *con
 		return nil, err
 	}
 	d.closers.push(d.conn.Close)
-	d.conn.ReadAhead.SetSize(limited(32<<20, d.memory.atStart/32))
+	d.conn.ReadAhead.SetSize(settings.SequentialMemory(c, d.memory.atStart))
 	d.dir.location = d.conn.Location
 	d.kafka = d.newKafkaWatcher()
 	raiseFileLimit(log)

@@ -39,6 +39,12 @@ func FetchMemory(c *config.Config, limit int64) int64 {
 	return fetchMemory(c.Fetch.Memory, machine, limit)
 }
 
+// SequentialMemory returns the bytes that a mount's rehydrations, copies and checks may read ahead, in
+// addition to [FetchMemory]. Its maximum also limits their requests, which compete with readers.
+func SequentialMemory(c *config.Config, limit int64) int64 {
+	return min(FetchMemory(c, limit), maxAutoFetchMemory) / 8
+}
+
 func fetchMemory(setting config.AutoBytes, machine, limit int64) int64 {
 	if limit == 0 || limit > machine {
 		limit = machine

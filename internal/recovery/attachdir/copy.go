@@ -70,9 +70,8 @@ func (d *directory) copyObject(ctx context.Context, from, to remote.Segment, suf
 	var metadata map[string]string
 	if isLog {
 		metadata = d.metadataOf(info, to)
-		if err := r.expect(from); err != nil {
-			return err
-		}
+		stop := r.expect(from)
+		defer stop()
 	}
 	// A PUT needs the checksum first. The source's saves a second download of a large object.
 	body := objstore.Body{R: r, Size: info.Size, CRC64NVME: info.CRC64NVME}

@@ -132,3 +132,16 @@ func checkCopiesInFlight(t *testing.T, concurrency int, want int32) {
 		b.verify(plan, attachedAs(t, plan, h))
 	})
 }
+
+func TestDamagedEncodedObjectIsNotCopied(t *testing.T) {
+	src := &broker{ring: newRing(t)}
+	plan, _, _ := newEncodedSource(t, src)
+	for _, key := range keys(src.store, ".log") {
+		src.store.Corrupt(key, func(b []byte) []byte { b[len(b)-1] ^= 1; return b })
+	}
+	b := &broker{store: sim.New(sim.Options{}), from: src.store, ring: src.ring, fromRing: src.ring, name: "a", cluster: "fresh", node: 1}
+	refusal := b.format(t).start().refusal(plan)
+	if copied := keys(b.store, ".log"); refusal == "" || len(copied) > 0 {
+		t.Errorf("%q were copied: %s", copied, refusal)
+	}
+}

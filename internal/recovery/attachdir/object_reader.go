@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zeebo/xxh3"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/store/readahead"
 	"github.com/tierfs/tierfs/internal/store/remote"
@@ -39,6 +40,8 @@ type objectReader struct {
 	hash   *xxh3.Hasher
 	hashed int64 // bytes, from the beginning
 	damage error
+	// verification, if one was started, must succeed before the last chunk is read.
+	verification errgroup.Group
 
 	chunk []byte
 	at    int64 // the position of chunk
@@ -48,17 +51,26 @@ type objectReader struct {
 	idle     *time.Timer   // calls close
 }
 
-// expect makes sure that only an intact object of the segment is read to its end.
-func (r *objectReader) expect(s remote.Segment) error {
+// expect makes sure that only an intact object of the segment is read to its end. The digest of an
+// encoded object is that of its content, so a second download verifies it during the copy. The
+// caller must call stop after the last read.
+func (r *objectReader) expect(s remote.Segment) (stop func()) {
 	if s.Marker.Encoding == remote.Plain {
 		r.digest = &s.Marker.LogHash
-		return nil
+		return func() {}
 	}
-	intact, err := s.Verify(r.ctx, r.store) // the digest is that of the decoded content
-	if err == nil && !intact {
-		return errDamaged
+	ctx, cancel := context.WithCancel(withoutQueueing(r.ctx))
+	r.verification.Go(func() error {
+		intact, err := s.Verify(ctx, r.store)
+		if err == nil && !intact {
+			return errDamaged
+		}
+		return err
+	})
+	return func() {
+		cancel()
+		_ = r.verification.Wait() // the read of the last chunk has reported it
 	}
-	return err
 }
 
 func (r *objectReader) ReadAt(p []byte, off int64) (n int, err error) {
@@ -91,6 +103,9 @@ func (r *objectReader) load(at int64) error {
 	if continued && objstore.Retryable(err) { // a slow PUT outlasts the deadline of a long GET
 		_, err = r.readChunk()
 	}
+	if err == nil && at+int64(n) == r.size {
+		err = r.verification.Wait()
+	}
 	if err != nil {
 		r.chunk = nil
 		err = asDamage(err)
@@ -118,7 +133,7 @@ func (r *objectReader) readChunk() (continued bool, err error) {
 	if continued {
 		r.idle.Stop()
 	} else {
-		r.download, err = readahead.Open(r.ctx, r.store, r.get, r.at, r.size-r.at)
+		r.download, err = readahead.Open(withoutQueueing(r.ctx), r.store, r.get, r.at, r.size-r.at)
 		if err != nil {
 			return false, err
 		}
@@ -131,10 +146,13 @@ func (r *objectReader) readChunk() (continued bool, err error) {
 	return continued, err
 }
 
-// get requests a range. The request must not queue at the concurrency limiter, because the PUTs that
-// wait for such requests may occupy all slots.
+// withoutQueueing exempts the requests that a PUT waits for from the concurrency limiter, because
+// such PUTs may occupy all of its slots.
+func withoutQueueing(ctx context.Context) context.Context {
+	return objstore.WithPriority(ctx, objstore.Resumed)
+}
+
 func (r *objectReader) get(ctx context.Context, off, n int64) (io.ReadCloser, error) {
-	ctx = objstore.WithPriority(ctx, objstore.Resumed)
 	if r.decoded != nil {
 		return r.decoded.GetRange(ctx, off, n)
 	}

@@ -16,7 +16,7 @@ const (
 	// yield 580 MiB/s.
 	blockSize = 2 << 20
 	// The window, in blocks, begins at minWindow and doubles whenever the consumer has to wait.
-	minWindow, maxWindow = 4, 16
+	minWindow, maxWindow = 4, 32
 	// An unbuffered request has twice the size of the previous one, up to maxUnbuffered. The stream
 	// tries the budget again after each.
 	maxUnbuffered = 64 << 20
