@@ -88,6 +88,9 @@ func buildKafkaLog(ctx context.Context, inv *inventory) error {
 		return err
 	}
 	cb.decideTail()
+	if err := cb.endAtUnfinishedUpload(ctx); err != nil {
+		return err
+	}
 	inv.reportUnattributed()
 	cb.reportUnlinked()
 	cb.finishRemoved()

@@ -145,6 +145,7 @@ func (c *Catalog) affectedLogs(ctx context.Context, volumes []*Volume, byName ma
 
 // logsAround returns a log as it is now, and as it would be without the deleted objects.
 func (c *Catalog) logsAround(ctx context.Context, q Query, deleted map[string]string) (before, after *Log, err error) {
+	q.KeepHoles = true // a restore with --gaps keep uses every segment
 	if before, err = c.Log(ctx, q); err != nil {
 		return nil, nil, err
 	}

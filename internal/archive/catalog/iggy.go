@@ -90,7 +90,7 @@ func (ib *iggyBuilder) build(ctx context.Context) error {
 	cb := &chainBuilder{inventory: ib.inventory}
 	cb.decideChain()
 	ib.Empty = nil // the server fences a log with an empty sealed segment
-	return nil
+	return cb.endAtUnfinishedUpload(ctx)
 }
 
 func (set *replicaSet) byReplica(reference ref) bool {

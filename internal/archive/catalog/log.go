@@ -36,6 +36,9 @@ type Query struct {
 	// End, unless it is 0, is the offset before which the caller stops. The log may have later segments,
 	// but no findings about them.
 	End uint64
+	// KeepHoles reports an upload that had not finished like any other hole, for a caller that wants
+	// the later segments. The log otherwise ends there with the notice [NotUploaded].
+	KeepHoles bool
 	// Listed is [Log.Listed] of an earlier result. It may be nil.
 	Listed *Listed
 	// CreatedAfter is [Log.CreatedAfter] of an earlier result, or 0.

@@ -150,7 +150,8 @@ func (c *checker) readLog(ctx context.Context, d *directory) (*catalog.Log, erro
 	if volume == nil {
 		return nil, nil
 	}
-	return bucket.Log(ctx, catalog.Query{Name: d.path, TopicID: d.history.topicID, Volume: volume})
+	// The directory shows more exactly than the store whether a hole is an unfinished upload.
+	return bucket.Log(ctx, catalog.Query{Name: d.path, TopicID: d.history.topicID, Volume: volume, KeepHoles: true})
 }
 
 // reportDenied reports, once per check, that the credentials or keys do not cover the other replicas.

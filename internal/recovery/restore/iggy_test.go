@@ -167,6 +167,24 @@ func TestIggyGap(t *testing.T) {
 	}
 }
 
+// The log ends before an upload that a later one has overtaken, even with --gaps keep.
+func TestIggyUnfinishedUpload(t *testing.T) {
+	for _, gaps := range []Gaps{RefuseGaps, KeepGaps} {
+		n, dir := newNode(t), t.TempDir()
+		n.upload(iggyPartition, 1)
+		n.describe(false)
+		n.Metadata = map[string]string{storefmt.UploadedBelowKey: "0"}
+		n.upload(iggyPartition, 2)
+		n.remove(n.key(iggyPartition, 1, ".log"))
+		o := n.options(t, dir)
+		o.Gaps = gaps
+		if got, err := Run(t.Context(), o); err != nil || strings.Contains(kinds(got), "gap") {
+			t.Fatalf("%+v, %v", got, err)
+		}
+		n.want(t, dir, iggyPartition, n.logs[iggyPartition].records[:1], perSegment)
+	}
+}
+
 // A volume with a common segment is a replica: it extends the log and raises its start. Another
 // server with the same paths is ignored.
 func TestIggyReplicas(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -104,7 +105,9 @@ func (n *node) upload(at string, segments int, replicas ...*node) {
 			}
 			l.records, l.next = append(l.records, rec), rec.End+1
 			one.Object(one.registration(at).Key(rec, ".index"), index, nil)
-			one.Object(one.registration(at).Key(rec, ".log"), log, catalogtest.MetadataOf(rec))
+			metadata := catalogtest.MetadataOf(rec)
+			maps.Copy(metadata, one.Metadata)
+			one.Object(one.registration(at).Key(rec, ".log"), log, metadata)
 		}
 	}
 }

@@ -80,6 +80,8 @@ func (r *run) plan(ctx context.Context) error {
 // directory recorded about it.
 func (r *run) query(name string) catalog.Query {
 	q := catalog.Query{Name: name, Volume: r.volume, TopicID: r.TopicIDs[catalog.TopicOf(name)], Alone: r.Alone, Download: true, Tails: true}
+	// Iggy cannot skip a hole, so it would lose the whole log before an unfinished upload.
+	q.KeepHoles = r.Gaps == KeepGaps && catalog.LayoutOf(name) == layout.Kafka
 	q.Listed = r.earlier.Partitions[name].Listed
 	q.CreatedAfter = r.earlier.Partitions[name].CreatedAfter
 	if was := r.earlier.Partitions[name]; was.TopicID != "" && (q.TopicID == "" || q.TopicID == was.TopicID) {

@@ -16,6 +16,27 @@ func (p *Partition) NotUploaded() []Segment {
 	return p.segmentsAfterPrefix(uploadedPrefix, Segment.CountsAsUploaded)
 }
 
+// uploadedBelow returns the base offset of the oldest segment that awaits its upload, or limit if
+// that is lower. A quarantined or oversized segment awaits none, so that a recovery reports it as a
+// gap instead of ending the log there.
+func (p *Partition) uploadedBelow(limit uint64) uint64 {
+	p.table.mu.RLock()
+	end, _ := p.segments.find(limit)
+	first := min(p.segments.prefixLen(uploadedPrefix), end)
+	earlier := slices.Clone(p.segments.entries[first:end])
+	p.table.mu.RUnlock()
+	for _, e := range earlier {
+		if e.file.State() != Local {
+			continue
+		}
+		use, err := e.file.Usage() // it fails if the broker has deleted the segment
+		if err == nil && use.Size > 0 && use.Size <= maxObject {
+			return e.start
+		}
+	}
+	return limit
+}
+
 // NotRemote returns the segments in ascending order, beginning with the oldest one that is neither
 // remote nor empty. It omits local segments whose object is archived. Its cost does not depend on
 // the number of earlier segments.

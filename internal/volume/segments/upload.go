@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strconv"
 
 	"golang.org/x/sys/unix"
 
@@ -181,6 +182,7 @@ func (u *Upload) assignKeys() (err error) {
 		o := &u.Objects[i]
 		if o.Log {
 			o.Metadata = remote.Metadata(u.Record)
+			o.Metadata[storefmt.UploadedBelowKey] = strconv.FormatUint(u.p.uploadedBelow(u.Record.Start), 10)
 			maps.Copy(o.Metadata, u.broker.SegmentMetadata(read, u.Record.Start, u.Record.End))
 			if u.p.Compacted() {
 				o.Metadata[storefmt.CompactedKey] = storefmt.CompactedValue(u.sparse)

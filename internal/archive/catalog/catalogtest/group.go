@@ -161,6 +161,7 @@ func (l *Log) Store(start, end uint64, content []byte, files map[string][]byte) 
 	b.Object(l.Key(rec, storefmt.SidecarSuffix), b.must(io.ReadAll(io.NewSectionReader(object, 0, size))), nil)
 	b.must(nil, err)
 	metadata := MetadataOf(rec)
+	maps.Copy(metadata, b.Metadata)
 	kafka, _ := layout.Find(layout.Kafka, 0)
 	maps.Copy(metadata, kafka.SegmentMetadata(func(name string) ([]byte, error) { return l.files()[name], nil }, start, end))
 	if l.Sparse {
