@@ -208,7 +208,7 @@ func Default() *Config {
 			S3:                    S3{URLStyle: "auto", CredentialsSource: "auto"},
 		},
 		Upload: Upload{
-			Concurrency:    4,
+			Concurrency:    16,
 			LoopBackoffMax: Duration(10 * time.Second),
 			SegmentTimeout: Duration(90 * time.Second),
 			Bandwidth:      UnlimitedRate,

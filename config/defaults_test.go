@@ -55,7 +55,7 @@ container = ""
 endpoint = ""
 account_key = ""
 [upload]
-concurrency = 4
+concurrency = 16
 loop_backoff_max = "10 s"
 segment_timeout = "90 s"
 bandwidth = "unlimited"

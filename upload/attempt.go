@@ -22,11 +22,12 @@ type attempt struct {
 	p           *tier.Partition
 	s           tier.Segment
 	changes     int64              // the file's change count when the attempt began
-	verifying   *nextVerification  // started while the previous segment was sent; may be nil
 	verified    *segments.Verified // set while the upload waits for the store's permission to begin
 	upload      *tier.Upload       // nil until prepared
 	sent        []bool             // whether each of the upload's objects was put and verified
 	activity    activity           // of the current try
+	urgency     *objstore.Urgency  // of the current try
+	sequence    int                // the queue's begun when the current try started
 	skipStagger bool               // upload without waiting for the stagger delay
 }
 
@@ -66,7 +67,6 @@ type result struct {
 	marker         marker.Marker               // the upload's marker
 	adopted        bool                        // another volume had uploaded the same bytes
 	unverified     *segments.VerificationError // why the segment failed verification; nil if it passed
-	next           *nextVerification           // verification of the next segment; may be nil
 }
 
 // runAttempt prepares, sends and commits an upload. After a failure the attempt keeps its
@@ -92,9 +92,7 @@ func (u *uploader) runAttempt(ctx context.Context, q *partitionQueue, a *attempt
 	r.prepared = true
 	r.marker = a.upload.Record
 	r.unverified = a.upload.Odd
-	if s, ok := u.nextToVerify(q, a); ok {
-		r.next = u.verifyNext(ctx, a.p, s)
-	}
+	u.noteSending(q)
 	a.activity.touch()
 	r.err = u.send(ctx, a)
 	if r.err == nil {
@@ -116,7 +114,7 @@ func (u *uploader) runAttempt(ctx context.Context, q *partitionQueue, a *attempt
 // staggeredUntil returns the time until which a new attempt must leave its segment to the other
 // volumes that have it. It returns the zero time if the upload can begin.
 func (u *uploader) staggeredUntil(a *attempt) (until time.Time) {
-	if a.skipStagger || a.upload != nil || a.verified != nil || a.verifying != nil {
+	if a.skipStagger || a.upload != nil || a.verified != nil {
 		return time.Time{}
 	}
 	if until = u.staggerEnd(a.p, a.s); !until.After(time.Now()) {
@@ -142,24 +140,23 @@ func (u *uploader) staggerEnd(p *tier.Partition, s tier.Segment) time.Time {
 // prepare begins the upload, and uses an earlier verification if there is one. If that leads to a
 // refusal, prepare verifies the segment again, because the reason may no longer apply.
 func (u *uploader) prepare(ctx context.Context, a *attempt) (*tier.Upload, error) {
-	if a.verified != nil || a.verifying != nil {
-		verified, err := a.takeVerified()
-		up, err := u.begin(ctx, a, verified, err)
+	if verified := a.verified; verified != nil {
+		a.verified = nil
+		up, err := u.begin(ctx, a, verified)
 		if _, refused := errors.AsType[*tier.Refused](err); !refused {
 			return up, err
 		}
 	}
 	verified, err := u.b.volume.Transfers.Verify(ctx, a.p, a.s)
-	return u.begin(ctx, a, verified, err)
-}
-
-// begin begins the upload of a verified segment, unless the store shows that another volume is
-// uploading it. The attempt keeps verified until the store allows the upload. err is the error of
-// the verification.
-func (u *uploader) begin(ctx context.Context, a *attempt, verified *segments.Verified, err error) (*tier.Upload, error) {
 	if err != nil {
 		return nil, err
 	}
+	return u.begin(ctx, a, verified)
+}
+
+// begin begins the upload of a verified segment, unless the store shows that another volume is
+// uploading it. The attempt keeps verified until the store allows the upload.
+func (u *uploader) begin(ctx context.Context, a *attempt, verified *segments.Verified) (*tier.Upload, error) {
 	a.activity.touch() // the try waits for the store from here on
 	checkCtx, cancel := context.WithTimeout(ctx, u.b.opt.SegmentTimeout)
 	defer cancel()
@@ -173,23 +170,6 @@ func (u *uploader) begin(ctx context.Context, a *attempt, verified *segments.Ver
 		return nil, err
 	}
 	return verified.Begin()
-}
-
-// nextToVerify returns the segment that may be verified while the attempt is sent. There is no such
-// segment while uploads are failing or another queue is waiting to be dispatched.
-func (u *uploader) nextToVerify(q *partitionQueue, a *attempt) (s tier.Segment, ok bool) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	now := time.Now()
-	if u.outage.failures > 0 || q.failures > 0 || q.waiting < 2 || !a.isOf(q.next) {
-		return s, false
-	}
-	for _, other := range u.queues {
-		if other.ready(now) {
-			return s, false
-		}
-	}
-	return q.following[0], true
 }
 
 // send puts each object and verifies it in the store. The sidecar object is sent first, so that no

@@ -55,7 +55,7 @@ type Options struct {
 	// StorageClass is the storage class of segment objects. "" selects the bucket's default.
 	StorageClass string
 
-	Concurrency int           // maximum concurrent uploads; 0 means 4
+	Concurrency int           // maximum concurrent uploads; 0 means 16
 	BackoffMax  time.Duration // maximum backoff of a partition; 0 means 10 s
 	// SegmentTimeout is the timeout for the upload of one segment. The time needed to transfer the
 	// segment at [MinRate] is added to it. 0 means 90 s.
@@ -79,7 +79,7 @@ func (o Options) withDefaults() Options {
 	if o.Away == nil {
 		o.Away = func() (since time.Time, unreachable bool) { return time.Time{}, false }
 	}
-	o.Concurrency = cmp.Or(max(o.Concurrency, 0), 4)
+	o.Concurrency = cmp.Or(max(o.Concurrency, 0), 16)
 	o.BackoffMax = cmp.Or(max(o.BackoffMax, 0), 10*time.Second)
 	o.SegmentTimeout = cmp.Or(max(o.SegmentTimeout, 0), 90*time.Second)
 	o.DeleteBatch = cmp.Or(max(o.DeleteBatch, 0), 300)

@@ -156,7 +156,7 @@ func TestMinRate(t *testing.T) {
 		concurrency int
 		want        int64
 	}{
-		{0, 4, 1 << 20}, {Unlimited, 4, 1 << 20}, {1 << 30, 4, 1 << 20}, {1 << 20, 4, 1 << 17}, {1, 4, 1},
+		{0, 4, 1 << 20}, {Unlimited, 4, 1 << 20}, {1 << 30, 4, 1 << 20}, {1 << 20, 4, 1 << 17}, {1, 4, 1}, {Unlimited, 16, 1 << 18},
 	} {
 		t.Run(fmt.Sprint(c.bandwidth), func(t *testing.T) {
 			if got := MinRate(c.bandwidth, c.concurrency); got != c.want {

@@ -5,8 +5,8 @@
 // The three main loops share only the volume:
 //
 //   - The uploader (uploader.go) has a queue for each partition with segments to upload. A queue
-//     uploads one segment at a time, oldest first (attempt.go), and verifies the next segment
-//     meanwhile (verifynext.go). The number of concurrent uploads grows with the backlog.
+//     begins its uploads oldest first (attempt.go), and sends several in parallel if it has a
+//     backlog (window.go).
 //   - The evictor (evictor.go) evicts segments by age, by size, and when the disk fills up. It
 //     begins with the oldest segment of a partition.
 //   - The garbage collector (gc.go) deletes objects whose tombstones are past their grace period.

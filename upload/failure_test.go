@@ -24,6 +24,7 @@ import (
 func TestBackoff(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.opt.BackoffMax = 2 * time.Second
+		w.opt.Concurrency = 1
 		w.fill("a-0", 2)
 		var failing atomic.Bool
 		failing.Store(true)

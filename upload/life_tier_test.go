@@ -94,22 +94,15 @@ func (m *life) uploadNext(p *tier.Partition) bool {
 	}
 	m.background("look", func() error { u.refresh(p, true); return nil })
 	l := u.queues[p]
-	if l == nil || !l.ready(time.Now()) {
+	if l == nil {
 		return false
 	}
-	a := l.interrupted
-	if a == nil {
-		a = &attempt{p: l.p, s: l.next, changes: l.next.File.Changes()}
-	} else {
-		l.interrupted = nil
-		u.interrupted--
+	if _, ready := l.startable(time.Now()); !ready {
+		return false
 	}
-	l.busy, l.waiting = true, 1 // disables early verification, which would use another goroutine
-	u.running++
+	a, _ := u.admit(l, time.Now()) // refresh has dropped the stale uploads
 	m.background("upload", func() error {
 		r := u.runAttempt(context.Background(), l, a)
-		l.waiting = len(l.toUpload(p.Segments()))
-		u.backlog = l.waiting
 		u.finish(context.Background(), r)
 		if m.storeFault == storeHealthy || objstore.Retryable(r.err) {
 			return r.err

@@ -235,8 +235,10 @@ func (m *life) stop() {
 	}
 	if m.b != nil {
 		for _, q := range m.b.uploader.queues {
-			if q.interrupted != nil && q.interrupted.upload != nil {
-				q.interrupted.close()
+			for _, a := range q.interrupted {
+				if a.upload != nil {
+					a.close()
+				}
 			}
 		}
 	}

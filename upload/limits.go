@@ -40,6 +40,25 @@ func (b *Background) options() *Options {
 	return &b.opt
 }
 
+const (
+	// baseConcurrency is the number of uploads that any disk and any link are assumed to sustain.
+	baseConcurrency = 4
+	// minBandwidthShare is the rate in bytes per second at which a segment of 1 GiB is sent before
+	// the claim on its upload expires, and another replica uploads it too.
+	minBandwidthShare = 4 << 20
+)
+
+// maxRunning returns the most uploads that run at a time. Under a low bandwidth limit, more uploads
+// would only make each of them slower.
+func (o *Options) maxRunning() int {
+	useful := max(baseConcurrency, o.Bandwidth/minBandwidthShare)
+	return int(min(int64(o.Concurrency), useful))
+}
+
+// maxPreparing returns the most uploads that verify or encode their segments at a time. That work
+// competes with the broker for the disk and the CPU.
+func (o *Options) maxPreparing() int { return max(baseConcurrency, o.Concurrency/4) }
+
 // minPiece and maxPiece bound the limiter's burst size, so that a slow rate flows evenly and a fast
 // rate needs few waits.
 const (
@@ -104,10 +123,11 @@ func (t *throttled) ReadAt(p []byte, off int64) (int, error) {
 	return done, nil
 }
 
-// MinRate returns the rate in bytes per second below which an upload counts as hung. It is 1
-// MiB/s, or less if the total bandwidth does not allow each upload that rate.
+// MinRate returns the rate in bytes per second below which an upload counts as hung. It is 1 MiB/s
+// for up to four uploads. More uploads divide 4 MiB/s, so that they do not need a faster link. The
+// rate is less if the total bandwidth does not allow each upload that much.
 func MinRate(bandwidth int64, concurrency int) int64 {
-	const floor = 1 << 20
+	floor := int64((baseConcurrency << 20) / max(concurrency, baseConcurrency))
 	if bandwidth <= 0 || bandwidth == Unlimited {
 		return floor
 	}
@@ -119,7 +139,7 @@ func MinRate(bandwidth int64, concurrency int) int64 {
 func (o *Options) deadline(bytes int64, readBack bool) time.Duration {
 	d := o.SegmentTimeout + transfer(bytes, MinRate(o.Bandwidth, o.Concurrency))
 	if readBack {
-		d += transfer(bytes, MinRate(Unlimited, 1))
+		d += transfer(bytes, MinRate(Unlimited, o.Concurrency))
 	}
 	return d
 }

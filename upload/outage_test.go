@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"runtime"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -157,10 +158,10 @@ func TestFlakyStore(t *testing.T) {
 }
 
 // An outage with a backlog of a thousand sealed segments costs few requests and little memory.
-// Afterwards all segments are uploaded automatically, in order within each partition.
+// Afterwards all segments are uploaded automatically.
 func TestOutageOfTenMinutes(t *testing.T) {
 	bubble(t, func(w *world) {
-		const partitions, sealed, outage, latency = 8, 130, 10 * time.Minute, 50 * time.Millisecond
+		const partitions, sealed, outage, latency = 8, 135, 10 * time.Minute, 50 * time.Millisecond
 		for i := range partitions {
 			w.fill(fmt.Sprintf("a-%d", i), sealed)
 		}
@@ -190,15 +191,15 @@ func TestOutageOfTenMinutes(t *testing.T) {
 		before := heap()
 		w.after(outage - time.Second)
 		grown := heap() - before
-		// Until the circuit breaker opens after five seconds, four uploads retry. The backoff
+		// Until the circuit breaker opens after five seconds, 16 uploads retry. The backoff
 		// before the n-th try is at most 100 ms x 2^(n-1), and half of that on average, so each
 		// makes hardly more than ten tries. Then one upload at a time sends a request every two
 		// seconds for StoreRetryTimeout, which makes six requests including both ends, and backs
 		// off for ten seconds.
-		if n, most := requests.Load(), int64(4*10+10*60/20*6); n > most || n < 60 {
+		if n, most := requests.Load(), int64(16*10+10*60/20*6); n > most || n < 60 {
 			t.Errorf("%d requests during the outage, want at most %d, and one in ten seconds", n, most)
 		}
-		// Each partition may keep one prepared upload, of a few KiB.
+		// Each interrupted upload keeps a few KiB.
 		if grown > 1<<20 {
 			t.Errorf("the heap grew by %d bytes", grown)
 		}
@@ -207,7 +208,7 @@ func TestOutageOfTenMinutes(t *testing.T) {
 		}
 		t.Logf("%d requests, the heap grew by %d bytes", requests.Load(), grown)
 
-		// Each segment needs two PUTs of 50 ms and their verification. With four concurrent uploads
+		// Each segment needs two PUTs of 50 ms and their verification. With 16 concurrent uploads
 		// that takes under a minute, plus ten seconds until the first retry.
 		over := time.Now().Add(time.Second)
 		for w.b.Status().LagBytes > 0 {
@@ -221,8 +222,8 @@ func TestOutageOfTenMinutes(t *testing.T) {
 			name := fmt.Sprintf("a-%d", i)
 			w.want(name, strings.Repeat("u", sealed)+"l")
 			for n, start := range stored.of(name) {
-				if want := fmt.Sprint(n * perSegment); start != want {
-					t.Fatalf("%s: segment %s was stored where %s was due", name, start, want)
+				if offset, _ := strconv.Atoi(start); offset >= (n+windowSize)*perSegment {
+					t.Fatalf("%s: segment %s was stored after only %d others", name, start, n)
 				}
 			}
 		}

@@ -29,14 +29,13 @@ func (u *uploader) finish(ctx context.Context, r result) {
 	u.b.opt.Metrics.Running(-1)
 	u.mu.Lock()
 	u.running--
-	r.q.busy = false
+	r.q.removeRunning(r.a)
 	keep := r.store && ctx.Err() == nil && u.interrupted < maxInterrupted
 	if keep {
-		r.q.interrupted = r.a
+		r.q.interrupted = append(r.q.interrupted, r.a)
 		u.interrupted++
 	}
 	u.mu.Unlock()
-	u.nextVerification = r.next
 	if r.store && !keep {
 		u.abort(r.a)
 	}
@@ -84,7 +83,9 @@ func (u *uploader) succeeded(r result) {
 	}
 	u.mu.Lock()
 	over := u.outage
-	r.q.recovered()
+	if r.q.isFirst(r.a) {
+		r.q.recovered()
+	}
 	u.outage = outage{}
 	u.succeededAt = time.Now()
 	u.mu.Unlock()
@@ -117,12 +118,16 @@ func (u *uploader) refused(r result, why layout.Reason) {
 	now := time.Now()
 	u.mu.Lock()
 	defer u.mu.Unlock()
+	delay := refusalBackoff
 	if awaitsCheckpoint(why) {
 		r.q.reject(r.a.s, r.a.changes, why, true)
-		r.q.refuse(why, now, now.Add(checkpointBackoff))
-		return
+		delay = checkpointBackoff
 	}
-	r.q.refuse(why, now, now.Add(refusalBackoff))
+	if r.q.isFirst(r.a) {
+		r.q.refuse(why, now, now.Add(delay))
+	} else {
+		r.q.windowClosed = true
+	}
 }
 
 // awaitsCheckpoint reports whether a segment is refused because its broker may still truncate or
@@ -149,12 +154,17 @@ func (u *uploader) failed(r result) {
 	now := time.Now()
 	u.mu.Lock()
 	q := r.q
-	q.fail(r.err, now.Add(-r.took), now, longest)
+	failures := 1
+	if q.isFirst(r.a) {
+		q.fail(r.err, now.Add(-r.took), now, longest)
+		failures = q.failures
+	} else {
+		q.windowClosed = true
+	}
 	if outage {
 		u.outage.until = now.Add(backoff(u.outage.failures, opt.BackoffMax))
 		u.outage.failures++
 	}
-	failures := q.failures
 	shouldLog := failures == 1 || now.Sub(q.logged) >= logEvery
 	if outage && u.outage.failures > 1 { // one line in the log for all partitions
 		shouldLog = now.Sub(u.logged) >= logEvery
@@ -187,7 +197,9 @@ func (u *uploader) makeUrgent(p *tier.Partition) {
 	}
 	q.urgentUntil = now.Add(urgentTime)
 	u.skipStaggerLocked(q, now)
-	q.urgency.Raise(objstore.DiskPressure)
+	for _, a := range q.running {
+		a.urgency.Raise(objstore.DiskPressure)
+	}
 }
 
 // reasonLocal returns why a sealed segment is not uploaded yet.
@@ -202,11 +214,11 @@ func (u *uploader) reasonLocal(p *tier.Partition, s tier.Segment) layout.Reason 
 		return r.reason
 	}
 	switch {
-	case q.waiting == 0 || q.next.Start != s.Start || q.busy && q.failures == 0:
+	case q.waiting == 0 || q.next.Start != s.Start:
 		return segments.ReasonNotYet
 	case q.failures > 0:
 		return ReasonFailing
-	case q.refused != "":
+	case q.refused != "" && !q.isRunning(s):
 		return q.refused
 	}
 	return segments.ReasonNotYet

@@ -7,7 +7,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -17,17 +16,19 @@ import (
 type partitionQueue struct {
 	p           *tier.Partition
 	path        string         // of p when the queue was created; it only breaks ties
-	waiting     int            // number of sealed segments to upload
+	waiting     int            // number of sealed segments to upload, including the running ones
 	next        tier.Segment   // the oldest of these segments; valid while waiting > 0
 	following   []tier.Segment // the first few segments after next; not empty while waiting > 1
 	queuedSince time.Time      // the queue that has waited longest is served first
-	busy        bool           // an upload is running
-	activity    *activity      // of the running or the last upload; may be nil
 	notBefore   time.Time      // no upload starts before this time
 	urgentUntil time.Time      // the queue has priority until this time
 	// skipStaggerUntil is the time until which the queue's uploads ignore the stagger delay.
 	skipStaggerUntil time.Time
-	urgency          *objstore.Urgency // of the running or the last upload; may be nil
+
+	running      []*attempt // in the order in which they started
+	preparing    *attempt   // the running attempt that is not being sent yet; may be nil
+	begun        int        // the number of attempts that have begun to send
+	windowClosed bool       // a segment after next has failed or was refused
 
 	failures     int       // consecutive failures
 	failingSince time.Time // time of the first of these failures
@@ -40,7 +41,7 @@ type partitionQueue struct {
 	refusedSince time.Time
 
 	rejected    map[uint64]rejection // skipped or postponed segments, by base offset
-	interrupted *attempt             // an upload that the store failed; the next try resumes it
+	interrupted []*attempt           // uploads that the store failed; their next tries resume them
 }
 
 // rejection describes a segment that cannot be uploaded in its current state. The segment is tried
@@ -68,7 +69,7 @@ func (r rejection) appliesTo(s tier.Segment) bool {
 // at most once per watchMinInterval.
 const backlogDivisor = 16
 
-// advance moves on to the successor of a segment that was uploaded or postponed. It returns false
+// advance removes a segment that was uploaded or postponed from the queue. It returns false
 // if that requires a listing of the segment table. The next update finds any segment that has
 // changed meanwhile.
 func (q *partitionQueue) advance(r result, now time.Time) bool {
@@ -76,12 +77,20 @@ func (q *partitionQueue) advance(r result, now time.Time) bool {
 	if r.err != nil && !postponed {
 		return false
 	}
-	if q.waiting < 2 || len(q.following) < 2 || q.next.File != r.a.s.File || q.rejected[q.following[0].Start].until.After(now) {
+	if q.waiting < 2 || len(q.following) < windowSize || q.rejected[q.following[0].Start].until.After(now) {
+		return false
+	}
+	i := slices.IndexFunc(q.following, func(s tier.Segment) bool { return s.File == r.a.s.File })
+	if i < 0 && !q.isFirst(r.a) {
 		return false
 	}
 	if !postponed {
-		delete(q.rejected, q.next.Start)
+		delete(q.rejected, r.a.s.Start)
 		q.waiting--
+	}
+	if i >= 0 {
+		q.following = slices.Delete(q.following, i, i+1)
+		return true
 	}
 	q.next = q.following[0]
 	q.following = q.following[1:]
@@ -91,15 +100,15 @@ func (q *partitionQueue) advance(r result, now time.Time) bool {
 }
 
 // update rebuilds the queue from the partition's segments in the segment table. event means that
-// the segment table has changed since the last call. The caller must abort the returned attempt,
-// because its segment has changed or is gone.
-func (q *partitionQueue) update(segs []tier.Segment, now time.Time, event bool) (drop *attempt) {
+// the segment table has changed since the last call. The caller must abort the returned attempts,
+// because their segments have changed or are gone.
+func (q *partitionQueue) update(segs []tier.Segment, now time.Time, event bool) (drop []*attempt) {
 	waiting := q.toUpload(segs)
 	same := len(waiting) > 0 && q.waiting > 0 && waiting[0].File == q.next.File && waiting[0].Start == q.next.Start
 	q.waiting = len(waiting)
 	if q.waiting > 0 {
 		q.next = waiting[0]
-		q.following = slices.Clone(waiting[1:min(q.waiting, 2+q.waiting/backlogDivisor)])
+		q.following = slices.Clone(waiting[1:min(q.waiting, 2*windowSize+q.waiting/backlogDivisor)])
 	}
 	if !same {
 		q.queuedSince = now
@@ -111,9 +120,15 @@ func (q *partitionQueue) update(segs []tier.Segment, now time.Time, event bool) 
 	if r := q.rejected[q.next.Start]; q.waiting > 0 && r.until.After(now) { // no other segment is left
 		q.refuse(r.reason, now, r.until)
 	}
-	if q.interrupted != nil && !q.busy && (q.waiting == 0 || !q.interrupted.isOf(q.next)) {
-		drop, q.interrupted = q.interrupted, nil
+	var kept []*attempt
+	for _, a := range q.interrupted {
+		if slices.ContainsFunc(waiting, a.isOf) {
+			kept = append(kept, a)
+		} else {
+			drop = append(drop, a)
+		}
 	}
+	q.interrupted = kept
 	return drop
 }
 
@@ -161,6 +176,7 @@ func (q *partitionQueue) prune(segs []tier.Segment) {
 
 // recovered clears failures and refusals.
 func (q *partitionQueue) recovered() {
+	q.windowClosed = false
 	q.failures = 0
 	q.failingSince = time.Time{}
 	q.lastFailure = time.Time{}
@@ -217,28 +233,40 @@ func (q *partitionQueue) deferToClaim(a *attempt, until, now time.Time) {
 	q.rejected[a.s.Start] = r
 }
 
-// takeVerified returns the verification result of the next segment that was saved when another
-// volume claimed the segment first. It returns nil if there is none.
-func (q *partitionQueue) takeVerified() *segments.Verified {
-	r := q.rejected[q.next.Start]
-	if r.verified == nil || !r.appliesTo(q.next) {
+// takeVerified returns the verification result of a segment that was saved when another volume
+// claimed the segment first. It returns nil if there is none.
+func (q *partitionQueue) takeVerified(s tier.Segment) *segments.Verified {
+	r := q.rejected[s.Start]
+	if r.verified == nil || !r.appliesTo(s) {
 		return nil
 	}
 	verified := r.verified
 	r.verified = nil
-	q.rejected[q.next.Start] = r
+	q.rejected[s.Start] = r
 	return verified
 }
 
-// ready reports whether the queue can start an upload now.
-func (q *partitionQueue) ready(now time.Time) bool {
-	return q.waiting > 0 && !q.busy && !q.notBefore.After(now)
+// takeInterrupted removes and returns the interrupted upload of a segment's file, or returns nil.
+func (q *partitionQueue) takeInterrupted(s tier.Segment) *attempt {
+	i := slices.IndexFunc(q.interrupted, func(a *attempt) bool { return a.s.File == s.File })
+	if i < 0 {
+		return nil
+	}
+	a := q.interrupted[i]
+	q.interrupted = slices.Delete(q.interrupted, i, i+1)
+	return a
 }
 
-// before reports whether the queue is served before o.
+// before reports whether the queue is served before o, which may be nil.
 func (q *partitionQueue) before(o *partitionQueue, now time.Time) bool {
+	if o == nil {
+		return true
+	}
 	if a, b := q.urgentUntil.After(now), o.urgentUntil.After(now); a != b {
 		return a
+	}
+	if len(q.running) != len(o.running) {
+		return len(q.running) < len(o.running)
 	}
 	if !q.queuedSince.Equal(o.queuedSince) {
 		return q.queuedSince.Before(o.queuedSince)
@@ -251,7 +279,7 @@ func (q *partitionQueue) before(o *partitionQueue, now time.Time) bool {
 
 // idle reports whether the uploader may discard the queue.
 func (q *partitionQueue) idle() bool {
-	return q.waiting == 0 && !q.busy && q.interrupted == nil && len(q.rejected) == 0
+	return q.waiting == 0 && !q.busy() && len(q.interrupted) == 0 && len(q.rejected) == 0
 }
 
 // verifyFailure returns why a segment failed verification. The result is one of a few fixed

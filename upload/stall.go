@@ -114,9 +114,10 @@ func (u *uploader) waitOf(p *tier.Partition) uploadWait {
 		w.timeout = share.DefaultClaimTTL + stallTimeout
 	}
 	switch {
-	case q.busy:
-		if _, sending := q.activity.last(); sending || !claimed {
-			w.why, w.progressed = reasonHangs, q.progressed()
+	case q.busy():
+		oldest := &q.running[0].activity // the eviction waits for this upload
+		if _, sending := oldest.last(); sending || !claimed {
+			w.why, w.progressed = reasonHangs, oldest.progressed()
 		}
 	case !claimed:
 		w.progressed = u.queueProgressed()
@@ -133,17 +134,20 @@ func (u *uploader) waitOf(p *tier.Partition) uploadWait {
 func (u *uploader) queueProgressed() time.Time {
 	last := u.succeededAt
 	for _, q := range u.queues {
-		if q.busy && (u.outage.failures == 0 || q.progressed().Sub(q.activity.began) > 2*StoreRetryTimeout) {
-			last = later(last, q.progressed())
+		for _, a := range q.running {
+			progressed := a.activity.progressed()
+			if u.outage.failures == 0 || progressed.Sub(a.activity.began) > 2*StoreRetryTimeout {
+				last = later(last, progressed)
+			}
 		}
 	}
 	return last
 }
 
-// progressed returns when a busy queue last made progress. Verifying the segment counts as
+// progressed returns when a running try last made progress. Verifying the segment counts as
 // progress, because that only reads the local disk.
-func (q *partitionQueue) progressed() time.Time {
-	if at, sending := q.activity.last(); sending {
+func (a *activity) progressed() time.Time {
+	if at, sending := a.last(); sending {
 		return at
 	}
 	return time.Now()

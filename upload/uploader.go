@@ -35,21 +35,19 @@ const (
 // uploader has a queue for each partition with segments to upload. One goroutine decides which
 // queue starts an upload, and each upload runs in its own goroutine.
 type uploader struct {
-	b                *Background
-	wakeup           wakeup
-	retuned          wakeup // the retention rules may have changed
-	results          chan result
-	limiter          *rate.Limiter
-	changed          signal            // fires after each result
-	nextVerification *nextVerification // from the last result; dispatch uses or drops it
-	verifiers        sync.WaitGroup
+	b       *Background
+	wakeup  wakeup
+	retuned wakeup // the retention rules may have changed
+	results chan result
+	limiter *rate.Limiter
+	changed signal // fires after each result
 
 	mu          sync.Mutex // guards the fields below and the queues; never held across a call into tier
 	queues      map[*tier.Partition]*partitionQueue
 	running     int
 	backlog     int // segments to upload
 	scanned     int // number of segments scanned by refresh, for tests
-	interrupted int // queues with an interrupted upload
+	interrupted int // interrupted uploads of all queues
 	outage      outage
 	succeededAt time.Time // when the last upload of any partition succeeded
 	logged      time.Time // time of the last log line about an outage
@@ -102,19 +100,17 @@ func (u *uploader) stop() {
 		u.running--
 		u.mu.Unlock()
 		u.b.opt.Metrics.Running(-1)
-		r.next.drop()
 		if r.store {
 			u.abort(r.a)
 		}
 	}
-	u.verifiers.Wait()
 	u.mu.Lock()
 	queues := u.queues
 	u.queues = map[*tier.Partition]*partitionQueue{}
 	u.mu.Unlock()
 	for _, q := range queues {
-		if q.interrupted != nil {
-			u.abort(q.interrupted)
+		for _, a := range q.interrupted {
+			u.abort(a)
 		}
 	}
 }
@@ -158,18 +154,16 @@ func (u *uploader) refresh(p *tier.Partition, event bool) (scanned int) {
 	u.backlog -= q.waiting
 	drop := q.update(segs, time.Now(), event)
 	u.backlog += q.waiting
-	if drop != nil {
-		u.interrupted--
-	}
+	u.interrupted -= len(drop)
 	if q.idle() {
 		delete(u.queues, p)
 	}
 	u.b.opt.Metrics.Queue(u.backlog)
-	waits := q.waiting > 0 && !q.busy
+	waits := q.waiting > 0 && !q.isRunning(q.next)
 	next := q.next
 	u.mu.Unlock()
-	if drop != nil {
-		u.abort(drop)
+	for _, a := range drop {
+		u.abort(a)
 	}
 	if waits {
 		u.waitForQuiet(q, next)
@@ -189,9 +183,10 @@ func (u *uploader) advance(r result) bool {
 	ok := q.advance(r, time.Now())
 	u.backlog += q.waiting
 	u.b.opt.Metrics.Queue(u.backlog)
+	waits := ok && !q.isRunning(q.next)
 	next := q.next
 	u.mu.Unlock()
-	if ok {
+	if waits {
 		u.waitForQuiet(q, next)
 	}
 	return ok
@@ -215,101 +210,110 @@ func (u *uploader) waitForQuiet(q *partitionQueue, s tier.Segment) {
 	}
 }
 
-// dispatch starts the uploads that may start, and returns when to call it again. It drops
-// u.nextVerification unless the upload of that segment starts now.
+// dispatch starts the uploads that may start, and returns when to call it again.
 func (u *uploader) dispatch(ctx context.Context) (next time.Time) {
-	defer func() {
-		u.nextVerification.drop()
-		u.nextVerification = nil
-	}()
 	if ctx.Err() != nil || !u.b.mayAct() {
 		return time.Time{} // a wakeup is sent when that changes
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	now := time.Now()
-	for {
-		first, oldest, next := u.nextQueue(now)
-		if first == nil || u.running >= u.allowedUploads(now.Sub(oldest), now) {
+	if u.outage.until.After(now) {
+		return u.outage.until
+	}
+	for u.running < u.allowedUploads() {
+		q, next := u.nextQueue(now)
+		if q == nil {
 			return next
 		}
-		u.start(ctx, first)
+		a, stale := u.admit(q, now)
+		go func() {
+			if stale != nil {
+				u.abort(stale)
+			}
+			u.results <- u.runAttempt(objstore.WithUrgency(ctx, a.urgency), q, a)
+		}()
 	}
+	return time.Time{} // only a result frees a slot
 }
 
-// nextQueue returns the queue to start next, the time since which the oldest queue has waited, and
-// the time at which the result may change without an event. The caller holds u.mu.
-func (u *uploader) nextQueue(now time.Time) (first *partitionQueue, oldest, next time.Time) {
-	if u.outage.until.After(now) {
-		next = u.outage.until
+// allowedUploads returns how many uploads may run concurrently. The caller holds u.mu.
+func (u *uploader) allowedUploads() int {
+	if u.outage.failures > 0 {
+		return 1
 	}
+	return u.b.options().maxRunning()
+}
+
+// nextQueue returns the queue that may start an upload now, or nil, and the time at which the result
+// may change without an event. A partition's first upload precedes the further ones of any other
+// partition. One partition is served for every two waiting segments, and all are once a segment has
+// waited for rampUpAfter, or for an earlier upload of its partition. The caller holds u.mu.
+func (u *uploader) nextQueue(now time.Time) (_ *partitionQueue, next time.Time) {
 	// Once maxInterrupted is reached, only interrupted uploads test whether the store has
 	// recovered, because verifying another segment would be wasted work. One in maxInterrupted
 	// tries may still go to another queue, in case the store rejects only the interrupted uploads.
 	onlyInterrupted := u.interrupted >= maxInterrupted && u.outage.failures%maxInterrupted > 0
+	var firstIdle, firstBusy *partitionQueue
+	var busy, preparing int
+	behind := false
 	for _, q := range u.queues {
-		switch {
-		case onlyInterrupted && q.interrupted == nil:
-		case q.ready(now):
-			if first == nil || q.before(first, now) {
-				first = q
+		if q.busy() {
+			busy++
+		}
+		if q.preparing != nil {
+			preparing++
+		}
+		switch _, ready := q.startable(now); {
+		case onlyInterrupted && len(q.interrupted) == 0:
+		case ready && q.busy():
+			if q.before(firstBusy, now) {
+				firstBusy = q
 			}
-			oldest = earlier(oldest, q.queuedSince)
-			if full := q.queuedSince.Add(rampUpAfter); full.After(now) {
-				next = earlier(next, full)
+		case ready:
+			if q.before(firstIdle, now) {
+				firstIdle = q
 			}
-		case q.waiting > 0 && !q.busy:
+			if due := q.queuedSince.Add(rampUpAfter); q.begun == 0 && due.After(now) {
+				next = earlier(next, due)
+			} else {
+				behind = true
+			}
+		case q.waiting > 0 && q.notBefore.After(now):
 			next = earlier(next, q.notBefore)
 		}
 	}
-	return first, oldest, next
-}
-
-// allowedUploads returns how many uploads may run concurrently: one for every two waiting segments,
-// or Options.Concurrency once a segment has waited for rampUpAfter. The caller holds u.mu.
-func (u *uploader) allowedUploads(waited time.Duration, now time.Time) int {
-	switch most := u.b.options().Concurrency; {
-	case u.outage.until.After(now):
-		return 0
-	case u.outage.failures > 0:
-		return 1
-	case waited >= rampUpAfter:
-		return most
-	default:
-		return min(max((u.backlog+1)/2, 1), most)
+	if preparing >= u.b.options().maxPreparing() {
+		return nil, next
 	}
+	if firstIdle != nil && (behind || 2*busy < u.backlog) {
+		return firstIdle, next
+	}
+	return firstBusy, next
 }
 
-// start runs the queue's next upload. The caller holds u.mu.
-func (u *uploader) start(ctx context.Context, q *partitionQueue) {
-	a, stale := q.interrupted, (*attempt)(nil)
+// admit counts the queue's next upload as running, and returns it. The caller must abort stale, an
+// interrupted upload of the segment's earlier content, unless it is nil. The caller holds u.mu.
+func (u *uploader) admit(q *partitionQueue, now time.Time) (a, stale *attempt) {
+	s, _ := q.startable(now)
+	a = q.takeInterrupted(s)
 	if a != nil {
-		q.interrupted = nil
 		u.interrupted--
-		if !a.isOf(q.next) {
+		if !a.isOf(s) {
 			a, stale = nil, a
 		}
 	}
 	if a == nil {
-		a = &attempt{p: q.p, s: q.next, changes: q.next.File.Changes(), verified: q.takeVerified()}
-		if u.nextVerification.isOf(q.next) {
-			a.verifying, u.nextVerification = u.nextVerification, nil
-		}
+		a = &attempt{p: q.p, s: s, changes: s.File.Changes(), verified: q.takeVerified(s)}
 	}
-	a.skipStagger = q.skipStaggerUntil.After(time.Now())
-	a.activity, q.activity = activity{began: time.Now()}, &a.activity
-	q.busy = true
-	q.urgency = objstore.NewUrgency(objstore.Ordinary)
-	if q.urgentUntil.After(time.Now()) {
-		q.urgency.Raise(objstore.DiskPressure)
+	a.skipStagger = q.skipStaggerUntil.After(now)
+	a.activity = activity{began: now}
+	a.urgency = objstore.NewUrgency(objstore.Ordinary)
+	if q.urgentUntil.After(now) {
+		a.urgency.Raise(objstore.DiskPressure)
 	}
-	ctx = objstore.WithUrgency(ctx, q.urgency)
+	q.addRunning(a)
 	u.running++
 	u.b.opt.Metrics.Running(1)
-	go func() {
-		if stale != nil {
-			u.abort(stale)
-		}
-		u.results <- u.runAttempt(ctx, q, a)
-	}()
+	return a, stale
 }

@@ -22,7 +22,6 @@ import (
 type putBlocker struct {
 	mu      sync.Mutex
 	inside  map[string]int // by partition
-	most    int
 	release chan struct{}
 }
 
@@ -33,7 +32,6 @@ func (g *putBlocker) hook(ctx context.Context, op, key string) error {
 	partition, _, _ := strings.Cut(short(key), "/")
 	g.mu.Lock()
 	g.inside[partition]++
-	g.most = max(g.most, g.inside[partition])
 	g.mu.Unlock()
 	defer func() {
 		g.mu.Lock()
@@ -68,6 +66,7 @@ func (w *world) blockPuts() *putBlocker {
 // topics are not uploaded.
 func TestUploadOrder(t *testing.T) {
 	bubble(t, func(w *world) {
+		w.opt.Concurrency = 1
 		w.fill("a-0", 4)
 		w.fill("b-0", 3)
 		w.fill("__consumer_offsets-0", 2)
@@ -115,25 +114,6 @@ func TestPutOptions(t *testing.T) {
 	})
 }
 
-// However long its backlog is, a partition sends one segment at a time.
-func TestOneUploadPerPartition(t *testing.T) {
-	bubble(t, func(w *world) {
-		w.fill("a-0", 12)
-		g := w.blockPuts()
-		w.open()
-		w.after(time.Minute) // within the deadline
-		if n := g.total(); n != 1 {
-			t.Fatalf("%d uploads of one partition at once", n)
-		}
-		close(g.release)
-		w.after(time.Second)
-		w.want("a-0", strings.Repeat("u", 12)+"l")
-		if g.most != 1 {
-			t.Errorf("%d uploads of one partition at once", g.most)
-		}
-	})
-}
-
 // More uploads run at once as the backlog grows or waits, up to the limit.
 func TestConcurrencyGrows(t *testing.T) {
 	for _, c := range []struct {
@@ -142,9 +122,11 @@ func TestConcurrencyGrows(t *testing.T) {
 		{1, 1, 1, 1},
 		{2, 1, 1, 2},
 		{3, 1, 2, 3},
-		{5, 1, 3, 4},
-		{2, 5, 2, 2},
-		{8, 5, 4, 4},
+		{5, 1, 3, 5},
+		{1, 20, 8, 8},
+		{2, 5, 10, 10},
+		{8, 5, 16, 16},
+		{40, 1, 16, 16},
 	} {
 		t.Run(fmt.Sprintf("%d of %d", c.partitions, c.each), func(t *testing.T) {
 			bubble(t, func(w *world) {

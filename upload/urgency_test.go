@@ -15,6 +15,7 @@ import (
 // Deletions have the lowest priority.
 func TestUrgency(t *testing.T) {
 	bubble(t, func(w *world) {
+		w.opt.Concurrency = 2
 		w.fill("a-0", 3)
 		w.checkpoint(everything)
 		w.opt.Retention.DiskHigh, w.opt.Retention.DiskLow = 90, 80
@@ -56,7 +57,7 @@ func TestUrgency(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		for op, want := range map[string]string{
-			"owner head": "pph", "owner put": "p", "put": "oopppp", "put's end": "ppp", "delete": "hh",
+			"owner head": "pph", "owner put": "p", "put": "oooopp", "put's end": "ppp", "delete": "hh",
 		} {
 			if seen[op] != want {
 				t.Errorf("%s: %q, want %q", op, seen[op], want)

@@ -32,7 +32,7 @@ func TestReleasedNames(t *testing.T) {
 		return slices.Concat(commandNames(root, root.Name()), exitStatuses(t), settingNames(), storeURLs(t), jsonNames(), routeNames(t), metricNames(t))
 	}, `default cache.readahead_max = "4"`, `default cache.readahead_max = "12"`,
 		`default fetch.concurrency = "16"`, `default fetch.concurrency = "64"`,
-		`default mount.read_ahead = "1 MiB"`)
+		`default mount.read_ahead = "1 MiB"`, `default upload.concurrency = "4"`)
 }
 
 // commandNames lists the commands. It includes the hidden commands, because a released daemon runs

@@ -65,7 +65,7 @@ var groups = []group{
 	{"producer", producerRows}, {"cold-consumer", coldConsumerRows}, {"cold-scan", coldScanRows}, {"cold-fio", coldFioRows},
 	{"producer-uploads", producerUploadsRows}, {"producer-floor", producerFloorRows}, {"producer-modes", producerModesRows},
 	{"fio", fioRows}, {"appends", appendRows}, {"append-cost", appendCostRows}, {"page-cache", pageCacheRows},
-	{"upload", uploadRows}, {"upload-cost", uploadCostRows}, {"metadata-fsync", metadataFsyncRows},
+	{"upload", uploadRows}, {"upload-backlog", uploadBacklogRows}, {"upload-cost", uploadCostRows}, {"metadata-fsync", metadataFsyncRows},
 	{"cold-parallel", coldParallelRows}, {"cold-cost", coldCostRows}, {"cold-saturated", saturatedRows},
 	{"cold-cached", cachedRows}, {"cold-realistic", realisticRows}, {"read-only", readOnlyRows},
 	{"cold-partitions", coldPartitionsRows}, {"cold-backfill", backfillRows}, {"cold-outage", outageRows},

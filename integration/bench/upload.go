@@ -18,8 +18,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
-// uploaded is how many sealed segments a round uploads, one after the other: they belong to one
-// partition.
+// uploaded is how many sealed segments a round uploads. They belong to one partition.
 const uploaded = 8
 
 // target is a store that both tierfs and raw PUTs of the same files use, through the same client

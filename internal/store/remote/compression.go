@@ -35,9 +35,9 @@ const (
 	coresPerWorker = 4
 	// maxInMemory is the size in bytes up to which content is compressed into memory.
 	maxInMemory = 1 << 20
-	// maxSpooled limits the bytes in all spool files together. An upload keeps its file during an
-	// outage of the store.
-	maxSpooled = 4 << 30
+	// maxSpooled limits the bytes in all spool files together: 1 GiB for each upload at the default
+	// concurrency. An upload keeps its file during an outage of the store.
+	maxSpooled = 16 << 30
 )
 
 // ErrPressure is the reason for an uncompressed upload when the disk has no space to spare.

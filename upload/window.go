@@ -1,0 +1,74 @@
+package upload
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tierfs/tierfs/tier"
+)
+
+// A partition with a backlog sends a window of segments in parallel, and they finish in any order.
+// Its uploads begin one after the other: the next segment is verified and encoded once the previous
+// one is being sent. A partition therefore uses only as many connections as it needs to keep up with
+// the disk.
+//
+// The queue's failures, refusals and backoff are those of its first segment. If a later segment
+// fails or is refused, the window stays closed until the first one is done.
+
+// windowSize limits the uploads of a partition that have begun since its oldest running one,
+// inclusive. If segment 0 hangs, segments 1 to 7 are uploaded, and segment 8 waits.
+const windowSize = 8
+
+// startable returns the segment whose upload can start now, if there is one.
+func (q *partitionQueue) startable(now time.Time) (tier.Segment, bool) {
+	full := q.busy() && q.begun-q.running[0].sequence >= windowSize
+	if q.waiting == 0 || full || q.preparing != nil || q.notBefore.After(now) {
+		return tier.Segment{}, false
+	}
+	if !q.isRunning(q.next) {
+		return q.next, true
+	}
+	if q.failures > 0 || q.windowClosed {
+		return tier.Segment{}, false
+	}
+	for _, s := range q.following {
+		if !q.isRunning(s) {
+			return s, !q.rejected[s.Start].until.After(now)
+		}
+	}
+	return tier.Segment{}, false
+}
+
+// busy reports whether any upload of the queue is running.
+func (q *partitionQueue) busy() bool { return len(q.running) > 0 }
+
+func (q *partitionQueue) isRunning(s tier.Segment) bool {
+	return slices.ContainsFunc(q.running, func(a *attempt) bool { return a.s.File == s.File })
+}
+
+// isFirst reports whether an attempt uploads the queue's first segment.
+func (q *partitionQueue) isFirst(a *attempt) bool { return a.s.File == q.next.File }
+
+// addRunning adds an attempt to the window.
+func (q *partitionQueue) addRunning(a *attempt) {
+	a.sequence = q.begun
+	q.preparing = a
+	q.running = append(q.running, a)
+}
+
+// removeRunning removes an attempt that has ended from the window.
+func (q *partitionQueue) removeRunning(a *attempt) {
+	if q.preparing == a {
+		q.preparing = nil
+	}
+	q.running = slices.DeleteFunc(q.running, func(other *attempt) bool { return other == a })
+}
+
+// noteSending records that the queue's newest attempt is prepared, which lets the next one start.
+func (u *uploader) noteSending(q *partitionQueue) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	q.preparing = nil
+	q.begun++
+	u.wakeup.wake()
+}
