@@ -257,6 +257,7 @@ func (j *judge) judgeAttach(p *partition, log *recoveredLog) {
 func (j *judge) judgeAttachedRecords(e *evidence, log *recoveredLog) bool {
 	p := e.p
 	j.judgeBound(e, log)
+	j.judgeUnfinished(e, log)
 	if findings := j.findings(p.name); len(findings) > 0 && !j.w.bucket.damaged && !e.misled && !j.stranded(e) {
 		j.fault(falseFinding, e, log, "%s", findings[0].text)
 	}

@@ -24,6 +24,10 @@ func (b *broker) newBackup() *backup.Backup {
 		options.History = b.w.periodOf
 		options.Unsaved = b.volume.Parts().Removals.Unsaved()
 	}
+	if b.w.reordering != nil {
+		options.Volume = observedVolume{volume, b}
+		options.MaxPack = smallPack
+	}
 	return backup.New(options)
 }
 

@@ -66,6 +66,8 @@ type broker struct {
 	inherited bool  // a restore of the new volume may have adopted its objects
 	state     atomic.Pointer[brokerState]
 
+	roundState atomic.Pointer[brokerState] // the state that the backup's last round has read
+
 	lastRemovals []recentRemoval // in the directories that it has removed
 
 	*mount // nil while the broker is down

@@ -93,7 +93,9 @@ type client struct {
 
 func (c client) Put(ctx context.Context, key string, body objstore.Body, options objstore.PutOptions) error {
 	sent := c.user.state.Load()
-	c.user.w.scheduler.admit(ctx, "put", key)
+	if err := c.admitPut(ctx, key, body); err != nil {
+		return err
+	}
 	if err := c.Store.Put(ctx, key, body, options); err != nil {
 		return err
 	}
@@ -126,6 +128,9 @@ func (c client) Put(ctx context.Context, key string, body objstore.Body, options
 			o.deletedBelow = o.batches[len(o.batches)-1].everDeleted()
 		}
 	case strings.HasPrefix(name, "tail-"):
+		if c.user.w.reordering != nil { // the round has waited for its packs
+			o.state = c.user.roundState.Load()
+		}
 		var err error
 		o.index, err = tail.Decode(o.content)
 		if err == nil {

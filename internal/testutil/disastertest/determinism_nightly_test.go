@@ -21,6 +21,7 @@ func TestSeedRepeats(t *testing.T) {
 	}{
 		{"disasters", configured(disasters)},
 		{"long names", configured(useLongNames)},
+		{"reordered", configured(new(reorderCounts).configure)},
 		{"history", configured(useHistory)},
 		{"compacted history", runCompactedSeed},
 		{"compacted transactions", runTransactionsSeed},

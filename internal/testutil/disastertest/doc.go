@@ -16,6 +16,8 @@
 // Further seeds have backup.history (removals_test.go and removals_compacted_test.go). They compare
 // attach --at and --include-removed with the true logs, and check that the history ends on time.
 //
+// In others, the PUTs of segments and packs finish or fail out of order (reorder_test.go).
+//
 // The oracle excuses only what no reader of the bucket could know, such as an election that never
 // reached the store. It decides that from its own ledger of the writes to the store.
 //

@@ -137,6 +137,8 @@ type world struct {
 	names    []string  // of the partitions; nil for one or two short names
 	oneTopic bool      // the partitions belong to one topic, which is never deleted
 
+	reordering *reordering // nil if every PUT succeeds at once
+
 	period time.Duration // backup.history; with 0, Kafka unlinks segments without renaming them
 	points []*point
 

@@ -175,6 +175,7 @@ func (j *judge) judgeSeed(p *partition, log *recoveredLog) {
 // the partition was left out.
 func (j *judge) judgeCompleteness(e *evidence, log *recoveredLog) {
 	name, floor := e.p.name, e.p.everDeleted()
+	j.judgeUnfinished(e, log)
 	findings := j.findings(name)
 	if len(findings) > 0 && !j.w.bucket.damaged && !e.misled && !j.stranded(e) {
 		j.fault(falseFinding, e, log, "%s", findings[0].text)
@@ -226,6 +227,9 @@ func (j *judge) requiredEnd(e *evidence, required func(*object) bool) uint64 {
 
 // judgeKept checks that no usable segment after a gap was left out.
 func (j *judge) judgeKept(e *evidence, log *recoveredLog, required func(*object) bool) {
+	if slices.ContainsFunc(j.reports, func(r report) bool { return r.partition == e.p.name && r.isUnfinished() }) {
+		return // an earlier run without --gaps keep has restored the partition
+	}
 	for _, o := range filter(e.usable, required) {
 		s := o.segment()
 		overlaps := log != nil && slices.ContainsFunc(log.segments, func(r recoveredSegment) bool { return r.base < s.end() && s.base < r.end() })
