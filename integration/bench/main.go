@@ -77,6 +77,7 @@ var groups = []group{
 	{"cat", catRows}, {"cat-json", catJSONRows}, {"cat-schema", catSchemaRows}, {"cat-since", catSinceRows},
 	{"encoded-read", encodedReadRows}, {"encoded-upload", encodedUploadRows},
 	{"bulk", bulkRows}, {"bulk-encrypted", bulkEncryptedRows},
+	{"backup-age", backupAgeRows},
 	{"scale", largeRows},
 }
 
