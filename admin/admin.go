@@ -127,6 +127,7 @@ type Status struct {
 	UploadStalledWhy    string               `json:"upload_stalled_why,omitempty"`
 	UploadLagBytes      int64                `json:"upload_lag_bytes"`
 	UploadOldestSeconds float64              `json:"upload_oldest_seconds"`
+	UploadThroughput    *Throughput          `json:"upload_throughput,omitempty"`
 	// UnstoredOldestSeconds is the time since the creation of the oldest segment that is not in the
 	// store, including active segments.
 	UnstoredOldestSeconds float64 `json:"unstored_oldest_seconds"`

@@ -19,6 +19,8 @@ type Backup struct {
 	// HistoryBytes is the size of the segments and the pieces of tails that the store has only because
 	// of backup.history. Other volumes may count the same shared objects.
 	HistoryBytes int64 `json:"history_bytes"`
+	// Throughput covers only the partitions whose tails this volume uploads. Its Ingest is an estimate.
+	Throughput *Throughput `json:"throughput,omitempty"`
 	// Error is why the last round failed or left out a partition.
 	Error string `json:"error,omitempty"`
 }

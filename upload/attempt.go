@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/base/flow"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/marker"
@@ -233,6 +234,9 @@ func (u *uploader) sendObject(ctx context.Context, a *attempt, i int, features o
 	}
 	body := o.Body
 	body.R, body.Unlimited = throttle(ctx, u.limiter, body.R), body.R
+	if o.Log {
+		body.R = flow.Count(body.R, &u.flow.sent, float64(a.upload.Record.Size)/float64(body.Size))
+	}
 	if err := objstore.PutVerified(ctx, a.activity.observe(opt.Store), o.Key, body, put, features, opt.VerifyAlways); err != nil {
 		if errors.Is(err, objstore.ErrTooLarge) { // the probe's object was too small to detect this limit
 			return fmt.Errorf("%w (it has %d bytes)", err, o.Body.Size)

@@ -75,6 +75,7 @@ func (u *uploader) applyResult(ctx context.Context, r result) {
 
 func (u *uploader) succeeded(r result) {
 	opt := &u.b.opt
+	u.flow.noteFinished(r)
 	size := r.marker.Size
 	if r.adopted {
 		opt.Metrics.Adopted(size)

@@ -41,6 +41,7 @@ type uploader struct {
 	results chan result
 	limiter *rate.Limiter
 	changed signal // fires after each result
+	flow    flowCounters
 
 	mu          sync.Mutex // guards the fields below and the queues; never held across a call into tier
 	queues      map[*tier.Partition]*partitionQueue

@@ -21,8 +21,7 @@ const windowSize = 8
 
 // startable returns the segment whose upload can start now, if there is one.
 func (q *partitionQueue) startable(now time.Time) (tier.Segment, bool) {
-	full := q.busy() && q.begun-q.running[0].sequence >= windowSize
-	if q.waiting == 0 || full || q.preparing != nil || q.notBefore.After(now) {
+	if q.waiting == 0 || q.windowFull() || q.preparing != nil || q.notBefore.After(now) {
 		return tier.Segment{}, false
 	}
 	if !q.isRunning(q.next) {
@@ -37,6 +36,10 @@ func (q *partitionQueue) startable(now time.Time) (tier.Segment, bool) {
 		}
 	}
 	return tier.Segment{}, false
+}
+
+func (q *partitionQueue) windowFull() bool {
+	return q.busy() && q.begun-q.running[0].sequence >= windowSize
 }
 
 // busy reports whether any upload of the queue is running.

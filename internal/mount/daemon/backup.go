@@ -3,9 +3,11 @@ package daemon
 import (
 	"context"
 	"errors"
+	"io"
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/base/flow"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/recovery/backup"
 )
@@ -32,8 +34,12 @@ func (d *daemon) newBackup() *backup.Backup {
 			return d.flusher.WriteBack(ctx, path, inode)
 		}
 	}
+	store := d.uploadStore()
+	store.Throttle = func(ctx context.Context, body io.ReaderAt) io.ReaderAt {
+		return d.background.Throttle(ctx, flow.Count(body, &d.throughput.backupSent, 1))
+	}
 	return backup.New(backup.Options{
-		Volume: volume, Store: d.uploadStore(),
+		Volume: volume, Store: store,
 		Interval: c.Backup.Interval.Std(), KeepDeleted: c.Backup.KeepDeleted.Std(), Disabled: !c.Backup.Enabled, Log: d.log,
 		History: d.history, Unsaved: d.volume.Parts().Removals.Unsaved(),
 		Concurrency: func() int { return d.settings.current().Upload.Concurrency },
@@ -81,5 +87,6 @@ func (r *statusReporter) backupStatus() *admin.Backup {
 	return &admin.Backup{
 		State: state, IntervalSeconds: r.settings.initial.Backup.Interval.Std().Seconds(), AgeSeconds: s.Age.Seconds(), Oldest: s.Oldest,
 		LastRound: s.LastRound, Packs: int64(s.Packs), Bytes: s.Bytes, Error: message(s.Err),
+		Throughput: r.throughput.backup.Load(),
 	}
 }

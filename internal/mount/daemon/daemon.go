@@ -75,6 +75,7 @@ type daemon struct {
 	background *upload.Background
 	manifests  *upload.Manifests
 	backup     *backup.Backup // may be nil
+	throughput throughput
 	topics     *topicRules
 	recovery   *recoveryTester
 	api        controlAPI

@@ -44,6 +44,7 @@ type statusReporter struct {
 	kafka      *clusterwatch.Watcher // may be nil
 	autoSeeder *autoseed.Seeder      // may be nil
 
+	throughput *throughput
 	compressor *compressor
 	keys       *keyMonitor
 	topics     *topicRules
@@ -111,6 +112,7 @@ func (r *statusReporter) statusOf(b *upload.Status, topics bool) admin.Status {
 		UploadOldestSeconds: b.Oldest.Seconds(),
 		UploadsQueued:       int64(b.Queued),
 		UploadsRunning:      int64(b.Running),
+		UploadThroughput:    r.throughput.uploads.Load(),
 		Tombstones:          b.Tombstones,
 		Shared:              sharedStatus(b),
 		Odd:                 b.Odd,

@@ -7,19 +7,27 @@ import (
 
 // backupBehind finds committed records that have been in no store for longer than the backup
 // guarantees even after the loss of a replica, which is three intervals. A fourth interval and a
-// minute allow for the upload, and for the other replicas to learn of it.
+// minute allow for the upload, and for the other replicas to learn of it. A backup that is slower than
+// the broker is reported earlier.
 func backupBehind(m mount) finding {
 	b := m.Backup
-	if b == nil || b.AgeSeconds <= 4*b.IntervalSeconds+60 {
+	if b == nil {
+		return finding{}
+	}
+	state := "is behind"
+	if fallingBehind(b.Throughput) {
+		state = "cannot keep up"
+	} else if b.AgeSeconds <= 4*b.IntervalSeconds+60 {
 		return finding{}
 	}
 	age := time.Duration(b.AgeSeconds * float64(time.Second))
 	f := finding{
-		problem: fmt.Sprintf("the backup is behind: committed records of %s have been in no store for %s, and would be lost with the cluster",
-			b.Oldest, age.Round(time.Second)),
+		problem: fmt.Sprintf("the backup %s: committed records of %s have been in no store for %s, and would be lost with the cluster",
+			state, b.Oldest, age.Round(time.Second)),
 		fix:    "raise upload.bandwidth, or use a faster network; a backlog is normal for a while after backup.enabled was turned on",
 		detail: b.Error, since: m.now.Add(-age),
 	}
+	f = m.withThroughput(f, b.Throughput)
 	if b.Error != "" {
 		f.fix = "correct the error in the details; the backup then catches up automatically"
 	}

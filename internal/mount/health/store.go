@@ -94,14 +94,21 @@ func uploadsFail(m mount) finding {
 
 func uploadsBehind(m mount) finding {
 	since := m.WaitingSince["not uploaded yet"]
-	if m.UploadStalled || m.Paused || m.Disowned || m.unreachable() || !m.lasts(since, behindAfter) {
+	if m.UploadStalled || m.Paused || m.Disowned || m.unreachable() {
 		return finding{}
 	}
-	return finding{
-		problem: fmt.Sprintf("uploads are behind: %s are still only on this disk", size(m.UploadLagBytes)), since: since,
+	state := "are behind"
+	if fallingBehind(m.UploadThroughput) {
+		state = "cannot keep up"
+	} else if !m.lasts(since, behindAfter) {
+		return finding{}
+	}
+	f := finding{
+		problem: fmt.Sprintf("uploads %s: %s are still only on this disk", state, size(m.UploadLagBytes)), since: since,
 		fix: "if the backlog does not shrink, the broker writes faster than tierfs uploads: " +
 			"raise upload.bandwidth and upload.concurrency, or use a faster network",
 	}
+	return m.withThroughput(f, m.UploadThroughput)
 }
 
 // unavailableReads returns the reads that the store fails to serve, if they have been failing for

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/base/flow"
 	"github.com/tierfs/tierfs/internal/base/lifecycle"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/hedge"
@@ -41,6 +42,7 @@ type Conn struct {
 	log               *slog.Logger
 	breaker           objstore.Breaker
 	limiter           objstore.Limiter
+	puts              flow.Requests
 
 	mu        sync.Mutex // guards the fields below
 	features  objstore.Features
@@ -103,7 +105,7 @@ func newConn(bare objstore.Store, c *config.Config, m *metrics.Metrics, log *slo
 		bare = newReplaceable(bare)
 	}
 	a := &Conn{Lifecycle: newLifecycle(bare), bare: bare, prefix: c.Store.Prefix, log: log}
-	seen := &observed{bare, a.observe, a.Lifecycle}
+	seen := &observed{bare, a.observe, a.Lifecycle, &a.puts}
 	a.Store = a.forReads(seen, c, m.Store)
 	forUploads := func(c *config.Config) objstore.Store {
 		return objstore.Decorate(seen, objstore.Options{
@@ -204,7 +206,7 @@ const recheckAfter = 10 * time.Second
 // Recheck sends a HEAD whenever the last request has failed for a transient reason and no other has
 // followed it. An idle mount would otherwise report an outage until its next heartbeat.
 func (a *Conn) Recheck(ctx context.Context) {
-	store := objstore.WithDeadline(&observed{a.bare, a.observe, a.Lifecycle}, objstore.DeadlineOptions{})
+	store := objstore.WithDeadline(&observed{a.bare, a.observe, a.Lifecycle, &a.puts}, objstore.DeadlineOptions{})
 	tick := time.NewTicker(recheckAfter / 2)
 	defer tick.Stop()
 	for {
@@ -282,4 +284,15 @@ func (a *Conn) Reachable() error {
 		return ErrNoResponseYet
 	}
 	return a.err
+}
+
+// UploadLimit returns the limit that the store or the link currently imposes on all uploads together.
+func (a *Conn) UploadLimit() flow.Limit {
+	switch _, queued := a.limiter.Limit(); {
+	case queued > 0:
+		return flow.Throttling
+	case a.puts.Saturated():
+		return flow.Link
+	}
+	return flow.None
 }

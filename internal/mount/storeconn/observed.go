@@ -3,7 +3,9 @@ package storeconn
 import (
 	"context"
 	"io"
+	"time"
 
+	"github.com/tierfs/tierfs/internal/base/flow"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -12,13 +14,18 @@ type observed struct {
 	objstore.Store
 	report    func(error)
 	lifecycle *Lifecycle
+	puts      *flow.Requests
 }
 
 // Unwrap implements storevalue.Wrapper.
 func (o *observed) Unwrap() objstore.Store { return o.Store }
 
 func (o *observed) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+	began := time.Now()
 	err := o.Store.Put(o.lifecycle.observe(ctx, key), key, body, opts)
+	if err == nil {
+		o.puts.Observe(body.Size, time.Since(began))
+	}
 	o.report(err)
 	return err
 }

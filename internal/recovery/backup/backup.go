@@ -20,6 +20,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/flow"
 	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -51,11 +52,12 @@ type Options struct {
 	Log      *slog.Logger     // may be nil
 }
 
-// Backup is the backup of one volume. Status may be called at any time, and all other methods only
-// one after another.
+// Backup is the backup of one volume. Status and Flow may be called at any time, and all other
+// methods only one after another.
 type Backup struct {
 	opt         Options
 	progress    progress
+	meter       meter
 	state       *state // nil until the stored index has been read
 	mergeBudget int64  // bytes that the merges of one round may upload
 	rates       rates  // see sizing.go
@@ -156,6 +158,9 @@ func (b *Backup) Run(ctx context.Context) {
 			delay = min(retryDelay, b.opt.Interval)
 		case r.stored && r.backlog:
 			delay = 0
+		}
+		if delay > 0 || !r.stored {
+			b.meter.setLimit(flow.None)
 		}
 	}
 }

@@ -224,6 +224,7 @@ func (r *segmentReader) endPiece() {
 	if r.piece.Next != r.end.offsets.next { // no batch ends the piece
 		r.end.crc = 0
 	}
+	r.packer.meter.noteRead(r.stretch.rep.Name, r.piece.Size, r.piece.Next-r.piece.From)
 	r.stretch.ends = append(r.stretch.ends, r.end)
 	r.stretch.pieces = append(r.stretch.pieces, r.packer.pack.EndPiece(r.piece, r.file, r.start))
 	r.piece = tail.Piece{From: r.piece.Next}

@@ -203,6 +203,7 @@ func (r *round) plan() (tasks []task) {
 // the pieces that continue their tails.
 func (r *round) upload(ctx context.Context) error {
 	tasks := r.plan()
+	r.meter.track(tasks)
 	rescues := r.planRescues()
 	if len(tasks)+len(rescues) > 0 { // first, so that an outage does not cost a pass over the backlog in each round
 		if err := r.confirmOwner(ctx); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierfs/tierfs/internal/base/flow"
 	"github.com/tierfs/tierfs/internal/format/tail"
 )
 
@@ -38,6 +39,7 @@ func (s *sender) send(ctx context.Context, p *tail.Pack, files []File) {
 	s.state.nextPack++
 	u := &packUpload{id: p.ID, files: files}
 	s.uploads = append(s.uploads, u)
+	s.meter.setLimit(flow.Concurrency)
 	s.group.Go(func() error {
 		defer u.done.Store(true)
 		if s.failed.Load() {
@@ -52,6 +54,7 @@ func (s *sender) send(ctx context.Context, p *tail.Pack, files []File) {
 		}
 		return u.err
 	})
+	s.meter.setLimit(flow.DiskOrCPU) // the round reads on
 	s.closeSent()
 }
 
@@ -75,6 +78,12 @@ func closeAll(files []File) {
 
 // wait waits for all uploads, adds their packs to the state, and returns the first error.
 func (s *sender) wait() error {
+	switch n := len(s.uploads); {
+	case n >= s.opt.Concurrency():
+		s.meter.setLimit(flow.Concurrency)
+	case n > 0:
+		s.meter.setLimit(flow.Link)
+	}
 	err := s.group.Wait()
 	s.closeSent()
 	for _, u := range s.uploads {

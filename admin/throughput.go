@@ -1,0 +1,15 @@
+package admin
+
+// Throughput describes the last minute of the uploads of segments, or of the backup. The status has it
+// only if data has waited for a limit throughout that minute.
+type Throughput struct {
+	// Ingest is the rate at which the broker writes the data that is to be uploaded. Both rates are
+	// those before compression. Upload includes the segments that another replica has uploaded.
+	Ingest int64 `json:"ingest_bytes_per_second"`
+	Upload int64 `json:"upload_bytes_per_second"`
+	// Limit is "upload.bandwidth", "upload.concurrency", "partition-window", "store-throttling", "link"
+	// or "disk-or-cpu".
+	Limit string `json:"limit"`
+	// FallingBehind is set if Ingest exceeds Upload and the backlog has grown.
+	FallingBehind bool `json:"falling_behind"`
+}

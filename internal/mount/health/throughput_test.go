@@ -1,0 +1,33 @@
+package health
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/admin"
+)
+
+func TestThroughputInProblems(t *testing.T) {
+	for limit, words := range map[string]string{
+		"upload.bandwidth": "upload.bandwidth", "upload.concurrency": "upload.concurrency", "partition-window": "the number of segments",
+		"store-throttling": "the store, which throttles", "link": "the link", "disk-or-cpu": "this machine's disk",
+	} {
+		rates := &admin.Throughput{Ingest: 500 << 20, Upload: 300 << 20, Limit: limit}
+		s := healthyStatus()
+		s.UploadThroughput = rates
+		s.Backup = &admin.Backup{State: "on", IntervalSeconds: 60, AgeSeconds: 200, Throughput: rates}
+		if got := Problems(s, now); len(got) > 0 {
+			t.Errorf("a backlog that does not grow causes %+v", got)
+		}
+		rates.FallingBehind = true
+		got := Problems(s, now)
+		if len(got) != 2 {
+			t.Fatalf("got %+v", got)
+		}
+		for _, p := range got {
+			if !strings.Contains(p.Problem, "cannot keep up") || !strings.Contains(p.Problem, "500 MiB/s and tierfs uploads 300 MiB/s, limited by "+words) {
+				t.Errorf("got %+v", p)
+			}
+		}
+	}
+}

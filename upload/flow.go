@@ -1,0 +1,102 @@
+package upload
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/base/flow"
+	"github.com/tierfs/tierfs/internal/volume/segments"
+	"github.com/tierfs/tierfs/tier"
+)
+
+// flowCounters count the bytes of segments, before compression. Both include adopted segments.
+type flowCounters struct {
+	sent     atomic.Int64 // including the progress of the running uploads
+	finished atomic.Int64
+}
+
+func (c *flowCounters) noteFinished(r result) {
+	c.finished.Add(r.marker.Size)
+	if r.adopted {
+		c.sent.Add(r.marker.Size)
+	}
+}
+
+// Flow returns a sample of the uploads for the daemon's status. atBandwidth reports whether the
+// uploads and the users of [Background.Throttle] together use up the bandwidth limit.
+func (b *Background) Flow() (s flow.Sample, atBandwidth bool) {
+	u := b.uploader
+	atBandwidth = b.options().Bandwidth != Unlimited && u.limiter.Tokens() < float64(u.limiter.Burst())/2
+	s.Limit = u.currentLimit(time.Now())
+	if s.Limit == flow.None {
+		return s, atBandwidth
+	}
+	s.Sent = u.flow.sent.Load()
+	finished := u.flow.finished.Load()
+	sealed, active := b.unuploadedBytes()
+	s.Due = finished + sealed
+	s.Written = s.Due + active
+	return s, atBandwidth
+}
+
+// unuploadedBytes returns the size of the tiered partitions' segments that have no upload.
+func (b *Background) unuploadedBytes() (sealed, active int64) {
+	for _, p := range b.volume.Table.Partitions() {
+		if b.untieredReason(p) != "" {
+			continue
+		}
+		for _, s := range p.NotUploaded() {
+			if s.State != segments.Local {
+				continue
+			}
+			switch use, err := s.File.Usage(); {
+			case err != nil: // the broker has deleted the segment
+			case s.Active:
+				active += use.Size
+			default:
+				sealed += use.Size
+			}
+		}
+	}
+	return sealed, active
+}
+
+// currentLimit returns what keeps the uploads of waiting segments from beginning. Backoffs, refusals
+// and the stagger delay are no such limits.
+func (u *uploader) currentLimit(now time.Time) flow.Limit {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	var waiting, windowFull bool
+	for _, q := range u.queues {
+		if q.awaitsCapacity(now) {
+			waiting = true
+			windowFull = windowFull || q.windowFull()
+		}
+	}
+	opt := u.b.options()
+	switch {
+	case !waiting, u.running == 0, u.outage.failures > 0:
+		return flow.None
+	case u.running >= opt.Concurrency:
+		return flow.Concurrency
+	case u.running >= opt.maxRunning():
+		return flow.Bandwidth
+	case windowFull:
+		return flow.PartitionWindow
+	}
+	return flow.DiskOrCPU
+}
+
+// awaitsCapacity reports whether the queue has a segment that waits only for other uploads.
+func (q *partitionQueue) awaitsCapacity(now time.Time) bool {
+	if q.waiting == 0 || q.failures > 0 || q.windowClosed || q.notBefore.After(now) {
+		return false
+	}
+	if !q.busy() {
+		return q.waiting > 1 || now.Sub(q.queuedSince) >= rampUpAfter
+	}
+	return slices.ContainsFunc(q.following, func(s tier.Segment) bool {
+		return !q.isRunning(s) && !q.rejected[s.Start].until.After(now)
+	})
+}

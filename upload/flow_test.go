@@ -1,0 +1,41 @@
+package upload
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/base/flow"
+)
+
+func TestFlowNamesTheLimit(t *testing.T) {
+	for name, c := range map[string]struct {
+		partitions, segments int
+		bandwidth            int64
+		want                 flow.Limit
+	}{
+		"one segment":     {1, 1, 0, flow.None},
+		"one partition":   {1, 2 * windowSize, 0, flow.PartitionWindow},
+		"many partitions": {6, 4, 0, flow.Concurrency},
+		"low bandwidth":   {6, 4, 1 << 20, flow.Bandwidth},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(w *world) {
+				for i := range c.partitions {
+					w.fill(fmt.Sprint("a-", i), c.segments)
+				}
+				w.opt.Concurrency, w.opt.Bandwidth = windowSize+2, c.bandwidth
+				w.blockPuts()
+				w.open()
+				w.after(10 * time.Second)
+				s, atBandwidth := w.b.Flow()
+				if s.Limit != c.want || atBandwidth {
+					w.t.Errorf("got %+v, %v", s, atBandwidth)
+				}
+				if lag := w.b.Status().LagBytes; c.want != flow.None && s.Due != lag {
+					w.t.Errorf("got %+v with a backlog of %d bytes", s, lag)
+				}
+			})
+		})
+	}
+}
