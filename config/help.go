@@ -26,7 +26,7 @@ var help = map[string]string{
 	"store.ca_file":                 "A file with additional CA certificates for verifying the store's TLS certificate: PEM, DER, JKS, or PKCS12 with no password or the password changeit.",
 	"store.proxy":                   "The URL of an HTTP proxy for requests to the store. If empty: taken from the environment (HTTPS_PROXY).",
 
-	"upload.concurrency":      "The maximum number of segments that are uploaded in parallel. One partition uploads at most 8.",
+	"upload.concurrency":      "The maximum number of segments that are uploaded in parallel. One partition uploads at most 8. The setting also limits the packs of the backup, separately.",
 	"upload.loop_backoff_max": "The maximum backoff between retries of a failed upload.",
 	"upload.segment_timeout":  "The timeout for uploading one segment, in addition to an allowance for its size.",
 	"upload.bandwidth":        "The upload rate limit, such as 100 MiB/s.",

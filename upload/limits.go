@@ -89,6 +89,10 @@ func (b *Background) Throttle(ctx context.Context, body io.ReaderAt) io.ReaderAt
 	return throttle(ctx, b.uploader.limiter, body)
 }
 
+// Concurrency returns how many uploads are useful at the current settings. A user of
+// [Background.Throttle] that sends more takes most of the bandwidth from the segments.
+func (b *Background) Concurrency() int { return b.options().maxRunning() }
+
 // throttled reads from r no faster than its limiter allows.
 type throttled struct {
 	ctx context.Context

@@ -50,6 +50,9 @@ func TestStatusWhenUploadsCannotKeepUp(t *testing.T) {
 	})
 	text := status()
 	t.Log(text)
+	if strings.Contains(text, "cannot inspect") {
+		t.Error("the backup's reads of evicted segments count as the broker's")
+	}
 	for _, want := range []string{"uploads cannot keep up", "backup cannot keep up", "/s and tierfs uploads", "limited by upload.bandwidth"} {
 		if !strings.Contains(strings.Join(strings.Fields(text), " "), want) {
 			t.Errorf("the status lacks %q", want)

@@ -42,7 +42,7 @@ func (d *daemon) newBackup() *backup.Backup {
 		Volume: volume, Store: store,
 		Interval: c.Backup.Interval.Std(), KeepDeleted: c.Backup.KeepDeleted.Std(), Disabled: !c.Backup.Enabled, Log: d.log,
 		History: d.history, Unsaved: d.volume.Parts().Removals.Unsaved(),
-		Concurrency: func() int { return d.settings.current().Upload.Concurrency },
+		Concurrency: d.background.Concurrency,
 	})
 }
 

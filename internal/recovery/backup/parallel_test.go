@@ -146,6 +146,7 @@ func TestCrashAtEachRequest(t *testing.T) {
 			if err := n.Round(t.Context()); (err == nil) != (failing == 3) || len(crashes) < 3 {
 				t.Fatalf("got %v after %d requests", err, len(crashes))
 			}
+			crashes <- w.store.Clone()
 			close(crashes)
 			for store := range crashes {
 				w.store = store

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/base/pagedrop"
 	"github.com/tierfs/tierfs/internal/base/sys"
+	"github.com/tierfs/tierfs/internal/volume/coldread"
 	"github.com/tierfs/tierfs/internal/volume/segments"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
@@ -79,7 +80,9 @@ func (f *tieredFile) ReadAt(b []byte, off int64) (int, error) {
 		f.mu.Unlock()
 		return n, err
 	}
-	return from.ReadAt(f.ctx, b, off)
+	// A read without a caller would count as one of a broker that tierfs cannot inspect.
+	ctx := coldread.WithCaller(f.ctx, uint32(unix.Getpid()))
+	return from.ReadAt(ctx, b, off)
 }
 
 func (f *tieredFile) Size() (int64, error) {
