@@ -21,9 +21,10 @@ const (
 	bulkPerRequest = 10 << 20 // bytes per second
 	bulkGoal       = "6"
 	bulkTopicID    = "dG9waWMtdG9waWMtdG9waQ"
-	// bulkPieces is the size of the partition: 384 MiB. A segment is copied with a single PUT, so the
-	// attach gets the same bytes as bulkSegments segments.
-	bulkPieces, bulkSegments = 6, 16
+	// These sizes of a segment are in MiB. A segment is copied with a single PUT, so the attach gets
+	// many. Its time includes about two seconds that do not depend on their size.
+	downloadedSize, copiedSize = 384, 48
+	copiedSegments             = 16
 )
 
 // bulkRun is a volume with one evicted partition, whose store limits the rate of each request.
@@ -54,18 +55,18 @@ func bulkEncryptedRows(ctx context.Context, b bench) ([]row, error) {
 }
 
 func (r *bulkRun) rows(ctx context.Context, kind string) ([]row, error) {
-	downloads, err := r.compare(ctx, "One "+kind+" segment", 1,
+	downloads, err := r.compare(ctx, "One "+kind+" segment", 1, downloadedSize,
 		side{"`rehydrate`", bulkGoal, r.rehydrate}, side{"`cat --format raw`", bulkGoal, r.cat})
 	if err != nil {
 		return nil, err
 	}
-	copies, err := r.compare(ctx, fmt.Sprintf("One partition of %d %s segments", bulkSegments, kind), bulkSegments,
+	copies, err := r.compare(ctx, fmt.Sprintf("One partition of %d %s segments", copiedSegments, kind), copiedSegments, copiedSize,
 		side{"attach into another bucket", bulkGoal, r.attach})
 	return append(downloads, copies...), err
 }
 
 // compare measures the sides, which are methods of r, on a new store.
-func (r *bulkRun) compare(ctx context.Context, what string, segments int, sides ...side) (_ []row, err error) {
+func (r *bulkRun) compare(ctx context.Context, what string, segments, size int, sides ...side) (_ []row, err error) {
 	var stop func() error
 	r.server, r.link, stop, err = r.behindLink(ctx)
 	if err != nil {
@@ -79,12 +80,12 @@ func (r *bulkRun) compare(ctx context.Context, what string, segments int, sides 
 		return nil, err
 	}
 	defer func() { err = joined(err, r.v.unmount()) }()
-	if err := r.upload(ctx, segments); err != nil {
+	if err := r.upload(ctx, segments, size); err != nil {
 		return nil, err
 	}
 	r.link.Latency(scanLatency)
 	r.link.PerRequest(bulkPerRequest)
-	what = fmt.Sprintf("%s, store at %v and %d MiB/s per request", what, scanLatency, bulkPerRequest>>20)
+	what = fmt.Sprintf("%s of %d MiB, store at %v and %d MiB/s per request", what, r.scaled(size), scanLatency, bulkPerRequest>>20)
 	return compareAll(ctx, r.rounds, what, "MiB/s", append(sides, side{name: "one raw GET", run: r.oneGET})...)
 }
 
@@ -102,10 +103,10 @@ func (r *bulkRun) clusterVolume(cluster string) (*volume, error) {
 }
 
 // upload writes and evicts the partition, and leaves the volume mounted.
-func (r *bulkRun) upload(ctx context.Context, segments int) (err error) {
-	batches := r.scaled(piece) / segments
-	r.records = int64(2 * segments * bulkPieces * batches)
-	if _, err := r.v.fill("cold-0", segments, bulkPieces, batches); err != nil {
+func (r *bulkRun) upload(ctx context.Context, segments, size int) (err error) {
+	batches := r.scaled(piece / 64) // of each MiB
+	r.records = int64(2 * segments * size * batches)
+	if _, err := r.v.fill("cold-0", segments, size, batches); err != nil {
 		return err
 	}
 	err = writeFiles(r.v.backingDir, map[string][]byte{
