@@ -27,92 +27,65 @@
 // Each object is also divided into chunks, which determine what is fetched after a read. Chunk k
 // starts at the batch boundary nearest to k × ChunkSize, so the division depends only on the index.
 //
-// A cache miss causes one GET for the range of the read, which begins at the boundary at or before
-// the read and is at least 64 KiB long. The read is served from memory as soon as its own bytes
-// have arrived and been verified. A read of up to four pages may be for a batch header. Its GET extends
-// FirstFetch bytes beyond the start of the read. The read returns when the first FirstAnswer bytes of
-// the GET have arrived, because a broker that has read a header sends the following data on a thread
-// that must not wait. The remaining bytes, which the kernel reads ahead of that thread, arrive in the
-// meantime.
+// A cache miss causes one GET for the range of the read, of at least 64 KiB. The read is served from
+// memory as soon as its own bytes have arrived and been verified. The rest of the chunk is fetched
+// afterwards, first the part after the read and then the part before it. No byte is therefore fetched
+// twice, nothing slows down the first GET, and a failing store gets no further requests. A reader with
+// Object.RandomAccess gets only the batches that it requests, until it continues sequentially or has
+// its fourth miss in one chunk.
 //
-// Cache.Lookup is a header read whose caller must not wait for long. It divides that GET in two: the
-// batches of the read itself, which nothing delays, and the remainder. It returns after the first, and
-// its caller decides whether to wait for the FirstAnswer bytes.
+// # Batch headers and sends
 //
-// The rest of the chunk is fetched next: the part after the read in one GET, and later the part
-// before the read in another. No byte is therefore fetched twice. The cost is one or two extra
-// requests for a chunk that a reader enters in the middle, and one extra request for a whole scan.
-// A GET of the whole chunk after the small GET would fetch every first range twice. A single GET
-// from the read to the end of the chunk would take a request slot and bandwidth from the next
-// reader for as long as a chunk takes. Except in an early start of the read-ahead, the rest is
-// fetched only after the first GET has ended, so that it does not slow down that GET, and a failing
-// store gets no further requests.
+// A broker reads a batch header, and then sends the following data on a thread that must not wait. For
+// a read of up to four pages, the GET therefore has FirstFetch bytes, and the read returns when
+// FirstAnswer bytes have arrived. Cache.Lookup instead fetches the batches of the read in a GET of
+// their own, and its caller decides whether to wait for more.
 //
-// This data can be read as it arrives. If a reader needs bytes far inside a fetch that has not
-// started, those bytes are fetched first, and the rest of the chunk afterwards.
+// Cache.PrefetchHeaders fetches the headers that a consumer of many partitions will read next. The data
+// of each send is fetched when its header is read, in a window that advances with the broker's sends
+// (sendwindow.go).
 //
-// A reader with Object.RandomAccess gets only the batches that it requests, until it continues
-// sequentially or has its fourth miss in one chunk. Otherwise each of its reads would cost a whole
-// chunk.
+// # Scans
 //
-// # Read-ahead and prefetch
+// A sequential reader is a scan, which continues from one object to the next (scan.go).
 //
-// The cache reads ahead of a sequential reader. The window starts at one chunk, or at up to four if
-// the store is idle and has a high latency. It extends into the next object (Object.Next). The cache
-// measures the store's latency and its bandwidth per request, and sizes the window so that the
-// reader needs 1.5 times as long for it as a fetch takes. The window has at least two chunks once
-// the reader has finished one, and at most ReadaheadMax. While requests receive less than 40 MiB/s
-// each, the link counts as congested, and the window has at most four chunks.
+//   - Its read-ahead starts at one chunk and doubles whenever the reader waits, up to ReadaheadMax. It
+//     shrinks when it lasts longer than a fetch needs (window.go).
+//   - The number of parallel GETs of all scans doubles for as long as the total throughput rises. On a
+//     saturated link it is three, so that waiting readers get their share (link.go).
+//   - Read-ahead lingers in memory until the reader has consumed it, and is then written with O_DIRECT.
+//     It is written earlier if the reader pauses, or if the scans exceed the memory (linger.go).
+//   - A scan that is larger than the cache bypasses the disk. What it has consumed stays in memory for
+//     another 4 MiB and is then dropped, unless a second reader wants it.
 //
-// On an idle store with a high latency, the first window is requested together with a reader's first
-// fetch, unless the reader uses random access. Until that reader has read half a chunk, but for at
-// most 30 s, no other reader gets such an early start.
+// # Priorities and memory
 //
-// Unread read-ahead may use a quarter of the budget, and is dropped first if it is still unread
-// after 30 s. Read-ahead lingers in memory for up to 600 ms. If the reader has consumed it by then,
-// its file is written with O_DIRECT. If a reader's next extent is already on disk, it is preloaded
-// into the page cache, also if it belongs to the next object.
+// Fetches start in the following order. Each row leaves a part of Options.Concurrency and of
+// Options.Buffers to the rows above it (sched.go, budget.go).
 //
-// Cache.PrefetchHeaders prefetches data in other objects that a reader is predicted to need, but
-// only as much as a read of a batch header waits for. Unless PrefetchTarget.WithSend includes it,
-// the data that a broker sends after the header is fetched when that read arrives, 48 MiB at a
-// time. It lingers until 15 ms after the broker begins to read it, so the downloads advance with
-// the broker's sends, or after 250 ms. The 50th such fetch waits until less than 16 MiB are left,
-// because it would otherwise delay Kafka's first response.
+//	                                                requests  memory
+//	lookups, then other waiting readers             all       all
+//	retries, prefetched headers, the data of sends  3/4       7/8
+//	the rest of a chunk, read-ahead, Cache.Warm     1/2       3/4
 //
-// Lookups have the highest priority, and Options.Bandwidth does not apply to them. They are followed
-// by fetches for waiting readers, the remainders of lookups and the fetches that readers have given up
-// on, prefetches, the rest of a chunk, read-ahead, and Cache.Warm. A quarter of Options.Concurrency is
-// reserved for waiting readers. Likewise, background fetches get only the part of Options.Bandwidth
-// that readers leave unused. A low memory limit reduces the number of concurrent background fetches to
-// as few as 12.
+// Background fetches get only the part of Options.Bandwidth that readers leave unused. A lookup waits
+// neither for bandwidth nor for memory.
+//
+// An extent counts against Options.Buffers from the start of its GET until it is written or dropped.
+// Idle buffers count too, and are freed within a minute. Decoded indexes and the checksums of closed
+// files share Options.Memory. Beyond that, an extent takes about 200 bytes and an object up to 800,
+// dropped extents are remembered in up to 2 MB, and up to 512 files are kept open.
 //
 // # Replacement policy
 //
-// Unused read-ahead is dropped first, and then the least recently used extents. A cold reader, for
-// which Object.Cold returns true, is far behind or reads everything once, and must not displace the
-// data of other readers. An extent that only cold readers have read therefore counts as an hour
-// older than it is. Two chunks for each cold reader are exempt, because it would otherwise fetch
-// everything twice. This share is at least a sixteenth and at most a quarter of the budget, and
-// half of it is for read-ahead. If the share is too small, only the ranges that cold readers
-// request are fetched. While there are no other readers, cold readers may use the whole cache.
+// Unread read-ahead may use a quarter of the budget. It is dropped first if it is still unread after
+// 30 s, and then the least recently used extents are.
 //
-// # Memory
-//
-// Extents are in memory from the store's first response until they are written:
-//
-//   - At most 32 MiB while they are being fetched, or more if a single extent is larger than 24
-//     MiB. Three times as much may have been requested.
-//   - At most 48 MiB of read-ahead and predicted sends that linger for their reader, or are fetched
-//     beyond the first limit. No extent gets this memory while more than 64 MiB are in use.
-//   - At most 24 MiB while a slow disk writes them.
-//   - At most 16 MiB if they cannot be written.
-//
-// Up to 32 MiB of idle buffers are kept for a minute, provided that the total stays within 64 MiB or
-// only one buffer is idle.
-// Decoded indexes and the checksums of closed files share Options.Memory. An extent takes about 200
-// bytes. An object with extents takes about 500 bytes, and 300 more once it has been read. Dropped
-// extents are remembered for an hour, in up to 2 MB. Up to 512 files are kept open.
+// A cold reader, for which Object.Cold returns true, is far behind or reads everything once, and must
+// not displace the data of other readers. An extent that only cold readers have read therefore counts
+// as an hour older than it is. Two chunks for each cold reader are exempt, because it would otherwise
+// fetch everything twice. If those would take more than a quarter of a full cache, only the ranges that
+// cold readers request are fetched (backfills.go).
 //
 // # On-disk format
 //
