@@ -157,15 +157,15 @@ func (d *device) handleRequest(slot session.RequestSlot, request ...[]byte) {
 
 // reply writes the reply to a request. n is the reply's size, or 0 if there is no reply.
 func (d *device) reply(request message, reply []byte, n int, status fuse.Status) {
-	loan := d.loans.take(request)
-	if loan != nil {
-		defer loan.Release()
-	}
 	if n == 0 && !status.Ok() {
 		n = errorReply(reply, status)
 	}
 	if d.beforeReply != nil {
 		d.beforeReply(request.opcode())
+	}
+	loan := d.loans.take(request)
+	if loan != nil {
+		defer loan.Release()
 	}
 	if n == 0 || d.silent.Load() {
 		return

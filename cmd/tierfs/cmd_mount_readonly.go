@@ -68,7 +68,7 @@ func (what *readOnlyRequest) checkFlags(cmd *cobra.Command) (err error) {
 func affectsReadOnly(k config.Key) bool {
 	table, _, _ := strings.Cut(k.Path, ".")
 	return affects(k, "topics") || !k.Unused && (table == "cache" || table == "log") ||
-		slices.Contains([]string{"fetch.concurrency", "fetch.bandwidth", "mount.read_ahead"}, k.Path)
+		slices.Contains([]string{"fetch.concurrency", "fetch.bandwidth", "fetch.memory", "mount.read_ahead"}, k.Path)
 }
 
 // mountReadOnly runs `tierfs mount --read-only`.

@@ -15,6 +15,11 @@ import (
 	"github.com/tierfs/tierfs/integration/internal/rig"
 )
 
+const (
+	bigPieces = 16 // of a segment that is uploaded: 1 GiB
+	bigs      = 4  // partitions with one each
+)
+
 // jsonBatchSize is the default of a producer's batch.size.
 const jsonBatchSize = 16 << 10
 

@@ -10,25 +10,28 @@ import (
 )
 
 const (
-	bigPieces = 16 // of a segment that is uploaded: 1 GiB
-	bigs      = 4  // partitions with one each, as many as uploads run at once
+	memoryReaders = 200
+	// The backlog has more segments than uploads run at once.
+	bigPartitions, bigSegments = 4, 10
+	// idleTime is the time within which a daemon frees its idle buffers.
+	idleTime = 70 * time.Second
 )
 
-// memoryRows measures the daemon's peak memory while it uploads 1 GiB segments at full concurrency
-// and 64 readers read uncached remote segments.
+// memoryRows measures the daemon's memory while it uploads a backlog and many readers read uncached
+// remote segments, and afterwards. The store is slow, so that all requests are in flight together.
 func memoryRows(ctx context.Context, b bench) (rows []row, err error) {
-	server, err := b.s3Server(ctx)
+	server, link, stop, err := b.behindLink(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = joined(err, server.Stop()) }()
+	defer func() { err = joined(err, stop()) }()
 	v, cold, err := b.coldVolume("memory")
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = joined(err, v.unmount()) }()
-	mount, settings := "layout = \"kafka\"", b.coldCache()
-	if err := v.mount(ctx, b, server.at(server.Endpoint), mount, settings); err != nil {
+	mount, settings := "layout = \"kafka\"", fmt.Sprintf("[fetch]\nmax_blocked = %d\n", 4*memoryReaders)
+	if err := v.mount(ctx, b, server.at(link.Endpoint), mount, settings); err != nil {
 		return nil, err
 	}
 	if _, err := v.d.Do(ctx, "evict", "--all", v.backingDir); err != nil {
@@ -37,28 +40,39 @@ func memoryRows(ctx context.Context, b bench) (rows []row, err error) {
 	if err := v.unmount(); err != nil {
 		return nil, err
 	}
-	for n := range bigs {
-		if _, err := v.fill(fmt.Sprint("big-", n), 1, b.scaled(bigPieces), piece); err != nil {
+	storeSpeed{scanLatency, 4}.apply(link)
+	for n := range bigPartitions {
+		if _, err := v.fill(fmt.Sprint("big-", n), bigSegments, 1, b.scaled(piece)); err != nil {
 			return nil, err
 		}
 	}
-	if err := v.mount(ctx, b, server.at(server.Endpoint), mount, settings); err != nil {
+	if err := v.mount(ctx, b, server.at(link.Endpoint), mount, settings); err != nil {
 		return nil, err
 	}
-	readers, err := coldReaders(hanging, true, cold)
+	readers, err := coldReaders(memoryReaders, true, cold)
 	if err != nil {
 		return nil, err
 	}
-	heap, err := watchUploads(ctx, v.d, bigs)
+	heap, err := watchUploads(ctx, v.d, bigPartitions*bigSegments)
 	peak, peakErr := memoryOf(v.d, daemon.Serves, "VmHWM")
 	if err = joined(joined(err, peakErr), readers.Kill()); err != nil {
 		return nil, err
 	}
-	what := "Daemon during uploads of 1 GiB segments and cold scans by 64 readers: "
+	if err := quiet(ctx, v.d); err != nil {
+		return nil, err
+	}
+	select {
+	case <-time.After(idleTime):
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	idle, err := memoryOf(v.d, daemon.Serves, "VmRSS")
+	what := fmt.Sprintf("Daemon with a backlog of uploads and %d cold readers: ", memoryReaders)
 	return []row{
-		{what: what + "peak RSS", unit: "MiB", goal: "at most 200 MiB", lefts: []float64{peak}},
+		{what: what + "peak RSS", unit: "MiB", goal: "at most 1024 MiB", lefts: []float64{peak}},
 		{what: what + "peak Go heap in use", unit: "MiB", lefts: []float64{heap}},
-	}, nil
+		{what: what + "RSS when idle again", unit: "MiB", lefts: []float64{idle}},
+	}, err
 }
 
 // watchUploads waits for the given number of uploads, and for a minimum time. It returns the peak

@@ -70,7 +70,7 @@ func reader(args []string) error {
 	count := flags.Int("count", 1, "reads to time")
 	warm := flags.Bool("warm", false, "the file is in the page cache")
 	threads := flags.Int("threads", 1, "readers that are not timed")
-	sequential := flags.Bool("sequential", false, "those read whole files")
+	sequential := flags.Bool("sequential", false, "those read to the end of each file")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ func reader(args []string) error {
 	return nil
 }
 
-// coldRead reads a file, or 4 KiB somewhere in it.
+// coldRead reads from a random offset of a file, to its end or for 4 KiB.
 func coldRead(path string, sequential bool) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -107,6 +107,9 @@ func coldRead(path string, sequential bool) error {
 			return err
 		}
 		_, err = f.ReadAt(make([]byte, 4096), rand.Int64N(info.Size()/4096)*4096)
+		return err
+	}
+	if _, err := f.Seek(rand.Int64N(info.Size()), io.SeekStart); err != nil { // or readers would share their READs
 		return err
 	}
 	if err := unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED); err != nil { // read again what another one has read
