@@ -145,6 +145,7 @@ func (c *Cache) housekeep() {
 		case <-check.C:
 			c.refreshMemory()
 			c.pruneScans()
+			c.expireAhead()
 			if c.refreshBudget() {
 				c.trim()
 			}

@@ -3,6 +3,7 @@ package chunkcache
 import (
 	"fmt"
 	"testing"
+	"time"
 )
 
 func always() bool { return true }
@@ -49,7 +50,7 @@ func TestManyBackfills(t *testing.T) {
 			for off := int64(0); off < 300<<10; off += 50_000 {
 				for i, o := range olds {
 					f.read(o, oldData[i], off, min(50_000, o.Size-off))
-					f.waitForBackground()
+					time.Sleep(time.Millisecond) // waitForBackground would wait until the scan has timed out
 				}
 			}
 			gets := f.store.reset()

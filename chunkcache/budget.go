@@ -25,18 +25,19 @@ func (b *memoryBudget) forClass(k class) int64 {
 func (b *memoryBudget) forBulk() int64 { return b.limit * 3 / 4 }
 
 // forUnwritten returns the bytes that are kept of the extents that the disk could not take.
-func (b *memoryBudget) forUnwritten() int64 { return b.limit / 8 }
+func (b *memoryBudget) forUnwritten() int64 { return b.limit / 16 }
 
-// fitsInMemory reports whether l may start. A lookup of the usual size always may. A load that does
-// not fit also starts if no other load would free memory for it. The caller holds c.mu.
+// fitsInMemory reports whether l may start. A lookup of the usual size always may. So that an extent
+// larger than the budget can be read at all, one load for a reader may always run, and a background load
+// may start if it is the only load. The caller holds c.mu.
 func (c *Cache) fitsInMemory(l *load) bool {
 	switch {
-	case c.budget.used+l.length() <= c.budget.forClass(l.class):
+	case c.memoryBudget.used+l.length() <= c.memoryBudget.forClass(l.class):
 		return true
 	case l.class == lookup && l.length() <= requestMemory:
 		return true
 	case l.class.isBackground():
-		return c.budget.used == c.inMemoryBytes
+		return c.memoryBudget.used == c.inMemoryBytes
 	}
 	return c.busy == c.busyBackground
 }
@@ -48,7 +49,7 @@ func (c *Cache) unref(l *load) (freed bool) {
 	if l.refs > 0 {
 		return false
 	}
-	c.budget.used -= l.charged
+	c.memoryBudget.used -= l.charged
 	if l.buf != nil {
 		c.buffers.put(l.memory)
 		l.memory, l.buf = nil, nil
@@ -67,6 +68,6 @@ func (c *Cache) refreshMemory() {
 	c.buffers.setLimit(limit)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.budget.limit = limit
+	c.memoryBudget.limit = limit
 	c.dispatch()
 }

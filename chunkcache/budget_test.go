@@ -56,6 +56,19 @@ func testMemoryIsReservedForReaders(t *testing.T) {
 	})
 }
 
+// Without a usable disk, an extent that is larger than its share of the memory is fetched once, and is
+// accounted for.
+func TestLargeUnwrittenExtent(t *testing.T) { bubble(t, testLargeUnwrittenExtent) }
+
+func testLargeUnwrittenExtent(t *testing.T) {
+	f := newFixture(t, func(o *Options) { o.Size, o.Buffers, o.FirstFetch = 1, mib, 256<<10 })
+	o, data := f.store.object("k", 200<<10, 3000)
+	f.read(o, data, 0, 4096)
+	f.waitForBackground()
+	f.read(o, data, 100<<10, 4096)
+	f.wantNothingFetchedTwice()
+}
+
 // The buffers shrink when another process takes the memory.
 func TestBudgetFollowsFreeMemory(t *testing.T) { bubble(t, testBudgetFollowsFreeMemory) }
 

@@ -77,7 +77,7 @@ type Cache struct {
 	busyRound                  int       // running fetches of class predicted or sending
 	lastRound                  time.Time // when the latest such fetch began
 	sendWindow                 sendWindow
-	budget                     memoryBudget
+	memoryBudget               memoryBudget
 	bucket                     bucket
 	latency                    time.Duration      // of the latest fetch
 	scans                      map[*scan]struct{} // those that are established and have not stopped

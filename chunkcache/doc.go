@@ -52,7 +52,7 @@
 //   - Its read-ahead starts at one chunk and doubles whenever the reader waits, up to ReadaheadMax. It
 //     shrinks when it lasts longer than a fetch needs (window.go).
 //   - The number of parallel GETs of all scans doubles for as long as the total throughput rises. On a
-//     saturated link it is three, so that waiting readers get their share (link.go).
+//     saturated link, three receive at a time, so that waiting readers get their share (link.go).
 //   - Read-ahead lingers in memory until the reader has consumed it, and is then written with O_DIRECT.
 //     It is written earlier if the reader pauses, or if the scans exceed the memory (linger.go).
 //   - A scan that is larger than the cache bypasses the disk. What it has consumed stays in memory for
@@ -68,8 +68,8 @@
 //	retries, prefetched headers, the data of sends  3/4       7/8
 //	the rest of a chunk, read-ahead, Cache.Warm     1/2       3/4
 //
-// Background fetches get only the part of Options.Bandwidth that readers leave unused. A lookup waits
-// neither for bandwidth nor for memory.
+// Background fetches get only the part of Options.Bandwidth that readers leave unused. A lookup of up
+// to 1 MiB waits neither for bandwidth nor for memory.
 //
 // An extent counts against Options.Buffers from the start of its GET until it is written or dropped.
 // Idle buffers count too, and are freed within a minute. Decoded indexes and the checksums of closed

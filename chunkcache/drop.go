@@ -14,7 +14,7 @@ const purgeTimeout = 10 * time.Second
 // does not wait for the store.
 func (c *Cache) Drop(key string) {
 	c.mu.Lock()
-	for c.byKey[key] == nil || c.byKey[key].scan != nil {
+	for c.byKey[key] == nil || c.byKey[key].dirScan != nil {
 		if c.closed || c.registerObject(c.ctx, key) != nil {
 			c.mu.Unlock()
 			return
@@ -121,7 +121,7 @@ func (c *Cache) dropObject(obj *object) (d dropped) {
 			c.remove(e)
 		default:
 			d.inFlight = append(d.inFlight, e.load.settled)
-			e.load.wakeLinger()
+			e.load.changed.send()
 			c.remove(e)
 		}
 	}

@@ -21,7 +21,7 @@ type state uint8
 
 const (
 	queued   state = iota // the fetch has not started
-	running               // being fetched, or being written to its file
+	running               // being fetched, lingering, or being written to its file
 	stored                // in a file
 	inMemory              // complete, but the disk could not take it
 	removed               // no longer in its object; readers with a pin may finish
@@ -65,7 +65,7 @@ type object struct {
 	key     string // empty until the first read
 	extents []*extent
 
-	scan        chan struct{} // closed and set to nil when the directory has been scanned
+	dirScan     chan struct{} // closed and set to nil when the directory has been scanned
 	index       *indexCall    // set while the index is being loaded
 	table       *table        // kept while loads > 0
 	loads       int           // number of extents that are queued or running

@@ -261,8 +261,8 @@ func (f *fixture) consistent() {
 	f.waitForBackground()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.budget.used != f.inMemoryBytes {
-		f.t.Fatalf("%d bytes of the memory budget are used, and %d are in memory", f.budget.used, f.inMemoryBytes)
+	if f.memoryBudget.used != f.inMemoryBytes {
+		f.t.Fatalf("%d bytes of the memory budget are used, and %d are in memory", f.memoryBudget.used, f.inMemoryBytes)
 	}
 	var used, memoryBytes, aheadBytes, coldAheadBytes, coldBytes int64
 	var files, open int

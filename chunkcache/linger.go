@@ -28,7 +28,7 @@ func (c *Cache) settle(e *extent, l *load) {
 	c.mu.Lock()
 	lingered := c.linger(e, l)
 	consumed := l.isConsumed(e)
-	if consumed && l.bypasses() {
+	if l.bypasses() && !c.spill(e, l) {
 		c.discardLoad(e, l)
 		c.mu.Unlock()
 		return
@@ -48,6 +48,22 @@ func (c *Cache) settle(e *extent, l *load) {
 	c.persist(e, l)
 }
 
+// spill reports whether the data of a scan that bypasses the disk is written after all, because it
+// cannot stay in memory for as long as the reader may need it. Unread data then counts as read-ahead on
+// the disk. The caller holds c.mu.
+func (c *Cache) spill(e *extent, l *load) bool {
+	switch {
+	case e.state == removed:
+		return false
+	case l.isConsumed(e):
+		return !l.isPassed() && !l.scan.hasStopped()
+	case !e.ahead && !e.referenced:
+		e.ahead = true
+		*c.aheadOf(e) += e.length()
+	}
+	return true
+}
+
 // linger waits for as long as e should stay in memory for its reader. It returns false if e may not
 // linger at all. The caller holds c.mu, which is released during the wait.
 func (c *Cache) linger(e *extent, l *load) bool {
@@ -61,7 +77,7 @@ func (c *Cache) linger(e *extent, l *load) bool {
 	arrived := time.Now()
 	for c.lingering <= c.lingerLimit() && e.state != removed && !c.closed {
 		left := time.Until(c.lingerDeadline(e, l, arrived))
-		if left <= 0 {
+		if left <= 0 || time.Since(arrived) > aheadGrace {
 			break
 		}
 		c.mu.Unlock()
@@ -93,22 +109,23 @@ func (c *Cache) lingerDeadline(e *extent, l *load, arrived time.Time) time.Time 
 // memory, most of it is needed for downloads, and read-ahead waits on the disk. The caller holds c.mu.
 func (c *Cache) lingerLimit() int64 {
 	if c.crowded {
-		return c.budget.forBulk() / 2
+		return c.memoryBudget.forBulk() / 2
 	}
-	return c.budget.forBulk()
+	return c.memoryBudget.forBulk()
 }
 
 // isConsumed reports whether a reader has reached the end of l's extent e. For the data of a send, any
 // read is enough. The caller holds Cache.mu.
 func (l *load) isConsumed(e *extent) bool {
-	isBeingSent := l.class == sending && !e.ahead && !l.bypasses()
-	return e.readToEnd || isBeingSent
+	return e.readToEnd || (l.class == sending && !e.ahead)
 }
 
-// wakeLinger makes a lingering load check its deadline again.
-func (l *load) wakeLinger() {
+// signal wakes a goroutine. It has capacity 1.
+type signal chan struct{}
+
+func (s signal) send() {
 	select {
-	case l.changed <- struct{}{}:
+	case s <- struct{}{}:
 	default:
 	}
 }

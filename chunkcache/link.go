@@ -133,12 +133,15 @@ func (l *link) adjust(level int) {
 	noGain := below != level && l.scores[level] <= l.scores[below]
 	noFurtherGain := l.scores[above] > 0 && l.scores[above] <= l.scores[level]
 	mayNeedFewer := noFurtherGain && l.scores[below] == 0
+	// Waiting readers and fetch rounds can exceed the limit by far, which alone shows no gain.
+	isEvidence := level <= l.limit+1 || l.scores[below] > 0
+	isHeld := level > l.limit && l.updated.Before(l.holdUntil)
 	switch {
 	case noGain || mayNeedFewer:
 		l.limit = min(l.limit, below)
 	case noFurtherGain:
 		l.limit = level
-	case level <= l.limit || l.updated.After(l.holdUntil):
+	case isEvidence && !isHeld:
 		l.limit = max(l.limit, above)
 	}
 }

@@ -117,7 +117,7 @@ func TestRequestsFollowTheLink(t *testing.T) {
 		"slow requests, one reader":    {1, 1, 1000, 0, 25, 33},
 		"slow requests, eight readers": {8, 1, 1000, 0, 30, 56},
 		"requests of varying speed":    {1, 2, 1000, 0.45, 30, 33},
-		"a link for six requests":      {1, 3, 20, 0, 16, 8},
+		"a link for six requests":      {1, 3, 20, 0, 16, 12},
 		"a saturated link":             {1, 10, 5, 0, 4.5, 4},
 	} {
 		runInBubble(t, name, func(t *testing.T) {

@@ -39,7 +39,7 @@ type load struct {
 	background bool              // started without a waiting reader; set before it runs
 	urgency    *objstore.Urgency // nil until the GET starts; set with Cache.mu held
 	refs       int               // number of users of buf; guarded by Cache.mu
-	charged    int64             // bytes of Cache.budget; guarded by Cache.mu
+	charged    int64             // bytes of Cache.memoryBudget; guarded by Cache.mu
 	// fill is the range that a reader requested, or zero if no further fetch follows this load. The
 	// rest of the range's chunk is fetched after this load: first the part after the range, and
 	// then the part before it. fillsAfter is set if this load fetches the part after the range.
@@ -48,12 +48,12 @@ type load struct {
 
 	// These fields decide how long the load lingers, and whether it is written. They are guarded by
 	// Cache.mu.
-	scan     *scan         // the sequential reader for which the data is fetched, or nil
-	keep     bool          // another reader or Cache.Warm wants the data too
-	trailEnd int64         // the value of scan.read at which the load leaves the trail; 0 until it is consumed
-	changed  chan struct{} // has capacity 1; see wakeLinger
+	scan     *scan  // the sequential reader for which the data is fetched, or nil
+	keep     bool   // another reader or Cache.Warm wants the data too
+	trailEnd int64  // the value of scan.read at which the load leaves the trail; 0 until it is consumed
+	changed  signal // makes a lingering load check its deadline again
 
-	// transient is set if no file is expected when the fetch starts. Disk space is then reserved, and
+	// transient is set if no file is expected when the fetch is queued. Disk space is then reserved, and
 	// sums is computed, only if a file is written after all.
 	transient bool
 	direct    bool // the file is written with O_DIRECT

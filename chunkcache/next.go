@@ -1,5 +1,7 @@
 package chunkcache
 
+import "slices"
+
 // readNextAhead reads ahead into the objects that follow obj, for a scan that approaches the end of
 // obj. Only a fast reader's window extends over several of them, and each counts as at least one chunk.
 // Object.Next is called in the background, so that the reader does not wait for it. The caller holds
@@ -34,7 +36,7 @@ func (c *Cache) readNextAhead(obj *object, next func() (Object, bool), bytes int
 // while readAheadInto waits.
 func (c *Cache) readAheadInto(o Object, bytes int64, sc *scan, cold bool) {
 	obj := c.byKey[o.Key]
-	for obj == nil || obj.scan != nil {
+	for obj == nil || obj.dirScan != nil {
 		if c.closed || c.registerObject(c.ctx, o.Key) != nil {
 			return
 		}
@@ -69,16 +71,24 @@ func (c *Cache) readAheadInto(o Object, bytes int64, sc *scan, cold bool) {
 	call.ahead = append(call.ahead, aheadRange{0, until, sc})
 }
 
-// expect adds a stream that starts at 0 and has been read ahead up to until. It returns nil if a
-// reader is already at the start of the object.
+// expect adds the stream with which sc will enter the object, which has been read ahead up to until. It
+// returns nil if sc has already entered.
 func (s *streams) expect(until int64, sc *scan) *stream {
-	for i := range s.list {
-		if m := &s.list[i]; m.next > 1 && m.isNear(0) {
-			return nil
-		}
+	i := slices.IndexFunc(s.list[:], func(m stream) bool { return m.scan == sc })
+	if i < 0 {
+		return s.add(stream{next: 1, ahead: until, scan: sc})
 	}
-	m, _ := s.match(0, 1)
+	m := &s.list[i]
+	if !m.isExpected() {
+		return nil
+	}
 	m.ahead = until
-	m.scan = sc
 	return m
 }
+
+// isExpected reports whether the reader of s is still in an earlier object.
+func (s *stream) isExpected() bool { return s.next == 1 && s.scan != nil }
+
+// isLeaving reports whether sc has just reached the end of its object. Otherwise a read at the start of
+// the next object belongs to another reader.
+func (sc *scan) isLeaving() bool { return sc.size-sc.off <= slack && !sc.hasStopped() }

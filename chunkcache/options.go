@@ -70,7 +70,8 @@ type Object struct {
 	// Label is the label for Metrics.Fetched, which counts fetched bytes.
 	Label string
 
-	forLookup bool // set by Cache.Lookup
+	forLookup   bool // set by Cache.Lookup
+	forPrefetch bool // set by Cache.Prefetch
 }
 
 // BlockChecksums contains the block checksums of an object that has no checksums of its own.

@@ -120,26 +120,15 @@ func (c *Cache) fillChunk(obj *object, l *load) {
 	}
 }
 
-// addBackground queues a fetch for which no reader waits. Unread read-ahead may use a quarter of
-// the budget. For cold readers, the limit is half of coldShare while other readers need space.
-// addBackground returns false if the limit is reached, or if the reader is cold and there are too
-// many cold readers. These limits do not apply to data that needs no disk space. The caller holds c.mu.
+// addBackground queues a fetch for which no reader waits. It returns false if the data would need disk
+// space, and there is too much unread read-ahead or there are too many cold readers. The caller holds
+// c.mu.
 func (c *Cache) addBackground(obj *object, l *load) bool {
-	if c.staysInMemory(l) {
-		c.add(obj, l)
-		return true
-	}
-	limit, have := c.space.budget/4, c.aheadBytes
-	if obj.cold {
-		if c.tooManyCold() {
-			return false
-		}
-		have = c.coldAheadBytes
-		if c.contended() {
-			limit = c.coldShare() / 2
-		}
-	}
-	if l.class.isSpeculative() && have > 0 && have+l.end-l.start > limit {
+	switch {
+	case c.staysInMemory(l):
+	case obj.cold && c.tooManyCold():
+		return false
+	case l.class.isSpeculative() && !c.aheadFits(obj.cold, l.length()):
 		return false
 	}
 	c.add(obj, l)

@@ -18,6 +18,7 @@ func (c *Cache) Prefetch(ctx context.Context, o Object, off, n int64) error {
 	}
 	c.readers.Add(1)
 	defer c.endRead()
+	o.forPrefetch = true
 	for end := off + n; off < end; {
 		g, err := c.pin(ctx, o, off, min(end-off, prefetchChunks*c.opts.ChunkSize), false)
 		if err == nil {
@@ -81,7 +82,7 @@ func (c *Cache) prefetchAt(p PrefetchTarget) {
 	var t *table
 	for !c.closed && p.Off >= 0 && p.Off < p.Object.Size {
 		obj := c.byKey[p.Object.Key]
-		if obj == nil || obj.scan != nil {
+		if obj == nil || obj.dirScan != nil {
 			if c.registerObject(c.ctx, p.Object.Key) != nil {
 				return
 			}

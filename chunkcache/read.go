@@ -114,7 +114,7 @@ func (c *Cache) pinReady(o Object, off, n int64, first bool) (pinned, bool) {
 // caller holds c.mu.
 func (c *Cache) readyExtent(o Object, off, n int64) *extent {
 	obj := c.byKey[o.Key]
-	if c.closed || obj == nil || obj.scan != nil {
+	if c.closed || obj == nil || obj.dirScan != nil {
 		return nil
 	}
 	e := obj.find(off)
@@ -180,7 +180,7 @@ func (c *Cache) pin(ctx context.Context, o Object, off, n int64, first bool) (pi
 	defer c.mu.Unlock()
 	for !c.closed {
 		obj := c.byKey[o.Key]
-		if obj == nil || obj.scan != nil {
+		if obj == nil || obj.dirScan != nil {
 			if err := c.registerObject(ctx, o.Key); err != nil {
 				return pinned{}, err
 			}
@@ -265,7 +265,9 @@ func (c *Cache) pinExtent(o Object, e *extent, off, n int64, planned bool) pinne
 		l.refs++
 		l.urgency.Raise(objstore.Waiting)
 	}
-	e.readToEnd = e.readToEnd || off+n >= e.end
+	if off+n >= e.end && !o.forPrefetch {
+		e.readToEnd = true
+	}
 	c.touch(e)
 	if e.predicted {
 		c.predictionHit(e, o, off)
@@ -385,10 +387,7 @@ func (c *Cache) unpin(g *pinned) (background bool) {
 	e.pins--
 	if l := g.load; l != nil {
 		background = l.background
-		if l.isConsumed(e) {
-			l.addToTrail()
-			l.wakeLinger()
-		}
+		l.noteConsumed(e)
 		if c.unref(l) {
 			c.dispatch()
 		}

@@ -30,6 +30,33 @@ func (c *Cache) clearAhead(e *extent) {
 	}
 }
 
+// aheadFits reports whether n more bytes may be read ahead to the disk. Unread read-ahead may use a
+// quarter of the budget. For cold readers, the limit is half of coldShare while other readers need
+// space. The caller holds c.mu.
+func (c *Cache) aheadFits(cold bool, n int64) bool {
+	limit, have := c.space.budget/4, c.aheadBytes
+	if cold {
+		have = c.coldAheadBytes
+		if c.contended() {
+			limit = c.coldShare() / 2
+		}
+	}
+	return have == 0 || have+n <= limit
+}
+
+// expireAhead stops counting read-ahead that is still unread after aheadGrace. The windows of readers
+// that have left would otherwise prevent all read-ahead until the next trim, which drops them first.
+func (c *Cache) expireAhead() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	graceOver := time.Now().Add(-aheadGrace).UnixNano()
+	for _, l := range []*lru{&c.unread, &c.coldUnread} {
+		for e := l.last; e != nil && e.accessed <= graceOver && *c.aheadOf(e) > 0; e = e.newer {
+			c.clearAhead(e)
+		}
+	}
+}
+
 // listOf returns the list for a stored extent that has been read. The caller holds c.mu.
 func (c *Cache) listOf(e *extent) *lru {
 	switch {

@@ -17,7 +17,7 @@ const (
 // Cache.mu.
 type scan struct {
 	window   int64     // chunks to read ahead
-	entered  time.Time // when the reader reached its current chunk
+	entered  time.Time // when the reader last finished a chunk
 	lastRead time.Time
 
 	read      int64 // bytes so far, in all objects
@@ -27,14 +27,21 @@ type scan struct {
 	// origins has the value that read had, or would have had, at the start of each recent object.
 	origins map[hash]int64
 
-	bypass    bool    // data that the reader has consumed is not written to the disk
-	trail     []*load // loads that linger behind the reader, the oldest first
-	trailSize int64   // in bytes
+	bypass    bool         // data that the reader has consumed is not written to the disk
+	trail     []trailEntry // loads that linger behind the reader, the oldest first
+	trailSize int64        // in bytes
+}
+
+// trailEntry has load.trailEnd and load.changed. A pointer to the load would keep its table in memory
+// after the scan has stopped.
+type trailEntry struct {
+	end     int64
+	changed signal
 }
 
 // newScan returns the scan of a reader that has read some bytes. The caller holds c.mu.
 func (c *Cache) newScan(read int64) *scan {
-	return &scan{window: 1, entered: time.Now(), read: read, origins: map[hash]int64{}, trailSize: min(maxTrail, c.budget.limit/4)}
+	return &scan{window: 1, entered: time.Now(), read: read, origins: map[hash]int64{}, trailSize: min(maxTrail, c.memoryBudget.limit/4)}
 }
 
 // chunks returns the size of the window together with the current chunk.
@@ -42,6 +49,8 @@ func (sc *scan) chunks() int64 { return sc.window + 1 }
 
 // length returns the bytes that the scan will have read if it continues to the end.
 func (sc *scan) length() int64 { return sc.read + sc.size - sc.off + sc.following }
+
+func (sc *scan) hasStopped() bool { return time.Since(sc.lastRead) >= scanTimeout }
 
 // bypasses reports whether sc, which may be nil, bypasses the disk.
 func (sc *scan) bypasses() bool { return sc != nil && sc.bypass }
@@ -60,15 +69,15 @@ func (c *Cache) isEstablished(sc *scan) bool { return sc.read >= c.opts.ChunkSiz
 // c.mu.
 func (c *Cache) moveScan(sc *scan, obj *object, o Object, off, n int64) {
 	sc.read += n
+	sc.off, sc.size = off, o.Size
 	sc.lastRead = time.Now()
-	for len(sc.trail) > 0 && sc.trail[0].isPassed() {
-		sc.trail[0].wakeLinger()
+	for len(sc.trail) > 0 && sc.trail[0].end <= sc.read {
+		sc.trail[0].changed.send()
 		sc.trail = sc.trail[1:]
 	}
 	if !c.isEstablished(sc) {
 		return
 	}
-	sc.off, sc.size = off, o.Size
 	if sc.object != obj.hash {
 		c.enterObject(sc, obj, o)
 	}
@@ -126,7 +135,7 @@ func (c *Cache) decideBypass(sc *scan) {
 func (c *Cache) pruneScans() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	maps.DeleteFunc(c.scans, func(sc *scan, _ struct{}) bool { return time.Since(sc.lastRead) > scanTimeout })
+	maps.DeleteFunc(c.scans, func(sc *scan, _ struct{}) bool { return sc.hasStopped() })
 	c.crowded = c.crowded && len(c.scans) > 0
 }
 
@@ -137,7 +146,7 @@ func (l *load) noteReader(sc *scan) {
 	case l == nil || l.scan == sc:
 	case l.scan != nil:
 		l.keep = true
-	case sc.bypass: // the read-ahead was late, so the reader has requested the data itself
+	case sc.bypass && !l.isForRound(): // the read-ahead was late, so the reader has requested the data itself
 		l.scan = sc
 	}
 }
@@ -151,10 +160,15 @@ func (c *Cache) staysInMemory(l *load) bool { return l.bypasses() && !c.crowded 
 // isPassed reports whether l has left the trail of its scan. The caller holds Cache.mu.
 func (l *load) isPassed() bool { return l.trailEnd > 0 && l.scan.read >= l.trailEnd }
 
-// addToTrail is called when a reader has reached the end of l. The caller holds Cache.mu.
-func (l *load) addToTrail() {
+// noteConsumed adds l, which may be nil, to the trail of its scan if a reader has consumed its extent
+// e. The caller holds Cache.mu.
+func (l *load) noteConsumed(e *extent) {
+	if l == nil || !l.isConsumed(e) {
+		return
+	}
 	if l.scan != nil && l.trailEnd == 0 {
 		l.trailEnd = l.scan.read + l.scan.trailSize
-		l.scan.trail = append(l.scan.trail, l)
+		l.scan.trail = append(l.scan.trail, trailEntry{l.trailEnd, l.changed})
 	}
+	l.changed.send()
 }

@@ -129,11 +129,15 @@ func TestScansThatAreCached(t *testing.T) {
 }
 
 // A large scan is cached while a second reader follows it, also in an earlier object.
-func TestSecondReaderOfALargeScan(t *testing.T) { bubble(t, testSecondReaderOfALargeScan) }
+func TestSecondReaderOfALargeScan(t *testing.T) {
+	for _, distance := range []int64{6 * mib, 24 * mib} {
+		runInBubble(t, fmt.Sprint(distance/mib), func(t *testing.T) { testSecondReader(t, distance) })
+	}
+}
 
-func testSecondReaderOfALargeScan(t *testing.T) {
-	const objectSize, distance, length = 16 * mib, 24 * mib, 256 * mib
-	f := newPacedFixture(t, 100*mib, 1000*mib, func(o *Options) { o.ReadaheadMax = 4 })
+func testSecondReader(t *testing.T, distance int64) {
+	const objectSize, length = 16 * mib, 256 * mib
+	f := newPacedFixture(t, 10*mib, 1000*mib, func(o *Options) { o.ReadaheadMax = 12 })
 	var object func(start int64) Object
 	object = func(start int64) Object {
 		end := start + objectSize
@@ -157,6 +161,51 @@ func testSecondReaderOfALargeScan(t *testing.T) {
 	}
 	if n := f.paced.fetched.Load(); n != length {
 		t.Errorf("%d MiB were fetched, want %d", n/mib, length/mib)
+	}
+}
+
+// readRange reads [from, to) of an object, but omits the last gap bytes of each chunk.
+func (f pacedFixture) readRange(o Object, from, to, gap int64) {
+	p := make([]byte, 128<<10)
+	for off := from; off < to; off += int64(len(p)) {
+		if err := f.ReadAt(f.t.Context(), o, p[:min(int64(len(p)), mib-gap-off%mib)], off); err != nil {
+			f.t.Fatal(err)
+		}
+	}
+}
+
+// A large scan keeps data that was only prefetched for a send, and drops chunks whose last page
+// the kernel did not request.
+func TestWhatCountsAsConsumed(t *testing.T) { bubble(t, testWhatCountsAsConsumed) }
+
+func testWhatCountsAsConsumed(t *testing.T) {
+	f := newPacedFixture(t, mib, 1000*mib, nil)
+	o := Object{Key: "k", Size: 256 * mib}
+	f.readRange(o, 0, 64*mib, 0)
+	if err := f.Prefetch(t.Context(), o, 64*mib, 16*mib); err != nil {
+		t.Fatal(err)
+	}
+	f.readRange(o, 64*mib, 70*mib, 0)
+	time.Sleep(time.Second)
+	f.readRange(o, 70*mib, o.Size, 4096)
+	f.consistent()
+	if fetched, written := f.paced.fetched.Load(), f.onDisk(); fetched != o.Size || written > 40*mib {
+		t.Errorf("%d MiB were fetched and %d MiB written", fetched/mib, written/mib)
+	}
+}
+
+// The unread windows of readers that have left do not prevent the read-ahead of later readers.
+func TestAbandonedReadAhead(t *testing.T) { bubble(t, testAbandonedReadAhead) }
+
+func testAbandonedReadAhead(t *testing.T) {
+	f := newPacedFixture(t, mib, 1000*mib, nil)
+	for i := range 3 {
+		began := time.Now()
+		f.readRange(Object{Key: fmt.Sprint(i), Size: 100 * mib}, 0, 16*mib, 0)
+		if took := time.Since(began); took > 5*time.Second {
+			t.Errorf("reader %d needed %v", i, took)
+		}
+		time.Sleep(2 * aheadGrace)
 	}
 }
 

@@ -47,7 +47,8 @@ var errCanceled = errors.New("fetch canceled before it started")
 // add creates an extent and queues its load. The range must be free. The caller holds c.mu.
 func (c *Cache) add(obj *object, l *load) *extent {
 	e := &extent{obj: obj, start: l.start, end: l.end, load: l, cold: obj.cold, accessed: time.Now().UnixNano()}
-	e.ahead = l.class.isSpeculative() && !c.staysInMemory(l)
+	l.transient = c.staysInMemory(l)
+	e.ahead = l.class.isSpeculative() && !l.transient
 	e.nonce = c.nextNonce(l.object)
 	e.unread = spans{{e.start, e.end}}
 	if !obj.insert(e) {
@@ -56,7 +57,7 @@ func (c *Cache) add(obj *object, l *load) *extent {
 	l.ready = l.start
 	l.refs = 1
 	l.settled = make(chan struct{})
-	l.changed = make(chan struct{}, 1)
+	l.changed = make(signal, 1)
 	l.object.Cold = nil
 	l.object.Following = nil
 	l.object.Next = nil // these are specific to one reader
@@ -165,9 +166,8 @@ func (c *Cache) dispatch() {
 		}
 		l.background = l.class.isBackground()
 		l.urgency = objstore.NewUrgency(l.priority())
-		l.transient = c.staysInMemory(l)
 		l.charged = l.length()
-		c.budget.used += l.charged
+		c.memoryBudget.used += l.charged
 		c.busy++
 		if l.background {
 			c.busyBackground++
@@ -236,7 +236,7 @@ const (
 
 // backgroundSlots returns how many background fetches may run at a time. The caller holds c.mu.
 func (c *Cache) backgroundSlots() int {
-	return min(c.opts.Concurrency*3/4, max(fewSlots, int(c.budget.limit/requestMemory)))
+	return min(c.opts.Concurrency*3/4, max(fewSlots, int(c.memoryBudget.limit/requestMemory)))
 }
 
 // bulkSlots returns how many of those may be bulk fetches. The caller holds c.mu.

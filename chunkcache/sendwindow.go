@@ -8,7 +8,7 @@ const firstResponse = 49
 const maxSendWindow = 48 << 20
 
 // sendWindowLimit returns the size of the send window. The caller holds c.mu.
-func (c *Cache) sendWindowLimit() int64 { return min(maxSendWindow, c.budget.forBulk()/2) }
+func (c *Cache) sendWindowLimit() int64 { return min(maxSendWindow, c.memoryBudget.forBulk()/2) }
 
 // sendWindow limits the loads of class sending. Such a load occupies the window from its start until
 // it is written. It lingers until sendTime after the broker's first read, or for sendLingerTime, so

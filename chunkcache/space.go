@@ -243,7 +243,7 @@ func (c *Cache) retryDispose() {
 
 // forgetIfUnused unregisters obj if it has no extents and no users. The caller holds c.mu.
 func (c *Cache) forgetIfUnused(obj *object) {
-	if len(obj.extents) == 0 && obj.users == 0 && obj.scan == nil && obj.index == nil && c.objects[obj.hash] == obj {
+	if len(obj.extents) == 0 && obj.users == 0 && obj.dirScan == nil && obj.index == nil && c.objects[obj.hash] == obj {
 		delete(c.objects, obj.hash)
 		delete(c.byKey, obj.key)
 	}
@@ -280,8 +280,8 @@ func (c *Cache) persist(e *extent, l *load) {
 		f = c.adoptFile(e, f)
 	default:
 		c.unreserve(e)
-		c.keepInMemory(e)
 		l.refs++
+		c.keepInMemory(e)
 	}
 	c.unref(l)
 	c.dispatch()
@@ -335,13 +335,13 @@ func (c *Cache) withSpace(size int64, write func() error) error {
 }
 
 // mayWrite reserves space for e if it has none, and reports whether e may be written. It may not if
-// a slow disk would otherwise take the memory that is reserved for readers. Background loads are exempt,
+// a slow disk would otherwise take the memory that is reserved for readers. Bulk loads are exempt,
 // because they start only within their share of the memory, and would only be fetched again. At
 // startup, mayWrite waits until the directory has been scanned.
 func (c *Cache) mayWrite(e *extent, l *load) bool {
 	n := l.length()
 	c.mu.Lock()
-	ok := e.state != removed && (l.background || c.writing == 0 || c.writing+n <= c.budget.forBulk())
+	ok := e.state != removed && (l.class.isBulk() || c.writing == 0 || c.writing+n <= c.memoryBudget.forBulk())
 	if ok {
 		c.writing += n
 	}
@@ -362,13 +362,13 @@ func (c *Cache) mayWrite(e *extent, l *load) bool {
 	return false
 }
 
-// keepInMemory keeps a complete load in memory, and drops the oldest such loads beyond their
+// keepInMemory keeps a complete load in memory, and drops older such loads beyond their
 // share of the memory. The caller holds c.mu.
 func (c *Cache) keepInMemory(e *extent) {
 	e.state = inMemory
 	c.inMemoryBytes += e.length()
 	c.inMemory.pushFirst(e)
-	for c.inMemoryBytes > c.budget.forUnwritten() {
+	for c.inMemoryBytes > c.memoryBudget.forUnwritten() && c.inMemory.last != e {
 		c.release(c.inMemory.last)
 	}
 }

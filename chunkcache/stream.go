@@ -21,6 +21,9 @@ type stream struct {
 // isNear reports whether a read at off belongs to the stream. A read within the trail of a scan is
 // the retry of a failed send, and no second reader.
 func (s *stream) isNear(off int64) bool {
+	if s.isExpected() && !s.scan.isLeaving() {
+		return false
+	}
 	behind := int64(slack)
 	if s.scan.bypasses() {
 		behind = max(slack, s.scan.trailSize)
@@ -35,26 +38,35 @@ type streams struct {
 }
 
 // match returns the stream to which a read of [off, end) belongs, and whether the read continues
-// it. If there is no such stream, match replaces the least recently used one.
+// it. If there is no such stream, match adds one.
 func (s *streams) match(off, end int64) (m *stream, continues bool) {
 	s.uses++
-	oldest := &s.list[0]
 	for i := range s.list {
 		m := &s.list[i]
 		if m.isNear(off) {
 			m.lastUse = s.uses
 			return m, end > m.next
 		}
-		if s.uses-m.lastUse > s.uses-oldest.lastUse {
-			oldest = m
+	}
+	return s.add(stream{from: off, next: end, ahead: end}), false
+}
+
+// add replaces the least recently used stream with m.
+func (s *streams) add(m stream) *stream {
+	s.uses++
+	oldest := &s.list[0]
+	for i := range s.list {
+		if other := &s.list[i]; s.uses-other.lastUse > s.uses-oldest.lastUse {
+			oldest = other
 		}
 	}
-	*oldest = stream{from: off, next: end, ahead: end, lastUse: s.uses}
-	return oldest, false
+	m.lastUse = s.uses
+	*oldest = m
+	return oldest
 }
 
 // advance records a read of n bytes at off, which begins in the extent of g. It reads ahead once the
-// reader continues past its first fetch. The window is resized at each chunk that the reader reaches,
+// reader continues past its first fetch. The window is resized after each chunk that it has read,
 // and whenever the reader has to wait. The caller holds c.mu.
 func (c *Cache) advance(g pinned, o Object, off, n int64) {
 	obj := g.extent.obj
@@ -79,15 +91,20 @@ func (c *Cache) advance(g pinned, o Object, off, n int64) {
 		s.scan = c.newScan(before - s.from)
 	}
 	sc := s.scan
+	chunksBefore := sc.read / c.opts.ChunkSize
 	c.moveScan(sc, obj, o, s.next, s.next-before)
-	finishedChunk := s.next/c.opts.ChunkSize > before/c.opts.ChunkSize
+	if skipped := obj.find(before); skipped != nil && skipped.end <= off { // the page cache had its end
+		skipped.readToEnd = true
+		skipped.load.noteConsumed(skipped)
+	}
+	finishedChunk := sc.read/c.opts.ChunkSize > chunksBefore
 	if finishedChunk && !isNew {
 		c.resizeWindow(sc, sc.lastRead)
 	}
 	if c.isEstablished(sc) && g.mustWait() {
 		c.growWindow(sc)
 	}
-	if c.isEstablished(sc) && (finishedChunk || s.next >= o.Size) {
+	if finishedChunk {
 		c.decideBypass(sc)
 	}
 	c.preloadAfter(obj, s, off)

@@ -90,10 +90,10 @@ func (c *Cache) registerObject(ctx context.Context, key string) error {
 	}
 	obj.key = key
 	c.byKey[key] = obj
-	if obj.scan == nil {
+	if obj.dirScan == nil {
 		return nil
 	}
-	scan := obj.scan
+	scan := obj.dirScan
 	obj.users++
 	c.mu.Unlock()
 	var err error
@@ -112,7 +112,7 @@ func (c *Cache) registerObject(ctx context.Context, key string) error {
 
 // beginScan marks obj as being scanned. The caller holds c.mu, and must call scanObject.
 func (c *Cache) beginScan(obj *object) {
-	obj.scan = make(chan struct{})
+	obj.dirScan = make(chan struct{})
 	c.scanning++
 	c.scanned[obj.hash] = obj.dir
 }
@@ -152,8 +152,8 @@ func (c *Cache) scanObject(obj *object) {
 		e.state = removed
 		drop = append(drop, e)
 	}
-	close(obj.scan)
-	obj.scan = nil
+	close(obj.dirScan)
+	obj.dirScan = nil
 	c.scanning--
 	c.freed.Broadcast()
 	c.forgetIfUnused(obj)

@@ -37,7 +37,7 @@ func (c *Cache) Warm(ctx context.Context, targets []PrefetchTarget, progress fun
 	c.mu.Lock()
 	w := &warmer{c: c, progress: progress, space: c.low(c.space.budget), files: c.low(int64(c.opts.MaxObjects))}
 	// Half of the memory and of the slots for bulk fetches remain for read-ahead.
-	parallel := min(int(c.budget.forBulk()/c.opts.ChunkSize), c.bulkSlots()) / 2
+	parallel := min(int(c.memoryBudget.forBulk()/c.opts.ChunkSize), c.bulkSlots()) / 2
 	c.mu.Unlock()
 	result := WarmResult{Capacity: w.space}
 	group, groupCtx := errgroup.WithContext(ctx)
@@ -195,7 +195,7 @@ func (c *Cache) warmStep(ctx context.Context, o Object, t *table, lo, hi int64, 
 		e.unread = nil
 		if e.state != stored {
 			e.load.keep = true
-			e.load.wakeLinger()
+			e.load.changed.send()
 			loads = append(loads, e.load)
 			complete = false
 		}

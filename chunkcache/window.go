@@ -13,6 +13,8 @@ const (
 	// maxSpeculation is how many bytes may be read ahead for each byte that a reader has read. It
 	// limits the waste if the reader stops.
 	maxSpeculation = 8
+	// spareChunks is the memory that a single scan leaves for its trail and for the chunks of seeks.
+	spareChunks = 2
 )
 
 // growWindow doubles the read-ahead of a reader that has to wait. The caller holds c.mu.
@@ -23,7 +25,7 @@ func (c *Cache) growWindow(sc *scan) {
 	}
 }
 
-// resizeWindow adapts the read-ahead of a reader that has reached another chunk, so that the window
+// resizeWindow adapts the read-ahead of a reader that has read another chunk, so that the window
 // lasts longer than a fetch takes. The window at most doubles, and shrinks by at most one chunk,
 // because brokers read in bursts. The caller holds c.mu.
 func (c *Cache) resizeWindow(sc *scan, now time.Time) {
@@ -49,9 +51,10 @@ func (c *Cache) setWindow(sc *scan, window int64) {
 			slowChunks += other.chunks()
 		}
 	}
-	capacity := c.budget.forBulk() / c.opts.ChunkSize
+	capacity := c.memoryBudget.forBulk() / c.opts.ChunkSize
 	memoryShare := (capacity-min(slowChunks, capacity/2))/(fast+1) - 1 // less the current chunk
 	linkShare := 2 * c.link.chunksInFlight() / (fast + 1)              // half of it has arrived
+	memoryShare = min(memoryShare, capacity-spareChunks-1)
 	window = min(window, memoryShare, linkShare, maxSpeculation*sc.read/c.opts.ChunkSize)
 	sc.window = min(max(window, minWindow), int64(c.opts.ReadaheadMax))
 	c.crowded = otherChunks+sc.chunks() > capacity

@@ -2,6 +2,7 @@ package coldread
 
 import (
 	"math/bits"
+	"slices"
 	"sync"
 )
 
@@ -10,26 +11,32 @@ import (
 // report an error. A folio is one page, unless the kernel uses large folios for FUSE. It can then be as
 // large as the whole read-ahead, so the size alone does not tell the two requests apart.
 
-// failedRange is the smallest range that contains all failed READs of more than a page. The zero value
-// is empty, and the methods are safe for concurrent use.
-type failedRange struct {
-	mu         sync.Mutex
-	start, end int64
+// maxFailedReads is the number of failed READs that are remembered for one segment.
+const maxFailedReads = 128
+
+// failedReads are the latest failed READs of more than a page. They do not expire, because their folios
+// stay in the page cache. The zero value is empty, and the methods are safe for concurrent use.
+type failedReads struct {
+	mu     sync.Mutex
+	ranges []byteRange
 }
 
-func (f *failedRange) add(off int64, size int) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.end == 0 || off < f.start {
-		f.start = off
+type byteRange struct{ start, end int64 }
+
+func (f *failedReads) add(off int64, size int) {
+	if f.contains(off, size) {
+		return
 	}
-	f.end = max(f.end, off+int64(size))
-}
-
-func (f *failedRange) contains(off int64, size int) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.start <= off && off+int64(size) <= f.end
+	f.ranges = append(f.ranges, byteRange{off, off + int64(size)})
+	f.ranges = f.ranges[max(0, len(f.ranges)-maxFailedReads):]
+}
+
+func (f *failedReads) contains(off int64, size int) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.ContainsFunc(f.ranges, func(r byteRange) bool { return r.start <= off && off+int64(size) <= r.end })
 }
 
 // mayBeFailedFolio reports whether a READ may be the second request for a large folio. The size of a

@@ -25,7 +25,7 @@ func WithLoan(ctx context.Context, buf []byte) (context.Context, *Loan) {
 func (p *Policy) borrow(ctx context.Context, r Request) bool {
 	loan, _ := ctx.Value(loanKey{}).(*Loan)
 	isForRead := loan != nil && len(loan.buf) == len(r.Buf) && &loan.buf[0] == &r.Buf[0]
-	if !isForRead || p.opt.Borrow == nil {
+	if !isForRead || p.opt.Borrow == nil || r.mayBeFailedFolio() {
 		return false
 	}
 	loan.Data, loan.Release = p.opt.Borrow(r.Object, r.Off, len(r.Buf))
