@@ -65,8 +65,10 @@ func (r *replaceable) Close() error { return Close(r.store()) }
 
 // uploadDeadline derives the deadlines of upload requests from the bandwidth that they share.
 func uploadDeadline(c *config.Config) objstore.DeadlineOptions {
-	const others = 5 // the copies of an attach, and the backup; FloorRate allows for twice its argument
-	return objstore.DeadlineOptions{MinRate: upload.MinRate(int64(c.Upload.Bandwidth), max(c.Upload.Concurrency, others))}
+	// Segments, packs and the copies of an attach each use upload.concurrency. MinRate allows for
+	// twice its argument.
+	requests := 3 * c.Upload.Concurrency
+	return objstore.DeadlineOptions{MinRate: upload.MinRate(int64(c.Upload.Bandwidth), (requests+1)/2)}
 }
 
 // learner is a store that can copy what another client of the same service has detected about that
