@@ -58,11 +58,20 @@ type volume struct {
 // other files if disk is empty.
 func newVolume(t *testing.T, disk, verb, writes string) *volume {
 	t.Helper()
+	bucket := filepath.Join(t.TempDir(), "bucket")
+	if err := os.Mkdir(bucket, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	return newVolumeWithStore(t, rig.FS(bucket), disk, verb, writes)
+}
+
+func newVolumeWithStore(t *testing.T, store rig.Store, disk, verb, writes string) *volume {
+	t.Helper()
 	dir := t.TempDir()
 	v := &volume{t: t, ctx: t.Context(), ledger: newLedger(), orders: filepath.Join(dir, "orders"), offsets: map[string]uint64{}, verb: verb, writes: writes}
-	backingDir, bucket := filepath.Join(cmp.Or(disk, dir), "data"), filepath.Join(dir, "bucket")
-	v.must(errors.Join(os.Mkdir(backingDir, 0o755), os.Mkdir(bucket, 0o755)))
-	v.store = rig.FS(bucket)
+	backingDir := filepath.Join(cmp.Or(disk, dir), "data")
+	v.must(os.Mkdir(backingDir, 0o755))
+	v.store = store
 	v.random = seedtest.Rand(t)
 	var err error
 	v.root, err = os.Open(backingDir)
@@ -71,7 +80,7 @@ func newVolume(t *testing.T, disk, verb, writes string) *volume {
 		Binary: tierfs, Dir: filepath.Join(dir, "tierfs"), BackingDir: backingDir,
 		Mount:    fmt.Sprintf("layout = \"kafka\"\nwrites = %q", writes),
 		Settings: v.store.Settings + fmt.Sprintf("[retention]\ndelete_grace = %q\ndefault_local_retention_age = \"36500 d\"\n[upload]\nloop_backoff_max = \"100 ms\"\n", gracePeriod),
-		Env:      []string{"TIERFS_CRASHPOINTS=" + v.orders, "GOGC=400"}, // the daemons are short-lived
+		Env:      append([]string{"TIERFS_CRASHPOINTS=" + v.orders, "GOGC=400"}, store.Env...), // the daemons are short-lived
 	})
 	v.must(err)
 	t.Cleanup(v.close)

@@ -92,6 +92,7 @@ type Proxy struct {
 
 	mu      sync.Mutex // guards what follows
 	mode    Mode
+	hangs   func(*http.Request) bool // see HangIf
 	latency time.Duration
 	pace    time.Duration
 	changed chan struct{} // closed when latency or pace changes
@@ -282,6 +283,9 @@ type modeKey struct{}
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.mu.Lock()
 	m := p.mode
+	if p.hangs != nil && p.hangs(r) {
+		m = Hang
+	}
 	now := p.now
 	if m != Hang {
 		now.busy++
@@ -296,6 +300,14 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	}()
 	p.handle(seen, r.WithContext(context.WithValue(r.Context(), modeKey{}, m)), m)
+}
+
+// HangIf applies the mode Hang to the further requests that match selects. nil selects none. The
+// proxy calls match for one request at a time.
+func (p *Proxy) HangIf(match func(*http.Request) bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.hangs = match
 }
 
 func (p *Proxy) ended(r Request, of *era) {
