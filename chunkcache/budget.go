@@ -57,12 +57,11 @@ func (c *Cache) unref(l *load) (freed bool) {
 	return true
 }
 
-// refreshMemory limits the budget to a third of the memory that the buffers have or could get. The
-// remainder is for the page cache, and for a broker that shares the memory and may grow.
+// refreshMemory applies Options.BufferLimiter.
 func (c *Cache) refreshMemory() {
 	limit := c.opts.Buffers
-	if c.opts.FreeMemory != nil {
-		share := c.opts.FreeMemory()/3 + c.buffers.mapped()/3
+	if c.opts.BufferLimiter != nil {
+		share := c.opts.BufferLimiter.BufferLimit(c.buffers.mapped())
 		limit = min(limit, max(share, 2*c.opts.ChunkSize))
 	}
 	c.buffers.setLimit(limit)

@@ -69,16 +69,20 @@ func testLargeUnwrittenExtent(t *testing.T) {
 	f.wantNothingFetchedTwice()
 }
 
+type fixedLimit struct{ atomic.Int64 }
+
+func (l *fixedLimit) BufferLimit(int64) int64 { return l.Load() }
+
 // The buffers shrink when another process takes the memory.
 func TestBudgetFollowsFreeMemory(t *testing.T) { bubble(t, testBudgetFollowsFreeMemory) }
 
 func testBudgetFollowsFreeMemory(t *testing.T) {
-	var free atomic.Int64
+	var free fixedLimit
 	free.Store(1 << 30)
-	f := newPacedFixture(t, mib, 1000*mib, func(o *Options) { o.FreeMemory = free.Load })
+	f := newPacedFixture(t, mib, 1000*mib, func(o *Options) { o.BufferLimiter = &free })
 	f.whileScanning(1, func() {
 		ample := f.peakMemory(5 * time.Second)
-		free.Store(16 * mib)
+		free.Store(8 * mib)
 		time.Sleep(10 * time.Second)
 		if scarce := f.peakMemory(5 * time.Second); ample < 30*mib || scarce > 9*mib {
 			t.Errorf("the buffers took %d MiB, and %d MiB with little free memory", ample/mib, scarce/mib)

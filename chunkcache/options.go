@@ -109,13 +109,17 @@ type Options struct {
 	Memory              int64         // bytes for decoded indexes and chunk tables
 	// Buffers is the memory in bytes for data that is being fetched, waits for its reader, or is being
 	// written.
-	Buffers int64
-	// FreeMemory returns how many more bytes the process could allocate. While that is little, the
-	// cache uses less than Buffers. FreeMemory is called every second, and may be nil.
-	FreeMemory func() int64
+	Buffers       int64
+	BufferLimiter BufferLimiter // may be nil
 
 	Log     *slog.Logger
 	Metrics *metrics.Cache // may be nil
+}
+
+// A BufferLimiter lowers Options.Buffers, down to two chunks, while the memory is needed elsewhere.
+type BufferLimiter interface {
+	// BufferLimit returns the limit in bytes. It is called every second with the size of the buffers.
+	BufferLimit(size int64) int64
 }
 
 // Stats are the statistics of a cache.

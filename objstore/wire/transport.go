@@ -71,7 +71,7 @@ func Transport(o Options, responseTimeout time.Duration) (*http.Transport, error
 		ResponseHeaderTimeout: responseTimeout,
 		ExpectContinueTimeout: continueWait,
 		IdleConnTimeout:       o.IdleTimeout,
-		MaxIdleConnsPerHost:   64,
+		MaxIdleConnsPerHost:   160, // the default numbers of downloads and uploads together
 		DisableCompression:    true,
 		Protocols:             protocols,
 		WriteBufferSize:       64 << 10,

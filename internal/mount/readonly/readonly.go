@@ -59,10 +59,11 @@ func Serve(ctx context.Context, c *config.Config, point string, o bucketfs.Optio
 	if err != nil {
 		o.Log.Warn("cannot read the memory limit of this process; with a low limit, set fetch.memory", "err", err)
 	}
-	settings.LimitCacheMemory(&o.Cache, c, limits, o.Log)
 	return storeconn.With(ctx, c, storeconn.ReadOnly, func(s objstore.Store, location string) error {
 		o.Catalog = catalog.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}
 		o.Location = location
+		o.Cache.Store = s
+		settings.LimitCacheMemory(&o.Cache, c, limits, o.Log)
 		err := bucketfs.Serve(ctx, point, o)
 		if errors.Is(err, bucketfs.ErrNoVolumes) {
 			return catalog.NoVolumesError(location, c.Store.Prefix)

@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/alert"
 	"github.com/tierfs/tierfs/internal/base/cgroup"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/store/readahead"
 )
 
 const (
@@ -39,8 +40,8 @@ func FetchMemory(c *config.Config, limit int64) int64 {
 	return fetchMemory(c.Fetch.Memory, machine, limit)
 }
 
-// SequentialMemory returns the bytes that a mount's rehydrations, copies and checks may read ahead, in
-// addition to [FetchMemory]. Its maximum also limits their requests, which compete with readers.
+// SequentialMemory returns the bytes that a mount's rehydrations, copies and checks may read ahead, as
+// a part of [FetchMemory]. Its maximum also limits their requests, which compete with readers.
 func SequentialMemory(c *config.Config, limit int64) int64 {
 	return min(FetchMemory(c, limit), maxAutoFetchMemory) / 8
 }
@@ -58,7 +59,8 @@ func fetchMemory(setting config.AutoBytes, machine, limit int64) int64 {
 	return min(maxAutoFetchMemory, machine/16, limit/4)
 }
 
-// LimitCacheMemory adapts the options of a chunk cache to fetch.memory and to the memory limit.
+// LimitCacheMemory adapts the options of a chunk cache to fetch.memory and to the memory limit. The
+// cache yields the memory that the other downloads from o.Store use.
 func LimitCacheMemory(o *chunkcache.Options, c *config.Config, limits *cgroup.Watcher, log *slog.Logger) {
 	limit := limits.Limit().Bytes
 	o.Buffers = FetchMemory(c, limit)
@@ -66,15 +68,30 @@ func LimitCacheMemory(o *chunkcache.Options, c *config.Config, limits *cgroup.Wa
 		log.Warn("fetch.memory exceeds half of the memory, so downloads use less; lower it, or raise the memory limit",
 			"configured", c.Fetch.Memory.String(), "used", human.Size(o.Buffers), alert.Event())
 	}
-	if c.Fetch.Memory == config.BytesAuto {
-		o.FreeMemory = func() int64 { return freeMemory(limits.Limit()) }
-	}
+	o.BufferLimiter = cacheShare{total: o.Buffers, isAuto: c.Fetch.Memory == config.BytesAuto, others: readahead.Of(o.Store), limits: limits}
 	if limit > 0 {
 		o.Memory = min(o.Memory, limit/8)
 	}
 	if IsLowMemory(limit) {
 		o.ChunkSize = smallChunk
 	}
+}
+
+// cacheShare is the chunk cache's current part of fetch.memory.
+type cacheShare struct {
+	total  int64
+	isAuto bool
+	others *readahead.Budget
+	limits *cgroup.Watcher
+}
+
+func (s cacheShare) BufferLimit(size int64) int64 {
+	left := s.total - s.others.Used()
+	if !s.isAuto {
+		return left
+	}
+	// Two thirds are for the page cache, and for a broker that shares the limit and may grow.
+	return min(left, freeMemory(s.limits.Limit())/3+size/3)
 }
 
 // freeMemory returns what processes leave unused of a limit, which a broker may share.

@@ -1,9 +1,13 @@
 package settings
 
 import (
+	"log/slog"
 	"testing"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/base/cgroup"
+	"github.com/tierfs/tierfs/internal/store/readahead"
+	"github.com/tierfs/tierfs/objstore/sim"
 )
 
 func TestFetchMemory(t *testing.T) {
@@ -23,5 +27,25 @@ func TestFetchMemory(t *testing.T) {
 		if got := fetchMemory(c.setting, c.machine*mib, c.limit*mib); got != c.want*mib {
 			t.Errorf("%s: %d MiB, want %d", name, got/mib, c.want)
 		}
+	}
+}
+
+// The chunk cache gets the part of fetch.memory that a rehydration leaves.
+func TestDownloadsShareTheMemory(t *testing.T) {
+	c := config.Default()
+	c.Fetch.Memory = 32 << 20
+	limits, err := cgroup.NewWatcher()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var others readahead.Budget
+	others.SetSize(SequentialMemory(c, 0))
+	o := Cache(c)
+	o.Store = readahead.With(sim.New(sim.Options{}), &others)
+	LimitCacheMemory(&o, c, limits, slog.New(slog.DiscardHandler))
+	alone := o.BufferLimiter.BufferLimit(0)
+	others.TryAcquire(4 << 20)
+	if beside := o.BufferLimiter.BufferLimit(0); alone != 32<<20 || beside != 28<<20 {
+		t.Errorf("the cache gets %d MiB alone, and %d MiB beside 4 MiB of other downloads", alone>>20, beside>>20)
 	}
 }

@@ -39,6 +39,16 @@ func (b *Budget) SetSize(size int64) {
 	b.size = size
 }
 
+// Used returns the bytes that are reserved. b may be nil.
+func (b *Budget) Used() int64 {
+	if b == nil {
+		return 0
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.used
+}
+
 // TryAcquire reserves n bytes if they are free. It does not wait.
 func (b *Budget) TryAcquire(n int64) bool {
 	b.mu.Lock()
