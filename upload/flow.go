@@ -78,6 +78,8 @@ func (u *uploader) currentLimit(now time.Time) flow.Limit {
 	switch {
 	case !waiting, u.running == 0, u.outage.failures > 0:
 		return flow.None
+	case u.running >= u.link.limit(now):
+		return flow.Link
 	case u.running >= opt.Concurrency:
 		return flow.Concurrency
 	case u.running >= opt.maxRunning():

@@ -50,6 +50,7 @@ type uploader struct {
 	scanned     int // number of segments scanned by refresh, for tests
 	interrupted int // interrupted uploads of all queues
 	outage      outage
+	link        slowLink
 	succeededAt time.Time // when the last upload of any partition succeeded
 	logged      time.Time // time of the last log line about an outage
 }
@@ -243,7 +244,7 @@ func (u *uploader) allowedUploads() int {
 	if u.outage.failures > 0 {
 		return 1
 	}
-	return u.b.options().maxRunning()
+	return min(u.b.options().maxRunning(), u.link.limit(time.Now()))
 }
 
 // nextQueue returns the queue that may start an upload now, or nil, and the time at which the result
