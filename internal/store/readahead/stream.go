@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"time"
 
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -17,6 +18,9 @@ const (
 	blockSize = 2 << 20
 	// The window, in blocks, begins at minWindow and doubles whenever the consumer has to wait.
 	minWindow, maxWindow = 4, 32
+	// A block that takes longer than slowBlock halves the window. On a narrow link, the requests would
+	// otherwise slow each other down until they time out.
+	slowBlock = 2 * time.Second
 	// An unbuffered request has twice the size of the previous one, up to maxUnbuffered. The stream
 	// tries the budget again after each.
 	maxUnbuffered = 64 << 20
@@ -56,6 +60,7 @@ type stream struct {
 	queue      []*block      // follow current
 	next, end  int64         // the range that is not requested yet
 	window     int           // the number of blocks to keep in the queue
+	lastTook   time.Duration // the download of the last block that was read
 	unbuffered int64         // the size of the next unbuffered request
 	err        error         // that all further reads return
 	closed     bool
@@ -78,7 +83,11 @@ func (s *stream) Read(p []byte) (n int, err error) {
 
 // advance makes the next block or response the current one, or returns io.EOF.
 func (s *stream) advance() error {
-	if len(s.queue) > 0 && !s.queue[0].arrived() {
+	switch {
+	case s.lastTook > slowBlock:
+		s.window = max(s.window/2, minWindow)
+	case s.lastTook > slowBlock/2: // twice the window could be too slow
+	case len(s.queue) > 0 && !s.queue[0].arrived():
 		s.window = min(2*s.window, maxWindow)
 	}
 	s.fillWindow()
@@ -123,6 +132,9 @@ func (s *stream) fillWindow() {
 func (s *stream) closeCurrent() {
 	if s.current != nil {
 		_ = s.current.Close() // Read reports every failure that affects the bytes
+		if b, ok := s.current.(*block); ok {
+			s.lastTook = b.took
+		}
 		s.current = nil
 	}
 }
@@ -152,10 +164,12 @@ type block struct {
 	buffer  *buffer
 	content bytes.Reader
 	err     error // follows the content
+	took    time.Duration
 }
 
 func (b *block) download(ctx context.Context, get GetFunc, off, n int64) {
 	defer close(b.done)
+	defer func(began time.Time) { b.took = time.Since(began) }(time.Now())
 	b.buffer, _ = b.budget.buffers.Get().(*buffer)
 	if b.buffer == nil {
 		b.buffer = new(buffer)

@@ -27,6 +27,7 @@ type object struct {
 	store   objstore.Store
 	content []byte // nil if the bytes do not matter
 	breakAt int64  // the offset at which a response fails; 0 for none
+	link    int    // bytes per second that the responses share; 0 for no limit
 
 	mu                       sync.Mutex
 	requests, inFlight, most int
@@ -74,6 +75,12 @@ func (r *response) Read(p []byte) (n int, err error) {
 	}
 	n = int(end - r.off)
 	time.Sleep(time.Duration(n) * time.Second / perRequest)
+	if r.link > 0 {
+		r.mu.Lock()
+		share := r.link / r.inFlight
+		r.mu.Unlock()
+		time.Sleep(time.Duration(n) * time.Second / time.Duration(share))
+	}
 	if r.content != nil {
 		copy(p, r.content[r.off:end])
 	}
@@ -161,6 +168,17 @@ func TestRequestsInFlight(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A consumer that waits for a narrow link does not get the whole window.
+func TestNarrowLink(t *testing.T) {
+	withObject(t, 64*mib, func(t *testing.T, o *object) {
+		o.link = 4 * mib
+		o.consume(t, 256*mib, 0)
+		if o.most > maxWindow/2 {
+			t.Errorf("%d requests were in flight", o.most)
+		}
+	})
 }
 
 func TestCloseEndsTheRequests(t *testing.T) {
