@@ -186,6 +186,16 @@ func TestLossesAreFilesThatFail(t *testing.T) {
 	wantErrorText(t, err, "orders-1", "no offsets")
 }
 
+func TestSegmentAfterAnUnfinishedUpload(t *testing.T) {
+	b := catalogtest.New(t)
+	r := b.Replica("a", 1, 0)
+	l := r.Log("orders-0").Upload(0, 5)
+	r.PutManifests()
+	b.Metadata = map[string]string{storefmt.UploadedBelowKey: "5"}
+	l.Upload(10, 15)
+	newView(t, b, Options{}).polled().has(logAt(10), l.Batches(10, 15))
+}
+
 func TestKafkaRemoteStorageIsAFileThatFails(t *testing.T) {
 	b := catalogtest.New(t)
 	r := b.Replica("a", 1, 0)

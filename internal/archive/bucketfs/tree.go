@@ -234,7 +234,8 @@ func topicLog(c *catalog.Catalog, topic catalog.Topic, number int32, ambiguous e
 			return nil, fmt.Errorf("%s: the store has no offsets of this partition", topic.PartitionName(number))
 		}
 		q := topic.Query(number)
-		q.Tails = true // offsets that the backup has are not a gap
+		q.Tails = true     // offsets that the backup has are not a gap
+		q.KeepHoles = true // the mount shows every stored segment
 		return c.Log(ctx, q)
 	}
 }

@@ -35,6 +35,7 @@ func (j *job) readPartition(ctx context.Context, q catalog.Query, number int32, 
 	var undecoded Undecoded
 	r := &partitionReader{job: j, printer: j.newPrinter(ctx, number, &undecoded), since: max(ceilMillis(j.Since), 0), until: ceilMillis(j.Until)}
 	q.Tails = true
+	q.KeepHoles = j.EndOffset > 0 // a hole in a range that the user has named is a failure
 	q.IncludeRemoved = j.IncludeRemoved
 	q.Seek.Time = r.since * 1000
 	if j.Offset != nil {
