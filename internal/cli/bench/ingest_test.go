@@ -31,7 +31,7 @@ func TestIngest(t *testing.T) {
 		text      string
 	}{
 		{limitConcurrency, config.UnlimitedRate, 8, 100 * time.Millisecond, 10, 40, "ingest of 40.0 MB/s, limited by upload.concurrency"},
-		{limitLink, config.UnlimitedRate, 2, 100 * time.Millisecond, 10, 20, "a second time, they sustain 10.0 MB/s"},
+		{limitLink, config.UnlimitedRate, 2, 100 * time.Millisecond, 10, 20, "a second time, they sustain at least 10.0 MB/s"},
 		{limitBandwidth, 2e5, 8, 0, 0.2, 0.2, "PUTs of 244 KiB"},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -17,7 +17,7 @@ func (r Report) verdict() string {
 		}
 		sentences = append(sentences,
 			fmt.Sprintf("Uploads from this machine sustain an ingest of %s MB/s, limited by %s.", figure(in.MBPerSec), limit),
-			fmt.Sprintf("With the backup, which uploads each record a second time, they sustain %s MB/s.", figure(in.WithBackup)))
+			fmt.Sprintf("With the backup, which uploads each record a second time, they sustain at least %s MB/s.", figure(in.WithBackup)))
 	}
 	return "Verdict: " + strings.Join(sentences, "\n         ")
 }
