@@ -29,6 +29,7 @@ type partitionQueue struct {
 	preparing    *attempt   // the running attempt that is not being sent yet; may be nil
 	begun        int        // the number of attempts that have begun to send
 	windowClosed bool       // a segment after next has failed or was refused
+	leading      *tier.File // see uploader.leadingSegment
 
 	failures     int       // consecutive failures
 	failingSince time.Time // time of the first of these failures

@@ -146,12 +146,14 @@ func (u *uploader) refresh(p *tier.Partition, event bool) (scanned int) {
 		segs = p.NotUploaded()
 	}
 	path := p.Path()
+	leading := u.leadingSegment(p, len(segs))
 	u.mu.Lock()
 	q := u.queues[p]
 	if q == nil {
 		q = &partitionQueue{p: p, path: path}
 		u.queues[p] = q
 	}
+	q.leading = leading
 	u.scanned += len(segs)
 	u.backlog -= q.waiting
 	drop := q.update(segs, time.Now(), event)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/tier"
 )
 
@@ -27,7 +28,7 @@ func (q *partitionQueue) startable(now time.Time) (tier.Segment, bool) {
 	if !q.isRunning(q.next) {
 		return q.next, true
 	}
-	if q.failures > 0 || q.windowClosed {
+	if q.failures > 0 || q.windowClosed || q.next.File == q.leading {
 		return tier.Segment{}, false
 	}
 	for _, s := range q.following {
@@ -36,6 +37,21 @@ func (q *partitionQueue) startable(now time.Time) (tier.Segment, bool) {
 		}
 	}
 	return tier.Segment{}, false
+}
+
+// leadingSegment returns the segment that no other may overtake, or nil. That is the oldest one of an
+// Iggy partition with a backlog. After a purge, only its upload shows a recovery that the offsets have
+// restarted, and a later segment alone could seem to continue the purged log.
+func (u *uploader) leadingSegment(p *tier.Partition, notUploaded int) *tier.File {
+	broker := u.b.volume.Table.Broker()
+	hasBacklog := notUploaded > 2 // the active segment counts too
+	if !hasBacklog || broker == nil || broker.Kind() != layout.Iggy {
+		return nil
+	}
+	if all := p.Segments(); len(all) > 0 {
+		return all[0].File
+	}
+	return nil
 }
 
 func (q *partitionQueue) windowFull() bool {

@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
 // steps counts tier's operations on the disk.
@@ -116,6 +118,35 @@ func TestWindowBehindSlowUpload(t *testing.T) {
 		for name, want := range map[string]string{"a-0/0": "0", "a-0/70": "0", "a-0/80": "80"} {
 			if got := w.recordedPrefix(name); got != want {
 				t.Errorf("%s records the prefix %q, want %s", name, got, want)
+			}
+		}
+	})
+}
+
+// The oldest segment of an Iggy partition is sent alone, and the others together.
+func TestOldestIggySegmentIsNotOvertaken(t *testing.T) {
+	bubble(t, func(w *world) {
+		const dir, sealed = "streams/0/topics/0/partitions/0", 5
+		w.tier.Layout = layout.Iggy
+		w.do(os.MkdirAll(w.path+"/"+dir, 0o755))
+		for i := range uint64(sealed + 1) {
+			log, index, _ := segmenttest.Iggy(i*10, 2, 5, 1000)
+			w.write(logName(dir, i*10), log)
+			w.write(strings.TrimSuffix(logName(dir, i*10), ".log")+".index", index)
+		}
+		var begun atomic.Int64
+		w.store.SetHook(func(_ context.Context, op, key string) error {
+			if op == "put" && strings.HasSuffix(key, ".log") {
+				begun.Add(1)
+				time.Sleep(time.Minute)
+			}
+			return nil
+		})
+		w.open()
+		for _, want := range []int64{1, sealed} {
+			w.after(50 * time.Second)
+			if got := begun.Load(); got != want {
+				t.Errorf("%d uploads have begun, want %d", got, want)
 			}
 		}
 	})
