@@ -61,7 +61,7 @@ func (r *coldRead) serveClient(ctx context.Context, isLookup bool) error {
 	if !isLookup {
 		return r.send(ctx)
 	}
-	if r.isReadAheadOfLookup() {
+	if r.isReadAheadOfLookup(time.Now()) {
 		return r.awaitReadAhead(ctx)
 	}
 	r.isClient = true

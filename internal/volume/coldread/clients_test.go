@@ -65,6 +65,7 @@ func newFakeKafka(t *testing.T) *fakeKafka {
 		return k.calls[tid]
 	}
 	k.pageSize = page
+	k.largeFolios = false
 	k.threads.inodeOf = func(_ uint32, fd int64) uint64 { return uint64(fd) }
 	k.threads.listAll = func() []uint32 {
 		k.mu.Lock()

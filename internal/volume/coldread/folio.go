@@ -1,15 +1,29 @@
 package coldread
 
 import (
+	"fmt"
 	"math/bits"
 	"slices"
 	"sync"
+
+	"golang.org/x/sys/unix"
 )
 
 // The kernel does not say whether a READ is read-ahead, whose failure the reader never sees. After such
 // a failure it requests each folio again when a reader needs it, however much later, and then does
 // report an error. A folio is one page, unless the kernel uses large folios for FUSE. It can then be as
 // large as the whole read-ahead, so the size alone does not tell the two requests apart.
+
+// hasLargeFolios reports whether the kernel is Linux 7.4 or later. On earlier ones, no READ counts as a
+// large folio, because read-ahead that happens to be aligned would then block the broker's threads.
+func hasLargeFolios() bool {
+	var kernel unix.Utsname
+	var major, minor int
+	if unix.Uname(&kernel) == nil {
+		_, _ = fmt.Sscanf(unix.ByteSliceToString(kernel.Release[:]), "%d.%d", &major, &minor)
+	}
+	return slices.Compare([]int{major, minor}, []int{7, 4}) >= 0
+}
 
 // maxFailedReads is the number of failed READs that are remembered for one segment.
 const maxFailedReads = 128

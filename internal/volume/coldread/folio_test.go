@@ -29,6 +29,7 @@ func TestLargeFolios(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				k := newFakeKafka(t)
+				k.largeFolios = true
 				k.cache.fetch = after(2 * time.Second)
 				for _, off := range []int64{0, 4 * window, window} {
 					if _, err := k.read(headerAt(off), off, window); !errors.Is(err, ErrReadAhead) {

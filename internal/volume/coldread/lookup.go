@@ -79,8 +79,10 @@ func (r *coldRead) awaitBytes(ctx context.Context, a *admission) error {
 
 // isReadAheadOfLookup reports whether the kernel has extended a read of a batch header to a large READ.
 // If that READ fails, the kernel requests only the header's page, or its folio.
-func (r *coldRead) isReadAheadOfLookup() bool {
-	return !r.cached && !r.p.mayBeHeader(r.Request) && r.call.size <= int64(r.p.pageSize)
+func (r *coldRead) isReadAheadOfLookup(now time.Time) bool {
+	failed := r.Segment.failedReadAhead.Load()
+	repeated := failed.covers(r.Off, len(r.Buf), now) && int64(len(r.Buf)) < failed.size
+	return !r.cached && !repeated && !r.p.mayBeHeader(r.Request) && r.call.size <= int64(r.p.pageSize)
 }
 
 // awaitReadAhead waits for such a READ only briefly, because a slow store needs seconds for it.

@@ -94,14 +94,15 @@ type Options struct {
 
 // Policy applies the read timeouts of one volume. Its methods are safe for concurrent use.
 type Policy struct {
-	opt      Options
-	blocked  atomic.Int64 // the slots that are taken
-	workers  workers
-	queues   queues
-	rounds   fetchRounds
-	startups startups
-	pageSize int
-	created  uint64 // when the policy was created, in clock ticks since boot
+	opt         Options
+	blocked     atomic.Int64 // the slots that are taken
+	workers     workers
+	queues      queues
+	rounds      fetchRounds
+	startups    startups
+	pageSize    int
+	largeFolios bool
+	created     uint64 // when the policy was created, in clock ticks since boot
 
 	// These fields are for Kafka's lookups and sends. See clients.go.
 	threads    threads
@@ -113,7 +114,7 @@ type Policy struct {
 // New returns a policy that resumes the startups saved in opt.Startups.
 func New(opt Options) *Policy {
 	opt.Log = cmp.Or(opt.Log, slog.New(slog.DiscardHandler))
-	p := &Policy{opt: opt, queues: queues{reads: map[uint32]int{}}, pageSize: os.Getpagesize()}
+	p := &Policy{opt: opt, queues: queues{reads: map[uint32]int{}}, pageSize: os.Getpagesize(), largeFolios: hasLargeFolios()}
 	p.warnHidden.Interval = alert.EventLifetime / 2
 	p.threads = threads{
 		callOf: callOf, inodeOf: inodeOf, listAll: p.servingThreads,
@@ -169,7 +170,7 @@ func (p *Policy) Read(ctx context.Context, r Request) error {
 		read := &coldRead{Request: r, p: p, tid: tid, timeout: p.timeout(), cached: cached}
 		read.get = read.getBytes
 		if err := read.run(ctx); err != nil {
-			if len(r.Buf) > p.pageSize {
+			if p.largeFolios && len(r.Buf) > p.pageSize {
 				r.Segment.failed.add(r.Off, len(r.Buf))
 			}
 			return err
