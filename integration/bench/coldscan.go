@@ -3,6 +3,10 @@ package main
 import (
 	"context"
 	"fmt"
+	"hash/crc32"
+	"io"
+	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -31,6 +35,44 @@ func coldScanRows(ctx context.Context, b bench) ([]row, error) {
 		rows[0].goal, rows[1].goal = "2.3", "1.2"
 		return rows, nil
 	})
+}
+
+// coldFloorRows compares one cold reader and its floor with rclone.
+func coldFloorRows(ctx context.Context, b bench) ([]row, error) {
+	return b.withColdSegments(ctx, "cold-floor", 1, b.scaled(scanPieces), func(c *coldRun) ([]row, error) {
+		usualSpeed().apply(c.link)
+		sides := []side{c.side("tierfs", scanJob), {name: "floor", run: c.scanFloor}, c.peer("rclone", c.rclone(rcloneScanFlags), scanJob)}
+		results, err := measureWithControl(ctx, b.rounds, fmt.Sprint("1 cold reader, ", usualSpeed()), "MiB/s", 0, sides)
+		if err != nil {
+			return nil, err
+		}
+		return append(results.againstLast(), results.row(0, 1)), nil
+	})
+}
+
+// scanFloor does only the work that a cold scan cannot avoid, and returns MiB/s. It downloads the
+// segment and computes its checksums, and meanwhile reads a sparse file of that size through the mount.
+// Neither waits for the other, and nothing is cached.
+func (c *coldRun) scanFloor(ctx context.Context) (_ float64, err error) {
+	sparse := filepath.Join(c.v.backingDir, "sparse")
+	if err := joined(os.WriteFile(sparse, nil, 0o644), os.Truncate(sparse, c.objects[c.keys[0]])); err != nil {
+		return 0, err
+	}
+	defer func() { err = joined(err, os.Remove(sparse)) }()
+	began := time.Now()
+	var both errgroup.Group
+	both.Go(func() error {
+		_, err := readAll([]string{sparse})
+		return err
+	})
+	both.Go(func() error {
+		return getAll(ctx, c.raw, c.objects, scanWorkers, coldChunk, func(r io.Reader, size int64, buffer []byte) error {
+			_, err := io.ReadFull(io.TeeReader(r, crc32.New(crc32.MakeTable(crc32.Castagnoli))), buffer[:size])
+			return err
+		})
+	})
+	err = both.Wait()
+	return readRate(c.objects, began), err
 }
 
 // coldParallelRows measures cold readers of stores that are fast only in parallel.

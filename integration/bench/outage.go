@@ -81,13 +81,18 @@ func (o *outageRun) prepare(ctx context.Context) error {
 	return nil
 }
 
-func (o *outageRun) rows(ctx context.Context) (rows []row, err error) {
+// evictTopics creates and evicts the topics of the cold consumers.
+func (o *outageRun) evictTopics(ctx context.Context) error {
 	for i := range outageTopics {
 		if err := produced(ctx, o.r, fmt.Sprint("cold-", i), outageRecords); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	if err := joined(evict(ctx, o.r, "cold-*"), o.r.Client.Yield()); err != nil {
+	return joined(evict(ctx, o.r, "cold-*"), o.r.Client.Yield())
+}
+
+func (o *outageRun) rows(ctx context.Context) (rows []row, err error) {
+	if err := o.evictTopics(ctx); err != nil {
 		return nil, err
 	}
 	for _, listener := range []struct {

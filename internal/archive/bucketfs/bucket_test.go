@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
@@ -188,7 +189,7 @@ func TestLossesAreFilesThatFail(t *testing.T) {
 
 func TestSegmentAfterAnUnfinishedUpload(t *testing.T) {
 	b := catalogtest.New(t)
-	r := b.Replica("a", 1, 0)
+	r := b.Replica("a", 1, 24*time.Hour)
 	l := r.Log("orders-0").Upload(0, 5)
 	r.PutManifests()
 	b.Metadata = map[string]string{storefmt.UploadedBelowKey: "5"}
