@@ -150,7 +150,7 @@ func (v *validator) transfers() {
 	v.duration("fetch.busy_timeout", f.BusyTimeout, Duration(time.Millisecond), Duration(time.Hour))
 	v.rate("fetch.bandwidth", f.Bandwidth)
 	isSize := Bytes(f.Memory) >= 8*MiB && f.Memory <= 1<<40
-	v.must(isSize || f.Memory == BytesAuto, "fetch.memory", "is out of range", `use 8 MiB to 1 TiB, or "auto"`)
+	v.must(isSize || f.Memory == BytesAuto, "fetch.memory", "is out of range", `use "auto", or 8 MiB to 1 TiB with its unit, such as "512 MiB"`)
 	for _, name := range f.Deny {
 		v.must(name != "" && strings.TrimSpace(name) == name, "fetch.deny", "contains a name that is empty or surrounded by spaces", "list names of processes")
 	}

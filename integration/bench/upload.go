@@ -52,7 +52,7 @@ func uploadRows(ctx context.Context, b bench) (rows []row, err error) {
 		{"Upload of a backlog to a local S3 server", func(ctx context.Context) (target, error) { return s3Target(ctx, server, served) }},
 	} {
 		tierfs := side{name: "tierfs", run: func(ctx context.Context) (float64, error) { return uploadOnce(ctx, b, backingDir, kind.make) }}
-		raw := side{name: "raw PUT", run: func(ctx context.Context) (float64, error) { return putOnce(ctx, backingDir, kind.make) }}
+		raw := side{name: "raw PUTs, one at a time", run: func(ctx context.Context) (float64, error) { return putOnce(ctx, backingDir, kind.make) }}
 		r, err := compare(ctx, b.rounds, kind.what, "MiB/s", "0.8", tierfs, raw)
 		if err != nil {
 			return rows, err

@@ -65,7 +65,8 @@ func LimitCacheMemory(o *chunkcache.Options, c *config.Config, limits *cgroup.Wa
 	limit := limits.Limit().Bytes
 	o.Buffers = FetchMemory(c, limit)
 	if o.Buffers < int64(c.Fetch.Memory) {
-		log.Warn("fetch.memory exceeds half of the memory, so downloads use less; lower it, or raise the memory limit",
+		log.Warn("fetch.memory exceeds half of the machine's or the cgroup's memory, so downloads use less; "+
+			"lower it, and run `tierfs reload` and `tierfs upgrade`",
 			"configured", c.Fetch.Memory.String(), "used", human.Size(o.Buffers), alert.Event())
 	}
 	o.BufferLimiter = cacheShare{total: o.Buffers, isAuto: c.Fetch.Memory == config.BytesAuto, others: readahead.Of(o.Store), limits: limits}
