@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"math/bits"
 	"slices"
-	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 )
@@ -31,26 +31,26 @@ const maxFailedReads = 128
 // failedReads are the latest failed READs of more than a page. They do not expire, because their folios
 // stay in the page cache. The zero value is empty, and the methods are safe for concurrent use.
 type failedReads struct {
-	mu     sync.Mutex
-	ranges []byteRange
+	ranges atomic.Pointer[[]byteRange] // newest first; immutable
 }
 
 type byteRange struct{ start, end int64 }
 
 func (f *failedReads) add(off int64, size int) {
-	if f.contains(off, size) {
-		return
+	for !f.contains(off, size) { // a concurrent call may have won the swap
+		ranges := []byteRange{{off, off + int64(size)}}
+		old := f.ranges.Load()
+		if old != nil {
+			ranges = append(ranges, (*old)[:min(len(*old), maxFailedReads-1)]...)
+		}
+		f.ranges.CompareAndSwap(old, &ranges)
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.ranges = append(f.ranges, byteRange{off, off + int64(size)})
-	f.ranges = f.ranges[max(0, len(f.ranges)-maxFailedReads):]
 }
 
 func (f *failedReads) contains(off int64, size int) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return slices.ContainsFunc(f.ranges, func(r byteRange) bool { return r.start <= off && off+int64(size) <= r.end })
+	ranges := f.ranges.Load()
+	covers := func(r byteRange) bool { return r.start <= off && off+int64(size) <= r.end }
+	return ranges != nil && slices.ContainsFunc(*ranges, covers)
 }
 
 // mayBeFailedFolio reports whether a READ may be the second request for a large folio. The size of a
