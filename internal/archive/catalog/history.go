@@ -161,14 +161,23 @@ func (tl *timeline) compare(a, b *replica) {
 	}
 	twins := a.volume.sameNode(b.volume) && !a.future && !b.future
 	moved := !a.volume.sameLogDir(b.volume) && lower.last() == higher.last()
+	replaced := a.volume.succeeds(b.volume) || b.volume.succeeds(a.volume)
 	switch {
-	case twins && a.volume.Running && b.volume.Running && !moved:
+	case twins && a.volume.Running && b.volume.Running && !moved && !replaced:
 		conflict("both are running as node " + a.volume.Node)
 	case twins && parted && a.manifest != nil && a.manifest.Next > from && x.at.compare(y.at) > 0 && a.volume.Seen.After(b.volume.Seen):
 		conflict("node " + a.volume.Node + " continued an older leader epoch after it had seen a newer one")
 	case len(lower) > 1 && slices.ContainsFunc(higher[1:], func(e Epoch) bool { return e.Epoch == lower.last().Epoch && e.Start != lower.last().Start }):
 		conflict(fmt.Sprintf("leader epoch %d begins at different offsets", lower.last().Epoch))
 	}
+}
+
+// succeeds reports whether v is a separately formatted disk that was mounted after the last write of
+// old. If one broker has a partition on both, v has replaced old, whose mount has died with a recent
+// heartbeat. A copy of a disk has the same directory id, and a running mount soon writes again.
+func (v *Volume) succeeds(old *Volume) bool {
+	formatted := v.logDir != "" && old.logDir != "" && v.logDir != old.logDir
+	return formatted && v.claimed.After(old.claimed) && !old.Seen.After(v.claimed)
 }
 
 // DivergesAt compares the log's history with a replica's leader-epoch-checkpoint. It returns the

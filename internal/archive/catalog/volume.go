@@ -52,6 +52,8 @@ type Volume struct {
 	elsewhere   bool   // it is a member of a group, under another prefix
 	logDir      string // Kafka's directory.id
 
+	claimed time.Time // when the owner object was written, by the store's clock
+
 	legacyClone      bool // see isLegacyClone
 	hasRemoteStorage bool // it has or had a partition of [RemoteLogMetadata]
 
@@ -217,6 +219,7 @@ func (c *Catalog) readOwner(ctx context.Context, v *Volume, state map[string]obj
 		}
 	}
 	v.noteActivity(info.Modified)
+	v.claimed = info.Modified
 	beat := state[storefmt.HeartbeatKey("", v.dir, v.Owner.Epoch)]
 	v.Heartbeat = beat.Modified
 	if v.Heartbeat.IsZero() {
