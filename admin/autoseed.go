@@ -9,8 +9,11 @@ type Seeding struct {
 	Copied map[string]int64 `json:"copied"`
 	// Copies are the last 100 of those, oldest first.
 	Copies []CopiedReplica `json:"copies,omitempty"`
-	// LastFailure is the last copy with the reason "timeout" or "error", or nil.
+	// LastFailure is the last copy after a timeout, an error or a failed request to Kafka, or nil.
 	LastFailure *CopiedReplica `json:"last_failure,omitempty"`
+	// SuggestedBootstrap is a value for kafka.bootstrap_servers that also names other brokers. It is
+	// empty unless the setting leads only to this broker, and the cluster has others.
+	SuggestedBootstrap string `json:"suggested_bootstrap,omitempty"`
 }
 
 // CopiedReplica is a new replica that was not seeded.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/mount/health"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
@@ -113,7 +114,7 @@ func (t statusTable) daemon(s *admin.Status) {
 		t.row("sharing ratio", "%.2f bytes stored per byte of recent segments", s.Shared.Ratio)
 	}
 	for _, v := range s.SilentVolumes {
-		t.row("silent volume", "%s", silentText(v, time.Now()))
+		t.row("silent volume", "%s", silentText(v, s.Store.Location, time.Now()))
 	}
 	supervisor := s.Holder.Kind
 	if s.Holder.PID > 0 {
@@ -251,7 +252,8 @@ func costText(c *admin.Cost) string {
 }
 
 // silentText describes a silent volume in one line.
-func silentText(v admin.SilentVolume, now time.Time) string {
+func silentText(v admin.SilentVolume, store string, now time.Time) string {
+	gc := "tierfs gc --from " + text.ShellQuote(store) + " " + v.Name
 	state := "no heartbeat"
 	pins := "pinned bytes not counted yet"
 	if v.Unmounted {
@@ -261,8 +263,8 @@ func silentText(v admin.SilentVolume, now time.Time) string {
 		pins = "pins " + human.Size(v.PinnedBytes)
 	}
 	if v.Earlier {
-		return fmt.Sprintf("an earlier disk of %s: replaced, no heartbeat for %s, %s; see `tierfs gc --earlier`", v.Name, duration(now.Sub(v.Since)), pins)
+		return fmt.Sprintf("an earlier disk of %s: replaced, no heartbeat for %s, %s; see `%s --earlier`", v.Name, duration(now.Sub(v.Since)), pins, gc)
 	}
-	return fmt.Sprintf("%s%s%s: %s for %s, %s; if it is permanently gone, see `tierfs gc`",
-		v.Name, when(v.Node != "", ", node "+v.Node), when(v.Clone, ", a clone"), state, duration(now.Sub(v.Since)), pins)
+	return fmt.Sprintf("%s%s%s: %s for %s, %s; if it is permanently gone, see `%s`",
+		v.Name, when(v.Node != "", ", node "+v.Node), when(v.Clone, ", a clone"), state, duration(now.Sub(v.Since)), pins, gc)
 }

@@ -33,7 +33,7 @@ func TestCostText(t *testing.T) {
 // The status has one line for each silent volume, and does not show an unknown size as 0.
 func TestStatusPrintsSilentVolumes(t *testing.T) {
 	since := time.Now().Add(-75 * time.Hour)
-	s := admin.Status{SilentVolumes: []admin.SilentVolume{
+	s := admin.Status{Store: admin.Store{Location: "s3://logs/kafka"}, SilentVolumes: []admin.SilentVolume{
 		{Name: "kafka-3", Node: "3", Since: since, PinnedBytes: 5 << 30, Counted: since},
 		{Name: "drill", Since: since, Unmounted: true, Clone: true},
 	}}
@@ -42,7 +42,7 @@ func TestStatusPrintsSilentVolumes(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"kafka-3, node 3: no heartbeat for 3 days, pins 5.0 GiB; if it is permanently gone, see `tierfs gc`",
+		"kafka-3, node 3: no heartbeat for 3 days, pins 5.0 GiB; if it is permanently gone, see `tierfs gc --from s3://logs/kafka kafka-3`",
 		"drill, a clone: unmounted for 3 days, pinned bytes not counted yet",
 	} {
 		if !strings.Contains(out.String(), want) {

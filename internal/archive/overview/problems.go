@@ -21,6 +21,7 @@ func (c *Cluster) evaluate(now time.Time) {
 	for i := range c.Volumes {
 		c.Volumes[i].evaluate(now)
 	}
+	c.compareDisks()
 	c.compareVersions()
 	c.compareBrokers()
 	slices.SortFunc(c.Volumes, func(a, b Volume) int {
@@ -38,7 +39,13 @@ func (c *Cluster) evaluate(now time.Time) {
 	c.Totals = totalsOf(c.Volumes)
 }
 
-const restartOrRemove = "start the broker's mount; if the volume is permanently gone, restore it, or remove it with `tierfs gc --from STORE VOLUME`"
+// gcCommand returns the command that previews the removal of the volume; see [Report.NameStore].
+func (v *Volume) gcCommand() string { return "`tierfs gc --from STORE " + v.Name + "`" }
+
+// brokerDown returns the problem of a mount whose broker is not running.
+func brokerDown(evidence string) admin.Problem {
+	return admin.Problem{Code: "broker-down", Severity: admin.SeverityWarning, Problem: evidence, Cure: "check that the broker and its machine are running"}
+}
 
 // evaluate finds the problems that concern the volume alone.
 func (v *Volume) evaluate(now time.Time) {
@@ -46,6 +53,7 @@ func (v *Volume) evaluate(now time.Time) {
 	if last.IsZero() { // the first heartbeat follows the claim
 		last = v.claimed
 	}
+	restartOrRemove := "start the mount of volume " + v.Name + "; if its disk is permanently gone, restore it, or remove it with " + v.gcCommand()
 	overdue := v.heartbeats && now.Sub(last) > storefmt.HeartbeatTimeout
 	switch {
 	case v.unmounted && !overdue:
@@ -71,6 +79,9 @@ func (v *Volume) evaluate(now time.Time) {
 	default:
 		v.Health = OK
 		v.problems = slices.Clone(v.Summary.Problems)
+		if v.Summary.BrokerStopped {
+			v.add(brokerDown("the mount is running, but its broker is not"))
+		}
 	}
 }
 
@@ -142,11 +153,10 @@ func (c *Cluster) compareBrokers() {
 		delete(withoutVolume, v.Node)
 		host, listed := hosts[v.Node]
 		v.Host = cmp.Or(v.Host, host)
-		if !listed && v.Node != "" && (v.Health == OK || v.Health == Unknown) {
-			v.add(admin.Problem{
-				Code: "broker-down", Severity: admin.SeverityWarning, Problem: "Kafka does not list the broker as running",
-				Cure: "check that the broker and its machine are running",
-			})
+		running := v.Health == OK || v.Health == Unknown
+		reported := v.Summary != nil && v.Summary.BrokerStopped
+		if !listed && v.Node != "" && running && !reported {
+			v.add(brokerDown("Kafka does not list the broker as running"))
 		}
 	}
 	for node, host := range withoutVolume {
@@ -190,7 +200,7 @@ func (c *Cluster) addProblems(v *Volume) {
 	}
 	for _, p := range v.problems {
 		i := slices.IndexFunc(c.Problems, func(known Problem) bool { return known.Code == p.Code && known.Severity == p.Severity })
-		if i < 0 {
+		if i < 0 || v.Health == Replaced { // each replaced volume has its own command
 			c.Problems = append(c.Problems, Problem{Problem: p, Cluster: c.ID, Affects: []string{label}})
 		} else if !slices.Contains(c.Problems[i].Affects, label) {
 			c.Problems[i].Affects = append(c.Problems[i].Affects, label)

@@ -77,12 +77,11 @@ func (r reader) names(ctx context.Context) ([]string, error) {
 	return slices.DeleteFunc(names, func(name string) bool { return !backing.ValidName(name) }), err
 }
 
-// volume returns nil if the name has no owner object. A version without summaries leaves the summary
-// behind when it removes a volume.
+// volume returns nil if the name is not that of a volume.
 func (r reader) volume(ctx context.Context, name string) (*Volume, error) {
 	info, b, err := objread.Small(ctx, r.store, storefmt.OwnerKey(r.prefix, name), storefmt.MaxOwnerSize)
 	if errors.Is(err, objstore.ErrNotFound) {
-		return nil, nil
+		return r.withoutName(ctx, name)
 	}
 	if err != nil && !objread.IsObjectFault(err) {
 		return nil, err
@@ -108,10 +107,32 @@ func (r reader) volume(ctx context.Context, name string) (*Volume, error) {
 	return v, nil
 }
 
+// withoutName returns the volume with this id if its mount reports that another volume has its name,
+// and otherwise nil. Any other summary without an owner object is left over from a removed volume.
+func (r reader) withoutName(ctx context.Context, id string) (*Volume, error) {
+	listed, ok := r.summaries[id]
+	if !ok || time.Since(listed.Modified) > storefmt.HeartbeatTimeout {
+		return nil, nil
+	}
+	s, err := summary.Read(ctx, r.store, listed)
+	switch {
+	case errors.Is(err, objstore.ErrNotFound), summary.IsUnusable(err):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	case !backing.ValidName(s.WantsName):
+		return nil, nil
+	}
+	v := &Volume{Name: s.WantsName}
+	v.setSummary(s, listed.Modified)
+	return v, nil
+}
+
 // identify takes the ids from the text of a meta.properties file.
 func (v *Volume) identify(meta string) {
 	about := kafkaconf.Properties(meta)
 	v.cluster = cmp.Or(about["cluster.id"], v.cluster)
+	v.directory = cmp.Or(about["directory.id"], v.directory)
 	v.Node = cmp.Or(kafkaconf.NodeOf(about), v.Node)
 }
 
@@ -140,13 +161,18 @@ func (r reader) addSummary(ctx context.Context, v *Volume, owner storefmt.Owner)
 	case err != nil:
 		return err
 	case s.VolumeID == owner.Volume && s.Epoch == owner.Epoch:
-		v.Summary = s
-		v.Published = listed.Modified
-		v.Host = s.Host
-		v.cluster = cmp.Or(s.Cluster, v.cluster)
-		v.Node = cmp.Or(s.Node, v.Node)
+		v.setSummary(s, listed.Modified)
 	}
 	return nil
+}
+
+func (v *Volume) setSummary(s *summary.Summary, published time.Time) {
+	v.Summary = s
+	v.Published = published
+	v.Host = s.Host
+	v.cluster = cmp.Or(s.Cluster, v.cluster)
+	v.directory = cmp.Or(s.Directory, v.directory)
+	v.Node = cmp.Or(s.Node, v.Node)
 }
 
 func (r reader) addManifest(ctx context.Context, v *Volume, owner storefmt.Owner) error {

@@ -3,9 +3,11 @@
 package overview
 
 import (
+	"strings"
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/format/summary"
 )
 
@@ -27,10 +29,19 @@ func (r *Report) Cluster(id string) *Cluster {
 	return nil
 }
 
+// NameStore puts the store's URL into the commands that the report's problems suggest.
+func (r *Report) NameStore(location string) {
+	for _, c := range r.Clusters {
+		for i, p := range c.Problems {
+			c.Problems[i].Cure = strings.ReplaceAll(p.Cure, "--from STORE", "--from "+text.ShellQuote(location))
+		}
+	}
+}
+
 // Cluster describes the volumes that have one cluster id.
 type Cluster struct {
 	ID       string    `json:"id"`       // empty for the volumes that have none
-	Problems []Problem `json:"problems"` // one for each code, errors first
+	Problems []Problem `json:"problems"` // one for each code or replaced volume, errors first
 	Volumes  []Volume  `json:"volumes"`  // by node id and name
 	// BrokersChecked is set if a mount has reported which brokers Kafka lists.
 	BrokersChecked bool   `json:"brokers_checked"`
@@ -56,6 +67,7 @@ const (
 	Unknown   Health = "unknown"   // it has no usable summary
 	Silent    Health = "silent"    // its heartbeat is overdue
 	Unmounted Health = "unmounted" // its mount ended cleanly
+	Replaced  Health = "replaced"  // its broker has a new disk in its place
 	NoMount   Health = "no-mount"  // Kafka lists the broker, and the store has no volume of it
 )
 
@@ -77,6 +89,7 @@ type Volume struct {
 	Summary   *summary.Summary `json:"summary,omitempty"` // without its list of brokers
 
 	cluster    string
+	directory  string    // Kafka's directory id; empty if unknown
 	claimed    time.Time // when the owner object was written
 	heartbeats bool      // its mount writes them
 	unmounted  bool

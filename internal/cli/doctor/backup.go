@@ -17,7 +17,7 @@ const kafkaTimeout = 10 * time.Second
 func diagnoseBackup(ctx context.Context, c *config.Config) []Diagnosis {
 	switch {
 	case c.Kafka.BootstrapServers != "":
-		return []Diagnosis{diagnoseKafka(ctx, c.Kafka.BootstrapServers, c.Kafka.CommandConfig)}
+		return []Diagnosis{diagnoseKafka(ctx, c.Kafka)}
 	case c.Backup.Enabled:
 		return []Diagnosis{{Finding: "the backup will have no topic settings, group offsets or ACLs", Fix: "set kafka.bootstrap_servers", Warning: true}}
 	}
@@ -25,8 +25,9 @@ func diagnoseBackup(ctx context.Context, c *config.Config) []Diagnosis {
 }
 
 // diagnoseKafka connects to a broker. A mount needs none, so only unusable settings are an error.
-func diagnoseKafka(ctx context.Context, bootstrap, commandConfig string) Diagnosis {
-	client, err := kafkaconn.New(bootstrap, commandConfig)
+func diagnoseKafka(ctx context.Context, settings config.Kafka) Diagnosis {
+	bootstrap := settings.BootstrapServers
+	client, err := kafkaconn.New(bootstrap, settings.CommandConfig)
 	if err != nil {
 		return Diagnosis{Finding: "the connection to Kafka cannot be set up: " + human.OneLine(err), Fix: "correct kafka.command_config"}
 	}
@@ -40,5 +41,13 @@ func diagnoseKafka(ctx context.Context, bootstrap, commandConfig string) Diagnos
 			Warning: true,
 		}
 	}
-	return Diagnosis{Finding: "Kafka at " + bootstrap + " responds"}
+	responds := "Kafka at " + bootstrap + " responds"
+	if settings.AutoSeed && kafkaconn.LeadsToOneBroker(ctx, bootstrap, client) {
+		return Diagnosis{
+			Finding: responds + ", but the address leads to only one of the brokers, which could not be seeded after a disk replacement",
+			Fix:     "name at least two brokers in kafka.bootstrap_servers",
+			Warning: true,
+		}
+	}
+	return Diagnosis{Finding: responds}
 }

@@ -24,7 +24,7 @@ const suffix = ".summary"
 // Key returns the key of a volume's summary.
 func Key(prefix, volume string) string { return storefmt.JoinKey(prefix, Dir, volume+suffix) }
 
-// Write creates or replaces the summary of a volume. Only the volume's owner may call it.
+// Write creates or replaces the summary of a volume. Only the owner of a name may write under it.
 func Write(ctx context.Context, store objstore.Store, prefix, volume string, s *Summary) error {
 	return format.Put(ctx, store, Key(prefix, volume), s)
 }

@@ -1,5 +1,5 @@
 // Package summary defines the status summary that each mount publishes in the store, and reads and
-// writes its object. Only people act on a summary: no recovery and no housekeeping depends on it.
+// writes its object. No recovery and no housekeeping depends on a summary.
 //
 // The object is {prefix}/_status/{volume}.summary, in the encoding of package envelope.
 package summary
@@ -29,14 +29,21 @@ type Summary struct {
 	// VolumeID and Epoch are those of the mount's claim. A summary of another claim is outdated.
 	VolumeID string `json:"volume_id"`
 	Epoch    uint64 `json:"epoch"`
+	// WantsName is the volume's name if another volume has that name in the store. The summary is then
+	// stored under the volume's id. Replaces is set if the other volume is this one's previous disk.
+	WantsName string `json:"wants_name,omitempty"`
+	Replaces  bool   `json:"replaces,omitempty"`
 
-	Cluster    string `json:"cluster,omitempty"` // Kafka's cluster id
-	Node       string `json:"node,omitempty"`    // Kafka's node id
+	Cluster    string `json:"cluster,omitempty"`   // Kafka's cluster id
+	Node       string `json:"node,omitempty"`      // Kafka's node id
+	Directory  string `json:"directory,omitempty"` // Kafka's directory id
 	Host       string `json:"host"`
 	Mountpoint string `json:"mountpoint"`
 	Version    string `json:"version"`
 	Page       string `json:"page,omitempty"` // the http or https URL of the status page
 
+	// BrokerStopped is set if the directory is formatted for Kafka, and no broker has it open.
+	BrokerStopped bool `json:"broker_stopped,omitempty"`
 	// Starting is set while the sizes are incomplete, because the mount is scanning its directories.
 	Starting bool            `json:"starting,omitempty"`
 	Problems []admin.Problem `json:"problems,omitempty"`
@@ -68,6 +75,7 @@ type Sizes struct {
 type Broker struct {
 	Node string `json:"node"`
 	Host string `json:"host"`
+	Port int32  `json:"-"` // not published: no mount may connect to an address from the store
 }
 
 // maxNumber bounds the numbers of a summary, so that their sums are finite.

@@ -31,8 +31,9 @@ const (
 	changeInterval = time.Minute
 	changeBurst    = 10
 
-	writeTimeout = 30 * time.Second
-	retryDelay   = 30 * time.Second
+	writeTimeout  = 30 * time.Second
+	deleteTimeout = 5 * time.Second
+	retryDelay    = 30 * time.Second
 	// writeAlert names the condition that the store refuses the summary.
 	writeAlert = "status-summary"
 )
@@ -46,7 +47,9 @@ type Publisher struct {
 	Summary   func() *summary.Summary
 	// StoreFails reports whether the mount's other requests to the store are failing.
 	StoreFails func() bool
-	Log        *slog.Logger
+	// Transient deletes the summary when Heartbeat returns zero again, and when Run ends.
+	Transient bool
+	Log       *slog.Logger
 
 	published *summary.Summary // nil if the content of the object is unknown
 	heartbeat time.Time        // the last one before published
@@ -57,6 +60,22 @@ type Publisher struct {
 // Run publishes until ctx ends.
 func (p *Publisher) Run(ctx context.Context) {
 	for sleep(ctx, p.check(ctx)) {
+	}
+	p.deleteTransient(context.WithoutCancel(ctx))
+}
+
+// deleteTransient tries once to delete a transient summary. Readers ignore one that is not renewed.
+func (p *Publisher) deleteTransient(ctx context.Context) {
+	if !p.Transient || p.heartbeat.IsZero() {
+		return
+	}
+	p.published = nil
+	p.heartbeat = time.Time{}
+	ctx, cancel := context.WithTimeout(ctx, deleteTimeout)
+	defer cancel()
+	key := summary.Key(p.Prefix, p.Volume)
+	if err := p.Store.Delete(ctx, key); err != nil {
+		p.Log.Info("an outdated status summary stays in the store", "object", key, "err", err)
 	}
 }
 
@@ -74,6 +93,7 @@ func sleep(ctx context.Context, d time.Duration) bool {
 func (p *Publisher) check(ctx context.Context) time.Duration {
 	heartbeat := p.Heartbeat()
 	if heartbeat.IsZero() {
+		p.deleteTransient(ctx)
 		return claimInterval
 	}
 	began := time.Now()
@@ -103,6 +123,7 @@ func (p *Publisher) check(ctx context.Context) time.Duration {
 // sameHealth reports whether two summaries differ at most in their figures and texts.
 func sameHealth(a, b *summary.Summary) bool {
 	return a.Epoch == b.Epoch && a.Cluster == b.Cluster && a.Node == b.Node && a.Page == b.Page &&
+		a.Directory == b.Directory && a.BrokerStopped == b.BrokerStopped && a.Replaces == b.Replaces &&
 		a.Starting == b.Starting && a.Backup == b.Backup && slices.Equal(a.Brokers, b.Brokers) &&
 		slices.EqualFunc(a.Problems, b.Problems, sameProblem)
 }

@@ -1,6 +1,12 @@
 package daemon
 
 import (
+	"context"
+	"fmt"
+	"net"
+
+	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/volume/autoseed"
 	"github.com/tierfs/tierfs/internal/volume/replica"
@@ -22,10 +28,20 @@ func (d *daemon) watchNewReplicas() {
 	if c.Kafka.AutoSeed {
 		d.autoSeeder = autoseed.New(o)
 		volume.Seeder.Automatic = d.autoSeeder
+		d.kafka.Subscribe(func(*clusterstate.State) { d.checkBootstrap() })
 	} else {
 		d.follower = autoseed.NewFollower(o)
 		volume.Seeder.Automatic = d.follower
 	}
+}
+
+// checkBootstrap compares kafka.bootstrap_servers with the brokers that Kafka has listed last.
+func (d *daemon) checkBootstrap() {
+	brokers := map[string]string{}
+	for _, b := range d.kafka.Brokers() {
+		brokers[b.Node] = net.JoinHostPort(b.Host, fmt.Sprint(b.Port))
+	}
+	d.autoSeeder.CheckBootstrap(context.Background(), kafkaconf.NodeOf(metaProperties(d.dir.FD)), brokers)
 }
 
 // keepsLocal implements [autoseed.Options.KeepsLocal].

@@ -2,14 +2,17 @@ package daemon
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/summary"
 	"github.com/tierfs/tierfs/internal/mount/clusterview"
 	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -25,9 +28,12 @@ func (d *daemon) newClusterViewer() *clusterViewer {
 }
 
 // clusterIDOf returns the cluster id in a backing directory's meta.properties, or "".
-func clusterIDOf(root int) string {
+func clusterIDOf(root int) string { return metaProperties(root)["cluster.id"] }
+
+// metaProperties returns the entries of a backing directory's meta.properties, if it has one.
+func metaProperties(root int) map[string]string {
 	about := layout.DescribeBroker(func(name string) ([]byte, error) { return durable.ReadFile(root, name, 4<<10) })
-	return kafkaconf.Properties(about)["cluster.id"]
+	return kafkaconf.Properties(about)
 }
 
 // newPublisher returns the publisher of the mount's status summary.
@@ -51,12 +57,43 @@ func (d *daemon) newPublisher() *clusterview.Publisher {
 			id := owner.Identity()
 			s.VolumeID = id.ID
 			s.Epoch = id.Epoch
-			s.Cluster = clusterIDOf(d.dir.FD)
+			meta := metaProperties(d.dir.FD)
+			s.Cluster = meta["cluster.id"]
+			s.Directory = meta["directory.id"]
+			s.BrokerStopped = s.Cluster != "" && !d.volume.Attached().BrokerRuns()
 			s.Page = clusterview.PageURL(d.settings.current().Admin.Listen, d.admin.Address(), s.Host)
 			s.Brokers = d.kafka.Brokers()
 			return s
 		},
 	}
+}
+
+// publishNameConflict publishes the mount's summary under the volume's id for as long as another volume
+// has its name, until ctx ends. The view of the cluster would otherwise show only that other volume.
+func (d *daemon) publishNameConflict(ctx context.Context) {
+	owner := d.volume.Parts().Owner
+	id := owner.Identity()
+	if id.ID == id.Name {
+		return
+	}
+	p := d.newPublisher()
+	p.Volume = id.ID
+	p.Transient = true
+	p.Heartbeat = func() time.Time {
+		if !errors.Is(owner.Err(), backing.ErrNameTaken) {
+			return time.Time{}
+		}
+		return time.Now().Truncate(ownership.HeartbeatInterval)
+	}
+	summarize := p.Summary
+	p.Summary = func() *summary.Summary {
+		replaces := errors.Is(owner.Err(), backing.ErrDiskReplaced) // first, so that the problem's text is no older
+		s := summarize()
+		s.WantsName = id.Name
+		s.Replaces = replaces
+		return s
+	}
+	p.Run(ctx)
 }
 
 // deleteSummary deletes the summary if the volume is about to be decommissioned. Afterwards, a

@@ -131,6 +131,7 @@ func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *con
 	if err := d.openVolume(ctx); err != nil {
 		return nil, err
 	}
+	d.volume.Parts().Owner.SetMountpoint(d.cfg.Mount.Mountpoint)
 	d.watchNewReplicas()
 	if err := d.listen(); err != nil {
 		return nil, err

@@ -59,6 +59,7 @@ func (d *daemon) runBackground() (stop func() error) {
 	running.Go(func() { d.api.historyRecorder.run(ctx) })
 	running.Go(func() { d.measureThroughput(ctx) })
 	running.Go(func() { d.newPublisher().Run(ctx) })
+	running.Go(func() { d.publishNameConflict(ctx) })
 	running.Go(func() { d.api.clusterViewer.views.Run(ctx) })
 	running.Go(func() { d.conn.Keys.Run(ctx) })
 	running.Go(func() { d.api.keyMonitor.run(ctx) })

@@ -78,6 +78,7 @@ var rules = []rule{
 	{"stray-partitions", admin.SeverityWarning, strayPartitions},
 	{"replicas-diverged", admin.SeverityWarning, replicasDiverged},
 	{"seeding-fails", admin.SeverityWarning, seedingFails},
+	{"bootstrap-local", admin.SeverityWarning, bootstrapLocal},
 	{"silent-volumes", admin.SeverityWarning, silentVolumes},
 	{"kafka-connection", admin.SeverityWarning, kafkaConnection},
 	{"point-delayed", admin.SeverityWarning, pointDelayed},

@@ -54,6 +54,8 @@ var problemCases = map[string]struct {
 	"seeding-fails": {func(s *admin.Status) {
 		s.Seeding = &admin.Seeding{LastFailure: &admin.CopiedReplica{Partition: "orders-0", Time: now, Reason: "timeout", Detail: "not ready"}}
 	}, "orders-0|not ready|tierfs seed --reassignment PLAN /var/lib/kafka|kafka.auto_seed_timeout"},
+	"bootstrap-local": {func(s *admin.Status) { s.Seeding = &admin.Seeding{SuggestedBootstrap: "localhost:9092,kafka-2:9092"} },
+		`disk replacement|kafka.bootstrap_servers = "localhost:9092,kafka-2:9092"`},
 	"objects-missing": {func(s *admin.Status) { s.Missing, s.MissingFirst = 2, "orders-0/7" },
 		"2 objects|orders-0/7|older versions|tierfs check /var/lib/kafka"},
 	"partition-fenced": {func(s *admin.Status) { s.NotEvictableBytes["fenced"] = 0 }, ".fenced.|tierfs check /var/lib/kafka"},

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -57,28 +56,6 @@ func storeUnreachable(m mount) finding {
 		f.problem += fmt.Sprintf("; the broker that is starting (process %d) may be waiting for the store", m.BrokerStarts[0].PID)
 	}
 	return f
-}
-
-func notOwner(m mount) finding {
-	if m.Owner || !m.Disowned {
-		return finding{}
-	}
-	if strings.Contains(m.OwnerWhy, backing.ErrLocation.Error()) {
-		return finding{
-			problem: "the settings name a different bucket or prefix than this volume has " +
-				"recorded: this mount uploads and evicts nothing, and the disk fills up",
-			detail: m.OwnerWhy,
-			fix: "correct the settings, unmount, and mount again; if the change is intended, " + m.command("take-ownership") +
-				" shows what would change and asks for confirmation",
-		}
-	}
-	return finding{
-		problem: "another mount owns this volume, or the store has a newer state of " +
-			"the volume: this mount uploads and evicts nothing, and the disk fills up",
-		detail: m.OwnerWhy,
-		fix: "if the disk was rolled back to a snapshot or a backup, stop the broker, unmount, and " +
-			"run `tierfs restore --older --from STORE DIR`; if no other machine uses this volume, " + m.command("take-ownership") + " explains the conflict and takes ownership; otherwise stop one of the two mounts",
-	}
 }
 
 func uploadsFail(m mount) finding {

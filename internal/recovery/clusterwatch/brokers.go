@@ -26,7 +26,7 @@ func (w *Watcher) Brokers() []summary.Broker {
 func brokersOf(resp *kmsg.MetadataResponse) (brokers []summary.Broker) {
 	byID := func(a, b kmsg.MetadataResponseBroker) int { return cmp.Compare(a.NodeID, b.NodeID) }
 	for _, b := range slices.SortedFunc(slices.Values(resp.Brokers), byID) {
-		brokers = append(brokers, summary.Broker{Node: strconv.Itoa(int(b.NodeID)), Host: b.Host})
+		brokers = append(brokers, summary.Broker{Node: strconv.Itoa(int(b.NodeID)), Host: b.Host, Port: b.Port})
 	}
 	return brokers
 }

@@ -41,6 +41,9 @@ func refuse(why reason, format string, args ...any) error {
 	return refusal{fmt.Errorf(format, args...), why}
 }
 
+// errKafkaFails marks the refusals with reasonKafka that an operator can prevent.
+var errKafkaFails = errors.New("cannot ask Kafka about the partition")
+
 // keptCopies is the number of copied replicas that the status names.
 const keptCopies = 100
 
@@ -73,7 +76,7 @@ func (s *Seeder) copied(name string, err error) {
 	status := &s.tally.status
 	status.Copied[c.Reason]++
 	status.Copies = append(status.Copies[max(0, len(status.Copies)+1-keptCopies):], c)
-	if why.reason == reasonTimeout || why.reason == reasonError {
+	if why.reason == reasonTimeout || why.reason == reasonError || errors.Is(why.error, errKafkaFails) {
 		status.LastFailure = &c
 	}
 }

@@ -81,7 +81,8 @@ func TestCopies(t *testing.T) {
 			w.change(func() { c.arrange(w) })
 			w.create("t-0")
 			w.wantCopied("t-0", c.want)
-			if failure := w.Status().LastFailure; (failure != nil) != (c.want == reasonTimeout || c.want == reasonError) {
+			unreachable := name == "no broker" || name == "another cluster"
+			if failure := w.Status().LastFailure; (failure != nil) != (unreachable || c.want == reasonTimeout || c.want == reasonError) {
 				t.Errorf("the last failure is %+v", failure)
 			}
 		})

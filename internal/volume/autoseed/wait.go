@@ -118,7 +118,7 @@ func (w *brokerWait) ask(ctx context.Context, requests func(context.Context) err
 	case limited.Err() != nil && left < w.reserved()/2: // Kafka had too little time to count as failing
 		return w.timedOut()
 	}
-	w.kafkaErr = refuse(reasonKafka, "cannot ask Kafka about the partition: %w", err)
+	w.kafkaErr = refuse(reasonKafka, "%w: %w", errKafkaFails, err)
 	return w.kafkaErr
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -122,10 +123,13 @@ func (m *Manager) claimMissing(ctx context.Context, f force) error {
 	if f != forceNone {
 		return m.takeFrom(ctx, storefmt.Owner{}, f, m.OwnerKey()+" is missing")
 	}
+	if m.refused {
+		m.saveRefused(true) // the disk may have been full
+	}
 	was := parseInstance(cmp.Or(s.saved.Instance, s.Instance)) // its fsid can change with a reboot
-	if s.saved.Refused || was.handle != s.host.handle || was.machine != s.host.machine {
-		return fmt.Errorf("%w: the owner object %s is missing, and the directory is a copy, was moved, or was rolled back; "+
-			"check that this is the right store; %s", ErrNotOwner, m.OwnerKey(), howToTake)
+	if m.refused || s.saved.Refused || was.handle != s.host.handle || was.machine != s.host.machine {
+		return fmt.Errorf("%w: %w (%s), and the directory is a copy, was moved, or was rolled back; "+
+			"check that this is the right store; %s", ErrNotOwner, backing.ErrOwnerMissing, m.OwnerKey(), howToTake)
 	}
 	if m.missingSince.IsZero() {
 		m.missingSince = time.Now()
@@ -140,61 +144,9 @@ func (m *Manager) claimMissing(ctx context.Context, f force) error {
 			return m.claim(ctx, true)
 		}
 	}
-	return fmt.Errorf("%w: the owner object %s is missing, although this volume had one: is this the right store, "+
-		"and is it mounted? tierfs checks again every minute; if the store is right, "+
-		"mount with --take-ownership, or run `tierfs take-ownership` on this mount", ErrNotOwner, m.OwnerKey())
-}
-
-// claimName handles an owner object of another volume with the same name: a disk was replaced and
-// store.volume was kept, or two brokers have the same settings. An operator can give the name to
-// this volume unless the other one is running. The other volume's keys are never reused.
-func (m *Manager) claimName(ctx context.Context, owner storefmt.Owner, f force) error {
-	running := false
-	last := "last claimed by a tierfs version that wrote no heartbeats"
-	if owner.WritesHeartbeats {
-		age, none, err := m.heartbeats.age(ctx, owner.Epoch)
-		if err != nil {
-			return err
-		}
-		running = !none && age <= storefmt.HeartbeatTimeout
-		last = "its last heartbeat is " + age.Round(time.Second).String() + " old"
-		if none {
-			last = "it has no heartbeat"
-		}
-	}
-	// The setting may be stale, so it applies only to a volume that has never been claimed.
-	if !running && (f > forceSetting || f == forceSetting && !m.snapshot().saved.Claimed) {
-		if err := m.protectBackup(ctx, owner); err != nil {
-			return err
-		}
-		return m.takeFrom(ctx, owner, f, "the name belonged to volume "+owner.Volume)
-	}
-	objects, err := m.countObjects(ctx)
-	if err != nil {
-		return err
-	}
-	remedy := "set a different store.volume or store.prefix"
-	if !running {
-		remedy += "; or, if that volume is permanently gone, mount with --take-ownership, or run `tierfs take-ownership` on this mount: " +
-			"this volume then takes the name and replaces that volume's manifest, and the existing segments stay in the store"
-	}
-	return fmt.Errorf("%w: %s belongs to volume %s (broker %q, %s; %s); %s", ErrNotOwner, m.OwnerKey(), owner.Volume, owner.Broker, objects, last, remedy)
-}
-
-// countObjects describes how many objects exist under the volume's name, for a message. It lists
-// one page, once per mount.
-func (m *Manager) countObjects(ctx context.Context) (string, error) {
-	if m.objectCount == "" {
-		page, err := m.opt.Store.List(ctx, m.keyPrefix(), "")
-		if err != nil {
-			return "", err
-		}
-		m.objectCount = english.Plural(len(page.Objects), "object", "")
-		if page.More {
-			m.objectCount += " and more"
-		}
-	}
-	return m.objectCount, nil
+	return fmt.Errorf("%w: %w (%s), although this volume had one: is this the right store, and is it mounted? "+
+		"if its objects were deleted, restore them; tierfs checks again every minute; if they cannot be restored, "+
+		"mount with --take-ownership, or run `tierfs take-ownership` on this mount", ErrNotOwner, backing.ErrOwnerMissing, m.OwnerKey())
 }
 
 // takeFrom claims the volume at an operator's request. owner is zero if there is no owner object.

@@ -72,12 +72,14 @@ func (m *Manager) putOwner(ctx context.Context, body []byte, ifAbsent bool) erro
 func (m *Manager) saveClaimed(heartbeats []uint64) error {
 	s := m.snapshot()
 	claimed := backing.Epoch{Claimed: true, Instance: s.Instance, Ours: []string{s.Nonce}, HeartbeatEpochs: heartbeats, Location: m.location}
+	m.refused = false
 	return m.saveEpoch("epoch:claimed", claimed)
 }
 
-// saveRefused persists [backing.Epoch.Refused]. A failure does not change the result of the check, and
-// the next check tries again.
+// saveRefused persists [backing.Epoch.Refused]. After a failure, as on a full disk, m.refused still has
+// the value, and the next check tries again.
 func (m *Manager) saveRefused(refused bool) {
+	m.refused = refused
 	saved := m.snapshot().saved
 	if !saved.Claimed || saved.Refused == refused {
 		return
@@ -119,7 +121,7 @@ func (m *Manager) readOwner(ctx context.Context, key string) (owner storefmt.Own
 	return owner, nil
 }
 
-// brokerName describes the broker for people who read the owner object. No decision depends on it.
+// brokerName returns the broker's identity file in one line, or "".
 func (m *Manager) brokerName() string {
 	return layout.DescribeBroker(func(name string) ([]byte, error) { return durable.ReadFile(m.opt.Root, name, 4<<10) })
 }

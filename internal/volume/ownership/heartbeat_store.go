@@ -71,12 +71,46 @@ func (h *heartbeats) isAhead(ctx context.Context, owner storefmt.Owner) (bool, e
 		// A later mount has tried to claim. If it ran a released version, it dropped the serial.
 		return false, nil
 	}
-	_, body, err := objread.Small(ctx, h.store, h.key(owner.Epoch), storefmt.MaxOwnerSize)
-	if ignoreNotFound(err) != nil {
+	heartbeat, _, err := h.read(ctx, owner.Epoch)
+	return heartbeat.Nonce == owner.Nonce && heartbeat.Serial > saved.Serial, err
+}
+
+// read returns an epoch's heartbeat and its time. Both are zero if it is missing or damaged.
+func (h *heartbeats) read(ctx context.Context, epoch uint64) (heartbeat storefmt.Heartbeat, stored time.Time, err error) {
+	info, body, err := objread.Small(ctx, h.store, h.key(epoch), storefmt.MaxOwnerSize)
+	if err != nil || json.Unmarshal(body, &heartbeat) != nil {
+		return storefmt.Heartbeat{}, time.Time{}, ignoreNotFound(err)
+	}
+	return heartbeat, info.Modified, nil
+}
+
+// haveStopped reports whether the mount of an epoch has ended, or has written no heartbeat since
+// this mount first read the store's clock. The caller holds Manager.checking.
+func (h *heartbeats) haveStopped(ctx context.Context, epoch uint64) (bool, error) {
+	heartbeat, stored, err := h.read(ctx, epoch)
+	if err != nil || stored.IsZero() {
 		return false, err
 	}
-	var heartbeat storefmt.Heartbeat
-	return json.Unmarshal(body, &heartbeat) == nil && heartbeat.Nonce == owner.Nonce && heartbeat.Serial > saved.Serial, nil
+	now, err := h.storeTime(ctx)
+	if err != nil {
+		return false, err
+	}
+	overdue := now.Sub(stored) > storefmt.HeartbeatTimeout
+	return heartbeat.Unmounted || overdue || !stored.After(h.clock.store), nil
+}
+
+// markUnmounted writes the final heartbeat of another volume's mount, which has died.
+func (h *heartbeats) markUnmounted(ctx context.Context, epoch uint64) error {
+	heartbeat, stored, err := h.read(ctx, epoch)
+	if err != nil || stored.IsZero() || heartbeat.Unmounted {
+		return err
+	}
+	heartbeat.Unmounted = true
+	body, err := json.Marshal(heartbeat)
+	if err != nil {
+		return err
+	}
+	return h.store.Put(ctx, h.key(epoch), objstore.BytesBody(body), objstore.PutOptions{})
 }
 
 // age returns the age of an epoch's heartbeat by the store's clock, or none if there is no

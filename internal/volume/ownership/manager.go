@@ -9,7 +9,7 @@
 //
 //   - Open does not access the store.
 //   - A nonce or a heartbeat serial number is durable on the disk before the store has it.
-//   - A mount that does not claim the volume changes neither the owner object nor a heartbeat.
+//   - A mount that does not try to claim the volume changes neither the owner object nor a heartbeat.
 //   - A fork that was interrupted is finished before the next claim.
 //
 // # State
@@ -107,6 +107,7 @@ type Manager struct {
 	// of this group.
 	checking     chan struct{}
 	claimed      bool              // this mount has owned the volume at some time
+	refused      bool              // see saveRefused
 	missingSince time.Time         // when the owner object was first found missing; zero if it exists
 	objectCount  string            // see countObjects; empty before the first listing
 	location     *backing.Location // recorded by the next claim; nil keeps the recorded location

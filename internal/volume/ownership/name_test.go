@@ -1,0 +1,66 @@
+package ownership
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/summary"
+	"github.com/tierfs/tierfs/objstore/sim"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Only the next disk of the same log directory can take a name that has a recent heartbeat.
+func TestNameOfReplacedDisk(t *testing.T) {
+	const formatted = "cluster.id=C node.id=3 directory.id=new"
+	for name, tc := range map[string]struct {
+		meta, mountpoint string
+		oldRuns, taken   bool
+	}{
+		"a new disk":            {formatted, "/data", false, true},
+		"the old mount runs":    {formatted, "/data", true, false},
+		"another log directory": {formatted, "/data2", false, false},
+		"another broker":        {"cluster.id=C node.id=4 directory.id=new", "/data", false, false},
+		"another cluster":       {"cluster.id=D node.id=3 directory.id=new", "/data", false, false},
+		"a copy":                {"cluster.id=C node.id=3 directory.id=old", "/data", false, false},
+		"not formatted":         {"", "/data", false, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx := t.Context()
+			store := sim.New(sim.Options{})
+			old, m := newManager(t, store), newManager(t, store)
+			must(t, old.Check(ctx))
+			must(t, summary.Write(ctx, store, "p", old.name, &summary.Summary{
+				VolumeID: old.Identity().ID, Cluster: "C", Node: "3", Directory: "old", Mountpoint: "/data",
+			}))
+			m.name = old.name
+			m.opt.TakeOwnership = true // the setting is not enough
+			m.SetMountpoint(tc.mountpoint)
+			must(t, durable.WriteFile(m.opt.Root, storefmt.MetaFile, []byte(tc.meta), 0o600))
+			if err := m.Check(ctx); !errors.Is(err, backing.ErrNameTaken) {
+				t.Fatalf("%s: %v", name, err)
+			}
+			time.Sleep(HeartbeatInterval)
+			if tc.oldRuns {
+				must(t, old.Heartbeat(ctx))
+			}
+			recognized := errors.Is(m.Check(ctx), backing.ErrDiskReplaced)
+			taken := m.Take(ctx, false) == nil
+			last, _, err := m.heartbeats.read(ctx, old.Identity().Epoch)
+			must(t, err)
+			if recognized != tc.taken || taken != tc.taken || last.Unmounted != tc.taken || last.Volume != old.Identity().ID {
+				t.Errorf("%s: recognized %v, taken %v, and the old heartbeat is %+v", name, recognized, taken, last)
+			}
+		})
+	}
+}
