@@ -37,6 +37,7 @@ func TestManualCommands(t *testing.T) {
 func TestRecoveryCommands(t *testing.T) {
 	const adopt = "adopt-a-broker"
 	recoveries := sections(readText(t, "../../docs/recover.md"))
+	delete(recoveries, "deleted-objects") // needs versioning, so TestRealStoresUndelete runs it on MinIO
 	files := map[string]string{
 		"run.sh":      readText(t, "testdata/recover.sh"),
 		adopt + ".sh": sections(readText(t, "../../docs/install.md"))[adopt],
