@@ -78,7 +78,7 @@ var groups = []group{
 	{"encoded-read", encodedReadRows}, {"encoded-upload", encodedUploadRows},
 	{"bulk", bulkRows}, {"bulk-encrypted", bulkEncryptedRows},
 	{"backup-age", backupAgeRows},
-	{"scale", largeRows},
+	{"scale", largeRows}, {"cluster-size", clusterSizeRows}, {"cluster-recovery", clusterRecoveryRows},
 }
 
 // helpers are the subcommands that this program runs as child processes, by first argument.

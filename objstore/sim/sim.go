@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/delimiter"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -337,6 +338,11 @@ func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, 
 	defer s.mu.Unlock()
 	if s.sorted == nil {
 		s.sorted = slices.Sorted(maps.Keys(s.objects))
+	}
+	if delimiter.Allowed(ctx, after) {
+		if page := s.delimited(prefix); !page.More {
+			return page, nil
+		}
 	}
 	var page objstore.Page
 	for key := range s.keysFrom(max(prefix, after)) {

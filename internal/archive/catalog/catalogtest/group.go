@@ -184,6 +184,12 @@ func (l *Log) files() map[string][]byte {
 
 // PutManifests stores the volume's manifests. They leave out the segments below each log's Start.
 func (r *Replica) PutManifests() {
+	volume := r.putPartitionManifests()
+	r.b.Object(storefmt.VolumeManifestKey(Prefix, r.Name), r.b.must(storefmt.EncodeManifest(volume)), nil)
+}
+
+// putPartitionManifests returns the volume's own manifest, and stores the others.
+func (r *Replica) putPartitionManifests() storefmt.VolumeManifest {
 	volume := storefmt.VolumeManifest{Written: time.Now(), Volume: r.Owner.Volume, Partitions: map[string]string{}, Logs: map[string]storefmt.LogState{}, Files: r.Files}
 	volume.Home = storefmt.JoinKey(Prefix, r.Name)
 	for path, l := range r.Logs {
@@ -208,5 +214,5 @@ func (r *Replica) PutManifests() {
 		volume.Partitions[m.Incarnation] = path
 		r.b.Object(storefmt.ManifestKey(Prefix, r.Name, l.inc), r.b.must(storefmt.EncodeManifest(m)), nil)
 	}
-	r.b.Object(storefmt.VolumeManifestKey(Prefix, r.Name), r.b.must(storefmt.EncodeManifest(volume)), nil)
+	return volume
 }

@@ -1,0 +1,147 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/base64"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"html"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/base/delimiter"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/s3/s3test"
+	"github.com/tierfs/tierfs/objstore/sim"
+)
+
+// memoryS3 serves an in-memory store as an S3 bucket on loopback. Unlike a server with a file for each
+// object, it lists hundreds of thousands of keys without taking the CPU from its client.
+type memoryS3 struct {
+	*httptest.Server
+	store    *sim.Store
+	latency  time.Duration
+	requests atomic.Int64
+}
+
+const (
+	metadataHeader = "x-amz-meta-"
+	checksumHeader = "X-Amz-Checksum-Crc64nvme"
+)
+
+func serveMemory(store *sim.Store, latency time.Duration) *memoryS3 {
+	m := &memoryS3{store: store, latency: latency}
+	m.Server = httptest.NewServer(m)
+	return m
+}
+
+func (m *memoryS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	m.requests.Add(1)
+	time.Sleep(m.latency)
+	key := strings.TrimPrefix(strings.TrimPrefix(r.URL.Path, "/"+s3test.Bucket), "/")
+	var err error
+	switch {
+	case r.URL.Query().Has("list-type"):
+		err = m.list(w, r)
+	case key == "":
+		err = objstore.ErrUnsupported
+	case r.Method == http.MethodPut:
+		err = m.put(w, r, key)
+	case r.Method == http.MethodDelete:
+		err = m.store.Delete(r.Context(), key)
+	default:
+		err = m.get(w, r, key)
+	}
+	if err != nil {
+		sendS3Error(w, err)
+	}
+}
+
+func sendS3Error(w http.ResponseWriter, err error) {
+	status, code := http.StatusNotImplemented, "NotImplemented"
+	switch {
+	case errors.Is(err, objstore.ErrNotFound):
+		status, code = http.StatusNotFound, "NoSuchKey"
+	case errors.Is(err, objstore.ErrExists):
+		status, code = http.StatusPreconditionFailed, "PreconditionFailed"
+	case errors.Is(err, objstore.ErrChecksum):
+		status, code = http.StatusBadRequest, "BadDigest"
+	}
+	w.Header().Set("Content-Type", "application/xml")
+	w.WriteHeader(status)
+	fmt.Fprintf(w, "<Error><Code>%s</Code></Error>", code)
+}
+
+// list responds with the fields that Amazon S3 sends, because the client has to parse them.
+func (m *memoryS3) list(w http.ResponseWriter, r *http.Request) error {
+	ctx, q := r.Context(), r.URL.Query()
+	if q.Has("delimiter") {
+		ctx = delimiter.Allow(ctx)
+	}
+	page, err := m.store.List(ctx, q.Get("prefix"), q.Get("start-after"))
+	if err != nil {
+		return err
+	}
+	out := bufio.NewWriterSize(w, 32<<10)
+	fmt.Fprintf(out, "<ListBucketResult><IsTruncated>%t</IsTruncated>", page.More)
+	for _, o := range page.Objects {
+		key := html.EscapeString(o.Key)
+		if strings.HasSuffix(key, "/") {
+			fmt.Fprintf(out, "<CommonPrefixes><Prefix>%s</Prefix></CommonPrefixes>", key)
+			continue
+		}
+		fmt.Fprintf(out, "<Contents><Key>%s</Key><LastModified>%s</LastModified><ETag>&quot;%032x&quot;</ETag>"+
+			"<Size>%[3]d</Size><StorageClass>STANDARD</StorageClass></Contents>", key, o.Modified.UTC().Format(time.RFC3339), o.Size)
+	}
+	fmt.Fprint(out, "</ListBucketResult>")
+	return out.Flush()
+}
+
+func (m *memoryS3) put(w http.ResponseWriter, r *http.Request, key string) error {
+	content, err := io.ReadAll(r.Body)
+	if err != nil {
+		return err
+	}
+	body := objstore.BytesBody(content)
+	checksum := encodeChecksum(body.CRC64NVME)
+	if sent := r.Header.Get(checksumHeader); sent != "" && sent != checksum {
+		return objstore.ErrChecksum
+	}
+	o := objstore.PutOptions{IfAbsent: r.Header.Get("If-None-Match") != "", Metadata: map[string]string{}}
+	for header, values := range r.Header {
+		if name, ok := strings.CutPrefix(strings.ToLower(header), metadataHeader); ok {
+			o.Metadata[name] = values[0]
+		}
+	}
+	w.Header().Set(checksumHeader, checksum)
+	w.Header().Set("ETag", fmt.Sprintf(`"%x"`, body.CRC64NVME))
+	return m.store.Put(r.Context(), key, body, o)
+}
+
+func (m *memoryS3) get(w http.ResponseWriter, r *http.Request, key string) error {
+	info, err := m.store.Head(r.Context(), key)
+	if err != nil {
+		return err
+	}
+	for name, value := range info.Metadata {
+		w.Header().Set(metadataHeader+name, value)
+	}
+	if r.Method == http.MethodHead {
+		w.Header().Set(checksumHeader, encodeChecksum(info.CRC64NVME))
+	}
+	w.Header().Set("ETag", fmt.Sprintf(`"%x"`, info.CRC64NVME))
+	w.Header().Set("Content-Type", "application/octet-stream")
+	content, _ := m.store.Bytes(key)
+	http.ServeContent(w, r, "", info.Modified, bytes.NewReader(content))
+	return nil
+}
+
+func encodeChecksum(crc uint64) string {
+	return base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint64(nil, crc))
+}
