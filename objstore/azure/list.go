@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tierfs/tierfs/internal/base/delimiter"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/azure/form"
 	"github.com/tierfs/tierfs/objstore/wire"
@@ -20,10 +21,37 @@ import (
 func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
 	var page objstore.Page
 	err := s.creds.Try(func() (err error) {
+		if delimiter.Allowed(ctx, after) {
+			page, err = s.listDelimited(ctx, prefix)
+			return err
+		}
 		page, err = s.list(ctx, prefix, after)
 		return err
 	})
 	return page, err
+}
+
+// listDelimited returns the objects and directories directly below a prefix if one response has them
+// all, and otherwise an ordinary first page.
+func (s *Store) listDelimited(ctx context.Context, prefix string) (objstore.Page, error) {
+	q := listQuery(prefix)
+	q.Set("delimiter", "/")
+	in, err := s.listPage(ctx, q)
+	if err != nil {
+		return objstore.Page{}, s.failure(ctx, "list", prefix, err)
+	}
+	if in.Next != "" {
+		return s.list(ctx, prefix, "")
+	}
+	var entries []objstore.Info
+	for _, o := range in.Blobs {
+		entry := objstore.Info{Key: o.Name, Size: o.Size, Modified: o.Modified}
+		if o.Directory {
+			entry = objstore.Info{Key: strings.TrimSuffix(o.Name, "/") + "/"}
+		}
+		entries = append(entries, entry)
+	}
+	return objstore.Page{Objects: delimiter.Sorted(prefix, entries)}, nil
 }
 
 func (s *Store) list(ctx context.Context, prefix, after string) (objstore.Page, error) {

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tierfs/tierfs/internal/base/delimiter"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/gcs/form"
 	"github.com/tierfs/tierfs/objstore/wire"
@@ -20,10 +21,41 @@ import (
 func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
 	var page objstore.Page
 	err := s.creds.renewable.Try(func() (err error) {
+		if delimiter.Allowed(ctx, after) {
+			page, err = s.listDelimited(ctx, prefix)
+			return err
+		}
 		page, err = s.listOnce(ctx, prefix, after, objstore.PageSize)
 		return err
 	})
 	return page, err
+}
+
+// listDelimited returns the objects and directories directly below a prefix if one response has them
+// all, and otherwise an ordinary first page.
+func (s *Store) listDelimited(ctx context.Context, prefix string) (objstore.Page, error) {
+	q := url.Values{
+		"prefix": {prefix}, "delimiter": {"/"}, "maxResults": {strconv.Itoa(objstore.PageSize)}, "prettyPrint": {"false"},
+		"fields": {"kind,nextPageToken,prefixes,items(name,size,timeCreated)"},
+	}
+	var in struct {
+		form.Listing
+		Prefixes []string `json:"prefixes"`
+	}
+	if err := s.getResource(ctx, s.put, s.bucketURL()+"/o?"+q.Encode(), &in); err != nil {
+		return objstore.Page{}, s.failure(ctx, "list", prefix, err)
+	}
+	if in.Next != "" {
+		return s.listOnce(ctx, prefix, "", objstore.PageSize)
+	}
+	var entries []objstore.Info
+	for _, o := range in.Items {
+		entries = append(entries, objstore.Info{Key: o.Name, Size: o.Size, Modified: o.Created})
+	}
+	for _, dir := range in.Prefixes {
+		entries = append(entries, objstore.Info{Key: dir})
+	}
+	return objstore.Page{Objects: delimiter.Sorted(prefix, entries)}, nil
 }
 
 // listOnce makes one request, and further requests only while the pages are empty.

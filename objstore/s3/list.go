@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 	"github.com/dustin/go-humanize/english"
+	"github.com/tierfs/tierfs/internal/base/delimiter"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/wire"
 )
@@ -22,8 +23,39 @@ import (
 // listing may be incomplete. SeaweedFS and rclone are listed one directory at a time.
 func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
 	return withDialect(s, func(d *dialect) (objstore.Page, error) {
-		return wire.Try(s.creds, func() (objstore.Page, error) { return s.listOnce(ctx, d, prefix, after, objstore.PageSize) })
+		return wire.Try(s.creds, func() (objstore.Page, error) {
+			if delimiter.Allowed(ctx, after) {
+				return s.listDelimited(ctx, d, prefix)
+			}
+			return s.listOnce(ctx, d, prefix, after, objstore.PageSize)
+		})
 	})
+}
+
+// listDelimited returns the objects and directories directly below a prefix if one response has them
+// all, and otherwise an ordinary first page.
+func (s *Store) listDelimited(ctx context.Context, d *dialect, prefix string) (page objstore.Page, _ error) {
+	in := &s3.ListObjectsV2Input{Bucket: &s.cfg.Bucket, Prefix: &prefix, Delimiter: aws.String("/"), MaxKeys: aws.Int32(objstore.PageSize)}
+	out, err := s.put.ListObjectsV2(ctx, in, d.options, expectRoot("ListBucketResult"))
+	if err != nil {
+		return page, s.failure(ctx, "list", prefix, err)
+	}
+	entries := entriesOf(out, prefix)
+	if isSeaweedFS(out.ResultMetadata) || isRclone(out.ResultMetadata) { // see maxDirectoryKeys
+		walk := directoryWalk{store: s, dialect: d}
+		entries, err = walk.read(ctx, prefix)
+		if err != nil {
+			return page, err
+		}
+	}
+	if aws.ToBool(out.IsTruncated) || len(entries) > objstore.PageSize {
+		return s.listOnce(ctx, d, prefix, "", objstore.PageSize)
+	}
+	for _, e := range entries {
+		page.Objects = append(page.Objects, e.Info)
+	}
+	page.Objects = delimiter.Sorted(prefix, page.Objects)
+	return page, nil
 }
 
 // listOnce returns a page of up to size keys. It makes one request, and further requests only while

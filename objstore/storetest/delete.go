@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/base/delimiter"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -200,6 +201,23 @@ var listCases = []testCase{
 		slices.Sort(keys)
 		if got := list(t, s, ""); !slices.Equal(got, keys) {
 			t.Fatalf("got  %q\nwant %q", got, keys)
+		}
+	}},
+	{"list_with_a_delimiter", func(t *testing.T, s objstore.Store) {
+		for _, key := range []string{"p/a-1/x", "p/a/x/y", "p/a/z", "p/a0", "p/b/x", "q/c/x"} {
+			if err := s.Put(t.Context(), key, objstore.BytesBody([]byte("x")), objstore.PutOptions{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for prefix, want := range map[string][]string{"p/": {"a-1/", "a/", "a0", "b/"}, "": {"p/", "q/"}, "none/": nil} {
+			page, err := objstore.NextPage(delimiter.Allow(t.Context()), s, prefix, "")
+			var names []string
+			for _, o := range page.Objects {
+				names = append(names, strings.SplitAfter(o.Key[len(prefix):], "/")[0])
+			}
+			if err != nil || page.More || !slices.Equal(slices.Compact(names), want) {
+				t.Errorf("list %q: %+v, %v", prefix, page, err)
+			}
 		}
 	}},
 	{"list_after_is_exclusive", func(t *testing.T, s objstore.Store) {

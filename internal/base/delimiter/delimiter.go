@@ -3,7 +3,13 @@
 // so it passes through every decorator, and a store that does not know it remains correct.
 package delimiter
 
-import "context"
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/tierfs/tierfs/objstore"
+)
 
 type key struct{}
 
@@ -15,3 +21,11 @@ func Allow(ctx context.Context) context.Context { return context.WithValue(ctx, 
 // Allowed reports whether a List with these arguments may use a delimiter. Stores differ in how they
 // order and continue such a listing, so a backend uses its result only if that is complete.
 func Allowed(ctx context.Context, after string) bool { return after == "" && ctx.Value(key{}) != nil }
+
+// Sorted returns the entries of a complete response that have the prefix, in ascending order and each
+// once. It modifies its argument.
+func Sorted(prefix string, entries []objstore.Info) []objstore.Info {
+	entries = slices.DeleteFunc(entries, func(o objstore.Info) bool { return o.Key == "" || !strings.HasPrefix(o.Key, prefix) })
+	slices.SortFunc(entries, func(a, b objstore.Info) int { return strings.Compare(a.Key, b.Key) })
+	return slices.CompactFunc(entries, func(a, b objstore.Info) bool { return a.Key == b.Key })
+}

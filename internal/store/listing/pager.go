@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tierfs/tierfs/internal/base/delimiter"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -123,8 +124,9 @@ func (p *Pager) SkipDirectory(dir string) { p.After = max(p.After, dir+"0") } //
 
 // Directories returns the sorted names that keys have between the prefix and the next slash. It
 // does not page through the keys below a name. With an error, it returns the names found so far.
+// Some stores also report a directory whose keys are all deleted.
 func (p *Pager) Directories(ctx context.Context) (names []string, err error) {
-	err = p.Each(ctx, func(o objstore.Info) {
+	err = p.Each(delimiter.Allow(ctx), func(o objstore.Info) {
 		if name, _, nested := strings.Cut(o.Key[len(p.Prefix):], "/"); nested {
 			names = append(names, name)
 			p.SkipDirectory(p.Prefix + name)

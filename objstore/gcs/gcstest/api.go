@@ -187,6 +187,7 @@ func (s *Server) list(bucketName string, q url.Values) (any, *refusal) {
 	response := struct {
 		Kind  string     `json:"kind,omitempty"`
 		Items []resource `json:"items,omitempty"`
+		Dirs  []string   `json:"prefixes,omitempty"`
 		Next  string     `json:"nextPageToken,omitempty"`
 	}{Kind: "storage#objects"}
 	if fields := q.Get("fields"); fields != "" && !slices.Contains(strings.Split(fields, ","), "kind") {
@@ -194,6 +195,10 @@ func (s *Server) list(bucketName string, q url.Values) (any, *refusal) {
 	}
 	for _, key := range slices.Sorted(maps.Keys(b.objects)) {
 		if !strings.HasPrefix(key, q.Get("prefix")) || key < q.Get("startOffset") || key <= q.Get("pageToken") {
+			continue
+		}
+		if name, _, nested := strings.Cut(key[len(q.Get("prefix")):], "/"); nested && q.Get("delimiter") == "/" {
+			response.Dirs = slices.Compact(append(response.Dirs, q.Get("prefix")+name+"/"))
 			continue
 		}
 		if len(response.Items) == size {
