@@ -100,7 +100,8 @@ type SilentVolume struct {
 	Clone     bool      `json:"clone,omitempty"`     // it is a drill or a forked disk
 	Earlier   bool      `json:"earlier,omitempty"`   // another volume has since taken its name
 	// PinnedBytes is the size of the segments that it references and no running volume needs, as of
-	// Counted. Counted is the zero time until the bytes have been counted.
+	// Counted. Counted is the zero time until the bytes have been counted, which a mount does only
+	// in a small store.
 	PinnedBytes int64     `json:"pinned_bytes"`
 	Counted     time.Time `json:"counted,omitzero"`
 }

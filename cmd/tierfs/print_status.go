@@ -255,7 +255,7 @@ func costText(c *admin.Cost) string {
 func silentText(v admin.SilentVolume, store string, now time.Time) string {
 	gc := "tierfs gc --from " + text.ShellQuote(store) + " " + v.Name
 	state := "no heartbeat"
-	pins := "pinned bytes not counted yet"
+	pins := "pinned bytes not counted"
 	if v.Unmounted {
 		state = "unmounted"
 	}

@@ -43,7 +43,7 @@ func TestStatusPrintsSilentVolumes(t *testing.T) {
 	}
 	for _, want := range []string{
 		"kafka-3, node 3: no heartbeat for 3 days, pins 5.0 GiB; if it is permanently gone, see `tierfs gc --from s3://logs/kafka kafka-3`",
-		"drill, a clone: unmounted for 3 days, pinned bytes not counted yet",
+		"drill, a clone: unmounted for 3 days, pinned bytes not counted",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the status lacks %q:\n%s", want, out.String())

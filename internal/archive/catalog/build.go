@@ -20,6 +20,9 @@ import (
 
 // Log returns the log of a partition. It may be called in parallel.
 func (c *Catalog) Log(ctx context.Context, q Query) (*Log, error) {
+	if !c.opt.Scope.has(q.Name) {
+		return nil, fmt.Errorf("%s: %w", q.Name, errOutOfScope)
+	}
 	if q.Volume != nil {
 		q.Cluster, q.Alone = cmp.Or(q.Cluster, q.Volume.Cluster), q.Alone || q.Volume.Clone()
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -30,6 +31,9 @@ type Options struct {
 	Only string
 	// StateOf, if it is not empty, is the name of the only volume whose saved cluster state is read.
 	StateOf string
+	// Scope, if it is not nil, selects the partitions to keep in memory. Their logs are the same as
+	// without it, a query for another partition fails, and [Volume.Files] lacks Kafka's checkpoints.
+	Scope Scope
 }
 
 // Catalog is a view of a store. It reads the volumes once, and each partition on demand.
@@ -38,13 +42,33 @@ type Catalog struct {
 	volumes []*Volume // by name
 	groups  []string  // the names of the groups that have shared objects
 	long    longNames
+
+	omittedTopics sync.Map // a set of names
+	states        sync.Map // caches a savedState for each cluster id
 }
 
 // parallel is the number of concurrent requests of one call.
 const parallel = 32
 
+// scopedVolumes is the number of volumes that a catalog with a scope reads at a time. Each takes about
+// 2 KiB per replica meanwhile.
+const scopedVolumes = 12
+
 // Open reads the owner, the heartbeat and the manifest of every volume in a store.
 func Open(ctx context.Context, o Options) (*Catalog, error) {
+	c, err := findVolumes(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	limit := parallel
+	if o.Scope != nil {
+		limit = scopedVolumes
+	}
+	return c, c.readVolumes(ctx, limit, c.readVolume)
+}
+
+// findVolumes returns a catalog whose volumes have only their names.
+func findVolumes(ctx context.Context, o Options) (*Catalog, error) {
 	if o.Now.IsZero() {
 		o.Now = time.Now()
 	}
@@ -69,13 +93,25 @@ func Open(ctx context.Context, o Options) (*Catalog, error) {
 	if o.Only != "" {
 		c.volumes = slices.DeleteFunc(c.volumes, func(v *Volume) bool { return v.Name != o.Only })
 	}
-	err = each(ctx, c.volumes, func(ctx context.Context, v *Volume) error {
-		if err := c.readVolume(ctx, v); err != nil {
+	return c, nil
+}
+
+// readVolumes calls read for each volume. It drops the empty directories that some stores list.
+func (c *Catalog) readVolumes(ctx context.Context, limit int, read func(context.Context, *Volume) error) error {
+	err := eachLimited(ctx, limit, c.volumes, func(ctx context.Context, v *Volume) error {
+		err := read(ctx, v)
+		if err == nil && v.Seen.IsZero() && v.Owner.Volume == "" && !v.elsewhere {
+			var page objstore.Page
+			page, err = c.opt.Store.List(ctx, v.dir+"/", "")
+			v.keyless = len(page.Objects) == 0
+		}
+		if err != nil {
 			return fmt.Errorf("volume %s: %w", v.Name, err)
 		}
 		return nil
 	})
-	return c, err
+	c.volumes = slices.DeleteFunc(c.volumes, func(v *Volume) bool { return v.keyless })
+	return err
 }
 
 // addMembers adds the volumes under other prefixes that share objects with those under ours. Only a
@@ -117,8 +153,12 @@ func (c *Catalog) Volume(name string) *Volume {
 
 // each calls do for all items in parallel, and returns the first error.
 func each[T any](ctx context.Context, items []T, do func(context.Context, T) error) error {
+	return eachLimited(ctx, parallel, items, do)
+}
+
+func eachLimited[T any](ctx context.Context, limit int, items []T, do func(context.Context, T) error) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(parallel)
+	g.SetLimit(limit)
 	for _, item := range items {
 		g.Go(func() error { return do(ctx, item) })
 	}

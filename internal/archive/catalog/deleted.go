@@ -48,6 +48,9 @@ func (c *Catalog) addRemovals(ctx context.Context, v *Volume, objects []objstore
 			return nil
 		}
 		r.inc, _ = marker.ParseIncarnation(m.Manifest.Incarnation) // zero if nothing was uploaded
+		if v.omit(name, r.topicID, r.inc) {
+			return nil
+		}
 		r.state = &report{at: stamp{m.Removed, o.Modified}, epochs: epochsIn(m.Manifest.Files)}
 		if m.Checkpointed != nil {
 			r.state.start = *m.Checkpointed

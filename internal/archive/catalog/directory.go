@@ -74,6 +74,9 @@ func (v *Volume) add(path string, d *directory) {
 		return
 	}
 	v.hasRemoteStorage = v.hasRemoteStorage || TopicOf(name) == RemoteLogMetadata
+	if v.omit(name, d.topicID, d.inc) {
+		return
+	}
 	dirs := append(v.dirs[name], d)
 	order := func(a, b *directory) int {
 		return cmp.Or(rank(a.current, b.current), rank(!a.stray, !b.stray), b.at.compare(a.at), rank(a == d, b == d), compareIncarnations(a.inc, b.inc))
@@ -123,6 +126,10 @@ func (v *Volume) addListed(m *storefmt.VolumeManifest) {
 	if m.Layout == layout.Iggy {
 		v.logs = m.Logs
 	}
+	v.narrowManifest(m)
+	if m.Logs != nil && len(m.Logs)+len(m.Partitions) == 0 {
+		return
+	}
 	starts := checkpoint(m.Files[storefmt.LogStartFile])
 	watermarks := checkpoint(m.Files[storefmt.WatermarkFile])
 	cleaned := checkpoint(m.Files[cleanerFile])
@@ -158,7 +165,7 @@ func (v *Volume) addListed(m *storefmt.VolumeManifest) {
 	}
 	v.checkpointOnly = map[string]bool{}
 	for name := range watermarks {
-		if len(v.dirs[name]) == 0 {
+		if len(v.dirs[name]) == 0 && v.scope.has(name) {
 			v.checkpointOnly[name] = true
 		}
 	}

@@ -29,5 +29,7 @@
 //   - Keys are resolved against the prefix that the caller names, so a copied bucket works.
 //
 // A [Catalog] keeps a few hundred bytes per replica of a partition, and a [Log] a few hundred per
-// segment. The manifests and listings of other replicas are dropped after each partition.
+// segment. The manifests and listings of other replicas are dropped after each partition. A daemon
+// must not keep the replicas of a whole cluster, so it sets [Options.Scope], or calls [Survey] or
+// [ReadTopics].
 package catalog

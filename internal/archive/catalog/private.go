@@ -6,8 +6,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
+	"github.com/tierfs/tierfs/internal/base/delimiter"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -20,7 +23,11 @@ import (
 func (inv *inventory) findPrivateDirs(ctx context.Context) (map[*privateDir]*Volume, error) {
 	owners := map[*privateDir]*Volume{}
 	var mu sync.Mutex
-	err := each(ctx, inv.c.volumes, func(ctx context.Context, v *Volume) error {
+	keyDir := path.Base(path.Dir(storefmt.PartitionKey("", "volume", inv.Name, marker.Incarnation{})))
+	candidates := filtered(inv.c.volumes, func(v *Volume) bool {
+		return !v.keyDirs.excludes(keyDir) || v.privateDirs != nil || inv.expectsPrivate(v) || inv.Layout != layout.Kafka
+	})
+	err := each(ctx, candidates, func(ctx context.Context, v *Volume) error {
 		privateDirs, err := inv.privateDirsOf(ctx, v)
 		mu.Lock()
 		defer mu.Unlock()
@@ -89,8 +96,8 @@ type keyDirs struct {
 	lock  chan struct{} // guards the following fields, and is held across a request
 	calls int
 	found map[string]bool
-	after string // the key at which the listing continues
-	ended bool
+	after string      // the key at which the listing continues
+	ended atomic.Bool // found no longer changes, and may be read without the lock
 }
 
 // directListings is the number of calls before keyDirs reads its first page. For so few queries, the
@@ -116,10 +123,16 @@ func (k *keyDirs) lacks(ctx context.Context, dir string) (absent bool, err error
 	return k.covers(dir) && !k.found[dir], err
 }
 
-func (k *keyDirs) covers(dir string) bool { return k.ended || dir+"/" < k.after }
+// excludes reports whether the whole listing is known, and lacks a directory of this name. It spares each
+// query a goroutine for each volume. k may be nil.
+func (k *keyDirs) excludes(name string) bool {
+	return k != nil && k.ended.Load() && !k.found[k.prefix+name]
+}
+
+func (k *keyDirs) covers(dir string) bool { return k.ended.Load() || dir+"/" < k.after }
 
 func (k *keyDirs) readPage(ctx context.Context) error {
-	page, err := objstore.NextPage(ctx, k.store, k.prefix, k.after)
+	page, err := objstore.NextPage(delimiter.Allow(ctx), k.store, k.prefix, k.after)
 	if err != nil {
 		return err
 	}
@@ -130,6 +143,6 @@ func (k *keyDirs) readPage(ctx context.Context) error {
 			k.after = k.prefix + name + "0" // skips the directory, because '0' follows '/'
 		}
 	}
-	k.ended = !page.More
+	k.ended.Store(!page.More)
 	return nil
 }

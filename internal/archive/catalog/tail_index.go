@@ -98,6 +98,7 @@ func (b *backup) read(ctx context.Context, s objstore.Store, listed tailKeys) (v
 		if view != nil && x.Written.Equal(view.Written) {
 			break
 		}
+		b.volume.scope.narrowIndex(x)
 		view = &backupView{Index: x, at: stamp{x.Written, info.Modified}, byName: map[string][]*tail.Partition{}, removals: map[string][]*tail.Removal{}}
 		for i, p := range x.Partitions {
 			view.byName[p.Name] = append(view.byName[p.Name], &x.Partitions[i])

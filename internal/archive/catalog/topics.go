@@ -60,10 +60,11 @@ func (t Topic) Query(number int32) Query {
 // those of clones. The findings name what cannot be read, and may hide further topics.
 func (c *Catalog) Topics(ctx context.Context) ([]Topic, []Finding, error) {
 	gathered, findings, err := c.gatherTopics(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	var all []Topic
+	return storedTopics(gathered), findings, err
+}
+
+// storedTopics returns the topics that have a partition, in the order of [Catalog.Topics].
+func storedTopics(gathered []*topicEvidence) (all []Topic) {
 	for _, t := range gathered {
 		if len(t.Partitions) > 0 {
 			all = append(all, t.Topic)
@@ -74,12 +75,30 @@ func (c *Catalog) Topics(ctx context.Context) ([]Topic, []Finding, error) {
 		return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Name, b.Name), cmp.Compare(cloneName(a), cloneName(b)),
 			rank(a.Deleted.IsZero(), b.Deleted.IsZero()), b.Deleted.Compare(a.Deleted), cmp.Compare(a.ID, b.ID))
 	})
-	return all, findings, nil
+	return all
+}
+
+// savedState is a result of [Catalog.ClusterState].
+type savedState struct {
+	state    *clusterstate.State
+	findings []Finding
 }
 
 // ClusterState returns the newest saved state of a cluster, or nil if the store has none. The
-// findings name the saved states that are unusable.
+// findings name the saved states that are unusable. Later calls return the same state.
 func (c *Catalog) ClusterState(ctx context.Context, cluster string) (*clusterstate.State, []Finding, error) {
+	if cached, ok := c.states.Load(cluster); ok {
+		saved := cached.(savedState)
+		return saved.state, slices.Clone(saved.findings), nil
+	}
+	state, findings, err := c.loadState(ctx, cluster)
+	if err == nil {
+		c.states.Store(cluster, savedState{state, slices.Clone(findings)})
+	}
+	return state, findings, err
+}
+
+func (c *Catalog) loadState(ctx context.Context, cluster string) (*clusterstate.State, []Finding, error) {
 	var names []string
 	for _, v := range c.Volumes() {
 		if !v.Clone() && cmp.Or(c.opt.StateOf, v.Name) == v.Name {
@@ -124,18 +143,35 @@ type topicSet struct {
 	findings []Finding
 }
 
+func newTopicSet() *topicSet {
+	return &topicSet{topics: map[topicKey]*topicEvidence{}, clusters: map[string]string{}}
+}
+
+// addTopics adds the evidence of one volume.
+func (c *Catalog) addTopics(ctx context.Context, s *topicSet, v *Volume) error {
+	s.findings = slices.Concat(s.findings, v.Findings, v.removalFindings)
+	if err := c.addDirectories(ctx, s, v); err != nil {
+		return err
+	}
+	c.addRemovalsTo(s, v)
+	s.addEarlierBackups(v)
+	return nil
+}
+
 // gatherTopics returns all topics that the store mentions, including those of which it has no
 // partition any longer.
 func (c *Catalog) gatherTopics(ctx context.Context) ([]*topicEvidence, []Finding, error) {
-	s := &topicSet{topics: map[topicKey]*topicEvidence{}, clusters: map[string]string{}}
+	s := newTopicSet()
 	for _, v := range c.topicVolumes() {
-		s.findings = slices.Concat(s.findings, v.Findings, v.removalFindings)
-		if err := c.addDirectories(ctx, s, v); err != nil {
+		if err := c.addTopics(ctx, s, v); err != nil {
 			return nil, nil, err
 		}
-		c.addRemovalsTo(s, v)
-		s.addEarlierBackups(v)
 	}
+	return c.decideTopics(ctx, s)
+}
+
+// decideTopics completes the evidence of all volumes with the saved cluster states.
+func (c *Catalog) decideTopics(ctx context.Context, s *topicSet) ([]*topicEvidence, []Finding, error) {
 	states := map[string]*clusterstate.State{}
 	for _, t := range s.topics {
 		if _, loaded := states[t.Cluster]; !loaded && t.Clone == nil {

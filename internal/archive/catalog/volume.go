@@ -57,6 +57,10 @@ type Volume struct {
 	legacyClone      bool // see isLegacyClone
 	hasRemoteStorage bool // it has or had a partition of [RemoteLogMetadata]
 
+	scope   Scope // that of its catalog
+	omitted []omission
+	keyless bool // only its empty directory is left
+
 	backups      []*backup
 	damagedIndex Finding // zero unless one of its tail indexes is unusable
 
@@ -139,14 +143,36 @@ func (v *Volume) later(stored time.Time, than stamp) bool {
 }
 
 func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
+	tails, finals, err := c.readIdentity(ctx, v, c.listState(v))
+	if err != nil {
+		return err
+	}
+	if err := c.addUnlisted(ctx, v); err != nil {
+		return err
+	}
+	if err := c.readBackups(ctx, v, tails); err != nil {
+		return err
+	}
+	err = c.addRemovals(ctx, v, finals)
+	c.dropOmitted(v)
+	return err
+}
+
+// listState lists all objects that describe a volume.
+func (c *Catalog) listState(v *Volume) *listing.Pager {
+	return listing.Below(c.opt.Store, v.dir+"/"+backing.StateDir)
+}
+
+// readIdentity reads the owner object, and the heartbeats and the volume's manifest that a listing has.
+// It returns the listed objects of the backup, and the final manifests.
+func (c *Catalog) readIdentity(ctx context.Context, v *Volume, list *listing.Pager) (tails tailKeys, finals []objstore.Info, err error) {
 	state := map[string]objstore.Info{}
-	tails := tailKeys{}
-	var finals []objstore.Info
+	tails = tailKeys{}
+	v.scope = c.opt.Scope
 	v.manifests, v.dirs = map[marker.Incarnation]objstore.Info{}, map[string][]*directory{}
 	v.keyDirs = newKeyDirs(c.opt.Store, v.dir)
 	v.history = map[storefmt.PartitionHash][]objstore.Info{}
-	err := listing.Below(c.opt.Store, v.dir+"/"+backing.StateDir).Each(ctx, func(o objstore.Info) {
-		_, notHeartbeat := strconv.ParseUint(strings.TrimPrefix(o.Key, storefmt.HeartbeatPrefix("", v.dir)), 10, 64)
+	err = list.Each(ctx, func(o objstore.Info) {
 		if inc, err := marker.ParseIncarnation(strings.TrimPrefix(path.Base(o.Key), "manifest-")); err == nil {
 			v.manifests[inc] = o
 		} else if _, ok := storefmt.ParseFinalManifestKey("", v.dir, o.Key); ok {
@@ -154,7 +180,7 @@ func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
 		} else if id, ok := storefmt.ParseHistoryKey("", v.dir, o.Key); ok {
 			partition := storefmt.PartitionHash(id[:])
 			v.history[partition] = append(v.history[partition], o)
-		} else if notHeartbeat == nil || o.Key == storefmt.VolumeManifestKey("", v.dir) {
+		} else if v.isHeartbeat(o.Key) || o.Key == storefmt.VolumeManifestKey("", v.dir) {
 			state[o.Key] = o
 		} else if !tails.add(v, o) {
 			return // a foreign object, such as manifest.bak
@@ -162,8 +188,18 @@ func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
 		v.noteActivity(o.Modified)
 	})
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
+	return tails, finals, c.readState(ctx, v, state)
+}
+
+func (v *Volume) isHeartbeat(key string) bool {
+	_, err := strconv.ParseUint(strings.TrimPrefix(key, storefmt.HeartbeatPrefix("", v.dir)), 10, 64)
+	return err == nil
+}
+
+// readState reads the owner object, and the heartbeats and the manifest in state, which is by key.
+func (c *Catalog) readState(ctx context.Context, v *Volume, state map[string]objstore.Info) error {
 	if err := c.readOwner(ctx, v, state); err != nil {
 		return err
 	}
@@ -183,17 +219,15 @@ func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
 		v.originalDir = m.Home
 		v.addListed(m)
 	}
+	v.identifyBroker()
+	return nil
+}
+
+func (v *Volume) identifyBroker() {
 	about := kafkaconf.Properties(v.Owner.Broker + " " + string(v.Files[storefmt.MetaFile]))
 	v.Cluster = about["cluster.id"]
 	v.Node = kafkaconf.NodeOf(about)
 	v.logDir = about["directory.id"]
-	if err := c.addUnlisted(ctx, v); err != nil {
-		return err
-	}
-	if err := c.readBackups(ctx, v, tails); err != nil {
-		return err
-	}
-	return c.addRemovals(ctx, v, finals)
 }
 
 func (v *Volume) noteActivity(t time.Time) {
@@ -252,6 +286,9 @@ func (c *Catalog) addUnlisted(ctx context.Context, v *Volume) error {
 		for _, d := range dirs {
 			listed[d.inc] = true
 		}
+	}
+	for _, o := range v.omitted {
+		listed[o.inc] = true
 	}
 	var wanted []marker.Incarnation
 	sampled := false

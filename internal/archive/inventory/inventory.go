@@ -111,6 +111,7 @@ type Partition struct {
 
 // List reads the logs of the selected topics.
 func List(ctx context.Context, o Options) (*Report, error) {
+	o.Scope = catalog.OfTopics(o.Match)
 	c, err := catalog.Open(ctx, o.Options)
 	if err != nil {
 		return nil, err
@@ -181,6 +182,7 @@ func (r *Report) find(ctx context.Context, c *catalog.Catalog, o Options) ([]cat
 		return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Name, b.Name))
 	})
 	all = slices.DeleteFunc(all, func(t catalog.Topic) bool { return o.Cluster != "" && t.Cluster != o.Cluster })
+	r.Names = catalog.OmittedTopics(c)
 	for _, t := range all {
 		r.Names = append(r.Names, t.Name)
 	}

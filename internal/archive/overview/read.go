@@ -57,23 +57,9 @@ type reader struct {
 	summaries map[string]objstore.Info
 }
 
-// names returns the possible names of volumes. A listing needs a request to skip each large volume,
-// so the ranges of keys between the volumes that have a summary are searched in parallel.
+// names returns the possible names of volumes.
 func (r reader) names(ctx context.Context) ([]string, error) {
-	known := slices.SortedFunc(maps.Keys(r.summaries), func(a, b string) int { return cmp.Compare(a+"/", b+"/") })
-	found := make([][]string, len(known)+1)
-	err := each(ctx, len(found), func(ctx context.Context, i int) (err error) {
-		between := listing.Below(r.store, r.prefix)
-		if i > 0 {
-			between.SkipDirectory(between.Prefix + known[i-1])
-		}
-		if i < len(known) {
-			between.Before = between.Prefix + known[i] + "/"
-		}
-		found[i], err = between.Directories(ctx)
-		return err
-	})
-	names := append(known, slices.Concat(found...)...)
+	names, err := listing.Below(r.store, r.prefix).Directories(ctx)
 	return slices.DeleteFunc(names, func(name string) bool { return !backing.ValidName(name) }), err
 }
 

@@ -82,6 +82,7 @@ func (j *job) choose(all []catalog.Topic) (catalog.Topic, error) {
 	chosen := slices.DeleteFunc(slices.Clone(named), func(t catalog.Topic) bool {
 		return cmp.Or(j.Cluster, t.Cluster) != t.Cluster || cmp.Or(j.TopicID, t.ID) != t.ID || j.Volume != cmp.Or(t.Clone, &catalog.Volume{}).Name
 	})
+	names := catalog.OmittedTopics(j.catalog)
 	switch {
 	case len(chosen) == 1:
 		return chosen[0], nil
@@ -91,10 +92,9 @@ func (j *job) choose(all []catalog.Topic) (catalog.Topic, error) {
 		return catalog.Topic{}, exitcode.Usage(fmt.Errorf("%s is a Kafka topic, which is read from all its replicas; omit --volume, which selects an Iggy server or a clone", j.Topic))
 	case len(named) > 0:
 		return catalog.Topic{}, exitcode.Usage(fmt.Errorf("the flags select no topic named %s; use %s", j.Topic, choices(named)))
-	case len(all) == 0 && slices.ContainsFunc(j.catalog.Volumes(), func(v *catalog.Volume) bool { return len(v.IggyPartitions()) > 0 }):
+	case len(all)+len(names) == 0 && slices.ContainsFunc(j.catalog.Volumes(), func(v *catalog.Volume) bool { return len(v.IggyPartitions()) > 0 }):
 		return catalog.Topic{}, fmt.Errorf("the store has no topic %q; name an Iggy topic as STREAM/TOPIC, as `tierfs topics` does", j.Topic)
 	}
-	var names []string
 	for _, t := range all {
 		names = append(names, t.Name)
 	}

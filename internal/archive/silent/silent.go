@@ -5,6 +5,7 @@ package silent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -32,7 +33,7 @@ type Volume struct {
 	Clone     bool      // it is a drill or a forked disk
 	Earlier   bool      // another volume has since taken its name
 	// Pinned is the size of the segments that it references and no running volume needs, as of
-	// Counted. Counted is zero until a count has succeeded.
+	// Counted. Counted is zero until a count has succeeded, and in a large store.
 	Pinned  int64
 	Counted time.Time
 }
@@ -53,7 +54,8 @@ type Options struct {
 // Monitor tracks the silent volumes of a store. The zero value is ready to use. Volumes may be
 // called at any time, and Pass by one goroutine at a time.
 type Monitor struct {
-	skip int // passes until the next scan
+	skip   int       // passes until the next scan
+	gaveUp time.Time // when the store was last too large to count
 
 	mu      sync.Mutex
 	volumes []Volume
@@ -84,17 +86,24 @@ func (m *Monitor) Pass(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
-	c, err := catalog.Open(ctx, catalog.Options{Store: o.Store, Prefix: o.Prefix, SharePrefix: o.SharePrefix, Now: now})
+	store := catalog.Options{Store: o.Store, Prefix: o.Prefix, SharePrefix: o.SharePrefix, Now: now}
+	all, err := catalog.Survey(ctx, store)
 	if err != nil {
 		return fmt.Errorf("read the volumes of the store: %w", err)
 	}
-	m.skip = max(minPasses, len(c.Volumes()))
-	volumes := find(c, o, now, m.Volumes())
+	m.skip = max(minPasses, len(all))
+	volumes := find(all, o, now, m.Volumes())
 	m.publish(volumes)
-	if !slices.ContainsFunc(volumes, func(v Volume) bool { return time.Since(v.Counted) >= usageInterval }) {
+	outdated := slices.ContainsFunc(volumes, func(v Volume) bool { return time.Since(v.Counted) >= usageInterval })
+	if !outdated || time.Since(m.gaveUp) < usageInterval {
 		return nil
 	}
-	usage, err := c.Usage(ctx)
+	usage, err := count(ctx, store, len(all))
+	if errors.Is(err, errTooLarge) {
+		m.gaveUp = time.Now()
+		m.publish(find(all, o, now, nil)) // an earlier count would never be corrected
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf("count the bytes that silent volumes pin: %w", err)
 	}
@@ -120,8 +129,8 @@ func storeTime(ctx context.Context, o Options) (time.Time, error) {
 	return heartbeat.Modified.Add(min(max(time.Since(heartbeat.Modified), 0), o.HeartbeatInterval)), nil
 }
 
-// find returns the silent volumes of a catalog, with the counts that they have in previous.
-func find(c *catalog.Catalog, o Options, now time.Time, previous []Volume) (volumes []Volume) {
+// find returns the silent volumes among all, with the counts that they have in previous.
+func find(all []*catalog.Volume, o Options, now time.Time, previous []Volume) (volumes []Volume) {
 	add := func(one Volume) {
 		i := slices.IndexFunc(previous, func(p Volume) bool { return p.Name == one.Name && p.Earlier == one.Earlier })
 		if i >= 0 && previous[i].Counted.After(one.Since) {
@@ -130,7 +139,7 @@ func find(c *catalog.Catalog, o Options, now time.Time, previous []Volume) (volu
 		}
 		volumes = append(volumes, one)
 	}
-	for _, v := range c.Volumes() {
+	for _, v := range all {
 		if v.Replaced.ID != "" {
 			add(Volume{Name: v.Name, Since: time.Now().Add(v.Replaced.Seen.Sub(now)), Earlier: true})
 		}

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/tierfs/tierfs/internal/format/envelope"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
@@ -37,63 +35,24 @@ func decode(b []byte) (*State, error) {
 
 // Write replaces the saved state of a volume. Only the volume's owner may call it.
 func Write(ctx context.Context, store objstore.Store, prefix, volume string, s *State) error {
-	return format.Put(ctx, store, storefmt.ClusterStateKey(prefix, volume), s)
+	key := storefmt.ClusterStateKey(prefix, volume)
+	metadata, err := s.metadata(ctx, store)
+	if err != nil {
+		return fmt.Errorf("write %s: %w", key, err)
+	}
+	return format.PutWith(ctx, store, key, s, metadata)
 }
 
 // Read returns the saved state of one volume, or nil if it has none. If the object is unusable, the
 // error wraps [ErrCorrupt] or [ErrNewer].
 func Read(ctx context.Context, store objstore.Store, prefix, volume string) (*State, error) {
-	key := storefmt.ClusterStateKey(prefix, volume)
-	s, err := envelope.Get(ctx, format, store, key, 0, decode)
+	return read(ctx, store, storefmt.ClusterStateKey(prefix, volume), 0)
+}
+
+func read(ctx context.Context, store objstore.Store, key string, size int64) (*State, error) {
+	s, err := envelope.Get(ctx, format, store, key, size, decode)
 	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 		return nil, fmt.Errorf("%s: %w", key, err)
 	}
 	return s, nil
-}
-
-// parallelReads is the number of volumes whose states [Load] reads at a time.
-const parallelReads = 16
-
-// Load returns the newest state of a cluster that the named volumes have saved, or nil if they have
-// none. It completes that state from the older ones: with topics that have been deleted since, and
-// with parts that the newest writer could not read. Do not name clones, whose cluster has the same
-// id but another history.
-//
-// An unusable object is reported in [State.Failures], or as an error if there is no usable one.
-func Load(ctx context.Context, store objstore.Store, prefix string, volumes []string, cluster string) (*State, error) {
-	var states []*State
-	var unusable []error
-	read := make([]*State, len(volumes))
-	errs := make([]error, len(volumes))
-	var g errgroup.Group
-	g.SetLimit(parallelReads)
-	for i, volume := range volumes {
-		g.Go(func() error {
-			read[i], errs[i] = Read(ctx, store, prefix, volume)
-			return nil
-		})
-	}
-	_ = g.Wait() // the errors are in errs
-	for i, s := range read {
-		switch err := errs[i]; {
-		case objread.IsObjectFault(err), errors.Is(err, ErrNewer):
-			unusable = append(unusable, err)
-		case err != nil:
-			return nil, err
-		case s != nil:
-			for _, one := range append([]*State{s}, s.Earlier...) {
-				if one.Cluster == cluster {
-					states = append(states, one)
-				}
-			}
-		}
-	}
-	if len(states) == 0 {
-		return nil, errors.Join(unusable...)
-	}
-	merged := mergeAll(states)
-	for _, err := range unusable {
-		merged.Failures = append(merged.Failures, Failure{Part: PartObject, Error: err.Error()})
-	}
-	return merged, nil
 }

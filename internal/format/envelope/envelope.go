@@ -65,6 +65,12 @@ func (f Format) Decode(b []byte, content any) error {
 	if err == nil && int64(len(plain)) > f.MaxPlain {
 		err = errors.New("too large")
 	}
+	if err == nil && f.hasKnownHeader(plain) { // saves two of the four passes over the document
+		if err := json.Unmarshal(plain, &document[any]{Content: content}); err != nil {
+			return fmt.Errorf("%w: %w", f.Corrupt, err)
+		}
+		return nil
+	}
 	var d document[json.RawMessage]
 	if err == nil {
 		err = json.Unmarshal(plain, &d)
@@ -86,9 +92,14 @@ func (f Format) Decode(b []byte, content any) error {
 
 // Put encodes content in the highest format version, and creates or replaces an object with it.
 func (f Format) Put(ctx context.Context, s objstore.Store, key string, content any) error {
+	return f.PutWith(ctx, s, key, content, nil)
+}
+
+// PutWith is like [Format.Put], and gives the object metadata, which is never encrypted.
+func (f Format) PutWith(ctx context.Context, s objstore.Store, key string, content any, metadata map[string]string) error {
 	b, err := f.Encode(f.Version, content)
 	if err == nil {
-		err = Put(ctx, s, key, b)
+		err = put(ctx, s, key, b, metadata)
 	}
 	if err != nil {
 		return fmt.Errorf("write %s: %w", key, err)
@@ -99,11 +110,15 @@ func (f Format) Put(ctx context.Context, s objstore.Store, key string, content a
 // Put creates or replaces an object with the result of [Format.Encode], which it encrypts if the
 // store has an active key. It sends nothing if it cannot tell whether there is one.
 func Put(ctx context.Context, s objstore.Store, key string, encoded []byte) error {
+	return put(ctx, s, key, encoded, nil)
+}
+
+func put(ctx context.Context, s objstore.Store, key string, encoded []byte, metadata map[string]string) error {
 	b, err := codec.Seal(ctx, s, key, encoded)
 	if err != nil {
 		return err
 	}
-	return s.Put(ctx, key, objstore.BytesBody(b), objstore.PutOptions{})
+	return s.Put(ctx, key, objstore.BytesBody(b), objstore.PutOptions{Metadata: metadata})
 }
 
 // maxReads limits the GETs for an object whose size keeps changing.

@@ -16,19 +16,11 @@ import (
 
 // Decode is the inverse of [Encode]. It fails with [ErrCorrupt] or [ErrNewer].
 func Decode(b []byte) (*Index, error) {
-	le := binary.LittleEndian
-	if len(b) < headerSize+8 || string(b[:len(indexMagic)]) != indexMagic {
-		return nil, fmt.Errorf("%w: not a tail index", ErrCorrupt)
+	compressed, version, err := verifyIndex(b)
+	if err != nil {
+		return nil, err
 	}
-	content := b[:len(b)-8]
-	if xxh3.Hash(content) != le.Uint64(b[len(content):]) {
-		return nil, fmt.Errorf("%w: the index does not match its checksum", ErrCorrupt)
-	}
-	version := le.Uint16(b[len(indexMagic):])
-	if version > encryptedVersion {
-		return nil, fmt.Errorf("%w (format version %d)", ErrNewer, version)
-	}
-	plain, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(content[headerSize:])), maxIndexSize))
+	plain, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(compressed)), maxIndexSize))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
@@ -37,6 +29,23 @@ func Decode(b []byte) (*Index, error) {
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	return x, nil
+}
+
+// verifyIndex checks the header and the checksum of an index, and returns the bytes between them.
+func verifyIndex(b []byte) (compressed []byte, version uint16, err error) {
+	le := binary.LittleEndian
+	if len(b) < headerSize+8 || string(b[:len(indexMagic)]) != indexMagic {
+		return nil, 0, fmt.Errorf("%w: not a tail index", ErrCorrupt)
+	}
+	content := b[:len(b)-8]
+	if xxh3.Hash(content) != le.Uint64(b[len(content):]) {
+		return nil, 0, fmt.Errorf("%w: the index does not match its checksum", ErrCorrupt)
+	}
+	version = le.Uint16(b[len(indexMagic):])
+	if version > encryptedVersion {
+		return nil, 0, fmt.Errorf("%w (format version %d)", ErrNewer, version)
+	}
+	return content[headerSize:], version, nil
 }
 
 var errColumn = errors.New("a column ends early")

@@ -144,9 +144,5 @@ func (c *Cache) readDeleted(ctx context.Context, view *View, cluster string) {
 func (c *Cache) topics(ctx context.Context) ([]catalog.Topic, []catalog.Finding, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	volumes, err := catalog.Open(ctx, c.store)
-	if err != nil {
-		return nil, nil, err
-	}
-	return volumes.Topics(ctx)
+	return catalog.ReadTopics(ctx, c.store)
 }

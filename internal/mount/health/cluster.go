@@ -117,13 +117,17 @@ func silentVolumes(m mount) finding {
 		names []string
 	)
 	for _, v := range m.SilentVolumes {
-		if v.PinnedBytes == 0 || m.now.Sub(v.Since) < silentAfter {
+		pinsNothing := v.PinnedBytes == 0 && !v.Counted.IsZero()
+		if pinsNothing || m.now.Sub(v.Since) < silentAfter {
 			continue
 		}
 		if v.Earlier {
 			v.Name = "an earlier disk of " + v.Name + " (see --earlier)"
 		}
-		names = append(names, v.Name+" pins "+size(v.PinnedBytes))
+		if v.PinnedBytes > 0 {
+			v.Name += " pins " + size(v.PinnedBytes)
+		}
+		names = append(names, v.Name)
 		if f.since.IsZero() || v.Since.Before(f.since) {
 			f.since = v.Since
 		}

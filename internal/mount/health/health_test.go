@@ -242,8 +242,11 @@ func TestOnlyCauses(t *testing.T) {
 			s.SilentVolumes = []admin.SilentVolume{{Name: "kafka-3", Since: now.Add(-5 * time.Hour), Unmounted: true, PinnedBytes: 1 << 30}}
 		}, nil},
 		"a silent volume that pins nothing": {func(s *admin.Status) {
-			s.SilentVolumes = []admin.SilentVolume{{Name: "kafka-3", Since: now.Add(-48 * time.Hour)}}
+			s.SilentVolumes = []admin.SilentVolume{{Name: "kafka-3", Since: now.Add(-48 * time.Hour), Counted: now}}
 		}, nil},
+		"a silent volume in a store that is too large to count": {func(s *admin.Status) {
+			s.SilentVolumes = []admin.SilentVolume{{Name: "kafka-3", Since: now.Add(-48 * time.Hour)}}
+		}, []string{"silent-volumes"}},
 		"a purge of yesterday": {func(s *admin.Status) {
 			s.LostRecords = []admin.LostRecords{{Since: now.Add(-25 * time.Hour), RecoverableUntil: now.Add(time.Hour)}}
 		}, nil},

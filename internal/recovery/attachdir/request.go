@@ -91,13 +91,13 @@ func existsError(dir tier.AttachedDir, planID string) error {
 // inOtherLogDirs returns the plan's directories that the broker's other mounts have confirmed, with
 // their mount points. A broker does not start with two directories for one partition.
 func (r *request) inOtherLogDirs(ctx context.Context) (map[string]string, error) {
-	c, err := catalog.Open(ctx, catalog.Options{Store: r.Store, Prefix: r.Prefix, SharePrefix: r.SharePrefix})
+	volumes, err := catalog.Survey(ctx, catalog.Options{Store: r.Store, Prefix: r.Prefix, SharePrefix: r.SharePrefix})
 	if err != nil {
 		return nil, err
 	}
 	found := map[string]string{}
 	node := strconv.Itoa(int(r.node))
-	for _, v := range c.Volumes() {
+	for _, v := range volumes {
 		if !v.Running || v.Name == r.Volume.Identity().Name || v.Node != "" && v.Node != node {
 			continue
 		}
@@ -149,11 +149,12 @@ func (r *request) buildAll(ctx context.Context, jobs []job) (err error) {
 
 func (r *request) buildRound(ctx context.Context, jobs []job) error {
 	// The catalog gets this machine's time, because reading the store's clock writes an object.
-	c, err := catalog.Open(ctx, catalog.Options{Store: r.source.Store, Prefix: r.plan.Source.Prefix, SharePrefix: r.plan.Source.SharePrefix})
+	source := catalog.Options{Store: r.source.Store, Prefix: r.plan.Source.Prefix, SharePrefix: r.plan.Source.SharePrefix}
+	c, err := openFor(ctx, source, jobs)
 	if err != nil {
 		return fmt.Errorf("read %s with the credentials of this mount: %w", r.plan.Source.Store, err)
 	}
-	clones, err := clonesOf(ctx, c, r.plan.Source.Cluster)
+	clones, err := clonesOf(ctx, c, source, r.plan.Source.Cluster)
 	if err != nil {
 		return fmt.Errorf("read %s: %w", r.plan.Source.Store, err)
 	}
@@ -175,16 +176,30 @@ func (r *request) buildRound(ctx context.Context, jobs []job) error {
 	})
 }
 
+// openFor opens a catalog that has only the source partitions of the jobs.
+func openFor(ctx context.Context, source catalog.Options, jobs []job) (*catalog.Catalog, error) {
+	var names []string
+	for _, j := range jobs {
+		names = append(names, j.dir.SourceDir())
+	}
+	source.Scope = catalog.OfPartitions(names...)
+	return catalog.Open(ctx, source)
+}
+
 // clonesOf returns, by topic id, the clone that has a topic which the cluster itself does not have.
-func clonesOf(ctx context.Context, c *catalog.Catalog, cluster string) (map[string]*catalog.Volume, error) {
+func clonesOf(ctx context.Context, c *catalog.Catalog, source catalog.Options, cluster string) (map[string]*catalog.Volume, error) {
 	if !slices.ContainsFunc(c.Volumes(), (*catalog.Volume).Clone) {
 		return nil, nil
 	}
-	topics, _, err := c.Topics(ctx)
+	topics, _, err := catalog.ReadTopics(ctx, source) // c lacks the partitions of the other brokers
 	clones := map[string]*catalog.Volume{}
 	for _, t := range slices.Backward(topics) { // the cluster's own topic comes first, and so wins
-		if t.Cluster == cluster {
-			clones[t.ID] = t.Clone
+		switch {
+		case t.Cluster != cluster:
+		case t.Clone == nil:
+			delete(clones, t.ID)
+		default:
+			clones[t.ID] = c.Volume(t.Clone.Name)
 		}
 	}
 	return clones, err

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/base/sys"
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
@@ -45,23 +46,31 @@ type catalogs struct {
 
 type openCatalog struct {
 	*catalog.Catalog
-	at time.Time
+	at    time.Time
+	scope catalog.Scope
 }
 
-func (cs *catalogs) get(ctx context.Context, store objstore.Store, p storePrefixes) (*catalog.Catalog, error) {
+// get returns a catalog with the partition of d, and the others in the backing directory root.
+func (cs *catalogs) get(ctx context.Context, store objstore.Store, root int, d *directory) (*catalog.Catalog, error) {
+	p := d.history.storePrefixes
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	if c, ok := cs.open[p]; ok && time.Since(c.at) < catalogAge {
+	if c, ok := cs.open[p]; ok && time.Since(c.at) < catalogAge && c.scope(d.path) {
 		return c.Catalog, nil
 	}
-	c, err := catalog.Open(ctx, catalog.Options{Store: store, Prefix: p.prefix, SharePrefix: p.sharePrefix})
+	names, err := sys.Names(root)
+	if err != nil {
+		return nil, err
+	}
+	scope := catalog.OfPartitions(append(names, d.path)...)
+	c, err := catalog.Open(ctx, catalog.Options{Store: store, Prefix: p.prefix, SharePrefix: p.sharePrefix, Scope: scope})
 	if err != nil {
 		return nil, err
 	}
 	if cs.open == nil {
 		cs.open = map[storePrefixes]openCatalog{}
 	}
-	cs.open[p] = openCatalog{c, time.Now()}
+	cs.open[p] = openCatalog{c, time.Now(), scope}
 	return c, nil
 }
 
@@ -142,7 +151,7 @@ func (c *checker) checkHistory(ctx context.Context, d *directory) error {
 // readLog returns the log of a directory, or nil if the store has no key of the volume. Other
 // findings then say that its objects are missing.
 func (c *checker) readLog(ctx context.Context, d *directory) (*catalog.Log, error) {
-	bucket, err := c.catalogs.get(ctx, c.Store, d.history.storePrefixes)
+	bucket, err := c.catalogs.get(ctx, c.Store, c.Root, d)
 	if err != nil {
 		return nil, fmt.Errorf("read the volumes in the store: %w", err)
 	}

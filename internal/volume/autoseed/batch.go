@@ -65,7 +65,8 @@ func (w *brokerWait) startBatch(ctx context.Context) error {
 	}
 	var background context.Context
 	background, b.cancel = context.WithCancel(context.Background())
-	b.finder = sync.OnceValues(func() (*replica.Finder, error) { return w.openStore(background) })
+	names := slices.Collect(maps.Keys(missing))
+	b.finder = sync.OnceValues(func() (*replica.Finder, error) { return w.openStore(background, names) })
 	w.batches = append(w.batches, b)
 	tieringOff := w.tieringOff()
 	for name, a := range missing {
@@ -104,8 +105,8 @@ func (s *Seeder) tieringOff() func(topic string) bool {
 	return func(topic string) bool { return all || topics[topic] }
 }
 
-// openStore checks that the volume can be seeded, and reads the volumes of the store.
-func (s *Seeder) openStore(ctx context.Context) (*replica.Finder, error) {
+// openStore checks that the volume can be seeded, and reads the volumes that have the partitions.
+func (s *Seeder) openStore(ctx context.Context, names []string) (*replica.Finder, error) {
 	ctx, cancel := context.WithTimeout(ctx, openTimeouts*s.opt.Timeout)
 	defer cancel()
 	v := s.opt.Volume
@@ -115,5 +116,5 @@ func (s *Seeder) openStore(ctx context.Context) (*replica.Finder, error) {
 	case err != nil:
 		return nil, err
 	}
-	return replica.NewFinder(ctx, s.opt.Options)
+	return replica.NewFinder(ctx, s.opt.Options, names)
 }

@@ -13,7 +13,7 @@ import (
 // that may not read the other volumes cannot tell, and leaves the points.
 func (c *Collector) pointKeys(ctx context.Context, v Drained) (keys []string, err error) {
 	var unused []objstore.Info
-	volumes, err := catalog.Open(ctx, catalog.Options{Store: c.opt.Store, Prefix: v.Prefix, SharePrefix: v.Prefix})
+	volumes, err := catalog.Open(ctx, catalog.Options{Store: c.opt.Store, Prefix: v.Prefix, SharePrefix: v.Prefix, Scope: catalog.OfPartitions()})
 	if err == nil {
 		unused, err = volumes.UnusedPoints(ctx, []*catalog.Volume{volumes.Volume(v.Name)}, false)
 	}

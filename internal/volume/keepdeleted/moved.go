@@ -54,7 +54,10 @@ func (p *pass) findMoved(ctx context.Context) (next time.Time, err error) {
 	if err != nil {
 		return next, fmt.Errorf("read the store's clock: %w", err)
 	}
-	c, err := catalog.Open(ctx, catalog.Options{Store: p.opt.Store, Prefix: p.opt.Prefix, SharePrefix: p.opt.SharePrefix, Now: now})
+	due := slices.DeleteFunc(p.list(), func(e *entry) bool {
+		return !mayHaveMoved(e.manifest) || began.Sub(e.manifest.Removed) < firstCheck
+	})
+	c, err := catalog.Open(ctx, catalog.Options{Store: p.opt.Store, Prefix: p.opt.Prefix, SharePrefix: p.opt.SharePrefix, Now: now, Scope: scopeOf(due)})
 	if errors.Is(err, keyring.ErrKey) { // a retry would not help, and the uploads stay for their period
 		p.opt.Log.Warn("cannot tell whether removed partitions have only moved; their objects are kept", "err", err)
 		p.checked = began
@@ -63,9 +66,9 @@ func (p *pass) findMoved(ctx context.Context) (next time.Time, err error) {
 		return next, err
 	}
 	own := c.Volume(p.opt.Volume.Identity().Name)
-	due := slices.DeleteFunc(p.list(), func(e *entry) bool {
-		return own == nil || !mayHaveMoved(e.manifest) || began.Sub(e.manifest.Removed) < firstCheck
-	})
+	if own == nil {
+		due = nil
+	}
 	err = each(due, func(e *entry) error {
 		moved, uploaded, err := c.Continued(ctx, own, e.manifest, p.needsHistory(e.manifest))
 		if err != nil || !moved {
@@ -78,6 +81,14 @@ func (p *pass) findMoved(ctx context.Context) (next time.Time, err error) {
 	}
 	p.checked = began
 	return p.nextCheck(), nil
+}
+
+func scopeOf(entries []*entry) catalog.Scope {
+	var names []string
+	for _, e := range entries {
+		names = append(names, e.manifest.Manifest.Path)
+	}
+	return catalog.OfPartitions(names...)
 }
 
 // needsHistory reports whether backup.history must still have the records that Kafka removed soon after a

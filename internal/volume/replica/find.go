@@ -50,7 +50,7 @@ const readers = 16
 
 // Find looks up partitions by their directory names. It changes nothing.
 func Find(ctx context.Context, o Options, names []string) ([]Found, error) {
-	c, err := o.open(ctx)
+	c, err := o.open(ctx, catalog.Open, catalog.OfPartitions(names...))
 	if err != nil {
 		return nil, err
 	}
@@ -63,9 +63,10 @@ type Finder struct {
 	catalog *catalog.Catalog
 }
 
-// NewFinder reads the volumes of the store.
-func NewFinder(ctx context.Context, o Options) (*Finder, error) {
-	c, err := o.open(ctx)
+// NewFinder reads the volumes that have the named partitions, each of which must have a leader; see
+// [catalog.OpenReplicas].
+func NewFinder(ctx context.Context, o Options, names []string) (*Finder, error) {
+	c, err := o.open(ctx, catalog.OpenReplicas, catalog.OfPartitions(names...))
 	return &Finder{o, c}, err
 }
 
@@ -81,13 +82,17 @@ func (f *Finder) Find(ctx context.Context, name, topicID string) (Found, error) 
 // lists the selected partitions that the volume already has. The volume must support seeding; see
 // [seed.Seeder.Check].
 func FindMatching(ctx context.Context, o Options, wanted func(layout.Partition) bool) (found []Found, present []string, err error) {
-	c, err := o.open(ctx)
+	selected := func(name string) bool {
+		p, why := o.Volume.Table.Broker().Classify(name)
+		return why == "" && wanted(p)
+	}
+	c, err := o.open(ctx, catalog.Open, selected)
 	if err != nil {
 		return nil, nil, err
 	}
 	var missing []string
 	for _, name := range c.Names() {
-		if p, why := o.Volume.Table.Broker().Classify(name); why != "" || !wanted(p) {
+		if !selected(name) {
 			continue
 		}
 		if _, ok := o.Volume.Table.PartitionOf(name); ok {
@@ -101,12 +106,15 @@ func FindMatching(ctx context.Context, o Options, wanted func(layout.Partition) 
 	return slices.DeleteFunc(found, func(f Found) bool { return f.Refused == nothingStored || f.Refused == noReplica() }), present, err
 }
 
-func (o Options) open(ctx context.Context) (*catalog.Catalog, error) {
+// An opener is [catalog.Open] or [catalog.OpenReplicas].
+type opener func(context.Context, catalog.Options) (*catalog.Catalog, error)
+
+func (o Options) open(ctx context.Context, open opener, scope catalog.Scope) (*catalog.Catalog, error) {
 	now, err := objstore.Clock(ctx, o.Store, o.Prefix)
 	if err != nil {
 		return nil, err
 	}
-	return catalog.Open(ctx, catalog.Options{Store: o.Store, Prefix: o.Prefix, SharePrefix: o.SharePrefix, Now: now})
+	return open(ctx, catalog.Options{Store: o.Store, Prefix: o.Prefix, SharePrefix: o.SharePrefix, Now: now, Scope: scope})
 }
 
 func (o Options) find(ctx context.Context, c *catalog.Catalog, names []string) ([]Found, error) {

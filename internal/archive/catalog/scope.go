@@ -1,0 +1,116 @@
+package catalog
+
+import (
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// A Scope selects Kafka partitions by name. It is called in parallel.
+type Scope func(partition string) bool
+
+// OfPartitions returns the scope of the named partitions.
+func OfPartitions(names ...string) Scope {
+	set := make(map[string]bool, len(names))
+	for _, name := range names {
+		set[name] = true
+	}
+	return func(partition string) bool { return set[partition] }
+}
+
+// OfTopics returns the scope of the topics that match, or nil if match is nil.
+func OfTopics(match func(topic string) bool) Scope {
+	if match == nil {
+		return nil
+	}
+	return func(partition string) bool { return match(TopicOf(partition)) }
+}
+
+var errOutOfScope = errors.New("the catalog was opened without this partition")
+
+// has reports whether a catalog keeps a partition. It keeps all of Iggy's, and all whose names are
+// truncated in keys, because their manifests tell the uploads in a common folder apart. It also
+// keeps those that show that a cluster uses Kafka's remote storage.
+func (s Scope) has(name string) bool {
+	return s == nil || s(name) || storefmt.Truncated(name) || LayoutOf(name) == layout.Iggy || TopicOf(name) == RemoteLogMetadata
+}
+
+// narrowManifest removes the other partitions from a volume's manifest, which saves parsing their files.
+func (v *Volume) narrowManifest(m *storefmt.VolumeManifest) {
+	if v.scope == nil {
+		return
+	}
+	for id, path := range m.Partitions {
+		name, _, _ := partitionName(path)
+		inc, _ := marker.ParseIncarnation(id) // a damaged id names no manifest
+		if name != "" && v.omit(name, topicIn(m.Logs[path].Files), inc) {
+			delete(m.Partitions, id)
+			delete(m.Logs, path)
+		}
+	}
+}
+
+// narrowIndex removes the other partitions from a tail index.
+func (s Scope) narrowIndex(x *tail.Index) {
+	if s == nil {
+		return
+	}
+	x.Partitions = filtered(x.Partitions, func(p tail.Partition) bool { return s.has(p.Name) })
+	x.History = filtered(x.History, func(r tail.Removal) bool { return s.has(r.Name) })
+}
+
+// filtered returns a new slice, which does not keep the original in memory.
+func filtered[T any](all []T, keep func(T) bool) (kept []T) {
+	for _, one := range all {
+		if keep(one) {
+			kept = append(kept, one)
+		}
+	}
+	return kept
+}
+
+// An omission is a directory outside the scope, while its volume is being read.
+type omission struct {
+	name, topicID string
+	inc           marker.Incarnation
+}
+
+// omit notes a directory if it is outside the scope, and reports whether it is.
+func (v *Volume) omit(name, topicID string, inc marker.Incarnation) bool {
+	if v.scope.has(name) {
+		return false
+	}
+	v.omitted = append(v.omitted, omission{name, topicID, inc})
+	return true
+}
+
+// dropOmitted frees what a volume's listing and manifest have of the partitions outside the scope.
+func (c *Catalog) dropOmitted(v *Volume) {
+	if len(v.omitted) == 0 {
+		return
+	}
+	for _, o := range v.omitted {
+		delete(v.manifests, o.inc)
+		delete(v.history, storefmt.HashPartition(o.topicID, o.name))
+		c.omittedTopics.LoadOrStore(TopicOf(o.name), nil)
+	}
+	v.omitted = nil
+	v.manifests = maps.Collect(maps.All(v.manifests)) // a map does not shrink
+	v.history = maps.Collect(maps.All(v.history))
+	maps.DeleteFunc(v.Files, func(name string, _ []byte) bool { return name != storefmt.MetaFile })
+}
+
+// OmittedTopics returns the sorted names of the topics with a partition outside the catalog's scope,
+// from which a message can suggest one.
+func OmittedTopics(c *Catalog) (names []string) {
+	for name := range c.omittedTopics.Range {
+		names = append(names, name.(string))
+	}
+	slices.Sort(names)
+	return names
+}

@@ -1,0 +1,80 @@
+package catalog
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/format/tail"
+	"github.com/tierfs/tierfs/internal/store/listing"
+)
+
+// OpenReplicas is like [Open], but reads only the volumes whose manifest or tail index names a partition
+// of o.Scope, and those in doubt. Of the others it knows only the owner object, and [Catalog.Volumes]
+// omits them. A log can then miss an election or a DeleteRecords call of which only a former replica
+// has evidence. That is acceptable only for a new follower, which the partition's leader corrects.
+func OpenReplicas(ctx context.Context, o Options) (*Catalog, error) {
+	c, err := findVolumes(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	reading := make(chan struct{}, scopedVolumes)
+	return c, c.readVolumes(ctx, parallel, func(ctx context.Context, v *Volume) error {
+		unrelated, err := c.screen(ctx, v)
+		if unrelated || err != nil {
+			return err
+		}
+		reading <- struct{}{} // each reader ends with ctx
+		defer func() { <-reading }()
+		return c.readVolume(ctx, v)
+	})
+}
+
+// screen reports whether a volume is known to have no partition of the scope, and then sets its owner.
+// It leaves an unusable object to readVolume, which reports it.
+func (c *Catalog) screen(ctx context.Context, v *Volume) (unrelated bool, err error) {
+	named, err := c.mayName(ctx, v)
+	var content []byte
+	if err == nil && !named {
+		_, content, err = objread.Small(ctx, c.opt.Store, storefmt.OwnerKey("", v.dir), storefmt.MaxOwnerSize)
+	}
+	switch {
+	case objread.IsObjectFault(err), errors.Is(err, storefmt.ErrNewerManifest), errors.Is(err, tail.ErrNewer):
+		return false, nil
+	case err != nil, named:
+		return false, err
+	}
+	v.Owner, err = storefmt.ParseOwner(content)
+	v.identifyBroker()
+	return err == nil && v.Owner.Volume != "", nil
+}
+
+// mayName searches the volume's manifest and tail indexes for a partition of the scope.
+func (c *Catalog) mayName(ctx context.Context, v *Volume) (bool, error) {
+	named, err := storefmt.ManifestMayList(ctx, c.opt.Store, storefmt.VolumeManifestKey("", v.dir), func(path string) bool {
+		if strings.HasSuffix(path, "-future") || strings.HasSuffix(path, "-stray") {
+			path, _, _ = partitionName(path)
+		}
+		return c.opt.Scope(path)
+	})
+	if named || err != nil {
+		return named, err
+	}
+	for o, err := range listing.Of(c.opt.Store, tail.IndexPrefix(v.dir)).Objects(ctx) {
+		if err != nil {
+			return false, err
+		}
+		at, isIndex := tail.ParseIndexKey(o.Key)
+		if !isIndex {
+			continue
+		}
+		names, err := at.ReadNames(ctx, c.opt.Store, o.Size)
+		if err != nil || slices.ContainsFunc(names, c.opt.Scope) {
+			return true, err
+		}
+	}
+	return false, nil
+}

@@ -1,0 +1,50 @@
+package envelope
+
+import (
+	"bufio"
+	"bytes"
+	"compress/gzip"
+	"errors"
+	"fmt"
+	"io"
+)
+
+// maxHeader is more than the length of what precedes the content in a result of [Format.Encode].
+const maxHeader = 32
+
+// hasKnownHeader reports whether a document begins as [Format.Encode] writes it, with a known format
+// version.
+func (f Format) hasKnownHeader(plain []byte) bool {
+	for version := 1; version <= f.Version; version++ {
+		if bytes.HasPrefix(plain, fmt.Appendf(nil, `{"version":%d,"content":`, version)) {
+			return true
+		}
+	}
+	return false
+}
+
+// Scan splits a document at its quotation marks and calls visit for each part, without keeping the
+// document in memory. Every string of less than 4 KiB that needs no escaping is one of the parts.
+// Scan fails with f.Corrupt, or with f.Newer if only [Format.Decode] can tell the format version.
+func (f Format) Scan(b []byte, visit func(part []byte)) error {
+	r, err := gzip.NewReader(bytes.NewReader(b))
+	if err != nil {
+		return fmt.Errorf("%w: %w", f.Corrupt, err)
+	}
+	limited := &io.LimitedReader{R: r, N: f.MaxPlain + 1}
+	in := bufio.NewReader(limited)
+	header, _ := in.Peek(maxHeader) // the reads below repeat an error
+	if !f.hasKnownHeader(header) {
+		return f.Newer
+	}
+	for {
+		switch part, err := in.ReadSlice('"'); {
+		case err == nil:
+			visit(part[:len(part)-1])
+		case errors.Is(err, io.EOF) && limited.N > 0:
+			return nil
+		case !errors.Is(err, bufio.ErrBufferFull):
+			return fmt.Errorf("%w: %w", f.Corrupt, err)
+		}
+	}
+}

@@ -1,0 +1,29 @@
+package storefmt
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+
+	"github.com/tierfs/tierfs/internal/format/envelope"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// ManifestMayList reports whether a [VolumeManifest] may list a wanted Kafka partition, in a fraction
+// of the time and memory that decoding takes. wanted is called with each string of the document that
+// could be the name of such a directory. A manifest without [VolumeManifest.Logs] may list any.
+func ManifestMayList(ctx context.Context, s objstore.Store, key string, wanted func(path string) bool) (bool, error) {
+	return envelope.Get(ctx, manifestFormat, s, key, 0, func(b []byte) (bool, error) {
+		var found, hasLogs bool
+		err := manifestFormat.Scan(b, func(text []byte) {
+			hasLogs = hasLogs || string(text) == "logs"
+			if !found && bytes.IndexByte(text, '-') >= 0 {
+				found = wanted(string(text))
+			}
+		})
+		if err != nil {
+			return false, fmt.Errorf("%s: %w", key, err)
+		}
+		return found || !hasLogs, nil
+	})
+}
