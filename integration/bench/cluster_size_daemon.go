@@ -155,6 +155,11 @@ func (c *largeCluster) seed(ctx context.Context, partitions int32) (took time.Du
 			err = c.forget(ctx, s.Volume)
 		}
 	}()
+	lock, err := os.Create(filepath.Join(v.backingDir, ".lock")) // a running broker has it open
+	if err != nil {
+		return 0, err
+	}
+	defer lock.Close()
 	runtime.LockOSThread() // the mount seeds a directory only for the thread that has created it
 	defer runtime.UnlockOSThread()
 	began := time.Now()
