@@ -36,7 +36,7 @@ func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, 
 // all, and otherwise an ordinary first page.
 func (s *Store) listDelimited(ctx context.Context, d *dialect, prefix string) (page objstore.Page, _ error) {
 	in := &s3.ListObjectsV2Input{Bucket: &s.cfg.Bucket, Prefix: &prefix, Delimiter: aws.String("/"), MaxKeys: aws.Int32(objstore.PageSize)}
-	out, err := s.put.ListObjectsV2(ctx, in, d.options, expectRoot("ListBucketResult"))
+	out, err := s.listObjects(ctx, d, in)
 	if err != nil {
 		return page, s.failure(ctx, "list", prefix, err)
 	}
@@ -69,7 +69,7 @@ func (s *Store) listOnce(ctx context.Context, d *dialect, prefix, after string, 
 		in.StartAfter = &after
 	}
 	for !s.unordered.Load() {
-		out, err := s.put.ListObjectsV2(ctx, in, d.options, expectRoot("ListBucketResult"))
+		out, err := s.listObjects(ctx, d, in)
 		if err != nil {
 			return objstore.Page{}, s.failure(ctx, "list", prefix, err)
 		}

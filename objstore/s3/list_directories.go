@@ -127,7 +127,7 @@ func (w *directoryWalk) read(ctx context.Context, prefix string) ([]entry, error
 	in := &s3.ListObjectsV2Input{Bucket: &s.cfg.Bucket, Prefix: &prefix, Delimiter: aws.String("/"), MaxKeys: aws.Int32(maxDirectoryKeys)}
 	var entries []entry
 	for {
-		out, err := s.put.ListObjectsV2(ctx, in, w.dialect.options, expectRoot("ListBucketResult"))
+		out, err := s.listObjects(ctx, w.dialect, in)
 		if err != nil {
 			return nil, s.failure(ctx, "list", prefix, err)
 		}

@@ -13,7 +13,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"sync"
 
 	"github.com/tierfs/tierfs/internal/format/codec"
@@ -57,14 +56,7 @@ func (f Format) Encode(version int, content any) ([]byte, error) {
 
 // Decode is the inverse of [Format.Encode]. It fails with f.Corrupt or f.Newer.
 func (f Format) Decode(b []byte, content any) error {
-	var plain []byte
-	r, err := gzip.NewReader(bytes.NewReader(b))
-	if err == nil {
-		plain, err = io.ReadAll(io.LimitReader(r, f.MaxPlain+1))
-	}
-	if err == nil && int64(len(plain)) > f.MaxPlain {
-		err = errors.New("too large")
-	}
+	plain, err := f.decompress(b)
 	if err == nil && f.hasKnownHeader(plain) { // saves two of the four passes over the document
 		if err := json.Unmarshal(plain, &document[any]{Content: content}); err != nil {
 			return fmt.Errorf("%w: %w", f.Corrupt, err)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/zeebo/xxh3"
@@ -119,7 +120,9 @@ func (d *decoder) partition(written int64) Partition {
 	piece := Piece{Next: p.Uploaded}
 	pack := int64(0)
 	stamp := written
-	for n := d.uint(colShape); n > 0 && d.err == nil; n-- {
+	pieces := d.uint(colShape)
+	p.Pieces = slices.Grow(p.Pieces, int(min(pieces, uint64(len(d.col[colSize])))))
+	for n := pieces; n > 0 && d.err == nil; n-- {
 		pack += d.int(colPack)
 		if pack < 0 || pack >= int64(len(d.packs)) {
 			d.err = fmt.Errorf("%s: a piece is in an unknown pack", p.Name)

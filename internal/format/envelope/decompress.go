@@ -3,11 +3,29 @@ package envelope
 import (
 	"bufio"
 	"bytes"
-	"compress/gzip"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+
+	"github.com/klauspost/compress/gzip" // decompresses faster than the standard library
 )
+
+// decompress returns the document in a result of [Format.Encode].
+func (f Format) decompress(b []byte) ([]byte, error) {
+	r, err := gzip.NewReader(bytes.NewReader(b))
+	if err != nil {
+		return nil, err
+	}
+	const plausibleRatio = 32 // limits the allocation for a damaged object
+	declared := int64(binary.LittleEndian.Uint32(b[len(b)-4:]))
+	plain := bytes.NewBuffer(make([]byte, 0, min(declared, plausibleRatio*int64(len(b)), f.MaxPlain)+bytes.MinRead))
+	size, err := plain.ReadFrom(io.LimitReader(r, f.MaxPlain+1))
+	if err == nil && size > f.MaxPlain {
+		err = errors.New("too large")
+	}
+	return plain.Bytes(), err
+}
 
 // maxHeader is more than the length of what precedes the content in a result of [Format.Encode].
 const maxHeader = 32
