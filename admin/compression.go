@@ -7,6 +7,11 @@ import "time"
 type Stored struct {
 	SegmentBytes int64 `json:"segment_bytes"` // as the broker sees them
 	Bytes        int64 `json:"bytes"`         // after compression and encryption
+	// TailBytes is the size of the backup's packs, including those that are pending deletion.
+	TailBytes int64 `json:"tail_bytes"`
+	// RemovedBytes is the size of the objects whose segments the broker has removed: the history, the
+	// kept deleted topics, and the objects that are pending deletion.
+	RemovedBytes int64 `json:"removed_bytes"`
 }
 
 // Compression describes the compression of uploads. It is empty from older daemons.

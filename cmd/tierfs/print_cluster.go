@@ -112,7 +112,7 @@ func printClusterTotals(w io.Writer, totals *overview.Totals) error {
 	}
 	t.row("log size", "%s, in all replicas", logSize(totals.Local, totals.Remote))
 	t.row("disks", "%s used", diskShare(totals.Sizes))
-	t.row("store", "about %s of segments; sharing saves about %s", human.Size(totals.Stored), human.Size(totals.Saved))
+	t.row("store", "about %s; sharing saves about %s", storedText(totals.Stored, totals.Tails, totals.Removed), human.Size(totals.Saved))
 	if totals.SharingRatio > 0 {
 		t.row("sharing ratio", "%.2f bytes stored per byte of recent segments", totals.SharingRatio)
 	} else {

@@ -53,6 +53,9 @@ func (t statusTable) data(s *admin.Status) {
 		t.row("startup", "%s still to be read, and not included below", human.Quantity(s.Unread, "directory"))
 	}
 	t.row("log size", "%s", logSize(s.Bytes["local"], s.Bytes["remote"]))
+	if stored := s.Stored; stored.TailBytes+stored.RemovedBytes > 0 {
+		t.row("in the store", "%s%s", storedText(stored.Bytes, stored.TailBytes, stored.RemovedBytes), when(len(s.Shared.Others) > 0, "; shared objects count in full"))
+	}
 	t.compression(s)
 	t.row("segments", "%s", counts(s.Segments, metrics.States()))
 	t.row("disk", "%s", diskUse(s.Disk))
@@ -131,6 +134,12 @@ func logSize(local, remote int64) string {
 	}
 	return fmt.Sprintf("%s: %s local, %s remote (%s evicted)",
 		human.Size(local+remote), human.Size(local), human.Size(remote), human.Percent(float64(remote), float64(local+remote)))
+}
+
+// storedText splits a size in the store by the kind of the objects.
+func storedText(segments, tails, removed int64) string {
+	return fmt.Sprintf("%s: %s of segments, %s of tails, %s of history and deleted segments",
+		human.Size(segments+tails+removed), human.Size(segments), human.Size(tails), human.Size(removed))
 }
 
 // coldReads describes how many reads of evicted data are waiting, and how many have waited.

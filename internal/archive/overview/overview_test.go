@@ -181,7 +181,7 @@ func TestTotals(t *testing.T) {
 			})
 		}
 		w.Replica("old", 9, 0)
-		if got := fmt.Sprint(w.read().Totals); got != "{4 3 {3 6 9 12 15 18} 1.5 [{{USD 3 2 0 0} 2} {{EUR 1.5 1 0 0} 1}]}" {
+		if got := fmt.Sprint(w.read().Totals); got != "{4 3 {3 6 9 12 15 18 0 0} 1.5 [{{USD 3 2 0 0} 2} {{EUR 1.5 1 0 0} 1}]}" {
 			t.Errorf("got %s", got)
 		}
 	})

@@ -97,7 +97,7 @@ type Volume struct {
 	problems   []admin.Problem
 }
 
-// Totals sum up the summaries of a cluster, including the last ones of its silent volumes.
+// Totals sum up the summaries of a cluster. Of a dead volume, they include only the objects.
 type Totals struct {
 	// Volumes counts the cluster's volumes, and Summaries those that the other fields include.
 	Volumes   int `json:"volumes"`

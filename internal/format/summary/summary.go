@@ -49,12 +49,15 @@ type Summary struct {
 	Problems []admin.Problem `json:"problems,omitempty"`
 
 	Sizes
+	// Uploads is nil in a summary of version 0.4.0.
+	Uploads *Uploads `json:"uploads,omitempty"`
 	// SharingRatio is [admin.Shared.Ratio].
 	SharingRatio float64 `json:"sharing_ratio,omitempty"`
 	// Backup is [admin.Backup.State], "starting" before the first round, or empty without a backup.
 	Backup           string      `json:"backup,omitempty"`
 	BackupAgeSeconds float64     `json:"backup_age_seconds,omitempty"`
 	Cost             *admin.Cost `json:"cost,omitempty"`
+	StoragePrice     float64     `json:"storage_gib_month,omitempty"` // on which Cost is based
 	// Brokers are the running brokers as Kafka lists them. It is empty without a working connection.
 	Brokers []Broker `json:"brokers,omitempty"`
 }
@@ -69,6 +72,9 @@ type Sizes struct {
 	// without sharing.
 	Stored int64 `json:"stored_bytes"`
 	Saved  int64 `json:"saved_bytes"`
+	// Tails and Removed are [admin.Stored.TailBytes] and [admin.Stored.RemovedBytes].
+	Tails   int64 `json:"tail_bytes"`
+	Removed int64 `json:"removed_bytes"`
 }
 
 // Broker is a broker that Kafka lists.
@@ -106,9 +112,12 @@ func (s *Summary) validate() error {
 	if s.VolumeID == "" {
 		return errors.New("no volume id")
 	}
-	numbers := []float64{s.SharingRatio, s.BackupAgeSeconds}
-	for _, size := range []int64{s.DiskSize, s.DiskUsed, s.Local, s.Remote, s.Stored, s.Saved} {
+	numbers := []float64{s.SharingRatio, s.BackupAgeSeconds, s.StoragePrice}
+	for _, size := range []int64{s.DiskSize, s.DiskUsed, s.Local, s.Remote, s.Stored, s.Saved, s.Tails, s.Removed} {
 		numbers = append(numbers, float64(size))
+	}
+	if u := s.Uploads; u != nil {
+		numbers = append(numbers, u.Current.Threshold, u.Current.Total(), u.Removed.Threshold, u.Removed.Total())
 	}
 	if s.Cost != nil {
 		numbers = append(numbers, s.Cost.StorageMonth, s.Cost.HistoryMonth, s.Cost.DiskMonth, s.Cost.RequestsToday)

@@ -45,6 +45,8 @@ type Publisher struct {
 	// Heartbeat returns when the mount wrote its last heartbeat, or zero unless it owns the volume.
 	Heartbeat func() time.Time
 	Summary   func() *summary.Summary
+	// Uploads completes a summary that is about to be written. It may be nil.
+	Uploads func() *summary.Uploads
 	// StoreFails reports whether the mount's other requests to the store are failing.
 	StoreFails func() bool
 	// Transient deletes the summary when Heartbeat returns zero again, and when Run ends.
@@ -109,6 +111,9 @@ func (p *Publisher) check(ctx context.Context) time.Duration {
 		p.changes = p.changes.Add(changeInterval)
 	}
 	p.published = nil
+	if p.Uploads != nil {
+		s.Uploads = p.Uploads()
+	}
 	if err := p.write(ctx, s); err != nil {
 		p.report(err)
 		return max(next, retryDelay)

@@ -8,6 +8,8 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/format/summary"
+	"github.com/tierfs/tierfs/internal/store/remote"
+	"github.com/tierfs/tierfs/internal/volume/segments"
 )
 
 // maxText bounds each text of a problem in a summary, in bytes.
@@ -22,6 +24,7 @@ func Summarize(s *admin.Status) *summary.Summary {
 		Sizes: summary.Sizes{
 			DiskSize: s.Disk.Size, DiskUsed: s.Disk.Used, Local: s.Bytes["local"], Remote: s.Bytes["remote"],
 			Stored: max(0, s.Stored.Bytes-s.Shared.SavedBytes), Saved: max(0, s.Shared.SavedBytes),
+			Tails: s.Stored.TailBytes, Removed: s.Stored.RemovedBytes,
 		},
 	}
 	for _, p := range s.Problems {
@@ -35,6 +38,27 @@ func Summarize(s *admin.Status) *summary.Summary {
 		}
 	}
 	return out
+}
+
+// SampleUploads samples the uploads of a volume. It visits every segment, and sends no request.
+func SampleUploads(v *segments.Volume) *summary.Uploads {
+	current := func(yield func(uint64, int64) bool) {
+		for _, p := range v.Table.Partitions() {
+			for _, s := range p.Segments() {
+				if s.CountsAsUploaded() && !yield(uint64(s.Record.UploadID), remote.StoredSize(s.Record)) {
+					return
+				}
+			}
+		}
+	}
+	removed := func(yield func(uint64, int64) bool) {
+		for rec := range v.Deleted.Removed() {
+			if !yield(uint64(rec.UploadID), remote.StoredSize(rec)) {
+				return
+			}
+		}
+	}
+	return &summary.Uploads{Current: summary.SampleOf(current), Removed: summary.SampleOf(removed)}
 }
 
 func truncate(text string) string {

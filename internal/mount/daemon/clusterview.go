@@ -51,6 +51,7 @@ func (d *daemon) newPublisher() *clusterview.Publisher {
 			_, err := d.conn.Failing()
 			return err != nil
 		},
+		Uploads: func() *summary.Uploads { return clusterview.SampleUploads(d.volume.Parts()) },
 		Summary: func() *summary.Summary {
 			status := d.api.Status(false)
 			s := clusterview.Summarize(&status)
@@ -61,6 +62,7 @@ func (d *daemon) newPublisher() *clusterview.Publisher {
 			s.Cluster = meta["cluster.id"]
 			s.Directory = meta["directory.id"]
 			s.BrokerStopped = s.Cluster != "" && !d.volume.Attached().BrokerRuns()
+			s.StoragePrice = float64(d.settings.current().Prices.StorageGiBMonth)
 			s.Page = clusterview.PageURL(d.settings.current().Admin.Listen, d.admin.Address(), s.Host)
 			s.Brokers = d.kafka.Brokers()
 			return s

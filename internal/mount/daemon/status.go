@@ -8,7 +8,6 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/archive/silent"
@@ -122,7 +121,6 @@ func (r *statusReporter) statusOf(b *upload.Status, topics bool) admin.Status {
 	s.Backup = r.backupStatus()
 	s.Kafka = r.kafkaStatus()
 	s.Seeding = r.autoSeeder.Status()
-	s.Stored = admin.Stored{SegmentBytes: b.Stored.SegmentBytes, Bytes: b.Stored.Bytes}
 	s.Compression = r.compressor.status()
 	s.Hostname, s.BrokerID = r.hostAndBroker()
 	r.addCache(&s)
@@ -138,7 +136,7 @@ func (r *statusReporter) statusOf(b *upload.Status, topics bool) admin.Status {
 		s.Topics = r.topicList(b.Topics)
 	}
 	s.Today = r.history.samples.Today(r.history.requests())
-	s.Cost = costOf(r.settings.current().Prices, b.Topics, s.Shared.SavedBytes, s.Today)
+	r.addStored(&s, b.Stored)
 	r.addHistory(&s)
 	r.health.addTo(&s, b)
 	return s
@@ -169,8 +167,8 @@ func addAmounts(s *admin.Status, b *upload.Status) {
 	}
 }
 
-// addDurability adds the age of the oldest data that is not uploaded, the objects that are missing
-// from the store, and the bytes that sharing saves.
+// addDurability adds the age of the oldest data that is not uploaded, and the objects that are
+// missing from the store.
 func (r *statusReporter) addDurability(s *admin.Status, b *upload.Status) {
 	oldest := b.Unstored
 	s.UnstoredOldestSeconds = oldest.Age(time.Now()).Seconds()
@@ -183,7 +181,6 @@ func (r *statusReporter) addDurability(s *admin.Status, b *upload.Status) {
 	s.Missing = kept.Missing
 	s.MissingFirst = kept.First
 	s.Verified = kept.Verified
-	s.Shared.SavedBytes = savedBytes(b.Stored.SharedBytes, kept, r.metrics.Upload.Moved())
 }
 
 // hostAndBroker returns the host name and the broker's ID. Either is empty if it is unknown.
@@ -218,41 +215,6 @@ func message(err error) string {
 		return ""
 	}
 	return err.Error()
-}
-
-// costOf estimates the costs and savings of the store from the configured prices. It returns nil if
-// no price is set. saved is the number of bytes that other volumes pay for.
-func costOf(p config.Prices, topics []upload.Topic, saved int64, today admin.Requests) *admin.Cost {
-	if p.StorageGiBMonth == 0 && p.DiskGiBMonth == 0 && p.Writes1000 == 0 && p.Reads1000 == 0 && p.ReceivedGiB == 0 {
-		return nil
-	}
-	var stored, remote int64
-	for _, t := range topics {
-		stored += t.Stored
-		remote += t.Remote
-	}
-	gib := func(bytes int64) float64 { return float64(bytes) / float64(config.GiB) }
-	return &admin.Cost{
-		Currency:     p.Currency,
-		StorageMonth: gib(max(0, stored-saved)) * float64(p.StorageGiBMonth),
-		DiskMonth:    gib(remote) * float64(p.DiskGiBMonth),
-		RequestsToday: float64(today.Put+today.List)/1000*float64(p.Writes1000) + float64(today.Get+today.Head)/1000*float64(p.Reads1000) +
-			gib(today.Received)*float64(p.ReceivedGiB),
-	}
-}
-
-// savedBytes estimates how many additional bytes the store would need if the volume shared nothing.
-// It uses the ratio that the last housekeeping run found, unless this daemon has uploaded and
-// adopted more bytes than that run saw.
-func savedBytes(shared int64, kept upload.HousekeepingResult, moved metrics.Moved) int64 {
-	all, own := kept.SharedBytes, kept.SharedPart
-	if n := moved.UploadedBytes + moved.AdoptedBytes; n > all {
-		all, own = n, moved.UploadedBytes
-	}
-	if all == 0 {
-		return 0
-	}
-	return int64(float64(shared) * (1 - float64(own)/float64(all)))
 }
 
 // sharedStatus converts the sharing statistics for the status.

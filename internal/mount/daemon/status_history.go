@@ -34,7 +34,7 @@ func (r *statusReporter) addHistory(s *admin.Status) {
 	}
 	usage := r.volume.Parts().Deleted.HistoryUsage()
 	f := historyFacts{segmentBytes: usage.Bytes, pieceBytes: r.backup.Status().HistoryBytes}
-	f.savedBytes = savedBytes(usage.SharedBytes, r.background.HousekeepingResult(), r.metrics.Upload.Moved())
+	f.savedBytes = r.saved(usage.SharedBytes)
 	if r.kafka != nil {
 		f.watcher = r.kafka.Status()
 	}
@@ -45,7 +45,6 @@ func (f historyFacts) addTo(s *admin.Status, c *config.Config, now time.Time) {
 	s.Backup.HistoryBytes = f.segmentBytes + f.pieceBytes
 	if s.Cost != nil {
 		s.Cost.HistoryMonth = float64(s.Backup.HistoryBytes-f.savedBytes) / float64(config.GiB) * float64(c.Prices.StorageGiBMonth)
-		s.Cost.StorageMonth += s.Cost.HistoryMonth
 	}
 	undo := clusterstate.Undo{
 		Store: s.Store.Location, Cluster: f.watcher.Cluster,

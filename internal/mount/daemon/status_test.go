@@ -40,14 +40,15 @@ func TestSavedBytes(t *testing.T) {
 func TestCost(t *testing.T) {
 	const gib = int64(config.GiB)
 	prices := config.Prices{Currency: "USD", StorageGiBMonth: 0.02, DiskGiBMonth: 0.08, Writes1000: 0.005, Reads1000: 0.0004, ReceivedGiB: 0.09}
-	topics := []upload.Topic{{Uploaded: 100 * gib, Remote: 500 * gib, Stored: 600 * gib}, {Remote: 500 * gib, Stored: 100 * gib}}
 	today := admin.Requests{Put: 1500, List: 500, Get: 4000, Head: 1000, Delete: 9000, Received: 10 * gib}
-	c := costOf(prices, topics, 100*gib, today)
+	stored := admin.Stored{Bytes: 400 * gib, TailBytes: 200 * gib, RemovedBytes: 100 * gib}
+	s := &admin.Status{Stored: stored, Bytes: map[string]int64{"remote": 1000 * gib}, Today: today}
+	c := costOf(prices, s, 100*gib)
 	const want = "USD 12.00 0.91 80.00"
 	if got := fmt.Sprintf("%s %.2f %.2f %.2f", c.Currency, c.StorageMonth, c.RequestsToday, c.DiskMonth); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	if got := costOf(config.Prices{Currency: "USD"}, topics, 0, today); got != nil {
+	if got := costOf(config.Prices{Currency: "USD"}, s, 0); got != nil {
 		t.Errorf("without a price it costs %+v", got)
 	}
 }
@@ -67,7 +68,7 @@ func TestHistoryInTheStatus(t *testing.T) {
 	f.watcher.Accidents = []clusterstate.Change{
 		accident("erased", time.Minute, 0), accident("orders", 2*time.Hour, 3*time.Hour), accident("late", 3*time.Hour, 2*time.Hour),
 	}
-	s := admin.Status{Store: admin.Store{Location: "fs:/s?prefix=p"}, Backup: &admin.Backup{}, Cost: &admin.Cost{StorageMonth: 3}}
+	s := admin.Status{Store: admin.Store{Location: "fs:/s?prefix=p"}, Backup: &admin.Backup{}, Cost: &admin.Cost{StorageMonth: 5}}
 	f.addTo(&s, c, now)
 	if s.Backup.HistoryBytes != 10<<30 || *s.Cost != (admin.Cost{StorageMonth: 5, HistoryMonth: 2}) || s.MoreLostRecords != 4 {
 		t.Errorf("%+v, %+v, and %d more losses", s.Backup, s.Cost, s.MoreLostRecords)

@@ -78,6 +78,7 @@ type Status struct {
 	LastRound    time.Time // when the last round stored all that it had read; zero if none has
 	Packs        int       // in the volume's index
 	Bytes        int64     // their total size
+	StoredBytes  int64     // Bytes, and the packs that no index has yet or any longer
 	HistoryBytes int64     // the size of the pieces that only the history keeps
 	Deleted      bool      // the backup is disabled, and has deleted all tails
 }
@@ -221,6 +222,7 @@ func (b *Backup) run(ctx context.Context, r *round) error {
 	if r.stored {
 		b.status.LastRound = r.now
 		b.status.Packs, b.status.Bytes = usage(b.state.stored)
+		b.status.StoredBytes = b.state.packBytes()
 		b.status.HistoryBytes = b.state.historyBytes()
 	}
 	b.mu.Unlock()

@@ -66,6 +66,14 @@ func (r *round) listPacks(ctx context.Context) error {
 	return nil
 }
 
+// packBytes returns the size of all packs that may exist.
+func (s *state) packBytes() (n int64) {
+	for _, p := range s.packs {
+		n += p.Size
+	}
+	return n
+}
+
 // storedPacks lists the volume's packs, and returns their sizes.
 func (r *round) storedPacks(ctx context.Context) (map[tail.PackID]int64, error) {
 	found := map[tail.PackID]int64{}

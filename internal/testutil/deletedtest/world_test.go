@@ -22,6 +22,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -148,6 +149,7 @@ type broker struct {
 	volume    *tier.Volume
 	loops     *upload.Background
 	manifests *upload.Manifests
+	backup    *backup.Backup // nil without tails
 	stop      func()
 
 	active, end uint64 // the base offset of the last segment, and the log end offset
@@ -259,7 +261,8 @@ func (b *broker) mount() {
 	running.Go(func() { _ = b.loops.Run(ctx) })
 	running.Go(func() { b.manifests.Run(ctx) })
 	if b.tails {
-		running.Go(func() { b.newBackup(store).Run(ctx) })
+		b.backup = b.newBackup(store)
+		running.Go(func() { b.backup.Run(ctx) })
 	}
 	b.stop = func() {
 		cancel()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync/atomic"
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/format/backing"
@@ -55,8 +56,9 @@ type SeederOptions struct {
 // A Seeder adds partitions whose segments are already in the store to an open volume. Its methods
 // may be called in parallel.
 type Seeder struct {
-	opt   SeederOptions
-	syncs groupSync
+	opt    SeederOptions
+	syncs  groupSync
+	seeded atomic.Int64 // see SeededBytes
 
 	// Automatic is told about the broker's new directories. It may be nil, and must not change once
 	// the volume is mounted.
@@ -67,6 +69,9 @@ type Seeder struct {
 func NewSeeder(opt SeederOptions) *Seeder {
 	return &Seeder{opt: opt, syncs: groupSync{fd: opt.Disk.State}}
 }
+
+// SeededBytes returns the size of the other replicas' segments that this process has seeded.
+func (s *Seeder) SeededBytes() int64 { return s.seeded.Load() }
 
 var errNoBroker = errors.New("no broker is running on this mount: start the broker first, because at startup it would treat seeded partitions as strays")
 

@@ -268,5 +268,10 @@ func (s *seeding) publish(ctx context.Context, staging int, replaced handle.Hand
 	if err := errors.Join(durable.SyncDir(s.opt.Disk.Root), durable.SyncDir(staging)); err != nil {
 		s.opt.Log.Warn("a seeded partition may not be durable yet", "partition", s.Name, "err", err)
 	}
+	if s.Attach.Plan == "" {
+		for _, rec := range s.manifest.Records {
+			s.seeded.Add(rec.Size)
+		}
+	}
 	return nil
 }
