@@ -174,7 +174,7 @@ func (r *bulkRun) cat(ctx context.Context) (float64, error) {
 func (r *bulkRun) attach(ctx context.Context) (_ float64, err error) {
 	bucket, errBucket := r.server.MakeBucket(ctx)
 	target, errTarget := r.clusterVolume("target")
-	plan, errPlan := r.writePlan()
+	plan, errPlan := r.writePlan(1)
 	if err := errors.Join(errBucket, errTarget, errPlan); err != nil {
 		return 0, err
 	}
@@ -196,15 +196,20 @@ func (r *bulkRun) attach(ctx context.Context) (_ float64, err error) {
 	return readRate(copies, began), err
 }
 
-func (r *bulkRun) writePlan() (path string, err error) {
+// writePlan writes a plan that attaches the partition under a number of names.
+func (r *bulkRun) writePlan(names int) (path string, err error) {
+	var topics []attachplan.Topic
+	for i := range names {
+		topics = append(topics, attachplan.Topic{
+			Name: fmt.Sprint("copy", i), SourceName: "cold", SourceID: bulkTopicID,
+			Partitions: []attachplan.Partition{{Replicas: []int32{1}, End: r.records}},
+		})
+	}
 	plan, err := (&attachplan.Plan{
 		Version: attachplan.Version, ID: attachplan.NewID(), Created: time.Now(), Shift: 1,
 		Source: attachplan.Source{Store: "s3://" + r.server.bucket + "/tierfs", Prefix: "tierfs", SharePrefix: "tierfs", Cluster: "source"},
 		Target: attachplan.Target{Cluster: "target"},
-		Topics: []attachplan.Topic{{
-			Name: "copy", SourceName: "cold", SourceID: bulkTopicID,
-			Partitions: []attachplan.Partition{{Replicas: []int32{1}, End: r.records}},
-		}},
+		Topics: topics,
 	}).Marshal()
 	if err != nil {
 		return "", err

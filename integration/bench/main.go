@@ -72,7 +72,7 @@ var groups = []group{
 	{"cold-crawl", crawlRows}, {"cold-many-consumers", manyConsumersRows},
 	{"hot", hotRows}, {"takeover", takeoverRows}, {"memory", memoryRows}, {"broker-start", brokerStartRows},
 	{"evict-all", evictAllRows}, {"rehydrate", rehydrateRows}, {"replica", replicaRows}, {"iggy", iggyRows},
-	{"auto-seed", autoSeedRows}, {"auto-seed-wide", autoSeedWideRows},
+	{"auto-seed", autoSeedRows}, {"auto-seed-wide", autoSeedWideRows}, {"attach-memory", attachMemoryRows},
 	{"backup", backupCostRows}, {"backup-producer", backupProducerRows}, {"backup-sustained", backupSustainedRows}, {"attach", attachRows},
 	{"cat", catRows}, {"cat-json", catJSONRows}, {"cat-schema", catSchemaRows}, {"cat-since", catSinceRows},
 	{"encoded-read", encodedReadRows}, {"encoded-upload", encodedUploadRows},

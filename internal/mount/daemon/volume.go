@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/mount/preflight"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/internal/volume/seed"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
@@ -65,6 +66,7 @@ func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", c.Mount.Source, err)
 	}
+	v.Parts().Seeder.Indexes = seed.NewIndexBudget(limited(seed.DefaultIndexMemory, d.memory.atStart/16))
 	return v, nil
 }
 

@@ -38,16 +38,22 @@ func (d *directory) copySegment(ctx context.Context, p piece, to remote.Segment)
 		return failed(storefmt.LogSuffix, d.encryptSegment(ctx, p, from, to))
 	}
 	for _, suffix := range storefmt.Suffixes(c.Marker, d.Volume.Broker().SideSuffixes()) {
-		if err := d.copyObject(ctx, from, to, suffix); err != nil {
+		if err := d.copyObject(ctx, p, from, to, suffix); err != nil {
 			return failed(suffix, err)
 		}
 	}
 	return nil
 }
 
-func (d *directory) copyObject(ctx context.Context, from, to remote.Segment, suffix string) error {
+func (d *directory) copyObject(ctx context.Context, p piece, from, to remote.Segment, suffix string) error {
 	if suffix == storefmt.SidecarSuffix {
-		switch intact, err := from.VerifyIndex(ctx, d.source.Store); {
+		release, err := d.reserve(ctx, p)
+		if err != nil {
+			return err
+		}
+		intact, err := from.VerifyIndex(ctx, d.source.Store)
+		release()
+		switch {
 		case err != nil:
 			return asDamage(err)
 		case !intact: // the directory has index files from another copy, or rebuilt ones

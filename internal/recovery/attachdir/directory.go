@@ -149,6 +149,7 @@ func (d *directory) adjust(ctx context.Context, _ *catalog.Log, r *seed.Request)
 		Name: d.Dir(), Manifest: m, Origins: origins, Sidecars: d.sidecars, OnSegment: d.progress.step,
 		Attach:    backing.Attachment{Plan: d.plan.ID, Digest: d.digest, End: m.Next},
 		CopySlots: d.copySlots,
+		Reserve:   func(ctx context.Context, i int) (func(), error) { return d.reserve(ctx, d.whole[i]) },
 		Copy: func(ctx context.Context, i int, to remote.Segment) error {
 			d.progress.step()
 			return d.copySegment(ctx, d.whole[i], to)
@@ -167,6 +168,16 @@ func (d *directory) steps() int64 {
 		}
 	}
 	return n
+}
+
+// reserve waits for the memory that the index files of a piece need.
+func (d *directory) reserve(ctx context.Context, p piece) (release func(), err error) {
+	return d.Volume.Parts().Seeder.Indexes.Reserve(ctx, p.sidecarMemory(), nil)
+}
+
+// reserveLong is reserve for a step that may also transfer a segment.
+func (d *directory) reserveLong(ctx context.Context, p piece) (release func(), err error) {
+	return d.Volume.Parts().Seeder.Indexes.ReserveLong(ctx, p.sidecarMemory())
 }
 
 // sidecars returns the index files of a whole segment, as the new topic has them.
@@ -217,7 +228,12 @@ func (d *directory) writeLocal(ctx context.Context, o seed.Options, dir int) err
 
 // writePiece writes the selected batches of a piece as local segments.
 func (d *directory) writePiece(ctx context.Context, o seed.Options, dir int, p piece) (written seed.Written, err error) {
+	release, err := d.reserveLong(ctx, p) // without a snapshot, segments are replayed
+	if err != nil {
+		return written, err
+	}
 	open, err := p.openBefore(ctx, d.bounds)
+	release()
 	if err != nil {
 		return written, fmt.Errorf("find the transactions that are open at offset %d: %w", p.base, err)
 	}

@@ -32,6 +32,11 @@ func (d *directory) prepareKeys(ctx context.Context) (err error) {
 	if i < 0 {
 		return nil
 	}
+	release, err := d.reserve(ctx, d.whole[i])
+	if err != nil {
+		return err
+	}
+	defer release()
 	// A read loads the source's keys, which its manifests have not done if they are plain.
 	if _, err := d.log.Sidecars(ctx, d.whole[i].index); err != nil {
 		return err
@@ -54,6 +59,11 @@ func (d *directory) prepareKeys(ctx context.Context) (err error) {
 // encryptSegment puts the objects of to, given an upload of the piece that is not encrypted. It needs
 // no disk space, and instead downloads a large segment several times.
 func (d *directory) encryptSegment(ctx context.Context, p piece, from, to remote.Segment) (err error) {
+	release, err := d.reserveLong(ctx, p)
+	if err != nil {
+		return err
+	}
+	defer release()
 	info, err := d.source.Store.Head(ctx, from.Key())
 	if err != nil {
 		return asDamage(err)

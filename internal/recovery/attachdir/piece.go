@@ -58,6 +58,15 @@ func (p piece) whole(b bounds) bool {
 // maxTimestamp returns the highest timestamp of a segment, in milliseconds.
 func (p piece) maxTimestamp() int64 { return p.segment.Copies[0].Marker.MaxTimestamp / 1000 }
 
+// sidecarMemory returns the memory for the piece's index files. The tail may need the last segment's.
+func (p piece) sidecarMemory() int64 {
+	all := p.log.Segments
+	if len(all) == 0 {
+		return 0
+	}
+	return all[min(p.index, len(all)-1)].SidecarMemory()
+}
+
 // openBefore returns the transactions that are open before the piece's selected batches. Those that
 // began before the log start are left out: a later batch of theirs opens them again, and without
 // one they have no record that a consumer could see.

@@ -93,6 +93,7 @@ func (r *run) seedPartition(ctx context.Context, v *tier.Volume, l *catalog.Log,
 func (r *run) adjust(ctx context.Context, l *catalog.Log, req *seed.Request, onSegment func()) {
 	o := r.seedOptions()
 	o.Sidecars = req.Sidecars
+	o.Reserve = req.Reserve
 	o.OnSegment = onSegment
 	o.Local = map[int]func(context.Context, *os.File) error{}
 	req.Restore = &seed.Restoration{

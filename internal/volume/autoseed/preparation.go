@@ -14,7 +14,7 @@ import (
 
 const (
 	// maxBuilds is the number of partitions that are prepared ahead at the same time, and
-	// maxDownloads the number of their segments whose index files are being read into memory.
+	// maxDownloads the number of their segments whose index files are being requested.
 	maxBuilds    = 8
 	maxDownloads = 32
 	// minFreeSpace is the least space in bytes that index files leave for the broker's writes.
@@ -91,6 +91,7 @@ func (s *Seeder) prepare(ctx context.Context, p *preparation) error {
 	}
 	err = p.found.SeedWith(ctx, s.opt.Volume, func(_ context.Context, l *catalog.Log, r *seed.Request) error {
 		r.Prepared = &p.prepared
+		r.Urgent = p.awaited
 		r.Sidecars = func(ctx context.Context, i int) (map[string][]byte, error) { return s.download(ctx, p, l, i) }
 		return p.accept(l)
 	})

@@ -22,6 +22,9 @@ type BuildOptions struct {
 func (s *Seeder) Build(ctx context.Context, l *catalog.Log, o BuildOptions) (*catalog.Log, error) {
 	for l != nil {
 		r := requestFor(l)
+		r.Reserve = func(ctx context.Context, i int) (func(), error) {
+			return s.Indexes.Reserve(ctx, l.Segments[i].SidecarMemory(), r.Urgent)
+		}
 		err := o.Adjust(ctx, l, &r)
 		if err == nil {
 			err = s.Seed(ctx, r)

@@ -34,6 +34,8 @@ type Options struct {
 	// Sidecars returns the sidecar files, by suffix, of the segment with the given index in the
 	// manifest's Records.
 	Sidecars func(ctx context.Context, index int) (map[string][]byte, error)
+	// Reserve waits until the [IndexBudget] has memory for the result of Sidecars. It may be nil.
+	Reserve func(ctx context.Context, index int) (release func(), err error)
 	// Local has the segments that become local files instead of markers, keyed by their index in
 	// the manifest's Records. Each function writes its segment's data.
 	Local map[int]func(ctx context.Context, to *os.File) error
@@ -192,7 +194,35 @@ func (o Options) writeSegments(ctx context.Context, dir int, m *storefmt.Manifes
 func (o Options) writeSegment(ctx context.Context, dir int, m *storefmt.Manifest, i int) error {
 	rec := m.Records[i]
 	modified := modifiedAt(rec.MaxTimestamp)
-	baseName := segment.FormatBaseOffset(rec.Start)
+	err := o.writeSidecars(ctx, dir, m, i, modified)
+	if err != nil {
+		return err
+	}
+	if write := o.Local[i]; write != nil {
+		err = o.create(dir, backing.SegmentName(rec.Start), modified, func(f *os.File) error { return write(ctx, f) })
+	} else {
+		content := rec.Marshal()
+		err = o.writeFile(dir, backing.RemoteName(backing.SegmentName(rec.Start)), content[:], modified)
+	}
+	if err != nil {
+		return err
+	}
+	if o.OnSegment != nil {
+		o.OnSegment()
+	}
+	return nil
+}
+
+// writeSidecars downloads and writes a segment's sidecar files.
+func (o Options) writeSidecars(ctx context.Context, dir int, m *storefmt.Manifest, i int, modified time.Time) error {
+	if o.Reserve != nil {
+		release, err := o.Reserve(ctx, i)
+		if err != nil {
+			return err
+		}
+		defer release()
+	}
+	baseName := segment.FormatBaseOffset(m.Records[i].Start)
 	files, err := o.Sidecars(ctx, i)
 	if err != nil {
 		return err
@@ -208,18 +238,6 @@ func (o Options) writeSegment(ctx context.Context, dir int, m *storefmt.Manifest
 		if err := o.writeFile(dir, baseName+suffix, content, modified); err != nil {
 			return err
 		}
-	}
-	if write := o.Local[i]; write != nil {
-		err = o.create(dir, backing.SegmentName(rec.Start), modified, func(f *os.File) error { return write(ctx, f) })
-	} else {
-		content := rec.Marshal()
-		err = o.writeFile(dir, backing.RemoteName(backing.SegmentName(rec.Start)), content[:], modified)
-	}
-	if err != nil {
-		return err
-	}
-	if o.OnSegment != nil {
-		o.OnSegment()
 	}
 	return nil
 }

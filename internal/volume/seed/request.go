@@ -18,6 +18,10 @@ type Request struct {
 	// Sidecars returns the sidecar files of the segment with this index in Manifest.Records, by
 	// suffix.
 	Sidecars func(ctx context.Context, index int) (map[string][]byte, error)
+	// Reserve is [Options.Reserve]. It may be nil.
+	Reserve func(ctx context.Context, index int) (release func(), err error)
+	// Urgent is closed when the broker waits for the directory. It may be nil.
+	Urgent <-chan struct{}
 	// OnSegment is called for each finished segment, possibly in parallel. It may be nil.
 	OnSegment func()
 

@@ -63,11 +63,13 @@ type Seeder struct {
 	// Automatic is told about the broker's new directories. It may be nil, and must not change once
 	// the volume is mounted.
 	Automatic Automatic
+	// Indexes may be replaced before the Seeder is first used.
+	Indexes *IndexBudget
 }
 
 // NewSeeder returns the Seeder of a volume.
 func NewSeeder(opt SeederOptions) *Seeder {
-	return &Seeder{opt: opt, syncs: groupSync{fd: opt.Disk.State}}
+	return &Seeder{opt: opt, syncs: groupSync{fd: opt.Disk.State}, Indexes: NewIndexBudget(DefaultIndexMemory)}
 }
 
 // SeededBytes returns the size of the other replicas' segments that this process has seeded.

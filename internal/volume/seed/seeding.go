@@ -211,7 +211,7 @@ func (s *seeding) stage(ctx context.Context, staging int) error {
 	}
 	o := Options{
 		Parent: staging, UID: int(attr.UID), GID: int(attr.GID), RootMode: attr.Mode,
-		Sidecars: s.Sidecars, OnSegment: s.OnSegment, Attach: s.Attach, Sync: s.syncs.begin(),
+		Sidecars: s.Sidecars, Reserve: s.Reserve, OnSegment: s.OnSegment, Attach: s.Attach, Sync: s.syncs.begin(),
 	}
 	s.staged = s.Name
 	if s.Prepared != nil {
