@@ -185,10 +185,14 @@ func (r *gcRequest) remove(ctx context.Context, o gc.Options, location string) e
 
 // printWaiting explains a wait before the deletion of shared uploads.
 func (r *gcRequest) printWaiting(uploads int, until time.Time) {
+	what := human.Quantity(int64(uploads), "shared segment")
+	if uploads == 0 {
+		what = "the remains of some shared segments"
+	}
 	fmt.Fprintf(r.p.stderr, "No other volume references %s. Another volume may be about to add a reference, so "+
 		"gc waits twice for %.0f minutes; this wait ends at %s.\nInterrupting gc does not "+
 		"undo the deletion: the segments stay pending deletion, and the same command finishes it.\n",
-		human.Quantity(int64(uploads), "shared segment"), share.DefaultWait.Minutes(), until.Format(time.TimeOnly))
+		what, share.DefaultWait.Minutes(), until.Format(time.TimeOnly))
 }
 
 // maxForeignKeys is how many keys of foreign objects a plan shows.
@@ -200,17 +204,7 @@ func printGCPlan(w io.Writer, plan *gc.Plan) {
 	if plan.SharedSegments > 0 {
 		fmt.Fprintf(w, "no other volume references %s of the shared segments, %s\n", humanize.Comma(plan.SharedSegments), human.Size(plan.SharedBytes))
 	}
-	switch {
-	case len(plan.Lost) == 0:
-		fmt.Fprintln(w, "deleting these objects removes no record from any partition's log in the store")
-	case plan.Cluster != "":
-		printLostTopics(w, plan.Lost)
-	default:
-		fmt.Fprintln(w, "the store has these records only in objects of this volume:")
-		for _, r := range plan.Lost {
-			fmt.Fprintf(w, "  %s%s\n", r, topicIDSuffix(r.TopicID))
-		}
-	}
+	printLost(w, plan)
 	for _, name := range slices.Sorted(maps.Keys(plan.Kept)) {
 		fmt.Fprintf(w, "kept: %s that volume %s needs\n", human.Quantity(int64(plan.Kept[name]), "segment"), name)
 	}
@@ -226,6 +220,25 @@ func printGCPlan(w io.Writer, plan *gc.Plan) {
 			fmt.Fprintf(w, "  %q\n", key)
 		}
 	}
+}
+
+// printLost prints the records that the deletion takes from the logs, and then those that it takes
+// only from the history.
+func printLost(w io.Writer, plan *gc.Plan) {
+	current := slices.DeleteFunc(slices.Clone(plan.Lost), func(r catalog.Range) bool { return r.Removed })
+	removed := slices.DeleteFunc(slices.Clone(plan.Lost), func(r catalog.Range) bool { return !r.Removed })
+	switch {
+	case len(current) == 0:
+		fmt.Fprintln(w, "deleting these objects removes no record from any partition's log in the store")
+	case plan.Cluster != "":
+		printLostTopics(w, current, plan.Attached)
+	default:
+		fmt.Fprintln(w, "the store has these records only in objects of this volume:")
+		for _, r := range current {
+			fmt.Fprintf(w, "  %s%s\n", r, topicIDSuffix(r.TopicID))
+		}
+	}
+	printByTopic(w, "history: Kafka has already removed older records of these topics, and gc deletes what could undo that:", partitionsOf(removed))
 }
 
 // topicIDSuffix tells apart the topics that have had the same name.

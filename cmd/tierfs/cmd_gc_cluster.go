@@ -44,15 +44,35 @@ func printGCVolumes(w io.Writer, plan *gc.Plan) {
 	}
 }
 
-// printLostTopics prints the lost records by topic, because a cluster may have thousands of partitions.
-func printLostTopics(w io.Writer, lost []catalog.Range) {
-	partitions := map[string][]string{}
-	for _, r := range lost {
-		topic := printable(orElse(catalog.TopicOf(r.Partition), r.Partition) + topicIDSuffix(r.TopicID))
-		partitions[topic] = append(partitions[topic], r.Partition)
+// printLostTopics separates the topics that another cluster has attached from the others.
+func printLostTopics(w io.Writer, lost []catalog.Range, attached map[gc.Partition]bool) {
+	kept, unattached := partitionsOf(lost), partitionsOf(lost)
+	maps.DeleteFunc(kept, func(p gc.Partition, _ bool) bool { return !attached[p] })
+	maps.DeleteFunc(unattached, func(p gc.Partition, _ bool) bool { return attached[p] })
+	printByTopic(w, "attached: another cluster keeps what it has attached of these topics, and gc deletes the rest:", kept)
+	printByTopic(w, "NOT ATTACHED, as far as this store shows: it has records of these topics only in objects of this cluster:", unattached)
+}
+
+func partitionsOf(ranges []catalog.Range) map[gc.Partition]bool {
+	partitions := map[gc.Partition]bool{}
+	for _, r := range ranges {
+		partitions[gc.Partition{Name: r.Partition, TopicID: r.TopicID}] = true
 	}
-	fmt.Fprintln(w, "the store has records of these topics only in objects of this cluster:")
-	for _, topic := range slices.Sorted(maps.Keys(partitions)) {
-		fmt.Fprintf(w, "  %s: %s\n", topic, quantity(len(slices.Compact(partitions[topic])), "partition"))
+	return partitions
+}
+
+// printByTopic prints a line for each topic, because a cluster may have thousands of partitions. It
+// prints nothing if there are none.
+func printByTopic(w io.Writer, heading string, partitions map[gc.Partition]bool) {
+	if len(partitions) == 0 {
+		return
+	}
+	topics := map[string]int{}
+	for p := range partitions {
+		topics[printable(orElse(catalog.TopicOf(p.Name), p.Name)+topicIDSuffix(p.TopicID))]++
+	}
+	fmt.Fprintln(w, heading)
+	for _, topic := range slices.Sorted(maps.Keys(topics)) {
+		fmt.Fprintf(w, "  %s: %s\n", topic, quantity(topics[topic], "partition"))
 	}
 }

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/recovery/gc"
 )
 
 func TestGCCluster(t *testing.T) {
@@ -17,7 +20,7 @@ func TestGCCluster(t *testing.T) {
 		status int
 		says   string
 	}{
-		{day, "--cluster C", 0, "kafka-1, node 7: last written 1 day ago; may be in use\nthe store has records of these topics only in objects of this cluster:\n  orders: 1 partition"},
+		{day, "--cluster C", 0, "kafka-1, node 7: last written 1 day ago; may be in use\nNOT ATTACHED, as far as this store shows: it has records of these topics only in objects of this cluster:\n  orders: 1 partition"},
 		{day, "--cluster C --yes", 2, "add --cluster-is-gone C"},
 		{day, "--cluster C --yes --cluster-is-gone C", 0, "cluster C is deleted"},
 		{30 * day, "--cluster C --yes", 0, "cluster C is deleted"},
@@ -37,6 +40,24 @@ func TestGCCluster(t *testing.T) {
 		}
 		if exitStatus(err) != tc.status || !strings.Contains(out, tc.says) || hasVolume(t, store, "kafka-1") == strings.Contains(tc.says, "is deleted") {
 			t.Errorf("gc %s: exit status %d, %s", tc.args, exitStatus(err), out)
+		}
+	}
+}
+
+func TestGCSeparatesWhatIsLost(t *testing.T) {
+	plan := &gc.Plan{
+		Lost:     []catalog.Range{{Partition: "a-0", To: 9, Removed: true}, {Partition: "a-0", From: 10, To: 19}, {Partition: "b-0", To: 5}},
+		Attached: map[gc.Partition]bool{{Name: "a-0"}: true},
+	}
+	for cluster, want := range map[string]string{
+		"":  `^the store has.*\n  a-0: offsets 10 to 19\n  b-0: .*\nhistory: .*\n  a: 1 partition\n$`,
+		"C": `^attached: .*\n  a: 1 partition\nNOT ATTACHED.*\n  b: 1 partition\nhistory: .*\n  a: 1 partition\n$`,
+	} {
+		var out strings.Builder
+		plan.Cluster = cluster
+		printLost(&out, plan)
+		if !regexp.MustCompile(want).MatchString(out.String()) {
+			t.Errorf("got\n%s", &out)
 		}
 	}
 }

@@ -16,6 +16,8 @@ type Range struct {
 	Partition string // the directory name, such as "orders-0"
 	TopicID   string // empty if unknown
 	From, To  uint64 // both inclusive; To is [Unbounded] if the last offset is unknown
+	// Removed is set if the offsets are below the log start offset, so that only the history has them.
+	Removed bool
 }
 
 func (r Range) String() string {
@@ -39,7 +41,10 @@ const whyDeleted = "it is deleted"
 // uploads, and of the packs and final manifests with the given keys. These objects are those of the
 // given volumes, if any. The error wraps [remote.ErrNewerObject] if a later version of tierfs
 // has stored a part of these logs. No other method may run meanwhile.
-func (c *Catalog) Exclusive(ctx context.Context, volumes []*Volume, deletions []Deletion, keys []string) ([]Range, error) {
+//
+// referrers has, by the stem of a shared upload, the volumes whose references remain. Such an upload,
+// like a private upload or a tail, does not count as a copy if its volumes have removed their replicas.
+func (c *Catalog) Exclusive(ctx context.Context, volumes []*Volume, deletions []Deletion, keys []string, referrers map[string][]*Volume) ([]Range, error) {
 	deleted := map[string]string{}
 	byName := map[string][]Deletion{}
 	for _, key := range keys {
@@ -62,8 +67,9 @@ func (c *Catalog) Exclusive(ctx context.Context, volumes []*Volume, deletions []
 	var mu sync.Mutex
 	var all []Range
 	hasLog, inLog := map[string]bool{}, map[string]bool{} // by partition name, and by stem
+	starts := map[[2]string]uint64{}                      // by partition name and topic id
 	err = each(ctx, queries, func(ctx context.Context, q Query) error {
-		before, after, err := c.logsAround(ctx, q, deleted)
+		before, after, err := c.logsAround(ctx, q, deleted, referrers)
 		if err != nil {
 			return err
 		}
@@ -73,6 +79,8 @@ func (c *Catalog) Exclusive(ctx context.Context, volumes []*Volume, deletions []
 		}
 		mu.Lock()
 		defer mu.Unlock()
+		log := [2]string{q.Name, before.TopicID}
+		starts[log] = max(starts[log], before.RemovedBelow)
 		all = append(all, removed...)
 		all = append(all, before.minus(after)...)
 		hasLog[q.Name] = hasLog[q.Name] || len(before.Segments) > 0 || before.Start > 0
@@ -90,7 +98,22 @@ func (c *Catalog) Exclusive(ctx context.Context, volumes []*Volume, deletions []
 			all = append(all, Range{Partition: name, From: first.Start, To: Unbounded})
 		}
 	}
-	return joinRanges(all), err
+	return splitRemoved(joinRanges(all), starts), err
+}
+
+// splitRemoved marks the offsets that are below the start of their log.
+func splitRemoved(ranges []Range, starts map[[2]string]uint64) (split []Range) {
+	for _, r := range ranges {
+		start := starts[[2]string{r.Partition, r.TopicID}]
+		if r.From < start {
+			split = append(split, Range{Partition: r.Partition, TopicID: r.TopicID, From: r.From, To: min(r.To, start-1), Removed: true})
+			r.From = start
+		}
+		if r.From <= r.To {
+			split = append(split, r)
+		}
+	}
+	return split
 }
 
 // affectedLogs returns the queries for the logs that may lose records with a volume's objects: those
@@ -144,7 +167,7 @@ func (c *Catalog) affectedLogs(ctx context.Context, volumes []*Volume, byName ma
 }
 
 // logsAround returns a log as it is now, and as it would be without the deleted objects.
-func (c *Catalog) logsAround(ctx context.Context, q Query, deleted map[string]string) (before, after *Log, err error) {
+func (c *Catalog) logsAround(ctx context.Context, q Query, deleted map[string]string, referrers map[string][]*Volume) (before, after *Log, err error) {
 	q.KeepHoles = true // a restore with --gaps keep uses every segment
 	if before, err = c.Log(ctx, q); err != nil {
 		return nil, nil, err
@@ -156,6 +179,7 @@ func (c *Catalog) logsAround(ctx context.Context, q Query, deleted map[string]st
 		return before, &Log{}, nil
 	}
 	q.unusable = deleted
+	q.leftovers = leftovers{c.formerReplicas(q.Name, before.TopicID), referrers}
 	after, err = c.Log(ctx, q)
 	return before, after, err
 }

@@ -69,6 +69,8 @@ type Query struct {
 	unusable map[string]string // why, by an upload's stem, or the name of a pack, piece or final manifest
 	readsAll bool              // no upload is skipped because a replica has removed it
 	onlyKept bool              // IncludeRemoved omits the records whose period is over
+
+	leftovers leftovers // further objects that are unusable
 }
 
 // Log is a partition's log according to everything in the store.

@@ -135,7 +135,7 @@ func TestExclusiveHistory(t *testing.T) {
 			keys := slices.DeleteFunc(g.b.Keys(), func(key string) bool { return !strings.HasPrefix(key, storefmt.HistoryPrefix(catalogtest.Prefix, "v")) })
 			c, err := Open(t.Context(), Options{Store: g.b, Prefix: catalogtest.Prefix, SharePrefix: catalogtest.Prefix})
 			g.must(err)
-			lost, err := c.Exclusive(t.Context(), []*Volume{c.Volume("v")}, deletions, keys)
+			lost, err := c.Exclusive(t.Context(), []*Volume{c.Volume("v")}, deletions, keys, nil)
 			g.must(err)
 			if fmt.Sprint(lost) != tc.want {
 				t.Errorf("got %v, want %s", lost, tc.want)

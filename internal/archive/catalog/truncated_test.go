@@ -148,7 +148,7 @@ func TestTruncatedNameInExclusive(t *testing.T) {
 		ten := c.v.Log(c.ten).Upload(0, 10, 20)
 		c.v.PutManifests()
 		catalog := c.open()
-		lost, err := catalog.Exclusive(c.Context(), nil, []Deletion{{Stem: ten.Key(ten.Markers[1], ""), Path: c.ten[:200], Start: 10}}, nil)
+		lost, err := catalog.Exclusive(c.Context(), nil, []Deletion{{Stem: ten.Key(ten.Markers[1], ""), Path: c.ten[:200], Start: 10}}, nil, nil)
 		c.must(err)
 		if !slices.Equal(lost, []Range{{c.ten, catalogtest.TopicID, 10, 19}}) {
 			c.Errorf("lost: %v", lost)

@@ -34,7 +34,7 @@ type Options struct {
 	// Progress is called with the number of objects that a step has handled; total is 0 if unknown.
 	// It may be nil.
 	Progress func(step string, done, total int64)
-	// Waiting is called when a run waits before it deletes shared uploads. It may be nil.
+	// Waiting is called with [Plan.SharedSegments] whenever a run waits. It may be nil.
 	Waiting func(uploads int, until time.Time)
 }
 

@@ -31,6 +31,7 @@ func (s *survey) findNeeded(ctx context.Context) error {
 		if !slices.Contains(outside, v) {
 			dir = storefmt.JoinKey(s.Prefix, v.Name)
 		}
+		s.remaining[dir] = v
 		s.clones[dir] = v.Clone()
 		if err := s.addNeeds(ctx, v, slices.Contains(outside, v)); err != nil {
 			return err
@@ -52,6 +53,9 @@ func (s *survey) addNeeds(ctx context.Context, v *catalog.Volume, outside bool) 
 		names++
 		for _, stem := range []string{n.Stem, n.Literal} {
 			u := s.uploads[stem]
+			if u != nil {
+				u.noteNamed(n.Marker.Hold)
+			}
 			namesOurs = namesOurs || s.private[stem] || u != nil && !u.outside
 			if s.private[stem] || u != nil && s.endangers(u, n) {
 				s.needed[stem] = v

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/store/remote"
 )
@@ -40,10 +41,12 @@ type Plan struct {
 	// status summaries and the attach requests.
 	Objects, Bytes int64
 	// References counts the references on shared uploads that are deleted. SharedSegments and
-	// SharedBytes count the uploads that have no other reference.
+	// SharedBytes count the uploads that are deleted, because they have no other reference.
 	References, SharedSegments, SharedBytes int64
 	// Lost are the records that the store has only in the deleted objects. It is nil after a refusal.
 	Lost []catalog.Range
+	// Attached has the partitions of a cluster that a remaining volume has attached.
+	Attached map[Partition]bool
 	// Kept counts the segments that stay because another volume needs them, by the name of that volume.
 	// The name of a volume under another prefix begins with that prefix.
 	Kept map[string]int
@@ -54,6 +57,7 @@ type Plan struct {
 	Foreign []string
 
 	opt     Options
+	counted map[sharekey.Stem]bool // the uploads in SharedSegments
 	guard   *guard
 	volumes []*removal
 	first   []string   // keys of their member objects and of the cluster's attach requests
@@ -70,9 +74,10 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 	s := &survey{
 		Options: o, catalog: c, shared: sharedObjects{members: map[string][]string{}},
 		private: map[string]bool{}, uploads: map[string]*upload{}, needed: map[string]*catalog.Volume{}, clones: map[string]bool{},
+		remaining: map[string]*catalog.Volume{},
 	}
 	p := &Plan{
-		Target: t, State: Gone, Kept: map[string]int{}, opt: o,
+		Target: t, State: Gone, Kept: map[string]int{}, opt: o, counted: map[sharekey.Stem]bool{},
 		guard: &guard{Store: o.Store, users: map[string][]*claim{}, foreign: map[string]bool{}},
 	}
 	if err := p.read(ctx, s, now); err != nil {
@@ -91,6 +96,12 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 	p.Refusal = s.refusal
 	if p.Refusal != nil || len(s.volumes) == 0 {
 		return p, nil
+	}
+	if p.Cluster != "" {
+		p.Attached, err = s.findAttached(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("find the attached topics: %w", err)
+		}
 	}
 	return p, p.findLost(ctx, s, deletions)
 }
@@ -152,7 +163,7 @@ func (p *Plan) findLost(ctx context.Context, s *survey, deletions []catalog.Dele
 		}
 	}
 	known := slices.DeleteFunc(s.removed(), func(v *catalog.Volume) bool { return s.catalog.Volume(v.Name) == nil })
-	p.Lost, err = s.catalog.Exclusive(ctx, known, deletions, keys)
+	p.Lost, err = s.catalog.Exclusive(ctx, known, deletions, keys, s.referrers())
 	if errors.Is(err, remote.ErrNewerObject) {
 		p.Refusal = fmt.Errorf("%w: %w; use that version", ErrNewerVersion, err)
 		p.Lost = nil

@@ -50,7 +50,8 @@ func (p *Plan) addShared(s *survey) (deletions []catalog.Deletion) {
 		}
 		p.addReleases(u, users, mayDelete)
 		p.References += int64(ours)
-		if others == 0 && u.size > 0 {
+		if others == 0 && u.size > 0 && mayDelete {
+			p.counted[u.stem] = true
 			p.SharedSegments, p.SharedBytes = p.SharedSegments+1, p.SharedBytes+u.size
 		}
 		if u.size > 0 && s.leavesHistory(u) {

@@ -10,12 +10,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Run deletes what the plan names, and returns how many shared uploads were among that. It fails
-// with the plan's refusal, with [ErrNeeded] after it has deleted all but the kept segments, and with
+// Run deletes what the plan names, and returns how many of [Plan.SharedSegments] it has deleted.
+// It fails with the plan's refusal, with [ErrNeeded] after it has deleted all but the kept segments, and with
 // [ErrInUse] if a mount claims a volume meanwhile. All volumes then get their references back.
 // After any other error, a new plan continues the work.
 func (p *Plan) Run(ctx context.Context) (sharedDeleted int, err error) {
@@ -25,8 +26,12 @@ func (p *Plan) Run(ctx context.Context) (sharedDeleted int, err error) {
 	for _, key := range p.Foreign {
 		p.guard.foreign[key] = true
 	}
-	deletions := &share.Deletions{}
-	if sharedDeleted, err = p.release(ctx, deletions); err == nil {
+	deletions := &share.Deletions{OnDeleted: func(upload sharekey.Stem) {
+		if p.counted[upload] {
+			sharedDeleted++
+		}
+	}}
+	if err = p.release(ctx, deletions); err == nil {
 		err = p.deleteOwn(ctx)
 	}
 	switch {
@@ -66,7 +71,7 @@ func (p *Plan) undo(ctx context.Context, deletions *share.Deletions) (err error)
 
 // release deletes p.first, the volumes' references, and the shared uploads that no other volume
 // needs. All releases wait together.
-func (p *Plan) release(ctx context.Context, deletions *share.Deletions) (int, error) {
+func (p *Plan) release(ctx context.Context, deletions *share.Deletions) error {
 	keys := slices.Clone(p.first)
 	for _, v := range p.volumes {
 		for _, r := range v.drops {
@@ -75,11 +80,11 @@ func (p *Plan) release(ctx context.Context, deletions *share.Deletions) (int, er
 	}
 	for page := range slices.Chunk(keys, objstore.PageSize) {
 		if err := p.guard.Delete(ctx, page...); err != nil {
-			return 0, err
+			return err
 		}
 	}
 	if len(p.volumes) == 0 {
-		return 0, nil
+		return nil
 	}
 	deletions.Group = p.groupOf(p.volumes[0]) // the author of the deletion notices
 	for _, v := range p.volumes {
@@ -87,11 +92,12 @@ func (p *Plan) release(ctx context.Context, deletions *share.Deletions) (int, er
 			deletions.Add(r)
 		}
 	}
-	return deletions.Finish(ctx, func(left int, next time.Time) {
+	_, err := deletions.Finish(ctx, func(left int, next time.Time) {
 		if left > 0 && p.opt.Waiting != nil {
-			p.opt.Waiting(left, next)
+			p.opt.Waiting(int(p.SharedSegments), next)
 		}
 	})
+	return err
 }
 
 // deleteOwn deletes the objects below the volumes' names.

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierfs/tierfs/internal/broker/kafkalog"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
 	"github.com/tierfs/tierfs/internal/store/listing"
@@ -34,9 +35,10 @@ type upload struct {
 // reference is a reference on a shared upload.
 type reference struct {
 	object
-	id marker.RefID
-	by share.Referrer // zero if the content is not that of a reference
-	of *removal       // the removed volume that it belongs to, or nil
+	id    marker.RefID
+	named bool           // by a current manifest of a remaining volume
+	by    share.Referrer // zero if the content is not that of a reference
+	of    *removal       // the removed volume that it belongs to, or nil
 }
 
 // sharedObjects are the objects of groups.
@@ -133,6 +135,23 @@ func (u *upload) count() (ours, others int) {
 		}
 	}
 	return ours, len(u.refs) - ours
+}
+
+// removedShift returns the highest shift with which a removed volume references the upload.
+func (u *upload) removedShift() (shift kafkalog.Shift) {
+	for _, r := range u.refs {
+		if r.of != nil {
+			shift = max(shift, r.by.Shift)
+		}
+	}
+	return shift
+}
+
+// noteNamed marks the reference that a manifest names.
+func (u *upload) noteNamed(id marker.RefID) {
+	for _, r := range u.refs {
+		r.named = r.named || r.id == id
+	}
 }
 
 // prefixOf returns the prefix of the volume whose keys begin with dir.

@@ -35,6 +35,8 @@ type survey struct {
 	needed  map[string]*catalog.Volume // one volume that needs an upload, by its stem
 	clones  map[string]bool            // key prefixes of the other volumes that are clones
 	refusal error
+
+	remaining map[string]*catalog.Volume // the other volumes, by their key prefixes
 }
 
 // removal is the part of a survey and of a plan that concerns one volume.
@@ -210,6 +212,26 @@ func (s *survey) leavesHistory(u *upload) bool {
 		}
 		return s.volumes[0].Clone() || !s.clones[dir]
 	})
+}
+
+// referrers returns, by stem, the volumes other than clones that keep a reference on each shared
+// upload. It leaves out an upload that an unknown volume or another topic references.
+func (s *survey) referrers() map[string][]*catalog.Volume {
+	all := map[string][]*catalog.Volume{}
+	for stem, u := range s.uploads {
+		for _, r := range u.refs {
+			if r.of != nil || s.clones[r.by.Volume] {
+				continue
+			}
+			v := s.remaining[r.by.Volume]
+			if v == nil || r.by.Shift != u.removedShift() {
+				delete(all, stem)
+				break
+			}
+			all[stem] = append(all[stem], v)
+		}
+	}
+	return all
 }
 
 // lastOfCluster reports whether no other volume remains whose daily sweep would delete shared uploads

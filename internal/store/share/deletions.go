@@ -17,6 +17,8 @@ import (
 // concurrently, except for Undo.
 type Deletions struct {
 	Group *Group
+	// OnDeleted, if it is not nil, is called for each deleted upload. Calls do not overlap.
+	OnDeleted func(sharekey.Stem)
 
 	mu  sync.Mutex // guards the fields below
 	all map[deletionKey]*pending
@@ -80,6 +82,9 @@ func (d *Deletions) Advance(ctx context.Context) (deleted int, next time.Time, e
 				delete(d.all, key)
 				if p.r.Deleted {
 					deleted++
+				}
+				if p.r.Deleted && d.OnDeleted != nil {
+					d.OnDeleted(key.upload)
 				}
 			}
 			return err

@@ -2,6 +2,7 @@ package deletedtest
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -54,6 +55,25 @@ func TestGC(t *testing.T) {
 		}
 		if left := w.store.Keys(); len(left) > 0 {
 			t.Errorf("the store still has %q", left)
+		}
+	})
+}
+
+// The uploads and the tail of a replica that has moved away are no copies that would survive.
+func TestGCIgnoresLeftovers(t *testing.T) {
+	eachMode(t, func(t *testing.T, w *world) {
+		a, b := w.keeping("a", 1, withTails), w.keeping("b", 2, withTails)
+		b.produce(45)
+		w.after(settle)
+		a.produce(45)
+		b.remove()
+		b.unmount()
+		w.after(settle)
+		a.unmount()
+		plan, err := gc.Prepare(t.Context(), gc.Options{Store: w.store, Prefix: prefix, SharePrefix: prefix}, gc.Target{Volume: "a"})
+		w.must(err)
+		if got := fmt.Sprint(plan.Lost); got != "[t-0: offsets 0 to 44]" {
+			t.Errorf("gc reports the loss of %s, and the refusal %v", got, plan.Refusal)
 		}
 	})
 }

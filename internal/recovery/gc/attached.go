@@ -1,0 +1,87 @@
+package gc
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/broker/kafkalog"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/keyring"
+	"github.com/tierfs/tierfs/internal/format/objread"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Partition identifies a partition by the name of its directory and by its topic's id.
+type Partition struct{ Name, TopicID string }
+
+// findAttached returns the removed cluster's partitions that a remaining volume has attached, and
+// still has. It cannot see an attach into another bucket, nor one that has referenced no shared
+// upload and whose confirmation has expired.
+func (s *survey) findAttached(ctx context.Context) (map[Partition]bool, error) {
+	attached := map[Partition]bool{}
+	for dir, v := range s.remaining {
+		if v.Clone() {
+			continue
+		}
+		// The credentials may not cover another prefix.
+		if err := s.addConfirmed(ctx, attached, dir); err != nil && !errors.Is(err, objstore.ErrAuth) {
+			return nil, err
+		}
+	}
+	return attached, s.addReferenced(ctx, attached)
+}
+
+// addConfirmed adds the partitions in the confirmations of the volume with a key prefix.
+func (s *survey) addConfirmed(ctx context.Context, attached map[Partition]bool, dir string) error {
+	ids, err := attachplan.List(ctx, s.Store, "", dir)
+	for _, id := range ids {
+		c, err := attachplan.Read(ctx, s.Store, "", dir, id)
+		undecodable := errors.Is(err, attachplan.ErrInvalid) || errors.Is(err, attachplan.ErrNewer) || errors.Is(err, keyring.ErrKey)
+		if undecodable || objread.IsObjectFault(err) {
+			continue
+		} else if err != nil {
+			return err
+		}
+		confirmed := map[string]bool{}
+		for _, p := range c.Partitions {
+			confirmed[p.Name] = true
+		}
+		for _, e := range c.Plan.ForNode(c.Node) {
+			if confirmed[e.Dir()] && s.remaining[dir].HasReplica(e.Dir()) {
+				attached[Partition{e.SourceDir(), e.Topic.SourceID}] = true
+			}
+		}
+	}
+	return err
+}
+
+// addReferenced adds the partitions whose shared uploads an attached topic uses. Keys have no topic
+// id, so it reads that from one upload of each topic and attach. That id says nothing about an upload
+// which the removed cluster has attached itself.
+func (s *survey) addReferenced(ctx context.Context, attached map[Partition]bool) error {
+	type source struct {
+		topic string
+		shift kafkalog.Shift
+	}
+	topicIDs := map[source]string{}
+	for _, u := range s.shared.uploads {
+		for _, r := range u.refs {
+			isAttach := r.named && r.by.Shift != 0 && !s.clones[r.by.Volume]
+			if !isAttach || u.outside || u.removedShift() != 0 {
+				continue
+			}
+			key := source{catalog.TopicOf(u.partition), r.by.Shift}
+			if topicIDs[key] == "" {
+				info, err := s.Store.Head(ctx, u.stem.Log())
+				if unlessUnreadable(err) != nil {
+					return err
+				}
+				topicIDs[key] = info.Metadata[layout.TopicIDKey]
+			}
+			attached[Partition{u.partition, topicIDs[key]}] = true
+		}
+	}
+	return nil
+}

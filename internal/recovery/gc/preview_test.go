@@ -1,0 +1,76 @@
+package gc_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/sharekey"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/recovery/gc"
+)
+
+// The mounts have died in the middle of some deletions. What those have left counts as no segment.
+func TestCountsAgree(t *testing.T) {
+	withLostCluster(t, 3, func(w *lostCluster) {
+		l := w.replicas[1].Log("gone-0").Upload(0, 10, 20)
+		for _, rec := range l.Markers {
+			stem := sharekey.Stem(l.Key(rec, ""))
+			w.do(w.Delete(w.t.Context(), stem.Log(), stem.Ref(rec.Hold)))
+			w.put(stem.Notice(1), "{}")
+		}
+		w.do(w.Delete(w.t.Context(), l.Key(l.Markers[0], storefmt.SidecarSuffix)))
+		var announced []int
+		w.opt.Waiting = func(n int, _ time.Time) { announced = append(announced, n) }
+		p := w.prepare(w.target)
+		deleted, err := p.Run(w.t.Context())
+		w.do(err)
+		w.same("the preview, the run and the result", []any{p.SharedSegments, announced, deleted}, "[6 [6 6] 6]")
+		w.same("keys", w.Keys(), none)
+	})
+}
+
+func TestRemovedOffsetsAreOnlyHistory(t *testing.T) {
+	withLostCluster(t, 0, func(w *lostCluster) {
+		r := w.bucket.Replica("v", 1, 0)
+		r.Log("t-0").Upload(0, 10, 20, 30).Remove(20, 0)
+		r.PutManifests()
+		r.Backup()
+		time.Sleep(20 * time.Minute)
+		var lost []string
+		for _, r := range w.plan("v").Lost {
+			lost = append(lost, fmt.Sprint(r, r.Removed))
+		}
+		w.same("lost", lost, "[t-0: offsets 0 to 19 true t-0: offsets 20 to 29 false]")
+	})
+}
+
+// References show the attach of t-0, and a confirmation that of t-1. Kafka has never created t-2.
+func TestAttachedPartitions(t *testing.T) {
+	withLostCluster(t, 3, func(w *lostCluster) {
+		r := w.other("new", "D")
+		r.Topic = "BBBBBBBBBBBBBBBBBBBBBQ"
+		source := w.replicas[0].Logs["t-0"]
+		for _, rec := range r.Log("n-0").Attach(source, 7).Markers {
+			w.put(sharekey.Stem(source.Key(rec, "")).Ref(rec.Hold), `{"attached_by":"p/new","shift":7}`)
+		}
+		r.Log("n-1")
+		r.PutManifests()
+		topic := attachplan.Topic{Name: "n", SourceName: "t", SourceID: catalogtest.TopicID}
+		for i := range int32(3) {
+			topic.Partitions = append(topic.Partitions, attachplan.Partition{Number: i, Replicas: []int32{0}, End: 20})
+		}
+		plan := &attachplan.Plan{
+			Version: attachplan.Version, ID: attachplan.NewID(), Created: time.Now(), Shift: 7, Topics: []attachplan.Topic{topic},
+			Source: attachplan.Source{Store: "sim:", Cluster: catalogtest.Cluster}, Target: attachplan.Target{Cluster: "D"},
+		}
+		w.do(plan.Validate())
+		confirmation := &attachplan.Confirmation{Plan: plan, Partitions: []attachplan.Confirmed{{Name: "n-1"}, {Name: "n-2"}}}
+		w.do(attachplan.Write(w.t.Context(), w, "p", "new", confirmation))
+		w.same("attached", w.prepare(w.target).Attached, map[gc.Partition]bool{
+			{Name: "t-0", TopicID: catalogtest.TopicID}: true, {Name: "t-1", TopicID: catalogtest.TopicID}: true,
+		})
+	})
+}
