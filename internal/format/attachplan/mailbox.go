@@ -50,7 +50,11 @@ func (m Mailbox) responseKey(id, volume string) string { return m.Dir() + "/" + 
 
 // Post writes a request, and replaces any other.
 func (m Mailbox) Post(ctx context.Context, r *Request) error {
-	b, err := requestFormat.Encode(Version, r)
+	signed, err := m.sign(ctx, r)
+	var b []byte
+	if err == nil {
+		b, err = requestFormat.Encode(Version, signed)
+	}
 	if err == nil {
 		b, err = codec.Seal(ctx, m.Store, m.requestKey(), b)
 	}
@@ -85,13 +89,23 @@ func (m Mailbox) Peek(ctx context.Context) (Posted, error) {
 }
 
 // Request returns the request with the given id, which the caller must validate. The error wraps
-// [objstore.ErrNotFound] if that request is gone.
+// [objstore.ErrNotFound] if that request is gone, and [ErrUnauthenticated] if it may be forged.
 func (m Mailbox) Request(ctx context.Context, id string) (*Request, error) {
-	r, err := get[Request](ctx, requestFormat, m.Store, objstore.Info{Key: m.requestKey()})
-	if err == nil && r.ID != id {
+	f, err := get[fields](ctx, requestFormat, m.Store, objstore.Info{Key: m.requestKey()})
+	if err != nil {
+		return nil, err
+	}
+	var r Request
+	if err := convert(f, &r); err != nil {
+		return nil, fmt.Errorf("read %s: %w: %w", m.requestKey(), ErrInvalid, err)
+	}
+	if r.ID != id {
 		return nil, fmt.Errorf("request %s: %w", id, objstore.ErrNotFound)
 	}
-	return r, err
+	if err := m.authenticate(ctx, *f); err != nil {
+		return nil, err
+	}
+	return &r, nil
 }
 
 // Respond writes a volume's response to a request, and replaces its earlier one.

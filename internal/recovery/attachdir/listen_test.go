@@ -97,6 +97,24 @@ func TestListenPreparesAndDiscards(t *testing.T) {
 	})
 }
 
+func TestListenWithEncryption(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, plan := twoTopics(t, "")
+		b.ring = newRing(t)
+		box := b.start().listen()
+		request := attachplan.Request{ID: attachplan.NewID(), Written: time.Now(), Plan: plan, Shares: shareOf(1, "", "new-0")}
+		must(t, box.Post(t.Context(), &request))
+		nextPoll()
+		box.Store = b.keyed()
+		if r := responseTo(t, box, request.ID); r == nil || !strings.Contains(r.Error, "has the store key") || b.has("new-0") {
+			t.Errorf("without the key: %+v", r)
+		}
+		if r := exchange(t, box, request); r == nil || r.Error != "" || !b.has("new-0") {
+			t.Errorf("with the key: %+v", r)
+		}
+	})
+}
+
 func TestListenRefuses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, plan := twoTopics(t, "")
