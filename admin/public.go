@@ -7,10 +7,11 @@ import (
 )
 
 // public returns the handler for monitoring: /metrics, /healthz (the daemon is running), /readyz
-// (the mount serves reads and owns its volume), /api/status, and the web page.
+// (the mount serves reads and owns its volume), /api/status, and the web page. The page and the metrics
+// have separate rate limits, and the health checks have none.
 func public(o Options) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", promhttp.HandlerFor(o.Metrics, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
+	mux.Handle("GET /metrics", rateLimited(metricsBurst, promhttp.HandlerFor(o.Metrics, promhttp.HandlerOpts{MaxRequestsInFlight: 4})))
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = w.Write([]byte("ok\n")) // an error means that the client is gone
 	})
@@ -21,11 +22,11 @@ func public(o Options) http.Handler {
 		}
 		_, _ = w.Write([]byte("ready\n")) // an error means that the client is gone
 	})
-	mux.HandleFunc("GET /api/status", func(w http.ResponseWriter, r *http.Request) {
-		writeJSON(w, o.Daemon.Status(r.URL.Query().Get("topics") == "true"))
-	})
-	servePage(mux)
-	serveView(mux, o.Daemon)
-	serveCluster(mux, o.Daemon)
+	page := http.NewServeMux()
+	page.Handle("GET /api/status", recentStatus(o.Daemon))
+	servePage(page)
+	serveView(page, o.Daemon)
+	serveCluster(page, o.Daemon)
+	mux.Handle("GET /", rateLimited(statusPerSecond, page))
 	return mux
 }

@@ -3,9 +3,13 @@ package admin
 import (
 	"errors"
 	"io"
+	"net"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -59,5 +63,37 @@ func TestListener(t *testing.T) {
 	ready = nil
 	if code, body := get(t, s, "/readyz"); code != 200 || body != "ready\n" {
 		t.Errorf("got %d %s", code, body)
+	}
+}
+
+// Idle clients get a limited number of connections, for a limited time.
+func TestListenerLimitsConnections(t *testing.T) {
+	t.Parallel()
+	s, _ := start(t, &fake{}, func(o *Options) { o.Listen = "127.0.0.1:0" })
+	began := time.Now()
+	for range statusConnections {
+		idle, err := net.Dial("tcp", s.Address())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer idle.Close()
+	}
+	if code, _ := get(t, s, "/healthz"); code != 200 || time.Since(began) < statusReadTimeout {
+		t.Errorf("got %d after %s", code, time.Since(began))
+	}
+}
+
+func TestListenerLimitsTheRate(t *testing.T) {
+	for path, want := range map[string]time.Duration{"/api/status": 10 * time.Second, "/api/cluster": 10 * time.Second, "/metrics": time.Second, "/healthz": 0} {
+		synctest.Test(t, func(t *testing.T) {
+			routes := public(Options{Daemon: &fake{}, Metrics: prometheus.NewRegistry()})
+			began := time.Now()
+			for range metricsBurst + statusPerSecond {
+				routes.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, path, nil))
+			}
+			if took := time.Since(began).Round(time.Millisecond); took != want {
+				t.Errorf("%s: the requests took %s, want %s", path, took, want)
+			}
+		})
 	}
 }

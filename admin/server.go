@@ -116,12 +116,13 @@ func lend(c syscall.Conn, use func(fd int) error) error {
 // of the Daemon is usable.
 func (s *Server) Serve() {
 	s.base, s.cancel = context.WithCancel(context.Background())
-	s.commands = s.serve(s.control, s.routes())
+	s.commands = s.newHTTPServer(s.routes())
+	s.accept(s.commands, s.control)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.serveStatus()
 	if s.monitoring != nil {
-		s.page = s.serve(s.monitoring, public(s.o))
+		s.page = s.serveLimited(s.monitoring, public(s.o))
 	}
 }
 
@@ -133,12 +134,6 @@ func (s *Server) Address() string {
 		return ""
 	}
 	return s.monitoring.Addr().String()
-}
-
-func (s *Server) serve(l net.Listener, h http.Handler) *http.Server {
-	server := s.newHTTPServer(h)
-	s.accept(server, l)
-	return server
 }
 
 func (s *Server) newHTTPServer(h http.Handler) *http.Server {

@@ -9,26 +9,12 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"sync"
 	"time"
-
-	"golang.org/x/net/netutil"
-	"golang.org/x/time/rate"
 )
 
 // The status socket serves only GET /status, to users other than root. It has its own directory,
 // because every released daemon resets the run directory to mode 0700. It is not handed over at a
 // takeover, because an older successor would keep it open and never respond.
-
-// Limits of the status socket, which keep a local user from overloading the daemon.
-const (
-	statusConnections  = 16
-	statusPerSecond    = 10
-	statusMaxAge       = time.Second
-	statusReadTimeout  = 2 * time.Second
-	statusWriteTimeout = 30 * time.Second
-	statusHeaderBytes  = 4 << 10
-)
 
 // statusDir returns the directory of the status sockets.
 func statusDir(runDir string) string { return filepath.Clean(runDir) + "-status" }
@@ -43,13 +29,7 @@ func (s *Server) serveStatus() {
 		s.o.Log.Warn("cannot create the status socket; `tierfs status` works only for root", "err", err)
 		return
 	}
-	s.status = s.newHTTPServer(s.statusRoutes())
-	s.status.ReadHeaderTimeout = statusReadTimeout
-	s.status.ReadTimeout = statusReadTimeout
-	s.status.WriteTimeout = statusWriteTimeout
-	s.status.MaxHeaderBytes = statusHeaderBytes
-	s.status.SetKeepAlivesEnabled(false)
-	s.accept(s.status, netutil.LimitListener(l, statusConnections))
+	s.status = s.serveLimited(l, s.statusRoutes())
 }
 
 func (s *Server) statusPath() string { return SocketPath(statusDir(s.o.RunDir), s.Name()) }
@@ -95,31 +75,10 @@ func listenStatus(path string) (net.Listener, error) {
 	return l, nil
 }
 
-// statusRoutes returns the handler of the status socket. It computes one status at a time, and
-// reuses it for statusMaxAge, because computing the status of a large volume is expensive.
+// statusRoutes returns the handler of the status socket.
 func (s *Server) statusRoutes() http.Handler {
-	type result struct {
-		status  Status
-		expires time.Time
-	}
-	var computing sync.Mutex
-	recent := map[bool]result{} // with and without topics
-	limiter := rate.NewLimiter(statusPerSecond, statusPerSecond)
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /status", func(w http.ResponseWriter, r *http.Request) {
-		if err := limiter.Wait(r.Context()); err != nil {
-			writeError(w, err)
-			return
-		}
-		topics := r.URL.Query().Get("topics") == "true"
-		computing.Lock()
-		if !time.Now().Before(recent[topics].expires) {
-			recent[topics] = result{s.o.Daemon.Status(topics), time.Now().Add(statusMaxAge)}
-		}
-		status := recent[topics].status
-		computing.Unlock()
-		writeJSON(w, status)
-	})
+	mux.Handle("GET /status", rateLimited(statusPerSecond, recentStatus(s.o.Daemon)))
 	return mux
 }
 

@@ -1,0 +1,68 @@
+package admin
+
+import (
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"golang.org/x/net/netutil"
+	"golang.org/x/time/rate"
+)
+
+// These limits keep the unauthenticated clients of the status socket and of the HTTP listener from
+// overloading the daemon.
+const (
+	statusConnections  = 16
+	statusPerSecond    = 10
+	metricsBurst       = 100 // for scripts that request one figure at a time
+	statusMaxAge       = time.Second
+	statusReadTimeout  = 2 * time.Second
+	statusWriteTimeout = 30 * time.Second
+	statusHeaderBytes  = 32 << 10 // a proxy in front of the page may add cookies and tokens
+)
+
+// serveLimited serves a listener with limits on the number and the duration of its connections.
+func (s *Server) serveLimited(l net.Listener, h http.Handler) *http.Server {
+	server := s.newHTTPServer(h)
+	server.ReadHeaderTimeout = statusReadTimeout
+	server.ReadTimeout = statusReadTimeout
+	server.WriteTimeout = statusWriteTimeout
+	server.MaxHeaderBytes = statusHeaderBytes
+	server.SetKeepAlivesEnabled(false)
+	s.accept(server, netutil.LimitListener(l, statusConnections))
+	return server
+}
+
+// rateLimited delays the requests that exceed statusPerSecond, after a burst.
+func rateLimited(burst int, h http.Handler) http.Handler {
+	limiter := rate.NewLimiter(statusPerSecond, burst)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := limiter.Wait(r.Context()); err != nil {
+			writeError(w, err)
+			return
+		}
+		h.ServeHTTP(w, r)
+	})
+}
+
+// recentStatus serves the status. It computes one at a time, and reuses it for statusMaxAge, because
+// computing the status of a large volume is expensive.
+func recentStatus(d Daemon) http.Handler {
+	type result struct {
+		status  Status
+		expires time.Time
+	}
+	var computing sync.Mutex
+	recent := map[bool]result{} // with and without topics
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		topics := r.URL.Query().Get("topics") == "true"
+		computing.Lock()
+		if !time.Now().Before(recent[topics].expires) {
+			recent[topics] = result{d.Status(topics), time.Now().Add(statusMaxAge)}
+		}
+		status := recent[topics].status
+		computing.Unlock()
+		writeJSON(w, status)
+	})
+}
