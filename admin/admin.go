@@ -120,6 +120,8 @@ type Status struct {
 	Bytes    map[string]int64 `json:"bytes"`    // by location
 
 	NotEvictableBytes map[string]int64 `json:"not_evictable_bytes"` // by reason
+	// RollAdvice says what a shorter segment.ms would save on which topics, if that matters.
+	RollAdvice string `json:"roll_advice,omitempty"`
 	// WaitingSince has, for each reason in NotEvictableBytes, the time at which the oldest affected
 	// segment was sealed.
 	WaitingSince        map[string]time.Time `json:"waiting_since,omitempty"`

@@ -121,7 +121,7 @@ func printEstimatedTopics(w io.Writer, topics []estimate.Topic, c *config.Config
 		return
 	}
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(table, "TOPIC\tPARTITIONS\tLOCAL RETENTION\tSIZE\tMOVES\tSTAYS\tWHY IT STAYS")
+	fmt.Fprintln(table, "TOPIC\tPARTITIONS\tLOCAL RETENTION\tSIZE\tMOVES\tSTAYS\tPEAK\tWHY IT STAYS")
 	for _, t := range slices.SortedStableFunc(slices.Values(topics), func(a, b estimate.Topic) int { return cmp.Compare(b.Bytes, a.Bytes) }) {
 		reasons := slices.SortedFunc(maps.Keys(t.StayBytes), func(a, b estimate.Reason) int {
 			return cmp.Or(cmp.Compare(t.StayBytes[b], t.StayBytes[a]), cmp.Compare(a, b))
@@ -135,8 +135,8 @@ func printEstimatedTopics(w io.Writer, topics []estimate.Topic, c *config.Config
 		if t.StayBytes[estimate.Internal]+t.StayBytes[estimate.Compacted]+t.StayBytes[estimate.Rule] == t.Bytes {
 			rule = "-"
 		}
-		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\t%s\t%s\n",
-			name, t.Replicas, rule, human.Size(t.Bytes), human.Size(t.MoveBytes), human.Size(t.Bytes-t.MoveBytes), strings.Join(why, ", "))
+		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\n",
+			name, t.Replicas, rule, human.Size(t.Bytes), human.Size(t.MoveBytes), human.Size(t.Bytes-t.MoveBytes), human.Size(t.PeakBytes), strings.Join(why, ", "))
 	}
 	fmt.Fprintln(table)
 	_ = table.Flush() // the caller's Flush reports the error
@@ -161,10 +161,14 @@ func printEstimatedTotals(w io.Writer, r estimate.Result) {
 	if d.Saved < 0 {
 		fmt.Fprintln(w, "        the reserve is a fixed cost for each log directory: it does not grow with the data")
 	}
+	printEstimatedPeak(w, r)
 	if r.Store.Bytes > 0 {
 		fmt.Fprintf(w, "Store:  %s, including the sealed segments that also stay local\n", human.Size(r.Store.Bytes))
 	} else {
 		fmt.Fprintln(w, "Store:  nothing to upload yet")
+	}
+	if r.Store.TailBytes > 0 {
+		fmt.Fprintf(w, "        plus %s for the backup's tails\n", human.Size(r.Store.TailBytes))
 	}
 	if r.Store.HistoryBytes > 0 {
 		fmt.Fprintf(w, "        plus %s of removed records for backup.history\n", human.Size(r.Store.HistoryBytes))
@@ -176,7 +180,10 @@ func printEstimatedTotals(w io.Writer, r estimate.Result) {
 		money := func(amount float64) string { return moneyText(c, amount) }
 		fmt.Fprintf(w, "Cost:   %s a month now, %s with tierfs: %s\n", money(c.Before), money(c.After), costChange(c, c.Before, c.After))
 		parts := slices.DeleteFunc(
-			[]string{"disk " + money(c.AfterDisk), "storage " + money(c.AfterStorage), "history " + money(c.AfterHistory), "write requests " + money(c.AfterRequests)},
+			[]string{
+				"disk " + money(c.AfterDisk), "storage " + money(c.AfterStorage), "tails " + money(c.AfterTails),
+				"history " + money(c.AfterHistory), "write requests " + money(c.AfterRequests),
+			},
 			func(part string) bool { return strings.HasSuffix(part, " "+money(0)) })
 		fmt.Fprintf(w, "        %s\n", strings.TrimPrefix(strings.Join(parts, ", ")+"; reads are not included", "; "))
 		fmt.Fprintf(w, "Prices: disk %s and storage %s %s per GiB and month, %s per 1,000 write requests\n",

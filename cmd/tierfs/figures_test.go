@@ -3,8 +3,15 @@
 package main
 
 import (
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/archive/overview"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // The commands that read the bucket find a new topic as soon as evict has returned.
@@ -53,6 +60,49 @@ func TestEvictCountsSharedSegments(t *testing.T) {
 	if r.Uploaded != 0 || r.UploadedBytes != 0 || r.Shared+r.UploadedBefore != own.Evicted {
 		t.Errorf("the second replica: %+v", r)
 	}
+	first.stop()
+	second.stop()
+}
+
+// The status names the topic whose active segment has been written for a week.
+func TestStatusAdvisesAShorterRoll(t *testing.T) {
+	w := newWorld(t, 1)
+	for name := range w.logs { // a file's creation time cannot be set
+		must(t, os.Chtimes(filepath.Join(w.backingDir, name), time.Time{}, time.Now().Add(7*24*time.Hour)))
+	}
+	w.mount()
+	if out := w.must("status", w.backingDir); !strings.Contains(out, " on orders (segment.ms=86400000)") {
+		t.Errorf("status prints:\n%s", out)
+	}
+	w.stop()
+}
+
+// A seeded replica adds nothing to the size of the store.
+func TestSizeAfterSeeding(t *testing.T) {
+	first := newClusterWorld(t, 1)
+	first.mountWithManifests()
+	second := newClusterWorld(t, 2)
+	must(t, os.RemoveAll(filepath.Join(second.backingDir, "orders-0")))
+	second.store = first.store
+	second.mount()
+	lock, err := os.Create(filepath.Join(second.backingDir, ".lock")) // as a running broker does
+	must(t, err)
+	second.must("seed", second.backingDir, "orders-0")
+	if s := second.status(); s.Stored.Bytes == 0 || s.Shared.SavedBytes != s.Stored.Bytes {
+		t.Errorf("the seeded replica has %+v and %+v", s.Stored, s.Shared)
+	}
+	second.must("pause", second.backingDir) // a change of health is published at once
+	first.must("pause", first.backingDir)
+	var c overview.Cluster
+	wait.Eventually(t, "the summaries", func() bool {
+		report, _ := decoded[overview.Report](first, 0, "status", "--from", "fs:"+first.store)
+		c = *report.Cluster("cluster")
+		return !slices.ContainsFunc(c.Volumes, func(v overview.Volume) bool { return !slices.Contains(v.Problems, "paused") })
+	})
+	if want := first.status().Stored.Bytes; c.Totals.Stored != want || c.Totals.Saved == 0 {
+		t.Errorf("the store has %d bytes, and the totals are %+v", want, c.Totals)
+	}
+	must(t, lock.Close())
 	first.stop()
 	second.stop()
 }

@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/cli/estimate"
+	"github.com/tierfs/tierfs/internal/volume/retention"
 )
 
 // wholeCents rounds an amount as it is printed, so that a difference agrees with its two amounts.
@@ -22,6 +24,18 @@ func costChange(c *estimate.Cost, before, after float64) string {
 	return change(before, after, moneyText(c, math.Abs(before-after)))
 }
 
+// printEstimatedPeak prints the disk usage to plan for, and how to lower it.
+func printEstimatedPeak(w io.Writer, r estimate.Result) {
+	fmt.Fprintf(w, "Peak:   %s without tierfs, %s with it, because active segments grow until they roll\n", human.Size(r.Disk.PeakBefore), human.Size(r.Disk.PeakAfter))
+	var savings []retention.RollSaving
+	for _, t := range r.Topics {
+		savings = append(savings, retention.RollSaving{Topic: t.Name, Roll: time.Duration(t.AdvisedSegmentMS) * time.Millisecond, Bytes: t.RollSavesBytes})
+	}
+	if advice := retention.RollAdvice(savings); advice != "" {
+		fmt.Fprintf(w, "        %s\n", printable(advice))
+	}
+}
+
 // printEstimateVerdict sums up an estimate in a sentence about the disk and one about the cost.
 func printEstimateVerdict(w io.Writer, r estimate.Result) {
 	fmt.Fprint(w, "\nVerdict: ")
@@ -33,6 +47,9 @@ func printEstimateVerdict(w io.Writer, r estimate.Result) {
 		return
 	}
 	fmt.Fprintln(w, diskVerdict(r.Disk))
+	if r.Disk.PeakAfter > r.Disk.After {
+		fmt.Fprintf(w, "         Size the disk for the peak of %s, not for today's %s.\n", human.Size(r.Disk.PeakAfter), human.Size(r.Disk.After))
+	}
 	if r.Cost != nil {
 		fmt.Fprintln(w, "         "+costVerdict(r.Cost))
 	}

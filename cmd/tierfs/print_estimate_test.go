@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -61,5 +62,19 @@ func TestEstimateOfATinyCompressionSaving(t *testing.T) {
 	const want = "Compression: saves 90 MiB (90 %) of 100 MiB in the store, according to samples of 1 segment\n             monthly cost: about the same\n"
 	if out := printedEstimate(t, r); !strings.Contains(out, want) {
 		t.Errorf("the estimate lacks\n%s%s", want, out)
+	}
+}
+
+func TestEstimateOfThePeak(t *testing.T) {
+	r := estimateOf(85<<30, nil)
+	r.Disk.PeakAfter = 60 << 30
+	for i := range int64(8) {
+		r.Topics = append(r.Topics, estimate.Topic{Name: fmt.Sprint("slow", i), AdvisedSegmentMS: 86400000, RollSavesBytes: i << 30})
+	}
+	out := printedEstimate(t, r)
+	for _, want := range []string{"save about 7.0 GiB on slow7 (segment.ms=86400000), ", "3.0 GiB on 2 other topics\n", "the peak of 60 GiB, not for today's 20 GiB"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("%q is not in\n%s", want, out)
+		}
 	}
 }

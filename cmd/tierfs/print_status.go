@@ -61,7 +61,7 @@ func (t statusTable) data(s *admin.Status) {
 	t.row("disk", "%s", diskUse(s.Disk))
 	for _, reason := range slices.Sorted(maps.Keys(s.NotEvictableBytes)) {
 		t.row("stays local", "%s: %s%s", human.Size(s.NotEvictableBytes[reason]), health.ReasonLabel(reason),
-			when(reason == string(tier.ReasonActive), " ("+health.LastSegments(s.Layout)+")"))
+			when(reason == string(tier.ReasonActive), " ("+health.LastSegments(s.Layout, s.RollAdvice)+")"))
 	}
 	if s.Odd > 0 {
 		t.row("unverified", "%s that failed verification, kept unchanged; see `tierfs ls`", human.Quantity(s.Odd, "segment"))

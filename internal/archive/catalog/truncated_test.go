@@ -150,7 +150,7 @@ func TestTruncatedNameInExclusive(t *testing.T) {
 		catalog := c.open()
 		lost, err := catalog.Exclusive(c.Context(), nil, []Deletion{{Stem: ten.Key(ten.Markers[1], ""), Path: c.ten[:200], Start: 10}}, nil, nil)
 		c.must(err)
-		if !slices.Equal(lost, []Range{{c.ten, catalogtest.TopicID, 10, 19}}) {
+		if !slices.Equal(lost, []Range{{c.ten, catalogtest.TopicID, 10, 19, false}}) {
 			c.Errorf("lost: %v", lost)
 		}
 	})

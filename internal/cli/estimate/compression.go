@@ -60,10 +60,10 @@ func (t *totals) addCompression(ctx context.Context, o Options) error {
 			unsampled = append(unsampled, name)
 		}
 		stored := t.Store.add(*c, mode)
-		if o.History != nil {
-			days := o.History(name).Hours() / 24
-			t.Store.HistoryBytes += int64(t.daily[name] * days * float64(stored) / float64(c.UncompressedBytes))
-		}
+		t.history[name] *= float64(stored) / float64(c.UncompressedBytes)
+	}
+	for _, bytes := range t.history {
+		t.Store.HistoryBytes += int64(bytes)
 	}
 	if len(unsampled) > 0 {
 		why := fmt.Sprintf("only the %d largest topics are sampled", maxSamples)

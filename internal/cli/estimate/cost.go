@@ -2,7 +2,8 @@ package estimate
 
 import "github.com/tierfs/tierfs/config"
 
-// Cost is the monthly cost before and after tiering, with the prices that it is based on.
+// Cost is the monthly cost before and after tiering, with the prices that it is based on. The disks
+// are as large as their peak usage.
 type Cost struct {
 	Currency        string  `json:"currency"`
 	DiskGiBMonth    float64 `json:"disk_gib_month"`
@@ -16,6 +17,7 @@ type Cost struct {
 	AfterDisk     float64 `json:"after_disk"`
 	AfterStorage  float64 `json:"after_storage"`
 	AfterHistory  float64 `json:"after_history"`
+	AfterTails    float64 `json:"after_tails"`
 	AfterRequests float64 `json:"after_requests"`
 	// AfterUncompressed and AfterCompressed are After for the two sizes in Store.Compression.
 	AfterUncompressed float64 `json:"after_uncompressed"`
@@ -52,12 +54,13 @@ func CostOf(r *Report, c *config.Config) (cost *Cost, missing []string) {
 	}
 	gib := func(bytes int64) float64 { return float64(bytes) / float64(config.GiB) }
 	cost.Assumed = missing
-	cost.Before = gib(r.Disk.Before) * cost.DiskGiBMonth
-	cost.AfterDisk = gib(r.Disk.After) * cost.DiskGiBMonth
+	cost.Before = gib(r.Disk.PeakBefore) * cost.DiskGiBMonth
+	cost.AfterDisk = gib(r.Disk.PeakAfter) * cost.DiskGiBMonth
 	cost.AfterStorage = gib(r.Store.Bytes) * cost.StorageGiBMonth
 	cost.AfterHistory = gib(r.Store.HistoryBytes) * cost.StorageGiBMonth
+	cost.AfterTails = gib(r.Store.TailBytes) * cost.StorageGiBMonth
 	cost.AfterRequests = float64(r.Store.WritesPerMonth) / 1000 * cost.Writes1000
-	cost.After = cost.AfterDisk + cost.AfterStorage + cost.AfterHistory + cost.AfterRequests
+	cost.After = cost.AfterDisk + cost.AfterStorage + cost.AfterHistory + cost.AfterTails + cost.AfterRequests
 	cost.AfterUncompressed = cost.After + gib(r.Store.Compression.UncompressedBytes-r.Store.Bytes)*cost.StorageGiBMonth
 	cost.AfterCompressed = cost.After + gib(r.Store.Compression.CompressedBytes-r.Store.Bytes)*cost.StorageGiBMonth
 	return cost, nil

@@ -18,6 +18,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierfs/tierfs/internal/recovery/backup"
 	"github.com/tierfs/tierfs/internal/store/remote"
 	"github.com/tierfs/tierfs/internal/volume/retention"
 	"github.com/tierfs/tierfs/layout"
@@ -42,8 +43,10 @@ type Options struct {
 	EvictsCompacted func(topic string) bool
 	// Compression returns which segments of a topic are compressed. If it is nil, none are.
 	Compression func(topic string) remote.Mode
-	// History returns how long the backup keeps a topic's removed records. It may be nil.
+	// History returns how long the backup keeps a topic's removed records.
 	History func(topic string) time.Duration
+	// BackupInterval is 0 without the backup.
+	BackupInterval, DeleteGrace time.Duration
 	// ShareGroup returns the group with which a broker of the cluster shares objects, or "" if
 	// there is none.
 	ShareGroup func(cluster string) string
@@ -85,6 +88,11 @@ type Topic struct {
 	MoveBytes    int64            `json:"move_bytes"`
 	StayBytes    map[Reason]int64 `json:"stay_bytes"`
 	Compression  Compression      `json:"compression"`
+	// PeakBytes is the most that stays local at the topic's present rate. With AdvisedSegmentMS as its
+	// segment.ms, that would be RollSavesBytes less.
+	PeakBytes        int64 `json:"peak_bytes"`
+	AdvisedSegmentMS int64 `json:"advised_segment_ms,omitempty"`
+	RollSavesBytes   int64 `json:"segment_ms_saves_bytes,omitempty"`
 }
 
 // Disk is the local space of all directories together, in allocated bytes.
@@ -95,6 +103,9 @@ type Disk struct {
 	Overhead int64 `json:"overhead_bytes"` // markers and the reserve
 	After    int64 `json:"after_bytes"`
 	Saved    int64 `json:"saved_bytes"` // negative if tierfs adds more than it moves
+	// PeakBefore and PeakAfter are Before and After when all partitions are at their peaks.
+	PeakBefore int64 `json:"peak_before_bytes"`
+	PeakAfter  int64 `json:"peak_after_bytes"`
 }
 
 // Store is what tierfs would upload: every sealed segment of a tiered partition with its index
@@ -104,8 +115,9 @@ type Store struct {
 	Segments    int64       `json:"segments"`
 	SharedBytes int64       `json:"shared_bytes"` // not in Bytes: another replica uploads the same segment
 	Compression Compression `json:"compression"`
-	// HistoryBytes is what backup.history adds to Bytes if Kafka removes as much as it receives.
+	// HistoryBytes is what backup.history adds to Bytes on average, and TailBytes the backup's packs.
 	HistoryBytes int64 `json:"history_bytes"`
+	TailBytes    int64 `json:"tail_bytes"`
 	// Sharing is set if replicas on other brokers can use the same objects.
 	Sharing bool `json:"sharing"`
 	// WritesPerMonth extrapolates the write and list requests from the rate of new segments.
@@ -151,10 +163,11 @@ func Run(ctx context.Context, paths []string, o Options) (*Report, error) {
 	t := totals{
 		Report: Report{Topics: []Topic{}, Warnings: []string{}, Unreadable: []string{}},
 		topics: map[string]*Topic{}, stored: map[objectID]bool{}, young: map[string]bool{}, uploads: map[string][]upload{},
-		daily: map[string]float64{},
+		history: map[string]float64{}, backedUp: map[objectID]bool{},
 	}
 	for _, d := range dirs {
 		t.addLogDir(d, o)
+		t.addBackup(d, o)
 	}
 	if err := t.addCompression(ctx, o); err != nil {
 		return nil, err
@@ -166,8 +179,8 @@ func Run(ctx context.Context, paths []string, o Options) (*Report, error) {
 	t.Disk.Saved = t.Disk.Before - t.Disk.After
 	t.Store.WritesPerMonth = int64(t.writes)
 	if young := slices.Sorted(maps.Keys(t.young)); len(young) > 0 {
-		t.Warnings = append(t.Warnings, fmt.Sprintf("write requests may be underestimated for %s, such as %q: "+
-			"less than a day of segments was found and counted as a whole day's",
+		t.Warnings = append(t.Warnings, fmt.Sprintf("the peak and the write requests may be underestimated for %s, such as %q: "+
+			"its records span too little time to show a rate",
 			english.Plural(len(young), "topic", ""), young[0]))
 	}
 	return &t.Report, nil
@@ -206,6 +219,11 @@ const (
 	writesFurther  = 3  // every other replica
 )
 
+// writesPerRound counts the PUTs in a round of the backup: two packs, the index and the manifest.
+const writesPerRound = 4
+
+const month = 30 * day
+
 // objectID identifies a segment that replicas can share. tierfs compares a hash of the content;
 // equal offsets and an equal size approximate that comparison here.
 type objectID struct {
@@ -218,19 +236,20 @@ type objectID struct {
 // totals builds a Report.
 type totals struct {
 	Report
-	topics  map[string]*Topic
-	stored  map[objectID]bool
-	writes  float64             // per month
-	young   map[string]bool     // topics with a partition whose segments span less than a day
-	uploads map[string][]upload // by topic; a shared segment is listed once
-	daily   map[string]float64  // the uncompressed bytes that a topic uploads per day
+	topics   map[string]*Topic
+	stored   map[objectID]bool
+	writes   float64             // per month
+	young    map[string]bool     // topics with a partition whose rate is uncertain
+	uploads  map[string][]upload // by topic; a shared segment is listed once
+	history  map[string]float64  // in uncompressed bytes, by topic
+	backedUp map[objectID]bool   // the partitions whose tail and history are counted
 }
 
 func (t *totals) addLogDir(d *logDir, o Options) {
 	t.Directories = append(t.Directories, Directory{d.path, d.broker.Kind()})
 	t.Warnings = append(t.Warnings, d.warnings...)
 	t.Store.Sharing = t.Store.Sharing || d.group != ""
-	var moved int64
+	var moved, peakBefore, peakAfter int64
 	overhead := o.Reserve(d.space.Size)
 	for _, p := range d.partitions {
 		if p.err != nil {
@@ -239,14 +258,19 @@ func (t *totals) addLogDir(d *logDir, o Options) {
 		}
 		t.Disk.Before += p.bytes
 		moved += p.moveBytes
+		peakBefore += p.bytes + p.riseWithout
+		peakAfter += p.peakBytes()
 		overhead += p.overhead
 		if p.name.Topic != "" && len(p.segments) > 0 {
-			t.addTopic(p)
-			t.addUploads(p, o.Now)
+			t.addTopic(p, o)
+			t.addUploads(p)
 		}
 	}
 	// The cache holds evicted data only, so it cannot outgrow that.
-	cache := min(o.CacheSize, d.space.Size/100*int64(o.CacheSizePercent), moved)
+	maxCache := min(o.CacheSize, d.space.Size/100*int64(o.CacheSizePercent))
+	cache := min(maxCache, moved)
+	t.Disk.PeakBefore += peakBefore
+	t.Disk.PeakAfter += peakAfter + min(maxCache, max(moved, peakBefore-peakAfter)) + overhead
 	t.Disk.Moved += moved
 	t.Disk.Cache += cache
 	t.Disk.Overhead += overhead
@@ -260,7 +284,7 @@ func (t *totals) addLogDir(d *logDir, o Options) {
 	}
 }
 
-func (t *totals) addTopic(p *partition) {
+func (t *totals) addTopic(p *partition, o Options) {
 	topic := t.topics[p.name.Topic]
 	if topic == nil {
 		topic = &Topic{Name: p.name.Topic, StayBytes: map[Reason]int64{}}
@@ -271,6 +295,11 @@ func (t *totals) addTopic(p *partition) {
 	topic.Bytes += p.bytes
 	topic.MoveSegments += p.moveSegments
 	topic.MoveBytes += p.moveBytes
+	topic.PeakBytes += p.peakBytes()
+	if p.rollSaving > 0 {
+		topic.RollSavesBytes += p.rollSaving
+		topic.AdvisedSegmentMS = o.Rule(topic.Name).AdvisedRoll().Milliseconds()
+	}
 	for why, bytes := range p.stay {
 		if bytes > 0 {
 			topic.StayBytes[why] += bytes
@@ -278,23 +307,21 @@ func (t *totals) addTopic(p *partition) {
 	}
 }
 
-func (t *totals) addUploads(p *partition, now time.Time) {
-	if len(p.uploads) == 0 {
-		return
-	}
-	const day = 24 * time.Hour
-	span := now.Sub(p.uploads[0].modified)
-	if span < day {
+func (t *totals) addUploads(p *partition) {
+	if p.growth.young && p.growth.rate > 0 {
 		t.young[p.name.Topic] = true
 	}
-	months := float64(max(span, day)) / float64(30*day)
+	var monthly float64 // new segments in a month, for each existing one
+	if p.growth.rate > 0 {
+		monthly = month.Seconds() / p.growth.rollInterval() / float64(max(len(p.uploads), 1))
+	}
 	for i, s := range p.uploads {
 		id := objectID{p.root.group, p.name, s.start, s.next, s.size}
 		writes := writesUnshared
 		switch {
 		case t.stored[id]:
 			t.Store.SharedBytes += s.size + s.sidecars
-			t.writes += writesFurther / months
+			t.writes += writesFurther * monthly
 			continue
 		case id.group != "":
 			t.stored[id] = true
@@ -303,9 +330,31 @@ func (t *totals) addUploads(p *partition, now time.Time) {
 		t.Store.Segments++
 		t.topics[p.name.Topic].Compression.UncompressedBytes += s.size + s.sidecars
 		t.uploads[p.name.Topic] = append(t.uploads[p.name.Topic], upload{p, &p.uploads[i]})
-		t.writes += float64(writes) / months
-		t.daily[p.name.Topic] += float64(s.size+s.sidecars) / months / 30
+		t.writes += float64(writes) * monthly
 	}
+}
+
+// addBackup adds the tails and the history of a log directory. Only one replica uploads a tail.
+func (t *totals) addBackup(d *logDir, o Options) {
+	if o.BackupInterval == 0 || d.broker.Kind() != layout.Kafka {
+		return
+	}
+	var tails []backup.Growth
+	for _, p := range d.partitions {
+		id := objectID{group: d.cluster, partition: p.name}
+		if p.err != nil || !p.uploaded {
+			continue
+		}
+		if !t.backedUp[id] {
+			tails = append(tails, p.tail())
+		}
+		if !t.backedUp[id] || d.group == "" {
+			t.history[p.name.Topic] += p.historyBytes(o.History(p.name.Topic), o.DeleteGrace)
+		}
+		t.backedUp[id] = true
+	}
+	t.Store.TailBytes += backup.ForecastPacks(tails, o.BackupInterval)
+	t.writes += writesPerRound * float64(month/o.BackupInterval)
 }
 
 // Label returns the reason in human-readable form.

@@ -83,9 +83,6 @@ func TestReplicasAreStoredOnce(t *testing.T) {
 	if both.Disk.Moved != 2*single.Disk.Moved || both.Disk.Cache != 2<<12 {
 		t.Errorf("one replica: %+v, two replicas: %+v", single.Disk, both.Disk)
 	}
-	if got, want := both.Store.WritesPerMonth, int64(3*30*(writesFirst+writesFurther)); got != want {
-		t.Errorf("%d writes a month, want %d", got, want)
-	}
 	off := options()
 	off.ShareGroup = func(string) string { return "" }
 	for name, r := range map[string]*Report{
@@ -98,22 +95,9 @@ func TestReplicasAreStoredOnce(t *testing.T) {
 	}
 }
 
-// Three days of segments cost a third more with a day of history. Replicas share it.
-func TestHistory(t *testing.T) {
-	o := options()
-	o.Now = o.Now.Add(72 * time.Hour)
-	o.History = func(string) time.Duration { return 24 * time.Hour }
-	r := run(t, o, kafkaDir(t, "c", 4, "orders-0"), kafkaDir(t, "c", 4, "orders-0"))
-	if ratio := float64(r.Store.Bytes) / float64(r.Store.HistoryBytes); math.Abs(ratio-3) > 0.05 {
-		t.Errorf("%+v", r.Store)
-	}
-	if cost, _ := CostOf(&Report{Store: Store{HistoryBytes: 1 << 30}}, config.Default()); cost.AfterHistory != exampleStorage || cost.After != exampleStorage {
-		t.Errorf("%+v", cost)
-	}
-}
-
 func TestLessThanADayOfSegmentsIsAWarning(t *testing.T) {
 	dir, o := kafkaDir(t, "c", 2, "orders-0", "orders-1"), options()
+	o.Now = segmenttest.Epoch.Add(time.Hour)
 	if w := run(t, o, dir).Warnings; len(w) != 1 || !strings.Contains(w[0], `underestimated for 1 topic, such as "orders"`) {
 		t.Errorf("with new segments: %q", w)
 	}
@@ -205,7 +189,7 @@ func TestNothingChanges(t *testing.T) {
 }
 
 func TestCost(t *testing.T) {
-	r := &Report{Disk: Disk{Before: 100 << 30, After: 10 << 30}, Store: Store{Bytes: 90 << 30, WritesPerMonth: 2000}}
+	r := &Report{Disk: Disk{PeakBefore: 100 << 30, PeakAfter: 10 << 30}, Store: Store{Bytes: 60 << 30, TailBytes: 20 << 30, HistoryBytes: 10 << 30, WritesPerMonth: 2000}}
 	costWith := func(path, value string) (*Cost, []string) {
 		c, err := config.Load(config.Input{File: os.DevNull, Flags: []config.Setting{{Path: path, Value: value}}})
 		must(t, err)

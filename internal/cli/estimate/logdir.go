@@ -28,6 +28,7 @@ type logDir struct {
 	broker    *layout.Broker
 	bounds    layout.Bounds
 	compacted map[layout.Partition]bool
+	cluster   string
 	group     string // see Options.ShareGroup
 
 	// Set by walk.
@@ -55,7 +56,8 @@ func openLogDir(name string, o Options, others []*logDir) (*logDir, error) {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	d.group = o.ShareGroup(d.broker.Cluster(d.read))
+	d.cluster = d.broker.Cluster(d.read)
+	d.group = o.ShareGroup(d.cluster)
 	return d, nil
 }
 

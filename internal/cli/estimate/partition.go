@@ -35,7 +35,15 @@ type partition struct {
 	stay         map[Reason]int64
 	moveSegments int64
 	moveBytes    int64
+	moveSize     int64 // moveBytes, as the broker sees them
 	overhead     int64
+	compacted    bool
+	uploaded     bool // tierfs would upload its segments
+	growth       growth
+
+	// These are the bytes by which the peak exceeds today's usage, with and without tierfs, and those
+	// that the advised segment.ms would take from the former.
+	riseWith, riseWithout, rollSaving int64
 }
 
 // logSegment is a segment file.
@@ -83,14 +91,28 @@ func (p *partition) measure(ctx context.Context, o Options) error {
 		return err
 	}
 	rule := o.Rule(p.name.Topic)
-	if p.excluded == layout.Compaction && o.EvictsCompacted != nil && o.EvictsCompacted(p.name.Topic) {
+	p.compacted = p.excluded == layout.Compaction
+	if p.compacted && o.EvictsCompacted != nil && o.EvictsCompacted(p.name.Topic) {
 		p.excluded = ""
+	}
+	backedUp := p.compacted && o.BackupInterval > 0
+	p.uploaded = rule.Tiered && len(p.segments) > 0 && (p.excluded == "" || backedUp)
+	if p.uploaded {
+		if err := p.measureGrowth(o.Now); err != nil {
+			return err
+		}
+		p.uploads = slices.DeleteFunc(slices.Clone(p.segments[:len(p.segments)-1]), func(s logSegment) bool { return s.size == 0 })
+		p.overhead = int64(len(p.uploads)) * p.block // their markers
 	}
 	if why := p.whyNotTiered(rule); why != "" || len(p.segments) == 0 {
 		p.stay = map[Reason]int64{why: p.bytes}
 		return nil
 	}
-	return p.decide(ctx, rule, o.Now)
+	if err := p.decide(ctx, rule, o.Now); err != nil {
+		return err
+	}
+	p.findPeak(rule)
+	return nil
 }
 
 func (p *partition) statFiles() error {
@@ -201,10 +223,8 @@ func (p *partition) obstacle(s logSegment, now time.Time) Reason {
 	return ""
 }
 
-// account counts a sealed segment as uploaded, and as moved unless there is a reason why it stays.
+// account counts a sealed segment as moved, unless there is a reason why it stays.
 func (p *partition) account(s logSegment, stays Reason) error {
-	p.uploads = append(p.uploads, s)
-	p.overhead += p.block // its marker
 	if stays == "" && p.root.broker.HasBootRanges() {
 		kept, usable, err := p.startupBytes(s)
 		if err != nil {
@@ -221,6 +241,7 @@ func (p *partition) account(s logSegment, stays Reason) error {
 		return nil
 	}
 	p.moveSegments++
+	p.moveSize += s.size
 	p.moveBytes += s.allocated
 	return nil
 }

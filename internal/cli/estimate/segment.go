@@ -28,6 +28,24 @@ func (p *partition) lastRecord(s logSegment, now time.Time) (time.Time, error) {
 	return s.modified, ioError(err)
 }
 
+// firstRecord returns the time of a segment's first record, or else that of its last write.
+func (p *partition) firstRecord(s logSegment, now time.Time) (time.Time, error) {
+	log, err := open(p.file(s, storefmt.LogSuffix), 0)
+	if err != nil {
+		return s.modified, ioError(err)
+	}
+	defer log.Close()
+	var stamp int64
+	err = segment.Headers(log, 0, s.size, p.root.broker.Format(), func(b segment.Batch) error {
+		stamp = b.MaxTimestamp
+		return io.EOF // one batch is enough
+	})
+	if first, ok := retention.LastRecord(stamp, now); ok {
+		return first, nil
+	}
+	return s.modified, ioError(err)
+}
+
 // ioError returns err if it is a failure to read a file that still exists. A damaged or deleted
 // segment does not fail the estimate: tierfs also uploads a damaged segment as it is.
 func ioError(err error) error {

@@ -62,12 +62,17 @@ func ForSettings(ctx context.Context, dirs []string, c *config.Config, warnings 
 }
 
 func optionsOf(c *config.Config) Options {
+	var backupInterval time.Duration
+	if c.Backup.Enabled {
+		backupInterval = c.Backup.Interval.Std()
+	}
 	return Options{
 		Layout: settings.Layout(c), QuietTime: c.Mount.GenericQuietTime.Std(),
 		Rule:            func(topic string) retention.Rule { return retention.Rule(settings.Retention(c, topic)) },
 		EvictsCompacted: func(topic string) bool { return c.Retention.For(topic).EvictCompacted },
 		Compression:     func(topic string) remote.Mode { return settings.Compression(c, topic) },
 		History:         c.HistoryOf,
+		BackupInterval:  backupInterval, DeleteGrace: c.Retention.DeleteGrace.Std(),
 		ShareGroup: func(cluster string) string {
 			if group := settings.Sharing(c).Group; group != tier.ShareByCluster {
 				return group

@@ -33,7 +33,7 @@ func TestStoredFormat(t *testing.T) {
 	want := &Summary{
 		VolumeID: "id", Epoch: 2, Cluster: "C", Node: "1", Host: "h", Mountpoint: "/k", Version: "0.4.0", Page: "http://h:9464/", Starting: true,
 		Problems: []admin.Problem{{Code: "paused", Severity: admin.SeverityWarning, Problem: "p", Cure: "c"}},
-		Sizes:    Sizes{1, 2, 3, 4, 5, 6}, SharingRatio: 1.5, Backup: "on", BackupAgeSeconds: 7,
+		Sizes:    Sizes{1, 2, 3, 4, 5, 6, 0, 0}, SharingRatio: 1.5, Backup: "on", BackupAgeSeconds: 7,
 		Cost: &admin.Cost{Currency: "USD", StorageMonth: 8}, Brokers: []Broker{{Node: "1", Host: "k"}},
 	}
 	if got, err := decode(compressed(sample)); err != nil || !reflect.DeepEqual(got, want) {

@@ -129,6 +129,7 @@ func (r *statusReporter) statusOf(b *upload.Status, topics bool) admin.Status {
 	if rules := r.volume.Broker(); rules != nil {
 		s.Layout = string(rules.Kind())
 	}
+	s.RollAdvice = r.rollAdvice(&s)
 	s.IdleRules, s.IdleRuleWarnings = r.topics.idle()
 	s.ReloadError, s.PendingSettings = r.reloader.unappliedSettings()
 	s.BrokerStarts = startupList(r.volume.Parts().Cold.Startups())

@@ -121,17 +121,25 @@ func (m mount) alsoBecause() string {
 	case !ok:
 		text = "stay local: " + most.why
 	case most.why == string(tier.ReasonActive):
-		text += ": " + LastSegments(m.Layout)
+		text += ": " + LastSegments(m.Layout, m.RollAdvice)
 	}
 	return fmt.Sprintf(" (%s of segments %s)", size(most.bytes), text)
 }
 
 // LastSegments explains why active segments stay local, and names the broker setting that makes
-// them smaller.
-func LastSegments(kind string) string {
+// them smaller. advice is [admin.Status.RollAdvice].
+func LastSegments(kind, advice string) string {
 	text := "the active segment of a partition is never evicted"
-	if b, err := layout.Find(layout.Kind(kind), 0); err == nil && b.SizeSetting() != "" {
-		text += fmt.Sprintf("; a smaller %s on the largest topics keeps less data local", b.SizeSetting())
+	b, err := layout.Find(layout.Kind(kind), 0)
+	switch {
+	case advice != "":
+		return text + "; " + advice
+	case err != nil || b.SizeSetting() == "":
+		return text
 	}
-	return text
+	names := b.SizeSetting()
+	if b.SealSetting() != "" {
+		names += " or " + b.SealSetting()
+	}
+	return text + fmt.Sprintf("; a smaller %s on the largest topics keeps less data local", names)
 }

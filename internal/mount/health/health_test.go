@@ -150,6 +150,15 @@ func TestLastSegmentsOfIggy(t *testing.T) {
 	}
 }
 
+func TestActiveSegmentsFillTheDisk(t *testing.T) {
+	s := healthyStatus()
+	problemCases["disk-high"].change(s)
+	s.RollAdvice = "a shorter segment.ms would save about 1 GiB on orders"
+	if found := Problems(s, now); len(found) != 1 || !strings.Contains(found[0].Cure, s.RollAdvice) {
+		t.Errorf("got %+v", found)
+	}
+}
+
 // TestFencedPartitionsAreNamed checks that the problem lists the paths of fenced partitions, and
 // stays short if there are many.
 func TestFencedPartitionsAreNamed(t *testing.T) {

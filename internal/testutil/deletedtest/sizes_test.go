@@ -1,17 +1,25 @@
+//go:build ci
+
 package deletedtest
 
 import (
 	"math"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/overview"
+	"github.com/tierfs/tierfs/internal/cli/estimate"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/summary"
 	"github.com/tierfs/tierfs/internal/mount/clusterview"
 	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
 // publish writes the sizes of the mount's status summary.
@@ -96,4 +104,66 @@ func compareSizes(w *world, compact bool) {
 			all = all[1:]
 		}
 	}
+}
+
+// A broker rolls a segment and removes one, three times in each period. The estimate gets a plain
+// directory with the same sizes and times.
+func TestEstimatedHistoryMatchesAListing(t *testing.T) {
+	const roll = period / 3
+	for _, compact := range []bool{false, true} {
+		bubble(t, false, func(t *testing.T, w *world) {
+			a := w.keeping("a", 1, func(b *broker) { b.compacted = compact })
+			if compact {
+				a.clean(0, 10, 20, 30)
+			}
+			var listed, listings int64
+			for round := range uint64(9) {
+				a.produce(a.end + perSegment)
+				a.roll()
+				w.after(deleteDelay)
+				if compact {
+					a.clean(0, a.active-perSegment)
+				} else {
+					a.retention(round * perSegment)
+				}
+				w.after(roll - 2*deleteDelay)
+				if round >= 6 {
+					listed += w.listSizes().Removed
+					listings++
+				}
+			}
+			got := w.estimateHistory(roll, compact)
+			t.Logf("compacted: %v; the estimate has %d bytes, and the listings %d on average", compact, got, listed/listings)
+			if math.Abs(float64(got*listings)/float64(listed)-1) > 0.1 {
+				t.Fail()
+			}
+		})
+	}
+}
+
+// estimateHistory runs the estimate just before a roll. A cleaned log has the size of one batch.
+func (w *world) estimateHistory(roll time.Duration, compact bool) int64 {
+	plain := w.broker("plain", 2)
+	plain.fill(oldID, 10, 30, "0 0")
+	if compact {
+		plain.checkpoint("cleaner-offset-checkpoint", 30)
+	}
+	for i, start := range []uint64{10, 20, 30} {
+		began := time.Now().Add(time.Duration(i-3) * roll)
+		size := 2 * len(batch(0))
+		if compact && start < 30 {
+			size /= 4
+		}
+		name := partition + "/" + backing.SegmentName(start)
+		plain.write(name, string(segmenttest.KafkaBatch(start, began, [][]byte{nil})))
+		w.must(os.Truncate(filepath.Join(plain.dir, name), int64(size)))
+		w.must(os.Chtimes(filepath.Join(plain.dir, name), time.Time{}, began.Add(roll)))
+	}
+	c := config.Default()
+	c.Backup.Enabled = true
+	c.Backup.History = config.Duration(period)
+	c.Retention.DeleteGrace = config.Duration(gracePeriod)
+	r, err := estimate.ForSettings(w.t.Context(), []string{plain.dir}, c, nil, func(int64, int64) {})
+	w.must(err)
+	return r.Store.HistoryBytes
 }

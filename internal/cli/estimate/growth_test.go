@@ -1,0 +1,114 @@
+package estimate
+
+import (
+	"fmt"
+	"math"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/volume/retention"
+	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/segment/segmenttest"
+)
+
+// hourly is the size of the batch that a partition of [steadyDir] receives in each hour.
+var hourly = int64(len(hourlyBatch(0, time.Now())))
+
+func hourlyBatch(offset int, at time.Time) []byte {
+	return segmenttest.KafkaBatch(uint64(offset), at, [][]byte{make([]byte, 4000)})
+}
+
+// steadyDir makes a log directory with one partition, which has the records from one hour to before
+// another. The latter is now.
+func steadyDir(t *testing.T, now time.Time, from, to, rollEvery int) string {
+	dir := kafkaDir(t, "c", 0, "slow-0")
+	for base := from; base < to; base += rollEvery {
+		var log []byte
+		for hour := base; hour < min(to, base+rollEvery); hour++ {
+			log = append(log, hourlyBatch(hour, now.Add(time.Duration(hour-to)*time.Hour))...)
+		}
+		write(t, dir+"/slow-0/"+segment.FormatBaseOffset(uint64(base))+".log", log)
+	}
+	return dir
+}
+
+func withBackup() Options {
+	o := options()
+	o.BackupInterval = time.Minute
+	o.DeleteGrace = time.Hour
+	o.History = func(string) time.Duration { return day }
+	return o
+}
+
+func near(t *testing.T, what string, got, want int64) {
+	t.Helper()
+	if math.Abs(float64(got-want)) > 0.1*float64(want) {
+		t.Errorf("%s: got %d, want %d", what, got, want)
+	}
+}
+
+const week = 7 * 24 // hours
+
+// A partition that rolls once a week has the same peak, history and advice on each day.
+func TestFiguresDoNotDependOnTheDay(t *testing.T) {
+	for _, hours := range []int{2, 22, 26, 100, week - 1} {
+		o := withBackup()
+		replica := func() string { return steadyDir(t, o.Now, week, 2*week+hours, week) }
+		r := run(t, o, replica(), replica())
+		at := fmt.Sprintf(" %d hours after a roll", hours)
+		near(t, "the topic's peak"+at, r.Topics[0].PeakBytes, 2*(week+24)*hourly)
+		near(t, "the disks' peak"+at, r.Disk.PeakAfter, 2*(week+24)*hourly)
+		near(t, "the peak without tierfs"+at, r.Disk.PeakBefore, 2*2*week*hourly)
+		near(t, "the saving"+at, r.Topics[0].RollSavesBytes, 2*(week-24)*hourly)
+		near(t, "the history"+at, r.Store.HistoryBytes, 24*hourly)
+		if tail := int64(hours) * hourly; r.Store.TailBytes < tail || r.Store.TailBytes > 2*tail+3*hourly {
+			t.Errorf("the tails%s: %d bytes for an active segment of %d", at, r.Store.TailBytes, tail)
+		}
+	}
+}
+
+func TestPeak(t *testing.T) {
+	for name, tc := range map[string]struct {
+		from, to, rollEvery int
+		change              func(*retention.Rule)
+		peak, saving        int64 // in hours
+	}{
+		"before the first roll": {0, 30, week, nil, week + 24, week - 24},
+		"frequent rolls":        {0, 100, 12, nil, 36, 0},
+		"Kafka deletes sooner":  {48, 100, 24, func(r *retention.Rule) { r.Age = 30 * day }, 72, 0},
+		"a limit on the size":   {0, 122, 24, func(r *retention.Rule) { r.Age, r.Size = retention.Unlimited, 60*hourly }, 60, 0},
+	} {
+		o := options()
+		rule := o.Rule("")
+		if tc.change != nil {
+			tc.change(&rule)
+		}
+		o.Rule = func(string) retention.Rule { return rule }
+		topic := run(t, o, steadyDir(t, o.Now, tc.from, tc.to, tc.rollEvery)).Topics[0]
+		near(t, name, topic.PeakBytes, tc.peak*hourly)
+		near(t, name+", the saving", topic.RollSavesBytes, tc.saving*hourly)
+	}
+}
+
+func TestWriteRequests(t *testing.T) {
+	o := options()
+	r := run(t, o, steadyDir(t, o.Now, 0, 50, 8), steadyDir(t, o.Now, 0, 50, 8))
+	near(t, "writes", r.Store.WritesPerMonth, 3*30*(writesFirst+writesFurther))
+}
+
+func TestNoHistoryBeforeTheFirstDeletion(t *testing.T) {
+	o := withBackup()
+	near(t, "history", run(t, o, steadyDir(t, o.Now, 0, 50, 8)).Store.HistoryBytes, 0)
+}
+
+// The backup uploads a compacted log, and keeps the input of its weekly pass for a day.
+func TestBackupOfACompactedTopic(t *testing.T) {
+	o := withBackup()
+	dir := steadyDir(t, o.Now, 0, week+50, week)
+	write(t, dir+"/cleaner-offset-checkpoint", []byte("0\n1\nslow 0 168\n"))
+	r := run(t, o, dir)
+	near(t, "segments", r.Store.Bytes, week*hourly)
+	near(t, "history", r.Store.HistoryBytes, 2*week*hourly/7)
+	near(t, "evicted", r.Disk.Moved, 0)
+	near(t, "segments without the backup", run(t, options(), dir).Store.Bytes, 0)
+}

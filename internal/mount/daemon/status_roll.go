@@ -1,0 +1,46 @@
+package daemon
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/internal/volume/retention"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/tier"
+)
+
+// rollAdvice returns what a shorter segment.ms would save on which topics, or "" unless the active
+// segments are a considerable part of the local data.
+func (r *statusReporter) rollAdvice(s *admin.Status) string {
+	if s.Layout != string(layout.Kafka) || s.NotEvictableBytes[string(tier.ReasonActive)] <= s.Bytes["local"]/4 {
+		return ""
+	}
+	c := r.settings.current()
+	savings := map[string]retention.RollSaving{}
+	for _, p := range r.volume.Partitions() {
+		_, local := p.Survey()
+		if len(local) == 0 || p.Reason() != "" || p.Compacted() {
+			continue
+		}
+		use, err := local[len(local)-1].File.Usage()
+		if err != nil { // the broker has just deleted the segment
+			continue
+		}
+		topic := p.Name().Topic
+		rule := retention.Rule(settings.Retention(c, topic))
+		savings[topic] = retention.RollSaving{Topic: topic, Roll: rule.AdvisedRoll(), Bytes: savings[topic].Bytes + rollSaving(rule, use)}
+	}
+	return retention.RollAdvice(slices.Collect(maps.Values(savings)))
+}
+
+// rollSaving returns the part of an active segment that would be in sealed segments with the advised
+// segment.ms. Kafka rolls a segment only when it appends a record, so idle time does not count.
+func rollSaving(rule retention.Rule, active tier.Usage) int64 {
+	written := active.Modified.Sub(active.Created)
+	if !rule.Tiered || written < rule.AdvisedRoll()*3/2 {
+		return 0
+	}
+	return int64(float64(active.Allocated) * (1 - float64(rule.AdvisedRoll())/float64(written)))
+}
