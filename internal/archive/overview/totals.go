@@ -7,7 +7,7 @@ import (
 )
 
 // isDead reports whether only the volume's objects still count, and not its disk.
-func (v *Volume) isDead() bool { return v.Health == Silent }
+func (v *Volume) isDead() bool { return v.Health == Silent || v.Health == Replaced }
 
 // totalsOf corrects the volumes' parts of the store, and sums up their summaries.
 func totalsOf(volumes []Volume) Totals {

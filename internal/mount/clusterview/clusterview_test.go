@@ -62,6 +62,8 @@ func TestPublishesWithHeartbeatsAndChanges(t *testing.T) {
 			{"first heartbeat", func() { m.heartbeat = time.Now() }, 1},
 			{"end of the scan", func() { m.status.Unread = 0 }, 1},
 			{"other figures", func() { m.status.Disk.Used++ }, 0},
+			{"far more in the store", func() { m.status.Stored.Bytes = 100 }, 1},
+			{"a little more", func() { m.status.Stored.Bytes++ }, 0},
 			{"a problem", func() { m.status.Problems = []admin.Problem{{Code: "paused", Problem: "for 1 minute"}} }, 1},
 			{"another text", func() { m.status.Problems[0].Problem = "for 2 minutes" }, 0},
 			{"next heartbeat", func() { m.heartbeat = time.Now() }, 1},

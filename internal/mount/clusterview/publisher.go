@@ -38,7 +38,8 @@ const (
 	writeAlert = "status-summary"
 )
 
-// Publisher writes a mount's summary after each heartbeat, and at each change of its health.
+// Publisher writes a mount's summary after each heartbeat, at each change of its health, and after a
+// large change of its size in the store.
 type Publisher struct {
 	Store          objstore.Store
 	Prefix, Volume string
@@ -54,6 +55,7 @@ type Publisher struct {
 	Log       *slog.Logger
 
 	published *summary.Summary // nil if the content of the object is unknown
+	written   time.Time        // when published was written
 	heartbeat time.Time        // the last one before published
 	failing   bool             // the current failure has been logged
 	changes   time.Time        // each published change advances it by changeInterval
@@ -101,7 +103,7 @@ func (p *Publisher) check(ctx context.Context) time.Duration {
 	began := time.Now()
 	s := p.Summary()
 	next := min(max(checkCostFactor*time.Since(began), minCheckInterval), maxCheckInterval)
-	if p.published != nil && heartbeat.Equal(p.heartbeat) {
+	if p.published != nil && heartbeat.Equal(p.heartbeat) && !p.sizesOutdated(s) {
 		if sameHealth(s, p.published) || p.changes.Sub(began) > (changeBurst-1)*changeInterval {
 			return next
 		}
@@ -119,10 +121,20 @@ func (p *Publisher) check(ctx context.Context) time.Duration {
 		return max(next, retryDelay)
 	}
 	p.published = s
+	p.written = began
 	p.heartbeat = heartbeat
 	p.failing = false
 	alert.Clear(p.Log, writeAlert)
 	return next
+}
+
+// sizesOutdated reports whether a size in the store has changed by more than 5 % since a summary that
+// is at least changeInterval old.
+func (p *Publisher) sizesOutdated(s *summary.Summary) bool {
+	differs := func(a, b int64) bool { return max(a-b, b-a) > a/20 }
+	old := p.published
+	changed := differs(s.Stored+s.Saved, old.Stored+old.Saved) || differs(s.Tails, old.Tails) || differs(s.Removed, old.Removed)
+	return changed && time.Since(p.written) >= changeInterval
 }
 
 // sameHealth reports whether two summaries differ at most in their figures and texts.
