@@ -60,6 +60,9 @@ type reader struct {
 // names returns the possible names of volumes.
 func (r reader) names(ctx context.Context) ([]string, error) {
 	names, err := listing.Below(r.store, r.prefix).Directories(ctx)
+	names = slices.AppendSeq(names, maps.Keys(r.summaries)) // a mount without its name has only a summary
+	slices.Sort(names)
+	names = slices.Compact(names)
 	return slices.DeleteFunc(names, func(name string) bool { return !backing.ValidName(name) }), err
 }
 
