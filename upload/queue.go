@@ -83,7 +83,8 @@ func (q *partitionQueue) advance(r result, now time.Time) bool {
 	}
 	i := slices.IndexFunc(q.following, func(s tier.Segment) bool { return s.File == r.a.s.File })
 	if i < 0 && !q.isFirst(r.a) {
-		return false
+		// A listing has overtaken the result. Another one would overtake the window's next results.
+		return true
 	}
 	if !postponed {
 		delete(q.rejected, r.a.s.Start)
