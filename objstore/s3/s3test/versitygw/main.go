@@ -47,7 +47,7 @@ func serve(ctx context.Context, dir, addr, region, access, secret string) error 
 	defer cancel()
 	done := make(chan error, 1)
 	go func() {
-		done <- embedgw.RunVersityGW(ctx, store, &embedgw.Config{
+		done <- embedgw.RunVersityGW(ctx, sendfileStore{store}, &embedgw.Config{
 			RootUserAccess: access, RootUserSecret: secret, Region: region,
 			Ports: []string{addr}, MaxConnections: 512, MaxRequests: 512, MultipartMaxParts: 10000,
 			KeepAlive: true, Quiet: true,
