@@ -290,3 +290,18 @@ func TestCallOfARealThread(t *testing.T) {
 	sender.Wait()
 	unix.Close(pair[0])
 }
+
+// Once a segment's sends fail, a send does not make another network thread wait for its whole budget.
+func TestFailingSendYields(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newFakeKafka(t)
+		k.set(otherThread, sendfile(segmentFD))
+		if took, _ := k.read(sendfile(segmentFD), 0, page); took != firstBudget {
+			t.Errorf("the first send waits for %v", took)
+		}
+		took, err := k.read(sendfile(segmentFD), 0, page)
+		if took > 2*samplePeriod || !errors.Is(err, errSenderWaits) || !errors.Is(err, errSend) {
+			t.Errorf("its retry: %v after %v", err, took)
+		}
+	})
+}

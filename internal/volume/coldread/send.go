@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 )
 
@@ -50,7 +51,7 @@ func (r *coldRead) send(ctx context.Context) error {
 	}
 	// The kernel repeats a failed read-ahead at once, and those bytes have used up their time.
 	repeated := r.Segment.failedReadAhead.Load().covers(r.Off, len(r.Buf), began)
-	err = r.tryWithin(ctx, r.sendBudget(repeated, began))
+	err = r.trySend(ctx, r.sendBudget(repeated, began))
 	if IsFinal(err) {
 		r.Segment.recordFailure(r.Off, len(r.Buf), err)
 		r.prepareRetry(err)
@@ -85,6 +86,24 @@ func (r *coldRead) prepareRetry(err error) {
 	r.Segment.failedSend.Store(r.failure(err))
 	from := max(0, r.Off-largestSend)
 	r.recoverFile(from, r.Off+2*usualSend-from)
+}
+
+// trySend is like tryWithin. If the segment's sends are already failing, it stops as soon as another
+// network thread waits for the same pages. That wait is not charged to the other thread's budget, so
+// its producers could wait for the budgets of all network threads in turn.
+func (r *coldRead) trySend(ctx context.Context, budget time.Duration) error {
+	if budget == 0 || r.Segment.recentFailedSend(time.Now()) == nil {
+		return r.tryWithin(ctx, budget)
+	}
+	inode := sync.OnceValue(r.Inode)
+	wait, stop := watch(ctx, samplePeriod, func(now time.Time) error {
+		if r.p.threads.queuedBehind(inode, r.Off, len(r.Buf), now).senders > 0 {
+			return errSenderWaits
+		}
+		return nil
+	})
+	defer stop()
+	return causeOf(ctx, wait, r.tryWithin(wait, budget))
 }
 
 // tryWithin waits for the data for what the thread has left of a budget of the given size.
