@@ -105,8 +105,11 @@ func (l Location) WriteIndex(ctx context.Context, s objstore.Store, x *Index) er
 	if err != nil {
 		return err
 	}
-	written := map[string]string{writtenKey: strconv.FormatInt(x.Written.UnixNano(), 10)}
-	_, err = put(ctx, s, active, l.IndexKey(), objstore.BytesBody(b), objstore.PutOptions{Metadata: written})
+	metadata := map[string]string{writtenKey: strconv.FormatInt(x.Written.UnixNano(), 10)}
+	if x.Summary != nil {
+		metadata[summaryKey] = x.Summary.metadata()
+	}
+	_, err = put(ctx, s, active, l.IndexKey(), objstore.BytesBody(b), objstore.PutOptions{Metadata: metadata})
 	return err
 }
 
@@ -137,7 +140,7 @@ func (l Location) WritePack(ctx context.Context, s objstore.Store, p *Pack) (Sto
 	if err != nil {
 		return StoredPack{}, err
 	}
-	body, err := put(ctx, s, active, l.PackKey(p.ID), objstore.Body{R: p, Size: p.size, CRC64NVME: p.crc.Sum64()}, objstore.PutOptions{})
+	body, err := put(ctx, s, active, l.PackKey(p.ID), p.body(), objstore.PutOptions{})
 	if err != nil || active == nil {
 		return StoredPack{Size: body.Size}, err
 	}

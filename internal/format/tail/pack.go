@@ -9,6 +9,8 @@ import (
 
 	"github.com/minio/crc64nvme"
 	"github.com/zeebo/xxh3"
+
+	"github.com/tierfs/tierfs/objstore"
 )
 
 const (
@@ -81,6 +83,10 @@ func checksum(piece uint64, id PackID, position int64) uint64 {
 
 // Size returns the size of the pack in bytes, including the piece that is being written.
 func (p *Pack) Size() int64 { return p.size + p.written }
+
+func (p *Pack) body() objstore.Body {
+	return objstore.Body{R: p, Size: p.size, CRC64NVME: p.crc.Sum64()}
+}
 
 // Empty reports whether the pack has no pieces.
 func (p *Pack) Empty() bool { return len(p.parts) == 1 }

@@ -44,6 +44,16 @@ type Index struct {
 	// Encrypted has an entry for each of these packs that is encrypted. The key saves the GET of the
 	// pack's header. It is nil if the index has been stored without encryption since.
 	Encrypted map[PackID]*codec.FileKey
+	// Summary, unless it is nil, goes into the object's metadata. Readers get it from [SummaryOf].
+	Summary *Summary
+}
+
+// EstimatedSize returns the approximate size of the stored index, in bytes.
+func (x *Index) EstimatedSize() (size int64) {
+	for _, p := range x.Entries() {
+		size += int64(20 + 4*len(p.Epochs) + 5*len(p.Pieces))
+	}
+	return size
 }
 
 // AddPack records a stored pack.

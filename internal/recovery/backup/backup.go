@@ -3,9 +3,11 @@
 // docs/backup.md describes the guarantees.
 //
 // In each round the backup compares its index with the local logs, reads the indexes of the other
-// replicas, uploads what none of them has in packs, and then stores its index. A round has one pack,
-// or several in parallel if one connection would take too long (sizing.go). After that it merges
-// small pieces into a further pack, which the next round's index refers to.
+// replicas or their summaries (summary.go), uploads what none of them has in packs, and then stores
+// its index.
+//
+// A round has one pack, or several in parallel if one connection would take too long (sizing.go).
+// After that it merges small pieces into a further pack, which the next round's index refers to.
 //
 // The store never has an index that refers to a missing pack: a pack is stored before the first
 // index that has it, and deleted a grace period after an index without it was stored. The backup
@@ -48,8 +50,11 @@ type Options struct {
 	// MinRound is the number of bytes that a round may upload, however slow the store is. It also
 	// limits the merges of a round. 0 means 1 GiB.
 	MinRound int64
-	Now      func() time.Time // nil means time.Now
-	Log      *slog.Logger     // may be nil
+	// MinSavings is the number of bytes that a summary must save all peers together, to be worth its
+	// PUT. 0 means 512 KiB.
+	MinSavings int64
+	Now        func() time.Time // nil means time.Now
+	Log        *slog.Logger     // may be nil
 }
 
 // Backup is the backup of one volume. Status and Flow may be called at any time, and all other
@@ -96,6 +101,7 @@ func New(o Options) *Backup {
 	}
 	o.MaxPack = cmp.Or(o.MaxPack, 1<<30)
 	o.MinRound = cmp.Or(o.MinRound, 1<<30)
+	o.MinSavings = cmp.Or(o.MinSavings, 512<<10)
 	return &Backup{opt: o, mergeBudget: o.MinRound, progress: progress{logs: map[string]*marks{}}}
 }
 

@@ -24,9 +24,12 @@ type model struct {
 // TestModel checks after every round that all stored batches were committed and have their packs, and
 // after every interval that the batches that are three intervals old are in the store.
 func TestModel(t *testing.T) {
-	for seed := range uint64(scale(3, 64)) {
+	for seed := range uint64(scale(6, 64)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			m := &model{world: newWorld(t, 3), random: rand.New(rand.NewPCG(seed, 0)), committed: map[string]bool{}}
+			if seed%2 == 1 {
+				m.useSummaries()
+			}
 			for range 150 {
 				m.interval()
 			}
@@ -137,6 +140,7 @@ func (m *model) round(n *node) {
 	}
 	if err := n.Round(m.Context()); !faulty {
 		m.must(err)
+		m.must(n.ComparePeers(m.Context()))
 	}
 	m.store.SetHook(nil)
 	m.store.SetAfter(nil)

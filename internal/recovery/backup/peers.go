@@ -36,20 +36,27 @@ type peers struct {
 	readAll int // further rounds in which the indexes without a common partition are read too
 }
 
-// peer is the part of another volume's index that concerns this volume.
+// peer is what this volume knows about another.
 type peer struct {
+	excerpt
 	info    objstore.Info // of the version that was read
 	changed time.Time     // when this version was first seen; zero if it is the first that was seen
 	seen    time.Time     // like changed, but also set for the first version
-	volume  string
-	running bool
 	// stale is set if this version is so old that the volume's segments and manifests may be gone:
 	// `tierfs gc` keeps the index of a volume that it removes if the packs are needed, and so does a
 	// new volume that takes the name.
 	stale bool
 	// dead is set if this version has stayed in place although the peer had records to publish.
-	dead     bool
+	dead bool
+}
+
+// excerpt is the part of another volume's index that concerns this volume.
+type excerpt struct {
+	volume   string
+	running  bool
 	replicas map[replicaKey]peerReplica
+	common   []fingerprint // of the replicas that both indexes have
+	digest   uint64        // of all the peer's fingerprints; 0 if this volume has got a replica since
 }
 
 // peerReplica is a current replica of a peer.
@@ -87,9 +94,13 @@ func (r *round) refreshPeers(ctx context.Context, added bool) {
 	}
 	var g errgroup.Group
 	g.SetLimit(peerConcurrency)
+	own := r.state.ownReplicas()
 	for at, p := range ps.all {
+		if added {
+			p.digest = 0
+		}
 		if discover || ps.readAll > 0 || len(p.replicas) > 0 {
-			g.Go(func() error { return r.readPeer(ctx, at, p, added) })
+			g.Go(func() error { return r.readPeer(ctx, at, p, own, added) })
 		}
 	}
 	if err := g.Wait(); err != nil {
@@ -132,15 +143,15 @@ func (r *round) discover(ctx context.Context) error {
 }
 
 // readPeer updates a peer if its index has changed, or if again is set.
-func (r *round) readPeer(ctx context.Context, at tail.Location, p *peer, again bool) error {
+func (r *round) readPeer(ctx context.Context, at tail.Location, p *peer, own ownReplicas, again bool) error {
 	info, err := r.opt.Store.Head(ctx, at.IndexKey())
 	same := err == nil && tail.Unchanged(info, p.info)
 	if same && !again {
 		return nil
 	}
-	var x *tail.Index
+	var e excerpt
 	if err == nil {
-		x, err = at.ReadIndex(ctx, r.opt.Store, info.Size)
+		e, err = r.readExcerpt(ctx, at, info, p.excerpt, own)
 	}
 	if errors.Is(err, keyring.ErrKey) { // the peer covers nothing until a later search can read it
 		*p = peer{}
@@ -161,32 +172,59 @@ func (r *round) readPeer(ctx context.Context, at tail.Location, p *peer, again b
 		p.dead = false
 	}
 	p.info = info
-	p.volume = x.Volume
-	p.running = x.State == tail.Running
-	p.replicas = map[replicaKey]peerReplica{}
-	// An index of the same volume id in another directory is a copy.
-	if id := r.state.id; x.Clone || x.Cluster != id.Cluster || x.Volume == id.ID || x.State == tail.Disabled {
-		return nil
+	p.excerpt = e
+	return nil
+}
+
+// readExcerpt reads a peer's summary, or else its whole index. before is the previous excerpt.
+func (r *round) readExcerpt(ctx context.Context, at tail.Location, index objstore.Info, before excerpt, own ownReplicas) (excerpt, error) {
+	if summary := tail.SummaryOf(index); summary != nil {
+		e, err := r.readSummary(ctx, at, summary, before, own)
+		if !errors.Is(err, errMismatch) && !objread.IsObjectFault(err) {
+			return e, err
+		}
 	}
+	x, err := at.ReadIndex(ctx, r.opt.Store, index.Size)
+	if err != nil {
+		return excerpt{}, err
+	}
+	all := fingerprintsOf(x)
+	e := excerpt{volume: x.Volume, running: x.State == tail.Running, common: own.among(all), digest: xxh3.Hash(encodeFingerprints(all))}
+	if !x.Clone && x.State != tail.Disabled && r.state.cooperatesWith(at, x.Volume) {
+		e.replicas = currentReplicas(x, func(key replicaKey) bool { return r.state.replicas[key] != nil })
+	}
+	return e, nil
+}
+
+// cooperatesWith reports whether an index is that of another volume of the same cluster. An index of
+// the same volume id in another directory is a copy.
+func (s *state) cooperatesWith(at tail.Location, volume string) bool {
+	return at.ID == tail.IDOf(volume, s.id.Cluster) && volume != s.id.ID
+}
+
+// currentReplicas returns the wanted replicas of an index that are not removed.
+func currentReplicas(x *tail.Index, wanted func(replicaKey) bool) map[replicaKey]peerReplica {
+	replicas := map[replicaKey]peerReplica{}
 	for _, one := range x.Partitions {
-		if key := (replicaKey{one.Name, one.TopicID}); one.Removed.IsZero() && r.state.replicas[key] != nil {
-			p.replicas[key] = peerReplica{epochs: one.Epochs, start: one.Start, uploaded: one.Uploaded, watermark: one.Watermark, pieces: spansOf(one.Pieces)}
+		if key := (replicaKey{one.Name, one.TopicID}); one.Removed.IsZero() && wanted(key) {
+			pieces := slices.Clone(spansOf(one.Pieces)) // frees the capacity for one span per piece
+			replicas[key] = peerReplica{epochs: one.Epochs, start: one.Start, uploaded: one.Uploaded, watermark: one.Watermark, pieces: pieces}
 		}
 	}
 	for _, one := range x.History {
 		key := replicaKey{one.Name, one.TopicID}
-		other, common := p.replicas[key]
+		other, common := replicas[key]
 		switch {
 		case !common:
 			continue
 		case one.Cleaned:
-			other.cleaned = append(other.cleaned, spansOf(one.Pieces)...)
+			other.cleaned = append(other.cleaned, spansOf(one.Pieces)...).joined()
 		default:
-			other.removed = append(other.removed, spansOf(one.Pieces)...)
+			other.removed = append(other.removed, spansOf(one.Pieces)...).joined()
 		}
-		p.replicas[key] = other
+		replicas[key] = other
 	}
-	return nil
+	return replicas
 }
 
 // coverage returns the offsets of a replica's history that the peers have stored. The pieces of a

@@ -310,6 +310,7 @@ func (r *round) writeIndex(ctx context.Context, writer tail.State) error {
 		if err := r.confirmOwner(ctx); err != nil {
 			return err
 		}
+		x.Summary = r.writeSummary(ctx, x)
 		s.uncertain = true
 		if err := s.at.WriteIndex(ctx, r.opt.Store, x); err != nil {
 			return err

@@ -32,6 +32,8 @@ type world struct {
 	nodes []*node
 	log   [][]byte // the batches that commit has produced, two offsets each
 	epoch int32
+
+	minSavings int64
 }
 
 type node struct {
@@ -56,6 +58,7 @@ func newWorld(t *testing.T, nodes int) *world {
 // restart gives a node a new backup, whose options change may modify.
 func (w *world) restart(n *node, change func(*backup.Options)) {
 	o := backup.Options{Volume: n.Volume, Store: w.store, Interval: interval, KeepDeleted: keepDeleted, Now: func() time.Time { return w.now }}
+	o.MinSavings = w.minSavings
 	if change != nil {
 		change(&o)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -54,11 +55,18 @@ func (w *Watcher) chooseRole(ctx context.Context, current *clusterstate.State) *
 	return l
 }
 
+// CopyRate is the number of bytes per interval that a follower downloads for its copies of the state,
+// at most and on average.
+const CopyRate = 128 << 10
+
 // copyIsDue reports whether a follower's state is too old. Each volume keeps a copy of the state, so
 // that the state outlasts the removal of the writer's volume.
 func (w *Watcher) copyIsDue(l *clusterstate.Lease) bool {
 	if w.state == nil {
 		return true
+	}
+	if time.Now().Before(w.nextCopy) {
+		return false
 	}
 	topics, _ := knownNames(w.state)
 	return len(topics) != l.Topics || l.Saved.Sub(w.state.Captured) >= clusterstate.RefreshIntervals*w.opt.Interval
@@ -73,6 +81,9 @@ func (w *Watcher) copyState(ctx context.Context, l *clusterstate.Lease, current 
 		return err
 	}
 	w.copied = l.Saved
+	if info, err := b.Store.Head(ctx, storefmt.ClusterStateKey(b.Prefix, l.Volume)); err == nil {
+		w.nextCopy = time.Now().Add(w.opt.Interval / CopyRate * time.Duration(info.Size))
+	}
 	if other == nil || other.Cluster != current.Cluster || !valid && current.Replaces(other) {
 		return nil
 	}

@@ -58,6 +58,7 @@ type Watcher struct {
 	draft        *draft    // the point that waits for a transaction, if any
 	leaseWritten time.Time // of the lease that the last round has read
 	copied       time.Time // [clusterstate.Lease.Saved] at the last copy
+	nextCopy     time.Time // before which a follower makes no other; see [CopyRate]
 
 	previous  *clusterstate.Point // the last point that this mount has written as the writer, or nil
 	expiryDue time.Time           // when the writer next lists the points

@@ -99,6 +99,11 @@ func Simulate(ctx context.Context, load Load) (Costs, error) {
 
 func partitionName(i int) string { return fmt.Sprintf("events.of.service-%d-%d", i/20, i%20) }
 
+func randomTopicID(random *rand.Rand) string {
+	be := binary.BigEndian
+	return base64.RawURLEncoding.EncodeToString(be.AppendUint64(be.AppendUint64(nil, random.Uint64()), random.Uint64()))
+}
+
 // newCluster returns the volumes. Their topics have 20 partitions each.
 func newCluster(brokers, partitions int, random *rand.Rand) (volumes []*Volume) {
 	for i := range brokers {
@@ -107,7 +112,7 @@ func newCluster(brokers, partitions int, random *rand.Rand) (volumes []*Volume) 
 	var topicID string
 	for i := range partitions {
 		if i%20 == 0 {
-			topicID = base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, random.Uint64()), random.Uint64()))
+			topicID = randomTopicID(random)
 		}
 		start := random.Uint64N(1 << 30)
 		for _, v := range volumes {
