@@ -38,8 +38,12 @@ func (d *daemon) newBackup() *backup.Backup {
 	store.Throttle = func(ctx context.Context, body io.ReaderAt) io.ReaderAt {
 		return d.background.Throttle(ctx, flow.Count(body, &d.throughput.backupSent, 1))
 	}
+	var points *backup.Points
+	if d.kafka != nil && c.Backup.Enabled {
+		points = &backup.Points{Newest: d.kafka.NewestPoint, Checkpointed: volume.Checkpointed}
+	}
 	return backup.New(backup.Options{
-		Volume: volume, Store: store,
+		Volume: volume, Store: store, Points: points,
 		Interval: c.Backup.Interval.Std(), KeepDeleted: c.Backup.KeepDeleted.Std(), Disabled: !c.Backup.Enabled, Log: d.log,
 		History: d.history, Unsaved: d.volume.Parts().Removals.Unsaved(),
 		Concurrency: d.background.Concurrency,

@@ -39,6 +39,8 @@ type Options struct {
 	// Unsaved receives when Kafka has removed records that may be in no store. The next round then
 	// begins early, because the broker soon deletes their files. It may be nil.
 	Unsaved <-chan struct{}
+	// Points is nil without a connection to Kafka. The rounds are then simply an interval apart.
+	Points *Points
 	// Disabled makes the backup delete the tails that an earlier mount has stored. It first gives the
 	// other replicas the time to upload those records.
 	Disabled bool
@@ -147,49 +149,30 @@ func (b *Backup) Run(ctx context.Context) {
 	defer cancel()
 	watching.Go(func() { b.watch(ctx) })
 	var merged, began time.Time
-	for delay := min(time.Second, b.opt.Interval); ; { // the mount claims the volume meanwhile
-		if !b.await(ctx, delay, began) {
+	due := time.Now().Add(min(time.Second, b.opt.Interval)) // the mount claims the volume meanwhile
+	for regular := false; ; {
+		waited := b.await(ctx, due, began, regular)
+		if ctx.Err() != nil {
 			return
 		}
 		began = time.Now()
-		r := &round{merge: began.Sub(merged) >= b.opt.Interval/2, due: began.Add(b.opt.Interval)}
+		r := &round{merge: began.Sub(merged) >= b.opt.Interval/2, due: b.nextDue(began, waited)}
 		if r.merge {
 			merged = began
 		}
 		_ = b.run(ctx, r) // logged, and shown in the status
-		delay = time.Until(r.due)
 		switch {
 		case b.Status().Deleted:
 			return
 		case !r.stored && !r.owner: // it has read no segments, so it is cheap to repeat
-			delay = min(retryDelay, b.opt.Interval)
+			due, regular = time.Now().Add(min(retryDelay, b.opt.Interval)), false
 		case r.stored && r.backlog:
-			delay = 0
+			due, regular = time.Now(), false
+		default:
+			due, regular = r.due, true
 		}
-		if delay > 0 || !r.stored {
+		if time.Until(due) > 0 || !r.stored {
 			b.meter.setLimit(flow.None)
-		}
-	}
-}
-
-// await waits for the next round, and returns false if ctx has ended. After a removal of unsaved
-// records, it waits only for the broker's other removals, and until the previous round is a quarter of
-// an interval ago.
-func (b *Backup) await(ctx context.Context, delay time.Duration, previous time.Time) bool {
-	regular := time.After(delay)
-	unsaved := b.opt.Unsaved
-	var early <-chan time.Time
-	for {
-		select {
-		case <-ctx.Done():
-			return false
-		case <-regular:
-			return true
-		case <-early:
-			return true
-		case <-unsaved:
-			unsaved = nil
-			early = time.After(max(time.Second, min(b.opt.Interval/4, 15*time.Second)-time.Since(previous)))
 		}
 	}
 }

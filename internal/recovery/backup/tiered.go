@@ -126,6 +126,9 @@ func (t *Tiered) SetHasTails(has bool) error {
 // Watermarks implements [Volume].
 func (t *Tiered) Watermarks() (map[string]uint64, error) { return t.checkpoint(storefmt.WatermarkFile) }
 
+// Checkpointed implements [Points.Checkpointed].
+func (t *Tiered) Checkpointed() time.Time { return modified(t.Root, storefmt.WatermarkFile) }
+
 // checkpoint returns the offsets in one of Kafka's checkpoint files, by partition name.
 func (t *Tiered) checkpoint(name string) (map[string]uint64, error) {
 	b, err := readOptional(t.Root, name)

@@ -55,6 +55,19 @@ func (w *Watcher) chooseRole(ctx context.Context, current *clusterstate.State) *
 	return l
 }
 
+// NewestPoint returns when the state of the newest known point was captured, or zero. A follower reads
+// the lease for that.
+func (w *Watcher) NewestPoint(ctx context.Context) time.Time {
+	b, latest := w.opt.Backup, w.Latest()
+	if w.followed.Load() != nil && latest != nil && !b.Suspended() {
+		// The next round reports an error.
+		if l, err := clusterstate.ReadLease(ctx, b.Store, b.Prefix, latest.Cluster); err == nil {
+			return l.Point
+		}
+	}
+	return w.progress.Load().Point
+}
+
 // CopyRate is the number of bytes per interval that a follower downloads for its copies of the state,
 // at most and on average.
 const CopyRate = 128 << 10

@@ -98,7 +98,7 @@ func (s *saver) save(ctx context.Context, state *clusterstate.State) error {
 		state.Captured.Sub(stored.Captured).Abs() < clusterstate.RefreshIntervals*s.interval {
 		return nil
 	}
-	if time.Since(s.attempted) < s.interval {
+	if intervalOf(time.Now(), s.interval).Equal(intervalOf(s.attempted, s.interval)) {
 		return s.failed
 	}
 	if err := s.CheckOwner(ctx); err != nil {

@@ -6,7 +6,7 @@
 // writer's state now and then. A follower steps in when the lease has expired.
 //
 // The package guarantees:
-//   - No method but Run waits for Kafka or the store.
+//   - No method but Run and NewestPoint waits for Kafka or the store.
 //   - What cannot be read keeps its previous value, and the state records the failure.
 //   - The saved state is replaced only after it has been read, and at most once per interval.
 //   - A point is written only after all transactions that were open at its commits have ended.
@@ -120,6 +120,7 @@ func (w *Watcher) Run(ctx context.Context) {
 		delay := w.opt.Interval
 		if w.round(ctx) {
 			backoff = minBackoff
+			delay = w.untilNextRound()
 		} else {
 			delay = min(delay, backoff)
 			backoff = min(2*backoff, maxBackoff)
@@ -130,6 +131,21 @@ func (w *Watcher) Run(ctx context.Context) {
 		case <-time.After(delay):
 		}
 	}
+}
+
+// untilNextRound makes the points begin at the multiples of the interval, where the backups of all
+// volumes expect them. The followers keep their own times, so that they do not all step in at once.
+func (w *Watcher) untilNextRound() time.Duration {
+	if w.opt.Backup == nil || w.followed.Load() != nil {
+		return w.opt.Interval
+	}
+	return time.Until(intervalOf(time.Now(), w.opt.Interval).Add(w.opt.Interval))
+}
+
+// intervalOf returns the multiple of the interval that a time belongs to. A timer can fire slightly
+// early by the wall clock.
+func intervalOf(t time.Time, interval time.Duration) time.Time {
+	return t.Add(interval / 100).Truncate(interval)
 }
 
 // round captures and saves the state, and reports whether the capture succeeded.
