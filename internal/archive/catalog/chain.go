@@ -46,6 +46,8 @@ func (cb *chainBuilder) decideChain() {
 	cb.Segments, cb.Next = chain, cb.end(chain)
 	if last := cb.lastStranded(all); last != nil {
 		holes = append(holes, hole{cb.Next, last.End})
+	} else if len(holes) == 0 {
+		cb.reportUnreached(all)
 	}
 	for _, h := range holes {
 		if !cb.reportHole(h, all) {
@@ -293,6 +295,29 @@ func (cb *chainBuilder) lastStranded(all []*Segment) (last *Segment) {
 	return last
 }
 
+const whyUnaligned = "they are only in a segment whose base offset does not follow the end of another segment"
+
+// reportUnreached reports the preferred segments beyond the chain. Only a chain through a running
+// replica's private objects, with other boundaries, would lead to their offsets.
+func (cb *chainBuilder) reportUnreached(all []*Segment) {
+	next := cb.Next
+	for _, s := range all {
+		if slices.ContainsFunc(s.Copies, cb.preferred) {
+			next = max(next, s.End+1)
+		}
+	}
+	if next > cb.Next {
+		cb.addPending(hole{cb.Next, next - 1}, "the store has", whyUnaligned)
+	}
+}
+
+// addPending reports that the log ends at a hole. A recent heartbeat does not show that a replica is
+// still running: the cluster may have been lost since, or the store may be a copy.
+func (cb *chainBuilder) addPending(h hole, evidence, why string) {
+	cb.add(Pending, h.from, Unbounded, "the log ends before offset %d although %s later records; a replica has a recent heartbeat, "+
+		"but has the rest only if it has survived. Offsets %d to %d cannot be used: %s", h.from, evidence, h.from, h.to, why)
+}
+
 // reportHole adds the finding for a hole. It returns false if the log now ends before the hole.
 func (cb *chainBuilder) reportHole(h hole, all []*Segment) bool {
 	why := cb.whyMissing(h, "no replica has uploaded them, or the upload is lost together with its manifest")
@@ -309,12 +334,11 @@ func (cb *chainBuilder) reportHole(h hole, all []*Segment) bool {
 		case !lost && cb.Compacted:
 			why = "they are only in compacted segments that no usable manifest leads to"
 		case !lost:
-			why = "they are only in a segment whose base offset does not follow the end of another segment"
+			why = whyUnaligned
 		}
 	}
 	if !lost && cb.replicaSupplies(h) {
-		cb.add(Pending, h.from, Unbounded, "the log ends before offset %d although the store has later records; "+
-			"a running replica will supply the rest. Offsets %d to %d cannot be used: %s", h.from, h.from, h.to, why)
+		cb.addPending(h, "the store has", why)
 		cb.EndBefore(h.from)
 		return false
 	}

@@ -323,7 +323,7 @@ func (l *Log) ReportOpen(ctx context.Context, open []kafkalog.Transaction) error
 	advice := "No running replica has the end of the transaction, so read_committed " +
 		"consumers will block there indefinitely. After the broker has started, run"
 	if len(l.Running) > 0 {
-		advice = "A running replica will supply the end of the transaction. Only if read_committed consumers block there, run"
+		advice = "A replica with a recent heartbeat supplies the end of the transaction if it has survived. Only if read_committed consumers block there, run"
 	}
 	topic := TopicOf(l.Name)
 	for _, t := range open {

@@ -32,7 +32,8 @@ const (
 
 	// NotUploaded means that the broker had records after the end of the log in the store.
 	NotUploaded Kind = "not_uploaded"
-	// Pending means that the log ends before a segment that a running replica has yet to upload.
+	// Pending means that the log ends before a hole, and that a replica with a recent heartbeat may have
+	// the rest.
 	Pending Kind = "pending"
 	// Cut means that the operator has chosen to end the log before a gap or a conflict.
 	Cut Kind = "cut"

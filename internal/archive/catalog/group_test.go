@@ -170,6 +170,14 @@ func TestGroup(t *testing.T) {
 			lose(g.T, g.b, g.v.Log("t-0").Upload(0, 10, 20, 30), 1)
 			g.w.Log("t-0").Upload(0, 10, 20, 30, 40)
 		}, "start 0: 0-9 10-19<w 20-29 [bad_object 10-19]"},
+		"only a running replica's private objects lead to a segment with other boundaries": {func(g group) {
+			g.v.Private, g.w.Private = true, true
+			lose(g.T, g.b, g.v.Log("t-0").Upload(0, 15, 33, 37), 0)
+			g.w.Log("t-0").Upload(0, 15, 33, 37)
+			other := g.b.Replica("x", 3, running)
+			other.Log("t-0").Upload(0, 19, 35)
+			other.PutManifests()
+		}, "start 0: 0-18 19-34 [bad_object 0-14] [pending 35-]"},
 		"a dead replica's private objects continue the log": {func(g group) {
 			g.v.Private, g.w.Private = true, true
 			g.v.Log("t-0").Upload(0, 10)

@@ -192,8 +192,7 @@ func (cb *chainBuilder) reportTailHole(h hole, gaps []Finding) bool {
 		return true
 	}
 	if !slices.ContainsFunc(cb.findings, func(f Finding) bool { return f.Kind == Pending }) {
-		cb.add(Pending, h.from, Unbounded, "the log ends before offset %d although the backup has had later records; "+
-			"a running replica will supply the rest. Offsets %d to %d cannot be used: %s", h.from, h.from, h.to, why)
+		cb.addPending(h, "the backup has had", why)
 	}
 	return false
 }

@@ -116,6 +116,10 @@ func (r kafka) reportNotUploaded(ends map[layout.Partition]uint64) {
 		p := partitionOf(name)
 		marks[p] = max(marks[p], mark)
 	}
+	pending := map[string]bool{}
+	for _, f := range r.journal.Findings {
+		pending[f.Partition] = pending[f.Partition] || f.Kind == catalog.Pending
+	}
 	own := r.checkpoint(watermarkFile)
 	for p, mark := range marks {
 		name := p.Topic + "-" + p.Number
@@ -125,6 +129,10 @@ func (r kafka) reportNotUploaded(ends map[layout.Partition]uint64) {
 		_, empty := r.empty[name]
 		f := catalog.Finding{Kind: catalog.NotUploaded, Partition: name, From: end, To: catalog.Unbounded}
 		switch has := max(active, own[p]); {
+		case seeded && pending[name] && end >= mark:
+			continue
+		case seeded && pending[name]: // some of them were uploaded
+			f.Text = fmt.Sprintf("offsets %d to %d at least are not restored", end, mark-1)
 		case (seeded || empty) && end >= mark:
 			f.Text = fmt.Sprintf("records from offset %d on, if there were any, were not uploaded", end)
 			r.result.Findings = append(r.result.Findings, f)
