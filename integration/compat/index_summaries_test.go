@@ -57,7 +57,7 @@ func TestOldBinaryBesideIndexSummaries(t *testing.T) {
 	old.Must(err)
 	x, err := v.Location().ReadIndex(old.Ctx, bucket, 0)
 	old.Must(err)
-	if tail.SummaryOf(info) == nil || x.Partitions[0].Pieces[0].From != 1 {
+	if tail.SummaryOf(info) == nil || len(x.Partitions[0].Replaced) == 0 || x.Partitions[0].Pieces[0].From != 1 {
 		t.Errorf("the new index has the metadata %v, and %+v", info.Metadata, x.Partitions)
 	}
 	packs, err := store.Objects("/old/.tierfs/pack-", "")

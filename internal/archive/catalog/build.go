@@ -46,6 +46,9 @@ func (c *Catalog) Log(ctx context.Context, q Query) (*Log, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", q.Name, err)
 	}
+	if inv.mayFallBack() {
+		return c.fallBack(ctx, inv.Log)
+	}
 	return inv.Log, nil
 }
 
@@ -58,6 +61,9 @@ func buildKafkaLog(ctx context.Context, inv *inventory) error {
 	inv.findRemovals()
 	if err := inv.findHistory(ctx); err != nil {
 		return err
+	}
+	if inv.q.fallback {
+		inv.removedTails = append(inv.removedTails, inv.replacedTails()...)
 	}
 	sought := inv.applySeek()
 	if err := inv.findSegments(ctx); err != nil {

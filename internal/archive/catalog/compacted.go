@@ -37,6 +37,14 @@ func (g *generation) intact() uint64 {
 	return g.next
 }
 
+// reach is intact for the generation together with the parts that continue it.
+func (g *generation) reach(parts []*part) uint64 {
+	if len(g.holes) > 0 {
+		return g.intact()
+	}
+	return reach(parts, g.next)
+}
+
 // isCompacted reports whether a manifest or the metadata of an upload says that the log is compacted.
 func (set *replicaSet) isCompacted() bool {
 	return set.Compacted || slices.ContainsFunc(set.replicas, func(r *replica) bool {
@@ -73,6 +81,10 @@ func (cb *chainBuilder) decideCompactedChain(ctx context.Context) error {
 	}
 	g := slices.MinFunc(generations, cb.compareGenerations)
 	cb.CleanedTo = Unbounded
+	if cb.q.fallback && !cb.q.IncludeRemoved {
+		g = cb.leastCleaned(cb.wholeGenerations(generations))
+		cb.downloadKept(g)
+	}
 	if cb.q.IncludeRemoved {
 		g = cb.leastCleaned(generations)
 		cb.CleanedTo = cb.cleanedTo(g)

@@ -137,6 +137,7 @@ func (c *Catalog) affectedLogs(ctx context.Context, volumes []*Volume, byName ma
 		for _, number := range t.Partitions {
 			q := t.Query(number)
 			q.Tails = true
+			q.onlyLasting = true
 			// The history stays with a volume after its replica has moved.
 			if had || t.Clone == nil && (byName[q.Name] != nil || haveHistory(volumes, q)) {
 				queries = append(queries, q)

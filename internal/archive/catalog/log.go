@@ -71,6 +71,9 @@ type Query struct {
 	onlyKept bool              // IncludeRemoved omits the records whose period is over
 
 	leftovers leftovers // further objects that are unusable
+
+	fallback    bool // see fallback.go
+	onlyLasting bool // there is no fallback, whose objects are about to be deleted
 }
 
 // Log is a partition's log according to everything in the store.
@@ -155,6 +158,7 @@ type Log struct {
 	missing       []*Segment // those in gaps that have no usable copy
 	unlinked      []uint64   // the starts of the epochs before which reportUnlinked has added a gap
 	cleaning      cleaning
+	wholeVersion  bool      // see [chainBuilder.wholeGenerations]
 	startDate     time.Time // the earliest time at which the log is known to have had this Start, or zero
 
 	mu       sync.Mutex // guards what follows

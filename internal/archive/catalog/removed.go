@@ -110,11 +110,14 @@ func (inv *inventory) findRemovedPieces(v *Volume) {
 				continue
 			}
 			inv.setHistoryHint()
-			wanted := inv.q.IncludeRemoved || inv.q.KeepStart && !r.Cleaned
+			wanted := inv.q.IncludeRemoved || inv.q.KeepStart
+			if r.Cleaned {
+				wanted = inv.q.usesVersions()
+			}
 			if !wanted {
 				continue
 			}
-			inv.removedTails = append(inv.removedTails, &tailReplica{Partition: &tail.Partition{Pieces: r.Pieces}, backup: b, view: view})
+			inv.removedTails = append(inv.removedTails, &tailReplica{Partition: &tail.Partition{Pieces: r.Pieces, Replaced: r.Replaced}, backup: b, view: view})
 			if inv.q.unusable[b.PackKey(r.Pieces[0].Pack)] != whyDeleted {
 				inv.noteKept(r.Pieces[0].From, r.Removed, r.Until.Sub(r.Removed))
 			}
@@ -152,7 +155,7 @@ func (inv *inventory) addRemoved(ctx context.Context) error {
 			}
 			switch at := locations[rec.Incarnation]; {
 			// A version stays whole: its segment at the floor may end earlier, because it is cleaned.
-			case cleaned && inv.q.IncludeRemoved, !cleaned && rec.End >= inv.q.floor():
+			case cleaned && inv.q.usesVersions(), !cleaned && rec.End >= inv.q.floor():
 				r.manifest.Records = append(r.manifest.Records, rec)
 				inv.noteKept(rec.Start, h.removedAt(i), h.Until.Sub(h.Removed))
 			case len(at) == 0 || inv.q.readsAll:
@@ -162,7 +165,7 @@ func (inv *inventory) addRemoved(ctx context.Context) error {
 				inv.unwanted[at[0].Stem(rec)] = 0
 			}
 		}
-		if cleaned && inv.q.IncludeRemoved {
+		if cleaned && inv.q.usesVersions() {
 			inv.Compacted = true
 			inv.versions = append(inv.versions, r)
 		}
@@ -202,8 +205,11 @@ func (inv *inventory) readRemovedEpochs(ctx context.Context) error {
 	if err := inv.readPieceEpochs(ctx, wanted); err != nil {
 		return err
 	}
-	if inv.q.IncludeRemoved && inv.isCompacted() {
+	switch compacted := inv.isCompacted(); {
+	case compacted && inv.q.IncludeRemoved:
 		wanted.next = Unbounded
+	case compacted && inv.q.fallback:
+		wanted = span{0, Unbounded}
 	}
 	var probes []*probe
 	for _, s := range inv.segments {
@@ -225,7 +231,7 @@ func (inv *inventory) readRemovedEpochs(ctx context.Context) error {
 		s := inv.of[p.upload]
 		value, compacted := p.info.Metadata[storefmt.CompactedKey]
 		s.compacted.Store(&value)
-		s.complete = s.complete || value == storefmt.CompactedComplete || !compacted && s.shift == 0 && inv.q.IncludeRemoved
+		s.complete = s.complete || value == storefmt.CompactedComplete || !compacted && s.shift == 0 && inv.q.usesVersions()
 		if s.shift == 0 {
 			inv.noteEpochs(s, p.info.Metadata)
 		}

@@ -119,15 +119,9 @@ func (cb *chainBuilder) allParts() []*part {
 // that reach the query's end, or otherwise furthest.
 func (cb *chainBuilder) leastCleaned(generations []*generation) *generation {
 	parts := cb.allParts()
-	end := func(g *generation) uint64 {
-		if len(g.holes) > 0 {
-			return g.intact()
-		}
-		return reach(parts, g.next)
-	}
 	limit := cmp.Or(cb.Limit, Unbounded)
 	return slices.MinFunc(generations, func(a, b *generation) int {
-		return cmp.Or(cmp.Compare(min(end(b), limit), min(end(a), limit)), cmp.Compare(cb.cleanedTo(a), cb.cleanedTo(b)), cb.compareGenerations(a, b))
+		return cmp.Or(cmp.Compare(min(b.reach(parts), limit), min(a.reach(parts), limit)), cmp.Compare(cb.cleanedTo(a), cb.cleanedTo(b)), cb.compareGenerations(a, b))
 	})
 }
 

@@ -67,7 +67,7 @@ func (v *Volume) tailQueries(backups []*backup) (queries []Query) {
 	for _, b := range backups {
 		view := b.view.Load()
 		for _, p := range view.Partitions {
-			q := Query{Name: p.Name, TopicID: p.TopicID, Cluster: view.Cluster, Tails: true}
+			q := Query{Name: p.Name, TopicID: p.TopicID, Cluster: view.Cluster, Tails: true, onlyLasting: true}
 			if v.Clone() && !b.earlier {
 				q.Volume = v
 			}

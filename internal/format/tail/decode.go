@@ -79,8 +79,16 @@ func decodeColumns(plain []byte, version uint16) (*Index, error) {
 		x.AddPack(id, d.pack(version))
 		d.packs = append(d.packs, id)
 	}
+	var entries []Partition
 	for ; partitions > 0 && d.err == nil; partitions-- {
-		x.addEntry(d.partition(x.Written.UnixMilli()))
+		entries = append(entries, d.partition(x.Written.UnixMilli()))
+	}
+	hasReplaced := len(d.col[colShape]) > 0
+	for _, p := range entries {
+		if hasReplaced {
+			p.Replaced = d.pieces(&p, x.Written.UnixMilli())
+		}
+		x.addEntry(p)
 	}
 	if d.err != nil {
 		return nil, d.err
@@ -117,12 +125,17 @@ func (d *decoder) partition(written int64) Partition {
 	p.Uploaded = d.delta(colOffsets, p.Start)
 	p.Watermark = d.delta(colOffsets, p.Uploaded)
 	p.LastCRC = uint32(d.uint(colCRC))
+	p.Pieces = d.pieces(&p, written)
+	return p
+}
+
+func (d *decoder) pieces(p *Partition, written int64) (pieces []Piece) {
 	piece := Piece{Next: p.Uploaded}
 	pack := int64(0)
 	stamp := written
-	pieces := d.uint(colShape)
-	p.Pieces = slices.Grow(p.Pieces, int(min(pieces, uint64(len(d.col[colSize])))))
-	for n := pieces; n > 0 && d.err == nil; n-- {
+	count := d.uint(colShape)
+	pieces = slices.Grow(pieces, int(min(count, uint64(len(d.col[colSize])))))
+	for n := count; n > 0 && d.err == nil; n-- {
 		pack += d.int(colPack)
 		if pack < 0 || pack >= int64(len(d.packs)) {
 			d.err = fmt.Errorf("%s: a piece is in an unknown pack", p.Name)
@@ -138,9 +151,9 @@ func (d *decoder) partition(written int64) Partition {
 		stamp += d.int(colTime)
 		piece.MaxTimestamp = stamp * 1000
 		d.end[piece.Pack] = piece.Position + piece.Size + TrailerSize
-		p.Pieces = append(p.Pieces, piece)
+		pieces = append(pieces, piece)
 	}
-	return p
+	return pieces
 }
 
 func (d *decoder) uint(col int) uint64 {

@@ -78,8 +78,15 @@ func Encode(x *Index) ([]byte, error) {
 	}
 	e := &encoder{number: map[PackID]int{}, end: map[PackID]int64{}}
 	e.head(x)
-	for _, p := range x.Entries() {
+	entries := x.Entries()
+	for _, p := range entries {
 		e.partition(&p, x.Written.UnixMilli())
+	}
+	// Versions up to 0.4.0 ignore the rest of each column.
+	if slices.ContainsFunc(entries, func(p Partition) bool { return len(p.Replaced) > 0 }) {
+		for _, p := range entries {
+			e.pieces(p.Replaced, p.Uploaded, x.Written.UnixMilli())
+		}
 	}
 	out := bytes.NewBufferString(indexMagic)
 	version := byte(plainVersion)
@@ -160,11 +167,15 @@ func (e *encoder) partition(p *Partition, written int64) {
 	e.delta(colOffsets, p.Uploaded, p.Start)
 	e.delta(colOffsets, p.Watermark, p.Uploaded)
 	e.uint(colCRC, uint64(p.LastCRC))
-	e.uint(colShape, uint64(len(p.Pieces)))
-	last := Piece{Next: p.Uploaded}
+	e.pieces(p.Pieces, p.Uploaded, written)
+}
+
+func (e *encoder) pieces(pieces []Piece, uploaded uint64, written int64) {
+	e.uint(colShape, uint64(len(pieces)))
+	last := Piece{Next: uploaded}
 	pack := 0
 	stamp := written
-	for _, piece := range p.Pieces {
+	for _, piece := range pieces {
 		e.int(colPack, int64(e.number[piece.Pack]-pack))
 		e.int(colShape, piece.Position-e.end[piece.Pack])
 		e.delta(colShape, piece.From, last.Next)
@@ -194,8 +205,9 @@ func (x *Index) validate() error {
 				return fmt.Errorf("%s: the leader epochs do not ascend", p.Name)
 			}
 		}
-		for i, piece := range p.Pieces {
-			if piece.From >= piece.Next || i > 0 && piece.From < p.Pieces[i-1].Next {
+		for i, piece := range append(slices.Clip(p.Pieces), p.Replaced...) {
+			overlaps := i > 0 && i < len(p.Pieces) && piece.From < p.Pieces[i-1].Next
+			if piece.From >= piece.Next || overlaps {
 				return fmt.Errorf("%s: the pieces do not ascend at offset %d", p.Name, piece.From)
 			}
 			size := x.Pack(piece.Pack).contentSize()

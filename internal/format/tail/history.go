@@ -14,6 +14,7 @@ type Removal struct {
 	Removed, Until time.Time
 	Cleaned        bool    // the log cleaner has replaced the records
 	Pieces         []Piece // ascending, and without overlaps
+	Replaced       []Piece // see [Partition.Replaced]
 	// Start is 0 unless the removal only records that DeleteRecords has moved the log start offset
 	// there, within a segment that still exists. The pieces are then still the replica's.
 	Start uint64
@@ -31,7 +32,8 @@ func (r Removal) entry() Partition {
 	if r.Cleaned {
 		kind = cleanedKind
 	}
-	return Partition{Name: r.Name, TopicID: fmt.Sprintf("%s:%s:%d", r.TopicID, kind, r.Until.UnixNano()), Removed: r.Removed, Pieces: r.Pieces, Start: r.Start}
+	topicID := fmt.Sprintf("%s:%s:%d", r.TopicID, kind, r.Until.UnixNano())
+	return Partition{Name: r.Name, TopicID: topicID, Removed: r.Removed, Pieces: r.Pieces, Replaced: r.Replaced, Start: r.Start}
 }
 
 // Entries returns the partitions as they are encoded, which includes the history.
@@ -53,6 +55,7 @@ func (x *Index) addEntry(p Partition) {
 		return
 	}
 	x.History = append(x.History, Removal{
-		Name: p.Name, TopicID: topicID, Removed: p.Removed, Until: time.Unix(0, until).UTC(), Cleaned: kind == cleanedKind, Pieces: p.Pieces, Start: p.Start,
+		Name: p.Name, TopicID: topicID, Removed: p.Removed, Until: time.Unix(0, until).UTC(), Cleaned: kind == cleanedKind,
+		Pieces: p.Pieces, Replaced: p.Replaced, Start: p.Start,
 	})
 }

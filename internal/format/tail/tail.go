@@ -39,7 +39,7 @@ type Index struct {
 	Partitions []Partition
 	// History has the pieces whose records Kafka has removed, and that no uploaded segment has replaced.
 	History []Removal
-	// Packs has the stored size in bytes of each pack that a piece is in.
+	// Packs has the stored size in bytes of each pack that a piece is in, also a replaced one.
 	Packs map[PackID]int64
 	// Encrypted has an entry for each of these packs that is encrypted. The key saves the GET of the
 	// pack's header. It is nil if the index has been stored without encryption since.
@@ -51,7 +51,7 @@ type Index struct {
 // EstimatedSize returns the approximate size of the stored index, in bytes.
 func (x *Index) EstimatedSize() (size int64) {
 	for _, p := range x.Entries() {
-		size += int64(20 + 4*len(p.Epochs) + 5*len(p.Pieces))
+		size += int64(20 + 4*len(p.Epochs) + 5*(len(p.Pieces)+len(p.Replaced)))
 	}
 	return size
 }
@@ -121,10 +121,16 @@ type Partition struct {
 	Removed time.Time
 	// Pieces are ascending and do not overlap. Other replicas may have the offsets between them.
 	Pieces []Piece
+	// Replaced are the pieces that a merged piece or a segment has replaced within [ReplicationLag]. They
+	// are in no order, may overlap, and their MaxTimestamp is only an upper bound.
+	Replaced []Piece
 	// LastCRC is the checksum field of the last piece's last batch. With it the writer recognizes a
 	// log that was rewritten within one leader epoch.
 	LastCRC uint32
 }
+
+// ReplicationLag is how late an object may arrive in a copy of the bucket.
+const ReplicationLag = 15 * time.Minute
 
 // Piece is a sequence of whole, committed record batches in a pack.
 type Piece struct {

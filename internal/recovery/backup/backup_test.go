@@ -196,7 +196,7 @@ func TestSparsePack(t *testing.T) {
 	w.run(1)
 	busy.Roll()
 	busy.Uploaded = 2
-	w.rounds(2)
+	w.rounds(2 + lagRounds)
 	w.wantStored(0, 1)
 	if n.Status().Bytes > 1000 {
 		t.Errorf("got %+v", n.Status())

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// GracePeriod is how long a pack stays after the index has dropped it, for the readers of an earlier
-	// index.
+	// GracePeriod is how long a pack stays after its last piece was dropped or replaced, for the readers
+	// of an earlier index.
 	GracePeriod = time.Hour
 	// listInterval is the time between two listings of the volume's packs.
 	listInterval = 6 * time.Hour
@@ -88,18 +88,24 @@ func (r *round) storedPacks(ctx context.Context) (map[tail.PackID]int64, error) 
 	return found, nil
 }
 
-// deleteUnused deletes the packs that the stored index has not had for the grace period. The index
-// must describe the current state.
+// deleteUnused deletes the packs in which the stored index has had no current piece for the grace
+// period. The index must describe the current state.
 func (r *round) deleteUnused(ctx context.Context) error {
 	s := r.state
 	now := r.opt.Now()
+	used := map[tail.PackID]bool{}
+	for _, entry := range s.stored.Entries() {
+		for _, p := range entry.Pieces {
+			used[p.Pack] = true
+		}
+	}
 	var due []tail.PackID
 	for id, p := range s.packs {
-		switch _, used := s.stored.Packs[id]; {
-		case used:
+		switch _, named := s.stored.Packs[id]; {
+		case used[id]:
 		case p.unused.IsZero():
 			p.unused = now
-		case now.Sub(p.unused) >= GracePeriod:
+		case !named && now.Sub(p.unused) >= GracePeriod:
 			due = append(due, id)
 		}
 	}

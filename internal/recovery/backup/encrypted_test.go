@@ -56,6 +56,7 @@ func TestTurningEncryptionOn(t *testing.T) {
 	}
 	w.restartWith(n, keys)
 	w.run(40)
+	w.rounds(lagRounds)
 	if plain := w.wantDecrypted(n, keys); plain != 0 {
 		t.Errorf("%d plain packs after a merge", plain)
 	}

@@ -25,12 +25,12 @@ type removal struct {
 }
 
 func newRemoval(stored tail.Removal) *removal {
-	entry := tail.Partition{Name: stored.Name, TopicID: stored.TopicID, Removed: stored.Removed, Pieces: stored.Pieces, Start: stored.Start}
+	entry := tail.Partition{Name: stored.Name, TopicID: stored.TopicID, Removed: stored.Removed, Pieces: stored.Pieces, Replaced: stored.Replaced, Start: stored.Start}
 	return &removal{replica: replica{Partition: entry}, until: stored.Until, cleaned: stored.Cleaned}
 }
 
 func (r *removal) stored() tail.Removal {
-	return tail.Removal{Name: r.Name, TopicID: r.TopicID, Removed: r.Removed, Until: r.until, Cleaned: r.cleaned, Pieces: r.Pieces, Start: r.Start}
+	return tail.Removal{Name: r.Name, TopicID: r.TopicID, Removed: r.Removed, Until: r.until, Cleaned: r.cleaned, Pieces: r.Pieces, Replaced: r.Replaced, Start: r.Start}
 }
 
 func (r *removal) isEmpty() bool { return len(r.Pieces) == 0 && r.Start == 0 }

@@ -245,7 +245,7 @@ func TestBacklogPostponesMerges(t *testing.T) {
 	if indexed := len(w.index(n).Packs); indexed < 40 || indexed != len(w.packs()) {
 		t.Fatalf("the index has %d of %d packs", indexed, len(w.packs()))
 	}
-	w.rounds(2)
+	w.rounds(2 + lagRounds)
 	w.wantStored(0, 70)
 	if indexed := len(w.index(n).Packs); indexed >= 40 {
 		t.Errorf("the index still has %d packs", indexed)

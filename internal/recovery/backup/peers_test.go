@@ -77,6 +77,9 @@ func TestMovedReplica(t *testing.T) {
 	}
 	w.run(3)
 	w.wantStored(0, 6, others...)
+	w.rounds(lagRounds - 3)
+	w.wantStored(0, 3, first) // a copy of the bucket may lack the others' packs
+	w.rounds(3)
 	if p := w.index(first).Partitions; len(p) != 0 {
 		t.Errorf("got %+v", p)
 	}

@@ -29,6 +29,10 @@ type replica struct {
 	needsNoRescue spans
 	// removedRounds counts the rounds that have ended with an index in which the replica is removed.
 	removedRounds int
+
+	// See replaced.go for these fields.
+	replacedAt      []time.Time // for the first pieces of Replaced; the next round adds the others
+	storedElsewhere time.Time   // since when the peers have had the records of a removed replica
 }
 
 // cursor is the position of a batch. The zero value is unknown.
@@ -50,6 +54,8 @@ func (r *replica) follow(l *Log) (obsolete []tail.Piece) {
 	r.log = l
 	r.Removed = time.Time{}
 	r.removedRounds = 0
+	r.storedElsewhere = time.Time{}
+	r.dropTruncated(l, at)
 	r.Start, r.Uploaded = l.Start, l.Uploaded
 	if l.Watermark > 0 {
 		r.Watermark = l.Watermark
@@ -69,18 +75,16 @@ func (r *replica) follow(l *Log) (obsolete []tail.Piece) {
 		r.drop(beyond)
 	}
 	uploaded := l.uploaded()
-	isObsolete := func(p tail.Piece) bool { return uploaded.covers(span{p.From, p.Next}) }
-	for _, p := range r.Pieces {
-		if isObsolete(p) {
-			obsolete = append(obsolete, p)
-		}
-	}
-	r.drop(isObsolete)
-	return obsolete
+	return r.replace(func(p tail.Piece) bool { return uploaded.covers(span{p.From, p.Next}) })
 }
 
-// drop removes the pieces for which obsolete is true.
-func (r *replica) drop(obsolete func(tail.Piece) bool) {
+// drop removes the current and the replaced pieces for which invalid is true.
+func (r *replica) drop(invalid func(tail.Piece) bool) {
+	r.dropCurrent(invalid)
+	r.dropReplaced(invalid)
+}
+
+func (r *replica) dropCurrent(obsolete func(tail.Piece) bool) {
 	if !slices.ContainsFunc(r.Pieces, obsolete) {
 		return
 	}
@@ -94,7 +98,7 @@ func (r *replica) drop(obsolete func(tail.Piece) bool) {
 // add puts stored pieces in the place of those that they overlap.
 func (r *replica) add(s stretch) {
 	all := span{s.pieces[0].From, s.pieces[len(s.pieces)-1].Next}
-	r.drop(func(p tail.Piece) bool { return p.From < all.next && all.from < p.Next })
+	r.replace(func(p tail.Piece) bool { return p.From < all.next && all.from < p.Next })
 	i := sort.Search(len(r.Pieces), func(i int) bool { return r.Pieces[i].From >= all.next })
 	if i == len(r.Pieces) {
 		end := s.ends[len(s.ends)-1]

@@ -64,6 +64,7 @@ func (r *round) run(ctx context.Context) error {
 	added := r.state.follow(logs, r.now)
 	r.markStarts()
 	r.expireHistory()
+	r.state.expireReplaced(r.now)
 	if r.opt.Disabled {
 		return r.runDisabled(ctx)
 	}
@@ -135,8 +136,9 @@ func (r *round) expireRemoved() {
 		}
 		others := s.peers.coverage(rep)
 		listed, _ := s.peers.lastListed(rep)
-		moved := listed.After(rep.Removed.Add(2*r.opt.Interval)) &&
+		covered := listed.After(rep.Removed.Add(2*r.opt.Interval)) &&
 			!slices.ContainsFunc(rep.Pieces, func(p tail.Piece) bool { return !others.covers(span{p.From, p.Next}) })
+		moved := rep.handedOver(covered, r.now)
 		if moved && r.period(rep.Name) > 0 {
 			r.keepDeletedPieces(rep)
 		}

@@ -41,7 +41,7 @@ type state struct {
 // pack is a pack that may exist in the store.
 type pack struct {
 	tail.StoredPack
-	unused time.Time // since when the stored index has not had it; zero if it has or may have
+	unused time.Time // since when the stored index has had no current piece in it, or zero
 }
 
 // load reads the stored index.
@@ -127,15 +127,14 @@ func (s *state) index(writer tail.State, now time.Time) *tail.Index {
 	}
 	for _, r := range s.sorted() {
 		x.Partitions = append(x.Partitions, s.entry(r, now))
-		for _, p := range r.Pieces {
-			x.AddPack(p.Pack, s.packs[p.Pack].StoredPack)
-		}
 	}
 	for _, r := range s.history {
 		if !r.isEmpty() {
 			x.History = append(x.History, r.stored())
 		}
-		for _, p := range r.Pieces {
+	}
+	for _, entry := range x.Entries() {
+		for _, p := range slices.Concat(entry.Pieces, entry.Replaced) {
 			x.AddPack(p.Pack, s.packs[p.Pack].StoredPack)
 		}
 	}

@@ -120,7 +120,7 @@ func (b *broker) open() {
 	options := tier.Options{
 		Root: m.root, Layout: "kafka", Store: b.store(), Cache: m.cache, Prefix: b.prefix, Name: b.name,
 		Location:    location(b.prefix),
-		DeleteGrace: deleteGrace, FetchTimeout: fetchTimeout, Log: w.logger(b.name),
+		DeleteGrace: cmp.Or(w.deleteGrace, deleteGrace), FetchTimeout: fetchTimeout, Log: w.logger(b.name),
 	}
 	if w.period > 0 {
 		options.History = w.periodOf

@@ -65,6 +65,8 @@ type object struct {
 	previous  *object // the version that this one has replaced
 	damage    damage
 	deletedBy *broker // nil unless tierfs has deleted it
+	deleted   time.Time
+	metadata  map[string]string
 
 	deletedBelow uint64 // the log start offset when a segment was uploaded, at most the segment's end
 
@@ -104,6 +106,7 @@ func (c client) Put(ctx context.Context, key string, body objstore.Body, options
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	o := &object{key: key, writer: c.user, state: c.user.state.Load(), time: time.Now(), previous: k.objects[key]}
+	o.metadata = maps.Clone(options.Metadata)
 	o.overtaken = o.state != sent
 	o.data, _ = k.store.Bytes(key)
 	k.objects[key], o.content = o, o.data
@@ -179,6 +182,7 @@ func (c client) Delete(ctx context.Context, keys ...string) error {
 		c.noteChange("delete", key)
 		if o := c.bucket.objects[key]; o != nil && o.deletedBy == nil {
 			o.deletedBy = c.user
+			o.deleted = time.Now()
 		}
 	}
 	return nil

@@ -139,6 +139,8 @@ type world struct {
 
 	reordering *reordering // nil if every PUT succeeds at once
 
+	deleteGrace time.Duration // 0 for the model's default
+
 	period time.Duration // backup.history; with 0, Kafka unlinks segments without renaming them
 	points []*point
 

@@ -114,7 +114,8 @@ func (b *broker) readSegment(dir string, base uint64) recoveredSegment {
 	if err == nil {
 		var ok bool
 		s.batches, ok = w.bucket.parse(data)
-		if !ok || len(data) > 0 && s.batches[0].base != base {
+		compacted := slices.ContainsFunc(w.partitions, func(p *partition) bool { return p.name == dir && p.compacted })
+		if !ok || (len(data) > 0 && s.batches[0].base != base && !compacted) {
 			w.fault(wrongRecords, "%s serves bytes that no producer wrote in %s at %d", b.name, dir, base)
 			w.t.FailNow()
 		}
