@@ -44,6 +44,7 @@ func clusterSizeRows(ctx context.Context, b bench) ([]row, error) {
 		(*largeCluster).readerRows,
 		(*largeCluster).seedingRows,
 		(*largeCluster).idleDaemonRows,
+		(*largeCluster).backupDownloadRows,
 	)
 }
 
