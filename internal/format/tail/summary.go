@@ -21,6 +21,7 @@ type Summary struct {
 	Pack   PackID
 	Digest uint64 // identifies the content of the section [CommonSlot]
 	Slots  uint64 // see [Summary.SlotOf]
+	Size   int64  // of the pack in bytes; only its writer knows it
 	sizes  map[Slot]int64
 }
 
@@ -60,6 +61,7 @@ func (l Location) WriteSummary(ctx context.Context, store objstore.Store, s *Sum
 		p.Write(sealed)
 		s.sizes[slot] = p.EndPiece(Piece{}, bytes.NewReader(sealed), 0).Size
 	}
+	s.Size = p.Size()
 	_, err := put(ctx, store, nil, key, p.body(), objstore.PutOptions{})
 	return err
 }

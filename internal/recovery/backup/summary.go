@@ -95,6 +95,7 @@ func (r *round) writeSummary(ctx context.Context, x *tail.Index) *tail.Summary {
 		r.opt.Log.Debug("cannot store the summary of the tail index", "err", err)
 		return nil
 	}
+	s.packs[summary.Pack].Size = summary.Size
 	return summary
 }
 
