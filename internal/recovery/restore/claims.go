@@ -59,7 +59,10 @@ func (r *run) checkCompletedClaim(ctx context.Context) error {
 		result.Notes = append(result.Notes, fmt.Sprintf("tierfs cannot confirm that the directory still owns its volume; check `tierfs status` after the mount: %v", err))
 		return nil
 	}
-	own := slices.Concat(ownNonces(r.Root, completedState), ownNonces(r.Root, backing.StateDir))
+	own := ownNonces(r.Root, completedState)
+	if own == nil { // the epoch file has moved into place; until then, .tierfs has an outdated one
+		own = ownNonces(r.Root, backing.StateDir)
+	}
 	if slices.Contains(own, owner.Nonce) {
 		return nil
 	}

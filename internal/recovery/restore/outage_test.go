@@ -109,3 +109,19 @@ func TestCompletedRestoreHasLostItsClaim(t *testing.T) {
 	mustRun(t, o)
 	check(t, mounted(t, o.Root, b).CheckOwner(t.Context()))
 }
+
+// The claim of the state that --older replaces is not the restore's own.
+func TestCompletedRestoreIgnoresTheOutdatedClaim(t *testing.T) {
+	b, v, o, _ := group(t)
+	v.Log("t-0").Upload(0, 10)
+	v.PutManifests()
+	mustRun(t, o)
+	key := storefmt.OwnerKey(o.Prefix, v.Name)
+	outdated, _ := b.Bytes(key)
+	o.Older = true
+	crashAt(t, o, "finish:complete:done")
+	b.Object(key, outdated, nil)
+	if _, err := runAsPredicted(t, o); err == nil || !strings.Contains(err.Error(), "has claimed") {
+		t.Errorf("the resumed restore: %v", err)
+	}
+}
