@@ -96,6 +96,8 @@ func (k *housekeeper) due(now time.Time) *backing.Comparison {
 	comparison := &backing.Comparison{
 		Began: now, Sweep: elapsed(now, h.Swept, k.opt.SweepInterval/2), Verify: elapsed(now, h.Verified, verifyInterval/2),
 	}
+	restored := !h.Restored.IsZero() && h.Taken.IsZero() && !h.Renew
+	comparison.References = comparison.Sweep && restored && now.Sub(h.Restored) >= k.opt.MinAge
 	if err := k.b.volume.Disk.Housekeeping.Update(func(h *backing.Housekeeping) { h.Under = comparison }); err != nil {
 		k.b.opt.Log.Warn("skipping housekeeping: cannot persist its state", "err", err, alert.Ongoing("housekeeping"))
 		return nil
@@ -148,6 +150,7 @@ func (k *housekeeper) pass(ctx context.Context, comparison backing.Comparison, o
 		return
 	}
 	comparison.At = r.At
+	comparison.References = comparison.References && !r.ReferencesPostponed
 	comparison.Missing += r.Missing
 	if comparison.First == "" {
 		comparison.First = r.First
@@ -165,7 +168,7 @@ func (k *housekeeper) pass(ctx context.Context, comparison backing.Comparison, o
 	}
 	log.Info("housekeeping", "requests", r.Requests, "objects", r.Objects, "took", time.Since(began).Round(time.Millisecond), "whole", r.Complete,
 		"orphans", r.Orphans.Uploads, "orphan_bytes", r.Orphans.Bytes, "held_back", r.Orphans.Held, "not_ours", r.Orphans.Foreign,
-		"missing", r.Missing, "uploaded_again", r.Reuploads)
+		"missing", r.Missing, "uploaded_again", r.Reuploads, "stale_references", r.StaleReferences)
 }
 
 // recordProgress stores in h the progress of a comparison, or its results if it is complete.
@@ -178,6 +181,9 @@ func recordProgress(h *backing.Housekeeping, comparison backing.Comparison, whol
 	h.SharedBytes, h.SharedPart = comparison.SharedBytes, comparison.SharedPart
 	if comparison.Sweep {
 		h.Swept = comparison.Began
+	}
+	if comparison.References {
+		h.Restored = time.Time{}
 	}
 	if comparison.Verify {
 		h.Verified = comparison.Began
@@ -204,6 +210,9 @@ func (k *housekeeper) compare(ctx context.Context, comparison backing.Comparison
 		orphans.Group = shared.Group
 		shared.Release = func(s sharekey.Stem) { orphans.Add(share.Release{Upload: s}) }
 		shared.Suspect = func(partition string) { suspect[partition] = true }
+		if comparison.References {
+			shared.Stale = stored.Stale()
+		}
 	}
 	r, err := sweep.Run(ctx, sweep.Options{
 		Store: k.opt.Store, Volume: stored, Prefix: k.opt.Prefix, Dirs: stored.Dirs(), Owner: storefmt.OwnerKey(k.opt.Prefix, v.Owner.Identity().Name),

@@ -32,6 +32,9 @@ type Housekeeping struct {
 	// Renew is set if ownership was taken and the references in the markers of shared objects,
 	// which are unreliable since then, have yet to be renewed.
 	Renew bool `json:"renew,omitempty"`
+	// Restored is when a restore began, by the store's clock, if it has left out nothing that the broker
+	// needed. It is cleared once a sweep has deleted the references that only the lost disk knew.
+	Restored time.Time `json:"restored,omitzero"`
 }
 
 // Comparison records the progress of a comparison with the store.
@@ -45,4 +48,6 @@ type Comparison struct {
 
 	SharedBytes int64 `json:"shared_bytes,omitempty"`
 	SharedPart  int64 `json:"shared_part,omitempty"`
+	// References is set while the comparison deletes stale references; see [Housekeeping.Restored].
+	References bool `json:"references,omitempty"`
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/format/backing"
@@ -43,6 +44,8 @@ type journal struct {
 	// Broker is the broker's identity, as the owner object recorded it before the restore claimed
 	// the volume.
 	Broker string `json:"broker,omitempty"`
+	// Began is when the first run began, by the store's clock.
+	Began time.Time `json:"began,omitzero"`
 	// Replaces is the nonce that the owner object had before the restore attempted its claim.
 	Replaces string `json:"replaces,omitempty"`
 	// Planned has the partitions that have been or will be seeded, and Starts has the log start

@@ -200,6 +200,8 @@ func (r *run) writeHousekeeping(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+	} else if r.As == "" {
+		h.Restored = r.journal.Began
 	}
 	if len(r.journal.Stopped)+len(r.completing) > 0 {
 		if err := backing.WriteJSON(state, backing.StoppedFile, r.incomplete()); err != nil {

@@ -220,6 +220,7 @@ func (r *run) check(ctx context.Context) error {
 		return fmt.Errorf("%s has no volume %s; `tierfs restore --from STORE` lists the volumes; nothing was changed", cmp.Or(r.Location, "the store"), r.Volume)
 	}
 	r.journal.Broker = r.broker()
+	r.journal.Began = cmp.Or(r.journal.Began, now)
 	r.readClaims()
 	if err := cmp.Or(r.checkSameVolume(), r.checkClaim(now)); err != nil {
 		return err

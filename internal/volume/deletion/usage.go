@@ -11,6 +11,9 @@ type UploadKey struct {
 // KeyOf returns the key of a marker's upload.
 func KeyOf(rec marker.Marker) UploadKey { return UploadKey{rec.Incarnation, rec.UniqueID()} }
 
+// ID returns the [marker.Marker.UniqueID] of the upload.
+func (k UploadKey) ID() marker.UploadID { return k.id }
+
 // Usage is the result of a scan of the segment table for the objects that a volume still needs. It
 // is not safe for concurrent use.
 type Usage struct {

@@ -68,6 +68,7 @@ func (v *Volume) boot(ctx context.Context) (err error) {
 		return err
 	}
 	v.deletedTopics.deleted = v.Deleted
+	v.Sweeper.kept = v.Deleted
 	v.Removals.connect(v)
 	if err := v.Table.decideLayout(); err != nil {
 		return err

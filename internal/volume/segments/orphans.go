@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/store/share"
 	"github.com/tierfs/tierfs/internal/volume/deletion"
 	"github.com/tierfs/tierfs/internal/volume/disk"
+	"github.com/tierfs/tierfs/internal/volume/keepdeleted"
 	"github.com/tierfs/tierfs/internal/volume/membership"
 	"github.com/tierfs/tierfs/internal/volume/ownership"
 	"github.com/tierfs/tierfs/layout"
@@ -42,6 +43,7 @@ type Sweeper struct {
 	owner         *ownership.Manager
 	registry      *backing.Registry
 	deletions     *deletion.Queue
+	kept          *keepdeleted.Keeper
 	prefix        string
 	deletePending int
 }
@@ -225,12 +227,12 @@ func (p *orphanPass) register(u storefmt.Upload) (verdict, error) {
 
 // readMarkers reads every marker file in the directory of an incarnation's partition. That includes
 // markers that were set aside, which the segment table does not know.
-func (p *orphanPass) readMarkers(inc marker.Incarnation) dirMarkers {
-	partition := p.table.partitionByIncarnation(inc)
+func (sw *Sweeper) readMarkers(inc marker.Incarnation) dirMarkers {
+	partition := sw.table.partitionByIncarnation(inc)
 	if partition == nil {
 		return dirMarkers{}
 	}
-	dir, err := p.disk.OpenDir(partition.dir)
+	dir, err := sw.disk.OpenDir(partition.dir)
 	if errors.Is(err, unix.ESTALE) {
 		return dirMarkers{} // the directory was removed
 	}

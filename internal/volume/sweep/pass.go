@@ -62,6 +62,9 @@ type Result struct {
 	First     string // path of one missing segment
 	Reuploads int    // segments that are uploaded again because their object is lost
 
+	StaleReferences     int  // deleted
+	ReferencesPostponed bool // see [ErrPostponed]
+
 	SharedBytes int64 // of the volume's shared segments
 	SharedPart  int64 // like SharedBytes, with each size divided by its number of references
 }
@@ -78,6 +81,7 @@ type pass struct {
 	orphans      []storefmt.Upload
 	unreferenced []storefmt.Upload // orphans that are shared or have a deletion notice
 	missingRefs  []missingRef
+	stale        staleSearch
 	refIDs       map[marker.RefID]bool
 	lost         []storefmt.KnownMarker // markers of the current part whose objects the listing lacks
 	lostPart     part                   // the part that lost belongs to
@@ -208,6 +212,11 @@ func (p *pass) upload(ctx context.Context, recs *markerIter, u storefmt.Upload, 
 	if shared && listed.Has(sharekey.Bad) {
 		p.Shared.suspect(path.Dir(u.Prefix))
 	}
+	if shared && p.Shared.Stale != nil {
+		if err := p.findStale(ctx, recs, u, listed.All(sharekey.Ref)); err != nil {
+			return err
+		}
+	}
 	if next, ok := recs.stem(); !ok || next != u.Stem() {
 		p.noteOrphan(u, listed, shared)
 		return nil
@@ -240,9 +249,12 @@ func (p *pass) noteAbsent(ctx context.Context, recs *markerIter) error {
 	return nil
 }
 
-// collectGarbage restores missing references, and then schedules the deletion of the orphans.
+// collectGarbage repairs the references, and then schedules the deletion of the orphans.
 func (p *pass) collectGarbage(ctx context.Context) error {
 	if err := p.restoreRefs(ctx); err != nil {
+		return err
+	}
+	if err := p.deleteStale(ctx); err != nil {
 		return err
 	}
 	if len(p.orphans)+len(p.unreferenced) == 0 {

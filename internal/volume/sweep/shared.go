@@ -27,6 +27,8 @@ type Shared struct {
 	// Suspect, if set, receives the key prefix of a partition in which an upload is marked as damaged
 	// or an object may be missing. It can be called several times for one partition.
 	Suspect func(partition string)
+	// Stale, if set, makes the pass delete the volume's stale references.
+	Stale *Stale
 }
 
 func (s *Shared) suspect(partition string) {

@@ -1,0 +1,36 @@
+package keepdeleted
+
+import (
+	"context"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/format/backing"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/listing"
+	"github.com/tierfs/tierfs/internal/volume/deletion"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// EachUpload visits the uploads that the keeper retains, with its lock held. complete is false if a
+// manifest on the disk or in the store may name others.
+func (k *Keeper) EachUpload(ctx context.Context, visit func(deletion.UploadKey)) (complete bool, err error) {
+	volume := k.opt.Volume.Identity().Name
+	var stored []name
+	err = listing.Below(k.opt.Store, storefmt.JoinKey(k.opt.Prefix, volume, backing.StateDir)).Each(ctx, func(o objstore.Info) {
+		if id, ok := storefmt.ParseFinalManifestKey(k.opt.Prefix, volume, o.Key); ok {
+			stored = append(stored, name{storefmt.DeletedDir, id})
+		} else if id, ok := storefmt.ParseHistoryKey(k.opt.Prefix, volume, o.Key); ok {
+			stored = append(stored, name{storefmt.HistoryDir, id})
+		}
+	})
+	if err != nil {
+		return false, err
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for key := range k.uploads {
+		visit(key)
+	}
+	adopted := !slices.ContainsFunc(stored, func(id name) bool { return k.entries[id] == nil })
+	return adopted && len(k.damaged) == 0, nil
+}
