@@ -28,6 +28,7 @@ if [ "$group" != java ]; then
   need setfacl acl
   need age age # the manual reads objects with these two
   need zstd zstd
+  need jq jq # the manual restores deleted keys with it
   need systemd-analyze systemd
   need node nodejs
   need npm npm

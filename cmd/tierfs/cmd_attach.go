@@ -114,7 +114,7 @@ func (r *attachRequest) addFlags(f *pflag.FlagSet) {
 	f.BoolVar(&r.AcceptRetention, "accept-retention", false, "also attach topics whose retention would delete attached records immediately")
 	f.BoolVar(&r.SkipGroups, "skip-groups", false, "do not commit the saved consumer group offsets")
 	f.BoolVar(&r.SkipACLs, "skip-acls", false, "do not create the saved ACLs")
-	f.BoolVar(&r.dryRun, "dry-run", false, "show what would be attached, and change nothing")
+	f.BoolVar(&r.dryRun, "dry-run", false, "show what would be attached and all reasons for a refusal, and change nothing")
 	f.BoolVar(&r.generate, "generate", false, "write a plan to standard output, or to the file that --plan names, and change nothing")
 	f.StringVar(&r.planFile, "plan", "", "the `FILE` with a plan; without --generate, --execute and --discard, prepare its directories in each MOUNTPOINT")
 	f.BoolVar(&r.execute, "execute", false, "create the topics of a plan that is prepared on all its brokers")
@@ -155,13 +155,10 @@ func (r *attachRequest) parse(f *pflag.FlagSet) (err error) {
 	if f.Changed("at") && f.Changed("until") {
 		return errors.New("--at and --until both end the logs; use one of them")
 	}
-	if f.Changed("at") && !strings.EqualFold(r.AtText, "latest") {
-		r.At, err = control.ParseTime(r.AtText, time.Now().UTC())
+	if f.Changed("at") {
+		r.At, err = parseAt(r.AtText)
 		if err != nil {
-			return fmt.Errorf("--at: %w", err)
-		}
-		if time.Until(r.At) > time.Minute { // the clocks may differ a little
-			return fmt.Errorf("--at %s is in the future, because it is now %s; check the time zone, or use --at latest", r.AtText, time.Now().UTC().Format(time.RFC3339))
+			return err
 		}
 	}
 	if f.Changed("replication-factor") && r.ReplicationFactor < 1 {

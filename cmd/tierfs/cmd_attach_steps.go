@@ -146,6 +146,12 @@ func (r *attachRequest) showProposal(proposal *attach.Proposal) error {
 	}
 	printNotApplied(out, plan.NotApplied)
 	printAlreadyAttached(out, len(proposal.Attached))
+	for _, text := range proposal.Warnings {
+		fmt.Fprintln(out, "note: "+text)
+	}
+	for _, e := range proposal.Existing {
+		fmt.Fprintf(out, "exists: %s: %s\n", e.Topic, e.Text)
+	}
 	leftOut := printFailed(out, plan.Incomplete, proposal.LeftOut)
 	if r.asJSON && (!r.generate || r.planFile != "") {
 		if err := printJSON(r.p.stdout, proposal); err != nil {

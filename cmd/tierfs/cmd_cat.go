@@ -63,6 +63,10 @@ type catRequest struct {
 	topics, topicIDs                          []string
 	ids                                       map[string]string // by topic, from topicIDs
 	formats                                   catFormats
+
+	atText string
+	at     time.Time
+	past   map[string]*records.Past // by topic; nil without --at
 }
 
 func catCommand(p *program) *cobra.Command {
@@ -107,6 +111,7 @@ func (r *catRequest) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&r.since, "since", "", "begin each partition with its first record at or after `TIME`: RFC 3339, a date (00:00 UTC), or a duration such as 6h")
 	f.BoolVar(&r.IncludeRemoved, "include-removed", false, "begin each partition at the oldest record that backup.history keeps, instead of the log start offset; Kafka only")
 	f.StringVar(&r.until, "until", "", "end each partition before its first record at or after `TIME`")
+	f.StringVar(&r.atText, "at", "", "print the logs as they were at the last complete recovery point before `TIME`, or at latest, as attach --at would bring them")
 	f.Int64Var(&r.Count, "count", 0, "stop after `N` records in total")
 	f.StringVar(&r.format, "format", "json", "the output `FORMAT`: json, or raw for each value followed by a newline")
 	f.StringVar(&r.isolation, "isolation", "read_committed", "the isolation `LEVEL`: read_committed, or read_uncommitted to include aborted and open transactions")
@@ -117,7 +122,7 @@ func (r *catRequest) addFlags(f *pflag.FlagSet) {
 	r.formats.addFlags(f)
 	setChoices(f, "format", "json", "raw")
 	setChoices(f, "isolation", "read_committed", "read_uncommitted")
-	refuseRepeats(f, "partition", "offset", "end-offset", "since", "until", "count", "format", "isolation", "cluster", "volume", "max-batch-size")
+	refuseRepeats(f, "partition", "offset", "end-offset", "since", "until", "at", "count", "format", "isolation", "cluster", "volume", "max-batch-size")
 }
 
 // parse checks the flags, and completes the options.
@@ -156,6 +161,9 @@ func (r *catRequest) parse(f *pflag.FlagSet, environ []string) error {
 		return err
 	}
 	if err := r.parseTopics(); err != nil {
+		return err
+	}
+	if err := r.parseAt(f); err != nil {
 		return err
 	}
 	return r.parseTimes(f)
@@ -232,11 +240,19 @@ func (p *program) catTopics(ctx context.Context, r *catRequest) (complete bool, 
 	if err != nil {
 		return false, err
 	}
+	complete = true
+	if r.atText != "" {
+		complete, err = p.returnToPoint(ctx, c, r)
+		if err != nil {
+			return false, err
+		}
+	}
 	var topics []*records.Selection
 	for _, name := range r.topics {
 		o := r.Options
 		o.Topic = name
 		o.TopicID = r.ids[name]
+		o.Past = r.past[name]
 		s, report, err := records.Select(ctx, c, o)
 		if err != nil {
 			p.printCatProblems(report)
@@ -244,18 +260,18 @@ func (p *program) catTopics(ctx context.Context, r *catRequest) (complete bool, 
 		}
 		topics = append(topics, s)
 	}
-	complete = true
 	if needsSchemas(r.Options) {
-		complete, err = p.addDecoders(ctx, r, topics)
+		allSchemas, err := p.addDecoders(ctx, r, topics)
 		if err != nil {
 			return false, err
 		}
+		complete = complete && allSchemas
 	}
 	left := r.Count
 	for _, s := range topics {
 		s.Options.Count = left
 		report, err := s.Write(ctx, p.stdout)
-		if err == nil {
+		if err == nil && r.past == nil {
 			p.printCatEnds(s.Options.Topic, report)
 		}
 		p.printCatProblems(report)
@@ -272,6 +288,9 @@ func (p *program) catTopics(ctx context.Context, r *catRequest) (complete bool, 
 func (p *program) printCatEnds(topic string, r *records.Report) {
 	if !r.Deleted.IsZero() {
 		fmt.Fprintf(p.stderr, "%s: the topic was deleted at %s\n", topic, utcMinute(r.Deleted))
+	}
+	if r.Predecessors != "" {
+		fmt.Fprintf(p.stderr, "%s: this is the existing topic; for a deleted one of that name, use %s\n", topic, r.Predecessors)
 	}
 	for _, one := range r.Partitions {
 		if one.Stored {

@@ -22,6 +22,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/objstore"
@@ -33,6 +34,7 @@ type topicsRequest struct {
 	topics  topicfilter.Filter
 	history bool
 	json    bool
+	undo    clusterstate.Undo
 }
 
 func topicsCommand(p *program) *cobra.Command {
@@ -49,8 +51,8 @@ NEWEST are record timestamps in UTC, and AGE is the age of the newest record in 
 adds the offsets and findings of each partition.
 
 --history shows how far back each topic can be recovered, and when it suddenly lost records or
-changed its settings, with the "tierfs attach" command that undoes that. All figures then include the
-removed records that backup.history keeps.
+changed its settings. It prints the commands that undo a loss, and that move back the consumer groups
+that have skipped records. All figures then include the removed records that backup.history keeps.
 
 The exit status is 1 if an object is unreadable, or if offsets or partitions are missing. See
 docs/backup.md.`,
@@ -78,6 +80,7 @@ docs/backup.md.`,
 		if err != nil {
 			return err
 		}
+		what.undo = clusterstate.Undo{BootstrapServers: c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig, StoreFlags: flags.storeFlags()}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
 			return storeconn.With(ctx, c, storeconn.ReadOnly, func(s objstore.Store, location string) error {
 				return p.listTopics(ctx, catalog.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}, location, what)
@@ -91,7 +94,8 @@ func (p *program) listTopics(ctx context.Context, in catalog.Options, location s
 	bar := p.progress("reading partitions", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
 	o := inventory.Options{Options: in, Cluster: what.cluster, Match: what.topics.Func(), Progress: func(done, total int64) { showProgress(bar, done, total) }}
 	o.History = what.history
-	o.Location = location
+	o.Undo = what.undo
+	o.Undo.Store = location
 	report, err := inventory.List(ctx, o)
 	err = errors.Join(err, bar.Clear())
 	switch {

@@ -54,7 +54,7 @@ func TestTopicsCommand(t *testing.T) {
 		State: &clusterstate.State{Cluster: catalogtest.Cluster, Topics: []clusterstate.Topic{{Name: "orders", ID: catalogtest.TopicID}}},
 		Ended: ended, Logs: map[string][]clusterstate.Log{catalogtest.TopicID: {{End: 10}}},
 		Changes: []clusterstate.Change{{
-			Topic: "orders", TopicID: catalogtest.TopicID, Before: ended, Settings: []clusterstate.Setting{{Name: "retention.ms", Old: "9", New: "1"}},
+			Topic: "orders", TopicID: catalogtest.TopicID, Before: ended, Lost: 6, Settings: []clusterstate.Setting{{Name: "retention.ms", Old: "9", New: "1"}},
 		}},
 	}))
 	withPoint := directoryStore(t, b)
@@ -71,6 +71,7 @@ func TestTopicsCommand(t *testing.T) {
 		{intact, "--history", 0, "no recovery points"},
 		{withPoint, "--history --topic orders", 0, "2026-03-01T08:00:01Z  "},
 		{withPoint, "--history", 0, "retention.ms changed from 9 to 1\n  tierfs attach --from 'fs:"},
+		{withPoint, "--history --store-share-prefix p --kafka-bootstrap-servers k:1", 0, " --store-share-prefix=p --bootstrap-server k:1 "},
 		{withPoint, "--history --json", 0, `"earliest_point": "2026-03-01T08:00:00.5Z"`},
 		{intact, "--topic order", 1, `no topic matches "order"`},
 		{intact, "--topic orders --topic carts", 0, "kept until"},

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 )
 
@@ -149,6 +150,23 @@ func (f *settingFlags) input(p *program, extra ...config.Setting) config.Input {
 		}
 	}
 	return config.Input{File: file, Env: p.environ, Flags: append(f.settings, extra...)}
+}
+
+// storeFlags returns the flags that a printed command needs besides the store's URL, to reach the
+// store as this command does. Each is quoted for a shell, and follows a space.
+func (f *settingFlags) storeFlags() string {
+	var flags strings.Builder
+	if f.file != "" {
+		flags.WriteString(" --config " + text.ShellQuote(f.file))
+	}
+	for _, s := range f.settings {
+		inURL := s.Where == fromFlag || s.Where == storeFlag
+		hasPassword := s.Path == "store.proxy" && strings.Contains(s.Value, "@")
+		if !inURL && !hasPassword && affects(config.Key{Path: s.Path}, "cat") {
+			flags.WriteString(" " + s.Where + "=" + text.ShellQuote(s.Value))
+		}
+	}
+	return flags.String()
 }
 
 // lacksUnit reports whether a size or a rate is only a number.

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -32,7 +33,7 @@ func (t statusTable) history(s *admin.Status) {
 func printTopicHistory(w io.Writer, topics []inventory.Topic) error {
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "CLUSTER\tTOPIC\tID\tEARLIEST --at\tOLDEST RECORD\tREMOVED OFFSETS\tCHANGES\tSTATE")
-	var points, commands bool
+	var points, placeholder bool
 	for _, t := range topics {
 		h := t.History
 		earliest := "-"
@@ -46,19 +47,28 @@ func printTopicHistory(w io.Writer, topics []inventory.Topic) error {
 	if err := table.Flush(); err != nil {
 		return err
 	}
+	printCommand := func(command string) {
+		fmt.Fprintf(w, "  %s\n", printable(command))
+		placeholder = placeholder || strings.Contains(command, inventory.UnknownBrokers)
+	}
 	for _, t := range topics {
 		for _, c := range t.History.Changes {
 			fmt.Fprintf(w, "\n%s  %s\n", c.Seen.UTC().Format(time.RFC3339), printable(c.Description))
 			for _, s := range c.Settings {
 				fmt.Fprintf(w, "  %s\n", printable(s.String()))
 			}
-			fmt.Fprintf(w, "  %s\n", printable(orElse(c.Command, "the store does not have all records of the time before that")))
-			commands = commands || c.Command != ""
+			if c.Removes {
+				printCommand(orElse(c.Command, "the store does not have all records of the time before that"))
+			}
+		}
+		for _, g := range t.History.SkippedGroups {
+			fmt.Fprintf(w, "\n%s.\nOnce the topic has them again (docs/recover.md#replace-the-topic), stop the group's consumers and run:\n", g.Describe(printable(t.Name)))
+			printCommand(g.Command)
 		}
 	}
 	fmt.Fprintln(w, "\n`tierfs attach` and `tierfs cat` with --include-removed read from OLDEST RECORD up to now.")
-	if commands {
-		fmt.Fprintln(w, "In a command, replace HOST:PORT with a broker. Add the store's settings, such as --config, if this command has needed any.")
+	if placeholder {
+		fmt.Fprintln(w, "In a command, replace HOST:PORT with a broker, because neither the store nor kafka.bootstrap_servers names one.")
 	}
 	if !points {
 		fmt.Fprintln(w, "The store has no recovery points of these topics, so --at does not work, and their changes are unknown.\n"+

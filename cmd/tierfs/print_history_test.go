@@ -39,7 +39,7 @@ func TestUndoCommandParses(t *testing.T) {
 		Store: "fs:" + settings["store.fs.path"] + "?prefix=" + settings["store.prefix"], Cluster: r.Cluster,
 		BootstrapServers: r.BootstrapServers, CommandConfig: r.CommandConfig,
 	}
-	if got != undo || len(r.Mountpoints) > 0 || !slices.Equal(args[:2], []string{"tierfs", "attach"}) || !r.Topics.Match("-orders") || r.Rename["-orders"] != "-orders-20260301-0800" {
+	if got != undo || len(r.Mountpoints) > 0 || !slices.Equal(args[:2], []string{"tierfs", "attach"}) || !r.Topics.Match("-orders") || r.Rename["-orders"] != "-orders-20260301-080000" {
 		t.Errorf("%q is read as %+v and %+v", args, got, r.Selection)
 	}
 	// The key of a point has its time in whole milliseconds.

@@ -38,6 +38,9 @@ func TestRecoveryCommands(t *testing.T) {
 	const adopt = "adopt-a-broker"
 	recoveries := sections(readText(t, "../../docs/recover.md"))
 	delete(recoveries, "deleted-objects") // needs versioning, so TestRealStoresUndelete runs it on MinIO
+	for _, name := range []string{"replace-the-topic", "group-offsets", "deleted-keys"} {
+		delete(recoveries, name) // TestUndoAsAdvised in integration/recovery runs these
+	}
 	files := map[string]string{
 		"run.sh":      readText(t, "testdata/recover.sh"),
 		adopt + ".sh": sections(readText(t, "../../docs/install.md"))[adopt],

@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/testutil/testserver"
 )
 
@@ -87,6 +88,15 @@ func (i Install) Tool(ctx context.Context, main string, args ...string) (string,
 		return "", fmt.Errorf("%s %s: %w\n%s", main, strings.Join(args, " "), err, out)
 	}
 	return string(out), nil
+}
+
+// Script returns a shell script that runs one of Kafka's tools, like those in Kafka's bin directory.
+func (i Install) Script(main string) []byte {
+	script := []byte("#!/bin/sh\nexec")
+	for _, word := range i.java("WARN", i.quick("256m"), main).Args {
+		script = fmt.Append(script, " ", text.ShellQuote(word))
+	}
+	return append(script, " \"$@\"\n"...)
 }
 
 // Program returns the command of a main class in the directory classes, which uses Kafka's client.

@@ -23,6 +23,8 @@ type History struct {
 	Points   int       `json:"recovery_points"`
 	Earliest time.Time `json:"earliest_point,omitzero"`
 	Changes  []Change  `json:"changes"` // the oldest first
+
+	SkippedGroups []SkippedGroup `json:"skipped_groups,omitempty"`
 }
 
 // Change is a change of a topic's settings, or a sudden loss of its records.
@@ -32,8 +34,12 @@ type Change struct {
 	Seen        time.Time              `json:"seen"`   // the first one with it
 	Settings    []clusterstate.Setting `json:"settings,omitempty"`
 	LostOffsets int64                  `json:"lost_offsets"`
-	// Command brings the topic back as it was before. It is empty if the store lacks those records.
+	// Removes is set if the change has removed records, and is not the correction of an earlier one.
+	Removes bool `json:"removes"`
+	// Command undoes such a change in a copy of the topic. It is empty if the store lacks those records.
 	Command string `json:"command,omitempty"`
+
+	mayBeMistake bool // Removes is set, and the topic is not purged regularly
 }
 
 // pointReader compares the recovery points of a cluster with its topics.
@@ -42,6 +48,7 @@ type pointReader struct {
 	report *Report
 	last   *clusterstate.Point // the last result of read
 	key    string              // its key
+	newest *clusterstate.Point // the newest usable point of the current cluster, or nil
 }
 
 // addHistory sets the history of the report's topics, whose logs are read.
@@ -71,6 +78,7 @@ func (r *Report) addHistory(ctx context.Context, o Options) error {
 }
 
 func (r *pointReader) addCluster(ctx context.Context, points []clusterstate.StoredPoint, topics []*Topic) error {
+	r.newest = nil
 	byID := map[string]*Topic{}
 	for _, t := range topics {
 		t.History.Points = len(points)
@@ -93,16 +101,37 @@ func (r *pointReader) addCluster(ctx context.Context, points []clusterstate.Stor
 			return err
 		}
 	}
-	all := slices.Concat(slices.Collect(maps.Values(changes))...)
+	if r.newest == nil {
+		return nil
+	}
+	line := clusterstate.Timeline{Points: points, Read: r.read}
+	removals, err := findRemovals(ctx, line, topics, changes)
+	if err != nil {
+		return err
+	}
+	var all []clusterstate.Change
+	for _, t := range topics {
+		all = append(all, slices.Concat(changes[t.ID], removals[t.ID])...)
+	}
 	slices.SortStableFunc(all, func(a, b clusterstate.Change) int { return a.Before.Compare(b.Before) })
 	for _, c := range all {
-		if t := byID[c.TopicID]; t != nil {
-			if err := r.addChange(ctx, points, t, c); err != nil {
-				return err
-			}
+		corrects := slices.ContainsFunc(changes[c.TopicID], c.Corrects)
+		if err := r.addChange(ctx, points, byID[c.TopicID], c, corrects); err != nil {
+			return err
 		}
 	}
-	return nil
+	return r.addJumps(ctx, line, byID)
+}
+
+// UnknownBrokers takes the place of the brokers' addresses in a command if nothing records them.
+const UnknownBrokers = "HOST:PORT"
+
+// undo returns the arguments of the commands for a topic of the current cluster.
+func (r *pointReader) undo(t *Topic) clusterstate.Undo {
+	undo := r.Undo
+	undo.Cluster = t.Cluster
+	undo.BootstrapServers = cmp.Or(undo.BootstrapServers, r.newest.Bootstrap, UnknownBrokers)
+	return undo
 }
 
 // read returns nil for a point that is unusable, and adds a finding unless it has just expired.
@@ -134,6 +163,7 @@ func (r *pointReader) newestChanges(ctx context.Context, points []clusterstate.S
 			return nil, err
 		}
 		if p != nil {
+			r.newest = p
 			for _, c := range p.Changes {
 				changes[c.TopicID] = append(changes[c.TopicID], c)
 			}
@@ -193,30 +223,50 @@ func (t *Topic) compare(point *clusterstate.Point) (reaches, complete bool) {
 }
 
 // addChange adds a change to its topic, with the command for the last point before it.
-func (r *pointReader) addChange(ctx context.Context, points []clusterstate.StoredPoint, t *Topic, c clusterstate.Change) error {
+func (r *pointReader) addChange(ctx context.Context, points []clusterstate.StoredPoint, t *Topic, c clusterstate.Change, corrects bool) error {
 	out := Change{Description: c.String(), Before: c.Before, Seen: c.Seen, Settings: c.Settings, LostOffsets: c.Lost}
-	after := sort.Search(len(points), func(i int) bool { return points[i].Ended.After(c.Before) })
-	// Like attach, skip the points that are incomplete, for example during a leader election.
-	for _, stored := range slices.Backward(points[max(0, after-maxSkipped):after]) {
-		p, err := r.read(ctx, stored)
+	mayRemove := c.Lost > 0 || c.HasCause()
+	if mayRemove && !corrects {
+		p, complete, err := r.pointBefore(ctx, points, t, c.Before)
 		if err != nil {
 			return err
 		}
-		if p == nil {
-			continue
-		}
-		reaches, complete := t.compare(p)
-		if complete {
-			c.Before = stored.Ended
-			undo := clusterstate.Undo{Store: r.Location, Cluster: t.Cluster, BootstrapServers: "HOST:PORT"}
-			out.Command = undo.Command(c)
-		}
-		if complete || !reaches {
-			break
+		out.Removes = c.Lost > 0 || c.Compacts || t.shortenedSince(p)
+		out.mayBeMistake = out.Removes && !c.Recurs()
+		if out.Removes && complete {
+			c.Before = p.Ended
+			out.Command = r.undo(t).Command(c)
 		}
 	}
 	t.History.Changes = append(t.History.Changes, out)
 	return nil
+}
+
+// pointBefore returns the last point up to a time, or nil. Like attach, it skips the points that are
+// incomplete for a topic, for example during a leader election.
+func (r *pointReader) pointBefore(ctx context.Context, points []clusterstate.StoredPoint, t *Topic, at time.Time) (p *clusterstate.Point, complete bool, err error) {
+	after := sort.Search(len(points), func(i int) bool { return points[i].Ended.After(at) })
+	for _, stored := range slices.Backward(points[max(0, after-maxSkipped):after]) {
+		p, err = r.read(ctx, stored)
+		if err != nil {
+			return nil, false, err
+		}
+		if p == nil {
+			continue
+		}
+		if reaches, complete := t.compare(p); complete || !reaches {
+			return p, complete, nil
+		}
+	}
+	return p, false, nil
+}
+
+// shortenedSince reports whether a log start offset may have advanced since a point, which may be nil.
+func (t *Topic) shortenedSince(point *clusterstate.Point) bool {
+	return point == nil || slices.ContainsFunc(t.Partitions, func(p Partition) bool {
+		l, _ := point.Log(t.ID, p.Number)
+		return p.removedBelow > uint64(l.Start)
+	})
 }
 
 // maxSkipped is the number of points before a change that are read to find a complete one.

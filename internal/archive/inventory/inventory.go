@@ -1,5 +1,5 @@
 // Package inventory reports which topics a store has, and how much of each, for `tierfs
-// topics`. It only reads.
+// topics`, and the saved offsets of consumer groups, for `tierfs offsets`. It only reads.
 package inventory
 
 import (
@@ -37,9 +37,9 @@ type Options struct {
 	// Match reports whether a topic name is wanted. If it is nil, all are.
 	Match func(topic string) bool
 	// History begins each log at the oldest record that backup.history keeps, and sets [Topic.History].
-	// Location is the URL of the store, for the commands in it.
-	History  bool
-	Location string
+	// Undo has the arguments for the commands in it. Its brokers default to those of the newest point.
+	History bool
+	Undo    clusterstate.Undo
 	// Progress is called, one call at a time, with the number of partitions read. It may be nil.
 	Progress func(done, total int64)
 }
@@ -105,6 +105,7 @@ type Partition struct {
 	Extent
 	Findings []catalog.Finding `json:"findings"`
 
+	removed      []span
 	removedBelow uint64 // Kafka's log start offset
 	cleanedTo    uint64 // the lowest end at which a compacted log has the last record of each key
 }
@@ -278,6 +279,9 @@ func readPartition(ctx context.Context, c *catalog.Catalog, t catalog.Topic, num
 		p.Findings = append(p.Findings, catalog.PartitionFinding(catalog.Gap, l.Name, "the first records cannot be read: %v", err))
 	} else if err != nil {
 		return p, fmt.Errorf("%s: %w", l.Name, err)
+	}
+	if q.IncludeRemoved {
+		p.removed = removedSpans(l, p.Extent)
 	}
 	p.Findings = append(p.Findings, l.Findings()...)
 	return p, nil

@@ -36,12 +36,14 @@ func (j *job) readPartition(ctx context.Context, q catalog.Query, number int32, 
 	r := &partitionReader{job: j, printer: j.newPrinter(ctx, number, &undecoded), since: max(ceilMillis(j.Since), 0), until: ceilMillis(j.Until)}
 	q.Tails = true
 	q.KeepHoles = j.EndOffset > 0 // a hole in a range that the user has named is a failure
-	q.IncludeRemoved = j.IncludeRemoved
-	q.Seek.Time = r.since * 1000
-	if j.Offset != nil {
-		q.Seek = catalog.Seek{Offset: *j.Offset}
+	if j.Past == nil {            // otherwise the query must find the version of the log that attach would
+		q.IncludeRemoved = j.IncludeRemoved
+		q.Seek.Time = r.since * 1000
+		if j.Offset != nil {
+			q.Seek = catalog.Seek{Offset: *j.Offset}
+		}
+		q.Seek.TrustManifests = true
 	}
-	q.Seek.TrustManifests = true
 	l, err := j.catalog.Log(ctx, q)
 	close(found)
 	if err != nil {
@@ -140,6 +142,9 @@ func (r *partitionReader) readListed(ctx context.Context, q catalog.Query, p *Pa
 // read prints the wanted offsets that are not printed yet, up to the first gap or conflict.
 func (r *partitionReader) read(ctx context.Context, l *catalog.Log, p *Partition) error {
 	r.log, p.End, p.Watermark = l, l.End(), l.Watermark
+	if l.Limit > 0 {
+		p.End = min(p.End, l.Limit)
+	}
 	r.from = r.log.Start
 	if r.job.Offset != nil {
 		r.from = *r.job.Offset
@@ -227,14 +232,18 @@ func (r *partitionReader) readBatches(ctx context.Context) error {
 }
 
 // commitCleaned is called when no marker follows. It ends the open transactions of which the log
-// cleaner has kept records, and fails with errOpen if there are none.
+// cleaner has kept records, and fails with errOpen if there are none. With [Options.Past], it aborts
+// the others instead.
 func (r *partitionReader) commitCleaned(ctx context.Context) error {
 	cleaned, err := r.log.CleanedBelow(ctx)
 	if err != nil {
 		return err
 	}
 	if r.transactions.firstOpen() >= cleaned {
-		return errOpen
+		if r.job.Past == nil {
+			return errOpen
+		}
+		r.transactions.abortOpen()
 	}
 	maps.DeleteFunc(r.transactions.open, func(_ int64, first uint64) bool { return first < cleaned })
 	return r.advance(&chunk{})

@@ -66,6 +66,8 @@ type Options struct {
 	Count int64
 	// IncludeRemoved begins each partition at the oldest record that backup.history keeps.
 	IncludeRemoved bool
+	// Past, unless it is nil, takes the place of TopicID and IncludeRemoved, and limits the partitions.
+	Past *Past
 	// Uncommitted includes the records of aborted and open transactions.
 	Uncommitted bool
 	// Raw prints only the values, instead of JSON.
@@ -82,6 +84,8 @@ type Options struct {
 type Report struct {
 	// Deleted is when the topic was deleted; zero if it exists.
 	Deleted time.Time
+	// Predecessors has the flags that select the deleted topics of the same name that were passed over.
+	Predecessors string
 	// Findings concern the whole store.
 	Findings []catalog.Finding
 	// Partitions are ascending. Those that [Options.Count] has made unnecessary are missing.
@@ -172,9 +176,15 @@ func (s *Selection) Sibling(ctx context.Context, o Options) (*Selection, *Report
 // selectAmong lists the topics itself if known is nil.
 func selectAmong(ctx context.Context, c *catalog.Catalog, o Options, known *topicList) (*Selection, *Report, error) {
 	r := &Report{}
+	if o.Past != nil {
+		o.TopicID = o.Past.TopicID
+	}
 	t, err := (&job{Options: o, catalog: c}).findTopic(ctx, r, known)
 	if err != nil {
 		return nil, r, err
+	}
+	if o.Past != nil {
+		o.Past.limit(&t)
 	}
 	if o.Partition != nil {
 		if !slices.Contains(t.numbers, *o.Partition) {
@@ -233,10 +243,14 @@ func (j *job) readTopic(ctx context.Context, t topic, r *Report) error {
 	if j.visit != nil {
 		g.SetLimit(1)
 	}
+	read := j.readPartition
+	if j.Past != nil {
+		read = j.readPast
+	}
 	for i, number := range t.numbers {
 		found := make(chan struct{})
 		g.Go(func() error {
-			p, err := j.readPartition(ctx, t.query(number), number, found)
+			p, err := read(ctx, t.query(number), number, found)
 			if p.Stored {
 				add(p)
 			}

@@ -60,7 +60,7 @@ func (j *job) findTopic(ctx context.Context, r *Report, known *topicList) (topic
 	}
 	all := known.topics
 	r.Findings = slices.DeleteFunc(slices.Clone(known.findings), func(f catalog.Finding) bool { return f.Partition != "" && catalog.TopicOf(f.Partition) != j.Topic })
-	t, err := j.choose(all)
+	t, err := j.choose(all, r)
 	if !slices.ContainsFunc(all, func(t catalog.Topic) bool { return t.Name == j.Topic && cmp.Or(j.Cluster, t.Cluster) == t.Cluster }) {
 		return topic{}, noTopicError{err}
 	}
@@ -76,16 +76,23 @@ func (j *job) findTopic(ctx context.Context, r *Report, known *topicList) (topic
 	return found, nil
 }
 
-// choose returns the only Kafka topic that the options select.
-func (j *job) choose(all []catalog.Topic) (catalog.Topic, error) {
+// choose returns the only Kafka topic that the options select. Within one cluster, it prefers the
+// existing topic to its deleted predecessors.
+func (j *job) choose(all []catalog.Topic, r *Report) (catalog.Topic, error) {
 	named := slices.DeleteFunc(slices.Clone(all), func(t catalog.Topic) bool { return t.Name != j.Topic })
 	chosen := slices.DeleteFunc(slices.Clone(named), func(t catalog.Topic) bool {
 		return cmp.Or(j.Cluster, t.Cluster) != t.Cluster || cmp.Or(j.TopicID, t.ID) != t.ID || j.Volume != cmp.Or(t.Clone, &catalog.Volume{}).Name
 	})
 	names := catalog.OmittedTopics(j.catalog)
+	exists := func(t catalog.Topic) bool { return t.Deleted.IsZero() }
+	deleted := slices.DeleteFunc(slices.Clone(chosen), exists)
+	oneCluster := !slices.ContainsFunc(chosen, func(t catalog.Topic) bool { return t.Cluster != chosen[0].Cluster })
 	switch {
 	case len(chosen) == 1:
 		return chosen[0], nil
+	case oneCluster && len(chosen) == len(deleted)+1:
+		r.Predecessors = choices(deleted)
+		return chosen[slices.IndexFunc(chosen, exists)], nil
 	case len(chosen) > 1:
 		return catalog.Topic{}, exitcode.Usage(fmt.Errorf("the store has %d topics named %s; choose one with %s", len(chosen), j.Topic, choices(chosen)))
 	case len(named) > 0 && j.Volume != "" && !slices.ContainsFunc(named, func(t catalog.Topic) bool { return t.Clone != nil }):

@@ -50,6 +50,14 @@ func (t *transactions) observe(c *chunk) error {
 	return nil
 }
 
+// abortOpen aborts the open transactions. No further batch may be observed.
+func (t *transactions) abortOpen() {
+	for producer, first := range t.open {
+		t.aborted[producer] = append(t.aborted[producer], span{first, math.MaxUint64})
+	}
+	clear(t.open)
+}
+
 // stable returns the offset below which all batches were seen, and all transactions have ended. It
 // corresponds to Kafka's last stable offset.
 func (t *transactions) stable() uint64 { return min(t.scanned, t.firstOpen()) }

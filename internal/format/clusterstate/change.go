@@ -42,6 +42,10 @@ type Change struct {
 	Refilled int64 `json:"refilled,omitempty"`
 }
 
+// MergeWindow is how long a change takes further events. Each broker applies retention once in five
+// minutes.
+const MergeWindow = 15 * time.Minute
+
 // Setting is a changed setting of a topic, whether its own or an inherited one.
 type Setting struct {
 	Name string `json:"name"`
@@ -55,6 +59,14 @@ func (s Setting) String() string {
 
 // HasCause reports whether one of the changed settings makes Kafka remove more records.
 func (c Change) HasCause() bool { return c.Cause != Setting{} }
+
+// Corrects reports whether the change only takes back the cause of an earlier one that can still be
+// undone. A correction can be a cause itself, as when cleanup.policy returns from compact to delete.
+func (c Change) Corrects(earlier Change) bool {
+	reverts := c.HasCause() && c.Cause.Name == earlier.Cause.Name && c.Cause.New == earlier.Cause.Old
+	follows := c.Before.After(earlier.Before) && c.Before.Before(earlier.Until)
+	return reverts && follows && c.Lost == 0
+}
 
 // Recurs reports whether the topic is purged regularly. One repeat may be the same mistake again.
 func (c Change) Recurs() bool { return c.Repeats >= 2 }
@@ -93,25 +105,32 @@ func (c Change) String() string {
 // maxTopicName is the length of the longest name that Kafka accepts.
 const maxTopicName = 249
 
-// Undo has the arguments of `tierfs attach` that do not depend on the change. CommandConfig may be
-// empty.
+// Undo has the arguments of the printed commands that do not depend on the change. CommandConfig may
+// be empty.
 type Undo struct {
 	Store, Cluster, BootstrapServers, CommandConfig string
+	// StoreFlags are further flags that reach the store, quoted for a shell, each after a space.
+	StoreFlags string
 }
 
 // Command returns the shell command that brings a topic back as it was before a change, under another
 // name. The copy has no retention: the point may have the wrong one already, and the right one would
-// delete the records that have aged since.
+// delete the records that have aged since. It has no group offsets, which Kafka refuses while the
+// original's consumers run.
 func (u Undo) Command(c Change) string {
 	before := c.Before.UTC()
-	suffix := before.Format("-20060102-1504")
+	suffix := before.Format("-20060102-150405")
 	name := c.Topic[:min(len(c.Topic), maxTopicName-len(suffix))] + suffix
 	quote := text.ShellQuote
-	connection := "--bootstrap-server " + quote(u.BootstrapServers)
+	return fmt.Sprintf("tierfs attach --from %s%s %s --cluster %s --topic %s --at %s --rename %s=%s "+
+		"--topic-config retention.ms=-1 --topic-config retention.bytes=-1 --skip-groups",
+		quote(u.Store), u.StoreFlags, u.connection(), quote(u.Cluster), quote(c.Topic), before.Format("2006-01-02T15:04:05.000Z"), quote(c.Topic), quote(name))
+}
+
+func (u Undo) connection() string {
+	flags := "--bootstrap-server " + text.ShellQuote(u.BootstrapServers)
 	if u.CommandConfig != "" {
-		connection += " --command-config " + quote(u.CommandConfig)
+		flags += " --command-config " + text.ShellQuote(u.CommandConfig)
 	}
-	return fmt.Sprintf("tierfs attach --from %s %s --cluster %s --topic %s --at %s --rename %s=%s "+
-		"--topic-config retention.ms=-1 --topic-config retention.bytes=-1",
-		quote(u.Store), connection, quote(u.Cluster), quote(c.Topic), before.Format("2006-01-02T15:04:05.000Z"), quote(c.Topic), quote(name))
+	return flags
 }

@@ -10,7 +10,7 @@ func TestUndoCommand(t *testing.T) {
 	undo := Undo{Store: "s3://b/p", Cluster: "a b", BootstrapServers: "k:9092"}
 	change := Change{Topic: "orders", Before: time.Date(2026, 3, 1, 11, 0, 0, 1_500_000, time.FixedZone("", 3600))}
 	const want = "tierfs attach --from s3://b/p --bootstrap-server k:9092 --cluster 'a b' --topic orders --at 2026-03-01T10:00:00.001Z " +
-		"--rename orders=orders-20260301-1000 --topic-config retention.ms=-1 --topic-config retention.bytes=-1"
+		"--rename orders=orders-20260301-100000 --topic-config retention.ms=-1 --topic-config retention.bytes=-1 --skip-groups"
 	if got := undo.Command(change); got != want {
 		t.Errorf("got %s", got)
 	}

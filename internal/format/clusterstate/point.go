@@ -20,6 +20,9 @@ type Point struct {
 	Logs map[string][]Log
 	// Changes has the recent changes of all topics up to this point, the oldest first.
 	Changes []Change
+	// Bootstrap has the advertised addresses of a few brokers, or is empty. tierfs only prints it in
+	// commands, and never connects to it.
+	Bootstrap string
 }
 
 // Log is the range of offsets that a partition had at a recovery point.
@@ -53,8 +56,9 @@ type pointDocument struct {
 	Lengths []int64 `json:"lengths"` // the end minus the start
 	Epochs  []int32 `json:"epochs"`
 
-	Groups  []groupColumns `json:"groups"`
-	Changes []Change       `json:"changes,omitempty"`
+	Groups    []groupColumns `json:"groups"`
+	Changes   []Change       `json:"changes,omitempty"`
+	Bootstrap string         `json:"bootstrap,omitempty"`
 }
 
 type settings struct {
@@ -74,10 +78,16 @@ type groupColumns struct {
 
 // end returns the end of a partition, or 0 if the point has no such log.
 func (p *Point) end(topicID string, partition int32) int64 {
+	l, _ := p.Log(topicID, partition)
+	return l.End
+}
+
+// Log returns the range of a partition, and whether the point has that partition.
+func (p *Point) Log(topicID string, partition int32) (Log, bool) {
 	if logs := p.Logs[topicID]; partition >= 0 && int(partition) < len(logs) {
-		return logs[partition].End
+		return logs[partition], true
 	}
-	return 0
+	return Log{}, false
 }
 
 // document omits the offsets and logs of topics that the state does not have.
@@ -86,7 +96,7 @@ func (p *Point) document() *pointDocument {
 	state.Topics = slices.Clone(state.Topics)
 	state.Groups = nil
 	state.Earlier = nil
-	d := &pointDocument{State: &state, Ended: p.Ended, Changes: p.Changes}
+	d := &pointDocument{State: &state, Ended: p.Ended, Changes: p.Changes, Bootstrap: p.Bootstrap}
 	topicIndex := map[string]int{}
 	settingsIndex := map[string]int{}
 	for i := range state.Topics {
@@ -162,7 +172,7 @@ func (d *pointDocument) point() (*Point, error) {
 	if d.State == nil || d.State.Cluster == "" {
 		return nil, errors.New("no cluster id")
 	}
-	p := &Point{State: d.State, Ended: d.Ended, Logs: map[string][]Log{}, Changes: d.Changes}
+	p := &Point{State: d.State, Ended: d.Ended, Logs: map[string][]Log{}, Changes: d.Changes, Bootstrap: d.Bootstrap}
 	p.State.Groups = nil
 	p.State.Earlier = nil
 	if err := d.readTopics(p); err != nil {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/recovery/clusterwatch"
 )
@@ -25,6 +26,7 @@ type historyFacts struct {
 	segmentBytes, pieceBytes int64
 	savedBytes               int64 // the part of segmentBytes that other volumes pay for
 	watcher                  clusterwatch.Status
+	storeFlags               string // see [clusterstate.Undo]
 }
 
 // addHistory adds the size and the cost of the history, and the losses that it can undo.
@@ -38,6 +40,11 @@ func (r *statusReporter) addHistory(s *admin.Status) {
 	if r.kafka != nil {
 		f.watcher = r.kafka.Status()
 	}
+	if len(f.watcher.Accidents) > 0 {
+		if origin, err := r.reloader.origin(); err == nil && origin.File != "" {
+			f.storeFlags = " --config " + text.ShellQuote(origin.File)
+		}
+	}
 	f.addTo(s, r.settings.current(), time.Now())
 }
 
@@ -47,7 +54,7 @@ func (f historyFacts) addTo(s *admin.Status, c *config.Config, now time.Time) {
 		s.Cost.HistoryMonth = float64(s.Backup.HistoryBytes-f.savedBytes) / float64(config.GiB) * float64(c.Prices.StorageGiBMonth)
 	}
 	undo := clusterstate.Undo{
-		Store: s.Store.Location, Cluster: f.watcher.Cluster,
+		Store: s.Store.Location, Cluster: f.watcher.Cluster, StoreFlags: f.storeFlags,
 		BootstrapServers: c.Kafka.BootstrapServers, CommandConfig: c.Kafka.CommandConfig,
 	}
 	for _, a := range f.watcher.Accidents {

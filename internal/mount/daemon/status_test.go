@@ -75,8 +75,8 @@ func TestHistoryInTheStatus(t *testing.T) {
 	}
 	list := s.LostRecords
 	const want = "tierfs attach --from 'fs:/s?prefix=p' --bootstrap-server a:9092,b:9092 --command-config '/etc/my client' " +
-		"--cluster C --topic orders --at 2026-03-01T10:00:00.000Z --rename orders=orders-20260301-1000 " +
-		"--topic-config retention.ms=-1 --topic-config retention.bytes=-1"
+		"--cluster C --topic orders --at 2026-03-01T10:00:00.000Z --rename orders=orders-20260301-100000 " +
+		"--topic-config retention.ms=-1 --topic-config retention.bytes=-1 --skip-groups"
 	if len(list) != 2 || list[0].Command != "" || !list[0].RecoverableUntil.IsZero() || list[1].Command != want || !recoverableUntil(list).Equal(now.Add(time.Hour)) {
 		t.Errorf("got %+v", list)
 	}

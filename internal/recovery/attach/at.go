@@ -20,6 +20,9 @@ import (
 // With --at, one recovery point decides everything: which topics exist, where their logs begin and
 // end, and their settings, group offsets and ACLs.
 
+// errNoCompletePoint begins the error for a time before which all points lack records.
+var errNoCompletePoint = errors.New("no recovery point")
+
 // returnToPoint makes the last complete point before --at the source, and returns its topics by name.
 func (g *generator) returnToPoint(ctx context.Context, topics []catalog.Topic) (map[string][]*candidate, error) {
 	cluster := g.plan.Source.Cluster
@@ -41,8 +44,8 @@ func (g *generator) returnToPoint(ctx context.Context, topics []catalog.Topic) (
 		return nil, err
 	}
 	if choice.Point == nil && !g.AcceptLoss {
-		return nil, fmt.Errorf("no recovery point before --at %s is complete, because of %s: %s; leave that topic out, or attach what the store has with --accept-loss",
-			g.AtText, choice.HeldBackBy, choice.Reason)
+		return nil, fmt.Errorf("%w before --at %s is complete, because of %s: %s; leave that topic out, or attach what the store has with --accept-loss",
+			errNoCompletePoint, g.AtText, choice.HeldBackBy, choice.Reason)
 	} else if choice.Point == nil {
 		g.note("no recovery point is complete, so records may be missing, and a pipeline may skip records")
 		choice = last

@@ -80,7 +80,7 @@ func (c *Client) Describe(ctx context.Context, topics []string) (*Cluster, error
 	if err != nil {
 		return nil, c.connectError(err)
 	}
-	cluster := &Cluster{ID: kafkaconn.String(resp.ClusterID), Topics: map[string][]Replicas{}}
+	cluster := &Cluster{ID: kafkaconn.String(resp.ClusterID), Topics: map[string][]Replicas{}, TopicIDs: map[string]string{}}
 	for _, b := range resp.Brokers {
 		cluster.Brokers = append(cluster.Brokers, Broker{b.NodeID, kafkaconn.String(b.Rack)})
 	}
@@ -98,6 +98,7 @@ func (c *Client) Describe(ctx context.Context, topics []string) (*Cluster, error
 			partitions[i] = Replicas{p.Leader, p.Replicas, p.ISR}
 		}
 		cluster.Topics[kafkaconn.String(t.Topic)] = partitions
+		cluster.TopicIDs[kafkaconn.String(t.Topic)] = kafkaconn.TopicID(t.TopicID)
 	}
 	return cluster, nil
 }
@@ -291,6 +292,16 @@ func (c *Client) DeleteRecords(ctx context.Context, before map[Partition]int64) 
 		}
 	})
 	return failed, classify(err)
+}
+
+// ActiveGroups implements [Kafka].
+func (c *Client) ActiveGroups(ctx context.Context) (map[string]bool, error) {
+	groups, err := c.admin.ListGroups(ctx)
+	active := map[string]bool{}
+	for name, g := range groups {
+		active[name] = g.State != "Empty" && g.State != "Dead"
+	}
+	return active, err
 }
 
 // GroupOffsets implements [Kafka].

@@ -27,6 +27,7 @@ type fakeCluster struct {
 	brokers   []Broker
 	mounts    []*fakeMount
 	topics    map[string]*fakeTopic
+	topicIDs  map[string]string
 	pins      map[replica]string
 	acls      []attachplan.ACL
 	groups    map[string]map[Partition]int64
@@ -143,7 +144,7 @@ func (c *fakeCluster) unused() (names []string) {
 }
 
 func (c *fakeCluster) Describe(ctx context.Context, topics []string) (*Cluster, error) {
-	out := &Cluster{ID: targetID, Topics: map[string][]Replicas{}}
+	out := &Cluster{ID: targetID, Topics: map[string][]Replicas{}, TopicIDs: c.topicIDs}
 	return out, c.call(ctx, "Describe", func() error {
 		out.Brokers = c.brokers
 		for name, t := range c.topics {
@@ -282,6 +283,8 @@ func (c *fakeCluster) CreateACLs(ctx context.Context, acls []attachplan.ACL) err
 		return nil
 	})
 }
+
+func (c *fakeCluster) ActiveGroups(context.Context) (map[string]bool, error) { return c.members, nil }
 
 func (c *fakeCluster) GroupOffsets(ctx context.Context, group string) (map[Partition]int64, error) {
 	out := map[Partition]int64{}

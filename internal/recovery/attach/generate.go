@@ -76,6 +76,7 @@ type Options struct {
 	// attached has the topics that an interrupted run has created. The recovery point must be
 	// complete for them too.
 	attached []*attachplan.Topic
+	dryRun   bool // set by [Preview]
 }
 
 // Proposal is the result of [Generate].
@@ -83,8 +84,10 @@ type Proposal struct {
 	// Plan has no topics if all selected topics are left out. It is then not a valid plan.
 	Plan    *attachplan.Plan `json:"plan"`
 	LeftOut []Problem        `json:"left_out,omitempty"`
-	// Attached has the topics that an earlier run has created. Only [Preview] sets it.
-	Attached []string `json:"attached,omitempty"`
+	// Attached has the topics that an earlier run has created. Only [Preview] sets it and the rest.
+	Attached []string   `json:"attached,omitempty"`
+	Existing []Existing `json:"existing,omitempty"`
+	Warnings []string   `json:"warnings,omitempty"` // about what may change before the real run
 }
 
 // Problem says why a topic is not attached, or not completely.
@@ -108,11 +111,12 @@ type generator struct {
 
 	brokerConfigs []map[string]string // of each broker of the target; nil if unknown
 
-	plan    *attachplan.Plan
-	drafts  []*draft
-	leftOut []Problem
-	refused []*draft            // those among leftOut whose logs were read
-	remarks map[remark][]string // the topics to which each applies
+	plan     *attachplan.Plan
+	drafts   []*draft
+	leftOut  []Problem
+	refused  []*draft            // those among leftOut whose logs were read
+	rejected []*candidate        // the sources of leftOut, unless the flags choose none
+	remarks  map[remark][]string // the topics to which each applies
 }
 
 // remark is a line of the plan that may apply to several topics.
@@ -128,6 +132,7 @@ type draft struct {
 	logs     []resolved // by partition number
 	damaged  bool       // a log could not be read
 	problems []string   // why the topic is left out
+	standIn  string     // the name under which a dry run validates a topic whose own name is taken
 }
 
 // Generate makes a plan. It changes nothing in the store or in the cluster. A topic that cannot be
@@ -178,20 +183,30 @@ func generate(ctx context.Context, target Target, o Options, done map[string]str
 		return nil, err
 	}
 	g.planQuotas()
+	if err := g.planJumps(ctx); err != nil {
+		return nil, err
+	}
 	g.addRemarks()
-	return &Proposal{Plan: g.plan, LeftOut: g.leftOut}, nil
+	proposal := &Proposal{Plan: g.plan, LeftOut: g.leftOut}
+	if o.dryRun {
+		err = g.examine(ctx, proposal)
+	}
+	return proposal, err
 }
 
 func (g *generator) note(format string, args ...any) {
 	g.plan.Notes = append(g.plan.Notes, fmt.Sprintf(format, args...))
 }
 
+// acceptAdvice ends each line of [attachplan.Plan.Incomplete].
+const acceptAdvice = "; --accept-loss accepts that"
+
 // shortfall records something that the source had and that the plan cannot restore.
 func (g *generator) shortfall(format string, args ...any) {
 	if g.AcceptLoss {
 		g.note(format, args...)
 	} else {
-		g.plan.Incomplete = append(g.plan.Incomplete, fmt.Sprintf(format, args...)+"; --accept-loss accepts that")
+		g.plan.Incomplete = append(g.plan.Incomplete, fmt.Sprintf(format, args...)+acceptAdvice)
 	}
 }
 
@@ -233,6 +248,9 @@ func (g *generator) dropProblems() {
 		if len(d.problems) > 0 && d.logs != nil && !d.damaged {
 			g.refused = append(g.refused, d)
 		}
+		if len(d.problems) > 0 {
+			g.rejected = append(g.rejected, d.source)
+		}
 		return len(d.problems) > 0
 	})
 }
@@ -261,7 +279,8 @@ func (g *generator) selectTopics(ctx context.Context, done map[string]string) er
 		case err != nil:
 			g.leftOut = append(g.leftOut, Problem{to, err.Error()})
 		case g.cluster.Topics[to] != nil:
-			g.leftOut = append(g.leftOut, Problem{to, fmt.Sprintf("the target cluster has a topic of this name; use --rename %s=NEW, or delete that topic", name)})
+			g.leftOut = append(g.leftOut, Problem{to, nameTaken(name)})
+			g.rejected = append(g.rejected, c)
 		default:
 			g.drafts = append(g.drafts, &draft{Topic: attachplan.Topic{Name: to, SourceName: name, SourceID: c.ID}, source: c})
 			if g.TopicIDs[name] == "" && len(byName[name]) > 1 {

@@ -43,6 +43,8 @@ type Kafka interface {
 	ClientNames(ctx context.Context) (map[string][]string, error)
 	// CreateACLs creates ACLs. An ACL that exists is not an error.
 	CreateACLs(ctx context.Context, acls []attachplan.ACL) error
+	// ActiveGroups reports for each group whether it has members.
+	ActiveGroups(ctx context.Context) (map[string]bool, error)
 	// GroupOffsets returns the offsets that a group has committed.
 	GroupOffsets(ctx context.Context, group string) (map[Partition]int64, error)
 	// CommitOffsets commits offsets without a leader epoch. It fails with ErrGroupActive, and
@@ -64,7 +66,8 @@ type Cluster struct {
 	ID      string
 	Brokers []Broker // the running ones, by ascending node id
 	// Topics has the partitions of each topic by number. It excludes Kafka's internal topics.
-	Topics map[string][]Replicas
+	Topics   map[string][]Replicas
+	TopicIDs map[string]string // by name
 }
 
 // Broker is a running broker.

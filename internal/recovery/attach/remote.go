@@ -30,6 +30,16 @@ func (t Target) reach(ctx context.Context, local []Mount, f func(context.Context
 	if len(local) > 0 {
 		return f(ctx, mounts, localMounts{t, mounts})
 	}
+	if err := t.checkMounted(cluster, mounts); err != nil {
+		return err
+	}
+	return t.takeTurn(ctx, cluster.ID, func(ctx context.Context, own *turn) error {
+		return f(ctx, mounts, &remoteMounts{Target: t, turn: own, volumes: mounts})
+	})
+}
+
+// checkMounted fails if a running broker has none of the mounts.
+func (t Target) checkMounted(cluster *Cluster, mounts []Mount) error {
 	var lacking []string
 	for _, b := range cluster.Brokers {
 		if !slices.ContainsFunc(mounts, func(m Mount) bool { return m.Node == b.Node || m.Node == unknownNode }) {
@@ -40,9 +50,7 @@ func (t Target) reach(ctx context.Context, local []Mount, f func(context.Context
 		return fmt.Errorf("%s has no running mount of broker %s of cluster %s; check the prefix and --bootstrap-server, "+
 			"name the store of the target's mounts with --target-store, or put the brokers on tierfs", t.storeURLs(), listSome(lacking, ", "), cluster.ID)
 	}
-	return t.takeTurn(ctx, cluster.ID, func(ctx context.Context, own *turn) error {
-		return f(ctx, mounts, &remoteMounts{Target: t, turn: own, volumes: mounts})
-	})
+	return nil
 }
 
 // unknownNode is the node id of a volume that was formatted after its last claim and manifest.

@@ -60,11 +60,19 @@ func runOn(ctx context.Context, target Target, mounts []Mount, set mountSet, o O
 
 // Preview returns what [Run] would do with the same arguments. It changes nothing.
 func Preview(ctx context.Context, target Target, mounts []Mount, o Options) (*Proposal, error) {
-	_, mounts, err := target.findMounts(ctx, mounts)
+	cluster, mounts, err := target.findMounts(ctx, mounts)
 	if err != nil {
 		return nil, err
 	}
+	o.dryRun = true
 	proposal, resumed, err := decide(ctx, target, mounts, o)
+	if err != nil {
+		return nil, err
+	}
+	if err := target.checkMounted(cluster, mounts); err != nil {
+		// This does not fail the dry run, which also serves as a drill against a cluster without tierfs.
+		proposal.Warnings = append(proposal.Warnings, "attach would fail now: "+err.Error())
+	}
 	for _, e := range resumed {
 		proposal.LeftOut = append(proposal.LeftOut, e.report.Failed...)
 		for _, t := range e.activeTopics() {
@@ -74,7 +82,7 @@ func Preview(ctx context.Context, target Target, mounts []Mount, o Options) (*Pr
 			proposal.Plan.Incomplete = distinct(append(proposal.Plan.Incomplete, e.report.Problems...))
 		}
 	}
-	return proposal, err
+	return proposal, nil
 }
 
 // decide makes all decisions of [Run], and changes nothing. It returns a plan for the topics that

@@ -1,6 +1,7 @@
 package attach
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,7 +44,9 @@ func (g *generator) validate(ctx context.Context) error {
 	for _, d := range suspects {
 		switch why := refused[d.Name]; {
 		case errors.Is(why, ErrExists):
-			d.problems = append(d.problems, fmt.Sprintf("the target cluster has a topic of this name; use --rename %s=NEW, or delete that topic", d.SourceName))
+			d.problems = append(d.problems, nameTaken(d.SourceName))
+		case why != nil && d.standIn != "":
+			d.problems = append(d.problems, fmt.Sprintf("the target cluster refuses the topic under the trial name %s: %s", d.standIn, human.OneLine(why)))
 		case why != nil:
 			d.problems = append(d.problems, "the target cluster refuses the topic: "+human.OneLine(why))
 		}
@@ -54,6 +57,10 @@ func (g *generator) validate(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func nameTaken(sourceName string) string {
+	return fmt.Sprintf("the target cluster has a topic of this name; use --rename %s=NEW, or delete that topic if --dry-run shows no other obstacle", sourceName)
 }
 
 // optionalSettings returns the values that the refused topics can do without, by key and topic.
@@ -128,11 +135,18 @@ func (g *generator) trySetting(ctx context.Context, key string, values map[*draf
 func (g *generator) tryDrafts(ctx context.Context, drafts []*draft) (map[string]error, error) {
 	var topics []*attachplan.Topic
 	for _, d := range drafts {
-		topics = append(topics, &d.Topic)
+		t := d.Topic
+		t.Name = cmp.Or(d.standIn, d.Name)
+		topics = append(topics, &t)
 	}
 	refused, err := g.target.createTopics(ctx, topics, true)
 	if err != nil {
 		return nil, fmt.Errorf("validate the topics: %w", err)
+	}
+	for _, d := range drafts {
+		if d.standIn != "" {
+			refused[d.Name] = refused[d.standIn]
+		}
 	}
 	return refused, nil
 }

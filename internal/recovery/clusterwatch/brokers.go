@@ -2,8 +2,10 @@ package clusterwatch
 
 import (
 	"cmp"
+	"net"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -29,4 +31,14 @@ func brokersOf(resp *kmsg.MetadataResponse) (brokers []summary.Broker) {
 		brokers = append(brokers, summary.Broker{Node: strconv.Itoa(int(b.NodeID)), Host: b.Host, Port: b.Port})
 	}
 	return brokers
+}
+
+// bootstrapOf returns the addresses of up to three brokers of a response, separated by commas.
+func bootstrapOf(resp *kmsg.MetadataResponse) string {
+	var addresses []string
+	for _, b := range resp.Brokers {
+		addresses = append(addresses, net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))))
+	}
+	slices.Sort(addresses)
+	return strings.Join(addresses[:min(len(addresses), 3)], ",")
 }

@@ -12,9 +12,7 @@ import (
 // The writer compares each point with the previous one. The point carries the list of changes on, so
 // that a reader needs only the newest one.
 const (
-	// mergeWindow is how long a change takes further events. Each broker applies retention once in
-	// five minutes.
-	mergeWindow = 15 * time.Minute
+	mergeWindow = clusterstate.MergeWindow
 
 	// These limit the size of a point and of the lease.
 	maxChanges   = 1000

@@ -2,7 +2,6 @@ package clusterwatch
 
 import (
 	"context"
-	"strings"
 
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
@@ -10,7 +9,7 @@ import (
 // addLosses adds the partitions that have lost most of their records, unless that is ordinary
 // retention. t is the topic at the previous point: a setting may just have been corrected.
 func (c *comparison) addLosses(ctx context.Context, change *clusterstate.Change, t clusterstate.Topic) {
-	if isRepartition(t.Name) {
+	if clusterstate.IsRepartition(t.Name) {
 		return
 	}
 	tightened := change.HasCause()
@@ -36,14 +35,6 @@ func (c *comparison) addLosses(ctx context.Context, change *clusterstate.Change,
 	}
 }
 
-// isRepartition reports whether Kafka Streams purges a topic of this name after each commit. The
-// subscription topics belong to foreign-key joins.
-func isRepartition(topic string) bool {
-	name := strings.ToLower(topic)
-	return strings.HasSuffix(name, "-repartition") || strings.HasSuffix(name, "-topic") &&
-		(strings.Contains(name, "-subscription-registration-") || strings.Contains(name, "-subscription-response-"))
-}
-
 // followsCause reports whether a partition has lost records that it had when its current retention was
 // tightened. That can take hours, because Kafka keeps an active segment while it gets new records.
 func (c *comparison) followsCause(ctx context.Context, t clusterstate.Topic, number int) bool {
@@ -62,19 +53,19 @@ const sizeMargin = 8
 // Retention by size leaves at least that many bytes.
 func (c *comparison) exceedsSize(ctx context.Context, t clusterstate.Topic, number int) bool {
 	l := c.next.Logs[t.ID][number]
-	limit, remains := float64(retentionOf(t).bytes), float64(l.End-l.Start)
-	if limit < 0 || remains*float64(max(numberOf(t, "max.message.bytes"), 1<<20)) < limit { // no offset takes more than a batch
+	limit, remains := float64(t.Retention().Bytes), float64(l.End-l.Start)
+	if limit < 0 || remains*float64(max(t.Number("max.message.bytes"), 1<<20)) < limit { // no offset takes more than a batch
 		return true
 	}
 	// The offsets that had passed an earlier check of the retention took at most one segment more.
 	end, _ := c.endAt(ctx, c.previous.Ended.Add(-mergeWindow), t.ID, number)
 	checked := float64(end - c.previous.Logs[t.ID][number].Start)
-	return sizeMargin*remains*(limit+float64(numberOf(t, "segment.bytes"))) < checked*limit
+	return sizeMargin*remains*(limit+float64(t.Number("segment.bytes"))) < checked*limit
 }
 
 // exceedsAge reports whether a partition has lost records that retention.ms would have kept.
 func (c *comparison) exceedsAge(ctx context.Context, t clusterstate.Topic, number int) bool {
-	age := retentionOf(t).age
+	age := t.Retention().Age
 	if age < 0 {
 		return true
 	}

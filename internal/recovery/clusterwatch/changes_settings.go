@@ -2,11 +2,8 @@ package clusterwatch
 
 import (
 	"maps"
-	"math"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
@@ -25,7 +22,7 @@ func (c *comparison) compareSettings(old, t clusterstate.Topic) clusterstate.Cha
 	if maps.Equal(old.Effective, t.Effective) {
 		return change
 	}
-	before, after := retentionOf(old), retentionOf(t)
+	before, after := old.Retention(), t.Retention()
 	for _, name := range slices.Sorted(maps.Keys(t.Effective)) {
 		// Brokers of different versions know different settings, and a reassignment sets throttles.
 		value, known := old.Effective[name]
@@ -37,12 +34,12 @@ func (c *comparison) compareSettings(old, t clusterstate.Topic) clusterstate.Cha
 		var removes bool
 		switch name {
 		case "cleanup.policy":
-			change.Compacts = change.Had > 0 && !hasPolicy(old, "compact") && hasPolicy(t, "compact")
-			removes = change.Compacts || !hasPolicy(old, "delete") && hasPolicy(t, "delete")
+			change.Compacts = change.Had > 0 && !old.HasPolicy("compact") && t.HasPolicy("compact")
+			removes = change.Compacts || !old.HasPolicy("delete") && t.HasPolicy("delete")
 		case "retention.ms":
-			removes = isLower(after.age, before.age)
+			removes = isLower(after.Age, before.Age)
 		case "retention.bytes":
-			removes = isLower(after.bytes, before.bytes)
+			removes = isLower(after.Bytes, before.Bytes)
 		}
 		if removes && !change.HasCause() {
 			change.Cause = s
@@ -60,34 +57,3 @@ func limitSettings(all []clusterstate.Setting) []clusterstate.Setting {
 
 // isLower compares two limits, of which a negative one is unlimited.
 func isLower[T ~int64](a, b T) bool { return a >= 0 && (b < 0 || a < b) }
-
-func hasPolicy(t clusterstate.Topic, policy string) bool {
-	return strings.Contains(t.Effective["cleanup.policy"], policy)
-}
-
-// numberOf returns a numeric setting, or -1.
-func numberOf(t clusterstate.Topic, name string) int64 {
-	n, err := strconv.ParseInt(strings.TrimSpace(t.Effective[name]), 10, 64)
-	if err != nil {
-		return -1
-	}
-	return n
-}
-
-// retention has the limits at which Kafka deletes a topic's records. A negative value is no limit.
-type retention struct {
-	age   time.Duration
-	bytes int64
-}
-
-func retentionOf(t clusterstate.Topic) retention {
-	r := retention{age: -1, bytes: -1}
-	if !hasPolicy(t, "delete") {
-		return r
-	}
-	r.bytes = numberOf(t, "retention.bytes")
-	if ms := numberOf(t, "retention.ms"); ms >= 0 && ms < math.MaxInt64/int64(time.Millisecond) {
-		r.age = time.Duration(ms) * time.Millisecond
-	}
-	return r
-}

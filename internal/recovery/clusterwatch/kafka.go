@@ -57,6 +57,7 @@ type listing struct {
 	errors       map[string]error
 	offsetsTopic string // the id of __consumer_offsets; empty if it is not listed
 	brokers      []summary.Broker
+	bootstrap    string // see [clusterstate.Point.Bootstrap]
 }
 
 type topicConfigs struct{ explicit, effective map[string]string }
@@ -121,6 +122,7 @@ func (c *capture) listTopics(ctx context.Context, names []string) (listing, erro
 		return l, fmt.Errorf("%w: its id is %q, and meta.properties has %q", errOtherCluster, id, c.cluster)
 	}
 	l.brokers = brokersOf(resp)
+	l.bootstrap = bootstrapOf(resp)
 	for _, t := range resp.Topics {
 		switch name, err := kafkaconn.String(t.Topic), kerr.ErrorForCode(t.ErrorCode); {
 		case name == "__consumer_offsets" && t.TopicID != [16]byte{}:

@@ -191,6 +191,7 @@ func (d *draft) finish(ctx context.Context, c *capture) (*finished, error) {
 		Point:  &clusterstate.Point{State: d.pointState(), Ended: time.Now().UTC(), Logs: map[string][]clusterstate.Log{}},
 		unread: map[string]error{},
 	}
+	f.Bootstrap = after.bootstrap
 	for name, t := range d.topics.topics {
 		if after.topics[name].ID == t.ID {
 			f.Logs[t.ID] = nil

@@ -1,0 +1,132 @@
+package main
+
+import (
+	"context"
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"io"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/archive/inventory"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/internal/mount/storeconn"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+const offsetsHelp = `Offsets prints the offsets that consumer groups had committed at a recovery point, and their lag at
+that time. Use it to undo a reset of offsets, or the deletion of a group. It needs no broker and no
+mount, and only reads the store.
+
+The exit status is 1 if a group or a pattern has no saved offsets, or if some may be missing or
+outdated. See docs/recover.md.`
+
+const offsetsExample = `  # The last saved offsets of all groups
+  tierfs offsets --from s3://my-bucket/kafka
+
+  # Return a stopped group to where it was two hours ago
+  tierfs offsets --from s3://my-bucket/kafka --group billing --at 2h --csv > offsets.csv
+  kafka-consumer-groups.sh --bootstrap-server kafka-1:9092 --group billing --reset-offsets --from-file offsets.csv --execute`
+
+// offsetsRequest holds the arguments of `tierfs offsets`.
+type offsetsRequest struct {
+	inventory.OffsetQuery
+	at        string
+	csv, json bool
+}
+
+func offsetsCommand(p *program) *cobra.Command {
+	var r offsetsRequest
+	cmd := &cobra.Command{
+		Use: "offsets --from STORE", Short: "Print the saved offsets of consumer groups",
+		Long: offsetsHelp, Example: offsetsExample, Args: between(0, 0),
+	}
+	flags := addSettingFlags(cmd)
+	showFromFlag(cmd, "the store")
+	f := cmd.Flags()
+	f.StringVar(&r.Cluster, "cluster", "", "the `ID` of the cluster, if the store has several")
+	f.StringArrayVar(&r.Groups, "group", nil, "print only the group with this `NAME`; can be repeated")
+	addTopicFlag(f, &r.Topics, "print only the topics that match `GLOB`")
+	f.StringVar(&r.at, "at", "latest", "use the last recovery point before `TIME`: RFC 3339, a date (00:00 UTC), or a duration such as 6h")
+	f.BoolVar(&r.csv, "csv", false, "print the file that kafka-consumer-groups.sh --reset-offsets --from-file reads")
+	f.BoolVar(&r.json, "json", false, "print JSON")
+	refuseRepeats(f, "cluster", "at")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := r.parse(f); err != nil {
+			return exitcode.Usage(err)
+		}
+		c, err := flags.load(p)
+		if err != nil {
+			return err
+		}
+		return storeconn.With(cmd.Context(), c, storeconn.ReadOnly, func(s objstore.Store, location string) error {
+			return p.listOffsets(cmd.Context(), catalog.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}, location, r)
+		})
+	}
+	return cmd
+}
+
+func (r *offsetsRequest) parse(f *pflag.FlagSet) (err error) {
+	switch {
+	case r.csv && r.json:
+		return errors.New("--csv and --json are two formats; use one of them")
+	case f.Changed("cluster") && r.Cluster == "":
+		return errors.New("--cluster is empty; give a value, or omit the flag")
+	}
+	r.At, err = parseAt(r.at)
+	return err
+}
+
+func (p *program) listOffsets(ctx context.Context, in catalog.Options, location string, r offsetsRequest) error {
+	saved, err := inventory.SavedOffsets(ctx, in, r.OffsetQuery)
+	if errors.Is(err, inventory.ErrNoVolumes) {
+		return catalog.NoVolumesError(location, in.Prefix)
+	} else if err != nil {
+		return fmt.Errorf("%s: %w", location, err)
+	}
+	heading := fmt.Sprintf("the offsets of cluster %s, as saved %s", printable(saved.Cluster), savedAt(saved.Captured))
+	switch {
+	case r.json:
+		err = printJSON(p.stdout, saved)
+	case r.csv:
+		fmt.Fprintln(p.stderr, heading)
+		err = printOffsetsCSV(p.stdout, saved.Offsets)
+	default:
+		fmt.Fprintln(p.stdout, heading)
+		err = printOffsetsTable(p.stdout, saved.Offsets)
+	}
+	for _, text := range saved.Problems {
+		p.warn(text)
+	}
+	if err == nil && len(saved.Problems) > 0 {
+		return errFound
+	}
+	return err
+}
+
+// printOffsetsCSV prints the form with the group's name, which Kafka's tool reads for any number of groups.
+func printOffsetsCSV(w io.Writer, offsets []inventory.GroupOffset) error {
+	var rows [][]string
+	for _, o := range offsets {
+		rows = append(rows, []string{o.Group, o.Topic, fmt.Sprint(o.Partition), fmt.Sprint(o.Offset)})
+	}
+	return csv.NewWriter(w).WriteAll(rows)
+}
+
+func printOffsetsTable(w io.Writer, offsets []inventory.GroupOffset) error {
+	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(table, "GROUP\tTOPIC\tPARTITION\tOFFSET\tLAG")
+	for _, o := range offsets {
+		lag := "-"
+		if o.Lag != nil {
+			lag = fmt.Sprint(*o.Lag)
+		}
+		fmt.Fprintf(table, "%s\t%s\t%d\t%d\t%s\n", printable(o.Group), printable(o.Topic), o.Partition, o.Offset, lag)
+	}
+	return table.Flush()
+}

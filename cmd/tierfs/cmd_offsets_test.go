@@ -1,0 +1,77 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
+)
+
+// At the point of day n, the log ends at offset 4n, and the group is at offset n.
+func TestOffsetsAndCatAtPoints(t *testing.T) {
+	const id = catalogtest.TopicID
+	b := catalogtest.New(t)
+	r := b.Replica("a", 1, time.Hour)
+	l := r.Log("orders-0").Upload(0, 5, 10)
+	r.PutManifests()
+	state := &clusterstate.State{
+		Cluster: catalogtest.Cluster, Topics: []clusterstate.Topic{{Name: "orders", ID: id, Partitions: 1}},
+		Groups: []clusterstate.Group{{Name: "a,b", Offsets: []clusterstate.Offset{{TopicID: id, Offset: 9}}}},
+	}
+	must(t, clusterstate.Write(t.Context(), b.Store, catalogtest.Prefix, "a", state))
+	noPoints := directoryStore(t, b)
+	for day := int64(1); day <= 3; day++ {
+		state.Captured = time.Date(2024, 3, int(day), 0, 0, 0, 0, time.UTC)
+		state.Groups[0].Offsets[0].Offset = day
+		if day == 3 {
+			state.Failures = []clusterstate.Failure{{Part: clusterstate.PartGroups}}
+		}
+		p := &clusterstate.Point{State: state, Ended: state.Captured, Logs: map[string][]clusterstate.Log{id: {{Start: 1, End: 4 * day}}}}
+		must(t, clusterstate.WritePoint(t.Context(), b.Store, catalogtest.Prefix, "a", p))
+	}
+	intact := directoryStore(t, b)
+	must(t, b.Delete(t.Context(), l.Key(l.Markers[0], ".log")))
+	damaged := directoryStore(t, b)
+	for _, tc := range []struct {
+		store         []string
+		args          string
+		status, lines int
+		says          string
+	}{
+		{intact, "offsets --at 2024-03-02", 0, 3, "a,b    orders  0          2       6\n"},
+		{intact, "offsets --at 2024-03-01T12:00Z --group a,b --topic ord* --csv", 0, 1, `"a,b",orders,0,1`},
+		{intact, "offsets --at 2024-03-02 --json", 0, 14, `"lag": 6`},
+		{intact, "offsets --csv", 1, 1, "group offsets could not be read"},
+		{intact, "offsets --group a,b --group c", 1, 0, `no offsets of --group "c"`},
+		{intact, "offsets --topic orders --topic x", 1, 0, `no offsets of --topic "x"`},
+		{intact, "offsets --at 2024-02-01", 1, 0, "before the oldest recovery point"},
+		{intact, "offsets --cluster x", 1, 0, "no recovery points of cluster x"},
+		{intact, "offsets --at 2999-01-01", 2, 0, "in the future"},
+		{intact, "offsets --csv --json", 2, 0, "use one of them"},
+		{noPoints, "offsets --csv", 0, 1, "orders,0,9"},
+		{noPoints, "offsets --at 1h", 1, 0, "no recovery points"},
+
+		{intact, "cat orders --at 2024-03-01", 0, 3, "2024-03-01T00:00:00Z"},
+		{intact, "cat orders --at 2024-03-01 --include-removed", 0, 4, `"offset":0`},
+		{intact, "cat orders --at latest", 0, 7, "orders-0 holds the recovery point back"},
+		{intact, "cat orders --at 2024-03-03", 1, 7, "24h0m0s before --at\n"},
+		{intact, "cat order --at latest", 1, 0, `did you mean "orders"?`},
+		{intact, "cat orders --at 1h --until 2h", 2, 0, "use one of them"},
+		{intact, "cat 1/1 --at 1h", 2, 0, "neither to Iggy"},
+		{intact, "cat orders --at=", 2, 0, "is not a time"},
+		{damaged, "cat orders --at 2024-03-02", 1, 3, "offsets 1 to 4 are missing"},
+		{damaged, "cat orders --at 2024-03-01", 1, 0, "are missing"},
+		{noPoints, "cat orders --at 1h", 1, 0, "--at needs recovery points"},
+	} {
+		var stdout, stderr strings.Builder
+		p := program{stdout: &stdout, stderr: &stderr}
+		err := p.run(t.Context(), append(strings.Fields(tc.args), tc.store...))
+		out := fmt.Sprint(&stdout, &stderr, err)
+		if exitStatus(err) != tc.status || strings.Count(stdout.String(), "\n") != tc.lines || !strings.Contains(out, tc.says) {
+			t.Errorf("%s: exit status %d, want %d, %d lines and %q in:\n%s", tc.args, exitStatus(err), tc.status, tc.lines, tc.says, out)
+		}
+	}
+}

@@ -1,0 +1,160 @@
+package inventory
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/archive/catalog"
+	"github.com/tierfs/tierfs/internal/archive/topicfilter"
+	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
+)
+
+// OffsetQuery selects saved offsets of consumer groups.
+type OffsetQuery struct {
+	Cluster string   // may be empty if the store has only one
+	Groups  []string // empty for all
+	Topics  topicfilter.Filter
+	At      time.Time // zero for the newest offsets
+}
+
+// Offsets is the result of [SavedOffsets]. Its JSON encoding is the output of `tierfs offsets --json`.
+type Offsets struct {
+	Cluster  string        `json:"cluster"`
+	Captured time.Time     `json:"captured"`
+	Offsets  []GroupOffset `json:"offsets"`
+	// Problems say why offsets may be missing, or older than requested.
+	Problems []string `json:"problems,omitempty"`
+}
+
+// GroupOffset is the committed offset of a group in one partition.
+type GroupOffset struct {
+	Group     string `json:"group"`
+	Topic     string `json:"topic"`
+	TopicID   string `json:"topic_id"`
+	Partition int32  `json:"partition"`
+	Offset    int64  `json:"offset"`
+	Lag       *int64 `json:"lag"` // nil if the end of the log is unknown
+	Metadata  string `json:"metadata,omitempty"`
+}
+
+// SavedOffsets returns the offsets of the last recovery point before a time. It fails if a group or a
+// pattern of the query has none.
+func SavedOffsets(ctx context.Context, o catalog.Options, q OffsetQuery) (*Offsets, error) {
+	c, err := catalog.Open(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	if len(c.Volumes()) == 0 {
+		return nil, ErrNoVolumes
+	}
+	if q.Cluster == "" {
+		q.Cluster, err = onlyCluster(c)
+		if err != nil {
+			return nil, err
+		}
+	}
+	choice, err := q.choosePoint(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	state := choice.Point.State
+	result := &Offsets{Cluster: q.Cluster, Captured: state.Captured, Offsets: q.selectFrom(choice.Point)}
+	if choice.Unusable != nil {
+		result.Problems = append(result.Problems, "a later recovery point cannot be used: "+choice.Unusable.Error())
+	}
+	for _, f := range state.Failures {
+		if f.Part == clusterstate.PartGroups || f.Part == clusterstate.PartTopics || f.Part == clusterstate.PartObject {
+			result.Problems = append(result.Problems, f.String())
+		}
+	}
+	if missing := q.unmatched(result.Offsets); missing != "" {
+		reasons := append(result.Problems, "check the names, or choose an earlier time with --at")
+		return nil, fmt.Errorf("no offsets of %s were saved at %s; %s", missing, state.Captured.UTC().Format(time.RFC3339), strings.Join(reasons, "; "))
+	}
+	return result, nil
+}
+
+func onlyCluster(c *catalog.Catalog) (string, error) {
+	var ids []string
+	for _, v := range c.Volumes() {
+		if v.Cluster != "" && !slices.Contains(ids, v.Cluster) {
+			ids = append(ids, v.Cluster)
+		}
+	}
+	switch len(ids) {
+	case 0:
+		return "", errors.New("no volume belongs to a Kafka cluster")
+	case 1:
+		return ids[0], nil
+	}
+	return "", exitcode.Usage(fmt.Errorf("the store has the clusters %s; choose one with --cluster", strings.Join(ids, ", ")))
+}
+
+// choosePoint uses the saved cluster state if the store has no points and the query has no time.
+func (q OffsetQuery) choosePoint(ctx context.Context, c *catalog.Catalog) (catalog.PointChoice, error) {
+	choice, err := catalog.CompletePointBefore(ctx, c, q.Cluster, q.At, nil)
+	switch {
+	case err != nil || choice.Point != nil:
+		return choice, err
+	case choice.Unusable != nil:
+		return choice, fmt.Errorf("no recovery point of that time can be used: %w", choice.Unusable)
+	case !choice.Next.IsZero():
+		return choice, fmt.Errorf("--at is before the oldest recovery point, which is from %s", choice.Next.Add(time.Second).UTC().Format(time.RFC3339))
+	case q.At.IsZero():
+		state, _, err := c.ClusterState(ctx, q.Cluster)
+		if err != nil || state != nil {
+			return catalog.PointChoice{Point: &clusterstate.Point{State: state}}, err
+		}
+	}
+	return choice, fmt.Errorf("the store has no recovery points of cluster %s; the mounts write them with backup.enabled and kafka.bootstrap_servers", q.Cluster)
+}
+
+func (q OffsetQuery) selectFrom(p *clusterstate.Point) (offsets []GroupOffset) {
+	names := map[string]string{}
+	for _, t := range p.State.Topics {
+		if t.Deleted.IsZero() && q.Topics.Match(t.Name) {
+			names[t.ID] = t.Name
+		}
+	}
+	for _, g := range p.State.Groups {
+		if len(q.Groups) > 0 && !slices.Contains(q.Groups, g.Name) {
+			continue
+		}
+		for _, o := range g.Offsets {
+			one := GroupOffset{Group: g.Name, Topic: names[o.TopicID], TopicID: o.TopicID, Partition: o.Partition, Offset: o.Offset, Metadata: o.Metadata}
+			if l, ok := p.Log(o.TopicID, o.Partition); ok && l.End != clusterstate.UnknownEnd {
+				one.Lag = new(l.End - o.Offset)
+			}
+			if one.Topic != "" && o.Offset >= 0 {
+				offsets = append(offsets, one)
+			}
+		}
+	}
+	slices.SortFunc(offsets, func(a, b GroupOffset) int {
+		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	return offsets
+}
+
+// unmatched names a part of the query that has selected none of the offsets, or returns "".
+func (q OffsetQuery) unmatched(offsets []GroupOffset) string {
+	for _, name := range q.Groups {
+		if !slices.ContainsFunc(offsets, func(o GroupOffset) bool { return o.Group == name }) {
+			return strings.TrimSpace(fmt.Sprintf("--group %q %s", name, q.Topics))
+		}
+	}
+	var topics []string
+	for _, o := range offsets {
+		topics = append(topics, o.Topic)
+	}
+	if len(topics)+len(q.Topics) == 0 {
+		return "any group"
+	}
+	return q.Topics.Unmatched(topics).String()
+}
