@@ -139,7 +139,7 @@ func printSeeded(w io.Writer, result admin.SeedResult, dryRun bool) error {
 		fmt.Fprintf(w, "dry run: would seed %s\n", human.Quantity(seeded, "partition"))
 	default:
 		fmt.Fprintf(w, "seeded %s\n", human.Quantity(seeded, "partition"))
-		fmt.Fprintln(w, "next: run `kafka-reassign-partitions.sh --execute` with the plan; "+
+		fmt.Fprintln(w, "next: run `kafka-reassign-partitions.sh --bootstrap-server HOST:PORT --execute --reassignment-json-file FILE` with the plan; "+
 			"if the broker restarts before that, the seeded partitions are removed")
 	}
 	if refused > 0 {

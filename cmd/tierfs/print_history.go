@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/archive/inventory"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/mount/health"
 )
 
@@ -25,7 +26,7 @@ func (t statusTable) history(s *admin.Status) {
 		}
 	}
 	if s.MoreLostRecords > 0 {
-		t.row("lost records", "%d more, which `tierfs topics --history` lists", s.MoreLostRecords)
+		t.row("lost records", "%d more, which `tierfs topics --from %s --history` lists", s.MoreLostRecords, text.ShellQuote(s.Store.Location))
 	}
 }
 

@@ -75,7 +75,7 @@ func buildKafkaLog(ctx context.Context, inv *inventory) error {
 	}
 	if l.TopicID == "" && len(inv.segments) > 0 {
 		l.add(WrongTopic, 0, Unbounded, "the store does not record the topic id, without which a broker would not recognize the partition; give "+
-			"the id with --topic-id %s=ID, or with --topic-id @FILE and the output of `kafka-topics.sh --describe`", TopicOf(l.Name))
+			"the id with --topic-id %s=ID, or with --topic-id @FILE and the output of `kafka-topics.sh --bootstrap-server HOST:PORT --describe`", TopicOf(l.Name))
 	}
 
 	tl := &timeline{inv}

@@ -202,7 +202,7 @@ func (set *replicaSet) decideTopic(ctx context.Context, all []*replica) error {
 			set.TopicID = r.topic
 		case r.topic != first.topic:
 			set.add(WrongTopic, 0, Unbounded, "the topic was deleted and recreated: volume %s has the id %s, and volume %s has %s. "+
-				"Choose one with --topic-id %s=ID; `kafka-topics.sh --describe` prints the current id", first.volume.Name, first.topic, r.volume.Name, r.topic, TopicOf(set.Name))
+				"Choose one with --topic-id %s=ID; `kafka-topics.sh --bootstrap-server HOST:PORT --describe` prints the current id", first.volume.Name, first.topic, r.volume.Name, r.topic, TopicOf(set.Name))
 			return nil
 		}
 	}

@@ -73,7 +73,7 @@ func (tl *timeline) reportUnknownStart(exact bool) {
 		return
 	case !tl.StartKnown:
 		tl.add(UnknownStart, 0, Unbounded, "the log begins at offset %d, and no manifest records the broker's log start offset. "+
-			"Compare with `kafka-get-offsets.sh --time earliest`: if that offset is lower, remove "+
+			"Compare with `kafka-get-offsets.sh --bootstrap-server HOST:PORT --time earliest`: if that offset is lower, remove "+
 			"the directory through the mount before the broker starts, so that Kafka copies the partition", tl.Start)
 	case tl.q.IncludeRemoved: // deleted records are wanted; see reportUnlinked
 	case !exact:

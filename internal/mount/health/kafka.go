@@ -51,7 +51,7 @@ func pointDelayed(m mount) finding {
 	}
 	return finding{
 		problem: "the recovery points are delayed, so after an attach the consumer groups would repeat everything since the delay began",
-		fix:     "end the transaction, which `kafka-transactions.sh find-hanging` finds if its producer is gone, or start the partition's broker",
+		fix:     "end the transaction, which `kafka-transactions.sh --bootstrap-server HOST:PORT find-hanging --topic TOPIC` finds if its producer is gone, or start the partition's broker",
 		detail:  k.PointDelay,
 		since:   k.PointDelayed,
 	}

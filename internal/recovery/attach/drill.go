@@ -60,7 +60,7 @@ func (s Selection) ByCluster(ctx context.Context, c *catalog.Catalog) (map[strin
 	case len(all) == 0 && len(findings) > 0:
 		return nil, errors.New("the store shows no Kafka topics: " + findings[0].String())
 	case len(all) == 0:
-		return nil, errors.New("the store has no Kafka topics; `tierfs restore --dry-run` tests the recovery of other volumes")
+		return nil, errors.New("the store has no Kafka topics; `tierfs restore --from STORE --dry-run DIR` tests the recovery of other volumes")
 	case len(selected) == 0 || len(unmatched) > 0:
 		return selected, Selection{Topics: unmatched}.noMatch(all)
 	}

@@ -118,7 +118,7 @@ func (s Selection) noMatch(names []string) error {
 	advice := config.SuggestPattern(s.Topics[0], names)
 	if s.AtText != "" {
 		problem := fmt.Sprintf("no topic that matches %q existed at the recovery point for --at %s", s.Topics[0], s.AtText)
-		return fmt.Errorf("%s; `tierfs topics --history` lists the times", human.WithAdvice(problem, advice))
+		return fmt.Errorf("%s; `tierfs topics --from STORE --history` lists the times", human.WithAdvice(problem, advice))
 	}
 	problem := human.WithAdvice(fmt.Sprintf("no topic to attach matches %q", s.Topics[0]), advice)
 	return fmt.Errorf("%s; a deleted topic needs its exact name; `tierfs topics` lists the topics", problem)

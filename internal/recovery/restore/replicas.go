@@ -20,12 +20,13 @@ func (r *run) noteOnlyReplicas() {
 	slices.Sort(own)
 	const (
 		harm = "it would become leader with a shorter log, and the followers would truncate their extra records"
-		fix  = "Before the broker starts, elect another leader with `kafka-leader-election.sh --election-type unclean`"
+		fix  = "Before the broker starts, elect another leader with `kafka-leader-election.sh --bootstrap-server HOST:PORT " +
+			"--election-type unclean --topic TOPIC --partition N`"
 	)
 	if len(own) > 0 {
 		r.note("this broker was the only in-sync replica of %s: %s. %s", strings.Join(own, ", "), harm, fix)
 		return
 	}
 	r.note("if this broker was the only in-sync replica of a replicated partition, %s. "+
-		"`kafka-topics.sh --describe --unavailable-partitions` lists such partitions. %s", harm, fix)
+		"`kafka-topics.sh --bootstrap-server HOST:PORT --describe --unavailable-partitions` lists such partitions. %s", harm, fix)
 }

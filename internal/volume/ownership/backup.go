@@ -48,7 +48,7 @@ func (m *Manager) protectBackup(ctx context.Context, owner storefmt.Owner) error
 	if other == "" {
 		return nil
 	}
-	remedy := "mount an empty directory with a different store.volume, or remove the backup with `tierfs gc " + m.name + "` if it is no longer needed"
+	remedy := "mount an empty directory with a different store.volume, or remove the backup with `tierfs gc --from STORE " + m.name + "` if it is no longer needed"
 	if own == "" {
 		remedy = "for a broker of that cluster, format the log directory first; otherwise " + remedy
 	}
