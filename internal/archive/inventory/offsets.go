@@ -46,6 +46,7 @@ type GroupOffset struct {
 // SavedOffsets returns the offsets of the last recovery point before a time. It fails if a group or a
 // pattern of the query has none.
 func SavedOffsets(ctx context.Context, o catalog.Options, q OffsetQuery) (*Offsets, error) {
+	o.Scope = catalog.OfPartitions() // no log is read
 	c, err := catalog.Open(ctx, o)
 	if err != nil {
 		return nil, err
