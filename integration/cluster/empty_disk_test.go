@@ -114,13 +114,13 @@ func (s *seedSite) replaceNamedDisk() {
 	loseMachine(f)
 	f.Must(f.Daemon.Start(s.Ctx))
 	f.Must(s.Client.Format(s.Ctx, f.Broker))
-	step := "take-ownership --volume kafka-1 " + f.View()
+	step := "take-ownership " + f.View()
 	const cause = "still belongs to the broker's previous disk"
 	s.awaitClusterStatus("ERROR broker 1: this disk is new", cause, step)
 	if p := wholeStatus(f).Problems[0]; !strings.Contains(p.Problem, cause) || !strings.Contains(p.Cure, step) {
 		s.T.Errorf("the mount reports %+v", p)
 	}
-	f.Tierfs(strings.Fields(step)...)
+	f.Tierfs(strings.Fields(step + " --volume kafka-1")...) // in place of the prompt
 	f.Must(f.Broker.Start(s.Ctx))
 	s.awaitSeeded(f)
 	f.Eventually("the report of the conflict is deleted", func() (bool, error) {

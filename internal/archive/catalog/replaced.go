@@ -19,7 +19,8 @@ type Predecessor struct {
 	ID   string
 	Seen time.Time // when the heartbeat was stored
 	// Until is the latest time at which the volume can have stored an object: a mount writes heartbeats
-	// more often than [storefmt.HeartbeatTimeout], and no other volume can take the name sooner.
+	// more often than [storefmt.HeartbeatTimeout], and a volume that takes the name sooner first marks
+	// the last one as unmounted.
 	Until time.Time
 
 	epoch uint64

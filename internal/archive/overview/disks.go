@@ -48,11 +48,12 @@ func (v *Volume) replaces(old *Volume) bool {
 		return false
 	case v.Summary.WantsName != "":
 		return v.Summary.Replaces && v.Name == old.Name
+	case v.Summary.BrokerStopped: // the mount of a previous disk can start again, but its broker cannot
+		return false
 	case old.Health == Silent, old.Health == Unmounted:
-		return true
+		return v.claimed.After(old.claimed)
 	}
-	// The mount of a previous disk can start again, but its broker cannot rejoin the cluster.
-	return v.follows(old) && !v.Summary.BrokerStopped
+	return v.follows(old)
 }
 
 // follows reports whether v is a separately formatted disk that was mounted after the last heartbeat
@@ -73,7 +74,8 @@ func (v *Volume) markReplaced(successor *Volume) {
 	v.add(admin.Problem{
 		Code: "replaced", Severity: admin.SeverityWarning,
 		Problem: "the broker has a new disk, and volume " + v.Name + " of its previous disk still keeps objects in the store",
-		Cure: "once the broker is in sync and the previous mount has been gone for 15 minutes, run " + v.gcCommand() +
+		Cure: "if that disk had the only replica of a partition, restore it (docs/recover.md#a-lost-disk); otherwise, " +
+			"once the broker is in sync and the previous mount has been gone for 15 minutes, run " + v.gcCommand() +
 			", which shows any records that only this volume has, and how to delete it",
 	})
 }

@@ -56,6 +56,8 @@ func TestDiskWithoutBrokerReplacesNothing(t *testing.T) {
 		time.Sleep(time.Minute)
 		w.mount(3, func(s *summary.Summary) { s.Mountpoint, s.BrokerStopped = "/data", true })
 		w.expect("3 ok; 3 warning broker-down")
+		w.Replica("a", 3, time.Hour)
+		w.expect("3 silent silent; 3 warning broker-down")
 	})
 }
 

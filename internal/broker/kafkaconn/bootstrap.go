@@ -30,7 +30,7 @@ func SuggestBootstrap(ctx context.Context, bootstrap, node string, brokers map[s
 	}
 	others := slices.DeleteFunc(slices.Sorted(maps.Values(brokers)), func(address string) bool { return address == own })
 	for _, address := range addresses {
-		if slices.Contains(others, address) || !leadsTo(ctx, address, own) {
+		if slices.Contains(others, address) || !leadsTo(ctx, address, own, others) {
 			return ""
 		}
 	}
@@ -42,10 +42,15 @@ func SuggestBootstrap(ctx context.Context, bootstrap, node string, brokers map[s
 
 // leadsTo reports whether an address is known to be that of a broker on this machine. Any other
 // address may belong to a load balancer.
-func leadsTo(ctx context.Context, address, advertised string) bool {
+func leadsTo(ctx context.Context, address, advertised string, others []string) bool {
 	host, port, err := net.SplitHostPort(address)
-	if err != nil || !strings.HasSuffix(advertised, ":"+port) {
+	if err != nil {
 		return false
+	}
+	hasPort := func(broker string) bool { return strings.HasSuffix(broker, ":"+port) }
+	if !hasPort(advertised) { // the broker's port may be mapped
+		loopback := host == "localhost" || net.ParseIP(host).IsLoopback()
+		return loopback && !slices.ContainsFunc(others, hasPort)
 	}
 	return strings.EqualFold(address, advertised) || isThisMachine(ctx, host)
 }

@@ -13,6 +13,7 @@ func TestSuggestBootstrap(t *testing.T) {
 		{"localhost:9092", four, "localhost:9092,b:9092,c:9092"},
 		{"a:9092,[::1]:9092", four, "a:9092,[::1]:9092,b:9092,c:9092"},
 		{"localhost:9092", "localhost:9092 localhost:9092", "localhost:9092,HOST:PORT"},
+		{"localhost:9092", "a:31092 b:31093", "localhost:9092,b:31093"},
 		{"localhost:9092", "a:9092", ""},
 		{"localhost:9092", "", ""},
 		{"localhost:9092,c:9092", four, ""},

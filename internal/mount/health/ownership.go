@@ -12,20 +12,20 @@ func notOwner(m mount) finding {
 		return finding{}
 	}
 	because := func(reason error) bool { return strings.Contains(m.OwnerWhy, reason.Error()) }
-	takeName := m.command("take-ownership --volume " + m.VolumeName)
+	take := m.command("take-ownership")
 	f := finding{detail: m.OwnerWhy}
 	switch {
 	case because(backing.ErrLocation):
 		f.problem = "the settings name a different bucket or prefix than this volume has recorded"
-		f.fix = "correct the settings, unmount, and mount again; if the change is intended, " + m.command("take-ownership") +
+		f.fix = "correct the settings, unmount, and mount again; if the change is intended, " + take +
 			" shows what would change and asks for confirmation"
 	case because(backing.ErrDiskReplaced):
 		f.problem = "this disk is new, and the name " + m.VolumeName + " (store.volume) still belongs to the broker's previous disk"
-		f.fix = "run " + takeName + " on the broker; if the previous disk had the only replica of a partition, " +
+		f.fix = "if the mount of that disk has stopped for good, run " + take + " on the broker; if that disk had the only replica of a partition, " +
 			"restore it instead, as docs/recover.md#a-lost-disk describes"
 	case because(backing.ErrNameTaken):
 		f.problem = "the name " + m.VolumeName + " (store.volume) belongs to another disk"
-		f.fix = "if this disk replaces that one, format it for Kafka and run " + takeName + ", which may refuse until 15 minutes " +
+		f.fix = "if this disk replaces that one, format it for Kafka and run " + take + ", which may refuse until 15 minutes " +
 			"after that disk's last heartbeat; otherwise mount a new directory with a store.volume of its own"
 	case because(backing.ErrOwnerMissing):
 		f.problem = "the volume's owner object is gone from " + m.Store.Location + ", so objects were deleted there, or it is the wrong store"
@@ -34,7 +34,7 @@ func notOwner(m mount) finding {
 	default:
 		f.problem = "another mount owns this volume, or the store has a newer state of the volume"
 		f.fix = "if the disk was rolled back to a snapshot or a backup, stop the broker, unmount, and " +
-			"run `tierfs restore --older --from STORE DIR`; if no other machine uses this volume, " + m.command("take-ownership") +
+			"run `tierfs restore --older --from STORE DIR`; if no other machine uses this volume, " + take +
 			" explains the conflict and takes ownership; otherwise stop one of the two mounts"
 	}
 	f.problem += ": this mount uploads and evicts nothing, and the disk fills up"

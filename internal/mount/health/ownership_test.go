@@ -11,7 +11,7 @@ import (
 // A new disk and an emptied bucket are no rollback, and no other mount owns the volume.
 func TestCausesOfLostOwnership(t *testing.T) {
 	for why, words := range map[error]string{
-		errors.Join(backing.ErrNameTaken, backing.ErrDiskReplaced): "previous disk|`tierfs take-ownership --volume kafka-1 /var/lib/kafka`",
+		errors.Join(backing.ErrNameTaken, backing.ErrDiskReplaced): "previous disk|`tierfs take-ownership /var/lib/kafka`",
 		backing.ErrNameTaken:    "belongs to another disk|a store.volume of its own",
 		backing.ErrOwnerMissing: "objects were deleted|recover.md#deleted-objects",
 	} {

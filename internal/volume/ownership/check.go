@@ -145,7 +145,7 @@ func (m *Manager) claimMissing(ctx context.Context, f force) error {
 		}
 	}
 	return fmt.Errorf("%w: %w (%s), although this volume had one: is this the right store, and is it mounted? "+
-		"if its objects were deleted, restore them; tierfs checks again every minute; if they cannot be restored, "+
+		"if its objects were deleted, undelete them; tierfs checks again every minute; if they are lost for good, "+
 		"mount with --take-ownership, or run `tierfs take-ownership` on this mount", ErrNotOwner, backing.ErrOwnerMissing, m.OwnerKey())
 }
 

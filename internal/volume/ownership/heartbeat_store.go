@@ -5,12 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"path"
 	"sync/atomic"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/objread"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
+	"github.com/tierfs/tierfs/internal/store/listing"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -84,8 +86,9 @@ func (h *heartbeats) read(ctx context.Context, epoch uint64) (heartbeat storefmt
 	return heartbeat, info.Modified, nil
 }
 
-// haveStopped reports whether the mount of an epoch has ended, or has written no heartbeat since
-// this mount first read the store's clock. The caller holds Manager.checking.
+// haveStopped reports whether the mount of an epoch has ended, or has written no heartbeat, manifest
+// or backup since this mount first read the store's clock. An idle mount passes until its next
+// heartbeat, so an operator has to confirm. The caller holds Manager.checking.
 func (h *heartbeats) haveStopped(ctx context.Context, epoch uint64) (bool, error) {
 	heartbeat, stored, err := h.read(ctx, epoch)
 	if err != nil || stored.IsZero() {
@@ -96,7 +99,14 @@ func (h *heartbeats) haveStopped(ctx context.Context, epoch uint64) (bool, error
 		return false, err
 	}
 	overdue := now.Sub(stored) > storefmt.HeartbeatTimeout
-	return heartbeat.Unmounted || overdue || !stored.After(h.clock.store), nil
+	if heartbeat.Unmounted || overdue {
+		return true, nil
+	}
+	written := false
+	err = listing.Below(h.store, path.Dir(h.key(epoch))).Each(ctx, func(o objstore.Info) {
+		written = written || o.Modified.After(h.clock.store)
+	})
+	return !written, err
 }
 
 // markUnmounted writes the final heartbeat of another volume's mount, which has died.

@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/storefmt"
 	"github.com/tierfs/tierfs/internal/format/summary"
+	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
@@ -50,9 +51,9 @@ func TestNameOfReplacedDisk(t *testing.T) {
 			if err := m.Check(ctx); !errors.Is(err, backing.ErrNameTaken) {
 				t.Fatalf("%s: %v", name, err)
 			}
-			time.Sleep(HeartbeatInterval)
+			time.Sleep(time.Minute)
 			if tc.oldRuns {
-				must(t, old.Heartbeat(ctx))
+				must(t, store.Put(ctx, storefmt.VolumeManifestKey("p", old.name), objstore.BytesBody(nil), objstore.PutOptions{}))
 			}
 			recognized := errors.Is(m.Check(ctx), backing.ErrDiskReplaced)
 			taken := m.Take(ctx, false) == nil
