@@ -120,33 +120,39 @@ func (c *largeCluster) idleDaemonRows(ctx context.Context) (_ []row, err error) 
 
 // seedingRows measures how long a broker waits for new replicas. The benchmark takes the broker's place.
 func (c *largeCluster) seedingRows(ctx context.Context) ([]row, error) {
-	rows := []row{
-		{what: "automatic seeding of one partition", unit: "s", goal: "3 s"},
-		{what: fmt.Sprintf("automatic seeding of %d partitions", catalogtest.LargePartitions), unit: "s", goal: "10 s"},
-	}
+	one := row{what: "automatic seeding of one partition", unit: "s", goal: "3 s"}
+	many := row{what: fmt.Sprintf("automatic seeding of %d partitions", catalogtest.LargePartitions), unit: "s"}
+	inTime := row{what: many.what, unit: "seeded within the timeout"}
 	for range c.rounds {
-		for i, partitions := range []int32{1, catalogtest.LargePartitions} {
-			took, err := c.seed(ctx, partitions)
-			if err != nil {
-				rows[i].invalid = err.Error()
-			}
-			rows[i].lefts = append(rows[i].lefts, took.Seconds())
+		took, seeded, err := c.seed(ctx, 1)
+		if err != nil {
+			return nil, err
 		}
+		if seeded == 0 {
+			one.invalid = "the partition was not seeded"
+		}
+		one.lefts = append(one.lefts, took.Seconds())
+		took, seeded, err = c.seed(ctx, catalogtest.LargePartitions)
+		if err != nil {
+			return nil, err
+		}
+		many.lefts = append(many.lefts, took.Seconds())
+		inTime.lefts = append(inTime.lefts, float64(seeded))
 	}
-	return rows, nil
+	return []row{one, many, inTime}, nil
 }
 
 // seed moves the first partitions of a topic to a new broker.
-func (c *largeCluster) seed(ctx context.Context, partitions int32) (took time.Duration, err error) {
+func (c *largeCluster) seed(ctx context.Context, partitions int32) (took time.Duration, seeded int, err error) {
 	topic, id := catalogtest.LargeTopic(1)
 	fake, err := startReassignment(topic, id, partitions)
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	defer fake.Close()
 	v, err := c.join(ctx, fmt.Sprintf("[kafka]\nbootstrap_servers = %q\n", fake.ListenAddrs()[0]))
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	defer func() {
 		s, errStatus := v.d.Status(ctx)
@@ -157,7 +163,7 @@ func (c *largeCluster) seed(ctx context.Context, partitions int32) (took time.Du
 	}()
 	lock, err := os.Create(filepath.Join(v.backingDir, ".lock")) // a running broker has it open
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	defer lock.Close()
 	runtime.LockOSThread() // the mount seeds a directory only for the thread that has created it
@@ -166,13 +172,13 @@ func (c *largeCluster) seed(ctx context.Context, partitions int32) (took time.Du
 	for number := range partitions {
 		dir := filepath.Join(v.backingDir, fmt.Sprint(topic, "-", number))
 		if err := os.Mkdir(dir, 0o755); err != nil {
-			return 0, err
+			return 0, 0, err
 		}
-		if _, err := os.Stat(filepath.Join(dir, storefmt.LeaderEpochFile)); err != nil {
-			return 0, fmt.Errorf("not seeded: %w; tierfs' last lines:\n%s", err, v.d.Log().Tail(3))
+		if _, err := os.Stat(filepath.Join(dir, storefmt.LeaderEpochFile)); err == nil {
+			seeded++
 		}
 	}
-	return time.Since(began), nil
+	return time.Since(began), seeded, nil
 }
 
 // forget deletes the keys of a volume, so that the cluster has its original size again.

@@ -100,7 +100,8 @@ func (m *memoryS3) list(w http.ResponseWriter, r *http.Request) error {
 			"<Size>%[3]d</Size><StorageClass>STANDARD</StorageClass></Contents>", key, o.Modified.UTC().Format(time.RFC3339), o.Size)
 	}
 	fmt.Fprint(out, "</ListBucketResult>")
-	return out.Flush()
+	_ = out.Flush() // the client may be gone
+	return nil
 }
 
 func (m *memoryS3) put(w http.ResponseWriter, r *http.Request, key string) error {

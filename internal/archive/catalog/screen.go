@@ -12,6 +12,9 @@ import (
 	"github.com/tierfs/tierfs/internal/store/listing"
 )
 
+// screenedVolumes is the number of volumes that are searched at a time, while a broker waits.
+const screenedVolumes = 64
+
 // OpenReplicas is like [Open], but reads only the volumes whose manifest or tail index names a partition
 // of o.Scope, and those in doubt. Of the others it knows only the owner object, and [Catalog.Volumes]
 // omits them. A log can then miss an election or a DeleteRecords call of which only a former replica
@@ -22,7 +25,7 @@ func OpenReplicas(ctx context.Context, o Options) (*Catalog, error) {
 		return nil, err
 	}
 	reading := make(chan struct{}, scopedVolumes)
-	return c, c.readVolumes(ctx, parallel, func(ctx context.Context, v *Volume) error {
+	return c, c.readVolumes(ctx, screenedVolumes, func(ctx context.Context, v *Volume) error {
 		unrelated, err := c.screen(ctx, v)
 		if unrelated || err != nil {
 			return err

@@ -41,10 +41,10 @@ func (f Format) hasKnownHeader(plain []byte) bool {
 	return false
 }
 
-// Scan splits a document at its quotation marks and calls visit for each part, without keeping the
-// document in memory. Every string of less than 4 KiB that needs no escaping is one of the parts.
-// Scan fails with f.Corrupt, or with f.Newer if only [Format.Decode] can tell the format version.
-func (f Format) Scan(b []byte, visit func(part []byte)) error {
+// Scan splits a document at its quotation marks, without keeping it in memory, and calls visit for each
+// part until that returns false. Every string of less than 4 KiB that needs no escaping is one of the
+// parts. Scan fails with f.Corrupt, or with f.Newer if only [Format.Decode] can tell the format version.
+func (f Format) Scan(b []byte, visit func(part []byte) bool) error {
 	r, err := gzip.NewReader(bytes.NewReader(b))
 	if err != nil {
 		return fmt.Errorf("%w: %w", f.Corrupt, err)
@@ -58,7 +58,9 @@ func (f Format) Scan(b []byte, visit func(part []byte)) error {
 	for {
 		switch part, err := in.ReadSlice('"'); {
 		case err == nil:
-			visit(part[:len(part)-1])
+			if !visit(part[:len(part)-1]) {
+				return nil
+			}
 		case errors.Is(err, io.EOF) && limited.N > 0:
 			return nil
 		case !errors.Is(err, bufio.ErrBufferFull):

@@ -15,11 +15,10 @@ import (
 func ManifestMayList(ctx context.Context, s objstore.Store, key string, wanted func(path string) bool) (bool, error) {
 	return envelope.Get(ctx, manifestFormat, s, key, 0, func(b []byte) (bool, error) {
 		var found, hasLogs bool
-		err := manifestFormat.Scan(b, func(text []byte) {
+		err := manifestFormat.Scan(b, func(text []byte) bool {
 			hasLogs = hasLogs || string(text) == "logs"
-			if !found && bytes.IndexByte(text, '-') >= 0 {
-				found = wanted(string(text))
-			}
+			found = bytes.IndexByte(text, '-') >= 0 && wanted(string(text))
+			return !found
 		})
 		if err != nil {
 			return false, fmt.Errorf("%s: %w", key, err)
