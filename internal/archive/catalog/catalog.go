@@ -43,7 +43,7 @@ type Catalog struct {
 	groups  []string  // the names of the groups that have shared objects
 	long    longNames
 
-	omittedTopics sync.Map // a set of names
+	omittedTopics sync.Map // a set of topicKey
 	states        sync.Map // caches a savedState for each cluster id
 }
 

@@ -97,7 +97,7 @@ func (c *Catalog) dropOmitted(v *Volume) {
 	for _, o := range v.omitted {
 		delete(v.manifests, o.inc)
 		delete(v.history, storefmt.HashPartition(o.topicID, o.name))
-		c.omittedTopics.LoadOrStore(TopicOf(o.name), nil)
+		c.omittedTopics.LoadOrStore(topicKey{cluster: v.Cluster, name: TopicOf(o.name)}, nil)
 	}
 	v.omitted = nil
 	v.manifests = maps.Collect(maps.All(v.manifests)) // a map does not shrink
@@ -106,11 +106,29 @@ func (c *Catalog) dropOmitted(v *Volume) {
 }
 
 // OmittedTopics returns the sorted names of the topics with a partition outside the catalog's scope,
-// from which a message can suggest one.
-func OmittedTopics(c *Catalog) (names []string) {
-	for name := range c.omittedTopics.Range {
-		names = append(names, name.(string))
+// from which a message can suggest one. An empty cluster id stands for any.
+func OmittedTopics(c *Catalog, cluster string) (names []string) {
+	for key := range c.omittedTopics.Range {
+		if t := key.(topicKey); cluster == "" || cluster == t.cluster {
+			names = append(names, t.name)
+		}
 	}
 	slices.Sort(names)
-	return names
+	return slices.Compact(names)
+}
+
+// EarlierClusters returns the ids of the clusters whose volume names others have taken, if a scope may
+// have hidden their topics. An id can occur more than once.
+func EarlierClusters(c *Catalog) (ids []string) {
+	if c.opt.Scope == nil {
+		return nil
+	}
+	for _, v := range c.Volumes() {
+		for _, b := range v.backups {
+			if view := b.view.Load(); b.earlier && !view.Clone {
+				ids = append(ids, view.Cluster)
+			}
+		}
+	}
+	return ids
 }

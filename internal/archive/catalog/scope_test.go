@@ -2,6 +2,7 @@ package catalog_test
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -34,8 +35,11 @@ func TestQueryOutsideTheScope(t *testing.T) {
 	if _, err := c.Log(t.Context(), catalog.Query{Name: "u-0"}); err == nil {
 		t.Error("the query for u-0 has succeeded")
 	}
-	if got := catalog.OmittedTopics(c); !slices.Equal(got, []string{"u"}) {
+	if got := catalog.OmittedTopics(c, catalogtest.Cluster); !slices.Equal(got, []string{"u"}) {
 		t.Errorf("the omitted topics are %v", got)
+	}
+	if got := catalog.OmittedTopics(c, "another"); len(got) > 0 {
+		t.Errorf("the omitted topics of another cluster are %v", got)
 	}
 }
 
@@ -49,9 +53,14 @@ func TestOpenReplicasSkipsOnlyUnrelatedVolumes(t *testing.T) {
 		}
 	}
 	cases := map[string]func(r *catalogtest.Replica){
-		"unrelated": listing("t-10"),
-		"listed":    listing("t-1"),
-		"future":    listing("t-1." + strings.Repeat("a", 32) + "-future"),
+		"unrelated":      listing("t-10"),
+		"listed":         listing("t-1"),
+		"future":         listing("t-1." + strings.Repeat("a", 32) + "-future"),
+		"twin-of-listed": listing("t-10"),
+		"clone": func(r *catalogtest.Replica) {
+			r.Owner.CloneOf = "original"
+			r.Claim(0)
+		},
 		"indexed": func(r *catalogtest.Replica) {
 			r.Log("t-1")
 			r.Backup()
@@ -69,8 +78,9 @@ func TestOpenReplicasSkipsOnlyUnrelatedVolumes(t *testing.T) {
 			b.Object(storefmt.VolumeManifestKey(catalogtest.Prefix, r.Name), content, nil)
 		},
 	}
+	names := slices.Sorted(maps.Keys(cases))
 	for name, change := range cases {
-		r := b.Replica(name, 1, 0)
+		r := b.Replica(name, slices.Index(names, strings.TrimPrefix(name, "twin-of-")), 0)
 		listing("other-0")(r)
 		r.Backup()
 		change(r)

@@ -19,13 +19,15 @@ const screenedVolumes = 64
 // of o.Scope, and those in doubt. Of the others it knows only the owner object, and [Catalog.Volumes]
 // omits them. A log can then miss an election or a DeleteRecords call of which only a former replica
 // has evidence. That is acceptable only for a new follower, which the partition's leader corrects.
+//
+// A clone is in doubt, and so is a volume of a replica's node, because their uploads must be recognized.
 func OpenReplicas(ctx context.Context, o Options) (*Catalog, error) {
 	c, err := findVolumes(ctx, o)
 	if err != nil {
 		return nil, err
 	}
 	reading := make(chan struct{}, scopedVolumes)
-	return c, c.readVolumes(ctx, screenedVolumes, func(ctx context.Context, v *Volume) error {
+	err = c.readVolumes(ctx, screenedVolumes, func(ctx context.Context, v *Volume) error {
 		unrelated, err := c.screen(ctx, v)
 		if unrelated || err != nil {
 			return err
@@ -34,6 +36,12 @@ func OpenReplicas(ctx context.Context, o Options) (*Catalog, error) {
 		defer func() { <-reading }()
 		return c.readVolume(ctx, v)
 	})
+	if err != nil {
+		return nil, err
+	}
+	read := filtered(c.volumes, func(v *Volume) bool { return !v.Seen.IsZero() })
+	twins := filtered(c.volumes, func(v *Volume) bool { return v.Seen.IsZero() && slices.ContainsFunc(read, v.sameNode) })
+	return c, eachLimited(ctx, scopedVolumes, twins, c.readVolume)
 }
 
 // screen reports whether a volume is known to have no partition of the scope, and then sets its owner.
@@ -52,7 +60,7 @@ func (c *Catalog) screen(ctx context.Context, v *Volume) (unrelated bool, err er
 	}
 	v.Owner, err = storefmt.ParseOwner(content)
 	v.identifyBroker()
-	return err == nil && v.Owner.Volume != "", nil
+	return err == nil && v.Owner.Volume != "" && !v.Clone(), nil
 }
 
 // mayName searches the volume's manifest and tail indexes for a partition of the scope.

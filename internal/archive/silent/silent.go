@@ -93,7 +93,7 @@ func (m *Monitor) Pass(ctx context.Context, o Options) error {
 	}
 	m.skip = max(minPasses, len(all))
 	volumes := find(all, o, now, m.Volumes())
-	m.publish(volumes)
+	defer func() { m.publish(volumes) }() // not before the count, because an uncounted volume causes a warning
 	outdated := slices.ContainsFunc(volumes, func(v Volume) bool { return time.Since(v.Counted) >= usageInterval })
 	if !outdated || time.Since(m.gaveUp) < usageInterval {
 		return nil
@@ -101,7 +101,7 @@ func (m *Monitor) Pass(ctx context.Context, o Options) error {
 	usage, err := count(ctx, store, len(all))
 	if errors.Is(err, errTooLarge) {
 		m.gaveUp = time.Now()
-		m.publish(find(all, o, now, nil)) // an earlier count would never be corrected
+		volumes = find(all, o, now, nil) // an earlier count would never be corrected
 		return nil
 	}
 	if err != nil {
@@ -114,7 +114,6 @@ func (m *Monitor) Pass(ctx context.Context, o Options) error {
 			volumes[i].Pinned = usage[v.Name].PinnedEarlier
 		}
 	}
-	m.publish(volumes)
 	return nil
 }
 

@@ -191,6 +191,7 @@ func clonesOf(ctx context.Context, c *catalog.Catalog, source catalog.Options, c
 	if !slices.ContainsFunc(c.Volumes(), (*catalog.Volume).Clone) {
 		return nil, nil
 	}
+	source.StateOf = c.Volumes()[0].Name              // the cluster state does not say which volume has a topic
 	topics, _, err := catalog.ReadTopics(ctx, source) // c lacks the partitions of the other brokers
 	clones := map[string]*catalog.Volume{}
 	for _, t := range slices.Backward(topics) { // the cluster's own topic comes first, and so wins
