@@ -64,7 +64,7 @@ type attachRequest struct {
 
 // planningFlags are the flags that shape a plan, and so have no effect on an existing one.
 var planningFlags = strings.Fields("from store cluster topic topic-id rename until at include-removed replication-factor topic-config " +
-	"accept-loss accept-retention skip-groups skip-acls accept-loss-for accept-retention-for")
+	"accept-loss accept-retention skip-groups skip-acls accept-loss-for accept-retention-for progress-topic")
 
 func attachCommand(p *program) *cobra.Command {
 	r := attachRequest{p: p}
@@ -108,6 +108,7 @@ func (r *attachRequest) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&r.UntilText, "until", "", "end each log before its first batch with a timestamp after `TIME`: RFC 3339, a date (00:00 UTC), or a duration such as 6h")
 	f.StringVar(&r.AtText, "at", "", "attach the topics as they were at the last complete recovery point before `TIME`, which is as for --until, or latest")
 	f.BoolVar(&r.IncludeRemoved, "include-removed", false, "begin each log at the oldest record that backup.history keeps, instead of the log start offset")
+	f.StringArrayVar(&r.ProgressTopics, "progress-topic", nil, "end the source's topics that match `GLOB` at the recovery point, like the offsets topic of Kafka Connect; can be repeated")
 	f.IntVar(&r.ReplicationFactor, "replication-factor", 0, "create `N` replicas of each partition instead of as many as the source had")
 	f.StringArrayVar(&r.topicConfigs, "topic-config", nil, "`KEY=VALUE` overrides a setting of all attached topics, such as retention.ms=-1, and GLOB:KEY=VALUE one of the source's topics that match; can be repeated")
 	f.BoolVar(&r.AcceptLoss, "accept-loss", false, "attach what the store has, even if records, settings, group offsets or ACLs are lost; each log ends before its first gap or conflict")

@@ -14,3 +14,9 @@ func (l *Log) OpenBefore(ctx context.Context, i int) ([]kafkalog.Transaction, er
 	defer l.replaying.Unlock()
 	return l.openBefore(ctx, i, len(l.Segments))
 }
+
+// HasTransactionalProducers reports whether the log has a producer snapshot at Next that shows the use
+// of transactions.
+func (l *Log) HasTransactionalProducers() bool {
+	return kafkalog.HasTransactionalProducers(l.snapshots[l.Next])
+}

@@ -75,6 +75,21 @@ func OpenTransactions(snapshot []byte) ([]Transaction, error) {
 	return open, nil
 }
 
+// HasTransactionalProducers reports whether a producer snapshot is intact, and has a producer with an
+// open or an ended transaction.
+func HasTransactionalProducers(snapshot []byte) bool {
+	open, err := OpenTransactions(snapshot)
+	if err != nil {
+		return false
+	}
+	for entry := range slices.Chunk(snapshot[snapshotHeaderSize:], entrySize) {
+		if int32(be.Uint32(entry[entryCoordinatorAt:])) >= 0 { // only a marker sets this epoch
+			return true
+		}
+	}
+	return len(open) > 0
+}
+
 func byFirstOffset(a, b Transaction) int {
 	return cmp.Or(cmp.Compare(a.FirstOffset, b.FirstOffset), cmp.Compare(a.ProducerID, b.ProducerID))
 }

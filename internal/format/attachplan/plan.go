@@ -93,6 +93,8 @@ type Partition struct {
 	// Compaction identifies what the source's log cleaner had removed before End, and is empty if
 	// it had removed nothing. A mount refuses a log that has since grown and been compacted further.
 	Compaction string `json:"compaction,omitempty"`
+	// FromHistory is like [Plan.UsesHistory] for this partition alone. Version 0.4.0 refuses such a plan.
+	FromHistory bool `json:"from_history,omitempty"`
 	// Aborts and Commits are the transactions that are open at End. Each gets one marker, in this
 	// order. Commits has those that the source's log cleaner has treated as committed.
 	Aborts  []Transaction `json:"aborts,omitempty"`

@@ -24,7 +24,7 @@ const (
 	holdsBack      = " holds the recovery point back: "
 )
 
-// NoteOffsets adds a note about the group offsets, which the report of the execution repeats.
+// NoteOffsets adds a note about where applications resume, which the report of the execution repeats.
 func (p *Plan) NoteOffsets(text string) { p.Notes = append(p.Notes, offsetsPrefix+text) }
 
 // NoteRecoveryPoint records where the group offsets come from.

@@ -34,7 +34,13 @@ type Log struct {
 	End int64
 	// Epoch is the leader epoch in which End was read, or -1. No record before End has a higher one.
 	Epoch int32
+	// Growth is how far the high watermark advanced while the point was read. It is 0 in a point of 0.4.0.
+	Growth int64
 }
+
+// ProgressEnd returns an end that was read before the End of every partition. If a record before it
+// says that other records were acknowledged, the point therefore has them.
+func (l Log) ProgressEnd() int64 { return l.End - l.Growth }
 
 // UnknownEnd is the [Log.End] of a partition whose leader did not respond, or whose open
 // transaction was not awaited.
@@ -55,6 +61,7 @@ type pointDocument struct {
 	Starts  []int64 `json:"starts"`
 	Lengths []int64 `json:"lengths"` // the end minus the start
 	Epochs  []int32 `json:"epochs"`
+	Growths []int64 `json:"growths,omitempty"`
 
 	Groups    []groupColumns `json:"groups"`
 	Changes   []Change       `json:"changes,omitempty"`
@@ -131,6 +138,7 @@ func (d *pointDocument) addLogs(logs []Log, read bool) {
 		d.Starts = append(d.Starts, l.Start)
 		d.Lengths = append(d.Lengths, l.End-l.Start)
 		d.Epochs = append(d.Epochs, l.Epoch)
+		d.Growths = append(d.Growths, l.Growth)
 	}
 }
 
@@ -200,6 +208,12 @@ func (d *pointDocument) readTopics(p *Point) error {
 		if start < 0 || logs[i].End < start && logs[i].End != UnknownEnd {
 			return fmt.Errorf("%d to %d is not a range of offsets", start, logs[i].End)
 		}
+	}
+	for i, growth := range d.Growths {
+		if len(d.Growths) != len(logs) || growth < 0 || growth > max(logs[i].End, 0) {
+			return errColumns
+		}
+		logs[i].Growth = growth
 	}
 	for i := range topics {
 		index, n := d.TopicSettings[i], d.TopicLogs[i]

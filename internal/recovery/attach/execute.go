@@ -99,6 +99,9 @@ func (e *execution) finish(ctx context.Context, missing []*attachplan.Topic) err
 			Name: t.Name, SourceName: t.SourceName, Plan: e.plan.ID, Existed: !e.created[t.Name], Partitions: Compare(t),
 		})
 	}
+	if len(e.active) > 0 {
+		e.report.Notes = slices.Concat(e.report.Notes, PointNotes(e.plan), managedNotes(e.plan))
+	}
 	e.report.conclude()
 	return nil
 }

@@ -88,6 +88,8 @@ type Proposal struct {
 	Attached []string   `json:"attached,omitempty"`
 	Existing []Existing `json:"existing,omitempty"`
 	Warnings []string   `json:"warnings,omitempty"` // about what may change before the real run
+
+	state *clusterstate.State // the source's, or nil
 }
 
 // Problem says why a topic is not attached, or not completely.
@@ -133,6 +135,8 @@ type draft struct {
 	damaged  bool       // a log could not be read
 	problems []string   // why the topic is left out
 	standIn  string     // the name under which a dry run validates a topic whose own name is taken
+
+	isProgress bool // see progress.go
 }
 
 // Generate makes a plan. It changes nothing in the store or in the cluster. A topic that cannot be
@@ -176,18 +180,19 @@ func generate(ctx context.Context, target Target, o Options, done map[string]str
 	for _, d := range g.drafts {
 		g.plan.Topics = append(g.plan.Topics, d.Topic)
 	}
-	if err := g.planGroups(ctx); err != nil {
+	if err := g.planResumption(ctx); err != nil {
 		return nil, err
 	}
 	if err := g.planACLs(ctx); err != nil {
 		return nil, err
 	}
 	g.planQuotas()
+	g.noteManagedSettings()
 	if err := g.planJumps(ctx); err != nil {
 		return nil, err
 	}
 	g.addRemarks()
-	proposal := &Proposal{Plan: g.plan, LeftOut: g.leftOut}
+	proposal := &Proposal{Plan: g.plan, LeftOut: g.leftOut, state: g.state}
 	if o.dryRun {
 		err = g.examine(ctx, proposal)
 	}
@@ -293,7 +298,7 @@ func (g *generator) selectTopics(ctx context.Context, done map[string]string) er
 		if err := g.checkPatterns(selected, slices.Collect(maps.Keys(byName))); err != nil {
 			return fmt.Errorf("%s: %w", g.Source.URL, err)
 		}
-		return cmp.Or(g.checkNames(selected), g.Scoped.check(selected))
+		return cmp.Or(g.checkNames(selected), g.checkScopes(selected))
 	case len(deleted) > 0:
 		return fmt.Errorf("%s: all matching topics are deleted (%s), and a pattern never selects a deleted topic; name one with --topic %s",
 			g.Source.URL, listSome(deleted, ", "), deleted[0])

@@ -13,12 +13,14 @@ import (
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 )
 
-// planGroups adds the groups that have saved offsets in the planned topics. They get the offsets of
-// the newest complete recovery point if there is one, moved into the attached ranges. A saved offset
-// beyond the end also shows that the source had more records than the store.
-func (g *generator) planGroups(ctx context.Context) error {
+// planResumption decides where the applications resume: the offsets of their groups, and the ranges of
+// their repartition and progress topics.
+func (g *generator) planResumption(ctx context.Context) error {
+	if err := g.findProgressTopics(ctx); err != nil {
+		return err
+	}
 	if g.state == nil {
-		return nil
+		return g.rewindProgress(ctx, nil)
 	}
 	g.addRepartitionOffsets()
 	if err := g.lowerPurgedExtents(ctx); err != nil {
@@ -32,6 +34,17 @@ func (g *generator) planGroups(ctx context.Context) error {
 	if err := g.rewindRepartitions(ctx, point); err != nil {
 		return err
 	}
+	if err := g.rewindProgress(ctx, chosen); err != nil {
+		return err
+	}
+	g.planGroups(point)
+	return g.noteTransactions(ctx, chosen)
+}
+
+// planGroups adds the groups that have saved offsets in the planned topics. They get the offsets of
+// the point unless it is nil, moved into the attached ranges. A saved offset beyond the end also shows
+// that the source had more records than the store.
+func (g *generator) planGroups(point *pointOffsets) {
 	byID := map[string]*draft{}
 	for _, d := range g.drafts {
 		byID[d.SourceID] = d
@@ -61,7 +74,6 @@ func (g *generator) planGroups(ctx context.Context) error {
 	if point != nil {
 		point.noteMovedBack()
 	}
-	return nil
 }
 
 // commitGroups commits the plan's offsets in the attached topics.
@@ -79,7 +91,6 @@ func (e *execution) commitGroups(ctx context.Context) error {
 	e.report.Groups = slices.DeleteFunc(results, func(r GroupResult) bool { return r.Committed+r.Kept == 0 && r.Problem == "" })
 	if len(e.report.Groups) > 0 {
 		e.report.RecoveryPoint = e.plan.RecoveryPoint()
-		e.report.Notes = append(e.report.Notes, PointNotes(e.plan)...)
 		e.report.Skipped = slices.DeleteFunc(Skips(e.plan), func(s Skip) bool { return !e.attached(s.Topic) })
 	}
 	return err

@@ -47,12 +47,22 @@ func topicDefault(broker map[string]string, key string) (value string, known boo
 		if value == "" {
 			continue
 		}
-		if hours, err := strconv.ParseInt(value, 10, 64); err == nil && strings.HasSuffix(name, ".hours") {
-			value = strconv.FormatInt(hours*time.Hour.Milliseconds(), 10)
-		}
-		return value, true
+		return inMilliseconds(name, value), true
 	}
 	return "", known
+}
+
+// inMilliseconds converts the value of a broker setting whose name ends with a larger unit of time.
+func inMilliseconds(name, value string) string {
+	n, err := strconv.ParseInt(value, 10, 64)
+	switch {
+	case err != nil || n < 0:
+	case strings.HasSuffix(name, ".hours"):
+		return strconv.FormatInt(n*time.Hour.Milliseconds(), 10)
+	case strings.HasSuffix(name, ".minutes"):
+		return strconv.FormatInt(n*time.Minute.Milliseconds(), 10)
+	}
+	return value
 }
 
 // brokerNames returns the broker settings that can supply a topic setting, by precedence.
@@ -68,6 +78,8 @@ func brokerNames(key string) []string {
 		return []string{"message.max.bytes"}
 	case "min.cleanable.dirty.ratio":
 		return []string{"log.cleaner.min.cleanable.ratio"}
+	case retentionMs:
+		return []string{"log.retention.ms", "log.retention.minutes", "log.retention.hours"}
 	case "segment.index.bytes":
 		return []string{"log.index.size.max.bytes"}
 	case "segment.jitter.ms":

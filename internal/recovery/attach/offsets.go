@@ -93,12 +93,9 @@ func Skips(plan *attachplan.Plan) (skips []Skip) {
 	return skips
 }
 
-// PointNotes says what an operator must know about the source of a plan's group offsets.
+// PointNotes says what an operator must know about where a plan lets the applications resume.
 func PointNotes(plan *attachplan.Plan) (notes []string) {
-	if len(plan.Groups) == 0 {
-		return nil
-	}
-	if plan.RecoveryPoint().Captured.IsZero() {
+	if len(plan.Groups) > 0 && plan.RecoveryPoint().Captured.IsZero() {
 		notes = append(notes, "no recovery point is complete, so the groups get their last saved offsets, and a pipeline may skip records; "+
 			"move its group back before it starts")
 	}

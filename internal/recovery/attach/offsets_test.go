@@ -136,7 +136,7 @@ func TestChoiceOfThePoint(t *testing.T) {
 			p[0].Logs[usersID][0].End = 11
 			p[1].Logs[usersID][0].End = 11
 		}, want: []string{"orders-1 at 20\n", "mail users-0 at 4\n", noPoint, "users-0 holds", "!incomplete"}},
-		{name: "no groups", options: Options{SkipGroups: true}, want: []string{"!recovery point"}},
+		{name: "no groups", options: Options{SkipGroups: true}, want: []string{"!from the recovery point", "!no recovery point"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newLostCluster(t)

@@ -53,7 +53,9 @@ func (g *generator) choosePoint(ctx context.Context) (*clusterstate.Point, error
 	hasOffsets := func(group clusterstate.Group) bool {
 		return slices.ContainsFunc(group.Offsets, func(o clusterstate.Offset) bool { return planned[o.TopicID] })
 	}
-	if g.SkipGroups || !slices.ContainsFunc(g.state.Groups, hasOffsets) {
+	hasGroups := !g.SkipGroups && slices.ContainsFunc(g.state.Groups, hasOffsets)
+	hasProgress := slices.ContainsFunc(g.drafts, func(d *draft) bool { return d.isProgress })
+	if !hasGroups && !hasProgress {
 		return nil, nil
 	}
 	// A later run may attach the topics that are left out, but it moves no offset. If no point is

@@ -23,9 +23,13 @@ type Scoped struct {
 // ScopedConfig is a setting of the topics that match a pattern.
 type ScopedConfig struct{ Pattern, Key, Value string }
 
-// check fails if a pattern matches none of the selected topics.
-func (s Scoped) check(selected []string) error {
-	patterns := map[string][]string{"--accept-loss-for": s.AcceptLoss, "--accept-retention-for": s.AcceptRetention}
+// checkScopes fails if the pattern of a flag matches none of the selected topics.
+func (o Options) checkScopes(selected []string) error {
+	s := o.Scoped
+	progress := slices.DeleteFunc(slices.Clone(o.ProgressTopics), func(pattern string) bool { return pattern == noRecognition })
+	patterns := map[string][]string{
+		"--accept-loss-for": s.AcceptLoss, "--accept-retention-for": s.AcceptRetention, "--progress-topic": progress,
+	}
 	for _, c := range s.Configs {
 		patterns["--topic-config"] = append(patterns["--topic-config"], c.Pattern)
 	}
@@ -62,12 +66,7 @@ func (o Options) acceptsRetention(topic string) bool {
 }
 
 func (s Selection) matchesAny(patterns []string, targetName string) bool {
-	name := targetName
-	for old, renamed := range s.Rename {
-		if renamed == targetName {
-			name = old
-		}
-	}
+	name := s.sourceName(targetName)
 	return slices.ContainsFunc(patterns, func(pattern string) bool { return config.Match(pattern, name) })
 }
 

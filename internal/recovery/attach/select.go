@@ -36,6 +36,8 @@ type Selection struct {
 	AtText string
 	// IncludeRemoved begins each log at the oldest record that backup.history keeps.
 	IncludeRemoved bool
+	// ProgressTopics has patterns for the topics that end at the recovery point, besides Connect's.
+	ProgressTopics []string
 }
 
 // String returns the selection as flags. Equal selections have equal strings. It omits the cluster,
@@ -53,6 +55,9 @@ func (s Selection) String() string {
 	}
 	if s.IncludeRemoved {
 		flags = append(flags, "--include-removed")
+	}
+	for _, pattern := range distinct(s.ProgressTopics) {
+		flags = append(flags, "--progress-topic", pattern)
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.TopicIDs)) {
 		flags = append(flags, "--topic-id", name+"="+s.TopicIDs[name])
@@ -214,6 +219,15 @@ func (s Selection) checkNames(selected []string) error {
 }
 
 func (s Selection) targetName(name string) string { return cmp.Or(s.Rename[name], name) }
+
+func (s Selection) sourceName(targetName string) string {
+	for old, renamed := range s.Rename {
+		if renamed == targetName {
+			return old
+		}
+	}
+	return targetName
+}
 
 func distinct[T cmp.Ordered](values []T) []T {
 	return slices.Compact(slices.Sorted(slices.Values(values)))

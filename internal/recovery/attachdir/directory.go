@@ -58,7 +58,7 @@ func (d *directory) load(ctx context.Context, c *catalog.Catalog, clone *catalog
 		Name: d.SourceDir(), TopicID: d.Topic.SourceID, Cluster: d.plan.Source.Cluster, Volume: clone,
 		Start: &d.start, KeepStart: true, Tails: true, Download: true,
 	}
-	if d.plan.UsesHistory() {
+	if d.plan.UsesHistory() || d.Partition.FromHistory {
 		q.IncludeRemoved = true
 		q.End = d.end
 	}

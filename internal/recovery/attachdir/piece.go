@@ -127,6 +127,8 @@ type selection struct {
 	late         bool   // the selection has ended before a batch that is too late
 	lateTime     int64  // the highest timestamp of that batch
 	skips        bool   // offsets are missing before or in a selected batch, or before the late one
+
+	transactionsEnd uint64 // the offset after the last selected batch or marker of a transaction, or 0
 }
 
 func (s *selection) Read(p []byte) (int, error) {
@@ -167,6 +169,9 @@ func (s *selection) nextBatch() error {
 	s.skips = s.skips || h.Sparse
 	if s.size == 0 {
 		s.first = min(h.First, s.start)
+	}
+	if h.Role != kafkalog.Outside {
+		s.transactionsEnd = h.Last + 1
 	}
 	s.left = h.Size
 	s.next = h.Last + 1

@@ -23,6 +23,9 @@ type Range struct {
 	// Aborts and Commits have the transactions that are open at End, with their producer ids as the
 	// source serves them. Each gets a marker, which takes one offset.
 	Aborts, Commits []attachplan.Transaction
+	// TransactionsEnd is the offset after the last batch or marker of a transaction, or 0 if none is
+	// known. The last sealed segment counts as a whole if its producer snapshot shows transactions.
+	TransactionsEnd uint64
 	// Segments is the number of sealed segments that stay in the store.
 	Segments int
 	// Shared and Private are the bytes of those segments, by the kind of their objects. A mount
@@ -119,9 +122,9 @@ func (r *Range) findLosses(ctx context.Context, l *catalog.Log, until time.Time)
 	case l.Limit == 0:
 		r.Losses = append(r.Losses, catalog.CompactedAfterUntil+l.HistoryHint)
 	case cleanedLater:
-		r.Losses = append(r.Losses, "the store has only versions of the log that were compacted after --at, so keys that were written again since may be missing")
+		r.Losses = append(r.Losses, "the store has only versions of the log that were compacted after the recovery point, so keys that were written again since may be missing")
 	default:
-		r.Losses = append(r.Losses, "the log's tail has compacted records, and the store does not show whether they were compacted after --at, so keys that were written again since may be missing")
+		r.Losses = append(r.Losses, "the log's tail has compacted records, and the store does not show whether they were compacted after the recovery point, so keys that were written again since may be missing")
 	}
 	for _, t := range r.Aborts {
 		uncertain, err := l.MayBeCleaned(ctx, uint64(t.FirstOffset))
@@ -160,6 +163,9 @@ func (r *Range) addWhole(p piece) {
 		r.Private += p.size
 	}
 	r.addTimestamp(p.maxTimestamp())
+	if p.index == len(p.log.Segments)-1 && p.log.HasTransactionalProducers() {
+		r.TransactionsEnd = p.segment.End + 1
+	}
 }
 
 // addLocal reads a piece that becomes local segments. late is set if the range ends inside it.
@@ -181,6 +187,7 @@ func (r *Range) addLocal(ctx context.Context, p piece, b bounds) (late bool, err
 		r.First = min(r.First, read.first)
 		r.Local = r.Local + read.size
 		r.addTimestamp(read.maxTimestamp)
+		r.TransactionsEnd = max(r.TransactionsEnd, read.transactionsEnd)
 	}
 	if read.late {
 		r.End = max(r.Start, read.next)

@@ -23,7 +23,7 @@ import (
 //  3. The topics again, and their high watermarks. All that a consumer had produced with acks=all
 //     before its commit is below them, but the markers of its transaction may not be.
 //  4. The last stable offsets, until each has reached its watermark. Those markers are then written.
-//  5. The high watermarks again, which are the point's ends.
+//  5. The high watermarks again, which are the point's ends. A progress topic ends at those of step 3.
 
 // partition names a partition in requests.
 type partition struct {
@@ -224,6 +224,7 @@ func (d *draft) log(p partition, end position) (clusterstate.Log, error) {
 	}
 	log.End = end.offset
 	log.Epoch = end.epoch
+	log.Growth = end.offset - d.watermarks[p].offset
 	if start := d.starts[p]; start.err == nil && start.offset <= end.offset && d.before.topics[p.topic].ID == d.topics.topics[p.topic].ID {
 		log.Start = start.offset
 	}

@@ -157,6 +157,9 @@ func TestOpenTransactionDelaysThePoint(t *testing.T) {
 		w.rounds(w.Watcher)
 		p := w.newestPoint()
 		w.checkOrders(p.State, p.State.TopicNamed("orders").ID, false)
+		if out := logsOf(p, "out")[1]; out.ProgressEnd() != 1 {
+			w.t.Errorf("the log had one record when the point began, but is %+v", out)
+		}
 		outside := logsOf(p, "untiered")[1]
 		if s := w.Status(); logsOf(p, "out")[1].End != 3 || outside.End != clusterstate.UnknownEnd || s.Delay != "" || !s.Point.Equal(began) {
 			w.t.Errorf("logs %v, status %+v", p.Logs, s)

@@ -1,0 +1,196 @@
+package attach
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tierfs/tierfs/internal/archive/records"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/recovery/attachdir"
+)
+
+// In a progress topic, an application records how far it has come, as the source connectors of Kafka
+// Connect do. Like group offsets, such a topic returns to the recovery point. If the store has a
+// connector's lines 1 to 90 and a later record that says "line 100", the connector would otherwise skip
+// ten lines.
+
+// sampledKeys is the number of keys by which Connect's offsets topic is recognized. One would not do,
+// because operators write to that topic by hand.
+const sampledKeys = 8
+
+// noRecognition is the value of --progress-topic with which no topic is recognized by its keys.
+const noRecognition = ""
+
+// findProgressTopics marks the topics that --progress-topic names, and Connect's offsets topics.
+func (g *generator) findProgressTopics(ctx context.Context) error {
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(parallel)
+	recognizes := !slices.Contains(g.ProgressTopics, noRecognition)
+	damage := make([]error, len(g.drafts))
+	for i, d := range g.drafts {
+		d.isProgress = g.matchesAny(g.ProgressTopics, d.Name)
+		if d.isProgress || !recognizes || !d.wasCompacted() {
+			continue
+		}
+		group.Go(func() (err error) {
+			d.isProgress, err = g.hasConnectKeys(ctx, d)
+			if isDamage(err) {
+				damage[i] = err
+				return nil
+			}
+			return err
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return fmt.Errorf("%s: %w", g.Source.URL, err)
+	}
+	for i, err := range damage {
+		if err != nil {
+			g.topicShortfall(g.drafts[i].Name, "its keys cannot be read (%v); if it has the offsets of Kafka Connect, the connectors may skip records", err)
+		}
+	}
+	return nil
+}
+
+// wasCompacted reports whether the source compacted a topic, which Connect requires of its own.
+func (d *draft) wasCompacted() bool {
+	if saved := d.source.saved; saved != nil && saved.Effective != nil {
+		return strings.Contains(saved.Effective[cleanupPolicy], "compact")
+	}
+	return slices.ContainsFunc(d.logs, func(r resolved) bool { return r.compacted })
+}
+
+// hasConnectKeys samples the keys of a topic, and reports whether one of them is Connect's.
+func (g *generator) hasConnectKeys(ctx context.Context, d *draft) (bool, error) {
+	left := sampledKeys
+	for number, r := range d.logs {
+		if r.Start == r.End || left == 0 {
+			continue
+		}
+		l, err := g.catalog.Log(ctx, d.source.queryFrom(int32(number), r.Start))
+		if err != nil {
+			return false, err
+		}
+		keys, err := records.SampleKeys(ctx, l, left)
+		if slices.ContainsFunc(keys, isConnectKey) {
+			return true, nil
+		}
+		if err != nil {
+			return false, err
+		}
+		left -= len(keys)
+	}
+	return false, nil
+}
+
+// isConnectKey reports whether a key names a connector and a partition of its source, as in
+// ["lines",{"filename":"a.txt"}]. Before Kafka 3.0, that could be the payload of an envelope.
+func isConnectKey(key []byte) bool {
+	var value any
+	if json.Unmarshal(key, &value) != nil {
+		return false
+	}
+	if envelope, ok := value.(map[string]any); ok {
+		value = envelope["payload"]
+	}
+	pair, _ := value.([]any)
+	if len(pair) != 2 {
+		return false
+	}
+	_, hasConnector := pair[0].(string)
+	_, hasPartition := pair[1].(map[string]any)
+	return hasConnector && (hasPartition || pair[1] == nil)
+}
+
+// rewindProgress ends the progress topics at a point, which may be nil, or reports that it cannot.
+func (g *generator) rewindProgress(ctx context.Context, p *clusterstate.Point) error {
+	var rewound []string
+	for _, d := range g.drafts {
+		if !d.isProgress {
+			continue
+		}
+		if p == nil || p.Logs[d.SourceID] == nil { // a newer topic may be a copy with older progress
+			g.topicShortfall(d.Name, "no complete recovery point has this progress topic, so it may be ahead of the other topics, "+
+				"and its connectors may skip records; move their offsets back before they start")
+			continue
+		}
+		for number := range int32(len(d.logs)) {
+			then, _ := p.Log(d.SourceID, number) // a partition that was created later becomes empty
+			if err := g.rewindPartition(ctx, d, number, then); err != nil {
+				return fmt.Errorf("%s: %w", g.Source.URL, err)
+			}
+		}
+		rewound = append(rewound, d.Name)
+	}
+	if len(rewound) > 0 {
+		g.noteOffsets("progress topics end at the recovery point of %s, so connectors that write only to the topics of this attach "+
+			"repeat what followed it: %s",
+			timestamp(p.Ended), strings.Join(rewound, ", "))
+	}
+	return nil
+}
+
+// rewindPartition ends one partition of a progress topic where it ended at the point.
+func (g *generator) rewindPartition(ctx context.Context, d *draft, number int32, then clusterstate.Log) error {
+	whole := d.logs[number]
+	if then.End == clusterstate.UnknownEnd || uint64(then.ProgressEnd()) >= whole.End {
+		return nil
+	}
+	r, fromHistory, err := g.readProgress(ctx, d, number, then)
+	if isDamage(err) {
+		g.topicShortfall(d.Name, "this progress topic cannot end at the recovery point, so its connectors may skip records: %v", err)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	for _, loss := range r.lossesBeyond(whole) {
+		g.topicShortfall(d.Name, "a connector may lose its progress in partition %d, so check its offsets before it starts: %s", number, loss)
+	}
+	r.cut = true
+	p := &d.Partitions[number] // shared with the plan
+	planned := g.planPartition(number, r)
+	planned.Replicas = p.Replicas
+	planned.FromHistory = fromHistory
+	*p = planned
+	d.logs[number] = r
+	return nil
+}
+
+// readProgress returns a partition's range up to the point. It uses the history if the log cleaner has
+// gone beyond the point.
+func (g *generator) readProgress(ctx context.Context, d *draft, number int32, then clusterstate.Log) (_ resolved, fromHistory bool, _ error) {
+	whole := d.logs[number]
+	if then.ProgressEnd() <= then.Start {
+		return resolved{Range: attachdir.Range{Start: whole.Start, First: whole.Start, End: whole.Start}}, false, nil
+	}
+	q := d.source.queryFrom(number, whole.Start)
+	q.End = uint64(then.ProgressEnd())
+	q.IncludeRemoved = g.plan.UsesHistory()
+	if q.End <= whole.Start { // Kafka has removed all records of the point since
+		q.Start = new(uint64(then.Start))
+	}
+	current, err := g.query(ctx, d.source, number, q)
+	if err != nil || q.IncludeRemoved || len(current.lossesBeyond(whole)) == 0 {
+		return current, false, err
+	}
+	q.IncludeRemoved = true
+	earlier, err := g.query(ctx, d.source, number, q)
+	if err != nil && !isDamage(err) {
+		return resolved{}, false, err
+	}
+	if err == nil && earlier.End == q.End && len(earlier.lossesBeyond(whole)) == 0 {
+		return earlier, true, nil
+	}
+	return current, false, nil
+}
+
+// lossesBeyond returns the losses that another range of the same log does not have.
+func (r resolved) lossesBeyond(other resolved) []string {
+	return slices.DeleteFunc(slices.Clone(r.Losses), func(loss string) bool { return slices.Contains(other.Losses, loss) })
+}
