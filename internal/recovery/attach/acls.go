@@ -233,8 +233,7 @@ func (g *generator) planACLs(ctx context.Context) error {
 // createACLs creates the plan's ACLs, and reports the commands for those that it does not create. It
 // creates no ALLOW entry until all DENY entries exist.
 func (e *execution) createACLs(ctx context.Context) error {
-	denials, grants := splitDenials(e.wantedACLs())
-	for _, batch := range slices.AppendSeq(slices.Collect(slices.Chunk(denials, maxRecords)), slices.Chunk(grants, maxRecords)) {
+	for _, batch := range aclBatches(e.wantedACLs()) {
 		if err := retry(ctx, func() error { return e.Kafka.CreateACLs(ctx, batch) }); err != nil {
 			e.report.Problems = append(e.report.Problems, "not all ACLs were created: "+human.OneLine(err))
 			break
@@ -246,6 +245,12 @@ func (e *execution) createACLs(ctx context.Context) error {
 	}
 	e.report.pruneNotApplied(e.plan.Target)
 	return ctx.Err()
+}
+
+// aclBatches divides ACLs into requests, with the DENY entries first.
+func aclBatches(acls []attachplan.ACL) [][]attachplan.ACL {
+	denials, grants := splitDenials(acls)
+	return slices.AppendSeq(slices.Collect(slices.Chunk(denials, maxRecords)), slices.Chunk(grants, maxRecords))
 }
 
 // wantedACLs returns the plan's ACLs without those of a topic that has failed, because the name may

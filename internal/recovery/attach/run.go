@@ -14,7 +14,8 @@ import (
 // through the target's stores. Run calls announce with the plan before it builds a directory.
 //
 // If an earlier Run with the same selection was interrupted, Run first finishes the topics that it
-// created. All other topics get a new plan, because the store may have more records by now.
+// created, and announces that plan too if it creates ACLs. All other topics get a new plan, because the
+// store may have more records by now.
 func Run(ctx context.Context, target Target, mounts []Mount, o Options, announce func(*Proposal)) (report *Report, err error) {
 	err = target.reach(ctx, mounts, func(ctx context.Context, mounts []Mount, set mountSet) (err error) {
 		report, err = runOn(ctx, target, mounts, set, o, announce)
@@ -31,6 +32,14 @@ func runOn(ctx context.Context, target Target, mounts []Mount, set mountSet, o O
 	report := &Report{}
 	defer report.pruneNotApplied(proposal.Plan.Target)
 	for _, e := range resumed {
+		acls, err := e.reviewACLs(ctx, proposal.state)
+		if err != nil {
+			return nil, err
+		}
+		if len(acls) > 0 {
+			e.plan.Notes = append(e.plan.Notes, acls...)
+			announce(&Proposal{Plan: e.plan})
+		}
 		if err := e.finish(ctx, nil); err != nil {
 			return nil, err
 		}
@@ -74,6 +83,11 @@ func Preview(ctx context.Context, target Target, mounts []Mount, o Options) (*Pr
 		proposal.Warnings = append(proposal.Warnings, "attach would fail now: "+err.Error())
 	}
 	for _, e := range resumed {
+		acls, err := e.reviewACLs(ctx, proposal.state)
+		if err != nil {
+			return nil, err
+		}
+		proposal.Warnings = append(proposal.Warnings, acls...)
 		proposal.LeftOut = append(proposal.LeftOut, e.report.Failed...)
 		for _, t := range e.activeTopics() {
 			proposal.Attached = append(proposal.Attached, t.Name)
