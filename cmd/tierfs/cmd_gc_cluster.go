@@ -45,11 +45,19 @@ func printGCVolumes(w io.Writer, plan *gc.Plan) {
 }
 
 // printLostTopics separates the topics that another cluster has attached from the others.
-func printLostTopics(w io.Writer, lost []catalog.Range, attached map[gc.Partition]bool) {
-	kept, unattached := partitionsOf(lost), partitionsOf(lost)
-	maps.DeleteFunc(kept, func(p gc.Partition, _ bool) bool { return !attached[p] })
-	maps.DeleteFunc(unattached, func(p gc.Partition, _ bool) bool { return attached[p] })
-	printByTopic(w, "attached: another cluster keeps what it has attached of these topics, and gc deletes the rest:", kept)
+func printLostTopics(w io.Writer, lost []catalog.Range, attached map[gc.Partition]uint64) {
+	kept, partly, unattached := partitionsOf(lost), map[gc.Partition]bool{}, map[gc.Partition]bool{}
+	for _, r := range lost {
+		p := gc.Partition{Name: r.Partition, TopicID: r.TopicID}
+		if end, ok := attached[p]; !ok {
+			unattached[p] = true
+		} else if r.To >= end {
+			partly[p] = true
+		}
+	}
+	maps.DeleteFunc(kept, func(p gc.Partition, _ bool) bool { return partly[p] || unattached[p] })
+	printByTopic(w, "attached: another cluster has these topics at least up to their last sealed segments, and gc deletes the rest:", kept)
+	printByTopic(w, "PARTLY ATTACHED: these topics have later records than another cluster has attached, and gc deletes those:", partly)
 	printByTopic(w, "NOT ATTACHED, as far as this store shows: it has records of these topics only in objects of this cluster:", unattached)
 }
 

@@ -46,12 +46,12 @@ func TestGCCluster(t *testing.T) {
 
 func TestGCSeparatesWhatIsLost(t *testing.T) {
 	plan := &gc.Plan{
-		Lost:     []catalog.Range{{Partition: "a-0", To: 9, Removed: true}, {Partition: "a-0", From: 10, To: 19}, {Partition: "b-0", To: 5}},
-		Attached: map[gc.Partition]bool{{Name: "a-0"}: true},
+		Lost:     []catalog.Range{{Partition: "a-0", To: 9, Removed: true}, {Partition: "a-0", From: 10, To: 19}, {Partition: "b-0", To: 5}, {Partition: "c-0", To: 5}},
+		Attached: map[gc.Partition]uint64{{Name: "a-0"}: 20, {Name: "c-0"}: 5},
 	}
 	for cluster, want := range map[string]string{
-		"":  `^the store has.*\n  a-0: offsets 10 to 19\n  b-0: .*\nhistory: .*\n  a: 1 partition\n$`,
-		"C": `^attached: .*\n  a: 1 partition\nNOT ATTACHED.*\n  b: 1 partition\nhistory: .*\n  a: 1 partition\n$`,
+		"":  `^the store has.*\n  a-0: offsets 10 to 19\n  b-0: .*\n  c-0: .*\nhistory: .*\n  a: 1 partition\n$`,
+		"C": `^attached: .*\n  a: 1 partition\nPARTLY.*\n  c: 1 partition\nNOT ATTACHED.*\n  b: 1 partition\nhistory: .*\n  a: 1 partition\n$`,
 	} {
 		var out strings.Builder
 		plan.Cluster = cluster

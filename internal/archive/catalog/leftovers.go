@@ -3,30 +3,37 @@ package catalog
 import (
 	"cmp"
 	"slices"
+
+	"github.com/tierfs/tierfs/marker"
 )
 
 // leftovers identifies the objects that are about to be deleted, because the brokers have removed the
-// replicas that they belonged to. The zero value identifies none.
+// replicas that they belonged to. The history of such a replica stays. The zero value identifies none.
 type leftovers struct {
 	volumes   map[*Volume]bool     // those without a replica
 	referrers map[string][]*Volume // by the stem of a shared upload
 }
 
-// ofVolume returns why the private uploads and the tail of a volume are unusable, or "".
-func (l leftovers) ofVolume(v *Volume) string {
-	if l.volumes[v] {
+// whyLeftoverTail returns why the pieces of a tail are unusable, or "".
+func (inv *inventory) whyLeftoverTail(t *tailReplica) string {
+	if inv.q.leftovers.volumes[t.backup.volume] && !slices.Contains(inv.removedTails, t) {
 		return whyDeleted
 	}
 	return ""
 }
 
-// ofUpload returns why an upload is unusable, or "". by is the volume of a private upload.
-func (l leftovers) ofUpload(u *upload, by *Volume) string {
+// whyLeftover returns why an upload is unusable, or "". by is the volume of a private upload.
+func (inv *inventory) whyLeftover(u *upload, id marker.UploadID, by *Volume) string {
+	l := inv.q.leftovers
+	users := l.referrers[u.stem]
 	if u.private != nil {
-		return l.ofVolume(by)
+		users = []*Volume{by}
 	}
-	referrers := l.referrers[u.stem]
-	if len(referrers) == 0 || slices.ContainsFunc(referrers, func(v *Volume) bool { return !l.volumes[v] }) {
+	hasReplica := func(v *Volume) bool { return !l.volumes[v] }
+	keeps := func(h *historyManifest) bool {
+		return !h.History.Cleaned && slices.ContainsFunc(h.Manifest.Records, func(rec marker.Marker) bool { return rec.UploadID == id })
+	}
+	if len(users) == 0 || slices.ContainsFunc(users, hasReplica) || slices.ContainsFunc(inv.histories, keeps) {
 		return ""
 	}
 	return whyDeleted

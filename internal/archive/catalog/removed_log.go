@@ -204,7 +204,7 @@ func haveHistory(volumes []*Volume, q Query) bool {
 
 // exclusiveHistory returns the removed offsets that a log has within their period, and would lack
 // without some objects of the volumes. It does not compare the versions of a compacted log.
-func exclusiveHistory(ctx context.Context, c *Catalog, volumes []*Volume, q Query, deleted map[string]string) ([]Range, error) {
+func exclusiveHistory(ctx context.Context, c *Catalog, volumes []*Volume, q Query, deleted map[string]string, referrers map[string][]*Volume) ([]Range, error) {
 	if q.Volume != nil || !haveHistory(volumes, q) {
 		return nil, nil
 	}
@@ -218,6 +218,7 @@ func exclusiveHistory(ctx context.Context, c *Catalog, volumes []*Volume, q Quer
 	// A record is also lost if it remains in a dead volume, but no longer connects to the log.
 	q.onlyKept = false
 	q.unusable = deleted
+	q.leftovers = leftovers{c.formerReplicas(q.Name, before.TopicID), referrers}
 	after, err := c.Log(ctx, q)
 	if err != nil {
 		return nil, err

@@ -91,7 +91,7 @@ func (cb *chainBuilder) findParts(from uint64) {
 			if p.next <= max(from, p.from) || p.next == piece.Next && !cb.history.has(piece.Epoch, piece.Next-1) {
 				continue
 			}
-			p.lost = cmp.Or(cb.q.unusable[p.pack()], cb.q.unusable[p.name()], cb.q.leftovers.ofVolume(t.backup.volume))
+			p.lost = cmp.Or(cb.q.unusable[p.pack()], cb.q.unusable[p.name()], cb.whyLeftoverTail(t))
 			if t.view.missing[piece.Pack] {
 				p.lost = p.pack() + ": the object is missing"
 			}

@@ -256,7 +256,7 @@ func (inv *inventory) addCopy(s *Segment, u *upload, rec marker.Marker, reg *sto
 		return s.Copies[i]
 	}
 	inv.of[u] = s
-	if why := cmp.Or(inv.q.unusable[u.stem], inv.q.leftovers.ofUpload(u, by), u.defect(rec)); why != "" {
+	if why := cmp.Or(inv.q.unusable[u.stem], inv.whyLeftover(u, rec.UploadID, by), u.defect(rec)); why != "" {
 		s.lost = u.stem + storefmt.LogSuffix + ": " + why
 		s.damaged = s.damaged || !u.pendingDeletion
 		if why == markedBad {

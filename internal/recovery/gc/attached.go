@@ -3,6 +3,7 @@ package gc
 import (
 	"context"
 	"errors"
+	"maps"
 
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/broker/kafkalog"
@@ -16,25 +17,27 @@ import (
 // Partition identifies a partition by the name of its directory and by its topic's id.
 type Partition struct{ Name, TopicID string }
 
-// findAttached returns the removed cluster's partitions that a remaining volume has attached, and
-// still has. It cannot see an attach into another bucket, nor one that has referenced no shared
-// upload and whose confirmation has expired.
-func (s *survey) findAttached(ctx context.Context) (map[Partition]bool, error) {
-	attached := map[Partition]bool{}
+// findAttached returns [Plan.Attached]. It cannot see an attach into another bucket, nor one that has
+// referenced no shared upload and whose confirmation has expired.
+func (s *survey) findAttached(ctx context.Context, deletions []catalog.Deletion) (map[Partition]uint64, error) {
+	confirmed := map[Partition]uint64{}
 	for dir, v := range s.remaining {
 		if v.Clone() {
 			continue
 		}
 		// The credentials may not cover another prefix.
-		if err := s.addConfirmed(ctx, attached, dir); err != nil && !errors.Is(err, objstore.ErrAuth) {
+		if err := s.addConfirmed(ctx, confirmed, dir); err != nil && !errors.Is(err, objstore.ErrAuth) {
 			return nil, err
 		}
 	}
-	return attached, s.addReferenced(ctx, attached)
+	attached := map[Partition]uint64{}
+	err := s.addReferenced(ctx, attached, deletions)
+	maps.Copy(attached, confirmed) // only a confirmation has the exact end
+	return attached, err
 }
 
 // addConfirmed adds the partitions in the confirmations of the volume with a key prefix.
-func (s *survey) addConfirmed(ctx context.Context, attached map[Partition]bool, dir string) error {
+func (s *survey) addConfirmed(ctx context.Context, attached map[Partition]uint64, dir string) error {
 	ids, err := attachplan.List(ctx, s.Store, "", dir)
 	for _, id := range ids {
 		c, err := attachplan.Read(ctx, s.Store, "", dir, id)
@@ -50,7 +53,8 @@ func (s *survey) addConfirmed(ctx context.Context, attached map[Partition]bool, 
 		}
 		for _, e := range c.Plan.ForNode(c.Node) {
 			if confirmed[e.Dir()] && s.remaining[dir].HasReplica(e.Dir()) {
-				attached[Partition{e.SourceDir(), e.Topic.SourceID}] = true
+				p := Partition{e.SourceDir(), e.Topic.SourceID}
+				attached[p] = max(attached[p], uint64(e.Partition.End))
 			}
 		}
 	}
@@ -60,7 +64,11 @@ func (s *survey) addConfirmed(ctx context.Context, attached map[Partition]bool, 
 // addReferenced adds the partitions whose shared uploads an attached topic uses. Keys have no topic
 // id, so it reads that from one upload of each topic and attach. That id says nothing about an upload
 // which the removed cluster has attached itself.
-func (s *survey) addReferenced(ctx context.Context, attached map[Partition]bool) error {
+func (s *survey) addReferenced(ctx context.Context, attached map[Partition]uint64, deletions []catalog.Deletion) error {
+	lastDeleted := map[string]uint64{} // the highest base offset, by partition
+	for _, d := range deletions {
+		lastDeleted[d.Path] = max(lastDeleted[d.Path], d.Start)
+	}
 	type source struct {
 		topic string
 		shift kafkalog.Shift
@@ -80,7 +88,11 @@ func (s *survey) addReferenced(ctx context.Context, attached map[Partition]bool)
 				}
 				topicIDs[key] = info.Metadata[layout.TopicIDKey]
 			}
-			attached[Partition{u.partition, topicIDs[key]}] = true
+			p := Partition{u.partition, topicIDs[key]}
+			attached[p] = max(attached[p], u.start)
+			if u.start >= lastDeleted[u.partition] {
+				attached[p] = catalog.Unbounded
+			}
 		}
 	}
 	return nil

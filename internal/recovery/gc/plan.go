@@ -45,8 +45,10 @@ type Plan struct {
 	References, SharedSegments, SharedBytes int64
 	// Lost are the records that the store has only in the deleted objects. It is nil after a refusal.
 	Lost []catalog.Range
-	// Attached has the partitions of a cluster that a remaining volume has attached.
-	Attached map[Partition]bool
+	// Attached has the partitions of a cluster that a remaining volume has attached and still has, each
+	// with an offset that the attach has reached. That is [catalog.Unbounded] if the store shows only
+	// that the attach includes the last sealed segment.
+	Attached map[Partition]uint64
 	// Kept counts the segments that stay because another volume needs them, by the name of that volume.
 	// The name of a volume under another prefix begins with that prefix.
 	Kept map[string]int
@@ -98,7 +100,7 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 		return p, nil
 	}
 	if p.Cluster != "" {
-		p.Attached, err = s.findAttached(ctx)
+		p.Attached, err = s.findAttached(ctx, deletions)
 		if err != nil {
 			return nil, fmt.Errorf("find the attached topics: %w", err)
 		}

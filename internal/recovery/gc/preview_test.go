@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/sharekey"
@@ -69,8 +70,33 @@ func TestAttachedPartitions(t *testing.T) {
 		w.do(plan.Validate())
 		confirmation := &attachplan.Confirmation{Plan: plan, Partitions: []attachplan.Confirmed{{Name: "n-1"}, {Name: "n-2"}}}
 		w.do(attachplan.Write(w.t.Context(), w, "p", "new", confirmation))
-		w.same("attached", w.prepare(w.target).Attached, map[gc.Partition]bool{
-			{Name: "t-0", TopicID: catalogtest.TopicID}: true, {Name: "t-1", TopicID: catalogtest.TopicID}: true,
-		})
+		referenced := gc.Partition{Name: "t-0", TopicID: catalogtest.TopicID}
+		want := map[gc.Partition]uint64{referenced: catalog.Unbounded, {Name: "t-1", TopicID: catalogtest.TopicID}: 20}
+		w.same("attached", w.prepare(w.target).Attached, want)
+
+		source.Upload(20, 30)
+		w.replicas[0].PutManifests()
+		time.Sleep(time.Hour)
+		want[referenced] = 10
+		w.same("with a segment after the attach", w.prepare(w.target).Attached, want)
+	})
+}
+
+// A replica that has moved away keeps its history, but not its other uploads.
+func TestHistoryOfAFormerReplica(t *testing.T) {
+	withLostCluster(t, 0, func(w *lostCluster) {
+		v, former := w.bucket.Replica("v", 1, 0), w.bucket.Replica("former", 2, 0)
+		v.Private = true
+		former.Private = true
+		v.Log("t-0").Upload(0, 10, 20, 30).Remove(20, 0)
+		former.Log("t-0").Upload(0, 10, 20, 30).Remove(10, 0)
+		former.PutManifests()
+		time.Sleep(time.Minute)
+		delete(former.Logs, "t-0")
+		former.PutManifests()
+		v.PutManifests()
+		v.Backup()
+		time.Sleep(20 * time.Minute)
+		w.same("lost", w.plan("v").Lost, "[t-0: offsets 10 to 19 t-0: offsets 20 to 29]")
 	})
 }
