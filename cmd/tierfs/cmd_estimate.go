@@ -186,6 +186,7 @@ func printEstimatedTotals(w io.Writer, r estimate.Result) {
 			},
 			func(part string) bool { return strings.HasSuffix(part, " "+money(0)) })
 		fmt.Fprintf(w, "        %s\n", strings.TrimPrefix(strings.Join(parts, ", ")+"; reads are not included", "; "))
+		fmt.Fprintln(w, "        disk and storage are priced at today's sizes; the other costs are projections")
 		fmt.Fprintf(w, "Prices: disk %s and storage %s %s per GiB and month, %s per 1,000 write requests\n",
 			config.Price(c.DiskGiBMonth), config.Price(c.StorageGiBMonth), c.Currency, config.Price(c.Writes1000))
 		if len(c.Assumed) > 0 {

@@ -26,7 +26,7 @@ func costChange(c *estimate.Cost, before, after float64) string {
 
 // printEstimatedPeak prints the disk usage to plan for, and how to lower it.
 func printEstimatedPeak(w io.Writer, r estimate.Result) {
-	fmt.Fprintf(w, "Peak:   %s without tierfs, %s with it, because active segments grow until they roll\n", human.Size(r.Disk.PeakBefore), human.Size(r.Disk.PeakAfter))
+	fmt.Fprintf(w, "Peak:   about %s with tierfs, a projection of how the active segments grow until they roll\n", human.Size(r.Disk.PeakAfter))
 	var savings []retention.RollSaving
 	for _, t := range r.Topics {
 		savings = append(savings, retention.RollSaving{Topic: t.Name, Roll: time.Duration(t.AdvisedSegmentMS) * time.Millisecond, Bytes: t.RollSavesBytes})
@@ -48,7 +48,7 @@ func printEstimateVerdict(w io.Writer, r estimate.Result) {
 	}
 	fmt.Fprintln(w, diskVerdict(r.Disk))
 	if r.Disk.PeakAfter > r.Disk.After {
-		fmt.Fprintf(w, "         Size the disk for the peak of %s, not for today's %s.\n", human.Size(r.Disk.PeakAfter), human.Size(r.Disk.After))
+		fmt.Fprintf(w, "         Size the disk for the projected peak of %s, not for today's %s.\n", human.Size(r.Disk.PeakAfter), human.Size(r.Disk.After))
 	}
 	if r.Cost != nil {
 		fmt.Fprintln(w, "         "+costVerdict(r.Cost))

@@ -2,8 +2,7 @@ package estimate
 
 import "github.com/tierfs/tierfs/config"
 
-// Cost is the monthly cost before and after tiering, with the prices that it is based on. The disks
-// are as large as their peak usage.
+// Cost is the monthly cost before and after tiering, with the prices that it is based on.
 type Cost struct {
 	Currency        string  `json:"currency"`
 	DiskGiBMonth    float64 `json:"disk_gib_month"`
@@ -54,8 +53,8 @@ func CostOf(r *Report, c *config.Config) (cost *Cost, missing []string) {
 	}
 	gib := func(bytes int64) float64 { return float64(bytes) / float64(config.GiB) }
 	cost.Assumed = missing
-	cost.Before = gib(r.Disk.PeakBefore) * cost.DiskGiBMonth
-	cost.AfterDisk = gib(r.Disk.PeakAfter) * cost.DiskGiBMonth
+	cost.Before = gib(r.Disk.Before) * cost.DiskGiBMonth
+	cost.AfterDisk = gib(r.Disk.After) * cost.DiskGiBMonth
 	cost.AfterStorage = gib(r.Store.Bytes) * cost.StorageGiBMonth
 	cost.AfterHistory = gib(r.Store.HistoryBytes) * cost.StorageGiBMonth
 	cost.AfterTails = gib(r.Store.TailBytes) * cost.StorageGiBMonth

@@ -103,9 +103,8 @@ type Disk struct {
 	Overhead int64 `json:"overhead_bytes"` // markers and the reserve
 	After    int64 `json:"after_bytes"`
 	Saved    int64 `json:"saved_bytes"` // negative if tierfs adds more than it moves
-	// PeakBefore and PeakAfter are Before and After when all partitions are at their peaks.
-	PeakBefore int64 `json:"peak_before_bytes"`
-	PeakAfter  int64 `json:"peak_after_bytes"`
+	// PeakAfter is a projection of After, with all partitions at their peaks.
+	PeakAfter int64 `json:"peak_after_bytes"`
 }
 
 // Store is what tierfs would upload: every sealed segment of a tiered partition with its index
@@ -179,7 +178,7 @@ func Run(ctx context.Context, paths []string, o Options) (*Report, error) {
 	t.Disk.Saved = t.Disk.Before - t.Disk.After
 	t.Store.WritesPerMonth = int64(t.writes)
 	if young := slices.Sorted(maps.Keys(t.young)); len(young) > 0 {
-		t.Warnings = append(t.Warnings, fmt.Sprintf("the peak and the write requests may be underestimated for %s, such as %q: "+
+		t.Warnings = append(t.Warnings, fmt.Sprintf("the peak and the write requests may be inaccurate for %s, such as %q: "+
 			"its records span too little time to show a rate",
 			english.Plural(len(young), "topic", ""), young[0]))
 	}
@@ -269,7 +268,6 @@ func (t *totals) addLogDir(d *logDir, o Options) {
 	// The cache holds evicted data only, so it cannot outgrow that.
 	maxCache := min(o.CacheSize, d.space.Size/100*int64(o.CacheSizePercent))
 	cache := min(maxCache, moved)
-	t.Disk.PeakBefore += peakBefore
 	t.Disk.PeakAfter += peakAfter + min(maxCache, max(moved, peakBefore-peakAfter)) + overhead
 	t.Disk.Moved += moved
 	t.Disk.Cache += cache

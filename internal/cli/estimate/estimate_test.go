@@ -98,7 +98,7 @@ func TestReplicasAreStoredOnce(t *testing.T) {
 func TestLessThanADayOfSegmentsIsAWarning(t *testing.T) {
 	dir, o := kafkaDir(t, "c", 2, "orders-0", "orders-1"), options()
 	o.Now = segmenttest.Epoch.Add(time.Hour)
-	if w := run(t, o, dir).Warnings; len(w) != 1 || !strings.Contains(w[0], `underestimated for 1 topic, such as "orders"`) {
+	if w := run(t, o, dir).Warnings; len(w) != 1 || !strings.Contains(w[0], `inaccurate for 1 topic, such as "orders"`) {
 		t.Errorf("with new segments: %q", w)
 	}
 	o.Now = o.Now.Add(48 * time.Hour)
@@ -189,7 +189,7 @@ func TestNothingChanges(t *testing.T) {
 }
 
 func TestCost(t *testing.T) {
-	r := &Report{Disk: Disk{PeakBefore: 100 << 30, PeakAfter: 10 << 30}, Store: Store{Bytes: 60 << 30, TailBytes: 20 << 30, HistoryBytes: 10 << 30, WritesPerMonth: 2000}}
+	r := &Report{Disk: Disk{Before: 100 << 30, After: 10 << 30, PeakAfter: 50 << 30}, Store: Store{Bytes: 60 << 30, TailBytes: 20 << 30, HistoryBytes: 10 << 30, WritesPerMonth: 2000}}
 	costWith := func(path, value string) (*Cost, []string) {
 		c, err := config.Load(config.Input{File: os.DevNull, Flags: []config.Setting{{Path: path, Value: value}}})
 		must(t, err)

@@ -24,9 +24,9 @@ const (
 type growth struct {
 	rate      float64       // in bytes per second
 	full      float64       // the size in bytes at which a segment rolls
-	span      time.Duration // the age of the oldest record on which rate is based
+	span      time.Duration // the time over which rate is measured
 	activeAge time.Duration
-	young     bool // span is too short to extrapolate from, so rate may be too low
+	young     bool // span is too short to extrapolate from
 }
 
 // rollInterval returns the seconds between two rolls. rate must not be 0.
@@ -42,12 +42,15 @@ func (p *partition) measureGrowth(now time.Time) error {
 	began, errFirst := p.firstRecord(complete[0], now)
 	rolled, errActive := p.firstRecord(active, now)
 	g := growth{full: float64(active.size), span: now.Sub(began), activeAge: now.Sub(rolled)}
+	if n := len(p.segments); p.compacted && n > 1 { // the idle time before a burst counts too
+		g.span = max(g.span, now.Sub(p.segments[n-2].modified))
+	}
 	if now.Sub(active.modified) < defaultRoll {
 		minSpan := day
 		if complete[0].start > 0 { // the log is short because the broker removes its old segments
 			minSpan = 10 * time.Minute
 		}
-		g.young = g.span < minSpan
+		g.young = g.span < minSpan || (p.compacted && g.span < day)
 		g.rate = float64(sizeOf(complete)) / max(g.span, minSpan).Seconds()
 		g.full = max(g.full, p.rollSize(g.rate))
 	}

@@ -3,6 +3,7 @@ package estimate
 import (
 	"fmt"
 	"math"
+	"os"
 	"testing"
 	"time"
 
@@ -58,7 +59,6 @@ func TestFiguresDoNotDependOnTheDay(t *testing.T) {
 		at := fmt.Sprintf(" %d hours after a roll", hours)
 		near(t, "the topic's peak"+at, r.Topics[0].PeakBytes, 2*(week+24)*hourly)
 		near(t, "the disks' peak"+at, r.Disk.PeakAfter, 2*(week+24)*hourly)
-		near(t, "the peak without tierfs"+at, r.Disk.PeakBefore, 2*2*week*hourly)
 		near(t, "the saving"+at, r.Topics[0].RollSavesBytes, 2*(week-24)*hourly)
 		near(t, "the history"+at, r.Store.HistoryBytes, 24*hourly)
 		if tail := int64(hours) * hourly; r.Store.TailBytes < tail || r.Store.TailBytes > 2*tail+3*hourly {
@@ -74,6 +74,7 @@ func TestPeak(t *testing.T) {
 		peak, saving        int64 // in hours
 	}{
 		"before the first roll": {0, 30, week, nil, week + 24, week - 24},
+		"not tiered":            {0, 30, week, func(r *retention.Rule) { r.Tiered = false }, week, 0},
 		"frequent rolls":        {0, 100, 12, nil, 36, 0},
 		"Kafka deletes sooner":  {48, 100, 24, func(r *retention.Rule) { r.Age = 30 * day }, 72, 0},
 		"a limit on the size":   {0, 122, 24, func(r *retention.Rule) { r.Age, r.Size = retention.Unlimited, 60*hourly }, 60, 0},
@@ -111,4 +112,22 @@ func TestBackupOfACompactedTopic(t *testing.T) {
 	near(t, "history", r.Store.HistoryBytes, 2*week*hourly/7)
 	near(t, "evicted", r.Disk.Moved, 0)
 	near(t, "segments without the backup", run(t, options(), dir).Store.Bytes, 0)
+}
+
+// A compacted log stays local. Its active segment has one burst, which followed an idle time.
+func TestPeakOfACompactedTopic(t *testing.T) {
+	for hours, warnings := range map[int64]int{2: 1, 24: 0} {
+		o := options()
+		dir := steadyDir(t, o.Now, 0, 51, 50)
+		write(t, dir+"/cleaner-offset-checkpoint", []byte("0\n1\nslow 0 50\n"))
+		written := o.Now.Add(-time.Duration(hours) * time.Hour)
+		if err := os.Chtimes(dir+"/slow-0/"+segment.FormatBaseOffset(0)+".log", written, written); err != nil {
+			t.Fatal(err)
+		}
+		r := run(t, o, dir)
+		near(t, "the growth", r.Topics[0].PeakBytes-r.Topics[0].Bytes, (week/hours-1)*hourly)
+		if len(r.Warnings) != warnings {
+			t.Errorf("a span of %d hours: %q", hours, r.Warnings)
+		}
+	}
 }

@@ -97,14 +97,22 @@ func (p *partition) measure(ctx context.Context, o Options) error {
 	}
 	backedUp := p.compacted && o.BackupInterval > 0
 	p.uploaded = rule.Tiered && len(p.segments) > 0 && (p.excluded == "" || backedUp)
-	if p.uploaded {
+	why := p.whyNotTiered(rule)
+	growsLocally := len(p.segments) > 0 && (why == Compacted || why == Rule)
+	if p.uploaded || growsLocally {
 		if err := p.measureGrowth(o.Now); err != nil {
 			return err
 		}
+	}
+	if growsLocally {
+		p.riseWith = int64(p.growth.full) - p.segments[len(p.segments)-1].size
+		p.riseWithout = p.riseWith
+	}
+	if p.uploaded {
 		p.uploads = slices.DeleteFunc(slices.Clone(p.segments[:len(p.segments)-1]), func(s logSegment) bool { return s.size == 0 })
 		p.overhead = int64(len(p.uploads)) * p.block // their markers
 	}
-	if why := p.whyNotTiered(rule); why != "" || len(p.segments) == 0 {
+	if why != "" || len(p.segments) == 0 {
 		p.stay = map[Reason]int64{why: p.bytes}
 		return nil
 	}
