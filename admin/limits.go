@@ -15,7 +15,8 @@ import (
 const (
 	statusConnections  = 16
 	statusPerSecond    = 10
-	metricsBurst       = 100 // for scripts that request one figure at a time
+	metricsPerSecond   = 100 // for scripts that request one figure at a time
+	httpConnections    = 128 // so that health checks do not wait behind the requests of the page
 	statusMaxAge       = time.Second
 	statusReadTimeout  = 2 * time.Second
 	statusWriteTimeout = 30 * time.Second
@@ -23,20 +24,20 @@ const (
 )
 
 // serveLimited serves a listener with limits on the number and the duration of its connections.
-func (s *Server) serveLimited(l net.Listener, h http.Handler) *http.Server {
+func (s *Server) serveLimited(l net.Listener, connections int, h http.Handler) *http.Server {
 	server := s.newHTTPServer(h)
 	server.ReadHeaderTimeout = statusReadTimeout
 	server.ReadTimeout = statusReadTimeout
 	server.WriteTimeout = statusWriteTimeout
 	server.MaxHeaderBytes = statusHeaderBytes
 	server.SetKeepAlivesEnabled(false)
-	s.accept(server, netutil.LimitListener(l, statusConnections))
+	s.accept(server, netutil.LimitListener(l, connections))
 	return server
 }
 
-// rateLimited delays the requests that exceed statusPerSecond, after a burst.
-func rateLimited(burst int, h http.Handler) http.Handler {
-	limiter := rate.NewLimiter(statusPerSecond, burst)
+// rateLimited delays the requests that exceed a rate. It refuses none.
+func rateLimited(perSecond int, h http.Handler) http.Handler {
+	limiter := rate.NewLimiter(rate.Limit(perSecond), perSecond)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := limiter.Wait(r.Context()); err != nil {
 			writeError(w, err)

@@ -71,7 +71,7 @@ func TestListenerLimitsConnections(t *testing.T) {
 	t.Parallel()
 	s, _ := start(t, &fake{}, func(o *Options) { o.Listen = "127.0.0.1:0" })
 	began := time.Now()
-	for range statusConnections {
+	for range httpConnections {
 		idle, err := net.Dial("tcp", s.Address())
 		if err != nil {
 			t.Fatal(err)
@@ -84,16 +84,44 @@ func TestListenerLimitsConnections(t *testing.T) {
 }
 
 func TestListenerLimitsTheRate(t *testing.T) {
-	for path, want := range map[string]time.Duration{"/api/status": 10 * time.Second, "/api/cluster": 10 * time.Second, "/metrics": time.Second, "/healthz": 0} {
+	for path, want := range map[string]time.Duration{"/api/status": 10 * time.Second, "/api/cluster": 10 * time.Second, "/metrics": time.Second / 10, "/healthz": 0} {
 		synctest.Test(t, func(t *testing.T) {
 			routes := public(Options{Daemon: &fake{}, Metrics: prometheus.NewRegistry()})
 			began := time.Now()
-			for range metricsBurst + statusPerSecond {
+			for range metricsPerSecond + statusPerSecond {
 				routes.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, path, nil))
 			}
 			if took := time.Since(began).Round(time.Millisecond); took != want {
 				t.Errorf("%s: the requests took %s, want %s", path, took, want)
 			}
 		})
+	}
+}
+
+// Slow requests leave connections for a health check.
+func TestHealthCheckBesideSlowRequests(t *testing.T) {
+	entered, finish := make(chan struct{}), make(chan struct{})
+	defer close(finish)
+	s, _ := start(t, &fake{}, func(o *Options) {
+		o.Listen = "127.0.0.1:0"
+		o.Ready = func() error {
+			entered <- struct{}{}
+			<-finish
+			return nil
+		}
+	})
+	for range 2 * statusConnections {
+		slow, err := net.Dial("tcp", s.Address())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer slow.Close()
+		if _, err := io.WriteString(slow, "GET /readyz HTTP/1.0\r\n\r\n"); err != nil {
+			t.Fatal(err)
+		}
+		<-entered
+	}
+	if code, body := get(t, s, "/healthz"); code != 200 {
+		t.Errorf("got %d %s", code, body)
 	}
 }

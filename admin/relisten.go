@@ -72,7 +72,7 @@ func listenFreed(address string) (net.Listener, error) {
 func (s *Server) startPage(address string, l net.Listener, put func(fd int) error) {
 	s.o.Listen = address
 	s.monitoring = l
-	s.page = s.serveLimited(l, public(s.o))
+	s.page = s.serveLimited(l, httpConnections, public(s.o))
 	s.warn(lend(l.(*net.TCPListener), put))
 }
 

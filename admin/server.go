@@ -122,7 +122,7 @@ func (s *Server) Serve() {
 	defer s.mu.Unlock()
 	s.serveStatus()
 	if s.monitoring != nil {
-		s.page = s.serveLimited(s.monitoring, public(s.o))
+		s.page = s.serveLimited(s.monitoring, httpConnections, public(s.o))
 	}
 }
 

@@ -29,7 +29,7 @@ func (s *Server) serveStatus() {
 		s.o.Log.Warn("cannot create the status socket; `tierfs status` works only for root", "err", err)
 		return
 	}
-	s.status = s.serveLimited(l, s.statusRoutes())
+	s.status = s.serveLimited(l, statusConnections, s.statusRoutes())
 }
 
 func (s *Server) statusPath() string { return SocketPath(statusDir(s.o.RunDir), s.Name()) }
