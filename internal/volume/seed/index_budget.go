@@ -2,6 +2,7 @@ package seed
 
 import (
 	"context"
+	"sync"
 
 	"golang.org/x/sync/semaphore"
 )
@@ -15,52 +16,58 @@ const DefaultIndexMemory = 64 << 20
 type IndexBudget struct {
 	size int64
 	all  *semaphore.Weighted
-	long *semaphore.Weighted // the half that ReserveLong may use
-	// queued has an element while a request that is not urgent waits for all. An urgent request thus
-	// waits behind at most one of those.
-	queued chan struct{}
+	// ordinary is the three quarters that requests may use unless they are urgent. Any reservation can
+	// last long, because damaged index files are rebuilt from the segment.
+	ordinary *semaphore.Weighted
+	long     *semaphore.Weighted // the half that ReserveLong may use
 }
 
 // NewIndexBudget returns a budget of size bytes.
 func NewIndexBudget(size int64) *IndexBudget {
-	return &IndexBudget{size: size, all: semaphore.NewWeighted(size), long: semaphore.NewWeighted(size / 2), queued: make(chan struct{}, 1)}
+	return &IndexBudget{size: size, all: semaphore.NewWeighted(size), ordinary: semaphore.NewWeighted(size - size/4), long: semaphore.NewWeighted(size / 2)}
 }
 
-// Reserve waits until n bytes are free, or half of the budget if that is less. The request overtakes
-// the others once urgent, which may be nil, is closed.
+// Reserve waits until n bytes are free, or a quarter of the budget if that is less. The request
+// overtakes the others once urgent, which may be nil, is closed.
 func (b *IndexBudget) Reserve(ctx context.Context, n int64, urgent <-chan struct{}) (release func(), err error) {
-	select {
-	case b.queued <- struct{}{}:
-		defer func() { <-b.queued }()
-	case <-urgent:
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	untilUrgent, cancel := context.WithCancel(ctx)
+	defer cancel()
+	watcher.Go(func() {
+		select {
+		case <-urgent:
+			cancel()
+		case <-untilUrgent.Done():
+		}
+	})
+	if release, err := b.acquire(untilUrgent, n, b.ordinary, b.all); err == nil {
+		return release, nil
 	}
-	return b.acquire(ctx, b.all, n)
+	return b.acquire(ctx, n, b.all)
 }
 
 // ReserveLong is Reserve for a caller that keeps the bytes while it transfers a segment. Such callers
 // leave half of the budget to the others.
 func (b *IndexBudget) ReserveLong(ctx context.Context, n int64) (release func(), err error) {
-	releaseLong, err := b.acquire(ctx, b.long, n)
-	if err != nil {
-		return nil, err
-	}
-	releaseAll, err := b.Reserve(ctx, n, nil)
-	if err != nil {
-		releaseLong()
-		return nil, err
-	}
-	return func() {
-		releaseAll()
-		releaseLong()
-	}, nil
+	return b.acquire(ctx, n, b.long, b.ordinary, b.all)
 }
 
-func (b *IndexBudget) acquire(ctx context.Context, from *semaphore.Weighted, n int64) (release func(), err error) {
-	n = min(n, b.size/2)
-	if err := from.Acquire(ctx, n); err != nil {
-		return nil, err
+// acquire takes the bytes from all of the limits, or from none.
+func (b *IndexBudget) acquire(ctx context.Context, n int64, limits ...*semaphore.Weighted) (release func(), err error) {
+	n = min(n, b.size/4)
+	var taken []*semaphore.Weighted
+	release = func() {
+		for _, limit := range taken {
+			limit.Release(n)
+		}
 	}
-	return func() { from.Release(n) }, nil
+	for _, limit := range limits {
+		if err := limit.Acquire(ctx, n); err != nil {
+			release()
+			return nil, err
+		}
+		taken = append(taken, limit)
+	}
+	return release, nil
 }

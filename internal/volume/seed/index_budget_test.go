@@ -8,7 +8,7 @@ import (
 )
 
 // The preparation for which the broker waits stays within the budget, but waits neither for the queue
-// of an attach nor for its copies.
+// of an attach nor for its copies and rebuilds.
 func TestUrgentReservation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := NewIndexBudget(10)
@@ -41,7 +41,7 @@ func TestUrgentReservation(t *testing.T) {
 		began := time.Now()
 		release, err := b.Reserve(t.Context(), 5, urgent)
 		keep(release, err, 0)
-		if waited := time.Since(began); waited != 2*time.Second {
+		if waited := time.Since(began); waited != time.Millisecond {
 			t.Errorf("waited for %s", waited)
 		}
 	})
