@@ -2,10 +2,13 @@ package storeconn
 
 import (
 	"errors"
+	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
+	"github.com/tierfs/tierfs/internal/format/backing"
 	"github.com/tierfs/tierfs/internal/format/keyring"
 	"github.com/tierfs/tierfs/internal/store/keystore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -27,5 +30,40 @@ func TestCommandReadsKeysOnce(t *testing.T) {
 	defer ring.Close()
 	if n := store.Count("list"); n != 1 {
 		t.Errorf("%d LISTs", n)
+	}
+}
+
+// A mount that encrypts accepts the attach request of a command with its identity.
+func TestCommandSignsAttachRequests(t *testing.T) {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	ctx, dir := t.Context(), t.TempDir()
+	c, bare := config.Default(), sim.New(sim.Options{})
+	c.Encryption.IdentityFile = filepath.Join(dir, "identity")
+	_, err := keystore.NewIdentityFile(c.Encryption.IdentityFile)
+	check(err)
+	check(os.Mkdir(filepath.Join(dir, backing.StateDir), 0o700))
+	root, err := os.Open(dir)
+	check(err)
+	defer root.Close()
+	mount := newRing(c, bare, nil)
+	defer mount.Close()
+	check(mount.ReadCopy(ctx, int(root.Fd())))
+	mount.Maintain(keystore.Volume{Root: int(root.Fd()), Misplaced: func() bool { return false }})
+	check(mount.Refresh(ctx))
+
+	for _, decryptOnly := range []bool{false, true} {
+		c.Encryption.DecryptOnly = decryptOnly
+		store, ring, err := ForCommand(ctx, c, bare, NoVolume)
+		check(err)
+		defer ring.Close()
+		request := &attachplan.Request{ID: attachplan.NewID()}
+		check(attachplan.Mailbox{Store: store, Cluster: "c"}.Post(ctx, request))
+		_, err = attachplan.Mailbox{Store: keyring.With(bare, mount), Cluster: "c"}.Request(ctx, request.ID)
+		check(err)
 	}
 }
