@@ -88,7 +88,7 @@ func (s *state) keepUnreplaced(rep *replica, obsolete []tail.Piece, before tail.
 // the log start offset of another replica. That one may never have had them.
 func (r *round) keepDeletedPieces(rep *replica) {
 	var start uint64
-	for _, p := range r.state.peers.all {
+	for _, p := range r.state.peers.having[rep.key()] {
 		start = max(start, p.replicas[rep.key()].start)
 	}
 	kept := slices.DeleteFunc(slices.Clone(rep.Pieces), func(p tail.Piece) bool { return p.From >= start })

@@ -32,8 +32,9 @@ const (
 // peers are the indexes of the other volumes under the same prefix.
 type peers struct {
 	all     map[tail.Location]*peer
-	rounds  int // calls of refresh
-	readAll int // further rounds in which the indexes without a common partition are read too
+	having  map[replicaKey][]*peer // those with a replica of a partition
+	rounds  int                    // calls of refresh
+	readAll int                    // further rounds in which the indexes without a common partition are read too
 }
 
 // peer is what this volume knows about another.
@@ -106,8 +107,12 @@ func (r *round) refreshPeers(ctx context.Context, added bool) {
 	if err := g.Wait(); err != nil {
 		r.opt.Log.Debug("cannot read the tail index of another volume", "err", err)
 	}
+	ps.having = make(map[replicaKey][]*peer, len(own))
 	for _, p := range ps.all {
 		p.stale = r.now.Sub(p.seen) > storefmt.HeartbeatTimeout
+		for key := range p.replicas {
+			ps.having[key] = append(ps.having[key], p)
+		}
 	}
 	ps.rounds, ps.readAll = ps.rounds+1, max(0, ps.readAll-1)
 }
@@ -230,9 +235,9 @@ func currentReplicas(x *tail.Index, wanted func(replicaKey) bool) map[replicaKey
 // coverage returns the offsets of a replica's history that the peers have stored. The pieces of a
 // removed replica do not count, because their volume deletes them once another has the records.
 func (ps *peers) coverage(r *replica) (out spans) {
-	for _, p := range ps.all {
-		other, ok := p.replicas[r.key()]
-		if !ok || !other.sharesRecords(r) {
+	for _, p := range ps.having[r.key()] {
+		other := p.replicas[r.key()]
+		if !other.sharesRecords(r) {
 			continue
 		}
 		diverges := other.epochs.DivergesAt(r.Epochs)
@@ -281,7 +286,7 @@ func (p peerReplica) firstStored(r *replica) uint64 {
 
 // history returns the offsets of a replica whose pieces are in the history of a peer.
 func (ps *peers) history(r *replica) (out spans) {
-	for _, p := range ps.all {
+	for _, p := range ps.having[r.key()] {
 		if other := p.replicas[r.key()]; other.sharesRecords(r) {
 			out = slices.Concat(out, other.removed, other.cleaned)
 		}
@@ -292,8 +297,8 @@ func (ps *peers) history(r *replica) (out spans) {
 // markDead marks the peers that have not reached the high watermark that this replica had at the
 // time old, and have not written an index since. Other partitions then need not wait for them.
 func (ps *peers) markDead(r *replica, watermark uint64, old time.Time) {
-	for _, p := range ps.all {
-		if other, ok := p.replicas[r.key()]; ok && !other.reached(r, watermark) && !p.changed.After(old) {
+	for _, p := range ps.having[r.key()] {
+		if other := p.replicas[r.key()]; !other.reached(r, watermark) && !p.changed.After(old) {
 			p.dead = true
 		}
 	}
@@ -304,8 +309,8 @@ func (ps *peers) markDead(r *replica, watermark uint64, old time.Time) {
 // order, and it differs between partitions, which spreads the uploads.
 func (ps *peers) isFirst(r *replica, volume string, watermark uint64) bool {
 	rank := func(volume string) uint64 { return xxh3.HashString(r.TopicID + "/" + r.Name + "/" + volume) }
-	for _, p := range ps.all {
-		if other, ok := p.replicas[r.key()]; ok && p.running && !p.dead && other.reached(r, watermark) && rank(p.volume) < rank(volume) {
+	for _, p := range ps.having[r.key()] {
+		if other := p.replicas[r.key()]; p.running && !p.dead && other.reached(r, watermark) && rank(p.volume) < rank(volume) {
 			return false
 		}
 	}
@@ -315,10 +320,7 @@ func (ps *peers) isFirst(r *replica, volume string, watermark uint64) bool {
 // lastListed reports whether a peer has a replica of the partition, and when the last new index with
 // it was seen. That time is zero if no such index has changed.
 func (ps *peers) lastListed(r *replica) (changed time.Time, listed bool) {
-	for _, p := range ps.all {
-		if _, ok := p.replicas[r.key()]; !ok {
-			continue
-		}
+	for _, p := range ps.having[r.key()] {
 		listed = true
 		if p.changed.After(changed) {
 			changed = p.changed
