@@ -82,8 +82,7 @@ func (cb *chainBuilder) decideCompactedChain(ctx context.Context) error {
 	g := slices.MinFunc(generations, cb.compareGenerations)
 	cb.CleanedTo = Unbounded
 	if cb.q.fallback && !cb.q.IncludeRemoved {
-		g = cb.leastCleaned(cb.wholeGenerations(generations))
-		cb.downloadKept(g)
+		g = cb.fallbackGeneration(generations)
 	}
 	if cb.q.IncludeRemoved {
 		g = cb.leastCleaned(generations)

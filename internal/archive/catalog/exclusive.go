@@ -137,7 +137,6 @@ func (c *Catalog) affectedLogs(ctx context.Context, volumes []*Volume, byName ma
 		for _, number := range t.Partitions {
 			q := t.Query(number)
 			q.Tails = true
-			q.onlyLasting = true
 			// The history stays with a volume after its replica has moved.
 			if had || t.Clone == nil && (byName[q.Name] != nil || haveHistory(volumes, q)) {
 				queries = append(queries, q)
@@ -179,6 +178,7 @@ func (c *Catalog) logsAround(ctx context.Context, q Query, deleted map[string]st
 	if c.listedOnlyBy(q, deleted) { // no command finds what remains of it
 		return before, &Log{}, nil
 	}
+	q.onlyLasting = true
 	q.unusable = deleted
 	q.leftovers = leftovers{c.formerReplicas(q.Name, before.TopicID), referrers}
 	after, err = c.Log(ctx, q)

@@ -50,7 +50,7 @@ func (inv *inventory) mayFallBack() bool {
 // replacedTails returns the replaced pieces of the tails and of the wanted history.
 func (inv *inventory) replacedTails() (all []*tailReplica) {
 	for _, t := range slices.Concat(inv.tails, inv.removedTails) {
-		all = append(all, &tailReplica{Partition: &tail.Partition{Pieces: t.Replaced}, backup: t.backup, view: t.view, epochs: t.epochs})
+		all = append(all, &tailReplica{Partition: &tail.Partition{Pieces: t.Replaced}, backup: t.backup, view: t.view, epochs: t.epochs, replaced: true})
 	}
 	return all
 }
@@ -67,16 +67,47 @@ func (c *Catalog) fallBack(ctx context.Context, first *Log) (*Log, error) {
 		return nil, err
 	}
 	better := second.intact() > first.intact() || (second.wholeVersion && !first.hasSegmentsOf(second))
-	losesLater := q.KeepHoles && second.End() < first.End()
-	if !better || losesLater {
+	if !better || (q.KeepHoles && second.lacksRecordsOf(first)) {
 		return first, nil
 	}
 	second.q = first.q
-	if stop := first.firstStop(); stop != nil && stop.Kind == Gap && stop.From < second.intact() {
-		last := min(stop.To, second.intact()-1)
-		second.add(BadObject, stop.From, last, "offsets %d to %d come from earlier objects, because those that have replaced them are missing or damaged", stop.From, last)
-	}
+	second.reportFallback(first)
 	return second, nil
+}
+
+// lacksRecordsOf reports whether the log ends before another, or has a gap in one of its segments.
+func (l *Log) lacksRecordsOf(other *Log) bool {
+	inSegment := func(f Finding) bool {
+		return slices.ContainsFunc(other.Segments, func(s *Segment) bool { return s.overlaps(hole{f.From, f.To}) })
+	}
+	return l.End() < other.End() || slices.ContainsFunc(Losses(l.Findings()), inSegment)
+}
+
+// reportFallback reports how a log differs from the first one that was built.
+func (l *Log) reportFallback(first *Log) {
+	const why = "because objects that have replaced them are missing or damaged"
+	switch stop := first.firstStop(); {
+	case l.earlierVersion:
+		l.add(BadObject, l.Start, l.Next-1, "offsets %d to %d come from a less compacted version of the log, %s", l.Start, l.Next-1, why)
+	case stop != nil && stop.Kind == Gap && stop.From < l.intact():
+		last := min(stop.To, l.intact()-1)
+		l.add(BadObject, stop.From, last, "offsets %d to %d come from earlier objects, %s", stop.From, last, why)
+	}
+	if end := min(first.End(), cmp.Or(l.Limit, Unbounded)); l.End() < end && l.firstStop() == nil {
+		l.add(Gap, l.End(), end-1, "offsets %d to %d are missing: they are only in a version of the log that has a gap", l.End(), end-1)
+	}
+}
+
+// fallbackGeneration returns the whole generation that reaches furthest, and a current one if possible.
+func (cb *chainBuilder) fallbackGeneration(all []*generation) *generation {
+	parts := cb.allParts()
+	current := func(g *generation) bool { return slices.Contains(cb.replicas, g.by) }
+	g := slices.MinFunc(cb.wholeGenerations(all, parts), func(a, b *generation) int {
+		return cmp.Or(cmp.Compare(b.reach(parts), a.reach(parts)), rank(current(a), current(b)), cb.compareGenerations(a, b))
+	})
+	cb.earlierVersion = !current(g) && len(g.segments) > 0
+	cb.downloadKept(g)
+	return g
 }
 
 // hasSegmentsOf reports whether two logs have the same segments before the log's first gap.
@@ -93,8 +124,7 @@ func (l *Log) hasSegmentsOf(other *Log) bool {
 // The cleaner removes a record in favor of a later one, so a generation that ends before the cleaner's
 // position lacks keys, however old they are. A shorter generation is better, provided that it reaches
 // the recent pieces.
-func (cb *chainBuilder) wholeGenerations(all []*generation) []*generation {
-	parts := cb.allParts()
+func (cb *chainBuilder) wholeGenerations(all []*generation, parts []*part) []*generation {
 	recent := cb.firstRecentPiece()
 	whole := slices.DeleteFunc(slices.Clone(all), func(g *generation) bool {
 		return g.reach(parts) < max(cb.cleanedTo(g), recent, cb.Start+1)

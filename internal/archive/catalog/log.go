@@ -73,7 +73,7 @@ type Query struct {
 	leftovers leftovers // further objects that are unusable
 
 	fallback    bool // see fallback.go
-	onlyLasting bool // there is no fallback, whose objects are about to be deleted
+	onlyLasting bool // there is no fallback, whose objects a running volume soon deletes
 }
 
 // Log is a partition's log according to everything in the store.
@@ -146,20 +146,21 @@ type Log struct {
 	// the partition yet. It is 0 if the last copy has the partition, or if that is unknown.
 	CreatedAfter int64
 
-	c             *Catalog
-	q             Query
-	history       history
-	remote        *remoteSigns      // nil for an ordinary log
-	startHasEntry bool              // a replica's checkpoint of log start offsets has RemovedBelow
-	snapshots     map[uint64][]byte // producer snapshots from manifests, by offset
-	references    []reference
-	parts         []*part // ascending; all that have offsets from partsFrom on
-	partsFrom     uint64
-	missing       []*Segment // those in gaps that have no usable copy
-	unlinked      []uint64   // the starts of the epochs before which reportUnlinked has added a gap
-	cleaning      cleaning
-	wholeVersion  bool      // see [chainBuilder.wholeGenerations]
-	startDate     time.Time // the earliest time at which the log is known to have had this Start, or zero
+	c              *Catalog
+	q              Query
+	history        history
+	remote         *remoteSigns      // nil for an ordinary log
+	startHasEntry  bool              // a replica's checkpoint of log start offsets has RemovedBelow
+	snapshots      map[uint64][]byte // producer snapshots from manifests, by offset
+	references     []reference
+	parts          []*part // ascending; all that have offsets from partsFrom on
+	partsFrom      uint64
+	missing        []*Segment // those in gaps that have no usable copy
+	unlinked       []uint64   // the starts of the epochs before which reportUnlinked has added a gap
+	cleaning       cleaning
+	earlierVersion bool      // the fallback has chosen no current manifest
+	wholeVersion   bool      // see [chainBuilder.wholeGenerations]
+	startDate      time.Time // the earliest time at which the log is known to have had this Start, or zero
 
 	mu       sync.Mutex // guards what follows
 	findings []Finding

@@ -217,6 +217,7 @@ func exclusiveHistory(ctx context.Context, c *Catalog, volumes []*Volume, q Quer
 	}
 	// A record is also lost if it remains in a dead volume, but no longer connects to the log.
 	q.onlyKept = false
+	q.onlyLasting = true
 	q.unusable = deleted
 	q.leftovers = leftovers{c.formerReplicas(q.Name, before.TopicID), referrers}
 	after, err := c.Log(ctx, q)

@@ -67,11 +67,11 @@ func (v *Volume) tailQueries(backups []*backup) (queries []Query) {
 	for _, b := range backups {
 		view := b.view.Load()
 		for _, p := range view.Partitions {
-			q := Query{Name: p.Name, TopicID: p.TopicID, Cluster: view.Cluster, Tails: true, onlyLasting: true}
+			q := Query{Name: p.Name, TopicID: p.TopicID, Cluster: view.Cluster, Tails: true}
 			if v.Clone() && !b.earlier {
 				q.Volume = v
 			}
-			if len(p.Pieces) > 0 {
+			if len(p.Pieces)+len(p.Replaced) > 0 {
 				queries = append(queries, q)
 			}
 		}
@@ -96,7 +96,7 @@ func (l *Log) onlyIn(backups []*backup) (only []span) {
 	for _, p := range l.parts {
 		if p.segment == nil && slices.Contains(backups, p.of.backup) {
 			own = append(own, p)
-		} else {
+		} else if p.segment != nil || !p.of.replaced {
 			others = append(others, p)
 		}
 	}

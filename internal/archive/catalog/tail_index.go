@@ -173,6 +173,8 @@ type tailReplica struct {
 	backup *backup
 	view   *backupView
 	epochs history
+
+	replaced bool // the pieces are those of [tail.Partition.Replaced]
 }
 
 // findTails collects the entries of the tail indexes for the topic's partition. Their leader epochs

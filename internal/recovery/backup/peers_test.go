@@ -66,6 +66,7 @@ func TestNoReplicaWaitsForAnUnmountedOne(t *testing.T) {
 // The pieces of a replica that has moved away stay until another replica has the records.
 func TestMovedReplica(t *testing.T) {
 	w, first, others := settled(t)
+	w.restart(first, func(o *backup.Options) { o.KeepDeleted = 15 * interval })
 	delete(first.Partitions, name)
 	for _, n := range others {
 		n.down = true

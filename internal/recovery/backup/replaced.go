@@ -60,9 +60,13 @@ func (r *replica) dropTruncated(l *Log, from uint64) {
 	r.dropReplaced(func(p tail.Piece) bool { return p.Next > from })
 }
 
-// expireReplaced removes the replaced pieces whose time is over, or whose records Kafka has deleted.
+// expireReplaced removes the replaced pieces whose time is over, or whose records the tail no longer keeps.
 func (r *replica) expireReplaced(now time.Time) {
-	r.dropReplaced(func(p tail.Piece) bool { return p.Next <= r.Start })
+	kept := r.expiredBelow
+	if r.log != nil {
+		kept = max(kept, r.log.First)
+	}
+	r.dropReplaced(func(p tail.Piece) bool { return p.Next <= kept })
 	for len(r.replacedAt) < len(r.Replaced) {
 		r.replacedAt = append(r.replacedAt, now)
 	}

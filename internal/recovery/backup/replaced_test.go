@@ -51,6 +51,11 @@ func TestLateSegment(t *testing.T) {
 	if !w.recoversWithout() {
 		t.Error("the log is lost with the segment")
 	}
+	c, err := catalog.Open(t.Context(), catalog.Options{Store: w.store, Prefix: "p", SharePrefix: "p"})
+	w.must(err)
+	if only, err := c.ExclusiveTails(t.Context(), []*catalog.Volume{c.Volume(n.ID.Name)}, false); len(only) != 1 || only[0].To != 9 {
+		t.Errorf("gc would warn of %v, %v", only, err)
+	}
 	n.part().Truncate(6)
 	n.part().Start = 2
 	w.rounds(1)

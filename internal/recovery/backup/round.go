@@ -142,7 +142,8 @@ func (r *round) expireRemoved() {
 		if moved && r.period(rep.Name) > 0 {
 			r.keepDeletedPieces(rep)
 		}
-		if moved || r.now.Sub(rep.Removed) >= max(r.opt.KeepDeleted, handoverRounds*r.opt.Interval) {
+		expired := r.now.Sub(rep.Removed) >= max(r.opt.KeepDeleted, handoverRounds*r.opt.Interval)
+		if moved || (expired && !covered) {
 			delete(s.replicas, key)
 		}
 	}

@@ -72,9 +72,11 @@ func (r *round) writeSummary(ctx context.Context, x *tail.Index) *tail.Summary {
 			savings += indexSize - entrySize*int64(len(p.common))
 		}
 	}
-	if savings < r.opt.MinSavings {
+	if r.last || savings < r.opt.MinSavings {
 		return nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, r.opt.Interval/4) // the index must not wait for long
+	defer cancel()
 	list := encodeFingerprints(fingerprintsOf(x))
 	summary := tail.NewSummary(s.nextPack, xxh3.Hash(list), len(readers))
 	s.nextPack++

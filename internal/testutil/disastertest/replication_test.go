@@ -44,8 +44,9 @@ type replication struct {
 
 // securedEnd says that the original bucket had the offsets below end at a time.
 type securedEnd struct {
-	at  time.Time
-	end uint64
+	at       time.Time
+	end      uint64
+	replicas map[*broker]*replica // those in sync
 }
 
 func (r *replication) runPlain() {
@@ -94,7 +95,12 @@ func (r *replication) trickle() {
 
 func (r *replication) pause(d time.Duration) {
 	r.wait(d)
-	r.secured = append(r.secured, securedEnd{time.Now(), r.partitions[0].secured.end()})
+	p := r.partitions[0]
+	s := securedEnd{time.Now(), p.secured.end(), map[*broker]*replica{}}
+	for _, b := range p.inSync() {
+		s.replicas[b] = b.replicas[p.name]
+	}
+	r.secured = append(r.secured, s)
 }
 
 func (r *replication) runEvents(events []event) {
@@ -125,6 +131,9 @@ func (r *replication) lateCopy(variant int) *bucket {
 		if variant%2 == 0 { // some services keep the time of the original, and others do not
 			lag = 0
 		}
+		if variant == 0 { // the heartbeats have expired, so a restore leaves nothing to other replicas
+			lag = -time.Hour
+		}
 		copied.store.Touch(key, o.time.Add(lag))
 	}
 	return copied
@@ -133,8 +142,9 @@ func (r *replication) lateCopy(variant int) *bucket {
 // judgeCopy checks the log that an attach gets from a copy, and optionally that of a restore.
 func (r *replication) judgeCopy(copied *bucket, restores bool) {
 	var due uint64
+	var replicas map[*broker]*replica
 	for _, s := range filter(r.secured, func(s securedEnd) bool { return time.Since(s.at) >= maxLag }) {
-		due = s.end
+		due, replicas = s.end, s.replicas
 	}
 	ctx, p := r.t.Context(), r.partitions[0]
 	if due <= p.everDeleted() {
@@ -149,7 +159,7 @@ func (r *replication) judgeCopy(copied *bucket, restores bool) {
 	r.must(err)
 	r.judgeLog(fmt.Sprint("attach: ", l.Findings()), r.readCatalogLog(p, l), due, copied)
 
-	if from := p.leader; restores && from != nil {
+	if from := p.leader; restores && from != nil && replicas[from] == from.replicas[p.name] {
 		into := &broker{w: r.world, name: from.name, node: from.node, prefix: r.prefix, shares: from.shares, compacts: from.compacts}
 		defer func(original *bucket) {
 			into.stop(false)
@@ -157,13 +167,7 @@ func (r *replication) judgeCopy(copied *bucket, restores bool) {
 		}(r.bucket)
 		r.bucket = copied
 		into.newDisk()
-		if len(r.brokers) > 1 { // a restore leaves records to the replicas with a recent heartbeat
-			due = 0
-		}
 		result := r.restore(from, into, truncateAtGaps)
-		if result.failed && due == 0 {
-			return
-		}
 		r.must(result.err)
 		into.open()
 		r.judgeLog(fmt.Sprint("restore: ", result), pick(r.world, into.readLogs()), due, copied)
@@ -173,6 +177,10 @@ func (r *replication) judgeCopy(copied *bucket, restores bool) {
 // judgeLog checks that a log has the offsets below due, or a value for each of their keys.
 func (r *replication) judgeLog(output string, log *recoveredLog, due uint64, copied *bucket) {
 	p := r.partitions[0]
+	foreign := func(b *batch) bool { return !p.tip.contains(b) }
+	if r.table == nil && log != nil && slices.ContainsFunc(log.batches(), foreign) {
+		r.fault(wrongRecords, "the result is %s", log)
+	}
 	if strings.Contains(output, "will supply") {
 		r.fault(falseFinding, "%s", output)
 	}
