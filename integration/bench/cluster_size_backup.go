@@ -8,7 +8,7 @@ import (
 )
 
 // backupDownloadRows runs the real backups of all volumes, with a simulated clock and a store of their
-// own. Each row has the most that any volume has received, plus the limit for the cluster state.
+// own. Each row has what one volume has received, plus the limit for the cluster state.
 func (c *largeCluster) backupDownloadRows(ctx context.Context) ([]row, error) {
 	d, err := backuptest.MeasureDownloads(ctx, backuptest.Cluster{Volumes: len(c.volumes), Replicas: c.scaled(clusterReplicas), Epochs: 5})
 	downloads := func(when, goal string, bytes int64) row {

@@ -53,11 +53,14 @@ type Options struct {
 	// limits the merges of a round. 0 means 1 GiB.
 	MinRound int64
 	// MinSavings is the number of bytes that a summary must save all peers together, to be worth its
-	// PUT. 0 means 512 KiB.
+	// PUT. 0 means [DefaultMinSavings].
 	MinSavings int64
 	Now        func() time.Time // nil means time.Now
 	Log        *slog.Logger     // may be nil
 }
+
+// DefaultMinSavings is the default of [Options.MinSavings].
+const DefaultMinSavings = 512 << 10
 
 // Backup is the backup of one volume. Status and Flow may be called at any time, and all other
 // methods only one after another.
@@ -103,7 +106,7 @@ func New(o Options) *Backup {
 	}
 	o.MaxPack = cmp.Or(o.MaxPack, 1<<30)
 	o.MinRound = cmp.Or(o.MinRound, 1<<30)
-	o.MinSavings = cmp.Or(o.MinSavings, 512<<10)
+	o.MinSavings = cmp.Or(o.MinSavings, DefaultMinSavings)
 	return &Backup{opt: o, mergeBudget: o.MinRound, progress: progress{logs: map[string]*marks{}}}
 }
 

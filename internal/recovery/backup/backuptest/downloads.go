@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -17,8 +18,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// Cluster describes brokers whose partitions have three replicas on random brokers, and get one batch
-// in each interval.
+// Cluster describes brokers whose partitions have three replicas on random brokers.
 type Cluster struct {
 	Volumes  int
 	Replicas int // on each volume, on average
@@ -26,28 +26,32 @@ type Cluster struct {
 	Keys     keyring.Static
 }
 
-// Downloads are the most bytes that the backup of one volume has received in an interval.
+// Downloads are the bytes that the backup of the first volume has received in an interval.
 type Downloads struct {
 	Ordinary int64
 	Search   int64 // in an interval in which it also lists the other volumes
 	NewTopic int64 // in the first two intervals of a new topic with one partition for each volume
 }
 
-// MeasureDownloads runs the backups of all volumes of a cluster for six intervals.
+// MeasureDownloads runs the backups of all volumes of a cluster for six intervals. To save CPU time, only
+// the first volume's partitions get records, and each other volume has only the first as its peer.
 func MeasureDownloads(ctx context.Context, c Cluster) (Downloads, error) {
-	store := &downloadMeter{Store: sim.New(sim.Options{})}
+	store := &downloadMeter{Store: sim.New(sim.Options{}), volumes: c.Volumes}
 	s := &spreadCluster{random: rand.New(rand.NewPCG(1, 2)), now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
 	var backups []*backup.Backup
 	for i := range c.Volumes {
 		v := NewVolume(fmt.Sprint("kafka-", i))
 		s.volumes = append(s.volumes, v)
-		backups = append(backups, backup.New(backup.Options{
-			Volume: v, Store: keyring.With(store, c.Keys), Interval: time.Minute, Now: func() time.Time { return s.now },
-		}))
+		o := backup.Options{Volume: v, Store: keyring.With(store, c.Keys), Interval: time.Minute, Now: func() time.Time { return s.now }}
+		if i > 0 {
+			o.Store = keyring.With(onePeer{store.Store, s.volumes[0].Location()}, c.Keys)
+			o.MinSavings = backup.DefaultMinSavings / int64(c.Volumes-1)
+		}
+		backups = append(backups, backup.New(o))
 	}
 	s.addPartitions(c.Volumes*c.Replicas/3, c.Epochs)
-	var most [6]int64
-	for i := range most {
+	var got [6]int64
+	for i := range got {
 		if i == 4 {
 			s.addPartitions(c.Volumes, 0)
 		}
@@ -56,10 +60,10 @@ func MeasureDownloads(ctx context.Context, c Cluster) (Downloads, error) {
 			if err := b.Round(ctx); err != nil {
 				return Downloads{}, err
 			}
-			most[i] = max(most[i], store.received.Swap(0))
 		}
+		got[i] = store.received.Swap(0)
 	}
-	return Downloads{Search: most[2], Ordinary: most[3], NewTopic: max(most[4], most[5])}, nil
+	return Downloads{Search: got[2], Ordinary: got[3], NewTopic: max(got[4], got[5])}, nil
 }
 
 // spreadCluster is the state of a [Cluster]. The replicas of a partition share one log.
@@ -67,7 +71,7 @@ type spreadCluster struct {
 	random     *rand.Rand
 	now        time.Time
 	volumes    []*Volume
-	partitions []*Partition
+	partitions int
 }
 
 func (s *spreadCluster) addPartitions(count, epochs int) {
@@ -76,7 +80,7 @@ func (s *spreadCluster) addPartitions(count, epochs int) {
 		if i%20 == 0 {
 			topicID = randomTopicID(s.random)
 		}
-		name := partitionName(len(s.partitions))
+		name := partitionName(s.partitions)
 		var history tail.Epochs
 		start := s.random.Uint64N(1 << 30)
 		end := start
@@ -92,13 +96,13 @@ func (s *spreadCluster) addPartitions(count, epochs int) {
 		for _, other := range brokers[1:3] {
 			s.volumes[other].Partitions[name] = p
 		}
-		s.partitions = append(s.partitions, p)
+		s.partitions++
 	}
 }
 
 func (s *spreadCluster) produce() {
 	s.now = s.now.Add(time.Minute)
-	for _, p := range s.partitions {
+	for _, p := range s.volumes[0].Partitions {
 		batch := kafkabatch.Encode(p.End, s.now, [][]byte{nil})
 		binary.BigEndian.PutUint32(batch[12:], uint32(max(0, p.Epochs.At(p.End))))
 		p.Append(batch)
@@ -106,15 +110,30 @@ func (s *spreadCluster) produce() {
 	}
 }
 
+// onePeer is a store whose listings show only one tail index.
+type onePeer struct {
+	objstore.Store
+	peer tail.Location
+}
+
+func (s onePeer) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+	if !strings.HasPrefix(s.peer.IndexKey(), prefix) {
+		return objstore.Page{}, nil
+	}
+	return s.Store.List(ctx, s.peer.IndexKey(), after)
+}
+
 // The simulated store has no wire format, so these sizes in bytes are assumed.
 const (
 	responseHeaders = 600
 	listedEntry     = 300 // besides its key
+	otherSection    = 6   // in the metadata of an index, for each volume that [onePeer] hides
 )
 
 // downloadMeter counts the bytes of a store's responses.
 type downloadMeter struct {
 	*sim.Store
+	volumes  int
 	received atomic.Int64
 }
 
@@ -125,7 +144,7 @@ func (m *downloadMeter) GetRange(ctx context.Context, key string, off, n int64) 
 
 func (m *downloadMeter) Head(ctx context.Context, key string) (objstore.Info, error) {
 	info, err := m.Store.Head(ctx, key)
-	m.received.Add(responseHeaders)
+	m.received.Add(int64(responseHeaders + otherSection*m.volumes))
 	for name, value := range info.Metadata {
 		m.received.Add(int64(len(name) + len(value)))
 	}
