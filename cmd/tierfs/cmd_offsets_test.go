@@ -35,6 +35,9 @@ func TestOffsetsAndCatAtPoints(t *testing.T) {
 	intact := directoryStore(t, b)
 	must(t, b.Delete(t.Context(), l.Key(l.Markers[0], ".log")))
 	damaged := directoryStore(t, b)
+	state.Topics[0].ID = "new"
+	must(t, clusterstate.Write(t.Context(), b.Store, catalogtest.Prefix, "a", state))
+	recreated := directoryStore(t, b)
 	for _, tc := range []struct {
 		store         []string
 		args          string
@@ -42,7 +45,7 @@ func TestOffsetsAndCatAtPoints(t *testing.T) {
 		says          string
 	}{
 		{intact, "offsets --at 2024-03-02", 0, 3, "a,b    orders  0          2       6\n"},
-		{intact, "offsets --at 2024-03-01T12:00Z --group a,b --topic ord* --csv", 0, 1, `"a,b",orders,0,1`},
+		{intact, "offsets --at 2024-03-01T00:10Z --group a,b --topic ord* --csv", 0, 1, `"a,b",orders,0,1`},
 		{intact, "offsets --at 2024-03-02 --json", 0, 14, `"lag": 6`},
 		{intact, "offsets --csv", 1, 1, "group offsets could not be read"},
 		{intact, "offsets --group a,b --group c", 1, 0, `no offsets of --group "c"`},
@@ -51,6 +54,8 @@ func TestOffsetsAndCatAtPoints(t *testing.T) {
 		{intact, "offsets --cluster x", 1, 0, "no recovery points of cluster x"},
 		{intact, "offsets --at 2999-01-01", 2, 0, "in the future"},
 		{intact, "offsets --csv --json", 2, 0, "use one of them"},
+		{intact, "offsets --at 2024-03-01T12:00Z --csv", 1, 1, "12h0m0s before --at"},
+		{recreated, "offsets --at 2024-03-02 --csv", 1, 1, "orders was recreated since"},
 		{noPoints, "offsets --csv", 0, 1, "orders,0,9"},
 		{noPoints, "offsets --at 1h", 1, 0, "no recovery points"},
 

@@ -157,10 +157,10 @@ func (o operator) undoTombstones() {
 			o.Must(producer.ProduceSync(o.Ctx, r).FirstErr())
 		}
 	}
-	write("lost=0", `lost={"a": 1}`, "updated=1", "rewritten=1", "spared=1", "gone=1", "gone")
+	write("lost=0", `lost={"a": 1}`, "updated=1", "rewritten=1", "spared=1", "gone=1", "gone", "again=1", "again")
 	at := o.saved()
-	write("updated=2", "new=2")
-	write("lost", "updated", "rewritten", "new", "gone") // the mistake
+	write("updated=2", "new=2", "again=2")
+	write("lost", "updated", "rewritten", "new", "gone", "again") // the mistake
 	write("rewritten=3", "spared=3", "later=3")
 	o.saved()
 	filler := "filler=" + strings.Repeat("x", 600_000)
@@ -174,7 +174,7 @@ func (o operator) undoTombstones() {
 	o.run(strings.Join(o.guide("Deleted keys", at), "\n"))
 	o.saved()
 	got := o.run("tierfs cat --from " + text.ShellQuote(o.Store.URL()) + " users | jq -cSs from_entries")
-	o.only(got, `{"filler":"3","gone":null,"later":"3","lost":"{\"a\": 1}","new":"2","rewritten":"3","spared":"3","updated":"2"}`)
+	o.only(got, `{"again":"2","filler":"3","gone":null,"later":"3","lost":"{\"a\": 1}","new":"2","rewritten":"3","spared":"3","updated":"2"}`)
 }
 
 func (o operator) undoRetention() {

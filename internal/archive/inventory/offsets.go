@@ -28,7 +28,7 @@ type Offsets struct {
 	Cluster  string        `json:"cluster"`
 	Captured time.Time     `json:"captured"`
 	Offsets  []GroupOffset `json:"offsets"`
-	// Problems say why offsets may be missing, or older than requested.
+	// Problems say why offsets may be missing or outdated.
 	Problems []string `json:"problems,omitempty"`
 }
 
@@ -78,7 +78,31 @@ func SavedOffsets(ctx context.Context, o catalog.Options, q OffsetQuery) (*Offse
 		reasons := append(result.Problems, "check the names, or choose an earlier time with --at")
 		return nil, fmt.Errorf("no offsets of %s were saved at %s; %s", missing, state.Captured.UTC().Format(time.RFC3339), strings.Join(reasons, "; "))
 	}
-	return result, nil
+	// A time after the last point is no surprise if the cluster is lost.
+	if age := q.At.Sub(choice.Point.Ended); !choice.Next.IsZero() && age > maxPointAge {
+		result.Problems = append(result.Problems, fmt.Sprintf("the recovery point is %s before --at", age.Round(time.Minute)))
+	}
+	return result, result.checkRecreated(ctx, c)
+}
+
+// maxPointAge is how much older than the requested time a point may be.
+const maxPointAge = 15 * time.Minute
+
+// checkRecreated adds a problem for each topic whose name belongs to another one by now, because
+// Kafka's tool applies offsets by name.
+func (r *Offsets) checkRecreated(ctx context.Context, c *catalog.Catalog) error {
+	state, _, err := c.ClusterState(ctx, r.Cluster)
+	checked := map[string]bool{}
+	for _, o := range r.Offsets {
+		if checked[o.Topic] {
+			continue
+		}
+		checked[o.Topic] = true
+		if now := state.TopicNamed(o.Topic); now != nil && now.ID != o.TopicID {
+			r.Problems = append(r.Problems, o.Topic+" was recreated since; its offsets apply only if the new topic was attached from the old one")
+		}
+	}
+	return err
 }
 
 func onlyCluster(c *catalog.Catalog) (string, error) {

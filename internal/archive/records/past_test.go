@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
@@ -42,4 +43,9 @@ func TestExistingTopicIsPreferred(t *testing.T) {
 		t.Errorf("got %d records, and %+v", len(lines), report)
 	}
 	expect(t, b, Options{TopicID: catalogtest.TopicID}, 0, 10, "")
+	o := options(b, Options{})
+	s, _, err := Select(t.Context(), must(catalog.Open(t.Context(), o.Options)), o)
+	if _, _, err := must(s, err).Sibling(t.Context(), o); err == nil {
+		t.Error("a recreated topic is used as the source of schemas")
+	}
 }

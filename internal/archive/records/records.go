@@ -164,11 +164,14 @@ func Select(ctx context.Context, c *catalog.Catalog, o Options) (*Selection, *Re
 }
 
 // Sibling is like [Select] for another topic of the same Kafka cluster, but sends no request. A
-// deleted topic must be chosen by its id.
+// deleted or recreated topic must be chosen by its id.
 func (s *Selection) Sibling(ctx context.Context, o Options) (*Selection, *Report, error) {
 	other, r, err := selectAmong(ctx, s.catalog, o, s.topic.siblings)
 	if err == nil && !r.Deleted.IsZero() && o.TopicID == "" {
 		return nil, r, exitcode.Usage(fmt.Errorf("the topic %s was deleted, and may be outdated; --topic-id %[1]s=%s reads it anyway", o.Topic, other.topic.query(0).TopicID))
+	}
+	if err == nil && r.Predecessors != "" { // schema ids, for example, begin again in a new topic
+		return nil, r, exitcode.Usage(fmt.Errorf("the topic %s was recreated; choose the existing one with --topic-id %[1]s=%s, or use %s", o.Topic, other.topic.query(0).TopicID, r.Predecessors))
 	}
 	return other, r, err
 }

@@ -108,7 +108,7 @@ func (j *job) choose(all []catalog.Topic, r *Report) (catalog.Topic, error) {
 	if name := suggest.Name(j.Topic, names); name != "" {
 		return catalog.Topic{}, fmt.Errorf("the store has no topic %q; did you mean %s?", j.Topic, name)
 	}
-	return catalog.Topic{}, fmt.Errorf("the store has no topic %q; `tierfs topics` lists the topics", j.Topic)
+	return catalog.Topic{}, fmt.Errorf("the store has no topic %q; `tierfs topics --from STORE` lists the topics", j.Topic)
 }
 
 // choices lists the flags that select each of the topics.
@@ -167,7 +167,7 @@ func (j *job) findIggyTopic(ctx context.Context, r *Report) (topic, error) {
 	}
 	switch {
 	case len(volumes) == 0:
-		return topic{}, fmt.Errorf("the store has no topic %q; `tierfs topics` lists the topics", j.Topic)
+		return topic{}, fmt.Errorf("the store has no topic %q; `tierfs topics --from STORE` lists the topics", j.Topic)
 	case len(chosen) != 1:
 		return topic{}, exitcode.Usage(fmt.Errorf("the volumes with the topic %s are %s; choose one with --volume", j.Topic, strings.Join(volumes, ", ")))
 	}

@@ -39,6 +39,9 @@ type cursor struct {
 	partition      int32
 }
 
+// wholeTopic returns the key that shows that the group has an offset in any partition of the topic.
+func (c cursor) wholeTopic() cursor { return cursor{c.group, c.topicID, -1} }
+
 // jumpSearch is the state of one call of [Timeline.Jumps].
 type jumpSearch struct {
 	kept  map[string]Kept
@@ -47,6 +50,7 @@ type jumpSearch struct {
 
 // Jumps finds those of a state's groups that may have skipped kept records. kept has the topics by id.
 // The search assumes that offsets rise, so it can miss a jump that follows a reset to an earlier offset.
+// It also misses one that is committed between a point's reads of the log starts and of the offsets.
 func (t Timeline) Jumps(ctx context.Context, groups []Group, kept map[string]Kept) (jumps []Jump, _ error) {
 	var cursors []cursor
 	for _, g := range groups {
@@ -90,6 +94,11 @@ func (s jumpSearch) visit(in Interval, cursors []cursor) (suspects []cursor) {
 		last := in.From // the last point that shows the group before its jump
 		offset, known := before[c]
 		later, knownLater := after[c]
+		if _, reads := before[c.wholeTopic()]; reads && !known { // it has yet to commit in this partition
+			old, _ := in.From.Log(c.topicID, c.partition)
+			offset, known = old.Start, true
+		}
+		_, readsLater := after[c.wholeTopic()]
 		if in.Adjacent && knownLater && later < log.Start {
 			last, offset, known = in.To, later, true
 		}
@@ -99,7 +108,7 @@ func (s jumpSearch) visit(in Interval, cursors []cursor) (suspects []cursor) {
 		case in.Adjacent && known:
 			lag := max(0, last.end(c.topicID, c.partition)-offset)
 			s.found[c] = JumpOffset{Partition: c.partition, Offset: offset, Lag: lag}
-		case known || knownLater:
+		case known || readsLater:
 			suspects = append(suspects, c)
 		}
 	}
@@ -111,7 +120,9 @@ func (s jumpSearch) offsetsAt(p *Point) map[cursor]int64 {
 	for _, g := range p.State.Groups {
 		for _, o := range g.Offsets {
 			if _, wanted := s.kept[o.TopicID]; wanted && o.Offset >= 0 {
-				offsets[cursor{g.Name, o.TopicID, o.Partition}] = o.Offset
+				c := cursor{g.Name, o.TopicID, o.Partition}
+				offsets[c] = o.Offset
+				offsets[c.wholeTopic()] = 0
 			}
 		}
 	}

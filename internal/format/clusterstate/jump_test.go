@@ -21,6 +21,7 @@ func TestJumps(t *testing.T) {
 	for name, c := range map[string]struct {
 		offset         func(minute int64) int64 // negative for none
 		kept, unusable int64
+		others         []Offset
 		want           string
 	}{
 		"keeps up":            {offset: func(n int64) int64 { return 10 * n }, want: "[]"},
@@ -30,14 +31,17 @@ func TestJumps(t *testing.T) {
 		"an unusable point":   {offset: lagging(500), unusable: 499, want: "[{g t [{0 498 4482}]}]"},
 		"some history left":   {offset: lagging(500), kept: 3000, want: "[{g t [{0 3000 1990}]}]"},
 		"the history is over": {offset: lagging(500), kept: 4000, want: "[]"},
-		"begins afterwards":   {offset: func(n int64) int64 { return (n-550)*10000 - 1 }, want: "[]"},
+		"no commit in the partition": {
+			offset: func(n int64) int64 { return (n-550)*10000 - 1 }, others: []Offset{{TopicID: "t", Partition: 1}}, want: "[{g t [{0 0 4990}]}]",
+		},
+		"begins afterwards": {offset: func(n int64) int64 { return (n-550)*10000 - 1 }, want: "[]"},
 	} {
 		var line Timeline
 		for n := range int64(1440) {
 			line.Points = append(line.Points, StoredPoint{Ended: time.Unix(60*n, 0)})
 		}
 		groups := func(n int64) []Group {
-			return []Group{{Name: "g", Offsets: []Offset{{TopicID: "t", Offset: c.offset(n)}}}}
+			return []Group{{Name: "g", Offsets: append(c.others, Offset{TopicID: "t", Offset: c.offset(n)})}}
 		}
 		reads := 0
 		line.Read = func(_ context.Context, stored StoredPoint) (*Point, error) {

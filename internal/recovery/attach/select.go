@@ -117,7 +117,7 @@ func (s Selection) chooseCluster(topics []catalog.Topic, done map[string]string,
 
 func (s Selection) noMatch(names []string) error {
 	if len(s.Topics) == 0 {
-		return errors.New("the store has no topic to attach; select a deleted topic with --topic NAME; `tierfs topics` lists them")
+		return errors.New("the store has no topic to attach; select a deleted topic with --topic NAME; `tierfs topics --from STORE` lists them")
 	}
 	names = slices.DeleteFunc(names, s.matches) // these would suggest the pattern itself
 	advice := config.SuggestPattern(s.Topics[0], names)
@@ -126,7 +126,7 @@ func (s Selection) noMatch(names []string) error {
 		return fmt.Errorf("%s; `tierfs topics --from STORE --history` lists the times", human.WithAdvice(problem, advice))
 	}
 	problem := human.WithAdvice(fmt.Sprintf("no topic to attach matches %q", s.Topics[0]), advice)
-	return fmt.Errorf("%s; a deleted topic needs its exact name; `tierfs topics` lists the topics", problem)
+	return fmt.Errorf("%s; a deleted topic needs its exact name; `tierfs topics --from STORE` lists the topics", problem)
 }
 
 // checkPatterns fails if one of several patterns matches none of the selected topics. all has the
