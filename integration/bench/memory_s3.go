@@ -11,6 +11,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -96,12 +97,22 @@ func (m *memoryS3) list(w http.ResponseWriter, r *http.Request) error {
 			fmt.Fprintf(out, "<CommonPrefixes><Prefix>%s</Prefix></CommonPrefixes>", key)
 			continue
 		}
-		fmt.Fprintf(out, "<Contents><Key>%s</Key><LastModified>%s</LastModified><ETag>&quot;%032x&quot;</ETag>"+
-			"<Size>%[3]d</Size><StorageClass>STANDARD</StorageClass></Contents>", key, o.Modified.UTC().Format(time.RFC3339), o.Size)
+		_, _ = out.Write(appendEntry(out.AvailableBuffer(), key, o)) // the client may be gone
 	}
 	fmt.Fprint(out, "</ListBucketResult>")
 	_ = out.Flush() // the client may be gone
 	return nil
+}
+
+// appendEntry avoids package fmt, which would take a twentieth of the client's CPU time.
+func appendEntry(b []byte, escapedKey string, o objstore.Info) []byte {
+	b = append(b, "<Contents><Key>"...)
+	b = append(b, escapedKey...)
+	b = append(b, "</Key><LastModified>"...)
+	b = o.Modified.UTC().AppendFormat(b, time.RFC3339)
+	b = append(b, "</LastModified><ETag>&quot;0123456789abcdef0123456789abcdef&quot;</ETag><Size>"...)
+	b = strconv.AppendInt(b, o.Size, 10)
+	return append(b, "</Size><StorageClass>STANDARD</StorageClass></Contents>"...)
 }
 
 func (m *memoryS3) put(w http.ResponseWriter, r *http.Request, key string) error {

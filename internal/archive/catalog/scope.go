@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/format/storefmt"
-	"github.com/tierfs/tierfs/internal/format/tail"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -53,15 +52,6 @@ func (v *Volume) narrowManifest(m *storefmt.VolumeManifest) {
 			delete(m.Logs, path)
 		}
 	}
-}
-
-// narrowIndex removes the other partitions from a tail index.
-func (s Scope) narrowIndex(x *tail.Index) {
-	if s == nil {
-		return
-	}
-	x.Partitions = filtered(x.Partitions, func(p tail.Partition) bool { return s.has(p.Name) })
-	x.History = filtered(x.History, func(r tail.Removal) bool { return s.has(r.Name) })
 }
 
 // filtered returns a new slice, which does not keep the original in memory.

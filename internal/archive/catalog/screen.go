@@ -13,7 +13,7 @@ import (
 )
 
 // screenedVolumes is the number of volumes that are searched at a time, while a broker waits.
-const screenedVolumes = 64
+const screenedVolumes = 128
 
 // OpenReplicas is like [Open], but reads only the volumes whose manifest or tail index names a partition
 // of o.Scope, and those in doubt. Of the others it knows only the owner object, and [Catalog.Volumes]
@@ -63,17 +63,9 @@ func (c *Catalog) screen(ctx context.Context, v *Volume) (unrelated bool, err er
 	return err == nil && v.Owner.Volume != "" && !v.Clone(), nil
 }
 
-// mayName searches the volume's manifest and tail indexes for a partition of the scope.
+// mayName searches a volume for a partition of the scope. It begins with the tail indexes, which take a
+// tenth of the manifest's time, so that the replicas are read while the other volumes are searched.
 func (c *Catalog) mayName(ctx context.Context, v *Volume) (bool, error) {
-	named, err := storefmt.ManifestMayList(ctx, c.opt.Store, storefmt.VolumeManifestKey("", v.dir), func(path string) bool {
-		if strings.HasSuffix(path, "-future") || strings.HasSuffix(path, "-stray") {
-			path, _, _ = partitionName(path)
-		}
-		return c.opt.Scope(path)
-	})
-	if named || err != nil {
-		return named, err
-	}
 	for o, err := range listing.Of(c.opt.Store, tail.IndexPrefix(v.dir)).Objects(ctx) {
 		if err != nil {
 			return false, err
@@ -87,5 +79,10 @@ func (c *Catalog) mayName(ctx context.Context, v *Volume) (bool, error) {
 			return true, err
 		}
 	}
-	return false, nil
+	return storefmt.ManifestMayList(ctx, c.opt.Store, storefmt.VolumeManifestKey("", v.dir), func(path string) bool {
+		if strings.HasSuffix(path, "-future") || strings.HasSuffix(path, "-stray") {
+			path, _, _ = partitionName(path)
+		}
+		return c.opt.Scope(path)
+	})
 }

@@ -91,14 +91,13 @@ func (b *backup) read(ctx context.Context, s objstore.Store, listed tailKeys) (v
 	info := listed[b.IndexKey()]
 	// A running volume deletes packs after it has merged them into others, and then has a new index.
 	for size, try := info.Size, 0; try < 3; size, try = 0, try+1 {
-		x, err := b.ReadIndex(ctx, s, size)
+		x, err := b.ReadPartitions(ctx, s, size, b.volume.scope.has)
 		if err != nil {
 			return nil, err
 		}
 		if view != nil && x.Written.Equal(view.Written) {
 			break
 		}
-		b.volume.scope.narrowIndex(x)
 		view = &backupView{Index: x, at: stamp{x.Written, info.Modified}, byName: map[string][]*tail.Partition{}, removals: map[string][]*tail.Removal{}}
 		for i, p := range x.Partitions {
 			view.byName[p.Name] = append(view.byName[p.Name], &x.Partitions[i])

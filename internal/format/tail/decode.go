@@ -2,7 +2,6 @@ package tail
 
 import (
 	"bytes"
-	"compress/flate"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -10,13 +9,17 @@ import (
 	"slices"
 	"time"
 
+	"github.com/klauspost/compress/flate" // decompresses faster than the standard library
 	"github.com/zeebo/xxh3"
 
 	"github.com/tierfs/tierfs/internal/format/codec"
 )
 
 // Decode is the inverse of [Encode]. It fails with [ErrCorrupt] or [ErrNewer].
-func Decode(b []byte) (*Index, error) {
+func Decode(b []byte) (*Index, error) { return decode(b, nil) }
+
+// decode omits the partitions for whose names wanted returns false, unless that is nil.
+func decode(b []byte, wanted func(name string) bool) (*Index, error) {
 	compressed, version, err := verifyIndex(b)
 	if err != nil {
 		return nil, err
@@ -25,7 +28,7 @@ func Decode(b []byte) (*Index, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
-	x, err := decodeColumns(plain, version)
+	x, err := decodeColumns(plain, version, wanted)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
@@ -59,7 +62,7 @@ type decoder struct {
 	err   error
 }
 
-func decodeColumns(plain []byte, version uint16) (*Index, error) {
+func decodeColumns(plain []byte, version uint16, wanted func(name string) bool) (*Index, error) {
 	d := &decoder{end: map[PackID]int64{}}
 	for i := range d.col {
 		size, n := binary.Uvarint(plain)
@@ -79,21 +82,38 @@ func decodeColumns(plain []byte, version uint16) (*Index, error) {
 		x.AddPack(id, d.pack(version))
 		d.packs = append(d.packs, id)
 	}
-	var entries []Partition
-	for ; partitions > 0 && d.err == nil; partitions-- {
-		entries = append(entries, d.partition(x.Written.UnixMilli()))
-	}
-	hasReplaced := len(d.col[colShape]) > 0
-	for _, p := range entries {
-		if hasReplaced {
-			p.Replaced = d.pieces(&p, x.Written.UnixMilli())
-		}
-		x.addEntry(p)
-	}
+	d.addEntries(x, partitions, wanted)
 	if d.err != nil {
 		return nil, d.err
 	}
 	return x, x.validate()
+}
+
+// addEntries decodes count entries, and adds the wanted ones to x. The others must be decoded too,
+// because each piece's position depends on the earlier ones, but they all share the same memory.
+func (d *decoder) addEntries(x *Index, count uint64, wanted func(name string) bool) {
+	written := x.Written.UnixMilli()
+	var entries []*Partition
+	omitted := new(Partition)
+	for ; count > 0 && d.err == nil; count-- {
+		p := omitted
+		name := d.string(colNames)
+		if wanted == nil || wanted(name) {
+			p = new(Partition)
+		}
+		p.Name = name
+		d.partition(p, written)
+		entries = append(entries, p)
+	}
+	hasReplaced := len(d.col[colShape]) > 0
+	for _, p := range entries {
+		if hasReplaced {
+			p.Replaced = d.appendPieces(p.Replaced[:0], p, written)
+		}
+		if p != omitted {
+			x.addEntry(*p)
+		}
+	}
 }
 
 func (d *decoder) pack(version uint16) StoredPack {
@@ -114,8 +134,11 @@ func (d *decoder) pack(version uint16) StoredPack {
 	return p
 }
 
-func (d *decoder) partition(written int64) Partition {
-	p := Partition{Name: d.string(colNames), TopicID: d.string(colNames), Removed: d.time(colEpochs)}
+// partition decodes what follows the name of an entry into p, and reuses its slices.
+func (d *decoder) partition(p *Partition, written int64) {
+	p.TopicID = d.string(colNames)
+	p.Removed = d.time(colEpochs)
+	p.Epochs = p.Epochs[:0]
 	var e Epoch
 	for n := d.uint(colEpochs); n > 0 && d.err == nil; n-- {
 		e = Epoch{e.Epoch + int32(d.int(colEpochs)), d.delta(colEpochs, e.Start)}
@@ -125,11 +148,10 @@ func (d *decoder) partition(written int64) Partition {
 	p.Uploaded = d.delta(colOffsets, p.Start)
 	p.Watermark = d.delta(colOffsets, p.Uploaded)
 	p.LastCRC = uint32(d.uint(colCRC))
-	p.Pieces = d.pieces(&p, written)
-	return p
+	p.Pieces = d.appendPieces(p.Pieces[:0], p, written)
 }
 
-func (d *decoder) pieces(p *Partition, written int64) (pieces []Piece) {
+func (d *decoder) appendPieces(pieces []Piece, p *Partition, written int64) []Piece {
 	piece := Piece{Next: p.Uploaded}
 	pack := int64(0)
 	stamp := written

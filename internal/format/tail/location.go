@@ -126,7 +126,14 @@ func (x *Index) withoutKeys() *Index {
 // unknown. The error wraps [objstore.ErrNotFound], [ErrCorrupt], [ErrNewer], keyring.ErrKey or a
 // store's error.
 func (l Location) ReadIndex(ctx context.Context, s objstore.Store, size int64) (*Index, error) {
-	x, err := envelope.Get(ctx, envelope.Format{MaxStored: maxIndexSize, Corrupt: ErrCorrupt}, s, l.IndexKey(), size, Decode)
+	return l.ReadPartitions(ctx, s, size, nil)
+}
+
+// ReadPartitions is like [Location.ReadIndex], but omits the entries for whose names wanted returns
+// false, unless that is nil.
+func (l Location) ReadPartitions(ctx context.Context, s objstore.Store, size int64, wanted func(name string) bool) (*Index, error) {
+	format := envelope.Format{MaxStored: maxIndexSize, Corrupt: ErrCorrupt}
+	x, err := envelope.Get(ctx, format, s, l.IndexKey(), size, func(b []byte) (*Index, error) { return decode(b, wanted) })
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", l.IndexKey(), err)
 	}

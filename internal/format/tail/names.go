@@ -3,11 +3,12 @@ package tail
 import (
 	"bufio"
 	"bytes"
-	"compress/flate"
 	"context"
 	"encoding/binary"
 	"fmt"
 	"io"
+
+	"github.com/klauspost/compress/flate"
 
 	"github.com/tierfs/tierfs/internal/format/envelope"
 	"github.com/tierfs/tierfs/objstore"
