@@ -231,7 +231,7 @@ func (inv *inventory) readRemovedEpochs(ctx context.Context) error {
 		s := inv.of[p.upload]
 		value, compacted := p.info.Metadata[storefmt.CompactedKey]
 		s.compacted.Store(&value)
-		s.complete = s.complete || value == storefmt.CompactedComplete || !compacted && s.shift == 0 && inv.q.usesVersions()
+		s.complete = s.complete || value == storefmt.CompactedComplete || (!compacted && s.shift == 0 && inv.q.usesVersions())
 		if s.shift == 0 {
 			inv.noteEpochs(s, p.info.Metadata)
 		}

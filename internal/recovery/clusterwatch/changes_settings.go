@@ -35,7 +35,7 @@ func (c *comparison) compareSettings(old, t clusterstate.Topic) clusterstate.Cha
 		switch name {
 		case "cleanup.policy":
 			change.Compacts = change.Had > 0 && !old.HasPolicy("compact") && t.HasPolicy("compact")
-			removes = change.Compacts || !old.HasPolicy("delete") && t.HasPolicy("delete")
+			removes = change.Compacts || (!old.HasPolicy("delete") && t.HasPolicy("delete"))
 		case "retention.ms":
 			removes = isLower(after.Age, before.Age)
 		case "retention.bytes":
