@@ -38,6 +38,7 @@ func (r *attachRequest) fromStore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	r.p.advice.BootstrapServers = r.BootstrapServers
 	if r.discardPlan != "" {
 		return r.discardByID(ctx, c)
 	}

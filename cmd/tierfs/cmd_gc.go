@@ -155,7 +155,8 @@ func (r *gcRequest) list(ctx context.Context, o gc.Options, location string) err
 	err = table.Flush()
 	for _, v := range volumes {
 		if v.Earlier {
-			fmt.Fprintf(r.p.stdout, "An earlier disk has left objects under the name %s, and pins %s: `tierfs gc --from STORE --earlier %[1]s` shows them.\n", v.Name, human.Size(v.PinnedEarlier))
+			command := r.p.advice.Complete("`tierfs gc --from STORE --earlier " + v.Name + "`")
+			fmt.Fprintf(r.p.stdout, "An earlier disk has left objects under the name %s, and pins %s: %s shows them.\n", v.Name, human.Size(v.PinnedEarlier), command)
 		}
 	}
 	return err

@@ -48,6 +48,7 @@ func TestOffsetsAndCatAtPoints(t *testing.T) {
 		{intact, "offsets --at 2024-03-01T00:10Z --group a,b --topic ord* --csv", 0, 1, `"a,b",orders,0,1`},
 		{intact, "offsets --at 2024-03-02 --json", 0, 14, `"lag": 6`},
 		{intact, "offsets --csv", 1, 1, "group offsets could not be read"},
+		{intact, "cat nothing", 1, 0, "`tierfs topics --from 'fs:/"},
 		{intact, "offsets --group a,b --group c", 1, 0, `no offsets of --group "c"`},
 		{intact, "offsets --topic orders --topic x", 1, 0, `no offsets of --topic "x"`},
 		{intact, "offsets --at 2024-02-01", 1, 0, "before the oldest recovery point"},

@@ -59,7 +59,7 @@ func (p *program) clusterStatus(ctx context.Context, flags *settingFlags, o stat
 			if len(report.Clusters) == 0 {
 				return catalog.NoVolumesError(location, c.Store.Prefix)
 			}
-			report.NameStore(location)
+			report.NameStore(p.advice)
 			return p.showClusters(report, location, o)
 		}
 		if !o.watch {

@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/mount/settings"
+	"github.com/tierfs/tierfs/internal/mount/storeconn"
 )
 
 // settingFlags are the flags of a command that reads settings.
@@ -138,7 +139,11 @@ func (f *settingFlags) load(p *program, extra ...config.Setting) (*config.Config
 	if err := checkOneStore(in.Flags); err != nil {
 		return nil, exitcode.Usage(err)
 	}
-	return settings.Load(in)
+	c, err := settings.Load(in)
+	if err == nil {
+		p.advice = text.Advice{Store: storeconn.URL(c), StoreFlags: f.storeFlags(), BootstrapServers: c.Kafka.BootstrapServers}
+	}
+	return c, err
 }
 
 // input returns the sources of the settings: the file, the environment and the flags.

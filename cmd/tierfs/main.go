@@ -21,6 +21,7 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/mount/background"
 	"github.com/tierfs/tierfs/internal/mount/logging"
 	"github.com/tierfs/tierfs/mountinfo"
@@ -58,7 +59,8 @@ type program struct {
 	args           []string // the command line, starting with the subcommand
 	runDir         string
 	starter        background.Starter
-	forMount8      bool // mount(8) runs this process, and takes any failure to mean "not mounted"
+	forMount8      bool        // mount(8) runs this process, and takes any failure to mean "not mounted"
+	advice         text.Advice // set when the settings are loaded
 
 	// mountTable lists the mounts among which an omitted mount point is chosen. If it is nil there
 	// are none, so that a test never acts on the mount of another test.
@@ -73,7 +75,7 @@ func (p *program) run(ctx context.Context, args []string) error {
 	root.SetOut(p.stdout)
 	root.SetErr(p.stderr)
 	cmd, err := root.ExecuteContextC(ctx)
-	err = withAlternatives(cmd, err)
+	err = p.advice.CompleteError(withAlternatives(cmd, err))
 	if err != nil && !*started { // the command line is wrong
 		return exitcode.Usage(err)
 	}

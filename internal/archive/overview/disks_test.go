@@ -7,6 +7,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/base/text"
 	"github.com/tierfs/tierfs/internal/format/summary"
 )
 
@@ -29,7 +30,7 @@ func TestReplacedDisk(t *testing.T) {
 		for range 2 { // before and after the heartbeat is overdue
 			w.disk("b", "B", "/data")
 			r := Report{Clusters: []Cluster{*w.expect("3 replaced replaced; 3 ok")}}
-			r.NameStore("s3://logs/kafka")
+			r.NameStore(text.Advice{Store: "s3://logs/kafka"})
 			if p := r.Clusters[0].Problems; len(p) != 1 || !strings.Contains(p[0].Cure, "`tierfs gc --from s3://logs/kafka a`") {
 				t.Errorf("the problems are %+v", p)
 			}

@@ -3,7 +3,6 @@
 package overview
 
 import (
-	"strings"
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
@@ -30,10 +29,10 @@ func (r *Report) Cluster(id string) *Cluster {
 }
 
 // NameStore puts the store's URL into the commands that the report's problems suggest.
-func (r *Report) NameStore(location string) {
+func (r *Report) NameStore(advice text.Advice) {
 	for _, c := range r.Clusters {
 		for i, p := range c.Problems {
-			c.Problems[i].Cure = strings.ReplaceAll(p.Cure, "--from STORE", "--from "+text.ShellQuote(location))
+			c.Problems[i].Cure = advice.Complete(p.Cure)
 		}
 	}
 }

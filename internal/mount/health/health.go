@@ -104,9 +104,16 @@ func Kinds() []admin.Problem {
 // Problems returns the problems that a status shows, most severe first. The result is never nil.
 func Problems(s *admin.Status, now time.Time) []admin.Problem {
 	found := []admin.Problem{}
+	advice := text.Advice{Store: s.Store.Location}
+	if s.Kafka != nil {
+		advice.BootstrapServers = s.Kafka.BootstrapServers
+	}
 	for _, r := range rules {
 		if f := r.find(mount{s, now}); f.problem != "" {
-			found = append(found, admin.Problem{Code: r.code, Severity: r.severity, Problem: f.problem, Cure: f.fix, Detail: f.detail, Since: f.since})
+			found = append(found, admin.Problem{
+				Code: r.code, Severity: r.severity, Problem: f.problem, Since: f.since,
+				Cure: advice.Complete(f.fix), Detail: advice.Complete(f.detail),
+			})
 		}
 	}
 	return found
