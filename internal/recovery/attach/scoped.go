@@ -36,7 +36,7 @@ func (o Options) checkScopes(selected []string) error {
 	for _, flag := range slices.Sorted(maps.Keys(patterns)) {
 		for _, pattern := range patterns[flag] {
 			if !slices.ContainsFunc(selected, func(name string) bool { return config.Match(pattern, name) }) {
-				return exitcode.Usage(fmt.Errorf("%s: no selected topic matches %q; use the name that the topic has in the source", flag, pattern))
+				return exitcode.Usage(fmt.Errorf("%s: no selected topic matches %q; use the name that the topic has in the source, and select it with --topic too", flag, pattern))
 			}
 		}
 	}
