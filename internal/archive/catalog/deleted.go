@@ -85,8 +85,9 @@ func (v *Volume) hasRemoved(name string, d *directory) bool {
 	dirs := v.dirs[name]
 	otherTopic := len(dirs) > 0 && dirs[0].current && cmp.Or(dirs[0].topicID, d.topicID) != d.topicID
 	return slices.ContainsFunc(v.removals[name], func(r *removal) bool {
-		recreated := otherTopic && !dirs[0].at.written.Before(r.at)
-		return r.topicID == d.topicID && (recreated || !d.inc.IsZero() && d.inc == r.inc)
+		recreated := otherTopic && dirs[0].at.compare(stamp{r.at, r.object.Modified}) >= 0
+		sameDirectory := !d.inc.IsZero() && d.inc == r.inc
+		return r.topicID == d.topicID && (recreated || sameDirectory)
 	})
 }
 
