@@ -71,7 +71,7 @@ func (n *namespace) attachCopy(pod, container string, dirs ...string) {
 // seedReplica adds a broker in an annotated pod, and moves a partition to it after seeding it.
 func (n *namespace) seedReplica(first string) {
 	n.apply(fmt.Sprintf(`{apiVersion: v1, kind: Pod, metadata: {name: second, annotations: {tierfs/container: broker, tierfs/log-dirs: /data/log}},
-spec: {enableServiceLinks: false, volumes: [{name: disk, emptyDir: {}}], containers: [{name: broker, image: "apache/kafka:4.3.1",
+spec: {enableServiceLinks: false, volumes: [{name: disk, emptyDir: {}}], containers: [{name: broker, image: "apache/kafka:4.4.0",
   readinessProbe: {tcpSocket: {port: 9092}, periodSeconds: 1}, volumeMounts: [{name: disk, mountPath: /data}],
   env: [{name: IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}, {name: KAFKA_NODE_ID, value: "1"}, {name: KAFKA_LOG_DIRS, value: /data/log},
     {name: KAFKA_PROCESS_ROLES, value: broker}, {name: KAFKA_LISTENERS, value: "PLAINTEXT://$(IP):9092"},

@@ -26,7 +26,7 @@ func (n *namespace) strimziPod(annotations string, user int) string {
 metadata: {name: %s, annotations: {%s}, labels: {strimzi.io/kind: Kafka, strimzi.io/broker-role: "true"}},
 spec: {securityContext: {runAsUser: %d, runAsGroup: %[3]d, fsGroup: %[3]d},
   volumes: [{name: data-0, persistentVolumeClaim: {claimName: data-0}}, {name: data-1, hostPath: {path: %q}}],
-  containers: [{name: kafka, image: "apache/kafka:4.3.1", readinessProbe: {tcpSocket: {port: 9092}, periodSeconds: 1},
+  containers: [{name: kafka, image: "apache/kafka:4.4.0", readinessProbe: {tcpSocket: {port: 9092}, periodSeconds: 1},
     volumeMounts: [{name: data-0, mountPath: /var/lib/kafka/data-0}, {name: data-1, mountPath: /var/lib/kafka/data-1}],
     env: [{name: IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}, {name: KAFKA_NODE_ID, value: "0"},
       {name: KAFKA_LOG_DIRS, value: "/var/lib/kafka/data-0/kafka-log0,/var/lib/kafka/data-1/kafka-log0"},

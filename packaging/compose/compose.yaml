@@ -31,7 +31,7 @@ services:
     volumes: ["${KAFKA_DATA:?name a host directory}:/volume:rshared", "/sys:/sys"]
 
   kafka:
-    image: apache/kafka:4.3.1
+    image: apache/kafka:4.4.0
     environment:
       TIERFS_BROKER: ${COMPOSE_PROJECT_NAME}
       # Not /var/lib/kafka/data: the image puts an anonymous volume there, which would hide the mount.

@@ -62,7 +62,7 @@ spec:
             - {name: sys, mountPath: /sys}
       containers:
         - name: kafka
-          image: apache/kafka:4.3.1
+          image: apache/kafka:4.4.0
           env:
             - {name: TIERFS_BROKER, valueFrom: {fieldRef: {fieldPath: metadata.uid}}}
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
