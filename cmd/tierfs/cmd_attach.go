@@ -14,8 +14,8 @@ import (
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
 	"github.com/tierfs/tierfs/internal/cli/storectl"
+	"github.com/tierfs/tierfs/internal/cli/timeflag"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
-	"github.com/tierfs/tierfs/internal/mount/control"
 )
 
 const attachHelp = `Attach creates topics in a running Kafka cluster from the data in a store, with their offsets,
@@ -105,7 +105,7 @@ func (r *attachRequest) addFlags(f *pflag.FlagSet) {
 	addTopicFlag(f, &r.Topics, "attach only the topics that match `GLOB`; a deleted topic needs its exact name")
 	f.StringArrayVar(&r.topicIDs, "topic-id", nil, "choose among topics of the same name with `TOPIC=ID`, or with @FILE for the saved output of kafka-topics.sh --describe; can be repeated")
 	f.StringArrayVar(&r.renames, "rename", nil, "`OLD=NEW` gives a topic another name in the target cluster; can be repeated")
-	f.StringVar(&r.UntilText, "until", "", "end each log before its first batch with a timestamp after `TIME`: RFC 3339, a date (00:00 UTC), or a duration such as 6h")
+	f.StringVar(&r.UntilText, "until", "", "end each log before its first batch with a timestamp after `TIME`: a time with its zone, a date (00:00 UTC), or a duration such as 6h")
 	f.StringVar(&r.AtText, "at", "", "attach the topics as they were at the last complete recovery point before `TIME`, which is as for --until, or latest")
 	f.BoolVar(&r.IncludeRemoved, "include-removed", false, "begin each log at the oldest record that backup.history keeps, instead of the log start offset")
 	f.StringArrayVar(&r.ProgressTopics, "progress-topic", nil, "end the source's topics that match `GLOB` at the recovery point, like the offsets topic of Kafka Connect; can be repeated")
@@ -148,7 +148,7 @@ func (r *attachRequest) parse(f *pflag.FlagSet) (err error) {
 		return err
 	}
 	if f.Changed("until") {
-		r.Until, err = control.ParseTime(r.UntilText, time.Now().UTC())
+		r.Until, err = timeflag.Parse(r.UntilText, time.Now(), time.UTC)
 		if err != nil {
 			return fmt.Errorf("--until: %w", err)
 		}

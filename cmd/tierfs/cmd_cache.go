@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/cli/timeflag"
 	"github.com/tierfs/tierfs/internal/mount/control"
 )
 
@@ -121,14 +122,14 @@ command again to continue.`,
 			}
 			var from time.Time
 			if cmd.Flags().Changed("since") {
-				if from, err = control.ParseTime(since, time.Now()); err != nil {
+				if from, err = timeflag.Parse(since, time.Now(), time.Local); err != nil {
 					return exitcode.Usage(fmt.Errorf("--since: %w", err))
 				}
 			}
 			return interruptible(cmd.Context(), func(ctx context.Context) error { return p.warmCache(ctx, paths, from, asJSON) })
 		},
 	}
-	cmd.Flags().StringVar(&since, "since", "", "load only the records at or after `TIME`: RFC 3339, a date, or a duration such as 6h")
+	cmd.Flags().StringVar(&since, "since", "", "load only the records at or after `TIME`: a time with its zone, a date, or a duration such as 6h")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
@@ -147,7 +148,7 @@ func (p *program) warmCache(ctx context.Context, paths []string, since time.Time
 		return errors.Join(err, printJSON(p.stdout, r))
 	}
 	if r.Segments == 0 {
-		fmt.Fprintf(p.stdout, "nothing to load: there are no evicted segments%s\n", when(!since.IsZero(), " with records since "+since.Format(time.RFC3339)))
+		fmt.Fprintf(p.stdout, "nothing to load: there are no evicted segments%s\n", when(!since.IsZero(), " with records since "+human.Time(since)))
 	} else {
 		fmt.Fprintf(p.stdout, "cached %s of %s in %s; fetched %s from the store\n",
 			human.Size(r.CachedBytes), human.Size(r.Bytes), english.Plural(int(r.Segments), "evicted segment", ""), human.Size(r.FetchedBytes))

@@ -21,7 +21,7 @@ import (
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/broker/kafkaconf"
-	"github.com/tierfs/tierfs/internal/mount/control"
+	"github.com/tierfs/tierfs/internal/cli/timeflag"
 	"github.com/tierfs/tierfs/internal/mount/settings"
 	"github.com/tierfs/tierfs/internal/mount/storeconn"
 	"github.com/tierfs/tierfs/objstore"
@@ -108,7 +108,7 @@ func (r *catRequest) addFlags(f *pflag.FlagSet) {
 	f.Int32Var(&r.partition, "partition", 0, "read only the partition `N`")
 	f.Int64Var(&r.offset, "offset", 0, "begin each partition at the offset `N` instead of its log start offset")
 	f.Int64Var(&r.endOffset, "end-offset", 0, "end each partition before the offset `N`")
-	f.StringVar(&r.since, "since", "", "begin each partition with its first record at or after `TIME`: RFC 3339, a date (00:00 UTC), or a duration such as 6h")
+	f.StringVar(&r.since, "since", "", "begin each partition with its first record at or after `TIME`: a time with its zone, a date (00:00 UTC), or a duration such as 6h")
 	f.BoolVar(&r.IncludeRemoved, "include-removed", false, "begin each partition at the oldest record that backup.history keeps, instead of the log start offset; Kafka only")
 	f.StringVar(&r.until, "until", "", "end each partition before its first record at or after `TIME`")
 	f.StringVar(&r.atText, "at", "", "print the logs as they were at the last complete recovery point before `TIME`, or at latest, as attach --at would bring them")
@@ -196,15 +196,15 @@ func (r *catRequest) reads(topic string) bool {
 }
 
 func (r *catRequest) parseTimes(f *pflag.FlagSet) (err error) {
-	now := time.Now().UTC()
+	now := time.Now()
 	if f.Changed("since") {
-		r.Since, err = control.ParseTime(r.since, now)
+		r.Since, err = timeflag.Parse(r.since, now, time.UTC)
 		if err != nil {
 			return fmt.Errorf("--since: %w", err)
 		}
 	}
 	if f.Changed("until") {
-		r.Until, err = control.ParseTime(r.until, now)
+		r.Until, err = timeflag.Parse(r.until, now, time.UTC)
 		if err != nil {
 			return fmt.Errorf("--until: %w", err)
 		}
@@ -287,7 +287,7 @@ func (p *program) catTopics(ctx context.Context, r *catRequest) (complete bool, 
 // printCatEnds says where the store's records end.
 func (p *program) printCatEnds(topic string, r *records.Report) {
 	if !r.Deleted.IsZero() {
-		fmt.Fprintf(p.stderr, "%s: the topic was deleted at %s\n", topic, utcMinute(r.Deleted))
+		fmt.Fprintf(p.stderr, "%s: the topic was deleted at %s\n", topic, human.Minute(r.Deleted))
 	}
 	if r.Predecessors != "" {
 		fmt.Fprintf(p.stderr, "%s: this is the existing topic; for a deleted one of that name, use %s\n", topic, r.Predecessors)

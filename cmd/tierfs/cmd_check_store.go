@@ -7,7 +7,6 @@ import (
 	"io"
 	"strings"
 	"text/tabwriter"
-	"time"
 
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
@@ -106,7 +105,7 @@ func printDrilledCluster(w io.Writer, c drill.Cluster) {
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "TOPIC\tRESULT\tPARTITIONS\tSIZE\tUP TO\tAGE")
 	for _, t := range c.Topics {
-		upTo := when(!t.Newest.IsZero(), t.Newest.Format(time.RFC3339))
+		upTo := when(!t.Newest.IsZero(), human.Time(t.Newest))
 		extent := "-\t-"
 		if t.Result == drill.Attachable {
 			extent = fmt.Sprintf("%d\t%s", len(t.Partitions), human.Size(t.Bytes))

@@ -193,7 +193,7 @@ func (r *gcRequest) printWaiting(uploads int, until time.Time) {
 	fmt.Fprintf(r.p.stderr, "No other volume references %s. Another volume may be about to add a reference, so "+
 		"gc waits twice for %.0f minutes; this wait ends at %s.\nInterrupting gc does not "+
 		"undo the deletion: the segments stay pending deletion, and the same command finishes it.\n",
-		what, share.DefaultWait.Minutes(), until.Format(time.TimeOnly))
+		what, share.DefaultWait.Minutes(), human.Time(until))
 }
 
 // maxForeignKeys is how many keys of foreign objects a plan shows.

@@ -213,7 +213,7 @@ func printKeys(w io.Writer, keys []keystore.Info, done string) error {
 			continue
 		}
 		fmt.Fprintf(&b, "%s  %s%s, created %s\n", k.Name, strings.ReplaceAll(k.State, "decrypt_only", "readable (this identity is not a writer)"),
-			when(k.Generation > 0, fmt.Sprint(", generation ", k.Generation)), utcMinute(k.Created))
+			when(k.Generation > 0, fmt.Sprint(", generation ", k.Generation)), human.Minute(k.Created))
 		for _, r := range k.Recipients {
 			fmt.Fprintf(&b, "  recipient %s%s\n", r, when(slices.Contains(k.Writers, r), " (writer)"))
 		}

@@ -96,7 +96,7 @@ func printSegments(w io.Writer, list []admin.Segment) error {
 			end = strconv.FormatUint(*s.End, 10)
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s%s\t%s\t%s\t%s\t%s\t%s%s\n", s.Stem, end, human.Size(s.Size), when(compressed, stored+"\t"), human.Size(s.Allocated), s.State,
-			formatMinute(s.First), formatMinute(s.Last), formatMinute(s.Until), health.ReasonLabel(orElse(s.Why, s.Kept)), when(unverified, "\t"+s.Odd))
+			human.Minute(s.First), human.Minute(s.Last), human.Minute(s.Until), health.ReasonLabel(orElse(s.Why, s.Kept)), when(unverified, "\t"+s.Odd))
 	}
 	return table.Flush()
 }

@@ -52,7 +52,7 @@ func offsetsCommand(p *program) *cobra.Command {
 	f.StringVar(&r.Cluster, "cluster", "", "the `ID` of the cluster, if the store has several")
 	f.StringArrayVar(&r.Groups, "group", nil, "print only the group with this `NAME`; can be repeated")
 	addTopicFlag(f, &r.Topics, "print only the topics that match `GLOB`")
-	f.StringVar(&r.at, "at", "latest", "use the last recovery point before `TIME`: RFC 3339, a date (00:00 UTC), or a duration such as 6h")
+	f.StringVar(&r.at, "at", "latest", "use the last recovery point before `TIME`: a time with its zone, a date (00:00 UTC), or a duration such as 6h")
 	f.BoolVar(&r.csv, "csv", false, "print the file that kafka-consumer-groups.sh --reset-offsets --from-file reads")
 	f.BoolVar(&r.json, "json", false, "print JSON")
 	refuseRepeats(f, "cluster", "at")

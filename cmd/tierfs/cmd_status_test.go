@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 	"github.com/tierfs/tierfs/tier"
@@ -75,7 +76,7 @@ func TestStatusOfTopics(t *testing.T) {
 				t.Errorf("all is local, and nothing was read: %+v", got)
 			}
 			table := strings.Join(strings.Fields(w.must("status", "--topics", w.backingDir)), " ")
-			if want := "0 B " + formatMinute(segmenttest.Epoch); !strings.Contains(table, want) {
+			if want := "0 B " + human.Minute(segmenttest.Epoch); !strings.Contains(table, want) {
 				t.Errorf("%q is not in %s", want, table)
 			}
 			w.stop()

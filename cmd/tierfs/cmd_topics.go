@@ -139,7 +139,7 @@ func printTopicTable(w io.Writer, topics []inventory.Topic) error {
 	fmt.Fprintln(table, "CLUSTER\tTOPIC\tID\tPARTITIONS\tOFFSETS\tSIZE\tOLDEST\tNEWEST\tAGE\tSTATE")
 	for _, t := range topics {
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\n", printable(cmp.Or(t.Cluster, "-")), printable(t.Name), printable(cmp.Or(t.ID, "-")), storedPartitions(t),
-			t.Offsets, human.Size(t.Bytes), utcMinute(t.Oldest), utcMinute(t.Newest), recordAge(t.Newest), storedTopicState(t))
+			t.Offsets, human.Size(t.Bytes), human.Minute(t.Oldest), human.Minute(t.Newest), recordAge(t.Newest), storedTopicState(t))
 	}
 	return table.Flush()
 }
@@ -193,14 +193,7 @@ func storedTopicState(t inventory.Topic) string {
 	case t.KeptUntil.IsZero():
 		return "deleted"
 	}
-	return "deleted " + utcMinute(t.Deleted) + ", kept until " + utcMinute(t.KeptUntil)
-}
-
-func utcMinute(t time.Time) string {
-	if t.IsZero() {
-		return "-"
-	}
-	return t.UTC().Format("2006-01-02T15:04Z")
+	return "deleted " + human.Minute(t.Deleted) + ", kept until " + human.Minute(t.KeptUntil)
 }
 
 func recordAge(t time.Time) string {

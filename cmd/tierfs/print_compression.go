@@ -6,7 +6,6 @@ import (
 	"io"
 	"slices"
 	"text/tabwriter"
-	"time"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
@@ -23,7 +22,7 @@ func (t statusTable) compression(s *admin.Status) {
 		t.row("compression", "%s of segments stored as %s: %s; store.compression = %s", human.Size(segments), human.Size(stored), sizeChange(segments, stored), c.Mode)
 	}
 	if c.Skipped > 0 {
-		t.row("not compressed", "%s since startup, last at %s: %s", human.Quantity(c.Skipped, "upload attempt"), c.SkippedLast.Local().Format(time.DateTime), c.SkippedWhy)
+		t.row("not compressed", "%s since startup, last at %s: %s", human.Quantity(c.Skipped, "upload attempt"), human.Time(c.SkippedLast), c.SkippedWhy)
 	}
 }
 

@@ -20,7 +20,7 @@ func (t statusTable) history(s *admin.Status) {
 		t.row("history", "%s of removed records in the store", human.Size(b.HistoryBytes))
 	}
 	for _, l := range s.LostRecords {
-		t.row("lost records", "%s: %s", formatMinute(l.Since), health.LostText(l))
+		t.row("lost records", "%s: %s", human.Minute(l.Since), health.LostText(l))
 		if l.Command != "" {
 			t.row("", "%s", l.Command)
 		}
@@ -43,7 +43,7 @@ func printTopicHistory(w io.Writer, topics []inventory.Topic) error {
 		}
 		points = points || h.Points > 0
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\n", printable(orElse(t.Cluster, "-")), printable(t.Name), printable(orElse(t.ID, "-")),
-			earliest, utcMinute(t.Oldest), h.RemovedOffsets, len(h.Changes), storedTopicState(t))
+			earliest, human.Minute(t.Oldest), h.RemovedOffsets, len(h.Changes), storedTopicState(t))
 	}
 	if err := table.Flush(); err != nil {
 		return err
@@ -54,7 +54,7 @@ func printTopicHistory(w io.Writer, topics []inventory.Topic) error {
 	}
 	for _, t := range topics {
 		for _, c := range t.History.Changes {
-			fmt.Fprintf(w, "\n%s  %s\n", c.Seen.UTC().Format(time.RFC3339), printable(c.Description))
+			fmt.Fprintf(w, "\n%s  %s\n", human.Time(c.Seen), printable(c.Description))
 			for _, s := range c.Settings {
 				fmt.Fprintf(w, "  %s\n", printable(s.String()))
 			}

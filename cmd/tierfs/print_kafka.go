@@ -18,14 +18,14 @@ func (t statusTable) kafka(k *admin.KafkaConnection) {
 		text = fmt.Sprintf("%s%s, read %s ago", human.Quantity(k.Topics, "topic"),
 			when(k.Groups > 0, " and "+human.Quantity(k.Groups, "group")), max(0, time.Since(k.Captured)).Round(time.Second))
 	}
-	text += when(!k.Saved.IsZero(), ", saved as of "+k.Saved.Local().Format(time.DateTime))
+	text += when(!k.Saved.IsZero(), ", saved as of "+human.Time(k.Saved))
 	t.row("cluster state", "%s%s", text, when(k.Error != "", "; "+printable(k.Error)))
 	if k.RecoveryPoint.IsZero() && k.PointDelay == "" {
 		return
 	}
 	text = "none yet"
 	if !k.RecoveryPoint.IsZero() {
-		text = "as of " + k.RecoveryPoint.Local().Format(time.DateTime) + when(k.Writer != "", ", by volume "+k.Writer)
+		text = "as of " + human.Time(k.RecoveryPoint) + when(k.Writer != "", ", by volume "+k.Writer)
 	}
 	t.row("recovery point", "%s%s", text, when(k.PointDelay != "", "; delayed: "+k.PointDelay))
 }

@@ -52,11 +52,7 @@ func since(t, now time.Time) string {
 	if t.IsZero() {
 		return ""
 	}
-	layout := time.DateTime
-	if now.Sub(t) < 12*time.Hour {
-		layout = time.TimeOnly
-	}
-	return fmt.Sprintf(" (since %s, for %s)", t.Local().Format(layout), duration(now.Sub(t)))
+	return fmt.Sprintf(" (since %s, for %s)", human.Time(t), duration(now.Sub(t)))
 }
 
 // duration formats a duration in whole days, hours, minutes or seconds.
@@ -160,14 +156,6 @@ func requestsToday(r admin.Requests) string {
 	if r.Since.IsZero() {
 		return "unknown"
 	}
-	return fmt.Sprintf("since %s: %s PUT, %s GET, %s others; %s sent, %s received", r.Since.Local().Format(time.TimeOnly), humanize.Comma(r.Put), humanize.Comma(r.Get),
+	return fmt.Sprintf("since %s: %s PUT, %s GET, %s others; %s sent, %s received", human.Time(r.Since), humanize.Comma(r.Put), humanize.Comma(r.Get),
 		humanize.Comma(r.Head+r.Delete+r.List), human.Size(r.Sent), human.Size(r.Received))
-}
-
-// formatMinute formats a time to the minute. It returns "-" for the zero time.
-func formatMinute(t time.Time) string {
-	if t.IsZero() {
-		return "-"
-	}
-	return t.Local().Format("2006-01-02 15:04")
 }

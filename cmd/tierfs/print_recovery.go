@@ -2,7 +2,6 @@ package main
 
 import (
 	"strings"
-	"time"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/base/human"
@@ -13,7 +12,7 @@ func (t statusTable) recoveryTest(r *admin.RecoveryTest) {
 	switch {
 	case r == nil:
 	case r.State == "passed":
-		t.row("recovery test", "passed at %s, for %s", r.Time.Local().Format(time.DateTime), human.Quantity(int64(r.Partitions), "partition"))
+		t.row("recovery test", "passed at %s, for %s", human.Time(r.Time), human.Quantity(int64(r.Partitions), "partition"))
 	default:
 		t.row("recovery test", "%s: %s", strings.ReplaceAll(r.State, "_", " "), r.Why)
 	}

@@ -92,7 +92,7 @@ func (t statusTable) traffic(s *admin.Status) {
 	}
 	for _, b := range s.BrokerStarts {
 		t.row("broker startup", "process %d, since %s: %s opened, %s of evicted data read", b.PID,
-			b.Since.Local().Format(time.DateTime), human.Quantity(b.SegmentsOpened, "segment"), human.Size(b.EvictedBytesRead))
+			human.Time(b.Since), human.Quantity(b.SegmentsOpened, "segment"), human.Size(b.EvictedBytesRead))
 	}
 	t.kafka(s.Kafka)
 	t.seeding(s.Seeding)
@@ -165,7 +165,7 @@ func uploadState(s *admin.Status) string {
 	case s.UploadStalled:
 		return because("stalled", s.UploadStalledWhy) + "; "
 	case s.Paused && !s.PausedSince.IsZero():
-		return "paused since " + s.PausedSince.Local().Format(time.DateTime) + "; "
+		return "paused since " + human.Time(s.PausedSince) + "; "
 	case s.Paused:
 		return "paused; "
 	}
@@ -224,7 +224,7 @@ func printTopics(w io.Writer, topics []admin.Topic, compressed bool) error {
 		}
 		fmt.Fprintf(table, "%s\t%d\t%d\t%s\t%s\t%s%s\t%s\t%s\t%s\t%s\n", printable(t.Name), t.Partitions, segments,
 			human.Size(t.LocalBytes), human.Size(t.RemoteBytes), when(compressed, human.Size(t.StoredBytes)+"\t"),
-			human.Size(t.LagBytes), human.Size(t.CachedBytes), formatMinute(t.OldestLocal), orElse(t.Rule, "-"), health.ReasonLabel(t.Why))
+			human.Size(t.LagBytes), human.Size(t.CachedBytes), human.Minute(t.OldestLocal), orElse(t.Rule, "-"), health.ReasonLabel(t.Why))
 	}
 	fmt.Fprintln(table, sizeLegend+"CACHED: the part of REMOTE that is in the chunk cache."+
 		when(compressed, "\nSTORED: the objects of all uploaded and remote segments, after compression."))

@@ -1,2 +1,2 @@
-// Package human formats sizes, counts and errors for the messages that people read.
+// Package human formats sizes, counts, times and errors for the messages that people read.
 package human

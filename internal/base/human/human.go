@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"strings"
+	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
@@ -31,6 +32,17 @@ func Percent(part, whole float64) string {
 // Segments formats a number of segments and their total size.
 func Segments(n, bytes int64) string {
 	return english.Plural(int(n), "segment", "") + ", " + Size(bytes)
+}
+
+// Time formats a time in UTC as one word, which every flag that takes a time accepts.
+func Time(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
+// Minute is like Time without the seconds, for tables. It returns "-" for the zero time.
+func Minute(t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return t.UTC().Format("2006-01-02T15:04Z")
 }
 
 // WithAdvice appends advice in parentheses to a problem, unless the advice is empty.

@@ -108,18 +108,3 @@ func WarmCaches(ctx context.Context, targets []CacheTarget, since time.Time, pro
 	}
 	return sum, nil
 }
-
-// ParseTime reads an RFC 3339 time with or without seconds, a date in now's time zone, or a
-// duration before now.
-func ParseTime(text string, now time.Time) (time.Time, error) {
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", time.DateOnly} {
-		if t, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
-			return t, nil
-		}
-	}
-	d, err := config.ParseDuration(text)
-	if err != nil || d < 0 || d == config.Unlimited {
-		return time.Time{}, fmt.Errorf("%q is not a time (2026-03-01T08:00:00Z), a date (2026-03-01) or a duration (6h)", text)
-	}
-	return now.Add(-d.Std()), nil
-}

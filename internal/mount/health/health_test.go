@@ -90,7 +90,7 @@ var problemCases = map[string]struct {
 			{Topic: "carts"},
 		}
 		s.MoreLostRecords = 3
-	}, "orders lost 9|until 2026-12-20 04:00 UTC|earlier losses: carts|`tierfs attach --at`|topics --from s3://logs/kafka-1 --history` lists 4 more"},
+	}, "orders lost 9|until 2026-12-20T04:00Z|earlier losses: carts|`tierfs attach --at`|topics --from s3://logs/kafka-1 --history` lists 4 more"},
 	"point-delayed": {func(s *admin.Status) {
 		s.Kafka = &admin.KafkaConnection{Captured: now, PointDelay: "the transaction at offset 7 of out-0 is open", PointDelayed: now.Add(-time.Hour)}
 	}, "out-0|find-hanging"},

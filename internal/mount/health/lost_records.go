@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/base/human"
 	"github.com/tierfs/tierfs/internal/base/text"
 )
 
@@ -46,5 +47,5 @@ func LostText(l admin.LostRecords) string {
 	if l.RecoverableUntil.IsZero() {
 		return l.Description + "; the records cannot be recovered, because they are not in backup.history"
 	}
-	return l.Description + "; the records can be recovered until " + l.RecoverableUntil.UTC().Format("2006-01-02 15:04 UTC")
+	return l.Description + "; the records can be recovered until " + human.Minute(l.RecoverableUntil)
 }

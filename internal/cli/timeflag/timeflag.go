@@ -1,0 +1,94 @@
+// Package timeflag parses the values of flags that take a time. It accepts what tierfs, date(1) and
+// Kafka's tools print, and what people type. It never guesses: a text with several meanings is an
+// error that lists them.
+package timeflag
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/config"
+)
+
+// ErrAmbiguous means that a text can denote several times.
+var ErrAmbiguous = errors.New("is ambiguous")
+
+// Parse returns the time that text denotes. The location of now is the machine's time zone. A date
+// without a time of day means midnight in dateZone.
+func Parse(text string, now time.Time, dateZone *time.Location) (time.Time, error) {
+	plain := strings.Trim(strings.Join(strings.Fields(text), " "), `[]()"`)
+	if t, ok := relative(plain, now); ok {
+		return t.UTC(), nil
+	}
+	if t, ok := sinceEpoch(plain); ok {
+		return t.UTC(), nil
+	}
+	candidates, err := calendar(plain, now, dateZone)
+	if err != nil {
+		return time.Time{}, fmt.Errorf("%q %w", text, err)
+	}
+	slices.SortStableFunc(candidates, time.Time.Compare)
+	candidates = slices.CompactFunc(candidates, time.Time.Equal)
+	switch len(candidates) {
+	case 0:
+		const examples = "a time (2026-03-01T08:00:00Z), a date (2026-03-01) or a duration (6h)"
+		return time.Time{}, fmt.Errorf("%q is not %s", text, examples)
+	case 1:
+		return candidates[0].UTC(), nil
+	}
+	var spellings []string
+	for _, t := range candidates {
+		spellings = append(spellings, t.Format(time.RFC3339Nano))
+	}
+	return time.Time{}, fmt.Errorf("%q %w; write %s", text, ErrAmbiguous, strings.Join(spellings, " or "))
+}
+
+var (
+	agoSuffix     = regexp.MustCompile(`(?i) ago$`)
+	article       = regexp.MustCompile(`(?i)^an? `)
+	monthsOrYears = regexp.MustCompile(`(?i)^(\d{1,3}) ?(month|year)s?$`)
+)
+
+// relative parses "now", and a duration before now such as "6h", "PT6H" or "an hour ago".
+func relative(text string, now time.Time) (time.Time, bool) {
+	if strings.EqualFold(text, "now") {
+		return now, true
+	}
+	text = agoSuffix.ReplaceAllString(text, "")
+	text = article.ReplaceAllString(text, "1 ")
+	if m := monthsOrYears.FindStringSubmatch(text); m != nil {
+		months, _ := strconv.Atoi(m[1])
+		if strings.EqualFold(m[2], "year") {
+			months *= 12
+		}
+		return now.UTC().AddDate(0, -months, 0), true
+	}
+	d, err := config.ParseDuration(text)
+	if err != nil || d < 0 || d == config.Unlimited {
+		return time.Time{}, false
+	}
+	return now.Add(-d.Std()), true
+}
+
+// epochNumber matches seconds, milliseconds, microseconds or nanoseconds since 1970, with the
+// prefixes of date(1) and of Kafka's console consumer. The number of digits shows the unit.
+var epochNumber = regexp.MustCompile(`(?i)^(@|CreateTime: ?|LogAppendTime: ?)?(\d{10})((?:\d{3}){0,3}|\.\d{1,9})$`)
+
+func sinceEpoch(text string) (time.Time, bool) {
+	m := epochNumber.FindStringSubmatch(text)
+	if m == nil {
+		return time.Time{}, false
+	}
+	if _, err := time.Parse("2006010215", text); err == nil && text[0] == '2' {
+		return time.Time{}, false // 2026030108 is rather an hour of 2026 than a second of 2034
+	}
+	seconds, _ := strconv.ParseInt(m[2], 10, 64)
+	fraction := strings.TrimPrefix(m[3], ".") + "000000000"
+	nanoseconds, _ := strconv.ParseInt(fraction[:9], 10, 64)
+	return time.Unix(seconds, nanoseconds), true
+}
