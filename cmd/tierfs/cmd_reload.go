@@ -2,39 +2,26 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/cli/mountctl"
 )
 
 func reloadCommand(p *program) *cobra.Command {
-	var asJSON bool
+	var asJSON, restart bool
 	cmd := p.onMountPoint("reload [MOUNTPOINT]", "Reload the settings of a running mount",
 		func(ctx context.Context, c *admin.Client) error {
-			result, err := c.Reload(ctx)
-			if err != nil {
-				return err
-			}
-			for _, warning := range result.Warnings {
-				p.warn(warning)
-			}
-			if asJSON {
-				err = printJSON(p.stdout, result)
-			} else {
-				err = printReloaded(p.stdout, result)
-			}
-			if err == nil && (result.Failed != "" || result.KeyError != "") {
-				return errFound
-			}
-			return err
+			return p.reload(ctx, c, restart, asJSON)
 		})
 	cmd.Long = `Read the mount's settings file again, together with the flags and the environment that it started
-with. The output says for each changed setting whether it applies now, after the next upgrade, or
-after the next mount. If any setting is invalid, nothing changes. SIGHUP does the same, and logs
-the result.
+with. The output says for each changed setting whether it applies now, with --restart, or after the
+next mount. If any setting is invalid, nothing changes. SIGHUP also reloads, and logs the result.
 
 New credentials, certificates and proxies are tested first. If the store rejects them or is
 unreachable, nothing changes.
@@ -42,9 +29,54 @@ unreachable, nothing changes.
 The encryption identity and the store keys are read again. If the key is missing or wrong, the exit
 status is 1, and the mount uploads and evicts nothing until that is fixed.`
 	cmd.Example = `  # Apply changes to /etc/tierfs/tierfs.toml while the broker runs
-  tierfs reload /var/lib/kafka`
+  tierfs reload /var/lib/kafka
+
+  # Also apply those that need a new daemon, such as backup.enabled
+  tierfs reload --restart /var/lib/kafka`
+	cmd.Flags().BoolVar(&restart, "restart", false, "then start a new daemon of the same binary, while the broker keeps running")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")
 	return cmd
+}
+
+func (p *program) reload(ctx context.Context, c *admin.Client, restart, asJSON bool) error {
+	result, err := c.Reload(ctx)
+	if err != nil {
+		return err
+	}
+	for _, warning := range result.Warnings {
+		p.warn(warning)
+	}
+	var restartErr error
+	if restart {
+		restartErr = p.restartDaemon(ctx, c, &result)
+	}
+	if asJSON {
+		err = printJSON(p.stdout, result)
+	} else {
+		err = printReloaded(p.stdout, result)
+	}
+	if err := errors.Join(restartErr, err); err != nil {
+		return err
+	}
+	if result.Failed != "" || result.KeyError != "" {
+		return errFound
+	}
+	if restart && len(result.AtMount) > 0 {
+		return errors.New("some settings need a new mount; stop the broker, unmount, and mount again")
+	}
+	return nil
+}
+
+// restartDaemon starts a new daemon, and records in result which settings that has applied.
+func (p *program) restartDaemon(ctx context.Context, c *admin.Client, result *admin.Reloaded) error {
+	restarted, err := mountctl.Restart(ctx, c)
+	if err != nil {
+		return fmt.Errorf("the settings were reloaded, but the restart failed: %w", err)
+	}
+	fmt.Fprintf(p.stderr, "restarted the daemon in %s\n", restarted.Took.Round(time.Millisecond))
+	result.Applied = append(result.Applied, result.AtUpgrade...)
+	result.AtUpgrade = nil
+	return nil
 }
 
 func printReloaded(w io.Writer, result admin.Reloaded) error {
@@ -53,7 +85,9 @@ func printReloaded(w io.Writer, result admin.Reloaded) error {
 		when string
 		list []admin.ChangedSetting
 	}{
-		{"changed", result.Applied}, {"changes with the next `tierfs upgrade`", result.AtUpgrade}, {"changes with the next mount", result.AtMount},
+		{"changed", result.Applied},
+		{"changes with `tierfs reload --restart`", result.AtUpgrade},
+		{"changes with the next mount", result.AtMount},
 	} {
 		for _, s := range of.list {
 			text += fmt.Sprintf("%s: %s\n", of.when, s)

@@ -48,7 +48,7 @@ changed: retention.disk_high_percent = 99 (was 98)
 changed: retention.topic = [orders: unlimited, 0 B] (was [])
 changed: admin.listen = "127.0.0.1:0" (was "")
 `
-	const later = `changes with the next ` + "`tierfs upgrade`" + `: cache.memory = "32 MiB" (was "64 MiB")
+	const later = `changes with ` + "`tierfs reload --restart`" + `: cache.memory = "32 MiB" (was "64 MiB")
 `
 	const last = `changes with the next mount: store.volume = "other" (was "")
 `
@@ -73,11 +73,11 @@ changed: admin.listen = "127.0.0.1:0" (was "")
 
 	w.fails(1, []string{`no topic matches "clcks"`, "tierfs status --topics"}, "evict", "--topic", "clcks", w.backingDir)
 
-	w.must("upgrade", w.backingDir)
+	w.wantOutput(1, "changed: cache.memory|restarted the daemon|need a new mount", "reload", "--restart", w.backingDir)
 	high(99)
 	wantHealthy()
 	if out := w.must("reload", w.backingDir); out != last {
-		t.Errorf("after an upgrade: got\n%s", out)
+		t.Errorf("after a restart: got\n%s", out)
 	}
 
 	taken, err := net.Listen("tcp", "127.0.0.1:0")

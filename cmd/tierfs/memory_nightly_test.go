@@ -44,7 +44,7 @@ func TestMemoryLimitAfterStart(t *testing.T) {
 			w := newWorld(t, 1)
 			group := impose(w)
 			w.daemon.await(t, "the memory limit has changed", 1)
-			if out := w.run("status", w.backingDir).stdout; !strings.Contains(out, group.limit) || !strings.Contains(out, "tierfs upgrade") {
+			if out := w.run("status", w.backingDir).stdout; !strings.Contains(out, group.limit) || !strings.Contains(out, "tierfs reload --restart") {
 				t.Errorf("the status does not warn:\n%s", out)
 			}
 			group.write(w)

@@ -19,6 +19,7 @@ func TestPathIsNotUTF8(t *testing.T) {
 	w.mount()
 	w.must("evict", "--all", w.backingDir)
 	w.must("upgrade", w.backingDir)
+	w.must("reload", "--restart", w.backingDir)
 	if out := w.must("status", w.backingDir); !strings.HasPrefix(out, "OK ") {
 		t.Errorf("the status is\n%s", out)
 	}

@@ -15,7 +15,7 @@ func (t statusTable) backup(s *admin.Status) {
 		t.row("backup", "%s", backupText(s.Backup))
 		if s.Kafka == nil && s.Backup.State != "unsupported" && s.Backup.State != "deleting" {
 			t.row("cluster state", "not saved: a lost cluster would lose group offsets, topic settings and ACLs; "+
-				"set kafka.bootstrap_servers, and run `tierfs reload` and `tierfs upgrade`")
+				"set kafka.bootstrap_servers, and run `tierfs reload --restart`")
 		}
 	case s.Layout == string(layout.Kafka) || s.Layout == "":
 		t.row("backup", "off: a lost cluster would lose the records that are not uploaded, compacted topics, group offsets, "+

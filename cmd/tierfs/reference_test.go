@@ -113,7 +113,7 @@ func flagRows(c *cobra.Command) (rows []flagRow) {
 
 // settingsReference has a table for each section of the settings file.
 func settingsReference() string {
-	needs := map[config.Effect]string{config.AtOnce: "reload", config.AtUpgrade: "upgrade", config.AtMount: "mount"}
+	needs := map[config.Effect]string{config.AtOnce: "reload", config.AtUpgrade: "restart", config.AtMount: "mount"}
 	var b strings.Builder
 	section := ""
 	for _, k := range config.Keys() {

@@ -32,11 +32,27 @@ func Upgrade(ctx context.Context, c *admin.Client, skipKeyCheck bool) (Upgraded,
 	return upgradeTo(ctx, c, binary, skipKeyCheck)
 }
 
+// Restart replaces a mount's daemon with a new one of the same binary, even if a package has
+// replaced that file since.
+func Restart(ctx context.Context, c *admin.Client) (Upgraded, error) {
+	return takeOver(ctx, c, admin.UpgradeRequest{Binary: "/proc/self/exe"}) // the daemon opens the path
+}
+
 func upgradeTo(ctx context.Context, c *admin.Client, binary string, skipKeyCheck bool) (Upgraded, error) {
 	request := admin.UpgradeRequest{Binary: binary}
 	if skipKeyCheck {
 		request.Binary = daemon.WithoutKeyCheck(binary)
 	}
+	u, err := takeOver(ctx, c, request)
+	if err == nil && u.After.Binary != binary {
+		return Upgraded{}, fmt.Errorf("%s: %s did not take the mount over, and %s continues to serve it; see the mount's log",
+			u.After.Mountpoint, binary, u.After.Binary)
+	}
+	return u, err
+}
+
+// takeOver sends the request, and waits until a new daemon serves the mount.
+func takeOver(ctx context.Context, c *admin.Client, request admin.UpgradeRequest) (Upgraded, error) {
 	before, err := c.Status(ctx, false)
 	if err != nil {
 		return Upgraded{}, err
@@ -55,8 +71,6 @@ func upgradeTo(ctx context.Context, c *admin.Client, binary string, skipKeyCheck
 		case err != nil || after.Takeovers == before.Takeovers:
 			time.Sleep(5 * time.Millisecond) // the exec closes connections to the old binary
 			continue
-		case after.Binary != binary:
-			return Upgraded{}, fmt.Errorf("%s: %s did not take the mount over, and %s continues to serve it; see the mount's log", after.Mountpoint, binary, after.Binary)
 		}
 		return Upgraded{Before: before, After: after, Took: time.Since(began)}, nil
 	}

@@ -43,7 +43,7 @@ func backupFails(m mount) finding {
 	case b.State == "unsupported":
 		return finding{
 			problem: "backup.enabled has no effect, because the backup supports only Kafka: only sealed segments are in the store",
-			fix:     "turn backup.enabled off, and run " + m.command("upgrade"),
+			fix:     "turn backup.enabled off, and run " + m.command("reload --restart"),
 			detail:  b.Error,
 		}
 	case !b.LastRound.IsZero() || m.Paused || !m.Store.Reachable || !m.Owner || backupBehind(m).problem != "" || !m.lasts(m.Started, 5*time.Minute):

@@ -73,7 +73,7 @@ var problemCases = map[string]struct {
 	"partition-file":         {func(s *admin.Status) { s.NotEvictableBytes["its .tierfs-partition cannot be read"] = 1 << 30 }, ".tierfs-partition|backup"},
 	"memory-limit": {func(s *admin.Status) {
 		s.Host = admin.Host{MemoryLimit: 160 << 20, MemoryLimitFile: "/g/memory.max", MemoryNeeds: admin.NeedsTakeover}
-	}, "160 MiB|/g/memory.max|tierfs upgrade /var/lib/kafka"},
+	}, "160 MiB|/g/memory.max|tierfs reload --restart /var/lib/kafka"},
 	"sys-read-only": {func(s *admin.Status) {
 		s.Host.SysReadOnly = true
 	}, "write-back|read-ahead|--privileged|remount,rw"},

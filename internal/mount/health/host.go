@@ -38,7 +38,7 @@ func memoryLimit(m mount) finding {
 	case admin.NeedsTakeover:
 		return finding{
 			problem: limit + ", but the buffers for reads of evicted data were sized for a higher limit: many concurrent reads can exhaust the memory",
-			fix:     m.command("upgrade") + " restarts the daemon with smaller buffers while the broker keeps running; or raise the limit",
+			fix:     m.command("reload --restart") + " restarts the daemon with smaller buffers while the broker keeps running; or raise the limit",
 		}
 	}
 	return finding{}

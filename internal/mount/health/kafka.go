@@ -20,7 +20,7 @@ func kafkaConnection(m mount) finding {
 	case k.Cause == "settings":
 		f.problem = "the settings of the connection to Kafka are wrong, so tierfs cannot read the cluster state"
 		f.fix = "correct the file of kafka.command_config, which tierfs reads again by itself; after a change of the [kafka] settings, run " +
-			m.command("reload") + " and " + m.command("upgrade")
+			m.command("reload --restart")
 	case k.Cause == "" && m.lasts(cmp.Or(k.Captured, m.Started), 2*interval+kafkaGrace):
 		f.problem = "the cluster state from Kafka is out of date"
 		f.since = k.Captured

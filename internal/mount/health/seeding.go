@@ -37,7 +37,7 @@ func bootstrapLocal(m mount) finding {
 	return finding{
 		problem: "kafka.bootstrap_servers leads only to this broker, which does not respond while it starts: " +
 			"after a disk replacement no replica would be seeded, and Kafka would copy every log to the new disk",
-		fix: fmt.Sprintf("add other brokers, as in kafka.bootstrap_servers = %q, and run %s and %s",
-			m.Seeding.SuggestedBootstrap, m.command("reload"), m.command("upgrade")),
+		fix: fmt.Sprintf("add other brokers, as in kafka.bootstrap_servers = %q, and run %s",
+			m.Seeding.SuggestedBootstrap, m.command("reload --restart")),
 	}
 }

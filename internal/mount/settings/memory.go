@@ -66,7 +66,7 @@ func LimitCacheMemory(o *chunkcache.Options, c *config.Config, limits *cgroup.Wa
 	o.Buffers = FetchMemory(c, limit)
 	if o.Buffers < int64(c.Fetch.Memory) {
 		log.Warn("fetch.memory exceeds half of the machine's or the cgroup's memory, so downloads use less; "+
-			"lower it, and run `tierfs reload` and `tierfs upgrade`",
+			"lower it, and run `tierfs reload --restart`",
 			"configured", c.Fetch.Memory.String(), "used", human.Size(o.Buffers), alert.Event())
 	}
 	o.BufferLimiter = cacheShare{total: o.Buffers, isAuto: c.Fetch.Memory == config.BytesAuto, others: readahead.Of(o.Store), limits: limits}

@@ -29,7 +29,7 @@ const (
 	indexDelay = 15 * time.Minute
 
 	backupPath   = backing.StateDir + "/" + backing.TailsFile
-	backupRemedy = "restore the object; or delete it if it exists, and mount or run `tierfs upgrade`: " +
+	backupRemedy = "restore the object; or delete it if it exists, and mount or run `tierfs reload --restart`: " +
 		"the backup then uploads the records that are still local again"
 )
 
