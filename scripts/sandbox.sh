@@ -40,19 +40,17 @@ trim() {
     fstrim -- "$root"
   done
 }
+if [ "$flush" = no ] && ! no_flush; then
+  echo "note: no loop device could be mounted, so the tests run more slowly on the disk" >&2
+  flush=yes
+fi
+if [ "$memory" = yes ] && ! mount -t tmpfs -o mode=755,size=80% memory "$root"; then
+  echo "note: no tmpfs could be mounted, so the tests run more slowly on the disk" >&2
+  memory=no
+fi
 if [ "$flush" = no ]; then
-  no_flush || {
-    rmdir -- "$root"
-    exit 1
-  }
   trim >/dev/null 2>&1 &
   trimmer=$!
-fi
-if [ "$memory" = yes ]; then
-  mount -t tmpfs -o mode=755,size=80% memory "$root" || {
-    rmdir -- "$root"
-    exit 1
-  }
 fi
 chmod 755 "$root" # tests act as other users, too
 
