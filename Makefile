@@ -16,7 +16,7 @@ KAFKA_LIBS := build/kafka/libs
 DRIVER_SRC := $(wildcard integration/internal/kafka/driver/*.java)
 VERSITYGW := objstore/s3/s3test/versitygw
 
-.PHONY: build compiled reference setup lint lint-clients test test-ci test-all ci test-kernels test-systemd test-kubernetes test-stores test-iggy demo status-page bench bench-cold soak fuzz clean packages test-packages
+.PHONY: build compiled reference setup lint lint-clients test test-ci test-all ci test-kernels test-systemd test-kubernetes test-stores test-iggy demo status-page bench bench-cold soak fuzz clean packages test-packages release publish
 
 # The binary is built without cgo, so it needs no libc.
 build:
@@ -32,6 +32,8 @@ compiled:
 # Installs Debian packages, Kafka's jars, the client driver with a class archive, an S3 server, an
 # Azure Blob Storage emulator, promtool, DuckDB, and other Kafka client libraries.
 setup: build/packages.stamp build/kafka/libs.stamp build/kafka/archive.stamp build/versitygw build/azurite.stamp build/promtool build/duckdb build/clients/classes.stamp
+	@[ -e build/kafka/classes.jsa ] || echo "note: Kafka's class archive could not be created, so the tests run" \
+		"more slowly without it; to try again, remove build/kafka/archive.stamp" >&2
 
 build/packages.stamp: scripts/packages.sh | build/java.stamp
 	@mkdir -p $(@D)
@@ -76,9 +78,9 @@ build/kafka/classes.stamp: $(DRIVER_SRC) build/kafka/libs.stamp
 	mv build/kafka/driver.new build/kafka/driver.jar
 	@touch $@
 
-# With the class archive, a JVM starts in about two thirds of the time.
+# With the class archive, a JVM starts in about two thirds of the time. The tests also run without it.
 build/kafka/archive.stamp: build/kafka/classes.stamp scripts/kafka-archive.sh
-	scripts/kafka-archive.sh build/kafka
+	scripts/kafka-archive.sh build/kafka || rm -f build/kafka/classes.jsa
 	@touch $@
 
 build/versitygw: $(wildcard $(VERSITYGW)/*)
@@ -88,7 +90,7 @@ build/azurite.stamp: scripts/azurite.sh | build/packages.stamp
 	scripts/azurite.sh build/azurite
 	@touch $@
 
-build/promtool: scripts/promtool.sh
+build/promtool: scripts/promtool.sh | build/packages.stamp
 	scripts/promtool.sh $@
 
 build/duckdb: scripts/duckdb.sh | build/packages.stamp
@@ -234,6 +236,17 @@ soak: setup build/kafka-3.9.stamp build/kerberos.stamp fuzz
 packages:
 	rm -rf build/dist
 	VERSION=$(VERSION) packaging/build.sh build/dist $(or $(ARCHS),amd64 arm64)
+
+# The packages and images, with the Helm chart, the release notes and checksums.
+release: packages
+	packaging/release.sh build/dist $(VERSION)
+
+# Builds the release of the tagged commit, and publishes it with the GitHub CLI.
+publish:
+	@git tag --points-at HEAD | grep -qxF 'v$(VERSION)' && [ -z "$$(git status --porcelain)" ] || { \
+		echo "make publish needs a clean checkout of the tag v$(VERSION); see CONTRIBUTING.md" >&2; exit 2; }
+	$(MAKE) release
+	gh release create v$(VERSION) --verify-tag --notes-file build/dist/NOTES.md build/dist/tierfs* build/dist/SHA256SUMS
 
 # Installs, upgrades and removes the packages on copies of this machine, runs the arm64 binaries, and
 # tests `go install`.

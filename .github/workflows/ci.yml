@@ -12,20 +12,19 @@ permissions:
 
 jobs:
   ci:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 180
-    # The tests install Debian packages, mount file systems and attach loop devices as root.
-    container:
-      image: golang:1.26-bookworm
-      options: --privileged --init --volume /dev:/dev --volume /mnt:/scratch
-    env:
-      TMPDIR: /scratch # a real disk, not the container's overlay file system
-    steps:
-      - uses: actions/checkout@v4.2.2
-        with:
-          fetch-depth: 0 # the compatibility tests build the released commits
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
-        if: github.event_name != 'schedule'
-      - run: make test-all
-        if: github.event_name == 'schedule'
+    if: github.event_name != 'schedule'
+    uses: ./.github/workflows/suite.yml
+    with:
+      target: ci
+
+  # test-kubernetes is missing because it needs cgroup v1, which hosted runners lack. test-kernels
+  # includes the tests of test-systemd.
+  nightly:
+    if: github.event_name == 'schedule'
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [test-all, test-packages, test-stores, test-kernels]
+    uses: ./.github/workflows/suite.yml
+    with:
+      target: ${{ matrix.target }}

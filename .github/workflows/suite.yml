@@ -1,0 +1,34 @@
+name: Suite
+
+on:
+  workflow_call:
+    inputs:
+      target:
+        description: The make target to run
+        type: string
+        required: true
+
+permissions:
+  contents: read
+
+jobs:
+  make:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    # The tests install Debian packages, mount file systems and attach loop devices as root.
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged --init --volume /dev:/dev --volume /mnt:/scratch
+    env:
+      TMPDIR: /scratch # a real disk, not the container's overlay file system
+      TARGET: ${{ inputs.target }}
+    steps:
+      - uses: actions/checkout@v4.2.2
+        with:
+          fetch-depth: 0 # the compatibility tests build the released commits
+      - uses: mamba-org/setup-micromamba@v2.0.5
+        if: inputs.target == 'test-stores'
+        with:
+          init-shell: none
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: make "$TARGET"
