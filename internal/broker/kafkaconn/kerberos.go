@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -31,6 +33,9 @@ var (
 	// principalName matches a name with an optional realm.
 	principalName = regexp.MustCompile(`^([^\s@=]+)(?:@([^\s@=]+))?$`)
 	keytabScheme  = regexp.MustCompile(`^(?i:file:)`)
+	// missingVersion matches the library's error for a key version that the keytab lacks. The library
+	// has no other way to tell which version the KDC has named.
+	missingVersion = regexp.MustCompile(`matching key not found in keytab.* kvno: (-?[1-9]\d*) `)
 )
 
 // gssapi is the SASL mechanism for Kerberos with a keytab.
@@ -110,7 +115,10 @@ func (*gssapi) Name() string { return "GSSAPI" }
 // expire, and the library's renewal goroutine ends with the call. The library ignores ctx, but gives
 // up on a KDC after 5 seconds, and neither a canceled request nor closing the client waits for it.
 func (g *gssapi) Authenticate(ctx context.Context, address string) (sasl.Session, []byte, error) {
-	session, first, err := g.login(ctx, strings.ToLower(address))
+	session, first, err := g.login(ctx, strings.ToLower(address), g.keytab)
+	if keys := g.renumberedKeys(err); keys != nil {
+		session, first, err = g.login(ctx, strings.ToLower(address), keys)
+	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("cannot get a Kerberos ticket as %s@%s for the service %s on %s (check the keytab, and the KDCs in %s): %w",
 			g.user, g.realm, g.service, address, g.conf.path, err)
@@ -118,7 +126,27 @@ func (g *gssapi) Authenticate(ctx context.Context, address string) (sasl.Session
 	return session, first, nil
 }
 
-func (g *gssapi) login(ctx context.Context, address string) (_ sasl.Session, _ []byte, err error) {
+// renumberedKeys returns the keys under the version that a login has failed to find, or nil after any
+// other outcome. The versions in a keytab that was made from a password are arbitrary, so Java then
+// uses the newest key. The timestamps still say which one that is.
+func (g *gssapi) renumberedKeys(failure error) *keytab.Keytab {
+	match := missingVersion.FindStringSubmatch(fmt.Sprint(failure))
+	if match == nil {
+		return nil
+	}
+	version, err := strconv.ParseInt(match[1], 10, 64)
+	if err != nil {
+		return nil
+	}
+	keys := keytab.New()
+	keys.Entries = slices.Clone(g.keytab.Entries)
+	for i := range keys.Entries {
+		keys.Entries[i].KVNO = uint32(version)
+	}
+	return keys
+}
+
+func (g *gssapi) login(ctx context.Context, address string, keys *keytab.Keytab) (_ sasl.Session, _ []byte, err error) {
 	// The library indexes some parts of a response without checking their length, and a faulty KDC
 	// must not crash a mount.
 	defer func() {
@@ -127,7 +155,7 @@ func (g *gssapi) login(ctx context.Context, address string) (_ sasl.Session, _ [
 		}
 	}()
 	// Active Directory fails the library's negotiation of FAST.
-	c := client.NewWithKeytab(g.user, g.realm, g.keytab, g.conf.forLibrary(g.keyTypes), client.DisablePAFXFAST(true))
+	c := client.NewWithKeytab(g.user, g.realm, keys, g.conf.forLibrary(g.keyTypes), client.DisablePAFXFAST(true))
 	defer c.Destroy()
 	return kerberos.Auth{Client: c, Service: g.service}.AsMechanism().Authenticate(ctx, address)
 }
