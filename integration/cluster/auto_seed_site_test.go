@@ -47,12 +47,15 @@ func newSeedSite(t *testing.T, version string) *seedSite {
 	}
 	s.options.Store, s.proxy = fixture.FaultyStore(t)
 	s.options.Store.Env = append(s.options.Store.Env, "TIERFS_CRASHPOINTS="+s.orders)
-	if version != "current" {
-		var err error
+	var err error
+	switch version {
+	case "3.9":
 		s.options.Install, err = fixture.Install.Previous()
-		if err != nil {
-			t.Fatal(err)
-		}
+	case "ZooKeeper":
+		s.options.Install, err = fixture.Install.WithZooKeeper()
+	}
+	if err != nil {
+		t.Fatal(err)
 	}
 	s.Cluster = fixture.NewCluster(t, 2, s.options)
 	s = s.in(t)

@@ -46,6 +46,16 @@ func TestAutoSeed(t *testing.T) {
 	}
 }
 
+// With ZooKeeper, a broker creates a log before its metadata has the replica.
+func TestAutoSeedWithZooKeeper(t *testing.T) {
+	t.Parallel()
+	s := newSeedSite(t, "ZooKeeper")
+	s.reassignment()
+	s.canceledMove()
+	s.recreatedTopic()
+	s.emptyDisk()
+}
+
 func (s *seedSite) reassignment() {
 	newTopic := s.counts("not_stored", 0)
 	s.MustDo("create", "topic=hot", "partitions=2", "brokers=2,1", "config.file.delete.delay.ms=100")

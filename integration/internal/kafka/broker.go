@@ -135,6 +135,9 @@ func (b *Broker) serverProperties() map[string]string {
 	if b.config.TLS {
 		b.addTLS(p)
 	}
+	if b.install.zooKeeper {
+		p = b.withZooKeeper(p)
+	}
 	maps.Copy(p, b.config.Properties)
 	return p
 }
@@ -191,7 +194,8 @@ func (b *Broker) Start(ctx context.Context) error {
 	if err := b.launch(); err != nil {
 		return err
 	}
-	if err := b.output.Await(ctx, b.process, from, "Kafka Server started"); err != nil {
+	_, started := b.program()
+	if err := b.output.Await(ctx, b.process, from, started); err != nil {
 		return errors.Join(fmt.Errorf("broker: %w", err), b.Kill())
 	}
 	return nil
@@ -215,7 +219,8 @@ func (b *Broker) launch() (err error) {
 	if b.config.Measured {
 		flags = steady(heap)
 	}
-	cmd := b.install.java("INFO", append(flags, b.jvmFlags...), "kafka.Kafka", b.properties)
+	main, _ := b.program()
+	cmd := b.install.java("INFO", append(flags, b.jvmFlags...), main, b.properties)
 	cmd.Dir = b.config.Dir
 	cmd.Stdout, cmd.Stderr = b.output, b.output
 	b.process, err = child.Start(cmd)

@@ -179,6 +179,9 @@ func (d *Driver) Do(ctx context.Context, verb string, args ...string) (Reply, er
 
 // Format formats the broker's directories by Kafka's own StorageTool. Formatted ones stay as they are.
 func (d *Driver) Format(ctx context.Context, b *Broker) error {
+	if b.install.zooKeeper { // the broker formats its directories itself
+		return nil
+	}
 	id := cmp.Or(b.config.ClusterID, clusterID)
 	if b.install.old {
 		_, err := b.install.Tool(ctx, "kafka.tools.StorageTool", "format", "--config", b.properties, "--cluster-id", id, "--ignore-formatted")

@@ -26,6 +26,7 @@ type Install struct {
 	archive   string // class data archive for short-lived JVMs; empty if there is none
 	log4j     string
 	old       bool // see Previous
+	zooKeeper bool // see WithZooKeeper
 }
 
 // Locate finds the installation below the module that the current directory belongs to.

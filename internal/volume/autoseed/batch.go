@@ -48,7 +48,7 @@ func (w *brokerWait) startBatch(ctx context.Context) error {
 	var missing map[string]assignment
 	var cleanups map[string]cleanup
 	err := w.ask(ctx, func(ctx context.Context) error {
-		v, err := w.kafka.describe(ctx, nil)
+		v, err := w.kafka.describeNew(ctx, nil, w.Name)
 		if err != nil {
 			return err
 		}

@@ -61,7 +61,7 @@ func (c *catchUp) check(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, tick)
 	defer cancel()
-	v, err := c.kafka.describe(ctx, slices.Sorted(maps.Keys(topics)))
+	v, err := c.kafka.describeNew(ctx, slices.Sorted(maps.Keys(topics)), slices.Collect(maps.Keys(names))...)
 	for name := range names {
 		if err != nil {
 			c.add(name, false)

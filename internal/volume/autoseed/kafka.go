@@ -54,6 +54,10 @@ type view struct {
 	address  string                // of the volume's broker; empty if it is fenced
 	replicas map[string]assignment // by directory name
 	errors   map[string]error      // by topic
+
+	node      int32
+	zooKeeper bool                  // see zookeeper.go
+	elsewhere map[string]assignment // the other partitions; empty without ZooKeeper
 }
 
 // An assignment is a partition of which the volume's broker is a replica.
@@ -195,11 +199,14 @@ func (c *connection) metadata(ctx context.Context, client *kgo.Client, topics []
 	if id := kafkaconn.String(resp.ClusterID); id != meta["cluster.id"] {
 		return nil, fmt.Errorf("its cluster id is %q, and meta.properties has %q", id, meta["cluster.id"])
 	}
-	return viewOf(resp, int32(node)), nil
+	return viewOf(resp, int32(node), meta["broker.id"] != ""), nil
 }
 
-func viewOf(resp *kmsg.MetadataResponse, node int32) *view {
-	v := &view{replicas: map[string]assignment{}, errors: map[string]error{}}
+func viewOf(resp *kmsg.MetadataResponse, node int32, zooKeeper bool) *view {
+	v := &view{
+		replicas: map[string]assignment{}, errors: map[string]error{},
+		node: node, zooKeeper: zooKeeper, elsewhere: map[string]assignment{},
+	}
 	for _, b := range resp.Brokers {
 		if b.NodeID == node {
 			v.address = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
@@ -217,10 +224,12 @@ func viewOf(resp *kmsg.MetadataResponse, node int32) *view {
 		}
 		id := kafkaconn.TopicID(t.TopicID)
 		for _, p := range t.Partitions {
+			inSync := p.Leader == node || slices.Contains(p.ISR, node)
+			a := assignment{topic: topic, topicID: id, inSync: inSync, leaderless: p.Leader < 0}
 			if slices.Contains(p.Replicas, node) {
-				v.replicas[fmt.Sprint(topic, "-", p.Partition)] = assignment{
-					topic: topic, topicID: id, inSync: p.Leader == node || slices.Contains(p.ISR, node), leaderless: p.Leader < 0,
-				}
+				v.replicas[fmt.Sprint(topic, "-", p.Partition)] = a
+			} else if zooKeeper {
+				v.elsewhere[fmt.Sprint(topic, "-", p.Partition)] = a
 			}
 		}
 	}

@@ -3,6 +3,7 @@ package autoseed
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -44,7 +45,7 @@ func (w *brokerWait) run(ctx context.Context) {
 	if err != nil && ctx.Err() != nil {
 		err = refuse(reasonRestart, "the broker ended while it waited")
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, errNewPartition) {
 		w.copied(w.Name, err)
 	}
 	w.catchUp.add(w.Name, lags)
@@ -62,7 +63,7 @@ func (w *brokerWait) confirm(ctx context.Context) (a assignment, fenced bool, er
 	}
 	var v *view
 	err = w.ask(ctx, func(ctx context.Context) (err error) {
-		v, err = w.kafka.describe(ctx, []string{w.topic})
+		v, err = w.kafka.describeNew(ctx, []string{w.topic}, w.Name)
 		return err
 	})
 	if err != nil {
@@ -73,6 +74,8 @@ func (w *brokerWait) confirm(ctx context.Context) (a assignment, fenced bool, er
 	switch {
 	case t.err != nil:
 		err = t.err
+	case v.isNew(w.topic, w.Name):
+		err = errNewPartition
 	case !assigned:
 		err = refuse(reasonKafka, "Kafka does not list this broker among the partition's replicas")
 	case !a.inSync && a.leaderless:
@@ -84,7 +87,9 @@ func (w *brokerWait) confirm(ctx context.Context) (a assignment, fenced bool, er
 // remember keeps a response about the directory's topic.
 func (w *brokerWait) remember(v *view) *knownTopic {
 	t := &knownTopic{inSync: map[string]bool{}, used: time.Now()}
-	if err := v.errors[w.topic]; err != nil {
+	if err := v.errors[w.topic]; err != nil && v.isNew(w.topic, w.Name) {
+		t.err = errNewPartition
+	} else if err != nil {
 		t.err = refuse(reasonKafka, "Kafka does not describe the %w", err)
 	}
 	for name, a := range v.replicas {

@@ -90,7 +90,7 @@ func newWorld(t *testing.T) *world {
 		return nil
 	})
 	var err error
-	w.fake, err = kfake.NewCluster(kfake.NumBrokers(2))
+	w.fake, err = kfake.NewCluster(kfake.NumBrokers(2), kfake.ClusterID(replicatest.Group))
 	w.do(err)
 	t.Cleanup(w.fake.Close)
 	w.control(kmsg.Metadata, w.metadata)
@@ -135,6 +135,7 @@ func (w *world) control(key kmsg.Key, respond func(kmsg.Request) kmsg.Response) 
 func (w *world) metadata(req kmsg.Request) kmsg.Response {
 	w.requests++
 	resp := req.ResponseKind().(*kmsg.MetadataResponse)
+	resp.ControllerID = other
 	resp.ClusterID = new(replicatest.Group)
 	for node, address := range w.fake.ListenAddrs() {
 		host, text, _ := net.SplitHostPort(address)
