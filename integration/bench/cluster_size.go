@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/internal/rig"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
 	"github.com/tierfs/tierfs/internal/testutil/child"
@@ -199,8 +200,12 @@ func (t emptyTarget) Describe(context.Context, []string) (*attach.Cluster, error
 
 func (emptyTarget) BrokerConfigs(context.Context, int32) (map[string]string, error) { return nil, nil }
 
-func (emptyTarget) CreateTopics(context.Context, []*attachplan.Topic, bool) (map[string]error, error) {
-	return nil, nil
+func (emptyTarget) CreateTopics(context.Context, []*attachplan.Topic, bool) (attach.Creation, error) {
+	return attach.Creation{}, nil
+}
+
+func (emptyTarget) LogDirs(context.Context, int32) (kafkaconn.LogDirs, error) {
+	return kafkaconn.LogDirs{{}}, nil
 }
 
 func (emptyTarget) ACLs(context.Context) ([]attachplan.ACL, error) { return nil, nil }

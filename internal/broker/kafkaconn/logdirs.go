@@ -20,10 +20,31 @@ type LogDir struct {
 }
 
 // Usable reports whether Kafka creates new replicas in the directory.
-func (d LogDir) Usable() bool { return !d.Offline && !d.Cordoned }
+func (d LogDir) Usable() bool { return d.Obstacle() == "" }
+
+// Obstacle returns "offline" or "cordoned", or "" for a usable directory.
+func (d LogDir) Obstacle() string {
+	switch {
+	case d.Offline:
+		return "offline"
+	case d.Cordoned:
+		return "cordoned"
+	}
+	return ""
+}
 
 // LogDirs are the log directories of one broker, sorted by path.
 type LogDirs []LogDir
+
+// Find returns the directory with a path.
+func (dirs LogDirs) Find(path string) (_ LogDir, found bool) {
+	for _, d := range dirs {
+		if d.Path == path {
+			return d, true
+		}
+	}
+	return LogDir{}, false
+}
 
 // Usable returns the paths in which Kafka creates new replicas. Kafka assigns no new replica to a
 // broker that has none.
@@ -40,10 +61,8 @@ func (dirs LogDirs) Usable() (paths []string) {
 func (dirs LogDirs) Obstacles() string {
 	var parts []string
 	for _, d := range dirs {
-		if d.Offline {
-			parts = append(parts, d.Path+" is offline")
-		} else if d.Cordoned {
-			parts = append(parts, d.Path+" is cordoned")
+		if !d.Usable() {
+			parts = append(parts, d.Path+" is "+d.Obstacle())
 		}
 	}
 	return strings.Join(parts, ", ")

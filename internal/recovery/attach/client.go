@@ -140,7 +140,7 @@ func (c *Client) TopicConfigs(ctx context.Context, topics []string) (map[string]
 }
 
 // CreateTopics implements [Kafka].
-func (c *Client) CreateTopics(ctx context.Context, topics []*attachplan.Topic, validateOnly bool) (map[string]error, error) {
+func (c *Client) CreateTopics(ctx context.Context, topics []*attachplan.Topic, validateOnly bool) (Creation, error) {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.TimeoutMillis = int32(requestTimeout.Milliseconds())
 	req.ValidateOnly = validateOnly
@@ -156,10 +156,16 @@ func (c *Client) CreateTopics(ctx context.Context, topics []*attachplan.Topic, v
 	}
 	resp, err := req.RequestWith(ctx, c.raw)
 	if err != nil {
-		return nil, err
+		return Creation{}, err
 	}
 	failed := map[string]error{}
+	defaults := map[string]string{}
 	for _, t := range resp.Topics {
+		for _, one := range t.Configs {
+			if kmsg.ConfigSource(one.Source) != kmsg.ConfigSourceDynamicTopicConfig {
+				defaults[one.Name] = kafkaconn.String(one.Value)
+			}
+		}
 		switch err := codeError(t.ErrorCode, t.ErrorMessage); {
 		case t.ErrorCode == kerr.TopicAlreadyExists.Code:
 			failed[t.Topic] = ErrExists
@@ -169,24 +175,12 @@ func (c *Client) CreateTopics(ctx context.Context, topics []*attachplan.Topic, v
 			failed[t.Topic] = err
 		}
 	}
-	return failed, nil
+	return Creation{failed, defaults}, nil
 }
 
 // LogDirs implements [Kafka].
-func (c *Client) LogDirs(ctx context.Context, node int32) (dirs []string, err error) {
-	req := kmsg.NewPtrDescribeLogDirsRequest()
-	req.Topics = []kmsg.DescribeLogDirsRequestTopic{} // nil would list all partitions
-	resp, err := req.RequestWith(ctx, c.broker(node))
-	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
-	}
-	if err != nil {
-		return nil, err
-	}
-	for _, d := range resp.Dirs {
-		dirs = append(dirs, d.Dir)
-	}
-	return dirs, nil
+func (c *Client) LogDirs(ctx context.Context, node int32) (kafkaconn.LogDirs, error) {
+	return kafkaconn.DescribeLogDirs(ctx, c.raw, node)
 }
 
 // PinLogDir implements [Kafka].

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 )
@@ -30,14 +31,21 @@ func TestClient(t *testing.T) {
 
 	topics := []*attachplan.Topic{{Name: "t", Configs: map[string]string{retentionMs: "-1"}, Partitions: []attachplan.Partition{{Replicas: []int32{node}}}}}
 	for i, want := range []error{nil, nil, ErrExists} {
-		if err := must(c.CreateTopics(ctx, topics, i == 0))["t"]; !errors.Is(err, want) {
+		if err := must(c.CreateTopics(ctx, topics, i == 0)).Failed["t"]; !errors.Is(err, want) {
 			t.Fatalf("request %d: got %v, want %v", i, err, want)
 		}
 	}
 	if configs := must(c.TopicConfigs(ctx, []string{"t"}))["t"]; len(configs) != 1 || configs[retentionMs] != "-1" {
 		t.Errorf("settings: %v", configs)
 	}
-	must(c.LogDirs(ctx, node))
+	server.ControlKey(int16(kmsg.DescribeLogDirs), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		resp := req.ResponseKind().(*kmsg.DescribeLogDirsResponse)
+		resp.Dirs = []kmsg.DescribeLogDirsResponseDir{{Dir: "/data"}}
+		return resp, nil, true
+	})
+	if dirs := must(c.LogDirs(ctx, node)); len(dirs.Usable()) != 1 {
+		t.Errorf("log directories: %v", dirs)
+	}
 
 	for range 3 {
 		must(0, c.raw.ProduceSync(ctx, &kgo.Record{Topic: "t"}).FirstErr())

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/tierfs/tierfs/internal/base/human"
 )
 
 // These are the names of Kafka's settings.
@@ -22,10 +20,13 @@ const (
 	autoCreate     = "auto.create.topics.enable"
 )
 
-// checkBrokers reads the broker settings that matter to an attach.
+// checkBrokers chooses the brokers, and reads the broker settings that matter to an attach.
 func (g *generator) checkBrokers(ctx context.Context) error {
 	if len(g.drafts) == 0 {
 		return nil
+	}
+	if err := g.chooseBrokers(ctx); err != nil {
+		return err
 	}
 	var creating []string
 	for _, b := range g.cluster.Brokers {
@@ -52,10 +53,7 @@ func (g *generator) checkBrokers(ctx context.Context) error {
 
 // configure decides the settings and the replicas of each topic.
 func (g *generator) configure(context.Context) error {
-	if brokers := len(g.cluster.Brokers); g.ReplicationFactor > brokers && len(g.drafts) > 0 {
-		return fmt.Errorf("--replication-factor %d: the target cluster has only %s", g.ReplicationFactor, human.Quantity(int64(brokers), "running broker"))
-	}
-	spread := newAssigner(g.cluster.Brokers)
+	spread := newAssigner(g.brokers)
 	for _, d := range g.drafts {
 		factor := g.replicationFactor(d)
 		d.Configs = g.savedConfigs(d)
@@ -67,6 +65,7 @@ func (g *generator) configure(context.Context) error {
 		if required > factor && g.overrides(&d.Topic)[minISR] != "" {
 			d.problems = append(d.problems, fmt.Sprintf("--topic-config %s=%d exceeds the replication factor %d", minISR, required, factor))
 		} else if required > factor {
+			d.formerMinISR = required
 			d.Configs[minISR] = strconv.Itoa(factor)
 			g.remark(d.Name, "%s is lowered from %d to the replication factor %d", minISR, required, factor)
 		}
@@ -91,9 +90,9 @@ func (g *generator) replicationFactor(d *draft) int {
 		factor = d.source.storedReplicas()
 		g.remark(d.Name, "the replication factor is not saved; the store suggests %d, and --replication-factor sets another", factor)
 	}
-	if brokers := len(g.cluster.Brokers); factor > brokers {
-		g.remark(d.Name, "the replication factor is lowered from %d to %d, the number of running brokers", factor, brokers)
-		return brokers
+	if factor > len(g.brokers) {
+		d.formerFactor = factor
+		return len(g.brokers)
 	}
 	return factor
 }

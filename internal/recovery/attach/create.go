@@ -3,6 +3,7 @@ package attach
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/format/attachplan"
@@ -12,22 +13,24 @@ import (
 // with more than 10,000.
 const maxRecords = 5000
 
-// createTopics is like [Kafka.CreateTopics], but its map has only final errors. It splits a request
+// createTopics is like [Kafka.CreateTopics], but it returns only final errors. It splits a request
 // that would be too large, and retries after temporary failures. It waits for a controller mutation
 // quota without a time limit, because that wait grows with the number of partitions. The quota also
 // applies with validateOnly.
-func (t Target) createTopics(ctx context.Context, topics []*attachplan.Topic, validateOnly bool) (map[string]error, error) {
+func (t Target) createTopics(ctx context.Context, topics []*attachplan.Topic, validateOnly bool) (Creation, error) {
 	refused := map[string]error{}
+	defaults := map[string]string{}
 	for total := len(topics); len(topics) > 0; {
 		n := batchSize(topics)
 		batch := slices.Clone(topics[:n])
 		err := retry(ctx, func() error {
-			failed, err := t.Kafka.CreateTopics(ctx, batch, validateOnly)
+			response, err := t.Kafka.CreateTopics(ctx, batch, validateOnly)
 			if err != nil {
 				return err
 			}
+			maps.Copy(defaults, response.Defaults)
 			batch = slices.DeleteFunc(batch, func(topic *attachplan.Topic) bool {
-				switch why := failed[topic.Name]; {
+				switch why := response.Failed[topic.Name]; {
 				case errors.Is(why, ErrTransient):
 					err = why
 					return false
@@ -46,10 +49,10 @@ func (t Target) createTopics(ctx context.Context, topics []*attachplan.Topic, va
 			err = sleep(ctx)
 		}
 		if err != nil {
-			return nil, err
+			return Creation{}, err
 		}
 	}
-	return refused, nil
+	return Creation{refused, defaults}, nil
 }
 
 // batchSize returns how many of the first topics fit into one request. That is at least one.

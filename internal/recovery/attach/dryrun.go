@@ -46,6 +46,7 @@ func (g *generator) examine(ctx context.Context, p *Proposal) error {
 		}
 	}
 	p.Warnings = g.checkActiveGroups(ctx, slices.Concat(g.plan.Groups, trial.plan.Groups))
+	p.Warnings = append(p.Warnings, warnings(trial.plan)...)
 	return ctx.Err()
 }
 
@@ -86,13 +87,14 @@ func (g *generator) planRegardless(ctx context.Context) error {
 		g.plan.Incomplete = append(g.plan.Incomplete, human.OneLine(err))
 	}
 	g.addRemarks()
+	g.warnOfFewerReplicas()
 	g.leftOut = problems
 	return nil
 }
 
 // assignRefused gives replicas to the topics that configure has refused, so that Kafka can validate them.
 func (g *generator) assignRefused(context.Context) error {
-	spread := newAssigner(g.cluster.Brokers)
+	spread := newAssigner(g.brokers)
 	for _, d := range g.drafts {
 		factor := g.replicationFactor(d)
 		for i, p := range d.Partitions {

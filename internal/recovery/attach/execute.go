@@ -101,6 +101,7 @@ func (e *execution) finish(ctx context.Context, missing []*attachplan.Topic) err
 	}
 	if len(e.active) > 0 {
 		e.report.Notes = slices.Concat(e.report.Notes, PointNotes(e.plan), managedNotes(e.plan))
+		e.report.Warnings = warnings(e.plan)
 	}
 	e.report.conclude()
 	return nil
@@ -116,12 +117,12 @@ func (e *execution) addCreated(ctx context.Context, cluster *Cluster) error {
 			unseen = append(unseen, &e.plan.Topics[i])
 		}
 	}
-	refused, err := e.createTopics(ctx, unseen, true)
+	response, err := e.createTopics(ctx, unseen, true)
 	if err != nil {
 		return fmt.Errorf("check which topics an earlier run has created: %w", err)
 	}
 	var created []string
-	for name, why := range refused {
+	for name, why := range response.Failed {
 		if errors.Is(why, ErrExists) {
 			created = append(created, name)
 		}
@@ -237,13 +238,13 @@ func (e *execution) create(ctx context.Context, topics []*attachplan.Topic) erro
 	for _, t := range topics {
 		e.unsettled[t.Name] = true
 	}
-	refused, err := e.createTopics(ctx, topics, false)
+	response, err := e.createTopics(ctx, topics, false)
 	if err != nil {
 		return fmt.Errorf("create the topics: %w", err)
 	}
 	var raced []string
 	for _, t := range topics {
-		switch why := refused[t.Name]; {
+		switch why := response.Failed[t.Name]; {
 		case errors.Is(why, ErrExists): // by another client, or by a request whose response was lost
 			raced = append(raced, t.Name)
 		case why != nil:
@@ -278,7 +279,7 @@ func (e *execution) rejectForeign(ctx context.Context, topics []string) error {
 }
 
 // pinLogDirs tells each broker with several log directories in which of them the prepared
-// directories are. It would otherwise choose the emptiest one.
+// directories are. It would otherwise choose the emptiest one. It fails if Kafka would not use them.
 func (e *execution) pinLogDirs(ctx context.Context, topics []*attachplan.Topic) error {
 	wanted := map[int32]map[string][]Partition{} // by node id and log directory
 	for _, entry := range entriesOf(topics) {
@@ -291,21 +292,35 @@ func (e *execution) pinLogDirs(ctx context.Context, topics []*attachplan.Topic) 
 		}
 	}
 	for _, node := range slices.Sorted(maps.Keys(wanted)) {
-		dirs, err := e.Kafka.LogDirs(ctx, node)
-		if err != nil {
-			return fmt.Errorf("list the log directories of broker %d: %w", node, err)
+		if err := e.pinOnBroker(ctx, node, wanted[node]); err != nil {
+			return err
 		}
-		if len(dirs) == 1 && len(wanted[node]) == 1 {
-			continue // the paths differ if the broker is in a container
+	}
+	return nil
+}
+
+func (e *execution) pinOnBroker(ctx context.Context, node int32, wanted map[string][]Partition) error {
+	dirs, err := e.Kafka.LogDirs(ctx, node)
+	switch {
+	case err != nil:
+		return err
+	case len(dirs.Usable()) == 0:
+		return unusableError(node, dirs)
+	case len(dirs) == 1 && len(wanted) == 1:
+		return nil // the paths differ if the broker is in a container
+	}
+	for _, path := range slices.Sorted(maps.Keys(wanted)) {
+		dir, known := dirs.Find(path)
+		if !known {
+			return fmt.Errorf("broker %d creates replicas in %s, but the plan was prepared in %s; "+
+				"a broker with several log directories must use them under the paths of their mount points",
+				node, strings.Join(dirs.Usable(), ", "), path)
 		}
-		for _, dir := range slices.Sorted(maps.Keys(wanted[node])) {
-			if !slices.Contains(dirs, dir) {
-				return fmt.Errorf("broker %d has the log directories %s, but the plan was prepared in %s; "+
-					"a broker with several log directories must use them under the paths of their mount points", node, strings.Join(dirs, ", "), dir)
-			}
-			if err := e.Kafka.PinLogDir(ctx, node, dir, wanted[node][dir]); err != nil {
-				return fmt.Errorf("assign the log directory %s of broker %d: %w", dir, node, err)
-			}
+		if !dir.Usable() {
+			return unusableError(node, dirs)
+		}
+		if err := e.Kafka.PinLogDir(ctx, node, path, wanted[path]); err != nil {
+			return fmt.Errorf("assign the log directory %s of broker %d: %w", path, node, err)
 		}
 	}
 	return nil

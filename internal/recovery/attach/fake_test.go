@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 )
 
@@ -34,6 +35,7 @@ type fakeCluster struct {
 	members   map[string]bool // groups that have members
 	producers []string        // transactional ids
 	settings  map[string]string
+	defaults  map[string]string             // of topic settings, as the controller reports them
 	unknown   string                        // a topic setting that this version of Kafka does not know
 	policy    func(*attachplan.Topic) error // refuses a topic; may be nil
 	rate      float64                       // controller_mutation_rate; 0 for none
@@ -54,6 +56,8 @@ type fakeMount struct {
 	c    *fakeCluster
 	info Mount
 	dirs map[string]*fakeDir
+
+	offline, cordoned bool
 }
 
 type fakeDir struct {
@@ -176,9 +180,9 @@ func (c *fakeCluster) TopicConfigs(ctx context.Context, topics []string) (map[st
 	})
 }
 
-func (c *fakeCluster) CreateTopics(ctx context.Context, topics []*attachplan.Topic, validateOnly bool) (map[string]error, error) {
+func (c *fakeCluster) CreateTopics(ctx context.Context, topics []*attachplan.Topic, validateOnly bool) (Creation, error) {
 	failed := map[string]error{}
-	return failed, c.call(ctx, "CreateTopics", func() error {
+	return Creation{failed, c.defaults}, c.call(ctx, "CreateTopics", func() error {
 		if !validateOnly && c.beforeNew != nil {
 			c.beforeNew()
 		}
@@ -215,11 +219,14 @@ func (c *fakeCluster) throttles(t *attachplan.Topic) bool {
 	return false
 }
 
-func (c *fakeCluster) LogDirs(ctx context.Context, node int32) (dirs []string, _ error) {
+func (c *fakeCluster) LogDirs(ctx context.Context, node int32) (dirs kafkaconn.LogDirs, _ error) {
 	for _, m := range c.mounts {
 		if m.info.Node == node {
-			dirs = append(dirs, m.info.Path)
+			dirs = append(dirs, kafkaconn.LogDir{Path: m.info.Path, Offline: m.offline, Cordoned: m.cordoned})
 		}
+	}
+	if dirs == nil { // the broker is not on tierfs
+		dirs = kafkaconn.LogDirs{{Path: "/plain"}}
 	}
 	return dirs, c.call(ctx, "LogDirs", func() error { return nil })
 }

@@ -111,7 +111,9 @@ type generator struct {
 	earlier  bool // state is that of an earlier cluster with the source's id
 	minISR   int  // the default of the target's brokers; 0 if unknown
 
+	brokers       []Broker            // those that get replicas
 	brokerConfigs []map[string]string // of each broker of the target; nil if unknown
+	topicDefaults map[string]string   // see [Creation.Defaults]
 
 	plan     *attachplan.Plan
 	drafts   []*draft
@@ -136,6 +138,10 @@ type draft struct {
 	problems []string   // why the topic is left out
 	standIn  string     // the name under which a dry run validates a topic whose own name is taken
 
+	// formerFactor and formerMinISR are the values that had to be lowered, or 0.
+	formerFactor, formerMinISR int
+	topicOnly                  []string // inherited settings for which the target has no broker setting
+
 	isProgress bool // see progress.go
 }
 
@@ -148,7 +154,7 @@ func Generate(ctx context.Context, target Target, o Options) (*Proposal, error) 
 // generate is like [Generate], but continues the work of earlier plans with the same selection. It
 // ignores the topics in done, which maps their names in the target to their source clusters.
 func generate(ctx context.Context, target Target, o Options, done map[string]string) (*Proposal, error) {
-	g := &generator{Options: o, target: target, remarks: map[remark][]string{}}
+	g := &generator{Options: o, target: target, remarks: map[remark][]string{}, topicDefaults: map[string]string{}}
 	var err error
 	g.cluster, err = target.Kafka.Describe(ctx, nil)
 	if err != nil {
@@ -192,6 +198,7 @@ func generate(ctx context.Context, target Target, o Options, done map[string]str
 		return nil, err
 	}
 	g.addRemarks()
+	g.warnOfFewerReplicas()
 	proposal := &Proposal{Plan: g.plan, LeftOut: g.leftOut, state: g.state}
 	if o.dryRun {
 		err = g.examine(ctx, proposal)

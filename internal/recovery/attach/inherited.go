@@ -1,6 +1,8 @@
 package attach
 
 import (
+	"context"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,15 +27,51 @@ func (g *generator) mustPin(d *draft, key, value string) bool {
 		}
 	}
 	if defaults == nil {
-		g.remark(d.Name, "the inherited %s=%s is not carried over, because the target's brokers have no such setting", key, value)
+		d.topicOnly = append(d.topicOnly, key)
 		return false
 	}
 	differs := slices.ContainsFunc(defaults, func(one string) bool { return !sameValue(one, value) })
 	if differs {
-		g.remark(d.Name, "the source's brokers had %s=%s and the target's have %s, so the source's value becomes a setting of the topic",
-			key, value, strings.Join(distinct(defaults), " or "))
+		g.notePinned(d, key, value, strings.Join(distinct(defaults), " or "))
 	}
 	return differs
+}
+
+func (g *generator) notePinned(d *draft, key, value, targetValue string) {
+	g.remark(d.Name, "the source's brokers had %s=%s and the target's have %s, so the source's value becomes a setting of the topic",
+		key, value, targetValue)
+}
+
+// pinTopicOnly decides about the inherited settings for which the target has no broker setting. Its
+// topics may have them all the same, like errors.deadletterqueue.group.enable in Kafka 4.4. Only the
+// validation of the topics shows that.
+func (g *generator) pinTopicOnly(ctx context.Context) error {
+	differing := map[string]map[*draft]string{}
+	for _, d := range g.drafts {
+		for _, key := range d.topicOnly {
+			value := d.source.saved.Effective[key]
+			targetValue, known := g.topicDefaults[key]
+			if !known {
+				g.remark(d.Name, "the inherited %s=%s is not carried over, because the target's brokers have no such setting", key, value)
+			} else if !sameValue(targetValue, value) {
+				if differing[key] == nil {
+					differing[key] = map[*draft]string{}
+				}
+				differing[key][d] = value
+			}
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(differing)) {
+		if err := g.trySetting(ctx, key, differing[key]); err != nil {
+			return err
+		}
+		for d := range differing[key] {
+			if value, accepted := d.Configs[key]; accepted {
+				g.notePinned(d, key, value, g.topicDefaults[key])
+			}
+		}
+	}
+	return nil
 }
 
 // topicDefault returns the value that a topic inherits from a broker with the given settings.

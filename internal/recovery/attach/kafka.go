@@ -12,6 +12,7 @@ import (
 	"errors"
 	"strconv"
 
+	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 )
 
@@ -24,12 +25,10 @@ type Kafka interface {
 	BrokerConfigs(ctx context.Context, node int32) (map[string]string, error)
 	// TopicConfigs returns, for each topic, the settings that are set on it.
 	TopicConfigs(ctx context.Context, topics []string) (map[string]map[string]string, error)
-	// CreateTopics creates topics with the plan's assignments and settings. An error in the map
-	// wraps ErrExists if the name is taken, ErrThrottled if a quota delays the topic, and
-	// ErrTransient if the outcome is unknown.
-	CreateTopics(ctx context.Context, topics []*attachplan.Topic, validateOnly bool) (map[string]error, error)
-	// LogDirs returns the paths of a broker's log directories.
-	LogDirs(ctx context.Context, node int32) ([]string, error)
+	// CreateTopics creates topics with the plan's assignments and settings.
+	CreateTopics(ctx context.Context, topics []*attachplan.Topic, validateOnly bool) (Creation, error)
+	// LogDirs returns a broker's log directories, of which it has at least one.
+	LogDirs(ctx context.Context, node int32) (kafkaconn.LogDirs, error)
 	// PinLogDir makes a broker create future replicas of the partitions in a log directory.
 	PinLogDir(ctx context.Context, node int32, dir string, partitions []Partition) error
 	// Offsets returns the offsets of those of the partitions that a broker has loaded, whether it
@@ -50,6 +49,15 @@ type Kafka interface {
 	// CommitOffsets commits offsets without a leader epoch. It fails with ErrGroupActive, and
 	// changes nothing, if the group has members.
 	CommitOffsets(ctx context.Context, group string, offsets []attachplan.GroupOffset) error
+}
+
+// Creation is the response to [Kafka.CreateTopics].
+type Creation struct {
+	// Failed has the errors by topic. An error wraps ErrExists if the name is taken, ErrThrottled if a
+	// quota delays the topic, and ErrTransient if the outcome is unknown.
+	Failed map[string]error
+	// Defaults has the values that the controller reports for settings that are not set on a topic.
+	Defaults map[string]string
 }
 
 // These errors classify the responses of a [Kafka].

@@ -78,17 +78,22 @@ func checkCluster(mounts []Mount, cluster string) error {
 	return nil
 }
 
-// distribute returns the names of the directories that each mount gets. The mounts of one broker
-// take turns, but a directory that exists stays where it is.
-func distribute(plan *attachplan.Plan, mounts []Mount) [][]string {
+// distribute returns the names of the directories that each mount gets. The usable mounts of one
+// broker take turns, but a directory that exists stays where it is.
+func distribute(plan *attachplan.Plan, mounts []Mount) ([][]string, error) {
 	shares := make([][]string, len(mounts))
 	byNode := map[int32][]int{}
 	for i, m := range mounts {
 		byNode[m.Node] = append(byNode[m.Node], i)
 	}
 	for node, own := range byNode {
+		usable := slices.DeleteFunc(slices.Clone(own), func(i int) bool { return avoids(plan, mounts[i]) })
 		for n, entry := range plan.ForNode(node) {
-			chosen := own[n%len(own)]
+			if len(usable) == 0 {
+				return nil, fmt.Errorf("%s was offline or cordoned when the plan was generated; name the other mounts of broker %d",
+					mounts[own[0]].Path, node)
+			}
+			chosen := usable[n%len(usable)]
 			for _, i := range own {
 				if _, err := os.Lstat(filepath.Join(mounts[i].Path, entry.Dir())); err == nil {
 					chosen = i
@@ -97,7 +102,7 @@ func distribute(plan *attachplan.Plan, mounts []Mount) [][]string {
 			shares[chosen] = append(shares[chosen], entry.Dir())
 		}
 	}
-	return shares
+	return shares, nil
 }
 
 // MountResult is what one mount has done with the directories of a plan.
@@ -117,12 +122,16 @@ func Prepare(ctx context.Context, plan *attachplan.Plan, mounts []Mount, progres
 	if err != nil {
 		return nil, err
 	}
+	shares, err := distribute(plan, mounts)
+	if err != nil {
+		return nil, err
+	}
 	results := make([]MountResult, len(mounts))
 	errs := make([]error, len(mounts))
 	reached := make([]admin.Progress, len(mounts))
 	var mu sync.Mutex
 	var group sync.WaitGroup
-	for i, names := range distribute(plan, mounts) {
+	for i, names := range shares {
 		results[i] = (MountResult{mounts[i].Path, admin.AttachResult{Node: mounts[i].Node, Confirmed: true}})
 		if len(names) == 0 {
 			continue

@@ -38,7 +38,7 @@ func (t Target) reach(ctx context.Context, local []Mount, f func(context.Context
 	})
 }
 
-// checkMounted fails if a running broker has none of the mounts.
+// checkMounted fails if a broker of the cluster has none of the mounts.
 func (t Target) checkMounted(cluster *Cluster, mounts []Mount) error {
 	var lacking []string
 	for _, b := range cluster.Brokers {
@@ -57,12 +57,14 @@ func (t Target) checkMounted(cluster *Cluster, mounts []Mount) error {
 const unknownNode = -1
 
 // findMounts checks and returns the local mounts. If there are none, it returns the running volumes
-// that may belong to the cluster, without a Daemon. It changes nothing.
+// that may belong to the cluster, without a Daemon. The cluster has only the brokers that take new
+// replicas, because no other needs a mount. findMounts changes nothing.
 func (t Target) findMounts(ctx context.Context, local []Mount) (cluster *Cluster, mounts []Mount, err error) {
 	cluster, err = t.Kafka.Describe(ctx, []string{})
 	if err != nil {
 		return nil, nil, err
 	}
+	cluster.Brokers = t.place(ctx, cluster).brokers
 	if len(local) > 0 {
 		return cluster, local, checkMounts(local, cluster)
 	}
@@ -115,18 +117,21 @@ type remoteMounts struct {
 	asked   []*addressee // to prepare the plan of this run
 }
 
-// prepare spreads each broker's partitions over the log directories that the broker reports.
+// prepare spreads each broker's partitions over its usable log directories.
 func (r *remoteMounts) prepare(ctx context.Context, plan *attachplan.Plan) error {
 	request := &attachplan.Request{Plan: plan}
 	for _, node := range plan.Nodes() {
-		dirs, err := r.Kafka.LogDirs(ctx, node)
+		all, err := r.Kafka.LogDirs(ctx, node)
 		if err != nil {
-			return fmt.Errorf("list the log directories of broker %d: %w", node, err)
+			return err
 		}
-		if len(dirs) <= 1 {
+		dirs := all.Usable()
+		if len(dirs) == 0 {
+			return unusableError(node, all)
+		}
+		if len(all) == 1 {
 			dirs = []string{""} // the paths differ if the broker is in a container
 		}
-		slices.Sort(dirs)
 		names := make([][]string, len(dirs))
 		for n, entry := range plan.ForNode(node) {
 			names[n%len(dirs)] = append(names[n%len(dirs)], entry.Dir())
@@ -160,7 +165,7 @@ func (r *remoteMounts) discard(ctx context.Context, plan *attachplan.Plan) error
 }
 
 // concerned returns the mounts that may have directories of a plan. It omits those of stopped
-// brokers, which remove the directories when the broker starts.
+// brokers and offline log directories, which remove the directories when the broker starts.
 func (r *remoteMounts) concerned(ctx context.Context, plan *attachplan.Plan) (mounts []*addressee, _ error) {
 	for _, m := range r.asked {
 		if m.last != nil && !m.silent {
@@ -182,6 +187,11 @@ func (r *remoteMounts) concerned(ctx context.Context, plan *attachplan.Plan) (mo
 		return mounts, nil // a stopped broker is then reported as silent
 	}
 	return slices.DeleteFunc(mounts, func(m *addressee) bool {
-		return !slices.ContainsFunc(cluster.Brokers, func(b Broker) bool { return b.Node == m.node })
+		if !slices.ContainsFunc(cluster.Brokers, func(b Broker) bool { return b.Node == m.node }) {
+			return true
+		}
+		dirs, _ := r.Kafka.LogDirs(ctx, m.node) // an offline directory is then reported as silent
+		dir, _ := dirs.Find(m.logDir)
+		return dir.Offline
 	}), nil
 }

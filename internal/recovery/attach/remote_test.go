@@ -221,7 +221,7 @@ func TestRepeatWhileThePlanIsPosted(t *testing.T) {
 // slowCreation is a cluster whose controller takes a minute to create topics.
 type slowCreation struct{ *fakeCluster }
 
-func (c slowCreation) CreateTopics(ctx context.Context, topics []*attachplan.Topic, validateOnly bool) (map[string]error, error) {
+func (c slowCreation) CreateTopics(ctx context.Context, topics []*attachplan.Topic, validateOnly bool) (Creation, error) {
 	if !validateOnly {
 		time.Sleep(time.Minute)
 	}

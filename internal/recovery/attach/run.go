@@ -145,7 +145,7 @@ func (o Options) applyTo(plan *attachplan.Plan) {
 	}
 }
 
-// checkMounts fails unless the mounts belong to the cluster, and each running broker has one.
+// checkMounts fails unless the mounts belong to the cluster, and each of its brokers has one.
 func checkMounts(mounts []Mount, cluster *Cluster) error {
 	if err := checkCluster(mounts, cluster.ID); err != nil {
 		return err

@@ -56,7 +56,7 @@ func (g *generator) validate(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	return g.pinTopicOnly(ctx)
 }
 
 func nameTaken(sourceName string) string {
@@ -139,10 +139,12 @@ func (g *generator) tryDrafts(ctx context.Context, drafts []*draft) (map[string]
 		t.Name = cmp.Or(d.standIn, d.Name)
 		topics = append(topics, &t)
 	}
-	refused, err := g.target.createTopics(ctx, topics, true)
+	response, err := g.target.createTopics(ctx, topics, true)
 	if err != nil {
 		return nil, fmt.Errorf("validate the topics: %w", err)
 	}
+	maps.Copy(g.topicDefaults, response.Defaults)
+	refused := response.Failed
 	for _, d := range drafts {
 		if d.standIn != "" {
 			refused[d.Name] = refused[d.standIn]

@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
 	"github.com/tierfs/tierfs/layout"
@@ -106,8 +107,12 @@ func (emptyCluster) Describe(context.Context, []string) (*attach.Cluster, error)
 
 func (emptyCluster) BrokerConfigs(context.Context, int32) (map[string]string, error) { return nil, nil }
 
-func (emptyCluster) CreateTopics(context.Context, []*attachplan.Topic, bool) (map[string]error, error) {
-	return nil, nil
+func (emptyCluster) CreateTopics(context.Context, []*attachplan.Topic, bool) (attach.Creation, error) {
+	return attach.Creation{}, nil
+}
+
+func (emptyCluster) LogDirs(context.Context, int32) (kafkaconn.LogDirs, error) {
+	return kafkaconn.LogDirs{{}}, nil
 }
 
 func (emptyCluster) ACLs(context.Context) ([]attachplan.ACL, error) { return nil, nil }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
 	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/recovery/attach"
 )
@@ -22,8 +23,12 @@ func (emptyCluster) Describe(context.Context, []string) (*attach.Cluster, error)
 
 func (emptyCluster) BrokerConfigs(context.Context, int32) (map[string]string, error) { return nil, nil }
 
-func (emptyCluster) CreateTopics(context.Context, []*attachplan.Topic, bool) (map[string]error, error) {
-	return nil, nil
+func (emptyCluster) CreateTopics(context.Context, []*attachplan.Topic, bool) (attach.Creation, error) {
+	return attach.Creation{}, nil
+}
+
+func (emptyCluster) LogDirs(context.Context, int32) (kafkaconn.LogDirs, error) {
+	return kafkaconn.LogDirs{{}}, nil
 }
 
 // pastAttach is an attach of a topic's past, with its result.

@@ -1,0 +1,116 @@
+package attach
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/broker/kafkaconn"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
+)
+
+// Released mounts refuse a plan with an unknown field, so a plan has the unusable log directories
+// and the warnings among its notes.
+
+// placement says where Kafka would put new replicas.
+type placement struct {
+	brokers []Broker // the running ones that have a usable log directory
+	notes   []string // about the log directories that are unusable or unknown
+}
+
+// place asks the running brokers for their log directories. A broker that does not report them counts
+// as usable, because [execution.pinLogDirs] asks again before any topic is created.
+func (t Target) place(ctx context.Context, cluster *Cluster) (p placement) {
+	for _, b := range cluster.Brokers {
+		dirs, err := t.Kafka.LogDirs(ctx, b.Node)
+		if err != nil {
+			p.notes = append(p.notes, "the plan may use an offline or cordoned log directory: "+human.OneLine(err))
+		}
+		if err != nil || len(dirs.Usable()) > 0 {
+			p.brokers = append(p.brokers, b)
+		}
+		for _, d := range dirs {
+			if !d.Usable() {
+				p.notes = append(p.notes, unusablePrefix(b.Node, d.Path)+d.Obstacle())
+			}
+		}
+	}
+	return p
+}
+
+// unusablePrefix begins the note about a log directory that gets no replicas.
+func unusablePrefix(node int32, path string) string {
+	return fmt.Sprintf("broker %d gets no replicas in %s, which is ", node, path)
+}
+
+// avoids reports whether a mount was unusable when the plan was generated. The step that prepares a
+// plan file has no connection to Kafka.
+func avoids(plan *attachplan.Plan, m Mount) bool {
+	prefix := unusablePrefix(m.Node, m.Path)
+	return slices.ContainsFunc(plan.Notes, func(note string) bool { return strings.HasPrefix(note, prefix) })
+}
+
+// unusableError reports a log directory that has become unusable since the plan was generated.
+func unusableError(node int32, dirs kafkaconn.LogDirs) error {
+	return fmt.Errorf("broker %d cannot take its planned replicas, because %s; "+
+		"repeat the command, or, if you use a plan file, discard it and generate a new one", node, dirs.Obstacles())
+}
+
+// chooseBrokers decides which brokers get replicas.
+func (g *generator) chooseBrokers(ctx context.Context) error {
+	p := g.target.place(ctx, g.cluster)
+	g.brokers = p.brokers
+	g.plan.Notes = append(g.plan.Notes, p.notes...)
+	switch {
+	case len(g.brokers) == 0:
+		return fmt.Errorf("no running broker of the target cluster takes new replicas: %s; "+
+			"repair a log directory, or remove one from cordoned.log.dirs", listSome(p.notes, "; "))
+	case g.ReplicationFactor > len(g.brokers):
+		return fmt.Errorf("--replication-factor %d: %s", g.ReplicationFactor, g.tooFewBrokers())
+	}
+	return ctx.Err()
+}
+
+func (g *generator) tooFewBrokers() string {
+	text := "the target cluster has only " + human.Quantity(int64(len(g.brokers)), "running broker")
+	if len(g.brokers) < len(g.cluster.Brokers) {
+		text += " with a log directory that is neither offline nor cordoned"
+	}
+	return text
+}
+
+// WarningPrefix begins those notes of a plan that the operator has to act on.
+const WarningPrefix = "warning: "
+
+// warnOfFewerReplicas names every topic that gets fewer replicas than it had, unless a flag asked for that.
+func (g *generator) warnOfFewerReplicas() {
+	topics := map[string][]string{}
+	for _, d := range g.drafts {
+		if d.formerFactor == 0 {
+			continue
+		}
+		text := fmt.Sprintf("the replication factor is lowered from %d to %d, because %s, and Kafka will not raise it; "+
+			"when more brokers are available, add replicas with kafka-reassign-partitions.sh",
+			d.formerFactor, len(g.brokers), g.tooFewBrokers())
+		if d.formerMinISR > 0 {
+			text += fmt.Sprintf(", and then set %s=%d with kafka-configs.sh", minISR, min(d.formerMinISR, d.formerFactor))
+		}
+		topics[text] = append(topics[text], d.Name)
+	}
+	for _, text := range slices.Sorted(maps.Keys(topics)) {
+		g.note(WarningPrefix+"%s: %s; see docs/reference/attach.md#fewer-replicas", strings.Join(topics[text], ", "), text)
+	}
+}
+
+// warnings returns the warnings of a plan, without their prefix.
+func warnings(plan *attachplan.Plan) (texts []string) {
+	for _, note := range plan.Notes {
+		if text, found := strings.CutPrefix(note, WarningPrefix); found {
+			texts = append(texts, text)
+		}
+	}
+	return texts
+}
