@@ -18,6 +18,6 @@ func (c *largeCluster) backupDownloadRows(ctx context.Context) ([]row, error) {
 	return []row{
 		downloads("an interval", "1024 KiB", d.Ordinary),
 		downloads("an interval with a listing of the volumes", "1024 KiB", d.Search),
-		downloads("an interval with a new topic on all brokers", "", d.NewTopic),
+		downloads("an interval with a new topic on all brokers", "1024 KiB", d.NewTopic),
 	}, err
 }

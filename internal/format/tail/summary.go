@@ -28,8 +28,12 @@ type Summary struct {
 // Slot identifies a section of a summary.
 type Slot uint64
 
-// CommonSlot has the section for all readers.
-const CommonSlot Slot = 0
+const (
+	// CommonSlot has the section for all readers.
+	CommonSlot Slot = 0
+	// ChangesSlot has the recent changes of that section, if there are any.
+	ChangesSlot Slot = 1
+)
 
 const (
 	summaryKey = "summary" // in the metadata of an index
@@ -47,7 +51,7 @@ func NewSummary(pack PackID, digest uint64, readers int) *Summary {
 }
 
 // SlotOf returns the slot of the section for a volume, which other volumes may share.
-func (s *Summary) SlotOf(reader ID) Slot { return Slot(1 + uint64(reader)%s.Slots) }
+func (s *Summary) SlotOf(reader ID) Slot { return Slot(2 + uint64(reader)%s.Slots) }
 
 // WriteSummary stores the pack of a summary. No section may be empty.
 func (l Location) WriteSummary(ctx context.Context, store objstore.Store, s *Summary, sections map[Slot][]byte) error {

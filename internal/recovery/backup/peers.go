@@ -35,6 +35,8 @@ type peers struct {
 	having  map[replicaKey][]*peer // those with a replica of a partition
 	rounds  int                    // calls of refresh
 	readAll int                    // further rounds in which the indexes without a common partition are read too
+
+	published recentLists // what the peers may know of this volume
 }
 
 // peer is what this volume knows about another.
@@ -57,7 +59,8 @@ type excerpt struct {
 	running  bool
 	replicas map[replicaKey]peerReplica
 	common   []fingerprint // of the replicas that both indexes have
-	digest   uint64        // of all the peer's fingerprints; 0 if this volume has got a replica since
+	list     []byte        // all the peer's fingerprints, encoded
+	digest   uint64        // of list; 0 if this volume has got a replica since
 }
 
 // peerReplica is a current replica of a peer.
@@ -194,7 +197,8 @@ func (r *round) readExcerpt(ctx context.Context, at tail.Location, index objstor
 		return excerpt{}, err
 	}
 	all := fingerprintsOf(x)
-	e := excerpt{volume: x.Volume, running: x.State == tail.Running, common: own.among(all), digest: xxh3.Hash(encodeFingerprints(all))}
+	e := excerpt{volume: x.Volume, running: x.State == tail.Running, common: own.among(all), list: encodeFingerprints(all)}
+	e.digest = xxh3.Hash(e.list)
 	if !x.Clone && x.State != tail.Disabled && r.state.cooperatesWith(at, x.Volume) {
 		e.replicas = currentReplicas(x, func(key replicaKey) bool { return r.state.replicas[key] != nil })
 	}

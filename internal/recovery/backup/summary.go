@@ -11,10 +11,10 @@ import (
 )
 
 // In a large cluster, each peer needs a small part of a volume's index. The volume therefore stores a
-// [tail.Summary] before each index. Its common section has the fingerprints of all replicas, and a peer
-// reads it only when the replicas of either volume have changed. Each peer's own section has the
-// replicas whose fingerprints both volumes have. If one is missing, because the writer did not know of
-// the peer's replica yet, the peer reads the whole index. Both ways give the same result.
+// [tail.Summary] before each index. Its common section has the fingerprints of all replicas. Each peer's
+// own section has the replicas whose fingerprints both volumes have, and the writer's new ones. If one is
+// missing, because the writer did not know of the peer's replica yet, the peer reads the whole index.
+// Both ways give the same result.
 
 // replicaID is a hash of a [replicaKey], of 56 bits.
 type replicaID uint64
@@ -60,6 +60,9 @@ func (own ownReplicas) among(all []fingerprint) (common []fingerprint) {
 // entrySize is the usual size of a replica in a section, in bytes.
 const entrySize = 50
 
+// maxAnnounced is the highest number of new replicas that are described to all readers.
+const maxAnnounced = 100
+
 // writeSummary stores the summary of an index. It returns nil if the peers have to read the index.
 func (r *round) writeSummary(ctx context.Context, x *tail.Index) *tail.Summary {
 	s := r.state
@@ -77,19 +80,28 @@ func (r *round) writeSummary(ctx context.Context, x *tail.Index) *tail.Summary {
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.opt.Interval/4) // the index must not wait for long
 	defer cancel()
-	list := encodeFingerprints(fingerprintsOf(x))
+	all := fingerprintsOf(x)
+	list := encodeFingerprints(all)
 	summary := tail.NewSummary(s.nextPack, xxh3.Hash(list), len(readers))
 	s.nextPack++
 	s.packs[summary.Pack] = &pack{} // no index uses it, so it is deleted after the grace period
 
 	entries := encodeEntries(x)
 	sections := map[tail.Slot][]byte{tail.CommonSlot: list}
+	recent := s.peers.published.advance(all)
+	if len(recent.added)+len(recent.removed) > 0 {
+		sections[tail.ChangesSlot] = recent.encode()
+	}
+	var announced []fingerprint
+	if len(recent.added) <= maxAnnounced {
+		announced = recent.added
+	}
 	for reader, common := range readers {
 		slot := summary.SlotOf(reader)
 		if sections[slot] == nil {
 			sections[slot] = encodeHeader(x)
 		}
-		for _, f := range common {
+		for _, f := range union(common, announced) {
 			sections[slot] = append(sections[slot], entries[f]...)
 		}
 	}
@@ -105,18 +117,17 @@ var errMismatch = errors.New("the summary does not describe all common replicas"
 
 // readSummary returns a peer's excerpt from its summary. before is the previous excerpt.
 func (r *round) readSummary(ctx context.Context, at tail.Location, summary *tail.Summary, before excerpt, own ownReplicas) (excerpt, error) {
+	e := excerpt{digest: summary.Digest, list: before.list}
 	candidates := before.common
 	if summary.Digest != before.digest {
-		list, err := at.ReadSection(ctx, r.opt.Store, summary, tail.CommonSlot)
+		list, err := r.readList(ctx, at, summary, before.list)
 		if err != nil {
 			return excerpt{}, err
 		}
-		if xxh3.Hash(list) != summary.Digest {
-			return excerpt{}, errMismatch
-		}
+		e.list = list
 		candidates = decodeFingerprints(list)
 	}
-	e := excerpt{digest: summary.Digest, common: own.among(candidates)}
+	e.common = own.among(candidates)
 	if len(e.common) == 0 {
 		return e, nil
 	}

@@ -21,14 +21,24 @@ func encodeFingerprints(ascending []fingerprint) []byte {
 	return b
 }
 
-func decodeFingerprints(b []byte) (all []fingerprint) {
-	in := tail.Varints{Rest: b}
+func decodeFingerprints(b []byte) []fingerprint { return nextFingerprints(&tail.Varints{Rest: b}) }
+
+func nextFingerprints(in *tail.Varints) (all []fingerprint) {
 	var f fingerprint
 	for range in.Count() {
 		f += fingerprint(in.Next())
 		all = append(all, f)
 	}
 	return all
+}
+
+func (c changes) encode() []byte {
+	return append(encodeFingerprints(c.added), encodeFingerprints(c.removed)...)
+}
+
+func decodeChanges(b []byte) changes {
+	in := &tail.Varints{Rest: b}
+	return changes{added: nextFingerprints(in), removed: nextFingerprints(in)}
 }
 
 func encodeHeader(x *tail.Index) []byte { return append([]byte(x.Volume), 0, byte(x.State)) }

@@ -35,7 +35,7 @@ func FuzzSection(f *testing.F) {
 	}
 	f.Add(section)
 	f.Fuzz(func(_ *testing.T, b []byte) {
-		decodeFingerprints(b)
+		decodeChanges(b)
 		_ = new(excerpt).decodeSection(b, excerpt{}, own)
 	})
 }

@@ -45,7 +45,7 @@ func (w *world) summaryKey(n *node) string {
 func TestDownloadsOfARound(t *testing.T) {
 	keys := newWorld(t, 0).newKeys() // encrypted sections are larger
 	d, err := backuptest.MeasureDownloads(t.Context(), backuptest.Cluster{Volumes: 10, Replicas: 300, Epochs: 80, Keys: keys})
-	if err != nil || max(d.Ordinary, d.Search) > 896<<10/10 {
+	if err != nil || max(d.Ordinary, d.Search, d.NewTopic) > 896<<10/10 {
 		t.Errorf("got %+v, %v", d, err)
 	}
 }
@@ -72,6 +72,36 @@ func TestSummariesReplaceTheIndexes(t *testing.T) {
 	w.run(int(backup.GracePeriod/interval) + 1)
 	if _, exists := w.store.Bytes(first); exists {
 		t.Error("an old summary is not deleted")
+	}
+}
+
+// A new topic costs neither the peers' indexes nor their lists of fingerprints, of two bytes per replica.
+func TestDownloadsForANewTopic(t *testing.T) {
+	const peers, replicas = 3, 1500
+	d, err := backuptest.MeasureDownloads(t.Context(), backuptest.Cluster{Volumes: peers + 1, Replicas: replicas, Epochs: 80})
+	if err != nil || d.NewTopic-d.Ordinary > peers*replicas {
+		t.Errorf("got %+v, %v", d, err)
+	}
+}
+
+// A reader finds the common replicas however many changes of a peer it has missed.
+func TestMissedSummaries(t *testing.T) {
+	w := newWorld(t, 2)
+	w.useSummaries()
+	reader, writer := w.nodes[0], w.nodes[1]
+	for missed := range 6 {
+		common := fmt.Sprint("common-", missed)
+		reader.Create(common, "t2", 0)
+		w.run(4)
+		writer.Create(common, "t2", 0)
+		for i := range missed + 1 {
+			writer.Create(fmt.Sprint("alone", missed, "-", i), "t3", 0)
+			w.must(writer.Round(t.Context()))
+		}
+		if reads := w.indexReads(func() { w.must(reader.Round(t.Context())) }); reads > 0 {
+			t.Errorf("%d indexes were read after %d missed summaries", reads, missed)
+		}
+		w.must(reader.ComparePeers(t.Context()))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -54,6 +55,7 @@ func MeasureDownloads(ctx context.Context, c Cluster) (Downloads, error) {
 	for i := range got {
 		if i == 4 {
 			s.addPartitions(c.Volumes, 0)
+			slices.Reverse(backups) // the worst order: no peer knows of the first volume's new replicas
 		}
 		s.produce()
 		for _, b := range backups {
