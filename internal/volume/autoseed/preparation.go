@@ -15,8 +15,12 @@ import (
 const (
 	// maxBuilds is the number of partitions that are prepared ahead at the same time, and
 	// maxDownloads the number of their segments whose index files are being requested.
-	maxBuilds    = 8
+	maxBuilds    = 32
 	maxDownloads = 32
+	// maxLargeBuilds of these partitions may have more than smallBuild segments. A small build mostly
+	// waits for one response after another, whereas a large one sends many requests in parallel.
+	maxLargeBuilds = 8
+	smallBuild     = 16
 	// minFreeSpace is the least space in bytes that index files leave for the broker's writes.
 	minFreeSpace = 64 << 20
 )
@@ -88,6 +92,13 @@ func (s *Seeder) prepare(ctx context.Context, p *preparation) error {
 	p.found, err = finder.Find(ctx, p.name, p.topicID)
 	if err != nil {
 		return err
+	}
+	if p.found.Segments > smallBuild {
+		releaseLarge, err := p.acquire(ctx, s.largeBuilds)
+		if err != nil {
+			return err
+		}
+		defer releaseLarge()
 	}
 	err = p.found.SeedWith(ctx, s.opt.Volume, func(_ context.Context, l *catalog.Log, r *seed.Request) error {
 		r.Prepared = &p.prepared

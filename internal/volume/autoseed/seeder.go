@@ -56,7 +56,7 @@ type Seeder struct {
 
 	preparing sync.WaitGroup
 	// These semaphores limit the preparations for which the broker is not waiting yet.
-	builds, downloads chan struct{}
+	builds, largeBuilds, downloads chan struct{}
 
 	mu              sync.Mutex // guards the fields below
 	stopped         bool
@@ -83,7 +83,8 @@ func New(o Options) *Seeder {
 		opt: o, started: make(chan struct{}), kafka: kafka, topics: map[string]*knownTopic{},
 		catchUp: catchUp{table: o.Volume.Table, kafka: kafka},
 		builds:  make(chan struct{}, maxBuilds), downloads: make(chan struct{}, maxDownloads),
-		serving: budget{limit: o.Timeout, period: time.Minute}, fenced: budget{limit: fencedTimeouts * o.Timeout, period: time.Hour},
+		largeBuilds: make(chan struct{}, maxLargeBuilds),
+		serving:     budget{limit: o.Timeout, period: time.Minute}, fenced: budget{limit: fencedTimeouts * o.Timeout, period: time.Hour},
 	}
 	s.tally.status.Copied = map[string]int64{}
 	for _, why := range append(reasons(), "") {

@@ -96,6 +96,41 @@ func TestSeedsACompactedLogFromARecentManifest(t *testing.T) {
 	w.wantSeeded()
 }
 
+// The store responds to no partition's listing until it has those of 24.
+func TestManyPartitionsArePreparedTogether(t *testing.T) {
+	const partitions = 24
+	w := newWorld(t)
+	w.change(func() { w.described["t"] = moving(partitions) })
+	var listings atomic.Int64
+	all := make(chan struct{})
+	w.store.SetHook(func(ctx context.Context, op, key string) error {
+		if op != "list" || !strings.Contains(key, "/"+replicatest.Group+"/t-") {
+			return nil
+		}
+		if listings.Add(1) == partitions {
+			close(all)
+		}
+		select {
+		case <-all:
+		case <-ctx.Done():
+		}
+		return ctx.Err()
+	})
+	w.create("t-0")
+	w.wantSeeded()
+	if n := listings.Load(); n < partitions {
+		t.Errorf("the store has got %d listings", n)
+	}
+}
+
+func TestSmallPartitionIsPreparedBesideLargeOnes(t *testing.T) {
+	w := newWorld(t)
+	for range maxLargeBuilds {
+		w.largeBuilds <- struct{}{}
+	}
+	w.prepareAhead()
+}
+
 func TestNewTopicIsCheap(t *testing.T) {
 	const partitions = 1000
 	w := newWorld(t)
