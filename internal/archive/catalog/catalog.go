@@ -43,7 +43,8 @@ type Catalog struct {
 	groups  []string  // the names of the groups that have shared objects
 	long    longNames
 
-	omittedTopics sync.Map // a set of topicKey
+	omitting      sync.Mutex // guards omittedTopics while the volumes are read
+	omittedTopics map[topicKey]bool
 	states        sync.Map // caches a savedState for each cluster id
 }
 
@@ -51,8 +52,8 @@ type Catalog struct {
 const parallel = 32
 
 // scopedVolumes is the number of volumes that a catalog with a scope reads at a time. Each takes about
-// 2 KiB per replica meanwhile.
-const scopedVolumes = 12
+// 1 KiB per replica meanwhile.
+const scopedVolumes = 24
 
 // Open reads the owner, the heartbeat and the manifest of every volume in a store.
 func Open(ctx context.Context, o Options) (*Catalog, error) {
@@ -72,7 +73,7 @@ func findVolumes(ctx context.Context, o Options) (*Catalog, error) {
 	if o.Now.IsZero() {
 		o.Now = time.Now()
 	}
-	c := &Catalog{opt: o, long: longNames{loading: make(chan struct{}, 1)}}
+	c := &Catalog{opt: o, long: longNames{loading: make(chan struct{}, 1)}, omittedTopics: map[topicKey]bool{}}
 	var groups errgroup.Group
 	groups.Go(func() (err error) {
 		c.groups, err = listing.Below(o.Store, storefmt.JoinKey(o.SharePrefix, sharekey.Dir)).Directories(ctx)

@@ -126,7 +126,6 @@ func (v *Volume) addListed(m *storefmt.VolumeManifest) {
 	if m.Layout == layout.Iggy {
 		v.logs = m.Logs
 	}
-	v.narrowManifest(m)
 	if m.Logs != nil && len(m.Logs)+len(m.Partitions) == 0 {
 		return
 	}

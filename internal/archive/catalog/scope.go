@@ -39,18 +39,24 @@ func (s Scope) has(name string) bool {
 	return s == nil || s(name) || storefmt.Truncated(name) || LayoutOf(name) == layout.Iggy || TopicOf(name) == RemoteLogMetadata
 }
 
-// narrowManifest removes the other partitions from a volume's manifest, which saves parsing their files.
-func (v *Volume) narrowManifest(m *storefmt.VolumeManifest) {
-	if v.scope == nil {
-		return
+// paths returns the test for the directories of a volume's manifest that must be decoded, or nil for
+// all. Each of the others has the name of a partition outside the scope.
+func (s Scope) paths() func(path string) bool {
+	if s == nil {
+		return nil
 	}
-	for id, path := range m.Partitions {
+	return func(path string) bool {
 		name, _, _ := partitionName(path)
-		inc, _ := marker.ParseIncarnation(id) // a damaged id names no manifest
-		if name != "" && v.omit(name, topicIn(m.Logs[path].Files), inc) {
-			delete(m.Partitions, id)
-			delete(m.Logs, path)
-		}
+		return name == "" || name != path || s.has(name)
+	}
+}
+
+// noteOmitted notes the directories that were left out of the volume's manifest.
+func (v *Volume) noteOmitted(omitted map[string]storefmt.Omitted) {
+	v.omitted = slices.Grow(v.omitted, len(omitted))
+	for name, o := range omitted {
+		inc, _ := marker.ParseIncarnation(o.Incarnation) // a damaged id names no manifest
+		v.omitted = append(v.omitted, omission{name, TopicID(o.TopicFile), inc})
 	}
 }
 
@@ -84,10 +90,12 @@ func (c *Catalog) dropOmitted(v *Volume) {
 	if len(v.omitted) == 0 {
 		return
 	}
+	c.omitting.Lock()
+	defer c.omitting.Unlock()
 	for _, o := range v.omitted {
 		delete(v.manifests, o.inc)
 		delete(v.history, storefmt.HashPartition(o.topicID, o.name))
-		c.omittedTopics.LoadOrStore(topicKey{cluster: v.Cluster, name: TopicOf(o.name)}, nil)
+		c.omittedTopics[topicKey{cluster: v.Cluster, name: TopicOf(o.name)}] = true
 	}
 	v.omitted = nil
 	v.manifests = maps.Collect(maps.All(v.manifests)) // a map does not shrink
@@ -98,8 +106,8 @@ func (c *Catalog) dropOmitted(v *Volume) {
 // OmittedTopics returns the sorted names of the topics with a partition outside the catalog's scope,
 // from which a message can suggest one. An empty cluster id stands for any.
 func OmittedTopics(c *Catalog, cluster string) (names []string) {
-	for key := range c.omittedTopics.Range {
-		if t := key.(topicKey); cluster == "" || cluster == t.cluster {
+	for t := range c.omittedTopics {
+		if cluster == "" || cluster == t.cluster {
 			names = append(names, t.name)
 		}
 	}

@@ -12,8 +12,13 @@ import (
 	"github.com/tierfs/tierfs/internal/store/listing"
 )
 
-// screenedVolumes is the number of volumes that are searched at a time, while a broker waits.
-const screenedVolumes = 128
+const (
+	// screenedVolumes is the number of volumes that are searched at a time, while a broker waits.
+	screenedVolumes = 128
+	// searchedManifests of them have their manifest searched. That takes CPU time, and each response for
+	// a replica's volume waits behind the searches that have begun.
+	searchedManifests = 16
+)
 
 // OpenReplicas is like [Open], but reads only the volumes whose manifest or tail index names a partition
 // of o.Scope, and those in doubt. Of the others it knows only the owner object, and [Catalog.Volumes]
@@ -27,8 +32,9 @@ func OpenReplicas(ctx context.Context, o Options) (*Catalog, error) {
 		return nil, err
 	}
 	reading := make(chan struct{}, scopedVolumes)
+	searching := make(chan struct{}, searchedManifests)
 	err = c.readVolumes(ctx, screenedVolumes, func(ctx context.Context, v *Volume) error {
-		unrelated, err := c.screen(ctx, v)
+		unrelated, err := c.screen(ctx, v, searching)
 		if unrelated || err != nil {
 			return err
 		}
@@ -46,8 +52,8 @@ func OpenReplicas(ctx context.Context, o Options) (*Catalog, error) {
 
 // screen reports whether a volume is known to have no partition of the scope, and then sets its owner.
 // It leaves an unusable object to readVolume, which reports it.
-func (c *Catalog) screen(ctx context.Context, v *Volume) (unrelated bool, err error) {
-	named, err := c.mayName(ctx, v)
+func (c *Catalog) screen(ctx context.Context, v *Volume, searching chan struct{}) (unrelated bool, err error) {
+	named, err := c.mayName(ctx, v, searching)
 	var content []byte
 	if err == nil && !named {
 		_, content, err = objread.Small(ctx, c.opt.Store, storefmt.OwnerKey("", v.dir), storefmt.MaxOwnerSize)
@@ -65,7 +71,7 @@ func (c *Catalog) screen(ctx context.Context, v *Volume) (unrelated bool, err er
 
 // mayName searches a volume for a partition of the scope. It begins with the tail indexes, which take a
 // tenth of the manifest's time, so that the replicas are read while the other volumes are searched.
-func (c *Catalog) mayName(ctx context.Context, v *Volume) (bool, error) {
+func (c *Catalog) mayName(ctx context.Context, v *Volume, searching chan struct{}) (bool, error) {
 	for o, err := range listing.Of(c.opt.Store, tail.IndexPrefix(v.dir)).Objects(ctx) {
 		if err != nil {
 			return false, err
@@ -79,6 +85,8 @@ func (c *Catalog) mayName(ctx context.Context, v *Volume) (bool, error) {
 			return true, err
 		}
 	}
+	searching <- struct{}{} // each search ends with ctx
+	defer func() { <-searching }()
 	return storefmt.ManifestMayList(ctx, c.opt.Store, storefmt.VolumeManifestKey("", v.dir), func(path string) bool {
 		if strings.HasSuffix(path, "-future") || strings.HasSuffix(path, "-stray") {
 			path, _, _ = partitionName(path)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"maps"
 	"path"
 	"slices"
 	"strconv"
@@ -207,7 +206,9 @@ func (c *Catalog) readState(ctx context.Context, v *Volume, state map[string]obj
 		return err
 	}
 	info := state[storefmt.VolumeManifestKey("", v.dir)]
-	m, problem, err := readManifest[storefmt.VolumeManifest](ctx, c.opt.Store, info)
+	m, problem, err := readUsable(info, func() (storefmt.Excerpt, error) {
+		return storefmt.ReadExcerpt(ctx, c.opt.Store, info, v.scope.paths())
+	})
 	if err != nil {
 		return err
 	}
@@ -217,7 +218,8 @@ func (c *Catalog) readState(ctx context.Context, v *Volume, state map[string]obj
 	if m != nil && (v.Owner.Volume == "" || m.Volume == v.Owner.Volume) { // not an earlier volume of the name
 		v.manifestStamp = stamp{m.Written, info.Modified}
 		v.originalDir = m.Home
-		v.addListed(m)
+		v.noteOmitted(m.Omitted)
+		v.addListed(&m.VolumeManifest)
 	}
 	v.identifyBroker()
 	return nil
@@ -281,7 +283,7 @@ func (c *Catalog) hasUploads(ctx context.Context, v *Volume) (bool, error) {
 // than it, or left over from removed partitions. It also reads one that is listed, to learn
 // whether the bucket is a copy.
 func (c *Catalog) addUnlisted(ctx context.Context, v *Volume) error {
-	listed := map[marker.Incarnation]bool{}
+	listed := make(map[marker.Incarnation]bool, len(v.manifests))
 	for _, dirs := range v.dirs {
 		for _, d := range dirs {
 			listed[d.inc] = true
@@ -291,13 +293,18 @@ func (c *Catalog) addUnlisted(ctx context.Context, v *Volume) error {
 		listed[o.inc] = true
 	}
 	var wanted []marker.Incarnation
-	sampled := false
-	for _, inc := range slices.SortedFunc(maps.Keys(v.manifests), compareIncarnations) {
-		if !listed[inc] || !sampled {
+	var sample marker.Incarnation // the lowest that is listed
+	for inc := range v.manifests {
+		if !listed[inc] {
 			wanted = append(wanted, inc)
-			sampled = sampled || listed[inc]
+		} else if sample.IsZero() || compareIncarnations(inc, sample) < 0 {
+			sample = inc
 		}
 	}
+	if !sample.IsZero() {
+		wanted = append(wanted, sample)
+	}
+	slices.SortFunc(wanted, compareIncarnations)
 	var mu sync.Mutex
 	err := each(ctx, wanted, func(ctx context.Context, inc marker.Incarnation) error {
 		m, problem, err := readManifest[storefmt.Manifest](ctx, c.opt.Store, v.manifests[inc])
@@ -336,10 +343,15 @@ func compareIncarnations(a, b marker.Incarnation) int { return slices.Compare(a[
 // readManifest reads a manifest. It returns nil if there is none, with a finding if the object is
 // there but unusable.
 func readManifest[M storefmt.Manifest | storefmt.VolumeManifest | storefmt.FinalManifest](ctx context.Context, s objstore.Store, o objstore.Info) (*M, *Finding, error) {
+	return readUsable(o, func() (M, error) { return storefmt.ReadManifest[M](ctx, s, o) })
+}
+
+// readUsable is readManifest with the function that reads the object.
+func readUsable[M any](o objstore.Info, read func() (M, error)) (*M, *Finding, error) {
 	if o.Key == "" {
 		return nil, nil, nil
 	}
-	m, err := storefmt.ReadManifest[M](ctx, s, o)
+	m, err := read()
 	kind := BadObject
 	switch {
 	case err == nil:

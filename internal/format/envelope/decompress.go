@@ -41,6 +41,18 @@ func (f Format) hasKnownHeader(plain []byte) bool {
 	return false
 }
 
+// Content returns the JSON of an object's content without validating it. It returns nil unless the
+// document begins and ends as [Format.Encode] writes it, with a known version and the right checksum.
+func (f Format) Content(b []byte) []byte {
+	plain, err := f.decompress(b)
+	plain, closed := bytes.CutSuffix(plain, []byte("}\n"))
+	if err != nil || !closed || !f.hasKnownHeader(plain) {
+		return nil
+	}
+	_, content, _ := bytes.Cut(plain, []byte(`"content":`))
+	return content
+}
+
 // Scan splits a document at its quotation marks, without keeping it in memory, and calls visit for each
 // part until that returns false. Every string of less than 4 KiB that needs no escaping is one of the
 // parts. Scan fails with f.Corrupt, or with f.Newer if only [Format.Decode] can tell the format version.

@@ -136,6 +136,21 @@ func TestAHundredVolumes(t *testing.T) {
 	}
 }
 
+// Allocations stand for CPU time. Decoding a manifest's entries takes more than ten for each replica.
+func TestOtherPartitionsAreNotDecoded(t *testing.T) {
+	const volumes, replicas = 3, 1000
+	b := catalogtest.New(t)
+	b.Synthesize(catalogtest.Large{Volumes: volumes, Replicas: replicas})
+	perReplica := testing.AllocsPerRun(1, func() {
+		_, err := catalog.Open(t.Context(), options(b, catalog.OfPartitions()))
+		must(t, err)
+	}) / (volumes * replicas)
+	t.Logf("%.1f allocations per replica", perReplica)
+	if perReplica > 22 {
+		t.Error("want at most 22")
+	}
+}
+
 // A few volumes can also have too many partitions for a count of the pinned bytes.
 func TestCountOfPinnedBytesIsLimited(t *testing.T) {
 	b := catalogtest.New(t)
