@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -96,7 +97,7 @@ func (p *program) addDecoders(ctx context.Context, r *catRequest, topics []*reco
 			return false, exitcode.Usage(errors.New("an Iggy server has no topic with schemas; name a registry with --schema-registry"))
 		}
 		if byCluster[s.Cluster()] == nil {
-			source, report, err := readSchemaTopic(ctx, r, s)
+			source, report, err := p.readSchemas(ctx, r, s)
 			p.printCatProblems(report)
 			if err != nil {
 				return false, err
@@ -109,9 +110,37 @@ func (p *program) addDecoders(ctx context.Context, r *catRequest, topics []*reco
 	return complete, nil
 }
 
-func readSchemaTopic(ctx context.Context, r *catRequest, of *records.Selection) (*schemas.Topic, *records.Report, error) {
+// readSchemas reads the schemas of a topic's cluster. Records from the history may need schemas that
+// are only in the history too. The current log is read in any case, because the history can have a gap.
+// The report is that of the current log.
+func (p *program) readSchemas(ctx context.Context, r *catRequest, of *records.Selection) (*schemas.Topic, *records.Report, error) {
+	source := schemas.NewTopic(r.formats.topic, r.formats.options.Context)
+	seen := map[string]bool{}
+	add := func(offset uint64, key, value []byte) {
+		record := fmt.Sprintf("%d %s", offset, key) // the key tells partitions apart
+		if !seen[record] {
+			source.Add(key, value)
+		}
+		seen[record] = true
+	}
+	if r.IncludeRemoved || r.past != nil {
+		report, err := visitSchemaTopic(ctx, r, of, true, add)
+		if err != nil {
+			return nil, report, err
+		}
+		if !report.Complete() {
+			p.warn(fmt.Sprintf("the history of %s is incomplete, so removed schemas may be missing; "+
+				"`tierfs cat --include-removed` of that topic says why", r.formats.topic))
+		}
+	}
+	report, err := visitSchemaTopic(ctx, r, of, false, add)
+	return source, report, err
+}
+
+func visitSchemaTopic(ctx context.Context, r *catRequest, of *records.Selection, history bool, visit records.Visitor) (*records.Report, error) {
 	name := r.formats.topic
 	o := records.Options{Topic: name, TopicID: r.ids[name], Volume: r.Volume, MaxBatchSize: r.MaxBatchSize}
+	o.IncludeRemoved = history
 	s, report, err := of.Sibling(ctx, o)
 	if err != nil && o.Volume != "" { // a clone has only the partitions of one broker
 		o.Volume = ""
@@ -119,15 +148,31 @@ func readSchemaTopic(ctx context.Context, r *catRequest, of *records.Selection) 
 	}
 	switch {
 	case errors.Is(err, records.ErrNoTopic):
-		return nil, report, fmt.Errorf("the store has no topic %s of this cluster, and so no schemas; enable the backup on the brokers "+
+		if err := foreignFormat(ctx, of); err != nil {
+			return report, fmt.Errorf("the store has no topic %s of this cluster; %w", name, err)
+		}
+		return report, fmt.Errorf("the store has no topic %s of this cluster, and so no schemas; enable the backup on the brokers "+
 			"that have it, or name another source with --schema-topic or --schema-registry", name)
 	case err != nil:
-		return nil, report, fmt.Errorf("read the schemas: %w", err)
+		return report, fmt.Errorf("read the schemas: %w", err)
 	}
-	source := schemas.NewTopic(name, r.formats.options.Context)
-	report, err = s.Visit(ctx, source.Add)
+	report, err = s.Visit(ctx, visit)
 	if err != nil {
-		return nil, report, fmt.Errorf("read the schemas: %w", err)
+		return report, fmt.Errorf("read the schemas: %w", err)
 	}
-	return source, report, nil
+	return report, nil
+}
+
+// foreignFormat returns an error if the first records of a topic seem to need another kind of registry,
+// which explains why the cluster has no topic with schemas. It uses up the selection.
+func foreignFormat(ctx context.Context, s *records.Selection) error {
+	s.Options.Count = 100
+	s.Options.Decoder = schemas.NewDecoder(schemas.NewTopic(schemas.DefaultTopic, ""), s.Options.Topic)
+	report, _ := s.Write(ctx, io.Discard) // the caller fails in any case
+	for _, one := range report.Partitions {
+		if format, ok := errors.AsType[schemas.ForeignFormatError](one.Undecoded.Reason); ok {
+			return fmt.Errorf("in %s, %w", one.Name, format)
+		}
+	}
+	return nil
 }

@@ -16,6 +16,8 @@ import (
 
 	"github.com/tierfs/tierfs/internal/archive/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/broker/kafkabatch"
+	"github.com/tierfs/tierfs/internal/format/clusterstate"
+	"github.com/tierfs/tierfs/internal/format/storefmt"
 )
 
 // putTopic adds a topic with one partition, whose records have these pairs of a key and a value.
@@ -24,8 +26,14 @@ func putTopic(r *catalogtest.Replica, name string, pairs ...string) {
 }
 
 func putPartition(r *catalogtest.Replica, topic, directory string, pairs []string) {
+	r.Topic = strings.Repeat(topic, 21)[:21] + "A"
+	putSegment(r.Log(directory), 0, pairs...)
+	r.PutManifests()
+}
+
+func putSegment(l *catalogtest.Log, base uint64, pairs ...string) {
 	count := int32(len(pairs) / 2)
-	b := kmsg.RecordBatch{Magic: 2, LastOffsetDelta: count - 1, ProducerID: -1, NumRecords: count}
+	b := kmsg.RecordBatch{FirstOffset: int64(base), Magic: 2, LastOffsetDelta: count - 1, ProducerID: -1, NumRecords: count}
 	for i := range count {
 		one := kmsg.Record{OffsetDelta: i, Key: []byte(pairs[2*i]), Value: []byte(pairs[2*i+1])}
 		body := one.AppendTo(nil)[1:] // without its length of zero
@@ -33,9 +41,7 @@ func putPartition(r *catalogtest.Replica, topic, directory string, pairs []strin
 	}
 	batch := b.AppendTo(nil)
 	kafkabatch.Seal(batch)
-	r.Topic = strings.Repeat(topic, 21)[:21] + "A"
-	r.Log(directory).Store(0, uint64(count-1), batch, nil)
-	r.PutManifests()
+	l.Store(base, base+uint64(count-1), batch, nil)
 }
 
 func TestCatSchemas(t *testing.T) {
@@ -49,6 +55,8 @@ func TestCatSchemas(t *testing.T) {
 	r := b.Replica("a", 1, time.Hour)
 	putTopic(r, "a", five, five, five, five)
 	putTopic(r, "b", "k", five, "k", "plain", "k", five)
+	putTopic(r, "windowed", five+"\x00\x00\x01\x9c\xa8\x69\x50\x00", five)
+	putTopic(r, "glue", "k", "\x03\x000123456789abcdef\x0a")
 	// Another cluster has the only topic _schemas.
 	other := b.Replica("other", 1, time.Hour)
 	other.Private = true
@@ -93,6 +101,9 @@ func TestCatSchemas(t *testing.T) {
 		says          string
 	}{
 		{with, schema + "--key-format schema a", 0, 2, `"key":5,"key_schema_id":1,"value":5,"value_schema_id":1,"headers":[]}`},
+		{with, "--key-format schema windowed", 0, 1, `"key":5,"key_window_base64":"AAABnKhpUAA=","key_schema_id":1,`},
+		{with, schema + "glue", 1, 1, "probably in the format of AWS Glue"},
+		{without, schema + "glue", 1, 0, "in glue-0, the data is probably in the format of AWS Glue"},
 		{with, schema + "--format raw a", 0, 2, "5\n5\n"},
 		{with, schema + "a b", 1, 5, `"key":"k","value_base64":"cGxhaW4=","value_error":"the data does not begin`},
 		{with, schema + "b a", 1, 5, "tierfs: b-0: 1 record could not be decoded, so the output has base64 instead; the first is at offset 1: value: "},
@@ -132,6 +143,68 @@ func TestCatSchemas(t *testing.T) {
 		out := fmt.Sprint(&stdout, &stderr, err)
 		if exitStatus(err) != tc.status || strings.Count(stdout.String(), "\n") != tc.lines || !strings.Contains(out, tc.says) || strings.Contains(out, "not a setting") || strings.Contains(out, "hidden") {
 			t.Errorf("cat %s: exit status %d, want %d, %d records and %q in:\n%s", tc.args, exitStatus(err), tc.status, tc.lines, tc.says, out)
+		}
+	}
+}
+
+// Each record of _schemas has its own segment, and defines the id that is one more than its offset.
+// The purged records need the schema 2, and the remaining one needs the schema 4.
+func TestCatRemovedSchemas(t *testing.T) {
+	const schemasID = "sssssssssssssssssssssA"
+	compact := func(b *catalogtest.Bucket, l *catalogtest.Log) {
+		content, _ := b.Bytes(storefmt.ManifestKey(catalogtest.Prefix, "a", l.Markers[0].Incarnation))
+		version, err := storefmt.DecodeManifest[storefmt.Manifest](content)
+		must(t, err)
+		now := time.Now()
+		content, err = storefmt.EncodeManifest(storefmt.FinalManifest{
+			Cluster: catalogtest.Cluster, Removed: now, Until: now.Add(time.Hour), Manifest: version,
+			History: &storefmt.History{Began: now, Cleaned: true, CleanedEnd: 2},
+		})
+		must(t, err)
+		id := storefmt.NewHistoryID(storefmt.HashPartition(schemasID, "_schemas-0"))
+		b.Object(storefmt.HistoryPrefix(catalogtest.Prefix, "a")+id.String(), content, nil)
+		l.Markers = slices.Delete(l.Markers, 1, 2)
+		l.Compacted = true
+		l.Contiguous = true
+	}
+	for name, remove := range map[string]func(*catalogtest.Bucket, *catalogtest.Log){
+		"compacted": compact,
+		"purged":    func(_ *catalogtest.Bucket, l *catalogtest.Log) { l.Remove(3, time.Minute) },
+		"gap": func(b *catalogtest.Bucket, l *catalogtest.Log) {
+			l.Remove(3, time.Minute)
+			must(t, b.Delete(t.Context(), l.Key(l.Markers[2], ".log")))
+		},
+	} {
+		b := catalogtest.New(t)
+		r := b.Replica("a", 1, time.Hour)
+		orders := r.Log("orders-0")
+		putSegment(orders, 0, slices.Repeat([]string{"k", "\x00\x00\x00\x00\x02\x0a"}, 50)...)
+		putSegment(orders, 50, "k", "\x00\x00\x00\x00\x04\x0a")
+		orders.Remove(50, time.Minute)
+		r.Topic = schemasID
+		l := r.Log("_schemas-0")
+		for i := range uint64(4) {
+			putSegment(l, i, fmt.Sprintf(`{"keytype":"SCHEMA","subject":"s","version":%d}`, i+1), fmt.Sprintf(`{"id":%d,"schema":"\"int\""}`, i+1))
+		}
+		r.PutManifests()
+		remove(b, l)
+		r.PutManifests()
+		state := &clusterstate.State{Cluster: catalogtest.Cluster, Captured: time.Now().Add(-2 * time.Minute), Topics: []clusterstate.Topic{
+			{Name: "orders", ID: catalogtest.TopicID, Partitions: 1}, {Name: "_schemas", ID: schemasID, Partitions: 1},
+		}}
+		must(t, clusterstate.Write(t.Context(), b.Store, catalogtest.Prefix, "a", state))
+		must(t, clusterstate.WritePoint(t.Context(), b.Store, catalogtest.Prefix, "a", &clusterstate.Point{
+			State: state, Ended: state.Captured, Logs: map[string][]clusterstate.Log{catalogtest.TopicID: {{End: 51}}, schemasID: {{End: 4}}},
+		}))
+		store := directoryStore(t, b)
+		for flags, count := range map[string]int{"": 1, "--include-removed": 51, "--at 90s": 51} {
+			var stdout, stderr strings.Builder
+			p := program{stdout: &stdout, stderr: &stderr}
+			err := p.run(t.Context(), slices.Concat(strings.Fields("cat orders --value-format schema --format raw "+flags), store))
+			warns := strings.Contains(stderr.String(), "the history of _schemas is incomplete")
+			if err != nil || stdout.String() != strings.Repeat("5\n", count) || warns != (name == "gap" && flags != "") {
+				t.Errorf("%s, with %q: %v, %q\n%s", name, flags, err, &stdout, &stderr)
+			}
 		}
 	}
 }

@@ -56,7 +56,7 @@ PROTO_FILES = {
           optional bytes signature = 11;
           double distance = 12;
         }
-        message Return { message Refund { fixed64 id = 1; string reason = 2; } }
+        message Return { message Refund { fixed64 id = 1; string reason = 2; Address Address = 3; } }
     """,
 }
 
@@ -189,7 +189,7 @@ def serialize_all(registry: SchemaRegistryClient, count: int) -> dict[str, list[
     in_header = {"schema.id.serializer": header_schema_id_serializer}
 
     def refund(i: int) -> dict[str, Any]:
-        return {"id": i, "reason": "late"}
+        return {"id": i, "reason": "late", "Address": {"zip": i}}
 
     topics = {
         "orders": avro_codecs(registry),

@@ -54,6 +54,8 @@ type Field struct {
 	Data  []byte
 	// SchemaHeader is the value of the record's header that names the field's schema, or nil.
 	SchemaHeader []byte
+	// HasApicurioHeader is set if the record has a header of Apicurio's serializers for the field.
+	HasApicurioHeader bool
 }
 
 // Origin identifies the schema with which a field was decoded.
@@ -61,6 +63,8 @@ type Origin struct {
 	ID      uint32 // valid unless GUID is set
 	GUID    string
 	Message string // the full name of a Protobuf message; empty for other formats
+	// WindowSize is the number of bytes at the end of a key that Kafka Streams has appended.
+	WindowSize int
 }
 
 // appendFormatted appends a record's line like appendJSON, or only its value if prefix is nil. A
@@ -111,15 +115,20 @@ func (j *job) appendRaw(ctx context.Context, dst []byte, rec *record) (_ []byte,
 func (rec *record) field(isKey bool) Field {
 	f := Field{IsKey: isKey, Data: rec.value}
 	header := "__value_schema_id"
+	apicurio := "apicurio.value."
 	if isKey {
 		f.Data = rec.key
 		header = "__key_schema_id"
+		apicurio = "apicurio.key."
 	}
 	for in := (kbin.Reader{Src: rec.headers}); rec.id == nil && len(in.Src) > 0; {
 		name := in.VarintBytes()
 		value := in.VarintBytes()
 		if string(name) == header {
 			f.SchemaHeader = value
+		}
+		if bytes.HasPrefix(name, []byte(apicurio)) {
+			f.HasApicurioHeader = true
 		}
 	}
 	return f
@@ -145,6 +154,10 @@ func (j *job) appendMembers(ctx context.Context, dst []byte, format Format, f Fi
 	}
 	if format != Schema {
 		return line, nil
+	}
+	if origin.WindowSize > 0 {
+		line = appendName(append(line, ','), name, "_window_base64")
+		line = AppendBase64(line, f.Data[len(f.Data)-origin.WindowSize:])
 	}
 	line = appendName(append(line, ','), name, "_schema_id")
 	if f.Data == nil || origin.GUID != "" {

@@ -108,7 +108,7 @@ func TestVisitGap(t *testing.T) {
 	}
 	o := options(b, Options{})
 	s, _, err := Select(t.Context(), must(catalog.Open(t.Context(), o.Options)), o)
-	r := must(must(s, err).Visit(t.Context(), func(_, _ []byte) {}))
+	r := must(must(s, err).Visit(t.Context(), func(uint64, []byte, []byte) {}))
 	if text := fmt.Sprint(r.Partitions[0].Err); !strings.Contains(text, "are missing") || strings.Contains(text, "--offset") {
 		t.Error(text)
 	}
@@ -174,5 +174,16 @@ func TestEndOffset(t *testing.T) {
 		if lines, r := cat(t, b, Options{EndOffset: end}); len(lines) != want || (r.Partitions[0].Open != nil) != (end == 3) || !r.Complete() {
 			t.Errorf("up to %d: got %d records and %+v", end, len(lines), r)
 		}
+	}
+}
+
+func TestApicurioHeader(t *testing.T) {
+	headers := []kmsg.Header{header("apicurio.value.globalId", make([]byte, 8)), header("other", nil)}
+	b := bucketWith(t, encode(0, 0, 0, -1, []writtenRecord{{key: []byte("k"), value: []byte("v"), headers: headers}}))
+	decoder := decoderFunc(func(dst []byte, f Field) ([]byte, error) { return fmt.Append(dst, f.HasApicurioHeader), nil })
+	var out strings.Builder
+	must(writeTopic(t.Context(), &out, options(b, Options{KeyFormat: Schema, ValueFormat: Schema, Decoder: decoder})))
+	if !strings.Contains(out.String(), `"key":false,"key_schema_id":7,"value":true`) {
+		t.Error(&out)
 	}
 }

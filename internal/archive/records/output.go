@@ -81,10 +81,10 @@ func (j *job) newPrinter(ctx context.Context, partition int32, undecoded *Undeco
 }
 
 // Visitor receives the records of [Selection.Visit]. The slices are valid only until it returns.
-type Visitor func(key, value []byte)
+type Visitor func(offset uint64, key, value []byte)
 
 func (v Visitor) add(rec *record) error {
-	v(rec.key, rec.value)
+	v(rec.offset, rec.key, rec.value)
 	return nil
 }
 

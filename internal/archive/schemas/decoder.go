@@ -4,14 +4,15 @@
 // and a GUID of sixteen. Protobuf then has the message indexes. That prefix can be in a record header
 // instead. The rest is Avro, Protobuf or JSON, as the schema says.
 //
-//	decoder.go       reads the prefix, and compiles each schema once
+//	decoder.go       reads the prefix, and compiles each schema once; foreign.go names other prefixes
 //	source.go        resolves references; topic.go and registry.go are the two sources of schemas
 //	avro_schema.go   compiles an Avro schema; avro.go decodes with it
-//	proto_schema.go  compiles a Protobuf schema; proto.go and proto_known.go decode with it
+//	proto_parse.go   parses a Protobuf schema
+//	proto_schema.go  compiles it; proto.go and proto_known.go decode with it
 //	scalar.go        writes JSON for both
 //
-// Libraries parse the schemas. The values are converted to JSON directly, without building Go values,
-// so that memory is bounded by the size of the output.
+// The values are converted to JSON directly, without building Go values, so that memory is bounded
+// by the size of the output.
 package schemas
 
 import (
@@ -32,6 +33,7 @@ const (
 	maxSchemaSize  = 4 << 20  // of a schema with everything that it references
 	maxReferences  = 1000     // of a schema, including the indirect ones
 	maxDecimalSize = 1000     // in bytes of the unscaled value, and in digits of the scale
+	maxNameSize    = 1000     // of the full name of a Protobuf type
 	// maxFailures is the number of unusable ids that are remembered. Bytes that only look like the
 	// wire format can have another id in each record.
 	maxFailures = 1000
@@ -111,6 +113,14 @@ func NewDecoder(source Source, topic string) *Decoder { return &Decoder{source: 
 
 // Decode implements [records.Decoder].
 func (d *Decoder) Decode(ctx context.Context, dst []byte, f records.Field) ([]byte, records.Origin, error) {
+	dst, origin, err := d.decode(ctx, dst, f)
+	if err != nil {
+		err = explain(f, err)
+	}
+	return dst, origin, err
+}
+
+func (d *Decoder) decode(ctx context.Context, dst []byte, f records.Field) ([]byte, records.Origin, error) {
 	if len(f.Data) > maxValueSize {
 		return dst, records.Origin{}, errTooLarge
 	}
@@ -123,11 +133,41 @@ func (d *Decoder) Decode(ctx context.Context, dst []byte, f records.Field) ([]by
 		return dst, records.Origin{}, c.err
 	}
 	origin := c.origin
-	dst, origin.Message, err = unanimous(c.candidates, dst, p)
+	line, message, err := unanimous(c.candidates, dst, p)
+	if err != nil && f.IsKey && !errors.Is(err, errAmbiguous) {
+		line, message, origin.WindowSize, err = decodeWindowed(c.candidates, dst, p, err)
+	}
 	if err != nil {
 		return dst, records.Origin{}, fmt.Errorf("schema %s: %w", id, err)
 	}
-	return dst, origin, nil
+	origin.Message = message
+	return line, origin, nil
+}
+
+// decodeWindowed decodes a key to which Kafka Streams has appended a window: a start time, a start time
+// and a sequence number, or the end and the start of a session. If none fits, the error is otherwise.
+func decodeWindowed(candidates []codec, dst []byte, p payload, otherwise error) ([]byte, string, int, error) {
+	var message string
+	var windowSize int
+	for _, size := range []int{8, 12, 16} {
+		end := len(p.data) - size
+		if end < 0 || p.data[end] != 0 { // the highest byte of a time in milliseconds
+			continue
+		}
+		key := p
+		key.data = p.data[:end]
+		line, name, err := unanimous(candidates, dst, key)
+		switch {
+		case errors.Is(err, errAmbiguous), err == nil && windowSize > 0:
+			return dst, "", 0, errAmbiguous
+		case err == nil:
+			dst, message, windowSize = line, name, size
+		}
+	}
+	if windowSize == 0 {
+		return dst, "", 0, otherwise
+	}
+	return dst, message, windowSize, nil
 }
 
 func unframe(f records.Field) (schemaID, payload, error) {

@@ -175,3 +175,49 @@ func TestContexts(t *testing.T) {
 		expect(t, NewDecoder(topic, tc.topic), frame(tc.id, long(5)), tc.want)
 	}
 }
+
+func TestWindowedKeys(t *testing.T) {
+	const start, end = "\x00\x00\x01\x9c\xa8\x69\x50\x00", "\x00\x00\x01\x9c\xa8\x6a\x3a\x60"
+	d := NewDecoder(topicWith(
+		entry{Subject: "a", ID: 1, Schema: recordWith("R", "a")},
+		entry{Subject: "b", ID: 2, SchemaType: "PROTOBUF", Schema: proto3 + "message M { int32 a = 1; }"},
+		entry{Subject: "c", ID: 3, SchemaType: "JSON", Schema: "{}"},
+		entry{Subject: "d", ID: 4, Schema: `"int"`},
+		entry{Subject: "e", ID: 4, Schema: `{"type":"fixed","name":"F","size":9}`},
+	), "t")
+	key := func(id uint32, data string) records.Field {
+		return records.Field{IsKey: true, Data: frame(id, data).Data}
+	}
+	for id, data := range map[uint32]string{1: long(5), 2: "\x00\x08\x05", 3: `{"a":5}`} {
+		for _, window := range []string{"", start, start + "\x00\x00\x00\x03", end + start, string(make([]byte, 16))} {
+			line, origin, err := d.Decode(t.Context(), append(make([]byte, 0, 100), '['), key(id, data+window))
+			if string(line) != `[{"a":5}` || origin.WindowSize != len(window) {
+				t.Errorf("%q with the window %x: got %s, %+v, %v", data, window, line, origin, err)
+			}
+		}
+		expect(t, d, frame(id, data+start), "!schema") // a value has no window
+		expect(t, d, key(id, data+start+"\x00"), "!schema")
+	}
+	expect(t, d, records.Field{IsKey: true, SchemaHeader: frame(1, "").Data, Data: []byte(long(5) + start)}, `{"a":5}`)
+	expect(t, d, key(1, long(5)+"any text"), "!more data follows")
+	expect(t, d, key(4, long(5)+end+start), "!fits more than one")
+}
+
+func TestForeignFormats(t *testing.T) {
+	const uuid = "0123456789abcdef"
+	d := single("PROTOBUF", proto3+"message Order { int32 a = 1; }")
+	for data, want := range map[string]string{
+		"\x03\x00" + uuid + long(5):                      "AWS Glue",
+		"\x03\x05" + uuid + "x\x9c":                      "AWS Glue",
+		"\x00\x00\x00\x00\x00\x00\x00\x00\x01" + long(5): "Apicurio Registry (with an id of 8",
+		"\x00\x00\x00\x00\x01\x07\x0a\x05Order\x08\x05":  "Apicurio Registry (with the name",
+	} {
+		expect(t, d, records.Field{Data: []byte(data)}, "!probably in the format of "+want)
+	}
+	expect(t, d, records.Field{Data: []byte(long(5)), HasApicurioHeader: true}, "!Apicurio Registry (with the id in a header")
+	for _, data := range []string{"\x03\x00short", "\x03\x01" + uuid, "\x00\x00\x00\x00\x02" + uuid, "\x00\x00\x00\x00\x01\x00\x08"} {
+		if _, err := decode(d, records.Field{Data: []byte(data)}); err == nil || strings.Contains(err.Error(), "probably") {
+			t.Errorf("%q: %v", data, err)
+		}
+	}
+}

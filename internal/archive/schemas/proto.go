@@ -254,7 +254,7 @@ func (r *protoReader) field(f *protoField, values []wireValue) {
 	case f.message != nil:
 		r.message(f.message, values...)
 	case len(values) == 0:
-		r.scalar(f, wireValue{})
+		r.scalar(f, f.unset)
 	default:
 		r.scalar(f, values[len(values)-1])
 	}

@@ -45,6 +45,9 @@ func confluentFiles() map[string]string {
 	return map[string]string{
 		"confluent/type/decimal.proto": header + "message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }",
 		"confluent/type/variant.proto": header + "message Variant { bytes metadata = 1; bytes value = 2; }",
+		"confluent/meta.proto": `syntax = "proto3"; package confluent;
+			message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; repeated Rule rules = 4; }
+			message Rule { string name = 1; string doc = 2; string expr = 3; string sql = 4; }`,
 	}
 }
 
@@ -62,15 +65,15 @@ const (
 )
 
 // styleOf checks the fields as well as the name, because a schema can define any name itself.
-func styleOf(d protoreflect.MessageDescriptor) protoStyle {
-	if pkg := d.ParentFile().Package(); pkg != wellKnownPackage && pkg != "confluent.type" {
+func styleOf(m *protoMessage) protoStyle {
+	if pkg := m.name.Parent(); pkg != wellKnownPackage && pkg != "confluent.type" {
 		return asObject
 	}
-	signature := string(d.FullName())
-	for i := range d.Fields().Len() {
-		signature += " " + d.Fields().Get(i).Kind().String()
+	signature := string(m.name)
+	for _, f := range m.fields {
+		signature += " " + f.kind.String()
 	}
-	switch name := string(d.Name()); {
+	switch name := string(m.name.Name()); {
 	case signature == "google.protobuf.Timestamp int64 int32":
 		return asTimestamp
 	case signature == "google.protobuf.Duration int64 int32":
@@ -81,7 +84,7 @@ func styleOf(d protoreflect.MessageDescriptor) protoStyle {
 		return asDecimal
 	case signature == "google.protobuf.Value enum double string bool message message":
 		return asSetField
-	case d.Fields().Len() == 1 && (name == "Struct" || strings.HasSuffix(name, "Value")):
+	case len(m.fields) == 1 && (name == "Struct" || strings.HasSuffix(name, "Value")):
 		return asField
 	}
 	return asObject

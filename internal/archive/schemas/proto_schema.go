@@ -1,27 +1,26 @@
 package schemas
 
 import (
-	"encoding/base64"
+	"cmp"
+	"errors"
 	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
 	"strings"
 
-	"github.com/bufbuild/protocompile/options"
-	"github.com/bufbuild/protocompile/parser"
-	"github.com/bufbuild/protocompile/reporter"
-	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
-
-	"github.com/tierfs/tierfs/internal/archive/records"
 )
 
 // protoSchema is a compiled Protobuf file with its imports.
 type protoSchema struct {
 	root     *protoMessage // stands for the file
 	messages map[protoreflect.FullName]*protoMessage
-	enums    map[protoreflect.FullName]map[int32]string
 }
 
 // protoMessage is a compiled message type.
@@ -40,28 +39,48 @@ type protoMessage struct {
 
 // protoField is a compiled field.
 type protoField struct {
+	protoType
 	name     string // as a JSON string
 	number   protoreflect.FieldNumber
-	kind     protoreflect.Kind
 	repeated bool
-	nullable bool // it is null, not zero, if it is not set
+	nullable bool // it is null if it is not set
 	oneof    int  // the index of its oneof, or -1
-	message  *protoMessage
-	enum     map[int32]string // the JSON of each value
 }
 
-// protoLinker builds the descriptors of a file and its imports.
+// protoType is the type of a field.
+type protoType struct {
+	kind    protoreflect.Kind // MessageKind also for a group
+	message *protoMessage
+	enum    map[int32]string // the JSON of each value
+	numbers map[string]int32 // of an enum's names
+	unset   wireValue        // the value that a producer omits, unless the field is nullable
+}
+
+// protoFile is a file that is being linked.
+type protoFile struct {
+	*descriptorpb.FileDescriptorProto
+	root     protoMessage
+	exported map[*protoFile]bool // the file itself, and what it imports publicly
+	visible  map[*protoFile]bool // the files whose types it can use
+}
+
+// protoLinker compiles a file and its imports. It checks only what the decoder relies on, because
+// Confluent's libraries accept much that protodesc refuses, such as two enums with the same value names.
 type protoLinker struct {
-	texts  map[string]string // by import path
-	files  protoregistry.Files
-	roots  map[string]*protoMessage // of the visited files
+	texts  map[string]string     // by import path
+	files  map[string]*protoFile // by import path
+	types  map[protoreflect.FullName]protoType
+	owners map[protoreflect.FullName]*protoFile // of the types
 	schema *protoSchema
 }
 
 func compileProto(text string, imports []imported) (codec, error) {
 	const path = "(schema)"
-	s := &protoSchema{messages: map[protoreflect.FullName]*protoMessage{}, enums: map[protoreflect.FullName]map[int32]string{}}
-	l := protoLinker{texts: confluentFiles(), roots: map[string]*protoMessage{}, schema: s}
+	s := &protoSchema{messages: map[protoreflect.FullName]*protoMessage{}}
+	l := protoLinker{
+		texts: confluentFiles(), files: map[string]*protoFile{}, schema: s,
+		types: map[protoreflect.FullName]protoType{}, owners: map[protoreflect.FullName]*protoFile{},
+	}
 	for _, one := range imports {
 		l.texts[one.name] = one.text
 	}
@@ -69,42 +88,47 @@ func compileProto(text string, imports []imported) (codec, error) {
 	if err := l.load(path); err != nil {
 		return nil, err
 	}
-	file, err := l.files.FindFileByPath(path)
-	if err != nil {
-		return nil, err
-	}
+	file := l.files[path]
 	// The message indexes of a file that only exports another one refer to that one.
-	if list := file.Imports(); file.Messages().Len() == 0 && list.Len() == 1 && list.Get(0).IsPublic {
-		file = list.Get(0).FileDescriptor
+	if len(file.MessageType) == 0 && len(file.Dependency) == 1 && len(file.PublicDependency) == 1 {
+		file = l.files[file.Dependency[0]]
 	}
-	s.root = l.roots[file.Path()]
+	s.root = new(file.root)
 	return s.decode, nil
 }
 
-// load registers a file after its imports, and compiles its messages. It skips an import that it does
-// not have, which is harmless if that only defines options.
-func (l *protoLinker) load(path string) error {
-	if l.roots[path] != nil {
+// load compiles a file after its imports. It skips an import that it does not have, which is harmless
+// if that only defines options.
+func (l *protoLinker) load(path string) (err error) {
+	if l.files[path] != nil {
 		return nil
 	}
-	l.roots[path] = &protoMessage{}
-	file, err := l.find(path)
-	if file == nil || err != nil {
-		return err
+	file := &protoFile{}
+	l.files[path] = file
+	file.FileDescriptorProto, err = l.find(path)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
 	}
-	for _, dependency := range file.Dependency {
+	if file.FileDescriptorProto == nil {
+		return nil
+	}
+	file.exported = map[*protoFile]bool{file: true}
+	file.visible = map[*protoFile]bool{file: true}
+	for i, dependency := range file.Dependency {
 		if err := l.load(dependency); err != nil {
 			return err
 		}
+		maps.Copy(file.visible, l.files[dependency].exported)
+		if slices.Contains(file.PublicDependency, int32(i)) {
+			maps.Copy(file.exported, l.files[dependency].exported)
+		}
 	}
-	linked, err := protodesc.FileOptions{AllowUnresolvable: true}.New(file, &l.files)
-	if err != nil {
+	file.root.name = protoreflect.FullName(file.GetPackage())
+	content := &descriptorpb.DescriptorProto{NestedType: file.MessageType, EnumType: file.EnumType}
+	if err := l.addTypes(file, &file.root, content); err != nil {
 		return err
 	}
-	if err := l.files.RegisterFile(linked); err != nil {
-		return err
-	}
-	return l.schema.addAll(l.roots[path], linked.Messages())
+	return l.addFields(file, &file.root, content)
 }
 
 // find returns nil for an unknown file. The well-known types of Protobuf cannot be replaced, because
@@ -116,97 +140,175 @@ func (l *protoLinker) find(path string) (*descriptorpb.FileDescriptorProto, erro
 	case err == nil && strings.HasPrefix(path, "google/") && (!referenced || builtin.Package() == wellKnownPackage):
 		return protodesc.ToFileDescriptorProto(builtin), nil
 	case referenced:
-		return parseProto(path, text)
+		return parseProto(text)
 	}
 	return nil, nil
 }
 
-// parseProto parses the source of a file, or its descriptor in base64, as some clients register it.
-func parseProto(path, text string) (*descriptorpb.FileDescriptorProto, error) {
-	if encoded, err := base64.StdEncoding.DecodeString(text); err == nil {
-		file := &descriptorpb.FileDescriptorProto{}
-		err := proto.UnmarshalOptions{RecursionLimit: records.MaxDepth}.Unmarshal(encoded, file)
-		file.Name = &path
-		return file, err
+// addTypes defines all types that are nested in a message.
+func (l *protoLinker) addTypes(file *protoFile, parent *protoMessage, d *descriptorpb.DescriptorProto) error {
+	for _, enum := range d.EnumType {
+		name := parent.name.Append(protoreflect.Name(enum.GetName()))
+		if err := l.define(file, name, enumType(name, enum.Value)); err != nil {
+			return err
+		}
 	}
-	handler := reporter.NewHandler(nil)
-	tree, err := parser.Parse(path, strings.NewReader(text), handler)
-	if err != nil {
-		return nil, err
-	}
-	// Validation would refuse `option map_entry`, which Confluent's registry writes for a map of a
-	// schema that was registered as a descriptor.
-	parsed, err := parser.ResultFromAST(tree, false, handler)
-	if err != nil {
-		return nil, err
-	}
-	_, err = options.InterpretUnlinkedOptions(parsed)
-	return parsed.FileDescriptorProto(), err
-}
-
-// message returns the message of a name, which may not be compiled yet.
-func (s *protoSchema) message(name protoreflect.FullName) *protoMessage {
-	if s.messages[name] == nil {
-		s.messages[name] = &protoMessage{name: name, index: map[protoreflect.FieldNumber]int{}}
-		s.messages[name].decode = s.codec(s.messages[name])
-	}
-	return s.messages[name]
-}
-
-func (s *protoSchema) addAll(parent *protoMessage, list protoreflect.MessageDescriptors) error {
-	for i := range list.Len() {
-		if err := s.add(parent, list.Get(i)); err != nil {
+	for _, nested := range d.NestedType {
+		name := parent.name.Append(protoreflect.Name(nested.GetName()))
+		m := &protoMessage{name: name, oneofs: len(nested.OneofDecl), isMap: nested.Options.GetMapEntry()}
+		m.decode = l.schema.codec(m)
+		l.schema.messages[name] = m
+		if m.isMap {
+			parent.entries++
+		} else {
+			parent.nested = append(parent.nested, m)
+		}
+		if err := l.define(file, name, protoType{kind: protoreflect.MessageKind, message: m}); err != nil {
+			return err
+		}
+		if err := l.addTypes(file, m, nested); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *protoSchema) add(parent *protoMessage, d protoreflect.MessageDescriptor) error {
-	m := s.message(d.FullName())
-	m.oneofs = d.Oneofs().Len()
-	m.isMap = d.IsMapEntry()
-	m.style = styleOf(d)
-	if m.isMap {
-		parent.entries++
-	} else {
-		parent.nested = append(parent.nested, m)
+func (l *protoLinker) define(file *protoFile, name protoreflect.FullName, t protoType) error {
+	switch {
+	case l.owners[name] != nil:
+		return fmt.Errorf("%s is defined twice", name)
+	case len(name) > maxNameSize || quote(string(name)) != `"`+string(name)+`"`: // it is printed unescaped
+		return fmt.Errorf("a type's name has special characters, or more than %d bytes: %q", maxNameSize, name)
 	}
-	for i := range d.Fields().Len() {
-		field := d.Fields().Get(i)
-		f := protoField{name: quote(string(field.Name())), kind: field.Kind(), repeated: field.Cardinality() == protoreflect.Repeated, oneof: -1}
-		f.number = field.Number()
-		f.nullable = field.HasPresence() && !m.isMap
-		if oneof := field.ContainingOneof(); oneof != nil {
-			f.oneof = oneof.Index()
-		}
-		switch message, enum := field.Message(), field.Enum(); {
-		case message != nil && message.IsPlaceholder(), enum != nil && enum.IsPlaceholder():
-			return fmt.Errorf("neither it nor a reference defines the type of %s", field.FullName())
-		case message != nil:
-			f.kind = protoreflect.MessageKind // also for a group
-			f.message = s.message(message.FullName())
-		case enum != nil:
-			f.enum = s.enum(enum)
+	l.types[name] = t
+	l.owners[name] = file
+	return nil
+}
+
+func enumType(name protoreflect.FullName, values []*descriptorpb.EnumValueDescriptorProto) protoType {
+	t := protoType{kind: protoreflect.EnumKind, enum: map[int32]string{}, numbers: map[string]int32{}}
+	var first int32
+	for _, value := range slices.Backward(values) { // the first of several aliases counts
+		first = value.GetNumber()
+		t.enum[first] = quote(value.GetName())
+		t.numbers[value.GetName()] = first
+	}
+	// The default is the first value, unless normalization has sorted a negative one before zero.
+	if first > 0 || t.enum[0] == "" {
+		t.unset.number = uint64(first)
+	}
+	if name == wellKnownPackage+".NullValue" {
+		t.enum[0] = "null"
+	}
+	return t
+}
+
+// addFields completes a message and those that are nested in it.
+func (l *protoLinker) addFields(file *protoFile, m *protoMessage, d *descriptorpb.DescriptorProto) error {
+	m.index = map[protoreflect.FieldNumber]int{}
+	for i, field := range d.Field {
+		f, err := l.field(file, m, field)
+		if err != nil {
+			return fmt.Errorf("%w of %s.%s", err, m.name, field.GetName())
 		}
 		m.index[f.number] = i
 		m.fields = append(m.fields, f)
 	}
-	return s.addAll(m, d.Messages())
+	if m.isMap && !m.hasKeyAndValue() {
+		return fmt.Errorf("%s is not a valid entry of a map", m.name)
+	}
+	m.style = styleOf(m)
+	for _, nested := range d.NestedType {
+		name := m.name.Append(protoreflect.Name(nested.GetName()))
+		if err := l.addFields(file, l.schema.messages[name], nested); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-func (s *protoSchema) enum(d protoreflect.EnumDescriptor) map[int32]string {
-	if s.enums[d.FullName()] != nil {
-		return s.enums[d.FullName()]
+func (m *protoMessage) hasKeyAndValue() bool {
+	return len(m.fields) == 2 && m.fields[0].number == 1 && m.fields[0].message == nil && !m.fields[0].repeated
+}
+
+// field compiles a field. The caller appends the field's name to an error.
+func (l *protoLinker) field(file *protoFile, m *protoMessage, d *descriptorpb.FieldDescriptorProto) (protoField, error) {
+	f := protoField{name: quote(d.GetName()), number: protoreflect.FieldNumber(d.GetNumber()), oneof: -1}
+	typeName := d.GetTypeName()
+	if typeName == "" && d.Type != nil {
+		typeName = protoreflect.Kind(*d.Type).String()
 	}
-	names := map[int32]string{}
-	for i := d.Values().Len() - 1; i >= 0; i-- { // the first of several aliases counts
-		value := d.Values().Get(i)
-		names[int32(value.Number())] = quote(string(value.Name()))
+	f.protoType = l.resolve(file, m.name, typeName)
+	f.repeated = d.GetLabel() == descriptorpb.FieldDescriptorProto_LABEL_REPEATED
+	if d.OneofIndex != nil {
+		f.oneof = int(*d.OneofIndex)
 	}
-	if d.FullName() == wellKnownPackage+".NullValue" {
-		names[0] = "null"
+	presence := cmp.Or(d.Options.GetFeatures().GetFieldPresence(), file.Options.GetFeatures().GetFieldPresence())
+	implicit := file.GetSyntax() == "proto3" || presence == descriptorpb.FeatureSet_IMPLICIT
+	hasPresence := !implicit || d.GetProto3Optional() || f.oneof >= 0 || f.message != nil
+	f.nullable = hasPresence && !m.isMap
+	switch _, taken := m.index[f.number]; {
+	case f.kind == 0:
+		return f, errors.New("neither it nor a reference defines the type")
+	case taken:
+		return f, errors.New("another field has the number")
+	case f.oneof >= m.oneofs:
+		return f, errors.New("it lacks the oneof")
+	case f.nullable || d.DefaultValue == nil:
+		return f, nil
 	}
-	s.enums[d.FullName()] = names
-	return names
+	unset, ok := f.parseDefault(*d.DefaultValue)
+	if !ok {
+		return f, errors.New("the default does not fit the type")
+	}
+	f.unset = unset
+	return f, nil
+}
+
+// resolve searches for a type from the innermost scope outward. A field of the same name does not
+// hide it. The result has no kind if there is no such type.
+func (l *protoLinker) resolve(file *protoFile, scope protoreflect.FullName, name string) protoType {
+	kind := protoreflect.Kind(descriptorpb.FieldDescriptorProto_Type_value["TYPE_"+strings.ToUpper(name)])
+	if kind.String() == name && !slices.Contains([]string{"message", "enum", "group"}, name) {
+		return protoType{kind: kind}
+	}
+	name, isAbsolute := strings.CutPrefix(name, ".")
+	if isAbsolute {
+		scope = ""
+	}
+	for ; ; scope = scope.Parent() {
+		if full := scope.Append(protoreflect.Name(name)); file.visible[l.owners[full]] {
+			return l.types[full]
+		}
+		if scope == "" {
+			return protoType{}
+		}
+	}
+}
+
+// parseDefault parses a field's default. Unlike protoc, Java allows one in proto3, and then omits that
+// value instead of zero.
+func (t protoType) parseDefault(text string) (_ wireValue, ok bool) {
+	signed, err := strconv.ParseInt(text, 0, 64)
+	number := uint64(signed)
+	switch t.kind {
+	case protoreflect.StringKind, protoreflect.BytesKind:
+		return wireValue{bytes: []byte(text)}, true
+	case protoreflect.EnumKind:
+		value, found := t.numbers[text]
+		return wireValue{number: uint64(value)}, found
+	case protoreflect.BoolKind:
+		return wireValue{number: protowire.EncodeBool(strings.EqualFold(text, "true"))}, true
+	case protoreflect.FloatKind:
+		value, err := strconv.ParseFloat(text, 32)
+		return wireValue{number: uint64(math.Float32bits(float32(value)))}, err == nil
+	case protoreflect.DoubleKind:
+		value, err := strconv.ParseFloat(text, 64)
+		return wireValue{number: math.Float64bits(value)}, err == nil
+	case protoreflect.Sint32Kind, protoreflect.Sint64Kind:
+		number = protowire.EncodeZigZag(signed)
+	case protoreflect.Uint64Kind, protoreflect.Fixed64Kind:
+		number, err = strconv.ParseUint(text, 0, 64)
+	}
+	return wireValue{number: number}, err == nil
 }

@@ -170,8 +170,7 @@ func TestProto(t *testing.T) {
 		{proto3 + strings.Repeat("message M {", 101) + strings.Repeat("}", 101), "\x00", `!nested more than 100`},
 		{proto3 + "option (o) = {" + strings.Repeat("a < ", 100) + strings.Repeat(">", 100) + "};", "\x00", `!nested more than 100`},
 		{one + strings.Repeat("// a < b\n", 101), "\x00", `{"a":0}`},
-		{proto3 + strings.Repeat("message M {", 31) + strings.Repeat("}", 31), "\x00", `{}`},
-		{proto3 + strings.Repeat("message M {", 32) + strings.Repeat("}", 32), "\x00", `!less than 32`},
+		{proto3 + strings.Repeat("message M {", 100) + strings.Repeat("}", 100), "\x00", `{}`},
 	} {
 		expect(t, single("PROTOBUF", tc[0]), frame(1, tc[1]), tc[2])
 	}
@@ -199,4 +198,53 @@ func TestProtoImports(t *testing.T) {
 		t.Errorf("the origin is %+v", origin)
 	}
 	expect(t, d, frame(7, "\x00"), "!it is invalid")
+}
+
+// Other registries store the text as people wrote it. It must mean the same as the descriptor that
+// protocompile makes of it.
+func TestProtoSyntax(t *testing.T) {
+	for _, text := range []string{
+		allKinds,
+		"\ufeff" + strings.ReplaceAll(allKinds, "\n", " // it's {\r\n"),
+		`syntax='pro' "to\x33";;package a . b;import weak 'google/protobuf/' "empty.proto"; /* message X { */
+		message M{E e=0x1[json_name='];"',deprecated=true];. a.b
+			.M.E f=010;map < string , google.protobuf.Empty > m=3;enum E{Z=0;N=- 1;reserved 5 to max;};}`,
+		`message M { oneof o { group G = 2 [deprecated = true] { repeated int32 a = 1; } } extensions 5 to 9; optional sint32 group = 1; }
+		extend M { optional group H = 5 {} } service S { rpc R (M) returns (M) {} }`,
+		`edition = "2023"; option features = { enum_type: OPEN field_presence: IMPLICIT };
+		message M { int32 a = 1; int32 b = 2 [features.field_presence = EXPLICIT]; int32 c = 3; reserved d; }`,
+	} {
+		descriptor := referenceType(t, text)
+		encoded := base64.StdEncoding.EncodeToString(must(proto.Marshal(protodesc.ToFileDescriptorProto(descriptor.ParentFile()))))
+		const data = "\x08\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"
+		m := dynamicpb.NewMessage(descriptor)
+		must(0, proto.Unmarshal([]byte(data), m))
+		want := string(must(protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}.Marshal(m)))
+		for _, schema := range []string{text, encoded} {
+			got, err := decode(single("PROTOBUF", schema), frame(1, "\x00"+data))
+			if err != nil || !reflect.DeepEqual(withoutNulls(got), withoutNulls(want)) {
+				t.Errorf("%s: got %s and the error %v, want %s", schema, got, err, want)
+			}
+		}
+	}
+}
+
+func TestInvalidProto(t *testing.T) {
+	for text, want := range map[string]string{
+		"message M {\nint32 a = 1 }":                   "line 2: a semicolon or a bracket is missing",
+		"message M {} }":                               "a bracket is missing",
+		"message M { int32 a; }":                       "the declaration is unknown",
+		"message M { int32 a = 1 int32 b = 2; }":       "NAME = NUMBER",
+		"message M { int32 a = 1 [b = 2; }":            "an option does not end",
+		"message M { a = 1; }":                         "defines the type of p.M.a",
+		"message M { int32 a = 1; bool b = 1; }":       "another field has the number of p.M.b",
+		"message M { int32 a = 1 [default = x]; }":     "the default does not fit",
+		"message M { map<M, M> a = 1; }":               "not a valid entry",
+		"message M { map<bool, map<bool, M>> a = 1; }": "a map contains a map",
+		"message M {} enum M { A = 0; }":               "p.M is defined twice",
+		`message "M" {}`:                               "special characters",
+		strings.Repeat("> {", 200):                     "nested too deeply",
+	} {
+		expect(t, single("PROTOBUF", proto3+text), frame(1, "\x00"), "!"+want)
+	}
 }
