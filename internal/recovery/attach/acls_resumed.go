@@ -29,7 +29,7 @@ func (e *execution) reviewACLs(ctx context.Context, state *clusterstate.State) (
 	// An ACL that the earlier run has created, and that is missing now, was revoked.
 	withholds := slices.ContainsFunc(batches[len(batches)-1], func(acl attachplan.ACL) bool { return present[acl] })
 	if !withholds {
-		withholds, err = e.hasCommitted(ctx)
+		withholds, err = e.mayHaveFinished(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -62,10 +62,13 @@ func (e *execution) reviewACLs(ctx context.Context, state *clusterstate.State) (
 	return lines, nil
 }
 
-// hasCommitted reports whether a group has offsets in the attached topics. Attach commits those after
-// it has created the ACLs.
-func (e *execution) hasCommitted(ctx context.Context) (committed bool, err error) {
+// mayHaveFinished reports whether the earlier run may have created its ACLs. Attach commits the group
+// offsets afterwards, so only planned offsets that are all missing show an earlier interruption.
+func (e *execution) mayHaveFinished(ctx context.Context) (_ bool, err error) {
+	var planned, committed bool
+	isAttached := func(o attachplan.GroupOffset) bool { return e.attached(o.Topic) }
 	for _, g := range e.plan.Groups {
+		planned = planned || slices.ContainsFunc(g.Offsets, isAttached)
 		err = retry(ctx, func() error {
 			offsets, err := e.Kafka.GroupOffsets(ctx, g.Name)
 			for p := range offsets {
@@ -80,7 +83,7 @@ func (e *execution) hasCommitted(ctx context.Context) (committed bool, err error
 			return true, nil
 		}
 	}
-	return false, nil
+	return !planned, nil
 }
 
 // savedACLs returns all ACLs of a state, with those of its deleted topics and earlier clusters.

@@ -20,11 +20,13 @@ func TestRepeatReviewsACLs(t *testing.T) {
 		name     string
 		change   func(*lostCluster, *fakeCluster)
 		restored bool
+		noGroups bool
 		want     []string
 	}{
 		{name: "revoked", change: func(_ *lostCluster, c *fakeCluster) { c.acls = slices.DeleteFunc(c.acls, isOfUsers) },
 			want: []string{"!creates this ACL", "may have been revoked: 1", "--topic people", "Complete:false", "whatever manages"}},
 		{name: "all revoked", change: func(_ *lostCluster, c *fakeCluster) { c.acls = nil }, want: []string{"may have been revoked: 4"}},
+		{name: "all revoked, without groups", change: interrupted, noGroups: true, want: []string{"may have been revoked", "Complete:false"}},
 		{name: "never created", change: interrupted, restored: true,
 			want: []string{"creates this ACL", "--topic people", "!revoked", "Complete:true"}},
 		{name: "not saved", change: func(s *lostCluster, c *fakeCluster) {
@@ -37,6 +39,7 @@ func TestRepeatReviewsACLs(t *testing.T) {
 				s, c := newLostCluster(t), newCluster(t, 1)
 				o := s.options(t)
 				o.Rename = map[string]string{"users": "people"}
+				o.SkipGroups = test.noGroups
 				must(c.run(t.Context(), o))
 				test.change(s, c)
 				o.Source = s.options(t).Source
