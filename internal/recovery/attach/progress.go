@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/archive/records"
+	"github.com/tierfs/tierfs/internal/format/attachplan"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 	"github.com/tierfs/tierfs/internal/recovery/attachdir"
 )
@@ -153,13 +154,17 @@ func (g *generator) rewindPartition(ctx context.Context, d *draft, number int32,
 		g.topicShortfall(d.Name, "a connector may lose its progress in partition %d, so check its offsets before it starts: %s", number, loss)
 	}
 	r.cut = true
-	p := &d.Partitions[number] // shared with the plan
-	planned := g.planPartition(number, r)
-	planned.Replicas = p.Replicas
-	planned.FromHistory = fromHistory
-	*p = planned
-	d.logs[number] = r
+	g.replan(d, number, r).FromHistory = fromHistory
 	return nil
+}
+
+// replan gives a planned partition another range of its log, on the same brokers.
+func (g *generator) replan(d *draft, number int32, r resolved) *attachplan.Partition {
+	planned := g.planPartition(number, r)
+	planned.Replicas = d.Partitions[number].Replicas
+	d.Partitions[number] = planned // shared with the plan
+	d.logs[number] = r
+	return &d.Partitions[number]
 }
 
 // readProgress returns a partition's range up to the point. It uses the history if the log cleaner has

@@ -136,12 +136,8 @@ func (g *generator) rewindRepartitions(ctx context.Context, point *pointOffsets)
 		return err
 	}
 	for one, r := range rewound {
-		p := &one.Partitions[one.saved.Partition]
-		planned := g.planPartition(p.Number, r)
-		planned.Replicas = p.Replicas
-		planned.KnownEnd = p.KnownEnd
-		*p = planned
-		one.logs[p.Number] = r
+		plain := one.Partitions[one.saved.Partition]
+		g.replan(one.draft, plain.Number, r).KnownEnd = plain.KnownEnd
 		g.remark(one.Name, "the log begins at the restored offset of its Kafka Streams application, which had purged those records")
 	}
 	return nil
