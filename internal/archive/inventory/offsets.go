@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/catalog"
 	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
+	"github.com/tierfs/tierfs/internal/base/suggest"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
@@ -55,7 +56,7 @@ func SavedOffsets(ctx context.Context, o catalog.Options, q OffsetQuery) (*Offse
 		return nil, ErrNoVolumes
 	}
 	if q.Cluster == "" {
-		q.Cluster, err = onlyCluster(c)
+		q.Cluster, err = onlyCluster(clusterIDs(c))
 		if err != nil {
 			return nil, err
 		}
@@ -74,7 +75,7 @@ func SavedOffsets(ctx context.Context, o catalog.Options, q OffsetQuery) (*Offse
 			result.Problems = append(result.Problems, f.String())
 		}
 	}
-	if missing := q.unmatched(result.Offsets); missing != "" {
+	if missing := q.unmatched(result.Offsets, state); missing != "" {
 		reasons := append(result.Problems, "check the names, or choose an earlier time with --at")
 		return nil, fmt.Errorf("no offsets of %s were saved at %s; %s", missing, state.Captured.UTC().Format(time.RFC3339), strings.Join(reasons, "; "))
 	}
@@ -105,13 +106,16 @@ func (r *Offsets) checkRecreated(ctx context.Context, c *catalog.Catalog) error 
 	return err
 }
 
-func onlyCluster(c *catalog.Catalog) (string, error) {
-	var ids []string
+func clusterIDs(c *catalog.Catalog) (ids []string) {
 	for _, v := range c.Volumes() {
 		if v.Cluster != "" && !slices.Contains(ids, v.Cluster) {
 			ids = append(ids, v.Cluster)
 		}
 	}
+	return ids
+}
+
+func onlyCluster(ids []string) (string, error) {
 	switch len(ids) {
 	case 0:
 		return "", errors.New("no volume belongs to a Kafka cluster")
@@ -136,6 +140,10 @@ func (q OffsetQuery) choosePoint(ctx context.Context, c *catalog.Catalog) (catal
 		if err != nil || state != nil {
 			return catalog.PointChoice{Point: &clusterstate.Point{State: state}}, err
 		}
+	}
+	if ids := clusterIDs(c); len(ids) > 0 && !slices.Contains(ids, q.Cluster) {
+		return choice, fmt.Errorf("no cluster has the id %q%s; the store has %s",
+			q.Cluster, suggest.Hint(q.Cluster, ids), strings.Join(ids, ", "))
 	}
 	return choice, fmt.Errorf("the store has no recovery points of cluster %s; the mounts write them with backup.enabled and kafka.bootstrap_servers", q.Cluster)
 }
@@ -168,10 +176,14 @@ func (q OffsetQuery) selectFrom(p *clusterstate.Point) (offsets []GroupOffset) {
 }
 
 // unmatched names a part of the query that has selected none of the offsets, or returns "".
-func (q OffsetQuery) unmatched(offsets []GroupOffset) string {
+func (q OffsetQuery) unmatched(offsets []GroupOffset, state *clusterstate.State) string {
+	var groups []string
+	for _, g := range state.Groups {
+		groups = append(groups, g.Name)
+	}
 	for _, name := range q.Groups {
 		if !slices.ContainsFunc(offsets, func(o GroupOffset) bool { return o.Group == name }) {
-			return strings.TrimSpace(fmt.Sprintf("--group %q %s", name, q.Topics))
+			return strings.TrimSpace(fmt.Sprintf("--group %q%s %s", name, suggest.Hint(name, groups), q.Topics))
 		}
 	}
 	var topics []string

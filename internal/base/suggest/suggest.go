@@ -1,6 +1,17 @@
 // Package suggest finds the name that a user probably meant, for "did you mean" messages.
 package suggest
 
+import "fmt"
+
+// Hint returns a "did you mean" in parentheses and after a space, or "" if no other name is close.
+func Hint(typed string, names []string) string {
+	name := Name(typed, names)
+	if name == "" || name == typed {
+		return ""
+	}
+	return fmt.Sprintf(" (did you mean %q?)", name)
+}
+
 // Name returns the name that is closest to a mistyped one, or "" if none is close. The longer the
 // name, the more typing errors are allowed.
 func Name(typed string, names []string) string { return Nearest(typed, names, 2+len(typed)/4) }

@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/archive/topicfilter"
 	"github.com/tierfs/tierfs/internal/base/exitcode"
 	"github.com/tierfs/tierfs/internal/base/human"
+	"github.com/tierfs/tierfs/internal/base/suggest"
 	"github.com/tierfs/tierfs/internal/format/clusterstate"
 )
 
@@ -199,12 +200,13 @@ func (s Selection) choose(name string, all []*candidate) (*candidate, error) {
 func (s Selection) checkNames(selected []string) error {
 	for _, name := range s.NamedIDs {
 		if !slices.Contains(selected, name) {
-			return exitcode.Usage(fmt.Errorf("--topic-id %s: no selected topic has this name", name))
+			return exitcode.Usage(fmt.Errorf("--topic-id %s: no selected topic has this name%s", name, suggest.Hint(name, selected)))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Rename)) {
 		if !slices.Contains(selected, name) {
-			return exitcode.Usage(fmt.Errorf("--rename %s: no selected topic has this name; a deleted topic needs --topic %[1]s", name))
+			return exitcode.Usage(fmt.Errorf("--rename %s: no selected topic has this name%s; a deleted topic needs --topic %[1]s",
+				name, suggest.Hint(name, selected)))
 		}
 	}
 	from := map[string]string{}
