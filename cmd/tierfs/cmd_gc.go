@@ -14,7 +14,6 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/dustin/go-humanize"
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
@@ -202,9 +201,6 @@ const maxForeignKeys = 5
 func printGCPlan(w io.Writer, plan *gc.Plan) {
 	fmt.Fprintf(w, "%s; %s\n", plan.Summary(), plan.State)
 	printGCVolumes(w, plan)
-	if plan.SharedSegments > 0 {
-		fmt.Fprintf(w, "no other volume references %s of the shared segments, %s\n", humanize.Comma(plan.SharedSegments), human.Size(plan.SharedBytes))
-	}
 	printLost(w, plan)
 	for _, name := range slices.Sorted(maps.Keys(plan.Kept)) {
 		fmt.Fprintf(w, "kept: %s that volume %s needs\n", human.Quantity(int64(plan.Kept[name]), "segment"), name)
@@ -232,7 +228,7 @@ func printLost(w io.Writer, plan *gc.Plan) {
 	case len(current) == 0:
 		fmt.Fprintln(w, "deleting these objects removes no record from any partition's log in the store")
 	case plan.Cluster != "":
-		printLostTopics(w, current, plan.Attached)
+		printLostTopics(w, current, plan)
 	default:
 		fmt.Fprintln(w, "the store has these records only in objects of this volume:")
 		for _, r := range current {

@@ -45,17 +45,24 @@ func printGCVolumes(w io.Writer, plan *gc.Plan) {
 }
 
 // printLostTopics separates the topics that another cluster has attached from the others.
-func printLostTopics(w io.Writer, lost []catalog.Range, attached map[gc.Partition]uint64) {
-	kept, partly, unattached := partitionsOf(lost), map[gc.Partition]bool{}, map[gc.Partition]bool{}
+func printLostTopics(w io.Writer, lost []catalog.Range, plan *gc.Plan) {
+	kept := partitionsOf(lost)
+	partly, deleted, unattached := map[gc.Partition]bool{}, map[gc.Partition]bool{}, map[gc.Partition]bool{}
 	for _, r := range lost {
 		p := gc.Partition{Name: r.Partition, TopicID: r.TopicID}
-		if end, ok := attached[p]; !ok {
-			unattached[p] = true
-		} else if r.To >= end {
+		switch end, attached := plan.Attached[p]; {
+		case attached && r.To < end:
+			continue
+		case attached:
 			partly[p] = true
+		case plan.DeletedTopics[p.TopicID]:
+			deleted[p] = true
+		default:
+			unattached[p] = true
 		}
+		delete(kept, p)
 	}
-	maps.DeleteFunc(kept, func(p gc.Partition, _ bool) bool { return partly[p] || unattached[p] })
+	printByTopic(w, "deleted: the cluster had deleted these topics, and gc deletes what could undo that; a recovered topic has another id:", deleted)
 	printByTopic(w, "attached: another cluster has these topics at least up to their last sealed segments, and gc deletes the rest:", kept)
 	printByTopic(w, "PARTLY ATTACHED: these topics have later records than another cluster has attached, and gc deletes those:", partly)
 	printByTopic(w, "NOT ATTACHED, as far as this store shows: it has records of these topics only in objects of this cluster:", unattached)

@@ -21,6 +21,7 @@ func TestGCCluster(t *testing.T) {
 		says   string
 	}{
 		{day, "--cluster C", 0, "kafka-1, node 7: last written 1 day ago; may be in use\nNOT ATTACHED, as far as this store shows: it has records of these topics only in objects of this cluster:\n  orders: 1 partition"},
+		{day, "7", 1, `not found: no volume has the name "7", which is the node id of kafka-1`},
 		{day, "--cluster C --yes", 2, "add --cluster-is-gone C"},
 		{day, "--cluster C --yes --cluster-is-gone C", 0, "cluster C is deleted"},
 		{30 * day, "--cluster C --yes", 0, "cluster C is deleted"},
@@ -49,9 +50,11 @@ func TestGCSeparatesWhatIsLost(t *testing.T) {
 		Lost:     []catalog.Range{{Partition: "a-0", To: 9, Removed: true}, {Partition: "a-0", From: 10, To: 19}, {Partition: "b-0", To: 5}, {Partition: "c-0", To: 5}},
 		Attached: map[gc.Partition]uint64{{Name: "a-0"}: 20, {Name: "c-0"}: 5},
 	}
+	plan.Lost = append(plan.Lost, catalog.Range{Partition: "d-0", TopicID: "old"})
+	plan.DeletedTopics = map[string]bool{"old": true}
 	for cluster, want := range map[string]string{
-		"":  `^the store has.*\n  a-0: offsets 10 to 19\n  b-0: .*\n  c-0: .*\nhistory: .*\n  a: 1 partition\n$`,
-		"C": `^attached: .*\n  a: 1 partition\nPARTLY.*\n  c: 1 partition\nNOT ATTACHED.*\n  b: 1 partition\nhistory: .*\n  a: 1 partition\n$`,
+		"":  `^the store has.*\n  a-0: offsets 10 to 19\n  b-0: .*\n  c-0: .*\n  d-0: .*\nhistory: .*\n  a: 1 partition\n$`,
+		"C": `^deleted: .*\n  d .*\nattached: .*\n  a: 1 partition\nPARTLY.*\n  c: 1 partition\nNOT ATTACHED.*\n  b: 1 partition\nhistory: .*\n  a: 1 partition\n$`,
 	} {
 		var out strings.Builder
 		plan.Cluster = cluster

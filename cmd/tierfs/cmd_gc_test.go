@@ -117,7 +117,7 @@ func TestGCShared(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, err := runHere(t, nil, "gc", "--from", store, "kafka-1")
-	if err != nil || !strings.Contains(out, "references to 1 shared object") {
+	if err != nil || !strings.Contains(out, "1 reference to shared segments") {
 		t.Errorf("%s, %v", out, err)
 	}
 	if out, err = runHere(t, nil, "gc", "--from", store, "--yes", "kafka-1"); err != nil {

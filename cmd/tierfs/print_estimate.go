@@ -48,7 +48,8 @@ func printEstimateVerdict(w io.Writer, r estimate.Result) {
 	}
 	fmt.Fprintln(w, diskVerdict(r.Disk))
 	if r.Disk.PeakAfter > r.Disk.After {
-		fmt.Fprintf(w, "         Size the disk for the projected peak of %s, not for today's %s.\n", human.Size(r.Disk.PeakAfter), human.Size(r.Disk.After))
+		fmt.Fprintf(w, "         Size the disk for the projected peak of %s, not for the %s that tierfs needs at first.\n",
+			human.Size(r.Disk.PeakAfter), human.Size(r.Disk.After))
 	}
 	if r.Cost != nil {
 		fmt.Fprintln(w, "         "+costVerdict(r.Cost))

@@ -72,7 +72,7 @@ func TestEstimateOfThePeak(t *testing.T) {
 		r.Topics = append(r.Topics, estimate.Topic{Name: fmt.Sprint("slow", i), AdvisedSegmentMS: 86400000, RollSavesBytes: i << 30})
 	}
 	out := printedEstimate(t, r)
-	for _, want := range []string{"save about 7.0 GiB on slow7 (segment.ms=86400000), ", "3.0 GiB on 2 other topics\n", "the projected peak of 60 GiB, not for today's 20 GiB"} {
+	for _, want := range []string{"save about 7.0 GiB on slow7 (segment.ms=86400000), ", "3.0 GiB on 2 other topics\n", "the projected peak of 60 GiB, not for the 20 GiB that tierfs needs at first"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("%q is not in\n%s", want, out)
 		}

@@ -36,6 +36,18 @@ func (s *survey) findAttached(ctx context.Context, deletions []catalog.Deletion)
 	return attached, err
 }
 
+// findDeleted returns [Plan.DeletedTopics].
+func (s *survey) findDeleted(ctx context.Context) (map[string]bool, error) {
+	topics, _, err := s.catalog.Topics(ctx)
+	deleted := map[string]bool{}
+	for _, t := range topics {
+		if t.Cluster == s.cluster && t.Clone == nil && !t.Deleted.IsZero() {
+			deleted[t.ID] = true
+		}
+	}
+	return deleted, err
+}
+
 // addConfirmed adds the partitions in the confirmations of the volume with a key prefix.
 func (s *survey) addConfirmed(ctx context.Context, attached map[Partition]uint64, dir string) error {
 	ids, err := attachplan.List(ctx, s.Store, "", dir)

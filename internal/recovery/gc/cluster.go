@@ -155,7 +155,8 @@ func (s *survey) readSummary(ctx context.Context, o objstore.Info) (*summary.Sum
 // nothingError explains that the store has nothing of the plan's target.
 func (p *Plan) nothingError(s *survey) error {
 	if p.Cluster == "" {
-		return fmt.Errorf("%w: the store has no tierfs objects of volume %s", ErrNothingToRemove, p.Volume)
+		hint := nodeHint(p.Volume, s.catalog.Volumes())
+		return fmt.Errorf("%w: no volume has the name %q%s", ErrNothingToRemove, p.Volume, hint)
 	}
 	var others []string
 	for _, v := range s.catalog.Volumes() {
@@ -175,4 +176,19 @@ func (p *Plan) nothingError(s *survey) error {
 		err = fmt.Errorf("%w; --earlier selects the earlier disks with these names: %s", err, strings.Join(p.Reused, ", "))
 	}
 	return err
+}
+
+// nodeHint names the volumes of a node whose id was given as a volume's name, or returns "". It suggests
+// no similar name, which would be that of another broker.
+func nodeHint(typed string, volumes []*catalog.Volume) string {
+	var names []string
+	for _, v := range volumes {
+		if v.Node == typed {
+			names = append(names, v.Name)
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return ", which is the node id of " + strings.Join(names, ", ")
 }

@@ -58,6 +58,8 @@ func TestLostRecordsOfDeletedTopics(t *testing.T) {
 				lost = append(lost, fmt.Sprint(r, " ", r.TopicID))
 			}
 			w.same("lost", lost, []string{"t-0: offsets 0 to 24 " + first, "t-0: offsets 0 to 4 " + third, "u-0: offsets 0 to 6 " + second})
+			deleted := w.prepare(gc.Target{Cluster: catalogtest.Cluster}).DeletedTopics
+			w.same("deleted", deleted, map[string]bool{first: true, second: true})
 		})
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 var (
 	// ErrNothingToRemove is returned if the store has nothing to remove.
-	ErrNothingToRemove = errors.New("nothing to remove")
+	ErrNothingToRemove = errors.New("not found")
 	// ErrInUse is returned if a mount uses the volume.
 	ErrInUse = errors.New("the volume is in use")
 	// ErrNewerVersion is returned if a later version of tierfs has written objects of the volume.

@@ -49,6 +49,8 @@ type Plan struct {
 	// with an offset that the attach has reached. That is [catalog.Unbounded] if the store shows only
 	// that the attach includes the last sealed segment.
 	Attached map[Partition]uint64
+	// DeletedTopics has the ids of the topics that the cluster itself had deleted.
+	DeletedTopics map[string]bool
 	// Kept counts the segments that stay because another volume needs them, by the name of that volume.
 	// The name of a volume under another prefix begins with that prefix.
 	Kept map[string]int
@@ -103,6 +105,10 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 		p.Attached, err = s.findAttached(ctx, deletions)
 		if err != nil {
 			return nil, fmt.Errorf("find the attached topics: %w", err)
+		}
+		p.DeletedTopics, err = s.findDeleted(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("find the deleted topics: %w", err)
 		}
 	}
 	return p, p.findLost(ctx, s, deletions)

@@ -2,6 +2,7 @@ package gc_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -99,4 +100,13 @@ func TestHistoryOfAFormerReplica(t *testing.T) {
 		time.Sleep(20 * time.Minute)
 		w.same("lost", w.plan("v").Lost, "[t-0: offsets 10 to 19 t-0: offsets 20 to 29]")
 	})
+}
+
+// A volume can have several references to one segment, whose size comes first.
+func TestSummary(t *testing.T) {
+	p := gc.Plan{Objects: 5, Bytes: 1 << 20, References: 22, SharedSegments: 11, SharedBytes: 19 << 20}
+	const want = ": 20 MiB in 5 objects and 11 shared segments that no other volume references, and 22 references to"
+	if got := p.Summary(); !strings.Contains(got, want) {
+		t.Errorf("got %s", got)
+	}
 }

@@ -71,14 +71,13 @@ func (p *Plan) Summary() string {
 	if p.Cluster != "" {
 		about = human.Quantity(int64(len(p.Volumes)), "volume")
 	}
-	text := fmt.Sprintf("%s (%s): %s, %s, last written %s", p.Subject(), about,
-		human.Quantity(p.Objects, "object"), human.Size(p.Bytes), humanize.Time(p.Seen))
-	switch {
-	case p.References == 0:
-	case p.Cluster != "":
-		text += fmt.Sprintf(", and %s to shared objects", human.Quantity(p.References, "reference"))
-	default:
-		text += fmt.Sprintf(", and references to %s", human.Quantity(p.References, "shared object"))
+	objects := human.Quantity(p.Objects, "object")
+	if p.SharedSegments > 0 {
+		objects += " and " + human.Quantity(p.SharedSegments, "shared segment") + " that no other volume references"
 	}
-	return text
+	if p.References > 0 {
+		objects += ", and " + human.Quantity(p.References, "reference") + " to shared segments"
+	}
+	size := human.Size(p.Bytes + p.SharedBytes)
+	return fmt.Sprintf("%s (%s): %s in %s, last written %s", p.Subject(), about, size, objects, humanize.Time(p.Seen))
 }
